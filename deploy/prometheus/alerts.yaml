@@ -59,6 +59,16 @@ groups:
           summary: "{{ $labels.instance }} has messages for {{ $labels.hop }} and no connection to it."
           runbook: docs/troubleshooting.md#senders-are-slow-or-stuck
 
+      - alert: FingerpostHopFailing
+        expr: |
+          sum without (outcome) (rate(fingerpost_hop_outcomes_total{outcome!="accepted"}[5m]))
+            / sum without (outcome) (rate(fingerpost_hop_outcomes_total[5m])) > 0.5
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the copies from {{ $labels.instance }} to {{ $labels.hop }} fail."
+          runbook: docs/troubleshooting.md#messages-are-not-accepted
+
       - alert: FingerpostSourceStopped
         expr: sum without (state) (fingerpost_source_state{state!~"running|paused"}) > 0
         for: 10m

@@ -84,6 +84,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_hop_outcomes_total{job="fingerpost", instance="good", hop="b1", outcome="accepted"}', values: 0+90x30}
+      - {series: 'fingerpost_hop_outcomes_total{job="fingerpost", instance="good", hop="b1", outcome="rejected"}', values: 0+10x30}
+      - {series: 'fingerpost_hop_outcomes_total{job="fingerpost", instance="bad", hop="b1", outcome="accepted"}', values: 0+15x30}
+      - {series: 'fingerpost_hop_outcomes_total{job="fingerpost", instance="bad", hop="b1", outcome="rejected"}', values: 0+45x30}
+    alert_rule_test:
+      - alertname: FingerpostHopFailing
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, hop: b1, severity: critical}
+            exp_annotations:
+              summary: "75% of the copies from bad to b1 fail."
+              runbook: docs/troubleshooting.md#messages-are-not-accepted
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_hop_connections{job="fingerpost", instance="good", hop="b1"}', values: 0x30}
       - {series: 'fingerpost_hop_connections{job="fingerpost", instance="bad", hop="b1"}', values: 0x30}
       - {series: 'fingerpost_hop_waiting{job="fingerpost", instance="good", hop="b1"}', values: 0x30}
