@@ -67,7 +67,8 @@ func (w *world) checkGivenBack(messages []*message) {
 	for _, m := range messages {
 		a := m.attempts[len(m.attempts)-1]
 		life, f := span{a.from, w.now()}, w.fateOf(a, w.now())
-		if f.done && !f.remote && len(m.attempts) == 1 && len(m.arrivals) > 0 && !w.hasBreak(life) && !w.hasSilence(life) && !w.hasChange(life) {
+		isAccepted := len(m.arrivals) > 0 && !slices.ContainsFunc(m.arrivals, func(x *arrival) bool { return x.answer != accept })
+		if f.done && !f.remote && len(m.attempts) == 1 && isAccepted && !w.hasBreak(life) && !w.hasSilence(life) && !w.hasChange(life) {
 			w.violate(nothingMadeUp, "renewal", m, "was delivered, and a renewal has returned it to its queue")
 		}
 	}
