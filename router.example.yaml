@@ -136,7 +136,7 @@ mesh:
   sendRetries: 10                 # -1 is never
   requestTimeout: 20s
   maxMessage: 16MiB
-  retention: 24h                  # how long publishes are retained for replay; -1s is not at all
+  retention: 24h                  # how long publishes are retained for replay; -1s turns it off
   retentionBytes: 256MiB
   names: 20000                    # component names to remember; default: twice limits.connections
   topics: 100000                  # subscriptions and methods per peer

@@ -259,7 +259,7 @@ func TestAConnectionTooManyIsToldSo(t *testing.T) {
 	if r.node.Counters()["connectionsRefused"] == 0 {
 		t.Error("nothing was counted")
 	}
-	if !log.Has("a connection is refused: there are as many as limits.connections") {
+	if !log.Has("connection refused: too many connections") {
 		t.Errorf("the log does not tell: %s", log.String())
 	}
 }

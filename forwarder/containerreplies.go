@@ -49,14 +49,14 @@ func (c *conn) learnContainerRoute(to []byte) {
 		return
 	}
 	if !allowsNameIn(c.account.Receive, address) {
-		c.n.log.Warn("a client gets no replies: its reply-to is not among what it may receive", "user", c.account.Name, "address", fmt.Sprintf("%.200s", address))
+		c.n.log.Warn("replies denied: the client has no permission to receive from its reply-to", "user", c.account.Name, "address", fmt.Sprintf("%.200s", address))
 		return
 	}
 	if !c.n.replies.claimContainer(c, container) {
 		return
 	}
 	if err := c.attachContainerLink(address, name, hasName); err != nil {
-		c.n.log.Debug("no way back for replies", "address", address, "error", err)
+		c.n.log.Debug("failed to add a reply route", "address", address, "error", err)
 	}
 }
 
@@ -76,7 +76,7 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	if x.recent.Len() >= maxContainerRoutesOfConn {
 		oldest := x.recent.Back().Value.(*receiver)
 		if !oldest.isAnswered {
-			return fmt.Errorf("the client takes no links")
+			return fmt.Errorf("the client does not accept links")
 		}
 		oldest.l.Detach(nil)
 	}
@@ -134,7 +134,7 @@ func (x *replyRoutes) claimContainer(c *conn, container string) bool {
 		c.replies.container = &containerReplies{of: map[string]*list.Element{}}
 	case holder != c:
 		if !c.replies.warned {
-			c.n.log.Warn("two clients have one container id: replies to it go to the one that came first", "container", container, "from", c.caller.Remote)
+			c.n.log.Warn("duplicate container id: replies go to the client that connected first", "container", container, "from", c.caller.Remote)
 		}
 		c.replies.warned = true
 	}

@@ -110,7 +110,7 @@ func (f *cursor) end(b *pendingReplay) bool {
 	c := f.r.c
 	c.lock()
 	if l := f.r.l; l != nil {
-		l.Refuse(&engine.LinkError{Condition: wire.CondStolen, Text: "the receiver was attached again, and goes on elsewhere"})
+		l.Refuse(&engine.LinkError{Condition: wire.CondStolen, Text: "the receiver was reattached on another link"})
 	}
 	c.release()
 	n := f.r.n

@@ -104,7 +104,7 @@ func (n *Node) commitRun(edits []tableEdit) {
 	errs := make([]error, len(commands))
 	n.core.DoAll(edits[0].caller, commands, func(i int, err error) {
 		if errs[i] = err; err != nil {
-			n.log.Error("the route of a link could not be written", "from", edits[0].caller.Remote, "error", err)
+			n.log.Error("failed to update the route of a link", "from", edits[0].caller.Remote, "error", err)
 		}
 	})
 	c := edits[0].c

@@ -157,7 +157,7 @@ func (p *peer) grants() *admin.Account {
 func (a *access) options(listener *ListenOptions) *ListenOptions { return cmp.Or(listener, &a.http) }
 
 var (
-	errUserGone      = errors.New("this user may not log in any more")
+	errUserGone      = errors.New("this user is no longer allowed to log in")
 	errLoginRequired = errors.New("this listener requires a login")
 )
 
@@ -293,7 +293,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected,
 		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, &o) },
 		Failing: func(err error) {
-			n.log.Error("connections cannot be accepted for now", "listener", o.Address, "error", err)
+			n.log.Error("failed to accept a connection; retrying", "listener", o.Address, "error", err)
 		},
 	})
 	n.mu.Lock()
@@ -366,7 +366,7 @@ func (s *Seats) Full() bool { return s.taken.Load() > int64(s.n.access.Load().Li
 // tooMany counts and logs a refused connection.
 func (n *Node) tooMany(from net.Addr) {
 	n.count.connectionsRefused.Add(1)
-	n.log.Warn("a connection is refused: there are as many as limits.connections or connectionsPerHost allow", "from", from)
+	n.log.Warn("connection refused: too many connections (limits.connections or limits.connectionsPerHost)", "from", from)
 }
 
 // disconnected undoes mayConnect when the socket is closed.
@@ -377,7 +377,7 @@ func (n *Node) disconnected(nc net.Conn, err error) {
 		return
 	}
 	n.count.handshakesFailed.Add(1)
-	n.log.Debug("no TLS with a client", "from", nc.RemoteAddr().String(), "reason", err)
+	n.log.Debug("TLS handshake failed", "from", nc.RemoteAddr().String(), "reason", err)
 }
 
 // take makes the connection of a client's socket. A nil listener is the HTTP listener.
@@ -401,7 +401,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	fits := n.hosts.addClient(nc.RemoteAddr(), &a.Limits)
 	if !fits {
 		cfg.Exempt = memberlogin.Mechanism
-		cfg.Refuse = &engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "this router has as many connections as it takes"}
+		cfg.Refuse = &engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "too many connections"}
 	}
 	ac := amqp.NewConn(nc, cfg, nil, func(ac *amqp.Conn) amqp.Owner {
 		owner.c = ac

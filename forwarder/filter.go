@@ -111,6 +111,6 @@ func (f *filters) logIgnored(r *receiver) {
 		}
 		names = append(names, name)
 	}
-	r.n.log.Warn("a receiver asks for an unknown filter, which is not applied", "address", fmt.Sprintf("%.200s", r.address),
+	r.n.log.Warn("unknown filter of a receiver ignored", "address", fmt.Sprintf("%.200s", r.address),
 		"origin", r.origin(), "count", len(f.ignored), "filters", strings.Join(names, ", "))
 }

@@ -124,15 +124,15 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	}
 	switch {
 	case d.extras().returned && l.wasRouted(&d.Message, p.addressOf(&d.Message)):
-		d.reject(cause.Loop, cause.CondLoop, "this node has routed the message by this address before")
+		d.reject(cause.Loop, cause.CondLoop, "routing loop: this router has already routed the message by this address")
 	case d.isUnreadableFor(p):
 		c.rejectUnreadable(l, d, p)
 	case d.stream != nil && p.hops.foreign:
 		c.countLookup(p)
-		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "a hop of this address takes no message of more than 1 MiB")
+		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "message too large: a hop of this address accepts at most 1 MiB")
 	case d.Format != 0 && p.hops.foreign:
 		c.countLookup(p)
-		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address takes AMQP messages only, of message-format 0")
+		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address accepts only AMQP messages of message-format 0")
 	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
 		d.stream.deferUntilWhole()
 	case p.refuses:

@@ -99,7 +99,7 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	case !r.isPattern && c.n.isDynamicTarget(r.address):
 		return nil
 	case strings.HasPrefix(r.address, replyPrefix) && (isSource || !r.private):
-		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are the router's own, and this is not the dynamic target of an attached sender"}
+		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are reserved, and this is not the dynamic target of an attached sender"}
 	case isSource && strings.HasPrefix(r.address, "$"):
 		return refuseOwnName(r.address)
 	case c.isGranted(r):
@@ -153,5 +153,5 @@ func (c *conn) hasAllLinks() bool {
 // tooManyLinks counts and returns the refusal of a link beyond the limit.
 func (c *conn) tooManyLinks() *engine.LinkError {
 	c.n.count.linksRefused.Add(1)
-	return &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "this connection has as many links as it may have"}
+	return &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "too many links on this connection (limits.links)"}
 }

@@ -102,7 +102,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 	l.take(d)
 
 	if c.memory.overrunning == l.session && c.isUnreadTooLong() {
-		c.n.log.Warn("messages are given back: they came after their session window was closed, and limits.memory is used up", "from", c.caller.Remote)
+		c.n.log.Warn("messages released: limits.memory is exhausted, and they arrived after their session window was closed", "from", c.caller.Remote)
 		d.fail(cause.NoMemory, nil)
 		return
 	}

@@ -151,7 +151,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 		d.readStamp()
 	}
 	if passes >= maxPasses || l.kind == neighbourLink && d.passedInMesh(c.n.id) {
-		d.reject(cause.Loop, cause.CondLoop, "the message keeps returning to this node")
+		d.reject(cause.Loop, cause.CondLoop, "routing loop: the message keeps returning to this router")
 		return false
 	}
 	x := d.ensureExtras()

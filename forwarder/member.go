@@ -89,7 +89,7 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 		m.awaitedUntil = 0
 	}
 	x.mu.Unlock()
-	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are out of reach", "member", m.name, "url", all.hops[m.name].Text, "reason", reason)
+	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are unreachable", "member", m.name, "url", all.hops[m.name].Text, "reason", reason)
 	if isGone {
 		m.forget()
 		m.n.scheduleRecheck()
@@ -114,7 +114,7 @@ func (m *member) forgetIfDue() {
 	if m.routes == nil || m.forgetAt == 0 || now() < m.forgetAt {
 		return
 	}
-	m.n.log.Warn("a silent member is forgotten: messages are accepted without its receivers", "member", m.name)
+	m.n.log.Warn("member timed out: messages are accepted without its receivers", "member", m.name)
 	m.forget()
 }
 
@@ -134,11 +134,11 @@ func (m *member) forget() {
 func reasonOfMember(err error) string {
 	switch {
 	case errors.Is(err, engine.ErrNoMechanism):
-		return "what listens there is not in a cluster, or has not joined it yet"
+		return "the peer is not in a cluster, or has not joined it yet"
 	case errors.Is(err, memberlogin.ErrUnlisted):
 		return memberlogin.ErrUnlisted.Error() + ": if this lasts, check `routectl cluster status` and cluster.advertise"
 	case errors.Is(err, engine.ErrAuthentication):
-		return "what listens there is another member: check cluster.advertise"
+		return "the peer is another member: check cluster.advertise"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "it does not answer"
 	}

@@ -244,7 +244,7 @@ func (x *memberConn) commit(commands []admin.Command, removed []*remoteInterest)
 	}
 	n.core.DoAll(admin.Caller{Via: memberOrigin(x.name)}, commands, func(_ int, err error) {
 		if err != nil {
-			n.log.Error("the route to a member's receiver could not be written", "member", x.name, "error", err)
+			n.log.Error("failed to update the route to a member's receiver", "member", x.name, "error", err)
 		}
 	})
 	n.cluster.mu.Lock()

@@ -69,7 +69,7 @@ func (x *cluster) readMissed() {
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		x.n.log.Warn("the list of members whose receivers have missed messages cannot be read: all will be told of a gap", "error", err)
+		x.n.log.Warn("failed to read the list of members whose receivers missed messages: a gap will be reported to all", "error", err)
 		x.hasRouted = true
 	}
 	for _, name := range stored.Members {
@@ -99,7 +99,7 @@ func (x *cluster) storeMissed() {
 	x.mu.Unlock()
 	data, _ := json.Marshal(storedMissed{1, slices.Sorted(maps.Keys(listed))}) // Its types cannot fail.
 	if err := x.n.table.WriteValue(missedValue, data); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		x.n.log.Error("the list of members whose receivers have missed messages cannot be written: until it can, a restart would lose it", "error", err)
+		x.n.log.Error("failed to persist the list of members whose receivers missed messages: a restart now would lose it", "error", err)
 		time.AfterFunc(10*time.Second, func() { signal(x.storeWanted) })
 	}
 	x.mu.Lock()

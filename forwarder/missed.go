@@ -66,7 +66,7 @@ func (n *Node) logMissed(at int64) {
 	for _, x := range n.Missed() {
 		if last := n.missedEvents.logged[x.Hop]; x.Count > last.count && at-last.at >= int64(missedLogEvery) {
 			n.missedEvents.logged[x.Hop] = missedWarning{x.Count, at}
-			n.log.Warn("events did not reach a hop that they are routed to: it is too slow or not connected", "hop", x.Hop, "events", x.Count-last.count)
+			n.log.Warn("events dropped: their hop is too slow or not connected", "hop", x.Hop, "events", x.Count-last.count)
 		}
 	}
 }

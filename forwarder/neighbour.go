@@ -79,7 +79,7 @@ func (p *peer) serve(nc net.Conn) {
 	stop := context.AfterFunc(p.n.ctx, func() { c.Close(nil) })
 	err := c.Serve()
 	stop()
-	p.n.log.Debug("a neighbour's connection ended", "hop", p.endpoint.Text, "reason", reasonOf(err))
+	p.n.log.Debug("neighbour router disconnected", "hop", p.endpoint.Text, "reason", reasonOf(err))
 	p.mu.Lock()
 	p.taken = false
 	p.mu.Unlock()

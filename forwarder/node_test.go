@@ -253,7 +253,7 @@ func TestARowToALinkThatNobodyReads(t *testing.T) {
 	tap := r.receiver("TAP", nil)
 	s := r.sender("")
 	err := s.Send(within(t), message("COLOSSUS", "x"), nil)
-	if want := `the address "COLOSSUS" leads to "link:backup", where nobody is`; condition(err) != "amqp:not-found" || !strings.Contains(err.Error(), want) {
+	if want := `the address "COLOSSUS" leads to "link:backup", which has no receiver`; condition(err) != "amqp:not-found" || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 	if err := s.Send(within(t), message("HAL9000", "x"), nil); condition(err) != "amqp:not-found" {

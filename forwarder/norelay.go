@@ -34,7 +34,7 @@ func (q *sendQueue) lacksRelay(err error, unanswered bool) bool {
 // giveUpRelay switches the peer to one link for each address. The caller holds the lock.
 func (p *peer) giveUpRelay() {
 	if !p.noRelay.Swap(true) {
-		p.n.log.Info("hop takes no anonymous link: each address gets a link of its own", "hop", p.endpoint.Text)
+		p.n.log.Info("hop does not support anonymous links: using one link per address", "hop", p.endpoint.Text)
 		p.n.pruned.Add(1)
 	}
 	p.recovery.rerouteDue, p.recovery.attachDue = true, true

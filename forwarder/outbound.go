@@ -299,7 +299,7 @@ func (c *conn) detachSpoiled() {
 	for _, l := range c.c.Engine.Spoiled() {
 		q, dialled := l.Context.(*sendQueue)
 		if !dialled {
-			l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: "a large message could not be delivered to its end: attach again"})
+			l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: "a large message could not be delivered completely: attach again"})
 			continue
 		}
 		if q.attachment.spoiledAt == 0 {

@@ -61,7 +61,7 @@ func (s *stream) beginOverflow() {
 // warnOfSpool logs once that the spool refuses the stream.
 func (s *stream) warnOfSpool(err error) {
 	if !s.warned.Swap(true) && s.c.n.spool.Limit >= spool.FileSize && !s.deferred.Load() { // A smaller limit turns the spool off.
-		s.c.n.log.Warn("a large message holds up its sender's session: see to limits.spool and TMPDIR", "error", err)
+		s.c.n.log.Warn("a large message blocks its sender's session: check limits.spool and TMPDIR", "error", err)
 	}
 }
 
@@ -107,7 +107,7 @@ func (o *overflow) run() {
 			return
 		}
 		if err := o.refill(buf); err != nil {
-			n.log.Error("a large message is given up: the spool cannot be read", "error", err)
+			n.log.Error("large message aborted: failed to read the spool", "error", err)
 			s.c.lock()
 			s.giveUp()
 			s.stop(false)

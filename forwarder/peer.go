@@ -286,7 +286,7 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	if opened && !retry.Failing() || !wasDown {
 		level = slog.LevelWarn
 	}
-	p.n.log.Log(p.n.ctx, level, "hop away", "hop", p.endpoint.Text, "reason", reasonOf(err))
+	p.n.log.Log(p.n.ctx, level, "hop unreachable", "hop", p.endpoint.Text, "reason", reasonOf(err))
 	return true
 }
 

@@ -295,7 +295,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			b.p.hops.foreign = true
 		} else {
 			b.p.unreachable++
-			b.problem = "this node has no outlet for " + m.Hop.Scheme + ":"
+			b.problem = "this router has no adapter enabled for the scheme " + m.Hop.Scheme + ":"
 		}
 	}
 	if t.outlet == nil {

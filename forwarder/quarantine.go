@@ -196,7 +196,7 @@ func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*C
 		}
 		return s.end(x, r.cause, r.outcome.State)
 	case quarantine.Guilty:
-		p.n.log.Warn("a message is rejected: it makes its hop end the link", "hop", q.hop.Text, "error", r.refusal.Reason)
+		p.n.log.Warn("poison message rejected: it makes its hop close the link", "hop", q.hop.Text, "error", r.refusal.Reason)
 		return s.end(x, cause.Rejected, cause.Rejection(r.refusal.Condition, r.refusal.Text))
 	case quarantine.GiveUp:
 		return s.end(x, cause.InDoubt, nil)

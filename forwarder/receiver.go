@@ -198,7 +198,7 @@ func (n *Node) checkReceivable(r *receiver) error {
 		return nil
 	}
 	if ordered != nil {
-		return fmt.Errorf("%.200q: what comes in an order is received by its name, not by a pattern", r.address)
+		return fmt.Errorf("%.200q: an ordered stream is received by its name, not by a pattern", r.address)
 	}
 	return routetable.ValidatePattern(r.address)
 }

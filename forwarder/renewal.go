@@ -62,7 +62,7 @@ func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*am
 		<-next.Done()
 	}
 	if ctx.Err() == nil {
-		p.n.log.Warn("hop connection not renewed: trying again", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
+		p.n.log.Warn("failed to renew a hop connection; retrying", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
 	}
 	delay := old.Token().RetryDelay()
 	if err == errUnsettled {

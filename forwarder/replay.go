@@ -69,7 +69,7 @@ func checkOrdered(address string, scheme Replayer, name string) *engine.LinkErro
 	written := address[:len(address)-len(name)]
 	err := scheme.CheckName(name)
 	if small := strings.ToLower(written); err == nil && written != small {
-		err = fmt.Errorf("%s is written in small letters: nothing comes to %.200q", small, address)
+		err = fmt.Errorf("%s is written in lower case: no message is routed to %.200q", small, address)
 	}
 	if err != nil {
 		return &engine.LinkError{Condition: wire.CondInvalidField, Text: err.Error()}
@@ -132,7 +132,7 @@ func timeText(v any) (string, error) {
 		v = max(firstMilli, min(v, lastMilli)) // Clients send their language's extremes, whose years are too long.
 		return time.UnixMilli(int64(v)).UTC().Format(time.RFC3339Nano), nil
 	}
-	return "", fmt.Errorf("%s: a text or a timestamp is wanted", fromTime)
+	return "", fmt.Errorf("%s: expected a string or a timestamp", fromTime)
 }
 
 // begin has the scheme add the receiver's route. It runs on the node's clock.
@@ -249,10 +249,10 @@ func (q *sendQueue) detachBehind() {
 		return
 	}
 	q.n.count.behind.Add(1)
-	q.n.log.Warn("a receiver is detached: too many events wait for it", "address", r.address, "origin", r.origin(), "events", q.waiting.n, "bytes", q.bytes)
-	text := "too many events wait: attach again, with " + fromTime + ` "restart", or the time of the last event that came`
+	q.n.log.Warn("slow receiver detached: too many events are queued for it", "address", r.address, "origin", r.origin(), "events", q.waiting.n, "bytes", q.bytes)
+	text := "too many events are queued: attach again, with " + fromTime + ` "restart", or the time of the last event that came`
 	if q.cursor == nil {
-		text = "too many events wait: attach again; what was missed is at event:req/TYPE, with " + fromTime + ", the time of the last event that came"
+		text = "too many events are queued: attach again; the missed events are at event:req/TYPE, with " + fromTime + ", the time of the last event that came"
 	}
 	q.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: text})
 }

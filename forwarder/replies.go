@@ -184,7 +184,7 @@ func (x *peerReplies) handleDetached(err error) {
 	if err != nil && c.c.Engine.IsOpen() {
 		x.retryAt += int64(4 * time.Second)
 		if !x.warned {
-			c.n.log.Warn("hop sends no replies", "hop", c.dialled.endpoint.Text, "error", err)
+			c.n.log.Warn("hop refused the reply link: no replies will arrive from it", "hop", c.dialled.endpoint.Text, "error", err)
 		}
 		x.warned = true
 	}
@@ -214,7 +214,7 @@ func (c *conn) checkReply(d *delivery) bool {
 		}
 	}
 	c.n.count.unrouted.Add(1)
-	d.reject(cause.Unroutable, wire.CondNotFound, "not an address for replies")
+	d.reject(cause.Unroutable, wire.CondNotFound, "not a reply address")
 	return false
 }
 
@@ -366,10 +366,10 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 	key, _ := l.Remote().Properties.Get(string(keyProperty))
 	text, _ := key.(string)
 	if !c.isRouter() || !c.mayTakeReplies() {
-		return unauthorized("a router that wants replies has an id of its own, logs in where there are users, and has $reply/* on its receive list if it has one")
+		return unauthorized("to receive replies, a router needs a unique node id, a login if there are users, and $reply/* on its receive list if it has one")
 	}
 	if c.replies.link != nil || text == "" {
-		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "one link for replies on a connection, with a key"}
+		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "a connection may have one reply link, which needs a key"}
 	}
 	if len(l.Remote().Source.Filter) > 0 {
 		return badFilter("the link for a router's replies takes no filter")
@@ -399,7 +399,7 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	h := x.nodes[r.c.peerID]
 	if h != nil && len(h.own) > 0 && h.key != key {
 		if r.c.member == nil {
-			return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "the replies of this node go to another connection, which shows another key"}
+			return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "the replies of this router go to another connection, which has a different key"}
 		}
 		for old := range h.own { // A member has proven its id.
 			r.c.withdraw(old.origin())

@@ -36,7 +36,7 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 		return false
 	}
 	if !s.isRetained() {
-		q.n.log.Warn("a large message is in doubt and is not sent again: it is over 16 MiB, or limits.memory was short", "hop", q.hop.Text, "bytes", s.end)
+		q.n.log.Warn("large message in doubt and not retried: it is over 16 MiB, or limits.memory was exhausted", "hop", q.hop.Text, "bytes", s.end)
 		return false
 	}
 	t.at, t.begun, t.starved, t.done, t.tooLarge = 0, false, false, false, false

@@ -61,7 +61,7 @@ func (r *recentHops) hasFaster(q *sendQueue, at int64) bool {
 // becomeSlow returns the queued copies that may be demoted, now that their hop is slow.
 func (q *sendQueue) becomeSlow() (refs []copyRef) {
 	if q.waiting.front().isOrdered() {
-		q.n.log.Warn("a hop of events is slow", "hop", q.name(), "events", q.waiting.n, "bytes", q.bytes)
+		q.n.log.Warn("slow event consumer: its send queue is growing", "hop", q.name(), "events", q.waiting.n, "bytes", q.bytes)
 	}
 	for i := range q.waiting.n {
 		if cp := q.waiting.at(i); cp.in.Settled && !cp.droppable {

@@ -117,7 +117,7 @@ func (s *source) run() {
 }
 
 // errReattach ends a link that the node replaces on purpose.
-var errReattach = errors.New("attached again, so that the broker sends a large message anew")
+var errReattach = errors.New("reattached, so that the broker redelivers a large message")
 
 // noteDisconnect records why an attempt ended. An outage gets one warning. It reports whether more
 // messages have been accepted than before the attempt.
@@ -135,7 +135,7 @@ func (s *source) noteDisconnect(err error, acceptedBefore uint64) (served bool) 
 	s.noteError(reasonOf(err))
 	if !s.warned {
 		s.warned = true
-		s.n.log.Warn("a source takes no messages, and keeps trying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
+		s.n.log.Warn("source unavailable; retrying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
 	}
 	return served
 }

@@ -67,7 +67,7 @@ func (s *Source) Check() (key string, err error) {
 	}
 	for _, name := range s.Capabilities {
 		if !capabilityPattern.MatchString(name) {
-			return "capabilities", fmt.Errorf("%.80q: write a name without blanks, such as queue", name)
+			return "capabilities", fmt.Errorf("%.80q: write a name without spaces, such as queue", name)
 		}
 	}
 	if len(strings.Join(s.Capabilities, ",")) > maxSourceCapabilities {
@@ -107,7 +107,7 @@ func checkSourceTo(to string) error {
 	case !isOneLine(to) || len(to) > maxSourceAddress:
 		return fmt.Errorf("a name must be one line of UTF-8, of at most %d bytes", maxSourceAddress)
 	case strings.HasPrefix(to, "$"):
-		return fmt.Errorf("%q: names that begin with $ are the router's own", to)
+		return fmt.Errorf("%q: names that begin with $ are reserved", to)
 	case strings.Contains(to, "://"):
 		return fmt.Errorf("%q is a URL: give a name, and add a route from that name to the URL", masked(to))
 	}

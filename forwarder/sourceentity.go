@@ -180,7 +180,7 @@ func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
 		case stored != "" && stored != text:
 			return admin.Refuse(admin.StatusConflict, "the source %s exists with other settings: delete it first, or choose another name", s.Name)
 		case stored == "" && countStoredSources(table) >= maxStoredSources:
-			return admin.Refuse(admin.StatusConflict, "there are %d sources already: delete one first", maxStoredSources)
+			return admin.Refuse(admin.StatusConflict, "the limit of %d sources is reached: delete one first", maxStoredSources)
 		}
 		return nil
 	}}, nil

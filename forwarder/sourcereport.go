@@ -125,7 +125,7 @@ func (s *source) noteDeadLetter(x *deadLetter) {
 	s.loops++
 	if at := now(); at-s.loopWarnedAt >= int64(loopWarnEvery) {
 		s.loopWarnedAt = at
-		s.n.log.Warn("a source's messages are in a loop", "source", s.config.Name, "total", s.loops, "error", s.report.LastError)
+		s.n.log.Warn("routing loop: a source's messages return to it", "source", s.config.Name, "total", s.loops, "error", s.report.LastError)
 	}
 }
 

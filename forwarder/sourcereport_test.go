@@ -24,7 +24,7 @@ func TestALoopIsReportedAlthoughADeadLetterTakesItsMessages(t *testing.T) {
 	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
 	r.until("the dead letters", func() bool { b.change(func() {}); return r.source().DeadLettered == 5 })
 	r.awaitSource("running", `in a loop (fingerpost:loop`)
-	if n := strings.Count(log.String(), "messages are in a loop"); n != 1 {
+	if n := strings.Count(log.String(), "routing loop: a source"); n != 1 {
 		t.Errorf("%d warnings in\n%s", n, log.String())
 	}
 }

@@ -281,7 +281,7 @@ func (c *conn) endUnfinished(f *inboundSession) {
 	f.finishBy = 0
 	c.c.Engine.Links(func(l *engine.Link) {
 		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.reassembly.parts != nil && in.rules().isTraffic {
-			l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "a message was begun and not finished while the router is short of memory"})
+			l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "a message stalled while the router is low on memory"})
 		}
 	})
 }

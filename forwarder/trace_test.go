@@ -111,7 +111,7 @@ func TestATraceWaitsForOptionalCopiesAndTheSenderDoesNot(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	tap.close()
-	if m := trace.expect("hand | X | [{X null} {X route:TAP} {TAP link}] | link released | accepted"); !m.Copies[0].Optional || m.Copies[0].Error != "the hop is gone" {
+	if m := trace.expect("hand | X | [{X null} {X route:TAP} {TAP link}] | link released | accepted"); !m.Copies[0].Optional || m.Copies[0].Error != "the hop is disconnected" {
 		t.Errorf("got %+v", m.Copies)
 	}
 }

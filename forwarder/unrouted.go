@@ -110,7 +110,7 @@ func (l *inboundLink) noRouteText(d *delivery, p *plan) string {
 	}
 	if p.problem.absentHop != "" {
 		name := p.problem.absentHop[:min(len(p.problem.absentHop), maxLostAddress)]
-		return "the address " + strconv.Quote(l.addressOf(d)) + " leads to " + strconv.Quote(name) + ", where nobody is"
+		return "the address " + strconv.Quote(l.addressOf(d)) + " leads to " + strconv.Quote(name) + ", which has no receiver"
 	}
 	return "no route matches the address " + strconv.Quote(l.addressOf(d))
 }

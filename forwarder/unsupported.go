@@ -48,9 +48,9 @@ const cbsAddress = "$cbs"
 
 // refuseOwnName returns the error for a receiver on a name that begins with "$".
 func refuseOwnName(address string) *engine.LinkError {
-	text := "names that begin with $ are the router's own"
+	text := "names that begin with $ are reserved"
 	if address == cbsAddress {
-		text += ", and it takes no tokens: to pass $cbs to a broker, connect to a listener whose home is a link route (--mode link) to that broker"
+		text += ", and the router does not handle $cbs tokens: to pass $cbs to a broker, connect to a listener whose home is a link route (--mode link) to that broker"
 	}
 	return &engine.LinkError{Condition: wire.CondNotAllowed, Text: text}
 }

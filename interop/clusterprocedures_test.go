@@ -371,7 +371,7 @@ func TestClusterIsRebuiltFromItsLastMember(t *testing.T) {
 			for _, m := range []*clusterMember{a, x, y} {
 				m.routeTo(a.listen, x.listen, y.listen).run()
 			}
-			a.awaitText("the cluster's log is gone from NATS, and this router has applied")
+			a.awaitText("the cluster's log is missing from NATS, and this router has applied")
 			a.ctl(t, "cluster", "reseed")
 			for _, lost := range []string{"b", "c"} {
 				if !slices.Contains(names, lost) {

@@ -70,7 +70,7 @@ func TestManualSecuredMember(t *testing.T) {
 		if _, stderr, status := ctl.tryCtl(t, append(anonymous(name), "send", "orders", "x")...); status == 0 || !strings.Contains(stderr, "--user") {
 			t.Errorf("an anonymous client at %s exits with %d: %s", name, status, stderr)
 		}
-		if log := routers[i].log.String(); strings.Contains(log, "anybody who reaches") || strings.Contains(log, "can read a secret") {
+		if log := routers[i].log.String(); strings.Contains(log, "anybody who reaches") || strings.Contains(log, "readable by other users") {
 			t.Errorf("%s warns of its security:\n%s", name, log)
 		}
 	}

@@ -518,7 +518,7 @@ func (c *crash) rollBack(r *router) {
 // checkState has routectl look at the directory of a router that is not running.
 func (c *crash) checkState() {
 	c.t.Helper()
-	if out, status := stateCommand(c.t, c.ctl, "check", c.dir); status != 0 || !strings.Contains(out, " is whole\n") {
+	if out, status := stateCommand(c.t, c.ctl, "check", c.dir); status != 0 || !strings.Contains(out, " is intact\n") {
 		c.t.Errorf("state check: exit status %d\n%s", status, out)
 	}
 }

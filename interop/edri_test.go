@@ -233,7 +233,7 @@ func TestEDRIApplications(t *testing.T) {
 		}
 	}
 	eventually(t, "the router has seen a normal close", func() bool {
-		return strings.Contains(s.router.log.String(), `msg="a component has gone" component=shop-`)
+		return strings.Contains(s.router.log.String(), `msg="component disconnected" component=shop-`)
 	})
 }
 

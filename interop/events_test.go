@@ -198,7 +198,7 @@ func TestE26AKilledComponentIsStartedAgain(t *testing.T) {
 	}
 	mail.cmd.Process.Kill()
 	<-mail.ended
-	eventually(t, "the router knows", func() bool { return strings.Contains(r.log.String(), "a component is lost") })
+	eventually(t, "the router knows", func() bool { return strings.Contains(r.log.String(), "component connection lost") })
 	put("2")
 	put("3")
 	eventually(t, "the second life has 2 and 3", func() bool {

@@ -111,7 +111,7 @@ func TestThePagesTellOfEverybody(t *testing.T) {
 	r.ctl(t, "add", "event:req/Order", "route:nobody")
 	r.ctl(t, "add", "event:req/Order", "topic:news/orders")
 
-	for verb, want := range map[string]string{"unrouted": "2 event:req/Lost not wired", "status": "eventsUnrouted 2"} {
+	for verb, want := range map[string]string{"unrouted": "2 event:req/Lost no route", "status": "eventsUnrouted 2"} {
 		if got := strings.Join(strings.Fields(r.ctl(t, verb)), " "); !strings.Contains(got, want) {
 			t.Errorf("%s tells %s", verb, got)
 		}

@@ -61,7 +61,7 @@ func TestThePagesInChromium(t *testing.T) {
 
 	p := start(t, "chromium", nodeProgram, "pages/look.mjs", "--url", "http://"+page+"/topology", "--until", "HANDLER GONE")
 	first := p.look()
-	first.shows(t, "Mail <b>", "SendMail | request · more than one handler", "link:backup | nobody is there", "relay:acme/sum", "acme | relay 127.0.0.1", "receiver", "Lost | NOT WIRED · 1")
+	first.shows(t, "Mail <b>", "SendMail | request · more than one handler", "link:backup | no receiver", "relay:acme/sum", "acme | relay 127.0.0.1", "receiver", "Lost | NOT WIRED · 1")
 	if first.Edges < 4 {
 		t.Errorf("%d edges", first.Edges)
 	}

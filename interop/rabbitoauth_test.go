@@ -77,7 +77,7 @@ func TestRabbitMQOAuth(t *testing.T) {
 				t.Fatalf("got message %s, want %d", got, n)
 			}
 		}
-		if log := r.log.String(); strings.Contains(log, "not renewed") {
+		if log := r.log.String(); strings.Contains(log, "failed to renew") {
 			t.Errorf("the first renewal has failed:\n%s", log)
 		}
 		r.finishSource(t, 1000, backlog, 0)

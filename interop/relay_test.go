@@ -234,7 +234,7 @@ func TestRelayOverTLSWithKeysThatChange(t *testing.T) {
 		c.expect(`"body:ok"`, fmt.Sprintf(`"ref":%d`, i))
 	}
 	write("keys.json", []byte(`{"keys": {"a": {"token": "cf-server-Lw0e"`))
-	eventually(t, "bad keys are refused", func() bool { return strings.Contains(p.log.String(), "refused: what was before stays in force") })
+	eventually(t, "bad keys are refused", func() bool { return strings.Contains(p.log.String(), "reload failed: keeping the previous version") })
 	c.send(`[{"op":"head","topic":"echo","id":"r","ref":"after"}]`)
 	s.expect(`"op":"head"`)
 	c.expect(`"head:ok"`)

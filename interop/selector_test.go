@@ -313,7 +313,7 @@ func TestBadAndUnknownFilters(t *testing.T) {
 	// Each must be a selector by itself.
 	halves := &amqp.ReceiverOptions{Filters: []amqp.LinkFilter{amqp.NewLinkFilter("a", 0x0000468c00000004, "a = 1) OR (TRUE"), amqp.NewSelectorFilter("b = 1")}}
 	containsAll(t, "the refusal", x.refusal("q", halves), "amqp:invalid-field", `filter "a"`)
-	if got := x.ctl(t, "list", "--pattern", "q"); !strings.Contains(got, "no rows") {
+	if got := x.ctl(t, "list", "--pattern", "q"); !strings.Contains(got, "no routes") {
 		t.Errorf("a refused receiver has a route:\n%s", got)
 	}
 

@@ -215,7 +215,7 @@ func TestAFullDisk(t *testing.T) {
 	}
 	stays()
 	text := r.log.String() // where the second time comes within 10 s, it is told later
-	for _, line := range []string{"changes of the table cannot be kept", "changes of the table are kept again"} {
+	for _, line := range []string{"failed to persist table changes", "table changes are persisted again"} {
 		if n := strings.Count(text, line); n < 1 || n > 2 {
 			t.Errorf("%q is told %d times, want each time told once:\n%s", line, n, text)
 		}
@@ -322,7 +322,7 @@ func TestADirectoryThatIsNotUnderstood(t *testing.T) {
 	}{
 		"a journal of another version":  {journalFile, func() []byte { return header("fpstjrnl", 9, 1) }, []string{journalFile + ": journal version 9: this program reads versions 1 to 5"}},
 		"a snapshot of another version": {snapshotFile, func() []byte { return append(header("fpstsnap", 7, 2), make([]byte, 100)...) }, []string{snapshotFile + ": snapshot version 7: this program reads versions 1 to 5"}},
-		"garbage":                       {journalFile, func() []byte { return bytes.Repeat([]byte("garbage "), 100) }, []string{journalFile + ": offset 0: this is no journal", "routectl state check ", "routectl state repair "}},
+		"garbage":                       {journalFile, func() []byte { return bytes.Repeat([]byte("garbage "), 100) }, []string{journalFile + ": offset 0: this is not a journal", "routectl state check ", "routectl state repair "}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -401,7 +401,7 @@ func TestADamagedJournal(t *testing.T) {
 	if status != 1 || !strings.Contains(out, "problem: offset ") || !strings.Contains(out, " is damaged\n") {
 		t.Errorf("state check: exit status %d\n%s", status, out)
 	}
-	if out, status = stateCommand(t, routectlProgram, "repair", dir); status != 0 || !strings.Contains(out, "done: table.00000001.journal is cut at offset ") {
+	if out, status = stateCommand(t, routectlProgram, "repair", dir); status != 0 || !strings.Contains(out, "done: table.00000001.journal is truncated at offset ") {
 		t.Errorf("state repair: exit status %d\n%s", status, out)
 	}
 	r := startKept(t, dir)
@@ -424,12 +424,12 @@ func TestATornJournal(t *testing.T) {
 	if err := os.Truncate(journal, int64(len(b)-9)); err != nil {
 		t.Fatal(err)
 	}
-	if out, status := stateCommand(t, routectlProgram, "check", dir); status != 0 || !strings.Contains(out, "a torn end") {
+	if out, status := stateCommand(t, routectlProgram, "check", dir); status != 0 || !strings.Contains(out, "an incomplete write") {
 		t.Errorf("state check: exit status %d\n%s", status, out)
 	}
 	r := startKept(t, dir)
 	r.wantRows(t, rowNames(9)...)
-	if text := r.log.String(); !strings.Contains(text, "the torn end of a journal is cut off") || !strings.Contains(text, journal) {
+	if text := r.log.String(); !strings.Contains(text, "incomplete write truncated from the journal") || !strings.Contains(text, journal) {
 		t.Errorf("the log does not tell:\n%s", text)
 	}
 }

@@ -159,7 +159,7 @@ func (ep *endpoint) run() {
 		ep.down.Store(true)
 		ep.lastErr = public(err)
 		if ep.m.ctx.Err() == nil && err != nil {
-			ep.m.log.Warn("hop away", "hop", ep.text, "error", err)
+			ep.m.log.Warn("hop unreachable", "hop", ep.text, "error", err)
 		}
 		if isFinal(err) {
 			ep.refused(err)

@@ -41,10 +41,10 @@ var (
 	ErrNoSelector = errors.New("the peer does not apply the selector")
 
 	// ErrSettled: the delivery has its outcome already.
-	ErrSettled = errors.New("the delivery has its outcome already")
+	ErrSettled = errors.New("the delivery is already settled")
 
 	// ErrLost: the link that the delivery came by is gone, so that no outcome can be given. The sender may send it again.
-	ErrLost = errors.New("the link of the delivery is gone")
+	ErrLost = errors.New("the link of the delivery is closed")
 )
 
 // HopError says at which hop something went wrong. Hop has no credentials in it.

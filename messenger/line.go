@@ -292,7 +292,7 @@ func (ln *line) detached(err error) {
 	ln.dropped = ln.dropped[:0]
 	switch {
 	case ln.ep == nil:
-		ln.end(Outcome{State: Released, Err: causedBy(ErrClosed, errors.New("the receiver has gone"))})
+		ln.end(Outcome{State: Released, Err: causedBy(ErrClosed, errors.New("the receiver has detached"))})
 	case refused:
 		ln.giveUpAll(Outcome{State: Released, Err: public(err)})
 	case connected:

@@ -104,7 +104,7 @@ func listenAddress(address string) (hostPort string, secure bool, err error) {
 		return bad("an IPv6 address without brackets")
 	}
 	if host == "" {
-		return bad("the host is empty: 0.0.0.0 or [::] takes connections to any")
+		return bad("the host is empty: write 0.0.0.0 or [::] to listen on all addresses")
 	}
 	return net.JoinHostPort(host, port), secure, nil
 }
@@ -140,11 +140,11 @@ func (ln *Listener) Close(ctx context.Context) error {
 func (c *conn) attachSender(l *engine.Link) {
 	t := l.Remote().Target
 	if t == nil || t.Dynamic {
-		l.Refuse(&engine.LinkError{Condition: wire.CondNotImplemented, Text: "a target is wanted; dynamic ones are not offered"})
+		l.Refuse(&engine.LinkError{Condition: wire.CondNotImplemented, Text: "a target is required; dynamic targets are not supported"})
 		return
 	}
 	if c.by == nil {
-		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "links to send are taken by listeners"})
+		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "only listeners accept sending links"})
 		return
 	}
 	in := &inlink{c: c, prefetch: c.m.o.Prefetch, by: c.by, target: t.Address, l: l}

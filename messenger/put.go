@@ -99,7 +99,7 @@ func (m *Messenger) takeSlot(ctx context.Context) error {
 	case m.slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%d messages are on their way: %w", cap(m.slots), ctx.Err())
+		return fmt.Errorf("%d messages are in flight: %w", cap(m.slots), ctx.Err())
 	case <-m.ctx.Done():
 		return ErrClosed
 	}
@@ -144,7 +144,7 @@ func (m *Messenger) route(address string, property func(string) (string, bool), 
 		case routetable.EndProblem:
 			continue // counts as not there
 		case routetable.EndTooDeep:
-			w.text, w.err = c.Name, fmt.Errorf("%w: names lead too deep", ErrNoRoute)
+			w.text, w.err = c.Name, fmt.Errorf("%w: names are nested too deeply", ErrNoRoute)
 		case routetable.EndEmpty:
 			w.text, w.err = c.Name, ErrNoRoute
 		default:
@@ -239,7 +239,7 @@ func (m *Messenger) lineOf(w *way, e *encoded, address string) (*line, error) {
 		ln := m.links[hop.Name]
 		m.mu.Unlock()
 		if ln == nil {
-			return nil, fmt.Errorf("%w: the receiver has gone", ErrNoRoute)
+			return nil, fmt.Errorf("%w: the receiver has detached", ErrNoRoute)
 		}
 		return ln, nil
 	}

@@ -98,7 +98,7 @@ func (ln *line) noReplies(err error) {
 }
 
 // errNoReplies begins the error of a message whose "~" could not be filled in.
-var errNoReplies = errors.New("no address for replies")
+var errNoReplies = errors.New("no reply address")
 
 // maxDynamic is how many dynamic addresses one connection may have of us.
 const maxDynamic = 1000
@@ -147,7 +147,7 @@ func (m *Messenger) addLink(ln *line) {
 	m.links[name] = ln
 	m.mu.Unlock()
 	if _, err := m.routes.Add(ln.target, "link:"+name, routetable.WithOrigin("link:"+name)); err != nil {
-		m.log.Error("no row for a dynamic address", "address", ln.target, "error", err)
+		m.log.Error("failed to add the route of a dynamic address", "address", ln.target, "error", err)
 	}
 }
 
@@ -163,6 +163,6 @@ func (m *Messenger) dropLink(ln *line) {
 	delete(m.links, name)
 	m.mu.Unlock()
 	if _, err := m.routes.Withdraw("link:" + name); err != nil {
-		m.log.Error("row of a dynamic address", "address", ln.target, "error", err)
+		m.log.Error("failed to remove the route of a dynamic address", "address", ln.target, "error", err)
 	}
 }

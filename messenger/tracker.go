@@ -219,5 +219,5 @@ func outcomeOf(kind wire.StateKind, raw []byte) Outcome {
 			Annotations: fromMap(s.Annotations),
 		}
 	}
-	return Outcome{State: Modified, DeliveryFailed: true, Err: causedBy(ErrModified, errors.New("an outcome that is not known here"))}
+	return Outcome{State: Modified, DeliveryFailed: true, Err: causedBy(ErrModified, errors.New("unknown outcome"))}
 }

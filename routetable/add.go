@@ -27,7 +27,7 @@ func (e *edit) add(op *Op, place func(*Route)) error {
 	if old := e.find(r.Pattern, r.c.key, r.Origin); old != nil {
 		if c := differingColumn(old, r, named); c != "" {
 			return &ConflictError{
-				What:     fmt.Sprintf("%s --> %s is there with another %s", arrowField(old.Pattern), arrowField(MaskUserinfo(old.Address)), c),
+				What:     fmt.Sprintf("%s --> %s already exists with another %s", arrowField(old.Pattern), arrowField(MaskUserinfo(old.Address)), c),
 				Hint:     "use set to change its columns",
 				Revision: e.base.revision,
 			}
@@ -59,7 +59,7 @@ func (e *edit) joinGroup(r *Route, named ColumnSet) error {
 	if named&ColBalance != 0 && r.Balance != first.Balance || named&ColHashKey != 0 && hashKey(r) != hashKey(first) {
 		return &RefusedError{
 			What:  fmt.Sprintf("the group of %s has balance %s", arrowField(r.Pattern), balanceText(first)),
-			Where: "balance", Hint: "set it on the group's first row",
+			Where: "balance", Hint: "set it on the group's first route",
 		}
 	}
 	r.Balance, r.HashKey = first.Balance, first.HashKey

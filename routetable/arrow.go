@@ -42,7 +42,7 @@ func (f *File) parseArrow(text string) error {
 		switch word, isMatch := cutMatch(rest); {
 		case isMatch:
 			if begun {
-				return l.place().errorf("match stands before the rows")
+				return l.place().errorf("match must come before the routes")
 			}
 			if err := f.arrowMatch(l, word); err != nil {
 				return err
@@ -88,7 +88,7 @@ func (f *File) parseArrow(text string) error {
 // arrowMatch reads a match line, whose text after the colon is rest.
 func (f *File) arrowMatch(l *arrowLine, rest string) (err error) {
 	if f.HasMatch {
-		return l.place().errorf("match is there twice")
+		return l.place().errorf("match is given twice")
 	}
 	l.at = strings.LastIndex(l.text, rest)
 	at := l.place()
@@ -101,7 +101,7 @@ func (f *File) arrowMatch(l *arrowLine, rest string) (err error) {
 	}
 	f.HasMatch = true
 	if l.blank(); !l.end() {
-		return l.place().errorf("match stands alone on its line")
+		return l.place().errorf("match must be alone on its line")
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (f *File) checkHeading(line int) error {
 	if r.line != line || r.Address == NullAddress || strings.ContainsAny(r.Address, ":/.") {
 		return nil
 	}
-	return place{r.line, r.column}.errorf("found an underlined line with an arrow: put # before it if it is a title, or remove the dashes if it is a row")
+	return place{r.line, r.column}.errorf("found an underlined line with an arrow: put # before it if it is a title, or remove the dashes if it is a route")
 }
 
 // arrowValue reads the field of that name with next, and applies the rules for unquoted fields.

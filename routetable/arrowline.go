@@ -81,7 +81,7 @@ func (l *arrowLine) field(what string, equals bool) (string, error) {
 				return s, nil
 			}
 		}
-		return "", l.place().errorf("%s: the quoted string is not closed, or not one of Go", what)
+		return "", l.place().errorf("%s: the quoted string is not closed, or has an invalid escape", what)
 	}
 	n := 0
 	l.odd = false

@@ -86,7 +86,7 @@ func (w *commandWriter) op(op *Op) {
 	case VerbWithdraw:
 		w.word(op.Origin)
 	case VerbLoad:
-		fmt.Fprintf(w, " of %d rows", len(op.Routes)+len(op.records))
+		fmt.Fprintf(w, " of %d routes", len(op.Routes)+len(op.records))
 		if op.Mode == LoadMerge {
 			w.WriteString(" --merge")
 		}

@@ -218,7 +218,7 @@ func (f *File) csvRow(cells []string, h *csvHeader, line int) error {
 		}
 	}
 	if strings.HasPrefix(r.op.Route.Pattern, "#") {
-		f.pending = append(f.pending, "# is a part of the pattern, and does not make the row a comment")
+		f.pending = append(f.pending, "# is a part of the pattern, and does not make the route a comment")
 	}
 	return f.addRoute(r, place{line, 1})
 }

@@ -90,7 +90,7 @@ func (s *Snapshot) checkCycles(changed ChangeLists) error {
 					if len(ring) > MaxDepth {
 						ring = append(ring[:MaxDepth/2], append([]string{"…"}, ring[len(ring)-MaxDepth/2:]...)...)
 					}
-					refused := &RefusedError{What: "the names lead back: " + strings.Join(ring, " --> "), Where: "address"}
+					refused := &RefusedError{What: "the names form a loop: " + strings.Join(ring, " --> "), Where: "address"}
 					return &routeError{atLine(r, refused), r}
 				case 0:
 					state[name] = open

@@ -19,7 +19,7 @@ func CheckDeadLetter(name string) error {
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
 		return errors.New("the name has control characters, or is not UTF-8")
 	case strings.HasPrefix(name, "$"):
-		return errors.New("names that begin with $ are the router's own")
+		return errors.New("names that begin with $ are reserved")
 	case strings.Contains(name, "://"):
 		return errors.New("this is a URL, not a name: give a name such as DLQ, and add a route from it to the URL")
 	case name == NullAddress, strings.HasPrefix(name, "link:"):

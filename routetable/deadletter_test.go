@@ -7,7 +7,7 @@ import (
 
 func TestABadDeadLetterNameIsRefused(t *testing.T) {
 	for name, want := range map[string]string{
-		"amqp://broker/dlq": "not a name", "$management": "the router's own", "route:DLQ": "in front", "null": "not a name", "link:1": "not a name",
+		"amqp://broker/dlq": "not a name", "$management": "reserved", "route:DLQ": "in front", "null": "not a name", "link:1": "not a name",
 		"a\nb": "control", "\xff": "UTF-8", strings.Repeat("x", maxDeadLetter+1): "1 KiB",
 	} {
 		table := New()

@@ -22,7 +22,7 @@ func (e *edit) learnedHint(pattern, key, origin string) string {
 		return ""
 	}
 	if r := e.edge(pattern, key, false, false); r != nil {
-		return ": the row is learned, from " + r.Origin + ", and is reached with its origin"
+		return ": the route is learned, from " + r.Origin + ", so give its origin"
 	}
 	return ""
 }

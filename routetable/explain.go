@@ -212,9 +212,9 @@ func nowhere(candidates []Candidate, optional bool) string {
 		case leads:
 			text = routeText(c.Route) + " is optional"
 		case c.End == EndEmpty:
-			text = "no row matches the name " + short(arrowField(c.Name))
+			text = "no route matches the name " + short(arrowField(c.Name))
 		case c.End == EndTooDeep:
-			text = "the name leads back or too deep: " + short(arrowField(c.Name))
+			text = "the name forms a loop, or is nested too deeply: " + short(arrowField(c.Name))
 		case c.End == EndProblem:
 			text = routeText(c.Route) + ": " + short(c.Problem)
 		}
@@ -236,7 +236,7 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 	}
 	switch {
 	case winner == nil:
-		return "no row that counts was found"
+		return "no required route was found"
 	case r.isLastResort() && !winner.isLastResort():
 		return "it gives way to a route that can carry the traffic: " + first
 	case winner.Mode != ModeMessage && !r.Optional && r.Fallback == winner.Fallback:
@@ -245,9 +245,9 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 		}
 		return "a link route outranks it: " + first
 	case winner.c.pattern.Match(addr) && !r.c.pattern.Match(addr):
-		return "the address is no plain name, since a row of the topic was found: " + first
+		return "the address is not treated as a plain name, since a route of the topic was found: " + first
 	case r.Fallback && !winner.Fallback:
-		return "fallback: another row was found: " + first
+		return "fallback: another route was found: " + first
 	case r.Optional:
 		return "optional: the search ended before it, at " + first
 	}

@@ -13,7 +13,7 @@ func TestExplainSaysWhyARouteIsNotUsed(t *testing.T) {
 		{"a predicate", "A --> null ; when=\"Property(`k`, `v`)\"\nA --> amqp://a\n", "A",
 			[]string{"its when does not hold: Property(`k`, `v`)"}},
 		{"a fallback", "* --> amqp://u:secret@b ; fallback\nA --> amqp://u:secret@a\n", "A",
-			[]string{"fallback: another row was found: A --> amqp://***@a at position 2"}},
+			[]string{"fallback: another route was found: A --> amqp://***@a at position 2"}},
 		{"match first", "match: first\nA --> amqp://a\n* --> amqp://b\nA* --> amqp://c\n", "A",
 			[]string{"match first: another pattern comes first: A --> amqp://a at position 1", "match first: another pattern comes first: A --> amqp://a at position 1"}},
 		{"a tap behind the end of the search", "match: first\nA --> amqp://a\n* --> amqp://tap ; optional\n", "A",
@@ -84,9 +84,9 @@ func TestLintFindsRoutesThatLeadToOneHopTwice(t *testing.T) {
 		want        []string
 	}{
 		{"a capture and its text", "A --> amqp://h/$0\nA --> amqp://h/A\n",
-			[]string{"A --> amqp://h/A: leads to the same hop as A --> amqp://h/$0: it gets one copy, and one of the rows will do"}},
+			[]string{"A --> amqp://h/A: leads to the same hop as A --> amqp://h/$0: it gets one copy, so one of the routes is redundant"}},
 		{"two names of one capture", "* --> amqp://h/$0\n* --> amqp://h/$1\n",
-			[]string{"* --> amqp://h/$1: leads to the same hop as * --> amqp://h/$0: it gets one copy, and one of the rows will do"}},
+			[]string{"* --> amqp://h/$1: leads to the same hop as * --> amqp://h/$0: it gets one copy, so one of the routes is redundant"}},
 		{"different captures", "*/* --> amqp://h/$1\n*/* --> amqp://h/$2\n", nil},
 		{"rows of different patterns", "A --> amqp://h/A\n* --> amqp://h/$0\n", nil},
 		{"rows of different picks", "A --> amqp://h/A\nA --> amqp://h/$0 ; pick=any\n", nil},

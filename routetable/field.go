@@ -143,7 +143,7 @@ func checkOneAddress(text string) error {
 		case c == ' ':
 			return errors.New("found a space beside the host: remove it")
 		case c == '>' || c > unicode.MaxASCII && strings.ContainsRune(arrowSigns, c):
-			return fmt.Errorf("found %q in the host: a row is PATTERN --> ADDRESS, with one arrow", c)
+			return fmt.Errorf("found %q in the host: a route is PATTERN --> ADDRESS, with one arrow", c)
 		case c > unicode.MaxASCII && isDash(c):
 			return fmt.Errorf("found the dash %c (%U) in the host: write a hyphen (-)", c, c)
 		}
@@ -211,4 +211,4 @@ func (f *File) noteRoute() {
 func (f *File) Notices() []Warning { return f.notices }
 
 // ZeroWeight is the warning for a weight that is given as 0.
-const ZeroWeight = "weight 0 counts as 1 and does not stop traffic: delete the row to stop it"
+const ZeroWeight = "weight 0 counts as 1 and does not stop traffic: delete the route to stop it"

@@ -251,7 +251,7 @@ func (p place) errorf(format string, args ...any) error {
 // column sets a column of the route.
 func (r *fileRoute) column(name, value string, at place) error {
 	if c := findColumn(name); c != nil && r.op.Columns&c.set != 0 {
-		return at.errorf("%s is there twice", name)
+		return at.errorf("%s is listed twice", name)
 	}
 	if err := SetColumn(&r.op, name, value); err != nil {
 		return at.errorf("%s", err)
@@ -265,10 +265,10 @@ func (r *fileRoute) column(name, value string, at place) error {
 // addRoute appends a route that was read, begun at place at.
 func (f *File) addRoute(r *fileRoute, at place) error {
 	if !r.hasPattern {
-		return at.errorf("the row has no pattern")
+		return at.errorf("the route has no pattern")
 	}
 	if !r.hasAddress {
-		return at.errorf("the row has no address (a row that discards has the address null)")
+		return at.errorf("the route has no address (a route that discards has the address null)")
 	}
 	route := &r.op.Route
 	route.line, route.column = at.line, at.column

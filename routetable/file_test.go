@@ -19,18 +19,18 @@ func TestFileErrors(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, text, want string }{
 		{"yaml syntax", "match: all\nroutes:\n  - {pattern: a, address: h\n  - x", "t: line"},
-		{"yaml root", "- a\n- b", "line 1, column 3: a row is not a mapping"},
+		{"yaml root", "- a\n- b", "line 1, column 3: a route is not a mapping"},
 		{"yaml unknown key", "routes: []\nroute: []\n", `line 2, column 1: unknown key "route"`},
 		{"yaml unknown column", "routes:\n  - {pattern: a, address: h, wieght: 3}", `line 2, column 30: unknown key "wieght"`},
-		{"yaml twice", "routes:\n  - {pattern: a, pattern: h}", `line 2, column 18: the key "pattern" is there twice`},
-		{"yaml no address", "routes:\n  - {pattern: a}", "line 2, column 5: the row has no address"},
+		{"yaml twice", "routes:\n  - {pattern: a, pattern: h}", `line 2, column 18: the key "pattern" occurs twice`},
+		{"yaml no address", "routes:\n  - {pattern: a}", "line 2, column 5: the route has no address"},
 		{"yaml empty address", "routes:\n  - pattern: a\n    address:\n", "line 3, column 13: the address is missing"},
 		{"yaml port", "routes:\n  - {pattern: a, address: \"h:99999\"}", "line 2, column 27: address, column 3: the port is over 65535"},
 		{"yaml pick", "routes:\n  - {pattern: a, address: h, pick: some}", `line 2, column 36: pick: unknown pick "some"`},
 		{"yaml bool", "routes:\n  - {pattern: a, address: h, optional: yes}", "line 2, column 40: optional"},
 		{"yaml alias", "routes:\n  - {pattern: &a x, address: *a}", "anchors"},
 		{"yaml glob", "routes:\n  - {pattern: \"glob:{a\", address: h}", "line 2, column 15: pattern"},
-		{"yaml cycle", "routes:\n  - {pattern: a, address: \"route:b\"}\n  - {pattern: b, address: \"route:a\"}", "line 3, column 5: address: the names lead back"},
+		{"yaml cycle", "routes:\n  - {pattern: a, address: \"route:b\"}\n  - {pattern: b, address: \"route:a\"}", "line 3, column 5: address: the names form a loop"},
 		{"yaml two documents", "routes: []\n---\nroutes: []\n", "line 2, column 1: a table is one YAML document"},
 		{"yaml expect key", "expect:\n  - {address: a, hop: [h]}", `line 2, column 18: unknown key "hop"`},
 		{"yaml match", "match: some\nroutes: []", "line 1, column 8: match mode"},
@@ -41,13 +41,13 @@ func TestFileErrors(t *testing.T) {
 		{"arrow column", "A --> h ; wieght=3", `line 1, column 11: unknown column "wieght"`},
 		{"arrow value", "A --> h ; weight", "line 1, column 11: weight has no value"},
 		{"arrow number", "A --> h ; weight=x", `line 1, column 11: weight: "x" is not a number`},
-		{"arrow twice", "A --> h ; order=1 ; order=2", "line 1, column 21: order is there twice"},
+		{"arrow twice", "A --> h ; order=1 ; order=2", "line 1, column 21: order is listed twice"},
 		{"arrow quote", `A --> "h`, "line 1, column 7: the address: the quoted string is not closed"},
 		{"arrow inner quote", `A --> h"x"`, "line 1, column 8: the address: a quote inside"},
-		{"arrow match", "A --> h\nmatch: all", "line 2, column 1: match stands before the rows"},
-		{"arrow match twice", "match: all\nmatch: all\nA --> h", "line 2, column 1: match is there twice"},
+		{"arrow match", "A --> h\nmatch: all", "line 2, column 1: match must come before the routes"},
+		{"arrow match twice", "match: all\nmatch: all\nA --> h", "line 2, column 1: match is given twice"},
 		{"arrow rest", "A --> h h2", "line 1, column 9: expected ;"},
-		{"arrow row twice", "A --> h\nA --> amqp://H ; order=2", "line 2, column 1: A --> amqp://H is there twice, with another order"},
+		{"arrow row twice", "A --> h\nA --> amqp://H ; order=2", "line 2, column 1: A --> amqp://H is listed twice, with another order"},
 		{"arrow when", "A --> h ; when=\"Prop()\"", "line 1, column 11: when, column 1"},
 		{"arrow expect", "A --> h\nexpect: A --> h ; hop=x", "line 2, column 19: unknown column"},
 		{"garbage", "hello world", "line 1, column 7: expected -->"},
@@ -64,7 +64,7 @@ func TestFileErrors(t *testing.T) {
 		})
 	}
 	big := []byte("routes:\n" + strings.Repeat("  - {pattern: a, address: h}\n", MaxYAMLRows+1))
-	if _, err := ParseFile("t", big); err == nil || !strings.Contains(err.Error(), "at most 100000 rows") {
+	if _, err := ParseFile("t", big); err == nil || !strings.Contains(err.Error(), "at most 100000 routes") {
 		t.Errorf("got %v", err)
 	}
 	if _, err := ParseFile("t", append([]byte("routes: []\n"), make([]byte, MaxYAMLBytes)...)); err == nil || !strings.Contains(err.Error(), "16 MiB") {

@@ -197,7 +197,7 @@ func (t *Table) tryRequest(x *Request) (done bool) {
 }
 
 var (
-	errPanicked = errors.New("an edit before this one broke down, nothing was changed")
+	errPanicked = errors.New("an earlier edit failed with an internal error, nothing was changed")
 	errClosed   = errors.New("the table is closed")
 )
 

@@ -44,7 +44,7 @@ func TestHistoryIsBoundedInBytes(t *testing.T) {
 		}
 	}
 	_, err := table.Rollback(Author{}, 2)
-	refused(t, err, "the history reaches back to revision 3 only: what the changes behind 2 took away was too much to keep (64 MiB in all)")
+	refused(t, err, "the history reaches back to revision 3 only: the routes that changes after 2 removed exceed its size limit (64 MiB in all)")
 	ok(table.Rollback(Author{}, 3))
 
 	// One change that is over the bound alone.

@@ -64,7 +64,7 @@ func TestHistoryNamesItsCommands(t *testing.T) {
 		{[]Op{{Verb: VerbDeletePattern, Route: NewRoute("A", "")}}, "delete-pattern A"},
 		{[]Op{{Verb: VerbClear}}, "clear"},
 		{[]Op{{Verb: VerbWithdraw, Origin: "peer:B/"}}, "withdraw peer:B/"},
-		{[]Op{{Verb: VerbLoad, Routes: make([]Route, 3), Mode: LoadMerge, Origin: "file:x"}}, "load of 3 rows --merge --origin file:x"},
+		{[]Op{{Verb: VerbLoad, Routes: make([]Route, 3), Mode: LoadMerge, Origin: "file:x"}}, "load of 3 routes --merge --origin file:x"},
 		{[]Op{{Verb: VerbMatch, Match: MatchFirst}}, "match first"},
 		{[]Op{{Verb: VerbRollback, To: 17}}, "rollback 17"},
 		{[]Op{{Verb: VerbClear}, {Verb: VerbMatch}}, "apply of 2: clear …"},

@@ -136,9 +136,9 @@ func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 		say("a $ without a number is the whole address: write $0, or $$ for a dollar sign")
 	}
 	if t.dynamic && !r.DynamicHost && !s.dynamicHosts {
-		say("captured text supplies the whole host: a router takes the row only with dynamic-host")
+		say("captured text supplies the whole host: a router accepts the route only with dynamic-host")
 	} else if t.dynamic && r.DynamicHost {
-		say("an open host: whoever sends to this pattern says where the message goes")
+		say("an open host: any sender to this pattern chooses the host that the message goes to")
 	}
 	if t.literal {
 		dst = s.warnLiteral(dst, r)
@@ -188,7 +188,7 @@ func warnUnindexed(dst []Warning, r *Route) []Warning {
 	if !isUnindexed(r.c.pattern) {
 		return dst
 	}
-	return append(dst, warning(r, "the pattern is looked at for every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
+	return append(dst, warning(r, "the pattern is tested against every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
 }
 
 // warnManyUnindexed is warnUnindexed for new routes, if the table has many such patterns.
@@ -206,7 +206,7 @@ func (s *Snapshot) warnManyUnindexed(dst []Warning, routes []*Route) []Warning {
 func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 	value, h := r.c.template.of(r.Address), &r.c.hop
 	if problem := r.c.match[0].Problem; problem != "" {
-		dst = append(dst, warning(r, problem+": a router does not use the row"))
+		dst = append(dst, warning(r, problem+": the router ignores this route"))
 	}
 	if r.c.warning != "" {
 		dst = append(dst, warning(r, r.c.warning))
@@ -231,7 +231,7 @@ func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	for i := range k.groups {
 		if o := k.groups[i].first(); groupOf(o) == groupOf(r) {
 			if o.Balance != r.Balance || hashKey(o) != hashKey(r) {
-				dst = append(dst, warning(r, "the group's first row decides: its balance is "+balanceText(o)))
+				dst = append(dst, warning(r, "the group's first route decides: its balance is "+balanceText(o)))
 			}
 			break
 		}
@@ -259,7 +259,7 @@ func (s *Snapshot) warnDuplicates(dst []Warning, r *Route, k *patternRoutes) []W
 			if first := seen[m.Hop.Key]; first == nil {
 				seen[m.Hop.Key] = m.Route
 			} else if first.Address != m.Route.Address {
-				dst = append(dst, warning(m.Route, "leads to the same hop as "+routeText(first)+": it gets one copy, and one of the rows will do"))
+				dst = append(dst, warning(m.Route, "leads to the same hop as "+routeText(first)+": it gets one copy, so one of the routes is redundant"))
 			}
 		}
 	}
@@ -354,12 +354,12 @@ func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
 func (s *Snapshot) checkName(hop *Hop) string {
 	name := hop.LookupName()
 	if hop.Scheme == "route" && !s.hasRouteFor(name) {
-		return "no row matches the name " + arrowField(name)
+		return "no route matches the name " + arrowField(name)
 	}
 	any := func(string) (string, bool) { return "", false }
 	for _, c := range s.Resolve(nil, s.LookupInto(nil, name, any), nil, any) {
 		if c.End == EndTooDeep {
-			return "the name leads back or too deep: " + arrowField(c.Name)
+			return "the name forms a loop, or is nested too deeply: " + arrowField(c.Name)
 		}
 	}
 	return ""

@@ -203,7 +203,7 @@ func (l *loading) changed() (list []int32) {
 			continue
 		}
 		if _, address := l.routes.texts(i); !l.ours(now.origin()) {
-			l.e.warn = append(l.e.warn, warning(l.routes.at(i, &l.scratch[1]), "the row is there already, of "+now.origin()))
+			l.e.warn = append(l.e.warn, warning(l.routes.at(i, &l.scratch[1]), "the route already exists, with the origin "+now.origin()))
 		} else if address != now.address() || l.pos[i] != now.pos() || l.differs(i, now) {
 			list = append(list, int32(i))
 		}

@@ -80,7 +80,7 @@ func TestExplainAsJSON(t *testing.T) {
 		`{"pattern":"sensors/%/%","address":"amqp://$1.example:5672/t","captures":["eu","1"],"result":"amqp://eu.example:5672/t",` +
 		`"hop":"amqp://eu.example/t","pick":"all","group":1,"fallback":false,"optional":false,"used":true},` +
 		`{"pattern":"*","address":"h","captures":["sensors/eu/1"],"result":"h","hop":"amqp://h","pick":"all","group":2,"fallback":true,` +
-		`"optional":false,"used":false,"why":"fallback: another row was found: sensors/%/% --\u003e amqp://$1.example:5672/t at position 1"}],"hops":["amqp://eu.example/t"]}`
+		`"optional":false,"used":false,"why":"fallback: another route was found: sensors/%/% --\u003e amqp://$1.example:5672/t at position 1"}],"hops":["amqp://eu.example/t"]}`
 	if string(got) != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
@@ -197,21 +197,21 @@ func TestLint(t *testing.T) {
 		{"a lone dollar", "A* --> h/$x", "without a number"},
 		{"a whole host", "* --> amqp://$1", "only with dynamic-host"},
 		{"an open host", "* --> amqp://$1 ; dynamic-host", "open host"},
-		{"an unknown scheme", "A --> http://h", "no outlet"},
-		{"a listener", "A --> ~h", "listens"},
+		{"an unknown scheme", "A --> http://h", "unsupported scheme"},
+		{"a listener", "A --> ~h", "a listen address"},
 		{"a reserved scheme", "A --> web:5672", "amqp://web:5672"},
 		{"a bare word", "A --> B\nB --> h:1", "route:B"},
 		{"shadowed", "match: first\na* --> h1\nab --> h2", "never used"},
 		{"shadowed pattern", "match: first\na* --> h1\nab% --> h2", "never used"},
 		{"a shadowed fallback", "match: first\n* --> h1 ; fallback\nA --> h2 ; fallback", "A --> h2: never used: * comes first"},
 		{"a fallback that is covered", "* --> h1\nA --> h2 ; fallback", "never used"},
-		{"a loop by a wildcard", "* --> route:x", "leads back"},
-		{"a name that is not there", "A --> route:B", "no row matches the name B"},
+		{"a loop by a wildcard", "* --> route:x", "forms a loop"},
+		{"a name that is not there", "A --> route:B", "no route matches the name B"},
 		{"weight", "A --> h ; weight=3", "no effect"},
 		{"port 0", "A --> h:0", "port 0"},
 		{"percent", "A --> u%zz@h", "%25"},
-		{"bracket", "A --> [::1]5672", "not read"},
-		{"balance", "A --> h1 ; pick=any\nA --> h2 ; pick=any ; balance=hash", "first row decides"},
+		{"bracket", "A --> [::1]5672", "unexpected text"},
+		{"balance", "A --> h1 ; pick=any\nA --> h2 ; pick=any ; balance=hash", "first route decides"},
 	} {
 		w := tableOf(t, c.table).Snapshot().Lint()
 		if len(w) == 0 || !slices.ContainsFunc(w, func(w Warning) bool { return strings.Contains(w.String(), c.want) }) {
@@ -330,7 +330,7 @@ func BenchmarkLoad(b *testing.B) {
 }
 
 func TestManyLoosePatternsAreWarnedAbout(t *testing.T) {
-	const loose = "is looked at for every address"
+	const loose = "is tested against every address"
 	count := func(w []Warning) int {
 		n := 0
 		for _, w := range w {

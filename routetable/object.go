@@ -37,7 +37,7 @@ func (e *edit) object(op *Op) error {
 		e.note("there is no %s", op.Object)
 		return nil
 	case e.s.objects[op.Object] == op.Text:
-		e.note("%s is so already", op.Object)
+		e.note("%s is unchanged", op.Object)
 		return nil
 	}
 	e.setObject(op.Object, op.Text)

@@ -17,7 +17,7 @@ func TestObjects(t *testing.T) {
 	if err != nil || c.Revision != 1 || len(c.Objects) != 2 || c.Objects[1] != (ObjectChange{"two", "", "2"}) || len(c.Added) != 1 {
 		t.Fatalf("got %+v, %v", c, err)
 	}
-	if c, err = table.Apply(put("one", "1")); err != nil || c.Changed() || c.Note != "one is so already" {
+	if c, err = table.Apply(put("one", "1")); err != nil || c.Changed() || c.Note != "one is unchanged" {
 		t.Errorf("again: got %+v, %v", c, err)
 	}
 	if c, err = table.Apply(put("three", "")); err != nil || c.Changed() || c.Note != "there is no three" {

@@ -140,7 +140,7 @@ func (c Change) Changed() bool {
 }
 
 // ErrNotFound says that the route that was to be set, or the anchor of an insert, is not there: list the table.
-var ErrNotFound = errors.New("no such row")
+var ErrNotFound = errors.New("no such route")
 
 // RefusedError reports an edit that asks for something no table may hold. The table is unchanged.
 // Its fields are the strings What (the fault), Where (the field, or the line and column) and Hint

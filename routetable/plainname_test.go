@@ -68,7 +68,7 @@ func TestExplainShowsBothReadingsOfATopicURL(t *testing.T) {
 	if x := table.Snapshot().Explain("topic://sport", "", nil); len(x.Matches) != 1 || !x.Matches[0].Used || len(x.Near) != 0 {
 		t.Errorf("without a route of the topic: got %+v, want the wildcard used", x)
 	}
-	if x := table.Snapshot().Explain("topic://news", "", nil); len(x.Matches) != 2 || !strings.Contains(x.Matches[0].Why, "no plain name") {
+	if x := table.Snapshot().Explain("topic://news", "", nil); len(x.Matches) != 2 || !strings.Contains(x.Matches[0].Why, "not treated as a plain name") {
 		t.Errorf("with a route of the topic: got %+v, want the wildcard unused", x)
 	}
 }

@@ -20,10 +20,10 @@ func (e *edit) set(op *Op) error {
 		return &RefusedError{What: "no column is named", Hint: "the columns are " + strings.Join(ColumnNames(), ", ")}
 	}
 	if !Configured(old.Origin) && named&^(ColOrder|ColWeight) != 0 {
-		return &RefusedError{What: "only order and weight of a learned row can be set", Where: "row of " + old.Origin}
+		return &RefusedError{What: "only order and weight of a learned route can be set", Where: "route of " + old.Origin}
 	}
 	if differingColumn(old, &op.Route, named) == "" {
-		e.note("already so")
+		e.note("no change needed")
 		return nil
 	}
 	r := *old
@@ -67,7 +67,7 @@ func (e *edit) replace(op *Op) error {
 	}
 	if equal := e.find(r.Pattern, r.c.key, first.Origin); equal != nil && equal.ID != first.ID {
 		e.drop(equal)
-		e.note("the equal row further on is removed")
+		e.note("a later duplicate of the route is removed")
 	}
 	if r.c.key == first.c.key {
 		// The address is kept as it was written.
@@ -104,7 +104,7 @@ func (c *compiled) withAddress(o *compiled, r *Route) *compiled {
 func (e *edit) replaceAll(op *Op) error {
 	old := e.routesOf(op.Route.Pattern, true)
 	if len(op.Addresses) == 0 {
-		return &RefusedError{What: "no address is given", Hint: "delete-pattern removes the rows of a pattern"}
+		return &RefusedError{What: "no address is given", Hint: "delete-pattern removes the routes of a pattern"}
 	}
 	if len(old) == 0 {
 		for _, a := range op.Addresses {
@@ -153,7 +153,7 @@ func (e *edit) replaceAll(op *Op) error {
 			same = same && r.ID == old[i].ID && sameColumns(old[i], r)
 		}
 		if same {
-			e.note("already so")
+			e.note("no change needed")
 			return nil
 		}
 	}

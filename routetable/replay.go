@@ -16,7 +16,7 @@ import (
 
 var (
 	errNoState  = fmt.Errorf("the table has no state directory: %w", os.ErrNotExist)
-	errSnapshot = errors.New("the snapshot is not one of a table, although its checksum is right")
+	errSnapshot = errors.New("the snapshot is not a valid table, although its checksum is right")
 	errChange   = errors.New("an entry is not a change of a table, although its checksum is right")
 )
 

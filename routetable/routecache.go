@@ -147,7 +147,7 @@ func (w *decodedRoute) finish(key uint64, ok bool) *Route {
 	}
 	if err := c.compile(r, &w.pattern); err != nil || !ok {
 		// The record is damaged although its checksum was valid. The route stays, and leads nowhere.
-		c.match[0], c.template, c.when = Match{Result: r.Address, Problem: "the row's record is damaged"}, &literalTemplate, nil
+		c.match[0], c.template, c.when = Match{Result: r.Address, Problem: "the route's record is damaged"}, &literalTemplate, nil
 	}
 	r.c = c
 	r.key = key

@@ -34,7 +34,7 @@ type state struct {
 type StateError struct{ Err error }
 
 func (e *StateError) Error() string {
-	return fmt.Sprintf("the change could not be kept, and nothing was changed: %v", e.Err)
+	return fmt.Sprintf("the change could not be persisted, and nothing was changed: %v", e.Err)
 }
 
 // Unwrap is the error of the file system.
@@ -300,7 +300,7 @@ func (t *Table) snapshotDone(size int64, err error) {
 	}
 	t.mu.Unlock()
 	if err != nil {
-		t.state.log.Error("a snapshot of the table could not be written; the journal goes on", "error", err)
+		t.state.log.Error("failed to write a snapshot of the table; the journal keeps growing", "error", err)
 	}
 }
 
@@ -309,10 +309,10 @@ func (s *state) logWriteResult(err error) {
 	switch {
 	case err == nil && s.refused != "":
 		s.refused = ""
-		s.log.Info("changes of the table are kept again")
+		s.log.Info("table changes are persisted again")
 	case err != nil && s.refused != err.Error():
 		s.refused = err.Error()
-		s.log.Error("changes of the table cannot be kept: they are refused until they can", "error", err)
+		s.log.Error("failed to persist table changes: edits are refused until writes succeed", "error", err)
 	}
 }
 
@@ -325,7 +325,7 @@ func (t *Table) replaceJournal() error {
 	if err := st.restart(s, ids, nextPos, entries); err != nil {
 		return err
 	}
-	st.log.Info("the table is kept in a new journal")
+	st.log.Info("table persisted in a new journal")
 	return nil
 }
 

@@ -87,11 +87,11 @@ func TestVerbs(t *testing.T) {
 		{"insert beside an address", func(t *testing.T, table *Table) (Change, error) {
 			return table.Apply(Op{Verb: VerbInsert, Route: NewRoute("X", "h9"), Anchor: "B", AnchorAddress: "amqp://h4"})
 		}, "", "", []string{"A --> h1", "B --> h2", "A --> h3", "B --> h4", "X --> h9"}},
-		{"insert beside nothing", func(t *testing.T, table *Table) (Change, error) { return table.InsertAfter("C", "X", "h9") }, "", "no such row", nil},
+		{"insert beside nothing", func(t *testing.T, table *Table) (Change, error) { return table.InsertAfter("C", "X", "h9") }, "", "no such route", nil},
 		{"replace", func(t *testing.T, table *Table) (Change, error) { return table.Replace("B", "h9", WithPick(PickAny)) }, "", "",
 			[]string{"A --> h1", "B --> h9 ; pick=any", "A --> h3", "B --> h4"}},
 		{"replace meets an equal row", func(t *testing.T, table *Table) (Change, error) { return table.Replace("B", "h4") },
-			"the equal row further on is removed", "", []string{"A --> h1", "B --> h4", "A --> h3"}},
+			"a later duplicate of the route is removed", "", []string{"A --> h1", "B --> h4", "A --> h3"}},
 		{"replace by itself", func(t *testing.T, table *Table) (Change, error) { return table.Replace("B", "amqp://h2") }, "already there", "",
 			[]string{"A --> h1", "B --> h2", "A --> h3", "B --> h4"}},
 		{"replace adds", func(t *testing.T, table *Table) (Change, error) { return table.Replace("C", "h9") }, "", "",
@@ -102,7 +102,7 @@ func TestVerbs(t *testing.T) {
 			return table.ReplaceAll("A", []string{"h3", "h9", "h1", "h8"})
 		}, "", "", []string{"A --> h3", "A --> h9", "A --> h1", "A --> h8", "B --> h2", "B --> h4"}},
 		{"replace-all by what is there", func(t *testing.T, table *Table) (Change, error) { return table.ReplaceAll("A", []string{"h1", "h3"}) },
-			"already so", "", []string{"A --> h1", "B --> h2", "A --> h3", "B --> h4"}},
+			"no change needed", "", []string{"A --> h1", "B --> h2", "A --> h3", "B --> h4"}},
 		{"delete", func(t *testing.T, table *Table) (Change, error) { return table.Delete("A", "amqp://h3:5672") }, "", "",
 			[]string{"A --> h1", "B --> h2", "B --> h4"}},
 		{"delete nothing", func(t *testing.T, table *Table) (Change, error) { return table.Delete("A", "h9") }, "nothing to delete", "",
@@ -113,10 +113,10 @@ func TestVerbs(t *testing.T) {
 		{"set", func(t *testing.T, table *Table) (Change, error) {
 			return table.Set("A", "h3", WithOrder(-1), WithTimeout(time.Second), WithRetry(0), WithNote("n"))
 		}, "", "", []string{"A --> h3 ; order=-1 ; timeout=1s ; retry=0 ; note=n", "A --> h1", "B --> h2", "B --> h4"}},
-		{"set what is so", func(t *testing.T, table *Table) (Change, error) { return table.Set("A", "h3", WithPick(PickAll)) }, "already so", "",
+		{"set what is so", func(t *testing.T, table *Table) (Change, error) { return table.Set("A", "h3", WithPick(PickAll)) }, "no change needed", "",
 			[]string{"A --> h1", "B --> h2", "A --> h3", "B --> h4"}},
 		{"set nothing", func(t *testing.T, table *Table) (Change, error) { return table.Set("A", "h3") }, "", "no column is named", nil},
-		{"set what is not there", func(t *testing.T, table *Table) (Change, error) { return table.Set("A", "h9", WithOrder(1)) }, "", "no such row", nil},
+		{"set what is not there", func(t *testing.T, table *Table) (Change, error) { return table.Set("A", "h9", WithOrder(1)) }, "", "no such route", nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			do, table := must(t), New()
@@ -252,8 +252,8 @@ func TestRefusals(t *testing.T) {
 		{"empty address", Op{Route: NewRoute("x", "")}, "empty"},
 		{"glob", Op{Route: NewRoute("glob:{a", "h")}, "pattern"},
 		{"predicate", Op{Route: Route{Pattern: "x", Address: "h", When: "Hedder(`a`, `b`)"}}, "when, column 1"},
-		{"cycle", Op{Route: NewRoute("c", "route:a")}, "lead back: c --> a --> b --> c"},
-		{"cycle of one", Op{Route: NewRoute("topic:x", "topic:x")}, "lead back"},
+		{"cycle", Op{Route: NewRoute("c", "route:a")}, "form a loop: c --> a --> b --> c"},
+		{"cycle of one", Op{Route: NewRoute("topic:x", "topic:x")}, "form a loop"},
 		{"pick", Op{Route: Route{Pattern: "x", Address: "h", Pick: 9}}, "pick"},
 		{"long pattern", Op{Route: NewRoute(strings.Repeat("x", MaxTextBytes+1), "h")}, "64 KiB"},
 		{"verb", Op{Verb: 99}, "unknown verb"},
@@ -447,7 +447,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 		}
 		last = r
 		if ids[r.ID] || r.ID == 0 || slots[uint32(r.ID)] {
-			t.Errorf("id %x or its slot is there twice", r.ID)
+			t.Errorf("id %x or its slot is listed twice", r.ID)
 		}
 		ids[r.ID], slots[uint32(r.ID)] = true, true
 		if o := s.Row(r.ID); o == nil || o.Pattern != r.Pattern || o.c.key != r.c.key {
@@ -487,7 +487,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	}
 	for text, routes := range byPattern {
 		if got, _ := s.RowsOf(text, len(routes)); !slices.EqualFunc(got, routes, func(a, b *Route) bool { return a.ID == b.ID }) {
-			t.Errorf("the rows of %q are not found", text)
+			t.Errorf("the routes of %q are not found", text)
 		}
 		for _, r := range routes {
 			if got := s.find(text, r.c.key, r.Origin); got == nil || got.Pattern != text || got.c.key != r.c.key || got.Origin != r.Origin && !(Configured(got.Origin) && Configured(r.Origin)) {

@@ -89,7 +89,7 @@ func (f *File) yamlRoot(root *yaml.Node, pieces yamlPieces) error {
 		switch key {
 		case "match":
 			if f.HasMatch {
-				return placeOf(k).errorf("match is there twice")
+				return placeOf(k).errorf("match is given twice")
 			}
 			text, err := scalar(v, "match")
 			if err != nil {
@@ -127,9 +127,9 @@ func (f *File) yamlRoute(n *yaml.Node) error {
 		return nil // A store leaves these out too: the router makes them.
 	}
 	if n.Kind == yaml.ScalarNode {
-		return placeOf(n).errorf("a row is not a mapping: %s", tableForms)
+		return placeOf(n).errorf("a route is not a mapping: %s", tableForms)
 	}
-	err := eachKey(n, "a row", func(key string, k, v *yaml.Node) error {
+	err := eachKey(n, "a route", func(key string, k, v *yaml.Node) error {
 		if n.Style&yaml.FlowStyle == 0 {
 			before = append(before, commentLines(k.HeadComment)...)
 			if v.LineComment != "" {
@@ -162,7 +162,7 @@ func (f *File) yamlRoute(n *yaml.Node) error {
 			return nil
 		case "address":
 			if missing {
-				return placeOf(v).errorf("the address is missing (write null for a row that discards)")
+				return placeOf(v).errorf("the address is missing (write null for a route that discards)")
 			}
 			if v.Tag == "!!null" {
 				text = NullAddress
@@ -171,7 +171,7 @@ func (f *File) yamlRoute(n *yaml.Node) error {
 			return nil
 		}
 		if findColumn(key) == nil {
-			return placeOf(k).errorf("unknown key %q, the keys of a row are pattern, address, %s", key, strings.Join(ColumnNames(), ", "))
+			return placeOf(k).errorf("unknown key %q, the keys of a route are pattern, address, %s", key, strings.Join(ColumnNames(), ", "))
 		}
 		if text == "" && isFlag(key) {
 			return placeOf(v).errorf("%s: write true or false", key)
@@ -302,7 +302,7 @@ func eachKey(n *yaml.Node, what string, do func(key string, k, v *yaml.Node) err
 			return err
 		}
 		if seen[key] {
-			return placeOf(n.Content[i]).errorf("the key %q is there twice", key)
+			return placeOf(n.Content[i]).errorf("the key %q occurs twice", key)
 		}
 		seen[key] = true
 		if err := do(key, n.Content[i], n.Content[i+1]); err != nil {
@@ -333,7 +333,7 @@ func eachItem(n *yaml.Node, what string, limit int, over string, do func(*yaml.N
 // scalar is the text of a scalar as written; !!binary is decoded.
 func scalar(n *yaml.Node, what string) (string, error) {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" {
-		return "", placeOf(n).errorf("%s: anchors and aliases are not read", what)
+		return "", placeOf(n).errorf("%s: anchors and aliases are not supported", what)
 	}
 	if n.Kind != yaml.ScalarNode {
 		return "", placeOf(n).errorf("%s is not text", what)
@@ -348,7 +348,7 @@ func scalar(n *yaml.Node, what string) (string, error) {
 	case "!!str", "!!int", "!!float", "!!bool", "!!null", "!!timestamp", "!!merge", "!", "":
 		return n.Value, nil
 	}
-	return "", placeOf(n).errorf("%s: the tag %s is not read", what, n.Tag)
+	return "", placeOf(n).errorf("%s: the tag %s is not supported", what, n.Tag)
 }
 
 var yamlLine = regexp.MustCompile(`(?s)^yaml: (?:line (\d+): )?(.*)$`)

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-const tooManyRoutes = "at most 100000 rows in YAML (use the arrow form)"
+const tooManyRoutes = "at most 100000 routes in YAML (use the arrow form)"
 
 // Bounds of all collections together, which nesting cannot evade. A table of the largest size has
 // fewer: an item is a route, an expectation or a hop, and a key with its value takes 8 bytes or more.

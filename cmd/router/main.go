@@ -111,7 +111,7 @@ func noArguments(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%q is no flag: a table is given as --table FILE, a configuration as --config FILE; %s --help lists the flags", args[0], cmd.Name())
+	return fmt.Errorf("unexpected argument %q: a table is given as --table FILE, a configuration as --config FILE; %s --help lists the flags", args[0], cmd.Name())
 }
 
 // badFlag says where to look.
@@ -262,7 +262,7 @@ func untilEnd(signals <-chan os.Signal, a *app.App, log *slog.Logger) {
 			s = syscall.SIGTERM
 		}
 		if s != syscall.SIGHUP {
-			log.Info("the end has begun: what is in flight may settle", "signal", s.String(), "grace", a.Grace())
+			log.Info("shutting down: waiting for messages in flight", "signal", s.String(), "grace", a.Grace())
 			return
 		}
 		manager.reloading()

@@ -51,7 +51,7 @@ func TestArgumentsAreRefused(t *testing.T) {
 	if err := noArguments(nil, nil); err != nil {
 		t.Error(err)
 	}
-	const want = `"tables/router.yaml" is no flag: a table is given as --table FILE, a configuration as --config FILE; router --help lists the flags`
+	const want = `unexpected argument "tables/router.yaml": a table is given as --table FILE, a configuration as --config FILE; router --help lists the flags`
 	if err := noArguments(&cobra.Command{Use: "router"}, []string{"tables/router.yaml"}); err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}

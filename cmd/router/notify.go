@@ -24,6 +24,6 @@ func (s supervisor) stopping() {
 
 func (s supervisor) notify(state string) {
 	if _, err := daemon.SdNotify(false, state+"\n"); err != nil {
-		s.log.Warn("the service manager at NOTIFY_SOCKET cannot be notified", "error", err)
+		s.log.Warn("failed to notify the service manager at NOTIFY_SOCKET", "error", err)
 	}
 }

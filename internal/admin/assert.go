@@ -96,7 +96,7 @@ func (c Setup) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 
 func learned(operation, origin string) error {
 	if origin == "" || !routetable.Learned(strings.TrimSuffix(origin, "/")) {
-		return refuse(StatusBadRequest, "%s: origin %q is not one of learned rows", operation, origin)
+		return refuse(StatusBadRequest, "%s: %q is not an origin of learned routes", operation, origin)
 	}
 	return nil
 }

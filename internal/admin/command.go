@@ -282,7 +282,7 @@ func (c Subscribe) plan(*routetable.Snapshot) ([]routetable.Op, error) { return 
 
 func (c Subscribe) op() (routetable.Op, error) {
 	if !routetable.Learned(c.Origin) {
-		return routetable.Op{}, refuse(StatusBadRequest, "SUBSCRIBE: origin %q is not one of learned rows", c.Origin)
+		return routetable.Op{}, refuse(StatusBadRequest, "SUBSCRIBE: %q is not an origin of learned routes", c.Origin)
 	}
 	r := routetable.NewRoute(c.Pattern, c.Address)
 	r.Origin, r.Pick, r.Order, r.Optional = c.Origin, c.Pick, c.Order, c.Optional
@@ -292,7 +292,7 @@ func (c Subscribe) op() (routetable.Op, error) {
 
 func (c Unsubscribe) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 	if !routetable.Learned(c.Origin) {
-		return nil, refuse(StatusBadRequest, "UNSUBSCRIBE: origin %q is not one of learned rows", c.Origin)
+		return nil, refuse(StatusBadRequest, "UNSUBSCRIBE: %q is not an origin of learned routes", c.Origin)
 	}
 	return []routetable.Op{{Verb: routetable.VerbDelete, Route: routetable.NewRoute(c.Pattern, c.Address), Origin: c.Origin}}, nil
 }

@@ -48,7 +48,7 @@ func (c *Core) hold(a args) (*heldSnapshot, error) {
 		}
 	}
 	if current.Generation() != token {
-		return nil, refuse(StatusNotFound, "snapshot: %d is no longer held (it is for %v): begin again without it", token, maxHeldIdle)
+		return nil, refuse(StatusNotFound, "snapshot: %d has expired (it lasts %v): start again without it", token, maxHeldIdle)
 	}
 	if len(c.held) >= maxHeld {
 		oldest := 0

@@ -33,7 +33,7 @@ func (c *Core) handleHistory(_ Caller, a args) (answer, error) {
 	case !given:
 		limit = defaultHistory
 	case limit == 0 || limit > maxHistory:
-		return answer{}, refuse(StatusBadRequest, "limit: %d: a number from 1 to %d; older ones by before", limit, maxHistory)
+		return answer{}, refuse(StatusBadRequest, "limit: %d: give a number from 1 to %d, and use before for older changes", limit, maxHistory)
 	}
 	list := []any{}
 	answered := answer{status: StatusOK}.with("revision", c.table.Revision())
@@ -75,7 +75,7 @@ func (c *Core) handleRollback(caller Caller, a args) (answer, error) {
 		return answer{}, err
 	}
 	if !given {
-		return answer{}, refuse(StatusBadRequest, "revision: missing: HISTORY lists them")
+		return answer{}, refuse(StatusBadRequest, "revision is missing: give a revision that the history lists")
 	}
 	var ifRevision *uint64
 	if n, given, err := a.count("ifRevision"); err != nil {
@@ -124,7 +124,7 @@ func (c *Core) handleDiff(caller Caller, a args) (answer, error) {
 		return answer{}, err
 	}
 	if offset > uint64(len(h.d.Rows)) {
-		return answer{}, refuse(StatusBadRequest, "offset: %d is behind the last of %d rows", offset, len(h.d.Rows))
+		return answer{}, refuse(StatusBadRequest, "offset: %d is past the last of %d routes", offset, len(h.d.Rows))
 	}
 	rows := []any{}
 	room := maxPageBytes
@@ -272,7 +272,7 @@ func (c *Core) findDiff(caller Caller, token string) (*heldDiff, error) {
 			return h, nil
 		}
 	}
-	return nil, refuse(StatusNotFound, "diff: %q is no longer held (it is for %v): begin again without it", token, maxHeldIdle)
+	return nil, refuse(StatusNotFound, "diff: %q has expired (it lasts %v): start again without it", token, maxHeldIdle)
 }
 
 // keepDiff holds a difference for its next page, in the place of the one that was touched least lately where there are many.

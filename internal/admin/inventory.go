@@ -38,7 +38,7 @@ type connections struct {
 
 func (c connections) Delete(identity string) error {
 	if !c.end(strings.TrimPrefix(identity, "connection/")) {
-		return fmt.Errorf("connection %s: %w", identity, refuse(StatusNotFound, "it is gone"))
+		return fmt.Errorf("connection %s: %w", identity, refuse(StatusNotFound, "it is already closed"))
 	}
 	return nil
 }

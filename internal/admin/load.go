@@ -142,7 +142,7 @@ func (l *loads) begin(now time.Time, caller Caller, mode, source string, ifRev *
 		l.spare(now)
 	}
 	if len(l.m) >= maxLoads {
-		return "", refuse(StatusTooLarge, "LOAD-BEGIN: %d loads are under way, no more are taken: try again later", len(l.m))
+		return "", refuse(StatusTooLarge, "LOAD-BEGIN: too many loads in progress (%d): try again later", len(l.m))
 	}
 	var b [16]byte
 	rand.Read(b[:])
@@ -158,7 +158,7 @@ func (l *loads) find(now time.Time, user, id string) (*load, error) {
 	l.expire(now)
 	x := l.m[id]
 	if x == nil || x.user != user {
-		return nil, refuse(StatusNotFound, "session: no load %q under way: it ended, or was idle for %v; begin again", id, maxLoadIdle)
+		return nil, refuse(StatusNotFound, "session: no load %q is in progress: it ended, or was idle for %v; start again", id, maxLoadIdle)
 	}
 	return x, nil
 }

@@ -10,7 +10,7 @@ func checkUnmasked(pattern string, addresses ...string) error {
 	for _, address := range addresses {
 		if routetable.IsMasked(address) {
 			return refuse(StatusBadRequest, "the address %.200q of the pattern %.200q has *** in place of its login: "+
-				"write the real user and password, or list or export the routes with the role operator", address, pattern)
+				"write the real user and password, or list or export the routes as an operator without an edit list", address, pattern)
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ func decodeRequest(message []byte) (request, error) {
 		}
 	}
 	if err != nil {
-		return q, refuse(StatusBadRequest, "the request is no AMQP message: %v", err)
+		return q, refuse(StatusBadRequest, "the request is not an AMQP message: %v", err)
 	}
 	q.properties = args{}
 	for _, kv := range m.ApplicationProperties {

@@ -173,7 +173,7 @@ func (a args) row(anyOrigin bool) (routetable.Op, error) {
 	if origin, err := a.text("origin"); err != nil {
 		return op, err
 	} else if origin != "" && origin != routetable.OriginOperator && !anyOrigin {
-		return op, refuse(StatusBadRequest, "origin: rows made here are the operator's; %q is written by what asserts it", origin)
+		return op, refuse(StatusBadRequest, "origin: routes that are added here have the origin operator; only the router sets %q", origin)
 	}
 	if a.has("name") {
 		if op.Route.Name, err = a.text("name"); err != nil {
@@ -238,7 +238,7 @@ func (a args) insert() (Command, error) {
 	}
 	c := Insert{Route: op.Route, Columns: op.Columns}
 	if a.has("before") == a.has("after") {
-		return nil, refuse(StatusBadRequest, "before, after: give one of them, the pattern of a row")
+		return nil, refuse(StatusBadRequest, "before, after: give one of them, the pattern of a route")
 	}
 	side := "after"
 	if c.Before = a.has("before"); c.Before {
@@ -257,7 +257,7 @@ func (a args) set() (Command, error) {
 		return nil, err
 	}
 	if op.Columns == 0 {
-		return nil, refuse(StatusBadRequest, "no column given: name what changes")
+		return nil, refuse(StatusBadRequest, "no column given: name the columns to change")
 	}
 	origin, err := a.text("origin")
 	return Set{Route: op.Route, Columns: op.Columns, Origin: origin}, err
@@ -284,7 +284,7 @@ func (a args) replaceAll() (Command, error) {
 		c.Addresses = append(c.Addresses, address)
 	}
 	if len(c.Addresses) == 0 {
-		return nil, refuse(StatusBadRequest, "addresses: empty: use DELETE-PATTERN to take all rows away")
+		return nil, refuse(StatusBadRequest, "addresses: empty: use DELETE-PATTERN to delete all routes of a pattern")
 	}
 	return c, nil
 }

@@ -64,7 +64,7 @@ func TestQueryOfSomeRows(t *testing.T) {
 		}
 	}
 	if _, err := routesAsked(table.Snapshot(), args{"origin": []any{}}); err == nil {
-		t.Error("a list is taken for an origin")
+		t.Error("a list taken for an origin")
 	}
 }
 

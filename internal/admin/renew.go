@@ -34,13 +34,13 @@ func (c Renew) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	}
 	for _, origin := range c.Withdraw {
 		if !routetable.Learned(strings.TrimSuffix(origin, "/")) {
-			return nil, refuse(StatusBadRequest, "RENEW: origin %q is not one of learned rows", origin)
+			return nil, refuse(StatusBadRequest, "RENEW: %q is not an origin of learned routes", origin)
 		}
 		ops = append(ops, routetable.Op{Verb: routetable.VerbWithdraw, Origin: origin})
 	}
 	for _, r := range c.Rows {
 		if !routetable.Learned(r.Origin) {
-			return nil, refuse(StatusBadRequest, "RENEW: origin %q is not one of learned rows", r.Origin)
+			return nil, refuse(StatusBadRequest, "RENEW: %q is not an origin of learned routes", r.Origin)
 		}
 		ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: r, Columns: routetable.ColPick | routetable.ColOrder})
 	}

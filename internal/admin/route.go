@@ -218,7 +218,7 @@ func (k routeKind) create(caller Caller, name string, attributes args) (answer, 
 	}
 	if name != "" {
 		if r, err := k.find(k.c.table.Snapshot(), name, ""); err == nil && (r.Pattern != op.Route.Pattern || r.Address != op.Route.Address) {
-			return a, refuse(StatusConflict, "name %q is that of %s", name, rowIdentity(r))
+			return a, refuse(StatusConflict, "name %q is already used by %s", name, rowIdentity(r))
 		}
 		op.Route.Name = name
 		op.Columns |= routetable.ColName
@@ -335,7 +335,7 @@ func (a args) settable(current func(name string) any) error {
 		}
 		was, _ := scalarText(current(name))
 		if got, ok := scalarText(a[name]); !ok || got != was {
-			return refuse(StatusBadRequest, "%s: cannot be changed: delete the row and create another", name)
+			return refuse(StatusBadRequest, "%s: cannot be changed: delete the route and create another", name)
 		}
 	}
 	return nil

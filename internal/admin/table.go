@@ -287,7 +287,7 @@ func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 		return answer{}, err
 	}
 	if offset > uint64(len(text)) {
-		return answer{}, refuse(StatusBadRequest, "offset: %d is behind the end of the table's text (%d bytes)", offset, len(text))
+		return answer{}, refuse(StatusBadRequest, "offset: %d is past the end of the table's text (%d bytes)", offset, len(text))
 	}
 	body := map[string]any{"snapshot": h.token(), "offset": offset, "revision": h.s.Revision(), "size": uint64(len(text))}
 	page := text[offset:]
@@ -310,7 +310,7 @@ const maxLintRows = 2_000_000
 func (c *Core) handleLint(caller Caller, _ args) (answer, error) {
 	s := c.table.Snapshot()
 	if s.Len() > maxLintRows {
-		return answer{}, refuse(StatusTooLarge, "LINT: the table has %d rows, and %d are looked at here: use routectl store FILE, then routectl lint FILE", s.Len(), maxLintRows)
+		return answer{}, refuse(StatusTooLarge, "LINT: the table has %d routes, and the router checks at most %d: use routectl store FILE, then routectl lint FILE", s.Len(), maxLintRows)
 	}
 	list, room := []any{}, maxPageBytes
 	warnings := s.Lint()

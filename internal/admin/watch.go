@@ -71,12 +71,12 @@ func (c *Core) handleWatch(caller Caller, q request) (answer, error) {
 		return answer{}, err
 	}
 	if q.replyTo == "" {
-		return answer{}, refuse(StatusBadRequest, "reply-to: missing: where are the changes to go?")
+		return answer{}, refuse(StatusBadRequest, "reply-to: missing: give the address that the changes go to")
 	}
 	c.mu.Lock()
 	if c.watches >= maxWatches {
 		c.mu.Unlock()
-		return answer{}, refuse(StatusTooLarge, "WATCH: %d watch already, no more are taken", maxWatches)
+		return answer{}, refuse(StatusTooLarge, "WATCH: too many watches (%d): end one of them", maxWatches)
 	}
 	c.watches++
 	c.mu.Unlock()

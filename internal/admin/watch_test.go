@@ -301,7 +301,7 @@ func TestWatchesAreBounded(t *testing.T) {
 	for {
 		r := core.Answer(anAdmin, request)
 		if r.Watch == nil {
-			if got := statusDescription(t, r.Message); got != "WATCH: 64 watch already, no more are taken" {
+			if got := statusDescription(t, r.Message); got != "WATCH: too many watches (64): end one of them" {
 				t.Errorf("got %q", got)
 			}
 			break

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrTooManyLogins ends a connection from where so many logins have failed that there is a queue of others.
-var ErrTooManyLogins = errors.New("too many failed logins from there")
+var ErrTooManyLogins = errors.New("too many failed logins from this address")
 
 // Guard slows down whoever guesses passwords. An address may fail guardBurst times in a while; from then on what it says in a login by
 // password is looked at every guardStep only, whatever the number of its connections, and it is turned away where it would have to wait

@@ -214,7 +214,7 @@ func (l *Listener) Stop() {
 // goingAway is what connections are told that end with their listener. Clients that connect again by themselves do so after this condition
 // (rhea and qpid-proton after no other).
 func goingAway() *engine.ConnectionError {
-	return &engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "the router is going away"}
+	return &engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "the router is shutting down"}
 }
 
 // Close stops, closes every connection in order, and waits for them until ctx ends.

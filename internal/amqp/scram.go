@@ -112,7 +112,7 @@ func ParseVerifier(text string) (Verifier, error) {
 	}
 	parts := strings.Split(text, "$")
 	if len(parts) != 3 {
-		return bad("it has no three parts")
+		return bad("it does not have three parts")
 	}
 	h, ok := scramHashOf(parts[0])
 	if !ok {
@@ -135,7 +135,7 @@ func ParseVerifier(text string) (Verifier, error) {
 		max  int
 	}{{salt, &v.Salt, 8, maxSalt}, {stored, &v.StoredKey, h.size, h.size}, {server, &v.ServerKey, h.size, h.size}} {
 		if *f.to, err = base64.StdEncoding.Strict().DecodeString(f.text); err != nil || len(*f.to) < f.min || len(*f.to) > f.max {
-			return bad("a salt or key is not the base64 of one")
+			return bad("a salt or key is not valid base64")
 		}
 	}
 	return v, nil
@@ -366,7 +366,7 @@ func checkIterations(challenge string) error {
 	for part := range strings.SplitSeq(challenge, ",") {
 		if n, ok := strings.CutPrefix(part, "i="); ok {
 			if v, err := strconv.Atoi(n); err == nil && v > MaxIterations {
-				return fmt.Errorf("the server wants %d iterations", v)
+				return fmt.Errorf("the server requires %d iterations", v)
 			}
 		}
 	}

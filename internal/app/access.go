@@ -65,7 +65,7 @@ func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe, hasHome bool) (key
 		case !slices.Contains(forwarder.Mechanisms(), m):
 			return at, fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(forwarder.Mechanisms(), ", "))
 		case slices.Contains(sasl[:i], m):
-			return at, fmt.Errorf("%s is there twice", m)
+			return at, fmt.Errorf("%s is listed twice", m)
 		case m == "EXTERNAL" && t.ClientCA == "":
 			return at, errors.New("EXTERNAL needs tls: {clientCA: FILE}, the CAs that sign client certificates")
 		case m == "PLAIN" && !hasHome && !c.hasLogins():

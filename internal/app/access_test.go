@@ -235,7 +235,7 @@ func TestAReloadChangesTheHTTPPolicy(t *testing.T) {
 	s.want(403, "/metrics", basic("nora", "secret"))
 	s.want(200, "/metrics", basic("alice", "secret"))
 	s.want(200, "/healthz")
-	if !s.isLocal("ws") || strings.Contains(s.log.String(), "needs a restart") {
+	if !s.isLocal("ws") || strings.Contains(s.log.String(), "need a restart") {
 		t.Errorf("the ws listener changed too, or a restart is asked for:\n%s", s.log)
 	}
 }

@@ -200,6 +200,6 @@ func (a *App) closeState() {
 		a.nats.Close()
 	}
 	if err := errors.Join(err, a.table.Close()); err != nil {
-		a.log.Error("the state directory could not be closed", "error", err)
+		a.log.Error("failed to close the state directory", "error", err)
 	}
 }

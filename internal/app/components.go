@@ -289,7 +289,7 @@ func (a *App) listenComponents() (lines []string, err error) {
 func (a *App) serve(what string, f func() error) {
 	a.running.Go(func() {
 		if err := f(); err != nil {
-			a.log.Error("a listener ended", "listener", what, "error", err)
+			a.log.Error("listener failed", "listener", what, "error", err)
 		}
 	})
 }

@@ -103,7 +103,7 @@ func (c *Config) twice() (path string, err error) {
 	seen := map[string]string{}
 	taken := func(at, said, address string) error {
 		if by, ok := seen[address]; ok {
-			return fmt.Errorf("%s is there already, at %s: each listener needs its own port", said, by)
+			return fmt.Errorf("%s is already used, at %s: each listener needs its own port", said, by)
 		}
 		if !strings.HasSuffix(address, ":0") {
 			seen[address] = at
@@ -185,10 +185,10 @@ func (c *Config) validateLimits() error {
 		all.add(c.at("limits.maxFrame", fmt.Errorf("%d is out of range: 512 to 16MiB", l.MaxFrame)))
 	}
 	if l.Memory != 0 && l.Memory < memory.MinLimit {
-		all.add(c.at("limits.memory", fmt.Errorf("%d bytes is too little: write 16MiB or more, or 0 for 60 %% of the available memory", l.Memory)))
+		all.add(c.at("limits.memory", fmt.Errorf("%d bytes is too small: write 16MiB or more, or 0 for 60 %% of the available memory", l.Memory)))
 	}
 	if l.Spool != nil && *l.Spool != 0 && *l.Spool < spool.FileSize {
-		all.add(c.at("limits.spool", fmt.Errorf("%d is too little: 16MiB or more, or 0 for none", *l.Spool)))
+		all.add(c.at("limits.spool", fmt.Errorf("%d is too small: write 16MiB or more, or 0 for none", *l.Spool)))
 	}
 	all.add(c.validateQueues())
 	if l.DeliveryTimeout < 0 {
@@ -236,7 +236,7 @@ func listenAddress(text string) (string, error) {
 	}
 	switch {
 	case !slices.Contains(listenSchemes, u.Scheme):
-		return "", fmt.Errorf("%q: scheme %q is not offered: write amqp://HOST:PORT, or %s", text, u.Scheme, strings.Join(listenSchemes[1:], ", "))
+		return "", fmt.Errorf("%q: scheme %q is not supported: write amqp://HOST:PORT, or %s", text, u.Scheme, strings.Join(listenSchemes[1:], ", "))
 	case u.Scheme[0] == 'w' && u.Port() == "":
 		return "", fmt.Errorf("%q: write %s://HOST:PORT", text, u.Scheme)
 	case u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Host == "":

@@ -108,7 +108,7 @@ func checkKeys(n *yaml.Node, t reflect.Type, path string, rules valueRules) erro
 		t = t.Elem()
 	}
 	if n.Kind == yaml.AliasNode {
-		return fmt.Errorf("line %d: column %d: %s: aliases are not read here: write the value out", n.Line, n.Column, orTop(path))
+		return fmt.Errorf("line %d: column %d: %s: YAML aliases are not supported: write the value out", n.Line, n.Column, orTop(path))
 	}
 	if n.Tag == "!!null" {
 		return nil // as if the key were not there
@@ -116,23 +116,23 @@ func checkKeys(n *yaml.Node, t reflect.Type, path string, rules valueRules) erro
 	if err := rules.rewrite(n, t); err != nil {
 		return fmt.Errorf("line %d: column %d: %s: %w", n.Line, n.Column, orTop(path), err)
 	}
-	kind, wanted := yaml.ScalarNode, "one value is"
+	kind, wanted := yaml.ScalarNode, "a single value"
 	switch t.Kind() {
 	case reflect.Slice:
-		kind, wanted = yaml.SequenceNode, "a list is"
+		kind, wanted = yaml.SequenceNode, "a list"
 	case reflect.Map:
-		kind, wanted = yaml.MappingNode, "a map, {name: value}, is"
+		kind, wanted = yaml.MappingNode, "a map, {name: value}"
 	case reflect.Struct:
-		kind, wanted = yaml.MappingNode, "a map of keys is"
+		kind, wanted = yaml.MappingNode, "a map of keys"
 	}
 	if n.Kind != kind {
 		if n.Kind == yaml.ScalarNode && reflect.PointerTo(t).Implements(unmarshaler) {
 			return checkScalar(n, t, path)
 		}
 		if t.Kind() == reflect.Struct {
-			return fmt.Errorf("line %d: column %d: %s: %s wanted here (%s)", n.Line, n.Column, orTop(path), wanted, strings.Join(keysOf(t), ", "))
+			return fmt.Errorf("line %d: column %d: %s: expected %s (%s)", n.Line, n.Column, orTop(path), wanted, strings.Join(keysOf(t), ", "))
 		}
-		return fmt.Errorf("line %d: column %d: %s: %s wanted here, not %s", n.Line, n.Column, orTop(path), wanted, kinds[n.Kind])
+		return fmt.Errorf("line %d: column %d: %s: expected %s, not %s", n.Line, n.Column, orTop(path), wanted, kinds[n.Kind])
 	}
 	switch kind {
 	case yaml.ScalarNode:
@@ -155,7 +155,7 @@ func checkScalar(n *yaml.Node, t reflect.Type, path string) error {
 	err := n.Decode(reflect.New(t).Interface())
 	switch {
 	case t.Kind() == reflect.Int && (err != nil || n.ShortTag() != "!!int"): // the YAML reader takes 1.5 for 1
-		err = fmt.Errorf("%q: a whole number is wanted here", n.Value)
+		err = fmt.Errorf("%q: expected a whole number", n.Value)
 	case t.Kind() == reflect.Bool && err != nil:
 		err = errors.New("write true or false")
 	}

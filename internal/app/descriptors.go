@@ -45,7 +45,7 @@ func boundByDescriptors(log *slog.Logger, l forwarder.Limits, listeners []Listen
 	}
 	bound := withinDescriptors(l, files, uint64(perClient))
 	if want := l.WithDefaults().Connections; bound.Connections != l.Connections {
-		log.Warn("fewer files may be open than limits.connections needs: fewer clients are taken",
+		log.Warn("the open file limit (ulimit -n) is too low for limits.connections: accepting fewer connections",
 			"files", files, "wanted", want*perClient+spareDescriptors, "connections", bound.Connections, "do", "ulimit -n")
 	}
 	return bound

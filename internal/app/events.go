@@ -266,7 +266,7 @@ func readTokens(file string) ([]token, error) {
 
 func (t *token) prepare() error {
 	if len(t.Token) < 8 {
-		return errors.New("token: at least 8 bytes are wanted")
+		return errors.New("token: it must have at least 8 bytes")
 	}
 	t.sum = sha256.Sum256([]byte(t.Token))
 	t.account = &events.Account{Name: t.Name, Link: t.Link}
@@ -305,7 +305,7 @@ func authorizer(tokens []token) func(*http.Request) (*events.Account, error) {
 		if found != nil {
 			return found, nil
 		}
-		return nil, errors.New("a token is wanted: Authorization: Bearer TOKEN, or ?token=TOKEN")
+		return nil, errors.New("a token is required: Authorization: Bearer TOKEN, or ?token=TOKEN")
 	}
 }
 

@@ -24,7 +24,7 @@ listeners: [{url: 'amqps://127.0.0.1:0', tls: {cert: no.crt, key: no.key}}, {url
 hops: [{url: 'amqps://h', ca: no.pem}, {url: 'amqps://g', cert: half.crt}]
 limits: {maxFrame: 3}
 tables: [bad.yaml, unexpected.yaml, nowhere.yaml]`, []string{
-			"anonymousRole: no such role", "listeners[1].tls: ", "listeners[2].url: ", "listeners[3].url: ", "hops[1].cert: cert and key go together", "limits.maxFrame: ",
+			"anonymousRole: no such role", "listeners[1].tls: ", "listeners[2].url: ", "listeners[3].url: ", "hops[1].cert: cert and key must be set together", "limits.maxFrame: ",
 			"users: open ", "listeners[0].tls.cert: open ", "hops[0].ca: open ",
 			`bad.yaml: line 1, column 23: unknown key "addres"`, "unexpected.yaml: line 2: a: ", "unexpected.yaml: line 2: b: ", "tables[2]: ",
 		}},

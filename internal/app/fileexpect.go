@@ -35,7 +35,7 @@ func failuresOfText(text []byte) string {
 // noteFailures records and logs the failures of the content that is now in force.
 func (t *tableFiles) noteFailures(f *tableFile, failures string) {
 	if failures != "" {
-		t.log.Warn("table file fails its expect tests, but its routes are in force", "file", f.path, "failures", failures)
+		t.log.Warn("table file fails its expect tests, but its routes are loaded", "file", f.path, "failures", failures)
 	} else if f.failures != "" {
 		t.log.Info("table file passes its expect tests again", "file", f.path)
 	}

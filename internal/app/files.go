@@ -219,7 +219,7 @@ func (t *tableFiles) read(files []tableFile, wanted func(*tableFile) bool) (load
 		switch {
 		case err != nil:
 			if f.hash != nil && errors.Is(err, fs.ErrNotExist) {
-				err = &namedError{i, fmt.Errorf("%s: the file is gone", f.path)}
+				err = &namedError{i, fmt.Errorf("%s: the file no longer exists", f.path)}
 			}
 		case t.inForce(f, c):
 			t.good(f)
@@ -314,7 +314,7 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 		f := &files[c.at]
 		f.hash, f.loaded, f.rows, f.match = c.hash, time.Now(), now[f.origin()], matchOf(c.file)
 		if f.shadowed = f.rows < c.file.Len(); f.shadowed {
-			t.log.Warn("a table file has rows that are in the table already, of another origin or by another line of it: those stay as they are",
+			t.log.Warn("duplicate routes in a table file ignored: another origin or another line already has them",
 				"file", f.path, "rows", c.file.Len(), "own", f.rows)
 		}
 		logNotices(t.log, f.path, c.file)
@@ -340,14 +340,14 @@ const maxNotices = 20
 // logNotices warns of a file that is empty, and of what is to be said of how it was read.
 func logNotices(log *slog.Logger, path string, f *routetable.File) {
 	if f.Empty() {
-		log.Warn("the table file is empty and gives no rows (for a table without routes, write routes: [])", "file", path)
+		log.Warn("the table file is empty (for a table without routes, write routes: [])", "file", path)
 	}
 	notices := f.Notices()
 	for _, w := range notices[:min(len(notices), maxNotices)] {
-		log.Warn("a row of a table file is probably not as it was meant", "file", path, "warning", w.String())
+		log.Warn("likely mistake in a route of a table file", "file", path, "warning", w.String())
 	}
 	if len(notices) > maxNotices {
-		log.Warn("the table file has more such rows: routectl lint lists them", "file", path, "more", len(notices)-maxNotices)
+		log.Warn("the table file has more warnings: routectl lint lists them", "file", path, "more", len(notices)-maxNotices)
 	}
 }
 
@@ -454,14 +454,14 @@ func (t *tableFiles) refused(f *tableFile, hash []byte, err error) {
 		if f.hash == nil {
 			return
 		}
-		t.log.Error("table file refused: the rows that it gave before stay in force", "file", f.name, "error", err)
+		t.log.Error("table file refused: keeping its previous routes", "file", f.name, "error", err)
 	}
 }
 
 // good notes that the content of a file is in force.
 func (t *tableFiles) good(f *tableFile) {
 	if f.err != nil {
-		t.log.Info("table file is good again", "file", f.name)
+		t.log.Info("table file is valid again", "file", f.name)
 	}
 	f.err, f.told, f.conflict = nil, "", false
 }

@@ -218,7 +218,7 @@ func TestABadFileLeavesTheRowsOfBefore(t *testing.T) {
 	if n := d.files.list()[0].errors; n != 3 {
 		t.Errorf("got %d refusals, want 3", n)
 	}
-	if !strings.Contains(d.log.String(), "good again") {
+	if !strings.Contains(d.log.String(), "valid again") {
 		t.Errorf("the log does not tell of its end:\n%s", d.log)
 	}
 }
@@ -232,7 +232,7 @@ func TestAFileThatIsGoneLeavesItsRows(t *testing.T) {
 	}
 	d.watch()
 	os.Remove(d.path("a.routes"))
-	d.wantError("a.routes: the file is gone")
+	d.wantError("a.routes: the file no longer exists")
 	if d.rows() != "A>amqp://one" {
 		t.Errorf("got rows %s", d.rows())
 	}
@@ -243,7 +243,7 @@ func TestAFileThatIsGoneLeavesItsRows(t *testing.T) {
 		t.Error("the same content was loaded again")
 	}
 	os.Remove(d.path("a.routes"))
-	d.wantError("gone")
+	d.wantError("no longer exists")
 	os.Mkdir(d.path("a.routes"), 0o700)
 	d.wantError("not a regular file")
 	os.Remove(d.path("a.routes"))
@@ -262,7 +262,7 @@ func TestTheDirectoryIsMadeAnew(t *testing.T) {
 	}
 	d.watch()
 	os.RemoveAll(d.dir)
-	d.wantError("gone")
+	d.wantError("no longer exists")
 	os.Mkdir(d.dir, 0o700)
 	for i := range 3 {
 		d.replace("a.routes", fmt.Sprintf("A --> amqp://again-%d\n", i))
@@ -381,7 +381,7 @@ func TestAConflictIsTriedAgainWhenTheTableChanges(t *testing.T) {
 	if d.files.look(all); d.files.list()[0].err == nil || d.rows() != "A>amqp://one B>route:A" {
 		t.Fatalf("a cycle was loaded: %s", d.rows())
 	}
-	if err, want := d.files.list()[0].err.Error(), d.path("a.routes")+": line 1, column 1: address: the names lead back"; !strings.HasPrefix(err, want) {
+	if err, want := d.files.list()[0].err.Error(), d.path("a.routes")+": line 1, column 1: address: the names form a loop"; !strings.HasPrefix(err, want) {
 		t.Errorf("got %s, want %s", err, want)
 	}
 	d.write("b.routes", "B --> amqp://two\n")
@@ -507,7 +507,7 @@ func TestFileEntities(t *testing.T) {
 	}
 	os.Remove(d.path("a.routes"))
 	d.files.look(func(*tableFile) bool { return true })
-	if x := e.List()[0]; x["error"] != d.path("a.routes")+": the file is gone" {
+	if x := e.List()[0]; x["error"] != d.path("a.routes")+": the file no longer exists" {
 		t.Errorf("got %v", x)
 	}
 	if m := d.files.metrics(); len(m) != 1 || m[0].Good || m[0].Refused != 1 || m[0].Rows != 1 {
@@ -521,7 +521,7 @@ func TestNamesThatLeadBackBetweenTwoFilesAreToldOfOne(t *testing.T) {
 	d.write("b.routes", "y --> h\nz --> h\nB --> route:A\n")
 	d.write("c.routes", "C --> h\n")
 	err := d.use("a.routes", "b.routes", "c.routes")
-	want := d.path("b.routes") + ": line 3, column 1: address: the names lead back: "
+	want := d.path("b.routes") + ": line 3, column 1: address: the names form a loop: "
 	if err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("got %v\nwant %s", err, want)
 	}
@@ -548,8 +548,8 @@ func TestWhatCannotBeKeptIsNamed(t *testing.T) {
 		names []string
 		want  string
 	}{
-		{nil, "withdraw file:a.routes: the change could not be kept"},
-		{[]string{"b.routes"}, d.path("b.routes") + ": the change could not be kept"},
+		{nil, "withdraw file:a.routes: the change could not be persisted"},
+		{[]string{"b.routes"}, d.path("b.routes") + ": the change could not be persisted"},
 	} {
 		if err := d.use(c.names...); err == nil || !strings.HasPrefix(err.Error(), c.want) {
 			t.Errorf("%v: got %v, want %s", c.names, err, c.want)

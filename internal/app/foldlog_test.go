@@ -48,16 +48,16 @@ func TestRepeatsAreFolded(t *testing.T) {
 			}
 		}
 		for range 100 {
-			log.Warn("hop away", "hop", "a")
+			log.Warn("hop unreachable", "hop", "a")
 		}
-		log.Warn("hop away", "hop", "b")
-		log.Info("hop away", "hop", "a")
-		want("the first of each", "level=WARN msg=\"hop away\" hop=a", "level=WARN msg=\"hop away\" hop=b", "level=INFO msg=\"hop away\" hop=a")
+		log.Warn("hop unreachable", "hop", "b")
+		log.Info("hop unreachable", "hop", "a")
+		want("the first of each", "level=WARN msg=\"hop unreachable\" hop=a", "level=WARN msg=\"hop unreachable\" hop=b", "level=INFO msg=\"hop unreachable\" hop=a")
 		time.Sleep(FoldWindow)
 		synctest.Wait()
-		want("the window is over", "level=WARN msg=\"hop away\" hop=a repeated=99")
-		log.Warn("hop away", "hop", "a")
-		want("it passes again", "level=WARN msg=\"hop away\" hop=a")
+		want("the window is over", "level=WARN msg=\"hop unreachable\" hop=a repeated=99")
+		log.Warn("hop unreachable", "hop", "a")
+		want("it passes again", "level=WARN msg=\"hop unreachable\" hop=a")
 		time.Sleep(2 * FoldWindow)
 		synctest.Wait()
 		want("nothing was held back", "")

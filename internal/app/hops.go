@@ -93,7 +93,7 @@ func (c *Config) hops() (forwarder.Hops, error) {
 			continue
 		}
 		if all.By[forwarder.HopKey(at)] != nil {
-			wrong.add(c.at(path+".url", fmt.Errorf("%s is there already: for a second login or virtual host, give url another name and set dial", at.Text)))
+			wrong.add(c.at(path+".url", fmt.Errorf("%s is listed twice: for a second login or virtual host, give url another name and set dial", at.Text)))
 			continue
 		}
 		if _, err := h.check(); err != nil {
@@ -172,7 +172,7 @@ func parsePeer(text string) (*routetable.Hop, error) {
 		return nil, err
 	}
 	if h.Scheme != "amqp" && h.Scheme != "amqps" {
-		return nil, fmt.Errorf("%s is no peer: write amqp://HOST:PORT or amqps://HOST:PORT", h.Text)
+		return nil, fmt.Errorf("%s is not a hop URL: write amqp://HOST:PORT or amqps://HOST:PORT", h.Text)
 	}
 	if h.HasUser || h.HasPass || h.HasName {
 		return nil, fmt.Errorf("%s: write %s://HOST:PORT and nothing more", h.Text, h.Scheme)
@@ -203,7 +203,7 @@ func (h *Hop) check() (key string, err error) {
 	}
 	switch {
 	case (h.Cert == "") != (h.Key == ""):
-		return ".cert", errors.New("cert and key go together")
+		return ".cert", errors.New("cert and key must be set together")
 	case !hasTLS(at) && (h.CA != "" || h.Cert != "" || h.InsecureSkipVerify):
 		return atKey, fmt.Errorf("%s has no TLS: ca, cert, key and insecureSkipVerify are for amqps and wss", at.Text)
 	case !hasTLS(at) && h.ServerName != "":
@@ -221,7 +221,7 @@ func (h *Hop) check() (key string, err error) {
 	case h.User != "" && h.PasswordFile == "" && !h.OAuth.isSet():
 		return ".user", errors.New("a user, and no passwordFile: set password, passwordFile or oauth too")
 	case h.InsecureSkipVerify && h.CA != "":
-		return ".insecureSkipVerify", errors.New("ca and insecureSkipVerify: one of them is allowed, not both")
+		return ".insecureSkipVerify", errors.New("set ca or insecureSkipVerify, not both")
 	}
 	return "", nil
 }

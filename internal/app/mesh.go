@@ -106,8 +106,8 @@ var policies = []string{"", "first_up", "round_robin", "less_busy"}
 
 // unless says for which keys 0 is no value, since it would be what is taken without the key, and what to write instead.
 var unless = []struct{ key, write string }{
-	{"ackTimeout", "write 1ms or more"}, {"requestTimeout", "write 1ms or more"}, {"sendRetries", "-1 is never"}, {"maxMessage", "1KiB is the least"},
-	{"retention", "-1s is not at all"}, {"retentionBytes", "4MiB is the least"}, {"names", "1 is the least"}, {"topics", "1 is the least"},
+	{"ackTimeout", "write 1ms or more"}, {"requestTimeout", "write 1ms or more"}, {"sendRetries", "-1 turns it off"}, {"maxMessage", "the minimum is 1KiB"},
+	{"retention", "-1s turns it off"}, {"retentionBytes", "the minimum is 4MiB"}, {"names", "the minimum is 1"}, {"topics", "the minimum is 1"},
 }
 
 // check says what is wrong, and under which key. written tells whether a key is there.
@@ -162,7 +162,7 @@ func (m *Mesh) checkPeople() (key string, err error) {
 	for i, name := range m.Admins {
 		err := mesh.CheckName(name)
 		if err == nil && slices.Contains(m.Admins[:i], name) {
-			err = fmt.Errorf("%q is there already", name)
+			err = fmt.Errorf("%q is listed twice", name)
 		}
 		if err != nil {
 			return fmt.Sprintf(".admins[%d]", i), err
@@ -171,7 +171,7 @@ func (m *Mesh) checkPeople() (key string, err error) {
 	for _, tenant := range slices.Sorted(maps.Keys(m.Tenants)) {
 		switch {
 		case tenant != "." && (tenant == "" || tenant[0] == '.' || mesh.CheckName("x."+tenant) != nil):
-			return ".tenants", fmt.Errorf("%q is no tenant: write the part of a component's name after the first dot, or \".\" for names without a dot", tenant)
+			return ".tenants", fmt.Errorf("%q is not a tenant: write the part of a component's name after the first dot, or \".\" for names without a dot", tenant)
 		case m.Tenants[tenant] == "":
 			return ".tenants." + tenant, errors.New("the pin is empty: with it anybody could register a name")
 		}
@@ -185,7 +185,7 @@ func (m *Mesh) checkPeers() (key string, err error) {
 		p := &m.Peers[i]
 		key, err := p.check()
 		if url, _ := mesh.CheckPeer(p.URL); err == nil && links[p.As+" "+url] {
-			key, err = ".url", fmt.Errorf("%s is there already by the same name: remove it, or give it another as", p.URL)
+			key, err = ".url", fmt.Errorf("%s is listed twice with the same name: remove it, or give it another as", p.URL)
 		} else {
 			links[p.As+" "+url] = true
 		}
@@ -205,7 +205,7 @@ func (p *MeshPeer) check() (key string, err error) {
 	for i, u := range p.Failovers {
 		url, err := mesh.CheckPeer(u)
 		if err == nil && slices.Contains(urls, url) {
-			err = fmt.Errorf("%s is there already", u)
+			err = fmt.Errorf("%s is listed twice", u)
 		}
 		if err != nil {
 			return fmt.Sprintf(".failovers[%d]", i), err
@@ -217,7 +217,7 @@ func (p *MeshPeer) check() (key string, err error) {
 	case p.As != "" && mesh.CheckName(p.As) != nil:
 		return ".as", mesh.CheckName(p.As)
 	case p.KeyFile != "" && p.SecretFile != "":
-		return ".secretFile", errors.New("keyFile and secretFile: one of them is allowed, not both")
+		return ".secretFile", errors.New("set keyFile or secretFile, not both")
 	case p.CA != "" && !slices.ContainsFunc(urls, secure):
 		return ".ca", errors.New("it is for wss and tls peers, and this peer has no such URL")
 	}
@@ -387,6 +387,6 @@ func (a *App) stopMesh(ctx context.Context) {
 		return
 	}
 	if err := a.grants.Close(); err != nil {
-		a.log.Error("the table of private topics could not be closed", "error", err)
+		a.log.Error("failed to close the table of private topics", "error", err)
 	}
 }

@@ -47,13 +47,13 @@ func TestMeshConfiguration(t *testing.T) {
 		"mesh: {requestTimeout: -1s}":                                     "mesh.requestTimeout: it cannot be negative",
 		"listeners: [{url: 'rembus+ws://h:1', sasl: [ANONYMOUS]}]":        "are for AMQP",
 		"listeners: [{url: 'rembus+wss://h:1'}]":                          "needs tls",
-		"listeners: [{url: 'rembus+zmq://h:1'}]":                          "is not offered",
+		"listeners: [{url: 'rembus+zmq://h:1'}]":                          "is not supported",
 		"listeners: [{url: 'rembus+tcp://h:1/x'}]":                        "nothing more",
 		"listeners: [{url: 'rembus+ws://h'}, {url: 'rembus+tcp://h'}]":    "",
 		"mesh: {peers: [{url: 'http://h'}]}":                              "mesh.peers[0].url",
 		"mesh: {peers: [{url: 'ws://h', failovers: ['x']}]}":              "mesh.peers[0].failovers[0]",
-		"mesh: {peers: [{url: 'ws://h', failovers: ['ws://h:8338/']}]}":   "mesh.peers[0].failovers[0]: ws://h:8338/ is there already",
-		"mesh: {peers: [{url: 'ws://h/east'}]}":                           "mesh.peers[0].url: peer \"ws://h/east\": nothing more",
+		"mesh: {peers: [{url: 'ws://h', failovers: ['ws://h:8338/']}]}":   "mesh.peers[0].failovers[0]: ws://h:8338/ is listed twice",
+		"mesh: {peers: [{url: 'ws://h/east'}]}":                           "mesh.peers[0].url: peer \"ws://h/east\": write only",
 		"mesh: {peers: [{url: 'ws://h:0'}]}":                              "the port is 1 to 65535",
 		"mesh: {peers: [{url: 'ws://h:70000'}]}":                          "the port is 1 to 65535",
 		"mesh: {peers: [{url: ''}]}":                                      "mesh.peers[0].url",
@@ -61,20 +61,20 @@ func TestMeshConfiguration(t *testing.T) {
 		"mesh: {peers: [{url: 'ws://h', as: '123'}]}":                     "mesh.peers[0].as",
 		"mesh: {peers: [{url: 'ws://h', as: \"a\\tb\"}]}":                 "mesh.peers[0].as",
 		"mesh: {peers: [{url: 'ws://h', ca: x}]}":                         "mesh.peers[0].ca: it is for wss and tls",
-		"mesh: {peers: [{url: 'ws://h'}, {url: 'ws://h:8338'}]}":          "mesh.peers[1].url: ws://h:8338 is there already",
+		"mesh: {peers: [{url: 'ws://h'}, {url: 'ws://h:8338'}]}":          "mesh.peers[1].url: ws://h:8338 is listed twice",
 		"mesh: {peers: [{url: 'ws://h', as: a}, {url: 'ws://h', as: b}]}": "",
 		"mesh: {peers: [{url: 'ws://h', as: a}, {url: 'ws://g', as: a}]}": "",
 		"mesh: {ackTimeout: 0s}":                                          "mesh.ackTimeout: it cannot be 0",
 		"mesh: {requestTimeout: 0s}":                                      "mesh.requestTimeout: it cannot be 0",
-		"mesh: {sendRetries: 0}":                                          "mesh.sendRetries: it cannot be 0: -1 is never",
+		"mesh: {sendRetries: 0}":                                          "mesh.sendRetries: it cannot be 0: -1 turns it off",
 		"mesh: {maxMessage: 0}":                                           "mesh.maxMessage: it cannot be 0",
-		"mesh: {retention: 0s}":                                           "mesh.retention: it cannot be 0: -1s is not at all",
+		"mesh: {retention: 0s}":                                           "mesh.retention: it cannot be 0: -1s turns it off",
 		"mesh: {retentionBytes: 0}":                                       "mesh.retentionBytes: it cannot be 0",
 		"mesh: {eid: 0}":                                                  "mesh.eid",
 		"mesh: {eid: -1}":                                                 "mesh.eid",
 		"mesh: {admins: []}":                                              "",
 		"mesh: {admins: ['']}":                                            "mesh.admins[0]",
-		"mesh: {admins: [a, a]}":                                          "mesh.admins[1]: \"a\" is there already",
+		"mesh: {admins: [a, a]}":                                          "mesh.admins[1]: \"a\" is listed twice",
 		"mesh: {admins: [12]}":                                            "mesh.admins[0]",
 		"mesh: {tenants: {'.': ''}}":                                      "mesh.tenants..: the pin is empty",
 		"mesh: {tenants: {org: }}":                                        "mesh.tenants.org: the pin is empty",
@@ -82,9 +82,9 @@ func TestMeshConfiguration(t *testing.T) {
 		"mesh: {httpSubscribe: true}":                                     "mesh.httpSubscribe: it needs",
 		"http: {listen: '127.0.0.1:80'}\nlisteners: [{url: 'rembus+ws://127.0.0.1:1'}]\nmesh: {httpSubscribe: true}": "",
 		"listeners: [{url: 'rembus+ws://127.0.0.1:8338'}]\nmesh: {peers: [{url: 'ws://127.0.0.1'}]}":                 "mesh.peers[0].url: ws://127.0.0.1 is this router",
-		"mesh: {tenants: {'': '1'}}":                                       "mesh.tenants: \"\" is no tenant",
-		"mesh: {tenants: {'.org': '1'}}":                                   "mesh.tenants: \".org\" is no tenant",
-		"mesh: {peers: [{url: 'ws://h', keyFile: a, secretFile: b}]}":      "one of them",
+		"mesh: {tenants: {'': '1'}}":                                       "mesh.tenants: \"\" is not a tenant",
+		"mesh: {tenants: {'.org': '1'}}":                                   "mesh.tenants: \".org\" is not a tenant",
+		"mesh: {peers: [{url: 'ws://h', keyFile: a, secretFile: b}]}":      "not both",
 		"mesh: {policy: less_busy, tenants: {'.': '11'}, sendRetries: -1}": "",
 	} {
 		c, err := parseConfig([]byte(text))
@@ -167,7 +167,7 @@ func TestALostPeerIsNoComponent(t *testing.T) {
 		for {
 			select {
 			case line := <-lines:
-				if strings.Contains(line, "a component has gone") {
+				if strings.Contains(line, "component disconnected") {
 					t.Errorf("the log says %s", line)
 				}
 				if strings.Contains(line, wanted) {
@@ -183,7 +183,7 @@ func TestALostPeerIsNoComponent(t *testing.T) {
 	start("name: leaf\nlisteners: [{url: 'rembus+ws://127.0.0.1:0'}]\nmesh: {peers: [{url: '"+url+"'}]}", slog.New(slog.NewTextHandler(lines, nil)))
 	next("connected to a router")
 	hub.Stop()
-	next("a router is away")
+	next("peer router unreachable")
 }
 
 // logLines gives each line of a log.

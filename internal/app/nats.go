@@ -104,7 +104,7 @@ func (n *NATS) check() (key string, err error) {
 			return l.key, fmt.Errorf("%q: write HOST:PORT", l.at)
 		}
 		if !n.embedded() {
-			return l.key, errors.New("it is for a server of one's own, embedded in the router: leave out url, or remove this key")
+			return l.key, errors.New("it applies only to the embedded server: leave out url, or remove this key")
 		}
 	}
 	for i, r := range n.Routes {
@@ -144,11 +144,11 @@ func (n *NATS) checkLogin() (key string, err error) {
 	case password != (n.User != ""):
 		return ".user", errors.New("a user needs a password, and the other way round: set user, and password, passwordFile or passwordEnv")
 	case n.embedded() && (n.Credentials != "" || n.NKey != ""):
-		return ways[0], errors.New("a server of one's own (url: embedded) accepts only a user or a token")
+		return ways[0], errors.New("the embedded server (url: embedded) accepts only a user or a token")
 	case (n.TLS.Cert == "") != (n.TLS.Key == ""):
-		return ".tls", errors.New("cert and key come together")
+		return ".tls", errors.New("cert and key must be set together")
 	case n.embedded() && n.TLS != (NATSTLS{}) && n.TLS.Cert == "":
-		return ".tls", errors.New("a server of one's own needs cert and key: with url: embedded the router is the TLS server")
+		return ".tls", errors.New("the embedded server needs cert and key: with url: embedded the router is the TLS server")
 	case n.Cluster != "" && n.TLS.Cert != "" && n.TLS.CA == "":
 		return ".tls", errors.New("a cluster needs ca, because its servers verify each other's certificates")
 	}
@@ -223,7 +223,7 @@ func secretOf(what, file, env string) (secret, key string, err error) {
 		if text := os.Getenv(env); text != "" {
 			return text, "", nil
 		}
-		return "", "." + what + "Env", fmt.Errorf("the environment has no %s", env)
+		return "", "." + what + "Env", fmt.Errorf("the environment variable %s is not set", env)
 	}
 	return "", "", nil
 }

@@ -287,14 +287,14 @@ func (a *App) openTable() (id string, err error) {
 		return "", err
 	}
 	s := a.table.Snapshot()
-	a.log.Info("the table is kept on disk", "directory", a.config.State, "rows", s.Len(), "revision", s.Revision())
+	a.log.Info("table persistence enabled", "directory", a.config.State, "rows", s.Len(), "revision", s.Revision())
 	return id, nil
 }
 
 // notBound says why there is no listener on a URL, where the configuration asks for it, and what to do where somebody else has the port.
 func (a *App) notBound(path, url string, err error) error {
 	if errors.Is(err, socket.ErrAddressInUse) {
-		err = fmt.Errorf("the port is taken, by another router or program: stop that, or choose another (%w)", err)
+		err = fmt.Errorf("the port is in use by another router or program: stop that, or choose another (%w)", err)
 	}
 	return a.config.at(path, fmt.Errorf("listen %s: %w", url, err))
 }
@@ -346,7 +346,7 @@ func (a *App) listen() (lines []string, err error) {
 		}
 		a.running.Go(func() {
 			if err := a.http.Serve(); err != nil {
-				a.log.Error("http listener ended", "error", err)
+				a.log.Error("HTTP listener failed", "error", err)
 			}
 		})
 		scheme, _, _ := strings.Cut(h.url(), "://")
@@ -389,7 +389,7 @@ func (a *App) Reload() error {
 	a.useLog(&c)
 	a.useAddresses(&c)
 	if keys := needRestart(&a.config, &wanted); len(keys) > 0 {
-		a.log.Warn("what changed here needs a restart", "keys", strings.Join(keys, " "))
+		a.log.Warn("configuration changes need a restart", "keys", strings.Join(keys, " "))
 	}
 	secured.access.Limits = boundByDescriptors(a.log, secured.access.Limits, c.Listeners)
 	secured.access.Tokens = a.secret.useOAuth(c.OAuth)

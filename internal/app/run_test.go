@@ -176,7 +176,7 @@ func TestAPortThatIsTakenIsTold(t *testing.T) {
 				t.Fatal("it started")
 			}
 			var bad *ConfigError
-			if !strings.Contains(err.Error(), taken+": the port is taken") || !strings.Contains(err.Error(), c.want) || errors.As(err, &bad) {
+			if !strings.Contains(err.Error(), taken+": the port is in use") || !strings.Contains(err.Error(), c.want) || errors.As(err, &bad) {
 				t.Errorf("got %v", err)
 			}
 		})

@@ -94,7 +94,7 @@ func (s *secrets) use(c Config, now *secured) {
 		s.node.SetHops(now.hops)
 	}
 	for _, f := range now.openFiles {
-		s.log.Warn("others than its owner can read a secret", "file", f, "do", "chmod 600 "+f)
+		s.log.Warn("a secret file is readable by other users", "file", f, "do", "chmod 600 "+f)
 	}
 	s.groups = s.groupsOf(&s.config)
 	for _, g := range s.groups {
@@ -241,7 +241,7 @@ func (s *secrets) check() {
 		switch {
 		case err == nil:
 			g.bad, g.soon, g.told = false, false, ""
-			s.log.Info("read again", "what", g.what)
+			s.log.Info("files reloaded", "what", g.what)
 		case !g.bad:
 			g.bad, g.soon = true, true
 		default:
@@ -249,7 +249,7 @@ func (s *secrets) check() {
 			if g.told != err.Error() {
 				g.told = err.Error()
 				g.refused.Add(1)
-				s.log.Error("refused: what was before stays in force", "what", g.what, "error", err)
+				s.log.Error("reload failed: keeping the previous version", "what", g.what, "error", err)
 			}
 		}
 	}

@@ -172,7 +172,7 @@ users: users.yaml
 	if now, err := login(url, "alice", "one", pool); err != nil || now != before {
 		t.Errorf("after bad files: %s, %v; before %s", now, err, before)
 	}
-	for _, want := range []string{"tls.crt", `unknown key \"nme\"`, "stays in force"} {
+	for _, want := range []string{"tls.crt", `unknown key \"nme\"`, "keeping the previous version"} {
 		if !strings.Contains(d.log.String(), want) {
 			t.Errorf("the log has no %q", want)
 		}
@@ -217,7 +217,7 @@ func TestReloadChangesWhatItCanAndNamesTheRest(t *testing.T) {
 	if _, err := login(url, "bob", "two", nil); err != nil {
 		t.Errorf("bob: %v", err)
 	}
-	if !strings.Contains(d.log.String(), `needs a restart" keys="name limits"`) {
+	if !strings.Contains(d.log.String(), `need a restart" keys="name limits"`) {
 		t.Errorf("the log does not name what needs a restart:\n%s", d.log)
 	}
 	for _, bad := range []string{
@@ -277,19 +277,19 @@ func TestWhatIsWrongWithListenersAndHops(t *testing.T) {
 		{"users: users.yaml\nlisteners: [{url: amqp://h:1, sasl: [PLAIN], allowInsecurePlain: true}]", ""},
 		{"users: users.yaml\nlisteners: [{url: amqp://localhost:1, sasl: [PLAIN]}]", ""},
 		{"listeners: [{url: amqp://h:1, sasl: [LOGIN]}]", `no mechanism "LOGIN"`},
-		{"listeners: [{url: amqp://h:1, sasl: [ANONYMOUS, ANONYMOUS]}]", "is there twice"},
+		{"listeners: [{url: amqp://h:1, sasl: [ANONYMOUS, ANONYMOUS]}]", "is listed twice"},
 		{"users: none", "line 1: column 8: users: open "},
 		{"users: c.crt", "line 1: column 8: users: "},
 		{"hops: [{url: amqps://h, user: u, passwordFile: password, ca: ca.crt, failover: [amqps://b]}]", ""},
 		{"hops: [{url: amqps://h, cert: c.crt, key: c.key}]", ""},
-		{"hops: [{url: amqps://h, cert: c.crt}]", "cert and key go together"},
+		{"hops: [{url: amqps://h, cert: c.crt}]", "cert and key must be set together"},
 		{"hops: [{url: amqp://h, ca: ca.crt}]", "has no TLS"},
 		{"hops: [{url: amqp://u:p@h}]", "and nothing more"},
-		{"hops: [{url: topic:x}]", "is no peer"},
+		{"hops: [{url: topic:x}]", "is not a hop URL"},
 		{"hops: [{url: amqp://h, user: u}]", "no passwordFile"},
 		{"hops: [{url: amqp://h, user: u, passwordFile: empty}]", "line 1: column 47: hops[0].passwordFile: "},
 		{"hops: [{url: amqps://h, failover: [amqp://b]}]", "has no TLS, and"},
-		{"hops: [{url: amqp://h}, {url: amqp://H:5672}]", "line 1: column 31: hops[1].url: amqp://h is there already"},
+		{"hops: [{url: amqp://h}, {url: amqp://H:5672}]", "line 1: column 31: hops[1].url: amqp://h is listed twice"},
 		{"limits: {connections: -1}", "line 1: column 23: limits.connections: "},
 	} {
 		file := filepath.Join(dir, "router.yaml")
@@ -377,7 +377,7 @@ func TestHTTPOverTLS(t *testing.T) {
 	if err := a.Reload(); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(d.log.String(), `needs a restart" keys=http`) {
+	if !strings.Contains(d.log.String(), `need a restart" keys=http`) {
 		t.Errorf("the log does not say that TLS ends with a restart:\n%s", d.log)
 	}
 	if _, _, err := get(url + "/readyz"); err != nil {

@@ -57,7 +57,7 @@ func (t *tableFiles) watch(ctx context.Context) {
 			}
 			wait(t.timing.quiet)
 		case err := <-w.errors:
-			t.log.Warn("signs of changes to table files were lost", "error", err)
+			t.log.Warn("file change notifications for table files were lost", "error", err)
 			wait(t.timing.quiet)
 		case <-t.renamed:
 			wait(0)
@@ -97,7 +97,7 @@ func (w *fileWatch) open() {
 	var err error
 	if w.w, err = fsnotify.NewWatcher(); err != nil {
 		w.w = nil
-		w.log.Warn(w.what+" cannot be watched: they are looked at now and then", "every", w.every, "error", err)
+		w.log.Warn(w.what+" cannot be watched: polling instead", "every", w.every, "error", err)
 		return
 	}
 	w.events, w.errors = w.w.Events, w.w.Errors
@@ -140,7 +140,7 @@ func (w *fileWatch) follow() {
 		if err := w.w.Add(dir); err != nil {
 			if told := dir + err.Error(); told != w.failed {
 				w.failed = told
-				w.log.Warn("a directory of "+w.what+" cannot be watched: they are looked at now and then",
+				w.log.Warn("a directory of "+w.what+" cannot be watched: polling instead",
 					"directory", dir, "every", w.every, "error", err)
 			}
 			continue

@@ -88,14 +88,14 @@ func (s *Service) begin(caller admin.Caller) (map[string]any, error) {
 		return nil, admin.Refuse(admin.StatusInternal, "%v", err)
 	}
 	id := rand.Text()
-	s.log.Info("a backup is requested", "user", caller.User, "remote", caller.Remote)
+	s.log.Info("backup requested", "user", caller.User, "remote", caller.Remote)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.sessions == nil:
 		return nil, admin.Refuse(admin.StatusUnavailable, "the router is shutting down")
 	case len(s.sessions) >= maxSessions:
-		return nil, admin.Refuse(admin.StatusUnavailable, "%d backups are under way: try again in a minute", maxSessions)
+		return nil, admin.Refuse(admin.StatusUnavailable, "%d backups are in progress: try again in a minute", maxSessions)
 	}
 	content, w := io.Pipe()
 	s.sessions[id] = &session{content, time.AfterFunc(idleTimeout, func() { s.end(id) })}
@@ -108,7 +108,7 @@ func (s *Service) next(id string) (map[string]any, error) {
 	x := s.sessions[id]
 	s.mu.Unlock()
 	if x == nil {
-		return nil, admin.Refuse(admin.StatusNotFound, "no such backup is under way: one ends if it is not read for %v", idleTimeout)
+		return nil, admin.Refuse(admin.StatusNotFound, "no such backup is in progress: one ends if it is not read for %v", idleTimeout)
 	}
 	x.idle.Reset(idleTimeout)
 	chunk := make([]byte, chunkBytes)

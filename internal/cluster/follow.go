@@ -86,7 +86,7 @@ func (m *Member) synchronize() error {
 	case !m.replica.hasJoined():
 		err = m.enter(state)
 	case err != nil:
-		return diverged("the cluster's log is gone from NATS, and this router has applied %d entries of it", m.replica.position.Seq)
+		return diverged("the cluster's log is missing from NATS, and this router has applied %d entries of it", m.replica.position.Seq)
 	default:
 		err = m.catchUp(state)
 	}

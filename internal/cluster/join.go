@@ -53,7 +53,7 @@ func (m *Member) found(id string) error {
 		if state, _ := m.readState(); state.Last > 0 { // That member has just founded it.
 			return m.join(state, false)
 		}
-		return diverged("the cluster's log is gone from NATS, and member %s has applied %d entries of it", r.Name, r.Applied)
+		return diverged("the cluster's log is missing from NATS, and member %s has applied %d entries of it", r.Name, r.Applied)
 	}
 	if id == "" {
 		ctx, cancel := context.WithTimeout(m.ctx, setupTimeout)
@@ -267,7 +267,7 @@ func Leave(state string, log *slog.Logger) error {
 		return err
 	}
 	if table.Snapshot().IsMirror() {
-		log.Warn("cluster: this router was a member, and goes on alone with the table that it has")
+		log.Warn("cluster: this router is no longer a member, and runs standalone with its current table")
 		var m *Member
 		if m, err = Open(admin.New(table, admin.Options{}), Options{State: state, Log: log}); err == nil {
 			err = m.Close()

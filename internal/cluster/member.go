@@ -261,15 +261,15 @@ func (m *Member) setState(err error) {
 	switch {
 	case state == StateOK:
 		if m.signal(); before != state {
-			m.o.Log.Info("cluster: this router follows the log and takes edits", "cluster", m.o.Cluster, "revision", m.shared.Revision())
+			m.o.Log.Info("cluster: in sync with the log; accepting edits", "cluster", m.o.Cluster, "revision", m.shared.Revision())
 		}
 	case reason == said:
 	case state == before:
 		m.o.Log.Debug("cluster: edits are still refused", "state", state, "reason", reason)
 	case state.isTransient():
-		m.o.Log.Warn("cluster: edits are refused; routing goes on", "state", state, "reason", reason)
+		m.o.Log.Warn("cluster: edits are refused; routing continues", "state", state, "reason", reason)
 	default:
-		m.o.Log.Error("cluster: edits are refused; routing goes on", "state", state, "reason", reason)
+		m.o.Log.Error("cluster: edits are refused; routing continues", "state", state, "reason", reason)
 	}
 }
 

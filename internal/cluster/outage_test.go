@@ -89,7 +89,7 @@ func TestALostLogStopsEditsUntilItIsReseeded(t *testing.T) {
 	b.stop()
 	a.add("y")
 	check(t, conn.Log("test").Delete(context.Background()))
-	a.await(StateDiverged).expectRefusal("gone from NATS")
+	a.await(StateDiverged).expectRefusal("missing from NATS")
 	newcomer := newRouter(t, conn, "c").start().await(StateDiverged)
 	if err := b.start().await(StateDiverged).Reseed(operator, false); statusOf(err) != admin.StatusConflict {
 		t.Fatalf("a reseed from the member that lacks an edit: %v", err)

@@ -49,7 +49,7 @@ func (m *Member) reportRouting(r *Report) {
 		}
 		// The reason may quote the other end, and CBOR refuses a text that is not UTF-8.
 		c.Reason = fmt.Sprintf("%.300s", strings.ToValidUTF8(c.Reason, "?"))
-		r.warn(fmt.Sprintf("it has no AMQP connection to %s, whose receivers are out of its reach (%s)", c.Member, c.Reason))
+		r.warn(fmt.Sprintf("it has no AMQP connection to %s, so it cannot reach the receivers there (%s)", c.Member, c.Reason))
 	}
 }
 

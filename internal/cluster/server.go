@@ -24,7 +24,7 @@ func (m *Member) watchServer() {
 		}
 		if time.Since(restarted) >= repairInterval {
 			if restarted, notRestarted = time.Now(), m.conn.RestartServer(); notRestarted == nil {
-				m.o.Log.Info("cluster: the embedded NATS server is restarted", "cause", fault)
+				m.o.Log.Info("cluster: embedded NATS server restarted", "cause", fault)
 				return
 			}
 		}

@@ -43,7 +43,7 @@ func (m *Member) snapshotIfDue(before position, e *entry) {
 	s, export := &snapshot{At: m.replica.position, Roster: m.replica.roster}, m.shared.Export()
 	m.running.Go(func() {
 		if err := m.writeSnapshot(s, export); err != nil && m.ctx.Err() == nil {
-			m.o.Log.Warn("cluster: a snapshot could not be stored; the log goes on", "error", err)
+			m.o.Log.Warn("cluster: failed to store a snapshot; the log keeps growing", "error", err)
 		}
 	})
 }
@@ -160,7 +160,7 @@ func (m *Member) replace(e *entry, table []byte) error {
 		return err
 	}
 	m.follower.retry = time.Time{}
-	m.o.Log.Info("cluster: a snapshot is installed", "writer", e.Writer, "revision", m.shared.Revision(), "routes", m.shared.Snapshot().Len())
+	m.o.Log.Info("cluster: snapshot installed", "writer", e.Writer, "revision", m.shared.Revision(), "routes", m.shared.Snapshot().Len())
 	return m.mirrorAll()
 }
 

@@ -184,7 +184,7 @@ func untag(tag uint64, v any, item []byte) (any, error) {
 	case tag == tagDataFrame && isBytes: // It becomes a list of rows, as it does for a JSON client of Rembus.
 		rows, err := rembus.AppendItemJSON(nil, item)
 		if err != nil || rows[0] != '[' {
-			return nil, errors.New("a data frame cannot be read as rows")
+			return nil, errors.New("a data frame cannot be read as records")
 		}
 		return FromJSON(rows)
 	}

@@ -196,7 +196,7 @@ func newEditParser() *editParser {
 func (p *editParser) parse(words []string) (edit, error) {
 	i := slices.IndexFunc(p.commands, func(c *cobra.Command) bool { return c.Name() == words[0] })
 	if i < 0 {
-		return edit{}, usage("%q is no writing verb (add, insert, set, replace, replace-all, split, delete, delete-pattern, clear)", words[0])
+		return edit{}, usage("%q is not an editing command (add, insert, set, replace, replace-all, split, delete, delete-pattern, clear)", words[0])
 	}
 	c := p.commands[i]
 	p.got = edit{}
@@ -209,7 +209,7 @@ func (p *editParser) parse(words []string) (edit, error) {
 		return edit{}, err
 	}
 	if p.got.operation == "" { // --help
-		return edit{}, usage("%s: no such thing in a file", strings.Join(words, " "))
+		return edit{}, usage("%s: not allowed in a file", strings.Join(words, " "))
 	}
 	return p.got, nil
 }

@@ -26,7 +26,7 @@ func backupCommand(r *run) *cobra.Command {
 func (r *run) backup(ctx context.Context, name string) error {
 	switch {
 	case r.file != "":
-		return usage("backup: it is taken of a running router: give --url, not --file")
+		return usage("backup: it needs a running router: give --url, not --file")
 	case name == "":
 		return usage("backup: the name of the file is empty")
 	case name == "-" && r.env.Screen:
@@ -82,7 +82,7 @@ func (d *download) call(ctx context.Context, operation string) (reply, error) {
 func (d *download) begin() error {
 	a, err := d.call(d.ctx, backup.OpBegin)
 	if err != nil && strings.Contains(err.Error(), "no such operation") {
-		return no("backup: this router's release takes no backups: stop it and copy its state directory")
+		return no("backup: this router's release does not support backups: stop it and copy its state directory")
 	}
 	d.session = stringOf(a.body, "session")
 	return err

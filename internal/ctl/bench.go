@@ -189,7 +189,7 @@ func (r *run) benchFailed(err error) error {
 
 func (r *run) benchIdle(ctx context.Context, o benchOptions) error {
 	if o.PID == 0 {
-		return usage("--idle-connections, --idle-links: whose memory? Give --pid or --self")
+		return usage("--idle-connections and --idle-links measure a process: give --pid or --self")
 	}
 	o.Senders = 0
 	o.Warmup = max(o.Warmup, 2*time.Second)

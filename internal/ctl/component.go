@@ -99,7 +99,7 @@ func (x *objectResult) draw(p *printer) {
 // withoutBroker says what it means that a router does not know objects.
 func withoutBroker(err error) error {
 	if f, ok := err.(*fault); ok && strings.Contains(f.text, "EDIT-OBJECTS: n") {
-		return no("the router has no broker of components: set components.file in its configuration")
+		return no("the component broker is not enabled: set components.file in the router's configuration")
 	}
 	return err
 }
@@ -252,9 +252,9 @@ func drawObjects(p *printer, list []heldObject) {
 		state := o.State
 		switch {
 		case o.Problem != "":
-			state = "left out: " + o.Problem
+			state = "ignored: " + o.Problem
 		case o.Over && state == "":
-			state = "over the file's"
+			state = "overrides the file"
 		}
 		p.columns(o.Kind, o.Name, o.Origin, state)
 	}

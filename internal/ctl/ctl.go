@@ -97,7 +97,7 @@ func (r *run) root() *cobra.Command {
 		SilenceUsage:  true,
 		Args: func(_ *cobra.Command, argv []string) error {
 			if len(argv) > 0 {
-				return usage("%q is no command: routectl --help lists them", argv[0])
+				return usage("unknown command %q: routectl --help lists them", argv[0])
 			}
 			return nil
 		},
@@ -178,7 +178,7 @@ func helpCommand(root *cobra.Command) *cobra.Command {
 		RunE: func(_ *cobra.Command, argv []string) error {
 			of, rest, err := root.Find(argv)
 			if err != nil || len(rest) > 0 {
-				return usage("help: %q is no command: routectl --help lists them", strings.Join(argv, " "))
+				return usage("help: unknown command %q: routectl --help lists them", strings.Join(argv, " "))
 			}
 			of.InitDefaultHelpFlag()
 			return of.Help()
@@ -266,7 +266,7 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, argv []string) error {
 		if err := check(c, argv); err != nil {
 			if c.HasSubCommands() {
-				return usage("%s: %q is no command: %s --help lists them", c.Name(), argv[0], c.CommandPath())
+				return usage("%s: unknown command %q: %s --help lists them", c.Name(), argv[0], c.CommandPath())
 			}
 			return usage("%s: %s: %s%s", c.Name(), countText(len(argv)), giveText(c), strayValue(c, argv))
 		}
@@ -320,7 +320,7 @@ func flagText(err error) string {
 	case "int":
 		want = "give a number"
 	case "uint64":
-		want = "give a number from 0 on"
+		want = "give a number of 0 or more"
 	case "bool":
 		want = "give true or false"
 	case "duration":

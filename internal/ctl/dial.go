@@ -122,7 +122,7 @@ func (r *run) credentials(e *endpoint) error {
 			return err
 		}
 		if !transport.IsJWT(e.password) {
-			return usage("--password-file: whose password: give --user, or a URL with a user")
+			return usage("--password-file needs a user: give --user, or a URL with a user")
 		}
 		e.hasUser, e.user = true, "token" // The router takes the name from the token.
 		return nil
@@ -235,9 +235,9 @@ func (e endpoint) explain(ctx context.Context, err error) error {
 	case errors.As(err, &cert):
 		return unreachable("%s: the router's certificate is not trusted: %v (--ca FILE)", e.addr, cert.Err)
 	case errors.As(err, &record):
-		return unreachable("%s: no TLS there: use amqp:// or another port", e.addr)
+		return unreachable("%s: the port does not use TLS: use amqp:// or another port", e.addr)
 	case errors.Is(err, transport.ErrInsecurePlain):
-		return unreachable("%s: the password would be shown to whoever listens: use amqps:// or wss://, or --allow-insecure-plain", e.addr)
+		return unreachable("%s: the password would be sent unencrypted: use amqps:// or wss://, or --allow-insecure-plain", e.addr)
 	case errors.Is(err, engine.ErrNoMechanism):
 		return unreachable("%s: %s: %s", e.addr, text, e.credentialHint())
 	case errors.Is(err, engine.ErrAuthentication):

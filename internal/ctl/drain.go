@@ -47,7 +47,7 @@ func drainCommand(r *run) *cobra.Command {
 				return r.awaitDrain(c.Context(), m, x, noWait, timeout)
 			})
 			if err == nil && x.WaitingFor != "" && !noWait {
-				return no("%s is not drained at %s after %v; the drain stays in force", cell(x.Hop), oneLine(x.WaitingFor), timeout)
+				return no("%s is not drained at %s after %v; the drain stays active", cell(x.Hop), oneLine(x.WaitingFor), timeout)
 			}
 			if err == nil && x.InFlight > 0 && !noWait {
 				return no("%s still has copies in flight after %v; it stays drained", cell(x.Hop), timeout)

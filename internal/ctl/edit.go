@@ -127,7 +127,7 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 	set := verb("set PATTERN ADDRESS --COLUMN VALUE...", "change the columns of a route", "SET", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		columns := setColumns()
 		if len(columns) == 0 {
-			return nil, usage("set: no column given: name what changes, as in --pick any")
+			return nil, usage("set: no column given: name the columns to change, as in --pick any")
 		}
 		return rowArguments(argv, columns), nil
 	})

@@ -149,7 +149,7 @@ func (x explanation) goesHome() bool {
 func drawExplanation(p *printer, x explanation, q question) {
 	defer drawLinks(p, x.Links)
 	if len(x.Matches) == 0 {
-		text := strconv.Quote(x.Address) + ": no row matches"
+		text := strconv.Quote(x.Address) + ": no route matches"
 		if q.target != "" {
 			text += ", nor is there one for the target " + strconv.Quote(q.target)
 		}
@@ -158,10 +158,10 @@ func drawExplanation(p *printer, x explanation, q question) {
 		}
 		p.line(fmt.Sprintf("%s (revision %d)", text, x.Revision))
 		if e := x.Emptied; e != nil {
-			p.line(fmt.Sprintf("handler gone: the last row of %s went with revision %d, at %s", cell(e.Pattern), e.Revision, cell(e.At)))
+			p.line(fmt.Sprintf("route removed: the last route of %s was removed in revision %d, at %s", cell(e.Pattern), e.Revision, cell(e.At)))
 		}
 		if name, ok := strings.CutPrefix(x.Address, "web:"); ok && !strings.HasPrefix(name, "/") {
-			p.line("an environment and a deployment have rows while requests name them: the first one makes them")
+			p.line("the routes of an environment and a deployment are added by the first request that names them")
 		}
 		drawNear(p, x)
 		return
@@ -171,9 +171,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 	switch {
 	case x.Routed == "":
 	case x.Routed == q.target:
-		p.line(fmt.Sprintf("no row counts for %s: what follows is for the link's target, %s", strconv.Quote(x.Address), strconv.Quote(x.Routed)))
+		p.line(fmt.Sprintf("no required route matches %s: using the link's target, %s", strconv.Quote(x.Address), strconv.Quote(x.Routed)))
 	default:
-		p.line(fmt.Sprintf("no row counts for %s: what follows is for the name in it, %s", strconv.Quote(x.Address), strconv.Quote(x.Routed)))
+		p.line(fmt.Sprintf("no required route matches %s: using the name in it, %s", strconv.Quote(x.Address), strconv.Quote(x.Routed)))
 	}
 	p.columns("USED", "GROUP", "PICK", "PATTERN", "ADDRESS", "CAPTURES", "HOP")
 	for _, m := range x.Matches {
@@ -330,7 +330,7 @@ func readExplanation(body any) (explanation, error) {
 		err = json.Unmarshal(text, &x)
 	}
 	if err != nil {
-		return x, unreachable("the answer to EXPLAIN is not understood: %v", err)
+		return x, unreachable("malformed response to EXPLAIN: %v", err)
 	}
 	x.fill()
 	return x, nil

@@ -43,14 +43,14 @@ func (t *remote) fileWarnings(ctx context.Context) []string {
 func inForce(loaded string, now time.Time) string {
 	at, err := time.Parse(time.RFC3339, loaded)
 	if err != nil {
-		return "the rows of before are in force"
+		return "the previous routes are in use"
 	}
 	at = at.In(now.Location())
 	form := time.TimeOnly
 	if at.Format(time.DateOnly) != now.Format(time.DateOnly) {
 		form = time.DateTime
 	}
-	return "the rows of " + at.Format(form) + " are in force"
+	return "the routes of " + at.Format(form) + " are in use"
 }
 
 // warnOfFiles prints a line on standard error for each file that is not in force.

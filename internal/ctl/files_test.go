@@ -25,7 +25,7 @@ func TestListWarnsOfFilesThatAreNotInForce(t *testing.T) {
 	d.core.Register(fakeFiles{
 		{"name": "good.yaml", "error": "", "loaded": "2020-01-02T03:04:05Z"},
 		{"name": "a.yaml", "error": "tables/a.yaml: line 3, column 5: unknown key\n\"x\"", "loaded": "2020-01-02T03:04:05Z"},
-		{"name": "b.yaml", "error": "tables/b.yaml: the file is gone", "loaded": ""},
+		{"name": "b.yaml", "error": "tables/b.yaml: the file no longer exists", "loaded": ""},
 	})
 	for _, form := range []string{"table", "json"} {
 		var out, errs bytes.Buffer
@@ -37,8 +37,8 @@ func TestListWarnsOfFilesThatAreNotInForce(t *testing.T) {
 			t.Fatalf("exit status %d: %s", status, &errs)
 		}
 		at := time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC).Local().Format(time.DateTime)
-		want := "warning: tables/a.yaml: line 3, column 5: unknown key; \"x\" (the rows of " + at + " are in force)\n" +
-			"warning: tables/b.yaml: the file is gone (the rows of before are in force)\n"
+		want := "warning: tables/a.yaml: line 3, column 5: unknown key; \"x\" (the routes of " + at + " are in use)\n" +
+			"warning: tables/b.yaml: the file no longer exists (the previous routes are in use)\n"
 		if errs.String() != want {
 			t.Errorf("got %q, want %q", &errs, want)
 		}
@@ -52,9 +52,9 @@ func TestListWarnsOfFilesThatAreNotInForce(t *testing.T) {
 func TestSinceWhenRowsAreInForce(t *testing.T) {
 	now := time.Date(2024, 5, 6, 12, 30, 0, 0, time.UTC)
 	for _, c := range []struct{ loaded, want string }{
-		{"2024-05-06T12:03:04Z", "the rows of 12:03:04 are in force"},
-		{"2024-05-05T12:03:04Z", "the rows of 2024-05-05 12:03:04 are in force"},
-		{"", "the rows of before are in force"},
+		{"2024-05-06T12:03:04Z", "the routes of 12:03:04 are in use"},
+		{"2024-05-05T12:03:04Z", "the routes of 2024-05-05 12:03:04 are in use"},
+		{"", "the previous routes are in use"},
 	} {
 		if got := inForce(c.loaded, now); got != c.want {
 			t.Errorf("%q: got %s, want %s", c.loaded, got, c.want)

@@ -95,7 +95,7 @@ func drawHistory(p *printer, list []revision) {
 		p.columns(number, at, x.who(), x.changes(), x.Command)
 	}
 	if gone {
-		p.line("x: there is no way back to it any more")
+		p.line("x: too old to roll back to")
 	}
 }
 

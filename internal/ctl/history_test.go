@@ -35,7 +35,7 @@ func TestHistoryMarksRevisionsThatThereIsNoWayBackTo(t *testing.T) {
 			"REVISION  AT                    WHO    CHANGES   COMMAND\n" +
 			"3         2026-11-30 12:00:00Z  alice  +0 -1 ~0  clear\n" +
 			"2 x       2026-11-30 11:00:00Z  alice  +1 -0 ~0  load t\n" +
-			"x: there is no way back to it any more\n"},
+			"x: too old to roll back to\n"},
 		{"none is", list[:1], "" +
 			"REVISION  AT                    WHO    CHANGES   COMMAND\n" +
 			"3         2026-11-30 12:00:00Z  alice  +0 -1 ~0  clear\n"},
@@ -65,7 +65,7 @@ func TestExplainTellsOfAHandlerThatIsGone(t *testing.T) {
 		open: func(context.Context) (editor, error) { return gone{}, nil },
 		env:  Env{Stdin: &bytes.Buffer{}, Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }},
 	}
-	want := "\"A\": no row matches (revision 9)\nhandler gone: the last row of A* went with revision 7, at 2026-11-30T12:00:00Z\n"
+	want := "\"A\": no route matches (revision 9)\nroute removed: the last route of A* was removed in revision 7, at 2026-11-30T12:00:00Z\n"
 	if status := r.run(context.Background(), []string{"explain", "A"}); status != exitNo || out.String() != want {
 		t.Errorf("exit %d, got\n%s\nwant\n%s", status, &out, want)
 	}

@@ -24,7 +24,7 @@ func lintCommand(r *run) *cobra.Command {
 					p.line(w.String())
 				}
 				if len(warnings) == 0 {
-					p.line("nothing to say")
+					p.line("no warnings")
 				}
 			})
 			if more > 0 {

@@ -121,7 +121,7 @@ func listCommand(r *run) *cobra.Command {
 
 func drawRows(p *printer, rows []row) {
 	if len(rows) == 0 {
-		p.line("no rows")
+		p.line("no routes")
 		return
 	}
 	if p.wide {
@@ -237,7 +237,7 @@ func readRows(body any) ([]row, error) {
 	for _, one := range results {
 		values := plainList(one)
 		if len(values) != len(names) {
-			return nil, unreachable("the answer to QUERY is not understood: %d values for %d attributes", len(values), len(names))
+			return nil, unreachable("malformed response to QUERY: %d values for %d attributes", len(values), len(names))
 		}
 		op := routetable.Op{Route: routetable.NewRoute("", "")}
 		x := row{Route: &op.Route}
@@ -312,7 +312,7 @@ func readColumn(op *routetable.Op, column string, v any) error {
 			return nil // the default
 		}
 		if err := routetable.SetColumn(op, column, text); err != nil {
-			return unreachable("the answer to QUERY is not understood: %v", err)
+			return unreachable("malformed response to QUERY: %v", err)
 		}
 	}
 	return nil

@@ -62,7 +62,7 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 		return err
 	}
 	if f.Empty() && !o.merge {
-		return no("load: %s is empty, so the table stays as it is: to delete all rows, use routectl clear", inputName(name))
+		return no("load: %s is empty, so the table stays as it is: to delete all routes, use routectl clear", inputName(name))
 	}
 	if ed == nil {
 		if ed, err = r.editor(ctx, false); err != nil {

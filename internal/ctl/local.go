@@ -36,13 +36,13 @@ func (r *run) openLocal(name string, mustExist bool) (editor, error) {
 	if err != nil {
 		return nil, usage("--file: %v", err)
 	}
-	r.progress.set("indexing " + plural(f.Len(), "row"))
+	r.progress.set("indexing " + plural(f.Len(), "route"))
 	t := routetable.New()
 	if _, err := t.LoadFile(f, routetable.LoadReplace); err != nil {
 		return nil, usage("--file: %s: %v", name, err)
 	}
 	r.printNotices(name, f)
-	r.progress.set("working on " + plural(f.Len(), "row"))
+	r.progress.set("working on " + plural(f.Len(), "route"))
 	return &local{name: name, file: f, read: f, yaml: f.InYAML(isYAML(name)), json: f.Listing() && isJSON(name), table: t}, nil
 }
 

@@ -175,7 +175,7 @@ func (m *manager) send(ctx context.Context, request *amqp.Message) error {
 		return s.Error
 	}
 	if o := outcomeOf(0, state).Outcome; o != "accepted" && o != "none" {
-		return &amqp.Error{Condition: amqp.ErrCond(o), Description: "the router did not take the request"}
+		return &amqp.Error{Condition: amqp.ErrCond(o), Description: "the router did not accept the request"}
 	}
 	return nil
 }

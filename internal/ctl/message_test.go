@@ -125,7 +125,7 @@ func TestWaitingForAnOutcomeIsTold(t *testing.T) {
 		comes    time.Duration // the outcome
 		want     string
 	}{
-		{"at a terminal", true, time.Minute, `waiting for an outcome, up to 1m0s: routectl explain "A" says where the message goes, routectl hops which peers are away` + "\n"},
+		{"at a terminal", true, time.Minute, `waiting for an outcome, up to 1m0s: routectl explain "A" says where the message goes, routectl hops which hops are unreachable` + "\n"},
 		{"an outcome in time", true, time.Second, ""},
 		{"in a script", false, time.Minute, ""},
 	} {

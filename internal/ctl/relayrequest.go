@@ -34,7 +34,7 @@ func relayRequestCommand(r *run, a *relayAccess) *cobra.Command {
 			case q.noBody && q.file != "":
 				return usage("FILE and --no-body: give one of them")
 			case q.head != "" && !json.Valid([]byte(q.head)):
-				return usage("--head: this is no JSON (text is written \"in quotes\")")
+				return usage("--head: invalid JSON (text is written \"in quotes\")")
 			case q.timeout <= 0:
 				return usage("--timeout must be more than 0")
 			}

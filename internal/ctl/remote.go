@@ -128,7 +128,7 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 			return result{}, no("%v", err)
 		}
 	}
-	o.tell("the router checks and loads %s", plural(f.Len(), "row"))
+	o.tell("the router checks and loads %s", plural(f.Len(), "route"))
 	x, err := t.commit(ctx, session, o)
 	if err != nil {
 		return result{}, inFile(err, f)
@@ -150,7 +150,7 @@ func (t *remote) commit(ctx context.Context, session string, o loadOptions) (res
 	unheard := context.AfterFunc(ctx, func() {
 		defer close(told)
 		if o.say != nil {
-			o.say("interrupted, but the router has the whole file and loads it or refuses it: waiting for which (a second interrupt does not wait)")
+			o.say("interrupted, but the router already has the whole file: waiting for the result (a second interrupt does not wait)")
 		}
 	})
 	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{"session": session, "dryRun": o.dryRun, "strict": o.strict})
@@ -160,7 +160,7 @@ func (t *remote) commit(ctx context.Context, session string, o loadOptions) (res
 	if err != nil {
 		t.abort(ctx, session)
 		if f, ok := errors.AsType[*fault](err); ok && f.status == exitUnreachable {
-			f.text += ": whether the load was done is not known: routectl history tells"
+			f.text += ": the result of the load is unknown: check routectl history"
 		}
 		return result{}, err
 	}
@@ -245,7 +245,7 @@ func (t *remote) upload(ctx context.Context, f *routetable.File, o loadOptions) 
 	lines := 0
 	return session, t.send(ctx, session, write, func(chunk []byte) {
 		lines += bytes.Count(chunk, []byte{'\n'})
-		o.tell("sent %d%% of %s", min(100, int64(lines)*100/int64(max(1, f.Len()))), plural(f.Len(), "row"))
+		o.tell("sent %d%% of %s", min(100, int64(lines)*100/int64(max(1, f.Len()))), plural(f.Len(), "route"))
 	})
 }
 
@@ -294,7 +294,7 @@ func (t *remote) store(ctx context.Context, all bool) (*routetable.File, error) 
 	}
 	f, err := routetable.ScanTable("the router's table", &text, int64(size))
 	if err != nil {
-		return nil, no("store: the router's table is not understood: %v", err)
+		return nil, no("store: failed to parse the router's table: %v", err)
 	}
 	return f, nil
 }

@@ -146,7 +146,7 @@ func TestLoadGoesInChunks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := len(told); n < 3 || told[n-2] != "sent 100% of 12000 rows" || told[n-1] != "the router checks and loads 12000 rows" {
+	if n := len(told); n < 3 || told[n-2] != "sent 100% of 12000 routes" || told[n-1] != "the router checks and loads 12000 routes" {
 		t.Errorf("got progress %q", told)
 	}
 	if n := d.core.Table().Snapshot().Len(); n != x.Added || n < 8_000 {
@@ -239,7 +239,7 @@ func TestInterruptedLoadChangesNothingOrAll(t *testing.T) {
 			defer interrupt()
 			said := ""
 			_, err := (&remote{caller: interruptedAt{d, c.at, interrupt}}).load(ctx, f, loadOptions{say: func(text string) { said = text }})
-			if strings.Contains(said, "loads it or refuses it") != (c.at == "LOAD-COMMIT") {
+			if strings.Contains(said, "waiting for the result") != (c.at == "LOAD-COMMIT") {
 				t.Errorf("said %q", said)
 			}
 			if (err == nil) != (c.rows > 0) || err != nil && (statusOf(err) != exitNo || errorText(err) != "interrupted") {
@@ -269,11 +269,11 @@ func (c lostAt) call(ctx context.Context, q call) (reply, error) {
 func TestALoadWhoseAnswerIsLostSaysSo(t *testing.T) {
 	f := &routetable.File{Routes: []routetable.Route{routetable.NewRoute("A", "amqp://h")}}
 	_, err := (&remote{caller: lostAt{newCoreCaller(t, admin.RoleAdmin), "LOAD-COMMIT"}}).load(context.Background(), f, loadOptions{})
-	if statusOf(err) != exitUnreachable || !strings.Contains(errorText(err), "whether the load was done is not known") {
+	if statusOf(err) != exitUnreachable || !strings.Contains(errorText(err), "the result of the load is unknown") {
 		t.Errorf("got %v", err)
 	}
 	_, err = (&remote{caller: lostAt{newCoreCaller(t, admin.RoleAdmin), "LOAD-CHUNK"}}).load(context.Background(), f, loadOptions{})
-	if statusOf(err) != exitUnreachable || strings.Contains(errorText(err), "not known") {
+	if statusOf(err) != exitUnreachable || strings.Contains(errorText(err), "is unknown") {
 		t.Errorf("before the commit: got %v", err)
 	}
 }
@@ -343,8 +343,8 @@ func TestAConnectionThatIsLostIsToldInWords(t *testing.T) {
 		err  error
 		want string
 	}{
-		{&amqp.ConnError{RemoteErr: &amqp.Error{Condition: "amqp:connection:forced", Description: "the router is going away"}},
-			"h: connection lost: amqp:connection:forced: the router is going away"},
+		{&amqp.ConnError{RemoteErr: &amqp.Error{Condition: "amqp:connection:forced", Description: "the router is shutting down"}},
+			"h: connection lost: amqp:connection:forced: the router is shutting down"},
 		{io.EOF, "h: connection lost: EOF"},
 	} {
 		if err := connectionLost("h", c.err); statusOf(err) != exitUnreachable || err.Error() != c.want {

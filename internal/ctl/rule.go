@@ -74,7 +74,7 @@ func (r *run) ruleMatch(q *ruleQuestion) error {
 	if !ok {
 		if err := r.print(struct {
 			Match bool `json:"match"`
-		}{}, func(p *printer) { p.line("no route takes it") }); err != nil {
+		}{}, func(p *printer) { p.line("no route matches") }); err != nil {
 			return err
 		}
 		return silentNo
@@ -120,7 +120,7 @@ func (r *run) ruleSet(name string) (*rules.RuleSet, error) {
 	}
 	for _, rule := range compiled {
 		if len(rule.Missing) > 0 {
-			fmt.Fprintf(r.env.Stderr, "warning: route %d takes part in nothing: missing %s\n", rule.ID, strings.Join(rule.Missing, ", "))
+			fmt.Fprintf(r.env.Stderr, "warning: route %d is never used: missing %s\n", rule.ID, strings.Join(rule.Missing, ", "))
 		}
 	}
 	set, err := rules.NewRuleSet(compiled)

@@ -150,7 +150,7 @@ func (r *run) tellOfWaiting(o *sendOptions) (stop func() bool) {
 		return func() bool { return false }
 	}
 	return time.AfterFunc(quietWait, func() {
-		fmt.Fprintf(r.env.Stderr, "waiting for an outcome, up to %v: routectl explain %q says where the message goes, routectl hops which peers are away\n", o.timeout, o.address)
+		fmt.Fprintf(r.env.Stderr, "waiting for an outcome, up to %v: routectl explain %q says where the message goes, routectl hops which hops are unreachable\n", o.timeout, o.address)
 	}).Stop
 }
 

@@ -36,7 +36,7 @@ func TestStateCheckAndRepair(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if status, text := routectl("state", "check", dir); status != exitDone || !strings.HasSuffix(text, "20 entries, generations 1 to 20\nDIR is whole\n") {
+	if status, text := routectl("state", "check", dir); status != exitDone || !strings.HasSuffix(text, "20 entries, generations 1 to 20\nDIR is intact\n") {
 		t.Errorf("whole: got exit %d: %s", status, text)
 	}
 	files, _ := filepath.Glob(filepath.Join(dir, "*"))
@@ -76,7 +76,7 @@ func TestStateCheckAndRepair(t *testing.T) {
 	if status, text := routectl("state", "check", dir); status != exitNo || !strings.Contains(text, "problem: it is not a node id") {
 		t.Errorf("a bad value: got exit %d: %s", status, text)
 	}
-	if status, text := routectl("state", "repair", dir); status != exitDone || !strings.Contains(text, "done: value.node is put aside as value.node.damaged-1") || !strings.HasSuffix(text, "DIR is whole\n") {
+	if status, text := routectl("state", "repair", dir); status != exitDone || !strings.Contains(text, "done: value.node is moved to value.node.damaged-1") || !strings.HasSuffix(text, "DIR is intact\n") {
 		t.Errorf("repair of a bad value: got exit %d: %s", status, text)
 	}
 	if status, text := routectl("state", "check", dir); status != exitDone {

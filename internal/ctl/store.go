@@ -35,7 +35,7 @@ func storeCommand(r *run) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r.progress.set("writing " + plural(f.Len(), "row"))
+			r.progress.set("writing " + plural(f.Len(), "route"))
 			write := f.WriteArrow
 			if argv[0] == "-" || isYAML(argv[0]) {
 				var text bytes.Buffer
@@ -54,7 +54,7 @@ func storeCommand(r *run) *cobra.Command {
 				return no("store: %v", err)
 			}
 			x := stored{File: argv[0], Rows: f.Len()}
-			return r.print(x, func(p *printer) { p.line("stored " + plural(x.Rows, "row") + " in " + x.File) })
+			return r.print(x, func(p *printer) { p.line("stored " + plural(x.Rows, "route") + " in " + x.File) })
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "also write the routes of live connections, as comments")

@@ -61,7 +61,7 @@ func topCommand(r *run) *cobra.Command {
 				return usage("--interval %v: at least 100ms", every)
 			}
 			if count < 0 {
-				return usage("--count %d: a number from 1 on, or 0 for ever", count)
+				return usage("--count %d: give a number of 1 or more, or 0 for no limit", count)
 			}
 			return r.top(c.Context(), every, count)
 		},
@@ -189,7 +189,7 @@ func between(a, b look) *topView {
 // drawTop is a view as text; on a screen it stands where the one before stood.
 func (r *run) drawTop(v *topView) string {
 	p := &printer{}
-	p.line(fmt.Sprintf("%s  %s  %d connections, %d rows, revision %d", v.At.Local().Format(time.TimeOnly), v.Router, v.Open, v.Rows, v.Revision))
+	p.line(fmt.Sprintf("%s  %s  %d connections, %d routes, revision %d", v.At.Local().Format(time.TimeOnly), v.Router, v.Open, v.Rows, v.Revision))
 	heads, cells := []string{}, []string{}
 	for _, name := range topCounters {
 		heads, cells = append(heads, name+"/s"), append(cells, perSecond(v.Rates[name]))
@@ -221,7 +221,7 @@ func (r *run) drawTop(v *topView) string {
 		p.columns("NOWHERE", "MESSAGES", "REASON")
 	}
 	for _, e := range v.NewUnrouted {
-		p.columns(e.text("address"), e.text("count"), e.text("reason"))
+		p.columns(e.text("address"), e.text("count"), reasonCell(e.text("reason")))
 	}
 	text := string(p.bytes())
 	if r.env.Screen {

@@ -55,7 +55,7 @@ func (r *run) trace(ctx context.Context, pattern string, count int) error {
 		}
 		var batch admin.TraceBatch
 		if err := json.Unmarshal(msg.GetData(), &batch); err != nil {
-			return unreachable("a message of the trace is not understood: %v", err)
+			return unreachable("malformed trace message: %v", err)
 		}
 		if batch.Skipped > 0 {
 			fmt.Fprintf(r.env.Stderr, "sampling: %d messages were skipped, because the trace is read too slowly\n", batch.Skipped)

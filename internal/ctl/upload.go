@@ -12,7 +12,7 @@ import (
 
 // errNeedsRows says that a router cannot take a file as it is. It then gets the routes written anew,
 // in the syntax that every release reads.
-var errNeedsRows = errors.New("the router does not take the file as it is")
+var errNeedsRows = errors.New("the router does not accept the file as it is")
 
 // loadText loads a large file without parsing it, so that only the router does that work, and
 // routectl holds one chunk at a time. With errNeedsRows nothing has been read from in.

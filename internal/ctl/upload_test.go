@@ -49,7 +49,7 @@ func TestALargeLoadIsAnsweredAlikeByOldAndNewRouters(t *testing.T) {
 		{"", "--dry-run", "300 added"},
 		{"x --> amqp://h ; weight=0\n", "--merge=false", "line 602: x --> amqp://h: weight 0 counts as 1"},
 		{"x --> amqp://h:port\n", "--merge=false", "routectl: load: standard input: line 602, column 7: "},
-		{"x --> route:x\n", "--merge=false", "routectl: load: standard input: line 602, column 1: address: the names lead back"},
+		{"x --> route:x\n", "--merge=false", "routectl: load: standard input: line 602, column 1: address: the names form a loop"},
 	} {
 		current, released := newCoreCaller(t, admin.RoleAdmin), releasedRouter{newCoreCaller(t, admin.RoleAdmin)}
 		got, old := runOn(current, largeTable()+x.tail, "load", "-", x.flag), runOn(released, largeTable()+x.tail, "load", "-", x.flag)

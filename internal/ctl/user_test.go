@@ -71,7 +71,7 @@ func TestCredentials(t *testing.T) {
 		{"amqps://h", "u", "-", "u", "from the input", ""},
 		{"amqps://u:p@h", "v", "", "", "", "another user"},
 		{"amqps://u@h", "", "", "", "", "--password-file"},
-		{"amqps://h", "", file, "", "", "whose password"},
+		{"amqps://h", "", file, "", "", "needs a user"},
 		{"amqps://h", "u", file + ".none", "", "", "no such file"},
 	} {
 		r := &run{url: c.url, user: c.user, secret: c.secret, env: Env{Stdin: strings.NewReader("from the input")}}

@@ -192,12 +192,27 @@ func attributeCell(e entity, attribute string) string {
 		return fmt.Sprint(readOutcomes(e["outcomes"]).Accepted)
 	case "outcomes":
 		return failuresCell(readOutcomes(e[attribute]))
+	case "reason":
+		return reasonCell(text)
 	case "limited", "failing":
 		return strings.TrimSuffix(text, "false")
 	case "connected", "logSurvives", "chunksSurvive":
 		return reportedCell(e[attribute])
 	}
 	return text
+}
+
+// reasonCell spells out the values that the router gives as the reason of an unrouted address.
+func reasonCell(reason string) string {
+	switch reason {
+	case "not wired":
+		return "no route"
+	case "handler gone":
+		return "route removed"
+	case "nobody reads":
+		return "no receiver"
+	}
+	return reason
 }
 
 // queryEntities asks for all entities of a type, page by page.
@@ -233,7 +248,7 @@ func readEntities(body any) ([]entity, error) {
 	for _, one := range rows {
 		row := plainList(one)
 		if len(row) != len(names) {
-			return nil, unreachable("the answer to QUERY is not understood: %d values for %d attributes", len(row), len(names))
+			return nil, unreachable("malformed response to QUERY: %d values for %d attributes", len(row), len(names))
 		}
 		e := entity{}
 		for i, name := range names {

@@ -137,7 +137,7 @@ func TestTopIsWhatHappenedBetweenTwoLooks(t *testing.T) {
 	}
 	r := &run{env: Env{Screen: true}}
 	text := r.drawTop(v)
-	for _, want := range []string{"\x1b[H\x1b[2J", "r  1 connections, 3 rows, revision 4", "CONNECTION", "amqp://h", "NOWHERE", "no route"} {
+	for _, want := range []string{"\x1b[H\x1b[2J", "r  1 connections, 3 routes, revision 4", "CONNECTION", "amqp://h", "NOWHERE", "no route"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in %q", want, text)
 		}

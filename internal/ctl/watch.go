@@ -105,7 +105,7 @@ func (x event) text(wide bool) string {
 	case "watching":
 		return at + "watching"
 	case "missed":
-		return fmt.Sprintf("missed what came after generation %d: the table as it is follows", x.Generation)
+		return fmt.Sprintf("missed the changes after generation %d: the current table follows", x.Generation)
 	case "snapshot":
 		var table difference
 		for _, row := range x.Table {
@@ -155,7 +155,7 @@ func readEvent(msg *amqp.Message, own string) (event, error) {
 	switch x.Event {
 	case "change", "missed", "snapshot":
 	default:
-		return x, unreachable("a message of the watch is not understood: event %q", x.Event)
+		return x, unreachable("malformed watch message: event %q", x.Event)
 	}
 	if a, ok := m["author"].(map[string]any); ok {
 		who := readRevision(a)

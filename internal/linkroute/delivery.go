@@ -88,7 +88,7 @@ func (d *delivery) discard(state []byte) {
 func (d *delivery) reject(e *wire.Error) {
 	state := (&wire.State{Kind: wire.Rejected, Error: e}).Append(nil)
 	if d.in == nil {
-		d.link.c.r.Log.Warn("a pre-settled message is dropped: it cannot be passed", "from", d.link.c.conn.RemoteAddr().String(), "reason", describe(e))
+		d.link.c.r.Log.Warn("pre-settled message dropped: it cannot be passed to a broker", "from", d.link.c.conn.RemoteAddr().String(), "reason", describe(e))
 	}
 	if d.txn != nil {
 		d.txn.spoil("one of its messages was refused: " + describe(e))

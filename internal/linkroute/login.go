@@ -85,7 +85,7 @@ func (c *Client) Verify(user, password string) error {
 	if err == nil || user == "" {
 		return nil // Answer tells the client why there is no home.
 	}
-	return fmt.Errorf("%w: no broker of the home could judge the login: %v", engine.ErrUnanswered, err)
+	return fmt.Errorf("%w: no broker of the home could verify the login: %v", engine.ErrUnanswered, err)
 }
 
 func (r *Router) countLogin(who credentials, by int) int {

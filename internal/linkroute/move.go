@@ -207,7 +207,7 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 		problem = fmt.Sprintf("%s: %v", e.Description, detail)
 	}
 	if m.problem == "" {
-		l.c.r.Log.Warn("a link cannot move, and works where it is", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
+		l.c.r.Log.Warn("link cannot move: it stays at its current broker", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
 	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
 	m.problem, m.retryAt = problem, time.Now().Add(m.retryAfter)

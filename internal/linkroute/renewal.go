@@ -80,7 +80,7 @@ func (b *broker) retryRenewal(why error) {
 	b.renewal.timer.Reset(token.RetryDelay())
 	if !b.renewal.hasWarned {
 		b.renewal.hasWarned = true
-		b.c.r.Log.Warn("hop connection of passed links not renewed: trying again", "hop", b.Name,
+		b.c.r.Log.Warn("failed to renew the hop connection of passed links; retrying", "hop", b.Name,
 			"from", b.c.conn.RemoteAddr().String(), "tokenExpiry", token.Expiry, "error", clip(why.Error()))
 	}
 }

@@ -106,7 +106,7 @@ func startRouterWith(program string, table func(io.Writer), withTLS bool, config
 	}
 	address, ok := strings.CutPrefix(line, "ready "+scheme+"://")
 	if !ok {
-		return nil, fmt.Errorf("%s said %q, and not where it listens", program, line)
+		return nil, fmt.Errorf("%s printed %q instead of its listen address", program, line)
 	}
 	r.Address, r.PID = address, r.c.pid()
 	return r, nil

@@ -149,7 +149,7 @@ func connect(o Options) (*Conn, error) {
 	url := o.URL
 	if isEmbedded(url) {
 		if c.memory = o.Dir == ""; c.memory {
-			o.Log.Warn("nats: without a state directory JetStream is in memory: a restart begins anew")
+			o.Log.Warn("nats: without a state directory JetStream is in memory: a restart loses its data")
 		}
 		if c.server, err = startServer(&o); err != nil {
 			return nil, fmt.Errorf("nats server: %w", err)
@@ -198,7 +198,7 @@ func (o *Options) options(c *Conn) ([]nats.Option, error) {
 		nats.ReconnectHandler(func(nc *nats.Conn) {
 			c.away.Store(false)
 			c.dialError.clear()
-			log.Info("nats: connected again", "server", server(nc))
+			log.Info("nats: reconnected", "server", server(nc))
 			c.upset()
 		}),
 		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { // called in one goroutine

@@ -17,9 +17,9 @@ import (
 
 // The reasons why a posted message may not have arrived.
 var (
-	ErrNobody  = errors.New("nobody takes the subject")
+	ErrNobody  = errors.New("no responders for the subject")
 	ErrRefused = errors.New("JetStream refused the message")
-	ErrLost    = errors.New("the connection was lost: whether anybody has it is not known")
+	ErrLost    = errors.New("the connection was lost: the message may have been delivered")
 )
 
 // posts tracks the messages that are not yet known to have a subscriber.

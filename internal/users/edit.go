@@ -153,7 +153,7 @@ func edit(path string, change func(top *yaml.Node) error) error {
 		return err
 	}
 	if _, err := Parse(path, out.Bytes()); err != nil {
-		return fmt.Errorf("the file would not be read again: %w", err)
+		return fmt.Errorf("the edited file would be invalid: %w", err)
 	}
 	return replace(path, out.Bytes())
 }

@@ -111,7 +111,7 @@ func Parse(name string, text []byte) (*File, error) {
 				return err
 			}
 			if f.Secret, err = base64.StdEncoding.DecodeString(s); err != nil || len(f.Secret) < 16 || len(f.Secret) > 1024 {
-				return p.at(v, "secret: base64 of 16 bytes or more is wanted")
+				return p.at(v, "secret: expected base64 of 16 bytes or more")
 			}
 			return nil
 		case "users":
@@ -164,7 +164,7 @@ func (p parser) yamlError(err error) error {
 // fields goes over the keys of a map, each once.
 func (p parser) fields(n *yaml.Node, take func(key string, v *yaml.Node) error, keys string) error {
 	if n.Kind != yaml.MappingNode {
-		return p.at(n, "a map of keys is wanted here: %s", keys)
+		return p.at(n, "expected a map of keys: %s", keys)
 	}
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -185,7 +185,7 @@ func (p parser) fields(n *yaml.Node, take func(key string, v *yaml.Node) error, 
 
 func (p parser) text(n *yaml.Node) (string, error) {
 	if n.Kind != yaml.ScalarNode || n.Tag == "!!null" {
-		return "", p.at(n, "a text is wanted here")
+		return "", p.at(n, "expected a string")
 	}
 	return n.Value, nil
 }
@@ -196,7 +196,7 @@ func (p parser) texts(n *yaml.Node) ([]string, error) {
 		return []string{n.Value}, nil
 	}
 	if n.Kind != yaml.SequenceNode {
-		return nil, p.at(n, "a list is wanted here")
+		return nil, p.at(n, "expected a list")
 	}
 	list := []string{}
 	for _, e := range n.Content {
@@ -214,7 +214,7 @@ func (p parser) users(f *File, n *yaml.Node) error {
 		return nil
 	}
 	if n.Kind != yaml.SequenceNode {
-		return p.at(n, "users: a list is wanted here")
+		return p.at(n, "users: expected a list")
 	}
 	if len(n.Content) > maxUsers {
 		return p.at(n, "%d users: at most %d", len(n.Content), maxUsers)
@@ -332,7 +332,7 @@ func CheckName(name string) error {
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }):
 		return errors.New("the name has characters that cannot be printed")
 	case strings.TrimSpace(name) != name:
-		return errors.New("the name begins or ends with a blank")
+		return errors.New("the name begins or ends with a space")
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func refuseTooMany(h http.Handler) http.Handler {
 		if over, _ := r.Context().Value(tooMany{}).(bool); over {
 			w.Header().Set("Connection", "close")
 			if !isProbe(r) {
-				refuse(w, r, http.StatusServiceUnavailable, "this router has as many connections as it takes (limits.connections)")
+				refuse(w, r, http.StatusServiceUnavailable, "too many connections (limits.connections)")
 				return
 			}
 		}

@@ -258,13 +258,13 @@ func (e *Event) check() error {
 	r := e.Response
 	switch {
 	case e.Type == "" || len(e.Type) > 1024 || !utf8.ValidString(e.Type):
-		return errors.New("type: a text of 1 to 1024 bytes is wanted")
+		return errors.New("type: expected a string of 1 to 1024 bytes")
 	case len(e.ID) > 128 || !utf8.ValidString(e.ID):
-		return errors.New("id: a text of at most 128 bytes is wanted")
+		return errors.New("id: expected a string of at most 128 bytes")
 	case r != nil && r.Status != OK && r.Status != Failed:
 		return fmt.Errorf("response: the status is OK or FAILED, and not %q", r.Status)
 	case !utf8.Valid(e.Data) || !utf8.Valid(e.Context) || r != nil && !utf8.Valid(r.Data):
-		return errors.New("an event is UTF-8")
+		return errors.New("an event must be UTF-8")
 	}
 	return nil
 }

@@ -306,7 +306,7 @@ func TestARefusalEndsNothing(t *testing.T) {
 	if _, err := m.Put(t.Context(), &event.Event{Type: "U"}); err == nil || !strings.Contains(err.Error(), "unauthorized") {
 		t.Error(err)
 	}
-	want := []string{`\"MAYBE\"`, "unexpected end of JSON", "unauthorized", "vitals", "is no status"}
+	want := []string{`\"MAYBE\"`, "unexpected end of JSON", "unauthorized", "vitals", "is not a status"}
 	for until := time.Now().Add(20 * time.Second); len(want) > 0; time.Sleep(10 * time.Millisecond) {
 		c := p.events.Components()
 		want = slices.DeleteFunc(want, func(w string) bool {

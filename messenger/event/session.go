@@ -122,7 +122,7 @@ func next(c *websocket.Conn) (f frame, err error) {
 		return f, err
 	}
 	if err := json.Unmarshal(msg.Data, &f); err != nil {
-		return f, fmt.Errorf("the router says what is no frame: %w", err)
+		return f, fmt.Errorf("the router sent an invalid frame: %w", err)
 	}
 	return f, nil
 }
@@ -170,7 +170,7 @@ func (m *Manager) refused(f *frame) error {
 	case f.Ref == refTypes, ofHandler && (kind == "request" || kind == "response"):
 		return fmt.Errorf("%w: %s: %s: %s", errRefused, f.Ref, f.Code, f.Message)
 	case f.Ref == "": // of Send, which waits for nothing
-		m.raise(&Event{Type: "router"}, fmt.Errorf("the router refuses what was sent: %s: %s", f.Code, f.Message))
+		m.raise(&Event{Type: "router"}, fmt.Errorf("the router refused a frame: %s: %s", f.Code, f.Message))
 	}
 	return nil
 }
@@ -239,7 +239,7 @@ func (m *Manager) health(c *websocket.Conn, check string) {
 		status, vitals = m.o.Health()
 	}
 	if status != OK && status != Warning && status != Error {
-		m.raise(&Event{Type: "health"}, fmt.Errorf("%q is no status: OK, WARNING or ERROR is wanted", status))
+		m.raise(&Event{Type: "health"}, fmt.Errorf("%q is not a status: expected OK, WARNING or ERROR", status))
 		status = Error
 	}
 	told, err := json.Marshal(vitals)

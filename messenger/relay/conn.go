@@ -52,7 +52,7 @@ func (c *Client) read(conn *websocket.Conn) error {
 		clear(ops)
 		ops = ops[:0]
 		if !m.Text || json.Unmarshal(m.Data, &ops) != nil {
-			return errors.New("the relay sends what is no message")
+			return errors.New("the relay sent an invalid message")
 		}
 		for i := range ops {
 			c.mu.Lock()
@@ -224,7 +224,7 @@ func (c *Client) hold(in *incoming) {
 	for late := c.o.Hold < 0; ; {
 		c.mu.Lock()
 		if in.err == nil && in.bytes > c.o.Buffer && late {
-			in.giveUp(&Error{Code: Busy, Message: fmt.Sprintf("%d bytes wait, and nobody reads", in.bytes)})
+			in.giveUp(&Error{Code: Busy, Message: fmt.Sprintf("%d bytes are queued and unread", in.bytes)})
 		}
 		full := in.err == nil && in.bytes > c.o.Buffer
 		c.release()

@@ -71,7 +71,7 @@ func (c *Client) newResponse(ctx context.Context, topic string) (*Response, erro
 	c.requests[r.id] = r
 	if c.o.Timeout > 0 {
 		r.timer = time.AfterFunc(c.o.Timeout, func() {
-			r.finish(&Error{Code: Timeout, Topic: topic, Message: "nothing came for " + c.o.Timeout.String()})
+			r.finish(&Error{Code: Timeout, Topic: topic, Message: "nothing was received for " + c.o.Timeout.String()})
 		})
 	}
 	r.stop = context.AfterFunc(ctx, func() { r.finish(&Error{Code: Cancelled, Topic: topic, Cause: context.Cause(ctx)}) })
@@ -162,7 +162,7 @@ func (r *Response) fail(err error) {
 	r.over = true
 	delete(r.c.requests, r.id)
 	r.in.end(err)
-	r.out.end(&Error{Code: Cancelled, Topic: r.topic, Message: "the request is over"})
+	r.out.end(&Error{Code: Cancelled, Topic: r.topic, Message: "the request has ended"})
 	if r.timer != nil {
 		r.timer.Stop()
 	}

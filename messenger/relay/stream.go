@@ -162,9 +162,9 @@ func (c *Client) check(topic string, data json.RawMessage) error {
 	words := ""
 	switch {
 	case !utf8.ValidString(topic):
-		words = "the topic is no UTF-8"
+		words = "the topic is not UTF-8"
 	case data != nil && (!utf8.Valid(data) || !json.Valid(data)):
-		words = "a head or a part is no JSON"
+		words = "a head or a part is not JSON"
 	case len(data) > max(c.o.MaxMessage, relayMessage)-mostWords:
 		words = fmt.Sprintf("a head or a part of %d bytes is too long", len(data))
 	default:

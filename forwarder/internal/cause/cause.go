@@ -92,29 +92,29 @@ var rules = [Count]Rule{
 	Accepted: {State: accepted},
 	Released: {
 		State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused,
-		Letter: LetterTimeout, LetterText: "the receiver released the message, and no time or retry is left",
+		Letter: LetterTimeout, LetterText: "the receiver released the message, and the timeout or the retry limit was reached",
 	},
 	Modified:     {State: failed, GivenBack: true, Outage: true, Drop: DropRefused},
 	Rejected:     {State: rejected, Drop: DropRefused, Letter: LetterRejected, LetterText: noError},
 	BackPressure: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterRejected, LetterText: noError, Upstream: BackPressure},
 	NoRouteAhead: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterRejected, Upstream: NoRouteAhead},
 	LoopAhead: {
-		State: Rejection(CondLoop, "the message has been at the next node before"), Drop: DropRefused,
+		State: Rejection(CondLoop, "routing loop: the message has already passed the next router"), Drop: DropRefused,
 		Letter: LetterRejected, Upstream: LoopAhead,
 	},
 	ExpiredAhead: {State: rejected, Drop: DropRefused, Letter: LetterExpired, Upstream: ExpiredAhead},
-	Lost:         {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver has left without an answer"},
+	Lost:         {State: failed, GivenBack: true, Outage: true, Drop: DropRefused, Text: "its receiver detached without an outcome"},
 
 	Returned: {State: released, Reroute: true, GivenBack: true, Outage: true, Drop: DropRefused},
 	Busy: {
 		State: released, Reroute: true, Outage: true, Drop: DropBusy,
 		Text: "the hop is too busy to queue the copy", Member: "fingerpost:member:busy",
 	},
-	Gone:       {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is gone", Member: "fingerpost:member:gone"},
-	NoReceiver: {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is gone", Member: "fingerpost:member:no-receiver"},
+	Gone:       {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is disconnected", Member: "fingerpost:member:gone"},
+	NoReceiver: {State: released, Reroute: true, Outage: true, Drop: DropGone, Text: "the hop is disconnected", Member: "fingerpost:member:no-receiver"},
 	Yielded:    {State: released, Reroute: true, Outage: true, Drop: DropRefused, Member: "fingerpost:member:yielded"},
 	Late: {
-		State: released, Outage: true, Drop: DropLate, Text: "the delivery timeout ran out", Member: "fingerpost:member:late",
+		State: released, Outage: true, Drop: DropLate, Text: "the delivery timed out", Member: "fingerpost:member:late",
 		Letter: LetterTimeout, LetterText: "the hop did not take the message",
 	},
 	InDoubt: {
@@ -127,14 +127,14 @@ var rules = [Count]Rule{
 	},
 	Stalled:   {State: released, Reroute: true, Outage: true, Drop: DropUnfinished, Text: "the receiver stopped reading"},
 	Aborted:   {State: released, Outage: true, Text: "the message was aborted"},
-	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "its source has taken it back"},
+	Withdrawn: {State: released, GivenBack: true, Outage: true, Text: "its source has withdrawn it"},
 	TooLarge: {
-		State: Rejection(wire.CondMessageSizeExceeded, "the message is larger than the receiver takes"), Drop: DropRefused,
+		State: Rejection(wire.CondMessageSizeExceeded, "the message exceeds the receiver's max-message-size"), Drop: DropRefused,
 		Letter: LetterRejected,
 	},
 	Undeliverable: {State: rejected, Letter: LetterRejected},
 
-	Expired: {State: Rejection(CondExpired, "the message's time to live is over"), Drop: DropExpired, Letter: LetterExpired, Upstream: ExpiredAhead},
+	Expired: {State: Rejection(CondExpired, "the message has expired"), Drop: DropExpired, Letter: LetterExpired, Upstream: ExpiredAhead},
 	NoRoute: {State: rejected, Outage: true, Drop: DropRefused, Letter: LetterNoRoute, Upstream: NoRouteAhead},
 	Unselected: {
 		State: released, Outage: true, Drop: DropRefused, Text: "no receiver takes it",
@@ -145,7 +145,7 @@ var rules = [Count]Rule{
 	Unauthorized: {State: Rejection(wire.CondUnauthorizedAccess, "this client may not send to this address"), Drop: DropRefused},
 	Loop:         {State: rejected, Drop: DropRefused, Letter: LetterRejected, Upstream: LoopAhead},
 	Refused:      {State: rejected, Drop: DropRefused},
-	NoMemory:     {State: released, Outage: true, Drop: DropBusy, Text: "the router is short of memory"},
+	NoMemory:     {State: released, Outage: true, Drop: DropBusy, Text: "the router is low on memory"},
 	Incomplete:   {State: released, Outage: true},
 	SenderGone:   {State: released, Outage: true, Drop: DropGone},
 }
@@ -174,11 +174,11 @@ const (
 // String says for the log why the messages were dropped.
 func (d Drop) String() string {
 	return [Drops]string{
-		DropBusy:       "their hop does not keep up and is at its hard limit",
-		DropGone:       "their hop or their sender went away",
+		DropBusy:       "their hop is too slow, and its queue is at the hard limit",
+		DropGone:       "their hop or their sender disconnected",
 		DropLate:       "their hop did not take them within the delivery timeout",
 		DropRefused:    "they have no route, are not allowed, or their hop refused them",
-		DropExpired:    "their time to live is over",
+		DropExpired:    "they have expired",
 		DropUnfinished: "their hop stopped taking or answering them",
 	}[d]
 }

@@ -25,7 +25,7 @@ func TestEveryRuleIsConsistent(t *testing.T) {
 }
 
 func TestWhatAnAnswerMeans(t *testing.T) {
-	noRoute := Rejection(wire.CondNotFound, `the address "x" leads to "y", where nobody is`)
+	noRoute := Rejection(wire.CondNotFound, `the address "x" leads to "y", which has no receiver`)
 	unavailable := Rejection(wire.CondPreconditionFailed, "")
 	unavailable.Error.Info = wire.Map{{Key: wire.Symbol("reason"), Value: wire.Symbol("unavailable")}}
 	for name, c := range map[string]struct {

@@ -23,7 +23,7 @@ const nonceBytes = 32
 const unlistedChallenge = "unlisted"
 
 // ErrUnlisted ends the login of a dialler that the listener does not know.
-var ErrUnlisted = errors.New("what listens there does not have this router on its list of members")
+var ErrUnlisted = errors.New("the peer does not have this router on its list of members")
 
 // Keys is what a member needs at either end of a login.
 type Keys struct {

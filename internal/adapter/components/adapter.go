@@ -184,11 +184,11 @@ func plainURLError(err error) error {
 func (a *adapterCall) request(ctx context.Context, e *proto.Event) (*http.Request, error) {
 	base, err := url.Parse(a.spec.URL)
 	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-		return nil, errors.New("the adapter's URL is none")
+		return nil, errors.New("the adapter's URL is invalid")
 	}
 	given, err := url.Parse(textValue(e, "url"))
 	if err != nil {
-		return nil, errors.New("the event's url is none")
+		return nil, errors.New("the event's url is invalid")
 	}
 	u := *base
 	u = *u.JoinPath(within(given.EscapedPath()))
@@ -203,12 +203,12 @@ func (a *adapterCall) request(ctx context.Context, e *proto.Event) (*http.Reques
 	}
 	r, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(e.Content))
 	if err != nil {
-		return nil, errors.New("the method is none")
+		return nil, errors.New("the method is invalid")
 	}
 	if text, ok := proto.Find(e.Values, "header"); ok {
 		var lists map[string][]string
 		if json.Unmarshal(text, &lists) != nil {
-			return nil, errors.New("the event's header is no map of lists of texts")
+			return nil, errors.New("the event's header is not a map of lists of strings")
 		}
 		for name, list := range lists {
 			r.Header[http.CanonicalHeaderKey(name)] = list

@@ -72,9 +72,9 @@ func (b *Broker) authorize(ctx context.Context, c *Credentials) error {
 		case err != nil:
 			return err
 		case account != c.account():
-			return fmt.Errorf("the token is that of %q, not of %q", account, c.account())
+			return fmt.Errorf("the token belongs to %q, not to %q", account, c.account())
 		}
 		return nil
 	}
-	return errors.New("nobody vouches for the token" + unread)
+	return errors.New("the token cannot be verified" + unread)
 }

@@ -249,7 +249,7 @@ func (r *released) conflicts(b *bound, first map[string]*boundRoute) {
 			continue
 		}
 		r.problems = append(r.problems, objects.Problem{
-			Type: objects.RouteConflict, Message: "the rules are equal: the first takes all",
+			Type: objects.RouteConflict, Message: "the rules are identical: only the first matches",
 			Causes: []objects.Cause{routeCause(o), routeCause(x)},
 		})
 	}

@@ -212,7 +212,7 @@ func (b *Broker) Use(file *objects.Objects) error {
 	next := b.situation(file, now.held)
 	for _, name := range objects.DependencyOrder(now.held) {
 		if err := next.left[name]; err != nil && now.left[name] == nil {
-			return fmt.Errorf("%s, which an operator put, does not go with it: %w", name, err)
+			return fmt.Errorf("%s, which an operator added, conflicts with it: %w", name, err)
 		}
 	}
 	return b.use(next)
@@ -244,7 +244,7 @@ func (b *Broker) catchUp() {
 	defer b.mu.Unlock()
 	if held := objects.Among(b.core.Table().Snapshot().Objects()); !maps.Equal(held, b.now.Load().held) {
 		if err := b.use(b.situation(b.now.Load().file, held)); err != nil {
-			b.log.Error("objects of the table could not be put in force", "error", err)
+			b.log.Error("failed to apply the component objects of the table", "error", err)
 		}
 	}
 }
@@ -268,10 +268,10 @@ func (b *Broker) situation(file *objects.Objects, held map[string]string) *situa
 // what was in force. mu is held.
 func (b *Broker) use(next *situation) error {
 	if _, err := b.replace(caller, next, admin.Renew{}); err != nil {
-		return fmt.Errorf("rows of components: %w", err)
+		return fmt.Errorf("routes of components: %w", err)
 	}
 	for name, err := range next.left {
-		b.log.Error("an object is left out: it does not go with the others", "object", name, "error", err)
+		b.log.Error("component object ignored: it conflicts with the others", "object", name, "error", err)
 	}
 	for _, p := range next.released.problems {
 		b.log.Warn("a release has a problem", "type", p.Type, "message", p.Message, "where", p.Causes[0].Name+" "+p.Causes[0].Path)
@@ -327,7 +327,7 @@ func (b *Broker) bind(o *objects.Objects, k contextKey) (*bound, error) {
 	}
 	x, err := bind(o.WithDeployment(k.deployment, with), k)
 	if err == nil && x.leftOut != nil {
-		b.warn(x.leftOut.Error(), "a route of a registration is left out", "deployment", k.deployment, "error", x.leftOut)
+		b.warn(x.leftOut.Error(), "route of a registration ignored", "deployment", k.deployment, "error", x.leftOut)
 	}
 	if err == nil && len(x.problems) > 0 {
 		if plain, err := bind(o, k); err == nil && len(plain.problems) == 0 {
@@ -434,14 +434,14 @@ func (b *Broker) forgetBefore(t time.Time) {
 	defer b.turn()()
 	b.contexts.Store(&next)
 	if _, err := b.core.Do(caller, command); err != nil {
-		b.log.Error("rows of components could not be taken away", "error", err)
+		b.log.Error("failed to remove the routes of components", "error", err)
 	}
 }
 
 // Problems are those of what is released: apps that are left out, and why.
 func (b *Broker) Problems() []objects.Problem { return b.now.Load().released.problems }
 
-var errShutdown = errors.New("the broker ends")
+var errShutdown = errors.New("the broker is shutting down")
 
 // registry is what components said of themselves when they registered, by name and hash.
 type registry struct {

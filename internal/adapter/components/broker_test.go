@@ -413,7 +413,7 @@ func TestHTTPAdapter(t *testing.T) {
 	}
 	flat := f.child(base, "echo")
 	flat.Target.Type, flat.Values = objects.TypeHTTPAdapter, []proto.Entry{{Key: "header", Value: []byte(`{"X-B":"1"}`)}}
-	if got := errorOf(f.request(flat)); got != "400 invalid: the event's header is no map of lists of texts" {
+	if got := errorOf(f.request(flat)); got != "400 invalid: the event's header is not a map of lists of strings" {
 		t.Errorf("headers of another shape: %s", got)
 	}
 	if answer = call("/away"); statusOf(answer) != 302 {

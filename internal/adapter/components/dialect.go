@@ -56,7 +56,7 @@ func (s *stream) makesCalls() bool {
 // maxKitMessage is the most that the kit reads, whatever its limit of events is. A longer message ends its stream, and all requests that it has.
 const maxKitMessage = 4 << 20
 
-var errTooLarge = errors.New("more than the component reads")
+var errTooLarge = errors.New("larger than the component's maximum message size")
 
 // isTooLarge tells whether a MatchedEvent is over the limit of messages, or would end the stream of a kit. mu is held.
 func (s *stream) isTooLarge(msg []byte) bool {
@@ -132,7 +132,7 @@ func (s *stream) guess() {
 		other, name = proto.D4, "D4"
 	}
 	s.b.dialects.note(s.key, other)
-	s.b.warn(s.id.Group(), "a component left at its first values: if it could not read them, put the setting on its identity in components.yaml",
+	s.b.warn(s.id.Group(), "component disconnected after its first values: if it could not read them, put the setting on its identity in components.yaml",
 		"component", s.id.Address(), "setting", "dialect: "+name)
 }
 

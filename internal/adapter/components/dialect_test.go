@@ -53,7 +53,7 @@ func TestMoreThanAKitReads(t *testing.T) {
 	f, b := x.connect(asKit(frontend)), x.connect(backend)
 	b.handler = func(r *received) { b.respond(r, 200, large, nil) }
 	f.handler = func(r *received) { f.respond(r, 200, errorOrContent(f.request(f.child(&r.Event, "backend"))), nil) }
-	const want = "content too large: more than the component reads"
+	const want = "content too large: larger than the component's maximum message size"
 	if code, body, _ := x.do("POST", "/prod/hello", large); code != 413 || body != want {
 		t.Errorf("a request: %d %.80s", code, body)
 	}

@@ -69,7 +69,7 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 	}
 	for _, name := range objects.DependencyOrder(next) {
 		if err := s.left[name]; err != nil && now.left[name] == nil {
-			return Edited{}, admin.Refuse(admin.StatusConflict, "%s needs what this takes away: %v", name, err)
+			return Edited{}, admin.Refuse(admin.StatusConflict, "%s depends on what this change removes: %v", name, err)
 		}
 	}
 	worse := newProblems(s.problems(), now.problems())
@@ -117,19 +117,19 @@ func (x *Edit) apply(now *situation, held, puts map[string]string) (next, change
 			delete(next, name)
 			changes[name] = ""
 			if file {
-				notes = append(notes, "the file's "+name+" is in force again")
+				notes = append(notes, "the file's "+name+" applies again")
 			}
 		case file:
-			return nil, nil, "", admin.Refuse(admin.StatusConflict, "%s is the file's: take it out of there", name)
+			return nil, nil, "", admin.Refuse(admin.StatusConflict, "%s is defined in the components file: remove it there", name)
 		case now.released.apps[name].at.Name != "":
-			return nil, nil, "", admin.Refuse(admin.StatusConflict, "%s is a part of its virtual environment: to take it away, release APP= there", name)
+			return nil, nil, "", admin.Refuse(admin.StatusConflict, "%s is a part of its virtual environment: to remove it, release APP= there", name)
 		default:
 			notes = append(notes, "there is no "+name)
 		}
 	}
 	for name, text := range puts {
 		if held[name] == text {
-			notes = append(notes, name+" is so already")
+			notes = append(notes, name+" is unchanged")
 			delete(changes, name)
 		} else {
 			changes[name] = text

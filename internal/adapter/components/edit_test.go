@@ -66,7 +66,7 @@ func TestEdits(t *testing.T) {
 	if d := x.edit(second); d.Revision != 1 || len(d.Objects) != 1 || d.Objects[0].Name != "deployment/hello-next" || len(d.Added)+len(d.Removed) == 0 {
 		t.Errorf("got %+v", d)
 	}
-	if d := x.edit(second); d.Revision != 1 || d.Note != "deployment/hello-next is so already" {
+	if d := x.edit(second); d.Revision != 1 || d.Note != "deployment/hello-next is unchanged" {
 		t.Errorf("again: got %+v", d)
 	}
 	if d, err := x.b.Edit(ada, Edit{Put: "releases: {qa: {hello: {appDeployment: hello-next}}}", DryRun: true}); err != nil || d.Revision != 1 || len(d.Objects) != 1 {
@@ -104,9 +104,9 @@ func TestEdits(t *testing.T) {
 		}
 	}
 	for put, want := range map[string]string{
-		"platform: lab": "platform: it is the file's",
+		"platform: lab": "platform: it can be set only in the components file",
 		"colour: red":   "colour",
-		"components: [{name: n, hash: h}, {name: n, hash: h, token: {env: X}}]": "n@h is there twice",
+		"components: [{name: n, hash: h}, {name: n, hash: h, token: {env: X}}]": "n@h is given twice",
 		"a: [":                "yaml",
 		"environments: {e: }": "environments.e: empty",
 		"environments: {e: {secrets: {s: hidden}}}":                                                      "write {file: NAME} or {env: NAME}",
@@ -125,7 +125,7 @@ func TestEdits(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", put, got, want)
 		}
 	}
-	if got := x.refused("", "deployment/hello-main"); !strings.Contains(got, "is the file's") {
+	if got := x.refused("", "deployment/hello-main"); !strings.Contains(got, "is defined in the components file") {
 		t.Errorf("an object of the file: %s", got)
 	}
 	x.edit("releases: {prod: {hello: {appDeployment: hello-next}}}")
@@ -146,7 +146,7 @@ func TestFileAndOperators(t *testing.T) {
 	if got := x.list(); got != "environment/extra over=false environment/prod over=true virtualEnvironment/extra over=false " {
 		t.Errorf("got %s", got)
 	}
-	if d := x.edit("", "environment/prod"); d.Note != "the file's environment/prod is in force again" {
+	if d := x.edit("", "environment/prod"); d.Note != "the file's environment/prod applies again" {
 		t.Errorf("got %+v", d)
 	}
 	if got := x.get("/prod/hello"); got != "201 Hello World!" {
@@ -155,7 +155,7 @@ func TestFileAndOperators(t *testing.T) {
 	x.edit("virtualEnvironments: {prod: {environment: prod}}\nreleases: {prod: {hello: {appDeployment: hello-main}}}")
 	x.edit("", "virtualEnvironment/prod")
 	without := strings.Replace(lab, "  prod: {environment: prod, vars: {n: 4}, release: {hello: {appDeployment: hello-main}}}\n", "", 1)
-	if err := x.b.Use(parseObjects(t, without)); err == nil || !strings.Contains(err.Error(), "release/prod/hello, which an operator put") {
+	if err := x.b.Use(parseObjects(t, without)); err == nil || !strings.Contains(err.Error(), "release/prod/hello, which an operator added") {
 		t.Errorf("a file that does not go with a release: %v", err)
 	}
 	if got := x.get("/prod/hello"); got != "201 Hello World!" {
@@ -249,7 +249,7 @@ func TestManifest(t *testing.T) {
 	if got := x.get("/prod/hello?kf-ve=prod&kf-dep=hello-main"); got != "201 Hello Universe!" {
 		t.Errorf("by its names: %s", got)
 	}
-	if got := x.refused("", "manifest/m1"); !strings.Contains(got, "virtualEnvironment/prod needs what this takes away") {
+	if got := x.refused("", "manifest/m1"); !strings.Contains(got, "virtualEnvironment/prod depends on what this change removes") {
 		t.Errorf("a manifest in use: %s", got)
 	}
 }

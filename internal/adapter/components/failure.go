@@ -70,7 +70,7 @@ func fail(code int, format string, args ...any) *Failure {
 func failureOf(body []byte) *Failure {
 	f := &Failure{}
 	if err := json.Unmarshal(body, f); err != nil || f.HTTP < 400 || f.HTTP > 599 {
-		return fail(codeUnexpected, "an error event whose body is none")
+		return fail(codeUnexpected, "an error event with an invalid body")
 	}
 	return f
 }

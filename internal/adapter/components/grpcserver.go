@@ -188,7 +188,7 @@ type serverTLS struct {
 func (c serverTLS) ServerHandshake(nc net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	t := tls.Server(nc, c.config)
 	if err := t.Handshake(); err != nil {
-		c.log.Info("grpc: the handshake of TLS failed", "from", nc.RemoteAddr().String(), "error", err)
+		c.log.Info("grpc: TLS handshake failed", "from", nc.RemoteAddr().String(), "error", err)
 		t.Close()
 		return nil, nil, err
 	}

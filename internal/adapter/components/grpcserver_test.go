@@ -150,10 +150,10 @@ func TestAStreamEndsAtItsGRPCTimeout(t *testing.T) {
 func TestBadMessagesEndTheStream(t *testing.T) {
 	t.Parallel()
 	for want, data := range map[string][]byte{
-		"8 received message larger than max":  messagePrefix(1501),
-		"13 messages are not compressed here": {1, 0, 0, 0, 0},
-		"14 broker unavailable":               append(messagePrefix(10), "short"...),
-		"7 component unauthorized":            messagePrefix(0),
+		"8 received message larger than max":       messagePrefix(1501),
+		"13 compressed messages are not supported": {1, 0, 0, 0, 0},
+		"14 broker unavailable":                    append(messagePrefix(10), "short"...),
+		"7 component unauthorized":                 messagePrefix(0),
 	} {
 		c := startBroker(t, Options{MaxEvent: 1000}).dialFrames()
 		c.subscribe()

@@ -109,7 +109,7 @@ func (g *grpcStream) receive(buf []byte) ([]byte, error) {
 	size := int64(binary.BigEndian.Uint32(g.header[1:]))
 	switch {
 	case g.header[0] != 0:
-		return nil, &statusError{codes.Internal, "messages are not compressed here"}
+		return nil, &statusError{codes.Internal, "compressed messages are not supported"}
 	case size > int64(g.maxMessage):
 		return nil, &statusError{codes.ResourceExhausted, "received message larger than max"}
 	case size > memory.Light:

@@ -132,7 +132,7 @@ func (o *others) run() {
 		}
 		if err != nil && !errors.Is(err, context.Canceled) && err.Error() != said {
 			said = err.Error()
-			o.b.log.Warn("nats: other brokers cannot be told", "error", err)
+			o.b.log.Warn("nats: failed to notify the other brokers", "error", err)
 		}
 		if !o.nc.Connected() {
 			o.forgetLifeless(time.Now())
@@ -150,7 +150,7 @@ func (o *others) run() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	if err := o.serving.Delete(ctx, o.b.id.ID); err != nil {
-		o.b.log.Debug("nats: others could not be told of the end", "error", err)
+		o.b.log.Debug("nats: failed to notify the other brokers of the shutdown", "error", err)
 	}
 }
 
@@ -216,7 +216,7 @@ func (o *others) compareClocks(ctx context.Context) error {
 func (o *others) watch(ctx context.Context, bucket *nats.Bucket, changed func(key string, value []byte)) {
 	for ctx.Err() == nil {
 		if err := bucket.Watch(ctx, changed); err != nil && ctx.Err() == nil {
-			o.b.log.Warn("nats: a bucket cannot be watched", "error", err)
+			o.b.log.Warn("nats: failed to watch a bucket", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -368,7 +368,7 @@ func (o *others) noteServing(broker string, value []byte) {
 		return
 	}
 	if _, err := o.b.core.Do(caller, command); err != nil {
-		o.b.log.Warn("rows of another broker could not be made", "broker", broker, "error", err)
+		o.b.log.Warn("failed to add the routes of another broker", "broker", broker, "error", err)
 	}
 }
 
@@ -383,7 +383,7 @@ func (o *others) isAsserted(command *admin.Renew) bool {
 	return s.Origins()[command.Withdraw[0]] == len(command.Rows)
 }
 
-var errDeaf = errors.New("this broker does not hear what it tells")
+var errDeaf = errors.New("this broker does not receive its own announcements")
 
 // judgeSilence forgets brokers that have said nothing for long, where this one has been listening for as long. It fails where the silence is that of its own watch.
 func (o *others) judgeSilence(listening, now time.Time) error {
@@ -415,7 +415,7 @@ func (o *others) forgetLifeless(now time.Time) {
 // forget takes away the rows of brokers, until they say something again.
 func (o *others) forget(gone []string) {
 	for _, broker := range gone {
-		o.b.log.Warn("another broker has gone", "broker", broker)
+		o.b.log.Warn("peer broker disconnected", "broker", broker)
 		o.noteServing(broker, nil)
 	}
 }
@@ -467,7 +467,7 @@ func (o *others) noteRegistration(_ string, value []byte) {
 	id := proto.Component{App: r.App, Name: r.Name, Hash: r.Hash}
 	if o.b.registry.note(&id, r.Definition) {
 		if err := o.b.refresh(); err != nil {
-			o.b.log.Warn("routes of a registration could not be used", "component", id.Group(), "error", err)
+			o.b.log.Warn("invalid routes in a registration", "component", id.Group(), "error", err)
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 func (o *others) handle(in *inlet, f *rules.Finder, m *nats.Message) {
 	e := &proto.Event{}
 	if _, err := e.Parse(bytes.Clone(m.Data)); err != nil {
-		o.b.warn(m.Subject, "nats: a message that is no event", "subject", m.Subject)
+		o.b.warn(m.Subject, "nats: message is not a valid event", "subject", m.Subject)
 		m.Done(true)
 		return
 	}
@@ -104,7 +104,7 @@ func (o *others) publish(subject string, e *proto.Event) error {
 
 // tooLarge is the failure of an event that NATS does not take, which it logs.
 func (o *others) tooLarge(e *proto.Event) *Failure {
-	f := fail(codeContentTooLarge, "more than the max_payload of NATS")
+	f := fail(codeContentTooLarge, "larger than the max_payload of NATS")
 	o.b.warnOfEvent(&e.Source, f)
 	return f
 }
@@ -182,7 +182,7 @@ func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
 			c.Settle(forwarder.Rejected(wire.CondNotFound, err.Error()))
 		case errors.Is(err, nats.ErrTooLarge):
 			s.o.b.warn(s.name+err.Error(), "nats: an event is too large for JetStream", "subject", s.name, "bytes", size, "error", err)
-			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, "more than the stream of NATS takes"))
+			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, "larger than the NATS stream's maximum message size"))
 		case errors.Is(err, nats.ErrRefused):
 			s.o.b.warn(s.name+err.Error(), "nats: an event was not stored", "subject", s.name, "error", err)
 			fallthrough

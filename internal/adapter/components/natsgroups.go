@@ -112,7 +112,7 @@ func (o *others) taken(g *group, sub *nats.Subscription, err error) (done bool) 
 	case !gone && err == nil:
 		o.poke()
 	case !gone:
-		o.b.log.Warn("nats: the events of a group cannot be taken", "group", g.id.Group(), "error", err)
+		o.b.log.Warn("nats: failed to consume the events of a group", "group", g.id.Group(), "error", err)
 	}
 	return done
 }

@@ -120,7 +120,7 @@ func TestDrainWaitsForAnAdapter(t *testing.T) {
 			}
 			a.write(request())
 			r, ended := f.takes(0), x.drains(t.Context())
-			if got := errorOrContent(a.request(request())); got != "502 broker unavailable: the broker ends" {
+			if got := errorOrContent(a.request(request())); got != "502 broker unavailable: the broker is shutting down" {
 				t.Errorf("the next request: got %s", got)
 			}
 			f.respond(r, 200, "ok", nil)

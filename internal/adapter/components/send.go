@@ -51,7 +51,7 @@ func (b *Broker) sendTraced(in *inlet, f *rules.Finder, e *proto.Event, how via,
 		r, failure = b.route(e, how, f, start)
 	}
 	if failure == nil && !b.memory.Fits(len(e.Content)) {
-		if failure = fail(codeBrokerUnavailable, "the router has no memory for the event"); e.Category == proto.Response {
+		if failure = fail(codeBrokerUnavailable, "the router is out of memory for the event"); e.Category == proto.Response {
 			become(e, failure)
 			failure = nil
 		}
@@ -76,7 +76,7 @@ func (b *Broker) sendTraced(in *inlet, f *rules.Finder, e *proto.Event, how via,
 	}
 	if r.only != nil {
 		if !in.sendTo(r.only, e, r, from) {
-			from.answer(e, fail(codeBrokerUnavailable, "the adapter takes no more"))
+			from.answer(e, fail(codeBrokerUnavailable, "the adapter is at capacity"))
 		}
 		return
 	}

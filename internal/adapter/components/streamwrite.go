@@ -41,7 +41,7 @@ func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, err.Error()))
 		} else if err != nil {
 			if err == forwarder.ErrBusy {
-				s.b.warn(s.key, "a component does not keep up: its queue is full", "component", s.key)
+				s.b.warn(s.key, "slow component: its queue is full", "component", s.key)
 			}
 			return taken, err
 		}

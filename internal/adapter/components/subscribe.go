@@ -28,8 +28,8 @@ var (
 	errUnauthorized = &statusError{codes.PermissionDenied, "component unauthorized"}
 
 	errForged   = errors.New("an event whose source or context is not the stream's own")
-	errNoEvent  = errors.New("a message that is no event, or has texts that are not UTF-8")
-	errReplaced = errors.New("another stream has taken its place")
+	errNoEvent  = errors.New("the message is not a valid event, or has strings that are not UTF-8")
+	errReplaced = errors.New("replaced by another stream")
 )
 
 // handleSubscribe serves a component's stream, and returns the status with which it ends. It starts
@@ -49,7 +49,7 @@ func (b *Broker) handleSubscribe(g *grpcStream, loops *sync.WaitGroup) error {
 	}
 	defer b.leave(s)
 	if err := b.join(s); err != nil {
-		b.log.Error("component could not be taken in", "component", s.key, "error", err)
+		b.log.Error("failed to register a component", "component", s.key, "error", err)
 		s.end(err)
 		s.releaseQueue()
 		b.failPending(s)
@@ -69,7 +69,7 @@ func (b *Broker) handleSubscribe(g *grpcStream, loops *sync.WaitGroup) error {
 	b.log.Info("component disconnected", "component", s.key, "reason", s.reason)
 	status := s.endStatus()
 	if e, ok := status.(*statusError); ok && (e == errUnauthorized || e.code == codes.ResourceExhausted) {
-		b.warn(s.id.Group()+s.reason.Error(), "component sent away", "component", s.key, "remote", s.remote, "error", s.reason)
+		b.warn(s.id.Group()+s.reason.Error(), "component disconnected by the router", "component", s.key, "remote", s.remote, "error", s.reason)
 	}
 	s.releaseQueue()
 	b.failPending(s) // before the component learns of the end, because its next stream may answer at once
@@ -153,7 +153,7 @@ func (b *Broker) admit(g *grpcStream, s *stream, loops *sync.WaitGroup) error {
 func (b *Broker) registration(e *proto.Event, who *proto.Component) (*objects.Component, error) {
 	switch {
 	case e.Type != proto.TypeRegister || e.Category != proto.Request:
-		return nil, errors.New("the first event is no registration")
+		return nil, errors.New("the first event is not a registration")
 	case !e.HasContext || e.Context.Platform != b.now.Load().objects.Platform || !e.HasSource || e.Source != *who:
 		return nil, errForged
 	}
@@ -194,7 +194,7 @@ func (b *Broker) leave(s *stream) {
 		return
 	}
 	if _, err := b.core.Do(caller, admin.Withdraw{Origin: "grpc:" + s.key}); err != nil {
-		b.log.Error("rows of a component could not be taken away", "component", s.key, "error", err)
+		b.log.Error("failed to remove the routes of a component", "component", s.key, "error", err)
 	}
 }
 

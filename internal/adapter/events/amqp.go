@@ -70,7 +70,7 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 	for _, c := range batch {
 		err := o.event(c.Message(), &f, &e)
 		if err != nil {
-			o.r.log.Info("a message that is no event was refused", "address", o.address, "error", err)
+			o.r.log.Info("message rejected: it is not a valid event", "address", o.address, "error", err)
 			c.Settle(forwarder.Rejected(wire.CondDecodeError, firstLine(err)))
 			continue
 		}
@@ -87,7 +87,7 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 // event reads the event that a message holds.
 func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
 	if !o.known {
-		return errors.New("an event goes to event:req/TYPE or event:res/TYPE")
+		return errors.New("an event must be sent to event:req/TYPE or event:res/TYPE")
 	}
 	data, form, err := eventJSON(m, o.response)
 	if err != nil {
@@ -99,10 +99,10 @@ func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
 		}
 	}
 	if !utf8.Valid(data) {
-		return errors.New("an event is UTF-8") // components would close for it
+		return errors.New("an event must be UTF-8") // components would close for it
 	}
 	if err := f.parse(data); err != nil {
-		return fmt.Errorf("an event is a JSON object: %w", err)
+		return fmt.Errorf("an event must be a JSON object: %w", err)
 	}
 	if f.id == nil {
 		f.id = appendText(nil, idOfMessage(m, form, o.response))
@@ -210,7 +210,7 @@ func (r *Router) sendOn(k *kind, e *event, at int64) (to, links []*conn) {
 	r.inlet.Tag = at
 	r.picked.restart(at)
 	if err := r.inlet.SendAs(k.address, payload, nil); err != nil {
-		r.log.Warn("an event could not be sent on", "type", k.typ, "error", err)
+		r.log.Warn("failed to forward an event", "type", k.typ, "error", err)
 	}
 	r.inlet.Flush()
 	p := &k.plan

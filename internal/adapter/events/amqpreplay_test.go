@@ -118,7 +118,7 @@ func TestNamesThatNothingIsReceivedFrom(t *testing.T) {
 	n := startNode(t)
 	for _, x := range []struct{ address, want string }{
 		{"event:", "event:req/TYPE"}, {"event:T", "event:req/TYPE"}, {"event:foo/T", "event:req/TYPE"}, {"event:req", "event:req/TYPE"}, {"event:res/", "event:req/TYPE"},
-		{"event:*", "event:req/TYPE"}, {"event:req/" + strings.Repeat("T", 1025), "1024 bytes"}, {"EVENT:req/T", "small letters"}, {"null", "discard"},
+		{"event:*", "event:req/TYPE"}, {"event:req/" + strings.Repeat("T", 1025), "1024 bytes"}, {"EVENT:req/T", "lower case"}, {"null", "discard"},
 	} {
 		if _, err := n.session.NewReceiver(t.Context(), x.address, nil); err == nil || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%.50s: %v", x.address, err)

@@ -107,9 +107,9 @@ func (d *dirty) flush() {
 
 // Why a connection ends.
 var (
-	errBacklog  = &websocket.CloseError{Code: closeTryAgain, Text: `too many events wait: come back and subscribe with from_time "restart"`}
-	errNoHello  = &websocket.CloseError{Code: websocket.BadPolicy, Text: "no hello came"}
-	errReplace  = &websocket.CloseError{Code: websocket.BadPolicy, Text: "another component has this name now: this one did not answer"}
+	errBacklog  = &websocket.CloseError{Code: closeTryAgain, Text: `too many events are queued: reconnect and subscribe with from_time "restart"`}
+	errNoHello  = &websocket.CloseError{Code: websocket.BadPolicy, Text: "timed out waiting for hello"}
+	errReplace  = &websocket.CloseError{Code: websocket.BadPolicy, Text: "replaced by another component of this name: this one did not answer"}
 	errOperator = &websocket.CloseError{Code: closeGoingAway, Text: "closed by an operator"}
 	errDone     = &websocket.CloseError{Code: websocket.Normal, Text: "done"}
 )
@@ -158,7 +158,7 @@ func (c *conn) bound() {
 	case c.out.depth >= o.Soft && !c.slow:
 		c.slow = true
 		c.r.counters.slow.Add(1)
-		c.log.Warn("a component is slow", "events", c.out.depth)
+		c.log.Warn("slow component: its send queue is over events.soft", "events", c.out.depth)
 	}
 }
 
@@ -166,7 +166,7 @@ func (c *conn) bound() {
 // Called under the lock.
 func (c *conn) overflow() {
 	c.r.counters.disconnects.Add(1)
-	c.log.Warn("a component is disconnected: too many events wait for it", "events", c.out.depth, "bytes", c.out.bytes)
+	c.log.Warn("slow component disconnected: its send queue reached events.hard", "events", c.out.depth, "bytes", c.out.bytes)
 	c.over = true
 	c.out.drop()
 }
@@ -175,7 +175,7 @@ func (c *conn) overflow() {
 func (c *conn) release() {
 	if c.slow && c.out.depth <= c.r.o.Soft/2 {
 		c.slow = false
-		c.log.Info("a component is slow no more", "events", c.out.depth)
+		c.log.Info("slow component caught up", "events", c.out.depth)
 	}
 	done := c.closing && c.out.empty()
 	if done {
@@ -249,7 +249,7 @@ func (r *Router) Serve(nc net.Conn, already []byte, account *Account) {
 		Memory: r.o.Memory,
 	})
 	if !r.enter(c) {
-		c.ws.End(closeGoingAway, "the router stops")
+		c.ws.End(closeGoingAway, "the router is shutting down")
 		return
 	}
 	go func() {
@@ -276,7 +276,7 @@ func (c *conn) serve() {
 		c.leave(err)
 	}
 	close(c.left)
-	code, text := websocket.BadPolicy, "it cannot go on"
+	code, text := websocket.BadPolicy, "the connection cannot continue"
 	if ce, ok := errors.AsType[*websocket.CloseError](err); ok {
 		code, text = ce.Code, ce.Text
 	} else if errors.Is(err, io.EOF) || errors.Is(err, websocket.ErrSilent) {
@@ -312,17 +312,17 @@ func (c *conn) hello(m websocket.Message) (done bool) {
 	name := word(f.name)
 	switch {
 	case word(f.op) != "hello":
-		c.refuse(&c.dirty, f.ref, "bad_request", "hello comes first")
+		c.refuse(&c.dirty, f.ref, "bad_request", "the first frame must be hello")
 	case string(f.protocol) != "1" && f.protocol != nil:
-		c.refuse(&c.dirty, f.ref, "bad_request", "protocol: 1 is spoken here")
+		c.refuse(&c.dirty, f.ref, "bad_request", "protocol: only version 1 is supported")
 	case name == "" || len(name) > maxNameBytes || !utf8.ValidString(name):
-		c.refuse(&c.dirty, f.ref, "bad_request", "name: a text of 1 to 128 bytes is wanted")
+		c.refuse(&c.dirty, f.ref, "bad_request", "name: expected a string of 1 to 128 bytes")
 	case word(f.restart) != "" && word(f.restart) != "self" && word(f.restart) != "router" || f.restart != nil && word(f.restart) == "":
-		c.refuse(&c.dirty, f.ref, "bad_request", `restart: "self" or "router" is wanted`)
+		c.refuse(&c.dirty, f.ref, "bad_request", `restart: expected "self" or "router"`)
 	case !allowed(c.account.Names, name):
-		c.refuse(&c.dirty, f.ref, "unauthorized", "this name is not for this account")
+		c.refuse(&c.dirty, f.ref, "unauthorized", "this account may not use this name")
 	case !c.join(name, word(f.restart) == "router"):
-		c.refuse(&c.dirty, f.ref, "name_in_use", "a component of this name is connected, and alive")
+		c.refuse(&c.dirty, f.ref, "name_in_use", "a component of this name is already connected")
 	default:
 		return true
 	}
@@ -333,7 +333,7 @@ func allowed(g *admin.Grants, address string) bool { return g == nil || g.Allow(
 
 func (c *conn) parse(m websocket.Message) error {
 	if !m.Text {
-		return errors.New("a frame is text")
+		return errors.New("expected a text frame")
 	}
 	if err := c.f.parse(m.Data); err != nil {
 		return err
@@ -354,7 +354,7 @@ func (c *conn) join(name string, again bool) bool {
 	c.record = c.r.recordOf(c)
 	c.welcome()
 	c.r.mu.Unlock()
-	c.log.Info("a component has come", "remote", c.remote)
+	c.log.Info("component connected", "remote", c.remote)
 	return true
 }
 
@@ -426,7 +426,7 @@ func (c *conn) read() error {
 			c.subscribeAsked()
 		}
 		if err != nil {
-			c.log.Debug("a frame is not understood", "error", err)
+			c.log.Debug("invalid frame", "error", err)
 			c.refuse(&c.dirty, c.f.ref, "bad_request", err.Error())
 		} else {
 			c.handle()
@@ -486,21 +486,21 @@ func (c *conn) handle() {
 	case "types":
 		c.handleTypes()
 	case "hello":
-		c.refuse(&c.dirty, f.ref, "bad_request", "hello was said")
+		c.refuse(&c.dirty, f.ref, "bad_request", "duplicate hello")
 	default:
-		c.refuse(&c.dirty, f.ref, "unknown_op", "there is no such op")
+		c.refuse(&c.dirty, f.ref, "unknown_op", "unknown op")
 	}
 }
 
 func (c *conn) handleEvent() {
 	e := &c.e
 	if err := c.f.event(e); err != nil {
-		c.log.Debug("an event is not taken", "error", err)
+		c.log.Debug("event refused", "error", err)
 		c.refuse(&c.dirty, c.f.ref, "bad_request", err.Error())
 		return
 	}
 	if c.account.Send != nil && !c.account.Send.Allow(addressOf(string(e.typ), e.response)) {
-		c.refuse(&c.dirty, c.f.ref, "unauthorized", "this type is not for this account to send")
+		c.refuse(&c.dirty, c.f.ref, "unauthorized", "this account may not send this type")
 		return
 	}
 	c.received.Add(1)
@@ -532,7 +532,7 @@ func (c *conn) handleSubscribe() {
 	}
 	if !allowed(c.account.Subscribe, addressOf(string(typ), response)) {
 		c.subscribeAsked()
-		c.refuse(&c.dirty, f.ref, "unauthorized", "this type is not for this account to subscribe to")
+		c.refuse(&c.dirty, f.ref, "unauthorized", "this account may not subscribe to this type")
 		return
 	}
 	c.asked = append(c.asked, asked{slices.Clone(f.ref), string(typ), response, from})

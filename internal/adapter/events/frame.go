@@ -97,7 +97,7 @@ func (f *frame) linkField(name []byte) *[]byte {
 // maxDepth is how deep the value of a member may be nested.
 const maxDepth = 512
 
-var errJSON = errors.New("the frame is no JSON object")
+var errJSON = errors.New("the frame is not a JSON object")
 
 // parse reads a frame. Its members are parts of b. Where there is an error, it has those before it.
 func (f *frame) parse(b []byte) error {
@@ -106,7 +106,7 @@ func (f *frame) parse(b []byte) error {
 	for name, value, ok := members.Next(); ok; name, value, ok = members.Next() {
 		if p := f.field(name); p != nil {
 			if *p != nil {
-				return errors.New("a member is there twice: " + string(name))
+				return errors.New("duplicate key: " + string(name))
 			}
 			*p = value
 		}
@@ -148,7 +148,7 @@ type event struct {
 func (f *frame) event(e *event) error {
 	*e = event{id: f.id, data: f.data, context: f.context}
 	if id, ok := jsonscan.Text(f.id); !ok || len(id) == 0 || len(id) > maxIDBytes {
-		return errors.New("id: a text of 1 to 128 bytes is wanted")
+		return errors.New("id: expected a string of 1 to 128 bytes")
 	}
 	var err error
 	if e.typ, err = typeOf(f.kind); err != nil {
@@ -174,7 +174,7 @@ func (f *frame) event(e *event) error {
 func typeOf(value []byte) ([]byte, error) {
 	t, ok := jsonscan.Text(value)
 	if !ok || len(t) == 0 || len(t) > maxTypeBytes {
-		return nil, errors.New("type: a text of 1 to 1024 bytes is wanted")
+		return nil, errors.New("type: expected a string of 1 to 1024 bytes")
 	}
 	return t, nil
 }
@@ -188,7 +188,7 @@ func statusOf(response []byte) (string, error) {
 			continue
 		}
 		if status != nil {
-			return "", errors.New("response: a member is there twice: status") // the component may take the other
+			return "", errors.New("response: duplicate key: status") // the component may take the other
 		}
 		status = value
 	}
@@ -200,7 +200,7 @@ func statusOf(response []byte) (string, error) {
 	case "NONE":
 		return "NONE", nil
 	}
-	return "", errors.New(`response: an object with status "OK" or "FAILED" is wanted`)
+	return "", errors.New(`response: expected an object with status "OK" or "FAILED"`)
 }
 
 // isResponse reads a direction.
@@ -211,7 +211,7 @@ func isResponse(value []byte) (response bool, err error) {
 	case "response":
 		return true, nil
 	}
-	return false, errors.New(`direction: "request" or "response" is wanted`)
+	return false, errors.New(`direction: expected "request" or "response"`)
 }
 
 // appendTime appends a time, Unix nanoseconds, as a JSON string: RFC 3339 with nine digits of a second, always.
@@ -227,7 +227,7 @@ func parseTime(s string) (int64, error) {
 	t, err := time.Parse(time.RFC3339Nano, s)
 	switch {
 	case err != nil, s[len("2006-01-02T15")] != ':', strings.Contains(s, ","): // Parse takes hours of one digit, and a comma for the dot
-		return 0, errors.New(`from_time: a time as 2026-07-01T12:00:00.5Z is wanted, "restart" or "now"`)
+		return 0, errors.New(`from_time: expected a time such as 2026-07-01T12:00:00.5Z, "restart" or "now"`)
 	case t.Year() < 1970:
 		return 0, nil
 	case t.Year() > 2200: // nanoseconds hold 1678 to 2262

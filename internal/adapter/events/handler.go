@@ -28,7 +28,7 @@ func (r *Router) LinkHandler() http.Handler {
 	return &handler{r: r, gate: websocket.Gate{Speaks: "edri.v1 between routers"}, routers: true}
 }
 
-var errStranger = errors.New("a token is wanted: Authorization: Bearer TOKEN, or ?token=TOKEN")
+var errStranger = errors.New("a token is required: Authorization: Bearer TOKEN, or ?token=TOKEN")
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	account, err := h.r.authorize(q)

@@ -89,10 +89,10 @@ func (c *conn) leave(why error) {
 	}
 	r.mu.Unlock()
 	if onPurpose || stopping {
-		c.log.Info("a component has gone", "reason", words(why))
+		c.log.Info("component disconnected", "reason", words(why))
 		return
 	}
-	c.log.Warn("a component is lost", "reason", words(why))
+	c.log.Warn("component connection lost", "reason", words(why))
 	if c.again {
 		r.startAgain(c, point)
 	}
@@ -100,7 +100,7 @@ func (c *conn) leave(why error) {
 
 func words(err error) string {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return "it closed the connection without a word"
+		return "it closed the connection without a close frame"
 	}
 	return err.Error()
 }
@@ -109,13 +109,13 @@ func words(err error) string {
 func (r *Router) replied(c *conn, f *frame) {
 	status := word(f.status)
 	if status != healthOK && status != healthWarning && status != healthError {
-		c.refuse(&c.dirty, f.ref, "bad_request", `status: "OK", "WARNING" or "ERROR" is wanted`)
+		c.refuse(&c.dirty, f.ref, "bad_request", `status: expected "OK", "WARNING" or "ERROR"`)
 		return
 	}
 	c.confirm(f.check)
 	var raised []json.RawMessage
 	if !isNull(f.exceptions) && json.Unmarshal(f.exceptions, &raised) != nil {
-		c.refuse(&c.dirty, f.ref, "bad_request", "exceptions: a list is wanted")
+		c.refuse(&c.dirty, f.ref, "bad_request", "exceptions: expected a list")
 		return
 	}
 	r.mu.Lock()
@@ -182,7 +182,7 @@ func (r *Router) show(rec *record, now int64) {
 	if is != healthOK {
 		log = r.log.Warn
 	}
-	log("the health of a component has changed", "component", rec.name, "was", was, "is", is)
+	log("component health changed", "component", rec.name, "was", was, "is", is)
 }
 
 // loop is the router's clock.
@@ -243,7 +243,7 @@ func (r *Router) logWindow(told window) window {
 	w := window{r.ring.count, r.ring.bytes, r.ring.evicted, r.ring.dropped}
 	r.mu.Unlock()
 	if w != told {
-		r.log.Info("events are kept for replay", "events", w.count, "bytes", w.bytes, "evicted", w.evicted, "dropped for want of memory", w.dropped)
+		r.log.Info("events are retained for replay", "events", w.count, "bytes", w.bytes, "evicted", w.evicted, "dropped because memory is low", w.dropped)
 	}
 	return w
 }

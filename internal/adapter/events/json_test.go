@@ -43,7 +43,7 @@ func checkFrame(t *testing.T, b []byte) {
 		t.Fatalf("%q is taken, and is %v", b, want)
 	}
 	if err != nil {
-		if want == nil && all != nil && !strings.Contains(err.Error(), "twice") && !deep(b) {
+		if want == nil && all != nil && !strings.Contains(err.Error(), "duplicate key") && !deep(b) {
 			t.Fatalf("%q is refused: %v", b, err)
 		}
 		return

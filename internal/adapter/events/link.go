@@ -60,7 +60,7 @@ func (r *Router) ServeLink(nc net.Conn, already []byte, account *Account) {
 	c.link = &linkPart{}
 	c.ws = websocket.New(nc, already, false, c.linkOptions())
 	if !r.enter(c) {
-		c.ws.End(closeGoingAway, "the router stops")
+		c.ws.End(closeGoingAway, "the router is shutting down")
 		return
 	}
 	go func() {
@@ -112,11 +112,11 @@ func (r *Router) dial(ctx context.Context, l Link) bool {
 	defer cancel()
 	var err error
 	if c.ws, err = r.dialer(dialing, l.URL, o); err != nil {
-		r.log.Info("another router is not reached", "url", l.URL, "error", err)
+		r.log.Info("linked router unreachable", "url", l.URL, "error", err)
 		return false
 	}
 	if !r.enter(c) {
-		c.ws.End(closeGoingAway, "the router stops")
+		c.ws.End(closeGoingAway, "the router is shutting down")
 		return false
 	}
 	defer r.exit(c)
@@ -174,7 +174,7 @@ func (c *conn) readLink() error {
 func (c *conn) handleLink() error {
 	op, _ := jsonscan.Text(c.f.op)
 	if !c.link.linked && string(op) != "link" && string(op) != "error" {
-		return errors.New("link comes first")
+		return errors.New("the first frame must be link")
 	}
 	switch string(op) {
 	case "link":
@@ -186,10 +186,10 @@ func (c *conn) handleLink() error {
 	case "event":
 		return c.handleLinkEvent()
 	case "error":
-		c.log.Warn("another router refuses what it was sent", "code", word(c.f.code), "message", word(c.f.message))
+		c.log.Warn("linked router refused a frame", "code", word(c.f.code), "message", word(c.f.message))
 		return nil
 	}
-	c.refuse(&c.dirty, c.f.ref, "unknown_op", "there is no such op")
+	c.refuse(&c.dirty, c.f.ref, "unknown_op", "unknown op")
 	return nil
 }
 
@@ -198,26 +198,26 @@ func (c *conn) joinLink() error {
 	r, id := c.r, word(c.f.router)
 	switch {
 	case c.link.linked:
-		return errors.New("link was said")
+		return errors.New("duplicate link frame")
 	case id == "" || len(id) > maxNameBytes:
-		return errors.New("router: an id of 1 to 128 bytes is wanted")
+		return errors.New("router: expected an id of 1 to 128 bytes")
 	case id == r.o.ID:
-		c.ws.Abort(&websocket.CloseError{Code: websocket.BadPolicy, Text: "this is the router itself"})
+		c.ws.Abort(&websocket.CloseError{Code: websocket.BadPolicy, Text: "a router cannot link to itself"})
 		return nil
 	case c.f.protocol != nil && string(c.f.protocol) != "1":
-		return errors.New("protocol: 1 is spoken here")
+		return errors.New("protocol: only version 1 is supported")
 	}
 	if !c.claim(id, linkPrefix+keyOf(id), "router") {
-		c.ws.Abort(&websocket.CloseError{Code: websocket.BadPolicy, Text: "there is a link already"})
+		c.ws.Abort(&websocket.CloseError{Code: websocket.BadPolicy, Text: "the routers are already linked"})
 		return nil
 	}
 	defer r.mu.Unlock()
 	c.link.router = id
 	r.links.Add(1)
 	c.link.linked = true
-	c.log.Info("a router is linked", "remote", c.remote)
+	c.log.Info("router link established", "remote", c.remote)
 	if r.o.Window < LeastLinkWindow {
-		c.log.Warn("events are kept for less time than the link may be away, and may be lost then", "window", r.o.Window, "least", LeastLinkWindow)
+		c.log.Warn("the replay window is shorter than a link's reconnect time: events may be lost", "window", r.o.Window, "least", LeastLinkWindow)
 	}
 	r.tellDemands(c, &c.dirty)
 	c.tellMarkers()
@@ -248,7 +248,7 @@ func (c *conn) unlink(why error) {
 	c.yield()
 	r.links.Add(-1)
 	r.mu.Unlock()
-	c.log.Warn("the link to a router is lost", "reason", words(why))
+	c.log.Warn("router link lost", "reason", words(why))
 	r.wanted()
 }
 
@@ -332,14 +332,14 @@ func (c *conn) handleDemands() error {
 	paths := map[string][]string{}
 	for dir, value := range [][]byte{f.requests, f.responses} {
 		if !isNull(value) && json.Unmarshal(value, &wants[dir]) != nil {
-			return errors.New("demands: types with lists of routers are wanted")
+			return errors.New("demands: expected a map of types to lists of routers")
 		}
 		if len(wants[dir]) > maxLinkTypes {
 			return errors.New("demands: too many types")
 		}
 	}
 	if !isNull(f.paths) && json.Unmarshal(f.paths, &paths) != nil {
-		return errors.New("paths: routers with lists of routers are wanted")
+		return errors.New("paths: expected a map of routers to lists of routers")
 	}
 	for dir := range wants {
 		for t, ids := range wants[dir] {
@@ -410,7 +410,7 @@ func (c *conn) handleMarkers() error {
 	r := c.r
 	var markers map[string][][2]uint64
 	if json.Unmarshal(c.f.markers, &markers) != nil {
-		return errors.New("markers: routers with ranges of numbers are wanted")
+		return errors.New("markers: expected a map of routers to ranges of numbers")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -460,14 +460,14 @@ func (c *conn) handleLinkEvent() error {
 	seq, err := strconv.ParseUint(string(f.seq), 10, 64)
 	switch {
 	case origin == "" || len(origin) > maxNameBytes || err != nil || seq == 0:
-		return errors.New("origin and seq: the router that an event came to first, and its number there, are wanted")
+		return errors.New("origin and seq: expected the event's first router, and its sequence number there")
 	case origin == r.o.ID:
 		return nil // it has been here
 	}
 	c.received.Add(1)
 	if r.publishFrom(c, origin, seq, e, &c.dirty) < 0 {
-		c.log.Debug("an event of a type that may not cross came from another router", "type", string(e.typ))
-		c.refuse(&c.dirty, f.ref, "not_shareable", "this type is not shareable here, and nobody behind this router demands it")
+		c.log.Debug("event from a linked router refused: its type is not shareable", "type", string(e.typ))
+		c.refuse(&c.dirty, f.ref, "not_shareable", "this type is not shareable here, and has no subscriber behind this router")
 	}
 	return nil
 }

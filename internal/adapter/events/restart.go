@@ -11,18 +11,18 @@ import (
 func (r *Router) startAgain(c *conn, from int64) {
 	argv := r.o.Restart[c.name]
 	if len(argv) == 0 {
-		c.log.Error("a component is to be started again, and there is no command for it")
+		c.log.Error("cannot restart a component: no command is configured")
 		r.unstartable(c)
 		return
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), "EDRI_COMPONENT="+c.name, "EDRI_FROM_TIME="+strings.Trim(string(appendTime(nil, from)), `"`))
 	if err := cmd.Start(); err != nil {
-		c.log.Error("a component could not be started again", "command", argv[0], "error", err)
+		c.log.Error("failed to restart a component", "command", argv[0], "error", err)
 		r.unstartable(c)
 		return
 	}
-	c.log.Info("a component is started again", "command", argv[0], "pid", cmd.Process.Pid)
+	c.log.Info("component restarted", "command", argv[0], "pid", cmd.Process.Pid)
 	go cmd.Wait() // nobody waits for this: the component outlives the router
 }
 

@@ -169,9 +169,9 @@ func (r *Router) keepEvents() {
 		return
 	}
 	row := routetable.NewRoute("event:*", ringAddress)
-	row.Optional, row.Note = true, "events are kept for replay"
+	row.Optional, row.Note = true, "events are retained for replay"
 	if _, err := r.core.Do(admin.Caller{}, admin.AddSystem{Route: row}); err != nil {
-		r.log.Error("events are not kept for replay: the row could not be made", "error", err)
+		r.log.Error("events are not retained for replay: failed to add the route", "error", err)
 		return
 	}
 	r.kept = true
@@ -190,7 +190,7 @@ func (r *Router) Close() {
 	open := slices.Collect(maps.Keys(r.open))
 	r.mu.Unlock()
 	for _, c := range open {
-		c.ws.Close(closeGoingAway, "the router stops")
+		c.ws.Close(closeGoingAway, "the router is shutting down")
 	}
 	r.running.Wait()
 	r.unwatch()

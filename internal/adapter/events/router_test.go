@@ -687,7 +687,7 @@ func TestE25ASlowComponentIsShownAndGetsEverything(t *testing.T) {
 		for i := range 1500 {
 			c.say(request(fmt.Sprint(i), "T"))
 		}
-		if x := w.component("A"); x.Health != "WARNING" || !x.Outbound.Slow || x.Outbound.Depth < 800 || !w.log.Has("a component is slow") {
+		if x := w.component("A"); x.Health != "WARNING" || !x.Outbound.Slow || x.Outbound.Depth < 800 || !w.log.Has("slow component: its send queue is over events.soft") {
 			t.Errorf("with a backlog: %+v", x)
 		}
 		a.resume()

@@ -228,7 +228,7 @@ func (r *Router) withdraw(c *conn) {
 	}
 	c.subscriptions = 0
 	if _, err := r.core.Do(c.caller, admin.Withdraw{Origin: c.origin}); err != nil {
-		r.log.Error("the subscriptions of a component could not be withdrawn", "component", c.name, "error", err)
+		r.log.Error("failed to remove the subscriptions of a component", "component", c.name, "error", err)
 	}
 }
 

@@ -17,7 +17,7 @@ func (c *conn) handleTypes() {
 	f := &c.f
 	var values []json.RawMessage
 	if json.Unmarshal(f.shareable, &values) != nil {
-		c.refuse(&c.dirty, f.ref, "bad_request", "shareable: a list of types is wanted")
+		c.refuse(&c.dirty, f.ref, "bad_request", "shareable: expected a list of types")
 		return
 	}
 	types := make([]string, 0, len(values))

@@ -176,7 +176,7 @@ func (m *Mesh) loadAcks(s *session) {
 		err = bad
 	}
 	if err != nil {
-		m.opts.Log.Error("what a component has sent and is to get cannot be read whole",
+		m.opts.Log.Error("failed to read the persisted delivery state of a component",
 			"component", s.name, "file", name, "error", err)
 	}
 	for i := range x.out.waiting {
@@ -225,7 +225,7 @@ func (s *session) commitLog() {
 func (s *session) reportLogError(err error) {
 	if err != nil && !s.log.failed {
 		s.log.failed = true
-		s.m.opts.Log.Error("what a component has sent and is to get cannot be kept",
+		s.m.opts.Log.Error("failed to persist the delivery state of a component",
 			"component", s.name, "file", s.m.ackFile(s.name), "error", err)
 	}
 }

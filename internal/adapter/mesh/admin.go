@@ -194,7 +194,7 @@ func (c *conn) handleLoadConfig(*wire.Frame, *command) (wire.Status, []byte) {
 	}
 	admins, tenants, err := c.m.opts.ReloadAdmins()
 	if err != nil {
-		c.m.opts.Log.Error("the configuration cannot be read again", "by", c.login.Name, "error", err)
+		c.m.opts.Log.Error("failed to reload the configuration", "by", c.login.Name, "error", err)
 		return wire.StatusError, wire.AppendText(nil, "the configuration cannot be read")
 	}
 	c.m.SetAdmins(admins, tenants)
@@ -207,7 +207,7 @@ func (c *conn) handleSaveConfig(*wire.Frame, *command) (wire.Status, []byte) {
 
 // handleShutdown stops the mesh, and the process too if Options.AllowShutdown is set.
 func (c *conn) handleShutdown(*wire.Frame, *command) (wire.Status, []byte) {
-	c.m.opts.Log.Warn("shutdown was asked for", "by", c.login.Name, "from", c.from)
+	c.m.opts.Log.Warn("shutdown requested", "by", c.login.Name, "from", c.from)
 	c.ending = true
 	c.m.shutdown(c)
 	return wire.StatusOK, nil

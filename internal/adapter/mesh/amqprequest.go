@@ -174,7 +174,7 @@ func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 	for _, cp := range copies {
 		q := a.m.responder.session.takePending(a.id)
 		if q == nil {
-			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotFound, "nobody waits for this answer"))
+			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotFound, "no request is waiting for this response"))
 			continue
 		}
 		f, err := parseAMQPResponse(cp.Message())
@@ -200,7 +200,7 @@ func parseAMQPResponse(m *forwarder.Message) (f *wire.Frame, err error) {
 	if text, ok := m.Property(statusProperty); ok {
 		status, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {
-			return nil, errors.New(statusProperty + " is no status")
+			return nil, errors.New(statusProperty + " is not a valid status")
 		}
 		f.Status = wire.Status(status)
 	} else if _, failed := m.Property(convert.ErrorProperty); failed {

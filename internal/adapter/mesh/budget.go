@@ -96,5 +96,5 @@ func (s *session) limitResponse(f *wire.Frame) *wire.Frame {
 		return f
 	}
 	s.m.count.refused.Add(1)
-	return errorResponse(f.ID, wire.StatusError, "the router has no memory for the answer")
+	return errorResponse(f.ID, wire.StatusError, "the router is out of memory for the response")
 }

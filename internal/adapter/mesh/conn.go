@@ -81,7 +81,7 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 	c := m.newConn(t, arrivalOf(t), t.remote().String())
 	c.dialled = dialled
 	if !m.addConn(c) {
-		t.close(goingAway, "the router takes no more connections")
+		t.close(goingAway, "too many connections")
 		t.end()
 		return errClosed
 	}
@@ -235,7 +235,7 @@ func (c *conn) write(f *wire.Frame, text []byte) {
 	}
 	b, err := wire.AppendJSON(nil, f, c.numbers.Load())
 	if err != nil && f.Type == wire.Response {
-		b, err = wire.AppendJSON(nil, errorResponse(f.ID, wire.StatusError, "the answer has no form in JSON"), c.numbers.Load())
+		b, err = wire.AppendJSON(nil, errorResponse(f.ID, wire.StatusError, "the response cannot be encoded as JSON"), c.numbers.Load())
 	}
 	if err == nil {
 		c.transport.append(true, b)

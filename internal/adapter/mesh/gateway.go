@@ -130,7 +130,7 @@ func (g *gateway) arguments(body []byte) (data []byte, err error) {
 		return wire.NoArguments, nil
 	}
 	if json.Unmarshal(body, &text) != nil || text[0] != '[' && text[0] != '{' {
-		return nil, errors.New("the body is no array or object of JSON")
+		return nil, errors.New("the body is not a JSON array or object")
 	}
 	if data, err = wire.ItemFromJSON(text); err == nil && len(data) > g.m.maxBody() {
 		err = errors.New("the arguments are too long")
@@ -213,7 +213,7 @@ func (g *gateway) command(w http.ResponseWriter, r *http.Request, name string) {
 		g.refuse(w, "unauthorized")
 		return
 	case !known.privileged:
-		g.refuse(w, "no privileged command: "+name)
+		g.refuse(w, "not a privileged command: "+name)
 		return
 	}
 	status, data := known.run(v.conn, newAdminFrame(topic, nil), &command{Cmd: &name, CID: r.PathValue("cid")})
@@ -249,7 +249,7 @@ func respond(w http.ResponseWriter, status int, data []byte) {
 	}
 	text, err := wire.AppendItemJSON(nil, data)
 	if err != nil {
-		writeRefusal(w, http.StatusForbidden, "the answer has no form in JSON")
+		writeRefusal(w, http.StatusForbidden, "the response cannot be encoded as JSON")
 		return
 	}
 	writeJSON(w, status, text)

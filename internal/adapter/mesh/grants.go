@@ -53,7 +53,7 @@ func (c *conn) handleGrant(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 	caller := admin.Caller{User: c.login.Name, Remote: c.from, Via: "mesh", Role: admin.RoleOperator}
 	_, err := c.m.grants.Do(caller, admin.Apply{Commands: changes})
 	if err != nil {
-		c.m.opts.Log.Error("a private topic could not be changed", "by", c.login.Name, "error", err)
+		c.m.opts.Log.Error("failed to change a private topic", "by", c.login.Name, "error", err)
 	}
 	return commandResult(err == nil, "not done")
 }

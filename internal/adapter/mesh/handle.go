@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-var errNotPermitted = errors.New("the peer has not said who it is")
+var errNotPermitted = errors.New("the peer has not identified itself")
 
 // handle dispatches one frame. An error ends the connection without a response.
 func (c *conn) handle(f *wire.Frame) error {

@@ -152,6 +152,6 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (m *Mesh) logClose(from net.Addr, err error) {
 	if !isNormalClose(err) {
-		m.opts.Log.Info("a connection of the mesh ended", "from", from.String(), "error", err)
+		m.opts.Log.Info("mesh connection closed", "from", from.String(), "error", err)
 	}
 }

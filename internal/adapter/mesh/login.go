@@ -60,15 +60,15 @@ func (c *conn) handleRegister(f *wire.Frame) {
 	}
 	if status == wire.StatusOK {
 		if err := c.m.keys.Add(name, f.Key, f.KeyType); err != nil {
-			c.m.opts.Log.Warn("a key is not taken", "component", name, "error", err)
-			status, reason = wire.StatusError, "the key is not taken"
+			c.m.opts.Log.Warn("component key refused", "component", name, "error", err)
+			status, reason = wire.StatusError, "the key is refused"
 		}
 	}
 	if status != wire.StatusOK {
 		c.refuse(f.ID, status, reason)
 		return
 	}
-	c.m.opts.Log.Info("a component is registered", "component", name, "from", c.from)
+	c.m.opts.Log.Info("component registered", "component", name, "from", c.from)
 	c.respond(f.ID, wire.StatusOK, nil)
 }
 
@@ -79,7 +79,7 @@ func (c *conn) handleUnregister(f *wire.Frame) {
 		return
 	}
 	if err := c.m.keys.Remove(c.login.Name); err != nil {
-		c.m.opts.Log.Error("a key cannot be removed", "component", c.login.Name, "error", err)
+		c.m.opts.Log.Error("failed to remove a component key", "component", c.login.Name, "error", err)
 		c.refuse(f.ID, wire.StatusError, "the key cannot be removed")
 		return
 	}
@@ -93,7 +93,7 @@ func (m *Mesh) findKey(name string) (*auth.Key, error) {
 	}
 	key, err := m.keys.Find(name)
 	if err != nil {
-		m.opts.Log.Error("the key of a component cannot be read", "component", name, "error", err)
+		m.opts.Log.Error("failed to read a component key", "component", name, "error", err)
 	}
 	return key, err
 }
@@ -155,7 +155,7 @@ func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string
 			return nil, nil, "already connected"
 		}
 		if other := s.currentConn(); other != nil {
-			defer other.transport.close(overwritten, "the name has connected again")
+			defer other.transport.close(overwritten, "replaced by a new connection of this name")
 		}
 	}
 	old = c.session.Load()
@@ -167,7 +167,7 @@ func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string
 }
 
 func (m *Mesh) componentConnected(s *session, c *conn) {
-	m.opts.Log.Info("a component has connected", "component", s.name, "from", c.from)
+	m.opts.Log.Info("component connected", "component", s.name, "from", c.from)
 	if s.named {
 		c.publishComponentInfo("connection_up", s)
 	}
@@ -182,7 +182,7 @@ func (m *Mesh) sessionDisconnected(s *session, c *conn) {
 	} else {
 		m.saveAcks(s)
 		if c.dialled == nil { // peer.run logs the loss of a dialled router
-			m.opts.Log.Info("a component has gone", "component", s.name, "from", c.from)
+			m.opts.Log.Info("component disconnected", "component", s.name, "from", c.from)
 		}
 	}
 	c.publishComponentInfo("connection_down", s)

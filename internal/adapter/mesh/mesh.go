@@ -287,7 +287,7 @@ func (m *Mesh) Stop(ctx context.Context) {
 	m.unwatch()
 	for _, c := range conns {
 		c.session.Load().stopSending()
-		c.transport.close(goingAway, "the router is going away")
+		c.transport.close(goingAway, "the router is shutting down")
 	}
 	over := make(chan struct{})
 	go func() { m.running.Wait(); close(over) }()

@@ -155,7 +155,7 @@ func awaitTokenAccepted(nc io.Reader) error {
 	return errAMQPRefused
 }
 
-var errAMQPRefused = errors.New("the router takes no AMQP here")
+var errAMQPRefused = errors.New("AMQP is not accepted on this connection")
 
 // dialPlain opens a TCP connection, with TLS if the scheme requires it.
 func (p *peer) dialPlain(ctx context.Context, scheme, address string) (net.Conn, error) {
@@ -186,7 +186,7 @@ func (m *Mesh) acceptAMQPWebSocket(w http.ResponseWriter, r *http.Request) bool 
 	}
 	nb := m.neighbourByToken(parseToken(text))
 	if nb == nil {
-		http.Error(w, "no router is expected here", http.StatusNotFound)
+		http.Error(w, "routers are not accepted on this connection", http.StatusNotFound)
 		return true
 	}
 	gate := websocket.Gate{Origins: m.opts.Origins, Protocol: "amqp", Speaks: "AMQP 1.0"}

@@ -84,7 +84,7 @@ func (x *outages) file() string { return filepath.Join(x.m.opts.RetentionDir, ou
 func (x *outages) report(err error) {
 	if err != nil && !x.failed {
 		x.failed = true
-		x.m.opts.Log.Error("which routers are away cannot be kept", "file", x.file(), "error", err)
+		x.m.opts.Log.Error("failed to persist the list of disconnected routers", "file", x.file(), "error", err)
 	}
 }
 

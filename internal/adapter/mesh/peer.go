@@ -93,7 +93,7 @@ func (m *Mesh) Connect(o PeerOptions) error {
 	defer m.mu.Unlock()
 	rid := o.As + "@" + o.URL
 	if m.dialledNames[rid] {
-		return fmt.Errorf("%s is connected to already, as %s", o.URL, o.As)
+		return fmt.Errorf("%s is already connected, as %s", o.URL, o.As)
 	}
 	if m.dialledNames[p.name] { // several peers use the same As
 		p.name = rid
@@ -113,9 +113,9 @@ func CheckPeer(url string) (whole string, err error) {
 func CheckName(name string) error {
 	switch bad := wire.NameProblem(name); {
 	case bad != "":
-		return fmt.Errorf("%q is no name: %s", name, bad)
+		return fmt.Errorf("%q is not a valid name: %s", name, bad)
 	case !wire.IsNamed(name):
-		return fmt.Errorf("%q is no name: digits alone, and a UUID, are of those that have none", name)
+		return fmt.Errorf("%q is not a valid name: numbers and UUIDs are reserved for anonymous components", name)
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func peerAddress(text string) (scheme, address string, err error) {
 	case err != nil || n == 0:
 		return "", "", fmt.Errorf("peer %q: the port is 1 to 65535", text)
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return "", "", fmt.Errorf("peer %q: nothing more than %s://HOST:PORT; the name is said by as", text, u.Scheme)
+		return "", "", fmt.Errorf("peer %q: write only %s://HOST:PORT, and give the name in the key as", text, u.Scheme)
 	}
 	return u.Scheme, net.JoinHostPort(u.Hostname(), port), nil
 }
@@ -162,7 +162,7 @@ func (p *peer) run() {
 				return
 			}
 			if !told { // log once per outage
-				p.m.opts.Log.Warn("a router is away", "url", u, "error", err)
+				p.m.opts.Log.Warn("peer router unreachable", "url", u, "error", err)
 				told = true
 			}
 			if i > 0 && err == nil {
@@ -203,12 +203,12 @@ func (m *Mesh) disconnectClients() {
 	defer m.mu.Unlock()
 	for c := range m.conns {
 		if c.dialled == nil {
-			defer c.transport.close(goingAway, "the first router is back")
+			defer c.transport.close(goingAway, "the primary router is reachable again")
 		}
 	}
 }
 
-var errTaken = errors.New("a component has the name by which a router is connected to")
+var errTaken = errors.New("a component uses the name of a peer router")
 
 // identify starts the login. The reader calls it before its first read.
 func (p *peer) identify(c *conn) error {
@@ -292,7 +292,7 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		p.proven = bytes.Clone(challenge)
 		proof, err2 := auth.Prove(challenge, p.opts.As, p.opts.Key, p.opts.Secret)
 		if err = cmp.Or(err, err2); err != nil {
-			p.m.opts.Log.Error("a router wants a proof", "url", p.opts.URL, "as", p.opts.As, "error", err)
+			p.m.opts.Log.Error("peer router requires authentication", "url", p.opts.URL, "as", p.opts.As, "error", err)
 			c.ending = true
 			return
 		}
@@ -302,7 +302,7 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		}
 		p.requestWithID(id, c, &wire.Frame{Type: wire.Attestation, Name: []byte(p.opts.As), Key: proof, Data: p.m.ports()}, p.handleLoginResponse)
 	default:
-		p.m.opts.Log.Error("a router refuses our name", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
+		p.m.opts.Log.Error("peer router refused this router's name", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
 		c.ending = true
 	}
 }
@@ -332,7 +332,7 @@ func (m *Mesh) setupCommand(s *session, token amqpToken) []byte {
 func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	s := c.session.Load()
 	if f.Status != wire.StatusOK {
-		p.m.opts.Log.Error("a router refuses our topics", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status))
+		p.m.opts.Log.Error("peer router refused this router's topics", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status))
 		c.ending = true
 		return
 	}
@@ -347,7 +347,7 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	}
 	exposed, subscribed, err := parseExports(p.exports)
 	if err != nil {
-		p.m.opts.Log.Warn("a router's topics cannot be read", "url", p.opts.URL, "error", err)
+		p.m.opts.Log.Warn("failed to read the topics of a peer router", "url", p.opts.URL, "error", err)
 	}
 	exposed = p.mergeExports("expose", exposed, func(topic string) bool {
 		r, ok := p.m.methodRoute(s.name, topic)
@@ -356,7 +356,7 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	subscribed = p.mergeExports("subscribe", subscribed, func(topic string) bool { return p.m.hasRoute(topicRoute(s.name, topic, 0)) })
 	p.exports, p.superseded = nil, nil
 	if refusal := p.m.replaceRoutes(s, exposed, subscribed); refusal != "" {
-		p.m.opts.Log.Warn("a router's topics are not taken", "url", p.opts.URL, "reason", refusal)
+		p.m.opts.Log.Warn("topics of a peer router refused", "url", p.opts.URL, "reason", refusal)
 	}
 	p.request(c, adminOf("reactive"), func(*conn, *wire.Frame) {})
 }

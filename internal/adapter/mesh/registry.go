@@ -27,7 +27,7 @@ type nameEntry struct {
 	element *list.Element // is its place in offline while holds is 0
 }
 
-const tooManyNames = "the router keeps no more names (mesh.names)"
+const tooManyNames = "too many component names (mesh.names)"
 
 // newNameRegistry registers the names of a previous run, in the order of their routes.
 func newNameRegistry(m *Mesh) *nameRegistry {

@@ -99,7 +99,7 @@ func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame,
 	q := &pendingRequest{from: c.session.Load(), id: f.ID, topic: string(f.Name), data: append([]byte(nil), f.Data...)}
 	id, ok := c.m.awaitReply(q)
 	if !ok {
-		c.refuse(f.ID, wire.StatusMethodUnavailable, q.topic+": too many requests wait")
+		c.refuse(f.ID, wire.StatusMethodUnavailable, q.topic+": too many pending requests")
 		return nil
 	}
 	e.replyTo, e.correlation = c.m.replyPrefix()+hex.EncodeToString(id.Bytes()), id.Bytes()

@@ -105,7 +105,7 @@ func (m *Mesh) writeNameRoutes(s *session) {
 func (m *Mesh) apply(from string, cmd admin.Command) (routetable.Change, bool) {
 	ch, err := m.core.Do(admin.Caller{User: from, Via: "mesh"}, cmd)
 	if err != nil {
-		m.opts.Log.Warn("a peer's routes could not be written", "peer", from, "error", err)
+		m.opts.Log.Warn("failed to update the routes of a peer", "peer", from, "error", err)
 	}
 	return ch, err == nil
 }
@@ -168,7 +168,7 @@ func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusa
 		return tooManyTopics
 	}
 	if _, ok := m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c", Routes: routes}); !ok {
-		return "the rows cannot be written"
+		return "the routes cannot be written"
 	}
 	return ""
 }

@@ -381,7 +381,7 @@ func (e *envelope) openCopy(cp *forwarder.Copy) (from *session, bad string) {
 			e.data, err = convert.AppendCBOR(nil, convert.Arguments(v))
 		}
 		if err != nil {
-			return nil, "Rembus cannot take the message: " + err.Error()
+			return nil, "the message cannot be converted for Rembus: " + err.Error()
 		}
 		return nil, ""
 	}

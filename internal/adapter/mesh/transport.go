@@ -192,7 +192,7 @@ func (t *tcpTransport) end() {
 	t.Unlock()
 }
 
-var errClosed = errors.New("the connection was closed here")
+var errClosed = errors.New("the router closed the connection")
 
 // tcpSource is the view of a transport that its socket.Writer uses.
 type tcpSource tcpTransport

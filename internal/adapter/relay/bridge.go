@@ -157,7 +157,7 @@ func (o *outlet) deliver(cp *forwarder.Copy) {
 func (o *op) read(payload []byte, most int) (r reply, err error) {
 	var m wire.Message
 	if err := m.Parse(payload); err != nil {
-		return r, fmt.Errorf("no AMQP message: %w", err)
+		return r, fmt.Errorf("not an AMQP message: %w", err)
 	}
 	v, err := convert.Body(payload)
 	isValue := err == nil

@@ -168,7 +168,7 @@ func (b *Broker) SetKeys(k *Keys) {
 	for _, c := range b.all() {
 		key := k.of(c)
 		if key == nil {
-			c.close(websocket.BadPolicy, "the key is no longer good")
+			c.close(websocket.BadPolicy, "the key is no longer valid")
 			continue
 		}
 		c.withdrawUnserved(key)
@@ -183,7 +183,7 @@ func (c *Conn) withdrawUnserved(key *Key) {
 		}
 		pattern, _ := routetable.QuotePattern(address)
 		if _, err := c.b.core.Do(c.caller, admin.Unsubscribe{Origin: c.origin, Pattern: pattern, Address: c.address}); err != nil {
-			c.b.log.Error("a row could not be withdrawn", "origin", c.origin, "error", err)
+			c.b.log.Error("failed to remove a route", "origin", c.origin, "error", err)
 		}
 	}
 }
@@ -228,12 +228,12 @@ func (b *Broker) admit(domain, token string) (key *Key, status int, text string)
 	case !key.Relay:
 		return nil, http.StatusForbidden, "the key has no claim to the relay"
 	case key.Domain != domain:
-		return nil, http.StatusForbidden, "the key is of another domain"
+		return nil, http.StatusForbidden, "the key belongs to another domain"
 	}
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	if b.stopping || len(b.conns) >= b.o.Connections {
-		return nil, http.StatusServiceUnavailable, "too many connections, or none any more: come again"
+		return nil, http.StatusServiceUnavailable, "too many connections, or the router is shutting down: try again later"
 	}
 	return key, 0, ""
 }
@@ -245,13 +245,13 @@ func (b *Broker) start(nc net.Conn, already []byte, key *Key, secure bool) {
 		return
 	}
 	b.stats.connects.Add(1)
-	b.log.Info("relay connection", "connection", c.name(), "key", c.key, "domain", c.domain, "remote", c.remote)
+	b.log.Info("relay connection opened", "connection", c.name(), "key", c.key, "domain", c.domain, "remote", c.remote)
 	go func() {
 		defer b.reading.Done()
 		c.run()
 	}()
 	if b.keys.Load().of(c) == nil { // the keys have changed since
-		c.close(websocket.BadPolicy, "the key is no longer good")
+		c.close(websocket.BadPolicy, "the key is no longer valid")
 	}
 }
 
@@ -328,7 +328,7 @@ func (b *Broker) Stop(ctx context.Context) {
 	b.stopping = true
 	b.mu.Unlock()
 	for _, c := range b.all() {
-		c.close(websocket.GoingAway, "the router stops")
+		c.close(websocket.GoingAway, "the router is shutting down")
 	}
 	over := make(chan struct{})
 	go func() { b.reading.Wait(); close(over) }()

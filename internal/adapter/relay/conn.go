@@ -152,14 +152,14 @@ func (c *Conn) run() {
 const maxTouched = 256
 
 // errFault ends a connection for a fault of ours.
-var errFault = errors.New("an internal fault")
+var errFault = errors.New("internal error")
 
 // takeSafely does a message; a fault of ours ends this connection and no other. Of what it was about nothing is told: it may be in the message.
 func (c *Conn) takeSafely(w *work, m websocket.Message) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.b.stats.faults.Add(1)
-			c.b.log.Error("an internal fault ended a relay connection", "connection", c.name(), "kind", fmt.Sprintf("%T", p))
+			c.b.log.Error("relay connection closed by an internal error", "connection", c.name(), "kind", fmt.Sprintf("%T", p))
 			err = errFault
 		}
 	}()
@@ -283,7 +283,7 @@ func (c *Conn) end(err error) {
 	c.gone.Store(true)
 	c.b.remove(c)
 	if _, err := c.b.core.Do(c.caller, admin.Withdraw{Origin: c.origin}); err != nil {
-		c.b.log.Error("the rows of a relay connection could not be withdrawn", "connection", c.name(), "error", err)
+		c.b.log.Error("failed to remove the routes of a relay connection", "connection", c.name(), "error", err)
 	}
 	b := c.b.newBatch()
 	c.mu.Lock()

@@ -105,7 +105,7 @@ func ParseKeys(text []byte) (*Keys, error) {
 		}
 		key := &Key{Name: name, Domain: e.Domain, Relay: e.Relay, ask: grantsOf(e.P), serve: grantsOf(e.S), hash: sha256.Sum256([]byte(e.Token))}
 		if o := k.by[key.hash]; o != nil {
-			return nil, fmt.Errorf("key %q: its token is that of %q", name, o.Name)
+			return nil, fmt.Errorf("key %q has the same token as %q", name, o.Name)
 		}
 		k.by[key.hash], k.domains[e.Domain] = key, true
 	}
@@ -122,7 +122,7 @@ func jsonError(err error) error {
 	case errors.As(err, &kind):
 		return fmt.Errorf("byte %d: %s: cannot be %s", kind.Offset, kind.Field, kind.Value)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("invalid JSON: it ends too early")
+		return errors.New("invalid JSON: unexpected end of input")
 	case strings.HasPrefix(err.Error(), "json: unknown field "):
 		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 	}

@@ -132,14 +132,14 @@ func (c *Conn) check(o *op) (p *plan, words string) {
 	case len(o.ref) > maxText:
 		return nil, "ref is too long"
 	case !isText(o.topic):
-		return nil, "topic is missing, empty or no text"
+		return nil, "topic is missing, empty or not a string"
 	case len(o.topic) > maxText:
 		return nil, "topic is too long"
 	}
 	if o.kind < kindServe {
 		switch {
 		case !isText(o.id):
-			return nil, "id is missing, empty or no text"
+			return nil, "id is missing, empty or not a string"
 		case len(o.id) > maxText:
 			return nil, "id is too long"
 		}
@@ -149,7 +149,7 @@ func (c *Conn) check(o *op) (p *plan, words string) {
 		case o.done != nil && o.done[0] != 't' && o.done[0] != 'f':
 			return nil, "done is true or false"
 		case o.to != nil && !isText(o.to):
-			return nil, "to is empty or no text"
+			return nil, "to is empty or not a string"
 		case len(o.data) > c.b.o.MaxData:
 			return nil, "data is too long"
 		}
@@ -188,7 +188,7 @@ func (c *Conn) respond(w *work, o *op, p *plan) {
 	to, ok := c.returnTo(o.to, p)
 	switch {
 	case !ok:
-		w.refuse(o, badRequest, "to is no address of this topic")
+		w.refuse(o, badRequest, "to is not an address of this topic")
 	case to == nil:
 		c.later(w, o, clientGone)
 	case to.bridge != nil:

@@ -123,7 +123,7 @@ type NoHandler struct{}
 
 func (NoHandler) Opened() {}
 func (NoHandler) Attached(l *Link) {
-	l.Refuse(&LinkError{Condition: wire.CondNotAllowed, Text: "no links are taken on this connection"})
+	l.Refuse(&LinkError{Condition: wire.CondNotAllowed, Text: "this connection does not accept links"})
 }
 func (NoHandler) Detached(*Link, error)                        {}
 func (NoHandler) Transfer(*InDelivery, []byte, bool)           {}

@@ -67,7 +67,7 @@ type LoginError struct {
 }
 
 func (e *LoginError) Error() string {
-	reason := "an error of the peer's own"
+	reason := "a system error at the peer"
 	if e.Code == saslAuth {
 		reason = "the credentials were refused"
 	}

@@ -218,7 +218,7 @@ func (c *Conn) handleAttach(ch uint16, body []byte) error {
 	switch {
 	case c.cfg.Claimer != nil && c.cfg.Claimer.ClaimLink(l):
 	case a.Coordinator:
-		l.Refuse(linkErr(wire.CondNotImplemented, "transactions are not offered: only links that a link route (mode link) passes to a broker can have them"))
+		l.Refuse(linkErr(wire.CondNotImplemented, "transactions are not supported: only links that a link route (mode link) passes to a broker can have them"))
 	default:
 		c.h.Attached(l)
 	}

@@ -126,10 +126,10 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 			return linkErr(wire.CondTransferLimitExceeded, "transfer without credit")
 		}
 		if len(t.Tag) > 32 || !t.HasTag {
-			return linkErr(wire.CondInvalidField, "transfer: delivery-tag of 1 to 32 bytes wanted on the first of a delivery")
+			return linkErr(wire.CondInvalidField, "transfer: the first of a delivery needs a delivery-tag of 1 to 32 bytes")
 		}
 		if t.State != nil && wire.PeekState(t.State) == wire.Transactional { // it may be undone, which we cannot promise
-			return linkErr(wire.CondTxnUnknownID, "transactions are not offered")
+			return linkErr(wire.CondTxnUnknownID, "transactions are not supported")
 		}
 		if l.deliveryCount++; t.Resume {
 			l.skip(t)

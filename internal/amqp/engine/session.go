@@ -181,7 +181,7 @@ func (c *Conn) handleBegin(ch uint16, body []byte) error {
 	if b.HasRemoteChannel {
 		s = c.byLocal[b.RemoteChannel]
 		if s == nil || s.hasRemote {
-			return connErr(wire.CondNotAllowed, "begin answers channel %d, which waits for none", b.RemoteChannel)
+			return connErr(wire.CondNotAllowed, "begin answers channel %d, which has no pending begin", b.RemoteChannel)
 		}
 	} else {
 		var ok bool

@@ -26,7 +26,7 @@ type FrameHeader struct {
 // The body is b[DataOffset*4:Size], once that much is there.
 func ParseFrameHeader(b []byte) (h FrameHeader, err error) {
 	if len(b) < FrameHeaderSize {
-		return h, &DecodeError{Offset: len(b), What: "frame header cut short", Short: true}
+		return h, &DecodeError{Offset: len(b), What: "frame header truncated", Short: true}
 	}
 	h = FrameHeader{binary.BigEndian.Uint32(b), b[4], b[5], binary.BigEndian.Uint16(b[6:])}
 	switch {

@@ -140,10 +140,10 @@ func TestScanRefuses(t *testing.T) {
 		{"to as a symbol", "00 53 73 c0 06 03 40 40 a3 01 71", "to: not a string", true},
 		{"to not UTF-8", "00 53 73 c0 06 03 40 40 a1 01 ff", "to: string is not UTF-8", true},
 		{"a long to not UTF-8", "00 53 73 c0 0f 03 40 40 a1 0a 61 61 61 61 61 61 61 61 61 ff", "to: string is not UTF-8", true},
-		{"to longer than the list", "00 53 73 c0 06 03 40 40 a1 05 71" + hexData, "longer than what it is in", true},
-		{"message-id longer than the list", "00 53 73 c0 06 03 a1 09 40 40 40" + hexData, "longer than what it is in", true},
+		{"to longer than the list", "00 53 73 c0 06 03 40 40 a1 05 71" + hexData, "longer than its container", true},
+		{"message-id longer than the list", "00 53 73 c0 06 03 a1 09 40 40 40" + hexData, "longer than its container", true},
 		{"odd map", "00 53 72 c1 02 01 40", "odd", true},
-		{"data cut short", "00 53 75 a0 05 00", "value cut short", false},
+		{"data cut short", "00 53 75 a0 05 00", "value truncated", false},
 	} {
 		b := unhex(t, c.hex)
 		var s wire.Sections

@@ -228,7 +228,7 @@ func (d *decoder) list(c byte, i, depth int) (any, int, *DecodeError) {
 func inside(err *DecodeError) *DecodeError {
 	if err.Short {
 		err.Short = false
-		err.What = "entry longer than what it is in"
+		err.What = "entry longer than its container"
 	}
 	return err
 }

@@ -241,7 +241,7 @@ func (s *Sections) scanProperties(b []byte, i int) (end int, bad string) {
 // inList makes of a value that reaches beyond its list something that more input does not cure.
 func inList(bad string) string {
 	if bad == badShort {
-		return "field longer than what it is in"
+		return "field longer than its container"
 	}
 	return bad
 }

@@ -4,16 +4,16 @@ import "encoding/binary"
 
 // What can be wrong with any value. Scanners pass these instead of errors, so that the good case allocates nothing.
 const (
-	badShort   = "value cut short"
+	badShort   = "value truncated"
 	badCode    = "unknown format code"
-	badSize    = "size too small for what it covers"
+	badSize    = "size too small for its content"
 	badCount   = "count greater than the bytes can hold"
 	badOdd     = "map with an odd count"
 	badDepth   = "values nested too deeply"
 	badBool    = "boolean neither 0 nor 1"
 	badUTF8    = "string is not UTF-8"
 	badASCII   = "symbol is not ASCII"
-	badChar    = "char is no Unicode character"
+	badChar    = "char is not a Unicode character"
 	badEntries = "too many elements that take no bytes"
 )
 

@@ -212,7 +212,7 @@ func TestMalformedValuesAreErrors(t *testing.T) {
 		name, hex, want string
 		skipped         bool // SkipValue does not look that far
 	}{
-		{"nothing", "", "value cut short", false},
+		{"nothing", "", "value truncated", false},
 		{"unknown code", "3f", "unknown format code", false},
 		{"reserved code of a known width", "57 00", "unknown format code", false},
 		{"boolean 2", "56 02", "boolean", true},
@@ -221,10 +221,10 @@ func TestMalformedValuesAreErrors(t *testing.T) {
 		{"char beyond Unicode", "73 00 11 00 00", "Unicode", true},
 		{"char surrogate", "73 00 00 d8 00", "Unicode", true},
 		{"char negative", "73 ff ff ff ff", "Unicode", true},
-		{"string of 4 GiB", "b1 ff ff ff ff 61", "value cut short", false},
+		{"string of 4 GiB", "b1 ff ff ff ff 61", "value truncated", false},
 		{"list of size 0", "c0 00 00", "size too small", false},
 		{"list32 of size 3", "d0 00 00 00 03 00 00 00 00", "size too small", false},
-		{"list of 4 GiB", "d0 ff ff ff ff 00 00 00 00", "value cut short", false},
+		{"list of 4 GiB", "d0 ff ff ff ff 00 00 00 00", "value truncated", false},
 		{"list with more entries than bytes", "c0 02 02 40", "count greater", false},
 		{"list of 4 Gi entries", "d0 00 00 00 05 ff ff ff ff 40", "count greater", false},
 		{"list with bytes left", "c0 03 01 40 40", "bytes left", true},
@@ -239,8 +239,8 @@ func TestMalformedValuesAreErrors(t *testing.T) {
 		{"array of 4 Gi nulls", "f0 00 00 00 05 ff ff ff ff 40", "", true},
 		{"array of 65537 empty lists", "f0 00 00 00 05 00 01 00 01 45", "too many", true},
 		{"array of an unknown type", "e0 02 00 3f", "unknown format code", true},
-		{"described without a value", "00 53 01", "value cut short", false},
-		{"descriptor only opened", "00", "value cut short", false},
+		{"described without a value", "00 53 01", "value truncated", false},
+		{"descriptor only opened", "00", "value truncated", false},
 	} {
 		b := unhex(t, c.hex)
 		_, _, err := wire.ParseValue(b, nil)

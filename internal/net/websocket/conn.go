@@ -47,7 +47,7 @@ type Options struct {
 const MaxSpare = 256 << 10
 
 // ErrSilent ends a connection whose peer answered no ping.
-var ErrSilent = errors.New("websocket: the peer is silent, and answers no ping")
+var ErrSilent = errors.New("websocket: ping timed out")
 
 const (
 	readSize   = 32 << 10 // of a read
@@ -233,7 +233,7 @@ func (c *Conn) frame(m *Message) (done bool, err error) {
 		m.Text, m.Data = c.text, (*c.whole)[:c.wholeLen]
 	}
 	if m.Text && !utf8.Valid(m.Data) {
-		return false, &CloseError{Code: BadText, Text: "text is no UTF-8"}
+		return false, &CloseError{Code: BadText, Text: "text is not UTF-8"}
 	}
 	return true, nil
 }

@@ -126,7 +126,7 @@ func TestWhatAPeerDoesWrong(t *testing.T) {
 		{"an unknown kind of control", frame(11, true, "x"), BadProtocol},
 		{"a ping in pieces", frame(ws.OpPing, false, "x"), BadProtocol},
 		{"a long pong", frame(ws.OpPong, true, strings.Repeat("x", 126)), BadProtocol},
-		{"a continuation of nothing", frame(ws.OpContinuation, true, "x"), BadProtocol},
+		{"unexpected continuation frame", frame(ws.OpContinuation, true, "x"), BadProtocol},
 		{"a continuation after the last", join(frame(ws.OpText, false, ""), frame(ws.OpContinuation, true, ""), frame(ws.OpContinuation, true, "x")), BadProtocol},
 		{"a message inside another", join(frame(ws.OpText, false, ""), frame(ws.OpText, true, "x")), BadProtocol},
 		{"text that is no UTF-8", frame(ws.OpText, true, "a\xff"), BadText},

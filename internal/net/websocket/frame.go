@@ -82,17 +82,17 @@ func checkHeader(h *ws.Header, client, fragmented bool) error {
 	case h.Rsv != 0:
 		return bad("reserved bits are set")
 	case h.Masked == client:
-		return bad("masking is for clients, and for them a must")
+		return bad("client frames must be masked, and server frames must not be")
 	case h.OpCode.IsControl() && (!h.Fin || h.Length > maxControl):
-		return bad("a control frame is in pieces, or longer than 125 bytes")
+		return bad("a control frame is fragmented, or longer than 125 bytes")
 	case h.OpCode == ws.OpClose, h.OpCode == ws.OpPing, h.OpCode == ws.OpPong:
 		return nil
 	case h.OpCode == ws.OpContinuation:
 		if !fragmented {
-			return bad("a continuation of nothing")
+			return bad("unexpected continuation frame")
 		}
 	case h.OpCode != ws.OpText && h.OpCode != ws.OpBinary:
-		return bad("an unknown kind of frame")
+		return bad("unknown opcode")
 	case fragmented:
 		return bad("a message begins inside another")
 	}
@@ -105,14 +105,14 @@ func parseClose(p []byte) *CloseError {
 		return &CloseError{Code: NoCode, Remote: true}
 	}
 	if len(p) == 1 {
-		return &CloseError{Code: BadProtocol, Text: "a close with half a code"}
+		return &CloseError{Code: BadProtocol, Text: "a close frame has a truncated code"}
 	}
 	code := int(binary.BigEndian.Uint16(p))
 	switch {
 	case !mayClose(code):
-		return &CloseError{Code: BadProtocol, Text: fmt.Sprintf("a close with code %d, which is not for the wire", code)}
+		return &CloseError{Code: BadProtocol, Text: fmt.Sprintf("a close frame has the reserved code %d", code)}
 	case !utf8.Valid(p[2:]):
-		return &CloseError{Code: BadText, Text: "the reason of a close is no UTF-8"}
+		return &CloseError{Code: BadText, Text: "the reason of a close frame is not UTF-8"}
 	}
 	return &CloseError{Code: code, Text: string(p[2:]), Remote: true}
 }

@@ -62,7 +62,7 @@ func (g Gate) Refuse(r *http.Request) (status int, text string) {
 	case err != nil:
 		return http.StatusForbidden, err.Error()
 	case g.Protocol != "" && !g.acceptsOne(r.Header.Values("Sec-WebSocket-Protocol")):
-		return http.StatusBadRequest, "the WebSocket subprotocol " + g.Protocol + " is wanted"
+		return http.StatusBadRequest, "the WebSocket subprotocol " + g.Protocol + " is required"
 	}
 	return 0, ""
 }

@@ -161,7 +161,7 @@ func (c *Stream) check(h ws.Header) error {
 	case h.Length > maxFrame:
 		return &CloseError{Code: TooBig, Text: fmt.Sprintf("a frame of more than %d bytes", maxFrame)}
 	case h.OpCode == ws.OpText:
-		return &CloseError{Code: BadKind, Text: "this is in binary frames"}
+		return &CloseError{Code: BadKind, Text: "expected binary frames"}
 	}
 	return nil
 }

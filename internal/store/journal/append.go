@@ -111,7 +111,7 @@ func (j *Journal) Commit() error {
 		return err
 	}
 	if !j.f.named(j.name) {
-		err := fmt.Errorf("%s was removed or replaced while this router has it", j.name)
+		err := fmt.Errorf("%s was removed or replaced while in use", j.name)
 		j.breakOff(err)
 		return err
 	}

@@ -74,7 +74,7 @@ func (r *Report) String() string {
 	case r.OK && len(r.Files) == 0:
 		fmt.Fprintf(&b, "%s holds no state\n", r.Dir)
 	case r.OK:
-		fmt.Fprintf(&b, "%s is whole\n", r.Dir)
+		fmt.Fprintf(&b, "%s is intact\n", r.Dir)
 	default:
 		fmt.Fprintf(&b, "%s is damaged\n", r.Dir)
 	}
@@ -240,9 +240,9 @@ func surveyJournal(d disk, dir string, number uint64, newest bool) (FileReport, 
 		f.First, f.Last = w.first, w.last
 	}
 	if rest := len(b) - w.end; rest > 0 && newest {
-		f.Note = fmt.Sprintf("offset %d: the last %d bytes are a torn end (%s), which the next start cuts off", w.end, rest, tail(b, w.end))
+		f.Note = fmt.Sprintf("offset %d: the last %d bytes are an incomplete write (%s), which the next start truncates", w.end, rest, tail(b, w.end))
 	} else if rest > 0 {
-		f.Note = fmt.Sprintf("offset %d: the last %d bytes are of a commit that failed", w.end, rest)
+		f.Note = fmt.Sprintf("offset %d: the last %d bytes belong to a failed commit", w.end, rest)
 	}
 	return f, nil
 }

@@ -26,7 +26,7 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("%s; to look: routectl state check %s; to mend: routectl state repair %s", e.what(), e.Dir, e.Dir)
+	return fmt.Sprintf("%s; to inspect it: routectl state check %s; to repair it: routectl state repair %s", e.what(), e.Dir, e.Dir)
 }
 
 // what is the error without advice.
@@ -38,7 +38,7 @@ func (e *DamageError) what() string {
 type cannotMend struct{ *DamageError }
 
 func (e cannotMend) Error() string {
-	return "refused, nothing in the directory can stand for this: bring the file back from a copy, or start with an empty directory: " + e.what()
+	return "cannot be repaired: restore the file from a backup, or start with an empty directory: " + e.what()
 }
 
 func (e cannotMend) Unwrap() error { return e.DamageError }

@@ -112,7 +112,7 @@ func parseHeader(b []byte, kind string, number uint64) headed {
 	if begun := b[:min(len(b), 8)]; zero(b) {
 		return headed{torn: true}
 	} else if string(begun) != magics[kind][:len(begun)] {
-		return headed{problem: fmt.Sprintf("this is no %s: it begins with %q", kind, begun)}
+		return headed{problem: fmt.Sprintf("this is not a %s: it begins with %q", kind, begun)}
 	} else if len(b) < headerSize {
 		return headed{torn: true}
 	}
@@ -263,11 +263,11 @@ func (r remains) torn(b []byte, bad int) bool {
 func (r remains) String() string {
 	switch {
 	case r.unsure:
-		return "more behind it looks like entries"
+		return "more entries seem to follow"
 	case r.entries == 0:
-		return "no entry can be read behind it"
+		return "no entry can be read after it"
 	}
-	return fmt.Sprintf("behind it %d entries can be read, of generations %d to %d", r.entries, r.first, r.last)
+	return fmt.Sprintf("after it %d entries can be read, of generations %d to %d", r.entries, r.first, r.last)
 }
 
 // whole says whether the bad frame at offset bad was written to its end, so that it is damage and no torn end: its head is that of an entry which
@@ -300,7 +300,7 @@ func tail(b []byte, bad int) string {
 	if size := uint64(frameHead) + uint64(le.Uint32(rest[4:])); size > uint64(len(rest)) && size <= maxPayload && le.Uint64(rest[16:]) <= uint64(bad) {
 		return fmt.Sprintf("%d bytes of an entry of %d", len(rest), size)
 	}
-	return "bytes that are no entry"
+	return "bytes that are not an entry"
 }
 
 // sector is what a disk writes at once, at least.

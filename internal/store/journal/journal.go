@@ -105,7 +105,7 @@ func (j *Journal) tidy() error {
 // name is lost with the process. Two calls of the system: some microseconds.
 func (j *Journal) gone() error {
 	if !j.lock.named(join(j.dir, lockName)) {
-		return fmt.Errorf("%s was removed, moved or replaced while this router has it: nothing is kept until it is back, or the router was started again", j.dir)
+		return fmt.Errorf("%s was removed, moved or replaced while in use: nothing is persisted until it is restored, or the router is restarted", j.dir)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (j *Journal) gone() error {
 // discard removes a file that is not needed.
 func (j *Journal) discard(name string) {
 	if err := j.disk.remove(join(j.dir, name)); err != nil {
-		j.log.Warn("a file that is not needed stays", "file", join(j.dir, name), "err", err)
+		j.log.Warn("failed to delete an obsolete file", "file", join(j.dir, name), "err", err)
 	}
 }
 

@@ -355,7 +355,7 @@ func TestADamagedDirectoryIsToldAndMended(t *testing.T) {
 	if err := os.WriteFile(name, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	problem := "offset 64: no entry can be read, but generation 4 was committed; behind it 2 entries can be read, of generations 3 to 4"
+	problem := "offset 64: no entry can be read, but generation 4 was committed; after it 2 entries can be read, of generations 3 to 4"
 	report, err := journal.Check(dir, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -379,9 +379,9 @@ func TestADamagedDirectoryIsToldAndMended(t *testing.T) {
 		t.Fatal(err)
 	}
 	want = "table.00000001.journal: version 1, 64 bytes, 1 entries, generations 1 to 1\n" +
-		"done: table.00000001.journal is cut at offset 64, 96 bytes are kept in table.00000001.journal.damaged-1: " + strings.TrimPrefix(problem, "offset 64: ") + "\n" +
-		"done: table.00000002.journal is put aside as table.00000002.journal.damaged-1, it cannot follow: 1 entries, generations 5 to 5\n" +
-		dir + " is whole\n"
+		"done: table.00000001.journal is truncated at offset 64, 96 bytes are kept in table.00000001.journal.damaged-1: " + strings.TrimPrefix(problem, "offset 64: ") + "\n" +
+		"done: table.00000002.journal is moved to table.00000002.journal.damaged-1, because it follows a gap: 1 entries, generations 5 to 5\n" +
+		dir + " is intact\n"
 	if got := report.String(); !report.OK || got != want {
 		t.Errorf("repair:\n%s\nwant\n%s", got, want)
 	}

@@ -24,7 +24,7 @@ func (j *Journal) Recover(snapshot func(r io.Reader, size int64) error, entry fu
 		return fmt.Errorf("recover: %w", err)
 	}
 	for _, passed := range r.passed {
-		j.log.Warn("a damaged snapshot is passed over; the older one and all journals behind it are there", "err", passed)
+		j.log.Warn("damaged snapshot skipped: recovering from the previous snapshot and its journals", "err", passed)
 	}
 	// What was read may be in memory only, if the last process ended between a write and its sync. It is told as truth now, so it has to stay.
 	if err := j.disk.syncDir(j.dir); err != nil {
@@ -67,7 +67,7 @@ func (j *Journal) resume(r *reading) error {
 		}
 	}
 	if r.torn > 0 {
-		j.log.Warn("the torn end of a journal is cut off: it was never acknowledged", "file", name, "offset", r.end, "bytes", r.torn, "what", r.tail)
+		j.log.Warn("incomplete write truncated from the journal: it was never acknowledged", "file", name, "offset", r.end, "bytes", r.torn, "what", r.tail)
 	}
 	j.f, j.name, j.number, j.end, j.last, j.appended = f, name, r.number, r.end, r.last, r.last
 	j.version = r.version
@@ -113,7 +113,7 @@ func read(d disk, dir string, snapshot func(io.Reader, int64) error, entry func(
 	var damage *DamageError
 	if len(r.passed) > 0 && errors.As(err, &damage) {
 		whole := *r.passed[0]
-		whole.Problem += "; what is older does not lead as far: " + damage.File + ": " + damage.Problem
+		whole.Problem += "; the older files do not reach that state: " + damage.File + ": " + damage.Problem
 		return r, &whole
 	}
 	return r, err
@@ -145,7 +145,7 @@ func readSnapshot(d disk, dir string, number uint64, give func(io.Reader, int64)
 	case !h.torn && !readable(h.version):
 		return headed{}, &VersionError{Dir: dir, File: name, Kind: kindSnapshot, Version: h.version}
 	case h.torn, size < headerSize+trailerSize:
-		return headed{}, damage(size, "the snapshot is cut short")
+		return headed{}, damage(size, "the snapshot is truncated")
 	}
 	sum := &summing{w: io.Discard}
 	if _, err := io.CopyBuffer(struct{ io.Writer }{sum}, io.NewSectionReader(f, 0, size-4), make([]byte, min(size, 256<<10))); err != nil {
@@ -158,7 +158,7 @@ func readSnapshot(d disk, dir string, number uint64, give func(io.Reader, int64)
 	length := size - headerSize - trailerSize
 	switch {
 	case le.Uint64(trailer[:]) != uint64(length):
-		return headed{}, damage(size, fmt.Sprintf("the snapshot is cut short or longer than it was: it has %d bytes", length))
+		return headed{}, damage(size, fmt.Sprintf("the snapshot is truncated or has trailing data: it has %d bytes", length))
 	case le.Uint32(trailer[8:]) != sum.crc:
 		return headed{}, damage(0, "the checksum of the snapshot is wrong")
 	}
@@ -201,7 +201,7 @@ func (r *reading) journals(d disk, dir string, h holdings, entry func(uint64, []
 			continue
 		}
 		if c.base != r.last {
-			return damage(0, fmt.Sprintf("this journal goes on behind generation %d, but what is before it ends at %d", c.base, r.last))
+			return damage(0, fmt.Sprintf("this journal starts after generation %d, but the previous files end at %d", c.base, r.last))
 		}
 		w := walk{b: b, number: c.number, last: c.base, bounded: i+1 < len(chain) && !chain[i+1].torn, entry: entry}
 		if w.bounded {
@@ -324,7 +324,7 @@ func (w *walk) run() error {
 			w.problem = fmt.Sprintf("generation %d does not follow %d", f.generation, w.last)
 			return nil
 		case w.bounded && f.generation > w.limit:
-			w.problem = fmt.Sprintf("generation %d comes before the next journal, which goes on behind %d", f.generation, w.limit)
+			w.problem = fmt.Sprintf("generation %d comes before the next journal, which starts after %d", f.generation, w.limit)
 			return nil
 		}
 		if err := w.entry(f.generation, f.payload); err != nil {

@@ -143,11 +143,11 @@ func TestADirectoryIsReadAsFarAsItCanBeTrusted(t *testing.T) {
 		{"an empty journal behind one with entries", map[string][]byte{journal1: old, journal2: {}}, "[]1a,2b,3c", ""},
 		{"an empty journal behind a torn one", map[string][]byte{journal1: old[:len(old)-1], journal2: {}}, "[]1a,2b", ""},
 		{"an empty journal before one with entries", map[string][]byte{journal1: {}, journal2: next}, "offset 0: there is no header", "[]"},
-		{"a journal of garbage", map[string][]byte{journal1: bytes.Repeat([]byte("garbage "), 99)}, `this is no journal: it begins with "garbage "`, "[]"},
-		{"a short journal of garbage", map[string][]byte{journal1: []byte("gar")}, `this is no journal: it begins with "gar"`, "[]"},
+		{"a journal of garbage", map[string][]byte{journal1: bytes.Repeat([]byte("garbage "), 99)}, `this is not a journal: it begins with "garbage "`, "[]"},
+		{"a short journal of garbage", map[string][]byte{journal1: []byte("gar")}, `this is not a journal: it begins with "gar"`, "[]"},
 		{"a damaged header", map[string][]byte{journal1: flip(old, 17)}, "offset 0: the checksum of the header is wrong", "[]1a,2b,3c"},
 		{"a damaged version", map[string][]byte{journal1: flip(old, 9)}, "offset 0: the version in the header is damaged", "[]1a,2b,3c"},
-		{"a lost header", map[string][]byte{journal1: lost(old, 0, 32)}, "there is no header; behind it 3 entries", "[]1a,2b,3c"},
+		{"a lost header", map[string][]byte{journal1: lost(old, 0, 32)}, "there is no header; after it 3 entries", "[]1a,2b,3c"},
 		{"a damaged header of a successor", map[string][]byte{journal1: old, journal2: flip(next, 17)}, "offset 0: the checksum of the header is wrong", "[]1a,2b,3c"},
 
 		{"garbage behind the end", map[string][]byte{journal1: append(slices.Clone(old), "some words that are no entry"...)}, "[]1a,2b,3c", ""},
@@ -162,7 +162,7 @@ func TestADirectoryIsReadAsFarAsItCanBeTrusted(t *testing.T) {
 		{"a last entry cut short is torn", map[string][]byte{journal1: wide2[:len(wide2)-8]}, "[]1a", ""},
 		{"damage in the last length is torn", map[string][]byte{journal1: flip(old, 103)}, "[]1a,2b", ""},
 		{"damage behind which there are zeros", map[string][]byte{journal1: append(flip(old, len(old)-8), make([]byte, 4096)...)}, "offset 96: the last entry", "[]1a,2b"},
-		{"damage with a later commit behind it", map[string][]byte{journal1: flip(old, 32+24)}, "offset 32: no entry can be read, but this is not the end: behind it 2 entries can be read, of generations 2 to 3", "[]"},
+		{"damage with a later commit behind it", map[string][]byte{journal1: flip(old, 32+24)}, "offset 32: no entry can be read, but this is not the end: after it 2 entries can be read, of generations 2 to 3", "[]"},
 		{"damage inside the last commit", map[string][]byte{journal2: flip(next, 32+24), snapshot2: snapshotOf(2, 3, "abc")}, "offset 32: no entry can be read", "[abc]"},
 		{"a lost sector inside the last commit is torn", map[string][]byte{journal1: lost(wide, 512, 1024)}, "[]1a", ""},
 		{"a lost first sector of the last commit is torn", map[string][]byte{journal1: lost(wide, 64, 512)}, "[]1a", ""},
@@ -177,15 +177,15 @@ func TestADirectoryIsReadAsFarAsItCanBeTrusted(t *testing.T) {
 		{"a generation beyond the successor", map[string][]byte{journal1: journalOf(1, 0, []entry{{1, "a"}, {4, "b"}}), journal2: next}, "generation 4 comes before the next journal", "[]1a"},
 		{"a journal is missing", map[string][]byte{journal1: old, journal3: journalOf(3, 5)}, journal2 + ": offset 0: the file is missing", "[]1a,2b,3c"},
 		{"the journal of a snapshot is missing", map[string][]byte{snapshot2: snapshotOf(2, 3, "abc")}, journal2 + ": offset 0: the file is missing", "[abc]"},
-		{"the snapshot is missing", map[string][]byte{journal2: next}, "the file is missing, and there is no snapshot for what follows (table.00000002.journal)", "refused"},
-		{"a journal of another directory", map[string][]byte{snapshot2: snapshotOf(2, 7, "abc"), journal2: next}, "goes on behind generation 3, but what is before it ends at 7", "[abc]"},
+		{"the snapshot is missing", map[string][]byte{journal2: next}, "the file is missing, and there is no snapshot for what follows (table.00000002.journal)", "cannot be repaired"},
+		{"a journal of another directory", map[string][]byte{snapshot2: snapshotOf(2, 7, "abc"), journal2: next}, "starts after generation 3, but the previous files end at 7", "[abc]"},
 
 		{"a damaged snapshot with the older state there", map[string][]byte{journal1: old, snapshot2: flip(snapshotOf(2, 3, "abc"), 33), journal2: next}, "[]1a,2b,3c,4d,5e", "[]1a,2b,3c,4d,5e"},
 		{"a damaged snapshot with an older snapshot", map[string][]byte{snapshot2: snapshotOf(2, 3, "abc"), journal2: next, snapshot3: flip(snapshotOf(3, 5, "abcde"), 33), journal3: journalOf(3, 5, []entry{{6, "f"}})}, "[abc]4d,5e,6f", ""},
-		{"a damaged snapshot alone", map[string][]byte{snapshot2: flip(snapshotOf(2, 3, "abc"), 33), journal2: next}, "offset 0: the checksum of the snapshot is wrong", "refused"},
-		{"a damaged snapshot and a damaged older journal", map[string][]byte{journal1: flip(old, 40), snapshot2: flip(snapshotOf(2, 3, "abc"), 33), journal2: next}, "what is older does not lead as far", "refused"},
-		{"a snapshot cut short", map[string][]byte{snapshot2: snapshotOf(2, 3, "abc")[:40], journal2: next}, "the snapshot is cut short", "refused"},
-		{"an empty snapshot file", map[string][]byte{snapshot2: {}, journal2: next}, "the snapshot is cut short", "refused"},
+		{"a damaged snapshot alone", map[string][]byte{snapshot2: flip(snapshotOf(2, 3, "abc"), 33), journal2: next}, "offset 0: the checksum of the snapshot is wrong", "cannot be repaired"},
+		{"a damaged snapshot and a damaged older journal", map[string][]byte{journal1: flip(old, 40), snapshot2: flip(snapshotOf(2, 3, "abc"), 33), journal2: next}, "the older files do not reach that state", "cannot be repaired"},
+		{"a snapshot cut short", map[string][]byte{snapshot2: snapshotOf(2, 3, "abc")[:40], journal2: next}, "the snapshot is truncated", "cannot be repaired"},
+		{"an empty snapshot file", map[string][]byte{snapshot2: {}, journal2: next}, "the snapshot is truncated", "cannot be repaired"},
 
 		{"a snapshot of another version", map[string][]byte{journal1: old, snapshot2: version9(snapshotOf(2, 3, "abc")), journal2: next},
 			"/state/table.00000002.snapshot: snapshot version 9: this program reads versions 1 to 5; use the program that wrote it, or start with an empty directory", "version 9"},
@@ -353,7 +353,7 @@ func TestLookingBehindDamageIsLinear(t *testing.T) {
 		b = le.AppendUint64(b, headerSize)
 	}
 	_, _, err := recovered(diskOf(map[string][]byte{journal1: b}))
-	if err == nil || !strings.Contains(err.Error(), "more behind it looks like entries") {
+	if err == nil || !strings.Contains(err.Error(), "more entries seem to follow") {
 		t.Errorf("%v", err)
 	}
 }

@@ -52,7 +52,7 @@ func (m *mender) mend() error {
 				if _, err := m.putAside(passed.File); err != nil {
 					return err
 				}
-				m.say("%s is put aside, the older state is used: %s", passed.File, passed.Problem)
+				m.say("%s is moved aside, and the older state is used: %s", passed.File, passed.Problem)
 			}
 			return nil
 		case !errors.As(err, &damage):
@@ -74,7 +74,7 @@ func (m *mender) values(r *Report) error {
 			if err != nil {
 				return err
 			}
-			m.say("%s is put aside as %s: %s", f.Name, kept, f.Problem)
+			m.say("%s is moved to %s: %s", f.Name, kept, f.Problem)
 		}
 	}
 	r.Files = slices.DeleteFunc(r.Files, func(f FileReport) bool { return f.Kind == kindValue && f.Problem != "" })
@@ -100,14 +100,14 @@ func (m *mender) journal(damage *DamageError, r *reading) error {
 		if err != nil {
 			return err
 		}
-		m.say("%s is cut at offset %d, %d bytes are kept in %s: %s", damage.File, damage.Offset, len(cut), kept, damage.Problem)
+		m.say("%s is truncated at offset %d, %d bytes are kept in %s: %s", damage.File, damage.Offset, len(cut), kept, damage.Problem)
 	}
 	if err := m.putAsideBehind(damage.number); err != nil {
 		return err
 	}
 	switch {
 	case !whole && len(cut) == 0:
-		m.say("%s is the last now: %s", damage.File, damage.Problem)
+		m.say("%s is now the last journal: %s", damage.File, damage.Problem)
 		return nil
 	case !whole:
 		return m.truncate(damage)
@@ -116,12 +116,12 @@ func (m *mender) journal(damage *DamageError, r *reading) error {
 		if err != nil {
 			return err
 		}
-		m.say("%s is put aside as %s: %s", damage.File, kept, damage.Problem)
+		m.say("%s is moved to %s: %s", damage.File, kept, damage.Problem)
 	}
 	if !first {
 		return nil
 	}
-	m.say("%s is begun again, without entries", damage.File)
+	m.say("%s is recreated, without entries", damage.File)
 	_, err = place(m.disk, m.dir, damage.File, write(bytes.NewReader(head)))
 	return err
 }
@@ -172,7 +172,7 @@ func (m *mender) putAsideBehind(number uint64) error {
 		if err != nil {
 			return err
 		}
-		m.say("%s is put aside as %s, it cannot follow: %d entries, generations %d to %d", name, kept, report.Entries, report.First, report.Last)
+		m.say("%s is moved to %s, because it follows a gap: %d entries, generations %d to %d", name, kept, report.Entries, report.First, report.Last)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func (j *Journal) rotate(version uint32) (*SnapshotWriter, error) {
 		return nil, err
 	}
 	if err := j.f.Close(); err != nil {
-		j.log.Warn("close an old journal", "file", j.name, "err", err)
+		j.log.Warn("failed to close an old journal", "file", j.name, "err", err)
 	}
 	j.f, j.name, j.number, j.end = f, join(j.dir, fileName(kindJournal, next)), next, headerSize
 	j.version = version
@@ -172,7 +172,7 @@ func (s *summing) Write(b []byte) (int, error) {
 func (j *Journal) removeBefore(snapshot uint64) {
 	names, err := j.disk.list(j.dir)
 	if err != nil {
-		j.log.Warn("older files stay", "dir", j.dir, "err", err)
+		j.log.Warn("failed to delete old state files", "dir", j.dir, "err", err)
 		return
 	}
 	h := holdingsOf(names)

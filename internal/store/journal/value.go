@@ -21,7 +21,7 @@ func checkValueName(name string) error {
 		return c != '-' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z')
 	}
 	if name == "" || strings.ContainsFunc(name, odd) {
-		return fmt.Errorf("%q is no name of a value", name)
+		return fmt.Errorf("%q is not a valid name for a value", name)
 	}
 	return nil
 }

@@ -132,7 +132,7 @@ func (c *call) logIn() error {
 		return err
 	}
 	if !c.node.TakesPasswords() {
-		return admin.Refuse(http.StatusUnauthorized, "this listener takes no passwords: see the keys users, oauth and http.sasl")
+		return admin.Refuse(http.StatusUnauthorized, "this listener does not accept passwords: see the keys users, oauth and http.sasl")
 	}
 	if token, ok := forwarder.BearerToken(c.r); ok && login.Password == "" {
 		login.Password = token

@@ -10,7 +10,7 @@ import (
 
 // Messages that the parsers of table files use too.
 const (
-	OneRouteEach = "each address needs its own row: repeat the pattern for each"
+	OneRouteEach = "each address needs its own route: repeat the pattern for each"
 	NullHost     = "this is a host named null: write null in lower case to discard"
 )
 
@@ -47,7 +47,7 @@ func (p *Parsed) Parse(text string) error {
 		return nil
 	}
 	if text == "" {
-		return badAddress(0, "the address is empty", "a row that discards has the address null")
+		return badAddress(0, "the address is empty", "a route that discards has the address null")
 	}
 	if p.parsePlain(text) {
 		return nil
@@ -170,9 +170,9 @@ func (p *Parsed) parseURL(text string) error {
 	}
 	switch {
 	case strings.HasPrefix(h.Host, "~"):
-		p.Problem = "an address with ~ listens, which is not what a route can do"
+		p.Problem = "an address with ~ is a listen address, which a route cannot use"
 	case h.Scheme != "amqp" && h.Scheme != "amqps":
-		p.Problem = "no outlet has the scheme " + strconv.Quote(h.Scheme)
+		p.Problem = "unsupported scheme " + strconv.Quote(h.Scheme)
 	}
 	p.canonical(text)
 	return nil
@@ -225,7 +225,7 @@ func (p *Parsed) readHost(text string, at int) (port string, hasPort bool, err e
 			port, hasPort, rest = rest[i+1:], true, rest[:i]
 		}
 		if rest != "" {
-			p.Warning = "what is between ] and the port is not read"
+			p.Warning = "unexpected text between ] and the port"
 		}
 	} else {
 		if strings.IndexByte(text, ':') != strings.LastIndexByte(text, ':') {
@@ -242,13 +242,13 @@ func (p *Parsed) readHost(text string, at int) (port string, hasPort bool, err e
 	}
 	if i := strings.IndexAny(host, "@[]"); i >= 0 {
 		// Such a host has no canonical text, and what precedes an "@" is probably userinfo.
-		return "", false, badAddress(at, "the host holds "+strconv.QuoteRune(rune(host[i])), "an @ in a user name is written %40")
+		return "", false, badAddress(at, "the host contains "+strconv.QuoteRune(rune(host[i])), "an @ in a user name is written %40")
 	}
 	p.Host = lower(host)
 	if strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
-		p.Warning = "the host holds a blank or a control character"
+		p.Warning = "the host contains a space or a control character"
 	} else if strings.IndexByte(host, ',') >= 0 {
-		p.Warning = "the host holds a comma: " + OneRouteEach
+		p.Warning = "the host contains a comma: " + OneRouteEach
 	} else if at == 0 && IsNull(text) {
 		p.Warning = NullHost
 	}

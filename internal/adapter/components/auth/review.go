@@ -111,7 +111,7 @@ func (r *TokenReview) Verify(ctx context.Context, text string) (account string, 
 	case r.audience != "" && !slices.Contains(status.Audiences, r.audience):
 		return "", fmt.Errorf("token review: the token is not for the audience %q", r.audience)
 	case !isAccount || account == "" || r.namespace != "" && namespace != r.namespace:
-		return "", fmt.Errorf("token review: the token is that of %q", status.User.Username)
+		return "", fmt.Errorf("token review: the token belongs to %q", status.User.Username)
 	}
 	return account, nil
 }
@@ -151,7 +151,7 @@ func (r *TokenReview) ask(ctx context.Context, text string) (*tokenReview, error
 	switch response.StatusCode {
 	case http.StatusCreated, http.StatusOK:
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return nil, fmt.Errorf("status %d: the router may not ask: its tokenFile needs a valid token of an account with the cluster role system:auth-delegator", response.StatusCode)
+		return nil, fmt.Errorf("status %d: permission denied: the router's tokenFile needs a valid token of an account with the cluster role system:auth-delegator", response.StatusCode)
 	default:
 		return nil, fmt.Errorf("status %d", response.StatusCode)
 	}

@@ -13,4 +13,4 @@ type Verifier interface {
 }
 
 // ErrPass tells the caller of Verify to ask the next verifier.
-var ErrPass = errors.New("a token of another kind")
+var ErrPass = errors.New("unsupported token type")

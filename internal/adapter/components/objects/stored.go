@@ -79,7 +79,7 @@ func (o *Objects) ParsePut(text []byte) (texts map[string]string, privileged boo
 	privileged = len(part.Adapters)+len(part.Components) > 0 || part.sendsSecrets()
 	for _, s := range part.secrets() {
 		if s.text != "" {
-			return nil, false, errors.New("a secret or token that is put would be kept in the journal: write {file: NAME} or {env: NAME} for it")
+			return nil, false, errors.New("a literal secret or token would be persisted in the journal: write {file: NAME} or {env: NAME} for it")
 		}
 		privileged = privileged || s.Source() != ""
 	}
@@ -101,12 +101,12 @@ func parsePart(text []byte) (*Objects, error) {
 		return nil, err
 	}
 	if o.Platform != "" {
-		return nil, errors.New("platform: it is the file's")
+		return nil, errors.New("platform: it can be set only in the components file")
 	}
 	for _, list := range [][]Identity{o.Adapters, o.Components} {
 		for i, x := range list {
 			if slices.ContainsFunc(list[:i], func(o Identity) bool { return o.name() == x.name() }) {
-				return nil, fmt.Errorf("%s is there twice: several tokens of a component are for components.yaml", x.name())
+				return nil, fmt.Errorf("%s is given twice: only components.yaml can give a component several tokens", x.name())
 			}
 		}
 	}

@@ -31,7 +31,7 @@ const (
 // maxKey is the size limit of a key file, in bytes.
 const maxKey = 16 << 10
 
-var errNoKey = errors.New("no public key that is known here: RSA of 2048 to 8192 bits or ECDSA on P-256, as PEM or DER")
+var errNoKey = errors.New("unsupported public key: expected RSA of 2048 to 8192 bits or ECDSA on P-256, as PEM or DER")
 
 // parsePublicKey reads a key as PEM (PUBLIC KEY or RSA PUBLIC KEY) or DER of either.
 func parsePublicKey(b []byte) (*Key, error) {

@@ -114,7 +114,7 @@ func (log *Log) openSegment(name string) error {
 	}
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = errors.New(f.Name() + " is no file of publishes")
+		err = errors.New(f.Name() + " is not a retention file")
 	}
 	if err != nil {
 		f.Close()
@@ -148,7 +148,7 @@ func (log *Log) report(err error) {
 	log.stats.Failures++
 	if !log.failed {
 		log.failed = true
-		log.opts.Logger.Error("what was published cannot be kept for those who are away", "error", err)
+		log.opts.Logger.Error("failed to retain a publish for disconnected subscribers", "error", err)
 	}
 }
 

@@ -34,7 +34,7 @@ const (
 const maxDepth = 128
 
 var (
-	errShort = errors.New("it ends too early")
+	errShort = errors.New("it is truncated")
 	errDepth = fmt.Errorf("items nest deeper than %d", maxDepth)
 )
 
@@ -62,11 +62,11 @@ func ReadHead(b []byte) (h Head, err error) {
 		return h, nil
 	case h.info == 31:
 		if h.Major == MajorUint || h.Major == MajorNegInt || h.Major == MajorTag {
-			return h, errors.New("an item of this kind has a length")
+			return h, errors.New("an item of this type must have a definite length")
 		}
 		return h, nil
 	case h.info > 27:
-		return h, fmt.Errorf("byte %#02x begins no item", b[0])
+		return h, fmt.Errorf("invalid initial byte %#02x", b[0])
 	}
 	n := 1 << (h.info - 24)
 	if len(b) < 1+n {
@@ -141,9 +141,9 @@ func skipNested(b []byte, depth int) (int, error) {
 func skipSimple(h Head) (int, error) {
 	switch {
 	case h.Indefinite():
-		return 0, errors.New("a break where an item is due")
+		return 0, errors.New("unexpected break code")
 	case h.info == 24 && h.Arg < 32:
-		return 0, errors.New("a simple value in two bytes that has one")
+		return 0, errors.New("invalid two-byte simple value")
 	}
 	return h.Size, nil
 }
@@ -162,7 +162,7 @@ func skipPieces(b []byte, h Head) (int, error) {
 		case err != nil:
 			return 0, err
 		case p.Major != h.Major || p.Indefinite():
-			return 0, errors.New("a piece of a string is of another kind")
+			return 0, errors.New("a string chunk has the wrong type")
 		case p.Arg > uint64(len(b)-at-p.Size):
 			return 0, errShort
 		}
@@ -178,7 +178,7 @@ func skipUntilBreak(b []byte, h Head, depth int) (int, error) {
 		}
 		if b[at] == cborBreak {
 			if h.Major == MajorMap && n%2 == 1 {
-				return 0, errors.New("a map ends behind a key")
+				return 0, errors.New("a map key has no value")
 			}
 			return at + 1, nil
 		}
@@ -197,7 +197,7 @@ func ReadText(b []byte) (text []byte, n int, err error) {
 	case err != nil:
 		return nil, 0, err
 	case h.Major != MajorText || h.Indefinite():
-		return nil, 0, errors.New("a text of known length is wanted")
+		return nil, 0, errors.New("expected a text string of definite length")
 	case h.Arg > uint64(len(b)-h.Size):
 		return nil, 0, errShort
 	}
@@ -220,7 +220,7 @@ func ReadBytes(b []byte) (p []byte, n int, err error) {
 	case err != nil:
 		return nil, 0, err
 	case h.Major != MajorBytes || h.Indefinite():
-		return nil, 0, errors.New("a byte string of known length is wanted")
+		return nil, 0, errors.New("expected a byte string of definite length")
 	case h.Arg > uint64(len(b)-at-h.Size):
 		return nil, 0, errShort
 	}
@@ -237,7 +237,7 @@ func readItem(b []byte) (item []byte, n int, err error) {
 func readUint(b []byte) (v uint64, n int, err error) {
 	h, err := ReadHead(b)
 	if err == nil && h.Major != MajorUint {
-		err = errors.New("an unsigned integer is wanted")
+		err = errors.New("expected an unsigned integer")
 	}
 	return h.Arg, h.Size, err
 }

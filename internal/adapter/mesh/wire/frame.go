@@ -167,7 +167,7 @@ func ParseFrame(b []byte, f *Frame) error {
 		p.item("an element")
 	}
 	if p.err == nil && p.at != len(b) {
-		p.fail(errors.New("there is more than the message"))
+		p.fail(errors.New("trailing bytes after the message"))
 	}
 	return p.err
 }
@@ -185,7 +185,7 @@ func (p *parser) body(f *Frame) {
 	case Identity, Request, Admin, Response, Ack, Ack2, Unregister, Register, Attestation:
 		p.id(f)
 	default:
-		p.fail(fmt.Errorf("%s is not known here", f.Type))
+		p.fail(fmt.Errorf("%s is not supported", f.Type))
 	}
 	switch f.Type {
 	case Identity:

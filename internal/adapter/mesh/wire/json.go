@@ -101,7 +101,7 @@ func present(m json.RawMessage) bool { return len(m) > 0 && !bytes.Equal(m, []by
 func decodeJSON(b []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	if err := d.Decode(v); err != nil {
-		return errors.New("no JSON object of a message")
+		return errors.New("the message is not a JSON object")
 	}
 	if _, err := d.Token(); err != io.EOF {
 		return errors.New("there is more than one object")
@@ -168,7 +168,7 @@ func (o *jsonMessage) typedCall(f *Frame, t *typedParams, kind uint64) (err erro
 	return err
 }
 
-func unknownType(kind uint64) error { return fmt.Errorf("type %d is not known here", kind) }
+func unknownType(kind uint64) error { return fmt.Errorf("type %d is not supported", kind) }
 
 // answer converts a message that has a result or an error.
 func (o *jsonMessage) answer(f *Frame, m json.RawMessage) error {

@@ -29,7 +29,7 @@ func ParseCalls(body []byte) (calls []Call, batch bool, err error) {
 	if body = bytes.TrimLeft(body, " \t\r\n"); len(body) > 0 && body[0] == '[' {
 		batch = true
 		if json.Unmarshal(body, &list) != nil {
-			return nil, batch, errors.New("the body is no JSON")
+			return nil, batch, errors.New("the body is not JSON")
 		}
 		if len(list) == 0 || len(list) > MaxBatch {
 			return nil, batch, errors.New("a batch has 1 to " + strconv.Itoa(MaxBatch) + " calls")
@@ -49,10 +49,10 @@ func parseCall(text []byte) (c Call) {
 	}
 	switch {
 	case o.Method == nil:
-		c.Err = errors.New("there is no method")
+		c.Err = errors.New("the method is missing")
 		return c
 	case present(o.ID) && o.ID[0] != '"' && o.ID[0] != '-' && (o.ID[0] < '0' || o.ID[0] > '9'):
-		c.Err = errors.New("an id is a text or a number")
+		c.Err = errors.New("an id must be a string or a number")
 		return c
 	}
 	c.Frame.ID, c.Frame.HasID = NewID(), present(o.ID)
@@ -79,7 +79,7 @@ func AppendRPCResponse(b []byte, id json.RawMessage, status Status, data []byte)
 	text, err := AppendItemJSON(nil, data)
 	switch {
 	case err != nil:
-		return AppendRPCError(b, id, CodeFailed, "the answer has no form in JSON")
+		return AppendRPCError(b, id, CodeFailed, "the response cannot be encoded as JSON")
 	case status == StatusOK:
 		return append(append(append(appendRPCHead(b, id), `,"result":`...), text...), '}')
 	}

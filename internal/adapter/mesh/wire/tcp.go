@@ -26,7 +26,7 @@ func ParseTCPHeader(b []byte, limit int) (size, message int, ok bool, err error)
 	case tcpFour:
 		size = 5
 	default:
-		return 0, 0, false, fmt.Errorf("rembus: %#02x begins no message", b[0])
+		return 0, 0, false, fmt.Errorf("rembus: invalid initial byte %#02x", b[0])
 	}
 	if len(b) < size {
 		return size, 0, false, nil

@@ -22,7 +22,7 @@ func AppendItemJSON(b, item []byte) ([]byte, error) {
 // maxJSON bounds the output for one message, since data frames expand.
 const maxJSON = 2 * maxFrameJSON
 
-var errNotJSON = errors.New("there is no JSON for it")
+var errNotJSON = errors.New("it cannot be encoded as JSON")
 
 // transcode appends the first item as JSON and returns its length in CBOR.
 func transcode(b, item []byte, depth int) ([]byte, int, error) {

@@ -84,6 +84,13 @@ const TONES = [
   ["error", ["error", "away", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "handler gone"]],
 ];
 
+/** Spells out the values that the API gives as the reason of an unrouted address. @param {string} reason */
+export const reasonText = (reason) =>
+  reason
+    .replace(/^not wired/, "no route")
+    .replace(/^handler gone/, "route removed")
+    .replace(/^nobody reads/, "no receiver");
+
 /** A hop that is blocked or failing is still "connected". @param {{state: string, blocked: boolean, failing: boolean}} hop */
 export function stateOfHop({ state, blocked, failing }) {
   if (blocked && state === "connected") return "blocked";

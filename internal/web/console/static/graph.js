@@ -153,7 +153,7 @@ class Builder {
       const tone = state === "connected" ? toneOfQueue(hop.outbound) : toneOf(state);
       return this.node(RECEIVERS, address, address, [state, ...backlog(hop.outbound), hop.reason ?? ""], tone);
     }
-    if (this.t.unread.includes(address)) return this.node(RECEIVERS, address, address, ["nobody is there"], "error");
+    if (this.t.unread.includes(address)) return this.node(RECEIVERS, address, address, ["no receiver"], "error");
     return this.node(RECEIVERS, address, address, [address === "null" ? "discards" : "hop"]);
   }
 

@@ -1,5 +1,5 @@
 import { request, url } from "../api.js";
-import { ago, count, rate, stateOfHop } from "../format.js";
+import { ago, count, rate, reasonText, stateOfHop } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
 import { failures, lastError } from "../traffic.js";
 import { actions, announce, chip, code, Field, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
@@ -62,7 +62,7 @@ export function Hops({ can }) {
     <${Listing} list=${unrouted} what="addresses" title="Unrouted addresses">
       ${table(unrouted.data, (u) => u.identity, "No address is listed.", [
         ["Address", (u) => html`<a href="#/explain?${new URLSearchParams({ address: u.address })}">${code(u.address)}</a>`, "wide"],
-        ["Reason", (u) => u.reason, "wide"],
+        ["Reason", (u) => reasonText(u.reason), "wide"],
         ["Messages", (u) => count(u.count), "number"],
         ["Last", (u) => ago(u.last), "number"],
       ])}

@@ -21,7 +21,7 @@ export function Login({ session, role, onDone }) {
                 <button type="submit" class="primary" aria-disabled=${busy}>Log in</button>
               </form>`
             : html`<p class="padded">
-                This listener takes no passwords. Open the console on the router's own machine, or give the router a users
+                This listener does not accept passwords. Open the console on the router's own machine, or give the router a users
                 file with <code>routectl user add</code>.
               </p>`
         }

@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
 import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
-import { bytes, compact, count, duration, rate } from "../format.js";
+import { bytes, compact, count, duration, rate, reasonText } from "../format.js";
 import { secondsOf, useSamples } from "../samples.js";
 import { Card, chip, code, failure, Heading, html, table } from "../ui.js";
 import { faultChip, routeKey } from "./routes.js";
@@ -37,7 +37,7 @@ function Problems() {
           (p) => html`
             <li key="${p.type} ${p.name}">
               <div><a href=${placeOf(p)}>${code(p.name)}</a>${chip(p.type === p.state ? p.state : `${p.type} ${p.state}`, p.severity)}</div>
-              <p class="soft">${p.reason}</p>
+              <p class="soft">${reasonText(p.reason)}</p>
             </li>`,
         )}
       </ul>

@@ -146,7 +146,7 @@ function missingRoutes(graph, explanation) {
   const [matches, drawn] = [usedMatches(explanation), new Set(graph.columns.flat().map((node) => node.address))];
   if (matches.length > 0 && matches.every((m) => drawn.has(m.pattern))) return null;
   return html`<p class="padded soft" role="status">
-    ${matches.length ? "Not all receivers of this address are in the picture." : "No route takes this address."}${" "}
+    ${matches.length ? "Not all receivers of this address are in the picture." : "No route matches this address."}${" "}
     <a href="#/explain?${new URLSearchParams({ address })}">See Explain</a>
   </p>`;
 }
