@@ -73,7 +73,7 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 	if err := caller.may(RoleViewer, "QUERY"); err != nil {
 		return nil, 0, err
 	}
-	search := routetable.Search{Text: q.Text, Masked: caller.Role < RoleOperator}
+	search := routetable.Search{Text: q.Text, Masked: caller.masksLogins()}
 	if q.RouteFilter != (RouteFilter{}) {
 		search.Takes = func(pattern, origin string) bool {
 			return q.Takes(pattern, cmp.Or(origin, routetable.OriginOperator))

@@ -27,7 +27,7 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	if c.o.Choose != nil {
 		c.o.Choose(x)
 	}
-	return answer{status: StatusOK, body: explanationMap(x, caller.Role < RoleOperator)}, nil
+	return answer{status: StatusOK, body: explanationMap(x, caller.masksLogins())}, nil
 }
 
 // properties reads a map of names to scalars by their canonical text.

@@ -246,7 +246,7 @@ func (c *Core) rowMap(caller Caller, r *routetable.Route) map[string]any {
 	if r.ID != 0 {
 		m["identity"] = rowIdentity(r)
 	}
-	if caller.Role < RoleOperator {
+	if caller.masksLogins() {
 		m["address"] = routetable.MaskUserinfo(r.Address)
 	}
 	read := routeKind{c}.reader(caller, r, func() int { return 0 })

@@ -97,7 +97,7 @@ func (l listed) list(caller Caller) []Entity {
 		if e["name"] == nil {
 			e["name"] = ""
 		}
-		if caller.Role < RoleOperator {
+		if caller.masksLogins() {
 			maskEntity(e)
 		}
 	}

@@ -76,7 +76,7 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 		case "pattern":
 			return r.Pattern
 		case "address":
-			if caller.Role < RoleOperator {
+			if caller.masksLogins() {
 				return routetable.MaskUserinfo(r.Address)
 			}
 			return r.Address

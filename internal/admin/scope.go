@@ -24,6 +24,10 @@ func (c Caller) mayAffectAll(what string) error {
 	return nil
 }
 
+// masksLogins reports whether the caller sees *** for the logins in addresses. With the password of another
+// team's route, a scoped operator could go around its edit-to list.
+func (c Caller) masksLogins() bool { return c.Role < RoleOperator || c.Scope != nil }
+
 // WithoutRights returns the caller for what the router does on a client's behalf, such as the route of
 // a receiver. That needs no role, lies outside any scope, and is not an edit for the audit log.
 func (c Caller) WithoutRights() Caller {

@@ -281,7 +281,7 @@ func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	form := storeForm{all: all, masked: caller.Role < RoleOperator}
+	form := storeForm{all: all, masked: caller.masksLogins()}
 	text, err := c.storeText(h, form)
 	if err != nil {
 		return answer{}, err
@@ -319,7 +319,7 @@ func (c *Core) handleLint(caller Caller, _ args) (answer, error) {
 			break
 		}
 		address := w.Address
-		if caller.Role < RoleOperator {
+		if caller.masksLogins() {
 			address = routetable.MaskUserinfo(address)
 		}
 		list = append(list, map[string]any{"pattern": w.Pattern, "address": address, "what": w.What})

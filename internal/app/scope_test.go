@@ -82,6 +82,11 @@ func TestScopedOperatorAtTheAPI(t *testing.T) {
 	if got := s.edit("alice", 200, "GET table", ""); !strings.Contains(got, "match: first") || strings.Count(got, "-->") != 1 {
 		t.Errorf("the table is\n%s", got)
 	}
+	for _, path := range []string{"table", "table?format=json", "routes", "explain?address=b", "history", "diff?from=0", "hops"} {
+		if got := s.edit("nora", 200, "GET "+path, ""); strings.Contains(got, "hunter2") {
+			t.Errorf("%s shows the password of another's route: %s", path, got)
+		}
+	}
 	s.edit("mallory\nforged", 401, "POST routes", "{}", `event="login failed" user="mallory\nforged" from=127.0.0.1:`)
 	if log := s.log.String(); strings.Contains(log, "hunter2") || strings.Contains(log, "\nforged") {
 		t.Errorf("the log is\n%s", log)
