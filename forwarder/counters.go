@@ -118,7 +118,7 @@ func (n *Node) Counters() map[string]uint64 {
 		"deadLettersNoRoute": c.deadLetters[cause.LetterNoRoute].Load(), "deadLettersExpired": c.deadLetters[cause.LetterExpired].Load(),
 		"deadLettersRejected": c.deadLetters[cause.LetterRejected].Load(), "deadLettersTimeout": c.deadLetters[cause.LetterTimeout].Load(),
 		"deadLettersFailed": c.deadLettersFailed.Load(), "deadLettersImpossible": c.deadLettersImpossible.Load(),
-		"traces":   uint64(n.traces.Len()),
+		"traces": uint64(n.traces.Len()), "outbox": uint64(n.outbox.len()),
 		"streamed": c.streamed.Load(), "aborted": c.aborted.Load(), "stalled": c.byCause[cause.Stalled].Load(), "spoolBytes": uint64(n.spool.Used()),
 	}
 }

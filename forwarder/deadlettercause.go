@@ -48,7 +48,9 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 		name = d.conn.n.deadLetterName(name)
 	}
 	switch {
-	case name == "", l == nil, !l.rules().isTraffic, l.inlet.quiet, !l.rules().hasLetters && !d.Settled:
+	case name == "", l == nil, !l.rules().isTraffic, l.inlet.quiet, !l.rules().hasLetters && !d.Settled && !c.isAttempt():
+		return nil
+	case c.isRetriedByOutbox():
 		return nil
 	case l.kind == sourceLink && !d.Settled && c.counts() && c.isOutage(): // The source or its broker keeps the message.
 		return nil

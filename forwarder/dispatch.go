@@ -31,12 +31,16 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 			d.copyToGroup(gi, b, at)
 		}
 	}
+	removed := 0
 	if d.extra != nil {
 		if d.extra.pulled != nil {
 			d.dropServedCopies()
 		}
 		if d.extra.hasMeshID() {
 			d.dropRepeatedCopies()
+		}
+		if d.extra.durable.receipt != nil {
+			removed = d.splitDurable(b)
 		}
 	}
 	for i := range d.copies {
@@ -58,7 +62,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 	for i := range d.copies {
 		b.add(&d.copies[i])
 	}
-	made := len(d.copies)
+	made := len(d.copies) + removed
 	b.fanOut = made
 	if made > 0 && d.counting == 0 {
 		d.finish() // All copies are optional, so the sender waits for none.

@@ -13,6 +13,7 @@
 //	credit.go       the sender gets new credit
 //
 // Other protocols enter through an [Inlet] and are reached as an [Outlet]. A [Source] pulls from a broker.
+// What their senders must not lose goes through the outbox: see durable.go.
 // A link that is passed to a broker leaves this package in passing.go.
 // linkkind.go says how the kinds of inbound link differ. The decisions that need no lock are in the
 // packages cause, health, quarantine, interest and memberlogin. members.go introduces the cluster.
@@ -55,7 +56,7 @@
 // deferredWork, which runs after the release.
 //
 // The table is never edited under a connection's lock: see edits.go. The leaf locks (Node.mu,
-// queueLevel.mu, stream.mu) may be taken under it, never the reverse. sourceSet.mu comes before a
+// queueLevel.mu, stream.mu, outbox.mu) may be taken under it, never the reverse. sourceSet.mu comes before a
 // connection's lock. cluster.mu and localInterests.mu come after it, and before Node.mu.
 // Deliveries are reused, so a pointer to a copy that outlives the lock of its send queue must be a
 // copyRef.

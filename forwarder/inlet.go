@@ -99,6 +99,11 @@ func (in *Inlet) Send(payload []byte, onOutcome func(Outcome)) error {
 
 // SendAs is Send for a message that is looked up by another address. An empty address means its own.
 func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome)) error {
+	return in.send(address, payload, onOutcome, nil)
+}
+
+// send routes a message. r is nil unless the message is durable.
+func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r *Receipt) error {
 	publish := in.Publish
 	in.Publish = Publish{}
 	if len(payload) > in.most {
@@ -115,6 +120,9 @@ func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome))
 	if err := wire.ScanHead(payload, &d.scan); err != nil {
 		d.recycle()
 		return err
+	}
+	if r != nil {
+		x.durable.receipt, x.onOutcome = r, r.endUnrouted
 	}
 	d.retainIfUnsettled()
 	l.take(d)

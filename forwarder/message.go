@@ -64,6 +64,8 @@ type messageExtras struct {
 	cause      cause.Cause  // why it has failed
 	isLetter   bool         // it is a dead letter that this node has made
 
+	durable durableRole // see durable.go
+
 	trace *messageTrace // nil unless a trace has selected it
 
 	onOutcome func(Outcome) // gets the outcome under the lock of conn; may be nil

@@ -65,6 +65,7 @@ type Node struct {
 	spool   spool.Store
 	replies replyRoutes
 	sources sourceSet
+	outbox  *outbox
 	cluster cluster
 	links   *linkroute.Router
 	former  formerTables
@@ -144,7 +145,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.hops.Store(newHops(o.Hops))
 	n.deadLetter.Store(&o.DeadLetter)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.self = &conn{n: n}
+	n.self, n.outbox = &conn{n: n}, newOutbox(n)
 	n.links = linkroute.New(linkroute.Options{ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log})
 	n.management = newManagementEndpoint(n)
 	n.managementPlan = newManagementPlan(n.management)
@@ -162,6 +163,7 @@ func New(core *admin.Core, o Options) *Node {
 	for range managementWorkers {
 		n.start(n.management.work)
 	}
+	n.start(n.outbox.run)
 	n.start(func() { defer unwatch(); n.loop() })
 	return n
 }

@@ -208,7 +208,7 @@ func (q *sendQueue) sendReplayed(b []byte) bool {
 
 // isOrdered reports whether the copy has a position in a Replayer's order.
 func (c *Copy) isOrdered() bool {
-	return c.in.link != nil && c.in.link.inlet.inside != "" && !c.in.extras().isLetter
+	return c.in.link != nil && c.in.link.inlet.inside != "" && !c.in.extras().isLetter && !c.isAttempt()
 }
 
 // mayNotMiss reports whether the hop must learn of it if it misses the copy.

@@ -132,7 +132,7 @@ func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 // there. Events hold no such credit.
 func (c *Copy) isOverShare(shares map[*inboundLink]int) bool {
 	l := c.in.link
-	if shares == nil || l == nil || !l.sendsByMessage() || l.inlet.inside != "" || c.inDoubt {
+	if shares == nil || l == nil || !l.sendsByMessage() || l.inlet.inside != "" || c.inDoubt || c.isAttempt() {
 		return false
 	}
 	return shares[l] >= max(int(l.credit.window.Load())/4, 1) && l.recent.areSeveral(now())

@@ -60,7 +60,7 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 	return q.removeIf(over, func(cp *Copy) bool {
 		switch health.Judge(state, health.Copy{
 			Size:      len(cp.in.Payload),
-			Late:      cp.isLate(at, freeSince),
+			Late:      cp.isLate(at, freeSince) && !cp.extendWait(at),
 			OverShare: cp.isOverShare(shares),
 			Uncovered: overLimit && cp.isUncovered(),
 			Entrusted: !cp.droppable && cp.in.wantsNoOutcome(),

@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -18,6 +17,15 @@ import (
 type messageTrace struct {
 	admin.TracedMessage
 	traces []*admin.Trace
+
+	// The attempts of a durable message (durable.go) share the record, and give it its outcome.
+	isDurable bool
+	others    int // the deliveries that have not ended, less one
+}
+
+func (x *messageTrace) addAttempt() {
+	x.isDurable, x.PreSettled = true, false
+	x.others++
 }
 
 // maxTraced bounds the routes, and the copies, that one record lists.
@@ -101,6 +109,9 @@ func (d *delivery) traceRoutes(p *plan) {
 // traceOutcome records what the sender of a traced message is told.
 func (d *delivery) traceOutcome(o Outcome) {
 	x := d.extra.trace
+	if x.isDurable && (!d.extra.durable.isAttempt || x.Outcome != "" && o.Kind == wire.Accepted) {
+		return
+	}
 	x.Outcome, x.Error, x.Millis = o.Kind.String(), peerText(errorText(o)), d.millisUntil(now())
 	switch {
 	case o.Kind == wire.Accepted:
@@ -116,15 +127,18 @@ func (d *delivery) millisUntil(at int64) float64 { return float64((at-d.received
 // endTrace completes the record of a traced message whose copies have all ended, and hands it over.
 func (d *delivery) endTrace() {
 	x := d.extra.trace
-	x.DeadLetter = d.extra.deadLetter.traced()
+	x.DeadLetter = cmp.Or(x.DeadLetter, d.extra.deadLetter.traced())
 	if x.To == x.Address {
 		x.To = ""
 	}
-	listed := min(len(d.copies), maxTraced)
+	listed := min(len(d.copies), maxTraced-len(x.Copies))
 	x.Omitted += len(d.copies) - listed
-	x.Copies = slices.Grow([]admin.TracedCopy{}, listed)
+	x.Copies = append(make([]admin.TracedCopy, 0, len(x.Copies)+listed), x.Copies...)
 	for i := range listed {
 		x.Copies = append(x.Copies, d.copies[i].traced())
+	}
+	if x.others--; x.others >= 0 {
+		return
 	}
 	for _, t := range x.traces {
 		t.Add(&x.TracedMessage)

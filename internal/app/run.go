@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -223,6 +224,12 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	if err := a.startEvents(core, id); err != nil {
 		a.Stop()
 		return nil, err
+	}
+	if c.State != "" {
+		if err := a.node.OpenOutbox(filepath.Join(c.State, "outbox")); err != nil {
+			a.Stop()
+			return nil, err
+		}
 	}
 	a.offerBackups(name, id)
 	registerAdapters(core, a.node, a.relay, a.events, a.mesh, a.components)

@@ -385,6 +385,7 @@ var (
 		"aborted":               {"streams_aborted_total", "Messages over 1 MiB that their sender aborted or did not finish.", prometheus.CounterValue, nil},
 		"stalled":               {"streams_stalled_total", "Copies of messages over 1 MiB that were abandoned because their receiver stopped reading.", prometheus.CounterValue, nil},
 		"behind":                {"receivers_behind_total", "AMQP receivers detached because too many events were queued.", prometheus.CounterValue, nil},
+		"outbox":                {"outbox_messages", "Rembus publishes and events that an AMQP hop has yet to accept, of those whose senders get an answer.", prometheus.GaugeValue, nil},
 		"eventsMissed":          {"events_missed_total", "Copies of events lost because the hop of their route was too slow or unreachable.", prometheus.CounterValue, nil},
 		"replayed":              {"messages_replayed_total", "Events replayed to AMQP receivers.", prometheus.CounterValue, nil},
 		"connectionsRefused":    {"connections_refused_total", "Client connections refused at limits.connections or limits.connectionsPerHost.", prometheus.CounterValue, nil},

@@ -1,0 +1,256 @@
+package forwarder
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A message that an adapter acknowledges to its sender must not be lost on its way to a broker, and a slow
+// broker must not delay the other subscribers. So the message is routed once, pre-settled, and each copy
+// for an amqp: hop then moves to an unsettled delivery of its own: an attempt. The outbox (outbox.go) has
+// the message until the attempts have ended, and routes it again for those that fail.
+
+// Retry says which failures of a durable message the node does not pass on to the sender.
+type Retry uint8
+
+const (
+	// RetryBackPressure is for a sender that still has the message. The node retries only a hop that is
+	// full, and only for the delivery timeout. It never stores the message.
+	RetryBackPressure Retry = iota
+
+	// RetryOutages also retries a hop that is down or slow, without a time limit. The sender is told of a
+	// rejection. With an outbox on disk it is RetryAll.
+	RetryOutages
+
+	// RetryAll is for a sender that cannot be told of a failure. A rejected message without a dead letter
+	// is retried too.
+	RetryAll
+)
+
+// durableRole is the part that a delivery has in sending a durable message. It is zero for other messages,
+// and does not change while outlets have copies.
+type durableRole struct {
+	receipt   *Receipt
+	isAttempt bool // it has the copy for one hop; otherwise it chooses the copies
+	isResend  bool // the other subscribers have had their copies
+}
+
+// SendDurable is SendAs for a pre-settled message whose copies for amqp: hops go unsettled and durable. The
+// receipt is nil if no route leads to such a hop. The scheme of the address needs Node.SetResendOptions.
+func (in *Inlet) SendDurable(address string, payload []byte, retry Retry) (*Receipt, error) {
+	var r *Receipt
+	if p := in.planOf(address, payload); p != nil && p.hasTarget((*planTarget).isDurable) {
+		r = in.c.n.outbox.add(address, withDurableHeader(payload), retry)
+	}
+	return r, in.send(address, payload, nil, r)
+}
+
+// IsBacklogged reports whether a message leads to a hop for which the outbox is full. The adapter then makes
+// its sender wait. It cannot be true unless Node.HasBacklog is, which is cheaper.
+func (in *Inlet) IsBacklogged(address string, payload []byte) bool {
+	defer in.Flush()
+	p := in.planOf(address, payload)
+	return p != nil && p.hasTarget(func(t *planTarget) bool { return t.isDurable() && in.c.n.outbox.isFull(t.hopName()) })
+}
+
+// planOf returns the plan of a message, or nil if the inlet does not take the message.
+func (in *Inlet) planOf(address string, payload []byte) *plan {
+	c := in.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	d := newDelivery(c, in.l, nil)
+	defer d.recycle()
+	x := d.ensureExtras()
+	d.Payload, x.source, x.lookupAs = payload, in.l.inlet.source, address
+	if len(payload) > in.most || wire.ScanHead(payload, &d.scan) != nil {
+		return nil
+	}
+	return c.n.findPlan(in.l, &d.Message)
+}
+
+// withDurableHeader returns a copy of a well-formed message whose header says durable.
+func withDurableHeader(payload []byte) []byte {
+	var s wire.Sections
+	wire.ScanHead(payload, &s)
+	var h wire.Header
+	if s.Header.Present() {
+		if _, err := h.Parse(s.Header.Of(payload)); err != nil {
+			return slices.Clone(payload) // The hop rejects it.
+		}
+	}
+	h.Durable = true
+	return slices.Concat(h.Append(nil), payload[s.Header.End:])
+}
+
+// isDurable reports whether a durable message has to reach the target.
+func (t *planTarget) isDurable() bool {
+	return t.queue != nil && !t.optional && (t.hop.Scheme == "amqp" || t.hop.Scheme == "amqps")
+}
+
+// hopName identifies the target's hop in the outbox.
+func (t *planTarget) hopName() string { return masked(t.hop.Text) }
+
+// hasTarget reports whether f holds for any target of the plan.
+func (p *plan) hasTarget(f func(*planTarget) bool) bool {
+	for _, t := range p.targets {
+		if f(t) {
+			return true
+		}
+	}
+	return false
+}
+
+// leadsTo reports whether f holds for a target, or for one that its name leads to.
+func (p *plan) leadsTo(t *planTarget, f func(*planTarget) bool) bool {
+	for _, gi := range t.inner {
+		for i := range p.groups[gi].targets {
+			if p.leadsTo(&p.groups[gi].targets[i], f) {
+				return true
+			}
+		}
+	}
+	return f(t)
+}
+
+// mayGoTo reports whether f holds for the copy's target, or for one that could be picked in its place.
+func (c *Copy) mayGoTo(f func(*planTarget) bool) bool {
+	p := c.in.plan
+	for gi := range c.enclosingGroups() {
+		g := &p.groups[gi]
+		for i := 0; !g.rule.All() && i < len(g.targets); i++ {
+			if p.leadsTo(&g.targets[i], f) {
+				return true
+			}
+		}
+	}
+	return f(c.plannedTarget())
+}
+
+// splitDurable moves each new copy that may go to an amqp: hop to an attempt, which it adds to b. It returns
+// how many copies the delivery has lost. The caller holds the lock.
+func (d *delivery) splitDurable(b *batch) (removed int) {
+	role, before, kept := d.extra.durable, len(d.copies), 0
+	r := role.receipt
+	hasOthers := false
+	for i := range d.copies {
+		switch c := &d.copies[i]; {
+		case c.counts() && c.mayGoTo((*planTarget).isDurable) && !c.mayGoTo(r.hasGoneTo):
+			b.add(d.beginAttempt(c))
+		case role.isResend:
+			c.end(cause.Accepted, nil)
+			d.conn.countEnded(c)
+		default:
+			hasOthers = hasOthers || c.counts()
+			d.copies[kept] = *c
+			kept++
+		}
+	}
+	clear(d.copies[kept:])
+	d.copies = d.copies[:kept]
+	d.extra.onOutcome = nil // The receipt does not wait for the other subscribers.
+	r.endRouting(hasOthers)
+	return before - kept
+}
+
+// beginAttempt makes an unsettled delivery of a durable message, and returns its version of a copy.
+func (d *delivery) beginAttempt(c *Copy) *Copy {
+	r, p := d.extra.durable.receipt, d.plan
+	a := r.newDelivery(d.link)
+	a.plan, a.seq = p, d.seq
+	x := a.extra
+	x.durable.isAttempt, x.tag, x.stamp, x.mesh.Publish = true, d.extra.tag, d.extra.stamp, d.extra.mesh.Publish
+	if p.hops.neighbour {
+		a.stampForNeighbours()
+	}
+	if d.traced {
+		a.traced, x.trace = true, d.extra.trace
+		x.trace.addAttempt()
+	}
+	if len(p.picking) > 0 { // Another route may need several copies.
+		a.copies = make([]Copy, 0, p.maxCopies())
+	}
+	a.copies = append(a.copies, *c)
+	c = &a.copies[0]
+	c.in = a
+	a.awaitCopy(c.role)
+	if p.hops.member {
+		a.noteMemberCopies(a.conn.clock())
+	}
+	t := c.plannedTarget()
+	r.beginAttempt(t.hopName())
+	x.onOutcome = func(o Outcome) {
+		if r.endAttempt(t, p, x.cause, o) && a.traced {
+			x.trace.Outcome = "held"
+		}
+	}
+	return c
+}
+
+// newDelivery returns a delivery of the message that shares its payload. The caller holds the lock of l.
+func (r *Receipt) newDelivery(l *inboundLink) *delivery {
+	d := newDelivery(l.c, l, nil)
+	d.Payload, d.owned, d.receivedAt = r.payload, true, r.receivedAt
+	wire.ScanHead(d.Payload, &d.scan) // The inlet has checked it.
+	d.readMarks()
+	d.readHeader()
+	x := d.ensureExtras()
+	x.durable.receipt, x.source, x.lookupAs = r, l.inlet.source, r.address
+	l.credit.inFlight++
+	d.charge(deliveryBytes)
+	return d
+}
+
+// resend routes a durable message again, for the hops that lack it. The copies leave with Flush.
+func (in *Inlet) resend(r *Receipt) {
+	c, l := in.c, in.l
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	d := r.newDelivery(l)
+	l.seq++
+	d.seq, d.Settled, d.extra.durable.isResend = l.seq, true, true
+	p := c.n.findPlan(l, &d.Message)
+	switch {
+	case p.hasTarget((*planTarget).isDurable) && !p.refuses && c.mayUse(l, d, p):
+		if c.n.traces.Any() {
+			if l.beginTrace(d); d.traced {
+				d.traceRoutes(p)
+			}
+		}
+		c.n.makeCopies(d, p, &c.reader.batch)
+		return
+	case len(p.lookup.nulls) > 0:
+		c.n.count.discarded.Add(1)
+		r.endRouting(false)
+	default:
+		r.awaitRoute(p)
+	}
+	d.accept()
+}
+
+// isAttempt reports whether the copy is the unsettled copy of a durable message.
+func (c *Copy) isAttempt() bool { return c.in.extras().durable.isAttempt }
+
+// isRetriedByOutbox reports whether the outbox takes care of the copy's failure, so that it has no dead letter.
+// The next router's rejection for lack of a route does have one.
+func (c *Copy) isRetriedByOutbox() bool {
+	return c.isAttempt() && (c.cause == cause.BackPressure ||
+		c.in.extra.durable.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected)
+}
+
+// extendWait renews the timeout of a waiting copy that the outbox would only send to the same hop again, behind
+// later messages. It reports whether it did. The caller holds the lock of the copy's queue.
+func (c *Copy) extendWait(at int64) bool {
+	if !c.isAttempt() || c.in.extra.durable.receipt.retry < RetryOutages || c.in.isExpired(at) || c.hasAlternative() {
+		return false
+	}
+	n, t := c.queue.n, c.plannedTarget()
+	if s := n.table.Snapshot(); !c.in.plan.hasSameRoutes(n, s) { // A subscriber may have come or gone.
+		if r := s.Row(t.route.id); r == nil || r.Address != t.hop.Text {
+			return false
+		}
+	}
+	c.expires = c.in.expiry(at, t)
+	return true
+}

@@ -1,0 +1,243 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// outbox has the durable messages of adapters (durable.go) until their amqp: hops have them. Its goroutine
+// writes them to disk, answers their senders, and routes those again that have failed.
+type outbox struct {
+	n     *Node
+	wake  chan struct{}
+	bytes atomic.Int64 // of all messages
+
+	resending sync.Mutex // is held while the inlets are in use; it comes before their locks
+
+	mu       sync.Mutex        // guards what follows, and the receipts; a leaf
+	inlets   map[string]*Inlet // for resends, by scheme
+	lastID   uint64
+	all      map[uint64]*Receipt
+	backlog  map[string]int64 // the bytes that wait for each hop
+	held     []*Receipt       // the messages that are to be routed again
+	credit   map[string]int   // by Receipt.failedAt: the resends that successes have earned for the next round
+	answers  []func()
+	warnedAt int64
+
+	store   *outboxStore // nil without a directory; only the goroutine uses its fields
+	records []outboxRecord
+}
+
+// A round of resends gives each hop a few probes, and two more messages for each that it has accepted since
+// the previous round. So a hop that stays full costs little, and one that recovers soon has its backlog.
+const (
+	resendEvery  = 100 * time.Millisecond
+	resendProbes = 4
+)
+
+// holdWarningEvery is the least time between warnings of failures.
+const holdWarningEvery = 5 * time.Second
+
+func newOutbox(n *Node) *outbox {
+	return &outbox{
+		n: n, wake: make(chan struct{}, 1),
+		inlets: map[string]*Inlet{}, all: map[uint64]*Receipt{}, backlog: map[string]int64{}, credit: map[string]int{},
+	}
+}
+
+// SetResendOptions says how the node routes a message of Inlet.SendDurable again whose address has a scheme.
+// The inlet that it came by may be gone by then. Call it before OpenOutbox, and before the node listens.
+func (n *Node) SetResendOptions(scheme string, o InletOptions) {
+	n.outbox.mu.Lock()
+	defer n.outbox.mu.Unlock()
+	n.outbox.inlets[scheme] = n.NewInlet(o)
+}
+
+// HasBacklog reports whether so many durable messages wait that Inlet.IsBacklogged may be true.
+func (n *Node) HasBacklog() bool { return n.outbox.bytes.Load() >= n.outbox.hopLimit() }
+
+// hopLimit returns the bytes that may wait for one hop.
+func (o *outbox) hopLimit() int64 {
+	return min(int64(o.n.options.HardQueueBytes), o.n.budget.Limit()/16)
+}
+
+// isFull reports whether further messages for a hop have to wait at their senders.
+func (o *outbox) isFull(hop string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.backlog[hop] >= o.hopLimit() || o.bytes.Load() >= o.n.budget.Limit()/4
+}
+
+// len returns the number of messages.
+func (o *outbox) len() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.all)
+}
+
+// add takes a message that is about to be routed.
+func (o *outbox) add(address string, payload []byte, retry Retry) *Receipt {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.lastID++
+	r := &Receipt{o: o, id: o.lastID, address: address, payload: payload, receivedAt: now(), retry: retry, open: 1}
+	if o.store != nil && retry >= RetryOutages {
+		r.isStored, r.retry = true, RetryAll
+	}
+	o.insert(r)
+	o.record(recordAdded, r, "")
+	return r
+}
+
+// The caller of the methods from insert to answer holds o.mu.
+
+func (o *outbox) insert(r *Receipt) {
+	o.all[r.id] = r
+	o.bytes.Add(r.size())
+	o.n.account.Add(r.size())
+}
+
+func (o *outbox) remove(r *Receipt) {
+	delete(o.all, r.id)
+	o.bytes.Add(-r.size())
+	o.n.account.Add(-r.size())
+	for _, hop := range r.charged {
+		o.addBacklog(hop, -r.size())
+	}
+	o.record(recordEnded, r, "")
+}
+
+func (o *outbox) addBacklog(hop string, bytes int64) {
+	if o.backlog[hop] += bytes; o.backlog[hop] == 0 {
+		delete(o.backlog, hop)
+	}
+}
+
+// record has a change of a stored message written to the journal.
+func (o *outbox) record(kind byte, r *Receipt, hop string) {
+	if r.isStored {
+		o.records = append(o.records, outboxRecord{kind, r, hop})
+		o.signal()
+	}
+}
+
+func (o *outbox) hold(r *Receipt, outcome Outcome) {
+	if at := now(); o.warnedAt == 0 || at-o.warnedAt >= int64(holdWarningEvery) {
+		o.warnedAt = at
+		o.n.log.Warn("a publish or an event has not reached its hop, and is retried", "address", peerText(r.address),
+			"hop", r.failedAt, "outcome", outcome.Kind.String(), "error", peerText(errorText(outcome)), "waiting", len(o.all))
+	}
+	if !r.isHeld {
+		r.isHeld, o.held = true, append(o.held, r)
+		o.signal()
+	}
+}
+
+func (o *outbox) noteAccepted(r *Receipt) {
+	if r.failures > 0 && len(o.held) > 0 {
+		o.credit[r.failedAt] += 2
+	}
+}
+
+// answer gives the sender an outcome, unless it has one.
+func (o *outbox) answer(r *Receipt, outcome Outcome) {
+	if r.answer != (Outcome{}) {
+		return
+	}
+	r.answer = outcome
+	if f := r.then; f != nil {
+		r.then, o.answers = nil, append(o.answers, func() { f(outcome) })
+		o.signal()
+	}
+}
+
+func (o *outbox) signal() {
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run is the outbox's goroutine.
+func (o *outbox) run() {
+	var round <-chan time.Time // nil while nothing is held
+	for {
+		select {
+		case <-o.n.ctx.Done():
+			o.closeStore()
+			return
+		case <-round:
+			round = nil
+			o.resend(o.takeDue(now()))
+		case <-o.wake:
+		}
+		o.commit()
+		o.mu.Lock()
+		answers := o.answers
+		o.answers = nil
+		if round == nil && len(o.held) > 0 {
+			round = time.After(resendEvery)
+		}
+		o.mu.Unlock()
+		for _, answer := range answers {
+			answer()
+		}
+	}
+}
+
+// takeDue removes the messages of one round from those that are held, oldest first.
+func (o *outbox) takeDue(at int64) (due []*Receipt) {
+	if o.n.draining.Load() {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	table := o.n.table.Snapshot()
+	slices.SortFunc(o.held, byArrival)
+	o.held = slices.DeleteFunc(o.held, func(r *Receipt) bool {
+		isLast := r.giveUpAt != 0 && r.giveUpAt <= at
+		if !isLast && (o.credit[r.failedAt] <= -resendProbes || r.due > at && r.plan.hasSameRoutes(o.n, table)) {
+			return false
+		}
+		o.credit[r.failedAt]--
+		r.isHeld, r.plan = false, nil
+		r.open++
+		due = append(due, r)
+		return true
+	})
+	clear(o.credit)
+	return due
+}
+
+func byArrival(a, b *Receipt) int { return cmp.Compare(a.id, b.id) }
+
+func (o *outbox) resend(due []*Receipt) {
+	o.resending.Lock()
+	defer o.resending.Unlock()
+	var used []*Inlet
+	for _, r := range due {
+		o.mu.Lock()
+		in := o.inletFor(r.address)
+		o.mu.Unlock()
+		if in.resend(r); !slices.Contains(used, in) {
+			used = append(used, in)
+		}
+	}
+	for _, in := range used {
+		in.Flush()
+	}
+}
+
+// inletFor returns the inlet that routes an address again. The caller holds o.mu.
+func (o *outbox) inletFor(address string) *Inlet {
+	scheme, _ := routetable.ReservedScheme(address)
+	if o.inlets[scheme] == nil {
+		o.inlets[scheme] = o.n.NewInlet(InletOptions{})
+	}
+	return o.inlets[scheme]
+}

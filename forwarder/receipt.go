@@ -1,0 +1,200 @@
+package forwarder
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Receipt is a message of Inlet.SendDurable, until all its amqp: hops have it.
+type Receipt struct {
+	// These fields do not change.
+	o          *outbox
+	id         uint64 // rises in the order of arrival
+	address    string
+	payload    []byte
+	receivedAt int64
+	retry      Retry
+	isStored   bool // it belongs in the outbox's journal
+
+	// outbox.mu guards the rest. Invariant: the message has ended if open == 0 && !isHeld.
+	open    int      // counts its attempts, and the delivery that is choosing its copies
+	active  []string // the hops of the attempts
+	served  []string // the hops that need no further attempt
+	charged []string // the hops in whose backlog it counts
+	isTaken bool     // a hop or another subscriber has it
+	failure Outcome  // the worst that is not retried; zero if there is none
+
+	isHeld   bool   // it is in outbox.held
+	failures int    // how often it was held
+	failedAt string // the hop of the latest failure; empty if it had no route
+	plan     *plan  // of that failure
+	due      int64  // when it may be routed again, unless that plan is invalid sooner
+	giveUpAt int64  // the end of its retries; 0 is never
+
+	answer Outcome // zero until the sender can be answered
+	then   func(Outcome)
+}
+
+// receiptBytes estimates the memory of a receipt, and of its attempt's extras.
+const receiptBytes = 1024
+
+// lastRejectedDelay bounds the delay before a rejected message is routed again.
+const lastRejectedDelay = 30 * time.Second
+
+func (r *Receipt) size() int64 { return int64(len(r.payload) + len(r.address) + receiptBytes) }
+
+// Then has f called once, when the sender can be answered: the message is stored, or its hops have answered.
+// f runs without a lock, perhaps before Then returns, and must not block. It is not called after Node.Stop.
+func (r *Receipt) Then(f func(Outcome)) {
+	r.o.mu.Lock()
+	answer := r.answer
+	if answer.Kind == wire.StateNone {
+		r.then = f
+	}
+	r.o.mu.Unlock()
+	if answer.Kind != wire.StateNone {
+		f(answer)
+	}
+}
+
+// IsStored reports whether the answer comes when the message is on disk, without a wait for its hops.
+func (r *Receipt) IsStored() bool { return r.isStored }
+
+// hasGoneTo reports whether the target's hop has the message, or an attempt.
+func (r *Receipt) hasGoneTo(t *planTarget) bool {
+	r.o.mu.Lock()
+	defer r.o.mu.Unlock()
+	return r.failures > 0 && (slices.Contains(r.served, t.hopName()) || slices.Contains(r.active, t.hopName()))
+}
+
+func (r *Receipt) beginAttempt(hop string) {
+	o := r.o
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	r.open++
+	r.active = append(r.active, hop)
+	if !slices.Contains(r.charged, hop) {
+		r.charged = append(r.charged, hop)
+		o.addBacklog(hop, r.size())
+	}
+}
+
+// endAttempt takes the outcome of the attempt that began at a target. It reports whether the message is held
+// for another.
+func (r *Receipt) endAttempt(t *planTarget, p *plan, why cause.Cause, outcome Outcome) (isHeld bool) {
+	o, hop := r.o, t.hopName()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	defer r.release()
+	r.active = without(r.active, hop)
+	if r.retry == RetryBackPressure {
+		r.giveUpAt = r.receivedAt + int64(t.timeout)
+	}
+	switch {
+	case outcome.Kind == wire.Accepted, why.IsLoop() && r.retry == RetryAll: // The next router has had a looping one.
+		r.isTaken = true
+		o.noteAccepted(r)
+	case r.isRetried(why, outcome):
+		r.hold(hop, p, why, outcome)
+		return true
+	default:
+		r.fail(outcome)
+	}
+	r.served = append(r.served, hop)
+	if slices.Contains(r.charged, hop) {
+		r.charged = without(r.charged, hop)
+		o.addBacklog(hop, -r.size())
+	}
+	if r.open > 1 || r.isHeld {
+		o.record(recordServed, r, hop)
+	}
+	return false
+}
+
+func without(hops []string, hop string) []string {
+	return slices.DeleteFunc(hops, func(h string) bool { return h == hop })
+}
+
+// isRetried reports whether the sender is spared a failure.
+func (r *Receipt) isRetried(why cause.Cause, o Outcome) bool {
+	switch r.retry {
+	case RetryBackPressure:
+		return why == cause.BackPressure && now() < r.giveUpAt
+	case RetryOutages:
+		return why == cause.BackPressure || o.Kind != wire.Rejected
+	}
+	return true
+}
+
+// fail notes a failure for the sender. The first rejection outranks all others.
+func (r *Receipt) fail(o Outcome) {
+	if r.failure.Kind != wire.Rejected && (o.Kind != wire.Released || r.failure.Kind == wire.StateNone) {
+		r.failure = o
+	}
+}
+
+// hold has the message routed again. Back-pressure says nothing of the message, so only the outbox's pace
+// delays such a one.
+func (r *Receipt) hold(hop string, p *plan, why cause.Cause, outcome Outcome) {
+	delay := firstBackOff << min(r.failures, 10)
+	switch {
+	case why == cause.BackPressure:
+		delay = 0
+	case why.Rule().Outage:
+		delay = min(delay, lastRetryDelay)
+	default:
+		delay = min(10*delay, lastRejectedDelay)
+	}
+	r.failures++
+	r.failedAt, r.plan, r.due = hop, p, now()+int64(delay)
+	r.o.hold(r, outcome)
+}
+
+// endRouting notes that the message has all its attempts for now. hasOthers says that other subscribers get it.
+func (r *Receipt) endRouting(hasOthers bool) {
+	r.o.mu.Lock()
+	defer r.o.mu.Unlock()
+	r.isTaken = r.isTaken || hasOthers
+	r.release()
+}
+
+// endUnrouted takes the outcome of a message that ended before it had copies.
+func (r *Receipt) endUnrouted(o Outcome) {
+	r.o.mu.Lock()
+	defer r.o.mu.Unlock()
+	if o.Kind != wire.Accepted {
+		r.fail(o)
+	}
+	r.release()
+}
+
+// awaitRoute ends a resend that found no amqp: hop. The route may only be between a delete and an add.
+func (r *Receipt) awaitRoute(p *plan) {
+	r.o.mu.Lock()
+	defer r.o.mu.Unlock()
+	if r.retry == RetryBackPressure {
+		r.fail(outcomeOf(cause.Gone, nil))
+	} else {
+		r.hold("", p, cause.NoRoute, Rejected(wire.CondNotFound, "no route leads to an AMQP hop"))
+	}
+	r.release()
+}
+
+// release ends one of the deliveries that open counts, and the message with the last one.
+func (r *Receipt) release() {
+	if r.open--; r.open > 0 || r.isHeld {
+		return
+	}
+	outcome := r.failure
+	switch {
+	case outcome.Kind == wire.StateNone:
+		outcome = outcomeOf(cause.Accepted, nil)
+	case outcome.Kind == wire.Released && r.isTaken: // Released would promise that nobody has it.
+		outcome = outcomeOf(cause.Modified, nil)
+	}
+	r.o.remove(r)
+	r.o.answer(r, outcome)
+}
