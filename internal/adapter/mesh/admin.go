@@ -174,7 +174,7 @@ func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 		cmd.Exposers, cmd.Subscribers = append(cmd.Exposers, exposed...), append(cmd.Subscribers, subscribed...)
 	}
 	refusal := c.m.replaceRoutes(s, cmd.Exposers, cmd.Subscribers)
-	s.setReactive(true)
+	c.startDeliveryAfterSetup(s)
 	s.flush(c)
 	return commandResult(refusal == "", refusal)
 }

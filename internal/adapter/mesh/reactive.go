@@ -44,6 +44,22 @@ func (c *conn) handleReactive(_ *wire.Frame, cmd *command) (wire.Status, []byte)
 	return wire.StatusOK, nil
 }
 
+// startDeliveryAfterSetup makes a session reactive. A component that was not gets what it has missed, because
+// rembus.python reconnects with setup in place of reactive.
+func (c *conn) startDeliveryAfterSetup(s *session) {
+	c.auto.mu.Lock()
+	defer c.auto.mu.Unlock()
+	s.mu.Lock()
+	isReactive := s.reactive
+	s.mu.Unlock()
+	switch {
+	case isReactive || s.isRouter.Load():
+		s.setReactive(true)
+	case c.auto.timer == nil: // Otherwise resumeDelivery is about to.
+		c.m.startDelivery(s, math.Inf(1), notHeld)
+	}
+}
+
 // assumeReactive starts delivery to a component that has connected or named itself, under
 // Options.AlwaysReactive. If it may have missed publishes, delivery starts after handlerWait.
 func (c *conn) assumeReactive() {

@@ -319,3 +319,21 @@ func TestNothingIsKept(t *testing.T) {
 		t.Error("there is a directory")
 	}
 }
+
+// rembus.python reconnects with setup, and sends no reactive after it.
+func TestSetupReplaysWhatAComponentHasMissed(t *testing.T) {
+	r := startRouter(t, retentionOptions(t.TempDir()))
+	alice, bob := r.component("alice"), r.component("bob")
+	alice.admin("t", "subscribe", "msg_from", "1e18")
+	alice.close()
+	r.until("alice has gone", func() bool { return !r.m.findSession("alice").connected.Load() })
+	bob.send(publishOf("t", 1))
+	bob.barrier()
+	alice = r.dial("alice", "ws")
+	alice.identify("alice")
+	alice.admin("__config__", "setup", "exposers", "[]", "subscribers", `["t"]`)
+	if f := alice.publish(); f.Data[1] != 1 {
+		t.Errorf("got %x", f.Data)
+	}
+	alice.quiet()
+}
