@@ -31,6 +31,7 @@ func TestRabbitMQ4(t *testing.T) {
 	runOnQueues("plain/messages of every client arrive", rabbitTakesFromAll)
 	run("plain/outcomes come back", rabbitOutcomes)
 	runOnQueues("plain/dead letters", rabbitKeepsDeadLetters)
+	run("plain/publishes and events into a full queue", rabbitTakesAcknowledgedMessages)
 
 	runOnQueues("poison/one among 21", rabbitPoisonAmongGood)
 	runOnQueues("poison/one among 21 large ones", rabbitLargePoisonAmongGood)

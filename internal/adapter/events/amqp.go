@@ -23,7 +23,9 @@ const contentType = "application/json"
 func (r *Router) Attach(n *forwarder.Node) {
 	inside := &admin.Account{Name: "events", Send: admin.GrantsOfSchemes("event")}
 	r.node = n
-	r.inlet = n.NewInlet(forwarder.InletOptions{Account: inside, Source: r, Inside: "event"})
+	options := forwarder.InletOptions{Account: inside, Source: r, Inside: "event"}
+	r.inlet = n.NewInlet(options)
+	n.SetResendOptions("event", options)
 	n.Handle("event", nameScheme{r})
 	n.Handle("event-conn", hopScheme{r})
 	n.Handle("replay", hopScheme{r})
@@ -62,7 +64,7 @@ func (o *nameOutlet) Present() bool { return true }
 func (o *nameOutlet) Busy() int     { return 0 }
 
 // Deliver puts the messages in the order of events. They are accepted when they are kept and queued: what a component does with them is seen by
-// answers, which are events.
+// answers, which are events. An unsettled one that a route leads to an amqp: hop gets that hop's outcome.
 func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 	var d dirty
 	var f frame
@@ -77,7 +79,11 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 		if e.form != formCBOR { // Receivers get a Rembus publish as JSON, like the event of a component.
 			e.payload = c.Message().Payload
 		}
-		o.r.publish(&e, &d)
+		e.wantsAnswer = !c.Message().Settled
+		if o.r.publish(&e, &d); e.receipt != nil {
+			e.receipt.Then(c.Settle)
+			continue
+		}
 		c.Settle(forwarder.Outcome{Kind: wire.Accepted})
 	}
 	d.flush()
@@ -209,7 +215,7 @@ func (r *Router) sendOn(k *kind, e *event, at int64) (to, links []*conn) {
 	}
 	r.inlet.Tag = at
 	r.picked.restart(at)
-	if err := r.inlet.SendAs(k.address, payload, nil); err != nil {
+	if err := r.sendToNode(k, e, payload); err != nil {
 		r.log.Warn("failed to forward an event", "type", k.typ, "error", err)
 	}
 	r.inlet.Flush()

@@ -327,10 +327,10 @@ func TestAHopPastTheHardLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := n.component(`{"op":"hello","name":"C"}`)
-	for range 200 {
+	for range 201 {
 		say(c, `{"op":"event","id":"1","type":"T"}`)
 	}
-	say(c, `{"op":"event","id":"1","type":"T","ref":1}`)
+	say(c, `{"op":"event","id":"1","type":"Other","ref":1}`)
 	n.read(c)
 	got := n.forwarder.Missed()
 	if len(got) != 1 || got[0].Hop != hop || got[0].Count != 101 || n.forwarder.Counters()["eventsMissed"] != 101 {

@@ -59,7 +59,7 @@ type conn struct {
 	e     event
 	dirty dirty
 	asked []asked // subscriptions that follow each other, made together
-	done  bool    // it has said unsubscribe_all
+	done  bool    // it has said unsubscribe_all, or is being closed
 
 	// Guarded by Router.mu.
 	subscriptions int
@@ -503,8 +503,10 @@ func (c *conn) handleEvent() {
 		c.refuse(&c.dirty, c.f.ref, "unauthorized", "this account may not send this type")
 		return
 	}
+	if e.sender, e.wantsAnswer = c, c.f.ref != nil; e.wantsAnswer && !c.awaitHops(e) {
+		return
+	}
 	c.received.Add(1)
-	e.sender = c
 	large := e.bodySize() > memory.Light
 	if large {
 		c.r.large.Lock()
@@ -513,10 +515,10 @@ func (c *conn) handleEvent() {
 	if large {
 		c.r.large.Unlock()
 	}
-	if ref := c.f.ref; ref != nil {
-		c.say(&c.dirty, func(b []byte) []byte {
-			return append(appendTime(append(appendAnswer(b, "accepted", ref), `,"time":`...), at), '}')
-		})
+	if e.receipt != nil {
+		c.answerLater(e.receipt, slices.Clone(c.f.ref), at)
+	} else if e.wantsAnswer {
+		c.accept(&c.dirty, c.f.ref, at)
 	}
 }
 

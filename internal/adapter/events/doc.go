@@ -22,6 +22,8 @@
 // if routes lead to hops other than components. For an AMQP receiver with from_time, the forwarder
 // calls nameScheme.Replay, which has the attach answered under the sequencer's lock.
 //
+// durable.go has the answer to an event wait for the amqp: hops that it is routed to.
+//
 // trace.go records the events that the forwarder does not see, for running traces.
 //
 // health.go checks the components. restartpoints.go remembers where a component or receiver that

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
@@ -142,6 +143,9 @@ type event struct {
 	payload  []byte   // the AMQP message that it came as; nil is none
 	sender   *conn    // the component that sent it; nil is none
 	form     bodyForm // how its message held it
+
+	wantsAnswer bool               // it has a ref, or came unsettled
+	receipt     *forwarder.Receipt // what the answer waits for, once it is published; nil is nothing
 }
 
 // event reads the event that a frame holds.

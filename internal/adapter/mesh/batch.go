@@ -16,6 +16,8 @@ type batch struct {
 	data []byte // holds the payloads, concatenated
 
 	pooled *[]byte // returns data to batchBuffers
+
+	receipt *forwarder.Receipt // is what the ack of the latest publish waits for, or nil
 }
 
 // batchBuffers lends payload buffers, so that an idle connection holds none.
@@ -112,7 +114,13 @@ func (c *conn) sendEnvelopes() {
 		b.data = appendEnvelope(b.data, "", b.to, &e)
 		c.inlet.Tag = b.all[i].stamp
 		c.inlet.Publish = c.m.identify(&e, b.all[i].stamp)
-		if err := c.inlet.Send(b.data[at:len(b.data):len(b.data)], nil); err != nil {
+		var err error
+		if message := b.data[at:len(b.data):len(b.data)]; e.flags&wire.QoSMask == 0 {
+			err = c.inlet.Send(message, nil)
+		} else {
+			b.receipt, err = c.inlet.SendDurable(string(b.to), message, forwarder.RetryAll)
+		}
+		if err != nil {
 			c.transport.Abort(err)
 			break
 		}

@@ -32,15 +32,15 @@ func (s *session) fits(more int) bool {
 // queue limits of the mesh come first for all but large messages.
 func (m *Mesh) mayOverflow(size int) bool { return size > memory.Light || m.opts.memory.Tight() }
 
-// awaitSubscribers holds a publish with QoS back until the budget has space for all its copies:
-// once it is acknowledged, it must not be dropped for lack of memory. It returns true with
-// Mesh.admitting locked, or false after the request timeout.
+// awaitSubscribers holds a publish with QoS back until the budget and the node's outbox have space
+// for all its copies: once it is acknowledged, it must not be dropped for lack of memory. It returns
+// true with Mesh.admitting locked, or false after the request timeout.
 func (c *conn) awaitSubscribers(f *wire.Frame) bool {
 	m := c.m
 	name, end := "topic:"+string(f.Name), time.Now().Add(m.opts.RequestTimeout)
 	for {
 		m.admitting.Lock()
-		if m.haveSpace(name, c.session.Load(), f) {
+		if !c.isBacklogged(name, f) && m.haveSpace(name, c.session.Load(), f) {
 			return true
 		}
 		m.admitting.Unlock()

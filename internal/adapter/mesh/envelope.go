@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/convert"
 )
 
@@ -105,6 +106,9 @@ var errEnvelope = errors.New("no envelope")
 // open is the inverse of appendEnvelope. It trusts its input, which must come from a mesh inlet.
 func (e *envelope) open(b []byte) error {
 	*e = envelope{}
+	if len(b) > 2 && b[2] == 0x70 { // the node has added a header that says durable
+		b, _ = new(amqpwire.Header).Parse(b)
+	}
 	if len(b) < 14 || b[2] != 0x73 {
 		return errEnvelope
 	}

@@ -62,7 +62,10 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 	if f.QoS() == 0 {
 		return c.acceptPublish(s, f)
 	}
-	if c.m.mayOverflow(len(f.Data)) {
+	if s.isAwaitingHop(c, id, f) {
+		return nil
+	}
+	if c.m.mayOverflow(len(f.Data)) || c.m.node.HasBacklog() {
 		if !c.awaitSubscribers(f) {
 			c.m.count.refused.Add(1)
 			return nil // without an ack the peer sends it again
@@ -74,7 +77,9 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 			return err
 		}
 		c.flushBatch() // the ack must follow the subscribers' ack logs
-		f.ID = id
+		if f.ID = id; c.deferAck(s, f) {
+			return nil
+		}
 		s.logReceived(f)
 	}
 	c.reply(&wire.Frame{Type: wire.Ack, ID: id})

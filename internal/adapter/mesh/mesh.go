@@ -131,6 +131,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.patterns.wake, m.patterns.ignorePeers = m.native.wake, m.opts.Server
 	m.unwatch = m.patterns.watch(m.table)
 	node.Handle("peer", m)
+	node.SetResendOptions("topic", forwarder.InletOptions{Account: m.account, Own: "peer"})
 	m.running.Go(m.runClock)
 	m.running.Go(m.native.run)
 	return m

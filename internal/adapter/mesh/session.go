@@ -46,7 +46,8 @@ type session struct {
 	meter          memory.Meter                // charges out and pending to the budget
 	announced      map[linkstate.Key]bool      // is what the peer knows (announce.go); nil for a component
 	subscriptions  map[subscriptionKey]*subscription
-	needsClock     bool // a timer has started, and the next flush must tell the clock
+	unacked        map[publishKey]*conn // holds the publishes whose ack waits (durable.go), and where it goes
+	needsClock     bool                 // a timer has started, and the next flush must tell the clock
 
 	// These fields are scratch space.
 	frame []byte

@@ -1,0 +1,79 @@
+package mesh
+
+import (
+	"hash/maphash"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+)
+
+// A publish with QoS that a route leads to an amqp: hop is acknowledged when the node has stored it or,
+// without a state directory, when the hop has it. The reader does not wait for that, and the other
+// subscribers have their copies already. The publisher may send it again meanwhile.
+
+// publishKey identifies a publish that awaits its ack. A client may use one id for several publishes.
+type publishKey struct {
+	id      wire.ID
+	content uint64 // a hash of the topic and the payload
+}
+
+var publishSeed = maphash.MakeSeed()
+
+func keyOfPublish(id wire.ID, f *wire.Frame) publishKey {
+	return publishKey{id.Bare(), maphash.Bytes(publishSeed, f.Name)*31 + maphash.Bytes(publishSeed, f.Data)}
+}
+
+// isAwaitingHop reports whether a publish repeats one that awaits its ack. That ack then goes to c.
+func (s *session) isAwaitingHop(c *conn, id wire.ID, f *wire.Frame) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.unacked) == 0 {
+		return false
+	}
+	key := keyOfPublish(id, f)
+	if s.unacked[key] == nil {
+		return false
+	}
+	s.unacked[key] = c
+	return true
+}
+
+// deferAck takes over the ack of the publish that was just flushed, if it has to wait, and reports whether it
+// did. A router sends one publish at a time, so its ack never waits for a hop: that would stop all its topics.
+func (c *conn) deferAck(s *session, f *wire.Frame) bool {
+	receipt := c.batch.receipt
+	if c.batch.receipt = nil; receipt == nil || s.isRouter.Load() && !receipt.IsStored() {
+		return false
+	}
+	id, qos, key := f.ID, f.QoS(), keyOfPublish(f.ID, f)
+	s.mu.Lock()
+	if s.unacked == nil {
+		s.unacked = map[publishKey]*conn{}
+	}
+	s.unacked[key] = c
+	if qos == wire.FlagQoS2 {
+		s.in.release(id) // The ack log must not have it yet: a repeat after a restart would be dropped.
+	}
+	s.mu.Unlock()
+	receipt.Then(func(forwarder.Outcome) {
+		s.mu.Lock()
+		to := s.unacked[key]
+		delete(s.unacked, key)
+		if qos == wire.FlagQoS2 {
+			s.in.add(id)
+			s.logRecord(0, id.Bytes())
+			s.commitLog()
+		}
+		s.mu.Unlock()
+		if to != nil {
+			to.reply(&wire.Frame{Type: wire.Ack, ID: id})
+		}
+	})
+	return true
+}
+
+// isBacklogged reports whether a publish with QoS leads to an amqp: hop for which too much waits.
+func (c *conn) isBacklogged(address string, f *wire.Frame) bool {
+	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
+	return c.m.node.HasBacklog() && c.inlet.IsBacklogged(address, appendEnvelope(nil, "topic:", f.Name, &e))
+}
