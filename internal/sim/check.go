@@ -42,6 +42,9 @@ func (w *world) violate(promise, part string, m *message, format string, args ..
 // states. recovery.go has the last promise.
 func (w *world) check() {
 	w.breaks = append(w.breaks, w.net.closings()...)
+	for _, n := range w.nodes {
+		n.noteAcknowledgements()
+	}
 	for _, m := range w.messages {
 		for _, a := range m.attempts {
 			w.checkAnswered(a)
@@ -66,7 +69,10 @@ func (w *world) check() {
 // checkAnswered checks that a sender's message does not wait longer than the timeouts allow. Time counts
 // while nothing happens that could start a timeout again, and no consumer has the message.
 func (w *world) checkAnswered(a *attempt) {
-	if a.m.settled {
+	if a.m.durable {
+		w.checkAcknowledged(a)
+	}
+	if a.m.settled || a.m.durable {
 		return
 	}
 	end, allowed := min(a.to, w.now()), w.patience(a)
@@ -178,7 +184,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	}
 	here, all := 1, 1
 	for _, e := range earlier {
-		if f.requires(e.place) && !w.isReleased(e) && (!pulled || w.isFinalForSource(e, x, f)) {
+		if f.requires(e.place) && !w.isReleased(e) && (!m.durable || e.answer == accept) && (!pulled || w.isFinalForSource(e, x, f)) {
 			if all++; e.place == x.place {
 				here++
 			}
@@ -186,7 +192,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	}
 	if here > f.copies[x.place] {
 		w.violate(nothingMadeUp, "duplicate", m, "arrived at %s %d times", x.place, here)
-	} else if all > f.copies[inAll] && !pulled {
+	} else if all > f.copies[inAll] && !pulled && !(m.durable && w.hasChange(since)) {
 		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", all, f.copies[inAll])
 	}
 }

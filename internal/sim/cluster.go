@@ -57,6 +57,7 @@ func (n *node) saveValues() (restore func()) {
 }
 
 func (n *node) removeState() {
+	must(n, os.RemoveAll(n.publisher.outboxDir))
 	if n.stateDir != "" {
 		must(n, n.table.Close())
 		must(n, os.RemoveAll(n.stateDir))

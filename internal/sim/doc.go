@@ -11,6 +11,7 @@
 //	cluster.go, generatecluster.go    members, their faults, and their scenarios
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
 //	tokens.go                 logins that expire, so that connections are renewed
+//	publisher.go              an adapter whose messages are durable
 //	history.go                what they saw
 //	model.go                  where the tables lead; it shares no code with the router
 //	gaps.go                   what a member may not know of another's receivers

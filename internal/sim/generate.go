@@ -27,6 +27,7 @@ type generator struct {
 
 // Generate returns the scenario of a seed. Every fourth is that of a cluster, every eighth one of
 // link routes, and every sixteenth a comparison with and without optional routes.
+// Another eighth has publishes.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
@@ -44,6 +45,10 @@ func Generate(seed uint64) Scenario {
 	}
 	g.setUp()
 	actions := []func(){g.send, g.send, g.send}
+	if seed%8 == 5 {
+		g.feedBrokers()
+		actions = append(actions, g.publish, g.publish, g.publish)
+	}
 	for _, action := range []func(){
 		g.route, g.unroute, g.drain, g.receiver, g.sender, g.source, g.unsource,
 		g.pause, g.pause, g.answer, g.answer, g.refuse, g.detach, g.kill, g.stop, g.restarts, g.cut, g.silence,

@@ -79,6 +79,7 @@ type message struct {
 	head, bare     []byte // the header, and the bare message
 	settled        bool
 	expires        bool
+	durable        bool       // it is a publish: only dialled hops count, and failed copies are sent again
 	forebears      int        // how many messages in a row have passed their annotations on to it: see broker.store
 	attempts       []*attempt // one for a sender's message, and one for each delivery from a queue
 	arrivals       []*arrival

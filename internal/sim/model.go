@@ -118,6 +118,11 @@ func (h *history) fateOf(a *attempt, until time.Duration) fate {
 			f.accepted += x.place + ","
 		}
 	}
+	for _, r := range h.routes {
+		if a.m.durable && r.receiver != "" { // Its copy is pre-settled.
+			f.accepted += r.address + ","
+		}
+	}
 	return f.enter(at)
 }
 

@@ -28,6 +28,8 @@ type node struct {
 
 	known map[string]forwarder.Source // each source that it has had, by BROKER/QUEUE
 
+	publisher publisher
+
 	stateDir    string // of a member
 	beforeStart func() // if not nil, it precedes the next start
 
@@ -90,6 +92,7 @@ func (n *node) start() {
 	n.host.power, n.powerOff = context.WithCancel(context.Background())
 	n.options.Network = n.host
 	n.router = must(forwarder.NewNode(n.table, n.options))
+	n.attachPublisher()
 	if n.isMember {
 		n.router.AwaitMembers()
 	}

@@ -170,6 +170,9 @@ func (w *world) checkLeftovers() {
 		n.sources = nil
 		n.applySources()
 		must(n.table.Apply(routetable.Op{Verb: routetable.VerbClear}))
+		if n.publisher.acks != nil { // Publishes would wait for a new route.
+			must(n.table.Add(feed, "null"))
+		}
 	}
 	for _, b := range w.brokers {
 		b.kill(Step{"kill", b.owner})

@@ -43,6 +43,10 @@ func init() {
 		"send": {"CLIENT", messageOptions + " settled leave", on((*sender).send)},
 		"fill": {"BROKER QUEUE", messageOptions, on((*broker).fill)},
 
+		// Durable messages of an adapter.
+		"publish": {"NODE", "n size", on((*node).publish)},
+		"outbox":  {"NODE", "", on((*node).storePublishes)},
+
 		// Edits.
 		"route":    {"NODE PATTERN ADDRESS", routeColumns, on((*node).addRoute)},
 		"unroute":  {"NODE PATTERN ADDRESS", "", on((*node).deleteRoute)},

@@ -1,0 +1,118 @@
+package sim
+
+import (
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// The verb "publish" plays an adapter that acknowledges its messages, as the Rembus mesh does with QoS.
+
+// feed is the address of all publishes. No wildcard of a scenario matches it.
+const feed = "topic:feed"
+
+var publishOptions = forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}}
+
+// publisher is a node's adapter.
+type publisher struct {
+	inlet     *forwarder.Inlet
+	outboxDir string // empty if the node stores no publishes
+
+	mu   sync.Mutex // The node acknowledges from its own goroutines.
+	acks map[*attempt]time.Duration
+}
+
+// attachPublisher prepares a router that has just been made.
+func (n *node) attachPublisher() {
+	n.publisher.inlet = n.router.NewInlet(publishOptions)
+	n.router.SetResendOptions("topic", publishOptions)
+	if n.publisher.outboxDir != "" {
+		must(n, n.router.OpenOutbox(n.publisher.outboxDir))
+	}
+}
+
+// storePublishes gives the node a directory for its outbox.
+func (n *node) storePublishes(Step) {
+	if n.router != nil && n.publisher.acks == nil && n.publisher.outboxDir == "" {
+		n.publisher.outboxDir = must(os.MkdirTemp("", "fingerpost-sim-"))
+		n.attachPublisher()
+	}
+}
+
+// publish sends "n" durable messages, once each.
+func (n *node) publish(s Step) {
+	if n.router == nil {
+		return
+	}
+	w, p, power := n.w, &n.publisher, n.host.power
+	if p.acks == nil {
+		p.acks = map[*attempt]time.Duration{}
+	}
+	for i := range s.number("n", 1) {
+		m := w.newMessage(feed, colours[i%len(colours)], s.number("size", 10))
+		a := &attempt{span: span{w.now(), never}, m: m, link: n.name + "#publisher", node: n.name}
+		m.durable, m.attempts = true, []*attempt{a}
+		w.log("%s publishes %s: %s", n.name, m.id, m.colour)
+		acknowledge := func(forwarder.Outcome) {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			if power.Err() == nil {
+				p.acks[a] = w.now()
+				w.log("%s acknowledges %s", n.name, m.id)
+			}
+		}
+		if receipt := must(p.inlet.SendDurable(feed, m.bare, forwarder.RetryAll)); receipt != nil {
+			receipt.Then(acknowledge)
+		} else {
+			acknowledge(forwarder.Outcome{})
+		}
+	}
+	p.inlet.Flush()
+}
+
+// noteAcknowledgements gives the node's publishes their outcomes, at the end of a run. An acknowledgement of a
+// stored one only promises that its hops have it by now, so it counts from now.
+func (n *node) noteAcknowledgements() {
+	p := &n.publisher
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for a, at := range p.acks {
+		if a.outcome, a.to = wire.Accepted, at; p.outboxDir != "" {
+			a.to = n.w.now()
+		}
+	}
+}
+
+// checkAcknowledged checks that a publish has its acknowledgement once its hops are healthy, unless its node has
+// stopped, or a route has gone.
+func (w *world) checkAcknowledged(a *attempt) {
+	isGone := func(r *route) bool { return r.pattern == feed && r.receiver == "" && a.contains(r.removed.to) }
+	if a.outcome == wire.StateNone && !slices.ContainsFunc(w.settings[a.node].stops, a.overlaps) && !slices.ContainsFunc(w.routes, isGone) {
+		w.violate(oneOutcome, "unacknowledged", a.m, "was never acknowledged")
+	}
+}
+
+// feedBrokers routes the publishes of the first node to brokers, and perhaps to a subscriber.
+func (g *generator) feedBrokers() {
+	if g.IntN(2) == 0 {
+		g.add("outbox n1")
+	}
+	pick := oneOf(g, "", "", "pick=any", "pick=first")
+	for _, queue := range []string{"/f1", "/f2", "/f3"}[:1+g.IntN(3)] {
+		g.routes = append(g.routes, g.add("route n1", feed, "amqp://"+oneOf(g, g.brokers...)+queue, pick,
+			g.maybe("timeout", "500ms", "3s"), g.maybe("retry", "0", "1", "3"), g.maybe("dead-letter", "DLQ2")))
+	}
+	if g.IntN(2) == 0 {
+		g.add("receiver", name(&g.receivers, "r"), "n1", feed, g.maybe("tap"), g.appetite())
+	}
+	g.add("wait 1ms")
+}
+
+func (g *generator) publish() {
+	g.add("publish n1", oneOf(g, "n=1", "n=6", "n=40"), g.maybe("size", "1500"))
+}
