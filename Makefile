@@ -57,7 +57,7 @@ test: parts ## the whole suite
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
-interop: parts broker edri-tools ## foreign clients and bad peers, with more messages and the slow cases; the forwarder and the table with full counts
+interop: parts broker edri-tools rembus-tools ## foreign clients and bad peers, with more messages and the slow cases; the forwarder and the table with full counts
 	@$(SUMMED) -timeout 75m -p 1 -tags heavy ./interop ./forwarder ./routetable ./internal/cluster
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
@@ -223,3 +223,4 @@ java:
 
 include packaging/packages.mk
 include fingerpost-edri/tools.mk
+include testdata/interop/rembus/tools.mk
