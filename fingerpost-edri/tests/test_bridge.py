@@ -84,6 +84,16 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await self.read())["from_time"], "restart")
         self.assertEqual(await self.read(), unanswered)
 
+    async def test_late_answers_do_not_stop_further_events(self) -> None:
+        await self.welcome()
+        with mock.patch("fingerpost_edri.session.MAX_IN_FLIGHT", 2):
+            for n in range(3):
+                self.bridge.handle_local(Ask(n=n))
+            *_, ping = [await self.read() for _ in range(3)]
+            self.assertEqual(ping["op"], "ping")
+            await self.write({"op": "ok", "ref": ping["ref"]})
+            self.assertEqual((await self.read())["data"]["n"], 2)
+
     async def test_a_full_backlog_drops_the_oldest(self) -> None:
         with self.assertLogs("fingerpost_edri", "WARNING") as logs:
             for n in range(5):

@@ -19,6 +19,7 @@ log = logging.getLogger(__package__)
 MAX_FRAME_BYTES = 4 << 20  # The router closes a connection that sends more.
 MAX_RETAINED_BYTES = 64 << 20
 MAX_IN_FLIGHT = 256  # Our own events come back, and must stay below the router's limits for a slow reader.
+PING = "ping "  # begins the ref of a ping, which goes on with the ref of the next event
 RETRY_SECONDS = (0.1, 2.0)  # the first and the longest wait, far below the replay window
 
 
@@ -56,6 +57,7 @@ class Session:
         self._control: list[str] = []  # frames for this connection, which go ahead of events
         self._backlog = Recent[int](settings.backlog)  # unanswered events, by ref
         self._refs = 0  # the next ref
+        self._read_up_to = 0  # the router has read the events before this ref, on this connection
         self._dropped = 0
         self._wake = asyncio.Event()
         self._problem = ""  # the last one that was logged
@@ -129,6 +131,7 @@ class Session:
         self.connection += 1
         self._problem = ""
         self._control = list(self._standing)
+        self._read_up_to = 0
 
     async def _exchange(self, socket: ClientConnection) -> None:
         try:
@@ -140,16 +143,20 @@ class Session:
             raise
 
     async def _write(self, socket: ClientConnection) -> None:
-        ref = 0
+        ref = pinged = 0
         while True:
             oldest = next(iter(self._backlog.texts), self._refs)
             ref = max(ref, oldest)
             if self._control:  # A subscription to a response must precede the request.
                 await socket.send(self._control.pop(0))
-            elif ref < min(self._refs, oldest + MAX_IN_FLIGHT):
+            elif ref < min(self._refs, max(oldest, self._read_up_to) + MAX_IN_FLIGHT):
                 if text := self._backlog.texts.get(ref):
                     await socket.send(text)
                 ref += 1
+            elif ref < self._refs and pinged <= self._read_up_to:
+                # Answers may wait for a slow broker, which must not delay the other subscribers.
+                pinged = ref
+                await socket.send(dump({"op": "ping", "ref": f"{PING}{ref}"}))
             else:
                 self._wake.clear()
                 await self._wake.wait()
@@ -161,7 +168,10 @@ class Session:
             except (ValueError, RecursionError) as error:  # Python limits the digits of a number, too.
                 log.warning("skipped a frame that cannot be read: %s", error)
                 continue
-            if frame["op"] in ("accepted", "error"):
+            if (ref := str(frame.get("ref"))).startswith(PING):
+                self._read_up_to = int(ref.removeprefix(PING))
+                self._wake.set()
+            elif frame["op"] in ("accepted", "error"):
                 self._handle_answer(frame)
             else:
                 self._on_frame(frame)

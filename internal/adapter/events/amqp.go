@@ -79,7 +79,7 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 		if e.form != formCBOR { // Receivers get a Rembus publish as JSON, like the event of a component.
 			e.payload = c.Message().Payload
 		}
-		e.wantsAnswer = !c.Message().Settled
+		e.wantsAnswer, e.retry = !c.Message().Settled, forwarder.RetryBackPressure
 		if o.r.publish(&e, &d); e.receipt != nil {
 			e.receipt.Then(c.Settle)
 			continue

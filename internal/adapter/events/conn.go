@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/memory"
@@ -485,6 +486,8 @@ func (c *conn) handle() {
 		c.r.replied(c, f)
 	case "types":
 		c.handleTypes()
+	case "ping": // Answers to events may wait for hops, so they do not show how far the router has read.
+		c.answer(&c.dirty, "ok", f.ref, "")
 	case "hello":
 		c.refuse(&c.dirty, f.ref, "bad_request", "duplicate hello")
 	default:
@@ -503,7 +506,8 @@ func (c *conn) handleEvent() {
 		c.refuse(&c.dirty, c.f.ref, "unauthorized", "this account may not send this type")
 		return
 	}
-	if e.sender, e.wantsAnswer = c, c.f.ref != nil; e.wantsAnswer && !c.awaitHops(e) {
+	e.sender, e.wantsAnswer, e.retry = c, c.f.ref != nil, forwarder.RetryOutages
+	if e.wantsAnswer && !c.awaitHops(e) {
 		return
 	}
 	c.received.Add(1)

@@ -11,7 +11,8 @@ import (
 )
 
 // An event whose sender wants an answer goes to amqp: hops unsettled and durable, and the answer waits for the
-// node's receipt. The sequencer does not, so the other subscribers get the event at once.
+// node's receipt. The sequencer does not, so the other subscribers get the event at once. Linked routers are
+// told that it is durable, but the answer does not wait for their hops.
 
 // backlogWait is how long a component's event waits for a hop that has too many. It is well below pongWait,
 // since the connection is not read meanwhile.
@@ -21,14 +22,10 @@ var errHopBacklog = &websocket.CloseError{Code: closeTryAgain, Text: "too many e
 
 // sendToNode gives the inlet an event's message, and sets e.receipt if the answer has to wait. The caller holds r.mu.
 func (r *Router) sendToNode(k *kind, e *event, payload []byte) (err error) {
-	switch {
-	case !e.wantsAnswer:
-		return r.inlet.SendAs(k.address, payload, nil)
-	case e.sender == nil: // An AMQP sender still has the message.
-		e.receipt, err = r.inlet.SendDurable(k.address, payload, forwarder.RetryBackPressure)
-	default:
-		e.receipt, err = r.inlet.SendDurable(k.address, payload, forwarder.RetryOutages)
+	if !e.wantsAnswer || e.retry == forwarder.RetryAll && r.node.HasBacklog() && r.inlet.IsBacklogged(k.address, payload) {
+		return r.inlet.SendAs(k.address, payload, nil) // A link carries everybody's events, so it cannot wait.
 	}
+	e.receipt, err = r.inlet.SendDurable(k.address, payload, e.retry)
 	return err
 }
 

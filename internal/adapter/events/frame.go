@@ -26,7 +26,7 @@ type frame struct {
 	direction, fromTime, protocol, restart, shareable        []byte
 	check, status, exceptions, vitals                        []byte
 	router, origin, seq, requests, responses, markers, paths []byte
-	code, message                                            []byte
+	code, message, durable                                   []byte
 }
 
 // field gives the place of a member; nil where no op knows the name.
@@ -91,6 +91,8 @@ func (f *frame) linkField(name []byte) *[]byte {
 		return &f.code
 	case "message":
 		return &f.message
+	case "durable":
+		return &f.durable
 	}
 	return nil
 }
@@ -144,7 +146,8 @@ type event struct {
 	sender   *conn    // the component that sent it; nil is none
 	form     bodyForm // how its message held it
 
-	wantsAnswer bool               // it has a ref, or came unsettled
+	wantsAnswer bool               // it has a ref, or came unsettled, here or at its first router
+	retry       forwarder.Retry    // what its sender is spared, if it wants an answer
 	receipt     *forwarder.Receipt // what the answer waits for, once it is published; nil is nothing
 }
 

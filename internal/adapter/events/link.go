@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/jsonscan"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
@@ -465,6 +466,7 @@ func (c *conn) handleLinkEvent() error {
 		return nil // it has been here
 	}
 	c.received.Add(1)
+	e.wantsAnswer, e.retry = string(f.durable) == "true", forwarder.RetryAll
 	if r.publishFrom(c, origin, seq, e, &c.dirty) < 0 {
 		c.log.Debug("event from a linked router refused: its type is not shareable", "type", string(e.typ))
 		c.refuse(&c.dirty, f.ref, "not_shareable", "this type is not shareable here, and has no subscriber behind this router")

@@ -54,7 +54,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	if from != nil {
 		b = appendText(append(b, `,"via":`...), origin)
 	}
-	sent := seq != 0 && r.sendLinks(from, origin, seq, links, payload, at, d)
+	sent := seq != 0 && r.sendLinks(from, origin, seq, links, payload, e.wantsAnswer, at, d)
 	b = websocket.EndFrame(append(b, '}'), frameAt, true, false)
 	r.frame = b
 	var shared *sharedFrame
@@ -82,15 +82,18 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 
 // sendLinks queues an event for linked routers, except the one it came from and its origin. The
 // payload lacks its closing brace.
-func (r *Router) sendLinks(from *conn, origin string, seq uint64, links []*conn, payload []byte, at int64, d *dirty) (sent bool) {
+func (r *Router) sendLinks(from *conn, origin string, seq uint64, links []*conn, payload []byte, isDurable bool, at int64, d *dirty) (sent bool) {
 	if len(links) == 0 {
 		return false
 	}
 	if from == nil {
 		origin = r.o.ID
 	}
-	b := append(append(r.linkFrame[:0], payload...), '}')
-	b = appendLinkEvent(b, origin, seq)
+	b := append(r.linkFrame[:0], payload...)
+	if isDurable {
+		b = append(b, `,"durable":true`...)
+	}
+	b = appendLinkEvent(append(b, '}'), origin, seq)
 	for _, c := range links {
 		if c != from && c.link.router != origin {
 			c.pushLink(b, at, d)
