@@ -15,7 +15,8 @@ type Config struct {
 	// Name is the router's name in logs and status pages, and the start of its AMQP container
 	// ids. Default: `fingerpost-` and the start of the node id.
 	Name string `yaml:"name"`
-	// State is the directory that persists the route table, its history and the node id. Without it
+	// State is the directory that persists the route table, its history and the node id, and
+	// the acknowledged Rembus publishes and events that wait for an AMQP hop. Without it
 	// nothing survives a restart.
 	State string `yaml:"state"`
 	// Listeners are the ports on which AMQP and Rembus clients connect. Default: one listener,
