@@ -28,6 +28,8 @@
 //
 // # Scenarios
 //
+// Every eighth seed has publishes. Their acknowledgement counts as accepted, for dialled hops only.
+//
 // Every fourth seed is a cluster: three members with one table and a state directory each, and no NATS. Its faults
 // are partitions in one or both dialling directions, ports that refuse or hang up, cuts, restarts and replaced
 // members. The model treats the cluster as one router.
