@@ -210,5 +210,10 @@ func (f *File) noteRoute() {
 // them, and text that means something else than it seems to, such as a weight of 0.
 func (f *File) Notices() []Warning { return f.notices }
 
-// ZeroWeight is the warning for a weight that is given as 0.
-const ZeroWeight = "weight 0 counts as 1 and does not stop traffic: delete the route to stop it"
+// ZeroWeightWarning is the warning for a weight that is given as 0.
+const ZeroWeightWarning = "weight 0 counts as 1 and does not stop traffic: delete the route to stop it"
+
+// ZeroWeight says the same as [ZeroWeightWarning].
+//
+// Deprecated: No warning has this text. Use ZeroWeightWarning.
+const ZeroWeight = "weight 0 counts as 1 and does not stop traffic: delete the row to stop it"

@@ -273,7 +273,7 @@ func (f *File) addRoute(r *fileRoute, at place) error {
 	route := &r.op.Route
 	route.line, route.column = at.line, at.column
 	if r.op.Columns&ColWeight != 0 && route.Weight == 0 {
-		f.pending = append(f.pending, ZeroWeight)
+		f.pending = append(f.pending, ZeroWeightWarning)
 	}
 	if f.later != nil {
 		f.Routes = append(f.Routes, *route)

@@ -111,7 +111,7 @@ func (e PastedEdit) Warnings() (warnings []string) {
 	}
 	weight, _ := scalarText(e.Arguments["weight"])
 	if n, err := strconv.Atoi(weight); err == nil && n == 0 {
-		say(routetable.ZeroWeight)
+		say(routetable.ZeroWeightWarning)
 	}
 	_, hasUnit := textOf(e.Arguments["timeout"])
 	if number, given := scalarText(e.Arguments["timeout"]); given && !hasUnit && number != "0" {
