@@ -10,7 +10,7 @@ import (
 // routes with another pick therefore gets every message, although it was meant as a canary or a standby.
 
 // maxLoneRoutes bounds the routes of a pattern that an edit or a file's check reads for this warning.
-const maxLoneRoutes = 256
+const maxLoneRoutes = 32
 
 // warnLonePicks appends the warnings about the patterns that a small change touches.
 func (s *Snapshot) warnLonePicks(dst []Warning, c *Change) []Warning {
