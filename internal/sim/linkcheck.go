@@ -256,7 +256,7 @@ func (w *linkWorld) checkDischarge(x *appTxn, answer *wire.State) {
 	case answer.Kind == wire.Accepted:
 	case x.rollsBack || answer.Error == nil || answer.Error.Condition != wire.CondTxnRollback:
 		w.fail(asDirectly, "discharge", nil, "%s is answered with %s", x.name, describeState(x.answer))
-	case !w.isHurt(x.coordinator.visit) && !w.maySpanBrokers(x):
+	case !w.isHurt(x.coordinator.visit) && !w.isHeldBack(x.coordinator.session) && !w.maySpanBrokers(x):
 		w.fail(asDirectly, "rollback", nil, "%s had all its links at one broker, and is %s", x.name, describeState(x.answer))
 	}
 }
