@@ -255,7 +255,7 @@ func (w *world) checkPrefetch(p *pull) {
 	for _, a := range p.attempts {
 		all = all.or(w.fateOf(a, a.from))
 		failed := func(b *attempt) bool {
-			return slices.ContainsFunc(b.m.arrivals, func(x *arrival) bool { return x.answer != accept && x.to <= a.from })
+			return slices.ContainsFunc(b.m.arrivals, func(x *arrival) bool { return x.answer != accept && x.to <= a.from || x.wasIgnored })
 		}
 		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
 		if p.prefetch > 0 && len(open) > p.prefetch && !w.hasSilence(span{p.from, a.from}) {

@@ -210,7 +210,7 @@ func (c *consumer) respond(held *heldCopy) {
 	}
 	switch h.left--; h.answer {
 	case ignore:
-		h.ignored = append(h.ignored, held)
+		h.ignored, held.wasIgnored = append(h.ignored, held), true
 	case choke, spit:
 		link := held.delivery.Link()
 		if h.answer == spit {

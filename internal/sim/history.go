@@ -113,6 +113,8 @@ type arrival struct {
 	consumer string
 	place    string // a receiver's link or a broker's queue, with asLetter for a dead letter
 	answer   answer // empty if there was none
+
+	wasIgnored bool // its consumer gave the credit back long before it answered
 }
 
 // asLetter follows the name of a place that a message reaches as a dead letter.
