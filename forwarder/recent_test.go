@@ -48,7 +48,7 @@ func TestRecentAddressesAreSampledWithinAFixedMemory(t *testing.T) {
 			i++
 			n.recent.add(strconv.AppendInt(address[:6], int64(i), 10), true, "", now())
 		}
-	}); allocs > 0 || len(n.recent.list()) != recentBuckets*recentWays {
+	}); allocs > noteBurst/100 || len(n.recent.list()) != recentBuckets*recentWays { // The node's own goroutines count too.
 		t.Errorf("%v allocations, and %d addresses", allocs, len(n.recent.list()))
 	}
 }

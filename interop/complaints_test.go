@@ -18,7 +18,7 @@ func TestTheTableOfComplaintsNamesTests(t *testing.T) {
 	tests := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 	err = filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.Name() == "node_modules" || d.Name() == ".tools" {
+		if err != nil || d.IsDir() && (d.Name() == "node_modules" || d.Name() == ".tools") {
 			return fs.SkipDir
 		}
 		if !strings.HasSuffix(path, "_test.go") {
