@@ -38,7 +38,7 @@ type tail struct {
 	first, last []byte
 }
 
-const keepLog = 64 << 10
+const keepLog = 512 << 10 // A thousand audit lines fit.
 
 func (l *tail) Write(p []byte) (int, error) {
 	l.mu.Lock()

@@ -393,7 +393,7 @@ func TestADamagedJournal(t *testing.T) {
 	if err := os.WriteFile(journal, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refusesToStart(t, 1, keptArgs(dir), journal+": offset ", "behind it 3 entries can be read", "routectl state repair "+dir)
+	refusesToStart(t, 1, keptArgs(dir), journal+": offset ", "after it 3 entries can be read", "routectl state repair "+dir)
 	if got, _ := os.ReadFile(journal); !bytes.Equal(got, b) {
 		t.Error("a refused start has changed the journal")
 	}
