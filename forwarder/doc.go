@@ -41,7 +41,7 @@
 //   - A message is routed by a name that the router gave it: routeby.go.
 //   - A reply returns through routers that do not dial back: replies.go, containerreplies.go.
 //   - Messages are pulled from a queue: sourceset.go, and source.go, which lists the other source*.go.
-//   - A route or a hop has a rate, or is failing: failures.go, window.go, routetraffic.go, hoptraffic.go, samples.go.
+//   - A route or a hop has a rate, or is failing: failures.go, window.go, routetraffic.go, hoptraffic.go, unanswered.go, samples.go.
 //   - A message is traced: trace.go.
 //   - Memory is short: budget.go, throttle.go.
 //   - A receiver asks for past events: replay.go, cursor.go, namespace.go.

@@ -84,21 +84,30 @@ func (h *hopCount) traffic() (t Traffic, reason string) {
 
 // setTraffic completes the description of a hop.
 func (x *HopState) setTraffic(h *hopCount) {
-	var reason string
-	x.Traffic, reason = h.traffic()
-	x.Reason = cmp.Or(x.Reason, reason)
+	t, reason := h.traffic()
+	t.Failing = t.Failing || x.Failing
+	x.Traffic, x.Reason = t, cmp.Or(x.Reason, reason)
 }
 
 // advanceHops takes a reading of each hop, and logs when one begins or ceases to fail.
 func (n *Node) advanceHops(at int64) {
 	n.mu.Lock()
 	all := slices.Collect(maps.Values(n.hopCounts))
-	for _, p := range n.peers {
-		all = append(all, p.count)
-	}
+	peers := slices.Collect(maps.Values(n.peers))
 	n.mu.Unlock()
+	unanswered := map[*hopCount]string{}
+	for _, p := range peers {
+		all = append(all, p.count)
+		p.mu.Lock()
+		if reason, isFailing := p.describeUnanswered(at); isFailing {
+			unanswered[p.count] = reason
+		}
+		p.mu.Unlock()
+	}
 	for _, h := range all {
 		t, reason := h.traffic()
+		reason = cmp.Or(reason, unanswered[h])
+		t.Failing = reason != ""
 		h.mu.Lock()
 		latest, _ := h.read(at)
 		h.window.advance(latest)

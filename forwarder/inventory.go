@@ -187,6 +187,9 @@ type Backlog struct {
 	Bytes   int           // their size
 	Slow    bool          // the queue was over its soft limit, and has not been empty since
 	Stalled time.Duration // how long the hop has taken nothing, as of the last tick
+
+	// Unanswered is how long the hop has had unsettled copies and settled none, from the delivery timeout on.
+	Unanswered time.Duration
 }
 
 // describeBacklog returns what waits in the queue. The caller holds the lock.
@@ -194,7 +197,7 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 	if q.backlog == nil {
 		return b
 	}
-	b = Backlog{Depth: q.waiting.n + len(q.delayed), Bytes: q.bytes, Slow: q.is(health.Slow)}
+	b = Backlog{Depth: q.waiting.n + len(q.delayed), Bytes: q.bytes, Slow: q.is(health.Slow), Unanswered: q.unansweredFor(now())}
 	if since := q.factsNow().WaitingSince; since != 0 {
 		b.Stalled = time.Duration(now() - since)
 	}
@@ -207,6 +210,7 @@ func (b *Backlog) add(x Backlog) {
 	b.Bytes += x.Bytes
 	b.Slow = b.Slow || x.Slow
 	b.Stalled = max(b.Stalled, x.Stalled)
+	b.Unanswered = max(b.Unanswered, x.Unanswered)
 }
 
 // name names the hop for operators.
@@ -291,6 +295,8 @@ func (p *peer) state() HopState {
 		why := refused.attachment.refusal
 		x.Reason, x.Condition = refused.describe()+": "+why.Reason, string(why.Condition)
 	}
+	unanswered, isFailing := p.describeUnanswered(at)
+	x.Reason, x.Failing = cmp.Or(x.Reason, unanswered), isFailing
 	return x
 }
 

@@ -65,6 +65,7 @@ type peer struct {
 	replies        peerReplies
 	intake         hopIntake
 	lastUse        int64
+	answeredAt     int64 // the latest tick before which one of its links settled a copy
 
 	queued, queuedBytes     int // in all queues, as last published
 	inShards, inShardsBytes int // in all shards, as last published

@@ -63,8 +63,9 @@ type backlog struct {
 	sending       *streamReader // the large message that occupies the link, or nil
 	streamEndedAt int64         // when the last one had left
 
-	facts      health.Facts         // read them through factsNow
-	sentAtTick uint64               // sendQueue.sent at the latest tick
+	facts      health.Facts // read them through factsNow
+	sentAtTick uint64       // sendQueue.sent at the latest tick
+	answers    answers
 	shares     map[*inboundLink]int // the waiting copies by their inbound link; nil unless the hop is stuck
 
 	alarm alarm

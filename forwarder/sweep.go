@@ -92,13 +92,14 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 // hard limit. Of the others it returns those that have held a link's shared credit for too long.
 func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 	var abandoned []*Copy
-	left, oldest := q.hardLimit(), at
+	left, oldest, unsettled := q.hardLimit(), at, 0
 	if q.l != nil {
 		q.l.Unsettled(func(d *engine.OutDelivery) {
 			cp, ok := d.Context.(*Copy)
 			if !ok {
 				return
 			}
+			unsettled++
 			if cp.isUncovered() && q.l.Whole(d) && !left.Take(len(cp.in.Payload)) || cp.isOverdue(at) {
 				abandoned = append(abandoned, cp)
 				return
@@ -109,6 +110,7 @@ func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 			}
 		})
 	}
+	q.observeAnswers(at, unsettled, len(abandoned))
 	q.abandon(abandoned)
 	q.facts.UnsettledFor = at - oldest
 	q.setState(health.SlowToSettle, health.Of(q.facts, at))

@@ -150,3 +150,34 @@ func TestSamplesCoverAnHour(t *testing.T) {
 		t.Errorf("%d samples, from %+v to %+v", len(all), first, last)
 	}
 }
+
+func TestAHopThatSettlesNothingIsFailing(t *testing.T) {
+	if rerunSimulated(t, TestAHopThatSettlesNothingIsFailing) {
+		return
+	}
+	next := start(t, forwarder.Options{}, "other --> null")
+	mute, hop := next.recv("pay"), "amqp://"+next.hop
+	mute.credit(10)
+	r := start(t, forwarder.Options{}, "pay --> "+hop+"/pay", "other --> "+hop+"/other")
+	check := func(when string, hasReason, isFailing bool) {
+		t.Helper()
+		if h := r.hopNamed(hop); strings.Contains(h.Reason, "settled none") != hasReason || h.Failing != isFailing {
+			t.Errorf("%s, the hop has %+v", when, h)
+		}
+		if slices.ContainsFunc(next.node.Links(), func(l forwarder.Link) bool { return l.Unanswered > 0 }) != hasReason {
+			t.Errorf("%s, the links are %+v", when, next.node.Links())
+		}
+	}
+	s := r.send("pay")
+	s.put(body("", 1), false)
+	pass(25 * time.Second)
+	check("before the timeout", false, false)
+	s.put(body("", 1), false)
+	pass(10 * time.Second)
+	check("after the timeout", true, true)
+	r.sendFor("other", 2*time.Second)
+	check("while another link settles", true, false)
+	mute.close()
+	pass(time.Second)
+	check("after the outcomes", false, false)
+}

@@ -34,6 +34,8 @@ Routes and hops also have ~outcomes~, ~rate~, ~failureRate~, ~failing~, ~lastErr
 ~routectl~ and in the HTTP API. Rates are per second, over the last 5 to 10 s. A route or a hop is ~failing~ if it
 has refused at least 5 copies in that time, and more than it has accepted. With less traffic the time stretches
 to a minute or two. It ends 30 s after the last failure at the latest. Copies that never reached the hop do not count for this; the hop's ~state~ reports those.
+A hop is also ~failing~ while it has unsettled copies and has settled none for ~limits.deliveryTimeout~. If that is true of only
+some of its links, or of an attached receiver, the problems have a warning.
 `
 
 // metricSections are the sections of the page. A metric is in the last one whose pattern matches.

@@ -69,14 +69,22 @@ func (c *call) failingRoutes() (all []problem) {
 	return all
 }
 
-// stalled returns the receivers that take nothing, although copies wait for them.
+// stalled returns the receivers that take nothing, although copies wait for them, or that settle nothing.
 func (c *call) stalled() (all []problem) {
 	for _, l := range c.node.Links() {
-		if l.Stalled >= stalledAfter && len(all) < maxProblemsOfType {
-			name := fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
-			reason := fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
-			all = append(all, problem{severityError, "receiver", name, "stalled", reason})
+		p := problem{Type: "receiver", State: "stalled"}
+		switch {
+		case len(all) == maxProblemsOfType:
+			return all
+		case l.Stalled >= stalledAfter:
+			p.Severity, p.Reason = severityError, fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
+		case l.Unanswered > 0: // It may be a worker with a long job.
+			p.Severity, p.Reason = severityWarning, fmt.Sprintf("it has taken copies, and settled none for %v", l.Unanswered.Round(time.Second))
+		default:
+			continue
 		}
+		p.Name = fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
+		all = append(all, p)
 	}
 	return all
 }
