@@ -116,7 +116,17 @@ func (c *conn) countRouteFailure(r *routeCount, why cause.Cause, state *wire.Sta
 
 // countFailedCopy is countRouteFailure for a copy that has its outcome.
 func (c *conn) countFailedCopy(cp *Copy) {
-	c.countRouteFailure(cp.route, cp.cause, cp.outcome.State, cp.state == copySent || cp.acquired, 1)
+	why, state := cp.countedOutcome()
+	c.countRouteFailure(cp.route, why, state, cp.state == copySent || cp.acquired, 1)
+}
+
+// countedOutcome returns how a failed attempt is counted. A copy in doubt that was not sent again has
+// failed because its link broke, whatever has ended its wait.
+func (c *Copy) countedOutcome() (cause.Cause, *wire.State) {
+	if c.inDoubt && c.outcome.Kind == wire.Released && c.cause != cause.Released {
+		return cause.InDoubt, cause.InDoubt.Rule().State
+	}
+	return c.cause, c.outcome.State
 }
 
 // countHopFailure counts an attempt to deliver a copy that has failed, unless the reason is not the hop's.
@@ -136,7 +146,8 @@ func (c *conn) countHopFailure(cp *Copy) {
 		c.flushHopFailures()
 		x.hop = q.peer.count
 	}
-	x.ofHop.note(cp.cause, cp.outcome.State, wasSent, 1)
+	why, state := cp.countedOutcome()
+	x.ofHop.note(why, state, wasSent, 1)
 }
 
 func (c *conn) flushRouteFailures() {

@@ -181,3 +181,22 @@ func TestAHopThatSettlesNothingIsFailing(t *testing.T) {
 	pass(time.Second)
 	check("after the outcomes", false, false)
 }
+
+func TestAHopThatClosesAfterTakingACopyCountsItAsModified(t *testing.T) {
+	if rerunSimulated(t, TestAHopThatClosesAfterTakingACopyCountsItAsModified) {
+		return
+	}
+	next := start(t, forwarder.Options{})
+	next.recv("pay").credit(10)
+	hop := "amqp://" + next.hop
+	r := start(t, forwarder.Options{}, "pay --> "+hop)
+	r.send("pay").put(body("", 1), false)
+	pass(time.Second)
+	next.stopAtOnce()
+	pass(35 * time.Second)
+	for _, x := range []forwarder.Traffic{r.traffic("pay", hop), r.hopNamed(hop).Traffic} {
+		if x.Outcomes != (forwarder.Outcomes{Modified: 1}) || x.LastError != "modified: the link to the hop broke before the outcome" {
+			t.Errorf("got %+v", x)
+		}
+	}
+}
