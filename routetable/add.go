@@ -57,9 +57,13 @@ func (e *edit) joinGroup(r *Route, named ColumnSet) error {
 		return nil
 	}
 	if named&ColBalance != 0 && r.Balance != first.Balance || named&ColHashKey != 0 && hashKey(r) != hashKey(first) {
+		hint := "set it on the group's first route"
+		if Live(first.Origin) { // Its balance cannot be set.
+			hint = "a competing consumer is the group's first route: detach it, or attach it to another name and route to that"
+		}
 		return &RefusedError{
 			What:  fmt.Sprintf("the group of %s has balance %s", arrowField(r.Pattern), balanceText(first)),
-			Where: "balance", Hint: "set it on the group's first route",
+			Where: "balance", Hint: hint,
 		}
 	}
 	r.Balance, r.HashKey = first.Balance, first.HashKey

@@ -91,8 +91,12 @@ func (s *Snapshot) warnLonePick(dst []Warning, routes []*Route) []Warning {
 	return dst
 }
 
-// warnWeightedReceivers warns if a small change weights a group that has the route of a receiver. That
-// receiver may have got every message so far.
+// isShare reports whether a route is one that routectl split makes.
+func isShare(r *Route) bool {
+	return r.Pick == PickAny && r.Balance == Weighted && !r.Optional && !r.Fallback && Configured(r.Origin)
+}
+
+// warnWeightedReceivers warns if a small change weights the routes of a pattern that has receivers too.
 func (s *Snapshot) warnWeightedReceivers(dst []Warning, c *Change) []Warning {
 	if len(c.Added)+len(c.Updated) > bulk {
 		return dst
@@ -100,18 +104,46 @@ func (s *Snapshot) warnWeightedReceivers(dst []Warning, c *Change) []Warning {
 	warned := ""
 	for _, routes := range [...][]*Route{c.Updated, c.Added} {
 		for _, r := range routes {
-			if r.Pick != PickAny || r.Balance != Weighted || r.Optional || r.Fallback || !Configured(r.Origin) || r.Pattern == warned {
+			if !isShare(r) || r.Pattern == warned {
 				continue
 			}
-			read := 0
-			s.recordsOf(r.Pattern, func(rec record) bool {
-				if read++; rec.pick() == PickAny && Live(rec.origin()) && !s.peekRoute(rec.slot()).Optional {
-					warned = r.Pattern
-					dst = append(dst, warning(r, "receivers that are attached to the pattern are in its group, each with the weight 1"))
-				}
-				return warned != r.Pattern && read < manyRoutes
-			})
+			warned = r.Pattern
+			competes, copies := s.receiversOf(r.Pattern)
+			if competes {
+				dst = append(dst, warning(r, "receivers that are attached to the pattern as competing consumers are in its group, each with the weight 1"))
+			}
+			if copies {
+				dst = append(dst, warning(r, receiverOutsideSplit))
+			}
 		}
 	}
 	return dst
+}
+
+const receiverOutsideSplit = "a receiver that is attached to the pattern gets every message too: " +
+	"to give it a share, attach it to another name, and split to route:NAME"
+
+// warnReceiverOutsideSplit warns of a split beside a receiver that gets every message. routes
+// are those of one pattern.
+func (s *Snapshot) warnReceiverOutsideSplit(dst []Warning, routes []*Route) []Warning {
+	if i := slices.IndexFunc(routes, isShare); i >= 0 {
+		if _, copies := s.receiversOf(routes[i].Pattern); copies {
+			return append(dst, warning(routes[i], receiverOutsideSplit))
+		}
+	}
+	return dst
+}
+
+// receiversOf reports whether a pattern has receivers that compete for its messages, and receivers that get
+// a copy of each. Taps do not count.
+func (s *Snapshot) receiversOf(pattern string) (competes, copies bool) {
+	read := 0
+	s.recordsOf(pattern, func(rec record) bool {
+		if read++; Live(rec.origin()) && !s.peekRoute(rec.slot()).Optional {
+			competes, copies = competes || rec.pick() == PickAny, copies || rec.pick() != PickAny
+		}
+		return read < manyRoutes
+	})
+	mode := s.mode(pattern) // In the other modes only one group is used.
+	return competes, copies && (mode == address.AllRoutes || mode == address.FirstPattern)
 }

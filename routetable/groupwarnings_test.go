@@ -58,3 +58,40 @@ func TestAReceiverIsNoLonePickButADeleteCanLeaveOne(t *testing.T) {
 		t.Errorf("a delete: %v", c.Warnings)
 	}
 }
+
+func TestASplitBesideAReceiverIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		receiver   Column
+		edit, lint string
+	}{
+		{WithPick(PickAll), "gets every message too", "gets every message too"},
+		{WithPick(PickAny), "each with the weight 1", ""},
+		{WithOptional(true), "", ""},
+	} {
+		table := New()
+		table.Add("p", "amqp://a", WithPick(PickAny), WithBalance(Weighted), WithWeight(95))
+		table.Add("p", "link:1", c.receiver, WithOrigin("link:1"))
+		change, err := table.Add("p", "amqp://b", WithPick(PickAny), WithWeight(5))
+		if err != nil {
+			t.Fatal(err)
+		}
+		check := func(warnings []Warning, want string) {
+			warnings = slices.DeleteFunc(warnings, func(w Warning) bool { return !strings.Contains(w.What, "attached") })
+			if len(warnings) != min(len(want), 1) || want != "" && !strings.Contains(warnings[0].What, want) {
+				t.Errorf("got %v, want %q", warnings, want)
+			}
+		}
+		check(change.Warnings, c.edit)
+		check(table.Snapshot().Lint(), c.lint)
+	}
+}
+
+func TestASplitBehindACompetingConsumerIsToldWhatToDo(t *testing.T) {
+	t.Parallel()
+	table := New()
+	table.Add("p", "link:1", WithPick(PickAny), WithOrigin("link:1"))
+	if _, err := table.Add("p", "amqp://a", WithPick(PickAny), WithBalance(Weighted)); err == nil || !strings.Contains(err.Error(), "competing consumer") {
+		t.Errorf("got %v", err)
+	}
+}

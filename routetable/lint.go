@@ -23,6 +23,7 @@ func (s *Snapshot) Lint() []Warning {
 		warnings = warnGroup(warnings, r, same)
 		if same.routes[0].ID == r.ID {
 			warnings = s.warnLonePick(warnings, same.routes)
+			warnings = s.warnReceiverOutsideSplit(warnings, same.routes)
 		}
 		if r.Mode == ModeMessage {
 			warnings = l.warnShadowed(warnings, r)
