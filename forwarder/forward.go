@@ -49,7 +49,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	switch {
 	case isExpired:
 		if !p.found && l.owner == nil {
-			c.n.countNotFound(l, d, p) // That is why it expired.
+			c.n.countNotFound(l, d, p, false) // That is why it expired.
 		}
 		d.fail(cause.Expired, nil)
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
@@ -185,9 +185,10 @@ func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch
 	if c.countLookup(p); d.traced {
 		d.traceRoutes(p)
 	}
-	c.n.countNotFound(l, d, p)
+	accepted := l.needsNoReceiver(d)
+	c.n.countNotFound(l, d, p, accepted)
 	switch {
-	case l.needsNoReceiver(d):
+	case accepted:
 		d.accept()
 	case !d.Settled && l.isOrphaned(d):
 		l.wait.timedOut = true

@@ -132,7 +132,7 @@ func (s *source) holds(d *delivery, p *plan) bool {
 		return false
 	}
 	if d.countUnrouted() {
-		s.n.countNotFound(d.link, d, p)
+		s.n.countNotFound(d.link, d, p, false)
 	}
 	if p.declined != 0 || s.config.To == "" && s.hasRouteBeside(nil) { // Others may flow.
 		s.setAside(d)

@@ -17,6 +17,7 @@ type Lost struct {
 	Reason      string // why the latest one did
 	Count       uint64
 	First, Last time.Time
+	Accepted    bool // the latest one was accepted, as for a topic without subscribers
 }
 
 // maxLost bounds the tally of unrouted addresses. The most recent ones are kept.
@@ -44,7 +45,7 @@ type lostTally struct {
 }
 
 // add counts a message. Long addresses with the same beginning share an entry.
-func (t *lostTally) add(address, reason string, at time.Time) {
+func (t *lostTally) add(address, reason string, at time.Time, accepted bool) {
 	address = strings.ToValidUTF8(address[:min(len(address), maxLostAddress)], "\uFFFD") // It is reported as an AMQP string.
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,7 +65,7 @@ func (t *lostTally) add(address, reason string, at time.Time) {
 	}
 	x := e.Value.(*Lost)
 	x.Count++
-	x.Last, x.Reason = at, reason
+	x.Last, x.Reason, x.Accepted = at, reason, accepted
 }
 
 // newest returns the addresses, the most recent first.
@@ -127,9 +128,9 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 }
 
 // countNotFound tallies an address that nothing matches. The caller holds the lock.
-func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan) {
+func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) {
 	reason := l.whyNotFound(d, p)
-	if n.noteUnrouted(l, d, reason); reason == reasonHandlerGone {
+	if n.lost.add(l.addressOf(d), reason, wallTime(l.c.clock()), accepted); reason == reasonHandlerGone {
 		n.count.handlerGone.Add(1)
 	} else {
 		n.count.notWired.Add(1)
@@ -148,7 +149,7 @@ func (l *inboundLink) whyNotFound(d *delivery, p *plan) string {
 
 // noteUnrouted tallies an address whose message goes nowhere, and why. The caller holds the lock.
 func (n *Node) noteUnrouted(l *inboundLink, d *delivery, reason string) {
-	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], wallTime(l.c.clock()))
+	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], wallTime(l.c.clock()), false)
 }
 
 // AddUnrouted tallies an address for which an adapter's own lookup found no route. It takes no
@@ -156,7 +157,7 @@ func (n *Node) noteUnrouted(l *inboundLink, d *delivery, reason string) {
 func (n *Node) AddUnrouted(address string, at time.Time) {
 	n.count.unrouted.Add(1)
 	n.count.notWired.Add(1)
-	n.lost.add(address, reasonNotWired, at)
+	n.lost.add(address, reasonNotWired, at, false)
 }
 
 // Unrouted returns at most 1000 addresses whose messages went nowhere, the most recent first.
@@ -181,7 +182,7 @@ func (c *conn) countDiscarded(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
 	if p.quiet {
 		c.n.count.unrouted.Add(1)
-		c.n.noteUnrouted(l, d, reasonNobodyReads)
+		c.n.lost.add(l.addressOf(d), reasonNobodyReads, wallTime(c.clock()), true)
 	} else {
 		c.n.count.discarded.Add(1)
 	}

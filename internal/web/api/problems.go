@@ -39,7 +39,7 @@ func (c *call) listProblems() error {
 	for _, x := range []struct {
 		kind  string
 		judge func(admin.Entity) problem // returns no severity for an entity that is well
-	}{{"member", judgeMember}, {"file", judgeFile}, {"hop", judgeHop}, {"source", judgeSource}, {"unrouted", judgeUnrouted}} {
+	}{{"member", judgeMember}, {"file", judgeFile}, {"hop", judgeHop}, {"source", judgeSource}, {"unrouted", c.unroutedJudge()}} {
 		entities, err := c.entities(x.kind)
 		if err != nil {
 			return err
@@ -145,6 +145,20 @@ func judgeFile(e admin.Entity) problem {
 		return problem{Severity: severityWarning, State: "failing", Reason: reason}
 	}
 	return problem{}
+}
+
+// unroutedJudge leaves out the addresses whose messages are accepted: a topic may have no subscribers.
+func (c *call) unroutedJudge() func(admin.Entity) problem {
+	accepted := map[string]bool{}
+	for _, x := range c.node.Unrouted() {
+		accepted[x.Address] = x.Accepted
+	}
+	return func(e admin.Entity) problem {
+		if accepted[attribute(e, "address")] {
+			return problem{}
+		}
+		return judgeUnrouted(e)
+	}
 }
 
 func judgeUnrouted(e admin.Entity) problem {

@@ -21,3 +21,13 @@ func TestAConnectedHopIsAProblemIfItIsBlockedOrHasAReason(t *testing.T) {
 		}
 	}
 }
+
+func TestATopicWithoutSubscribersIsUnroutedButNoProblem(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", `{"pattern": "news", "address": "topic:news"}`)
+	for _, address := range []string{"topic:news", "news", "nowhere"} {
+		r.want(200, "POST messages", `{"address": "`+address+`"}`)
+		r.want(200, "GET unrouted", "").has(`"address":"` + address + `"`)
+	}
+	r.want(200, "GET problems", "").has("nowhere").lacks("news")
+}
