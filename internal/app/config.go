@@ -87,6 +87,8 @@ type Config struct {
 	file  string            // the file that it was read from
 	where map[string]pos    // positions of keys, by path: listeners[0].tls.cert
 	flags map[string]string // flags that override the file, by path
+
+	shellPaths []string // paths, as written, that match shellSyntax
 }
 
 // pos is a place in a file.

@@ -8,9 +8,12 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // These are the values of the struct tag "form", for keys that are not read as other text is.
@@ -51,6 +54,9 @@ func (r valueRules) rewrite(n *yaml.Node, t reflect.Type) error {
 	if err := checkQuotes(n); err != nil || r.form != "" && r.form != formSecret {
 		return err
 	}
+	if err := checkVisible(n.Value); err != nil {
+		return err
+	}
 	text, err := expand(n.Value)
 	if err != nil || text == n.Value {
 		return err
@@ -82,6 +88,20 @@ func checkQuotes(n *yaml.Node) error {
 	}
 	return nil
 }
+
+// checkVisible refuses what the API and routectl refuse in a pasted name. Tabs, line ends and quotes are
+// left to YAML and checkQuotes.
+func checkVisible(value string) error {
+	return routetable.CheckField(strings.Map(func(c rune) rune {
+		if c < ' ' || unicode.Is(unicode.Quotation_Mark, c) {
+			return -1
+		}
+		return c
+	}, value))
+}
+
+// shellSyntax matches what a shell would expand in a path, and the router does not.
+var shellSyntax = regexp.MustCompile(`^~([^/]|$)|\$[A-Za-z_(]`)
 
 var (
 	reference    = regexp.MustCompile(`\$\$\{|\$\{[^}]*\}?`)

@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -67,6 +68,8 @@ func TestMistakesInValuesAreNamed(t *testing.T) {
 		"state: ${EMPTY}":             "EMPTY is empty",
 		"state: ${DIR:-x}":            "begins no variable",
 		"deadLetter: “DLQ”":           "line 1: column 13: deadLetter: the value is in curly quotes",
+		"deadLetter: D\u200bLQ":       "deadLetter: found the invisible character U+200B",
+		"sources: [{to: 'a\u00a0'}]":  "sources[0].to: found the invisible character U+00A0",
 		"name: “a: b”":                "curly quotes",
 		"name: r\nlimits:\n\tmemory:": "line 3: column 1: YAML does not allow a tab",
 		"limits: {memory: 256m}":      "is not a size",
@@ -122,6 +125,24 @@ func TestEverySecretComesFromAVariableOrAFile(t *testing.T) {
 			if (err == nil) != isThere {
 				t.Errorf("%s: got %v", text, err)
 			}
+		}
+	}
+}
+
+func TestAPathThatOnlyAShellWouldExpandIsWarnedOf(t *testing.T) {
+	d := newDesk(t)
+	t.Setenv("SD", "state")
+	for text, want := range map[string]bool{
+		"state: $SD": true, "state: ~root/x": true, "tables: [a/$SD/b]": true,
+		"state: ${SD}": false, "state: ~/x": false, "state: ./~x": false, "state: $${SD}": false, "relay: {keys: {env: SD}}": false,
+	} {
+		c, err := d.readConfig(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var log strings.Builder
+		if c.warnOfMistakes(slog.New(slog.NewTextHandler(&log, nil))); strings.Contains(log.String(), "as it is written") != want {
+			t.Errorf("%s: the log has %q", text, &log)
 		}
 	}
 }

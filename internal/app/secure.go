@@ -46,6 +46,9 @@ func (c *Config) resolve(dir string) error {
 	var all faults
 	in := func(names ...*string) {
 		for _, n := range names {
+			if !isVariable(*n) && shellSyntax.MatchString(*n) {
+				c.shellPaths = append(c.shellPaths, *n)
+			}
 			path, err := pathIn(dir, *n)
 			*n = path
 			all.add(err)
