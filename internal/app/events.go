@@ -42,8 +42,8 @@ type Events struct {
 	HealthLimit int `yaml:"healthLimit"`
 	// InfoEvery is the interval between log lines that count the retained events.
 	InfoEvery Duration `yaml:"infoEvery"`
-	// Topology serves the page `/topology`. Default: `true`, unless the variable `ENVIRONMENT` is
-	// `production`.
+	// Topology serves the console and the page `/topology`. Default: `true`, unless the variable
+	// `ENVIRONMENT` is `production`.
 	Topology *bool `yaml:"topology"`
 	// Tokens is a YAML file that lists bearer tokens. An entry has a `token`; a `name` for the log;
 	// the pattern lists `names` (of components), `subscribe`, `send` and `shareable`, which allow
@@ -356,6 +356,9 @@ func (a *App) topology() *web.Topology {
 	shown := a.config.Events.Topology
 	t := &web.Topology{
 		Name: a.node.Name(), ID: a.node.ID(), Version: Version, Table: a.table, Node: a.node, Events: a.events, Relay: a.relay, Mesh: a.mesh, Hidden: shown != nil && !*shown,
+	}
+	if t.Hidden {
+		a.log.Info("the console and /topology are turned off", "do", "set events.topology to true; its default is false if ENVIRONMENT is production")
 	}
 	if a.components != nil {
 		t.Broker = a.components.Broker

@@ -130,3 +130,10 @@ func TestTokensOfComponents(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 }
+
+func TestAConsoleThatIsTurnedOffIsLogged(t *testing.T) {
+	s := newSite(t, withUsers+"\nevents: {topology: false}\n")
+	if log := s.log.String(); !strings.Contains(log, "the console and /topology are turned off") {
+		t.Errorf("the log has %s", log)
+	}
+}
