@@ -9,22 +9,16 @@ import (
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/internal/duration"
 )
 
 // Duration is a time, written as 500ms, 30s or 1d12h.
 type Duration time.Duration
 
-var daysPattern = regexp.MustCompile(`[0-9.]+d`)
-
 // UnmarshalYAML reads a duration.
 func (d *Duration) UnmarshalYAML(n *yaml.Node) error {
-	v, err := time.ParseDuration(daysPattern.ReplaceAllStringFunc(n.Value, func(text string) string {
-		days, err := strconv.ParseFloat(strings.TrimSuffix(text, "d"), 64)
-		if err != nil {
-			return text
-		}
-		return strconv.FormatFloat(24*days, 'f', -1, 64) + "h"
-	}))
+	v, err := duration.Parse(n.Value)
 	if err != nil {
 		return fmt.Errorf("%q is not a duration of up to 2562047h: write 30s or 500ms", n.Value)
 	}

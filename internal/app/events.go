@@ -18,6 +18,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/duration"
 	"github.com/fingerpost/fingerpost/internal/web"
 )
 
@@ -184,7 +185,7 @@ func (d *Duration) set(text string) error {
 		*d = Duration(seconds * float64(time.Second))
 		return nil
 	}
-	v, err := time.ParseDuration(text)
+	v, err := duration.Parse(text)
 	if err != nil || v < 0 {
 		return fmt.Errorf("%q is not a duration of up to 2562047h: write 30s, or a number of seconds", text)
 	}

@@ -1,0 +1,2 @@
+// Package duration reads times as people write them. Read Parse first.
+package duration
