@@ -90,6 +90,7 @@ type run struct {
 }
 
 func (r *run) root() *cobra.Command {
+	var asksVersion bool
 	root := &cobra.Command{
 		Use:           "routectl",
 		Short:         "manage a running router, or edit a table file",
@@ -102,6 +103,9 @@ func (r *run) root() *cobra.Command {
 			return nil
 		},
 		RunE: func(*cobra.Command, []string) error {
+			if asksVersion {
+				return r.printVersion()
+			}
 			return usage("no command given: routectl --help lists them")
 		},
 		PersistentPreRunE: func(c *cobra.Command, argv []string) error {
@@ -109,6 +113,7 @@ func (r *run) root() *cobra.Command {
 			return r.checkFlags(c)
 		},
 	}
+	root.Flags().BoolVar(&asksVersion, "version", false, "print the version")
 	f := root.PersistentFlags()
 	f.StringVar(&r.url, "url", DefaultURL, "the router's `URL`: amqp[s]://[user:password@]host:port, or ws[s]://host:port[/path]")
 	f.StringVar(&r.file, "file", "", "work on this table `FILE` instead of a router")
@@ -243,11 +248,13 @@ func versionCommand(r *run) *cobra.Command {
 		Use:   "version",
 		Short: "print the version",
 		Args:  arguments(cobra.ExactArgs(0)),
-		RunE: func(*cobra.Command, []string) error {
-			v := buildVersion()
-			return r.print(v, func(p *printer) { p.line("routectl " + v.Version + " " + v.Go + " " + v.Revision) })
-		},
+		RunE:  func(*cobra.Command, []string) error { return r.printVersion() },
 	}
+}
+
+func (r *run) printVersion() error {
+	v := buildVersion()
+	return r.print(v, func(p *printer) { p.line("routectl " + v.Version + " " + v.Go + " " + v.Revision) })
 }
 
 type versionView struct {
