@@ -94,9 +94,16 @@ func (c *Core) classify(q request) (edits, completes bool) {
 // describe returns a request for the audit log. It has only those arguments that name something, since
 // others may hold secrets.
 func (q request) describe() string {
-	words := []string{strings.ToLower(q.operation), q.kind, firstOf(q.name, q.identity)}
-	if q.kind == tableType {
-		words = words[:1]
+	words := []string{strings.ToLower(q.operation)}
+	if q.kind != tableType {
+		if !strings.Contains(words[0], q.kind) {
+			words = append(words, q.kind)
+		}
+		// An operation of a whole type has a placeholder for its name.
+		isOfOne := q.operation == "CREATE" || q.operation == "UPDATE" || q.operation == "DELETE"
+		if name := firstOf(q.name, q.identity); isOfOne || name != q.kind && name != tableName {
+			words = append(words, name)
+		}
 	}
 	arguments, _ := q.arguments()
 	for _, name := range []string{"name", "pattern", "address", "hop", "member", "level", "source", "revision"} {
