@@ -240,6 +240,9 @@ func (e endpoint) explain(ctx context.Context, err error) error {
 		return unreachable("%s: the password would be sent unencrypted: use amqps:// or wss://, or --allow-insecure-plain", e.addr)
 	case errors.Is(err, engine.ErrNoMechanism):
 		return unreachable("%s: %s: %s", e.addr, text, e.credentialHint())
+	case errors.Is(err, engine.ErrAuthentication) && transport.IsJWT(e.password): // SASL carries no reason.
+		return unreachable("%s: authentication failed: the router refused the token, and its log says why: "+
+			"a token needs a scope such as fingerpost.role:viewer, the right issuer and audience, and must not have expired", e.addr)
 	case errors.Is(err, engine.ErrAuthentication):
 		return unreachable("%s: authentication failed: %s", e.addr, e.credentialHint())
 	case transport.IsHangUp(err) || errors.Is(err, engine.ErrProtocolHeader),
@@ -266,7 +269,7 @@ func (e endpoint) portHint() string {
 
 func (e endpoint) credentialHint() string {
 	if transport.IsJWT(e.password) {
-		return "check that the token is current, and that the listener offers PLAIN, which needs TLS from another host; the router's log has the reason"
+		return "a token needs a listener that offers PLAIN, which needs TLS from another host"
 	}
 	if e.hasUser {
 		return "check the user and the password (--url, --user, --password-file)"
