@@ -61,10 +61,11 @@ func (c *Copy) isBarred() bool {
 }
 
 // isWithdrawn reports whether the broker has the copy's message back, or is about to. To send the copy
-// would deliver the message twice. Any holder of the copy may call it.
+// would deliver the message twice. A renewal leaves a message with several copies alone, since another
+// receiver may have it. Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
 	s := c.in.link.source()
-	return s != nil && !c.droppable && !c.in.wantsNoOutcome() && (c.in.link.gone.Load() || s.isRetired() || s.isGivingBack.Load())
+	return s != nil && !c.droppable && !c.in.wantsNoOutcome() && (c.in.link.gone.Load() || s.isRetired() || s.isGivingBack.Load() && !c.timed)
 }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.
