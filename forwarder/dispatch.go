@@ -135,7 +135,8 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 	}
 	if len(d.copies) > 0 && g.rule.Competing() {
 		for ti := range g.targets {
-			if c := d.copyTo(g.targets[ti].outlet); c != nil && (c.counts() || g.targets[ti].optional) {
+			if c := d.copyTo(g.targets[ti].outlet); c != nil {
+				d.shareCopy(c, targetRef{gi, int32(ti)}, at)
 				return
 			}
 		}

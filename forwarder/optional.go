@@ -35,6 +35,10 @@ func areOptional(groups []routetable.Group) bool {
 	})
 }
 
+func (p *plan) isOptionalGroup(gi int32) bool {
+	return !slices.ContainsFunc(p.groups[gi].targets, func(t planTarget) bool { return !t.optional })
+}
+
 // isOnlyRequired reports whether all other copies of the message are optional.
 func (d *delivery) isOnlyRequired(c *Copy) bool {
 	for i := range d.copies {

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"hash/maphash"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -208,7 +209,11 @@ func (p *plan) collectCopies(groups []int32) {
 	for _, gi := range groups {
 		g := &p.groups[gi]
 		if !g.rule.All() {
-			p.picking = append(p.picking, gi)
+			at := slices.IndexFunc(p.picking, p.isOptionalGroup)
+			if at < 0 || p.isOptionalGroup(gi) {
+				at = len(p.picking)
+			}
+			p.picking = slices.Insert(p.picking, at, gi) // An optional group must not choose the consumer for a required one.
 			continue
 		}
 		for ti := range g.targets {
