@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"strings"
 	"testing/synctest"
@@ -70,10 +69,10 @@ func (w *world) newNode(s Step) *node {
 // startFirst starts the node, and counts its goroutines.
 func (n *node) startFirst() {
 	synctest.Wait()
-	before := runtime.NumGoroutine()
+	before := countGoroutines()
 	n.start()
 	synctest.Wait()
-	n.w.goroutines += runtime.NumGoroutine() - before
+	n.w.goroutines += countGoroutines() - before
 }
 
 // Write adds a line of the node's log to the events.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"fmt"
 	"runtime"
 	"slices"
@@ -198,6 +199,16 @@ func (w *world) checkLeftovers() {
 	}
 }
 
+// countGoroutines counts stacks, because runtime.NumGoroutine can be wrong during a garbage collection.
+func countGoroutines() int {
+	for size := 64 << 10; ; size *= 2 {
+		stacks := make([]byte, size)
+		if n := runtime.Stack(stacks, true); n < size {
+			return 1 + bytes.Count(stacks[:n], []byte("\n\ngoroutine "))
+		}
+	}
+}
+
 func (w *world) leftovers() string {
 	for _, n := range w.nodes {
 		if used := n.router.Budget().Used(); used != 0 {
@@ -207,7 +218,7 @@ func (w *world) leftovers() string {
 			return fmt.Sprintf("%s still has links: %+v", n.name, links)
 		}
 	}
-	if now := runtime.NumGoroutine(); now > w.goroutines {
+	if now := countGoroutines(); now > w.goroutines {
 		stacks := make([]byte, 128<<10)
 		return fmt.Sprintf("there are %d goroutines, and %d with new nodes:\n%s", now, w.goroutines, stacks[:runtime.Stack(stacks, true)])
 	}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 	"testing/synctest"
@@ -63,7 +62,7 @@ func Run(sc Scenario) Result {
 
 // play runs a scenario once, and checks the promises that one history can show.
 func play(sc Scenario) *world {
-	w := &world{began: time.Now(), actors: map[string]any{}, goroutines: runtime.NumGoroutine()}
+	w := &world{began: time.Now(), actors: map[string]any{}, goroutines: countGoroutines()}
 	w.settings, w.fates = map[string]*settings{}, map[question]fate{}
 	w.net = &network{activity: make(chan struct{}, 1), now: w.now, listeners: map[string]*listener{}, silent: map[*silence]bool{}}
 	for _, s := range sc {
