@@ -196,7 +196,7 @@ func (r *router) url() string { return "amqp://" + r.addr }
 // startRouter runs the router with a table in arrow form and waits until it is ready.
 func startRouter(t testing.TB, name, table string, args ...string) *router {
 	t.Helper()
-	return startRouterOn(t, name, "127.0.0.1:0", table, args...)
+	return startRouterOn(t, name, steadyAddr(), table, args...)
 }
 
 // startRouterOn runs the router on an address.

@@ -41,7 +41,7 @@ func relayFiles(t testing.TB) string {
 func startRelay(t testing.TB, args ...string) *relayRouter {
 	t.Helper()
 	keys := filepath.Join(relayFiles(t), "keys.json")
-	r := &relayRouter{router: startRouter(t, "relay", "", append([]string{"--http", "127.0.0.1:0", "--relay-keys", keys}, args...)...)}
+	r := &relayRouter{router: startRouter(t, "relay", "", append([]string{"--http", steadyAddr(), "--relay-keys", keys}, args...)...)}
 	scheme, addr, ok := strings.Cut(strings.TrimPrefix(r.line(), "ready http"), "://")
 	if !ok {
 		t.Fatal("the router has no HTTP listener")
