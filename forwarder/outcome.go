@@ -78,7 +78,7 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 	switch {
 	case counted == count[wire.Accepted]:
 		return cause.Accepted, nil
-	case !isRead:
+	case !isRead, counted == count[wire.Released] && d.hasLoopInDoubt():
 		return cause.Lost, nil
 	case counted == 1, counted == count[wire.Released]:
 		return worst.cause, worst.outcome.State
@@ -119,6 +119,16 @@ func (d *delivery) countedCopies(yield func(*Copy) bool) {
 			return
 		}
 	}
+}
+
+// hasLoopInDoubt reports whether a copy that is left out as a loop may have been delivered by an earlier attempt.
+func (d *delivery) hasLoopInDoubt() bool {
+	for i := range d.copies {
+		if c := &d.copies[i]; c.counts() && c.cause == cause.LoopAhead && c.inDoubt {
+			return true
+		}
+	}
+	return false
 }
 
 // copyList lists the hop and the outcome of each copy that counts.
