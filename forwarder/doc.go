@@ -13,7 +13,7 @@
 //	credit.go       the sender gets new credit
 //
 // Other protocols enter through an [Inlet] and are reached as an [Outlet]. A [Source] pulls from a broker.
-// What their senders must not lose goes through the outbox: see durable.go.
+// What their senders must not lose goes through the outbox: see durable.go and handover.go.
 // A link that is passed to a broker leaves this package in passing.go.
 // linkkind.go says how the kinds of inbound link differ. The decisions that need no lock are in the
 // packages cause, health, quarantine, interest and memberlogin. members.go introduces the cluster.

@@ -11,6 +11,9 @@ import (
 // broker must not delay the other subscribers. So the message is routed once, pre-settled, and each copy
 // for an amqp: hop then moves to an unsettled delivery of its own: an attempt. The outbox (outbox.go) has
 // the message until the attempts have ended, and routes it again for those that fail.
+//
+// The guarantee travels with the message. A hop that looks the message up again may lead to a broker, so its
+// copy is an attempt too: a handover (handover.go).
 
 // Retry says which failures of a durable message the node does not pass on to the sender.
 type Retry uint8
@@ -35,14 +38,16 @@ type durableRole struct {
 	receipt   *Receipt
 	isAttempt bool // it has the copy for one hop; otherwise it chooses the copies
 	isResend  bool // the other subscribers have had their copies
+
+	isHandover bool // it is an attempt that no broker can get from this node
 }
 
-// SendDurable is SendAs for a pre-settled message whose copies for amqp: hops go unsettled and durable. The
-// receipt is nil if no route leads to such a hop. The scheme of the address needs Node.SetResendOptions.
+// SendDurable is SendAs for a pre-settled message whose copies for amqp: hops, and for hops that may lead to
+// one, go unsettled and durable. The receipt is nil if there is no such hop. The scheme of the address needs Node.SetResendOptions.
 func (in *Inlet) SendDurable(address string, payload []byte, retry Retry) (*Receipt, error) {
 	var r *Receipt
 	if p := in.planOf(address, payload); p != nil && p.hasTarget((*planTarget).isDurable) {
-		r = in.c.n.outbox.add(address, withDurableHeader(payload), retry)
+		r = in.c.n.outbox.add(address, withDurableHeader(payload), retry, p.hasTarget((*planTarget).isBroker))
 	}
 	return r, in.send(address, payload, nil, r)
 }
@@ -50,16 +55,15 @@ func (in *Inlet) SendDurable(address string, payload []byte, retry Retry) (*Rece
 // IsBacklogged reports whether a message leads to a hop for which the outbox is full. The adapter then makes
 // its sender wait. It cannot be true unless Node.HasBacklog is, which is cheaper.
 func (in *Inlet) IsBacklogged(address string, payload []byte) bool {
-	defer in.Flush()
 	p := in.planOf(address, payload)
-	return p != nil && p.hasTarget(func(t *planTarget) bool { return t.isDurable() && in.c.n.outbox.isFull(t.hopName()) })
+	return p != nil && p.hasTarget(in.c.n.outbox.isFull)
 }
 
 // planOf returns the plan of a message, or nil if the inlet does not take the message.
 func (in *Inlet) planOf(address string, payload []byte) *plan {
 	c := in.c
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.lock()
+	defer c.release()
 	d := newDelivery(c, in.l, nil)
 	defer d.recycle()
 	x := d.ensureExtras()
@@ -85,7 +89,10 @@ func withDurableHeader(payload []byte) []byte {
 }
 
 // isDurable reports whether a durable message has to reach the target.
-func (t *planTarget) isDurable() bool {
+func (t *planTarget) isDurable() bool { return t.isBroker() || t.takesOver() }
+
+// isBroker reports whether the target is a required amqp: hop.
+func (t *planTarget) isBroker() bool {
 	return t.queue != nil && !t.optional && (t.hop.Scheme == "amqp" || t.hop.Scheme == "amqps")
 }
 
@@ -161,8 +168,12 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	a.plan, a.seq = p, d.seq
 	x := a.extra
 	x.durable.isAttempt, x.tag, x.stamp, x.mesh.Publish = true, d.extra.tag, d.extra.stamp, d.extra.mesh.Publish
+	x.durable.isHandover = !c.mayGoTo((*planTarget).isBroker)
 	if p.hops.neighbour {
 		a.stampForNeighbours()
+	}
+	if c.mayGoTo((*planTarget).isNeighbour) {
+		a.setPayload(withHandoverKey(a.Payload, []byte(encodedTrue)))
 	}
 	if d.traced {
 		a.traced, x.trace = true, d.extra.trace
@@ -181,7 +192,7 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	t := c.plannedTarget()
 	r.beginAttempt(t.hopName())
 	x.onOutcome = func(o Outcome) {
-		if r.endAttempt(t, p, x.cause, o) && a.traced {
+		if r.endAttempt(t, p, x.durable.isHandover, x.cause, o) && a.traced {
 			x.trace.Outcome = "held"
 		}
 	}
@@ -191,15 +202,21 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 // newDelivery returns a delivery of the message that shares its payload. The caller holds the lock of l.
 func (r *Receipt) newDelivery(l *inboundLink) *delivery {
 	d := newDelivery(l.c, l, nil)
-	d.Payload, d.owned, d.receivedAt = r.payload, true, r.receivedAt
-	wire.ScanHead(d.Payload, &d.scan) // The inlet has checked it.
-	d.readMarks()
+	d.receivedAt = r.receivedAt
+	d.setPayload(r.payload)
 	d.readHeader()
 	x := d.ensureExtras()
 	x.durable.receipt, x.source, x.lookupAs = r, l.inlet.source, r.address
 	l.credit.inFlight++
 	d.charge(deliveryBytes)
 	return d
+}
+
+// setPayload gives the message a payload that is well-formed, and never changes.
+func (m *Message) setPayload(payload []byte) {
+	m.Payload, m.owned = payload, true
+	wire.ScanHead(payload, &m.scan)
+	m.readMarks()
 }
 
 // resend routes a durable message again, for the hops that lack it. The copies leave with Flush.
@@ -212,7 +229,7 @@ func (in *Inlet) resend(r *Receipt) {
 	d.seq, d.Settled, d.extra.durable.isResend = l.seq, true, true
 	p := c.n.findPlan(l, &d.Message)
 	switch {
-	case p.hasTarget((*planTarget).isDurable) && !p.refuses && c.mayUse(l, d, p):
+	case p.hasTarget(r.mayNeed) && !p.refuses && c.mayUse(l, d, p):
 		if c.n.traces.Any() {
 			if l.beginTrace(d); d.traced {
 				d.traceRoutes(p)
@@ -235,8 +252,9 @@ func (c *Copy) isAttempt() bool { return c.in.extras().durable.isAttempt }
 // isRetriedByOutbox reports whether the outbox takes care of the copy's failure, so that it has no dead letter.
 // The next router's rejection for lack of a route does have one.
 func (c *Copy) isRetriedByOutbox() bool {
-	return c.isAttempt() && (c.cause == cause.BackPressure ||
-		c.in.extra.durable.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected)
+	role := &c.in.extras().durable
+	return role.isAttempt && (c.cause == cause.BackPressure ||
+		!role.isHandover && role.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected)
 }
 
 // extendWait renews the timeout of a waiting copy that the outbox would only send to the same hop again, behind

@@ -110,6 +110,9 @@ func (l *inboundLink) screen(d *delivery) bool {
 		d.accept()
 		return false
 	}
+	if l.kind == neighbourLink {
+		l.takeOver(d)
+	}
 	c.learnReplyRoute(d)
 	return true
 }

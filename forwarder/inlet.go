@@ -45,12 +45,17 @@ type Inlet struct {
 
 	Publish Publish // It identifies the next message that is sent, and is then cleared.
 
+	Sender Sender // Traces show it for the messages sent from now on. The zero value is the inlet's account.
+
 	c    *conn
 	l    *inboundLink
 	most int // the largest message in bytes
 
 	given []directResult // scratch for SendStraight
 }
+
+// Sender is the client of an adapter that has sent a message, as a trace shows it.
+type Sender struct{ Name, User, Remote string }
 
 // inletTraits holds the InletOptions that routing needs. It is zero for the other kinds of link.
 type inletTraits struct {
@@ -126,6 +131,11 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 	}
 	d.retainIfUnsettled()
 	l.take(d)
+	if s := &in.Sender; s.Name != "" && c.n.traces.Any() {
+		if l.beginTrace(d); d.traced {
+			x.trace.Sender, x.trace.User, x.trace.Remote = peerText(s.Name), peerText(s.User), s.Remote
+		}
+	}
 	c.forward(l, d)
 	return nil
 }

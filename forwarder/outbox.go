@@ -66,11 +66,14 @@ func (o *outbox) hopLimit() int64 {
 	return min(int64(o.n.options.HardQueueBytes), o.n.budget.Limit()/16)
 }
 
-// isFull reports whether further messages for a hop have to wait at their senders.
-func (o *outbox) isFull(hop string) bool {
+// isFull reports whether further messages for a target have to wait at their senders.
+func (o *outbox) isFull(t *planTarget) bool {
+	if !t.isDurable() {
+		return false
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.backlog[hop] >= o.hopLimit() || o.bytes.Load() >= o.n.budget.Limit()/4
+	return o.backlog[t.hopName()] >= o.hopLimit() || o.bytes.Load() >= o.n.budget.Limit()/4
 }
 
 // len returns the number of messages.
@@ -80,13 +83,13 @@ func (o *outbox) len() int {
 	return len(o.all)
 }
 
-// add takes a message that is about to be routed.
-func (o *outbox) add(address string, payload []byte, retry Retry) *Receipt {
+// add takes a message that is about to be routed. One that is not stored is answered when its hops have it.
+func (o *outbox) add(address string, payload []byte, retry Retry, mayStore bool) *Receipt {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.lastID++
 	r := &Receipt{o: o, id: o.lastID, address: address, payload: payload, receivedAt: now(), retry: retry, open: 1}
-	if o.store != nil && retry >= RetryOutages {
+	if mayStore && o.store != nil && retry >= RetryOutages {
 		r.isStored, r.retry = true, RetryAll
 	}
 	o.insert(r)

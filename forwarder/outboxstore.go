@@ -246,8 +246,15 @@ func (o *outbox) compact(s *outboxStore) error {
 func (o *outbox) closeStore() {
 	o.commit()
 	o.mu.Lock()
-	s := o.store
+	s, stored := o.store, 0
+	for _, r := range o.all {
+		stored += int(bit(r.isStored))
+	}
 	o.mu.Unlock()
+	if stored > 0 {
+		o.n.log.Warn("publishes and events remain in the outbox: the next start sends them, unless it is of release bf1e2c25 or earlier",
+			"dir", s.dir, "messages", stored)
+	}
 	if s != nil && s.journal != nil {
 		if err := s.journal.Close(); err != nil {
 			o.n.log.Error("the outbox cannot be closed", "dir", s.dir, "error", err)

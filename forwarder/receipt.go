@@ -60,8 +60,27 @@ func (r *Receipt) Then(f func(Outcome)) {
 	}
 }
 
-// IsStored reports whether the answer comes when the message is on disk, without a wait for its hops.
-func (r *Receipt) IsStored() bool { return r.isStored }
+// thenLater is Then for a caller that holds a lock: f runs on the outbox's goroutine.
+func (r *Receipt) thenLater(f func(Outcome)) {
+	r.o.mu.Lock()
+	defer r.o.mu.Unlock()
+	answer := r.answer
+	if r.then, r.answer = f, (Outcome{}); answer.Kind != wire.StateNone {
+		r.o.answer(r, answer)
+	}
+}
+
+// IsStored reports whether the answer comes when the message is on disk, without a wait for a broker.
+func (r *Receipt) IsStored() bool {
+	r.o.mu.Lock()
+	defer r.o.mu.Unlock()
+	return r.o.store != nil && r.retry >= RetryOutages
+}
+
+// mayNeed reports whether a target is reason enough to route the message again.
+func (r *Receipt) mayNeed(t *planTarget) bool {
+	return t.isBroker() || t.takesOver() && !r.hasGoneTo(t)
+}
 
 // hasGoneTo reports whether the target's hop has the message, or an attempt.
 func (r *Receipt) hasGoneTo(t *planTarget) bool {
@@ -84,7 +103,7 @@ func (r *Receipt) beginAttempt(hop string) {
 
 // endAttempt takes the outcome of the attempt that began at a target. It reports whether the message is held
 // for another.
-func (r *Receipt) endAttempt(t *planTarget, p *plan, why cause.Cause, outcome Outcome) (isHeld bool) {
+func (r *Receipt) endAttempt(t *planTarget, p *plan, isHandover bool, why cause.Cause, outcome Outcome) (isHeld bool) {
 	o, hop := r.o, t.hopName()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -94,9 +113,11 @@ func (r *Receipt) endAttempt(t *planTarget, p *plan, why cause.Cause, outcome Ou
 		r.giveUpAt = r.receivedAt + int64(t.timeout)
 	}
 	switch {
-	case outcome.Kind == wire.Accepted, why.IsLoop() && r.retry == RetryAll: // The next router has had a looping one.
+	case outcome.Kind == wire.Accepted, why.IsLoop() && (isHandover || r.retry == RetryAll): // The next router has had a looping one.
 		r.isTaken = true
 		o.noteAccepted(r)
+	case isHandover && why != cause.BackPressure: // It can never take the message, or has left.
+		r.fail(outcome)
 	case r.isRetried(why, outcome):
 		r.hold(hop, p, why, outcome)
 		return true

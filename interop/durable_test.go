@@ -176,3 +176,16 @@ func rabbitTakesAcknowledgedMessages(t *testing.T, b *rabbit) {
 		}
 	})
 }
+
+func TestAcknowledgedMessagesStayDurableThroughTheOtherProtocolsNames(t *testing.T) {
+	forPublishesAndEvents(t, func(t *testing.T, address string) {
+		other := map[string]string{topicTemp: "event:req/other", eventTemp: "topic:other"}[address]
+		broker, state := ports.Reserve(t), "state: "+t.TempDir()
+		b := startBridge(t, other, state)
+		b.ctl(t, "add", other, "amqp://"+broker+"/q")
+		wantLines(t, b.send(address, 3), map[string]int{"copy": 3, "accepted": 3})
+		b.kill()
+		startBridge(t, "", state)
+		wantReadings(t, listenRawOn(t, broker, nil), 3)
+	})
+}

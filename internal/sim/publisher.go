@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // The verb "publish" plays an adapter that acknowledges its messages, as the Rembus mesh does with QoS.
@@ -16,7 +17,34 @@ import (
 // feed is the address of all publishes. No wildcard of a scenario matches it.
 const feed = "topic:feed"
 
-var publishOptions = forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}}
+// feedAdapter is a name whose adapter takes publishes over, and sends them on to feed.
+const feedAdapter = "event:req/feed"
+
+var publishOptions = forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic", "event")}}
+
+// secondAdapter handles feedAdapter, as the event router would.
+type secondAdapter struct{ inlet *forwarder.Inlet }
+
+func (a secondAdapter) Outlet(*routetable.Hop, *routetable.Route, string) forwarder.Outlet { return a }
+func (a secondAdapter) Present() bool                                                      { return true }
+func (a secondAdapter) Busy() int                                                          { return 0 }
+
+func (a secondAdapter) Deliver(copies []*forwarder.Copy) (int, error) {
+	for _, c := range copies {
+		var receipt *forwarder.Receipt
+		if m := c.Message(); m.Settled {
+			must(a, a.inlet.SendAs(feed, m.Payload, nil))
+		} else {
+			receipt = must(a.inlet.SendDurable(feed, m.Payload, m.Retry()))
+		}
+		if a.inlet.Flush(); receipt != nil {
+			receipt.Then(c.Settle)
+		} else {
+			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
+		}
+	}
+	return len(copies), nil
+}
 
 // publisher is a node's adapter.
 type publisher struct {
@@ -30,6 +58,7 @@ type publisher struct {
 // attachPublisher prepares a router that has just been made.
 func (n *node) attachPublisher() {
 	n.publisher.inlet = n.router.NewInlet(publishOptions)
+	n.router.Handle("event", secondAdapter{n.router.NewInlet(publishOptions)})
 	n.router.SetResendOptions("topic", publishOptions)
 	if n.publisher.outboxDir != "" {
 		must(n, n.router.OpenOutbox(n.publisher.outboxDir))
@@ -44,7 +73,7 @@ func (n *node) storePublishes(Step) {
 	}
 }
 
-// publish sends "n" durable messages, once each.
+// publish sends "n" durable messages, once each. With "handover" they pass a second adapter.
 func (n *node) publish(s Step) {
 	if n.router == nil {
 		return
@@ -52,6 +81,10 @@ func (n *node) publish(s Step) {
 	w, p, power := n.w, &n.publisher, n.host.power
 	if p.acks == nil {
 		p.acks = map[*attempt]time.Duration{}
+	}
+	address := feed
+	if s.has("handover") {
+		address = feedAdapter
 	}
 	for i := range s.number("n", 1) {
 		m := w.newMessage(feed, colours[i%len(colours)], s.number("size", 10))
@@ -66,7 +99,7 @@ func (n *node) publish(s Step) {
 				w.log("%s acknowledges %s", n.name, m.id)
 			}
 		}
-		if receipt := must(p.inlet.SendDurable(feed, m.bare, forwarder.RetryAll)); receipt != nil {
+		if receipt := must(p.inlet.SendDurable(address, m.bare, forwarder.RetryAll)); receipt != nil {
 			receipt.Then(acknowledge)
 		} else {
 			acknowledge(forwarder.Outcome{})
@@ -114,5 +147,5 @@ func (g *generator) feedBrokers() {
 }
 
 func (g *generator) publish() {
-	g.add("publish n1", oneOf(g, "n=1", "n=6", "n=40"), g.maybe("size", "1500"))
+	g.add("publish n1", oneOf(g, "n=1", "n=6", "n=40"), g.maybe("size", "1500"), g.maybe("handover"))
 }

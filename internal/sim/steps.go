@@ -44,7 +44,7 @@ func init() {
 		"fill": {"BROKER QUEUE", messageOptions, on((*broker).fill)},
 
 		// Durable messages of an adapter.
-		"publish": {"NODE", "n size", on((*node).publish)},
+		"publish": {"NODE", "n size handover", on((*node).publish)},
 		"outbox":  {"NODE", "", on((*node).storePublishes)},
 
 		// Edits.

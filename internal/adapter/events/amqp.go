@@ -64,7 +64,7 @@ func (o *nameOutlet) Present() bool { return true }
 func (o *nameOutlet) Busy() int     { return 0 }
 
 // Deliver puts the messages in the order of events. They are accepted when they are kept and queued: what a component does with them is seen by
-// answers, which are events. An unsettled one that a route leads to an amqp: hop gets that hop's outcome.
+// answers, which are events. An unsettled one that a route leads to an amqp: hop gets that hop's outcome, and a durable one is taken over.
 func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 	var d dirty
 	var f frame
@@ -79,7 +79,10 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 		if e.form != formCBOR { // Receivers get a Rembus publish as JSON, like the event of a component.
 			e.payload = c.Message().Payload
 		}
-		e.wantsAnswer, e.retry = !c.Message().Settled, forwarder.RetryBackPressure
+		if e.wantsAnswer, e.retry = !c.Message().Settled, c.Message().Retry(); e.wantsAnswer && o.r.mustWait(&e) {
+			c.Settle(forwarder.Backlogged())
+			continue
+		}
 		if o.r.publish(&e, &d); e.receipt != nil {
 			e.receipt.Then(c.Settle)
 			continue
@@ -213,7 +216,7 @@ func (r *Router) sendOn(k *kind, e *event, at int64) (to, links []*conn) {
 	} else {
 		payload = r.message(k, e, at)
 	}
-	r.inlet.Tag = at
+	r.inlet.Tag, r.inlet.Sender = at, e.sender.asSender()
 	r.picked.restart(at)
 	if err := r.sendToNode(k, e, payload); err != nil {
 		r.log.Warn("failed to forward an event", "type", k.typ, "error", err)

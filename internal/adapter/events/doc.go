@@ -22,7 +22,8 @@
 // if routes lead to hops other than components. For an AMQP receiver with from_time, the forwarder
 // calls nameScheme.Replay, which has the attach answered under the sequencer's lock.
 //
-// durable.go has the answer to an event wait for the amqp: hops that it is routed to.
+// durable.go has the answer to an event wait for the amqp: hops that it is routed to, and holds
+// senders back while an outbox is full, here or at a linked router.
 //
 // trace.go records the events that the forwarder does not see, for running traces.
 //

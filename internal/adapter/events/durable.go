@@ -2,6 +2,7 @@ package events
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -11,8 +12,11 @@ import (
 )
 
 // An event whose sender wants an answer goes to amqp: hops unsettled and durable, and the answer waits for the
-// node's receipt. The sequencer does not, so the other subscribers get the event at once. Linked routers are
-// told that it is durable, but the answer does not wait for their hops.
+// node's receipt. The sequencer does not, so the other subscribers get the event at once.
+//
+// The event stays durable in the ring and on links. The answer does not wait for the hops of linked routers. A
+// link carries everybody's events, so a router whose outbox is full goes on reading it. It lists the type as full
+// in its demands instead, and the other routers make the senders of that type wait.
 
 // backlogWait is how long a component's event waits for a hop that has too many. It is well below pongWait,
 // since the connection is not read meanwhile.
@@ -20,10 +24,19 @@ const backlogWait = 20 * time.Second
 
 var errHopBacklog = &websocket.CloseError{Code: closeTryAgain, Text: "too many events wait for an AMQP hop: come back and send the unanswered ones again"}
 
+// typeKey is a type of events in one direction.
+type typeKey struct {
+	typ      string
+	response bool
+}
+
 // sendToNode gives the inlet an event's message, and sets e.receipt if the answer has to wait. The caller holds r.mu.
 func (r *Router) sendToNode(k *kind, e *event, payload []byte) (err error) {
-	if !e.wantsAnswer || e.retry == forwarder.RetryAll && r.node.HasBacklog() && r.inlet.IsBacklogged(k.address, payload) {
-		return r.inlet.SendAs(k.address, payload, nil) // A link carries everybody's events, so it cannot wait.
+	if !e.wantsAnswer {
+		return r.inlet.SendAs(k.address, payload, nil)
+	}
+	if e.isFromLink() && r.node.HasBacklog() && r.inlet.IsBacklogged(k.address, payload) {
+		r.noteFull(k, payload)
 	}
 	e.receipt, err = r.inlet.SendDurable(k.address, payload, e.retry)
 	return err
@@ -32,7 +45,7 @@ func (r *Router) sendToNode(k *kind, e *event, payload []byte) (err error) {
 // awaitHops holds an event back while too many wait for one of its hops. If that lasts, it closes the
 // connection and returns false.
 func (c *conn) awaitHops(e *event) bool {
-	if !c.r.isBacklogged(e) {
+	if !c.r.mustWait(e) {
 		return true
 	}
 	c.dirty.flush()
@@ -43,7 +56,7 @@ func (c *conn) awaitHops(e *event) bool {
 			return false
 		case <-time.After(memory.RetryEvery):
 		}
-		if !c.r.isBacklogged(e) {
+		if !c.r.mustWait(e) {
 			return true
 		}
 	}
@@ -51,6 +64,19 @@ func (c *conn) awaitHops(e *event) bool {
 	c.ws.Abort(errHopBacklog)
 	return false
 }
+
+// mustWait reports whether an event that wants an answer cannot be taken now.
+func (r *Router) mustWait(e *event) bool {
+	if e.isFromLink() { // What was on its way when the type became full may exceed the outbox's limit, but not the budget.
+		return r.o.Memory.Tight() && r.isBacklogged(e)
+	}
+	if full := r.fullAhead.Load(); full != nil && (*full)[typeKey{string(e.typ), e.response}] {
+		return true
+	}
+	return e.retry != forwarder.RetryBackPressure && r.isBacklogged(e) // An AMQP sender's credit bounds its events.
+}
+
+func (e *event) isFromLink() bool { return e.sender != nil && e.sender.link != nil }
 
 func (r *Router) isBacklogged(e *event) bool {
 	if r.node == nil || !r.node.HasBacklog() {
@@ -60,6 +86,43 @@ func (r *Router) isBacklogged(e *event) bool {
 	defer r.mu.Unlock()
 	k := newKind(string(e.typ), e.response)
 	return r.inlet.IsBacklogged(k.address, r.message(k, e, r.last))
+}
+
+// noteFull has the linked routers told that a message has found the outbox full. The caller holds r.mu.
+func (r *Router) noteFull(k *kind, payload []byte) {
+	if key := (typeKey{k.typ, k.response}); r.full[key] == nil {
+		r.full[key] = slices.Clone(payload)
+		r.wanted()
+	}
+}
+
+// recheckFull has the linked routers told of the types whose hops have caught up. The caller holds r.mu.
+func (r *Router) recheckFull() {
+	for key, payload := range r.full {
+		if !r.inlet.IsBacklogged(addressOf(key.typ, key.response), payload) {
+			delete(r.full, key)
+			r.wanted()
+		}
+	}
+}
+
+// updateFullAhead collects the types that cross to a router whose outbox is full. The caller holds r.mu.
+func (r *Router) updateFullAhead() {
+	full := map[typeKey]bool{}
+	for _, c := range r.conns {
+		for dir := 0; c.link != nil && dir < directions; dir++ {
+			for typ := range c.link.wants[directions+dir] {
+				if r.shareable[typ] {
+					full[typeKey{typ, dir == 1}] = true
+				}
+			}
+		}
+	}
+	if len(full) == 0 {
+		r.fullAhead.Store(nil)
+	} else {
+		r.fullAhead.Store(&full)
+	}
 }
 
 // answerLater answers an event when its receipt has an outcome. at is the event's time.

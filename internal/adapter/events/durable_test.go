@@ -7,8 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // startNodeWithoutItsBroker routes the events of type T to a hop that is down.
@@ -35,24 +40,142 @@ func TestOnlyTheAnswerToAnEventWaitsForItsHop(t *testing.T) {
 	}
 }
 
-func TestAnEventStaysDurableAtALinkedRouter(t *testing.T) {
-	const types = `{"op":"types","ref":0,"shareable":["T"]}`
-	near, far := startNode(t), startNodeWithoutItsBroker(t)
-	sender, subscriber := near.component(`{"op":"hello","name":"A"}`, types), far.component(`{"op":"hello","name":"B"}`, types, subscribeToT)
-	web := httptest.NewServer(far.events.LinkHandler())
-	t.Cleanup(web.Close)
-	near.events.Dial(events.Link{URL: "ws" + strings.TrimPrefix(web.URL, "http") + "/router/link"})
-	for end := time.Now().Add(time.Minute); len(near.table.Snapshot().OfOrigin("event:@"+far.forwarder.ID())) == 0; {
+const shareT = `{"op":"types","ref":0,"shareable":["T"]}`
+
+func (n *node) until(what string, is func() bool) {
+	n.t.Helper()
+	for end := time.Now().Add(20 * time.Second); !is(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatal("the link has no route")
+			n.t.Fatalf("timed out: %s", what)
 		}
-		time.Sleep(time.Millisecond)
 	}
-	say(sender, `{"op":"event","id":"1","type":"T"}`)
-	far.read(subscriber)
-	say(sender, `{"op":"event","id":"2","type":"T","ref":1}`)
-	far.read(subscriber)
-	if got := far.forwarder.Counters()["outbox"]; got != 1 {
-		t.Errorf("the far router holds %d events for its hop", got)
+}
+
+// linkTo links two routers, and waits until the far one's demands are routes.
+func (n *node) linkTo(far *node) {
+	web := httptest.NewServer(far.events.LinkHandler())
+	n.t.Cleanup(web.Close)
+	n.events.Dial(events.Link{URL: "ws" + strings.TrimPrefix(web.URL, "http") + "/router/link"})
+	n.until("the link has a route", func() bool { return len(n.table.Snapshot().OfOrigin("event:@"+far.forwarder.ID())) > 0 })
+}
+
+func TestAnEventStaysDurableAtALinkedRouter(t *testing.T) {
+	near, far := startNode(t), startNodeWithoutItsBroker(t)
+	sender, subscriber := near.component(`{"op":"hello","name":"A"}`, shareT), far.component(`{"op":"hello","name":"B"}`, shareT, subscribeToT)
+	send := func() {
+		say(sender, `{"op":"event","id":"1","type":"T"}`)
+		say(sender, `{"op":"event","id":"2","type":"T","ref":1}`)
+		near.read(sender)
+	}
+	want := func(how string, held uint64) {
+		far.read(subscriber)
+		far.read(subscriber)
+		if got := far.forwarder.Counters()["outbox"]; got != held {
+			t.Fatalf("after %s events, the far router holds %d for its hop, want %d", how, got, held)
+		}
+	}
+	send()
+	near.linkTo(far)
+	want("replayed", 1)
+	send()
+	want("live", 2)
+}
+
+// smallOutbox is full with one largeEvent.
+var (
+	smallOutbox = forwarder.Options{SoftQueueBytes: 1 << 16, HardQueueBytes: 1 << 16}
+	largeEvent  = `{"op":"event","id":"1","type":"T","ref":1,"data":"` + strings.Repeat("x", 1<<16) + `"}`
+)
+
+// routeToBroker leads the events of type T to an amqp: hop. It returns a function that accepts the next one there.
+func (n *node) routeToBroker() (accept func()) {
+	check := func(err error) {
+		if n.t.Helper(); err != nil {
+			n.t.Fatal(err)
+		}
+	}
+	broker := forwarder.New(admin.New(routetable.New(), admin.Options{}), forwarder.Options{}) // It takes no events itself.
+	n.t.Cleanup(func() { broker.Stop(n.grace) })
+	address, err := broker.Listen("127.0.0.1:0")
+	check(err)
+	conn, err := amqp.Dial(n.grace, "amqp://"+address.String(), nil)
+	check(err)
+	n.t.Cleanup(func() { conn.Close() })
+	session, err := conn.NewSession(n.grace, nil)
+	check(err)
+	queue, err := session.NewReceiver(n.grace, "q", nil)
+	check(err)
+	_, err = n.table.Add("event:req/T", "amqp://"+address.String()+"/q")
+	check(err)
+	return func() {
+		n.t.Helper()
+		m, err := queue.Receive(n.grace, nil)
+		if err != nil || m.Header == nil || !m.Header.Durable {
+			n.t.Fatalf("no durable message: %v", err)
+		}
+		queue.AcceptMessage(n.grace, m)
+	}
+}
+
+func TestAFullOutboxHoldsBackTheSendersAtOtherRouters(t *testing.T) {
+	near, hub, far := startNode(t), startNode(t), startNodeOf(t, smallOutbox, events.Options{Window: 100 * time.Millisecond})
+	accept := far.routeToBroker()
+	sender := near.component(`{"op":"hello","name":"A"}`, shareT)
+	hub.component(`{"op":"hello","name":"H"}`, shareT)
+	far.component(`{"op":"hello","name":"B"}`, shareT)
+	hub.linkTo(far)
+	near.linkTo(hub)
+
+	say(sender, largeEvent)
+	near.read(sender)
+	taken := 1
+	near.until("an AMQP sender is refused", func() bool {
+		err := near.send("event:req/T", `{"data":{}}`)
+		if err == nil {
+			taken++
+		}
+		return err != nil && strings.Contains(err.Error(), "resource-limit-exceeded")
+	})
+	say(sender, `{"op":"event","id":"2","type":"T","ref":2}`)
+	near.until("the far router holds all that was taken", func() bool { return far.forwarder.Counters()["outbox"] == uint64(taken) })
+	for range taken + 1 {
+		accept()
+	}
+	if answer := near.read(sender); !strings.Contains(answer, "accepted") {
+		t.Errorf("the component is told %s", answer)
+	}
+}
+
+// publish sends a durable message to a name that leads to the events of type T, as the Rembus mesh does.
+func (n *node) publish(body string) <-chan string {
+	n.t.Helper()
+	in := n.forwarder.NewInlet(forwarder.InletOptions{})
+	payload, _ := amqp.NewMessage([]byte(body)).MarshalBinary()
+	receipt, err := in.SendDurable("X", payload, forwarder.RetryAll)
+	if in.Flush(); receipt == nil {
+		n.t.Fatalf("the message is not durable: %v", err)
+	}
+	answer := make(chan string, 1)
+	receipt.Then(func(o forwarder.Outcome) { answer <- o.Kind.String() })
+	return answer
+}
+
+func TestADurableMessageStaysDurableThroughAnEventName(t *testing.T) {
+	n := startNodeWith(t, smallOutbox)
+	accept := n.routeToBroker()
+	if _, err := n.table.Add("X", "event:req/T"); err != nil {
+		t.Fatal(err)
+	}
+	if answer := <-n.publish("no event"); answer != "rejected" {
+		t.Errorf("what can never be an event is %s", answer)
+	}
+	first, second := n.publish(largeEvent), n.publish(`{"data":{}}`)
+	if held := n.forwarder.Counters()["outbox"]; held != 3 || len(first)+len(second) > 0 {
+		t.Errorf("the outbox has %d messages, want the first, its event and the second, without answers", held)
+	}
+	accept()
+	accept()
+	if answers := <-first + " " + <-second; answers != "accepted accepted" {
+		t.Errorf("the answers are %s", answers)
 	}
 }

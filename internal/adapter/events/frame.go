@@ -26,7 +26,7 @@ type frame struct {
 	direction, fromTime, protocol, restart, shareable        []byte
 	check, status, exceptions, vitals                        []byte
 	router, origin, seq, requests, responses, markers, paths []byte
-	code, message, durable                                   []byte
+	code, message, durable, fullRequests, fullResponses      []byte
 }
 
 // field gives the place of a member; nil where no op knows the name.
@@ -93,6 +93,10 @@ func (f *frame) linkField(name []byte) *[]byte {
 		return &f.message
 	case "durable":
 		return &f.durable
+	case "full_requests":
+		return &f.fullRequests
+	case "full_responses":
+		return &f.fullResponses
 	}
 	return nil
 }
@@ -143,7 +147,7 @@ type event struct {
 	answer   []byte   // the member response; nil is none
 	context  []byte   // nil is none
 	payload  []byte   // the AMQP message that it came as; nil is none
-	sender   *conn    // the component that sent it; nil is none
+	sender   *conn    // the component or the linked router that sent it; nil is none
 	form     bodyForm // how its message held it
 
 	wantsAnswer bool               // it has a ref, or came unsettled, here or at its first router

@@ -223,6 +223,7 @@ func (r *Router) sweep(now int64) {
 	r.ring.evict(now)
 	r.restartPoints.forget(now)
 	r.clearUnrouted()
+	r.recheckFull()
 	for _, s := range r.seen[1:] {
 		s.forget(now - 2*r.ring.window) // longer than what is sent again can be
 	}

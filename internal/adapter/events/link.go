@@ -30,7 +30,7 @@ type linkPart struct {
 	router string // the other's id
 
 	// Guarded by Router.mu.
-	wants   [2]map[string][]string // type → ids of the routers that have it
+	wants   demands
 	paths   map[string][]string    // how each of these is reached: ids, the other's own first
 	markers map[string][][2]uint64 // what it had seen when it was linked
 	marked  bool                   // its markers came: it gets events
@@ -38,6 +38,12 @@ type linkPart struct {
 	linked  bool                   // it is in Router.conns
 	dialled bool
 }
+
+// demands maps types to the ids of routers. The first two maps, for requests and responses, have the routers that
+// want a type. The other two have those whose outbox is full for it.
+type demands [2 * directions]map[string][]string
+
+const directions = 2
 
 // Link says which router is dialled.
 type Link struct {
@@ -265,6 +271,7 @@ func (r *Router) wanted() {
 func (r *Router) tellAllDemands() {
 	var d dirty
 	r.mu.Lock()
+	r.updateFullAhead()
 	for _, c := range r.conns {
 		if c.link != nil {
 			r.tellDemands(c, &d)
@@ -276,15 +283,18 @@ func (r *Router) tellAllDemands() {
 
 // tellDemands tells a link what is demanded here and behind the other links. Called under the lock.
 func (r *Router) tellDemands(to *conn, d *dirty) {
-	wants := [2]map[string][]string{{}, {}}
+	wants := demands{{}, {}, {}, {}}
 	paths := map[string][]string{}
 	s := r.table.Snapshot()
 	for t := range r.shareable {
-		for dir := range wants {
+		for dir := range directions {
 			if r.isWanted(s, addressOf(t, dir == 1)) {
 				wants[dir][t] = append(wants[dir][t], r.o.ID)
 			}
 		}
+	}
+	for key := range r.full {
+		wants[directions+direction(key.response)][key.typ] = []string{r.o.ID}
 	}
 	for _, c := range r.conns {
 		if c.link == nil || c == to || !c.link.marked { // before its markers it has no rows, and what came for it would be refused
@@ -314,7 +324,10 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 		Requests  map[string][]string `json:"requests"`
 		Responses map[string][]string `json:"responses"`
 		Paths     map[string][]string `json:"paths,omitempty"`
-	}{"demands", wants[0], wants[1], paths})
+
+		FullRequests  map[string][]string `json:"full_requests,omitempty"`
+		FullResponses map[string][]string `json:"full_responses,omitempty"`
+	}{"demands", wants[0], wants[1], paths, wants[2], wants[3]})
 	if err != nil || bytes.Equal(b, to.link.told) {
 		return
 	}
@@ -329,9 +342,9 @@ func isLink(h *routetable.Hop) bool {
 // handleDemands takes the whole of what the other router demands: what is missing now is withdrawn.
 func (c *conn) handleDemands() error {
 	r, f := c.r, &c.f
-	var wants [2]map[string][]string
+	var wants demands
 	paths := map[string][]string{}
-	for dir, value := range [][]byte{f.requests, f.responses} {
+	for dir, value := range [][]byte{f.requests, f.responses, f.fullRequests, f.fullResponses} {
 		if !isNull(value) && json.Unmarshal(value, &wants[dir]) != nil {
 			return errors.New("demands: expected a map of types to lists of routers")
 		}
@@ -389,7 +402,7 @@ func (r *Router) linkRows(c *conn) error {
 		commands = append(commands, admin.Unsubscribe{Origin: c.origin, Pattern: row.Pattern, Address: row.Address})
 		c.subscriptions--
 	}
-	for dir := range c.link.wants {
+	for dir := range directions {
 		for t := range c.link.wants[dir] {
 			name := addressOf(t, dir == 1)
 			pattern, ok := routetable.QuotePattern(name)
@@ -465,8 +478,11 @@ func (c *conn) handleLinkEvent() error {
 	case origin == r.o.ID:
 		return nil // it has been here
 	}
+	e.sender, e.wantsAnswer, e.retry = c, string(f.durable) == "true", forwarder.RetryAll
+	if c.done || e.wantsAnswer && !c.awaitHops(e) {
+		return nil // The link is closing, and the next one replays the event.
+	}
 	c.received.Add(1)
-	e.wantsAnswer, e.retry = string(f.durable) == "true", forwarder.RetryAll
 	if r.publishFrom(c, origin, seq, e, &c.dirty) < 0 {
 		c.log.Debug("event from a linked router refused: its type is not shareable", "type", string(e.typ))
 		c.refuse(&c.dirty, f.ref, "not_shareable", "this type is not shareable here, and has no subscriber behind this router")
@@ -521,7 +537,7 @@ func (v *linkView) appendFrames(b []byte, n int) []byte {
 		}
 		var at int
 		b, at = websocket.BeginFrame(b, v.client)
-		b = appendLinkEvent(s.appendEvent(b, k.head, e.at, e.body, "", false), v.origin(e.origin), e.seq)
+		b = appendLinkEvent(s.appendEvent(b, k.head, e.at, e.body, "", false), v.origin(e.origin), e.seq, e.isDurable)
 		b = websocket.EndFrame(b, at, true, v.client)
 	}
 	return b
@@ -535,9 +551,12 @@ func (v *linkView) origin(n uint32) string {
 }
 
 // appendLinkEvent adds what links have more to the frame of an event.
-func appendLinkEvent(b []byte, origin string, seq uint64) []byte {
+func appendLinkEvent(b []byte, origin string, seq uint64, isDurable bool) []byte {
 	b = appendText(append(b[:len(b)-1], `,"origin":`...), origin)
 	b = strconv.AppendUint(append(b, `,"seq":`...), seq, 10)
+	if isDurable {
+		b = append(b, `,"durable":true`...)
+	}
 	return append(b, '}')
 }
 

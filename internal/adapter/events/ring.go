@@ -11,7 +11,7 @@ import (
 
 const (
 	chunkBytes = 256 << 10
-	headBytes  = 28  // of an entry: time, seq, kind, origin, length of the body
+	headBytes  = 29  // of an entry: time, seq, kind, origin, length of the body, durable
 	kindCost   = 512 // what a kind with events is counted as, beside them
 	runCost    = 24  // a kind in a chunk
 	refCost    = 10  // and the place of an event among those of its kind
@@ -41,6 +41,8 @@ type entry struct {
 	kind   uint32
 	origin uint32 // the router that it came to first; 0 is this one
 	body   []byte // its members but op, type, direction and time
+
+	isDurable bool // its sender wanted an answer
 }
 
 func entryAt(b []byte) entry {
@@ -48,7 +50,7 @@ func entryAt(b []byte) entry {
 	return entry{
 		at: int64(binary.LittleEndian.Uint64(b)), seq: binary.LittleEndian.Uint64(b[8:]),
 		kind: binary.LittleEndian.Uint32(b[16:]), origin: binary.LittleEndian.Uint32(b[20:]),
-		body: b[headBytes : headBytes+size],
+		body: b[headBytes : headBytes+size], isDurable: b[28] != 0,
 	}
 }
 
@@ -118,7 +120,7 @@ func directionOf(response bool) string {
 }
 
 // add keeps an event whose body write appends; n is at least the length of that.
-func (r *ring) add(k *kind, at int64, origin uint32, seq uint64, n int, write func([]byte) []byte) (body []byte) {
+func (r *ring) add(k *kind, at int64, origin uint32, seq uint64, isDurable bool, n int, write func([]byte) []byte) (body []byte) {
 	r.adding = k
 	c := r.room(headBytes + n)
 	r.adding = nil
@@ -131,6 +133,9 @@ func (r *ring) add(k *kind, at int64, origin uint32, seq uint64, n int, write fu
 	b = binary.LittleEndian.AppendUint32(b, k.id)
 	b = binary.LittleEndian.AppendUint32(b, origin)
 	b = binary.LittleEndian.AppendUint32(b, 0)
+	if b = append(b, 0); isDurable {
+		b[from+28] = 1
+	}
 	b = write(b)
 	binary.LittleEndian.PutUint32(b[from+24:], uint32(len(b)-from-headBytes))
 	c.used, c.newest = len(b), at

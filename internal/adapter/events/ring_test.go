@@ -10,7 +10,7 @@ import (
 )
 
 func add(r *ring, k *kind, at int64, body string) {
-	r.add(k, at, 0, 0, len(body), func(b []byte) []byte { return append(b, body...) })
+	r.add(k, at, 0, 0, false, len(body), func(b []byte) []byte { return append(b, body...) })
 }
 
 // bodies takes a view to its end.
@@ -192,7 +192,7 @@ func (f *frameForRing) parse(t testing.TB, b []byte) {
 }
 
 func (f *frameForRing) add(r *ring, k *kind, at int64) {
-	r.add(k, at, 0, 0, f.e.bodySize(), f.e.appendBody)
+	r.add(k, at, 0, 0, false, f.e.bodySize(), f.e.appendBody)
 }
 
 func BenchmarkRingAdd(b *testing.B) {

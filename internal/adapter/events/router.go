@@ -100,6 +100,8 @@ type Router struct {
 	links   atomic.Int32 // routers that are linked
 	present sync.Map     // a copy of conns, for readers that cannot take mu
 
+	fullAhead atomic.Pointer[map[typeKey]bool] // the types that are full at other routers; nil is none
+
 	running  sync.WaitGroup
 	counters counters
 
@@ -125,9 +127,10 @@ type Router struct {
 	valueRequests valueRequests
 	unrouted      tally
 	shareable     map[string]bool
-	origins       []string // routers whose events came here, by number; this one is 0. What is in it does not change
-	seen          []*seen  // of each, but of this one
-	ownSeq        uint64   // of the last shareable event that came to this router first
+	full          map[typeKey][]byte // the types of links' events that have found the outbox full, each with such a message
+	origins       []string           // routers whose events came here, by number; this one is 0. What is in it does not change
+	seen          []*seen            // of each, but of this one
+	ownSeq        uint64             // of the last shareable event that came to this router first
 	groups        []routetable.Group
 	ends          []routetable.Candidate
 	round         uint64  // counts the lists of recipients that were made
@@ -149,7 +152,7 @@ func New(core *admin.Core, o Options) *Router {
 	r := &Router{
 		o: o, log: o.Log, core: core, table: core.Table(), began: time.Now(), stop: make(chan struct{}),
 		open: map[*conn]struct{}{}, conns: map[string]*conn{}, records: map[string]*record{}, shareable: map[string]bool{},
-		kinds: [2]map[string]*kind{{}, {}}, leading: map[*kind]struct{}{},
+		kinds: [2]map[string]*kind{{}, {}}, leading: map[*kind]struct{}{}, full: map[typeKey][]byte{},
 		ring:          ring{window: int64(o.Window), max: o.WindowBytes},
 		restartPoints: restartPoints{window: int64(o.Window)},
 		demands:       make(chan struct{}, 1), dialer: websocket.Dial, ownSeq: uint64(time.Now().UnixMicro()), // numbers rise over a restart too

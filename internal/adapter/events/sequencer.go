@@ -1,7 +1,6 @@
 package events
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -46,7 +45,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	b, frameAt := websocket.BeginFrame(r.frame[:0], false)
 	b = append(r.stamp.append(append(b, k.head...), at), `",`...)
 	if bodyAt := len(b); p.keep {
-		b = append(b, r.ring.add(k, at, number, seq, e.bodySize(), e.appendBody)...)
+		b = append(b, r.ring.add(k, at, number, seq, e.wantsAnswer, e.bodySize(), e.appendBody)...)
 	} else {
 		b = e.appendBody(b[:bodyAt])
 	}
@@ -66,7 +65,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 		c.push(b, shared, at, d)
 	}
 	if !p.viaNode && r.core.Traces().Any() {
-		r.trace(k, p, cmp.Or(from, e.sender), at, sent)
+		r.trace(k, p, e.sender, at, sent)
 	}
 	if !p.routed && !sent {
 		r.dropped(k, at)
@@ -89,11 +88,7 @@ func (r *Router) sendLinks(from *conn, origin string, seq uint64, links []*conn,
 	if from == nil {
 		origin = r.o.ID
 	}
-	b := append(r.linkFrame[:0], payload...)
-	if isDurable {
-		b = append(b, `,"durable":true`...)
-	}
-	b = appendLinkEvent(append(b, '}'), origin, seq)
+	b := appendLinkEvent(append(append(r.linkFrame[:0], payload...), '}'), origin, seq, isDurable)
 	for _, c := range links {
 		if c != from && c.link.router != origin {
 			c.pushLink(b, at, d)

@@ -4,12 +4,21 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // maxTraced bounds the routes, and the copies, that one record lists.
 const maxTraced = 1000
+
+// asSender returns the connection as traces show it. c may be nil.
+func (c *conn) asSender() forwarder.Sender {
+	if c == nil {
+		return forwarder.Sender{Name: "events"}
+	}
+	return forwarder.Sender{Name: c.origin, User: c.account.Name, Remote: c.remote}
+}
 
 // trace gives the traces that select an event its record. It is for events that the node does not
 // route, since the node traces those itself. A copy is accepted once it is in the component's send
@@ -19,12 +28,10 @@ func (r *Router) trace(k *kind, p *plan, sender *conn, at int64, linked bool) {
 	if traces == nil {
 		return
 	}
+	from := sender.asSender()
 	m := &admin.TracedMessage{
-		Time: time.Unix(0, at).UTC(), Sender: "events", Address: strings.ToValidUTF8(k.address, "?"),
+		Time: time.Unix(0, at).UTC(), Sender: from.Name, User: from.User, Remote: from.Remote, Address: strings.ToValidUTF8(k.address, "?"),
 		Routes: []admin.TracedRoute{}, Copies: []admin.TracedCopy{}, Outcome: "accepted",
-	}
-	if sender != nil {
-		m.Sender, m.User, m.Remote = sender.origin, sender.account.Name, sender.remote
 	}
 	for _, route := range p.routes[:min(len(p.routes), maxTraced)] {
 		m.Routes = append(m.Routes, admin.TracedRoute{Pattern: route.Pattern, Address: routetable.MaskUserinfo(route.Address)})

@@ -41,7 +41,7 @@ func TestEventsBetweenComponentsAreTraced(t *testing.T) {
 			t.Fatal("the event was not traced")
 		}
 	}
-	if len(records) != 1 || len(records[0].Copies) < 2 {
+	if len(records) != 1 || len(records[0].Copies) < 2 || records[0].Sender != m.Sender || records[0].Remote != m.Remote {
 		t.Errorf("got %d records, the first %+v", len(records), records[0])
 	}
 }

@@ -35,16 +35,19 @@ func (m *Mesh) mayOverflow(size int) bool { return size > memory.Light || m.opts
 // awaitSubscribers holds a publish with QoS back until the budget and the node's outbox have space
 // for all its copies: once it is acknowledged, it must not be dropped for lack of memory. It returns
 // true with Mesh.admitting locked, or false after the request timeout.
+//
+// A native peer does not wait here for the outbox, since its calls come by the same connection.
 func (c *conn) awaitSubscribers(f *wire.Frame) bool {
 	m := c.m
 	name, end := "topic:"+string(f.Name), time.Now().Add(m.opts.RequestTimeout)
 	for {
 		m.admitting.Lock()
-		if !c.isBacklogged(name, f) && m.haveSpace(name, c.session.Load(), f) {
+		s, isBacklogged := c.session.Load(), c.isBacklogged(name, f)
+		if !isBacklogged && m.haveSpace(name, s, f) {
 			return true
 		}
 		m.admitting.Unlock()
-		if m.ctx.Err() != nil || time.Now().After(end) {
+		if isBacklogged && s.nativeID.Load() != 0 || m.ctx.Err() != nil || time.Now().After(end) {
 			return false
 		}
 		c.flushAll()

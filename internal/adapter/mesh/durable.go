@@ -72,6 +72,25 @@ func (c *conn) deferAck(s *session, f *wire.Frame) bool {
 	return true
 }
 
+// postpone declines a publish for which there is no space. Without an ack the peer sends it again. A native
+// peer has acknowledged it to its publisher and must not give it up, so it gets a response with the publish's id.
+func (c *conn) postpone(s *session, id wire.ID) {
+	if s.nativeID.Load() == 0 {
+		c.m.count.refused.Add(1)
+		return
+	}
+	c.respond(id, wire.StatusMethodUnavailable, wire.AppendText(nil, "no space for the publish: send it again"))
+}
+
+// handlePostponed takes a response that answers no request, and so may be that of postpone.
+func (s *session) handlePostponed(f *wire.Frame) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.nativeID.Load() != 0 && f.Status == wire.StatusMethodUnavailable {
+		s.out.postpone(f.ID)
+	}
+}
+
 // isBacklogged reports whether a publish with QoS leads to an amqp: hop for which too much waits.
 func (c *conn) isBacklogged(address string, f *wire.Frame) bool {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}

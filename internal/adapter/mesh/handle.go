@@ -67,8 +67,8 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 	}
 	if c.m.mayOverflow(len(f.Data)) || c.m.node.HasBacklog() {
 		if !c.awaitSubscribers(f) {
-			c.m.count.refused.Add(1)
-			return nil // without an ack the peer sends it again
+			c.postpone(s, id)
+			return nil
 		}
 		defer c.m.admitting.Unlock()
 	}

@@ -14,6 +14,8 @@ type outbox struct {
 	bytes   int
 	tries   int
 	retryAt time.Time // is when that element is resent or given up
+
+	isPostponed bool // the peer has asked for that element again, so its retries start anew
 }
 
 type queuedPublish struct {
@@ -53,7 +55,8 @@ func (o *outbox) next(now time.Time, r retryPolicy) *queuedPublish {
 func (o *outbox) pop() {
 	o.bytes -= len(o.waiting[0].frame)
 	o.waiting[0] = queuedPublish{}
-	o.waiting, o.tries, o.retryAt = o.waiting[1:], 0, time.Time{}
+	o.waiting = o.waiting[1:]
+	o.resetRetries()
 	if len(o.waiting) == 0 {
 		o.waiting = nil
 	}
@@ -67,6 +70,13 @@ func (o *outbox) acked(id wire.ID) (p queuedPublish, ok bool) {
 	p = o.waiting[0]
 	o.pop()
 	return p, true
+}
+
+// postpone notes that the peer has no space for the publish in flight, if that has the id.
+func (o *outbox) postpone(id wire.ID) {
+	if o.tries > 0 && o.waiting[0].id.Bare() == id.Bare() {
+		o.isPostponed = true
+	}
 }
 
 // remove deletes the first publish with the id, at any position.
@@ -102,7 +112,9 @@ func (o *outbox) due(now time.Time, r retryPolicy) (again, gaveUp *queuedPublish
 		return nil, nil
 	}
 	p := o.waiting[0]
-	if o.tries > r.retries {
+	if o.isPostponed {
+		o.tries, o.isPostponed = 1, false
+	} else if o.tries > r.retries {
 		o.pop()
 		return nil, &p
 	}
@@ -112,7 +124,7 @@ func (o *outbox) due(now time.Time, r retryPolicy) (again, gaveUp *queuedPublish
 }
 
 // resetRetries makes next send the first publish again, as after a reconnection.
-func (o *outbox) resetRetries() { o.tries, o.retryAt = 0, time.Time{} }
+func (o *outbox) resetRetries() { o.tries, o.retryAt, o.isPostponed = 0, time.Time{}, false }
 
 func (o *outbox) clear() []queuedPublish {
 	all := o.waiting

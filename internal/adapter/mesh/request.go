@@ -125,6 +125,7 @@ func (c *conn) handleResponse(f *wire.Frame) {
 	}
 	q := s.takePending(f.ID)
 	if q == nil {
+		s.handlePostponed(f)
 		return
 	}
 	if q.onResponse != nil {

@@ -57,8 +57,13 @@ func startRouterOn(t testing.TB, table *routetable.Table, o Options) *router {
 // startRouterAs starts the router whose node has an id, as it is after a restart.
 func startRouterAs(t testing.TB, table *routetable.Table, o Options, id string) *router {
 	t.Helper()
+	return startRouterWith(t, table, o, forwarder.Options{Name: "router", ID: id})
+}
+
+func startRouterWith(t testing.TB, table *routetable.Table, o Options, node forwarder.Options) *router {
+	t.Helper()
 	core := admin.New(table, admin.Options{})
-	r := &router{t: t, table: table, node: forwarder.New(core, forwarder.Options{Name: "router", ID: id})}
+	r := &router{t: t, table: table, node: forwarder.New(core, node)}
 	if o.Version == "" {
 		o.Version = "0"
 	}

@@ -1,0 +1,68 @@
+package forwarder
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Two kinds of hop look a message up again: the adapter that handles a name, and a neighbour. Such a hop takes a
+// durable message over. It makes it a durable message of its own, and accepts the attempt when it could answer
+// a sender. From then on it does the retries, so its other subscribers get the message once.
+
+// handoverKey is the delivery annotation that asks a neighbour to take a message over.
+const handoverKey = "x-opt-fingerpost-durable"
+
+// Retry returns what an adapter gives to Inlet.SendDurable when it sends an unsettled message on.
+func (m *Message) Retry() Retry {
+	if role := &m.extras().durable; role.isAttempt {
+		return role.receipt.retry
+	}
+	return RetryBackPressure
+}
+
+// Backlogged returns the outcome of a copy that an adapter cannot take over while Inlet.IsBacklogged holds.
+// The outbox sends it again later, and makes the first sender wait.
+func Backlogged() Outcome {
+	return Rejected(wire.CondResourceLimitExceeded, "too many messages wait for an AMQP hop: send it again later")
+}
+
+// takesOver reports whether the target is a required hop that looks messages up again.
+func (t *planTarget) takesOver() bool {
+	return !t.optional && (t.isNeighbour() || t.outlet != nil && t.hop.IsName())
+}
+
+func (t *planTarget) isNeighbour() bool {
+	return t.queue != nil && t.queue.peer != nil && t.queue.peer.neighbour != nil
+}
+
+// withHandoverKey returns a copy of a well-formed message with an encoded value for handoverKey. Nil removes it.
+func withHandoverKey(payload, value []byte) []byte {
+	var s wire.Sections
+	wire.ScanHead(payload, &s)
+	section := appendWith(nil, s.DeliveryAnnotations.Of(payload), wire.CodeDeliveryAnnotations, handoverKey, value)
+	return slices.Concat(s.Header.Of(payload), section, s.MessageAnnotations.Of(payload), payload[s.Bare:])
+}
+
+// takeOver makes a neighbour's message a durable message of this node, if the neighbour asks for that. The
+// message goes on pre-settled, and another delivery keeps its credit until the receipt has an answer. While the
+// outbox is full the message is not stored, so that this credit holds the neighbour back. The caller holds the lock.
+func (l *inboundLink) takeOver(d *delivery) {
+	if d.in == nil || d.stream != nil || d.Format != 0 || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
+		return
+	}
+	c, o := l.c, l.c.n.outbox
+	d.setPayload(withHandoverKey(d.Payload, nil))
+	p := c.n.findPlan(l, &d.Message)
+	r := o.add(l.target, d.Payload, RetryAll, c.mayUse(l, d, p) && p.hasTarget((*planTarget).isBroker) && !p.hasTarget(o.isFull))
+
+	waiting := newDelivery(c, l, d.in)
+	waiting.in.Context, d.in, d.Settled = waiting, nil, true
+	l.credit.inFlight++
+	d.extra.durable.receipt, d.extra.onOutcome = r, r.endUnrouted
+	r.thenLater(func(Outcome) {
+		c.lock()
+		defer c.release()
+		waiting.accept()
+	})
+}
