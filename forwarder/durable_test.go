@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/store/journal"
+	logs "github.com/fingerpost/fingerpost/internal/testutil/journal"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -289,6 +292,23 @@ func TestStoredMessagesGoToTheHopsThatLackThemAfterARestart(t *testing.T) {
 			slow.wantBodies("1", "2", "4")
 			quick.wantBodies("4")
 		})
+	}
+}
+
+func TestARouterThatStopsWarnsOfItsStoredMessages(t *testing.T) {
+	if rerunSimulated(t, TestARouterThatStopsWarnsOfItsStoredMessages) {
+		return
+	}
+	var log logs.Journal
+	r := start(t, forwarder.Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, "X --> amqp://broker/q")
+	if err := r.node.OpenOutbox(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	p := r.publisher()
+	p.send(forwarder.RetryAll, "1", "2")
+	p.wantAnswers(time.Second, "accepted", "accepted")
+	if r.stopAtOnce(); !regexp.MustCompile("remain in the outbox.*messages=2").MatchString(log.String()) {
+		t.Errorf("the log is\n%s", log.String())
 	}
 }
 

@@ -17,7 +17,8 @@
 //     batch goes straight to them. Otherwise each publish crosses the node in an envelope.
 //  4. subscription.send writes the frame to the subscriber's connection, or queues it in the outbox
 //     behind one that awaits an ack. The ack log persists the outbox; then the publisher is acked.
-//     If a route leads to an amqp: hop, that ack waits for the node's receipt (durable.go).
+//     If a route leads to an amqp: hop, that ack waits for the node's receipt (durable.go). So it does for
+//     an event: name, which may lead to one.
 //  5. When its input is drained, the reader flushes each connection that it has written to.
 //
 // A subscriber that was offline or slow catches up from the retention log (replay.go), and so does
