@@ -72,14 +72,12 @@ func (c *conn) deferAck(s *session, f *wire.Frame) bool {
 	return true
 }
 
-// postpone declines a publish for which there is no space. Without an ack the peer sends it again. A native
+// postpone answers a publish that cannot be acknowledged yet. Without an ack the peer sends it again. A native
 // peer has acknowledged it to its publisher and must not give it up, so it gets a response with the publish's id.
 func (c *conn) postpone(s *session, id wire.ID) {
-	if s.nativeID.Load() == 0 {
-		c.m.count.refused.Add(1)
-		return
+	if s.nativeID.Load() != 0 {
+		c.respond(id, wire.StatusMethodUnavailable, wire.AppendText(nil, "the publish has to wait: send it again"))
 	}
-	c.respond(id, wire.StatusMethodUnavailable, wire.AppendText(nil, "no space for the publish: send it again"))
 }
 
 // handlePostponed takes a response that answers no request, and so may be that of postpone.

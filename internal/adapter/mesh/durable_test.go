@@ -90,3 +90,40 @@ func TestALinkHoldsAPublishForAsLongAsTheFarOutboxIsFull(t *testing.T) {
 		t.Errorf("got %+v", m)
 	}
 }
+
+// slowAdapter handles a scheme of names, and leaves the outcomes of its copies to the test.
+type slowAdapter chan *forwarder.Copy
+
+func (a slowAdapter) Outlet(*routetable.Hop, *routetable.Route, string) forwarder.Outlet { return a }
+func (a slowAdapter) Present() bool                                                      { return true }
+func (a slowAdapter) Busy() int                                                          { return 0 }
+
+func (a slowAdapter) Deliver(copies []*forwarder.Copy) (int, error) {
+	for _, c := range copies {
+		a <- c
+	}
+	return len(copies), nil
+}
+
+func TestALinkHoldsAPublishUntilTheFarAdapterHasTakenItOver(t *testing.T) {
+	near, far := startRouter(t, Options{Name: "near", AckTimeout: 50 * time.Millisecond}), startRouter(t, Options{Name: "far"})
+	adapter := make(slowAdapter, 1)
+	far.node.Handle("event", adapter)
+	if _, err := far.table.Add("topic:T", "event:req/T"); err != nil {
+		t.Fatal(err)
+	}
+	if err := far.node.OpenOutbox(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	near.join(far, "near")
+	near.knows("topic:T", 1)
+	publisher := near.component("publisher")
+	publisher.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, ID: publisher.id(), Name: []byte("T"), Data: []byte{0x80}})
+	c, link := <-adapter, far.m.findSession("near").currentConn()
+	defer c.Settle(accepted)
+	before := link.received.Load()
+	far.until("the publish has outlived its retries", func() bool { return link.received.Load() > before+15 })
+	if retry, lost := c.Message().Retry(), near.m.count.gaveUp.Load(); retry != forwarder.RetryAll || lost != 0 {
+		t.Errorf("the adapter is told retry %d, and %d publishes were given up", retry, lost)
+	}
+}

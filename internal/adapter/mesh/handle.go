@@ -63,10 +63,12 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		return c.acceptPublish(s, f)
 	}
 	if s.isAwaitingHop(c, id, f) {
+		c.postpone(s, id)
 		return nil
 	}
 	if c.m.mayOverflow(len(f.Data)) || c.m.node.HasBacklog() {
 		if !c.awaitSubscribers(f) {
+			c.m.count.refused.Add(1)
 			c.postpone(s, id)
 			return nil
 		}

@@ -72,7 +72,7 @@ func (o *outbox) acked(id wire.ID) (p queuedPublish, ok bool) {
 	return p, true
 }
 
-// postpone notes that the peer has no space for the publish in flight, if that has the id.
+// postpone notes that the peer cannot acknowledge the publish in flight yet, if that has the id.
 func (o *outbox) postpone(id wire.ID) {
 	if o.tries > 0 && o.waiting[0].id.Bare() == id.Bare() {
 		o.isPostponed = true
