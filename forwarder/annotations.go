@@ -51,11 +51,11 @@ func (m *Message) readMarks() (via []byte, isStamped bool) {
 	var entries wire.Entries
 	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
 	hasOwn := false
-	for entry, key, value := entries.Next(); entry != nil; entry, key, value = entries.Next() {
-		switch string(key) {
+	for entries.Next() {
+		switch string(entries.Key()) {
 		case viaKey:
 			if via == nil {
-				via = value
+				via = entries.Value()
 			}
 		case stampKey:
 			isStamped = true
@@ -67,8 +67,9 @@ func (m *Message) readMarks() (via []byte, isStamped bool) {
 	m.annotated = via != nil || isStamped
 	if hasOwn = hasOwn || entries.IsMalformed(); m.scan.DeliveryAnnotations.Present() {
 		entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
-		for entry, key, _ := entries.Next(); entry != nil; entry, key, _ = entries.Next() {
-			isRouters := string(key) == towardKey || string(key) == routeByKey || string(key) == needKey
+		for entries.Next() {
+			key := view(entries.Key())
+			isRouters := key == towardKey || key == routeByKey || key == needKey
 			m.annotated, hasOwn = m.annotated || isRouters, hasOwn || !isRouters
 		}
 	}
@@ -92,9 +93,9 @@ func (m *Message) appendUnmarked(dst []byte, x *marks) (_ []byte, n int) {
 	}
 	var entries wire.Entries
 	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
-	for entry, key, value := entries.Next(); entry != nil; entry, key, value = entries.Next() {
-		if !x.take(key, value) {
-			dst, n = append(dst, entry...), n+1
+	for entries.Next() {
+		if !x.take(entries.Key(), entries.Value()) {
+			dst, n = append(dst, entries.Entry()...), n+1
 		}
 	}
 	if entries.IsMalformed() {
@@ -154,11 +155,11 @@ func (m *Message) appendDeliveryAnnotations(dst []byte, o onward, toward string,
 	var entries wire.Entries
 	entries.Reset(section)
 	n := 0
-	for entry, key, _ := entries.Next(); entry != nil; entry, key, _ = entries.Next() {
-		switch key := view(key); {
+	for entries.Next() {
+		switch key := view(entries.Key()); {
 		case key == routeByKey, key == needKey, key == receiversKey, key == towardKey && (toReceiver || toward != ""):
 		default:
-			dst, n = append(dst, entry...), n+1
+			dst, n = append(dst, entries.Entry()...), n+1
 		}
 	}
 	if entries.IsMalformed() {

@@ -81,7 +81,8 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if l.c.n.traces.Any() {
 		l.beginTrace(d)
 	}
-	if d.isPlain() && !l.rules().screensAll {
+	hasFields := d.hasScreenedFields()
+	if !hasFields && !d.hasAnnotations() && !l.rules().screensAll {
 		return true
 	}
 	c := l.c
@@ -102,7 +103,10 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if l.kind == neighbourLink {
 		d.ensureExtras().lookupAs = l.target
 	}
-	if d.readHeader(); d.isExpired(d.receivedAt) {
+	if hasFields {
+		d.readHeader()
+	}
+	if d.isExpired(d.receivedAt) {
 		d.fail(cause.Expired, nil)
 		return false
 	}
@@ -113,7 +117,9 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if l.kind == neighbourLink {
 		l.takeOver(d)
 	}
-	c.learnReplyRoute(d)
+	if hasFields {
+		c.learnReplyRoute(d)
+	}
 	return true
 }
 

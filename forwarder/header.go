@@ -39,13 +39,15 @@ const (
 	expiryField  = 9
 )
 
-// isPlain reports whether the message is too bare to have annotations, a priority, an expiry or a
-// reply-to. Most messages are, and screen has nothing to check of them.
-func (m *Message) isPlain() bool {
+// hasScreenedFields reports whether the header and the properties are long enough for a priority, an
+// expiry or a reply-to. In most messages they are not.
+func (m *Message) hasScreenedFields() bool {
 	s := &m.scan
-	return uint32(s.Bare) == s.Header.End && s.Header.End-s.Header.Start < headerWithTTL &&
-		!mayHaveField(s.Properties.Of(m.Payload), replyToField)
+	return s.Header.End-s.Header.Start >= headerWithTTL || mayHaveField(s.Properties.Of(m.Payload), replyToField)
 }
+
+// hasAnnotations reports whether anything is between the header and the bare message.
+func (m *Message) hasAnnotations() bool { return uint32(m.scan.Bare) != m.scan.Header.End }
 
 // isExpired reports whether the message's time to live is over at a time.
 func (m *Message) isExpired(at int64) bool { return m.expiresAt != 0 && m.expiresAt <= at }

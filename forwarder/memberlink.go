@@ -125,9 +125,9 @@ func (m *Message) scanFromMember() {
 func (m *Message) receivers() (value []byte, isAlone bool) {
 	var entries wire.Entries
 	entries.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
-	for entry, key, raw := entries.Next(); entry != nil; entry, key, raw = entries.Next() {
-		if string(key) == receiversKey {
-			value, _ = textOf(raw)
+	for entries.Next() {
+		if string(entries.Key()) == receiversKey {
+			value, _ = textOf(entries.Value())
 			return value, entries.Len() == 1
 		}
 	}

@@ -214,9 +214,9 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	dst, n := append(dst, entries...), 1
 	var others wire.Entries
 	others.Reset(m.scan.DeliveryAnnotations.Of(m.Payload))
-	for entry, key, _ := others.Next(); entry != nil; entry, key, _ = others.Next() {
-		if string(key) != receiversKey {
-			dst, n = append(dst, entry...), n+1
+	for others.Next() {
+		if string(others.Key()) != receiversKey {
+			dst, n = append(dst, others.Entry()...), n+1
 		}
 	}
 	return m.appendAnnotationsForMember(wire.EndSection(dst, start, n))

@@ -9,16 +9,17 @@ import (
 // has none.
 type Entries struct {
 	b       []byte // ends with the map
-	i, left int
-	n       int
+	left, n int
 	isBad   bool
+
+	start, key, value, end int // the places of the current entry in b
 }
 
 // Reset begins with a section, or with a bare map. An empty one has no entries.
 func (e *Entries) Reset(section []byte) {
 	if len(section) > 5 && section[0] == fmtDescribed && section[1] == fmtSmallUlong {
 		if end := shortSection(CodeMessageAnnotations, section, 3); end > 0 {
-			e.b, e.i, e.left, e.n, e.isBad = section[:end], 6, int(section[5]/2), int(section[5]/2), false
+			e.b, e.end, e.left, e.n, e.isBad = section[:end], 6, int(section[5]/2), int(section[5]/2), false
 			return
 		}
 	}
@@ -27,43 +28,57 @@ func (e *Entries) Reset(section []byte) {
 	}
 	first, count, end, err := mapSection(section)
 	if e.isBad = err != nil; !e.isBad {
-		e.b, e.i, e.left, e.n = section[:end], first, count/2, count/2
+		e.b, e.end, e.left, e.n = section[:end], first, count/2, count/2
 	}
 }
 
 // Len returns the number of entries that the section says it has.
 func (e *Entries) Len() int { return e.n }
 
-// Next returns the next entry as encoded, its key if that is a symbol or a string, and its encoded value. They
-// alias the section. entry is nil after the last, and at a malformed one.
-func (e *Entries) Next() (entry, key, value []byte) {
-	b, start := e.b, e.i
+// Next moves to the next entry. It returns false after the last, and at a malformed one.
+func (e *Entries) Next() bool {
 	if e.left == 0 {
-		e.isBad = e.isBad || start != len(b)
-		return nil, nil, nil
+		e.isBad = e.isBad || e.end != len(e.b)
+		return false
 	}
+	return e.read()
+}
+
+func (e *Entries) read() bool {
+	b, start := e.b, e.end
+	e.start, e.left = start, e.left-1
 	if start+1 < len(b) && b[start] == fmtSym8 { // Mostly the value is a short text, binary or list.
 		if at := start + 2 + int(b[start+1]); at+1 < len(b) && (b[at] == fmtStr8 || b[at] == fmtBin8 || b[at] == fmtList8 && b[at+1] > 0) {
 			if end := at + 2 + int(b[at+1]); end <= len(b) {
-				e.i, e.left = end, e.left-1
-				return b[start:end], b[start+2 : at], b[at:end:end]
+				e.key, e.value, e.end = start+2, at, end
+				return true
 			}
 		}
 	}
 	key, at, isText := text(b, start)
 	bad := ""
 	if !isText {
+		key = nil
 		at, bad = skip(b, start)
 	}
 	if bad == "" {
-		e.i, bad = skip(b, at)
+		e.key, e.value = at-len(key), at
+		e.end, bad = skip(b, at)
 	}
-	if e.left--; bad != "" {
+	if bad != "" {
 		e.left, e.isBad = 0, true
-		return nil, nil, nil
 	}
-	return b[start:e.i], key, b[at:e.i:e.i]
+	return bad == ""
 }
+
+// Entry returns the entry as encoded. Like Key and Value, it aliases the section.
+func (e *Entries) Entry() []byte { return e.b[e.start:e.end] }
+
+// Key returns the entry's key. It is empty unless that is a symbol or a string.
+func (e *Entries) Key() []byte { return e.b[e.key:e.value] }
+
+// Value returns the entry's encoded value.
+func (e *Entries) Value() []byte { return e.b[e.value:e.end:e.end] }
 
 // IsMalformed reports whether Next has stopped at something that is no entry.
 func (e *Entries) IsMalformed() bool { return e.isBad }

@@ -18,11 +18,12 @@ func FuzzEntries(f *testing.F) {
 		e.Reset(section)
 		again, start := BeginSection(nil, CodeMessageAnnotations)
 		n, seen := 0, map[string]bool{}
-		for entry, key, value := e.Next(); entry != nil; entry, key, value = e.Next() {
-			if raw, ok, err := LookupAnnotation(section, string(key)); key != nil && !seen[string(key)] && err == nil && (!ok || !bytes.Equal(raw, value)) {
+		for e.Next() {
+			entry, key, value := e.Entry(), e.Key(), e.Value()
+			if raw, ok, err := LookupAnnotation(section, string(key)); len(key) > 0 && !seen[string(key)] && err == nil && (!ok || !bytes.Equal(raw, value)) {
 				t.Fatalf("%q is % x, and % x by lookup", key, value, raw)
 			}
-			seen[string(key)], again, n = seen[string(key)] || key != nil, append(again, entry...), n+1
+			seen[string(key)], again, n = true, append(again, entry...), n+1
 		}
 		v, _, err := ParseValue(section, nil)
 		described, _ := v.(Described)
