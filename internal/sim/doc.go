@@ -12,6 +12,7 @@
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
 //	tokens.go                 logins that expire, so that connections are renewed
 //	publisher.go              an adapter whose messages are durable
+//	closedhop.go              a hop that takes only the messages of another protocol
 //	history.go                what they saw
 //	model.go                  where the tables lead; it shares no code with the router
 //	gaps.go                   what a member may not know of another's receivers

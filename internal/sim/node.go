@@ -91,6 +91,7 @@ func (n *node) start() {
 	n.host.power, n.powerOff = context.WithCancel(context.Background())
 	n.options.Network = n.host
 	n.router = must(forwarder.NewNode(n.table, n.options))
+	n.router.Handle(closedScheme, closedHop{})
 	n.attachPublisher()
 	if n.isMember {
 		n.router.AwaitMembers()

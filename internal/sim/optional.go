@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// An optional route or a tap changes no outcome. The checker needs no model for that: it plays a scenario
-// again without them, and compares what the senders were told. That takes a scenario in which nothing
-// races, and whose optional routes lead to consumers of their own.
+// An optional route, a tap or a route to a closed hop changes no outcome. The checker needs no model for
+// that: it plays a scenario again without them, and compares what the senders were told. That takes a
+// scenario in which nothing races, and whose optional routes lead to consumers of their own.
 
 const (
 	// comparisons is how often a difference has to show. Goroutines may still race within an instant.
@@ -21,7 +21,7 @@ const (
 
 // checkOptional compares the world, which has played sc, with one that has no optional routes.
 func (w *world) checkOptional(sc Scenario) {
-	without := slices.DeleteFunc(slices.Clone(sc), func(s Step) bool { return s.has("optional") || s.has("tap") })
+	without := slices.DeleteFunc(slices.Clone(sc), func(s Step) bool { return s.has("optional") || s.has("tap") || s[0] == "misroute" })
 	for i, with := 1, w; ; i, with = i+1, play(sc) {
 		m, difference := with.differenceFrom(play(without))
 		if m == nil {
@@ -91,6 +91,10 @@ func (g *generator) watched() {
 		step("route", last, address, "amqp://b1/q1 pick=first")
 	} else if g.has("fallback") {
 		step("route", last, address, "amqp://b1/q1 fallback")
+	}
+	if g.has("closed hop") {
+		step("route", last, address, "amqp://b1/q2")
+		step("misroute", last, address, g.maybe("pick", "any", "first"))
 	}
 	step("receiver r1", last, address, g.maybe("share"), g.maybe("selector", "red"), oneOf(g, "credit=1 delay=400ms", "credit=1", "credit=3 delay=40ms"))
 	step("sender s1", first, "target="+address)

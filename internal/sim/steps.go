@@ -49,6 +49,7 @@ func init() {
 
 		// Edits.
 		"route":    {"NODE PATTERN ADDRESS", routeColumns, on((*node).addRoute)},
+		"misroute": {"NODE PATTERN", "pick", on((*node).addClosedRoute)},
 		"unroute":  {"NODE PATTERN ADDRESS", "", on((*node).deleteRoute)},
 		"match":    {"NODE MODE", "", on((*node).setMatch)},
 		"drain":    {"NODE HOP", "for", on((*node).drain)},
