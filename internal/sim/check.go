@@ -315,7 +315,7 @@ func (w *world) hasRoutesApart(place string) bool {
 // mayFailOver reports whether a group may have given a copy to another hop first, which is down or takes
 // nothing. The copy then moves, or is released and tried again.
 func (w *world) mayFailOver(x *arrival, f fate, during span) bool {
-	if len(f.copies)-1 == f.copies[inAll] {
+	if !f.hasChoice() {
 		return false
 	}
 	for place := range f.copies {
@@ -340,6 +340,6 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	case w.hasRoutesApart(x.place), w.mayFailOver(x, f, since):
 		return true
 	}
-	hasOneWay := !f.remote && len(f.copies)-1 == f.copies[inAll] && a.pull == nil
+	hasOneWay := !f.remote && !f.hasChoice() && a.pull == nil
 	return !hasOneWay && x.from > a.from
 }

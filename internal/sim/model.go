@@ -60,6 +60,17 @@ func (a fate) aside() fate {
 	return fate{void: true, remote: a.remote, optional: a.or(fate{copies: a.optional}).copies}
 }
 
+// hasChoice reports whether no single way has all the copies that some way has.
+func (a fate) hasChoice() bool {
+	sum := 0
+	for place, n := range a.copies {
+		if place != inAll {
+			sum += n
+		}
+	}
+	return sum > a.copies[inAll]
+}
+
 func (a fate) reaches(place string) bool { return a.copies[place]+a.optional[place] > 0 }
 
 // requires reports whether every copy at a place counts for the outcome.
