@@ -259,17 +259,26 @@ func (c *Client) closeUnusedBrokers() {
 	}
 }
 
-func (b *broker) close(e *engine.ConnectionError) {
-	if b.conn != nil && !b.isClosing {
-		b.isClosing = true
-		b.conn.CloseLocked(e)
+// close closes the connection behind what has been written. A broker that may have messages to read has no deadline
+// for its answer but the idle timeout, until the router shuts down.
+func (b *broker) close(e *wire.Error) {
+	if b.conn == nil {
+		return
+	}
+	b.isClosing = true
+	if b.conn.Engine.Close(e); !b.hasServed || b.c.r.stopped.Err() != nil {
+		b.conn.CloseLocked(nil)
 	}
 }
 
-// abort ends the connection without a close frame. Brokers treat unsettled deliveries differently then.
+// abort ends the connection without a close frame, once the socket has all output. Brokers treat unsettled deliveries
+// differently then.
 func (b *broker) abort(cause error) {
-	if b.conn != nil && !b.isClosing {
-		b.isClosing = true
+	if b.conn == nil {
+		return
+	}
+	b.isClosing = true
+	if e := b.conn.Engine; !e.HasOutput() && e.OutputPending() == 0 || b.c.r.stopped.Err() != nil {
 		b.conn.AbortLocked(errors.Join(errors.New("the client's connection is lost"), cause))
 	}
 }

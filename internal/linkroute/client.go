@@ -40,7 +40,8 @@ type Client struct {
 	host Host
 
 	phase    clientPhase
-	closeBy  deadline                // the deadline of closing, or of farewell
+	closeBy  time.Time               // the deadline of farewell
+	giveUpAt time.Time               // of closing: see isOverdue
 	farewell *engine.ConnectionError // closes the connection once what the brokers have sent is passed on
 	deferred []func()                // see Defer
 	ctx      context.Context         // of its dials
@@ -141,7 +142,7 @@ func (c *Client) advance() {
 	switch c.phase {
 	case open:
 		c.closeUnusedBrokers()
-		if c.farewell != nil && (c.toClient.queued == 0 || c.hasCome(c.closeBy.at)) {
+		if c.farewell != nil && (c.toClient.queued == 0 || c.hasCome(c.closeBy)) {
 			c.conn.CloseLocked(c.farewell)
 			c.beginClosing()
 			c.closeBrokers()
@@ -213,37 +214,37 @@ func (c *Client) owesBrokers() bool {
 func (c *Client) Closed() {
 	c.beginClosing()
 	c.login.closeEarly()
+	if !c.Defer(c.unlist) { // A shutdown has to find the messages that wait.
+		c.unlist()
+	}
+}
+
+func (c *Client) unlist() {
 	c.r.mu.Lock()
 	defer c.r.mu.Unlock()
 	delete(c.r.clients, c)
 }
 
-// windDown is how long the frames that are queued when a session or a connection ends wait for a peer that takes none.
+// windDown bounds the waits at an end that cannot last as long as the peer takes.
 const windDown = 5 * time.Second
 
-// isOverdue reports whether queued frames have waited too long since an end. Each that leaves puts the deadline off,
-// unless the router is shutting down.
-func (c *Client) isOverdue(d *deadline, queued int) bool {
-	if queued < d.queued && c.r.stopped.Err() == nil {
-		d.at = time.Now().Add(windDown)
+// isOverdue reports whether an end has waited too long for a broker. Only a shutdown gives it a deadline, which is
+// stored in at. Otherwise it waits while the broker's connection lasts, as bytes in a socket would.
+func (c *Client) isOverdue(at *time.Time) bool {
+	if c.r.stopped.Err() == nil {
+		return false
 	}
-	d.queued = queued
-	return c.hasCome(d.at)
+	if at.IsZero() {
+		*at = time.Now().Add(windDown)
+	}
+	return c.hasCome(*at)
 }
-
-// deadline is the end of a wind-down.
-type deadline struct {
-	at     time.Time
-	queued int // bytes, when it was last looked at
-}
-
-func newDeadline() deadline { return deadline{at: time.Now().Add(windDown)} }
 
 func (c *Client) beginClosing() {
 	if c.phase == closing {
 		return
 	}
-	c.phase, c.closeBy = closing, newDeadline()
+	c.phase = closing
 	for _, s := range c.sessions {
 		s.handleEnd(nil)
 	}
@@ -252,7 +253,7 @@ func (c *Client) beginClosing() {
 // closeBrokers ends the connections to the brokers as the client has ended its own, once its messages
 // are passed on.
 func (c *Client) closeBrokers() {
-	if c.toBrokers.queued > 0 && len(c.brokers) > 0 && !c.isOverdue(&c.closeBy, c.toBrokers.queued) {
+	if c.toBrokers.queued > 0 && len(c.brokers) > 0 && !c.isOverdue(&c.giveUpAt) {
 		return
 	}
 	for l := range c.allLinks() {
@@ -266,7 +267,7 @@ func (c *Client) closeBrokers() {
 		case c.conn.Engine.Done() && !wasClosed:
 			b.abort(cause)
 		case wasClosed && said.Remote && said.Condition != "":
-			b.close(said)
+			b.close(&wire.Error{Condition: said.Condition, Description: said.Text, Info: said.Info})
 		default:
 			b.close(nil)
 		}
@@ -280,6 +281,6 @@ func (c *Client) closeBrokers() {
 func (c *Client) closeFor(e *wire.Error) {
 	if c.farewell == nil && c.phase != closing {
 		c.farewell = &engine.ConnectionError{Condition: e.Condition, Text: e.Description, Info: e.Info}
-		c.closeBy = newDeadline()
+		c.closeBy = time.Now().Add(windDown)
 	}
 }

@@ -173,13 +173,14 @@ func TestTheEndOfASessionOrAConnectionPassesBehindItsMessages(t *testing.T) {
 				passCredit(far, near, 1)
 				near.transfer(wire.Transfer{Settled: true}, message("", "last"))
 				client.send(last)
-				pass(time.Second)
+				w.stall(10 * time.Minute)
 				old.isQuiet()
 				old.window = 10
 				far.grant(1)
 				far.hear("last")
 				f, _ := old.next(0)
 				w.equal("what follows", f.body, last)
+				w.stall(time.Minute)
 				client.isQuiet()
 				old.send(last)
 				f, _ = client.next(0)
@@ -187,6 +188,41 @@ func TestTheEndOfASessionOrAConnectionPassesBehindItsMessages(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheMessagesOfALostClientWaitAndItsReceiversDoNot(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		old.window = 0
+		near, far := passed(client, old, 0, sender("s", "q"))
+		_, source := passed(client, old, 1, receiver("r", "q"))
+		passCredit(far, near, 1)
+		near.transfer(wire.Transfer{Settled: true}, message("", "last"))
+		pass(0)
+		client.nc.Close()
+		w.equal("closed", source.detached().Closed, false)
+		w.stall(time.Minute)
+		old.window = 10
+		far.grant(1)
+		far.hear("last")
+		expect[error](old)
+	})
+}
+
+func TestAShutdownDoesNotWaitForABrokerThatTakesNothing(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		old.window = 0
+		near, far := passed(client, old, 0, sender("s", "q"))
+		passCredit(far, near, 1)
+		near.transfer(wire.Transfer{Settled: true}, message("", "last"))
+		pass(0)
+		client.nc.Close()
+		w.stall(time.Minute)
+		began := time.Now()
+		w.node.Stop(w.Context())
+		w.equal("it was prompt", time.Since(began) < 10*time.Second, true)
+	})
 }
 
 func TestFailuresLookAsTheyWouldDirectly(t *testing.T) {

@@ -156,7 +156,8 @@ func (c *Client) answerAs(b *broker, ours *wire.Open) *wire.Error {
 	theirs := b.conn.Engine.Remote()
 	ours.OfferedCapabilities, ours.Properties = theirs.OfferedCapabilities, without(theirs.Properties, "failover-server-list", nodeIDProperty)
 	if isRefused, _ := theirs.Properties.Get(refusedProperty); isRefused == true || !b.conn.Engine.IsOpen() {
-		b.close(nil)
+		b.isClosing = true
+		b.conn.CloseLocked(nil)
 		c.await(b.gone)
 		return b.failure
 	}

@@ -28,6 +28,7 @@ type world struct {
 	node        *forwarder.Node
 	plain, home string
 	old, new    *broker
+	peers       []*peer
 }
 
 // scene runs a test in a new world. setUp may change the node's options and those of its home listener.
@@ -187,6 +188,7 @@ type frame struct {
 
 func (w *world) peer(nc net.Conn) *peer {
 	p := &peer{w: w, nc: nc, frames: make(chan frame, 1<<16), window: 1 << 20}
+	w.peers = append(w.peers, p)
 	w.Cleanup(func() { nc.Close() })
 	go func() {
 		for p.readFrame() {
@@ -285,6 +287,16 @@ func (f frame) String() string {
 		return fmt.Sprintf("a close with %+v", *c.Error)
 	}
 	return fmt.Sprintf("%T %+v", f.body, f.body)
+}
+
+// stall lets time pass, in which the peers send only heartbeats.
+func (w *world) stall(d time.Duration) {
+	for ; d > 0; d -= 10 * time.Second {
+		for _, x := range w.peers {
+			go io.WriteString(x.nc, "\x00\x00\x00\x08\x02\x00\x00\x00")
+		}
+		pass(10 * time.Second)
+	}
 }
 
 // isQuiet fails if a frame has come.

@@ -2,6 +2,7 @@ package linkroute
 
 import (
 	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -19,7 +20,8 @@ type session struct {
 	transactions int // counts the open transactions that have touched its links
 	move         sessionMove
 
-	endBy    deadline // not zero once the session has ended at the client
+	endedAt  time.Time // not zero once the session has ended at the client
+	giveUpAt time.Time // see Client.isOverdue
 	endError *wire.Error
 }
 
@@ -57,12 +59,12 @@ func (s *session) at(b *broker) (*brokerSession, *wire.Error) {
 	return bs, nil
 }
 
-func (s *session) isEnding() bool { return !s.endBy.at.IsZero() }
+func (s *session) isEnding() bool { return !s.endedAt.IsZero() }
 
 // handleEnd notes that the session has ended at the client. advanceEnd does the rest.
 func (s *session) handleEnd(e *wire.Error) {
 	if !s.isEnding() {
-		s.endBy, s.endError = newDeadline(), e
+		s.endedAt, s.endError = time.Now(), e
 		s.markChanging()
 	}
 }
@@ -102,8 +104,11 @@ func (c *Client) advanceSessions() {
 // detached one by one, as that would end durable subscriptions. It reports whether the session is over.
 func (s *session) advanceEnd() bool {
 	c := s.c
-	isLate := c.isOverdue(&s.endBy, s.backlog.bytes)
+	isLate := c.isOverdue(&s.giveUpAt)
 	if s.backlog.bytes > 0 && !isLate {
+		if len(c.transactions) == 0 && c.hasCome(s.endedAt.Add(windDown)) {
+			c.detachEndedReceivers()
+		}
 		return false
 	}
 	for l := range s.links {
@@ -113,11 +118,23 @@ func (s *session) advanceEnd() bool {
 	for _, bs := range s.far {
 		if c.phase == open && bs.broker.conn.Engine.IsOpen() {
 			bs.engine.EndWith(s.endError)
-			isOver = isOver && bs.engine.IsOver()
+			isOver = isOver && (bs.engine.IsOver() || !bs.broker.hasServed)
 		}
 	}
 	if isOver = isOver || isLate; isOver {
 		delete(c.sessions, s.engine)
 	}
 	return isOver
+}
+
+// detachEndedReceivers gives the brokers back what the receivers of ended sessions have not settled. A full queue
+// may take the senders' last messages only when another consumer has had those.
+func (c *Client) detachEndedReceivers() {
+	for _, b := range c.brokers {
+		for far := range b.ends {
+			if !far.isSender && far.session != nil && far.session.s.isEnding() {
+				far.detach(false, nil)
+			}
+		}
+	}
 }

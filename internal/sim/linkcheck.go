@@ -44,16 +44,9 @@ func (w *linkWorld) hasFaults() bool {
 	return len(w.closures)+len(w.holdUps)+len(w.silences)+len(w.faults)+w.ends > 0
 }
 
-// isAbandoned reports whether the client has ended the link's session, and a broker then took nothing for
-// longer than the router holds the frames of a client that is gone.
-func (w *linkWorld) isAbandoned(l *appLink) bool {
-	late := span{l.session.leftAt + 2*time.Second, never}
-	return l.session.leftAt != never && (slices.ContainsFunc(w.holdUps, late.overlaps) || w.hasSilence(late))
-}
-
 // isSound reports whether all that the client has written on a link must reach its broker.
 func (w *linkWorld) isSound(l *appLink) bool {
-	return !l.isLost && !w.isHurt(l.visit) && !w.isAbandoned(l)
+	return !l.isLost && !w.isHurt(l.visit)
 }
 
 func (l *appLink) isLive() bool { return l.link.IsUsable() && l.attached.to != never }
