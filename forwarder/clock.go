@@ -59,7 +59,6 @@ func (n *Node) tick(at int64) {
 		p.tick(at)
 	}
 	n.routeCounts.sweep(n.table)
-	n.former.forget(at - int64(n.options.DeliveryTimeout))
 	n.core.Sweep()
 	n.logMissed(at)
 	n.warnOfDrops(at)

@@ -153,12 +153,12 @@ func New(core *admin.Core, o Options) *Node {
 	unwatch := n.table.OnPackedChange(func(c routetable.Change) {
 		n.routeCounts.forget(c.Lists().Removed)
 		n.routeCounts.rename(c.Lists().Updated)
-		n.former.note(n.table.Snapshot())
+		n.noteTable(n.table.Snapshot())
 		n.sources.noteChange(&c)
 		n.noteDrains(c)
 		n.scheduleRecheck()
 	})
-	n.former.note(n.table.Snapshot())
+	n.noteTable(n.table.Snapshot())
 	n.followDrains()
 	for range managementWorkers {
 		n.start(n.management.work)

@@ -59,6 +59,10 @@ func (s *Snapshot) LookupUncached(dst []Group, addr string, property func(string
 // reports whether any route counts, and first whether one counts that is not a fallback.
 func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
 	hash := hashAddress(addr)
+	if s.unlinked != "" { // The cache is that of the whole table.
+		out, first, found, _ = s.search(dst, addr, hash, property)
+		return out, first, found
+	}
 	if e := s.cachedResult(addr, hash); e != nil {
 		return append(dst, e.groups...), e.first, e.found
 	}
@@ -73,7 +77,7 @@ func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (strin
 func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
-	out, first, found = m.appendGroups(dst, s, addr, m.sortedRoutes(s))
+	out, first, found = m.appendGroups(dst, s, addr, s.withoutHidden(addr, m.sortedRoutes(s)))
 	tested = m.matched.Tested
 	s.caches.putMatcher(m)
 	return out, first, found, tested

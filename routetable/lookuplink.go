@@ -34,6 +34,22 @@ func (c *Claim) UnmarshalText(text []byte) error {
 // HasLinkRoutes reports whether any route has another mode than ModeMessage. It reads one counter.
 func (s *Snapshot) HasLinkRoutes() bool { return s.links > 0 }
 
+// WithoutLinkRoutesFor returns a view of the table whose lookups find no link route for one address. They are
+// not cached.
+func (s *Snapshot) WithoutLinkRoutesFor(address string) *Snapshot {
+	view := *s
+	view.unlinked = address
+	return &view
+}
+
+// withoutHidden removes from the routes that fit an address those that WithoutLinkRoutesFor leaves out.
+func (s *Snapshot) withoutHidden(addr string, routes []*Route) []*Route {
+	if s.unlinked == "" || s.unlinked != addr {
+		return routes
+	}
+	return slices.DeleteFunc(slices.Clone(routes), func(r *Route) bool { return r.Mode != ModeMessage })
+}
+
 // LookupLink says what takes a client's link to an address. The first of these that holds decides:
 //
 //  1. ClaimLink: link routes match that pass such a link, and are no fallback.
@@ -55,7 +71,7 @@ func (s *Snapshot) LookupLink(address string, isSender bool) (Group, Claim) {
 	m := s.caches.matchers.Get().(*Matcher)
 	defer s.caches.putMatcher(m)
 	m.find(s, address, hashAddress(address), nil) // Link routes have no predicate.
-	routes := m.sortedRoutes(s)
+	routes := s.withoutHidden(address, m.sortedRoutes(s))
 	if g, _ := m.linkGroup(s, address, routes, isSender, false); len(g.Matches) > 0 {
 		return withoutProblems(g), ClaimLink
 	}

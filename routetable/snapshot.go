@@ -33,6 +33,8 @@ type Snapshot struct {
 
 	emptied *emptied // of the table
 
+	unlinked string // the address for which link routes are left out, or empty; see WithoutLinkRoutesFor
+
 	scanned *atomic.Int64 // counts the records that searches by pattern read; only tests set it
 }
 

@@ -139,7 +139,10 @@ func (l *link) endForMessage(p *part) *farEnd {
 // that has begun meanwhile is over.
 func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire.Error) *farEnd {
 	c, x, former := l.c, &l.anonymous, t.served
-	if former == nil || former.isSelf() || former.place == wanted.place && t.refusal == nil {
+	if former == nil && l.far.isSelf() && (refusal != nil || !wanted.isAttached) && c.host.HadMessageRoutes(address) {
+		former = l.far // The node has served the link.
+	}
+	if former == nil || former.isSelf() && l.s.transactions > 0 || former.place == wanted.place && t.refusal == nil {
 		return nil
 	}
 	switch {

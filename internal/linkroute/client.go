@@ -22,6 +22,9 @@ type Host interface {
 
 	// DialSelf returns a connection to the node's message routes, on which the client has its own rights.
 	DialSelf() (net.Conn, error)
+
+	// HadMessageRoutes reports whether message routes have lately served an address that the table now passes.
+	HadMessageRoutes(address string) bool
 }
 
 type clientPhase uint8
@@ -181,7 +184,7 @@ func (c *Client) wake() {
 	c.conn.Do(func() {
 		c.wakeAt = time.Time{}
 		for l := range c.allLinks() {
-			if l.isAnonymous() {
+			if l.checkHandOver(); l.isAnonymous() {
 				l.pump() // A message may have waited long enough for its new broker.
 				l.detachIdleEnds()
 			}

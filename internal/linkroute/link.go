@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -82,12 +83,28 @@ func (c *Client) Pass(el *engine.Link, a *wire.Attach, isAnswered bool) {
 	}
 	l.move.view, l.next = c.view, l.newFarEnd(c.order(ch))
 	l.next.connect()
+	l.checkHandOver()
+}
+
+// HandOverWait is how long a link that the node has served pauses for its broker's answer. Most brokers answer
+// sooner, and the link then needs no way back to the message routes.
+const HandOverWait = time.Second
+
+// checkHandOver lets a link that the node has served work at the message routes if its broker is slow to answer.
+// They have nothing for a transaction, and a link that belongs to its broker would never leave them again.
+func (l *link) checkHandOver() {
+	next := l.next
+	if l.isAnswered && l.far == nil && next != nil && !next.isSelf() && l.s.coordinators == 0 && !l.belongsToBroker() && l.c.hasCome(next.usedAt.Add(HandOverWait)) {
+		l.next = nil
+		next.abandon()
+		l.handleRefusal(newError(wire.CondDetachForced, "the broker has not answered"))
+	}
 }
 
 // handleRefusal deals with a link that gets no first far end. If the node has served it, that is a move which the
 // new broker refuses: the link returns to the message routes, and tries again from there.
 func (l *link) handleRefusal(e *wire.Error) {
-	if !l.isAnswered || l.isClosing() || l.next != nil && l.next.isSelf() {
+	if !l.isAnswered || l.isClosing() && l.queue.isEmpty() || l.next != nil && l.next.isSelf() {
 		l.fail(e)
 		return
 	}

@@ -21,8 +21,7 @@ import (
 // A client may wait for more messages before it settles any. If steps 2 and 3 make no progress, the links
 // therefore work as before for a while, and try again.
 //
-// A sender at the router's message routes cannot work where it is, since those may lead nowhere now. Its new
-// messages wait, and so it does not wait for its session.
+// A sender at the router's message routes has no transaction to keep whole, so it does not wait for its session.
 
 const (
 	patience              = 10 * time.Second       // without progress, and then before the next try
@@ -105,7 +104,7 @@ func (c *Client) follow() {
 
 func (l *link) follow() {
 	c, m := l.c, &l.move
-	if l.far == nil || l.isClosing() && !l.waitsForBroker() || l.belongsToBroker() {
+	if l.far == nil || l.isClosing() || l.belongsToBroker() {
 		return
 	}
 	if m.view != c.view && l.isAnonymous() && len(l.ends) > 1 { // Far ends that get no message from now on are detached.
@@ -151,8 +150,10 @@ func (l *link) follow() {
 	l.next.connect()
 }
 
-// waitsForBroker reports whether a sender has messages that may be able to leave only by a move.
-func (l *link) waitsForBroker() bool { return l.isSender && l.far.isSelf() && !l.queue.isEmpty() }
+// leavesMessageRoutes reports whether a sender's new broker has attached it, so that its new messages wait.
+func (l *link) leavesMessageRoutes() bool {
+	return l.isSender && l.far.isSelf() && !l.move.isRenewal && l.next != nil && l.next.isAttached
+}
 
 func (l *link) dropNext() {
 	if next := l.next; next != nil && l.far != nil {
@@ -251,7 +252,7 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	for _, l := range slices.Clone(m.links) {
-		if l.isSender && l.far.isSelf() && !l.move.isRenewal && l.isReady() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
+		if l.leavesMessageRoutes() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
 			l.switchOver()
 			l.pump()
 		}

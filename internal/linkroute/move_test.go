@@ -1,6 +1,7 @@
 package linkroute_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -333,4 +334,73 @@ func TestAMessageThatBeganBeforeTheEditTakesTheOldMessageRoute(t *testing.T) {
 			}, clientLoginAtOld)
 		})
 	}
+}
+
+func TestASenderKeepsItsMessageRoutesWhileTheNewBrokerFails(t *testing.T) {
+	for name, x := range map[string]struct {
+		target string
+		edit   func(w *world)
+	}{
+		"hidden":    {"orders", func(w *world) { w.add("orders", w.new.url, asLink) }},
+		"replaced":  {"orders", func(w *world) { w.set("orders", w.new.url, asLink) }},
+		"anonymous": {"", func(w *world) { w.set("orders", w.new.url, asLink) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				w.add("orders", w.old.url+"/orders")
+				client := w.dial(w.plain).begin()
+				near := client.attach(0, sender("s", x.target)).attached()
+				expect[*wire.Flow](client)
+				send := func(text string) uint32 { return near.transfer(wire.Transfer{}, message("orders", text)) }
+				arrives := func(id uint32, at *end, text string) {
+					at.settle(at.hear(text).DeliveryID, accepted)
+					w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+				}
+				id := send("before")
+				hop := w.old.accept().accept(0)
+				hop.grant(100)
+				arrives(id, hop, "before")
+
+				x.edit(w)
+				arrives(send("the new broker is silent"), hop, "the new broker is silent")
+				w.new.port.Close()
+				for i := range 40 {
+					w.add(fmt.Sprint("other", i), routetable.NullAddress)
+				}
+				w.stall(40 * time.Second)
+				arrives(send("it is down"), hop, "it is down")
+				l := w.link("s")
+				w.equal("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
+				w.contains("the reason", l.Reason, "cannot be reached")
+
+				standby := w.broker()
+				w.set("orders", standby.url, asLink)
+				if x.target == "" {
+					id = send("moved")
+				}
+				next := standby.accept().accept(0)
+				if next.grant(1); x.target != "" {
+					pass(0)
+					id = send("moved")
+				}
+				arrives(id, next, "moved")
+			})
+		})
+	}
+}
+
+func TestLinksAtTheRouterGoOnServingEachOtherWhileTheNewBrokerIsDown(t *testing.T) {
+	scene(t, func(w *world) {
+		consumer, producer := w.dial(w.plain).begin(), w.dial(w.plain).begin()
+		in := consumer.attach(0, receiver("r", "orders")).attached()
+		in.grant(10)
+		out := producer.attach(0, sender("s", "orders")).attached()
+		expect[*wire.Flow](producer)
+		w.new.port.Close()
+		w.add("orders", w.new.url, asLink)
+		carry(out, in, "at once")
+		w.stall(time.Minute)
+		carry(out, in, "later")
+		w.equal("the states", []string{w.link("s").State, w.link("r").State}, []string{"moving", "moving"})
+	})
 }

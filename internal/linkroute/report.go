@@ -226,3 +226,18 @@ func clip(text string) string {
 	}
 	return strings.ToValidUTF8(text[:min(len(text), 500)], "\uFFFD")
 }
+
+// EachRoutedSender calls f for each address to which a passed sender sends by the message routes. The caller holds
+// no lock, and f is called under a connection's.
+func (r *Router) EachRoutedSender(f func(home, address string)) {
+	r.eachLink(func(l *link) {
+		if l.isSender && l.isAnswered && (l.far == nil || l.far.isSelf()) {
+			f(l.c.home.name, l.address)
+		}
+		for address, t := range l.anonymous.targets {
+			if t.served != nil && t.served.isSelf() {
+				f(l.c.home.name, address)
+			}
+		}
+	})
+}

@@ -109,10 +109,8 @@ func (l *link) chooseEnd(p *part) *farEnd {
 		return nil
 	case l.isAnonymous():
 		far = l.endForMessage(p)
-	case far.isSelf() && d.txn == nil: // The message routes that it is at may be gone already.
-		if l.c.followSoon(); l.c.isStale || l.move.isWanted {
-			return nil
-		}
+	case d.txn == nil && l.leavesMessageRoutes():
+		return nil
 	}
 	if far == nil || !far.isAttached || far.engine.Credit() == 0 || len(l.left) > 0 && l.mayOvertake(far) {
 		return nil

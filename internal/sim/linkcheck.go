@@ -56,15 +56,6 @@ func (l *appLink) belongsToBroker() bool {
 	return l == l.task.in && (l.task.options.has("durable") || l.task.options.has("dynamic"))
 }
 
-// isStranded reports whether a sender has left the message routes, and no broker has taken it before it ended.
-func (l *appLink) isStranded() bool {
-	left := span{min(l.session.leftAt, l.w.now()), l.w.now()}
-	isRefused := l.leads(l.address, left).isBlocked || l.w.mayBeUnreachable(left)
-	return !l.isAnonymous() && l.leadsSoFar(l.address).byMessages && isRefused
-}
-
-func (t *task) isStranded() bool { return t.out != nil && t.out.isStranded() }
-
 // awaitsMessageRoutes reports whether the task settles nothing before an answer that it has sent by message routes has
 // its outcome. That depends on other consumers, and may take the delivery timeout, which is longer than the probes.
 func (t *task) awaitsMessageRoutes() bool {
@@ -152,7 +143,8 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 		w.fail(wholeTransactions, "outside", p, "has entered or left a transaction on its way to %v", end)
 	}
 	if !x.isPassed() {
-		if !p.link.leads(p.address(), span{p.sent.from, w.now()}).byMessages {
+		late := p.link.leads(p.address(), span{p.sent.from - time.Minute, w.now()})
+		if !p.routedLeads(w.now()).byMessages || !late.byMessages && !late.isBlocked && !w.hasFaults() && !w.isMoving(p.link.session) {
 			w.fail(linksFollow, "outranked", p, "has reached %v by a message route", end)
 		}
 		return
@@ -314,9 +306,19 @@ func (w *linkWorld) checkHistory() {
 	}
 }
 
+// routedLeads returns where the tables have led a message's address up to a time, since its sender may have been at
+// the message routes. A sender stays there until a broker has attached it.
+func (p *parcel) routedLeads(until time.Duration) lead {
+	since := p.link.attached.from
+	if p.link.isAnonymous() {
+		since = p.link.visit.life.from
+	}
+	return p.link.leads(p.address(), span{since, until})
+}
+
 // mayBeRouted reports whether a message may have taken a message route, which has promises of its own.
 func (p *parcel) mayBeRouted() bool {
-	return !slices.ContainsFunc(p.landings, (*landing).isPassed) && p.link.leads(p.address(), p.sent).byMessages
+	return !slices.ContainsFunc(p.landings, (*landing).isPassed) && p.routedLeads(p.sent.to).byMessages
 }
 
 // mayBeRefused reports whether a message of an anonymous sender may have had nowhere to go. A refusal holds
@@ -329,7 +331,7 @@ func (w *linkWorld) mayBeRefused(p *parcel) bool {
 // mayFailByRoute reports whether message routes may have had a reason not to deliver a message. They prefer
 // its own address to its link's target.
 func (w *linkWorld) mayFailByRoute(p *parcel) bool {
-	leads := p.link.leads(p.address(), p.sent)
+	leads := p.routedLeads(p.sent.to)
 	return w.hasFaults() || p.to != p.address() || leads.isUnrouted || leads.isBlocked ||
 		slices.ContainsFunc(p.landings, func(x *landing) bool { return !isAccepted(x.outcome) }) ||
 		slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
@@ -343,7 +345,7 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 	isGiven := slices.ContainsFunc(p.landings, func(x *landing) bool { return bytes.Equal(x.outcome, outcome) })
 	switch {
 	case p.outcome == nil:
-		if p.awaitsOutcome() && p.link.isLive() && !p.mayBeRouted() && !p.link.isStranded() {
+		if p.awaitsOutcome() && p.link.isLive() && !p.mayBeRouted() {
 			w.fail(brokersOutcomes, "none", p, "has no outcome")
 		}
 	case isProvisional != (p.txn != nil) || isProvisional && !bytes.Equal(id, p.txn.id):
@@ -359,7 +361,7 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 // checkArrived checks that a message without an outcome has arrived, if it was whole.
 func (w *linkWorld) checkArrived(p *parcel) {
 	switch {
-	case len(p.landings) > 0, p.outcome != nil, !p.isWhole, p.txn != nil, !w.isSound(p.link), p.link.isStranded(), w.mayBeRefused(p):
+	case len(p.landings) > 0, p.outcome != nil, !p.isWhole, p.txn != nil, !w.isSound(p.link), w.mayBeRefused(p):
 	case p.mayBeRouted() && (w.mayFailByRoute(p) || !p.isSettled):
 	default:
 		w.fail(nothingLost, "sent", p, "has arrived nowhere")
@@ -374,7 +376,7 @@ func (w *linkWorld) checkHandout(h *handout) {
 		w.fail(nothingLost, "delivered", h.parcel, "has left %v pre-settled, and has not reached its consumer", h.end)
 	case h.given != nil && h.heard == nil && (h.givenIn == nil || l.isLive()):
 		w.fail(nothingLost, "settled", h.parcel, "is settled by its consumer, and %v has not heard of that", h.end)
-	case !h.isOver && l.isLive() && !l.task.isStranded() && !l.task.awaitsMessageRoutes():
+	case !h.isOver && l.isLive() && !l.task.awaitsMessageRoutes():
 		w.fail(noTrace, "unsettled", h.parcel, "is still unsettled at %v", h.end)
 	}
 }
@@ -507,7 +509,7 @@ func (w *linkWorld) checkProgress() {
 				if !leads.isBlocked && !(t.isTransacted && a.gateway.home == "") && !t.options.has("dynamic") {
 					w.fail(noTrace, "attach", nil, "%s is not attached", t.name)
 				}
-			case t.isStranded(), t.awaitsMessageRoutes():
+			case t.awaitsMessageRoutes():
 			case len(t.backlog) > 0 && !leads.isUnrouted:
 				w.fail(noTrace, "credit", t.backlog[0], "was never sent, for lack of credit")
 			case t.in != nil && t.in.drainAt < w.now()-time.Second:
