@@ -393,6 +393,9 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	if cfg.Claimer = owner; o.Home != "" {
 		owner.setHome(&cfg, a, nc)
 	}
+	if owner.takesNewTokens(a) {
+		cfg.OfferedCapabilities = append(cfg.OfferedCapabilities, amqp.TokenRenewal)
+	}
 	if m := n.cluster.membership.Load(); m != nil {
 		cfg.Mechanisms, owner.client.members = append(cfg.Mechanisms, m.mechanism()), m
 	}

@@ -44,7 +44,11 @@ func (c *conn) answerFromHome(ours *wire.Open) *wire.Error {
 	if c.account, err = c.n.access.Load().accountOf(c.c.Engine.User(), &c.client); err != nil {
 		return &wire.Error{Condition: wire.CondUnauthorizedAccess, Description: err.Error()}
 	}
-	return c.passed.Answer(ours)
+	problem := c.passed.Answer(ours)
+	if c.takesNewTokens(c.n.access.Load()) && !slices.Contains(ours.OfferedCapabilities, amqp.TokenRenewal) {
+		ours.OfferedCapabilities = append(slices.Clip(ours.OfferedCapabilities), amqp.TokenRenewal)
+	}
+	return problem
 }
 
 func (c *conn) home() string {
@@ -72,6 +76,9 @@ func (c *conn) passing() *linkroute.Client {
 
 // ClaimLink passes a new link if the table says so.
 func (c *conn) ClaimLink(l *engine.Link) bool {
+	if c.claimTokenLink(l) {
+		return true
+	}
 	if !c.mayPassLinks() || !c.n.links.Claims(c.home(), l.Remote()) {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 //  4. The pause ends when the broker has confirmed the end of the old sessions, so that nothing overtakes.
 //
 // A pause that does not reach step 3 ends before copies can time out, and the renewal is tried again later.
+// If the broker takes a new token on the old connection, the pause is short, and that is done instead.
 // A source has no copies that wait, so its pause goes on for as long as its receivers settle messages.
 
 // renewalPoll is how often a renewal looks whether it can take its next step.
@@ -28,8 +30,8 @@ const renewalPoll = 10 * time.Millisecond
 // renewer is the owner of a peer that may log in with a token. The caller holds the lock.
 type renewer interface {
 	// prepareRenewal is called again and again in step 2, and reports whether the links can be detached. The
-	// pause has lasted for waited, and about as long as limit is available.
-	prepareRenewal(waited, limit time.Duration) bool
+	// pause has lasted for waited.
+	prepareRenewal(waited, givesBackAfter time.Duration) bool
 
 	// detachForRenewal detaches the links without taking that for a failure, and returns their sessions.
 	detachForRenewal() []*engine.Session
@@ -54,12 +56,15 @@ func renewalTimer(c *amqp.Conn) <-chan time.Time {
 func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, <-chan time.Time) {
 	next, err := p.dialSuccessor(ctx, old, i, id)
 	if err == nil {
-		if err = p.changeConnection(ctx, old, next); err == nil {
-			p.n.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text)
-			return next, renewalTimer(next)
+		var c *amqp.Conn
+		if c, err = p.changeLogin(ctx, old, next); c != next {
+			next.Close(nil)
+			<-next.Done()
 		}
-		next.Close(nil)
-		<-next.Done()
+		if err == nil {
+			p.n.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text, "reconnected", c == next)
+			return c, renewalTimer(c)
+		}
 	}
 	if ctx.Err() == nil {
 		p.n.log.Warn("failed to renew a hop connection; retrying", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
@@ -69,6 +74,25 @@ func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*am
 		delay = max(delay, p.n.longestPause())
 	}
 	return old, time.After(delay)
+}
+
+// briefPause is how long a renewal waits for outcomes if it can also keep the connection.
+const briefPause = 500 * time.Millisecond
+
+// changeLogin returns the connection that has the new token, which is next or old, or else an error.
+func (p *peer) changeLogin(ctx context.Context, old, next *amqp.Conn) (*amqp.Conn, error) {
+	if old.TakesNewToken() {
+		if p.changeConnection(ctx, old, next, true) == nil {
+			return next, nil
+		}
+		if old.RenewToken(ctx) == nil {
+			return old, nil
+		}
+	}
+	if err := p.changeConnection(ctx, old, next, false); err != nil {
+		return nil, err
+	}
+	return next, nil
 }
 
 // longestPause leaves the copies that wait during a renewal half of their time.
@@ -90,22 +114,27 @@ func (p *peer) dialSuccessor(ctx context.Context, old *amqp.Conn, i int, id stri
 }
 
 // changeConnection takes steps 2 to 4, and closes the old connection. After an error that one is still in use.
-func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error {
+// A brief pause waits for no slow receiver, and returns no message to its queue.
+func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBrief bool) error {
 	owner, began, limit := p.owner.(renewer), time.Now(), p.n.longestPause()
 	if left := time.Until(old.Token().Expiry); left > 0 {
 		limit = min(limit, left)
+	}
+	pause, givesBackAfter := p.n.longestPause(), limit/2
+	if isBrief {
+		pause, givesBackAfter = min(briefPause, limit/2), math.MaxInt64
 	}
 	var sessions []*engine.Session
 	var replies *inboundLink
 	isChanged, isDraining, unsettled := false, true, 0
 	for !isChanged && isDraining {
 		isDraining = false
-		isChanged = awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
+		isChanged = awaitUnderLock(ctx, pause, old, next, func() bool {
 			p.isRenewing = true
-			if s, isSource := owner.(*source); isSource && s.link != nil {
+			if s, isSource := owner.(*source); isSource && s.link != nil && !isBrief {
 				isDraining, unsettled = isDraining || s.link.credit.inFlight < unsettled, s.link.credit.inFlight
 			}
-			if !owner.prepareRenewal(time.Since(began), limit) {
+			if !owner.prepareRenewal(time.Since(began), givesBackAfter) {
 				return false
 			}
 			sessions, replies = owner.detachForRenewal(), p.handOverReplies()
@@ -209,14 +238,14 @@ func (p *peer) endRenewal() {
 	}
 }
 
-// prepareRenewal takes the source's credit back. Its messages have half of the time to reach their receivers.
-// Those that have not are then held, and return to their queue with the link.
-func (s *source) prepareRenewal(waited, limit time.Duration) bool {
+// prepareRenewal takes the source's credit back. Its messages have until givesBackAfter to reach their receivers.
+// Those that have not are then held, and return to their queue with the link: see sourcereturn.go.
+func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 	l := s.link
 	if l == nil {
 		return true
 	}
-	if l.scheduleCredit(); waited > limit/2 && !s.isGivingBack.Swap(true) {
+	if l.scheduleCredit(); waited > givesBackAfter && !s.isGivingBack.Swap(true) {
 		s.n.runOnClock(s.n.withdrawCopies)
 	}
 	unsettled := l.credit.inFlight + l.reassembly.unfinished()

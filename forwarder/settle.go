@@ -164,6 +164,8 @@ func (d *delivery) settle(o Outcome) {
 	}
 	if d.in != nil && d.link.owner != nil {
 		d.link.owner.handleOutcome(d, o)
+	} else if d.extra != nil && d.extra.pulled != nil {
+		d.link.source().endOrphan(d, o)
 	}
 	if d.traced {
 		d.traceOutcome(o)

@@ -22,7 +22,8 @@ import (
 // source pulls from one queue, on an inbound link of the kind sourceLink. This file keeps that link
 // attached, and sourcewindow.go gives it credit, by sourcedestination.go and sourcepace.go.
 // sourcehold.go keeps the messages that cannot be delivered yet, sourceretry.go remembers their attempts,
-// sourcerefusal.go says which failures are final, and sourcepause.go stops the source for one of those.
+// sourcereturn.go does so across a renewal, sourcerefusal.go says which failures are final, and sourcepause.go
+// stops the source for one of those.
 //
 // A source has a connection of its own. A broker counts a redelivery for every unsettled message when
 // a connection ends, and it may end or block one because of what the node sends to it.
@@ -57,10 +58,11 @@ type source struct {
 	marks  sourceMarks
 
 	sourceFailures
-	window pullWindow
-	owed   owedMessages
-	pause  *sourcePause // nil unless the source is paused
-	losses int          // how often the link ended with unsettled messages since one was last accepted
+	window   pullWindow
+	owed     owedMessages
+	returned returnedMessages
+	pause    *sourcePause // nil unless the source is paused
+	losses   int          // how often the link ended with unsettled messages since one was last accepted
 
 	loops        uint64 // messages that went to the dead letter because of a loop
 	loopWarnedAt int64  // when the log last said so
@@ -234,6 +236,7 @@ func (s *source) checkLink(at int64) {
 	case s.link != nil && !s.attached && at-s.askedAt > int64(attachTimeout):
 		s.disconnect(fmt.Errorf("the broker has not answered the attach within %v", attachTimeout))
 	}
+	s.forgetReturned(at)
 	if s.checkIdle(at); s.link != nil {
 		s.checkWindow(at)
 		s.link.scheduleCredit()

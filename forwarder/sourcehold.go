@@ -111,6 +111,9 @@ func (s *source) admit(d *delivery) bool {
 	if l.hasTarget {
 		l.routeBy(d, l.target)
 	}
+	if s.resumesReturned(d) {
+		return false
+	}
 	if s.beginAttempt(d); !l.screen(d) {
 		return false
 	}

@@ -21,6 +21,10 @@ type pullHistory struct {
 	complete bool     // those are all the hops that it has now
 	refusals int      // attempts that a receiver has answered with modified
 	barred   []Outlet // the hops that have added undeliverable-here; only ever appended to
+
+	// See sourcereturn.go.
+	orphan      *delivery // the attempt that has outlived its link, until it has an outcome
+	isDelivered bool      // that attempt was accepted
 }
 
 func (d *delivery) ensureHistory() *pullHistory {
@@ -95,25 +99,30 @@ func (s *source) beginAttempt(d *delivery) {
 // noteFailure adds an attempt that has failed to the message's history, and returns that. The caller
 // holds the lock.
 func (s *source) noteFailure(d *delivery) *pullHistory {
-	history, refused := d.ensureHistory(), false
+	history := d.ensureHistory()
 	history.failures++
+	if history.noteCopies(d); history.owed && len(d.copies) > 0 {
+		s.owed.add(&d.Message)
+	}
+	return history
+}
+
+// noteCopies adds the outcomes of an attempt's copies.
+func (h *pullHistory) noteCopies(d *delivery) {
+	refused := false
 	for i := range d.copies {
 		switch c := &d.copies[i]; {
 		case !c.ended:
 		case c.outcome.Kind == wire.Accepted:
-			history.served = append(history.served, c.Hop().Text)
-			history.taken = history.taken || c.counts() && (c.isDeadLettered() || !c.leadsToRouter() || d.extras().need == needDelivery)
+			h.served = append(h.served, c.Hop().Text)
+			h.taken = h.taken || c.counts() && (c.isDeadLettered() || !c.leadsToRouter() || d.extras().need == needDelivery)
 		case c.counts():
-			history.owed, refused = true, refused || c.cause == cause.Modified
+			h.owed, refused = true, refused || c.cause == cause.Modified
 		}
 	}
 	if refused {
-		history.refusals++
+		h.refusals++
 	}
-	if history.owed && len(d.copies) > 0 {
-		s.owed.add(&d.Message)
-	}
-	return history
 }
 
 // noteSettled forgets a message that leaves its queue. The caller holds the lock.

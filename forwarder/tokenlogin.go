@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -22,8 +23,9 @@ type Tokens interface {
 // tokenLogin is what a client has proved by a token. Its account comes from the token alone, and is never looked
 // up by name. The token itself is not stored, so it cannot reach a broker.
 type tokenLogin struct {
-	account  *admin.Account
-	verifier Tokens
+	account    atomic.Pointer[admin.Account] // of the latest token; the client's connection of DialSelf reads it too
+	verifier   Tokens
+	isRenewing bool // a new token is being verified; the connection's lock guards it
 }
 
 var (
@@ -33,13 +35,14 @@ var (
 
 // accountUnder returns the account, or why the login no longer holds.
 func (t *tokenLogin) accountUnder(a *access) (*admin.Account, error) {
+	account := t.account.Load()
 	switch {
 	case a.Tokens != t.verifier:
 		return nil, errIssuerChanged
-	case !time.Now().Before(t.account.Expires):
+	case !time.Now().Before(account.Expires):
 		return nil, errTokenExpired
 	}
-	return t.account, nil
+	return account, nil
 }
 
 // hasLogins reports whether a client could log in with a password or a token.
@@ -61,15 +64,16 @@ func (c *conn) plain(a *access) engine.Mechanism {
 		if err != nil {
 			return "", fmt.Errorf("%w: %w", engine.ErrAuthentication, err)
 		}
-		c.client.token = &tokenLogin{account, a.Tokens}
+		c.client.token = &tokenLogin{verifier: a.Tokens}
+		c.client.token.account.Store(account)
 		return account.Name, nil
 	})
 }
 
 // closeAtExpiry has the connection closed when its token expires. The caller holds the lock.
 func (c *conn) closeAtExpiry() {
-	if t := c.client.token; t != nil {
-		c.expiry = time.AfterFunc(time.Until(t.account.Expires), func() {
+	if t := c.client.token; t != nil && c.client.front == nil { // A connection of DialSelf ends with its client.
+		c.expiry = time.AfterFunc(time.Until(t.account.Load().Expires), func() {
 			c.c.Do(func() {
 				if c.c.Engine.IsOpen() {
 					c.revoke(errTokenExpired)

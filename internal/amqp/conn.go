@@ -48,7 +48,7 @@ type Conn struct {
 
 	// Set at construction, never changed.
 	nc     net.Conn
-	token  Token
+	tokens TokenSource   // of the login, or nil
 	guard  *Guard        // of a server end: slows logins down where many have failed; nil: nobody does
 	quit   chan struct{} // closed by fail
 	owner  Owner
@@ -61,6 +61,7 @@ type Conn struct {
 	part int // bytes, about
 
 	mu       *sync.Mutex // guards what follows, and Engine
+	token    Token
 	w        socket.Writer
 	flushing bool
 	midRead  bool  // the reader is between two parts of a read: it flushes after the last

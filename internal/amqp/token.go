@@ -25,6 +25,9 @@ type TokenSource interface {
 	Discard(Token)
 }
 
+// IsDue reports whether the token is old enough to be replaced, or has expired.
+func (t Token) IsDue() bool { return !t.RenewAt.IsZero() && !time.Now().Before(t.RenewAt) }
+
 // RetryDelay returns how long to wait after a connection with this token could not be replaced. Attempts
 // come closer together towards the expiry, and further apart if the connection outlives it.
 func (t Token) RetryDelay() time.Duration {
@@ -32,7 +35,7 @@ func (t Token) RetryDelay() time.Duration {
 }
 
 // Token returns the token that a dialled connection has logged in with, without its password. It is zero
-// for any other login.
+// for any other login. The caller holds the lock, or is the one that calls RenewToken.
 func (c *Conn) Token() Token { return c.token }
 
 // dialWithToken is Dial for options that have Tokens.
@@ -42,7 +45,7 @@ func dialWithToken(ctx context.Context, o DialOptions, newOwner func(*Conn) Owne
 		return nil, err
 	}
 	c, err := dialOnce(ctx, o, true, func(c *Conn) Owner {
-		c.token = Token{RenewAt: token.RenewAt, Expiry: token.Expiry}
+		c.tokens, c.token = o.Tokens, Token{RenewAt: token.RenewAt, Expiry: token.Expiry}
 		return newOwner(c)
 	})
 	if refusesLogin(err) {

@@ -203,7 +203,7 @@ func (b *broker) Closed(err error) {
 // lossOf returns what the client is told when the connection has ended for err.
 func (b *broker) lossOf(err error) *wire.Error {
 	refusal := refusalOf(err)
-	if refusal != nil && refusal.Condition == wire.CondUnauthorizedAccess && b.isDueForRenewal() { // The client's own login is good.
+	if refusal != nil && refusal.Condition == wire.CondUnauthorizedAccess && b.conn.Token().IsDue() { // The client's own login is good.
 		return newError(wire.CondConnectionForced, "the router's token at the broker has expired: connect again")
 	}
 	return cmp.Or(refusal, newError(wire.CondConnectionForced, "the connection to the broker is lost"))

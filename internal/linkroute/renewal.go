@@ -10,9 +10,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A broker closes a connection when the hop's token expires. Before that, the client gets a successor: a second
-// connection to that broker, with a new token. Once it is open, the old one is outdated. Its links then move as they
-// would to another broker (move.go), and it is closed as unused.
+// A broker closes a connection when the hop's token expires. If it takes a new token on that connection, no link
+// notices. Otherwise the client gets a successor: a second connection to that broker, with a new token. Once it is open,
+// the old one is outdated. Its links then move as they would to another broker (move.go), and it is closed as unused.
 //
 // The successor has the same container id, because that is a part of a durable subscription's name.
 
@@ -38,8 +38,25 @@ func (b *broker) isInUse() bool {
 
 var errPinned = errors.New("the client has a link that cannot move: a subscription, a temporary queue or a management link")
 
-// renew dials the successor.
+// renew gives the connection a new token, or has it replaced.
 func (b *broker) renew() {
+	if !b.isInUse() || !b.conn.TakesNewToken() {
+		b.dialSuccessor()
+		return
+	}
+	go func() { // It ends with the connection, or with the client's dials.
+		err := b.conn.RenewToken(b.c.ctx)
+		b.c.conn.Do(func() {
+			if err != nil {
+				b.dialSuccessor()
+			} else if b.isInUse() {
+				b.scheduleRenewal()
+			}
+		})
+	}()
+}
+
+func (b *broker) dialSuccessor() {
 	c := b.c
 	if !b.isInUse() {
 		return
@@ -98,11 +115,6 @@ func (b *broker) takeOver() {
 		return
 	}
 	b.renewal.replaces, old.renewal.isOutdated, b.c.isStale = nil, true, true
-}
-
-// isDueForRenewal reports whether the connection's token is old, or has expired.
-func (b *broker) isDueForRenewal() bool {
-	return b.conn != nil && !b.conn.Token().RenewAt.IsZero() && time.Now().After(b.conn.Token().RenewAt)
 }
 
 // isPinned reports whether the link would lose or repeat something on another connection. A second subscription

@@ -21,6 +21,7 @@ type broker struct {
 	outlets  []*outlet
 	refusals int
 	deaths   int
+	tokens   tokenRules
 }
 
 // outlet is a link on which a broker delivers from a queue.
@@ -42,11 +43,11 @@ func (w *world) addBroker(s Step) {
 
 func (b *broker) accept() {
 	for _, s := range b.listener.takeBacklog() {
-		config := engine.Config{Mechanisms: anyLogin()}
-		if b.relay {
-			config.OfferedCapabilities = []wire.Symbol{"ANONYMOUS-RELAY"}
-		}
 		c := &brokerConn{b: b}
+		config := engine.Config{Mechanisms: anyLogin(), OfferedCapabilities: b.tokens.offers(), Claimer: c}
+		if b.relay {
+			config.OfferedCapabilities = append(config.OfferedCapabilities, "ANONYMOUS-RELAY")
+		}
 		c.conn = b.world.newConn(s, config, c)
 		b.conns = append(b.conns, c)
 	}
@@ -134,8 +135,9 @@ func (b *broker) kill(s Step) {
 // brokerConn handles one connection of a broker.
 type brokerConn struct {
 	engine.NoHandler
-	b    *broker
-	conn *conn
+	b     *broker
+	conn  *conn
+	token tokenClock
 }
 
 func (c *brokerConn) Attached(l *engine.Link) {
@@ -169,7 +171,7 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 		}
 		w.log("a link to %s is detached: %v", b.owner, err)
 	case *outlet:
-		x.to = w.now()
+		x.to, x.isRenewed = w.now(), isRenewal || c.token.hasExpired
 		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
 		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
 		if isRenewal && w.actors[x.node].(*node).router != nil {

@@ -175,7 +175,7 @@ func (w *world) checkRouted(x *arrival) {
 func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	m := x.m
 	since := span{m.attempts[0].from, x.from}
-	if len(earlier) == 0 || len(m.attempts) > 1 || w.hasBreak(since) || w.hasSilence(since) {
+	if len(earlier) == 0 || len(m.attempts) > 1 && !w.isOnlyRenewed(m, since) || w.hasBreak(since) || w.hasSilence(since) {
 		return
 	}
 	f, pulled := w.fateUntil(m, x.from), m.attempts[0].pull != nil
@@ -200,7 +200,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 // isFinalForSource reports whether a source that has the answer to one copy must not have sent a later
 // one. A rejection pauses it for 10 s, or until something changes for any message that it has.
 func (w *world) isFinalForSource(first, later *arrival, f fate) bool {
-	if first.answer == reject || first.answer == mimic {
+	if (first.answer == reject || first.answer == mimic) && len(first.m.attempts) == 1 {
 		own := first.m.attempts[0]
 		since, expires := span{own.from, later.from}, false
 		for _, a := range own.pull.attempts {

@@ -103,6 +103,7 @@ type pull struct {
 	broker, queue, node, target string
 	prefetch                    int // the source's, or 0
 	attempts                    []*attempt
+	isRenewed                   bool // a renewal or the expiry of a token has ended it
 }
 
 // arrival is a copy at a consumer. Its span ends with the answer, or when the node takes it back.

@@ -25,6 +25,7 @@ type store struct {
 	links    []*storeLink
 	queues   map[string][]*parcel // what is ready, oldest first
 	serial   int                  // numbers tags, transactions and errors
+	tokens   tokenRules
 
 	deaths, denials, starvings, shuttings int      // count the faults that last
 	verdicts                              []string // for the next messages, in place of accepted
@@ -49,7 +50,7 @@ func (b *store) work() {
 	}
 	for _, s := range b.listener.takeBacklog() {
 		c := &storeConn{b: b, usedAt: b.w.now(), txns: map[string]*storeTxn{}}
-		config := engine.Config{OfferedCapabilities: []wire.Symbol{"ANONYMOUS-RELAY"}, Claimer: c, Mechanisms: anyLogin()}
+		config := engine.Config{OfferedCapabilities: append(b.tokens.offers(), "ANONYMOUS-RELAY"), Claimer: c, Mechanisms: anyLogin()}
 		c.conn, b.conns = b.w.connect(s, b.options, config, c), append(b.conns, c)
 	}
 	b.conns = slices.DeleteFunc(b.conns, func(c *storeConn) bool { return c.ended })
@@ -79,9 +80,11 @@ type storeConn struct {
 	visit  *visit // nil for the connection of message routes
 	txns   map[string]*storeTxn
 	usedAt time.Duration // when it was opened, or last had a link
+	token  tokenClock
 }
 
 func (c *storeConn) Opened() {
+	c.token.restart(c.b.w.world, c.b.tokens, c.conn)
 	if c.visit = named(c.b.w.visits, c.Remote().Properties, visitProperty); c.visit != nil {
 		c.b.w.log("%s has a connection of %s", c.b.name, c.visit.name)
 		if id := c.Remote().ContainerID; id != c.visit.app.name {
@@ -136,6 +139,9 @@ func (*storeConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
 
 func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	b, a := c.b, *el.Remote()
+	if c.token.takesToken(b.w.world, b.tokens, c.conn, el) {
+		return true
+	}
 	l := &storeLink{
 		wireEnd: wireEnd{w: b.w, link: el}, c: c, of: named(b.w.appLinks, a.Properties, linkProperty),
 		isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,

@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // issuer gives out tokens with one lifetime, and after its end tokens that do not expire.
@@ -29,9 +30,20 @@ func (i *issuer) Token(context.Context, time.Time) (forwarder.Token, error) {
 func (*issuer) Discard(forwarder.Token) {}
 
 // renew has the node's new connections to a broker log in with tokens that have a "life", so that it replaces
-// them again and again. This is no fault: the broker closes nothing, and the checker excuses nothing.
+// them again and again. This is no fault, and the checker excuses nothing. With "in-place" the broker takes a new
+// token on an open connection. With "expires" it closes a connection whose token has expired.
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
+	rules := tokenRules{takesNew: s.has("in-place")}
+	if s.has("expires") {
+		rules.enforced = tokens
+	}
+	switch b := n.w.actors[s[2]].(type) {
+	case *broker:
+		b.tokens = rules
+	case *store:
+		b.tokens = rules
+	}
 	hops := map[string]*forwarder.Hop{}
 	maps.Copy(hops, n.options.Hops.By)
 	hops["amqp://"+s[2]+":5672"] = &forwarder.Hop{User: n.name, Tokens: tokens, AllowInsecurePlain: true}
@@ -39,6 +51,69 @@ func (n *node) renew(s Step) {
 		n.router.SetHops(n.options.Hops)
 	}
 	n.w.undoLater(s, func() { tokens.isOver.Store(true) })
+}
+
+// tokenRules is how a broker treats tokens.
+type tokenRules struct {
+	takesNew bool
+	enforced *issuer // nil if it closes nothing
+}
+
+// offers returns the capabilities that the broker offers for tokens.
+func (r tokenRules) offers() []wire.Symbol {
+	if r.takesNew {
+		return []wire.Symbol{amqp.TokenRenewal}
+	}
+	return nil
+}
+
+// tokenClock ends a broker's connection when its token expires.
+type tokenClock struct {
+	logins     int // counts the tokens that the connection has shown
+	hasExpired bool
+}
+
+// restart notes a new token of a connection.
+func (t *tokenClock) restart(w *world, r tokenRules, c *conn) {
+	if t.logins++; r.enforced == nil || r.enforced.isOver.Load() {
+		return
+	}
+	logins := t.logins
+	w.after(r.enforced.life, func() {
+		if t.logins == logins && c.IsOpen() {
+			w.log("a token has expired")
+			t.hasExpired = true
+			c.Close(&wire.Error{Condition: wire.CondUnauthorizedAccess, Description: "the token has expired"})
+			c.DropSessions()
+		}
+	})
+}
+
+// takesToken answers a link that brings a new token, and reports whether it is one.
+func (t *tokenClock) takesToken(w *world, r tokenRules, c *conn, l *engine.Link) bool {
+	_, isToken := l.Remote().Properties.Get(amqp.TokenRenewal)
+	if isToken {
+		t.restart(w, r, c)
+		l.SetRelay(amqp.IdleRelay{})
+		l.SendDetach(true, nil)
+	}
+	return isToken
+}
+
+func (c *brokerConn) Opened() { c.token.restart(c.b.world, c.b.tokens, c.conn) }
+
+func (c *brokerConn) ClaimLink(l *engine.Link) bool {
+	return c.token.takesToken(c.b.world, c.b.tokens, c.conn, l)
+}
+
+func (*brokerConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
+
+// isOnlyRenewed reports whether a message's attempts have all gone to one source, and only its tokens have ended them.
+// The source must then treat them as one.
+func (w *world) isOnlyRenewed(m *message, during span) bool {
+	return !m.isStreamed() && !w.hasChange(during) && !slices.ContainsFunc(m.attempts, func(a *attempt) bool {
+		return a.pull == nil || a.node != m.attempts[0].node || a.to < during.to && !a.pull.isRenewed
+	})
 }
 
 // anyLogin is what brokers offer to a node that asks for SASL.
@@ -54,7 +129,7 @@ func (c *brokerConn) isBeingRenewed() bool {
 
 // Closed keeps the orderly end of a renewed connection from counting as a break.
 func (c *brokerConn) Closed(err error) {
-	if e, ok := err.(*engine.ConnectionError); (err == nil || ok && e.Condition == "") && c.isBeingRenewed() {
+	if e, ok := err.(*engine.ConnectionError); (err == nil || ok && e.Condition == "") && c.isBeingRenewed() || c.token.hasExpired {
 		c.b.world.net.mu.Lock()
 		defer c.b.world.net.mu.Unlock()
 		c.conn.socket.other.toHop = false
@@ -79,7 +154,7 @@ func (g *generator) renewals(nodes ...string) {
 	for _, node := range nodes {
 		for _, broker := range g.brokers {
 			if g.has("renewal") && g.IntN(3) > 0 {
-				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s")
+				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s", oneOf(g, "", "", "in-place"))
 			}
 		}
 	}

@@ -1,0 +1,97 @@
+package forwarder
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// The link of a source whose token runs out ends through no fault, and its unsettled messages return to their queue.
+// Their histories outlive the link, so that no hop gets such a message twice when the broker sends it again. If its
+// copies are still at their receivers then, the message waits for their outcomes.
+//
+// A message is known by its whole bare message. Of two equal ones either may take the history, which is used once.
+
+// returnedMessages has the histories of the messages that have returned. The source's lock guards it.
+type returnedMessages struct {
+	histories map[uint64][]*pullHistory // by digest
+	waited    time.Duration             // how long the link has had credit since the last one returned
+	checkedAt int64
+}
+
+// returnWait is how long a broker has credit before the messages that it has not sent again count as gone. They are at
+// the head of their queue, unless another consumer has taken them.
+const returnWait = time.Minute
+
+// digest hashes the bare message.
+func (m *Message) digest() uint64 {
+	var s wire.Sections
+	if m.Format != 0 || wire.ScanHead(m.Payload, &s) != nil {
+		s.Bare = 0
+	}
+	return maphash.Bytes(planSeed, m.Payload[s.Bare:])
+}
+
+// noteReturned keeps the history of a message whose link has ended. The caller holds the lock.
+func (s *source) noteReturned(d *delivery) {
+	x := &s.returned
+	if !d.conn.c.Token().IsDue() || d.stream != nil || len(d.copies) == 0 && d.extras().pulled == nil || len(x.histories) >= maxOwed {
+		return
+	}
+	if x.histories == nil {
+		x.histories = map[uint64][]*pullHistory{}
+	}
+	history, key := d.ensureHistory(), d.digest()
+	if len(d.copies) > 0 {
+		history.orphan = d
+	}
+	x.histories[key], x.waited = append(x.histories[key], history), 0
+}
+
+// endOrphan takes the outcome of an attempt that has outlived its link. The caller holds the lock.
+func (s *source) endOrphan(d *delivery, o Outcome) {
+	history := d.extras().pulled
+	if history == nil || history.orphan != d {
+		return
+	}
+	if history.orphan, history.isDelivered = nil, o.Kind == wire.Accepted; !history.isDelivered {
+		history.noteCopies(d)
+	}
+	s.n.scheduleRecheck()
+}
+
+// resumesReturned gives a message the history that it had before it returned. It reports whether the message needs no
+// attempt now. The caller holds the lock.
+func (s *source) resumesReturned(d *delivery) bool {
+	if all := s.returned.histories; len(all) > 0 && d.stream == nil && d.extras().pulled == nil {
+		key := d.digest()
+		if list := all[key]; len(list) > 0 {
+			if d.ensureExtras().pulled, all[key] = list[0], list[1:]; len(list) == 1 {
+				delete(all, key)
+			}
+		}
+	}
+	switch history := d.extras().pulled; {
+	case history == nil:
+		return false
+	case history.orphan != nil:
+		s.hold(heldMessage{d: d, why: heldForRetry})
+	case history.isDelivered:
+		d.accept()
+	default:
+		return false
+	}
+	return true
+}
+
+// forgetReturned forgets the messages that the broker does not send again. The caller holds the lock.
+func (s *source) forgetReturned(at int64) {
+	x := &s.returned
+	if s.link != nil && s.link.l.Credit() > 0 {
+		x.waited += time.Duration(at - x.checkedAt)
+	}
+	if x.checkedAt = at; x.waited > returnWait {
+		x.histories = nil
+	}
+}

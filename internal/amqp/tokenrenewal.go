@@ -1,0 +1,157 @@
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Two kinds of peer take a new token on an open connection, which then loses nothing. The request has a session
+// of its own. RabbitMQ has it from 4.1, as PUT /auth/tokens on a pair of links to /management. A router offers
+// the capability TokenRenewal: it is given the token in the link property of that name, and detaches the link,
+// with an error if it refuses.
+
+// TokenRenewal names the capability and the link property by which a router takes a new token.
+const TokenRenewal = "fingerpost:token-renewal"
+
+// TakesNewToken reports whether RenewToken can be used. The connection must have opened.
+func (c *Conn) TakesNewToken() bool {
+	properties := c.Engine.Remote().Properties
+	product, _ := properties.Get("product")
+	version, _ := properties.Get("version")
+	var major, minor int
+	fmt.Sscanf(fmt.Sprint(version), "%d.%d", &major, &minor) // Anything else reads as 0.0.
+	return c.tokens != nil && (c.isRouter() || strings.Contains(fmt.Sprint(product), "RabbitMQ") && (major > 4 || major == 4 && minor >= 1))
+}
+
+func (c *Conn) isRouter() bool {
+	return slices.Contains(c.Engine.Remote().OfferedCapabilities, TokenRenewal)
+}
+
+// RenewToken gives the peer a new token of the connection's login, and changes Token under the lock. After an error the
+// old one still holds. The caller holds no lock.
+func (c *Conn) RenewToken(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
+	defer cancel()
+	token, err := c.tokens.Token(ctx, c.token.Expiry)
+	if err != nil {
+		return err
+	}
+	r := &tokenRequest{answer: make(chan error, 1)}
+	var s *engine.Session
+	c.Do(func() {
+		if s, err = c.Engine.Begin(); err == nil {
+			if err = r.send(s, token.Password, c.isRouter()); err != nil {
+				s.End(nil)
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	select {
+	case err = <-r.answer:
+	case <-ctx.Done():
+		err = errors.New("the hop has not answered the new token")
+	}
+	c.Do(func() {
+		if s.End(nil); err == nil {
+			c.token = Token{RenewAt: token.RenewAt, Expiry: token.Expiry}
+		}
+	})
+	return err
+}
+
+// tokenRequest is the engine.Relay of a renewal's links.
+type tokenRequest struct {
+	IdleRelay
+	answer           chan error // takes the first
+	sender, receiver *engine.Link
+	message          []byte // for RabbitMQ, until it is sent
+	out              engine.OutDelivery
+}
+
+func (r *tokenRequest) send(s *engine.Session, token string, toRouter bool) (err error) {
+	a := wire.Attach{Name: TokenRenewal, Role: wire.RoleSender, SndSettleMode: wire.SenderSettled, Source: &wire.Source{}, Target: &wire.Target{}}
+	if toRouter {
+		a.Properties = wire.Map{{Key: wire.Symbol(TokenRenewal), Value: token}}
+		r.sender, err = s.AttachRelayed(&a, r)
+		return err
+	}
+	request := &wire.Properties{MessageID: "token", To: "/auth/tokens", Subject: "PUT", ReplyTo: "$me"}
+	if r.message, err = (&wire.Message{Properties: request, Value: []byte(token), HasValue: true}).Append(nil); err != nil {
+		return err
+	}
+	a.Source.Address, a.Target.Address, a.Properties = "/management", "/management", wire.Map{{Key: wire.Symbol("paired"), Value: true}}
+	back := a
+	back.Role = wire.RoleReceiver
+	if r.sender, err = s.AttachRelayed(&a, r); err == nil {
+		r.receiver, err = s.AttachRelayed(&back, r)
+	}
+	return err
+}
+
+func (r *tokenRequest) finish(err error) {
+	select {
+	case r.answer <- err:
+	default:
+	}
+}
+
+// Resume sends the message once both links are attached, and behind the credit for its answer.
+func (r *tokenRequest) Resume() {
+	if len(r.message) == 0 || r.receiver == nil || !r.receiver.IsUsable() || r.sender.Credit() == 0 && !r.sender.IsSending() {
+		return
+	}
+	r.receiver.SetCredit(1, false)
+	r.receiver.SendFlow(nil)
+	n, _ := r.sender.SendPart(&r.out, &wire.Transfer{Tag: []byte{0}, HasTag: true, HasMessageFormat: true, Settled: true, HasSettled: true}, r.message)
+	r.message = r.message[n:]
+}
+
+func (r *tokenRequest) HandleAttach(*wire.Attach) { r.Resume() }
+func (r *tokenRequest) HandleFlow(*wire.Flow)     { r.Resume() }
+
+// HandleTransfer takes RabbitMQ's answer, whose subject is an HTTP status.
+func (r *tokenRequest) HandleTransfer(_ *engine.InDelivery, _ *wire.Transfer, payload []byte) {
+	var m wire.Message
+	_ = m.Parse(payload) // An answer that cannot be read has no status.
+	if status := cmp.Or(m.Properties, &wire.Properties{}).Subject; status != "204" {
+		r.finish(fmt.Errorf("the hop has answered the new token with the status %.10q", status))
+	} else {
+		r.finish(nil)
+	}
+}
+
+// HandleDetach takes a router's answer. The peer's text is left out, since it may repeat the token.
+func (r *tokenRequest) HandleDetach(d *wire.Detach) {
+	if d.Error != nil {
+		r.finish(fmt.Errorf("the hop has refused the new token with %.100q", d.Error.Condition))
+	} else if r.receiver == nil {
+		r.finish(nil)
+	}
+}
+
+func (r *tokenRequest) Dropped(error) {
+	r.finish(errors.New("the hop has ended the link for the new token"))
+}
+
+// IdleRelay is an engine.Relay that ignores its link's events.
+type IdleRelay struct{}
+
+func (IdleRelay) HandleAttach(*wire.Attach)                                 {}
+func (IdleRelay) HandleFlow(*wire.Flow)                                     {}
+func (IdleRelay) HandleTransfer(*engine.InDelivery, *wire.Transfer, []byte) {}
+func (IdleRelay) HandleSenderState(*engine.InDelivery, []byte, bool)        {}
+func (IdleRelay) HandleReceiverState(*engine.OutDelivery, []byte, bool)     {}
+func (IdleRelay) HandleDetach(*wire.Detach)                                 {}
+func (IdleRelay) Resume()                                                   {}
+func (IdleRelay) InDropped(*engine.InDelivery)                              {}
+func (IdleRelay) OutDropped(*engine.OutDelivery)                            {}
+func (IdleRelay) Dropped(error)                                             {}

@@ -1,0 +1,95 @@
+package linkroute_test
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+const tokenLife = 20 * time.Second
+
+// issuer gives out tokens that name their subject and expiry, and verifies them.
+type issuer struct {
+	subject func() string
+	rights  *admin.Grants
+}
+
+func (i *issuer) Token(context.Context, time.Time) (forwarder.Token, error) {
+	expiry := time.Now().Add(tokenLife)
+	text := fmt.Sprint(base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"test"}`)), ".", i.subject(), ".", expiry.UnixNano())
+	return forwarder.Token{Password: text, RenewAt: expiry.Add(-tokenLife / 2), Expiry: expiry}, nil
+}
+
+func (*issuer) Discard(forwarder.Token) {}
+
+func (i *issuer) Verify(_ context.Context, token string) (*admin.Account, error) {
+	parts, expiry := strings.Split(token, "."), int64(0)
+	if fmt.Sscan(parts[2], &expiry); parts[1] == "forged" {
+		return nil, errors.New("the signature is wrong")
+	}
+	return &admin.Account{Name: parts[1], Send: i.rights, Receive: i.rights, Expires: time.Unix(0, expiry)}, nil
+}
+
+// behindTokens leads the address news to a second router, which takes the tokens of a subject. It returns that router's address.
+func (w *world) behindTokens(subject func() string, mode routetable.Column) (*forwarder.Node, string) {
+	tokens := &issuer{subject, must(admin.NewGrants([]string{"**"}))}
+	next := must(forwarder.NewNode(routetable.New(), forwarder.Options{Name: "next", Network: &w.net}))
+	w.Cleanup(func() { next.Stop(w.Context()) })
+	next.SetAccess(forwarder.Access{Tokens: tokens})
+	at := must(next.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", SASL: []string{"PLAIN", "ANONYMOUS"}})).String()
+	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{"amqp://" + at: {User: "router", Tokens: tokens}}})
+	w.add("news", "amqp://"+at+"/news", mode)
+	return next, at
+}
+
+func TestAnotherRouterTakesANewTokenOnTheOpenConnection(t *testing.T) {
+	for name, mode := range map[string]routetable.Mode{"link route": routetable.ModeLink, "message route": routetable.ModeMessage} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				_, at := w.behindTokens(func() string { return "router" }, routetable.WithMode(mode))
+				if mode == routetable.ModeLink {
+					at = w.plain
+				}
+				consumer, producer := w.dial(at).begin(), w.dial(w.plain).begin()
+				in := consumer.attach(0, receiver("r", "news")).attached()
+				in.grant(10)
+				out := producer.attach(0, sender("s", "news")).attached()
+				expect[*wire.Flow](producer)
+				sent := out.say("slow")
+				unsettled := in.hear("slow").DeliveryID
+				pass(tokenLife + 5*time.Second)
+				consumer.settle(unsettled, accepted)
+				w.equal("the outcome", producer.outcome(sent).Kind, wire.Accepted)
+				w.stall(3 * tokenLife)
+				carry(out, in, "later")
+				consumer.isQuiet()
+			})
+		})
+	}
+}
+
+func TestANewTokenMustProveTheSameAccount(t *testing.T) {
+	for _, later := range []string{"other", "forged"} {
+		t.Run(later, func(t *testing.T) {
+			scene(t, func(w *world) {
+				changeAt := time.Now().Add(time.Second)
+				next, _ := w.behindTokens(func() string { return map[bool]string{false: "router", true: later}[time.Now().After(changeAt)] }, asLink)
+				w.dial(w.plain).begin().attach(0, sender("s", "news")).attached()
+				first := next.Connections()[0].ID
+				w.stall(2 * tokenLife)
+				for _, c := range next.Connections() {
+					w.equal("it is the first connection", c.ID == first, false)
+				}
+			})
+		})
+	}
+}
