@@ -82,7 +82,7 @@ const briefPause = 500 * time.Millisecond
 // changeLogin returns the connection that has the new token, which is next or old, or else an error.
 func (p *peer) changeLogin(ctx context.Context, old, next *amqp.Conn) (*amqp.Conn, error) {
 	if old.TakesNewToken() {
-		if p.changeConnection(ctx, old, next, true) == nil {
+		if !p.subscribes(old) && p.changeConnection(ctx, old, next, true) == nil {
 			return next, nil
 		}
 		if old.RenewToken(ctx) == nil {
@@ -93,6 +93,15 @@ func (p *peer) changeLogin(ctx context.Context, old, next *amqp.Conn) (*amqp.Con
 		return nil, err
 	}
 	return next, nil
+}
+
+// subscribes reports whether the peer's source reads something other than a queue. A new link would not go on where
+// the old one has ended.
+func (p *peer) subscribes(c *amqp.Conn) (subscribes bool) {
+	if s, ok := p.owner.(*source); ok {
+		c.Do(func() { subscribes = s.readsLog || c.Owner().(*conn).peerID != "" })
+	}
+	return subscribes
 }
 
 // longestPause leaves the copies that wait during a renewal half of their time.

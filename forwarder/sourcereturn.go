@@ -43,7 +43,7 @@ func (s *source) noteReturned(d *delivery) {
 		x.histories = map[uint64][]*pullHistory{}
 	}
 	history, key := d.ensureHistory(), d.digest()
-	if len(d.copies) > 0 {
+	if history.unbarHops(); len(d.copies) > 0 { // An operator cannot do that while the message is in its queue.
 		history.orphan = d
 	}
 	x.histories[key], x.waited = append(x.histories[key], history), 0

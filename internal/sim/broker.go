@@ -166,12 +166,13 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 	b, w, isRenewal := c.b, c.b.world, err == nil && c.isBeingRenewed()
 	switch x := l.Context.(type) {
 	case *intake:
-		if !isRenewal {
+		if c.setVital(!isRenewal); !isRenewal {
 			w.breaks = append(w.breaks, w.now())
 		}
 		w.log("a link to %s is detached: %v", b.owner, err)
 	case *outlet:
 		x.to, x.isRenewed = w.now(), isRenewal || c.token.hasExpired
+		c.setVital(!x.isRenewed)
 		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
 		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
 		if isRenewal && w.actors[x.node].(*node).router != nil {

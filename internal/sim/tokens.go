@@ -100,9 +100,14 @@ func (t *tokenClock) takesToken(w *world, r tokenRules, c *conn, l *engine.Link)
 	return isToken
 }
 
-func (c *brokerConn) Opened() { c.token.restart(c.b.world, c.b.tokens, c.conn) }
+func (c *brokerConn) Opened() {
+	if c.token.restart(c.b.world, c.b.tokens, c.conn); c.isBeingRenewed() {
+		c.setVital(false)
+	}
+}
 
 func (c *brokerConn) ClaimLink(l *engine.Link) bool {
+	c.setVital(true)
 	return c.token.takesToken(c.b.world, c.b.tokens, c.conn, l)
 }
 
@@ -127,13 +132,12 @@ func (c *brokerConn) isBeingRenewed() bool {
 	return slices.ContainsFunc(c.b.conns, func(x *brokerConn) bool { return x != c && x.conn.IsOpen() && owner(x) == owner(c) })
 }
 
-// Closed keeps the orderly end of a renewed connection from counting as a break.
-func (c *brokerConn) Closed(err error) {
-	if e, ok := err.(*engine.ConnectionError); (err == nil || ok && e.Condition == "") && c.isBeingRenewed() || c.token.hasExpired {
-		c.b.world.net.mu.Lock()
-		defer c.b.world.net.mu.Unlock()
-		c.conn.socket.other.toHop = false
-	}
+// setVital says whether the end of the connection counts as a break. It does not while another connection has the
+// links, or after its token has expired.
+func (c *brokerConn) setVital(isVital bool) {
+	c.b.world.net.mu.Lock()
+	defer c.b.world.net.mu.Unlock()
+	c.conn.socket.toHop, c.conn.socket.other.toHop = isVital, isVital
 }
 
 // checkGivenBack checks the messages that a source's renewal returns to their queue: none may have been delivered.
