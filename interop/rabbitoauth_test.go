@@ -83,6 +83,39 @@ func TestRabbitMQOAuth(t *testing.T) {
 		r.finishSource(t, 1000, backlog, 0)
 	})
 
+	for _, way := range []string{"link route", "source"} {
+		q := b.queue(t, "quorum")
+		t.Run("an unsettled message outlasts its token/"+way, func(t *testing.T) {
+			q.fill(t, 2)
+			t.Parallel()
+			r := startBrokerRouter(t, rows(), hop("broker.invalid", oauth))
+			if way == "source" {
+				r.ctl(t, "source", "add", "in", q.via("broker.invalid"), "--to", "OUT")
+			} else {
+				r.ctl(t, "add", "OUT", q.via("broker.invalid"), "--mode", "link")
+			}
+			receiver := receiverWithCredit(t, r, "OUT", 10)
+			slow, err := receiver.Receive(within(t), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * tokenLife)
+			if err := receiver.AcceptMessage(within(t), slow); err != nil {
+				t.Fatal(err)
+			}
+			if got := gotOf(acceptNext(t, receiver)).id; got != "1" {
+				t.Errorf("got message %s, want 1", got)
+			}
+			if err := receiver.Close(within(t)); err != nil {
+				t.Fatal(err)
+			}
+			if r.stop(); strings.Contains(r.log.String(), "unauthorized") {
+				t.Errorf("a token has expired while it was in use:\n%s", r.log.String())
+			}
+			q.wantHeld(t)
+		})
+	}
+
 	for _, kind := range []string{"classic", "quorum"} {
 		routed, passed := b.queue(t, kind), b.queue(t, kind)
 		t.Run("renewal of a message route and a source/"+kind, func(t *testing.T) {
