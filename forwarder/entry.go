@@ -396,7 +396,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	if owner.takesNewTokens(a) {
 		cfg.OfferedCapabilities = append(cfg.OfferedCapabilities, amqp.TokenRenewal)
 	}
-	if m := n.cluster.membership.Load(); m != nil {
+	if m := n.cluster.membership.Load(); m != nil && !m.isEmpty { // A removed router must not tell a member that it is unlisted.
 		cfg.Mechanisms, owner.client.members = append(cfg.Mechanisms, m.mechanism()), m
 	}
 	cfg.ChannelMax = uint16(min(a.Limits.Sessions, 1<<16) - 1)

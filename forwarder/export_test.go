@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"syscall"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -251,6 +252,22 @@ func CheckStoredSource(name, text string) error {
 
 // ReceiverLinks is the number of attached receivers. It takes no lock.
 func (n *Node) ReceiverLinks() int64 { return int64(n.count.by.links[linkReceiver].Load()) }
+
+// FillDisk has the node's state directory refuse values of at least a size, until free is called.
+func (n *Node) FillDisk(size int) (free func()) {
+	set := func(write func(string, []byte) error) {
+		n.cluster.storeMu.Lock()
+		defer n.cluster.storeMu.Unlock()
+		n.cluster.writeValue = write
+	}
+	set(func(name string, value []byte) error {
+		if len(value) >= size {
+			return syscall.ENOSPC
+		}
+		return n.table.WriteValue(name, value)
+	})
+	return func() { set(n.table.WriteValue) }
+}
 
 // StallGapRecord keeps the node from writing which members have missed messages.
 func (n *Node) StallGapRecord() (resume func()) {

@@ -42,6 +42,9 @@ type member struct {
 	awaitedUntil int64  // until when the node has not joined for want of it: see memberjoin.go
 	isStale      bool   // the node was paused since the connection began
 
+	says          standing // of this router, by its answers to the latest logins: see memberremoved.go
+	unlistedSince int64    // the first of those answers
+
 	// The goroutine of run owns these.
 	routes       *memberConn // nil while the node has none
 	forgetAt     int64       // when the routes go unless a connection confirms them, or 0
@@ -88,6 +91,8 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	if m.connected, m.reason = false, reason; isGone {
 		m.awaitedUntil = 0
 	}
+	m.noteLogin(errors.Is(err, memberlogin.ErrUnlisted))
+	x.updateFastPath()
 	x.mu.Unlock()
 	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are unreachable", "member", m.name, "url", all.hops[m.name].Text, "reason", reason)
 	if isGone {
@@ -134,7 +139,7 @@ func (m *member) forget() {
 func reasonOfMember(err error) string {
 	switch {
 	case errors.Is(err, engine.ErrNoMechanism):
-		return "the peer is not in a cluster, or has not joined it yet"
+		return "the peer is not in a cluster, has not joined it yet, or was removed"
 	case errors.Is(err, memberlogin.ErrUnlisted):
 		return memberlogin.ErrUnlisted.Error() + ": if this lasts, check `routectl cluster status` and cluster.advertise"
 	case errors.Is(err, engine.ErrAuthentication):
@@ -152,9 +157,6 @@ func (m *member) membership() *membership {
 	defer x.mu.Unlock()
 	all := x.membership.Load()
 	if m.isStale = false; all.Others[m.name] == nil {
-		if x.met[m.name].count > 0 { // The two will not meet again, so it cannot report its gaps.
-			m.n.tellGap(m.name, now())
-		}
 		delete(x.met, m.name)
 		delete(x.members, m.name)
 		delete(x.absent, m.name)
@@ -171,6 +173,7 @@ func (m *member) noteConnected() {
 	if m.connected, m.reason, m.forgetAt = true, "", 0; !m.isStale {
 		m.awaitedUntil = 0
 	}
+	m.noteLogin(false)
 	x.updateFastPath()
 	m.n.scheduleRecheck()
 }

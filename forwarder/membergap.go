@@ -19,6 +19,9 @@ import (
 // records that in its state directory first. Once it has the routes again, it attaches a link to $gap
 // at the other member, which then closes the connections of its receivers of copies.
 //
+// A full disk refuses the record, but still takes an empty file in its place. That means "cannot know": after a
+// restart the member reports a gap to all. If the disk refuses that too, a message that would make a gap waits.
+//
 // A member that is replaced or removed takes that record with it. The others then assume a gap. Even a
 // goodbye proves nothing, since the member may have started again where they could not reach it.
 
@@ -29,7 +32,7 @@ const gapAddress = "$gap"
 const earlierProperty = "fingerpost-earlier"
 
 // missedValue names the value in the state directory that lists the members whose receivers have missed
-// messages. It is a storedMissed as JSON.
+// messages. It is a storedMissed as JSON, or empty if any member may have.
 const missedValue = "missed-members"
 
 type storedMissed struct {
@@ -42,13 +45,15 @@ type gaps struct {
 	hasRouted bool                // this process has routed a message
 	absent    map[string]*absence // the members whose routes the node does not have, by name
 	met       map[string]meetings // the members that have asked for this node's receivers, by name
+
+	cannotStore bool // the state directory lacks a gap, and has refused the latest write
 }
 
 // absence lasts from the loss of a member's routes until the node has them again and has reported the gap.
 type absence struct {
 	missed        bool // this process has routed a message meanwhile
 	missedEarlier bool // an earlier process has
-	isStored      bool // the state directory lists the member
+	isStored      bool // the state directory lists the member, or says that it cannot know
 }
 
 func (a *absence) isGap() bool { return a.missed || a.missedEarlier }
@@ -57,13 +62,16 @@ func (a *absence) isGap() bool { return a.missed || a.missedEarlier }
 type meetings struct {
 	count  int
 	nodeID string // of the router that made the latest
+	key    string // of that router; a restored backup may keep the node id, but not the key
 }
 
 // readMissed reads what earlier processes have left. The caller holds x.mu.
 func (x *cluster) readMissed() {
 	var stored storedMissed
 	data, err := x.n.table.ReadValue(missedValue)
-	if err == nil {
+	if err == nil && len(data) == 0 {
+		err = errors.New("it is empty, since the disk was full")
+	} else if err == nil {
 		if err = json.Unmarshal(data, &stored); err == nil && stored.Version != 1 {
 			err = fmt.Errorf("it has the unknown version %d", stored.Version)
 		}
@@ -77,37 +85,61 @@ func (x *cluster) readMissed() {
 	}
 }
 
+// storeRetry is the time from a write that has failed to the next.
+const storeRetry = time.Second
+
 // keepStored calls storeMissed when the list has changed, so that no connection waits for the disk.
 func (x *cluster) keepStored() {
+	var failure error
 	for x.n.ctx.Err() == nil || len(x.storeWanted) > 0 {
+		var retry <-chan time.Time
+		if failure != nil {
+			retry = time.After(storeRetry)
+		}
 		select {
 		case <-x.storeWanted:
-			x.storeMissed()
+		case <-retry:
 		case <-x.n.ctx.Done():
+			continue
 		}
+		err := x.storeMissed()
+		if err != nil && (failure == nil || err.Error() != failure.Error()) {
+			x.n.log.Error("failed to persist the list of members whose receivers missed messages", "error", err)
+		}
+		failure = err
 	}
 }
 
-// storeMissed writes the value that readMissed reads, if there is a state directory. Messages go on even if
-// that fails: otherwise a full disk would stop all traffic while a member is down.
-func (x *cluster) storeMissed() {
+// storeMissed writes the value that readMissed reads, if there is a state directory. Its error says what follows.
+func (x *cluster) storeMissed() error {
 	x.storeMu.Lock()
 	defer x.storeMu.Unlock()
 	x.mu.Lock()
-	listed := maps.Clone(x.absent)
-	maps.DeleteFunc(listed, func(_ string, a *absence) bool { return !a.isGap() })
+	gapped := maps.Clone(x.absent)
+	maps.DeleteFunc(gapped, func(_ string, a *absence) bool { return !a.isGap() })
+	isStored := !slices.ContainsFunc(slices.Collect(maps.Values(gapped)), func(a *absence) bool { return !a.isStored })
 	x.mu.Unlock()
-	data, _ := json.Marshal(storedMissed{1, slices.Sorted(maps.Keys(listed))}) // Its types cannot fail.
-	if err := x.n.table.WriteValue(missedValue, data); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		x.n.log.Error("failed to persist the list of members whose receivers missed messages: a restart now would lose it", "error", err)
-		time.AfterFunc(10*time.Second, func() { signal(x.storeWanted) })
+
+	data, _ := json.Marshal(storedMissed{1, slices.Sorted(maps.Keys(gapped))}) // Its types cannot fail.
+	err := x.writeValue(missedValue, data)
+	switch {
+	case err == nil || errors.Is(err, fs.ErrNotExist):
+		isStored, err = true, nil
+	case isStored || x.writeValue(missedValue, nil) == nil:
+		isStored, err = true, fmt.Errorf("%w: a restart now may report gaps that there were not", err)
+	default:
+		err = fmt.Errorf("%w: no message is accepted without those receivers", err)
 	}
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, a := range listed {
-		a.isStored = true
+	for _, a := range gapped {
+		a.isStored = a.isStored || isStored
 	}
-	x.n.scheduleRecheck()
+	if x.cannotStore = !isStored; isStored {
+		x.n.scheduleRecheck()
+	}
+	return err
 }
 
 // beginAbsence records that the node does not have a member's routes. The caller holds x.mu.
@@ -144,7 +176,7 @@ func (x *cluster) hasNotedRouting() bool {
 func (x *cluster) noteRouting() (isStored bool) {
 	x.hasRouted = true
 	for _, a := range x.absent {
-		if a.missed = true; !a.isStored {
+		if a.missed = true; !a.isStored && !x.cannotStore { // Otherwise keepStored tries again by itself.
 			signal(x.storeWanted)
 		}
 	}
@@ -207,41 +239,60 @@ func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 
 // noteMeeting records that a member asks for this node's receivers. If it has asked before, it may have
 // made a gap since. The node assumes one where the member could not report it: if the member runs release
-// bf1e2c25, or if another router has taken its name. The caller holds the lock.
+// bf1e2c25, or if a router with another state directory has taken its name. The caller holds the lock.
 func (c *conn) noteMeeting() {
 	x, name := &c.n.cluster, c.member.name
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	before := x.met[name]
-	if before.count > 0 && (processOf(c) == "" || before.nodeID != c.peerID) {
+	before, key := x.met[name], string(c.client.members.Others[name])
+	if before.count > 0 && (processOf(c) == "" || before.nodeID != c.peerID || before.key != key) {
 		c.n.tellGap(name, now())
 	}
-	x.met[name] = meetings{before.count + 1, c.peerID}
+	x.met[name] = meetings{before.count + 1, c.peerID, key}
+}
+
+// assumeGapsOfFormer tells of a gap for each member that has left the list, since it cannot report one any more.
+// The caller holds x.mu.
+func (x *cluster) assumeGapsOfFormer(list *membership) {
+	for name := range x.met {
+		if list.Others[name] != nil {
+			continue
+		}
+		if delete(x.met, name); x.standingAt(now()) != removed { // A removed router gives its own reason.
+			x.n.tellGap(name, now())
+		}
+	}
 }
 
 // tellGap closes the connections that have receivers of copies, and were open by a time.
 func (n *Node) tellGap(member string, openBy int64) {
-	conns := map[*conn]bool{}
-	x := &n.cluster.local
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, in := range x.set.Groups {
-		for _, r := range in.Receivers {
-			if c := r.receiver.c; in.GetsCopies() && c.since <= openBy {
-				conns[c] = true
-			}
-		}
-	}
+	conns := n.connsOfCopies(openBy)
 	if len(conns) == 0 {
 		return
 	}
 	n.log.Warn("receivers may have missed messages that another member accepted: their connections are closed", "member", member, "connections", len(conns))
 	n.runOnClock(func() {
-		for c := range conns {
-			c.c.Close(&engine.ConnectionError{
-				Condition: wire.CondConnectionForced,
-				Text:      fmt.Sprintf("fingerpost:gap: the member %s may have accepted messages that this connection's receivers did not get", member),
-			})
+		closeForGap(conns, fmt.Sprintf("the member %s may have accepted messages that this connection's receivers did not get", member))
+	})
+}
+
+// connsOfCopies returns the connections that have receivers of copies, and were open by a time.
+func (n *Node) connsOfCopies(openBy int64) map[*conn]bool {
+	conns := map[*conn]bool{}
+	n.cluster.local.with(func(s *interestSet) {
+		for _, in := range s.Groups {
+			for _, r := range in.Receivers {
+				if c := r.receiver.c; in.GetsCopies() && c.since <= openBy {
+					conns[c] = true
+				}
+			}
 		}
 	})
+	return conns
+}
+
+func closeForGap(conns map[*conn]bool, why string) {
+	for c := range conns {
+		c.c.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "fingerpost:gap: " + why})
+	}
 }

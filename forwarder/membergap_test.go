@@ -2,6 +2,7 @@ package forwarder_test
 
 import (
 	"context"
+	"crypto/ed25519"
 	"fmt"
 	"net"
 	"strings"
@@ -221,6 +222,30 @@ func TestAGapIsReportedIfAndOnlyIfAMemberMayHaveMadeOne(t *testing.T) {
 	}
 }
 
+func TestAMemberThatIsRestoredWithItsNodeIDCountsAsReplaced(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{})
+		subscriber, old := p.cluster[1].accepting("topic:t"), p.cluster[0]
+		p.agree()
+		p.network.isSplit.Store(true)
+		pass(45 * time.Second)
+		old.send("").mustSend(body("topic:t", 1), "accepted")
+		old.stop(time.Second)
+		p.state[0] = t.TempDir()
+		p.open(0, old.node.ID(), old.hop)
+		key, list := keyOf("restored"), p.list()
+		list[0].Key = key.Public().(ed25519.PublicKey)
+		p.give(1, list)
+		if err := p.cluster[0].node.SetMembers("a", key, list); err != nil {
+			t.Fatal(err)
+		}
+		p.network.isSplit.Store(false)
+		if pass(15 * time.Second); !subscriber.isToldOfGap() {
+			t.Errorf("the subscriber has %d messages, and %q", subscriber.arrived(), subscriber.ending())
+		}
+	})
+}
+
 func TestAReceiverThatAttachesBeforeAReplacementHasJoinedIsToldOfTheGap(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		p := startPair(t, forwarder.Options{})
@@ -301,6 +326,7 @@ func TestTheStoredListOfGapsOpens(t *testing.T) {
 		`{"version":1,"members":["b"]}`: true,
 		`{"version":1,"members":[]}`:    false,
 		`{"version":2}`:                 true,
+		``:                              true,
 		`damaged`:                       true,
 	} {
 		runSimulated(t, stored, func(t *testing.T) {
@@ -333,6 +359,55 @@ func TestAMessageWaitsUntilItsGapIsOnDiskAndItsConnectionDoesNot(t *testing.T) {
 	if stored, err := a.table.ReadValue("missed-members"); got != "accepted" || !strings.Contains(string(stored), `["b"]`) {
 		t.Errorf("got %s, and the state directory has %s: %v", got, stored, err)
 	}
+}
+
+func TestAFullDiskLosesNoGapAndStopsNoMessage(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{})
+		subscriber := p.cluster[1].accepting("topic:t")
+		p.agree()
+		p.cluster[0].node.FillDisk(1)
+		p.network.isSplit.Store(true)
+		pass(45 * time.Second)
+		p.cluster[0].send("").mustSend(body("topic:t", 1), "accepted")
+		p.restart(0, false)
+		p.network.isSplit.Store(false)
+		if pass(15 * time.Second); !subscriber.isToldOfGap() {
+			t.Fatalf("the subscriber has %d messages, and %q", subscriber.arrived(), subscriber.ending())
+		}
+
+		next := p.cluster[1].accepting("topic:t")
+		p.agree()
+		p.cluster[0].node.FillDisk(1)
+		p.cluster[0].send("").mustSend(body("topic:t", 2), "accepted")
+		p.restart(0, false)
+		if pass(15 * time.Second); next.ending() != "" {
+			t.Errorf("a plain restart on a full disk has made a gap: %s", next.ending())
+		}
+	})
+}
+
+func TestAMemberThatCannotRecordAGapAcceptsNothing(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{DeliveryTimeout: 5 * time.Second})
+		a := p.cluster[0]
+		own, s := a.accepting("topic:t"), a.send("")
+		p.agree()
+		free := a.node.FillDisk(0)
+		s.mustSend(body("topic:t", 1), "accepted") // It makes no gap.
+		p.network.isSplit.Store(true)
+		pass(45 * time.Second)
+		s.mustSend(body("topic:t", 2), "released")
+		s.put(body("topic:t", 3), true)
+		if pass(time.Second); own.arrived() != 2 {
+			t.Errorf("the receiver has %d messages, and should have the first and the pre-settled one", own.arrived())
+		}
+		x := s.put(body("topic:t", 4), false)
+		pass(time.Second)
+		if free(); s.outcome(x) != "accepted" {
+			t.Errorf("a message that waited for the disk has ended %s", x)
+		}
+	})
 }
 
 func TestARouterThatIsNotOnTheListHasNotJoined(t *testing.T) {
@@ -379,11 +454,9 @@ func TestRemovingAMemberReportsTheGapsThatItCannot(t *testing.T) {
 			pass(time.Minute)
 			p.cluster[1].send("").mustSend(body("topic:t", 1), "accepted")
 			for i, list := range [][]forwarder.Member{p.list()[:1], nil} {
-				if err := p.cluster[i].node.SetMembers(memberName(i), keyOf(memberName(i)), list); err != nil {
-					t.Fatal(err)
-				}
+				p.give(i, list)
 			}
-			if pass(10 * time.Second); !stays.isToldOfGap() || leaves.ending() == "" {
+			if pass(100 * time.Millisecond); !stays.isToldOfGap() || leaves.ending() == "" {
 				t.Errorf("the receiver at the member that stays has %q, and the other %q", stays.ending(), leaves.ending())
 			}
 		})

@@ -35,12 +35,13 @@ type joining struct {
 	listUntil int64 // until when the node waits for such a list
 	holdUntil int64 // until when all messages wait
 	awaitedAt int64 // when AwaitMembers was called, or 0
+	removedAt int64 // from when an empty list counts as a removal: see memberremoved.go
 }
 
 // AwaitMembers has the node behave as a member that has not joined, until SetMembers gives it a list that
 // is not empty. Without any list it gives up after Options.ForgetAfter. From now on an empty list means that
-// the cluster does not have this router, which has then not joined. AwaitMembers is for a node that has to
-// listen before it knows the members.
+// the cluster does not have this router, which then accepts no message and closes the connections of its
+// senders and receivers. AwaitMembers is for a node that has to listen before it knows the members.
 func (n *Node) AwaitMembers() {
 	x := &n.cluster
 	x.mu.Lock()
@@ -56,7 +57,7 @@ func (x *cluster) begin(n *Node) {
 	if x.n != nil {
 		return
 	}
-	x.n, x.beatAt, x.storeWanted = n, now(), make(chan struct{}, 1)
+	x.n, x.beatAt, x.storeWanted, x.writeValue = n, now(), make(chan struct{}, 1), n.table.WriteValue
 	x.members, x.remote = map[string]*member{}, map[string]*remoteInterest{}
 	x.absent, x.met = map[string]*absence{}, map[string]meetings{}
 	x.readMissed()
@@ -72,7 +73,7 @@ func (x *cluster) beginJoining(at int64) (until int64) {
 }
 
 // Joined reports whether the node knows the receivers of each other member, or has given up on that member.
-// It is true outside a cluster.
+// It is false while the cluster does not list the node, and true outside a cluster.
 func (n *Node) Joined() bool {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
@@ -85,7 +86,7 @@ func (x *cluster) hasJoined(at int64) bool {
 			return false
 		}
 	}
-	return at >= x.listUntil
+	return at >= x.listUntil && x.standingAt(at) == listed
 }
 
 // beat notices that the process runs. It has a goroutine of its own, because the node's clock may be busy.
@@ -100,6 +101,7 @@ func (x *cluster) beat() {
 			x.mu.Lock()
 			x.noteRunning(now())
 			x.updateFastPath()
+			x.dismissIfRemoved()
 			x.mu.Unlock()
 		}
 	}
@@ -136,35 +138,48 @@ func (x *cluster) hasFastPath(c *conn) bool {
 }
 
 // awaitsMembers holds or ends a message that has to wait, and reports whether it did. A message waits until the
-// node has joined, or until the gap that it makes is on disk. The caller holds the lock.
+// node has joined, and until the gap that it makes is on disk. The caller holds the lock.
 func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 	n, at := l.c.n, now()
 	x := &n.cluster
 	isUnread := p.quiet || p.hasFallback || p.declined != 0 || !p.hasReceiver() && l.needsNoReceiver(d)
 	isLetter := !p.hasReceiver() && n.deadLetterName(p.deadLetter) != "" // It makes no gap, and may wait for a route first.
-	mayWait := !d.isUnthrottled() && l.mayHold(d) && x.isShared(l.addressOf(d))
+	isShared, mayHold := x.isShared(l.addressOf(d)), !d.isUnthrottled() && l.mayHold(d)
 
 	x.mu.Lock()
 	x.noteRunning(at)
+	s := x.standingAt(at)
+	isBarred := s != listed && !isReplyPattern(l.addressOf(d)) && !d.isUnthrottled()
 	holdsAll := at < x.holdUntil || p.hops.receiver && !x.isListed && at < x.awaitedAt+int64(maxListWait)
-	waits := mayWait && !x.hasJoined(at) && (holdsAll || isUnread || isLetter)
-	isUnstored := !waits && (isUnread || p.hasReceiver()) && !x.noteRouting()
+	waits := isShared && mayHold && !x.hasJoined(at) && (holdsAll || isUnread || isLetter)
+	isUnstored := !isBarred && !waits && (isUnread || p.hasReceiver()) && !x.noteRouting()
+	cannotStore := x.cannotStore
 	x.updateFastPath()
 	x.mu.Unlock()
 
 	switch {
-	case isUnstored && !d.isUnthrottled() && l.mayHold(d):
+	case isBarred && s == removed:
+		d.fail(cause.Returned, nil)
+	case isBarred, isUnstored && cannotStore && !d.Settled:
+		l.holdWithinTimeout(d, heldForMembers)
+	case waits && holdsAll, isUnstored && !cannotStore && mayHold:
 		l.hold(heldMessage{d: d, why: heldForMembers})
-		return true
+	case waits:
+		l.holdWithinTimeout(d, heldForReceiver)
 	case isUnstored && !d.Settled: // A source's stream cannot be held, so its connection has to wait.
-		x.storeMissed()
-	case !waits:
-	case holdsAll:
-		l.hold(heldMessage{d: d, why: heldForMembers})
-	case at-d.receivedAt < int64(n.options.DeliveryTimeout):
-		l.hold(heldMessage{d: d, why: heldForReceiver})
+		x.storeMissed() // It sets isStored or cannotStore.
+		return l.awaitsMembers(d, p)
 	default:
+		return false
+	}
+	return true
+}
+
+// holdWithinTimeout holds a message, or gives it back if it cannot wait any longer.
+func (l *inboundLink) holdWithinTimeout(d *delivery, why holdReason) {
+	if l.mayHold(d) && now()-d.receivedAt < int64(l.c.n.options.DeliveryTimeout) {
+		l.hold(heldMessage{d: d, why: why})
+	} else {
 		d.fail(cause.Returned, nil)
 	}
-	return waits
 }

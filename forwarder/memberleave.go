@@ -36,14 +36,18 @@ func (n *Node) dismissClients() {
 	}
 	for _, c := range n.connections() {
 		c.c.Do(func() {
-			if c.client.accepted && c.member == nil && c.client.front == nil && c.c.Engine.IsOpen() {
-				c.dismiss()
+			if c.isOpenClient() {
+				c.dismiss(shuttingDown)
 			}
 		})
 	}
 }
 
-func (c *conn) dismiss() {
+func (c *conn) isOpenClient() bool {
+	return c.client.accepted && c.member == nil && c.client.front == nil && c.c.Engine.IsOpen()
+}
+
+func (c *conn) dismiss(why string) {
 	isBusy := c.memory.inFlight > 0 || c.n.management.Busy() > 0 || c.passed != nil && c.passed.InFlight() > 0 ||
 		slices.ContainsFunc(c.memory.sessions, func(s *inboundSession) bool { return s.partialBytes > 0 })
 	var idle []*engine.Link
@@ -57,11 +61,11 @@ func (c *conn) dismiss() {
 		}
 	})
 	if !isBusy { // Client libraries fail over after a close, and not after a detach.
-		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: shuttingDown})
+		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: why})
 		return
 	}
 	for _, l := range idle {
-		l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: shuttingDown})
+		l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: why})
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -31,6 +30,7 @@ import (
 //	memberjoin.go      messages wait until this router knows the others' receivers
 //	membergap.go       receivers are told that they have missed messages
 //	memberleave.go     this router shuts down
+//	memberremoved.go   this router is removed while it runs
 //
 // Replies return by the reply link that every dialled router has (replies.go). The packages interest
 // and memberlogin have the parts that need no lock.
@@ -53,6 +53,7 @@ type membership struct {
 	hops     map[string]*routetable.Hop // where the others are dialled, by name
 	nodeIDOf map[string]string          // by name
 	nodeIDs  []string                   // those that are valid
+	isEmpty  bool                       // the list does not even have this router
 }
 
 // keeps reports whether a member of an earlier list is still listed, with the same key.
@@ -74,8 +75,12 @@ type cluster struct {
 	// fastPathUntil is the time until which messages skip awaitsMembers, or 0 outside a cluster.
 	fastPathUntil atomic.Int64
 
+	isRemoved atomic.Bool // its standing at the latest heartbeat or list; sources do not run then
+
 	storeWanted chan struct{} // wakes keepStored
 	storeMu     sync.Mutex    // orders the calls of storeMissed; taken before mu
+
+	writeValue func(name string, value []byte) error // the table's, unless a test fills the disk; storeMu guards it
 
 	mu      sync.Mutex                 // guards what follows; Node.mu may be taken under it
 	members map[string]*member         // by name; each has a goroutine
@@ -96,7 +101,7 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 	if self == "" || len(key) != ed25519.PrivateKeySize {
 		return errors.New("set members: a member needs a name and an Ed25519 private key")
 	}
-	m := &membership{hops: map[string]*routetable.Hop{}, nodeIDOf: map[string]string{}}
+	m := &membership{hops: map[string]*routetable.Hop{}, nodeIDOf: map[string]string{}, isEmpty: len(members) == 0}
 	m.Keys = memberlogin.Keys{Self: self, Private: slices.Clone(key), Others: map[string]ed25519.PublicKey{}}
 	var problems []error
 	for _, x := range members {
@@ -118,7 +123,7 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 		}
 	}
 	n.cluster.local.start(n)
-	if n.applyMembership(m, len(members) > 0) {
+	if n.applyMembership(m) {
 		n.closeFormerMembers()
 	}
 	return errors.Join(problems...)
@@ -126,8 +131,8 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 
 // applyMembership starts a goroutine for each new member, and has the others look at the list again.
 // It reports whether a member has left the list, or has another key.
-func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
-	x := &n.cluster
+func (n *Node) applyMembership(m *membership) (shrunk bool) {
+	x, isListed := &n.cluster, !m.isEmpty
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.begin(n)
@@ -140,9 +145,10 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 	if isListed && !x.isListed {
 		x.listedAt, x.listUntil, awaitedUntil = now(), 0, x.beginJoining(now())
 	} else if !isListed && x.awaitedAt != 0 {
-		x.listUntil = math.MaxInt64
+		x.noteEmptyList()
 	}
 	x.isListed = isListed
+	x.assumeGapsOfFormer(m)
 	for name := range m.Others {
 		if x.members[name] == nil {
 			x.members[name] = &member{n: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
@@ -155,6 +161,7 @@ func (n *Node) applyMembership(m *membership, isListed bool) (shrunk bool) {
 	}
 	maps.DeleteFunc(x.absent, func(name string, _ *absence) bool { return isListed && x.members[name] == nil })
 	x.updateFastPath()
+	x.dismissIfRemoved()
 	return shrunk
 }
 

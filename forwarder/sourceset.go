@@ -91,7 +91,7 @@ func (x *sourceSet) sync() {
 func (x *sourceSet) wanted() (all []SourceState) {
 	x.unused = nil
 	add := func(w SourceState) {
-		if x.runsHere(w.Source) {
+		if x.runsHere(w.Source) && !x.n.cluster.isRemoved.Load() {
 			all = append(all, w)
 		} else {
 			w.State = sourceElsewhere

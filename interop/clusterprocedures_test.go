@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
@@ -29,6 +30,7 @@ type clusterMember struct {
 	name, dir, http string
 	nats, more      string  // the value of the key nats, and further keys
 	listen          string  // nats.cluster, if the server is embedded
+	forgetAfter     string  // or "" for the default
 	mounts          *mounts // that it runs in, or nil
 }
 
@@ -68,7 +70,7 @@ func (m *clusterMember) run() *clusterMember {
 	}
 	config := fmt.Sprintf("name: %s\nstate: %s\nlisteners: [{url: %q}]\nhttp: {listen: %q}\n%s\n", m.name, state, m.url(), m.http, m.more)
 	if m.nats != "" {
-		config += fmt.Sprintf("cluster: {name: east, advertise: %q}\nnats: %s\n", m.url(), m.nats)
+		config += fmt.Sprintf("cluster: {name: east, advertise: %q, forgetAfter: %s}\nnats: %s\n", m.url(), cmp.Or(m.forgetAfter, "30s"), m.nats)
 	}
 	file := filepath.Join(m.dir, "router.yaml")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
@@ -290,6 +292,8 @@ func TestClusterRefusesARunningMembersName(t *testing.T) {
 	second.expectFailure("has the same name", "add", "refused", "null")
 	second.expectFailure("has the same name", "cluster", "join")
 	eventually(t, "the second server stops voting", func() bool { return strings.Contains(second.log.String(), "stopping JetStream here") })
+	eventually(t, "the second router says that it takes no messages", func() bool { return strings.Contains(second.log.String(), "it accepts no messages") })
+	expectNotAccepted(t, second, "topic:news")
 	c.add("first")
 
 	// It replaces the member once that has stopped, and then holds its replicas.

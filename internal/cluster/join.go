@@ -128,7 +128,7 @@ func errOwnTable(cluster string, own, theirs *routetable.Snapshot) error {
 		own.Len(), len(own.Objects()), cluster, theirs.Len(), len(theirs.Objects()))}
 }
 
-var errRemoved = &stateError{state: StateRemoved, reason: "this router was removed from the cluster, or another has replaced it: " +
+var errRemoved = &stateError{state: StateRemoved, reason: "this router was removed from the cluster, or another has replaced it, so it accepts no messages: " +
 	"run `routectl cluster join` here to join again, or remove `cluster` from its configuration"}
 
 func (m *Member) isRemoved() bool {

@@ -257,13 +257,21 @@ func (m *Member) setState(err error) {
 		}
 		m.queue = nil
 	}
+	hasNoList := len(m.roster.Members) == 0
 	m.mu.Unlock()
+	// A router that is refused for its name, and has no table of its own, has nothing to offer its clients.
+	isOutside := state == StateRefused && hasNoList && m.shared.Snapshot().IsBlank()
+	if isOutside && before != state {
+		m.setMembers(m.key, nil)
+	}
 	switch {
 	case state == StateOK:
 		if m.signal(); before != state {
 			m.o.Log.Info("cluster: in sync with the log; accepting edits", "cluster", m.o.Cluster, "revision", m.shared.Revision())
 		}
 	case reason == said:
+	case state == StateRemoved || isOutside:
+		m.o.Log.Error("cluster: edits and messages are refused", "state", state, "reason", reason)
 	case state == before:
 		m.o.Log.Debug("cluster: edits are still refused", "state", state, "reason", reason)
 	case state.isTransient():

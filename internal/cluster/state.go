@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// State says whether a member takes edits, or why not. It routes messages in every state.
+// State says whether a member takes edits, or why not. It routes messages in every state, while it is listed.
 type State string
 
 // The states of a member.

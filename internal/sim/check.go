@@ -49,6 +49,7 @@ func (w *world) check() {
 		for _, a := range m.attempts {
 			w.checkAnswered(a)
 			w.checkOutcome(a)
+			w.checkRemoved(a)
 		}
 		for i, x := range m.arrivals {
 			w.checkRouted(x)

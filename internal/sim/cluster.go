@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -40,14 +41,17 @@ func (n *node) openState() {
 // saveValues returns a function that gives the state directory the values that it has now. A node that is
 // killed runs on until it has shut down, and what it writes meanwhile must not last.
 func (n *node) saveValues() (restore func()) {
-	pattern, saved := filepath.Join(n.stateDir, "value.*"), map[string][]byte{}
-	for _, file := range must(filepath.Glob(pattern)) {
-		if data, err := os.ReadFile(file); err == nil { // A temporary file may be gone.
+	values := func() []string {
+		return slices.DeleteFunc(must(filepath.Glob(filepath.Join(n.stateDir, "value.*"))), func(file string) bool { return file == n.jamFile() })
+	}
+	saved := map[string][]byte{}
+	for _, file := range values() {
+		if data, err := os.ReadFile(file); err == nil {
 			saved[file] = data
 		}
 	}
 	return func() {
-		for _, file := range must(filepath.Glob(pattern)) {
+		for _, file := range values() {
 			must(n, os.Remove(file))
 		}
 		for file, data := range saved {
@@ -55,6 +59,24 @@ func (n *node) saveValues() (restore func()) {
 		}
 	}
 }
+
+// jam has a member's state directory refuse every write of the record of gaps, as a broken disk does.
+func (n *node) jam(s Step) {
+	if !n.isMember || n.isJammed {
+		return
+	}
+	synctest.Wait() // No write is under way.
+	file := n.jamFile()
+	n.isJammed = true
+	must(n, os.Mkdir(file, 0o700))
+	n.w.undoLater(s, func() {
+		n.isJammed = false
+		must(n, os.RemoveAll(file))
+	})
+}
+
+// jamFile is the temporary file of that record. A directory in its place makes the write fail.
+func (n *node) jamFile() string { return filepath.Join(n.stateDir, "value.missed-members.tmp") }
 
 func (n *node) removeState() {
 	must(n, os.RemoveAll(n.publisher.outboxDir))
@@ -75,22 +97,53 @@ func (n *node) enlist() {
 	w.members = append(slices.DeleteFunc(w.members, func(m forwarder.Member) bool { return m.Name == n.name }), forwarder.Member{
 		Name: n.name, URL: "amqp://" + n.name, Key: n.key().Public().(ed25519.PublicKey), NodeID: n.options.ID,
 	})
-	for _, other := range w.nodes {
-		other.applyMembers()
+	n.publishList()
+}
+
+// publishList gives the list to all members. This one comes last, so that none refuses it as unlisted.
+func (n *node) publishList() {
+	for _, other := range n.w.nodes {
+		if other != n {
+			other.applyMembers()
+		}
+	}
+	n.applyMembers()
+}
+
+// applyMembers gives the list to a member that runs and is on it, and an empty one to a removed member.
+func (n *node) applyMembers() {
+	switch {
+	case n.router == nil:
+	case n.isRemoved:
+		must(n, n.router.SetMembers(n.name, n.key(), nil))
+	case n.isListed():
+		must(n, n.router.SetMembers(n.name, n.key(), n.w.members))
 	}
 }
 
-// applyMembers gives the list to a member that runs and is on it.
-func (n *node) applyMembers() {
-	if n.router != nil && slices.ContainsFunc(n.w.members, func(m forwarder.Member) bool { return m.NodeID == n.options.ID }) {
-		must(n, n.router.SetMembers(n.name, n.key(), n.w.members))
+func (n *node) isListed() bool {
+	return slices.ContainsFunc(n.w.members, func(m forwarder.Member) bool { return m.NodeID == n.options.ID })
+}
+
+// remove takes a member that runs off the list. It joins again when the fault ends.
+func (n *node) remove(s Step) {
+	if n.router == nil || !n.isListed() {
+		return
 	}
+	w := n.w
+	f := w.beginFault(removed, between{a: n.name})
+	n.isRemoved, w.members = true, slices.DeleteFunc(w.members, func(m forwarder.Member) bool { return m.Name == n.name })
+	n.publishList()
+	w.undoLater(s, func() {
+		n.isRemoved, f.to = false, w.now()
+		n.enlist()
+	})
 }
 
 // replace crashes a member for good. A router with the same name and routes, but a new key, node id and state
 // directory, starts in its place. It enters the list "unlisted" after its start.
 func (n *node) replace(s Step) {
-	if !n.isMember || n.router == nil {
+	if !n.isMember || n.router == nil || n.isRemoved {
 		return
 	}
 	w := n.w

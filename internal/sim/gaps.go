@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // To the model a cluster is one router: each member has the routes of the receivers at all. This file says
@@ -24,6 +26,7 @@ const (
 	blocked                        // a member that runs turns another away
 	stopped                        // a member shuts down, or has crashed
 	replaced                       // a member has lost its state
+	removed                        // a member is off the list
 )
 
 // fault is something that may keep one node from another.
@@ -108,11 +111,29 @@ func (f *flight) lifeAt(node string, r *route) (added, removed span) {
 
 func (r *route) getsCopies() bool { return r.pick == "all" && !r.optional }
 
+// wasRemoved reports whether a member was off the list for all of a span.
+func (h *history) wasRemoved(member string, s span) bool {
+	return slices.ContainsFunc(h.faults, func(f *fault) bool {
+		return f.kind == removed && f.a == member && f.contains(s.from) && f.contains(s.to)
+	})
+}
+
+// checkRemoved checks that a removed router does not accept a message. What happens in the instant of a removal or
+// of a return may fall on either side.
+func (w *world) checkRemoved(a *attempt) {
+	if a.outcome == wire.Accepted && w.wasRemoved(a.node, span{a.from - 1, a.to + 1}) {
+		w.violate(gapsAreTold, "removed", a.m, "was accepted by %s, which is not a member", a.node)
+	}
+}
+
 // checkGap checks that a gap is no false alarm.
 func (w *world) checkGap(g gapNotice) {
 	r := g.route
 	if !r.getsCopies() || w.settings[g.member] == nil {
 		w.violate(gapsAreTold, "to others", nil, "%s, which competes or is a tap, was told of a gap at %q", r.address, g.member)
+		return
+	}
+	if g.member == r.node && w.wasRemoved(r.node, span{g.at, g.at}) {
 		return
 	}
 	for _, s := range w.separations(g.member, r.node) {
@@ -127,7 +148,7 @@ func (w *world) checkGap(g gapNotice) {
 // or cannot know.
 func (w *world) mayMakeGap(member string, s fault) bool {
 	switch {
-	case s.kind&replaced != 0: // Nobody knows what its predecessor has accepted.
+	case s.kind&(replaced|removed) != 0: // Nobody knows what it, or its predecessor, has accepted last.
 		return true
 	case s.kind == stopped && w.countStops(member, s.span) < 2: // A process that never met the other leaves a gap for any.
 		return false

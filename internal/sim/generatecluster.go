@@ -11,7 +11,7 @@ func (g *generator) cluster() {
 	g.setUpCluster()
 	actions := []func(){g.send, g.send, g.sendEverywhere, g.trickle, g.partition}
 	for _, action := range []func(){
-		g.partition, g.block, g.amnesia, g.cutMembers, g.restartMember, g.restartMembers, g.replace,
+		g.partition, g.block, g.amnesia, g.cutMembers, g.restartMember, g.restartMembers, g.replace, g.remove, g.jam,
 		g.memberReceiver, g.sender, g.source, g.pause, g.answer, g.detach,
 	} {
 		if g.Float64() < g.share {
@@ -138,6 +138,10 @@ func (g *generator) replace() {
 	g.add("replace", g.node(), oneOf(g, "for=0s", g.apart()), g.maybe("unlisted", "1s", "5s"))
 }
 
+func (g *generator) remove() { g.add("remove", g.node(), g.apart()) }
+
+func (g *generator) jam() { g.add("jam", g.node(), g.apart()) }
+
 // amnesia has a member route messages without another, and then ends its process before the two meet again.
 func (g *generator) amnesia() {
 	node, with := g.pair()
@@ -149,6 +153,9 @@ func (g *generator) amnesia() {
 		g.add("block", other, "with="+node, "for=13s")
 		g.add("cut", node, with, "for=0s")
 		g.add("wait 3s")
+	}
+	if g.has("jams") {
+		g.add("jam", node, g.apart())
 	}
 	g.sendEverywhere()
 	g.add("wait", oneOf(g, "1ms", "3s"))

@@ -30,6 +30,8 @@ type node struct {
 	publisher publisher
 
 	stateDir    string // of a member
+	isRemoved   bool   // the cluster's list lacks it
+	isJammed    bool   // its state directory refuses the record of gaps
 	beforeStart func() // if not nil, it precedes the next start
 
 	router   *forwarder.Node // nil from a stop to the next start

@@ -68,6 +68,8 @@ func init() {
 		"silence": {"ANYBODY", "with dialled for", (*world).silence},
 		"block":   {"NODE", "with hangup for", on((*node).block)},
 		"replace": {"NODE", "unlisted for", on((*node).replace)},
+		"remove":  {"NODE", "for", on((*node).remove)},
+		"jam":     {"NODE", "for", on((*node).jam)},
 	}
 	maps.Copy(verbs, linkVerbs())
 }

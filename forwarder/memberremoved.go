@@ -1,0 +1,111 @@
+package forwarder
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// A router that the cluster does not list cannot reach the receivers at the members, and cannot report a gap to
+// them. So it accepts no message but replies, and leaves its clients and the queues of its sources to the members.
+// Management goes on, so that an operator can have it join again.
+//
+// The router learns of its removal from its own list. If it cannot follow the log, it learns from a member that
+// refuses its login. One member may have a stale list, so that counts only while no other is connected.
+
+// standing says whether the cluster lists this router.
+type standing uint8
+
+const (
+	listed   standing = iota // as far as it knows
+	unlisted                 // a newcomer is for a moment, so messages wait
+	removed
+)
+
+// removedAfter is how long a router must be unlisted to count as removed, unless it has left its own list.
+const removedAfter = 3 * time.Second
+
+// standingAt computes the router's standing. It is always listed without AwaitMembers. The caller holds x.mu.
+func (x *cluster) standingAt(at int64) (s standing) {
+	switch hasEmptyList := x.listUntil == math.MaxInt64; {
+	case x.awaitedAt == 0:
+		return listed
+	case hasEmptyList && at < x.removedAt:
+		return unlisted
+	case hasEmptyList:
+		return removed
+	}
+	for _, m := range x.members {
+		if m.connected {
+			return listed
+		}
+		s = max(s, m.says)
+	}
+	return s
+}
+
+// noteEmptyList records that the router is not on the list that it was given. The caller holds x.mu.
+func (x *cluster) noteEmptyList() {
+	if x.listUntil == math.MaxInt64 {
+		return
+	}
+	if x.listUntil, x.removedAt = math.MaxInt64, now(); !x.isListed {
+		x.removedAt += int64(removedAfter)
+	}
+}
+
+// noteLogin records whether the member has refused the latest login as unlisted. The caller holds cluster.mu.
+func (m *member) noteLogin(isUnlisted bool) {
+	switch {
+	case !isUnlisted:
+		m.says = listed
+	case m.says == listed:
+		m.says, m.unlistedSince = unlisted, now()
+	case now()-m.unlistedSince >= int64(removedAfter):
+		m.says = removed
+	}
+}
+
+// dismissIfRemoved has a removed router send its clients away. Each heartbeat repeats that, for those that were
+// busy or have come since. The caller holds x.mu.
+func (x *cluster) dismissIfRemoved() {
+	isRemoved := x.standingAt(now()) == removed
+	if x.isRemoved.Swap(isRemoved) != isRemoved {
+		if x.n.runOnClock(x.n.sources.sync); isRemoved {
+			x.n.log.Error("this router is not on its cluster's list of members: it accepts no messages, stops its sources, and disconnects senders and receivers")
+		} else {
+			x.n.log.Info("this router no longer counts as removed from its cluster")
+		}
+	}
+	if isRemoved {
+		x.n.runOnClock(x.n.dismissForRemoval)
+	}
+}
+
+func (n *Node) dismissForRemoval() {
+	why := fmt.Sprintf("the member %s is not on its cluster's list, and takes no messages: connect to another member", n.cluster.membership.Load().Self)
+	closeForGap(n.connsOfCopies(now()), why)
+	for _, c := range n.connections() {
+		c.c.Do(func() {
+			if c.isOpenClient() && c.usesAddressSpace() {
+				c.dismiss(why)
+			}
+		})
+	}
+}
+
+// usesAddressSpace reports whether a connection has a sender, or a receiver that members share. The caller holds
+// the lock.
+func (c *conn) usesAddressSpace() (uses bool) {
+	c.c.Engine.Links(func(l *engine.Link) {
+		switch x := l.Context.(type) {
+		case *receiver:
+			uses = uses || c.n.cluster.isShared(x.pattern())
+		case *inboundLink:
+			uses = uses || x.kind == senderLink
+		}
+	})
+	return uses
+}

@@ -1,0 +1,95 @@
+package forwarder_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+func (p *pair) give(i int, list []forwarder.Member) {
+	if err := p.cluster[i].node.SetMembers(memberName(i), keyOf(memberName(i)), list); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (h *hand) isToldOfRemoval() bool {
+	return strings.Contains(h.ending(), "amqp:connection:forced") && strings.Contains(h.ending(), "the member b is not on its cluster's list")
+}
+
+func TestARemovedRouterAcceptsNothingAndSendsItsClientsAway(t *testing.T) {
+	for name, c := range map[string]struct {
+		learn  func(*pair)
+		within time.Duration
+	}{
+		"its list says so":      {func(p *pair) { p.give(1, nil) }, 100 * time.Millisecond},
+		"the member refuses it": {func(*pair) {}, 10 * time.Second},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			p := startPair(t, forwarder.Options{ForgetAfter: -1})
+			b := p.cluster[1]
+			subscriber, worker, sender, operator := b.accepting("topic:t"), b.recv("work", asQueue), b.send(""), b.send("$management")
+			p.agree()
+			if err := b.node.SetSources([]forwarder.Source{{Name: "in", URL: "amqp://" + p.cluster[0].hop + "/in", To: "work"}}); err != nil {
+				t.Fatal(err)
+			}
+			p.give(0, p.list()[:1])
+			c.learn(p)
+			if pass(c.within); !subscriber.isToldOfGap() || !subscriber.isToldOfRemoval() || !worker.isToldOfRemoval() || worker.isToldOfGap() || !sender.isToldOfRemoval() {
+				t.Fatalf("the subscriber has %q, the worker %q and the sender %q", subscriber.ending(), worker.ending(), sender.ending())
+			}
+
+			pass(time.Minute + 300*time.Millisecond) // This is between two heartbeats.
+			if _, err := b.table.Add("event:discarded", "null"); err != nil {
+				t.Fatal(err)
+			}
+			if got := b.node.Sources()[0].State; got != "elsewhere" {
+				t.Errorf("the source is %s", got)
+			}
+			late, s := b.accepting("topic:t"), b.send("")
+			s.mustSend(body("topic:t", 1), "released")
+			s.mustSend(body("event:discarded", 1), "released")
+			if pass(time.Second); b.node.Joined() || late.arrived() != 0 || !late.isToldOfGap() || operator.ending() != "" {
+				t.Fatalf("joined is %v, a late receiver has %q, and the operator %q", b.node.Joined(), late.ending(), operator.ending())
+			}
+
+			p.introduce()
+			pass(5 * time.Second)
+			back := b.accepting("topic:t")
+			b.send("").mustSend(body("topic:t", 1), "accepted")
+			if pass(5 * time.Second); !b.node.Joined() || back.ending() != "" || b.node.Sources()[0].State == "elsewhere" {
+				t.Errorf("after joining again, joined is %v, a receiver has %q, and the sources are %+v", b.node.Joined(), back.ending(), b.node.Sources())
+			}
+		})
+	}
+}
+
+func TestAMessageWaitsWhileANewcomerIsUnlisted(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{})
+		pass(time.Minute)
+		p.give(0, p.list()[:1])
+		pass(time.Second)
+		own, s := p.cluster[1].accepting("topic:t"), p.cluster[1].send("")
+		x := s.put(body("topic:t", 1), false)
+		if pass(time.Second); x.answers != 0 || own.arrived() != 0 || own.ending()+s.ending() != "" {
+			t.Fatalf("the message has ended %s, and the clients have %q", x, own.ending()+s.ending())
+		}
+		if p.give(0, p.list()); s.outcome(x) != "accepted" {
+			t.Errorf("the message has ended %s", x)
+		}
+	})
+}
+
+func TestAMemberIsNotRemovedByARouterThatWas(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		p := startPair(t, forwarder.Options{})
+		p.agree()
+		p.give(1, nil) // a has not heard of that.
+		pass(time.Minute)
+		if p.cluster[0].send("").mustSend(body("topic:t", 1), "accepted"); !p.cluster[0].node.Joined() {
+			t.Error("it has not joined")
+		}
+	})
+}
