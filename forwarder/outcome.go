@@ -30,7 +30,7 @@ const copiesKey = "x-opt-fingerpost-copies"
 // finish ends a message once all copies that count have their outcomes. The caller holds the lock
 // of d.conn.
 func (d *delivery) finish() {
-	if c := d.copies; len(c) == 1 && c[0].counts() && c[0].outcome.Kind == wire.Accepted { // This is the usual case.
+	if d.isAcceptedByAll() {
 		d.accept()
 		return
 	}
@@ -42,6 +42,16 @@ func (d *delivery) finish() {
 	default:
 		d.giveUp(why, outcomeOf(why, state))
 	}
+}
+
+// isAcceptedByAll reports whether every copy counts and was accepted, as is usual.
+func (d *delivery) isAcceptedByAll() bool {
+	for i := range d.copies {
+		if c := &d.copies[i]; !c.counts() || c.outcome.Kind != wire.Accepted {
+			return false
+		}
+	}
+	return len(d.copies) > 0
 }
 
 // combineOutcomes returns the sender's outcome for the outcomes of the copies that count:

@@ -1,6 +1,9 @@
 package engine
 
-import "github.com/fingerpost/fingerpost/internal/amqp/wire"
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/prefetch"
+)
 
 // output collects encoded frames until the owner takes them.
 type output struct {
@@ -11,6 +14,17 @@ type output struct {
 
 func (o *output) append(s string) { o.buf = append(o.buf, s...) }
 func (o *output) pending() int    { return len(o.buf) + o.inFlight }
+
+// writeAhead is how far ahead of the frames their memory is prefetched, in bytes.
+const writeAhead = 1 << 10
+
+// prefetchAfter asks for as much memory as the frame at start has taken, further on. The buffers of a fan-out do
+// not fit into the processor's cache, and stores that miss it hold up all that follow.
+func (o *output) prefetchAfter(start int) {
+	if at := start + writeAhead; at >= len(o.buf) && at < cap(o.buf) {
+		prefetch.Bytes(&o.buf[:at+1][at], uintptr(len(o.buf)-start))
+	}
+}
 
 // Output takes what is to be written, in exchange for a spare buffer (which may be nil). The owner reports it by Wrote.
 // Dispositions and flows that were held back to be batched are in it.

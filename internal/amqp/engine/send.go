@@ -67,7 +67,9 @@ func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []by
 	if rest == nil && format == 0 && l.Fits(len(head)+len(body)) {
 		s.remoteWindow--
 		s.nextOut++
+		start := len(c.out.buf)
 		c.out.buf = wire.AppendDelivery(c.out.buf, s.local, l.handle, id, settled, head, body)
+		c.out.prefetchAfter(start)
 		if settled {
 			d.link = nil
 		}
