@@ -3,6 +3,7 @@ package forwarder
 import (
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/prefetch"
@@ -55,6 +56,14 @@ func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
 	prefetch.Whole(c.free)
 	d.conn, d.link, d.in, d.seq = c, l, in, 0
 	return d
+}
+
+// prefetchBuffer asks for the memory into which the next message will be copied, if that has a like size.
+func (c *conn) prefetchBuffer(size int) {
+	const most = 512 // The processor follows a longer copy by itself.
+	if next := c.free; next != nil {
+		prefetch.Bytes(unsafe.SliceData(next.buf), uintptr(min(size, most)))
+	}
 }
 
 func allocDelivery() *delivery {

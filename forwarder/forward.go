@@ -13,7 +13,10 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 	if l.kind != sourceLink && !l.screen(d) { // A source screens each attempt, once the message has its name.
 		return
 	}
-	d.retainIfUnsettled() // It may have to be sent again.
+	if !d.Settled {
+		d.retainPayload() // It may have to be sent again.
+		c.prefetchBuffer(len(d.Payload))
+	}
 	if c.editsDone != c.editsBegun {
 		l.hold(heldMessage{d: d, why: heldForEdit, due: c.editsBegun})
 		return
