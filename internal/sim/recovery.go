@@ -199,12 +199,13 @@ func (w *world) checkLeftovers() {
 	}
 }
 
-// countGoroutines counts stacks, because runtime.NumGoroutine can be wrong during a garbage collection.
+// countGoroutines counts the stacks of the bubble. runtime.NumGoroutine can be wrong during a garbage collection,
+// and the runtime's own goroutines show while they run.
 func countGoroutines() int {
 	for size := 64 << 10; ; size *= 2 {
 		stacks := make([]byte, size)
 		if n := runtime.Stack(stacks, true); n < size {
-			return 1 + bytes.Count(stacks[:n], []byte("\n\ngoroutine "))
+			return bytes.Count(stacks[:n], []byte(", synctest bubble "))
 		}
 	}
 }
