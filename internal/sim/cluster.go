@@ -67,10 +67,10 @@ func (n *node) jam(s Step) {
 	}
 	synctest.Wait() // No write is under way.
 	file := n.jamFile()
-	n.isJammed = true
+	n.isJammed, n.jams = true, append(n.jams, span{n.w.now(), never})
 	must(n, os.Mkdir(file, 0o700))
 	n.w.undoLater(s, func() {
-		n.isJammed = false
+		n.isJammed, n.jams[len(n.jams)-1].to = false, n.w.now()
 		must(n, os.RemoveAll(file))
 	})
 }

@@ -17,6 +17,9 @@ const (
 
 	// redialTakes is how long after a fault two members may still be apart. They dial at least every 2 s.
 	redialTakes = 3 * time.Second
+
+	// storeTakes is how long after its disk works again a member may not have written to it.
+	storeTakes = 2 * time.Second
 )
 
 type faultKind uint8
@@ -136,8 +139,9 @@ func (w *world) checkGap(g gapNotice) {
 	if g.member == r.node && w.wasRemoved(r.node, span{g.at, g.at}) {
 		return
 	}
-	for _, s := range w.separations(g.member, r.node) {
-		if s.untilRedial().contains(g.at) && w.mayMakeGap(g.member, s) {
+	apart := w.separations(g.member, r.node)
+	for i, s := range apart {
+		if s.untilRedial().contains(g.at) && (w.mayMakeGap(g.member, s) || w.mayRepeatGap(g.member, s, apart[:i])) {
 			return
 		}
 	}
@@ -165,6 +169,14 @@ func (w *world) mayMakeGap(member string, s fault) bool {
 		}
 	}
 	return false
+}
+
+// mayRepeatGap reports whether a member that restarts may still have the record of an earlier gap, because its
+// disk has refused to clear that.
+func (w *world) mayRepeatGap(member string, s fault, earlier []fault) bool {
+	isRefused := func(jam span) bool { return span{jam.from, jam.to + storeTakes}.overlaps(s.span) }
+	return w.countStops(member, s.span) > 0 && slices.ContainsFunc(w.settings[member].jams, isRefused) &&
+		slices.ContainsFunc(earlier, func(e fault) bool { return w.mayMakeGap(member, e) })
 }
 
 func (h *history) countStops(node string, s span) (n int) {

@@ -48,6 +48,7 @@ type settings struct {
 	timeout, routeWait time.Duration
 	matchFirst         time.Duration // since when the match mode may be "first"
 	stops              []span        // from each stop or crash to the next start
+	jams               []span        // while its state directory refuses the record of gaps
 	isMember           bool
 	forgetAfter        time.Duration
 }
