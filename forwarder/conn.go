@@ -168,7 +168,6 @@ func (c *conn) BeforeFlush() {
 	c.flushCounters()
 	c.throttle()
 	c.releaseFreeList()
-	c.at = 0
 	for _, l := range c.needCredit {
 		l.credit.scheduled = false
 		l.grantCredit()

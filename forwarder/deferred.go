@@ -44,7 +44,7 @@ func (c *conn) TakeWork() amqp.Work {
 	if c.passed != nil {
 		c.passed.Flush()
 	}
-	if c.work == nil {
+	if c.at = 0; c.work == nil { // The clock is read again under the next hold of the lock.
 		return nil
 	}
 	w := c.work

@@ -248,3 +248,19 @@ func TestTheLastOutcomeComesBeforeTheEnd(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+// Granting credit for a plan with a selector reads the clock, as the last thing before the connection is idle.
+func TestTheTimeToLiveBeginsOnArrivalAfterAnIdleTime(t *testing.T) {
+	if rerunSimulated(t, TestTheTimeToLiveBeginsOnArrivalAfterAnIdleTime) {
+		return
+	}
+	r := start(t, forwarder.Options{})
+	r.recv("A", selecting("n IS NULL")).accepts()
+	s := r.send("A")
+	for i := range 2 {
+		if got := s.outcome(s.put(withTTL("", 500), false)); got != "accepted" {
+			t.Errorf("message %d: got %s", i, got)
+		}
+		time.Sleep(2 * time.Second)
+	}
+}
