@@ -254,7 +254,7 @@ func TestTheTimeToLiveBeginsOnArrivalAfterAnIdleTime(t *testing.T) {
 	if rerunSimulated(t, TestTheTimeToLiveBeginsOnArrivalAfterAnIdleTime) {
 		return
 	}
-	r := start(t, forwarder.Options{})
+	r := start(t, forwarder.Options{LinkCredit: 1})
 	r.recv("A", selecting("n IS NULL")).accepts()
 	s := r.send("A")
 	for i := range 2 {
