@@ -147,7 +147,11 @@ func (w *world) checkGivenBack(messages []*message) {
 		a := m.attempts[len(m.attempts)-1]
 		life, f := span{a.from, w.now()}, w.fateOf(a, w.now())
 		isAccepted := len(m.arrivals) > 0 && !slices.ContainsFunc(m.arrivals, func(x *arrival) bool { return x.answer != accept })
-		if f.done && !f.remote && len(m.attempts) == 1 && isAccepted && !w.hasBreak(life) && !w.hasSilence(life) && !w.hasChange(life) {
+		missing := f.copies[inAll] // f.done holds if any way is complete, even one without a receiver that was there.
+		for _, x := range m.arrivals {
+			missing -= min(f.copies[x.place], 1)
+		}
+		if f.done && missing <= 0 && !f.remote && len(m.attempts) == 1 && isAccepted && !w.hasBreak(life) && !w.hasSilence(life) && !w.hasChange(life) {
 			w.violate(nothingMadeUp, "renewal", m, "was delivered, and a renewal has returned it to its queue")
 		}
 	}
