@@ -250,17 +250,20 @@ func TestTheLastOutcomeComesBeforeTheEnd(t *testing.T) {
 }
 
 // Granting credit for a plan with a selector reads the clock, as the last thing before the connection is idle.
+// This needs a real socket: any other has a goroutine that writes, and takes the lock once more.
 func TestTheTimeToLiveBeginsOnArrivalAfterAnIdleTime(t *testing.T) {
-	if rerunSimulated(t, TestTheTimeToLiveBeginsOnArrivalAfterAnIdleTime) {
-		return
-	}
+	t.Parallel()
+	const ttl = 3_600_000
 	r := start(t, forwarder.Options{LinkCredit: 1})
-	r.recv("A", selecting("n IS NULL")).accepts()
+	h := r.recv("A", selecting("n IS NULL"))
+	h.accepts()
 	s := r.send("A")
-	for i := range 2 {
-		if got := s.outcome(s.put(withTTL("", 500), false)); got != "accepted" {
-			t.Errorf("message %d: got %s", i, got)
+	for i := range 3 {
+		time.Sleep(50 * time.Millisecond)
+		began := time.Now()
+		s.outcome(s.put(withTTL("", ttl), false))
+		if spent, flight := int64(ttl-h.message(i).message.Header.TTL), time.Since(began).Milliseconds(); spent > flight {
+			t.Errorf("message %d has lost %d ms of its ttl in a flight of %d ms", i, spent, flight)
 		}
-		time.Sleep(2 * time.Second)
 	}
 }
