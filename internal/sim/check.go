@@ -265,11 +265,18 @@ func (w *world) checkPrefetch(p *pull) {
 		}
 		credit, ok := w.creditOf(all)
 		isBound = isBound && ok && !all.mayFail && !slices.ContainsFunc(open, failed) && !w.hasSilence(span{p.from, a.from})
-		if isBound && len(open) > credit+9 {
+		if isBound && len(open) > credit+9 && !w.attachesAt(a.from, all) {
 			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
 			return
 		}
 	}
+}
+
+// attachesAt reports whether a receiver of required copies attaches in an instant. The broker may then use credit
+// that it got for a null route.
+func (w *world) attachesAt(t time.Duration, f fate) bool {
+	isNew := func(r *route) bool { return f.copies[r.address] > 0 && r.added.contains(t) }
+	return slices.ContainsFunc(w.routes, isNew) && slices.ContainsFunc(w.routes, func(r *route) bool { return r.address == "null" })
 }
 
 // creditOf adds up the credit of the places that get required copies. ok is false unless all are

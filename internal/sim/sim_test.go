@@ -42,23 +42,22 @@ func TestKeptScenarios(t *testing.T) {
 	}
 }
 
-// The search goes on after a failure, and reports the first seed that breaks each rule.
+// The search goes on after a failure. It explains the first seed that breaks each rule, and names the others.
 func TestSeeds(t *testing.T) {
 	w, began := newWorker(t, os.Args[0]), time.Now()
-	failures := map[string][]uint64{}
+	isExplained := map[string]bool{}
 	n := uint64(0)
 	for ; *searchFor == 0 && n < *seeds || time.Since(began) < *searchFor; n++ {
 		seed := *firstSeed + n**stride
 		sc := Generate(seed)
-		if r := w.run(sc); len(r.Violations) > 0 {
-			rule := r.Violations[0].Rule
-			if failures[rule] = append(failures[rule], seed); len(failures[rule]) == 1 {
-				t.Errorf("make sim SEED=%d\n%s", seed, w.explain(sc, r))
-			}
+		switch r := w.run(sc); {
+		case len(r.Violations) == 0:
+		case isExplained[r.Violations[0].Rule]:
+			t.Errorf("make sim SEED=%d\n%.300v", seed, r.Violations[0])
+		default:
+			isExplained[r.Violations[0].Rule] = true
+			t.Errorf("make sim SEED=%d\n%s", seed, w.explain(sc, r))
 		}
-	}
-	for rule, seeds := range failures {
-		t.Logf("%s: %d seeds, first %v", rule, len(seeds), seeds[:min(len(seeds), 10)])
 	}
 	t.Logf("%d seeds from %d in %v", n, *firstSeed, time.Since(began).Round(time.Millisecond))
 }
