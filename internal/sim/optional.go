@@ -17,6 +17,9 @@ const (
 
 	// sameTime allows for the node's clock, which rechecks waiting messages at its own pace.
 	sameTime = 500 * time.Millisecond
+
+	// lastWait lets all messages end before the faults do.
+	lastWait = "25s"
 )
 
 // checkOptional compares the world, which has played sc, with one that has no optional routes.
@@ -114,5 +117,5 @@ func (g *generator) watched() {
 			func() { step("answer", watcher, string(oneOf(g, release, reject, ignore)), "n=4") },
 		)()
 	}
-	g.add("wait 25s")
+	g.add("wait", lastWait)
 }

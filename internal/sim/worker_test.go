@@ -98,7 +98,7 @@ const shrinkFor = 30 * time.Second
 func (w *worker) explain(sc Scenario, r Result) string {
 	rule, deadline := r.Violations[0].Rule, time.Now().Add(shrinkFor)
 	sc = Shrink(sc, func(smaller Scenario) bool {
-		if time.Now().After(deadline) {
+		if time.Now().After(deadline) || hasRace(smaller) {
 			return false
 		}
 		again := w.run(smaller)
@@ -109,6 +109,20 @@ func (w *worker) explain(sc Scenario, r Result) string {
 		return i >= 0
 	})
 	return describe(sc, r)
+}
+
+// hasRace reports whether a comparison has lost the wait between two steps, or the last one, before the faults
+// end. Its runs may then differ for that reason.
+func hasRace(sc Scenario) bool {
+	if len(sc) == 0 || sc[0][0] != "compare" {
+		return false
+	}
+	for i, s := range sc[:len(sc)-1] {
+		if !slices.Contains([]string{"compare", "node", "broker", "wait"}, s[0]) && sc[i+1][0] != "wait" {
+			return true
+		}
+	}
+	return strings.Join(sc[len(sc)-1], " ") != "wait "+lastWait
 }
 
 func describe(sc Scenario, r Result) string {
