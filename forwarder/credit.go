@@ -108,7 +108,7 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 			return free
 		}
 	}
-	if p.tested && l.recent.areSeveral(l.c.clock()) { // The next message may go to another hop.
+	if p.selective && l.recent.areSeveral(l.c.clock()) { // The next message may go to another hop.
 		return free
 	}
 	capacity := l.capacityOf(p)

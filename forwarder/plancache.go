@@ -21,7 +21,7 @@ type planCache struct {
 	lastName []byte // the address of the message that last was found for
 	current  bool   // the table has not changed since
 
-	selective atomic.Bool // predicates have chosen among the hops of the link's messages
+	selective atomic.Bool // predicates have chosen among the required hops of the link's messages
 
 	generation uint64 // the table's generation at the latest lookup
 	sweptAt    int64
@@ -161,7 +161,7 @@ func (c *planCache) noteRouted(p *plan, m *Message) {
 		name = nil
 	}
 	c.lastName = append(c.lastName[:0], name...)
-	if p.tested && !c.selective.Load() {
+	if p.selective && !c.selective.Load() {
 		c.selective.Store(true)
 	}
 }
