@@ -28,9 +28,16 @@ func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
 }
 
 // ownedPlan makes the plan of an address whose scheme has an outlet, and reports whether it has one.
-func (n *Node) ownedPlan(p *plan, l *inboundLink, to string, hasTo bool) bool {
+func (n *Node) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, hasTo bool) bool {
 	name := to
 	outlet, hop := n.owned(to, l.inlet.inside)
+	if outlet != nil && l.hasTarget && l.target != to {
+		p.deps.add(to)
+		p.deps.add(l.target)
+		if l.targetOutranks(x, to) {
+			outlet, hasTo = nil, false
+		}
+	}
 	if outlet == nil && !hasTo && l.hasTarget {
 		name = l.target
 		outlet, hop = n.owned(name, l.inlet.inside)
@@ -41,4 +48,15 @@ func (n *Node) ownedPlan(p *plan, l *inboundLink, to string, hasTo bool) bool {
 	p.address, p.found, p.hops.foreign = name, true, true
 	p.setOnlyHop(outlet, hop, n.options.DeliveryTimeout)
 	return true
+}
+
+// targetOutranks reports whether a message with an owned address is routed by its link's target. As with any
+// other address, that is so if only the target has a route.
+func (l *inboundLink) targetOutranks(x *inquiry, to string) bool {
+	hasRoute := func(name string) bool {
+		_, _, ok := x.s.Route(nil, "", false, name, true, nil)
+		return ok || x.askFirst(l, name, true).Selective != 0
+	}
+	outlet, _ := l.c.n.owned(l.target, l.inlet.inside)
+	return !hasRoute(to) && (outlet != nil || hasRoute(l.target))
 }

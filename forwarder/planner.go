@@ -22,7 +22,7 @@ func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOpt
 	n.count.plans.Add(1)
 	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: n.pruned.Load()}}
 	p.generation.Store(x.s.Generation())
-	if n.ownedPlan(p, l, to, hasTo) {
+	if n.ownedPlan(x, p, l, to, hasTo) {
 		return p, dependence{p: p}
 	}
 	groups, address, found := x.s.Route(x.groups[:0], to, hasTo, l.target, l.hasTarget, x.property)

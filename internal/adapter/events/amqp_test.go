@@ -386,3 +386,32 @@ func TestRowsCountEvents(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
+
+func TestTheLinksTargetTakesAnEventThatHasNoRoute(t *testing.T) {
+	n := startNode(t)
+	out := n.receiver("out")
+	s, err := n.session.NewSender(t.Context(), "out", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	arrivesAt := func(r *amqp.Receiver, body string) {
+		t.Helper()
+		m := amqp.NewMessage([]byte(body))
+		m.Properties = &amqp.MessageProperties{To: new("event:req/Tick")}
+		sent, err := s.SendWithReceipt(t.Context(), m, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := string(n.receive(r).GetData()); got != body {
+			t.Errorf("got %s, want %s", got, body)
+		}
+		if _, err := sent.Wait(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+	arrivesAt(out, `{"id":"1"}`)
+	subscriber := n.receiver("event:req/Tick")
+	arrivesAt(subscriber, `{"id":"2"}`)
+	subscriber.Close(t.Context())
+	arrivesAt(out, `{"id":"3"}`)
+}
