@@ -52,9 +52,13 @@ func (in *Inlet) SendDurable(address string, payload []byte, retry Retry) (*Rece
 	return r, in.send(address, payload, nil, r)
 }
 
-// IsBacklogged reports whether a message leads to a hop for which the outbox is full. The adapter then makes
-// its sender wait. It cannot be true unless Node.HasBacklog is, which is cheaper.
+// IsBacklogged reports whether a message leads to a hop for which the outbox is full, or is for a cluster that has
+// removed this router. The adapter then makes its sender wait. It cannot be true unless Node.HasBacklog is, which
+// is cheaper.
 func (in *Inlet) IsBacklogged(address string, payload []byte) bool {
+	if x := &in.c.n.cluster; x.isRemoved.Load() && x.isShared(address) {
+		return true
+	}
 	p := in.planOf(address, payload)
 	return p != nil && p.hasTarget(in.c.n.outbox.isFull)
 }

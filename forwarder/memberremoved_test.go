@@ -54,8 +54,15 @@ func TestARemovedRouterAcceptsNothingAndSendsItsClientsAway(t *testing.T) {
 				t.Fatalf("joined is %v, a late receiver has %q, and the operator %q", b.node.Joined(), late.ending(), operator.ending())
 			}
 
+			publishesWait := func() bool { return b.node.HasBacklog() && b.publisher().in.IsBacklogged("topic:t", nil) }
+			if !publishesWait() {
+				t.Error("an adapter may acknowledge publishes")
+			}
+
 			p.introduce()
-			pass(5 * time.Second)
+			if pass(5 * time.Second); publishesWait() {
+				t.Error("publishes wait after the router has joined again")
+			}
 			back := b.accepting("topic:t")
 			b.send("").mustSend(body("topic:t", 1), "accepted")
 			if pass(5 * time.Second); !b.node.Joined() || back.ending() != "" || b.node.Sources()[0].State == "elsewhere" {

@@ -58,8 +58,10 @@ func (n *Node) SetResendOptions(scheme string, o InletOptions) {
 	n.outbox.inlets[scheme] = n.NewInlet(o)
 }
 
-// HasBacklog reports whether so many durable messages wait that Inlet.IsBacklogged may be true.
-func (n *Node) HasBacklog() bool { return n.outbox.bytes.Load() >= n.outbox.hopLimit() }
+// HasBacklog reports whether Inlet.IsBacklogged may be true.
+func (n *Node) HasBacklog() bool {
+	return n.outbox.bytes.Load() >= n.outbox.hopLimit() || n.cluster.isRemoved.Load()
+}
 
 // hopLimit returns the bytes that may wait for one hop.
 func (o *outbox) hopLimit() int64 {
