@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -122,9 +123,10 @@ func (h *history) wasRemoved(member string, s span) bool {
 }
 
 // checkRemoved checks that a removed router does not accept a message. What happens in the instant of a removal or
-// of a return may fall on either side.
+// of a return may fall on either side. The promise excepts a message that has become a dead letter.
 func (w *world) checkRemoved(a *attempt) {
-	if a.outcome == wire.Accepted && w.wasRemoved(a.node, span{a.from - 1, a.to + 1}) {
+	isLetter := slices.ContainsFunc(a.m.arrivals, func(x *arrival) bool { return strings.HasSuffix(x.place, asLetter) })
+	if a.outcome == wire.Accepted && !isLetter && w.wasRemoved(a.node, span{a.from - 1, a.to + 1}) {
 		w.violate(gapsAreTold, "removed", a.m, "was accepted by %s, which is not a member", a.node)
 	}
 }
