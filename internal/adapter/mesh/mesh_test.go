@@ -351,3 +351,19 @@ func TestARouteIsWrittenBeforeItsAdvertisementIsForwarded(t *testing.T) {
 		routers[0].knows(fmt.Sprint("topic:t", i), 1)
 	}
 }
+
+func TestAMethodKeepsARouteWhileItsPathChanges(t *testing.T) {
+	routers := meshOf(t, 3, [2]int{0, 1}, [2]int{1, 2})
+	routers[2].component("far").admin("m", "expose")
+	routers[0].knows("rpc:m", 1)
+	isMethod := func(r *routetable.Route) bool { return r.Pattern == "rpc:m" }
+	defer routers[0].table.OnChange(func(c routetable.Change) {
+		if slices.ContainsFunc(c.Removed, isMethod) && !slices.ContainsFunc(c.Added, isMethod) {
+			t.Error("the method has lost its route")
+		}
+	})()
+	routers[0].join(routers[2], "r0")
+	routers[0].until("the method is one hop away", func() bool {
+		return slices.ContainsFunc(slices.Collect(routers[0].table.Snapshot().Routes()), func(r *routetable.Route) bool { return isMethod(r) && r.Order == 1 })
+	})
+}

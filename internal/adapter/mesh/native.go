@@ -261,13 +261,14 @@ func (np *nativePeers) publishReached() {
 	np.reached.Store(&nodes)
 }
 
-// recomputePaths rewrites the routes of the routers whose path has changed, and returns their ids.
+// recomputePaths rewrites the routes of the routers whose path has changed, and returns their ids. A router's
+// new routes replace its old ones in one change of the table, so that no message finds it without any.
 func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 	moved = map[uint64]bool{}
-	paths := np.db.Paths()
+	paths, former := np.db.Paths(), map[uint64]nextHop{}
 	for origin, p := range np.nextHops {
 		if path, ok := paths[origin]; !ok || np.adjacent[path.Via] == nil || np.adjacent[path.Via][0].name != p.name || path.Hops != p.hops {
-			np.m.apply(p.name, admin.Withdraw{Origin: learnedOrigin(p, origin)})
+			former[origin] = p
 			delete(np.nextHops, origin)
 			if !ok || !np.isAdjacent(p.name) {
 				np.outages.begin(np.db.NodeName(origin))
@@ -279,8 +280,17 @@ func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 			p := nextHop{np.adjacent[path.Via][0].name, path.Hops}
 			np.nextHops[origin], moved[origin] = p, true
 			np.holdReplay(origin)
-			np.installAll(p, origin)
+			change := admin.Together{Commands: []admin.Command{np.setupOf(p, origin)}}
+			if old, ok := former[origin]; ok && old.name != p.name { // Otherwise the setup replaces them.
+				change.Commands = append(change.Commands, admin.Withdraw{Origin: learnedOrigin(old, origin)})
+			}
+			if _, ok := np.m.apply(p.name, change); ok {
+				delete(former, origin)
+			}
 		}
+	}
+	for origin, old := range former {
+		np.m.apply(old.name, admin.Withdraw{Origin: learnedOrigin(old, origin)})
 	}
 	np.outages.save()
 	if np.db.Len() > 4*len(paths)+64 {
@@ -345,13 +355,17 @@ func learnedOrigin(p nextHop, origin uint64) string {
 
 // installAll replaces all routes learned from a router.
 func (np *nativePeers) installAll(p nextHop, origin uint64) {
+	np.m.apply(p.name, np.setupOf(p, origin))
+}
+
+func (np *nativePeers) setupOf(p nextHop, origin uint64) admin.Setup {
 	var routes []routetable.Route
 	for key, v := range np.db.Entries(origin) {
 		if r, ok := np.route(p, origin, key); ok && v.Alive {
 			routes = append(routes, r)
 		}
 	}
-	np.m.apply(p.name, admin.Setup{Origin: learnedOrigin(p, origin), Routes: routes})
+	return admin.Setup{Origin: learnedOrigin(p, origin), Routes: routes}
 }
 
 // appendRouteChange appends the command that applies one advertisement to the table.
