@@ -141,9 +141,8 @@ func (w *world) checkGap(g gapNotice) {
 	if g.member == r.node && w.wasRemoved(r.node, span{g.at, g.at}) {
 		return
 	}
-	apart := w.separations(g.member, r.node)
-	for i, s := range apart {
-		if s.untilRedial().contains(g.at) && (w.mayMakeGap(g.member, s) || w.mayRepeatGap(g.member, s, apart[:i])) {
+	for _, s := range w.separations(g.member, r.node) {
+		if s.untilRedial().contains(g.at) && (w.mayMakeGap(g.member, s) || w.mayRepeatGap(g.member, s)) {
 			return
 		}
 	}
@@ -175,10 +174,9 @@ func (w *world) mayMakeGap(member string, s fault) bool {
 
 // mayRepeatGap reports whether a member that restarts may still have the record of an earlier gap, because its
 // disk has refused to clear that.
-func (w *world) mayRepeatGap(member string, s fault, earlier []fault) bool {
+func (w *world) mayRepeatGap(member string, s fault) bool {
 	isRefused := func(jam span) bool { return span{jam.from, jam.to + storeTakes}.overlaps(s.span) }
-	return w.countStops(member, s.span) > 0 && slices.ContainsFunc(w.settings[member].jams, isRefused) &&
-		slices.ContainsFunc(earlier, func(e fault) bool { return w.mayMakeGap(member, e) })
+	return w.countStops(member, s.span) > 0 && slices.ContainsFunc(w.settings[member].jams, isRefused)
 }
 
 func (h *history) countStops(node string, s span) (n int) {
