@@ -12,7 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// The verb "publish" plays an adapter that acknowledges its messages, as the Rembus mesh does with QoS.
+// The verb "feed" plays an adapter that acknowledges its messages, as the Rembus mesh does with QoS.
 
 // feed is the address of all publishes. No wildcard of a scenario matches it.
 const feed = "topic:feed"
@@ -147,5 +147,8 @@ func (g *generator) feedBrokers() {
 }
 
 func (g *generator) publish() {
-	g.add("publish n1", oneOf(g, "n=1", "n=6", "n=40"), g.maybe("size", "1500"), g.maybe("handover"))
+	if g.IntN(6) == 0 { // Only a failed attempt shows whether a publish is sent again.
+		g.add("answer", oneOf(g, g.brokers...), string(oneOf(g, reject, modify)), "n=1")
+	}
+	g.add("feed n1", oneOf(g, "n=1", "n=6", "n=40"), g.maybe("size", "1500"), g.maybe("handover"))
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"maps"
 	"strings"
 	"time"
 )
@@ -44,8 +43,8 @@ func init() {
 		"fill": {"BROKER QUEUE", messageOptions, on((*broker).fill)},
 
 		// Durable messages of an adapter.
-		"publish": {"NODE", "n size handover", on((*node).publish)},
-		"outbox":  {"NODE", "", on((*node).storePublishes)},
+		"feed":   {"NODE", "n size handover", on((*node).publish)},
+		"outbox": {"NODE", "", on((*node).storePublishes)},
 
 		// Edits.
 		"route":    {"NODE PATTERN ADDRESS", routeColumns, on((*node).addRoute)},
@@ -71,7 +70,12 @@ func init() {
 		"remove":  {"NODE", "for", on((*node).remove)},
 		"jam":     {"NODE", "for", on((*node).jam)},
 	}
-	maps.Copy(verbs, linkVerbs())
+	for name, v := range linkVerbs() {
+		if _, isTaken := verbs[name]; isTaken {
+			panic("two verbs have the name " + name)
+		}
+		verbs[name] = v
+	}
 }
 
 type (
