@@ -110,7 +110,7 @@ func (g *generator) watched() {
 		watcher := oneOf(g, "mirror", oneOf(g, append(g.receivers, "mirror")...))
 		oneOf(g, send, send, watch,
 			func() { step("pause r1", g.lasting()) },
-			func() { send(); step("kill r1", g.lasting()) },
+			func() { step("pause r1", g.lasting()); send(); step("kill r1", g.lasting()) },
 			func() { step("kill b1") }, // It stays down, since the pause before a redial is random.
 			func() { step("answer r1", string(oneOf(g, release, modify, reject)), "n=1") },
 			func() { step(oneOf(g, "pause", "kill"), watcher, g.lasting()) },
