@@ -58,7 +58,7 @@ func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
 	return d
 }
 
-// prefetchBuffer asks for the memory into which the next message will be copied, if that has a like size.
+// prefetchBuffer prefetches the buffer of the next message, on the guess that it has the same size.
 func (c *conn) prefetchBuffer(size int) {
 	const most = 512 // The processor follows a longer copy by itself.
 	if next := c.free; next != nil {

@@ -39,7 +39,7 @@ type durableRole struct {
 	isAttempt bool // it has the copy for one hop; otherwise it chooses the copies
 	isResend  bool // the other subscribers have had their copies
 
-	isHandover bool // it is an attempt that no broker can get from this node
+	isHandover bool // this attempt goes to an adapter or a neighbour, never straight to a broker
 }
 
 // SendDurable is SendAs for a pre-settled message whose copies for amqp: hops, and for hops that may lead to

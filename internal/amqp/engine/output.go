@@ -18,8 +18,8 @@ func (o *output) pending() int    { return len(o.buf) + o.inFlight }
 // writeAhead is how far ahead of the frames their memory is prefetched, in bytes.
 const writeAhead = 1 << 10
 
-// prefetchAfter asks for as much memory as the frame at start has taken, further on. The buffers of a fan-out do
-// not fit into the processor's cache, and stores that miss it hold up all that follow.
+// prefetchAfter prefetches the buffer writeAhead bytes beyond the frame that begins at start, for that frame's
+// length. The buffers of a fan-out do not fit into the processor's cache, and a write that misses it stalls.
 func (o *output) prefetchAfter(start int) {
 	if at := start + writeAhead; at >= len(o.buf) && at < cap(o.buf) {
 		prefetch.Bytes(&o.buf[:at+1][at], uintptr(len(o.buf)-start))
