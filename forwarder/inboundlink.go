@@ -95,10 +95,8 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 	} else {
 		in.Context = d
 	}
-	if l.l.Credit() == 0 { // Its window may allow more than it was given.
-		l.scheduleCredit()
-	}
 	l.credit.noteSize(len(payload))
+	l.scheduleCredit() // The window follows the size of messages, also while none of them ends.
 	l.take(d)
 
 	if c.memory.overrunning == l.session && c.isUnreadTooLong() {

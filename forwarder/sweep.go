@@ -30,7 +30,11 @@ func (q *sendQueue) check(at int64) {
 	q.unlock()
 	q.n.settle(over)
 	q.n.demoteQueued(demote, q, at)
-	eachLive(unanswered, func(d *delivery, _ *Copy) { d.releaseCredit() })
+	eachLive(unanswered, func(d *delivery, c *Copy) {
+		if c.counts() {
+			d.releaseCredit()
+		}
+	})
 	if refused {
 		q.failOver(false)
 	}
