@@ -98,7 +98,7 @@ const shrinkFor = 30 * time.Second
 func (w *worker) explain(sc Scenario, r Result) string {
 	rule, deadline := r.Violations[0].Rule, time.Now().Add(shrinkFor)
 	sc = Shrink(sc, func(smaller Scenario) bool {
-		if time.Now().After(deadline) || hasRace(smaller) {
+		if time.Now().After(deadline) || isSpoiled(smaller) {
 			return false
 		}
 		again := w.run(smaller)
@@ -111,14 +111,17 @@ func (w *worker) explain(sc Scenario, r Result) string {
 	return describe(sc, r)
 }
 
-// hasRace reports whether a comparison has lost the wait between two steps, or the last one, before the faults
-// end. Its runs may then differ for that reason.
-func hasRace(sc Scenario) bool {
+// isSpoiled reports whether a comparison has lost a step that it needs: the wait between two others, the last wait
+// before the faults end, or the route beside a closed hop. Its runs may then differ for that reason.
+func isSpoiled(sc Scenario) bool {
 	if len(sc) == 0 || sc[0][0] != "compare" {
 		return false
 	}
 	for i, s := range sc[:len(sc)-1] {
 		if !slices.Contains([]string{"compare", "node", "broker", "wait"}, s[0]) && sc[i+1][0] != "wait" {
+			return true
+		}
+		if s[0] == "misroute" && (i < 2 || sc[i-2][0] != "route" || sc[i-2].has("optional")) {
 			return true
 		}
 	}
