@@ -20,6 +20,7 @@ type inboundLink struct {
 	gone      atomic.Bool // set by the detach
 
 	asked       askedAttach
+	attachedAt  uint64 // the table's revision at the attach
 	unclaimedAt uint64 // one more than the revision of the table that left its latest message to the node
 
 	owner    linkOwner       // nil if the other end has attached the link
@@ -59,7 +60,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		return err
 	}
 	if l.Context = in; in.kind == senderLink && !t.Dynamic {
-		in.asked = c.rememberAttach(l)
+		in.asked, in.attachedAt = c.rememberAttach(l), c.n.table.Snapshot().Revision()
 	}
 	in.joinSession()
 	if t.Dynamic {

@@ -85,7 +85,7 @@ func (c *conn) ClaimLink(l *engine.Link) bool {
 	if c.hasAllLinks() {
 		l.Refuse(c.tooManyLinks())
 	} else {
-		c.passing().Pass(l, l.Remote(), false)
+		c.passing().Pass(l)
 	}
 	return true
 }
@@ -160,7 +160,7 @@ func (l *inboundLink) handOver() {
 	c.n.count.by.links[l.class()].Add(-1)
 	l.leave()
 	l.unwatchIfIdle()
-	c.passing().Pass(el, recallAttach(el), true)
+	c.passing().TakeOver(el, recallAttach(el), l.attachedAt)
 }
 
 // handOver gives the link of a receiver that has no copies to linkroute.
@@ -169,7 +169,7 @@ func (r *receiver) handOver() {
 	c.links--
 	c.n.count.by.links[linkReceiver].Add(-1)
 	r.close()
-	c.passing().Pass(el, recallAttach(el), true)
+	c.passing().TakeOver(el, recallAttach(el), 0)
 }
 
 // eachClaimed calls f for the links that the node serves although claims says that they are passed. The caller

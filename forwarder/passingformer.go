@@ -22,7 +22,12 @@ type formerTables struct {
 type formerTable struct {
 	*routetable.Snapshot
 	endedAt int64
+	endedBy uint64 // the revision that came next
 	lastID  uint64 // no connection with a higher id has known it
+
+	// precedesClaims is true if the next revision has link routes for other patterns. An anonymous sender learns
+	// of those only when it uses one, which may be at any time.
+	precedesClaims bool
 }
 
 // maxFormerTables allows for the edits of a script.
@@ -39,7 +44,7 @@ func (n *Node) noteTable(table *routetable.Snapshot) []formerTable {
 	case !table.HasLinkRoutes():
 		x.earlier = nil
 	case old != nil && old.Revision() != table.Revision():
-		x.earlier = append(x.earlier, formerTable{old, now(), n.nextID.Load()})
+		x.earlier = append(x.earlier, formerTable{old, now(), table.Revision(), n.nextID.Load(), !old.HasSameLinkPatterns(table)})
 	}
 	x.latest = table
 	return x.earlier
@@ -50,8 +55,12 @@ func (n *Node) noteTable(table *routetable.Snapshot) []formerTable {
 func (n *Node) forgetTables(table *routetable.Snapshot) {
 	earlier, unused := n.noteTable(table), map[*routetable.Snapshot]bool{}
 	retention := max(n.options.DeliveryTimeout, 2*linkroute.HandOverWait)
-	for i, t := range earlier {
-		if t.Revision() < table.Revision() && (i < len(earlier)-maxFormerTables || now()-t.endedAt > int64(retention)) {
+	claims := 0
+	for i, t := range slices.Backward(earlier) {
+		isRecent := i >= len(earlier)-maxFormerTables && now()-t.endedAt <= int64(retention)
+		if t.precedesClaims && claims < maxFormerTables && n.hasClientUpTo(t.lastID) {
+			claims++
+		} else if t.Revision() < table.Revision() && !isRecent {
 			unused[t.Snapshot] = true
 		}
 	}
@@ -69,6 +78,11 @@ func (n *Node) forgetTables(table *routetable.Snapshot) {
 	x.earlier = slices.DeleteFunc(slices.Clone(x.earlier), func(t formerTable) bool { return unused[t.Snapshot] })
 }
 
+// hasClientUpTo reports whether a client without a home is connected whose connection has at most the given id.
+func (n *Node) hasClientUpTo(id uint64) bool {
+	return slices.ContainsFunc(n.connections(), func(c *conn) bool { return c.id <= id && c.client.accepted && c.home() == "" })
+}
+
 // lastToRoute returns the latest of the revisions that has left a sender to the message routes, or the zero value.
 func (n *Node) lastToRoute(earlier []formerTable, home, address string) formerTable {
 	for _, t := range slices.Backward(earlier) {
@@ -79,10 +93,10 @@ func (n *Node) lastToRoute(earlier []formerTable, home, address string) formerTa
 	return formerTable{}
 }
 
-// HadMessageRoutes reports whether message routes have lately served an address while the client was connected.
-func (c *conn) HadMessageRoutes(address string) bool {
+// HadMessageRoutes reports whether message routes have served an address at or after a revision.
+func (c *conn) HadMessageRoutes(address string, since uint64) bool {
 	t := c.n.lastToRoute(c.n.noteTable(c.n.table.Snapshot()), c.home(), address)
-	return t.Snapshot != nil && c.id <= t.lastID && len(t.LookupUncached(nil, address, nil)) > 0
+	return t.Snapshot != nil && since < t.endedBy && len(t.LookupUncached(nil, address, nil)) > 0
 }
 
 // formerPlan returns the plan of a message whose link the table has come to pass, and otherwise nil. The caller holds

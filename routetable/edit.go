@@ -292,7 +292,7 @@ func (e *edit) setSlot(slot uint32, ref uint64) {
 	if *at = ref; old != 0 {
 		e.dropped = append(e.dropped, old)
 	}
-	e.s.links += e.recordOf(ref).links() - e.recordOf(old).links()
+	e.s.links.replace(e.recordOf(old), e.recordOf(ref))
 	if len(e.indexes) > 0 {
 		e.finder.replace(e.recordOf(old), e.recordOf(ref))
 	}

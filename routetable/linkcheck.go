@@ -47,7 +47,7 @@ func mayBeAMQP(text string) bool {
 
 // checkFanOut refuses a change after which a link would take two routes of one pattern.
 func (s *Snapshot) checkFanOut(changed ChangeLists) error {
-	if s.links < 2 {
+	if s.links.count < 2 {
 		return nil
 	}
 	type rank struct {
@@ -58,7 +58,7 @@ func (s *Snapshot) checkFanOut(changed ChangeLists) error {
 	for _, routes := range [...]RouteList{changed.Added, changed.Updated} {
 		for i := routes.Len() - 1; i >= 0; i-- {
 			rec := s.record(uint32(routes.id(i)))
-			if rec.links() == 0 || crowded[rank{rec.pattern(), rec.fallback()}] {
+			if !rec.isLink() || crowded[rank{rec.pattern(), rec.fallback()}] {
 				continue
 			}
 			rival, read := s.fanOutRival(rec)
@@ -79,7 +79,7 @@ func (s *Snapshot) checkFanOut(changed ChangeLists) error {
 func (s *Snapshot) fanOutRival(rec record) (rival record, read int) {
 	s.recordsOf(rec.pattern(), func(o record) bool {
 		read++
-		if o.links() > 0 && o.slot() != rec.slot() && o.fallback() == rec.fallback() && (o.pick() != rec.pick() || o.pick() == PickAll) {
+		if o.isLink() && o.slot() != rec.slot() && o.fallback() == rec.fallback() && (o.pick() != rec.pick() || o.pick() == PickAll) {
 			rival = o
 		}
 		return rival == nil
@@ -157,7 +157,7 @@ func (f *overlapFinder) overlapping(r *Route, found func(o *Route, addr string))
 	}
 	f.reads -= s.Len()
 	for rec := range s.records {
-		if r.Mode == ModeMessage && rec.links() == 0 || !Configured(rec.origin()) || !rec.isWild() && !p.Fits(rec.pattern()) {
+		if r.Mode == ModeMessage && !rec.isLink() || !Configured(rec.origin()) || !rec.isWild() && !p.Fits(rec.pattern()) {
 			continue
 		}
 		o := s.peekRoute(rec.slot())

@@ -32,7 +32,27 @@ func (c *Claim) UnmarshalText(text []byte) error {
 }
 
 // HasLinkRoutes reports whether any route has another mode than ModeMessage. It reads one counter.
-func (s *Snapshot) HasLinkRoutes() bool { return s.links > 0 }
+func (s *Snapshot) HasLinkRoutes() bool { return s.links.count > 0 }
+
+// HasSameLinkPatterns reports whether two tables have link routes for the same patterns, and as many for each. It
+// compares two hashes.
+func (s *Snapshot) HasSameLinkPatterns(other *Snapshot) bool { return s.links == other.links }
+
+// linkSummary describes a table's link routes without listing them.
+type linkSummary struct {
+	count    int
+	patterns uint64 // the sum of their hashes
+}
+
+// replace follows the change of one route. Either record may be nil.
+func (x *linkSummary) replace(old, next record) {
+	if old.isLink() {
+		x.count, x.patterns = x.count-1, x.patterns-hashAddress(old.pattern())
+	}
+	if next.isLink() {
+		x.count, x.patterns = x.count+1, x.patterns+hashAddress(next.pattern())
+	}
+}
 
 // WithoutLinkRoutesFor returns a view of the table whose lookups find no link route for one address. They are
 // not cached.

@@ -206,7 +206,7 @@ func (f *File) checkPacked(e *edit) (names []record, err error) {
 		}
 	}
 	for _, rec := range f.distinct {
-		if rec.links() > 0 {
+		if rec.isLink() {
 			names = append(names, rec)
 		}
 	}

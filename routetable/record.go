@@ -87,13 +87,8 @@ func (b record) predicates() int {
 	return 0
 }
 
-// links returns what the route adds to Snapshot.links. b may be nil.
-func (b record) links() int {
-	if b != nil && b.flags()&recLink != 0 {
-		return 1
-	}
-	return 0
-}
+// isLink reports whether the route is a link route. b may be nil.
+func (b record) isLink() bool { return b != nil && b.flags()&recLink != 0 }
 
 func (b record) orderKey() persistent.OrderKey {
 	return persistent.OrderKey{Pos: b.pos(), Order: int32(b.order()), Slot: b.slot()}

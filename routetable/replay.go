@@ -279,7 +279,7 @@ func (r *replay) put(b []byte) error {
 	*at = e.t.arena.put(rec)
 	e.s.chunks = e.t.arena.chunks
 	e.s.order.Add(route.orderKey(), e.owner)
-	e.s.links += rec.links()
+	e.s.links.replace(nil, rec)
 	if route.hasPredicate() {
 		e.s.whens++
 	}
@@ -302,7 +302,7 @@ func (r *replay) put(b []byte) error {
 func (r *replay) remove(old *Route) {
 	e := r.e
 	at := e.s.slots.Edit(int(uint32(old.ID)), e.owner)
-	e.s.links -= e.recordOf(*at).links()
+	e.s.links.replace(e.recordOf(*at), nil)
 	e.t.arena.drop(*at)
 	*at = 0
 	e.s.order.Remove(old.orderKey(), e.owner)

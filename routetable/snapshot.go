@@ -25,7 +25,7 @@ type Snapshot struct {
 	order   persistent.OrderTree // routes in table order
 	index   index                // routes by pattern
 	whens   int                  // routes with a predicate
-	links   int                  // link routes
+	links   linkSummary
 	marks   map[string]string
 	objects map[string]string // by name
 	recent  recentChanges

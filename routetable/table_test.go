@@ -439,7 +439,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	ids := map[uint64]bool{}
 	slots := map[uint32]bool{}
 	byPattern := map[string][]*Route{}
-	whens, links, forms, words := 0, 0, 0, 0
+	whens, links, forms, words := 0, linkSummary{}, 0, 0
 	var last *Route
 	for r := range s.Routes() {
 		if last != nil && !last.before(r) {
@@ -461,7 +461,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 			whens++
 		}
 		if r.Mode != ModeMessage {
-			links++
+			links.count, links.patterns = links.count+1, links.patterns+hashAddress(r.Pattern)
 			if rival, _ := s.fanOutRival(s.record(uint32(r.ID))); rival != nil && !s.follows {
 				t.Errorf("a link to %s has two far ends", r.Pattern)
 			}
@@ -471,7 +471,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 		forms += f
 	}
 	if links != s.links {
-		t.Errorf("got %d link routes, counted %d", s.links, links)
+		t.Errorf("got the link routes %v, counted %v", s.links, links)
 	}
 	if whens != s.whens {
 		t.Errorf("got %d predicates, counted %d", s.whens, whens)

@@ -26,6 +26,8 @@ type anonymousRoutes struct {
 	pruned  *view // by which those were found that lead to no broker
 	targets map[string]*target
 
+	attachedAt uint64 // the table's revision when the node began to serve the link
+
 	// These describe the latest message that went to its former broker: see fallBack.
 	problem, wanted string
 	problemAt       time.Time
@@ -139,7 +141,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 // that has begun meanwhile is over.
 func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire.Error) *farEnd {
 	c, x, former := l.c, &l.anonymous, t.served
-	if former == nil && l.far.isSelf() && (refusal != nil || !wanted.isAttached) && c.host.HadMessageRoutes(address) {
+	if former == nil && l.far.isSelf() && (refusal != nil || !wanted.isAttached) && c.host.HadMessageRoutes(address, x.attachedAt) {
 		former = l.far // The node has served the link.
 	}
 	if former == nil || former.isSelf() && l.s.transactions > 0 || former.place == wanted.place && t.refusal == nil {

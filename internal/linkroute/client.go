@@ -23,8 +23,9 @@ type Host interface {
 	// DialSelf returns a connection to the node's message routes, on which the client has its own rights.
 	DialSelf() (net.Conn, error)
 
-	// HadMessageRoutes reports whether message routes have lately served an address that the table now passes.
-	HadMessageRoutes(address string) bool
+	// HadMessageRoutes reports whether message routes have served an address that the table now passes, at or after
+	// a revision.
+	HadMessageRoutes(address string, since uint64) bool
 }
 
 type clientPhase uint8

@@ -64,9 +64,16 @@ func (*Router) ClaimsSender(table *routetable.Snapshot, home, address string) bo
 	return way != byMessageRoutes
 }
 
-// Pass takes a link that the client has asked for with a. If the node has answered that already, it has served
-// the link until now, and has no delivery to the client on it.
-func (c *Client) Pass(el *engine.Link, a *wire.Attach, isAnswered bool) {
+// Pass takes a new link, whose attach has had no answer.
+func (c *Client) Pass(el *engine.Link) { c.take(el, el.Remote(), false, 0) }
+
+// TakeOver takes a link that the node has served until now, and that has no delivery to the client. The client has
+// asked for it with a. For a sender, attachedAt is the table's revision at that time.
+func (c *Client) TakeOver(el *engine.Link, a *wire.Attach, attachedAt uint64) {
+	c.take(el, a, true, attachedAt)
+}
+
+func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attachedAt uint64) {
 	s := c.sessionOf(el.Session())
 	if c.links++; a.Coordinator {
 		s.attachCoordinator(el, a)
@@ -74,7 +81,7 @@ func (c *Client) Pass(el *engine.Link, a *wire.Attach, isAnswered bool) {
 	}
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: subjectOf(a), isAnswered: isAnswered}
-	s.links[l], l.anonymous.view = struct{}{}, cmp.Or(s.move.from, c.view)
+	s.links[l], l.anonymous.view, l.anonymous.attachedAt = struct{}{}, cmp.Or(s.move.from, c.view), attachedAt
 	el.SetRelay(l)
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
 	if err != nil {

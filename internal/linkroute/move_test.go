@@ -389,6 +389,31 @@ func TestASenderKeepsItsMessageRoutesWhileTheNewBrokerFails(t *testing.T) {
 	}
 }
 
+func TestAnAnonymousSenderKeepsAMessageRouteThatItUsesLongAfterTheEdit(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("orders", w.old.url+"/orders")
+		client := w.dial(w.plain).begin()
+		early := client.attach(0, sender("early", "")).attached()
+		expect[*wire.Flow](client)
+		w.new.port.Close()
+		w.set("orders", w.new.url, asLink)
+		for i := range 40 {
+			w.add(fmt.Sprint("other", i), routetable.NullAddress)
+			pass(time.Second)
+		}
+
+		id := early.transfer(wire.Transfer{}, message("orders", "at last"))
+		hop := w.old.accept().accept(0)
+		hop.grant(100)
+		hop.settle(hop.hear("at last").DeliveryID, accepted)
+		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+
+		late := client.attach(1, sender("late", "")).attached()
+		id = late.transfer(wire.Transfer{}, message("orders", "it has never had that route"))
+		w.equal("the outcome on a later link", client.outcome(id).Kind, wire.Rejected)
+	})
+}
+
 func TestLinksAtTheRouterGoOnServingEachOtherWhileTheNewBrokerIsDown(t *testing.T) {
 	scene(t, func(w *world) {
 		consumer, producer := w.dial(w.plain).begin(), w.dial(w.plain).begin()

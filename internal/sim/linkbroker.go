@@ -122,6 +122,7 @@ type storeLink struct {
 	c             *storeConn
 	of            *appLink // nil for a coordinator, and for the link of a message route
 	queue         string   // empty if it is anonymous
+	askedAt       time.Duration
 	isCoordinator bool
 	presettles    bool
 	handouts      []*handout
@@ -144,7 +145,7 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	}
 	l := &storeLink{
 		wireEnd: wireEnd{w: b.w, link: el}, c: c, of: named(b.w.appLinks, a.Properties, linkProperty),
-		isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
+		askedAt: b.w.now(), isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
 	}
 	switch el.SetRelay(l); {
 	case a.Coordinator:

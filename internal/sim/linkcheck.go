@@ -328,6 +328,22 @@ func (w *linkWorld) mayBeRefused(p *parcel) bool {
 	return l.isAnonymous() && (l.leadsSoFar(p.to).isBlocked || w.mayBeUnreachable(during) || w.isHurt(l.visit))
 }
 
+// keepsMessageRoutes reports whether a message of an anonymous sender has to take message routes if a broker refuses
+// it. They have served its address since the link has attached, and no broker has taken the link.
+func (w *linkWorld) keepsMessageRoutes(p *parcel) bool {
+	l, g := p.link, p.link.visit.app.gateway
+	isTransacted := slices.ContainsFunc(w.txns, func(x *appTxn) bool { return x.task.app == l.visit.app })
+	wasPassed := slices.ContainsFunc(l.ends, func(end *storeLink) bool { return end.askedAt <= p.sent.to })
+	if !l.isAnonymous() || g.home != "" || wasPassed || isTransacted || w.isHurt(l.visit) {
+		return false
+	}
+	return !slices.ContainsFunc(g.listings, func(x *listing) bool {
+		lead := x.lead("", p.to, true)
+		return x.overlaps(l.attached) && !lead.byMessages || x.overlaps(l.life()) && lead.isUnrouted ||
+			slices.ContainsFunc(lead.places, func(to linkPlace) bool { return w.gateway(to.broker) != nil })
+	})
+}
+
 // mayFailByRoute reports whether message routes may have had a reason not to deliver a message. They prefer
 // its own address to its link's target.
 func (w *linkWorld) mayFailByRoute(p *parcel) bool {
@@ -351,6 +367,8 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 	case isProvisional != (p.txn != nil) || isProvisional && !bytes.Equal(id, p.txn.id):
 		w.fail(brokersOutcomes, "transaction", p, "is %s, with the id %q", describeState(p.outcome), id)
 	case isGiven, isProvisional && len(p.landings) == 0 && !p.txn.isCommitted(), isProvisional && p.isAborted:
+	case len(p.landings) == 0 && bytes.Contains(outcome, []byte(wire.CondNotAllowed)) && w.keepsMessageRoutes(p):
+		w.fail(linksFollow, "refused", p, "is %s, although its link has message routes", describeState(p.outcome))
 	case len(p.landings) == 0 && wire.PeekState(outcome) == wire.Rejected && w.mayBeRefused(p):
 	case p.mayBeRouted() && !isAccepted(outcome) && w.mayFailByRoute(p):
 	default:
