@@ -61,6 +61,10 @@ type sessionMove struct {
 	seen       uint64    // progress at seenAt
 	seenAt     time.Time // when the last progress was noticed
 	notBefore  time.Time // of the next try, unless the client is idle
+
+	// Until sendersRetireBy, a sender that has moved waits for its old broker to read its pre-settled messages. Two
+	// hops may lead to one queue.
+	sendersRetireBy time.Time
 }
 
 func (m *sessionMove) noteTransfer(l *link) {
@@ -275,7 +279,13 @@ func (s *session) advanceMove() bool {
 			l.forgetTargets()
 		}
 	}
-	return len(m.links)+len(m.retiring) > 0
+	if !m.sendersRetireBy.IsZero() && s.c.hasCome(m.sendersRetireBy) {
+		m.sendersRetireBy = time.Time{}
+		for l := range s.links {
+			l.pump()
+		}
+	}
+	return len(m.links)+len(m.retiring) > 0 || !m.sendersRetireBy.IsZero()
 }
 
 // setStopping takes the receivers' credit back, or lets all links work again.
@@ -353,7 +363,9 @@ func (l *link) switchOver() {
 	l.leaveOutdated(old)
 	l.c.r.Log.Log(l.c.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
 	if l.owedFlow, l.move.coordinator = nil, nil; l.isSender {
-		old.abandon()
+		if old.abandon(); len(l.left) > 0 {
+			l.s.move.sendersRetireBy = time.Now().Add(retireTimeout)
+		}
 		return
 	}
 	l.retiring, l.move.retireBy = old, time.Now().Add(retireTimeout)

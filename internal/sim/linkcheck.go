@@ -162,8 +162,9 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 			w.fail(linksFollow, "late", p, "has reached %s/%s, where no table has led for a minute", b.name, x.queue)
 		}
 	}
+	travelsApart := p.link.isAnonymous() && slices.ContainsFunc(leads.places, func(to linkPlace) bool { return to.via != "" })
 	for _, other := range p.link.ends { // What a broker reads late from a connection that is closed may be older.
-		if other.c.b == b && other.lastSerial[x.queue] > p.serial && (other.c == end.c || !w.hasDelays()) {
+		if other.c.b == b && other.lastSerial[x.queue] > p.serial && (other.c == end.c || !w.hasDelays() && !travelsApart) {
 			w.fail(nothingMadeUp, "order", p, "has reached %v behind a later message", end)
 		}
 	}
