@@ -332,10 +332,13 @@ func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) 
 
 // opened begins a session and attaches the peer's links. The caller holds the lock.
 func (p *peer) opened(c *conn) {
-	s, err := c.c.Engine.Begin()
-	if err != nil {
-		return
+	if s, err := c.c.Engine.Begin(); err == nil {
+		p.use(c, s)
 	}
+}
+
+// use attaches the peer's links in a session. The caller holds the lock.
+func (p *peer) use(c *conn, s *engine.Session) {
 	p.c, p.s, p.nodeID = c, s, c.peerID
 	p.isRouter.Store(c.peerID != "")
 	p.failure = quarantine.Refusal{}

@@ -16,6 +16,7 @@ import (
 // or a source changes to a new connection well before, at a moment when nothing is:
 //
 //  1. The new connection is opened. If that fails, the old one works on.
+//     A source then needs a proof that a new link goes on where its old one ends: see sourcechangeover.go.
 //  2. The peer pauses, and waits for the outcomes of the messages in flight.
 //  3. Its links are detached, and attached on the new connection.
 //  4. The pause ends when the broker has confirmed the end of the old sessions, so that nothing overtakes.
@@ -82,7 +83,7 @@ const briefPause = 500 * time.Millisecond
 // changeLogin returns the connection that has the new token, which is next or old, or else an error.
 func (p *peer) changeLogin(ctx context.Context, old, next *amqp.Conn) (*amqp.Conn, error) {
 	if old.TakesNewToken() {
-		if !p.subscribes(old) && p.changeConnection(ctx, old, next, true) == nil {
+		if !p.maySubscribe(old) && p.changeConnection(ctx, old, next, true) == nil {
 			return next, nil
 		}
 		if old.RenewToken(ctx) == nil {
@@ -95,13 +96,12 @@ func (p *peer) changeLogin(ctx context.Context, old, next *amqp.Conn) (*amqp.Con
 	return next, nil
 }
 
-// subscribes reports whether the peer's source reads something other than a queue. A new link would not go on where
-// the old one has ended.
-func (p *peer) subscribes(c *amqp.Conn) (subscribes bool) {
+// maySubscribe reports whether the peer is a source that is not known to read a queue.
+func (p *peer) maySubscribe(c *amqp.Conn) (may bool) {
 	if s, ok := p.owner.(*source); ok {
-		c.Do(func() { subscribes = s.readsLog || c.Owner().(*conn).peerID != "" })
+		c.Do(func() { may = !s.isQueue })
 	}
-	return subscribes
+	return may
 }
 
 // longestPause leaves the copies that wait during a renewal half of their time.
@@ -126,6 +126,16 @@ func (p *peer) dialSuccessor(ctx context.Context, old *amqp.Conn, i int, id stri
 // A brief pause waits for no slow receiver, and returns no message to its queue.
 func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBrief bool) error {
 	owner, began, limit := p.owner.(renewer), time.Now(), p.n.longestPause()
+	var session *engine.Session
+	var err error
+	if next.Do(func() { session, err = next.Engine.Begin() }); err != nil {
+		return err
+	}
+	if s, isSource := owner.(*source); isSource {
+		if began, err = s.prove(ctx, old, next, session); err != nil {
+			return p.failChange(owner, next, err)
+		}
+	}
 	if left := time.Until(old.Token().Expiry); left > 0 {
 		limit = min(limit, left)
 	}
@@ -148,19 +158,12 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 			}
 			sessions, replies = owner.detachForRenewal(), p.handOverReplies()
 			p.forgetConnection()
-			p.opened(next.Owner().(*conn))
+			p.use(next.Owner().(*conn), session)
 			return true
 		})
 	}
 	if !isChanged {
-		p.endPause(owner)
-		err := errUnsettled
-		next.Do(func() {
-			if !next.Engine.IsOpen() {
-				err = cmp.Or(next.Engine.CloseError(), errors.New("the hop has closed the new connection"))
-			}
-		})
-		return err
+		return p.failChange(owner, next, errUnsettled)
 	}
 	next.Do(func() {}) // That sends the attaches.
 	awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
@@ -176,6 +179,17 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 	old.Close(nil)
 	<-old.Done()
 	return nil
+}
+
+// failChange ends the pause of a peer that keeps its connection. It returns why, which is err unless next has ended.
+func (p *peer) failChange(owner renewer, next *amqp.Conn, err error) error {
+	p.endPause(owner)
+	next.Do(func() {
+		if !next.Engine.IsOpen() {
+			err = cmp.Or(next.Engine.CloseError(), errors.New("the hop has closed the new connection"))
+		}
+	})
+	return err
 }
 
 // lateMessages is how long messages are expected on a link after its sender was told to stop, or to use another.
@@ -248,11 +262,15 @@ func (p *peer) endRenewal() {
 }
 
 // prepareRenewal takes the source's credit back. Its messages have until givesBackAfter to reach their receivers.
-// Those that have not are then held, and return to their queue with the link: see sourcereturn.go.
+// Those that have not are then held, and return to their queue with the link: see sourcereturn.go. A subscription
+// would lose them.
 func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 	l := s.link
 	if l == nil {
 		return true
+	}
+	if !s.isQueue && s.attached {
+		return s.pauseUntilSettled() && waited > lateMessages && s.isLevel()
 	}
 	if l.scheduleCredit(); waited > givesBackAfter && !s.isGivingBack.Swap(true) {
 		s.n.runOnClock(s.n.withdrawCopies)
@@ -271,6 +289,7 @@ func (s *source) detachForRenewal() []*engine.Session {
 
 func (s *source) endRenewal() {
 	s.isGivingBack.Store(false)
+	s.dropStandby()
 	s.n.scheduleRecheck()
 	if s.link != nil {
 		s.link.scheduleCredit()

@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
@@ -49,6 +50,9 @@ type source struct {
 	linkErr  error              // why the link ended, if the connection outlived it
 	warned   bool               // the log has told of the current outage
 	selects  bool               // the broker does not apply the selector, so the node tests each message
+
+	isQueue, isTopic bool     // what is known of the address since the source has connected
+	standby          *standby // nil except during a renewal: see sourcechangeover.go
 
 	idleLink  *inboundLink // the link that was detached for want of a receiver, until the next attach
 	idleSince int64        // since when there is no receiver, or 0
@@ -102,7 +106,7 @@ func (s *source) run() {
 		started := time.Now()
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
-		s.hangUp, s.linkErr = hangUp, nil
+		s.hangUp, s.linkErr, s.isQueue = hangUp, nil, false
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
 		id := s.n.containerIDs.acquire(s.n.name + "/source/" + s.config.Name)
@@ -146,11 +150,45 @@ func (s *source) noteError(text string) {
 	s.report.LastError, s.report.LastErrorAt = text, time.Now()
 }
 
-// attach asks the broker for the link. It gets credit only after the broker's answer. The caller
-// holds the lock.
+// attach asks the broker for the link, or takes the standby over. A link gets credit only after the broker's
+// answer. The caller holds the lock.
 func (s *source) attach(c *conn) {
 	s.idleLink = nil
-	in := &inboundLink{c: c, kind: sourceLink, owner: s, target: s.config.To, hasTarget: s.config.To != ""}
+	if b := s.standby; b != nil && b.answer != nil && b.link.c == c {
+		s.link, s.standby, b.link.owner = b.link, nil, s
+		s.noteAttached(b.answer)
+		return
+	}
+	in, err := s.newLink(c, s.peer.s, s)
+	if err != nil {
+		s.disconnect(err)
+		return
+	}
+	s.link, s.askedAt = in, now()
+}
+
+// newLink sends the attach of a link to the source's address. The caller holds the lock.
+func (s *source) newLink(c *conn, session *engine.Session, owner linkOwner) (in *inboundLink, err error) {
+	in = &inboundLink{c: c, kind: sourceLink, owner: owner, target: s.config.To, hasTarget: s.config.To != ""}
+	in.l, err = session.Attach(engine.AttachOptions{
+		Name: s.linkName(), Role: engine.RoleReceiver,
+		Source: s.terminus(), Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
+	})
+	if err != nil {
+		return nil, err
+	}
+	in.joinSession()
+	c.links++
+	s.n.count.by.links[in.class()].Add(1)
+	return in, nil
+}
+
+// linkName returns a name that no link has had.
+func (s *source) linkName() string {
+	return fmt.Sprintf("%s/source/%s/%d", s.n.name, s.config.Name, s.n.nextID.Add(1))
+}
+
+func (s *source) terminus() *wire.Source {
 	from := &wire.Source{Address: s.peer.endpoint.Name, HasAddress: true}
 	for _, name := range s.config.Capabilities {
 		from.Capabilities = append(from.Capabilities, wire.Symbol(name))
@@ -158,18 +196,7 @@ func (s *source) attach(c *conn) {
 	if s.selector != nil {
 		from.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: s.config.Selector}}}
 	}
-	l, err := s.peer.s.Attach(engine.AttachOptions{
-		Name: fmt.Sprintf("%s/source/%s/%d", s.n.name, s.config.Name, s.n.nextID.Add(1)), Role: engine.RoleReceiver,
-		Source: from, Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
-	})
-	if err != nil {
-		s.disconnect(err)
-		return
-	}
-	in.l, s.link, s.askedAt = l, in, now()
-	in.joinSession()
-	c.links++
-	s.n.count.by.links[in.class()].Add(1)
+	return from
 }
 
 // disconnect has the connection closed. The caller holds the lock.
@@ -178,15 +205,20 @@ func (s *source) disconnect(why error) {
 	s.hangUp()
 }
 
-// handleAttached takes the broker's answer, which has the filters that it applies (AMQP 1.0 part 3,
+func (s *source) handleAttached(l *engine.Link) { s.noteAttached(l.Remote().Source) }
+
+// noteAttached takes the broker's answer, which has the filters that it applies (AMQP 1.0 part 3,
 // 3.5.3).
-func (s *source) handleAttached(l *engine.Link) {
+func (s *source) noteAttached(answer *wire.Source) {
+	asked := s.terminus()
+	s.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer) || s.link.c.peerID != ""
+	s.isQueue = !s.isTopic && (s.isQueue || amqp.NamesQueue(asked) || amqp.NamesQueue(answer))
 	s.attached, s.warned, s.report.State = true, false, sourceReconnecting
-	s.selects = s.selector != nil && !slices.ContainsFunc(l.Remote().Source.Filter, func(filter wire.KV) bool {
+	s.selects = s.selector != nil && !slices.ContainsFunc(answer.Filter, func(filter wire.KV) bool {
 		_, ok := wire.SelectorValue(filter)
 		return ok
 	})
-	if l.Remote().Source.DistributionMode == modeCopy && brokerKind(s.link.c.c.Engine) == cause.RabbitMQ { // That is a stream.
+	if answer.DistributionMode == modeCopy && brokerKind(s.link.c.c.Engine) == cause.RabbitMQ { // That is a stream.
 		s.noteLog()
 	}
 	s.n.log.Info("source attached", "source", s.config.Name, "url", s.config.URL)

@@ -41,6 +41,9 @@ type demand struct{ total, spare int }
 // limitCredit returns the credit that the broker should have. It may be less than it has.
 func (s *source) limitCredit(have, free int) int {
 	l := s.link
+	if s.standby != nil && s.standby.isDraining {
+		return have
+	}
 	if !s.attached || s.peer.isRenewing || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
 		s.window.pace, s.window.fullSince = pace{}, 0
 		return 0

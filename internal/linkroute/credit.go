@@ -29,10 +29,10 @@ func (l *link) sides() (from, to *engine.Link) {
 // updateCredit passes the receiver's credit and drain to the sender, and the end of a drain back.
 func (l *link) updateCredit() {
 	from, to := l.sides()
-	if from == nil || to == nil || l.move.isHeld {
+	if from == nil || to == nil || l.move.isHeld || l.move.changeover.step == draining {
 		return
 	}
-	isStopped := l.move.isStopped || l.c.r.stopped.Err() != nil
+	isStopped := l.move.isStopped || l.move.changeover.probe != nil || l.c.r.stopped.Err() != nil
 	isIdle := l.queue.isEmpty() && !to.IsSending()
 	if to.Draining() && isIdle && from.Credit() == 0 && (from.Draining() || to.Credit() == 0 || isStopped && l.isQuiet()) {
 		to.FinishDrain(l.owedFlow)
@@ -58,7 +58,7 @@ func (l *link) updateCredit() {
 // handleReceiverFlow takes a flow from the end that receives.
 func (l *link) handleReceiverFlow(f *wire.Flow) {
 	from, to := l.sides()
-	if from != nil && f.Drain { // This is a new drain, whatever the sender has finished.
+	if from != nil && f.Drain && l.move.changeover.step != draining { // This is a new drain, whatever the sender has finished.
 		from.SetCredit(from.Credit(), false)
 	}
 	l.pump()

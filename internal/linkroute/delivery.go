@@ -130,6 +130,9 @@ func (d *delivery) finishIfOver() {
 	if far := d.far; far != nil {
 		far.open--
 		l.s.move.progress++
+		if d.txn != nil || d.outcome != wire.Accepted {
+			far.returned++
+		}
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:
 			tally.Delivered++

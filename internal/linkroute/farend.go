@@ -27,7 +27,9 @@ type farEnd struct {
 
 	isSender    bool        // the client sends by it
 	isAttached  bool        // the broker has accepted it
-	getsCopies  bool        // the broker says that its source is no queue
+	isLog       bool        // the broker or the client says that its source keeps its messages
+	isTopic     bool        // one of them says that its source is a topic
+	isQueue     bool        // its source is known to be a queue
 	checksTo    bool        // see link.mayNameAddress
 	presettles  bool        // it has carried a pre-settled delivery, or its broker sends no others
 	isDetaching bool        // our detach is out
@@ -44,6 +46,7 @@ type farEnd struct {
 	hop       *hopState
 	tally     admin.RowCounters
 	sent      uint64 // counts its messages
+	returned  uint64 // counts those that its sender may have back
 	isTallied bool   // it is in Client.tallied
 }
 
@@ -149,7 +152,7 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	}
 	far.isAttached, far.broker.hasServed = true, true
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
-	far.getsCopies = !l.isSender && getsCopies(a)
+	far.noteSource(a)
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
 	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
 	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.

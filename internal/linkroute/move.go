@@ -48,6 +48,7 @@ type linkMove struct {
 	heardAt     time.Time // when it was stopped, or last got a delivery
 	isHeld      bool      // a sender's new messages wait
 	retireBy    time.Time
+	changeover  changeover
 }
 
 // sessionMove is the state of a session's moving links.
@@ -161,7 +162,7 @@ func (l *link) leavesMessageRoutes() bool {
 
 func (l *link) dropNext() {
 	if next := l.next; next != nil && l.far != nil {
-		l.next, l.move.coordinator = nil, nil
+		l.next, l.move.coordinator, l.move.changeover.step = nil, nil, notDrained
 		next.abandon()
 	}
 }
@@ -170,6 +171,7 @@ func (l *link) dropNext() {
 func (l *link) cancelMove() {
 	if m := &l.move; m.isWanted {
 		l.dropNext()
+		m.changeover.end()
 		m.isWanted, m.isRenewal, m.isStopped, m.isHeld, m.problem = false, false, false, false, ""
 		l.s.move.links = slices.DeleteFunc(l.s.move.links, func(x *link) bool { return x == l })
 	}
@@ -256,7 +258,7 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	for _, l := range slices.Clone(m.links) {
-		if l.leavesMessageRoutes() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
+		if l.advanceProbe(); l.leavesMessageRoutes() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
 			l.switchOver()
 			l.pump()
 		}
@@ -271,7 +273,9 @@ func (s *session) advanceMove() bool {
 		s.setStopping(false)
 	case m.isStopping || s.transactions == 0 && (isIdle() || s.c.hasCome(m.notBefore)):
 		s.setStopping(true)
-		s.advanceStop()
+		if s.advanceStop(); slices.ContainsFunc(m.links, func(l *link) bool { return l.next == nil }) { // A proof has failed.
+			s.setStopping(false)
+		}
 	}
 	if len(m.links) == 0 {
 		m.from = nil
@@ -298,14 +302,24 @@ func (s *session) setStopping(isStopping bool) {
 	for _, l := range slices.Clone(m.links) {
 		switch x := &l.move; {
 		case isStopping && !l.isSender && !x.isStopped:
+			if !l.mayDrainAtOnce() {
+				l.stop()
+				continue
+			}
 			x.isStopped, x.isConfirmed, x.heardAt = true, false, time.Now()
-			l.pump()
-			l.far.engine.SendFlow(&wire.Flow{Echo: true})
+			l.beginDrain()
 		case !isStopping && (x.isStopped || x.isHeld):
-			x.isStopped, x.isHeld = false, false
+			x.isStopped, x.isHeld, x.changeover.step = false, false, notDrained
 			l.pump()
 		}
 	}
+}
+
+// stop takes a receiver's credit back, and asks the old broker to confirm that.
+func (l *link) stop() {
+	l.move.isStopped, l.move.isConfirmed, l.move.heardAt = true, false, time.Now()
+	l.pump()
+	l.far.engine.SendFlow(&wire.Flow{Echo: true})
 }
 
 // advanceStop takes steps 3 and 4.
@@ -314,8 +328,9 @@ func (s *session) advanceStop() {
 	mayHold := s.transactions == 0
 	for _, l := range links {
 		if !l.isSender {
+			isProven := l.advanceProof()
 			l.pump() // It may finish a drain now.
-			mayHold = l.isQuiet() && l.unsettled() == 0 && mayHold
+			mayHold = isProven && l.isQuiet() && l.unsettled() == 0 && mayHold
 		}
 	}
 	maySwitch := mayHold
@@ -357,6 +372,7 @@ func (l *link) switchOver() {
 	level := slog.LevelInfo
 	if l.move.isRenewal {
 		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
+		l.far.isQueue = old.isQueue
 	}
 	l.cancelMove()
 	l.anonymous.outdate(func(*target) bool { return true })

@@ -36,7 +36,7 @@ func (b *broker) isInUse() bool {
 	return !b.isClosing && b.conn.Engine.IsOpen() && b.c.phase != closing && b.c.ctx.Err() == nil
 }
 
-var errPinned = errors.New("the client has a link that cannot move: a subscription, a temporary queue or a management link")
+var errPinned = errors.New("the client has a link that cannot move: a durable subscription, a stream, a temporary queue or a management link")
 
 // renew gives the connection a new token, or has it replaced.
 func (b *broker) renew() {
@@ -117,15 +117,26 @@ func (b *broker) takeOver() {
 	b.renewal.replaces, old.renewal.isOutdated, b.c.isStale = nil, true, true
 }
 
-// isPinned reports whether the link would lose or repeat something on another connection. A second subscription
-// gets its own copy of each message, and a second reader of a stream starts anew.
+// isPinned reports whether the link cannot go on at another connection. A second reader of a stream starts anew, and
+// so does a queue's browser. Only the capability tells a topic from those.
 func (l *link) isPinned(far *farEnd) bool {
-	return l.belongsToBroker() || far.getsCopies || !l.isSender && getsCopies(l.asked)
+	return l.belongsToBroker() || far.isLog || !l.isSender && readsInPlace(l.asked.Source)
 }
 
-// getsCopies reports whether the source of a receiver is no queue, by the attach of the client or the broker.
-func getsCopies(a *wire.Attach) bool {
-	return a.Source != nil && (a.Source.DistributionMode == "copy" || slices.Contains(a.Source.Capabilities, "topic"))
+func readsInPlace(s *wire.Source) bool {
+	return s != nil && s.DistributionMode == "copy" && !slices.Contains(s.Capabilities, "topic")
+}
+
+// noteSource notes what the client's attach and the broker's answer say of a receiver's source.
+func (far *farEnd) noteSource(answer *wire.Attach) {
+	l := far.link
+	if l.isSender || l.asked.Source == nil || answer.Source == nil {
+		return
+	}
+	asked := withAddress(l.asked, false, far.address).Source
+	far.isLog = readsInPlace(asked) || readsInPlace(answer.Source) && !amqp.NamesTopic(asked)
+	far.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer.Source)
+	far.isQueue = !far.isTopic && (amqp.NamesQueue(asked) || amqp.NamesQueue(answer.Source))
 }
 
 func (far *farEnd) isOutdated() bool {
@@ -146,6 +157,7 @@ func (l *link) moveInPlace() {
 	l.dropNext()
 	next := l.newFarEnd([]destination{l.far.destination})
 	l.move.to, l.next = l.far.destination.broker.Name, next
+	l.move.changeover.mark, l.move.changeover.step = l.far.changes(), notDrained
 	next.connect()
 	next.passedOver = l.far.passedOver
 }

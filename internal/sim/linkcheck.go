@@ -124,6 +124,9 @@ func (w *linkWorld) checkCredit(end *storeLink) {
 			has += int(end.link.Credit())
 		}
 	}
+	if end.c.b.tokens.areUsed { // A renewal drains the link with a credit of its own.
+		given = max(given, 1)
+	}
 	if has > given {
 		w.fail(nothingMadeUp, "credit", nil, "%v: the brokers have a credit of %d, and the client has given %d", end, has, given)
 	}

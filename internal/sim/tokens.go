@@ -34,7 +34,7 @@ func (*issuer) Discard(forwarder.Token) {}
 // token on an open connection. With "expires" it closes a connection whose token has expired.
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
-	rules := tokenRules{takesNew: s.has("in-place")}
+	rules := tokenRules{areUsed: true, takesNew: s.has("in-place")}
 	if s.has("expires") {
 		rules.enforced = tokens
 	}
@@ -55,6 +55,7 @@ func (n *node) renew(s Step) {
 
 // tokenRules is how a broker treats tokens.
 type tokenRules struct {
+	areUsed  bool
 	takesNew bool
 	enforced *issuer // nil if it closes nothing
 }

@@ -1,0 +1,113 @@
+package linkroute
+
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A receiver that moves for a renewal needs a proof that it loses and repeats nothing: see amqp/changeover.go. It gets
+// that in steps 2 and 3 of its move. After a try that fails, the session works on, and the link is attached anew.
+
+// changeover is the state of a receiver's proof.
+type changeover struct {
+	mark      uint64 // farEnd.changes when the next far end was made
+	step      changeoverStep
+	probe     *amqp.QueueProbe // nil unless one is running
+	deadline  time.Time        // of the drain or the probe
+	tries     int
+	hasProbed bool // during these tries
+}
+
+type changeoverStep uint8
+
+const (
+	notDrained changeoverStep = iota
+	draining
+	drained
+)
+
+// changes counts the events after which a subscription that was empty may no longer be level with its successor.
+func (far *farEnd) changes() uint64 { return far.sent + far.returned }
+
+func (l *link) needsProof() bool { return l.move.isRenewal && !l.isSender && !l.far.isQueue }
+
+// mayDrainAtOnce reports whether a receiver can be stopped by the drain, so that no messages gather before it. A
+// rollback would return messages behind the drain.
+func (l *link) mayDrainAtOnce() bool {
+	h, e := &l.move.changeover, l.far.engine
+	isProbeDue := l.mayProbe() && h.tries >= amqp.TriesBeforeProbe || h.probe != nil
+	return l.needsProof() && !isProbeDue && l.far.broker != nil && e.Credit() > 0 && !e.Draining() && l.s.transactions == 0
+}
+
+func (l *link) mayProbe() bool { return !l.move.changeover.hasProbed && !l.far.isTopic }
+
+// beginDrain asks the old broker for one message. updateCredit leaves that credit alone.
+func (l *link) beginDrain() {
+	h := &l.move.changeover
+	h.step, h.deadline = draining, time.Now().Add(l.drainTimeout())
+	l.far.engine.SetCredit(1, true)
+	l.c.hasCome(h.deadline)
+}
+
+func (l *link) drainTimeout() time.Duration { return l.far.broker.conn.Token().DrainTimeout() }
+
+// advanceProof takes the next step for a stopped receiver, and reports whether it may leave its connection.
+func (l *link) advanceProof() bool {
+	h, far := &l.move.changeover, l.far
+	switch {
+	case !l.needsProof():
+		return true
+	case h.probe != nil || l.next == nil || far.broker == nil:
+	case h.step == notDrained && (!l.isQuiet() || far.open > 0 || l.s.transactions > 0):
+	case h.step == notDrained && l.mayProbe():
+		h.hasProbed, h.deadline = true, time.Now().Add(l.drainTimeout())
+		h.probe = amqp.ProbeQueue(l.next.session.engine, clip(l.asked.Name), *withAddress(l.asked, false, far.address).Source)
+		l.c.hasCome(h.deadline)
+	case far.changes() != h.mark:
+		l.retryProof()
+	case h.step == notDrained:
+		l.beginDrain()
+	case h.step == drained:
+		return true
+	case far.engine.Credit() == 0:
+		h.step, l.move.isConfirmed = drained, true
+		return true
+	case l.c.hasCome(h.deadline): // The broker ignores drains.
+		h.step = drained
+		l.stop()
+		return true
+	}
+	return false
+}
+
+// advanceProbe takes the result of the link's probe. That goes on if the session works again.
+func (l *link) advanceProbe() {
+	if h := &l.move.changeover; h.probe != nil && (h.probe.IsOver() || l.c.hasCome(h.deadline)) {
+		l.far.isQueue, h.probe = h.probe.Stop(), nil
+		l.pump()
+	}
+}
+
+// retryProof lets the link work where it is until its next try.
+func (l *link) retryProof() {
+	m, h := &l.move, &l.move.changeover
+	l.dropNext()
+	wait := amqp.ChangeoverPause
+	if h.tries++; h.tries == amqp.ChangeoverTries {
+		l.noteRefusal(newError(wire.CondPreconditionFailed, "its token will expire, but it may be a subscription, and is never empty; "+
+			"for a queue, give the receiver the capability queue"), nil)
+		h.tries, h.hasProbed, wait = 0, false, l.far.broker.conn.Token().RetryDelay()
+	}
+	m.retryAt = time.Now().Add(wait)
+	l.c.hasCome(m.retryAt)
+}
+
+// end forgets a proof that is no longer needed.
+func (h *changeover) end() {
+	if h.probe != nil {
+		h.probe.Stop()
+	}
+	*h = changeover{}
+}
