@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/statefile"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/store/statefile"
 )
 
 // outages records since when each native peer may have missed publishes, so that they can be

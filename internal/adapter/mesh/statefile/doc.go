@@ -1,2 +1,0 @@
-// Package statefile names, reads and replaces the small files that the mesh stores per component.
-package statefile

@@ -1,0 +1,2 @@
+// Package statefile names, reads and replaces the small files of a state directory.
+package statefile
