@@ -52,10 +52,10 @@ func (in *Inlet) SendDurable(address string, payload []byte, retry Retry) (*Rece
 	return r, in.send(address, payload, nil, r)
 }
 
-// IsBacklogged reports whether a message leads to a hop for which the outbox is full, or is for a cluster that has
-// removed this router. The adapter then makes its sender wait. It cannot be true unless Node.HasBacklog is, which
-// is cheaper.
-func (in *Inlet) IsBacklogged(address string, payload []byte) bool {
+// MustWait reports whether the adapter has to make the sender of a durable message wait. That is so if the message
+// leads to a hop for which the outbox is full, or is for a cluster that has removed this router. It cannot be true
+// unless Node.MayHaveToWait is, which is cheaper.
+func (in *Inlet) MustWait(address string, payload []byte) bool {
 	if x := &in.c.n.cluster; x.isRemoved.Load() && x.isShared(address) {
 		return true
 	}

@@ -232,16 +232,16 @@ func TestTheBacklogOfAHopIsBounded(t *testing.T) {
 	b := startBroker(t, brokerScript{starves: "q"})
 	r := start(t, forwarder.Options{SoftQueueBytes: 1 << 16, HardQueueBytes: 1 << 16}, "X --> "+b.url+"/q", "Y --> "+b.url+"/other")
 	p := r.publisher()
-	isBacklogged := func(address string) bool { return r.node.HasBacklog() && p.in.IsBacklogged(address, p.payload("")) }
-	if p.send(forwarder.RetryAll, "1"); isBacklogged("X") {
+	mustWait := func(address string) bool { return r.node.MayHaveToWait() && p.in.MustWait(address, p.payload("")) }
+	if p.send(forwarder.RetryAll, "1"); mustWait("X") {
 		t.Error("one small message is a backlog")
 	}
-	if p.send(forwarder.RetryAll, strings.Repeat("x", 1<<16)); !isBacklogged("X") || isBacklogged("Y") {
-		t.Errorf("X: %v, Y: %v", isBacklogged("X"), isBacklogged("Y"))
+	if p.send(forwarder.RetryAll, strings.Repeat("x", 1<<16)); !mustWait("X") || mustWait("Y") {
+		t.Errorf("X: %v, Y: %v", mustWait("X"), mustWait("Y"))
 	}
 	pass(time.Second)
 	b.steer(func(l *engine.Link) { l.Grant(10) })
-	if p.wantAnswers(time.Second, "accepted", "accepted"); isBacklogged("X") {
+	if p.wantAnswers(time.Second, "accepted", "accepted"); mustWait("X") {
 		t.Error("the backlog outlives its messages")
 	}
 }

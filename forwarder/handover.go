@@ -21,11 +21,12 @@ func (m *Message) Retry() Retry {
 	return RetryBackPressure
 }
 
-// Backlogged returns the outcome of a copy that an adapter cannot take over while Inlet.IsBacklogged holds.
+// PostponedText is what every protocol tells a sender whose message cannot be taken while Inlet.MustWait holds.
+const PostponedText = "too many messages wait for an AMQP hop: send it again later"
+
+// Postponed returns the outcome of a copy that an adapter cannot take over while Inlet.MustWait holds.
 // The outbox sends it again later, and makes the first sender wait.
-func Backlogged() Outcome {
-	return Rejected(wire.CondResourceLimitExceeded, "too many messages wait for an AMQP hop: send it again later")
-}
+func Postponed() Outcome { return Rejected(wire.CondResourceLimitExceeded, PostponedText) }
 
 // takesOver reports whether the target is a required hop that looks messages up again.
 func (t *planTarget) takesOver() bool {

@@ -54,7 +54,7 @@ func TestARemovedRouterAcceptsNothingAndSendsItsClientsAway(t *testing.T) {
 				t.Fatalf("joined is %v, a late receiver has %q, and the operator %q", b.node.Joined(), late.ending(), operator.ending())
 			}
 
-			publishesWait := func() bool { return b.node.HasBacklog() && b.publisher().in.IsBacklogged("topic:t", nil) }
+			publishesWait := func() bool { return b.node.MayHaveToWait() && b.publisher().in.MustWait("topic:t", nil) }
 			if !publishesWait() {
 				t.Error("an adapter may acknowledge publishes")
 			}

@@ -58,8 +58,8 @@ func (n *Node) SetResendOptions(scheme string, o InletOptions) {
 	n.outbox.inlets[scheme] = n.NewInlet(o)
 }
 
-// HasBacklog reports whether Inlet.IsBacklogged may be true.
-func (n *Node) HasBacklog() bool {
+// MayHaveToWait reports whether Inlet.MustWait may be true.
+func (n *Node) MayHaveToWait() bool {
 	return n.outbox.bytes.Load() >= n.outbox.hopLimit() || n.cluster.isRemoved.Load()
 }
 

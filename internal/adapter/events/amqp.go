@@ -80,7 +80,7 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 			e.payload = c.Message().Payload
 		}
 		if e.wantsAnswer, e.retry = !c.Message().Settled, c.Message().Retry(); e.wantsAnswer && o.r.mustWait(&e) {
-			c.Settle(forwarder.Backlogged())
+			c.Settle(forwarder.Postponed())
 			continue
 		}
 		if o.r.publish(&e, &d); e.receipt != nil {

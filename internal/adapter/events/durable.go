@@ -35,7 +35,7 @@ func (r *Router) sendToNode(k *kind, e *event, payload []byte) (err error) {
 	if !e.wantsAnswer {
 		return r.inlet.SendAs(k.address, payload, nil)
 	}
-	if e.isFromLink() && r.node.HasBacklog() && r.inlet.IsBacklogged(k.address, payload) {
+	if e.isFromLink() && r.node.MayHaveToWait() && r.inlet.MustWait(k.address, payload) {
 		r.noteFull(k, payload)
 	}
 	e.receipt, err = r.inlet.SendDurable(k.address, payload, e.retry)
@@ -68,24 +68,24 @@ func (c *conn) awaitHops(e *event) bool {
 // mustWait reports whether an event that wants an answer cannot be taken now.
 func (r *Router) mustWait(e *event) bool {
 	if e.isFromLink() { // What was on its way when the type became full may exceed the outbox's limit, but not the budget.
-		return r.o.Memory.Tight() && r.isBacklogged(e)
+		return r.o.Memory.Tight() && r.mustWaitHere(e)
 	}
 	if full := r.fullAhead.Load(); full != nil && (*full)[typeKey{string(e.typ), e.response}] {
 		return true
 	}
-	return e.retry != forwarder.RetryBackPressure && r.isBacklogged(e) // An AMQP sender's credit bounds its events.
+	return e.retry != forwarder.RetryBackPressure && r.mustWaitHere(e) // An AMQP sender's credit bounds its events.
 }
 
 func (e *event) isFromLink() bool { return e.sender != nil && e.sender.link != nil }
 
-func (r *Router) isBacklogged(e *event) bool {
-	if r.node == nil || !r.node.HasBacklog() {
+func (r *Router) mustWaitHere(e *event) bool {
+	if r.node == nil || !r.node.MayHaveToWait() {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k := newKind(string(e.typ), e.response)
-	return r.inlet.IsBacklogged(k.address, r.message(k, e, r.last))
+	return r.inlet.MustWait(k.address, r.message(k, e, r.last))
 }
 
 // noteFull has the linked routers told that a message has found the outbox full. The caller holds r.mu.
@@ -99,7 +99,7 @@ func (r *Router) noteFull(k *kind, payload []byte) {
 // recheckFull has the linked routers told of the types whose hops have caught up. The caller holds r.mu.
 func (r *Router) recheckFull() {
 	for key, payload := range r.full {
-		if !r.inlet.IsBacklogged(addressOf(key.typ, key.response), payload) {
+		if !r.inlet.MustWait(addressOf(key.typ, key.response), payload) {
 			delete(r.full, key)
 			r.wanted()
 		}

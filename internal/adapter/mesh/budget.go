@@ -42,12 +42,12 @@ func (c *conn) awaitSubscribers(f *wire.Frame) bool {
 	name, end := "topic:"+string(f.Name), time.Now().Add(m.opts.RequestTimeout)
 	for {
 		m.admitting.Lock()
-		s, isBacklogged := c.session.Load(), c.isBacklogged(name, f)
-		if !isBacklogged && m.haveSpace(name, s, f) {
+		s, mustWait := c.session.Load(), c.mustWait(name, f)
+		if !mustWait && m.haveSpace(name, s, f) {
 			return true
 		}
 		m.admitting.Unlock()
-		if isBacklogged && s.nativeID.Load() != 0 || m.ctx.Err() != nil || time.Now().After(end) {
+		if mustWait && s.nativeID.Load() != 0 || m.ctx.Err() != nil || time.Now().After(end) {
 			return false
 		}
 		c.flushAll()

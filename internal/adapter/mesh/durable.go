@@ -76,7 +76,7 @@ func (c *conn) deferAck(s *session, f *wire.Frame) bool {
 // peer has acknowledged it to its publisher and must not give it up, so it gets a response with the publish's id.
 func (c *conn) postpone(s *session, id wire.ID) {
 	if s.nativeID.Load() != 0 {
-		c.respond(id, wire.StatusMethodUnavailable, wire.AppendText(nil, "the publish has to wait: send it again"))
+		c.respond(id, wire.StatusMethodUnavailable, wire.AppendText(nil, forwarder.PostponedText))
 	}
 }
 
@@ -89,8 +89,8 @@ func (s *session) handlePostponed(f *wire.Frame) {
 	}
 }
 
-// isBacklogged reports whether a publish with QoS leads to an amqp: hop for which too much waits.
-func (c *conn) isBacklogged(address string, f *wire.Frame) bool {
+// mustWait reports whether a publish with QoS cannot be taken now: see Inlet.MustWait.
+func (c *conn) mustWait(address string, f *wire.Frame) bool {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
-	return c.m.node.HasBacklog() && c.inlet.IsBacklogged(address, appendEnvelope(nil, "topic:", f.Name, &e))
+	return c.m.node.MayHaveToWait() && c.inlet.MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e))
 }

@@ -66,7 +66,7 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		c.postpone(s, id)
 		return nil
 	}
-	if c.m.mayOverflow(len(f.Data)) || c.m.node.HasBacklog() {
+	if c.m.mayOverflow(len(f.Data)) || c.m.node.MayHaveToWait() {
 		if !c.awaitSubscribers(f) {
 			c.m.count.refused.Add(1)
 			c.postpone(s, id)
