@@ -111,7 +111,7 @@ func (r *Router) updateFullAhead() {
 	full := map[typeKey]bool{}
 	for _, c := range r.conns {
 		for dir := 0; c.link != nil && dir < directions; dir++ {
-			for typ := range c.link.wants[directions+dir] {
+			for typ := range c.link.demands.full[dir] {
 				if r.shareable[typ] {
 					full[typeKey{typ, dir == 1}] = true
 				}

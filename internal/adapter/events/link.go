@@ -30,7 +30,7 @@ type linkPart struct {
 	router string // the other's id
 
 	// Guarded by Router.mu.
-	wants   demands
+	demands demands
 	paths   map[string][]string    // how each of these is reached: ids, the other's own first
 	markers map[string][][2]uint64 // what it had seen when it was linked
 	marked  bool                   // its markers came: it gets events
@@ -39,9 +39,28 @@ type linkPart struct {
 	dialled bool
 }
 
-// demands maps types to the ids of routers. The first two maps, for requests and responses, have the routers that
-// want a type. The other two have those whose outbox is full for it.
-type demands [2 * directions]map[string][]string
+// demands is what the routers behind a link ask of this one.
+type demands struct {
+	wanted routersByType // those that want a type
+	full   routersByType // those whose outbox is full for it
+}
+
+// routersByType maps types to the ids of routers, for requests and for responses.
+type routersByType [directions]map[string][]string
+
+// merge adds the routers of other that keep accepts.
+func (m routersByType) merge(other routersByType, keep func(id string) bool) {
+	for dir := range other {
+		for t, ids := range other[dir] {
+			for _, id := range ids {
+				if !slices.Contains(m[dir][t], id) && keep(id) {
+					m[dir][t] = append(m[dir][t], id)
+					slices.Sort(m[dir][t])
+				}
+			}
+		}
+	}
+}
 
 const directions = 2
 
@@ -283,41 +302,35 @@ func (r *Router) tellAllDemands() {
 
 // tellDemands tells a link what is demanded here and behind the other links. Called under the lock.
 func (r *Router) tellDemands(to *conn, d *dirty) {
-	wants := demands{{}, {}, {}, {}}
+	wanted, full := routersByType{{}, {}}, routersByType{{}, {}}
 	paths := map[string][]string{}
 	s := r.table.Snapshot()
 	for t := range r.shareable {
 		for dir := range directions {
 			if r.isWanted(s, addressOf(t, dir == 1)) {
-				wants[dir][t] = append(wants[dir][t], r.o.ID)
+				wanted[dir][t] = []string{r.o.ID}
 			}
 		}
 	}
 	for key := range r.full {
-		wants[directions+direction(key.response)][key.typ] = []string{r.o.ID}
+		full[direction(key.response)][key.typ] = []string{r.o.ID}
 	}
 	for _, c := range r.conns {
 		if c.link == nil || c == to || !c.link.marked { // before its markers it has no rows, and what came for it would be refused
 			continue
 		}
-		for dir := range wants {
-			for t, ids := range c.link.wants[dir] {
-				for _, id := range ids {
-					// What came by the other router, or would come back to it, is none of its business.
-					if path := c.link.paths[id]; id == to.link.router || slices.Contains(path, to.link.router) || slices.Contains(wants[dir][t], id) {
-						continue
-					} else if old := paths[id]; old == nil || len(path)+1 < len(old) {
-						paths[id] = append([]string{r.o.ID}, path...)
-					}
-					wants[dir][t] = append(wants[dir][t], id)
-				}
+		keep := func(id string) bool {
+			path := c.link.paths[id]
+			if id == to.link.router || slices.Contains(path, to.link.router) {
+				return false // What came by the other router, or would come back to it, is none of its business.
 			}
+			if old := paths[id]; old == nil || len(path)+1 < len(old) {
+				paths[id] = append([]string{r.o.ID}, path...)
+			}
+			return true
 		}
-	}
-	for dir := range wants {
-		for _, ids := range wants[dir] {
-			slices.Sort(ids)
-		}
+		wanted.merge(c.link.demands.wanted, keep)
+		full.merge(c.link.demands.full, keep)
 	}
 	b, err := json.Marshal(struct {
 		Op        string              `json:"op"`
@@ -327,7 +340,7 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 
 		FullRequests  map[string][]string `json:"full_requests,omitempty"`
 		FullResponses map[string][]string `json:"full_responses,omitempty"`
-	}{"demands", wants[0], wants[1], paths, wants[2], wants[3]})
+	}{"demands", wanted[0], wanted[1], paths, full[0], full[1]})
 	if err != nil || bytes.Equal(b, to.link.told) {
 		return
 	}
@@ -342,32 +355,17 @@ func isLink(h *routetable.Hop) bool {
 // handleDemands takes the whole of what the other router demands: what is missing now is withdrawn.
 func (c *conn) handleDemands() error {
 	r, f := c.r, &c.f
-	var wants demands
 	paths := map[string][]string{}
-	for dir, value := range [][]byte{f.requests, f.responses, f.fullRequests, f.fullResponses} {
-		if !isNull(value) && json.Unmarshal(value, &wants[dir]) != nil {
-			return errors.New("demands: expected a map of types to lists of routers")
-		}
-		if len(wants[dir]) > maxLinkTypes {
-			return errors.New("demands: too many types")
-		}
-	}
 	if !isNull(f.paths) && json.Unmarshal(f.paths, &paths) != nil {
 		return errors.New("paths: expected a map of routers to lists of routers")
 	}
-	for dir := range wants {
-		for t, ids := range wants[dir] {
-			// A router that is reached by way of this one is none that is behind the link.
-			ids = slices.DeleteFunc(ids, func(id string) bool { return id == r.o.ID || slices.Contains(paths[id], r.o.ID) })
-			if wants[dir][t] = ids; len(ids) == 0 || t == "" || len(t) > maxTypeBytes {
-				delete(wants[dir], t)
-			}
-			for _, id := range ids {
-				if paths[id] == nil {
-					paths[id] = []string{c.link.router}
-				}
-			}
-		}
+	wanted, err := c.readRoutersByType(f.requests, f.responses, paths)
+	if err != nil {
+		return err
+	}
+	full, err := c.readRoutersByType(f.fullRequests, f.fullResponses, paths)
+	if err != nil {
+		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -375,7 +373,7 @@ func (c *conn) handleDemands() error {
 	for id := range paths {
 		behind = behind || id != c.link.router && c.link.paths[id] == nil
 	}
-	c.link.wants, c.link.paths = wants, paths
+	c.link.demands, c.link.paths = demands{wanted, full}, paths
 	if c.link.marked {
 		if err := r.linkRows(c); err != nil {
 			return err
@@ -388,6 +386,32 @@ func (c *conn) handleDemands() error {
 	return nil
 }
 
+// readRoutersByType reads two members of a demands frame. It adds the routers that have no path to paths.
+func (c *conn) readRoutersByType(requests, responses []byte, paths map[string][]string) (m routersByType, err error) {
+	self := c.r.o.ID
+	for dir, value := range [directions][]byte{requests, responses} {
+		if !isNull(value) && json.Unmarshal(value, &m[dir]) != nil {
+			return m, errors.New("demands: expected a map of types to lists of routers")
+		}
+		if len(m[dir]) > maxLinkTypes {
+			return m, errors.New("demands: too many types")
+		}
+		for t, ids := range m[dir] {
+			// A router that is reached by way of this one is none that is behind the link.
+			ids = slices.DeleteFunc(ids, func(id string) bool { return id == self || slices.Contains(paths[id], self) })
+			if m[dir][t] = ids; len(ids) == 0 || t == "" || len(t) > maxTypeBytes {
+				delete(m[dir], t)
+			}
+			for _, id := range ids {
+				if paths[id] == nil {
+					paths[id] = []string{c.link.router}
+				}
+			}
+		}
+	}
+	return m, nil
+}
+
 // linkRows makes the rows of a link what it demands. Called under the lock.
 func (r *Router) linkRows(c *conn) error {
 	have := map[string]bool{}
@@ -395,7 +419,7 @@ func (r *Router) linkRows(c *conn) error {
 	for _, row := range r.table.Snapshot().OfOrigin(c.origin) {
 		name, _ := routetable.LiteralOf(row.Pattern)
 		typ, response, _ := parseName(strings.TrimPrefix(name, "event:"))
-		if _, wanted := c.link.wants[direction(response)][typ]; wanted {
+		if _, wanted := c.link.demands.wanted[direction(response)][typ]; wanted {
 			have[name] = true
 			continue
 		}
@@ -403,7 +427,7 @@ func (r *Router) linkRows(c *conn) error {
 		c.subscriptions--
 	}
 	for dir := range directions {
-		for t := range c.link.wants[dir] {
+		for t := range c.link.demands.wanted[dir] {
 			name := addressOf(t, dir == 1)
 			pattern, ok := routetable.QuotePattern(name)
 			if have[name] || !ok {
@@ -447,7 +471,7 @@ func (r *Router) replayTo(c *conn) {
 		if k == nil {
 			continue
 		}
-		if _, wanted := c.link.wants[direction(k.response)][k.typ]; wanted {
+		if _, wanted := c.link.demands.wanted[direction(k.response)][k.typ]; wanted {
 			v.kinds[k.id] = k
 		}
 	}

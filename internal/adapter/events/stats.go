@@ -97,7 +97,7 @@ func (r *Router) Connections() []Connection {
 		x.Sent = c.out.sent
 		c.mu.Unlock()
 		if c.link != nil {
-			x.Rows = len(c.link.wants[0]) + len(c.link.wants[1])
+			x.Rows = len(c.link.demands.wanted[0]) + len(c.link.demands.wanted[1])
 		}
 		all = append(all, x)
 	}
