@@ -46,10 +46,13 @@ type durableRole struct {
 // one, go unsettled and durable. The receipt is nil if there is no such hop. The scheme of the address needs Node.SetResendOptions.
 func (in *Inlet) SendDurable(address string, payload []byte, retry Retry) (*Receipt, error) {
 	var r *Receipt
-	if p := in.planOf(address, payload); p != nil && p.hasTarget((*planTarget).isDurable) {
-		r = in.c.n.outbox.add(address, withDurableHeader(payload), retry, p.hasTarget((*planTarget).isBroker))
+	var id stamp
+	if p := in.planOf(address, payload); p != nil {
+		if id = in.retain(address, p, payload); p.hasTarget((*planTarget).isDurable) {
+			r = in.c.n.outbox.add(address, withDurableHeader(payload), retry, p.hasTarget((*planTarget).isBroker))
+		}
 	}
-	return r, in.send(address, payload, nil, r)
+	return r, in.send(address, payload, nil, r, id)
 }
 
 // MustWait reports whether the adapter has to make the sender of a durable message wait. That is so if the message

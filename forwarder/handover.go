@@ -55,7 +55,11 @@ func (l *inboundLink) takeOver(d *delivery) {
 	c, o := l.c, l.c.n.outbox
 	d.setPayload(withHandoverKey(d.Payload, nil))
 	p := c.n.findPlan(l, &d.Message)
-	r := o.add(l.target, d.Payload, RetryAll, c.mayUse(l, d, p) && p.hasTarget((*planTarget).isBroker) && !p.hasTarget(o.isFull))
+	isAllowed := c.mayUse(l, d, p)
+	if id := d.extras().stamp; isAllowed && id != (stamp{}) {
+		c.n.retain(l.target, p, id, &d.Message)
+	}
+	r := o.add(l.target, d.Payload, RetryAll, isAllowed && p.hasTarget((*planTarget).isBroker) && !p.hasTarget(o.isFull))
 
 	waiting := newDelivery(c, l, d.in)
 	waiting.in.Context, d.in, d.Settled = waiting, nil, true

@@ -104,11 +104,11 @@ func (in *Inlet) Send(payload []byte, onOutcome func(Outcome)) error {
 
 // SendAs is Send for a message that is looked up by another address. An empty address means its own.
 func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome)) error {
-	return in.send(address, payload, onOutcome, nil)
+	return in.send(address, payload, onOutcome, nil, stamp{})
 }
 
-// send routes a message. r is nil unless the message is durable.
-func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r *Receipt) error {
+// send routes a message. r is nil unless the message is durable, and id is zero unless it is retained too.
+func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r *Receipt, id stamp) error {
 	publish := in.Publish
 	in.Publish = Publish{}
 	if len(payload) > in.most {
@@ -127,7 +127,7 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 		return err
 	}
 	if r != nil {
-		x.durable.receipt, x.onOutcome = r, r.endUnrouted
+		x.durable.receipt, x.onOutcome, x.stamp = r, r.endUnrouted, id
 	}
 	d.retainIfUnsettled()
 	l.take(d)

@@ -17,17 +17,20 @@ type outbox struct {
 	wake  chan struct{}
 	bytes atomic.Int64 // of all messages
 
+	retainer retainer // is set before the node listens
+
 	resending sync.Mutex // is held while the inlets are in use; it comes before their locks
 
-	mu       sync.Mutex        // guards what follows, and the receipts; a leaf
-	inlets   map[string]*Inlet // for resends, by scheme
-	lastID   uint64
-	all      map[uint64]*Receipt
-	backlog  map[string]int64 // the bytes that wait for each hop
-	held     []*Receipt       // the messages that are to be routed again
-	credit   map[string]int   // by Receipt.failedAt: the resends that successes have earned for the next round
-	answers  []func()
-	warnedAt int64
+	mu         sync.Mutex                                              // guards what follows, and the receipts; a leaf
+	inlets     map[string]*Inlet                                       // for resends, by scheme
+	depositors map[string]func(hop string, payload []byte, r *Receipt) // by scheme: see deposit.go
+	lastID     uint64
+	all        map[uint64]*Receipt
+	backlog    map[string]int64 // the bytes that wait for each hop
+	held       []*Receipt       // the messages that are to be routed again
+	credit     map[string]int   // by Receipt.failedAt: the resends that successes have earned for the next round
+	answers    []func()
+	warnedAt   int64
 
 	store   *outboxStore // nil without a directory; only the goroutine uses its fields
 	records []outboxRecord
@@ -47,6 +50,7 @@ func newOutbox(n *Node) *outbox {
 	return &outbox{
 		n: n, wake: make(chan struct{}, 1),
 		inlets: map[string]*Inlet{}, all: map[uint64]*Receipt{}, backlog: map[string]int64{}, credit: map[string]int{},
+		depositors: map[string]func(string, []byte, *Receipt){},
 	}
 }
 
@@ -69,13 +73,12 @@ func (o *outbox) hopLimit() int64 {
 }
 
 // isFull reports whether further messages for a target have to wait at their senders.
-func (o *outbox) isFull(t *planTarget) bool {
-	if !t.isDurable() {
-		return false
-	}
+func (o *outbox) isFull(t *planTarget) bool { return t.isDurable() && o.isHopFull(t.hopName()) }
+
+func (o *outbox) isHopFull(hop string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.backlog[t.hopName()] >= o.hopLimit() || o.bytes.Load() >= o.n.budget.Limit()/4
+	return o.backlog[hop] >= o.hopLimit() || o.bytes.Load() >= o.n.budget.Limit()/4
 }
 
 // len returns the number of messages.

@@ -83,7 +83,7 @@ func (n *Node) OpenOutbox(dir string) error {
 	if len(restored) > 0 {
 		n.log.Info("sending stored publishes and events again", "messages", len(restored))
 	}
-	o.resend(restored) // They go before any new message.
+	o.resend(slices.DeleteFunc(restored, o.returnDeposit)) // They go before any new message.
 	return nil
 }
 

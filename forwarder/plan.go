@@ -62,6 +62,8 @@ type plan struct {
 	// sender chose them and not the route. They need the sender's own permission.
 	chosen []string
 
+	retained []string // the names that a durable message is retained for: see retained.go
+
 	groups   []planGroup
 	roots    []int32     // the groups of the first lookup
 	fixed    []fixedCopy // the copies that every message gets; their hops are distinct

@@ -112,6 +112,8 @@ type planner struct {
 	deep     bool
 	lookups  int
 	problem  string
+
+	lastResort string // see noteRetained
 }
 
 // groups adds the groups of one lookup to the plan, adds their routes to used, and returns their
@@ -385,8 +387,9 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 	}
 	counted := b.counted + b.nulls
 	t.inner = b.groups(groups, used, t, depth+1)
-	b.under = under
 	t.onlyTaps = !t.optional && b.counted+b.nulls == counted
+	b.noteRetained(&t, b.under.varies)
+	b.under = under
 	if len(t.inner) == 0 {
 		if t.maybe { // It can never be picked, so its routes count now.
 			outer.routes = append(outer.routes, used.routes...)
@@ -408,6 +411,9 @@ func (b *planner) conclude() {
 	p := b.p
 	if b.lookups > 0 {
 		p.lookup.dedupe()
+	}
+	if b.lastResort != "" && b.counted+b.nulls == 0 && len(p.retained) == 0 {
+		p.retained = []string{b.lastResort}
 	}
 	switch {
 	case b.lookups > maxLookups:

@@ -36,7 +36,7 @@ const StatusTimeout wire.Status = 70
 // sendAMQPRequest sends an AMQP message as a request. taken is false if the peer cannot take it.
 func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad string) {
 	var e envelope
-	_, bad = e.openCopy(cp)
+	_, bad = e.openMessage(cp.Message())
 	if bad != "" {
 		return true, bad
 	}

@@ -22,7 +22,7 @@
 //  5. When its input is drained, the reader flushes each connection that it has written to.
 //
 // A subscriber that was offline or slow catches up from the retention log (replay.go), and so does
-// a native peer that was unreachable (outages.go).
+// a native peer that was unreachable (outages.go). crossing.go adds the messages that routes lead to a topic.
 //
 // # Locks
 //

@@ -82,7 +82,7 @@ type directory struct {
 }
 
 type counters struct {
-	published, requests, refused, badFrames, gaveUp, dropped, flooded, floodedTwice, replayed, behind atomic.Uint64
+	published, requests, refused, badFrames, gaveUp, dropped, flooded, floodedTwice, replayed, behind, gaps atomic.Uint64
 }
 
 // New returns a mesh that handles the node's peer: hops until Stop is called.
@@ -132,6 +132,9 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.unwatch = m.patterns.watch(m.table)
 	node.Handle("peer", m)
 	node.SetResendOptions("topic", forwarder.InletOptions{Account: m.account, Own: "peer"})
+	if m.retained != nil && !m.opts.Server {
+		node.SetRetainer("topic", m.retainForRouters)
+	}
 	m.running.Go(m.runClock)
 	m.running.Go(m.native.run)
 	return m
@@ -160,7 +163,7 @@ func (m *Mesh) Counters() map[string]uint64 {
 		"meshPublished": c.published.Load(), "meshRequests": c.requests.Load(), "meshRefused": c.refused.Load(),
 		"meshBadFrames": c.badFrames.Load(), "meshGaveUp": c.gaveUp.Load(), "meshDropped": c.dropped.Load(),
 		"meshFlooded": c.flooded.Load(), "meshFloodedTwice": c.floodedTwice.Load(),
-		"meshReplayed": c.replayed.Load(), "meshBehind": c.behind.Load(),
+		"meshReplayed": c.replayed.Load(), "meshBehind": c.behind.Load(), "meshGaps": c.gaps.Load(),
 	}
 	if m.retained != nil {
 		s := m.retained.Stats()
@@ -238,6 +241,7 @@ func (m *Mesh) runClock() {
 		case now := <-t.C:
 			if m.retained != nil {
 				m.retained.Expire(now)
+				m.native.reportGaps()
 			}
 			for _, s := range m.timedSessions() {
 				if !s.tick(now) {
@@ -280,6 +284,7 @@ func (m *Mesh) stopTicking(s *session) {
 // Stop closes the listeners and all connections, and waits for them.
 func (m *Mesh) Stop(ctx context.Context) {
 	m.stopListening()
+	m.native.reportUnstored() // Closing the links begins an outage for every router.
 	m.mu.Lock()
 	m.stopping = true
 	conns := slices.Collect(maps.Keys(m.conns))

@@ -273,6 +273,9 @@ func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 			if !ok || !np.isAdjacent(p.name) {
 				np.outages.begin(np.db.NodeName(origin))
 			}
+			if !ok && np.m.ctx.Err() == nil && (np.m.retained == nil || np.db.NodeName(origin) == "") {
+				np.outages.reportGap(p.name, "this router or that one has no retention")
+			}
 		}
 	}
 	for origin, path := range paths {
@@ -323,6 +326,7 @@ func (np *nativePeers) holdReplay(origin uint64) {
 		return
 	}
 	if since := np.outages.start(node); since != 0 {
+		np.outages.reportGaps()
 		np.held = append(np.held, heldReplay{s, s.replayToRouter(since, origin)})
 	}
 }
@@ -330,11 +334,12 @@ func (np *nativePeers) holdReplay(origin uint64) {
 func (np *nativePeers) releaseReplays() {
 	for _, h := range np.held {
 		h.to.mu.Lock()
-		h.replay.busy, h.to.needsClock = false, true
+		h.replay.busy, h.replay.routed, h.to.needsClock = false, np.m.retained.LastStamp(), true
 		h.to.mu.Unlock()
 		h.to.flush(nil)
 	}
 	np.held = nil
+	np.outages.save()
 }
 
 // caughtUp ends the outages of the routers that a finished replay has served.

@@ -19,6 +19,7 @@ import (
 type outages struct {
 	m       *Mesh
 	since   map[string]int64 // is keyed by node name
+	gaps    map[string]bool  // lists the nodes whose outage is reported to have a gap
 	changed bool             // since differs from the file
 	failed  bool             // an error has been logged
 }
@@ -41,7 +42,7 @@ func (m *Mesh) maxTransitTime() int64 { return int64(2 * m.opts.PingEvery) }
 
 // loadOutages reads the file. A router that was reachable may have missed the end of the log.
 func loadOutages(m *Mesh) outages {
-	x := outages{m: m, since: map[string]int64{}}
+	x := outages{m: m, since: map[string]int64{}, gaps: map[string]bool{}}
 	if m.retained == nil || m.opts.RetentionDir == "" {
 		return x
 	}
@@ -109,6 +110,40 @@ func (x *outages) end(node string) {
 	if x.since[node] != 0 {
 		x.since[node], x.changed = 0, true
 	}
+	delete(x.gaps, node)
+}
+
+// reportGaps reports, once for each outage, that the log has lost a publish which its replay would have read.
+func (x *outages) reportGaps() {
+	lost := x.m.retained.Stats().LostUpTo
+	for node, since := range x.since {
+		if since != 0 && since <= lost && !x.gaps[node] {
+			x.gaps[node] = true
+			x.reportGap(node, "they are beyond mesh.retention or mesh.retentionBytes")
+		}
+	}
+}
+
+func (x *outages) reportGap(router, reason string) {
+	x.m.count.gaps.Add(1)
+	x.m.opts.Log.Warn("an unreachable router may not get all publishes that it misses", "router", router, "reason", reason)
+}
+
+func (np *nativePeers) reportGaps() {
+	np.mu.Lock()
+	defer np.mu.Unlock()
+	np.outages.reportGaps()
+}
+
+// reportUnstored reports at shutdown the outages whose publishes are only in memory.
+func (np *nativePeers) reportUnstored() {
+	np.mu.Lock()
+	defer np.mu.Unlock()
+	for node, since := range np.outages.since {
+		if np.m.opts.RetentionDir == "" && since != 0 && since <= np.m.retained.LastStamp() {
+			np.outages.reportGap(node, "this router stops, and has no state directory")
+		}
+	}
 }
 
 // save writes the file if it has changed. Beyond maxOutages it drops the oldest outages.
@@ -133,4 +168,5 @@ func (x *outages) forgetOldest() {
 		}
 	}
 	delete(x.since, oldest)
+	delete(x.gaps, oldest)
 }

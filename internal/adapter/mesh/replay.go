@@ -35,6 +35,7 @@ type replay struct {
 	busy    bool    // a goroutine is reading, or the replay is held
 
 	origins map[uint64]bool // lists the routers whose outage is replayed; nil for a component
+	routed  int64           // is the last stamp from before their routes were back; later messages have found them
 	scratch []byte          // holds one frame
 }
 
@@ -243,7 +244,8 @@ func (s *session) replayRecords(r *replay, lines []byte) {
 func (s *session) replayRecord(r *replay, line []byte) {
 	var f wire.Frame
 	stamp, from, frame, err := retain.ParseRecord(line, r.scratch, &f)
-	if r.scratch = frame; err != nil || from == s.name || from != "" && (s.m.opts.Server || wire.TenantOf(from) != s.tenant) { // as in mayRelayTo
+	from, isForRouters := strings.CutSuffix(from, forRouters)
+	if r.scratch = frame; err != nil || isForRouters && stamp > r.routed || from == s.name || from != "" && (s.m.opts.Server || wire.TenantOf(from) != s.tenant) { // as in mayRelayTo
 		return
 	}
 	topic := string(f.Name)
@@ -251,11 +253,11 @@ func (s *session) replayRecord(r *replay, line []byte) {
 		return
 	}
 	native := s.nativeID.Load() != 0
-	if native && from == "" && stamp <= r.live {
+	if native && from == "" && !isForRouters && stamp <= r.live {
 		return // AMQP messages reach native peers over AMQP
 	}
 	now := time.Time{}
-	covered := func(route *routetable.Route) bool { return stamp > r.live || r.covers(route, stamp) }
+	covered := func(route *routetable.Route) bool { return stamp > r.live && !isForRouters || r.covers(route, stamp) }
 	for _, k := range s.replayKeys(topic, covered) {
 		sub, e := &subscription{s, k}, envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags, data: f.Data}
 		head := wire.Frame{Type: wire.Publish}

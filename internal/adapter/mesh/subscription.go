@@ -187,7 +187,7 @@ func (s *session) isBacklogged() bool {
 // lock.
 func (sub *subscription) sendCopy(cp *forwarder.Copy, now *time.Time) (keeps bool, bad *forwarder.Outcome, full bool) {
 	var e envelope
-	from, err := e.openCopy(cp)
+	from, err := e.openMessage(cp.Message())
 	if err != "" {
 		o := forwarder.Rejected(amqpwire.CondNotAllowed, err)
 		return false, &o, false
@@ -366,17 +366,17 @@ func (s *session) writeScratch() {
 	tr.Unlock()
 }
 
-// openCopy decodes a copy into e and returns its publisher, which is nil for other protocols.
-func (e *envelope) openCopy(cp *forwarder.Copy) (from *session, bad string) {
-	if src, ok := cp.Message().Source().(*source); ok {
-		if e.open(cp.Message().Payload) != nil {
+// openMessage decodes a message into e and returns its publisher, which is nil for other protocols.
+func (e *envelope) openMessage(m *forwarder.Message) (from *session, bad string) {
+	if src, ok := m.Source().(*source); ok {
+		if e.open(m.Payload) != nil {
 			return src.session, "the message cannot be read"
 		}
 		return src.session, ""
 	}
-	data, kind, ok := cp.Message().Data()
+	data, kind, ok := m.Data()
 	if !ok {
-		v, err := convert.Body(cp.Message().Payload)
+		v, err := convert.Body(m.Payload)
 		if err == nil {
 			e.data, err = convert.AppendCBOR(nil, convert.Arguments(v))
 		}

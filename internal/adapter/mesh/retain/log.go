@@ -49,6 +49,7 @@ type Stats struct {
 	Appended, TooLarge uint64 // records
 	Dropped            uint64 // segments
 	Failures           uint64 // of reads and writes
+	LostUpTo           int64  // the latest stamp that was dropped, or could not be retained
 	Bytes              int    // in all segments
 	Memory             int    // allocated for segments that are not files
 }
@@ -168,6 +169,7 @@ func (log *Log) Append(by *Publisher, from string, f *wire.Frame, id wire.ID) in
 func (log *Log) appendLocked(from string, f *wire.Frame, id wire.ID) int64 {
 	if 2*len(f.Data) > log.opts.MaxBytes/4 {
 		log.stats.TooLarge++
+		log.stats.LostUpTo = time.Now().UnixNano()
 		return 0
 	}
 	if log.last++; len(log.buffered) == 0 { // the clock is read once per batch
@@ -263,6 +265,7 @@ func (log *Log) flushLocked() {
 		log.stats.Bytes += len(log.buffered)
 	} else {
 		log.active = nil // a partial write stays beyond the segment's size
+		log.stats.LostUpTo = log.last
 	}
 	log.report(err)
 	if log.buffered = log.buffered[:0]; cap(log.buffered) > 256<<10 {
@@ -335,6 +338,7 @@ func (log *Log) dropSegments(now int64, more int) {
 		log.segments[0] = nil
 		log.segments = log.segments[1:]
 		log.stats.Dropped++
+		log.stats.LostUpTo = max(log.stats.LostUpTo, seg.last)
 	}
 }
 

@@ -1,0 +1,85 @@
+package mesh
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// cut takes a link in a line of routers down, and waits until both ends of the line know of it.
+func (a *apart) cut(link int) {
+	a.tubes[link].Shut(true)
+	a.routers[0].until("it knows of the cut", func() bool { return a.routers[0].ways() == link })
+	last := a.routers[len(a.routers)-1]
+	last.until("it knows of the cut", func() bool { return last.ways() == len(a.tubes)-1-link })
+}
+
+func TestWhatARouteLeadsToATopicCrossesAPartitionOnce(t *testing.T) {
+	for name, send := range map[string]func(a *apart, text string){
+		"a message of another protocol": func(a *apart, text string) {
+			in := a.routers[0].node.NewInlet(forwarder.InletOptions{Account: &admin.Account{}})
+			payload, _ := amqp.NewMessage([]byte(text)).MarshalBinary()
+			in.SendDurable("other", payload, forwarder.RetryOutages)
+			in.Flush()
+		},
+		"a publish on another topic": func(a *apart, text string) {
+			a.pubs[0].send(&wire.Frame{
+				Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, ID: wire.NewID(), Name: []byte("other"), Data: wire.AppendText([]byte{0x81}, text),
+			})
+			a.pubs[0].barrier()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newApart(t, 3, [2]int{0, 1}, [2]int{1, 2})
+			for _, pattern := range []string{"other", "topic:other"} {
+				if _, err := a.tables[0].Add(pattern, "topic:far"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			far := a.routers[2].component("far", "far")
+			next := func(text string) {
+				t.Helper()
+				f := far.publish()
+				if far.send(&wire.Frame{Type: wire.Ack, ID: f.ID}); !bytes.HasSuffix(f.Data, []byte(text)) {
+					t.Fatalf("got %q, want %s", f.Data, text)
+				}
+			}
+			for link := range a.tubes {
+				a.routers[0].knows("topic:far", 1)
+				send(a, "before")
+				next("before")
+				a.cut(link)
+				send(a, "during")
+				if link == 0 {
+					a.restart(0)
+				}
+				a.tubes[link].Shut(false)
+				next("during")
+			}
+			send(a, "after")
+			next("after")
+			far.quiet()
+		})
+	}
+}
+
+func TestAnOutageThatRetentionDoesNotCoverIsCountedOnce(t *testing.T) {
+	a := newApart(t, 2, [2]int{0, 1})
+	m := a.routers[0].m
+	a.cut(0)
+	a.publish()
+	if m.native.reportGaps(); m.Counters()["meshGaps"] != 0 {
+		t.Fatal("a gap is counted although all is retained")
+	}
+	m.retained.Expire(time.Now().Add(2 * m.opts.Retention))
+	a.routers[0].until("the gap is counted", func() bool { return m.Counters()["meshGaps"] > 0 })
+	if m.native.reportGaps(); m.Counters()["meshGaps"] != 1 {
+		t.Errorf("%d gaps are counted", m.Counters()["meshGaps"])
+	}
+}
