@@ -84,6 +84,14 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await self.read())["from_time"], "restart")
         self.assertEqual(await self.read(), unanswered)
 
+    async def test_an_event_that_the_router_postpones_is_sent_again(self) -> None:
+        await self.welcome()
+        self.bridge.handle_local(Ask(n=1))
+        first = await self.read()
+        with mock.patch("fingerpost_edri.session.RETRY_SECONDS", (0, 0)):
+            await self.write({"op": "error", "ref": first["ref"], "code": "try_again"})
+            self.assertEqual(await self.read(), first | {"ref": first["ref"] + 1})
+
     async def test_late_answers_do_not_stop_further_events(self) -> None:
         await self.welcome()
         with mock.patch("fingerpost_edri.session.MAX_IN_FLIGHT", 2):

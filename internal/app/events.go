@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"path/filepath"
 	"reflect"
 	"strconv"
 	"strings"
@@ -57,6 +58,9 @@ type Events struct {
 	// Links lists other routers with which to exchange events of shareable types. The
 	// environment can add one, by default `localhost:8899`, if it gives its host or port.
 	Links []EventLink `yaml:"links"`
+	// LinkRetention is how long an acknowledged event waits for a linked router that leads it to an
+	// AMQP hop. After that it is lost, logged and counted.
+	LinkRetention Duration `yaml:"linkRetention"`
 }
 
 // EventLink is another event router to connect to.
@@ -87,7 +91,7 @@ func (e *Events) check() (key string, err error) {
 	for _, d := range []struct {
 		key string
 		of  Duration
-	}{{".window", e.Window}, {".stall", e.Stall}, {".healthEvery", e.HealthEvery}, {".infoEvery", e.InfoEvery}} {
+	}{{".window", e.Window}, {".stall", e.Stall}, {".healthEvery", e.HealthEvery}, {".infoEvery", e.InfoEvery}, {".linkRetention", e.LinkRetention}} {
 		if d.of < 0 || d.of > 0 && d.of < minEventTime {
 			return d.key, fmt.Errorf("%v is out of range: at least %v, or 0 for the default", time.Duration(d.of), time.Duration(minEventTime))
 		}
@@ -331,9 +335,9 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 	if err != nil {
 		return &ConfigError{a.config.at("events.tokens", err)}
 	}
-	links, err := a.config.eventLinks()
-	if err != nil {
-		return &ConfigError{err}
+	name, takers := a.config.Name, ""
+	if a.config.State != "" {
+		name, takers = id, filepath.Join(a.config.State, "event-routers")
 	}
 	restart := map[string][]string{}
 	for _, r := range c.Restart {
@@ -343,9 +347,17 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 		ID: id, Window: time.Duration(c.Window), WindowBytes: int(c.WindowBytes), Soft: c.Soft, Hard: c.Hard, Stall: time.Duration(c.Stall),
 		HealthEvery: time.Duration(c.HealthEvery), HealthLimit: c.HealthLimit, InfoEvery: time.Duration(c.InfoEvery),
 		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Trust: a.node.Trust, Log: a.log,
-		Memory: a.Budget().Account("events"),
+		Memory: a.Budget().Account("events"), Name: name, LinkRetention: time.Duration(c.LinkRetention), TakersFile: takers,
 	})
-	a.events.Attach(a.node)
+	return a.events.Attach(a.node)
+}
+
+// dialEventLinks connects to the linked routers. The outbox must be open, since their events may go into it.
+func (a *App) dialEventLinks() error {
+	links, err := a.config.eventLinks()
+	if err != nil {
+		return &ConfigError{err}
+	}
 	for _, l := range links {
 		a.events.Dial(l)
 	}

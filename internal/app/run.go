@@ -234,6 +234,10 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 			return nil, err
 		}
 	}
+	if err := a.dialEventLinks(); err != nil {
+		a.Stop()
+		return nil, err
+	}
 	a.offerBackups(name, id)
 	registerAdapters(core, a.node, a.relay, a.events, a.mesh, a.components)
 	if a.member != nil {

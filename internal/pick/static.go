@@ -25,6 +25,9 @@ func (s *Static) Property(string) (string, bool) {
 	return "", false
 }
 
+// IsTested reports whether a lookup has asked for a property.
+func (s *Static) IsTested() bool { return s.tested }
+
 // Unconditional returns g without the matches that depend on the message's properties.
 func (s *Static) Unconditional(g routetable.Group) routetable.Group {
 	switch {

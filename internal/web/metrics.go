@@ -235,6 +235,7 @@ func collectEvents(s events.Stats, put func(d metric, v float64, labels ...strin
 	put(eventBytes, float64(s.KeptBytes))
 	put(eventsForgotten, float64(s.Evicted), "window")
 	put(eventsForgotten, float64(s.Dropped), "memory")
+	put(eventsAbandoned, float64(s.Abandoned))
 }
 
 // collectRelay gives the series of the relay.
@@ -333,6 +334,7 @@ var (
 	eventsKept       = metric{"events_kept", "Events retained for replay.", prometheus.GaugeValue, nil}
 	eventBytes       = metric{"events_kept_bytes", "Memory of the events retained for replay.", prometheus.GaugeValue, nil}
 	eventsForgotten  = metric{"events_forgotten_total", "Retained events removed, by reason: window (the replay window ended), memory (removed early to free memory).", prometheus.CounterValue, []string{"reason"}}
+	eventsAbandoned  = metric{"events_abandoned_total", "Events for the AMQP hop of a linked router, which has not taken them within events.linkRetention.", prometheus.CounterValue, nil}
 
 	connections = metric{"connections", "Open client connections.", prometheus.GaugeValue, nil}
 	outcomes    = metric{"outcomes_total", "Outcomes sent to senders, by outcome.", prometheus.CounterValue, []string{"outcome"}}
@@ -365,6 +367,7 @@ var (
 		"meshRequests":          {"mesh_requests_total", "Rembus requests received from components and routers.", prometheus.CounterValue, nil},
 		"meshRefused":           {"mesh_refused_total", "Rembus requests, publishes and commands refused.", prometheus.CounterValue, nil},
 		"meshBadFrames":         {"mesh_bad_frames_total", "Rembus frames that could not be parsed.", prometheus.CounterValue, nil},
+		"meshGaps":              {"mesh_gaps_total", "Outages of another router that retention has not covered, so that it may have missed publishes.", prometheus.CounterValue, nil},
 		"meshGaveUp":            {"mesh_gave_up_total", "Rembus publishes still unacknowledged after mesh.sendRetries.", prometheus.CounterValue, nil},
 		"meshDropped":           {"mesh_dropped_total", "Times that the send queue of a Rembus component was too full for another publish.", prometheus.CounterValue, nil},
 		"meshFlooded":           {"mesh_flooded_total", "Rembus commands and link-state updates forwarded to other routers.", prometheus.CounterValue, nil},

@@ -176,7 +176,15 @@ class Session:
             else:
                 self._on_frame(frame)
 
+    def _send_again(self, ref: int) -> None:
+        """Moves an event to the end of the backlog, unless it has left that."""
+        if text := self._backlog.remove(ref):
+            self.publish(json.loads(text) | {"ref": self._refs})
+
     def _handle_answer(self, frame: Frame) -> None:
+        if frame.get("code") == "try_again":  # The router has no capacity for this type.
+            asyncio.get_running_loop().call_later(RETRY_SECONDS[1], self._send_again, frame["ref"])
+            return
         text = self._backlog.remove(frame.get("ref", ""))
         if frame["op"] == "error":
             what = f"an event {json.loads(text)['type']}" if text else frame.get("ref", "a frame")

@@ -20,15 +20,19 @@ import (
 const contentType = "application/json"
 
 // Attach has the node hand over what is sent to event: names, and take what the table leads on to its own hops. Call it before the node listens.
-func (r *Router) Attach(n *forwarder.Node) {
+// It fails if Options.TakersFile cannot be read.
+func (r *Router) Attach(n *forwarder.Node) error {
 	inside := &admin.Account{Name: "events", Send: admin.GrantsOfSchemes("event")}
-	r.node = n
 	options := forwarder.InletOptions{Account: inside, Source: r, Inside: "event"}
-	r.inlet = n.NewInlet(options)
+	r.mu.Lock() // The clock is running.
+	r.node, r.inlet = n, n.NewInlet(options)
+	r.mu.Unlock()
+	n.SetDepositor("event-conn", r.restoreHandover)
 	n.SetResendOptions("event", options)
 	n.Handle("event", nameScheme{r})
 	n.Handle("event-conn", hopScheme{r})
 	n.Handle("replay", hopScheme{r})
+	return r.loadTakers()
 }
 
 // nameScheme takes messages to event:req/TYPE and event:res/TYPE, and gives receivers from there what came before.
@@ -83,8 +87,8 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 			c.Settle(forwarder.Postponed())
 			continue
 		}
-		if o.r.publish(&e, &d); e.receipt != nil {
-			e.receipt.Then(c.Settle)
+		if o.r.publish(&e, &d); e.receipts != nil {
+			thenAll(e.receipts, c.Settle)
 			continue
 		}
 		c.Settle(forwarder.Outcome{Kind: wire.Accepted})

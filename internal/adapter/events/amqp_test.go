@@ -49,7 +49,9 @@ func startNodeOf(t *testing.T, o forwarder.Options, eo events.Options) *node {
 	f := forwarder.New(core, o)
 	eo.ID, eo.Log = f.ID(), slog.New(slog.NewTextHandler(&n.log, nil))
 	n.events = events.New(core, eo)
-	n.events.Attach(f)
+	if err := n.events.Attach(f); err != nil {
+		t.Fatal(err)
+	}
 	n.core, n.forwarder = core, f
 	address, err := f.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0"})
 	if err != nil {

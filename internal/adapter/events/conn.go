@@ -519,8 +519,8 @@ func (c *conn) handleEvent() {
 	if large {
 		c.r.large.Unlock()
 	}
-	if e.receipt != nil {
-		c.answerLater(e.receipt, slices.Clone(c.f.ref), at)
+	if e.receipts != nil {
+		c.answerLater(e.receipts, slices.Clone(c.f.ref), at)
 	} else if e.wantsAnswer {
 		c.accept(&c.dirty, c.f.ref, at)
 	}

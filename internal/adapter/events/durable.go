@@ -14,7 +14,7 @@ import (
 // An event whose sender wants an answer goes to amqp: hops unsettled and durable, and the answer waits for the
 // node's receipt. The sequencer does not, so the other subscribers get the event at once.
 //
-// The event stays durable in the ring and on links. The answer does not wait for the hops of linked routers. A
+// The event stays durable in the ring and on links, and handover.go covers the hops of linked routers. A
 // link carries everybody's events, so a router whose outbox is full goes on reading it. It lists the type as full
 // in its demands instead, and the other routers make the senders of that type wait.
 
@@ -30,23 +30,31 @@ type typeKey struct {
 	response bool
 }
 
-// sendToNode gives the inlet an event's message, and sets e.receipt if the answer has to wait. The caller holds r.mu.
-func (r *Router) sendToNode(k *kind, e *event, payload []byte) (err error) {
+// sendToNode gives the inlet an event's message, and adds to e.receipts if the answer has to wait. The caller holds r.mu.
+func (r *Router) sendToNode(k *kind, e *event, payload []byte) error {
 	if !e.wantsAnswer {
 		return r.inlet.SendAs(k.address, payload, nil)
 	}
 	if e.isFromLink() && r.node.MayHaveToWait() && r.inlet.MustWait(k.address, payload) {
 		r.noteFull(k, payload)
 	}
-	e.receipt, err = r.inlet.SendDurable(k.address, payload, e.retry)
+	receipt, err := r.inlet.SendDurable(k.address, payload, e.retry)
+	if receipt != nil {
+		e.receipts = append(e.receipts, receipt)
+	}
 	return err
 }
 
 // awaitHops holds an event back while too many wait for one of its hops. If that lasts, it closes the
-// connection and returns false.
+// connection and returns false. It refuses an event that would wait for an unreachable router: that may never
+// return, and the sender's other events must go on.
 func (c *conn) awaitHops(e *event) bool {
 	if !c.r.mustWait(e) {
 		return true
+	}
+	if _, isUnreachable := c.r.fullTaker(e); isUnreachable && !e.isFromLink() {
+		c.refuse(&c.dirty, c.f.ref, "try_again", forwarder.PostponedText)
+		return false
 	}
 	c.dirty.flush()
 	for end := time.Now().Add(backlogWait); time.Now().Before(end); {
@@ -73,7 +81,11 @@ func (r *Router) mustWait(e *event) bool {
 	if full := r.fullAhead.Load(); full != nil && (*full)[typeKey{string(e.typ), e.response}] {
 		return true
 	}
-	return e.retry != forwarder.RetryBackPressure && r.mustWaitHere(e) // An AMQP sender's credit bounds its events.
+	if e.retry == forwarder.RetryBackPressure { // An AMQP sender's credit bounds its events.
+		return false
+	}
+	isFull, _ := r.fullTaker(e)
+	return isFull || r.mustWaitHere(e)
 }
 
 func (e *event) isFromLink() bool { return e.sender != nil && e.sender.link != nil }
@@ -125,9 +137,20 @@ func (r *Router) updateFullAhead() {
 	}
 }
 
-// answerLater answers an event when its receipt has an outcome. at is the event's time.
-func (c *conn) answerLater(receipt *forwarder.Receipt, ref []byte, at int64) {
-	receipt.Then(func(o forwarder.Outcome) {
+// thenAll calls f once, with the first failure of the receipts in their order, or when all are accepted.
+func thenAll(receipts []*forwarder.Receipt, f func(forwarder.Outcome)) {
+	receipts[0].Then(func(o forwarder.Outcome) {
+		if o.Kind == wire.Accepted && len(receipts) > 1 {
+			thenAll(receipts[1:], f)
+		} else {
+			f(o)
+		}
+	})
+}
+
+// answerLater answers an event when its receipts have an outcome. at is the event's time.
+func (c *conn) answerLater(receipts []*forwarder.Receipt, ref []byte, at int64) {
+	thenAll(receipts, func(o forwarder.Outcome) {
 		var d dirty
 		defer d.flush()
 		if o.Kind == wire.Accepted {

@@ -28,6 +28,13 @@ func startNodeWithoutItsBroker(t *testing.T) *node {
 	return n
 }
 
+func (n *node) withOutbox(dir string) *node {
+	if err := n.forwarder.OpenOutbox(dir); err != nil {
+		n.t.Fatal(err)
+	}
+	return n
+}
+
 const subscribeToT = `{"op":"subscribe","type":"T","direction":"request","from_time":"now"}`
 
 func TestOnlyTheAnswerToAnEventWaitsForItsHop(t *testing.T) {
@@ -60,7 +67,8 @@ func (n *node) linkTo(far *node) {
 }
 
 func TestAnEventStaysDurableAtALinkedRouter(t *testing.T) {
-	near, far := startNode(t), startNodeWithoutItsBroker(t)
+	state := t.TempDir()
+	near, far := startNode(t), startNodeWithoutItsBroker(t).withOutbox(state)
 	sender, subscriber := near.component(`{"op":"hello","name":"A"}`, shareT), far.component(`{"op":"hello","name":"B"}`, shareT, subscribeToT)
 	send := func() {
 		say(sender, `{"op":"event","id":"1","type":"T"}`)
@@ -118,7 +126,8 @@ func (n *node) routeToBroker() (accept func()) {
 }
 
 func TestAFullOutboxHoldsBackTheSendersAtOtherRouters(t *testing.T) {
-	near, hub, far := startNode(t), startNode(t), startNodeOf(t, smallOutbox, events.Options{Window: 100 * time.Millisecond})
+	state := t.TempDir()
+	near, hub, far := startNode(t), startNode(t), startNodeOf(t, smallOutbox, events.Options{Window: 100 * time.Millisecond}).withOutbox(state)
 	accept := far.routeToBroker()
 	sender := near.component(`{"op":"hello","name":"A"}`, shareT)
 	hub.component(`{"op":"hello","name":"H"}`, shareT)

@@ -27,6 +27,7 @@ type frame struct {
 	check, status, exceptions, vitals                        []byte
 	router, origin, seq, requests, responses, markers, paths []byte
 	code, message, durable, fullRequests, fullResponses      []byte
+	offers, path                                             []byte
 }
 
 // field gives the place of a member; nil where no op knows the name.
@@ -87,6 +88,10 @@ func (f *frame) linkField(name []byte) *[]byte {
 		return &f.markers
 	case "paths":
 		return &f.paths
+	case "offers":
+		return &f.offers
+	case "path":
+		return &f.path
 	case "code":
 		return &f.code
 	case "message":
@@ -150,9 +155,9 @@ type event struct {
 	sender   *conn    // the component or the linked router that sent it; nil is none
 	form     bodyForm // how its message held it
 
-	wantsAnswer bool               // it has a ref, or came unsettled, here or at its first router
-	retry       forwarder.Retry    // what its sender is spared, if it wants an answer
-	receipt     *forwarder.Receipt // what the answer waits for, once it is published; nil is nothing
+	wantsAnswer bool                 // it has a ref, or came unsettled, here or at its first router
+	retry       forwarder.Retry      // what its sender is spared, if it wants an answer
+	receipts    []*forwarder.Receipt // what the answer waits for, once it is published
 }
 
 // event reads the event that a frame holds.

@@ -194,14 +194,18 @@ func (r *Router) loop() {
 	for n := uint64(1); ; {
 		select {
 		case <-r.stop:
+			r.saveTakers()
 			return
 		case <-r.demands:
 			r.tellAllDemands()
+			r.saveTakers()
 			continue
 		case <-t.C:
 		}
 		now := r.now()
 		r.sweep(now)
+		r.sweepTakers(time.Now())
+		r.saveTakers()
 		r.trim()
 		if now >= check {
 			check += int64(r.o.HealthEvery)

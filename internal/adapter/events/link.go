@@ -31,6 +31,7 @@ type linkPart struct {
 
 	// Guarded by Router.mu.
 	demands demands
+	offers  []offer                // of the routers behind it, and its own
 	paths   map[string][]string    // how each of these is reached: ids, the other's own first
 	markers map[string][][2]uint64 // what it had seen when it was linked
 	marked  bool                   // its markers came: it gets events
@@ -188,7 +189,7 @@ func (c *conn) readLink() error {
 		}
 		if err := c.parse(m); err != nil {
 			c.refuse(&c.dirty, nil, "bad_request", err.Error())
-		} else if err := c.handleLink(); err != nil {
+		} else if err := c.handleLink(m.Data); err != nil {
 			c.refuse(&c.dirty, c.f.ref, "bad_request", firstLine(err))
 		}
 		if !more {
@@ -197,10 +198,16 @@ func (c *conn) readLink() error {
 	}
 }
 
-func (c *conn) handleLink() error {
+func (c *conn) handleLink(text []byte) (err error) {
 	op, _ := jsonscan.Text(c.f.op)
 	if !c.link.linked && string(op) != "link" && string(op) != "error" {
 		return errors.New("the first frame must be link")
+	}
+	var path []string // nil unless the frame is a handover for this router, or its answer
+	if c.link.linked && c.f.path != nil {
+		if path, err = c.followPath(text); path == nil {
+			return err
+		}
 	}
 	switch string(op) {
 	case "link":
@@ -210,7 +217,9 @@ func (c *conn) handleLink() error {
 	case "markers":
 		return c.handleMarkers()
 	case "event":
-		return c.handleLinkEvent()
+		return c.handleLinkEvent(path)
+	case "taken":
+		return c.handleTaken(path)
 	case "error":
 		c.log.Warn("linked router refused a frame", "code", word(c.f.code), "message", word(c.f.message))
 		return nil
@@ -273,7 +282,9 @@ func (c *conn) unlink(why error) {
 	r.mu.Lock()
 	c.yield()
 	r.links.Add(-1)
+	r.updateTakers(&c.dirty)
 	r.mu.Unlock()
+	c.dirty.flush()
 	c.log.Warn("router link lost", "reason", words(why))
 	r.wanted()
 }
@@ -340,7 +351,9 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 
 		FullRequests  map[string][]string `json:"full_requests,omitempty"`
 		FullResponses map[string][]string `json:"full_responses,omitempty"`
-	}{"demands", wanted[0], wanted[1], paths, full[0], full[1]})
+
+		Offers []offer `json:"offers"`
+	}{"demands", wanted[0], wanted[1], paths, full[0], full[1], r.offersFor(to, wanted)})
 	if err != nil || bytes.Equal(b, to.link.told) {
 		return
 	}
@@ -367,9 +380,15 @@ func (c *conn) handleDemands() error {
 	if err != nil {
 		return err
 	}
+	offers, err := c.readOffers()
+	if err != nil {
+		return err
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	behind := false // a router is behind the link that was not
+	c.link.offers = offers
+	r.updateTakers(&c.dirty) // Handovers may be older than the ring's events, so they go before its replay.
+	behind := false          // a router is behind the link that was not
 	for id := range paths {
 		behind = behind || id != c.link.router && c.link.paths[id] == nil
 	}
@@ -488,8 +507,8 @@ func (r *Router) replayTo(c *conn) {
 	c.dirty.note(c)
 }
 
-// handleLinkEvent takes an event of another router, unless it was here.
-func (c *conn) handleLinkEvent() error {
+// handleLinkEvent takes an event of another router, unless it was here. path is nil unless it is a handover.
+func (c *conn) handleLinkEvent(path []string) error {
 	r, f, e := c.r, &c.f, &c.e
 	if err := f.event(e); err != nil {
 		return err
@@ -506,8 +525,23 @@ func (c *conn) handleLinkEvent() error {
 	if c.done || e.wantsAnswer && !c.awaitHops(e) {
 		return nil // The link is closing, and the next one replays the event.
 	}
+	id := eventID{origin, seq}
+	if path != nil {
+		defer func() {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.answerHandover(id, path, &c.dirty)
+		}()
+		if !r.needsHandover(id, e) {
+			return nil
+		}
+	}
 	c.received.Add(1)
-	if r.publishFrom(c, origin, seq, e, &c.dirty) < 0 {
+	at := r.publishFrom(c, origin, seq, e, &c.dirty)
+	if e.receipts != nil {
+		r.awaitSafety(id, e.receipts)
+	}
+	if at < 0 {
 		c.log.Debug("event from a linked router refused: its type is not shareable", "type", string(e.typ))
 		c.refuse(&c.dirty, f.ref, "not_shareable", "this type is not shareable here, and has no subscriber behind this router")
 	}

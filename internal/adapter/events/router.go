@@ -32,6 +32,15 @@ type Options struct {
 	HealthLimit int           // checks without an answer; after one more a component is in ERROR, after half as many in WARNING; 0 is 3
 	InfoEvery   time.Duration // between log lines that count the window; 0 is a minute
 
+	// Name is what linked routers know this one by after its restart. It is empty if there is no such name.
+	Name string
+
+	// LinkRetention is how long an acknowledged event waits for a router that leads it to an amqp: hop; 0 is 24 h.
+	LinkRetention time.Duration
+
+	// TakersFile persists which routers do that. Empty keeps them in memory.
+	TakersFile string
+
 	Restart map[string][]string // by name of a component: the command that starts it again, with its arguments; no shell is asked
 	Origins []string            // web pages that may connect: see websocket.Gate
 
@@ -69,6 +78,7 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	def(&o.Window, 30*time.Second)
+	def(&o.LinkRetention, 24*time.Hour)
 	def(&o.Stall, 5*time.Second)
 	def(&o.HealthEvery, 10*time.Second)
 	def(&o.InfoEvery, time.Minute)
@@ -131,6 +141,10 @@ type Router struct {
 	origins       []string           // routers whose events came here, by number; this one is 0. What is in it does not change
 	seen          []*seen            // of each, but of this one
 	ownSeq        uint64             // of the last shareable event that came to this router first
+	takers        []*taker
+	takersChanged bool                 // they differ from Options.TakersFile
+	cannotSave    bool                 // the last write of that has failed; only loop uses it
+	unsafe        map[eventID][]string // links' events that are neither stored nor at their hops, with the path of a handover that waits
 	groups        []routetable.Group
 	ends          []routetable.Candidate
 	round         uint64  // counts the lists of recipients that were made
@@ -153,6 +167,7 @@ func New(core *admin.Core, o Options) *Router {
 		o: o, log: o.Log, core: core, table: core.Table(), began: time.Now(), stop: make(chan struct{}),
 		open: map[*conn]struct{}{}, conns: map[string]*conn{}, records: map[string]*record{}, shareable: map[string]bool{},
 		kinds: [2]map[string]*kind{{}, {}}, leading: map[*kind]struct{}{}, full: map[typeKey][]byte{},
+		unsafe:        map[eventID][]string{},
 		ring:          ring{window: int64(o.Window), max: o.WindowBytes},
 		restartPoints: restartPoints{window: int64(o.Window)},
 		demands:       make(chan struct{}, 1), dialer: websocket.Dial, ownSeq: uint64(time.Now().UnixMicro()), // numbers rise over a restart too

@@ -54,6 +54,11 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 		b = appendText(append(b, `,"via":`...), origin)
 	}
 	sent := seq != 0 && r.sendLinks(from, origin, seq, links, payload, e.wantsAnswer, at, d)
+	if from != nil && e.receipts != nil {
+		r.unsafe[eventID{origin, seq}] = nil
+	} else if from == nil && seq != 0 && e.wantsAnswer {
+		sent = r.handOver(k, e, seq, payload, d) || sent
+	}
 	b = websocket.EndFrame(append(b, '}'), frameAt, true, false)
 	r.frame = b
 	var shared *sharedFrame

@@ -41,6 +41,7 @@ async def publish(url: str, count: int) -> None:
 async def send_events(url: str, count: int) -> None:
     async with websockets.connect(url) as socket:
         await socket.send(json.dumps({"op": "hello", "name": "sender", "protocol": 1}))
+        await socket.send(json.dumps({"op": "types", "shareable": ["temp"]}))
         await socket.send(json.dumps({"op": "subscribe", "type": "temp", "direction": "request", "from_time": "now"}))
         for n in range(count):
             await socket.send(json.dumps({"op": "event", "ref": n, "id": str(n), "type": "temp", "data": {"is": f"reading {n}"}}))
