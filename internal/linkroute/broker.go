@@ -25,9 +25,10 @@ type broker struct {
 	gone    chan struct{} // closed when the connection is over
 
 	ends         map[*farEnd]struct{}
-	transactions int       // counts those that belong to it
-	hasServed    bool      // the client has had its open, or a link of it
-	unusedSince  time.Time // zero while it is in use
+	detaching    map[string]*farEnd // by name: those of ends whose detach has had no answer
+	transactions int                // counts those that belong to it
+	hasServed    bool               // the client has had its open, or a link of it
+	unusedSince  time.Time          // zero while it is in use
 	isClosing    bool
 	renewal      brokerRenewal
 
@@ -65,7 +66,8 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 
 // addBroker returns a connection that is yet to be dialled.
 func (c *Client) addBroker(to Broker) *broker {
-	b := &broker{Broker: to, c: c, dialled: make(chan struct{}), gone: make(chan struct{}), ends: map[*farEnd]struct{}{}}
+	b := &broker{Broker: to, c: c, dialled: make(chan struct{}), gone: make(chan struct{})}
+	b.ends, b.detaching = map[*farEnd]struct{}{}, map[string]*farEnd{}
 	if b.Key != "" {
 		b.hop = c.r.useHop(b.Name)
 	}

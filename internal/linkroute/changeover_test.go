@@ -23,12 +23,15 @@ type mute struct {
 	ready             []string   // of the queue
 	links             []*muteLink
 	expired, returned int
+	reusedNames       []string // of links that were attached before their name's detach had its answer
 }
 
 type muteConn struct {
 	engine.NoHandler
 	b    *mute
 	conn *amqp.Conn
+
+	detachedAt map[string]time.Time
 }
 
 type muteLink struct {
@@ -45,7 +48,7 @@ func (b *mute) serve(port net.Listener) {
 		if err != nil {
 			return
 		}
-		c := &muteConn{b: b}
+		c := &muteConn{b: b, detachedAt: map[string]time.Time{}}
 		config := engine.Config{Claimer: c, Mechanisms: []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true })}}
 		c.conn = amqp.NewConn(nc, config, &b.mu, func(*amqp.Conn) amqp.Owner { return c })
 		expiry := time.AfterFunc(tokenLife, func() {
@@ -84,6 +87,9 @@ func (c *muteConn) ClaimLink(el *engine.Link) bool {
 	if c.b.isTopic {
 		l.ready = new([]string)
 	}
+	if time.Since(c.detachedAt[el.Name()]) < detachTime {
+		c.b.reusedNames = append(c.b.reusedNames, el.Name())
+	}
 	el.SetRelay(l)
 	time.AfterFunc(85*time.Millisecond, func() { c.conn.Do(func() { el.AnswerRelayed(&answer) }) }) // A message may come meanwhile.
 	c.b.links = append(c.b.links, l)
@@ -114,7 +120,18 @@ func (l *muteLink) HandleReceiverState(out *engine.OutDelivery, state []byte, _ 
 	}
 }
 
-func (l *muteLink) HandleDetach(d *wire.Detach) { l.engine.SendDetach(d.Closed, nil) }
+// detachTime is how long the broker takes to answer the detach of a link that has no message.
+const detachTime = 25 * time.Millisecond
+
+func (l *muteLink) HandleDetach(d *wire.Detach) {
+	closed := d.Closed
+	if len(l.unsettled) > 0 {
+		l.engine.SendDetach(closed, nil)
+		return
+	}
+	l.c.detachedAt[l.engine.Name()] = time.Now()
+	time.AfterFunc(detachTime, func() { l.c.conn.Do(func() { l.engine.SendDetach(closed, nil) }) })
+}
 
 func (l *muteLink) Dropped(error) {
 	b := l.c.b
@@ -192,6 +209,7 @@ func TestARenewalLosesAndRepeatsNothingOfAnUndeclaredAddress(t *testing.T) {
 					b.mu.Lock()
 					defer b.mu.Unlock()
 					w.equal("the number of expired logins", b.expired, 0)
+					w.equal("the names that were used too early", b.reusedNames, []string(nil))
 					w.equal("a queue has had messages back", !c.isTopic && !c.mayReturn && b.returned > 0, false)
 				})
 			})

@@ -102,7 +102,9 @@ func (far *farEnd) attach() {
 	if l.isAnswered { // The deliveries that it lists are not this broker's.
 		a.Unsettled, a.IncompleteUnsettled = nil, false
 	}
-	a.Name = l.c.freeName(far.broker, a.Name, a.Role)
+	if conn.HasLink(a.Name, a.Role) || l.isAnswered && far.broker.detaching[a.Name] != nil {
+		a.Name = l.c.freeName(far.broker, a.Name, a.Role)
+	}
 	var refusal *wire.Error
 	if far.session, refusal = l.s.at(far.broker); refusal != nil {
 		far.finish(refusal)
@@ -114,14 +116,15 @@ func (far *farEnd) attach() {
 	}
 }
 
-// freeName returns a link name that is not in use at a broker. Another link with the name would be stolen.
-func (c *Client) freeName(b *broker, wanted string, role wire.Role) string {
-	name := wanted
-	for b.conn.Engine.HasLink(name, role) {
+// freeName returns a link name that a broker has not seen. A link that has the name would be stolen, and some
+// brokers take a name to be in use until they have answered its detach.
+func (c *Client) freeName(b *broker, stem string, role wire.Role) string {
+	for {
 		c.serial++
-		name = fmt.Sprintf("%s/%d", wanted, c.serial)
+		if name := fmt.Sprintf("%s/%d", stem, c.serial); !b.conn.Engine.HasLink(name, role) {
+			return name
+		}
 	}
-	return name
 }
 
 // withAddress returns a copy of an attach whose terminus at the broker has an address, unless that is empty.
@@ -203,6 +206,9 @@ func (far *farEnd) handleBrokerGone(cause error) {
 func (far *farEnd) leaveBroker() {
 	if b := far.broker; b != nil {
 		delete(b.ends, far)
+		if far.engine != nil && b.detaching[far.engine.Name()] == far {
+			delete(b.detaching, far.engine.Name())
+		}
 		if far.broker = nil; b.hop != nil {
 			b.hop.links.Add(-1)
 		}
@@ -242,6 +248,9 @@ func (far *farEnd) detach(closed bool, e *wire.Error) {
 	}
 	far.noteLeaving()
 	if far.isDetaching = true; far.engine != nil && !far.engine.Gone() {
+		if far.broker != nil {
+			far.broker.detaching[far.engine.Name()] = far
+		}
 		far.engine.SendDetach(closed, e)
 	} else if far.engine == nil || far.broker == nil {
 		far.finish(nil)
