@@ -61,10 +61,11 @@ func (s *source) dropStandby() {
 // prove returns nil when the source may change connections. It is then paused, and has had no credit since pausedAt.
 // session is that of next. The caller holds no lock, and ends the pause.
 func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (pausedAt time.Time, err error) {
+	roundEnd := old.Token().RoundEnd()
 	for try, hasProbed := 0, false; try < amqp.ChangeoverTries; try++ {
-		var isProven, isLog, hasCredit, isProbeDue bool
+		var isProven, isLog, hasCredit, isProbeDue, isTopic bool
 		old.Do(func() {
-			isProven, isLog = s.isQueue || !s.attached, s.readsLog
+			isProven, isLog, isTopic = s.isQueue || !s.attached, s.readsLog, s.isTopic
 			hasCredit = s.attached && s.link.l.Credit() > 0
 			isProbeDue = !hasProbed && !s.isTopic && (try >= amqp.TriesBeforeProbe || !hasCredit || len(s.held()) > 0)
 		})
@@ -80,6 +81,9 @@ func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engin
 		}
 		if s.drainBesideStandby(ctx, old, next, session) {
 			return time.Now(), nil
+		}
+		if (hasProbed || isTopic) && time.Now().After(roundEnd) {
+			break
 		}
 		s.peer.endPause(s)
 		time.Sleep(amqp.ChangeoverPause)

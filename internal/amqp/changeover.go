@@ -36,6 +36,10 @@ const (
 // DrainTimeout is how long a broker that does not answer a drain has to be silent before a link counts as empty.
 func (t Token) DrainTimeout() time.Duration { return min(t.RetryDelay(), 5*time.Second) }
 
+// RoundEnd returns when a round of tries that begins now is over, if its probe is. The operator is then warned, and
+// the next round has a new probe, both before the token expires.
+func (t Token) RoundEnd() time.Time { return time.Now().Add(t.RetryDelay()) }
+
 // NamesQueue reports whether a source can only be a queue: by its capability, or by RabbitMQ's form of address.
 // The distribution mode "move" does not tell, since Artemis repeats it for a topic.
 func NamesQueue(s *wire.Source) bool {

@@ -16,8 +16,9 @@ type changeover struct {
 	step      changeoverStep
 	probe     *amqp.QueueProbe // nil unless one is running
 	deadline  time.Time        // of the drain or the probe
-	tries     int
-	hasProbed bool // during these tries
+	tries     int              // in this round
+	roundEnd  time.Time        // zero before the round's first try
+	hasProbed bool             // during these tries
 }
 
 type changeoverStep uint8
@@ -95,10 +96,10 @@ func (l *link) retryProof() {
 	m, h := &l.move, &l.move.changeover
 	l.dropNext()
 	wait := amqp.ChangeoverPause
-	if h.tries++; h.tries == amqp.ChangeoverTries {
+	if h.tries++; h.tries == amqp.ChangeoverTries || !l.mayProbe() && time.Now().After(h.roundEnd) {
 		l.noteRefusal(newError(wire.CondPreconditionFailed, "its token will expire, but it may be a subscription, and is never empty; "+
 			"for a queue, give the receiver the capability queue"), nil)
-		h.tries, h.hasProbed, wait = 0, false, l.far.broker.conn.Token().RetryDelay()
+		h.tries, h.hasProbed, h.roundEnd, wait = 0, false, time.Time{}, l.far.broker.conn.Token().RetryDelay()
 	}
 	m.retryAt = time.Now().Add(wait)
 	l.c.hasCome(m.retryAt)

@@ -157,7 +157,10 @@ func (l *link) moveInPlace() {
 	l.dropNext()
 	next := l.newFarEnd([]destination{l.far.destination})
 	l.move.to, l.next = l.far.destination.broker.Name, next
-	l.move.changeover.mark, l.move.changeover.step = l.far.changes(), notDrained
+	h := &l.move.changeover
+	if h.mark, h.step = l.far.changes(), notDrained; h.roundEnd.IsZero() && l.far.broker != nil {
+		h.roundEnd = l.far.broker.conn.Token().RoundEnd()
+	}
 	next.connect()
 	next.passedOver = l.far.passedOver
 }
