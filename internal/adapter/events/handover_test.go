@@ -109,6 +109,20 @@ func TestStoredEventsAndTheirTakersSurviveARestart(t *testing.T) {
 	near.until("the outbox is empty", func() bool { return near.forwarder.Counters()["outbox"] == 0 })
 }
 
+// The fixture has one taker, named far, and one event that waits for it.
+func TestVersion1OfTakersAndTheirEventsOpens(t *testing.T) {
+	state := t.TempDir()
+	if err := os.CopyFS(state, os.DirFS("testdata/takers-v1")); err != nil {
+		t.Fatal(err)
+	}
+	near := startNodeOf(t, forwarder.Options{}, events.Options{TakersFile: filepath.Join(state, "event-routers")}).withOutbox(filepath.Join(state, "outbox"))
+	near.component(`{"op":"hello","name":"A"}`, shareT)
+	far, accept := startTaker(t, "far")
+	near.dialBy(tube.Lay(t), far)
+	accept()
+	near.until("the outbox is empty", func() bool { return near.forwarder.Counters()["outbox"] == 0 })
+}
+
 func TestATakerThatNeverReturnsStopsNoOtherEvents(t *testing.T) {
 	state, u := t.TempDir(), tube.Lay(t)
 	near := startNodeOf(t, smallOutbox, events.Options{}).withOutbox(state)
