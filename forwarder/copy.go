@@ -23,7 +23,7 @@ type Copy struct {
 	expires       int64 // when it is given back if still unsent
 	droppable     bool  // no credit covers it, so a hop at its hard limit drops it
 	timed         bool  // its receiver has Options.FanOutTimeout to settle it
-	acquired      bool  // a receiver has had it before
+	isShared      bool  // another required route may rely on it: see mayMoveTo
 
 	// The lock of in.conn guards these.
 	role  copyRole
@@ -44,6 +44,7 @@ type copyExtras struct {
 	reader      *streamReader // the copy's position in a stream
 	due         int64         // when a released copy is sent again; 0 is now
 	isReported  bool          // see reportTaken
+	acquired    bool          // a receiver has had it before
 	heldBy      uint64        // the drain during which it was last queued: see outboundLink.drain
 	releases    uint32        // how often it was sent again after a release
 	attempts    uint32        // how often it was in flight on a link that broke

@@ -117,7 +117,7 @@ func (c *conn) countRouteFailure(r *routeCount, why cause.Cause, state *wire.Sta
 // countFailedCopy is countRouteFailure for a copy that has its outcome.
 func (c *conn) countFailedCopy(cp *Copy) {
 	why, state := cp.countedOutcome()
-	c.countRouteFailure(cp.route, why, state, cp.state == copySent || cp.acquired, 1)
+	c.countRouteFailure(cp.route, why, state, cp.state == copySent || cp.extras().acquired, 1)
 }
 
 // countedOutcome returns how a failed attempt is counted. A copy in doubt that was not sent again has

@@ -118,7 +118,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 // needsNewHeader reports whether the copy's header differs from the one that arrived.
 func (c *Copy) needsNewHeader(at int64) bool {
 	m := &c.in.Message
-	return m.Format == 0 && (c.extras().attempts > 0 || c.acquired && m.isFirstAcquirer() || m.ttl > 0 && at-m.receivedAt >= 1e6)
+	return m.Format == 0 && (c.extras().attempts > 0 || c.extras().acquired && m.isFirstAcquirer() || m.ttl > 0 && at-m.receivedAt >= 1e6)
 }
 
 func (m *Message) isFirstAcquirer() bool {
@@ -139,7 +139,7 @@ func (m *Message) appendHeader(dst []byte, c *Copy, at int64) []byte {
 		}
 	}
 	h.DeliveryCount += c.extras().attempts
-	if c.acquired {
+	if c.extras().acquired {
 		h.FirstAcquirer = false
 	}
 	if m.ttl > 0 {

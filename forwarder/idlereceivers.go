@@ -22,7 +22,7 @@ func (c *Copy) idleRival() int32 {
 	}
 	n := int32(len(g.targets))
 	for i := (c.target + 1) % n; i != c.target; i = (i + 1) % n {
-		if g.rule.SameTier(int(i), int(c.target)) && !c.extras().tried.Has(int(i)) && g.targets[i].isIdle() {
+		if g.rule.SameTier(int(i), int(c.target)) && !c.extras().tried.Has(int(i)) && g.targets[i].isIdle() && c.mayMoveTo(&g.targets[i]) {
 			return i
 		}
 	}

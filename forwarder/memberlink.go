@@ -197,7 +197,7 @@ func (d *delivery) handBack() wire.Symbol {
 		case !c.counts():
 		case c.cause == cause.Late:
 			why = c.cause
-		case c.acquired || c.state == copySent:
+		case c.extras().acquired || c.state == copySent:
 			return ""
 		}
 	}

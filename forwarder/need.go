@@ -43,7 +43,7 @@ func (l *inboundLink) readNeed(d *delivery) {
 
 // hasFailedBefore reports whether the copy was sent before, or has come back from another route.
 func (c *Copy) hasFailedBefore() bool {
-	return c.acquired || !c.extras().tried.IsEmpty() || len(c.extras().triedAround) > 0
+	return c.extras().acquired || !c.extras().tried.IsEmpty() || len(c.extras().triedAround) > 0
 }
 
 // onwardOf returns what a dialled router is told with a copy.

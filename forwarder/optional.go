@@ -85,6 +85,7 @@ func (m *Message) share(from *Message) {
 func (d *delivery) shareCopy(c *Copy, to targetRef, at int64) {
 	t := to.in(d.plan)
 	if c.counts() || t.optional {
+		c.isShared = c.isShared || !t.optional && t.member == nil
 		return
 	}
 	if c.role = roleRequired; t.member == nil { // The target of a member also lists the receivers there.

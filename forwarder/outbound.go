@@ -168,7 +168,7 @@ func (q *sendQueue) resendLater(cp *Copy) {
 	if !cp.inDoubt { // A message that breaks its hop each time must not be sent for ever.
 		cp.expires = cp.in.expiry(now(), cp.plannedTarget())
 	}
-	cp.inDoubt, cp.acquired = true, true
+	cp.inDoubt, cp.ensureExtras().acquired = true, true
 	q.resend = append(q.resend, cp)
 }
 

@@ -80,7 +80,7 @@ func (q *sendQueue) takeReleased(suspected bool) (copies []*Copy) {
 			cp.expires = cp.in.expiry(now(), cp.plannedTarget())
 		}
 		x.attempts++
-		cp.acquired = true
+		cp.ensureExtras().acquired = true
 		copies = append(copies, cp)
 	}
 	q.released = nil

@@ -3,6 +3,7 @@ package forwarder
 import (
 	"cmp"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
@@ -34,6 +35,9 @@ const (
 func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if !c.cause.Rule().Reroute || c.isWithdrawn() {
 		return retryEnded
+	}
+	for i := range d.copies {
+		c.isShared = c.isShared || d.copies[i].role == roleMerged && c.plannedTarget().member == nil
 	}
 	if c.cause == cause.Yielded {
 		if c.mayHandBack() && c.idleRival() == c.target {
@@ -82,7 +86,7 @@ func (d *delivery) tryOtherRoutes(c *Copy, more *[]*Copy) (step retryStep, picke
 // Its first attempt was not rejected, so its receiver has left or that router has restarted. The sender
 // may then try again, as if the receiver had been at this router.
 func (c *Copy) findsReceiverGone() bool {
-	if !c.acquired || !c.isDialled() || c.cause != cause.NoRouteAhead {
+	if !c.extras().acquired || !c.isDialled() || c.cause != cause.NoRouteAhead {
 		return false
 	}
 	_, isMixed := c.outcome.State.Error.Info.Get("copies") // Another of that router's copies may have been accepted.
@@ -95,11 +99,44 @@ func (c *Copy) enclosingGroups() iter.Seq2[int32, pick.Tried] {
 	return func(yield func(int32, pick.Tried) bool) {
 		groups := c.in.plan.groups
 		gi, tried := c.group, c.extras().tried.With(c.target)
-		for yield(gi, tried) && groups[gi].isOnly {
+		for yield(gi, c.withBarred(gi, tried)) && groups[gi].isOnly {
 			o := groups[gi].outer
 			gi, tried = o.group, c.triedIn(o.group).With(o.target)
 		}
 	}
+}
+
+// mayMoveTo reports whether a copy may leave its hop for a target. One copy serves all routes to a hop, so each other
+// group that requires the hop must be able to pick the new one too.
+func (c *Copy) mayMoveTo(next *planTarget) bool {
+	return c.othersAll(func(g *planGroup) bool { return !g.rule.All() && g.requires(next.outlet) })
+}
+
+// othersAll reports whether a condition holds for each group but its own that may rely on the copy.
+func (c *Copy) othersAll(holds func(*planGroup) bool) bool {
+	groups := c.in.plan.groups
+	for gi := 0; c.isShared && gi < len(groups); gi++ {
+		if g := &groups[gi]; int32(gi) != c.group && g.requires(c.outlet()) && !holds(g) {
+			return false
+		}
+	}
+	return true
+}
+
+// requires reports whether a required route of the group leads straight to an outlet.
+func (g *planGroup) requires(o Outlet) bool {
+	return o != nil && slices.ContainsFunc(g.targets, func(t planTarget) bool { return t.outlet == o && !t.optional })
+}
+
+// withBarred adds the targets of a group that the copy may not move to.
+func (c *Copy) withBarred(gi int32, tried pick.Tried) pick.Tried {
+	targets := c.in.plan.groups[gi].targets
+	for i := 0; c.isShared && i < len(targets); i++ {
+		if !c.mayMoveTo(&targets[i]) {
+			tried = tried.With(int32(i))
+		}
+	}
+	return tried
 }
 
 // triedGroup records the tried targets of an outer group.
@@ -157,7 +194,7 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	c.ensureExtras().tried = tried
 	c.clearDelay()
 	if c.state == copySent {
-		c.acquired, c.expires = true, d.expiry(now(), t)
+		c.extra.acquired, c.expires = true, d.expiry(now(), t)
 	}
 	c.state = copyQueued
 	d.countCopy(t)
@@ -251,7 +288,7 @@ func (d *delivery) retry(c *Copy) bool {
 		return false
 	}
 	x.releases++
-	c.acquired, c.state = true, copyQueued
+	x.acquired, c.state = true, copyQueued
 	return true
 }
 

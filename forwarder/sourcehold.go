@@ -241,7 +241,7 @@ func (d *delivery) handOver(o Outcome, history *pullHistory) *delivery {
 	next.buf = next.buf[:0]
 	rest := d.Payload
 	if o.Kind == wire.Modified && d.Format == 0 { // A receiver may have seen it.
-		next.buf = d.appendHeader(next.buf, &Copy{acquired: true, extra: &copyExtras{attempts: 1}}, d.receivedAt)
+		next.buf = d.appendHeader(next.buf, &Copy{extra: &copyExtras{acquired: true, attempts: 1}}, d.receivedAt)
 		rest = rest[d.scan.Header.End:]
 	}
 	next.buf = append(next.buf, rest...)

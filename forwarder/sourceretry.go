@@ -143,9 +143,9 @@ func (c *Copy) leadsToRouter() bool { return c.isDialled() && c.queue.peer.isRou
 func (d *delivery) dropServedCopies() {
 	history, before := d.extra.pulled, len(d.copies)
 	isServed := func(t planTarget) bool { return t.outlet != nil && slices.Contains(history.served, t.hop.Text) }
+	hasOne := func(g *planGroup) bool { return !g.rule.All() && slices.ContainsFunc(g.targets, isServed) }
 	isNeedless := func(c *Copy) bool {
-		g := &d.plan.groups[c.group]
-		return isServed(*c.plannedTarget()) || !g.rule.All() && slices.ContainsFunc(g.targets, isServed)
+		return isServed(*c.plannedTarget()) || hasOne(&d.plan.groups[c.group]) && c.othersAll(hasOne)
 	}
 	mayDrop := history.taken
 	for i := range d.copies {
