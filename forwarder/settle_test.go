@@ -184,6 +184,24 @@ func TestReleasedCopiesGoToTheNextRow(t *testing.T) {
 	}
 }
 
+func TestACopyOfTwoGroupsMovesOnlyToAHopOfBoth(t *testing.T) {
+	for secondStandby, want := range map[string]string{"standby": "accepted", "other": "released"} {
+		t.Run(secondStandby, func(t *testing.T) {
+			r := start(t, forwarder.Options{})
+			r.answering("main", isReleased)
+			standby := r.answering("standby", isAccepted)
+			r.answering("other", isAccepted)
+			first := pick(routetable.PickFirst)
+			r.rows(row{"AB", r.link("main"), first}, row{"AB", r.link("standby"), first},
+				row{"A*", r.link("main"), first}, row{"A*", r.link(secondStandby), first})
+			s := r.send("")
+			if got := s.outcome(s.put(body("AB", 1), false)); got != want || (standby.arrived() == 1) != (want == "accepted") {
+				t.Errorf("got %s, and the standby had it %d times", got, standby.arrived())
+			}
+		})
+	}
+}
+
 // The next row may be a name: the copy goes to what it leads to, to all of it, and the sender hears of all.
 func TestACopyGoesOnToANameAsTheNextRow(t *testing.T) {
 	for _, p := range []routetable.Pick{routetable.PickAny, routetable.PickFirst} {
