@@ -115,6 +115,20 @@ func (s *session) startReplay(r *replay) {
 	}
 	s.m.retained.Seek(&r.cursor, from)
 	s.replay, s.needsClock = r, true
+
+	// Another publisher may have moved the position past a publish that is still on its way to the session.
+	delivered := s.m.retained.DeliveredUpTo()
+	s.unreplayed = slices.DeleteFunc(s.unreplayed, func(x stampRange) bool { return x.upTo <= delivered })
+	if x := (stampRange{max(delivered, s.replayedUpTo), r.after}); x.after < x.upTo {
+		s.unreplayed = append(s.unreplayed, x)
+	}
+}
+
+type stampRange struct{ after, upTo int64 }
+
+// wasReplayed reports whether a replay that has ended has read a stamp. The caller holds s.mu.
+func (s *session) wasReplayed(stamp int64) bool {
+	return stamp <= s.replayedUpTo && !slices.ContainsFunc(s.unreplayed, func(x stampRange) bool { return x.after < stamp && stamp <= x.upTo })
 }
 
 // switchToReplay serves a slow subscriber from the log, if that is possible. The caller holds s.mu.
@@ -138,7 +152,7 @@ func (s *session) shouldSendLive(stamp int64, wanted bool) bool {
 		return false
 	case stamp == 0:
 		return true
-	case stamp <= s.replayedUpTo:
+	case s.wasReplayed(stamp):
 		return wanted // a sender that awaits the outcome prefers a duplicate to a loss
 	case s.replay != nil:
 		return stamp <= s.replay.after
@@ -148,7 +162,7 @@ func (s *session) shouldSendLive(stamp int64, wanted bool) bool {
 
 // markSkipped records a missed publish that the position would hide. The caller holds s.mu.
 func (s *session) markSkipped(stamp int64) {
-	if !s.named || stamp == 0 || stamp > s.position || stamp <= s.replayedUpTo || slices.Contains(s.skipped, stamp) {
+	if !s.named || stamp == 0 || stamp > s.position || s.wasReplayed(stamp) || slices.Contains(s.skipped, stamp) {
 		return
 	}
 	if len(s.skipped) == maxSkipped {

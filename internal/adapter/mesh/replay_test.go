@@ -129,6 +129,34 @@ func TestMissedInOrderAndOnce(t *testing.T) {
 	t.Logf("%d publishes in %d turns, %d of them again", sent.Load(), turns, r.m.count.replayed.Load())
 }
 
+func TestAPublishThatIsInFlightDuringAWholeReplayIsStillSent(t *testing.T) {
+	r := startRouter(t, retentionOptions(t.TempDir()))
+	bob, alice := r.component("bob"), r.dial("alice", "ws")
+	alice.identify("alice")
+	alice.admin("t", "subscribe", "msg_from", "1e18")
+	alice.react()
+	s := r.m.findSession("alice")
+	locked := func(f func() bool) func() bool {
+		return func() bool { s.mu.Lock(); defer s.mu.Unlock(); return f() }
+	}
+	r.until("she has caught up", locked(func() bool { return s.reactive && s.replay == nil }))
+	slow := &retain.Publisher{}
+	stamp := r.m.retained.Append(slow, "carol", publishOf("t", 1), wire.ID{})
+	defer r.m.retained.Delivered(slow)
+	bob.send(publishOf("t", 2))
+	alice.publish()
+	alice.close()
+	r.until("she has gone", func() bool { return !s.connected.Load() })
+
+	alice = r.dial("alice", "ws")
+	alice.identify("alice")
+	alice.react()
+	r.until("the replay has passed the publish", locked(func() bool { return s.replay == nil && s.replayedUpTo > stamp }))
+	if !locked(func() bool { return s.shouldSendLive(stamp, false) })() {
+		t.Error("the publish counts as replayed")
+	}
+}
+
 // takes takes one publish.
 func (c *client) takes(got map[string]int) int {
 	c.t.Helper()

@@ -41,6 +41,7 @@ type session struct {
 	loggedPosition int64                       // is the position in log
 	replay         *replay                     // is nil unless the session is catching up
 	replayedUpTo   int64                       // is the stamp at which the last replay ended
+	unreplayed     []stampRange                // lists the stamps below that which no replay has read, while their publishes are in flight
 	pending        map[wire.ID]*pendingRequest // is keyed by the id that the peer was sent
 	pendingBytes   int                         // is the size of the pending requests
 	meter          memory.Meter                // charges out and pending to the budget

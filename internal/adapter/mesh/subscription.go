@@ -209,7 +209,7 @@ func (sub *subscription) send(
 	if !full && !admitted && s.m.mayOverflow(len(e.data)) && s.reactive {
 		full = !s.fits(len(e.data))
 	}
-	if stamp != 0 && (full || s.replay != nil || stamp <= s.replayedUpTo) &&
+	if stamp != 0 && (full || s.replay != nil || s.wasReplayed(stamp)) &&
 		!slices.Contains(s.replayKeys(sub.name, nil), sub.subscriptionKey) {
 		stamp = 0 // A replay would not find this copy's route, so the copy must go out now.
 	}
