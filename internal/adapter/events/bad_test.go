@@ -12,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
+	"github.com/fingerpost/fingerpost/internal/testutil/race"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -121,7 +122,7 @@ func TestAHundredThousandSubscriptions(t *testing.T) {
 	inWorld(t, Options{}, func(w *world) {
 		a, b, c := w.join("A"), w.join("B", "req/T"), w.join("C")
 		n := 100_000
-		if underRace {
+		if race.Enabled {
 			n = 5_000
 		}
 		for i := range n {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/race"
 )
 
 func add(r *ring, k *kind, at int64, body string) {
@@ -141,7 +143,7 @@ func TestRingTakesLittleMoreThanItsEvents(t *testing.T) {
 		t.Skip("200 MB")
 	}
 	n := 1_000_000
-	if underRace {
+	if race.Enabled {
 		n = 200_000
 	}
 	frame := []byte(frameOf200)

@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/internal/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/testutil/race"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -424,7 +425,7 @@ func TestE11AckThenReplayThenLive(t *testing.T) {
 	inWorld(t, Options{Hard: 1 << 20}, func(w *world) {
 		c := w.join("C")
 		n := 5000
-		if underRace {
+		if race.Enabled {
 			n = 1000
 		}
 		var joined sync.WaitGroup

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/testutil/race"
 )
 
 // BenchmarkPublish is one publisher of 100-byte payloads, QoS 0, through a router to subscribers, over WebSocket on loopback. The clients are part of what is
@@ -115,7 +116,7 @@ func (s *sink) append(_ bool, message []byte) {
 func (s *sink) Pending() int { return 0 }
 
 func TestACopyAllocatesNothing(t *testing.T) {
-	if raceDetector {
+	if race.Enabled {
 		t.Skip("the race detector allocates")
 	}
 	deliverTo(t, 4, func(c *conn, f *wire.Frame) {

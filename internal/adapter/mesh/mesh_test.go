@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/testutil/race"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -276,7 +277,7 @@ func (r *router) stopOnce() { r.once.Do(r.stop) }
 // Many topics are known at the end of a line of three routers, and to one that comes later. How soon, the test logs (go test -v -run ManyTopics).
 func TestManyTopicsAreKnown(t *testing.T) {
 	topics := 10_000
-	if raceDetector {
+	if race.Enabled {
 		topics = 1_000
 	}
 	routers := meshOf(t, 3, graphs["line"][:2]...)

@@ -17,6 +17,7 @@ import (
 	"github.com/gobwas/ws"
 
 	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/testutil/race"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }
@@ -505,7 +506,7 @@ func TestMessagesAllocateNothing(t *testing.T) {
 		for range 100 {
 			turn()
 		}
-		if n := testing.AllocsPerRun(500, turn); n > 0 && !raceEnabled {
+		if n := testing.AllocsPerRun(500, turn); n > 0 && !race.Enabled {
 			t.Errorf("%v allocations for a message of %d bytes", n, size)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/gobwas/glob"
 	"pgregory.net/rapid"
 
+	"github.com/fingerpost/fingerpost/internal/testutil/race"
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
@@ -104,7 +105,7 @@ func TestWildAgainstNaive(t *testing.T) {
 func TestWildExhaustive(t *testing.T) {
 	texts := words(`a/*%`, 6)
 	addresses := words(`a/`, 7)
-	if underRace { // nothing here runs at once
+	if race.Enabled { // nothing here runs at once
 		texts, addresses = words(`a/*%`, 5), words(`a/`, 6)
 	}
 	for _, text := range texts {

@@ -1,6 +1,0 @@
-//go:build race
-
-package pattern
-
-// underRace tells that everything takes ten times as long.
-const underRace = true
