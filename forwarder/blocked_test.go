@@ -88,7 +88,6 @@ func (p *standbyPair) holdUp(s *hand, how func(*engine.Link)) {
 func closeWindow(l *engine.Link) { l.Session().SetWindow(0) }
 
 func TestAStandbyTakesOverFromABlockedHopUntilThatRecovers(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		target, reason string
 		block, unblock func(*engine.Link)

@@ -292,7 +292,6 @@ func TestCreditComesBack(t *testing.T) {
 // On a link without a target, a hop that takes nothing may have a quarter of the credit; what is more comes back at once, and other
 // hops' messages go on.
 func TestNoHopHoldsUpOthersOnALink(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct{ name, address string }{{"it takes nothing", ""}, {"it is away", "amqp://127.0.0.1:1"}} {
 		for _, settled := range []bool{false, true} {
 			runSimulated(t, fmt.Sprintf("%s, settled %v", c.name, settled), func(t *testing.T) {
@@ -366,7 +365,6 @@ func TestTheFirstCreditIsNotTheLast(t *testing.T) {
 
 // However large its messages, a sender whose hop takes them goes on.
 func TestCreditForLargerMessagesComesBack(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct{ size, n int }{{200 << 10, 120}, {900 << 10, 110}, {20 << 20, 3}} {
 		runSimulated(t, fmt.Sprint(c.size), func(t *testing.T) {
 			r := start(t, forwarder.Options{LinkCredit: 100})

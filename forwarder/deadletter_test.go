@@ -44,7 +44,6 @@ func expired(to string) *wire.Message {
 func columns(c ...routetable.Column) []routetable.Column { return c }
 
 func TestWhatBecomesADeadLetter(t *testing.T) {
-	t.Parallel()
 	shortLived := text("X", "x")
 	shortLived.Header = &wire.Header{TTL: 1, HasTTL: true, Durable: true}
 	viaName := func(r *router, c ...routetable.Column) { r.rows(row{"X", "route:Y", c}) }

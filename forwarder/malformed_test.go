@@ -58,7 +58,6 @@ func TestAMalformedTargetLeavesItsMessagesToAnotherRoute(t *testing.T) {
 }
 
 func TestATargetThatIsMissingOrForbiddenIsAnOutageOfItsLinkOnly(t *testing.T) {
-	t.Parallel()
 	for _, condition := range []wire.Symbol{wire.CondNotFound, wire.CondUnauthorizedAccess} {
 		runSimulated(t, string(condition), func(t *testing.T) {
 			b := startBroker(t, brokerScript{refuses: refusesBad(condition)})

@@ -233,7 +233,6 @@ func TestLocalConsumersArePreferredWhileTheyHaveCredit(t *testing.T) {
 }
 
 func TestWorkThatAMemberCannotDeliverGoesToAnother(t *testing.T) {
-	t.Parallel()
 	for name, fail := range map[string]func(*hand){
 		"the consumer leaves":        (*hand).close,
 		"the consumer has no credit": func(*hand) {},

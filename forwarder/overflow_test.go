@@ -114,7 +114,6 @@ func TestAStreamLosesNothingWhereTheSpoolFails(t *testing.T) {
 }
 
 func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
-	t.Parallel()
 	for name, end := range map[string]func(x *tale, slow *hand){
 		"aborted":       func(x *tale, _ *hand) { x.abort() },
 		"sender lost":   func(x *tale, _ *hand) { x.h.cut() },

@@ -128,7 +128,6 @@ func TestAHopThatDetachesWithoutAnErrorStoresNothingThreeTimes(t *testing.T) {
 }
 
 func TestNoMessageIsBlamedForTheStateOfItsHop(t *testing.T) {
-	t.Parallel()
 	for name, how := range map[string]failure{
 		"a forced close":            endsConnection(wire.CondConnectionForced, ""),
 		"RabbitMQ's forced close":   endsConnection(wire.CondInternalError, `Connection forced: "shutdown"`),

@@ -113,7 +113,6 @@ func TestAMessageThatIsReleasedAtTheStartOfAnOutageGoesToTheStandby(t *testing.T
 }
 
 func TestAMessageThatIsDeniedAccess(t *testing.T) {
-	t.Parallel()
 	from := func(user string) *wire.Message {
 		m := text("", "bad")
 		m.Properties = &wire.Properties{UserID: []byte(user)}

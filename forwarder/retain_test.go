@@ -59,7 +59,6 @@ func TestALargeBadMessageHurtsOnlyItself(t *testing.T) {
 
 // The link breaks while most of a large message is still to come, which is then sent from quarantine.
 func TestALargeMessageThatIsStillArrivingSurvivesABrokenLink(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		size int
 		want string

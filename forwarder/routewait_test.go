@@ -9,7 +9,6 @@ import (
 )
 
 func TestWhatTheLastReceiverLeavesIsReleased(t *testing.T) {
-	t.Parallel()
 	for name, wait := range map[string]time.Duration{"after a wait": 500 * time.Millisecond, "at once": -1} {
 		runSimulated(t, name, func(t *testing.T) {
 			r := start(t, forwarder.Options{DeliveryTimeout: time.Hour, RouteWait: wait})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/testutil/memnet"
 )
 
@@ -25,12 +26,12 @@ var simulatedStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 // networks has the network of each simulated test.
 var networks sync.Map
 
-// simulated runs a parallel test on a simulated clock, with its routers, brokers and clients connected
+// simulated runs a test on a simulated clock, with its routers, brokers and clients connected
 // in memory. The test has to start them all itself, and must not wait while it holds a mutex that they
 // need: the clock stands still while a goroutine waits for a mutex or a real socket.
+// It does not run in parallel, because bubble.Test would leave the other tests one processor.
 func simulated(t *testing.T, test func(*testing.T)) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		networks.Store(t, &memnet.Network{})
 		t.Cleanup(func() { networks.Delete(t) })
 		test(t)

@@ -157,7 +157,6 @@ func TestHeldMessagesKeepTheirOrderWhenTheReceiverReturns(t *testing.T) {
 }
 
 func TestFailedAttemptsNeverReachTheBroker(t *testing.T) {
-	t.Parallel()
 	for name, answer := range map[string]*wire.State{"released": isReleased, "modified": isModified, "no credit": nil} {
 		runSimulated(t, name, func(t *testing.T) {
 			b, r := startQueueBroker(t, text("", "x")), start(t, hasty)
@@ -532,7 +531,6 @@ func TestAPulledMessageInALoopGoesToTheDeadLetter(t *testing.T) {
 }
 
 func TestAnOutageSendsNoPulledMessageToTheDeadLetter(t *testing.T) {
-	t.Parallel()
 	for name, address := range map[string]string{
 		"no credit": "route:STUCK", "a hop that is down": "amqp://127.0.0.1:1/x", "no route at the next router": "NEXT/x",
 	} {

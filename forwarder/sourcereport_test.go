@@ -30,7 +30,6 @@ func TestALoopIsReportedAlthoughADeadLetterTakesItsMessages(t *testing.T) {
 }
 
 func TestAHeldMessageGoesWhenItExpires(t *testing.T) {
-	t.Parallel()
 	shortLived := func() *wire.Message {
 		m := text("NAME", "x")
 		m.Header = &wire.Header{TTL: 300, HasTTL: true}
@@ -85,7 +84,6 @@ func TestASourceSaysWhatIsMissingAtTheNextRouter(t *testing.T) {
 }
 
 func TestAPauseSaysWhyNoDeadLetterTookTheMessage(t *testing.T) {
-	t.Parallel()
 	letter := text("", "x")
 	letter.MessageAnnotations = wire.Map{{Key: wire.Symbol("x-opt-dead-letter-reason"), Value: "rejected"}}
 	for want, c := range map[string]struct {

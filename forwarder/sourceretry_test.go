@@ -39,7 +39,6 @@ func chainOf(t *testing.T, routers int, o forwarder.Options, address string) (fi
 func (r *router) unselected() uint64 { return r.counter("unselected") }
 
 func TestAPulledMessageWaitsForTheReceiverThatSelectedIt(t *testing.T) {
-	t.Parallel()
 	for routers := 1; routers <= 3; routers++ {
 		for _, to := range []string{"NAME", ""} {
 			for _, credit := range []uint32{0, 1} {
@@ -127,7 +126,6 @@ func TestAStreamedMessageIsStillOwed(t *testing.T) {
 }
 
 func TestAPulledMessageWaitsForASubscriberOfItsTopic(t *testing.T) {
-	t.Parallel()
 	for routers := 1; routers <= 3; routers++ {
 		for _, address := range []string{"topic:u", "ALIAS", "TAPPED"} {
 			runSimulated(t, fmt.Sprintf("%d routers, %s", routers, address), func(t *testing.T) {

@@ -203,7 +203,6 @@ func TestAnAbortReachesEveryCopy(t *testing.T) {
 }
 
 func TestASenderThatIsLostAbortsItsCopies(t *testing.T) {
-	t.Parallel()
 	for _, how := range []string{"the connection", "the link", "its data"} {
 		runSimulated(t, how, func(t *testing.T) {
 			var o forwarder.Options

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -187,7 +188,7 @@ func TestABackupHasNoEditThatFollowsItsBeginning(t *testing.T) {
 
 func TestSessionsAreForAdminsAndFewAndEnd(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := NewService(*newMember(t), slog.New(slog.DiscardHandler))
 		defer s.Close()
 		want := func(status int, caller admin.Caller, operation string, arguments map[string]any) {

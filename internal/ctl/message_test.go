@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 )
 
 func TestOutcomes(t *testing.T) {
@@ -130,7 +132,7 @@ func TestWaitingForAnOutcomeIsTold(t *testing.T) {
 		{"in a script", false, time.Minute, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				var errs strings.Builder
 				r := &run{env: Env{Stderr: &errs, Terminal: c.terminal}}
 				stop := r.tellOfWaiting(&sendOptions{address: "A", timeout: time.Minute})

@@ -6,8 +6,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 )
 
 func TestSlowWorkShowsProgressOnATerminal(t *testing.T) {
@@ -23,7 +24,7 @@ func TestSlowWorkShowsProgressOnATerminal(t *testing.T) {
 		{"quick work", true, 900 * time.Millisecond, failure},
 		{"no terminal", false, time.Minute, failure},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var out, errs bytes.Buffer
 			r := &run{
 				env:  Env{Stdout: &out, Stderr: &errs, Terminal: x.terminal, Getenv: func(string) string { return "" }},

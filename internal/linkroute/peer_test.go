@@ -14,6 +14,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/testutil/memnet"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -33,8 +34,7 @@ type world struct {
 
 // scene runs a test in a new world. setUp may change the node's options and those of its home listener.
 func scene(t *testing.T, test func(w *world), setUp ...func(*world, *forwarder.Options, *forwarder.ListenOptions)) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &world{T: t, table: routetable.New()}
 		w.old, w.new = w.broker(), w.broker()
 		o, home := forwarder.Options{Network: &w.net}, forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "MAIN"}

@@ -5,8 +5,9 @@ import (
 	"maps"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 )
 
 const mib = 1 << 20
@@ -53,7 +54,7 @@ func TestAccountsAddUpToTheThresholds(t *testing.T) {
 }
 
 func TestAnIdleWindowGivesWayToAnotherProtocol(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := New(160 * mib)
 		window, other := b.Account("events"), b.Account("amqp")
 		var rounds atomic.Int64

@@ -3,8 +3,9 @@ package memory
 import (
 	"runtime"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 )
 
 func TestCollectOftenCollectsAfterLargeAllocations(t *testing.T) {
@@ -13,7 +14,7 @@ func TestCollectOftenCollectsAfterLargeAllocations(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return m.NumForcedGC
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		defer CollectOften()()
 		before := forced()
 		if time.Sleep(2 * collectPoll); forced() != before {

@@ -5,8 +5,9 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 )
 
 func TestAMeterCountsInStepsAndReturnsToZero(t *testing.T) {
@@ -38,7 +39,7 @@ func TestAnyNumberOfQueuesStaysBelowTheLimit(t *testing.T) {
 }
 
 func TestLargeMessagesTakeTurnsWhileTheBudgetIsTight(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a := New(16 * mib).Account("events")
 		first, second := &Intake{Meter: Meter{Account: a}}, &Intake{Meter: Meter{Account: a}}
 		want := func(why string, in *Intake, size int, admitted bool) {
@@ -64,7 +65,7 @@ func TestLargeMessagesTakeTurnsWhileTheBudgetIsTight(t *testing.T) {
 }
 
 func TestReadAllWaitsForItsTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a := New(16 * mib).Account("components")
 		a.Add(15 * mib)
 		other := &Intake{Meter: Meter{Account: a}}

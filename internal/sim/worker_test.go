@@ -10,8 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 )
 
 // worker runs scenarios in another process, so that a panic, a data race, a leaked goroutine or a hang
@@ -51,7 +52,7 @@ func serve(t *testing.T) {
 			return
 		}
 		var r Result
-		synctest.Test(t, func(*testing.T) { r = Run(sc) })
+		bubble.Test(t, func(*testing.T) { r = Run(sc) })
 		if err := out.Encode(r); err != nil {
 			t.Fatal(err)
 		}

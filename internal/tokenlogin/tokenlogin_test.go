@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/jwks"
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
 )
 
@@ -106,7 +107,7 @@ func TestKeysFollowTheIssuer(t *testing.T) {
 	second, bothKeys := token(), i.JWKS()
 	i.RetireOldKeys()
 
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var published atomic.Value // if it is empty, the issuer does not answer
 		var loads atomic.Int64
 		published.Store(firstKeys)

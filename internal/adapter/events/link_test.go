@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 )
 
 // net of routers, linked in memory.
@@ -54,7 +55,7 @@ var errDown = errors.New("the wire is down")
 // inRouters runs f with n routers, R1 and so on.
 func inRouters(t *testing.T, n int, f func(x *routers)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		x := &routers{t: t, way: map[string]*wireOf{}}
 		for i := range n {
 			w := &world{t: t}

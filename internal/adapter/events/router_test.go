@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/testutil/journal"
 	"github.com/fingerpost/fingerpost/internal/testutil/race"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -32,7 +33,7 @@ type world struct {
 // inWorld runs f with a router.
 func inWorld(t *testing.T, o Options, f func(w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &world{t: t}
 		w.start(o)
 		f(w)

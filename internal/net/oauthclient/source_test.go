@@ -8,10 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
 )
 
@@ -34,7 +34,7 @@ func (e *endpoint) RoundTrip(*http.Request) (*http.Response, error) {
 }
 
 func TestATokenIsSharedRenewedAndOutlastsItsIssuer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		e, s := &endpoint{}, New(Options{TokenURL: "https://issuer.invalid/token", ClientID: "router", ClientSecret: "hunter2"})
 		s.client.Transport = e
 		want := func(password string) amqp.Token {
