@@ -1,4 +1,3 @@
-// Package bubble runs a test on a simulated clock. Tests call Test in place of synctest.Test.
 package bubble
 
 import (
