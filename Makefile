@@ -21,8 +21,12 @@ export PYTHON RABBITMQ ARTEMIS JMS
 # With its profile, the router's dependencies are compiled once more for it alone. Checks do without.
 docs test interop soak fuzz lint: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
 
-# go test, with the summary line "N passed, M failed" at the end. By default the race detector sleeps for a second at each exit.
-SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="atexit_sleep_ms=0 $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
+# By default the race detector sleeps for a second at each exit. It also maps fresh memory for each allocation over 64 KiB,
+# whose page faults cost tests with large messages a third of their time.
+RACEFLAGS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
+
+# go test, with the summary line "N passed, M failed" at the end.
+SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
 
 HARNESS = go run -C bench .
 

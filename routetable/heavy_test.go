@@ -10,9 +10,11 @@ import (
 
 // These are the counts of "make interop".
 const (
-	HotSets        = 30
-	longPathTables = 300
-	fullChunkEdits = 3000
+	linkLookupSeeds = 20
+	mirrorSeeds     = 6
+	HotSets         = 30
+	longPathTables  = 300
+	fullChunkEdits  = 3000
 )
 
 // The bound is 64 MiB, and the race detector needs many seconds to copy that much repeatedly.

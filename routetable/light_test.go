@@ -4,7 +4,9 @@ package routetable
 
 // These are the counts of "make test". heavy_test.go has those of "make interop".
 const (
-	HotSets        = 3
-	longPathTables = 100
-	fullChunkEdits = 1000
+	linkLookupSeeds = 6
+	mirrorSeeds     = 2
+	HotSets         = 3
+	longPathTables  = 100
+	fullChunkEdits  = 1000
 )

@@ -112,7 +112,7 @@ func randomLinkEdit(rnd *rand.Rand) Op {
 }
 
 func TestLinkLookupsAgreeWithAScan(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range uint64(linkLookupSeeds) {
 		rnd, table := rand.New(rand.NewPCG(seed, 0)), New()
 		for i := range int(seed%2) * 80 { // A larger table uses the index, and has a crowd.
 			must(t)(table.Add([]string{"a", fmt.Sprint("other", i)}[min(i%4, 1)], fmt.Sprint("amqp://x", i), WithOrigin("link:2")))

@@ -71,7 +71,7 @@ func exportOf(t *testing.T, table *Table) []byte {
 // changes, among edits of routes of its own that have the same patterns and addresses.
 func TestAReplicaAndAMirrorAgreeWithTheirSource(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(6) {
+	for seed := range uint64(mirrorSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		m, replica := newMirrored(t, New(), New()), New()
 		for step := range 300 {

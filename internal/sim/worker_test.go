@@ -62,7 +62,7 @@ func serve(t *testing.T) {
 func (w *worker) start() {
 	w.stderr.Reset()
 	w.process = exec.Command(w.binary, "-test.run=^TestKeptScenarios$", "-test.timeout=0")
-	w.process.Env = append(os.Environ(), workerVariable+"=1", "GORACE=halt_on_error=1", "TMPDIR="+w.tempDir)
+	w.process.Env = append(os.Environ(), workerVariable+"=1", "GORACE=halt_on_error=1 "+os.Getenv("GORACE"), "TMPDIR="+w.tempDir)
 	w.process.Stderr = &w.stderr
 	w.scenarios, w.results = json.NewEncoder(must(w.process.StdinPipe())), json.NewDecoder(must(w.process.StdoutPipe()))
 	if err := w.process.Start(); err != nil {
