@@ -17,24 +17,29 @@ type broker struct {
 	limit    int  // a message that returns to its queue more often is discarded
 	listener *listener
 	conns    []*brokerConn
-	queues   map[string][]*message // what is ready, oldest first
+	queues   map[string]*[]*message // what is ready, oldest first
+	topics   map[string]*topic
 	outlets  []*outlet
 	refusals int
 	deaths   int
 	tokens   tokenRules
 }
 
-// outlet is a link on which a broker delivers from a queue.
+// outlet is a link on which a broker delivers from a queue or a subscription.
 type outlet struct {
 	*pull
 	link     *engine.Link
-	returned []*message // what went with the link
+	ready    *[]*message // its queue, or the backlog of its subscription
+	returned []*message  // what went with the link
 }
 
 // addBroker starts a broker. "credit" and "delay" are as for a receiver. "limit" is the delivery limit of
 // its queues, and with "relay" it takes anonymous links.
 func (w *world) addBroker(s Step) {
-	b := &broker{consumer: newConsumer(w, s), relay: s.has("relay"), limit: s.number("limit", 20), queues: map[string][]*message{}}
+	b := &broker{
+		consumer: newConsumer(w, s), relay: s.has("relay"), limit: s.number("limit", 20),
+		queues: map[string]*[]*message{}, topics: map[string]*topic{},
+	}
 	if w.enrol(b.owner, b) {
 		b.listener, b.onAccept = w.net.listen(b.owner), b.store
 		w.brokers = append(w.brokers, b)
@@ -53,9 +58,21 @@ func (b *broker) accept() {
 	}
 }
 
-// fill puts new messages into a queue.
+// ready returns the messages that a new link to an address would get.
+func (b *broker) ready(address string) *[]*message {
+	if b.queues[address] == nil || isTopic(address) {
+		b.queues[address] = new([]*message)
+	}
+	return b.queues[address]
+}
+
+// fill puts new messages into a queue, or publishes them at a topic.
 func (b *broker) fill(s Step) {
-	b.queues[s[2]] = append(b.queues[s[2]], b.world.newMessages(s)...)
+	if messages := b.world.newMessages(s); isTopic(s[2]) {
+		b.publish(s[2], messages)
+	} else {
+		*b.ready(s[2]) = append(*b.ready(s[2]), messages...)
+	}
 	b.deliver()
 }
 
@@ -72,32 +89,36 @@ func (b *broker) store(x *arrival) {
 	m := b.world.newMessage(x.m.to, x.m.colour, 10)
 	m.head, m.expires, m.forebears = x.head, x.m.expires, x.m.forebears+1
 	b.world.log("%s enters %s as %s", x.m.id, x.place, m.id)
-	b.queues[queue] = append(b.queues[queue], m)
+	*b.ready(queue) = append(*b.ready(queue), m)
 	b.world.after(0, b.deliver)
 }
 
 func (b *broker) deliver() {
 	for _, o := range b.outlets {
-		for len(b.queues[o.queue]) > 0 && !o.link.Gone() {
-			a := &attempt{m: b.queues[o.queue][0], link: b.owner + "/" + o.queue, node: o.node, target: o.pull.target, pull: o.pull}
+		for len(*o.ready) > 0 && !o.link.Gone() {
+			a := &attempt{m: (*o.ready)[0], link: b.owner + "/" + o.queue, node: o.node, target: o.pull.target, pull: o.pull}
 			if !b.world.transfer(o.link, a) {
 				break
 			}
-			b.queues[o.queue], o.attempts = b.queues[o.queue][1:], append(o.attempts, a)
+			*o.ready, o.attempts = (*o.ready)[1:], append(o.attempts, a)
 		}
 	}
 }
 
 // requeue puts messages back at the head of their queue, as a quorum queue does.
-func (b *broker) requeue(queue string, messages ...*message) {
+func (b *broker) requeue(ready *[]*message, messages ...*message) {
 	messages = slices.DeleteFunc(messages, func(m *message) bool {
 		if m.discarded = len(m.attempts) > b.limit; m.discarded {
 			b.world.log("%s discards %s at its delivery limit", b.owner, m.id)
 		}
 		return m.discarded
 	})
-	b.queues[queue] = append(messages, b.queues[queue]...)
+	*ready = append(messages, *ready...)
 	b.world.after(0, b.deliver)
+}
+
+func (b *broker) outletOf(p *pull) *outlet {
+	return b.outlets[slices.IndexFunc(b.outlets, func(o *outlet) bool { return o.pull == p })]
 }
 
 // refuse has the broker refuse new links.
@@ -154,7 +175,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 	}
 	n := w.actors[c.conn.socket.other.owner].(*node)
 	if source, ok := n.known[b.owner+"/"+remote.Source.Address]; ok { // Other links ask for replies.
-		o := &outlet{link: l, pull: &pull{
+		o := &outlet{link: l, ready: b.ready(remote.Source.Address), pull: &pull{
 			span: span{w.now(), never}, broker: b.owner, queue: remote.Source.Address, node: n.name, target: source.To, prefetch: source.Prefetch,
 		}}
 		l.Context, b.outlets, w.pulls = o, append(b.outlets, o), append(w.pulls, o.pull)
@@ -175,26 +196,36 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 		c.setVital(!x.isRenewed)
 		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
 		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
+		if isTopic(x.queue) {
+			b.unsubscribe(x, isRenewal)
+			return
+		}
 		if isRenewal && w.actors[x.node].(*node).router != nil {
 			w.checkGivenBack(x.returned)
 		}
-		b.requeue(x.queue, x.returned...)
+		b.requeue(x.ready, x.returned...)
 	}
 }
 
-func (c *brokerConn) Flow(*engine.Link) { c.b.world.after(0, c.b.deliver) }
+// Flow delivers at once for a drain, whose answer says that nothing is left.
+func (c *brokerConn) Flow(l *engine.Link) {
+	if l.Draining() {
+		c.b.deliver()
+	}
+	c.b.world.after(0, c.b.deliver)
+}
 
 func (c *brokerConn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	a := d.Context.(*attempt)
 	if c.b.world.noteOutcome(a, kind, state); kind == wire.Released || kind == wire.Modified {
-		c.b.requeue(a.pull.queue, a.m)
+		c.b.requeue(c.b.outletOf(a.pull).ready, a.m)
 	}
 }
 
 func (c *brokerConn) OutDropped(d *engine.OutDelivery, _ bool) {
 	a := d.Context.(*attempt)
 	a.to = c.b.world.now()
-	o := c.b.outlets[slices.IndexFunc(c.b.outlets, func(o *outlet) bool { return o.pull == a.pull })]
+	o := c.b.outletOf(a.pull)
 	o.returned = append(o.returned, a.m)
 }
 

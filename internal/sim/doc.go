@@ -11,6 +11,7 @@
 //	cluster.go, generatecluster.go    members, their faults, and their scenarios
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
 //	tokens.go                 logins that expire, so that connections are renewed
+//	topic.go                  subscriptions at a broker, which a renewal must not lose
 //	publisher.go              an adapter whose messages are durable
 //	closedhop.go              a hop that takes only the messages of another protocol
 //	history.go                what they saw
@@ -48,7 +49,7 @@
 //   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight.
 //     Duplicates and changes of order have a documented cause.
 //   - Queues are safe: a source takes only what its receivers can take. A message leaves its queue only if it was
-//     accepted, or has expired.
+//     accepted, or has expired. A renewal deletes no message with a subscription.
 //   - Gaps are told: in a cluster, a receiver of copies that misses an accepted message loses its link. The gap is
 //     reported only if the named member may have routed a message without that receiver, or was replaced or removed.
 //     A removed router accepts nothing.

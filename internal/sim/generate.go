@@ -27,7 +27,7 @@ type generator struct {
 
 // Generate returns the scenario of a seed. Every fourth is that of a cluster, every eighth one of
 // link routes, and every sixteenth a comparison with and without optional routes.
-// Another eighth has publishes.
+// Another eighth has publishes, and another sixteenth a source that reads a topic.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
@@ -48,6 +48,10 @@ func Generate(seed uint64) Scenario {
 	if seed%8 == 5 {
 		g.feedBrokers()
 		actions = append(actions, g.publish, g.publish, g.publish)
+	}
+	if seed%16 == 7 {
+		publish := g.subscribe()
+		actions = append(actions, publish, publish, publish)
 	}
 	for _, action := range []func(){
 		g.route, g.unroute, g.drain, g.receiver, g.sender, g.source, g.unsource,

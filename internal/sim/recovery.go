@@ -117,7 +117,7 @@ func (w *world) checkQueuesAreEmpty() {
 		if p.to != never || w.outages > 5 {
 			continue
 		}
-		left := slices.Concat(w.actors[p.broker].(*broker).queues[p.queue], p.unsettled())
+		left := slices.Concat(*w.actors[p.broker].(*broker).outletOf(p).ready, p.unsettled())
 		w.checkNewReceivers(p)
 		mayStay := func(m *message) bool {
 			refused := func(x *arrival) bool { return x.answer != accept && x.answer != release && x.answer != "" }

@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A broker's address that begins with "news" is a topic, although the broker does not say so. Each link
+// to it is a subscription. That gets what is published after its attach, and is deleted with the link.
+
+func isTopic(address string) bool { return strings.HasPrefix(address, "news") }
+
+// topic is what a broker remembers of such an address for the checker.
+type topic struct {
+	published map[*message]time.Duration
+	brokenAt  time.Duration // when a subscription last ended for another reason than a renewal
+}
+
+func (b *broker) topic(address string) *topic {
+	if b.topics[address] == nil {
+		b.topics[address] = &topic{published: map[*message]time.Duration{}}
+	}
+	return b.topics[address]
+}
+
+// publish gives messages to each subscription of a topic.
+func (b *broker) publish(address string, messages []*message) {
+	for _, m := range messages {
+		b.topic(address).published[m] = b.world.now()
+	}
+	for _, o := range b.outlets {
+		if o.queue == address {
+			*o.ready = append(*o.ready, messages...)
+		}
+	}
+}
+
+// unsubscribe checks that a renewal deletes no message with a subscription: each has been settled, or
+// another subscription has it. o is no longer among the broker's outlets.
+func (b *broker) unsubscribe(o *outlet, isRenewal bool) {
+	w, t := b.world, b.topic(o.queue)
+	if !isRenewal || w.actors[o.node].(*node).router == nil {
+		t.brokenAt = w.now()
+		return
+	}
+	for _, m := range slices.Concat(o.returned, *o.ready) {
+		isSettled := slices.ContainsFunc(m.attempts, func(a *attempt) bool { return a.outcome == wire.Accepted || a.outcome == wire.Rejected })
+		isElsewhere := slices.ContainsFunc(b.outlets, func(x *outlet) bool {
+			return slices.Contains(*x.ready, m) || slices.Contains(x.unsettled(), m)
+		})
+		if !isSettled && !isElsewhere && t.brokenAt < t.published[m] {
+			w.violate(queuesAreSafe, "subscription", m, "was deleted with the subscription that a renewal has ended")
+		}
+	}
+}
+
+// subscribe adds a source that reads a topic with tokens, and returns an action that publishes there. The
+// publishes come at the pace of a renewal's steps, so that some fall between them.
+func (g *generator) subscribe() (publish func()) {
+	node, address := g.entrance()
+	broker := oneOf(g, g.brokers...)
+	g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s"), "for=30s", oneOf(g, "", "", "", "in-place"))
+	g.add("source", node, broker, "news", "to="+address, g.maybe("prefetch", "1", "8"))
+	g.add("wait 1ms")
+	return func() {
+		for range 1 + g.IntN(6) {
+			g.add("fill", broker, "news", fmt.Sprint("n=", oneOf(g, 1, 1, 2, 15)))
+			g.add("wait", oneOf(g, "1ms", "10ms", "149ms", "250ms", "260ms", "1s"))
+		}
+	}
+}
