@@ -250,7 +250,9 @@ func TestClusterMembersComeAndGo(t *testing.T) {
 
 	// Add d and remove a. The others then have the three replicas, and survive a failure.
 	d.run().awaitMembers("a=ok b=ok c=ok d=ok")
-	if out := b.ctl(t, "cluster", "remove", "a"); strings.Contains(out, "warning") {
+	if out := b.ctl(t, "cluster", "remove", "a"); strings.Contains(out, "is not replaced yet") {
+		b.awaitMetric("log_replicas 3") // An election in NATS can outlast the command's wait.
+	} else if strings.Contains(out, "warning") {
 		t.Error(out)
 	}
 	a.stop()
