@@ -84,6 +84,7 @@ type copyRole uint8
 const (
 	roleRequired copyRole = iota // it counts
 	roleOptional                 // its route is optional, or its receiver is a tap
+	roleFailed                   // it was optional, and its hop has not accepted it; its dead letter may be pending
 	roleDemoted                  // it is pre-settled and for a slow hop, or its receivers had left before it came
 	roleMerged                   // another copy for the same hop counts in its place
 )

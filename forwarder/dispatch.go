@@ -135,7 +135,8 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 	}
 	if len(d.copies) > 0 && g.rule.Competing() {
 		for ti := range g.targets {
-			if c := d.copyTo(g.targets[ti].outlet); c != nil {
+			// An optional copy must not choose for a required group.
+			if c := d.copyTo(g.targets[ti].outlet); c != nil && (c.counts() || d.plan.isOptionalGroup(gi)) {
 				d.shareCopy(c, targetRef{gi, int32(ti)}, at)
 				return
 			}
@@ -169,14 +170,14 @@ func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 	d.addCopy(gi, ti, at)
 }
 
-// copyTo returns the copy that goes to an outlet, or nil.
+// copyTo returns the copy that goes to an outlet, or nil. An optional copy that was given up does not.
 func (d *delivery) copyTo(o Outlet) *Copy {
 	if o == nil {
 		return nil
 	}
 	for i := range d.copies {
-		if d.copies[i].outlet() == o {
-			return &d.copies[i]
+		if c := &d.copies[i]; c.outlet() == o && !c.isGivenUp() {
+			return c
 		}
 	}
 	return nil

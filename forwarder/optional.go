@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -42,7 +44,7 @@ func (p *plan) isOptionalGroup(gi int32) bool {
 // isOnlyRequired reports whether all other copies of the message are optional.
 func (d *delivery) isOnlyRequired(c *Copy) bool {
 	for i := range d.copies {
-		if other := &d.copies[i]; other != c && other.role != roleOptional {
+		if other := &d.copies[i]; other != c && other.role != roleOptional && other.role != roleFailed {
 			return false
 		}
 	}
@@ -78,6 +80,60 @@ func (m *Message) share(from *Message) {
 	x := m.ensureExtras()
 	*x = *from.ensureExtras()
 	x.mesh.served, x.mesh.mark = slices.Clone(x.mesh.served), slices.Clone(x.mesh.mark)
+}
+
+// failure returns how a copy with roleFailed has ended at its hop, whatever became of its dead letter.
+func (c *Copy) failure() (cause.Cause, *wire.State) {
+	if x := c.extras().deadLetter; x != nil {
+		return x.cause, x.original.State
+	}
+	return c.cause, c.outcome.State
+}
+
+// isGivenUp reports whether an optional copy has failed, and its hop does not have the message.
+func (c *Copy) isGivenUp() bool {
+	if c.role != roleFailed {
+		return false
+	}
+	_, state := c.failure()
+	return state.Kind == wire.Released
+}
+
+// standsInFor returns the required copy that has failed over to the hop of an optional one, and whose
+// outcome that one now gives. It returns nil for any other copy, and if several have been merged.
+func (c *Copy) standsInFor() (required *Copy) {
+	if t := c.plannedTarget(); !c.counts() || !t.optional || t.member != nil {
+		return nil
+	}
+	for i := range c.in.copies {
+		if other := &c.in.copies[i]; other.role == roleMerged {
+			if required != nil {
+				return nil
+			}
+			required = other
+		}
+	}
+	return required
+}
+
+// failOverAs turns a copy that has come back into the required one that it stood in for, and repeats the
+// failover of that one. Its own hop is tried again unless that has released it.
+func (c *Copy) failOverAs(required *Copy, more *[]*Copy) retryStep {
+	d, hop, x, from := c.in, c.outlet(), c.ensureExtras(), required.extras()
+	x.tried, x.triedAround, x.acquired = from.tried, from.triedAround, x.acquired || required.state == copySent
+	for i, t := range d.plan.groups[required.group].targets {
+		if c.cause == cause.Released && t.outlet == hop {
+			x.tried = x.tried.With(int32(i))
+		}
+	}
+	c.group, c.target, c.expires = required.group, required.target, required.expires
+	c.droppable, c.timed, c.isShared, c.inDoubt = required.droppable, required.timed, required.isShared, c.inDoubt || required.inDoubt
+	required.role = roleFailed
+	step, _ := d.tryOtherRoutes(c, more)
+	if step == retryResend && c.outlet() != hop { // It may have used up its time at a hop that was down.
+		c.expires = d.expiry(now(), c.plannedTarget())
+	}
+	return step
 }
 
 // shareCopy lets a new copy serve a second target with the same hop. If only that target is required,

@@ -14,12 +14,16 @@ import (
 // startWithTable is start for lines of a table file, which may have columns.
 func startWithTable(t *testing.T, o forwarder.Options, lines ...string) *router {
 	r := start(t, o)
+	r.mergeLines(lines...)
+	return r
+}
+
+func (r *router) mergeLines(lines ...string) {
 	f, err := routetable.ParseFile("t.routes", []byte(strings.Join(lines, "\n")))
 	if err != nil {
-		t.Fatal(err)
+		r.t.Fatal(err)
 	}
 	r.edited(r.table.LoadFile(f, routetable.LoadMerge))
-	return r
 }
 
 func TestAMessageWaitsForItsReceiverBesideATapThatGetsItOnce(t *testing.T) {
@@ -65,6 +69,48 @@ func TestAnOptionalRouteToTheSameHopLendsNoColumn(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The group has the routes main, standby and reserve, and an optional route leads to the standby too.
+func TestAnOptionalRouteToAHopOfAGroupChangesNoOutcome(t *testing.T) {
+	rejected := &wire.State{Kind: wire.Rejected}
+	for _, c := range []struct {
+		name, columns string
+		standby       *wire.State
+		standbyWakes  time.Duration // when it gives credit
+		mainReleases  time.Duration // when main releases the message; 0: it accepts
+		keeper        string
+	}{
+		{"main keeps its share", "", rejected, 0, 0, "main"},
+		{"the optional copy has timed out", "; timeout=100ms", isAccepted, 2 * time.Second, time.Second, "standby"},
+		{"the optional copy times out later", "; timeout=1s", isAccepted, 2 * time.Second, time.Millisecond, "standby"},
+		{"the optional copy has been released", "; retry=0", isReleased, 0, time.Second, "reserve"},
+		{"the optional copy is released later", "", isReleased, time.Second, time.Millisecond, "reserve"},
+		{"the optional copy has a dead letter", "; retry=0 ; dead-letter=DLQ", isReleased, 0, time.Second, "reserve"},
+		{"the optional copy has been rejected", "", rejected, 0, time.Second, "DLQ"},
+		{"the optional copy is rejected later", "", rejected, time.Second, time.Millisecond, "DLQ"},
+	} {
+		runSimulated(t, c.name, func(t *testing.T) {
+			r := start(t, forwarder.Options{DeadLetter: "DLQ"})
+			main, standby := r.recv("main"), r.recv("standby")
+			hands := map[string]*hand{"main": main, "standby": standby, "reserve": r.answering("reserve", isAccepted), "DLQ": r.answering("DLQ", isAccepted)}
+			standby.auto = func(a *arrival) { a.d.Settle(c.standby) }
+			main.credit(1)
+			r.mergeLines("A --> "+r.link("main")+" ; pick=any", "A --> "+r.link("standby")+" ; pick=any ; order=1",
+				"A --> "+r.link("reserve")+" ; pick=any ; order=2", "A* --> "+r.link("standby")+" ; optional "+c.columns)
+			defer time.AfterFunc(c.standbyWakes, func() { standby.credit(10) }).Stop()
+			s := r.send("A")
+			x := s.put(body("", 1), false)
+			a, answer := main.message(0), isAccepted
+			if pass(c.mainReleases); c.mainReleases > 0 {
+				answer = isReleased
+			}
+			main.conn.Do(func() { a.d.Settle(answer) })
+			if got := s.outcome(x); got != "accepted" || hands[c.keeper].arrived() != 1 {
+				t.Errorf("the message is %s, and %s had it %d times", got, c.keeper, hands[c.keeper].arrived())
+			}
+		})
+	}
 }
 
 func TestATapHidesNoDirectAddress(t *testing.T) {

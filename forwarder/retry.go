@@ -22,6 +22,7 @@ const (
 	retryResend               // it goes to an outlet
 	retryAwaitRoute           // the whole message waits for a route
 	retryMerged               // it ends, and another copy's outcome counts for it
+	retryRefused              // it ends with the answer that its new hop gave to an optional copy
 )
 
 // The delay before a released copy goes to the same hop again doubles between these.
@@ -33,7 +34,9 @@ const (
 // nextStep decides what a released copy does. Further copies that it makes are added to more. The
 // caller holds the lock of d.conn.
 func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
-	if !c.cause.Rule().Reroute || c.isWithdrawn() {
+	required := c.standsInFor()
+	mayGoOn := c.cause.Rule().Reroute || required != nil && c.cause == cause.Late // That was the optional route's timeout.
+	if !mayGoOn || c.isWithdrawn() {
 		return retryEnded
 	}
 	for i := range d.copies {
@@ -51,6 +54,9 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	}
 	if t := c.extras().reader; t != nil && !t.mayBegin() {
 		return retryEnded
+	}
+	if required != nil {
+		return c.failOverAs(required, more)
 	}
 	step, picked := d.tryOtherRoutes(c, more)
 	if step != retryEnded {
@@ -178,8 +184,7 @@ func (d *delivery) tryNextRoute(c *Copy, gi int32, tried pick.Tried, more *[]*Co
 		return d.tryName(c, t, more)
 	}
 	if other := d.copyTo(t.outlet); other != nil && other != c {
-		d.mergeCopy(c, other, t.optional)
-		return retryMerged
+		return d.mergeCopy(c, other, targetRef{gi, int32(ti)})
 	}
 	d.move(c, targetRef{gi, int32(ti)}, tried)
 	return retryResend
@@ -237,11 +242,12 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	d.conn.countFollowed(name)
 	s := retryEnded
 	var lender *Copy
+	var lent targetRef
 	for _, to := range d.leaves(nil, name.inner) {
 		t := to.in(d.plan)
 		switch other := d.copyTo(t.outlet); {
 		case other != nil && other != c:
-			lender = other
+			lender, lent = other, to
 		case s == retryEnded:
 			d.move(c, to, pick.Tried{})
 			s = retryResend
@@ -255,22 +261,30 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 		}
 	}
 	if s == retryEnded && lender != nil {
-		d.mergeCopy(c, lender, name.optional)
-		return retryMerged
+		return d.mergeCopy(c, lender, lent)
 	}
 	return s
 }
 
-// mergeCopy stops counting a copy whose new hop already has another, and counts that one in its
-// place.
-func (d *delivery) mergeCopy(c, other *Copy, optional bool) {
-	if !c.counts() {
-		return
-	}
-	if !optional {
-		d.setRole(other, roleRequired)
+// mergeCopy stops counting a copy whose new target already has another, and counts that one in its
+// place. If an optional copy has failed there, the required one fails too, and so gets its dead letter.
+func (d *delivery) mergeCopy(c, other *Copy, to targetRef) retryStep {
+	switch {
+	case !c.counts():
+		return retryMerged
+	case to.in(d.plan).optional:
+	case other.role == roleFailed:
+		d.move(c, to, c.extras().tried)
+		c.queue, c.state = other.queue, other.state
+		c.end(other.failure())
+		return retryRefused
+	default:
+		if d.setRole(other, roleRequired); c.state == copySent {
+			c.expires = d.expiry(now(), to.in(d.plan)) // See failOverAs.
+		}
 	}
 	d.setRole(c, roleMerged)
+	return retryMerged
 }
 
 // retry schedules a copy for the same hop, behind later messages, and reports whether it did.

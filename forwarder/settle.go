@@ -136,6 +136,9 @@ func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	case c.outcome.Kind == wire.Released && c.inDoubt: // Released would promise that nobody has it.
 		c.end(cause.InDoubt, nil)
 	}
+	if c.role == roleOptional && step != retryMerged {
+		c.role = roleFailed
+	}
 	return step != retryMerged && d.deadLetterCopy(c)
 }
 

@@ -9,7 +9,7 @@ import (
 
 // An optional route, a tap or a route to a closed hop changes no outcome. The checker needs no model for
 // that: it plays a scenario again without them, and compares what the senders were told. That takes a
-// scenario in which nothing races, and whose optional routes lead to consumers of their own.
+// scenario in which nothing races, and whose optional routes use up no credit that a required copy needs.
 
 const (
 	// comparisons is how often a difference has to show. Goroutines may still race within an instant.
@@ -99,6 +99,21 @@ func (g *generator) watched() {
 		step("route", last, address, "amqp://b1/q2")
 		step("misroute", last, address, g.maybe("pick", "any", "first"))
 	}
+	isMirrored := g.has("mirrored standby")
+	if isMirrored { // An optional route leads to a hop of a required group.
+		pick := oneOf(g, "pick=any", "pick=first")
+		g.add("broker main")
+		g.add("broker reserve")
+		g.add("broker standby credit=200")
+		// The optional copy may come sooner than a required one would, so the standby never changes its ways.
+		if fault := oneOf(g, "", "answer standby release", "answer standby reject"); fault != "" {
+			step(fault, "for=200s")
+		}
+		step("route", last, address, "amqp://main/q1", pick)
+		step("route", last, address, "amqp://standby/q1 order=1", pick)
+		step("route", last, address, "amqp://reserve/q1 order=2", pick)
+		step("route", last, "*", "amqp://standby/q1 optional", g.maybe("timeout", "500ms"), g.maybe("retry", "0"))
+	}
 	step("receiver r1", last, address, g.maybe("share"), g.maybe("selector", "red"), oneOf(g, "credit=1 delay=400ms", "credit=1", "credit=3 delay=40ms"))
 	step("sender s1", first, "target="+address)
 	step("sender s2", first)
@@ -116,6 +131,9 @@ func (g *generator) watched() {
 			func() { step(oneOf(g, "pause", "kill"), watcher, g.lasting()) },
 			func() { step("answer", watcher, string(oneOf(g, release, reject, ignore)), "n=4") },
 		)()
+		if isMirrored && g.IntN(3) == 0 {
+			step("answer main release", g.lasting())
+		}
 	}
 	g.add("wait", lastWait)
 }
