@@ -70,7 +70,7 @@ func New(g *routetable.Group, members []routetable.Match, cursor *Cursor) Group 
 func (g *Group) All() bool { return g.pick == routetable.PickAll }
 
 // Competing reports whether the members are interchangeable. Such a group makes no copy of a
-// message that one of its members already gets by another route.
+// message that one of its members already gets by another required route.
 func (g *Group) Competing() bool { return g.pick == routetable.PickAny }
 
 // ByLoad reports whether the choice depends on how busy the members are.

@@ -134,7 +134,7 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	r.Balanced = r.Balanced || rule.Competing() && len(members) > 1
 	i := -1
 	if rule.Competing() {
-		copied := r.copied()
+		copied := r.copied(!hasRequired(*g))
 		i = slices.IndexFunc(members, func(m routetable.Match) bool { return copied[m.Hop.Key] })
 	}
 	if i < 0 {
@@ -164,16 +164,19 @@ func (r *Resolver) statusOfName(name []routetable.Match) Status {
 	return status
 }
 
-// copied returns the keys of the hops that get a copy in any case, or by an earlier choice.
-func (r *Resolver) copied() map[string]bool {
+// copied returns the keys of the hops that get a copy in any case, or by an earlier choice. Optional
+// copies count only withOptional, since they must not choose for a required group.
+func (r *Resolver) copied(withOptional bool) map[string]bool {
 	keys := map[string]bool{}
 	for _, c := range r.Table.Resolve(nil, r.roots, Certain, r.Property) {
-		if c.End == routetable.EndHop {
+		if c.End == routetable.EndHop && (withOptional || !c.Optional) {
 			keys[c.Hop.Key] = true
 		}
 	}
 	for _, m := range r.taken {
-		keys[m.Hop.Key] = !m.Hop.IsName()
+		if withOptional || !isOptional(m) {
+			keys[m.Hop.Key] = !m.Hop.IsName()
+		}
 	}
 	return keys
 }

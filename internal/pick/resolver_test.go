@@ -1,6 +1,7 @@
 package pick_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -179,5 +180,22 @@ func TestResolverRules(t *testing.T) {
 				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+func TestOnlyARequiredRouteChoosesForAnAnyGroup(t *testing.T) {
+	for isOptional, want := range map[bool]string{true: "amqp://main", false: "amqp://standby"} {
+		table, competes := routetable.New(), routetable.WithPick(routetable.PickAny)
+		_, err1 := table.Add("n", "amqp://main", competes)
+		_, err2 := table.Add("n", "amqp://standby", competes, routetable.WithOrder(1))
+		_, err3 := table.Add("*", "amqp://standby", routetable.WithOptional(isOptional))
+		if err := errors.Join(err1, err2, err3); err != nil {
+			t.Fatal(err)
+		}
+		s := table.Snapshot()
+		r := pick.Resolver{Table: s, Hop: func(*routetable.Match) pick.Hop { return pick.Hop{Status: pick.Up} }, Cursor: newCursor}
+		if r.Resolve(nil, s.LookupInto(nil, "n", nil)); len(r.Picked) != 1 || r.Picked[0].Address != want {
+			t.Errorf("optional %v: the group has picked %v, want %s", isOptional, r.Picked, want)
+		}
 	}
 }
