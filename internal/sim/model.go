@@ -188,7 +188,10 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 		for _, routes := range f.tables(at.node, name, fallback) {
 			taking := slices.DeleteFunc(slices.Clone(routes), func(r *route) bool { return !f.holds(r) })
 			if len(taking) > 0 {
-				result = result.or(f.follow(at, name, taking))
+				followed := f.follow(at, name, taking)
+				if result = result.or(followed); followed.void && !followed.remote && strings.HasPrefix(name, "topic:") && !f.pulled && !at.isLetter {
+					result = result.or(fate{done: true, mayFail: true}) // The topic has no subscriber, not even behind a name.
+				}
 			}
 			if !slices.ContainsFunc(taking, isRequired) {
 				goesOn = true
