@@ -50,7 +50,8 @@ func prepare(dir string) (err error) {
 		return fmt.Errorf("%s: a module is missing: %w: %s: make parts installs it", pythonProgram, err, out)
 	}
 	os.Setenv("PYTHONDONTWRITEBYTECODE", "1")
-	os.Setenv("GORACE", "halt_on_error=1 exitcode=66 atexit_sleep_ms=0 "+os.Getenv("GORACE")) // a race ends the program that has it
+	// A race ends the program that has it. The Makefile's flags are left out, since they raise the resident memory that tests measure.
+	os.Setenv("GORACE", "halt_on_error=1 exitcode=66 atexit_sleep_ms=0")
 	build := exec.Command("go", "build", "-race", "-pgo=off", "-ldflags=-w", "-o", dir+"/", "./cmd/router", "./cmd/routectl")
 	build.Dir = ".."
 	if out, err := build.CombinedOutput(); err != nil {
