@@ -50,6 +50,7 @@ type copyExtras struct {
 	attempts    uint32        // how often it was in flight on a link that broke
 	tried       pick.Tried    // the targets of its group that were tried before
 	triedAround []triedGroup  // the same for outer groups
+	standIn     *Copy         // of a merged copy: see standsInFor
 	deadLetter  *deadLetter   // nil unless it has failed and has one
 	endedAt     int64         // of a traced message
 }
@@ -83,13 +84,16 @@ type copyRole uint8
 
 const (
 	roleRequired copyRole = iota // it counts
+	roleLent                     // it counts, also for another copy that has failed over to its hop
 	roleOptional                 // its route is optional, or its receiver is a tap
 	roleFailed                   // it was optional, and its hop has not accepted it; its dead letter may be pending
 	roleDemoted                  // it is pre-settled and for a slow hop, or its receivers had left before it came
 	roleMerged                   // another copy for the same hop counts in its place
 )
 
-func (c *Copy) counts() bool { return c.role == roleRequired }
+func (r copyRole) counts() bool { return r <= roleLent }
+
+func (c *Copy) counts() bool { return c.role.counts() }
 
 // roleOf returns the role of a new copy for a target.
 func roleOf(t *planTarget) copyRole {
@@ -102,13 +106,13 @@ func roleOf(t *planTarget) copyRole {
 // awaitCopy counts a new copy or a dead letter as pending, and releaseCopy undoes that. With setRole, they
 // are the only writers of delivery.pending and delivery.counting. The caller holds the lock of d.conn.
 func (d *delivery) awaitCopy(role copyRole) {
-	if d.pending++; role == roleRequired {
+	if d.pending++; role.counts() {
 		d.counting++
 	}
 }
 
 func (d *delivery) releaseCopy(role copyRole) {
-	if d.pending--; role == roleRequired {
+	if d.pending--; role.counts() {
 		d.counting--
 	}
 }

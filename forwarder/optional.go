@@ -100,20 +100,14 @@ func (c *Copy) isGivenUp() bool {
 }
 
 // standsInFor returns the required copy that has failed over to the hop of an optional one, and whose
-// outcome that one now gives. It returns nil for any other copy, and if several have been merged.
-func (c *Copy) standsInFor() (required *Copy) {
-	if t := c.plannedTarget(); !c.counts() || !t.optional || t.member != nil {
-		return nil
-	}
-	for i := range c.in.copies {
-		if other := &c.in.copies[i]; other.role == roleMerged {
-			if required != nil {
-				return nil
-			}
-			required = other
+// outcome that one now gives. It returns nil for any other copy.
+func (c *Copy) standsInFor() *Copy {
+	for i := 0; c.role == roleLent && i < len(c.in.copies); i++ {
+		if other := &c.in.copies[i]; other.role == roleMerged && other.extras().standIn == c {
+			return other
 		}
 	}
-	return required
+	return nil
 }
 
 // failOverAs turns a copy that has come back into the required one that it stood in for, and repeats the
@@ -128,7 +122,7 @@ func (c *Copy) failOverAs(required *Copy, more *[]*Copy) retryStep {
 	}
 	c.group, c.target, c.expires = required.group, required.target, required.expires
 	c.droppable, c.timed, c.isShared, c.inDoubt = required.droppable, required.timed, required.isShared, c.inDoubt || required.inDoubt
-	required.role = roleFailed
+	c.role, required.role = roleRequired, roleFailed
 	step, _ := d.tryOtherRoutes(c, more)
 	if step == retryResend && c.outlet() != hop { // It may have used up its time at a hop that was down.
 		c.expires = d.expiry(now(), c.plannedTarget())

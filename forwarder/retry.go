@@ -39,9 +39,6 @@ func (d *delivery) nextStep(c *Copy, more *[]*Copy) retryStep {
 	if !mayGoOn || c.isWithdrawn() {
 		return retryEnded
 	}
-	for i := range d.copies {
-		c.isShared = c.isShared || d.copies[i].role == roleMerged && c.plannedTarget().member == nil
-	}
 	if c.cause == cause.Yielded {
 		if c.mayHandBack() && c.idleRival() == c.target {
 			return retryEnded
@@ -237,7 +234,8 @@ func (d *delivery) leaves(all []targetRef, groups []int32) []targetRef {
 	return all
 }
 
-// tryName moves a copy to the first hop that a name leads to. The name's other hops get new copies.
+// tryName moves a copy to the first required hop that a name leads to. The name's other hops get new
+// copies, unless they have one.
 func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	d.conn.countFollowed(name)
 	s := retryEnded
@@ -245,42 +243,63 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	var lent targetRef
 	for _, to := range d.leaves(nil, name.inner) {
 		t := to.in(d.plan)
+		isNeeded := t.optional == name.optional // It is no tap behind a required name.
 		switch other := d.copyTo(t.outlet); {
-		case other != nil && other != c:
+		case other != nil && (other != c || s != retryEnded):
+			if !isNeeded || other == c {
+				continue
+			}
+			d.relyOn(lender, c)
 			lender, lent = other, to
-		case s == retryEnded:
+		case s == retryEnded && isNeeded:
 			d.move(c, to, pick.Tried{})
 			s = retryResend
-		case d.stream == nil && other == nil && len(d.copies) < cap(d.copies):
+		case other == nil && len(d.copies) < cap(d.copies):
 			d.addCopy(to.group, to.target, now())
 			x := &d.copies[len(d.copies)-1]
 			x.role = cmp.Or(x.role, c.role)
 			d.awaitCopy(x.role)
 			x.timed, x.droppable = !x.counts() || d.counting > 1, !x.counts() || d.isUnthrottled()
+			if d.stream != nil {
+				d.stream.addReader(x)
+			}
 			*more = append(*more, x)
 		}
 	}
 	if s == retryEnded && lender != nil {
 		return d.mergeCopy(c, lender, lent)
 	}
+	d.relyOn(lender, c)
 	return s
+}
+
+// relyOn makes a copy count, if it is not nil and c counts: the failover of c needs its hop.
+func (d *delivery) relyOn(other, c *Copy) {
+	if other == nil || !c.counts() {
+		return
+	}
+	if merged := other.standsInFor(); merged != nil { // It now serves two, and can become neither.
+		merged.extra.standIn = nil
+	}
+	d.setRole(other, roleLent)
 }
 
 // mergeCopy stops counting a copy whose new target already has another, and counts that one in its
 // place. If an optional copy has failed there, the required one fails too, and so gets its dead letter.
 func (d *delivery) mergeCopy(c, other *Copy, to targetRef) retryStep {
-	switch {
-	case !c.counts():
+	if !c.counts() {
 		return retryMerged
-	case to.in(d.plan).optional:
-	case other.role == roleFailed:
+	}
+	t, wasOptional := to.in(d.plan), other.role == roleOptional
+	if other.role == roleFailed {
 		d.move(c, to, c.extras().tried)
 		c.queue, c.state = other.queue, other.state
 		c.end(other.failure())
 		return retryRefused
-	default:
-		if d.setRole(other, roleRequired); c.state == copySent {
-			c.expires = d.expiry(now(), to.in(d.plan)) // See failOverAs.
+	}
+	if d.relyOn(other, c); wasOptional && t.member == nil {
+		if c.ensureExtras().standIn = other; c.state == copySent {
+			c.expires = d.expiry(now(), t) // See failOverAs.
 		}
 	}
 	d.setRole(c, roleMerged)

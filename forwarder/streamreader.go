@@ -34,12 +34,24 @@ func (s *stream) makeReaders(d *delivery) {
 	defer s.mu.Unlock()
 	s.dispatched = true
 	for i := range d.copies {
-		c := &d.copies[i]
-		t := &streamReader{s: s, cp: c, tap: !c.counts()}
-		c.ensureExtras().reader = t
-		s.readers = append(s.readers, t)
+		s.makeReader(&d.copies[i])
 	}
 	s.freeChunks()
+}
+
+// makeReader lets a copy read from the first byte. The caller holds the stream's mutex.
+func (s *stream) makeReader(c *Copy) {
+	t := &streamReader{s: s, cp: c, tap: !c.counts()}
+	c.ensureExtras().reader = t
+	s.readers = append(s.readers, t)
+}
+
+// addReader is makeReader for a copy that a failover adds. The reader of the copy that fails over has not
+// begun, so it has kept all bytes.
+func (s *stream) addReader(c *Copy) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.makeReader(c)
 }
 
 // forgetReader removes the reader of a copy that was not sent, and keeps all bytes while the message

@@ -27,7 +27,7 @@ type generator struct {
 
 // Generate returns the scenario of a seed. Every fourth is that of a cluster, every eighth one of
 // link routes, and every sixteenth a comparison with and without optional routes.
-// Another eighth has publishes, and another sixteenth a source that reads a topic.
+// Another eighth has publishes, a sixteenth a source that reads a topic, and a sixteenth failovers to names.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
@@ -48,6 +48,9 @@ func Generate(seed uint64) Scenario {
 	if seed%8 == 5 {
 		g.feedBrokers()
 		actions = append(actions, g.publish, g.publish, g.publish)
+	}
+	if seed%16 == 15 {
+		actions = append(actions, g.failover, g.failover)
 	}
 	if seed%16 == 7 {
 		publish := g.subscribe()
@@ -307,6 +310,26 @@ func (g *generator) outage() {
 	g.add("wait 1ms")
 	g.add(oneOf(g, "kill", "kill", "silence"), hop, "for=12s")
 	g.add("wait", oneOf(g, "1ms", "12s"))
+}
+
+// failover sends to a group whose standby is a name with several hops. Other routes may lead to those too.
+func (g *generator) failover() {
+	node, sender := g.node(), name(&g.senders, "s")
+	address, standby := "to-"+sender, "standby-"+sender
+	hop := func() string { return "amqp://" + oneOf(g, g.brokers...) + "/" + oneOf(g, "q1", "q2", "q3") }
+	route := func(words ...string) { g.routes = append(g.routes, g.add("route", node, strings.Join(words, " "))) }
+	pick := oneOf(g, "pick=first", "pick=any")
+	route(address, oneOf(g, "amqp://absent/q1", hop()), pick)
+	route(address, "route:"+standby, pick, "order=1")
+	for range 2 + g.IntN(2) {
+		route(standby, hop(), oneOf(g, "", "", "", "optional"))
+	}
+	for range g.IntN(3) {
+		route(address+"*", hop(), oneOf(g, "optional", "optional timeout=500ms", "pick=first", "pick=first"))
+	}
+	g.add("sender", sender, node, "target="+address)
+	g.add("answer", oneOf(g, g.brokers...), string(oneOf(g, release, release, reject)), oneOf(g, "n=1", "n=4"))
+	g.add("send", sender, g.messages(false))
 }
 
 // rejection has a receiver reject a pulled message while nothing else changes.

@@ -1,0 +1,52 @@
+package forwarder_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+// The group's second route is a name. It leads to two receivers, of which x has a copy already and releases it.
+func TestAFailoverToANameNeedsEveryRequiredHopOfIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		lines []string
+		want  string
+	}{
+		"x had an optional copy":        {[]string{"A* --> route:x ; optional"}, "modified"},
+		"both had optional copies":      {[]string{"A* --> route:x ; optional", "A* --> route:y ; optional"}, "modified"},
+		"x had another group's copy":    {[]string{"A* --> $x ; pick=first", "A* --> $y ; pick=first"}, "modified"},
+		"x is optional behind the name": {[]string{"BOTH --> route:x ; optional"}, "accepted"},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := start(t, forwarder.Options{DeliveryTimeout: 2 * time.Second})
+			r.answering("main", isReleased)
+			r.answering("y", isAccepted)
+			x := r.recv("x")
+			x.auto = func(a *arrival) { a.d.Settle(isReleased) }
+			lines := append([]string{"A --> route:main ; pick=first", "A --> route:BOTH ; pick=first"}, c.lines...)
+			if c.want != "accepted" {
+				lines = append(lines, "BOTH --> route:x")
+			}
+			r.mergeLines(strings.NewReplacer("$x", r.link("x"), "$y", r.link("y")).Replace(strings.Join(lines, "\n")), "BOTH --> route:y")
+			defer time.AfterFunc(time.Second, func() { x.credit(1000) }).Stop()
+			s := r.send("A")
+			if got := s.outcome(s.put(body("", 1), false)); !strings.HasPrefix(got, c.want) {
+				t.Errorf("the message is %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestALargeMessageFailsOverToEveryHopOfAName(t *testing.T) {
+	if rerunSimulated(t, TestALargeMessageFailsOverToEveryHopOfAName) {
+		return
+	}
+	r := startWithTable(t, forwarder.Options{DeliveryTimeout: 2 * time.Second},
+		"A --> amqp://127.0.0.1:1/q ; pick=first", "A --> route:BOTH ; pick=first", "BOTH --> route:x", "BOTH --> route:y")
+	x, y, s := r.answering("x", isAccepted), r.answering("y", isAccepted), r.send("A")
+	if got := s.outcome(s.put(large("", 3*mib/2), false)); got != "accepted" || x.arrived() != 1 || y.arrived() != 1 {
+		t.Errorf("the message is %s; x had it %d times, and y %d times", got, x.arrived(), y.arrived())
+	}
+}
