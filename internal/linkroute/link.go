@@ -234,7 +234,16 @@ func (l *link) hasNoReceiver() bool {
 	if l.isSender {
 		return l.toClient != nil
 	}
+	if l.takesLateMessages() { // It gives no more credit.
+		return l.engine.Gone() || !l.engine.HadCredit() && !l.engine.IsSending()
+	}
 	return l.toBroker != nil && l.toClient == nil || l.engine.Gone()
+}
+
+// takesLateMessages reports whether a receiver that has detached still gets the pre-settled messages that
+// its broker has sent meanwhile. Another router does: it detaches a link that it moves, and its client stays.
+func (l *link) takesLateMessages() bool {
+	return l.toBroker != nil && !l.isSender && len(pathOf(l.c.conn.Engine.Remote())) > 0
 }
 
 // advanceDetach passes a detach on, behind the frames that came before it.
@@ -252,7 +261,9 @@ func (l *link) advanceDetach() {
 		}
 	}
 	switch d := l.toClient; {
-	case d != nil && !slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far != main && far.open > 0 }):
+	case d != nil && !slices.ContainsFunc(l.ends, func(far *farEnd) bool {
+		return far != main && (far.open > 0 || far.presettles && l.takesLateMessages())
+	}):
 		l.engine.SendDetach(d.Closed, d.Error)
 	case d == nil && len(l.ends) == 0:
 		l.engine.SendDetach(l.toBroker.Closed, nil)

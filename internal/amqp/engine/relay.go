@@ -88,8 +88,11 @@ func (l *Link) AnswerRelayed(a *wire.Attach) bool {
 }
 
 // IsUsable reports whether a relayed link may carry transfers and flows.
-func (l *Link) IsUsable() bool {
-	return l.answered && l.hasRemote && !l.gone && !l.closing && !l.peerDetached && l.s.c.phase == phaseOpened
+func (l *Link) IsUsable() bool { return l.maySend() && !l.peerDetached }
+
+// maySend is IsUsable, but lasts until the peer's detach is answered: transfers may cross a detach.
+func (l *Link) maySend() bool {
+	return l.answered && l.hasRemote && !l.gone && !l.closing && l.s.c.phase == phaseOpened
 }
 
 // HadCredit reports whether the receiver has at any time given credit for the next delivery. It has to
@@ -182,7 +185,7 @@ func (l *Link) relayTransfer(t *wire.Transfer, payload []byte) *LinkError {
 // that is not all, or nothing could be sent, done is false, and Relay.Resume tells when to go on.
 func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int, done bool) {
 	s, c, f := l.s, l.s.c, &l.s.c.sendFrame
-	for l.IsUsable() {
+	for l.maySend() {
 		if l.isStalled || s.remoteWindow == 0 || c.out.pending() >= c.cfg.OutLimit {
 			l.stall()
 			break
