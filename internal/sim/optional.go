@@ -106,13 +106,13 @@ func (g *generator) watched() {
 		g.add("broker reserve")
 		g.add("broker standby credit=200")
 		// The optional copy may come sooner than a required one would, so the standby never changes its ways.
-		if fault := oneOf(g, "", "answer standby release", "answer standby reject"); fault != "" {
-			step(fault, "for=200s")
+		if how := oneOf(g, accept, release, reject); how != accept {
+			step("answer standby", string(how), "for=200s")
 		}
 		step("route", last, address, "amqp://main/q1", pick)
 		step("route", last, address, "amqp://standby/q1 order=1", pick)
 		step("route", last, address, "amqp://reserve/q1 order=2", pick)
-		step("route", last, "*", "amqp://standby/q1 optional", g.maybe("timeout", "500ms"), g.maybe("retry", "0"))
+		step("route", last, "*", "amqp://standby/q1 optional", g.maybe("timeout", "500ms"), "retry=0") // A failover would wait for a retry.
 	}
 	step("receiver r1", last, address, g.maybe("share"), g.maybe("selector", "red"), oneOf(g, "credit=1 delay=400ms", "credit=1", "credit=3 delay=40ms"))
 	step("sender s1", first, "target="+address)
