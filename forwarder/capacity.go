@@ -188,6 +188,9 @@ func (q *sendQueue) publishCredit() {
 	if spare > q.spareCredit.Swap(spare) {
 		q.deferWake(q.takeBlocked())
 	}
+	if q.isPulledFor.Load() && !q.tracksCredit.Load() {
+		q.tracksCredit.Store(true)
+	}
 }
 
 // deferWake has links woken after the queue's lock is released.

@@ -36,6 +36,7 @@ type sendQueue struct {
 	busy          atomic.Int32 // copies that are queued, or sent and unsettled
 	spareCredit   atomic.Int32 // of a receiver: see publishCredit
 	isPulledFor   atomic.Bool  // a source reads spareCredit
+	tracksCredit  atomic.Bool  // since then it was published; before, it may include credit that copies have used
 	*outboundLink              // nil for a receiver
 
 	published int32  // waiting.n as level has it

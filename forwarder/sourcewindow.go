@@ -149,6 +149,9 @@ func (w *pullWindow) demandOfHop(t *planTarget) demand {
 		return demand{}
 	default:
 		spare := int(q.spareCredit.Load())
+		if !q.competes && !q.tracksCredit.Load() && spare > 0 {
+			spare = max(spare-q.Busy(), 0)
+		}
 		return demand{max(spare+q.Busy(), 0), max(spare, 0)}
 	}
 }
