@@ -243,12 +243,9 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	var lent targetRef
 	for _, to := range d.leaves(nil, name.inner) {
 		t := to.in(d.plan)
-		isNeeded := t.optional == name.optional // It is no tap behind a required name.
+		isNeeded := t.optional == name.optional // False for an optional route behind a required name.
 		switch other := d.copyTo(t.outlet); {
-		case other != nil && (other != c || s != retryEnded):
-			if !isNeeded || other == c {
-				continue
-			}
+		case other != nil && other != c && isNeeded:
 			d.relyOn(lender, c)
 			lender, lent = other, to
 		case s == retryEnded && isNeeded:
@@ -273,12 +270,13 @@ func (d *delivery) tryName(c *Copy, name *planTarget, more *[]*Copy) retryStep {
 	return s
 }
 
-// relyOn makes a copy count, if it is not nil and c counts: the failover of c needs its hop.
+// relyOn makes the sender's outcome wait for other, because c has failed over to the hop of other. It does
+// nothing if other is nil or c does not count.
 func (d *delivery) relyOn(other, c *Copy) {
 	if other == nil || !c.counts() {
 		return
 	}
-	if merged := other.standsInFor(); merged != nil { // It now serves two, and can become neither.
+	if merged := other.standsInFor(); merged != nil { // Two copies now rely on it, so failOverAs must not replace it.
 		merged.extra.standIn = nil
 	}
 	d.setRole(other, roleLent)

@@ -36,7 +36,7 @@ type sendQueue struct {
 	busy          atomic.Int32 // copies that are queued, or sent and unsettled
 	spareCredit   atomic.Int32 // of a receiver: see publishCredit
 	isPulledFor   atomic.Bool  // a source reads spareCredit
-	tracksCredit  atomic.Bool  // since then it was published; before, it may include credit that copies have used
+	tracksCredit  atomic.Bool  // spareCredit was published after isPulledFor was set; until then it may be too high
 	*outboundLink              // nil for a receiver
 
 	published int32  // waiting.n as level has it

@@ -234,7 +234,7 @@ func (l *link) hasNoReceiver() bool {
 	if l.isSender {
 		return l.toClient != nil
 	}
-	if l.takesLateMessages() { // It gives no more credit.
+	if l.takesLateMessages() { // The client has detached, so only its remaining credit can be used.
 		return l.engine.Gone() || !l.engine.HadCredit() && !l.engine.IsSending()
 	}
 	return l.toBroker != nil && l.toClient == nil || l.engine.Gone()

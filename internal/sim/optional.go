@@ -105,7 +105,7 @@ func (g *generator) watched() {
 		g.add("broker main")
 		g.add("broker reserve")
 		g.add("broker standby credit=200")
-		// The optional copy may come sooner than a required one would, so the standby never changes its ways.
+		// The optional copy may come sooner than a required one would, so the standby always gives the same answer.
 		if how := oneOf(g, accept, release, reject); how != accept {
 			step("answer standby", string(how), "for=200s")
 		}
