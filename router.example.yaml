@@ -160,7 +160,6 @@ events:
   healthEvery: 10s
   healthLimit: 3                  # health checks that a component may miss
   infoEvery: 1m                   # interval of the log line that counts retained events
-  linkRetention: 24h              # how long an acknowledged event waits for a linked router
   topology: true                  # serve /topology; default: unless ENVIRONMENT is production
   tokens: ""                      # the file of bearer tokens; without it only local clients connect
   restart:                        # commands that restart lost components

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Several protocols contribute connections, peers and unrouted addresses. This file gives each of
-// those entity types its one shape.
+// Several protocols contribute connections, peers and unrouted addresses. This file and peers.go
+// give each of those entity types its one shape.
 
 // Listing returns a Provider that calls list for every request.
 func Listing(kind string, list func() []Entity, attributes ...string) Provider {
@@ -59,19 +59,6 @@ func (c Connection) Entity() Entity {
 		"remote": c.Remote, "transport": c.Transport, "user": c.User, "mechanism": c.Mechanism, "role": c.Role,
 		"nodeId": c.NodeID, "since": c.Since.UTC().Format(time.RFC3339), "passedLinks": uint64(max(c.PassedLinks, 0)),
 		"links": uint64(c.Links), "received": c.Received, "sent": c.Sent,
-	}
-}
-
-// Peers returns the Provider of other routers and of mesh components.
-func Peers(list func() []Entity) Provider {
-	return Listing("peer", list, "class", "hop", "state", "remote", "nodeId", "waiting")
-}
-
-// PeerEntity describes a peer. The hop is the address that routes use for it, if there is one.
-func PeerEntity(id, name, class, hop, state, remote, nodeID string, waiting int) Entity {
-	return Entity{
-		"name": name, "identity": "peer/" + id, "class": class, "hop": hop, "state": state,
-		"remote": remote, "nodeId": nodeID, "waiting": uint64(max(waiting, 0)),
 	}
 }
 

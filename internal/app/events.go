@@ -58,9 +58,6 @@ type Events struct {
 	// Links lists other routers with which to exchange events of shareable types. The
 	// environment can add one, by default `localhost:8899`, if it gives its host or port.
 	Links []EventLink `yaml:"links"`
-	// LinkRetention is how long an acknowledged event waits for a linked router that leads it to an
-	// AMQP hop. After that it is lost, logged and counted.
-	LinkRetention Duration `yaml:"linkRetention"`
 }
 
 // EventLink is another event router to connect to.
@@ -91,7 +88,7 @@ func (e *Events) check() (key string, err error) {
 	for _, d := range []struct {
 		key string
 		of  Duration
-	}{{".window", e.Window}, {".stall", e.Stall}, {".healthEvery", e.HealthEvery}, {".infoEvery", e.InfoEvery}, {".linkRetention", e.LinkRetention}} {
+	}{{".window", e.Window}, {".stall", e.Stall}, {".healthEvery", e.HealthEvery}, {".infoEvery", e.InfoEvery}} {
 		if d.of < 0 || d.of > 0 && d.of < minEventTime {
 			return d.key, fmt.Errorf("%v is out of range: at least %v, or 0 for the default", time.Duration(d.of), time.Duration(minEventTime))
 		}
@@ -347,7 +344,7 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 		ID: id, Window: time.Duration(c.Window), WindowBytes: int(c.WindowBytes), Soft: c.Soft, Hard: c.Hard, Stall: time.Duration(c.Stall),
 		HealthEvery: time.Duration(c.HealthEvery), HealthLimit: c.HealthLimit, InfoEvery: time.Duration(c.InfoEvery),
 		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Trust: a.node.Trust, Log: a.log,
-		Memory: a.Budget().Account("events"), Name: name, LinkRetention: time.Duration(c.LinkRetention), TakersFile: takers,
+		Memory: a.Budget().Account("events"), Name: name, TakersFile: takers,
 	})
 	return a.events.Attach(a.node)
 }

@@ -102,16 +102,6 @@ func hopsCommand(r *run) *cobra.Command {
 	})
 }
 
-func peersCommand(r *run) *cobra.Command {
-	return r.viewCommand(&view{
-		verb: "peers", kind: "peer", short: "list neighbouring routers and Rembus components",
-		columns: []viewColumn{
-			{"NAME", "name", false}, {"CLASS", "class", false}, {"HOP", "hop", false}, {"STATE", "state", false}, {"REMOTE", "remote", false},
-			{"WAITING", "waiting", false}, {"NODE-ID", "nodeId", true},
-		},
-	})
-}
-
 func unroutedCommand(r *run) *cobra.Command {
 	v := &view{
 		verb: "unrouted", kind: "unrouted", short: "list the addresses of unrouted messages, with the reason",

@@ -185,3 +185,33 @@ func TestStatusLeavesOutZeros(t *testing.T) {
 		t.Errorf("wide: got %s", wide)
 	}
 }
+
+// farRouter is an adapter with two messages that wait for the router far.
+type farRouter struct{}
+
+func (farRouter) Awaited() []admin.AwaitedRouter {
+	return []admin.AwaitedRouter{{Name: "far", Class: "event-router", Waiting: 2}}
+}
+
+func (farRouter) Forget(name string) (int, error) {
+	if name != "far" {
+		return 0, admin.ErrNotAwaited
+	}
+	return 2, nil
+}
+
+func TestPeersForget(t *testing.T) {
+	d := newCoreCaller(t, admin.RoleOperator)
+	d.core.Register(admin.Peers(func() []admin.Entity { return nil }, farRouter{}))
+	for _, c := range []struct {
+		args, want string
+		status     int
+	}{
+		{"peers", "unreachable", 0}, {"peers forget far", "router \"far\" forgotten; messages discarded: 2\n", 0},
+		{"peers forget far -o json", `"discarded": 2`, 0}, {"peers forget near", "no messages wait", 1}, {"peers forget", "NAME", 2}, {"peers far", "far", 2},
+	} {
+		if out, errs, status := runView(t, d, strings.Fields(c.args)...); status != c.status || !strings.Contains(out+errs, c.want) {
+			t.Errorf("%s: status %d, %s%s", c.args, status, out, errs)
+		}
+	}
+}

@@ -235,7 +235,6 @@ func collectEvents(s events.Stats, put func(d metric, v float64, labels ...strin
 	put(eventBytes, float64(s.KeptBytes))
 	put(eventsForgotten, float64(s.Evicted), "window")
 	put(eventsForgotten, float64(s.Dropped), "memory")
-	put(eventsAbandoned, float64(s.Abandoned))
 }
 
 // collectRelay gives the series of the relay.
@@ -334,7 +333,6 @@ var (
 	eventsKept       = metric{"events_kept", "Events retained for replay.", prometheus.GaugeValue, nil}
 	eventBytes       = metric{"events_kept_bytes", "Memory of the events retained for replay.", prometheus.GaugeValue, nil}
 	eventsForgotten  = metric{"events_forgotten_total", "Retained events removed, by reason: window (the replay window ended), memory (removed early to free memory).", prometheus.CounterValue, []string{"reason"}}
-	eventsAbandoned  = metric{"events_abandoned_total", "Events for the AMQP hop of a linked router, which has not taken them within events.linkRetention.", prometheus.CounterValue, nil}
 
 	connections = metric{"connections", "Open client connections.", prometheus.GaugeValue, nil}
 	outcomes    = metric{"outcomes_total", "Outcomes sent to senders, by outcome.", prometheus.CounterValue, []string{"outcome"}}

@@ -250,8 +250,7 @@ func (r *Router) fullTaker(e *event) (isFull, isUnreachable bool) {
 // notConfirmed is the outcome of a handover that is given up. The taker may have the event.
 var notConfirmed = forwarder.Outcome{Kind: wire.Modified, State: &wire.State{Kind: wire.Modified, DeliveryFailed: true}}
 
-// sweepTakers repeats the handovers that have no answer, gives up those that have waited too long, and forgets the
-// takers that are gone.
+// sweepTakers sweeps the handovers, and removes the takers that take nothing and have none.
 func (r *Router) sweepTakers(now time.Time) {
 	var d dirty
 	defer d.flush()
@@ -261,39 +260,27 @@ func (r *Router) sweepTakers(now time.Time) {
 		if t.offer != nil {
 			r.updateAddresses(t)
 		}
-		hasExpired := r.sweepHandovers(t, now)
+		r.sweepHandovers(t, now)
 		r.sendHandovers(t, &d)
-		if hasExpired && t.offer == nil && len(t.Addresses) > 0 {
-			r.log.Warn("a router has been unreachable for events.linkRetention: further events do not wait for it", "router", t.Key)
-			t.Addresses, r.takersChanged = map[string]int64{}, true
-		}
 		isGone := len(t.Addresses) == 0 && len(t.queue) == 0
 		r.takersChanged = r.takersChanged || isGone
 		return isGone
 	})
 }
 
-// sweepHandovers reports whether a handover has waited for Options.LinkRetention.
-func (r *Router) sweepHandovers(t *taker, now time.Time) bool {
-	lost, isOverdue := 0, false
+// sweepHandovers repeats the handovers that have no answer. It gives up only those whose sender can still be told.
+func (r *Router) sweepHandovers(t *taker, now time.Time) {
+	isOverdue := false
 	for _, h := range t.queue {
-		switch age := now.Sub(h.since); {
+		switch {
 		case h.hasEnded():
-		case age >= r.o.LinkRetention:
-			lost++
-			t.end(h, notConfirmed)
-		case h.isBrief && age >= r.o.Window, !t.takes(h.address) && !h.receipt.IsStored(): // The sender is told.
+		case h.isBrief && now.Sub(h.since) >= r.o.Window, !t.takes(h.address) && !h.receipt.IsStored():
 			t.end(h, notConfirmed)
 		case !h.sentAt.IsZero() && now.Sub(h.sentAt) >= handoverRetry:
 			isOverdue = true
 		}
 	}
-	if lost > 0 {
-		r.counters.abandoned.Add(uint64(lost))
-		r.log.Error("events are lost: a linked router has not taken them within events.linkRetention", "router", t.Key, "events", lost)
-	}
 	if t.queue, t.next = slices.DeleteFunc(t.queue, (*handover).hasEnded), 0; isOverdue {
 		t.rewind()
 	}
-	return lost > 0
 }

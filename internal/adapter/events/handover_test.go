@@ -85,30 +85,6 @@ func TestTheAnswerToAnEventWaitsForAnUnreachableTaker(t *testing.T) {
 	}
 }
 
-func TestStoredEventsAndTheirTakersSurviveARestart(t *testing.T) {
-	state, u := t.TempDir(), tube.Lay(t)
-	start := func() (*node, *websocket.Conn) {
-		n := startNodeOf(t, forwarder.Options{}, events.Options{TakersFile: filepath.Join(state, "routers")}).withOutbox(filepath.Join(state, "outbox"))
-		return n, n.component(`{"op":"hello","name":"A"}`, shareT)
-	}
-	far, accept := startTaker(t, "far")
-	near, sender := start()
-	near.dialBy(u, far)
-	near.cut(u)
-	for range 2 {
-		say(sender, eventOfT)
-		near.wantAnswer(sender, "accepted")
-		sender.End(websocket.Normal, "")
-		near.events.Close()
-		near.forwarder.Stop(near.grace)
-		near, sender = start()
-	}
-	near.dialBy(u, far)
-	accept()
-	accept()
-	near.until("the outbox is empty", func() bool { return near.forwarder.Counters()["outbox"] == 0 })
-}
-
 // The fixture has one taker, named far, and one event that waits for it.
 func TestVersion1OfTakersAndTheirEventsOpens(t *testing.T) {
 	state := t.TempDir()
@@ -136,21 +112,6 @@ func TestATakerThatNeverReturnsStopsNoOtherEvents(t *testing.T) {
 	near.wantAnswer(sender, "try_again")
 	say(sender, eventOfU)
 	near.wantAnswer(sender, "accepted")
-}
-
-func TestATakerIsGivenUpAfterTheLinkRetention(t *testing.T) {
-	near, u := startNodeOf(t, forwarder.Options{}, events.Options{Window: 20 * time.Millisecond, LinkRetention: time.Millisecond}), tube.Lay(t)
-	far, _ := startTaker(t, "far")
-	sender := near.component(`{"op":"hello","name":"A"}`, shareT)
-	near.dialBy(u, far)
-	near.cut(u)
-	say(sender, eventOfT)
-	near.wantAnswer(sender, "rejected")
-	say(sender, eventOfT)
-	near.wantAnswer(sender, "accepted")
-	if lost := near.events.Stats().Abandoned; lost != 1 || !strings.Contains(near.log.String(), "events are lost") {
-		t.Errorf("%d events are counted, and the log is %s", lost, near.log.String())
-	}
 }
 
 func TestTheFileOfTakersIsReadOnlyInAKnownFormat(t *testing.T) {

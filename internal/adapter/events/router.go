@@ -35,10 +35,7 @@ type Options struct {
 	// Name is what linked routers know this one by after its restart. It is empty if there is no such name.
 	Name string
 
-	// LinkRetention is how long an acknowledged event waits for a router that leads it to an amqp: hop; 0 is 24 h.
-	LinkRetention time.Duration
-
-	// TakersFile persists which routers do that. Empty keeps them in memory.
+	// TakersFile persists which routers lead events to amqp: hops. Empty keeps them in memory.
 	TakersFile string
 
 	Restart map[string][]string // by name of a component: the command that starts it again, with its arguments; no shell is asked
@@ -78,7 +75,6 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	def(&o.Window, 30*time.Second)
-	def(&o.LinkRetention, 24*time.Hour)
 	def(&o.Stall, 5*time.Second)
 	def(&o.HealthEvery, 10*time.Second)
 	def(&o.InfoEvery, time.Minute)
@@ -117,6 +113,10 @@ type Router struct {
 
 	picked picked
 
+	// saving is taken before mu, and orders the writes of Options.TakersFile.
+	saving     sync.Mutex
+	cannotSave bool // the last of them has failed
+
 	// large is taken before mu for a large event, so that a small one waits behind one at most.
 	large sync.Mutex
 
@@ -143,7 +143,6 @@ type Router struct {
 	ownSeq        uint64             // of the last shareable event that came to this router first
 	takers        []*taker
 	takersChanged bool                 // they differ from Options.TakersFile
-	cannotSave    bool                 // the last write of that has failed; only loop uses it
 	unsafe        map[eventID][]string // links' events that are neither stored nor at their hops, with the path of a handover that waits
 	groups        []routetable.Group
 	ends          []routetable.Candidate

@@ -13,7 +13,6 @@ type counters struct {
 	slow        atomic.Uint64 // times that one came to its soft limit
 	disconnects atomic.Uint64 // that one came to its hard limit
 	connects    atomic.Uint64 // components, and routers that were linked
-	abandoned   atomic.Uint64 // events that a linked router has not taken in time
 }
 
 // Stats is what the router tells of itself.
@@ -33,13 +32,12 @@ type Stats struct {
 	Connects    uint64
 	Evicted     uint64 // events that left the ring because their window was over
 	Dropped     uint64 // for want of memory
-	Abandoned   uint64 // events that a linked router has not taken within Options.LinkRetention
 }
 
 // Stats tells what there is and what was.
 func (r *Router) Stats() Stats {
 	n := &r.counters
-	s := Stats{Slowed: n.slow.Load(), Disconnects: n.disconnects.Load(), Connects: n.connects.Load(), Abandoned: n.abandoned.Load()}
+	s := Stats{Slowed: n.slow.Load(), Disconnects: n.disconnects.Load(), Connects: n.connects.Load()}
 	r.mu.Lock()
 	s.Events, s.Unrouted, s.Copies = r.taken, r.nowhere, r.copies
 	s.Kept, s.KeptBytes, s.Evicted, s.Dropped = r.ring.count, r.ring.bytes, r.ring.evicted, r.ring.dropped
@@ -67,7 +65,7 @@ func (r *Router) Counters() map[string]uint64 {
 	return map[string]uint64{
 		"components": uint64(s.Components), "eventLinks": uint64(s.Links), "events": s.Events, "eventsUnrouted": s.Unrouted, "eventCopies": s.Copies,
 		"componentsSlowed": s.Slowed, "componentsDisconnected": s.Disconnects, "eventsKept": uint64(s.Kept), "eventBytesKept": uint64(s.KeptBytes),
-		"eventsEvicted": s.Evicted, "eventsForgotten": s.Dropped, "eventsAbandoned": s.Abandoned,
+		"eventsEvicted": s.Evicted, "eventsForgotten": s.Dropped,
 	}
 }
 

@@ -155,7 +155,7 @@ func (r *Router) updateTakers(d *dirty) {
 		if t.offer = o; o == nil {
 			if old != nil && !r.stopping {
 				r.log.Warn("a router that leads events to an AMQP hop is unreachable: acknowledged events wait for it",
-					"router", t.Key, "for", r.o.LinkRetention)
+					"router", t.Key, "do", "if it will never return, discard them with routectl peers forget NAME")
 			}
 			continue
 		}
@@ -240,8 +240,11 @@ func (r *Router) loadTakers() error {
 	return nil
 }
 
-// saveTakers writes Options.TakersFile if the takers have changed. Only Router.loop calls it.
-func (r *Router) saveTakers() {
+// saveTakers writes Options.TakersFile if the takers have changed. After a failure, which it logs, the next call
+// tries again.
+func (r *Router) saveTakers() error {
+	r.saving.Lock()
+	defer r.saving.Unlock()
 	r.mu.Lock()
 	file, hasChanged := takersFile{Version: takersVersion}, r.takersChanged
 	for i := 0; hasChanged && i < len(r.takers); i++ {
@@ -250,7 +253,7 @@ func (r *Router) saveTakers() {
 	r.takersChanged = false
 	r.mu.Unlock()
 	if !hasChanged || r.o.TakersFile == "" {
-		return
+		return nil
 	}
 	text, _ := json.Marshal(file)
 	err := statefile.Write(r.o.TakersFile, text)
@@ -260,4 +263,5 @@ func (r *Router) saveTakers() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cannotSave, r.takersChanged = err != nil, r.takersChanged || err != nil
+	return err
 }

@@ -141,6 +141,7 @@ func TestHopsAndSourcesAreOperated(t *testing.T) {
 	r.want(200, "GET sources", "").has(`"name":"s"`)
 	r.want(200, "POST sources/s/resume", "").has(`"resumed":false`)
 	r.want(200, "DELETE sources/s", "")
+	r.want(404, "POST peers/p/forget", "").has("no messages wait")
 	for _, path := range []string{"sources", "links", "peers", "cluster"} {
 		r.want(200, "GET "+path, "").has("[]")
 	}

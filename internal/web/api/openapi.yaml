@@ -317,6 +317,13 @@ paths:
     get: {<<: *list, summary: List the AMQP links}
   /api/v1/peers:
     get: {<<: *list, summary: List linked routers and the components of the mesh}
+  /api/v1/peers/{name}/forget:
+    post:
+      summary: Discard the messages that wait for an unreachable router
+      x-role: operator
+      parameters: *named
+      requestBody: {content: {application/json: {schema: {type: object}}}}
+      responses: *operated
   /api/v1/unrouted:
     get: {<<: *list, summary: "List the addresses whose messages went nowhere, latest first"}
   /api/v1/cluster:

@@ -1,0 +1,106 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+)
+
+// An acknowledged message waits for another router without a time limit, as it does for a broker. The peers list
+// shows such routers, and the operation FORGET is the only way to discard what waits for one.
+
+// Awaiter is an adapter whose acknowledged messages wait for other routers.
+type Awaiter interface {
+	// Awaited lists the routers that cannot take such messages now, also if none waits yet.
+	Awaited() []AwaitedRouter
+
+	// Forget discards what waits for a router that Awaited lists, logs that, and persists it. Later messages do not
+	// wait for the router until it returns. For any other name the error is ErrNotAwaited or ErrReachable.
+	Forget(name string) (discarded int, err error)
+}
+
+// The errors of an Awaiter.Forget that has changed nothing.
+var (
+	ErrNotAwaited = errors.New("no message waits for the router")
+	ErrReachable  = errors.New("the router is reachable")
+)
+
+// AwaitedRouter is a router that messages wait for.
+type AwaitedRouter struct {
+	Name, Class, Hop string // as in the list of peers
+	Waiting          int    // messages
+	IsRefusing       bool   // it is reachable, but no longer takes these messages
+}
+
+// Peers returns the Provider of other routers and of mesh components. list gives those that are or were connected.
+func Peers(list func() []Entity, awaiters ...Awaiter) Provider { return peers{list, awaiters} }
+
+// PeerEntity describes a peer. The hop is the address that routes use for it, if there is one.
+func PeerEntity(id, name, class, hop, state, remote, nodeID string, waiting int) Entity {
+	return Entity{
+		"name": name, "identity": "peer/" + id, "class": class, "hop": hop, "state": state,
+		"remote": remote, "nodeId": nodeID, "waiting": uint64(max(waiting, 0)),
+	}
+}
+
+type peers struct {
+	list     func() []Entity
+	awaiters []Awaiter
+}
+
+func (peers) Type() string { return "peer" }
+func (peers) Attributes() []string {
+	return []string{"class", "hop", "state", "remote", "nodeId", "waiting"}
+}
+func (peers) Operations() []string { return []string{"FORGET"} }
+
+// List adds the awaited routers. One that is listed already, by its name and class, keeps its entity.
+func (p peers) List() []Entity {
+	list := p.list()
+	listed := len(list)
+	for _, a := range p.awaiters {
+		for _, r := range a.Awaited() {
+			e := PeerEntity(r.Class+"/"+r.Name, r.Name, r.Class, r.Hop, "unreachable", "", "", r.Waiting)
+			if r.IsRefusing {
+				e["state"] = "refused"
+			}
+			if i := slices.IndexFunc(list[:listed], func(x Entity) bool { return x["name"] == r.Name && x["class"] == r.Class }); i >= 0 {
+				list[i]["state"], list[i]["waiting"] = e["state"], e["waiting"]
+			} else {
+				list = append(list, e)
+			}
+		}
+	}
+	return list
+}
+
+// Operate has every adapter that waits for the named router forget it.
+func (p peers) Operate(caller Caller, operation string, arguments Arguments) (map[string]any, error) {
+	if err := caller.may(RoleOperator, operation); err != nil {
+		return nil, err
+	}
+	name, err := arguments.required("name")
+	if err != nil {
+		return nil, err
+	}
+	var failure error
+	total, isForgotten, isReachable := 0, false, false
+	for _, a := range p.awaiters {
+		switch discarded, err := a.Forget(name); {
+		case errors.Is(err, ErrNotAwaited):
+		case errors.Is(err, ErrReachable):
+			isReachable = true
+		default:
+			total, isForgotten, failure = total+discarded, true, cmp.Or(failure, err)
+		}
+	}
+	switch {
+	case failure != nil:
+		return nil, refuse(StatusInternal, "router %q is forgotten and its messages (%d) are discarded, but a restart may undo that: %v", name, total, failure)
+	case isForgotten:
+		return map[string]any{"name": name, "discarded": uint64(total)}, nil
+	case isReachable || slices.ContainsFunc(p.list(), func(e Entity) bool { return e["name"] == name && e["state"] == "connected" }):
+		return nil, refuse(StatusConflict, "%q is reachable: only an unreachable router can be forgotten", name)
+	}
+	return nil, refuse(StatusNotFound, "no messages wait for a router named %q: give the name of a peer whose state is unreachable", name)
+}
