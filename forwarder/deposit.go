@@ -27,6 +27,16 @@ func (n *Node) IsHopFull(hop string) bool { return n.outbox.isHopFull(hop) }
 // Settle removes a deposit from the outbox. Its sender gets the outcome, unless it has been answered. Call it once.
 func (r *Receipt) Settle(o Outcome) { r.endUnrouted(o) }
 
+// await has the message end only when each deposit has its answer. The caller has one of the counts of r.open.
+func (r *Receipt) await(deposits []*Receipt) {
+	for _, deposit := range deposits {
+		r.o.mu.Lock()
+		r.open++
+		r.o.mu.Unlock()
+		deposit.thenLater(r.endUnrouted)
+	}
+}
+
 func (r *Receipt) charge(hop string) {
 	r.o.mu.Lock()
 	defer r.o.mu.Unlock()

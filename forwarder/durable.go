@@ -45,14 +45,37 @@ type durableRole struct {
 // SendDurable is SendAs for a pre-settled message whose copies for amqp: hops, and for hops that may lead to
 // one, go unsettled and durable. The receipt is nil if there is no such hop. The scheme of the address needs Node.SetResendOptions.
 func (in *Inlet) SendDurable(address string, payload []byte, retry Retry) (*Receipt, error) {
-	var r *Receipt
+	return in.sendDurable(address, payload, retry, false)
+}
+
+// RepeatDurable is SendDurable with RetryAll for a message that the other subscribers have had: it makes only the
+// durable copies.
+func (in *Inlet) RepeatDurable(address string, payload []byte) (*Receipt, error) {
+	return in.sendDurable(address, payload, RetryAll, true)
+}
+
+func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepeat bool) (r *Receipt, err error) {
 	var id stamp
-	if p := in.planOf(address, payload); p != nil {
-		if id = in.retain(address, p, payload); p.hasTarget((*planTarget).isDurable) {
-			r = in.c.n.outbox.add(address, withDurableHeader(payload), retry, p.hasTarget((*planTarget).isBroker))
-		}
+	var deposits []*Receipt
+	p := in.planOf(address, payload)
+	if p != nil {
+		id, deposits = in.retain(address, p, payload, retry)
 	}
-	return r, in.send(address, payload, nil, r, id)
+	hasAttempts := p != nil && p.hasTarget((*planTarget).isDurable)
+	if hasAttempts || len(deposits) > 0 {
+		r = in.c.n.outbox.add(address, withDurableHeader(payload), retry, p.hasTarget((*planTarget).isBroker))
+		r.await(deposits)
+	}
+	if hasAttempts {
+		return r, in.send(address, payload, nil, durableRole{receipt: r, isResend: isRepeat}, id)
+	}
+	if r != nil {
+		r.endRouting(true)
+	}
+	if !isRepeat {
+		err = in.SendAs(address, payload, nil)
+	}
+	return r, err
 }
 
 // MustWait reports whether the adapter has to make the sender of a durable message wait. That is so if the message
@@ -63,7 +86,13 @@ func (in *Inlet) MustWait(address string, payload []byte) bool {
 		return true
 	}
 	p := in.planOf(address, payload)
-	return p != nil && p.hasTarget(in.c.n.outbox.isFull)
+	return p != nil && in.l.isOutboxFull(address, p)
+}
+
+// isOutboxFull reports whether the outbox is full for a hop of a plan, or for a deposit that the message needs.
+func (l *inboundLink) isOutboxFull(address string, p *plan) bool {
+	o := l.c.n.outbox
+	return p.hasTarget(o.isFull) || slices.ContainsFunc(l.retainedNames(address, p), func(name string) bool { return o.retainer.IsFull(name) })
 }
 
 // planOf returns the plan of a message, or nil if the inlet does not take the message.
@@ -199,6 +228,9 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	t := c.plannedTarget()
 	r.beginAttempt(t.hopName())
 	x.onOutcome = func(o Outcome) {
+		if x.cause != cause.BackPressure && a.rescue(t, o) {
+			o = outcomeOf(cause.Accepted, nil)
+		}
 		if r.endAttempt(t, p, x.durable.isHandover, x.cause, o) && a.traced {
 			x.trace.Outcome = "held"
 		}

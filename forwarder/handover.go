@@ -55,11 +55,16 @@ func (l *inboundLink) takeOver(d *delivery) {
 	c, o := l.c, l.c.n.outbox
 	d.setPayload(withHandoverKey(d.Payload, nil))
 	p := c.n.findPlan(l, &d.Message)
-	isAllowed := c.mayUse(l, d, p)
-	if id := d.extras().stamp; isAllowed && id != (stamp{}) {
-		c.n.retain(l.target, p, id, &d.Message)
+	isAllowed, isFull := c.mayUse(l, d, p), l.isOutboxFull(l.target, p)
+	var deposits []*Receipt
+	if id, retry := d.extras().stamp, RetryAll; isAllowed && id != (stamp{}) {
+		if isFull {
+			retry = RetryBackPressure
+		}
+		deposits, _ = c.n.retain(l.retainedNames(l.target, p), id, &d.Message, retry)
 	}
-	r := o.add(l.target, d.Payload, RetryAll, isAllowed && p.hasTarget((*planTarget).isBroker) && !p.hasTarget(o.isFull))
+	r := o.add(l.target, d.Payload, RetryAll, isAllowed && p.hasTarget((*planTarget).isBroker) && !isFull)
+	r.await(deposits)
 
 	waiting := newDelivery(c, l, d.in)
 	waiting.in.Context, d.in, d.Settled = waiting, nil, true

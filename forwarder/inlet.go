@@ -104,11 +104,11 @@ func (in *Inlet) Send(payload []byte, onOutcome func(Outcome)) error {
 
 // SendAs is Send for a message that is looked up by another address. An empty address means its own.
 func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome)) error {
-	return in.send(address, payload, onOutcome, nil, stamp{})
+	return in.send(address, payload, onOutcome, durableRole{}, stamp{})
 }
 
-// send routes a message. r is nil unless the message is durable, and id is zero unless it is retained too.
-func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r *Receipt, id stamp) error {
+// send routes a message. role is zero unless the message is durable, and so is id unless it is retained too.
+func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), role durableRole, id stamp) error {
 	publish := in.Publish
 	in.Publish = Publish{}
 	if len(payload) > in.most {
@@ -126,8 +126,8 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 		d.recycle()
 		return err
 	}
-	if r != nil {
-		x.durable.receipt, x.onOutcome, x.stamp = r, r.endUnrouted, id
+	if r := role.receipt; r != nil {
+		x.durable, x.onOutcome, x.stamp = role, r.endUnrouted, id
 	}
 	d.retainIfUnsettled()
 	l.take(d)

@@ -20,7 +20,7 @@ type Receipt struct {
 	isStored   bool // it belongs in the outbox's journal
 
 	// outbox.mu guards the rest. Invariant: the message has ended if open == 0 && !isHeld.
-	open    int      // counts its attempts, and the delivery that is choosing its copies
+	open    int      // counts its attempts, its deposits, and the delivery that is choosing its copies
 	active  []string // the hops of the attempts
 	served  []string // the hops that need no further attempt
 	charged []string // the hops in whose backlog it counts

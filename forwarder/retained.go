@@ -3,25 +3,37 @@ package forwarder
 import (
 	"slices"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // The routes of a router that the mesh cannot reach are not in the table, so no plan has a hop for it. The mesh
-// replays its retention log to such a router when it returns. So a durable message is retained for each topic that
-// it passes, whether or not that has routes. A neighbour retains it under the same id, and so knows a repeat.
+// replays its retention log to such a router when it returns, and deposits what that router leads to a broker. So the
+// mesh gets a durable message for each topic that it passes, whether or not that has routes. A neighbour retains it
+// under the same id, and so knows a repeat.
 
-// Retainer stores a durable message for a name before it is routed. id is the same at every router. It reports
-// whether it has stored the message. It may run under a lock of the node, and must not call the node.
-type Retainer func(name string, id [16]byte, m *Message) bool
+// Retainer takes care of the routers that a durable message cannot be routed to. Its methods may run under a lock of
+// the node, and call nothing of the node but Deposit and IsHopFull.
+type Retainer interface {
+	// Retain stores a message for a name before it is routed. It returns the deposits that the sender's answer
+	// has to wait for, and reports whether it has stored the message in any way. id is the same at every router.
+	Retain(name string, id [16]byte, m *Message, retry Retry) (deposits []*Receipt, isStored bool)
+
+	// Rescue returns the deposits for a retained message that a neighbour has not confirmed.
+	Rescue(name string, id [16]byte, m *Message, retry Retry) []*Receipt
+
+	// IsFull reports whether a deposit for a name would exceed the limit of its hop.
+	IsFull(name string) bool
+}
 
 // retainer is the node's Retainer, and the scheme of the names that it is called for.
 type retainer struct {
+	Retainer
 	scheme string
-	retain Retainer
 }
 
-// SetRetainer has f called for each name of a scheme that a durable message passes. Call it before the node listens.
-func (n *Node) SetRetainer(scheme string, f Retainer) { n.outbox.retainer = retainer{scheme, f} }
+// SetRetainer has x called for each name of a scheme that a durable message passes. Call it before the node listens.
+func (n *Node) SetRetainer(scheme string, x Retainer) { n.outbox.retainer = retainer{x, scheme} }
 
 // noteRetained adds a name that a required route leads to to the plan, if it is of the retainer's scheme. A name
 // that a group may pick counts only if it has no routes, and the message would reach nothing else.
@@ -40,31 +52,52 @@ func (b *planner) noteRetained(t *planTarget, varies bool) {
 	}
 }
 
-// retain gives a durable message to the retainer for its address, and for the names of its plan. It reports whether
-// any has stored it.
-func (n *Node) retain(address string, p *plan, id stamp, m *Message) (isStored bool) {
-	x := &n.outbox.retainer
-	if scheme, _ := routetable.ReservedScheme(address); x.retain != nil && scheme == x.scheme {
-		isStored = x.retain(address, id, m)
+// retainedNames returns the names that a durable message of a link is retained for.
+func (l *inboundLink) retainedNames(address string, p *plan) []string {
+	x := &l.c.n.outbox.retainer
+	scheme, _ := routetable.ReservedScheme(address)
+	switch {
+	case x.Retainer == nil:
+		return nil
+	case scheme != x.scheme || l.inlet.own != "" || slices.Contains(p.retained, address): // The mesh retains its own publish.
+		return p.retained
 	}
-	for _, name := range p.retained {
-		isStored = name != address && x.retain(name, id, m) || isStored
+	return append([]string{address}, p.retained...)
+}
+
+// retain gives a durable message to the retainer for each name, and reports whether it is stored for any.
+func (n *Node) retain(names []string, id stamp, m *Message, retry Retry) (deposits []*Receipt, isStored bool) {
+	for _, name := range names {
+		more, ok := n.outbox.retainer.Retain(name, id, m, retry)
+		deposits, isStored = append(deposits, more...), isStored || ok
 	}
-	return isStored
+	return deposits, isStored
 }
 
 // retain is Node.retain for a message of SendDurable. It returns the message's stamp, or zero if it needs none.
-func (in *Inlet) retain(address string, p *plan, payload []byte) stamp {
-	n := in.c.n
-	if scheme, _ := routetable.ReservedScheme(address); n.outbox.retainer.retain == nil || len(p.retained) == 0 &&
-		(scheme != n.outbox.retainer.scheme || in.l.inlet.own != "") { // The mesh has retained its own publish.
-		return stamp{}
+func (in *Inlet) retain(address string, p *plan, payload []byte, retry Retry) (stamp, []*Receipt) {
+	n, names := in.c.n, in.l.retainedNames(address, p)
+	if len(names) == 0 {
+		return stamp{}, nil
 	}
 	id, m := n.newStamp(), &Message{}
 	m.setPayload(payload)
 	m.ensureExtras().source = in.l.inlet.source
-	if !n.retain(address, p, id, m) {
-		return stamp{}
+	deposits, isStored := n.retain(names, id, m, retry)
+	if !isStored {
+		return stamp{}, nil
 	}
-	return id
+	return id, deposits
+}
+
+// rescue replaces an attempt that a neighbour has neither accepted nor refused by deposits, and reports whether there
+// are any.
+func (a *delivery) rescue(t *planTarget, o Outcome) bool {
+	r := a.extra.durable.receipt
+	if r.o.retainer.Retainer == nil || !t.isNeighbour() || o.Kind == wire.Accepted || o.Kind == wire.Rejected {
+		return false
+	}
+	deposits := r.o.retainer.Rescue(t.queue.target, a.extra.stamp, &a.Message, r.retry)
+	r.await(deposits)
+	return len(deposits) > 0
 }

@@ -23,8 +23,7 @@ func registerAdapters(core *admin.Core, n *forwarder.Node, r *relay.Broker, ev *
 			return n.CloseConnection(name) || r.CloseConnection(name) || ev.CloseConnection(name) || m.CloseConnection(name) || b != nil && b.CloseStream(name)
 		},
 	))
-	awaiters := []admin.Awaiter{ev}
-	core.Register(admin.Peers(func() []admin.Entity { return listPeers(m, peers.List(), ev) }, awaiters...))
+	core.Register(admin.Peers(func() []admin.Entity { return listPeers(m, peers.List(), ev) }, ev, m))
 	core.Register(admin.UnroutedAddresses(func() []admin.Entity { return listUnrouted(n, ev) }))
 }
 

@@ -318,7 +318,7 @@ func isRembus(url string) bool { return strings.HasPrefix(url, "rembus+") }
 // startMesh makes the mesh of the node, whose private topics are a table of their own.
 func (a *App) startMesh(core *admin.Core, name string) (err error) {
 	c := &a.config.Mesh
-	keys, acks, rest := c.Keys, "", ""
+	keys, acks, rest, takers := c.Keys, "", "", ""
 	eid, err := c.mark()
 	if err != nil {
 		return err
@@ -333,13 +333,19 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 		if keys == "" {
 			keys = filepath.Join(dir, "keys")
 		}
-		acks, rest = filepath.Join(dir, "acks"), filepath.Join(dir, "rest")
+		acks, rest, takers = filepath.Join(dir, "acks"), filepath.Join(dir, "rest"), filepath.Join(dir, "routers")
 	}
 	o := mesh.Options{
 		Name: name, Version: Version, EID: eid, Policy: c.Policy, Tenants: c.Tenants, Server: c.Server, Authenticated: c.Authenticated, Overwrite: c.Overwrite, AllowShutdown: c.AllowShutdown,
 		Shutdown: sync.OnceFunc(func() { close(a.shutdown) }), Keys: keys, Acks: acks, RetentionDir: rest, Grants: a.grants, AckTimeout: time.Duration(c.AckTimeout), SendRetries: c.SendRetries,
 		MaxMessage: int(c.MaxMessage), Retention: time.Duration(c.Retention), RetentionBytes: int(c.RetentionBytes), Names: c.Names, Topics: c.Topics,
 		RequestTimeout: time.Duration(c.RequestTimeout), Connections: a.config.Limits.Connections, Origins: a.config.HTTP.Origins, Log: a.log,
+	}
+	o.TakersFile, o.LastingName = takers, a.config.Name
+	if a.config.Cluster.Name != "" {
+		o.LastingName = "cluster/" + a.config.Cluster.Name
+	} else if a.config.State != "" {
+		o.LastingName = a.node.ID()
 	}
 	o.AlwaysReactive = c.Reactive == "always"
 	o.Admins, o.ReloadAdmins = c.Admins, func() ([]string, map[string]string, error) {
@@ -350,7 +356,7 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 		o.Debug = h.Debug
 	}
 	a.mesh = mesh.New(a.node, core, o)
-	return nil
+	return a.mesh.LoadTakers()
 }
 
 // ShutdownAsked is closed when an admin of the mesh has asked the program to end, and

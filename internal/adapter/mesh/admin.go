@@ -33,6 +33,7 @@ var adminCommands = map[string]adminCommand{
 	"enable_debug":          {true, (*conn).handleDebug},
 	"disable_debug":         {true, (*conn).handleDebug},
 	advertiseCommand:        {false, (*conn).handleAdvertisements},
+	handoverCommand:         {false, (*conn).handleHandover},
 }
 
 // handleAdmin runs a Rembus admin command and responds to it.
@@ -149,6 +150,9 @@ func (c *conn) handleAdvertisements(_ *wire.Frame, cmd *command) (wire.Status, [
 	}
 	if p := c.dialled; p != nil && p.identifiedOK && s.nativeID.Load() == 0 { // the update precedes the response to our setup
 		p.openNeighbour(s)
+	}
+	if t, ok := c.transport.(interface{ SetMaxMessage(int) }); ok { // An HTTP exchange has no such limit.
+		t.SetMaxMessage(c.m.opts.MaxMessage + handoverOverhead)
 	}
 	c.m.native.addNeighbour(s, cmd.RouterID)
 	c.m.native.receive(s, decodeAdvertisements(cmd.Advertisements))

@@ -23,10 +23,11 @@
 //
 // A subscriber that was offline or slow catches up from the retention log (replay.go), and so does
 // a native peer that was unreachable (outages.go). crossing.go adds the messages that routes lead to a topic.
+// The log forgets, so a publish that another router leads to a broker also waits in the node's outbox (handover.go).
 //
 // # Locks
 //
-// The order is Mesh.admitting; then one of nameRegistry.mu, nativePeers.mu and autoReactive.mu;
+// The order is Mesh.admitting; takeovers.deciding; then one of nameRegistry.mu, nativePeers.mu and autoReactive.mu;
 // Mesh.mu; session.mu; the transport's lock. responder.mu is held while a notice is delivered, so
 // it precedes Mesh.mu. All other locks are leaves. The mesh takes no lock of the node under Mesh.mu
 // or session.mu, because the node may hold one of its own when it calls the mesh.

@@ -9,7 +9,8 @@ import (
 
 // A publish with QoS that a route leads to an amqp: hop is acknowledged when the node has stored it or,
 // without a state directory, when the hop has it. The reader does not wait for that, and the other
-// subscribers have their copies already. The publisher may send it again meanwhile.
+// subscribers have their copies already. The publisher may send it again meanwhile. The hops of other
+// routers count too: see handover.go.
 
 // publishKey identifies a publish that awaits its ack. A client may use one id for several publishes.
 type publishKey struct {
@@ -38,12 +39,39 @@ func (s *session) isAwaitingHop(c *conn, id wire.ID, f *wire.Frame) bool {
 	return true
 }
 
-// deferAck takes over the ack of the publish that was just flushed, if it has to wait, and reports whether it
-// did. A router sends one publish at a time, so its ack never waits for a hop: that would stop all its topics.
-func (c *conn) deferAck(s *session, f *wire.Frame) bool {
+// acceptDurable delivers a publish with QoS, and returns the receipts that make it safe. The caller passes them to
+// takeovers.endAfter.
+func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
+	if s.nativeID.Load() != 0 { // Its first router has made the deposits.
+		c.m.takeovers.deciding.Lock()
+		defer c.m.takeovers.deciding.Unlock()
+		return c.takeOver(s, f)
+	}
+	receipts, err := c.deliverDurable(s, f)
+	if err == nil && c.m.takers.any.Load() {
+		e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data, subject: []byte(s.tenant)}
+		receipts = append(receipts, c.m.takers.deposit(string(f.Name), &e, forwarder.RetryAll, everyTaker)...)
+	}
+	return receipts, err
+}
+
+// deliverDurable routes a publish with QoS at once, since the ack must follow the subscribers' ack logs.
+func (c *conn) deliverDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
+	c.flushBatch() // No handover may overtake these.
+	err := c.acceptPublish(s, f)
+	c.flushBatch()
 	receipt := c.batch.receipt
-	if c.batch.receipt = nil; receipt == nil || s.isRouter.Load() && !receipt.IsStored() {
-		return false
+	if c.batch.receipt = nil; receipt == nil {
+		return nil, err
+	}
+	return []*forwarder.Receipt{receipt}, err
+}
+
+// deferAck returns the function that acknowledges a publish when its receipts have their answers, or nil if the ack does
+// not wait. A router sends one publish at a time, so its ack never waits for a hop: that would stop all its topics.
+func (c *conn) deferAck(s *session, f *wire.Frame, receipts []*forwarder.Receipt) (ack func()) {
+	if len(receipts) == 0 || s.isRouter.Load() && !receipts[0].IsStored() {
+		return nil
 	}
 	id, qos, key := f.ID, f.QoS(), keyOfPublish(f.ID, f)
 	s.mu.Lock()
@@ -55,7 +83,7 @@ func (c *conn) deferAck(s *session, f *wire.Frame) bool {
 		s.in.release(id) // The ack log must not have it yet: a repeat after a restart would be dropped.
 	}
 	s.mu.Unlock()
-	receipt.Then(func(forwarder.Outcome) {
+	return func() {
 		s.mu.Lock()
 		to := s.unacked[key]
 		delete(s.unacked, key)
@@ -68,8 +96,7 @@ func (c *conn) deferAck(s *session, f *wire.Frame) bool {
 		if to != nil {
 			to.reply(&wire.Frame{Type: wire.Ack, ID: id})
 		}
-	})
-	return true
+	}
 }
 
 // postpone answers a publish that cannot be acknowledged yet. Without an ack the peer sends it again. A native
@@ -92,5 +119,6 @@ func (s *session) handlePostponed(f *wire.Frame) {
 // mustWait reports whether a publish with QoS cannot be taken now: see Inlet.MustWait.
 func (c *conn) mustWait(address string, f *wire.Frame) bool {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
-	return c.m.node.MayHaveToWait() && c.inlet.MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e))
+	return c.m.node.MayHaveToWait() && (c.inlet.MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e)) ||
+		c.session.Load().nativeID.Load() == 0 && c.m.takers.isFull(string(f.Name)))
 }

@@ -75,11 +75,14 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		defer c.m.admitting.Unlock()
 	}
 	if f.QoS() == wire.FlagQoS1 || c.isNewQoS2(s, id) {
-		if err := c.acceptPublish(s, f); err != nil {
+		meshID := f.ID
+		receipts, err := c.acceptDurable(s, f)
+		if err != nil {
 			return err
 		}
-		c.flushBatch() // the ack must follow the subscribers' ack logs
-		if f.ID = id; c.deferAck(s, f) {
+		f.ID = id
+		ack := c.deferAck(s, f, receipts)
+		if c.m.takeovers.endAfter(meshID, receipts, ack); ack != nil {
 			return nil
 		}
 		s.logReceived(f)

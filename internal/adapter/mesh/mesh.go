@@ -44,6 +44,8 @@ type Mesh struct {
 	admitting sync.Mutex
 
 	patterns  patternIndex
+	takers    takers
+	takeovers takeovers
 	responder responder
 	count     counters
 	access
@@ -117,8 +119,10 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.hasPrivateTopics.Store(m.opts.Grants.Snapshot().Len() > 0)
 	m.SetAdmins(m.opts.Admins, m.opts.Tenants)
+	m.takers.m, m.takers.wake = m, make(chan struct{}, 1)
+	m.takeovers.m, m.takeovers.unsafe, m.takeovers.routed.Size = m, map[wire.ID]*handoverFrame{}, maxRouted
 	m.native = newNativePeers(m)
-	m.native.advertiseRetention()
+	m.native.advertiseNames()
 	m.opts.Grants.OnChange(func(routetable.Change) {
 		m.hasPrivateTopics.Store(m.opts.Grants.Snapshot().Len() > 0)
 		m.native.regrant()
@@ -132,9 +136,11 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.unwatch = m.patterns.watch(m.table)
 	node.Handle("peer", m)
 	node.SetResendOptions("topic", forwarder.InletOptions{Account: m.account, Own: "peer"})
-	if m.retained != nil && !m.opts.Server {
-		node.SetRetainer("topic", m.retainForRouters)
+	node.SetDepositor(takerScheme, m.takers.restore)
+	if !m.opts.Server {
+		node.SetRetainer("topic", crossing{m})
 	}
+	m.running.Go(m.runHandovers)
 	m.running.Go(m.runClock)
 	m.running.Go(m.native.run)
 	return m
@@ -242,6 +248,9 @@ func (m *Mesh) runClock() {
 			if m.retained != nil {
 				m.retained.Expire(now)
 				m.native.reportGaps()
+			}
+			if m.takers.any.Load() {
+				signal(m.takers.wake)
 			}
 			for _, s := range m.timedSessions() {
 				if !s.tick(now) {

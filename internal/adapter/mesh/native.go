@@ -47,14 +47,15 @@ func newNativePeers(m *Mesh) *nativePeers {
 	}
 }
 
-// advertiseRetention advertises this router's node name, so that others replay what it misses.
-func (np *nativePeers) advertiseRetention() {
+// advertiseNames advertises this router's names, so that others replay what it misses, and wait for it.
+func (np *nativePeers) advertiseNames() {
 	if np.outages = loadOutages(np.m); len(np.outages.since) > 0 {
 		np.publishReached()
 	}
 	if log := np.m.retained; log != nil && wire.NameProblem(np.m.nodeName()) == "" {
 		np.db.Advertise(linkstate.Key{Kind: linkstate.Node, Name: np.m.nodeName()}, true)
 	}
+	np.db.Advertise(linkstate.Key{Kind: linkstate.Taker, Name: np.m.takerName()}, true)
 }
 
 // isLearned reports whether a route with this origin comes from an advertisement.
@@ -109,11 +110,20 @@ func (np *nativePeers) run() {
 
 // localChanges returns advertisements for this router's changed patterns. The caller holds np.mu.
 func (np *nativePeers) localChanges() (list []linkstate.Advertisement) {
-	for pattern, alive := range np.m.patterns.changes() {
+	advertise := func(key linkstate.Key, alive bool) {
+		if ad, ok := np.db.Advertise(key, alive); ok {
+			list = append(list, ad)
+		}
+	}
+	own, durable := np.m.patterns.changes()
+	for pattern, alive := range durable { // These come first, so that no router has a topic's route without them.
 		if key, ok := keyOfPattern(pattern); ok {
-			if ad, ok := np.db.Advertise(key, alive); ok {
-				list = append(list, ad)
-			}
+			advertise(linkstate.Key{Kind: linkstate.Durable, Name: key.Name}, alive)
+		}
+	}
+	for pattern, alive := range own {
+		if key, ok := keyOfPattern(pattern); ok {
+			advertise(key, alive)
 		}
 	}
 	return list
@@ -225,6 +235,7 @@ func (np *nativePeers) receive(s *session, list []linkstate.Advertisement) {
 // installRoutes applies fresh advertisements to the table, and recomputes paths if graph is set.
 // The caller holds np.mu and calls releaseReplays afterwards.
 func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool) {
+	np.updateTakers(fresh, graph)
 	moved := map[uint64]bool{}
 	if graph {
 		moved = np.recomputePaths()
@@ -325,7 +336,7 @@ func (np *nativePeers) holdReplay(origin uint64) {
 	if node == "" || s == nil || np.db.NodeName(s.nativeID.Load()) == "" {
 		return
 	}
-	if since := np.outages.start(node); since != 0 {
+	if since := np.outages.start(node, s); since != 0 {
 		np.outages.reportGaps()
 		np.held = append(np.held, heldReplay{s, s.replayToRouter(since, origin)})
 	}

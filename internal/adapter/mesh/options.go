@@ -17,6 +17,10 @@ type Options struct {
 	Name    string // is returned by the method rid; the default is the node's name
 	Version string // is returned by the method version, after "fingerpost_"
 
+	// LastingName identifies the router, or its cluster, to the routers that wait for it. It is empty if nothing does so
+	// across a restart.
+	LastingName string
+
 	EID uint64 // marks flooded commands and is at least 2^32; 0 picks one at random
 
 	Policy         string            // picks an exposer: first_up (default), round_robin or less_busy
@@ -36,6 +40,7 @@ type Options struct {
 	Keys         string            // is the directory of keys and secrets; empty means memory
 	Acks         string            // is the directory of ack logs; empty means none
 	RetentionDir string            // is the directory of the retention log; empty means memory
+	TakersFile   string            // lists the routers that publishes wait for; empty means none
 	Grants       *routetable.Table // holds the private topics; nil means a table in memory
 
 	Retention      time.Duration // limits the age of retained publishes; 0 is 24 h, negative is off

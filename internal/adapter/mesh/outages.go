@@ -96,13 +96,25 @@ func (x *outages) begin(node string) {
 	}
 }
 
-// start returns the start of a router's outage, or 0. It begins to track an unknown router.
-func (x *outages) start(node string) int64 {
-	since, known := x.since[node]
-	if !known && x.m.retained != nil {
+// start returns the start of the outage of a router that is reached by a link, or 0. It begins to track an unknown router.
+func (x *outages) start(node string, link *session) int64 {
+	if _, known := x.since[node]; !known && x.m.retained != nil {
 		x.since[node], x.changed = 0, true
+		if x.mayHaveForgotten(link) {
+			x.since[node] = x.m.started.UnixNano()
+		}
 	}
-	return since
+	return x.since[node]
+}
+
+// mayHaveForgotten reports whether an unknown router behind a link may be one that an earlier run knew. Without a state
+// directory, those are the routers that are reached soon after the start, or after the first connection to a configured peer.
+func (x *outages) mayHaveForgotten(link *session) bool {
+	began := x.m.started
+	if c := link.currentConn(); c != nil && c.dialled != nil {
+		began = c.dialled.firstReached
+	}
+	return x.m.opts.RetentionDir == "" && time.Since(began) < x.m.restartWait()
 }
 
 // end records that a router has caught up.

@@ -26,6 +26,8 @@ type queuedPublish struct {
 	stamp  int64           // is 0 if the publish is not retained
 	native bool            // it was queued for a native peer
 	sent   bool            // an earlier connection may have sent it
+
+	isHandover bool // the frame is a handover, which only keeps its place among the publishes
 }
 
 type retryPolicy struct {
@@ -90,11 +92,12 @@ func (o *outbox) remove(id wire.ID) {
 	}
 }
 
-// removeRetained removes and returns the publishes that a replay from since will send.
+// removeRetained removes and returns the publishes that a replay from since will send, and the handovers, which
+// must not overtake them.
 func (o *outbox) removeRetained(since int64) (gone []queuedPublish) {
 	var left []queuedPublish
 	for _, p := range o.waiting {
-		if p.copy != nil || p.stamp == 0 || p.stamp < since {
+		if !p.isHandover && (p.copy != nil || p.stamp == 0 || p.stamp < since) {
 			left = append(left, p)
 			continue
 		}

@@ -3,6 +3,7 @@ package mesh
 import (
 	"iter"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 
@@ -76,6 +77,8 @@ type patternIndex struct {
 	routes      map[string]int        // counts routes by pattern: topic:T or rpc:T; nil until lockCounts
 	local       map[string]int        // counts those that are not learned from native peers
 	changed     map[string]bool       // holds patterns whose local count has left 0 (true) or reached it
+	durable     map[string]int        // counts those that may lead a topic to a broker
+	newDurable  map[string]bool       // is to durable what changed is to local
 	touched     map[string]bool       // lists patterns that have gained or lost any route
 	usage       map[string]routeUsage // is keyed by peer name
 	weight      int                   // is the sum over usage
@@ -113,6 +116,17 @@ func (n *patternIndex) count(by int, r *routetable.Route) {
 	if !isLearned(r.Origin) && tally(n.local, pattern, by) {
 		n.changed[pattern] = by > 0
 	}
+	if mayLeadToBroker(r) && tally(n.durable, pattern, by) {
+		n.newDurable[pattern] = by > 0
+	}
+}
+
+// mayLeadToBroker reports whether a route takes a topic to an amqp: hop, or to a name that may lead to one. The
+// answer depends on no other route, so that an edit costs no search.
+func mayLeadToBroker(r *routetable.Route) bool {
+	scheme, _, _ := strings.Cut(r.Address, ":")
+	return !r.Optional && strings.HasPrefix(r.Pattern, "topic:") &&
+		slices.Contains([]string{"amqp", "amqps", "route", "topic", "event"}, strings.ToLower(scheme))
 }
 
 // startCounts makes sure that the routes are counted by pattern.
@@ -130,6 +144,7 @@ func (n *patternIndex) lockCounts() {
 	s := n.table.Snapshot()
 	size, from := s.Where(hasAnnouncedPattern)
 	n.routes, n.local, n.changed = make(map[string]int, size), make(map[string]int, size), make(map[string]bool, size)
+	n.durable, n.newDurable = map[string]int{}, map[string]bool{}
 	n.touched, n.counted = map[string]bool{}, s.Generation()
 	for r := range from(0) {
 		n.count(1, r)
@@ -146,12 +161,14 @@ func tally(counts map[string]int, pattern string, by int) bool {
 	return (before > 0) != (before+by > 0)
 }
 
-// changes returns, for each pattern changed since the previous call, whether it has a local route.
-func (n *patternIndex) changes() (own map[string]bool) {
+// changes returns, for each pattern changed since the previous call, whether it has a local route, and whether
+// it may lead to a broker.
+func (n *patternIndex) changes() (own, durable map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	own, n.changed = n.changed, map[string]bool{}
-	return own
+	durable, n.newDurable = n.newDurable, map[string]bool{}
+	return own, durable
 }
 
 // takeTouched returns the patterns whose routes have changed since the previous call.

@@ -42,6 +42,8 @@ type peer struct {
 
 	url string // is the URL last dialled
 
+	firstReached time.Time // is set once, before the first connection is served
+
 	// The connection's reader owns these fields.
 	token        amqpToken
 	proven       []byte // is the challenge last answered
@@ -151,6 +153,9 @@ func (p *peer) run() {
 			first = false
 			t, err := p.dial(u)
 			if err == nil {
+				if p.firstReached.IsZero() {
+					p.firstReached = time.Now()
+				}
 				p.m.opts.Log.Info("connected to a router", "url", u, "as", p.opts.As)
 				if i == 0 && p.wasLost && len(p.opts.Failovers) > 0 {
 					p.m.disconnectClients()

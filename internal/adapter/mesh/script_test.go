@@ -68,6 +68,9 @@ func startRouterWith(t testing.TB, table *routetable.Table, o Options, node forw
 		o.Version = "0"
 	}
 	r.m = New(r.node, core, o)
+	if err := r.m.LoadTakers(); err != nil {
+		t.Fatal(err)
+	}
 	for _, web := range []bool{true, false} {
 		a, err := r.m.Listen(ListenOptions{Address: "127.0.0.1:0", WebSocket: web})
 		if err != nil {
@@ -500,7 +503,7 @@ func converse(t *testing.T, file string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := Options{Tenants: map[string]string{".": "11223344", "org": "55"}, AckTimeout: time.Hour, GreetingWait: time.Hour}
+	o := Options{LastingName: "router", Tenants: map[string]string{".": "11223344", "org": "55"}, AckTimeout: time.Hour, GreetingWait: time.Hour}
 	s := &stage{clients: map[string]*client{}, keys: provers(t), nonces: map[string][]byte{}}
 	signer, _ := s.keys["rsa"].public(t)
 	o.Keys = writeKeys(t, map[string]string{"keeper": "s3", "signer.rsa.pem": string(signer)})

@@ -386,10 +386,8 @@ func (e *envelope) openMessage(m *forwarder.Message) (from *session, bad string)
 		return nil, ""
 	}
 	e.data, e.raw = data, kind != contentCBOR
-	if !e.raw {
-		if n, err := wire.SkipItem(data); err != nil || n != len(data) {
-			return nil, "the data is not one item of CBOR, as its content-type says"
-		}
+	if !e.raw && !isOneItem(data) {
+		return nil, "the data is not one item of CBOR, as its content-type says"
 	}
 	return nil, ""
 }

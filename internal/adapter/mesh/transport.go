@@ -49,10 +49,10 @@ const tcpReadSize = 32 << 10
 
 // tcpTransport is a TCP or TLS connection that carries CBOR messages with length headers.
 type tcpTransport struct {
-	nc    net.Conn
-	limit int
+	nc net.Conn
 
 	// The reader owns these fields.
+	limit  int
 	in     socket.Reader
 	intake memory.Intake // charges in to the budget
 	used   int
@@ -76,6 +76,8 @@ func newTCPTransport(nc net.Conn, o *Options) *tcpTransport {
 }
 
 func (t *tcpTransport) remote() net.Addr { return t.nc.RemoteAddr() }
+
+func (t *tcpTransport) SetMaxMessage(bytes int) { t.limit = bytes }
 
 func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 	t.in.Use(t.used)

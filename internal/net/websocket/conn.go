@@ -126,6 +126,9 @@ func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 // NetConn returns the underlying connection, which the caller must not read or write.
 func (c *Conn) NetConn() net.Conn { return c.nc }
 
+// SetMaxMessage replaces Options.MaxMessage. Only the goroutine that calls Next may call it.
+func (c *Conn) SetMaxMessage(bytes int) { c.o.MaxMessage = bytes }
+
 // Next waits for a message. more tells that another whole one is at hand already: who has none flushes what was written meanwhile. Pings are
 // answered and a close is; then, as after any error, the Conn gives that error for ever: a *CloseError where the peer closed or has done wrong, io.EOF
 // or io.ErrUnexpectedEOF where it went without a word, what Abort was given, ErrSilent.

@@ -20,6 +20,7 @@ type Database struct {
 	forged    bool                       // a peer has sent an advertisement in this router's name
 	graph     map[uint64]map[uint64]bool // holds the links that each router advertises
 	nodes     map[uint64]string          // holds the Node entry of each router
+	takers    map[uint64]string          // holds the Taker entry of each router
 }
 
 // Key names something that a router advertises.
@@ -36,6 +37,10 @@ const (
 	Link
 	Node  // names a router across restarts; only routers that retain publishes advertise it
 	Floor // voids all of the router's entries that have a lower sequence number
+
+	// Release bf1e2c25 drops the kinds from here on.
+	Taker   // names a router that understands handovers
+	Durable // is a Topic that the router may lead to a broker
 )
 
 var floorKey = Key{Floor, "floor"}
@@ -65,7 +70,7 @@ const maxWeight = 1 << 20
 func New(self uint64) *Database {
 	return &Database{
 		self: self, origins: map[uint64]map[Key]Version{self: {}},
-		graph: map[uint64]map[uint64]bool{}, nodes: map[uint64]string{},
+		graph: map[uint64]map[uint64]bool{}, nodes: map[uint64]string{}, takers: map[uint64]string{},
 	}
 }
 
@@ -134,6 +139,9 @@ func (db *Database) put(ad Advertisement) {
 	entries[ad.Key] = ad.Version
 	if ad.Kind == Node {
 		db.nodes[ad.Origin] = ad.Name
+	}
+	if ad.Kind == Taker {
+		db.takers[ad.Origin] = ad.Name
 	}
 	if ad.Kind != Link {
 		return
@@ -240,6 +248,7 @@ func (db *Database) Prune(keep func(origin uint64) bool) {
 			delete(db.origins, origin)
 			delete(db.graph, origin)
 			delete(db.nodes, origin)
+			delete(db.takers, origin)
 		}
 	}
 }
@@ -266,6 +275,9 @@ func (db *Database) Entries(origin uint64) iter.Seq2[Key, Version] {
 
 // NodeName returns the name that a router keeps across restarts, or "" if it advertises none.
 func (db *Database) NodeName(origin uint64) string { return db.nodes[origin] }
+
+// TakerName returns the Taker entry of a router, or "" if it advertises none.
+func (db *Database) TakerName(origin uint64) string { return db.takers[origin] }
 
 // Weight counts a long name as several, so that a limit on names also limits their bytes.
 func Weight(name string) int { return 1 + len(name)/64 }

@@ -1,0 +1,126 @@
+package mesh
+
+import (
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+)
+
+// handoverCommand carries a handoverFrame between native peers.
+const handoverCommand = "fingerpost-handover"
+
+// handoverOverhead bounds what a handover adds to the size of its publish.
+const handoverOverhead = 256
+
+// handoverFrame is a handover on its way from one router to another, or the answer to one.
+type handoverFrame struct {
+	_        struct{} `cbor:",toarray"`
+	From, To uint64
+	Hops     uint8 // counts the links passed, which ends a loop while the paths change
+	ID       []byte
+	Flags    uint8
+	Topic    []byte // is empty in an answer
+	Data     []byte
+}
+
+func (h *handoverFrame) answer() handoverFrame {
+	return handoverFrame{From: h.To, To: h.From, ID: h.ID}
+}
+
+// forNextHop returns the admin frame for one more link, or nil if there have been too many.
+func (h handoverFrame) forNextHop() *wire.Frame {
+	if h.Hops++; h.Hops == 0 {
+		return nil
+	}
+	data, _ := cbor.Marshal(map[string]any{"cmd": handoverCommand, "handover": h})
+	return &wire.Frame{Type: wire.Admin, ID: wire.NewFastID(), Name: []byte(configTopic), Data: data}
+}
+
+// handleHandover takes a handover or its answer, or passes it on.
+func (c *conn) handleHandover(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
+	m, s, h := c.m, c.session.Load(), cmd.Handover
+	if s.nativeID.Load() == 0 || h == nil {
+		return wire.StatusUnknownCommand, nil
+	}
+	id, ok := wire.MakeID(h.ID)
+	switch {
+	case !ok:
+		return wire.StatusError, wire.AppendText(nil, "the id of a publish has at most 16 bytes")
+	case len(h.Topic) == 0:
+		m.passAnswer(*h)
+	case m.checkTopic(s, string(h.Topic)) != "": // The publish itself is dropped here too.
+		m.passAnswer(h.answer())
+	case h.To != m.routerID:
+		m.passHandover(*h, s.tenant)
+	case h.Flags&wire.QoSMask == 0 || !isOneItem(h.Data):
+		return wire.StatusError, wire.AppendText(nil, "a handover needs a QoS, and one item of CBOR")
+	default:
+		c.takeHandover(s, &wire.Frame{Type: wire.Publish, ID: id, HasID: true, Flags: h.Flags, Name: h.Topic, Data: h.Data}, h.answer())
+	}
+	return wire.StatusOK, nil
+}
+
+func isOneItem(data []byte) bool {
+	n, err := wire.SkipItem(data)
+	return err == nil && n == len(data)
+}
+
+// mayCross reports whether the link of a session carries a tenant's publishes of a topic. The empty tenant stands for
+// another protocol.
+func (m *Mesh) mayCross(link, tenant, topic string) bool {
+	return (tenant == "" || tenant == wire.TenantOf(link)) && (!m.hasPrivateTopics.Load() || m.allowed(link, topic))
+}
+
+// passHandover sends a handover toward its taker, or drops it if the path is not free now. It goes through the send
+// queue, so that it overtakes no publish. A link that does not carry it ends the wait: nothing is owed beyond that.
+func (m *Mesh) passHandover(h handoverFrame, tenant string) {
+	s, f := m.native.nextSession(h.To), h.forNextHop()
+	switch {
+	case s == nil || f == nil:
+	case !m.mayCross(s.name, tenant, string(h.Topic)) || m.native.isOlderRelease(s):
+		m.passAnswer(h.answer())
+	case s.hasHandoverCapacity():
+		s.mu.Lock()
+		s.enqueue(queuedPublish{frame: wire.AppendFrame(nil, f), isHandover: true}, time.Now())
+		s.mu.Unlock()
+		s.flush(nil)
+	}
+}
+
+// passAnswer takes an answer, or sends it toward the first router. If it is lost, the handover comes again.
+func (m *Mesh) passAnswer(h handoverFrame) {
+	if h.To == m.routerID {
+		id, _ := wire.MakeID(h.ID)
+		m.takers.handleAnswer(h.From, id)
+	} else if s, f := m.native.nextSession(h.To), h.forNextHop(); s != nil && f != nil {
+		s.send(nil, f)
+	}
+}
+
+// hasHandoverCapacity is false during a replay, whose publishes are not in the send queue yet.
+func (s *session) hasHandoverCapacity() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.replay == nil && s.hasReplayCapacity()
+}
+
+// nextSession returns the first link of the path to a router, or nil.
+func (np *nativePeers) nextSession(router uint64) *session {
+	np.mu.Lock()
+	defer np.mu.Unlock()
+	if p, ok := np.nextHops[router]; ok {
+		return np.m.findSession(p.name)
+	}
+	return nil
+}
+
+// isOlderRelease reports whether a session is of a native peer that knows no handovers.
+func (np *nativePeers) isOlderRelease(s *session) bool {
+	np.mu.Lock()
+	defer np.mu.Unlock()
+	id := s.nativeID.Load()
+	_, isReached := np.nextHops[id]
+	return isReached && np.db.TakerName(id) == ""
+}

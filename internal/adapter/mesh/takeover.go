@@ -1,0 +1,138 @@
+package mesh
+
+import (
+	"sync"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/dedup"
+)
+
+// takeovers is what a taker knows of the publishes that other routers wait for (handover.go). It lasts for one run: the
+// retention log may have a publish that the outbox has not stored. A handover that it does not know is routed to the
+// brokers again, so a restart can repeat a publish there, and loses none.
+type takeovers struct {
+	m *Mesh
+
+	// deciding is held while a native peer's publish with QoS is routed, since its handover may come by another link.
+	deciding sync.Mutex
+
+	mu      sync.Mutex                   // guards the fields below; it is a leaf
+	unsafe  map[wire.ID]*handoverFrame   // holds the publishes whose receipts have no answer, with the answer owed, or nil
+	routed  dedup.Map[wire.ID, struct{}] // holds the ids of recent publishes that have had their durable copies
+	answers []handoverFrame              // are due
+}
+
+// maxRouted is several times the number of publishes that an outbox holds for one hop by default.
+const maxRouted = 1 << 16
+
+// noteRouted records a publish that a route of this router has made. The message that it comes from is awaited itself.
+func (x *takeovers) noteRouted(id wire.ID) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.routed.Put(id.Bare(), struct{}{})
+}
+
+// begin records that a publish is unsafe until endAfter has seen the answers of its receipts.
+func (x *takeovers) begin(id wire.ID) {
+	x.noteRouted(id)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.unsafe[id.Bare()] = nil
+}
+
+// endAfter answers the handover of a publish, and calls ack unless that is nil, once all receipts have their answers.
+func (x *takeovers) endAfter(id wire.ID, receipts []*forwarder.Receipt, ack func()) {
+	if len(receipts) == 0 {
+		return
+	}
+	receipts[0].Then(func(forwarder.Outcome) {
+		if len(receipts) > 1 {
+			x.endAfter(id, receipts[1:], ack)
+			return
+		}
+		x.mu.Lock()
+		if answer := x.unsafe[id.Bare()]; answer != nil {
+			x.addAnswer(*answer)
+		}
+		delete(x.unsafe, id.Bare())
+		x.mu.Unlock()
+		if ack != nil {
+			ack()
+		}
+	})
+}
+
+// answerIfKnown has an answer sent now, or when its publish is safe. It does nothing and returns false if the publish has
+// not had its durable copies, unless needsNone is set.
+func (x *takeovers) answerIfKnown(id wire.ID, answer handoverFrame, needsNone bool) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	_, isUnsafe := x.unsafe[id.Bare()]
+	_, isRouted := x.routed.Get(id.Bare())
+	if isUnsafe {
+		x.unsafe[id.Bare()] = &answer
+	} else if isRouted || needsNone {
+		x.addAnswer(answer)
+	}
+	return isUnsafe || isRouted
+}
+
+// addAnswer leaves the sending to Mesh.runHandovers, since the outbox's goroutine must not wait. The caller holds x.mu.
+func (x *takeovers) addAnswer(answer handoverFrame) {
+	x.answers = append(x.answers, answer)
+	signal(x.m.takers.wake)
+}
+
+func (x *takeovers) takeAnswers() (due []handoverFrame) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	due, x.answers = x.answers, nil
+	return due
+}
+
+// takeOver delivers a native peer's publish with QoS, unless it is a repeat. The caller holds takeovers.deciding.
+func (c *conn) takeOver(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
+	receipts, err := c.deliverDurable(s, f)
+	if len(receipts) > 0 {
+		c.m.takeovers.begin(f.ID)
+	}
+	return receipts, err
+}
+
+// takeHandover routes the publish of a handover if that is needed, and has it answered when it is safe. While the outbox
+// is full there is no answer, so the handover comes again.
+func (c *conn) takeHandover(s *session, f *wire.Frame, answer handoverFrame) {
+	m, x := c.m, &c.m.takeovers
+	if x.answerIfKnown(f.ID, answer, false) || !c.awaitSubscribers(f) {
+		return
+	}
+	defer m.admitting.Unlock()
+	x.deciding.Lock()
+	defer x.deciding.Unlock()
+	if x.answerIfKnown(f.ID, answer, false) {
+		return
+	}
+	receipts, err := c.takeOver(s, f)
+	if len(receipts) == 0 && err == nil { // The subscribers have had it, or no route leads to a broker.
+		receipts, err = c.repeatForBrokers(f)
+	}
+	if err != nil {
+		m.opts.Log.Error("a publish of another router cannot be routed, and waits there", "topic", string(f.Name), "error", err)
+	} else {
+		x.answerIfKnown(f.ID, answer, true)
+	}
+	x.endAfter(f.ID, receipts, nil)
+}
+
+// repeatForBrokers makes only the durable copies of a publish. The caller holds takeovers.deciding.
+func (c *conn) repeatForBrokers(f *wire.Frame) ([]*forwarder.Receipt, error) {
+	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
+	c.inlet.Tag = 0
+	receipt, err := c.inlet.RepeatDurable("topic:"+string(f.Name), appendEnvelope(nil, "topic:", f.Name, &e))
+	if c.inlet.Flush(); receipt == nil {
+		return nil, err
+	}
+	c.m.takeovers.begin(f.ID)
+	return []*forwarder.Receipt{receipt}, err
+}
