@@ -20,6 +20,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/testutil/journal"
 	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/internal/users"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -30,7 +31,7 @@ func people(t testing.TB, list ...users.User) *users.Directory {
 	f := users.File{}
 	for _, u := range list {
 		var err error
-		if u.Verifiers, err = transport.MakeVerifiers(u.Name, "s3cret", transport.MinIterations); err != nil {
+		if u.Verifiers, err = verifiers.Of(u.Name, "s3cret"); err != nil {
 			t.Fatal(err)
 		}
 		f.Users = append(f.Users, u)

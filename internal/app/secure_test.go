@@ -26,6 +26,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/internal/users"
 )
 
@@ -128,7 +129,7 @@ func usersFile(t testing.TB, passwords map[string]string) []byte {
 	path := filepath.Join(t.TempDir(), "users.yaml")
 	role := admin.RoleAdmin
 	for name, password := range passwords {
-		made, err := transport.MakeVerifiers(name, password, transport.MinIterations)
+		made, err := verifiers.Of(name, password)
 		if err != nil {
 			t.Fatal(err)
 		}

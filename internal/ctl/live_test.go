@@ -14,7 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	transport "github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/internal/users"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -63,7 +63,7 @@ func roleUsers(t *testing.T) *users.Directory {
 	t.Helper()
 	var f users.File
 	for _, role := range []admin.Role{admin.RoleViewer, admin.RoleOperator, admin.RoleAdmin} {
-		v, err := transport.MakeVerifiers(role.String(), "secret", transport.MinIterations)
+		v, err := verifiers.Of(role.String(), "secret")
 		if err != nil {
 			t.Fatal(err)
 		}

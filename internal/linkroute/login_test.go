@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/internal/users"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -23,7 +23,7 @@ func clientLoginAtOld(w *world, o *forwarder.Options, home *forwarder.ListenOpti
 
 func directory(list ...users.User) *users.Directory {
 	for i := range list {
-		list[i].Verifiers = must(amqp.MakeVerifiers(list[i].Name, "s3cret", amqp.MinIterations))
+		list[i].Verifiers = must(verifiers.Of(list[i].Name, "s3cret"))
 	}
 	return must((&users.File{Users: list}).Directory())
 }

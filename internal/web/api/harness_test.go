@@ -14,7 +14,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/users"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -64,9 +64,9 @@ func (r *router) check(err error) {
 func (r *router) users(password string) forwarder.Users {
 	path := filepath.Join(r.TempDir(), "users.yaml")
 	for _, role := range []admin.Role{admin.RoleViewer, admin.RoleOperator} {
-		verifiers, err := amqp.MakeVerifiers(role.String(), password, amqp.MinIterations)
+		made, err := verifiers.Of(role.String(), password)
 		r.check(err)
-		_, err = users.Put(path, users.Edit{Name: role.String(), Role: &role, Send: []string{"orders*"}, Verifiers: []string{verifiers[0].String()}})
+		_, err = users.Put(path, users.Edit{Name: role.String(), Role: &role, Send: []string{"orders*"}, Verifiers: []string{made[0].String()}})
 		r.check(err)
 	}
 	file, err := users.Read(path)

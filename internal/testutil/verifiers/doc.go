@@ -1,0 +1,2 @@
+// Package verifiers gives tests the SCRAM verifiers of their users. Read first: Of.
+package verifiers
