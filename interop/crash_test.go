@@ -22,7 +22,7 @@ import (
 func TestCrash(t *testing.T) {
 	t.Parallel()
 	c := newCrash(t, rand.Uint64(), routerProgram, routectlProgram)
-	for range 8 {
+	for range crashRounds {
 		c.round()
 	}
 	c.finish()

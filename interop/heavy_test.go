@@ -26,7 +26,13 @@ const (
 	requesters        = 10_000
 	largeBody         = 2 << 30
 	hostility         = 4 * time.Second // of each hostile client
+	streamedBody      = 10 << 20
+	messagesPerLink   = 300
+	crashRounds       = 8
 )
+
+// shadowFlag is empty, since many heavy tests measure resident memory.
+const shadowFlag = ""
 
 var perMillisecond = 0 // messages; 0: as many as go
 

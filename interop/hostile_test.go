@@ -237,6 +237,7 @@ func endless(ctx context.Context, addr string) {
 
 // Whatever hostile clients do, another client is served as before, and the router stays small.
 func TestHostileClients(t *testing.T) {
+	measuresMemory(t)
 	place := listenRaw(t, nil)
 	place.forgets = true
 	r := startRouter(t, "sturdy", rows("QUIET", "null", "HELD", "null", "WITNESS", place.url("")))
@@ -279,6 +280,7 @@ func TestHostileClients(t *testing.T) {
 
 // What comes and goes leaves nothing behind.
 func TestWhatComesAndGoesLeavesNothing(t *testing.T) {
+	measuresMemory(t)
 	r := startRouter(t, "sturdy", rows("QUIET", "null"))
 	for _, h := range hostiles {
 		if !strings.Contains(h.name, "come and go") && h.name != "sessions that begin and end" {

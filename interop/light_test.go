@@ -9,12 +9,18 @@ import (
 
 // How much is done where the tests are part of the whole suite.
 const (
-	changesUnderLoad  = 50
-	messagesUnderLoad = 5_000
-	requesters        = 1_000
-	largeBody         = 200 << 20
+	changesUnderLoad  = 24
+	messagesUnderLoad = 2_500
+	requesters        = 200
+	largeBody         = 100 << 20              // well above what the router may grow by
 	hostility         = 250 * time.Millisecond // of each hostile client
+	streamedBody      = 2 << 20                // above 1 MiB, so that it is streamed
+	messagesPerLink   = 120                    // more than a receiver's credit
+	crashRounds       = 4
 )
+
+// shadowFlag saves the programs the page faults of large allocations, as in the Makefile's RACEFLAGS.
+const shadowFlag = " clear_shadow_mmap_threshold=268435456"
 
 var perMillisecond = 2 // messages; 0: as many as go
 
@@ -24,7 +30,7 @@ func faultCases(random *rand.Rand) []fault {
 	cases = append(cases, someFaults(random, func(h harm) bool { return h == isStalled || h == isSwallowed })...)
 	kills := someFaults(random, func(h harm) bool { return h == routerDies || h == nextDies })
 	random.Shuffle(len(kills), func(i, j int) { kills[i], kills[j] = kills[j], kills[i] })
-	return append(cases, kills[:8]...)
+	return append(cases, kills[:6]...)
 }
 
 // someFaults chooses for each side and stage one case of each kind of harm in keep.

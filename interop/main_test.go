@@ -17,6 +17,18 @@ var (
 	clients                        string // testdata/interop
 )
 
+// raceFlags have a race end the program that has it.
+const raceFlags = "halt_on_error=1 exitcode=66 atexit_sleep_ms=0"
+
+// measuresMemory is for a test that measures the resident memory of its programs, which shadowFlag would raise.
+func measuresMemory(t *testing.T) { t.Setenv("GORACE", raceFlags) }
+
+// clientEnvironment has Node and Proton start without the machine's root certificates. Reading those is half of what
+// a short client costs, and the tests bring their own authority.
+func clientEnvironment() []string {
+	return append(os.Environ(), "NODE_EXTRA_CA_CERTS=", "SSL_CERT_FILE="+os.DevNull)
+}
+
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "interop")
@@ -50,9 +62,8 @@ func prepare(dir string) (err error) {
 		return fmt.Errorf("%s: a module is missing: %w: %s: make parts installs it", pythonProgram, err, out)
 	}
 	os.Setenv("PYTHONDONTWRITEBYTECODE", "1")
-	// A race ends the program that has it. The Makefile's flags are left out, since they raise the resident memory that tests measure.
-	os.Setenv("GORACE", "halt_on_error=1 exitcode=66 atexit_sleep_ms=0")
-	build := exec.Command("go", "build", "-race", "-pgo=off", "-ldflags=-w", "-o", dir+"/", "./cmd/router", "./cmd/routectl")
+	os.Setenv("GORACE", raceFlags+shadowFlag)
+	build := exec.Command("go", "build", "-race", "-pgo=off", "-ldflags=-s -w", "-o", dir+"/", "./cmd/router", "./cmd/routectl")
 	build.Dir = ".."
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the programs: %w\n%s", err, out)

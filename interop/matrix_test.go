@@ -20,7 +20,7 @@ func TestEveryClientToEveryClient(t *testing.T) {
 			}
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				b := batchOf{id: "m", count: 6, sizes: []int{0, 1, 100, 64 << 10, 10 << 20, 5}, settled: settled}
+				b := batchOf{id: "m", count: 6, sizes: []int{0, 1, 100, 64 << 10, streamedBody, 5}, settled: settled}
 				b.to = fmt.Sprintf("matrix/%s/%s/%v", sender, receiver, settled)
 				b.address = b.to
 				received := receiveBy(t, receiver, r.url(), b.to, b.count)
@@ -42,7 +42,7 @@ func TestSeveralLinksAndSessions(t *testing.T) {
 	for _, pair := range pairsOf([]string{rhea, proton}) {
 		t.Run(pair[0]+" to "+pair[1], func(t *testing.T) {
 			t.Parallel()
-			const links, count = 6, 300
+			const links, count = 6, messagesPerLink
 			to := "links/" + pair[0] + "/" + pair[1]
 			in := client(t, pair[1], "recv", "--url", r.url(), "--address", to, "--links", strconv.Itoa(links), "--sessions", "3", "--count", strconv.Itoa(links*count))
 			waitReady(in)

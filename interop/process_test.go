@@ -65,6 +65,9 @@ func start(t testing.TB, name, program string, args ...string) *process {
 	t.Helper()
 	p := &process{t: t, name: name, cmd: exec.Command(program, args...), lines: make(chan string, 1024), log: &tail{}, ended: make(chan struct{})}
 	p.cmd.Dir = clients
+	if program == nodeProgram || program == pythonProgram {
+		p.cmd.Env = clientEnvironment()
+	}
 	p.cmd.Stderr = p.log
 	p.cmd.WaitDelay = time.Second
 	var err error

@@ -56,7 +56,7 @@ func (r *relayRouter) drive(t *testing.T, args ...string) {
 	dir := relayFiles(t)
 	args = append([]string{filepath.Join(dir, "driver.mjs"), "--url", r.web, "--strict", "--cases", "cases.yaml", "--cases", "more.yaml"}, args...)
 	cmd := exec.Command(nodeProgram, args...)
-	cmd.Dir = dir
+	cmd.Dir, cmd.Env = dir, clientEnvironment()
 	out, err := cmd.CombinedOutput()
 	text := string(out)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 func plainRouter(t *testing.T, name, table string) *router {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "router")
-	build := exec.Command("go", "build", "-pgo=off", "-ldflags=-w", "-o", program, "./cmd/router")
+	build := exec.Command("go", "build", "-pgo=off", "-ldflags=-s -w", "-o", program, "./cmd/router")
 	build.Dir = ".."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the router: %v\n%s", err, out)
