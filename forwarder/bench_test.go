@@ -206,7 +206,7 @@ func TestNoAllocationPerMessage(t *testing.T) {
 
 // The sender's link is passed to another router, and so is the receiver's.
 func TestAPassedMessageCostsNoAllocation(t *testing.T) {
-	const n = 30_000
+	const n = 3 * countedMessages
 	for _, settled := range []bool{true, false} {
 		front, broker := start(t, forwarder.Options{}), start(t, forwarder.Options{})
 		if _, err := front.table.Add("Q", "amqp://"+broker.hop, routetable.WithMode(routetable.ModeLink)); err != nil {

@@ -373,9 +373,9 @@ func TestCreditForLargerMessagesComesBack(t *testing.T) {
 			rcv.auto = func(a *arrival) { got++; a.d.SettleAs(wire.Accepted) }
 			rcv.credit(1000)
 			s := r.send("q")
-			m := body("", c.size)
+			payload, _ := body("", c.size).Append(nil)
 			for range c.n {
-				s.put(m, false)
+				s.putEncoded(payload, false)
 			}
 			rcv.until("all of them", func() bool { return got == c.n })
 		})

@@ -272,13 +272,23 @@ func (h *hand) tryBytes(payload []byte, format uint32, settled bool) (x *dispatc
 // put sends a message, when there is credit.
 func (h *hand) put(m *wire.Message, settled bool) *dispatch {
 	h.t.Helper()
+	payload, err := m.Append(nil)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return h.putEncoded(payload, settled)
+}
+
+// putEncoded is put for a message that is encoded already. It does not copy the payload.
+func (h *hand) putEncoded(payload []byte, settled bool) *dispatch {
+	h.t.Helper()
 	var x *dispatch
 	deadline := time.After(20 * time.Second)
 	for {
 		h.conn.Lock()
 		changed := h.changed
 		h.conn.Release()
-		if x = h.try(m, settled); x != nil {
+		if x = h.tryBytes(payload, 0, settled); x != nil {
 			return x
 		}
 		select {

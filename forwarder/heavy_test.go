@@ -10,4 +10,5 @@ const (
 	returnRoutes    = 10_000
 	streamScripts   = 8
 	whimConnections = 4
+	releasedJobs    = 100
 )

@@ -527,7 +527,7 @@ func TestAMemberTakesItsRepliesFromWhoeverClaimedThem(t *testing.T) {
 }
 
 func TestNoAllocationPerMessageAcrossMembers(t *testing.T) {
-	const n = 40_000 // Two routers have more to set up than one.
+	const n = 4 * countedMessages // Two routers have more to set up than one.
 	for _, settled := range []bool{true, false} {
 		run := prepareAcross(t, startCluster(t, 2, patient), settled, 100, 1, n)
 		var before, after runtime.MemStats

@@ -77,7 +77,7 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 		"topic:$1", "link:$1", broker, broker + "/q", broker + "/$1",
 	}
 	names := []string{"", "a", "a/1", "a/2", "a/3", "a/", "a/1/2", "b/1", "b/2", "out", "out/1", "out/2", "t", "z", "y", "topic:1", "topic:2", broker + "/a/1", broker + "/z"}
-	for seed := range uint64(20) {
+	for seed := range uint64(plannerSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		oneOf := func(list []string) string { return list[rng.IntN(len(list))] }
 		n, table := planningNode(t)

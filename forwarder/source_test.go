@@ -549,7 +549,7 @@ func TestAnOutageSendsNoPulledMessageToTheDeadLetter(t *testing.T) {
 }
 
 func TestAPulledMessageCostsNoAllocation(t *testing.T) {
-	const n = 20_000
+	const n = 2 * countedMessages
 	next := start(t, patient, "NAME --> null")
 	b, r := startQueueBroker(t, numberedTexts("", n)...), start(t, patient, "NAME --> "+next.url+"/NAME")
 	var before, after runtime.MemStats

@@ -418,7 +418,7 @@ func TestAReleasedCopyGoesOnToEventsWhileEventsGoOut(t *testing.T) {
 	})
 	worker.credit(1 << 30)
 	jobs, news := r.send("job"), r.send("event:req/News")
-	for i := range 100 {
+	for i := range releasedJobs {
 		job := jobs.put(event, false)
 		a := worker.message(i)
 		worker.conn.Do(func() {

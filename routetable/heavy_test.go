@@ -15,6 +15,8 @@ const (
 	HotSets         = 30
 	longPathTables  = 300
 	fullChunkEdits  = 3000
+	scopedLoads     = 300
+	readerEdits     = 1000
 )
 
 // The bound is 64 MiB, and the race detector needs many seconds to copy that much repeatedly.

@@ -223,7 +223,7 @@ func TestReadersSeeOneGeneration(t *testing.T) {
 			}
 		}()
 	}
-	for i := uint64(1); i < 1000; i++ {
+	for i := uint64(1); i < readerEdits; i++ {
 		set(i)
 	}
 	close(stop)

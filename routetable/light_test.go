@@ -2,11 +2,18 @@
 
 package routetable
 
+import "flag"
+
 // These are the counts of "make test". heavy_test.go has those of "make interop".
 const (
-	linkLookupSeeds = 6
-	mirrorSeeds     = 2
-	HotSets         = 3
+	linkLookupSeeds = 2
+	mirrorSeeds     = 1
+	HotSets         = 1
 	longPathTables  = 100
 	fullChunkEdits  = 1000
+	scopedLoads     = 60
+	readerEdits     = 300
 )
+
+// Property tests draw new cases in each run, 100 by default. The command line overrides this.
+func init() { flag.Set("rapid.checks", "40") }

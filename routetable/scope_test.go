@@ -157,7 +157,7 @@ func TestScopedLoadReplacesOnlyItsRoutes(t *testing.T) {
 		}
 		return text
 	}
-	for range 300 {
+	for range scopedLoads {
 		table, model, text := New(), New(), someRoutes("a")
 		table.Apply(scanText(t, someRoutes("a", "b")).Op(LoadReplace), Op{Verb: VerbMatch, Match: MatchFirst})
 		model.Apply(scanText(t, text).Op(LoadReplace))

@@ -76,10 +76,14 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 func carry(from, to net.Conn) {
 	const chunkSize, chunks = 16 << 10, 64
 	buffer := make(chan []byte, chunks)
+	free := make(chan []byte, chunks+2) // Large chunks are used again, since allocating and copying them is slow under the race detector.
 	go func() {
 		defer to.Close()
 		for chunk := range buffer {
 			to.Write(chunk) // After an error the rest is discarded.
+			if cap(chunk) == chunkSize {
+				free <- chunk[:chunkSize]
+			}
 		}
 	}()
 	defer close(buffer)
@@ -88,7 +92,16 @@ func carry(from, to net.Conn) {
 		if err != nil {
 			return
 		}
-		buffer <- append([]byte(nil), chunk[:n]...)
+		if n < chunkSize/2 {
+			buffer <- append([]byte(nil), chunk[:n]...)
+			continue
+		}
+		buffer <- chunk[:n]
+		select {
+		case chunk = <-free:
+		default:
+			chunk = make([]byte, chunkSize)
+		}
 	}
 }
 
