@@ -132,6 +132,7 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 		return err
 	}
 	if s, isSource := owner.(*source); isSource {
+		defer next.Do(s.endProbe)
 		if began, err = s.prove(ctx, old, next, session); err != nil {
 			return p.failChange(owner, next, err)
 		}
@@ -263,14 +264,14 @@ func (p *peer) endRenewal() {
 
 // prepareRenewal takes the source's credit back. Its messages have until givesBackAfter to reach their receivers.
 // Those that have not are then held, and return to their queue with the link: see sourcereturn.go. A subscription
-// would lose them.
+// would lose them, unless it is read ahead.
 func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 	l := s.link
 	if l == nil {
 		return true
 	}
 	if !s.isQueue && s.attached {
-		return s.pauseUntilSettled() && waited > lateMessages && s.isLevel()
+		return s.pauseUntilFree() && waited > lateMessages && s.isLevel()
 	}
 	if l.scheduleCredit(); waited > givesBackAfter && !s.isGivingBack.Swap(true) {
 		s.n.runOnClock(s.n.withdrawCopies)
@@ -280,6 +281,7 @@ func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 }
 
 func (s *source) detachForRenewal() []*engine.Session {
+	s.probe.Stop()
 	if l := s.link; l != nil {
 		s.idleLink = l // The connection outlives such a link.
 		l.l.Detach(nil)

@@ -207,7 +207,7 @@ func (d *delivery) settle(o Outcome) {
 // sender settles it (receiver settle mode second).
 func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	d.in.Context = nil
-	if d.in.Link().ReceiverMode() == engine.ReceiverSecond {
+	if l := d.in.Link(); l != nil && l.ReceiverMode() == engine.ReceiverSecond {
 		d.in.Context, held = d.link, true
 	}
 	switch {

@@ -23,8 +23,8 @@ import (
 // source pulls from one queue, on an inbound link of the kind sourceLink. This file keeps that link
 // attached, and sourcewindow.go gives it credit, by sourcedestination.go and sourcepace.go.
 // sourcehold.go keeps the messages that cannot be delivered yet, sourceretry.go remembers their attempts,
-// sourcereturn.go does so across a renewal, sourcerefusal.go says which failures are final, and sourcepause.go
-// stops the source for one of those.
+// sourcereturn.go does so across a renewal, sourcebacklog.go keeps a subscription across one, sourcerefusal.go says
+// which failures are final, and sourcepause.go stops the source for one of those.
 //
 // A source has a connection of its own. A broker counts a redelivery for every unsettled message when
 // a connection ends, and it may end or block one because of what the node sends to it.
@@ -51,8 +51,12 @@ type source struct {
 	warned   bool               // the log has told of the current outage
 	selects  bool               // the broker does not apply the selector, so the node tests each message
 
-	isQueue, isTopic bool     // what is known of the address since the source has connected
-	standby          *standby // nil except during a renewal: see sourcechangeover.go
+	// These say what is known of the address since the source has connected. A subscription ends with its link.
+	isQueue, isTopic, isSubscription bool
+
+	standby *standby    // nil except during a renewal: see sourcechangeover.go
+	probe   *amqp.Probe // likewise
+	backlog sourceBacklog
 
 	idleLink  *inboundLink // the link that was detached for want of a receiver, until the next attach
 	idleSince int64        // since when there is no receiver, or 0
@@ -78,6 +82,7 @@ type source struct {
 func newSource(n *Node, config Source) *source {
 	s := &source{n: n, config: config, report: SourceState{State: sourceConnecting}}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
+	s.backlog.Account = n.account
 	if strings.TrimSpace(config.Selector) != "" {
 		s.selector, _ = routetable.CompileSelector(config.Selector)
 	}
@@ -102,11 +107,12 @@ func (s *source) lock() (release func()) {
 // run keeps the source connected until its context ends. A link that ends takes its connection with
 // it, so the next attempt has the current login and tries the failover addresses.
 func (s *source) run() {
+	defer s.dropBacklog()
 	s.n.redial(s.ctx, 5*time.Second, nil, func(retry *backoff.Backoff) bool {
 		started := time.Now()
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
-		s.hangUp, s.linkErr, s.isQueue = hangUp, nil, false
+		s.hangUp, s.linkErr, s.isQueue, s.isSubscription = hangUp, nil, false, false
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
 		id := s.n.containerIDs.acquire(s.n.name + "/source/" + s.config.Name)
@@ -213,6 +219,7 @@ func (s *source) noteAttached(answer *wire.Source) {
 	asked := s.terminus()
 	s.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer) || s.link.c.peerID != ""
 	s.isQueue = !s.isTopic && (s.isQueue || amqp.NamesQueue(asked) || amqp.NamesQueue(answer))
+	s.isSubscription = s.link.c.peerID == "" && (s.isSubscription || amqp.NamesSubscription(asked, answer))
 	s.attached, s.warned, s.report.State = true, false, sourceReconnecting
 	s.selects = s.selector != nil && !slices.ContainsFunc(answer.Filter, func(filter wire.KV) bool {
 		_, ok := wire.SelectorValue(filter)
@@ -231,6 +238,9 @@ func (s *source) handleDetached(err error) {
 	isIdle := s.idleLink != nil
 	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
+	}
+	if s.keepsReturned() {
+		s.keepUnsettled()
 	}
 	if l.gone.Store(true); l.credit.inFlight > len(s.held()) {
 		s.n.runOnClock(s.n.withdrawCopies)

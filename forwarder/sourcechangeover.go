@@ -13,7 +13,9 @@ import (
 // A source changes connections only with a proof that it loses and repeats nothing: see amqp/changeover.go. Unless it
 // reads a queue, its next link is therefore attached before the pause, as a standby.
 
-var errSubscribed = errors.New("the source may read a topic or a log, and would lose or repeat messages on a new link; for a queue, give it the capability queue")
+var errSubscribed = errors.New("the source may read a topic or a log, and would lose or repeat messages on a new link; give it the capability queue or topic")
+
+var errBacklogTooLarge = errors.New(amqp.BacklogTooLarge)
 
 // standby owns a source's link on the next connection, until the source takes that link over. The link has no credit.
 type standby struct {
@@ -25,7 +27,7 @@ type standby struct {
 
 	replaces   *inboundLink
 	arrivals   uint64 // of replaces, when the attach was sent
-	isDraining bool   // replaces has the one credit of its drain
+	isDraining bool   // replaces keeps the credit of its drain
 }
 
 func (b *standby) handleAttached(l *engine.Link) { b.noteAnswer(new(*l.Remote().Source)) }
@@ -40,8 +42,10 @@ func (b *standby) noteAnswer(answer *wire.Source) {
 	}
 }
 
-// arrivals counts the messages that have begun to arrive.
-func (l *inboundLink) arrivals() uint64 { return l.seq + uint64(l.reassembly.unfinished()) }
+// arrivals counts the messages of a source's link that have begun to arrive, also those in the backlog.
+func (l *inboundLink) arrivals() uint64 {
+	return l.seq + uint64(l.reassembly.unfinished()+len(l.source().backlog.messages))
+}
 
 // isLevel reports whether the source has a standby, and has had no message since that was asked for. The caller holds
 // the lock.
@@ -62,33 +66,41 @@ func (s *source) dropStandby() {
 // session is that of next. The caller holds no lock, and ends the pause.
 func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (pausedAt time.Time, err error) {
 	roundEnd := old.Token().RoundEnd()
-	for try, hasProbed := 0, false; try < amqp.ChangeoverTries; try++ {
-		var isProven, isLog, hasCredit, isProbeDue, isTopic bool
+	for try, hasProbed := 0, false; ; try++ {
+		var isProven, isLog, hasCredit, mayProbe, isBehind, readsAhead, isFull bool
 		old.Do(func() {
-			isProven, isLog, isTopic = s.isQueue || !s.attached, s.readsLog, s.isTopic
-			hasCredit = s.attached && s.link.l.Credit() > 0
-			isProbeDue = !hasProbed && !s.isTopic && (try >= amqp.TriesBeforeProbe || !hasCredit || len(s.held()) > 0)
+			isProven, isLog, readsAhead = s.isQueue || !s.attached, s.readsLog, s.beginReadAhead()
+			isFull, hasCredit = readsAhead && s.backlog.IsFull(), s.attached && s.link.l.Credit() > 0
+			mayProbe, isBehind = !hasProbed && !s.isTopic && !s.isSubscription, !hasCredit || len(s.held()) > 0
 		})
+		isProbeDue := mayProbe && (try >= amqp.TriesBeforeProbe || isBehind)
 		switch pausedAt = time.Now(); {
 		case isLog:
 			return pausedAt, errSubscribed
-		case isProven || isProbeDue && s.probe(ctx, old, next, session):
+		case isProven || isProbeDue && s.probeQueue(ctx, old, next, session):
 			return pausedAt, nil
 		}
 		// The drain's message must not exceed the source's window.
-		if hasProbed = hasProbed || isProbeDue; !hasCredit && !awaitUnderLock(ctx, s.n.longestPause(), old, next, s.pauseUntilSettled) {
+		if hasProbed = hasProbed || isProbeDue; !hasCredit && !readsAhead && !awaitUnderLock(ctx, s.n.longestPause(), old, next, s.pauseUntilFree) {
 			return pausedAt, errUnsettled
 		}
 		if s.drainBesideStandby(ctx, old, next, session) {
-			return time.Now(), nil
+			pausedAt = time.Now()
+			if token := old.Token(); mayProbe && !hasProbed && token.IsLate() && !awaitUnderLock(ctx, token.DrainTimeout(), old, next, s.pauseUntilFree) {
+				s.probeQueue(ctx, old, next, session) // The receivers have the backlog, and may take too long.
+			}
+			return pausedAt, nil
 		}
-		if (hasProbed || isTopic) && time.Now().After(roundEnd) {
-			break
+		if isFull {
+			return pausedAt, errBacklogTooLarge
+		}
+		isOver := (hasProbed || !mayProbe) && time.Now().After(roundEnd) || !readsAhead && try+1 >= amqp.ChangeoverTries
+		if isOver || ctx.Err() != nil {
+			return pausedAt, errSubscribed
 		}
 		s.peer.endPause(s)
-		time.Sleep(amqp.ChangeoverPause)
+		time.Sleep(amqp.ChangeoverPause(try))
 	}
-	return pausedAt, errSubscribed
 }
 
 // pauseUntilSettled takes the credit back, and reports whether nothing is unsettled. The caller holds the lock.
@@ -100,8 +112,14 @@ func (s *source) pauseUntilSettled() bool {
 	return s.link.credit.inFlight+s.link.reassembly.unfinished() == 0
 }
 
-// probe pauses the source, and reports whether its address has proved to be a queue. The caller holds no lock.
-func (s *source) probe(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (isQueue bool) {
+// pauseUntilFree is pauseUntilSettled, but does not wait for messages that can return to the backlog.
+func (s *source) pauseUntilFree() bool {
+	return s.pauseUntilSettled() || s.beginReadAhead() && s.link.reassembly.unfinished() == 0 && !s.backlog.hasStreams()
+}
+
+// probeQueue pauses the source, and reports whether its address has proved to be a queue. If not, the probe goes on to
+// look for a topic. The caller holds no lock.
+func (s *source) probeQueue(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (isQueue bool) {
 	var maySend bool
 	old.Do(func() {
 		s.pauseUntilSettled()
@@ -110,14 +128,21 @@ func (s *source) probe(ctx context.Context, old, next *amqp.Conn, session *engin
 	if maySend {
 		time.Sleep(lateMessages)
 	}
-	var p *amqp.QueueProbe
-	next.Do(func() { p = amqp.ProbeQueue(session, s.linkName(), *s.terminus()) })
-	awaitUnderLock(ctx, old.Token().DrainTimeout(), old, next, p.IsOver)
+	var p *amqp.Probe
+	next.Do(func() { p = amqp.NewProbe(session, s.linkName(), *s.terminus()) })
+	awaitUnderLock(ctx, old.Token().DrainTimeout(), old, next, p.HasTestedQueue)
 	next.Do(func() {
-		isQueue = p.Stop()
-		s.isQueue = isQueue
+		p.EndQueueTest()
+		isQueue = p.IsQueue()
+		s.isQueue, s.probe = isQueue, p
 	})
 	return isQueue
+}
+
+// endProbe keeps what the probe of a round has shown, if there is one. The caller holds the lock.
+func (s *source) endProbe() {
+	s.probe.Stop()
+	s.isSubscription, s.probe = s.isSubscription || s.probe.IsTopic(), nil
 }
 
 // drainBesideStandby attaches a standby, pauses the source by a drain, and reports whether its link was empty. The
@@ -145,7 +170,7 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 	old.Do(func() {
 		if s.isLevel() {
 			s.peer.isRenewing, b.isDraining = true, true
-			s.link.l.Grant(1)
+			s.link.l.Grant(amqp.DrainCredit(s.link.l.Credit()))
 			s.link.l.Drain()
 		}
 	})

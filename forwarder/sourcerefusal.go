@@ -65,8 +65,11 @@ func (c *Copy) isBarred() bool {
 // receiver may have it. Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
 	s := c.in.link.source()
-	return s != nil && !c.droppable && !c.in.wantsNoOutcome() && (c.in.link.gone.Load() || s.isRetired() || s.isGivingBack.Load() && !c.timed)
+	return s != nil && !c.droppable && !c.in.wantsNoOutcome() && (c.in.link.hasGivenBack() || s.isRetired() || s.isGivingBack.Load() && !c.timed)
 }
+
+// hasGivenBack reports whether a source's link has ended, and the broker has its messages again.
+func (l *inboundLink) hasGivenBack() bool { return l.gone.Load() && !l.keepsCopies.Load() }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.
 func (q *sendQueue) stopPulledCopy(cp *Copy) bool {

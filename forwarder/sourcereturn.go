@@ -35,6 +35,10 @@ func (m *Message) digest() uint64 {
 
 // noteReturned keeps the history of a message whose link has ended. The caller holds the lock.
 func (s *source) noteReturned(d *delivery) {
+	if d.stream == nil && s.keepsReturned() {
+		s.returnToBacklog(d)
+		return
+	}
 	x := &s.returned
 	if !d.conn.c.Token().IsDue() || d.stream != nil || len(d.copies) == 0 && d.extras().pulled == nil || len(x.histories) >= maxOwed {
 		return

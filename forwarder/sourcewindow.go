@@ -40,10 +40,25 @@ type demand struct{ total, spare int }
 
 // limitCredit returns the credit that the broker should have. It may be less than it has.
 func (s *source) limitCredit(have, free int) int {
-	l := s.link
 	if s.standby != nil && s.standby.isDraining {
 		return have
 	}
+	if !s.usesBacklog() {
+		return s.creditOfWindow(have, free)
+	}
+	free -= s.takeFromBacklog(s.creditOfWindow(0, free))
+	switch {
+	case s.readsAhead() && !s.peer.isRenewing && !s.isRetired() && !s.backlog.IsFull():
+		return s.backlog.Credit(have)
+	case len(s.backlog.messages) > 0:
+		return 0
+	}
+	return s.creditOfWindow(have, free)
+}
+
+// creditOfWindow is limitCredit without a backlog in memory.
+func (s *source) creditOfWindow(have, free int) int {
+	l := s.link
 	if !s.attached || s.peer.isRenewing || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
 		s.window.pace, s.window.fullSince = pace{}, 0
 		return 0
@@ -83,13 +98,23 @@ func (s *source) wantedCredit() (want, most int) {
 		want, most = others, max(most, others)
 	}
 	bound := unlimited
-	if held := max(len(s.held()), len(w.aside)); held > 0 {
+	if held := max(s.countWaiting(), len(w.aside)); held > 0 {
 		bound = maxHeld - held
 	}
 	if s.config.Prefetch > 0 {
 		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned)
 	}
 	return min(want, bound), max(min(most, bound), 0)
+}
+
+// countWaiting counts the held messages, except those whose copies from an earlier link are still at their receivers.
+func (s *source) countWaiting() (n int) {
+	for _, h := range s.held() {
+		if history := h.d.extras().pulled; history == nil || history.orphan == nil {
+			n++
+		}
+	}
+	return n
 }
 
 // surveyDestinations returns the demand of the destination that has the least, since the next messages

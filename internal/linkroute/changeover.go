@@ -14,11 +14,12 @@ import (
 type changeover struct {
 	mark      uint64 // farEnd.changes when the next far end was made
 	step      changeoverStep
-	probe     *amqp.QueueProbe // nil unless one is running
-	deadline  time.Time        // of the drain or the probe
-	tries     int              // in this round
-	roundEnd  time.Time        // zero before the round's first try
-	hasProbed bool             // during these tries
+	probe     *amqp.Probe // the latest, or nil
+	isProbing bool        // it tests for a queue, so the link has no credit
+	deadline  time.Time   // of the drain or the test for a queue
+	tries     int         // in this round
+	roundEnd  time.Time   // zero before the round's first try
+	hasProbed bool        // during these tries
 }
 
 type changeoverStep uint8
@@ -38,17 +39,36 @@ func (l *link) needsProof() bool { return l.move.isRenewal && !l.isSender && !l.
 // rollback would return messages behind the drain.
 func (l *link) mayDrainAtOnce() bool {
 	h, e := &l.move.changeover, l.far.engine
-	isProbeDue := l.mayProbe() && h.tries >= amqp.TriesBeforeProbe || h.probe != nil
+	isProbeDue := l.mayProbe() && h.tries >= amqp.TriesBeforeProbe || h.isProbing
 	return l.needsProof() && !isProbeDue && l.far.broker != nil && e.Credit() > 0 && !e.Draining() && l.s.transactions == 0
 }
 
-func (l *link) mayProbe() bool { return !l.move.changeover.hasProbed && !l.far.isTopic }
+func (l *link) mayProbe() bool {
+	return !l.move.changeover.hasProbed && !l.far.isTopic && !l.far.isSubscription
+}
 
-// beginDrain asks the old broker for one message. updateCredit leaves that credit alone.
+func (l *link) beginProbe() {
+	h := &l.move.changeover
+	h.probe.Stop()
+	h.hasProbed, h.isProbing, h.deadline = true, true, time.Now().Add(l.drainTimeout())
+	h.probe = amqp.NewProbe(l.next.session.engine, clip(l.asked.Name), *withAddress(l.asked, false, l.far.address).Source)
+	l.c.hasCome(h.deadline)
+}
+
+// outlasting counts the deliveries that a receiver which reads ahead does not wait for. Those without a kept message
+// are older than the renewal. They get some time, but must not cost the whole subscription.
+func (l *link) outlasting() int {
+	if h := &l.move.changeover; h.step == drained && l.c.hasCome(h.deadline) {
+		return l.far.open
+	}
+	return l.far.kept
+}
+
+// beginDrain asks the old broker for what it has. updateCredit leaves that credit alone.
 func (l *link) beginDrain() {
 	h := &l.move.changeover
 	h.step, h.deadline = draining, time.Now().Add(l.drainTimeout())
-	l.far.engine.SetCredit(1, true)
+	l.far.engine.SetCredit(amqp.DrainCredit(l.far.engine.Credit()), true)
 	l.c.hasCome(h.deadline)
 }
 
@@ -60,16 +80,17 @@ func (l *link) advanceProof() bool {
 	switch {
 	case !l.needsProof():
 		return true
-	case h.probe != nil || l.next == nil || far.broker == nil:
-	case h.step == notDrained && (!l.isQuiet() || far.open > 0 || l.s.transactions > 0):
+	case h.isProbing || l.next == nil || far.broker == nil:
+	case h.step == notDrained && (!l.isQuiet() || l.s.transactions > 0):
 	case h.step == notDrained && l.mayProbe():
-		h.hasProbed, h.deadline = true, time.Now().Add(l.drainTimeout())
-		h.probe = amqp.ProbeQueue(l.next.session.engine, clip(l.asked.Name), *withAddress(l.asked, false, far.address).Source)
-		l.c.hasCome(h.deadline)
+		l.beginProbe()
+	case h.step == notDrained && far.open > 0 && !l.readsAhead():
 	case far.changes() != h.mark:
 		l.retryProof()
 	case h.step == notDrained:
 		l.beginDrain()
+	case h.step == drained && far.open > 0 && l.mayProbe() && far.broker.conn.Token().IsLate() && l.c.hasCome(h.deadline):
+		l.beginProbe() // The client has the backlog, and may take too long.
 	case h.step == drained:
 		return true
 	case far.engine.Credit() == 0:
@@ -85,8 +106,14 @@ func (l *link) advanceProof() bool {
 
 // advanceProbe takes the result of the link's probe. That goes on if the session works again.
 func (l *link) advanceProbe() {
-	if h := &l.move.changeover; h.probe != nil && (h.probe.IsOver() || l.c.hasCome(h.deadline)) {
-		l.far.isQueue, h.probe = h.probe.Stop(), nil
+	h := &l.move.changeover
+	if h.isProbing && (h.probe.HasTestedQueue() || l.c.hasCome(h.deadline)) {
+		h.probe.EndQueueTest()
+		l.far.isQueue, h.isProbing = h.probe.IsQueue(), false
+		l.pump()
+	}
+	if h.probe.IsTopic() && !l.far.isSubscription {
+		l.far.isSubscription = true
 		l.pump()
 	}
 }
@@ -95,10 +122,17 @@ func (l *link) advanceProbe() {
 func (l *link) retryProof() {
 	m, h := &l.move, &l.move.changeover
 	l.dropNext()
-	wait := amqp.ChangeoverPause
-	if h.tries++; h.tries == amqp.ChangeoverTries || !l.mayProbe() && time.Now().After(h.roundEnd) {
-		l.noteRefusal(newError(wire.CondPreconditionFailed, "its token will expire, but it may be a subscription, and is never empty; "+
-			"for a queue, give the receiver the capability queue"), nil)
+	wait, readsAhead := amqp.ChangeoverPause(h.tries), l.readsAhead()
+	isFull := readsAhead && l.ahead.IsFull()
+	if h.tries++; isFull || !readsAhead && h.tries >= amqp.ChangeoverTries || !l.mayProbe() && time.Now().After(h.roundEnd) {
+		e := newError(wire.CondPreconditionFailed, "its token will expire, but it may be a subscription, and is never empty; "+
+			"give the receiver the capability queue or topic")
+		if isFull {
+			if e.Description = amqp.BacklogTooLarge; m.problem != describe(e) {
+				m.problem = "" // It is worth a second warning.
+			}
+		}
+		l.noteRefusal(e, nil)
 		h.tries, h.hasProbed, h.roundEnd, wait = 0, false, time.Time{}, l.far.broker.conn.Token().RetryDelay()
 	}
 	m.retryAt = time.Now().Add(wait)
@@ -107,8 +141,6 @@ func (l *link) retryProof() {
 
 // end forgets a proof that is no longer needed.
 func (h *changeover) end() {
-	if h.probe != nil {
-		h.probe.Stop()
-	}
+	h.probe.Stop()
 	*h = changeover{}
 }

@@ -100,13 +100,17 @@ func (l *muteLink) deliver() {
 	for l.engine.IsUsable() && l.engine.Credit() > 0 && len(*l.ready) > 0 {
 		text := (*l.ready)[0]
 		out := &engine.OutDelivery{Context: text}
-		l.engine.SendPart(out, &wire.Transfer{Tag: []byte{1}, HasTag: true, HasMessageFormat: true}, message("", text))
+		if _, done := l.engine.SendPart(out, &wire.Transfer{Tag: []byte{1}, HasTag: true, HasMessageFormat: true}, message("", text)); !done {
+			return
+		}
 		*l.ready, l.unsettled = (*l.ready)[1:], append(l.unsettled, out)
 	}
 }
 
+func (l *muteLink) Resume() { l.deliver() }
+
 func (l *muteLink) HandleFlow(f *wire.Flow) {
-	if l.deliver(); f.Drain && !l.c.b.ignoresDrains {
+	if l.deliver(); f.Drain && !l.c.b.ignoresDrains && (len(*l.ready) == 0 || l.engine.Credit() == 0) {
 		l.engine.FinishDrain(nil)
 	} else if f.Echo {
 		l.engine.SendFlow(nil)
@@ -218,7 +222,7 @@ func TestARenewalLosesAndRepeatsNothingOfAnUndeclaredAddress(t *testing.T) {
 }
 
 // receiveFrom starts the broker, and returns a client's receiver of its address.
-func (w *world) receiveFrom(b *mute, bySource bool) *end {
+func (w *world) receiveFrom(b *mute, bySource bool, capabilities ...string) *end {
 	port := must(w.net.Listen("127.0.0.1:0"))
 	w.Cleanup(func() { port.Close() })
 	go b.serve(port)
@@ -226,9 +230,13 @@ func (w *world) receiveFrom(b *mute, bySource bool) *end {
 	tokens := &issuer{subject: func() string { return "router" }}
 	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{url: {User: "router", Tokens: tokens}}})
 	if bySource {
-		w.equal("the error", w.node.SetSources([]forwarder.Source{{Name: "in", URL: url + "/news", To: "news"}}), nil)
+		w.equal("the error", w.node.SetSources([]forwarder.Source{{Name: "in", URL: url + "/news", To: "news", Capabilities: capabilities}}), nil)
 	} else {
 		w.add("news", url+"/news", asLink)
 	}
-	return w.dial(w.plain).begin().attach(0, receiver("r", "news")).attached()
+	a := receiver("r", "news")
+	for _, name := range capabilities {
+		a.Source.Capabilities = append(a.Source.Capabilities, wire.Symbol(name))
+	}
+	return w.dial(w.plain).begin().attach(0, a).attached()
 }

@@ -64,7 +64,8 @@ type Client struct {
 	temporary    map[string]destination // by address: the dynamic nodes that its links have created
 	transactions map[uint64]*transaction
 	progressed   []*transaction // see noteProgress
-	serial       uint64         // numbers transactions, and link names that had to be changed
+	serial       uint64         // numbers transactions, and link names and tags that had to be changed
+	hasReturned  bool           // a link has returned messages that are not queued yet
 
 	toBrokers, toClient direction
 	meter               memory.Meter
@@ -142,6 +143,9 @@ func (c *Client) advance() {
 	if len(c.changing) > 0 {
 		c.advanceSessions()
 		c.advanceTransactions()
+	}
+	if c.hasReturned {
+		c.redeliver()
 	}
 	switch c.phase {
 	case open:

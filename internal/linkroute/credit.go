@@ -32,9 +32,10 @@ func (l *link) updateCredit() {
 	if from == nil || to == nil || l.move.isHeld || l.move.changeover.step == draining {
 		return
 	}
-	isStopped := l.move.isStopped || l.move.changeover.probe != nil || l.c.r.stopped.Err() != nil
+	isStopped := l.move.isStopped || l.move.changeover.isProbing || l.c.r.stopped.Err() != nil
 	isIdle := l.queue.isEmpty() && !to.IsSending()
-	if to.Draining() && isIdle && from.Credit() == 0 && (from.Draining() || to.Credit() == 0 || isStopped && l.isQuiet()) {
+	isFed := l.ahead.Bytes() > 0 && !to.HadCredit() && !to.IsSending() // Kept messages wait for its next credit.
+	if isIdle = isIdle || isFed; to.Draining() && isFed || to.Draining() && isIdle && from.Credit() == 0 && (from.Draining() || to.Credit() == 0 || isStopped && l.isQuiet()) {
 		to.FinishDrain(l.owedFlow)
 		l.owedFlow = nil
 	}
@@ -48,6 +49,8 @@ func (l *link) updateCredit() {
 	credit := to.Credit() - min(to.Credit(), uint32(l.queue.deliveries))
 	if isStopped {
 		credit = 0
+	} else if l.readsAhead() && !to.Draining() {
+		credit = max(credit, uint32(l.ahead.Credit(int(from.Credit()))))
 	}
 	if l.isSender && !to.HasLostCredit() {
 		credit = max(credit, from.Credit())

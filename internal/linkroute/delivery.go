@@ -16,15 +16,17 @@ type delivery struct {
 	out  engine.OutDelivery
 	txn  *transaction // the latest that it was a part of
 
-	isWaiting   bool // nothing of it has been sent or discarded
-	isDiscarded bool
-	isComplete  bool // its last frame is passed
-	isSettled   bool // its sender has settled it after the first frame
-	outcome     wire.StateKind
-	sentAt      time.Duration // 0 unless its time to settle is measured
+	isWaiting    bool // nothing of it has been sent or discarded
+	isDiscarded  bool
+	isComplete   bool // its last frame is passed
+	isSettled    bool // its sender has settled it after the first frame
+	isRedelivery bool // the router sends its kept message again
+	outcome      wire.StateKind
+	sentAt       time.Duration // 0 unless its time to settle is measured
 
-	held  *heldState // nil unless a transaction keeps the client's disposition from the broker
-	to    string     // the address of an anonymous sender's message, while a trace is running
+	held  *heldState   // nil unless a transaction keeps the client's disposition from the broker
+	kept  *keptMessage // nil except for a subscription around a renewal
+	to    string       // the address of an anonymous sender's message, while a trace is running
 	trace *trace
 }
 
@@ -37,7 +39,9 @@ func (l *link) newDelivery(in *engine.InDelivery) (d *delivery) {
 	} else {
 		d = &delivery{}
 	}
-	d.link, d.in, d.isWaiting, d.out.Context, in.Context = l, in, true, d, d
+	if d.link, d.in, d.isWaiting, d.out.Context = l, in, true, d; in != nil {
+		in.Context = d
+	}
 	l.messages++
 	l.queue.deliveries++
 	return d
@@ -128,6 +132,9 @@ func (d *delivery) finishIfOver() {
 	}
 	l, c := d.link, d.link.c
 	if far := d.far; far != nil {
+		if d.kept != nil || far.isLeft {
+			d.endKept()
+		}
 		far.open--
 		l.s.move.progress++
 		if d.txn != nil || d.outcome != wire.Accepted {
@@ -161,6 +168,8 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 		d.outcome = wire.Accepted
 	}
 	switch {
+	case d.far != nil && d.far.isLeft && (d.kept != nil || !isTransactional && d.held == nil):
+		d.handleLateState(state, settled)
 	case d.in == nil && isTransactional && !d.link.isSender:
 		d.link.c.findTransaction(id).spoil("it has acknowledged a message whose link at the broker has ended")
 	case d.in == nil:

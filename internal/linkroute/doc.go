@@ -15,7 +15,7 @@
 //	anonymous.go    a sender whose messages each have their own address
 //	coordinator.go  the two kinds of coordinator link; transaction.go binds a transaction to a broker
 //	move.go         links follow the table; renewal.go replaces a connection whose token will expire,
-//	                and changeover.go proves that a receiver loses nothing by that
+//	                changeover.go proves that a receiver loses nothing by that, and readahead.go keeps a subscription
 //	report.go       what operators see; preview.go is the dry run
 //
 // # Locks

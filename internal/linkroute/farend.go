@@ -25,20 +25,23 @@ type farEnd struct {
 	session *brokerSession // nil until the broker is connected
 	engine  *engine.Link   // likewise
 
-	isSender    bool        // the client sends by it
-	isAttached  bool        // the broker has accepted it
-	isLog       bool        // the broker or the client says that its source keeps its messages
-	isTopic     bool        // one of them says that its source is a topic
-	isQueue     bool        // its source is known to be a queue
-	checksTo    bool        // see link.mayNameAddress
-	presettles  bool        // it has carried a pre-settled delivery, or its broker sends no others
-	isDetaching bool        // our detach is out
-	failure     *wire.Error // why it is gone
-	failedAt    time.Time
-	detail      error // what only operators are told of the failure
+	isSender       bool        // the client sends by it
+	isAttached     bool        // the broker has accepted it
+	isLog          bool        // the broker or the client says that its source keeps its messages
+	isTopic        bool        // one of them says that its source is a topic
+	isQueue        bool        // its source is known to be a queue
+	isSubscription bool        // its source is known to be a subscription that ends with it
+	isLeft         bool        // the link has left that subscription for a new one: see readahead.go
+	checksTo       bool        // see link.mayNameAddress
+	presettles     bool        // it has carried a pre-settled delivery, or its broker sends no others
+	isDetaching    bool        // our detach is out
+	failure        *wire.Error // why it is gone
+	failedAt       time.Time
+	detail         error // what only operators are told of the failure
 
 	arriving *delivery // the broker has sent a part of it
 	open     int       // counts the deliveries that it has carried and that are not over
+	kept     int       // counts those of them that have a keptMessage
 	usedAt   time.Time // when it last had a tally
 	chosenBy *view     // the table that has last led a message of an anonymous sender to it
 
@@ -155,8 +158,8 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	}
 	far.isAttached, far.broker.hasServed = true, true
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
-	far.noteSource(a)
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
+	far.noteSource(a, isRouter)
 	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
 	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.
 		l.c.home.settleAt(far.key)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -37,6 +38,9 @@ type link struct {
 	owedFlow   *wire.Flow // of the sending end; it waits for the queue
 	heldStates int        // counts the dispositions that wait for a broker to declare their transaction
 	messages   uint64
+
+	ahead    amqp.ReadAhead // counts the kept messages
+	returned []returnedMessage
 
 	anonymous anonymousRoutes
 	move      linkMove
@@ -82,6 +86,7 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: subjectOf(a), isAnswered: isAnswered}
 	s.links[l], l.anonymous.view, l.anonymous.attachedAt = struct{}{}, cmp.Or(s.move.from, c.view), attachedAt
+	l.ahead.Account = c.r.Memory
 	el.SetRelay(l)
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
 	if err != nil {
@@ -282,6 +287,8 @@ func (l *link) forget() {
 			far.leaveBroker()
 		}
 	}
+	l.ahead.Free(l.ahead.Bytes())
+	l.ahead.Account = nil // Deliveries may still end.
 	delete(l.c.temporary, l.created)
 	delete(l.s.links, l)
 }

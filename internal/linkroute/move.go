@@ -244,6 +244,9 @@ func (l *link) unsettled() (n int) {
 	for _, far := range l.ends {
 		n += far.open
 	}
+	if l.readsAhead() && l.far.arriving == nil {
+		n -= l.outlasting()
+	}
 	return n
 }
 
@@ -372,7 +375,7 @@ func (l *link) switchOver() {
 	level := slog.LevelInfo
 	if l.move.isRenewal {
 		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
-		l.far.isQueue = old.isQueue
+		l.far.isQueue, l.far.isSubscription, old.isLeft = old.isQueue, old.isSubscription, old.isSubscription
 	}
 	l.cancelMove()
 	l.anonymous.outdate(func(*target) bool { return true })

@@ -27,8 +27,8 @@ type part struct {
 	transfer wire.Transfer
 	payload  []byte // what is still to be sent
 
-	from *backlog
-	size int // as counted there
+	from *backlog // nil if the payload is that of a keptMessage
+	size int      // as counted there
 }
 
 func (p *part) isLast() bool { return !p.transfer.More || p.transfer.Aborted }
@@ -49,9 +49,10 @@ func (q *queue) isEmpty() bool { return q.head == len(q.parts) }
 func (q *queue) push(p *part, from *backlog) {
 	kept := *p
 	t := &kept.transfer
-	t.Tag, t.State, kept.payload = q.keep(t.Tag), q.keep(t.State), q.keep(p.payload)
-	kept.from, kept.size = from, partOverhead+len(t.State)+len(p.payload)
-	from.add(kept.size)
+	if t.Tag, t.State = q.keep(t.Tag), q.keep(t.State); from != nil {
+		kept.payload, kept.from, kept.size = q.keep(p.payload), from, partOverhead+len(t.State)+len(p.payload)
+		from.add(kept.size)
+	}
 	q.parts = append(q.parts, kept)
 }
 
@@ -69,7 +70,9 @@ func (q *queue) keep(b []byte) []byte {
 
 func (q *queue) pop() {
 	p := &q.parts[q.head]
-	p.from.add(-p.size)
+	if p.from != nil {
+		p.from.add(-p.size)
+	}
 	*p = part{}
 	switch q.head++; {
 	case q.isEmpty(): // An idle link holds no memory.

@@ -128,7 +128,7 @@ func readsInPlace(s *wire.Source) bool {
 }
 
 // noteSource notes what the client's attach and the broker's answer say of a receiver's source.
-func (far *farEnd) noteSource(answer *wire.Attach) {
+func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 	l := far.link
 	if l.isSender || l.asked.Source == nil || answer.Source == nil {
 		return
@@ -136,6 +136,7 @@ func (far *farEnd) noteSource(answer *wire.Attach) {
 	asked := withAddress(l.asked, false, far.address).Source
 	far.isLog = readsInPlace(asked) || readsInPlace(answer.Source) && !amqp.NamesTopic(asked)
 	far.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer.Source)
+	far.isSubscription = !isRouter && amqp.NamesSubscription(asked, answer.Source)
 	far.isQueue = !far.isTopic && (amqp.NamesQueue(asked) || amqp.NamesQueue(answer.Source))
 }
 

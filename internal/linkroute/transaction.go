@@ -183,8 +183,14 @@ func (t *transaction) finish(state []byte) {
 		t.discharge.SendState(state, true)
 	}
 	t.discharge, t.isOver = nil, true
+	isCommitted := t.failure == nil && !t.rollsBack && wire.PeekState(state) == wire.Accepted
 	for _, d := range t.strays {
-		d.giveBack()
+		if isCommitted { // Its message is kept.
+			d.held = nil
+			d.out.SendState(nil, true)
+		} else {
+			d.giveBack()
+		}
 		d.finishIfOver()
 	}
 	for _, s := range t.sessions {
@@ -246,6 +252,9 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 func (d *delivery) giveBack() {
 	if d.held.isSettled {
 		d.tellSender((&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil), true)
+	}
+	if m := d.kept; m != nil && d.far.isLeft {
+		m.isWanted, m.isFailed = true, true
 	}
 	d.held, d.outcome = nil, wire.Modified
 }

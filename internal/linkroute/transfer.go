@@ -36,7 +36,9 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 		l.c.sent++
 		l.s.move.noteTransfer(l)
 		far.arriving = l.newDelivery(in)
-		far.arriving.setEnd(far)
+		if far.arriving.setEnd(far); far == l.far && l.keepsMessages() {
+			t.Tag = far.arriving.keep(&keptMessage{format: t.MessageFormat})
+		}
 	}
 	if far.arriving != nil {
 		l.take(&far.arriving, in, t, payload, &far.session.backlog)
@@ -52,12 +54,16 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	if p.isLast() {
 		*arriving = nil
 	}
+	if p.d.kept != nil && p.d.keepPart(&p) {
+		from = nil
+	}
 	wasEmpty := l.queue.isEmpty()
 	if !wasEmpty || !l.pass(&p) {
 		l.queue.push(&p, from)
 	}
 	isDiverted := l.isSender && l.engine.Credit() == 0 || l.isAnonymous()
-	if !wasEmpty || isDiverted { // The frame may complete a message's address, or spare the far end's credit.
+	// The frame may complete a message's address, spare the far end's credit, or make way for a returned message.
+	if !wasEmpty || isDiverted || from == nil || len(l.returned) > 0 {
 		l.pump()
 	}
 }
@@ -138,7 +144,13 @@ func (l *link) pump() {
 		if l.queue.pumpAgain = false; l.hasNoReceiver() {
 			l.clearQueue()
 		}
-		for !l.queue.isEmpty() && l.pass(&l.queue.parts[l.queue.head]) {
+		for {
+			if len(l.returned) > 0 && !l.engine.IsSending() {
+				l.queueReturned()
+			}
+			if l.queue.isEmpty() || !l.pass(&l.queue.parts[l.queue.head]) {
+				break
+			}
 			l.queue.pop()
 		}
 		if l.isClosing() {
@@ -152,6 +164,10 @@ func (l *link) pump() {
 
 // clearQueue drops the frames that wait, and the rest of a delivery that is arriving.
 func (l *link) clearQueue() {
+	for _, m := range l.returned {
+		l.ahead.Free(m.size)
+	}
+	l.returned = nil
 	for ; !l.queue.isEmpty(); l.queue.pop() {
 		if p := &l.queue.parts[l.queue.head]; p.isLast() {
 			p.d.lose()

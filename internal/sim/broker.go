@@ -197,7 +197,7 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
 		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
 		if isTopic(x.queue) {
-			b.unsubscribe(x, isRenewal)
+			b.unsubscribe(x, x.isRenewed)
 			return
 		}
 		if isRenewal && w.actors[x.node].(*node).router != nil {

@@ -201,7 +201,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 // isFinalForSource reports whether a source that has the answer to one copy must not have sent a later
 // one. A rejection pauses it for 10 s, or until something changes for any message that it has.
 func (w *world) isFinalForSource(first, later *arrival, f fate) bool {
-	if (first.answer == reject || first.answer == mimic) && len(first.m.attempts) == 1 {
+	if (first.answer == reject || first.answer == mimic) && len(first.m.attempts) == 1 && !first.m.isKept {
 		own := first.m.attempts[0]
 		since, expires := span{own.from, later.from}, false
 		for _, a := range own.pull.attempts {
@@ -216,6 +216,9 @@ func (w *world) isFinalForSource(first, later *arrival, f fate) bool {
 
 // checkWithdrawn checks that a source's node begins no copy of a message that has returned to its queue.
 func (w *world) checkWithdrawn(x *arrival) {
+	if p := x.m.attempts[0].pull; p != nil && isTopic(p.queue) { // It returns nowhere, and the source may have kept it.
+		return
+	}
 	var last *attempt
 	for _, a := range x.m.attempts {
 		if a.from > x.from {
@@ -249,7 +252,11 @@ func (w *world) checkDiscarded(m *message) {
 // checkPrefetch checks that a source takes only what its receivers can take: their credit, and a few
 // more. Every restart costs each of these a redelivery. The bound does not hold once messages may wait
 // while others flow: after a failure, without a receiver, or among several addresses or selectors.
+// A renewal may read a subscription ahead.
 func (w *world) checkPrefetch(p *pull) {
+	if isTopic(p.queue) {
+		return
+	}
 	var open []*attempt
 	var all fate
 	isBound := p.target != ""

@@ -49,7 +49,8 @@
 //   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight.
 //     Duplicates and changes of order have a documented cause.
 //   - Queues are safe: a source takes only what its receivers can take. A message leaves its queue only if it was
-//     accepted, or has expired. A renewal deletes no message with a subscription.
+//     accepted, or has expired. A renewal deletes no message with a subscription, unless the source
+//     has read it ahead, and then delivers it.
 //   - Gaps are told: in a cluster, a receiver of copies that misses an accepted message loses its link. The gap is
 //     reported only if the named member may have routed a message without that receiver, or was replaced or removed.
 //     A removed router accepts nothing.

@@ -85,6 +85,7 @@ type message struct {
 	attempts       []*attempt // one for a sender's message, and one for each delivery from a queue
 	arrivals       []*arrival
 	discarded      bool // its queue has dropped it at the delivery limit
+	isKept         bool // it is in topic.kept
 }
 
 // attempt is one transfer of a message to a node. Its span ends with the outcome or with the link.

@@ -97,7 +97,12 @@ func (w *world) isSafe(m message, a attempt) bool {
 			return false
 		}
 	}
-	return !f.mayFail && !(f.inTurn && slices.ContainsFunc(w.pulls, func(p *pull) bool { return len(p.unsettled()) > 0 }))
+	return !f.mayFail && !(f.inTurn && slices.ContainsFunc(w.pulls, w.mayHaveMessages))
+}
+
+// mayHaveMessages reports whether a source may have messages that it tries again and again.
+func (w *world) mayHaveMessages(p *pull) bool {
+	return len(p.unsettled()) > 0 || slices.ContainsFunc(p.attempts, func(a *attempt) bool { return a.m.isKept })
 }
 
 // unsettled returns the messages that a source has, and may try again and again.
@@ -117,7 +122,8 @@ func (w *world) checkQueuesAreEmpty() {
 		if p.to != never || w.outages > 5 {
 			continue
 		}
-		left := slices.Concat(*w.actors[p.broker].(*broker).outletOf(p).ready, p.unsettled())
+		kept, owed := w.keptFor(p)
+		left := slices.Concat(owed, *w.actors[p.broker].(*broker).outletOf(p).ready, p.unsettled())
 		w.checkNewReceivers(p)
 		mayStay := func(m *message) bool {
 			refused := func(x *arrival) bool { return x.answer != accept && x.answer != release && x.answer != "" }
@@ -128,7 +134,7 @@ func (w *world) checkQueuesAreEmpty() {
 			}
 			return m.isStreamed() || slices.ContainsFunc(m.arrivals, refused) || !w.isSafe(*m, attempt{node: p.node, target: p.target, pull: p})
 		}
-		if len(left) > 0 && !slices.ContainsFunc(left, mayStay) {
+		if len(left) > 0 && !slices.ContainsFunc(slices.Concat(left, kept), mayStay) {
 			w.violate(noTrace, "source", left[0], "and %d others are still in %s/%s", len(left)-1, p.broker, p.queue)
 		}
 	}

@@ -17,6 +17,7 @@ func isTopic(address string) bool { return strings.HasPrefix(address, "news") }
 // topic is what a broker remembers of such an address for the checker.
 type topic struct {
 	published map[*message]time.Duration
+	kept      []*message    // a source had these unsettled when their subscription ended, and may have kept them
 	brokenAt  time.Duration // when a subscription last ended for another reason than a renewal
 }
 
@@ -39,23 +40,38 @@ func (b *broker) publish(address string, messages []*message) {
 	}
 }
 
-// unsubscribe checks that a renewal deletes no message with a subscription: each has been settled, or
-// another subscription has it. o is no longer among the broker's outlets.
+// unsubscribe checks that neither a renewal nor an expiry deletes a message with a subscription: each has been
+// settled, or another subscription has it, or the source has read it and now owes it. o is no longer among the broker's outlets.
 func (b *broker) unsubscribe(o *outlet, isRenewal bool) {
 	w, t := b.world, b.topic(o.queue)
 	if !isRenewal || w.actors[o.node].(*node).router == nil {
 		t.brokenAt = w.now()
-		return
 	}
 	for _, m := range slices.Concat(o.returned, *o.ready) {
 		isSettled := slices.ContainsFunc(m.attempts, func(a *attempt) bool { return a.outcome == wire.Accepted || a.outcome == wire.Rejected })
 		isElsewhere := slices.ContainsFunc(b.outlets, func(x *outlet) bool {
 			return slices.Contains(*x.ready, m) || slices.Contains(x.unsettled(), m)
 		})
-		if !isSettled && !isElsewhere && t.brokenAt < t.published[m] {
+		switch {
+		case isSettled || isElsewhere || m.isKept:
+		case slices.Contains(o.returned, m):
+			t.kept, m.isKept = append(t.kept, m), true
+		case t.brokenAt < t.published[m]:
 			w.violate(queuesAreSafe, "subscription", m, "was deleted with the subscription that a renewal has ended")
 		}
 	}
+}
+
+// keptFor returns the messages that a source may have kept from its earlier subscriptions, and those of them that
+// it has yet to deliver. It owes none that is older than a fault.
+func (w *world) keptFor(p *pull) (kept, owed []*message) {
+	t := w.actors[p.broker].(*broker).topics[p.queue]
+	if t == nil {
+		return nil, nil
+	}
+	return t.kept, slices.DeleteFunc(slices.Clone(t.kept), func(m *message) bool {
+		return t.brokenAt >= t.published[m] || w.fateOf(m.attempts[0], w.now()).done
+	})
 }
 
 // subscribe adds a source that reads a topic with tokens, and returns an action that publishes there. The

@@ -1,0 +1,170 @@
+package forwarder
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// A source that reads a subscription ahead (see amqp/readahead.go) puts a backlog between the broker and its link. The
+// source's window takes messages from the backlog as it would from the broker, and later arrivals join its end.
+//
+// When the link ends, its unsettled messages return to the front of the backlog, as they would to a queue. Their
+// copies go on, and their histories keep them from being sent twice: see sourcereturn.go.
+
+// sourceBacklog is the part of a subscription that is in memory. The source's lock guards it.
+type sourceBacklog struct {
+	amqp.ReadAhead
+	expiry   time.Time         // of the token whose renewal reads ahead
+	messages []*backlogMessage // that the link has yet to take
+	returned []*backlogMessage // while the link ends
+
+	// standIns are the link's deliveries that no broker has. The Context of one that is settled is nil.
+	standIns []*engine.InDelivery
+
+	streams []copyRef // the link's streamed messages, which pass the backlog and cannot return to it
+}
+
+type backlogMessage struct {
+	in         *engine.InDelivery // is the broker's delivery while its Context is this message
+	payload    []byte
+	format     uint32
+	receivedAt int64
+
+	// These are of a message that has returned.
+	seq     uint64
+	history *pullHistory
+	isTaken bool
+}
+
+func (m *backlogMessage) size() int { return cap(m.payload) + amqp.KeptOverhead }
+
+// beginReadAhead has the source read ahead if the time has come, and reports whether it does. The caller holds the lock.
+func (s *source) beginReadAhead() bool {
+	s.isSubscription = s.isSubscription || s.probe.IsTopic()
+	if s.isSubscription && s.attached && !s.readsAhead() && s.link.c.c.Token().IsLate() {
+		s.backlog.expiry = s.link.c.c.Token().Expiry
+		s.link.scheduleCredit()
+	}
+	return s.readsAhead()
+}
+
+// readsAhead reports whether the link takes messages that the source's window has not asked for.
+func (s *source) readsAhead() bool {
+	return !s.backlog.expiry.IsZero() && s.attached && s.backlog.expiry.Equal(s.link.c.c.Token().Expiry)
+}
+
+// usesBacklog reports whether new messages go to the backlog.
+func (s *source) usesBacklog() bool { return len(s.backlog.messages) > 0 || s.readsAhead() }
+
+// joinsBacklog adds a message that has arrived to the backlog, if that is in use. s may be nil. Credit may have
+// been for smaller messages, so in a full budget they take the usual way, which has a throttle.
+func (s *source) joinsBacklog(in *engine.InDelivery, payload []byte) bool {
+	if s == nil || !s.usesBacklog() || s.n.budget.Full() {
+		return false
+	}
+	m := &backlogMessage{payload: bytes.Clone(payload), format: in.Format, receivedAt: now()}
+	if !in.Settled {
+		m.in, in.Context = in, m
+	}
+	s.backlog.Keep(m.size(), m.size())
+	s.backlog.messages = append(s.backlog.messages, m)
+	s.link.scheduleCredit()
+	return true
+}
+
+// takeFromBacklog lets the link have up to n messages, and returns how many it got. The clock routes them. This runs
+// inside grantCredit, so it must not schedule credit.
+func (s *source) takeFromBacklog(n int) int {
+	x, l := &s.backlog, s.link
+	if n = min(n, len(x.messages)); n <= 0 {
+		return 0
+	}
+	x.standIns = slices.DeleteFunc(x.standIns, isSettledStandIn)
+	for _, m := range x.messages[:n] {
+		if m.in == nil || m.in.Context != m {
+			m.in = new(engine.InDelivery)
+			x.standIns = append(x.standIns, m.in)
+		}
+		d := newDelivery(l.c, l, m.in)
+		m.in.Context, d.Payload, d.owned, d.Format = d, m.payload, true, m.format
+		extra := d.ensureExtras()
+		extra.pulled = cmp.Or(m.history, &pullHistory{}) // That has admit scan the message.
+		if extra.isTaken = m.isTaken; m.isTaken {
+			s.window.taken++
+		}
+		x.Free(m.size())
+		l.credit.noteSize(len(m.payload))
+		if l.take(d); m.history != nil { // An earlier link has counted it.
+			l.countMessages(-1)
+		}
+		d.receivedAt = m.receivedAt
+		l.hold(heldMessage{d: d})
+	}
+	clear(x.messages[:n])
+	if x.messages = x.messages[n:]; len(x.messages) == 0 {
+		x.messages = nil
+	}
+	return n
+}
+
+func isSettledStandIn(in *engine.InDelivery) bool { return in.Context == nil }
+
+// keepsReturned reports whether the unsettled messages of a link that ends return to the backlog.
+func (s *source) keepsReturned() bool {
+	s.backlog.standIns = slices.DeleteFunc(s.backlog.standIns, isSettledStandIn)
+	return len(s.backlog.standIns) > 0 || s.usesBacklog()
+}
+
+// returnToBacklog keeps a message whose link is ending.
+func (s *source) returnToBacklog(d *delivery) {
+	m := &backlogMessage{payload: bytes.Clone(d.Payload), format: d.Format, receivedAt: d.receivedAt, seq: d.seq, isTaken: d.extras().isTaken}
+	if m.history = d.ensureHistory(); !slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.d == d }) {
+		m.history.orphan = d
+	}
+	s.backlog.Keep(m.size(), m.size())
+	s.backlog.returned = append(s.backlog.returned, m)
+}
+
+// keepUnsettled puts the unsettled messages of the link, which has ended, before the backlog. The engine has reported
+// those that the broker waited for.
+func (s *source) keepUnsettled() {
+	x, l := &s.backlog, s.link
+	for _, h := range s.held() {
+		if h.d.Settled {
+			s.returnToBacklog(h.d)
+		}
+	}
+	for _, in := range x.standIns {
+		s.returnToBacklog(in.Context.(*delivery))
+		detachDelivery(in)
+	}
+	slices.SortFunc(x.returned, func(a, b *backlogMessage) int { return cmp.Compare(a.seq, b.seq) })
+	x.messages, x.returned, x.standIns, x.expiry = append(x.returned, x.messages...), nil, nil, time.Time{}
+	l.keepsCopies.Store(true)
+}
+
+// hasStreams reports whether a streamed message has no outcome yet.
+func (x *sourceBacklog) hasStreams() bool {
+	x.streams = slices.DeleteFunc(x.streams, func(r copyRef) bool { return r.d.serial.Load() != r.serial || r.d.answered })
+	return len(x.streams) > 0
+}
+
+// noteStream notes a message that is streamed. s may be nil.
+func (s *source) noteStream(d *delivery) {
+	if s != nil {
+		s.backlog.hasStreams()
+		s.backlog.streams = append(s.backlog.streams, copyRef{d: d, serial: d.reference()})
+	}
+}
+
+// dropBacklog ends the subscription of a source that has stopped. The caller holds no lock.
+func (s *source) dropBacklog() {
+	defer s.lock()()
+	s.backlog.Free(s.backlog.Bytes())
+	s.backlog.messages = nil
+}

@@ -1,0 +1,90 @@
+package amqp
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
+)
+
+// The subscription of a slow consumer is never empty, so it has no proof for a changeover, and the broker deletes it
+// when the token expires. As the last resort the router reads the backlog into its own memory, which empties the link.
+// When the link has ended, the router stands in for the subscription: it delivers these messages before those of the
+// new link, and takes their outcomes.
+//
+// No message is settled early. If the address is a queue after all, its messages return, and none is lost.
+
+// lastResort leaves time for several rounds of tries, and for a broker's clock that is ahead.
+const lastResort = 2 * time.Minute
+
+// IsLate reports whether the token is due, and expires so soon that a subscription is read ahead.
+func (t Token) IsLate() bool { return t.IsDue() && time.Until(t.Expiry) < lastResort }
+
+// NamesSubscription reports whether a receiver's source and the broker's answer name a subscription that ends with
+// the link. "::" names the queue of a subscription at Artemis, and "/subscriptions/" at Service Bus.
+func NamesSubscription(asked, answer *wire.Source) bool {
+	mayOutlast := func(s *wire.Source) bool {
+		return s.Durable != 0 || s.ExpiryPolicy == wire.ExpireNever || slices.Contains(s.Capabilities, "shared") ||
+			strings.Contains(s.Address, "::") || strings.Contains(strings.ToLower(s.Address), "/subscriptions/")
+	}
+	return (NamesTopic(asked) || NamesTopic(answer)) && !mayOutlast(asked) && !mayOutlast(answer)
+}
+
+// ReadAhead counts the messages that one receiver keeps in memory. The lock of its link guards it.
+type ReadAhead struct {
+	Account *memory.Account // nil for no bound
+
+	bytes   int
+	largest int // of the messages so far, with its overhead
+}
+
+const (
+	// KeptOverhead is the memory of a kept message besides its payload, about.
+	KeptOverhead = 512
+
+	// readAheadCredit hides the round trip to the broker.
+	readAheadCredit = 256
+)
+
+// Room returns how many more bytes may be kept. A receiver gets as much as stays free before the budget is tight, so
+// one alone has a quarter of the budget, and many together slow no sender.
+func (r *ReadAhead) Room() int {
+	if r.Account == nil {
+		return 1 << 30
+	}
+	b := r.Account.Budget()
+	return int(min(b.Limit()/2-b.Used()-int64(r.bytes), 1<<30))
+}
+
+// Credit returns the credit with which a link that has some reads ahead. It is 0 if there is no room.
+func (r *ReadAhead) Credit(have int) int {
+	want := 1 // The size of messages is not known yet.
+	if r.largest > 0 {
+		want = max(min(r.Room()/(2*r.largest), readAheadCredit), 0)
+	}
+	if have > want/2 { // More is not worth a flow frame.
+		return min(have, want)
+	}
+	return want
+}
+
+// IsFull reports whether the link has stopped reading ahead for want of memory.
+func (r *ReadAhead) IsFull() bool { return r.Credit(0) == 0 }
+
+// Keep counts more bytes of a message, which then has a size.
+func (r *ReadAhead) Keep(bytes, size int) {
+	r.bytes, r.largest = r.bytes+bytes, max(r.largest, size)
+	r.Account.Add(int64(bytes))
+}
+
+// Free gives bytes back.
+func (r *ReadAhead) Free(bytes int) { r.Keep(-bytes, 0) }
+
+// Bytes returns what is kept.
+func (r *ReadAhead) Bytes() int { return r.bytes }
+
+// BacklogTooLarge is the reason that operators are given for a receiver that IsFull.
+const BacklogTooLarge = "the backlog of the subscription does not fit into memory, and the broker may delete the rest when the token expires: " +
+	"raise limits.memory, or give the consumer a queue"

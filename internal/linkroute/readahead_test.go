@@ -1,0 +1,168 @@
+package linkroute_test
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+func (b *mute) expiredLogins() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.expired
+}
+
+// Messages are published for three lives of a token, and the receiver settles one every 400 ms.
+func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
+	const step = 200 * time.Millisecond
+	cases := map[string]struct {
+		capabilities []string
+		credit       int
+		burst        int           // is published in place of a message at each step
+		beginsAt     time.Duration // the receiver settles nothing before
+		areEqual     bool
+		releases     bool // the receiver releases every seventh delivery
+	}{
+		"an undeclared topic":                   {credit: 3},
+		"a backlog that the client has":         {credit: 1000},
+		"a receiver that stalls":                {credit: 3, beginsAt: 2 * tokenLife},
+		"a receiver that releases":              {credit: 3, releases: true},
+		"a declared topic of equal messages":    {credit: 3, capabilities: []string{"topic"}, areEqual: true},
+		"a declared topic that has gone silent": {credit: 3, capabilities: []string{"topic"}, burst: 200},
+	}
+	for name, c := range cases {
+		for _, way := range []string{"passed link", "source"} {
+			t.Run(way+"/"+name, func(t *testing.T) {
+				scene(t, func(w *world) {
+					b := &mute{isTopic: true}
+					in := w.receiveFrom(b, way == "source", c.capabilities...)
+					pass(time.Second)
+					var sent, got, texts []string
+					var unsettled []uint32
+					for i := 0; i == 0 || len(got) < len(sent) && i < 1000; i++ {
+						at := time.Duration(i) * step
+						for len(sent) < c.burst || c.burst == 0 && len(sent) <= i && at < 3*tokenLife {
+							sent = append(sent, map[bool]string{false: fmt.Sprintf("%03d", len(sent)), true: "same"}[c.areEqual])
+							b.publish(sent[len(sent)-1])
+						}
+						for f, ok := in.next(0); ok; f, ok = in.next(0) {
+							if transfer, isTransfer := f.body.(*wire.Transfer); isTransfer {
+								var m wire.Message
+								w.equal("the error", m.Parse(f.payload), nil)
+								texts, unsettled, in.count = append(texts, string(m.Data[0])), append(unsettled, transfer.DeliveryID), in.count+1
+							} else if _, isFlow := f.body.(*wire.Flow); !isFlow {
+								w.Fatalf("got %s", f)
+							}
+						}
+						if i%2 == 0 && at >= c.beginsAt && len(unsettled) > 0 {
+							if c.releases && unsettled[0]%7 == 0 {
+								in.settle(unsettled[0], (&wire.State{Kind: wire.Released}).Append(nil))
+							} else {
+								in.settle(unsettled[0], accepted)
+								got = append(got, texts[0])
+							}
+							texts, unsettled = texts[1:], unsettled[1:]
+						}
+						in.grant(uint32(c.credit - len(unsettled)))
+						pass(step)
+					}
+					if c.releases {
+						slices.Sort(got)
+					}
+					w.equal("what was accepted", got, sent)
+					w.equal("what is left", len(unsettled), 0)
+					w.equal("the number of expired logins", b.expiredLogins(), 0)
+				})
+			})
+		}
+	}
+}
+
+func TestTheRouterTakesTheOutcomesOfASubscriptionThatItHasLeft(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &mute{isTopic: true}
+		in := w.receiveFrom(b, false, "topic")
+		for _, text := range []string{"a", "b", "c", "d", "e", "f"} {
+			b.publish(text)
+		}
+		w.stall(tokenLife + time.Second)
+		next := func(text string, failures uint32) uint32 {
+			w.Helper()
+			for _, ok := in.next(0); ok; _, ok = in.next(0) { // These are flows.
+			}
+			in.grant(1)
+			transfer, payload := in.receive()
+			var m wire.Message
+			w.equal("the error", m.Parse(payload), nil)
+			if w.equal("the message", string(m.Data[0]), text); failures > 0 {
+				w.equal("the delivery count", m.Header.DeliveryCount, failures)
+			}
+			return transfer.DeliveryID
+		}
+		state := func(s wire.State) []byte { return s.Append(nil) }
+
+		in.settle(next("a", 0), state(wire.State{Kind: wire.Released}))
+		for failures := range uint32(10) {
+			in.settle(next("a", failures), state(wire.State{Kind: wire.Modified, DeliveryFailed: true}))
+		}
+		in.settle(next("b", 0), state(wire.State{Kind: wire.Rejected}))
+		in.settle(next("c", 0), state(wire.State{Kind: wire.Modified, UndeliverableHere: true}))
+
+		co := in.coordinator()
+		for failures, rollsBack := range []bool{true, false} {
+			txn := co.declare()
+			in.settle(next("d", uint32(failures)), state(wire.State{Kind: wire.Transactional, TxnID: txn, Outcome: accepted}))
+			w.equal("the outcome", co.outcome(co.discharge(txn, rollsBack)).Kind, wire.Accepted)
+		}
+
+		in.flow(wire.Flow{LinkCredit: 1, Drain: true})
+		id := in.hear("e").DeliveryID
+		in.hasCredit(0)
+		in.send(&wire.Disposition{Role: wire.RoleReceiver, First: id, Last: id, State: accepted})
+		w.equal("the router has settled it", expect[*wire.Disposition](in.peer).Settled, true)
+		w.equal("the number of expired logins", b.expiredLogins(), 0)
+	})
+}
+
+type logText struct {
+	sync.Mutex
+	text strings.Builder
+}
+
+func (l *logText) Write(p []byte) (int, error) {
+	l.Lock()
+	defer l.Unlock()
+	return l.text.Write(p)
+}
+
+func TestABacklogThatDoesNotFitIntoMemoryGetsAWarning(t *testing.T) {
+	const limit = 16 << 20
+	for _, way := range []string{"passed link", "source"} {
+		t.Run(way, func(t *testing.T) {
+			var log logText
+			scene(t, func(w *world) {
+				b := &mute{isTopic: true}
+				w.receiveFrom(b, way == "source", "topic")
+				pass(time.Second)
+				for text := range slices.Values(slices.Repeat([]string{strings.Repeat("x", 10<<10)}, 600)) {
+					b.publish(text)
+				}
+				w.stall(tokenLife - 2*time.Second)
+				used := w.node.Budget().Used()
+				w.equal("about a quarter of the memory is used", used > limit/5 && used < limit/3, true)
+				log.Lock()
+				defer log.Unlock()
+				w.contains("the log", log.text.String(), "does not fit into memory")
+			}, func(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
+				o.Memory, o.Log = limit, slog.New(slog.NewTextHandler(&log, nil))
+			})
+		})
+	}
+}
