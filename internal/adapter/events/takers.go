@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -215,21 +214,8 @@ func (r *Router) updateAddresses(t *taker) {
 
 // loadTakers reads Options.TakersFile, if there is one.
 func (r *Router) loadTakers() error {
-	if r.o.TakersFile == "" {
-		return nil
-	}
-	text, err := statefile.Read(r.o.TakersFile, maxTakersBytes)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	var file takersFile
-	if err == nil {
-		err = json.Unmarshal(text, &file)
-	}
-	if err == nil && file.Version != takersVersion {
-		err = errors.New("it has an unknown format: start the release that wrote it")
-	}
-	if err != nil {
+	if err := statefile.ReadJSON(r.o.TakersFile, maxTakersBytes, takersVersion, &file); err != nil {
 		return fmt.Errorf("read the linked routers from %s: %w", r.o.TakersFile, err)
 	}
 	r.mu.Lock()

@@ -17,7 +17,7 @@ func (m *Mesh) Awaited() (list []admin.AwaitedRouter) {
 	defer x.mu.Unlock()
 	for _, t := range x.all {
 		if waiting := len(t.stranded()); !t.isReachable() || waiting > 0 {
-			list = append(list, admin.AwaitedRouter{Name: t.label(), Class: "rembus-router", Hop: hopOf(t.via), Waiting: waiting, IsRefusing: t.isReachable()})
+			list = append(list, admin.AwaitedRouter{Name: t.label, Class: "rembus-router", Hop: hopOf(t.via), Waiting: waiting, IsRefusing: t.isReachable()})
 		}
 	}
 	slices.SortFunc(list, func(a, b admin.AwaitedRouter) int { return cmp.Compare(a.Name, b.Name) })
@@ -37,7 +37,9 @@ func (m *Mesh) Forget(name string) (discarded int, err error) {
 func (x *takers) discardStranded(name string) (int, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	t := x.find(func(t *taker) bool { return t.label() == name })
+	t := cmp.Or( // A router that has lost its state directory has two entries.
+		x.find(func(t *taker) bool { return t.label == name && !t.isReachable() }),
+		x.find(func(t *taker) bool { return t.label == name }))
 	if t == nil {
 		return 0, admin.ErrNotAwaited
 	}

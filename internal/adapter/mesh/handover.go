@@ -34,7 +34,8 @@ func (h *handover) cost() int { return len(h.message) + handoverWindow/256 }
 type handovers struct {
 	byID                  map[wire.ID]*handover
 	unsent, sent, overdue []*handover
-	inFlight              int // is the cost of those in sent
+	inFlight              int  // is the cost of those in sent
+	hasStranded           bool // some are in none of the lists
 }
 
 // end settles a handover, if there is one with the id.
@@ -57,11 +58,18 @@ func (q *handovers) end(id wire.ID, o forwarder.Outcome) {
 func (t *taker) rewind() {
 	t.handovers = handovers{byID: t.byID}
 	for _, h := range t.byID {
-		if h.sentAt = (time.Time{}); !t.lacksRoute(h.topic) {
-			t.unsent = append(t.unsent, h)
-		}
+		h.sentAt = time.Time{}
+		t.push(h)
 	}
 	slices.SortFunc(t.unsent, func(a, b *handover) int { return cmp.Compare(a.number, b.number) })
+}
+
+func (t *taker) push(h *handover) {
+	if t.lacksRoute(h.topic) {
+		t.hasStranded = true
+	} else {
+		t.unsent = append(t.unsent, h)
+	}
 }
 
 // takeDue returns the handovers to send now. One without an answer goes again after retry. Those have only half of the
@@ -117,7 +125,8 @@ func (x *takers) restore(hop string, message []byte, r *forwarder.Receipt) {
 	defer x.mu.Unlock()
 	t := x.find(func(t *taker) bool { return t.hop == hop })
 	if t == nil { // The process ended before it had written the file.
-		t = x.insert(&taker{hop: hop, name: strings.TrimPrefix(hop, takerScheme+":")})
+		name := strings.TrimPrefix(hop, takerScheme+":")
+		t = x.insert(&taker{hop: hop, name: name, label: name})
 	}
 	x.enqueue(t, e.id, &handover{topic: strings.TrimPrefix(string(e.to), "topic:"), message: message}, r)
 }
@@ -130,9 +139,8 @@ func (x *takers) enqueue(t *taker, rawID []byte, h *handover, r *forwarder.Recei
 	}
 	if t.byID[id] == nil {
 		x.deposits++
-		if h.number, t.byID[id] = x.deposits, h; !t.lacksRoute(h.topic) {
-			t.unsent = append(t.unsent, h)
-		}
+		h.number, t.byID[id] = x.deposits, h
+		t.push(h)
 	}
 	t.byID[id].receipts = append(t.byID[id].receipts, r)
 	signal(x.wake)

@@ -352,7 +352,7 @@ func TestAnyMemberOfAClusterTakesAPublish(t *testing.T) {
 
 func TestAForgottenRouterIsNotWaitedForUntilItReturns(t *testing.T) {
 	t.Parallel()
-	x := newFarBroker(t, "sm", func(_ int, o *Options) { o.Retention = -1 })
+	x := newFarBroker(t, "sm", func(i int, o *Options) { o.Retention, o.LastingName = -1, fmt.Sprint("node id ", i) })
 	if _, err := x.near().m.Forget("r1"); !errors.Is(err, admin.ErrReachable) {
 		t.Errorf("a reachable router is forgotten: %v", err)
 	}

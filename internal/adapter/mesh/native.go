@@ -55,7 +55,7 @@ func (np *nativePeers) advertiseNames() {
 	if log := np.m.retained; log != nil && wire.NameProblem(np.m.nodeName()) == "" {
 		np.db.Advertise(linkstate.Key{Kind: linkstate.Node, Name: np.m.nodeName()}, true)
 	}
-	np.db.Advertise(linkstate.Key{Kind: linkstate.Taker, Name: np.m.takerName()}, true)
+	np.db.Advertise(linkstate.Key{Kind: linkstate.Taker, Name: np.m.takerEntry()}, true)
 }
 
 // isLearned reports whether a route with this origin comes from an advertisement.

@@ -138,7 +138,7 @@ func (x *outages) reportGaps() {
 
 func (x *outages) reportGap(router, reason string) {
 	x.m.count.gaps.Add(1)
-	x.m.opts.Log.Warn("an unreachable router may not get all publishes that it misses", "router", router, "reason", reason)
+	x.m.opts.Log.Warn("the subscribers at an unreachable router may not get all publishes that they miss", "router", router, "reason", reason)
 }
 
 func (np *nativePeers) reportGaps() {

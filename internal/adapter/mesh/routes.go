@@ -225,7 +225,7 @@ func (m *Mesh) topicsFor(s *session) (exposed, subscribed []string) {
 // unquoted returns the method that an rpc: pattern matches. ok is false if it has wildcards.
 func unquoted(pattern string) (topic string, ok bool) {
 	topic = strings.TrimPrefix(pattern, "rpc:")
-	if !strings.ContainsAny(topic, `*%\`) {
+	if isLiteral(topic) {
 		return topic, true
 	}
 	var b strings.Builder

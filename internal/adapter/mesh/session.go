@@ -325,7 +325,12 @@ func (s *session) describe() Peer {
 	defer s.mu.Unlock()
 	p := Peer{
 		Name: s.name, Hop: hopOf(s.name), Router: s.isRouter.Load(), Connected: s.conn != nil,
-		Waiting: len(s.out.waiting), Asked: int(s.pendingCount.Load()),
+		Asked: int(s.pendingCount.Load()),
+	}
+	for i := range s.out.waiting {
+		if !s.out.waiting[i].isHandover {
+			p.Waiting++
+		}
 	}
 	if s.conn != nil {
 		p.Remote = s.conn.from

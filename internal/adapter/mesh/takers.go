@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -9,9 +10,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A taker is another router, or a cluster, whose routes may lead some topics to a broker. Its learned routes end with the
@@ -34,12 +32,14 @@ type takers struct {
 }
 
 type taker struct {
-	hop  string // names it in the outbox, and never changes
-	name string // is its Taker entry
-	via  string // names the session of the latest path to it
+	hop   string // names it in the outbox, and never changes
+	name  string // identifies it
+	label string // is what an operator calls it
+	via   string // names the session of the latest path to it
 
-	router    uint64    // is the id that it has, or had last
-	reachedAt time.Time // is zero while it is unreachable
+	router     uint64    // is the id that it has, or had last
+	reachedAt  time.Time // is zero while it is unreachable
+	isReported bool      // a warning has said that publishes wait for it
 
 	// A router without a state directory may get its routes only some time after its start. So the topics of
 	// its earlier runs count for a while, although nothing is sent for them.
@@ -52,22 +52,20 @@ const (
 	takerScheme = "mesh-router"
 	maxTakers   = maxOutages
 
-	// unnamedMark begins the Taker entry of a router that has another name after its restart.
+	// unnamedMark begins the identity of a router that has another name after its restart.
 	unnamedMark = "~"
 )
 
-func (m *Mesh) takerName() string {
-	if wire.NameProblem(m.opts.LastingName) != "" {
-		return unnamedMark + m.node.ID()
+// takerEntry returns what this router advertises as its Taker entry: its identity, a space, and its name for operators.
+func (m *Mesh) takerEntry() string {
+	if m.opts.LastingName == "" {
+		return unnamedMark + m.node.ID() + " " + m.opts.Name
 	}
-	return m.opts.LastingName
+	return url.PathEscape(m.opts.LastingName) + " " + m.opts.Name
 }
 
 // restartWait is the time that a router has after its start to get its links and routes back.
 func (m *Mesh) restartWait() time.Duration { return 3 * m.opts.RequestTimeout }
-
-// label returns the name that an operator sees.
-func (t *taker) label() string { return strings.TrimPrefix(t.name, unnamedMark) }
 
 func (t *taker) isReachable() bool { return !t.reachedAt.IsZero() }
 
@@ -76,40 +74,11 @@ func (t *taker) takes(topic string) bool { return t.topics.matches(topic) || t.f
 // lacksRoute reports whether the taker is unreachable, or does not lead a topic to a broker now.
 func (t *taker) lacksRoute(topic string) bool { return !t.isReachable() || !t.topics.matches(topic) }
 
-// topicSet holds topics and patterns of topics. The zero value is empty.
-type topicSet struct {
-	patterns map[string]bool
-	routes   *admin.Core // has a table of its own, with a route for each pattern
-}
-
-// set adds or removes a pattern, and reports whether that is a change.
-func (s *topicSet) set(pattern string, alive bool) bool {
-	if s.patterns[pattern] == alive {
-		return false
-	}
-	if s.routes == nil {
-		s.patterns, s.routes = map[string]bool{}, admin.New(routetable.New(), admin.Options{})
-	}
-	r := topicRoute("taker", pattern, 0)
-	var change admin.Command = admin.Assert{Route: r}
-	if s.patterns[pattern] = true; !alive {
-		delete(s.patterns, pattern)
-		change = admin.Unsubscribe{Origin: r.Origin, Pattern: r.Pattern, Address: r.Address}
-	}
-	s.routes.Do(admin.Caller{Via: "mesh"}, change) // It refuses a malformed pattern, which has no learned route either.
-	return true
-}
-
-func (s *topicSet) matches(topic string) bool {
-	var scratch [2]routetable.Group
-	return len(s.patterns) > 0 && len(s.routes.Table().Snapshot().LookupInto(scratch[:0], "topic:"+topic, nil)) > 0
-}
-
 // offer is what a reachable router advertises as a taker.
 type offer struct {
-	router    uint64
-	name, via string
-	hops      int
+	router           uint64
+	name, label, via string
+	hops             int
 }
 
 // updateTakers follows fresh advertisements, and a change of the graph. It runs before their routes are written. The
@@ -124,12 +93,13 @@ func (np *nativePeers) updateTakers(fresh []linkstate.Advertisement, graph bool)
 	if !graph && len(changed) == 0 {
 		return
 	}
+	own, _, _ := strings.Cut(np.m.takerEntry(), " ")
 	nearest := map[string]offer{} // Any member of a cluster will do, and this router does for its own.
 	for router, path := range np.db.Paths() {
-		name, sessions := np.db.TakerName(router), np.adjacent[path.Via]
+		name, label, _ := strings.Cut(np.db.TakerName(router), " ")
 		old, isKnown := nearest[name]
-		if name != "" && name != np.m.takerName() && sessions != nil && (!isKnown || cmp.Or(path.Hops-old.hops, cmp.Compare(router, old.router)) < 0) {
-			nearest[name] = offer{router, name, sessions[0].name, path.Hops}
+		if sessions := np.adjacent[path.Via]; name != "" && name != own && sessions != nil && (!isKnown || cmp.Or(path.Hops-old.hops, cmp.Compare(router, old.router)) < 0) {
+			nearest[name] = offer{router, name, label, sessions[0].name, path.Hops}
 		}
 	}
 	np.m.takers.follow(nearest, changed, func(router uint64) map[string]bool {
@@ -148,11 +118,8 @@ func (x *takers) follow(offers map[string]offer, changed map[uint64]bool, patter
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, t := range x.all {
-		if _, ok := offers[t.name]; !ok && t.isReachable() {
-			if t.reachedAt = (time.Time{}); x.m.ctx.Err() == nil {
-				x.m.opts.Log.Warn("a router that leads topics to an AMQP hop is unreachable: acknowledged publishes wait for it",
-					"router", t.label(), "via", t.via, "do", "if it will never return, discard them with routectl peers forget NAME")
-			}
+		if _, ok := offers[t.name]; !ok {
+			t.reachedAt = time.Time{}
 		}
 	}
 	wasOffered := x.offered
@@ -170,7 +137,7 @@ func (x *takers) follow(offers map[string]offer, changed map[uint64]bool, patter
 			}
 		}
 		if t != nil && (!t.isReachable() || t.via != o.via) {
-			t.reachedAt, t.via, x.isUnsaved = time.Now(), o.via, true
+			t.reachedAt, t.label, t.via, t.isReported, x.isUnsaved = time.Now(), o.label, o.via, false, true
 			t.rewind()
 		}
 	}
@@ -227,11 +194,17 @@ func (x *takers) setPatterns(t *taker, router uint64, patterns map[string]bool) 
 	x.isUnsaved = x.isUnsaved || isChanged
 }
 
-// sweep ends the wait for the topics of earlier runs, and drops the takers that take nothing. The caller holds x.mu.
+// sweep reports the takers that publishes wait for, ends the wait for the topics of earlier runs, and drops the takers
+// that take nothing. The caller holds x.mu.
 func (x *takers) sweep(now time.Time) {
 	x.all = slices.DeleteFunc(x.all, func(t *taker) bool {
 		if t.isReachable() && len(t.former.patterns) > 0 && now.Sub(t.reachedAt) >= x.m.restartWait() {
 			t.former, x.isUnsaved = topicSet{}, true
+		}
+		if !t.isReported && (t.hasStranded || !t.isReachable() && len(t.byID) > 0) {
+			t.isReported = true
+			x.m.opts.Log.Warn("publishes wait for a router that is unreachable, or has lost its route to an AMQP hop",
+				"router", t.label, "via", t.via, "do", "if that is for good, discard them with routectl peers forget NAME")
 		}
 		isGone := len(t.topics.patterns)+len(t.former.patterns)+len(t.byID) == 0
 		x.isUnsaved = x.isUnsaved || isGone

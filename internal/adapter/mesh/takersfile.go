@@ -2,9 +2,7 @@ package mesh
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"sync"
@@ -27,6 +25,7 @@ type storedTakers struct {
 type storedTaker struct {
 	Hop    string   `json:"hop"`
 	Name   string   `json:"name"`
+	Label  string   `json:"label"`
 	Via    string   `json:"via"`
 	Topics []string `json:"topics"`
 }
@@ -42,28 +41,15 @@ func (t *taker) allPatterns() []string {
 
 // LoadTakers reads Options.TakersFile, if there is one. Call it before the node opens its outbox.
 func (m *Mesh) LoadTakers() error {
-	if m.opts.TakersFile == "" {
-		return nil
-	}
-	text, err := statefile.Read(m.opts.TakersFile, maxTakersBytes)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	var file storedTakers
-	if err == nil {
-		err = json.Unmarshal(text, &file)
-	}
-	if err == nil && file.Version != takersVersion {
-		err = errors.New("it has an unknown format: start the release that wrote it")
-	}
-	if err != nil {
+	if err := statefile.ReadJSON(m.opts.TakersFile, maxTakersBytes, takersVersion, &file); err != nil {
 		return fmt.Errorf("read the routers that publishes wait for from %s: %w", m.opts.TakersFile, err)
 	}
 	x := &m.takers
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, stored := range file.Takers {
-		t := x.insert(&taker{hop: stored.Hop, name: stored.Name, via: stored.Via})
+		t := x.insert(&taker{hop: stored.Hop, name: stored.Name, label: stored.Label, via: stored.Via})
 		for _, pattern := range stored.Topics {
 			t.topics.set(pattern, true)
 		}
@@ -83,7 +69,7 @@ func (x *takers) save() error {
 	file, isDue := storedTakers{Version: takersVersion}, x.isUnsaved || x.file.isFailing
 	for i := 0; isDue && i < len(x.all); i++ {
 		t := x.all[i]
-		file.Takers = append(file.Takers, storedTaker{t.hop, t.name, t.via, t.allPatterns()})
+		file.Takers = append(file.Takers, storedTaker{t.hop, t.name, t.label, t.via, t.allPatterns()})
 	}
 	x.isUnsaved = false
 	x.mu.Unlock()

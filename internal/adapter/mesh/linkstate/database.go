@@ -64,8 +64,8 @@ type Path struct {
 	Hops int
 }
 
-// maxWeight bounds the database, so that a peer cannot fill memory with names.
-const maxWeight = 1 << 20
+// maxWeight bounds the database, so that a peer cannot fill memory with names. A topic may have two entries.
+const maxWeight = 2 << 20
 
 func New(self uint64) *Database {
 	return &Database{
