@@ -146,12 +146,17 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 	}
 	var sessions []*engine.Session
 	var replies *inboundLink
-	isChanged, isDraining, unsettled := false, true, 0
+	isChanged, isDraining, unsettled, failure := false, true, 0, errUnsettled
 	for !isChanged && isDraining {
 		isDraining = false
-		isChanged = awaitUnderLock(ctx, pause, old, next, func() bool {
+		awaitUnderLock(ctx, pause, old, next, func() bool {
 			p.isRenewing = true
-			if s, isSource := owner.(*source); isSource && s.link != nil && !isBrief {
+			s, isSource := owner.(*source)
+			if isSource && s.hasLostProof() {
+				isDraining, failure = false, errSubscribed
+				return true
+			}
+			if isSource && s.link != nil && !isBrief {
 				isDraining, unsettled = isDraining || s.link.credit.inFlight < unsettled, s.link.credit.inFlight
 			}
 			if !owner.prepareRenewal(time.Since(began), givesBackAfter) {
@@ -160,11 +165,12 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 			sessions, replies = owner.detachForRenewal(), p.handOverReplies()
 			p.forgetConnection()
 			p.use(next.Owner().(*conn), session)
+			isChanged = true
 			return true
 		})
 	}
 	if !isChanged {
-		return p.failChange(owner, next, errUnsettled)
+		return p.failChange(owner, next, failure)
 	}
 	next.Do(func() {}) // That sends the attaches.
 	awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
@@ -271,7 +277,7 @@ func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 		return true
 	}
 	if !s.isQueue && s.attached {
-		return s.pauseUntilFree() && waited > lateMessages && s.isLevel()
+		return s.pauseUntilFree() && waited > lateMessages
 	}
 	if l.scheduleCredit(); waited > givesBackAfter && !s.isGivingBack.Swap(true) {
 		s.n.runOnClock(s.n.withdrawCopies)

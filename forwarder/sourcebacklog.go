@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // A source that reads a subscription ahead (see amqp/readahead.go) puts a backlog between the broker and its link. The
@@ -110,6 +111,17 @@ func (s *source) takeFromBacklog(n int) int {
 		x.messages = nil
 	}
 	return n
+}
+
+// acceptBacklog accepts the messages of the backlog that the broker still waits for, and reports whether there are any.
+func (s *source) acceptBacklog() (hasAccepted bool) {
+	for _, m := range s.backlog.messages {
+		if in := m.in; in != nil && in.Context == m {
+			m.in, in.Context, hasAccepted = nil, nil, true
+			in.SettleAs(wire.Accepted)
+		}
+	}
+	return hasAccepted
 }
 
 func isSettledStandIn(in *engine.InDelivery) bool { return in.Context == nil }

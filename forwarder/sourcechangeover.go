@@ -13,7 +13,7 @@ import (
 // A source changes connections only with a proof that it loses and repeats nothing: see amqp/changeover.go. Unless it
 // reads a queue, its next link is therefore attached before the pause, as a standby.
 
-var errSubscribed = errors.New("the source may read a topic or a log, and would lose or repeat messages on a new link; give it the capability queue or topic")
+var errSubscribed = errors.New("the source may read a topic or a log, and would lose or repeat messages on a new link; declare it by the capability queue or topic, or give a busy topic a queue")
 
 var errBacklogTooLarge = errors.New(amqp.BacklogTooLarge)
 
@@ -52,6 +52,11 @@ func (l *inboundLink) arrivals() uint64 {
 func (s *source) isLevel() bool {
 	b := s.standby
 	return b != nil && b.answer != nil && b.replaces == s.link && b.arrivals == s.link.arrivals()
+}
+
+// hasLostProof reports whether a message has arrived since prove, on a link that needs to be empty.
+func (s *source) hasLostProof() bool {
+	return s.link != nil && s.attached && !s.isQueue && !s.isLevel()
 }
 
 // dropStandby detaches the standby, if there is one. The caller holds the lock.
@@ -167,16 +172,25 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 	case <-ctx.Done():
 		return false
 	}
+	var silence amqp.Silence
 	old.Do(func() {
-		if s.isLevel() {
+		if silence = old.AwaitSilence(); s.isLevel() {
 			s.peer.isRenewing, b.isDraining = true, true
 			s.link.l.Grant(amqp.DrainCredit(s.link.l.Credit()))
 			s.link.l.Drain()
 		}
 	})
-	awaitUnderLock(ctx, old.Token().DrainTimeout(), old, next, func() bool { return !s.isLevel() || s.link.l.Credit() == 0 })
+	awaitUnderLock(ctx, s.n.longestPause()+old.Token().DrainTimeout(), old, next, func() bool {
+		if !s.isLevel() {
+			return true
+		}
+		isSilent, _ := silence.IsOver()
+		isEmpty = s.link.l.Credit() == 0 || isSilent && !s.acceptBacklog()
+		return isEmpty || isSilent
+	})
 	next.Do(func() {
-		if b.isDraining, isEmpty = false, s.isLevel(); !isEmpty {
+		if b.isDraining, isEmpty = false, isEmpty && s.isLevel(); !isEmpty {
+			s.acceptBacklog()
 			s.dropStandby()
 		}
 	})

@@ -37,7 +37,7 @@ func ChangeoverPause(try int) time.Duration {
 // whose credit is less than the messages that are under way.
 func DrainCredit(have uint32) uint32 { return max(have, 1) }
 
-// DrainTimeout is how long a broker that does not answer a drain has to be silent before a link counts as empty.
+// DrainTimeout is how long a broker has to answer a drain or a probe.
 func (t Token) DrainTimeout() time.Duration { return min(t.RetryDelay(), 5*time.Second) }
 
 // RoundEnd returns when a round of tries that begins now is over, if its probe is. The operator is then warned, and

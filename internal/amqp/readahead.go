@@ -14,7 +14,8 @@ import (
 // When the link has ended, the router stands in for the subscription: it delivers these messages before those of the
 // new link, and takes their outcomes.
 //
-// No message is settled early. If the address is a queue after all, its messages return, and none is lost.
+// A broker may limit the unsettled deliveries of a session. So the router accepts the backlog when a try has failed.
+// Such a subscription would not have outlived a crash of the router either.
 
 // lastResort leaves time for several rounds of tries, and for a broker's clock that is ahead.
 const lastResort = 2 * time.Minute

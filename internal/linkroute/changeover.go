@@ -14,12 +14,13 @@ import (
 type changeover struct {
 	mark      uint64 // farEnd.changes when the next far end was made
 	step      changeoverStep
-	probe     *amqp.Probe // the latest, or nil
-	isProbing bool        // it tests for a queue, so the link has no credit
-	deadline  time.Time   // of the drain or the test for a queue
-	tries     int         // in this round
-	roundEnd  time.Time   // zero before the round's first try
-	hasProbed bool        // during these tries
+	probe     *amqp.Probe  // the latest, or nil
+	silence   amqp.Silence // since the drain
+	isProbing bool         // it tests for a queue, so the link has no credit
+	deadline  time.Time    // of the drain or the test for a queue
+	tries     int          // in this round
+	roundEnd  time.Time    // zero before the round's first try
+	hasProbed bool         // during these tries
 }
 
 type changeoverStep uint8
@@ -69,7 +70,15 @@ func (l *link) beginDrain() {
 	h := &l.move.changeover
 	h.step, h.deadline = draining, time.Now().Add(l.drainTimeout())
 	l.far.engine.SetCredit(amqp.DrainCredit(l.far.engine.Credit()), true)
-	l.c.hasCome(h.deadline)
+	h.silence = l.far.broker.conn.AwaitSilence()
+	l.isSilent()
+}
+
+// isSilent reports whether the broker ignores the drain. If that is not known yet, advance is called again.
+func (l *link) isSilent() bool {
+	isOver, again := l.move.changeover.silence.IsOver()
+	l.c.hasCome(again)
+	return isOver
 }
 
 func (l *link) drainTimeout() time.Duration { return l.far.broker.conn.Token().DrainTimeout() }
@@ -96,7 +105,10 @@ func (l *link) advanceProof() bool {
 	case far.engine.Credit() == 0:
 		h.step, l.move.isConfirmed = drained, true
 		return true
-	case l.c.hasCome(h.deadline): // The broker ignores drains.
+	case !l.isSilent():
+	case l.acceptBacklog():
+		l.beginDrain()
+	default:
 		h.step = drained
 		l.stop()
 		return true
@@ -124,9 +136,12 @@ func (l *link) retryProof() {
 	l.dropNext()
 	wait, readsAhead := amqp.ChangeoverPause(h.tries), l.readsAhead()
 	isFull := readsAhead && l.ahead.IsFull()
+	if readsAhead {
+		l.acceptBacklog()
+	}
 	if h.tries++; isFull || !readsAhead && h.tries >= amqp.ChangeoverTries || !l.mayProbe() && time.Now().After(h.roundEnd) {
 		e := newError(wire.CondPreconditionFailed, "its token will expire, but it may be a subscription, and is never empty; "+
-			"give the receiver the capability queue or topic")
+			"declare it by the capability queue or topic, or give a busy topic a queue")
 		if isFull {
 			if e.Description = amqp.BacklogTooLarge; m.problem != describe(e) {
 				m.problem = "" // It is worth a second warning.

@@ -1,6 +1,7 @@
 package linkroute_test
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -18,6 +19,8 @@ import (
 // and ends a login after tokenLife.
 type mute struct {
 	isTopic, ignoresDrains bool
+	maxUnsettled           int           // of a link; 0 is no limit
+	pause                  time.Duration // for which the first connection is not read, from just before its renewal
 
 	mu                sync.Mutex // of all connections
 	ready             []string   // of the queue
@@ -42,11 +45,27 @@ type muteLink struct {
 	unsettled []*engine.OutDelivery
 }
 
+type pausedConn struct {
+	net.Conn
+	from, to time.Time
+}
+
+func (c pausedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if time.Now().After(c.from) {
+		time.Sleep(time.Until(c.to))
+	}
+	return n, err
+}
+
 func (b *mute) serve(port net.Listener) {
 	for {
 		nc, err := port.Accept()
 		if err != nil {
 			return
+		}
+		if from := time.Now().Add(tokenLife/2 - time.Second); b.pause > 0 {
+			nc, b.pause = pausedConn{nc, from, from.Add(b.pause)}, 0
 		}
 		c := &muteConn{b: b, detachedAt: map[string]time.Time{}}
 		config := engine.Config{Claimer: c, Mechanisms: []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true })}}
@@ -97,7 +116,7 @@ func (c *muteConn) ClaimLink(el *engine.Link) bool {
 }
 
 func (l *muteLink) deliver() {
-	for l.engine.IsUsable() && l.engine.Credit() > 0 && len(*l.ready) > 0 {
+	for l.engine.IsUsable() && l.engine.Credit() > 0 && len(*l.ready) > 0 && len(l.unsettled) != cmp.Or(l.c.b.maxUnsettled, -1) {
 		text := (*l.ready)[0]
 		out := &engine.OutDelivery{Context: text}
 		if _, done := l.engine.SendPart(out, &wire.Transfer{Tag: []byte{1}, HasTag: true, HasMessageFormat: true}, message("", text)); !done {
@@ -120,8 +139,8 @@ func (l *muteLink) HandleFlow(f *wire.Flow) {
 func (l *muteLink) HandleReceiverState(out *engine.OutDelivery, state []byte, _ bool) {
 	if l.unsettled = slices.DeleteFunc(l.unsettled, func(x *engine.OutDelivery) bool { return x == out }); wire.PeekState(state) != wire.Accepted {
 		*l.ready = slices.Insert(*l.ready, 0, out.Context.(string))
-		l.deliver()
 	}
+	l.deliver()
 }
 
 // detachTime is how long the broker takes to answer the detach of a link that has no message.

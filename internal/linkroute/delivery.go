@@ -168,7 +168,7 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 		d.outcome = wire.Accepted
 	}
 	switch {
-	case d.far != nil && d.far.isLeft && (d.kept != nil || !isTransactional && d.held == nil):
+	case d.isStoodInFor() && (d.kept != nil || !isTransactional && d.held == nil):
 		d.handleLateState(state, settled)
 	case d.in == nil && isTransactional && !d.link.isSender:
 		d.link.c.findTransaction(id).spoil("it has acknowledged a message whose link at the broker has ended")

@@ -14,12 +14,13 @@ import (
 
 // keptMessage is the copy of a subscription's message.
 type keptMessage struct {
-	payload  []byte // queued parts point into it
-	format   uint32
-	size     int  // as counted in link.ahead
-	failures int  // how often the client has returned it as failed
-	isWanted bool // the client has returned it, and would take it again
-	isFailed bool // that was a failed attempt
+	payload    []byte // queued parts point into it
+	format     uint32
+	size       int  // as counted in link.ahead
+	failures   int  // how often the client has returned it as failed
+	isWanted   bool // the client has returned it, and would take it again
+	isFailed   bool // that was a failed attempt
+	isAccepted bool // the router has accepted it at the broker
 }
 
 // maxFailures stands in for a broker's limit on the redeliveries of a message.
@@ -62,7 +63,23 @@ func (d *delivery) unkeep() (m *keptMessage) {
 	return m
 }
 
-// handleLateState takes the client's state of a delivery whose subscription the link has left.
+// acceptBacklog accepts the kept messages that the client has yet to get, and reports whether there are any.
+func (l *link) acceptBacklog() (hasAccepted bool) {
+	for _, p := range l.queue.parts[l.queue.head:] {
+		if d := p.d; d.kept != nil && d.in != nil && d.isWaiting && p.isLast() {
+			d.tellSender((&wire.State{Kind: wire.Accepted}).Append(nil), true)
+			d.kept.isAccepted, hasAccepted = true, true
+		}
+	}
+	return hasAccepted
+}
+
+// isStoodInFor reports whether the router takes the outcome of a delivery in place of its subscription.
+func (d *delivery) isStoodInFor() bool {
+	return d.far != nil && d.far.isLeft || d.kept != nil && d.kept.isAccepted
+}
+
+// handleLateState takes the client's state of such a delivery.
 func (d *delivery) handleLateState(state []byte, settled bool) {
 	id, outcome, isTransactional := wire.SplitTransactional(state)
 	if !isTransactional {

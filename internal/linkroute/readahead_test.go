@@ -29,19 +29,23 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 		beginsAt     time.Duration // the receiver settles nothing before
 		areEqual     bool
 		releases     bool // the receiver releases every seventh delivery
+		maxUnsettled int
+		pause        time.Duration
 	}{
-		"an undeclared topic":                   {credit: 3},
-		"a backlog that the client has":         {credit: 1000},
-		"a receiver that stalls":                {credit: 3, beginsAt: 2 * tokenLife},
-		"a receiver that releases":              {credit: 3, releases: true},
-		"a declared topic of equal messages":    {credit: 3, capabilities: []string{"topic"}, areEqual: true},
-		"a declared topic that has gone silent": {credit: 3, capabilities: []string{"topic"}, burst: 200},
+		"an undeclared topic":                    {credit: 3},
+		"a backlog that the client has":          {credit: 1000},
+		"a receiver that stalls":                 {credit: 3, beginsAt: 2 * tokenLife},
+		"a receiver that releases":               {credit: 3, releases: true},
+		"a declared topic of equal messages":     {credit: 3, capabilities: []string{"topic"}, areEqual: true},
+		"a declared topic that has gone silent":  {credit: 3, capabilities: []string{"topic"}, burst: 200},
+		"a broker that limits what is unsettled": {credit: 3, capabilities: []string{"topic"}, burst: 200, maxUnsettled: 80, releases: true},
+		"a network that pauses":                  {credit: 3, capabilities: []string{"topic"}, burst: 200, pause: 5 * time.Second},
 	}
 	for name, c := range cases {
 		for _, way := range []string{"passed link", "source"} {
 			t.Run(way+"/"+name, func(t *testing.T) {
 				scene(t, func(w *world) {
-					b := &mute{isTopic: true}
+					b := &mute{isTopic: true, maxUnsettled: c.maxUnsettled, pause: c.pause}
 					in := w.receiveFrom(b, way == "source", c.capabilities...)
 					pass(time.Second)
 					var sent, got, texts []string

@@ -253,7 +253,7 @@ func (d *delivery) giveBack() {
 	if d.held.isSettled {
 		d.tellSender((&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil), true)
 	}
-	if m := d.kept; m != nil && d.far.isLeft {
+	if m := d.kept; m != nil && d.isStoodInFor() {
 		m.isWanted, m.isFailed = true, true
 	}
 	d.held, d.outcome = nil, wire.Modified

@@ -1,0 +1,48 @@
+package amqp
+
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// Silence takes the place of the answer to a drain, at a broker that gives none. A network that pauses is silent too.
+// So the broker first has to answer something that was sent after the drain, and then stay silent once more.
+//
+// A broker also falls silent when it has as many unsettled deliveries as it allows. A link that reads ahead therefore
+// accepts its backlog after a silence, and drains again.
+type Silence struct {
+	c     *Conn
+	wait  time.Duration // before the question, and after its answer
+	until time.Time
+
+	question         *engine.Session // is begun and ended at once; nil once the broker has ended it too
+	hasAsked, isRead bool
+}
+
+// AwaitSilence begins after a drain is sent. The caller holds the lock, also for IsOver.
+func (c *Conn) AwaitSilence() Silence {
+	wait := c.Token().DrainTimeout() / 2
+	return Silence{c: c, wait: wait, until: time.Now().Add(wait)}
+}
+
+// IsOver reports whether the silence has lasted. If not, it returns when to ask again at the latest.
+func (s *Silence) IsOver() (isOver bool, again time.Time) {
+	now := time.Now()
+	switch {
+	case now.Before(s.until):
+		return false, s.until
+	case s.isRead:
+		return true, now
+	case !s.hasAsked:
+		s.hasAsked = true
+		if session, err := s.c.Engine.Begin(); err == nil { // Without a free channel, time alone decides.
+			session.End(nil)
+			s.question = session
+		}
+	}
+	if s.question == nil || s.question.IsOver() {
+		s.question, s.isRead, s.until = nil, true, now.Add(s.wait)
+	}
+	return false, now.Add(s.wait)
+}
