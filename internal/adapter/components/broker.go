@@ -87,8 +87,9 @@ type Broker struct {
 	contexts atomic.Pointer[map[contextKey]*pairing]
 	registry registry
 
-	verifiers atomic.Pointer[[]auth.Verifier]
-	draining  atomic.Bool
+	verifiers  atomic.Pointer[[]auth.Verifier]
+	draining   atomic.Bool
+	responding atomic.Int32 // counts the responses that are no longer awaited and not yet queued, for Drain
 
 	turns          atomic.Uint64 // odd while rows change: see turn
 	objectsChanged chan struct{} // to follow; holds one

@@ -27,6 +27,8 @@ func (o *others) handle(in *inlet, f *rules.Finder, m *nats.Message) {
 		m.Done(true)
 		return
 	case e.Category == proto.Response:
+		o.b.responding.Add(1)
+		defer o.b.responding.Add(-1)
 		o.awaited.drop(e.ParentID)
 	case e.Source.BrokerID == o.b.id.ID: // it is back, and its answer will not come by NATS
 		o.awaited.drop(e.ID)

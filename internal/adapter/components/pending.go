@@ -69,7 +69,7 @@ func (s *stream) takePending() map[string]pendingRequest {
 // hasExternalPending reports whether an adapter here, or a caller at another broker, waits for a
 // response.
 func (b *Broker) hasExternalPending() bool {
-	if b.others != nil && b.others.awaited.has(b.isExternal) {
+	if b.others != nil && b.others.awaited.has(b.isExternal) || b.responding.Load() > 0 {
 		return true
 	}
 	b.streams.mu.Lock()

@@ -21,7 +21,6 @@ func (s *stream) readLoop(g *grpcStream) error {
 		if err := s.handleEvent(in, finder, r); err != nil {
 			return err
 		}
-		in.flush()
 		for s.isPaused() {
 			select {
 			case <-s.resume:
@@ -57,6 +56,10 @@ func (s *stream) handleEvent(in *inlet, f *rules.Finder, r *incoming) error {
 	if e.Type == proto.TypeTelemetry && e.Category == proto.Message && e.HasTarget && e.Target == s.b.id {
 		return nil
 	}
+	if e.Category == proto.Response && s.b.draining.Load() {
+		s.b.responding.Add(1)
+		defer s.b.responding.Add(-1)
+	}
 	if err := s.noteReceived(e); err != nil {
 		return err
 	}
@@ -65,6 +68,7 @@ func (s *stream) handleEvent(in *inlet, f *rules.Finder, r *incoming) error {
 	} else {
 		s.b.send(in, f, e, viaStream, r)
 	}
+	in.flush()
 	return nil
 }
 
