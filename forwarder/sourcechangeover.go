@@ -190,7 +190,6 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 	})
 	next.Do(func() {
 		if b.isDraining, isEmpty = false, isEmpty && s.isLevel(); !isEmpty {
-			s.acceptBacklog()
 			s.dropStandby()
 		}
 	})

@@ -14,8 +14,8 @@ import (
 // When the link has ended, the router stands in for the subscription: it delivers these messages before those of the
 // new link, and takes their outcomes.
 //
-// A broker may limit the unsettled deliveries of a session. So the router accepts the backlog when a try has failed.
-// Such a subscription would not have outlived a crash of the router either.
+// Messages stay unsettled at the broker, unless it seems to have reached its limit of those: see Silence. The router
+// then accepts them. Such a subscription would not have outlived a crash of the router either.
 
 // lastResort leaves time for several rounds of tries, and for a broker's clock that is ahead.
 const lastResort = 2 * time.Minute

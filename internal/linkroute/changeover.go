@@ -136,7 +136,7 @@ func (l *link) retryProof() {
 	l.dropNext()
 	wait, readsAhead := amqp.ChangeoverPause(h.tries), l.readsAhead()
 	isFull := readsAhead && l.ahead.IsFull()
-	if readsAhead {
+	if readsAhead && l.far.isTopic { // Each message that the client settles would end a silence.
 		l.acceptBacklog()
 	}
 	if h.tries++; isFull || !readsAhead && h.tries >= amqp.ChangeoverTries || !l.mayProbe() && time.Now().After(h.roundEnd) {
