@@ -16,8 +16,10 @@ type Silence struct {
 	wait  time.Duration // before the question, and after its answer
 	until time.Time
 
-	question         *engine.Session // is begun and ended at once; nil once the broker has ended it too
-	hasAsked, isRead bool
+	// question is a session without links. It is ended only after the broker's begin, since Artemis answers an earlier
+	// end with a malformed begin. If a message comes first, it ends with the connection.
+	question *engine.Session
+	isRead   bool
 }
 
 // AwaitSilence begins after a drain is sent. The caller holds the lock, also for IsOver.
@@ -34,15 +36,13 @@ func (s *Silence) IsOver() (isOver bool, again time.Time) {
 		return false, s.until
 	case s.isRead:
 		return true, now
-	case !s.hasAsked:
-		s.hasAsked = true
-		if session, err := s.c.Engine.Begin(); err == nil { // Without a free channel, time alone decides.
-			session.End(nil)
-			s.question = session
-		}
+	case s.question == nil:
+		s.question, _ = s.c.Engine.Begin() // Without a free channel, time alone decides.
 	}
-	if s.question == nil || s.question.IsOver() {
-		s.question, s.isRead, s.until = nil, true, now.Add(s.wait)
+	if s.question == nil || s.question.Begun() {
+		if s.isRead, s.until = true, now.Add(s.wait); s.question != nil {
+			s.question.End(nil)
+		}
 	}
 	return false, now.Add(s.wait)
 }
