@@ -299,9 +299,15 @@ func (f *flight) follow(at position, name string, routes []*route) fate {
 		pattern, pick string
 		optional      bool
 	}
-	groups := map[group]fate{}
-	for _, r := range routes {
-		g, one := group{r.pattern, r.pick, r.optional}, f.hop(at, name, r)
+	groups, fates := map[group]fate{}, make([]fate, len(routes))
+	for i, r := range routes {
+		fates[i] = f.hop(at, name, r)
+	}
+	for i, r := range routes {
+		g, one := group{r.pattern, r.pick, r.optional}, fates[i]
+		for j, other := range fates { // A hop gets one copy, so the dead letter of another route to it serves both.
+			one.done = one.done || !routes[j].optional && f.sharesLetter(one, other)
+		}
 		if r.optional {
 			one = one.aside()
 		}
@@ -332,6 +338,18 @@ func (f *flight) follow(at position, name string, routes []*route) fate {
 		result = result.or(f.deadLetter(at, r.deadLetter))
 	}
 	return result
+}
+
+// sharesLetter reports whether the only copy of a may be that of b, which no hop has accepted, but its dead letter has.
+func (f *flight) sharesLetter(a, b fate) bool {
+	isShared := false
+	for place := range b.copies {
+		if place != inAll && strings.Contains(f.accepted, ","+place+",") {
+			return false
+		}
+		isShared = isShared || place != inAll && a.copies[place] > 0
+	}
+	return isShared && b.done && strings.Contains(f.accepted, asLetter+",") && a.copies[inAll] == 1 && !a.remote
 }
 
 // hop is the fate of one route's copy.
