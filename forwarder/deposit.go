@@ -27,7 +27,7 @@ func (n *Node) IsHopFull(hop string) bool { return n.outbox.isHopFull(hop) }
 // Settle removes a deposit from the outbox. Its sender gets the outcome, unless it has been answered. Call it once.
 func (r *Receipt) Settle(o Outcome) { r.endUnrouted(o) }
 
-// await has the message end only when each deposit has its answer. The caller has one of the counts of r.open.
+// await keeps the receipt open until each deposit is answered. The caller must not have released the receipt yet.
 func (r *Receipt) await(deposits []*Receipt) {
 	for _, deposit := range deposits {
 		r.o.mu.Lock()

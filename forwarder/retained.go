@@ -90,8 +90,8 @@ func (in *Inlet) retain(address string, p *plan, payload []byte, retry Retry) (s
 	return id, deposits
 }
 
-// rescue replaces an attempt that a neighbour has neither accepted nor refused by deposits, and reports whether there
-// are any.
+// rescue deposits the message of an attempt that ended without a neighbour's acceptance or rejection, as when the link
+// breaks. It reports whether it has made any deposit.
 func (a *delivery) rescue(t *planTarget, o Outcome) bool {
 	r := a.extra.durable.receipt
 	if r.o.retainer.Retainer == nil || !t.isNeighbour() || o.Kind == wire.Accepted || o.Kind == wire.Rejected {

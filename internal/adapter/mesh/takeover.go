@@ -26,7 +26,7 @@ type takeovers struct {
 // maxRouted is several times the number of publishes that an outbox holds for one hop by default.
 const maxRouted = 1 << 16
 
-// noteRouted records a publish that a route of this router has made. The message that it comes from is awaited itself.
+// noteRouted records that a publish has been routed here, so that its handover is answered without a second copy.
 func (x *takeovers) noteRouted(id wire.ID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
