@@ -85,7 +85,7 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 // handleMessage makes a delivery of a whole message, or of the first part of a stream, and forwards
 // it. Unless owned is set, the payload is in the reader's buffer.
 func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []byte, owned bool, s *stream) {
-	if l.kind == sourceLink && s == nil && l.source().joinsBacklog(in, payload) {
+	if l.kind == sourceLink && s == nil && l.source().takesArrival(in, payload) {
 		return
 	}
 	d := newDelivery(c, l, in)

@@ -67,12 +67,15 @@ func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*am
 			return c, renewalTimer(c)
 		}
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && err != errEarly {
 		p.n.log.Warn("failed to renew a hop connection; retrying", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
 	}
 	delay := old.Token().RetryDelay()
 	if err == errUnsettled {
 		delay = max(delay, p.n.longestPause())
+	}
+	if left := time.Until(old.Token().LastCall()); left > 0 {
+		delay = min(delay, left)
 	}
 	return old, time.After(delay)
 }
@@ -287,7 +290,7 @@ func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 }
 
 func (s *source) detachForRenewal() []*engine.Session {
-	s.probe.Stop()
+	s.endProbe()
 	if l := s.link; l != nil {
 		s.idleLink = l // The connection outlives such a link.
 		l.l.Detach(nil)

@@ -53,6 +53,7 @@ type source struct {
 
 	// These say what is known of the address since the source has connected. A subscription ends with its link.
 	isQueue, isTopic, isSubscription bool
+	isIdle, finishesDrains           bool // by the latest amqp.Probe
 
 	standby *standby    // nil except during a renewal: see sourcechangeover.go
 	probe   *amqp.Probe // likewise
@@ -112,7 +113,7 @@ func (s *source) run() {
 		started := time.Now()
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
-		s.hangUp, s.linkErr, s.isQueue, s.isSubscription = hangUp, nil, false, false
+		s.hangUp, s.linkErr, s.isQueue, s.isSubscription, s.isIdle = hangUp, nil, false, false, false
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
 		id := s.n.containerIDs.acquire(s.n.name + "/source/" + s.config.Name)
@@ -159,9 +160,12 @@ func (s *source) noteError(text string) {
 // attach asks the broker for the link, or takes the standby over. A link gets credit only after the broker's
 // answer. The caller holds the lock.
 func (s *source) attach(c *conn) {
-	s.idleLink = nil
+	s.idleLink, s.backlog.overlap = nil, nil
 	if b := s.standby; b != nil && b.answer != nil && b.link.c == c {
-		s.link, s.standby, b.link.owner = b.link, nil, s
+		s.link, s.standby, b.link.owner, s.backlog.overlap, s.isIdle = b.link, nil, s, b.overlap, false
+		if b.overlap.MayRepeat() {
+			s.n.log.Warn(amqp.InexactJoin, "source", s.config.Name)
+		}
 		s.noteAttached(b.answer)
 		return
 	}

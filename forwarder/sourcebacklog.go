@@ -16,6 +16,8 @@ import (
 //
 // When the link ends, its unsettled messages return to the front of the backlog, as they would to a queue. Their
 // copies go on, and their histories keep them from being sent twice: see sourcereturn.go.
+//
+// The next link may deliver messages of the backlog again: those of an amqp.Overlap, or the amqp.Returns of a queue.
 
 // sourceBacklog is the part of a subscription that is in memory. The source's lock guards it.
 type sourceBacklog struct {
@@ -28,6 +30,10 @@ type sourceBacklog struct {
 	standIns []*engine.InDelivery
 
 	streams []copyRef // the link's streamed messages, which pass the backlog and cannot return to it
+
+	overlap *amqp.Overlap // with the previous link, or nil
+	returns amqp.Returns[*backlogMessage]
+	repeats uint64 // counts the messages that these two have recognised
 }
 
 type backlogMessage struct {
@@ -46,9 +52,15 @@ func (m *backlogMessage) size() int { return cap(m.payload) + amqp.KeptOverhead 
 
 // beginReadAhead has the source read ahead if the time has come, and reports whether it does. The caller holds the lock.
 func (s *source) beginReadAhead() bool {
-	s.isSubscription = s.isSubscription || s.probe.IsTopic()
-	if s.isSubscription && s.attached && !s.readsAhead() && s.link.c.c.Token().IsLate() {
-		s.backlog.expiry = s.link.c.c.Token().Expiry
+	if s.noteProbe(); !s.attached {
+		return false
+	}
+	var expiry time.Time
+	if token := s.link.c.c.Token(); s.isSubscription && token.IsLate() || s.isIdle && token.IsPastLastCall() {
+		expiry = token.Expiry
+	}
+	if !s.backlog.expiry.Equal(expiry) {
+		s.backlog.expiry = expiry
 		s.link.scheduleCredit()
 	}
 	return s.readsAhead()
@@ -62,10 +74,41 @@ func (s *source) readsAhead() bool {
 // usesBacklog reports whether new messages go to the backlog.
 func (s *source) usesBacklog() bool { return len(s.backlog.messages) > 0 || s.readsAhead() }
 
-// joinsBacklog adds a message that has arrived to the backlog, if that is in use. s may be nil. Credit may have
-// been for smaller messages, so in a full budget they take the usual way, which has a throttle.
+// takesArrival reports whether a message that has arrived is a repeat or has joined the backlog. s may be nil.
+func (s *source) takesArrival(in *engine.InDelivery, payload []byte) bool {
+	if s == nil {
+		return false
+	}
+	if s.standby != nil {
+		s.standby.overlap.Note(payload)
+	}
+	x := &s.backlog
+	if x.overlap.Repeats(payload) {
+		in.SettleAs(wire.Accepted)
+	} else if m, isReturn := x.returns.Take(payload); !isReturn {
+		return s.joinsBacklog(in, payload)
+	} else if !in.Settled {
+		m.in, in.Context = in, m
+	}
+	x.repeats++
+	s.link.scheduleCredit()
+	return true
+}
+
+// creditForReturns returns the credit of a link that may get messages of the backlog back. It is 0 afterwards.
+func (s *source) creditForReturns() int {
+	x := &s.backlog
+	credit, _ := x.returns.Credit(s.link.c.c, s.isQueue)
+	if credit == 0 && len(x.returns.End()) == 0 {
+		s.isQueue, s.isIdle = true, false
+	}
+	return credit
+}
+
+// joinsBacklog adds a message that has arrived to the backlog, if that is in use. Credit may have been for smaller
+// messages, so in a full budget they take the usual way, which has a throttle.
 func (s *source) joinsBacklog(in *engine.InDelivery, payload []byte) bool {
-	if s == nil || !s.usesBacklog() || s.n.budget.Full() {
+	if !s.usesBacklog() || s.n.budget.Full() {
 		return false
 	}
 	m := &backlogMessage{payload: bytes.Clone(payload), format: in.Format, receivedAt: now()}
@@ -133,13 +176,14 @@ func (s *source) keepsReturned() bool {
 }
 
 // returnToBacklog keeps a message whose link is ending.
-func (s *source) returnToBacklog(d *delivery) {
+func (s *source) returnToBacklog(d *delivery) *backlogMessage {
 	m := &backlogMessage{payload: bytes.Clone(d.Payload), format: d.Format, receivedAt: d.receivedAt, seq: d.seq, isTaken: d.extras().isTaken}
 	if m.history = d.ensureHistory(); !slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.d == d }) {
 		m.history.orphan = d
 	}
 	s.backlog.Keep(m.size(), m.size())
 	s.backlog.returned = append(s.backlog.returned, m)
+	return m
 }
 
 // keepUnsettled puts the unsettled messages of the link, which has ended, before the backlog. The engine has reported
@@ -157,6 +201,12 @@ func (s *source) keepUnsettled() {
 	}
 	slices.SortFunc(x.returned, func(a, b *backlogMessage) int { return cmp.Compare(a.seq, b.seq) })
 	x.messages, x.returned, x.standIns, x.expiry = append(x.returned, x.messages...), nil, nil, time.Time{}
+	for _, m := range x.messages {
+		if m.in != nil && !s.isSubscription {
+			x.returns.Add(m.payload, m)
+		}
+		m.in = nil
+	}
 	l.keepsCopies.Store(true)
 }
 
@@ -169,6 +219,9 @@ func (x *sourceBacklog) hasStreams() bool {
 // noteStream notes a message that is streamed. s may be nil.
 func (s *source) noteStream(d *delivery) {
 	if s != nil {
+		if s.standby != nil {
+			s.standby.overlap.Abandon()
+		}
 		s.backlog.hasStreams()
 		s.backlog.streams = append(s.backlog.streams, copyRef{d: d, serial: d.reference()})
 	}

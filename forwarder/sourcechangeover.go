@@ -13,7 +13,10 @@ import (
 // A source changes connections only with a proof that it loses and repeats nothing: see amqp/changeover.go. Unless it
 // reads a queue, its next link is therefore attached before the pause, as a standby.
 
-var errSubscribed = errors.New("the source may read a topic or a log, and would lose or repeat messages on a new link; declare it by the capability queue or topic, or give a busy topic a queue")
+var errSubscribed = errors.New("the source may read a topic or a log, and would lose or repeat messages on a new link; declare it by the capability queue or topic")
+
+// errEarly is for a subscription that will be read ahead when its token is late. It is worth no warning.
+var errEarly = errors.New("the subscription has a backlog")
 
 var errBacklogTooLarge = errors.New(amqp.BacklogTooLarge)
 
@@ -28,6 +31,8 @@ type standby struct {
 	replaces   *inboundLink
 	arrivals   uint64 // of replaces, when the attach was sent
 	isDraining bool   // replaces keeps the credit of its drain
+
+	overlap *amqp.Overlap // with replaces; nil unless that may deliver meanwhile
 }
 
 func (b *standby) handleAttached(l *engine.Link) { b.noteAnswer(new(*l.Remote().Source)) }
@@ -44,25 +49,35 @@ func (b *standby) noteAnswer(answer *wire.Source) {
 
 // arrivals counts the messages of a source's link that have begun to arrive, also those in the backlog.
 func (l *inboundLink) arrivals() uint64 {
-	return l.seq + uint64(l.reassembly.unfinished()+len(l.source().backlog.messages))
+	x := &l.source().backlog
+	return l.seq + x.repeats + uint64(l.reassembly.unfinished()+len(x.messages))
 }
 
-// isLevel reports whether the source has a standby, and has had no message since that was asked for. The caller holds
-// the lock.
-func (s *source) isLevel() bool {
+// hasStandby reports whether the broker has attached a standby for the source's link. The caller holds the lock.
+func (s *source) hasStandby() bool {
 	b := s.standby
-	return b != nil && b.answer != nil && b.replaces == s.link && b.arrivals == s.link.arrivals()
+	return b != nil && b.answer != nil && b.replaces == s.link
+}
+
+// isLevel reports whether the source has had no message since its standby was asked for.
+func (s *source) isLevel() bool { return s.hasStandby() && s.standby.arrivals == s.link.arrivals() }
+
+// isJoined reports whether the standby goes on where the source's link ends.
+func (s *source) isJoined() bool {
+	return s.isLevel() || s.hasStandby() && s.standby.overlap.IsJoined()
 }
 
 // hasLostProof reports whether a message has arrived since prove, on a link that needs to be empty.
 func (s *source) hasLostProof() bool {
-	return s.link != nil && s.attached && !s.isQueue && !s.isLevel()
+	return s.link != nil && s.attached && !s.isQueue && !s.isJoined()
 }
 
 // dropStandby detaches the standby, if there is one. The caller holds the lock.
 func (s *source) dropStandby() {
-	if b := s.standby; b != nil && b.link.l != nil {
-		b.link.l.Detach(nil)
+	if b := s.standby; b != nil {
+		if b.overlap.Abandon(); b.link.l != nil {
+			b.link.l.Detach(nil)
+		}
 	}
 	s.standby = nil
 }
@@ -70,17 +85,19 @@ func (s *source) dropStandby() {
 // prove returns nil when the source may change connections. It is then paused, and has had no credit since pausedAt.
 // session is that of next. The caller holds no lock, and ends the pause.
 func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (pausedAt time.Time, err error) {
-	roundEnd := old.Token().RoundEnd()
+	token, roundEnd := old.Token(), old.Token().RoundEnd()
 	for try, hasProbed := 0, false; ; try++ {
-		var isProven, isLog, hasCredit, mayProbe, isBehind, readsAhead, isFull bool
+		var isProven, isLog, hasCredit, mayProbe, isBehind, readsAhead, isFull, isSubscription, isOpen bool
 		old.Do(func() {
 			isProven, isLog, readsAhead = s.isQueue || !s.attached, s.readsLog, s.beginReadAhead()
 			isFull, hasCredit = readsAhead && s.backlog.IsFull(), s.attached && s.link.l.Credit() > 0
-			mayProbe, isBehind = !hasProbed && !s.isTopic && !s.isSubscription, !hasCredit || len(s.held()) > 0
+			mayProbe = !hasProbed && !s.isTopic && !s.isSubscription && (!readsAhead || try >= amqp.ChangeoverTries)
+			isBehind = !hasCredit || len(s.held()) > 0
+			isSubscription, isOpen = s.isSubscription, next.Engine.IsOpen() && ctx.Err() == nil
 		})
 		isProbeDue := mayProbe && (try >= amqp.TriesBeforeProbe || isBehind)
 		switch pausedAt = time.Now(); {
-		case isLog:
+		case isLog || !isOpen:
 			return pausedAt, errSubscribed
 		case isProven || isProbeDue && s.probeQueue(ctx, old, next, session):
 			return pausedAt, nil
@@ -89,18 +106,23 @@ func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engin
 		if hasProbed = hasProbed || isProbeDue; !hasCredit && !readsAhead && !awaitUnderLock(ctx, s.n.longestPause(), old, next, s.pauseUntilFree) {
 			return pausedAt, errUnsettled
 		}
-		if s.drainBesideStandby(ctx, old, next, session) {
+		if s.drainBesideStandby(ctx, old, next, session, readsAhead && isSubscription && try >= amqp.TriesBeforeProbe) {
 			pausedAt = time.Now()
-			if token := old.Token(); mayProbe && !hasProbed && token.IsLate() && !awaitUnderLock(ctx, token.DrainTimeout(), old, next, s.pauseUntilFree) {
+			if mayProbe && !hasProbed && token.IsLate() && !awaitUnderLock(ctx, token.DrainTimeout(), old, next, s.pauseUntilFree) {
 				s.probeQueue(ctx, old, next, session) // The receivers have the backlog, and may take too long.
 			}
 			return pausedAt, nil
 		}
-		if isFull {
+		old.Do(func() { readsAhead, isSubscription = s.beginReadAhead(), s.isSubscription })
+		isRoundOver := (hasProbed || !mayProbe) && time.Now().After(roundEnd)
+		switch {
+		case isFull:
 			return pausedAt, errBacklogTooLarge
-		}
-		isOver := (hasProbed || !mayProbe) && time.Now().After(roundEnd) || !readsAhead && try+1 >= amqp.ChangeoverTries
-		if isOver || ctx.Err() != nil {
+		case readsAhead && time.Now().Before(token.Expiry):
+		case !isRoundOver && (readsAhead || try+1 < amqp.ChangeoverTries):
+		case isSubscription && !readsAhead:
+			return pausedAt, errEarly
+		default:
 			return pausedAt, errSubscribed
 		}
 		s.peer.endPause(s)
@@ -144,19 +166,29 @@ func (s *source) probeQueue(ctx context.Context, old, next *amqp.Conn, session *
 	return isQueue
 }
 
-// endProbe keeps what the probe of a round has shown, if there is one. The caller holds the lock.
-func (s *source) endProbe() {
-	s.probe.Stop()
-	s.isSubscription, s.probe = s.isSubscription || s.probe.IsTopic(), nil
+// noteProbe keeps what the probe of a round has shown, if there is one. The caller holds the lock.
+func (s *source) noteProbe() {
+	if p := s.probe; p != nil {
+		s.isSubscription, s.isIdle, s.finishesDrains = s.isSubscription || p.IsTopic(), p.IsIdle(), p.HasFinishedDrain()
+	}
 }
 
-// drainBesideStandby attaches a standby, pauses the source by a drain, and reports whether its link was empty. The
-// caller holds no lock.
-func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (isEmpty bool) {
-	b := &standby{answered: make(chan struct{}, 1)}
+func (s *source) endProbe() {
+	s.noteProbe()
+	s.probe.Stop()
+	s.probe = nil
+}
+
+// drainBesideStandby attaches a standby, pauses the source by a drain, and reports whether the two links are joined.
+// The caller holds no lock.
+func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, session *engine.Session, mayOverlap bool) (isJoined bool) {
+	b, token := &standby{answered: make(chan struct{}, 1)}, old.Token()
+	if mayOverlap {
+		b.overlap = new(amqp.Overlap)
+	}
 	var err error
 	next.Do(func() {
-		if err = errSubscribed; s.attached {
+		if err = errSubscribed; s.attached && !s.backlog.returns.AreAwaited() {
 			b.replaces, b.arrivals = s.link, s.link.arrivals()
 			if b.link, err = s.newLink(next.Owner().(*conn), session, b); err == nil {
 				s.standby = b
@@ -168,30 +200,47 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 	}
 	select { // A poll would leave more time for a message to arrive.
 	case <-b.answered:
-	case <-time.After(old.Token().DrainTimeout()):
+	case <-time.After(token.DrainTimeout()):
 	case <-ctx.Done():
 		return false
 	}
 	var silence amqp.Silence
 	old.Do(func() {
-		if silence = old.AwaitSilence(); s.isLevel() {
+		if silence = old.AwaitSilence(); s.isLevel() || s.hasStandby() && mayOverlap {
 			s.peer.isRenewing, b.isDraining = true, true
 			s.link.l.Grant(amqp.DrainCredit(s.link.l.Credit()))
 			s.link.l.Drain()
 		}
 	})
-	awaitUnderLock(ctx, s.n.longestPause()+old.Token().DrainTimeout(), old, next, func() bool {
-		if !s.isLevel() {
-			return true
+	awaitUnderLock(ctx, s.n.longestPause()+token.DrainTimeout(), old, next, func() (isOver bool) {
+		switch {
+		case s.isLevel():
+			isSilent, _ := silence.IsOver()
+			isJoined = s.link.l.Credit() == 0 || isSilent && s.isSilenceEmpty()
+			return isJoined || isSilent
+		case s.hasStandby() && mayOverlap:
+			b.overlap.Watch(session, s.linkName(), *s.terminus(), token)
+			isOver, _ = b.overlap.Advance(s.link.l, &s.backlog.ReadAhead, token)
+			if isJoined = b.overlap.IsJoined(); isOver && !isJoined && s.link.l.Credit() > 0 {
+				s.acceptBacklog() // The broker may be at its limit of unsettled deliveries.
+			}
+			return isOver
 		}
-		isSilent, _ := silence.IsOver()
-		isEmpty = s.link.l.Credit() == 0 || isSilent && !s.acceptBacklog()
-		return isEmpty || isSilent
+		return true
 	})
 	next.Do(func() {
-		if b.isDraining, isEmpty = false, isEmpty && s.isLevel(); !isEmpty {
+		if b.isDraining, isJoined = false, isJoined && s.isJoined(); !isJoined {
 			s.dropStandby()
 		}
 	})
-	return isEmpty
+	return isJoined
+}
+
+// isSilenceEmpty reports whether a link that has not answered a drain has nothing left. The broker may instead be at its
+// limit of unsettled deliveries. Only a subscription's may be accepted early.
+func (s *source) isSilenceEmpty() bool {
+	if s.isSubscription {
+		return !s.acceptBacklog()
+	}
+	return !s.readsAhead() || !s.finishesDrains
 }

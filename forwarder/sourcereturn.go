@@ -1,9 +1,9 @@
 package forwarder
 
 import (
-	"hash/maphash"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -24,19 +24,10 @@ type returnedMessages struct {
 // the head of their queue, unless another consumer has taken them.
 const returnWait = time.Minute
 
-// digest hashes the bare message.
-func (m *Message) digest() uint64 {
-	var s wire.Sections
-	if m.Format != 0 || wire.ScanHead(m.Payload, &s) != nil {
-		s.Bare = 0
-	}
-	return maphash.Bytes(planSeed, m.Payload[s.Bare:])
-}
-
 // noteReturned keeps the history of a message whose link has ended. The caller holds the lock.
 func (s *source) noteReturned(d *delivery) {
 	if d.stream == nil && s.keepsReturned() {
-		s.returnToBacklog(d)
+		s.returnToBacklog(d).in = d.in
 		return
 	}
 	x := &s.returned
@@ -46,7 +37,7 @@ func (s *source) noteReturned(d *delivery) {
 	if x.histories == nil {
 		x.histories = map[uint64][]*pullHistory{}
 	}
-	history, key := d.ensureHistory(), d.digest()
+	history, key := d.ensureHistory(), amqp.Digest(d.Payload)
 	if history.unbarHops(); len(d.copies) > 0 { // An operator cannot do that while the message is in its queue.
 		history.orphan = d
 	}
@@ -69,7 +60,7 @@ func (s *source) endOrphan(d *delivery, o Outcome) {
 // attempt now. The caller holds the lock.
 func (s *source) resumesReturned(d *delivery) bool {
 	if all := s.returned.histories; len(all) > 0 && d.stream == nil && d.extras().pulled == nil {
-		key := d.digest()
+		key := amqp.Digest(d.Payload)
 		if list := all[key]; len(list) > 0 {
 			if d.ensureExtras().pulled, all[key] = list[0], list[1:]; len(list) == 1 {
 				delete(all, key)

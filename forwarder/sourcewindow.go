@@ -46,6 +46,14 @@ func (s *source) limitCredit(have, free int) int {
 	if !s.usesBacklog() {
 		return s.creditOfWindow(have, free)
 	}
+	if s.backlog.returns.AreAwaited() {
+		if !s.attached || s.peer.isRenewing {
+			return 0
+		}
+		if credit := s.creditForReturns(); credit > 0 {
+			return credit
+		}
+	}
 	free -= s.takeFromBacklog(s.creditOfWindow(0, free))
 	switch {
 	case s.readsAhead() && !s.peer.isRenewing && !s.isRetired() && !s.backlog.IsFull():

@@ -10,20 +10,23 @@ import (
 
 // A changeover replaces a receiving link by one on another connection. At a queue, the new link goes on where the old
 // one has ended. At a topic it is a second subscription, which has exactly what is published after its attach.
-// Many brokers do not say which of the two an address is. So a changeover needs one of two proofs:
+// Many brokers do not say which of the two an address is. So a changeover needs one of three proofs:
 //
 //   - The old link is empty. The new link is attached without credit, and the old one is then drained. It has
 //     delivered nothing since that attach was sent, and gets no message back. This holds at a queue and at a topic.
 //   - The address is a queue, by its attach or by a Probe. That is for a backlog, which is never empty.
+//   - The address is a topic, and an Overlap has found the messages that both links have. That is for a topic which
+//     is never quiet.
 //
-// A subscription with a backlog is made empty: see readahead.go. No message is ever dropped as a duplicate.
+// A subscription with a backlog is made empty: see readahead.go. A queue may then give messages back: see returns.go.
 // A link without a proof stays where it is.
 
 const (
 	// ChangeoverTries is how often in a row a link is drained, since a message may arrive during any one try.
 	ChangeoverTries = 16
 
-	// TriesBeforeProbe spares the queue of a receiver that keeps up the redelivery which a probe causes.
+	// TriesBeforeProbe spares the queue of a receiver that keeps up the redelivery which a probe causes. An Overlap
+	// waits as long.
 	TriesBeforeProbe = 3
 )
 

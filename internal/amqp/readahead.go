@@ -23,6 +23,15 @@ const lastResort = 2 * time.Minute
 // IsLate reports whether the token is due, and expires so soon that a subscription is read ahead.
 func (t Token) IsLate() bool { return t.IsDue() && time.Until(t.Expiry) < lastResort }
 
+// LastCall returns when a receiver stops waiting for an exact proof or for its consumer, because staying would cost
+// more. That leaves a third of the time in which the token is late. It is zero if the token does not expire.
+func (t Token) LastCall() time.Time {
+	return t.Expiry.Add(-min(t.Expiry.Sub(t.RenewAt), lastResort) / 3)
+}
+
+// IsPastLastCall reports whether LastCall has come.
+func (t Token) IsPastLastCall() bool { return t.IsDue() && !time.Now().Before(t.LastCall()) }
+
 // NamesSubscription reports whether a receiver's source and the broker's answer name a subscription that ends with
 // the link. "::" names the queue of a subscription at Artemis, and "/subscriptions/" at Service Bus.
 func NamesSubscription(asked, answer *wire.Source) bool {
@@ -82,6 +91,9 @@ func (r *ReadAhead) Keep(bytes, size int) {
 
 // Free gives bytes back.
 func (r *ReadAhead) Free(bytes int) { r.Keep(-bytes, 0) }
+
+// Largest returns the size of the largest message so far.
+func (r *ReadAhead) Largest() int { return r.largest }
 
 // Bytes returns what is kept.
 func (r *ReadAhead) Bytes() int { return r.bytes }

@@ -23,8 +23,9 @@ type Silence struct {
 }
 
 // AwaitSilence begins after a drain is sent. The caller holds the lock, also for IsOver.
-func (c *Conn) AwaitSilence() Silence {
-	wait := c.Token().DrainTimeout() / 2
+func (c *Conn) AwaitSilence() Silence { return c.awaitSilence(c.Token().DrainTimeout() / 2) }
+
+func (c *Conn) awaitSilence(wait time.Duration) Silence {
 	return Silence{c: c, wait: wait, until: time.Now().Add(wait)}
 }
 

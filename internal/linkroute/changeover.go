@@ -12,7 +12,9 @@ import (
 
 // changeover is the state of a receiver's proof.
 type changeover struct {
-	mark      uint64 // farEnd.changes when the next far end was made
+	mark      uint64        // farEnd.changes when the next far end was made
+	returned  uint64        // farEnd.returned at that time
+	overlap   *amqp.Overlap // with the next far end; nil unless the link may deliver meanwhile
 	step      changeoverStep
 	probe     *amqp.Probe  // the latest, or nil
 	silence   amqp.Silence // since the drain
@@ -32,7 +34,7 @@ const (
 )
 
 // changes counts the events after which a subscription that was empty may no longer be level with its successor.
-func (far *farEnd) changes() uint64 { return far.sent + far.returned }
+func (far *farEnd) changes() uint64 { return far.sent + far.repeats + far.returned }
 
 func (l *link) needsProof() bool { return l.move.isRenewal && !l.isSender && !l.far.isQueue }
 
@@ -45,7 +47,7 @@ func (l *link) mayDrainAtOnce() bool {
 }
 
 func (l *link) mayProbe() bool {
-	return !l.move.changeover.hasProbed && !l.far.isTopic && !l.far.isSubscription
+	return !l.move.changeover.hasProbed && !l.far.isTopic && !l.far.isSubscription && !l.readsAhead()
 }
 
 func (l *link) beginProbe() {
@@ -56,13 +58,19 @@ func (l *link) beginProbe() {
 	l.c.hasCome(h.deadline)
 }
 
-// outlasting counts the deliveries that a receiver which reads ahead does not wait for. Those without a kept message
-// are older than the renewal. They get some time, but must not cost the whole subscription.
+// outlasting counts the deliveries that a receiver leaves unsettled at its old broker. Those that are not kept get some
+// time, but must not cost a whole subscription.
 func (l *link) outlasting() int {
-	if h := &l.move.changeover; h.step == drained && l.c.hasCome(h.deadline) {
-		return l.far.open
+	switch h, far := &l.move.changeover, l.far; {
+	case l.isSender || !l.move.isRenewal || far.engine.IsReceiving():
+		return 0
+	case !l.readsAhead() && !(far.isQueue && l.isPastLastCall()):
+		return 0
+	case far.isSubscription && h.step == drained && l.c.hasCome(h.deadline):
+		return far.open
+	default:
+		return far.kept
 	}
-	return l.far.kept
 }
 
 // beginDrain asks the old broker for what it has. updateCredit leaves that credit alone.
@@ -94,6 +102,8 @@ func (l *link) advanceProof() bool {
 	case h.step == notDrained && l.mayProbe():
 		l.beginProbe()
 	case h.step == notDrained && far.open > 0 && !l.readsAhead():
+	case far.changes() != h.mark && h.overlap != nil && far.returned == h.returned:
+		return l.advanceOverlap()
 	case far.changes() != h.mark:
 		l.retryProof()
 	case h.step == notDrained:
@@ -106,14 +116,41 @@ func (l *link) advanceProof() bool {
 		h.step, l.move.isConfirmed = drained, true
 		return true
 	case !l.isSilent():
-	case l.acceptBacklog():
+	case far.isSubscription && l.acceptBacklog():
 		l.beginDrain()
+	case !far.isSubscription && l.readsAhead() && h.probe.HasFinishedDrain(): // It is at its limit of unsettled deliveries.
+		l.retryProof()
 	default:
 		h.step = drained
 		l.stop()
 		return true
 	}
 	return false
+}
+
+// advanceOverlap is advanceProof for a subscription that has delivered since the next was asked for.
+func (l *link) advanceOverlap() bool {
+	h, far := &l.move.changeover, l.far
+	token := far.broker.conn.Token()
+	if h.step == notDrained {
+		l.beginDrain()
+	}
+	h.overlap.Watch(l.next.session.engine, clip(l.asked.Name), *withAddress(l.asked, false, far.address).Source, token)
+	switch isOver, again := h.overlap.Advance(far.engine, &l.ahead, token); {
+	case !isOver:
+		l.c.hasCome(again)
+		return false
+	case !h.overlap.IsJoined():
+		l.retryProof()
+		return false
+	case h.step == drained:
+	case far.engine.Credit() == 0:
+		h.step, l.move.isConfirmed = drained, true
+	default:
+		h.step = drained
+		l.stop()
+	}
+	return true
 }
 
 // advanceProbe takes the result of the link's probe. That goes on if the session works again.
@@ -130,28 +167,43 @@ func (l *link) advanceProbe() {
 	}
 }
 
-// retryProof lets the link work where it is until its next try.
+// retryProof lets the link work where it is until its next try. A round of tries that read ahead lasts until the expiry.
 func (l *link) retryProof() {
-	m, h := &l.move, &l.move.changeover
+	m, h, token := &l.move, &l.move.changeover, l.far.broker.conn.Token()
 	l.dropNext()
 	wait, readsAhead := amqp.ChangeoverPause(h.tries), l.readsAhead()
-	isFull := readsAhead && l.ahead.IsFull()
-	if readsAhead && l.far.isTopic { // Each message that the client settles would end a silence.
+	if h.tries++; l.acceptsEarly() {
 		l.acceptBacklog()
 	}
-	if h.tries++; isFull || !readsAhead && h.tries >= amqp.ChangeoverTries || !l.mayProbe() && time.Now().After(h.roundEnd) {
-		e := newError(wire.CondPreconditionFailed, "its token will expire, but it may be a subscription, and is never empty; "+
-			"declare it by the capability queue or topic, or give a busy topic a queue")
-		if isFull {
-			if e.Description = amqp.BacklogTooLarge; m.problem != describe(e) {
-				m.problem = "" // It is worth a second warning.
-			}
-		}
-		l.noteRefusal(e, nil)
-		h.tries, h.hasProbed, h.roundEnd, wait = 0, false, time.Time{}, l.far.broker.conn.Token().RetryDelay()
+	isFull := readsAhead && l.ahead.IsFull()
+	isRoundOver := !readsAhead && h.tries >= amqp.ChangeoverTries || !l.mayProbe() && time.Now().After(h.roundEnd)
+	if isFull || isRoundOver && (!readsAhead || time.Now().After(token.Expiry)) {
+		l.warnOfStay(isFull)
+		h.tries, h.hasProbed, h.roundEnd, wait = 0, false, time.Time{}, token.RetryDelay()
 	}
 	m.retryAt = time.Now().Add(wait)
 	l.c.hasCome(m.retryAt)
+}
+
+// warnOfStay says why a round of tries has failed. A subscription that has yet to be read ahead is no problem.
+func (l *link) warnOfStay(isFull bool) {
+	e := newError(wire.CondPreconditionFailed, "its token will expire, but it may be a subscription, and is never empty; "+
+		"declare it by the capability queue or topic")
+	switch {
+	case isFull:
+		if e.Description = amqp.BacklogTooLarge; l.move.problem != describe(e) {
+			l.move.problem = "" // It is worth a second warning.
+		}
+	case l.far.isSubscription && !l.readsAhead():
+		return
+	}
+	l.noteRefusal(e, nil)
+}
+
+// endTry forgets what holds only for one next far end.
+func (h *changeover) endTry() {
+	h.overlap.Abandon()
+	h.overlap, h.step = nil, notDrained
 }
 
 // end forgets a proof that is no longer needed.

@@ -71,9 +71,10 @@ type Client struct {
 	meter               memory.Meter
 	received, sent      uint64 // messages from and to the client
 
-	tallied []*farEnd // those whose tally is not zero
-	free    []*delivery
-	scratch []byte
+	tallied  []*farEnd // those whose tally is not zero
+	free     []*delivery
+	freeKept []*keptMessage
+	scratch  []byte
 
 	timer  *time.Timer
 	wakeAt time.Time // zero if the timer is not set
@@ -192,6 +193,8 @@ func (c *Client) wake() {
 			if l.checkHandOver(); l.isAnonymous() {
 				l.pump() // A message may have waited long enough for its new broker.
 				l.detachIdleEnds()
+			} else if l.returns.AreAwaited() {
+				l.pump()
 			}
 		}
 	})

@@ -34,7 +34,7 @@ func (l *link) updateCredit() {
 	}
 	isStopped := l.move.isStopped || l.move.changeover.isProbing || l.c.r.stopped.Err() != nil
 	isIdle := l.queue.isEmpty() && !to.IsSending()
-	isFed := l.ahead.Bytes() > 0 && !to.HadCredit() && !to.IsSending() // Kept messages wait for its next credit.
+	isFed := l.ahead.Bytes() > 0 && (l.move.isRenewal || !l.queue.isEmpty()) && !to.HadCredit() && !to.IsSending() // Kept messages wait for its next credit.
 	if isIdle = isIdle || isFed; to.Draining() && isFed || to.Draining() && isIdle && from.Credit() == 0 && (from.Draining() || to.Credit() == 0 || isStopped && l.isQuiet()) {
 		to.FinishDrain(l.owedFlow)
 		l.owedFlow = nil
@@ -51,6 +51,9 @@ func (l *link) updateCredit() {
 		credit = 0
 	} else if l.readsAhead() && !to.Draining() {
 		credit = max(credit, uint32(l.ahead.Credit(int(from.Credit()))))
+	}
+	if !to.Draining() {
+		credit = max(credit, l.creditForReturns())
 	}
 	if l.isSender && !to.HasLostCredit() {
 		credit = max(credit, from.Credit())

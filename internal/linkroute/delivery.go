@@ -25,7 +25,7 @@ type delivery struct {
 	sentAt       time.Duration // 0 unless its time to settle is measured
 
 	held  *heldState   // nil unless a transaction keeps the client's disposition from the broker
-	kept  *keptMessage // nil except for a subscription around a renewal
+	kept  *keptMessage // nil except for a receiver at a hop with tokens
 	to    string       // the address of an anonymous sender's message, while a trace is running
 	trace *trace
 }
@@ -65,7 +65,7 @@ func (d *delivery) begin(far *farEnd) {
 func (d *delivery) setEnd(far *farEnd) {
 	c := d.link.c
 	d.far = far
-	far.open++
+	d.addOpen(1)
 	far.presettles = far.presettles || d.in == nil || d.in.Settled
 	tally := c.tallyOf(far)
 	tally.Matched++
@@ -76,6 +76,13 @@ func (d *delivery) setEnd(far *farEnd) {
 	far.sent++
 	if c.r.Traces.Any() && !far.isSelf() {
 		d.beginTrace()
+	}
+}
+
+// addOpen counts a delivery at its far end when it begins, and when it is over.
+func (d *delivery) addOpen(n int) {
+	if d.far.open += n; d.far.isLeft {
+		d.link.outlasters += n
 	}
 }
 
@@ -132,14 +139,14 @@ func (d *delivery) finishIfOver() {
 	}
 	l, c := d.link, d.link.c
 	if far := d.far; far != nil {
+		if (d.txn != nil || d.outcome != wire.Accepted) && !d.isStoodInFor() {
+			far.returned++
+		}
 		if d.kept != nil || far.isLeft {
 			d.endKept()
 		}
-		far.open--
+		d.addOpen(-1)
 		l.s.move.progress++
-		if d.txn != nil || d.outcome != wire.Accepted {
-			far.returned++
-		}
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:
 			tally.Delivered++
@@ -166,6 +173,9 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 	}
 	if d.noteOutcome(outcome); settled && d.outcome == wire.StateNone {
 		d.outcome = wire.Accepted
+	}
+	if d.kept != nil && !d.isStoodInFor() && d.outcome != wire.StateNone { // The broker has the last word.
+		d.link.dropKept(d.unkeep(), d.isComplete)
 	}
 	switch {
 	case d.isStoodInFor() && (d.kept != nil || !isTransactional && d.held == nil):
@@ -212,7 +222,9 @@ func (d *delivery) handleSenderState(state []byte, settled bool) {
 		}
 	}
 	if settled {
-		d.in, d.isSettled = nil, true
+		if d.in, d.isSettled = nil, true; d.kept != nil {
+			d.kept.unsettledAt = nil
+		}
 	}
 	d.out.SendState(state, settled)
 	d.finishIfOver()
@@ -232,6 +244,8 @@ func deliveryOf(in *engine.InDelivery) *delivery {
 func (deliveryEvents) HandleSenderState(in *engine.InDelivery, state []byte, settled bool) {
 	if d := deliveryOf(in); d != nil {
 		d.handleSenderState(state, settled)
+	} else if settled {
+		loseAgain(in)
 	}
 }
 
@@ -243,6 +257,8 @@ func (deliveryEvents) InDropped(in *engine.InDelivery) {
 	if d := deliveryOf(in); d != nil {
 		d.in = nil
 		d.finishIfOver()
+	} else {
+		loseAgain(in)
 	}
 }
 

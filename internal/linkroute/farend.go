@@ -31,7 +31,8 @@ type farEnd struct {
 	isTopic        bool        // one of them says that its source is a topic
 	isQueue        bool        // its source is known to be a queue
 	isSubscription bool        // its source is known to be a subscription that ends with it
-	isLeft         bool        // the link has left that subscription for a new one: see readahead.go
+	willBeLeft     bool        // it is a receiver's, and a renewal will replace its connection
+	isLeft         bool        // that has happened: see standin.go
 	checksTo       bool        // see link.mayNameAddress
 	presettles     bool        // it has carried a pre-settled delivery, or its broker sends no others
 	isDetaching    bool        // our detach is out
@@ -40,6 +41,7 @@ type farEnd struct {
 	detail         error // what only operators are told of the failure
 
 	arriving *delivery // the broker has sent a part of it
+	screened *part     // likewise, for a message that may be a repeat
 	open     int       // counts the deliveries that it has carried and that are not over
 	kept     int       // counts those of them that have a keptMessage
 	usedAt   time.Time // when it last had a tally
@@ -50,6 +52,7 @@ type farEnd struct {
 	tally     admin.RowCounters
 	sent      uint64 // counts its messages
 	returned  uint64 // counts those that its sender may have back
+	repeats   uint64 // counts the messages that it has had besides, and not passed on
 	isTallied bool   // it is in Client.tallied
 }
 

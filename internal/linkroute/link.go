@@ -39,8 +39,12 @@ type link struct {
 	heldStates int        // counts the dispositions that wait for a broker to declare their transaction
 	messages   uint64
 
-	ahead    amqp.ReadAhead // counts the kept messages
-	returned []returnedMessage
+	ahead      amqp.ReadAhead // counts the kept messages
+	kept       []*keptMessage
+	returned   []returnedMessage
+	outlasters int           // counts the deliveries of far ends that a renewal has left
+	overlap    *amqp.Overlap // of far with the one before it, or nil
+	returns    amqp.Returns[*keptMessage]
 
 	anonymous anonymousRoutes
 	move      linkMove

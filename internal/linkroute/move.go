@@ -162,7 +162,8 @@ func (l *link) leavesMessageRoutes() bool {
 
 func (l *link) dropNext() {
 	if next := l.next; next != nil && l.far != nil {
-		l.next, l.move.coordinator, l.move.changeover.step = nil, nil, notDrained
+		l.next, l.move.coordinator = nil, nil
+		l.move.changeover.endTry()
 		next.abandon()
 	}
 }
@@ -201,6 +202,7 @@ func (l *link) refuseNext(e *wire.Error) {
 }
 
 func (l *link) handleMoveRefused(next *farEnd) {
+	l.move.changeover.endTry()
 	if l.next, l.move.coordinator, l.move.to = nil, nil, next.destination.broker.Name; next.failure != nil {
 		l.noteRefusal(next.failure, next.detail)
 	}
@@ -231,7 +233,7 @@ func (l *link) isReady() bool {
 			l.c.hasCome(m.retryAt)
 		}
 	}
-	return l.next != nil && l.next.isAttached && (m.coordinator == nil || m.coordinator.isAttached)
+	return l.next != nil && l.next.isAttached && (m.coordinator == nil || m.coordinator.isAttached) && !l.returns.AreAwaited()
 }
 
 // isQuiet reports whether a stopped receiver expects no more deliveries from its old broker.
@@ -239,16 +241,16 @@ func (l *link) isQuiet() bool {
 	return l.move.isConfirmed || l.c.hasCome(l.move.heardAt.Add(quietAfter))
 }
 
-// unsettled returns how many deliveries keep the link from leaving its broker.
-func (l *link) unsettled() (n int) {
+// countOpen counts the deliveries that the link's far ends have carried, and that are not over.
+func (l *link) countOpen() (n int) {
 	for _, far := range l.ends {
 		n += far.open
 	}
-	if l.readsAhead() && l.far.arriving == nil {
-		n -= l.outlasting()
-	}
 	return n
 }
+
+// unsettled returns how many deliveries keep the link from leaving its broker.
+func (l *link) unsettled() int { return l.countOpen() - l.outlasting() }
 
 // advanceMove takes the steps of a move that are possible. It reports whether any are left.
 func (s *session) advanceMove() bool {
@@ -375,7 +377,11 @@ func (l *link) switchOver() {
 	level := slog.LevelInfo
 	if l.move.isRenewal {
 		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
-		l.far.isQueue, l.far.isSubscription, old.isLeft = old.isQueue, old.isSubscription, old.isSubscription
+		l.far.isQueue, l.far.isSubscription = old.isQueue, old.isSubscription
+	}
+	if l.overlap = nil; l.move.isRenewal && !l.isSender {
+		l.expectRepeats(old)
+		old.isLeft, l.outlasters = true, l.outlasters+old.open
 	}
 	l.cancelMove()
 	l.anonymous.outdate(func(*target) bool { return true })

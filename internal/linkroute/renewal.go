@@ -138,6 +138,7 @@ func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 	far.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer.Source)
 	far.isSubscription = !isRouter && amqp.NamesSubscription(asked, answer.Source)
 	far.isQueue = !far.isTopic && (amqp.NamesQueue(asked) || amqp.NamesQueue(answer.Source))
+	far.willBeLeft = !far.broker.conn.Token().Expiry.IsZero() && !far.broker.conn.TakesNewToken() && !l.isPinned(far)
 }
 
 func (far *farEnd) isOutdated() bool {
@@ -159,7 +160,10 @@ func (l *link) moveInPlace() {
 	next := l.newFarEnd([]destination{l.far.destination})
 	l.move.to, l.next = l.far.destination.broker.Name, next
 	h := &l.move.changeover
-	if h.mark, h.step = l.far.changes(), notDrained; h.roundEnd.IsZero() && l.far.broker != nil {
+	if l.acceptsEarly() {
+		h.overlap = new(amqp.Overlap)
+	}
+	if h.mark, h.returned, h.step = l.far.changes(), l.far.returned, notDrained; h.roundEnd.IsZero() && l.far.broker != nil {
 		h.roundEnd = l.far.broker.conn.Token().RoundEnd()
 	}
 	next.connect()

@@ -57,9 +57,9 @@ func (c *Client) EngineLinks(f func(*engine.Link)) {
 
 func (l *link) inFlight() int {
 	if l.isSender {
-		return l.unsettled() + l.queue.deliveries
+		return l.countOpen() + l.queue.deliveries
 	}
-	return l.unsettled()
+	return l.countOpen()
 }
 
 // InFlight returns the number of the client's deliveries that are not settled, and of its transactions that

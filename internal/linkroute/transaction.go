@@ -250,11 +250,12 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 // giveBack does for a delivery what the rollback would have done, had its broker known the transaction. One
 // that the client has not settled stays the client's (AMQP 1.0 part 4, 4.4.4.2).
 func (d *delivery) giveBack() {
+	failed := (&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil)
 	if d.held.isSettled {
-		d.tellSender((&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil), true)
+		d.tellSender(failed, true)
 	}
 	if m := d.kept; m != nil && d.isStoodInFor() {
-		m.isWanted, m.isFailed = true, true
+		m.state, m.isWanted, m.isFailed = failed, true, true
 	}
 	d.held, d.outcome = nil, wire.Modified
 }

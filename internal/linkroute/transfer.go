@@ -31,17 +31,33 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 	if l == nil {
 		return
 	}
-	// The broker takes back an unsettled delivery that has crossed our detach. A pre-settled one has no other way.
-	if in.First && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
-		l.c.sent++
-		l.s.move.noteTransfer(l)
-		far.arriving = l.newDelivery(in)
-		if far.arriving.setEnd(far); far == l.far && l.keepsMessages() {
-			t.Tag = far.arriving.keep(&keptMessage{format: t.MessageFormat})
+	isFirst := in.First
+	if isFirst && far == l.far && l.expectsRepeats() || !isFirst && far.screened != nil {
+		p := far.screen(in, t, payload)
+		if p == nil {
+			return
 		}
+		t, payload, isFirst = &p.transfer, p.payload, true
+	}
+	// The broker takes back an unsettled delivery that has crossed our detach. A pre-settled one has no other way.
+	if isFirst && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
+		far.beginDelivery(in, t)
 	}
 	if far.arriving != nil {
 		l.take(&far.arriving, in, t, payload, &far.session.backlog)
+	}
+}
+
+func (far *farEnd) beginDelivery(in *engine.InDelivery, t *wire.Transfer) {
+	l := far.link
+	l.c.sent++
+	l.s.move.noteTransfer(l)
+	far.arriving = l.newDelivery(in)
+	if far.arriving.setEnd(far); l.outlasters > 0 {
+		t.Tag = l.c.newTag()
+	}
+	if far == l.far && l.keepsMessages(in.Settled) || far.isLeft {
+		far.arriving.keep(l.newKept(in, t.MessageFormat))
 	}
 }
 
@@ -54,8 +70,13 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	if p.isLast() {
 		*arriving = nil
 	}
-	if p.d.kept != nil && p.d.keepPart(&p) {
+	if p.d.kept != nil && p.d.keepPart(&p) && l.readsAhead() {
 		from = nil
+	}
+	if !l.isSender && p.isLast() && !t.Aborted && (l.move.isRenewal || l.retiring != nil) {
+		if p.d.far.noteArrival(p.d.kept); l.acceptsEarly() {
+			p.d.acceptEarly()
+		}
 	}
 	wasEmpty := l.queue.isEmpty()
 	if !wasEmpty || !l.pass(&p) {
@@ -63,7 +84,7 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	}
 	isDiverted := l.isSender && l.engine.Credit() == 0 || l.isAnonymous()
 	// The frame may complete a message's address, spare the far end's credit, or make way for a returned message.
-	if !wasEmpty || isDiverted || from == nil || len(l.returned) > 0 {
+	if !wasEmpty || isDiverted || from == nil || len(l.returned) > 0 || l.returns.AreAwaited() {
 		l.pump()
 	}
 }
@@ -165,7 +186,10 @@ func (l *link) pump() {
 // clearQueue drops the frames that wait, and the rest of a delivery that is arriving.
 func (l *link) clearQueue() {
 	for _, m := range l.returned {
-		l.ahead.Free(m.size)
+		if m.again != nil {
+			m.settleAgain()
+		}
+		l.dropKept(m.keptMessage, true)
 	}
 	l.returned = nil
 	for ; !l.queue.isEmpty(); l.queue.pop() {

@@ -1,0 +1,146 @@
+package linkroute
+
+import (
+	"bytes"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// After a renewal, a receiver's new far end may deliver messages of the old one again: those of an amqp.Overlap, or the
+// amqp.Returns of a queue. Until they have come, each message is collected whole, and is passed on only if it is new.
+
+// headGrowth allows for the annotations that a broker adds to a message when it delivers that again.
+const headGrowth = 64 << 10
+
+func (l *link) expectsRepeats() bool { return l.overlap.IsRepeating() || l.returns.AreAwaited() }
+
+// screen collects the frames of a message that may be a repeat. It returns them as one part when it is none.
+func (far *farEnd) screen(in *engine.InDelivery, t *wire.Transfer, payload []byte) *part {
+	if in.First {
+		far.screened = &part{transfer: *t}
+		far.screened.transfer.Tag, far.screened.transfer.State = bytes.Clone(t.Tag), bytes.Clone(t.State)
+	}
+	l, p := far.link, far.screened
+	p.payload = append(p.payload, payload...)
+	p.transfer.More, p.transfer.Aborted, p.transfer.Settled = t.More, t.Aborted, in.Settled
+	if !p.isLast() && len(p.payload) <= l.ahead.Largest()+headGrowth {
+		return nil
+	}
+	if far.screened = nil; t.More || t.Aborted || !far.takeRepeat(in, p.payload) {
+		return p
+	}
+	far.repeats++
+	l.move.changeover.overlap.Note(p.payload)
+	l.pump()
+	return nil
+}
+
+// takeRepeat reports whether the client has a message already.
+func (far *farEnd) takeRepeat(in *engine.InDelivery, payload []byte) bool {
+	if far.link.overlap.Repeats(payload) {
+		in.SendState([]byte(wire.EncodedAccepted), true)
+		return true
+	}
+	m, isReturn := far.link.returns.Take(payload)
+	if !isReturn {
+		return false
+	}
+	if m.isAwaited = false; !in.Settled {
+		m.again, m.unsettledAt, in.Context = in, far, m
+		far.open++
+		far.kept++
+		if m.index < 0 {
+			m.settleAgain()
+		}
+	}
+	return true
+}
+
+// settleAgain gives the broker the client's outcome of a message that has returned.
+func (m *keptMessage) settleAgain() {
+	if !m.isDecided {
+		m.state = (&wire.State{Kind: wire.Released}).Append(nil)
+	}
+	if wire.PeekState(m.state) != wire.Accepted {
+		m.unsettledAt.returned++
+	}
+	in := m.again
+	m.forgetAgain()
+	in.SendState(m.state, true)
+}
+
+// forgetAgain lets go of the second delivery.
+func (m *keptMessage) forgetAgain() {
+	m.unsettledAt.open--
+	m.unsettledAt.kept--
+	m.again.Context, m.again = nil, nil
+}
+
+// loseAgain notes that a broker waits no longer for the outcome of in, if that is a second delivery.
+func loseAgain(in *engine.InDelivery) {
+	if m, ok := in.Context.(*keptMessage); ok && m.again == in {
+		m.forgetAgain()
+		m.unsettledAt = nil
+	}
+}
+
+// noteArrival lists a whole message for the overlap of its far end with the next, if there is one.
+func (far *farEnd) noteArrival(m *keptMessage) {
+	l := far.link
+	overlap := l.move.changeover.overlap
+	if far != l.far {
+		overlap = l.overlap
+	}
+	if m != nil {
+		overlap.Note(m.payload)
+	} else if far == l.far {
+		overlap.Abandon()
+	}
+}
+
+// expectRepeats begins to screen the far end that has replaced old at a renewal.
+func (l *link) expectRepeats(old *farEnd) {
+	h := &l.move.changeover
+	if l.overlap, h.overlap = h.overlap, nil; l.overlap.MayRepeat() {
+		l.c.r.Log.Warn(amqp.InexactJoin, "address", clip(l.address), "from", l.c.conn.RemoteAddr().String())
+	}
+	for _, m := range l.kept {
+		if m.unsettledAt != old {
+			continue
+		}
+		if m.again != nil {
+			m.forgetAgain()
+		}
+		if m.unsettledAt = nil; !old.isSubscription {
+			m.isAwaited = true
+			l.returns.Add(m.payload, m)
+		}
+	}
+}
+
+// creditForReturns returns the credit with which the far end gets the messages back that the link has left unsettled.
+// If a queue gives one to another consumer, the client must not go on with it.
+func (l *link) creditForReturns() uint32 {
+	far := l.far
+	if !l.returns.AreAwaited() || far.broker == nil {
+		return 0
+	}
+	credit, again := l.returns.Credit(far.broker.conn, far.isQueue)
+	if credit > 0 || far.screened != nil {
+		l.c.hasCome(again)
+		return uint32(credit)
+	}
+	missing := l.returns.End()
+	for _, m := range missing {
+		m.isAwaited = false
+	}
+	if len(missing) == 0 {
+		far.isQueue = true
+	} else if far.isQueue {
+		l.fail(newError(wire.CondDetachForced, "the router's token for the broker has expired while this receiver had messages unsettled, "+
+			"and the queue has not returned %d of them: settle sooner, or lower the prefetch", len(missing)))
+	}
+	return 0
+}

@@ -1,0 +1,144 @@
+package linkroute
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// The router stands in for the broker when a message's far end has gone, or has been told "accepted". It takes the
+// client's outcome, and delivers again what the client returns. A queue that has delivered the message anew gets that
+// outcome instead.
+
+// clientOutcome is what the client has said of a kept message.
+type clientOutcome struct {
+	state     []byte // outside any transaction; nil if the client has settled without one
+	isDecided bool   // state holds
+	isWanted  bool   // the client has returned it, and would take it again
+	isFailed  bool   // that was a failed attempt
+	failures  int    // how often the client has returned it as failed
+}
+
+// maxFailures stands in for a broker's limit on the redeliveries of a message.
+const maxFailures = 10
+
+// isStoodInFor reports whether the router takes the outcome of a delivery in place of its far end.
+func (d *delivery) isStoodInFor() bool {
+	return d.far != nil && d.far.isLeft || d.kept != nil && d.kept.isAccepted
+}
+
+// handleLateState takes the client's state of such a delivery.
+func (d *delivery) handleLateState(state []byte, settled bool) {
+	id, outcome, isTransactional := wire.SplitTransactional(state)
+	if !isTransactional {
+		outcome = state
+	}
+	var s wire.State
+	isOutcome := s.Parse(outcome) == nil && s.Kind >= wire.Accepted && s.Kind <= wire.Modified
+	if m := d.kept; m != nil && (isOutcome || settled && !m.isDecided) {
+		m.state, m.isDecided = bytes.Clone(outcome), true
+		m.isWanted, m.isFailed = s.Kind == wire.Released || s.Kind == wire.Modified && !s.UndeliverableHere, s.DeliveryFailed
+	}
+	switch d.in = nil; {
+	case d.held != nil:
+		d.held.isSettled = d.held.isSettled || settled
+	case isTransactional:
+		d.txn, d.held = d.link.c.findTransaction(id), &heldState{isSettled: settled}
+		if d.txn.isOver {
+			d.giveBack()
+		} else {
+			d.txn.strays = append(d.txn.strays, d)
+		}
+	case isOutcome && !settled:
+		d.out.SendState(state, true)
+	}
+}
+
+// endKept frees the message of a delivery that is over, or has it delivered again. The client's outcome decides if
+// the broker has not had that.
+func (d *delivery) endKept() {
+	l, isReturned := d.link, d.outcome == wire.Released || d.outcome == wire.Modified
+	if d.kept == nil {
+		if isReturned {
+			l.warnOfLoss("it was returned after a renewal, and limits.memory had no room for a copy")
+		}
+		return
+	}
+	m := d.unkeep()
+	if m.isFailed {
+		m.failures++
+	}
+	switch {
+	case m.again != nil:
+		m.settleAgain()
+	case !m.isWanted || l.hasNoReceiver() || m.isAwaited && m.failures >= maxFailures:
+	case m.failures >= maxFailures:
+		l.warnOfLoss("its receiver has failed on it too often")
+	default:
+		l.returned = append(l.returned, returnedMessage{m, d.far})
+		l.c.hasReturned = true
+		return
+	}
+	l.dropKept(m, true)
+}
+
+func (l *link) warnOfLoss(reason string) {
+	l.c.r.Log.Warn("message of a subscription dropped", "address", clip(l.address), "from", l.c.conn.RemoteAddr().String(), "reason", reason)
+}
+
+// returnedMessage is a kept message that waits for a gap between two deliveries.
+type returnedMessage struct {
+	*keptMessage
+	far *farEnd
+}
+
+// redeliver sends the messages that have returned. That is not done while the engine reads a disposition.
+func (c *Client) redeliver() {
+	c.hasReturned = false
+	for l := range c.allLinks() {
+		if len(l.returned) > 0 {
+			l.pump()
+		}
+	}
+}
+
+// queueReturned puts the returned messages at the front of the queue, behind those that returned earlier.
+func (l *link) queueReturned() {
+	q := &l.queue
+	i := q.head
+	for i < len(q.parts) && q.parts[i].d.isRedelivery {
+		i++
+	}
+	for _, m := range slices.Backward(l.returned) {
+		d := l.newDelivery(nil)
+		d.far, d.isRedelivery = m.far, true
+		d.addOpen(1)
+		m.payload, m.clientOutcome = m.redelivery(), clientOutcome{failures: m.failures}
+		d.keep(m.keptMessage)
+		t := wire.Transfer{Tag: l.c.newTag(), HasTag: true, MessageFormat: m.format, HasMessageFormat: true}
+		q.parts = slices.Insert(q.parts, i, part{d: d, transfer: t, payload: m.payload})
+	}
+	l.returned = nil
+}
+
+// redelivery returns the payload with the header of its next delivery (AMQP 1.0 part 3, 3.2.1).
+func (m *keptMessage) redelivery() []byte {
+	var sections wire.Sections
+	if m.format != 0 || wire.ScanHead(m.payload, &sections) != nil {
+		return m.payload
+	}
+	var header wire.Header
+	if sections.Header.Present() {
+		if _, err := header.Parse(sections.Header.Of(m.payload)); err != nil {
+			return m.payload
+		}
+	}
+	if !m.isFailed && !header.FirstAcquirer {
+		return m.payload
+	}
+	if header.FirstAcquirer = false; m.isFailed {
+		header.DeliveryCount++
+	}
+	return append(header.Append(nil), m.payload[sections.Header.End:]...)
+}
