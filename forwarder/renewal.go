@@ -162,6 +162,9 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 			if isSource && s.link != nil && !isBrief {
 				isDraining, unsettled = isDraining || s.link.credit.inFlight < unsettled, s.link.credit.inFlight
 			}
+			if isSource && s.awaitsExpiry() {
+				isDraining = !next.Token().IsPastLastCall()
+			}
 			if !owner.prepareRenewal(time.Since(began), givesBackAfter) {
 				return false
 			}
@@ -172,10 +175,9 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 			return true
 		})
 	}
-	if !isChanged {
+	if s, isSource := owner.(*source); !isChanged && !(isSource && ctx.Err() == nil && s.outlive(old, next, session)) {
 		return p.failChange(owner, next, failure)
 	}
-	next.Do(func() {}) // That sends the attaches.
 	awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
 		for _, s := range sessions {
 			s.End(nil)
@@ -214,6 +216,7 @@ func awaitUnderLock(ctx context.Context, timeout time.Duration, old, next *amqp.
 			isOpen = old.Engine.IsOpen() && next.Engine.IsOpen()
 			isDone = isOpen && done()
 		})
+		next.Do(func() {}) // That sends what done has written there.
 		if isDone || !isOpen || ctx.Err() != nil || time.Now().After(deadline) {
 			return isDone
 		}
@@ -278,6 +281,9 @@ func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 	l := s.link
 	if l == nil {
 		return true
+	}
+	if s.awaitsExpiry() {
+		return s.pauseUntilSettled() && len(s.backlog.messages) == 0 && waited > lateMessages
 	}
 	if !s.isQueue && s.attached {
 		return s.pauseUntilFree() && waited > lateMessages

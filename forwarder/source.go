@@ -243,6 +243,9 @@ func (s *source) handleDetached(err error) {
 	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
+	if s.isJoined() {
+		s.standby.isDue = true
+	}
 	if s.keepsReturned() {
 		s.keepUnsettled()
 	}

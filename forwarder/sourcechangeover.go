@@ -31,6 +31,7 @@ type standby struct {
 	replaces   *inboundLink
 	arrivals   uint64 // of replaces, when the attach was sent
 	isDraining bool   // replaces keeps the credit of its drain
+	isDue      bool   // replaces has ended, and the two were joined
 
 	overlap *amqp.Overlap // with replaces; nil unless that may deliver meanwhile
 }
@@ -80,6 +81,29 @@ func (s *source) dropStandby() {
 		}
 	}
 	s.standby = nil
+}
+
+// awaitsExpiry reports whether the source has read an address ahead that may be a queue. It does not end that link, since
+// another consumer could then get what its receivers have. If the broker ends it, the standby takes over.
+func (s *source) awaitsExpiry() bool { return s.beginReadAhead() && !s.isSubscription }
+
+// outlive lets a standby that is due take over from a connection that has ended, and reports whether it has. The caller
+// holds no lock.
+func (s *source) outlive(old, next *amqp.Conn, session *engine.Session) (isDue bool) {
+	mayTakeOver := func() bool {
+		return s.standby != nil && s.standby.isDue && s.standby.answer != nil && !old.Engine.IsOpen() && next.Engine.IsOpen()
+	}
+	if next.Do(func() { isDue = mayTakeOver() }); !isDue {
+		return false
+	}
+	<-old.Done()
+	next.Do(func() {
+		if isDue = mayTakeOver(); isDue {
+			s.endProbe()
+			s.peer.use(next.Owner().(*conn), session)
+		}
+	})
+	return isDue
 }
 
 // prove returns nil when the source may change connections. It is then paused, and has had no credit since pausedAt.

@@ -43,31 +43,30 @@ func (s *source) limitCredit(have, free int) int {
 	if s.standby != nil && s.standby.isDraining {
 		return have
 	}
-	if !s.usesBacklog() {
-		return s.creditOfWindow(have, free)
-	}
-	if s.backlog.returns.AreAwaited() {
-		if !s.attached || s.peer.isRenewing {
-			return 0
-		}
+	isPaused := s.peer.isRenewing
+	if s.backlog.returns.AreAwaited() && s.attached && !isPaused {
 		if credit := s.creditForReturns(); credit > 0 {
 			return credit
 		}
 	}
-	free -= s.takeFromBacklog(s.creditOfWindow(0, free))
+	if !s.usesBacklog() {
+		return s.creditOfWindow(have, free, isPaused)
+	}
+	mayFlow := !isPaused && !s.backlog.returns.AreAwaited() || s.readsAhead() && !s.isSubscription // See awaitsExpiry.
+	free -= s.takeFromBacklog(s.creditOfWindow(0, free, !mayFlow))
 	switch {
-	case s.readsAhead() && !s.peer.isRenewing && !s.isRetired() && !s.backlog.IsFull():
+	case s.readsAhead() && !isPaused && !s.isRetired() && !s.backlog.IsFull():
 		return s.backlog.Credit(have)
 	case len(s.backlog.messages) > 0:
 		return 0
 	}
-	return s.creditOfWindow(have, free)
+	return s.creditOfWindow(have, free, isPaused)
 }
 
 // creditOfWindow is limitCredit without a backlog in memory.
-func (s *source) creditOfWindow(have, free int) int {
+func (s *source) creditOfWindow(have, free int, isPaused bool) int {
 	l := s.link
-	if !s.attached || s.peer.isRenewing || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
+	if !s.attached || isPaused || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
 		s.window.pace, s.window.fullSince = pace{}, 0
 		return 0
 	}

@@ -1,6 +1,9 @@
 package amqp
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Returns recognises the messages that a link has left unsettled at a renewal, if their address is a queue and gives
 // them to the new link. The receiver has them already, so the new delivery only takes the outcome. A queue has them at
@@ -10,7 +13,8 @@ import "time"
 type Returns[T any] struct {
 	byDigest  map[uint64][]T
 	missing   int      // counts the records
-	strangers int      // counts the new link's other messages
+	lowest    uint8    // the lowest priority of an awaited message
+	strangers int      // counts the new link's other messages of at most that priority
 	silence   *Silence // since the latest return; nil until the link has credit
 }
 
@@ -21,9 +25,11 @@ const returnTime = 250 * time.Millisecond
 // Add has a message awaited.
 func (r *Returns[T]) Add(payload []byte, record T) {
 	if r.byDigest == nil {
-		r.byDigest = map[uint64][]T{}
+		r.byDigest, r.lowest = map[uint64][]T{}, math.MaxUint8
 	}
-	key := Digest(payload)
+	m := newListed(payload)
+	key := m.digest
+	r.lowest = min(r.lowest, m.priority)
 	r.byDigest[key], r.missing, r.silence = append(r.byDigest[key], record), r.missing+1, nil
 }
 
@@ -50,10 +56,12 @@ func (r *Returns[T]) Take(payload []byte) (record T, isReturn bool) {
 	if r.missing == 0 {
 		return record, false
 	}
-	key := Digest(payload)
-	records := r.byDigest[key]
+	m := newListed(payload)
+	key, records := m.digest, r.byDigest[m.digest]
 	if len(records) == 0 {
-		r.strangers++
+		if m.priority <= r.lowest {
+			r.strangers++
+		}
 		return record, false
 	}
 	if r.byDigest[key], r.missing, r.silence = records[1:], r.missing-1, nil; len(records) == 1 {

@@ -195,7 +195,7 @@ func (b *broker) Closed(err error) {
 		b.renewal.timer.Stop()
 	}
 	b.failure, b.isUnreachable = b.lossOf(err), refusalOf(err) == nil
-	if !b.isClosing && b.isVital() {
+	if b.handOverLinks(); !b.isClosing && b.isVital() {
 		b.c.closeFor(b.failure)
 		b.c.r.Log.Info("client disconnected: its connection to a broker has ended", "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
 	}

@@ -64,7 +64,7 @@ func (l *link) outlasting() int {
 	switch h, far := &l.move.changeover, l.far; {
 	case l.isSender || !l.move.isRenewal || far.engine.IsReceiving():
 		return 0
-	case !l.readsAhead() && !(far.isQueue && l.isPastLastCall()):
+	case !l.mayLeaveUnsettled() || !far.isSubscription && !far.hop.endsLogins.Load():
 		return 0
 	case far.isSubscription && h.step == drained && l.c.hasCome(h.deadline):
 		return far.open

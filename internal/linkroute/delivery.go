@@ -245,7 +245,7 @@ func (deliveryEvents) HandleSenderState(in *engine.InDelivery, state []byte, set
 	if d := deliveryOf(in); d != nil {
 		d.handleSenderState(state, settled)
 	} else if settled {
-		loseAgain(in)
+		loseAgain(in, true)
 	}
 }
 
@@ -258,7 +258,7 @@ func (deliveryEvents) InDropped(in *engine.InDelivery) {
 		d.in = nil
 		d.finishIfOver()
 	} else {
-		loseAgain(in)
+		loseAgain(in, false)
 	}
 }
 

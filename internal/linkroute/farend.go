@@ -33,6 +33,7 @@ type farEnd struct {
 	isSubscription bool        // its source is known to be a subscription that ends with it
 	willBeLeft     bool        // it is a receiver's, and a renewal will replace its connection
 	isLeft         bool        // that has happened: see standin.go
+	owesReturns    bool        // the client's link must end unless the previous far end's unsettled messages come back
 	checksTo       bool        // see link.mayNameAddress
 	presettles     bool        // it has carried a pre-settled delivery, or its broker sends no others
 	isDetaching    bool        // our detach is out

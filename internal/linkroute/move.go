@@ -129,7 +129,7 @@ func (l *link) follow() {
 		m.isWanted, m.retryAfter, l.s.move.links = true, 0, append(l.s.move.links, l)
 		l.s.markChanging()
 	}
-	if l.next != nil && l.next.isOutdated() {
+	if l.next != nil && l.next.isOutdated() && !l.isPastLastCall() { // That is just when the old token expires.
 		l.dropNext()
 	}
 	if m.isRenewal {
@@ -276,7 +276,7 @@ func (s *session) advanceMove() bool {
 	switch {
 	case !areReady:
 		s.setStopping(false)
-	case m.isStopping || s.transactions == 0 && (isIdle() || s.c.hasCome(m.notBefore)):
+	case m.isStopping || s.transactions == 0 && (isIdle() || s.c.hasCome(m.notBefore) || s.isExpiring()):
 		s.setStopping(true)
 		if s.advanceStop(); slices.ContainsFunc(m.links, func(l *link) bool { return l.next == nil }) { // A proof has failed.
 			s.setStopping(false)
@@ -363,7 +363,7 @@ func (s *session) advanceStop() {
 	if s.transactions > 0 {
 		wait = patienceInTransaction
 	}
-	if s.c.hasCome(m.seenAt.Add(wait)) {
+	if s.c.hasCome(m.seenAt.Add(wait)) && (s.transactions > 0 || !s.isExpiring()) {
 		m.notBefore = time.Now().Add(patience)
 		s.c.hasCome(m.notBefore)
 		s.setStopping(false)

@@ -47,11 +47,6 @@ func (l *link) readsAhead() bool {
 	return l.far.isSubscription && l.far.broker.conn.Token().IsLate() || l.move.changeover.probe.IsIdle() && l.isPastLastCall()
 }
 
-// isPastLastCall reports whether the link moves for a renewal, and waits no longer. If not yet, advance is called then.
-func (l *link) isPastLastCall() bool {
-	return l.move.isRenewal && l.far.broker != nil && l.c.hasCome(l.far.broker.conn.Token().LastCall())
-}
-
 // newKept returns an empty copy for a message that begins to arrive.
 func (l *link) newKept(in *engine.InDelivery, format uint32) (m *keptMessage) {
 	if free := l.c.freeKept; len(free) > 0 {

@@ -13,12 +13,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-func (b *mute) expiredLogins() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.expired
-}
-
 // Messages are published for three lives of a token, and the receiver settles one every 400 ms.
 func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 	const step = 200 * time.Millisecond

@@ -78,11 +78,12 @@ func (m *keptMessage) forgetAgain() {
 	m.again.Context, m.again = nil, nil
 }
 
-// loseAgain notes that a broker waits no longer for the outcome of in, if that is a second delivery.
-func loseAgain(in *engine.InDelivery) {
+// loseAgain notes that in has been settled by its broker or dropped, if it is a second delivery.
+func loseAgain(in *engine.InDelivery, isSettled bool) {
 	if m, ok := in.Context.(*keptMessage); ok && m.again == in {
-		m.forgetAgain()
-		m.unsettledAt = nil
+		if m.forgetAgain(); isSettled {
+			m.unsettledAt = nil
+		}
 	}
 }
 
@@ -103,6 +104,7 @@ func (far *farEnd) noteArrival(m *keptMessage) {
 // expectRepeats begins to screen the far end that has replaced old at a renewal.
 func (l *link) expectRepeats(old *farEnd) {
 	h := &l.move.changeover
+	l.far.owesReturns = l.far.owesReturns || old.isQueue
 	if l.overlap, h.overlap = h.overlap, nil; l.overlap.MayRepeat() {
 		l.c.r.Log.Warn(amqp.InexactJoin, "address", clip(l.address), "from", l.c.conn.RemoteAddr().String())
 	}
@@ -127,7 +129,7 @@ func (l *link) creditForReturns() uint32 {
 	if !l.returns.AreAwaited() || far.broker == nil {
 		return 0
 	}
-	credit, again := l.returns.Credit(far.broker.conn, far.isQueue)
+	credit, again := l.returns.Credit(far.broker.conn, far.owesReturns)
 	if credit > 0 || far.screened != nil {
 		l.c.hasCome(again)
 		return uint32(credit)
@@ -138,9 +140,9 @@ func (l *link) creditForReturns() uint32 {
 	}
 	if len(missing) == 0 {
 		far.isQueue = true
-	} else if far.isQueue {
+	} else if far.owesReturns {
 		l.fail(newError(wire.CondDetachForced, "the router's token for the broker has expired while this receiver had messages unsettled, "+
-			"and the queue has not returned %d of them: settle sooner, or lower the prefetch", len(missing)))
+			"and the broker has not returned %d of them: settle sooner, or lower the prefetch", len(missing)))
 	}
 	return 0
 }
