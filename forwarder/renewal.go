@@ -292,6 +292,9 @@ func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 		s.n.runOnClock(s.n.withdrawCopies)
 	}
 	unsettled := l.credit.inFlight + l.reassembly.unfinished()
+	if s.losesLogins && l.c.c.Token().IsPastLastCall() && l.reassembly.unfinished() == 0 && !s.backlog.hasStreams() {
+		unsettled = 0 // They would return at the expiry anyway, when outcomes may be under way.
+	}
 	return waited > lateMessages && (unsettled == 0 || s.isGivingBack.Load() && unsettled == len(s.held()))
 }
 

@@ -76,6 +76,7 @@ type source struct {
 	loops        uint64 // messages that went to the dead letter because of a loop
 	loopWarnedAt int64  // when the log last said so
 	redelivered  uint32 // the highest delivery count that the log has warned of
+	losesLogins  bool   // the broker has ended a connection at the expiry of its token
 	readsLog     bool   // a message has had an offset
 }
 
@@ -243,6 +244,7 @@ func (s *source) handleDetached(err error) {
 	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
+	s.losesLogins = s.losesLogins || !l.c.c.Engine.IsOpen() && s.ctx.Err() == nil && l.c.c.Token().IsExpiring()
 	if s.isJoined() {
 		s.standby.isDue = true
 	}

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -31,9 +32,10 @@ const (
 )
 
 // ChangeoverPause returns how long the old link may deliver after a try. A link that reads ahead tries until its
-// round ends, and less and less often.
+// round ends, and less and less often. The jitter keeps the tries out of step with a publisher's clock.
 func ChangeoverPause(try int) time.Duration {
-	return 10 * time.Millisecond * time.Duration(max(try-ChangeoverTries, 1))
+	const step = 10 * time.Millisecond
+	return step*time.Duration(max(try-ChangeoverTries, 1)) - rand.N(step/2)
 }
 
 // DrainCredit returns the credit with which a link that has some is drained. It takes none back: rhea hangs on a drain

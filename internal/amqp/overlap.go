@@ -58,8 +58,8 @@ const (
 	// maxListed bounds the list to 16 MiB.
 	maxListed = 1 << 20
 
-	// maxStrangers is how many other messages a new link delivers before those that it should repeat count as gone,
-	// as when they have expired. It allows for a broker that changes their order a little.
+	// maxStrangers ends the wait for listed messages that have expired in the new subscription. It allows for
+	// publishers whose messages reach two subscriptions in different orders.
 	maxStrangers = 64
 )
 

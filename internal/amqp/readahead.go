@@ -3,7 +3,6 @@ package amqp
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
@@ -16,21 +15,6 @@ import (
 //
 // Messages stay unsettled at the broker, unless it seems to have reached its limit of those: see Silence. The router
 // then accepts them. Such a subscription would not have outlived a crash of the router either.
-
-// lastResort leaves time for several rounds of tries, and for a broker's clock that is ahead.
-const lastResort = 2 * time.Minute
-
-// IsLate reports whether the token is due, and expires so soon that a subscription is read ahead.
-func (t Token) IsLate() bool { return t.IsDue() && time.Until(t.Expiry) < lastResort }
-
-// LastCall returns when a receiver stops waiting for an exact proof or for its consumer, because staying would cost
-// more. That leaves a third of the time in which the token is late. It is zero if the token does not expire.
-func (t Token) LastCall() time.Time {
-	return t.Expiry.Add(-min(t.Expiry.Sub(t.RenewAt), lastResort) / 3)
-}
-
-// IsPastLastCall reports whether LastCall has come.
-func (t Token) IsPastLastCall() bool { return t.IsDue() && !time.Now().Before(t.LastCall()) }
 
 // NamesSubscription reports whether a receiver's source and the broker's answer name a subscription that ends with
 // the link. "::" names the queue of a subscription at Artemis, and "/subscriptions/" at Service Bus.

@@ -1,21 +1,16 @@
 package amqp
 
-import (
-	"math"
-	"time"
-)
+import "time"
 
 // Returns recognises the messages that a link has left unsettled at a renewal, if their address is a queue and gives
-// them to the new link. The receiver has them already, so the new delivery only takes the outcome. A queue has them at
-// its head; a topic gives none back, and the wait ends with a Silence.
+// them to the new link. The receiver has them already, so the new delivery only takes the outcome. A topic gives none
+// back, and the wait ends with a Silence.
 //
 // T is the receiver's record of a message. The zero value awaits nothing, and the link's lock guards it.
 type Returns[T any] struct {
-	byDigest  map[uint64][]T
-	missing   int      // counts the records
-	lowest    uint8    // the lowest priority of an awaited message
-	strangers int      // counts the new link's other messages of at most that priority
-	silence   *Silence // since the latest return; nil until the link has credit
+	byDigest map[uint64][]T
+	missing  int      // counts the records
+	silence  *Silence // since the latest return; nil until the link has credit
 }
 
 // returnTime is how long a broker has to give a message back, if it is not known to be a queue. It is short, because
@@ -25,11 +20,9 @@ const returnTime = 250 * time.Millisecond
 // Add has a message awaited.
 func (r *Returns[T]) Add(payload []byte, record T) {
 	if r.byDigest == nil {
-		r.byDigest, r.lowest = map[uint64][]T{}, math.MaxUint8
+		r.byDigest = map[uint64][]T{}
 	}
-	m := newListed(payload)
-	key := m.digest
-	r.lowest = min(r.lowest, m.priority)
+	key := Digest(payload)
 	r.byDigest[key], r.missing, r.silence = append(r.byDigest[key], record), r.missing+1, nil
 }
 
@@ -45,7 +38,7 @@ func (r *Returns[T]) Credit(c *Conn, isQueue bool) (credit int, again time.Time)
 		}
 	}
 	isOver, again := r.silence.IsOver()
-	if isOver || r.strangers >= maxStrangers {
+	if isOver {
 		return 0, again
 	}
 	return min(r.missing, readAheadCredit), again
@@ -56,12 +49,9 @@ func (r *Returns[T]) Take(payload []byte) (record T, isReturn bool) {
 	if r.missing == 0 {
 		return record, false
 	}
-	m := newListed(payload)
-	key, records := m.digest, r.byDigest[m.digest]
+	key := Digest(payload)
+	records := r.byDigest[key]
 	if len(records) == 0 {
-		if m.priority <= r.lowest {
-			r.strangers++
-		}
 		return record, false
 	}
 	if r.byDigest[key], r.missing, r.silence = records[1:], r.missing-1, nil; len(records) == 1 {

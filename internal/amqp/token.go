@@ -28,6 +28,27 @@ type TokenSource interface {
 // IsDue reports whether the token is old enough to be replaced, or has expired.
 func (t Token) IsDue() bool { return !t.RenewAt.IsZero() && !time.Now().Before(t.RenewAt) }
 
+// lastResort leaves time for several rounds of tries, and for a broker's clock that is ahead.
+const lastResort = 2 * time.Minute
+
+// IsLate reports whether the token is due, and expires so soon that a subscription is read ahead.
+func (t Token) IsLate() bool { return t.IsDue() && time.Until(t.Expiry) < lastResort }
+
+// LastCall returns when a receiver stops waiting for an exact proof or for its consumer, because staying would cost
+// more. That leaves a third of the time in which the token is late. It is zero if the token does not expire.
+func (t Token) LastCall() time.Time {
+	return t.Expiry.Add(-min(t.Expiry.Sub(t.RenewAt), lastResort) / 3)
+}
+
+// IsPastLastCall reports whether LastCall has come.
+func (t Token) IsPastLastCall() bool { return t.IsDue() && !time.Now().Before(t.LastCall()) }
+
+// SafeFrom returns when a connection is taken to have outlived its token. It allows for a broker's clock that is behind.
+func (t Token) SafeFrom() time.Time { return t.Expiry.Add(10 * time.Second) }
+
+// IsExpiring reports whether a broker that ends logins may do so at any moment.
+func (t Token) IsExpiring() bool { return t.IsPastLastCall() && time.Now().Before(t.SafeFrom()) }
+
 // RetryDelay returns how long to wait after a connection with this token could not be replaced. Attempts
 // come closer together towards the expiry, and further apart if the connection outlives it.
 func (t Token) RetryDelay() time.Duration {

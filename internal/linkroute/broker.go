@@ -218,7 +218,7 @@ func (b *broker) isVital() bool {
 			return true
 		}
 	}
-	return b.isHome() || b.transactions > 0
+	return b.isHome() || b.transactions > 0 && !b.renewal.hasEnded
 }
 
 func (b *broker) isHome() bool {

@@ -38,6 +38,12 @@ func (far *farEnd) changes() uint64 { return far.sent + far.repeats + far.return
 
 func (l *link) needsProof() bool { return l.move.isRenewal && !l.isSender && !l.far.isQueue }
 
+// isJoined reports whether the next far end would go on exactly where the present one has ended, also at a topic.
+func (l *link) isJoined() bool {
+	h, far := &l.move.changeover, l.far
+	return h.step == drained && (far.changes() == h.mark || far.returned == h.returned && h.overlap.IsJoined())
+}
+
 // mayDrainAtOnce reports whether a receiver can be stopped by the drain, so that no messages gather before it. A
 // rollback would return messages behind the drain.
 func (l *link) mayDrainAtOnce() bool {
@@ -64,7 +70,9 @@ func (l *link) outlasting() int {
 	switch h, far := &l.move.changeover, l.far; {
 	case l.isSender || !l.move.isRenewal || far.engine.IsReceiving():
 		return 0
-	case !l.mayLeaveUnsettled() || !far.isSubscription && !far.hop.endsLogins.Load():
+	case !l.readsAhead() && !(far.isQueue && l.isPastLastCall()):
+		return 0
+	case !far.isSubscription && !far.hop.endsLogins.Load():
 		return 0
 	case far.isSubscription && h.step == drained && l.c.hasCome(h.deadline):
 		return far.open

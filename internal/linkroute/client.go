@@ -137,6 +137,11 @@ func (c *Client) advance() {
 	if c.phase == open && !c.conn.Engine.IsOpen() {
 		c.beginClosing()
 	}
+	for _, b := range c.brokers {
+		if b.renewal.isOutdated && !b.conn.Engine.IsOpen() { // Its close comes some time before Closed.
+			b.handOverLinks()
+		}
+	}
 	if c.isStale {
 		c.follow()
 	}

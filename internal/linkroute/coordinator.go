@@ -233,11 +233,12 @@ func (co *brokerCoordinator) HandleDetach(d *wire.Detach) {
 // nobody knows its outcome, so the client's coordinator is detached as the broker's was.
 func (co *brokerCoordinator) Dropped(err error) {
 	co.failure = cmp.Or(co.failure, co.session.endError, errorOf(err), newError(wire.CondDetachForced, "the broker has ended the coordinator link"))
-	if !co.broker.conn.Engine.IsOpen() && len(co.transactions) > 0 && !co.broker.isClosing {
-		co.broker.c.closeFor(co.broker.lossOf(co.broker.conn.Engine.CloseError()))
-	}
 	for t := range co.transactions {
-		if t.isAsking && t.brokerID != nil {
+		b, isInDoubt := co.broker, t.isAsking && t.brokerID != nil
+		if !b.conn.Engine.IsOpen() && !b.isClosing && (isInDoubt || !b.isExpected()) {
+			b.c.closeFor(b.lossOf(b.conn.Engine.CloseError()))
+		}
+		if isInDoubt {
 			if t.discharge = nil; co.broker.c.farewell == nil {
 				t.owner.engine.SendDetach(true, co.failure)
 			}

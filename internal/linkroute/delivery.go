@@ -139,7 +139,7 @@ func (d *delivery) finishIfOver() {
 	}
 	l, c := d.link, d.link.c
 	if far := d.far; far != nil {
-		if (d.txn != nil || d.outcome != wire.Accepted) && !d.isStoodInFor() {
+		if d.outcome != wire.Accepted && !d.isStoodInFor() {
 			far.returned++
 		}
 		if d.kept != nil || far.isLeft {

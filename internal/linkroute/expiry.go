@@ -1,16 +1,13 @@
 package linkroute
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // A client may hold a queue's messages until the token expires. The router does not give them back of its own accord:
 // many brokers let the connection live, and another consumer would get them. If the broker ends the connection, its
 // links go on at their next far ends, which get the messages back (see repeats.go).
 //
-// That fails in a transaction, or with a message in flight. So once a hop has ended a login, links leave it at the last
-// call, when they can choose the moment.
+// An open transaction is then rolled back, and a message, an outcome or a commit that is under way is in doubt. So once a
+// hop has ended a login, links leave it at the last call, when they can choose the moment.
 
 // isPastLastCall reports whether the link moves for a renewal that is urgent. If not yet, advance is called then.
 func (l *link) isPastLastCall() bool {
@@ -20,32 +17,31 @@ func (l *link) isPastLastCall() bool {
 // isExpiring reports whether the broker may end the connection of one of the session's links at any moment. The links
 // then stay stopped, so that few outcomes are under way.
 func (s *session) isExpiring() bool {
-	return slices.ContainsFunc(s.move.links, func(l *link) bool { return l.isPastLastCall() && !s.c.hasCome(l.far.broker.safeFrom()) })
+	return slices.ContainsFunc(s.move.links, func(l *link) bool { return l.isPastLastCall() && !s.c.hasCome(l.far.broker.conn.Token().SafeFrom()) })
 }
 
-// safeFrom returns when a connection is taken to have outlived its token.
-func (b *broker) safeFrom() time.Time { return b.conn.Token().Expiry.Add(patience) }
+// isExpected reports whether the end of the connection would come as no surprise.
+func (b *broker) isExpected() bool {
+	return b.renewal.isOutdated && !b.isClosing && b.conn.Token().IsPastLastCall()
+}
 
-// mayLeaveUnsettled reports whether a receiver's next far end can make up for the kept messages of its present one.
-func (l *link) mayLeaveUnsettled() bool { return l.readsAhead() || l.far.isQueue && l.isPastLastCall() }
-
-// handOverLinks lets the links of a connection that has ended go on without it, if all can.
+// handOverLinks lets the links of a connection that has ended go on without it, if all can. No frame of the client must
+// be read between that end and this call.
 func (b *broker) handOverLinks() {
-	if !b.renewal.isOutdated || b.isClosing || !b.conn.Token().IsPastLastCall() {
+	if b.renewal.hasEnded || !b.isExpected() {
 		return
 	}
-	if time.Now().Before(b.safeFrom()) {
+	if b.renewal.hasEnded = true; b.conn.Token().IsExpiring() {
 		b.hop.endsLogins.Store(true)
 	}
 	var links []*link
 	for far := range b.ends {
-		if !far.isAttached || !far.isVital() {
-			continue
+		if far.isAttached && far.isVital() {
+			if far != far.link.far || !far.link.canOutlive() {
+				return
+			}
+			links = append(links, far.link)
 		}
-		if b.transactions > 0 || far != far.link.far || !far.link.canOutlive() {
-			return
-		}
-		links = append(links, far.link)
 	}
 	for _, l := range links {
 		if l.moveInPlace(); l.next == nil || l.next.engine == nil {
@@ -53,8 +49,7 @@ func (b *broker) handOverLinks() {
 		}
 	}
 	for _, l := range links {
-		h := &l.move.changeover
-		l.next.owesReturns = h.step != drained || l.far.changes() != h.mark // A subscription would have lost its rest.
+		l.next.owesReturns = !l.isJoined() // A subscription would have lost its rest.
 		l.switchOver()
 	}
 	for _, l := range links {
@@ -69,7 +64,10 @@ func (l *link) canOutlive() bool {
 		return false
 	case l.isSender:
 		return far.open == 0 && !far.presettles
+	case far.open > far.kept || far.arriving != nil || l.returns.AreAwaited():
+		return false
 	default:
-		return far.open == far.kept && far.arriving == nil && !far.presettles && !far.isSubscription && !l.returns.AreAwaited() && l.mayLeaveUnsettled()
+		mayBeQueue := far.isQueue || l.move.changeover.probe != nil && !far.isSubscription
+		return l.isJoined() || mayBeQueue && !far.presettles
 	}
 }

@@ -22,6 +22,7 @@ type brokerRenewal struct {
 	address    int         // the index of the address that was dialled
 	replaces   *broker     // not nil while this one is a successor that has yet to open
 	isOutdated bool        // its successor has opened
+	hasEnded   bool        // handOverLinks has run
 	hasWarned  bool
 }
 

@@ -197,7 +197,9 @@ func (t *transaction) finish(state []byte) {
 		s.transactions--
 		s.move.progress++
 		for l := range s.links { // A listener begins its next transaction before it sends again.
-			l.forgetTargets()
+			if l.forgetTargets(); !isCommitted && l.far != nil {
+				l.far.returned++
+			}
 		}
 	}
 	if t.at != nil {

@@ -70,7 +70,7 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	if p.isLast() {
 		*arriving = nil
 	}
-	if p.d.kept != nil && p.d.keepPart(&p) && l.readsAhead() {
+	if p.d.kept != nil && p.d.keepPart(&p) && (l.readsAhead() || l.returns.AreAwaited()) {
 		from = nil
 	}
 	if !l.isSender && p.isLast() && !t.Aborted && (l.move.isRenewal || l.retiring != nil) {

@@ -180,6 +180,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		}}
 		l.Context, b.outlets, w.pulls = o, append(b.outlets, o), append(w.pulls, o.pull)
 		w.log("%s/%s has a consumer at %s", b.owner, o.queue, n.name)
+		b.stir(o.queue)
 	}
 }
 
@@ -209,7 +210,8 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 
 // Flow delivers at once for a drain, whose answer says that nothing is left.
 func (c *brokerConn) Flow(l *engine.Link) {
-	if l.Draining() {
+	if o, ok := l.Context.(*outlet); ok && l.Draining() {
+		c.b.stir(o.queue)
 		c.b.deliver()
 	}
 	c.b.world.after(0, c.b.deliver)
@@ -217,6 +219,9 @@ func (c *brokerConn) Flow(l *engine.Link) {
 
 func (c *brokerConn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	a := d.Context.(*attempt)
+	if isTopic(a.pull.queue) && kind == wire.Accepted {
+		c.b.topic(a.pull.queue).keep(a.m) // It may be accepted early, or as a repeat.
+	}
 	if c.b.world.noteOutcome(a, kind, state); kind == wire.Released || kind == wire.Modified {
 		c.b.requeue(c.b.outletOf(a.pull).ready, a.m)
 	}

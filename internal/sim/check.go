@@ -138,6 +138,7 @@ func longestGap(s span, busy []span) (longest time.Duration) {
 func (w *world) checkOutcome(a *attempt) {
 	switch m := a.m; {
 	case a.outcome == wire.StateNone:
+	case a.outcome == wire.Accepted && m.isKept: // checkQueuesAreEmpty sees that it is delivered.
 	case a.outcome == wire.Accepted:
 		if !w.fateOf(a, a.to).done {
 			w.violate(acceptedIsTrue, "lost", m, "was accepted, but not by every required receiver")

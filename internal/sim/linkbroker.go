@@ -15,7 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// store is a broker with queues and local transactions. Every address is a queue.
+// store is a broker with queues and local transactions. An address is a queue, unless it isTopic.
 type store struct {
 	w        *linkWorld
 	name     string
@@ -65,11 +65,36 @@ func (b *store) work() {
 	}
 }
 
-// stock puts "n" messages of "size" bytes into a queue.
+// stock puts "n" messages of "size" bytes into a queue, or into each subscription of a topic. They follow each other
+// after "every".
 func (b *store) stock(s Step) {
-	for range s.number("n", 1) {
-		b.queues[s[2]] = append(b.queues[s[2]], b.w.newParcel("", s.number("size", 10)))
+	put := func() {
+		p := b.w.newParcel("", s.number("size", 10))
+		if p.owedTo = b.w.consumerOf(s[2]); !isTopic(s[2]) {
+			b.queues[s[2]] = append(b.queues[s[2]], p)
+			return
+		}
+		for _, l := range b.links {
+			if l.queue == s[2] && !l.link.Gone() {
+				b.queues[l.backlog()] = append(b.queues[l.backlog()], p)
+			}
+		}
 	}
+	for i := range s.number("n", 1) {
+		if s.has("every") {
+			b.w.after(time.Duration(i)*s.duration("every", 0), put)
+		} else {
+			put()
+		}
+	}
+}
+
+// backlog returns the key of the link's messages in store.queues.
+func (l *storeLink) backlog() string {
+	if isTopic(l.queue) {
+		return fmt.Sprintf("%s/%p", l.queue, l)
+	}
+	return l.queue
 }
 
 // storeConn is a connection of a broker.
@@ -204,27 +229,27 @@ func (l *storeLink) Dropped(err error) {
 
 // deliver sends from the queue, as far as the credit goes.
 func (l *storeLink) deliver() {
-	b := l.c.b
-	for l.goOn(); l.canSend() && len(b.queues[l.queue]) > 0; {
+	b, backlog := l.c.b, l.backlog()
+	for l.goOn(); l.canSend() && len(b.queues[backlog]) > 0; {
 		b.serial++
-		h := &handout{parcel: b.queues[l.queue][0], end: l, tag: fmt.Sprint(b.name, "-", b.serial), serial: len(l.handouts), format: uint32(b.serial%2) << 8}
+		h := &handout{parcel: b.queues[backlog][0], end: l, tag: fmt.Sprint(b.name, "-", b.serial), serial: len(l.handouts), format: uint32(b.serial%2) << 8}
 		h.handouts++
-		b.queues[l.queue], l.handouts, b.w.handouts[h.tag], h.out.Context = b.queues[l.queue][1:], append(l.handouts, h), h, h
+		b.queues[backlog], l.handouts, b.w.handouts[h.tag], h.out.Context = b.queues[backlog][1:], append(l.handouts, h), h, h
 		l.w.log("%v delivers %s as %s", l, h.id, h.tag)
 		l.send(&departure{
 			out: &h.out, transfer: wire.Transfer{Settled: l.presettles, MessageFormat: h.format}, gap: b.options.duration("gap", 0),
 			done: func() { h.isWritten, h.isOver = true, h.isOver || l.presettles },
 		}, h.tag, h.bytes)
 	}
-	if l.link.Draining() && l.leaving == nil && (len(b.queues[l.queue]) == 0 || l.link.Credit() == 0) {
+	if l.link.Draining() && l.leaving == nil && (len(b.queues[backlog]) == 0 || l.link.Credit() == 0) {
 		l.link.FinishDrain(nil)
 	}
 }
 
 // finish takes a delivery from its queue for good, or puts it back.
 func (l *storeLink) finish(h *handout, isConsumed bool) {
-	if b := l.c.b; !h.isOver && !isConsumed && h.handouts < deliveryLimit {
-		b.queues[l.queue] = slices.Insert(b.queues[l.queue], 0, h.parcel)
+	if b, backlog := l.c.b, l.backlog(); !h.isOver && !isConsumed && (h.handouts < deliveryLimit || l.w.isStoodInFor()) {
+		b.queues[backlog] = slices.Insert(b.queues[backlog], 0, h.parcel)
 	}
 	h.isOver = true
 }

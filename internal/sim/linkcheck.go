@@ -127,7 +127,7 @@ func (w *linkWorld) checkCredit(end *storeLink) {
 	if end.c.b.tokens.areUsed { // A renewal drains the link with a credit of its own.
 		given = max(given, 1)
 	}
-	if has > given {
+	if has > given && !w.isStoodInFor() {
 		w.fail(nothingMadeUp, "credit", nil, "%v: the brokers have a credit of %d, and the client has given %d", end, has, given)
 	}
 }
@@ -179,6 +179,9 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 
 // checkReceived checks a message that a client has got. h is nil if no broker has given the tag.
 func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled bool) {
+	if w.isStoodInFor() {
+		return
+	}
 	if h == nil {
 		if p.link == nil || !l.leadsSoFar(l.address).byMessages {
 			w.fail(nothingMadeUp, "transfer", p, "has reached %s with a tag that no broker has given", l.name)
@@ -199,6 +202,10 @@ func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled b
 // checkHeard checks an outcome that a broker has heard. The router may give back a message whose
 // acknowledgement belongs to a transaction that fails.
 func (w *linkWorld) checkHeard(h *handout) {
+	if w.isStoodInFor() {
+		w.checkHeardLater(h)
+		return
+	}
 	isGivenBack := h.givenIn != nil && !h.givenIn.isCommitted() && h.heardIn == nil && wire.PeekState(h.heard) == wire.Modified
 	if !isGivenBack && (!bytes.Equal(h.heard, h.given) || (h.heardIn != nil) != (h.givenIn != nil)) {
 		w.fail(queuesAreSafe, "outcome", h.parcel, "is %s at %v, and %s at its consumer", describeState(h.heard), h.end, describeState(h.given))
@@ -211,6 +218,7 @@ func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
 	switch {
 	case w.hasCut(v.life) && (e == nil || isForced):
 	case slices.Contains(v.expulsions, describeError(e)):
+	case isForced && w.isInDoubt(v):
 	case v.hasLostBroker && (isForced || e == nil && w.hasSilence(v.life)):
 	case !v.isOpen && e == nil && w.hasSilence(v.life):
 	case !v.isOpen && (w.mayRefuseOpen(v.app.gateway, v.life) || isForced && w.mayBeUnreachable(v.life)):
@@ -245,6 +253,7 @@ func (w *linkWorld) checkDischarge(x *appTxn, answer *wire.State) {
 	case answer.Kind == wire.Accepted:
 	case x.rollsBack || answer.Error == nil || answer.Error.Condition != wire.CondTxnRollback:
 		w.fail(asDirectly, "discharge", nil, "%s is answered with %s", x.name, describeState(x.answer))
+	case w.meetsFirstExpiry(x):
 	case !w.isHurt(x.coordinator.visit) && !w.isHeldBack(x.coordinator.session) && !w.maySpanBrokers(x):
 		w.fail(asDirectly, "rollback", nil, "%s had all its links at one broker, and is %s", x.name, describeState(x.answer))
 	}
@@ -538,7 +547,7 @@ func (w *linkWorld) checkProgress() {
 				w.fail(noTrace, "drain", nil, "the drain of %s has not ended", t.in.name)
 			case t.in != nil:
 				for _, end := range t.in.liveEnds() {
-					if left := end.c.b.queues[end.queue]; len(left) > 0 && !w.isHeldBack(t.session) {
+					if left := end.c.b.queues[end.backlog()]; len(left) > 0 && !w.isHeldBack(t.session) {
 						w.fail(noTrace, "queue", left[0], "is still in %v", end)
 					}
 				}

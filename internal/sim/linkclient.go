@@ -168,7 +168,7 @@ func (w *linkWorld) addProducer(s Step) { w.addTask(s, &task{sends: true}) }
 // addConsumer attaches a receiver in a "session". It prefetches "credit" messages, or polls for them with
 // "drain", and takes "delay" for each. With "hoard" it settles none until it has so many, or has waited long.
 // It gives back every message whose serial "release" divides. "settled" and "second" are the settle modes,
-// and "durable" and "dynamic" the kind of source.
+// and "declared", "durable" and "dynamic" the kind of source.
 func (w *linkWorld) addConsumer(s Step) { w.addTask(s, &task{from: s[3]}) }
 
 // addBridge attaches a consumer that answers each message to a "target", without a transaction. It settles a
@@ -287,7 +287,9 @@ func (t *task) attach() {
 		} else if s.has("second") {
 			a.RcvSettleMode = wire.ReceiverSecond
 		}
-		if s.has("dynamic") {
+		if s.has("declared") {
+			a.Source = declaredSource(t.from)
+		} else if s.has("dynamic") {
 			a.Source = &wire.Source{Dynamic: true}
 		} else if s.has("durable") {
 			a.Source.Durable, a.Source.ExpiryPolicy = 2, wire.ExpireNever
@@ -363,15 +365,16 @@ func (t *task) isReady() bool {
 // appLink is a link of a client, from its attach to its end.
 type appLink struct {
 	wireEnd
-	task     *task
-	name     string
-	visit    *visit
-	session  *appSession
-	address  string
-	attached span          // from the attach to its answer
-	leftAt   time.Duration // when the client has detached it
-	isLost   bool          // the router has detached it
-	ends     []*storeLink  // all that brokers have attached for it
+	task      *task
+	name      string
+	visit     *visit
+	session   *appSession
+	address   string
+	attached  span          // from the attach to its answer
+	leftAt    time.Duration // when the client has detached it
+	settledAt time.Duration // when it has last given an outcome
+	isLost    bool          // the router has detached it
+	ends      []*storeLink  // all that brokers have attached for it
 
 	hasHalted   bool // it has taken credit back
 	serial      int  // counts its deliveries
@@ -512,6 +515,9 @@ func (l *appLink) settleNext(outcome []byte) {
 	}
 	if txn != nil {
 		state, txn.settled = transactional(txn.id, outcome), append(txn.settled, x)
+	}
+	if l.settledAt = l.w.now(); isAccepted(outcome) {
+		x.accepted = append(x.accepted, consumption{l.w.now(), txn})
 	}
 	if x.handout != nil {
 		x.handout.given, x.handout.givenIn = bytes.Clone(outcome), txn

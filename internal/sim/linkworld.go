@@ -29,14 +29,15 @@ type linkWorld struct {
 	visits   []*visit
 	appLinks []*appLink
 	txns     []*appTxn
-	closures []span // a broker was dead, or refused links
-	holdUps  []span // a broker gave no credit, or had its window closed
-	ends     int    // counts the steps by which a broker has ended links or sessions
+	closures []span          // a broker was dead, or refused links
+	holdUps  []span          // a broker gave no credit, or had its window closed
+	expiries []time.Duration // a broker has ended a login
+	ends     int             // counts the steps by which a broker has ended links or sessions
 }
 
 // linkVerbs is the language of these scenarios. They also use wait, drain, renew, kill, cut and silence.
 func linkVerbs() map[string]verb {
-	const consumerOptions = "credit delay drain"
+	const consumerOptions = "credit delay drain declared"
 	return map[string]verb{
 		// Who takes part.
 		"gateway": {"NODE", "home memory frame", inLinks((*linkWorld).addGateway)},
@@ -49,7 +50,7 @@ func linkVerbs() map[string]verb {
 
 		// Messages.
 		"publish": {"TASK", "n to size settled every gap abort then", on((*task).publish)},
-		"stock":   {"BROKER QUEUE", "n size", on((*store).stock)},
+		"stock":   {"BROKER QUEUE", "n size every", on((*store).stock)},
 
 		// Edits.
 		"edit":     {"NODE HOW PATTERN ADDRESSES", "mode pick", on((*node).edit)},
@@ -165,7 +166,11 @@ func (w *linkWorld) finish() {
 		}
 	}
 	w.wait(10 * time.Second)
-	w.checkHistory()
+	if w.isStoodInFor() {
+		w.checkConsumed()
+	} else {
+		w.checkHistory()
+	}
 	w.checkProgress()
 
 	w.log("> the clients close")
@@ -196,6 +201,8 @@ type parcel struct {
 	isWhole  bool     // the sender has written its last frame
 	txn      *appTxn
 	outcome  []byte // nil until the sender has seen it settled
+	owedTo   *visit // whose receiver was attached when it was stocked, or nil
+	accepted []consumption
 	landings []*landing
 }
 

@@ -41,6 +41,7 @@ func init() {
 		// Messages.
 		"send": {"CLIENT", messageOptions + " settled leave", on((*sender).send)},
 		"fill": {"BROKER QUEUE", messageOptions, on((*broker).fill)},
+		"stir": {"BROKER TOPIC", "n for", on((*broker).makeBusy)},
 
 		// Durable messages of an adapter.
 		"feed":   {"NODE", "n size handover", on((*node).publish)},

@@ -83,7 +83,9 @@ func (t *tokenClock) restart(w *world, r tokenRules, c *conn) {
 	w.after(r.enforced.life, func() {
 		if t.logins == logins && c.IsOpen() {
 			w.log("a token has expired")
-			t.hasExpired = true
+			if t.hasExpired = true; w.links != nil {
+				w.links.expiries = append(w.links.expiries, w.now())
+			}
 			c.Close(&wire.Error{Condition: wire.CondUnauthorizedAccess, Description: "the token has expired"})
 			c.DropSessions()
 		}

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +17,7 @@ func isTopic(address string) bool { return strings.HasPrefix(address, "news") }
 type topic struct {
 	published map[*message]time.Duration
 	kept      []*message    // a source had these unsettled when their subscription ended, and may have kept them
+	stirs     int           // how many more messages stir publishes
 	brokenAt  time.Duration // when a subscription last ended for another reason than a renewal
 }
 
@@ -40,6 +40,28 @@ func (b *broker) publish(address string, messages []*message) {
 	}
 }
 
+// makeBusy has a topic get a message at each of the next "n" attaches and drains, so that it is never quiet during a renewal.
+func (b *broker) makeBusy(s Step) {
+	t := b.topic(s[2])
+	t.stirs += s.number("n", 1)
+	b.world.undoLater(s, func() { t.stirs = 0 })
+}
+
+func (b *broker) stir(address string) {
+	if t := b.topics[address]; t != nil && t.stirs > 0 && isTopic(address) {
+		t.stirs--
+		b.publish(address, b.world.newMessages(Step{"fill", b.owner, address}))
+		b.world.after(0, b.deliver)
+	}
+}
+
+// keep notes that a source has a message of the topic, which the broker will not deliver again.
+func (t *topic) keep(m *message) {
+	if !m.isKept {
+		t.kept, m.isKept = append(t.kept, m), true
+	}
+}
+
 // unsubscribe checks that neither a renewal nor an expiry deletes a message with a subscription: each has been
 // settled, or another subscription has it, or the source has read it and now owes it. o is no longer among the broker's outlets.
 func (b *broker) unsubscribe(o *outlet, isRenewal bool) {
@@ -55,7 +77,7 @@ func (b *broker) unsubscribe(o *outlet, isRenewal bool) {
 		switch {
 		case isSettled || isElsewhere || m.isKept:
 		case slices.Contains(o.returned, m):
-			t.kept, m.isKept = append(t.kept, m), true
+			t.keep(m)
 		case t.brokenAt < t.published[m]:
 			w.violate(queuesAreSafe, "subscription", m, "was deleted with the subscription that a renewal has ended")
 		}
@@ -84,7 +106,10 @@ func (g *generator) subscribe() (publish func()) {
 	g.add("wait 1ms")
 	return func() {
 		for range 1 + g.IntN(6) {
-			g.add("fill", broker, "news", fmt.Sprint("n=", oneOf(g, 1, 1, 2, 15)))
+			if g.IntN(6) == 0 {
+				g.add("stir", broker, "news", "n=40")
+			}
+			g.add("fill", broker, "news", oneOf(g, "n=1", "n=1", "n=2", "n=15"))
 			g.add("wait", oneOf(g, "1ms", "10ms", "149ms", "250ms", "260ms", "1s"))
 		}
 	}

@@ -1,0 +1,118 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// If a broker ends logins and takes no new token, the router stands in for it around a renewal. Tags, credit and the
+// time of outcomes are then the router's. Such a run has one consumer for each address, no fault and no edit, and
+// promises that each message is consumed once, and that no client loses a link.
+
+// isStoodInFor reports whether the run has such a broker.
+func (w *linkWorld) isStoodInFor() bool {
+	return slices.ContainsFunc(w.stores, func(b *store) bool { return b.tokens.enforced != nil && !b.tokens.takesNew })
+}
+
+// consumption is an accepted outcome of a client.
+type consumption struct {
+	at  time.Duration
+	txn *appTxn
+}
+
+// consumptions returns those of a message that were not rolled back.
+func (p *parcel) consumptions() []consumption {
+	return slices.DeleteFunc(slices.Clone(p.accepted), func(c consumption) bool { return c.txn != nil && !c.txn.mayBeCommitted() })
+}
+
+// checkHeardLater checks that a queue is told "accepted" only of a message that its consumer has accepted.
+func (w *linkWorld) checkHeardLater(h *handout) {
+	if !isTopic(h.end.queue) && isAccepted(h.heard) && h.heardIn == nil && len(h.consumptions()) == 0 {
+		w.fail(queuesAreSafe, "outcome", h.parcel, "is accepted at %v, and not by its consumer", h.end)
+	}
+}
+
+// meetsFirstExpiry reports whether a transaction was open when a broker first ended a login. It is then rolled back.
+func (w *linkWorld) meetsFirstExpiry(x *appTxn) bool {
+	return len(w.expiries) > 0 && len(x.settled) > 0 && x.life.from < w.expiries[0]+lagAtExpiry && x.life.to >= w.expiries[0]
+}
+
+// isInDoubt reports whether a client may have waited for the answer to a commit or an outcome at the first expiry.
+func (w *linkWorld) isInDoubt(v *visit) bool {
+	return slices.ContainsFunc(w.txns, func(x *appTxn) bool { return x.coordinator.visit == v && x.isDischarged && w.meetsFirstExpiry(x) }) ||
+		slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
+			return l.visit == v && l.task.options.has("second") && w.isAtFirstExpiry(l.settledAt)
+		})
+}
+
+func (w *linkWorld) isAtFirstExpiry(t time.Duration) bool {
+	return len(w.expiries) > 0 && (t-w.expiries[0]).Abs() < lagAtExpiry
+}
+
+// lagAtExpiry is how long a frame may be under way.
+const lagAtExpiry = 100 * time.Millisecond
+
+// maxRollbacks is how often the router delivers a message of a subscription that it stands in for.
+const maxRollbacks = 10
+
+// checkConsumed checks each message that was stocked for a client that has kept its connection. The first expiry may
+// repeat one whose outcome is under way.
+func (w *linkWorld) checkConsumed() {
+	for _, p := range w.parcels {
+		switch all := p.consumptions(); {
+		case p.owedTo == nil || p.owedTo.ended:
+		case len(all) == 0 && len(p.accepted) < maxRollbacks:
+			w.fail(nothingLost, "renewal", p, "was never consumed")
+		case len(all) > 1 && !w.isAtFirstExpiry(all[0].at):
+			w.fail(nothingLost, "renewal", p, "was consumed %d times", len(all))
+		}
+	}
+}
+
+// consumerOf returns the connection of the client that is attached to an address, or nil.
+func (w *linkWorld) consumerOf(address string) *visit {
+	for _, l := range w.appLinks {
+		if l == l.task.in && l.address == address && l.isLive() && len(l.ends) > 0 {
+			return l.visit
+		}
+	}
+	return nil
+}
+
+func declaredSource(address string) *wire.Source {
+	if isTopic(address) {
+		return &wire.Source{Address: address, Capabilities: []wire.Symbol{"topic"}}
+	}
+	return &wire.Source{Address: address, Capabilities: []wire.Symbol{"queue"}}
+}
+
+// expiries writes such a run. With a lag, a message every 10 ms leaves no gap.
+func (g *generator) expiries() {
+	limits := func() string { return g.maybe("frame", "512", "4096") + " " + g.maybe("window", "2", "16") }
+	g.add("store b1", limits(), oneOf(g, "", "lag=5ms", "lag=20ms"), g.maybe("no-echo"))
+	g.add("gateway n1")
+	g.add("renew n1 b1", oneOf(g, "life=8s", "life=14s"), "expires")
+	g.add("edit n1 replace * amqp://b1/$1 mode=link")
+	g.add("app a1 n1", limits())
+	var addresses []string
+	for i := range 1 + g.IntN(3) {
+		address := fmt.Sprint(oneOf(g, "news", "news", "jobs"), i)
+		addresses = append(addresses, address)
+		options := fmt.Sprint(oneOf(g, "credit=1", "credit=10", "credit=500"), oneOf(g, "", " declared"), oneOf(g, "", "", "", " drain"))
+		if g.IntN(4) == 0 {
+			g.add("listen", fmt.Sprint("t", i), "a1", "from="+address, options, oneOf(g, "", "delay=40ms"), g.maybe("batch", "3"), g.maybe("rollback", "5"))
+		} else {
+			g.add("consume", fmt.Sprint("t", i), "a1", address, options, oneOf(g, "", "delay=40ms", "delay=700ms", "delay=9s"),
+				oneOf(g, "", fmt.Sprint("session=s", i)), g.maybe("second"), g.maybe("release", "7"), g.maybe("hoard", "5"))
+		}
+	}
+	g.add("wait 300ms")
+	for range 2 + g.IntN(5) {
+		g.add("stock b1", oneOf(g, addresses...), oneOf(g, "n=1", "n=40", "n=12 size=9000", "n=20 every=600ms", "n=900 every=10ms"))
+		g.add("wait", oneOf(g, "1ms", "300ms", "3s", "9s"))
+	}
+	g.add("wait 9s")
+}
