@@ -245,6 +245,7 @@ func (s *source) handleDetached(err error) {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
 	s.losesLogins = s.losesLogins || !l.c.c.Engine.IsOpen() && s.ctx.Err() == nil && l.c.c.Token().IsExpiring()
+	s.backlog.doubts.EndLink(!s.isSubscription && !l.c.c.Engine.IsOpen())
 	if s.isJoined() {
 		s.standby.isDue = true
 	}

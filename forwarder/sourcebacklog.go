@@ -33,7 +33,8 @@ type sourceBacklog struct {
 
 	overlap *amqp.Overlap // with the previous link, or nil
 	returns amqp.Returns[*backlogMessage]
-	repeats uint64 // counts the messages that these two have recognised
+	doubts  amqp.Doubts
+	repeats uint64 // counts the messages that the overlap and the returns have recognised
 }
 
 type backlogMessage struct {

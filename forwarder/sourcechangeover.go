@@ -15,7 +15,7 @@ import (
 
 var errSubscribed = errors.New("the source may read a topic or a log, and would lose or repeat messages on a new link; declare it by the capability queue or topic")
 
-// errEarly is for a subscription that will be read ahead when its token is late. It is worth no warning.
+// errEarly is for a link that will be read ahead when the time has come. It is worth no warning.
 var errEarly = errors.New("the subscription has a backlog")
 
 var errBacklogTooLarge = errors.New(amqp.BacklogTooLarge)
@@ -111,7 +111,7 @@ func (s *source) outlive(old, next *amqp.Conn, session *engine.Session) (isDue b
 func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (pausedAt time.Time, err error) {
 	token, roundEnd := old.Token(), old.Token().RoundEnd()
 	for try, hasProbed := 0, false; ; try++ {
-		var isProven, isLog, hasCredit, mayProbe, isBehind, readsAhead, isFull, isSubscription, isOpen bool
+		var isProven, isLog, hasCredit, mayProbe, isBehind, readsAhead, mayReadAhead, isFull, isSubscription, isOpen bool
 		old.Do(func() {
 			isProven, isLog, readsAhead = s.isQueue || !s.attached, s.readsLog, s.beginReadAhead()
 			isFull, hasCredit = readsAhead && s.backlog.IsFull(), s.attached && s.link.l.Credit() > 0
@@ -137,14 +137,14 @@ func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engin
 			}
 			return pausedAt, nil
 		}
-		old.Do(func() { readsAhead, isSubscription = s.beginReadAhead(), s.isSubscription })
+		old.Do(func() { readsAhead, mayReadAhead = s.beginReadAhead(), s.isSubscription || s.isIdle })
 		isRoundOver := (hasProbed || !mayProbe) && time.Now().After(roundEnd)
 		switch {
 		case isFull:
 			return pausedAt, errBacklogTooLarge
 		case readsAhead && time.Now().Before(token.Expiry):
 		case !isRoundOver && (readsAhead || try+1 < amqp.ChangeoverTries):
-		case isSubscription && !readsAhead:
+		case mayReadAhead && !readsAhead:
 			return pausedAt, errEarly
 		default:
 			return pausedAt, errSubscribed
@@ -229,15 +229,22 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 		return false
 	}
 	var silence amqp.Silence
+	drains := 0
+	drain := func() {
+		s.peer.isRenewing, b.isDraining, silence, drains = true, true, old.AwaitSilence(), drains+1
+		s.link.l.Grant(amqp.DrainCredit(s.link.l.Credit()))
+		s.link.l.Drain()
+	}
 	old.Do(func() {
-		if silence = old.AwaitSilence(); s.isLevel() || s.hasStandby() && mayOverlap {
-			s.peer.isRenewing, b.isDraining = true, true
-			s.link.l.Grant(amqp.DrainCredit(s.link.l.Credit()))
-			s.link.l.Drain()
+		if s.isLevel() || s.hasStandby() && mayOverlap {
+			drain()
 		}
 	})
 	awaitUnderLock(ctx, s.n.longestPause()+token.DrainTimeout(), old, next, func() (isOver bool) {
 		switch {
+		case s.isLevel() && s.link.l.Credit() == 0 && drains < 2:
+			drain()
+			return false
 		case s.isLevel():
 			isSilent, _ := silence.IsOver()
 			isJoined = s.link.l.Credit() == 0 || isSilent && s.isSilenceEmpty()

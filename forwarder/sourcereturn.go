@@ -68,6 +68,8 @@ func (s *source) resumesReturned(d *delivery) bool {
 		}
 	}
 	switch history := d.extras().pulled; {
+	case history == nil && d.stream == nil && s.backlog.doubts.Repeats(d.Payload):
+		d.accept()
 	case history == nil:
 		return false
 	case history.orphan != nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -197,8 +198,13 @@ func (b *broker) Closed(err error) {
 	b.failure, b.isUnreachable = b.lossOf(err), refusalOf(err) == nil
 	if b.handOverLinks(); !b.isClosing && b.isVital() {
 		b.c.closeFor(b.failure)
-		b.c.r.Log.Info("client disconnected: its connection to a broker has ended", "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
+		level, text := slog.LevelInfo, "client disconnected: its connection to a broker has ended"
+		if b.conn.Token().IsExpiring() {
+			level, text = slog.LevelWarn, "client disconnected: the broker has ended the login before the client's links could change connections"
+		}
+		b.c.r.Log.Log(context.Background(), level, text, "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
 	}
+	b.handBack(errors.New(describe(b.failure)))
 	b.remove(err)
 }
 

@@ -18,6 +18,7 @@ type changeover struct {
 	step      changeoverStep
 	probe     *amqp.Probe  // the latest, or nil
 	silence   amqp.Silence // since the drain
+	isSecond  bool         // the drain follows one that has found nothing
 	isProbing bool         // it tests for a queue, so the link has no credit
 	deadline  time.Time    // of the drain or the test for a queue
 	tries     int          // in this round
@@ -84,7 +85,7 @@ func (l *link) outlasting() int {
 // beginDrain asks the old broker for what it has. updateCredit leaves that credit alone.
 func (l *link) beginDrain() {
 	h := &l.move.changeover
-	h.step, h.deadline = draining, time.Now().Add(l.drainTimeout())
+	h.step, h.isSecond, h.deadline = draining, false, time.Now().Add(l.drainTimeout())
 	l.far.engine.SetCredit(amqp.DrainCredit(l.far.engine.Credit()), true)
 	h.silence = l.far.broker.conn.AwaitSilence()
 	l.isSilent()
@@ -120,6 +121,9 @@ func (l *link) advanceProof() bool {
 		l.beginProbe() // The client has the backlog, and may take too long.
 	case h.step == drained:
 		return true
+	case far.engine.Credit() == 0 && !h.isSecond:
+		l.beginDrain()
+		h.isSecond = true
 	case far.engine.Credit() == 0:
 		h.step, l.move.isConfirmed = drained, true
 		return true
@@ -193,7 +197,7 @@ func (l *link) retryProof() {
 	l.c.hasCome(m.retryAt)
 }
 
-// warnOfStay says why a round of tries has failed. A subscription that has yet to be read ahead is no problem.
+// warnOfStay says why a round of tries has failed. A link that has yet to be read ahead is no problem.
 func (l *link) warnOfStay(isFull bool) {
 	e := newError(wire.CondPreconditionFailed, "its token will expire, but it may be a subscription, and is never empty; "+
 		"declare it by the capability queue or topic")
@@ -202,7 +206,7 @@ func (l *link) warnOfStay(isFull bool) {
 		if e.Description = amqp.BacklogTooLarge; l.move.problem != describe(e) {
 			l.move.problem = "" // It is worth a second warning.
 		}
-	case l.far.isSubscription && !l.readsAhead():
+	case (l.far.isSubscription || l.move.changeover.probe.IsIdle()) && !l.readsAhead():
 		return
 	}
 	l.noteRefusal(e, nil)

@@ -175,6 +175,9 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 		d.outcome = wire.Accepted
 	}
 	if d.kept != nil && !d.isStoodInFor() && d.outcome != wire.StateNone { // The broker has the last word.
+		if d.outcome == wire.Accepted && !isTransactional && d.link.isPastLastCall() {
+			d.link.doubts.Note(d.kept.payload)
+		}
 		d.link.dropKept(d.unkeep(), d.isComplete)
 	}
 	switch {

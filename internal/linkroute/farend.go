@@ -160,7 +160,7 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	if l == nil || l.isAnswered && l.isRefusal(a) {
 		return
 	}
-	far.isAttached, far.broker.hasServed = true, true
+	far.isAttached, far.broker.hasServed, far.broker.renewal.replaced = true, true, nil
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
 	far.noteSource(a, isRouter)

@@ -44,6 +44,7 @@ type link struct {
 	returned   []returnedMessage
 	outlasters int           // counts the deliveries of far ends that a renewal has left
 	overlap    *amqp.Overlap // of far with the one before it, or nil
+	doubts     amqp.Doubts
 	returns    amqp.Returns[*keptMessage]
 
 	anonymous anonymousRoutes

@@ -16,11 +16,15 @@ import (
 //
 // The successor has the same container id, because that is a part of a durable subscription's name.
 
+// soleConnection asks a broker to refuse a connection if another has its container id. JMS clients do.
+const soleConnection wire.Symbol = "sole-connection-for-container"
+
 // brokerRenewal is the state of a connection's replacement.
 type brokerRenewal struct {
 	timer      *time.Timer // nil unless the login expires
 	address    int         // the index of the address that was dialled
 	replaces   *broker     // not nil while this one is a successor that has yet to open
+	replaced   *broker     // the same afterwards, until it has attached a link
 	isOutdated bool        // its successor has opened
 	hasEnded   bool        // handOverLinks has run
 	hasWarned  bool
@@ -77,6 +81,7 @@ func (b *broker) dialSuccessor() {
 	next.renewal.replaces, next.renewal.address = b, min(b.renewal.address, len(addresses)-1)
 	o := addresses[next.renewal.address]
 	o.Replaces = b.conn.Token()
+	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
 	go func() { // Client.Defer waits for it.
 		ctx, cancel := context.WithTimeout(c.ctx, amqp.HandshakeTimeout)
 		defer cancel()
@@ -115,7 +120,16 @@ func (b *broker) takeOver() {
 		old.retryRenewal(errors.New("the broker refuses a second connection of the client"))
 		return
 	}
-	b.renewal.replaces, old.renewal.isOutdated, b.c.isStale = nil, true, true
+	b.renewal.replaces, b.renewal.replaced, old.renewal.isOutdated, b.c.isStale = nil, old, true, true
+}
+
+// handBack makes the old connection the client's again if its successor has ended without a link. Some brokers refuse a
+// connection only after their open.
+func (b *broker) handBack(why error) {
+	if old := b.renewal.replaced; old != nil && !b.isClosing && old.isInUse() {
+		old.renewal.isOutdated, b.c.isStale = false, true
+		old.retryRenewal(why)
+	}
 }
 
 // isPinned reports whether the link cannot go on at another connection. A second reader of a stream starts anew, and

@@ -9,12 +9,14 @@ import (
 )
 
 // After a renewal, a receiver's new far end may deliver messages of the old one again: those of an amqp.Overlap, or the
-// amqp.Returns of a queue. Until they have come, each message is collected whole, and is passed on only if it is new.
+// amqp.Returns and amqp.Doubts of a queue. Until they have come, each message is collected whole, and is passed on only if it is new.
 
 // headGrowth allows for the annotations that a broker adds to a message when it delivers that again.
 const headGrowth = 64 << 10
 
-func (l *link) expectsRepeats() bool { return l.overlap.IsRepeating() || l.returns.AreAwaited() }
+func (l *link) expectsRepeats() bool {
+	return l.overlap.IsRepeating() || l.returns.AreAwaited() || l.doubts.AreOpen()
+}
 
 // screen collects the frames of a message that may be a repeat. It returns them as one part when it is none.
 func (far *farEnd) screen(in *engine.InDelivery, t *wire.Transfer, payload []byte) *part {
@@ -39,13 +41,14 @@ func (far *farEnd) screen(in *engine.InDelivery, t *wire.Transfer, payload []byt
 
 // takeRepeat reports whether the client has a message already.
 func (far *farEnd) takeRepeat(in *engine.InDelivery, payload []byte) bool {
-	if far.link.overlap.Repeats(payload) {
-		in.SendState([]byte(wire.EncodedAccepted), true)
-		return true
-	}
-	m, isReturn := far.link.returns.Take(payload)
+	l := far.link
+	m, isReturn := l.returns.Take(payload)
 	if !isReturn {
-		return false
+		isRepeat := l.overlap.Repeats(payload) || l.doubts.Repeats(payload)
+		if isRepeat {
+			in.SendState([]byte(wire.EncodedAccepted), true)
+		}
+		return isRepeat
 	}
 	if m.isAwaited = false; !in.Settled {
 		m.again, m.unsettledAt, in.Context = in, far, m
@@ -104,6 +107,7 @@ func (far *farEnd) noteArrival(m *keptMessage) {
 // expectRepeats begins to screen the far end that has replaced old at a renewal.
 func (l *link) expectRepeats(old *farEnd) {
 	h := &l.move.changeover
+	l.doubts.EndLink(!old.isSubscription && old.broker != nil && !old.broker.conn.Engine.IsOpen())
 	l.far.owesReturns = l.far.owesReturns || old.isQueue
 	if l.overlap, h.overlap = h.overlap, nil; l.overlap.MayRepeat() {
 		l.c.r.Log.Warn(amqp.InexactJoin, "address", clip(l.address), "from", l.c.conn.RemoteAddr().String())
@@ -141,6 +145,8 @@ func (l *link) creditForReturns() uint32 {
 	if len(missing) == 0 {
 		far.isQueue = true
 	} else if far.owesReturns {
+		l.c.r.Log.Warn("receiver detached: messages that it held at the expiry of a token have not come back", "address", clip(l.address),
+			"from", l.c.conn.RemoteAddr().String(), "messages", len(missing))
 		l.fail(newError(wire.CondDetachForced, "the router's token for the broker has expired while this receiver had messages unsettled, "+
 			"and the broker has not returned %d of them: settle sooner, or lower the prefetch", len(missing)))
 	}

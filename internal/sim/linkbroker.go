@@ -25,6 +25,7 @@ type store struct {
 	links    []*storeLink
 	queues   map[string][]*parcel // what is ready, oldest first
 	serial   int                  // numbers tags, transactions and errors
+	attaches int
 	tokens   tokenRules
 
 	deaths, denials, starvings, shuttings int      // count the faults that last
@@ -92,7 +93,7 @@ func (b *store) stock(s Step) {
 // backlog returns the key of the link's messages in store.queues.
 func (l *storeLink) backlog() string {
 	if isTopic(l.queue) {
-		return fmt.Sprintf("%s/%p", l.queue, l)
+		return fmt.Sprint(l.queue, "/", l.serial)
 	}
 	return l.queue
 }
@@ -147,6 +148,7 @@ type storeLink struct {
 	c             *storeConn
 	of            *appLink // nil for a coordinator, and for the link of a message route
 	queue         string   // empty if it is anonymous
+	serial        int      // among the links of its broker
 	askedAt       time.Duration
 	isCoordinator bool
 	presettles    bool
@@ -168,9 +170,10 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	if c.token.takesToken(b.w.world, b.tokens, c.conn, el) {
 		return true
 	}
+	b.attaches++
 	l := &storeLink{
 		wireEnd: wireEnd{w: b.w, link: el}, c: c, of: named(b.w.appLinks, a.Properties, linkProperty),
-		askedAt: b.w.now(), isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
+		serial: b.attaches, askedAt: b.w.now(), isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
 	}
 	switch el.SetRelay(l); {
 	case a.Coordinator:

@@ -517,7 +517,7 @@ func (l *appLink) settleNext(outcome []byte) {
 		state, txn.settled = transactional(txn.id, outcome), append(txn.settled, x)
 	}
 	if l.settledAt = l.w.now(); isAccepted(outcome) {
-		x.accepted = append(x.accepted, consumption{l.w.now(), txn})
+		x.acceptedIn = append(x.acceptedIn, txn)
 	}
 	if x.handout != nil {
 		x.handout.given, x.handout.givenIn = bytes.Clone(outcome), txn

@@ -17,20 +17,14 @@ func (w *linkWorld) isStoodInFor() bool {
 	return slices.ContainsFunc(w.stores, func(b *store) bool { return b.tokens.enforced != nil && !b.tokens.takesNew })
 }
 
-// consumption is an accepted outcome of a client.
-type consumption struct {
-	at  time.Duration
-	txn *appTxn
-}
-
-// consumptions returns those of a message that were not rolled back.
-func (p *parcel) consumptions() []consumption {
-	return slices.DeleteFunc(slices.Clone(p.accepted), func(c consumption) bool { return c.txn != nil && !c.txn.mayBeCommitted() })
+// consumptions counts how often a client has accepted a message, without a rollback.
+func (p *parcel) consumptions() int {
+	return len(slices.DeleteFunc(slices.Clone(p.acceptedIn), func(x *appTxn) bool { return x != nil && !x.mayBeCommitted() }))
 }
 
 // checkHeardLater checks that a queue is told "accepted" only of a message that its consumer has accepted.
 func (w *linkWorld) checkHeardLater(h *handout) {
-	if !isTopic(h.end.queue) && isAccepted(h.heard) && h.heardIn == nil && len(h.consumptions()) == 0 {
+	if !isTopic(h.end.queue) && isAccepted(h.heard) && h.heardIn == nil && h.consumptions() == 0 {
 		w.fail(queuesAreSafe, "outcome", h.parcel, "is accepted at %v, and not by its consumer", h.end)
 	}
 }
@@ -52,31 +46,37 @@ func (w *linkWorld) isAtFirstExpiry(t time.Duration) bool {
 	return len(w.expiries) > 0 && (t-w.expiries[0]).Abs() < lagAtExpiry
 }
 
+// mayLoseTopic reports whether a receiver may be detached: it has not declared its topic, and still returned messages
+// there when the first login ended.
+func (w *linkWorld) mayLoseTopic(l *appLink) bool {
+	s := l.task.options
+	return isTopic(l.address) && !s.has("declared") && (s.has("rollback") || s.has("release")) && len(w.expiries) > 0 && l.attached.from < w.expiries[0]
+}
+
 // lagAtExpiry is how long a frame may be under way.
 const lagAtExpiry = 100 * time.Millisecond
 
 // maxRollbacks is how often the router delivers a message of a subscription that it stands in for.
 const maxRollbacks = 10
 
-// checkConsumed checks each message that was stocked for a client that has kept its connection. The first expiry may
-// repeat one whose outcome is under way.
+// checkConsumed checks each message that was stocked for a receiver that has kept its link.
 func (w *linkWorld) checkConsumed() {
 	for _, p := range w.parcels {
-		switch all := p.consumptions(); {
-		case p.owedTo == nil || p.owedTo.ended:
-		case len(all) == 0 && len(p.accepted) < maxRollbacks:
+		switch n := p.consumptions(); {
+		case p.owedTo == nil || !p.owedTo.isLive():
+		case n == 0 && len(p.acceptedIn) < maxRollbacks:
 			w.fail(nothingLost, "renewal", p, "was never consumed")
-		case len(all) > 1 && !w.isAtFirstExpiry(all[0].at):
-			w.fail(nothingLost, "renewal", p, "was consumed %d times", len(all))
+		case n > 1:
+			w.fail(nothingLost, "renewal", p, "was consumed %d times", n)
 		}
 	}
 }
 
-// consumerOf returns the connection of the client that is attached to an address, or nil.
-func (w *linkWorld) consumerOf(address string) *visit {
+// consumerOf returns the receiver that is attached to an address, or nil.
+func (w *linkWorld) consumerOf(address string) *appLink {
 	for _, l := range w.appLinks {
 		if l == l.task.in && l.address == address && l.isLive() && len(l.ends) > 0 {
-			return l.visit
+			return l
 		}
 	}
 	return nil

@@ -195,15 +195,15 @@ type parcel struct {
 	isSettled, isAborted bool
 	every, gap           time.Duration // the pause after it, and that in its middle
 
-	link     *appLink // nil until it is sent
-	serial   int      // on that link
-	sent     span     // from its first frame to its outcome
-	isWhole  bool     // the sender has written its last frame
-	txn      *appTxn
-	outcome  []byte // nil until the sender has seen it settled
-	owedTo   *visit // whose receiver was attached when it was stocked, or nil
-	accepted []consumption
-	landings []*landing
+	link       *appLink // nil until it is sent
+	serial     int      // on that link
+	sent       span     // from its first frame to its outcome
+	isWhole    bool     // the sender has written its last frame
+	txn        *appTxn
+	outcome    []byte    // nil until the sender has seen it settled
+	owedTo     *appLink  // the receiver that was attached when it was stocked, or nil
+	acceptedIn []*appTxn // for each time that a client has accepted it; nil is outside a transaction
+	landings   []*landing
 }
 
 // landing is the arrival of a client's message at a broker, or by a message route at another client.

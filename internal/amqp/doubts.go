@@ -1,0 +1,58 @@
+package amqp
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Doubts recognises the messages that were accepted just before a broker ended the connection. Their outcomes may have
+// been under way, and a queue then delivers them again.
+//
+// Most of them are gone, so an equal message must not be taken for one. A repeat has to have a message-id or count as
+// redelivered, and no two of the accepted messages may be equal. The zero value has none, and the link's lock guards it.
+type Doubts struct {
+	recent    []uint64 // the digests of the latest accepted messages
+	digests   map[uint64]int
+	strangers int
+}
+
+// maxDoubts is more than a consumer accepts in a round trip while its link has no credit.
+const maxDoubts = 4096
+
+// Note takes a message that is accepted while its token IsExpiring.
+func (x *Doubts) Note(payload []byte) {
+	if len(x.recent) == 2*maxDoubts {
+		x.recent = slices.Delete(x.recent, 0, maxDoubts)
+	}
+	x.recent = append(x.recent, Digest(payload))
+}
+
+// EndLink says whether the link has ended with its connection. Only then is anything in doubt.
+func (x *Doubts) EndLink(isCut bool) {
+	digests := map[uint64]int{}
+	for _, digest := range x.recent {
+		digests[digest]++
+	}
+	if !isCut || len(digests) < len(x.recent) {
+		digests = nil
+	}
+	*x = Doubts{digests: digests}
+}
+
+// AreOpen reports whether the new link may yet deliver such a message. They are at the head of their queue.
+func (x *Doubts) AreOpen() bool { return len(x.digests) > 0 && x.strangers < maxStrangers }
+
+// Repeats takes a whole message of the new link that is no other return, and reports whether it was accepted before.
+func (x *Doubts) Repeats(payload []byte) bool {
+	if !x.AreOpen() {
+		return false
+	}
+	var m wire.Message
+	isIdentified := m.Parse(payload) == nil && (m.Properties != nil && m.Properties.MessageID != nil || m.Header != nil && m.Header.DeliveryCount > 0)
+	if isIdentified && takeOne(x.digests, Digest(payload)) {
+		return true
+	}
+	x.strangers++
+	return false
+}
