@@ -150,7 +150,7 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 	var sessions []*engine.Session
 	var replies *inboundLink
 	isChanged, isDraining, unsettled, failure := false, true, 0, errUnsettled
-	for !isChanged && isDraining {
+	for !isChanged && isDraining && ctx.Err() == nil {
 		isDraining = false
 		awaitUnderLock(ctx, pause, old, next, func() bool {
 			p.isRenewing = true
@@ -163,7 +163,7 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 				isDraining, unsettled = isDraining || s.link.credit.inFlight < unsettled, s.link.credit.inFlight
 			}
 			if isSource && s.awaitsExpiry() {
-				isDraining = !next.Token().IsPastLastCall()
+				isDraining = isDraining || old.Token().IsExpiring()
 			}
 			if !owner.prepareRenewal(time.Since(began), givesBackAfter) {
 				return false
