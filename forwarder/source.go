@@ -245,12 +245,14 @@ func (s *source) handleDetached(err error) {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
 	s.losesLogins = s.losesLogins || !l.c.c.Engine.IsOpen() && s.ctx.Err() == nil && l.c.c.Token().IsExpiring()
-	s.backlog.doubts.EndLink(!s.isSubscription && !l.c.c.Engine.IsOpen())
+	s.backlog.doubts.EndLink()
 	if s.isJoined() {
 		s.standby.isDue = true
 	}
 	if s.keepsReturned() {
 		s.keepUnsettled()
+	} else {
+		s.backlog.clear()
 	}
 	if l.gone.Store(true); l.credit.inFlight > len(s.held()) {
 		s.n.runOnClock(s.n.withdrawCopies)

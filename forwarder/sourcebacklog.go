@@ -170,10 +170,16 @@ func (s *source) acceptBacklog() (hasAccepted bool) {
 
 func isSettledStandIn(in *engine.InDelivery) bool { return in.Context == nil }
 
-// keepsReturned reports whether the unsettled messages of a link that ends return to the backlog.
+// keepsReturned reports whether the unsettled messages of a link that ends return to the backlog. What may be a queue's
+// is kept only across a renewal or an expiry, or beside messages that no broker has.
 func (s *source) keepsReturned() bool {
-	s.backlog.standIns = slices.DeleteFunc(s.backlog.standIns, isSettledStandIn)
-	return len(s.backlog.standIns) > 0 || s.usesBacklog()
+	x := &s.backlog
+	if x.standIns = slices.DeleteFunc(x.standIns, isSettledStandIn); len(x.standIns) > 0 {
+		return true
+	}
+	c := s.link.c.c
+	isRenewed := s.idleLink != nil || !c.Engine.IsOpen() && c.Token().IsExpiring()
+	return s.usesBacklog() && (s.isSubscription || isRenewed || len(x.messages) > 0 && x.messages[0].in == nil)
 }
 
 // returnToBacklog keeps a message whose link is ending.
@@ -231,6 +237,11 @@ func (s *source) noteStream(d *delivery) {
 // dropBacklog ends the subscription of a source that has stopped. The caller holds no lock.
 func (s *source) dropBacklog() {
 	defer s.lock()()
-	s.backlog.Free(s.backlog.Bytes())
-	s.backlog.messages = nil
+	s.backlog.clear()
+}
+
+func (x *sourceBacklog) clear() {
+	x.Free(x.Bytes())
+	x.messages, x.expiry = nil, time.Time{}
+	x.returns.End()
 }

@@ -169,9 +169,8 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	}
 	if o.Kind == wire.Accepted {
 		s.report.Accepted++
-		if s.losses = 0; s.peer.isRenewing && d.stream == nil && d.in != nil && d.conn.c.Token().IsExpiring() {
-			s.backlog.doubts.Note(d.Payload)
-		}
+		s.losses = 0
+		s.noteDoubt(d)
 		s.noteAccepted(d)
 		s.noteSettled(d)
 		return

@@ -44,6 +44,13 @@ func (s *source) noteReturned(d *delivery) {
 	x.histories[key], x.waited = append(x.histories[key], history), 0
 }
 
+// noteDoubt remembers a message that is accepted when its connection may be about to end. The caller holds the lock.
+func (s *source) noteDoubt(d *delivery) {
+	if s.peer.isRenewing && !s.isSubscription && d.stream == nil && d.in != nil && d.conn.c.Token().IsPastLastCall() {
+		s.backlog.doubts.Note(d.Payload)
+	}
+}
+
 // endOrphan takes the outcome of an attempt that has outlived its link. The caller holds the lock.
 func (s *source) endOrphan(d *delivery, o Outcome) {
 	history := d.extras().pulled

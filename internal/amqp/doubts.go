@@ -20,7 +20,7 @@ type Doubts struct {
 // maxDoubts is more than a consumer accepts in a round trip while its link has no credit.
 const maxDoubts = 4096
 
-// Note takes a message that is accepted while its token IsExpiring.
+// Note takes a message that is accepted after Token.LastCall, unless it is a subscription's.
 func (x *Doubts) Note(payload []byte) {
 	if len(x.recent) == 2*maxDoubts {
 		x.recent = slices.Delete(x.recent, 0, maxDoubts)
@@ -28,13 +28,13 @@ func (x *Doubts) Note(payload []byte) {
 	x.recent = append(x.recent, Digest(payload))
 }
 
-// EndLink says whether the link has ended with its connection. Only then is anything in doubt.
-func (x *Doubts) EndLink(isCut bool) {
+// EndLink puts the noted messages in doubt. A link that is detached may also have lost its connection a moment before.
+func (x *Doubts) EndLink() {
 	digests := map[uint64]int{}
 	for _, digest := range x.recent {
 		digests[digest]++
 	}
-	if !isCut || len(digests) < len(x.recent) {
+	if len(digests) < len(x.recent) {
 		digests = nil
 	}
 	*x = Doubts{digests: digests}

@@ -175,7 +175,7 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 		d.outcome = wire.Accepted
 	}
 	if d.kept != nil && !d.isStoodInFor() && d.outcome != wire.StateNone { // The broker has the last word.
-		if d.outcome == wire.Accepted && !isTransactional && d.link.isPastLastCall() {
+		if d.outcome == wire.Accepted && !isTransactional && !d.far.isSubscription && d.link.isPastLastCall() {
 			d.link.doubts.Note(d.kept.payload)
 		}
 		d.link.dropKept(d.unkeep(), d.isComplete)

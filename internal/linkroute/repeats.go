@@ -107,7 +107,7 @@ func (far *farEnd) noteArrival(m *keptMessage) {
 // expectRepeats begins to screen the far end that has replaced old at a renewal.
 func (l *link) expectRepeats(old *farEnd) {
 	h := &l.move.changeover
-	l.doubts.EndLink(!old.isSubscription && old.broker != nil && !old.broker.conn.Engine.IsOpen())
+	l.doubts.EndLink()
 	l.far.owesReturns = l.far.owesReturns || old.isQueue
 	if l.overlap, h.overlap = h.overlap, nil; l.overlap.MayRepeat() {
 		l.c.r.Log.Warn(amqp.InexactJoin, "address", clip(l.address), "from", l.c.conn.RemoteAddr().String())
