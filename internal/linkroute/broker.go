@@ -260,7 +260,7 @@ func (c *Client) closeUnusedBrokers() {
 			if b.unusedSince.IsZero() {
 				b.unusedSince = time.Now()
 			}
-			if c.hasCome(b.unusedSince.Add(lingerUnused)) {
+			if b.renewal.isOutdated || c.hasCome(b.unusedSince.Add(lingerUnused)) {
 				b.close(nil)
 			}
 		}

@@ -69,7 +69,7 @@ func (l *link) beginProbe() {
 // time, but must not cost a whole subscription.
 func (l *link) outlasting() int {
 	switch h, far := &l.move.changeover, l.far; {
-	case l.isSender || !l.move.isRenewal || far.engine.IsReceiving():
+	case l.isSender || !l.move.isRenewal || !far.isAttached || far.engine.IsReceiving():
 		return 0
 	case !l.readsAhead() && !(far.isQueue && l.isPastLastCall()):
 		return 0

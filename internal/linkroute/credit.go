@@ -17,7 +17,7 @@ import (
 // the link has no usable far end.
 func (l *link) sides() (from, to *engine.Link) {
 	var far *engine.Link
-	if l.far != nil && l.retiring == nil && l.far.engine.IsUsable() {
+	if l.far != nil && l.retiring == nil && l.far.engine != nil && l.far.engine.IsUsable() {
 		far = l.far.engine
 	}
 	if l.isSender {

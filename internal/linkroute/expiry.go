@@ -44,7 +44,7 @@ func (b *broker) handOverLinks() {
 		}
 	}
 	for _, l := range links {
-		if l.moveInPlace(); l.next == nil || l.next.engine == nil {
+		if l.moveInPlace(); l.next == nil || l.next.engine == nil && !l.next.isReady() {
 			return
 		}
 	}

@@ -27,6 +27,7 @@ type farEnd struct {
 
 	isSender       bool        // the client sends by it
 	isAttached     bool        // the broker has accepted it
+	isDeferred     bool        // it resumes a durable subscription, so it is attached only when the previous far end has gone
 	isLog          bool        // the broker or the client says that its source keeps its messages
 	isTopic        bool        // one of them says that its source is a topic
 	isQueue        bool        // its source is known to be a queue
@@ -97,7 +98,7 @@ func (far *farEnd) setPlacement(p placement) {
 // attach sends the client's attach to the broker, with the translated address.
 func (far *farEnd) attach() {
 	l, conn := far.link, far.broker.conn.Engine
-	if !conn.IsOpen() { // handleBrokerGone follows.
+	if !conn.IsOpen() || far.isDeferred { // handleBrokerGone or endRetiring follows.
 		return
 	}
 	a := withAddress(l.asked, l.isSender, far.address)
@@ -121,6 +122,11 @@ func (far *farEnd) attach() {
 	if far.engine, err = far.session.engine.AttachRelayed(a, far); err != nil {
 		far.finish(errorOf(err))
 	}
+}
+
+// isReady reports whether the far end, which may be nil, can become its link's own.
+func (far *farEnd) isReady() bool {
+	return far != nil && (far.isAttached || far.isDeferred && far.broker != nil && far.broker.conn != nil)
 }
 
 // freeName returns a link name that a broker has not seen. A link that has the name would be stolen, and some

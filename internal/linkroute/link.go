@@ -166,7 +166,10 @@ func (l *link) noteCreated(address string) {
 }
 
 // belongsToBroker reports whether the link stands for something that only its present broker has.
-func (l *link) belongsToBroker() bool {
+func (l *link) belongsToBroker() bool { return l.belongsToConnection() || l.isDurable() }
+
+// belongsToConnection reports whether the link stands for something that ends with its connection to the broker.
+func (l *link) belongsToConnection() bool {
 	if _, isTemporary := l.c.temporary[l.address]; isTemporary || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management") {
 		return true
 	}
@@ -174,7 +177,7 @@ func (l *link) belongsToBroker() bool {
 	if l.isSender {
 		capabilities = cmp.Or(l.asked.Target, &wire.Target{}).Capabilities
 	}
-	return slices.Contains(capabilities, "temporary-queue") || slices.Contains(capabilities, "temporary-topic") || l.isDurable()
+	return slices.Contains(capabilities, "temporary-queue") || slices.Contains(capabilities, "temporary-topic")
 }
 
 // isDurable reports whether the link is a subscription that outlasts it. One without a source resumes or ends such.
@@ -258,7 +261,7 @@ func (l *link) takesLateMessages() bool {
 
 // advanceDetach passes a detach on, behind the frames that came before it.
 func (l *link) advanceDetach() {
-	if !l.queue.isEmpty() || l.heldStates > 0 || l.s.isEnding() || l.c.farewell != nil {
+	if !l.queue.isEmpty() || l.heldStates > 0 || l.s.isEnding() || l.c.farewell != nil || l.retiring != nil && l.far.isDeferred {
 		return
 	}
 	l.cancelMove()

@@ -109,7 +109,16 @@ func (c *Client) follow() {
 
 func (l *link) follow() {
 	c, m := l.c, &l.move
-	if l.far == nil || l.isClosing() || l.belongsToBroker() {
+	if l.far == nil || l.isClosing() {
+		return
+	}
+	if l.belongsToBroker() {
+		if m.isRenewal = l.needsRenewal(); m.isRenewal {
+			l.wantMove()
+			l.moveInPlace()
+		} else {
+			l.cancelMove()
+		}
 		return
 	}
 	if m.view != c.view && l.isAnonymous() && len(l.ends) > 1 { // Far ends that get no message from now on are detached.
@@ -125,13 +134,7 @@ func (l *link) follow() {
 		l.cancelMove()
 		return
 	}
-	if !m.isWanted {
-		m.isWanted, m.retryAfter, l.s.move.links = true, 0, append(l.s.move.links, l)
-		l.s.markChanging()
-	}
-	if l.next != nil && l.next.isOutdated() && !l.isPastLastCall() { // That is just when the old token expires.
-		l.dropNext()
-	}
+	l.wantMove()
 	if m.isRenewal {
 		l.moveInPlace()
 		return
@@ -153,6 +156,17 @@ func (l *link) follow() {
 	}
 	m.to, l.next = candidates[0].broker.Name, l.newFarEnd(candidates)
 	l.next.connect()
+}
+
+// wantMove has the link take part in the move of its session.
+func (l *link) wantMove() {
+	if m := &l.move; !m.isWanted {
+		m.isWanted, m.retryAfter, l.s.move.links = true, 0, append(l.s.move.links, l)
+		l.s.markChanging()
+	}
+	if l.next != nil && l.next.isOutdated() && !l.isPastLastCall() { // That is just when the old token expires.
+		l.dropNext()
+	}
 }
 
 // leavesMessageRoutes reports whether a sender's new broker has attached it, so that its new messages wait.
@@ -233,7 +247,7 @@ func (l *link) isReady() bool {
 			l.c.hasCome(m.retryAt)
 		}
 	}
-	return l.next != nil && l.next.isAttached && (m.coordinator == nil || m.coordinator.isAttached) && !l.returns.AreAwaited()
+	return l.next.isReady() && (m.coordinator == nil || m.coordinator.isAttached) && !l.returns.AreAwaited()
 }
 
 // isQuiet reports whether a stopped receiver expects no more deliveries from its old broker.
@@ -396,7 +410,7 @@ func (l *link) switchOver() {
 	l.retiring, l.move.retireBy = old, time.Now().Add(retireTimeout)
 	l.s.move.retiring = append(l.s.move.retiring, l)
 	l.c.hasCome(l.move.retireBy)
-	old.detach(true, nil)
+	old.detach(!l.isDurable(), nil)
 }
 
 // endRetiring lets a receiver's new broker have its credit. A delivery that the old one has not finished is aborted.
@@ -408,15 +422,19 @@ func (l *link) endRetiring() {
 		old.arriving = nil
 		l.queue.push(&part{d: d, transfer: wire.Transfer{Aborted: true}}, &old.session.backlog)
 	}
+	if far := l.far; far.isDeferred && far.link != nil && far.broker != nil {
+		far.isDeferred = false
+		far.attach()
+	}
 }
 
 // waitsFor says what a moving link waits for.
 func (l *link) waitsFor() string {
 	m, s := &l.move, l.s
 	switch {
-	case l.next == nil || !l.next.isAttached:
+	case !l.next.isReady():
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
-	case slices.ContainsFunc(s.move.links, func(x *link) bool { return x.next == nil || !x.next.isAttached }):
+	case slices.ContainsFunc(s.move.links, func(x *link) bool { return !x.next.isReady() }):
 		return "waiting for another link of its session, which moves with it"
 	case s.transactions > 0:
 		return "waiting for the end of a transaction"

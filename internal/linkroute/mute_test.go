@@ -2,6 +2,7 @@ package linkroute_test
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -19,16 +20,19 @@ import (
 type mute struct {
 	isTopic, ignoresDrains bool
 	isExclusive            bool          // its queue serves only the oldest link
+	allowsOneConnection    bool          // it closes any other right after its open
 	hasRival               bool          // another consumer takes what returns to its queue when a link ends
 	maxUnsettled           int           // of a link; 0 is no limit
 	pause                  time.Duration // for which the first connection is not read, from just before its renewal
 
-	mu                sync.Mutex // of all connections
-	ready             []string   // of the queue
-	links             []*muteLink
-	expired, returned int
-	consumed          []string // what was accepted or rejected
-	reusedNames       []string // of links that were attached before their name's detach had its answer
+	mu                           sync.Mutex // of all connections
+	ready                        []string   // of the queue
+	links                        []*muteLink
+	expired, returned            int
+	history                      []string // the names of links that attach, and their detaches
+	connections, soleConnections int
+	consumed                     []string // what was accepted or rejected
+	reusedNames                  []string // of links that were attached before their name's detach had its answer
 }
 
 type muteConn struct {
@@ -125,6 +129,15 @@ func (b *mute) expiredLogins() int {
 	return b.expired
 }
 
+func (c *muteConn) Opened() {
+	if slices.Contains(c.conn.Engine.Remote().DesiredCapabilities, "sole-connection-for-container") {
+		c.b.soleConnections++
+	}
+	if c.b.connections++; c.b.connections > 1 && c.b.allowsOneConnection {
+		time.AfterFunc(time.Millisecond, func() { c.conn.Close(&engine.ConnectionError{Condition: wire.CondInvalidField}) })
+	}
+}
+
 func (*muteConn) AfterInput(bool)                                    {}
 func (*muteConn) BeforeFlush()                                       {}
 func (*muteConn) TakeWork() amqp.Work                                { return nil }
@@ -140,7 +153,7 @@ func (c *muteConn) ClaimLink(el *engine.Link) bool {
 	}
 	el.SetRelay(l)
 	time.AfterFunc(85*time.Millisecond, func() { c.conn.Do(func() { el.AnswerRelayed(&answer) }) }) // A message may come meanwhile.
-	c.b.links = append(c.b.links, l)
+	c.b.links, c.b.history = append(c.b.links, l), append(c.b.history, el.Name())
 	return true
 }
 
@@ -195,6 +208,7 @@ const detachTime = 25 * time.Millisecond
 
 func (l *muteLink) HandleDetach(d *wire.Detach) {
 	closed := d.Closed
+	l.c.b.history = append(l.c.b.history, fmt.Sprint("detach, closed ", closed))
 	if len(l.unsettled) > 0 {
 		l.engine.SendDetach(closed, nil)
 		return
@@ -214,8 +228,8 @@ func (l *muteLink) Dropped(error) {
 	go b.deliver()
 }
 
-// receiveFrom starts the broker, and returns a client's receiver of its address.
-func (w *world) receiveFrom(b *mute, bySource bool, capabilities ...string) *end {
+// leadTo starts the broker, and leads "news" to its address.
+func (w *world) leadTo(b *mute, bySource bool, capabilities ...string) {
 	port := must(w.net.Listen("127.0.0.1:0"))
 	w.Cleanup(func() { port.Close() })
 	go b.serve(port)
@@ -227,6 +241,11 @@ func (w *world) receiveFrom(b *mute, bySource bool, capabilities ...string) *end
 	} else {
 		w.add("news", url+"/news", asLink)
 	}
+}
+
+// receiveFrom starts the broker, and returns a client's receiver of its address.
+func (w *world) receiveFrom(b *mute, bySource bool, capabilities ...string) *end {
+	w.leadTo(b, bySource, capabilities...)
 	a := receiver("r", "news")
 	for _, name := range capabilities {
 		a.Source.Capabilities = append(a.Source.Capabilities, wire.Symbol(name))

@@ -41,7 +41,7 @@ func (b *broker) isInUse() bool {
 	return !b.isClosing && b.conn.Engine.IsOpen() && b.c.phase != closing && b.c.ctx.Err() == nil
 }
 
-var errPinned = errors.New("the client has a link that cannot move: a durable subscription, a stream, a temporary queue or a management link")
+var errPinned = errors.New("the client has a link that cannot move: a stream, a temporary queue or a management link")
 
 // renew gives the connection a new token, or has it replaced.
 func (b *broker) renew() {
@@ -135,7 +135,7 @@ func (b *broker) handBack(why error) {
 // isPinned reports whether the link cannot go on at another connection. A second reader of a stream starts anew, and
 // so does a queue's browser. Only the capability tells a topic from those.
 func (l *link) isPinned(far *farEnd) bool {
-	return l.belongsToBroker() || far.isLog || !l.isSender && readsInPlace(l.asked.Source)
+	return l.belongsToConnection() || l.isDurable() && l.address == "" || far.isLog || !l.isSender && readsInPlace(l.asked.Source)
 }
 
 func readsInPlace(s *wire.Source) bool {
@@ -152,7 +152,7 @@ func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 	far.isLog = readsInPlace(asked) || readsInPlace(answer.Source) && !amqp.NamesTopic(asked)
 	far.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer.Source)
 	far.isSubscription = !isRouter && amqp.NamesSubscription(asked, answer.Source)
-	far.isQueue = !far.isTopic && (amqp.NamesQueue(asked) || amqp.NamesQueue(answer.Source))
+	far.isQueue = l.isDurable() || !far.isTopic && (amqp.NamesQueue(asked) || amqp.NamesQueue(answer.Source))
 	far.willBeLeft = !far.broker.conn.Token().Expiry.IsZero() && !far.broker.conn.TakesNewToken() && !l.isPinned(far)
 }
 
@@ -173,7 +173,7 @@ func (l *link) moveInPlace() {
 	}
 	l.dropNext()
 	next := l.newFarEnd([]destination{l.far.destination})
-	l.move.to, l.next = l.far.destination.broker.Name, next
+	l.move.to, l.next, next.isDeferred = l.far.destination.broker.Name, next, l.isDurable()
 	h := &l.move.changeover
 	if l.acceptsEarly() {
 		h.overlap = new(amqp.Overlap)

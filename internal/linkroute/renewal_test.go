@@ -93,3 +93,41 @@ func TestANewTokenMustProveTheSameAccount(t *testing.T) {
 		})
 	}
 }
+
+// A broker allows one link to a durable subscription, and deletes the subscription with a link that is closed.
+func TestADurableSubscriptionIsResumedOnTheNewConnection(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &mute{}
+		w.leadTo(b, false)
+		a := receiver("subscription", "news")
+		a.Source.Durable, a.Source.ExpiryPolicy, a.Source.Capabilities = 2, wire.ExpireNever, []wire.Symbol{"topic"}
+		in := w.dial(w.plain, &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}).begin().attach(0, a).attached()
+		in.grant(100)
+		for i := range 5 {
+			b.publish(fmt.Sprint(i))
+			in.settle(in.hear(fmt.Sprint(i)).DeliveryID, accepted)
+			w.stall(tokenLife / 2)
+		}
+		w.equal("the number of expired logins", b.expiredLogins(), 0)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		w.equal("the links", b.history[:5], []string{"subscription", "detach, closed false", "subscription", "detach, closed false", "subscription"})
+		w.equal("the number of sole connections", b.soleConnections, 1)
+	})
+}
+
+func TestAClientKeepsItsConnectionIfTheBrokerRefusesASecond(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &mute{allowsOneConnection: true}
+		w.leadTo(b, false)
+		client := w.dial(w.plain).begin()
+		first := client.attach(0, receiver("first", "news")).attached()
+		pass(tokenLife/2 + time.Second)
+		first.send(&wire.Detach{Closed: true})
+		expect[*wire.Detach](client)
+		second := client.attach(1, receiver("second", "news")).attached()
+		second.grant(1)
+		b.publish("later")
+		second.hear("later")
+	})
+}

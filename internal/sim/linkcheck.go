@@ -486,7 +486,7 @@ func (w *linkWorld) checkPlaces() {
 				w.fail(noTrace, "link", nil, "%v outlives the client's link", ends[0])
 			}
 		case l.belongsToBroker():
-			if len(l.ends) > 1 && !w.hasFaults() && !l.leadsSoFar(l.address).byMessages || len(l.ends) == 1 && len(ends) == 0 && !leads.byMessages {
+			if hasMoved := len(l.ends) > 1 && (!l.ends[0].c.b.tokens.areUsed || l.ends[0].c.b != l.ends[len(l.ends)-1].c.b); hasMoved && !w.hasFaults() && !l.leadsSoFar(l.address).byMessages || len(l.ends) == 1 && len(ends) == 0 && !leads.byMessages {
 				w.fail(linksFollow, "stay", nil, "%s has left %v", l.name, l.ends[0])
 			}
 		case len(ends) == 0 && !l.leadsSoFar(l.address).byMessages:

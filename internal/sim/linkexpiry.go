@@ -102,11 +102,15 @@ func (g *generator) expiries() {
 		address := fmt.Sprint(oneOf(g, "news", "news", "jobs"), i)
 		addresses = append(addresses, address)
 		options := fmt.Sprint(oneOf(g, "credit=1", "credit=10", "credit=500"), oneOf(g, "", " declared"), oneOf(g, "", "", "", " drain"))
+		durable := ""
+		if !isTopic(address) { // To its receiver a durable subscription is a queue.
+			durable = g.maybe("durable")
+		}
 		if g.IntN(4) == 0 {
 			g.add("listen", fmt.Sprint("t", i), "a1", "from="+address, options, oneOf(g, "", "delay=40ms"), g.maybe("batch", "3"), g.maybe("rollback", "5"))
 		} else {
 			g.add("consume", fmt.Sprint("t", i), "a1", address, options, oneOf(g, "", "delay=40ms", "delay=700ms", "delay=9s"),
-				oneOf(g, "", fmt.Sprint("session=s", i)), g.maybe("second"), g.maybe("release", "7"), g.maybe("hoard", "5"))
+				oneOf(g, "", fmt.Sprint("session=s", i)), g.maybe("second"), g.maybe("release", "7"), g.maybe("hoard", "5"), durable)
 		}
 	}
 	g.add("wait 300ms")
