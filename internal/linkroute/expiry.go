@@ -1,6 +1,10 @@
 package linkroute
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+)
 
 // A client may hold a queue's messages until the token expires. The router does not give them back of its own accord:
 // many brokers let the connection live, and another consumer would get them. If the broker ends the connection, its
@@ -18,6 +22,11 @@ func (l *link) isPastLastCall() bool {
 // then stay stopped, so that few outcomes are under way.
 func (s *session) isExpiring() bool {
 	return slices.ContainsFunc(s.move.links, func(l *link) bool { return l.isPastLastCall() && !s.c.hasCome(l.far.broker.conn.Token().SafeFrom()) })
+}
+
+// isOnlyConsumer reports whether the link is a durable subscription that is not shared. It may leave at the last call.
+func (l *link) isOnlyConsumer() bool {
+	return l.isDurable() && amqp.NamesTopic(l.asked.Source) && !slices.Contains(l.asked.Source.Capabilities, "shared")
 }
 
 // isExpected reports whether the end of the connection would come as no surprise.
