@@ -58,7 +58,7 @@ func (b *broker) handOverLinks() {
 		}
 	}
 	for _, l := range links {
-		l.next.owesReturns = !l.isJoined() // A subscription would have lost its rest.
+		l.next.owesReturns = !l.isJoined() || l.s.transactions > 0 // A subscription would have lost messages.
 		l.switchOver()
 	}
 	for _, l := range links {
@@ -75,8 +75,11 @@ func (l *link) canOutlive() bool {
 		return far.open == 0 && !far.presettles
 	case far.open > far.kept || far.arriving != nil || l.returns.AreAwaited():
 		return false
-	default:
-		mayBeQueue := far.isQueue || l.move.changeover.probe != nil && !far.isSubscription
-		return l.isJoined() || mayBeQueue && !far.presettles
+	case far.isQueue:
+		return !far.presettles
+	case l.isJoined() && l.s.transactions == 0:
+		return true
+	default: // Only returns can show that it is a queue. An idle topic has nothing else to lose but by a rollback.
+		return l.move.changeover.probe != nil && !far.isSubscription && !far.presettles && (far.open > 0 || l.s.transactions == 0)
 	}
 }

@@ -38,7 +38,8 @@
 // members. The model treats the cluster as one router.
 //
 // Every eighth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
-// with several sessions. Edits, rollbacks and drains move their links. Logins and filters are not played.
+// with several sessions. Edits, rollbacks and drains move their links. A quarter of them have a broker
+// that ends logins in place of edits and faults. Logins and filters are not played.
 //
 // # Promises
 //

@@ -34,9 +34,10 @@ func (w *linkWorld) meetsFirstExpiry(x *appTxn) bool {
 	return len(w.expiries) > 0 && len(x.settled) > 0 && x.life.from < w.expiries[0]+lagAtExpiry && x.life.to >= w.expiries[0]
 }
 
-// isInDoubt reports whether a client may have waited for the answer to a commit or an outcome at the first expiry.
+// isInDoubt reports whether a client may have waited for the answer to a commit or an outcome at the first expiry, or
+// has had messages in a transaction that are not known to be a queue's.
 func (w *linkWorld) isInDoubt(v *visit) bool {
-	return slices.ContainsFunc(w.txns, func(x *appTxn) bool { return x.coordinator.visit == v && x.isDischarged && w.meetsFirstExpiry(x) }) ||
+	return slices.ContainsFunc(w.txns, func(x *appTxn) bool { return x.coordinator.visit == v && w.meetsFirstExpiry(x) && (x.isDischarged || !x.task.options.has("declared") || isTopic(x.task.from)) }) ||
 		slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
 			return l.visit == v && l.task.options.has("second") && w.isAtFirstExpiry(l.settledAt)
 		})
@@ -46,11 +47,11 @@ func (w *linkWorld) isAtFirstExpiry(t time.Duration) bool {
 	return len(w.expiries) > 0 && (t-w.expiries[0]).Abs() < lagAtExpiry
 }
 
-// mayLoseTopic reports whether a receiver may be detached: it has not declared its topic, and still returned messages
-// there when the first login ended.
+// mayLoseTopic reports whether a receiver may be detached: it has not declared its topic, and may have returned
+// messages there when the first login ended.
 func (w *linkWorld) mayLoseTopic(l *appLink) bool {
 	s := l.task.options
-	return isTopic(l.address) && !s.has("declared") && (s.has("rollback") || s.has("release")) && len(w.expiries) > 0 && l.attached.from < w.expiries[0]
+	return isTopic(l.address) && !s.has("declared") && (l.task.isTransacted || s.has("release")) && len(w.expiries) > 0 && l.attached.from < w.expiries[0]
 }
 
 // lagAtExpiry is how long a frame may be under way.
