@@ -57,7 +57,7 @@ func (s *source) beginReadAhead() bool {
 		return false
 	}
 	var expiry time.Time
-	if token := s.link.c.c.Token(); s.isSubscription && token.IsLate() || s.isIdle && token.IsPastLastCall() {
+	if token := s.link.c.c.Token(); s.isSubscription && token.IsLate() || s.isIdle && token.IsExpiring() {
 		expiry = token.Expiry
 	}
 	if !s.backlog.expiry.Equal(expiry) {

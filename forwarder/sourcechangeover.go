@@ -144,7 +144,7 @@ func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engin
 			return pausedAt, errBacklogTooLarge
 		case readsAhead && time.Now().Before(token.Expiry):
 		case !isRoundOver && (readsAhead || try+1 < amqp.ChangeoverTries):
-		case mayReadAhead && !readsAhead:
+		case mayReadAhead && !readsAhead && !token.IsPastLastCall():
 			return pausedAt, errEarly
 		default:
 			return pausedAt, errSubscribed

@@ -7,7 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Probe finds out what an address with a backlog is. Each of its links takes one message, and is detached without
+// Probe finds out what an address with a backlog is. Its links take a message, and are detached without
 // settling it. There are two tests:
 //
 //  1. One link follows another. Only a queue gives a returned message to a link that was attached later. The caller's
@@ -26,6 +26,9 @@ type Probe struct {
 
 // probeLinks allows for a broker that is slow to take a message back, and for other consumers that get it first.
 const probeLinks = 4
+
+// twinLead allows for messages that are published between the attaches of the second test's links.
+const twinLead = 32
 
 // NewProbe begins a probe with links like a receiver's.
 func NewProbe(s *engine.Session, name string, source wire.Source) *Probe {
@@ -120,7 +123,8 @@ func (p *Probe) handleDone(l *sampler) {
 			p.addLink(&p.links)
 		}
 	case l == p.twins[1]:
-		p.twins[0].engine.SetCredit(1, true)
+		p.twins[0].seeks = l.digest
+		p.twins[0].engine.SetCredit(twinLead, true)
 	default:
 		p.isTopic = l.hasMessage && p.twins[1].hasMessage && l.digest == p.twins[1].digest
 		p.Stop()

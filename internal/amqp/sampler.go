@@ -23,21 +23,23 @@ func bareOf(payload []byte) []byte {
 	return payload[sections.Bare:]
 }
 
-// sampler is the engine.Relay of a link that takes one message for its Digest, and never settles it.
+// sampler is the engine.Relay of a link that takes messages for their Digest, and never settles them. It is done
+// when its credit is used up, or a message has the digest that it seeks.
 type sampler struct {
 	IdleRelay
 	owner  samplerOwner
 	engine *engine.Link
 	head   []byte // the beginning of its message
 	rest   *maphash.Hash
-	digest uint64
+	digest uint64 // of its latest message
+	seeks  uint64
 
 	presettles, hasMessage, isDrained, isDone bool
 }
 
 type samplerOwner interface {
 	handleAttached(*sampler) // gives it credit
-	handleDone(*sampler)     // it has its message, or has been drained without one
+	handleDone(*sampler)     // it has what it was to take, or has been drained
 	handleLost()             // it has ended before that
 }
 
@@ -78,6 +80,9 @@ func (l *sampler) HandleAttach(a *wire.Attach) {
 const maxHead = 64 << 10
 
 func (l *sampler) HandleTransfer(_ *engine.InDelivery, t *wire.Transfer, payload []byte) {
+	if l.isDone {
+		return
+	}
 	if l.rest == nil {
 		if l.head = append(l.head, payload...); t.More && !t.Aborted && len(l.head) < maxHead {
 			return
@@ -86,8 +91,10 @@ func (l *sampler) HandleTransfer(_ *engine.InDelivery, t *wire.Transfer, payload
 		l.rest.SetSeed(digestSeed)
 	}
 	if l.rest.Write(payload); !t.More || t.Aborted {
-		l.digest, l.hasMessage = l.rest.Sum64(), !t.Aborted
-		l.finish()
+		l.digest, l.hasMessage, l.head, l.rest = l.rest.Sum64(), !t.Aborted, nil, nil
+		if l.engine.Credit() == 0 || l.digest == l.seeks {
+			l.finish()
+		}
 	}
 }
 

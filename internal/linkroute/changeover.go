@@ -206,7 +206,7 @@ func (l *link) warnOfStay(isFull bool) {
 		if e.Description = amqp.BacklogTooLarge; l.move.problem != describe(e) {
 			l.move.problem = "" // It is worth a second warning.
 		}
-	case (l.far.isSubscription || l.move.changeover.probe.IsIdle()) && !l.readsAhead():
+	case (l.far.isSubscription || l.move.changeover.probe.IsIdle()) && !l.readsAhead() && !l.isPastLastCall():
 		return
 	}
 	l.noteRefusal(e, nil)

@@ -18,11 +18,13 @@ func (l *link) isPastLastCall() bool {
 	return l.move.isRenewal && l.far.broker != nil && l.c.hasCome(l.far.broker.conn.Token().LastCall())
 }
 
-// isExpiring reports whether the broker may end the connection of one of the session's links at any moment. The links
-// then stay stopped, so that few outcomes are under way.
-func (s *session) isExpiring() bool {
-	return slices.ContainsFunc(s.move.links, func(l *link) bool { return l.isPastLastCall() && !s.c.hasCome(l.far.broker.conn.Token().SafeFrom()) })
+// isExpiring reports whether the broker may end the link's connection at any moment.
+func (l *link) isExpiring() bool {
+	return l.isPastLastCall() && !l.c.hasCome(l.far.broker.conn.Token().SafeFrom())
 }
+
+// isExpiring reports that of any link. The links then stay stopped, so that few outcomes are under way.
+func (s *session) isExpiring() bool { return slices.ContainsFunc(s.move.links, (*link).isExpiring) }
 
 // isOnlyConsumer reports whether the link is a durable subscription that is not shared. It may leave at the last call.
 func (l *link) isOnlyConsumer() bool {

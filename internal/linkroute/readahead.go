@@ -44,7 +44,7 @@ func (l *link) readsAhead() bool {
 	if !l.needsProof() || l.far.broker == nil {
 		return false
 	}
-	return l.far.isSubscription && l.far.broker.conn.Token().IsLate() || l.move.changeover.probe.IsIdle() && l.isPastLastCall()
+	return l.far.isSubscription && l.far.broker.conn.Token().IsLate() || l.move.changeover.probe.IsIdle() && l.isExpiring()
 }
 
 // newKept returns an empty copy for a message that begins to arrive.

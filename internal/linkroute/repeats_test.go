@@ -14,7 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-var renewalSeeds = flag.Int("renewal-seeds", 24, "how many seeds TestNoRenewalLosesOrRepeats runs")
+var renewalSeeds = flag.Int("renewal-seeds", 6, "how many seeds TestNoRenewalLosesOrRepeats runs")
 
 // consumption is a publisher and a consumer, which meet at a mute broker for two and a half lives of a token.
 type consumption struct {

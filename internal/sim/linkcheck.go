@@ -124,10 +124,7 @@ func (w *linkWorld) checkCredit(end *storeLink) {
 			has += int(end.link.Credit())
 		}
 	}
-	if end.c.b.tokens.areUsed { // A renewal drains the link with a credit of its own.
-		given = max(given, 1)
-	}
-	if has > given && !w.isStoodInFor() {
+	if has > given && !end.c.b.tokens.reconnect() { // A renewal drains the link with a credit of its own, and may read ahead.
 		w.fail(nothingMadeUp, "credit", nil, "%v: the brokers have a credit of %d, and the client has given %d", end, has, given)
 	}
 }
@@ -167,7 +164,7 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 	}
 	travelsApart := p.link.isAnonymous() && slices.ContainsFunc(leads.places, func(to linkPlace) bool { return to.via != "" })
 	for _, other := range p.link.ends { // What a broker reads late from a connection that is closed may be older.
-		if other.c.b == b && other.lastSerial[x.queue] > p.serial && (other.c == end.c || !w.hasDelays() && !travelsApart) {
+		if other.c.b == b && other.lastSerial[x.queue] > p.serial && (other == end || !travelsApart && (other.c == end.c || !w.hasDelays())) {
 			w.fail(nothingMadeUp, "order", p, "has reached %v behind a later message", end)
 		}
 	}
@@ -202,7 +199,7 @@ func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled b
 // checkHeard checks an outcome that a broker has heard. The router may give back a message whose
 // acknowledgement belongs to a transaction that fails.
 func (w *linkWorld) checkHeard(h *handout) {
-	if w.isStoodInFor() {
+	if isReturn := h.end.c.b.tokens.reconnect() && !h.isReceived && h.handouts > 1; isReturn || w.isStoodInFor() {
 		w.checkHeardLater(h)
 		return
 	}

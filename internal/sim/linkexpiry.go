@@ -14,7 +14,7 @@ import (
 
 // isStoodInFor reports whether the run has such a broker.
 func (w *linkWorld) isStoodInFor() bool {
-	return slices.ContainsFunc(w.stores, func(b *store) bool { return b.tokens.enforced != nil && !b.tokens.takesNew })
+	return slices.ContainsFunc(w.stores, func(b *store) bool { return b.tokens.enforced != nil && b.tokens.reconnect() })
 }
 
 // consumptions counts how often a client has accepted a message, without a rollback.

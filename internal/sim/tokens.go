@@ -60,6 +60,9 @@ type tokenRules struct {
 	enforced *issuer // nil if it closes nothing
 }
 
+// reconnect reports whether a renewal needs a new connection.
+func (r tokenRules) reconnect() bool { return r.areUsed && !r.takesNew }
+
 // offers returns the capabilities that the broker offers for tokens.
 func (r tokenRules) offers() []wire.Symbol {
 	if r.takesNew {
