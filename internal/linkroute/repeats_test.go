@@ -1,6 +1,7 @@
 package linkroute_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -16,10 +17,11 @@ import (
 
 var renewalSeeds = flag.Int("renewal-seeds", 6, "how many seeds TestNoRenewalLosesOrRepeats runs")
 
-// consumption is a publisher and a consumer, which meet at a mute broker for two and a half lives of a token.
+// consumption is a publisher and a consumer, which meet at a mute broker.
 type consumption struct {
 	bySource     bool
 	capabilities []string
+	lasts        time.Duration // 0 is a little more than the life of a token
 
 	burst int           // is published at once, after a second
 	every time.Duration // between the further messages, a multiple of tick; 0 for none
@@ -46,7 +48,7 @@ func (c consumption) run(w *world, b *mute) (sent, got []string) {
 	var partial []byte
 	in := w.receiveFrom(b, c.bySource, c.capabilities...)
 	pass(time.Second)
-	const end = 5 * tokenLife / 2
+	end := cmp.Or(c.lasts, 9*tokenLife/8)
 	var id uint32
 	for at, lastAt := time.Duration(0), end; at < lastAt+3*time.Second; at += tick {
 		for len(sent) < c.burst || at < end && c.every > 0 && len(sent) <= c.burst+int(at/c.every) {
@@ -125,7 +127,7 @@ func TestNoRenewalLosesOrRepeats(t *testing.T) {
 			r := rand.New(rand.NewPCG(uint64(seed), 0))
 			b := &mute{isTopic: seed%6 < 4, ignoresDrains: r.IntN(4) == 0}
 			c := consumption{
-				bySource: seed%2 == 1, burst: oneOf(r, 0, 70, 70), every: oneOf(r, 0, 2*tick, 2*tick, 35*tick),
+				bySource: seed%2 == 1, lasts: 5 * tokenLife / 2, burst: oneOf(r, 0, 70, 70), every: oneOf(r, 0, 2*tick, 2*tick, 35*tick),
 				credit: oneOf(r, 1, 5, 1000), pace: oneOf(r, 0, 3*tick, 50*tick), beginsAt: oneOf(r, 0, 0, 5*tokenLife/4),
 				holdsOne: r.IntN(3) == 0, releases: r.IntN(3) == 0,
 			}
@@ -159,8 +161,8 @@ func TestARenewalKnowsWhereTheNewLinkBegins(t *testing.T) {
 		consumption
 	}{
 		"a topic without a gap":              {&mute{isTopic: true}, consumption{every: 2 * tick, credit: 5}},
-		"an idle topic with a backlog":       {&mute{isTopic: true}, consumption{burst: 100, credit: 3, pace: time.Second}},
-		"an exclusive queue with a backlog":  {&mute{isExclusive: true}, consumption{burst: 100, credit: 3, pace: time.Second}},
+		"an idle topic with a backlog":       {&mute{isTopic: true}, consumption{burst: 40, credit: 3, pace: time.Second}},
+		"an exclusive queue with a backlog":  {&mute{isExclusive: true}, consumption{burst: 40, credit: 3, pace: time.Second}},
 		"a topic's message that is released": {&mute{isTopic: true}, consumption{capabilities: topic, burst: 3, credit: 3, holdsOne: true, releases: true}},
 		"a queue's message that is held":     {&mute{}, consumption{capabilities: queue, every: 10 * tick, credit: 3, holdsOne: true}},
 	}

@@ -251,10 +251,20 @@ func (w *linkWorld) checkDischarge(x *appTxn, answer *wire.State) {
 	case answer.Kind == wire.Accepted:
 	case x.rollsBack || answer.Error == nil || answer.Error.Condition != wire.CondTxnRollback:
 		w.fail(asDirectly, "discharge", nil, "%s is answered with %s", x.name, describeState(x.answer))
-	case w.meetsFirstExpiry(x):
+	case w.meetsFirstExpiry(x), w.mayMeetMessageRoutes(x) && strings.Contains(answer.Error.Description, "message route"):
 	case !w.isHurt(x.coordinator.visit) && !w.isHeldBack(x.coordinator.session) && !w.maySpanBrokers(x):
 		w.fail(asDirectly, "rollback", nil, "%s had all its links at one broker, and is %s", x.name, describeState(x.answer))
 	}
+}
+
+// mayMeetMessageRoutes reports whether any node has had message routes for a link of a transaction. A link may still be at
+// a node that the first one's table no longer leads to.
+func (w *linkWorld) mayMeetMessageRoutes(x *appTxn) bool {
+	return slices.ContainsFunc(w.gateways, func(g *gateway) bool {
+		return g != x.task.app.gateway && slices.ContainsFunc(x.links[1:], func(l *appLink) bool {
+			return w.leadsDuring(g, l.address, l.link.IsSender(), l.life()).byMessages
+		})
+	})
 }
 
 // maySpanBrokers reports whether a transaction may have needed more than one broker that has transactions. If
