@@ -208,6 +208,8 @@ func (l *link) warnOfStay(isFull bool) {
 		}
 	case (l.far.isSubscription || l.move.changeover.probe.IsIdle()) && !l.readsAhead() && !l.isPastLastCall():
 		return
+	case l.far.isSubscription:
+		e.Description = "its token has expired, and its subscription is never empty or waits for another link of its session"
 	}
 	l.noteRefusal(e, nil)
 }
@@ -221,5 +223,6 @@ func (h *changeover) endTry() {
 // end forgets a proof that is no longer needed.
 func (h *changeover) end() {
 	h.probe.Stop()
+	h.overlap.Abandon()
 	*h = changeover{}
 }

@@ -18,13 +18,19 @@ func (l *link) isPastLastCall() bool {
 	return l.move.isRenewal && l.far.broker != nil && l.c.hasCome(l.far.broker.conn.Token().LastCall())
 }
 
-// isExpiring reports whether the broker may end the link's connection at any moment.
-func (l *link) isExpiring() bool {
-	return l.isPastLastCall() && !l.c.hasCome(l.far.broker.conn.Token().SafeFrom())
+// isExpiring reports whether the broker may end the far end's connection at any moment. advance is called when that changes.
+func (far *farEnd) isExpiring() bool {
+	if !far.isOutdated() {
+		return false
+	}
+	c, token := far.broker.c, far.broker.conn.Token()
+	return c.hasCome(token.LastCall()) && !c.hasCome(token.SafeFrom())
 }
 
-// isExpiring reports that of any link. The links then stay stopped, so that few outcomes are under way.
-func (s *session) isExpiring() bool { return slices.ContainsFunc(s.move.links, (*link).isExpiring) }
+// isExpiring reports that of any moving link. The links then stay stopped, so that few outcomes are under way.
+func (s *session) isExpiring() bool {
+	return slices.ContainsFunc(s.move.links, func(l *link) bool { return l.far.isExpiring() })
+}
 
 // isOnlyConsumer reports whether the link is a durable subscription that is not shared. It may leave at the last call.
 func (l *link) isOnlyConsumer() bool {

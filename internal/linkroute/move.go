@@ -37,6 +37,7 @@ type linkMove struct {
 
 	isWanted    bool
 	isRenewal   bool   // it moves only to another connection: see renewal.go
+	isUrgent    bool   // its login is expiring, so a renewal goes before the table
 	to          string // the name of the broker
 	problem     string // why the last try has failed
 	retryAt     time.Time
@@ -112,7 +113,7 @@ func (l *link) follow() {
 	if l.far == nil || l.isClosing() {
 		return
 	}
-	if l.belongsToBroker() {
+	if m.isUrgent = l.far.isExpiring(); l.belongsToBroker() {
 		if m.isRenewal = l.needsRenewal(); m.isRenewal {
 			l.wantMove()
 			l.moveInPlace()
@@ -130,7 +131,7 @@ func (l *link) follow() {
 	if stays {
 		l.far.setPlacement(p)
 	}
-	if m.isRenewal = (stays || err != nil) && l.needsRenewal(); stays && !m.isRenewal {
+	if m.isRenewal = (stays || err != nil || m.isUrgent) && l.needsRenewal(); stays && !m.isRenewal {
 		l.cancelMove()
 		return
 	}
@@ -139,7 +140,7 @@ func (l *link) follow() {
 		l.moveInPlace()
 		return
 	}
-	if l.next != nil {
+	if m.changeover.end(); l.next != nil {
 		if p, stays := l.next.within(ch.all); stays {
 			l.next.setPlacement(p)
 			return
@@ -241,6 +242,9 @@ func (l *link) isReady() bool {
 	m := &l.move
 	if co := m.coordinator; co != nil && co.failure != nil {
 		l.refuseNext(newError(co.failure.Condition, "the new broker has no transactions: %s", co.failure.Description))
+	}
+	if m.isWanted && m.isUrgent != l.far.isExpiring() {
+		l.follow()
 	}
 	if l.next == nil && m.isWanted && l.c.hasCome(m.retryAt) {
 		if l.follow(); l.next == nil {

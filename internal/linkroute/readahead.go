@@ -44,7 +44,7 @@ func (l *link) readsAhead() bool {
 	if !l.needsProof() || l.far.broker == nil {
 		return false
 	}
-	return l.far.isSubscription && l.far.broker.conn.Token().IsLate() || l.move.changeover.probe.IsIdle() && l.isExpiring()
+	return l.far.isSubscription && l.far.broker.conn.Token().IsLate() || l.move.changeover.probe.IsIdle() && l.far.isExpiring()
 }
 
 // newKept returns an empty copy for a message that begins to arrive.

@@ -131,3 +131,25 @@ func TestAClientKeepsItsConnectionIfTheBrokerRefusesASecond(t *testing.T) {
 		second.hear("later")
 	})
 }
+
+func TestALinkThatWaitsForItsMoveOutlivesItsLogin(t *testing.T) {
+	scene(t, func(w *world) {
+		old, next := &mute{}, &mute{}
+		in := w.receiveFrom(old, false, "queue")
+		old.publish("held")
+		in.grant(1)
+		held := in.hear("held").DeliveryID
+		port := must(w.net.Listen("127.0.0.1:0"))
+		w.Cleanup(func() { port.Close() })
+		go next.serve(port)
+		w.set("news", "amqp://"+port.Addr().String()+"/news", asLink)
+		w.stall(tokenLife + time.Second)
+		in.settle(held, accepted)
+		next.publish("moved")
+		in.grant(1)
+		in.hear("moved")
+		old.mu.Lock()
+		defer old.mu.Unlock()
+		w.equal("what the old queue has had accepted", old.consumed, []string{"held"})
+	})
+}

@@ -147,6 +147,7 @@ func (l *link) creditForReturns() uint32 {
 	} else if far.owesReturns {
 		l.c.r.Log.Warn("receiver detached: messages that it held at the expiry of a token have not come back", "address", clip(l.address),
 			"from", l.c.conn.RemoteAddr().String(), "messages", len(missing))
+		l.clearQueue() // The detach must not wait for the client's credit.
 		l.fail(newError(wire.CondDetachForced, "the router's token for the broker has expired while this receiver had messages unsettled, "+
 			"and the broker has not returned %d of them: settle sooner, or lower the prefetch", len(missing)))
 	}
