@@ -9,7 +9,8 @@ import (
 )
 
 // After a renewal, a receiver's new far end may deliver messages of the old one again: those of an amqp.Overlap, or the
-// amqp.Returns and amqp.Doubts of a queue. Until they have come, each message is collected whole, and is passed on only if it is new.
+// amqp.Returns and amqp.Doubts of a queue. Until they have come, each message is collected whole, and is passed on
+// only if it is new.
 
 // headGrowth allows for the annotations that a broker adds to a message when it delivers that again.
 const headGrowth = 64 << 10

@@ -37,7 +37,9 @@ func (w *linkWorld) meetsFirstExpiry(x *appTxn) bool {
 // isInDoubt reports whether a client may have waited for the answer to a commit or an outcome at the first expiry, or
 // has had messages in a transaction that are not known to be a queue's.
 func (w *linkWorld) isInDoubt(v *visit) bool {
-	return slices.ContainsFunc(w.txns, func(x *appTxn) bool { return x.coordinator.visit == v && w.meetsFirstExpiry(x) && (x.isDischarged || !x.task.options.has("declared") || isTopic(x.task.from)) }) ||
+	return slices.ContainsFunc(w.txns, func(x *appTxn) bool {
+		return x.coordinator.visit == v && w.meetsFirstExpiry(x) && (x.isDischarged || !x.task.options.has("declared") || isTopic(x.task.from))
+	}) ||
 		slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
 			return l.visit == v && l.task.options.has("second") && w.isAtFirstExpiry(l.settledAt)
 		})
