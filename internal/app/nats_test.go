@@ -6,9 +6,11 @@ import (
 	"crypto/x509"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/internal/testutil/certs"
 )
 
@@ -44,6 +46,22 @@ func natsCertificate(t *testing.T, a *App, pool *x509.CertPool) string {
 	return secured.ConnectionState().PeerCertificates[0].Subject.CommonName
 }
 
+// awaitStreams returns at a heartbeat of the component broker, which has then created its streams. nats-server reads its
+// options without a lock when it creates one, and the race detector reports that if they are reloaded meanwhile.
+func awaitStreams(t *testing.T, a *App) {
+	t.Helper()
+	heard := make(chan struct{})
+	hear := sync.OnceFunc(func() { close(heard) })
+	if _, err := a.nats.Subscribe("$KV.SERVING.>", "", func(*nats.Message) { hear() }); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-heard:
+	case <-time.After(20 * time.Second):
+		t.Fatal("the component broker sends no heartbeat")
+	}
+}
+
 func TestTheCertificateOfNATSIsReadAgain(t *testing.T) {
 	t.Parallel()
 	d, ca := newDesk(t), certs.New(t)
@@ -56,6 +74,7 @@ func TestTheCertificateOfNATSIsReadAgain(t *testing.T) {
 	d.write("router.yaml", "listeners: [{url: 'amqp://127.0.0.1:0'}]\ncomponents: {file: components.yaml}\n"+
 		"nats: {listen: '127.0.0.1:0', tls: {cert: nats.pem, key: nats.pem}}\n")
 	a, _ := d.start(d.path("router.yaml"))
+	awaitStreams(t, a)
 
 	issue("reloaded")
 	if err := a.Reload(); err != nil || natsCertificate(t, a, ca.Pool) != "reloaded" {
