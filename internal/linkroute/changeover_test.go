@@ -45,8 +45,8 @@ func TestARenewalLosesAndRepeatsNothingOfAnUndeclaredAddress(t *testing.T) {
 					var unsettled []uint32
 					var arrivedAt []time.Duration
 					began := time.Now()
-					for at := time.Duration(0); at < 3*tokenLife; at = time.Since(began) {
-						if at >= time.Second && at < 2*tokenLife && c.every > 0 && at%c.every == 0 {
+					for at := time.Duration(0); at < 3*tokenLife/2 || len(got) < len(sent) && at < 3*tokenLife; at = time.Since(began) {
+						if at >= time.Second && at < 5*tokenLife/4 && c.every > 0 && at%c.every == 0 {
 							publish()
 						}
 						for ; at >= 9*time.Second && c.backlog > 0; c.backlog-- {

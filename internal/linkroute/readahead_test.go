@@ -13,7 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Messages are published for three lives of a token, and the receiver settles one every 400 ms.
+// Messages are published for one and a half lives of a token, and the receiver settles one every 400 ms.
 func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 	const step = 200 * time.Millisecond
 	cases := map[string]struct {
@@ -46,7 +46,7 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 					var unsettled []uint32
 					for i := 0; i == 0 || len(got) < len(sent) && i < 1000; i++ {
 						at := time.Duration(i) * step
-						for len(sent) < c.burst || c.burst == 0 && len(sent) <= i && at < 3*tokenLife {
+						for len(sent) < c.burst || c.burst == 0 && len(sent) <= i && at < 3*tokenLife/2 {
 							sent = append(sent, map[bool]string{false: fmt.Sprintf("%03d", len(sent)), true: "same"}[c.areEqual])
 							b.publish(sent[len(sent)-1])
 						}

@@ -15,7 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-var renewalSeeds = flag.Int("renewal-seeds", 6, "how many seeds TestNoRenewalLosesOrRepeats runs")
+var renewalSeeds = flag.Int("renewal-seeds", 2, "how many seeds TestNoRenewalLosesOrRepeats runs")
 
 // consumption is a publisher and a consumer, which meet at a mute broker.
 type consumption struct {

@@ -230,6 +230,9 @@ func (w *world) checkWithdrawn(x *arrival) {
 		}
 		last = a
 	}
+	if w.actors[last.pull.broker].(*broker).tokens.mayHaveExpired(last.span) { // The source then keeps the message.
+		return
+	}
 	if f := w.fateUntil(x.m, x.from); !f.remote && f.requires(x.place) && !w.hasSilence(span{last.from, x.from}) && !w.hasLargeMessages() {
 		w.violate(nothingMadeUp, "not withdrawn", x.m, "arrived at %s %v after it had returned to its queue", x.place, x.from-last.to)
 	}

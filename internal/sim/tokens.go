@@ -34,7 +34,7 @@ func (*issuer) Discard(forwarder.Token) {}
 // token on an open connection. With "expires" it closes a connection whose token has expired.
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
-	rules := tokenRules{areUsed: true, takesNew: s.has("in-place")}
+	rules := tokenRules{life: tokens.life, areUsed: true, takesNew: s.has("in-place")}
 	if s.has("expires") {
 		rules.enforced = tokens
 	}
@@ -55,6 +55,7 @@ func (n *node) renew(s Step) {
 
 // tokenRules is how a broker treats tokens.
 type tokenRules struct {
+	life     time.Duration
 	areUsed  bool
 	takesNew bool
 	enforced *issuer // nil if it closes nothing
@@ -62,6 +63,12 @@ type tokenRules struct {
 
 // reconnect reports whether a renewal needs a new connection.
 func (r tokenRules) reconnect() bool { return r.areUsed && !r.takesNew }
+
+// mayHaveExpired reports whether a message was unsettled from a renewal until its last call. A source cannot tell the
+// end of its connection from an expiry then.
+func (r tokenRules) mayHaveExpired(unsettled span) bool {
+	return r.areUsed && unsettled.to-unsettled.from >= r.life/3
+}
 
 // offers returns the capabilities that the broker offers for tokens.
 func (r tokenRules) offers() []wire.Symbol {
