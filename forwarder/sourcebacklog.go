@@ -170,8 +170,8 @@ func (s *source) acceptBacklog() (hasAccepted bool) {
 
 func isSettledStandIn(in *engine.InDelivery) bool { return in.Context == nil }
 
-// keepsReturned reports whether the unsettled messages of a link that ends return to the backlog. What may be a queue's
-// is kept only across a renewal or an expiry, or beside messages that no broker has.
+// keepsReturned reports whether the unsettled messages of a link that ends return to the backlog. If the address may be
+// a queue, they do so only at a renewal or an expiry, or if the backlog has messages that the broker no longer has.
 func (s *source) keepsReturned() bool {
 	x := &s.backlog
 	if x.standIns = slices.DeleteFunc(x.standIns, isSettledStandIn); len(x.standIns) > 0 {

@@ -33,8 +33,10 @@ func (r *Returns[T]) AreAwaited() bool { return r.byDigest != nil }
 // credit of 0 the wait is over, and End has to follow.
 func (r *Returns[T]) Credit(c *Conn, isQueue bool) (credit int, again time.Time) {
 	if r.silence == nil || r.silence.c != c {
-		if r.silence = new(c.awaitSilence(returnTime)); isQueue {
-			*r.silence = c.AwaitSilence()
+		if isQueue {
+			r.silence = new(c.AwaitSilence())
+		} else {
+			r.silence = new(c.awaitSilence(returnTime))
 		}
 	}
 	isOver, again := r.silence.IsOver()

@@ -204,7 +204,7 @@ func (b *broker) Closed(err error) {
 		}
 		b.c.r.Log.Log(context.Background(), level, text, "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
 	}
-	b.handBack(errors.New(describe(b.failure)))
+	b.handBack()
 	b.remove(err)
 }
 

@@ -37,7 +37,7 @@ func (l *link) isOnlyConsumer() bool {
 	return l.isDurable() && amqp.NamesTopic(l.asked.Source) && !slices.Contains(l.asked.Source.Capabilities, "shared")
 }
 
-// isExpected reports whether the end of the connection would come as no surprise.
+// isExpected reports whether the connection has a successor and its token is about to expire, or has.
 func (b *broker) isExpected() bool {
 	return b.renewal.isOutdated && !b.isClosing && b.conn.Token().IsPastLastCall()
 }
@@ -87,7 +87,7 @@ func (l *link) canOutlive() bool {
 		return !far.presettles
 	case l.isJoined() && l.s.transactions == 0:
 		return true
-	default: // Only returns can show that it is a queue. An idle topic has nothing else to lose but by a rollback.
+	default: // The address may be a topic. A loss there is noticed only if unsettled messages fail to come back.
 		return l.move.changeover.probe != nil && !far.isSubscription && !far.presettles && (far.open > 0 || l.s.transactions == 0)
 	}
 }

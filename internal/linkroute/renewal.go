@@ -125,10 +125,10 @@ func (b *broker) takeOver() {
 
 // handBack makes the old connection the client's again if its successor has ended without a link. Some brokers refuse a
 // connection only after their open.
-func (b *broker) handBack(why error) {
+func (b *broker) handBack() {
 	if old := b.renewal.replaced; old != nil && !b.isClosing && old.isInUse() {
 		old.renewal.isOutdated, b.c.isStale = false, true
-		old.retryRenewal(why)
+		old.retryRenewal(errors.New(describe(b.failure)))
 	}
 }
 
