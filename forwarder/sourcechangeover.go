@@ -113,7 +113,8 @@ func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engin
 	for try, hasProbed := 0, false; ; try++ {
 		var isProven, isLog, hasCredit, mayProbe, isBehind, readsAhead, mayReadAhead, isFull, isSubscription, isOpen bool
 		old.Do(func() {
-			isProven, isLog, readsAhead = s.isQueue || !s.attached, s.readsLog, s.beginReadAhead()
+			readsAhead = s.beginReadAhead()
+			isProven, isLog = s.isQueue || !s.attached, s.readsLog
 			isFull, hasCredit = readsAhead && s.backlog.IsFull(), s.attached && s.link.l.Credit() > 0
 			mayProbe = !hasProbed && !s.isTopic && !s.isSubscription && (!readsAhead || try >= amqp.ChangeoverTries)
 			isBehind = !hasCredit || len(s.held()) > 0
@@ -168,8 +169,8 @@ func (s *source) pauseUntilFree() bool {
 	return s.pauseUntilSettled() || s.beginReadAhead() && s.link.reassembly.unfinished() == 0 && !s.backlog.hasStreams()
 }
 
-// probeQueue pauses the source, and reports whether its address has proved to be a queue. If not, the probe goes on to
-// look for a topic. The caller holds no lock.
+// probeQueue pauses the source, and reports whether its address has proved to be a queue. If not, the probe may
+// have its result later. The caller holds no lock.
 func (s *source) probeQueue(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (isQueue bool) {
 	var maySend bool
 	old.Do(func() {
@@ -180,10 +181,9 @@ func (s *source) probeQueue(ctx context.Context, old, next *amqp.Conn, session *
 		time.Sleep(lateMessages)
 	}
 	var p *amqp.Probe
-	next.Do(func() { p = amqp.NewProbe(session, s.linkName(), *s.terminus()) })
-	awaitUnderLock(ctx, old.Token().DrainTimeout(), old, next, p.HasTestedQueue)
+	next.Do(func() { p = amqp.NewProbe(next, session, s.linkName(), *s.terminus()) })
+	awaitUnderLock(ctx, old.Token().DrainTimeout(), old, next, p.IsAtRest)
 	next.Do(func() {
-		p.EndQueueTest()
 		isQueue = p.IsQueue()
 		s.isQueue, s.probe = isQueue, p
 	})
@@ -193,7 +193,8 @@ func (s *source) probeQueue(ctx context.Context, old, next *amqp.Conn, session *
 // noteProbe keeps what the probe of a round has shown, if there is one. The caller holds the lock.
 func (s *source) noteProbe() {
 	if p := s.probe; p != nil {
-		s.isSubscription, s.isIdle, s.finishesDrains = s.isSubscription || p.IsTopic(), p.IsIdle(), p.HasFinishedDrain()
+		s.isQueue, s.isSubscription = s.isQueue || p.IsQueue(), s.isSubscription || p.IsTopic()
+		s.isIdle, s.finishesDrains = p.IsIdle(), p.HasFinishedDrain()
 	}
 }
 
@@ -252,8 +253,8 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 		case s.hasStandby() && mayOverlap:
 			b.overlap.Watch(session, s.linkName(), *s.terminus(), token)
 			isOver, _ = b.overlap.Advance(s.link.l, &s.backlog.ReadAhead, token)
-			if isJoined = b.overlap.IsJoined(); isOver && !isJoined && s.link.l.Credit() > 0 {
-				s.acceptBacklog() // The broker may be at its limit of unsettled deliveries.
+			if isJoined = b.overlap.IsJoined(); b.overlap.IsStalled() {
+				s.acceptBacklog()
 			}
 			return isOver
 		}

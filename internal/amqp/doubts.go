@@ -1,10 +1,6 @@
 package amqp
 
-import (
-	"slices"
-
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-)
+import "slices"
 
 // Doubts recognises the messages that were accepted just before a broker ended the connection. Their outcomes may have
 // been under way, and a queue then delivers them again.
@@ -48,8 +44,7 @@ func (x *Doubts) Repeats(payload []byte) bool {
 	if !x.AreOpen() {
 		return false
 	}
-	var m wire.Message
-	isIdentified := m.Parse(payload) == nil && (m.Properties != nil && m.Properties.MessageID != nil || m.Header != nil && m.Header.DeliveryCount > 0)
+	isIdentified := hasMessageID(payload) || headerOf(payload).DeliveryCount > 0
 	if isIdentified && takeOne(x.digests, Digest(payload)) {
 		return true
 	}

@@ -34,6 +34,9 @@ type Overlap struct {
 	searched int       // how much of the list has been compared with it
 	usedUpAt int       // the length of the list if the latest drain leaves no credit unused; 0 before the first
 
+	drainedAt time.Time // when the latest drain began
+	isStalled bool
+
 	// These count, by digest, the listed messages that the new link has yet to deliver.
 	uncertain, certain map[uint64]int
 	isWitnessed        bool  // the new link has delivered the witness's message
@@ -63,13 +66,15 @@ const (
 	maxStrangers = 64
 )
 
-func newListed(payload []byte) listed {
+func newListed(payload []byte) listed { return listed{Digest(payload), headerOf(payload).Priority} }
+
+func headerOf(payload []byte) wire.Header {
 	var sections wire.Sections
 	header := wire.Header{Priority: wire.DefaultPriority}
 	if wire.ScanHead(payload, &sections) == nil && sections.Header.Present() {
-		header.Parse(sections.Header.Of(payload)) // A bad header has some priority too.
+		header.Parse(sections.Header.Of(payload)) // A bad header has some values too.
 	}
-	return listed{Digest(payload), header.Priority}
+	return header
 }
 
 // Note lists a whole message of the old link. o may be nil, as for Abandon, IsJoined and IsRepeating.
@@ -101,7 +106,7 @@ func (o *Overlap) end(state overlapState) {
 // Watch attaches the witness, unless that is done. The broker must have answered the attach of the new link.
 func (o *Overlap) Watch(s *engine.Session, name string, source wire.Source, t Token) {
 	if o.witness == nil && o.state == searching {
-		o.deadline = time.Now().Add(t.DrainTimeout())
+		o.drainedAt, o.deadline = time.Now(), time.Now().Add(t.DrainTimeout())
 		if o.witness = (samplers{s, name, source}).attach(o); o.witness == nil {
 			o.Abandon()
 		}
@@ -121,7 +126,7 @@ func (o *Overlap) Advance(old *engine.Link, room *ReadAhead, t Token) (isOver bo
 	if o.state != searching {
 		return true, again
 	}
-	if !o.isListed && o.witness.hasMessage {
+	if !o.isListed && len(o.witness.taken) > 0 {
 		if o.isListed = slices.ContainsFunc(o.list[o.searched:], o.isWitness); o.isListed {
 			o.deadline = time.Now().Add(t.DrainTimeout() / 2)
 		}
@@ -132,16 +137,17 @@ func (o *Overlap) Advance(old *engine.Link, room *ReadAhead, t Token) (isOver bo
 	case o.isListed && (isOverdue || isDrained && len(o.list) < o.usedUpAt):
 		o.join(t)
 	case isOverdue || room.IsFull():
+		o.isStalled = !isDrained && time.Since(o.drainedAt) > t.DrainTimeout()/2
 		o.Abandon()
-	case isDrained && o.witness.hasMessage:
+	case isDrained && len(o.witness.taken) > 0:
 		credit := room.Credit(0)
-		o.usedUpAt = len(o.list) + credit
+		o.usedUpAt, o.drainedAt = len(o.list)+credit, time.Now()
 		old.SetCredit(uint32(credit), true)
 	}
 	return o.state != searching, o.deadline
 }
 
-func (o *Overlap) isWitness(m listed) bool { return m.digest == o.witness.digest }
+func (o *Overlap) isWitness(m listed) bool { return m.digest == o.witness.taken[0] }
 
 // join divides the list at the last message that may be the witness's. A broker that heeds priorities would deliver an
 // uncertain message of a lower one behind all that are certain.
@@ -171,6 +177,10 @@ func countDigests(list []listed) map[uint64]int {
 
 // IsJoined reports whether the new link may take over.
 func (o *Overlap) IsJoined() bool { return o != nil && o.state == joined }
+
+// IsStalled reports whether the search has failed because the broker did not finish a drain. It may be at its limit of
+// unsettled deliveries.
+func (o *Overlap) IsStalled() bool { return o.isStalled }
 
 // MayRepeat reports whether the subscriptions were joined without an exact proof.
 func (o *Overlap) MayRepeat() bool { return o.IsJoined() && !o.isExact }

@@ -2,132 +2,231 @@ package amqp
 
 import (
 	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Probe finds out what an address with a backlog is. Its links take a message, and are detached without
-// settling it. There are two tests:
+// Probe finds out what an address with a backlog is. Its links never settle, so the broker gets their messages back.
+// In a round, one link takes a sample of one message, and others look for that:
 //
-//  1. One link follows another. Only a queue gives a returned message to a link that was attached later. The caller's
-//     own link must have no credit meanwhile, or it would overtake.
-//  2. If that shows no queue, two links wait for the next message. Only a topic gives it to both.
+//   - A twin, which was attached with the taker. Only a topic gives it the sample while the taker has it.
+//   - Later links, before and after the taker has returned the sample. Only a queue gives it to them. The caller's own
+//     link should have no credit meanwhile, or it would overtake.
 //
-// The probe's session has its lock.
+// If both find it, the address has equal messages, and the next round counts them. Its taker waits, and then takes all
+// that it can get. That empties a queue for the twin, and is more than a topic gathers for a later link.
+//
+// The probe's connection has its lock.
 type Probe struct {
 	samplers
-	links []*sampler // of the first test
-	twins []*sampler // of the second
-	seen  []uint64   // the digests of the messages that the links of the first test have had
+	c *Conn
+
+	links  []*sampler // of all rounds
+	twin   *sampler
+	taker  *sampler
+	later  []*sampler
+	size   int // of the sample that the round asks for
+	rounds int
+
+	timer   *time.Timer
+	slowest time.Duration // the longest life of a later link, up to the end of its search
 
 	isQueue, isTopic, isStopped bool
+	hasWaited                   bool // a taker has found the address empty
 }
 
-// probeLinks allows for a broker that is slow to take a message back, and for other consumers that get it first.
-const probeLinks = 4
+const (
+	// laterLinks allows for a broker that is slow to take a message back.
+	laterLinks = 3
 
-// twinLead allows for messages that are published between the attaches of the second test's links.
-const twinLead = 32
+	// probeRounds allows for other consumers that get a returned sample first, and for a count that is close.
+	probeRounds = 3
 
-// NewProbe begins a probe with links like a receiver's.
-func NewProbe(s *engine.Session, name string, source wire.Source) *Probe {
-	p := &Probe{samplers: samplers{s, name, source}}
-	p.addLink(&p.links)
+	// twinLead allows for messages that are published between the attaches of the twin and the taker.
+	twinLead = 32
+
+	// largeSample is the most messages that are counted. An address that gives a new link as many at once is a queue.
+	largeSample = 1024
+)
+
+// NewProbe begins a probe with links like a receiver's, in a session of c.
+func NewProbe(c *Conn, s *engine.Session, name string, source wire.Source) *Probe {
+	p := &Probe{samplers: samplers{s, name, source}, c: c}
+	p.beginRound(1)
 	return p
 }
 
-// IsQueue reports whether the probe has shown a queue.
-func (p *Probe) IsQueue() bool { return p.isQueue }
+// IsQueue reports whether the probe, which may be nil, has shown a queue, and the broker has its messages back.
+func (p *Probe) IsQueue() bool { return p != nil && p.isQueue && p.IsAtRest() }
 
 // IsTopic reports whether the probe, which may be nil, has shown a topic.
 func (p *Probe) IsTopic() bool { return p != nil && p.isTopic }
 
-// IsIdle reports whether no link of the probe, which may be nil, has had a message, although the second test is running.
-// A backlog is then that of a subscription, or of a queue that serves one consumer at a time.
-func (p *Probe) IsIdle() bool {
-	return p != nil && !p.isStopped && len(p.seen) == 0 && len(p.twins) == 2 && !p.twins[1].hasMessage
-}
+// IsIdle reports whether the probe, which may be nil, has found the address empty and has no result yet. A backlog is
+// then that of a subscription, or of a queue that serves one consumer at a time.
+func (p *Probe) IsIdle() bool { return p != nil && p.hasWaited && !p.isStopped }
 
 // HasFinishedDrain reports whether the broker has answered a drain of the probe, which may be nil.
 func (p *Probe) HasFinishedDrain() bool {
 	return p != nil && slices.ContainsFunc(p.links, func(l *sampler) bool { return l.isDrained })
 }
 
-// HasTestedQueue reports whether the first test has its result, and the broker has its messages back.
-func (p *Probe) HasTestedQueue() bool {
-	return (p.isStopped || p.twins != nil) && !slices.ContainsFunc(p.links, func(l *sampler) bool { return !l.engine.Gone() })
-}
-
-// EndQueueTest goes on to the second test, unless there is nothing more to learn.
-func (p *Probe) EndQueueTest() {
-	if p.isQueue {
-		p.Stop()
-	} else if p.twins == nil {
-		detachAll(p.links)
-		p.addLink(&p.twins)
-		p.addLink(&p.twins)
-	}
+// IsAtRest reports whether the probe has no message, and has ended or waits for one.
+func (p *Probe) IsAtRest() bool {
+	return (p.isStopped || p.hasWaited) && !slices.ContainsFunc(p.links, func(l *sampler) bool { return len(l.taken) > 0 && !l.engine.Gone() })
 }
 
 // Stop ends the probe, which may be nil.
 func (p *Probe) Stop() {
 	if p != nil {
 		p.isStopped = true
-		detachAll(p.links)
-		detachAll(p.twins)
+		p.after(0, nil)
+		p.giveBack(nil)
 	}
 }
 
-func detachAll(links []*sampler) {
-	for _, l := range links {
-		l.detach()
+// giveBack detaches the round's links except one, which may be nil. The taker comes last, for a broker that puts each
+// returned message at the head of its queue.
+func (p *Probe) giveBack(except *sampler) {
+	for _, l := range slices.Concat([]*sampler{p.twin}, p.later, []*sampler{p.taker}) {
+		if l != nil && l != except {
+			l.detach()
+		}
 	}
 }
 
-// addLink attaches one more link of a test.
-func (p *Probe) addLink(test *[]*sampler) {
+func (p *Probe) beginRound(size int) {
+	p.giveBack(nil)
+	p.size, p.rounds, p.later = size, p.rounds+1, nil
+	p.twin = p.addLink()
+	p.taker = p.addLink()
+}
+
+// addLink returns nil, and stops the probe, if the session takes no further link.
+func (p *Probe) addLink() *sampler {
 	if p.isStopped {
+		return nil
+	}
+	p.after(0, nil)
+	l := p.attach(p)
+	if l == nil {
+		p.Stop()
+		return nil
+	}
+	p.links = append(p.links, l)
+	return l
+}
+
+// after replaces what the timer does. If f is nil, it does nothing.
+func (p *Probe) after(wait time.Duration, f func()) {
+	if p.timer != nil {
+		p.timer.Stop()
+	}
+	if p.timer = nil; f == nil {
 		return
 	}
-	if l := p.attach(p); l != nil {
-		*test = append(*test, l)
-	} else {
-		p.Stop()
-	}
+	var timer *time.Timer
+	timer = time.AfterFunc(wait, func() {
+		p.c.Do(func() {
+			if p.timer == timer {
+				f()
+			}
+		})
+	})
+	p.timer = timer
 }
 
-// handleAttached gives a new link its credit. In the first test it returns the previous message in the same write, so
-// that other consumers seldom get in between. In the second, the later link waits: the earlier one has all that it gets.
+// awaitDrain ends the step at a broker that answers no drain, when messages only trickle for several of its round trips.
+func (p *Probe) awaitDrain(l *sampler) {
+	const leastWait, trickle = 100 * time.Millisecond, 3
+	wait, before := max(2*l.attachTime, leastWait), len(l.taken)+len(p.twin.taken)
+	if p.HasFinishedDrain() {
+		wait = p.c.Token().DrainTimeout()
+	}
+	p.after(wait, func() {
+		if len(l.taken)+len(p.twin.taken) > before+trickle || l.engine.IsReceiving() || p.twin.engine.IsReceiving() {
+			p.awaitDrain(l)
+			return
+		}
+		l.isDone, p.twin.isDone = true, true
+		p.handleDone(l)
+	})
+}
+
 func (p *Probe) handleAttached(l *sampler) {
-	if l.presettles { // Its message would not return.
+	switch {
+	case l.presettles: // Its messages would not return.
 		p.Stop()
-	} else if p.twins == nil {
-		detachAll(p.links[:len(p.links)-1])
-		l.engine.SetCredit(1, true)
-	} else if p.twins[0].engine.IsUsable() && p.twins[1].engine.IsUsable() {
-		p.twins[1].engine.SetCredit(1, false)
+	case len(p.later) > 0:
+		p.search(l)
+	case !p.twin.engine.IsUsable() || !p.taker.engine.IsUsable():
+	case p.size == 1:
+		p.takeSample()
+	default:
+		p.after(4*p.slowest, p.takeSample)
 	}
 }
 
-// handleDone takes the next step when a link has its message, or has been drained without one.
+func (p *Probe) takeSample() {
+	p.taker.take(p.size, true)
+	p.awaitDrain(p.taker)
+}
+
+// search has a later link look for the sample. The first does so together with the twin. The others get their credit in
+// the same write that returns it, so that other consumers seldom get in between.
+func (p *Probe) search(l *sampler) {
+	sample, lead := p.taker.taken, twinLead
+	if len(p.later) > 1 {
+		p.giveBack(l)
+	}
+	if l.seek(sample, len(sample)); len(p.later) == 1 {
+		if p.taker.isIdentified && p.rounds == 1 { // That spares a queue, and no other message can be taken for this one.
+			lead = 0
+		}
+		p.twin.seek(sample, len(sample)+lead)
+	}
+	p.awaitDrain(l)
+}
+
 func (p *Probe) handleDone(l *sampler) {
 	switch {
-	case p.twins == nil:
-		if l.hasMessage {
-			p.isQueue, p.seen = slices.Contains(p.seen, l.digest), append(p.seen, l.digest)
+	case len(p.later) > 0:
+		if l = p.later[len(p.later)-1]; l.isDone && p.twin.isDone {
+			p.slowest = max(p.slowest, time.Since(l.askedAt))
+			p.conclude(p.twin.hasFound(), l.hasFound())
 		}
-		if p.isQueue || len(p.links) == probeLinks || len(p.seen) == 0 {
-			p.EndQueueTest()
-		} else {
-			p.addLink(&p.links)
-		}
-	case l == p.twins[1]:
-		p.twins[0].seeks = l.digest
-		p.twins[0].engine.SetCredit(twinLead, true)
+	case len(l.taken) == 0:
+		p.hasWaited = true
+		p.after(0, nil)
+		l.take(1, false)
 	default:
-		p.isTopic = l.hasMessage && p.twins[1].hasMessage && l.digest == p.twins[1].digest
+		l.engine.SetCredit(0, false)
+		p.addLater()
+	}
+}
+
+func (p *Probe) addLater() {
+	if l := p.addLink(); l != nil {
+		p.later = append(p.later, l)
+	}
+}
+
+// conclude takes the results of the twin and of the latest link.
+func (p *Probe) conclude(isShared, isFoundLater bool) {
+	switch {
+	case !isFoundLater && len(p.later) < laterLinks && !(isShared && p.taker.isIdentified):
+		p.addLater()
+	case isShared != isFoundLater || isShared && len(p.taker.taken) == largeSample:
+		p.isQueue, p.isTopic = isFoundLater, !isFoundLater
 		p.Stop()
+	case p.rounds == probeRounds:
+		p.Stop()
+	case isShared:
+		p.beginRound(largeSample)
+	default:
+		p.beginRound(p.size)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"math/rand/v2"
 	"strconv"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -23,18 +24,34 @@ func bareOf(payload []byte) []byte {
 	return payload[sections.Bare:]
 }
 
+// hasMessageID needs a payload only as far as its properties.
+func hasMessageID(payload []byte) bool {
+	var sections wire.Sections
+	var properties wire.Properties
+	if wire.ScanHead(payload, &sections) != nil || !sections.Properties.Present() {
+		return false
+	}
+	_, err := properties.Parse(sections.Properties.Of(payload))
+	return err == nil && properties.MessageID != nil
+}
+
 // sampler is the engine.Relay of a link that takes messages for their Digest, and never settles them. It is done
-// when its credit is used up, or a message has the digest that it seeks.
+// when its credit is used up, or it has all that it seeks.
 type sampler struct {
 	IdleRelay
 	owner  samplerOwner
 	engine *engine.Link
 	head   []byte // the beginning of its message
 	rest   *maphash.Hash
-	digest uint64 // of its latest message
-	seeks  uint64
 
-	presettles, hasMessage, isDrained, isDone bool
+	taken []uint64       // the digests of its messages
+	seeks map[uint64]int // counts what it has yet to find; nil unless it seeks
+
+	askedAt    time.Time
+	attachTime time.Duration
+
+	isIdentified                  bool // its latest message has a message-id
+	presettles, isDrained, isDone bool
 }
 
 type samplerOwner interface {
@@ -57,7 +74,7 @@ func (s samplers) attach(owner samplerOwner) *sampler {
 		Name: s.name + "/probe/" + strconv.FormatUint(rand.Uint64(), 36),
 		Role: wire.RoleReceiver, SndSettleMode: wire.SenderUnsettled, Source: &s.source, Target: &wire.Target{},
 	}
-	l := &sampler{owner: owner}
+	l := &sampler{owner: owner, askedAt: time.Now()}
 	var err error
 	if l.engine, err = s.session.AttachRelayed(&a, l); err != nil {
 		return nil
@@ -65,12 +82,28 @@ func (s samplers) attach(owner samplerOwner) *sampler {
 	return l
 }
 
+func (l *sampler) take(credit int, drains bool) {
+	l.isDone = false
+	l.engine.SetCredit(uint32(credit), drains)
+}
+
+func (l *sampler) seek(digests []uint64, credit int) {
+	l.seeks = map[uint64]int{}
+	for _, digest := range digests {
+		l.seeks[digest]++
+	}
+	l.take(credit, true)
+}
+
+func (l *sampler) hasFound() bool { return l.seeks != nil && len(l.seeks) == 0 }
+
 func (l *sampler) detach() {
 	l.isDone = true
 	l.engine.SendDetach(true, nil)
 }
 
 func (l *sampler) HandleAttach(a *wire.Attach) {
+	l.attachTime = time.Since(l.askedAt)
 	if l.presettles = a.SndSettleMode == wire.SenderSettled; a.Source != nil && !l.isDone { // A refusal is followed by a detach.
 		l.owner.handleAttached(l)
 	}
@@ -87,14 +120,18 @@ func (l *sampler) HandleTransfer(_ *engine.InDelivery, t *wire.Transfer, payload
 		if l.head = append(l.head, payload...); t.More && !t.Aborted && len(l.head) < maxHead {
 			return
 		}
-		l.rest, payload = new(maphash.Hash), bareOf(l.head)
+		l.rest, payload, l.isIdentified = new(maphash.Hash), bareOf(l.head), hasMessageID(l.head)
 		l.rest.SetSeed(digestSeed)
 	}
-	if l.rest.Write(payload); !t.More || t.Aborted {
-		l.digest, l.hasMessage, l.head, l.rest = l.rest.Sum64(), !t.Aborted, nil, nil
-		if l.engine.Credit() == 0 || l.digest == l.seeks {
-			l.finish()
-		}
+	if l.rest.Write(payload); t.More && !t.Aborted {
+		return
+	}
+	if digest := l.rest.Sum64(); !t.Aborted {
+		l.taken = append(l.taken, digest)
+		takeOne(l.seeks, digest)
+	}
+	if l.head, l.rest = nil, nil; l.engine.Credit() == 0 || l.hasFound() {
+		l.finish()
 	}
 }
 

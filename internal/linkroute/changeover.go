@@ -24,6 +24,7 @@ type changeover struct {
 	tries     int          // in this round
 	roundEnd  time.Time    // zero before the round's first try
 	hasProbed bool         // during these tries
+	isAtLimit bool         // the broker may deliver no more until messages are settled
 }
 
 type changeoverStep uint8
@@ -61,7 +62,7 @@ func (l *link) beginProbe() {
 	h := &l.move.changeover
 	h.probe.Stop()
 	h.hasProbed, h.isProbing, h.deadline = true, true, time.Now().Add(l.drainTimeout())
-	h.probe = amqp.NewProbe(l.next.session.engine, clip(l.asked.Name), *withAddress(l.asked, false, l.far.address).Source)
+	h.probe = amqp.NewProbe(l.next.broker.conn, l.next.session.engine, clip(l.asked.Name), *withAddress(l.asked, false, l.far.address).Source)
 	l.c.hasCome(h.deadline)
 }
 
@@ -153,6 +154,9 @@ func (l *link) advanceOverlap() bool {
 		l.c.hasCome(again)
 		return false
 	case !h.overlap.IsJoined():
+		if h.overlap.IsStalled() {
+			l.acceptBacklog()
+		}
 		l.retryProof()
 		return false
 	case h.step == drained:
@@ -168,13 +172,9 @@ func (l *link) advanceOverlap() bool {
 // advanceProbe takes the result of the link's probe. That goes on if the session works again.
 func (l *link) advanceProbe() {
 	h := &l.move.changeover
-	if h.isProbing && (h.probe.HasTestedQueue() || l.c.hasCome(h.deadline)) {
-		h.probe.EndQueueTest()
-		l.far.isQueue, h.isProbing = h.probe.IsQueue(), false
-		l.pump()
-	}
-	if h.probe.IsTopic() && !l.far.isSubscription {
-		l.far.isSubscription = true
+	isOver := h.isProbing && (h.probe.IsAtRest() || l.c.hasCome(h.deadline))
+	if isQueue, isTopic := h.probe.IsQueue(), h.probe.IsTopic(); isOver || isQueue && !l.far.isQueue || isTopic && !l.far.isSubscription {
+		l.far.isQueue, l.far.isSubscription, h.isProbing = l.far.isQueue || isQueue, l.far.isSubscription || isTopic, false
 		l.pump()
 	}
 }
@@ -184,9 +184,7 @@ func (l *link) retryProof() {
 	m, h, token := &l.move, &l.move.changeover, l.far.broker.conn.Token()
 	l.dropNext()
 	wait, readsAhead := amqp.ChangeoverPause(h.tries), l.readsAhead()
-	if h.tries++; l.acceptsEarly() {
-		l.acceptBacklog()
-	}
+	h.tries++
 	isFull := readsAhead && l.ahead.IsFull()
 	isRoundOver := !readsAhead && h.tries >= amqp.ChangeoverTries || !l.mayProbe() && time.Now().After(h.roundEnd)
 	if isFull || isRoundOver && (!readsAhead || time.Now().After(token.Expiry)) {

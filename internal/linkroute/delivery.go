@@ -145,7 +145,9 @@ func (d *delivery) finishIfOver() {
 		if d.kept != nil || far.isLeft {
 			d.endKept()
 		}
-		d.addOpen(-1)
+		if d.addOpen(-1); far.isLeft || l.outlasters > 0 {
+			l.endLingering()
+		}
 		l.s.move.progress++
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:
@@ -174,9 +176,12 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 	if d.noteOutcome(outcome); settled && d.outcome == wire.StateNone {
 		d.outcome = wire.Accepted
 	}
+	if d.kept != nil && d.mayReturnInVain(isTransactional) {
+		d.takeOver()
+	}
 	if d.kept != nil && !d.isStoodInFor() && d.outcome != wire.StateNone { // The broker has the last word.
-		if d.outcome == wire.Accepted && !isTransactional && !d.far.isSubscription && d.link.isPastLastCall() {
-			d.link.doubts.Note(d.kept.payload)
+		if d.outcome == wire.Accepted && !isTransactional {
+			d.link.noteDoubt(d.kept, d.far)
 		}
 		d.link.dropKept(d.unkeep(), d.isComplete)
 	}

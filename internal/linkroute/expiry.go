@@ -66,7 +66,7 @@ func (b *broker) handOverLinks() {
 		}
 	}
 	for _, l := range links {
-		l.next.owesReturns = !l.isJoined() || l.s.transactions > 0 // A subscription would have lost messages.
+		l.next.owesReturns = !l.isJoined() || l.far.enlisted > 0 // A subscription would have lost messages.
 		l.switchOver()
 	}
 	for _, l := range links {
@@ -85,9 +85,9 @@ func (l *link) canOutlive() bool {
 		return false
 	case far.isQueue:
 		return !far.presettles
-	case l.isJoined() && l.s.transactions == 0:
+	case l.isJoined() && far.enlisted == 0:
 		return true
 	default: // The address may be a topic. A loss there is noticed only if unsettled messages fail to come back.
-		return l.move.changeover.probe != nil && !far.isSubscription && !far.presettles && (far.open > 0 || l.s.transactions == 0)
+		return l.move.changeover.probe != nil && !far.isSubscription && !far.presettles && (far.open > 0 || far.enlisted == 0)
 	}
 }

@@ -46,6 +46,8 @@ type farEnd struct {
 	screened *part     // likewise, for a message that may be a repeat
 	open     int       // counts the deliveries that it has carried and that are not over
 	kept     int       // counts those of them that have a keptMessage
+	enlisted int       // counts the open transactions in which its broker has had outcomes
+	leavesAt uint64    // if it lingers: see linger.go
 	usedAt   time.Time // when it last had a tally
 	chosenBy *view     // the table that has last led a message of an anonymous sender to it
 
@@ -251,7 +253,7 @@ func (far *farEnd) disown() {
 // isVital reports whether the client's link cannot go on without the far end.
 func (far *farEnd) isVital() bool {
 	l := far.link
-	return l != nil && !far.isDetaching && (far == l.main() || far.open > 0)
+	return l != nil && !far.isDetaching && (far == l.main() || far.open > 0 && !far.isLeft)
 }
 
 // detach detaches the far end at the broker. Its deliveries go on until the broker has answered.

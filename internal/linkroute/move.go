@@ -262,7 +262,9 @@ func (l *link) isQuiet() bool {
 // countOpen counts the deliveries that the link's far ends have carried, and that are not over.
 func (l *link) countOpen() (n int) {
 	for _, far := range l.ends {
-		n += far.open
+		if !far.isLeft {
+			n += far.open
+		}
 	}
 	return n
 }
@@ -399,7 +401,7 @@ func (l *link) switchOver() {
 	}
 	if l.overlap = nil; l.move.isRenewal && !l.isSender {
 		l.expectRepeats(old)
-		old.isLeft, l.outlasters = true, l.outlasters+old.open
+		l.leave(old)
 	}
 	l.cancelMove()
 	l.anonymous.outdate(func(*target) bool { return true })
@@ -409,6 +411,9 @@ func (l *link) switchOver() {
 		if old.abandon(); len(l.left) > 0 {
 			l.s.move.sendersRetireBy = time.Now().Add(retireTimeout)
 		}
+		return
+	}
+	if old.lingers() {
 		return
 	}
 	l.retiring, l.move.retireBy = old, time.Now().Add(retireTimeout)

@@ -23,6 +23,7 @@ type mute struct {
 	allowsOneConnection    bool          // it closes any other right after its open
 	hasRival               bool          // another consumer takes what returns to its queue when a link ends
 	maxUnsettled           int           // of a link; 0 is no limit
+	keepsLogins            bool          // it lets a connection outlive its token
 	pause                  time.Duration // for which the first connection is not read, from just before its renewal
 
 	mu                           sync.Mutex // of all connections
@@ -32,6 +33,7 @@ type mute struct {
 	history                      []string // the names of links that attach, and their detaches
 	connections, soleConnections int
 	consumed                     []string // what was accepted or rejected
+	deadLetters                  []string // what was rejected
 	reusedNames                  []string // of links that were attached before their name's detach had its answer
 }
 
@@ -81,6 +83,9 @@ func (b *mute) serve(port net.Listener) {
 			c.conn.Do(func() { b.expired++ })
 			c.conn.Close(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess})
 		})
+		if b.keepsLogins {
+			expiry.Stop()
+		}
 		go func() {
 			c.conn.Serve()
 			expiry.Stop()
@@ -127,6 +132,12 @@ func (b *mute) expiredLogins() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.expired
+}
+
+func (b *mute) countLinks() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.links)
 }
 
 func (c *muteConn) Opened() {
@@ -196,7 +207,9 @@ func (l *muteLink) HandleFlow(f *wire.Flow) {
 func (l *muteLink) HandleReceiverState(out *engine.OutDelivery, state []byte, _ bool) {
 	l.unsettled = slices.DeleteFunc(l.unsettled, func(x *engine.OutDelivery) bool { return x == out })
 	if kind := wire.PeekState(state); kind == wire.Accepted || kind == wire.Rejected {
-		l.c.b.consumed = append(l.c.b.consumed, out.Context.(string))
+		if l.c.b.consumed = append(l.c.b.consumed, out.Context.(string)); kind == wire.Rejected {
+			l.c.b.deadLetters = append(l.c.b.deadLetters, out.Context.(string))
+		}
 	} else {
 		*l.ready = slices.Insert(*l.ready, 0, out.Context.(string))
 	}

@@ -22,10 +22,10 @@ type keptMessage struct {
 	index   int // in link.kept; -1 once the client has finished with it
 
 	unsettledAt *farEnd // whose broker waits for its outcome, or nil
-	isAccepted  bool    // the router has accepted it at the broker
+	isTakenOver bool    // the router takes the client's outcome, whatever becomes of its far end
 	isAwaited   bool    // it is in link.returns
 
-	again *engine.InDelivery // its delivery on a later far end, which is unsettledAt
+	again *engine.InDelivery // its delivery at unsettledAt, unless that belongs to a delivery to the client
 	clientOutcome
 }
 
@@ -109,14 +109,13 @@ func (d *delivery) keepPart(p *part) bool {
 	return true
 }
 
-// acceptsEarly reports whether a subscription's messages are accepted as they arrive. Otherwise each that the client
-// returns would spoil a try, and each that it settles would end a silence.
-func (l *link) acceptsEarly() bool {
-	return l.far.isSubscription && l.move.changeover.tries >= amqp.TriesBeforeProbe && l.readsAhead()
-}
+// acceptsEarly reports whether a subscription's messages are accepted as they arrive.
+func (l *link) acceptsEarly() bool { return l.move.changeover.isAtLimit && l.readsAhead() }
 
-// acceptBacklog accepts the kept messages that the client has yet to get, and reports whether there are any.
+// acceptBacklog accepts the kept messages that the client has yet to get, and reports whether there are any. That is
+// for a broker that may be at its limit of unsettled deliveries.
 func (l *link) acceptBacklog() (hasAccepted bool) {
+	l.move.changeover.isAtLimit = true
 	for _, p := range l.queue.parts[l.queue.head:] {
 		hasAccepted = p.d.isWaiting && p.isLast() && p.d.acceptEarly() || hasAccepted
 	}
@@ -129,6 +128,6 @@ func (d *delivery) acceptEarly() bool {
 		return false
 	}
 	d.tellSender([]byte(wire.EncodedAccepted), true)
-	d.kept.isAccepted, d.kept.unsettledAt = true, nil
+	d.kept.isTakenOver, d.kept.unsettledAt = true, nil
 	return true
 }

@@ -157,7 +157,7 @@ func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 }
 
 func (far *farEnd) isOutdated() bool {
-	return far.broker != nil && far.broker.renewal.isOutdated && !far.isDetaching
+	return far.broker != nil && far.broker.renewal.isOutdated && !far.isDetaching && !far.isLeft
 }
 
 // needsRenewal reports whether the link has to leave an outdated connection.
@@ -175,7 +175,7 @@ func (l *link) moveInPlace() {
 	next := l.newFarEnd([]destination{l.far.destination})
 	l.move.to, l.next, next.isDeferred = l.far.destination.broker.Name, next, l.isDurable()
 	h := &l.move.changeover
-	if l.acceptsEarly() {
+	if l.far.isSubscription && h.tries >= amqp.TriesBeforeProbe && l.readsAhead() {
 		h.overlap = new(amqp.Overlap)
 	}
 	if h.mark, h.returned, h.step = l.far.changes(), l.far.returned, notDrained; h.roundEnd.IsZero() && l.far.broker != nil {

@@ -52,27 +52,40 @@ func (far *farEnd) takeRepeat(in *engine.InDelivery, payload []byte) bool {
 		return isRepeat
 	}
 	if m.isAwaited = false; !in.Settled {
-		m.again, m.unsettledAt, in.Context = in, far, m
-		far.open++
-		far.kept++
-		if m.index < 0 {
-			m.settleAgain()
+		if m.holdAgain(in, far); m.index < 0 {
+			l.settleAgain(m)
 		}
 	}
 	return true
 }
 
-// settleAgain gives the broker the client's outcome of a message that has returned.
-func (m *keptMessage) settleAgain() {
+// holdAgain has a far end's delivery wait for the last outcome of the message.
+func (m *keptMessage) holdAgain(in *engine.InDelivery, far *farEnd) {
+	m.again, m.unsettledAt, in.Context = in, far, m
+	far.open++
+	far.kept++
+}
+
+// settleAgain gives the broker the client's outcome by that delivery.
+func (l *link) settleAgain(m *keptMessage) {
 	if !m.isDecided {
 		m.state = (&wire.State{Kind: wire.Released}).Append(nil)
 	}
 	if wire.PeekState(m.state) != wire.Accepted {
 		m.unsettledAt.returned++
+	} else if m.payload != nil {
+		l.noteDoubt(m, m.unsettledAt)
 	}
 	in := m.again
 	m.forgetAgain()
 	in.SendState(m.state, true)
+}
+
+// noteDoubt remembers a message that is accepted when its connection may be about to end.
+func (l *link) noteDoubt(m *keptMessage, far *farEnd) {
+	if !far.isSubscription && l.isPastLastCall() {
+		l.doubts.Note(m.payload)
+	}
 }
 
 // forgetAgain lets go of the second delivery.
@@ -113,6 +126,10 @@ func (l *link) expectRepeats(old *farEnd) {
 	if l.overlap, h.overlap = h.overlap, nil; l.overlap.MayRepeat() {
 		l.c.r.Log.Warn(amqp.InexactJoin, "address", clip(l.address), "from", l.c.conn.RemoteAddr().String())
 	}
+}
+
+// leaveMessages parts the kept messages from a far end that has ended, or is about to. A queue will deliver them again.
+func (l *link) leaveMessages(old *farEnd) {
 	for _, m := range l.kept {
 		if m.unsettledAt != old {
 			continue

@@ -23,15 +23,17 @@ type consumption struct {
 	capabilities []string
 	lasts        time.Duration // 0 is a little more than the life of a token
 
-	burst int           // is published at once, after a second
-	every time.Duration // between the further messages, a multiple of tick; 0 for none
-	text  func(i int) string
+	burst    int           // is published at once, after a second
+	every    time.Duration // between the further messages, a multiple of tick; 0 for none
+	together int           // how many of those are published each time; 0 is 1
+	text     func(i int) string
 
 	credit   int
 	pace     time.Duration // between two outcomes, until the publisher ends
 	beginsAt time.Duration // it settles nothing before
 	holdsOne bool          // it keeps its first message until the publisher ends
 	releases bool          // it releases every seventh delivery, and the one that it has held
+	rejects  bool          // it rejects every fifth delivery
 }
 
 const tick = 20 * time.Millisecond
@@ -51,7 +53,7 @@ func (c consumption) run(w *world, b *mute) (sent, got []string) {
 	end := cmp.Or(c.lasts, 9*tokenLife/8)
 	var id uint32
 	for at, lastAt := time.Duration(0), end; at < lastAt+3*time.Second; at += tick {
-		for len(sent) < c.burst || at < end && c.every > 0 && len(sent) <= c.burst+int(at/c.every) {
+		for len(sent) < c.burst || at < end && c.every > 0 && len(sent) <= c.burst+max(c.together, 1)*int(at/c.every) {
 			sent = append(sent, c.text(len(sent)))
 			b.publish(sent[len(sent)-1])
 		}
@@ -77,7 +79,9 @@ func (c consumption) run(w *world, b *mute) (sent, got []string) {
 		}
 		for len(unsettled) > first && (at >= end || at >= c.beginsAt && at%max(c.pace, tick) == 0) {
 			if h := unsettled[first]; c.releases && h.id%7 == 0 {
-				in.settle(h.id, (&wire.State{Kind: wire.Released}).Append(nil))
+				in.settle(h.id, released)
+			} else if c.rejects && h.id%5 == 0 {
+				in.settle(h.id, rejected)
 			} else {
 				in.settle(h.id, accepted)
 				got = append(got, h.text)
@@ -131,6 +135,9 @@ func TestNoRenewalLosesOrRepeats(t *testing.T) {
 				credit: oneOf(r, 1, 5, 1000), pace: oneOf(r, 0, 3*tick, 50*tick), beginsAt: oneOf(r, 0, 0, 5*tokenLife/4),
 				holdsOne: r.IntN(3) == 0, releases: r.IntN(3) == 0,
 			}
+			if c.every > 2*tick {
+				c.together = oneOf(r, 1, 2, 8)
+			}
 			kind := oneOf(r, "numbered", "numbered", "periodic", "priorities", "large", "equal")
 			c.text = func(i int) string {
 				switch {
@@ -176,12 +183,25 @@ func TestARenewalKnowsWhereTheNewLinkBegins(t *testing.T) {
 	}
 }
 
+// The queue is empty when the probe begins, and its consumer has a message unsettled.
+func TestABurstOfEqualMessagesDoesNotMakeAQueueATopic(t *testing.T) {
+	for _, way := range []string{"passed link", "source"} {
+		t.Run(way, func(t *testing.T) {
+			scene(t, func(w *world) {
+				c := consumption{bySource: way == "source", burst: 1, every: 12 * time.Second, together: 60, credit: 3, holdsOne: true, pace: 10 * tick}
+				c.text = func(int) string { return "same" }
+				c.check(w, &mute{})
+			})
+		})
+	}
+}
+
 func TestEqualMessagesWithoutAGapAreRepeatedAndNotLost(t *testing.T) {
 	for _, way := range []string{"passed link", "source"} {
 		t.Run(way, func(t *testing.T) {
 			var log logText
 			scene(t, func(w *world) {
-				c := consumption{bySource: way == "source", capabilities: []string{"topic"}, every: 2 * tick, credit: 5, text: func(int) string { return "same" }}
+				c := consumption{bySource: way == "source", every: 2 * tick, credit: 5, pace: 3 * tick, text: func(int) string { return "same" }}
 				sent, got := c.run(w, &mute{isTopic: true})
 				if extra := len(got) - len(sent); extra < 0 || extra > 15 {
 					w.Fatalf("%d of %d messages have arrived", len(got), len(sent))

@@ -3,13 +3,14 @@ package linkroute
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// The router stands in for the broker when a message's far end has gone, or has been told "accepted". It takes the
-// client's outcome, and delivers again what the client returns. A queue that has delivered the message anew gets that
-// outcome instead.
+// The router stands in for the broker when a message's far end is left or read ahead, or has been told "accepted". It
+// takes the client's outcome, and delivers again what the client returns. A broker that still has the message, or has
+// delivered it anew, gets the last outcome.
 
 // clientOutcome is what the client has said of a kept message.
 type clientOutcome struct {
@@ -20,12 +21,32 @@ type clientOutcome struct {
 	failures  int    // how often the client has returned it as failed
 }
 
-// maxFailures stands in for a broker's limit on the redeliveries of a message.
-const maxFailures = 10
+const (
+	// maxFailures stands in for a broker's limit on the redeliveries of a message. It is the default of Artemis and of
+	// Service Bus.
+	maxFailures = 10
+
+	// failedPause keeps a message that fails more often, and that no broker can take, from holding up the others.
+	failedPause = 10 * time.Second
+)
 
 // isStoodInFor reports whether the router takes the outcome of a delivery in place of its far end.
 func (d *delivery) isStoodInFor() bool {
-	return d.far != nil && d.far.isLeft || d.kept != nil && d.kept.isAccepted
+	return d.far != nil && d.far.isLeft || d.kept != nil && d.kept.isTakenOver
+}
+
+// mayReturnInVain reports whether the client's state could return a kept message to a subscription that ends before it
+// delivers that again.
+func (d *delivery) mayReturnInVain(isTransactional bool) bool {
+	mayReturn := isTransactional || d.outcome == wire.Released || d.outcome == wire.Modified
+	return d.in != nil && d.txn == nil && (d.far.lingers() || mayReturn && d.far == d.link.far && d.link.readsAhead())
+}
+
+// takeOver leaves the broker's delivery to the kept message.
+func (d *delivery) takeOver() {
+	d.kept.isTakenOver = true
+	d.kept.holdAgain(d.in, d.far)
+	d.in = nil
 }
 
 // handleLateState takes the client's state of such a delivery.
@@ -70,17 +91,33 @@ func (d *delivery) endKept() {
 		m.failures++
 	}
 	switch {
-	case m.again != nil:
-		m.settleAgain()
-	case !m.isWanted || l.hasNoReceiver() || m.isAwaited && m.failures >= maxFailures:
-	case m.failures >= maxFailures:
-		l.warnOfLoss("its receiver has failed on it too often")
-	default:
-		l.returned = append(l.returned, returnedMessage{m, d.far})
-		l.c.hasReturned = true
+	case m.isWanted && m.again != nil && m.unsettledAt.isSubscription && m.failures >= maxFailures:
+		e := newError(wire.CondPreconditionFailed, "its delivery has failed %d times", m.failures)
+		m.state = (&wire.State{Kind: wire.Rejected, Error: e}).Append(nil)
+	case m.isWanted && !l.hasNoReceiver() && (m.again == nil || m.unsettledAt.isLeft || l.readsAhead()):
+		l.giveAgain(returnedMessage{m, d.far})
 		return
+	case d.outcome == wire.Rejected && m.again == nil && !m.isAwaited:
+		l.warnOfLoss("its receiver has rejected it, and the broker no longer has it")
+	}
+	if m.again != nil {
+		l.settleAgain(m)
 	}
 	l.dropKept(m, true)
+}
+
+// giveAgain has a message delivered again.
+func (l *link) giveAgain(m returnedMessage) {
+	if m.failures < maxFailures {
+		l.returned, l.c.hasReturned = append(l.returned, m), true
+		return
+	}
+	time.AfterFunc(failedPause, func() {
+		l.c.conn.Do(func() {
+			l.returned = append(l.returned, m)
+			l.pump()
+		})
+	})
 }
 
 func (l *link) warnOfLoss(reason string) {

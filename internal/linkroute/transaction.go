@@ -21,6 +21,7 @@ type transaction struct {
 	failure  *wire.Error        // not nil if it can only be rolled back
 
 	sessions []*session  // whose links have touched it
+	enlisted []*farEnd   // whose brokers have had outcomes in it
 	unsent   int         // counts its messages that have arrived and are not passed on
 	waiting  []*delivery // whose dispositions wait for brokerID
 	strays   []*delivery // whose dispositions the broker will never see
@@ -155,9 +156,18 @@ func (t *transaction) passWaiting() {
 		}
 		held := d.held
 		d.held = nil
-		d.tellSender(d.stateWithID(held.state, t.brokerID), held.isSettled)
+		t.passState(d, held.state, held.isSettled)
 		d.finishIfOver()
 	}
+}
+
+// passState gives the broker a receiver's disposition.
+func (t *transaction) passState(d *delivery, state []byte, settled bool) {
+	if !slices.Contains(t.enlisted, d.far) {
+		t.enlisted = append(t.enlisted, d.far)
+		d.far.enlisted++
+	}
+	d.tellSender(d.stateWithID(state, t.brokerID), settled)
 }
 
 // advance discharges the transaction once the client has asked for that, and all its work is at the broker.
@@ -197,9 +207,12 @@ func (t *transaction) finish(state []byte) {
 		s.transactions--
 		s.move.progress++
 		for l := range s.links { // A listener begins its next transaction before it sends again.
-			if l.forgetTargets(); !isCommitted && l.far != nil {
-				l.far.returned++
-			}
+			l.forgetTargets()
+		}
+	}
+	for _, far := range t.enlisted {
+		if far.enlisted--; !isCommitted {
+			far.returned++
 		}
 	}
 	if t.at != nil {
@@ -235,7 +248,7 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 	}
 	t := d.link.c.findTransaction(id)
 	if d.txn = t; t.touch(d.far) && len(t.waiting) == 0 {
-		d.tellSender(d.stateWithID(state, t.brokerID), settled)
+		t.passState(d, state, settled)
 		return
 	}
 	switch d.held = (&heldState{bytes.Clone(state), settled}); {

@@ -40,7 +40,7 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 		t, payload, isFirst = &p.transfer, p.payload, true
 	}
 	// The broker takes back an unsettled delivery that has crossed our detach. A pre-settled one has no other way.
-	if isFirst && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
+	if isFirst && !l.hasNoReceiver() && (!far.isDetaching && !far.isLeft || in.Settled) {
 		far.beginDelivery(in, t)
 	}
 	if far.arriving != nil {
@@ -187,7 +187,7 @@ func (l *link) pump() {
 func (l *link) clearQueue() {
 	for _, m := range l.returned {
 		if m.again != nil {
-			m.settleAgain()
+			l.settleAgain(m.keptMessage)
 		}
 		l.dropKept(m.keptMessage, true)
 	}
