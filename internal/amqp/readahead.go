@@ -13,9 +13,9 @@ import (
 // When the link has ended, the router stands in for the subscription: it delivers these messages before those of the
 // new link, and takes their outcomes.
 //
-// Messages stay unsettled at the broker, unless it seems to have reached its limit of those (see Silence), or their
-// outcomes could spoil the proof. The router then accepts them. Such a subscription would not have outlived a crash of
-// the router either. An idle address of unknown kind is read ahead too, but only around the expiry, and never accepted.
+// Messages stay unsettled at the broker, unless it seems to have reached its limit of those (see Silence). The
+// router then accepts them. Such a subscription would not have outlived a crash of the router either.
+// An idle address of unknown kind is read ahead too, but only around the expiry, and never accepted.
 
 // NamesSubscription reports whether a receiver's source and the broker's answer name a subscription that ends with
 // the link. "::" names the queue of a subscription at Artemis, and "/subscriptions/" at Service Bus.

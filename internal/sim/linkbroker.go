@@ -266,7 +266,7 @@ func (l *storeLink) HandleReceiverState(out *engine.OutDelivery, state []byte, s
 	if h.heardIn = l.c.transactionOf(state); h.heardIn != nil {
 		h.heardIn.handouts = append(h.heardIn.handouts, h)
 	} else {
-		l.finish(h, isAccepted(state))
+		l.finish(h, isAccepted(state) || wire.PeekState(state) == wire.Rejected)
 	}
 	l.w.checkHeard(h)
 }

@@ -236,7 +236,6 @@ func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
 	isNew := l.attached.to == never
 	switch {
 	case slices.Contains(v.expulsions, describeError(e)):
-	case w.mayLoseTopic(l) && e != nil && strings.Contains(e.Description, "token"):
 	case isNew && slices.Contains(v.refusals, describeError(e)):
 	case isNew && e != nil && !strings.HasPrefix(e.Description, scripted) && (leads.isBlocked || w.mayBeUnreachable(life) || w.isHurt(v)):
 	case isNew && l == l.task.coordinator && v.app.gateway.home == "": // Without any link route there are no transactions.

@@ -167,7 +167,7 @@ func (w *linkWorld) addProducer(s Step) { w.addTask(s, &task{sends: true}) }
 
 // addConsumer attaches a receiver in a "session". It prefetches "credit" messages, or polls for them with
 // "drain", and takes "delay" for each. With "hoard" it settles none until it has so many, or has waited long.
-// It gives back every message whose serial "release" divides. "settled" and "second" are the settle modes,
+// It gives back every message whose serial "release" divides, and rejects likewise by "reject". "settled" and "second" are the settle modes,
 // and "declared", "durable" and "dynamic" the kind of source.
 func (w *linkWorld) addConsumer(s Step) { w.addTask(s, &task{from: s[3]}) }
 
@@ -324,6 +324,9 @@ func (t *task) consume() {
 		outcome := accepted
 		if n := t.options.number("release", 0); n > 0 && l.held[0].serial%n == 0 {
 			outcome = verdict([]string{"release", "modify"}[l.held[0].serial/n%2], t.name, l.held[0].parcel)
+		} else if n := t.options.number("reject", 0); n > 0 && l.held[0].serial%n == 0 {
+			outcome = verdict("reject", t.name, l.held[0].parcel)
+			l.held[0].rejections++
 		}
 		l.settleNext(outcome)
 	}

@@ -8,22 +8,26 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// If a broker ends logins and takes no new token, the router stands in for it around a renewal. Tags, credit and the
-// time of outcomes are then the router's. Such a run has one consumer for each address, no fault and no edit, and
-// promises that each message is consumed once, and that no client loses a link.
+// If a broker takes no new token, the router stands in for it around a renewal. Tags, credit and the time of outcomes
+// are then the router's. A run in which the broker "expires" or "outlives" tokens has one consumer for each address, no
+// fault and no edit. It promises that each message is consumed once, and that no client loses a link. A message that is
+// rejected reaches the broker's dead letters, unless that has ended a login.
 
-// isStoodInFor reports whether the run has such a broker.
+// isStoodInFor reports whether the run is of that kind.
 func (w *linkWorld) isStoodInFor() bool {
-	return slices.ContainsFunc(w.stores, func(b *store) bool { return b.tokens.enforced != nil && b.tokens.reconnect() })
+	return slices.ContainsFunc(w.stores, func(b *store) bool { return (b.tokens.enforced != nil || b.tokens.areOutlived) && b.tokens.reconnect() })
 }
 
-// consumptions counts how often a client has accepted a message, without a rollback.
+// consumptions counts how often a client has rejected a message, or accepted it without a rollback.
 func (p *parcel) consumptions() int {
-	return len(slices.DeleteFunc(slices.Clone(p.acceptedIn), func(x *appTxn) bool { return x != nil && !x.mayBeCommitted() }))
+	return p.rejections + len(slices.DeleteFunc(slices.Clone(p.acceptedIn), func(x *appTxn) bool { return x != nil && !x.mayBeCommitted() }))
 }
 
 // checkHeardLater checks that a queue is told "accepted" only of a message that its consumer has accepted.
 func (w *linkWorld) checkHeardLater(h *handout) {
+	if wire.PeekState(h.heard) == wire.Rejected {
+		h.isDeadLetter = true
+	}
 	if !isTopic(h.end.queue) && isAccepted(h.heard) && h.heardIn == nil && h.consumptions() == 0 {
 		w.fail(queuesAreSafe, "outcome", h.parcel, "is accepted at %v, and not by its consumer", h.end)
 	}
@@ -35,10 +39,10 @@ func (w *linkWorld) meetsFirstExpiry(x *appTxn) bool {
 }
 
 // isInDoubt reports whether a client may have waited for the answer to a commit or an outcome at the first expiry, or
-// has had messages in a transaction that are not known to be a queue's.
+// has had messages in a transaction of the broker that are not known to be a queue's.
 func (w *linkWorld) isInDoubt(v *visit) bool {
 	return slices.ContainsFunc(w.txns, func(x *appTxn) bool {
-		return x.coordinator.visit == v && w.meetsFirstExpiry(x) && (x.isDischarged || !x.task.options.has("declared") || isTopic(x.task.from))
+		return x.coordinator.visit == v && w.meetsFirstExpiry(x) && !isTopic(x.task.from) && (x.isDischarged || !x.task.options.has("declared"))
 	}) ||
 		slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
 			return l.visit == v && l.task.options.has("second") && w.isAtFirstExpiry(l.settledAt)
@@ -49,17 +53,10 @@ func (w *linkWorld) isAtFirstExpiry(t time.Duration) bool {
 	return len(w.expiries) > 0 && (t-w.expiries[0]).Abs() < lagAtExpiry
 }
 
-// mayLoseTopic reports whether a receiver may be detached: it has not declared its topic, and may have returned
-// messages there when the first login ended.
-func (w *linkWorld) mayLoseTopic(l *appLink) bool {
-	s := l.task.options
-	return isTopic(l.address) && !s.has("declared") && (l.task.isTransacted || s.has("release")) && len(w.expiries) > 0 && l.attached.from < w.expiries[0]
-}
-
 // lagAtExpiry is how long a frame may be under way.
 const lagAtExpiry = 100 * time.Millisecond
 
-// maxRollbacks is how often the router delivers a message of a subscription that it stands in for.
+// maxRollbacks is how often a message of a subscription may fail before the router rejects it.
 const maxRollbacks = 10
 
 // checkConsumed checks each message that was stocked for a receiver that has kept its link.
@@ -67,7 +64,9 @@ func (w *linkWorld) checkConsumed() {
 	for _, p := range w.parcels {
 		switch n := p.consumptions(); {
 		case p.owedTo == nil || !p.owedTo.isLive():
-		case n == 0 && len(p.acceptedIn) < maxRollbacks:
+		case p.rejections > 0 && !p.isDeadLetter && len(w.expiries) == 0:
+			w.fail(nothingLost, "renewal", p, "was rejected, and is no dead letter")
+		case n == 0 && !(p.isDeadLetter && len(p.acceptedIn) >= maxRollbacks):
 			w.fail(nothingLost, "renewal", p, "was never consumed")
 		case n > 1:
 			w.fail(nothingLost, "renewal", p, "was consumed %d times", n)
@@ -97,7 +96,7 @@ func (g *generator) expiries() {
 	limits := func() string { return g.maybe("frame", "512", "4096") + " " + g.maybe("window", "2", "16") }
 	g.add("store b1", limits(), oneOf(g, "", "lag=5ms", "lag=20ms"), g.maybe("no-echo"))
 	g.add("gateway n1")
-	g.add("renew n1 b1", oneOf(g, "life=8s", "life=14s"), "expires")
+	g.add("renew n1 b1", oneOf(g, "life=8s", "life=14s"), oneOf(g, "expires", "expires", "outlives"))
 	g.add("edit n1 replace * amqp://b1/$1 mode=link")
 	g.add("app a1 n1", limits())
 	var addresses []string
@@ -113,7 +112,7 @@ func (g *generator) expiries() {
 			g.add("listen", fmt.Sprint("t", i), "a1", "from="+address, options, oneOf(g, "", "delay=40ms"), g.maybe("batch", "3"), g.maybe("rollback", "5"))
 		} else {
 			g.add("consume", fmt.Sprint("t", i), "a1", address, options, oneOf(g, "", "delay=40ms", "delay=700ms", "delay=9s"),
-				oneOf(g, "", fmt.Sprint("session=s", i)), g.maybe("second"), g.maybe("release", "7"), g.maybe("hoard", "5"), durable)
+				oneOf(g, "", fmt.Sprint("session=s", i)), g.maybe("second"), g.maybe("release", "7"), g.maybe("reject", "11"), g.maybe("hoard", "5"), durable)
 		}
 	}
 	g.add("wait 300ms")

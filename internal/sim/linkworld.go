@@ -44,7 +44,7 @@ func linkVerbs() map[string]verb {
 		"store":   {"BROKER", "credit delay gap frame window lag no-transactions no-echo", inLinks((*linkWorld).addStore)},
 		"app":     {"APP NODE", "frame window lag", inLinks((*linkWorld).addApp)},
 		"produce": {"TASK APP", "session target", inLinks((*linkWorld).addProducer)},
-		"consume": {"TASK APP ADDRESS", consumerOptions + " session settled second hoard release durable dynamic", inLinks((*linkWorld).addConsumer)},
+		"consume": {"TASK APP ADDRESS", consumerOptions + " session settled second hoard release reject durable dynamic", inLinks((*linkWorld).addConsumer)},
 		"bridge":  {"TASK APP ADDRESS", consumerOptions + " session target", inLinks((*linkWorld).addBridge)},
 		"listen":  {"TASK APP", consumerOptions + " from target to batch linger rollback lazy pipelined answer-first", inLinks((*linkWorld).addListener)},
 
@@ -204,6 +204,9 @@ type parcel struct {
 	owedTo     *appLink  // the receiver that was attached when it was stocked, or nil
 	acceptedIn []*appTxn // for each time that a client has accepted it; nil is outside a transaction
 	landings   []*landing
+
+	rejections   int  // by a client
+	isDeadLetter bool // its broker has heard "rejected"
 }
 
 // landing is the arrival of a client's message at a broker, or by a message route at another client.

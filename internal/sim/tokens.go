@@ -31,10 +31,11 @@ func (*issuer) Discard(forwarder.Token) {}
 
 // renew has the node's new connections to a broker log in with tokens that have a "life", so that it replaces
 // them again and again. This is no fault, and the checker excuses nothing. With "in-place" the broker takes a new
-// token on an open connection. With "expires" it closes a connection whose token has expired.
+// token on an open connection. With "expires" it closes a connection whose token has expired, and with
+// "outlives" it does not: see linkexpiry.go.
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
-	rules := tokenRules{life: tokens.life, areUsed: true, takesNew: s.has("in-place")}
+	rules := tokenRules{life: tokens.life, areUsed: true, takesNew: s.has("in-place"), areOutlived: s.has("outlives")}
 	if s.has("expires") {
 		rules.enforced = tokens
 	}
@@ -55,10 +56,11 @@ func (n *node) renew(s Step) {
 
 // tokenRules is how a broker treats tokens.
 type tokenRules struct {
-	life     time.Duration
-	areUsed  bool
-	takesNew bool
-	enforced *issuer // nil if it closes nothing
+	life        time.Duration
+	areUsed     bool
+	takesNew    bool
+	areOutlived bool
+	enforced    *issuer // nil if it closes nothing
 }
 
 // reconnect reports whether a renewal needs a new connection.
@@ -164,7 +166,7 @@ func (w *world) checkGivenBack(messages []*message) {
 		for _, x := range m.arrivals {
 			missing -= min(f.copies[x.place], 1)
 		}
-		if f.done && missing <= 0 && !f.remote && len(m.attempts) == 1 && isAccepted && !w.hasBreak(life) && !w.hasSilence(life) && !w.hasChange(life) {
+		if f.done && missing <= 0 && !f.remote && !f.relayed && len(m.attempts) == 1 && isAccepted && !w.hasBreak(life) && !w.hasSilence(life) && !w.hasChange(life) {
 			w.violate(nothingMadeUp, "renewal", m, "was delivered, and a renewal has returned it to its queue")
 		}
 	}
