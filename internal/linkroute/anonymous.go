@@ -177,7 +177,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 func (l *link) forgetTargets() {
 	switch x := &l.anonymous; {
 	case x.view == l.c.view:
-	case l.s.transactions == 0 && len(l.s.move.links) == 0:
+	case l.s.transactions == 0 && len(l.s.move.links) == 0 && !l.c.isStale: // A move by the table may follow a renewal.
 		x.view = l.c.view
 		x.outdate(func(*target) bool { return true })
 	case x.pruned != l.c.view:
