@@ -176,7 +176,7 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 
 // checkReceived checks a message that a client has got. h is nil if no broker has given the tag.
 func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled bool) {
-	if w.isStoodInFor() {
+	if p.isRedelivered = p.isRedelivered || w.isRedelivery(l, p); w.isStoodInFor() || p.isRedelivered {
 		return
 	}
 	if h == nil {
@@ -199,7 +199,7 @@ func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled b
 // checkHeard checks an outcome that a broker has heard. The router may give back a message whose
 // acknowledgement belongs to a transaction that fails.
 func (w *linkWorld) checkHeard(h *handout) {
-	if isReturn := h.end.c.b.tokens.reconnect() && !h.isReceived && h.handouts > 1; isReturn || w.isStoodInFor() {
+	if h.mayBeStoodInFor() || w.isStoodInFor() {
 		w.checkHeardLater(h)
 		return
 	}
@@ -444,9 +444,11 @@ func (w *linkWorld) checkTransaction(x *appTxn) {
 		}
 	}
 	for _, d := range x.settled {
-		if d.handout != nil {
-			note(d.parcel, d.handout.heardIn)
-		} else {
+		switch h := d.handout; {
+		case d.isRedelivered || h != nil && h.hasWaitedForCommit():
+		case h != nil:
+			note(d.parcel, h.heardIn)
+		default:
 			note(d.parcel, nil)
 		}
 	}

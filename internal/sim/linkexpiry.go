@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"time"
@@ -16,6 +17,23 @@ import (
 // isStoodInFor reports whether the run is of that kind.
 func (w *linkWorld) isStoodInFor() bool {
 	return slices.ContainsFunc(w.stores, func(b *store) bool { return (b.tokens.enforced != nil || b.tokens.areOutlived) && b.tokens.reconnect() })
+}
+
+// isRedelivery reports whether the router gives a client a message again, as it may during a renewal in any run.
+func (w *linkWorld) isRedelivery(l *appLink, p *parcel) bool {
+	return bytes.HasPrefix(l.arriving.Tag, []byte("kept")) && slices.ContainsFunc(l.ends, func(end *storeLink) bool {
+		return end.c.b.tokens.reconnect() && slices.ContainsFunc(end.handouts, func(h *handout) bool { return h.parcel == p && h.isReceived })
+	})
+}
+
+// mayBeStoodInFor reports whether a broker may hear of a delivery later than the client has settled it: the message has
+// returned to the router, or that has waited for a commit.
+func (h *handout) mayBeStoodInFor() bool {
+	return h.end.c.b.tokens.reconnect() && (!h.isReceived && h.handouts > 1 || h.isRedelivered) || h.hasWaitedForCommit()
+}
+
+func (h *handout) hasWaitedForCommit() bool {
+	return h.end.c.b.tokens.reconnect() && h.givenIn != nil && h.givenIn.mayBeCommitted() && h.heardIn == nil && isAccepted(h.heard)
 }
 
 // consumptions counts how often a client has rejected a message, or accepted it without a rollback.
@@ -115,7 +133,13 @@ func (g *generator) expiries() {
 				oneOf(g, "", fmt.Sprint("session=s", i)), g.maybe("second"), g.maybe("release", "7"), g.maybe("reject", "11"), g.maybe("hoard", "5"), durable)
 		}
 	}
-	g.add("wait 300ms")
+	hasIdleTopic := g.IntN(3) == 0 // Its backlog outlasts the first token, and messages return all the time.
+	if hasIdleTopic {
+		g.add("listen idle a1 from=news9 credit=1 delay=40ms batch=3 rollback=5")
+	}
+	if g.add("wait 300ms"); hasIdleTopic {
+		g.add("stock b1 news9 n=400")
+	}
 	for range 2 + g.IntN(5) {
 		g.add("stock b1", oneOf(g, addresses...), oneOf(g, "n=1", "n=40", "n=12 size=9000", "n=20 every=600ms", "n=900 every=10ms"))
 		g.add("wait", oneOf(g, "1ms", "300ms", "3s", "9s"))

@@ -205,8 +205,9 @@ type parcel struct {
 	acceptedIn []*appTxn // for each time that a client has accepted it; nil is outside a transaction
 	landings   []*landing
 
-	rejections   int  // by a client
-	isDeadLetter bool // its broker has heard "rejected"
+	rejections    int  // by a client
+	isDeadLetter  bool // its broker has heard "rejected"
+	isRedelivered bool // by the router
 }
 
 // landing is the arrival of a client's message at a broker, or by a message route at another client.
