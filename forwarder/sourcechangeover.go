@@ -106,46 +106,64 @@ func (s *source) outlive(old, next *amqp.Conn, session *engine.Session) (isDue b
 	return isDue
 }
 
+// proofState is what decides the next step of prove.
+type proofState struct {
+	isProven       bool // the source needs no proof
+	isStuck        bool // it can get none on this connection
+	isTopic        bool // a probe would show nothing new
+	isSubscription bool
+	mayReadAhead   bool // when the time has come
+	readsAhead     bool
+	isFull         bool // it reads ahead, and has no memory left
+	hasCredit      bool
+	isBehind       bool // its receivers do not keep up
+}
+
+// proofState takes the lock, and flushes old.
+func (s *source) proofState(old, next *amqp.Conn) (x proofState) {
+	old.Do(func() {
+		x.readsAhead = s.beginReadAhead()
+		x.isProven, x.isStuck = s.isQueue || !s.attached, s.readsLog || !next.Engine.IsOpen()
+		x.isTopic, x.isSubscription, x.mayReadAhead = s.isTopic || s.isSubscription, s.isSubscription, s.isSubscription || s.isIdle
+		x.isFull, x.hasCredit = x.readsAhead && s.backlog.IsFull(), s.attached && s.link.l.Credit() > 0
+		x.isBehind = !x.hasCredit || len(s.held()) > 0
+	})
+	return x
+}
+
 // prove returns nil when the source may change connections. It is then paused, and has had no credit since pausedAt.
 // session is that of next. The caller holds no lock, and ends the pause.
 func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (pausedAt time.Time, err error) {
 	token, roundEnd := old.Token(), old.Token().RoundEnd()
 	for try, hasProbed := 0, false; ; try++ {
-		var isProven, isLog, hasCredit, mayProbe, isBehind, readsAhead, mayReadAhead, isFull, isSubscription, isOpen bool
-		old.Do(func() {
-			readsAhead = s.beginReadAhead()
-			isProven, isLog = s.isQueue || !s.attached, s.readsLog
-			isFull, hasCredit = readsAhead && s.backlog.IsFull(), s.attached && s.link.l.Credit() > 0
-			mayProbe = !hasProbed && !s.isTopic && !s.isSubscription && (!readsAhead || try >= amqp.ChangeoverTries)
-			isBehind = !hasCredit || len(s.held()) > 0
-			isSubscription, isOpen = s.isSubscription, next.Engine.IsOpen() && ctx.Err() == nil
-		})
-		isProbeDue := mayProbe && (try >= amqp.TriesBeforeProbe || isBehind)
+		x := s.proofState(old, next)
+		mayProbe := !hasProbed && !x.isTopic && (!x.readsAhead || try >= amqp.ChangeoverTries)
+		isProbeDue := mayProbe && (try >= amqp.TriesBeforeProbe || x.isBehind)
 		switch pausedAt = time.Now(); {
-		case isLog || !isOpen:
+		case x.isStuck || ctx.Err() != nil:
 			return pausedAt, errSubscribed
-		case isProven || isProbeDue && s.probeQueue(ctx, old, next, session):
+		case x.isProven || isProbeDue && s.probeQueue(ctx, old, next, session):
 			return pausedAt, nil
 		}
 		// The drain's message must not exceed the source's window.
-		if hasProbed = hasProbed || isProbeDue; !hasCredit && !readsAhead && !awaitUnderLock(ctx, s.n.longestPause(), old, next, s.pauseUntilFree) {
+		if hasProbed = hasProbed || isProbeDue; !x.hasCredit && !x.readsAhead && !awaitUnderLock(ctx, s.n.longestPause(), old, next, s.pauseUntilFree) {
 			return pausedAt, errUnsettled
 		}
-		if s.drainBesideStandby(ctx, old, next, session, readsAhead && isSubscription && try >= amqp.TriesBeforeProbe) {
+		if s.drainBesideStandby(ctx, old, next, session, x.readsAhead && x.isSubscription && try >= amqp.TriesBeforeProbe) {
 			pausedAt = time.Now()
 			if mayProbe && !hasProbed && token.IsLate() && !awaitUnderLock(ctx, token.DrainTimeout(), old, next, s.pauseUntilFree) {
 				s.probeQueue(ctx, old, next, session) // The receivers have the backlog, and may take too long.
 			}
 			return pausedAt, nil
 		}
-		old.Do(func() { readsAhead, mayReadAhead = s.beginReadAhead(), s.isSubscription || s.isIdle })
-		isRoundOver := (hasProbed || !mayProbe) && time.Now().After(roundEnd)
-		switch {
-		case isFull:
+		if x.isFull {
 			return pausedAt, errBacklogTooLarge
-		case readsAhead && time.Now().Before(token.Expiry):
-		case !isRoundOver && (readsAhead || try+1 < amqp.ChangeoverTries):
-		case mayReadAhead && !readsAhead && !token.IsPastLastCall():
+		}
+		isRoundOver := (hasProbed || !mayProbe) && time.Now().After(roundEnd)
+		switch x = s.proofState(old, next); {
+		case x.isProven, x.readsAhead && time.Now().Before(token.Expiry):
+		case !isRoundOver && (x.readsAhead || try+1 < amqp.ChangeoverTries):
+		case x.mayReadAhead && !x.readsAhead && !token.IsPastLastCall():
 			return pausedAt, errEarly
 		default:
 			return pausedAt, errSubscribed
