@@ -9,11 +9,27 @@ import (
 // plan returns the ops by which a caller's command changes the table s. Edits, proposals to a cluster
 // and dry runs all get their ops here, so that none of them can leave the caller's scope.
 func (c *Core) plan(caller Caller, cmd Command, s *routetable.Snapshot) ([]routetable.Op, error) {
-	ops, err := cmd.plan(s)
+	ops, err := unmask(cmd, caller.Scope, s).plan(s)
 	if err != nil || len(ops) == 0 {
 		return nil, err
 	}
 	return caller.Scope.Confine(c.tableOf(cmd), s, ops)
+}
+
+// unmask gives the files that a command loads the logins that are hidden from the scope, which may be nil.
+func unmask(cmd Command, scope *routetable.Scope, s *routetable.Snapshot) Command {
+	switch c := cmd.(type) {
+	case Load:
+		c.File = scope.Unmask(c.File, s)
+		return c
+	case Apply:
+		c.Commands = slices.Clone(c.Commands)
+		for i, x := range c.Commands {
+			c.Commands[i] = unmask(x, scope, s)
+		}
+		return c
+	}
+	return cmd
 }
 
 // mayAffectAll refuses a scoped caller. Whatever is not a route affects everybody.

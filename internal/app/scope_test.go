@@ -93,6 +93,19 @@ func TestScopedOperatorAtTheAPI(t *testing.T) {
 	}
 }
 
+func TestAScopedOperatorLoadsWhatItHasStored(t *testing.T) {
+	s := newSite(t, withUsers)
+	s.scopeNora("a/*")
+	s.edit("alice", 200, "PUT table", "b --> amqp://u:hunter2@h ; retry=2\nc --> amqp://v:other@h\na/1 --> null\n", "added=3")
+	stored := s.edit("nora", 200, "GET table", "")
+	s.edit("nora", 200, "PUT table", strings.Replace(stored, "a/1", "a/2", 1), "added=1 removed=1 updated=0")
+	s.edit("nora", 403, "PUT table", strings.Replace(stored, "retry=2", "retry=3", 1), "b --> amqp://***@h is out of scope")
+	s.edit("nora", 400, "PUT table", "a/3 --> amqp://***@h\n", "edit refused")
+	if got := s.edit("alice", 200, "GET table", ""); !strings.Contains(got, "hunter2") || !strings.Contains(got, "other") {
+		t.Errorf("the table is\n%s", got)
+	}
+}
+
 func TestASplitAndADryRunOfADrainKeepToTheScope(t *testing.T) {
 	s := newSite(t, withUsers)
 	s.scopeNora("a/*")
