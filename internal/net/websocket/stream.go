@@ -51,7 +51,7 @@ type Stream struct {
 const (
 	maxFrame    = 64 << 20         // bytes of a frame: it is read as it comes, so this only tells sense from nonsense
 	controlWait = 10 * time.Second // how long a pong or a close may take to send
-	keptFrame   = 64 << 10         // a larger buffer for masked frames is not kept
+	maxSent     = 64 << 10         // bytes of a client's frame: servers that use Netty, such as Artemis, take no more
 )
 
 // NewStream makes a Stream of a connection after the handshake; already are bytes of it that were read.
@@ -226,14 +226,21 @@ func (c *Stream) writeControl(op ws.OpCode, body []byte) error {
 	return err
 }
 
-// Write sends p as one binary frame. After a close it fails with net.ErrClosed.
-func (c *Stream) Write(p []byte) (int, error) {
+// Write sends p as one binary frame, or from a client as several if it is large. After a close it fails with net.ErrClosed.
+func (c *Stream) Write(p []byte) (n int, err error) {
 	c.wmu.Lock()
 	if c.shut {
 		c.wmu.Unlock()
 		return 0, net.ErrClosed
 	}
-	n, err := c.writeFrame(ws.OpBinary, p)
+	for isFirst := true; err == nil && (isFirst || n < len(p)); isFirst = false {
+		rest, sent := p[n:], 0
+		if c.client {
+			rest = rest[:min(len(rest), maxSent)]
+		}
+		sent, err = c.writeFrame(ws.OpBinary, rest)
+		n += sent
+	}
 	c.wmu.Unlock()
 	if err == nil {
 		err = c.sendPong()
@@ -255,9 +262,6 @@ func (c *Stream) writeFrame(op ws.OpCode, p []byte) (int, error) {
 	c.frame = append(append(append(c.frame[:0], head...), mask[:]...), p...)
 	ws.Cipher(c.frame[len(head)+len(mask):], mask, 0)
 	n, err := c.Conn.Write(c.frame)
-	if cap(c.frame) > keptFrame {
-		c.frame = nil
-	}
 	return max(n-len(head)-len(mask), 0), err
 }
 

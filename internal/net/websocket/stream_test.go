@@ -90,21 +90,29 @@ func TestFramesAreAStream(t *testing.T) {
 	nothingMore(t, c, peer)
 }
 
-func TestWhatIsWrittenIsOneFrame(t *testing.T) {
+func TestOnlyAClientSplitsWhatIsWritten(t *testing.T) {
 	for _, client := range []bool{false, true} {
 		for _, n := range []int{0, 1, 125, 126, 65535, 65536, 300_000} {
 			c, peer := streamSides(t, client)
 			p := bytes.Repeat([]byte("x"), n)
 			before := string(p)
 			go c.Write(p)
-			f, err := readFrame(peer)
-			if err != nil || f.Header.OpCode != ws.OpBinary || !f.Header.Fin || f.Header.Masked != client {
-				t.Fatalf("client %v, %d bytes: got %+v, %v", client, n, f.Header, err)
+			var got []byte
+			for isFirst := true; isFirst || len(got) < n; isFirst = false {
+				want := n - len(got)
+				if client {
+					want = min(want, 65536)
+				}
+				f, err := readFrame(peer)
+				if err != nil || f.Header.OpCode != ws.OpBinary || !f.Header.Fin || f.Header.Masked != client || len(f.Payload) != want {
+					t.Fatalf("client %v, %d bytes: got %+v, %v", client, n, f.Header, err)
+				}
+				if client {
+					f = ws.UnmaskFrameInPlace(f)
+				}
+				got = append(got, f.Payload...)
 			}
-			if client {
-				f = ws.UnmaskFrameInPlace(f)
-			}
-			if string(f.Payload) != before || string(p) != before {
+			if string(got) != before || string(p) != before {
 				t.Errorf("client %v, %d bytes: the payload differs", client, n)
 			}
 		}
