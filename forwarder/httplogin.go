@@ -42,6 +42,7 @@ func (n *Node) Anonymous(r *http.Request) *admin.Account {
 var (
 	errNoCredentials = errors.New("a login is required: send the name and password of a user (HTTP Basic)")
 	errNoToken       = errors.New("a login is required: send a token (Authorization: Bearer TOKEN)")
+	errNoLogin       = errors.New("a login is required: send the name and password of a user (HTTP Basic), or a token that has not expired (Authorization: Bearer TOKEN)")
 	errNoCertificate = errors.New("a login is required: show the client certificate of a user")
 	errWrongPassword = errors.New("wrong user name or password")
 )
@@ -72,6 +73,8 @@ func (n *Node) Authenticate(r *http.Request) (*admin.Account, error) {
 		return nil, errNoCertificate
 	case a.Users == nil:
 		return nil, errNoToken
+	case a.Tokens != nil:
+		return nil, errNoLogin
 	}
 	return nil, errNoCredentials
 }

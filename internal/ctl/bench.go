@@ -170,7 +170,10 @@ func (e endpoint) engineDial() (amqp.DialOptions, error) {
 	if err != nil {
 		return amqp.DialOptions{}, usage("--url: not a URL")
 	}
-	return amqp.DialOptions{Address: u.Host, TLS: e.tls, WebSocket: e.path, PLAIN: e.hasUser && e.password != "", User: e.user, Password: e.password, AllowInsecurePlain: e.showing}, nil
+	return amqp.DialOptions{
+		Address: u.Host, TLS: e.tls, WebSocket: e.path,
+		PLAIN: e.hasUser && e.password != "", User: e.user, Password: e.password, Mechanisms: e.mechanisms(), AllowInsecurePlain: e.showing,
+	}, nil
 }
 
 func (r *run) benchFailed(err error) error {

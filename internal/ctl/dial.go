@@ -124,7 +124,7 @@ func (r *run) credentials(e *endpoint) error {
 		if !transport.IsJWT(e.password) {
 			return usage("--password-file needs a user: give --user, or a URL with a user")
 		}
-		e.hasUser, e.user = true, "token" // The router takes the name from the token.
+		e.hasUser, e.user = true, tokenUser // The router takes the name from the token.
 		return nil
 	}
 	if e.hasUser && e.password == "" && (e.tls == nil || len(e.tls.Certificates) == 0) {
@@ -265,6 +265,17 @@ func (e endpoint) portHint() string {
 	}
 	with, _, _ := strings.Cut(e.addr, "://")
 	return "is that " + kind + ", and one without TLS (" + with + "s://)?"
+}
+
+// tokenUser is the user name that goes with a token if none is given.
+const tokenUser = "token"
+
+// mechanisms returns those that may be used, or nil for any. SCRAM would not show a token to the router.
+func (e endpoint) mechanisms() []string {
+	if e.user == tokenUser && transport.IsJWT(e.password) {
+		return []string{"PLAIN"}
+	}
+	return nil
 }
 
 func (e endpoint) credentialHint() string {

@@ -104,6 +104,9 @@ func (m *manager) failed(err error, within time.Duration) error {
 	if remote, ok := errors.AsType[*amqp.Error](err); ok {
 		switch remote.Condition {
 		case amqp.ErrCondUnauthorizedAccess, amqp.ErrCondNotAllowed:
+			if m.at.hasUser { // The login has succeeded, so the router's words say what is wrong.
+				return no("%s: management refused: %s", m.at.addr, describe(remote))
+			}
 			return no("%s: management refused: %s: %s", m.at.addr, describe(remote), m.at.credentialHint())
 		case amqp.ErrCondNotFound:
 			return no("%s: has no %s: is it a Fingerpost router?", m.at.addr, managementNode)

@@ -25,12 +25,13 @@ const (
 
 // keyCache holds the keys that were last loaded. They stay in use for as long as loading fails.
 type keyCache struct {
-	load    func(context.Context) (*jwks.Set, error)
-	log     *slog.Logger
-	keys    atomic.Pointer[jwks.Set]
-	wake    chan struct{}
-	cancel  context.CancelFunc
-	stopped chan struct{}
+	load      func(context.Context) (*jwks.Set, error)
+	log       *slog.Logger
+	keys      atomic.Pointer[jwks.Set]
+	isFailing atomic.Bool // the latest load has failed
+	wake      chan struct{}
+	cancel    context.CancelFunc
+	stopped   chan struct{}
 
 	mu       sync.Mutex    // guards what follows
 	nextDone chan struct{} // is closed when the load that begins next has ended
@@ -77,15 +78,13 @@ func (c *keyCache) run(ctx context.Context) {
 	defer close(c.stopped)
 	ticker := time.NewTicker(loadEvery)
 	defer ticker.Stop()
-	for failing := false; ; {
+	for {
 		switch err := c.loadOnce(ctx); {
 		case ctx.Err() != nil:
 			return
-		case err != nil && !failing:
-			failing = true
+		case err != nil && !c.isFailing.Swap(true):
 			c.log.Warn("cannot load the keys for tokens: tokens with an unknown key are refused", "error", err)
-		case err == nil && failing:
-			failing = false
+		case err == nil && c.isFailing.Swap(false):
 			c.log.Info("loaded the keys for tokens again")
 		}
 		select {

@@ -148,6 +148,9 @@ func TestKeysFollowTheIssuer(t *testing.T) {
 		after(nil)
 		want("a known key without the issuer", second, true, 0)
 		want("an unknown key without the issuer", first, false, maxWait)
+		if _, err := v.Verify(t.Context(), first); !strings.Contains(err.Error(), "cannot load the issuer's keys") {
+			t.Errorf("the refusal does not name the outage: %v", err)
+		}
 		after([]byte(`{"error": "maintenance"}`))
 		want("a known key after a bad answer", second, true, 0)
 		after(bothKeys)

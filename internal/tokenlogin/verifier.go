@@ -57,7 +57,9 @@ func (v *Verifier) Verify(ctx context.Context, token string) (*admin.Account, er
 		v.keys.refresh(ctx)
 		err = v.keys.current().Verify(token, &c)
 	}
-	if err != nil {
+	if errors.Is(err, jwks.ErrUnknownKey) && v.keys.isFailing.Load() {
+		return nil, fmt.Errorf("%w, and the router cannot load the issuer's keys", err)
+	} else if err != nil {
 		return nil, err
 	}
 	if c.Subject == "" || len(c.Subject) > maxSubject || strings.ContainsFunc(c.Subject, func(r rune) bool { return !unicode.IsPrint(r) }) {
