@@ -38,8 +38,8 @@ type Probe struct {
 }
 
 const (
-	// laterLinks allows for a broker that is slow to take a message back.
-	laterLinks = 3
+	// laterLinks allows for a broker that is slow to take a message back. Artemis may then end a drain too early.
+	laterLinks = 4
 
 	// probeRounds allows for other consumers that get a returned sample first, and for a count that is close.
 	probeRounds = 3
@@ -174,18 +174,20 @@ func (p *Probe) takeSample() {
 	p.awaitDrain(p.taker)
 }
 
-// search has a later link look for the sample. The first does so together with the twin. The others get their credit in
-// the same write that returns it, so that other consumers seldom get in between.
+// search has a later link look for the sample. The first does so together with the twin. The second gets its credit in
+// the same write that returns the sample, so that other consumers seldom get in between. The others come a round trip
+// after that. A broker may deliver the returned messages in any order, so their credit is for all of them.
 func (p *Probe) search(l *sampler) {
 	sample, lead := p.taker.taken, twinLead
-	if len(p.later) > 1 {
-		p.giveBack(l)
+	if p.taker.isIdentified && p.rounds == 1 { // That spares a queue, and other messages are seldom equal to this one.
+		lead = 0
 	}
-	if l.seek(sample, len(sample)); len(p.later) == 1 {
-		if p.taker.isIdentified && p.rounds == 1 { // That spares a queue, and no other message can be taken for this one.
-			lead = 0
-		}
+	if len(p.later) == 1 {
+		l.seek(sample, len(sample))
 		p.twin.seek(sample, len(sample)+lead)
+	} else {
+		p.giveBack(l)
+		l.seek(sample, 3*len(sample)+lead)
 	}
 	p.awaitDrain(l)
 }
@@ -208,6 +210,9 @@ func (p *Probe) handleDone(l *sampler) {
 }
 
 func (p *Probe) addLater() {
+	if len(p.later) > 1 {
+		p.giveBack(nil)
+	}
 	if l := p.addLink(); l != nil {
 		p.later = append(p.later, l)
 	}
@@ -216,7 +221,7 @@ func (p *Probe) addLater() {
 // conclude takes the results of the twin and of the latest link.
 func (p *Probe) conclude(isShared, isFoundLater bool) {
 	switch {
-	case !isFoundLater && len(p.later) < laterLinks && !(isShared && p.taker.isIdentified):
+	case !isFoundLater && len(p.later) < laterLinks:
 		p.addLater()
 	case isShared != isFoundLater || isShared && len(p.taker.taken) == largeSample:
 		p.isQueue, p.isTopic = isFoundLater, !isFoundLater

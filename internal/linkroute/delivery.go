@@ -142,6 +142,9 @@ func (d *delivery) finishIfOver() {
 		if d.outcome != wire.Accepted && !d.isStoodInFor() {
 			far.returned++
 		}
+		if !far.isLeft && (d.outcome == wire.Accepted || d.outcome == wire.Rejected) {
+			l.consumed++
+		}
 		if d.kept != nil || far.isLeft {
 			d.endKept()
 		}

@@ -16,7 +16,7 @@ const (
 func (l *link) leave(old *farEnd) {
 	isOpen := old.broker != nil && old.broker.conn.Engine.IsOpen()
 	if old.isSubscription && old.open > 0 && !old.presettles && isOpen && len(l.c.brokers) < maxBrokersToLinger {
-		old.leavesAt = l.countBegun() + uint64(len(l.kept)) + maxOvertakers
+		old.leavesAt = l.consumed + maxOvertakers
 	} else {
 		l.leaveMessages(old)
 	}
@@ -28,15 +28,12 @@ func (l *link) leave(old *farEnd) {
 	}
 }
 
-// countBegun counts the deliveries that the client has had.
-func (l *link) countBegun() uint64 { return l.messages - uint64(l.queue.deliveries) }
-
 func (far *farEnd) lingers() bool { return far.leavesAt > 0 && far.broker != nil && !far.isDetaching }
 
 // endLingering detaches the far ends that have lingered long enough.
 func (l *link) endLingering() {
 	for _, far := range l.ends {
-		if far.lingers() && (far.open == 0 || l.countBegun() > far.leavesAt) {
+		if far.lingers() && (far.open == 0 || l.consumed > far.leavesAt) {
 			defer far.detach(true, nil) // That may change l.ends.
 		}
 	}

@@ -38,6 +38,7 @@ type link struct {
 	owedFlow   *wire.Flow // of the sending end; it waits for the queue
 	heldStates int        // counts the dispositions that wait for a broker to declare their transaction
 	messages   uint64
+	consumed   uint64 // counts the messages that were accepted or rejected at a far end that is not left
 
 	ahead      amqp.ReadAhead // counts the kept messages
 	kept       []*keptMessage

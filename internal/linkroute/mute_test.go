@@ -22,6 +22,7 @@ type mute struct {
 	isExclusive            bool          // its queue serves only the oldest link
 	allowsOneConnection    bool          // it closes any other right after its open
 	hasRival               bool          // another consumer takes what returns to its queue when a link ends
+	isHasty                bool          // it finds nothing for a drain that comes together with a detach
 	maxUnsettled           int           // of a link; 0 is no limit
 	keepsLogins            bool          // it lets a connection outlive its token
 	pause                  time.Duration // for which the first connection is not read, from just before its renewal
@@ -30,6 +31,7 @@ type mute struct {
 	ready                        []string   // of the queue
 	links                        []*muteLink
 	expired, returned            int
+	lastDetach                   time.Time
 	history                      []string // the names of links that attach, and their detaches
 	connections, soleConnections int
 	consumed                     []string // what was accepted or rejected
@@ -199,6 +201,10 @@ func (l *muteLink) deliver() {
 func (l *muteLink) Resume() { l.deliver() }
 
 func (l *muteLink) HandleFlow(f *wire.Flow) {
+	if f.Drain && l.c.b.isHasty && time.Since(l.c.b.lastDetach) == 0 {
+		l.c.b.lastDetach = time.Time{}
+		l.engine.FinishDrain(nil)
+	}
 	if l.deliver(); f.Echo {
 		l.engine.SendFlow(nil)
 	}
@@ -221,6 +227,7 @@ const detachTime = 25 * time.Millisecond
 
 func (l *muteLink) HandleDetach(d *wire.Detach) {
 	closed := d.Closed
+	l.c.b.lastDetach = time.Now()
 	l.c.b.history = append(l.c.b.history, fmt.Sprint("detach, closed ", closed))
 	if len(l.unsettled) > 0 {
 		l.engine.SendDetach(closed, nil)

@@ -196,6 +196,22 @@ func TestABurstOfEqualMessagesDoesNotMakeAQueueATopic(t *testing.T) {
 	}
 }
 
+// A sensor has three values. The router's test finds an equal message both in the backlog and among those returned.
+func TestMessagesThatRecurDoNotMakeAQueueATopic(t *testing.T) {
+	for _, way := range []string{"passed link", "source"} {
+		t.Run(way, func(t *testing.T) {
+			scene(t, func(w *world) {
+				c := consumption{bySource: way == "source", burst: 90, every: 4 * tick, credit: 3, pace: 5 * tick}
+				c.text = func(i int) string { return numbered(i % 3) }
+				b := &mute{isHasty: true}
+				sent, got := c.run(w, b)
+				w.equal("the accepted messages", slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(sent)))
+				w.equal("the number of expired logins", b.expiredLogins(), 0)
+			})
+		})
+	}
+}
+
 func TestEqualMessagesWithoutAGapAreRepeatedAndNotLost(t *testing.T) {
 	for _, way := range []string{"passed link", "source"} {
 		t.Run(way, func(t *testing.T) {

@@ -107,8 +107,16 @@ func TestAnOldSubscriptionDoesNotGrowForAMessageThatIsHeld(t *testing.T) {
 		w.stall(tokenLife)
 		pass(6 * time.Second)
 		w.equal("the number of subscriptions", b.countLinks(), 2)
-		for range 11 {
-			for range 1000 {
+		for round := range 22 {
+			state := released // Those come again, so the old subscription has not grown.
+			if round == 11 {
+				pass(time.Second)
+				w.equal("the number of subscriptions after the releases", b.countLinks(), 2)
+			}
+			if round >= 11 {
+				state = accepted
+			}
+			for i := 0; i < 1000 && (round == 0 || round > 11); i++ {
 				b.publish("later")
 			}
 			in.grant(1000)
@@ -116,7 +124,7 @@ func TestAnOldSubscriptionDoesNotGrowForAMessageThatIsHeld(t *testing.T) {
 			for range 999 {
 				in.receive()
 			}
-			in.send(&wire.Disposition{Role: wire.RoleReceiver, First: first.DeliveryID, Last: first.DeliveryID + 999, Settled: true, State: accepted})
+			in.send(&wire.Disposition{Role: wire.RoleReceiver, First: first.DeliveryID, Last: first.DeliveryID + 999, Settled: true, State: state})
 		}
 		pass(time.Second)
 		w.equal("the number of subscriptions afterwards", b.countLinks(), 1)
