@@ -140,7 +140,11 @@ func (p *Probe) after(wait time.Duration, f func()) {
 
 // awaitDrain ends the step at a broker that answers no drain, when messages only trickle for several of its round trips.
 func (p *Probe) awaitDrain(l *sampler) {
-	const leastWait, trickle = 100 * time.Millisecond, 3
+	const leastWait = 100 * time.Millisecond
+	trickle := 3
+	if len(p.later) > 1 { // What was returned comes at once, and a topic would take long to use up the credit.
+		trickle = twinLead
+	}
 	wait, before := max(2*l.attachTime, leastWait), len(l.taken)+len(p.twin.taken)
 	if p.HasFinishedDrain() {
 		wait = p.c.Token().DrainTimeout()

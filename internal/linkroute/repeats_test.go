@@ -23,10 +23,11 @@ type consumption struct {
 	capabilities []string
 	lasts        time.Duration // 0 is a little more than the life of a token
 
-	burst    int           // is published at once, after a second
-	every    time.Duration // between the further messages, a multiple of tick; 0 for none
-	together int           // how many of those are published each time; 0 is 1
-	text     func(i int) string
+	burst      int           // is published at once, after a second
+	every      time.Duration // between the further messages, a multiple of tick; 0 for none
+	together   int           // how many of those are published each time; 0 is 1
+	text       func(i int) string
+	mayReorder bool // the test of an undeclared queue with equal messages may
 
 	credit   int
 	pace     time.Duration // between two outcomes, until the publisher ends
@@ -108,7 +109,7 @@ func (c consumption) run(w *world, b *mute) (sent, got []string) {
 // check runs a consumption that must be exact.
 func (c consumption) check(w *world, b *mute) {
 	sent, got := c.run(w, b)
-	if c.releases || c.holdsOne || slices.ContainsFunc(sent, func(text string) bool { return priorityOf(text) > 0 }) {
+	if c.mayReorder || c.releases || c.holdsOne || slices.ContainsFunc(sent, func(text string) bool { return priorityOf(text) > 0 }) {
 		slices.Sort(sent)
 		slices.Sort(got)
 	}
@@ -138,11 +139,13 @@ func TestNoRenewalLosesOrRepeats(t *testing.T) {
 			if c.every > 2*tick {
 				c.together = oneOf(r, 1, 2, 8)
 			}
-			kind := oneOf(r, "numbered", "numbered", "periodic", "priorities", "large", "equal")
+			kind := oneOf(r, "numbered", "numbered", "periodic", "priorities", "large", "equal", "recurring")
 			c.text = func(i int) string {
 				switch {
 				case kind == "periodic":
 					return numbered(i % 60)
+				case kind == "recurring" && !b.isTopic:
+					return numbered(i % 3)
 				case kind == "priorities":
 					return numbered(i) + strings.Repeat("!", i*i/3%3)
 				case kind == "large" && i%9 == 0:
@@ -155,7 +158,9 @@ func TestNoRenewalLosesOrRepeats(t *testing.T) {
 			if b.isExclusive = !b.isTopic && r.IntN(2) == 0; r.IntN(2) == 0 {
 				c.capabilities = []string{map[bool]string{false: "queue", true: "topic"}[b.isTopic]}
 			}
-			t.Logf("%s messages, topic %t, exclusive %t, no drains %t: %+v", kind, b.isTopic, b.isExclusive, b.ignoresDrains, c)
+			c.mayReorder = kind == "recurring" && !b.isTopic && c.capabilities == nil
+			b.isHasty = !b.ignoresDrains && r.IntN(2) == 0
+			t.Logf("%s messages, topic %t, exclusive %t, no drains %t, hasty %t: %+v", kind, b.isTopic, b.isExclusive, b.ignoresDrains, b.isHasty, c)
 			scene(t, func(w *world) { c.check(w, b) })
 		})
 	}
@@ -201,11 +206,10 @@ func TestMessagesThatRecurDoNotMakeAQueueATopic(t *testing.T) {
 	for _, way := range []string{"passed link", "source"} {
 		t.Run(way, func(t *testing.T) {
 			scene(t, func(w *world) {
-				c := consumption{bySource: way == "source", burst: 90, every: 4 * tick, credit: 3, pace: 5 * tick}
+				c := consumption{bySource: way == "source", burst: 90, every: 4 * tick, credit: 3, pace: 5 * tick, mayReorder: true}
 				c.text = func(i int) string { return numbered(i % 3) }
 				b := &mute{isHasty: true}
-				sent, got := c.run(w, b)
-				w.equal("the accepted messages", slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(sent)))
+				c.check(w, b)
 				w.equal("the number of expired logins", b.expiredLogins(), 0)
 			})
 		})
