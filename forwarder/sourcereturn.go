@@ -94,6 +94,7 @@ func (s *source) forgetReturned(at int64) {
 	x := &s.returned
 	if s.link != nil && s.link.l.Credit() > 0 {
 		x.waited += time.Duration(at - x.checkedAt)
+		s.backlog.doubts.NoteCredit()
 	}
 	if x.checkedAt = at; x.waited > returnWait {
 		x.histories = nil

@@ -1,6 +1,10 @@
 package amqp
 
-import "slices"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // Doubts recognises the messages that were accepted just before a broker ended the connection. Their outcomes may have
 // been under way, and a queue then delivers them again.
@@ -11,10 +15,16 @@ type Doubts struct {
 	recent    []uint64 // the digests of the latest accepted messages
 	digests   map[uint64]int
 	strangers int
+	askedAt   time.Time // when a new link first had credit
 }
 
-// maxDoubts is more than a consumer accepts in a round trip while its link has no credit.
-const maxDoubts = 4096
+const (
+	// maxDoubts is more than a consumer accepts in a round trip while its link has no credit.
+	maxDoubts = 4096
+
+	// doubtTime is how long a broker has to deliver those messages, once it has credit.
+	doubtTime = 10 * time.Second
+)
 
 // Note takes a message that is accepted after Token.LastCall, unless it is a subscription's.
 func (x *Doubts) Note(payload []byte) {
@@ -24,14 +34,28 @@ func (x *Doubts) Note(payload []byte) {
 	x.recent = append(x.recent, Digest(payload))
 }
 
+// NoteCredit is told that the link has credit.
+func (x *Doubts) NoteCredit() {
+	if x.AreOpen() && x.askedAt.IsZero() {
+		x.askedAt = time.Now()
+	}
+}
+
 // EndLink puts the noted messages in doubt. A link that is detached may also have lost its connection a moment before.
+// Earlier doubts stay if the link has had no time to get their messages.
 func (x *Doubts) EndLink() {
 	digests := map[uint64]int{}
 	for _, digest := range x.recent {
-		digests[digest]++
+		digests[digest] = 1
 	}
 	if len(digests) < len(x.recent) {
-		digests = nil
+		clear(digests)
+	}
+	if x.AreOpen() && (x.askedAt.IsZero() || time.Since(x.askedAt) < doubtTime) {
+		if len(x.recent) == 0 {
+			return
+		}
+		maps.Copy(digests, x.digests)
 	}
 	*x = Doubts{digests: digests}
 }

@@ -2,6 +2,8 @@ package amqp
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -36,6 +38,37 @@ func TestDoubtsTakeNoNewMessageForARepeat(t *testing.T) {
 			if first, second := x.Repeats(c.arrives), x.Repeats(c.arrives); first != c.want || second {
 				t.Errorf("Repeats is %t and then %t, want %t and then false", first, second, c.want)
 			}
+		})
+	}
+}
+
+func TestDoubtsOutlastALinkThatCouldNotGetTheirMessages(t *testing.T) {
+	payload, err := (&wire.Message{Properties: &wire.Properties{MessageID: "1"}, Data: [][]byte{[]byte("on")}}).Append(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cases := map[string]struct {
+		hasCredit bool
+		lasts     time.Duration
+		want      bool
+	}{
+		"a link without credit":       {false, time.Hour, true},
+		"a link that is left at once": {true, time.Millisecond, true},
+		"a link that has waited":      {true, time.Minute, false},
+	}
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var x Doubts
+				x.Note(payload)
+				if x.EndLink(); c.hasCredit {
+					x.NoteCredit()
+				}
+				time.Sleep(c.lasts)
+				if x.EndLink(); x.Repeats(payload) != c.want {
+					t.Errorf("Repeats is %t after the second link, want %t", !c.want, c.want)
+				}
+			})
 		})
 	}
 }

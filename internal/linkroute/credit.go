@@ -58,6 +58,9 @@ func (l *link) updateCredit() {
 	if l.isSender && !to.HasLostCredit() {
 		credit = max(credit, from.Credit())
 	}
+	if credit > 0 {
+		l.doubts.NoteCredit()
+	}
 	from.SetCredit(credit, to.Draining() && !isStopped && (credit > 0 || from.Draining()))
 }
 
