@@ -22,7 +22,7 @@ import (
 //  4. The pause ends when the broker has confirmed the end of the old sessions, so that nothing overtakes.
 //
 // A pause that does not reach step 3 ends before copies can time out, and the renewal is tried again later.
-// If the broker takes a new token on the old connection, the pause is short, and that is done instead.
+// If the broker takes a new token on the old connection, steps 1 and 2 get little time, and that is done instead.
 // A source has no copies that wait, so its pause goes on for as long as its receivers settle messages.
 
 // renewalPoll is how often a renewal looks whether it can take its next step.
@@ -55,19 +55,14 @@ func renewalTimer(c *amqp.Conn) <-chan time.Time {
 // renew replaces a connection to the peer's address i. It returns the connection that is in use afterwards,
 // and when to renew that. id is the container id of the peer's first connection.
 func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, <-chan time.Time) {
-	next, err := p.dialSuccessor(ctx, old, i, id)
+	c, err := p.changeLogin(ctx, old, i, id)
 	if err == nil {
-		var c *amqp.Conn
-		if c, err = p.changeLogin(ctx, old, next); c != next {
-			next.Close(nil)
-			<-next.Done()
-		}
-		if err == nil {
-			p.n.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text, "reconnected", c == next)
-			return c, renewalTimer(c)
-		}
+		p.n.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text, "reconnected", c != old)
+		return c, renewalTimer(c)
 	}
-	if ctx.Err() == nil && err != errEarly {
+	var isOpen bool
+	old.Do(func() { isOpen = old.Engine.IsOpen() })
+	if isOpen && ctx.Err() == nil && err != errEarly {
 		p.n.log.Warn("failed to renew a hop connection; retrying", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
 	}
 	delay := old.Token().RetryDelay()
@@ -83,17 +78,36 @@ func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*am
 // briefPause is how long a renewal waits for outcomes if it can also keep the connection.
 const briefPause = 500 * time.Millisecond
 
-// changeLogin returns the connection that has the new token, which is next or old, or else an error.
-func (p *peer) changeLogin(ctx context.Context, old, next *amqp.Conn) (*amqp.Conn, error) {
+// changeLogin returns the connection that has the new token, which may be old, or else an error.
+func (p *peer) changeLogin(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, error) {
 	if old.TakesNewToken() {
-		if !p.maySubscribe(old) && p.changeConnection(ctx, old, next, true) == nil {
-			return next, nil
+		if !p.maySubscribe(old) {
+			if next, err := p.reconnect(ctx, old, i, id, true); err == nil {
+				return next, nil
+			}
 		}
 		if old.RenewToken(ctx) == nil {
 			return old, nil
 		}
 	}
-	if err := p.changeConnection(ctx, old, next, false); err != nil {
+	return p.reconnect(ctx, old, i, id, false)
+}
+
+// reconnect takes steps 1 to 4. A brief attempt leaves most of the token's time for another way.
+func (p *peer) reconnect(ctx context.Context, old *amqp.Conn, i int, id string, isBrief bool) (*amqp.Conn, error) {
+	dialCtx := ctx
+	if isBrief {
+		var cancel context.CancelFunc
+		dialCtx, cancel = context.WithTimeout(ctx, old.Token().RetryDelay())
+		defer cancel()
+	}
+	next, err := p.dialSuccessor(dialCtx, old, i, id)
+	if err != nil {
+		return nil, err
+	}
+	if err = p.changeConnection(ctx, old, next, isBrief); err != nil {
+		next.Close(nil)
+		<-next.Done()
 		return nil, err
 	}
 	return next, nil

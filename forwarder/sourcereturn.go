@@ -47,7 +47,7 @@ func (s *source) noteReturned(d *delivery) {
 // noteDoubt remembers a message that is accepted when its connection may be about to end. The caller holds the lock.
 func (s *source) noteDoubt(d *delivery) {
 	if s.peer.isRenewing && !s.isSubscription && d.stream == nil && d.in != nil && d.conn.c.Token().IsPastLastCall() {
-		s.backlog.doubts.Note(d.Payload)
+		s.backlog.doubts.Note(d.Payload, wire.EncodedAccepted)
 	}
 }
 
@@ -75,7 +75,7 @@ func (s *source) resumesReturned(d *delivery) bool {
 		}
 	}
 	switch history := d.extras().pulled; {
-	case history == nil && d.stream == nil && s.backlog.doubts.Repeats(d.Payload):
+	case history == nil && d.stream == nil && s.backlog.doubts.Take(d.Payload) != "":
 		d.accept()
 	case history == nil:
 		return false

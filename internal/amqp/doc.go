@@ -14,5 +14,5 @@
 //	silence.go            a broker that does not answer a drain
 //	overlap.go            messages that the old and the new subscription both have
 //	returns.go            unsettled messages that a queue delivers again
-//	doubts.go             accepted messages whose outcome may not have arrived
+//	doubts.go             settled messages whose outcome may not have arrived
 package amqp

@@ -32,11 +32,11 @@ func TestDoubtsTakeNoNewMessageForARepeat(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var x Doubts
 			for _, payload := range c.accepted {
-				x.Note(payload)
+				x.Note(payload, "outcome")
 			}
 			x.EndLink()
-			if first, second := x.Repeats(c.arrives), x.Repeats(c.arrives); first != c.want || second {
-				t.Errorf("Repeats is %t and then %t, want %t and then false", first, second, c.want)
+			if first, second := x.Take(c.arrives) == "outcome", x.Take(c.arrives) != ""; first != c.want || second {
+				t.Errorf("it is a repeat: %t and then %t, want %t and then false", first, second, c.want)
 			}
 		})
 	}
@@ -60,13 +60,13 @@ func TestDoubtsOutlastALinkThatCouldNotGetTheirMessages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var x Doubts
-				x.Note(payload)
+				x.Note(payload, "outcome")
 				if x.EndLink(); c.hasCredit {
 					x.NoteCredit()
 				}
 				time.Sleep(c.lasts)
-				if x.EndLink(); x.Repeats(payload) != c.want {
-					t.Errorf("Repeats is %t after the second link, want %t", !c.want, c.want)
+				if x.EndLink(); (x.Take(payload) != "") != c.want {
+					t.Errorf("it is a repeat: %t after the second link, want %t", !c.want, c.want)
 				}
 			})
 		})

@@ -133,16 +133,21 @@ func (d *delivery) complete(isCut bool) {
 	}
 }
 
+// consumes reports whether an outcome takes a message from its queue for good.
+func consumes(outcome wire.StateKind) bool {
+	return outcome == wire.Accepted || outcome == wire.Rejected
+}
+
 func (d *delivery) finishIfOver() {
 	if !d.isComplete || d.in != nil || d.out.Link() != nil || d.held != nil {
 		return
 	}
 	l, c := d.link, d.link.c
 	if far := d.far; far != nil {
-		if d.outcome != wire.Accepted && !d.isStoodInFor() {
+		if !consumes(d.outcome) && !d.isStoodInFor() {
 			far.returned++
 		}
-		if !far.isLeft && (d.outcome == wire.Accepted || d.outcome == wire.Rejected) {
+		if !far.isLeft && consumes(d.outcome) {
 			l.consumed++
 		}
 		if d.kept != nil || far.isLeft {
@@ -183,8 +188,8 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 		d.takeOver()
 	}
 	if d.kept != nil && !d.isStoodInFor() && d.outcome != wire.StateNone { // The broker has the last word.
-		if d.outcome == wire.Accepted && !isTransactional {
-			d.link.noteDoubt(d.kept, d.far)
+		if consumes(d.outcome) && !isTransactional {
+			d.link.noteDoubt(d.kept, d.far, state)
 		}
 		d.link.dropKept(d.unkeep(), d.isComplete)
 	}

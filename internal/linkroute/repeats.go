@@ -2,6 +2,7 @@ package linkroute
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -45,11 +46,14 @@ func (far *farEnd) takeRepeat(in *engine.InDelivery, payload []byte) bool {
 	l := far.link
 	m, isReturn := l.returns.Take(payload)
 	if !isReturn {
-		isRepeat := l.overlap.Repeats(payload) || l.doubts.Repeats(payload)
-		if isRepeat {
-			in.SendState([]byte(wire.EncodedAccepted), true)
+		outcome := wire.EncodedAccepted
+		if !l.overlap.Repeats(payload) {
+			outcome = l.doubts.Take(payload)
 		}
-		return isRepeat
+		if outcome != "" {
+			in.SendState([]byte(outcome), true)
+		}
+		return outcome != ""
 	}
 	if m.isAwaited = false; !in.Settled {
 		if m.holdAgain(in, far); m.index < 0 {
@@ -71,20 +75,20 @@ func (l *link) settleAgain(m *keptMessage) {
 	if !m.isDecided {
 		m.state = (&wire.State{Kind: wire.Released}).Append(nil)
 	}
-	if wire.PeekState(m.state) != wire.Accepted {
+	if !consumes(wire.PeekState(m.state)) {
 		m.unsettledAt.returned++
 	} else if m.payload != nil {
-		l.noteDoubt(m, m.unsettledAt)
+		l.noteDoubt(m, m.unsettledAt, m.state)
 	}
 	in := m.again
 	m.forgetAgain()
 	in.SendState(m.state, true)
 }
 
-// noteDoubt remembers a message that is accepted when its connection may be about to end.
-func (l *link) noteDoubt(m *keptMessage, far *farEnd) {
+// noteDoubt remembers a message that is consumed when its connection may be about to end.
+func (l *link) noteDoubt(m *keptMessage, far *farEnd, outcome []byte) {
 	if !far.isSubscription && l.isPastLastCall() {
-		l.doubts.Note(m.payload)
+		l.doubts.Note(m.payload, cmp.Or(string(outcome), wire.EncodedAccepted))
 	}
 }
 

@@ -54,6 +54,10 @@ func (b *broker) accept() {
 			config.OfferedCapabilities = append(config.OfferedCapabilities, "ANONYMOUS-RELAY")
 		}
 		c.conn = b.world.newConn(s, config, c)
+		if b.tokens.isSingle && slices.ContainsFunc(b.conns, func(x *brokerConn) bool { return x.conn.IsOpen() }) {
+			c.setVital(false)
+			s.Close()
+		}
 		b.conns = append(b.conns, c)
 	}
 }

@@ -32,10 +32,10 @@ func (*issuer) Discard(forwarder.Token) {}
 // renew has the node's new connections to a broker log in with tokens that have a "life", so that it replaces
 // them again and again. This is no fault, and the checker excuses nothing. With "in-place" the broker takes a new
 // token on an open connection. With "expires" it closes a connection whose token has expired, and with
-// "outlives" it does not: see linkexpiry.go.
+// "outlives" it does not: see linkexpiry.go. With "single" a broker hangs up on a connection while it has another.
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
-	rules := tokenRules{life: tokens.life, areUsed: true, takesNew: s.has("in-place"), areOutlived: s.has("outlives")}
+	rules := tokenRules{life: tokens.life, areUsed: true, takesNew: s.has("in-place"), areOutlived: s.has("outlives"), isSingle: s.has("single")}
 	if s.has("expires") {
 		rules.enforced = tokens
 	}
@@ -60,6 +60,7 @@ type tokenRules struct {
 	areUsed     bool
 	takesNew    bool
 	areOutlived bool
+	isSingle    bool
 	enforced    *issuer // nil if it closes nothing
 }
 
@@ -94,7 +95,9 @@ func (t *tokenClock) restart(w *world, r tokenRules, c *conn) {
 	logins := t.logins
 	w.after(r.enforced.life, func() {
 		if t.logins == logins && c.IsOpen() {
-			w.log("a token has expired")
+			if w.log("a token has expired"); r.takesNew {
+				w.violate(nothingMadeUp, "renewal", nil, "a token has expired at a broker that takes a new one")
+			}
 			if t.hasExpired = true; w.links != nil {
 				w.links.expiries = append(w.links.expiries, w.now())
 			}
