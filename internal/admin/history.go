@@ -195,7 +195,7 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	}
 	s := c.shared.Snapshot()
 	h.from, h.to = s.Revision(), firstOf(x.source, "-")
-	if h.d, err = s.DiffFile(f); err != nil {
+	if h.d, err = s.DiffFile(caller.Scope.Unmask(f, s)); err != nil {
 		return err
 	}
 	narrowDiff(h.d, caller.Scope)
