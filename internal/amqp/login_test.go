@@ -80,6 +80,13 @@ func TestPasswordLogins(t *testing.T) {
 
 // A server that takes any password, and does not know it, is not who it should be.
 // A SCRAM client normalises its name; a users file of release 0.1.0 may hold it as it was typed.
+func TestATokenAsTheUserNameIsNotLogged(t *testing.T) {
+	err := amqp.LoginFailure("eyJhbGciOiJSUzI1NiJ9.e30.c2ln", "wrong user name or password")
+	if text := err.Error() + amqp.ClaimedUser(err); strings.Contains(text, "eyJ") || !strings.Contains(text, "as the password") {
+		t.Errorf("got %s", text)
+	}
+}
+
 func TestSCRAMFindsANameThatIsNotNormalised(t *testing.T) {
 	const stored = "e\u0301ve"
 	v, err := amqp.MakeVerifiers(stored, "secret", amqp.MinIterations)

@@ -25,7 +25,8 @@ type Hop struct {
 	// Default: `url`.
 	Dial string `yaml:"dial"`
 	// Proxy is the HTTP proxy through which the hop and its failovers are dialled, by `CONNECT`:
-	// `http://[USER[:PASSWORD]@]HOST:PORT`, or the same with `https`.
+	// `http://[USER[:PASSWORD]@]HOST:PORT`, or the same with `https`. The system's CAs verify an `https`
+	// proxy; the environment variable `SSL_CERT_FILE` can name others.
 	Proxy string `yaml:"proxy"`
 	// ProxyPassword is the password of the user in `proxy`.
 	ProxyPassword Secret `yaml:"proxyPassword"`
@@ -204,9 +205,9 @@ func (h *Hop) check() (key string, err error) {
 	switch {
 	case (h.Cert == "") != (h.Key == ""):
 		return ".cert", errors.New("cert and key must be set together")
-	case !hasTLS(at) && (h.CA != "" || h.Cert != "" || h.InsecureSkipVerify):
+	case !slices.ContainsFunc(addresses, hasTLS) && (h.CA != "" || h.Cert != "" || h.InsecureSkipVerify):
 		return atKey, fmt.Errorf("%s has no TLS: ca, cert, key and insecureSkipVerify are for amqps and wss", at.Text)
-	case !hasTLS(at) && h.ServerName != "":
+	case !slices.ContainsFunc(addresses, hasTLS) && h.ServerName != "":
 		return ".serverName", fmt.Errorf("%s has no TLS: write amqps://, or virtualHost for the hostname of the open frame", at.Text)
 	case strings.ContainsAny(h.ServerName, " \t/:") && net.ParseIP(h.ServerName) == nil:
 		return ".serverName", fmt.Errorf("%q: write a host name alone, such as broker.example", h.ServerName)

@@ -282,6 +282,7 @@ func TestWhatIsWrongWithListenersAndHops(t *testing.T) {
 		{"users: none", "line 1: column 8: users: open "},
 		{"users: c.crt", "line 1: column 8: users: "},
 		{"hops: [{url: amqps://h, user: u, passwordFile: password, ca: ca.crt, failover: [amqps://b]}]", ""},
+		{"hops: [{url: amqp://h, ca: ca.crt, failover: [amqps://b]}]", ""},
 		{"hops: [{url: amqps://h, cert: c.crt, key: c.key}]", ""},
 		{"hops: [{url: amqps://h, cert: c.crt}]", "cert and key must be set together"},
 		{"hops: [{url: amqp://h, ca: ca.crt}]", "has no TLS"},

@@ -122,7 +122,7 @@ func (r *run) credentials(e *endpoint) error {
 			return err
 		}
 		if !transport.IsJWT(e.password) {
-			return usage("--password-file needs a user: give --user, or a URL with a user")
+			return usage("--password-file needs a user: give --user, or a URL with a user, unless the file has a whole JWT and nothing else")
 		}
 		e.hasUser, e.user = true, tokenUser // The router takes the name from the token.
 		return nil
