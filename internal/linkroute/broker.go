@@ -220,7 +220,7 @@ func (b *broker) lossOf(err error) *wire.Error {
 // isVital reports whether the client has anything at the broker.
 func (b *broker) isVital() bool {
 	for far := range b.ends {
-		if far.isAttached && far.isVital() {
+		if far.isVital() && (far.isAttached || far == far.link.far) { // A link may move before its attach is answered.
 			return true
 		}
 	}
