@@ -2,10 +2,10 @@ package amqp
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 )
 
 func TestDoubtsTakeNoNewMessageForARepeat(t *testing.T) {
@@ -58,7 +58,7 @@ func TestDoubtsOutlastALinkThatCouldNotGetTheirMessages(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				var x Doubts
 				x.Note(payload, "outcome")
 				if x.EndLink(); c.hasCredit {

@@ -12,7 +12,6 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/ctl"
 	"github.com/fingerpost/fingerpost/internal/testutil/journal"
 	"github.com/fingerpost/fingerpost/internal/users"
 )
@@ -99,12 +98,6 @@ func TestAScopedOperatorLoadsWhatItHasStored(t *testing.T) {
 	s.scopeNora("a/*")
 	s.edit("alice", 200, "PUT table", "b --> amqp://u:hunter2@h ; retry=2\nc --> amqp://v:other@h\na/1 --> null\n", "added=3")
 	stored := s.edit("nora", 200, "GET table", "")
-	var said strings.Builder
-	env := ctl.Env{Stdin: strings.NewReader(stored), Stdout: &said, Stderr: &said, Getenv: func(string) string { return "" }}
-	argv := []string{"--url", "amqp://" + s.at["amqp"], "--user", "nora", "--password-file", s.keep("password", []byte("secret")), "diff", "-"}
-	if status := ctl.Run(t.Context(), argv, env); status != 0 {
-		t.Errorf("diff has the status %d: %s", status, &said)
-	}
 	s.edit("nora", 200, "PUT table", strings.Replace(stored, "a/1", "a/2", 1), "added=1 removed=1 updated=0")
 	s.edit("nora", 403, "PUT table", strings.Replace(stored, "retry=2", "retry=3", 1), "b --> amqp://***@h is out of scope")
 	s.edit("nora", 400, "PUT table", "a/3 --> amqp://***@h\n", "edit refused")

@@ -56,6 +56,24 @@ func newCoreCaller(t *testing.T, role admin.Role) *coreCaller {
 	return &coreCaller{t: t, as: admin.Caller{User: "u", Remote: "127.0.0.1:4711", Role: role}, core: core}
 }
 
+func TestAScopedOperatorSeesNoDifferenceToWhatItHasStored(t *testing.T) {
+	t.Chdir(t.TempDir())
+	c := newCoreCaller(t, admin.RoleOperator)
+	open := func(context.Context) (editor, error) { return &remote{caller: c}, nil }
+	runLine(t, []string{"add", "b", "amqp://u:hunter2@h"}, open)
+	var err error
+	if c.as.Scope, err = routetable.NewScope([]string{"a/*"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	runLine(t, []string{"store", "t.routes"}, open)
+	if stored, _ := os.ReadFile("t.routes"); !strings.Contains(string(stored), "***") {
+		t.Fatalf("stored %q", stored)
+	}
+	if got := runLine(t, []string{"diff", "t.routes"}, open); got != "no difference\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
 // The verbs do the same on a router: each session of testdata/ctl/router is run on one.
 func TestRouterSessions(t *testing.T) {
 	files, err := filepath.Glob("../../testdata/ctl/router/*.txt")

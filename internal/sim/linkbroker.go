@@ -251,8 +251,13 @@ func (l *storeLink) deliver() {
 
 // finish takes a delivery from its queue for good, or puts it back.
 func (l *storeLink) finish(h *handout, isConsumed bool) {
-	if b, backlog := l.c.b, l.backlog(); !h.isOver && !isConsumed && (h.handouts < deliveryLimit || l.w.isStoodInFor()) {
+	switch b, backlog := l.c.b, l.backlog(); {
+	case h.isOver || isConsumed:
+	case h.handouts < deliveryLimit || l.w.isStoodInFor():
 		b.queues[backlog] = slices.Insert(b.queues[backlog], 0, h.parcel)
+	default:
+		l.w.log("%v discards %s at its delivery limit", l, h.id)
+		l.w.hasDiscarded = l.w.hasDiscarded || l.link.Gone()
 	}
 	h.isOver = true
 }

@@ -33,6 +33,8 @@ type linkWorld struct {
 	holdUps  []span          // a broker gave no credit, or had its window closed
 	expiries []time.Duration // a broker has ended a login
 	ends     int             // counts the steps by which a broker has ended links or sessions
+
+	hasDiscarded bool // a message has reached the delivery limit by the end of its link
 }
 
 // linkVerbs is the language of these scenarios. They also use wait, drain, renew, kill, cut and silence.

@@ -164,7 +164,8 @@ func (w *world) checkGivenBack(messages []*message) {
 	for _, m := range messages {
 		a := m.attempts[len(m.attempts)-1]
 		life, f := span{a.from, w.now()}, w.fateOf(a, w.now())
-		isAccepted := len(m.arrivals) > 0 && !slices.ContainsFunc(m.arrivals, func(x *arrival) bool { return x.answer != accept })
+		isOpen := func(x *arrival) bool { return x.answer != accept || x.to == w.now() } // An answer may cross the return.
+		isAccepted := len(m.arrivals) > 0 && !slices.ContainsFunc(m.arrivals, isOpen)
 		missing := f.copies[inAll] // f.done holds if any way is complete, even one without a receiver that was there.
 		for _, x := range m.arrivals {
 			missing -= min(f.copies[x.place], 1)
