@@ -146,7 +146,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.deadLetter.Store(&o.DeadLetter)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.self, n.outbox = &conn{n: n}, newOutbox(n)
-	n.links = linkroute.New(linkroute.Options{ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log})
+	n.links = linkroute.New(linkroute.Options{ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Spool: &n.spool, Log: n.log})
 	n.management = newManagementEndpoint(n)
 	n.managementPlan = newManagementPlan(n.management)
 	n.registerEntities()

@@ -84,7 +84,7 @@ type source struct {
 func newSource(n *Node, config Source) *source {
 	s := &source{n: n, config: config, report: SourceState{State: sourceConnecting}}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
-	s.backlog.Account = n.account
+	s.backlog.Account, s.backlog.Shelf.Store = n.account, &n.spool
 	if strings.TrimSpace(config.Selector) != "" {
 		s.selector, _ = routetable.CompileSelector(config.Selector)
 	}

@@ -19,7 +19,7 @@ import (
 //
 // The next link may deliver messages of the backlog again: those of an amqp.Overlap, or the amqp.Returns of a queue.
 
-// sourceBacklog is the part of a subscription that is in memory. The source's lock guards it.
+// sourceBacklog is the part of a subscription that the router has. The source's lock guards it.
 type sourceBacklog struct {
 	amqp.ReadAhead
 	expiry   time.Time         // of the token whose renewal reads ahead
@@ -38,8 +38,8 @@ type sourceBacklog struct {
 }
 
 type backlogMessage struct {
-	in         *engine.InDelivery // is the broker's delivery while its Context is this message
-	payload    []byte
+	in *engine.InDelivery // is the broker's delivery while its Context is this message
+	amqp.Kept
 	format     uint32
 	receivedAt int64
 
@@ -49,7 +49,12 @@ type backlogMessage struct {
 	isTaken bool
 }
 
-func (m *backlogMessage) size() int { return cap(m.payload) + amqp.KeptOverhead }
+// keep gives a message a copy of its payload.
+func (x *sourceBacklog) keep(m *backlogMessage, payload []byte) {
+	m.Payload = bytes.Clone(payload)
+	x.Keep(&m.Kept)
+	x.Spill(&m.Kept)
+}
 
 // beginReadAhead has the source read ahead if the time has come, and reports whether it does. The caller holds the lock.
 func (s *source) beginReadAhead() bool {
@@ -112,11 +117,11 @@ func (s *source) joinsBacklog(in *engine.InDelivery, payload []byte) bool {
 	if !s.usesBacklog() || s.n.budget.Full() {
 		return false
 	}
-	m := &backlogMessage{payload: bytes.Clone(payload), format: in.Format, receivedAt: now()}
+	m := &backlogMessage{format: in.Format, receivedAt: now()}
 	if !in.Settled {
 		m.in, in.Context = in, m
 	}
-	s.backlog.Keep(m.size(), m.size())
+	s.backlog.keep(m, payload)
 	s.backlog.messages = append(s.backlog.messages, m)
 	s.link.scheduleCredit()
 	return true
@@ -130,20 +135,26 @@ func (s *source) takeFromBacklog(n int) int {
 		return 0
 	}
 	x.standIns = slices.DeleteFunc(x.standIns, isSettledStandIn)
-	for _, m := range x.messages[:n] {
+	for i, m := range x.messages[:n] {
+		payload, err := m.Read()
+		if err != nil { // The message keeps its place, and the link's next credit tries again.
+			s.n.log.Error("source stalled: failed to read the spool", "source", s.config.Name, "error", err)
+			n = i
+			break
+		}
 		if m.in == nil || m.in.Context != m {
 			m.in = new(engine.InDelivery)
 			x.standIns = append(x.standIns, m.in)
 		}
 		d := newDelivery(l.c, l, m.in)
-		m.in.Context, d.Payload, d.owned, d.Format = d, m.payload, true, m.format
+		m.in.Context, d.Payload, d.owned, d.Format = d, payload, true, m.format
 		extra := d.ensureExtras()
 		extra.pulled = cmp.Or(m.history, &pullHistory{}) // That has admit scan the message.
 		if extra.isTaken = m.isTaken; m.isTaken {
 			s.window.taken++
 		}
-		x.Free(m.size())
-		l.credit.noteSize(len(m.payload))
+		x.Drop(&m.Kept)
+		l.credit.noteSize(len(payload))
 		if l.take(d); m.history != nil { // An earlier link has counted it.
 			l.countMessages(-1)
 		}
@@ -184,11 +195,11 @@ func (s *source) keepsReturned() bool {
 
 // returnToBacklog keeps a message whose link is ending.
 func (s *source) returnToBacklog(d *delivery) *backlogMessage {
-	m := &backlogMessage{payload: bytes.Clone(d.Payload), format: d.Format, receivedAt: d.receivedAt, seq: d.seq, isTaken: d.extras().isTaken}
+	m := &backlogMessage{format: d.Format, receivedAt: d.receivedAt, seq: d.seq, isTaken: d.extras().isTaken}
 	if m.history = d.ensureHistory(); !slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.d == d }) {
 		m.history.orphan = d
 	}
-	s.backlog.Keep(m.size(), m.size())
+	s.backlog.keep(m, d.Payload)
 	s.backlog.returned = append(s.backlog.returned, m)
 	return m
 }
@@ -210,7 +221,8 @@ func (s *source) keepUnsettled() {
 	x.messages, x.returned, x.standIns, x.expiry = append(x.returned, x.messages...), nil, nil, time.Time{}
 	for _, m := range x.messages {
 		if m.in != nil && !s.isSubscription {
-			x.returns.Add(m.payload, m)
+			payload, _ := m.Read() // One that cannot be read is missed.
+			x.returns.Add(payload, m)
 		}
 		m.in = nil
 	}
@@ -241,7 +253,7 @@ func (s *source) dropBacklog() {
 }
 
 func (x *sourceBacklog) clear() {
-	x.Free(x.Bytes())
+	x.Clear()
 	x.messages, x.expiry = nil, time.Time{}
 	x.returns.End()
 }

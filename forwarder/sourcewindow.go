@@ -63,7 +63,7 @@ func (s *source) limitCredit(have, free int) int {
 	return s.creditOfWindow(have, free, isPaused)
 }
 
-// creditOfWindow is limitCredit without a backlog in memory.
+// creditOfWindow is limitCredit without a backlog.
 func (s *source) creditOfWindow(have, free int, isPaused bool) int {
 	l := s.link
 	if !s.attached || isPaused || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {

@@ -6,12 +6,13 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/store/spool"
 )
 
 // The subscription of a slow consumer is never empty, so it has no proof for a changeover, and the broker deletes it
-// when the token expires. As the last resort the router reads the backlog into its own memory, which empties the link.
-// When the link has ended, the router stands in for the subscription: it delivers these messages before those of the
-// new link, and takes their outcomes.
+// when the token expires. As the last resort the router reads the backlog into its memory and its spool, which empties
+// the link. When the link has ended, the router stands in for the subscription: it delivers these messages before those
+// of the new link, and takes their outcomes.
 //
 // Messages stay unsettled at the broker, unless it seems to have reached its limit of those (see Silence). The
 // router then accepts them. Such a subscription would not have outlived a crash of the router either.
@@ -27,17 +28,37 @@ func NamesSubscription(asked, answer *wire.Source) bool {
 	return (NamesTopic(asked) || NamesTopic(answer)) && !mayOutlast(asked) && !mayOutlast(answer)
 }
 
-// ReadAhead counts the messages that one receiver keeps in memory. The lock of its link guards it.
+// ReadAhead holds the messages that one receiver keeps. The lock of its link guards it.
 type ReadAhead struct {
 	Account *memory.Account // nil for no bound
+	Shelf   spool.Shelf
 
-	bytes   int
+	bytes   int // of memory
 	largest int // of the messages so far, with its overhead
 }
 
+// Kept is the payload of a message in a ReadAhead.
+type Kept struct {
+	Payload []byte // nil while it is spooled
+
+	item spool.Item
+	size int // as counted in ReadAhead.bytes
+}
+
+// IsSpooled reports whether the payload is on disk.
+func (k *Kept) IsSpooled() bool { return k.item != spool.Item{} }
+
+// Read returns the payload, from wherever it is.
+func (k *Kept) Read() ([]byte, error) {
+	if k.IsSpooled() {
+		return k.item.Read()
+	}
+	return k.Payload, nil
+}
+
 const (
-	// KeptOverhead is the memory of a kept message besides its payload, about.
-	KeptOverhead = 512
+	// keptOverhead is the memory of a kept message besides its payload, about.
+	keptOverhead = 512
 
 	// readAheadCredit hides the round trip to the broker.
 	readAheadCredit = 256
@@ -68,21 +89,53 @@ func (r *ReadAhead) Credit(have int) int {
 // IsFull reports whether the link has stopped reading ahead for want of memory.
 func (r *ReadAhead) IsFull() bool { return r.Credit(0) == 0 }
 
-// Keep counts more bytes of a message, which then has a size.
-func (r *ReadAhead) Keep(bytes, size int) {
-	r.bytes, r.largest = r.bytes+bytes, max(r.largest, size)
-	r.Account.Add(int64(bytes))
+// Keep counts the memory of a message whose Payload has changed.
+func (r *ReadAhead) Keep(k *Kept) {
+	r.NoteSize(cap(k.Payload))
+	r.setSize(k, cap(k.Payload)+keptOverhead)
 }
 
-// Free gives bytes back.
-func (r *ReadAhead) Free(bytes int) { r.Keep(-bytes, 0) }
+// NoteSize has later credit allow for a payload of that size.
+func (r *ReadAhead) NoteSize(size int) { r.largest = max(r.largest, size+keptOverhead) }
+
+func (r *ReadAhead) setSize(k *Kept, size int) {
+	r.bytes += size - k.size
+	r.Account.Add(int64(size - k.size))
+	k.size = size
+}
+
+// Spill moves a whole message to the spool if the receiver has used a third of its memory. The other two thirds are for
+// the overhead of spooled messages. If the spool does not take it, the message stays in memory.
+func (r *ReadAhead) Spill(k *Kept) {
+	if r.bytes <= r.Room()/4 || k.IsSpooled() {
+		return
+	}
+	if item, err := r.Shelf.Put(k.Payload); err == nil {
+		k.Payload, k.item = nil, item
+		r.setSize(k, keptOverhead)
+	}
+}
+
+// Drop frees the memory and the spool of a message. It does not change the Payload.
+func (r *ReadAhead) Drop(k *Kept) {
+	r.Shelf.Remove(k.item)
+	k.item = spool.Item{}
+	r.setSize(k, 0)
+}
+
+// Clear frees all messages.
+func (r *ReadAhead) Clear() {
+	r.Shelf.Clear()
+	r.Account.Add(-int64(r.bytes))
+	r.bytes = 0
+}
 
 // Largest returns the size of the largest message so far.
 func (r *ReadAhead) Largest() int { return r.largest }
 
-// Bytes returns what is kept.
+// Bytes returns the memory of what is kept.
 func (r *ReadAhead) Bytes() int { return r.bytes }
 
 // BacklogTooLarge is the reason that operators are given for a receiver that IsFull.
-const BacklogTooLarge = "the backlog of the subscription does not fit into memory, and the broker may delete the rest when the token expires: " +
-	"raise limits.memory, or give the consumer a queue"
+const BacklogTooLarge = "the backlog of the subscription does not fit into the router, and the broker may delete the rest when the token expires: " +
+	"check limits.memory, limits.spool and TMPDIR, or give the consumer a queue"

@@ -40,7 +40,7 @@ type link struct {
 	messages   uint64
 	consumed   uint64 // counts the messages that were accepted or rejected at a far end that is not left
 
-	ahead      amqp.ReadAhead // counts the kept messages
+	ahead      amqp.ReadAhead // holds the payloads of the kept messages
 	kept       []*keptMessage
 	returned   []returnedMessage
 	outlasters int           // counts the deliveries of far ends that a renewal has left
@@ -92,7 +92,7 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: subjectOf(a), isAnswered: isAnswered}
 	s.links[l], l.anonymous.view, l.anonymous.attachedAt = struct{}{}, cmp.Or(s.move.from, c.view), attachedAt
-	l.ahead.Account = c.r.Memory
+	l.ahead.Account, l.ahead.Shelf.Store = c.r.Memory, c.r.Spool
 	el.SetRelay(l)
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
 	if err != nil {
@@ -296,8 +296,8 @@ func (l *link) forget() {
 			far.leaveBroker()
 		}
 	}
-	l.ahead.Free(l.ahead.Bytes())
-	l.ahead.Account = nil // Deliveries may still end.
+	l.ahead.Clear()
+	l.ahead.Account, l.ahead.Shelf.Store = nil, nil // Deliveries may still end.
 	delete(l.c.temporary, l.created)
 	delete(l.s.links, l)
 }

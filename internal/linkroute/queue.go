@@ -29,6 +29,8 @@ type part struct {
 
 	from *backlog // nil if the payload is that of a keptMessage
 	size int      // as counted there
+
+	isSpooled bool // the payload has yet to be read from the delivery's keptMessage
 }
 
 func (p *part) isLast() bool { return !p.transfer.More || p.transfer.Aborted }

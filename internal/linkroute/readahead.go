@@ -16,10 +16,9 @@ import (
 
 // keptMessage is the copy of a receiver's message.
 type keptMessage struct {
-	payload []byte // queued parts may point into it
-	format  uint32
-	size    int // as counted in link.ahead
-	index   int // in link.kept; -1 once the client has finished with it
+	amqp.Kept // queued parts may point into its payload
+	format    uint32
+	index     int // in link.kept; -1 once the client has finished with it
 
 	unsettledAt *farEnd // whose broker waits for its outcome, or nil
 	isTakenOver bool    // the router takes the client's outcome, whatever becomes of its far end
@@ -66,10 +65,10 @@ func (l *link) dropKept(m *keptMessage, mayReuse bool) {
 	l.kept[m.index], last.index = last, m.index
 	l.kept[len(l.kept)-1] = nil
 	l.kept, m.index = l.kept[:len(l.kept)-1], -1
-	if l.ahead.Free(m.size); m.isAwaited {
-		m.payload = nil
-	} else if mayReuse && len(l.c.freeKept) < maxFreeKept && cap(m.payload) <= maxFreeKeptSize {
-		*m = keptMessage{payload: m.payload[:0]}
+	if l.ahead.Drop(&m.Kept); m.isAwaited {
+		m.Payload = nil
+	} else if mayReuse && len(l.c.freeKept) < maxFreeKept && cap(m.Payload) <= maxFreeKeptSize {
+		*m = keptMessage{Kept: amqp.Kept{Payload: m.Payload[:0]}}
 		l.c.freeKept = append(l.c.freeKept, m)
 	}
 }
@@ -97,16 +96,41 @@ func (c *Client) newTag() []byte {
 func (d *delivery) keepPart(p *part) bool {
 	l, m := d.link, d.kept
 	if l.ahead.Room() < len(p.payload) || p.transfer.Aborted {
-		l.ahead.Keep(0, len(m.payload)+len(p.payload)+amqp.KeptOverhead)
+		l.ahead.NoteSize(len(m.Payload) + len(p.payload))
 		l.dropKept(d.unkeep(), false)
 		return false
 	}
-	m.payload = append(m.payload, p.payload...)
-	p.payload = m.payload[len(m.payload)-len(p.payload):]
-	size := cap(m.payload) + amqp.KeptOverhead
-	l.ahead.Keep(size-m.size, size)
-	m.size = size
+	m.Payload = append(m.Payload, p.payload...)
+	p.payload = m.Payload[len(m.Payload)-len(p.payload):]
+	l.ahead.Keep(&m.Kept)
 	return true
+}
+
+// joinSpooled replaces the parts of a spooled message, which end the queue, by one that holds no memory. It does nothing
+// if some have been sent, or have their own copy of the payload.
+func (q *queue) joinSpooled(size int) {
+	last, i := q.parts[len(q.parts)-1], len(q.parts)
+	for ; i > q.head && q.parts[i-1].d == last.d && q.parts[i-1].from == nil; i-- {
+		size -= len(q.parts[i-1].payload)
+	}
+	if size > 0 || i == len(q.parts) || !last.d.isWaiting {
+		return
+	}
+	p := &q.parts[i]
+	p.payload, p.isSpooled, p.transfer.More, p.transfer.Settled = nil, true, false, p.transfer.Settled || last.transfer.Settled
+	clear(q.parts[i+1:])
+	q.parts = q.parts[:i+1]
+}
+
+// unspool reads the payload of the queue's first part, and reports whether it could. If not, the link fails.
+func (l *link) unspool(p *part) bool {
+	payload, err := p.d.kept.Read()
+	if p.payload, p.isSpooled = payload, false; err != nil {
+		l.c.r.Log.Error("receiver detached: failed to read the spool", "address", clip(l.address), "error", err)
+		l.clearQueue()
+		l.fail(newError(wire.CondInternalError, "the router cannot read a message that it has kept for this receiver"))
+	}
+	return err == nil
 }
 
 // acceptsEarly reports whether a subscription's messages are accepted as they arrive.

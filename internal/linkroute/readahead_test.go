@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // Messages are published for one and a half lives of a token, and the receiver settles one every 400 ms.
@@ -25,6 +26,7 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 		releases     bool // the receiver releases every seventh delivery
 		maxUnsettled int
 		pause        time.Duration
+		padding      int // bytes of each message
 	}{
 		"an undeclared topic":                    {credit: 3},
 		"a backlog that the client has":          {credit: 1000},
@@ -34,6 +36,8 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 		"a declared topic that has gone silent":  {credit: 3, capabilities: []string{"topic"}, burst: 200},
 		"a broker that limits what is unsettled": {credit: 3, capabilities: []string{"topic"}, burst: 200, maxUnsettled: 80, releases: true},
 		"a network that pauses":                  {credit: 3, capabilities: []string{"topic"}, burst: 200, pause: 5 * time.Second},
+		"a backlog beyond the memory":            {credit: 3, capabilities: []string{"topic"}, burst: 200, padding: 30_000, beginsAt: tokenLife, releases: true},
+		"a prefetch beyond the memory":           {credit: 150, capabilities: []string{"topic"}, burst: 200, padding: 30_000, beginsAt: tokenLife, releases: true},
 	}
 	for name, c := range cases {
 		for _, way := range []string{"passed link", "source"} {
@@ -44,17 +48,18 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 					pass(time.Second)
 					var sent, got, texts []string
 					var unsettled []uint32
+					padding := strings.Repeat("x", c.padding)
 					for i := 0; i == 0 || len(got) < len(sent) && i < 1000; i++ {
 						at := time.Duration(i) * step
 						for len(sent) < c.burst || c.burst == 0 && len(sent) <= i && at < 3*tokenLife/2 {
 							sent = append(sent, map[bool]string{false: fmt.Sprintf("%03d", len(sent)), true: "same"}[c.areEqual])
-							b.publish(sent[len(sent)-1])
+							b.publish(sent[len(sent)-1] + padding)
 						}
 						for f, ok := in.next(0); ok; f, ok = in.next(0) {
 							if transfer, isTransfer := f.body.(*wire.Transfer); isTransfer {
 								var m wire.Message
 								w.equal("the error", m.Parse(f.payload), nil)
-								texts, unsettled, in.count = append(texts, string(m.Data[0])), append(unsettled, transfer.DeliveryID), in.count+1
+								texts, unsettled, in.count = append(texts, strings.TrimSuffix(string(m.Data[0]), padding)), append(unsettled, transfer.DeliveryID), in.count+1
 							} else if _, isFlow := f.body.(*wire.Flow); !isFlow {
 								w.Fatalf("got %s", f)
 							}
@@ -79,7 +84,9 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 					if way == "source" { // A passed link's old subscription lingers.
 						w.equal("the number of expired logins", b.expiredLogins(), 0)
 					}
-				})
+					pass(time.Second)
+					w.equal("the bytes in the spool", w.node.Counters()["spoolBytes"], uint64(0))
+				}, func(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) { o.Memory = memory.MinLimit })
 			})
 		}
 	}
@@ -96,7 +103,7 @@ func (l *logText) Write(p []byte) (int, error) {
 	return l.text.Write(p)
 }
 
-func TestABacklogThatDoesNotFitIntoMemoryGetsAWarning(t *testing.T) {
+func TestABacklogThatFitsNeitherMemoryNorSpoolGetsAWarning(t *testing.T) {
 	const limit = 16 << 20
 	for _, way := range []string{"passed link", "source"} {
 		t.Run(way, func(t *testing.T) {
@@ -113,9 +120,9 @@ func TestABacklogThatDoesNotFitIntoMemoryGetsAWarning(t *testing.T) {
 				w.equal("about a quarter of the memory is used", used > limit/5 && used < limit/3, true)
 				log.Lock()
 				defer log.Unlock()
-				w.contains("the log", log.text.String(), "does not fit into memory")
+				w.contains("the log", log.text.String(), "does not fit into the router")
 			}, func(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
-				o.Memory, o.Log = limit, slog.New(slog.NewTextHandler(&log, nil))
+				o.Memory, o.Spool, o.Log = limit, 1, slog.New(slog.NewTextHandler(&log, nil))
 			})
 		})
 	}

@@ -77,7 +77,7 @@ func (l *link) settleAgain(m *keptMessage) {
 	}
 	if !consumes(wire.PeekState(m.state)) {
 		m.unsettledAt.returned++
-	} else if m.payload != nil {
+	} else if m.index >= 0 {
 		l.noteDoubt(m, m.unsettledAt, m.state)
 	}
 	in := m.again
@@ -88,7 +88,8 @@ func (l *link) settleAgain(m *keptMessage) {
 // noteDoubt remembers a message that is consumed when its connection may be about to end.
 func (l *link) noteDoubt(m *keptMessage, far *farEnd, outcome []byte) {
 	if !far.isSubscription && l.isPastLastCall() {
-		l.doubts.Note(m.payload, cmp.Or(string(outcome), wire.EncodedAccepted))
+		payload, _ := m.Read() // One that cannot be read is not recognised.
+		l.doubts.Note(payload, cmp.Or(string(outcome), wire.EncodedAccepted))
 	}
 }
 
@@ -116,7 +117,7 @@ func (far *farEnd) noteArrival(m *keptMessage) {
 		overlap = l.overlap
 	}
 	if m != nil {
-		overlap.Note(m.payload)
+		overlap.Note(m.Payload)
 	} else if far == l.far {
 		overlap.Abandon()
 	}
@@ -142,8 +143,9 @@ func (l *link) leaveMessages(old *farEnd) {
 			m.forgetAgain()
 		}
 		if m.unsettledAt = nil; !old.isSubscription {
+			payload, _ := m.Read() // One that cannot be read is missed.
 			m.isAwaited = true
-			l.returns.Add(m.payload, m)
+			l.returns.Add(payload, m)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/store/spool"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -61,6 +62,7 @@ type Options struct {
 	Table  *routetable.Table
 	Traces *admin.Traces
 	Memory *memory.Account
+	Spool  *spool.Store
 	Log    *slog.Logger
 }
 

@@ -151,31 +151,45 @@ func (l *link) queueReturned() {
 		d := l.newDelivery(nil)
 		d.far, d.isRedelivery = m.far, true
 		d.addOpen(1)
-		m.payload, m.clientOutcome = m.redelivery(), clientOutcome{failures: m.failures}
+		l.prepareRedelivery(m.keptMessage)
 		d.keep(m.keptMessage)
 		t := wire.Transfer{Tag: l.c.newTag(), HasTag: true, MessageFormat: m.format, HasMessageFormat: true}
-		q.parts = slices.Insert(q.parts, i, part{d: d, transfer: t, payload: m.payload})
+		q.parts = slices.Insert(q.parts, i, part{d: d, transfer: t, payload: m.Payload, isSpooled: m.IsSpooled()})
 	}
 	l.returned = nil
 }
 
-// redelivery returns the payload with the header of its next delivery (AMQP 1.0 part 3, 3.2.1).
-func (m *keptMessage) redelivery() []byte {
+// prepareRedelivery gives a message the header of its next delivery, and forgets the client's outcome. A payload that
+// cannot be read stays as it is, and fails again when it is sent.
+func (l *link) prepareRedelivery(m *keptMessage) {
+	if payload, err := m.Read(); err == nil && m.format == 0 {
+		if next := asRedelivered(payload, m.isFailed); next != nil {
+			l.ahead.Drop(&m.Kept)
+			m.Payload = next
+			l.ahead.Keep(&m.Kept)
+			l.ahead.Spill(&m.Kept)
+		}
+	}
+	m.clientOutcome = clientOutcome{failures: m.failures}
+}
+
+// asRedelivered returns a payload with the header of its next delivery (AMQP 1.0 part 3, 3.2.1), or nil if that is the same.
+func asRedelivered(payload []byte, isFailed bool) []byte {
 	var sections wire.Sections
-	if m.format != 0 || wire.ScanHead(m.payload, &sections) != nil {
-		return m.payload
+	if wire.ScanHead(payload, &sections) != nil {
+		return nil
 	}
 	var header wire.Header
 	if sections.Header.Present() {
-		if _, err := header.Parse(sections.Header.Of(m.payload)); err != nil {
-			return m.payload
+		if _, err := header.Parse(sections.Header.Of(payload)); err != nil {
+			return nil
 		}
 	}
-	if !m.isFailed && !header.FirstAcquirer {
-		return m.payload
+	if !isFailed && !header.FirstAcquirer {
+		return nil
 	}
-	if header.FirstAcquirer = false; m.isFailed {
+	if header.FirstAcquirer = false; isFailed {
 		header.DeliveryCount++
 	}
-	return append(header.Append(nil), m.payload[sections.Header.End:]...)
+	return append(header.Append(nil), payload[sections.Header.End:]...)
 }

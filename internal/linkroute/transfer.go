@@ -78,9 +78,18 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 			p.d.acceptEarly()
 		}
 	}
+	spooled := 0
+	if m := p.d.kept; m != nil && p.isLast() {
+		size := len(m.Payload)
+		if l.ahead.Spill(&m.Kept); m.IsSpooled() {
+			spooled = size
+		}
+	}
 	wasEmpty := l.queue.isEmpty()
 	if !wasEmpty || !l.pass(&p) {
-		l.queue.push(&p, from)
+		if l.queue.push(&p, from); spooled > 0 {
+			l.queue.joinSpooled(spooled)
+		}
 	}
 	isDiverted := l.isSender && l.engine.Credit() == 0 || l.isAnonymous()
 	// The frame may complete a message's address, spare the far end's credit, or make way for a returned message.
@@ -100,7 +109,7 @@ func (l *link) pass(p *part) bool {
 	if !d.isDiscarded {
 		if l.isSender {
 			to = far.engine
-		} else if d.isWaiting && !to.HadCredit() {
+		} else if d.isWaiting && !to.HadCredit() || p.isSpooled && !l.unspool(p) {
 			return false
 		}
 		t := p.transfer

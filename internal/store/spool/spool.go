@@ -9,7 +9,7 @@ import (
 // FileSize is the bytes of one file: room is taken, and given back, by whole files.
 const FileSize = 16 << 20
 
-// ErrFull says that the queues of a Store have all of its limit.
+// ErrFull says that the queues and shelves of a Store have all of its limit.
 var ErrFull = errors.New("the spool is full")
 
 // Store is room in os.TempDir. It is safe for concurrent use.
@@ -19,13 +19,13 @@ type Store struct {
 	used atomic.Int64
 }
 
-// Used is the bytes that queues have taken.
+// Used is the bytes that queues and shelves have taken.
 func (s *Store) Used() int64 { return s.used.Load() }
 
-// take takes the room of one file, where there is as much.
-func (s *Store) take() bool {
-	for used := s.Used(); used+FileSize <= s.Limit; used = s.Used() {
-		if s.used.CompareAndSwap(used, used+FileSize) {
+// take takes room, where there is as much.
+func (s *Store) take(room int64) bool {
+	for used := s.Used(); used+room <= s.Limit; used = s.Used() {
+		if s.used.CompareAndSwap(used, used+room) {
 			return true
 		}
 	}
@@ -43,7 +43,7 @@ type Queue struct {
 
 // Open gives an empty queue that has the room of one file, or ErrFull. It does not touch the disk.
 func (s *Store) Open() (*Queue, error) {
-	if !s.take() {
+	if !s.take(FileSize) {
 		return nil, ErrFull
 	}
 	return &Queue{store: s}, nil
@@ -81,7 +81,7 @@ func (q *Queue) Write(p []byte) (n int, err error) {
 func (q *Queue) wraps() bool { return len(q.files) > 1 && q.files[0] == q.files[len(q.files)-1] }
 
 func (q *Queue) grow() error {
-	if len(q.files) > 0 && !q.store.take() {
+	if len(q.files) > 0 && !q.store.take(FileSize) {
 		if q.read == 0 {
 			return ErrFull
 		}
