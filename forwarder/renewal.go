@@ -22,6 +22,7 @@ import (
 //  4. The pause ends when the broker has confirmed the end of the old sessions, so that nothing overtakes.
 //
 // A pause that does not reach step 3 ends before copies can time out, and the renewal is tried again later.
+// From the last call it lasts until the expiry, since a copy that times out is released and one in doubt is repeated.
 // If the broker takes a new token on the old connection, steps 1 and 2 get little time, and that is done instead.
 // A source has no copies that wait, so its pause goes on for as long as its receivers settle messages.
 
@@ -178,6 +179,9 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 			}
 			if isSource && s.awaitsExpiry() {
 				isDraining = isDraining || old.Token().IsExpiring()
+			}
+			if !isSource && !isBrief {
+				isDraining = old.Token().IsPastLastCall() && time.Now().Before(old.Token().Expiry)
 			}
 			if !owner.prepareRenewal(time.Since(began), givesBackAfter) {
 				return false

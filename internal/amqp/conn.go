@@ -62,6 +62,7 @@ type Conn struct {
 
 	mu       *sync.Mutex // guards what follows, and Engine
 	token    Token
+	unread   *unreadLimit // nil without tokens
 	w        socket.Writer
 	flushing bool
 	midRead  bool  // the reader is between two parts of a read: it flushes after the last

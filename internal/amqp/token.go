@@ -66,7 +66,7 @@ func dialWithToken(ctx context.Context, o DialOptions, newOwner func(*Conn) Owne
 		return nil, err
 	}
 	c, err := dialOnce(ctx, o, true, func(c *Conn) Owner {
-		c.tokens, c.token = o.Tokens, Token{RenewAt: token.RenewAt, Expiry: token.Expiry}
+		c.tokens, c.unread, c.token = o.Tokens, new(unreadLimit), Token{RenewAt: token.RenewAt, Expiry: token.Expiry}
 		return newOwner(c)
 	})
 	if refusesLogin(err) {

@@ -14,7 +14,7 @@ const (
 // Obstacle returns the widest obstacle that all links of the session have.
 func (s *Session) Obstacle() Obstacle {
 	switch {
-	case s.c.out.pending() >= s.c.cfg.OutLimit:
+	case !s.c.hasRoom():
 		return OutputFull
 	case s.remoteWindow == 0:
 		return WindowClosed

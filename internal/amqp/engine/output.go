@@ -10,6 +10,7 @@ type output struct {
 	buf      []byte
 	inFlight int    // taken by the owner and not yet reported written
 	taken    uint64 // by the owner, ever
+	limit    uint64 // see LimitTransfers
 }
 
 func (o *output) append(s string) { o.buf = append(o.buf, s...) }
@@ -56,6 +57,19 @@ func (c *Conn) OutputPending() int { return c.out.pending() }
 // Encoded and Written are places in the stream of bytes to the peer: the end of what was encoded, and of what is with the transport.
 func (c *Conn) Encoded() uint64 { return c.out.taken + uint64(len(c.out.buf)) }
 func (c *Conn) Written() uint64 { return c.out.taken - uint64(c.out.inFlight) }
+
+// LimitTransfers has transfers wait, as for a full output, once Encoded has reached a place. 0 is no limit.
+func (c *Conn) LimitTransfers(until uint64) {
+	if until != c.out.limit {
+		c.out.limit = until
+		c.resume()
+	}
+}
+
+// hasRoom reports whether the output takes another transfer.
+func (c *Conn) hasRoom() bool {
+	return c.out.pending() < c.cfg.OutLimit && (c.out.limit == 0 || c.Encoded() < c.out.limit)
+}
 
 // Flush encodes held-back dispositions and flows.
 func (c *Conn) Flush() {
@@ -104,7 +118,7 @@ func (c *Conn) resume() {
 	c.resuming = true
 	n := len(c.stalled)
 	i, kept := 0, 0
-	for ; i < n && c.out.pending() < c.cfg.OutLimit; i++ {
+	for ; i < n && c.hasRoom(); i++ {
 		l := c.stalled[i]
 		if l.s.remoteWindow == 0 && !l.gone {
 			c.stalled[kept] = l

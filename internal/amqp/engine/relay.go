@@ -186,7 +186,7 @@ func (l *Link) relayTransfer(t *wire.Transfer, payload []byte) *LinkError {
 func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int, done bool) {
 	s, c, f := l.s, l.s.c, &l.s.c.sendFrame
 	for l.maySend() {
-		if l.isStalled || s.remoteWindow == 0 || c.out.pending() >= c.cfg.OutLimit {
+		if l.isStalled || s.remoteWindow == 0 || !c.hasRoom() {
 			l.stall()
 			break
 		}

@@ -52,7 +52,7 @@ func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []by
 		return Refused
 	}
 	s, c := l.s, l.s.c
-	if s.remoteWindow == 0 || c.out.pending() >= c.cfg.OutLimit {
+	if s.remoteWindow == 0 || !c.hasRoom() {
 		l.stall()
 		return Refused
 	}

@@ -45,7 +45,7 @@ type outRun struct {
 func (l *Link) pushFrames(d *OutDelivery, first bool) (whole bool) {
 	s, c, r := l.s, l.s.c, &l.run.left
 	l.isDry = false
-	for s.remoteWindow > 0 && c.out.pending() < c.cfg.OutLimit {
+	for s.remoteWindow > 0 && c.hasRoom() {
 		fromParts, fromRest, more := r.next(c.frameRoom() - r.held)
 		if more && fromParts+fromRest == 0 {
 			l.isDry = true
