@@ -184,7 +184,7 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 	if d.noteOutcome(outcome); settled && d.outcome == wire.StateNone {
 		d.outcome = wire.Accepted
 	}
-	if d.kept != nil && d.mayReturnInVain(isTransactional) {
+	if d.kept != nil && d.needsStandIn(isTransactional, settled) {
 		d.takeOver()
 	}
 	if d.kept != nil && !d.isStoodInFor() && d.outcome != wire.StateNone { // The broker has the last word.

@@ -10,8 +10,11 @@ import (
 // many brokers let the connection live, and another consumer would get them. If the broker ends the connection, its
 // links go on at their next far ends, which get the messages back (see repeats.go).
 //
-// An open transaction is then rolled back, and a message, an outcome or a commit that is under way is in doubt. So once a
-// hop has ended a login, links leave it at the last call, when they can choose the moment.
+// A message or a commit that is under way at that moment would be in doubt. So at the last call the session splits, between
+// two transactions. Its senders go ahead to the new connection, and later transactions are there. The router takes the
+// outcomes of the receivers that stay behind (see standin.go).
+//
+// Once a hop has ended a login, receivers leave it at the last call too, when no outcome of theirs is under way.
 
 // isPastLastCall reports whether the link moves for a renewal that is urgent. If not yet, advance is called then.
 func (l *link) isPastLastCall() bool {
@@ -30,6 +33,47 @@ func (far *farEnd) isExpiring() bool {
 // isExpiring reports that of any moving link. The links then stay stopped, so that few outcomes are under way.
 func (s *session) isExpiring() bool {
 	return slices.ContainsFunc(s.move.links, func(l *link) bool { return l.far.isExpiring() })
+}
+
+// advanceSplit lets the senders of an expiring session change connections without its receivers.
+func (s *session) advanceSplit() {
+	m := &s.move
+	maySplit := s.transactions == 0 && !s.isEnding() && s.isExpiring() && !slices.ContainsFunc(m.links, (*link).preventsSplit)
+	if !maySplit && !m.holdsSenders {
+		return
+	}
+	senders := slices.DeleteFunc(slices.Clone(m.links), func(l *link) bool { return !l.isSender || !l.move.isRenewal })
+	if m.holdsSenders = maySplit; maySplit {
+		s.leaveBehind(nil)
+	}
+	if maySplit && !slices.ContainsFunc(senders, func(l *link) bool { return l.unsettled() > 0 }) {
+		for _, l := range senders {
+			l.switchOver()
+		}
+	}
+	for _, l := range senders {
+		l.pump()
+	}
+}
+
+// preventsSplit reports whether a sender has nowhere to go, or a receiver has a message that only its broker can return.
+func (l *link) preventsSplit() bool {
+	if l.isSender {
+		return l.move.isRenewal && !l.next.isReady()
+	}
+	return l.far.isOutdated() && l.far.open > l.far.kept
+}
+
+// leaveBehind notes that the session's transactions leave its outdated connections, except one, which may be nil.
+func (s *session) leaveBehind(except *broker) {
+	for b, bs := range s.far {
+		bs.isBehind = bs.isBehind || b.renewal.isOutdated && b != except
+	}
+}
+
+// staysBehind reports whether the far end is a receiver's on such a connection.
+func (far *farEnd) staysBehind() bool {
+	return !far.isSender && far.isOutdated() && far.session != nil && far.session.isBehind
 }
 
 // isOnlyConsumer reports whether the link is a durable subscription that is not shared. It may leave at the last call.

@@ -64,6 +64,8 @@ type sessionMove struct {
 	seenAt     time.Time // when the last progress was noticed
 	notBefore  time.Time // of the next try, unless the client is idle
 
+	holdsSenders bool // new messages wait for the next connection: see advanceSplit
+
 	// Until sendersRetireBy, a sender that has moved waits for its old broker to read its pre-settled messages. Two
 	// hops may lead to one queue.
 	sendersRetireBy time.Time
@@ -290,11 +292,13 @@ func (s *session) advanceMove() bool {
 	}
 	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
 	for _, l := range slices.Clone(m.links) {
-		areReady = !s.isEnding() && l.isReady() && areReady
+		// A sender that has gone ahead is due again just when the receivers' token expires, and must not have them resume.
+		areReady = !s.isEnding() && (l.isReady() || l.isSender && l.next != nil && s.isExpiring()) && areReady
 	}
+	s.advanceSplit()
 	isIdle := func() bool { return !slices.ContainsFunc(m.links, func(l *link) bool { return l.unsettled() > 0 }) }
 	switch {
-	case !areReady:
+	case !areReady || len(m.links) == 0:
 		s.setStopping(false)
 	case m.isStopping || s.transactions == 0 && (isIdle() || s.c.hasCome(m.notBefore) || s.isExpiring()):
 		s.setStopping(true)
@@ -303,7 +307,7 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	if len(m.links) == 0 {
-		m.from = nil
+		m.from, m.holdsSenders = nil, false
 		for l := range s.links {
 			l.forgetTargets()
 		}
@@ -364,9 +368,12 @@ func (s *session) advanceStop() {
 			l.move.isHeld = mayHold
 			l.pump()
 		}
-		maySwitch = maySwitch && l.unsettled() == 0 && l.next != nil
+		maySwitch = maySwitch && l.unsettled() == 0 && l.next.isReady()
 	}
 	if maySwitch {
+		if s.isExpiring() { // The table has to wait, or it would part the senders that have gone ahead from their receivers.
+			links = slices.DeleteFunc(links, func(l *link) bool { return !l.move.isRenewal })
+		}
 		for _, l := range links {
 			l.switchOver()
 		}
@@ -398,6 +405,9 @@ func (l *link) switchOver() {
 	if l.move.isRenewal {
 		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
 		l.far.isQueue, l.far.isSubscription = old.isQueue, old.isSubscription
+		if l.isSender {
+			l.s.leaveBehind(l.far.broker)
+		}
 	}
 	if l.overlap = nil; l.move.isRenewal && !l.isSender {
 		l.expectRepeats(old)

@@ -195,7 +195,7 @@ func (l *link) leaveOutdated(old *farEnd) {
 }
 
 // sessionsBroker returns the outdated connection on which a new far end has to be attached, or nil. The links of a
-// session use one connection until they move together, because a transaction cannot span two.
+// session use one connection until they move together or split, because a transaction cannot span two.
 func (far *farEnd) sessionsBroker() *broker {
 	l := far.link
 	if far == l.next && l.far != nil || l.isPinned(far) {
@@ -206,7 +206,7 @@ func (far *farEnd) sessionsBroker() *broker {
 			continue
 		}
 		for other := range b.ends {
-			if x := other.link; x != nil && x.s == l.s && other.isOutdated() && !x.isPinned(other) {
+			if x := other.link; x != nil && x.s == l.s && other.isOutdated() && !x.isPinned(other) && !other.staysBehind() {
 				l.c.isStale = true // The link joins the move.
 				return b
 			}

@@ -33,6 +33,7 @@ type brokerSession struct {
 	backlog     backlog // of what the broker has sent
 	coordinator *brokerCoordinator
 	endError    *wire.Error // with which the broker has ended it
+	isBehind    bool        // the session's transactions have gone on to a later connection: see expiry.go
 }
 
 func (c *Client) sessionOf(es *engine.Session) *session {

@@ -8,9 +8,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// The router stands in for the broker when a message's far end is left or read ahead, or has been told "accepted". It
-// takes the client's outcome, and delivers again what the client returns. A broker that still has the message, or has
-// delivered it anew, gets the last outcome.
+// The router stands in for the broker when a message's far end is left, stays behind or is read ahead, or has
+// been told "accepted". It takes the client's outcome, and delivers again what the client returns. A broker that still
+// has the message, or has delivered it anew, gets the last outcome.
 
 // clientOutcome is what the client has said of a kept message.
 type clientOutcome struct {
@@ -35,11 +35,13 @@ func (d *delivery) isStoodInFor() bool {
 	return d.far != nil && d.far.isLeft || d.kept != nil && d.kept.isTakenOver
 }
 
-// mayReturnInVain reports whether the client's state could return a kept message to a subscription that ends before it
-// delivers that again.
-func (d *delivery) mayReturnInVain(isTransactional bool) bool {
+// needsStandIn reports whether the client's state of a kept message must not go to the broker as it is. It could return the
+// message to a subscription that ends before it delivers that again. Or it needs an answer on a connection that may end.
+func (d *delivery) needsStandIn(isTransactional, settled bool) bool {
 	mayReturn := isTransactional || d.outcome == wire.Released || d.outcome == wire.Modified
-	return d.in != nil && d.txn == nil && (d.far.lingers() || mayReturn && d.far == d.link.far && d.link.readsAhead())
+	needsAnswer := isTransactional || !settled && d.outcome != wire.StateNone
+	return d.in != nil && d.txn == nil &&
+		(d.far.lingers() || mayReturn && d.far == d.link.far && d.link.readsAhead() || needsAnswer && d.far.staysBehind())
 }
 
 // takeOver leaves the broker's delivery to the kept message.

@@ -141,7 +141,7 @@ func (l *link) chooseEnd(p *part) *farEnd {
 	case d.txn != nil && d.txn.failure != nil:
 		d.discardInTransaction()
 		return nil
-	case far == nil || l.move.isHeld:
+	case far == nil || l.move.isHeld || l.move.isRenewal && l.s.move.holdsSenders:
 		return nil
 	case l.isAnonymous():
 		far = l.endForMessage(p)
