@@ -257,7 +257,9 @@ func (l *storeLink) finish(h *handout, isConsumed bool) {
 		b.queues[backlog] = slices.Insert(b.queues[backlog], 0, h.parcel)
 	default:
 		l.w.log("%v discards %s at its delivery limit", l, h.id)
-		l.w.hasDiscarded = l.w.hasDiscarded || l.link.Gone()
+		if l.of != nil && l.link.Gone() {
+			l.of.hasDiscarded = true
+		}
 	}
 	h.isOver = true
 }

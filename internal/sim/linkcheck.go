@@ -215,7 +215,6 @@ func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
 	switch {
 	case w.hasCut(v.life) && (e == nil || isForced):
 	case slices.Contains(v.expulsions, describeError(e)):
-	case isForced && w.isInDoubt(v):
 	case v.hasLostBroker && (isForced || e == nil && w.hasSilence(v.life)):
 	case !v.isOpen && e == nil && w.hasSilence(v.life):
 	case !v.isOpen && (w.mayRefuseOpen(v.app.gateway, v.life) || isForced && w.mayBeUnreachable(v.life)):
@@ -236,7 +235,7 @@ func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
 	isNew := l.attached.to == never
 	switch {
 	case slices.Contains(v.expulsions, describeError(e)):
-	case w.hasDiscarded && e != nil && strings.Contains(e.Description, "the broker has not returned"):
+	case l.hasDiscarded && e != nil && strings.Contains(e.Description, "the broker has not returned"):
 	case isNew && slices.Contains(v.refusals, describeError(e)):
 	case isNew && e != nil && !strings.HasPrefix(e.Description, scripted) && (leads.isBlocked || w.mayBeUnreachable(life) || w.isHurt(v)):
 	case isNew && l == l.task.coordinator && v.app.gateway.home == "": // Without any link route there are no transactions.
@@ -251,7 +250,7 @@ func (w *linkWorld) checkDischarge(x *appTxn, answer *wire.State) {
 	case answer.Kind == wire.Accepted:
 	case x.rollsBack || answer.Error == nil || answer.Error.Condition != wire.CondTxnRollback:
 		w.fail(asDirectly, "discharge", nil, "%s is answered with %s", x.name, describeState(x.answer))
-	case w.meetsFirstExpiry(x), w.mayMeetMessageRoutes(x) && strings.Contains(answer.Error.Description, "message route"):
+	case w.mayMeetMessageRoutes(x) && strings.Contains(answer.Error.Description, "message route"):
 	case !w.isHurt(x.coordinator.visit) && !w.isHeldBack(x.coordinator.session) && !w.maySpanBrokers(x):
 		w.fail(asDirectly, "rollback", nil, "%s had all its links at one broker, and is %s", x.name, describeState(x.answer))
 	}

@@ -368,25 +368,25 @@ func (t *task) isReady() bool {
 // appLink is a link of a client, from its attach to its end.
 type appLink struct {
 	wireEnd
-	task      *task
-	name      string
-	visit     *visit
-	session   *appSession
-	address   string
-	attached  span          // from the attach to its answer
-	leftAt    time.Duration // when the client has detached it
-	settledAt time.Duration // when it has last given an outcome
-	isLost    bool          // the router has detached it
-	ends      []*storeLink  // all that brokers have attached for it
+	task     *task
+	name     string
+	visit    *visit
+	session  *appSession
+	address  string
+	attached span          // from the attach to its answer
+	leftAt   time.Duration // when the client has detached it
+	isLost   bool          // the router has detached it
+	ends     []*storeLink  // all that brokers have attached for it
 
-	hasHalted   bool // it has taken credit back
-	serial      int  // counts its deliveries
-	held        []*heldDelivery
-	settling    int                // how many of those a consumer has decided to settle
-	latest      map[*storeLink]int // the serial of each far end's latest delivery
-	poll        pause
-	drainAt     time.Duration // when it has asked for a drain that is not over, or never
-	drainedFrom int           // serial at that time
+	hasHalted    bool // it has taken credit back
+	hasDiscarded bool // the end of a far end has brought one of its messages to the delivery limit
+	serial       int  // counts its deliveries
+	held         []*heldDelivery
+	settling     int                // how many of those a consumer has decided to settle
+	latest       map[*storeLink]int // the serial of each far end's latest delivery
+	poll         pause
+	drainAt      time.Duration // when it has asked for a drain that is not over, or never
+	drainedFrom  int           // serial at that time
 }
 
 // heldDelivery is a message that a receiver has not dealt with.
@@ -519,7 +519,7 @@ func (l *appLink) settleNext(outcome []byte) {
 	if txn != nil {
 		state, txn.settled = transactional(txn.id, outcome), append(txn.settled, x)
 	}
-	if l.settledAt = l.w.now(); isAccepted(outcome) {
+	if isAccepted(outcome) {
 		x.acceptedIn = append(x.acceptedIn, txn)
 	}
 	if x.handout != nil {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -51,29 +50,6 @@ func (w *linkWorld) checkHeardLater(h *handout) {
 	}
 }
 
-// meetsFirstExpiry reports whether a transaction was open when a broker first ended a login. It is then rolled back.
-func (w *linkWorld) meetsFirstExpiry(x *appTxn) bool {
-	return len(w.expiries) > 0 && len(x.settled) > 0 && x.life.from < w.expiries[0]+lagAtExpiry && x.life.to >= w.expiries[0]
-}
-
-// isInDoubt reports whether a client may have waited for the answer to a commit or an outcome at the first expiry, or
-// has had messages in a transaction of the broker that are not known to be a queue's.
-func (w *linkWorld) isInDoubt(v *visit) bool {
-	return slices.ContainsFunc(w.txns, func(x *appTxn) bool {
-		return x.coordinator.visit == v && w.meetsFirstExpiry(x) && !isTopic(x.task.from) && (x.isDischarged || !x.task.options.has("declared"))
-	}) ||
-		slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
-			return l.visit == v && l.task.options.has("second") && w.isAtFirstExpiry(l.settledAt)
-		})
-}
-
-func (w *linkWorld) isAtFirstExpiry(t time.Duration) bool {
-	return len(w.expiries) > 0 && (t-w.expiries[0]).Abs() < lagAtExpiry
-}
-
-// lagAtExpiry is how long a frame may be under way.
-const lagAtExpiry = 100 * time.Millisecond
-
 // maxRollbacks is how often a message of a subscription may fail before the router rejects it.
 const maxRollbacks = 10
 
@@ -82,7 +58,7 @@ func (w *linkWorld) checkConsumed() {
 	for _, p := range w.parcels {
 		switch n := p.consumptions(); {
 		case p.owedTo == nil || !p.owedTo.isLive():
-		case p.rejections > 0 && !p.isDeadLetter && len(w.expiries) == 0:
+		case p.rejections > 0 && !p.isDeadLetter && !w.hasEndedLogin:
 			w.fail(nothingLost, "renewal", p, "was rejected, and is no dead letter")
 		case n == 0 && !(p.isDeadLetter && len(p.acceptedIn) >= maxRollbacks):
 			w.fail(nothingLost, "renewal", p, "was never consumed")
@@ -113,7 +89,8 @@ func declaredSource(address string) *wire.Source {
 func (g *generator) expiries() {
 	limits := func() string { return g.maybe("frame", "512", "4096") + " " + g.maybe("window", "2", "16") }
 	g.add("store b1", limits(), oneOf(g, "", "lag=5ms", "lag=20ms"), g.maybe("no-echo"))
-	g.add("gateway n1")
+	isSmall := g.IntN(8) == 0 // Backlogs go to the spool.
+	g.add("gateway n1", map[bool]string{true: "memory=16"}[isSmall])
 	g.add("renew n1 b1", oneOf(g, "life=8s", "life=14s"), oneOf(g, "expires", "expires", "outlives"))
 	g.add("edit n1 replace * amqp://b1/$1 mode=link")
 	g.add("app a1 n1", limits())
@@ -127,7 +104,8 @@ func (g *generator) expiries() {
 			durable = g.maybe("durable")
 		}
 		if g.IntN(4) == 0 {
-			g.add("listen", fmt.Sprint("t", i), "a1", "from="+address, options, oneOf(g, "", "delay=40ms"), g.maybe("batch", "3"), g.maybe("rollback", "5"))
+			g.add("listen", fmt.Sprint("t", i), "a1", "from="+address, options, oneOf(g, "", "delay=40ms", "delay=300ms"), g.maybe("batch", "3"), g.maybe("rollback", "5"),
+				oneOf(g, "", "target=orders", "to=orders"), g.maybe("answer-first"))
 		} else {
 			g.add("consume", fmt.Sprint("t", i), "a1", address, options, oneOf(g, "", "delay=40ms", "delay=700ms", "delay=9s"),
 				oneOf(g, "", fmt.Sprint("session=s", i)), g.maybe("second"), g.maybe("release", "7"), g.maybe("reject", "11"), g.maybe("hoard", "5"), durable)
@@ -137,7 +115,17 @@ func (g *generator) expiries() {
 	if hasIdleTopic {
 		g.add("listen idle a1 from=news9 credit=1 delay=40ms batch=3 rollback=5")
 	}
-	if g.add("wait 300ms"); hasIdleTopic {
+	hasSender := g.IntN(2) == 0 // It shares the consumers' session, and sends across the first expiry.
+	if hasSender {
+		g.add("produce out a1", oneOf(g, "", "target=orders"))
+	}
+	if g.add("wait 300ms"); hasSender {
+		g.add("publish out to=orders n=500 every=30ms", g.maybe("settled"))
+	}
+	if isSmall {
+		g.add("stock b1", oneOf(g, addresses...), "n=60 size=90000")
+	}
+	if hasIdleTopic {
 		g.add("stock b1 news9 n=400")
 	}
 	for range 2 + g.IntN(5) {

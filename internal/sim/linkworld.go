@@ -24,17 +24,15 @@ type linkWorld struct {
 	isHurried bool          // the last step is over, and no peer is slow any more
 	calmAt    time.Duration // a minute after that
 
-	parcels  []*parcel
-	handouts map[string]*handout // by tag
-	visits   []*visit
-	appLinks []*appLink
-	txns     []*appTxn
-	closures []span          // a broker was dead, or refused links
-	holdUps  []span          // a broker gave no credit, or had its window closed
-	expiries []time.Duration // a broker has ended a login
-	ends     int             // counts the steps by which a broker has ended links or sessions
-
-	hasDiscarded bool // a message has reached the delivery limit by the end of its link
+	parcels       []*parcel
+	handouts      map[string]*handout // by tag
+	visits        []*visit
+	appLinks      []*appLink
+	txns          []*appTxn
+	closures      []span // a broker was dead, or refused links
+	holdUps       []span // a broker gave no credit, or had its window closed
+	hasEndedLogin bool   // a broker has, because its token has expired
+	ends          int    // counts the steps by which a broker has ended links or sessions
 }
 
 // linkVerbs is the language of these scenarios. They also use wait, drain, renew, kill, cut and silence.

@@ -33,10 +33,11 @@ func (*issuer) Discard(forwarder.Token) {}
 // them again and again. This is no fault, and the checker excuses nothing. With "in-place" the broker takes a new
 // token on an open connection. With "expires" it closes a connection whose token has expired, and with
 // "outlives" it does not: see linkexpiry.go. With "single" a broker hangs up on a connection while it has another.
+// With "rate" it is behind a network that carries so many kB in a second.
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
 	rules := tokenRules{life: tokens.life, areUsed: true, takesNew: s.has("in-place"), areOutlived: s.has("outlives"), isSingle: s.has("single")}
-	if s.has("expires") {
+	if rules.rate = s.number("rate", 0) * 1000; s.has("expires") {
 		rules.enforced = tokens
 	}
 	switch b := n.w.actors[s[2]].(type) {
@@ -61,6 +62,7 @@ type tokenRules struct {
 	takesNew    bool
 	areOutlived bool
 	isSingle    bool
+	rate        int     // bytes in a second, or 0
 	enforced    *issuer // nil if it closes nothing
 }
 
@@ -89,6 +91,9 @@ type tokenClock struct {
 
 // restart notes a new token of a connection.
 func (t *tokenClock) restart(w *world, r tokenRules, c *conn) {
+	if t.logins == 0 && r.rate > 0 {
+		w.after(0, func() { c.slowDown(w, r.rate) })
+	}
 	if t.logins++; r.enforced == nil || r.enforced.isOver.Load() {
 		return
 	}
@@ -99,7 +104,7 @@ func (t *tokenClock) restart(w *world, r tokenRules, c *conn) {
 				w.violate(nothingMadeUp, "renewal", nil, "a token has expired at a broker that takes a new one")
 			}
 			if t.hasExpired = true; w.links != nil {
-				w.links.expiries = append(w.links.expiries, w.now())
+				w.links.hasEndedLogin = true
 			}
 			c.Close(&wire.Error{Condition: wire.CondUnauthorizedAccess, Description: "the token has expired"})
 			c.DropSessions()
@@ -181,7 +186,7 @@ func (g *generator) renewals(nodes ...string) {
 	for _, node := range nodes {
 		for _, broker := range g.brokers {
 			if g.has("renewal") && g.IntN(3) > 0 {
-				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s", oneOf(g, "", "", "in-place"))
+				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s", oneOf(g, "", "", "", "", "in-place", "in-place single"))
 			}
 		}
 	}
