@@ -38,7 +38,7 @@ type Options struct {
 	ForgetAfter     time.Duration // how long the routes of a silent member stay, if not negative; 30 s
 	MaxFrame        uint32        // the largest frame in bytes; 64 KiB
 	MaxMessage      uint64        // the largest message in bytes; no limit
-	Spool           int64         // bytes of temporary files for large messages, none below 16 MiB; 4 GiB
+	Spool           int64         // bytes of temporary files for messages, none below 16 MiB; 4 GiB
 	Memory          int64         // bytes for the messages of all protocols; 60 % of the cgroup or machine
 	Version         string        // the version that peers are told
 	DeadLetter      string        // the name that failed messages are sent to; SetDeadLetter changes it; none

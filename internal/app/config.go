@@ -205,8 +205,8 @@ type Limits struct {
 	// RouteWait is how long a message on a link with a target waits for a route to appear. `0s`
 	// turns waiting off. Default: `deliveryTimeout`.
 	RouteWait *Duration `yaml:"routeWait"`
-	// Spool limits the temporary files in `$TMPDIR` that hold large messages which would otherwise
-	// block other links of their session. At least `16MiB`; `0` turns the spool off.
+	// Spool limits the temporary files in `$TMPDIR`. They hold large messages that would block other
+	// links of their session, and a receiver's backlog across the renewal of a token. At least `16MiB`; `0` turns the spool off.
 	Spool *Size `yaml:"spool"`
 	// Connections limits client connections. One more is refused with an error. A reload applies it
 	// to AMQP and the HTTP listener; the mesh and the relay also keep the limit that they started

@@ -56,10 +56,10 @@ func (s *session) advanceSplit() {
 	}
 }
 
-// preventsSplit reports whether a sender has nowhere to go, or a receiver has a message that only its broker can return.
+// preventsSplit reports whether a sender cannot go ahead, or a receiver has a message that only its broker can return.
 func (l *link) preventsSplit() bool {
 	if l.isSender {
-		return l.move.isRenewal && !l.next.isReady()
+		return l.move.isRenewal && !l.next.isReady() || !l.move.isRenewal && l.needsRenewal()
 	}
 	return l.far.isOutdated() && l.far.open > l.far.kept
 }
@@ -73,7 +73,11 @@ func (s *session) leaveBehind(except *broker) {
 
 // staysBehind reports whether the far end is a receiver's on such a connection.
 func (far *farEnd) staysBehind() bool {
-	return !far.isSender && far.isOutdated() && far.session != nil && far.session.isBehind
+	if far.isSender || !far.isOutdated() || far.link == nil {
+		return false
+	}
+	bs := far.link.s.far[far.broker] // A deferred far end has no session of its own yet.
+	return bs != nil && bs.isBehind
 }
 
 // isOnlyConsumer reports whether the link is a durable subscription that is not shared. It may leave at the last call.

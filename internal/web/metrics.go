@@ -382,7 +382,7 @@ var (
 		"componentRequests":     {"component_requests_total", "HTTP requests received for components.", prometheus.CounterValue, nil},
 		"componentEvents":       {"component_events_total", "Events accepted by the component broker from HTTP, components and other brokers.", prometheus.CounterValue, nil},
 		"streamed":              {"messages_streamed_total", "Messages over 1 MiB, which are forwarded while they are still arriving.", prometheus.CounterValue, nil},
-		"spoolBytes":            {"spool_bytes", "Space in temporary files reserved for large messages, bounded by limits.spool.", prometheus.GaugeValue, nil},
+		"spoolBytes":            {"spool_bytes", "Space in temporary files reserved for messages, bounded by limits.spool.", prometheus.GaugeValue, nil},
 		"aborted":               {"streams_aborted_total", "Messages over 1 MiB that their sender aborted or did not finish.", prometheus.CounterValue, nil},
 		"stalled":               {"streams_stalled_total", "Copies of messages over 1 MiB that were abandoned because their receiver stopped reading.", prometheus.CounterValue, nil},
 		"behind":                {"receivers_behind_total", "AMQP receivers detached because too many events were queued.", prometheus.CounterValue, nil},
