@@ -71,12 +71,13 @@ func (s *session) leaveBehind(except *broker) {
 	}
 }
 
-// staysBehind reports whether the far end is a receiver's on such a connection.
+// staysBehind reports whether the far end is on such a connection, and is no sender's that has yet to go ahead.
 func (far *farEnd) staysBehind() bool {
-	if far.isSender || !far.isOutdated() || far.link == nil {
+	l := far.link
+	if l == nil || !far.isOutdated() || l.isSender && l.move.isRenewal && far != l.next {
 		return false
 	}
-	bs := far.link.s.far[far.broker] // A deferred far end has no session of its own yet.
+	bs := l.s.far[far.broker] // A deferred far end has no session of its own yet.
 	return bs != nil && bs.isBehind
 }
 
