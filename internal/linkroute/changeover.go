@@ -74,7 +74,7 @@ func (l *link) outlasting() int {
 		return 0
 	case !l.readsAhead() && !(far.isQueue && l.isPastLastCall()):
 		return 0
-	case !far.isSubscription && !l.isOnlyConsumer() && !far.hop.endsLogins.Load():
+	case !far.isSubscription && !l.isOnlyConsumer():
 		return 0
 	case far.isSubscription && h.step == drained && l.c.hasCome(h.deadline):
 		return far.open

@@ -269,7 +269,8 @@ func (c *Client) beginClosing() {
 // closeBrokers ends the connections to the brokers as the client has ended its own, once its messages
 // are passed on.
 func (c *Client) closeBrokers() {
-	if c.toBrokers.queued > 0 && len(c.brokers) > 0 && !c.isOverdue(&c.giveUpAt) {
+	isPassing := c.toBrokers.queued > 0 || slices.ContainsFunc(c.changing, (*session).awaitsCommit)
+	if isPassing && len(c.brokers) > 0 && !c.isOverdue(&c.giveUpAt) {
 		return
 	}
 	for l := range c.allLinks() {

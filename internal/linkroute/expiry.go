@@ -13,8 +13,6 @@ import (
 // A message or a commit that is under way at that moment would be in doubt. So at the last call the session splits, between
 // two transactions. Its senders go ahead to the new connection, and later transactions are there. The router takes the
 // outcomes of the receivers that stay behind (see standin.go).
-//
-// Once a hop has ended a login, receivers leave it at the last call too, when no outcome of theirs is under way.
 
 // isPastLastCall reports whether the link moves for a renewal that is urgent. If not yet, advance is called then.
 func (l *link) isPastLastCall() bool {
@@ -97,9 +95,7 @@ func (b *broker) handOverLinks() {
 	if b.renewal.hasEnded || !b.isExpected() {
 		return
 	}
-	if b.renewal.hasEnded = true; b.conn.Token().IsExpiring() {
-		b.hop.endsLogins.Store(true)
-	}
+	b.renewal.hasEnded = true
 	var links []*link
 	for far := range b.ends {
 		if far.isAttached && far.isVital() {

@@ -142,7 +142,6 @@ type hopState struct {
 	connections     atomic.Int64 // that are open
 	messages        atomic.Uint64
 	hasTransactions atomic.Bool // it has accepted a coordinator link
-	endsLogins      atomic.Bool // it has ended a connection at the expiry of its token
 
 	// Router.mu guards these.
 	users    int // counts the connections, also those that are being dialled

@@ -78,6 +78,33 @@ func (d *delivery) handleLateState(state []byte, settled bool) {
 	}
 }
 
+// awaitsCommit is for a link that is ending. It reports whether a commit is under way after which the link has to acknowledge
+// messages of a queue. An open transaction with such messages is spoiled, because they return with the link.
+func (l *link) awaitsCommit() (awaits bool) {
+	if len(l.kept) == 0 {
+		return false
+	}
+	isOwed := func(d *delivery) bool { return d.link == l && d.kept != nil && !d.far.isSubscription }
+	for _, t := range l.c.transactions {
+		switch {
+		case t.failure != nil || t.rollsBack || !slices.ContainsFunc(t.strays, isOwed):
+		case t.isDischarged:
+			awaits = true
+		default:
+			t.spoil("one of its receivers has ended during the renewal of a token")
+		}
+	}
+	return awaits
+}
+
+// awaitsCommit reports that of any link of the session.
+func (s *session) awaitsCommit() (awaits bool) {
+	for l := range s.links {
+		awaits = l.awaitsCommit() || awaits
+	}
+	return awaits
+}
+
 // endKept frees the message of a delivery that is over, or has it delivered again. The client's outcome decides if
 // the broker has not had that.
 func (d *delivery) endKept() {

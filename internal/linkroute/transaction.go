@@ -195,6 +195,9 @@ func (t *transaction) finish(state []byte) {
 	t.discharge, t.isOver = nil, true
 	isCommitted := t.failure == nil && !t.rollsBack && wire.PeekState(state) == wire.Accepted
 	for _, d := range t.strays {
+		if l := d.link; l.isClosing() && d.kept != nil {
+			defer l.pump() // Its detach has waited: see awaitsCommit.
+		}
 		if isCommitted { // Its message is kept.
 			d.held = nil
 			d.out.SendState(nil, true)

@@ -236,7 +236,7 @@ func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
 	switch {
 	case slices.Contains(v.expulsions, describeError(e)):
 	case l.hasDiscarded && e != nil && strings.Contains(e.Description, "the broker has not returned"):
-	case isNew && slices.Contains(v.refusals, describeError(e)):
+	case (isNew || l.reattachesAtRenewals()) && slices.Contains(v.refusals, describeError(e)):
 	case isNew && e != nil && !strings.HasPrefix(e.Description, scripted) && (leads.isBlocked || w.mayBeUnreachable(life) || w.isHurt(v)):
 	case isNew && l == l.task.coordinator && v.app.gateway.home == "": // Without any link route there are no transactions.
 	default:

@@ -493,6 +493,9 @@ func (l *appLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payloa
 	if p == nil {
 		return
 	}
+	if h == nil && !l.w.isStoodInFor() && !l.w.isRedelivery(l, p) {
+		h = l.retagged(p)
+	}
 	l.serial++
 	l.w.log("%s gets %s as %q", l.name, p.id, l.arriving.Tag)
 	x := &heldDelivery{parcel: p, in: in, handout: h, serial: l.serial, at: l.w.now()}

@@ -25,6 +25,25 @@ func (w *linkWorld) isRedelivery(l *appLink, p *parcel) bool {
 	})
 }
 
+// retagged returns the handout of a message that arrives for the first time with a tag of the router, or nil. The router
+// gives those while a client has deliveries of two far ends.
+func (l *appLink) retagged(p *parcel) (h *handout) {
+	for _, end := range l.ends {
+		for _, x := range end.handouts {
+			if x.parcel == p && end.c.b.tokens.reconnect() && bytes.HasPrefix(l.arriving.Tag, []byte("kept")) {
+				h = x
+			}
+		}
+	}
+	return h
+}
+
+// reattachesAtRenewals reports whether the link is a durable subscription, which has to leave its broker before it is
+// attached there again.
+func (l *appLink) reattachesAtRenewals() bool {
+	return l.task.options.has("durable") && slices.ContainsFunc(l.ends, func(end *storeLink) bool { return end.c.b.tokens.reconnect() })
+}
+
 // mayBeStoodInFor reports whether a broker may hear of a delivery later than the client has settled it: the message has
 // returned to the router, or that has waited for a commit.
 func (h *handout) mayBeStoodInFor() bool {
