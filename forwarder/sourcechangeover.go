@@ -18,6 +18,8 @@ var errSubscribed = errors.New("the source may read a topic or a log, and would 
 // errEarly is for a link that will be read ahead when the time has come. It is worth no warning.
 var errEarly = errors.New("the subscription has a backlog")
 
+var errNeverEmpty = errors.New("the subscription could not be read to its end before the token has expired")
+
 var errBacklogTooLarge = errors.New(amqp.BacklogTooLarge)
 
 // standby owns a source's link on the next connection, until the source takes that link over. The link has no credit.
@@ -165,6 +167,8 @@ func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engin
 		case !isRoundOver && (x.readsAhead || try+1 < amqp.ChangeoverTries):
 		case x.mayReadAhead && !x.readsAhead && !token.IsPastLastCall():
 			return pausedAt, errEarly
+		case x.isSubscription:
+			return pausedAt, errNeverEmpty
 		default:
 			return pausedAt, errSubscribed
 		}

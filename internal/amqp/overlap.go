@@ -34,8 +34,9 @@ type Overlap struct {
 	searched int       // how much of the list has been compared with it
 	usedUpAt int       // the length of the list if the latest drain leaves no credit unused; 0 before the first
 
-	drainedAt time.Time // when the latest drain began
-	isStalled bool
+	drainedAt   time.Time // when the latest drain began
+	drainedFrom int       // the length of the list at that time
+	isStalled   bool
 
 	// These count, by digest, the listed messages that the new link has yet to deliver.
 	uncertain, certain map[uint64]int
@@ -139,9 +140,11 @@ func (o *Overlap) Advance(old *engine.Link, room *ReadAhead, t Token) (isOver bo
 	case isOverdue || room.IsFull():
 		o.isStalled = !isDrained && time.Since(o.drainedAt) > t.DrainTimeout()/2
 		o.Abandon()
-	case isDrained && len(o.witness.taken) > 0:
+	case isDrained && (len(o.witness.taken) > 0 || len(o.list) > o.drainedFrom): // A backlog must not wait for the witness.
 		credit := room.Credit(0)
-		o.usedUpAt, o.drainedAt = len(o.list)+credit, time.Now()
+		if o.drainedFrom, o.drainedAt = len(o.list), time.Now(); len(o.witness.taken) > 0 {
+			o.usedUpAt = len(o.list) + credit
+		}
 		old.SetCredit(uint32(credit), true)
 	}
 	return o.state != searching, o.deadline

@@ -105,9 +105,9 @@ func (r *ReadAhead) setSize(k *Kept, size int) {
 }
 
 // Spill moves a whole message to the spool if the receiver has used a third of its memory. The other two thirds are for
-// the overhead of spooled messages. If the spool does not take it, the message stays in memory.
+// the overhead of spooled messages, and for the next to arrive. A message that the spool refuses stays in memory.
 func (r *ReadAhead) Spill(k *Kept) {
-	if r.bytes <= r.Room()/4 || k.IsSpooled() {
+	if max(r.bytes, 2*r.largest) <= r.Room()/4 || k.IsSpooled() {
 		return
 	}
 	if item, err := r.Shelf.Put(k.Payload); err == nil {

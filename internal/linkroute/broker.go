@@ -60,6 +60,11 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 	if err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(c.brokers, func(b *broker) bool { return b.Key == d.key && b.renewal.isOutdated }) {
+		for i := range addresses {
+			allowOthers(&addresses[i])
+		}
+	}
 	b := c.addBroker(d.broker)
 	go b.dial(previous, addresses, hasStandby) // Client.Defer waits for it.
 	return b, nil

@@ -30,7 +30,9 @@ func (far *farEnd) isExpiring() bool {
 
 // isExpiring reports that of any moving link. The links then stay stopped, so that few outcomes are under way.
 func (s *session) isExpiring() bool {
-	return slices.ContainsFunc(s.move.links, func(l *link) bool { return l.far.isExpiring() })
+	return slices.ContainsFunc(s.move.links, func(l *link) bool {
+		return slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far != l.next && far.isExpiring() })
+	})
 }
 
 // advanceSplit lets the senders of an expiring session change connections without its receivers.

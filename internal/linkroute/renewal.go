@@ -81,7 +81,7 @@ func (b *broker) dialSuccessor() {
 	next.renewal.replaces, next.renewal.address = b, min(b.renewal.address, len(addresses)-1)
 	o := addresses[next.renewal.address]
 	o.Replaces = b.conn.Token()
-	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
+	allowOthers(&o)
 	go func() { // Client.Defer waits for it.
 		ctx, cancel := context.WithTimeout(c.ctx, amqp.HandshakeTimeout)
 		defer cancel()
@@ -92,6 +92,11 @@ func (b *broker) dialSuccessor() {
 			})
 		}
 	}()
+}
+
+// allowOthers lets a connection stand beside others of its container id.
+func allowOthers(o *amqp.DialOptions) {
+	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
 }
 
 // retryRenewal has renew called again later. A connection gets one warning.
