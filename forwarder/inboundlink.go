@@ -20,6 +20,7 @@ type inboundLink struct {
 	gone      atomic.Bool // set by the detach
 
 	keepsCopies atomic.Bool // its messages have returned to a source's backlog, and not to a broker
+	hasOrphans  atomic.Bool // the source's next link waits for their copies: see sourcereturn.go
 
 	asked       askedAttach
 	attachedAt  uint64 // the table's revision at the attach

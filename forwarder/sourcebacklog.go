@@ -104,7 +104,7 @@ func (s *source) takesArrival(in *engine.InDelivery, payload []byte) bool {
 // creditForReturns returns the credit of a link that may get messages of the backlog back. It is 0 afterwards.
 func (s *source) creditForReturns() int {
 	x := &s.backlog
-	credit, _ := x.returns.Credit(s.link.c.c, s.isQueue)
+	credit, _ := x.returns.Credit(s.link.c.c, s.link.l.Session(), s.isQueue)
 	if credit == 0 && len(x.returns.End()) == 0 {
 		s.isQueue, s.isIdle = true, false
 	}
@@ -136,9 +136,8 @@ func (s *source) takeFromBacklog(n int) int {
 	}
 	x.standIns = slices.DeleteFunc(x.standIns, isSettledStandIn)
 	for i, m := range x.messages[:n] {
-		payload, err := m.Read()
-		if err != nil { // The message keeps its place, and the link's next credit tries again.
-			s.n.log.Error("source stalled: failed to read the spool", "source", s.config.Name, "error", err)
+		payload, ok := s.readForLink(m)
+		if !ok { // The message keeps its place, and the link's next credit tries again.
 			n = i
 			break
 		}
@@ -166,6 +165,19 @@ func (s *source) takeFromBacklog(n int) int {
 		x.messages = nil
 	}
 	return n
+}
+
+// readForLink returns the payload of a message that the link may take now. The window counts messages, which may be
+// larger than the earlier ones, so the link's share of memory bounds it too.
+func (s *source) readForLink(m *backlogMessage) (payload []byte, ok bool) {
+	if l := s.link; m.IsSpooled() && l.credit.inFlight > 0 && l.session.held >= s.n.linkShare() {
+		return nil, false
+	}
+	payload, err := m.Read()
+	if err != nil {
+		s.n.log.Error("source stalled: failed to read the spool", "source", s.config.Name, "error", err)
+	}
+	return payload, err == nil
 }
 
 // acceptBacklog accepts the messages of the backlog that the broker still waits for, and reports whether there are any.
@@ -197,7 +209,7 @@ func (s *source) keepsReturned() bool {
 func (s *source) returnToBacklog(d *delivery) *backlogMessage {
 	m := &backlogMessage{format: d.Format, receivedAt: d.receivedAt, seq: d.seq, isTaken: d.extras().isTaken}
 	if m.history = d.ensureHistory(); !slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.d == d }) {
-		m.history.orphan = d
+		m.history.adopt(d)
 	}
 	s.backlog.keep(m, d.Payload)
 	s.backlog.returned = append(s.backlog.returned, m)

@@ -254,7 +254,7 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 	var silence amqp.Silence
 	drains := 0
 	drain := func() {
-		s.peer.isRenewing, b.isDraining, silence, drains = true, true, old.AwaitSilence(), drains+1
+		s.peer.isRenewing, b.isDraining, silence, drains = true, true, old.AwaitSilence(s.link.l.Session()), drains+1
 		s.link.l.Grant(amqp.DrainCredit(s.link.l.Credit()))
 		s.link.l.Drain()
 	}

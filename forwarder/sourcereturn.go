@@ -39,9 +39,15 @@ func (s *source) noteReturned(d *delivery) {
 	}
 	history, key := d.ensureHistory(), amqp.Digest(d.Payload)
 	if history.unbarHops(); len(d.copies) > 0 { // An operator cannot do that while the message is in its queue.
-		history.orphan = d
+		history.adopt(d)
 	}
 	x.histories[key], x.waited = append(x.histories[key], history), 0
+}
+
+// adopt has an attempt go on without its link.
+func (h *pullHistory) adopt(d *delivery) {
+	h.orphan = d
+	d.link.hasOrphans.Store(true)
 }
 
 // noteDoubt remembers a message that is accepted when its connection may be about to end. The caller holds the lock.

@@ -72,8 +72,12 @@ func (l *inboundLink) leaveSession() {
 	}
 }
 
-// isOverdrawn reports whether the link holds much more than its share and may still send more.
+// isOverdrawn reports whether the link holds much more than its share and may still send more. What a source
+// reads ahead goes to the spool.
 func (l *inboundLink) isOverdrawn() bool {
+	if s := l.source(); s != nil && s.readsAhead() {
+		return false
+	}
 	return l.l != nil && l.rules().isTraffic && l.l.Credit() > 0 && l.credit.inFlight > 2 && int64(l.credit.inFlight)*int64(l.credit.meanSize) > 2*l.c.n.fairShare()
 }
 

@@ -33,8 +33,9 @@ type ReadAhead struct {
 	Account *memory.Account // nil for no bound
 	Shelf   spool.Shelf
 
-	bytes   int // of memory
-	largest int // of the messages so far, with its overhead
+	bytes     int  // of memory
+	largest   int  // of the messages so far, with its overhead
+	isRefused bool // the spool has not taken the latest message that it was given
 }
 
 // Kept is the payload of a message in a ReadAhead.
@@ -64,14 +65,23 @@ const (
 	readAheadCredit = 256
 )
 
-// Room returns how many more bytes may be kept. A receiver gets as much as stays free before the budget is tight, so
-// one alone has a quarter of the budget, and many together slow no sender.
-func (r *ReadAhead) Room() int {
+// share returns how many more bytes may stay in memory. A receiver gets as much as stays free before the budget is tight,
+// so one alone has a quarter of the budget, and many together slow no sender.
+func (r *ReadAhead) share() int {
 	if r.Account == nil {
 		return 1 << 30
 	}
 	b := r.Account.Budget()
 	return int(min(b.Limit()/2-b.Used()-int64(r.bytes), 1<<30))
+}
+
+// Room returns how many more bytes may be kept. Messages on their way to the spool may use a budget that is tight.
+func (r *ReadAhead) Room() int {
+	if r.Account == nil || r.isRefused {
+		return r.share()
+	}
+	b := r.Account.Budget()
+	return int(min(b.Limit()/4*3-b.Used(), b.Limit()/2-2*int64(r.bytes), 1<<30))
 }
 
 // Credit returns the credit with which a link that has some reads ahead. It is 0 if there is no room.
@@ -107,10 +117,11 @@ func (r *ReadAhead) setSize(k *Kept, size int) {
 // Spill moves a whole message to the spool if the receiver has used a third of its memory. The other two thirds are for
 // the overhead of spooled messages, and for the next to arrive. A message that the spool refuses stays in memory.
 func (r *ReadAhead) Spill(k *Kept) {
-	if max(r.bytes, 2*r.largest) <= r.Room()/4 || k.IsSpooled() {
+	if max(r.bytes, 2*r.largest) <= r.share()/4 || k.IsSpooled() {
 		return
 	}
-	if item, err := r.Shelf.Put(k.Payload); err == nil {
+	item, err := r.Shelf.Put(k.Payload)
+	if r.isRefused = err != nil; err == nil {
 		k.Payload, k.item = nil, item
 		r.setSize(k, keptOverhead)
 	}

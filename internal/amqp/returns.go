@@ -1,6 +1,10 @@
 package amqp
 
-import "time"
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
 
 // Returns recognises the messages that a link has left unsettled at a renewal, if their address is a queue and gives
 // them to the new link. The receiver has them already, so the new delivery only takes the outcome. A topic gives none
@@ -31,12 +35,12 @@ func (r *Returns[T]) AreAwaited() bool { return r.byDigest != nil }
 
 // Credit returns the credit that the new link needs on a connection, and when to ask again at the latest. With a
 // credit of 0 the wait is over, and End has to follow.
-func (r *Returns[T]) Credit(c *Conn, isQueue bool) (credit int, again time.Time) {
+func (r *Returns[T]) Credit(c *Conn, of *engine.Session, isQueue bool) (credit int, again time.Time) {
 	if r.silence == nil || r.silence.c != c {
 		if isQueue {
-			r.silence = new(c.AwaitSilence())
+			r.silence = new(c.AwaitSilence(of))
 		} else {
-			r.silence = new(c.awaitSilence(returnTime))
+			r.silence = new(c.awaitSilence(of, returnTime))
 		}
 	}
 	isOver, again := r.silence.IsOver()

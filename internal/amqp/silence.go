@@ -10,9 +10,11 @@ import (
 // So the broker first has to answer something that was sent after the drain, and then stay silent once more.
 //
 // A broker also falls silent when it has as many unsettled deliveries as it allows. A link that reads ahead therefore
-// accepts its backlog after a silence, and drains again.
+// accepts its backlog after a silence, and drains again. A silence does not count while the router itself keeps the
+// window of the link's session closed.
 type Silence struct {
 	c     *Conn
+	of    *engine.Session
 	wait  time.Duration // before the question, and after its answer
 	until time.Time
 
@@ -22,17 +24,24 @@ type Silence struct {
 	isRead   bool
 }
 
-// AwaitSilence begins after a drain is sent. The caller holds the lock, also for IsOver.
-func (c *Conn) AwaitSilence() Silence { return c.awaitSilence(c.Token().DrainTimeout() / 2) }
+// AwaitSilence begins after a drain is sent on a session. The caller holds the lock, also for IsOver.
+func (c *Conn) AwaitSilence(of *engine.Session) Silence {
+	return c.awaitSilence(of, c.Token().DrainTimeout()/2)
+}
 
-func (c *Conn) awaitSilence(wait time.Duration) Silence {
-	return Silence{c: c, wait: wait, until: time.Now().Add(wait)}
+func (c *Conn) awaitSilence(of *engine.Session, wait time.Duration) Silence {
+	return Silence{c: c, of: of, wait: wait, until: time.Now().Add(wait)}
 }
 
 // IsOver reports whether the silence has lasted. If not, it returns when to ask again at the latest.
 func (s *Silence) IsOver() (isOver bool, again time.Time) {
 	now := time.Now()
 	switch {
+	case s.of.IsWindowClosed():
+		if s.until = now.Add(s.wait); s.isRead {
+			s.isRead, s.question = false, nil
+		}
+		return false, s.until
 	case now.Before(s.until):
 		return false, s.until
 	case s.isRead:

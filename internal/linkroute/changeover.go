@@ -88,7 +88,7 @@ func (l *link) beginDrain() {
 	h := &l.move.changeover
 	h.step, h.isSecond, h.deadline = draining, false, time.Now().Add(l.drainTimeout())
 	l.far.engine.SetCredit(amqp.DrainCredit(l.far.engine.Credit()), true)
-	h.silence = l.far.broker.conn.AwaitSilence()
+	h.silence = l.far.broker.conn.AwaitSilence(l.far.engine.Session())
 	l.isSilent()
 }
 

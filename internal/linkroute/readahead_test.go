@@ -103,6 +103,27 @@ func (l *logText) Write(p []byte) (int, error) {
 	return l.text.Write(p)
 }
 
+// The successor is closed as unused while the link cannot move, so a later try has to dial again.
+func TestALaterConnectionBesideAnOutdatedOneIsNotSole(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &mute{isTopic: true, keepsLogins: true}
+		w.leadTo(b, false)
+		a := receiver("r", "news")
+		a.Source.Capabilities = []wire.Symbol{"topic"}
+		w.dial(w.plain, &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}).begin().attach(0, a).attached()
+		for range 600 {
+			b.publish(strings.Repeat("x", 10<<10))
+		}
+		w.stall(tokenLife)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		w.equal("it has dialled again", b.connections > 2, true)
+		w.equal("the number of sole connections", b.soleConnections, 1)
+	}, func(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
+		o.Memory, o.Spool = memory.MinLimit, 1
+	})
+}
+
 func TestABacklogThatFitsNeitherMemoryNorSpoolGetsAWarning(t *testing.T) {
 	const limit = 16 << 20
 	for _, way := range []string{"passed link", "source"} {

@@ -157,7 +157,7 @@ func (l *link) creditForReturns() uint32 {
 	if !l.returns.AreAwaited() || far.broker == nil {
 		return 0
 	}
-	credit, again := l.returns.Credit(far.broker.conn, far.owesReturns)
+	credit, again := l.returns.Credit(far.broker.conn, far.engine.Session(), far.owesReturns)
 	if credit > 0 || far.screened != nil {
 		l.c.hasCome(again)
 		return uint32(credit)

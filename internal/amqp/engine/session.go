@@ -341,6 +341,9 @@ func (s *Session) HoldWindow(held bool) {
 	}
 }
 
+// IsWindowClosed reports whether SetWindow or HoldWindow keeps the peer from sending.
+func (s *Session) IsWindowClosed() bool { return s.window == 0 }
+
 // opens tells whether it is time to tell the peer that it may send more.
 func (s *Session) opens() bool {
 	left := int32(s.told - s.nextIn)
