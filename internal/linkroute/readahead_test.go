@@ -26,7 +26,8 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 		releases     bool // the receiver releases every seventh delivery
 		maxUnsettled int
 		pause        time.Duration
-		padding      int // bytes of each message
+		padding      int   // bytes of each message
+		othersUse    int64 // bytes of memory, for some time after the first renewal
 	}{
 		"an undeclared topic":                    {credit: 3},
 		"a backlog that the client has":          {credit: 1000},
@@ -38,6 +39,7 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 		"a network that pauses":                  {credit: 3, capabilities: []string{"topic"}, burst: 200, pause: 5 * time.Second},
 		"a backlog beyond the memory":            {credit: 3, capabilities: []string{"topic"}, burst: 200, padding: 30_000, beginsAt: tokenLife, releases: true},
 		"a prefetch beyond the memory":           {credit: 150, capabilities: []string{"topic"}, burst: 200, padding: 30_000, beginsAt: tokenLife, releases: true},
+		"memory that others use up":              {credit: 50, capabilities: []string{"topic"}, burst: 60, padding: 30_000, beginsAt: tokenLife, othersUse: 12 << 20},
 	}
 	for name, c := range cases {
 		for _, way := range []string{"passed link", "source"} {
@@ -51,6 +53,7 @@ func TestARenewalKeepsTheSubscriptionOfASlowConsumer(t *testing.T) {
 					padding := strings.Repeat("x", c.padding)
 					for i := 0; i == 0 || len(got) < len(sent) && i < 1000; i++ {
 						at := time.Duration(i) * step
+						w.node.Budget().Account("other").Add(map[time.Duration]int64{13 * time.Second: c.othersUse, 16 * time.Second: -c.othersUse}[at])
 						for len(sent) < c.burst || c.burst == 0 && len(sent) <= i && at < 3*tokenLife/2 {
 							sent = append(sent, map[bool]string{false: fmt.Sprintf("%03d", len(sent)), true: "same"}[c.areEqual])
 							b.publish(sent[len(sent)-1] + padding)
