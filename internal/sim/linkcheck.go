@@ -203,7 +203,9 @@ func (w *linkWorld) checkHeard(h *handout) {
 		w.checkHeardLater(h)
 		return
 	}
-	isGivenBack := h.givenIn != nil && !h.givenIn.isCommitted() && h.heardIn == nil && wire.PeekState(h.heard) == wire.Modified
+	heard := wire.PeekState(h.heard) // It is released if the router had meant to deliver it again itself.
+	isReturned := heard == wire.Modified || heard == wire.Released && h.end.c.b.tokens.reconnect()
+	isGivenBack := h.givenIn != nil && !h.givenIn.isCommitted() && h.heardIn == nil && isReturned
 	if !isGivenBack && (!bytes.Equal(h.heard, h.given) || (h.heardIn != nil) != (h.givenIn != nil)) {
 		w.fail(queuesAreSafe, "outcome", h.parcel, "is %s at %v, and %s at its consumer", describeState(h.heard), h.end, describeState(h.given))
 	}

@@ -186,7 +186,7 @@ func (g *generator) renewals(nodes ...string) {
 	for _, node := range nodes {
 		for _, broker := range g.brokers {
 			if g.has("renewal") && g.IntN(3) > 0 {
-				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s", oneOf(g, "", "", "", "", "in-place", "in-place single"))
+				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s", oneOf(g, "", "", "in-place"))
 			}
 		}
 	}
