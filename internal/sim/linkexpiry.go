@@ -108,7 +108,7 @@ func declaredSource(address string) *wire.Source {
 func (g *generator) expiries() {
 	limits := func() string { return g.maybe("frame", "512", "4096") + " " + g.maybe("window", "2", "16") }
 	g.add("store b1", limits(), oneOf(g, "", "lag=5ms", "lag=20ms"), g.maybe("no-echo"))
-	isSmall := g.IntN(8) == 0 // Backlogs go to the spool.
+	isSmall := g.IntN(4) == 0 // A backlog goes to the spool.
 	g.add("gateway n1", map[bool]string{true: "memory=16"}[isSmall])
 	g.add("renew n1 b1", oneOf(g, "life=8s", "life=14s"), oneOf(g, "expires", "expires", "outlives"))
 	g.add("edit n1 replace * amqp://b1/$1 mode=link")
@@ -132,17 +132,22 @@ func (g *generator) expiries() {
 	}
 	hasIdleTopic := g.IntN(3) == 0 // Its backlog outlasts the first token, and messages return all the time.
 	if hasIdleTopic {
-		g.add("listen idle a1 from=news9 credit=1 delay=40ms batch=3 rollback=5")
+		g.add(oneOf(g, "listen idle a1 from=news9 batch=3 rollback=5", "consume idle a1 news9 session=idle release=2"), "credit=1 delay=40ms")
 	}
-	hasSender := g.IntN(2) == 0 // It shares the consumers' session, and sends across the first expiry.
+	if isSmall {
+		g.add("consume big a1 news8 session=big credit=1 declared delay=700ms")
+	}
+	hasSender := g.IntN(2) == 0 // It shares the session of a slow consumer, and sends across the first expiry.
 	if hasSender {
+		g.add("consume slow a1 jobs8 declared delay=9s")
 		g.add("produce out a1", oneOf(g, "", "target=orders"))
 	}
 	if g.add("wait 300ms"); hasSender {
+		g.add("stock b1 jobs8 n=2")
 		g.add("publish out to=orders n=500 every=30ms", g.maybe("settled"))
 	}
 	if isSmall {
-		g.add("stock b1", oneOf(g, addresses...), "n=60 size=90000")
+		g.add("stock b1 news8 n=90 size=90000")
 	}
 	if hasIdleTopic {
 		g.add("stock b1 news9 n=400")
