@@ -22,7 +22,7 @@ import (
 //  4. The pause ends when the broker has confirmed the end of the old sessions, so that nothing overtakes.
 //
 // A pause that does not reach step 3 ends before copies can time out, and the renewal is tried again later.
-// From the last call it lasts until the expiry, since a copy that times out is released and one in doubt is repeated.
+// After the last call a hop pauses until the expiry: to release a waiting copy is better than to repeat a sent one.
 // If the broker takes a new token on the old connection, steps 1 and 2 get little time, and that is done instead.
 // A source has no copies that wait, so its pause goes on for as long as its receivers settle messages.
 

@@ -44,7 +44,7 @@ func (s *source) noteReturned(d *delivery) {
 	x.histories[key], x.waited = append(x.histories[key], history), 0
 }
 
-// adopt has an attempt go on without its link.
+// adopt records an attempt whose copies are still at their receivers when its link ends.
 func (h *pullHistory) adopt(d *delivery) {
 	h.orphan = d
 	d.link.hasOrphans.Store(true)

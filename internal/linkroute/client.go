@@ -269,7 +269,7 @@ func (c *Client) beginClosing() {
 // closeBrokers ends the connections to the brokers as the client has ended its own, once its messages
 // are passed on.
 func (c *Client) closeBrokers() {
-	isPassing := c.toBrokers.queued > 0 || slices.ContainsFunc(c.changing, (*session).awaitsCommit)
+	isPassing := c.toBrokers.queued > 0 || slices.ContainsFunc(c.changing, (*session).holdForCommit)
 	if isPassing && len(c.brokers) > 0 && !c.isOverdue(&c.giveUpAt) {
 		return
 	}

@@ -71,7 +71,8 @@ func (s *session) leaveBehind(except *broker) {
 	}
 }
 
-// staysBehind reports whether the far end is on such a connection, and is no sender's that has yet to go ahead.
+// staysBehind reports whether the far end is on a connection that its session's transactions have left. A sender that is
+// about to follow them does not count.
 func (far *farEnd) staysBehind() bool {
 	l := far.link
 	if l == nil || !far.isOutdated() || l.isSender && l.move.isRenewal && far != l.next {

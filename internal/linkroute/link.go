@@ -262,7 +262,7 @@ func (l *link) takesLateMessages() bool {
 
 // advanceDetach passes a detach on, behind the frames that came before it.
 func (l *link) advanceDetach() {
-	if l.awaitsCommit() || !l.queue.isEmpty() || l.heldStates > 0 || l.s.isEnding() || l.c.farewell != nil || l.retiring != nil && l.far.isDeferred {
+	if l.holdForCommit() || !l.queue.isEmpty() || l.heldStates > 0 || l.s.isEnding() || l.c.farewell != nil || l.retiring != nil && l.far.isDeferred {
 		return
 	}
 	l.cancelMove()

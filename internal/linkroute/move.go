@@ -292,7 +292,8 @@ func (s *session) advanceMove() bool {
 	}
 	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
 	for _, l := range slices.Clone(m.links) {
-		// A sender that has gone ahead is due again just when the receivers' token expires, and must not have them resume.
+		// A sender that moved at the last call renews again just when the receivers' token expires. They stay stopped
+		// while its new far end attaches.
 		areReady = !s.isEnding() && (l.isReady() || l.isSender && l.next != nil && s.isExpiring()) && areReady
 	}
 	s.advanceSplit()

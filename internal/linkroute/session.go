@@ -106,7 +106,7 @@ func (c *Client) advanceSessions() {
 func (s *session) advanceEnd() bool {
 	c := s.c
 	isLate := c.isOverdue(&s.giveUpAt)
-	if (s.awaitsCommit() || s.backlog.bytes > 0) && !isLate {
+	if (s.holdForCommit() || s.backlog.bytes > 0) && !isLate {
 		if len(c.transactions) == 0 && c.hasCome(s.endedAt.Add(windDown)) {
 			c.detachEndedReceivers()
 		}

@@ -78,9 +78,10 @@ func (d *delivery) handleLateState(state []byte, settled bool) {
 	}
 }
 
-// awaitsCommit is for a link that is ending. It reports whether a commit is under way after which the link has to acknowledge
-// messages of a queue. An open transaction with such messages is spoiled, because they return with the link.
-func (l *link) awaitsCommit() (awaits bool) {
+// holdForCommit prepares the end of a link whose queue messages the router acknowledges after a commit. It reports whether
+// the end has to wait for a commit that is under way. It spoils a transaction that is still open, because the broker takes
+// those messages back when the link ends.
+func (l *link) holdForCommit() (awaits bool) {
 	if len(l.kept) == 0 {
 		return false
 	}
@@ -97,10 +98,10 @@ func (l *link) awaitsCommit() (awaits bool) {
 	return awaits
 }
 
-// awaitsCommit reports that of any link of the session.
-func (s *session) awaitsCommit() (awaits bool) {
+// holdForCommit calls link.holdForCommit for every link of the session, and reports whether any has to wait.
+func (s *session) holdForCommit() (awaits bool) {
 	for l := range s.links {
-		awaits = l.awaitsCommit() || awaits
+		awaits = l.holdForCommit() || awaits
 	}
 	return awaits
 }

@@ -196,7 +196,7 @@ func (t *transaction) finish(state []byte) {
 	isCommitted := t.failure == nil && !t.rollsBack && wire.PeekState(state) == wire.Accepted
 	for _, d := range t.strays {
 		if l := d.link; l.isClosing() && d.kept != nil {
-			defer l.pump() // Its detach has waited: see awaitsCommit.
+			defer l.pump() // Its detach has waited: see holdForCommit.
 		}
 		if isCommitted { // Its message is kept.
 			d.held = nil
