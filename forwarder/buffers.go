@@ -15,7 +15,7 @@ func getBig(n int) []byte { return (*socket.Get(n))[:0] }
 func appendBig(b, p []byte) []byte {
 	if n := len(b) + len(p); n > cap(b) {
 		old := b
-		b = append(getBig(n), old...)
+		b = append(getBig(max(n, len(old)+len(old)/4)), old...)
 		putBig(old)
 	}
 	return append(b, p...)

@@ -146,7 +146,7 @@ func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte,
 		l.setParts(nil)
 		c.handleMessage(l, in, parts, true, nil)
 	case l.detachIfOverLimit(), c.startStream(l, in):
-	case len(l.reassembly.parts) > maxWhole:
+	case len(l.reassembly.parts) > max(maxWhole, l.streamFrom()):
 		l.l.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
 	}
 }

@@ -307,10 +307,13 @@ func (s *source) isQuiet() bool {
 }
 
 // streamFrom returns the size in bytes beyond which a message of the link is streamed. A source keeps
-// larger messages whole than other links, because it can retry only those.
+// larger messages whole than other links, because only those can be retried, or outlast a renewal.
 func (l *inboundLink) streamFrom() int {
-	if l.kind != sourceLink {
+	switch {
+	case l.kind != sourceLink:
 		return streamThreshold
+	case !l.c.c.Token().Expiry.IsZero():
+		return l.source().backlog.MaxSize()
 	}
 	return int(max(min(maxWhole, l.c.n.budget.Limit()/16), streamThreshold))
 }

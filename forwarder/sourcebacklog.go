@@ -80,6 +80,16 @@ func (s *source) readsAhead() bool {
 // usesBacklog reports whether new messages go to the backlog.
 func (s *source) usesBacklog() bool { return len(s.backlog.messages) > 0 || s.readsAhead() }
 
+// spoolsArrivals reports whether the connection is that of a source whose new messages go on to the spool. They need no
+// throttle.
+func (c *conn) spoolsArrivals() bool {
+	if c.dialled == nil {
+		return false
+	}
+	s, ok := c.dialled.owner.(*source)
+	return ok && s.usesBacklog() && s.backlog.Spools()
+}
+
 // takesArrival reports whether a message that has arrived is a repeat or has joined the backlog. s may be nil.
 func (s *source) takesArrival(in *engine.InDelivery, payload []byte) bool {
 	if s == nil {
@@ -112,9 +122,9 @@ func (s *source) creditForReturns() int {
 }
 
 // joinsBacklog adds a message that has arrived to the backlog, if that is in use. Credit may have been for smaller
-// messages, so in a full budget they take the usual way, which has a throttle.
+// messages, so if neither memory nor the spool has room, they take the usual way, which has a throttle.
 func (s *source) joinsBacklog(in *engine.InDelivery, payload []byte) bool {
-	if !s.usesBacklog() || s.n.budget.Full() {
+	if !s.usesBacklog() || s.n.budget.Full() && !s.backlog.Spools() {
 		return false
 	}
 	m := &backlogMessage{format: in.Format, receivedAt: now()}

@@ -128,7 +128,7 @@ func (s *source) proofState(old, next *amqp.Conn) (x proofState) {
 		x.isProven, x.isStuck = s.isQueue || !s.attached, s.readsLog || !next.Engine.IsOpen()
 		x.isTopic, x.isSubscription, x.mayReadAhead = s.isTopic || s.isSubscription, s.isSubscription, s.isSubscription || s.isIdle
 		x.isFull, x.hasCredit = x.readsAhead && s.backlog.IsFull(), s.attached && s.link.l.Credit() > 0
-		x.isBehind = !x.hasCredit || len(s.held()) > 0
+		x.isBehind = !x.hasCredit || len(s.held()) > 0 || s.isThrottled()
 	})
 	return x
 }
@@ -271,7 +271,7 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 		case s.isLevel():
 			isSilent, _ := silence.IsOver()
 			isJoined = s.link.l.Credit() == 0 || isSilent && s.isSilenceEmpty()
-			return isJoined || isSilent
+			return isJoined || isSilent || s.isThrottled()
 		case s.hasStandby() && mayOverlap:
 			b.overlap.Watch(session, s.linkName(), *s.terminus(), token)
 			isOver, _ = b.overlap.Advance(s.link.l, &s.backlog.ReadAhead, token)
@@ -289,6 +289,9 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 	})
 	return isJoined
 }
+
+// isThrottled reports whether the budget keeps the broker from sending. That may last as long as a receiver takes.
+func (s *source) isThrottled() bool { return s.link != nil && s.link.session.pausedAt != 0 }
 
 // isSilenceEmpty reports whether a link that has not answered a drain has nothing left. The broker may instead be at its
 // limit of unsettled deliveries. Only a subscription's may be accepted early.

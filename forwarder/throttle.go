@@ -72,12 +72,8 @@ func (l *inboundLink) leaveSession() {
 	}
 }
 
-// isOverdrawn reports whether the link holds much more than its share and may still send more. What a source
-// reads ahead goes to the spool.
+// isOverdrawn reports whether the link holds much more than its share and may still send more.
 func (l *inboundLink) isOverdrawn() bool {
-	if s := l.source(); s != nil && s.readsAhead() {
-		return false
-	}
 	return l.l != nil && l.rules().isTraffic && l.l.Credit() > 0 && l.credit.inFlight > 2 && int64(l.credit.inFlight)*int64(l.credit.meanSize) > 2*l.c.n.fairShare()
 }
 
@@ -119,6 +115,9 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 	}
 	if level < full {
 		f.finishBy = 0
+	}
+	if c.spoolsArrivals() {
+		return false
 	}
 	if level < exhausted && c.reassembly.hasStream(f) {
 		return false // Its other messages may be queued behind the stream, which has its own window.

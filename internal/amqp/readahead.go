@@ -75,8 +75,8 @@ func (r *ReadAhead) share() int {
 	return int(min(b.Limit()/2-b.Used()-int64(r.bytes), 1<<30))
 }
 
-// Room returns how many more bytes may be kept. Messages on their way to the spool may use a budget that is tight.
-func (r *ReadAhead) Room() int {
+// room returns how many more bytes may be kept. Messages on their way to the spool may use a budget that is tight.
+func (r *ReadAhead) room() int {
 	if r.Account == nil || r.isRefused {
 		return r.share()
 	}
@@ -84,11 +84,30 @@ func (r *ReadAhead) Room() int {
 	return int(min(b.Limit()/4*3-b.Used(), b.Limit()/2-2*int64(r.bytes), 1<<30))
 }
 
+// MaxSize returns the size in bytes up to which messages can be read ahead. Each passes through memory whole.
+func (r *ReadAhead) MaxSize() int { return int(min(r.Account.Budget().Limit()/8, 512<<20)) }
+
+// Spools reports whether messages may go to the spool one at a time. That needs little memory, so it goes on until others
+// have overrun the budget: they may hold it for longer than the token lasts. A buffer may have twice its message's size.
+func (r *ReadAhead) Spools() bool {
+	if r.Account == nil || r.isRefused {
+		return false
+	}
+	b, most := r.Account.Budget(), r.MaxSize()
+	return r.largest <= 2*most && r.bytes <= r.largest+most && b.Used() < b.Limit()+int64(most)
+}
+
+// HasRoom reports whether n more bytes of a message may be kept.
+func (r *ReadAhead) HasRoom(n int) bool { return r.room() >= n || r.Spools() }
+
 // Credit returns the credit with which a link that has some reads ahead. It is 0 if there is no room.
 func (r *ReadAhead) Credit(have int) int {
 	want := 1 // The size of messages is not known yet.
 	if r.largest > 0 {
-		want = max(min(r.Room()/(2*r.largest), readAheadCredit), 0)
+		want = max(min(r.room()/(2*r.largest), readAheadCredit), 0)
+	}
+	if want == 0 && r.Spools() {
+		want = 1
 	}
 	if have > want/2 { // More is not worth a flow frame.
 		return min(have, want)

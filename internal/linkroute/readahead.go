@@ -95,7 +95,7 @@ func (c *Client) newTag() []byte {
 // there is no room, the delivery goes on as any other.
 func (d *delivery) keepPart(p *part) bool {
 	l, m := d.link, d.kept
-	if l.ahead.Room() < len(p.payload) || p.transfer.Aborted {
+	if !l.ahead.HasRoom(len(p.payload)) || p.transfer.Aborted {
 		l.ahead.NoteSize(len(m.Payload) + len(p.payload))
 		l.dropKept(d.unkeep(), false)
 		return false

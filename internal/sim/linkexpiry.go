@@ -147,7 +147,7 @@ func (g *generator) expiries() {
 		g.add("publish out to=orders n=500 every=30ms", g.maybe("settled"))
 	}
 	if isSmall {
-		g.add("stock b1 news8 n=90 size=90000")
+		g.add("stock b1 news8", oneOf(g, "n=90 size=90000", "n=8 size=1900000"))
 	}
 	if hasIdleTopic {
 		g.add("stock b1 news9 n=400")
