@@ -20,8 +20,6 @@ var errEarly = errors.New("the subscription has a backlog")
 
 var errNeverEmpty = errors.New("the subscription could not be read to its end before the token has expired")
 
-var errBacklogTooLarge = errors.New(amqp.BacklogTooLarge)
-
 // standby owns a source's link on the next connection, until the source takes that link over. The link has no credit.
 type standby struct {
 	linkOwner // is nil: the other methods are about messages
@@ -116,7 +114,7 @@ type proofState struct {
 	isSubscription bool
 	mayReadAhead   bool // when the time has come
 	readsAhead     bool
-	isFull         bool // it reads ahead, and has no memory left
+	whyFull        error // it reads ahead, and has no room left
 	hasCredit      bool
 	isBehind       bool // its receivers do not keep up
 }
@@ -127,7 +125,9 @@ func (s *source) proofState(old, next *amqp.Conn) (x proofState) {
 		x.readsAhead = s.beginReadAhead()
 		x.isProven, x.isStuck = s.isQueue || !s.attached, s.readsLog || !next.Engine.IsOpen()
 		x.isTopic, x.isSubscription, x.mayReadAhead = s.isTopic || s.isSubscription, s.isSubscription, s.isSubscription || s.isIdle
-		x.isFull, x.hasCredit = x.readsAhead && s.backlog.IsFull(), s.attached && s.link.l.Credit() > 0
+		if x.hasCredit = s.attached && s.link.l.Credit() > 0; x.readsAhead && s.backlog.IsFull() {
+			x.whyFull = s.backlog.WhyFull()
+		}
 		x.isBehind = !x.hasCredit || len(s.held()) > 0 || s.isThrottled()
 	})
 	return x
@@ -158,8 +158,8 @@ func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engin
 			}
 			return pausedAt, nil
 		}
-		if x.isFull {
-			return pausedAt, errBacklogTooLarge
+		if x.whyFull != nil {
+			return pausedAt, x.whyFull
 		}
 		isRoundOver := (hasProbed || !mayProbe) && time.Now().After(roundEnd)
 		switch x = s.proofState(old, next); {

@@ -1,6 +1,9 @@
 package amqp
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -33,9 +36,9 @@ type ReadAhead struct {
 	Account *memory.Account // nil for no bound
 	Shelf   spool.Shelf
 
-	bytes     int  // of memory
-	largest   int  // of the messages so far, with its overhead
-	isRefused bool // the spool has not taken the latest message that it was given
+	bytes   int   // of memory
+	largest int   // of the messages so far, with its overhead
+	refusal error // of the latest message that the spool was given, or nil
 }
 
 // Kept is the payload of a message in a ReadAhead.
@@ -77,7 +80,7 @@ func (r *ReadAhead) share() int {
 
 // room returns how many more bytes may be kept. Messages on their way to the spool may use a budget that is tight.
 func (r *ReadAhead) room() int {
-	if r.Account == nil || r.isRefused {
+	if r.Account == nil || r.refusal != nil {
 		return r.share()
 	}
 	b := r.Account.Budget()
@@ -90,7 +93,7 @@ func (r *ReadAhead) MaxSize() int { return int(min(r.Account.Budget().Limit()/8,
 // Spools reports whether messages may go to the spool one at a time. That needs little memory, so it goes on until others
 // have overrun the budget: they may hold it for longer than the token lasts. A buffer may have twice its message's size.
 func (r *ReadAhead) Spools() bool {
-	if r.Account == nil || r.isRefused {
+	if r.Account == nil || r.refusal != nil {
 		return false
 	}
 	b, most := r.Account.Budget(), r.MaxSize()
@@ -140,7 +143,7 @@ func (r *ReadAhead) Spill(k *Kept) {
 		return
 	}
 	item, err := r.Shelf.Put(k.Payload)
-	if r.isRefused = err != nil; err == nil {
+	if r.refusal = err; err == nil {
 		k.Payload, k.item = nil, item
 		r.setSize(k, keptOverhead)
 	}
@@ -166,6 +169,16 @@ func (r *ReadAhead) Largest() int { return r.largest }
 // Bytes returns the memory of what is kept.
 func (r *ReadAhead) Bytes() int { return r.bytes }
 
-// BacklogTooLarge is the reason that operators are given for a receiver that IsFull.
-const BacklogTooLarge = "the backlog of the subscription does not fit into the router, and the broker may delete the rest when the token expires: " +
-	"check limits.memory, limits.spool and TMPDIR, or give the consumer a queue"
+// WhyFull returns the reason that operators are given for a receiver that IsFull. It is the same at each try.
+func (r *ReadAhead) WhyFull() error {
+	why := "check limits.memory"
+	if r.refusal != nil {
+		cause := r.refusal
+		if e, ok := errors.AsType[*fs.PathError](cause); ok {
+			cause = e.Err
+		}
+		why = cause.Error() + "; check limits.spool and TMPDIR"
+	}
+	return fmt.Errorf("the backlog of the subscription does not fit into the router, and the broker may delete the rest when the token expires: "+
+		"%s, or give the consumer a queue", why)
+}

@@ -201,7 +201,7 @@ func (l *link) warnOfStay(isFull bool) {
 		"declare it by the capability queue or topic")
 	switch {
 	case isFull:
-		if e.Description = amqp.BacklogTooLarge; l.move.problem != describe(e) {
+		if e.Description = l.ahead.WhyFull().Error(); l.move.problem != describe(e) {
 			l.move.problem = "" // It is worth a second warning.
 		}
 	case (l.far.isSubscription || l.move.changeover.probe.IsIdle()) && !l.readsAhead() && !l.isPastLastCall():
