@@ -312,7 +312,7 @@ func (l *inboundLink) streamFrom() int {
 	switch {
 	case l.kind != sourceLink:
 		return streamThreshold
-	case !l.c.c.Token().Expiry.IsZero():
+	case l.c.dialledBy.Tokens != nil:
 		return l.source().backlog.MaxSize()
 	}
 	return int(max(min(maxWhole, l.c.n.budget.Limit()/16), streamThreshold))

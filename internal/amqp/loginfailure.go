@@ -10,6 +10,9 @@ import (
 type loginFailure struct{ user, reason string }
 
 func (e *loginFailure) Error() string {
+	if e.user == "" {
+		return fmt.Sprintf("%v: %s", engine.ErrAuthentication, e.reason)
+	}
 	return fmt.Sprintf("%v: %s: user %q", engine.ErrAuthentication, e.reason, e.user)
 }
 

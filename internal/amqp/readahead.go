@@ -37,6 +37,7 @@ type ReadAhead struct {
 	Shelf   spool.Shelf
 
 	bytes   int   // of memory
+	spooled int   // counts messages
 	largest int   // of the messages so far, with its overhead
 	refusal error // of the latest message that the spool was given, or nil
 }
@@ -90,14 +91,18 @@ func (r *ReadAhead) room() int {
 // MaxSize returns the size in bytes up to which messages can be read ahead. Each passes through memory whole.
 func (r *ReadAhead) MaxSize() int { return int(min(r.Account.Budget().Limit()/8, 512<<20)) }
 
-// Spools reports whether messages may go to the spool one at a time. That needs little memory, so it goes on until others
-// have overrun the budget: they may hold it for longer than the token lasts. A buffer may have twice its message's size.
+// Spools reports whether messages may go to the spool one at a time, whatever the budget: others may hold that for longer
+// than the token lasts. Only their overhead stays in memory, and once the limit is reached, it has to be small.
 func (r *ReadAhead) Spools() bool {
 	if r.Account == nil || r.refusal != nil {
 		return false
 	}
 	b, most := r.Account.Budget(), r.MaxSize()
-	return r.largest <= 2*most && r.bytes <= r.largest+most && b.Used() < b.Limit()+int64(most)
+	allowed := most
+	if b.Used() >= b.Limit() {
+		allowed /= 16
+	}
+	return r.largest <= 2*most && r.spooled*keptOverhead <= allowed // A buffer may have twice its message's size.
 }
 
 // HasRoom reports whether n more bytes of a message may be kept.
@@ -144,14 +149,16 @@ func (r *ReadAhead) Spill(k *Kept) {
 	}
 	item, err := r.Shelf.Put(k.Payload)
 	if r.refusal = err; err == nil {
-		k.Payload, k.item = nil, item
+		k.Payload, k.item, r.spooled = nil, item, r.spooled+1
 		r.setSize(k, keptOverhead)
 	}
 }
 
 // Drop frees the memory and the spool of a message. It does not change the Payload.
 func (r *ReadAhead) Drop(k *Kept) {
-	r.Shelf.Remove(k.item)
+	if r.Shelf.Remove(k.item); k.IsSpooled() {
+		r.spooled--
+	}
 	k.item = spool.Item{}
 	r.setSize(k, 0)
 }
@@ -160,7 +167,7 @@ func (r *ReadAhead) Drop(k *Kept) {
 func (r *ReadAhead) Clear() {
 	r.Shelf.Clear()
 	r.Account.Add(-int64(r.bytes))
-	r.bytes = 0
+	r.bytes, r.spooled = 0, 0
 }
 
 // Largest returns the size of the largest message so far.

@@ -12,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // issuer gives out tokens with one lifetime, and after its end tokens that do not expire.
@@ -137,9 +138,9 @@ func (c *brokerConn) ClaimLink(l *engine.Link) bool {
 func (*brokerConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
 
 // isOnlyRenewed reports whether a message's attempts have all gone to one source, and only its tokens have ended them.
-// The source must then treat them as one.
+// The source must then treat them as one, if it holds the message whole even with the least memory.
 func (w *world) isOnlyRenewed(m *message, during span) bool {
-	return !m.isStreamed() && !w.hasChange(during) && !slices.ContainsFunc(m.attempts, func(a *attempt) bool {
+	return len(m.bare) < memory.MinLimit/8 && !w.hasChange(during) && !slices.ContainsFunc(m.attempts, func(a *attempt) bool {
 		return a.pull == nil || a.node != m.attempts[0].node || a.to < during.to && !a.pull.isRenewed
 	})
 }
