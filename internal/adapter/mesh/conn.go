@@ -121,7 +121,7 @@ func (m *Mesh) addConn(c *conn) bool {
 	}
 	m.conns[c] = struct{}{}
 	m.sessions[s.name] = s
-	s.attach(c, false, false)
+	s.attach(c, false)
 	c.setSession(s)
 	return true
 }

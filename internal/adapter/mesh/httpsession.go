@@ -30,7 +30,7 @@ func (m *Mesh) newHTTPSession(name string, attested bool, arrival trust.Peer, fr
 		name = wire.NewAnonymousName()
 	}
 	s := newSession(m, name)
-	s.attach(c, false, false)
+	s.attach(c, false)
 	c.setSession(s)
 	return &httpSession{m, c, x}
 }

@@ -161,7 +161,7 @@ func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string
 	old = c.session.Load()
 	delete(m.sessions, old.name)
 	old.detach(c)
-	s.attach(c, router, router)
+	s.attach(c, router)
 	c.setSession(s)
 	return s, old, ""
 }

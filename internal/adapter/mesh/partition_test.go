@@ -83,3 +83,45 @@ func TestAnOutageThatRetentionDoesNotCoverIsCountedOnce(t *testing.T) {
 		t.Errorf("%d gaps are counted", m.Counters()["meshGaps"])
 	}
 }
+
+func TestTheQueueOfARouterThatReconnectsWaitsForItsSetup(t *testing.T) {
+	for name, o := range map[string]Options{"setup": {RequestTimeout: time.Hour}, "no setup": {RequestTimeout: time.Millisecond}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := startRouter(t, o)
+			publisher := r.component("publisher")
+			publish := func(n uint64) {
+				publisher.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, ID: number(n), Name: []byte("T"), Data: []byte{0x81, byte(n)}})
+				publisher.next()
+			}
+			login := func() *client {
+				c := r.dial("far", "ws")
+				c.ask(&wire.Frame{Type: wire.Identity, Name: []byte("far"), Data: r.m.ports()})
+				return c
+			}
+			setup := adminFrame(configTopic, "setup", "subscribers", `["T"]`)
+			far := login()
+			far.ask(setup)
+			publish(1)
+			far.tr.Abort(errClosed)
+			r.forgets(1)
+
+			if far = login(); name == "setup" {
+				publish(2)
+				frames, _ := far.barrier()
+				for _, b := range frames {
+					if f := new(wire.Frame); wire.ParseFrame(b, f) == nil && f.Type == wire.Publish {
+						t.Fatal("a publish precedes the setup")
+					}
+				}
+				far.send(setup)
+			}
+			f := far.next()
+			for ; f.Type != wire.Publish; f = far.next() {
+			}
+			if f.Data[1] != 1 {
+				t.Errorf("the first publish is %x", f.Data)
+			}
+		})
+	}
+}

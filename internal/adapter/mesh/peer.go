@@ -288,7 +288,10 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		}
 		p.identifiedOK = true
 		p.exports, p.superseded, p.token = append([]byte{}, f.Data...), map[string]map[string]bool{}, newToken()
-		p.request(c, newAdminFrame(configTopic, p.m.setupCommand(c.session.Load(), p.token)), p.handleSetupResponse)
+		s := c.session.Load()
+		p.request(c, newAdminFrame(configTopic, p.m.setupCommand(s, p.token)), p.handleSetupResponse)
+		s.setReactive(true)
+		s.flush(c)
 	case wire.StatusChallenge:
 		challenge, _, err := wire.ReadBytes(f.Data)
 		if err == nil && p.proven != nil && bytes.Equal(challenge, p.proven) {

@@ -65,7 +65,7 @@ func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 		s.skipped = nil
 		s.startReplay(r)
 	}
-	s.reactive = true
+	s.reactive, s.heldUntil = true, time.Time{}
 	s.pump(now)
 }
 

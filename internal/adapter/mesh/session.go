@@ -36,6 +36,11 @@ type session struct {
 	reactive bool       // the peer wants publishes
 	withheld withholding
 	closing  bool // the router is shutting down: publishes are queued, not written
+
+	// heldUntil keeps the queue of a router that has reconnected behind the setup, or is zero. Until then a native peer
+	// takes this router for a publisher, and would recognise no repeat. Another router may send no setup.
+	heldUntil time.Time
+
 	deliveryState
 	log            ackLog                      // persists deliveryState
 	loggedPosition int64                       // is the position in log
@@ -149,7 +154,10 @@ func (s *session) enqueue(p queuedPublish, now time.Time) {
 // pump sends queued publishes until one needs an ack. The caller holds s.mu.
 func (s *session) pump(now time.Time) {
 	defer s.updateMeter()
-	if s.conn == nil || !s.reactive || s.closing {
+	if !now.Before(s.heldUntil) {
+		s.heldUntil = time.Time{}
+	}
+	if s.conn == nil || !s.reactive || s.closing || !s.heldUntil.IsZero() {
 		return
 	}
 	for p := s.out.next(now, s.m.retries()); p != nil; p = s.out.next(now, s.m.retries()) {
@@ -259,12 +267,16 @@ func (s *session) hasTimers() bool {
 }
 
 func (s *session) hasTimersLocked() bool {
-	return len(s.pending) > 0 || s.out.tries > 0 || s.replay != nil
+	return len(s.pending) > 0 || s.out.tries > 0 || s.replay != nil || s.conn != nil && !s.heldUntil.IsZero()
 }
 
-func (s *session) attach(c *conn, reactive, router bool) {
+// attach gives the session a connection. A router is reactive from the start.
+func (s *session) attach(c *conn, router bool) {
 	s.mu.Lock()
-	s.conn, s.reactive, s.replay, s.announced = c, reactive, nil, nil
+	s.conn, s.reactive, s.replay, s.announced, s.heldUntil = c, router, nil, nil, time.Time{}
+	if router && len(s.out.waiting) > 0 {
+		s.heldUntil, s.needsClock = time.Now().Add(s.m.opts.RequestTimeout), true
+	}
 	s.isRouter.Store(router)
 	s.out.resetRetries()
 	s.mu.Unlock()
@@ -287,7 +299,7 @@ func (s *session) detach(c *conn) bool {
 func (s *session) setReactive(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.reactive = on; on {
+	if s.reactive, s.heldUntil = on, (time.Time{}); on {
 		s.pump(time.Now())
 	} else {
 		s.replay = nil
