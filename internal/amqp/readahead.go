@@ -1,9 +1,11 @@
 package amqp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 	"strings"
 
@@ -39,6 +41,7 @@ type ReadAhead struct {
 	bytes   int   // of memory
 	spooled int   // counts messages
 	largest int   // of the messages so far, with its overhead
+	typical int   // is the moving average of their sizes
 	refusal error // of the latest message that the spool was given, or nil
 }
 
@@ -114,8 +117,8 @@ func (r *ReadAhead) Credit(have int) int {
 	if r.largest > 0 {
 		want = max(min(r.room()/(2*r.largest), readAheadCredit), 0)
 	}
-	if want == 0 && r.Spools() {
-		want = 1
+	if r.Spools() { // Then messages that are larger than expected cost no memory.
+		want = max(want, 1, min(r.MaxSize()/cmp.Or(r.typical, math.MaxInt), readAheadCredit))
 	}
 	if have > want/2 { // More is not worth a flow frame.
 		return min(have, want)
@@ -144,7 +147,11 @@ func (r *ReadAhead) setSize(k *Kept, size int) {
 // Spill moves a whole message to the spool if the receiver has used a third of its memory. The other two thirds are for
 // the overhead of spooled messages, and for the next to arrive. A message that the spool refuses stays in memory.
 func (r *ReadAhead) Spill(k *Kept) {
-	if max(r.bytes, 2*r.largest) <= r.share()/4 || k.IsSpooled() {
+	if k.IsSpooled() {
+		return
+	}
+	r.typical = (3*cmp.Or(r.typical, k.size) + k.size) / 4
+	if max(r.bytes, 2*r.largest) <= r.share()/4 {
 		return
 	}
 	item, err := r.Shelf.Put(k.Payload)

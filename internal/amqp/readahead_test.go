@@ -25,7 +25,7 @@ func keepBesideOthers(t *testing.T, n int, held, spoolLimit int64) *ReadAhead {
 }
 
 func TestReadAheadSpoolsWhileOthersHoldTheBudget(t *testing.T) {
-	for _, x := range []struct{ n, held, want int }{{1, 8, 20}, {300, 14, 1}, {200, 20, 1}, {300, 20, 0}} {
+	for _, x := range []struct{ n, held, want int }{{1, 8, 20}, {300, 14, 20}, {200, 20, 20}, {300, 20, 0}} {
 		if got := keepBesideOthers(t, x.n, int64(x.held), 2*spool.FileSize).Credit(0); got != x.want {
 			t.Errorf("%+v: the credit is %d", x, got)
 		}
