@@ -62,7 +62,8 @@ func (s *source) beginReadAhead() bool {
 		return false
 	}
 	var expiry time.Time
-	if token := s.link.c.c.Token(); s.isSubscription && token.IsLate() || s.isIdle && token.IsExpiring() {
+	token, overlaps := s.link.c.c.Token(), s.hasStandby() && s.standby.overlap.IsJoined()
+	if s.isSubscription && (token.IsLate() || overlaps) || s.isIdle && token.IsExpiring() {
 		expiry = token.Expiry
 	}
 	if !s.backlog.expiry.Equal(expiry) {

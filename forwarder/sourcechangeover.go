@@ -151,7 +151,7 @@ func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engin
 		if hasProbed = hasProbed || isProbeDue; !x.hasCredit && !x.readsAhead && !awaitUnderLock(ctx, s.n.longestPause(), old, next, s.pauseUntilFree) {
 			return pausedAt, errUnsettled
 		}
-		if s.drainBesideStandby(ctx, old, next, session, x.readsAhead && x.isSubscription && try >= amqp.TriesBeforeProbe) {
+		if s.drainBesideStandby(ctx, old, next, session, x.readsAhead && x.isSubscription && try >= amqp.TriesBeforeProbe) && s.awaitCommits(ctx, old, next) {
 			pausedAt = time.Now()
 			if mayProbe && !hasProbed && token.IsLate() && !awaitUnderLock(ctx, token.DrainTimeout(), old, next, s.pauseUntilFree) {
 				s.probeQueue(ctx, old, next, session) // The receivers have the backlog, and may take too long.
@@ -254,9 +254,8 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 	var silence amqp.Silence
 	drains := 0
 	drain := func() {
-		s.peer.isRenewing, b.isDraining, silence, drains = true, true, old.AwaitSilence(s.link.l.Session()), drains+1
-		s.link.l.Grant(amqp.DrainCredit(s.link.l.Credit()))
-		s.link.l.Drain()
+		silence, drains = old.AwaitSilence(s.link.l.Session()), drains+1
+		s.beginDrain()
 	}
 	old.Do(func() {
 		if s.isLevel() || s.hasStandby() && mayOverlap {
@@ -284,6 +283,59 @@ func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, s
 	})
 	next.Do(func() {
 		if b.isDraining, isJoined = false, isJoined && s.isJoined(); !isJoined {
+			s.dropStandby()
+		}
+	})
+	return isJoined
+}
+
+// beginDrain pauses a source that has a standby, and asks the broker for what it has. The caller holds the lock.
+func (s *source) beginDrain() {
+	s.peer.isRenewing, s.standby.isDraining = true, true
+	s.link.l.Grant(amqp.DrainCredit(s.link.l.Credit()))
+	s.link.l.Drain()
+}
+
+// commitPoll is how often a source looks whether its wait for commits has been cut short.
+const commitPoll = 100 * time.Millisecond
+
+// awaitCommits lets a subscription that has its proof work on for a while (see amqp/commits.go), and pauses it again. It
+// reports whether the standby can still take over. The caller holds no lock.
+func (s *source) awaitCommits(ctx context.Context, old, next *amqp.Conn) (isJoined bool) {
+	var b *standby
+	var awaits bool
+	old.Do(func() {
+		if b = s.standby; !s.isSubscription || !s.isJoined() {
+			return
+		}
+		if b.overlap, awaits = amqp.AwaitCommits(b.overlap, old.Token()); awaits {
+			s.peer.isRenewing = false
+			s.beginReadAhead()
+			s.link.scheduleCredit()
+		}
+	})
+	if !awaits {
+		return true
+	}
+	var until time.Time
+	for ctx.Err() == nil && awaitUnderLock(ctx, 0, old, next, func() bool {
+		awaits, until = b.overlap.AwaitsCommits()
+		return awaits && s.hasStandby()
+	}) {
+		time.Sleep(min(time.Until(until), commitPoll))
+	}
+	awaitUnderLock(ctx, s.n.longestPause()+old.Token().DrainTimeout(), old, next, func() (isOver bool) {
+		if !s.isJoined() {
+			return true
+		}
+		if !b.isDraining {
+			s.beginDrain()
+		}
+		isOver, _ = b.overlap.Advance(s.link.l, &s.backlog.ReadAhead, old.Token())
+		return isOver
+	})
+	next.Do(func() {
+		if b.isDraining, isJoined = false, s.isJoined() || b.isDue && !old.Engine.IsOpen(); !isJoined {
 			s.dropStandby()
 		}
 	})

@@ -49,6 +49,15 @@ func (s *source) limitCredit(have, free int) int {
 			return credit
 		}
 	}
+	credit := s.creditOfBacklog(have, free, isPaused)
+	if s.attached && !isPaused && !s.isRetired() {
+		credit = max(credit, min(s.backlog.overlap.Credit(), free))
+	}
+	return credit
+}
+
+// creditOfBacklog is limitCredit without the messages that the link gets a second time.
+func (s *source) creditOfBacklog(have, free int, isPaused bool) int {
 	if !s.usesBacklog() {
 		return s.creditOfWindow(have, free, isPaused)
 	}

@@ -21,6 +21,7 @@ import (
 //     is never quiet.
 //
 // A subscription with a backlog is made empty: see readahead.go. A queue may then give messages back: see returns.go.
+// A subscription that has its proof waits for its publishers' transactions: see commits.go.
 // A link without a proof stays where it is.
 
 const (

@@ -37,9 +37,11 @@ type Overlap struct {
 	drainedAt   time.Time // when the latest drain began
 	drainedFrom int       // the length of the list at that time
 	isStalled   bool
+	wait        commitWait // see commits.go
 
 	// These count, by digest, the listed messages that the new link has yet to deliver.
 	uncertain, certain map[uint64]int
+	due                int   // is the sum of certain
 	isWitnessed        bool  // the new link has delivered the witness's message
 	lowest             uint8 // the lowest priority of a certain message
 	strangers          int   // counts the messages of at most that priority which were not listed
@@ -83,8 +85,11 @@ func (o *Overlap) Note(payload []byte) {
 	if o == nil || o.state == abandoned {
 		return
 	}
-	if o.list = append(o.list, newListed(payload)); o.state == joined {
-		o.certain[o.list[len(o.list)-1].digest]++
+	m := newListed(payload)
+	if o.list = append(o.list, m); o.state == joined {
+		o.certain[m.digest]++
+		o.due, o.lowest = o.due+1, min(o.lowest, m.priority)
+		o.wait.note(payload)
 	}
 	if len(o.list) == maxListed {
 		o.Abandon()
@@ -124,6 +129,9 @@ func (o *Overlap) handleLost()               { o.Abandon() }
 // The old link may deliver an equal message before the witness's own. So the search goes on until a drain that began
 // after the witness had its message ends with credit to spare. Time decides at a broker that answers no drain.
 func (o *Overlap) Advance(old *engine.Link, room *ReadAhead, t Token) (isOver bool, again time.Time) {
+	if o.state == joined && o.wait.owesDrain {
+		return o.finishWait(old, room, t)
+	}
 	if o.state != searching {
 		return true, again
 	}
@@ -166,7 +174,7 @@ func (o *Overlap) join(t Token) {
 		o.Abandon()
 		return
 	}
-	o.uncertain, o.certain = countDigests(before), countDigests(from)
+	o.uncertain, o.certain, o.due = countDigests(before), countDigests(from), len(from)
 	o.end(joined)
 }
 
@@ -193,7 +201,15 @@ const InexactJoin = "a renewal may repeat a few messages of a subscription, beca
 
 // IsRepeating reports whether the new link has yet to deliver messages that the old one had.
 func (o *Overlap) IsRepeating() bool {
-	return o.IsJoined() && len(o.certain) > 0 && o.strangers < maxStrangers
+	return o.IsJoined() && o.due > 0 && o.strangers < maxStrangers
+}
+
+// Credit returns the credit with which the new link gets past its repeats, whatever its receiver has given. o may be nil.
+func (o *Overlap) Credit() int {
+	if !o.IsRepeating() || o.strangers > 0 {
+		return 0
+	}
+	return min(o.due, readAheadCredit)
 }
 
 // Repeats takes a whole message of the new link, and reports whether the old link has delivered it.
@@ -203,11 +219,11 @@ func (o *Overlap) Repeats(payload []byte) bool {
 	}
 	m := newListed(payload)
 	o.list, o.isWitnessed = nil, o.isWitnessed || o.isWitness(m)
-	first, second := o.uncertain, o.certain
-	if o.isWitnessed {
-		first, second = second, first
+	if !(o.isWitnessed && o.certain[m.digest] > 0) && takeOne(o.uncertain, m.digest) {
+		return true
 	}
-	if takeOne(first, m.digest) || takeOne(second, m.digest) {
+	if takeOne(o.certain, m.digest) {
+		o.due--
 		return true
 	}
 	if m.priority <= o.lowest {

@@ -43,7 +43,7 @@ func (l *link) needsProof() bool { return l.move.isRenewal && !l.isSender && !l.
 // isJoined reports whether the next far end would go on exactly where the present one has ended, also at a topic.
 func (l *link) isJoined() bool {
 	h, far := &l.move.changeover, l.far
-	return h.step == drained && (far.changes() == h.mark || far.returned == h.returned && h.overlap.IsJoined())
+	return h.step == drained && far.changes() == h.mark || far.returned == h.returned && h.overlap.IsJoined()
 }
 
 // mayDrainAtOnce reports whether a receiver can be stopped by the drain, so that no messages gather before it. A
@@ -167,6 +167,20 @@ func (l *link) advanceOverlap() bool {
 		l.stop()
 	}
 	return true
+}
+
+// beginCommitWait has a subscription that has its proof work on for a while, and reports whether it does.
+func (l *link) beginCommitWait() (hasBegun bool) {
+	if h := &l.move.changeover; l.needsProof() && l.far.isSubscription && l.far.broker != nil {
+		h.overlap, hasBegun = amqp.AwaitCommits(h.overlap, l.far.broker.conn.Token())
+	}
+	return hasBegun && l.awaitsCommits()
+}
+
+// awaitsCommits reports whether that wait lasts. If so, advance is called at its end.
+func (l *link) awaitsCommits() bool {
+	awaits, until := l.move.changeover.overlap.AwaitsCommits()
+	return awaits && !l.c.hasCome(until)
 }
 
 // advanceProbe takes the result of the link's probe. That goes on if the session works again.

@@ -55,6 +55,9 @@ func (l *link) updateCredit() {
 	if !to.Draining() {
 		credit = max(credit, l.creditForReturns())
 	}
+	if !to.Draining() && !isStopped {
+		credit = max(credit, uint32(l.overlap.Credit()))
+	}
 	if l.isSender && !to.HasLostCredit() {
 		credit = max(credit, from.Credit())
 	}

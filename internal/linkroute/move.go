@@ -248,12 +248,15 @@ func (l *link) isReady() bool {
 	if m.isWanted && m.isUrgent != l.far.isExpiring() {
 		l.follow()
 	}
+	if b := l.far.broker; b != nil && m.changeover.overlap.IsStale(b.conn.Token()) { // Its session keeps it from moving.
+		l.retryProof()
+	}
 	if l.next == nil && m.isWanted && l.c.hasCome(m.retryAt) {
 		if l.follow(); l.next == nil {
 			l.c.hasCome(m.retryAt)
 		}
 	}
-	return l.next.isReady() && (m.coordinator == nil || m.coordinator.isAttached) && !l.returns.AreAwaited()
+	return l.next.isReady() && (m.coordinator == nil || m.coordinator.isAttached) && !l.returns.AreAwaited() && !l.awaitsCommits()
 }
 
 // isQuiet reports whether a stopped receiver expects no more deliveries from its old broker.
@@ -355,13 +358,17 @@ func (l *link) stop() {
 // advanceStop takes steps 3 and 4.
 func (s *session) advanceStop() {
 	m, links := &s.move, slices.Clone(s.move.links)
-	mayHold := s.transactions == 0
+	mayHold, areProven := s.transactions == 0, true
 	for _, l := range links {
 		if !l.isSender {
 			isProven := l.advanceProof()
 			l.pump() // It may finish a drain now.
-			mayHold = isProven && l.isQuiet() && l.unsettled() == 0 && mayHold
+			mayHold, areProven = isProven && l.isQuiet() && l.unsettled() == 0 && mayHold, areProven && isProven
 		}
+	}
+	if areProven && s.beginCommitWaits() {
+		s.setStopping(false)
+		return
 	}
 	maySwitch := mayHold
 	for _, l := range links {
@@ -396,6 +403,14 @@ func (s *session) advanceStop() {
 		s.c.hasCome(m.notBefore)
 		s.setStopping(false)
 	}
+}
+
+// beginCommitWaits calls link.beginCommitWait for every moving link, and reports whether any waits.
+func (s *session) beginCommitWaits() (waits bool) {
+	for _, l := range s.move.links {
+		waits = l.beginCommitWait() || waits
+	}
+	return waits
 }
 
 // switchOver makes the next far end the link's own.
@@ -456,6 +471,8 @@ func (l *link) waitsFor() string {
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
 	case slices.ContainsFunc(s.move.links, func(x *link) bool { return !x.next.isReady() }):
 		return "waiting for another link of its session, which moves with it"
+	case l.awaitsCommits():
+		return "waiting for its publishers' open transactions"
 	case s.transactions > 0:
 		return "waiting for the end of a transaction"
 	case l.unsettled() > 0:

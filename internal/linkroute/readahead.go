@@ -43,7 +43,8 @@ func (l *link) readsAhead() bool {
 	if !l.needsProof() || l.far.broker == nil {
 		return false
 	}
-	return l.far.isSubscription && l.far.broker.conn.Token().IsLate() || l.move.changeover.probe.IsIdle() && l.far.isExpiring()
+	h := &l.move.changeover
+	return l.far.isSubscription && (h.overlap.IsJoined() || l.far.broker.conn.Token().IsLate()) || h.probe.IsIdle() && l.far.isExpiring()
 }
 
 // newKept returns an empty copy for a message that begins to arrive.

@@ -73,7 +73,7 @@ func TestTheRouterTakesTheOutcomesOfASubscriptionThatItHasLeft(t *testing.T) {
 					w.contains("the log", log.String(), "its receiver has rejected it, and the broker no longer has it")
 					return
 				}
-				pass(2 * time.Second)
+				pass(5 * time.Second) // The third renewal waits for commits meanwhile.
 				w.equal("the number of subscriptions", b.countLinks(), 1)
 				b.mu.Lock()
 				defer b.mu.Unlock()

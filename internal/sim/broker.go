@@ -73,7 +73,7 @@ func (b *broker) ready(address string) *[]*message {
 // fill puts new messages into a queue, or publishes them at a topic.
 func (b *broker) fill(s Step) {
 	if messages := b.world.newMessages(s); isTopic(s[2]) {
-		b.publish(s[2], messages)
+		b.publish(s, messages)
 	} else {
 		*b.ready(s[2]) = append(*b.ready(s[2]), messages...)
 	}

@@ -67,7 +67,7 @@ func (b *store) work() {
 }
 
 // stock puts "n" messages of "size" bytes into a queue, or into each subscription of a topic. They follow each other
-// after "every".
+// after "every". A subscription gets a message when "commit" has passed, if it was there before that.
 func (b *store) stock(s Step) {
 	put := func() {
 		p := b.w.newParcel("", s.number("size", 10))
@@ -77,7 +77,7 @@ func (b *store) stock(s Step) {
 		}
 		for _, l := range b.links {
 			if l.queue == s[2] && !l.link.Gone() {
-				b.queues[l.backlog()] = append(b.queues[l.backlog()], p)
+				b.w.atCommit(s, func() { b.queues[l.backlog()] = append(b.queues[l.backlog()], p) })
 			}
 		}
 	}

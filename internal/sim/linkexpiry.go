@@ -142,7 +142,14 @@ func (g *generator) expiries() {
 		g.add("consume slow a1 jobs8 declared delay=9s")
 		g.add("produce out a1", oneOf(g, "", "target=orders"))
 	}
-	if g.add("wait 300ms"); hasSender {
+	hasCommits := !isSmall && g.IntN(2) == 0 // A publisher's transactions are open at every renewal.
+	if hasCommits {
+		g.add("consume fast a1 news7 session=fast declared", oneOf(g, "credit=1", "credit=500"))
+	}
+	if g.add("wait 300ms"); hasCommits {
+		g.add("stock b1 news7 commit=400ms", oneOf(g, "n=40 every=450ms", "n=300 every=60ms"))
+	}
+	if hasSender {
 		g.add("stock b1 jobs8 n=2")
 		g.add("publish out to=orders n=500 every=30ms", g.maybe("settled"))
 	}

@@ -50,7 +50,7 @@ func linkVerbs() map[string]verb {
 
 		// Messages.
 		"publish": {"TASK", "n to size settled every gap abort then", on((*task).publish)},
-		"stock":   {"BROKER QUEUE", "n size every", on((*store).stock)},
+		"stock":   {"BROKER QUEUE", "n size every commit", on((*store).stock)},
 
 		// Edits.
 		"edit":     {"NODE HOW PATTERN ADDRESSES", "mode pick", on((*node).edit)},

@@ -205,15 +205,19 @@ func (n *node) drain(s Step) {
 	n.w.undoLater(s, func() { set("") })
 }
 
-// addSource pulls from a queue. Its options are the source's keys. A source that is added again keeps its
-// first options, so that its broker knows by which name each delivery is routed.
+// addSource pulls from a queue. Its options are the source's keys, and "declared" gives it a capability. A source that
+// is added again keeps its first options, so that its broker knows by which name each delivery is routed.
 func (n *node) addSource(s Step) {
 	queue := s[2] + "/" + s[3]
 	if _, ok := n.known[queue]; !ok {
-		n.known[queue] = forwarder.Source{
+		source := forwarder.Source{
 			Name: s[2] + "." + s[3], URL: "amqp://" + queue, To: s.text("to"),
 			Prefetch: s.number("prefetch", 0), DetachWhenIdle: s.has("detachWhenIdle") && s.has("to"),
 		}
+		if s.has("declared") {
+			source.Capabilities = []string{string(declaredSource(s[3]).Capabilities[0])}
+		}
+		n.known[queue] = source
 	}
 	n.sources = append(n.sourcesWithout(s), n.known[queue])
 	n.applySources()

@@ -40,7 +40,7 @@ func init() {
 
 		// Messages.
 		"send": {"CLIENT", messageOptions + " settled leave", on((*sender).send)},
-		"fill": {"BROKER QUEUE", messageOptions, on((*broker).fill)},
+		"fill": {"BROKER QUEUE", messageOptions + " commit", on((*broker).fill)},
 		"stir": {"BROKER TOPIC", "n for", on((*broker).makeBusy)},
 
 		// Durable messages of an adapter.
@@ -53,7 +53,7 @@ func init() {
 		"unroute":  {"NODE PATTERN ADDRESS", "", on((*node).deleteRoute)},
 		"match":    {"NODE MODE", "", on((*node).setMatch)},
 		"drain":    {"NODE HOP", "for", on((*node).drain)},
-		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle", on((*node).addSource)},
+		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle declared", on((*node).addSource)},
 		"unsource": {"NODE BROKER QUEUE", "", on((*node).deleteSource)},
 		"renew":    {"NODE BROKER", "life for in-place expires outlives single rate", on((*node).renew)},
 

@@ -28,15 +28,33 @@ func (b *broker) topic(address string) *topic {
 	return b.topics[address]
 }
 
-// publish gives messages to each subscription of a topic.
-func (b *broker) publish(address string, messages []*message) {
+// publish gives the messages of a step to each subscription of its topic.
+func (b *broker) publish(s Step, messages []*message) {
+	w, t := b.world, b.topic(s[2])
 	for _, m := range messages {
-		b.topic(address).published[m] = b.world.now()
+		t.published[m] = w.now()
 	}
-	for _, o := range b.outlets {
-		if o.queue == address {
+	subscribers := slices.DeleteFunc(slices.Clone(b.outlets), func(o *outlet) bool { return o.queue != s[2] })
+	w.atCommit(s, func() {
+		for _, o := range subscribers {
 			*o.ready = append(*o.ready, messages...)
 		}
+		w.after(0, b.deliver)
+		if m := messages[0]; len(subscribers) > 0 && t.brokenAt < t.published[m] && !slices.ContainsFunc(subscribers, (*outlet).isAttached) {
+			w.violate(queuesAreSafe, "subscription", m, "was committed to a subscription that a renewal has ended")
+		}
+	})
+}
+
+func (o *outlet) isAttached() bool { return !o.link.Gone() }
+
+// atCommit runs do when the transaction of a step's publisher ends, which is at once without the option "commit".
+// Like Artemis, a broker chooses a message's subscriptions before that.
+func (w *world) atCommit(s Step, do func()) {
+	if s.has("commit") {
+		w.after(s.duration("commit", 0), do)
+	} else {
+		do()
 	}
 }
 
@@ -50,8 +68,8 @@ func (b *broker) makeBusy(s Step) {
 func (b *broker) stir(address string) {
 	if t := b.topics[address]; t != nil && t.stirs > 0 && isTopic(address) {
 		t.stirs--
-		b.publish(address, b.world.newMessages(Step{"fill", b.owner, address}))
-		b.world.after(0, b.deliver)
+		s := Step{"fill", b.owner, address}
+		b.publish(s, b.world.newMessages(s))
 	}
 }
 
@@ -102,7 +120,7 @@ func (g *generator) subscribe() (publish func()) {
 	node, address := g.entrance()
 	broker := oneOf(g, g.brokers...)
 	g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s"), "for=30s", oneOf(g, "", "", "", "in-place"))
-	g.add("source", node, broker, "news", "to="+address, g.maybe("prefetch", "1", "8"))
+	g.add("source", node, broker, "news", "to="+address, g.maybe("prefetch", "1", "8"), g.maybe("declared"))
 	g.add("wait 1ms")
 	return func() {
 		for range 1 + g.IntN(6) {
