@@ -38,7 +38,7 @@ func (r *Returns[T]) AreAwaited() bool { return r.byDigest != nil }
 func (r *Returns[T]) Credit(c *Conn, of *engine.Session, isQueue bool) (credit int, again time.Time) {
 	if r.silence == nil || r.silence.c != c {
 		if isQueue {
-			r.silence = new(c.AwaitSilence(of))
+			r.silence = new(c.awaitSilence(of, c.Token().DrainTimeout()/2))
 		} else {
 			r.silence = new(c.awaitSilence(of, returnTime))
 		}

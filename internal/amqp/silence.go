@@ -11,12 +11,15 @@ import (
 //
 // A broker also falls silent when it has as many unsettled deliveries as it allows. A link that reads ahead therefore
 // accepts its backlog after a silence, and drains again. A silence does not count while the router itself keeps the
-// window of the link's session closed.
+// window of the link's session closed, or while the broker is busy with the connection's other links.
 type Silence struct {
 	c     *Conn
 	of    *engine.Session
 	wait  time.Duration // before the question, and after its answer
 	until time.Time
+
+	heedsOthers bool
+	read        uint64 // Conn.read when the wait began
 
 	// question is a session without links. It is ended only after the broker's begin, since Artemis answers an earlier
 	// end with a malformed begin. If a message comes first, it ends with the connection.
@@ -26,8 +29,13 @@ type Silence struct {
 
 // AwaitSilence begins after a drain is sent on a session. The caller holds the lock, also for IsOver.
 func (c *Conn) AwaitSilence(of *engine.Session) Silence {
-	return c.awaitSilence(of, c.Token().DrainTimeout()/2)
+	s := c.awaitSilence(of, c.Token().DrainTimeout()/2)
+	s.heedsOthers, s.read = true, c.read
+	return s
 }
+
+// busyBytes is how much a broker must have sent during a silence to count as busy.
+const busyBytes = 64 << 10
 
 func (c *Conn) awaitSilence(of *engine.Session, wait time.Duration) Silence {
 	return Silence{c: c, of: of, wait: wait, until: time.Now().Add(wait)}
@@ -37,8 +45,8 @@ func (c *Conn) awaitSilence(of *engine.Session, wait time.Duration) Silence {
 func (s *Silence) IsOver() (isOver bool, again time.Time) {
 	now := time.Now()
 	switch {
-	case s.of.IsWindowClosed():
-		if s.until = now.Add(s.wait); s.isRead {
+	case s.of.IsWindowClosed() || s.heedsOthers && s.c.read-s.read >= busyBytes:
+		if s.until, s.read = now.Add(s.wait), s.c.read; s.isRead {
 			s.isRead, s.question = false, nil
 		}
 		return false, s.until
