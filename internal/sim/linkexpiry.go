@@ -110,7 +110,9 @@ func (g *generator) expiries() {
 	g.add("store b1", limits(), oneOf(g, "", "lag=5ms", "lag=20ms"), g.maybe("no-echo"))
 	isSmall := g.IntN(4) == 0 // A backlog goes to the spool.
 	g.add("gateway n1", map[bool]string{true: "memory=16"}[isSmall])
-	g.add("renew n1 b1", oneOf(g, "life=8s", "life=14s"), oneOf(g, "expires", "expires", "outlives"))
+	const long = "life=6m for=200s" // Its first renewal begins before it is late, and its last is over before the final checks.
+	life := oneOf(g, "life=8s", "life=8s", "life=14s", "life=14s", long)
+	g.add("renew n1 b1", life, oneOf(g, "expires", "expires", "outlives"))
 	g.add("edit n1 replace * amqp://b1/$1 mode=link")
 	g.add("app a1 n1", limits())
 	var addresses []string
@@ -146,6 +148,9 @@ func (g *generator) expiries() {
 	if hasCommits {
 		g.add("consume fast a1 news7 session=fast declared", oneOf(g, "credit=1", "credit=500"))
 	}
+	if life == long {
+		g.add("wait 175s")
+	}
 	if g.add("wait 300ms"); hasCommits {
 		g.add("stock b1 news7 commit=400ms", oneOf(g, "n=40 every=450ms", "n=300 every=60ms"))
 	}
@@ -163,5 +168,7 @@ func (g *generator) expiries() {
 		g.add("stock b1", oneOf(g, addresses...), oneOf(g, "n=1", "n=40", "n=12 size=9000", "n=20 every=600ms", "n=900 every=10ms"))
 		g.add("wait", oneOf(g, "1ms", "300ms", "3s", "9s"))
 	}
-	g.add("wait 9s")
+	if g.add("wait 9s"); life == long {
+		g.add("wait 4m")
+	}
 }
