@@ -13,6 +13,7 @@
 //	readahead.go          a subscription's backlog in memory
 //	silence.go            a broker that does not answer a drain
 //	overlap.go            messages that the old and the new subscription both have
+//	commits.go            messages that the old subscription has yet to get
 //	returns.go            unsettled messages that a queue delivers again
 //	doubts.go             settled messages whose outcome may not have arrived
 package amqp
