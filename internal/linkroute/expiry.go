@@ -35,6 +35,16 @@ func (s *session) isExpiring() bool {
 	})
 }
 
+// isUrgent reports whether the link's renewal goes before the table. If the session's move has been refused, that begins
+// when the token is late, since a subscription needs the time for its backlog and its publishers' commits.
+func (l *link) isUrgent() bool {
+	if l.s.move.isRefused && l.far.isOutdated() {
+		token := l.far.broker.conn.Token()
+		return token.IsLate() && !l.c.hasCome(token.SafeFrom())
+	}
+	return l.far.isExpiring()
+}
+
 // advanceSplit lets the senders of an expiring session change connections without its receivers.
 func (s *session) advanceSplit() {
 	m := &s.move

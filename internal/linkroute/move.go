@@ -37,7 +37,7 @@ type linkMove struct {
 
 	isWanted    bool
 	isRenewal   bool   // it moves only to another connection: see renewal.go
-	isUrgent    bool   // its login is expiring, so a renewal goes before the table
+	isUrgent    bool   // a renewal goes before the table: see link.isUrgent
 	to          string // the name of the broker
 	problem     string // why the last try has failed
 	retryAt     time.Time
@@ -57,6 +57,8 @@ type sessionMove struct {
 	from     *view   // the table that the links come from; nil unless some move
 	links    []*link // that want to move
 	retiring []*link // that have moved, and whose old broker has yet to answer
+
+	isRefused bool // one of links could not go where the table leads
 
 	isStopping bool      // steps 2 and 3
 	progress   uint64    // counts settled deliveries and ended transactions
@@ -115,7 +117,7 @@ func (l *link) follow() {
 	if l.far == nil || l.isClosing() {
 		return
 	}
-	if m.isUrgent = l.far.isExpiring(); l.belongsToBroker() {
+	if m.isUrgent = l.isUrgent(); l.belongsToBroker() {
 		if m.isRenewal = l.needsRenewal(); m.isRenewal {
 			l.wantMove()
 			l.moveInPlace()
@@ -235,6 +237,7 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 	if m.problem == "" {
 		l.c.r.Log.Warn("link cannot move: it stays at its current broker", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
+	l.s.move.isRefused = l.s.move.isRefused || !m.isRenewal
 	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
 	m.problem, m.retryAt = problem, time.Now().Add(m.retryAfter)
 }
@@ -245,7 +248,7 @@ func (l *link) isReady() bool {
 	if co := m.coordinator; co != nil && co.failure != nil {
 		l.refuseNext(newError(co.failure.Condition, "the new broker has no transactions: %s", co.failure.Description))
 	}
-	if m.isWanted && m.isUrgent != l.far.isExpiring() {
+	if m.isWanted && m.isUrgent != l.isUrgent() {
 		l.follow()
 	}
 	if b := l.far.broker; b != nil && m.changeover.overlap.IsStale(b.conn.Token()) { // Its session keeps it from moving.
@@ -311,7 +314,7 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	if len(m.links) == 0 {
-		m.from, m.holdsSenders = nil, false
+		m.from, m.holdsSenders, m.isRefused = nil, false, false
 		for l := range s.links {
 			l.forgetTargets()
 		}
@@ -379,7 +382,7 @@ func (s *session) advanceStop() {
 		maySwitch = maySwitch && l.unsettled() == 0 && l.next.isReady()
 	}
 	if maySwitch {
-		if s.isExpiring() { // The table has to wait, or it would part the senders that have gone ahead from their receivers.
+		if s.isExpiring() || slices.ContainsFunc(links, (*link).isUrgent) { // The table has to wait, or it would part the session.
 			links = slices.DeleteFunc(links, func(l *link) bool { return !l.move.isRenewal })
 		}
 		for _, l := range links {
@@ -467,12 +470,14 @@ func (l *link) endRetiring() {
 func (l *link) waitsFor() string {
 	m, s := &l.move, l.s
 	switch {
+	case l.next == nil && m.isRenewal && m.problem == "":
+		return "waiting for the end of its backlog"
 	case !l.next.isReady():
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
 	case slices.ContainsFunc(s.move.links, func(x *link) bool { return !x.next.isReady() }):
 		return "waiting for another link of its session, which moves with it"
 	case l.awaitsCommits():
-		return "waiting for its publishers' open transactions"
+		return "waiting for any transactions that publishers have open"
 	case s.transactions > 0:
 		return "waiting for the end of a transaction"
 	case l.unsettled() > 0:
