@@ -134,7 +134,7 @@ func (c *conn) setSession(s *session) {
 // removeConn cleans up after a connection. A named session keeps its routes.
 func (m *Mesh) removeConn(c *conn) {
 	s := c.session.Load()
-	if s.detach(c) {
+	if m.detachAndUnlink(s, c) {
 		if !s.named {
 			m.mu.Lock()
 			delete(m.sessions, s.name)

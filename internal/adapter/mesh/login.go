@@ -134,7 +134,9 @@ func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
 		m.names.release(c.login.Name)
 		return reason
 	}
+	s.unlinking.Lock()
 	m.unlink(s) // a router that replaces its connection starts afresh
+	s.unlinking.Unlock()
 	old.releaseQueue()
 	m.withdraw(old)
 	m.writeNameRoutes(s)
@@ -175,7 +177,6 @@ func (m *Mesh) componentConnected(s *session, c *conn) {
 
 // sessionDisconnected cleans up after a session has lost its connection.
 func (m *Mesh) sessionDisconnected(s *session, c *conn) {
-	m.unlink(s)
 	if !s.named {
 		m.withdraw(s)
 		s.releaseQueue()

@@ -87,10 +87,21 @@ func (p *peer) openNeighbour(s *session) {
 }
 
 // unlink ends the link to a native peer. Its routes go before its neighbour, as they came after it:
-// without one, an AMQP message would leave as a Rembus publish, and lose its identity in the mesh.
+// without one, an AMQP message would leave as a Rembus publish, and lose its identity in the mesh. The caller holds s.unlinking.
 func (m *Mesh) unlink(s *session) {
 	m.native.removeNeighbour(s)
 	m.closeNeighbour(s)
+}
+
+// detachAndUnlink takes a connection from its session, and reports whether the session still had it.
+func (m *Mesh) detachAndUnlink(s *session, c *conn) bool {
+	s.unlinking.Lock()
+	defer s.unlinking.Unlock()
+	if !s.detach(c) {
+		return false
+	}
+	m.unlink(s)
+	return true
 }
 
 func (m *Mesh) closeNeighbour(s *session) {

@@ -31,6 +31,10 @@ type session struct {
 	pendingCount atomic.Int64                        // is len(pending)
 	neighbour    atomic.Pointer[forwarder.Neighbour] // carries AMQP to a native peer; it may be nil
 
+	// unlinking is held from the end of a connection to the end of its link, so that this cannot end the link of the
+	// next connection. It comes before all other locks.
+	unlinking sync.Mutex
+
 	mu       sync.Mutex // guards the fields below
 	conn     *conn      // is nil while the peer is offline
 	reactive bool       // the peer wants publishes
