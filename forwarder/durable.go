@@ -5,6 +5,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A message that an adapter acknowledges to its sender must not be lost on its way to a broker, and a slow
@@ -40,6 +41,10 @@ type durableRole struct {
 	isResend  bool // the other subscribers have had their copies
 
 	isHandover bool // this attempt goes to an adapter or a neighbour, never straight to a broker
+
+	// plan is the one that a retained message takes, whatever the table says by then: the message is deposited for
+	// just those routers that this plan does not lead to.
+	plan *plan
 }
 
 // SendDurable is SendAs for a pre-settled message whose copies for amqp: hops, and for hops that may lead to
@@ -57,9 +62,13 @@ func (in *Inlet) RepeatDurable(address string, payload []byte) (*Receipt, error)
 func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepeat bool) (r *Receipt, err error) {
 	var id stamp
 	var deposits []*Receipt
-	p := in.planOf(address, payload)
+	p, table := in.planOf(address, payload)
+	role := durableRole{isResend: isRepeat}
 	if p != nil {
-		id, deposits = in.retain(address, p, payload, retry)
+		if names := in.l.retainedNames(address, p); len(names) > 0 {
+			id, deposits = in.retain(names, payload, retry, table)
+			role.plan = p
+		}
 	}
 	hasAttempts := p != nil && p.hasTarget((*planTarget).isDurable)
 	if hasAttempts || len(deposits) > 0 {
@@ -67,13 +76,14 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepe
 		r.await(deposits)
 	}
 	if hasAttempts {
-		return r, in.send(address, payload, nil, durableRole{receipt: r, isResend: isRepeat}, id)
+		role.receipt = r
+		return r, in.send(address, payload, nil, role, id)
 	}
 	if r != nil {
 		r.endRouting(true)
 	}
 	if !isRepeat {
-		err = in.SendAs(address, payload, nil)
+		err = in.send(address, payload, nil, role, stamp{})
 	}
 	return r, err
 }
@@ -85,7 +95,7 @@ func (in *Inlet) MustWait(address string, payload []byte) bool {
 	if x := &in.c.n.cluster; x.isRemoved.Load() && x.isShared(address) {
 		return true
 	}
-	p := in.planOf(address, payload)
+	p, _ := in.planOf(address, payload)
 	return p != nil && in.l.isOutboxFull(address, p)
 }
 
@@ -95,8 +105,8 @@ func (l *inboundLink) isOutboxFull(address string, p *plan) bool {
 	return p.hasTarget(o.isFull) || slices.ContainsFunc(l.retainedNames(address, p), func(name string) bool { return o.retainer.IsFull(name) })
 }
 
-// planOf returns the plan of a message, or nil if the inlet does not take the message.
-func (in *Inlet) planOf(address string, payload []byte) *plan {
+// planOf is planAndTable for a payload. The plan is nil if the inlet does not take the message.
+func (in *Inlet) planOf(address string, payload []byte) (*plan, *routetable.Snapshot) {
 	c := in.c
 	c.lock()
 	defer c.release()
@@ -105,9 +115,9 @@ func (in *Inlet) planOf(address string, payload []byte) *plan {
 	x := d.ensureExtras()
 	d.Payload, x.source, x.lookupAs = payload, in.l.inlet.source, address
 	if len(payload) > in.most || wire.ScanHead(payload, &d.scan) != nil {
-		return nil
+		return nil, nil
 	}
-	return c.n.findPlan(in.l, &d.Message)
+	return in.l.planAndTable(&d.Message)
 }
 
 // withDurableHeader returns a copy of a well-formed message whose header says durable.

@@ -1,6 +1,8 @@
 package forwarder
 
 import (
+	"cmp"
+
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -41,7 +43,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	case l.kind == memberLink:
 		return l.routeFromMember(d, b)
 	}
-	p := l.formerPlan(d)
+	p := cmp.Or(d.extras().durable.plan, l.formerPlan(d))
 	if p == nil {
 		p = c.n.findPlan(l, &d.Message)
 	}

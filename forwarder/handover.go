@@ -54,14 +54,15 @@ func (l *inboundLink) takeOver(d *delivery) {
 	}
 	c, o := l.c, l.c.n.outbox
 	d.setPayload(withHandoverKey(d.Payload, nil))
-	p := c.n.findPlan(l, &d.Message)
+	p, table := l.planAndTable(&d.Message)
 	isAllowed, isFull := c.mayUse(l, d, p), l.isOutboxFull(l.target, p)
 	var deposits []*Receipt
 	if id, retry := d.extras().stamp, RetryAll; isAllowed && id != (stamp{}) {
 		if isFull {
 			retry = RetryBackPressure
 		}
-		deposits, _ = c.n.retain(l.retainedNames(l.target, p), id, &d.Message, retry)
+		deposits, _ = c.n.retain(l.retainedNames(l.target, p), id, &d.Message, retry, table)
+		d.extra.durable.plan = p
 	}
 	r := o.add(l.target, d.Payload, RetryAll, isAllowed && p.hasTarget((*planTarget).isBroker) && !isFull)
 	r.await(deposits)

@@ -129,7 +129,7 @@ func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 		}
 		if !isDue {
 			l.hold(h)
-		} else if l.route(h.d, b) {
+		} else if l.retainAgain(h.d); l.route(h.d, b) {
 			sent = true
 		}
 	}

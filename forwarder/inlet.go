@@ -126,8 +126,8 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 		d.recycle()
 		return err
 	}
-	if r := role.receipt; r != nil {
-		x.durable, x.onOutcome, x.stamp = role, r.endUnrouted, id
+	if x.durable, x.stamp = role, id; role.receipt != nil {
+		x.onOutcome = role.receipt.endUnrouted
 	}
 	d.retainIfUnsettled()
 	l.take(d)

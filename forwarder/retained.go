@@ -17,10 +17,11 @@ import (
 type Retainer interface {
 	// Retain stores a message for a name before it is routed. It returns the deposits that the sender's answer
 	// has to wait for, and reports whether it has stored the message in any way. id is the same at every router.
-	Retain(name string, id [16]byte, m *Message, retry Retry) (deposits []*Receipt, isStored bool)
+	// table has the routes that the message is to take. Nil says that none can be relied on.
+	Retain(name string, id [16]byte, m *Message, retry Retry, table *routetable.Snapshot) (deposits []*Receipt, isStored bool)
 
-	// Rescue returns the deposits for a retained message that a neighbour has not confirmed.
-	Rescue(name string, id [16]byte, m *Message, retry Retry) []*Receipt
+	// Rescue returns the deposits for a retained message whose routes have changed, or that a neighbour has not confirmed.
+	Rescue(name string, id [16]byte, m *Message, retry Retry, table *routetable.Snapshot) []*Receipt
 
 	// IsFull reports whether a deposit for a name would exceed the limit of its hop.
 	IsFull(name string) bool
@@ -65,29 +66,63 @@ func (l *inboundLink) retainedNames(address string, p *plan) []string {
 	return append([]string{address}, p.retained...)
 }
 
+// planAndTable returns the plan of a message, and a table that has the plan's routes. The table is nil if those
+// keep changing. The caller holds the lock.
+func (l *inboundLink) planAndTable(m *Message) (p *plan, table *routetable.Snapshot) {
+	n := l.c.n
+	for range maxPlanAttempts {
+		p = n.findPlan(l, m)
+		if table = n.table.Snapshot(); p.hasSameRoutes(n, table) {
+			return p, table
+		}
+	}
+	return p, nil
+}
+
 // retain gives a durable message to the retainer for each name, and reports whether it is stored for any.
-func (n *Node) retain(names []string, id stamp, m *Message, retry Retry) (deposits []*Receipt, isStored bool) {
+func (n *Node) retain(names []string, id stamp, m *Message, retry Retry, table *routetable.Snapshot) (deposits []*Receipt, isStored bool) {
 	for _, name := range names {
-		more, ok := n.outbox.retainer.Retain(name, id, m, retry)
+		more, ok := n.outbox.retainer.Retain(name, id, m, retry, table)
 		deposits, isStored = append(deposits, more...), isStored || ok
 	}
 	return deposits, isStored
 }
 
 // retain is Node.retain for a message of SendDurable. It returns the message's stamp, or zero if it needs none.
-func (in *Inlet) retain(address string, p *plan, payload []byte, retry Retry) (stamp, []*Receipt) {
-	n, names := in.c.n, in.l.retainedNames(address, p)
-	if len(names) == 0 {
-		return stamp{}, nil
-	}
+func (in *Inlet) retain(names []string, payload []byte, retry Retry, table *routetable.Snapshot) (stamp, []*Receipt) {
+	n := in.c.n
 	id, m := n.newStamp(), &Message{}
 	m.setPayload(payload)
 	m.ensureExtras().source = in.l.inlet.source
-	deposits, isStored := n.retain(names, id, m, retry)
+	deposits, isStored := n.retain(names, id, m, retry, table)
 	if !isStored {
 		return stamp{}, nil
 	}
 	return id, deposits
+}
+
+// retainAgain gives a retained message that was held its present plan, and deposits it for the routers that this
+// does not lead to. The caller holds the lock.
+func (l *inboundLink) retainAgain(d *delivery) {
+	n, x := l.c.n, d.extras()
+	if x.durable.plan == nil || x.durable.plan.isValid(n, n.table.Snapshot()) {
+		return
+	}
+	p, table := l.planAndTable(&d.Message)
+	x.durable.plan = p
+	r := x.durable.receipt
+	if r == nil || !l.c.mayUse(l, d, p) {
+		return
+	}
+	if x.stamp == (stamp{}) {
+		x.stamp = n.newStamp()
+	}
+	for _, name := range l.retainedNames(r.address, p) {
+		if deposits := n.outbox.retainer.Rescue(name, x.stamp, &d.Message, r.retry, table); len(deposits) > 0 {
+			r.await(deposits)
+			x.onOutcome = func(Outcome) { r.endRouting(true) } // It needs no receiver here.
+		}
+	}
 }
 
 // rescue deposits the message of an attempt that ended without a neighbour's acceptance or rejection, as when the link
@@ -97,7 +132,7 @@ func (a *delivery) rescue(t *planTarget, o Outcome) bool {
 	if r.o.retainer.Retainer == nil || !t.isNeighbour() || o.Kind == wire.Accepted || o.Kind == wire.Rejected {
 		return false
 	}
-	deposits := r.o.retainer.Rescue(t.queue.target, a.extra.stamp, &a.Message, r.retry)
+	deposits := r.o.retainer.Rescue(t.queue.target, a.extra.stamp, &a.Message, r.retry, nil)
 	r.await(deposits)
 	return len(deposits) > 0
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A publish crosses a partition because it is in the retention log. An acknowledged message that a route leads to a
@@ -21,24 +22,24 @@ const forRouters = ".\x01"
 type crossing struct{ m *Mesh }
 
 // Retain deposits a publish for every taker of a topic. Another protocol's message reaches a router over AMQP, with
-// its properties, so it is deposited only for those that have no route now.
-func (x crossing) Retain(address string, stamp [16]byte, message *forwarder.Message, retry forwarder.Retry) ([]*forwarder.Receipt, bool) {
+// its properties, so it is deposited only for those that the table has no route to.
+func (x crossing) Retain(address string, stamp [16]byte, message *forwarder.Message, retry forwarder.Retry, table *routetable.Snapshot) ([]*forwarder.Receipt, bool) {
 	f, from := x.publishOf(address, stamp, message)
 	if f == nil {
 		return nil, false
 	}
 	x.m.takeovers.noteRouted(f.ID)
-	publisher, takes := "", (*taker).lacksRoute
+	publisher := ""
 	if from != nil {
-		publisher, takes = from.name, everyTaker
+		publisher, table = from.name, nil
 	}
-	deposits := x.deposit(f, from, retry, takes)
+	deposits := x.deposit(f, from, retry, table)
 	return deposits, x.m.retainForRouters(publisher, f) || len(deposits) > 0
 }
 
-func (x crossing) Rescue(address string, stamp [16]byte, message *forwarder.Message, retry forwarder.Retry) []*forwarder.Receipt {
+func (x crossing) Rescue(address string, stamp [16]byte, message *forwarder.Message, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
 	if f, from := x.publishOf(address, stamp, message); f != nil {
-		return x.deposit(f, from, retry, everyTaker)
+		return x.deposit(f, from, retry, table)
 	}
 	return nil
 }
@@ -47,12 +48,12 @@ func (x crossing) IsFull(address string) bool {
 	return x.m.takers.isFull(strings.TrimPrefix(address, "topic:"))
 }
 
-func (x crossing) deposit(f *wire.Frame, from *session, retry forwarder.Retry, takes func(*taker, string) bool) []*forwarder.Receipt {
+func (x crossing) deposit(f *wire.Frame, from *session, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
 	if from != nil {
 		e.subject = []byte(from.tenant)
 	}
-	return x.m.takers.deposit(string(f.Name), &e, retry, takes)
+	return x.m.takers.deposit(string(f.Name), &e, retry, table)
 }
 
 // publishOf returns the publish that stands for a message at a topic, or nil if no other router needs one. from is nil

@@ -50,7 +50,7 @@ func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, e
 	receipts, err := c.deliverDurable(s, f)
 	if err == nil && c.m.takers.any.Load() {
 		e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data, subject: []byte(s.tenant)}
-		receipts = append(receipts, c.m.takers.deposit(string(f.Name), &e, forwarder.RetryAll, everyTaker)...)
+		receipts = append(receipts, c.m.takers.deposit(string(f.Name), &e, forwarder.RetryAll, nil)...)
 	}
 	return receipts, err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A publish with QoS stays in the outbox of its first router until each taker of its topic (takers.go) has it as safe
@@ -93,15 +94,14 @@ func (q *handovers) takeDue(now time.Time, retry time.Duration) (due []*handover
 	return due
 }
 
-func everyTaker(*taker, string) bool { return true }
-
-// deposit puts a publish into the node's outbox for each taker of its topic that needs selects.
-func (x *takers) deposit(topic string, e *envelope, retry forwarder.Retry, needs func(t *taker, topic string) bool) (receipts []*forwarder.Receipt) {
+// deposit puts a publish into the node's outbox for each taker of its topic, but those that a table, which may be nil,
+// routes it to.
+func (x *takers) deposit(topic string, e *envelope, retry forwarder.Retry, table *routetable.Snapshot) (receipts []*forwarder.Receipt) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	var message []byte
 	for _, t := range x.all {
-		if !t.takes(topic) || !needs(t, topic) || !x.m.mayCross(t.via, string(e.subject), topic) {
+		if !t.takes(topic) || t.isRoutedBy(table, topic) || !x.m.mayCross(t.via, string(e.subject), topic) {
 			continue
 		}
 		if message == nil {

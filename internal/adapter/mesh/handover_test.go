@@ -125,6 +125,18 @@ func (x *farBroker) publish(topic, text string) wire.ID {
 	return id
 }
 
+// send gives the near router a durable message of another protocol.
+func (x *farBroker) send(text string) *forwarder.Receipt {
+	x.t.Helper()
+	in := x.near().node.NewInlet(forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
+	payload, _ := amqp.NewMessage([]byte(text)).MarshalBinary()
+	receipt, err := in.SendDurable("topic:T", payload, forwarder.RetryAll)
+	if in.Flush(); receipt == nil {
+		x.t.Fatalf("nothing takes the message over: %v", err)
+	}
+	return receipt
+}
+
 func (x *farBroker) expectAck(id wire.ID) {
 	x.t.Helper()
 	for f := x.publisher.next(); f.Type != wire.Ack || f.ID != id; f = x.publisher.next() {
@@ -285,14 +297,10 @@ func TestWhatRoutesLeadToAFarBrokersTopicWaitsForIt(t *testing.T) {
 	t.Run("a message of another protocol", func(t *testing.T) {
 		t.Parallel()
 		x := newFarBroker(t, "mmm", noRetention)
-		in := x.near().node.NewInlet(forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
 		for _, when := range []string{"never", "before", "meanwhile"} {
 			x.cut(when == "before")
-			payload, _ := amqp.NewMessage([]byte(when)).MarshalBinary()
-			receipt, _ := in.SendDurable("topic:T", payload, forwarder.RetryAll)
-			in.Flush()
 			answer := make(chan forwarder.Outcome, 1)
-			receipt.Then(func(o forwarder.Outcome) { answer <- o })
+			x.send(when).Then(func(o forwarder.Outcome) { answer <- o })
 			if when == "meanwhile" { // The far router ends with the message.
 				next(t, x.queue)
 				x.restart(2)

@@ -3,11 +3,15 @@ package mesh
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 var handoverSeeds = flag.Uint64("handover-seeds", 4, "the number of seeds of TestNoFaultLosesAnAcknowledgedPublish")
@@ -26,7 +30,11 @@ func TestNoFaultLosesAnAcknowledgedPublish(t *testing.T) {
 				o.Retention, o.RequestTimeout = []time.Duration{-1, time.Millisecond, time.Hour}[random.IntN(3)], time.Hour
 			})
 			sent, unanswered, acked, arrived := map[wire.ID]string{}, 0, map[string]bool{}, map[string]int{}
+			foreign, answers := map[string]bool{}, make(chan string, 40)
 			readAcks := func() {
+				for len(answers) > 0 {
+					acked[<-answers] = true
+				}
 				for len(x.publisher.got) > 0 {
 					if f := x.publisher.next(); f.Type == wire.Ack {
 						acked[sent[f.ID]] = true
@@ -47,6 +55,7 @@ func TestNoFaultLosesAnAcknowledgedPublish(t *testing.T) {
 					x.tubes[i].Shut(true)
 				case 1, 2:
 					x.tubes[i].Shut(false)
+					x.tubes[i].Cut()
 				case 3:
 					if i == 0 && kinds[0] == 'm' { // It would forget the far router.
 						break
@@ -59,6 +68,10 @@ func TestNoFaultLosesAnAcknowledgedPublish(t *testing.T) {
 					mayRepeat = true
 				case 4, 5:
 					accept()
+				case 6, 7:
+					text := fmt.Sprint("message ", len(foreign))
+					foreign[text] = true
+					x.send(text).Then(func(forwarder.Outcome) { answers <- text }) // Its sender cannot be told of a failure.
 				default:
 					text := fmt.Sprint("publish ", len(sent))
 					sent[x.publish("T", text)] = text
@@ -79,11 +92,47 @@ func TestNoFaultLosesAnAcknowledgedPublish(t *testing.T) {
 				}
 				return waiting == 0
 			})
-			for _, text := range sent {
-				if n := arrived[text]; n == 0 && acked[text] || n > 1 && !mayRepeat {
+			for _, text := range slices.AppendSeq(slices.Collect(maps.Values(sent)), maps.Keys(foreign)) {
+				if n := arrived[text]; n == 0 && acked[text] || n > 1 && !mayRepeat && !foreign[text] {
 					t.Errorf("%s: the broker has %s %d times", kinds, text, n)
 				}
 			}
 		})
 	}
+}
+
+// The table of a router changes a moment after its takers do.
+func TestAMessageIsHandedOverWhileTheRoutesOfAReachableRouterAreMissing(t *testing.T) {
+	for name, at := range map[string]int{"at the first router": 0, "on the way": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			x := newFarBroker(t, "mmm", func(_ int, o *Options) { o.Retention = -1 })
+			m := x.routers[at].m
+			m.native.mu.Lock()
+			far := x.far().m.routerID
+			m.apply("", admin.Withdraw{Origin: learnedOrigin(m.native.nextHops[far], far)})
+			m.native.mu.Unlock()
+			x.send("one")
+			x.expect("one")
+		})
+	}
+}
+
+func TestTheEndOfAnOldConnectionLeavesTheNewLinkAlone(t *testing.T) {
+	t.Parallel()
+	x := newFarBroker(t, "mm", nil)
+	m := x.near().m
+	s := m.findSession("link1")
+	old := s.currentConn()
+	m.native.mu.Lock() // The old connection cannot withdraw its routes.
+	x.tubes[0].Cut()
+	x.near().until("the far router is back", func() bool { c := s.currentConn(); return c != nil && c != old })
+	time.Sleep(50 * time.Millisecond)
+	m.native.mu.Unlock()
+	x.near().until("the old connection has ended, and the new link carries AMQP", func() bool {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		_, isOpen := m.conns[old]
+		return !isOpen && s.neighbour.Load() != nil
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A taker is another router, or a cluster, whose routes may lead some topics to a broker. Its learned routes end with the
@@ -73,6 +74,14 @@ func (t *taker) takes(topic string) bool { return t.topics.matches(topic) || t.f
 
 // lacksRoute reports whether the taker is unreachable, or does not lead a topic to a broker now.
 func (t *taker) lacksRoute(topic string) bool { return !t.isReachable() || !t.topics.matches(topic) }
+
+// isRoutedBy reports whether a table leads a topic to the taker, and the taker leads it on to a broker. The takers change
+// before their routes do, and a message may be routed by an older table.
+func (t *taker) isRoutedBy(table *routetable.Snapshot, topic string) bool {
+	return table != nil && t.isReachable() && t.topics.anyMatch(topic, func(pattern string) bool {
+		return table.Find("topic:"+pattern, hopOf(t.via), learnedOrigin(nextHop{name: t.via}, t.router)) != nil
+	})
+}
 
 // offer is what a reachable router advertises as a taker.
 type offer struct {

@@ -38,7 +38,24 @@ func (s *topicSet) set(pattern string, alive bool) bool {
 }
 
 func (s *topicSet) matches(topic string) bool {
+	return s.anyMatch(topic, func(string) bool { return true })
+}
+
+// anyMatch reports whether f holds for a pattern that matches a topic.
+func (s *topicSet) anyMatch(topic string, f func(pattern string) bool) bool {
+	if s.patterns[topic] && isLiteral(topic) && f(topic) {
+		return true
+	}
+	if s.routes == nil {
+		return false
+	}
 	var scratch [2]routetable.Group
-	return s.patterns[topic] && isLiteral(topic) ||
-		s.routes != nil && len(s.routes.Table().Snapshot().LookupInto(scratch[:0], "topic:"+topic, nil)) > 0
+	for _, g := range s.routes.Table().Snapshot().LookupInto(scratch[:0], "topic:"+topic, nil) {
+		for _, m := range g.Matches {
+			if f(strings.TrimPrefix(m.Route.Pattern, "topic:")) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -115,5 +115,7 @@ func (u *Tube) Shut(on bool) {
 	u.mu.Lock()
 	u.isShut = on
 	u.mu.Unlock()
-	u.Cut()
+	if on {
+		u.Cut()
+	}
 }

@@ -1,0 +1,40 @@
+package forwarder_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// editingRetainer stores nothing, and has the table edited while it is asked.
+type editingRetainer struct {
+	forwarder.Retainer
+	edit func()
+}
+
+func (x editingRetainer) Retain(string, [16]byte, *forwarder.Message, forwarder.Retry, *routetable.Snapshot) ([]*forwarder.Receipt, bool) {
+	x.edit()
+	return nil, false
+}
+
+func TestARetainedMessageTakesTheRoutesThatTheRetainerWasShown(t *testing.T) {
+	if rerunSimulated(t, TestARetainedMessageTakesTheRoutesThatTheRetainerWasShown) {
+		return
+	}
+	b := startBroker(t, brokerScript{})
+	r := start(t, forwarder.Options{}, "topic:T --> "+b.url+"/q")
+	r.node.SetRetainer("topic", editingRetainer{edit: func() { r.table.Delete("topic:T", b.url+"/q") }})
+	p := &publisher{t: t, in: r.node.NewInlet(forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})}
+	receipt, err := p.in.SendDurable("topic:T", p.payload("1"), forwarder.RetryAll)
+	if p.in.Flush(); receipt == nil {
+		t.Fatal(err)
+	}
+	pass(time.Second)
+	b.wantBodies("1")
+	if n := r.table.Snapshot().Len(); n != 0 {
+		t.Errorf("the table has %d routes", n)
+	}
+}
