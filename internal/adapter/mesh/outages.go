@@ -19,6 +19,7 @@ import (
 type outages struct {
 	m       *Mesh
 	since   map[string]int64 // is keyed by node name
+	metAt   map[string]int64 // has the time at which this run first reached a new node, which is owed nothing older
 	gaps    map[string]bool  // lists the nodes whose outage is reported to have a gap
 	changed bool             // since differs from the file
 	failed  bool             // an error has been logged
@@ -42,7 +43,7 @@ func (m *Mesh) maxTransitTime() int64 { return int64(2 * m.opts.PingEvery) }
 
 // loadOutages reads the file. A router that was reachable may have missed the end of the log.
 func loadOutages(m *Mesh) outages {
-	x := outages{m: m, since: map[string]int64{}, gaps: map[string]bool{}}
+	x := outages{m: m, since: map[string]int64{}, metAt: map[string]int64{}, gaps: map[string]bool{}}
 	if m.retained == nil || m.opts.RetentionDir == "" {
 		return x
 	}
@@ -92,7 +93,7 @@ func (x *outages) report(err error) {
 // begin records that a router is unreachable, or that its previous path has broken.
 func (x *outages) begin(node string) {
 	if x.m.retained != nil && node != "" && x.since[node] == 0 {
-		x.since[node], x.changed = max(time.Now().UnixNano()-x.m.maxTransitTime(), 1), true
+		x.since[node], x.changed = max(time.Now().UnixNano()-x.m.maxTransitTime(), x.metAt[node], 1), true
 	}
 }
 
@@ -102,6 +103,8 @@ func (x *outages) start(node string, link *session) int64 {
 		x.since[node], x.changed = 0, true
 		if x.mayHaveForgotten(link) {
 			x.since[node] = x.m.started.UnixNano()
+		} else {
+			x.metAt[node] = time.Now().UnixNano()
 		}
 	}
 	return x.since[node]
@@ -180,5 +183,6 @@ func (x *outages) forgetOldest() {
 		}
 	}
 	delete(x.since, oldest)
+	delete(x.metAt, oldest)
 	delete(x.gaps, oldest)
 }

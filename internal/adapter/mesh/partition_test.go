@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/testutil/tube"
 )
 
 // cut takes a link in a line of routers down, and waits until both ends of the line know of it.
@@ -123,5 +124,28 @@ func TestTheQueueOfARouterThatReconnectsWaitsForItsSetup(t *testing.T) {
 				t.Errorf("the first publish is %x", f.Data)
 			}
 		})
+	}
+}
+
+func TestAnOutageDoesNotReachBackBeforeTwoRoutersMet(t *testing.T) {
+	t.Parallel()
+	near, far, link := startRouter(t, Options{Name: "near", RetentionDir: t.TempDir()}), startRouter(t, Options{Name: "far", RetentionDir: t.TempDir()}), tube.Lay(t)
+	publisher, subscriber := near.component("publisher"), far.component("subscriber", "T")
+	publish := func(n byte) {
+		publisher.send(&wire.Frame{Type: wire.Publish, Name: []byte("T"), Data: []byte{0x81, n}})
+		publisher.barrier()
+	}
+	publish(1)
+	link.Lead(near.ws)
+	if err := far.m.Connect(PeerOptions{URL: "ws://" + link.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
+		t.Fatal(err)
+	}
+	near.knows("topic:T", 1)
+	link.Shut(true)
+	near.knows("topic:T", 0)
+	publish(2)
+	link.Shut(false)
+	if f := subscriber.next(); f.Data[1] != 2 {
+		t.Errorf("the subscriber first gets %x", f.Data)
 	}
 }
