@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 	"time"
 
@@ -147,5 +148,25 @@ func TestAnOutageDoesNotReachBackBeforeTwoRoutersMet(t *testing.T) {
 	link.Shut(false)
 	if f := subscriber.next(); f.Data[1] != 2 {
 		t.Errorf("the subscriber first gets %x", f.Data)
+	}
+}
+
+func TestACopyOfAnEndedLinkIsNotSentBeforeTheNextSetup(t *testing.T) {
+	t.Parallel()
+	r := startRouter(t, Options{})
+	r.component("publisher")
+	far := r.dial("far", "ws")
+	far.ask(&wire.Frame{Type: wire.Identity, Name: []byte("far"), Data: r.m.ports()})
+	s, now := r.m.findSession("far"), time.Now()
+	for _, isLearned := range []bool{true, false} {
+		sub := s.subscription(subscriptionKeyOf("topic:T", "topic:T", isLearned))
+		s.beginPublishes()
+		sub.send(nil, &envelope{data: []byte{0x80}}, r.m.findSession("publisher"), 0, &now)
+		s.endPublishes()
+		frames, _ := far.barrier()
+		isSent := slices.ContainsFunc(frames, func(b []byte) bool { f := new(wire.Frame); return wire.ParseFrame(b, f) == nil && f.Type == wire.Publish })
+		if isSent == isLearned {
+			t.Errorf("learned: %v, sent: %v", isLearned, isSent)
+		}
 	}
 }

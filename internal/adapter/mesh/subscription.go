@@ -26,6 +26,10 @@ type subscriptionKey struct {
 	name    string // is the topic, the method, the target, or any other address
 	pattern string // is set for toPattern
 	isTopic bool   // the address began with topic:
+
+	// isLearned says that a native peer's advertisement leads here. A copy may outlast that link, and the next
+	// connection would carry it without its id in the mesh until the setup is over.
+	isLearned bool
 }
 
 type subscriptionKind uint8
@@ -62,9 +66,9 @@ func subscriptionKeyOf(pattern, name string, byTopic bool) subscriptionKey {
 	if topic, ok := strings.CutPrefix(name, "topic:"); ok {
 		space := strings.TrimPrefix(pattern, "topic:")
 		if space != pattern && space != "*" && wire.IsPattern(space) && !byTopic {
-			return subscriptionKey{toPattern, topic, space, true}
+			return subscriptionKey{kind: toPattern, name: topic, pattern: space, isTopic: true}
 		}
-		return subscriptionKey{kind: toTopic, name: topic, isTopic: true}
+		return subscriptionKey{kind: toTopic, name: topic, isTopic: true, isLearned: byTopic}
 	}
 	if method, ok := strings.CutPrefix(name, "rpc:"); ok {
 		return subscriptionKey{kind: toMethod, name: method}
@@ -220,7 +224,7 @@ func (sub *subscription) send(
 	case full:
 		s.m.count.dropped.Add(1)
 		return false, nil, true
-	case s.shouldSendLive(stamp, wanted):
+	case (!sub.isLearned || s.nativeID.Load() != 0) && s.shouldSendLive(stamp, wanted):
 	case wanted && stamp == 0: // it is neither sent nor retained
 		return false, &forwarder.Outcome{Kind: amqpwire.Released}, false
 	default:
