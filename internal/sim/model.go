@@ -253,17 +253,19 @@ func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
 		if !f.contains(t) {
 			continue
 		}
-		sets := []string{""}
-		for _, r := range matching {
-			for i, set := range sets {
-				if sets[i] = set + "\x00"; r.added.contains(t) || r.removed.contains(t) {
-					sets = append(sets, set+"\x01")
-				} else if r.added.to < t && t < r.removed.from {
-					sets[i] = set + "\x01"
-				}
+		in, changing := make([]byte, len(matching)), []int{}
+		for i, r := range matching {
+			if r.added.contains(t) || r.removed.contains(t) {
+				changing = append(changing, i)
+			} else if r.added.to < t && t < r.removed.from {
+				in[i] = 1
 			}
 		}
-		for _, set := range sets {
+		for _, subset := range subsets(len(changing)) {
+			for bit, i := range changing {
+				in[i] = byte(subset >> bit & 1)
+			}
+			set := string(in)
 			if known[set] {
 				continue
 			}
@@ -277,6 +279,25 @@ func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
 		}
 	}
 	return all
+}
+
+// subsets returns the subsets of n routes as bit masks. Of more than 8 routes it returns those that have or lack at most
+// two. Fewer ways can only make the checks stricter, and all of them would take hours.
+func subsets(n int) (masks []uint64) {
+	all := uint64(1)<<n - 1
+	if n <= 8 {
+		for mask := range all + 1 {
+			masks = append(masks, mask)
+		}
+		return masks
+	}
+	for i := range n + 1 {
+		for j := range i + 1 {
+			mask := (1<<i | 1<<j) & all
+			masks = append(masks, mask, all^mask)
+		}
+	}
+	return masks
 }
 
 // lifeOf returns when a route entered and left its node's table, as exactly as an outsider can know.
