@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -125,10 +126,15 @@ func TestTheEndOfAnOldConnectionLeavesTheNewLinkAlone(t *testing.T) {
 	s := m.findSession("link1")
 	old := s.currentConn()
 	m.native.mu.Lock() // The old connection cannot withdraw its routes.
+	resume := sync.OnceFunc(m.native.mu.Unlock)
+	defer resume()
+	var ending sync.WaitGroup
+	ending.Go(func() { m.detachAndUnlink(s, old) }) // Its reader may be waiting for that lock too.
 	x.tubes[0].Cut()
 	x.near().until("the far router is back", func() bool { c := s.currentConn(); return c != nil && c != old })
 	time.Sleep(50 * time.Millisecond)
-	m.native.mu.Unlock()
+	resume()
+	ending.Wait()
 	x.near().until("the old connection has ended, and the new link carries AMQP", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
