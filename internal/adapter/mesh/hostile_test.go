@@ -24,7 +24,7 @@ func TestAPeerThatDoesNotRead(t *testing.T) {
 	peer, nc := net.Pipe()
 	defer peer.Close()
 	ended := make(chan error, 1)
-	r.m.start(func() { ended <- r.m.serve(newTCPTransport(nc, &r.m.opts), nil) })
+	r.m.start(nc, func() { ended <- r.m.serve(newTCPTransport(nc, &r.m.opts), nil) })
 
 	request := wire.AppendFrame(nil, &wire.Frame{Type: wire.Request, ID: number(1), Name: []byte("version"), Data: []byte{0x80}})
 	batch := bytes.Repeat(append(wire.AppendTCPHeader(nil, len(request)), request...), 1000)

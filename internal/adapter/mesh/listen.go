@@ -98,15 +98,20 @@ func (l *listener) accept(secure *tls.Config) {
 			continue
 		}
 		retry.Reset()
-		l.m.start(func() { l.serve(nc, secure) })
+		l.m.start(nc, func() { l.serve(nc, secure) })
 	}
 }
 
-// start runs f in a goroutine for which Stop waits.
-func (m *Mesh) start(f func()) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.running.Go(f)
+// start serves a connection in a goroutine for which Stop waits, or closes it if the mesh is stopping.
+func (m *Mesh) start(nc net.Conn, serve func()) {
+	if !m.enter() {
+		nc.Close()
+		return
+	}
+	go func() {
+		defer m.running.Done()
+		serve()
+	}()
 }
 
 func (l *listener) serve(nc net.Conn, secure *tls.Config) {
@@ -146,8 +151,10 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if nc == nil {
 		return
 	}
-	t := acceptedWebSocket{webTransport{websocket.New(nc, already, false, l.m.opts.webSocket())}, arrival}
-	l.m.start(func() { l.m.logClose(nc.RemoteAddr(), l.m.serve(t, nil)) })
+	l.m.start(nc, func() {
+		t := acceptedWebSocket{webTransport{websocket.New(nc, already, false, l.m.opts.webSocket())}, arrival}
+		l.m.logClose(nc.RemoteAddr(), l.m.serve(t, nil))
+	})
 }
 
 func (m *Mesh) logClose(from net.Addr, err error) {
