@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"crypto/ed25519"
 	"flag"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/testutil/tube"
 )
 
 var handoverSeeds = flag.Uint64("handover-seeds", 4, "the number of seeds of TestNoFaultLosesAnAcknowledgedPublish")
@@ -141,4 +143,33 @@ func TestTheEndOfAnOldConnectionLeavesTheNewLinkAlone(t *testing.T) {
 		_, isOpen := m.conns[old]
 		return !isOpen && s.neighbour.Load() != nil
 	})
+}
+
+func TestAMessageThatIsHeldWhileTheFarRouterLeavesIsHandedOver(t *testing.T) {
+	t.Parallel()
+	x := newFarBroker(t, "mmm", func(_ int, o *Options) { o.Retention = -1 })
+	middle, silent := x.routers[1], tube.Lay(t)
+	silent.Shut(true)
+	public, private, _ := ed25519.GenerateKey(nil)
+	otherKey, _, _ := ed25519.GenerateKey(nil)
+	members := []forwarder.Member{
+		{Name: "middle", URL: "amqp://" + tube.Lay(t).Address(), Key: public, NodeID: middle.node.ID()},
+		{Name: "absent", URL: "amqp://" + silent.Address(), Key: otherKey, NodeID: "0000000000000009"},
+	}
+	if err := middle.node.SetMembers("middle", private, members); err != nil { // A member holds messages while it joins.
+		t.Fatal(err)
+	}
+	x.send("one")
+	middle.until("the middle router has the message", func() bool { return middle.node.Counters()["outbox"] > 0 })
+	x.cut(true)
+	middle.until("the message waits for the far router", func() bool {
+		return slices.ContainsFunc(middle.m.Awaited(), func(r admin.AwaitedRouter) bool { return r.Waiting > 0 })
+	})
+	x.cut(false)
+	if m := next(t, x.queue); string(m.GetData()) != "one" {
+		t.Errorf("the broker gets %q", m.GetData())
+	}
+	x.restart(1) // An orderly stop would wait for the absent member.
+	x.restart(2)
+	x.restart(0)
 }

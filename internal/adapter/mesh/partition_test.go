@@ -164,7 +164,10 @@ func TestACopyOfAnEndedLinkIsNotSentBeforeTheNextSetup(t *testing.T) {
 		sub.send(nil, &envelope{data: []byte{0x80}}, r.m.findSession("publisher"), 0, &now)
 		s.endPublishes()
 		frames, _ := far.barrier()
-		isSent := slices.ContainsFunc(frames, func(b []byte) bool { f := new(wire.Frame); return wire.ParseFrame(b, f) == nil && f.Type == wire.Publish })
+		isSent := slices.ContainsFunc(frames, func(b []byte) bool {
+			f := new(wire.Frame)
+			return wire.ParseFrame(b, f) == nil && f.Type == wire.Publish
+		})
 		if isSent == isLearned {
 			t.Errorf("learned: %v, sent: %v", isLearned, isSent)
 		}
