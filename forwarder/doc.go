@@ -46,7 +46,8 @@
 //   - A message is traced: trace.go.
 //   - Memory is short: budget.go, throttle.go.
 //   - A receiver asks for past events: replay.go, cursor.go, namespace.go.
-//   - A message goes to a router of the mesh: neighbour.go.
+//   - A message goes to a router of the mesh: neighbour.go. A durable message waits for one that is unreachable:
+//     retained.go, deposit.go.
 //   - A receiver is attached to another member of a cluster: members.go, which lists the other member*.go.
 //
 // # Locks

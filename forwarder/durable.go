@@ -42,8 +42,8 @@ type durableRole struct {
 
 	isHandover bool // this attempt goes to an adapter or a neighbour, never straight to a broker
 
-	// plan is the one that a retained message takes, whatever the table says by then: the message is deposited for
-	// just those routers that this plan does not lead to.
+	// plan is set for a retained message, which is routed by it even if the table has changed since. The message was
+	// deposited for the routers that this plan misses, so a newer plan could leave a router with nothing.
 	plan *plan
 }
 

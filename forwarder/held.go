@@ -129,9 +129,10 @@ func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 		}
 		if !isDue {
 			l.hold(h)
-		} else if l.retainAgain(h.d); l.route(h.d, b) {
-			sent = true
+			continue
 		}
+		l.retainAgain(h.d)
+		sent = l.route(h.d, b) || sent
 	}
 	return sent
 }

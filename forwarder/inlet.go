@@ -126,7 +126,8 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 		d.recycle()
 		return err
 	}
-	if x.durable, x.stamp = role, id; role.receipt != nil {
+	x.durable, x.stamp = role, id
+	if role.receipt != nil {
 		x.onOutcome = role.receipt.endUnrouted
 	}
 	d.retainIfUnsettled()

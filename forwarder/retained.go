@@ -17,7 +17,7 @@ import (
 type Retainer interface {
 	// Retain stores a message for a name before it is routed. It returns the deposits that the sender's answer
 	// has to wait for, and reports whether it has stored the message in any way. id is the same at every router.
-	// table has the routes that the message is to take. Nil says that none can be relied on.
+	// A router that table routes the message to needs no deposit. If table is nil, every router gets one.
 	Retain(name string, id [16]byte, m *Message, retry Retry, table *routetable.Snapshot) (deposits []*Receipt, isStored bool)
 
 	// Rescue returns the deposits for a retained message whose routes have changed, or that a neighbour has not confirmed.
@@ -101,8 +101,8 @@ func (in *Inlet) retain(names []string, payload []byte, retry Retry, table *rout
 	return id, deposits
 }
 
-// retainAgain gives a retained message that was held its present plan, and deposits it for the routers that this
-// does not lead to. The caller holds the lock.
+// retainAgain updates the plan of a retained message if its routes have changed while it was held. It deposits the
+// message for the routers that the new plan misses. The caller holds the lock.
 func (l *inboundLink) retainAgain(d *delivery) {
 	n, x := l.c.n, d.extras()
 	if x.durable.plan == nil || x.durable.plan.isValid(n, n.table.Snapshot()) {

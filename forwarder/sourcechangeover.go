@@ -299,8 +299,8 @@ func (s *source) beginDrain() {
 // commitPoll is how often a source looks whether its wait for commits has been cut short.
 const commitPoll = 100 * time.Millisecond
 
-// awaitCommits lets a subscription that has its proof work on for a while (see amqp/commits.go), and pauses it again. It
-// reports whether the standby can still take over. The caller holds no lock.
+// awaitCommits keeps reading the old subscription to catch late commits (see amqp/commits.go), and then pauses it again.
+// It reports whether the standby can still take over. The caller holds no lock.
 func (s *source) awaitCommits(ctx context.Context, old, next *amqp.Conn) (isJoined bool) {
 	var b *standby
 	var awaits bool

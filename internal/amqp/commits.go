@@ -50,7 +50,7 @@ func AwaitCommits(o *Overlap, t Token) (_ *Overlap, hasBegun bool) {
 	return o, true
 }
 
-// AwaitsCommits reports whether the old link has to work on, and until when at the latest. o may be nil.
+// AwaitsCommits reports whether the old link must still be read, and until when at the latest. o may be nil.
 func (o *Overlap) AwaitsCommits() (awaits bool, until time.Time) {
 	if !o.IsJoined() {
 		return false, until

@@ -37,11 +37,11 @@ func (r *Returns[T]) AreAwaited() bool { return r.byDigest != nil }
 // credit of 0 the wait is over, and End has to follow.
 func (r *Returns[T]) Credit(c *Conn, of *engine.Session, isQueue bool) (credit int, again time.Time) {
 	if r.silence == nil || r.silence.c != c {
+		wait := returnTime
 		if isQueue {
-			r.silence = new(c.awaitSilence(of, c.Token().DrainTimeout()/2))
-		} else {
-			r.silence = new(c.awaitSilence(of, returnTime))
+			wait = c.Token().DrainTimeout() / 2
 		}
+		r.silence = new(c.awaitSilence(of, wait))
 	}
 	isOver, again := r.silence.IsOver()
 	if isOver {

@@ -169,7 +169,7 @@ func (l *link) advanceOverlap() bool {
 	return true
 }
 
-// beginCommitWait has a subscription that has its proof work on for a while, and reports whether it does.
+// beginCommitWait keeps reading a subscription that could move now, to catch late commits. It reports whether that has begun.
 func (l *link) beginCommitWait() (hasBegun bool) {
 	if h := &l.move.changeover; l.needsProof() && l.far.isSubscription && l.far.broker != nil {
 		h.overlap, hasBegun = amqp.AwaitCommits(h.overlap, l.far.broker.conn.Token())

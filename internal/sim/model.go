@@ -282,7 +282,7 @@ func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
 }
 
 // subsets returns the subsets of n routes as bit masks. Of more than 8 routes it returns those that have or lack at most
-// two. Fewer ways can only make the checks stricter, and all of them would take hours.
+// two. Trying all of them takes too long. The model then allows fewer outcomes, so it may report a false violation.
 func subsets(n int) (masks []uint64) {
 	all := uint64(1)<<n - 1
 	if n <= 8 {

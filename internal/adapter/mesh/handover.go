@@ -94,8 +94,8 @@ func (q *handovers) takeDue(now time.Time, retry time.Duration) (due []*handover
 	return due
 }
 
-// deposit puts a publish into the node's outbox for each taker of its topic, but those that a table, which may be nil,
-// routes it to.
+// deposit puts a publish into the node's outbox for each taker of its topic. It skips the takers that table already
+// routes the topic to. table may be nil.
 func (x *takers) deposit(topic string, e *envelope, retry forwarder.Retry, table *routetable.Snapshot) (receipts []*forwarder.Receipt) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

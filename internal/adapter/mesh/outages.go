@@ -19,7 +19,7 @@ import (
 type outages struct {
 	m       *Mesh
 	since   map[string]int64 // is keyed by node name
-	metAt   map[string]int64 // has the time at which this run first reached a new node, which is owed nothing older
+	metAt   map[string]int64 // has the time at which this run first reached a node; no replay goes further back
 	gaps    map[string]bool  // lists the nodes whose outage is reported to have a gap
 	changed bool             // since differs from the file
 	failed  bool             // an error has been logged

@@ -31,8 +31,8 @@ type session struct {
 	pendingCount atomic.Int64                        // is len(pending)
 	neighbour    atomic.Pointer[forwarder.Neighbour] // carries AMQP to a native peer; it may be nil
 
-	// unlinking is held from the end of a connection to the end of its link, so that this cannot end the link of the
-	// next connection. It comes before all other locks.
+	// unlinking is held while a closed connection's link is removed. A new login waits for it, or that removal could
+	// hit the new link. Take it before any other lock.
 	unlinking sync.Mutex
 
 	mu       sync.Mutex // guards the fields below

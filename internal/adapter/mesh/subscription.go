@@ -27,9 +27,7 @@ type subscriptionKey struct {
 	pattern string // is set for toPattern
 	isTopic bool   // the address began with topic:
 
-	// isLearned says that a native peer's advertisement leads here. A copy may outlast that link, and the next
-	// connection would carry it without its id in the mesh until the setup is over.
-	isLearned bool
+	isLearned bool // the route comes from a native peer's advertisement
 }
 
 type subscriptionKind uint8
@@ -102,6 +100,10 @@ func (sub *subscription) current() *subscription {
 	}
 	return sub
 }
+
+// hasLostLink reports whether the link that advertised this subscription is down. A new connection does not count until
+// its setup is over: before that a publish would be sent without its id, and the peer could not recognise its replay.
+func (sub *subscription) hasLostLink() bool { return sub.isLearned && sub.session.nativeID.Load() == 0 }
 
 // Present reports whether the peer is connected. A named session also takes publishes offline.
 func (sub *subscription) Present() bool {
@@ -224,7 +226,7 @@ func (sub *subscription) send(
 	case full:
 		s.m.count.dropped.Add(1)
 		return false, nil, true
-	case (!sub.isLearned || s.nativeID.Load() != 0) && s.shouldSendLive(stamp, wanted):
+	case !sub.hasLostLink() && s.shouldSendLive(stamp, wanted):
 	case wanted && stamp == 0: // it is neither sent nor retained
 		return false, &forwarder.Outcome{Kind: amqpwire.Released}, false
 	default:
