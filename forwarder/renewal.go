@@ -56,6 +56,7 @@ func renewalTimer(c *amqp.Conn) <-chan time.Time {
 // renew replaces a connection to the peer's address i. It returns the connection that is in use afterwards,
 // and when to renew that. id is the container id of the peer's first connection.
 func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, <-chan time.Time) {
+	isEarly := !old.Token().IsPastLastCall()
 	c, err := p.changeLogin(ctx, old, i, id)
 	if err == nil {
 		p.n.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text, "reconnected", c != old)
@@ -70,8 +71,8 @@ func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*am
 	if err == errUnsettled {
 		delay = max(delay, p.n.longestPause())
 	}
-	if left := time.Until(old.Token().LastCall()); left > 0 {
-		delay = min(delay, left)
+	if isEarly && time.Now().Before(old.Token().Expiry) {
+		delay = min(delay, time.Until(old.Token().LastCall()))
 	}
 	return old, time.After(delay)
 }
@@ -177,7 +178,7 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 			if isSource && s.link != nil && !isBrief {
 				isDraining, unsettled = isDraining || s.link.credit.inFlight < unsettled, s.link.credit.inFlight
 			}
-			if isSource && s.awaitsExpiry() {
+			if isSource && (s.awaitsExpiry() || s.isShared()) { // Only the standby would keep a shared subscription.
 				isDraining = isDraining || old.Token().IsExpiring()
 			}
 			if !isSource && !isBrief {
@@ -310,8 +311,9 @@ func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 		s.n.runOnClock(s.n.withdrawCopies)
 	}
 	unsettled := l.credit.inFlight + l.reassembly.unfinished()
-	if s.losesLogins && l.c.c.Token().IsPastLastCall() && l.reassembly.unfinished() == 0 && !s.backlog.hasStreams() {
-		unsettled = 0 // They would return at the expiry anyway, when outcomes may be under way.
+	mayReturn := s.losesLogins || s.subscription.IsPrivate() // They would at the expiry anyway, or no other consumer can get them.
+	if mayReturn && l.c.c.Token().IsPastLastCall() && l.reassembly.unfinished() == 0 && !s.backlog.hasStreams() {
+		unsettled = 0
 	}
 	return waited > lateMessages && (unsettled == 0 || s.isGivingBack.Load() && unsettled == len(s.held()))
 }

@@ -55,6 +55,8 @@ type source struct {
 	isQueue, isTopic, isSubscription bool
 	isIdle, finishesDrains           bool // by the latest amqp.Probe
 
+	subscription amqp.Subscription // that link can leave to a standby, if any
+
 	standby *standby    // nil except during a renewal: see sourcechangeover.go
 	probe   *amqp.Probe // likewise
 	backlog sourceBacklog
@@ -164,34 +166,37 @@ func (s *source) attach(c *conn) {
 	s.idleLink, s.backlog.overlap = nil, nil
 	if b := s.standby; b != nil && b.answer != nil && b.link.c == c {
 		s.link, s.standby, b.link.owner, s.backlog.overlap, s.isIdle = b.link, nil, s, b.overlap, false
+		s.subscription = b.subscription
 		if b.overlap.MayRepeat() {
 			s.n.log.Warn(amqp.InexactJoin, "source", s.config.Name)
 		}
 		s.noteAttached(b.answer)
 		return
 	}
-	in, err := s.newLink(c, s.peer.s, s)
+	in, subscription, err := s.newLink(c, s.peer.s, s)
 	if err != nil {
 		s.disconnect(err)
 		return
 	}
-	s.link, s.askedAt = in, now()
+	s.link, s.subscription, s.askedAt = in, subscription, now()
 }
 
-// newLink sends the attach of a link to the source's address. The caller holds the lock.
-func (s *source) newLink(c *conn, session *engine.Session, owner linkOwner) (in *inboundLink, err error) {
+// newLink sends the attach of a link to the source's address. It joins the subscription of the present link if it can.
+// The caller holds the lock.
+func (s *source) newLink(c *conn, session *engine.Session, owner linkOwner) (in *inboundLink, _ amqp.Subscription, err error) {
+	subscription, name, from := c.c.Subscribe(s.linkName(), s.terminus(), s.subscription)
 	in = &inboundLink{c: c, kind: sourceLink, owner: owner, target: s.config.To, hasTarget: s.config.To != ""}
 	in.l, err = session.Attach(engine.AttachOptions{
-		Name: s.linkName(), Role: engine.RoleReceiver,
-		Source: s.terminus(), Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
+		Name: name, Role: engine.RoleReceiver,
+		Source: from, Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
 	})
 	if err != nil {
-		return nil, err
+		return nil, subscription, err
 	}
 	in.joinSession()
 	c.links++
 	s.n.count.by.links[in.class()].Add(1)
-	return in, nil
+	return in, subscription, nil
 }
 
 // linkName returns a name that no link has had.
@@ -225,6 +230,9 @@ func (s *source) noteAttached(answer *wire.Source) {
 	s.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer) || s.link.c.peerID != ""
 	s.isQueue = !s.isTopic && (s.isQueue || amqp.NamesQueue(asked) || amqp.NamesQueue(answer))
 	s.isSubscription = s.link.c.peerID == "" && (s.isSubscription || amqp.NamesSubscription(asked, answer))
+	if s.subscription.Exists() {
+		s.isQueue, s.isSubscription = true, false
+	}
 	s.attached, s.warned, s.report.State = true, false, sourceReconnecting
 	s.selects = s.selector != nil && !slices.ContainsFunc(answer.Filter, func(filter wire.KV) bool {
 		_, ok := wire.SelectorValue(filter)
@@ -258,7 +266,7 @@ func (s *source) handleDetached(err error) {
 		s.n.runOnClock(s.n.withdrawCopies)
 	}
 	s.report.Received += l.messages
-	s.link, s.attached, s.window = nil, false, pullWindow{}
+	s.link, s.attached, s.subscription, s.window = nil, false, amqp.Subscription{}, pullWindow{}
 	s.abandoned, s.missingAtHops = 0, nil
 	if l.c.c.Engine.IsOpen() && !isIdle {
 		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))

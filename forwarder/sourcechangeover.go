@@ -20,13 +20,16 @@ var errEarly = errors.New("the subscription has a backlog")
 
 var errNeverEmpty = errors.New("the subscription could not be read to its end before the token has expired")
 
+var errNotShared = errors.New("the new connection has not joined the source's subscription")
+
 // standby owns a source's link on the next connection, until the source takes that link over. The link has no credit.
 type standby struct {
 	linkOwner // is nil: the other methods are about messages
 
-	link     *inboundLink
-	answer   *wire.Source  // nil unless the broker has the link attached
-	answered chan struct{} // takes the first event
+	link         *inboundLink
+	subscription amqp.Subscription
+	answer       *wire.Source  // nil unless the broker has the link attached
+	answered     chan struct{} // takes the first event
 
 	replaces   *inboundLink
 	arrivals   uint64 // of replaces, when the attach was sent
@@ -65,12 +68,60 @@ func (s *source) isLevel() bool { return s.hasStandby() && s.standby.arrivals ==
 
 // isJoined reports whether the standby goes on where the source's link ends.
 func (s *source) isJoined() bool {
-	return s.isLevel() || s.hasStandby() && s.standby.overlap.IsJoined()
+	return s.isLevel() || s.hasStandby() && (s.standby.overlap.IsJoined() || s.isShared())
 }
 
-// hasLostProof reports whether a message has arrived since prove, on a link that needs to be empty.
+// isShared reports whether the standby reads the subscription of the source's link.
+func (s *source) isShared() bool {
+	return s.hasStandby() && s.subscription.Exists() && s.standby.subscription == s.subscription
+}
+
+// hasLostProof reports whether a source that needs its standby has lost it since prove, or is no longer level with it.
 func (s *source) hasLostProof() bool {
-	return s.link != nil && s.attached && !s.isQueue && !s.isJoined()
+	return s.link != nil && s.attached && (!s.isQueue || s.subscription.Exists()) && !s.isJoined()
+}
+
+// addStandby attaches b in a session of next, and waits for the broker's answer. It reports whether the attach was sent.
+// The caller holds no lock.
+func (s *source) addStandby(ctx context.Context, b *standby, next *amqp.Conn, session *engine.Session, timeout time.Duration) (isSent bool) {
+	b.answered = make(chan struct{}, 1)
+	next.Do(func() {
+		if s.attached && !s.backlog.returns.AreAwaited() {
+			var err error
+			b.replaces, b.arrivals = s.link, s.link.arrivals()
+			if b.link, b.subscription, err = s.newLink(next.Owner().(*conn), session, b); err == nil {
+				s.standby, isSent = b, true
+			}
+		}
+	})
+	if isSent {
+		select { // A poll would leave more time for a message to arrive.
+		case <-b.answered:
+		case <-time.After(timeout):
+		case <-ctx.Done():
+		}
+	}
+	return isSent && ctx.Err() == nil
+}
+
+// shareSubscription attaches a standby to the source's subscription, if it has one that can be shared. If the broker does
+// not allow that, the source needs another proof. The caller holds no lock.
+func (s *source) shareSubscription(ctx context.Context, next *amqp.Conn, session *engine.Session) (err error) {
+	var isAtBroker bool
+	if next.Do(func() { isAtBroker = s.subscription.IsAt(next) }); isAtBroker && !s.addStandby(ctx, &standby{}, next, session, attachTimeout) {
+		return errNotShared
+	}
+	next.Do(func() {
+		switch {
+		case !s.subscription.Exists() || s.isShared():
+		case !next.Engine.IsOpen():
+			err = errNotShared
+		default:
+			s.dropStandby()
+			s.subscription, s.isQueue, s.isSubscription = amqp.Subscription{}, false, amqp.NamesSubscription(s.terminus(), s.terminus())
+		}
+	})
+	return err
 }
 
 // dropStandby detaches the standby, if there is one. The caller holds the lock.
@@ -136,6 +187,9 @@ func (s *source) proofState(old, next *amqp.Conn) (x proofState) {
 // prove returns nil when the source may change connections. It is then paused, and has had no credit since pausedAt.
 // session is that of next. The caller holds no lock, and ends the pause.
 func (s *source) prove(ctx context.Context, old, next *amqp.Conn, session *engine.Session) (pausedAt time.Time, err error) {
+	if err := s.shareSubscription(ctx, next, session); err != nil {
+		return time.Now(), err
+	}
 	token, roundEnd := old.Token(), old.Token().RoundEnd()
 	for try, hasProbed := 0, false; ; try++ {
 		x := s.proofState(old, next)
@@ -229,26 +283,11 @@ func (s *source) endProbe() {
 // drainBesideStandby attaches a standby, pauses the source by a drain, and reports whether the two links are joined.
 // The caller holds no lock.
 func (s *source) drainBesideStandby(ctx context.Context, old, next *amqp.Conn, session *engine.Session, mayOverlap bool) (isJoined bool) {
-	b, token := &standby{answered: make(chan struct{}, 1)}, old.Token()
+	b, token := &standby{}, old.Token()
 	if mayOverlap {
 		b.overlap = new(amqp.Overlap)
 	}
-	var err error
-	next.Do(func() {
-		if err = errSubscribed; s.attached && !s.backlog.returns.AreAwaited() {
-			b.replaces, b.arrivals = s.link, s.link.arrivals()
-			if b.link, err = s.newLink(next.Owner().(*conn), session, b); err == nil {
-				s.standby = b
-			}
-		}
-	})
-	if err != nil {
-		return false
-	}
-	select { // A poll would leave more time for a message to arrive.
-	case <-b.answered:
-	case <-time.After(token.DrainTimeout()):
-	case <-ctx.Done():
+	if !s.addStandby(ctx, b, next, session, token.DrainTimeout()) {
 		return false
 	}
 	var silence amqp.Silence

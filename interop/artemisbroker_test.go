@@ -23,11 +23,15 @@ type artemis struct {
 }
 
 // startArtemis starts the broker that $ARTEMIS names, by default the one that make broker installs.
-func startArtemis(t *testing.T) *artemis {
+func startArtemis(t *testing.T, options ...func(*brokers.Artemis)) *artemis {
 	t.Helper()
 	b := &artemis{owner: t, addr: ports.Reserve(t)}
+	settings := brokers.Artemis{Dir: t.TempDir(), Addr: b.addr}
+	for _, option := range options {
+		option(&settings)
+	}
 	var err error
-	if b.command, err = (brokers.Artemis{Dir: t.TempDir(), Addr: b.addr}).Prepare(); err != nil {
+	if b.command, err = settings.Prepare(); err != nil {
 		t.Fatal(err)
 	}
 	b.run(t)
@@ -105,7 +109,18 @@ func (q *artemisQueue) connections(t *testing.T) int {
 	return q.counter(t, "broker", "connectionCount")
 }
 
+// subscriptions returns the number of queues at the address of that name.
+func (q *artemisQueue) subscriptions(t *testing.T) int {
+	t.Helper()
+	return len(artemisAttribute[[]string](t, q, "address."+q.name, "queueNames"))
+}
+
 func (q *artemisQueue) counter(t *testing.T, resource, attribute string) int {
+	t.Helper()
+	return artemisAttribute[int](t, q, resource, attribute)
+}
+
+func artemisAttribute[T any](t *testing.T, q *artemisQueue, resource, attribute string) T {
 	t.Helper()
 	request := &amqp.Message{
 		Value:                 "[]",
@@ -117,7 +132,7 @@ func (q *artemisQueue) counter(t *testing.T, resource, attribute string) int {
 	}
 	reply := acceptNext(t, q.replies)
 	text, _ := reply.Value.(string)
-	var values []int
+	var values []T
 	if err := json.Unmarshal([]byte(text), &values); err != nil || len(values) != 1 {
 		t.Fatalf("%s of %s: got %v", attribute, resource, reply.Value)
 	}

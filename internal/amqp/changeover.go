@@ -16,7 +16,8 @@ import (
 //   - The old link is empty. The new link is attached without credit, and the old one is then drained. It has
 //     delivered nothing since that attach was sent, and gets no message back. This holds at a queue and at a topic.
 //     It takes two drains, because the answer to an earlier one may end the first before the broker has looked.
-//   - The address is a queue, by its attach or by a Probe. That is for a backlog, which is never empty.
+//   - The address is a queue, by its attach or by a Probe. That is for a backlog, which is never empty. A subscription
+//     that both links share counts as one: see sharing.go.
 //   - The address is a topic, and an Overlap has found the messages that both links have. That is for a topic which
 //     is never quiet.
 //

@@ -24,13 +24,17 @@ import (
 // An idle address of unknown kind is read ahead too, but only around the expiry, and never accepted.
 
 // NamesSubscription reports whether a receiver's source and the broker's answer name a subscription that ends with
-// the link. "::" names the queue of a subscription at Artemis, and "/subscriptions/" at Service Bus.
+// the link.
 func NamesSubscription(asked, answer *wire.Source) bool {
-	mayOutlast := func(s *wire.Source) bool {
-		return s.Durable != 0 || s.ExpiryPolicy == wire.ExpireNever || slices.Contains(s.Capabilities, "shared") ||
-			strings.Contains(s.Address, "::") || strings.Contains(strings.ToLower(s.Address), "/subscriptions/")
-	}
+	mayOutlast := func(s *wire.Source) bool { return outlastsLinks(s) || slices.Contains(s.Capabilities, "shared") }
 	return (NamesTopic(asked) || NamesTopic(answer)) && !mayOutlast(asked) && !mayOutlast(answer)
+}
+
+// outlastsLinks reports whether a topic's source may name a subscription that is kept without any link. "::" names the
+// queue of a subscription at Artemis, and "/subscriptions/" at Service Bus.
+func outlastsLinks(s *wire.Source) bool {
+	return s.Durable != 0 || s.ExpiryPolicy == wire.ExpireNever ||
+		strings.Contains(s.Address, "::") || strings.Contains(strings.ToLower(s.Address), "/subscriptions/")
 }
 
 // ReadAhead holds the messages that one receiver keeps. The lock of its link guards it.

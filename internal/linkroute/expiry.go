@@ -92,9 +92,11 @@ func (far *farEnd) staysBehind() bool {
 	return bs != nil && bs.isBehind
 }
 
-// isOnlyConsumer reports whether the link is a durable subscription that is not shared. It may leave at the last call.
+// isOnlyConsumer reports whether the link has a subscription to itself that outlasts its far end. It may leave at the
+// last call.
 func (l *link) isOnlyConsumer() bool {
-	return l.isDurable() && amqp.NamesTopic(l.asked.Source) && !slices.Contains(l.asked.Source.Capabilities, "shared")
+	return l.far.subscription.IsPrivate() ||
+		l.isDurable() && amqp.NamesTopic(l.asked.Source) && !slices.Contains(l.asked.Source.Capabilities, "shared")
 }
 
 // isExpected reports whether the connection has a successor and its token is about to expire, or has.
@@ -140,6 +142,8 @@ func (l *link) canOutlive() bool {
 	case l.isSender:
 		return far.open == 0 && !far.presettles
 	case far.open > far.kept || far.arriving != nil || l.returns.AreAwaited():
+		return false
+	case far.subscription.Exists() && !l.next.isReady(): // It has ended with its last link.
 		return false
 	case far.isQueue:
 		return !far.presettles

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -25,8 +26,11 @@ type farEnd struct {
 	session *brokerSession // nil until the broker is connected
 	engine  *engine.Link   // likewise
 
+	subscription amqp.Subscription // that it can leave to the next far end, if any
+
 	isSender       bool        // the client sends by it
 	isAttached     bool        // the broker has accepted it
+	isRefused      bool        // the broker has detached it instead
 	isDeferred     bool        // it resumes a durable subscription, so it is attached only when the previous far end has gone
 	isLog          bool        // the broker or the client says that its source keeps its messages
 	isTopic        bool        // one of them says that its source is a topic
@@ -115,6 +119,7 @@ func (far *farEnd) attach() {
 	if conn.HasLink(a.Name, a.Role) || l.isAnswered && far.broker.detaching[a.Name] != nil {
 		a.Name = l.c.freeName(far.broker, a.Name, a.Role)
 	}
+	far.subscribe(a)
 	var refusal *wire.Error
 	if far.session, refusal = l.s.at(far.broker); refusal != nil {
 		far.finish(refusal)
@@ -171,6 +176,7 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	far.isAttached, far.broker.hasServed, far.broker.renewal.replaced = true, true, nil
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
+	a.Source = far.subscription.Conceal(a.Source)
 	far.noteSource(a, isRouter)
 	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
 	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.
@@ -194,6 +200,7 @@ func (far *farEnd) HandleDetach(d *wire.Detach) {
 		return
 	}
 	if !far.isDetaching {
+		far.isRefused = !far.isAttached
 		far.failure = cmp.Or(withoutHost(d.Error), newError(wire.CondDetachForced, "the broker has detached the link"))
 		far.finish(far.failure)
 	}

@@ -221,7 +221,9 @@ func (l *link) refuseNext(e *wire.Error) {
 }
 
 func (l *link) handleMoveRefused(next *farEnd) {
-	l.move.changeover.endTry()
+	if l.move.changeover.endTry(); l.move.isRenewal && next.isRefused { // A broker may allow each subscription one link.
+		l.far.keepSubscription()
+	}
 	if l.next, l.move.coordinator, l.move.to = nil, nil, next.destination.broker.Name; next.failure != nil {
 		l.noteRefusal(next.failure, next.detail)
 	}
@@ -423,7 +425,9 @@ func (l *link) switchOver() {
 	level := slog.LevelInfo
 	if l.move.isRenewal {
 		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
-		l.far.isQueue, l.far.isSubscription = old.isQueue, old.isSubscription
+		if !l.far.subscription.Exists() {
+			l.far.isQueue, l.far.isSubscription = old.isQueue, old.isSubscription
+		}
 		if l.isSender {
 			l.s.leaveBehind(l.far.broker)
 		}

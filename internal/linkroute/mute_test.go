@@ -25,6 +25,7 @@ type mute struct {
 	isHasty                bool          // it finds nothing for a drain that comes together with a detach
 	maxUnsettled           int           // of a link; 0 is no limit
 	keepsLogins            bool          // it lets a connection outlive its token
+	offers                 []wire.Symbol // its capabilities
 	pause                  time.Duration // for which the first connection is not read, from just before its renewal
 
 	mu                           sync.Mutex // of all connections
@@ -34,9 +35,10 @@ type mute struct {
 	lastDetach                   time.Time
 	history                      []string // the names of links that attach, and their detaches
 	connections, soleConnections int
-	consumed                     []string // what was accepted or rejected
-	deadLetters                  []string // what was rejected
-	reusedNames                  []string // of links that were attached before their name's detach had its answer
+	capabilities                 []wire.Symbol // of the latest link's source
+	consumed                     []string      // what was accepted or rejected
+	deadLetters                  []string      // what was rejected
+	reusedNames                  []string      // of links that were attached before their name's detach had its answer
 }
 
 type muteConn struct {
@@ -79,7 +81,7 @@ func (b *mute) serve(port net.Listener) {
 			nc, b.pause = pausedConn{nc, from, from.Add(b.pause)}, 0
 		}
 		c := &muteConn{b: b, detachedAt: map[string]time.Time{}}
-		config := engine.Config{Claimer: c, Mechanisms: []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true })}}
+		config := engine.Config{Claimer: c, OfferedCapabilities: b.offers, Mechanisms: []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true })}}
 		c.conn = amqp.NewConn(nc, config, &b.mu, func(*amqp.Conn) amqp.Owner { return c })
 		expiry := time.AfterFunc(tokenLife, func() {
 			c.conn.Do(func() { b.expired++ })
@@ -163,6 +165,9 @@ func (c *muteConn) ClaimLink(el *engine.Link) bool {
 	}
 	if time.Since(c.detachedAt[el.Name()]) < detachTime {
 		c.b.reusedNames = append(c.b.reusedNames, el.Name())
+	}
+	if answer.Source != nil {
+		c.b.capabilities = answer.Source.Capabilities
 	}
 	el.SetRelay(l)
 	time.AfterFunc(85*time.Millisecond, func() { c.conn.Do(func() { el.AnswerRelayed(&answer) }) }) // A message may come meanwhile.

@@ -1,6 +1,7 @@
 package linkroute
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -159,6 +160,30 @@ func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 	far.isSubscription = !isRouter && amqp.NamesSubscription(asked, answer.Source)
 	far.isQueue = l.isDurable() || !far.isTopic && (amqp.NamesQueue(asked) || amqp.NamesQueue(answer.Source))
 	far.willBeLeft = !far.broker.conn.Token().Expiry.IsZero() && !far.broker.conn.TakesNewToken() && !l.isPinned(far)
+	if far.subscription.Exists() {
+		far.isQueue, far.isSubscription = true, false
+	}
+}
+
+// subscribe changes a receiver's attach so that the link's far ends share one subscription, where the broker allows that.
+func (far *farEnd) subscribe(a *wire.Attach) {
+	l := far.link
+	if l.isSender || l.isPinned(far) {
+		return
+	}
+	old := cmp.Or(l.far, far)
+	far.subscription, a.Name, a.Source = far.broker.conn.Subscribe(a.Name, a.Source, old.subscription)
+	if l.move.isRenewal && far.subscription != old.subscription {
+		old.keepSubscription()
+	}
+}
+
+// keepSubscription notes that no other far end can join the subscription. The link then needs a proof to leave it.
+func (far *farEnd) keepSubscription() {
+	if far.subscription.Exists() {
+		asked := withAddress(far.link.asked, false, far.address).Source
+		far.subscription, far.isQueue, far.isSubscription = amqp.Subscription{}, false, amqp.NamesSubscription(asked, asked)
+	}
 }
 
 func (far *farEnd) isOutdated() bool {

@@ -116,6 +116,43 @@ func TestADurableSubscriptionIsResumedOnTheNewConnection(t *testing.T) {
 	})
 }
 
+func TestOnlyATopicsOwnSubscriptionIsSharedForRenewals(t *testing.T) {
+	topic, offers := []wire.Symbol{"topic"}, []wire.Symbol{"SHARED-SUBS"}
+	for name, c := range map[string]struct {
+		offers   []wire.Symbol
+		source   wire.Source
+		isShared bool
+	}{
+		"a topic":                    {offers, wire.Source{Capabilities: topic}, true},
+		"a broker that cannot share": {nil, wire.Source{Capabilities: topic}, false},
+		"a queue":                    {offers, wire.Source{Capabilities: []wire.Symbol{"queue"}}, false},
+		"an undeclared address":      {offers, wire.Source{}, false},
+		"a durable subscription":     {offers, wire.Source{Capabilities: topic, Durable: 2}, false},
+		"a temporary topic":          {offers, wire.Source{Capabilities: []wire.Symbol{"topic", "temporary-topic"}}, false},
+		"one that the client shares": {offers, wire.Source{Capabilities: []wire.Symbol{"topic", "shared"}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				b, a, client := &mute{offers: c.offers}, receiver("r", "news"), w.dial(w.plain).begin()
+				w.leadTo(b, false)
+				a.Source.Capabilities, a.Source.Durable = c.source.Capabilities, c.source.Durable
+				client.attach(0, a)
+				answer := expect[*wire.Attach](client)
+				w.equal("the client's link name", answer.Name, "r")
+				w.equal("the client's capabilities", answer.Source.Capabilities, c.source.Capabilities)
+				want := c.source.Capabilities
+				if c.isShared {
+					want = []wire.Symbol{"topic", "shared", "global"}
+				}
+				b.mu.Lock()
+				defer b.mu.Unlock()
+				w.equal("the broker's capabilities", b.capabilities, want)
+				w.equal("the broker sees the client's link name", b.history[0] == "r", !c.isShared)
+			})
+		})
+	}
+}
+
 func TestAClientKeepsItsConnectionIfTheBrokerRefusesASecond(t *testing.T) {
 	scene(t, func(w *world) {
 		b := &mute{allowsOneConnection: true}

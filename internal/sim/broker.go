@@ -31,6 +31,7 @@ type outlet struct {
 	link     *engine.Link
 	ready    *[]*message // its queue, or the backlog of its subscription
 	returned []*message  // what went with the link
+	shares   string      // names its subscription, if other links can join that
 }
 
 // addBroker starts a broker. "credit" and "delay" are as for a receiver. "limit" is the delivery limit of
@@ -53,7 +54,8 @@ func (b *broker) accept() {
 		if b.relay {
 			config.OfferedCapabilities = append(config.OfferedCapabilities, "ANONYMOUS-RELAY")
 		}
-		c.conn = b.world.newConn(s, config, c)
+		b.tokens.sharing.offer(&config, b.owner, len(b.conns))
+		c.conn, c.member = b.world.newConn(s, config, c), config.ContainerID
 		if b.tokens.isSingle && slices.ContainsFunc(b.conns, func(x *brokerConn) bool { return x.conn.IsOpen() }) {
 			c.setVital(false)
 			s.Close()
@@ -160,15 +162,18 @@ func (b *broker) kill(s Step) {
 // brokerConn handles one connection of a broker.
 type brokerConn struct {
 	engine.NoHandler
-	b     *broker
-	conn  *conn
-	token tokenClock
+	b      *broker
+	conn   *conn
+	token  tokenClock
+	member string // see sharing.offer
 }
 
 func (c *brokerConn) Attached(l *engine.Link) {
 	b, w, remote := c.b, c.b.world, l.Remote()
 	target := cmp.Or(remote.Target, &wire.Target{}).Address
-	if b.refusals > 0 || !l.IsSender() && target == "" && !b.relay {
+	shares := b.tokens.sharing.subscriptionOf(remote, c.member)
+	sharer := b.sharerOf(shares)
+	if b.refusals > 0 || !l.IsSender() && target == "" && !b.relay || sharer != nil && b.tokens.sharing == withOneLink {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotFound, Text: "no such queue"})
 		return
 	}
@@ -182,6 +187,9 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		o := &outlet{link: l, ready: b.ready(remote.Source.Address), pull: &pull{
 			span: span{w.now(), never}, broker: b.owner, queue: remote.Source.Address, node: n.name, target: source.To, prefetch: source.Prefetch,
 		}}
+		if o.shares = shares; sharer != nil {
+			o.ready = sharer.ready
+		}
 		l.Context, b.outlets, w.pulls = o, append(b.outlets, o), append(w.pulls, o.pull)
 		w.log("%s/%s has a consumer at %s", b.owner, o.queue, n.name)
 		b.stir(o.queue)
@@ -201,11 +209,11 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 		c.setVital(!x.isRenewed)
 		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
 		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
-		if isTopic(x.queue) {
+		if isTopic(x.queue) && b.sharerOf(x.shares) == nil {
 			b.unsubscribe(x, x.isRenewed)
 			return
 		}
-		if isRenewal && w.actors[x.node].(*node).router != nil {
+		if isRenewal && x.shares == "" && w.actors[x.node].(*node).router != nil {
 			w.checkGivenBack(x.returned)
 		}
 		b.requeue(x.ready, x.returned...)

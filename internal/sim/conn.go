@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"io"
 	"slices"
 	"time"
@@ -22,7 +23,7 @@ type conn struct {
 }
 
 func (w *world) newConn(s *socket, config engine.Config, h engine.Handler) *conn {
-	config.ContainerID, config.IdleTimeout = s.owner, -1
+	config.ContainerID, config.IdleTimeout = cmp.Or(config.ContainerID, s.owner), -1
 	c := &conn{Conn: engine.NewConn(config, h), socket: s}
 	w.conns = append(w.conns, c)
 	var beat func()

@@ -12,6 +12,7 @@
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
 //	tokens.go                 logins that expire, so that connections are renewed
 //	topic.go                  subscriptions at a broker, which a renewal must not lose
+//	sharing.go                brokers whose links can share a subscription
 //	publisher.go              an adapter whose messages are durable
 //	closedhop.go              a hop that takes only the messages of another protocol
 //	history.go                what they saw

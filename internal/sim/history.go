@@ -15,6 +15,7 @@ type history struct {
 	settings map[string]*settings // by node
 	routes   []*route
 	messages []*message
+	serials  int        // counts those that messages have had
 	arrivals []*arrival // in order
 	pulls    []*pull
 	silences []*silence
@@ -75,7 +76,7 @@ type route struct {
 
 // message is a message that a sender has sent, or that was put into a queue.
 type message struct {
-	serial         int // its place in history.messages
+	serial         int // orders the messages as they were made, or as they were committed to a topic
 	id, to, colour string
 	head, bare     []byte // the header, and the bare message
 	settled        bool

@@ -52,7 +52,8 @@ func (b *store) work() {
 	for _, s := range b.listener.takeBacklog() {
 		c := &storeConn{b: b, usedAt: b.w.now(), txns: map[string]*storeTxn{}}
 		config := engine.Config{OfferedCapabilities: append(b.tokens.offers(), "ANONYMOUS-RELAY"), Claimer: c, Mechanisms: anyLogin()}
-		c.conn, b.conns = b.w.connect(s, b.options, config, c), append(b.conns, c)
+		b.tokens.sharing.offer(&config, b.name, b.attaches)
+		c.conn, c.member, b.conns = b.w.connect(s, b.options, config, c), config.ContainerID, append(b.conns, c)
 	}
 	b.conns = slices.DeleteFunc(b.conns, func(c *storeConn) bool { return c.ended })
 	b.links = slices.DeleteFunc(b.links, func(l *storeLink) bool { return l.link.Gone() })
@@ -76,7 +77,7 @@ func (b *store) stock(s Step) {
 			return
 		}
 		for _, l := range b.links {
-			if l.queue == s[2] && !l.link.Gone() {
+			if l.queue == s[2] && !l.link.Gone() && (l.shares == "" || l == b.sharerOf(l.shares)) {
 				b.w.atCommit(s, func() { b.queues[l.backlog()] = append(b.queues[l.backlog()], p) })
 			}
 		}
@@ -93,7 +94,7 @@ func (b *store) stock(s Step) {
 // backlog returns the key of the link's messages in store.queues.
 func (l *storeLink) backlog() string {
 	if isTopic(l.queue) {
-		return fmt.Sprint(l.queue, "/", l.serial)
+		return fmt.Sprint(l.queue, "/", l.subscription)
 	}
 	return l.queue
 }
@@ -107,6 +108,7 @@ type storeConn struct {
 	txns   map[string]*storeTxn
 	usedAt time.Duration // when it was opened, or last had a link
 	token  tokenClock
+	member string // see sharing.offer
 }
 
 func (c *storeConn) Opened() {
@@ -149,6 +151,8 @@ type storeLink struct {
 	of            *appLink // nil for a coordinator, and for the link of a message route
 	queue         string   // empty if it is anonymous
 	serial        int      // among the links of its broker
+	shares        string   // names its subscription, if other links can join that
+	subscription  int      // the serial of the link that has made it
 	askedAt       time.Duration
 	isCoordinator bool
 	presettles    bool
@@ -187,7 +191,12 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	default:
 		l.queue = a.Source.Address
 	}
-	if b.denials > 0 || a.Coordinator && !b.hasTransactions() {
+	l.shares, l.subscription = b.tokens.sharing.subscriptionOf(&a, c.member), l.serial
+	sharer := b.sharerOf(l.shares)
+	if sharer != nil {
+		l.subscription = sharer.subscription
+	}
+	if b.denials > 0 || a.Coordinator && !b.hasTransactions() || sharer != nil && b.tokens.sharing == withOneLink {
 		b.w.log("%v is refused", l)
 		el.SendDetach(true, c.newError(wire.CondNotAllowed, "refuses", false))
 		return true

@@ -49,7 +49,7 @@ func (w *world) newMessages(s Step) []*message {
 }
 
 func (w *world) newMessage(to, colour string, size int) *message {
-	m := &message{serial: len(w.messages), id: fmt.Sprint("m", len(w.messages)), to: to, colour: colour}
+	m := &message{serial: w.nextSerial(), id: fmt.Sprint("m", len(w.messages)), to: to, colour: colour}
 	m.bare = must((&wire.Message{
 		Properties:            &wire.Properties{MessageID: m.id, To: m.to, GroupID: m.colour},
 		ApplicationProperties: wire.Map{{Key: "colour", Value: m.colour}},
@@ -123,6 +123,11 @@ func (w *world) transfer(l *engine.Link, a *attempt) bool {
 	m.attempts = append(m.attempts, a)
 	w.log("%s sends %s: to %q, %s, settled %t", a.link, m.id, m.to, m.colour, m.settled)
 	return true
+}
+
+func (w *world) nextSerial() int {
+	w.serials++
+	return w.serials
 }
 
 func (w *world) noteOutcome(a *attempt, kind wire.StateKind, encoded []byte) {

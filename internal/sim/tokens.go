@@ -34,10 +34,11 @@ func (*issuer) Discard(forwarder.Token) {}
 // them again and again. This is no fault, and the checker excuses nothing. With "in-place" the broker takes a new
 // token on an open connection. With "expires" it closes a connection whose token has expired, and with
 // "outlives" it does not: see linkexpiry.go. With "single" a broker hangs up on a connection while it has another.
-// With "rate" it is behind a network that carries so many kB in a second.
+// With "rate" it is behind a network that carries so many kB in a second. For "shares", see sharing.go.
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
 	rules := tokenRules{life: tokens.life, areUsed: true, takesNew: s.has("in-place"), areOutlived: s.has("outlives"), isSingle: s.has("single")}
+	rules.sharing = sharing(s.text("shares"))
 	if rules.rate = s.number("rate", 0) * 1000; s.has("expires") {
 		rules.enforced = tokens
 	}
@@ -63,6 +64,7 @@ type tokenRules struct {
 	takesNew    bool
 	areOutlived bool
 	isSingle    bool
+	sharing     sharing
 	rate        int     // bytes in a second, or 0
 	enforced    *issuer // nil if it closes nothing
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -34,19 +35,25 @@ func (b *broker) publish(s Step, messages []*message) {
 	for _, m := range messages {
 		t.published[m] = w.now()
 	}
-	subscribers := slices.DeleteFunc(slices.Clone(b.outlets), func(o *outlet) bool { return o.queue != s[2] })
+	subscribers := slices.DeleteFunc(slices.Clone(b.outlets), func(o *outlet) bool { return o.queue != s[2] || o.shares != "" && o != b.sharerOf(o.shares) })
 	w.atCommit(s, func() {
+		for _, m := range messages {
+			m.serial = w.nextSerial()
+		}
 		for _, o := range subscribers {
 			*o.ready = append(*o.ready, messages...)
 		}
 		w.after(0, b.deliver)
-		if m := messages[0]; len(subscribers) > 0 && t.brokenAt < t.published[m] && !slices.ContainsFunc(subscribers, (*outlet).isAttached) {
+		if m := messages[0]; len(subscribers) > 0 && t.brokenAt < t.published[m] && !slices.ContainsFunc(subscribers, b.hasSubscription) {
 			w.violate(queuesAreSafe, "subscription", m, "was committed to a subscription that a renewal has ended")
 		}
 	})
 }
 
-func (o *outlet) isAttached() bool { return !o.link.Gone() }
+// hasSubscription reports whether the subscription of an outlet still has a link.
+func (b *broker) hasSubscription(o *outlet) bool {
+	return slices.ContainsFunc(b.outlets, func(x *outlet) bool { return x.ready == o.ready })
+}
 
 // atCommit runs do when the transaction of a step's publisher ends, which is at once without the option "commit".
 // Like Artemis, a broker chooses a message's subscriptions before that.
@@ -119,7 +126,11 @@ func (w *world) keptFor(p *pull) (kept, owed []*message) {
 func (g *generator) subscribe() (publish func()) {
 	node, address := g.entrance()
 	broker := oneOf(g, g.brokers...)
-	g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s"), "for=30s", oneOf(g, "", "", "", "in-place"))
+	shares, commit := g.sharing(), ""
+	g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s"), "for=30s", cmp.Or(shares.option(), oneOf(g, "", "", "in-place")))
+	if shares == withAll {
+		commit = g.maybe("commit", "100ms", "5s")
+	}
 	g.add("source", node, broker, "news", "to="+address, g.maybe("prefetch", "1", "8"), g.maybe("declared"))
 	g.add("wait 1ms")
 	return func() {
@@ -127,7 +138,7 @@ func (g *generator) subscribe() (publish func()) {
 			if g.IntN(6) == 0 {
 				g.add("stir", broker, "news", "n=40")
 			}
-			g.add("fill", broker, "news", oneOf(g, "n=1", "n=1", "n=2", "n=15"))
+			g.add("fill", broker, "news", oneOf(g, "n=1", "n=1", "n=2", "n=15"), commit)
 			g.add("wait", oneOf(g, "1ms", "10ms", "149ms", "250ms", "260ms", "1s"))
 		}
 	}

@@ -20,6 +20,9 @@ type Artemis struct {
 
 	// Optimize lets the JVM compile hot code fully, which tests do not run long enough to repay.
 	Optimize bool
+
+	// AdmitsAll turns logins and permissions off, so that any token is a password.
+	AdmitsAll bool
 }
 
 // Prepare writes the broker's files, and returns the command that runs the distribution in $ARTEMIS.
@@ -44,6 +47,9 @@ func (a Artemis) Prepare() (command []string, err error) {
 	command = []string{"java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:-UsePerfData"}
 	if !a.Optimize {
 		command = append(command, "-XX:TieredStopAtLevel=1")
+	}
+	if a.AdmitsAll {
+		command = append(command, "-Dbrokerconfig.securityEnabled=false")
 	}
 	return append(command,
 		"-Dacceptor="+a.Addr, "-Dartemis.home="+home, "-Dartemis.instance="+a.Dir, "-Djava.io.tmpdir="+a.Dir,

@@ -1,0 +1,80 @@
+package amqp
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A broker that offers SharedSubscriptions lets several links read one subscription, and deletes that with the last of
+// them. The links have the capability "shared", and their names are equal up to "|". With "global" their container ids
+// may differ. This is how JMS maps its shared subscriptions to AMQP.
+//
+// So where a renewal changes connections, the router subscribes in this way, under a name that only one receiver has.
+// The new link is attached before the old one ends. The subscription then keeps its backlog, and the messages that
+// publishers have yet to commit. For the changeover it is a queue.
+
+// SharedSubscriptions is the capability of such a broker.
+const SharedSubscriptions wire.Symbol = "SHARED-SUBS"
+
+// Subscription identifies a subscription that a link can leave to the next. The zero value is none. Two links read the
+// same one if their values are equal.
+type Subscription struct {
+	name, address string
+	broker        string // its container id: another member of a broker's cluster has another backlog
+	isNamed       bool   // the router has changed the attach
+	isTopic       bool   // the source declares a topic; otherwise it may name a queue, where sharing changes nothing
+}
+
+// Exists reports whether s is not the zero value.
+func (s Subscription) Exists() bool { return s.name != "" }
+
+// IsPrivate reports whether no other receiver can get the messages.
+func (s Subscription) IsPrivate() bool { return s.isNamed && s.isTopic }
+
+// IsAt reports whether a link on a connection can join the subscription.
+func (s Subscription) IsAt(c *Conn) bool {
+	return s.Exists() && s.broker == c.Engine.Remote().ContainerID
+}
+
+// Subscribe returns the Subscription of a receiver that is about to attach, and the name and the source for that
+// attach. The link joins previous if it can.
+func (c *Conn) Subscribe(name string, source *wire.Source, previous Subscription) (Subscription, string, *wire.Source) {
+	if source == nil || !c.mayShare(source) || !previous.Exists() && (c.tokens == nil || c.TakesNewToken()) {
+		return Subscription{}, name, source
+	}
+	s := Subscription{address: source.Address, broker: c.Engine.Remote().ContainerID, isTopic: slices.Contains(source.Capabilities, "topic")}
+	if slices.Contains(source.Capabilities, "shared") {
+		s.name, _, _ = strings.Cut(name, "|")
+		return s, name, source
+	}
+	if s.name, s.isNamed = previous.name, true; s != previous {
+		s.name = "fingerpost-" + rand.Text()
+	}
+	shared := *source
+	shared.Capabilities = slices.Concat(source.Capabilities, []wire.Symbol{"shared", "global"})
+	return s, s.name + "|" + rand.Text(), &shared
+}
+
+// mayShare reports whether the broker would give links with this source one backlog, which ends with the last of them.
+// JMS defines that only for a declared topic. Artemis also looks an undeclared address up.
+func (c *Conn) mayShare(s *wire.Source) bool {
+	open := c.Engine.Remote()
+	product, _ := open.Properties.Get("product")
+	isLookedUp := strings.Contains(strings.ToLower(fmt.Sprint(product)), "artemis") && s.DistributionMode != "copy"
+	return slices.Contains(open.OfferedCapabilities, SharedSubscriptions) && !s.Dynamic && !outlastsLinks(s) && !NamesQueue(s) &&
+		(slices.Contains(s.Capabilities, "topic") || isLookedUp)
+}
+
+// Conceal returns a broker's source without the capabilities that Subscribe has added.
+func (s Subscription) Conceal(answer *wire.Source) *wire.Source {
+	if !s.isNamed || answer == nil {
+		return answer
+	}
+	plain := *answer
+	plain.Capabilities = slices.DeleteFunc(slices.Clone(answer.Capabilities), func(c wire.Symbol) bool { return c == "shared" || c == "global" })
+	return &plain
+}
