@@ -177,6 +177,58 @@ func TestScopedLoadReplacesOnlyItsRoutes(t *testing.T) {
 	}
 }
 
+func TestScopedLoadKeepsPlacesAmongOtherRoutes(t *testing.T) {
+	for name, c := range map[string]struct{ table, file, want string }{
+		"a changed address":             {"a/x:1 b/1:1", "a/x:2", "a/x:2 b/1:1"},
+		"beside a route that stays":     {"b/0:1 a/x:1 b/1:1 a/y:1", "a/x:2 a/y:1", "b/0:1 a/x:2 b/1:1 a/y:1"},
+		"all are changed":               {"a/x:1 b/1:1 a/y:1 b/2:1", "a/x:2 a/y:2", "a/x:2 b/1:1 a/y:2 b/2:1"},
+		"all patterns are new":          {"b/0:1 a/x:1 b/1:1", "a/p:1 a/q:1", "b/0:1 a/p:1 a/q:1 b/1:1"},
+		"new routes beside a neighbour": {"b/0:1 a/x:1 b/1:1", "a/p:1 a/x:2 a/q:1", "b/0:1 a/p:1 a/x:2 a/q:1 b/1:1"},
+		"the scope's first routes":      {"b/0:1", "a/x:1 a/y:1", "b/0:1 a/x:1 a/y:1"},
+		"the file says where they go":   {"b/0:1 b/1:1", "b/0:1 a/x:1 b/1:1", "b/0:1 a/x:1 b/1:1"},
+		"the file moves one ahead":      {"b/0:1 a/x:1", "a/x:1 b/0:1", "a/x:1 b/0:1"},
+		"the file moves one back":       {"a/x:1 a/y:1 b/0:1 b/1:1", "a/y:1 b/0:1 a/x:1", "a/y:1 b/0:1 a/x:1 b/1:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := func(routes string) Op {
+				return scanText(t, strings.NewReplacer(":", " --> route:a/", " ", "\n").Replace(routes)).Op(LoadReplace)
+			}
+			table, model := New(), New()
+			table.Apply(file(c.table))
+			model.Apply(file(c.want))
+			if _, err := editWithin(table, mustScope(t, []string{"a/*"}, nil), file(c.file)); err != nil {
+				t.Fatal(err)
+			}
+			if got, want := routeLines(table.Snapshot(), ""), routeLines(model.Snapshot(), ""); !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+// A stored table whose routes in the scope are edited and moved must load as it would without a scope.
+func TestScopedLoadOfAWholeTableIsThatTable(t *testing.T) {
+	random, sc := rand.New(rand.NewPCG(3, 4)), mustScope(t, []string{"a/*"}, nil)
+	someTable := func() Op {
+		lines := []string{"b/0 --> null", "b/1 --> null ; order=1", "b/2 --> null", "* --> null"}
+		for _, i := range random.Perm(12)[:random.IntN(8)] {
+			lines = slices.Insert(lines, random.IntN(len(lines)+1), fmt.Sprintf("a/%d --> route:a/to%d ; order=%d", i/2, i%2, random.IntN(4)/3))
+		}
+		return scanText(t, strings.Join(lines, "\n")).Op(LoadReplace)
+	}
+	for range scopedLoads {
+		table, model, load := New(), New(), someTable()
+		table.Apply(someTable())
+		if _, err := editWithin(table, sc, load); err != nil {
+			t.Fatal(err)
+		}
+		model.Apply(load)
+		if got, want := routeLines(table.Snapshot(), ""), routeLines(model.Snapshot(), ""); !slices.Equal(got, want) {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestScopedEditsShareABatch(t *testing.T) {
 	table, sc := New(), mustScope(t, []string{"a/*"}, nil)
 	var requests []*Request

@@ -23,6 +23,18 @@ func TestLoad(cmd Load, table *routetable.Snapshot, strict bool) (warnings []str
 	return failureTexts(failures, maxChangeRows), nil
 }
 
+// testLoad is TestLoad for a caller. A scoped load keeps the routes of others, so its tests see the resulting table.
+func (c *Core) testLoad(caller Caller, cmd Load, strict bool) (warnings []string, err error) {
+	if caller.Scope == nil || len(cmd.File.Expect) == 0 {
+		return TestLoad(cmd, c.table.Snapshot(), strict)
+	}
+	r, err := c.tableOf(cmd).Rehearse(func(s *routetable.Snapshot) ([]routetable.Op, error) { return c.plan(caller, cmd, s) })
+	if err != nil { // The load itself fails in the same way, and that is audited with its file's name.
+		return nil, nil
+	}
+	return TestLoad(Load{File: &routetable.File{Expect: cmd.File.Expect}, Mode: routetable.LoadMerge}, r.After, strict)
+}
+
 // DescribeFailures returns the first failures of expect tests in one line.
 func DescribeFailures(failures []routetable.ExpectFailure) string {
 	const most = 5

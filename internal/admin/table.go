@@ -246,7 +246,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 		cmd.Mode = routetable.LoadMerge
 	}
 	warnings := takeWarnings(f)
-	if warnings.failures, err = TestLoad(cmd, c.table.Snapshot(), strict); err != nil {
+	if warnings.failures, err = c.testLoad(caller, cmd, strict); err != nil {
 		return answer{}, err
 	}
 	return c.change(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, dryRun, warnings)

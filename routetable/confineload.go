@@ -1,0 +1,216 @@
+package routetable
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+)
+
+// In match mode first, a route's place among other teams' routes decides where its messages go. So a load within a scope
+// puts each route where the file has it among the others. If the file does not say, a route takes the place of the one
+// with its pattern that it replaces. Failing that it goes beside its neighbour in the file, or where the scope's routes were.
+
+// narrowLoad turns a load into a merge. A load that replaces first deletes the scope's routes that the
+// file lacks, and inserts routes where the file has them. The file may have routes outside the scope
+// as the table has them, so that a stored table can be edited and loaded.
+func (sc *Scope) narrowLoad(e *edit, op *Op) ([]Op, error) {
+	routes, err := e.loadList(op)
+	if err != nil {
+		return nil, err
+	}
+	l := e.newLoading(routes, OriginOperator)
+	own, err := sc.ownRoutes(l, op.Mode)
+	if err != nil {
+		return nil, err
+	}
+	merge := *op
+	merge.Mode, merge.SetMatch, merge.IfRevision = LoadMerge, false, nil
+	merge.chunks = nil // Only one edit can adopt the file's memory, and this load is made twice.
+	if op.Mode == LoadMerge {
+		return []Op{merge}, nil
+	}
+	keep, insertions := make([]bool, e.s.slots.Len()), []Op(nil)
+	for _, a := range sc.arrangements(l, own) {
+		a.choosePlaces()
+		a.markKept(keep)
+		insertions = append(insertions, a.insertions(keep)...)
+	}
+	ops := sc.deletions(e.s, func(rec record) bool { return l.ours(rec.origin()) && !keep[rec.slot()] })
+	return append(append(ops, insertions...), merge), nil
+}
+
+// ownRoutes returns the indexes of the file's routes that are within the scope. It refuses the first
+// route that the load would change and may not.
+func (sc *Scope) ownRoutes(l *loading, mode LoadMode) (own []int, err error) {
+	var scratch Route
+	lastOther := map[int]int64{} // by order, the position of the last route outside the scope
+	for i, ref := range l.old {
+		r, old := l.routes.at(i, &scratch), l.e.recordOf(ref)
+		if old == nil || l.differs(i, old) {
+			if err := sc.checkRoute(r); err != nil {
+				return nil, err
+			}
+		}
+		if sc.Covers(r.Pattern) {
+			if old == nil || l.ours(old.origin()) {
+				own = append(own, i)
+			}
+			continue
+		}
+		if last, any := lastOther[r.Order]; any && old.pos() < last && mode == LoadReplace {
+			return nil, outside(r, "the file moves it, and its pattern can match names outside this user's edit list")
+		}
+		lastOther[r.Order] = old.pos()
+	}
+	return own, nil
+}
+
+// arrangement places the routes that a load has in one order. Positions count only within an order.
+type arrangement struct {
+	l       *loading
+	table   []record // that the load answers for, in table order
+	isOwn   []bool   // by the index of table: the route is within the scope
+	entries []entry  // in file order
+}
+
+// entry is a route of the file.
+type entry struct {
+	index   int    // in the file
+	isOwn   bool   // it is within the scope
+	placeOf record // the table's route whose place it has, or nil
+	stays   bool   // that is the same route, so it is neither deleted nor inserted
+}
+
+// arrangements returns one for each order that the file uses.
+func (sc *Scope) arrangements(l *loading, own []int) (list []*arrangement) {
+	byOrder := map[int]*arrangement{}
+	for i, ref := range l.old {
+		_, isOwn := slices.BinarySearch(own, i)
+		old, order := l.e.recordOf(ref), l.routes.order(i)
+		if old != nil && !l.ours(old.origin()) {
+			continue
+		}
+		x := entry{index: i, isOwn: isOwn}
+		if _, address := l.routes.texts(i); old != nil && old.order() == order {
+			x.placeOf, x.stays = old, !isOwn || old.address() == address
+		}
+		if byOrder[order] == nil {
+			byOrder[order] = &arrangement{l: l}
+		}
+		byOrder[order].entries = append(byOrder[order].entries, x)
+	}
+	for rec := range l.e.s.records {
+		if a := byOrder[rec.order()]; a != nil && l.ours(rec.origin()) {
+			a.table, a.isOwn = append(a.table, rec), append(a.isOwn, sc.Covers(rec.pattern()))
+		}
+	}
+	for _, order := range slices.Sorted(maps.Keys(byOrder)) {
+		list = append(list, byOrder[order])
+	}
+	return list
+}
+
+// inheritPlaces gives a new route the place of one with its pattern that the file lacks.
+func (a *arrangement) inheritPlaces() {
+	isListed, leaving := map[uint32]bool{}, map[string][]record{}
+	for _, x := range a.entries {
+		if x.placeOf != nil {
+			isListed[x.placeOf.slot()] = true
+		}
+	}
+	for i, rec := range a.table {
+		if a.isOwn[i] && !isListed[rec.slot()] {
+			leaving[rec.pattern()] = append(leaving[rec.pattern()], rec)
+		}
+	}
+	for i := range a.entries {
+		x := &a.entries[i]
+		if pattern, _ := a.l.routes.texts(x.index); x.placeOf == nil && len(leaving[pattern]) > 0 {
+			x.placeOf, leaving[pattern] = leaving[pattern][0], leaving[pattern][1:]
+		}
+	}
+}
+
+// choosePlaces leaves a place to as many of the scope's routes as the file's order allows. Other routes keep theirs.
+func (a *arrangement) choosePlaces() {
+	a.inheritPlaces()
+	var present []*pair // since the previous route outside the scope
+	keepsPlace, after := make([]bool, len(a.entries)), int64(math.MinInt64)
+	chooseBefore := func(before int64) {
+		for _, p := range longestRun(slices.DeleteFunc(present, func(p *pair) bool { return p.b.pos < after || p.b.pos > before })) {
+			keepsPlace[p.index] = true
+		}
+		present, after = nil, before
+	}
+	for i, x := range a.entries {
+		if keepsPlace[i] = !x.isOwn; !x.isOwn {
+			chooseBefore(x.placeOf.pos())
+		} else if x.placeOf != nil {
+			present = append(present, &pair{b: spot{x.placeOf.order(), x.placeOf.pos()}, index: i})
+		}
+	}
+	chooseBefore(math.MaxInt64)
+	for i := range a.entries {
+		if x := &a.entries[i]; !keepsPlace[i] {
+			x.placeOf, x.stays = nil, false
+		}
+	}
+}
+
+// markKept marks the slots of the routes that the load does not delete.
+func (a *arrangement) markKept(keep []bool) {
+	for i, rec := range a.table {
+		keep[rec.slot()] = !a.isOwn[i]
+	}
+	for _, x := range a.entries {
+		if x.stays {
+			keep[x.placeOf.slot()] = true
+		}
+	}
+}
+
+// firstPosition returns the position before which the file's first route goes.
+func (a *arrangement) firstPosition() int64 {
+	if i := slices.IndexFunc(a.entries, func(x entry) bool { return x.placeOf != nil }); i >= 0 {
+		return a.entries[i].placeOf.pos()
+	}
+	if i := slices.Index(a.isOwn, true); i >= 0 {
+		return a.table[i].pos()
+	}
+	return math.MaxInt64
+}
+
+// insertions returns the ops that put the routes which do not stay in their places. The merge gives them their columns.
+// If the table keeps no route to put them beside, the merge appends them.
+func (a *arrangement) insertions(keep []bool) (ops []Op) {
+	kept := slices.DeleteFunc(slices.Clone(a.table), func(rec record) bool { return !keep[rec.slot()] })
+	if len(kept) == 0 {
+		return nil
+	}
+	next := Op{Verb: VerbInsert, Before: true, Anchor: kept[0].pattern(), AnchorAddress: kept[0].address()}
+	passed := 0 // counts the kept routes before the next insertion
+	skipTo := func(pos int64) {
+		if n, _ := slices.BinarySearchFunc(kept, pos, func(rec record, pos int64) int { return cmp.Compare(rec.pos(), pos) }); n > passed {
+			passed, next.Before, next.Anchor, next.AnchorAddress = n, false, kept[n-1].pattern(), kept[n-1].address()
+		}
+	}
+	skipTo(a.firstPosition())
+	for _, x := range a.entries {
+		if x.stays {
+			skipTo(x.placeOf.pos() + 1)
+			continue
+		}
+		if x.placeOf != nil {
+			skipTo(x.placeOf.pos())
+		}
+		op := next
+		op.Route = NewRoute(a.l.routes.texts(x.index))
+		if old := a.l.e.recordOf(a.l.old[x.index]); old != nil { // A load keeps a route's origin.
+			op.Route.Origin = old.origin()
+		}
+		ops = append(ops, op)
+		next.Before, next.Anchor, next.AnchorAddress = false, op.Route.Pattern, op.Route.Address
+	}
+	return ops
+}
