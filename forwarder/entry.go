@@ -312,7 +312,7 @@ func (n *Node) mayConnect(nc net.Conn) bool {
 	limits, members := &n.access.Load().Limits, n.memberSlots()
 	ofHost := limits.ConnectionsPerHost
 	if ofHost > 0 {
-		ofHost += members
+		ofHost += refusalSlots(ofHost) + members
 	}
 	if n.sockets.Add(1) <= int64(limits.Connections+refusalSlots(limits.Connections)+members) {
 		if n.hosts.addSocket(nc.RemoteAddr(), 1, ofHost) {

@@ -23,6 +23,15 @@ func refusalOf(r *router, o *amqp.ConnOptions) error {
 	return nil
 }
 
+func TestAClientBeyondTheLimitOfItsHostIsToldSo(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{Access: forwarder.Access{Limits: forwarder.Limits{ConnectionsPerHost: 1}}})
+	r.accepting("orders")
+	if err := refusalOf(r, nil); conditionOf(err) != "amqp:resource-limit-exceeded" {
+		t.Errorf("a client too many: %v", err)
+	}
+}
+
 func TestMembersAreExemptFromTheLimitsOfConnections(t *testing.T) {
 	t.Parallel()
 	for name, limits := range map[string]forwarder.Limits{"in all": {Connections: 2}, "of a host": {ConnectionsPerHost: 2}} {

@@ -85,6 +85,7 @@ func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 	switch {
 	case in.target == managementAddress && c.caller.Role == admin.RoleNone:
+		admin.AuditNoRole(c.n.core, c.caller)
 		return unauthorized("this client has no role at $management: log in as a user who has one, or with a token that has the scope fingerpost.role:ROLE (ANONYMOUS has one only from loopback, without a proxy, while trustLoopback is on)")
 	case in.hasTarget && in.target != managementAddress && !(c.account.Send.Allow(in.target) && c.mayPass(in, in.target)):
 		return unauthorized("this client may not send to this address")

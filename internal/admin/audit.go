@@ -19,6 +19,7 @@ const (
 	auditRefused  = "edit refused"
 	auditInDoubt  = "edit in doubt"
 	auditLogin    = "login failed"
+	auditNoRole   = "management refused"
 	auditClosed   = "connection closed"
 	maxAuditBytes = 1 << 10 // of one text
 )
@@ -36,6 +37,11 @@ func IsAudit(ctx context.Context) bool { return ctx != nil && ctx.Value(auditKey
 // known. The reason must hold no secret.
 func AuditFailedLogin(c *Core, user, from, reason string) {
 	c.writeAudit(slog.LevelWarn, auditLogin, Caller{User: user, Remote: from}, "login", c.table.Revision(), auditText("reason", reason))
+}
+
+// AuditNoRole writes the line of a client that is refused at the management endpoint before it could send a request.
+func AuditNoRole(c *Core, caller Caller) {
+	c.writeAudit(slog.LevelWarn, auditNoRole, caller, "attach $management", c.table.Revision(), auditText("reason", "the client has no role"))
 }
 
 // Attempt begins a request to edit, which what describes. The caller passes its result to finish. If it

@@ -19,6 +19,15 @@ func IsJWT(password string) bool {
 	return err == nil && json.Unmarshal(text, &header) == nil && header.Alg != ""
 }
 
+// TrimToken returns a JWT without what people copy along with it: spaces, and the word Bearer. Any other password is
+// returned as it is.
+func TrimToken(password string) string {
+	if token := strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(password), "Bearer ")); IsJWT(token) {
+		return token
+	}
+	return password
+}
+
 // PlainWithTokens is the server side of PLAIN where the password may be a JWT. verify returns the user whom that
 // names, or an error as engine.Exchange does. The names that the client gives are then ignored, and may be empty.
 // Other passwords are checked against logins, which may be nil.

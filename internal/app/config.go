@@ -212,7 +212,7 @@ type Limits struct {
 	// to AMQP and the HTTP listener; the mesh and the relay also keep the limit that they started
 	// with. The other members of a cluster count neither here nor in `connectionsPerHost`.
 	Connections int `yaml:"connections"`
-	// ConnectionsPerHost limits the connections from one IP address. Default: no limit.
+	// ConnectionsPerHost limits the AMQP connections from one IP address. Default: no limit.
 	ConnectionsPerHost int `yaml:"connectionsPerHost"`
 	// Sessions limits the sessions of one connection.
 	Sessions int `yaml:"sessions"`

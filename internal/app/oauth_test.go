@@ -136,6 +136,11 @@ func TestATokenEditsOnlyWithinItsLists(t *testing.T) {
 	}
 }
 
+func TestTheConsoleTakesATokenAsItIsPasted(t *testing.T) {
+	s := newTokenSite(t, plainOnly+"http: {listen: '127.0.0.1:0'}\n")
+	s.logIn(`{"password": " Bearer ` + s.token("fingerpost.role:viewer") + ` \n"}`)
+}
+
 func TestTokensAloneCloseTheHTTPListener(t *testing.T) {
 	s := newTokenSite(t, plainOnly+"http: {listen: '127.0.0.1:0', metrics: login}\n")
 	for _, path := range []string{"/api/v1/routes", "/metrics", "/topology"} {

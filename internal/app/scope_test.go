@@ -120,6 +120,26 @@ func TestASplitAndADryRunOfADrainKeepToTheScope(t *testing.T) {
 	s.edit("alice", 200, "POST hops/drain?dryRun&hop=amqp://h", "")
 }
 
+func TestTheTestsOfAScopedLoadSeeTheWholeTable(t *testing.T) {
+	s := newSite(t, withUsers)
+	s.scopeNora("a/*")
+	s.edit("alice", 200, "PUT table", "match: first\na/1 --> route:a/2\na/2 --> amqp://old\n* --> amqp://rest\n", "event=edit")
+	s.edit("nora", 200, "PUT table?strict", "a/1 --> null\nexpect: a/1 --> null\nexpect: b --> amqp://rest\n", "added=1 removed=2")
+	s.edit("nora", 400, "PUT table?strict", "a/1 --> null\nexpect: a/2 --> none\n", "edit refused")
+	s.edit("nora", 403, "PUT table?strict&source=a.txt", "* --> amqp://rest ; order=1\nexpect: b --> amqp://rest\n", `what="load a.txt"`)
+}
+
+func TestAClientWithoutARoleIsAudited(t *testing.T) {
+	s := newTokenSite(t, plainOnly)
+	_, session := s.session("any", s.token("fingerpost.send:x"))
+	if _, err := session.NewSender(t.Context(), "$management", nil); err == nil {
+		t.Fatal("a client without a role has attached to $management")
+	}
+	if log := s.log.String(); strings.Count(log, `event="management refused"`) != 1 {
+		t.Errorf("the log is\n%s", log)
+	}
+}
+
 func TestScopedOperatorTapsWithinItsList(t *testing.T) {
 	s := newSite(t, withUsers)
 	s.scopeNora("a/*")

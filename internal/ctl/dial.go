@@ -117,8 +117,8 @@ func (r *run) credentials(e *endpoint) error {
 			defer f.Close()
 			in = f
 		}
-		var err error
-		if e.password, err = readLine(in, maxToken); err != nil || e.hasUser {
+		line, err := readLine(in, maxToken)
+		if e.password = transport.TrimToken(line); err != nil || e.hasUser {
 			return err
 		}
 		if !transport.IsJWT(e.password) {

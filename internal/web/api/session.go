@@ -137,8 +137,8 @@ func (c *call) logIn() error {
 	if token, ok := forwarder.BearerToken(c.r); ok && login.Password == "" {
 		login.Password = token
 	}
-	if c.node.TakesTokens() && amqp.IsJWT(login.Password) {
-		login.User = ""
+	if token := amqp.TrimToken(login.Password); c.node.TakesTokens() && amqp.IsJWT(token) {
+		login.User, login.Password = "", token
 	}
 	if strings.Contains(login.User, ":") { // HTTP Basic would take the rest for a part of the password.
 		return admin.Refuse(http.StatusUnauthorized, "a user name with a colon cannot log in over HTTP")

@@ -6,9 +6,11 @@ import { Card, Field, failure, Heading, html, submitted } from "../ui.js";
 export function Login({ session, role, onDone }) {
   const { busy, error, run } = useAction();
   const logIn = (/** @type {Record<string, string>} */ body) => run(() => request("POST", url("session"), { body }).then(onDone));
+  const scope = session.takesTokens ? ` A token gets it from the scope fingerpost.role:${role}.` : "";
+  const lack = session.user ? ` You are logged in as ${session.user}, with the role ${session.role}.${scope}` : "";
   return html`
     <div class="narrow">
-      <${Heading} title="Log in" about=${role !== "none" && `This page needs the role ${role}.`} />
+      <${Heading} title="Log in" about=${role !== "none" && `This page needs the role ${role}.${lack}`} />
       <${Card}>
         ${
           session.canLogIn
