@@ -216,7 +216,7 @@ func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bo
 		case <-ctx.Done():
 		}
 	}()
-	c, err := amqp.Dial(ctx, o, func(*amqp.Conn) amqp.Owner { return idleOwner{} })
+	c, err := amqp.Dial(ctx, o, func(*amqp.Conn) amqp.Owner { return amqp.IdleOwner{} })
 	if err != nil {
 		return false
 	}
@@ -225,10 +225,3 @@ func reachable(ctx context.Context, o amqp.DialOptions, over <-chan struct{}) bo
 	_, refused := errors.AsType[*engine.ConnectionError](c.Err()) // AMQP refuses by an open and a close.
 	return !refused
 }
-
-// idleOwner owns a connection that carries no messages.
-type idleOwner struct{ engine.NoHandler }
-
-func (idleOwner) AfterInput(bool)     {}
-func (idleOwner) BeforeFlush()        {}
-func (idleOwner) TakeWork() amqp.Work { return nil }

@@ -121,7 +121,7 @@ func (w *prober) hangUp() {
 
 // probeConn is a prober's connection, with at most one link and one delivery.
 type probeConn struct {
-	idleOwner
+	amqp.IdleOwner
 	c       *amqp.Conn
 	changed chan struct{}
 
@@ -196,7 +196,7 @@ func (pc *probeConn) await(ctx context.Context, timeout time.Duration, done func
 
 func (pc *probeConn) Attached(l *engine.Link) {
 	if !l.Local() {
-		pc.idleOwner.Attached(l)
+		pc.IdleOwner.Attached(l)
 	}
 }
 

@@ -32,6 +32,13 @@ type Owner interface {
 	TakeWork() Work
 }
 
+// IdleOwner is the Owner of a connection that is only opened and closed.
+type IdleOwner struct{ engine.NoHandler }
+
+func (IdleOwner) AfterInput(bool) {}
+func (IdleOwner) BeforeFlush()    {}
+func (IdleOwner) TakeWork() Work  { return nil }
+
 // Waiter is an Owner that may want to have no more input for now.
 type Waiter interface {
 	// AwaitRoom is called by the reader, without the lock and after the work, and returns when there may be input again, at the latest

@@ -11,7 +11,8 @@ import (
 
 // A broker that offers SharedSubscriptions lets several links read one subscription, and deletes that with the last of
 // them. The links have the capability "shared", and their names are equal up to "|". With "global" their container ids
-// may differ. This is how JMS maps its shared subscriptions to AMQP.
+// may differ. This is how JMS maps its shared subscriptions to AMQP. The expiry policy must be link-detach: with the
+// default, Qpid Broker-J deletes the subscription with the session that has made it.
 //
 // So where a renewal changes connections, the router subscribes in this way, under a name that only one receiver has.
 // The new link is attached before the old one ends. The subscription then keeps its backlog, and the messages that
@@ -48,6 +49,9 @@ func (c *Conn) Subscribe(name string, source *wire.Source, previous Subscription
 	}
 	s := Subscription{address: source.Address, broker: c.Engine.Remote().ContainerID, isTopic: slices.Contains(source.Capabilities, "topic")}
 	if slices.Contains(source.Capabilities, "shared") {
+		if source.ExpiryPolicy != wire.ExpireLinkDetach {
+			return Subscription{}, name, source
+		}
 		s.name, _, _ = strings.Cut(name, "|")
 		return s, name, source
 	}
@@ -55,16 +59,18 @@ func (c *Conn) Subscribe(name string, source *wire.Source, previous Subscription
 		s.name = "fingerpost-" + rand.Text()
 	}
 	shared := *source
+	shared.ExpiryPolicy = wire.ExpireLinkDetach
 	shared.Capabilities = slices.Concat(source.Capabilities, []wire.Symbol{"shared", "global"})
 	return s, s.name + "|" + rand.Text(), &shared
 }
 
 // mayShare reports whether the broker would give links with this source one backlog, which ends with the last of them.
-// JMS defines that only for a declared topic. Artemis also looks an undeclared address up.
+// JMS defines that only for a declared topic. Artemis and Qpid Broker-J also look an undeclared address up.
 func (c *Conn) mayShare(s *wire.Source) bool {
 	open := c.Engine.Remote()
-	product, _ := open.Properties.Get("product")
-	isLookedUp := strings.Contains(strings.ToLower(fmt.Sprint(product)), "artemis") && s.DistributionMode != "copy"
+	value, _ := open.Properties.Get("product")
+	product := strings.ToLower(fmt.Sprint(value))
+	isLookedUp := (strings.Contains(product, "artemis") || strings.Contains(product, "broker-j")) && s.DistributionMode != "copy"
 	return slices.Contains(open.OfferedCapabilities, SharedSubscriptions) && !s.Dynamic && !outlastsLinks(s) && !NamesQueue(s) &&
 		(slices.Contains(s.Capabilities, "topic") || isLookedUp)
 }

@@ -46,6 +46,11 @@ func (l *link) updateCredit() {
 	if from.Draining() && to.Draining() && !isStopped { // More credit would only begin the sender's drain again.
 		return
 	}
+	if isStopped && !l.isSender && l.far.presettles {
+		// Artemis forgets a pre-settled message that it is about to send when it loses the credit for it.
+		from.SetCredit(from.Credit(), from.Credit() > 0 || from.Draining())
+		return
+	}
 	credit := to.Credit() - min(to.Credit(), uint32(l.queue.deliveries))
 	if isStopped {
 		credit = 0

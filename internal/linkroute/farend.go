@@ -116,8 +116,8 @@ func (far *farEnd) attach() {
 	if l.isAnswered { // The deliveries that it lists are not this broker's.
 		a.Unsettled, a.IncompleteUnsettled = nil, false
 	}
-	if conn.HasLink(a.Name, a.Role) || l.isAnswered && far.broker.detaching[a.Name] != nil {
-		a.Name = l.c.freeName(far.broker, a.Name, a.Role)
+	if far.isNameTaken(a) {
+		a.Name = l.c.freeName(far.broker, stemOf(a), a.Role)
 	}
 	far.subscribe(a)
 	var refusal *wire.Error
@@ -134,6 +134,23 @@ func (far *farEnd) attach() {
 // isReady reports whether the far end, which may be nil, can become its link's own.
 func (far *farEnd) isReady() bool {
 	return far != nil && (far.isAttached || far.isDeferred && far.broker != nil && far.broker.conn != nil)
+}
+
+// isNameTaken reports whether an attach would steal a link. Names belong to the container, so those on the client's other
+// connections to the broker count too (AMQP 1.0 part 2, 2.6.1). A durable subscription needs its name, and waits instead.
+func (far *farEnd) isNameTaken(a *wire.Attach) bool {
+	l := far.link
+	return l.isAnswered && far.broker.detaching[a.Name] != nil || slices.ContainsFunc(l.c.brokers, func(b *broker) bool {
+		return (b == far.broker || b.Key == far.broker.Key && b.conn != nil && !l.isDurable()) && b.conn.Engine.HasLink(a.Name, a.Role)
+	})
+}
+
+// stemOf returns how another name for an attach begins. That of a shared subscription keeps its part before "|".
+func stemOf(a *wire.Attach) string {
+	if a.Role == wire.RoleReceiver && a.Source != nil && slices.Contains(a.Source.Capabilities, "shared") && !strings.Contains(a.Name, "|") {
+		return a.Name + "|"
+	}
+	return a.Name
 }
 
 // freeName returns a link name that a broker has not seen. A link that has the name would be stolen, and some

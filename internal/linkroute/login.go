@@ -144,18 +144,15 @@ func (c *Client) Answer(ours *wire.Open) *wire.Error {
 	if problem.Condition == wire.CondDetachForced { // Clients reconnect after this condition.
 		problem = &wire.Error{Condition: wire.CondConnectionForced, Description: problem.Description}
 	}
-	ours.Properties = append(slices.Clip(ours.Properties), wire.KV{Key: wire.Symbol(refusedProperty), Value: true})
+	ours.Properties = append(slices.Clip(ours.Properties), wire.KV{Key: wire.EstablishmentFailed, Value: true})
 	return problem
 }
-
-// refusedProperty is true in an open that is sent only because a close must follow one.
-const refusedProperty = "amqp:connection-establishment-failed"
 
 // answerAs gives the client the open of a broker. If that has refused the client, the client gets no further.
 func (c *Client) answerAs(b *broker, ours *wire.Open) *wire.Error {
 	theirs := b.conn.Engine.Remote()
 	ours.OfferedCapabilities, ours.Properties = theirs.OfferedCapabilities, without(theirs.Properties, "failover-server-list", nodeIDProperty)
-	if isRefused, _ := theirs.Properties.Get(refusedProperty); isRefused == true || !b.conn.Engine.IsOpen() {
+	if theirs.IsRefusal() || !b.conn.Engine.IsOpen() {
 		b.isClosing = true
 		b.conn.CloseLocked(nil)
 		c.await(b.gone)

@@ -26,6 +26,7 @@ type mute struct {
 	maxUnsettled           int           // of a link; 0 is no limit
 	keepsLogins            bool          // it lets a connection outlive its token
 	offers                 []wire.Symbol // its capabilities
+	isStrict               bool          // it refuses a connection beside a sole one, and a link steals its name from other connections
 	pause                  time.Duration // for which the first connection is not read, from just before its renewal
 
 	mu                           sync.Mutex // of all connections
@@ -35,6 +36,7 @@ type mute struct {
 	lastDetach                   time.Time
 	history                      []string // the names of links that attach, and their detaches
 	connections, soleConnections int
+	sole                         *amqp.Conn    // the latest of those
 	capabilities                 []wire.Symbol // of the latest link's source
 	consumed                     []string      // what was accepted or rejected
 	deadLetters                  []string      // what was rejected
@@ -146,7 +148,9 @@ func (b *mute) countLinks() int {
 
 func (c *muteConn) Opened() {
 	if slices.Contains(c.conn.Engine.Remote().DesiredCapabilities, "sole-connection-for-container") {
-		c.b.soleConnections++
+		c.b.soleConnections, c.b.sole = c.b.soleConnections+1, c.conn
+	} else if c.b.isStrict && c.b.sole != nil && c.b.sole.Engine.IsOpen() {
+		c.conn.CloseLocked(&engine.ConnectionError{Condition: wire.CondInvalidField})
 	}
 	if c.b.connections++; c.b.connections > 1 && c.b.allowsOneConnection {
 		time.AfterFunc(time.Millisecond, func() { c.conn.Close(&engine.ConnectionError{Condition: wire.CondInvalidField}) })
@@ -165,6 +169,11 @@ func (c *muteConn) ClaimLink(el *engine.Link) bool {
 	}
 	if time.Since(c.detachedAt[el.Name()]) < detachTime {
 		c.b.reusedNames = append(c.b.reusedNames, el.Name())
+	}
+	for _, other := range c.b.links {
+		if c.b.isStrict && other.engine.Name() == el.Name() {
+			go other.c.conn.Do(func() { other.engine.SendDetach(true, &wire.Error{Condition: "amqp:link:stolen"}) })
+		}
 	}
 	if answer.Source != nil {
 		c.b.capabilities = answer.Source.Capabilities

@@ -15,7 +15,8 @@ import (
 // notices. Otherwise the client gets a successor: a second connection to that broker, with a new token. Once it is open,
 // the old one is outdated. Its links then move as they would to another broker (move.go), and it is closed as unused.
 //
-// The successor has the same container id, because that is a part of a durable subscription's name.
+// The successor has the same container id, because that is a part of a durable subscription's name. Other links
+// get new names there: see farEnd.isNameTaken.
 
 // soleConnection asks a broker to refuse a connection if another has its container id. JMS clients do.
 const soleConnection wire.Symbol = "sole-connection-for-container"
@@ -100,6 +101,26 @@ func allowOthers(o *amqp.DialOptions) {
 	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
 }
 
+// checkSoleConnection prepares a connection that will have a successor. A broker that grants soleConnection may refuse that
+// successor. So a connection of its own asks whether the container id is free, and the client's then does not. If the
+// id is taken, o is unchanged, and the client gets the broker's refusal. The caller holds no lock.
+func checkSoleConnection(ctx context.Context, o *amqp.DialOptions) error {
+	if o.Tokens == nil || !slices.Contains(o.Engine.DesiredCapabilities, soleConnection) {
+		return nil
+	}
+	check := *o
+	check.Lock = nil
+	c, err := amqp.Dial(ctx, check, func(*amqp.Conn) amqp.Owner { return amqp.IdleOwner{} })
+	if err != nil {
+		return err
+	}
+	c.Close(nil)
+	if <-c.Done(); !c.Engine.Remote().IsRefusal() && refusalOf(c.Err()) == nil {
+		allowOthers(o)
+	}
+	return nil
+}
+
 // retryRenewal has renew called again later. A connection gets one warning.
 func (b *broker) retryRenewal(why error) {
 	if !b.isInUse() {
@@ -121,7 +142,7 @@ func (b *broker) takeOver() {
 		b.close(nil)
 		return
 	}
-	if isRefused, _ := b.conn.Engine.Remote().Properties.Get(refusedProperty); isRefused == true {
+	if b.conn.Engine.Remote().IsRefusal() {
 		b.close(nil)
 		old.retryRenewal(errors.New("the broker refuses a second connection of the client"))
 		return

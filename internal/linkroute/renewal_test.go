@@ -116,6 +116,23 @@ func TestADurableSubscriptionIsResumedOnTheNewConnection(t *testing.T) {
 	})
 }
 
+func TestABrokerMayEnforceSoleConnectionsAndLinkNames(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &mute{isStrict: true}
+		w.leadTo(b, false)
+		a := receiver("r", "news")
+		a.Source.Capabilities = []wire.Symbol{"queue"}
+		in := w.dial(w.plain, &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}).begin().attach(0, a).attached()
+		in.grant(100)
+		for i := range 5 {
+			b.publish(fmt.Sprint(i))
+			in.settle(in.hear(fmt.Sprint(i)).DeliveryID, accepted)
+			w.stall(tokenLife / 2)
+		}
+		w.equal("the number of expired logins", b.expiredLogins(), 0)
+	})
+}
+
 func TestOnlyATopicsOwnSubscriptionIsSharedForRenewals(t *testing.T) {
 	topic, offers := []wire.Symbol{"topic"}, []wire.Symbol{"SHARED-SUBS"}
 	for name, c := range map[string]struct {

@@ -156,6 +156,7 @@ type storeLink struct {
 	askedAt       time.Duration
 	isCoordinator bool
 	presettles    bool
+	unusedCredit  uint32 // after its latest turn to deliver
 	handouts      []*handout
 	lastSerial    map[string]int // by queue: of the latest message that has arrived
 }
@@ -214,6 +215,7 @@ func (l *storeLink) HandleFlow(f *wire.Flow) {
 	if l.link.IsSender() && l.of != nil {
 		l.w.log("%v has credit %d, drain %t", l, l.link.Credit(), f.Drain)
 		l.w.checkCredit(l)
+		l.w.checkRevoked(l, f)
 	}
 	if f.Echo && !l.c.b.options.has("no-echo") {
 		l.link.SendFlow(nil)
@@ -256,6 +258,7 @@ func (l *storeLink) deliver() {
 	if l.link.Draining() && l.leaving == nil && (len(b.queues[backlog]) == 0 || l.link.Credit() == 0) {
 		l.link.FinishDrain(nil)
 	}
+	l.unusedCredit = l.link.Credit()
 }
 
 // finish takes a delivery from its queue for good, or puts it back.

@@ -129,6 +129,14 @@ func (w *linkWorld) checkCredit(end *storeLink) {
 	}
 }
 
+// checkRevoked checks that only the client takes a pre-settling link's credit back. Artemis forgets a message that it was
+// about to send then.
+func (w *linkWorld) checkRevoked(end *storeLink, f *wire.Flow) {
+	if end.presettles && end.unusedCredit > 0 && end.link.Credit() == 0 && !f.Drain && !end.of.hasHalted && end.of.isLive() {
+		w.fail(nothingLost, "revoked", nil, "%v has lost its credit, and with that a pre-settled message", end)
+	}
+}
+
 // checkLanding checks a message that a broker has got.
 func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 	if p.link == nil || p.isAborted {

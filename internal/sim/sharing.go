@@ -11,7 +11,8 @@ import (
 )
 
 // sharing is the option "shares" of the step renew. Such a broker acts like Artemis: links to a topic that have the
-// capability "shared" read one subscription if their names are equal up to "|". It ends with the last of them.
+// capability "shared" read one subscription if their names are equal up to "|". It ends with the last of them. Like Qpid
+// Broker-J, it needs the expiry policy link-detach for that.
 type sharing string
 
 const (
@@ -45,7 +46,10 @@ func (s sharing) offer(config *engine.Config, broker string, serial int) {
 
 // subscriptionOf names the subscription that a link shares, or returns "".
 func (s sharing) subscriptionOf(a *wire.Attach, member string) string {
-	if s == "" || a.Role != wire.RoleReceiver || a.Source == nil || !isTopic(a.Source.Address) || !slices.Contains(a.Source.Capabilities, "shared") {
+	if s == "" || a.Role != wire.RoleReceiver || a.Source == nil || !isTopic(a.Source.Address) {
+		return ""
+	}
+	if !slices.Contains(a.Source.Capabilities, "shared") || a.Source.ExpiryPolicy != wire.ExpireLinkDetach {
 		return ""
 	}
 	name, _, _ := strings.Cut(a.Name, "|")

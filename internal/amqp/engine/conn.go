@@ -308,6 +308,9 @@ func (c *Conn) handleOpen(body []byte) error {
 	if _, err := c.remote.Parse(body); err != nil {
 		return decodeErr("open", err)
 	}
+	if c.remote.IsRefusal() { // Qpid Broker-J then says 0, and its close has the reason.
+		c.remote.MaxFrameSize = max(c.remote.MaxFrameSize, minMaxFrame)
+	}
 	if c.remote.MaxFrameSize < minMaxFrame {
 		return connErr(wire.CondInvalidField, "open: max-frame-size %d is below 512", c.remote.MaxFrameSize)
 	}

@@ -222,6 +222,7 @@ func TestOpensThatCannotBeKeptUp(t *testing.T) {
 	}{
 		{"the smallest frames", wire.Open{ContainerID: "x", MaxFrameSize: 512}, ""},
 		{"smaller frames", wire.Open{ContainerID: "x", MaxFrameSize: 511}, "amqp:invalid-field: open: max-frame-size 511 is below 512"},
+		{"smaller frames in a refusal", wire.Open{ContainerID: "x", MaxFrameSize: 1, Properties: wire.Map{{Key: wire.EstablishmentFailed, Value: true}}}, ""},
 		{"a heartbeat often", wire.Open{ContainerID: "x", IdleTimeout: 100}, ""},
 		{"a heartbeat too often", wire.Open{ContainerID: "x", IdleTimeout: 99}, "amqp:resource-limit-exceeded: open: idle-time-out 99 ms is below 100 ms"},
 	} {

@@ -30,6 +30,15 @@ type Open struct {
 	Properties          Map
 }
 
+// EstablishmentFailed is the property of an open that is sent only because a close must follow one.
+const EstablishmentFailed Symbol = "amqp:connection-establishment-failed"
+
+// IsRefusal reports whether the open has that property.
+func (o *Open) IsRefusal() bool {
+	hasFailed, _ := o.Properties.Get(string(EstablishmentFailed))
+	return hasFailed == true
+}
+
 // Begin begins a session on a channel (AMQP 1.0 part 2, 2.7.2).
 type Begin struct {
 	RemoteChannel       uint16 // where HasRemoteChannel: this answers a begin on that channel
