@@ -44,7 +44,7 @@ func (s Subscription) IsAt(c *Conn) bool {
 // Subscribe returns the Subscription of a receiver that is about to attach, and the name and the source for that
 // attach. The link joins previous if it can.
 func (c *Conn) Subscribe(name string, source *wire.Source, previous Subscription) (Subscription, string, *wire.Source) {
-	if source == nil || !c.mayShare(source) || !previous.Exists() && (c.tokens == nil || c.TakesNewToken()) {
+	if source == nil || !c.mayShare(source) || !previous.Exists() && !c.WillBeReplaced() {
 		return Subscription{}, name, source
 	}
 	s := Subscription{address: source.Address, broker: c.Engine.Remote().ContainerID, isTopic: slices.Contains(source.Capabilities, "topic")}

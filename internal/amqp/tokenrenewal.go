@@ -30,6 +30,9 @@ func (c *Conn) TakesNewToken() bool {
 	return c.tokens != nil && (c.isRouter() || strings.Contains(fmt.Sprint(product), "RabbitMQ") && (major > 4 || major == 4 && minor >= 1))
 }
 
+// WillBeReplaced reports whether the login expires, and only a new connection can renew it. The connection must have opened.
+func (c *Conn) WillBeReplaced() bool { return !c.token.Expiry.IsZero() && !c.TakesNewToken() }
+
 func (c *Conn) isRouter() bool {
 	return slices.Contains(c.Engine.Remote().OfferedCapabilities, TokenRenewal)
 }

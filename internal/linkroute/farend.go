@@ -26,7 +26,8 @@ type farEnd struct {
 	session *brokerSession // nil until the broker is connected
 	engine  *engine.Link   // likewise
 
-	subscription amqp.Subscription // that it can leave to the next far end, if any
+	subscription amqp.Subscription  // that it can leave to the next far end, if any
+	presettled   *engine.InDelivery // stands for each of the broker's deliveries; nil unless the router pre-settles them
 
 	isSender       bool        // the client sends by it
 	isAttached     bool        // the broker has accepted it
@@ -119,7 +120,7 @@ func (far *farEnd) attach() {
 	if far.isNameTaken(a) {
 		a.Name = l.c.freeName(far.broker, stemOf(a), a.Role)
 	}
-	far.subscribe(a)
+	far.prepareForRenewals(a)
 	var refusal *wire.Error
 	if far.session, refusal = l.s.at(far.broker); refusal != nil {
 		far.finish(refusal)
@@ -191,6 +192,9 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 		return
 	}
 	far.isAttached, far.broker.hasServed, far.broker.renewal.replaced = true, true, nil
+	if far.presettled != nil {
+		a.SndSettleMode = wire.SenderSettled
+	}
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
 	a.Source = far.subscription.Conceal(a.Source)

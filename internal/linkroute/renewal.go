@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -180,17 +181,22 @@ func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 	far.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer.Source)
 	far.isSubscription = !isRouter && amqp.NamesSubscription(asked, answer.Source)
 	far.isQueue = l.isDurable() || !far.isTopic && (amqp.NamesQueue(asked) || amqp.NamesQueue(answer.Source))
-	far.willBeLeft = !far.broker.conn.Token().Expiry.IsZero() && !far.broker.conn.TakesNewToken() && !l.isPinned(far)
+	far.willBeLeft = far.broker.conn.WillBeReplaced() && !l.isPinned(far)
 	if far.subscription.Exists() {
 		far.isQueue, far.isSubscription = true, false
 	}
 }
 
-// subscribe changes a receiver's attach so that the link's far ends share one subscription, where the broker allows that.
-func (far *farEnd) subscribe(a *wire.Attach) {
+// prepareForRenewals changes a receiver's attach so that the broker keeps its messages for the next far end. The two share
+// one subscription if they can. The router does the pre-settling, because Artemis may forget a pre-settled message that it
+// is about to send when a link is stopped, even by a drain.
+func (far *farEnd) prepareForRenewals(a *wire.Attach) {
 	l := far.link
 	if l.isSender || l.isPinned(far) {
 		return
+	}
+	if a.SndSettleMode == wire.SenderSettled && far.broker.conn.WillBeReplaced() {
+		a.SndSettleMode, far.presettled = wire.SenderUnsettled, &engine.InDelivery{Settled: true}
 	}
 	old := cmp.Or(l.far, far)
 	far.subscription, a.Name, a.Source = far.broker.conn.Subscribe(a.Name, a.Source, old.subscription)

@@ -40,12 +40,24 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 		t, payload, isFirst = &p.transfer, p.payload, true
 	}
 	// The broker takes back an unsettled delivery that has crossed our detach. A pre-settled one has no other way.
-	if isFirst && !l.hasNoReceiver() && (!far.isDetaching && !far.isLeft || in.Settled) {
+	begins := isFirst && !l.hasNoReceiver() && (!far.isDetaching && !far.isLeft || in.Settled)
+	if far.presettled != nil && (begins || far.arriving != nil) {
+		in = far.presettle(in, t)
+	}
+	if begins {
 		far.beginDelivery(in, t)
 	}
 	if far.arriving != nil {
 		l.take(&far.arriving, in, t, payload, &far.session.backlog)
 	}
+}
+
+// presettle makes a frame one of a pre-settled delivery, and returns that. The broker's is accepted when it is whole.
+func (far *farEnd) presettle(in *engine.InDelivery, t *wire.Transfer) *engine.InDelivery {
+	if t.Settled, t.HasSettled = true, true; !t.More && !t.Aborted {
+		in.SendState([]byte(wire.EncodedAccepted), true)
+	}
+	return far.presettled
 }
 
 func (far *farEnd) beginDelivery(in *engine.InDelivery, t *wire.Transfer) {

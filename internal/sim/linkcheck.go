@@ -194,7 +194,7 @@ func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled b
 		return
 	}
 	switch last, ok := l.latest[h.end]; {
-	case h.parcel != p || h.end.of != l || isSettled != h.end.presettles || l.arriving.MessageFormat != h.format:
+	case h.parcel != p || h.end.of != l || isSettled != l.task.options.has("settled") || l.arriving.MessageFormat != h.format:
 		w.fail(nothingMadeUp, "transfer", p, "has reached %s otherwise than %v has sent it", l.name, h.end)
 	case h.isReceived:
 		w.fail(nothingLost, "repeated", p, "has reached %s twice as %s", l.name, h.tag)
@@ -207,6 +207,9 @@ func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled b
 // checkHeard checks an outcome that a broker has heard. The router may give back a message whose
 // acknowledgement belongs to a transaction that fails.
 func (w *linkWorld) checkHeard(h *handout) {
+	if h.isPresettledByRouter() {
+		return
+	}
 	if h.mayBeStoodInFor() || w.isStoodInFor() {
 		w.checkHeardLater(h)
 		return
@@ -420,7 +423,7 @@ func (w *linkWorld) checkArrived(p *parcel) {
 func (w *linkWorld) checkHandout(h *handout) {
 	switch l := h.end.of; {
 	case !w.isSound(l):
-	case h.end.presettles && h.isWritten && !h.isReceived && l.isLive():
+	case (h.end.presettles && h.isWritten || h.isPresettledByRouter()) && !h.isReceived && l.isLive():
 		w.fail(nothingLost, "delivered", h.parcel, "has left %v pre-settled, and has not reached its consumer", h.end)
 	case h.given != nil && h.heard == nil && (h.givenIn == nil || l.isLive()):
 		w.fail(nothingLost, "settled", h.parcel, "is settled by its consumer, and %v has not heard of that", h.end)

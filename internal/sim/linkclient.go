@@ -504,6 +504,7 @@ func (l *appLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payloa
 		p.landings = append(p.landings, x.landing)
 	}
 	if in.Settled {
+		p.acceptedIn = append(p.acceptedIn, nil)
 		if x.in = nil; h == nil {
 			x.landing.outcome = accepted
 		}

@@ -50,6 +50,11 @@ func (h *handout) mayBeStoodInFor() bool {
 	return h.end.c.b.tokens.reconnect() && (!h.isReceived && h.handouts > 1 || h.isRedelivered) || h.hasWaitedForCommit()
 }
 
+// isPresettledByRouter reports whether the router has accepted a message in order to pass it on pre-settled.
+func (h *handout) isPresettledByRouter() bool {
+	return h.end.c.b.tokens.reconnect() && h.end.of != nil && h.end.of.task.options.has("settled") && isAccepted(h.heard)
+}
+
 func (h *handout) hasWaitedForCommit() bool {
 	return h.end.c.b.tokens.reconnect() && h.givenIn != nil && h.givenIn.mayBeCommitted() && h.heardIn == nil && isAccepted(h.heard)
 }
@@ -136,6 +141,10 @@ func (g *generator) expiries() {
 	hasIdleTopic := g.IntN(3) == 0 // Its backlog outlasts the first token, and messages return all the time.
 	if hasIdleTopic {
 		g.add(oneOf(g, "listen idle a1 from=news9 batch=3 rollback=5", "consume idle a1 news9 session=idle release=2"), "credit=1 delay=40ms")
+	}
+	if g.IntN(3) == 0 {
+		addresses = append(addresses, oneOf(g, "news6", "jobs6"))
+		g.add("consume quick a1", addresses[len(addresses)-1], "session=quick settled declared", oneOf(g, "credit=1", "credit=500"))
 	}
 	if isSmall {
 		g.add("consume big a1 news8 session=big credit=1 declared delay=700ms")
