@@ -65,7 +65,7 @@ func (d *delivery) isAcceptedByAll() bool {
 // A copy that was rejected as a loop counts only if all were. The previous router leaves a loop out, so
 // that outcome must not stand for another failure.
 func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
-	isRead := d.in != nil || d.extras().onOutcome != nil // If not, the details would only cost allocations.
+	isRead := d.in != nil || d.extras().onOutcome != nil || d.extras().pulled != nil // If not, the details would only cost allocations.
 	switch p := d.plan; {
 	case p.declined != 0:
 		return d.declinedOutcome(p)

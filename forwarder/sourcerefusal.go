@@ -62,10 +62,18 @@ func (c *Copy) isBarred() bool {
 
 // isWithdrawn reports whether the broker has the copy's message back, or is about to. To send the copy
 // would deliver the message twice. A renewal leaves a message with several copies alone, since another
-// receiver may have it. Any holder of the copy may call it.
+// receiver may have it. It lets a dead letter go on, since its message's history waits for that. Any holder of the
+// copy may call it.
 func (c *Copy) isWithdrawn() bool {
-	s := c.in.link.source()
-	return s != nil && !c.droppable && !c.in.wantsNoOutcome() && (c.in.link.hasGivenBack() || s.isRetired() || s.isGivingBack.Load() && !c.timed)
+	l := c.in.link
+	switch s := l.source(); {
+	case s == nil || c.droppable || c.in.wantsNoOutcome():
+		return false
+	case c.in.extras().isLetter:
+		return s.isRetired() || l.hasGivenBack() && !l.hasOrphans.Load()
+	default:
+		return s.isRetired() || l.hasGivenBack() || s.isGivingBack.Load() && !c.timed
+	}
 }
 
 // hasGivenBack reports whether a source's link has ended, and the broker has its messages again.

@@ -25,6 +25,7 @@ type pullHistory struct {
 	// See sourcereturn.go.
 	orphan      *delivery // the attempt that has outlived its link, until it has an outcome
 	isDelivered bool      // that attempt was accepted
+	isRejected  bool      // a receiver has rejected it, and the message has yet to be held for that
 }
 
 func (d *delivery) ensureHistory() *pullHistory {

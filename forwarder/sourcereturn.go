@@ -3,6 +3,7 @@ package forwarder
 import (
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -31,14 +32,15 @@ func (s *source) noteReturned(d *delivery) {
 		return
 	}
 	x := &s.returned
-	if !d.conn.c.Token().IsDue() || d.stream != nil || len(d.copies) == 0 && d.extras().pulled == nil || len(x.histories) >= maxOwed {
+	isUnderWay := len(d.copies) > 0 || d.extras().deadLetter != nil
+	if !d.conn.c.Token().IsDue() || d.stream != nil || !isUnderWay && d.extras().pulled == nil || len(x.histories) >= maxOwed {
 		return
 	}
 	if x.histories == nil {
 		x.histories = map[uint64][]*pullHistory{}
 	}
 	history, key := d.ensureHistory(), amqp.Digest(d.Payload)
-	if history.unbarHops(); len(d.copies) > 0 { // An operator cannot do that while the message is in its queue.
+	if history.unbarHops(); isUnderWay { // An operator cannot do that while the message is in its queue.
 		history.adopt(d)
 	}
 	x.histories[key], x.waited = append(x.histories[key], history), 0
@@ -66,6 +68,9 @@ func (s *source) endOrphan(d *delivery, o Outcome) {
 	if history.orphan, history.isDelivered = nil, o.Kind == wire.Accepted; !history.isDelivered {
 		history.noteCopies(d)
 	}
+	if history.isRejected = o.Kind == wire.Rejected && d.extra.cause == cause.Rejected; history.isRejected {
+		s.pauseFor(d, d.describeRejection(o))
+	}
 	s.n.scheduleRecheck()
 }
 
@@ -89,6 +94,11 @@ func (s *source) resumesReturned(d *delivery) bool {
 		s.hold(heldMessage{d: d, why: heldForRetry})
 	case history.isDelivered:
 		d.accept()
+	case history.isRejected:
+		if history.isRejected = false; s.pause == nil || s.pause.ending {
+			return false
+		}
+		s.hold(heldMessage{d: d, why: heldRefused})
 	default:
 		return false
 	}

@@ -133,6 +133,37 @@ func TestABrokerMayEnforceSoleConnectionsAndLinkNames(t *testing.T) {
 	})
 }
 
+func TestARejectionOutlastsTheLoginOfItsSource(t *testing.T) {
+	for name, hasLetters := range map[string]bool{"it becomes a dead letter": true, "it pauses the source": false} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				b, letters := &mute{}, w.dial(w.plain).begin().attach(0, receiver("letters", "dead")).attached()
+				if letters.grant(10); hasLetters {
+					w.equal("the error", w.node.SetDeadLetter("dead"), nil)
+				}
+				w.leadTo(b, true, "queue")
+				client := w.dial(w.plain).begin()
+				in := client.attach(0, receiver("r", "news")).attached()
+				in.grant(10)
+				b.publish("bad")
+				held := in.hear("bad").DeliveryID
+				pass(tokenLife + 3*time.Second)
+				client.settle(held, (&wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondNotAllowed}}).Append(nil))
+				var consumed []string
+				if hasLetters {
+					letters.settle(letters.hear("bad").DeliveryID, accepted)
+					consumed = []string{"bad"}
+				}
+				pass(3 * time.Second)
+				client.isQuiet()
+				b.mu.Lock()
+				defer b.mu.Unlock()
+				w.equal("what has left the queue", b.consumed, consumed)
+			})
+		})
+	}
+}
+
 func TestOnlyATopicsOwnSubscriptionIsSharedForRenewals(t *testing.T) {
 	topic, offers := []wire.Symbol{"topic"}, []wire.Symbol{"SHARED-SUBS"}
 	for name, c := range map[string]struct {

@@ -202,8 +202,9 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 // isFinalForSource reports whether a source that has the answer to one copy must not have sent a later
 // one. A rejection pauses it for 10 s, or until something changes for any message that it has.
 func (w *world) isFinalForSource(first, later *arrival, f fate) bool {
-	if (first.answer == reject || first.answer == mimic) && len(first.m.attempts) == 1 && !first.m.isKept {
-		own := first.m.attempts[0]
+	own := first.m.attempts[0]
+	isOneAttempt := len(first.m.attempts) == 1 || w.isOnlyRenewed(first.m, span{own.from, later.from})
+	if (first.answer == reject || first.answer == mimic) && isOneAttempt && !first.m.isKept {
 		since, expires := span{own.from, later.from}, false
 		for _, a := range own.pull.attempts {
 			if a.overlaps(span{first.to, later.from}) {
