@@ -20,7 +20,7 @@ var errEarly = errors.New("the subscription has a backlog")
 
 var errNeverEmpty = errors.New("the subscription could not be read to its end before the token has expired")
 
-var errNotShared = errors.New("the new connection has not joined the source's subscription")
+var errNotShared = errors.New("the broker has not accepted a second link to the source's subscription or queue")
 
 // standby owns a source's link on the next connection, until the source takes that link over. The link has no credit.
 type standby struct {
@@ -104,24 +104,20 @@ func (s *source) addStandby(ctx context.Context, b *standby, next *amqp.Conn, se
 	return isSent && ctx.Err() == nil
 }
 
-// shareSubscription attaches a standby to the source's subscription, if it has one that can be shared. If the broker does
-// not allow that, the source needs another proof. The caller holds no lock.
-func (s *source) shareSubscription(ctx context.Context, next *amqp.Conn, session *engine.Session) (err error) {
-	var isAtBroker bool
-	if next.Do(func() { isAtBroker = s.subscription.IsAt(next) }); isAtBroker && !s.addStandby(ctx, &standby{}, next, session, attachTimeout) {
+// shareSubscription attaches a standby to the source's subscription, if it has one that can be shared. The caller holds no lock.
+func (s *source) shareSubscription(ctx context.Context, next *amqp.Conn, session *engine.Session) error {
+	var exists, isAtBroker, isShared bool
+	if next.Do(func() { exists, isAtBroker = s.subscription.Exists(), s.subscription.IsAt(next) }); !exists {
+		return nil
+	}
+	if !isAtBroker {
+		return amqp.ErrOtherMember
+	}
+	s.addStandby(ctx, &standby{}, next, session, attachTimeout)
+	if next.Do(func() { isShared = s.isShared() }); !isShared {
 		return errNotShared
 	}
-	next.Do(func() {
-		switch {
-		case !s.subscription.Exists() || s.isShared():
-		case !next.Engine.IsOpen():
-			err = errNotShared
-		default:
-			s.dropStandby()
-			s.subscription, s.isQueue, s.isSubscription = amqp.Subscription{}, false, amqp.NamesSubscription(s.terminus(), s.terminus())
-		}
-	})
-	return err
+	return nil
 }
 
 // dropStandby detaches the standby, if there is one. The caller holds the lock.

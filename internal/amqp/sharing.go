@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,6 +18,13 @@ import (
 // So where a renewal changes connections, the router subscribes in this way, under a name that only one receiver has.
 // The new link is attached before the old one ends. The subscription then keeps its backlog, and the messages that
 // publishers have yet to commit. For the changeover it is a queue.
+//
+// If the new link cannot join it, the receiver stays where it is. These brokers let a connection outlive its token, so that
+// loses nothing, while a second subscription would miss the late commits.
+
+// ErrOtherMember says why a receiver cannot go on at a new connection.
+var ErrOtherMember = errors.New("the new connection has reached another member of the broker's cluster, which does not have its subscription; " +
+	"if the address is a queue, declare it by the capability queue")
 
 // SharedSubscriptions is the capability of such a broker.
 const SharedSubscriptions wire.Symbol = "SHARED-SUBS"
@@ -38,7 +46,7 @@ func (s Subscription) IsPrivate() bool { return s.isNamed && s.isTopic }
 
 // IsAt reports whether a link on a connection can join the subscription.
 func (s Subscription) IsAt(c *Conn) bool {
-	return s.Exists() && s.broker == c.Engine.Remote().ContainerID
+	return s.broker == c.Engine.Remote().ContainerID
 }
 
 // Subscribe returns the Subscription of a receiver that is about to attach, and the name and the source for that

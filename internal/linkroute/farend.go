@@ -31,7 +31,6 @@ type farEnd struct {
 
 	isSender       bool        // the client sends by it
 	isAttached     bool        // the broker has accepted it
-	isRefused      bool        // the broker has detached it instead
 	isDeferred     bool        // it resumes a durable subscription, so it is attached only when the previous far end has gone
 	isLog          bool        // the broker or the client says that its source keeps its messages
 	isTopic        bool        // one of them says that its source is a topic
@@ -120,9 +119,11 @@ func (far *farEnd) attach() {
 	if far.isNameTaken(a) {
 		a.Name = l.c.freeName(far.broker, stemOf(a), a.Role)
 	}
-	far.prepareForRenewals(a)
-	var refusal *wire.Error
-	if far.session, refusal = l.s.at(far.broker); refusal != nil {
+	refusal := far.prepareForRenewals(a)
+	if refusal == nil {
+		far.session, refusal = l.s.at(far.broker)
+	}
+	if refusal != nil {
 		far.finish(refusal)
 		return
 	}
@@ -221,7 +222,6 @@ func (far *farEnd) HandleDetach(d *wire.Detach) {
 		return
 	}
 	if !far.isDetaching {
-		far.isRefused = !far.isAttached
 		far.failure = cmp.Or(withoutHost(d.Error), newError(wire.CondDetachForced, "the broker has detached the link"))
 		far.finish(far.failure)
 	}

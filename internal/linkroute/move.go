@@ -221,9 +221,7 @@ func (l *link) refuseNext(e *wire.Error) {
 }
 
 func (l *link) handleMoveRefused(next *farEnd) {
-	if l.move.changeover.endTry(); l.move.isRenewal && next.isRefused { // A broker may allow each subscription one link.
-		l.far.keepSubscription()
-	}
+	l.move.changeover.endTry()
 	if l.next, l.move.coordinator, l.move.to = nil, nil, next.destination.broker.Name; next.failure != nil {
 		l.noteRefusal(next.failure, next.detail)
 	}

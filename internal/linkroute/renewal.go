@@ -190,27 +190,20 @@ func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 // prepareForRenewals changes a receiver's attach so that the broker keeps its messages for the next far end. The two share
 // one subscription if they can. The router does the pre-settling, because Artemis may forget a pre-settled message that it
 // is about to send when a link is stopped, even by a drain.
-func (far *farEnd) prepareForRenewals(a *wire.Attach) {
+func (far *farEnd) prepareForRenewals(a *wire.Attach) *wire.Error {
 	l := far.link
 	if l.isSender || l.isPinned(far) {
-		return
+		return nil
 	}
 	if a.SndSettleMode == wire.SenderSettled && far.broker.conn.WillBeReplaced() {
 		a.SndSettleMode, far.presettled = wire.SenderUnsettled, &engine.InDelivery{Settled: true}
 	}
-	old := cmp.Or(l.far, far)
-	far.subscription, a.Name, a.Source = far.broker.conn.Subscribe(a.Name, a.Source, old.subscription)
-	if l.move.isRenewal && far.subscription != old.subscription {
-		old.keepSubscription()
+	previous := cmp.Or(l.far, far).subscription
+	far.subscription, a.Name, a.Source = far.broker.conn.Subscribe(a.Name, a.Source, previous)
+	if l.move.isRenewal && previous.Exists() && far.subscription != previous {
+		return newError(wire.CondPreconditionFailed, "%v", amqp.ErrOtherMember)
 	}
-}
-
-// keepSubscription notes that no other far end can join the subscription. The link then needs a proof to leave it.
-func (far *farEnd) keepSubscription() {
-	if far.subscription.Exists() {
-		asked := withAddress(far.link.asked, false, far.address).Source
-		far.subscription, far.isQueue, far.isSubscription = amqp.Subscription{}, false, amqp.NamesSubscription(asked, asked)
-	}
+	return nil
 }
 
 func (far *farEnd) isOutdated() bool {

@@ -213,7 +213,7 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 			b.unsubscribe(x, x.isRenewed)
 			return
 		}
-		if isRenewal && x.shares == "" && w.actors[x.node].(*node).router != nil {
+		if isRenewal && w.actors[x.node].(*node).router != nil {
 			w.checkGivenBack(x.returned)
 		}
 		b.requeue(x.ready, x.returned...)

@@ -512,7 +512,7 @@ func (w *linkWorld) checkPlaces() {
 			}
 		case len(ends) == 0 && !l.leadsSoFar(l.address).byMessages:
 			w.fail(asDirectly, "unnoticed", nil, "%s is at no broker, and its client has not been told", l.name)
-		case w.isHeldBack(l.session):
+		case w.isHeldBack(l.session), len(ends) == 2 && ends[0].c.b.tokens.sharing.keepsLinks(): // Its session has yet to move.
 		case slices.ContainsFunc(ends, func(end *storeLink) bool { return !l.leadsTo(end, now) }) && !l.hasBlockedAddress(),
 			!l.isAnonymous() && len(ends) != min(len(leads.places), 1) && !leads.byMessages:
 			w.fail(linksFollow, "place", nil, "%s is at %v, and the table leads to %v", l.name, ends, leads.places)

@@ -117,8 +117,11 @@ func (g *generator) expiries() {
 	g.add("gateway n1", map[bool]string{true: "memory=16"}[isSmall])
 	const long = "life=6m for=200s" // Its first renewal begins before it is late, and its last is over before the final checks.
 	life := oneOf(g, "life=8s", "life=8s", "life=14s", "life=14s", long)
-	shares := g.sharing()
-	g.add("renew n1 b1", life, oneOf(g, "expires", "expires", "outlives"), shares.option())
+	shares, ending := g.sharing(), oneOf(g, "expires", "expires", "outlives")
+	if shares.keepsLinks() {
+		ending = "outlives"
+	}
+	g.add("renew n1 b1", life, ending, shares.option())
 	g.add("edit n1 replace * amqp://b1/$1 mode=link")
 	g.add("app a1 n1", limits())
 	var addresses []string
@@ -163,7 +166,7 @@ func (g *generator) expiries() {
 	}
 	if g.add("wait 300ms"); hasCommits {
 		commit := "commit=400ms"
-		if shares == withAll {
+		if shares != "" {
 			commit = oneOf(g, commit, "commit=20s")
 		}
 		g.add("stock b1 news7", commit, oneOf(g, "n=40 every=450ms", "n=300 every=60ms"))

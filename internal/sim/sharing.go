@@ -21,6 +21,9 @@ const (
 	perMember   sharing = "member" // each connection reaches another member of a cluster, which has its own subscriptions
 )
 
+// keepsLinks reports whether a subscription has to stay on its first connection.
+func (s sharing) keepsLinks() bool { return s == withOneLink || s == perMember }
+
 func (s sharing) option() string {
 	if s == "" {
 		return ""
