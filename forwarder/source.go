@@ -57,7 +57,7 @@ type source struct {
 
 	subscription amqp.Subscription // that link can leave to a standby, if any
 
-	standby *standby    // nil except during a renewal: see sourcechangeover.go
+	standby *standby    // nil except during a renewal: see sourcestandby.go
 	probe   *amqp.Probe // likewise
 	backlog sourceBacklog
 

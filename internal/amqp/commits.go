@@ -7,9 +7,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
-// Artemis chooses a message's subscriptions when it is sent, and delivers it when its transaction commits. An old
+// A broker may choose a message's subscriptions when it is sent, and deliver it when its transaction commits. An old
 // subscription can therefore be empty, and still be owed messages that the new one will never get. No broker reports
-// such messages. So after its proof, a subscription is read ahead for some more time, and is then drained once more:
+// such messages. So after its proof, a subscription that cannot be shared is read ahead for some more time, and is then
+// drained once more:
 //
 //	old      a b | c d e f      c and d were sent before the new link's attach, and committed after it
 //	new          |     e f g

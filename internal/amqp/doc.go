@@ -12,6 +12,7 @@
 //	probe.go, sampler.go  whether an address is a queue or a topic
 //	readahead.go          a subscription's backlog in memory
 //	silence.go            a broker that does not answer a drain
+//	sharing.go            a subscription that the old and the new link share
 //	overlap.go            messages that the old and the new subscription both have
 //	commits.go            messages that the old subscription has yet to get
 //	returns.go            unsettled messages that a queue delivers again

@@ -47,7 +47,8 @@ func (l *link) updateCredit() {
 		return
 	}
 	if isStopped && !l.isSender && l.far.presettles {
-		// Artemis forgets a pre-settled message that it is about to send when it loses the credit for it.
+		// Artemis forgets a pre-settled message that it is about to send when it loses the credit for it. A drain makes
+		// that much rarer.
 		from.SetCredit(from.Credit(), from.Credit() > 0 || from.Draining())
 		return
 	}
