@@ -24,7 +24,7 @@ func readFilters(set wire.Map, noLocal string) (f filters, _ *engine.LinkError) 
 	var selectors []string
 	for _, entry := range set {
 		value, ok := wire.SelectorValue(entry)
-		if noLocal != "" && isNoLocalFilter(entry) {
+		if noLocal != "" && wire.IsNoLocalFilter(entry) {
 			value, ok = noLocal, true
 		}
 		if !ok {

@@ -14,27 +14,11 @@ import (
 //
 // So consumers, fallback routes, outcomes and the members of a cluster need no rule of their own.
 
-// The descriptors of the filter, as Apache has registered them.
-const (
-	noLocalFilter     = wire.Symbol("apache.org:no-local-filter:list")
-	codeNoLocalFilter = uint64(0x0000468c_00000003)
-)
-
 // sentOnPrefix begins the name of the property.
 const sentOnPrefix = "fingerpost:sent-on:"
 
 // encodedTrue is the AMQP encoding of the property's value.
 const encodedTrue = "\x41"
-
-// isNoLocalFilter reports whether an entry of a filter set is the no-local filter. Its value says
-// nothing: Qpid JMS sends a string, and others an empty list.
-func isNoLocalFilter(entry wire.KV) bool {
-	name := entry.Key
-	if d, ok := entry.Value.(wire.Described); ok {
-		name = d.Descriptor
-	}
-	return name == any(codeNoLocalFilter) || name == any(noLocalFilter) || name == any(string(noLocalFilter))
-}
 
 // noLocalSelector returns the selector for a receiver of the connection. It returns "" for an address
 // whose adapter passes messages on as its own, so that their connection is not known.

@@ -3,7 +3,6 @@ package amqp
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -75,11 +74,8 @@ func (c *Conn) Subscribe(name string, source *wire.Source, previous Subscription
 // mayShare reports whether the broker would give links with this source one backlog, which ends with the last of them.
 // JMS defines that only for a declared topic. Artemis and Qpid Broker-J also look an undeclared address up.
 func (c *Conn) mayShare(s *wire.Source) bool {
-	open := c.Engine.Remote()
-	value, _ := open.Properties.Get("product")
-	product := strings.ToLower(fmt.Sprint(value))
-	isLookedUp := (strings.Contains(product, "artemis") || strings.Contains(product, "broker-j")) && s.DistributionMode != "copy"
-	return slices.Contains(open.OfferedCapabilities, SharedSubscriptions) && !s.Dynamic && !outlastsLinks(s) && !NamesQueue(s) &&
+	isLookedUp := (c.isProduct("artemis") || c.isProduct("broker-j")) && s.DistributionMode != "copy"
+	return slices.Contains(c.Engine.Remote().OfferedCapabilities, SharedSubscriptions) && !s.Dynamic && !outlastsLinks(s) && !NamesQueue(s) &&
 		(slices.Contains(s.Capabilities, "topic") || isLookedUp)
 }
 

@@ -22,16 +22,26 @@ const TokenRenewal = "fingerpost:token-renewal"
 
 // TakesNewToken reports whether RenewToken can be used. The connection must have opened.
 func (c *Conn) TakesNewToken() bool {
-	properties := c.Engine.Remote().Properties
-	product, _ := properties.Get("product")
-	version, _ := properties.Get("version")
+	version, _ := c.Engine.Remote().Properties.Get("version")
 	var major, minor int
 	fmt.Sscanf(fmt.Sprint(version), "%d.%d", &major, &minor) // Anything else reads as 0.0.
-	return c.tokens != nil && (c.isRouter() || strings.Contains(fmt.Sprint(product), "RabbitMQ") && (major > 4 || major == 4 && minor >= 1))
+	return c.tokens != nil && (c.isRouter() || c.isProduct("rabbitmq") && (major > 4 || major == 4 && minor >= 1))
 }
 
 // WillBeReplaced reports whether the login expires, and only a new connection can renew it. The connection must have opened.
 func (c *Conn) WillBeReplaced() bool { return !c.token.Expiry.IsZero() && !c.TakesNewToken() }
+
+// FiltersByConnection reports whether a source has a filter that would mean something else on another connection. That
+// is no-local, except at Artemis, which goes by the container id.
+func (c *Conn) FiltersByConnection(s *wire.Source) bool {
+	return slices.ContainsFunc(s.Filter, wire.IsNoLocalFilter) && !c.isProduct("artemis")
+}
+
+// isProduct reports whether the peer's name for its software has a word, which is given in lower case.
+func (c *Conn) isProduct(word string) bool {
+	product, _ := c.Engine.Remote().Properties.Get("product")
+	return strings.Contains(strings.ToLower(fmt.Sprint(product)), word)
+}
 
 func (c *Conn) isRouter() bool {
 	return slices.Contains(c.Engine.Remote().OfferedCapabilities, TokenRenewal)

@@ -33,6 +33,7 @@ type farEnd struct {
 	isAttached     bool        // the broker has accepted it
 	isDeferred     bool        // it resumes a durable subscription, so it is attached only when the previous far end has gone
 	isLog          bool        // the broker or the client says that its source keeps its messages
+	isNoLocal      bool        // its filter depends on its connection
 	isTopic        bool        // one of them says that its source is a topic
 	isQueue        bool        // its source is known to be a queue
 	isSubscription bool        // its source is known to be a subscription that ends with it

@@ -136,7 +136,7 @@ func (l *link) main() *farEnd { return cmp.Or(l.far, l.next) }
 // handleAnswer passes the first broker's answer to the client.
 func (l *link) handleAnswer(a *wire.Attach) {
 	l.far, l.next = l.next, nil
-	if l.c.isStale = l.c.isStale || l.move.view != l.c.view; l.isAnswered {
+	if l.c.isStale = l.c.isStale || l.move.view != l.c.view || l.far.isOutdated(); l.isAnswered {
 		return
 	}
 	switch {

@@ -44,7 +44,7 @@ func (b *broker) isInUse() bool {
 	return !b.isClosing && b.conn.Engine.IsOpen() && b.c.phase != closing && b.c.ctx.Err() == nil
 }
 
-var errPinned = errors.New("the client has a link that cannot move: a stream, a temporary queue or a management link")
+var errPinned = errors.New("the client has a link that cannot move: a stream, a temporary queue, a no-local receiver or a management link")
 
 // renew gives the connection a new token, or has it replaced.
 func (b *broker) renew() {
@@ -69,11 +69,9 @@ func (b *broker) dialSuccessor() {
 	if !b.isInUse() {
 		return
 	}
-	for far := range b.ends {
-		if far.link != nil && far.link.isPinned(far) { // Moving the others would only split the client's transactions.
-			b.retryRenewal(errPinned)
-			return
-		}
+	if b.hasPinnedLink() {
+		b.retryRenewal(errPinned)
+		return
 	}
 	addresses, problem := c.dialOptions(&b.Broker)
 	if problem != nil {
@@ -95,6 +93,16 @@ func (b *broker) dialSuccessor() {
 			})
 		}
 	}()
+}
+
+// hasPinnedLink reports whether the connection has to stay. To move its other links would only split the client's transactions.
+func (b *broker) hasPinnedLink() bool {
+	for far := range b.ends {
+		if far.link != nil && far.link.isPinned(far) {
+			return true
+		}
+	}
+	return false
 }
 
 // allowOthers lets a connection stand beside others of its container id.
@@ -143,6 +151,11 @@ func (b *broker) takeOver() {
 		b.close(nil)
 		return
 	}
+	if old.hasPinnedLink() { // It was attached during the dial.
+		b.close(nil)
+		old.retryRenewal(errPinned)
+		return
+	}
 	if b.conn.Engine.Remote().IsRefusal() {
 		b.close(nil)
 		old.retryRenewal(errors.New("the broker refuses a second connection of the client"))
@@ -163,7 +176,7 @@ func (b *broker) handBack() {
 // isPinned reports whether the link cannot go on at another connection. A second reader of a stream starts anew, and
 // so does a queue's browser. Only the capability tells a topic from those.
 func (l *link) isPinned(far *farEnd) bool {
-	return l.belongsToConnection() || l.isDurable() && l.address == "" || far.isLog || !l.isSender && readsInPlace(l.asked.Source)
+	return l.belongsToConnection() || l.isDurable() && l.address == "" || far.isLog || far.isNoLocal || !l.isSender && readsInPlace(l.asked.Source)
 }
 
 func readsInPlace(s *wire.Source) bool {
@@ -192,7 +205,7 @@ func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 // is about to send when a link is stopped, even by a drain.
 func (far *farEnd) prepareForRenewals(a *wire.Attach) *wire.Error {
 	l := far.link
-	if l.isSender || l.isPinned(far) {
+	if far.isNoLocal = !l.isSender && a.Source != nil && far.broker.conn.FiltersByConnection(a.Source); l.isSender || l.isPinned(far) {
 		return nil
 	}
 	if a.SndSettleMode == wire.SenderSettled && far.broker.conn.WillBeReplaced() {

@@ -164,6 +164,36 @@ func TestARejectionOutlastsTheLoginOfItsSource(t *testing.T) {
 	}
 }
 
+func TestALinkWhoseAttachCrossesTheRenewalMoves(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &mute{}
+		w.leadTo(b, false)
+		client, renewAt := w.dial(w.plain).begin(), time.Now().Add(tokenLife/2)
+		first := client.attach(0, receiver("first", "news")).attached()
+		pass(time.Until(renewAt) - 500*time.Millisecond)
+		first.send(&wire.Detach{Closed: true})
+		expect[*wire.Detach](client)
+		pass(time.Until(renewAt) - 40*time.Millisecond)
+		client.attach(1, receiver("second", "news")).attached()
+		w.stall(tokenLife)
+		client.isQuiet()
+		w.equal("the number of expired logins", b.expiredLogins(), 0)
+	})
+}
+
+func TestANoLocalReceiverKeepsItsConnection(t *testing.T) {
+	scene(t, func(w *world) {
+		b, a := &mute{keepsLogins: true}, receiver("r", "news")
+		w.leadTo(b, false)
+		a.Source.Filter = wire.Map{{Key: wire.Symbol("no-local"), Value: wire.Described{Descriptor: uint64(0x0000468c_00000003), Value: "NoLocalFilter{}"}}}
+		w.dial(w.plain).begin().attach(0, a).attached()
+		w.stall(2 * tokenLife)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		w.equal("the number of connections", b.connections, 1)
+	})
+}
+
 func TestOnlyATopicsOwnSubscriptionIsSharedForRenewals(t *testing.T) {
 	topic, offers := []wire.Symbol{"topic"}, []wire.Symbol{"SHARED-SUBS"}
 	for name, c := range map[string]struct {

@@ -15,3 +15,19 @@ func SelectorValue(entry KV) (value any, ok bool) {
 	}
 	return entry.Value, isName(entry.Key)
 }
+
+// The descriptors of the no-local filter, as Apache has registered them.
+const (
+	noLocalFilter     Symbol = "apache.org:no-local-filter:list"
+	codeNoLocalFilter uint64 = 0x0000468c_00000003
+)
+
+// IsNoLocalFilter reports whether an entry of a filter set is the no-local filter. Its value says
+// nothing: Qpid JMS sends a string, and others an empty list.
+func IsNoLocalFilter(entry KV) bool {
+	name := entry.Key
+	if d, ok := entry.Value.(Described); ok {
+		name = d.Descriptor
+	}
+	return name == any(codeNoLocalFilter) || name == any(noLocalFilter) || name == any(string(noLocalFilter))
+}
