@@ -20,7 +20,7 @@ import (
 // subscription. So the new link's messages are dropped while they are in the list, until all certain ones have come.
 //
 // This is exact if the witness's message is listed once. Equal messages hide where the new subscription begins. They
-// are joined only after Token.LastCall, and in such a way that some are repeated and none is lost.
+// are joined only after Token.LastCall, and only if the broker may end the login. Some are then repeated, and none is lost.
 //
 // The links' lock guards an Overlap.
 type Overlap struct {
@@ -170,7 +170,7 @@ func (o *Overlap) join(t Token) {
 	before, from := o.list[:at], o.list[at:]
 	o.lowest = slices.MinFunc(from, func(a, b listed) int { return cmp.Compare(a.priority, b.priority) }).priority
 	o.isExact = !slices.ContainsFunc(before, func(m listed) bool { return o.isWitness(m) || m.priority < o.lowest })
-	if !o.isExact && !t.IsPastLastCall() {
+	if !o.isExact && (t.isOutlived || !t.IsPastLastCall()) {
 		o.Abandon()
 		return
 	}

@@ -14,6 +14,8 @@ type Token struct {
 	Password string
 	RenewAt  time.Time // when a connection is due to be replaced; zero if the token does not expire
 	Expiry   time.Time // zero if the token does not expire
+
+	isOutlived bool // the broker is known to keep a connection beyond Expiry
 }
 
 // TokenSource provides the tokens of one login. Its methods may be called from any goroutine.
@@ -71,6 +73,8 @@ func dialWithToken(ctx context.Context, o DialOptions, newOwner func(*Conn) Owne
 	})
 	if refusesLogin(err) {
 		o.Tokens.Discard(token)
+	} else if err == nil {
+		c.Do(func() { c.token.isOutlived = c.isProduct("activemq") })
 	}
 	return c, err
 }

@@ -26,6 +26,7 @@ type mute struct {
 	maxUnsettled           int           // of a link; 0 is no limit
 	keepsLogins            bool          // it lets a connection outlive its token
 	offers                 []wire.Symbol // its capabilities
+	properties             wire.Map      // of its open
 	isStrict               bool          // it refuses a connection beside a sole one, and a link steals its name from other connections
 	pause                  time.Duration // for which the first connection is not read, from just before its renewal
 
@@ -83,7 +84,7 @@ func (b *mute) serve(port net.Listener) {
 			nc, b.pause = pausedConn{nc, from, from.Add(b.pause)}, 0
 		}
 		c := &muteConn{b: b, detachedAt: map[string]time.Time{}}
-		config := engine.Config{Claimer: c, OfferedCapabilities: b.offers, Mechanisms: []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true })}}
+		config := engine.Config{Claimer: c, OfferedCapabilities: b.offers, Properties: b.properties, Mechanisms: []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true })}}
 		c.conn = amqp.NewConn(nc, config, &b.mu, func(*amqp.Conn) amqp.Owner { return c })
 		expiry := time.AfterFunc(tokenLife, func() {
 			c.conn.Do(func() { b.expired++ })

@@ -194,6 +194,31 @@ func TestANoLocalReceiverKeepsItsConnection(t *testing.T) {
 	})
 }
 
+func TestEqualMessagesAreNotRepeatedAtABrokerThatKeepsLogins(t *testing.T) {
+	for name, bySource := range map[string]bool{"link route": false, "source": true} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				const count = 3000
+				b := &mute{isTopic: true, keepsLogins: true, properties: wire.Map{{Key: wire.Symbol("product"), Value: "ActiveMQ"}}}
+				in := w.receiveFrom(b, bySource, "topic")
+				in.grant(2 * count)
+				pass(time.Second)
+				go func() {
+					for range count {
+						b.publish("same")
+						time.Sleep(8 * time.Millisecond)
+					}
+					b.publish("last")
+				}()
+				for range count {
+					in.settle(in.hear("same").DeliveryID, accepted)
+				}
+				in.hear("last")
+			})
+		})
+	}
+}
+
 func TestOnlyATopicsOwnSubscriptionIsSharedForRenewals(t *testing.T) {
 	topic, offers := []wire.Symbol{"topic"}, []wire.Symbol{"SHARED-SUBS"}
 	for name, c := range map[string]struct {
