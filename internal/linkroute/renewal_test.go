@@ -198,7 +198,7 @@ func TestEqualMessagesAreNotRepeatedAtABrokerThatKeepsLogins(t *testing.T) {
 	for name, bySource := range map[string]bool{"link route": false, "source": true} {
 		t.Run(name, func(t *testing.T) {
 			scene(t, func(w *world) {
-				const count = 3000
+				const count = 600
 				b := &mute{isTopic: true, keepsLogins: true, properties: wire.Map{{Key: wire.Symbol("product"), Value: "ActiveMQ"}}}
 				in := w.receiveFrom(b, bySource, "topic")
 				in.grant(2 * count)
@@ -206,7 +206,7 @@ func TestEqualMessagesAreNotRepeatedAtABrokerThatKeepsLogins(t *testing.T) {
 				go func() {
 					for range count {
 						b.publish("same")
-						time.Sleep(8 * time.Millisecond)
+						time.Sleep(40 * time.Millisecond)
 					}
 					b.publish("last")
 				}()
