@@ -311,7 +311,9 @@ func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
 		s.n.runOnClock(s.n.withdrawCopies)
 	}
 	unsettled := l.credit.inFlight + l.reassembly.unfinished()
-	mayReturn := s.losesLogins || s.subscription.IsPrivate() // They would at the expiry anyway, or no other consumer can get them.
+	// Unsettled messages may go back to the broker if it would take them back at the expiry anyway, or if no other
+	// consumer can get them.
+	mayReturn := s.losesLogins || s.subscription.IsPrivate()
 	if mayReturn && l.c.c.Token().IsPastLastCall() && l.reassembly.unfinished() == 0 && !s.backlog.hasStreams() {
 		unsettled = 0
 	}

@@ -55,7 +55,7 @@ type source struct {
 	isQueue, isTopic, isSubscription bool
 	isIdle, finishesDrains           bool // by the latest amqp.Probe
 
-	subscription amqp.Subscription // that link can leave to a standby, if any
+	subscription amqp.Subscription // the shared subscription that link reads, if any
 
 	standby *standby    // nil except during a renewal: see sourcestandby.go
 	probe   *amqp.Probe // likewise

@@ -62,8 +62,8 @@ func (c *Copy) isBarred() bool {
 
 // isWithdrawn reports whether the broker has the copy's message back, or is about to. To send the copy
 // would deliver the message twice. A renewal leaves a message with several copies alone, since another
-// receiver may have it. It lets a dead letter go on, since its message's history waits for that. Any holder of the
-// copy may call it.
+// receiver may have it. A renewal does not withdraw a dead letter either: the redelivered message waits for its outcome.
+// Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
 	l := c.in.link
 	switch s := l.source(); {

@@ -51,7 +51,8 @@ func (s Subscription) IsAt(c *Conn) bool {
 // Subscribe returns the Subscription of a receiver that is about to attach, and the name and the source for that
 // attach. The link joins previous if it can.
 func (c *Conn) Subscribe(name string, source *wire.Source, previous Subscription) (Subscription, string, *wire.Source) {
-	if source == nil || !c.mayShare(source) || !previous.Exists() && !c.WillBeReplaced() {
+	isNeeded := previous.Exists() || c.WillBeReplaced()
+	if !isNeeded || source == nil || !c.mayShare(source) {
 		return Subscription{}, name, source
 	}
 	s := Subscription{address: source.Address, broker: c.Engine.Remote().ContainerID, isTopic: slices.Contains(source.Capabilities, "topic")}

@@ -26,7 +26,7 @@ type farEnd struct {
 	session *brokerSession // nil until the broker is connected
 	engine  *engine.Link   // likewise
 
-	subscription amqp.Subscription  // that it can leave to the next far end, if any
+	subscription amqp.Subscription  // the shared subscription that it reads, if any
 	presettled   *engine.InDelivery // stands for each of the broker's deliveries; nil unless the router pre-settles them
 
 	isSender       bool        // the client sends by it

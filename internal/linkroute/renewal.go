@@ -110,9 +110,9 @@ func allowOthers(o *amqp.DialOptions) {
 	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
 }
 
-// checkSoleConnection prepares a connection that will have a successor. A broker that grants soleConnection may refuse that
-// successor. So a connection of its own asks whether the container id is free, and the client's then does not. If the
-// id is taken, o is unchanged, and the client gets the broker's refusal. The caller holds no lock.
+// checkSoleConnection removes soleConnection from a dial with tokens, because the broker would refuse the connection's
+// successor. It first opens and closes a test connection with that capability, to check that the container id is free.
+// If the id is taken, o is unchanged, and the client gets the broker's refusal. The caller holds no lock.
 func checkSoleConnection(ctx context.Context, o *amqp.DialOptions) error {
 	if o.Tokens == nil || !slices.Contains(o.Engine.DesiredCapabilities, soleConnection) {
 		return nil
@@ -205,7 +205,11 @@ func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
 // is about to send when a link is stopped, even by a drain.
 func (far *farEnd) prepareForRenewals(a *wire.Attach) *wire.Error {
 	l := far.link
-	if far.isNoLocal = !l.isSender && a.Source != nil && far.broker.conn.FiltersByConnection(a.Source); l.isSender || l.isPinned(far) {
+	if l.isSender {
+		return nil
+	}
+	far.isNoLocal = a.Source != nil && far.broker.conn.FiltersByConnection(a.Source)
+	if l.isPinned(far) {
 		return nil
 	}
 	if a.SndSettleMode == wire.SenderSettled && far.broker.conn.WillBeReplaced() {

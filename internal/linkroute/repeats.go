@@ -168,7 +168,7 @@ func (l *link) creditForReturns() uint32 {
 	}
 	if len(missing) == 0 {
 		far.isQueue = true
-	} else if far.owesReturns && !far.subscription.IsPrivate() { // There they can only have expired.
+	} else if far.owesReturns && !far.subscription.IsPrivate() { // A private subscription's missing messages have expired.
 		l.c.r.Log.Warn("receiver detached: messages that it held at the expiry of a token have not come back", "address", clip(l.address),
 			"from", l.c.conn.RemoteAddr().String(), "messages", len(missing))
 		l.clearQueue() // The detach must not wait for the client's credit.

@@ -52,7 +52,8 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 	}
 }
 
-// presettle makes a frame one of a pre-settled delivery, and returns that. The broker's is accepted when it is whole.
+// presettle marks a frame as settled for the client, and accepts the broker's delivery at its last frame. It returns a
+// settled delivery to use in place of in.
 func (far *farEnd) presettle(in *engine.InDelivery, t *wire.Transfer) *engine.InDelivery {
 	if t.Settled, t.HasSettled = true, true; !t.More && !t.Aborted {
 		in.SendState([]byte(wire.EncodedAccepted), true)
