@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"regexp"
 	"strings"
@@ -141,7 +142,7 @@ func (c *Core) audited(caller Caller, commands []Command, done func(int, routeta
 	}
 }
 
-// describe returns a command as the history would show it.
+// describe returns a command for the audit log, in the words of the history.
 func (c *Core) describe(cmd Command) string {
 	if text := historyText(cmd); text != "" {
 		return text
@@ -150,7 +151,19 @@ func (c *Core) describe(cmd Command) string {
 		cmd = Apply{Commands: apply.Commands} // The revision may have passed.
 	}
 	ops, _ := cmd.plan(c.table.Snapshot())
+	if _, isBatch := cmd.(Apply); isBatch && len(ops) > 1 {
+		return describeBatch(ops)
+	}
 	return firstOf(routetable.Describe(ops), strings.ToLower(cmd.operation()))
+}
+
+// describeBatch lists as many ops as a line has room for. The history names only the first.
+func describeBatch(ops []routetable.Op) string {
+	text := fmt.Sprintf("apply of %d: %s", len(ops), routetable.Describe(ops[:1]))
+	for i := 1; i < len(ops) && len(text) <= maxAuditBytes; i++ {
+		text += "; " + routetable.Describe(ops[i:i+1])
+	}
+	return text
 }
 
 func (c *Core) auditRefusal(caller Caller, what string, err error) {

@@ -79,6 +79,8 @@ func TestScopedOperatorAtTheAPI(t *testing.T) {
 	s.edit("nora", 403, "GET trace?pattern=*", "")
 	s.edit("nora", 200, "POST rollback?revision=1", "", `what="rollback 1" revision=3`)
 	s.edit("nora", 200, "POST apply", `{"ops": [{"operation": "CLEAR"}]}`, "what=clear revision=4 added=0 removed=1")
+	s.edit("nora", 403, "POST apply", `{"ops": [{"operation": "ADD", "pattern": "a/5", "address": "null"}, {"operation": "ADD", "pattern": "c", "address": "amqp://u:hunter2@h"}]}`,
+		refused, `what="apply of 2: add a/5 null; add c amqp://***@h"`)
 	if got := s.edit("alice", 200, "GET table", ""); !strings.Contains(got, "match: first") || strings.Count(got, "-->") != 1 {
 		t.Errorf("the table is\n%s", got)
 	}
