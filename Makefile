@@ -15,8 +15,9 @@ STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
 ARTEMIS     ?= $(CURDIR)/.tools/artemis
 JMS         ?= $(CURDIR)/.tools/jms
+BROKER_JARS ?= $(CURDIR)/.tools/brokers
 
-export PYTHON RABBITMQ ARTEMIS JMS
+export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS
 
 # With its profile, the router's dependencies are compiled once more for it alone. Checks do without.
 docs test interop soak fuzz lint: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
@@ -30,7 +31,7 @@ SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="$(RACEFL
 
 HARNESS = go run -C bench .
 
-MAVEN = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn -q -B -f testdata/jms/pom.xml
+MAVEN = MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn -q -B
 
 # Builds the programs of commit RELEASE in $$release, a temporary directory that is removed when the recipe line ends.
 BUILD_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && git archive $(RELEASE) | tar -x -C "$$release" && \
@@ -42,7 +43,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: console-tools console-libs lint-console lint-clients java jms artemis
+.PHONY: console-tools console-libs lint-console lint-clients java jms artemis embedded-brokers
 .PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
@@ -140,9 +141,10 @@ lint: lint-console lint-clients lint-edri ## gofmt, go vet (the programs also fo
 	go test -C bench -vet=off ./...
 	go run -C bench $(STATICCHECK) ./...
 
-lint-clients: jms ## the client programs of "make interop": javac's warnings, go vet and staticcheck
+lint-clients: jms embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
 	classes=$$(mktemp -d) && trap 'rm -rf "$$classes"' EXIT && \
-		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -cp "$(JMS)/*" -d "$$classes" testdata/jms/*.java
+		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -cp "$(JMS)/*" -d "$$classes" testdata/jms/*.java && \
+		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(BROKER_JARS)/*" -d "$$classes" testdata/brokers/*.java
 	go vet -C testdata/sdk ./...
 	go run -C testdata/sdk $(STATICCHECK) ./...
 
@@ -184,7 +186,7 @@ parts:
 
 # What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS, HAProxy and a browser. They are installed and not started; the tests
 # start their own. RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists. NATS, HAProxy and the browser come from Debian.
-broker: artemis jms
+broker: artemis jms embedded-brokers
 	@if [ ! -e "$(RABBITMQ)" ]; then \
 		command -v micromamba >/dev/null || { echo "RabbitMQ 4 is installed with micromamba, which is not on the PATH: install micromamba, or set RABBITMQ to a conda environment that has rabbitmq-server" >&2; exit 1; }; \
 		micromamba create -q -y -p "$(RABBITMQ)" --override-channels -c conda-forge 'rabbitmq-server>=4.2,<5'; \
@@ -205,21 +207,30 @@ broker: artemis jms
 artemis: java
 	@if [ ! -e "$(ARTEMIS)" ]; then \
 		mkdir -p "$(dir $(ARTEMIS))"; download=$$(mktemp -d "$(ARTEMIS).XXXXXX"); trap 'rm -rf "$$download"' EXIT; \
-		$(MAVEN) dependency:copy@artemis -DoutputDirectory="$$download"; \
+		$(MAVEN) -f testdata/jms/pom.xml dependency:copy@artemis -DoutputDirectory="$$download"; \
 		tar -xzf "$$download"/*.tar.gz -C "$$download"; \
 		mv "$$download"/*/ "$(ARTEMIS)"; \
 	fi
 	@test -f "$(ARTEMIS)/lib/artemis-boot.jar" || { echo "$(ARTEMIS) has no lib/artemis-boot.jar: set ARTEMIS to an unpacked distribution of ActiveMQ Artemis, or to a directory that does not exist yet" >&2; exit 1; }
 
-# The jars of Qpid JMS and Spring come from Maven Central into $(JMS). They are replaced when the pom changes, unless somebody else put them there.
-jms: java
-	@if [ -f "$(JMS)/.installed" ] && ! cmp -s testdata/jms/pom.xml "$(JMS)/.installed"; then rm -r "$(JMS)"; fi
-	@if [ ! -e "$(JMS)" ]; then \
-		mkdir -p "$(dir $(JMS))"; download=$$(mktemp -d "$(JMS).XXXXXX"); trap 'rm -rf "$$download"' EXIT; \
-		$(MAVEN) dependency:copy-dependencies -DoutputDirectory="$$download"; \
-		cp testdata/jms/pom.xml "$$download/.installed"; \
-		mv "$$download" "$(JMS)"; \
+# Copies the jars of the pom $(1) from Maven Central into $(2). They are replaced when the pom changes, unless somebody else put them there.
+define INSTALL_JARS
+	@if [ -f "$(2)/.installed" ] && ! cmp -s $(1) "$(2)/.installed"; then rm -r "$(2)"; fi
+	@if [ ! -e "$(2)" ]; then \
+		mkdir -p "$(dir $(2))"; download=$$(mktemp -d "$(2).XXXXXX"); trap 'rm -rf "$$download"' EXIT; \
+		$(MAVEN) -f $(1) dependency:copy-dependencies -DoutputDirectory="$$download"; \
+		cp $(1) "$$download/.installed"; \
+		mv "$$download" "$(2)"; \
 	fi
+endef
+
+# Qpid JMS and Spring.
+jms: java
+	$(call INSTALL_JARS,testdata/jms/pom.xml,$(JMS))
+
+# ActiveMQ Classic and Qpid Broker-J.
+embedded-brokers: java
+	$(call INSTALL_JARS,testdata/brokers/pom.xml,$(BROKER_JARS))
 
 java:
 	@{ command -v javac && command -v mvn; } >/dev/null || \

@@ -21,6 +21,7 @@ type cable struct {
 	to      string
 	strands map[*strand]struct{}
 	trap    *trap
+	edit    func(frame []byte) // may change each frame in place; nil for none
 	closed  bool
 	said    []byte // by who connected first
 	first   *strand
@@ -109,6 +110,12 @@ func (c *cable) set(x *trap) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.trap = x
+}
+
+func (c *cable) editFrames(edit func(frame []byte)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.edit = edit
 }
 
 func (c *cable) lead(to string) {
@@ -213,6 +220,9 @@ func (c *cable) pass(s *strand, up bool) {
 		c.mu.Lock()
 		if len(f) > 8 {
 			x = c.trap
+		}
+		if c.edit != nil {
+			c.edit(f)
 		}
 		if up && s == c.first && len(c.said) < keepSaid {
 			c.said = append(c.said, f...)
