@@ -73,6 +73,7 @@ hops:
       clientSecretFile: ""
       scopes: []
       ca: ""                      # verifies the issuer's certificate; default: the system's CAs
+      keepConnections: false      # true if the broker checks a token only at the login
     login: ""                     # client: passed links log in with their client's credentials
     ca: ""                        # verifies the hop's certificate; default: the system's CAs
     cert: ""                      # a client certificate; without a user it is the login

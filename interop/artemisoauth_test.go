@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,16 +17,23 @@ import (
 )
 
 // Artemis chooses a delayed message's subscriptions when it is sent. So the message arrives only if the subscription
-// has survived every renewal until its delivery.
+// has survived every renewal until its delivery. Without shared subscriptions that needs keepConnections.
 func TestArtemisSubscriptionSurvivesRenewals(t *testing.T) {
 	const life, count = 6 * time.Second, 50
 	b, tokens := startArtemis(t, func(a *brokers.Artemis) { a.AdmitsAll = true }), issuer.New(t)
 	tokens.SetClient("router", issuer.Client{Secret: rabbitPassword, Audience: "artemis", Lifetime: life})
-	hop := fmt.Sprintf(`{url: "amqp://%s", oauth: {tokenURL: %q, clientID: router, clientSecretFile: password}}`, b.addr, tokens.URL+issuer.TokenPath)
+	unshared := layCable(t, b.addr)
+	unshared.editFrames(func(frame []byte) { copy(frame, bytes.ReplaceAll(frame, []byte("SHARED-SUBS"), []byte("HIDDEN-SUBS"))) })
 
-	for i, way := range []string{"link route", "source", "link route, undeclared", "source, undeclared"} {
+	for i, way := range []string{"link route", "source", "link route, undeclared", "source, undeclared", "link route, unshared", "source, unshared"} {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
+			dial, keeps := b.addr, strings.HasSuffix(way, "unshared")
+			if keeps {
+				dial = unshared.addr
+			}
+			hop := fmt.Sprintf(`{url: "amqp://%s", dial: "amqp://%s", oauth: {tokenURL: %q, clientID: router, clientSecretFile: password, keepConnections: %v}}`,
+				b.addr, dial, tokens.URL+issuer.TokenPath, keeps)
 			topic, r := fmt.Sprint("news", i), startBrokerRouter(t, rows("OTHER", "null"), hop)
 			var declared []string
 			if !strings.HasSuffix(way, "undeclared") {

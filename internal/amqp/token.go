@@ -27,6 +27,17 @@ type TokenSource interface {
 	Discard(Token)
 }
 
+// ForLoginOnly returns the tokens of s for a broker that checks them only at the login. They have no Expiry, so no
+// connection is renewed. s still gives each new connection a valid one.
+func ForLoginOnly(s TokenSource) TokenSource { return loginOnly{s} }
+
+type loginOnly struct{ TokenSource }
+
+func (s loginOnly) Token(ctx context.Context, expiresAfter time.Time) (Token, error) {
+	t, err := s.TokenSource.Token(ctx, expiresAfter)
+	return Token{Password: t.Password}, err
+}
+
 // IsDue reports whether the token is old enough to be replaced, or has expired.
 func (t Token) IsDue() bool { return !t.RenewAt.IsZero() && !time.Now().Before(t.RenewAt) }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/net/oauthclient"
 )
 
@@ -27,10 +28,14 @@ type HopOAuth struct {
 	Scopes []string `yaml:"scopes"`
 	// CA is the PEM file of the CAs that verify the issuer's certificate. Default: the system's CAs.
 	CA string `yaml:"ca"`
+	// KeepConnections is for a broker that checks a token only at the login, as ActiveMQ Artemis and Qpid Broker-J do. Only
+	// new connections then get a new token, and open ones are never paused or replaced. Do not set it for RabbitMQ, which
+	// would close them.
+	KeepConnections bool `yaml:"keepConnections"`
 }
 
 func (o *HopOAuth) isSet() bool {
-	return o.TokenURL+o.ClientID+o.ClientSecretFile+o.CA != "" || len(o.Scopes) > 0
+	return o.TokenURL+o.ClientID+o.ClientSecretFile+o.CA != "" || len(o.Scopes) > 0 || o.KeepConnections
 }
 
 // checkOAuth says what is wrong with the hop's oauth, and under which key, without reading files.
@@ -66,6 +71,9 @@ func (o *HopOAuth) source() (_ forwarder.TokenSource, key string, err error) {
 		if options.TLS.RootCAs, err = readAuthorities(o.CA); err != nil {
 			return nil, ".ca", err
 		}
+	}
+	if o.KeepConnections {
+		return amqp.ForLoginOnly(oauthclient.New(options)), "", nil
 	}
 	return oauthclient.New(options), "", nil
 }

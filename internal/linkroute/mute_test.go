@@ -25,6 +25,7 @@ type mute struct {
 	isHasty                bool          // it finds nothing for a drain that comes together with a detach
 	maxUnsettled           int           // of a link; 0 is no limit
 	keepsLogins            bool          // it lets a connection outlive its token
+	checksOnlyAtLogin      bool          // its hop has keepConnections
 	offers                 []wire.Symbol // its capabilities
 	properties             wire.Map      // of its open
 	isStrict               bool          // it refuses a connection beside a sole one, and a link steals its name from other connections
@@ -269,7 +270,10 @@ func (w *world) leadTo(b *mute, bySource bool, capabilities ...string) {
 	w.Cleanup(func() { port.Close() })
 	go b.serve(port)
 	url := "amqp://" + port.Addr().String()
-	tokens := &issuer{subject: func() string { return "router" }}
+	var tokens forwarder.TokenSource = &issuer{subject: func() string { return "router" }}
+	if b.checksOnlyAtLogin {
+		tokens = amqp.ForLoginOnly(tokens)
+	}
 	w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{url: {User: "router", Tokens: tokens}}})
 	if bySource {
 		w.equal("the error", w.node.SetSources([]forwarder.Source{{Name: "in", URL: url + "/news", To: "news", Capabilities: capabilities}}), nil)

@@ -110,12 +110,15 @@ func allowOthers(o *amqp.DialOptions) {
 	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
 }
 
-// checkSoleConnection removes soleConnection from a dial with tokens, because the broker would refuse the connection's
-// successor. It first opens and closes a test connection with that capability, to check that the container id is free.
-// If the id is taken, o is unchanged, and the client gets the broker's refusal. The caller holds no lock.
+// checkSoleConnection removes soleConnection from a dial whose token expires, because the broker would refuse the
+// connection's successor. It first opens and closes a test connection with that capability, to check that the container id
+// is free. If the id is taken, o is unchanged, and the client gets the broker's refusal. The caller holds no lock.
 func checkSoleConnection(ctx context.Context, o *amqp.DialOptions) error {
 	if o.Tokens == nil || !slices.Contains(o.Engine.DesiredCapabilities, soleConnection) {
 		return nil
+	}
+	if token, err := o.Tokens.Token(ctx, time.Time{}); err != nil || token.Expiry.IsZero() {
+		return err
 	}
 	check := *o
 	check.Lock = nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -217,6 +218,23 @@ func TestEqualMessagesAreNotRepeatedAtABrokerThatKeepsLogins(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAHopThatKeepsConnectionsPassesTheClientsOwnOpenAndAttach(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &mute{isTopic: true, keepsLogins: true, offers: []wire.Symbol{amqp.SharedSubscriptions}, checksOnlyAtLogin: true}
+		w.leadTo(b, false)
+		a := receiver("r", "news")
+		a.Source.Capabilities = []wire.Symbol{"topic"}
+		in := w.dial(w.plain, &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}).begin().attach(0, a).attached()
+		in.grant(1)
+		w.stall(2 * tokenLife)
+		b.publish("late")
+		in.hear("late")
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		w.equal("the connections, the sole ones, the links and their capabilities", fmt.Sprint(b.connections, b.soleConnections, b.history, b.capabilities), "1 1 [r] [topic]")
+	})
 }
 
 func TestOnlyATopicsOwnSubscriptionIsSharedForRenewals(t *testing.T) {

@@ -207,6 +207,7 @@ func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled b
 // checkHeard checks an outcome that a broker has heard. The router may give back a message whose
 // acknowledgement belongs to a transaction that fails.
 func (w *linkWorld) checkHeard(h *handout) {
+	h.isDeadLetter = h.isDeadLetter || wire.PeekState(h.heard) == wire.Rejected
 	if h.isPresettledByRouter() {
 		return
 	}

@@ -11,7 +11,8 @@ import (
 // If a broker takes no new token, the router stands in for it around a renewal. Tags, credit and the time of outcomes
 // are then the router's. A run in which the broker "expires" or "outlives" tokens has one consumer for each address, no
 // fault and no edit. It promises that each message is consumed once, and that no client loses a link. A message that is
-// rejected reaches the broker's dead letters, unless that has ended a login.
+// rejected reaches the broker's dead letters, unless that has ended a login. A run whose hop has keepConnections promises
+// this too, beside all the other promises of link routes.
 
 // isStoodInFor reports whether the run is of that kind.
 func (w *linkWorld) isStoodInFor() bool {
@@ -66,9 +67,6 @@ func (p *parcel) consumptions() int {
 
 // checkHeardLater checks that a queue is told "accepted" only of a message that its consumer has accepted.
 func (w *linkWorld) checkHeardLater(h *handout) {
-	if wire.PeekState(h.heard) == wire.Rejected {
-		h.isDeadLetter = true
-	}
 	if !isTopic(h.end.queue) && isAccepted(h.heard) && h.heardIn == nil && h.consumptions() == 0 {
 		w.fail(queuesAreSafe, "outcome", h.parcel, "is accepted at %v, and not by its consumer", h.end)
 	}
@@ -121,6 +119,9 @@ func (g *generator) expiries() {
 	if shares.keepsLinks() {
 		ending = "outlives"
 	}
+	if ending == "outlives" && shares == "" {
+		ending = oneOf(g, ending, "keep")
+	}
 	g.add("renew n1 b1", life, ending, shares.option())
 	g.add("edit n1 replace * amqp://b1/$1 mode=link")
 	g.add("app a1 n1", limits())
@@ -157,7 +158,7 @@ func (g *generator) expiries() {
 		g.add("consume slow a1 jobs8 declared delay=9s")
 		g.add("produce out a1", oneOf(g, "", "target=orders"))
 	}
-	hasCommits := !isSmall && g.IntN(2) == 0 // A publisher's transactions are open at every renewal.
+	hasCommits := ending == "keep" || !isSmall && g.IntN(2) == 0 // A publisher's transactions are open at every renewal.
 	if hasCommits {
 		g.add("consume fast a1 news7 session=fast declared", oneOf(g, "credit=1", "credit=500"))
 	}
@@ -168,6 +169,8 @@ func (g *generator) expiries() {
 		commit := "commit=400ms"
 		if shares != "" {
 			commit = oneOf(g, commit, "commit=20s")
+		} else if ending == "keep" {
+			commit = "commit=20s"
 		}
 		g.add("stock b1 news7", commit, oneOf(g, "n=40 every=450ms", "n=300 every=60ms"))
 	}

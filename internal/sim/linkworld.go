@@ -166,7 +166,7 @@ func (w *linkWorld) finish() {
 		}
 	}
 	w.wait(10 * time.Second)
-	if w.isStoodInFor() {
+	if w.isStoodInFor() || slices.ContainsFunc(w.stores, func(b *store) bool { return b.tokens.areOutlived }) {
 		w.checkConsumed()
 	} else {
 		w.checkHistory()

@@ -55,7 +55,7 @@ func init() {
 		"drain":    {"NODE HOP", "for", on((*node).drain)},
 		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle declared", on((*node).addSource)},
 		"unsource": {"NODE BROKER QUEUE", "", on((*node).deleteSource)},
-		"renew":    {"NODE BROKER", "life for in-place expires outlives single rate shares", on((*node).renew)},
+		"renew":    {"NODE BROKER", "life for in-place expires outlives keep single rate shares", on((*node).renew)},
 
 		// Faults.
 		"pause":   {"CONSUMER", "for", on(consuming.pause)},

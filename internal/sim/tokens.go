@@ -34,10 +34,11 @@ func (*issuer) Discard(forwarder.Token) {}
 // them again and again. This is no fault, and the checker excuses nothing. With "in-place" the broker takes a new
 // token on an open connection. With "expires" it closes a connection whose token has expired, and with
 // "outlives" it does not: see linkexpiry.go. With "single" a broker hangs up on a connection while it has another.
+// With "keep" the hop has keepConnections, and the checker expects a broker without tokens.
 // With "rate" it is behind a network that carries so many kB in a second. For "shares", see sharing.go.
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
-	rules := tokenRules{life: tokens.life, areUsed: true, takesNew: s.has("in-place"), areOutlived: s.has("outlives"), isSingle: s.has("single")}
+	rules := tokenRules{life: tokens.life, areUsed: !s.has("keep"), takesNew: s.has("in-place"), areOutlived: s.has("outlives") || s.has("keep"), isSingle: s.has("single")}
 	rules.sharing = sharing(s.text("shares"))
 	if rules.rate = s.number("rate", 0) * 1000; s.has("expires") {
 		rules.enforced = tokens
@@ -50,7 +51,10 @@ func (n *node) renew(s Step) {
 	}
 	hops := map[string]*forwarder.Hop{}
 	maps.Copy(hops, n.options.Hops.By)
-	hops["amqp://"+s[2]+":5672"] = &forwarder.Hop{User: n.name, Tokens: tokens, AllowInsecurePlain: true}
+	hop := &forwarder.Hop{User: n.name, Tokens: tokens, AllowInsecurePlain: true}
+	if hops["amqp://"+s[2]+":5672"] = hop; s.has("keep") {
+		hop.Tokens = amqp.ForLoginOnly(tokens)
+	}
 	if n.options.Hops.By = hops; n.router != nil {
 		n.router.SetHops(n.options.Hops)
 	}

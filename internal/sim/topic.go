@@ -127,8 +127,9 @@ func (g *generator) subscribe() (publish func()) {
 	node, address := g.entrance()
 	broker := oneOf(g, g.brokers...)
 	shares, commit := g.sharing(), ""
-	g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s"), "for=30s", cmp.Or(shares.option(), oneOf(g, "", "", "in-place")))
-	if shares != "" {
+	way := cmp.Or(shares.option(), oneOf(g, "", "", "", "", "in-place", "in-place", "keep"))
+	g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s"), "for=30s", way)
+	if shares != "" || way == "keep" {
 		commit = g.maybe("commit", "100ms", "5s")
 	}
 	g.add("source", node, broker, "news", "to="+address, g.maybe("prefetch", "1", "8"), g.maybe("declared"))
