@@ -71,10 +71,11 @@ func HopKey(h *routetable.Hop) string { return h.Scheme + "://" + addressOf(h) }
 
 func addressOf(h *routetable.Hop) string { return net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))) }
 
-// SetHops changes how hops are dialled from now on. Open connections stay.
+// SetHops changes how hops are dialled from now on. Open connections stay, with a warning if they now lead elsewhere.
 func (n *Node) SetHops(h Hops) {
 	old := n.hops.Swap(newHops(h))
 	close(old.changed)
+	n.warnOfStaleConnections()
 }
 
 // hops is the Hops in force.
@@ -102,10 +103,12 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 		return nil, errTableCredentials
 	}
 	var addresses []amqp.DialOptions
+	destination := cmp.Or(hops.By[HopKey(e)], &Hop{}).destination(e) // A login in the table is part of the peer's key.
 	for _, at := range append([]*routetable.Hop{cmp.Or(h.Dial, e)}, h.Failover...) {
 		o := amqp.DialOptions{
 			Address: addressOf(at), Connect: n.options.Network.Dial, User: h.User, Password: h.Password, PLAIN: h.HasPassword,
 			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
+			Destination: destination,
 		}
 		o.Engine.Hostname, o.Engine.IdleTimeout = cmp.Or(h.VirtualHost, at.Host), h.IdleTimeout
 		if at.Scheme == "ws" || at.Scheme == "wss" {

@@ -246,7 +246,7 @@ func (n *Node) Hops() []HopState {
 		x.setTraffic(p.count)
 		all = append(all, x)
 	}
-	all = n.withDrains(n.withPassed(all))
+	all = n.withDrains(n.withStale(n.withPassed(all)))
 	slices.SortFunc(all, func(a, b HopState) int { return cmp.Compare(a.Hop, b.Hop) })
 	return all
 }

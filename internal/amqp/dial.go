@@ -43,6 +43,9 @@ type DialOptions struct {
 	AllowInsecurePlain bool     // PLAIN without TLS beyond loopback
 	Engine             engine.Config
 	Lock               *sync.Mutex // see NewConn; nil for the connection's own
+
+	// Destination lets the caller recognise the settings that these options were made from. Dial ignores it.
+	Destination string
 }
 
 func (o *DialOptions) hasCertificate() bool {

@@ -64,7 +64,9 @@ type Config struct {
 	// Mesh configures Rembus. Its ports are the `listeners` whose scheme begins with `rembus+`.
 	Mesh Mesh `yaml:"mesh"`
 	// Hops are the settings for dialling brokers and routers that routes name. A hop that is not listed
-	// is dialled without a login. Password and certificate files are read again when they change.
+	// is dialled without a login. Password and certificate files are read again when they change. A change
+	// applies to new connections. If open ones have another `dial`, `proxy`, `virtualHost`, `user` or `login`,
+	// the log and `routectl hops` name them.
 	Hops []Hop `yaml:"hops"`
 	// Sources are the queues of brokers that the router pulls messages from. A reload applies changes.
 	Sources []Source `yaml:"sources"`

@@ -109,3 +109,41 @@ http: {listen: '127.0.0.1:0', tls: {cert: cert.pem, key: key.pem}}`)
 		t.Errorf("the log has a password:\n%s", here.log)
 	}
 }
+
+func TestAReloadNamesTheConnectionsThatKeepOldHopSettings(t *testing.T) {
+	t.Parallel()
+	there, here := newDesk(t), newDesk(t)
+	there.write("t.routes", "* --> null\n")
+	far := there.open("tables: t.routes\nlisteners: [{url: 'amqp://127.0.0.1:0'}]")
+	here.write("t.routes", "sent --> amqp://b.invalid/q\npassed --> amqp://b.invalid/q ; mode=link\n")
+	config := "listeners: [{url: 'amqp://127.0.0.1:0'}]\ntables: t.routes\nshutdownGrace: 1ms\nhops: [{url: 'amqp://b.invalid', dial: 'amqp://" + far.at["amqp"] + "', %s}]"
+	s := here.open(fmt.Sprintf(config, "virtualHost: one"))
+	conn, err := amqp.Dial(t.Context(), "amqp://"+s.at["amqp"], nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	session, err := conn.NewSession(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, address := range []string{"sent", "passed"} {
+		sender, err := session.NewSender(t.Context(), address, nil)
+		if err != nil || sender.Send(t.Context(), amqp.NewMessage([]byte("m")), nil) != nil {
+			t.Fatalf("cannot send to %s: %v", address, err)
+		}
+	}
+	reason := func() string { return s.app.node.Hops()[0].Reason }
+	if s.reload(fmt.Sprintf(config, "virtualHost: one, idleTimeout: 9s")); reason() != "" {
+		t.Errorf("after a change that leads nowhere else: %s", reason())
+	}
+	s.reload(fmt.Sprintf(config, "virtualHost: two"))
+	all := s.app.node.Connections()
+	if want := fmt.Sprintf("--close ID: %d %d", all[0].ID, all[1].ID); !strings.HasSuffix(reason(), want) || !strings.Contains(here.log.String(), want) {
+		t.Errorf("got the reason %q, want %q there and in the log:\n%s", reason(), want, here.log)
+	}
+	for _, c := range all {
+		s.app.node.CloseConnection(fmt.Sprint(c.ID))
+	}
+	here.eventually("the warning ends", func() bool { return !strings.Contains(reason(), "--close") })
+}

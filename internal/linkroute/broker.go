@@ -21,6 +21,7 @@ type broker struct {
 	hop *hopState // nil for the router itself
 
 	trying  *amqp.Conn    // the latest attempt; the dialling goroutine sets it
+	triedAt string        // its amqp.DialOptions.Destination
 	conn    *amqp.Conn    // nil until the broker has opened
 	dialled chan struct{} // closed when conn or failure is set
 	gone    chan struct{} // closed when the connection is over
@@ -120,7 +121,7 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 // dialAt tries one address. The caller holds no lock.
 func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 	_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
-		b.trying = conn
+		b.trying, b.triedAt = conn, o.Destination
 		return b
 	})
 	select {

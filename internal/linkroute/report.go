@@ -55,6 +55,15 @@ func (c *Client) EngineLinks(f func(*engine.Link)) {
 	}
 }
 
+// EachBroker calls f for each open connection of the client to a hop, with its amqp.DialOptions.Destination.
+func (c *Client) EachBroker(f func(hop *routetable.Hop, destination string)) {
+	for _, b := range c.brokers {
+		if b.conn != nil && !b.isClosing && b.Key != "" {
+			f(b.Hop, b.triedAt)
+		}
+	}
+}
+
 func (l *link) inFlight() int {
 	if l.isSender {
 		return l.countOpen() + l.queue.deliveries

@@ -1,0 +1,83 @@
+package forwarder
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// SetHops leaves open connections alone, because the node cannot tell whether new settings lead to the same broker. If they
+// do not, one name leads to two places, so the operator is told which connections still have the old settings.
+
+// destination sums up the settings that decide where a hop's messages go, by which way and as whom.
+func (h *Hop) destination(endpoint *routetable.Hop) string {
+	at, path, proxy := cmp.Or(h.Dial, endpoint), "", ""
+	if at != endpoint {
+		path = at.Name
+	}
+	if h.Proxy != nil {
+		proxy = h.Proxy.Scheme + "://" + h.Proxy.Host
+	}
+	return fmt.Sprintf("%q %t", []string{HopKey(at), path, proxy, h.VirtualHost, h.User}, h.ClientLogin)
+}
+
+// staleConnections returns, by hop, the ids of the connections that were dialled for another destination. For passed links
+// that is their client's connection. The caller holds no lock.
+func (n *Node) staleConnections() map[string][]uint64 {
+	stale := map[string][]uint64{}
+	for _, c := range n.listedConnections() {
+		check := func(endpoint *routetable.Hop, destination string) {
+			if destination == "" || destination == n.destinationOf(endpoint) {
+				return
+			}
+			if name := endpointText(endpoint); !slices.Contains(stale[name], c.id) {
+				stale[name] = append(stale[name], c.id)
+			}
+		}
+		if c.dialledBy != nil && c.dialled.member == nil { // A member dials again by itself.
+			check(&c.dialled.endpoint, c.dialledBy.Destination)
+		}
+		if c.hasPassed.Load() {
+			c.c.Lock()
+			c.passed.EachBroker(check)
+			c.c.Mutex().Unlock()
+		}
+	}
+	return stale
+}
+
+func (n *Node) destinationOf(endpoint *routetable.Hop) string {
+	return n.settingsOf(endpoint).destination(endpoint)
+}
+
+// describeStale tells the operator what to do about such connections.
+func describeStale(ids []uint64) string {
+	const mostListed = 20
+	list := strings.Trim(fmt.Sprint(ids[:min(len(ids), mostListed)]), "[]")
+	if len(ids) > mostListed {
+		list += fmt.Sprintf(" and %d more", len(ids)-mostListed)
+	}
+	return "open connections keep an earlier dial, proxy, virtualHost, user or login; end each with routectl connections --close ID: " + list
+}
+
+func (n *Node) warnOfStaleConnections() {
+	stale := n.staleConnections()
+	for _, hop := range slices.Sorted(maps.Keys(stale)) {
+		n.log.Warn("changed hop settings apply only to new connections", "hop", hop, "reason", describeStale(stale[hop]))
+	}
+}
+
+// withStale gives that reason to the hops that have no other.
+func (n *Node) withStale(hops []HopState) []HopState {
+	stale := n.staleConnections()
+	for i := range hops {
+		if ids := stale[hops[i].Hop]; ids != nil {
+			hops[i].Reason = cmp.Or(hops[i].Reason, describeStale(ids))
+		}
+	}
+	return hops
+}
