@@ -127,6 +127,14 @@ groups:
           summary: "{{ $labels.instance }} has refused a changed users, certificate or password file."
           runbook: docs/troubleshooting.md#a-change-has-no-effect
 
+      - alert: FingerpostTokenKeysFailing
+        expr: fingerpost_oauth_keys_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load the issuer's keys, and refuses tokens with a new key."
+          runbook: docs/troubleshooting.md#a-client-cannot-connect
+
       - alert: FingerpostCertificateExpiring
         expr: fingerpost_certificate_expiry_seconds - time() < 14 * 86400
         for: 5m

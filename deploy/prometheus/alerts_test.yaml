@@ -304,6 +304,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_oauth_keys_failing{job="fingerpost", instance="good"}', values: 0x30}
+      - {series: 'fingerpost_oauth_keys_failing{job="fingerpost", instance="bad"}', values: 1x30}
+    alert_rule_test:
+      - alertname: FingerpostTokenKeysFailing
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad cannot load the issuer's keys, and refuses tokens with a new key."
+              runbook: docs/troubleshooting.md#a-client-cannot-connect
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_certificate_expiry_seconds{job="fingerpost", instance="good", key="http.tls", file="a.pem"}', values: 1296000x30}
       - {series: 'fingerpost_certificate_expiry_seconds{job="fingerpost", instance="bad", key="http.tls", file="a.pem"}', values: 1123200x30}
     alert_rule_test:

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -144,8 +145,14 @@ func checkKeys(n *yaml.Node, t reflect.Type, path string, rules valueRules) erro
 		}
 		return all.err()
 	}
+	if len(n.Content) == 0 && slices.Contains(neverEmpty, t) {
+		return fmt.Errorf("line %d: column %d: %s: it is empty: set %s, or remove it", n.Line, n.Column, path, keysOf(t)[0])
+	}
 	return checkMap(n, t, path, rules)
 }
+
+// neverEmpty are the settings for which {} would look like "on", and mean "off".
+var neverEmpty = []reflect.Type{reflect.TypeFor[ProxyProtocol](), reflect.TypeFor[OAuth](), reflect.TypeFor[HopOAuth]()}
 
 // kinds are what a document says instead of what is wanted.
 var kinds = map[yaml.Kind]string{yaml.ScalarNode: "one value", yaml.SequenceNode: "a list", yaml.MappingNode: "a map"}

@@ -168,6 +168,9 @@ func (h *Hop) tlsConfig() (c *tls.Config, key string, err error) {
 
 // parsePeer reads the URL of a peer: scheme, host and port, and nothing more.
 func parsePeer(text string) (*routetable.Hop, error) {
+	if text == "" {
+		return nil, errors.New("it is missing: write amqp://HOST:PORT or amqps://HOST:PORT")
+	}
 	h, err := routetable.ParseHop(text)
 	if err != nil {
 		return nil, err
@@ -176,7 +179,7 @@ func parsePeer(text string) (*routetable.Hop, error) {
 		return nil, fmt.Errorf("%s is not a hop URL: write amqp://HOST:PORT or amqps://HOST:PORT", h.Text)
 	}
 	if h.HasUser || h.HasPass || h.HasName {
-		return nil, fmt.Errorf("%s: write %s://HOST:PORT and nothing more", h.Text, h.Scheme)
+		return nil, fmt.Errorf("%s: write %s://HOST:PORT and nothing more; a login goes in user, and a virtual host in virtualHost", h.Text, h.Scheme)
 	}
 	return h, nil
 }

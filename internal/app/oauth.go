@@ -53,15 +53,15 @@ func (c *Config) loginKey() string {
 func (s *secrets) useOAuth(o OAuth) forwarder.Tokens {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.tokens != nil && OAuth(s.tokens.Options()) != o {
-		s.tokens.Close()
-		s.tokens = nil
+	if v := s.tokens.Load(); v != nil && OAuth(v.Options()) != o {
+		v.Close()
+		s.tokens.Store(nil)
 	}
 	if !o.on() {
 		return nil
 	}
-	if s.tokens == nil {
-		s.tokens = tokenlogin.Start(tokenlogin.Options(o), s.log)
+	if s.tokens.Load() == nil {
+		s.tokens.Store(tokenlogin.Start(tokenlogin.Options(o), s.log))
 	}
-	return s.tokens
+	return s.tokens.Load()
 }

@@ -243,3 +243,13 @@ func TestBadOAuthSettingsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysThatCannotBeLoadedAreAMetric(t *testing.T) {
+	s := newTokenSite(t, "listeners: [{url: 'amqp://127.0.0.1:0'}]\n")
+	s.session("any", s.token("fingerpost.role:viewer"))
+	if got := s.app.counters()["oauthKeysFailing"]; got != 0 {
+		t.Errorf("the gauge is %d while the issuer works", got)
+	}
+	s.reload(strings.Replace(s.config, s.URL, s.URL+"/missing", 1))
+	s.eventually("the gauge is 1", func() bool { return s.app.counters()["oauthKeysFailing"] == 1 })
+}

@@ -143,3 +143,12 @@ func TestBadBalancersAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAHeaderFromAnUnlistedPeerIsNamedInTheLog(t *testing.T) {
+	t.Parallel()
+	s := newDesk(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]")
+	if s.openAMQP(s.via("amqp", "192.0.2.7")) == nil {
+		t.Error("the header was taken")
+	}
+	s.eventually("the log names the key", func() bool { return strings.Contains(s.log.String(), "proxyProtocol.from") })
+}

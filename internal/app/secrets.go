@@ -37,7 +37,7 @@ type secrets struct {
 	tls    map[string]*atomic.Pointer[tls.Config] // what is in force, by where the configuration has it
 	access forwarder.Access
 	hops   forwarder.Hops
-	tokens *tokenlogin.Verifier // nil without oauth
+	tokens atomic.Pointer[tokenlogin.Verifier] // nil without oauth; counters reads it without the lock
 	groups []*secretGroup
 }
 
@@ -287,9 +287,14 @@ func (g glimpse) sameFile(now glimpse) bool {
 		g.at.Sub(g.info.ModTime()).Abs() >= racy
 }
 
-// counters are those of files that were refused.
+// counters are those of files and keys that could not be read.
 func (s *secrets) counters() map[string]uint64 {
+	var keysFailing uint64
+	if v := s.tokens.Load(); v != nil && v.IsFailing() {
+		keysFailing = 1
+	}
 	return map[string]uint64{
+		"oauthKeysFailing": keysFailing,
 		"relayKeysRefused": s.refusedKeys.Load(), "usersRefused": s.refusedUsers.Load(), "certificatesRefused": s.refusedCertificates.Load(), "hopsRefused": s.refusedHops.Load(),
 	}
 }

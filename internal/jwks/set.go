@@ -31,7 +31,7 @@ type Set struct {
 func Parse(text []byte) (*Set, error) {
 	var file struct{ Keys []json.RawMessage }
 	if err := json.Unmarshal(text, &file); err != nil {
-		return nil, err
+		return nil, fmt.Errorf(`it is no JWK set, which is JSON such as {"keys": [...]}: %w`, err)
 	}
 	s := &Set{}
 	for i, raw := range file.Keys {

@@ -35,6 +35,9 @@ func Start(o Options, log *slog.Logger) *Verifier {
 // Options returns what the verifier was started with.
 func (v *Verifier) Options() Options { return v.options }
 
+// IsFailing reports whether the latest attempt to load the keys has failed.
+func (v *Verifier) IsFailing() bool { return v.keys.isFailing.Load() }
+
 // Close stops loading keys.
 func (v *Verifier) Close() { v.keys.close() }
 

@@ -374,6 +374,7 @@ var (
 		"usersRefused":          {"users_refused_total", "Changes of the users file that were refused. The previous users stay in use.", prometheus.CounterValue, nil},
 		"certificatesRefused":   {"certificates_refused_total", "Changes of a listener's certificate, or of the secret files of NATS, that were refused. The previous ones stay in use.", prometheus.CounterValue, nil},
 		"hopsRefused":           {"hops_refused_total", "Changes of a hop's password or certificate files that were refused. The previous ones stay in use.", prometheus.CounterValue, nil},
+		"oauthKeysFailing":      {"oauth_keys_failing", "1 while the keys of oauth cannot be loaded, else 0. Tokens with an unknown key are then refused.", prometheus.GaugeValue, nil},
 		"managementUnanswered":  {"management_unanswered_total", "Responses of $management whose receiver was gone.", prometheus.CounterValue, nil},
 		"natsConnected":         {"nats_connected", "1 while the component broker is connected to NATS, else 0.", prometheus.GaugeValue, nil},
 		"componentStreams":      {"component_streams", "Open gRPC streams of components.", prometheus.GaugeValue, nil},

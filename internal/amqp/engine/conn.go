@@ -224,6 +224,9 @@ func (c *Conn) handleHeader(got string) error {
 	} else {
 		c.out.append(headerAMQP)
 	}
+	if strings.HasPrefix(got, "PROXY ") || got == "\r\n\r\n\x00\r\nQ" { // PROXY protocol, 2.1 and 2.2
+		return fmt.Errorf("%w: it sends a PROXY header, and is not in the listener's proxyProtocol.from", ErrProtocolHeader)
+	}
 	return ErrProtocolHeader
 }
 

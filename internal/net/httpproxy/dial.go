@@ -41,6 +41,9 @@ func Dial(ctx context.Context, connect func(context.Context, string) (net.Conn, 
 	if err = request(tunnel, proxy.User, address); !stop() {
 		err = ctx.Err()
 	}
+	if t, isTLS := tunnel.(*tls.Conn); err != nil && isTLS && !t.ConnectionState().HandshakeComplete {
+		err = fmt.Errorf("TLS: %w; if the proxy itself has no TLS, write http://", err)
+	}
 	if err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("proxy %s: %w", Address(proxy), err)

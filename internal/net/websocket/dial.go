@@ -92,9 +92,13 @@ func DialStream(ctx context.Context, nc net.Conn, host, path, protocol string) (
 		u = &url.URL{Path: path}
 	}
 	u.Host = host
+	_, isTLS := nc.(*tls.Conn)
 	nc, already, err := handshake(ctx, nc, u, DialOptions{Protocols: []string{protocol}})
-	if err != nil {
-		return nil, fmt.Errorf("WebSocket with %s: %w", host, err)
+	if !isTLS && errors.Is(err, io.EOF) {
+		err = fmt.Errorf("%w; if the port has TLS, write wss://", err)
+	}
+	if err != nil { // The query may hold a secret.
+		return nil, fmt.Errorf("WebSocket with %s%s: %w", host, u.EscapedPath(), err)
 	}
 	return NewStream(nc, already, true), nil
 }
