@@ -71,10 +71,11 @@ type Client struct {
 	meter               memory.Meter
 	received, sent      uint64 // messages from and to the client
 
-	tallied  []*farEnd // those whose tally is not zero
-	free     []*delivery
-	freeKept []*keptMessage
-	scratch  []byte
+	tallied       []*farEnd // those whose tally is not zero
+	free          []*delivery
+	freeKept      []*keptMessage
+	freeKeptBytes int // the sum of their footprints
+	scratch       []byte
 
 	timer  *time.Timer
 	wakeAt time.Time // zero if the timer is not set

@@ -28,11 +28,14 @@ type keptMessage struct {
 	clientOutcome
 }
 
+// These bound the bytes of the copies that a client keeps for reuse: in all, and of one payload.
 const (
-	// maxFreeKept and maxFreeKeptSize bound the copies that a client keeps for reuse to 1 MiB.
-	maxFreeKept     = 256
+	maxFreeKept     = 1 << 20
 	maxFreeKeptSize = 4 << 10
 )
+
+// footprint returns the memory of a copy, about.
+func (m *keptMessage) footprint() int { return 256 + cap(m.Payload) }
 
 // keepsMessages reports whether a message that begins to arrive is copied.
 func (l *link) keepsMessages(isSettled bool) bool {
@@ -51,6 +54,7 @@ func (l *link) readsAhead() bool {
 func (l *link) newKept(in *engine.InDelivery, format uint32) (m *keptMessage) {
 	if free := l.c.freeKept; len(free) > 0 {
 		m, l.c.freeKept = free[len(free)-1], free[:len(free)-1]
+		l.c.freeKeptBytes -= m.footprint()
 	} else {
 		m = &keptMessage{}
 	}
@@ -68,9 +72,9 @@ func (l *link) dropKept(m *keptMessage, mayReuse bool) {
 	l.kept, m.index = l.kept[:len(l.kept)-1], -1
 	if l.ahead.Drop(&m.Kept); m.isAwaited {
 		m.Payload = nil
-	} else if mayReuse && len(l.c.freeKept) < maxFreeKept && cap(m.Payload) <= maxFreeKeptSize {
+	} else if mayReuse && cap(m.Payload) <= maxFreeKeptSize && l.c.freeKeptBytes+m.footprint() <= maxFreeKept {
 		*m = keptMessage{Kept: amqp.Kept{Payload: m.Payload[:0]}}
-		l.c.freeKept = append(l.c.freeKept, m)
+		l.c.freeKept, l.c.freeKeptBytes = append(l.c.freeKept, m), l.c.freeKeptBytes+m.footprint()
 	}
 }
 
