@@ -29,6 +29,7 @@ type mute struct {
 	offers                 []wire.Symbol // its capabilities
 	properties             wire.Map      // of its open
 	isStrict               bool          // it refuses a connection beside a sole one, and a link steals its name from other connections
+	returnDelay            time.Duration // before the messages of a link that has ended are back in the queue
 	pause                  time.Duration // for which the first connection is not read, from just before its renewal
 
 	mu                           sync.Mutex // of all connections
@@ -38,6 +39,7 @@ type mute struct {
 	lastDetach                   time.Time
 	history                      []string // the names of links that attach, and their detaches
 	connections, soleConnections int
+	opened                       []*amqp.Conn
 	sole                         *amqp.Conn    // the latest of those
 	capabilities                 []wire.Symbol // of the latest link's source
 	consumed                     []string      // what was accepted or rejected
@@ -150,10 +152,15 @@ func (b *mute) countLinks() int {
 
 func (c *muteConn) Opened() {
 	if slices.Contains(c.conn.Engine.Remote().DesiredCapabilities, "sole-connection-for-container") {
+		if c.b.isStrict && slices.ContainsFunc(c.b.opened, func(x *amqp.Conn) bool { return x.Engine.IsOpen() }) {
+			c.conn.CloseLocked(&engine.ConnectionError{Condition: wire.CondInvalidField})
+			return
+		}
 		c.b.soleConnections, c.b.sole = c.b.soleConnections+1, c.conn
 	} else if c.b.isStrict && c.b.sole != nil && c.b.sole.Engine.IsOpen() {
 		c.conn.CloseLocked(&engine.ConnectionError{Condition: wire.CondInvalidField})
 	}
+	c.b.opened = append(c.b.opened, c.conn)
 	if c.b.connections++; c.b.connections > 1 && c.b.allowsOneConnection {
 		time.AfterFunc(time.Millisecond, func() { c.conn.Close(&engine.ConnectionError{Condition: wire.CondInvalidField}) })
 	}
@@ -255,12 +262,25 @@ func (l *muteLink) HandleDetach(d *wire.Detach) {
 
 func (l *muteLink) Dropped(error) {
 	b := l.c.b
+	b.links = slices.DeleteFunc(b.links, func(x *muteLink) bool { return x == l })
+	if b.returnDelay == 0 {
+		l.giveBack()
+		return
+	}
+	time.AfterFunc(b.returnDelay, func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		l.giveBack()
+	})
+}
+
+func (l *muteLink) giveBack() {
+	b := l.c.b
 	for _, out := range slices.Backward(l.unsettled) {
 		if b.returned++; !b.hasRival {
 			*l.ready = slices.Insert(*l.ready, 0, out.Context.(string))
 		}
 	}
-	b.links = slices.DeleteFunc(b.links, func(x *muteLink) bool { return x == l })
 	go b.deliver()
 }
 

@@ -55,7 +55,10 @@ func (far *farEnd) takeRepeat(in *engine.InDelivery, payload []byte) bool {
 		}
 		return outcome != ""
 	}
-	if m.isAwaited = false; !in.Settled {
+	if m.isAwaited = false; m.index < 0 && m.isWanted { // The client has given it back meanwhile.
+		return false
+	}
+	if !in.Settled {
 		if m.holdAgain(in, far); m.index < 0 {
 			l.settleAgain(m)
 		}

@@ -244,6 +244,48 @@ func TestAReceiverIsDetachedIfAnotherConsumerGetsWhatItHolds(t *testing.T) {
 	})
 }
 
+func TestReleasedMessagesKeepTheirPlaceAfterAnExpiry(t *testing.T) {
+	holdUntilExpiry := func(w *world, b *mute) (in *end, id uint32) {
+		b.returnDelay = 500 * time.Millisecond
+		in = w.receiveFrom(b, false, "queue")
+		b.publish("held")
+		in.grant(1)
+		id = in.hear("held").DeliveryID
+		for b.expiredLogins() == 0 {
+			w.stall(100 * time.Millisecond)
+		}
+		return in, id
+	}
+	t.Run("before a later message that waits in the router", func(t *testing.T) {
+		scene(t, func(w *world) {
+			b := &mute{}
+			in, id := holdUntilExpiry(w, b)
+			b.publish("later")
+			pass(time.Second)
+			in.settle(id, released)
+			in.grant(2)
+			in.hear("held")
+			in.hear("later")
+		})
+	})
+	t.Run("behind one that the queue gives first", func(t *testing.T) {
+		scene(t, func(w *world) {
+			b := &mute{}
+			in, id := holdUntilExpiry(w, b)
+			in.settle(id, released)
+			b.publish("rolled back")
+			pass(time.Second)
+			in.grant(3)
+			in.hear("rolled back")
+			in.settle(in.hear("held").DeliveryID, accepted)
+			pass(time.Second)
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			w.equal("what the queue has lost, and has left", fmt.Sprint(b.consumed, b.ready), "[held] []")
+		})
+	})
+}
+
 func (l *logText) use(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
 	o.Log = slog.New(slog.NewTextHandler(l, nil))
 }

@@ -124,7 +124,7 @@ func (d *delivery) endKept() {
 	case m.isWanted && m.again != nil && m.unsettledAt.isSubscription && m.failures >= maxFailures:
 		e := newError(wire.CondPreconditionFailed, "its delivery has failed %d times", m.failures)
 		m.state = (&wire.State{Kind: wire.Rejected, Error: e}).Append(nil)
-	case m.isWanted && !l.hasNoReceiver() && (m.again == nil || m.unsettledAt.isLeft || l.readsAhead()):
+	case m.isWanted && !l.hasNoReceiver() && l.mustRedeliver(m):
 		l.giveAgain(returnedMessage{m, d.far})
 		return
 	case d.outcome == wire.Rejected && m.again == nil && !m.isAwaited:
@@ -134,6 +134,15 @@ func (d *delivery) endKept() {
 		l.settleAgain(m)
 	}
 	l.dropKept(m, true)
+}
+
+// mustRedeliver reports whether a returned message cannot go back to its broker. That may not have it, or would deliver it
+// too late: after its link has ended, or behind later messages that wait in the router.
+func (l *link) mustRedeliver(m *keptMessage) bool {
+	if m.isAwaited && l.far.isQueue { // The queue has it back already, in its place among any that were rolled back.
+		return false
+	}
+	return m.again == nil || m.unsettledAt.isLeft || l.readsAhead() || !l.queue.isEmpty()
 }
 
 // giveAgain has a message delivered again.
