@@ -61,7 +61,7 @@ func describeStale(ids []uint64) string {
 	if len(ids) > mostListed {
 		list += fmt.Sprintf(" and %d more", len(ids)-mostListed)
 	}
-	return "open connections keep an earlier dial, proxy, virtualHost, user or login; end each with routectl connections --close ID: " + list
+	return "open connections keep an earlier dial, proxy, virtualHost, user or login; to end them, which may repeat messages in flight, run routectl connections --close for each of: " + list
 }
 
 func (n *Node) warnOfStaleConnections() {

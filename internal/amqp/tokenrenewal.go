@@ -37,6 +37,10 @@ func (c *Conn) FiltersByConnection(s *wire.Source) bool {
 	return slices.ContainsFunc(s.Filter, wire.IsNoLocalFilter) && !c.isProduct("artemis")
 }
 
+// AllowsSuccessorOfSole reports whether the peer admits a connection beside one that has asked to be the only one of their
+// container id. Artemis checks that only for a connection that asks.
+func (c *Conn) AllowsSuccessorOfSole() bool { return c.isProduct("artemis") }
+
 // isProduct reports whether the peer's name for its software has a word, which is given in lower case.
 func (c *Conn) isProduct(word string) bool {
 	product, _ := c.Engine.Remote().Properties.Get("product")

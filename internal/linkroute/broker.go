@@ -108,10 +108,7 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 	}
 	err := b.c.dialEach(b.hop, addresses, hasStandby, func(ctx context.Context, o amqp.DialOptions) error {
 		b.renewal.address = slices.IndexFunc(addresses, func(x amqp.DialOptions) bool { return x.Address == o.Address })
-		if err := checkSoleConnection(ctx, &o); err != nil {
-			return err
-		}
-		return b.dialAt(ctx, o)
+		return b.dialFirst(ctx, o)
 	})
 	if err != nil {
 		b.c.conn.Do(func() { b.failDial(err) })

@@ -19,9 +19,6 @@ import (
 // The successor has the same container id, because that is a part of a durable subscription's name. Other links
 // get new names there: see farEnd.isNameTaken.
 
-// soleConnection asks a broker to refuse a connection if another has its container id. JMS clients do.
-const soleConnection wire.Symbol = "sole-connection-for-container"
-
 // brokerRenewal is the state of a connection's replacement.
 type brokerRenewal struct {
 	timer      *time.Timer // nil unless the login expires
@@ -105,34 +102,6 @@ func (b *broker) hasPinnedLink() bool {
 	return false
 }
 
-// allowOthers lets a connection stand beside others of its container id.
-func allowOthers(o *amqp.DialOptions) {
-	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
-}
-
-// checkSoleConnection removes soleConnection from a dial whose token expires, because the broker would refuse the
-// connection's successor. It first opens and closes a test connection with that capability, to check that the container id
-// is free. If the id is taken, o is unchanged, and the client gets the broker's refusal. The caller holds no lock.
-func checkSoleConnection(ctx context.Context, o *amqp.DialOptions) error {
-	if o.Tokens == nil || !slices.Contains(o.Engine.DesiredCapabilities, soleConnection) {
-		return nil
-	}
-	if token, err := o.Tokens.Token(ctx, time.Time{}); err != nil || token.Expiry.IsZero() {
-		return err
-	}
-	check := *o
-	check.Lock = nil
-	c, err := amqp.Dial(ctx, check, func(*amqp.Conn) amqp.Owner { return amqp.IdleOwner{} })
-	if err != nil {
-		return err
-	}
-	c.Close(nil)
-	if <-c.Done(); !c.Engine.Remote().IsRefusal() && refusalOf(c.Err()) == nil {
-		allowOthers(o)
-	}
-	return nil
-}
-
 // retryRenewal has renew called again later. A connection gets one warning.
 func (b *broker) retryRenewal(why error) {
 	if !b.isInUse() {
@@ -161,7 +130,7 @@ func (b *broker) takeOver() {
 	}
 	if b.conn.Engine.Remote().IsRefusal() {
 		b.close(nil)
-		old.retryRenewal(errors.New("the broker refuses a second connection of the client"))
+		old.retryRenewal(errors.New("the broker refuses a second connection of the client; if it lets connections outlive tokens, set oauth.keepConnections"))
 		return
 	}
 	b.renewal.replaces, b.renewal.replaced, old.renewal.isOutdated, b.c.isStale = nil, old, true, true

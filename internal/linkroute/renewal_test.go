@@ -134,6 +134,19 @@ func TestABrokerMayEnforceSoleConnectionsAndLinkNames(t *testing.T) {
 	})
 }
 
+func TestClientsWithOneIdTakeTurnsAtTheTestConnection(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &mute{isStrict: true}
+		w.leadTo(b, false)
+		open := &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}
+		first, second := w.dial(w.plain, open).begin(), w.dial(w.plain, open).begin()
+		first.attach(0, receiver("r", "news"))
+		second.attach(0, receiver("r", "news"))
+		pass(time.Second)
+		w.equal("the number of links at the broker", b.countLinks(), 1)
+	})
+}
+
 func TestARejectionOutlastsTheLoginOfItsSource(t *testing.T) {
 	for name, hasLetters := range map[string]bool{"it becomes a dead letter": true, "it pauses the source": false} {
 		t.Run(name, func(t *testing.T) {

@@ -74,6 +74,8 @@ type Router struct {
 	stopped context.Context // ends with Stop
 	stop    context.CancelFunc
 
+	soleDials sync.Map // by container id, a channel that is closed when the dial is over: see awaitTurn
+
 	mu      sync.Mutex // guards what follows; a leaf
 	clients map[*Client]struct{}
 	hops    map[string]*hopState // by Broker.Name
