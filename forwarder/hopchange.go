@@ -13,7 +13,7 @@ import (
 // SetHops leaves open connections alone, because the node cannot tell whether new settings lead to the same broker. If they
 // do not, one name leads to two places, so the operator is told which connections still have the old settings.
 
-// destination sums up the settings that decide where a hop's messages go, by which way and as whom.
+// destination returns the hop's dial URL, proxy, virtual host and login as one string, for comparison.
 func (h *Hop) destination(endpoint *routetable.Hop) string {
 	at, path, proxy := cmp.Or(h.Dial, endpoint), "", ""
 	if at != endpoint {
@@ -31,10 +31,8 @@ func (n *Node) staleConnections() map[string][]uint64 {
 	stale := map[string][]uint64{}
 	for _, c := range n.listedConnections() {
 		check := func(endpoint *routetable.Hop, destination string) {
-			if destination == "" || destination == n.destinationOf(endpoint) {
-				return
-			}
-			if name := endpointText(endpoint); !slices.Contains(stale[name], c.id) {
+			if destination != "" && destination != n.settingsOf(endpoint).destination(endpoint) { // A mesh neighbour has none.
+				name := endpointText(endpoint)
 				stale[name] = append(stale[name], c.id)
 			}
 		}
@@ -47,11 +45,10 @@ func (n *Node) staleConnections() map[string][]uint64 {
 			c.c.Mutex().Unlock()
 		}
 	}
+	for name, ids := range stale { // A client has two connections to a hop during a renewal.
+		stale[name] = slices.Compact(ids)
+	}
 	return stale
-}
-
-func (n *Node) destinationOf(endpoint *routetable.Hop) string {
-	return n.settingsOf(endpoint).destination(endpoint)
 }
 
 // describeStale tells the operator what to do about such connections.
@@ -71,7 +68,7 @@ func (n *Node) warnOfStaleConnections() {
 	}
 }
 
-// withStale gives that reason to the hops that have no other.
+// withStale adds the text of describeStale to each hop that has stale connections and no other problem.
 func (n *Node) withStale(hops []HopState) []HopState {
 	stale := n.staleConnections()
 	for i := range hops {

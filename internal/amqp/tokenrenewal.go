@@ -37,8 +37,8 @@ func (c *Conn) FiltersByConnection(s *wire.Source) bool {
 	return slices.ContainsFunc(s.Filter, wire.IsNoLocalFilter) && !c.isProduct("artemis")
 }
 
-// AllowsSuccessorOfSole reports whether the peer admits a connection beside one that has asked to be the only one of their
-// container id. Artemis checks that only for a connection that asks.
+// AllowsSuccessorOfSole reports whether the peer accepts a second connection with the same container id although the first
+// has asked for sole-connection-for-container. Artemis does, as long as the second does not ask for it too.
 func (c *Conn) AllowsSuccessorOfSole() bool { return c.isProduct("artemis") }
 
 // isProduct reports whether the peer's name for its software has a word, which is given in lower case.

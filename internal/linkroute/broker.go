@@ -20,11 +20,11 @@ type broker struct {
 	c   *Client
 	hop *hopState // nil for the router itself
 
-	trying  *amqp.Conn    // the latest attempt; the dialling goroutine sets it
-	triedAt string        // its amqp.DialOptions.Destination
-	conn    *amqp.Conn    // nil until the broker has opened
-	dialled chan struct{} // closed when conn or failure is set
-	gone    chan struct{} // closed when the connection is over
+	trying   *amqp.Conn    // the latest attempt; the dialling goroutine sets it
+	settings string        // the amqp.DialOptions.Destination of that attempt
+	conn     *amqp.Conn    // nil until the broker has opened
+	dialled  chan struct{} // closed when conn or failure is set
+	gone     chan struct{} // closed when the connection is over
 
 	ends         map[*farEnd]struct{}
 	detaching    map[string]*farEnd // by name: those of ends whose detach has had no answer
@@ -118,7 +118,7 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 // dialAt tries one address. The caller holds no lock.
 func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 	_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
-		b.trying, b.triedAt = conn, o.Destination
+		b.trying, b.settings = conn, o.Destination
 		return b
 	})
 	select {

@@ -17,7 +17,8 @@
 //	move.go         links follow the table; renewal.go replaces a connection whose token will expire,
 //	                changeover.go proves that a receiver loses nothing by that, and readahead.go keeps a subscription
 //	expiry.go       links outlive a login that the broker ends; standin.go and repeats.go deal with their old messages,
-//	                linger.go keeps an old subscription for their outcomes, and sole.go a client id to one client
+//	                and linger.go keeps an old subscription for their outcomes
+//	sole.go         a JMS client id stays unique although a renewal opens a second connection
 //	report.go       what operators see; preview.go is the dry run
 //
 // # Locks

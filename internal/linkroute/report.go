@@ -59,7 +59,7 @@ func (c *Client) EngineLinks(f func(*engine.Link)) {
 func (c *Client) EachBroker(f func(hop *routetable.Hop, destination string)) {
 	for _, b := range c.brokers {
 		if b.conn != nil && !b.isClosing && b.Key != "" {
-			f(b.Hop, b.triedAt)
+			f(b.Hop, b.settings)
 		}
 	}
 }

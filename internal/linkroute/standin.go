@@ -136,10 +136,10 @@ func (d *delivery) endKept() {
 	l.dropKept(m, true)
 }
 
-// mustRedeliver reports whether a returned message cannot go back to its broker. That may not have it, or would deliver it
-// too late: after its link has ended, or behind later messages that wait in the router.
+// mustRedeliver reports whether the router itself redelivers a message that the client has released. It does if the broker
+// no longer has the message, if the broker's link is ending, or if later messages already wait in the router.
 func (l *link) mustRedeliver(m *keptMessage) bool {
-	if m.isAwaited && l.far.isQueue { // The queue has it back already, in its place among any that were rolled back.
+	if m.isAwaited && l.far.isQueue { // The queue has taken it back, and will redeliver it in order.
 		return false
 	}
 	return m.again == nil || m.unsettledAt.isLeft || l.readsAhead() || !l.queue.isEmpty()

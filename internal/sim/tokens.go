@@ -52,9 +52,10 @@ func (n *node) renew(s Step) {
 	hops := map[string]*forwarder.Hop{}
 	maps.Copy(hops, n.options.Hops.By)
 	hop := &forwarder.Hop{User: n.name, Tokens: tokens, AllowInsecurePlain: true}
-	if hops["amqp://"+s[2]+":5672"] = hop; s.has("keep") {
+	if s.has("keep") {
 		hop.Tokens = amqp.ForLoginOnly(tokens)
 	}
+	hops["amqp://"+s[2]+":5672"] = hop
 	if n.options.Hops.By = hops; n.router != nil {
 		n.router.SetHops(n.options.Hops)
 	}
