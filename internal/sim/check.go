@@ -177,11 +177,10 @@ func (w *world) checkRouted(x *arrival) {
 func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	m := x.m
 	since := span{m.attempts[0].from, x.from}
-	if len(earlier) == 0 || len(m.attempts) > 1 && !w.isOnlyRenewed(m, since) || w.hasBreak(since) || w.hasSilence(since) {
-		return
-	}
 	f, pulled := w.fateUntil(m, x.from), m.attempts[0].pull != nil
-	if !f.requires(x.place) {
+	isOff := len(m.attempts) > 1 && !w.isOnlyRenewed(m, since) || w.hasBreak(since) || w.hasSilence(since) || !f.requires(x.place)
+	w.noteCheck("duplicates, of arrivals", m, isOff)
+	if isOff {
 		return
 	}
 	here, all := 1, 1
@@ -311,9 +310,11 @@ func (w *world) checkOrder() {
 	for _, x := range w.arrivals {
 		a := x.m.attempts[0]
 		l := lane{a.link, a.node, x.m.to, x.m.colour, x.place}
+		isOff := w.mayBeOvertaken(x)
+		w.noteCheck("order, of arrivals", x.m, isOff)
 		if ahead := latest[l]; ahead == nil || ahead.m.serial < x.m.serial {
 			latest[l] = a
-		} else if ahead != a && !w.mayBeOvertaken(x) {
+		} else if ahead != a && !isOff {
 			w.violate(nothingMadeUp, "order", x.m, "arrived at %s after %s", x.place, ahead.m.id)
 		}
 	}

@@ -19,6 +19,7 @@
 //	model.go                  where the tables lead; it shares no code with the router
 //	gaps.go                   what a member may not know of another's receivers
 //	check.go, recovery.go     the promises
+//	tally.go                  how often an excuse switches each check off
 //	optional.go               the promise of optional routes, which compares two runs, and its scenarios
 //
 // The scenarios of link routes share the clock, the network and the nodes, and have the rest to themselves:

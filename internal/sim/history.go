@@ -86,6 +86,7 @@ type message struct {
 	attempts       []*attempt // one for a sender's message, and one for each delivery from a queue
 	arrivals       []*arrival
 	discarded      bool // its queue has dropped it at the delivery limit
+	isProbe        bool // it was sent after the scenario
 	isKept         bool // it is in topic.kept
 }
 

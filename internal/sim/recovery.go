@@ -63,6 +63,7 @@ func (w *world) probe() {
 	}
 	w.wait(6 * time.Second) // A hop may be in its pause between two attempts to connect.
 	for _, m := range w.messages[first:] {
+		m.isProbe = true
 		if m.forebears > 0 {
 			continue
 		}
@@ -119,7 +120,11 @@ func (p *pull) unsettled() (all []*message) {
 // pause or to hold a message.
 func (w *world) checkQueuesAreEmpty() {
 	for _, p := range w.pulls {
-		if p.to != never || w.outages > 5 {
+		if p.to != never {
+			continue
+		}
+		w.tally.note("an emptied queue, of sources", w.outages > 5)
+		if w.outages > 5 {
 			continue
 		}
 		kept, owed := w.keptFor(p)

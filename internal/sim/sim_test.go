@@ -45,12 +45,14 @@ func TestKeptScenarios(t *testing.T) {
 // The search goes on after a failure. It explains the first seed that breaks each rule, and names the others.
 func TestSeeds(t *testing.T) {
 	w, began := newWorker(t, os.Args[0]), time.Now()
-	isExplained := map[string]bool{}
+	isExplained, tally := map[string]bool{}, Tally{}
 	n := uint64(0)
 	for ; *searchFor == 0 && n < *seeds || time.Since(began) < *searchFor; n++ {
 		seed := *firstSeed + n**stride
 		sc := Generate(seed)
-		switch r := w.run(sc); {
+		r := w.run(sc)
+		tally.Add(r.Tally)
+		switch {
 		case len(r.Violations) == 0:
 		case isExplained[r.Violations[0].Rule]:
 			t.Errorf("make sim SEED=%d\n%.300v", seed, r.Violations[0])
@@ -60,6 +62,7 @@ func TestSeeds(t *testing.T) {
 		}
 	}
 	t.Logf("%d seeds from %d in %v", n, *firstSeed, time.Since(began).Round(time.Millisecond))
+	t.Logf("an excuse switched a check off for:\n%v", tally)
 }
 
 func TestMutantsAreUpToDate(t *testing.T) {

@@ -105,7 +105,7 @@ func (w *worker) explain(sc Scenario, r Result) string {
 		again := w.run(smaller)
 		i := slices.IndexFunc(again.Violations, func(v Violation) bool { return v.Rule == rule })
 		if i >= 0 {
-			r = Result{again.Violations[i:], again.Events}
+			r = Result{Violations: again.Violations[i:], Events: again.Events}
 		}
 		return i >= 0
 	})

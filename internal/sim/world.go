@@ -29,6 +29,7 @@ type world struct {
 	timers     []timer  // by time
 	undos      []func() // each ends a fault, unless it has ended
 	violations []Violation
+	tally      Tally
 	scripted   int // how many messages the steps have made; the probes follow
 	goroutines int // of the process, when its nodes are new
 
@@ -45,6 +46,7 @@ type timer struct {
 type Result struct {
 	Violations []Violation
 	Events     []string // in order; only if there are violations
+	Tally      Tally
 }
 
 // Run plays a scenario, ends its faults, and checks the promises. It must be called in a bubble of
@@ -55,14 +57,14 @@ func Run(sc Scenario) Result {
 		w.checkOptional(sc)
 	}
 	if len(w.violations) == 0 {
-		return Result{}
+		return Result{Tally: w.tally}
 	}
-	return Result{w.violations, w.events}
+	return Result{w.violations, w.events, w.tally}
 }
 
 // play runs a scenario once, and checks the promises that one history can show.
 func play(sc Scenario) *world {
-	w := &world{began: time.Now(), actors: map[string]any{}, goroutines: countGoroutines()}
+	w := &world{began: time.Now(), actors: map[string]any{}, tally: Tally{}, goroutines: countGoroutines()}
 	w.settings, w.fates = map[string]*settings{}, map[question]fate{}
 	w.net = &network{activity: make(chan struct{}, 1), now: w.now, listeners: map[string]*listener{}, silent: map[*silence]bool{}}
 	for _, s := range sc {
