@@ -27,7 +27,6 @@
 //	linkworld.go, generatelinks.go    their verbs, history and seeds
 //	linkbroker.go, linkclient.go, linklistener.go    peers that see frames and transactions
 //	linktable.go, linkcheck.go        where the tables lead a link, and the promises
-//	linkexpiry.go                     receivers at a broker that ends logins, with their own promise and seeds
 //
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
 //
@@ -40,8 +39,7 @@
 // members. The model treats the cluster as one router.
 //
 // Every eighth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
-// with several sessions. Edits, rollbacks and drains move their links. A quarter of them have a broker
-// that ends logins in place of edits and faults. Logins and filters are not played.
+// with several sessions. Edits, rollbacks and drains move their links. Logins and filters are not played.
 //
 // # Promises
 //
@@ -70,7 +68,6 @@
 //   - Bytes, tags and order are unchanged. Brokers get no more credit than the client has given.
 //   - Unless a fault ends a link or a connection, each message and each acknowledgement arrives once, also across a
 //     move.
-//   - At a broker that ends logins, a receiver consumes each message of a queue or a topic once, and keeps its link.
 //   - A committed transaction is whole at one broker, and any other leaves nothing.
 //   - Each error that a client sees has a cause at a broker or in the table.
 //   - A minute after the last fault, each link is where the table leads, and brokers have no unused connection.

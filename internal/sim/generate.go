@@ -35,10 +35,6 @@ func Generate(seed uint64) Scenario {
 		g.cluster()
 		return g.steps
 	}
-	if seed%32 == 22 {
-		g.expiries()
-		return g.steps
-	}
 	if seed%8 == 6 {
 		g.links()
 		return g.steps

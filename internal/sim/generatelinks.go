@@ -73,7 +73,7 @@ func (g *linkGenerator) setUp() {
 	} else {
 		g.add("gateway n1", options())
 	}
-	g.renewals("n1")
+	g.renewals()
 	if g.hasHome || g.IntN(2) == 0 {
 		g.homeOf("n1")
 	}
@@ -87,6 +87,15 @@ func (g *linkGenerator) setUp() {
 		g.task()
 	}
 	g.add("wait 1ms")
+}
+
+// renewals gives n1 tokens for some of the brokers.
+func (g *linkGenerator) renewals() {
+	for _, broker := range g.brokers {
+		if g.has("renewal") && g.IntN(3) > 0 {
+			g.add("renew n1", broker, "life="+g.one("300ms", "2s", "2s", "7s"), "for=30s in-place")
+		}
+	}
 }
 
 // gateway returns the node of an edit.

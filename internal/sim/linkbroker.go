@@ -52,8 +52,7 @@ func (b *store) work() {
 	for _, s := range b.listener.takeBacklog() {
 		c := &storeConn{b: b, usedAt: b.w.now(), txns: map[string]*storeTxn{}}
 		config := engine.Config{OfferedCapabilities: append(b.tokens.offers(), "ANONYMOUS-RELAY"), Claimer: c, Mechanisms: anyLogin()}
-		b.tokens.sharing.offer(&config, b.name, b.attaches)
-		c.conn, c.member, b.conns = b.w.connect(s, b.options, config, c), config.ContainerID, append(b.conns, c)
+		c.conn, b.conns = b.w.connect(s, b.options, config, c), append(b.conns, c)
 	}
 	b.conns = slices.DeleteFunc(b.conns, func(c *storeConn) bool { return c.ended })
 	b.links = slices.DeleteFunc(b.links, func(l *storeLink) bool { return l.link.Gone() })
@@ -68,17 +67,17 @@ func (b *store) work() {
 }
 
 // stock puts "n" messages of "size" bytes into a queue, or into each subscription of a topic. They follow each other
-// after "every". A subscription gets a message when "commit" has passed, if it was there before that.
+// after "every".
 func (b *store) stock(s Step) {
 	put := func() {
 		p := b.w.newParcel("", s.number("size", 10))
-		if p.owedTo = b.w.consumerOf(s[2]); !isTopic(s[2]) {
+		if !isTopic(s[2]) {
 			b.queues[s[2]] = append(b.queues[s[2]], p)
 			return
 		}
 		for _, l := range b.links {
-			if l.queue == s[2] && !l.link.Gone() && (l.shares == "" || l == b.sharerOf(l.shares)) {
-				b.w.atCommit(s, func() { b.queues[l.backlog()] = append(b.queues[l.backlog()], p) })
+			if l.queue == s[2] && !l.link.Gone() {
+				b.queues[l.backlog()] = append(b.queues[l.backlog()], p)
 			}
 		}
 	}
@@ -94,7 +93,7 @@ func (b *store) stock(s Step) {
 // backlog returns the key of the link's messages in store.queues.
 func (l *storeLink) backlog() string {
 	if isTopic(l.queue) {
-		return fmt.Sprint(l.queue, "/", l.subscription)
+		return fmt.Sprint(l.queue, "/", l.serial)
 	}
 	return l.queue
 }
@@ -108,7 +107,6 @@ type storeConn struct {
 	txns   map[string]*storeTxn
 	usedAt time.Duration // when it was opened, or last had a link
 	token  tokenClock
-	member string // see sharing.offer
 }
 
 func (c *storeConn) Opened() {
@@ -151,8 +149,6 @@ type storeLink struct {
 	of            *appLink // nil for a coordinator, and for the link of a message route
 	queue         string   // empty if it is anonymous
 	serial        int      // among the links of its broker
-	shares        string   // names its subscription, if other links can join that
-	subscription  int      // the serial of the link that has made it
 	askedAt       time.Duration
 	isCoordinator bool
 	presettles    bool
@@ -192,12 +188,7 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	default:
 		l.queue = a.Source.Address
 	}
-	l.shares, l.subscription = b.tokens.sharing.subscriptionOf(&a, c.member), l.serial
-	sharer := b.sharerOf(l.shares)
-	if sharer != nil {
-		l.subscription = sharer.subscription
-	}
-	if b.denials > 0 || a.Coordinator && !b.hasTransactions() || sharer != nil && b.tokens.sharing == withOneLink {
+	if b.denials > 0 || a.Coordinator && !b.hasTransactions() {
 		b.w.log("%v is refused", l)
 		el.SendDetach(true, c.newError(wire.CondNotAllowed, "refuses", false))
 		return true
@@ -265,13 +256,10 @@ func (l *storeLink) deliver() {
 func (l *storeLink) finish(h *handout, isConsumed bool) {
 	switch b, backlog := l.c.b, l.backlog(); {
 	case h.isOver || isConsumed:
-	case h.handouts < deliveryLimit || l.w.isStoodInFor():
+	case h.handouts < deliveryLimit:
 		b.queues[backlog] = slices.Insert(b.queues[backlog], 0, h.parcel)
 	default:
 		l.w.log("%v discards %s at its delivery limit", l, h.id)
-		if l.of != nil && l.link.Gone() {
-			l.of.hasDiscarded = true
-		}
 	}
 	h.isOver = true
 }

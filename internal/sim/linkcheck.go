@@ -124,7 +124,7 @@ func (w *linkWorld) checkCredit(end *storeLink) {
 			has += int(end.link.Credit())
 		}
 	}
-	if has > given && !end.c.b.tokens.reconnect() { // A renewal drains the link with a credit of its own, and may read ahead.
+	if has > given {
 		w.fail(nothingMadeUp, "credit", nil, "%v: the brokers have a credit of %d, and the client has given %d", end, has, given)
 	}
 }
@@ -184,9 +184,6 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 
 // checkReceived checks a message that a client has got. h is nil if no broker has given the tag.
 func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled bool) {
-	if p.isRedelivered = p.isRedelivered || w.isRedelivery(l, p); w.isStoodInFor() || p.isRedelivered {
-		return
-	}
 	if h == nil {
 		if p.link == nil || !l.leadsSoFar(l.address).byMessages {
 			w.fail(nothingMadeUp, "transfer", p, "has reached %s with a tag that no broker has given", l.name)
@@ -207,16 +204,7 @@ func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled b
 // checkHeard checks an outcome that a broker has heard. The router may give back a message whose
 // acknowledgement belongs to a transaction that fails.
 func (w *linkWorld) checkHeard(h *handout) {
-	h.isDeadLetter = h.isDeadLetter || wire.PeekState(h.heard) == wire.Rejected
-	if h.isPresettledByRouter() {
-		return
-	}
-	if h.mayBeStoodInFor() || w.isStoodInFor() {
-		w.checkHeardLater(h)
-		return
-	}
-	heard := wire.PeekState(h.heard) // It is released if the router had meant to deliver it again itself.
-	isReturned := heard == wire.Modified || heard == wire.Released && h.end.c.b.tokens.reconnect()
+	isReturned := wire.PeekState(h.heard) == wire.Modified
 	isGivenBack := h.givenIn != nil && !h.givenIn.isCommitted() && h.heardIn == nil && isReturned
 	if !isGivenBack && (!bytes.Equal(h.heard, h.given) || (h.heardIn != nil) != (h.givenIn != nil)) {
 		w.fail(queuesAreSafe, "outcome", h.parcel, "is %s at %v, and %s at its consumer", describeState(h.heard), h.end, describeState(h.given))
@@ -249,8 +237,7 @@ func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
 	isNew := l.attached.to == never
 	switch {
 	case slices.Contains(v.expulsions, describeError(e)):
-	case l.hasDiscarded && e != nil && strings.Contains(e.Description, "the broker has not returned"):
-	case (isNew || l.reattachesAtRenewals()) && slices.Contains(v.refusals, describeError(e)):
+	case isNew && slices.Contains(v.refusals, describeError(e)):
 	case isNew && e != nil && !strings.HasPrefix(e.Description, scripted) && (leads.isBlocked || w.mayBeUnreachable(life) || w.isHurt(v)):
 	case isNew && l == l.task.coordinator && v.app.gateway.home == "": // Without any link route there are no transactions.
 	default:
@@ -424,7 +411,7 @@ func (w *linkWorld) checkArrived(p *parcel) {
 func (w *linkWorld) checkHandout(h *handout) {
 	switch l := h.end.of; {
 	case !w.isSound(l):
-	case (h.end.presettles && h.isWritten || h.isPresettledByRouter()) && !h.isReceived && l.isLive():
+	case h.end.presettles && h.isWritten && !h.isReceived && l.isLive():
 		w.fail(nothingLost, "delivered", h.parcel, "has left %v pre-settled, and has not reached its consumer", h.end)
 	case h.given != nil && h.heard == nil && (h.givenIn == nil || l.isLive()):
 		w.fail(nothingLost, "settled", h.parcel, "is settled by its consumer, and %v has not heard of that", h.end)
@@ -459,7 +446,6 @@ func (w *linkWorld) checkTransaction(x *appTxn) {
 	}
 	for _, d := range x.settled {
 		switch h := d.handout; {
-		case d.isRedelivered || h != nil && h.hasWaitedForCommit():
 		case h != nil:
 			note(d.parcel, h.heardIn)
 		default:
@@ -508,12 +494,12 @@ func (w *linkWorld) checkPlaces() {
 				w.fail(noTrace, "link", nil, "%v outlives the client's link", ends[0])
 			}
 		case l.belongsToBroker():
-			if hasMoved := len(l.ends) > 1 && (!l.ends[0].c.b.tokens.areUsed || l.ends[0].c.b != l.ends[len(l.ends)-1].c.b); hasMoved && !w.hasFaults() && !l.leadsSoFar(l.address).byMessages || len(l.ends) == 1 && len(ends) == 0 && !leads.byMessages {
+			if hasMoved := len(l.ends) > 1; hasMoved && !w.hasFaults() && !l.leadsSoFar(l.address).byMessages || len(l.ends) == 1 && len(ends) == 0 && !leads.byMessages {
 				w.fail(linksFollow, "stay", nil, "%s has left %v", l.name, l.ends[0])
 			}
 		case len(ends) == 0 && !l.leadsSoFar(l.address).byMessages:
 			w.fail(asDirectly, "unnoticed", nil, "%s is at no broker, and its client has not been told", l.name)
-		case w.isHeldBack(l.session), len(ends) == 2 && ends[0].c.b.tokens.sharing.keepsLinks(): // Its session has yet to move.
+		case w.isHeldBack(l.session): // Its session has yet to move.
 		case slices.ContainsFunc(ends, func(end *storeLink) bool { return !l.leadsTo(end, now) }) && !l.hasBlockedAddress(),
 			!l.isAnonymous() && len(ends) != min(len(leads.places), 1) && !leads.byMessages:
 			w.fail(linksFollow, "place", nil, "%s is at %v, and the table leads to %v", l.name, ends, leads.places)

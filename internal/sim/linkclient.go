@@ -301,6 +301,13 @@ func (t *task) attach() {
 	}
 }
 
+func declaredSource(address string) *wire.Source {
+	if isTopic(address) {
+		return &wire.Source{Address: address, Capabilities: []wire.Symbol{"topic"}}
+	}
+	return &wire.Source{Address: address, Capabilities: []wire.Symbol{"queue"}}
+}
+
 func (t *task) canPublish() bool {
 	return len(t.backlog) > 0 && t.sendPause.isOver(t.w) && t.out.canSend()
 }
@@ -326,7 +333,6 @@ func (t *task) consume() {
 			outcome = verdict([]string{"release", "modify"}[l.held[0].serial/n%2], t.name, l.held[0].parcel)
 		} else if n := t.options.number("reject", 0); n > 0 && l.held[0].serial%n == 0 {
 			outcome = verdict("reject", t.name, l.held[0].parcel)
-			l.held[0].rejections++
 		}
 		l.settleNext(outcome)
 	}
@@ -378,15 +384,14 @@ type appLink struct {
 	isLost   bool          // the router has detached it
 	ends     []*storeLink  // all that brokers have attached for it
 
-	hasHalted    bool // it has taken credit back
-	hasDiscarded bool // the end of a far end has brought one of its messages to the delivery limit
-	serial       int  // counts its deliveries
-	held         []*heldDelivery
-	settling     int                // how many of those a consumer has decided to settle
-	latest       map[*storeLink]int // the serial of each far end's latest delivery
-	poll         pause
-	drainAt      time.Duration // when it has asked for a drain that is not over, or never
-	drainedFrom  int           // serial at that time
+	hasHalted   bool // it has taken credit back
+	serial      int  // counts its deliveries
+	held        []*heldDelivery
+	settling    int                // how many of those a consumer has decided to settle
+	latest      map[*storeLink]int // the serial of each far end's latest delivery
+	poll        pause
+	drainAt     time.Duration // when it has asked for a drain that is not over, or never
+	drainedFrom int           // serial at that time
 }
 
 // heldDelivery is a message that a receiver has not dealt with.
@@ -493,9 +498,6 @@ func (l *appLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payloa
 	if p == nil {
 		return
 	}
-	if h == nil && !l.w.isStoodInFor() && !l.w.isRedelivery(l, p) {
-		h = l.retagged(p)
-	}
 	l.serial++
 	l.w.log("%s gets %s as %q", l.name, p.id, l.arriving.Tag)
 	x := &heldDelivery{parcel: p, in: in, handout: h, serial: l.serial, at: l.w.now()}
@@ -504,7 +506,6 @@ func (l *appLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payloa
 		p.landings = append(p.landings, x.landing)
 	}
 	if in.Settled {
-		p.acceptedIn = append(p.acceptedIn, nil)
 		if x.in = nil; h == nil {
 			x.landing.outcome = accepted
 		}
@@ -522,9 +523,6 @@ func (l *appLink) settleNext(outcome []byte) {
 	}
 	if txn != nil {
 		state, txn.settled = transactional(txn.id, outcome), append(txn.settled, x)
-	}
-	if isAccepted(outcome) {
-		x.acceptedIn = append(x.acceptedIn, txn)
 	}
 	if x.handout != nil {
 		x.handout.given, x.handout.givenIn = bytes.Clone(outcome), txn

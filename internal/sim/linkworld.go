@@ -24,15 +24,14 @@ type linkWorld struct {
 	isHurried bool          // the last step is over, and no peer is slow any more
 	calmAt    time.Duration // a minute after that
 
-	parcels       []*parcel
-	handouts      map[string]*handout // by tag
-	visits        []*visit
-	appLinks      []*appLink
-	txns          []*appTxn
-	closures      []span // a broker was dead, or refused links
-	holdUps       []span // a broker gave no credit, or had its window closed
-	hasEndedLogin bool   // a broker has, because its token has expired
-	ends          int    // counts the steps by which a broker has ended links or sessions
+	parcels  []*parcel
+	handouts map[string]*handout // by tag
+	visits   []*visit
+	appLinks []*appLink
+	txns     []*appTxn
+	closures []span // a broker was dead, or refused links
+	holdUps  []span // a broker gave no credit, or had its window closed
+	ends     int    // counts the steps by which a broker has ended links or sessions
 }
 
 // linkVerbs is the language of these scenarios. They also use wait, drain, renew, kill, cut and silence.
@@ -50,7 +49,7 @@ func linkVerbs() map[string]verb {
 
 		// Messages.
 		"publish": {"TASK", "n to size settled every gap abort then", on((*task).publish)},
-		"stock":   {"BROKER QUEUE", "n size every commit", on((*store).stock)},
+		"stock":   {"BROKER QUEUE", "n size every", on((*store).stock)},
 
 		// Edits.
 		"edit":     {"NODE HOW PATTERN ADDRESSES", "mode pick", on((*node).edit)},
@@ -166,11 +165,7 @@ func (w *linkWorld) finish() {
 		}
 	}
 	w.wait(10 * time.Second)
-	if w.isStoodInFor() || slices.ContainsFunc(w.stores, func(b *store) bool { return b.tokens.areOutlived }) {
-		w.checkConsumed()
-	} else {
-		w.checkHistory()
-	}
+	w.checkHistory()
 	w.checkProgress()
 
 	w.log("> the clients close")
@@ -195,19 +190,13 @@ type parcel struct {
 	isSettled, isAborted bool
 	every, gap           time.Duration // the pause after it, and that in its middle
 
-	link       *appLink // nil until it is sent
-	serial     int      // on that link
-	sent       span     // from its first frame to its outcome
-	isWhole    bool     // the sender has written its last frame
-	txn        *appTxn
-	outcome    []byte    // nil until the sender has seen it settled
-	owedTo     *appLink  // the receiver that was attached when it was stocked, or nil
-	acceptedIn []*appTxn // for each time that a client has accepted it; nil is outside a transaction
-	landings   []*landing
-
-	rejections    int  // by a client
-	isDeadLetter  bool // its broker has heard "rejected"
-	isRedelivered bool // by the router
+	link     *appLink // nil until it is sent
+	serial   int      // on that link
+	sent     span     // from its first frame to its outcome
+	isWhole  bool     // the sender has written its last frame
+	txn      *appTxn
+	outcome  []byte // nil until the sender has seen it settled
+	landings []*landing
 }
 
 // landing is the arrival of a client's message at a broker, or by a message route at another client.

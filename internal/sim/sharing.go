@@ -66,11 +66,3 @@ func (b *broker) sharerOf(subscription string) *outlet {
 	}
 	return nil
 }
-
-// sharerOf returns the oldest link of a shared subscription, or nil.
-func (b *store) sharerOf(subscription string) *storeLink {
-	if i := slices.IndexFunc(b.links, func(l *storeLink) bool { return l.shares == subscription && !l.link.Gone() }); i >= 0 && subscription != "" {
-		return b.links[i]
-	}
-	return nil
-}

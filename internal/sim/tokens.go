@@ -111,9 +111,7 @@ func (t *tokenClock) restart(w *world, r tokenRules, c *conn) {
 			if w.log("a token has expired"); r.takesNew {
 				w.violate(nothingMadeUp, "renewal", nil, "a token has expired at a broker that takes a new one")
 			}
-			if t.hasExpired = true; w.links != nil {
-				w.links.hasEndedLogin = true
-			}
+			t.hasExpired = true
 			c.Close(&wire.Error{Condition: wire.CondUnauthorizedAccess, Description: "the token has expired"})
 			c.DropSessions()
 		}
