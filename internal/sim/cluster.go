@@ -38,28 +38,6 @@ func (n *node) openState() {
 	n.table = must(routetable.Open(n.stateDir, nil))
 }
 
-// saveValues returns a function that gives the state directory the values that it has now. A node that is
-// killed runs on until it has shut down, and what it writes meanwhile must not last.
-func (n *node) saveValues() (restore func()) {
-	values := func() []string {
-		return slices.DeleteFunc(must(filepath.Glob(filepath.Join(n.stateDir, "value.*"))), func(file string) bool { return file == n.jamFile() })
-	}
-	saved := map[string][]byte{}
-	for _, file := range values() {
-		if data, err := os.ReadFile(file); err == nil {
-			saved[file] = data
-		}
-	}
-	return func() {
-		for _, file := range values() {
-			must(n, os.Remove(file))
-		}
-		for file, data := range saved {
-			must(n, os.WriteFile(file, data, 0o600))
-		}
-	}
-}
-
 // jam has a member's state directory refuse every write of the record of gaps, as a broken disk does.
 func (n *node) jam(s Step) {
 	if !n.isMember || n.isJammed {

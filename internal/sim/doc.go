@@ -32,13 +32,14 @@
 //
 // # Scenarios
 //
-// Every eighth seed has publishes. Their acknowledgement counts as accepted, for dialled hops only.
+// Every eighth seed has publishes. Their acknowledgement counts as accepted, for dialled hops only. Most have
+// an outbox, and restart while it has a backlog. A crash loses the records that were not yet written.
 //
 // Every fourth seed is a cluster: three members with one table and a state directory each, and no NATS. Its faults
 // are partitions in one or both dialling directions, ports that refuse or hang up, cuts, restarts and replaced
 // members. The model treats the cluster as one router.
 //
-// Every eighth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
+// Every fourth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
 // with several sessions. Edits, rollbacks and drains move their links. Logins and filters are not played.
 //
 // # Promises

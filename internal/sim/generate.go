@@ -25,7 +25,7 @@ type generator struct {
 	bytes                                         int // in all messages, to bound the cost
 }
 
-// Generate returns the scenario of a seed. Every fourth is that of a cluster, every eighth one of
+// Generate returns the scenario of a seed. Every fourth is that of a cluster, every fourth one of
 // link routes, and every sixteenth a comparison with and without optional routes.
 // Another eighth has publishes, a sixteenth a source that reads a topic, and a sixteenth failovers to names.
 func Generate(seed uint64) Scenario {
@@ -35,7 +35,7 @@ func Generate(seed uint64) Scenario {
 		g.cluster()
 		return g.steps
 	}
-	if seed%8 == 6 {
+	if seed%4 == 2 {
 		g.links()
 		return g.steps
 	}
@@ -46,8 +46,7 @@ func Generate(seed uint64) Scenario {
 	g.setUp()
 	actions := []func(){g.send, g.send, g.send}
 	if seed%8 == 5 {
-		g.feedBrokers()
-		actions = append(actions, g.publish, g.publish, g.publish)
+		actions = append(actions, g.feedBrokers()...)
 	}
 	if seed%16 == 15 {
 		actions = append(actions, g.failover, g.failover)

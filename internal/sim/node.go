@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing/synctest"
@@ -142,10 +144,42 @@ func (n *node) kill(s Step) {
 	n.powerOff()
 	n.host.Close()
 	n.w.net.cut(between{a: n.name}, 0)
-	if n.stateDir != "" && n.beforeStart == nil { // A replacement gets a new directory.
-		n.beforeStart = n.saveValues()
+	if n.beforeStart == nil { // A replacement gets a new directory.
+		n.beforeStart = n.saveFiles()
 	}
 	n.stop(s)
+}
+
+// saveFiles returns a function that makes the node's files what they are now. A node that is killed
+// runs on until it has shut down, and what it writes meanwhile must not last. A write that is under
+// way may be saved in part, as in a real crash.
+func (n *node) saveFiles() (restore func()) {
+	saved := map[string][]byte{}
+	for _, file := range n.ownFiles() {
+		data, err := os.ReadFile(file)
+		if err == nil {
+			saved[file] = data
+		}
+	}
+	return func() {
+		for _, file := range n.ownFiles() {
+			must(n, os.Remove(file))
+		}
+		for file, data := range saved {
+			must(n, os.WriteFile(file, data, 0o600))
+		}
+	}
+}
+
+// ownFiles lists what the router writes by itself: its outbox, and the values of its state directory.
+func (n *node) ownFiles() (files []string) {
+	if n.stateDir != "" {
+		files = must(filepath.Glob(filepath.Join(n.stateDir, "value.*")))
+	}
+	if dir := n.publisher.outboxDir; dir != "" {
+		files = append(files, must(filepath.Glob(filepath.Join(dir, "*")))...)
+	}
+	return slices.DeleteFunc(files, func(file string) bool { return file == n.jamFile() })
 }
 
 // addRoute adds a route, in place of one with the same pattern and address. Its options are the route's

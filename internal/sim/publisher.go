@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"sync"
@@ -131,9 +132,12 @@ func (w *world) checkAcknowledged(a *attempt) {
 }
 
 // feedBrokers routes the publishes of the first node to brokers, and perhaps to a subscriber.
-func (g *generator) feedBrokers() {
-	if g.IntN(2) == 0 {
+// It returns the actions that publish.
+func (g *generator) feedBrokers() (actions []func()) {
+	actions = []func(){g.publish, g.publish, g.publish}
+	if g.IntN(3) > 0 {
 		g.add("outbox n1")
+		actions = append(actions, g.restartWithBacklog, g.restartWithBacklog)
 	}
 	pick := oneOf(g, "", "", "pick=any", "pick=first")
 	for _, queue := range []string{"/f1", "/f2", "/f3"}[:1+g.IntN(3)] {
@@ -144,6 +148,7 @@ func (g *generator) feedBrokers() {
 		g.add("receiver", name(&g.receivers, "r"), "n1", feed, g.maybe("tap"), g.appetite())
 	}
 	g.add("wait 1ms")
+	return actions
 }
 
 func (g *generator) publish() {
@@ -151,4 +156,19 @@ func (g *generator) publish() {
 		g.add("answer", oneOf(g, g.brokers...), string(oneOf(g, reject, modify)), "n=1")
 	}
 	g.add("feed n1", oneOf(g, "n=1", "n=6", "n=40"), g.maybe("size", "1500"), g.maybe("handover"))
+}
+
+// restartWithBacklog restarts the first node while publishes wait in its outbox for a broker. A step that
+// follows another at once may find records that are not written yet.
+func (g *generator) restartWithBacklog() {
+	fault := oneOf(g, "kill %s", "kill %s", "pause %s", "answer %s full", "answer %s ignore")
+	g.add(fmt.Sprintf(fault, oneOf(g, g.brokers...)), oneOf(g, "for=2100ms", "for=7s"))
+	for range 1 + g.IntN(3) {
+		g.add("feed n1", oneOf(g, "n=1", "n=3", "n=6"), g.maybe("handover"))
+		if g.IntN(4) > 0 {
+			g.add("wait", oneOf(g, "1ms", "200ms"))
+		}
+		g.add(oneOf(g, "kill n1", "kill n1", "stop n1 grace=0s", "stop n1 grace=1s"), "for=0s")
+		g.add("wait", oneOf(g, "200ms", "1100ms"))
+	}
 }
