@@ -19,7 +19,7 @@ BROKER_JARS ?= $(CURDIR)/.tools/brokers
 
 export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS
 
-# With its profile, the router's dependencies are compiled once more for it alone. Checks do without.
+# With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
 docs test interop soak fuzz lint: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
 
 # By default the race detector sleeps for a second at each exit. It also maps fresh memory for each allocation over 64 KiB,
@@ -106,9 +106,11 @@ bench-goals: ## the rows of bench-router that bench/README.md gives a limit, and
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -count 7 -workload connections,hops,when-100,selector-100,wildcard \
 		-only '^(quiet|dialled|chain|nats|predicates|wildcards|release|release-colossus)$$' $(BENCHFLAGS)
 
-pgo: ## write cmd/router/default.pgo, the CPU profile by which the compiler then optimises the router
+# routectl gets a copy, because programs share compiled packages only if their profiles are equal.
+pgo: ## write default.pgo of both programs, the router's CPU profile by which the compiler then optimises them
 	@$(HARNESS) -pgo ../cmd/router/default.pgo -count 1 -duration 2s -workload settled,unsettled,fanout-settled,fanout,hops,wildcard \
 		-only '^(amqp|dialled|chain|wildcards|link-routes)$$' $(BENCHFLAGS) >/dev/null
+	cp cmd/router/default.pgo cmd/routectl/default.pgo
 
 bench-links: broker ## link routes: the CPU of a passed message, and the throughput of Artemis and RabbitMQ beside a TCP relay
 	@$(HARNESS) -only 'link-routes|brokers' $(BENCHFLAGS)
