@@ -12,7 +12,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/testutil/ports"
 )
 
-// The second release stored the same edits in three ways: in a single router, in its backup, and in a cluster.
+// copiedReleases each stored one series of edits in three ways: in a single router, in its backup,
+// and in a cluster.
+var copiedReleases = []release{second, third}
 
 // content returns what a router has of those edits, in the form of the files in expected/.
 func (r *router) content() map[string]any {
@@ -51,26 +53,32 @@ func (r *router) expectUndo() {
 
 func TestReleasedSingleRouterOpens(t *testing.T) {
 	t.Parallel()
-	for name, fill := range map[string]func(t *testing.T, dir string){
-		"state": func(t *testing.T, dir string) { unpack(t, second.stored("single.tar.gz"), dir) },
-		"backup": func(t *testing.T, dir string) {
-			if status, _, stderr := routectl(t, "restore", second.stored("single.backup"), "--state", filepath.Join(dir, "state")); status != 0 {
+	for _, release := range copiedReleases {
+		t.Run(string(release)+"/state", func(t *testing.T) {
+			dir := t.TempDir()
+			unpack(t, release.stored("single.tar.gz"), dir)
+			release.expectSingleRouter(t, dir)
+		})
+		t.Run(string(release)+"/backup", func(t *testing.T) {
+			dir := t.TempDir()
+			status, _, stderr := routectl(t, "restore", release.stored("single.backup"), "--state", filepath.Join(dir, "state"))
+			if status != 0 {
 				t.Fatal(stderr)
 			}
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			fill(t, dir)
-			// The second start reads whatever the first one wrote or migrated.
-			for _, start := range []string{"first start", "second start"} {
-				t.Run(start, func(t *testing.T) {
-					r := startConfigured(t, dir, `{state: state, listeners: [{url: "amqp://127.0.0.1:0"}]}`)
-					second.expect(t, "single.json", r.content())
-					if start == "second start" {
-						r.expectUndo()
-					}
-				})
+			release.expectSingleRouter(t, dir)
+		})
+	}
+}
+
+// expectSingleRouter starts a router twice on the state in dir. The second start reads whatever
+// the first one wrote or migrated.
+func (r release) expectSingleRouter(t *testing.T, dir string) {
+	for _, start := range []string{"first start", "second start"} {
+		t.Run(start, func(t *testing.T) {
+			router := startConfigured(t, dir, `{state: state, listeners: [{url: "amqp://127.0.0.1:0"}]}`)
+			r.expect(t, "single.json", router.content())
+			if start == "second start" {
+				router.expectUndo()
 			}
 		})
 	}
@@ -80,26 +88,41 @@ const memberConfig = `
 name: %s
 state: %q
 listeners: [{url: "amqp://127.0.0.1:0"}]
+http: {listen: "127.0.0.1:0"}
 cluster: {name: east}
 nats: {url: embedded, cluster: %q, routes: ["nats://%s"], user: u, passwordFile: password}
 `
 
-func TestReleasedClusterOpens(t *testing.T) {
-	t.Parallel()
+// startCluster runs the three members that the release stored. It returns once every member
+// follows the stored log, and all have the same table.
+func (r release) startCluster(t *testing.T) (members []*router) {
+	t.Helper()
 	states := t.TempDir()
-	unpack(t, second.stored("cluster.tar.gz"), states)
+	unpack(t, r.stored("cluster.tar.gz"), states)
 	addresses := []string{ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)}
-	var members []*router
 	for i, name := range []string{"a", "b", "c"} {
 		dir := t.TempDir()
 		must(t, os.WriteFile(filepath.Join(dir, "password"), []byte("fixture-password"), 0o600))
 		config := fmt.Sprintf(memberConfig, name, filepath.Join(states, name), addresses[i], strings.Join(addresses, `", "nats://`))
 		members = append(members, startConfigured(t, dir, config))
 	}
-	// The status is 0 once every member follows the stored log, and all have the same table.
 	members[0].await("cluster", "status")
-	for _, r := range members {
-		second.expect(t, "cluster.json", r.content())
+	return members
+}
+
+func TestReleasedClusterOpens(t *testing.T) {
+	t.Parallel()
+	for _, release := range copiedReleases {
+		t.Run(string(release), func(t *testing.T) {
+			t.Parallel()
+			members := release.startCluster(t)
+			for _, r := range members {
+				release.expect(t, "cluster.json", r.content())
+			}
+			members[1].expectUndo()
+			if release == third {
+				members[0].awaitMetrics(release, "cluster-metrics.txt")
+			}
+		})
 	}
-	members[1].expectUndo()
 }

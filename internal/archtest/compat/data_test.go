@@ -144,19 +144,13 @@ func TestReleasedUsersLogIn(t *testing.T) {
 	dir := first.copyStored(t)
 	first.expect(t, "users.json", query(t, "user", "list", "--users", filepath.Join(dir, "users.yaml")))
 	r := startRouter(t, dir)
-	as := func(user, password string, args ...string) int {
-		file := filepath.Join(dir, "password")
-		must(t, os.WriteFile(file, []byte(password), 0o600))
-		status, _, _ := routectl(t, append(args, "--url", r.urls["amqp"], "--user", user, "--password-file", file)...)
-		return status
-	}
 	const password = "fixture-password"
 	first.expect(t, "logins.json", map[string]int{
-		"alice sends orders":  as("alice", password, "send", "orders", "x"),
-		"alice sends HAL9000": as("alice", password, "send", "HAL9000", "x"),
-		"vera lists":          as("vera", password, "list"),
-		"vera adds":           as("vera", password, "add", "x", "null"),
-		"wrong password":      as("alice", "wrong", "list"),
+		"alice sends orders":  r.statusAs("alice", password, "send", "orders", "x"),
+		"alice sends HAL9000": r.statusAs("alice", password, "send", "HAL9000", "x"),
+		"vera lists":          r.statusAs("vera", password, "list"),
+		"vera adds":           r.statusAs("vera", password, "add", "x", "null"),
+		"wrong password":      r.statusAs("alice", "wrong", "list"),
 	})
 }
 

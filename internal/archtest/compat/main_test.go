@@ -22,9 +22,10 @@ type release string
 const (
 	first  release = "59a7cde"
 	second release = "bf1e2c25"
+	third  release = "0ed0c8d6"
 )
 
-var releases = []release{first, second}
+var releases = []release{first, second, third}
 
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {
@@ -86,6 +87,15 @@ func startConfigured(t *testing.T, dir, config string) *router {
 func (r *router) query(args ...string) any {
 	r.t.Helper()
 	return query(r.t, append(args, "--url", r.urls["amqp"])...)
+}
+
+// statusAs runs routectl with a login, and returns its exit status.
+func (r *router) statusAs(user, password string, args ...string) int {
+	r.t.Helper()
+	file := filepath.Join(r.t.TempDir(), "password")
+	must(r.t, os.WriteFile(file, []byte(password), 0o600))
+	status, _, _ := routectl(r.t, append(args, "--url", r.urls["amqp"], "--user", user, "--password-file", file)...)
+	return status
 }
 
 func query(t *testing.T, args ...string) (v any) {

@@ -12,8 +12,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/app"
+	"github.com/fingerpost/fingerpost/internal/testutil/certs"
 )
 
 var record = flag.String("record", "", "write the lists of the `release`; run it once, in that release's source")
@@ -26,19 +28,28 @@ func (r release) listed(t *testing.T, name string) []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// expectListed fails for each line of a release's list that is not among got.
-func expectListed(t *testing.T, name string, got []string) {
+// recordList writes a list of the release that -record names, if there is one.
+func recordList(t *testing.T, name string, lines []string) {
 	t.Helper()
 	if *record != "" {
-		slices.Sort(got)
-		got = slices.Compact(got)
-		must(t, os.WriteFile(release(*record).surface(name), []byte(strings.Join(got, "\n")+"\n"), 0o644))
+		lines = slices.Compact(slices.Sorted(slices.Values(lines)))
+		must(t, os.WriteFile(release(*record).surface(name), []byte(strings.Join(lines, "\n")+"\n"), 0o644))
 	}
+}
+
+// missing returns the lines of the release's list that are not among got.
+func (r release) missing(t *testing.T, name string, got []string) []string {
+	t.Helper()
+	return slices.DeleteFunc(r.listed(t, name), func(line string) bool { return slices.Contains(got, line) })
+}
+
+// expectListed fails for each line of any release's list that is not among got.
+func expectListed(t *testing.T, name string, got []string) {
+	t.Helper()
+	recordList(t, name, got)
 	for _, r := range releases {
-		for _, want := range r.listed(t, name) {
-			if !slices.Contains(got, want) {
-				t.Errorf("%s: release %s has %q, and this version does not", name, r, want)
-			}
+		for _, want := range r.missing(t, name, got) {
+			t.Errorf("%s: release %s has %q, and this version does not", name, r, want)
 		}
 	}
 }
@@ -141,28 +152,60 @@ var (
 	metricLabel  = regexp.MustCompile(`(\w+)="(?:[^"\\]|\\.)*"`)
 )
 
+// metricNames lists the metrics of a page with their types, and with each of their labels.
+func metricNames(page string) (names []string) {
+	for _, m := range metricType.FindAllStringSubmatch(page, -1) {
+		names = append(names, m[1])
+	}
+	for _, m := range metricSeries.FindAllStringSubmatch(page, -1) {
+		for _, label := range metricLabel.FindAllStringSubmatch(m[2], -1) {
+			names = append(names, m[1]+"{"+label[1]+"}")
+		}
+	}
+	return names
+}
+
+// awaitMetrics waits until the router has every metric of a release's list. A member learns the
+// state of its cluster some time after it has joined.
+func (r *router) awaitMetrics(of release, list string) {
+	r.t.Helper()
+	for end, tick := time.Now().Add(time.Minute), time.Tick(100*time.Millisecond); ; <-tick {
+		got := metricNames(r.metrics())
+		recordList(r.t, list, got)
+		missing := of.missing(r.t, list, got)
+		if len(missing) == 0 {
+			return
+		}
+		if time.Now().After(end) {
+			r.t.Fatalf("%s: release %s has %q, and this version does not", list, of, missing)
+		}
+	}
+}
+
+const hopConfig = `
+name: a
+state: state
+cluster: {name: alone}
+listeners: [{url: "amqp://127.0.0.1:0"}, {url: "amqps://127.0.0.1:0", tls: {cert: tls.crt, key: tls.key}}]
+http: {listen: "127.0.0.1:0"}
+`
+
 func TestReleasedMetricsAreStillThere(t *testing.T) {
 	t.Parallel()
-	// Some series appear only after a table file was loaded, after traffic, with a source, or in a cluster.
+	// Some series appear only after a table file was loaded, after traffic, with a source, with a
+	// certificate, or in a cluster.
 	dir := first.copyStored(t)
 	must(t, os.WriteFile(filepath.Join(dir, "tables", "followed.routes"), []byte("changed --> null"), 0o600))
 	r := startRouter(t, dir)
 	routectl(t, "relay", "request", "echo", "--no-body", "--url", r.urls["http"], "--domain", "acme", "--token", "fixture-token")
 	dir = t.TempDir()
 	unpack(t, second.stored("single.tar.gz"), dir)
-	hop := startConfigured(t, dir, `{name: a, state: state, cluster: {name: alone}, listeners: [{url: "amqp://127.0.0.1:0"}], http: {listen: "127.0.0.1:0"}}`)
+	cert, key := certs.New(t).Issue(t, "hop")
+	must(t, os.WriteFile(filepath.Join(dir, "tls.crt"), cert, 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "tls.key"), key, 0o600))
+	hop := startConfigured(t, dir, hopConfig)
 	r.query("add", "onward", hop.urls["amqp"])
 	r.query("send", "onward", "x")
 
-	page := r.metrics() + hop.metrics()
-	var got []string
-	for _, m := range metricType.FindAllStringSubmatch(page, -1) {
-		got = append(got, m[1])
-	}
-	for _, m := range metricSeries.FindAllStringSubmatch(page, -1) {
-		for _, label := range metricLabel.FindAllStringSubmatch(m[2], -1) {
-			got = append(got, m[1]+"{"+label[1]+"}")
-		}
-	}
-	expectListed(t, "metrics.txt", got)
+	expectListed(t, "metrics.txt", metricNames(r.metrics()+hop.metrics()))
 }
