@@ -106,7 +106,8 @@ type pkg struct {
 func (p *pkg) path() string { return strings.TrimPrefix(p.ImportPath, module+"/") }
 
 var list = sync.OnceValues(func() ([]*pkg, error) {
-	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Dir,Name,Doc,GoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports,Incomplete,Error", "./...")
+	// With a profile, go list adds the name of the program to the path of each import.
+	cmd := exec.Command("go", "list", "-pgo=off", "-e", "-json=ImportPath,Dir,Name,Doc,GoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports,Incomplete,Error", "./...")
 	cmd.Dir = filepath.Join("..", "..")
 	out, err := cmd.Output()
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 
 func main() {
 	const row = "{{.ImportPath}} {{.Export}} {{if .DepOnly}}dependency{{else}}{{.Name}}{{end}}"
-	out, err := exec.Command("go", "list", "-export", "-deps", "-f", row, "./...").Output()
+	out, err := exec.Command("go", "list", "-pgo=off", "-export", "-deps", "-f", row, "./...").Output()
 	if err != nil {
 		log.Fatalf("go list: %v", err)
 	}
