@@ -34,8 +34,7 @@
 //   - A message of more than 1 MiB is sent on while it arrives: stream.go, streamreader.go, streamwindow.go,
 //     overflow.go, whole.go.
 //   - A hop is dialled, and its links are replaced: hops.go, hopchange.go, peer.go, redial.go, outbound.go, shards.go, norelay.go,
-//     malformed.go, containerid.go. Its token expires: renewal.go, sourcechangeover.go and sourcestandby.go, and
-//     tokenrenewal.go for the other end.
+//     malformed.go, containerid.go. Its token expires: renewal.go, and tokenrenewal.go for the other end.
 //   - A broker ends a link because of one message: quarantine.go, probe.go, released.go, retain.go; the verdicts are in
 //     internal/quarantine.
 //   - A message returns, or loops: loop.go, annotations.go.

@@ -43,7 +43,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	case l.kind == memberLink:
 		return l.routeFromMember(d, b)
 	}
-	p := cmp.Or(d.extras().durable.plan, l.formerPlan(d))
+	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
 	if p == nil {
 		p = c.n.findPlan(l, &d.Message)
 	}

@@ -28,7 +28,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayUseOnward(p, p.nameOf(&d.Message)) {
 		return false
 	}
-	if c.client.accepted && !c.mayUseLinkRoute(cmp.Or(p.former, c.n.table.Snapshot()), p.askedFor(l, d)) {
+	if c.client.accepted && !c.mayUseLinkRoute(cmp.Or(p.hidden, c.n.table.Snapshot()), p.askedFor(l, d)) {
 		return false
 	}
 	if !p.anyName {

@@ -144,12 +144,7 @@ func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
 }
 
 // InDropped notes that the sender's link is gone. The copies go on.
-func (c *conn) InDropped(in *engine.InDelivery) {
-	if d, ok := in.Context.(*delivery); ok && d.link.source() != nil {
-		d.link.source().noteReturned(d)
-	}
-	detachDelivery(in)
-}
+func (c *conn) InDropped(in *engine.InDelivery) { detachDelivery(in) }
 
 func detachDelivery(in *engine.InDelivery) {
 	switch x := in.Context.(type) {

@@ -57,11 +57,8 @@ func (q *sendQueue) admits(cp *Copy) bool {
 	return !q.isFull() || !cp.droppable
 }
 
-// senderIsGone reports whether the message's link is detached, and no next link of its source covers it. Any holder of a
-// copy may call it.
-func (d *delivery) senderIsGone() bool {
-	return d.link != nil && d.link.gone.Load() && !d.link.hasOrphans.Load()
-}
+// senderIsGone reports whether the message's link is detached. Any holder of a copy may call it.
+func (d *delivery) senderIsGone() bool { return d.link != nil && d.link.gone.Load() }
 
 // isUncovered reports whether no sender's credit covers the copy, and its hop may miss it unnoticed.
 func (c *Copy) isUncovered() bool { return (c.droppable || c.in.senderIsGone()) && !c.mayNotMiss() }

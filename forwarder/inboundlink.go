@@ -19,9 +19,6 @@ type inboundLink struct {
 	target    string
 	gone      atomic.Bool // set by the detach
 
-	keepsCopies atomic.Bool // its messages have returned to a source's backlog, and not to a broker
-	hasOrphans  atomic.Bool // the source's next link waits for their copies: see sourcereturn.go
-
 	asked       askedAttach
 	attachedAt  uint64 // the table's revision at the attach
 	unclaimedAt uint64 // one more than the revision of the table that left its latest message to the node
@@ -86,13 +83,9 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 // handleMessage makes a delivery of a whole message, or of the first part of a stream, and forwards
 // it. Unless owned is set, the payload is in the reader's buffer.
 func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []byte, owned bool, s *stream) {
-	if l.kind == sourceLink && s == nil && l.source().takesArrival(in, payload) {
-		return
-	}
 	d := newDelivery(c, l, in)
 	if s != nil {
 		d.stream, s.d = s, d
-		l.source().noteStream(d)
 	}
 	d.Payload, d.owned, d.Format, d.Settled = payload, owned, in.Format, in.Settled
 	if owned {

@@ -68,7 +68,6 @@ type Node struct {
 	outbox  *outbox
 	cluster cluster
 	links   *linkroute.Router
-	former  formerTables
 
 	managementPlan *plan
 	releaseTable   func() // ends the claim of NewNode; nil after New
@@ -146,19 +145,21 @@ func New(core *admin.Core, o Options) *Node {
 	n.deadLetter.Store(&o.DeadLetter)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.self, n.outbox = &conn{n: n}, newOutbox(n)
-	n.links = linkroute.New(linkroute.Options{ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Spool: &n.spool, Log: n.log})
+	n.links = linkroute.New(linkroute.Options{
+		ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log,
+		DeliveryTimeout: n.options.DeliveryTimeout,
+	})
 	n.management = newManagementEndpoint(n)
 	n.managementPlan = newManagementPlan(n.management)
 	n.registerEntities()
 	unwatch := n.table.OnPackedChange(func(c routetable.Change) {
 		n.routeCounts.forget(c.Lists().Removed)
 		n.routeCounts.rename(c.Lists().Updated)
-		n.noteTable(n.table.Snapshot())
+		n.links.NoteChange(c)
 		n.sources.noteChange(&c)
 		n.noteDrains(c)
 		n.scheduleRecheck()
 	})
-	n.noteTable(n.table.Snapshot())
 	n.followDrains()
 	for range managementWorkers {
 		n.start(n.management.work)

@@ -25,8 +25,8 @@ func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 func (l *inboundLink) requiredPlan(d *delivery, p *plan) *plan {
 	c := l.c
 	to, hasTo := d.lookupName()
-	required, _ := c.n.planRoutes(c.inquire(cmp.Or(p.former, c.n.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
-	required.former, required.tested = p.former, false // The link's next message must not find it by its answers.
+	required, _ := c.n.planRoutes(c.inquire(cmp.Or(p.hidden, c.n.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
+	required.hidden, required.tested = p.hidden, false // The link's next message must not find it by its answers.
 	return required
 }
 

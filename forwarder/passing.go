@@ -201,6 +201,34 @@ func (c *conn) handOverClaimed() (isWaiting bool) {
 	return isWaiting || c.c.Engine.OwesAnswers()
 }
 
+// hiddenPlan returns the plan of a message whose link the table has come to pass: that of the message
+// routes which the link route hides. It is nil if there are none, and for any other link. The caller
+// holds the lock.
+func (l *inboundLink) hiddenPlan(d *delivery) *plan {
+	c, table := l.c, l.c.n.table.Snapshot()
+	if !table.HasLinkRoutes() || l.unclaimedAt == table.Revision()+1 || !c.client.accepted || l.kind != senderLink {
+		return nil
+	}
+	to, hasTo := d.lookupName()
+	address := l.target
+	if !l.hasTarget && c.peerID == "" {
+		address = string(to)
+	}
+	if !c.n.links.ClaimsSender(table, c.home(), address) {
+		if c.client.front != nil && l.hasTarget { // Other links get this from ClaimTransfer.
+			l.unclaimedAt = table.Revision() + 1
+		}
+		return nil
+	}
+	hidden := table.WithoutLinkRoutesFor(address)
+	p, _ := c.n.makePlan(c.inquire(hidden, &d.Message), l, string(to), hasTo)
+	if !p.hasReceiver() {
+		return nil
+	}
+	p.hidden = hidden
+	return p
+}
+
 // mayUseLinkRoute reports whether a client's message that is not passed may take a link route. It would go with
 // the hop's own login, so the client needs the rights of a link that does.
 func (c *conn) mayUseLinkRoute(table *routetable.Snapshot, address string) bool {

@@ -67,17 +67,12 @@ func (s drainSet) coversTarget(hop *routetable.Hop, target string) bool {
 // linkFollower is what the node's clock remembers of followLinks.
 type linkFollower struct {
 	revision  uint64
-	isWaiting bool  // a link could not be handed over yet
-	forgetAt  int64 // when forgetTables is due
+	isWaiting bool // a link could not be handed over yet
 }
 
 // followLinks moves passed links after a change of the table, and hands over those that it has come to pass.
 func (n *Node) followLinks(f *linkFollower) {
 	table := n.table.Snapshot()
-	if at := now(); at >= f.forgetAt {
-		f.forgetAt = at + int64(time.Second)
-		defer n.forgetTables(table)
-	}
 	if table.Revision() == f.revision && !f.isWaiting {
 		return
 	}

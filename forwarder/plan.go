@@ -73,7 +73,7 @@ type plan struct {
 
 	deadLetter string // of the first route that has one, for a message that fails before it has copies
 
-	former *routetable.Snapshot // nil unless the plan is of an earlier table: see formerPlan
+	hidden *routetable.Snapshot // nil unless the plan is of routes that a link route hides: see hiddenPlan
 
 	problem planProblem
 	deps    planDeps

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
 	"time"
 
@@ -12,39 +11,40 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
-// A broker closes a connection when its token expires, and whatever is unsettled then is in doubt. So a hop
-// or a source changes to a new connection well before, at a moment when nothing is:
+// A hop or a source renews its token before that expires. A peer that takes a new token gets it on
+// the open connection. At other peers, a hop or a source of a declared queue changes to a new
+// connection at a moment when nothing is unsettled:
 //
 //  1. The new connection is opened. If that fails, the old one works on.
-//     A source then needs a proof that a new link goes on where its old one ends: see sourcechangeover.go.
 //  2. The peer pauses, and waits for the outcomes of the messages in flight.
 //  3. Its links are detached, and attached on the new connection.
 //  4. The pause ends when the broker has confirmed the end of the old sessions, so that nothing overtakes.
 //
-// A pause that does not reach step 3 ends before copies can time out, and the renewal is tried again later.
-// After the last call a hop pauses until the expiry: to release a waiting copy is better than to repeat a sent one.
-// If the broker takes a new token on the old connection, steps 1 and 2 get little time, and that is done instead.
-// A source has no copies that wait, so its pause goes on for as long as its receivers settle messages.
+// A pause that does not reach step 3 ends before copies can time out, and the renewal is tried
+// again later. Any other source stays on its connection for as long as the broker serves it.
 
 // renewalPoll is how often a renewal looks whether it can take its next step.
 const renewalPoll = 10 * time.Millisecond
 
 // renewer is the owner of a peer that may log in with a token. The caller holds the lock.
 type renewer interface {
-	// prepareRenewal is called again and again in step 2, and reports whether the links can be detached. The
-	// pause has lasted for waited.
-	prepareRenewal(waited, givesBackAfter time.Duration) bool
+	// mayReconnect reports whether the links would go on at a new connection where they have ended.
+	mayReconnect() bool
+
+	// unsettled is called again and again in step 2, and is 0 when the links can be detached. The
+	// pause has lasted for waited, and goes on for as long as the number falls.
+	unsettled(waited time.Duration) int
 
 	// detachForRenewal detaches the links without taking that for a failure, and returns their sessions.
 	detachForRenewal() []*engine.Session
 
-	// endRenewal lets the links work again.
-	endRenewal()
+	// followPause stops the links or lets them work, as peer.isRenewing says.
+	followPause()
 }
 
 var errUnsettled = errors.New("messages on the old connection are still unsettled")
 
-// renewalTimer returns a channel that tells when a connection is due to be replaced. It is nil for a login
+// renewalTimer returns a channel that tells when a connection's token is due. It is nil for a login
 // that does not expire.
 func renewalTimer(c *amqp.Conn) <-chan time.Time {
 	if at := c.Token().RenewAt; !at.IsZero() {
@@ -53,74 +53,50 @@ func renewalTimer(c *amqp.Conn) <-chan time.Time {
 	return nil
 }
 
-// renew replaces a connection to the peer's address i. It returns the connection that is in use afterwards,
-// and when to renew that. id is the container id of the peer's first connection.
+// renew gives a connection to the peer's address i a new token, or replaces it. It returns the
+// connection that is in use afterwards, and when to renew that. id is the container id of the
+// peer's first connection.
 func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, <-chan time.Time) {
-	isEarly := !old.Token().IsPastLastCall()
-	c, err := p.changeLogin(ctx, old, i, id)
+	var mayReconnect bool
+	old.Do(func() { mayReconnect = !old.Token().KeepsLinks() && p.owner.(renewer).mayReconnect() })
+	if !old.TakesNewToken() && !mayReconnect {
+		return old, nil
+	}
+	c, err := old, error(nil)
+	if old.TakesNewToken() {
+		err = old.RenewToken(ctx)
+	}
+	if mayReconnect && (!old.TakesNewToken() || err != nil) {
+		c, err = p.reconnect(ctx, old, i, id)
+	}
 	if err == nil {
 		p.n.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text, "reconnected", c != old)
 		return c, renewalTimer(c)
 	}
 	var isOpen bool
 	old.Do(func() { isOpen = old.Engine.IsOpen() })
-	if isOpen && ctx.Err() == nil && err != errEarly {
+	if isOpen && ctx.Err() == nil {
 		p.n.log.Warn("failed to renew a hop connection; retrying", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
 	}
 	delay := old.Token().RetryDelay()
 	if err == errUnsettled {
 		delay = max(delay, p.n.longestPause())
 	}
-	if isEarly && time.Now().Before(old.Token().Expiry) {
-		delay = min(delay, time.Until(old.Token().LastCall()))
-	}
 	return old, time.After(delay)
 }
 
-// briefPause is how long a renewal waits for outcomes if it can also keep the connection.
-const briefPause = 500 * time.Millisecond
-
-// changeLogin returns the connection that has the new token, which may be old, or else an error.
-func (p *peer) changeLogin(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, error) {
-	if old.TakesNewToken() {
-		if !p.maySubscribe(old) {
-			if next, err := p.reconnect(ctx, old, i, id, true); err == nil {
-				return next, nil
-			}
-		}
-		if old.RenewToken(ctx) == nil {
-			return old, nil
-		}
-	}
-	return p.reconnect(ctx, old, i, id, false)
-}
-
-// reconnect takes steps 1 to 4. A brief attempt leaves most of the token's time for another way.
-func (p *peer) reconnect(ctx context.Context, old *amqp.Conn, i int, id string, isBrief bool) (*amqp.Conn, error) {
-	dialCtx := ctx
-	if isBrief {
-		var cancel context.CancelFunc
-		dialCtx, cancel = context.WithTimeout(ctx, old.Token().RetryDelay())
-		defer cancel()
-	}
-	next, err := p.dialSuccessor(dialCtx, old, i, id)
+// reconnect takes steps 1 to 4.
+func (p *peer) reconnect(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, error) {
+	next, err := p.dialSuccessor(ctx, old, i, id)
 	if err != nil {
 		return nil, err
 	}
-	if err = p.changeConnection(ctx, old, next, isBrief); err != nil {
+	if err = p.changeConnection(ctx, old, next); err != nil {
 		next.Close(nil)
 		<-next.Done()
 		return nil, err
 	}
 	return next, nil
-}
-
-// maySubscribe reports whether the peer is a source that is not known to read a queue.
-func (p *peer) maySubscribe(c *amqp.Conn) (may bool) {
-	if s, ok := p.owner.(*source); ok {
-		c.Do(func() { may = !s.isQueue })
-	}
-	return may
 }
 
 // longestPause leaves the copies that wait during a renewal half of their time.
@@ -142,68 +118,43 @@ func (p *peer) dialSuccessor(ctx context.Context, old *amqp.Conn, i int, id stri
 }
 
 // changeConnection takes steps 2 to 4, and closes the old connection. After an error that one is still in use.
-// A brief pause waits for no slow receiver, and returns no message to its queue.
-func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBrief bool) error {
+func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error {
 	owner, began, limit := p.owner.(renewer), time.Now(), p.n.longestPause()
 	var session *engine.Session
 	var err error
-	if next.Do(func() { session, err = next.Engine.Begin() }); err != nil {
+	next.Do(func() { session, err = next.Engine.Begin() })
+	if err != nil {
 		return err
-	}
-	if s, isSource := owner.(*source); isSource {
-		defer next.Do(s.endProbe)
-		if began, err = s.prove(ctx, old, next, session); err != nil {
-			return p.failChange(owner, next, err)
-		}
-	}
-	if left := time.Until(old.Token().Expiry); left > 0 {
-		limit = min(limit, left)
-	}
-	pause, givesBackAfter := p.n.longestPause(), limit/2
-	if isBrief {
-		pause, givesBackAfter = min(briefPause, limit/2), math.MaxInt64
 	}
 	var sessions []*engine.Session
 	var replies *inboundLink
-	isChanged, isDraining, unsettled, failure := false, true, 0, errUnsettled
-	for !isChanged && isDraining && ctx.Err() == nil {
-		isDraining = false
-		awaitUnderLock(ctx, pause, old, next, func() bool {
-			p.isRenewing = true
-			s, isSource := owner.(*source)
-			if isSource && s.hasLostProof() {
-				isDraining, failure = false, errSubscribed
-				return true
-			}
-			if isSource && s.link != nil && !isBrief {
-				isDraining, unsettled = isDraining || s.link.credit.inFlight < unsettled, s.link.credit.inFlight
-			}
-			if isSource && (s.awaitsExpiry() || s.isShared()) { // Only the standby would keep a shared subscription.
-				isDraining = isDraining || old.Token().IsExpiring()
-			}
-			if !isSource && !isBrief {
-				isDraining = old.Token().IsPastLastCall() && time.Now().Before(old.Token().Expiry)
-			}
-			if !owner.prepareRenewal(time.Since(began), givesBackAfter) {
-				return false
-			}
-			sessions, replies = owner.detachForRenewal(), p.handOverReplies()
-			p.forgetConnection()
-			p.use(next.Owner().(*conn), session)
-			isChanged = true
-			return true
-		})
+	p.setPaused(true)
+	first, left := 0, 0 // what is unsettled at the start of a wait, and now
+	change := func() bool {
+		left = owner.unsettled(time.Since(began))
+		first = cmp.Or(first, left)
+		if left > 0 {
+			return false
+		}
+		sessions, replies = owner.detachForRenewal(), p.handOverReplies()
+		p.forgetConnection()
+		p.use(next.Owner().(*conn), session)
+		return true
 	}
-	if s, isSource := owner.(*source); !isChanged && !(isSource && ctx.Err() == nil && s.outlive(old, next, session)) {
-		return p.failChange(owner, next, failure)
+	for !awaitUnderLock(ctx, limit, old, next, change) {
+		if left >= first {
+			p.setPaused(false)
+			return whyUnchanged(next)
+		}
+		first = left
 	}
-	awaitUnderLock(ctx, p.n.longestPause(), old, next, func() bool {
+	awaitUnderLock(ctx, limit, old, next, func() bool {
 		for _, s := range sessions {
 			s.End(nil)
 		}
 		return !slices.ContainsFunc(sessions, func(s *engine.Session) bool { return !s.IsOver() })
 	})
-	p.endPause(owner)
+	p.setPaused(false)
 	if changedAt := time.Now(); replies != nil {
 		awaitUnderLock(ctx, limit, old, next, func() bool { return time.Since(changedAt) > lateMessages && replies.credit.inFlight == 0 })
 	}
@@ -212,9 +163,9 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn, isBri
 	return nil
 }
 
-// failChange ends the pause of a peer that keeps its connection. It returns why, which is err unless next has ended.
-func (p *peer) failChange(owner renewer, next *amqp.Conn, err error) error {
-	p.endPause(owner)
+// whyUnchanged returns why a peer has not come to use the connection next.
+func whyUnchanged(next *amqp.Conn) error {
+	err := errUnsettled
 	next.Do(func() {
 		if !next.Engine.IsOpen() {
 			err = cmp.Or(next.Engine.CloseError(), errors.New("the hop has closed the new connection"))
@@ -242,11 +193,12 @@ func awaitUnderLock(ctx context.Context, timeout time.Duration, old, next *amqp.
 	}
 }
 
-// endPause lets the peer's links work, on whichever connection it has. The caller holds no lock.
-func (p *peer) endPause(owner renewer) {
+// setPaused stops the peer's links or lets them work, on whichever connection it has. The caller
+// holds no lock.
+func (p *peer) setPaused(isPaused bool) {
 	p.mu.Lock()
-	p.isRenewing = false
-	owner.endRenewal()
+	p.isRenewing = isPaused
+	p.owner.(renewer).followPause()
 	if c := p.c; c != nil {
 		c.release()
 	} else {
@@ -264,10 +216,16 @@ func (p *peer) handOverReplies() *inboundLink {
 	return old
 }
 
-func (p *peer) prepareRenewal(_, _ time.Duration) bool {
-	return !slices.ContainsFunc(p.allQueues(), func(q *sendQueue) bool {
-		return q.l != nil && (q.l.HasUnsettled() || q.l.IsSending() || len(q.released) > 0)
-	})
+func (p *peer) mayReconnect() bool { return true }
+
+// unsettled is at most 1, so a hop's pause is never extended: copies wait behind it.
+func (p *peer) unsettled(time.Duration) int {
+	for _, q := range p.allQueues() {
+		if q.l != nil && (q.l.HasUnsettled() || q.l.IsSending() || len(q.released) > 0) {
+			return 1
+		}
+	}
+	return 0
 }
 
 func (p *peer) detachForRenewal() (sessions []*engine.Session) {
@@ -285,7 +243,7 @@ func (p *peer) detachForRenewal() (sessions []*engine.Session) {
 	return sessions
 }
 
-func (p *peer) endRenewal() {
+func (p *peer) followPause() {
 	for _, q := range p.allQueues() {
 		if q.l != nil {
 			q.sendWaiting()
@@ -293,35 +251,20 @@ func (p *peer) endRenewal() {
 	}
 }
 
-// prepareRenewal takes the source's credit back. Its messages have until givesBackAfter to reach their receivers.
-// Those that have not are then held, and return to their queue with the link: see sourcereturn.go. A subscription
-// would lose them, unless it is read ahead.
-func (s *source) prepareRenewal(waited, givesBackAfter time.Duration) bool {
-	l := s.link
-	if l == nil {
-		return true
+func (s *source) mayReconnect() bool { return amqp.NamesQueue(s.terminus()) && !s.readsLog }
+
+func (s *source) unsettled(waited time.Duration) int {
+	if s.link == nil {
+		return 0
 	}
-	if s.awaitsExpiry() {
-		return s.pauseUntilSettled() && len(s.backlog.messages) == 0 && waited > lateMessages
+	n := s.link.credit.inFlight + s.link.reassembly.unfinished()
+	if waited <= lateMessages {
+		return max(n, 1)
 	}
-	if !s.isQueue && s.attached {
-		return s.pauseUntilFree() && waited > lateMessages
-	}
-	if l.scheduleCredit(); waited > givesBackAfter && !s.isGivingBack.Swap(true) {
-		s.n.runOnClock(s.n.withdrawCopies)
-	}
-	unsettled := l.credit.inFlight + l.reassembly.unfinished()
-	// Unsettled messages may go back to the broker if it would take them back at the expiry anyway, or if no other
-	// consumer can get them.
-	mayReturn := s.losesLogins || s.subscription.IsPrivate()
-	if mayReturn && l.c.c.Token().IsPastLastCall() && l.reassembly.unfinished() == 0 && !s.backlog.hasStreams() {
-		unsettled = 0
-	}
-	return waited > lateMessages && (unsettled == 0 || s.isGivingBack.Load() && unsettled == len(s.held()))
+	return n
 }
 
 func (s *source) detachForRenewal() []*engine.Session {
-	s.endProbe()
 	if l := s.link; l != nil {
 		s.idleLink = l // The connection outlives such a link.
 		l.l.Detach(nil)
@@ -329,10 +272,7 @@ func (s *source) detachForRenewal() []*engine.Session {
 	return []*engine.Session{s.peer.s}
 }
 
-func (s *source) endRenewal() {
-	s.isGivingBack.Store(false)
-	s.dropStandby()
-	s.n.scheduleRecheck()
+func (s *source) followPause() {
 	if s.link != nil {
 		s.link.scheduleCredit()
 	}

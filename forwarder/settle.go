@@ -168,8 +168,6 @@ func (d *delivery) settle(o Outcome) {
 	}
 	if d.in != nil && d.link.owner != nil {
 		d.link.owner.handleOutcome(d, o)
-	} else if d.extra != nil && d.extra.pulled != nil {
-		d.link.source().endOrphan(d, o)
 	}
 	if d.traced {
 		d.traceOutcome(o)
@@ -207,7 +205,7 @@ func (d *delivery) settle(o Outcome) {
 // sender settles it (receiver settle mode second).
 func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	d.in.Context = nil
-	if l := d.in.Link(); l != nil && l.ReceiverMode() == engine.ReceiverSecond {
+	if d.in.Link().ReceiverMode() == engine.ReceiverSecond {
 		d.in.Context, held = d.link, true
 	}
 	switch {

@@ -13,7 +13,6 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
@@ -23,8 +22,7 @@ import (
 // source pulls from one queue, on an inbound link of the kind sourceLink. This file keeps that link
 // attached, and sourcewindow.go gives it credit, by sourcedestination.go and sourcepace.go.
 // sourcehold.go keeps the messages that cannot be delivered yet, sourceretry.go remembers their attempts,
-// sourcereturn.go does so across a renewal, sourcebacklog.go keeps a subscription across one, sourcerefusal.go says
-// which failures are final, and sourcepause.go stops the source for one of those.
+// sourcerefusal.go says which failures are final, and sourcepause.go stops the source for one of those.
 //
 // A source has a connection of its own. A broker counts a redelivery for every unsettled message when
 // a connection ends, and it may end or block one because of what the node sends to it.
@@ -40,8 +38,6 @@ type source struct {
 	origin    string       // sourceSet.mu guards it
 	retiredAt atomic.Int64 // when the source was deleted or replaced, or 0
 
-	isGivingBack atomic.Bool // a renewal waits, so no further copy is sent: see prepareRenewal
-
 	// The peer's lock guards the rest.
 	link     *inboundLink       // nil from a detach until the next attach is sent
 	attached bool               // the broker has accepted link
@@ -51,16 +47,6 @@ type source struct {
 	warned   bool               // the log has told of the current outage
 	selects  bool               // the broker does not apply the selector, so the node tests each message
 
-	// These say what is known of the address since the source has connected. A subscription ends with its link.
-	isQueue, isTopic, isSubscription bool
-	isIdle, finishesDrains           bool // by the latest amqp.Probe
-
-	subscription amqp.Subscription // the shared subscription that link reads, if any
-
-	standby *standby    // nil except during a renewal: see sourcestandby.go
-	probe   *amqp.Probe // likewise
-	backlog sourceBacklog
-
 	idleLink  *inboundLink // the link that was detached for want of a receiver, until the next attach
 	idleSince int64        // since when there is no receiver, or 0
 
@@ -69,16 +55,14 @@ type source struct {
 	marks  sourceMarks
 
 	sourceFailures
-	window   pullWindow
-	owed     owedMessages
-	returned returnedMessages
-	pause    *sourcePause // nil unless the source is paused
-	losses   int          // how often the link ended with unsettled messages since one was last accepted
+	window pullWindow
+	owed   owedMessages
+	pause  *sourcePause // nil unless the source is paused
+	losses int          // how often the link ended with unsettled messages since one was last accepted
 
 	loops        uint64 // messages that went to the dead letter because of a loop
 	loopWarnedAt int64  // when the log last said so
 	redelivered  uint32 // the highest delivery count that the log has warned of
-	losesLogins  bool   // the broker has ended a connection at the expiry of its token
 	readsLog     bool   // a message has had an offset
 }
 
@@ -86,7 +70,6 @@ type source struct {
 func newSource(n *Node, config Source) *source {
 	s := &source{n: n, config: config, report: SourceState{State: sourceConnecting}}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
-	s.backlog.Account, s.backlog.Shelf.Store = n.account, &n.spool
 	if strings.TrimSpace(config.Selector) != "" {
 		s.selector, _ = routetable.CompileSelector(config.Selector)
 	}
@@ -111,12 +94,11 @@ func (s *source) lock() (release func()) {
 // run keeps the source connected until its context ends. A link that ends takes its connection with
 // it, so the next attempt has the current login and tries the failover addresses.
 func (s *source) run() {
-	defer s.dropBacklog()
 	s.n.redial(s.ctx, 5*time.Second, nil, func(retry *backoff.Backoff) bool {
 		started := time.Now()
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
-		s.hangUp, s.linkErr, s.isQueue, s.isSubscription, s.isIdle = hangUp, nil, false, false, false
+		s.hangUp, s.linkErr = hangUp, nil
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
 		id := s.n.containerIDs.acquire(s.n.name + "/source/" + s.config.Name)
@@ -160,48 +142,23 @@ func (s *source) noteError(text string) {
 	s.report.LastError, s.report.LastErrorAt = text, time.Now()
 }
 
-// attach asks the broker for the link, or takes the standby over. A link gets credit only after the broker's
-// answer. The caller holds the lock.
+// attach asks the broker for the link. It gets credit only after the broker's answer. The caller
+// holds the lock.
 func (s *source) attach(c *conn) {
-	s.idleLink, s.backlog.overlap = nil, nil
-	if b := s.standby; b != nil && b.answer != nil && b.link.c == c {
-		s.link, s.standby, b.link.owner, s.backlog.overlap, s.isIdle = b.link, nil, s, b.overlap, false
-		s.subscription = b.subscription
-		if b.overlap.MayRepeat() {
-			s.n.log.Warn(amqp.InexactJoin, "source", s.config.Name)
-		}
-		s.noteAttached(b.answer)
-		return
-	}
-	in, subscription, err := s.newLink(c, s.peer.s, s)
+	s.idleLink = nil
+	in := &inboundLink{c: c, kind: sourceLink, owner: s, target: s.config.To, hasTarget: s.config.To != ""}
+	l, err := s.peer.s.Attach(engine.AttachOptions{
+		Name: fmt.Sprintf("%s/source/%s/%d", s.n.name, s.config.Name, s.n.nextID.Add(1)), Role: engine.RoleReceiver,
+		Source: s.terminus(), Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
+	})
 	if err != nil {
 		s.disconnect(err)
 		return
 	}
-	s.link, s.subscription, s.askedAt = in, subscription, now()
-}
-
-// newLink sends the attach of a link to the source's address. It joins the subscription of the present link if it can.
-// The caller holds the lock.
-func (s *source) newLink(c *conn, session *engine.Session, owner linkOwner) (in *inboundLink, _ amqp.Subscription, err error) {
-	subscription, name, from := c.c.Subscribe(s.linkName(), s.terminus(), s.subscription)
-	in = &inboundLink{c: c, kind: sourceLink, owner: owner, target: s.config.To, hasTarget: s.config.To != ""}
-	in.l, err = session.Attach(engine.AttachOptions{
-		Name: name, Role: engine.RoleReceiver,
-		Source: from, Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
-	})
-	if err != nil {
-		return nil, subscription, err
-	}
+	in.l, s.link, s.askedAt = l, in, now()
 	in.joinSession()
 	c.links++
 	s.n.count.by.links[in.class()].Add(1)
-	return in, subscription, nil
-}
-
-// linkName returns a name that no link has had.
-func (s *source) linkName() string {
-	return fmt.Sprintf("%s/source/%s/%d", s.n.name, s.config.Name, s.n.nextID.Add(1))
 }
 
 func (s *source) terminus() *wire.Source {
@@ -221,18 +178,10 @@ func (s *source) disconnect(why error) {
 	s.hangUp()
 }
 
-func (s *source) handleAttached(l *engine.Link) { s.noteAttached(l.Remote().Source) }
-
-// noteAttached takes the broker's answer, which has the filters that it applies (AMQP 1.0 part 3,
+// handleAttached takes the broker's answer, which has the filters that it applies (AMQP 1.0 part 3,
 // 3.5.3).
-func (s *source) noteAttached(answer *wire.Source) {
-	asked := s.terminus()
-	s.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer) || s.link.c.peerID != ""
-	s.isQueue = !s.isTopic && (s.isQueue || amqp.NamesQueue(asked) || amqp.NamesQueue(answer))
-	s.isSubscription = s.link.c.peerID == "" && (s.isSubscription || amqp.NamesSubscription(asked, answer))
-	if s.subscription.Exists() {
-		s.isQueue, s.isSubscription = true, false
-	}
+func (s *source) handleAttached(l *engine.Link) {
+	answer := l.Remote().Source
 	s.attached, s.warned, s.report.State = true, false, sourceReconnecting
 	s.selects = s.selector != nil && !slices.ContainsFunc(answer.Filter, func(filter wire.KV) bool {
 		_, ok := wire.SelectorValue(filter)
@@ -252,21 +201,11 @@ func (s *source) handleDetached(err error) {
 	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
-	s.losesLogins = s.losesLogins || !l.c.c.Engine.IsOpen() && s.ctx.Err() == nil && l.c.c.Token().IsExpiring()
-	s.backlog.doubts.EndLink()
-	if s.isJoined() {
-		s.standby.isDue = true
-	}
-	if s.keepsReturned() {
-		s.keepUnsettled()
-	} else {
-		s.backlog.clear()
-	}
 	if l.gone.Store(true); l.credit.inFlight > len(s.held()) {
 		s.n.runOnClock(s.n.withdrawCopies)
 	}
 	s.report.Received += l.messages
-	s.link, s.attached, s.subscription, s.window = nil, false, amqp.Subscription{}, pullWindow{}
+	s.link, s.attached, s.window = nil, false, pullWindow{}
 	s.abandoned, s.missingAtHops = 0, nil
 	if l.c.c.Engine.IsOpen() && !isIdle {
 		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))
@@ -298,7 +237,6 @@ func (s *source) checkLink(at int64) {
 	case s.link != nil && !s.attached && at-s.askedAt > int64(attachTimeout):
 		s.disconnect(fmt.Errorf("the broker has not answered the attach within %v", attachTimeout))
 	}
-	s.forgetReturned(at)
 	if s.checkIdle(at); s.link != nil {
 		s.checkWindow(at)
 		s.link.scheduleCredit()
@@ -315,13 +253,10 @@ func (s *source) isQuiet() bool {
 }
 
 // streamFrom returns the size in bytes beyond which a message of the link is streamed. A source keeps
-// larger messages whole than other links, because only those can be retried, or outlast a renewal.
+// larger messages whole than other links, because it can retry only those.
 func (l *inboundLink) streamFrom() int {
-	switch {
-	case l.kind != sourceLink:
+	if l.kind != sourceLink {
 		return streamThreshold
-	case l.c.dialledBy.Tokens != nil:
-		return l.source().backlog.MaxSize()
 	}
 	return int(max(min(maxWhole, l.c.n.budget.Limit()/16), streamThreshold))
 }

@@ -47,7 +47,7 @@ const (
 func (s *source) describe() SourceState {
 	defer s.lock()()
 	x := s.report
-	x.Source, x.Origin, x.Held, x.Warning = s.config, s.origin, len(s.held())+len(s.backlog.messages), s.warning()
+	x.Source, x.Origin, x.Held, x.Warning = s.config, s.origin, len(s.held()), s.warning()
 	l := s.link
 	if s.idleLink != nil {
 		x.State, x.WaitingFor = sourceWaiting, cmp.Or(s.missingForTarget(), "its link")+" (detached)"

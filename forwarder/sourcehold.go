@@ -104,15 +104,8 @@ func (s *source) admit(d *delivery) bool {
 		s.hold(heldMessage{d: d, why: heldRefused})
 		return false
 	}
-	if s.isGivingBack.Load() {
-		s.hold(heldMessage{d: d, why: heldForCapacity})
-		return false
-	}
 	if l.hasTarget {
 		l.routeBy(d, l.target)
-	}
-	if s.resumesReturned(d) {
-		return false
 	}
 	if s.beginAttempt(d); !l.screen(d) {
 		return false
@@ -170,7 +163,6 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	if o.Kind == wire.Accepted {
 		s.report.Accepted++
 		s.losses = 0
-		s.noteDoubt(d)
 		s.noteAccepted(d)
 		s.noteSettled(d)
 		return

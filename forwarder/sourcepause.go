@@ -166,16 +166,12 @@ func (s *source) endPause(mended bool) {
 	}
 }
 
-// forgetObstacles gives a held message a new start after an operator's change.
+// forgetObstacles gives a held message a new start after an operator's change. Only an attached receiver
+// that has refused it for good stays barred, since its link is the same.
 func (d *delivery) forgetObstacles() {
-	d.ensureHistory().unbarHops()
+	history := d.ensureHistory()
 	d.extra.forgetsPasses = true
-}
-
-// unbarHops leaves only the attached receivers barred that have refused the message for good, since their links are
-// the same.
-func (h *pullHistory) unbarHops() {
-	h.barred = slices.DeleteFunc(slices.Clone(h.barred), func(o Outlet) bool {
+	history.barred = slices.DeleteFunc(slices.Clone(history.barred), func(o Outlet) bool {
 		q, ok := o.(*sendQueue)
 		return !ok || q.peer != nil
 	})

@@ -61,23 +61,14 @@ func (c *Copy) isBarred() bool {
 }
 
 // isWithdrawn reports whether the broker has the copy's message back, or is about to. To send the copy
-// would deliver the message twice. A renewal leaves a message with several copies alone, since another
-// receiver may have it. A renewal does not withdraw a dead letter either: the redelivered message waits for its outcome.
-// Any holder of the copy may call it.
+// would deliver the message twice. Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
-	l := c.in.link
-	switch s := l.source(); {
-	case s == nil || c.droppable || c.in.wantsNoOutcome():
+	s := c.in.link.source()
+	if s == nil || c.droppable || c.in.wantsNoOutcome() {
 		return false
-	case c.in.extras().isLetter:
-		return s.isRetired() || l.hasGivenBack() && !l.hasOrphans.Load()
-	default:
-		return s.isRetired() || l.hasGivenBack() || s.isGivingBack.Load() && !c.timed
 	}
+	return c.in.link.gone.Load() || s.isRetired()
 }
-
-// hasGivenBack reports whether a source's link has ended, and the broker has its messages again.
-func (l *inboundLink) hasGivenBack() bool { return l.gone.Load() && !l.keepsCopies.Load() }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.
 func (q *sendQueue) stopPulledCopy(cp *Copy) bool {

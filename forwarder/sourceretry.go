@@ -21,11 +21,6 @@ type pullHistory struct {
 	complete bool     // those are all the hops that it has now
 	refusals int      // attempts that a receiver has answered with modified
 	barred   []Outlet // the hops that have added undeliverable-here; only ever appended to
-
-	// See sourcereturn.go.
-	orphan      *delivery // the attempt that has outlived its link, until it has an outcome
-	isDelivered bool      // that attempt was accepted
-	isRejected  bool      // a receiver has rejected it, and the message has yet to be held for that
 }
 
 func (d *delivery) ensureHistory() *pullHistory {

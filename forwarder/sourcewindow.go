@@ -40,42 +40,8 @@ type demand struct{ total, spare int }
 
 // limitCredit returns the credit that the broker should have. It may be less than it has.
 func (s *source) limitCredit(have, free int) int {
-	if s.standby != nil && s.standby.isDraining {
-		return have
-	}
-	isPaused := s.peer.isRenewing
-	if s.backlog.returns.AreAwaited() && s.attached && !isPaused {
-		if credit := s.creditForReturns(); credit > 0 {
-			return credit
-		}
-	}
-	credit := s.creditOfBacklog(have, free, isPaused)
-	if s.attached && !isPaused && !s.isRetired() {
-		credit = max(credit, min(s.backlog.overlap.Credit(), free))
-	}
-	return credit
-}
-
-// creditOfBacklog is limitCredit without the messages that the link gets a second time.
-func (s *source) creditOfBacklog(have, free int, isPaused bool) int {
-	if !s.usesBacklog() {
-		return s.creditOfWindow(have, free, isPaused)
-	}
-	mayFlow := !isPaused && !s.backlog.returns.AreAwaited() || s.readsAhead() && !s.isSubscription // See awaitsExpiry.
-	free -= s.takeFromBacklog(s.creditOfWindow(0, free, !mayFlow))
-	switch {
-	case s.readsAhead() && !isPaused && !s.isRetired() && !s.backlog.IsFull():
-		return s.backlog.Credit(have)
-	case len(s.backlog.messages) > 0:
-		return 0
-	}
-	return s.creditOfWindow(have, free, isPaused)
-}
-
-// creditOfWindow is limitCredit without a backlog.
-func (s *source) creditOfWindow(have, free int, isPaused bool) int {
 	l := s.link
-	if !s.attached || isPaused || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
+	if !s.attached || s.peer.isRenewing || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
 		s.window.pace, s.window.fullSince = pace{}, 0
 		return 0
 	}
@@ -114,23 +80,13 @@ func (s *source) wantedCredit() (want, most int) {
 		want, most = others, max(most, others)
 	}
 	bound := unlimited
-	if held := max(s.countWaiting(), len(w.aside)); held > 0 {
+	if held := max(len(s.held()), len(w.aside)); held > 0 {
 		bound = maxHeld - held
 	}
 	if s.config.Prefetch > 0 {
 		bound = min(bound, s.config.Prefetch-unsettled-s.abandoned)
 	}
 	return min(want, bound), max(min(most, bound), 0)
-}
-
-// countWaiting counts the held messages, except those whose copies from an earlier link are still at their receivers.
-func (s *source) countWaiting() (n int) {
-	for _, h := range s.held() {
-		if history := h.d.extras().pulled; history == nil || history.orphan == nil {
-			n++
-		}
-	}
-	return n
 }
 
 // surveyDestinations returns the demand of the destination that has the least, since the next messages

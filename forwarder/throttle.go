@@ -116,9 +116,6 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 	if level < full {
 		f.finishBy = 0
 	}
-	if c.spoolsArrivals() {
-		return false
-	}
 	if level < exhausted && c.reassembly.hasStream(f) {
 		return false // Its other messages may be queued behind the stream, which has its own window.
 	}

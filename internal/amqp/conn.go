@@ -69,8 +69,6 @@ type Conn struct {
 
 	mu       *sync.Mutex // guards what follows, and Engine
 	token    Token
-	unread   *unreadLimit // nil without tokens
-	read     uint64       // counts bytes
 	w        socket.Writer
 	flushing bool
 	midRead  bool  // the reader is between two parts of a read: it flushes after the last
@@ -240,7 +238,7 @@ func (c *Conn) input(p []byte) (used int, err error) {
 		c.mu.Lock()
 		var n int
 		n, err = c.Engine.InputSome(p[used:], c.part)
-		used, c.read = used+n, c.read+uint64(n)
+		used += n
 		more = err == nil && n >= c.part
 		if c.midRead = more; more {
 			c.mu.Unlock()

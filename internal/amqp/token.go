@@ -3,6 +3,8 @@ package amqp
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -15,7 +17,7 @@ type Token struct {
 	RenewAt  time.Time // when a connection is due to be replaced; zero if the token does not expire
 	Expiry   time.Time // zero if the token does not expire
 
-	isOutlived bool // the broker is known to keep a connection beyond Expiry
+	keepsLinks bool // see ForLoginOnly
 }
 
 // TokenSource provides the tokens of one login. Its methods may be called from any goroutine.
@@ -27,40 +29,36 @@ type TokenSource interface {
 	Discard(Token)
 }
 
-// ForLoginOnly returns the tokens of s for a broker that checks them only at the login. They have no Expiry, so no
-// connection is renewed. s still gives each new connection a valid one.
+// ForLoginOnly returns the tokens of s for a broker that checks them only at the login. No link
+// then changes connections for a new token.
 func ForLoginOnly(s TokenSource) TokenSource { return loginOnly{s} }
 
 type loginOnly struct{ TokenSource }
 
 func (s loginOnly) Token(ctx context.Context, expiresAfter time.Time) (Token, error) {
 	t, err := s.TokenSource.Token(ctx, expiresAfter)
-	return Token{Password: t.Password}, err
+	t.keepsLinks = true
+	return t, err
 }
 
-// IsDue reports whether the token is old enough to be replaced, or has expired.
-func (t Token) IsDue() bool { return !t.RenewAt.IsZero() && !time.Now().Before(t.RenewAt) }
+// KeepsLinks reports whether links stay on the token's connection when the token is due.
+func (t Token) KeepsLinks() bool { return t.keepsLinks }
 
-// lastResort leaves time for several rounds of tries, and for a broker's clock that is ahead.
-const lastResort = 2 * time.Minute
+// maxClockSkew is how far a broker's clock may be ahead of ours.
+const maxClockSkew = 30 * time.Second
 
-// IsLate reports whether the token is due, and expires so soon that a subscription is read ahead.
-func (t Token) IsLate() bool { return t.IsDue() && time.Until(t.Expiry) < lastResort }
-
-// LastCall returns when a receiver stops waiting for an exact proof or for its consumer, because staying would cost
-// more. That leaves a third of the time in which the token is late. It is zero if the token does not expire.
-func (t Token) LastCall() time.Time {
-	return t.Expiry.Add(-min(t.Expiry.Sub(t.RenewAt), lastResort) / 3)
+// HasExpired reports whether a broker may take the token to have expired. That allows for a tenth
+// of its life, or for maxClockSkew if that is less.
+func (t Token) HasExpired() bool {
+	skew := min(t.Expiry.Sub(t.RenewAt)/5, maxClockSkew)
+	return !t.Expiry.IsZero() && time.Until(t.Expiry) <= skew
 }
 
-// IsPastLastCall reports whether LastCall has come.
-func (t Token) IsPastLastCall() bool { return t.IsDue() && !time.Now().Before(t.LastCall()) }
-
-// SafeFrom returns when a connection is taken to have outlived its token. It allows for a broker's clock that is behind.
-func (t Token) SafeFrom() time.Time { return t.Expiry.Add(10 * time.Second) }
-
-// IsExpiring reports whether a broker that ends logins may do so at any moment.
-func (t Token) IsExpiring() bool { return t.IsPastLastCall() && time.Now().Before(t.SafeFrom()) }
+// withoutPassword returns what a connection keeps of the token.
+func (t Token) withoutPassword() Token {
+	t.Password = ""
+	return t
+}
 
 // RetryDelay returns how long to wait after a connection with this token could not be replaced. Attempts
 // come closer together towards the expiry, and further apart if the connection outlives it.
@@ -78,14 +76,14 @@ func dialWithToken(ctx context.Context, o DialOptions, newOwner func(*Conn) Owne
 	if err != nil {
 		return nil, err
 	}
+	var conn *Conn
+	o.Engine.HasLoginExpired = func() bool { return conn.token.HasExpired() }
 	c, err := dialOnce(ctx, o, true, func(c *Conn) Owner {
-		c.tokens, c.unread, c.token = o.Tokens, new(unreadLimit), Token{RenewAt: token.RenewAt, Expiry: token.Expiry}
+		conn, c.tokens, c.token = c, o.Tokens, token.withoutPassword()
 		return newOwner(c)
 	})
 	if refusesLogin(err) {
 		o.Tokens.Discard(token)
-	} else if err == nil {
-		c.Do(func() { c.token.isOutlived = c.isProduct("activemq") })
 	}
 	return c, err
 }
@@ -105,3 +103,15 @@ func refusesLogin(err error) bool {
 	_, isRefused := errors.AsType[*engine.LoginError](err)
 	return isRefused || errors.Is(err, ErrHungUpAfterLogin)
 }
+
+// NamesQueue reports whether a source is declared to be a queue: by its capability, or by RabbitMQ's
+// form of address. Only there does a new link go on where an old one has ended. The distribution
+// mode "move" does not tell, since Artemis repeats it for a topic.
+func NamesQueue(s *wire.Source) bool {
+	isDeclared := slices.Contains(s.Capabilities, "queue") || strings.HasPrefix(s.Address, "/queues/")
+	return isDeclared && !ReadsInPlace(s)
+}
+
+// ReadsInPlace reports whether a source, which may be nil, keeps the messages that it sends, as a
+// stream or a browsed queue does.
+func ReadsInPlace(s *wire.Source) bool { return s != nil && s.DistributionMode == "copy" }

@@ -28,19 +28,6 @@ func (c *Conn) TakesNewToken() bool {
 	return c.tokens != nil && (c.isRouter() || c.isProduct("rabbitmq") && (major > 4 || major == 4 && minor >= 1))
 }
 
-// WillBeReplaced reports whether the login expires, and only a new connection can renew it. The connection must have opened.
-func (c *Conn) WillBeReplaced() bool { return !c.token.Expiry.IsZero() && !c.TakesNewToken() }
-
-// FiltersByConnection reports whether a source has a filter that would mean something else on another connection. That
-// is no-local, except at Artemis, which goes by the container id.
-func (c *Conn) FiltersByConnection(s *wire.Source) bool {
-	return slices.ContainsFunc(s.Filter, wire.IsNoLocalFilter) && !c.isProduct("artemis")
-}
-
-// AllowsSuccessorOfSole reports whether the peer accepts a second connection with the same container id although the first
-// has asked for sole-connection-for-container. Artemis does, as long as the second does not ask for it too.
-func (c *Conn) AllowsSuccessorOfSole() bool { return c.isProduct("artemis") }
-
 // isProduct reports whether the peer's name for its software has a word, which is given in lower case.
 func (c *Conn) isProduct(word string) bool {
 	product, _ := c.Engine.Remote().Properties.Get("product")
@@ -56,7 +43,9 @@ func (c *Conn) isRouter() bool {
 func (c *Conn) RenewToken(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
-	token, err := c.tokens.Token(ctx, c.token.Expiry)
+	var old Token
+	c.Do(func() { old = c.token })
+	token, err := c.tokens.Token(ctx, old.Expiry)
 	if err != nil {
 		return err
 	}
@@ -79,7 +68,7 @@ func (c *Conn) RenewToken(ctx context.Context) error {
 	}
 	c.Do(func() {
 		if s.End(nil); err == nil {
-			c.token = Token{RenewAt: token.RenewAt, Expiry: token.Expiry}
+			c.token = token.withoutPassword()
 		}
 	})
 	return err

@@ -95,9 +95,6 @@ func (s source) Output(spare []byte) []byte {
 	if s.c.mute {
 		return nil
 	}
-	if s.c.unread != nil {
-		s.c.unread.advance(s.c.Engine, s.c.token)
-	}
 	if !s.c.flushing { // the writer goroutine's
 		s.c.owner.BeforeFlush()
 	}

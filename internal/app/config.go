@@ -208,7 +208,7 @@ type Limits struct {
 	// turns waiting off. Default: `deliveryTimeout`.
 	RouteWait *Duration `yaml:"routeWait"`
 	// Spool limits the temporary files in `$TMPDIR`. They hold large messages that would block other
-	// links of their session, and a receiver's backlog across the renewal of a token. At least `16MiB`; `0` turns the spool off.
+	// links of their session. At least `16MiB`; `0` turns the spool off.
 	Spool *Size `yaml:"spool"`
 	// Connections limits client connections. One more is refused with an error. A reload applies it
 	// to AMQP and the HTTP listener; the mesh and the relay also keep the limit that they started

@@ -28,9 +28,8 @@ type HopOAuth struct {
 	Scopes []string `yaml:"scopes"`
 	// CA is the PEM file of the CAs that verify the issuer's certificate. Default: the system's CAs.
 	CA string `yaml:"ca"`
-	// KeepConnections is for a broker that checks a token only at the login, as ActiveMQ Artemis and Qpid Broker-J do. Only
-	// new connections then get a new token, and open ones are never paused or replaced. Do not set it for RabbitMQ, which
-	// would close them.
+	// KeepConnections is for a broker that checks a token only at the login, as Qpid Broker-J does. No link then
+	// changes connections for a new token. Do not set it for ActiveMQ Artemis's `OIDCLoginModule`, which checks again.
 	KeepConnections bool `yaml:"keepConnections"`
 }
 

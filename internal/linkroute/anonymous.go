@@ -122,7 +122,13 @@ func (l *link) endForMessage(p *part) *farEnd {
 		refusal = far.failure
 	}
 	if t.served != far || refusal != nil {
-		if former := l.fallBack(t, string(address), far, refusal); former != nil {
+		switch former := l.fallBack(t, string(address), far, refusal); {
+		case former == nil:
+		case former.isSelf() && !c.view.hidesRoutes(string(address)):
+			c.hasCome(time.Now().Add(retryTarget)) // The broker is then tried again.
+			l.awaitBroker(p)
+			return nil
+		default:
 			return former
 		}
 	}
@@ -141,7 +147,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 // that has begun meanwhile is over.
 func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire.Error) *farEnd {
 	c, x, former := l.c, &l.anonymous, t.served
-	if former == nil && l.far.isSelf() && (refusal != nil || !wanted.isAttached) && c.host.HadMessageRoutes(address, x.attachedAt) {
+	if former == nil && l.far.isSelf() && (refusal != nil || !wanted.isAttached) && l.predatesClaim(address) {
 		former = l.far // The node has served the link.
 	}
 	if former == nil || former.isSelf() && l.s.transactions > 0 || former.place == wanted.place && t.refusal == nil {
@@ -177,7 +183,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 func (l *link) forgetTargets() {
 	switch x := &l.anonymous; {
 	case x.view == l.c.view:
-	case l.s.transactions == 0 && len(l.s.move.links) == 0 && !l.c.isStale: // A move by the table may follow a renewal.
+	case l.s.transactions == 0 && len(l.s.move.links) == 0 && !l.c.isStale:
 		x.view = l.c.view
 		x.outdate(func(*target) bool { return true })
 	case x.pruned != l.c.view:

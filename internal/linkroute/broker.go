@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -41,19 +40,26 @@ type broker struct {
 // maxBrokers bounds the connections of one client.
 const maxBrokers = 64
 
-// brokerFor returns the client's connection to a destination, and dials it if necessary.
+// brokerFor returns the client's connection to a destination for a new session, and dials it if necessary.
 func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Error) {
-	var previous *broker
+	var previous, outdated *broker
 	for _, b := range c.brokers {
-		if b.Key == d.key && !b.renewal.isOutdated && b.renewal.replaces == nil {
+		switch {
+		case b.Key != d.key:
+		case b.isClosing:
 			previous = b
+		case !b.renewal.isOutdated:
+			return b, nil
+		default:
+			outdated = b
 		}
 	}
 	switch {
-	case previous != nil && !previous.isClosing:
-		return previous, nil
 	case c.ctx.Err() != nil:
 		return nil, newError(wire.CondDetachForced, "the router is shutting down")
+	case outdated != nil && len(c.brokers) >= maxBrokers/2: // The rest is for other brokers.
+		outdated.restore(errors.New("the client's sessions use too many connections"))
+		return outdated, nil
 	case len(c.brokers) >= maxBrokers:
 		return nil, newError(wire.CondResourceLimitExceeded, "the links of one connection are passed to at most %d brokers", maxBrokers)
 	}
@@ -61,12 +67,10 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(c.brokers, func(b *broker) bool { return b.Key == d.key && b.renewal.isOutdated }) {
-		for i := range addresses {
-			allowOthers(&addresses[i])
-		}
-	}
 	b := c.addBroker(d.broker)
+	if outdated != nil && outdated.isInUse() {
+		addresses, previous = b.succeed(outdated, addresses), nil
+	}
 	go b.dial(previous, addresses, hasStandby) // Client.Defer waits for it.
 	return b, nil
 }
@@ -106,10 +110,11 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 	if previous != nil {
 		<-previous.gone
 	}
-	err := b.c.dialEach(b.hop, addresses, hasStandby, func(ctx context.Context, o amqp.DialOptions) error {
-		b.renewal.address = slices.IndexFunc(addresses, func(x amqp.DialOptions) bool { return x.Address == o.Address })
-		return b.dialFirst(ctx, o)
-	})
+	hop := b.hop
+	if b.renewal.replaces != nil { // The broker is not down while it serves the client.
+		hop = nil
+	}
+	err := b.c.dialEach(hop, addresses, hasStandby, b.dialAt)
 	if err != nil {
 		b.c.conn.Do(func() { b.failDial(err) })
 	}
@@ -118,7 +123,7 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 // dialAt tries one address. The caller holds no lock.
 func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 	_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
-		b.trying, b.settings = conn, o.Destination
+		b.trying, b.settings, b.renewal.address = conn, o.Destination, o.Address
 		return b
 	})
 	select {
@@ -177,14 +182,12 @@ func (b *broker) failDial(err error) {
 
 // Opened attaches the links that have waited for the connection.
 func (b *broker) Opened() {
-	b.conn, b.hasServed = b.trying, b.c.phase == opening
+	b.conn, b.hasServed = b.trying, b.c.phase == opening || b.hasPredecessor()
 	close(b.dialled)
 	if b.hop != nil {
 		b.hop.connections.Add(1)
 	}
-	if b.scheduleRenewal(); b.renewal.replaces != nil {
-		b.takeOver()
-	}
+	b.scheduleRenewal()
 	for far := range b.ends {
 		far.attach()
 	}
@@ -202,22 +205,18 @@ func (b *broker) Closed(err error) {
 		b.renewal.timer.Stop()
 	}
 	b.failure, b.isUnreachable = b.lossOf(err), refusalOf(err) == nil
-	if b.handOverLinks(); !b.isClosing && b.isVital() {
+	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || errors.Is(err, engine.ErrLoginExpired)) {
 		b.c.closeFor(b.failure)
-		level, text := slog.LevelInfo, "client disconnected: its connection to a broker has ended"
-		if b.conn.Token().IsExpiring() {
-			level, text = slog.LevelWarn, "client disconnected: the broker has ended the login before the client's links could change connections"
-		}
-		b.c.r.Log.Log(context.Background(), level, text, "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
+		b.c.r.Log.Info("client disconnected: its connection to a broker has ended", "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
 	}
-	b.handBack()
 	b.remove(err)
 }
 
 // lossOf returns what the client is told when the connection has ended for err.
 func (b *broker) lossOf(err error) *wire.Error {
 	refusal := refusalOf(err)
-	if refusal != nil && refusal.Condition == wire.CondUnauthorizedAccess && b.conn.Token().IsDue() { // The client's own login is good.
+	isUnauthorized := refusal != nil && refusal.Condition == wire.CondUnauthorizedAccess
+	if errors.Is(err, engine.ErrLoginExpired) || isUnauthorized && b.conn.Token().HasExpired() { // The client's own login is good.
 		return newError(wire.CondConnectionForced, "the router's token at the broker has expired: connect again")
 	}
 	return cmp.Or(refusal, newError(wire.CondConnectionForced, "the connection to the broker is lost"))
@@ -230,11 +229,13 @@ func (b *broker) isVital() bool {
 			return true
 		}
 	}
-	return b.isHome() || b.transactions > 0 && !b.renewal.hasEnded
+	return b.isHome() || b.transactions > 0
 }
 
+// isHome reports whether the connection is the one that the client keeps to its home.
 func (b *broker) isHome() bool {
-	return b.hasServed && !b.renewal.isOutdated && b.c.home.name != "" && b.Key == b.c.home.at.key && b.Key != ""
+	isAtHome := b.c.home.name != "" && b.Key != "" && b.Key == b.c.home.at.key
+	return b.hasServed && isAtHome && !b.isSuperseded()
 }
 
 // remove forgets a connection that is over, or that never opened.
@@ -248,9 +249,13 @@ func (b *broker) remove(cause error) {
 		c.r.releaseHop(b.hop)
 	}
 	close(b.gone)
+	if b.hasPredecessor() && !b.isClosing { // Some brokers refuse a connection only after their open.
+		b.renewal.replaces.restore(cmp.Or(cause, errors.New("the broker has closed the new connection")))
+	}
 	for far := range b.ends {
 		far.handleBrokerGone(cause)
 	}
+	b.renewal.replaces = nil
 }
 
 // lingerUnused is how long a connection without links is kept. Some clients attach a sender for each message.
@@ -259,14 +264,17 @@ const lingerUnused = time.Second
 func (c *Client) closeUnusedBrokers() {
 	for _, b := range c.brokers {
 		switch {
-		case len(b.ends) > 0 || b.transactions > 0 || b.isHome():
+		case len(b.ends) > 0 || b.transactions > 0:
 			b.unusedSince = time.Time{}
+		case b.isHome():
+			b.unusedSince = time.Time{}
+			b.replaceIfOutdated()
 		case b.isClosing:
 		default:
 			if b.unusedSince.IsZero() {
 				b.unusedSince = time.Now()
 			}
-			if b.renewal.isOutdated || c.hasCome(b.unusedSince.Add(lingerUnused)) {
+			if c.hasCome(b.unusedSince.Add(lingerUnused)) {
 				b.close(nil)
 			}
 		}

@@ -22,10 +22,6 @@ type Host interface {
 
 	// DialSelf returns a connection to the node's message routes, on which the client has its own rights.
 	DialSelf() (net.Conn, error)
-
-	// HadMessageRoutes reports whether message routes have served an address that the table now passes, at or after
-	// a revision.
-	HadMessageRoutes(address string, since uint64) bool
 }
 
 type clientPhase uint8
@@ -60,22 +56,19 @@ type Client struct {
 	sessions     map[*engine.Session]*session
 	changing     []*session // those that are ending or have moving links
 	brokers      []*broker
-	links        int                    // counts the client's links that are passed, and its coordinators
-	temporary    map[string]destination // by address: the dynamic nodes that its links have created
+	links        int                // counts the client's links that are passed, and its coordinators
+	temporary    map[string]*farEnd // by address: those that have created the dynamic nodes of its links
 	transactions map[uint64]*transaction
 	progressed   []*transaction // see noteProgress
-	serial       uint64         // numbers transactions, and link names and tags that had to be changed
-	hasReturned  bool           // a link has returned messages that are not queued yet
+	serial       uint64         // numbers transactions, and link names that had to be changed
 
 	toBrokers, toClient direction
 	meter               memory.Meter
 	received, sent      uint64 // messages from and to the client
 
-	tallied       []*farEnd // those whose tally is not zero
-	free          []*delivery
-	freeKept      []*keptMessage
-	freeKeptBytes int // the sum of their footprints
-	scratch       []byte
+	tallied []*farEnd // those whose tally is not zero
+	free    []*delivery
+	scratch []byte
 
 	timer  *time.Timer
 	wakeAt time.Time // zero if the timer is not set
@@ -86,7 +79,7 @@ type Client struct {
 func (r *Router) NewClient(home string, host Host) *Client {
 	c := &Client{
 		r: r, host: host, view: r.view(), meter: memory.Meter{Account: r.Memory},
-		sessions: map[*engine.Session]*session{}, temporary: map[string]destination{}, transactions: map[uint64]*transaction{},
+		sessions: map[*engine.Session]*session{}, temporary: map[string]*farEnd{}, transactions: map[uint64]*transaction{},
 	}
 	if c.home.name = home; home == "" {
 		c.phase = open
@@ -138,11 +131,6 @@ func (c *Client) advance() {
 	if c.phase == open && !c.conn.Engine.IsOpen() {
 		c.beginClosing()
 	}
-	for _, b := range c.brokers {
-		if b.renewal.isOutdated && !b.conn.Engine.IsOpen() { // Its close comes some time before Closed.
-			b.handOverLinks()
-		}
-	}
 	if c.isStale {
 		c.follow()
 	}
@@ -150,9 +138,6 @@ func (c *Client) advance() {
 	if len(c.changing) > 0 {
 		c.advanceSessions()
 		c.advanceTransactions()
-	}
-	if c.hasReturned {
-		c.redeliver()
 	}
 	switch c.phase {
 	case open:
@@ -196,11 +181,12 @@ func (c *Client) wake() {
 	c.conn.Do(func() {
 		c.wakeAt = time.Time{}
 		for l := range c.allLinks() {
-			if l.checkHandOver(); l.isAnonymous() {
-				l.pump() // A message may have waited long enough for its new broker.
-				l.detachIdleEnds()
-			} else if l.returns.AreAwaited() {
+			l.checkHandOver()
+			if !l.queue.isEmpty() { // A message may have waited long enough for its new broker.
 				l.pump()
+			}
+			if l.isAnonymous() {
+				l.detachIdleEnds()
 			}
 		}
 	})
@@ -270,8 +256,7 @@ func (c *Client) beginClosing() {
 // closeBrokers ends the connections to the brokers as the client has ended its own, once its messages
 // are passed on.
 func (c *Client) closeBrokers() {
-	isPassing := c.toBrokers.queued > 0 || slices.ContainsFunc(c.changing, (*session).holdForCommit)
-	if isPassing && len(c.brokers) > 0 && !c.isOverdue(&c.giveUpAt) {
+	if c.toBrokers.queued > 0 && len(c.brokers) > 0 && !c.isOverdue(&c.giveUpAt) {
 		return
 	}
 	for l := range c.allLinks() {

@@ -235,7 +235,7 @@ func (co *brokerCoordinator) Dropped(err error) {
 	co.failure = cmp.Or(co.failure, co.session.endError, errorOf(err), newError(wire.CondDetachForced, "the broker has ended the coordinator link"))
 	for t := range co.transactions {
 		b, isInDoubt := co.broker, t.isAsking && t.brokerID != nil
-		if !b.conn.Engine.IsOpen() && !b.isClosing && (isInDoubt || !b.isExpected()) {
+		if !b.conn.Engine.IsOpen() && !b.isClosing {
 			b.c.closeFor(b.lossOf(b.conn.Engine.CloseError()))
 		}
 		if isInDoubt {

@@ -17,7 +17,7 @@ import (
 // the link has no usable far end.
 func (l *link) sides() (from, to *engine.Link) {
 	var far *engine.Link
-	if l.far != nil && l.retiring == nil && l.far.engine != nil && l.far.engine.IsUsable() {
+	if l.far != nil && l.retiring == nil && l.far.engine.IsUsable() {
 		far = l.far.engine
 	}
 	if l.isSender {
@@ -29,13 +29,12 @@ func (l *link) sides() (from, to *engine.Link) {
 // updateCredit passes the receiver's credit and drain to the sender, and the end of a drain back.
 func (l *link) updateCredit() {
 	from, to := l.sides()
-	if from == nil || to == nil || l.move.isHeld || l.move.changeover.step == draining {
+	if from == nil || to == nil || l.move.isHeld {
 		return
 	}
-	isStopped := l.move.isStopped || l.move.changeover.isProbing || l.c.r.stopped.Err() != nil
+	isStopped := l.move.isStopped || l.c.r.stopped.Err() != nil
 	isIdle := l.queue.isEmpty() && !to.IsSending()
-	isFed := l.ahead.Bytes() > 0 && (l.move.isRenewal || !l.queue.isEmpty()) && !to.HadCredit() && !to.IsSending() // Kept messages wait for its next credit.
-	if isIdle = isIdle || isFed; to.Draining() && isFed || to.Draining() && isIdle && from.Credit() == 0 && (from.Draining() || to.Credit() == 0 || isStopped && l.isQuiet()) {
+	if to.Draining() && isIdle && from.Credit() == 0 && (from.Draining() || to.Credit() == 0 || isStopped && l.isQuiet()) {
 		to.FinishDrain(l.owedFlow)
 		l.owedFlow = nil
 	}
@@ -55,20 +54,9 @@ func (l *link) updateCredit() {
 	credit := to.Credit() - min(to.Credit(), uint32(l.queue.deliveries))
 	if isStopped {
 		credit = 0
-	} else if l.readsAhead() && !to.Draining() {
-		credit = max(credit, uint32(l.ahead.Credit(int(from.Credit()))))
-	}
-	if !to.Draining() {
-		credit = max(credit, l.creditForReturns())
-	}
-	if !to.Draining() && !isStopped {
-		credit = max(credit, uint32(l.overlap.Credit()))
 	}
 	if l.isSender && !to.HasLostCredit() {
 		credit = max(credit, from.Credit())
-	}
-	if credit > 0 {
-		l.doubts.NoteCredit()
 	}
 	from.SetCredit(credit, to.Draining() && !isStopped && (credit > 0 || from.Draining()))
 }
@@ -76,7 +64,7 @@ func (l *link) updateCredit() {
 // handleReceiverFlow takes a flow from the end that receives.
 func (l *link) handleReceiverFlow(f *wire.Flow) {
 	from, to := l.sides()
-	if from != nil && f.Drain && l.move.changeover.step != draining { // This is a new drain, whatever the sender has finished.
+	if from != nil && f.Drain { // This is a new drain, whatever the sender has finished.
 		from.SetCredit(from.Credit(), false)
 	}
 	l.pump()

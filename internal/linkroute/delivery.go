@@ -16,17 +16,15 @@ type delivery struct {
 	out  engine.OutDelivery
 	txn  *transaction // the latest that it was a part of
 
-	isWaiting    bool // nothing of it has been sent or discarded
-	isDiscarded  bool
-	isComplete   bool // its last frame is passed
-	isSettled    bool // its sender has settled it after the first frame
-	isRedelivery bool // the router sends its kept message again
-	outcome      wire.StateKind
-	sentAt       time.Duration // 0 unless its time to settle is measured
+	isWaiting   bool // nothing of it has been sent or discarded
+	isDiscarded bool
+	isComplete  bool // its last frame is passed
+	isSettled   bool // its sender has settled it after the first frame
+	outcome     wire.StateKind
+	sentAt      time.Duration // 0 unless its time to settle is measured
 
-	held  *heldState   // nil unless a transaction keeps the client's disposition from the broker
-	kept  *keptMessage // nil except for a receiver at a hop with tokens
-	to    string       // the address of an anonymous sender's message, while a trace is running
+	held  *heldState // nil unless a transaction keeps the client's disposition from the broker
+	to    string     // the address of an anonymous sender's message, while a trace is running
 	trace *trace
 }
 
@@ -39,9 +37,7 @@ func (l *link) newDelivery(in *engine.InDelivery) (d *delivery) {
 	} else {
 		d = &delivery{}
 	}
-	if d.link, d.in, d.isWaiting, d.out.Context = l, in, true, d; in != nil {
-		in.Context = d
-	}
+	d.link, d.in, d.isWaiting, d.out.Context, in.Context = l, in, true, d, d
 	l.messages++
 	l.queue.deliveries++
 	return d
@@ -65,7 +61,7 @@ func (d *delivery) begin(far *farEnd) {
 func (d *delivery) setEnd(far *farEnd) {
 	c := d.link.c
 	d.far = far
-	d.addOpen(1)
+	far.open++
 	far.presettles = far.presettles || d.in == nil || d.in.Settled
 	tally := c.tallyOf(far)
 	tally.Matched++
@@ -76,13 +72,6 @@ func (d *delivery) setEnd(far *farEnd) {
 	far.sent++
 	if c.r.Traces.Any() && !far.isSelf() {
 		d.beginTrace()
-	}
-}
-
-// addOpen counts a delivery at its far end when it begins, and when it is over.
-func (d *delivery) addOpen(n int) {
-	if d.far.open += n; d.far.isLeft {
-		d.link.outlasters += n
 	}
 }
 
@@ -99,13 +88,17 @@ func (d *delivery) discard(state []byte) {
 func (d *delivery) reject(e *wire.Error) {
 	state := (&wire.State{Kind: wire.Rejected, Error: e}).Append(nil)
 	if d.in == nil {
-		d.link.c.r.Log.Warn("pre-settled message dropped: it cannot be passed to a broker", "from", d.link.c.conn.RemoteAddr().String(), "reason", describe(e))
+		d.link.c.warnOfDrop(describe(e))
 	}
 	if d.txn != nil {
 		d.txn.spoil("one of its messages was refused: " + describe(e))
 		state = d.inTransaction(state)
 	}
 	d.discard(state)
+}
+
+func (c *Client) warnOfDrop(reason string) {
+	c.r.Log.Warn("pre-settled message dropped: it cannot be passed to a broker", "from", c.conn.RemoteAddr().String(), "reason", reason)
 }
 
 // lose ends a delivery whose link is going. Its sender gets no outcome.
@@ -133,29 +126,13 @@ func (d *delivery) complete(isCut bool) {
 	}
 }
 
-// consumes reports whether an outcome takes a message from its queue for good.
-func consumes(outcome wire.StateKind) bool {
-	return outcome == wire.Accepted || outcome == wire.Rejected
-}
-
 func (d *delivery) finishIfOver() {
 	if !d.isComplete || d.in != nil || d.out.Link() != nil || d.held != nil {
 		return
 	}
 	l, c := d.link, d.link.c
 	if far := d.far; far != nil {
-		if !consumes(d.outcome) && !d.isStoodInFor() {
-			far.returned++
-		}
-		if !far.isLeft && consumes(d.outcome) {
-			l.consumed++
-		}
-		if d.kept != nil || far.isLeft {
-			d.endKept()
-		}
-		if d.addOpen(-1); far.isLeft || l.outlasters > 0 {
-			l.endLingering()
-		}
+		far.open--
 		l.s.move.progress++
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:
@@ -184,18 +161,7 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 	if d.noteOutcome(outcome); settled && d.outcome == wire.StateNone {
 		d.outcome = wire.Accepted
 	}
-	if d.kept != nil && d.needsStandIn(isTransactional, settled) {
-		d.takeOver()
-	}
-	if d.kept != nil && !d.isStoodInFor() && d.outcome != wire.StateNone { // The broker has the last word.
-		if consumes(d.outcome) && !isTransactional {
-			d.link.noteDoubt(d.kept, d.far, state)
-		}
-		d.link.dropKept(d.unkeep(), d.isComplete)
-	}
 	switch {
-	case d.isStoodInFor() && (d.kept != nil || !isTransactional && d.held == nil):
-		d.handleLateState(state, settled)
 	case d.in == nil && isTransactional && !d.link.isSender:
 		d.link.c.findTransaction(id).spoil("it has acknowledged a message whose link at the broker has ended")
 	case d.in == nil:
@@ -238,9 +204,7 @@ func (d *delivery) handleSenderState(state []byte, settled bool) {
 		}
 	}
 	if settled {
-		if d.in, d.isSettled = nil, true; d.kept != nil {
-			d.kept.unsettledAt = nil
-		}
+		d.in, d.isSettled = nil, true
 	}
 	d.out.SendState(state, settled)
 	d.finishIfOver()
@@ -260,8 +224,6 @@ func deliveryOf(in *engine.InDelivery) *delivery {
 func (deliveryEvents) HandleSenderState(in *engine.InDelivery, state []byte, settled bool) {
 	if d := deliveryOf(in); d != nil {
 		d.handleSenderState(state, settled)
-	} else if settled {
-		loseAgain(in, true)
 	}
 }
 
@@ -273,8 +235,6 @@ func (deliveryEvents) InDropped(in *engine.InDelivery) {
 	if d := deliveryOf(in); d != nil {
 		d.in = nil
 		d.finishIfOver()
-	} else {
-		loseAgain(in, false)
 	}
 }
 

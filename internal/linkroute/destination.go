@@ -93,7 +93,9 @@ func (v *view) wayOf(s *subject, hasHome bool) (way, routetable.Group) {
 
 // choiceFor returns where a table leads a link of the client, given the destinations of its home.
 func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
-	if d, ok := c.temporary[s.address]; ok {
+	if maker := c.temporary[s.address]; maker != nil {
+		d := maker.destination
+		d.address, d.tier, d.isHome = s.address, 0, false
 		return choice{all: []destination{d}}, nil
 	}
 	switch way, g := v.wayOf(s, h.name != ""); {

@@ -14,11 +14,8 @@
 //	link.go         attach and detach; credit.go has flows, queue.go the frames that must wait
 //	anonymous.go    a sender whose messages each have their own address
 //	coordinator.go  the two kinds of coordinator link; transaction.go binds a transaction to a broker
-//	move.go         links follow the table; renewal.go replaces a connection whose token will expire,
-//	                changeover.go proves that a receiver loses nothing by that, and readahead.go keeps a subscription
-//	expiry.go       links outlive a login that the broker ends; standin.go and repeats.go deal with their old messages,
-//	                and linger.go keeps an old subscription for their outcomes
-//	sole.go         a JMS client id stays unique although a renewal opens a second connection
+//	move.go         links follow the table; hidden.go has the message routes that serve a sender meanwhile
+//	renewal.go      a connection whose token will expire
 //	report.go       what operators see; preview.go is the dry run
 //
 // # Locks

@@ -26,33 +26,18 @@ type farEnd struct {
 	session *brokerSession // nil until the broker is connected
 	engine  *engine.Link   // likewise
 
-	subscription amqp.Subscription  // the shared subscription that it reads, if any
-	presettled   *engine.InDelivery // stands for each of the broker's deliveries; nil unless the router pre-settles them
-
-	isSender       bool        // the client sends by it
-	isAttached     bool        // the broker has accepted it
-	isDeferred     bool        // it resumes a durable subscription, so it is attached only when the previous far end has gone
-	isLog          bool        // the broker or the client says that its source keeps its messages
-	isNoLocal      bool        // its filter depends on its connection
-	isTopic        bool        // one of them says that its source is a topic
-	isQueue        bool        // its source is known to be a queue
-	isSubscription bool        // its source is known to be a subscription that ends with it
-	willBeLeft     bool        // it is a receiver's, and a renewal will replace its connection
-	isLeft         bool        // that has happened: see standin.go
-	owesReturns    bool        // the client's link must end unless the previous far end's unsettled messages come back
-	checksTo       bool        // see link.mayNameAddress
-	presettles     bool        // it has carried a pre-settled delivery, or its broker sends no others
-	isDetaching    bool        // our detach is out
-	failure        *wire.Error // why it is gone
-	failedAt       time.Time
-	detail         error // what only operators are told of the failure
+	isSender    bool        // the client sends by it
+	isAttached  bool        // the broker has accepted it
+	isLog       bool        // the broker says that its source keeps its messages
+	checksTo    bool        // see link.mayNameAddress
+	presettles  bool        // it has carried a pre-settled delivery, or its broker sends no others
+	isDetaching bool        // our detach is out
+	failure     *wire.Error // why it is gone
+	failedAt    time.Time
+	detail      error // what only operators are told of the failure
 
 	arriving *delivery // the broker has sent a part of it
-	screened *part     // likewise, for a message that may be a repeat
 	open     int       // counts the deliveries that it has carried and that are not over
-	kept     int       // counts those of them that have a keptMessage
-	enlisted int       // counts the open transactions in which its broker has had outcomes
-	leavesAt uint64    // if it lingers: see linger.go
 	usedAt   time.Time // when it last had a tally
 	chosenBy *view     // the table that has last led a message of an anonymous sender to it
 
@@ -60,8 +45,6 @@ type farEnd struct {
 	hop       *hopState
 	tally     admin.RowCounters
 	sent      uint64 // counts its messages
-	returned  uint64 // counts those that its sender may have back
-	repeats   uint64 // counts the messages that it has had besides, and not passed on
 	isTallied bool   // it is in Client.tallied
 }
 
@@ -77,7 +60,7 @@ func (far *farEnd) connect() {
 	c := far.link.c
 	far.setPlacement(placeAt(far.candidates, far.tried))
 	far.tried++
-	b := far.sessionsBroker()
+	b := far.keptBroker()
 	if b == nil {
 		var err *wire.Error
 		if b, err = c.brokerFor(&far.destination, far.tried < len(far.candidates)); err != nil {
@@ -105,7 +88,7 @@ func (far *farEnd) setPlacement(p placement) {
 // attach sends the client's attach to the broker, with the translated address.
 func (far *farEnd) attach() {
 	l, conn := far.link, far.broker.conn.Engine
-	if !conn.IsOpen() || far.isDeferred { // handleBrokerGone or endRetiring follows.
+	if !conn.IsOpen() { // handleBrokerGone follows.
 		return
 	}
 	a := withAddress(l.asked, l.isSender, far.address)
@@ -120,10 +103,8 @@ func (far *farEnd) attach() {
 	if far.isNameTaken(a) {
 		a.Name = l.c.freeName(far.broker, stemOf(a), a.Role)
 	}
-	refusal := far.prepareForRenewals(a)
-	if refusal == nil {
-		far.session, refusal = l.s.at(far.broker)
-	}
+	var refusal *wire.Error
+	far.session, refusal = l.s.at(far.broker)
 	if refusal != nil {
 		far.finish(refusal)
 		return
@@ -136,11 +117,11 @@ func (far *farEnd) attach() {
 
 // isReady reports whether the far end, which may be nil, can become its link's own.
 func (far *farEnd) isReady() bool {
-	return far != nil && (far.isAttached || far.isDeferred && far.broker != nil && far.broker.conn != nil)
+	return far != nil && far.isAttached
 }
 
 // isNameTaken reports whether an attach would steal a link. Names belong to the container, so those on the client's other
-// connections to the broker count too (AMQP 1.0 part 2, 2.6.1). A durable subscription needs its name, and waits instead.
+// connections to the broker count too (AMQP 1.0 part 2, 2.6.1). A durable subscription needs its name.
 func (far *farEnd) isNameTaken(a *wire.Attach) bool {
 	l := far.link
 	return l.isAnswered && far.broker.detaching[a.Name] != nil || slices.ContainsFunc(l.c.brokers, func(b *broker) bool {
@@ -193,14 +174,10 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	if l == nil || l.isAnswered && l.isRefusal(a) {
 		return
 	}
-	far.isAttached, far.broker.hasServed, far.broker.renewal.replaced = true, true, nil
-	if far.presettled != nil {
-		a.SndSettleMode = wire.SenderSettled
-	}
+	far.isAttached, far.broker.hasServed, far.broker.renewal.replaces = true, true, nil
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
-	a.Source = far.subscription.Conceal(a.Source)
-	far.noteSource(a, isRouter)
+	far.isLog = !l.isSender && amqp.ReadsInPlace(a.Source)
 	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
 	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.
 		l.c.home.settleAt(far.key)
@@ -236,15 +213,26 @@ func (far *farEnd) Dropped(err error) {
 	}
 }
 
-// handleBrokerGone tries the next candidate if nothing has been attached yet.
+// handleBrokerGone tries the next candidate if nothing has been attached yet. If the connection was
+// to replace one that is still in use, a new link goes there.
 func (far *farEnd) handleBrokerGone(cause error) {
 	b := far.broker
-	if far.detail = cause; far.link == nil || far.isAttached || far.isDetaching || !b.isUnreachable || far.tried == len(far.candidates) {
+	far.detail = cause
+	switch {
+	case far.link == nil || far.isAttached || far.isDetaching:
 		far.finish(b.failure)
-		return
+	case b.hasPredecessor() && far.isMove() && far.link.move.isRenewal:
+		far.finish(nil)
+	case b.hasPredecessor():
+		far.tried--
+		far.leaveBroker()
+		far.connect()
+	case b.isUnreachable && far.tried < len(far.candidates):
+		far.leaveBroker()
+		far.connect()
+	default:
+		far.finish(b.failure)
 	}
-	far.leaveBroker()
-	far.connect()
 }
 
 func (far *farEnd) leaveBroker() {
@@ -282,7 +270,7 @@ func (far *farEnd) disown() {
 // isVital reports whether the client's link cannot go on without the far end.
 func (far *farEnd) isVital() bool {
 	l := far.link
-	return l != nil && !far.isDetaching && (far == l.main() || far.open > 0 && !far.isLeft)
+	return l != nil && !far.isDetaching && (far == l.main() || far.open > 0)
 }
 
 // detach detaches the far end at the broker. Its deliveries go on until the broker has answered.

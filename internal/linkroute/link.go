@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -38,15 +37,6 @@ type link struct {
 	owedFlow   *wire.Flow // of the sending end; it waits for the queue
 	heldStates int        // counts the dispositions that wait for a broker to declare their transaction
 	messages   uint64
-	consumed   uint64 // counts the messages that were accepted or rejected at a far end that is not left
-
-	ahead      amqp.ReadAhead // holds the payloads of the kept messages
-	kept       []*keptMessage
-	returned   []returnedMessage
-	outlasters int           // counts the deliveries of far ends that a renewal has left
-	overlap    *amqp.Overlap // of far with the one before it, or nil
-	doubts     amqp.Doubts
-	returns    amqp.Returns[*keptMessage]
 
 	anonymous anonymousRoutes
 	move      linkMove
@@ -92,7 +82,6 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: subjectOf(a), isAnswered: isAnswered}
 	s.links[l], l.anonymous.view, l.anonymous.attachedAt = struct{}{}, cmp.Or(s.move.from, c.view), attachedAt
-	l.ahead.Account, l.ahead.Shelf.Store = c.r.Memory, c.r.Spool
 	el.SetRelay(l)
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
 	if err != nil {
@@ -101,6 +90,7 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	}
 	l.move.view, l.next = c.view, l.newFarEnd(c.order(ch))
 	l.next.connect()
+	l.noteChange()
 	l.checkHandOver()
 }
 
@@ -136,7 +126,9 @@ func (l *link) main() *farEnd { return cmp.Or(l.far, l.next) }
 // handleAnswer passes the first broker's answer to the client.
 func (l *link) handleAnswer(a *wire.Attach) {
 	l.far, l.next = l.next, nil
-	if l.c.isStale = l.c.isStale || l.move.view != l.c.view || l.far.isOutdated(); l.isAnswered {
+	l.c.isStale = l.c.isStale || l.move.view != l.c.view
+	l.noteChange()
+	if l.isAnswered {
 		return
 	}
 	switch {
@@ -160,20 +152,23 @@ func (l *link) handleAnswer(a *wire.Attach) {
 
 // noteCreated leads the client's later links with a dynamic node's address to the broker that has it.
 func (l *link) noteCreated(address string) {
-	if d := l.far.destination; address != "" {
-		d.address, d.tier, d.isHome = address, 0, false
-		l.created, l.c.temporary[address] = address, d
+	if address != "" {
+		l.created, l.c.temporary[address] = address, l.far
 	}
 }
 
 // belongsToBroker reports whether the link stands for something that only its present broker has.
-func (l *link) belongsToBroker() bool { return l.belongsToConnection() || l.isDurable() }
+func (l *link) belongsToBroker() bool {
+	return l.belongsToConnection() || l.isDurable() || l.namesTemporary()
+}
 
 // belongsToConnection reports whether the link stands for something that ends with its connection to the broker.
 func (l *link) belongsToConnection() bool {
-	if _, isTemporary := l.c.temporary[l.address]; isTemporary || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management") {
-		return true
-	}
+	return l.c.temporary[l.address] != nil || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management")
+}
+
+// namesTemporary reports whether the link's terminus is temporary, whoever has made it.
+func (l *link) namesTemporary() bool {
 	capabilities := cmp.Or(l.asked.Source, &wire.Source{}).Capabilities
 	if l.isSender {
 		capabilities = cmp.Or(l.asked.Target, &wire.Target{}).Capabilities
@@ -262,7 +257,7 @@ func (l *link) takesLateMessages() bool {
 
 // advanceDetach passes a detach on, behind the frames that came before it.
 func (l *link) advanceDetach() {
-	if l.holdForCommit() || !l.queue.isEmpty() || l.heldStates > 0 || l.s.isEnding() || l.c.farewell != nil || l.retiring != nil && l.far.isDeferred {
+	if !l.queue.isEmpty() || l.heldStates > 0 || l.s.isEnding() || l.c.farewell != nil {
 		return
 	}
 	l.cancelMove()
@@ -296,8 +291,7 @@ func (l *link) forget() {
 			far.leaveBroker()
 		}
 	}
-	l.ahead.Clear()
-	l.ahead.Account, l.ahead.Shelf.Store = nil, nil // Deliveries may still end.
 	delete(l.c.temporary, l.created)
 	delete(l.s.links, l)
+	l.noteChange()
 }

@@ -37,7 +37,6 @@ type linkMove struct {
 
 	isWanted    bool
 	isRenewal   bool   // it moves only to another connection: see renewal.go
-	isUrgent    bool   // a renewal goes before the table: see link.isUrgent
 	to          string // the name of the broker
 	problem     string // why the last try has failed
 	retryAt     time.Time
@@ -49,7 +48,6 @@ type linkMove struct {
 	heardAt     time.Time // when it was stopped, or last got a delivery
 	isHeld      bool      // a sender's new messages wait
 	retireBy    time.Time
-	changeover  changeover
 }
 
 // sessionMove is the state of a session's moving links.
@@ -58,15 +56,11 @@ type sessionMove struct {
 	links    []*link // that want to move
 	retiring []*link // that have moved, and whose old broker has yet to answer
 
-	isRefused bool // one of links could not go where the table leads
-
 	isStopping bool      // steps 2 and 3
 	progress   uint64    // counts settled deliveries and ended transactions
 	seen       uint64    // progress at seenAt
 	seenAt     time.Time // when the last progress was noticed
 	notBefore  time.Time // of the next try, unless the client is idle
-
-	holdsSenders bool // new messages wait for the next connection: see advanceSplit
 
 	// Until sendersRetireBy, a sender that has moved waits for its old broker to read its pre-settled messages. Two
 	// hops may lead to one queue.
@@ -98,8 +92,11 @@ func (c *Client) follow() {
 	}
 	c.view, c.isStale, c.claims = c.r.view(), false, nil
 	c.home = c.homeIn(c.view, c.order)
-	for l := range c.allLinks() {
-		l.follow()
+	for _, s := range c.sessions {
+		s.isPinned = s.hasPinnedLink()
+		for l := range s.links {
+			l.follow()
+		}
 	}
 	for l := range c.allLinks() { // Only now is it known which sessions move.
 		l.forgetTargets()
@@ -117,7 +114,7 @@ func (l *link) follow() {
 	if l.far == nil || l.isClosing() {
 		return
 	}
-	if m.isUrgent = l.isUrgent(); l.belongsToBroker() {
+	if l.belongsToBroker() {
 		if m.isRenewal = l.needsRenewal(); m.isRenewal {
 			l.wantMove()
 			l.moveInPlace()
@@ -135,7 +132,7 @@ func (l *link) follow() {
 	if stays {
 		l.far.setPlacement(p)
 	}
-	if m.isRenewal = (stays || err != nil || m.isUrgent) && l.needsRenewal(); stays && !m.isRenewal {
+	if m.isRenewal = (stays || err != nil) && l.needsRenewal(); stays && !m.isRenewal {
 		l.cancelMove()
 		return
 	}
@@ -144,7 +141,7 @@ func (l *link) follow() {
 		l.moveInPlace()
 		return
 	}
-	if m.changeover.end(); l.next != nil {
+	if l.next != nil {
 		if p, stays := l.next.within(ch.all); stays {
 			l.next.setPlacement(p)
 			return
@@ -169,7 +166,7 @@ func (l *link) wantMove() {
 		m.isWanted, m.retryAfter, l.s.move.links = true, 0, append(l.s.move.links, l)
 		l.s.markChanging()
 	}
-	if l.next != nil && l.next.isOutdated() && !l.isPastLastCall() { // That is just when the old token expires.
+	if l.next != nil && l.next.isOutdated() && !l.s.isPinned {
 		l.dropNext()
 	}
 }
@@ -182,7 +179,6 @@ func (l *link) leavesMessageRoutes() bool {
 func (l *link) dropNext() {
 	if next := l.next; next != nil && l.far != nil {
 		l.next, l.move.coordinator = nil, nil
-		l.move.changeover.endTry()
 		next.abandon()
 	}
 }
@@ -191,7 +187,6 @@ func (l *link) dropNext() {
 func (l *link) cancelMove() {
 	if m := &l.move; m.isWanted {
 		l.dropNext()
-		m.changeover.end()
 		m.isWanted, m.isRenewal, m.isStopped, m.isHeld, m.problem = false, false, false, false, ""
 		l.s.move.links = slices.DeleteFunc(l.s.move.links, func(x *link) bool { return x == l })
 	}
@@ -221,7 +216,6 @@ func (l *link) refuseNext(e *wire.Error) {
 }
 
 func (l *link) handleMoveRefused(next *farEnd) {
-	l.move.changeover.endTry()
 	if l.next, l.move.coordinator, l.move.to = nil, nil, next.destination.broker.Name; next.failure != nil {
 		l.noteRefusal(next.failure, next.detail)
 	}
@@ -237,7 +231,6 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 	if m.problem == "" {
 		l.c.r.Log.Warn("link cannot move: it stays at its current broker", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
-	l.s.move.isRefused = l.s.move.isRefused || !m.isRenewal
 	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
 	m.problem, m.retryAt = problem, time.Now().Add(m.retryAfter)
 }
@@ -248,18 +241,12 @@ func (l *link) isReady() bool {
 	if co := m.coordinator; co != nil && co.failure != nil {
 		l.refuseNext(newError(co.failure.Condition, "the new broker has no transactions: %s", co.failure.Description))
 	}
-	if m.isWanted && m.isUrgent != l.isUrgent() {
-		l.follow()
-	}
-	if b := l.far.broker; b != nil && m.changeover.overlap.IsStale(b.conn.Token()) { // Its session keeps it from moving.
-		l.retryProof()
-	}
 	if l.next == nil && m.isWanted && l.c.hasCome(m.retryAt) {
 		if l.follow(); l.next == nil {
 			l.c.hasCome(m.retryAt)
 		}
 	}
-	return l.next.isReady() && (m.coordinator == nil || m.coordinator.isAttached) && !l.returns.AreAwaited() && !l.awaitsCommits()
+	return l.next.isReady() && (m.coordinator == nil || m.coordinator.isAttached)
 }
 
 // isQuiet reports whether a stopped receiver expects no more deliveries from its old broker.
@@ -267,18 +254,13 @@ func (l *link) isQuiet() bool {
 	return l.move.isConfirmed || l.c.hasCome(l.move.heardAt.Add(quietAfter))
 }
 
-// countOpen counts the deliveries that the link's far ends have carried, and that are not over.
-func (l *link) countOpen() (n int) {
+// unsettled counts the deliveries that the link's far ends have carried, and that are not over.
+func (l *link) unsettled() (n int) {
 	for _, far := range l.ends {
-		if !far.isLeft {
-			n += far.open
-		}
+		n += far.open
 	}
 	return n
 }
-
-// unsettled returns how many deliveries keep the link from leaving its broker.
-func (l *link) unsettled() int { return l.countOpen() - l.outlasting() }
 
 // advanceMove takes the steps of a move that are possible. It reports whether any are left.
 func (s *session) advanceMove() bool {
@@ -291,30 +273,25 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	for _, l := range slices.Clone(m.links) {
-		if l.advanceProbe(); l.leavesMessageRoutes() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
+		if l.leavesMessageRoutes() && (l.unsettled() == 0 || s.isEnding() && !l.far.engine.IsSending()) {
 			l.switchOver()
 			l.pump()
 		}
 	}
 	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
 	for _, l := range slices.Clone(m.links) {
-		// A sender that moved at the last call renews again just when the receivers' token expires. They stay stopped
-		// while its new far end attaches.
-		areReady = !s.isEnding() && (l.isReady() || l.isSender && l.next != nil && s.isExpiring()) && areReady
+		areReady = !s.isEnding() && l.isReady() && areReady
 	}
-	s.advanceSplit()
 	isIdle := func() bool { return !slices.ContainsFunc(m.links, func(l *link) bool { return l.unsettled() > 0 }) }
 	switch {
 	case !areReady || len(m.links) == 0:
 		s.setStopping(false)
-	case m.isStopping || s.transactions == 0 && (isIdle() || s.c.hasCome(m.notBefore) || s.isExpiring()):
+	case m.isStopping || s.transactions == 0 && (isIdle() || s.c.hasCome(m.notBefore)):
 		s.setStopping(true)
-		if s.advanceStop(); slices.ContainsFunc(m.links, func(l *link) bool { return l.next == nil }) { // A proof has failed.
-			s.setStopping(false)
-		}
+		s.advanceStop()
 	}
 	if len(m.links) == 0 {
-		m.from, m.holdsSenders, m.isRefused = nil, false, false
+		m.from = nil
 		for l := range s.links {
 			l.forgetTargets()
 		}
@@ -338,14 +315,9 @@ func (s *session) setStopping(isStopping bool) {
 	for _, l := range slices.Clone(m.links) {
 		switch x := &l.move; {
 		case isStopping && !l.isSender && !x.isStopped:
-			if !l.mayDrainAtOnce() {
-				l.stop()
-				continue
-			}
-			x.isStopped, x.isConfirmed, x.heardAt = true, false, time.Now()
-			l.beginDrain()
+			l.stop()
 		case !isStopping && (x.isStopped || x.isHeld):
-			x.isStopped, x.isHeld, x.changeover.step = false, false, notDrained
+			x.isStopped, x.isHeld = false, false
 			l.pump()
 		}
 	}
@@ -361,17 +333,12 @@ func (l *link) stop() {
 // advanceStop takes steps 3 and 4.
 func (s *session) advanceStop() {
 	m, links := &s.move, slices.Clone(s.move.links)
-	mayHold, areProven := s.transactions == 0, true
+	mayHold := s.transactions == 0
 	for _, l := range links {
 		if !l.isSender {
-			isProven := l.advanceProof()
 			l.pump() // It may finish a drain now.
-			mayHold, areProven = isProven && l.isQuiet() && l.unsettled() == 0 && mayHold, areProven && isProven
+			mayHold = l.isQuiet() && l.unsettled() == 0 && mayHold
 		}
-	}
-	if areProven && s.beginCommitWaits() {
-		s.setStopping(false)
-		return
 	}
 	maySwitch := mayHold
 	for _, l := range links {
@@ -382,9 +349,6 @@ func (s *session) advanceStop() {
 		maySwitch = maySwitch && l.unsettled() == 0 && l.next.isReady()
 	}
 	if maySwitch {
-		if s.isExpiring() || slices.ContainsFunc(links, (*link).isUrgent) { // The table has to wait, or it would part the session.
-			links = slices.DeleteFunc(links, func(l *link) bool { return !l.move.isRenewal })
-		}
 		for _, l := range links {
 			l.switchOver()
 		}
@@ -401,19 +365,11 @@ func (s *session) advanceStop() {
 	if s.transactions > 0 {
 		wait = patienceInTransaction
 	}
-	if s.c.hasCome(m.seenAt.Add(wait)) && (s.transactions > 0 || !s.isExpiring()) {
+	if s.c.hasCome(m.seenAt.Add(wait)) {
 		m.notBefore = time.Now().Add(patience)
 		s.c.hasCome(m.notBefore)
 		s.setStopping(false)
 	}
-}
-
-// beginCommitWaits calls link.beginCommitWait for every moving link, and reports whether any waits.
-func (s *session) beginCommitWaits() (waits bool) {
-	for _, l := range s.move.links {
-		waits = l.beginCommitWait() || waits
-	}
-	return waits
 }
 
 // switchOver makes the next far end the link's own.
@@ -423,16 +379,6 @@ func (l *link) switchOver() {
 	level := slog.LevelInfo
 	if l.move.isRenewal {
 		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
-		if !l.far.subscription.Exists() {
-			l.far.isQueue, l.far.isSubscription = old.isQueue, old.isSubscription
-		}
-		if l.isSender {
-			l.s.leaveBehind(l.far.broker)
-		}
-	}
-	if l.overlap = nil; l.move.isRenewal && !l.isSender {
-		l.expectRepeats(old)
-		l.leave(old)
 	}
 	l.cancelMove()
 	l.anonymous.outdate(func(*target) bool { return true })
@@ -444,13 +390,10 @@ func (l *link) switchOver() {
 		}
 		return
 	}
-	if old.lingers() {
-		return
-	}
 	l.retiring, l.move.retireBy = old, time.Now().Add(retireTimeout)
 	l.s.move.retiring = append(l.s.move.retiring, l)
 	l.c.hasCome(l.move.retireBy)
-	old.detach(!l.isDurable(), nil)
+	old.detach(true, nil)
 }
 
 // endRetiring lets a receiver's new broker have its credit. A delivery that the old one has not finished is aborted.
@@ -462,24 +405,16 @@ func (l *link) endRetiring() {
 		old.arriving = nil
 		l.queue.push(&part{d: d, transfer: wire.Transfer{Aborted: true}}, &old.session.backlog)
 	}
-	if far := l.far; far.isDeferred && far.link != nil && far.broker != nil {
-		far.isDeferred = false
-		far.attach()
-	}
 }
 
 // waitsFor says what a moving link waits for.
 func (l *link) waitsFor() string {
 	m, s := &l.move, l.s
 	switch {
-	case l.next == nil && m.isRenewal && m.problem == "":
-		return "waiting for the end of its backlog"
 	case !l.next.isReady():
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
 	case slices.ContainsFunc(s.move.links, func(x *link) bool { return !x.next.isReady() }):
 		return "waiting for another link of its session, which moves with it"
-	case l.awaitsCommits():
-		return "waiting for any transactions that publishers have open"
 	case s.transactions > 0:
 		return "waiting for the end of a transaction"
 	case l.unsettled() > 0:

@@ -301,55 +301,63 @@ func TestLinksMoveBetweenMessageRoutesAndLinkRoutes(t *testing.T) {
 	})
 }
 
-// The routes that it came for are gone when its last frame arrives.
-func TestAMessageThatBeganBeforeTheEditTakesTheOldMessageRoute(t *testing.T) {
-	for name, edit := range map[string]func(w *world){
-		"to a link route": func(w *world) { w.set("audit", w.old.url, asLink) },
-		"to the home":     func(w *world) { must(w.table.DeletePattern("audit")) },
-	} {
+func TestAMessageThatBeganBeforeTheEditTakesTheHiddenMessageRoute(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("audit", w.old.url+"/audit")
+		client := w.dial(w.plain).begin()
+		near := client.attach(0, sender("s", "audit")).attached()
+		expect[*wire.Flow](client)
+		payload := message("", "begun")
+		id := near.transfer(wire.Transfer{More: true}, payload[:5])
+		pass(0)
+		w.add("audit", w.new.url, asLink)
+		near.goOn(wire.Transfer{}, payload[5:])
+
+		hop := w.old.accept().accept(0)
+		hop.grant(1)
+		hop.settle(hop.hear("begun").DeliveryID, accepted)
+		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+		far := w.new.accept().accept(0)
+		far.grant(1)
+		carry(near, far, "passed")
+	})
+}
+
+func TestASenderWithoutHiddenRoutesWaitsForItsNewBroker(t *testing.T) {
+	for name, target := range map[string]string{"named": "orders", "anonymous": ""} {
 		t.Run(name, func(t *testing.T) {
 			scene(t, func(w *world) {
-				w.add("MAIN", w.old.url, asLink)
-				w.add("audit", w.new.url+"/audit")
-				client, _ := w.logIn(w.home, "alice", "x")
-				old, _ := w.old.judge(wire.SASLOK)
-				client.loggedIn()
-				old.answerOpen(&wire.Open{ContainerID: "b", ChannelMax: 9})
-				near := client.begin().attach(0, sender("s", "audit")).attached()
+				w.add("orders", w.old.url+"/orders")
+				client := w.dial(w.plain).begin()
+				near := client.attach(0, sender("s", target)).attached()
 				expect[*wire.Flow](client)
-				payload := message("", "begun")
-				id := near.transfer(wire.Transfer{More: true}, payload[:5])
-				pass(0)
-				edit(w)
-				w.add("unrelated", routetable.NullAddress)
-				near.goOn(wire.Transfer{}, payload[5:])
+				w.new.port.Close()
+				w.set("orders", w.new.url, asLink)
+				pass(2 * time.Second)
 
-				hop := w.new.accept().accept(0)
-				hop.grant(1)
-				hop.settle(hop.hear("begun").DeliveryID, accepted)
-				w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
-				far := old.accept(0)
+				late := near.transfer(wire.Transfer{}, message("orders", "too late"))
+				w.stall(20 * time.Second)
+				id := near.transfer(wire.Transfer{}, message("orders", "in time"))
+				client.isQuiet()
+				w.equal("the outcome after the delivery timeout", client.outcome(late).Kind, wire.Released)
+
+				far := w.brokerAt(w.new.port.Addr().String()).accept().accept(0)
 				far.grant(1)
-				carry(near, far, "passed")
-			}, clientLoginAtOld)
+				far.settle(far.hear("in time").DeliveryID, accepted)
+				w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+				w.old.isNotDialled()
+			})
 		})
 	}
 }
 
 func TestASenderKeepsItsMessageRoutesWhileTheNewBrokerFails(t *testing.T) {
-	for name, x := range map[string]struct {
-		target string
-		edit   func(w *world)
-	}{
-		"hidden":    {"orders", func(w *world) { w.add("orders", w.new.url, asLink) }},
-		"replaced":  {"orders", func(w *world) { w.set("orders", w.new.url, asLink) }},
-		"anonymous": {"", func(w *world) { w.set("orders", w.new.url, asLink) }},
-	} {
+	for name, target := range map[string]string{"named": "orders", "anonymous": ""} {
 		t.Run(name, func(t *testing.T) {
 			scene(t, func(w *world) {
 				w.add("orders", w.old.url+"/orders")
 				client := w.dial(w.plain).begin()
-				near := client.attach(0, sender("s", x.target)).attached()
+				near := client.attach(0, sender("s", target)).attached()
 				expect[*wire.Flow](client)
 				send := func(text string) uint32 { return near.transfer(wire.Transfer{}, message("orders", text)) }
 				arrives := func(id uint32, at *end, text string) {
@@ -361,7 +369,7 @@ func TestASenderKeepsItsMessageRoutesWhileTheNewBrokerFails(t *testing.T) {
 				hop.grant(100)
 				arrives(id, hop, "before")
 
-				x.edit(w)
+				w.add("orders", w.new.url, asLink)
 				arrives(send("the new broker is silent"), hop, "the new broker is silent")
 				w.new.port.Close()
 				for i := range 40 {
@@ -375,11 +383,11 @@ func TestASenderKeepsItsMessageRoutesWhileTheNewBrokerFails(t *testing.T) {
 
 				standby := w.broker()
 				w.set("orders", standby.url, asLink)
-				if x.target == "" {
+				if target == "" {
 					id = send("moved")
 				}
 				next := standby.accept().accept(0)
-				if next.grant(1); x.target != "" {
+				if next.grant(1); target != "" {
 					pass(0)
 					id = send("moved")
 				}
@@ -396,7 +404,7 @@ func TestAnAnonymousSenderKeepsAMessageRouteThatItUsesLongAfterTheEdit(t *testin
 		early := client.attach(0, sender("early", "")).attached()
 		expect[*wire.Flow](client)
 		w.new.port.Close()
-		w.set("orders", w.new.url, asLink)
+		w.add("orders", w.new.url, asLink)
 		for i := range 40 {
 			w.add(fmt.Sprint("other", i), routetable.NullAddress)
 			pass(time.Second)

@@ -119,8 +119,10 @@ type broker struct {
 	arrived chan net.Conn
 }
 
-func (w *world) broker() *broker {
-	b := &broker{w: w, port: must(w.net.Listen("127.0.0.1:0")), arrived: make(chan net.Conn, 100)}
+func (w *world) broker() *broker { return w.brokerAt("127.0.0.1:0") }
+
+func (w *world) brokerAt(address string) *broker {
+	b := &broker{w: w, port: must(w.net.Listen(address)), arrived: make(chan net.Conn, 100)}
 	b.url = "amqp://" + b.port.Addr().String()
 	go func() {
 		for {

@@ -27,10 +27,9 @@ type part struct {
 	transfer wire.Transfer
 	payload  []byte // what is still to be sent
 
-	from *backlog // nil if the payload is that of a keptMessage
-	size int      // as counted there
-
-	isSpooled bool // the payload has yet to be read from the delivery's keptMessage
+	from     *backlog
+	size     int       // as counted there
+	queuedAt time.Time // zero until it is queued
 }
 
 func (p *part) isLast() bool { return !p.transfer.More || p.transfer.Aborted }
@@ -51,10 +50,9 @@ func (q *queue) isEmpty() bool { return q.head == len(q.parts) }
 func (q *queue) push(p *part, from *backlog) {
 	kept := *p
 	t := &kept.transfer
-	if t.Tag, t.State = q.keep(t.Tag), q.keep(t.State); from != nil {
-		kept.payload, kept.from, kept.size = q.keep(p.payload), from, partOverhead+len(t.State)+len(p.payload)
-		from.add(kept.size)
-	}
+	t.Tag, t.State, kept.payload = q.keep(t.Tag), q.keep(t.State), q.keep(p.payload)
+	kept.from, kept.size, kept.queuedAt = from, partOverhead+len(t.State)+len(p.payload), time.Now()
+	from.add(kept.size)
 	q.parts = append(q.parts, kept)
 }
 
@@ -72,9 +70,7 @@ func (q *queue) keep(b []byte) []byte {
 
 func (q *queue) pop() {
 	p := &q.parts[q.head]
-	if p.from != nil {
-		p.from.add(-p.size)
-	}
+	p.from.add(-p.size)
 	*p = part{}
 	switch q.head++; {
 	case q.isEmpty(): // An idle link holds no memory.

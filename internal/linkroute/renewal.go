@@ -1,112 +1,77 @@
 package linkroute
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// A broker closes a connection when the hop's token expires. If it takes a new token on that connection, no link
-// notices. Otherwise the client gets a successor: a second connection to that broker, with a new token. Once it is open,
-// the old one is outdated. Its links then move as they would to another broker (move.go), and it is closed as unused.
+// When the hop's token is due, a broker that takes a new one gets it on the open connection, and no
+// link notices. At any other broker the connection becomes outdated:
 //
-// The successor has the same container id, because that is a part of a durable subscription's name. Other links
-// get new names there: see farEnd.isNameTaken.
+//   - New sessions use a successor, which is a second connection with a fresh token. It has the same
+//     container id, because that is a part of a durable subscription's name.
+//   - A session that has only senders and receivers of declared queues moves there (move.go).
+//   - Every other session stays, with its new links.
+//
+// If no successor can be had, the old connection serves all sessions until the next try.
 
-// brokerRenewal is the state of a connection's replacement.
+// brokerRenewal is the state of a connection's token.
 type brokerRenewal struct {
 	timer      *time.Timer // nil unless the login expires
-	address    int         // the index of the address that was dialled
-	replaces   *broker     // not nil while this one is a successor that has yet to open
-	replaced   *broker     // the same afterwards, until it has attached a link
-	isOutdated bool        // its successor has opened
-	hasEnded   bool        // handOverLinks has run
+	address    string      // that was dialled
+	replaces   *broker     // nil unless this one is a successor that has yet to attach a link
+	isOutdated bool
 	hasWarned  bool
 }
 
-// scheduleRenewal has a connection that has just opened replaced before its token expires.
+// scheduleRenewal has renew called when the connection's token is due.
 func (b *broker) scheduleRenewal() {
+	if b.renewal.timer != nil {
+		b.renewal.timer.Stop()
+	}
 	if at := b.conn.Token().RenewAt; !at.IsZero() {
 		b.renewal.timer = time.AfterFunc(time.Until(at), func() { b.c.conn.Do(b.renew) })
 	}
 }
 
 func (b *broker) isInUse() bool {
-	return !b.isClosing && b.conn.Engine.IsOpen() && b.c.phase != closing && b.c.ctx.Err() == nil
+	return !b.isClosing && b.conn != nil && b.conn.Engine.IsOpen() && b.c.phase != closing && b.c.ctx.Err() == nil
 }
 
-var errPinned = errors.New("the client has a link that cannot move: a stream, a temporary queue, a no-local receiver or a management link")
-
-// renew gives the connection a new token, or has it replaced.
+// renew gives the connection a new token, or makes it outdated.
 func (b *broker) renew() {
-	if !b.isInUse() || !b.conn.TakesNewToken() {
-		b.dialSuccessor()
+	if !b.isInUse() {
+		return
+	}
+	if !b.conn.TakesNewToken() {
+		b.renewal.isOutdated, b.c.isStale = true, true
 		return
 	}
 	go func() { // It ends with the connection, or with the client's dials.
 		err := b.conn.RenewToken(b.c.ctx)
-		b.c.conn.Do(func() {
-			if err != nil {
-				b.dialSuccessor()
-			} else if b.isInUse() {
-				b.scheduleRenewal()
-			}
-		})
+		b.c.conn.Do(func() { b.handleRenewal(err) })
 	}()
 }
 
-func (b *broker) dialSuccessor() {
-	c := b.c
+// handleRenewal takes the result of giving the connection a new token. After a failure the sessions that
+// can will move, and the others need further tries.
+func (b *broker) handleRenewal(err error) {
 	if !b.isInUse() {
 		return
 	}
-	if b.hasPinnedLink() {
-		b.retryRenewal(errPinned)
-		return
+	b.renewal.isOutdated, b.c.isStale = err != nil, true
+	if err != nil {
+		b.retryRenewal(err)
+	} else {
+		b.scheduleRenewal()
 	}
-	addresses, problem := c.dialOptions(&b.Broker)
-	if problem != nil {
-		b.retryRenewal(errors.New(problem.Description))
-		return
-	}
-	next := c.addBroker(b.Broker)
-	next.renewal.replaces, next.renewal.address = b, min(b.renewal.address, len(addresses)-1)
-	o := addresses[next.renewal.address]
-	o.Replaces = b.conn.Token()
-	allowOthers(&o)
-	go func() { // Client.Defer waits for it.
-		ctx, cancel := context.WithTimeout(c.ctx, amqp.HandshakeTimeout)
-		defer cancel()
-		if err := next.dialAt(ctx, o); err != nil {
-			c.conn.Do(func() {
-				next.failDial(err)
-				b.retryRenewal(err)
-			})
-		}
-	}()
-}
-
-// hasPinnedLink reports whether the connection has to stay. To move its other links would only split the client's transactions.
-func (b *broker) hasPinnedLink() bool {
-	for far := range b.ends {
-		if far.link != nil && far.link.isPinned(far) {
-			return true
-		}
-	}
-	return false
 }
 
 // retryRenewal has renew called again later. A connection gets one warning.
 func (b *broker) retryRenewal(why error) {
-	if !b.isInUse() {
-		return
-	}
 	token := b.conn.Token()
 	b.renewal.timer.Reset(token.RetryDelay())
 	if !b.renewal.hasWarned {
@@ -116,92 +81,89 @@ func (b *broker) retryRenewal(why error) {
 	}
 }
 
-// takeOver makes a successor that has opened the client's connection to its broker.
-func (b *broker) takeOver() {
-	old := b.renewal.replaces
-	if !old.isInUse() {
-		b.close(nil)
-		return
-	}
-	if old.hasPinnedLink() { // It was attached during the dial.
-		b.close(nil)
-		old.retryRenewal(errPinned)
-		return
-	}
-	if b.conn.Engine.Remote().IsRefusal() {
-		b.close(nil)
-		old.retryRenewal(errors.New("the broker refuses a second connection of the client; if it lets connections outlive tokens, set oauth.keepConnections"))
-		return
-	}
-	b.renewal.replaces, b.renewal.replaced, old.renewal.isOutdated, b.c.isStale = nil, old, true, true
+// soleConnection asks a broker to refuse a connection if another has its container id. JMS clients do.
+const soleConnection wire.Symbol = "sole-connection-for-container"
+
+// succeed makes b the successor of old, and returns how it is dialled: at the same address, and without
+// asking to be the sole connection. The client's first connection has asked for that. So a broker either
+// refuses this one, or goes on refusing other clients with the id.
+func (b *broker) succeed(old *broker, addresses []amqp.DialOptions) []amqp.DialOptions {
+	i := slices.IndexFunc(addresses, func(o amqp.DialOptions) bool { return o.Address == old.renewal.address })
+	o := addresses[max(i, 0)]
+	o.Replaces, b.renewal.replaces = old.conn.Token(), old
+	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
+	return []amqp.DialOptions{o}
 }
 
-// handBack makes the old connection the client's again if its successor has ended without a link. Some brokers refuse a
-// connection only after their open.
-func (b *broker) handBack() {
-	if old := b.renewal.replaced; old != nil && !b.isClosing && old.isInUse() {
-		old.renewal.isOutdated, b.c.isStale = false, true
-		old.retryRenewal(errors.New(describe(b.failure)))
-	}
+// hasPredecessor reports whether b is a successor that the client can still do without.
+func (b *broker) hasPredecessor() bool {
+	return b.renewal.replaces != nil && b.renewal.replaces.isInUse()
 }
 
-// isPinned reports whether the link cannot go on at another connection. A second reader of a stream starts anew, and
-// so does a queue's browser. Only the capability tells a topic from those.
-func (l *link) isPinned(far *farEnd) bool {
-	return l.belongsToConnection() || l.isDurable() && l.address == "" || far.isLog || far.isNoLocal || !l.isSender && readsInPlace(l.asked.Source)
+// restore lets a connection that gets no successor serve all sessions until the next try.
+func (b *broker) restore(why error) {
+	b.renewal.isOutdated, b.c.isStale = false, true
+	b.retryRenewal(why)
 }
 
-func readsInPlace(s *wire.Source) bool {
-	return s != nil && s.DistributionMode == "copy" && !slices.Contains(s.Capabilities, "topic")
+// isSuperseded reports whether an outdated connection has another open one to its broker beside it.
+func (b *broker) isSuperseded() bool {
+	return b.renewal.isOutdated && slices.ContainsFunc(b.c.brokers, func(x *broker) bool {
+		return x != b && x.Key == b.Key && x.isInUse()
+	})
 }
 
-// noteSource notes what the client's attach and the broker's answer say of a receiver's source.
-func (far *farEnd) noteSource(answer *wire.Attach, isRouter bool) {
-	l := far.link
-	if l.isSender || l.asked.Source == nil || answer.Source == nil {
-		return
-	}
-	asked := withAddress(l.asked, false, far.address).Source
-	far.isLog = readsInPlace(asked) || readsInPlace(answer.Source) && !amqp.NamesTopic(asked)
-	far.isTopic = amqp.NamesTopic(asked) || amqp.NamesTopic(answer.Source)
-	far.isSubscription = !isRouter && amqp.NamesSubscription(asked, answer.Source)
-	far.isQueue = l.isDurable() || !far.isTopic && (amqp.NamesQueue(asked) || amqp.NamesQueue(answer.Source))
-	far.willBeLeft = far.broker.conn.WillBeReplaced() && !l.isPinned(far)
-	if far.subscription.Exists() {
-		far.isQueue, far.isSubscription = true, false
+// replaceIfOutdated dials a successor for a connection to the home that has no link to follow.
+func (b *broker) replaceIfOutdated() {
+	if b.isLeft() && b.isInUse() {
+		b.c.brokerFor(&b.c.home.at.destination, false) // If that fails, the client stays.
 	}
 }
 
-// prepareForRenewals changes a receiver's attach so that the broker keeps its messages for the next far end. The two share
-// one subscription if they can. The router does the pre-settling, because Artemis may forget a pre-settled message that it
-// is about to send when a link is stopped, even by a drain.
-func (far *farEnd) prepareForRenewals(a *wire.Attach) *wire.Error {
-	l := far.link
-	if l.isSender {
-		return nil
+// isLeft reports whether the sessions that can leave the connection do so.
+func (b *broker) isLeft() bool { return b.renewal.isOutdated && !b.conn.Token().KeepsLinks() }
+
+// noteChange has the client look again whether the session stays, after a link has come or gone.
+func (l *link) noteChange() {
+	if l.s.isPinned != l.s.hasPinnedLink() || l.needsRenewal() {
+		l.c.isStale = true
 	}
-	far.isNoLocal = a.Source != nil && far.broker.conn.FiltersByConnection(a.Source)
-	if l.isPinned(far) {
-		return nil
-	}
-	if a.SndSettleMode == wire.SenderSettled && far.broker.conn.WillBeReplaced() {
-		a.SndSettleMode, far.presettled = wire.SenderUnsettled, &engine.InDelivery{Settled: true}
-	}
-	previous := cmp.Or(l.far, far).subscription
-	far.subscription, a.Name, a.Source = far.broker.conn.Subscribe(a.Name, a.Source, previous)
-	if l.move.isRenewal && previous.Exists() && far.subscription != previous {
-		return newError(wire.CondPreconditionFailed, "%v", amqp.ErrOtherMember)
-	}
-	return nil
 }
 
+// hasPinnedLink reports whether a link of the session could not go on at another connection of a
+// broker that is being left.
+func (s *session) hasPinnedLink() bool {
+	if !slices.ContainsFunc(s.c.brokers, (*broker).isLeft) {
+		return false
+	}
+	for l := range s.links {
+		if far := l.main(); far != nil && far.isOutdated() && !l.canReconnect(far) {
+			return true
+		}
+	}
+	return false
+}
+
+// canReconnect reports whether a new link would go on where a far end ends.
+func (l *link) canReconnect(far *farEnd) bool {
+	if l.isSender || l.belongsToConnection() {
+		return !l.belongsToConnection()
+	}
+	source := withAddress(l.asked, false, far.address).Source
+	return source != nil && amqp.NamesQueue(source) && !far.isLog
+}
+
+// isOutdated reports whether the far end is on a connection that is being left.
 func (far *farEnd) isOutdated() bool {
-	return far.broker != nil && far.broker.renewal.isOutdated && !far.isDetaching && !far.isLeft
+	return far.broker != nil && far.broker.isLeft() && !far.isDetaching
 }
+
+// isMove reports whether the far end is to replace the one by which its link works.
+func (far *farEnd) isMove() bool { return far == far.link.next && far.link.far != nil }
 
 // needsRenewal reports whether the link has to leave an outdated connection.
 func (l *link) needsRenewal() bool {
-	return slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far != l.next && far.isOutdated() && !l.isPinned(far) })
+	return !l.s.isPinned && slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far != l.next && far.isOutdated() })
 }
 
 // moveInPlace attaches the link once more where it is. An anonymous sender does so also if only its other far ends
@@ -212,14 +174,7 @@ func (l *link) moveInPlace() {
 	}
 	l.dropNext()
 	next := l.newFarEnd([]destination{l.far.destination})
-	l.move.to, l.next, next.isDeferred = l.far.destination.broker.Name, next, l.isDurable()
-	h := &l.move.changeover
-	if l.far.isSubscription && h.tries >= amqp.TriesBeforeProbe && l.readsAhead() {
-		h.overlap = new(amqp.Overlap)
-	}
-	if h.mark, h.returned, h.step = l.far.changes(), l.far.returned, notDrained; h.roundEnd.IsZero() && l.far.broker != nil {
-		h.roundEnd = l.far.broker.conn.Token().RoundEnd()
-	}
+	l.move.to, l.next = l.far.destination.broker.Name, next
 	next.connect()
 	next.passedOver = l.far.passedOver
 }
@@ -227,29 +182,38 @@ func (l *link) moveInPlace() {
 // leaveOutdated detaches the other far ends of an anonymous sender that has moved from old.
 func (l *link) leaveOutdated(old *farEnd) {
 	for _, far := range slices.Clone(l.ends) {
-		if far != old && l.isOther(far) && far.isOutdated() && far.open == 0 {
+		if far != old && l.isOther(far) && far.isOutdated() && far.open == 0 && !l.s.isPinned {
 			far.abandon()
 		}
 	}
 }
 
-// sessionsBroker returns the outdated connection on which a new far end has to be attached, or nil. The links of a
-// session use one connection until they move together or split, because a transaction cannot span two.
-func (far *farEnd) sessionsBroker() *broker {
+// keptBroker returns the connection on which a new far end has to be attached, or nil if that is the
+// one for new sessions. A session uses one connection to a broker, because a transaction cannot span two.
+func (far *farEnd) keptBroker() *broker {
 	l := far.link
-	if far == l.next && l.far != nil || l.isPinned(far) {
-		return nil
+	if maker := l.c.temporary[far.address]; maker != nil && maker.key == far.key {
+		return maker.broker
 	}
-	for _, b := range l.c.brokers {
-		if !b.renewal.isOutdated || b.isClosing || b.Key != far.key {
-			continue
-		}
-		for other := range b.ends {
-			if x := other.link; x != nil && x.s == l.s && other.isOutdated() && !x.isPinned(other) && !other.staysBehind() {
-				l.c.isStale = true // The link joins the move.
-				return b
-			}
+	for _, b := range slices.Backward(l.c.brokers) {
+		isLeaving := far.isMove() && b.isLeft() && !l.s.isPinned
+		if b.Key == far.key && !b.isClosing && !isLeaving && l.s.uses(b) {
+			return b
 		}
 	}
 	return nil
+}
+
+// uses reports whether the session has an open transaction on a connection, or a link that works there.
+func (s *session) uses(b *broker) bool {
+	if bs := s.far[b]; bs != nil && bs.coordinator != nil && len(bs.coordinator.transactions) > 0 {
+		return true
+	}
+	for l := range s.links {
+		worksThere := func(far *farEnd) bool { return far.broker == b && !far.isDetaching && !far.isMove() }
+		if slices.ContainsFunc(l.ends, worksThere) {
+			return true
+		}
+	}
+	return false
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -95,232 +94,235 @@ func TestANewTokenMustProveTheSameAccount(t *testing.T) {
 	}
 }
 
-// A broker allows one link to a durable subscription, and deletes the subscription with a link that is closed.
-func TestADurableSubscriptionIsResumedOnTheNewConnection(t *testing.T) {
-	scene(t, func(w *world) {
-		b := &mute{}
-		w.leadTo(b, false)
-		a := receiver("subscription", "news")
-		a.Source.Durable, a.Source.ExpiryPolicy, a.Source.Capabilities = 2, wire.ExpireNever, []wire.Symbol{"topic"}
-		in := w.dial(w.plain, &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}).begin().attach(0, a).attached()
-		in.grant(100)
-		for i := range 5 {
-			b.publish(fmt.Sprint(i))
-			in.settle(in.hear(fmt.Sprint(i)).DeliveryID, accepted)
-			w.stall(tokenLife / 2)
-		}
-		w.equal("the number of expired logins", b.expiredLogins(), 0)
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		w.equal("the links", b.history[:5], []string{"subscription", "detach, closed false", "subscription", "detach, closed false", "subscription"})
-		w.equal("the number of sole connections", b.soleConnections, 1)
-	})
+func declared(name, address string, capability wire.Symbol) *wire.Attach {
+	a := receiver(name, address)
+	a.Source.Capabilities = []wire.Symbol{capability}
+	return a
 }
 
-func TestABrokerMayEnforceSoleConnectionsAndLinkNames(t *testing.T) {
-	scene(t, func(w *world) {
-		b := &mute{isStrict: true}
-		w.leadTo(b, false)
-		a := receiver("r", "news")
-		a.Source.Capabilities = []wire.Symbol{"queue"}
-		in := w.dial(w.plain, &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}).begin().attach(0, a).attached()
-		in.grant(100)
-		for i := range 5 {
-			b.publish(fmt.Sprint(i))
-			in.settle(in.hear(fmt.Sprint(i)).DeliveryID, accepted)
-			w.stall(tokenLife / 2)
-		}
-		w.equal("the number of expired logins", b.expiredLogins(), 0)
-	})
-}
-
-func TestClientsWithOneIdTakeTurnsAtTheTestConnection(t *testing.T) {
-	scene(t, func(w *world) {
-		b := &mute{isStrict: true}
-		w.leadTo(b, false)
-		open := &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}
-		first, second := w.dial(w.plain, open).begin(), w.dial(w.plain, open).begin()
-		first.attach(0, receiver("r", "news"))
-		second.attach(0, receiver("r", "news"))
-		pass(time.Second)
-		w.equal("the number of links at the broker", b.countLinks(), 1)
-	})
-}
-
-func TestARejectionOutlastsTheLoginOfItsSource(t *testing.T) {
-	for name, hasLetters := range map[string]bool{"it becomes a dead letter": true, "it pauses the source": false} {
-		t.Run(name, func(t *testing.T) {
-			scene(t, func(w *world) {
-				b, letters := &mute{}, w.dial(w.plain).begin().attach(0, receiver("letters", "dead")).attached()
-				if letters.grant(10); hasLetters {
-					w.equal("the error", w.node.SetDeadLetter("dead"), nil)
-				}
-				w.leadTo(b, true, "queue")
-				client := w.dial(w.plain).begin()
-				in := client.attach(0, receiver("r", "news")).attached()
-				in.grant(10)
-				b.publish("bad")
-				held := in.hear("bad").DeliveryID
-				pass(tokenLife + 3*time.Second)
-				client.settle(held, (&wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondNotAllowed}}).Append(nil))
-				var consumed []string
-				if hasLetters {
-					letters.settle(letters.hear("bad").DeliveryID, accepted)
-					consumed = []string{"bad"}
-				}
-				pass(3 * time.Second)
-				client.isQuiet()
-				b.mu.Lock()
-				defer b.mu.Unlock()
-				w.equal("what has left the queue", b.consumed, consumed)
-			})
-		})
+// beginAnother begins a further session of a client, for attaches only.
+func (p *peer) beginAnother(channel uint16) (attach func(handle uint32, a *wire.Attach)) {
+	send := func(x performative) {
+		buf, start := wire.BeginFrame(nil, wire.FrameAMQP, channel)
+		p.nc.Write(wire.EndFrame(x.Append(buf), start))
+	}
+	send(&wire.Begin{IncomingWindow: p.window, OutgoingWindow: 1 << 20, HandleMax: 1000})
+	return func(handle uint32, a *wire.Attach) {
+		a.Handle = handle
+		send(a)
+		expect[*wire.Attach](p)
 	}
 }
 
-func TestALinkWhoseAttachCrossesTheRenewalMoves(t *testing.T) {
+func TestASessionOfSendersAndQueueReceiversFollowsEachToken(t *testing.T) {
 	scene(t, func(w *world) {
-		b := &mute{}
-		w.leadTo(b, false)
-		client, renewAt := w.dial(w.plain).begin(), time.Now().Add(tokenLife/2)
-		first := client.attach(0, receiver("first", "news")).attached()
-		pass(time.Until(renewAt) - 500*time.Millisecond)
-		first.send(&wire.Detach{Closed: true})
-		expect[*wire.Detach](client)
-		pass(time.Until(renewAt) - 40*time.Millisecond)
-		client.attach(1, receiver("second", "news")).attached()
-		w.stall(tokenLife)
-		client.isQuiet()
-		w.equal("the number of expired logins", b.expiredLogins(), 0)
+		b := &tokenBroker{endsLogins: true}
+		client := w.clientOf(b)
+		out := client.attach(0, sender("s", "out")).attached()
+		expect[*wire.Flow](client)
+		in := client.attach(1, declared("r", "in", "queue")).attached()
+		for i := range 5 {
+			w.equal("the outcome", client.outcome(out.say(fmt.Sprint(i))).Kind, wire.Accepted)
+			in.grant(1)
+			in.settle(in.hear(fmt.Sprint(i)).DeliveryID, accepted)
+			w.stall(tokenLife / 2)
+			pass(100 * time.Millisecond)
+			for _, ok := client.next(0); ok; _, ok = client.next(0) { // The sender's credit is topped up.
+			}
+		}
+		pass(2 * time.Second)
+		w.equal("the broker", b.state(), brokerState{Dialled: 6, Delivered: 5, Open: []int{6}, At: map[string]int{"in": 6, "out": 6}, Ready: []string{}})
 	})
 }
 
-func TestANoLocalReceiverKeepsItsConnection(t *testing.T) {
-	scene(t, func(w *world) {
-		b, a := &mute{keepsLogins: true}, receiver("r", "news")
-		w.leadTo(b, false)
-		a.Source.Filter = wire.Map{{Key: wire.Symbol("no-local"), Value: wire.Described{Descriptor: uint64(0x0000468c_00000003), Value: "NoLocalFilter{}"}}}
-		w.dial(w.plain).begin().attach(0, a).attached()
-		w.stall(2 * tokenLife)
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		w.equal("the number of connections", b.connections, 1)
-	})
-}
-
-func TestEqualMessagesAreNotRepeatedAtABrokerThatKeepsLogins(t *testing.T) {
-	for name, bySource := range map[string]bool{"link route": false, "source": true} {
-		t.Run(name, func(t *testing.T) {
-			scene(t, func(w *world) {
-				const count = 600
-				b := &mute{isTopic: true, keepsLogins: true, properties: wire.Map{{Key: wire.Symbol("product"), Value: "ActiveMQ"}}}
-				in := w.receiveFrom(b, bySource, "topic")
-				in.grant(2 * count)
-				pass(time.Second)
-				go func() {
-					for range count {
-						b.publish("same")
-						time.Sleep(40 * time.Millisecond)
-					}
-					b.publish("last")
-				}()
-				for range count {
-					in.settle(in.hear("same").DeliveryID, accepted)
-				}
-				in.hear("last")
-			})
-		})
-	}
-}
-
-func TestAHopThatKeepsConnectionsPassesTheClientsOwnOpenAndAttach(t *testing.T) {
-	scene(t, func(w *world) {
-		b := &mute{isTopic: true, keepsLogins: true, offers: []wire.Symbol{amqp.SharedSubscriptions}, checksOnlyAtLogin: true}
-		w.leadTo(b, false)
-		a := receiver("r", "news")
-		a.Source.Capabilities = []wire.Symbol{"topic"}
-		in := w.dial(w.plain, &wire.Open{ContainerID: "app", ChannelMax: 9, DesiredCapabilities: []wire.Symbol{"sole-connection-for-container"}}).begin().attach(0, a).attached()
-		in.grant(1)
-		w.stall(2 * tokenLife)
-		b.publish("late")
-		in.hear("late")
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		w.equal("the connections, the sole ones, the links and their capabilities", fmt.Sprint(b.connections, b.soleConnections, b.history, b.capabilities), "1 1 [r] [topic]")
-	})
-}
-
-func TestOnlyATopicsOwnSubscriptionIsSharedForRenewals(t *testing.T) {
-	topic, offers := []wire.Symbol{"topic"}, []wire.Symbol{"SHARED-SUBS"}
-	for name, c := range map[string]struct {
-		offers   []wire.Symbol
-		source   wire.Source
-		isShared bool
-	}{
-		"a topic":                    {offers, wire.Source{Capabilities: topic}, true},
-		"a broker that cannot share": {nil, wire.Source{Capabilities: topic}, false},
-		"a queue":                    {offers, wire.Source{Capabilities: []wire.Symbol{"queue"}}, false},
-		"an undeclared address":      {offers, wire.Source{}, false},
-		"a durable subscription":     {offers, wire.Source{Capabilities: topic, Durable: 2}, false},
-		"a temporary topic":          {offers, wire.Source{Capabilities: []wire.Symbol{"topic", "temporary-topic"}}, false},
-		"one that the client shares": {offers, wire.Source{Capabilities: []wire.Symbol{"topic", "shared"}}, false},
+func TestEveryOtherSessionStaysWholeWithItsNewLinks(t *testing.T) {
+	browser, dynamic := declared("r", "in", "queue"), receiver("r", "")
+	browser.Source.DistributionMode, dynamic.Source.Dynamic = "copy", true
+	for name, a := range map[string]*wire.Attach{
+		"a topic": declared("r", "in", "topic"), "an undeclared address": receiver("r", "in"),
+		"a browser": browser, "a temporary queue": dynamic, "a management link": receiver("r", "$management"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			scene(t, func(w *world) {
-				b, a, client := &mute{offers: c.offers}, receiver("r", "news"), w.dial(w.plain).begin()
-				w.leadTo(b, false)
-				a.Source.Capabilities, a.Source.Durable = c.source.Capabilities, c.source.Durable
-				client.attach(0, a)
-				answer := expect[*wire.Attach](client)
-				w.equal("the client's link name", answer.Name, "r")
-				w.equal("the client's capabilities", answer.Source.Capabilities, c.source.Capabilities)
-				want := c.source.Capabilities
-				if c.isShared {
-					want = []wire.Symbol{"topic", "shared", "global"}
-				}
-				b.mu.Lock()
-				defer b.mu.Unlock()
-				w.equal("the broker's capabilities", b.capabilities, want)
-				w.equal("the broker sees the client's link name", b.history[0] == "r", !c.isShared)
+				b := &tokenBroker{}
+				client := w.clientOf(b)
+				client.attach(0, declared("early", "early", "queue")).attached()
+				pinned := client.attach(1, a).attached()
+				w.stall(2 * tokenLife)
+				client.attach(2, declared("late", "late", "queue")).attached()
+				w.equal("the connections so far", b.state().Dialled, 1)
+
+				client.beginAnother(1)(0, declared("other", "other", "queue"))
+				at := b.state().At
+				w.equal("the connections of the links", []int{at["early"], at["late"], at["other"]}, []int{1, 1, 2})
+
+				pinned.send(&wire.Detach{Handle: 1, Closed: true})
+				expect[*wire.Detach](client)
+				pass(2 * time.Second)
+				w.equal("the links afterwards", b.state().At, map[string]int{"early": 2, "late": 2, "other": 2})
+				w.equal("the open connections", b.state().Open, []int{2})
 			})
 		})
 	}
 }
 
-func TestAClientKeepsItsConnectionIfTheBrokerRefusesASecond(t *testing.T) {
+func TestLinksToATemporaryQueueUseTheConnectionThatMadeIt(t *testing.T) {
 	scene(t, func(w *world) {
-		b := &mute{allowsOneConnection: true}
-		w.leadTo(b, false)
-		client := w.dial(w.plain).begin()
-		first := client.attach(0, receiver("first", "news")).attached()
-		pass(tokenLife/2 + time.Second)
-		first.send(&wire.Detach{Closed: true})
-		expect[*wire.Detach](client)
-		second := client.attach(1, receiver("second", "news")).attached()
-		second.grant(1)
-		b.publish("later")
-		second.hear("later")
+		b, dynamic := &tokenBroker{}, receiver("maker", "")
+		dynamic.Source.Dynamic = true
+		client := w.clientOf(b)
+		client.attach(0, dynamic).attached()
+		w.stall(tokenLife)
+		attach := client.beginAnother(1)
+		attach(0, declared("other", "other", "queue"))
+		attach(1, receiver("replies", "temporary"))
+		w.equal("the links", b.state().At, map[string]int{"maker": 1, "temporary": 1, "other": 2})
 	})
 }
 
-func TestALinkThatWaitsForItsMoveOutlivesItsLogin(t *testing.T) {
+func TestARenewalTakesNoMessageAheadOfTheClientsCredit(t *testing.T) {
 	scene(t, func(w *world) {
-		old, next := &mute{}, &mute{}
-		in := w.receiveFrom(old, false, "queue")
-		old.publish("held")
+		b := &tokenBroker{}
+		in := w.clientOf(b).attach(0, receiver("r", "in")).attached()
+		b.publish("first", "second", "third")
 		in.grant(1)
-		held := in.hear("held").DeliveryID
-		port := must(w.net.Listen("127.0.0.1:0"))
-		w.Cleanup(func() { port.Close() })
-		go next.serve(port)
-		w.set("news", "amqp://"+port.Addr().String()+"/news", asLink)
-		w.stall(tokenLife + time.Second)
-		in.settle(held, accepted)
-		next.publish("moved")
-		in.grant(1)
-		in.hear("moved")
-		old.mu.Lock()
-		defer old.mu.Unlock()
-		w.equal("what the old queue has had accepted", old.consumed, []string{"held"})
+		in.hear("first")
+		w.stall(3 * tokenLife)
+		in.isQuiet()
+		w.equal("the broker", b.state(), brokerState{Dialled: 1, Delivered: 1, Open: []int{1}, At: map[string]int{"in": 1}, Ready: []string{"second", "third"}})
 	})
+}
+
+func TestWithKeepConnectionsOnlyNewSessionsGetANewToken(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &tokenBroker{keepConnections: true}
+		client := w.clientOf(b)
+		client.attach(0, declared("early", "early", "queue")).attached()
+		w.stall(2 * tokenLife)
+		client.attach(1, declared("late", "late", "queue")).attached()
+		w.equal("the connections so far", b.state().Dialled, 1)
+		client.beginAnother(1)(0, declared("other", "other", "queue"))
+		w.stall(2 * tokenLife)
+		w.equal("the links", b.state().At, map[string]int{"early": 1, "late": 1, "other": 2})
+	})
+}
+
+func TestAClientWithoutLinksKeepsItsHomeAndItsId(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &tokenBroker{endsLogins: true}
+		client := w.clientOf(b)
+		w.stall(3 * tokenLife)
+		pass(2 * time.Second)
+		client.isQuiet()
+		w.equal("the open connections", b.state().Open, []int{7})
+
+		second := w.dial(w.home, soleOpen)
+		expect[string](second)
+		expect[*wire.Open](second)
+		w.equal("the second client's error", string(second.closed().Condition), wire.CondInvalidField)
+	})
+}
+
+func TestAClientStaysIfTheBrokerRefusesASecondConnection(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &tokenBroker{allowsOne: true}
+		client := w.clientOf(b)
+		in := client.attach(0, declared("r", "in", "queue")).attached()
+		for i := range uint16(6) {
+			w.stall(tokenLife / 2)
+			client.beginAnother(i+1)(0, receiver(fmt.Sprint(i), "other"))
+		}
+		b.publish("late")
+		in.grant(1)
+		in.hear("late")
+		w.equal("the links", b.state().At, map[string]int{"in": 1, "other": 1})
+	})
+}
+
+func TestTheEndOfALoginIsALostConnection(t *testing.T) {
+	scene(t, func(w *world) {
+		client := w.clientOf(&tokenBroker{endsLogins: true})
+		client.attach(0, declared("r", "in", "topic")).attached()
+		w.equal("the condition", string(client.closed().Condition), wire.CondConnectionForced)
+	})
+}
+
+var refusalsOfAnExpiredToken = map[string]*wire.Error{
+	"unauthorized":       {Condition: wire.CondUnauthorizedAccess},
+	"in Artemis's words": {Condition: wire.CondInternalError, Description: "AMQ229031: Unable to validate user"},
+}
+
+func TestAClientDoesNotSeeTheRefusalOfAnExpiredToken(t *testing.T) {
+	for name, refusal := range refusalsOfAnExpiredToken {
+		t.Run("a message, "+name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				client := w.clientOf(&tokenBroker{refusal: refusal, keepConnections: true})
+				out := client.attach(0, sender("s", "out")).attached()
+				expect[*wire.Flow](client)
+				w.stall(tokenLife)
+				out.say("late")
+				w.equal("the condition", string(client.closed().Condition), wire.CondConnectionForced)
+			})
+		})
+		t.Run("a link, "+name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				client := w.clientOf(&tokenBroker{refusal: refusal})
+				client.attach(0, declared("r", "in", "topic")).attached()
+				w.stall(tokenLife)
+				client.attach(1, sender("s", "out")).attached()
+				w.equal("the condition", string(client.closed().Condition), wire.CondConnectionForced)
+			})
+		})
+	}
+}
+
+func TestAClientSeesARefusalUnderAValidToken(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &tokenBroker{refusal: &wire.Error{Condition: wire.CondUnauthorizedAccess}}
+		client := w.clientOf(b)
+		b.conns[0].conn.Do(func() { b.conns[0].expiresAt = time.Now() })
+		w.equal("the condition", string(client.attach(0, sender("s", "out")).refused().Condition), wire.CondUnauthorizedAccess)
+	})
+}
+
+func TestAHopSendsAgainWhatAnExpiredTokenWasRefused(t *testing.T) {
+	for name, refusal := range refusalsOfAnExpiredToken {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				b := w.start(&tokenBroker{refusal: refusal, keepConnections: true})
+				w.add("out", b.url+"/out")
+				client := w.dial(w.plain).begin()
+				out := client.attach(0, sender("s", "out")).attached()
+				expect[*wire.Flow](client)
+				for i := range 4 {
+					w.equal("the outcome", client.outcome(out.say(fmt.Sprint(i))).Kind, wire.Accepted)
+					w.stall(tokenLife / 2)
+				}
+				w.equal("the queue", b.state().Ready, []string{"0", "1", "2", "3"})
+				w.equal("the connections", b.state().Dialled, 2)
+			})
+		})
+	}
+}
+
+func TestOnlyASourceOfADeclaredQueueFollows(t *testing.T) {
+	for capability, dialled := range map[string]int{"queue": 4, "topic": 1, "other": 1} {
+		t.Run(capability, func(t *testing.T) {
+			scene(t, func(w *world) {
+				b := w.start(&tokenBroker{})
+				in := w.dial(w.plain).begin().attach(0, receiver("r", "news")).attached()
+				in.grant(10)
+				w.equal("the error", w.node.SetSources([]forwarder.Source{{Name: "in", URL: b.url + "/in", To: "news", Capabilities: []string{capability}}}), nil)
+				pass(time.Second)
+				for i := range 3 {
+					b.publish(fmt.Sprint(i))
+					held := in.hear(fmt.Sprint(i)).DeliveryID
+					w.stall(tokenLife / 2)
+					in.settle(held, accepted)
+					pass(time.Second)
+				}
+				w.equal("the connections and deliveries", []int{b.state().Dialled, b.state().Delivered}, []int{dialled, 3})
+			})
+		})
+	}
 }

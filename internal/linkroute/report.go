@@ -66,9 +66,9 @@ func (c *Client) EachBroker(f func(hop *routetable.Hop, destination string)) {
 
 func (l *link) inFlight() int {
 	if l.isSender {
-		return l.countOpen() + l.queue.deliveries
+		return l.unsettled() + l.queue.deliveries
 	}
-	return l.countOpen()
+	return l.unsettled()
 }
 
 // InFlight returns the number of the client's deliveries that are not settled, and of its transactions that
@@ -234,19 +234,4 @@ func clip(text string) string {
 		text = routetable.MaskUserinfo(text)
 	}
 	return strings.ToValidUTF8(text[:min(len(text), 500)], "\uFFFD")
-}
-
-// EachRoutedSender calls f for each address to which a passed sender sends by the message routes. The caller holds
-// no lock, and f is called under a connection's.
-func (r *Router) EachRoutedSender(f func(home, address string)) {
-	r.eachLink(func(l *link) {
-		if l.isSender && l.isAnswered && (l.far == nil || l.far.isSelf()) {
-			f(l.c.home.name, l.address)
-		}
-		for address, t := range l.anonymous.targets {
-			if t.served != nil && t.served.isSelf() {
-				f(l.c.home.name, address)
-			}
-		}
-	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/internal/store/spool"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -62,8 +61,9 @@ type Options struct {
 	Table  *routetable.Table
 	Traces *admin.Traces
 	Memory *memory.Account
-	Spool  *spool.Store
 	Log    *slog.Logger
+
+	DeliveryTimeout time.Duration // how long a message waits for a broker
 }
 
 // Router is what the clients of one node share.
@@ -71,10 +71,9 @@ type Router struct {
 	Options
 
 	latest  atomic.Pointer[view]
+	claimed claimTimes
 	stopped context.Context // ends with Stop
 	stop    context.CancelFunc
-
-	soleDials sync.Map // by container id, a channel that is closed when the dial is over: see awaitTurn
 
 	mu      sync.Mutex // guards what follows; a leaf
 	clients map[*Client]struct{}

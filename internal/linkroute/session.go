@@ -19,6 +19,7 @@ type session struct {
 	coordinators int // counts the client's coordinator links
 	transactions int // counts the open transactions that have touched its links
 	move         sessionMove
+	isPinned     bool // Client.follow has found a link that keeps it on an outdated connection
 
 	endedAt  time.Time // not zero once the session has ended at the client
 	giveUpAt time.Time // see Client.isOverdue
@@ -33,7 +34,6 @@ type brokerSession struct {
 	backlog     backlog // of what the broker has sent
 	coordinator *brokerCoordinator
 	endError    *wire.Error // with which the broker has ended it
-	isBehind    bool        // the session's transactions have gone on to a later connection: see expiry.go
 }
 
 func (c *Client) sessionOf(es *engine.Session) *session {
@@ -106,7 +106,7 @@ func (c *Client) advanceSessions() {
 func (s *session) advanceEnd() bool {
 	c := s.c
 	isLate := c.isOverdue(&s.giveUpAt)
-	if (s.holdForCommit() || s.backlog.bytes > 0) && !isLate {
+	if s.backlog.bytes > 0 && !isLate {
 		if len(c.transactions) == 0 && c.hasCome(s.endedAt.Add(windDown)) {
 			c.detachEndedReceivers()
 		}

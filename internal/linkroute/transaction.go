@@ -21,7 +21,6 @@ type transaction struct {
 	failure  *wire.Error        // not nil if it can only be rolled back
 
 	sessions []*session  // whose links have touched it
-	enlisted []*farEnd   // whose brokers have had outcomes in it
 	unsent   int         // counts its messages that have arrived and are not passed on
 	waiting  []*delivery // whose dispositions wait for brokerID
 	strays   []*delivery // whose dispositions the broker will never see
@@ -156,18 +155,9 @@ func (t *transaction) passWaiting() {
 		}
 		held := d.held
 		d.held = nil
-		t.passState(d, held.state, held.isSettled)
+		d.tellSender(d.stateWithID(held.state, t.brokerID), held.isSettled)
 		d.finishIfOver()
 	}
-}
-
-// passState gives the broker a receiver's disposition.
-func (t *transaction) passState(d *delivery, state []byte, settled bool) {
-	if !slices.Contains(t.enlisted, d.far) {
-		t.enlisted = append(t.enlisted, d.far)
-		d.far.enlisted++
-	}
-	d.tellSender(d.stateWithID(state, t.brokerID), settled)
 }
 
 // advance discharges the transaction once the client has asked for that, and all its work is at the broker.
@@ -193,17 +183,8 @@ func (t *transaction) finish(state []byte) {
 		t.discharge.SendState(state, true)
 	}
 	t.discharge, t.isOver = nil, true
-	isCommitted := t.failure == nil && !t.rollsBack && wire.PeekState(state) == wire.Accepted
 	for _, d := range t.strays {
-		if l := d.link; l.isClosing() && d.kept != nil {
-			defer l.pump() // Its detach has waited: see holdForCommit.
-		}
-		if isCommitted { // Its message is kept.
-			d.held = nil
-			d.out.SendState(nil, true)
-		} else {
-			d.giveBack()
-		}
+		d.giveBack()
 		d.finishIfOver()
 	}
 	for _, s := range t.sessions {
@@ -211,11 +192,6 @@ func (t *transaction) finish(state []byte) {
 		s.move.progress++
 		for l := range s.links { // A listener begins its next transaction before it sends again.
 			l.forgetTargets()
-		}
-	}
-	for _, far := range t.enlisted {
-		if far.enlisted--; !isCommitted {
-			far.returned++
 		}
 	}
 	if t.at != nil {
@@ -251,7 +227,7 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 	}
 	t := d.link.c.findTransaction(id)
 	if d.txn = t; t.touch(d.far) && len(t.waiting) == 0 {
-		t.passState(d, state, settled)
+		d.tellSender(d.stateWithID(state, t.brokerID), settled)
 		return
 	}
 	switch d.held = (&heldState{bytes.Clone(state), settled}); {
@@ -268,12 +244,8 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 // giveBack does for a delivery what the rollback would have done, had its broker known the transaction. One
 // that the client has not settled stays the client's (AMQP 1.0 part 4, 4.4.4.2).
 func (d *delivery) giveBack() {
-	failed := (&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil)
 	if d.held.isSettled {
-		d.tellSender(failed, true)
-	}
-	if m := d.kept; m != nil && d.isStoodInFor() {
-		m.state, m.isWanted, m.isFailed = failed, true, true
+		d.tellSender((&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil), true)
 	}
 	d.held, d.outcome = nil, wire.Modified
 }

@@ -31,46 +31,15 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 	if l == nil {
 		return
 	}
-	isFirst := in.First
-	if isFirst && far == l.far && l.expectsRepeats() || !isFirst && far.screened != nil {
-		p := far.screen(in, t, payload)
-		if p == nil {
-			return
-		}
-		t, payload, isFirst = &p.transfer, p.payload, true
-	}
 	// The broker takes back an unsettled delivery that has crossed our detach. A pre-settled one has no other way.
-	begins := isFirst && !l.hasNoReceiver() && (!far.isDetaching && !far.isLeft || in.Settled)
-	if far.presettled != nil && (begins || far.arriving != nil) {
-		in = far.presettle(in, t)
-	}
-	if begins {
-		far.beginDelivery(in, t)
+	if in.First && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
+		l.c.sent++
+		l.s.move.noteTransfer(l)
+		far.arriving = l.newDelivery(in)
+		far.arriving.setEnd(far)
 	}
 	if far.arriving != nil {
 		l.take(&far.arriving, in, t, payload, &far.session.backlog)
-	}
-}
-
-// presettle marks a frame as settled for the client, and accepts the broker's delivery at its last frame. It returns a
-// settled delivery to use in place of in.
-func (far *farEnd) presettle(in *engine.InDelivery, t *wire.Transfer) *engine.InDelivery {
-	if t.Settled, t.HasSettled = true, true; !t.More && !t.Aborted {
-		in.SendState([]byte(wire.EncodedAccepted), true)
-	}
-	return far.presettled
-}
-
-func (far *farEnd) beginDelivery(in *engine.InDelivery, t *wire.Transfer) {
-	l := far.link
-	l.c.sent++
-	l.s.move.noteTransfer(l)
-	far.arriving = l.newDelivery(in)
-	if far.arriving.setEnd(far); l.outlasters > 0 {
-		t.Tag = l.c.newTag()
-	}
-	if far == l.far && l.keepsMessages(in.Settled) || far.isLeft {
-		far.arriving.keep(l.newKept(in, t.MessageFormat))
 	}
 }
 
@@ -83,30 +52,12 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	if p.isLast() {
 		*arriving = nil
 	}
-	if p.d.kept != nil && p.d.keepPart(&p) && (l.readsAhead() || l.returns.AreAwaited()) {
-		from = nil
-	}
-	if !l.isSender && p.isLast() && !t.Aborted && (l.move.isRenewal || l.retiring != nil) {
-		if p.d.far.noteArrival(p.d.kept); l.acceptsEarly() {
-			p.d.acceptEarly()
-		}
-	}
-	spooled := 0
-	if m := p.d.kept; m != nil && p.isLast() {
-		size := len(m.Payload)
-		if l.ahead.Spill(&m.Kept); m.IsSpooled() {
-			spooled = size
-		}
-	}
 	wasEmpty := l.queue.isEmpty()
 	if !wasEmpty || !l.pass(&p) {
-		if l.queue.push(&p, from); spooled > 0 {
-			l.queue.joinSpooled(spooled)
-		}
+		l.queue.push(&p, from)
 	}
 	isDiverted := l.isSender && l.engine.Credit() == 0 || l.isAnonymous()
-	// The frame may complete a message's address, spare the far end's credit, or make way for a returned message.
-	if !wasEmpty || isDiverted || from == nil || len(l.returned) > 0 || l.returns.AreAwaited() {
+	if !wasEmpty || isDiverted { // The frame may complete a message's address, or spare the far end's credit.
 		l.pump()
 	}
 }
@@ -122,7 +73,7 @@ func (l *link) pass(p *part) bool {
 	if !d.isDiscarded {
 		if l.isSender {
 			to = far.engine
-		} else if d.isWaiting && !to.HadCredit() || p.isSpooled && !l.unspool(p) {
+		} else if d.isWaiting && !to.HadCredit() {
 			return false
 		}
 		t := p.transfer
@@ -154,11 +105,14 @@ func (l *link) chooseEnd(p *part) *farEnd {
 	case d.txn != nil && d.txn.failure != nil:
 		d.discardInTransaction()
 		return nil
-	case far == nil || l.move.isHeld || l.move.isRenewal && l.s.move.holdsSenders:
+	case far == nil || l.move.isHeld:
 		return nil
 	case l.isAnonymous():
 		far = l.endForMessage(p)
 	case d.txn == nil && l.leavesMessageRoutes():
+		return nil
+	case d.txn == nil && l.lacksRoutes():
+		l.awaitBroker(p)
 		return nil
 	}
 	if far == nil || !far.isAttached || far.engine.Credit() == 0 || len(l.left) > 0 && l.mayOvertake(far) {
@@ -187,13 +141,7 @@ func (l *link) pump() {
 		if l.queue.pumpAgain = false; l.hasNoReceiver() {
 			l.clearQueue()
 		}
-		for {
-			if len(l.returned) > 0 && !l.engine.IsSending() {
-				l.queueReturned()
-			}
-			if l.queue.isEmpty() || !l.pass(&l.queue.parts[l.queue.head]) {
-				break
-			}
+		for !l.queue.isEmpty() && l.pass(&l.queue.parts[l.queue.head]) {
 			l.queue.pop()
 		}
 		if l.isClosing() {
@@ -207,13 +155,6 @@ func (l *link) pump() {
 
 // clearQueue drops the frames that wait, and the rest of a delivery that is arriving.
 func (l *link) clearQueue() {
-	for _, m := range l.returned {
-		if m.again != nil {
-			l.settleAgain(m.keptMessage)
-		}
-		l.dropKept(m.keptMessage, true)
-	}
-	l.returned = nil
 	for ; !l.queue.isEmpty(); l.queue.pop() {
 		if p := &l.queue.parts[l.queue.head]; p.isLast() {
 			p.d.lose()

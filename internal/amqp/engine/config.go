@@ -38,6 +38,11 @@ type Config struct {
 	// Client end.
 	Client bool
 	SASL   ClientSASL // nil: no SASL layer
+
+	// HasLoginExpired, if not nil, is asked when the peer refuses a delivery, a link or a session
+	// with amqp:unauthorized-access. If it has, the connection ends with [ErrLoginExpired], and the
+	// handler does not see that refusal.
+	HasLoginExpired func() bool
 }
 
 // Mechanism is one SASL mechanism of a server end.

@@ -100,6 +100,8 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 	}
 	kind := wire.PeekState(d.State)
 	switch {
+	case c.cfg.HasLoginExpired != nil && c.showsExpiry(rejectionIn(d.State)):
+		return ErrLoginExpired
 	case d.Role == RoleReceiver && (d.Settled || terminal(kind)):
 		s.unsettledOut.each(d.First, d.Last, func(id uint32, out *OutDelivery) {
 			s.lookAhead(id)

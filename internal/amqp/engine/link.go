@@ -371,6 +371,9 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 	if _, err := d.Parse(body); err != nil {
 		return decodeErr("detach", err)
 	}
+	if c.showsExpiry(d.Error) {
+		return ErrLoginExpired
+	}
 	s, err := c.known(ch, "detach")
 	if s == nil {
 		return err

@@ -10,7 +10,6 @@ type output struct {
 	buf      []byte
 	inFlight int    // taken by the owner and not yet reported written
 	taken    uint64 // by the owner, ever
-	limit    uint64 // see LimitTransfers
 }
 
 func (o *output) append(s string) { o.buf = append(o.buf, s...) }
@@ -58,18 +57,8 @@ func (c *Conn) OutputPending() int { return c.out.pending() }
 func (c *Conn) Encoded() uint64 { return c.out.taken + uint64(len(c.out.buf)) }
 func (c *Conn) Written() uint64 { return c.out.taken - uint64(c.out.inFlight) }
 
-// LimitTransfers has transfers wait, as for a full output, once Encoded has reached a place. 0 is no limit.
-func (c *Conn) LimitTransfers(until uint64) {
-	if until != c.out.limit {
-		c.out.limit = until
-		c.resume()
-	}
-}
-
 // hasRoom reports whether the output takes another transfer.
-func (c *Conn) hasRoom() bool {
-	return c.out.pending() < c.cfg.OutLimit && (c.out.limit == 0 || c.Encoded() < c.out.limit)
-}
+func (c *Conn) hasRoom() bool { return c.out.pending() < c.cfg.OutLimit }
 
 // Flush encodes held-back dispositions and flows.
 func (c *Conn) Flush() {

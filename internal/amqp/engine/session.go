@@ -250,6 +250,9 @@ func (c *Conn) handleEnd(ch uint16, body []byte) error {
 	if _, err := e.Parse(body); err != nil {
 		return decodeErr("end", err)
 	}
+	if c.showsExpiry(e.Error) {
+		return ErrLoginExpired
+	}
 	s := c.session(ch)
 	if s == nil {
 		return connErr(wire.CondNotAllowed, "end on channel %d, which has no session", ch)
@@ -340,9 +343,6 @@ func (s *Session) HoldWindow(held bool) {
 		s.SetWindow(s.wanted)
 	}
 }
-
-// IsWindowClosed reports whether SetWindow or HoldWindow keeps the peer from sending.
-func (s *Session) IsWindowClosed() bool { return s.window == 0 }
 
 // opens tells whether it is time to tell the peer that it may send more.
 func (s *Session) opens() bool {

@@ -1,0 +1,89 @@
+package linkroute
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A sender that an edit leads from message routes to a link route uses the message routes that the
+// link route hides, until its broker has attached it. If there are none, its messages wait, as for any
+// hop that is down.
+
+// hidesRoutes reports whether message routes would take an address if no link route did.
+func (v *view) hidesRoutes(address string) bool {
+	hidden := v.WithoutLinkRoutesFor(address)
+	if _, claim := hidden.LookupLink(address, true); claim == routetable.ClaimMessages {
+		return true
+	}
+	for _, g := range hidden.LookupUncached(nil, address, nil) { // These are receivers and fallback routes.
+		if slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return !m.Route.Optional }) {
+			return true
+		}
+	}
+	return false
+}
+
+// lacksRoutes reports whether a sender is at the message routes, and none of them takes its address.
+func (l *link) lacksRoutes() bool {
+	return l.move.isWanted && l.far.isSelf() && !l.isAnonymous() && !l.c.view.hidesRoutes(l.address)
+}
+
+// awaitBroker lets the message that p begins wait, and releases it after the delivery timeout.
+func (l *link) awaitBroker(p *part) {
+	if !l.c.hasCome(cmp.Or(p.queuedAt, time.Now()).Add(l.c.r.DeliveryTimeout)) {
+		return
+	}
+	if p.d.in == nil {
+		l.c.warnOfDrop("its new broker has not attached the link")
+	}
+	p.d.discard((&wire.State{Kind: wire.Released}).Append(nil))
+}
+
+// NoteChange notes which routes a change of the table has made link routes. It may be called under
+// any lock.
+func (r *Router) NoteChange(c routetable.Change) {
+	r.claimed.mu.Lock()
+	defer r.claimed.mu.Unlock()
+	if !r.Table.Snapshot().HasLinkRoutes() {
+		r.claimed.at = nil
+		return
+	}
+	lists, wasLink := c.Lists(), map[uint64]bool{}
+	for route := range lists.Before.All() {
+		wasLink[route.ID] = route.Mode != routetable.ModeMessage
+	}
+	for route := range lists.Removed.All() {
+		delete(r.claimed.at, route.ID)
+	}
+	if r.claimed.at == nil {
+		r.claimed.at = map[uint64]uint64{}
+	}
+	for _, list := range []routetable.RouteList{lists.Added, lists.Updated} {
+		for route := range list.All() {
+			if route.Mode != routetable.ModeMessage && !wasLink[route.ID] {
+				r.claimed.at[route.ID] = c.Revision
+			}
+		}
+	}
+}
+
+// claimTimes has the revision at which each route became a link route, unless that was before the start.
+type claimTimes struct {
+	mu sync.Mutex        // guards at; a leaf
+	at map[uint64]uint64 // by the route's id
+}
+
+// predatesClaim reports whether the node served an anonymous sender before link routes claimed an address.
+func (l *link) predatesClaim(address string) bool {
+	g, _ := l.c.view.LookupLink(address, true)
+	x := &l.c.r.claimed
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	isOlder := func(m routetable.Match) bool { return x.at[m.Route.ID] <= l.anonymous.attachedAt }
+	return len(g.Matches) > 0 && !slices.ContainsFunc(g.Matches, isOlder)
+}
