@@ -18,11 +18,10 @@ type broker struct {
 	listener *listener
 	conns    []*brokerConn
 	queues   map[string]*[]*message // what is ready, oldest first
-	topics   map[string]*topic
 	outlets  []*outlet
 	refusals int
 	deaths   int
-	tokens   tokenRules
+	tokens   map[string]tokenRules // by node
 }
 
 // outlet is a link on which a broker delivers from a queue or a subscription.
@@ -31,7 +30,6 @@ type outlet struct {
 	link     *engine.Link
 	ready    *[]*message // its queue, or the backlog of its subscription
 	returned []*message  // what went with the link
-	shares   string      // names its subscription, if other links can join that
 }
 
 // addBroker starts a broker. "credit" and "delay" are as for a receiver. "limit" is the delivery limit of
@@ -39,7 +37,7 @@ type outlet struct {
 func (w *world) addBroker(s Step) {
 	b := &broker{
 		consumer: newConsumer(w, s), relay: s.has("relay"), limit: s.number("limit", 20),
-		queues: map[string]*[]*message{}, topics: map[string]*topic{},
+		queues: map[string]*[]*message{}, tokens: map[string]tokenRules{},
 	}
 	if w.enrol(b.owner, b) {
 		b.listener, b.onAccept = w.net.listen(b.owner), b.store
@@ -49,15 +47,13 @@ func (w *world) addBroker(s Step) {
 
 func (b *broker) accept() {
 	for _, s := range b.listener.takeBacklog() {
-		c := &brokerConn{b: b}
-		config := engine.Config{Mechanisms: anyLogin(), OfferedCapabilities: b.tokens.offers(), Claimer: c}
+		c := &brokerConn{b: b, node: s.other.owner, rules: b.tokens[s.other.owner]}
+		config := engine.Config{Mechanisms: anyLogin(), OfferedCapabilities: c.rules.offers(), Claimer: c}
 		if b.relay {
 			config.OfferedCapabilities = append(config.OfferedCapabilities, "ANONYMOUS-RELAY")
 		}
-		b.tokens.sharing.offer(&config, b.owner, len(b.conns))
-		c.conn, c.member = b.world.newConn(s, config, c), config.ContainerID
-		if b.tokens.isSingle && slices.ContainsFunc(b.conns, func(x *brokerConn) bool { return x.conn.IsOpen() }) {
-			c.setVital(false)
+		c.conn = b.world.newConn(s, config, c)
+		if c.rules.isSingle && slices.ContainsFunc(b.conns, func(x *brokerConn) bool { return x.conn.IsOpen() }) {
 			s.Close()
 		}
 		b.conns = append(b.conns, c)
@@ -74,10 +70,12 @@ func (b *broker) ready(address string) *[]*message {
 
 // fill puts new messages into a queue, or publishes them at a topic.
 func (b *broker) fill(s Step) {
-	if messages := b.world.newMessages(s); isTopic(s[2]) {
-		b.publish(s, messages)
-	} else {
-		*b.ready(s[2]) = append(*b.ready(s[2]), messages...)
+	messages := b.world.newMessages(s)
+	*b.ready(s[2]) = append(*b.ready(s[2]), messages...)
+	for _, o := range b.outlets {
+		if o.queue == s[2] && isTopic(s[2]) {
+			*o.ready = append(*o.ready, messages...)
+		}
 	}
 	b.deliver()
 }
@@ -93,7 +91,7 @@ func (b *broker) store(x *arrival) {
 		return
 	}
 	m := b.world.newMessage(x.m.to, x.m.colour, 10)
-	m.head, m.expires, m.forebears = x.head, x.m.expires, x.m.forebears+1
+	m.head, m.ttl, m.forebears = x.head, x.m.ttl, x.m.forebears+1
 	b.world.log("%s enters %s as %s", x.m.id, x.place, m.id)
 	*b.ready(queue) = append(*b.ready(queue), m)
 	b.world.after(0, b.deliver)
@@ -102,7 +100,7 @@ func (b *broker) store(x *arrival) {
 func (b *broker) deliver() {
 	for _, o := range b.outlets {
 		for len(*o.ready) > 0 && !o.link.Gone() {
-			a := &attempt{m: (*o.ready)[0], link: b.owner + "/" + o.queue, node: o.node, target: o.pull.target, pull: o.pull}
+			a := &attempt{m: (*o.ready)[0], link: b.owner + "/" + o.queue, node: o.node, target: o.source.To, pull: o.pull}
 			if !b.world.transfer(o.link, a) {
 				break
 			}
@@ -114,10 +112,11 @@ func (b *broker) deliver() {
 // requeue puts messages back at the head of their queue, as a quorum queue does.
 func (b *broker) requeue(ready *[]*message, messages ...*message) {
 	messages = slices.DeleteFunc(messages, func(m *message) bool {
-		if m.discarded = len(m.attempts) > b.limit; m.discarded {
+		isDiscarded := len(m.attempts) > b.limit
+		if isDiscarded {
 			b.world.log("%s discards %s at its delivery limit", b.owner, m.id)
 		}
-		return m.discarded
+		return isDiscarded
 	})
 	*ready = append(messages, *ready...)
 	b.world.after(0, b.deliver)
@@ -135,6 +134,7 @@ func (b *broker) refuse(s Step) {
 
 // detach ends all links of the broker.
 func (b *broker) detach(Step) {
+	b.markForced()
 	var links []*engine.Link
 	for _, c := range b.conns {
 		c.conn.Links(func(l *engine.Link) { links = append(links, l) })
@@ -144,8 +144,16 @@ func (b *broker) detach(Step) {
 	}
 }
 
+// markForced notes that the broker itself is about to end the links of all sources.
+func (b *broker) markForced() {
+	for _, o := range b.outlets {
+		o.isForced = true
+	}
+}
+
 // kill takes the broker down. Its queues survive.
 func (b *broker) kill(s Step) {
+	b.markForced()
 	b.deaths++
 	b.listener.Close()
 	for _, c := range b.conns {
@@ -162,68 +170,68 @@ func (b *broker) kill(s Step) {
 // brokerConn handles one connection of a broker.
 type brokerConn struct {
 	engine.NoHandler
-	b      *broker
-	conn   *conn
-	token  tokenClock
-	member string // see sharing.offer
+	b     *broker
+	conn  *conn
+	node  string // that has dialled it
+	rules tokenRules
+	token tokenClock
 }
 
 func (c *brokerConn) Attached(l *engine.Link) {
 	b, w, remote := c.b, c.b.world, l.Remote()
 	target := cmp.Or(remote.Target, &wire.Target{}).Address
-	shares := b.tokens.sharing.subscriptionOf(remote, c.member)
-	sharer := b.sharerOf(shares)
-	if b.refusals > 0 || !l.IsSender() && target == "" && !b.relay || sharer != nil && b.tokens.sharing == withOneLink {
+	if c.token.isDenied(c.rules) {
+		w.log("%s denies a link", b.owner)
+		l.Refuse(&engine.LinkError{Condition: wire.CondUnauthorizedAccess, Text: "no permission"})
+		return
+	}
+	if b.refusals > 0 || !l.IsSender() && target == "" && !b.relay {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotFound, Text: "no such queue"})
 		return
 	}
 	l.Accept(remote.Source, remote.Target, 0, engine.AttachOptions{})
 	if !l.IsSender() {
-		b.addIntake(l, func(m *message) string { return b.owner + "/" + cmp.Or(target, m.to) })
+		b.addIntake(l, c.node, func(m *message) string { return b.owner + "/" + cmp.Or(target, m.to) })
 		return
 	}
-	n := w.actors[c.conn.socket.other.owner].(*node)
-	if source, ok := n.known[b.owner+"/"+remote.Source.Address]; ok { // Other links ask for replies.
-		o := &outlet{link: l, ready: b.ready(remote.Source.Address), pull: &pull{
-			span: span{w.now(), never}, broker: b.owner, queue: remote.Source.Address, node: n.name, target: source.To, prefetch: source.Prefetch,
-		}}
-		if o.shares = shares; sharer != nil {
-			o.ready = sharer.ready
-		}
-		l.Context, b.outlets, w.pulls = o, append(b.outlets, o), append(w.pulls, o.pull)
-		w.log("%s/%s has a consumer at %s", b.owner, o.queue, n.name)
-		b.stir(o.queue)
+	queue := remote.Source.Address
+	source, isSource := w.actors[c.node].(*node).known[b.owner+"/"+queue]
+	if !isSource { // The link asks for replies.
+		return
 	}
+	o := &outlet{link: l, ready: b.ready(queue), pull: &pull{
+		span: span{w.now(), never}, broker: b.owner, queue: queue, node: c.node, source: source,
+		mayFollow: c.rules.reconnect() && slices.Contains(source.Capabilities, "queue"),
+	}}
+	l.Context, b.outlets, w.pulls = o, append(b.outlets, o), append(w.pulls, o.pull)
+	w.log("%s/%s has a consumer at %s", b.owner, o.queue, c.node)
 }
 
 func (c *brokerConn) Detached(l *engine.Link, err error) {
-	b, w, isRenewal := c.b, c.b.world, err == nil && c.isBeingRenewed()
+	b, w := c.b, c.b.world
+	isClosed := c.token.hasExpired && !c.rules.denies
+	isRenewal := err == nil && !isClosed && c.hasSuccessor()
 	switch x := l.Context.(type) {
 	case *intake:
-		if c.setVital(!isRenewal); !isRenewal {
-			w.breaks = append(w.breaks, w.now())
-		}
 		w.log("a link to %s is detached: %v", b.owner, err)
+		if isRenewal && c.rules.areKept {
+			w.violate(tokensAreRenewed, "hop", nil, "%s has moved a link to %s, which should stay on its connection", c.node, b.owner)
+		}
+		if !isRenewal {
+			x.brokenAt = w.now()
+			w.breaks = append(w.breaks, linkBreak{between{c.node, b.owner}, span{w.now(), w.now()}})
+		}
 	case *outlet:
-		x.to, x.isRenewed = w.now(), isRenewal || c.token.hasExpired
-		c.setVital(!x.isRenewed)
+		x.to, x.isRenewed, x.isForced = w.now(), isRenewal, x.isForced || isClosed
 		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
 		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
-		if isTopic(x.queue) && b.sharerOf(x.shares) == nil {
-			b.unsubscribe(x, x.isRenewed)
-			return
-		}
-		if isRenewal && w.actors[x.node].(*node).router != nil {
-			w.checkGivenBack(x.returned)
-		}
 		b.requeue(x.ready, x.returned...)
 	}
 }
 
 // Flow delivers at once for a drain, whose answer says that nothing is left.
 func (c *brokerConn) Flow(l *engine.Link) {
-	if o, ok := l.Context.(*outlet); ok && l.Draining() {
-		c.b.stir(o.queue)
+	if _, ok := l.Context.(*outlet); ok && l.Draining() {
 		c.b.deliver()
 	}
 	c.b.world.after(0, c.b.deliver)
@@ -231,10 +239,8 @@ func (c *brokerConn) Flow(l *engine.Link) {
 
 func (c *brokerConn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	a := d.Context.(*attempt)
-	if isTopic(a.pull.queue) && kind == wire.Accepted {
-		c.b.topic(a.pull.queue).keep(a.m) // It may be accepted early, or as a repeat.
-	}
-	if c.b.world.noteOutcome(a, kind, state); kind == wire.Released || kind == wire.Modified {
+	c.b.world.noteOutcome(a, kind, state)
+	if kind == wire.Released || kind == wire.Modified {
 		c.b.requeue(c.b.outletOf(a.pull).ready, a.m)
 	}
 }
@@ -247,8 +253,13 @@ func (c *brokerConn) OutDropped(d *engine.OutDelivery, _ bool) {
 }
 
 func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
-	c.b.take(d, payload, last)
+	if !c.token.isDenied(c.rules) {
+		c.b.take(d, payload, last)
+	} else if last {
+		c.deny(d)
+	}
 }
+
 func (c *brokerConn) RemoteSettled(d *engine.InDelivery, _ []byte) { c.b.lose(d) }
 func (c *brokerConn) InDropped(d *engine.InDelivery)               { c.b.lose(d) }
 func (c *brokerConn) Aborted(d *engine.InDelivery)                 { c.b.abort(d) }

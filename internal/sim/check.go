@@ -5,20 +5,20 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // These are the promises.
 const (
-	oneOutcome     = "one outcome"
-	acceptedIsTrue = "accepted is true"
-	releasedIsTrue = "released is true"
-	nothingMadeUp  = "nothing is made up"
-	queuesAreSafe  = "queues are safe"
-	gapsAreTold    = "gaps are told"
-	tapsOnlyWatch  = "optional routes change nothing"
-	noTrace        = "faults leave no trace"
+	oneOutcome         = "one outcome"
+	acceptedIsTrue     = "accepted is true"
+	releasedIsTrue     = "released is true"
+	failuresHaveCauses = "failures have causes"
+	tokensAreRenewed   = "tokens are renewed"
+	nothingMadeUp      = "nothing is made up"
+	queuesAreSafe      = "queues are safe"
+	gapsAreTold        = "gaps are told"
+	tapsOnlyWatch      = "optional routes change nothing"
+	noTrace            = "faults leave no trace"
 )
 
 // A Violation is a broken promise.
@@ -38,10 +38,9 @@ func (w *world) violate(promise, part string, m *message, format string, args ..
 	w.violations = append(w.violations, v)
 }
 
-// check holds the history against the promises. Each exception in these functions is one that the manual
-// states. recovery.go has the last promise.
+// check holds the history against the promises. recovery.go has the last one.
 func (w *world) check() {
-	w.breaks = append(w.breaks, w.net.closings()...)
+	w.collectBreaks()
 	for _, n := range w.nodes {
 		n.noteAcknowledgements()
 	}
@@ -56,7 +55,6 @@ func (w *world) check() {
 			w.checkRepeated(x, m.arrivals[:i])
 			w.checkWithdrawn(x)
 		}
-		w.checkDiscarded(m)
 	}
 	w.checkOrder()
 	for _, g := range w.gaps {
@@ -64,6 +62,20 @@ func (w *world) check() {
 	}
 	for _, p := range w.pulls {
 		w.checkPrefetch(p)
+		w.checkEnd(p)
+	}
+}
+
+// collectBreaks adds the breaks between nodes to those that the brokers have seen. A node may have seen one
+// of the latter at another time.
+func (w *world) collectBreaks() {
+	for i, b := range w.breaks {
+		w.breaks[i].span = w.blur(b.from, b.a, b.b)
+	}
+	for _, b := range w.net.closings() {
+		if w.settings[b.b] != nil {
+			w.breaks = append(w.breaks, b)
+		}
 	}
 }
 
@@ -87,8 +99,8 @@ func (w *world) checkAnswered(a *attempt) {
 	for _, x := range w.silences {
 		busy = append(busy, x.span)
 	}
-	for _, t := range w.breaks {
-		busy = append(busy, span{t, t})
+	for _, b := range w.breaksOn(w.fateOf(a, end).paths, a.span) {
+		busy = append(busy, b.span)
 	}
 	for _, m := range w.messages { // Others may wait behind a large message, or for its memory.
 		for _, other := range m.attempts {
@@ -134,28 +146,6 @@ func longestGap(s span, busy []span) (longest time.Duration) {
 	return max(longest, s.to-s.from)
 }
 
-// checkOutcome checks that an outcome is true, and that a broker gets none that would lose a message.
-func (w *world) checkOutcome(a *attempt) {
-	switch m := a.m; {
-	case a.outcome == wire.StateNone:
-	case a.outcome == wire.Accepted && m.isKept: // checkQueuesAreEmpty sees that it is delivered.
-	case a.outcome == wire.Accepted:
-		if !w.fateOf(a, a.to).done {
-			w.violate(acceptedIsTrue, "lost", m, "was accepted, but not by every required receiver")
-		}
-	case a.pull != nil:
-		if a.outcome != wire.Rejected || !m.expires {
-			w.violate(queuesAreSafe, "outcome", m, "was %v to its broker", a.outcome)
-		}
-	case a.outcome == wire.Released:
-		for _, x := range m.arrivals {
-			if !w.isReleased(x) && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
-				w.violate(releasedIsTrue, "kept", m, "was released, but %s may have kept it", x.place)
-			}
-		}
-	}
-}
-
 // fateUntil is the fate of all attempts of a message that had begun at a time.
 func (w *world) fateUntil(m *message, t time.Duration) (all fate) {
 	for i, a := range m.attempts {
@@ -173,134 +163,11 @@ func (w *world) checkRouted(x *arrival) {
 	}
 }
 
-// checkRepeated checks that a copy has a reason to follow the earlier ones of its message.
-func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
-	m := x.m
-	since := span{m.attempts[0].from, x.from}
-	f, pulled := w.fateUntil(m, x.from), m.attempts[0].pull != nil
-	isOff := len(m.attempts) > 1 && !w.isOnlyRenewed(m, since) || w.hasBreak(since) || w.hasSilence(since) || !f.requires(x.place)
-	w.noteCheck("duplicates, of arrivals", m, isOff)
-	if isOff {
-		return
-	}
-	here, all := 1, 1
-	for _, e := range earlier {
-		if f.requires(e.place) && !w.isReleased(e) && (!m.durable || e.answer == accept) && (!pulled || w.isFinalForSource(e, x, f)) {
-			if all++; e.place == x.place {
-				here++
-			}
-		}
-	}
-	if here > f.copies[x.place] {
-		w.violate(nothingMadeUp, "duplicate", m, "arrived at %s %d times", x.place, here)
-	} else if all > f.copies[inAll] && !pulled && !(m.durable && w.hasChange(since)) {
-		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", all, f.copies[inAll])
-	}
-}
-
-// isFinalForSource reports whether a source that has the answer to one copy must not have sent a later
-// one. A rejection pauses it for 10 s, or until something changes for any message that it has.
-func (w *world) isFinalForSource(first, later *arrival, f fate) bool {
-	own := first.m.attempts[0]
-	isOneAttempt := len(first.m.attempts) == 1 || w.isOnlyRenewed(first.m, span{own.from, later.from})
-	if (first.answer == reject || first.answer == mimic) && isOneAttempt && !first.m.isKept {
-		since, expires := span{own.from, later.from}, false
-		for _, a := range own.pull.attempts {
-			if a.overlaps(span{first.to, later.from}) {
-				since.from, expires = min(since.from, a.from), expires || a.m.expires
-			}
-		}
-		return !w.hasChange(since) && since.to-since.from < 10*time.Second && !expires && f.copies[inAll] == 1
-	}
-	return first.answer == accept && !f.remote
-}
-
-// checkWithdrawn checks that a source's node begins no copy of a message that has returned to its queue.
-func (w *world) checkWithdrawn(x *arrival) {
-	if p := x.m.attempts[0].pull; p != nil && isTopic(p.queue) { // It returns nowhere, and the source may have kept it.
-		return
-	}
-	var last *attempt
-	for _, a := range x.m.attempts {
-		if a.from > x.from {
-			break
-		}
-		if a.pull == nil || a.outcome != wire.StateNone || a.to >= x.from {
-			return
-		}
-		last = a
-	}
-	if w.actors[last.pull.broker].(*broker).tokens.mayHaveExpired(last.span) { // The source then keeps the message.
-		return
-	}
-	if f := w.fateUntil(x.m, x.from); !f.remote && f.requires(x.place) && !w.hasSilence(span{last.from, x.from}) && !w.hasLargeMessages() {
-		w.violate(nothingMadeUp, "not withdrawn", x.m, "arrived at %s %v after it had returned to its queue", x.place, x.from-last.to)
-	}
-}
-
-func (w *world) hasLargeMessages() bool {
-	return slices.ContainsFunc(w.messages, func(m *message) bool { return len(m.bare) > socketBuffer/16 })
-}
-
-// checkDiscarded checks that a message reaches its delivery limit only if the scenario has ended its link
-// that often. A streamed message may end the link too: only the broker can send it again.
-func (w *world) checkDiscarded(m *message) {
-	streamed := func(x *message) bool {
-		return x.isStreamed() && len(x.attempts) > 0 && x.attempts[0].link == m.attempts[0].link
-	}
-	if m.discarded && len(m.attempts) > w.outages && !slices.ContainsFunc(w.messages, streamed) {
-		w.violate(queuesAreSafe, "discarded", m, "was delivered %d times, with %d faults that end links", len(m.attempts), w.outages)
-	}
-}
-
-// checkPrefetch checks that a source takes only what its receivers can take: their credit, and a few
-// more. Every restart costs each of these a redelivery. The bound does not hold once messages may wait
-// while others flow: after a failure, without a receiver, or among several addresses or selectors.
-// A renewal may read a subscription ahead.
-func (w *world) checkPrefetch(p *pull) {
-	if isTopic(p.queue) {
-		return
-	}
-	var open []*attempt
-	var all fate
-	isBound := p.target != ""
-	for _, a := range p.attempts {
-		all = all.or(w.fateOf(a, a.from))
-		failed := func(b *attempt) bool {
-			return slices.ContainsFunc(b.m.arrivals, func(x *arrival) bool { return x.answer != accept && x.to <= a.from || x.wasIgnored })
-		}
-		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
-		if p.prefetch > 0 && len(open) > p.prefetch && !w.hasSilence(span{p.from, a.from}) {
-			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken with a prefetch of %d", len(open), p.node, p.prefetch)
-			return
-		}
-		credit, ok := w.creditOf(all)
-		isBound = isBound && ok && !all.mayFail && !slices.ContainsFunc(open, failed) && !w.hasSilence(span{p.from, a.from})
-		if isBound && len(open) > credit+9 && !w.attachesAt(a.from, all) {
-			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
-			return
-		}
-	}
-}
-
-// attachesAt reports whether a receiver of required copies attaches in an instant. The broker may then use credit
-// that it got for a null route.
-func (w *world) attachesAt(t time.Duration, f fate) bool {
-	isNew := func(r *route) bool { return f.copies[r.address] > 0 && r.added.contains(t) }
-	return slices.ContainsFunc(w.routes, isNew) && slices.ContainsFunc(w.routes, func(r *route) bool { return r.address == "null" })
-}
-
-// creditOf adds up the credit of the places that get required copies. ok is false unless all are
-// receivers at the first node, without a selector.
-func (w *world) creditOf(f fate) (credit int, ok bool) {
-	for place := range f.copies {
-		if i := slices.IndexFunc(w.routes, func(r *route) bool { return r.address == place }); i >= 0 && w.routes[i].colours == nil {
-			credit += w.routes[i].credit
-		} else if place != inAll {
-			return 0, false
-		}
-	}
-	return credit, !f.remote
+// hasLargeMessages reports whether messages may have been under way during a period that fill sockets or memory.
+func (w *world) hasLargeMessages(during span) bool {
+	return slices.ContainsFunc(w.messages, func(m *message) bool {
+		return m.isLarge() && slices.ContainsFunc(m.attempts, func(a *attempt) bool { return a.overlaps(during) })
+	})
 }
 
 // checkOrder checks that like messages of one sender's link reach each place in the order of their sending.
@@ -320,47 +187,26 @@ func (w *world) checkOrder() {
 	}
 }
 
-// hasRoutesApart reports whether one group has routes with different addresses to the broker of a place.
-func (w *world) hasRoutesApart(place string) bool {
-	broker, _, _ := strings.Cut(place, "/")
-	leadsThere := func(r *route) bool {
-		return r.address == "amqp://"+broker || strings.HasPrefix(r.address, "amqp://"+broker+"/")
-	}
-	return slices.ContainsFunc(w.routes, func(a *route) bool {
-		return a.pick != "" && a.pick != "all" && leadsThere(a) && slices.ContainsFunc(w.routes, func(b *route) bool {
-			return b.node == a.node && b.pattern == a.pattern && b.pick == a.pick && b.address != a.address && leadsThere(b)
-		})
-	})
-}
-
 // mayFailOver reports whether a group may have given a copy to another hop first, which is down or takes
 // nothing. The copy then moves, or is released and tried again.
 func (w *world) mayFailOver(x *arrival, f fate, during span) bool {
-	if !f.hasChoice() {
-		return false
-	}
-	for place := range f.copies {
-		name, _, _ := strings.Cut(strings.Replace(place, "#", "/", 1), "/")
-		hop, exists := w.actors[name].(consuming)
-		if place != inAll && place != x.place && (!exists || hop.mayHoldUp(during) || w.hasSilence(during)) {
-			return true
-		}
-	}
-	return false
+	isOtherHeldUp := func(p path) bool { return p.place != x.place && w.mayHoldUp(p, during) }
+	return f.hasChoice && slices.ContainsFunc(f.countingPaths(), isOtherHeldUp)
 }
 
 // mayBeOvertaken reports whether a copy may have been tried again or moved, or has several ways to go.
 func (w *world) mayBeOvertaken(x *arrival) bool {
 	a := x.m.attempts[0]
 	since, f := span{a.from, x.from}, w.fateUntil(x.m, x.from)
+	ways := f.paths.to(x.place)
+	isRetry := slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
 	switch {
-	case !f.requires(x.place), f.copies[x.place] > 1, w.hasBreak(since), w.hasChange(since), a.pull != nil && f.mayFail:
+	case x.isLetter(), len(ways) > 1, f.changed, isRetry, len(x.m.attempts) > 1:
 		return true
-	case slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) }), len(x.m.attempts) > 1:
-		return true
-	case w.hasRoutesApart(x.place), w.mayFailOver(x, f, since):
+	case len(w.breaksOn(ways, since)) > 0, a.pull != nil && f.mayFail(), w.mayFailOver(x, f, since):
 		return true
 	}
-	hasOneWay := !f.remote && !f.hasChoice() && a.pull == nil
-	return !hasOneWay && x.from > a.from
+	// A source or a router sends a copy again that has timed out, or that the next router has released.
+	mayBeSentAgain := a.pull != nil || a.m.durable || ways.areRemote()
+	return mayBeSentAgain && (f.mayMiss || w.mayHaveFailed(x, f.countingPaths()))
 }

@@ -16,10 +16,6 @@ type conn struct {
 	in, out []byte // bytes between the engine and the socket
 	ended   bool
 	watch   func(frames []byte) // if not nil, it sees what the engine has read
-
-	// These are for a connection behind a slow network: see slowDown.
-	isSlow, hasNews bool
-	underWay        []byte
 }
 
 func (w *world) newConn(s *socket, config engine.Config, h engine.Handler) *conn {
@@ -37,16 +33,6 @@ func (w *world) newConn(s *socket, config engine.Config, h engine.Handler) *conn
 	return c
 }
 
-// slowDown puts a proxy before the peer that takes any number of bytes, and passes on so many in a second.
-func (c *conn) slowDown(w *world, rate int) {
-	const turnsPerSecond = 20
-	n := min(len(c.underWay), rate/turnsPerSecond)
-	c.in, c.underWay, c.isSlow, c.hasNews = append(c.in, c.underWay[:n]...), c.underWay[n:], true, n > 0
-	if !c.ended {
-		w.after(time.Second/turnsPerSecond, func() { c.slowDown(w, rate) })
-	}
-}
-
 // pump moves bytes between the engine and the socket, and reports whether there were any.
 func (c *conn) pump() bool {
 	if c.ended {
@@ -54,13 +40,8 @@ func (c *conn) pump() bool {
 	}
 	c.in = slices.Grow(c.in, 8<<10)
 	read, err := c.socket.poll(c.socket.read, c.in[len(c.in):cap(c.in)])
-	if c.isSlow {
-		c.underWay = append(c.underWay, c.in[len(c.in):len(c.in)+read]...)
-	} else {
-		c.in, c.hasNews = c.in[:len(c.in)+read], read > 0
-	}
-	hadNews := c.hasNews
-	if c.hasNews = false; hadNews {
+	c.in = c.in[:len(c.in)+read]
+	if read > 0 {
 		var used int
 		used, err = c.Input(c.in)
 		if c.watch != nil {
@@ -78,7 +59,7 @@ func (c *conn) pump() bool {
 	if err != nil || c.Done() {
 		c.end(err)
 	}
-	return read > 0 || hadNews || written > 0 || c.ended
+	return read > 0 || written > 0 || c.ended
 }
 
 func (c *conn) end(err error) {

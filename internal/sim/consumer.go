@@ -27,6 +27,9 @@ const (
 	spit          answer = "spit"   // released, and then as choke
 )
 
+// isRefusal reports whether the answer is a rejection that a retry would not mend.
+func (a answer) isRefusal() bool { return a == reject || a == mimic }
+
 func (a answer) state() *wire.State {
 	rejected := func(condition wire.Symbol, text string) *wire.State {
 		return &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: condition, Description: text}}
@@ -78,6 +81,9 @@ type intake struct {
 	busy    int    // the copies that hold credit
 	partial []byte // of the copy that is arriving
 	since   time.Duration
+
+	node     string        // at its other end
+	brokenAt time.Duration // when a broker has seen it end other than by a renewal, or never
 }
 
 // heldCopy is a copy that waits for its answer.
@@ -90,8 +96,8 @@ func newConsumer(w *world, s Step) consumer {
 	return consumer{world: w, owner: s[1], credit: s.number("credit", 10), delay: s.duration("delay", 0)}
 }
 
-func (c *consumer) addIntake(l *engine.Link, place func(*message) string) {
-	in := &intake{link: l, place: place}
+func (c *consumer) addIntake(l *engine.Link, node string, place func(*message) string) {
+	in := &intake{link: l, place: place, node: node, brokenAt: never}
 	l.Context = in
 	c.intakes = append(slices.DeleteFunc(c.intakes, func(x *intake) bool { return x.link.Gone() }), in)
 	c.grantCredit(in)
@@ -140,7 +146,11 @@ func (c *consumer) mayHoldUp(during span) bool {
 func (c *consumer) misbehave(s Step) {
 	h := &habit{answer: answer(s[2]), left: s.number("n", -1)}
 	c.habit = h
-	c.world.undoLater(s, func() {
+	undoLater := c.world.undoLater
+	if h.answer == ignore {
+		undoLater = c.holdUp
+	}
+	undoLater(s, func() {
 		h.left = 0
 		for _, held := range h.ignored {
 			c.settle(held, accept)
@@ -192,7 +202,7 @@ func (c *consumer) noteArrival(in *intake) *arrival {
 		w.violate(nothingMadeUp, "changed", nil, "%s got %d bytes that nobody sent: %.80q", c.owner, len(in.partial), in.partial)
 		return nil
 	}
-	x := &arrival{span: span{in.since, never}, m: m, consumer: c.owner, place: in.place(m)}
+	x := &arrival{span: span{in.since, never}, m: m, consumer: c.owner, link: in, place: in.place(m)}
 	x.head = slices.Concat(sections.Header.Of(in.partial), sections.MessageAnnotations.Of(in.partial))
 	if _, ok := parsed.MessageAnnotations.Get("x-opt-dead-letter-reason"); ok {
 		x.place += asLetter
@@ -213,10 +223,11 @@ func (c *consumer) respond(held *heldCopy) {
 		h.ignored, held.wasIgnored = append(h.ignored, held), true
 	case choke, spit:
 		link := held.delivery.Link()
+		held.condition = wire.CondInternalError
 		if h.answer == spit {
 			c.settle(held, release)
 		}
-		link.Detach(&engine.LinkError{Condition: wire.CondInternalError, Text: "cannot process " + held.m.id})
+		link.Detach(&engine.LinkError{Condition: held.condition, Text: "cannot process " + held.m.id})
 	default:
 		c.settle(held, h.answer)
 	}
@@ -226,7 +237,11 @@ func (c *consumer) settle(held *heldCopy, a answer) {
 	if d := held.delivery; d != nil {
 		held.answer, held.to, held.delivery = a, c.world.now(), nil
 		c.world.log("%s answers %s: %s", c.owner, held.m.id, a)
-		d.Settle(a.state())
+		state := a.state()
+		if state.Error != nil {
+			held.condition = state.Error.Condition
+		}
+		d.Settle(state)
 		if a == accept && c.onAccept != nil {
 			c.onAccept(held.arrival)
 		}

@@ -11,14 +11,14 @@
 //	cluster.go, generatecluster.go    members, their faults, and their scenarios
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
 //	tokens.go                 logins that expire, so that connections are renewed
-//	topic.go                  subscriptions at a broker, which a renewal must not lose
-//	sharing.go                brokers whose links can share a subscription
+//	topic.go                  sources that read a subscription
 //	publisher.go              an adapter whose messages are durable
 //	closedhop.go              a hop that takes only the messages of another protocol
 //	history.go                what they saw
 //	model.go                  where the tables lead; it shares no code with the router
 //	gaps.go                   what a member may not know of another's receivers
-//	check.go, recovery.go     the promises
+//	path.go                   the connections on a copy's way, and their faults
+//	check.go, outcomes.go, duplicates.go, sources.go, recovery.go    the promises
 //	tally.go                  how often an excuse switches each check off
 //	optional.go               the promise of optional routes, which compares two runs, and its scenarios
 //
@@ -46,17 +46,21 @@
 //
 //   - One outcome: an unsettled message gets one within its timeouts, unless its link ends or its receiver does not
 //     answer.
-//   - Accepted is true: every required receiver accepted the message, or its dead letter was accepted, or it was
-//     discarded on purpose.
+//   - Accepted is true: every required receiver accepted the message, or a dead letter was accepted for each that
+//     did not, or it was discarded on purpose. A receiver that has left without an answer has not accepted.
 //   - Released is true: no required receiver has kept it, or may have.
-//   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight.
-//     Duplicates and changes of order have a documented cause.
-//   - Queues are safe: a source takes only what its receivers can take. A message leaves its queue only if it was
-//     accepted, or has expired. A renewal deletes no message with a subscription, unless the source
-//     has read it ahead, and then delivers it.
-//   - Gaps are told: in a cluster, a receiver of copies that misses an accepted message loses its link. The gap is
-//     reported only if the named member may have routed a message without that receiver, or was replaced or removed.
-//     A removed router accepts nothing.
+//   - Failures have causes: a rejection has the error of a hop, or says what is true of the table or the time to
+//     live. Modified and released need a fault or an answer on the message's own path.
+//   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight. A hop
+//     gets one copy, and one more for each break on the way to it. Changes of order have a documented cause.
+//   - Queues are safe: a source takes only what its receivers can take, and ends its link only for a reason. A message
+//     leaves its queue only if it was accepted, or has expired.
+//   - Tokens are renewed: a broker that takes a new token gets it in time. At others, hops and sources on declared
+//     queues change connections when nothing is unsettled, unless they have keepConnections. Other sources stay.
+//     No sender sees the rejections of a broker that keeps a connection beyond its token.
+//   - Gaps are told: in a cluster, a receiver of copies that misses an accepted message loses its link once the
+//     members have met again. The gap is reported only if the named member may have routed a message without that
+//     receiver, or was replaced or removed. A removed router accepts nothing.
 //   - Optional routes change nothing: every sixteenth seed is played with and without its optional routes and taps.
 //     Senders are told the same, at the same time.
 //   - Faults leave no trace: a minute after the last fault, healthy receivers get everything. When the clients have
@@ -76,7 +80,8 @@
 // # Adding a feature
 //
 // Give it a verb or an option in steps.go, and let generate.go choose it. If it changes where messages go, describe
-// it in model.go. Add an exception to check.go only if the manual states it.
+// it in model.go. Add an excuse to a check only if the manual states it, and only for a fault on the path of the
+// message in question. If it switches the check off, count that in the [Tally].
 //
 // A mutant in testdata/mutants is a fault as a text replacement in one file. "make sim-mutants" builds each with
 // "go test -overlay", and fails if the search does not find it within two minutes. When you change the text that a

@@ -3,7 +3,6 @@ package sim
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -79,21 +78,42 @@ func (h *history) separations(from, to string) (all []fault) {
 // untilRedial returns a separation with the time that the members need to meet again.
 func (f fault) untilRedial() span { return span{f.from, f.to + redialTakes} }
 
+// areApart reports whether either of two members may not reach the other at some time of a period.
+func (h *history) areApart(a, b string, during span) bool {
+	return slices.ContainsFunc(slices.Concat(h.separations(a, b), h.separations(b, a)), func(s fault) bool {
+		return s.untilRedial().overlaps(during)
+	})
+}
+
+// toldBy returns when a member has learned of the gaps that another has made until a time: when both have
+// reached each other again.
+func (h *history) toldBy(a, b string, t time.Duration) time.Duration {
+	both := slices.Concat(h.separations(a, b), h.separations(b, a))
+	for range both { // One separation may overlap the next.
+		for _, s := range both {
+			if apart := s.untilRedial(); apart.contains(t) {
+				t = apart.to
+			}
+		}
+	}
+	return t + knownAfter
+}
+
 // hasRoute reports whether a route belongs to a node's table at some time.
 func (h *history) hasRoute(node string, r *route) bool {
 	return r.node == node || r.receiver != "" && h.settings[node].isMember && h.settings[r.node].isMember
 }
 
 // lifeAt is lifeOf for the table of a node. While its member is out of reach, a receiver's route may be missing
-// or may outlast it. The exception is the promise: a receiver of copies that was known, and whose link never
-// ends, counts as present.
+// or may outlast it. The exception is the promise: a receiver of copies that was known counts as present if
+// its link outlasts the time by which it would have been told of a gap.
 func (f *flight) lifeAt(node string, r *route) (added, removed span) {
 	added, removed = f.lifeOf(r)
 	if r.node == node {
 		return added, removed
 	}
 	added.to += knownAfter
-	isPromised := r.getsCopies() && r.removed.to == never
+	leftAt := removed.from
 	for _, s := range f.separations(node, r.node) {
 		apart := s.untilRedial()
 		if apart.overlaps(added) {
@@ -102,7 +122,8 @@ func (f *flight) lifeAt(node string, r *route) (added, removed span) {
 		if apart.overlaps(removed) {
 			removed.to = max(removed.to, apart.to)
 		}
-		if apart.overlaps(f.span) && !isPromised {
+		isPromised := func() bool { return r.getsCopies() && (leftAt == never || leftAt > f.toldBy(node, r.node, apart.to)) }
+		if apart.overlaps(f.span) && !isPromised() {
 			added.to = max(added.to, min(apart.to, removed.to))
 		}
 	}
@@ -125,7 +146,7 @@ func (h *history) wasRemoved(member string, s span) bool {
 // checkRemoved checks that a removed router does not accept a message. What happens in the instant of a removal or
 // of a return may fall on either side. The promise excepts a message that has become a dead letter.
 func (w *world) checkRemoved(a *attempt) {
-	isLetter := slices.ContainsFunc(a.m.arrivals, func(x *arrival) bool { return strings.HasSuffix(x.place, asLetter) })
+	isLetter := slices.ContainsFunc(a.m.arrivals, (*arrival).isLetter)
 	if a.outcome == wire.Accepted && !isLetter && w.wasRemoved(a.node, span{a.from - 1, a.to + 1}) {
 		w.violate(gapsAreTold, "removed", a.m, "was accepted by %s, which is not a member", a.node)
 	}

@@ -43,6 +43,9 @@ func Generate(seed uint64) Scenario {
 		g.watched()
 		return g.steps
 	}
+	if seed%16 == 7 {
+		g.features["renewal"] = true
+	}
 	g.setUp()
 	actions := []func(){g.send, g.send, g.send}
 	if seed%8 == 5 {
@@ -239,7 +242,7 @@ func (g *generator) drain() {
 func (g *generator) source() {
 	node, address := g.entrance()
 	s := g.add("source", node, oneOf(g, g.brokers...), oneOf(g, "in1", "in2"), oneOf(g, "", "to="+address, "to="+address),
-		g.maybe("prefetch", "1", "8"), g.maybe("detachWhenIdle"))
+		g.maybe("prefetch", "1", "8"), g.maybe("detachWhenIdle"), oneOf(g, "", "declared"))
 	g.sources = append(g.sources, s)
 	if g.has("returns") && g.IntN(2) == 0 { // Messages enter the queue through a hop.
 		g.routes = append(g.routes, g.add("route", oneOf(g, node, g.node()), g.address(), "amqp://"+s[2]+"/"+s[3]))
@@ -346,7 +349,7 @@ func (g *generator) withdrawal() {
 	node, address := g.entrance()
 	broker, slow := oneOf(g, g.brokers...), name(&g.receivers, "r")
 	g.add("receiver", slow, node, address, g.maybe("share"), "credit=1 delay=400ms")
-	g.add("source", node, broker, "in5", "to="+address)
+	g.add("source", node, broker, "in5", "to="+address, oneOf(g, "", "declared"))
 	g.add("fill", broker, "in5", "n=6")
 	g.add("wait 200ms")
 	g.add(oneOf(g, "unsource "+node+" "+broker+" in5", "kill "+broker+" for=2100ms", "detach "+broker))

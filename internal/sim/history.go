@@ -3,8 +3,10 @@ package sim
 import (
 	"math"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -15,17 +17,16 @@ type history struct {
 	settings map[string]*settings // by node
 	routes   []*route
 	messages []*message
-	serials  int        // counts those that messages have had
 	arrivals []*arrival // in order
 	pulls    []*pull
 	silences []*silence
 	faults   []*fault // beside silences and stops
 	gaps     []gapNotice
-	breaks   []time.Duration // when a link between a node and a hop ended
+	breaks   []linkBreak
 	edits    []time.Duration // when a drain, a source or the match mode changed
-	outages  int             // the steps so far that may end the link of a source
 
 	fates map[question]fate // what the model has worked out
+	legs  map[leg]*leg
 }
 
 // never is the time of what has not happened.
@@ -47,9 +48,12 @@ type silence struct {
 type settings struct {
 	deadLetter         string
 	timeout, routeWait time.Duration
-	matchFirst         time.Duration // since when the match mode may be "first"
-	stops              []span        // from each stop or crash to the next start
-	jams               []span        // while its state directory refuses the record of gaps
+	credit             int                        // of a link, or 0 for the default
+	matchFirst         []span                     // while the match mode is "first"
+	drains             []span                     // while it drains some hop
+	deletions          map[string][]time.Duration // when each source was deleted
+	stops              []span                     // from each stop or crash to the next start
+	jams               []span                     // while its state directory refuses the record of gaps
 	isMember           bool
 	forgetAfter        time.Duration
 }
@@ -58,6 +62,7 @@ type settings struct {
 type route struct {
 	node, pattern, address string
 	pick                   string
+	order                  int
 	colours                []string // the message must have each, for selector and when
 	fallback, optional     bool
 	encodes                bool // encode=percent
@@ -76,18 +81,16 @@ type route struct {
 
 // message is a message that a sender has sent, or that was put into a queue.
 type message struct {
-	serial         int // orders the messages as they were made, or as they were committed to a topic
+	serial         int // orders the messages as they were made
 	id, to, colour string
 	head, bare     []byte // the header, and the bare message
 	settled        bool
-	expires        bool
-	durable        bool       // it is a publish: only dialled hops count, and failed copies are sent again
-	forebears      int        // how many messages in a row have passed their annotations on to it: see broker.store
-	attempts       []*attempt // one for a sender's message, and one for each delivery from a queue
+	ttl            time.Duration // 0 if it does not expire
+	durable        bool          // it is a publish: only dialled hops count, and failed copies are sent again
+	forebears      int           // how many messages in a row have passed their annotations on to it: see broker.store
+	attempts       []*attempt    // one for a sender's message, and one for each delivery from a queue
 	arrivals       []*arrival
-	discarded      bool // its queue has dropped it at the delivery limit
 	isProbe        bool // it was sent after the scenario
-	isKept         bool // it is in topic.kept
 }
 
 // attempt is one transfer of a message to a node. Its span ends with the outcome or with the link.
@@ -104,26 +107,32 @@ type attempt struct {
 // pull is the link of a source, as its broker saw it.
 type pull struct {
 	span
-	broker, queue, node, target string
-	prefetch                    int // the source's, or 0
-	attempts                    []*attempt
-	isRenewed                   bool // a renewal or the expiry of a token has ended it
+	broker, queue, node string
+	source              forwarder.Source
+	attempts            []*attempt
+	mayFollow           bool // a renewal may move it to a new connection
+	isRenewed           bool // the node has detached it while it had a new connection
+	isForced            bool // the broker has ended it
 }
 
 // arrival is a copy at a consumer. Its span ends with the answer, or when the node takes it back.
 type arrival struct {
 	span
-	m        *message
-	head     []byte // its header and message annotations
-	consumer string
-	place    string // a receiver's link or a broker's queue, with asLetter for a dead letter
-	answer   answer // empty if there was none
+	m         *message
+	head      []byte // its header and message annotations
+	consumer  string
+	link      *intake
+	place     string      // a receiver's link or a broker's queue, with asLetter for a dead letter
+	answer    answer      // empty if there was none
+	condition wire.Symbol // of its rejection, or of the detach that it has caused
 
 	wasIgnored bool // its consumer gave the credit back long before it answered
 }
 
 // asLetter follows the name of a place that a message reaches as a dead letter.
 const asLetter = " as a dead letter"
+
+func (x *arrival) isLetter() bool { return strings.HasSuffix(x.place, asLetter) }
 
 // blur returns when one of two actors may have learned of what the other saw at a time.
 func (h *history) blur(t time.Duration, a, b string) span {
@@ -154,7 +163,7 @@ func (h *history) hasSilence(s span) bool {
 	return slices.ContainsFunc(h.silences, func(x *silence) bool { return x.overlaps(s) })
 }
 
-func (h *history) hasBreak(s span) bool { return slices.ContainsFunc(h.breaks, s.contains) }
+func (h *history) hasStop(node string, s span) bool { return h.countStops(node, s) > 0 }
 
 // changes returns when tables changed, which includes that receivers came and went.
 func (h *history) changes() (all []span) {
@@ -171,3 +180,18 @@ func (h *history) hasChange(s span) bool { return slices.ContainsFunc(h.changes(
 
 // isStreamed reports whether a node forwards the message while it arrives.
 func (m *message) isStreamed() bool { return len(m.bare) > 1<<20 }
+
+// isLarge reports whether a few such messages fill a socket.
+func (m *message) isLarge() bool { return len(m.bare) > socketBuffer/16 }
+
+func (m *message) expires() bool  { return m.ttl > 0 }
+func (m *message) isPulled() bool { return m.attempts[0].pull != nil }
+
+// isSettled reports whether some attempt has had an outcome.
+func (m *message) isSettled() bool {
+	return slices.ContainsFunc(m.attempts, func(a *attempt) bool { return a.outcome != wire.StateNone })
+}
+
+func (m *message) isAcceptedAt(place string) bool {
+	return slices.ContainsFunc(m.arrivals, func(x *arrival) bool { return x.place == place && x.answer == accept })
+}

@@ -16,59 +16,85 @@ import (
 type fate struct {
 	done    bool // on some way, what the consumers have accepted justifies the outcome accepted
 	void    bool // some way leads nowhere, which does not count beside a copy that was accepted
-	mayFail bool // on some way, the message fails even if every consumer accepts it
 	remote  bool // some way leads through another node
 	relayed bool // it, or its dead letter, may wait at another node
 	inTurn  bool // some way shares a link with messages for its target, which may wait for a route
 
-	// copies is the most copies that each place gets on one way. The key inAll has their sum.
+	hasChoice bool // one table gives it several ways
+	changed   bool // a table that it may have met has changed during its flight
+
+	// On some way, the message fails even if every consumer accepts it:
+	mayLoop       bool // as a loop
+	mayMiss       bool // for lack of a route that takes it
+	mayMissInPart bool // like that, while another copy has a route
+	mayDecline    bool // like that, since routes match and all decline it
+
+	dropsLetters bool // some way leads a dead letter to null
+
+	// copies is the most copies that each place gets on one way, if each route makes one. The key inAll has their sum.
 	copies map[string]int
-	// optional has the places that some way reaches by an optional route.
+	// optional is the same for the copies that do not count for the outcome.
 	optional map[string]int
+	// paths lead to the places of both.
+	paths paths
 }
 
 const inAll = ""
 
 var (
-	discarded = fate{done: true}
-	nowhere   = fate{void: true, mayFail: true}
-	declined  = fate{mayFail: true}
+	nowhere  = fate{void: true, mayMiss: true}
+	looping  = fate{void: true, mayLoop: true}
+	declined = fate{mayMiss: true, mayDecline: true}
 )
 
 // or is the fate of a message that goes one way or the other.
 func (a fate) or(b fate) fate {
-	larger := func(x, y int) int { return max(x, y) }
-	return fate{
-		done: a.done || b.done, void: a.void || b.void, mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote,
-		relayed: a.relayed || b.relayed, inTurn: a.inTurn || b.inTurn,
-		copies: merge(a.copies, b.copies, larger), optional: merge(a.optional, b.optional, larger),
-	}
+	either := a.join(b, func(x, y int) int { return max(x, y) })
+	either.done, either.void = a.done || b.done, a.void || b.void
+	return either
 }
 
 // and is the fate of a message that goes both ways.
 func (a fate) and(b fate) fate {
-	sum := func(x, y int) int { return x + y }
+	both := a.join(b, add)
+	both.done, both.void = a.done && (b.done || b.void) || a.void && b.done, a.void && b.void
+	both.mayMissInPart = both.mayMissInPart || a.mayMiss && len(b.copies) > 0 || b.mayMiss && len(a.copies) > 0
+	return both
+}
+
+func (a fate) mayFail() bool { return a.mayLoop || a.mayMiss }
+
+func add(x, y int) int { return x + y }
+
+// join is what or and and have in common.
+func (a fate) join(b fate, combine func(x, y int) int) fate {
 	return fate{
-		done: a.done && (b.done || b.void) || a.void && b.done, void: a.void && b.void,
-		mayFail: a.mayFail || b.mayFail, remote: a.remote || b.remote, relayed: a.relayed || b.relayed, inTurn: a.inTurn || b.inTurn,
-		copies: merge(a.copies, b.copies, sum), optional: merge(a.optional, b.optional, sum),
+		mayMiss: a.mayMiss || b.mayMiss, mayMissInPart: a.mayMissInPart || b.mayMissInPart,
+		remote: a.remote || b.remote, relayed: a.relayed || b.relayed,
+		inTurn: a.inTurn || b.inTurn, hasChoice: a.hasChoice || b.hasChoice, changed: a.changed || b.changed, mayLoop: a.mayLoop || b.mayLoop,
+		mayDecline: a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
+		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
 	}
 }
 
 // aside is the fate of a copy that does not count for the outcome.
 func (a fate) aside() fate {
-	return fate{void: true, remote: a.remote, optional: a.or(fate{copies: a.optional}).copies}
+	return fate{void: true, remote: a.remote, optional: merge(a.copies, a.optional, add), paths: a.paths}
 }
 
-// hasChoice reports whether no single way has all the copies that some way has.
-func (a fate) hasChoice() bool {
-	sum := 0
-	for place, n := range a.copies {
-		if place != inAll {
-			sum += n
-		}
+// mostAt returns how many copies a place gets at most. A hop gets one however many routes lead there, so each
+// copy needs a path of its own. But each copy that fails has its own dead letter.
+func (a fate) mostAt(place string) int {
+	most := min(a.copies[place]+a.optional[place], len(a.paths.to(place)))
+	if !strings.HasSuffix(place, asLetter) {
+		return most
 	}
-	return sum > a.copies[inAll]
+	return most * max(a.copies[inAll]+a.optional[inAll], 1)
+}
+
+// countingPaths returns the paths to the places whose copies may count for the outcome.
+func (a fate) countingPaths() paths {
+	return slices.DeleteFunc(slices.Clone(a.paths), func(p path) bool { return a.copies[p.place] == 0 })
 }
 
 func (a fate) reaches(place string) bool { return a.copies[place]+a.optional[place] > 0 }
@@ -97,8 +123,9 @@ type flight struct {
 	span
 	address, colour string // the message's to and its property
 	pulled          bool
-	mayReturn       bool   // it may have passed any node before it entered its queue
-	accepted        string // ",PLACE," for each place that has accepted it by the end of the period
+	mayReturn       bool          // it may have passed any node before it entered its queue
+	routedBy        time.Duration // later changes at its first node do not affect it
+	accepted        string        // ",PLACE," for each place that has accepted it by the end of the period
 }
 
 // question is the key by which history.fates saves the work for messages that are alike.
@@ -115,11 +142,20 @@ type position struct {
 	isLetter bool
 	passes   string // "NODE=NAME " for each earlier lookup at a node
 	aliases  string // "NAME " for each name that has led to this one, at this node
+	last     *leg   // by which it came, or nil
 }
 
 // fateOf follows an attempt from the time at which its message was first sent until the given time.
 func (h *history) fateOf(a *attempt, until time.Duration) fate {
-	f := flight{history: h, span: span{a.m.attempts[0].from, until}, address: a.m.to, colour: a.m.colour, pulled: a.pull != nil, mayReturn: a.m.forebears > 0, accepted: ","}
+	return h.fateIfRoutedBy(a, never, until)
+}
+
+// fateIfRoutedBy is fateOf for a message that its first node has routed by some time.
+func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate {
+	f := flight{
+		history: h, span: span{a.m.attempts[0].from, until}, address: a.m.to, colour: a.m.colour,
+		pulled: a.pull != nil, mayReturn: a.m.forebears > 0, routedBy: routedBy, accepted: ",",
+	}
 	at := position{node: a.node, name: a.m.to, target: a.target}
 	if f.pulled {
 		at.name = cmp.Or(a.target, a.m.to)
@@ -144,17 +180,17 @@ func (f *flight) enter(at position) fate {
 		return result
 	}
 	if strings.Count(at.passes, at.node+"=") >= 4 {
-		return nowhere
+		return looping
 	}
 	result = f.lookUp(at, false, at.name, at.target)
 	if f.mayReturn || strings.Contains(at.passes, at.node+"=") { // A message that returns is routed by its link's target.
 		returned := at
 		returned.name = cmp.Or(at.target, at.name)
 		result = result.or(f.lookUp(returned, false, returned.name))
-		result.mayFail = true
+		result.mayLoop = true
 	}
 	if f.mayReturn { // It may be in a loop.
-		result = result.or(nowhere)
+		result = result.or(looping)
 		for _, r := range f.routes { // The whole message then goes to the dead letter of one of its routes.
 			if r.node == at.node {
 				result = result.or(f.deadLetter(at, r.deadLetter))
@@ -167,13 +203,13 @@ func (f *flight) enter(at position) fate {
 }
 
 // deadLetter is the fate of the dead letter that a failure may cause. The model lets one letter stand for
-// all copies that have failed at a node.
+// all copies that have failed at a node, and checkFailedCopies counts them.
 func (f *flight) deadLetter(at position, name string) fate {
 	if name == "" || at.isLetter {
 		return fate{}
 	}
-	letter := f.enter(position{node: at.node, name: name, isLetter: true})
-	return fate{done: letter.done, relayed: letter.relayed, optional: letter.aside().optional}
+	letter := f.enter(position{node: at.node, name: name, isLetter: true, last: at.last})
+	return fate{done: letter.done, relayed: letter.relayed, dropsLetters: letter.dropsLetters, optional: letter.aside().optional, paths: letter.paths}
 }
 
 // lookUp routes a message by the first of some names that has a route, or else by a fallback route.
@@ -182,15 +218,19 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 	var result fate
 	for _, name := range names {
 		if at.aliases == "" && strings.Contains(at.passes, at.node+"="+name+" ") {
-			return result.or(nowhere) // It is in a loop.
+			return result.or(looping)
 		}
 		goesOn := false
-		for _, routes := range f.tables(at.node, name, fallback) {
+		tables := f.tables(at, name, fallback)
+		result.changed = result.changed || len(tables) > 1
+		for _, routes := range tables {
 			taking := slices.DeleteFunc(slices.Clone(routes), func(r *route) bool { return !f.holds(r) })
-			if len(taking) > 0 {
-				followed := f.follow(at, name, taking)
+			sets := f.byMatchMode(at.node, name, taking)
+			result.hasChoice = result.hasChoice || len(sets) > 1
+			for _, used := range sets {
+				followed := f.follow(at, name, used)
 				if result = result.or(followed); followed.void && !followed.remote && strings.HasPrefix(name, "topic:") && !f.pulled && !at.isLetter {
-					result = result.or(fate{done: true, mayFail: true}) // The topic has no subscriber, not even behind a name.
+					result = result.or(fate{done: true, mayMiss: true}) // The topic has no subscriber, not even behind a name.
 				}
 			}
 			if !slices.ContainsFunc(taking, isRequired) {
@@ -208,6 +248,36 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 	return result.or(f.lookUp(at, true, names...))
 }
 
+// byMatchMode returns each set of the routes that take a message which the node may have used. In the mode
+// "first" those are the required routes of the first pattern. The model keeps the optional routes of all.
+func (f *flight) byMatchMode(node, name string, taking []*route) (sets [][]*route) {
+	modes := f.settings[node].matchFirst
+	mayBeFirst := slices.ContainsFunc(modes, f.overlaps) && !strings.Contains(name, ":") && slices.ContainsFunc(taking, isRequired)
+	isFirst := mayBeFirst && slices.ContainsFunc(modes, func(s span) bool { return s.from < f.from && f.to < s.to })
+	if len(taking) > 0 && !isFirst {
+		sets = append(sets, taking)
+	}
+	for _, first := range taking {
+		isBefore := func(r *route) bool { return !r.optional && f.precedes(r, first) }
+		if mayBeFirst && !first.optional && !slices.ContainsFunc(taking, isBefore) {
+			isHidden := func(r *route) bool { return !r.optional && r.pattern != first.pattern }
+			sets = append(sets, slices.DeleteFunc(slices.Clone(taking), isHidden))
+		}
+	}
+	return sets
+}
+
+// precedes reports whether a is surely before b in their table: by its order, or else by when it was added.
+func (h *history) precedes(a, b *route) bool {
+	switch {
+	case a.order != b.order:
+		return a.order < b.order
+	case a.receiver == "" && b.receiver == "":
+		return slices.Index(h.routes, a) < slices.Index(h.routes, b)
+	}
+	return a.added.to < b.added.from
+}
+
 func isRequired(r *route) bool { return !r.optional }
 
 func (f *flight) holds(r *route) bool {
@@ -222,9 +292,9 @@ func (f *flight) untaken(at position, name string, routes []*route) fate {
 	switch {
 	case at.isLetter, slices.ContainsFunc(routes, competes):
 	case slices.ContainsFunc(routes, subscribes), isTopic && (!f.pulled || slices.ContainsFunc(routes, isRequired)):
-		return fate{done: true, mayFail: true}
+		return fate{done: true, mayMiss: true}
 	case strings.HasPrefix(at.aliases, "topic:") && slices.ContainsFunc(routes, isRequired): // These are the topic's routes.
-		return fate{done: true, mayFail: true}
+		return fate{done: true, mayMiss: true}
 	}
 	if slices.ContainsFunc(routes, isRequired) {
 		return declined
@@ -233,7 +303,8 @@ func (f *flight) untaken(at position, name string, routes []*route) fate {
 }
 
 // tables returns each set of matching routes that a node may have had during the flight.
-func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
+func (f *flight) tables(at position, name string, fallback bool) (all [][]*route) {
+	node := at.node
 	type life struct {
 		*route
 		added, removed span
@@ -244,7 +315,11 @@ func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
 		if !f.hasRoute(node, r) || r.fallback != fallback || captures(r.pattern, name) == nil {
 			continue
 		}
-		if added, removed := f.lifeAt(node, r); f.overlaps(span{added.from, removed.to}) {
+		added, removed := f.lifeAt(node, r)
+		if isFixed := at.last == nil && !at.isLetter && r.node == node; isFixed {
+			added, removed = f.ifBeforeRouting(added), f.ifBeforeRouting(removed)
+		}
+		if f.overlaps(span{added.from, removed.to}) {
 			matching, times = append(matching, life{r, added, removed}), append(times, added.from, removed.from, added.to, removed.to)
 		}
 	}
@@ -279,6 +354,14 @@ func (f *flight) tables(node, name string, fallback bool) (all [][]*route) {
 		}
 	}
 	return all
+}
+
+// ifBeforeRouting returns the time of a change at the first node, or never if the message was routed by then.
+func (f *flight) ifBeforeRouting(change span) span {
+	if change.from > f.routedBy {
+		return span{never, never}
+	}
+	return change
 }
 
 // subsets returns the subsets of n routes as bit masks. Of more than 8 routes it returns those that have or lack at most
@@ -337,24 +420,14 @@ func (f *flight) follow(at position, name string, routes []*route) fate {
 		} else if r.pick == "all" {
 			groups[g] = others.and(one)
 		} else {
+			one.hasChoice = one.hasChoice || !r.optional
 			groups[g] = others.or(one)
 		}
 	}
 	result := fate{void: true}
-	byPattern := map[string]fate{}
-	for g, one := range groups {
+	for _, one := range groups {
 		result = result.and(one)
-		if others, ok := byPattern[g.pattern]; ok {
-			one = others.and(one)
-		}
-		byPattern[g.pattern] = one
 	}
-	if f.settings[at.node].matchFirst <= f.to { // The model does not know the order of the patterns.
-		for _, one := range byPattern {
-			result = result.or(one)
-		}
-	}
-	result.mayFail = result.mayFail || result.void
 	for _, r := range routes {
 		result = result.or(f.deadLetter(at, r.deadLetter))
 	}
@@ -385,10 +458,14 @@ func (f *flight) hop(at position, name string, r *route) fate {
 	var result fate
 	switch scheme, rest, _ := strings.Cut(address, ":"); {
 	case r.receiver != "":
+		if r.node != at.node {
+			at.last = f.extend(at.last, at.node, r.node, "")
+		}
+		at.last = f.extend(at.last, r.node, r.receiver, "")
 		result = f.place(at, address)
 		result.remote = f.pulled && r.node != at.node // To a source, another member is one hop.
 	case address == "null":
-		result = discarded
+		result = fate{done: true, dropsLetters: at.isLetter}
 	case scheme == "route":
 		result = f.alias(at, name, rest)
 	case scheme == "topic":
@@ -403,7 +480,7 @@ func (f *flight) hop(at position, name string, r *route) fate {
 // alias is the fate of a copy for a route that leads from one name to another.
 func (f *flight) alias(at position, from, to string) fate {
 	if at.aliases += from + " "; strings.Count(at.aliases, " ") > 8 || strings.Contains(" "+at.aliases, " "+to+" ") {
-		return nowhere
+		return looping
 	}
 	return f.lookUp(at, false, to)
 }
@@ -412,6 +489,7 @@ func (f *flight) alias(at position, from, to string) fate {
 // message has none, or is a dead letter, the link's target is the name that it was given, or else routed by.
 func (f *flight) dial(at position, name, host, target string) fate {
 	first, _, _ := strings.Cut(at.aliases+name, " ")
+	at.last = f.extend(at.last, at.node, host, target)
 	if target == "" && (f.address == "" || at.isLetter) {
 		target = cmp.Or(at.name, first)
 	}
@@ -425,12 +503,12 @@ func (f *flight) dial(at position, name, host, target string) fate {
 	if f.pulled && at.passes == "" && !at.isLetter { // It is in a loop only if it comes out of its queue again.
 		first = "queue"
 	}
-	next := position{node: host, name: at.name, target: target, isLetter: at.isLetter, passes: at.passes + at.node + "=" + first + " "}
+	next := position{node: host, name: at.name, target: target, isLetter: at.isLetter, passes: at.passes + at.node + "=" + first + " ", last: at.last}
 	result := f.enter(next)
 	result.remote, result.relayed = true, true
 	if target != "" && target != at.name && len(f.pulls) > 0 {
 		next.name = target
-		result.inTurn = result.inTurn || f.enter(next).mayFail
+		result.inTurn = result.inTurn || f.enter(next).mayFail()
 	}
 	return result
 }
@@ -440,7 +518,7 @@ func (f *flight) place(at position, place string) fate {
 	if at.isLetter {
 		place += asLetter
 	}
-	return fate{done: strings.Contains(f.accepted, ","+place+","), copies: map[string]int{place: 1, inAll: 1}}
+	return fate{done: strings.Contains(f.accepted, ","+place+","), copies: map[string]int{place: 1, inAll: 1}, paths: paths{{place, at.last}}}
 }
 
 // globs has the names that each glob matches, of those that scenarios use.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -26,7 +27,7 @@ type network struct {
 	dialled   []*socket // the dialling end of each open connection
 	silent    map[*silence]bool
 	barriers  []*barrier
-	breaks    []time.Duration // when an end of a connection that a node had dialled was closed
+	breaks    map[*socket]linkBreak // of the connections that nodes have dialled, by the dialling end
 }
 
 // between selects the connections of a with b, or all connections of a if b is empty.
@@ -129,10 +130,10 @@ func (n *network) setBarrier(b *barrier, on bool) {
 }
 
 // closings returns when connections that nodes had dialled were closed.
-func (n *network) closings() []time.Duration {
+func (n *network) closings() []linkBreak {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Clone(n.breaks)
+	return slices.Collect(maps.Values(n.breaks))
 }
 
 func (s *socket) isSilent() bool {
@@ -230,11 +231,25 @@ func (s *socket) Close() error {
 	s.net.mu.Lock()
 	defer s.net.mu.Unlock()
 	if s.toHop && !s.closed {
-		s.net.breaks = append(s.net.breaks, s.net.now())
+		s.noteBreak()
 	}
 	s.closed = true
 	s.notify()
 	return nil
+}
+
+// noteBreak records that one end of a connection is closed. The caller holds the lock.
+func (s *socket) noteBreak() {
+	near, now := s, s.net.now()
+	if !s.isNear {
+		near = s.other
+	}
+	b, isKnown := s.net.breaks[near]
+	if !isKnown {
+		b = linkBreak{between{near.owner, near.other.owner}, span{now, now}}
+	}
+	b.to = now
+	s.net.breaks[near] = b
 }
 
 func (s *socket) setDeadlines(deadlines []time.Time, t time.Time) error {

@@ -41,6 +41,9 @@ type node struct {
 	powerOff context.CancelFunc
 }
 
+// fanOutTimeout is how long a node waits for the answer of one of several receivers.
+const fanOutTimeout = 20 * time.Second
+
 // addNode starts a node. "credit" is that of a link, "queue" the soft limit of a send queue, "memory" the
 // bound in MiB, and "frame" the largest frame. The other options are as in the configuration.
 func (w *world) addNode(s Step) {
@@ -54,16 +57,17 @@ func (w *world) newNode(s Step) *node {
 	timeout := s.duration("timeout", 5*time.Second)
 	n := &node{
 		w: w, name: s[1], table: routetable.New(), known: map[string]forwarder.Source{},
-		settings: &settings{deadLetter: s.text("deadLetter"), timeout: timeout, routeWait: s.duration("routeWait", timeout), matchFirst: never},
+		settings: &settings{deadLetter: s.text("deadLetter"), timeout: timeout, routeWait: s.duration("routeWait", timeout), credit: s.number("credit", 0)},
 	}
 	if !w.enrol(n.name, n) {
 		return nil
 	}
+	n.deletions = map[string][]time.Duration{}
 	queue := s.number("queue", forwarder.DefaultSoftQueue)
 	n.options = forwarder.Options{
-		Name: n.name, ID: fmt.Sprintf("%016x", len(w.nodes)+1), LinkCredit: s.number("credit", 0), SoftQueue: queue, HardQueue: 6 * queue,
+		Name: n.name, ID: fmt.Sprintf("%016x", len(w.nodes)+1), LinkCredit: n.credit, SoftQueue: queue, HardQueue: 6 * queue,
 		Memory: int64(s.number("memory", 1024)) << 20, MaxFrame: uint32(s.number("frame", 0)), DeadLetter: n.deadLetter,
-		DeliveryTimeout: timeout, RouteWait: cmp.Or(n.routeWait, -1), FanOutTimeout: 20 * time.Second,
+		DeliveryTimeout: timeout, RouteWait: cmp.Or(n.routeWait, -1), FanOutTimeout: fanOutTimeout,
 		Log: slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	w.nodes, w.settings[n.name] = append(w.nodes, n), n.settings
@@ -189,7 +193,7 @@ func (n *node) addRoute(s Step) {
 	now := n.w.now()
 	r := &route{
 		node: n.name, pattern: s[2], address: s[3], pick: cmp.Or(s.text("pick"), "all"), fallback: s.has("fallback"), optional: s.has("optional"),
-		encodes: s.has("encode"), deadLetter: s.text("dead-letter"), timeout: s.duration("timeout", 0), added: span{now, now}, removed: span{never, never},
+		order: s.number("order", 0), encodes: s.has("encode"), deadLetter: s.text("dead-letter"), timeout: s.duration("timeout", 0), added: span{now, now}, removed: span{never, never},
 	}
 	columns := []routetable.Column{routetable.WithDynamicHost(strings.HasPrefix(r.address, "amqp://$"))}
 	for _, option := range s.options() {
@@ -224,8 +228,11 @@ func (n *node) noteEdit() { n.w.edits = append(n.w.edits, n.w.now()) }
 func (n *node) setMatch(s Step) {
 	must(n.table.SetMatch(must(routetable.ParseMatchMode(s[2]))))
 	n.noteEdit()
+	for i := range n.matchFirst {
+		n.matchFirst[i].to = min(n.matchFirst[i].to, n.w.now())
+	}
 	if s[2] == "first" {
-		n.matchFirst = min(n.matchFirst, n.w.now())
+		n.matchFirst = append(n.matchFirst, span{n.w.now(), never})
 	}
 }
 
@@ -236,7 +243,12 @@ func (n *node) drain(s Step) {
 		n.noteEdit()
 	}
 	set("drained")
-	n.w.undoLater(s, func() { set("") })
+	i := len(n.drains)
+	n.drains = append(n.drains, span{n.w.now(), never})
+	n.w.undoLater(s, func() {
+		n.drains[i].to = n.w.now()
+		set("")
+	})
 }
 
 // addSource pulls from a queue. Its options are the source's keys, and "declared" gives it a capability. A source that
@@ -258,6 +270,8 @@ func (n *node) addSource(s Step) {
 }
 
 func (n *node) deleteSource(s Step) {
+	name := s[2] + "." + s[3]
+	n.deletions[name] = append(n.deletions[name], n.w.now())
 	n.sources = n.sourcesWithout(s)
 	n.applySources()
 }

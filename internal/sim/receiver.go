@@ -59,7 +59,7 @@ func (x *receiver) Attached(l *engine.Link) {
 	r := x.route
 	r.added.to = x.w.now()
 	x.w.log("%s is attached", r.address)
-	x.addIntake(l, func(*message) string { return r.address })
+	x.addIntake(l, x.node, func(*message) string { return r.address })
 }
 
 func (x *receiver) Detached(l *engine.Link, err error) {

@@ -41,8 +41,8 @@ const probesEach = 12
 // probe has the scenario's senders, and a new one at each node, send to all addresses that cannot fail.
 func (w *world) probe() {
 	w.log("> the probes begin")
-	w.checkQueuesAreEmpty()
 	for _, n := range w.nodes {
+		w.checkSources(n)
 		w.addSender(Step{"sender", "probe-" + n.name, n.name})
 	}
 	w.wait(time.Millisecond)
@@ -98,13 +98,11 @@ func (w *world) isSafe(m message, a attempt) bool {
 			return false
 		}
 	}
-	return !f.mayFail && !(f.inTurn && slices.ContainsFunc(w.pulls, w.mayHaveMessages))
+	return !f.mayFail() && !(f.inTurn && slices.ContainsFunc(w.pulls, (*pull).mayHaveMessages))
 }
 
 // mayHaveMessages reports whether a source may have messages that it tries again and again.
-func (w *world) mayHaveMessages(p *pull) bool {
-	return len(p.unsettled()) > 0 || slices.ContainsFunc(p.attempts, func(a *attempt) bool { return a.m.isKept })
-}
+func (p *pull) mayHaveMessages() bool { return len(p.unsettled()) > 0 }
 
 // unsettled returns the messages that a source has, and may try again and again.
 func (p *pull) unsettled() (all []*message) {
@@ -114,59 +112,6 @@ func (p *pull) unsettled() (all []*message) {
 		}
 	}
 	return all
-}
-
-// checkQueuesAreEmpty checks that each source has delivered its whole queue, unless it has a reason to
-// pause or to hold a message.
-func (w *world) checkQueuesAreEmpty() {
-	for _, p := range w.pulls {
-		if p.to != never {
-			continue
-		}
-		w.tally.note("an emptied queue, of sources", w.outages > 5)
-		if w.outages > 5 {
-			continue
-		}
-		kept, owed := w.keptFor(p)
-		left := slices.Concat(owed, *w.actors[p.broker].(*broker).outletOf(p).ready, p.unsettled())
-		w.checkNewReceivers(p)
-		mayStay := func(m *message) bool {
-			refused := func(x *arrival) bool { return x.answer != accept && x.answer != release && x.answer != "" }
-			if len(m.attempts) > 0 { // Nothing tells a paused source that another node would no longer reject it.
-				if f := w.fateUntil(m, w.now()); f.remote && f.mayFail {
-					return true
-				}
-			}
-			return m.isStreamed() || slices.ContainsFunc(m.arrivals, refused) || !w.isSafe(*m, attempt{node: p.node, target: p.target, pull: p})
-		}
-		if len(left) > 0 && !slices.ContainsFunc(slices.Concat(left, kept), mayStay) {
-			w.violate(noTrace, "source", left[0], "and %d others are still in %s/%s", len(left)-1, p.broker, p.queue)
-		}
-	}
-}
-
-// checkNewReceivers checks that a message that a source holds after a rejection is offered to the receivers
-// of copies that have attached since.
-func (w *world) checkNewReceivers(p *pull) {
-	if slices.ContainsFunc(p.attempts, func(a *attempt) bool { return a.m.isStreamed() }) || w.settings[p.node].matchFirst != never {
-		return
-	}
-	for _, m := range p.unsettled() {
-		if len(m.arrivals) == 0 {
-			continue
-		}
-		last, now := m.arrivals[len(m.arrivals)-1], attempt{span: span{from: w.now()}, node: p.node, target: p.target, pull: p}
-		now.m = &message{to: m.to, colour: m.colour, forebears: m.forebears, attempts: []*attempt{&now}}
-		f := w.fateOf(&now, w.now())
-		if last.answer != reject || f.mayFail || f.remote || len(f.copies)-1 != f.copies[inAll] {
-			continue
-		}
-		for _, r := range w.routes {
-			if r.receiver != "" && r.added.from > last.to && f.requires(r.address) {
-				w.violate(noTrace, "pause", m, "was never offered to %s", r.address)
-			}
-		}
-	}
 }
 
 // checkLeftovers has everybody leave, and checks that the nodes then hold nothing.

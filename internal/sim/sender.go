@@ -38,10 +38,10 @@ func (w *world) newMessages(s Step) []*message {
 	addresses, first := strings.Split(s.text("to"), ","), len(w.messages)
 	for i := range s.number("n", 1) {
 		m := w.newMessage(addresses[i%len(addresses)], colours[i/len(addresses)%len(colours)], s.number("size", 10))
-		m.settled, m.expires = s.has("settled"), s.has("ttl")
+		m.settled, m.ttl = s.has("settled"), s.duration("ttl", 0)
 		header := wire.Header{
 			Priority: uint8(s.number("priority", wire.DefaultPriority)), HasPriority: true,
-			TTL: uint32(s.duration("ttl", 0) / time.Millisecond), HasTTL: m.expires,
+			TTL: uint32(m.ttl / time.Millisecond), HasTTL: m.expires(),
 		}
 		m.head = header.Append(nil)
 	}
@@ -49,7 +49,7 @@ func (w *world) newMessages(s Step) []*message {
 }
 
 func (w *world) newMessage(to, colour string, size int) *message {
-	m := &message{serial: w.nextSerial(), id: fmt.Sprint("m", len(w.messages)), to: to, colour: colour}
+	m := &message{serial: len(w.messages), id: fmt.Sprint("m", len(w.messages)), to: to, colour: colour}
 	m.bare = must((&wire.Message{
 		Properties:            &wire.Properties{MessageID: m.id, To: m.to, GroupID: m.colour},
 		ApplicationProperties: wire.Map{{Key: "colour", Value: m.colour}},
@@ -123,11 +123,6 @@ func (w *world) transfer(l *engine.Link, a *attempt) bool {
 	m.attempts = append(m.attempts, a)
 	w.log("%s sends %s: to %q, %s, settled %t", a.link, m.id, m.to, m.colour, m.settled)
 	return true
-}
-
-func (w *world) nextSerial() int {
-	w.serials++
-	return w.serials
 }
 
 func (w *world) noteOutcome(a *attempt, kind wire.StateKind, encoded []byte) {

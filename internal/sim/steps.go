@@ -40,8 +40,7 @@ func init() {
 
 		// Messages.
 		"send": {"CLIENT", messageOptions + " settled leave", on((*sender).send)},
-		"fill": {"BROKER QUEUE", messageOptions + " commit", on((*broker).fill)},
-		"stir": {"BROKER TOPIC", "n for", on((*broker).makeBusy)},
+		"fill": {"BROKER QUEUE", messageOptions, on((*broker).fill)},
 
 		// Durable messages of an adapter.
 		"feed":   {"NODE", "n size handover", on((*node).publish)},
@@ -55,7 +54,7 @@ func init() {
 		"drain":    {"NODE HOP", "for", on((*node).drain)},
 		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle declared", on((*node).addSource)},
 		"unsource": {"NODE BROKER QUEUE", "", on((*node).deleteSource)},
-		"renew":    {"NODE BROKER", "life for in-place expires outlives keep single rate shares", on((*node).renew)},
+		"renew":    {"NODE BROKER", "life for in-place expires denies keep single", on((*node).renew)},
 
 		// Faults.
 		"pause":   {"CONSUMER", "for", on(consuming.pause)},

@@ -12,7 +12,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
 // issuer gives out tokens with one lifetime, and after its end tokens that do not expire.
@@ -30,22 +29,22 @@ func (i *issuer) Token(context.Context, time.Time) (forwarder.Token, error) {
 
 func (*issuer) Discard(forwarder.Token) {}
 
-// renew has the node's new connections to a broker log in with tokens that have a "life", so that it replaces
-// them again and again. This is no fault, and the checker excuses nothing. With "in-place" the broker takes a new
-// token on an open connection. With "expires" it closes a connection whose token has expired, and with
-// "outlives" it does not: see linkexpiry.go. With "single" a broker hangs up on a connection while it has another.
-// With "keep" the hop has keepConnections, and the checker expects a broker without tokens.
-// With "rate" it is behind a network that carries so many kB in a second. For "shares", see sharing.go.
+// renew has the node's new connections to a broker log in with tokens that have a "life". This is no fault, and
+// the checker excuses nothing for it. With "keep" the hop has keepConnections. The other options describe the broker:
+//
+//	in-place   it takes a new token on an open connection
+//	expires    it closes a connection whose token has expired
+//	denies     it keeps such a connection, but refuses its transfers and attaches, as Artemis does
+//	single     it hangs up on a connection while it has another
 func (n *node) renew(s Step) {
 	tokens := &issuer{life: s.duration("life", 2*time.Second)}
-	rules := tokenRules{life: tokens.life, areUsed: !s.has("keep"), takesNew: s.has("in-place"), areOutlived: s.has("outlives") || s.has("keep"), isSingle: s.has("single")}
-	rules.sharing = sharing(s.text("shares"))
-	if rules.rate = s.number("rate", 0) * 1000; s.has("expires") {
-		rules.enforced = tokens
+	rules := tokenRules{
+		issuer: tokens, areUsed: true, areKept: s.has("keep"), takesNew: s.has("in-place"), closes: s.has("expires"),
+		denies: s.has("denies"), isSingle: s.has("single"),
 	}
 	switch b := n.w.actors[s[2]].(type) {
 	case *broker:
-		b.tokens = rules
+		b.tokens[n.name] = rules
 	case *store:
 		b.tokens = rules
 	}
@@ -62,26 +61,16 @@ func (n *node) renew(s Step) {
 	n.w.undoLater(s, func() { tokens.isOver.Store(true) })
 }
 
-// tokenRules is how a broker treats tokens.
+// tokenRules is how a node and a broker treat tokens. node.renew explains the fields.
 type tokenRules struct {
-	life        time.Duration
-	areUsed     bool
-	takesNew    bool
-	areOutlived bool
-	isSingle    bool
-	sharing     sharing
-	rate        int     // bytes in a second, or 0
-	enforced    *issuer // nil if it closes nothing
+	issuer                   *issuer
+	areUsed, areKept         bool
+	takesNew, closes, denies bool
+	isSingle                 bool
 }
 
 // reconnect reports whether a renewal needs a new connection.
-func (r tokenRules) reconnect() bool { return r.areUsed && !r.takesNew }
-
-// mayHaveExpired reports whether a message was unsettled from a renewal until its last call. A source cannot tell the
-// end of its connection from an expiry then.
-func (r tokenRules) mayHaveExpired(unsettled span) bool {
-	return r.areUsed && unsettled.to-unsettled.from >= r.life/3
-}
+func (r tokenRules) reconnect() bool { return r.areUsed && !r.areKept && !r.takesNew }
 
 // offers returns the capabilities that the broker offers for tokens.
 func (r tokenRules) offers() []wire.Symbol {
@@ -91,7 +80,7 @@ func (r tokenRules) offers() []wire.Symbol {
 	return nil
 }
 
-// tokenClock ends a broker's connection when its token expires.
+// tokenClock follows the token of a broker's connection.
 type tokenClock struct {
 	logins     int // counts the tokens that the connection has shown
 	hasExpired bool
@@ -99,23 +88,42 @@ type tokenClock struct {
 
 // restart notes a new token of a connection.
 func (t *tokenClock) restart(w *world, r tokenRules, c *conn) {
-	if t.logins == 0 && r.rate > 0 {
-		w.after(0, func() { c.slowDown(w, r.rate) })
-	}
-	if t.logins++; r.enforced == nil || r.enforced.isOver.Load() {
+	t.logins++
+	t.hasExpired = false
+	if !r.closes && !r.denies || r.issuer.isOver.Load() {
 		return
 	}
 	logins := t.logins
-	w.after(r.enforced.life, func() {
+	w.after(r.issuer.life, func() {
 		if t.logins == logins && c.IsOpen() {
-			if w.log("a token has expired"); r.takesNew {
-				w.violate(nothingMadeUp, "renewal", nil, "a token has expired at a broker that takes a new one")
-			}
-			t.hasExpired = true
-			c.Close(&wire.Error{Condition: wire.CondUnauthorizedAccess, Description: "the token has expired"})
-			c.DropSessions()
+			t.expire(w, r, c)
 		}
 	})
+}
+
+func (t *tokenClock) expire(w *world, r tokenRules, c *conn) {
+	w.log("a token has expired")
+	t.hasExpired = true
+	if r.takesNew && !w.isDisturbed(c, span{w.now() - r.issuer.life, w.now()}) {
+		w.violate(tokensAreRenewed, "in place", nil, "a token has expired at a broker that takes a new one")
+	}
+	if r.closes {
+		c.Close(&wire.Error{Condition: wire.CondUnauthorizedAccess, Description: "the token has expired"})
+		c.DropSessions()
+	}
+}
+
+// isDenied reports whether the broker keeps the connection, but refuses its transfers and attaches. That ends
+// with the faults, because a pre-settled probe would be lost.
+func (t *tokenClock) isDenied(r tokenRules) bool {
+	return t.hasExpired && r.denies && !r.issuer.isOver.Load()
+}
+
+// isDisturbed reports whether a broker's connection was silent during a period, or its node was stopping.
+func (w *world) isDisturbed(c *conn, during span) bool {
+	broker, node := c.socket.owner, c.socket.other.owner
+	isSilent := func(x *silence) bool { return x.covers(node, broker) && x.overlaps(during) }
+	return slices.ContainsFunc(w.silences, isSilent) || w.hasStop(node, during)
 }
 
 // takesToken answers a link that brings a new token, and reports whether it is one.
@@ -130,23 +138,48 @@ func (t *tokenClock) takesToken(w *world, r tokenRules, c *conn, l *engine.Link)
 }
 
 func (c *brokerConn) Opened() {
-	if c.token.restart(c.b.world, c.b.tokens, c.conn); c.isBeingRenewed() {
-		c.setVital(false)
+	w := c.b.world
+	c.token.restart(w, c.rules, c.conn)
+	if c.rules.reconnect() && !c.rules.issuer.isOver.Load() {
+		opened := w.now()
+		w.after(c.rules.issuer.life-time.Millisecond, func() { c.checkFollowed(span{opened, w.now()}) })
 	}
 }
 
 func (c *brokerConn) ClaimLink(l *engine.Link) bool {
-	c.setVital(true)
-	return c.token.takesToken(c.b.world, c.b.tokens, c.conn, l)
+	return c.token.takesToken(c.b.world, c.rules, c.conn, l)
 }
 
 func (*brokerConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
 
-// isOnlyRenewed reports whether a message's attempts have all gone to one source, and only its tokens have ended them.
-// The source must then treat them as one, if it holds the message whole even with the least memory.
-func (w *world) isOnlyRenewed(m *message, during span) bool {
-	return len(m.bare) < memory.MinLimit/8 && !w.hasChange(during) && !slices.ContainsFunc(m.attempts, func(a *attempt) bool {
-		return a.pull == nil || a.node != m.attempts[0].node || a.to < during.to && !a.pull.isRenewed
+// deny rejects a transfer for an expired token. The broker does not look at the message.
+func (c *brokerConn) deny(d *engine.InDelivery) {
+	c.b.world.log("%s denies a transfer", c.b.owner)
+	in := d.Link().Context.(*intake)
+	if !d.Settled {
+		d.Settle(&wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondUnauthorizedAccess, Description: "no permission"}})
+	}
+	c.b.grantCredit(in)
+}
+
+// followingTakes is the least life of a token that leaves a source the time to move.
+const followingTakes = time.Second
+
+// checkFollowed checks that the links of a hop, or of a source on a declared queue, have left a connection
+// whose token is about to expire, if nothing was unsettled during its life.
+func (c *brokerConn) checkFollowed(life span) {
+	b, w := c.b, c.b.world
+	isBusy := func(x *arrival) bool { return x.consumer == b.owner && x.overlaps(life) }
+	isQuiet := !slices.ContainsFunc(w.arrivals, isBusy) && !w.hasLargeMessages(life) && !w.isDisturbed(c.conn, life)
+	if !c.conn.IsOpen() || !isQuiet || c.rules.isSingle || c.rules.issuer.life < followingTakes {
+		return
+	}
+	c.conn.Links(func(l *engine.Link) {
+		_, isHop := l.Context.(*intake)
+		o, isSource := l.Context.(*outlet)
+		if !l.Gone() && (isHop || isSource && o.mayFollow && len(o.attempts) == 0) {
+			w.violate(tokensAreRenewed, "stays", nil, "an idle link of %s is still on its old connection to %s", c.node, b.owner)
+		}
 	})
 }
 
@@ -155,45 +188,25 @@ func anyLogin() []engine.Mechanism {
 	return []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true }), amqp.Anonymous()}
 }
 
-// isBeingRenewed reports whether the broker has a second connection of the same hop or source.
-func (c *brokerConn) isBeingRenewed() bool {
+// hasSuccessor reports whether the broker has a later connection of the same hop or source.
+func (c *brokerConn) hasSuccessor() bool {
 	owner := func(x *brokerConn) string { return strings.TrimSuffix(x.conn.Remote().ContainerID, "/renewed") }
-	return slices.ContainsFunc(c.b.conns, func(x *brokerConn) bool { return x != c && x.conn.IsOpen() && owner(x) == owner(c) })
-}
-
-// setVital says whether the end of the connection counts as a break. It does not while another connection has the
-// links, or after its token has expired.
-func (c *brokerConn) setVital(isVital bool) {
-	c.b.world.net.mu.Lock()
-	defer c.b.world.net.mu.Unlock()
-	c.conn.socket.toHop, c.conn.socket.other.toHop = isVital, isVital
-}
-
-// checkGivenBack checks the messages that a source's renewal returns to their queue: none may have been delivered.
-func (w *world) checkGivenBack(messages []*message) {
-	w.outages++
-	for _, m := range messages {
-		a := m.attempts[len(m.attempts)-1]
-		life, f := span{a.from, w.now()}, w.fateOf(a, w.now())
-		isOpen := func(x *arrival) bool { return x.answer != accept || x.to == w.now() } // An answer may cross the return.
-		isAccepted := len(m.arrivals) > 0 && !slices.ContainsFunc(m.arrivals, isOpen)
-		missing := f.copies[inAll] // f.done holds if any way is complete, even one without a receiver that was there.
-		for _, x := range m.arrivals {
-			missing -= min(f.copies[x.place], 1)
-		}
-		if f.done && missing <= 0 && !f.remote && !f.relayed && len(m.attempts) == 1 && isAccepted && !w.hasBreak(life) && !w.hasSilence(life) && !w.hasChange(life) {
-			w.violate(nothingMadeUp, "renewal", m, "was delivered, and a renewal has returned it to its queue")
-		}
-	}
+	later := c.b.conns[slices.Index(c.b.conns, c)+1:]
+	return slices.ContainsFunc(later, func(x *brokerConn) bool { return x.conn.IsOpen() && owner(x) == owner(c) })
 }
 
 // renewals gives some of the nodes tokens for some of the brokers.
 func (g *generator) renewals(nodes ...string) {
 	for _, node := range nodes {
 		for _, broker := range g.brokers {
-			if g.has("renewal") && g.IntN(3) > 0 {
-				g.add("renew", node, broker, "life="+oneOf(g, "300ms", "2s", "2s", "7s"), "for=30s", oneOf(g, "", "", "in-place"))
+			if !g.has("renewal") || g.IntN(3) == 0 {
+				continue
 			}
+			life, expiry := oneOf(g, "2s", "2s", "7s"), oneOf(g, "", "expires", "denies", "denies")
+			if expiry == "" {
+				life = oneOf(g, "300ms", life)
+			}
+			g.add("renew", node, broker, "life="+life, "for=30s", expiry, oneOf(g, "", "", "", "in-place", "keep"))
 		}
 	}
 }

@@ -65,13 +65,10 @@ func Run(sc Scenario) Result {
 // play runs a scenario once, and checks the promises that one history can show.
 func play(sc Scenario) *world {
 	w := &world{began: time.Now(), actors: map[string]any{}, tally: Tally{}, goroutines: countGoroutines()}
-	w.settings, w.fates = map[string]*settings{}, map[question]fate{}
-	w.net = &network{activity: make(chan struct{}, 1), now: w.now, listeners: map[string]*listener{}, silent: map[*silence]bool{}}
+	w.settings, w.fates, w.legs = map[string]*settings{}, map[question]fate{}, map[leg]*leg{}
+	w.net = &network{activity: make(chan struct{}, 1), now: w.now, listeners: map[string]*listener{}, silent: map[*silence]bool{}, breaks: map[*socket]linkBreak{}}
 	for _, s := range sc {
 		w.log("> %v", s)
-		if slices.Contains([]string{"refuse", "detach", "kill", "stop", "cut", "silence", "source", "unsource"}, s[0]) {
-			w.outages++
-		}
 		verbs[s[0]].do(w, s)
 		w.pump()
 	}

@@ -1,0 +1,149 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A hop gets one copy of a message, however many routes lead there. The manual gives three reasons for
+// another one:
+//
+//   - The earlier copy was released, or its link broke before the answer.
+//   - A connection between two routers on its path broke, or its source's broker delivered it again. Each such
+//     event repeats the message once.
+//   - A router tries the message again after a failure, and cannot know which places behind the next one have it.
+
+// checkRepeated checks that a copy has a reason to follow the earlier ones of its message.
+func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
+	m, f := x.m, w.fateUntil(x.m, x.from)
+	since := span{m.attempts[0].from, x.from}
+	ways := f.paths.to(x.place)
+	if len(ways) == 0 { // checkRouted reports that.
+		return
+	}
+	isOff, passes := w.mayBeRetriedBlindly(x, f), w.countPasses(m, ways, since)
+	isInDoubt := func(e *arrival) bool { return e.place == x.place && w.isInDoubt(e) }
+	w.noteCheck("duplicates, of arrivals", m, isOff)
+	w.noteCheck("the second copy after a break or a redelivery, of arrivals", m, !isOff && (passes > 1 || slices.ContainsFunc(earlier, isInDoubt)))
+	if isOff || w.isInDoubt(x) && w.hasSilenceOn(ways, since) { // Behind a silence, the earlier copy may arrive last.
+		return
+	}
+	here, required := 1, 1
+	for _, e := range earlier {
+		if !w.isFinal(e, x, f) {
+			continue
+		}
+		if e.place == x.place {
+			here++
+		}
+		if f.requires(e.place) {
+			required++
+		}
+	}
+	if here > passes*f.mostAt(x.place) {
+		w.violate(nothingMadeUp, "duplicate", m, "arrived at %s %d times", x.place, here)
+		return
+	}
+	isRoutedOnce := !m.isPulled() && !(m.durable && (f.changed || w.hasStop(m.attempts[0].node, since)))
+	if isRoutedOnce && f.requires(x.place) && required > w.countPasses(m, f.paths, since)*f.copies[inAll] {
+		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, f.copies[inAll])
+	}
+}
+
+// countPasses returns how often a message may have been sent along some paths: once for each delivery by its
+// broker, and once more for each break between two routers. A member repeats nothing, but a source does.
+func (w *world) countPasses(m *message, ps paths, during span) (n int) {
+	for _, a := range m.attempts {
+		if a.from <= during.to {
+			n++
+		}
+	}
+	for _, b := range w.breaksOn(ps, during) {
+		next := w.settings[b.b]
+		if next != nil && (!next.isMember || m.isPulled()) {
+			n++
+		}
+	}
+	return n
+}
+
+// mayBeRetriedBlindly reports whether a router may have sent a message again although a place had it. A router
+// remembers only which of its own required hops have accepted.
+func (w *world) mayBeRetriedBlindly(x *arrival, f fate) bool {
+	m, ways := x.m, f.paths.to(x.place)
+	since := span{m.attempts[0].from, x.from}
+	switch {
+	case !m.isPulled() && !m.durable: // It is sent again only if no required receiver has it.
+		return ways.areRemote() && !f.requires(x.place) && (f.mayMiss || w.mayHaveFailed(x, f.countingPaths()))
+	case since.to-since.from >= fanOutTimeout && w.hasSilenceOn(ways, since): // The router may have given up on the answer.
+		return true
+	case !f.requires(x.place):
+		return f.mayFail() || w.mayHaveFailed(x, f.paths)
+	case ways.areRemote():
+		return f.mayMissInPart || w.mayHaveFailed(x, f.countingPaths().beside(ways))
+	}
+	return false
+}
+
+// mayHaveFailed reports whether a copy on one of some paths may have failed before an arrival of its message.
+func (w *world) mayHaveFailed(x *arrival, ps paths) bool {
+	since := span{x.m.attempts[0].from, x.from}
+	return slices.ContainsFunc(ps, func(p path) bool {
+		isFailure := func(e *arrival) bool { return e != x && e.place == p.place && e.answer != accept && e.to <= x.from }
+		return slices.ContainsFunc(x.m.arrivals, isFailure) || since.from < since.to && w.mayHoldUp(p, since)
+	})
+}
+
+// isInDoubt reports whether the link of a copy broke before the node was sure to have the answer.
+func (h *history) isInDoubt(x *arrival) bool {
+	return x.link.brokenAt != never && h.blur(x.link.brokenAt, x.consumer, x.link.node).from <= x.to
+}
+
+// isFinal reports whether the answer to a copy leaves the node no reason to send a later one.
+func (w *world) isFinal(first, later *arrival, f fate) bool {
+	m := first.m
+	switch {
+	case w.isReleased(first), w.isInDoubt(first):
+		return false
+	case first.answer == accept, !m.isPulled() && !m.durable:
+		return true
+	}
+	return m.isPulled() && first.answer.isRefusal() && f.requires(first.place) && w.staysPaused(first, later, f)
+}
+
+// staysPaused reports whether a source that has paused at the rejection of one copy must not have sent a later
+// one. It waits for 10 s, or until something changes for any message that it has.
+func (w *world) staysPaused(first, later *arrival, f fate) bool {
+	own := first.m.attempts[0]
+	since, expires := span{own.from, later.from}, false
+	for _, a := range own.pull.attempts {
+		if a.overlaps(span{first.to, later.from}) {
+			since.from, expires = min(since.from, a.from), expires || a.m.expires()
+		}
+	}
+	isUnchanged := !w.hasChange(since) && !w.isInterrupted(f.paths, since) && !expires
+	return len(first.m.attempts) == 1 && f.copies[inAll] == 1 && isUnchanged && since.to-since.from < 10*time.Second
+}
+
+// checkWithdrawn checks that a source's node begins no copy of a message that has returned to its queue.
+func (w *world) checkWithdrawn(x *arrival) {
+	var last *attempt
+	for _, a := range x.m.attempts {
+		if a.from > x.from {
+			break
+		}
+		if a.pull == nil || a.outcome != wire.StateNone || a.to >= x.from {
+			return
+		}
+		last = a
+	}
+	f, since := w.fateUntil(x.m, x.from), span{last.from, x.from}
+	ways := f.paths.to(x.place)
+	mayBeUnderWay := ways.areRemote() || w.hasSilenceOn(ways, since) || w.hasLargeMessages(since)
+	isNoticed := w.blur(last.to, last.pull.broker, last.node).to < x.from
+	if f.requires(x.place) && isNoticed && !mayBeUnderWay {
+		w.violate(nothingMadeUp, "not withdrawn", x.m, "arrived at %s %v after it had returned to its queue", x.place, x.from-last.to)
+	}
+}

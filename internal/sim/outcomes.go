@@ -1,0 +1,155 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// checkOutcome checks that an outcome is true, and that a broker gets none that would lose a message.
+func (w *world) checkOutcome(a *attempt) {
+	switch m := a.m; {
+	case a.outcome == wire.StateNone:
+	case a.outcome == wire.Accepted:
+		w.checkAccepted(a)
+	case a.pull != nil:
+		if a.outcome != wire.Rejected || !a.mayHaveExpired() {
+			w.violate(queuesAreSafe, "outcome", m, "was %v to its broker", a.outcome)
+		}
+	case a.outcome == wire.Rejected:
+		w.checkRejected(a)
+	case a.outcome == wire.Modified:
+		w.checkModified(a)
+	case a.outcome == wire.Released:
+		w.checkReleased(a)
+	}
+}
+
+// checkAccepted checks that the accepted copies are all that some table required. A sender's message is not
+// routed again once a required copy has been accepted, so later tables of its first node do not count.
+func (w *world) checkAccepted(a *attempt) {
+	m, f := a.m, w.fateOf(a, a.to)
+	isRoutedOnce := !m.isPulled() && !m.durable
+	routedBy := never
+	for _, x := range m.arrivals {
+		if isRoutedOnce && x.answer == accept && f.requires(x.place) {
+			routedBy = min(routedBy, x.from)
+		}
+	}
+	if !f.done || f.changed && !w.fateIfRoutedBy(a, routedBy, a.to).done {
+		w.violate(acceptedIsTrue, "lost", m, "was accepted, but not by every required receiver")
+		return
+	}
+	if isRoutedOnce {
+		w.checkFailedCopies(a, f)
+	}
+}
+
+// checkFailedCopies checks that each required copy that has failed has a dead letter, whatever the table has
+// become. Behind another router, one letter may stand for all that failed there.
+func (w *world) checkFailedCopies(a *attempt, f fate) {
+	var failed []string
+	for place := range f.copies {
+		if place != inAll && w.hasFailedAt(a, f, place) {
+			failed = append(failed, place)
+		}
+	}
+	needed := len(failed)
+	if f.remote || w.settings[a.node].isMember {
+		needed = min(needed, 1)
+	}
+	letters := 0
+	for _, x := range a.m.arrivals {
+		if x.isLetter() && x.answer == accept {
+			letters++
+		}
+	}
+	if letters < needed && !f.dropsLetters {
+		slices.Sort(failed)
+		w.violate(acceptedIsTrue, "failed copy", a.m, "was accepted with %d dead letters, but has failed at %v", letters, failed)
+	}
+}
+
+// hasFailedAt reports whether a place that a message needed has not accepted it, and nobody may take its turn.
+func (w *world) hasFailedAt(a *attempt, f fate, place string) bool {
+	if !f.requires(place) || a.m.isAcceptedAt(place) {
+		return false
+	}
+	if !f.changed && !f.hasChoice && !f.remote && !f.mayFail() {
+		return true
+	}
+	if len(w.breaksOn(f.paths.to(place), a.span)) > 0 { // It may have been sent again, and by another way.
+		return false
+	}
+	return slices.ContainsFunc(a.m.arrivals, func(x *arrival) bool { return x.place == place && !w.isReleased(x) })
+}
+
+// checkRejected checks that the error of a rejection has come from a hop, or is true.
+func (w *world) checkRejected(a *attempt) {
+	f := w.fateOf(a, a.to)
+	hasCause := slices.ContainsFunc(a.m.arrivals, func(x *arrival) bool {
+		return f.copies[x.place] > 0 && x.condition == a.condition
+	})
+	switch a.condition {
+	case wire.CondNotFound:
+		hasCause = hasCause || f.mayFail()
+	case "fingerpost:loop":
+		hasCause = f.mayLoop
+	case "fingerpost:expired":
+		hasCause = a.mayHaveExpired()
+	}
+	if !hasCause {
+		w.violate(failuresHaveCauses, "rejected", a.m, "was rejected with %q, for which neither a hop nor a table gave a reason", a.condition)
+	}
+}
+
+// mayHaveExpired reports whether a message's time to live had passed at its outcome. A queue passes on what
+// is left of it, and routers round that down to milliseconds.
+func (a *attempt) mayHaveExpired() bool {
+	const rounding = 10 * time.Millisecond
+	return a.m.expires() && (a.m.forebears > 0 || a.to-a.m.attempts[0].from >= a.m.ttl-rounding)
+}
+
+// checkModified checks that a copy was modified or is in doubt, or that only some may have been released.
+func (w *world) checkModified(a *attempt) {
+	m, f := a.m, w.fateOf(a, a.to)
+	ways := f.countingPaths()
+	isLost := func(x *arrival) bool {
+		return f.copies[x.place] > 0 && (x.answer == modify || x.answer == undeliverable || x.answer == "")
+	}
+	hasLeft := func(p path) bool { return w.hasLeft(p.place, a.span) }
+	isInDoubt := slices.ContainsFunc(m.arrivals, isLost) || slices.ContainsFunc(ways, hasLeft) || w.isInterrupted(ways, a.span)
+	isOpen := func(p path) bool { return p.isRemote() || !m.isAcceptedAt(p.place) }
+	mayBeMixed := f.copies[inAll] > 1 || f.remote && f.mayFail()
+	open := slices.DeleteFunc(slices.Clone(ways), func(p path) bool { return !isOpen(p) })
+	if !isInDoubt && !m.isStreamed() && !(mayBeMixed && w.mayBeReleased(a, f, open)) {
+		w.violate(failuresHaveCauses, "modified", m, "was modified, but no copy has failed or is in doubt")
+	}
+}
+
+// checkReleased checks that nobody has kept a message, and that something has kept it from its receivers.
+func (w *world) checkReleased(a *attempt) {
+	for _, x := range a.m.arrivals {
+		if !w.isReleased(x) && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
+			w.violate(releasedIsTrue, "kept", a.m, "was released, but %s may have kept it", x.place)
+		}
+	}
+	f := w.fateOf(a, a.to)
+	if !w.mayBeReleased(a, f, f.countingPaths()) {
+		w.violate(failuresHaveCauses, "released", a.m, "was released, although its receivers were ready")
+	}
+}
+
+// mayBeReleased reports whether a message lacks a route, or a copy on one of some paths may have been given up.
+// A link between routers also carries the messages for other receivers, and a large message takes their memory.
+func (w *world) mayBeReleased(a *attempt, f fate, ps paths) bool {
+	isHeldUp := func(p path) bool { return w.mayHoldUp(p, a.span) }
+	if f.mayFail() || w.isUnsteady(a.node, span{a.from - recoveryTakes, a.to}) || slices.ContainsFunc(ps, isHeldUp) {
+		w.noteCheck("the cause of a release, of released copies", a.m, false)
+		return true
+	}
+	isOff := ps.areRemote() || w.hasLargeMessages(a.span)
+	w.noteCheck("the cause of a release, of released copies", a.m, isOff)
+	return isOff
+}

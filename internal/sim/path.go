@@ -1,0 +1,186 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// A fault excuses only what happens to the copies whose path it is on. The model says which paths a
+// message may take, and this file says what has happened on them.
+
+// leg is the step of a copy from a node to the next node, to a broker or to a receiver. Equal legs
+// have one address: see history.extend.
+type leg struct {
+	between
+	target   string // the name in the route's address, which tells the hops at one host apart
+	previous *leg   // nil at the node where the message has entered
+}
+
+// path is one way to a place.
+type path struct {
+	place string
+	last  *leg
+}
+
+// extend returns the leg that follows another.
+func (h *history) extend(previous *leg, from, to, target string) *leg {
+	l := leg{between{from, to}, target, previous}
+	if h.legs[l] == nil {
+		h.legs[l] = &l
+	}
+	return h.legs[l]
+}
+
+// legs yields the legs of a path from its end.
+func (p path) legs(yield func(*leg) bool) {
+	for l := p.last; l != nil; l = l.previous {
+		if !yield(l) {
+			return
+		}
+	}
+}
+
+func (p path) first() *leg {
+	l := p.last
+	for l.previous != nil {
+		l = l.previous
+	}
+	return l
+}
+
+// isRemote reports whether the path leads through a second node.
+func (p path) isRemote() bool { return p.last.previous != nil }
+
+// uses reports whether one of the path's connections is among the selected ones.
+func (p path) uses(x between) bool {
+	for l := range p.legs {
+		if x.covers(l.a, l.b) {
+			return true
+		}
+	}
+	return false
+}
+
+// dials reports whether the path has a leg from x.a to x.b.
+func (p path) dials(x between) bool {
+	for l := range p.legs {
+		if l.between == x {
+			return true
+		}
+	}
+	return false
+}
+
+// paths is a set of paths.
+type paths []path
+
+// with returns the union of two sets, and changes neither.
+func (ps paths) with(others paths) paths {
+	if len(ps) < len(others) {
+		ps, others = others, ps
+	}
+	all := slices.Clip(ps)
+	for _, p := range others {
+		if !slices.Contains(ps, p) {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// to returns the paths that lead to a place.
+func (ps paths) to(place string) paths {
+	return slices.DeleteFunc(slices.Clone(ps), func(p path) bool { return p.place != place })
+}
+
+// beside returns the paths that begin with the same hop as one of others, and then part from it.
+func (ps paths) beside(others paths) paths {
+	return slices.DeleteFunc(slices.Clone(ps), func(p path) bool {
+		return !slices.ContainsFunc(others, func(o path) bool { return o != p && o.first() == p.first() })
+	})
+}
+
+func (ps paths) areRemote() bool { return slices.ContainsFunc(ps, path.isRemote) }
+
+// linkBreak is the end of a connection from one node to another, or of a link from a node to a broker.
+// A renewal is none.
+type linkBreak struct {
+	between
+	span // from when the first of the two saw it until the other did
+}
+
+// breaksOn returns the breaks on some paths during a period.
+func (h *history) breaksOn(ps paths, during span) (all []linkBreak) {
+	for _, b := range h.breaks {
+		isOnPath := func(p path) bool { return p.dials(b.between) }
+		if b.overlaps(during) && slices.ContainsFunc(ps, isOnPath) {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// hasSilenceOn reports whether a connection of some paths was silent during a period.
+func (h *history) hasSilenceOn(ps paths, during span) bool {
+	return slices.ContainsFunc(h.silences, func(x *silence) bool {
+		return x.overlaps(during) && slices.ContainsFunc(ps, func(p path) bool { return p.uses(x.between) })
+	})
+}
+
+// isInterrupted reports whether some paths had a break or a silence during a period.
+func (h *history) isInterrupted(ps paths, during span) bool {
+	return len(h.breaksOn(ps, during)) > 0 || h.hasSilenceOn(ps, during)
+}
+
+// recoveryTakes is how long after a fault a node may not have tried its hop again.
+const recoveryTakes = 6 * time.Second
+
+// mayHoldUp reports whether a copy may have been kept waiting or turned back on a path during a period.
+func (w *world) mayHoldUp(p path, during span) bool {
+	during.from -= recoveryTakes
+	for l := range p.legs {
+		if w.isUnsteady(l.a, during) {
+			return true
+		}
+	}
+	end, exists := w.actors[p.last.b].(consuming)
+	isRefusal := func(x *arrival) bool { return x.consumer == p.last.b && x.answer != accept && x.overlaps(during) }
+	return !exists || end.mayHoldUp(during) || w.hasLeft(p.place, during) || w.isInterrupted(paths{p}, during) ||
+		slices.ContainsFunc(w.arrivals, isRefusal)
+}
+
+// isUnsteady reports whether a node was stopped, or drained a hop, during a period. A member also depends on
+// its disk, and on reaching the others.
+func (h *history) isUnsteady(node string, during span) bool {
+	s := h.settings[node]
+	if slices.ContainsFunc(slices.Concat(s.stops, s.drains, s.jams), during.overlaps) {
+		return true
+	}
+	for name, other := range h.settings {
+		if s.isMember && other.isMember && name != node && h.areApart(node, name, during) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasLeft reports whether a place is the link of a receiver, and has ended during a period.
+func (h *history) hasLeft(place string, during span) bool {
+	r := h.routeOf(place)
+	if r == nil || r.removed.to == never {
+		return false
+	}
+	_, removed := h.lifeOf(r)
+	return removed.overlaps(during)
+}
+
+// routeOf returns the route of a place that is the link of a receiver, and otherwise nil.
+func (h *history) routeOf(place string) *route {
+	place = strings.TrimSuffix(place, asLetter)
+	i := slices.IndexFunc(h.routes, func(r *route) bool { return r.receiver != "" && r.address == place })
+	if i < 0 {
+		return nil
+	}
+	return h.routes[i]
+}

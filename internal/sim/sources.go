@@ -1,0 +1,204 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// These checks are the promises of sources.
+
+// settlingTakes is how long a source that is deleted may keep its link for the messages that receivers have.
+const settlingTakes = 6 * time.Second
+
+// checkEnd checks that the link of a source ends only for a reason. Each end costs the unsettled messages a
+// redelivery, which brings them closer to their queue's limit, or deletes them with their subscription.
+func (w *world) checkEnd(p *pull) {
+	if p.to == never {
+		return
+	}
+	isStreamed := func(a *attempt) bool { return a.m.isStreamed() } // Only the broker can send it again.
+	isOff := p.source.DetachWhenIdle || slices.ContainsFunc(p.attempts, isStreamed)
+	w.tally.note("the reason for the end, of ended links of sources", isOff)
+	isReturned := func(a *attempt) bool { return a.outcome == wire.StateNone }
+	switch {
+	case isOff, w.hasReasonToEnd(p):
+	case !p.isRenewed:
+		w.violate(queuesAreSafe, "link", nil, "%s has ended its link to %s/%s at %v without a reason", p.node, p.broker, p.queue, p.to)
+	case !p.mayFollow:
+		w.violate(tokensAreRenewed, "source", nil, "%s has moved its link to %s/%s, which should stay on its connection", p.node, p.broker, p.queue)
+	case slices.ContainsFunc(p.attempts, isReturned):
+		m := p.attempts[slices.IndexFunc(p.attempts, isReturned)].m
+		w.violate(tokensAreRenewed, "returned", m, "was unsettled when a renewal ended the link of its source")
+	}
+}
+
+// hasReasonToEnd reports whether the broker, the network or the operator may have ended the link of a source.
+func (w *world) hasReasonToEnd(p *pull) bool {
+	end := w.blur(p.to, p.node, p.broker)
+	lately := span{end.from - settlingTakes, end.to}
+	isCause := func(f *fault) bool {
+		return f.kind == broken && f.covers(p.node, p.broker) && f.overlaps(end) || f.kind == removed && f.a == p.node && f.overlaps(lately)
+	}
+	isSilent := end.from < end.to
+	isDeleted := slices.ContainsFunc(w.settings[p.node].deletions[p.source.Name], lately.contains)
+	return p.isForced || isSilent || isDeleted || w.hasStop(p.node, end) || slices.ContainsFunc(w.faults, isCause)
+}
+
+// checkSources checks that each source is attached after the faults, and has delivered all that it can.
+func (w *world) checkSources(n *node) {
+	for _, source := range n.sources {
+		var pulls []*pull
+		for _, p := range w.pulls {
+			if p.node == n.name && p.source.Name == source.Name {
+				pulls = append(pulls, p)
+			}
+		}
+		broker, _, _ := strings.Cut(source.Name, ".")
+		isAttached := len(pulls) > 0 && pulls[len(pulls)-1].to == never
+		switch {
+		case w.actors[broker] == nil:
+		case mayBackOff(pulls), !isAttached && source.DetachWhenIdle:
+			w.tally.note(emptiedQueue, true)
+		case !isAttached:
+			w.violate(noTrace, "source link", nil, "the source %s at %s has no link", source.Name, n.name)
+		default:
+			w.checkNewReceivers(pulls[len(pulls)-1])
+			w.checkEmptied(pulls[len(pulls)-1])
+		}
+	}
+}
+
+const emptiedQueue = "an emptied queue, of sources"
+
+// mayBackOff reports whether a source may wait for longer than the minute after the faults. It waits 5 s after the
+// failure of a streamed message, or the fifth end of its link without an acceptance. The wait doubles each time.
+func mayBackOff(pulls []*pull) bool {
+	const endsForAMinute = 5 + 4
+	ends := 0
+	for _, p := range pulls {
+		for _, a := range p.attempts {
+			if a.outcome == wire.Accepted {
+				ends = 0
+			}
+			if a.m.isStreamed() && !a.m.isSettled() {
+				return true
+			}
+		}
+		if p.to != never && len(p.attempts) > 0 {
+			ends++
+		}
+	}
+	return ends >= endsForAMinute
+}
+
+// mostHeld is how many messages may wait for a destination before their source takes no more.
+const mostHeld = 100
+
+// checkEmptied checks that only those messages are left for a source that lack a destination, unless a message
+// has paused the source, or it holds as many as it may.
+func (w *world) checkEmptied(p *pull) {
+	held := p.unsettled()
+	left := slices.Concat(held, *w.actors[p.broker].(*broker).outletOf(p).ready)
+	canFlow := func(m *message) bool { return w.isSafe(*m, attempt{node: p.node, target: p.source.To, pull: p}) }
+	mayPause := func(m *message) bool { return len(m.attempts) > 0 && w.mayPause(p, m) } // A pause outlasts the link.
+	isLarge := func(m *message) bool { return m.isLarge() }
+	isFull := len(held) >= min(mostHeld, cmp.Or(p.source.Prefetch, mostHeld), cmp.Or(w.settings[p.node].credit, mostHeld)) || slices.ContainsFunc(held, isLarge)
+	isOff := slices.ContainsFunc(left, mayPause)
+	w.tally.note(emptiedQueue, isOff)
+	if isFull && !slices.ContainsFunc(held, canFlow) || isOff {
+		return
+	}
+	if i := slices.IndexFunc(left, canFlow); i >= 0 {
+		w.violate(noTrace, "source", left[i], "is one of %d that are still in %s/%s", len(left), p.broker, p.queue)
+	}
+}
+
+// mayPause reports whether a message that a source has had may have paused it: a hop or a table has refused it.
+func (w *world) mayPause(p *pull, m *message) bool {
+	modified := 0
+	for _, x := range m.arrivals {
+		if x.answer.isRefusal() || x.answer == undeliverable || x.condition == wire.CondInternalError {
+			return true
+		}
+		if x.answer == modify {
+			modified++
+		}
+	}
+	f := w.fateUntil(m, w.now())
+	hasNoAddress := m.to == "" && p.source.To == ""
+	return modified >= 10 || hasNoAddress || f.mayLoop || f.mayDecline || f.remote && f.mayFail()
+}
+
+// checkNewReceivers checks that a message that a source holds after a rejection is offered to the receivers
+// of copies that have attached since.
+func (w *world) checkNewReceivers(p *pull) {
+	if slices.ContainsFunc(p.attempts, func(a *attempt) bool { return a.m.isStreamed() }) || len(w.settings[p.node].matchFirst) > 0 {
+		return
+	}
+	for _, m := range p.unsettled() {
+		if len(m.arrivals) == 0 {
+			continue
+		}
+		last, now := m.arrivals[len(m.arrivals)-1], attempt{span: span{from: w.now()}, node: p.node, target: p.source.To, pull: p}
+		now.m = &message{to: m.to, colour: m.colour, forebears: m.forebears, attempts: []*attempt{&now}}
+		f := w.fateOf(&now, w.now())
+		if last.answer != reject || f.mayFail() || f.remote || len(f.copies)-1 != f.copies[inAll] {
+			continue
+		}
+		for _, r := range w.routes {
+			if r.receiver != "" && r.added.from > last.to && f.requires(r.address) {
+				w.violate(noTrace, "pause", m, "was never offered to %s", r.address)
+			}
+		}
+	}
+}
+
+// checkPrefetch checks that a source takes only what its receivers can take: their credit, and a few
+// more. Every restart costs each of these a redelivery. The bound does not hold once messages may wait
+// while others flow: after a failure, without a receiver, or among several addresses or selectors.
+func (w *world) checkPrefetch(p *pull) {
+	var open []*attempt
+	var all fate
+	isBound := p.source.To != ""
+	for _, a := range p.attempts {
+		all = all.or(w.fateOf(a, a.from))
+		failed := func(b *attempt) bool {
+			return slices.ContainsFunc(b.m.arrivals, func(x *arrival) bool { return x.answer != accept && x.to <= a.from || x.wasIgnored })
+		}
+		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
+		if p.source.Prefetch > 0 && len(open) > p.source.Prefetch && !w.hasSilence(span{p.from, a.from}) {
+			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken with a prefetch of %d", len(open), p.node, p.source.Prefetch)
+			return
+		}
+		credit, ok := w.creditOf(all)
+		isBound = isBound && ok && !all.mayFail() && !slices.ContainsFunc(open, failed) && !w.hasSilence(span{p.from, a.from})
+		if isBound && len(open) > credit+9 && !w.attachesAt(a.from, all) {
+			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
+			return
+		}
+	}
+}
+
+// attachesAt reports whether a receiver of required copies attaches in an instant. The broker may then use credit
+// that it got for a null route.
+func (w *world) attachesAt(t time.Duration, f fate) bool {
+	isNew := func(r *route) bool { return f.copies[r.address] > 0 && r.added.contains(t) }
+	return slices.ContainsFunc(w.routes, isNew) && slices.ContainsFunc(w.routes, func(r *route) bool { return r.address == "null" })
+}
+
+// creditOf adds up the credit of the places that get required copies. ok is false unless all are
+// receivers at the first node, without a selector.
+func (w *world) creditOf(f fate) (credit int, ok bool) {
+	for place := range f.copies {
+		if i := slices.IndexFunc(w.routes, func(r *route) bool { return r.address == place }); i >= 0 && w.routes[i].colours == nil {
+			credit += w.routes[i].credit
+		} else if place != inAll {
+			return 0, false
+		}
+	}
+	return credit, !f.remote
+}
