@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -175,6 +176,8 @@ type brokerConn struct {
 	node  string // that has dialled it
 	rules tokenRules
 	token tokenClock
+
+	attachedAt time.Duration // when it got its latest link
 }
 
 func (c *brokerConn) Attached(l *engine.Link) {
@@ -189,6 +192,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotFound, Text: "no such queue"})
 		return
 	}
+	c.attachedAt = w.now()
 	l.Accept(remote.Source, remote.Target, 0, engine.AttachOptions{})
 	if !l.IsSender() {
 		b.addIntake(l, c.node, func(m *message) string { return b.owner + "/" + cmp.Or(target, m.to) })

@@ -201,7 +201,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	ways := f.paths.to(x.place)
 	isRetry := slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
 	switch {
-	case x.isLetter(), len(ways) > 1, f.changed, isRetry, len(x.m.attempts) > 1:
+	case x.isLetter(), len(ways) > 1, isRetry, len(x.m.attempts) > 1:
 		return true
 	case len(w.breaksOn(ways, since)) > 0, a.pull != nil && f.mayFail(), w.mayFailOver(x, f, since):
 		return true

@@ -81,10 +81,14 @@ func (w *world) mayBeRetriedBlindly(x *arrival, f fate) bool {
 		return true
 	case !f.requires(x.place):
 		return f.mayFail() || w.mayHaveFailed(x, f.paths)
-	case ways.areRemote():
-		return f.mayMissInPart || w.mayHaveFailed(x, f.countingPaths().beside(ways))
+	case !ways.areRemote():
+		return false
+	case f.mayMissInPart, f.mayLoop && since.to-since.from >= time.Second: // A copy in a loop may wait for its own credit.
+		return true
+	case f.changed: // A source asks a router again if its other hops have gone.
+		return w.mayHaveFailed(x, f.countingPaths())
 	}
-	return false
+	return w.mayHaveFailed(x, f.countingPaths().beside(ways))
 }
 
 // mayHaveFailed reports whether a copy on one of some paths may have failed before an arrival of its message.
@@ -92,7 +96,8 @@ func (w *world) mayHaveFailed(x *arrival, ps paths) bool {
 	since := span{x.m.attempts[0].from, x.from}
 	return slices.ContainsFunc(ps, func(p path) bool {
 		isFailure := func(e *arrival) bool { return e != x && e.place == p.place && e.answer != accept && e.to <= x.from }
-		return slices.ContainsFunc(x.m.arrivals, isFailure) || since.from < since.to && w.mayHoldUp(p, since)
+		hasFailed := slices.ContainsFunc(x.m.arrivals, isFailure) || w.hasLeft(p.place, since)
+		return hasFailed || since.from < since.to && w.mayHoldUp(p, since)
 	})
 }
 

@@ -78,11 +78,16 @@ func (h *history) separations(from, to string) (all []fault) {
 // untilRedial returns a separation with the time that the members need to meet again.
 func (f fault) untilRedial() span { return span{f.from, f.to + redialTakes} }
 
-// areApart reports whether either of two members may not reach the other at some time of a period.
-func (h *history) areApart(a, b string, during span) bool {
-	return slices.ContainsFunc(slices.Concat(h.separations(a, b), h.separations(b, a)), func(s fault) bool {
-		return s.untilRedial().overlaps(during)
-	})
+// mayLackRoutes reports whether a node is a member that is apart from another at some time of a period.
+func (h *history) mayLackRoutes(node string, during span) bool {
+	isDuring := func(s fault) bool { return s.untilRedial().overlaps(during) }
+	for name, other := range h.settings {
+		areMembers := h.settings[node].isMember && other.isMember && name != node
+		if areMembers && slices.ContainsFunc(slices.Concat(h.separations(node, name), h.separations(name, node)), isDuring) {
+			return true
+		}
+	}
+	return false
 }
 
 // toldBy returns when a member has learned of the gaps that another has made until a time: when both have

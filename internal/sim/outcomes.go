@@ -93,7 +93,7 @@ func (w *world) checkRejected(a *attempt) {
 	})
 	switch a.condition {
 	case wire.CondNotFound:
-		hasCause = hasCause || f.mayFail()
+		hasCause = hasCause || f.mayFail() || w.mayLackRoutes(a.node, a.span)
 	case "fingerpost:loop":
 		hasCause = f.mayLoop
 	case "fingerpost:expired":

@@ -154,15 +154,7 @@ func (w *world) mayHoldUp(p path, during span) bool {
 // its disk, and on reaching the others.
 func (h *history) isUnsteady(node string, during span) bool {
 	s := h.settings[node]
-	if slices.ContainsFunc(slices.Concat(s.stops, s.drains, s.jams), during.overlaps) {
-		return true
-	}
-	for name, other := range h.settings {
-		if s.isMember && other.isMember && name != node && h.areApart(node, name, during) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(slices.Concat(s.stops, s.drains, s.jams), during.overlaps) || h.mayLackRoutes(node, during)
 }
 
 // hasLeft reports whether a place is the link of a receiver, and has ended during a period.

@@ -17,7 +17,7 @@ const settlingTakes = 6 * time.Second
 // checkEnd checks that the link of a source ends only for a reason. Each end costs the unsettled messages a
 // redelivery, which brings them closer to their queue's limit, or deletes them with their subscription.
 func (w *world) checkEnd(p *pull) {
-	if p.to == never {
+	if p.to == never || p.to == p.from && len(p.attempts) == 0 { // Nothing depended on that.
 		return
 	}
 	isStreamed := func(a *attempt) bool { return a.m.isStreamed() } // Only the broker can send it again.

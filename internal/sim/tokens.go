@@ -166,18 +166,21 @@ func (c *brokerConn) deny(d *engine.InDelivery) {
 const followingTakes = time.Second
 
 // checkFollowed checks that the links of a hop, or of a source on a declared queue, have left a connection
-// whose token is about to expire, if nothing was unsettled during its life.
+// whose token is about to expire, if nothing was unsettled since the token was due.
 func (c *brokerConn) checkFollowed(life span) {
 	b, w := c.b, c.b.world
-	isBusy := func(x *arrival) bool { return x.consumer == b.owner && x.overlaps(life) }
-	isQuiet := !slices.ContainsFunc(w.arrivals, isBusy) && !w.hasLargeMessages(life) && !w.isDisturbed(c.conn, life)
-	if !c.conn.IsOpen() || !isQuiet || c.rules.isSingle || c.rules.issuer.life < followingTakes {
+	due := span{(life.from + life.to) / 2, life.to}
+	isBusy := func(x *arrival) bool { return x.consumer == b.owner && x.overlaps(due) }
+	isQuiet := c.attachedAt < due.from && !slices.ContainsFunc(w.arrivals, isBusy) && !w.hasLargeMessages(due)
+	canMove := !c.rules.isSingle && c.rules.issuer.life >= followingTakes && !w.isDisturbed(c.conn, life)
+	if !c.conn.IsOpen() || !isQuiet || !canMove {
 		return
 	}
 	c.conn.Links(func(l *engine.Link) {
 		_, isHop := l.Context.(*intake)
 		o, isSource := l.Context.(*outlet)
-		if !l.Gone() && (isHop || isSource && o.mayFollow && len(o.attempts) == 0) {
+		isIdleSource := isSource && o.mayFollow && !slices.ContainsFunc(o.attempts, func(a *attempt) bool { return a.overlaps(due) })
+		if !l.Gone() && (isHop || isIdleSource) {
 			w.violate(tokensAreRenewed, "stays", nil, "an idle link of %s is still on its old connection to %s", c.node, b.owner)
 		}
 	})
