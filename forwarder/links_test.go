@@ -374,15 +374,23 @@ func TestLinksComeAndGoUnderLoad(t *testing.T) {
 	}
 }
 
-// mostPerLink is what an idle receiver may cost in memory, its row and all: measured 560 bytes on amd64.
+// mostPerLink is what an idle receiver may cost in memory, with its route. It costs 730 bytes on amd64.
 const mostPerLink = 800
 
+// The links attach in small rounds. The connection's write buffer and the table's batch keep the
+// size of the largest burst, which depends on the scheduler and is no cost of a link.
 func TestAnIdleLinkIsCheap(t *testing.T) {
-	const n = 20_000
+	const n, round = 20_000, 100
 	r := start(t, forwarder.Options{})
 	c := dialRaw(t, r)
 	before := heapBytes()
-	c.attachMany(n, own)
+	for handle := range uint32(n) {
+		c.attach(handle, fmt.Sprint("link-", handle), own(int(handle)))
+		if handle%round == round-1 {
+			c.flush()
+			c.skip(round)
+		}
+	}
 	c.buf = nil
 	if per := float64(heapBytes()-before) / n; per > mostPerLink {
 		t.Errorf("an idle link takes %.0f bytes, more than %d", per, mostPerLink)
