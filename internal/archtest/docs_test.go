@@ -47,6 +47,10 @@ func anchors(page string) (names []string) {
 // Links of the pages lead to files that are there, and to headings that these have.
 func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
 	pages := pagesAt(t, "*.md", "*/*.md")
+	anchorsOf := map[string][]string{}
+	for name, text := range pages {
+		anchorsOf[name] = anchors(text)
+	}
 	for name, text := range pages {
 		for _, m := range markdownLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
 			file, anchor, _ := strings.Cut(m[1], "#")
@@ -56,7 +60,7 @@ func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
 			}
 			if _, err := os.Stat(filepath.Join("..", "..", target)); err != nil {
 				t.Errorf("%s links to %s, which does not exist", name, m[1])
-			} else if anchor != "" && !slices.Contains(anchors(pages[target]), anchor) {
+			} else if anchor != "" && !slices.Contains(anchorsOf[target], anchor) {
 				t.Errorf("%s links to %s, but that page has no such heading", name, m[1])
 			}
 		}
