@@ -53,14 +53,15 @@ type Client struct {
 	login   login
 	claims  map[string]bool // see ClaimsMessage; valid for view
 
-	sessions     map[*engine.Session]*session
-	changing     []*session // those that are ending or have moving links
-	brokers      []*broker
-	links        int                // counts the client's links that are passed, and its coordinators
-	temporary    map[string]*farEnd // by address: those that have created the dynamic nodes of its links
-	transactions map[uint64]*transaction
-	progressed   []*transaction // see noteProgress
-	serial       uint64         // numbers transactions, and link names that had to be changed
+	sessions      map[*engine.Session]*session
+	changing      []*session // those that are ending or have moving links
+	brokers       []*broker
+	awaitingNames []*farEnd          // see attachAwaitingNames
+	links         int                // counts the client's links that are passed, and its coordinators
+	temporary     map[string]*farEnd // by address: those that have created the dynamic nodes of its links
+	transactions  map[uint64]*transaction
+	progressed    []*transaction // see noteProgress
+	serial        uint64         // numbers transactions, and link names that had to be changed
 
 	toBrokers, toClient direction
 	meter               memory.Meter
@@ -141,6 +142,7 @@ func (c *Client) advance() {
 	}
 	switch c.phase {
 	case open:
+		c.attachAwaitingNames()
 		c.closeUnusedBrokers()
 		if c.farewell != nil && (c.toClient.queued == 0 || c.hasCome(c.closeBy)) {
 			c.conn.CloseLocked(c.farewell)

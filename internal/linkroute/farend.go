@@ -101,6 +101,10 @@ func (far *farEnd) attach() {
 		a.Unsettled, a.IncompleteUnsettled = nil, false
 	}
 	if far.isNameTaken(a) {
+		if l.isDurable() { // Another name would make another subscription.
+			l.c.awaitingNames = append(l.c.awaitingNames, far)
+			return
+		}
 		a.Name = l.c.freeName(far.broker, stemOf(a), a.Role)
 	}
 	var refusal *wire.Error
@@ -112,6 +116,17 @@ func (far *farEnd) attach() {
 	var err error
 	if far.engine, err = far.session.engine.AttachRelayed(a, far); err != nil {
 		far.finish(errorOf(err))
+	}
+}
+
+// attachAwaitingNames tries again for each durable subscription whose previous link was still attached.
+func (c *Client) attachAwaitingNames() {
+	waiting := c.awaitingNames
+	c.awaitingNames = nil
+	for _, far := range waiting {
+		if far.link != nil && far.broker != nil && far.broker.conn != nil && far.engine == nil {
+			far.attach()
+		}
 	}
 }
 
