@@ -33,6 +33,10 @@ func (l *link) lacksRoutes() bool {
 	return l.move.isWanted && l.far.isSelf() && !l.isAnonymous() && !l.c.view.hidesRoutes(l.address)
 }
 
+// awaitsBroker reports whether a sender has messages that only its new broker can take. Its move then
+// goes on although the client has ended the link.
+func (l *link) awaitsBroker() bool { return !l.queue.isEmpty() && l.toClient == nil && l.lacksRoutes() }
+
 // awaitBroker lets the message that p begins wait, and releases it after the delivery timeout.
 func (l *link) awaitBroker(p *part) {
 	if !l.c.hasCome(cmp.Or(p.queuedAt, time.Now()).Add(l.c.r.DeliveryTimeout)) {

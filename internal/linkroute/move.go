@@ -111,7 +111,7 @@ func (c *Client) follow() {
 
 func (l *link) follow() {
 	c, m := l.c, &l.move
-	if l.far == nil || l.isClosing() {
+	if l.far == nil || l.isClosing() && !l.awaitsBroker() {
 		return
 	}
 	if l.belongsToBroker() {
@@ -280,7 +280,7 @@ func (s *session) advanceMove() bool {
 	}
 	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
 	for _, l := range slices.Clone(m.links) {
-		areReady = !s.isEnding() && l.isReady() && areReady
+		areReady = (!s.isEnding() || l.awaitsBroker()) && l.isReady() && areReady
 	}
 	isIdle := func() bool { return !slices.ContainsFunc(m.links, func(l *link) bool { return l.unsettled() > 0 }) }
 	switch {
