@@ -201,6 +201,15 @@ func (far *farEnd) keptBroker() *broker {
 			return b
 		}
 	}
+	for _, x := range l.s.move.links { // The session is about to use the connection that its links move to.
+		next := x.next
+		if next == nil || next.broker == nil || next.broker.Key != far.key || next.broker.isClosing {
+			continue
+		}
+		if !next.isOutdated() || l.s.isPinned {
+			return next.broker
+		}
+	}
 	return nil
 }
 
