@@ -23,7 +23,7 @@ func (g *generator) links() {
 	var actions []func()
 	for _, action := range []func(){
 		x.task, x.edit, x.edit, x.moveHome, x.moveHome, x.threeCommands, x.rollBack, x.drain, x.quit,
-		x.flood, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
+		x.flood, x.slowMove, x.subscribe, x.veto, x.suspend, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
 	} {
 		if g.Float64() < g.share+0.1 {
 			actions = append(actions, action)
@@ -89,11 +89,12 @@ func (g *linkGenerator) setUp() {
 	g.add("wait 1ms")
 }
 
-// renewals gives n1 tokens for some of the brokers.
+// renewals gives n1 tokens for some of the brokers. A broker may end a login in either way.
 func (g *linkGenerator) renewals() {
 	for _, broker := range g.brokers {
 		if g.has("renewal") && g.IntN(3) > 0 {
-			g.add("renew n1", broker, "life="+g.one("300ms", "2s", "2s", "7s"), "for=30s in-place")
+			g.add("renew n1", broker, "life="+g.one("300ms", "2s", "2s", "7s"), "for=30s",
+				g.one("", "", "expires", "denies", "denies", "in-place", "keep", "keep denies"))
 		}
 	}
 }
@@ -125,7 +126,7 @@ func (g *linkGenerator) destinations(node, name, mode string) string {
 // queue returns the path of an address at a broker.
 func (g *linkGenerator) queue(node, address string) string {
 	if node == "n2" || len(g.nodes) == 0 && g.has("other names") && g.IntN(2) == 0 {
-		return g.one("/"+address, "/q-"+address)
+		return g.one("/"+address, "/q-"+address, "//queues/"+address)
 	}
 	return "/" + address
 }
@@ -184,6 +185,39 @@ func (g *linkGenerator) flood() {
 	}
 }
 
+// slowMove leads a pre-settled receiver away from a broker whose messages are still under way.
+func (g *linkGenerator) slowMove() {
+	address, from, to := g.one(linkAddresses...), "b1", "b2"
+	if g.IntN(2) == 0 {
+		from, to = to, from
+	}
+	g.add("edit n1 replace", address, "amqp://"+from+"/"+address, "mode=link")
+	g.add("consume", name(&g.tasks, "r"), g.one(g.apps...), address, "session=s3 settled", g.one("credit=3", "credit=200"))
+	g.add("wait", g.one("10ms", "3s"))
+	g.add("stock", from, address, "n=12", g.one("", "every=100ms", "size=1500"))
+	g.add("silence", from, g.one("for=1s", "for=3s", "for=8s"))
+	g.add("edit n1 replace", address, "amqp://"+to+"/"+address, "mode=link")
+}
+
+// subscribe attaches a subscriber of a topic, and publishes there for a while.
+func (g *linkGenerator) subscribe() {
+	g.add("edit n1 replace news", g.destinations("n1", "/news", "link"))
+	g.add("consume", name(&g.tasks, "r"), g.one(g.apps...), "news", g.one("", "session=s2"), g.one("durable", "durable", "declared", ""), g.maybe("delay", "300ms"))
+	for _, b := range g.brokers {
+		g.add("stock", b, "news n=10", g.one("every=50ms", "every=700ms"))
+	}
+}
+
+// veto has the brokers refuse a declare or a commit, and gives the listeners work.
+func (g *linkGenerator) veto() {
+	for _, b := range g.brokers {
+		g.add("veto", b, g.one("commit", "commit", "declare"), g.one("", "n=2"))
+	}
+	g.stock()
+}
+
+func (g *linkGenerator) suspend() { g.add("suspend", g.one(g.tasks...)) }
+
 func (g *linkGenerator) halt() { g.add("halt", g.one(g.tasks...), g.lasting()) }
 
 // replace gives an address a message route.
@@ -230,7 +264,10 @@ func (g *linkGenerator) drain() {
 
 func (g *linkGenerator) task() {
 	app, session, address := g.one(g.apps...), g.one("", "session=s2"), g.one(linkAddresses...)
-	appetite := strings.Join([]string{g.one("", "credit=1", "credit=3", "credit=200"), g.one("", g.maybe("delay", "5ms", "300ms", "3s")), g.one("", g.maybe("drain"))}, " ")
+	appetite := strings.Join([]string{
+		g.one("", "credit=1", "credit=3", "credit=200"), g.one("", g.maybe("delay", "5ms", "300ms", "3s")), g.one("", g.maybe("drain")),
+		g.when("renewal", g.one("declared", "declared", ""), ""),
+	}, " ")
 	switch kind := g.IntN(3); {
 	case kind == 0 || len(g.makers) == 0:
 		g.makers = append(g.makers, g.add("produce", name(&g.tasks, "s"), app, session, g.one("target="+address, g.when("anonymous", "", "target="+address)))[1])

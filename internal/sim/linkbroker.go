@@ -17,19 +17,21 @@ import (
 
 // store is a broker with queues and local transactions. An address is a queue, unless it isTopic.
 type store struct {
-	w        *linkWorld
-	name     string
-	options  Step
-	listener *listener // nil while it is dead
-	conns    []*storeConn
-	links    []*storeLink
-	queues   map[string][]*parcel // what is ready, oldest first
-	serial   int                  // numbers tags, transactions and errors
-	attaches int
-	tokens   tokenRules
+	w             *linkWorld
+	name          string
+	options       Step
+	listener      *listener // nil while it is dead
+	conns         []*storeConn
+	links         []*storeLink
+	queues        map[string][]*parcel // what is ready, oldest first
+	subscriptions map[string]string    // the topic of each, by its key in queues
+	outages       []*outage
+	serial        int                   // numbers tags, transactions and errors
+	tokens        map[string]tokenRules // by node
 
-	deaths, denials, starvings, shuttings int      // count the faults that last
-	verdicts                              []string // for the next messages, in place of accepted
+	deaths, denials, starvings, shuttings int            // count the faults that last
+	vetoes                                map[string]int // how many of the next declares and commits it refuses
+	verdicts                              []string       // for the next messages, in place of accepted
 }
 
 // deliveryLimit is how often a queue delivers a message before it discards it.
@@ -38,7 +40,11 @@ const deliveryLimit = 6
 // addStore starts a broker. "credit" is what it gives a sender, "delay" the time for an outcome, and "gap" a
 // pause in the middle of each delivery. The other options say what it lacks, or are those of connect.
 func (w *linkWorld) addStore(s Step) {
-	if b := (&store{w: w, name: s[1], options: s, queues: map[string][]*parcel{}}); w.enrol(b.name, b) {
+	b := &store{
+		w: w, name: s[1], options: s, queues: map[string][]*parcel{}, subscriptions: map[string]string{},
+		tokens: map[string]tokenRules{}, vetoes: map[string]int{},
+	}
+	if w.enrol(b.name, b) {
 		b.listener, w.stores = w.net.listen(b.name), append(w.stores, b)
 	}
 }
@@ -50,9 +56,12 @@ func (b *store) work() {
 		return
 	}
 	for _, s := range b.listener.takeBacklog() {
-		c := &storeConn{b: b, usedAt: b.w.now(), txns: map[string]*storeTxn{}}
-		config := engine.Config{OfferedCapabilities: append(b.tokens.offers(), "ANONYMOUS-RELAY"), Claimer: c, Mechanisms: anyLogin()}
+		c := &storeConn{b: b, rules: b.tokens[s.other.owner], acceptedAt: b.w.now(), usedAt: b.w.now(), dueAt: never, refusedAt: never, txns: map[string]*storeTxn{}}
+		config := engine.Config{OfferedCapabilities: append(c.rules.offers(), "ANONYMOUS-RELAY"), Claimer: c, Mechanisms: anyLogin()}
 		c.conn, b.conns = b.w.connect(s, b.options, config, c), append(b.conns, c)
+	}
+	for _, c := range b.conns {
+		c.noteExpiry()
 	}
 	b.conns = slices.DeleteFunc(b.conns, func(c *storeConn) bool { return c.ended })
 	b.links = slices.DeleteFunc(b.links, func(l *storeLink) bool { return l.link.Gone() })
@@ -75,9 +84,9 @@ func (b *store) stock(s Step) {
 			b.queues[s[2]] = append(b.queues[s[2]], p)
 			return
 		}
-		for _, l := range b.links {
-			if l.queue == s[2] && !l.link.Gone() {
-				b.queues[l.backlog()] = append(b.queues[l.backlog()], p)
+		for key, topic := range b.subscriptions {
+			if topic == s[2] {
+				b.queues[key] = append(b.queues[key], p)
 			}
 		}
 	}
@@ -90,28 +99,28 @@ func (b *store) stock(s Step) {
 	}
 }
 
-// backlog returns the key of the link's messages in store.queues.
-func (l *storeLink) backlog() string {
-	if isTopic(l.queue) {
-		return fmt.Sprint(l.queue, "/", l.serial)
-	}
-	return l.queue
-}
-
 // storeConn is a connection of a broker.
 type storeConn struct {
 	engine.NoHandler
 	*conn
-	b      *store
-	visit  *visit // nil for the connection of message routes
-	txns   map[string]*storeTxn
-	usedAt time.Duration // when it was opened, or last had a link
-	token  tokenClock
+	b          *store
+	visit      *visit // nil for the connection of message routes
+	txns       map[string]*storeTxn
+	usedAt     time.Duration // when it was opened, or last had a link
+	acceptedAt time.Duration
+	rules      tokenRules
+	token      tokenClock
+	dueAt      time.Duration // when its token calls for another connection, or never
+	refusedAt  time.Duration // when the broker has first refused its expired token, or never
+
+	isEndedByBroker bool
+	hasExpelled     bool // the broker has ended one of its links or sessions
 }
 
 func (c *storeConn) Opened() {
-	c.token.restart(c.b.w.world, c.b.tokens, c.conn)
+	c.noteLogin()
 	if c.visit = named(c.b.w.visits, c.Remote().Properties, visitProperty); c.visit != nil {
+		c.visit.conns = append(c.visit.conns, c)
 		c.b.w.log("%s has a connection of %s", c.b.name, c.visit.name)
 		if id := c.Remote().ContainerID; id != c.visit.app.name {
 			c.b.w.fail(asDirectly, "container", nil, "%s has the container id %q at %s", c.visit.name, id, c.b.name)
@@ -123,20 +132,13 @@ func (c *storeConn) Closed(err error) {
 	c.b.w.checkProtocol(c.b.name, err)
 	if c.visit != nil {
 		c.b.w.log("%s has lost a connection of %s: %v", c.b.name, c.visit.name, err)
-		c.visit.hasLostBroker = c.visit.hasLostBroker || errors.Is(err, syscall.ECONNRESET)
 	}
 }
 
-// newError returns an error that no other has the text of, and notes it for the client.
-func (c *storeConn) newError(condition wire.Symbol, what string, endsSomething bool) *wire.Error {
+// newError returns an error that no other has the text of.
+func (c *storeConn) newError(condition wire.Symbol, what string) *wire.Error {
 	c.b.serial++
-	e := &wire.Error{Condition: condition, Description: fmt.Sprintf("%s%s %s %d", scripted, c.b.name, what, c.b.serial)}
-	if v := c.visit; v != nil && endsSomething {
-		v.expulsions = append(v.expulsions, describeError(e))
-	} else if v != nil {
-		v.refusals = append(v.refusals, describeError(e))
-	}
-	return e
+	return &wire.Error{Condition: condition, Description: fmt.Sprintf("%s%s %s %d", scripted, c.b.name, what, c.b.serial)}
 }
 
 // scripted begins the text of each error that a scripted peer makes up.
@@ -145,16 +147,18 @@ const scripted = "scripted: "
 // storeLink is a link of a broker.
 type storeLink struct {
 	wireEnd
-	c             *storeConn
-	of            *appLink // nil for a coordinator, and for the link of a message route
-	queue         string   // empty if it is anonymous
-	serial        int      // among the links of its broker
-	askedAt       time.Duration
-	isCoordinator bool
-	presettles    bool
-	unusedCredit  uint32 // after its latest turn to deliver
-	handouts      []*handout
-	lastSerial    map[string]int // by queue: of the latest message that has arrived
+	c               *storeConn
+	of              *appLink // nil for a coordinator, and for the link of a message route
+	queue           string   // empty if it is anonymous
+	backlog         string   // the key of a receiver's messages in store.queues
+	askedAt, goneAt time.Duration
+	isDurable       bool
+	isExpelled      bool // the broker has ended it, or its session
+	isCoordinator   bool
+	presettles      bool
+	unusedCredit    uint32 // after its latest turn to deliver
+	handouts        []*handout
+	lastSerial      map[string]int // by queue: of the latest message that has arrived
 }
 
 func (l *storeLink) String() string {
@@ -167,14 +171,14 @@ func (l *storeLink) String() string {
 func (*storeConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
 
 func (c *storeConn) ClaimLink(el *engine.Link) bool {
-	b, a := c.b, *el.Remote()
-	if c.token.takesToken(b.w.world, b.tokens, c.conn, el) {
+	b, asked := c.b, el.Remote()
+	a := *asked
+	if c.token.takesToken(b.w.world, c.rules, c.conn, el) {
 		return true
 	}
-	b.attaches++
 	l := &storeLink{
 		wireEnd: wireEnd{w: b.w, link: el}, c: c, of: named(b.w.appLinks, a.Properties, linkProperty),
-		serial: b.attaches, askedAt: b.w.now(), isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
+		askedAt: b.w.now(), goneAt: never, lastSerial: map[string]int{}, isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
 	}
 	switch el.SetRelay(l); {
 	case a.Coordinator:
@@ -188,18 +192,55 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	default:
 		l.queue = a.Source.Address
 	}
+	if c.refusesLogin() {
+		el.SendDetach(true, c.refuseLogin())
+		return true
+	}
 	if b.denials > 0 || a.Coordinator && !b.hasTransactions() {
 		b.w.log("%v is refused", l)
-		el.SendDetach(true, c.newError(wire.CondNotAllowed, "refuses", false))
+		e := c.newError(wire.CondNotAllowed, "refuses")
+		if c.visit != nil {
+			c.visit.refusals = append(c.visit.refusals, describeError(e))
+		}
+		el.SendDetach(true, e)
 		return true
 	}
 	b.w.log("%v is attached", l)
+	if el.IsSender() {
+		l.subscribe(&a)
+	}
 	el.AnswerRelayed(&a)
-	if b.links = append(b.links, l); l.of != nil {
+	b.links = append(b.links, l)
+	if l.of != nil {
 		l.of.ends = append(l.of.ends, l)
 		b.w.checkAttach(l)
+		b.w.checkTerms(l, asked)
+		b.w.checkLogin(l)
 	}
 	return true
+}
+
+// subscribe gives a receiver its backlog. A durable subscription is known by the container id and the
+// link's name. Any other ends with its link.
+func (l *storeLink) subscribe(a *wire.Attach) {
+	b := l.c.b
+	l.backlog, l.isDurable = l.queue, a.Source.Durable != 0
+	if !isTopic(l.queue) {
+		return
+	}
+	b.serial++
+	l.backlog = fmt.Sprint(l.queue, "/", b.serial)
+	if l.isDurable {
+		l.backlog = fmt.Sprint(l.queue, "/", l.c.Remote().ContainerID, "/", a.Name)
+	}
+	b.subscriptions[l.backlog] = l.queue
+}
+
+func (l *storeLink) unsubscribe() {
+	if b := l.c.b; isTopic(l.queue) {
+		delete(b.subscriptions, l.backlog)
+		delete(b.queues, l.backlog)
+	}
 }
 
 func (l *storeLink) HandleFlow(f *wire.Flow) {
@@ -207,23 +248,36 @@ func (l *storeLink) HandleFlow(f *wire.Flow) {
 		l.w.log("%v has credit %d, drain %t", l, l.link.Credit(), f.Drain)
 		l.w.checkCredit(l)
 		l.w.checkRevoked(l, f)
+		if l.link.Credit() > 0 {
+			l.w.noteWork(l)
+		}
 	}
 	if f.Echo && !l.c.b.options.has("no-echo") {
 		l.link.SendFlow(nil)
 	}
 }
 
-func (l *storeLink) HandleDetach(d *wire.Detach) { l.link.SendDetach(d.Closed, nil) }
+// HandleDetach deletes a durable subscription if the detach is a closing one.
+func (l *storeLink) HandleDetach(d *wire.Detach) {
+	if l.isDurable && !l.isExpelled && l.of != nil {
+		l.w.checkUnsubscribed(l, d.Closed)
+	}
+	l.isDurable = l.isDurable && !d.Closed
+	l.link.SendDetach(d.Closed, nil)
+}
 
 // Dropped puts back what the consumer has not settled. The end of a coordinator rolls its transactions back.
 func (l *storeLink) Dropped(err error) {
 	l.w.log("%v is gone", l)
-	l.c.usedAt = l.w.now()
+	l.c.usedAt, l.goneAt = l.w.now(), l.w.now()
 	l.w.checkProtocol(l.String(), err)
 	for _, h := range slices.Backward(l.handouts) {
 		if h.heardIn == nil {
 			h.end.finish(h, l.presettles && h.isWritten)
 		}
+	}
+	if !l.isDurable {
+		l.unsubscribe()
 	}
 	for _, t := range l.c.txns {
 		if t.coordinator == l {
@@ -234,7 +288,7 @@ func (l *storeLink) Dropped(err error) {
 
 // deliver sends from the queue, as far as the credit goes.
 func (l *storeLink) deliver() {
-	b, backlog := l.c.b, l.backlog()
+	b, backlog := l.c.b, l.backlog
 	for l.goOn(); l.canSend() && len(b.queues[backlog]) > 0; {
 		b.serial++
 		h := &handout{parcel: b.queues[backlog][0], end: l, tag: fmt.Sprint(b.name, "-", b.serial), serial: len(l.handouts), format: uint32(b.serial%2) << 8}
@@ -254,7 +308,7 @@ func (l *storeLink) deliver() {
 
 // finish takes a delivery from its queue for good, or puts it back.
 func (l *storeLink) finish(h *handout, isConsumed bool) {
-	switch b, backlog := l.c.b, l.backlog(); {
+	switch b, backlog := l.c.b, l.backlog; {
 	case h.isOver || isConsumed:
 	case h.handouts < deliveryLimit:
 		b.queues[backlog] = slices.Insert(b.queues[backlog], 0, h.parcel)
@@ -275,7 +329,7 @@ func (l *storeLink) HandleReceiverState(out *engine.OutDelivery, state []byte, s
 	} else {
 		l.finish(h, isAccepted(state) || wire.PeekState(state) == wire.Rejected)
 	}
-	l.w.checkHeard(h)
+	l.w.checkHeard(h, settled)
 }
 
 // transactionOf returns the open transaction that a state names, or nil.
@@ -301,6 +355,10 @@ func (l *storeLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payl
 	}
 	b, p := l.c.b, l.w.identify(l.String(), l.payload, l.of != nil)
 	if p == nil {
+		return
+	}
+	if l.c.refusesLogin() {
+		l.refuse(in, p)
 		return
 	}
 	x := &landing{end: l, queue: cmp.Or(l.queue, p.to), txn: l.c.transactionOf(l.arriving.State)}
@@ -329,6 +387,20 @@ func (l *storeLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payl
 	}
 }
 
+// refuse rejects a message for an expired token. It drops a pre-settled one without a word.
+func (l *storeLink) refuse(in *engine.InDelivery, p *parcel) {
+	if in.Settled {
+		l.w.log("%v drops %s for an expired token", l, p.id)
+		p.isDropped = true
+		return
+	}
+	state := (&wire.State{Kind: wire.Rejected, Error: l.c.refuseLogin()}).Append(nil)
+	if t := l.c.transactionOf(l.arriving.State); t != nil {
+		state = transactional([]byte(t.id), state)
+	}
+	in.SendState(state, true)
+}
+
 // verdict returns an outcome other than accepted. As far as its kind allows, no other message has the same.
 func verdict(how, who string, p *parcel) []byte {
 	s := wire.State{Kind: wire.Released}
@@ -348,6 +420,7 @@ type storeTxn struct {
 	stores              []func()
 	handouts            []*handout
 	isOver, isCommitted bool
+	refusal             *wire.Error // of its commit
 }
 
 // control carries out the declare or the discharge that has arrived.
@@ -355,6 +428,9 @@ func (l *storeLink) control() *wire.State {
 	var control wire.TxnControl
 	must(l, control.Parse(l.payload))
 	if b := l.c.b; !control.IsDischarge {
+		if e := l.c.takeVeto("declare"); e != nil {
+			return &wire.State{Kind: wire.Rejected, Error: e}
+		}
 		b.serial++
 		t := &storeTxn{id: fmt.Sprint(b.name, "-t", b.serial), coordinator: l}
 		l.c.txns[t.id] = t
@@ -362,11 +438,35 @@ func (l *storeLink) control() *wire.State {
 		return &wire.State{Kind: wire.Declared, TxnID: []byte(t.id)}
 	}
 	if t := l.c.txns[string(control.TxnID)]; t != nil && !t.isOver {
-		t.discharge(!control.Fail)
+		if !control.Fail {
+			t.refusal = l.c.takeVeto("commit")
+		}
+		t.discharge(!control.Fail && t.refusal == nil)
+		if t.refusal != nil {
+			return &wire.State{Kind: wire.Rejected, Error: t.refusal}
+		}
 		return &wire.State{Kind: wire.Accepted}
 	}
 	l.w.fail(wholeTransactions, "id", nil, "%s is to discharge %q, which is not open", l.c.b.name, control.TxnID)
 	return &wire.State{Kind: wire.Rejected}
+}
+
+// veto has the broker refuse the next "n" of declare or commit. A refused commit is a rollback.
+func (b *store) veto(s Step) { b.vetoes[s[2]] += s.number("n", 1) }
+
+// takeVeto returns the error with which the broker refuses a declare or a commit, or nil.
+func (c *storeConn) takeVeto(what string) *wire.Error {
+	if what == "commit" && c.refusesLogin() {
+		return c.refuseLogin()
+	}
+	if c.b.vetoes[what] == 0 || c.b.w.isHurried {
+		return nil
+	}
+	c.b.vetoes[what]--
+	e := c.newError(wire.CondResourceLimitExceeded, "refuses a "+what)
+	c.b.w.log("%s", e.Description)
+	c.visit.vetoes = append(c.visit.vetoes, describeError(e))
+	return e
 }
 
 func (t *storeTxn) discharge(commits bool) {
@@ -385,19 +485,19 @@ func (t *storeTxn) discharge(commits bool) {
 	}
 }
 
-// during counts a fault for as long as it lasts, and notes its period.
-func (b *store) during(s Step, count *int, periods *[]span, after func()) {
-	i := len(*periods)
-	*count, *periods = *count+1, append(*periods, span{b.w.now(), never})
+// during counts a fault for as long as it lasts, and notes its outage.
+func (b *store) during(s Step, count *int, o outage, after func()) {
+	o.span = span{b.w.now(), never}
+	*count, b.outages = *count+1, append(b.outages, &o)
 	b.w.undoLater(s, func() {
-		*count, (*periods)[i].to = *count-1, b.w.now()
+		*count, o.to = *count-1, b.w.now()
 		after()
 	})
 }
 
 // starve gives senders no new credit. It takes back what they have with "revoke" or "drain".
 func (b *store) starve(s Step) {
-	b.during(s, &b.starvings, &b.w.holdUps, func() {})
+	b.during(s, &b.starvings, outage{isStall: true}, func() {})
 	for _, l := range b.links {
 		switch {
 		case l.link.IsSender():
@@ -415,7 +515,7 @@ func (b *store) shut(s Step) {
 	for _, l := range b.links {
 		sessions = append(sessions, l.link.Session())
 	}
-	b.during(s, &b.shuttings, &b.w.holdUps, func() {
+	b.during(s, &b.shuttings, outage{isStall: true}, func() {
 		for _, x := range sessions {
 			x.HoldWindow(false)
 		}
@@ -423,7 +523,7 @@ func (b *store) shut(s Step) {
 }
 
 // deny refuses new links.
-func (b *store) deny(s Step) { b.during(s, &b.denials, &b.w.closures, func() {}) }
+func (b *store) deny(s Step) { b.during(s, &b.denials, outage{}, func() {}) }
 
 // decline answers the next "n" messages with reject, release or modify.
 func (b *store) decline(s Step) {
@@ -437,19 +537,33 @@ func (b *store) expel(s Step) {
 		return
 	}
 	l := links[s.number("nth", 0)%len(links)]
-	b.w.ends++
 	b.w.log("%v loses its %s", l, s[2])
-	switch e := l.c.newError(wire.CondResourceLimitExceeded, "ends a "+s[2], true); s[2] {
+	c, e := l.c, l.c.newError(wire.CondResourceLimitExceeded, "ends a "+s[2])
+	c.noteOutage()
+	if c.visit != nil {
+		c.visit.expulsions = append(c.visit.expulsions, describeError(e))
+	}
+	switch s[2] {
 	case "link":
+		c.hasExpelled, l.isExpelled = true, true
 		l.link.SendDetach(true, e)
 	case "session":
+		c.hasExpelled = true
+		for _, other := range links {
+			other.isExpelled = other.isExpelled || other.link.Session() == l.link.Session()
+		}
 		l.link.Session().EndWith(e)
 	default:
-		l.c.Close(e)
-		if l.c.DropSessions(); l.c.visit != nil {
-			l.c.visit.hasLostBroker = true
-		}
+		c.isEndedByBroker = true
+		c.Close(e)
+		c.DropSessions()
 	}
+}
+
+// noteOutage notes that the broker ends the connection, or something on it.
+func (c *storeConn) noteOutage() {
+	now := c.b.w.now()
+	c.b.outages = append(c.b.outages, &outage{span: span{now, now}, visit: c.visit})
 }
 
 // kill is a crash. The queues survive it.
@@ -459,9 +573,10 @@ func (b *store) kill(s Step) {
 		b.listener = nil
 	}
 	for _, c := range b.conns {
+		c.isEndedByBroker = c.isEndedByBroker || !c.ended
 		c.end(errors.Join(io.EOF, syscall.ECONNRESET))
 	}
-	b.during(s, &b.deaths, &b.w.closures, func() {
+	b.during(s, &b.deaths, outage{}, func() {
 		if b.deaths == 0 {
 			b.listener = b.w.net.listen(b.name)
 		}

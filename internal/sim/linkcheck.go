@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -19,113 +20,60 @@ const (
 	linksFollow       = "links follow the table"
 )
 
-// What the checker may hold against a promise.
-
-// isHurt reports whether a fault may have ended the connection, or something that it had at a broker.
-func (w *linkWorld) isHurt(v *visit) bool {
-	return v.isKilled || v.hasLostBroker || len(v.expulsions) > 0 || w.hasCut(v.life)
-}
-
-func (w *linkWorld) hasCut(s span) bool {
-	return slices.ContainsFunc(w.faults, func(f *fault) bool { return f.overlaps(s) })
-}
-
-// mayBeUnreachable reports whether an attempt to attach at some broker may have failed during a period. The
-// period includes the five seconds before, for which a hop that was down is tried last.
-func (w *linkWorld) mayBeUnreachable(s span) bool {
-	s.from -= 5 * time.Second
-	return slices.ContainsFunc(w.closures, s.overlaps) || w.hasSilence(s) || w.hasCut(s)
-}
-
-// hasDelays reports whether a peer may have read a frame later than it was written.
-func (w *linkWorld) hasDelays() bool { return w.hasLag || len(w.silences)+len(w.faults) > 0 }
-
-func (w *linkWorld) hasFaults() bool {
-	return len(w.closures)+len(w.holdUps)+len(w.silences)+len(w.faults)+w.ends > 0
-}
-
-// isSound reports whether all that the client has written on a link must reach its broker.
-func (w *linkWorld) isSound(l *appLink) bool {
-	return !l.isLost && !w.isHurt(l.visit)
-}
-
-func (l *appLink) isLive() bool { return l.link.IsUsable() && l.attached.to != never }
-
-// belongsToBroker reports whether the link stays where it is.
-func (l *appLink) belongsToBroker() bool {
-	return l == l.task.in && (l.task.options.has("durable") || l.task.options.has("dynamic"))
-}
-
-// awaitsMessageRoutes reports whether the task settles nothing before an answer that it has sent by message routes has
-// its outcome. That depends on other consumers, and may take the delivery timeout, which is longer than the probes.
-func (t *task) awaitsMessageRoutes() bool {
-	if t.in == nil || t.out == nil || len(t.in.held) == 0 {
-		return false
+// noteCheck counts one case of a check that concerns a message. The probes would flatter the shares.
+func (w *linkWorld) noteCheck(check string, p *parcel, isOff bool) {
+	if p.madeAt < w.calmAt {
+		w.tally.note("link routes: "+check, isOff)
 	}
-	answer := t.in.held[0].answer
-	return answer != nil && answer.awaitsOutcome() && t.out.leadsSoFar(cmp.Or(t.out.address, answer.to)).byMessages
-}
-
-func (l *appLink) isAnonymous() bool { return l.link.IsSender() && l.address == "" }
-
-// leads returns where the tables have led an address of the link during a period.
-func (l *appLink) leads(address string, during span) lead {
-	return l.w.leadsDuring(l.visit.app.gateway, address, l.link.IsSender(), during)
-}
-
-// leadsSoFar is leads for the life of the link.
-func (l *appLink) leadsSoFar(address string) lead {
-	return l.leads(address, l.life())
-}
-
-// life is the period whose tables may lead the link. An anonymous sender goes by the table of its session, which
-// may have yet to move.
-func (l *appLink) life() span {
-	life := span{l.attached.from, l.w.now()}
-	if l.isAnonymous() {
-		for _, other := range l.w.appLinks {
-			if other.session == l.session {
-				life.from = min(life.from, other.attached.from)
-			}
-		}
-	}
-	return life
-}
-
-// leadsTo reports whether a far end is at a place to which the link has been led during a period.
-func (l *appLink) leadsTo(end *storeLink, during span) bool {
-	addresses, queue := []string{l.address}, end.queue
-	if l.isAnonymous() {
-		addresses = append(addresses, linkAddresses...)
-	} else if l.address == "" {
-		queue = "" // It is dynamic.
-	}
-	return slices.ContainsFunc(addresses, func(address string) bool {
-		leads := l.leads(address, during)
-		return leads.has(end.c.b.name, queue)
-	})
 }
 
 // What is checked when it happens.
 
-func (w *linkWorld) checkAttach(end *storeLink) {
-	if l := end.of; !l.leadsTo(end, l.life()) {
-		w.fail(linksFollow, "attach", nil, "%v is attached, and no table has led there", end)
+// checkTerms checks that a broker is asked for the link that the client has asked for. Only a durable
+// subscription needs its name.
+func (w *linkWorld) checkTerms(end *storeLink, a *wire.Attach) {
+	describe := func(a *wire.Attach) string {
+		source, target := *cmp.Or(a.Source, &wire.Source{}), *cmp.Or(a.Target, &wire.Target{})
+		expiry := cmp.Or(source.ExpiryPolicy, wire.ExpireSessionEnd)
+		return fmt.Sprint(a.SndSettleMode, a.RcvSettleMode, source.Durable, expiry, source.Dynamic, source.Capabilities, target.Capabilities)
+	}
+	l := end.of
+	if got, want := describe(a), describe(l.asked); got != want {
+		w.fail(asDirectly, "terms", nil, "%v is attached as %s, and the client has asked for %s", end, got, want)
+	}
+	if l.isDurable && a.Name != l.asked.Name {
+		w.fail(nothingLost, "subscription", nil, "%v has the name %q, which is not that of its subscription", end, a.Name)
 	}
 }
 
-// checkCredit checks that the brokers together have no more credit than the client has open. After a delay, or
-// after the client has taken credit back, a broker may act on an old flow.
+// checkUnsubscribed checks that only the client's closing detach deletes a durable subscription.
+func (w *linkWorld) checkUnsubscribed(end *storeLink, isClosed bool) {
+	if l := end.of; isClosed != l.isClosed && !l.isLost {
+		w.fail(nothingLost, "subscription", nil, "%v is detached with closed %t, unlike the client's link", end, isClosed)
+	}
+}
+
+// checkCredit checks that no broker may send a message ahead of the client's credit. If no flow can be
+// under way, the brokers together also have no more credit than the client has now.
 func (w *linkWorld) checkCredit(end *storeLink) {
-	l, has, given := end.of, int(end.link.Credit()), end.of.prefetch()
-	if !w.hasDelays() && !l.hasHalted && l.link.IsUsable() {
-		has, given = 0, int(l.link.Credit())
-		for _, end := range l.liveEnds() {
-			has += int(end.link.Credit())
+	l := end.of
+	reach, open := int(end.link.Credit()), 0
+	for i, other := range l.ends {
+		for _, h := range other.handouts {
+			if other == end || h.isReceived && i < slices.Index(l.ends, end) {
+				reach++
+			}
+		}
+		if other.link.IsUsable() {
+			open += int(other.link.Credit())
 		}
 	}
-	if has > given {
-		w.fail(nothingMadeUp, "credit", nil, "%v: the brokers have a credit of %d, and the client has given %d", end, has, given)
+	if reach > l.granted {
+		w.fail(nothingMadeUp, "credit", nil, "%v may deliver up to message %d, and the client has asked for %d", end, reach, l.granted)
+	}
+	isCurrent := !l.visit.pathTo(placesOf(l.ends)).mayDelay(span{w.now(), w.now()}) && !l.hasHalted && l.link.IsUsable()
+	if given := int(l.link.Credit()); isCurrent && open > given {
+		w.fail(nothingMadeUp, "credit", nil, "%v: the brokers have a credit of %d, and the client has given %d", end, open, given)
 	}
 }
 
@@ -140,53 +88,68 @@ func (w *linkWorld) checkRevoked(end *storeLink, f *wire.Flow) {
 // checkLanding checks a message that a broker has got.
 func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 	if p.link == nil || p.isAborted {
-		w.fail(nothingMadeUp, "message", p, "has reached %v, although no client has sent it whole", x.end)
+		w.fail(nothingMadeUp, "message", p, "has reached %v, although no client has sent it whole", x)
 		return
-	}
-	end, b := x.end, x.end.c.b
-	if len(p.landings) > 1 && slices.ContainsFunc(p.landings, (*landing).isPassed) {
-		w.fail(nothingLost, "repeated", p, "has arrived twice")
 	}
 	if (x.txn != nil) != (p.txn != nil) {
-		w.fail(wholeTransactions, "outside", p, "has entered or left a transaction on its way to %v", end)
+		w.fail(wholeTransactions, "outside", p, "has entered or left a transaction on its way to %v", x)
 	}
+	w.checkLed(p, x)
+	w.checkRepeated(p, x)
 	if !x.isPassed() {
-		late := p.link.leads(p.address(), span{p.sent.from - time.Minute, w.now()})
-		if !p.routedLeads(w.now()).byMessages || !late.byMessages && !late.isBlocked && !w.hasFaults() && !w.isMoving(p.link.session) {
-			w.fail(linksFollow, "outranked", p, "has reached %v by a message route", end)
-		}
 		return
 	}
-	if tag := string(end.arriving.Tag); tag != p.id || end.of != p.link || isSettled != p.isSettled {
-		w.fail(nothingMadeUp, "transfer", p, "has reached %v with the tag %q, settled %t", end, tag, isSettled)
+	t := &x.end.arriving
+	if string(t.Tag) != p.id || x.end.of != p.link || isSettled != p.isSettled || t.MessageFormat != 0 {
+		w.fail(nothingMadeUp, "transfer", p, "has reached %v with the tag %q and the format %d, settled %t", x, t.Tag, t.MessageFormat, isSettled)
 	}
-	leads := p.link.leadsSoFar(p.address())
-	isAtHome := end.queue == "" && leads.goesHome // That is wherever the anonymous link still works.
-	if !leads.has(b.name, x.queue) && !isAtHome && !(p.link.isAnonymous() && leads.isBlocked) {
-		w.fail(linksFollow, "message", p, "has reached %s/%s, and no table has led there", b.name, x.queue)
+	w.checkOrder(p, x)
+	w.noteWork(x.end)
+}
+
+// checkRepeated checks that a passed message arrives once. A message route may repeat it at a broker
+// once for each time that its link there has broken, or that the broker has not accepted it.
+func (w *linkWorld) checkRepeated(p *parcel, x *landing) {
+	isRepeated := slices.ContainsFunc(p.landings, func(earlier *landing) bool {
+		if earlier == x || earlier.isPassed() || x.isPassed() {
+			return earlier != x
+		}
+		isHere := earlier.end != nil && earlier.end.c.b == x.end.c.b && earlier.queue == x.queue
+		return isHere && isAccepted(earlier.outcome) && (earlier.end == x.end || !earlier.end.isBroken())
+	})
+	if isRepeated {
+		w.fail(nothingLost, "repeated", p, "has arrived twice")
 	}
-	if late := (span{p.sent.from - time.Minute, w.now()}); !isAtHome && !w.hasFaults() && !w.isMoving(p.link.session) {
-		if leads := p.link.leads(p.address(), late); !leads.has(b.name, x.queue) && !leads.isBlocked {
-			w.fail(linksFollow, "late", p, "has reached %s/%s, where no table has led for a minute", b.name, x.queue)
+}
+
+// movingSenderPauses is how long a sender waits for its old hop to read its pre-settled messages.
+const movingSenderPauses = 2 * time.Second
+
+// checkOrder checks that no later message of the link has reached the queue before this one. Those of
+// an anonymous sender keep their order only while they go to one hop.
+func (w *linkWorld) checkOrder(p *parcel, x *landing) {
+	isLate := p.isSettled && w.now()-p.sent.from >= movingSenderPauses
+	hasChangedHop := p.link.isAnonymous() && slices.ContainsFunc(p.leads(w.now()).places, func(to linkPlace) bool {
+		return to.via != x.end.c.place().via || to.broker != x.end.c.b.name
+	})
+	mayBeOvertaken := isLate || hasChangedHop
+	w.noteCheck("order across far ends, of passed messages", p, mayBeOvertaken)
+	for _, other := range p.link.ends {
+		isAhead := other.c.b == x.end.c.b && other.lastSerial[x.queue] > p.serial
+		if isAhead && (other == x.end || !mayBeOvertaken) {
+			w.fail(nothingMadeUp, "order", p, "has reached %v behind a later message", x)
 		}
 	}
-	travelsApart := p.link.isAnonymous() && slices.ContainsFunc(leads.places, func(to linkPlace) bool { return to.via != "" })
-	for _, other := range p.link.ends { // What a broker reads late from a connection that is closed may be older.
-		if other.c.b == b && other.lastSerial[x.queue] > p.serial && (other == end || !travelsApart && (other.c == end.c || !w.hasDelays())) {
-			w.fail(nothingMadeUp, "order", p, "has reached %v behind a later message", end)
-		}
-	}
-	if end.lastSerial == nil {
-		end.lastSerial = map[string]int{}
-	}
-	end.lastSerial[x.queue] = p.serial
+	x.end.lastSerial[x.queue] = p.serial
 }
 
 // checkReceived checks a message that a client has got. h is nil if no broker has given the tag.
 func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled bool) {
 	if h == nil {
-		if p.link == nil || !l.leadsSoFar(l.address).byMessages {
+		if p.link == nil || !l.mayLead(l.address).byMessages {
 			w.fail(nothingMadeUp, "transfer", p, "has reached %s with a tag that no broker has given", l.name)
+		} else {
+			w.checkLed(p, &landing{queue: l.address})
 		}
 		return
 	}
@@ -202,24 +165,29 @@ func (w *linkWorld) checkReceived(l *appLink, p *parcel, h *handout, isSettled b
 }
 
 // checkHeard checks an outcome that a broker has heard. The router may give back a message whose
-// acknowledgement belongs to a transaction that fails.
-func (w *linkWorld) checkHeard(h *handout) {
-	isReturned := wire.PeekState(h.heard) == wire.Modified
-	isGivenBack := h.givenIn != nil && !h.givenIn.isCommitted() && h.heardIn == nil && isReturned
-	if !isGivenBack && (!bytes.Equal(h.heard, h.given) || (h.heardIn != nil) != (h.givenIn != nil)) {
+// acknowledgement belongs to a transaction that has failed.
+func (w *linkWorld) checkHeard(h *handout, isSettled bool) {
+	if h.givenIn != nil && h.heardIn == nil && wire.PeekState(h.heard) == wire.Modified {
+		return // checkTransaction sees to it that there is no commit.
+	}
+	if !bytes.Equal(h.heard, h.given) || (h.heardIn != nil) != (h.givenIn != nil) {
 		w.fail(queuesAreSafe, "outcome", h.parcel, "is %s at %v, and %s at its consumer", describeState(h.heard), h.end, describeState(h.given))
+	}
+	if isSettled == h.end.of.task.options.has("second") {
+		w.fail(queuesAreSafe, "settled", h.parcel, "is heard of at %v with settled %t, unlike what its consumer has said", h.end, isSettled)
 	}
 }
 
 // checkClose checks why a client has lost its connection. e is nil if no close has come.
 func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
-	isForced := e != nil && e.Condition == wire.CondConnectionForced
+	isForced, life := e != nil && e.Condition == wire.CondConnectionForced, span{v.life.from, w.now()}
+	home := w.leadsDuring(v.app.gateway, "", true, life)
 	switch {
-	case w.hasCut(v.life) && (e == nil || isForced):
+	case e == nil && v.isCut():
 	case slices.Contains(v.expulsions, describeError(e)):
-	case v.hasLostBroker && (isForced || e == nil && w.hasSilence(v.life)):
-	case !v.isOpen && e == nil && w.hasSilence(v.life):
-	case !v.isOpen && (w.mayRefuseOpen(v.app.gateway, v.life) || isForced && w.mayBeUnreachable(v.life)):
+	case v.hasLostBroker() && (isForced || e == nil && v.isSilent(life)):
+	case !v.isOpen && e == nil && v.isSilent(life):
+	case !v.isOpen && (w.mayRefuseOpen(v.app.gateway, life) || isForced && v.pathTo(home.places).mayRefuse(life)):
 	default:
 		w.fail(asDirectly, "close", nil, "%s is closed with %s", v.name, describeError(e))
 	}
@@ -233,70 +201,17 @@ func (w *linkWorld) checkSessionEnd(v *visit, e *wire.Error) {
 
 // checkDetach checks why a client has lost a link. Only a link that has had no answer can be refused.
 func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
-	v, life, leads := l.visit, span{l.attached.from, w.now()}, l.leadsSoFar(l.address)
-	isNew := l.attached.to == never
+	v, life := l.visit, span{l.attached.from, w.now()}
+	leads := l.leads(l.address, life)
+	isNew, isRoutersOwn := l.attached.to == never, e != nil && !strings.HasPrefix(e.Description, scripted)
 	switch {
 	case slices.Contains(v.expulsions, describeError(e)):
 	case isNew && slices.Contains(v.refusals, describeError(e)):
-	case isNew && e != nil && !strings.HasPrefix(e.Description, scripted) && (leads.isBlocked || w.mayBeUnreachable(life) || w.isHurt(v)):
+	case isNew && isRoutersOwn && (leads.isBlocked || v.pathTo(leads.places).mayRefuse(life)):
 	case isNew && l == l.task.coordinator && v.app.gateway.home == "": // Without any link route there are no transactions.
 	default:
 		w.fail(asDirectly, "detach", nil, "%s is detached with %s", l.name, describeError(e))
 	}
-}
-
-// checkDischarge checks that a discharge has failed only for a reason.
-func (w *linkWorld) checkDischarge(x *appTxn, answer *wire.State) {
-	switch {
-	case answer.Kind == wire.Accepted:
-	case x.rollsBack || answer.Error == nil || answer.Error.Condition != wire.CondTxnRollback:
-		w.fail(asDirectly, "discharge", nil, "%s is answered with %s", x.name, describeState(x.answer))
-	case w.mayMeetMessageRoutes(x) && strings.Contains(answer.Error.Description, "message route"):
-	case !w.isHurt(x.coordinator.visit) && !w.isHeldBack(x.coordinator.session) && !w.maySpanBrokers(x):
-		w.fail(asDirectly, "rollback", nil, "%s had all its links at one broker, and is %s", x.name, describeState(x.answer))
-	}
-}
-
-// mayMeetMessageRoutes reports whether any node has had message routes for a link of a transaction. A link may still be at
-// a node that the first one's table no longer leads to.
-func (w *linkWorld) mayMeetMessageRoutes(x *appTxn) bool {
-	return slices.ContainsFunc(w.gateways, func(g *gateway) bool {
-		return g != x.task.app.gateway && slices.ContainsFunc(x.links[1:], func(l *appLink) bool {
-			return w.leadsDuring(g, l.address, l.link.IsSender(), l.life()).byMessages
-		})
-	})
-}
-
-// maySpanBrokers reports whether a transaction may have needed more than one broker that has transactions. If
-// every table has had one such broker for all its links, they have moved together.
-func (w *linkWorld) maySpanBrokers(x *appTxn) bool {
-	since := x.coordinator.attached.from
-	if w.now() > w.calmAt {
-		since = w.calmAt
-	}
-	edits := slices.DeleteFunc(w.editTimes(), func(t time.Duration) bool { return t < since })
-	if w.mayBeUnreachable(span{since, w.now()}) || slices.ContainsFunc(x.links, func(l *appLink) bool { return slices.ContainsFunc(edits, l.attached.contains) }) {
-		return true
-	}
-	return slices.ContainsFunc(append(edits, since), func(t time.Duration) bool {
-		var all lead
-		for _, l := range x.links[1:] {
-			addresses := []string{l.address}
-			if l.isAnonymous() {
-				addresses = nil
-				for _, p := range x.parcels {
-					addresses = append(addresses, p.to)
-				}
-			}
-			for _, address := range addresses {
-				leads := l.leads(address, span{t + 1, t + 1})
-				all.merge(leads)
-				all.places = append(all.places, leads.places...)
-			}
-		}
-		b, ok := w.actors[all.onlyBroker().broker].(*store)
-		return !ok || !b.hasTransactions()
-	})
 }
 
 // checkMemory checks the node's own count against its bound.
@@ -327,26 +242,15 @@ func (w *linkWorld) checkHistory() {
 	}
 }
 
-// routedLeads returns where the tables have led a message's address up to a time, since its sender may have been at
-// the message routes. A sender stays there until a broker has attached it.
-func (p *parcel) routedLeads(until time.Duration) lead {
-	since := p.link.attached.from
-	if p.link.isAnonymous() {
-		since = p.link.visit.life.from
-	}
-	return p.link.leads(p.address(), span{since, until})
-}
-
 // mayBeRouted reports whether a message may have taken a message route, which has promises of its own.
 func (p *parcel) mayBeRouted() bool {
-	return !slices.ContainsFunc(p.landings, (*landing).isPassed) && p.routedLeads(p.sent.to).byMessages
+	return !slices.ContainsFunc(p.landings, (*landing).isPassed) && p.leads(p.sent.to).byMessages
 }
 
-// mayBeRefused reports whether a message of an anonymous sender may have had nowhere to go. A refusal holds
-// for the further messages of a second.
-func (w *linkWorld) mayBeRefused(p *parcel) bool {
-	l, during := p.link, span{p.sent.from - time.Second, p.sent.to}
-	return l.isAnonymous() && (l.leadsSoFar(p.to).isBlocked || w.mayBeUnreachable(during) || w.isHurt(l.visit))
+// mayBeRefused reports whether a message of an anonymous sender may have had nowhere to go.
+func (p *parcel) mayBeRefused() bool {
+	l, leads := p.link, p.leads(p.sent.to)
+	return l.isAnonymous() && (leads.isBlocked || l.visit.pathTo(leads.places).mayRefuse(p.sent))
 }
 
 // keepsMessageRoutes reports whether a message of an anonymous sender has to take message routes if a broker refuses
@@ -355,212 +259,184 @@ func (w *linkWorld) keepsMessageRoutes(p *parcel) bool {
 	l, g := p.link, p.link.visit.app.gateway
 	isTransacted := slices.ContainsFunc(w.txns, func(x *appTxn) bool { return x.task.app == l.visit.app })
 	wasPassed := slices.ContainsFunc(l.ends, func(end *storeLink) bool { return end.askedAt <= p.sent.to })
-	if !l.isAnonymous() || g.home != "" || wasPassed || isTransacted || w.isHurt(l.visit) {
+	if !l.isAnonymous() || g.home != "" || wasPassed || isTransacted {
 		return false
 	}
 	return !slices.ContainsFunc(g.listings, func(x *listing) bool {
 		lead := x.lead("", p.to, true)
-		return x.overlaps(l.attached) && !lead.byMessages || x.overlaps(l.life()) && lead.isUnrouted ||
-			slices.ContainsFunc(lead.places, func(to linkPlace) bool { return w.gateway(to.broker) != nil })
+		isBehindNode := slices.ContainsFunc(lead.places, func(to linkPlace) bool { return w.gateway(to.broker) != nil })
+		return x.overlaps(l.attached) && !lead.byMessages || x.overlaps(span{l.attached.from, p.sent.to}) && !x.routesMessages(p.to) || isBehindNode
 	})
 }
 
-// mayFailByRoute reports whether message routes may have had a reason not to deliver a message. They prefer
-// its own address to its link's target.
+// mayFailByRoute reports whether message routes may have had a reason not to deliver a message: it
+// had no route, or a receiver or a broker of its routes has failed it.
 func (w *linkWorld) mayFailByRoute(p *parcel) bool {
-	leads := p.routedLeads(p.sent.to)
-	return w.hasFaults() || p.to != p.address() || leads.isUnrouted || leads.isBlocked ||
-		slices.ContainsFunc(p.landings, func(x *landing) bool { return !isAccepted(x.outcome) }) ||
-		slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
-			return l == l.task.in && l.address == p.address() && l.leadsSoFar(l.address).byMessages
-		})
+	g := p.link.visit.app.gateway
+	if w.hasRoutedReceiver(p) || slices.ContainsFunc(p.landings, func(x *landing) bool { return !isAccepted(x.outcome) }) {
+		return true
+	}
+	if p.waitsForBroker() {
+		deadline := span{p.sent.from + deliveryTimeout - retryWithin - triedLastFor, p.sent.from + deliveryTimeout}
+		leads := p.link.leads(p.address(), deadline)
+		isOverdue := p.sent.to >= deadline.to-time.Millisecond
+		return isOverdue && (leads.isBlocked || leads.isUnrouted || p.link.visit.pathTo(leads.places).mayHoldUp(deadline))
+	}
+	isUnrouted := slices.ContainsFunc(g.listings, func(x *listing) bool {
+		mayBeDrained := p.to != p.address() && len(x.drains) > 0
+		return x.overlaps(p.sent) && (!x.routesMessages(p.address()) || mayBeDrained)
+	})
+	flight := span{p.sent.from - triedLastFor, p.sent.to}
+	return isUnrouted || p.link.visit.pathTo(p.messageRoutes(p.sent.to)).mayHoldUp(flight)
 }
 
+// waitsForBroker reports whether a message's link was claimed for all its flight, with no message route
+// hidden, and long enough before for the node to have handed it over.
+func (p *parcel) waitsForBroker() bool {
+	leads := p.link.leads(p.address(), span{p.sent.from - moveTakes, p.sent.to})
+	return !p.link.isAnonymous() && !leads.byMessages && len(leads.routed) == 0 && !p.link.visit.pathTo(nil).mayDelay(p.sent)
+}
+
+// hasRoutedReceiver reports whether a client may have been a receiver of a message by message routes.
+func (w *linkWorld) hasRoutedReceiver(p *parcel) bool {
+	return slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
+		isReceiver := !l.link.IsSender() && (l.address == p.to || l.address == p.address())
+		return isReceiver && l.leads(l.address, span{l.attached.from, p.sent.to}).byMessages
+	})
+}
+
+// mayStillWait reports whether a message may be without an outcome at the end. Its receiver by message
+// routes may wait for the outcome of its own answer in turn. If its new broker cannot be had, it waits
+// for the delivery timeout.
+func (p *parcel) mayStillWait() bool {
+	w := p.link.w
+	isWithinTimeout := w.now()-p.sent.from <= deliveryTimeout
+	return p.awaitsOutcome() && p.mayBeRouted() && (w.hasRoutedReceiver(p) || isWithinTimeout && p.link.leadsNow(p.address()).isBlocked)
+}
+
+// mayStillWait reports whether the task settles nothing before such a message has its outcome.
+func (t *task) mayStillWait() bool {
+	return t.in != nil && len(t.in.held) > 0 && t.in.held[0].answer != nil && t.in.held[0].answer.mayStillWait()
+}
+
+// checkOutcomeOf checks that a message has an outcome, and that this is its broker's or has a cause.
 func (w *linkWorld) checkOutcomeOf(p *parcel) {
 	id, _, isProvisional := wire.SplitTransactional(p.outcome)
 	outcome := outcomeIn(p.outcome)
 	isGiven := slices.ContainsFunc(p.landings, func(x *landing) bool { return bytes.Equal(x.outcome, outcome) })
+	hasNotLanded := len(p.landings) == 0
 	switch {
 	case p.outcome == nil:
-		if p.awaitsOutcome() && p.link.isLive() && !p.mayBeRouted() {
+		if p.awaitsOutcome() && p.link.isLive() && !p.mayStillWait() {
 			w.fail(brokersOutcomes, "none", p, "has no outcome")
 		}
 	case isProvisional != (p.txn != nil) || isProvisional && !bytes.Equal(id, p.txn.id):
 		w.fail(brokersOutcomes, "transaction", p, "is %s, with the id %q", describeState(p.outcome), id)
-	case isGiven, isProvisional && len(p.landings) == 0 && !p.txn.isCommitted(), isProvisional && p.isAborted:
-	case len(p.landings) == 0 && bytes.Contains(outcome, []byte(wire.CondNotAllowed)) && w.keepsMessageRoutes(p):
+	case isGiven:
+	case isProvisional && hasNotLanded && isAccepted(outcome) && (!p.txn.isCommitted() || p.isAborted):
+	case hasNotLanded && bytes.Contains(outcome, []byte(wire.CondNotAllowed)) && w.keepsMessageRoutes(p):
 		w.fail(linksFollow, "refused", p, "is %s, although its link has message routes", describeState(p.outcome))
-	case len(p.landings) == 0 && wire.PeekState(outcome) == wire.Rejected && w.mayBeRefused(p):
+	case hasNotLanded && wire.PeekState(outcome) == wire.Rejected && p.mayBeRefused():
 	case p.mayBeRouted() && !isAccepted(outcome) && w.mayFailByRoute(p):
 	default:
 		w.fail(brokersOutcomes, "made up", p, "is %s, and no broker has said so", describeState(p.outcome))
 	}
 }
 
+// mayCarry reports whether a sender's far end may have been given a message.
+func (l *storeLink) mayCarry(p *parcel) bool {
+	return l.goneAt >= p.sent.from-newsTakes && (l.queue == "" || l.isLedBy(p.leads(never)))
+}
+
+// mayBeLost reports whether a break lies on the path of a message. It can only have swallowed the last
+// messages that were to pass there.
+func (p *parcel) mayBeLost() bool {
+	l := p.link
+	isFollowed := slices.ContainsFunc(l.parcels[p.serial:], func(later *parcel) bool {
+		return later.address() == p.address() && slices.ContainsFunc(later.landings, (*landing).isPassed)
+	})
+	return l.isBroken() && (!isFollowed || p.mayBeRouted()) ||
+		slices.ContainsFunc(l.ends, func(end *storeLink) bool {
+			return end.isBroken() && end.mayCarry(p) && end.lastSerial[cmp.Or(end.queue, p.to)] < p.serial
+		})
+}
+
 // checkArrived checks that a message without an outcome has arrived, if it was whole.
 func (w *linkWorld) checkArrived(p *parcel) {
-	switch {
-	case len(p.landings) > 0, p.outcome != nil, !p.isWhole, p.txn != nil, !w.isSound(p.link), w.mayBeRefused(p):
-	case p.mayBeRouted() && (w.mayFailByRoute(p) || !p.isSettled):
-	default:
+	if p.outcome != nil || !p.isWhole || p.txn != nil {
+		return
+	}
+	isExcused := p.isDropped || p.mayBeLost() || p.mayBeRefused() || p.mayBeRouted() && (w.mayFailByRoute(p) || !p.isSettled)
+	if p.isSettled {
+		w.noteCheck("loss, of pre-settled messages", p, isExcused)
+	}
+	if len(p.landings) == 0 && !isExcused {
 		w.fail(nothingLost, "sent", p, "has arrived nowhere")
 	}
 }
 
-// checkHandout checks that a broker and a consumer agree on a delivery.
+// checkHandout checks that a broker and a consumer agree on a delivery. A break cannot have swallowed
+// what came before a delivery that has made its whole way.
 func (w *linkWorld) checkHandout(h *handout) {
-	switch l := h.end.of; {
-	case !w.isSound(l):
-	case h.end.presettles && h.isWritten && !h.isReceived && l.isLive():
-		w.fail(nothingLost, "delivered", h.parcel, "has left %v pre-settled, and has not reached its consumer", h.end)
+	l := h.end.of
+	isFollowed := slices.ContainsFunc(h.end.handouts[h.serial+1:], func(later *handout) bool {
+		return later.heard != nil || later.end.presettles && later.isReceived
+	})
+	isExcused := (l.isBroken() || h.end.isBroken()) && !isFollowed
+	w.noteCheck("loss, of deliveries and their outcomes", h.parcel, isExcused)
+	switch {
+	case isExcused:
+	case !h.isReceived && (isFollowed || h.end.presettles && h.isWritten && l.isLive()):
+		w.fail(nothingLost, "delivered", h.parcel, "has left %v, and has not reached its consumer", h.end)
 	case h.given != nil && h.heard == nil && (h.givenIn == nil || l.isLive()):
 		w.fail(nothingLost, "settled", h.parcel, "is settled by its consumer, and %v has not heard of that", h.end)
-	case !h.isOver && l.isLive() && !l.task.awaitsMessageRoutes():
+	case !h.isOver && l.isLive() && !l.task.mayStillWait():
 		w.fail(noTrace, "unsettled", h.parcel, "is still unsettled at %v", h.end)
+	case h.heard != nil && l.task.options.has("second") && !h.isConfirmed && l.isLive():
+		w.fail(noTrace, "second", h.parcel, "is settled at %v, and its consumer has not heard of that", h.end)
 	}
-}
-
-// checkTransaction checks that all the work of a transaction is in one that a broker has committed, or none.
-// A broker that has ended a link itself commits what it has got without it, as it would directly.
-func (w *linkWorld) checkTransaction(x *appTxn) {
-	var at *storeTxn
-	var missing *parcel
-	note := func(p *parcel, t *storeTxn) {
-		switch {
-		case t == nil || !t.isCommitted:
-			missing = p
-		case !x.mayBeCommitted():
-			w.fail(wholeTransactions, "rollback", p, "is committed in %s, although %s was not", t.id, x.name)
-		case at != nil && at != t:
-			w.fail(wholeTransactions, "two", p, "is committed in %s, and another part of %s in %s", t.id, x.name, at.id)
-		default:
-			at = t
-		}
-	}
-	for _, p := range x.parcels {
-		if len(p.landings) > 0 {
-			note(p, p.landings[0].txn)
-		} else if !p.isAborted {
-			note(p, nil)
-		}
-	}
-	for _, d := range x.settled {
-		switch h := d.handout; {
-		case h != nil:
-			note(d.parcel, h.heardIn)
-		default:
-			note(d.parcel, nil)
-		}
-	}
-	if missing != nil && (x.isCommitted() || at != nil) && len(x.coordinator.visit.expulsions) == 0 {
-		w.fail(wholeTransactions, "commit", missing, "is not committed, although %s is", x.name)
-	}
-	if x.isDischarged && x.answer == nil && x.coordinator.isLive() {
-		w.fail(noTrace, "discharge", nil, "%s has no answer", x.name)
-	}
-}
-
-// mayStay reports whether a session may be kept where it is by a broker that has no transactions.
-func (w *linkWorld) mayStay(t *task) bool {
-	return t.isTransacted && slices.ContainsFunc(t.links(), func(l *appLink) bool {
-		return l != t.coordinator && slices.ContainsFunc(l.leads(l.address, span{w.now(), w.now()}).places, func(p linkPlace) bool {
-			b, ok := w.actors[p.broker].(*store)
-			return !ok || !b.hasTransactions()
-		})
-	})
-}
-
-// isHeldBack reports whether the table leads a link of the session nowhere. Its links switch together.
-func (w *linkWorld) isHeldBack(s *appSession) bool {
-	return slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
-		return l.session == s && l.isLive() && l != l.task.coordinator && (l.leads(l.address, span{w.now(), w.now()}).isBlocked || w.mayStay(l.task))
-	})
-}
-
-// isMoving reports whether a link of the session is held back, or is attached at two brokers.
-func (w *linkWorld) isMoving(s *appSession) bool {
-	return w.isHeldBack(s) || slices.ContainsFunc(w.appLinks, func(l *appLink) bool { return l.session == s && !l.isAnonymous() && len(l.liveEnds()) > 1 })
-}
-
-// checkPlaces checks that each link is where the table leads, and that brokers have nothing else.
-func (w *linkWorld) checkPlaces() {
-	now := span{w.now(), w.now()}
-	for _, l := range w.appLinks {
-		ends, leads := l.liveEnds(), l.leads(l.address, now)
-		switch {
-		case l == l.task.coordinator && l.isLive(), l.link.IsUsable() && !l.isLive():
-		case !l.isLive():
-			if len(ends) > 0 && w.now()-l.attached.from > time.Second { // A client that keeps trying may just have left.
-				w.fail(noTrace, "link", nil, "%v outlives the client's link", ends[0])
-			}
-		case l.belongsToBroker():
-			if hasMoved := len(l.ends) > 1; hasMoved && !w.hasFaults() && !l.leadsSoFar(l.address).byMessages || len(l.ends) == 1 && len(ends) == 0 && !leads.byMessages {
-				w.fail(linksFollow, "stay", nil, "%s has left %v", l.name, l.ends[0])
-			}
-		case len(ends) == 0 && !l.leadsSoFar(l.address).byMessages:
-			w.fail(asDirectly, "unnoticed", nil, "%s is at no broker, and its client has not been told", l.name)
-		case w.isHeldBack(l.session): // Its session has yet to move.
-		case slices.ContainsFunc(ends, func(end *storeLink) bool { return !l.leadsTo(end, now) }) && !l.hasBlockedAddress(),
-			!l.isAnonymous() && len(ends) != min(len(leads.places), 1) && !leads.byMessages:
-			w.fail(linksFollow, "place", nil, "%s is at %v, and the table leads to %v", l.name, ends, leads.places)
-		case !l.isAnonymous() && len(ends) == 1 && leads.isFirst && !w.hasFaults() && !l.leadsSoFar(l.address).isBlocked && ends[0].c.b.name != leads.places[0].broker:
-			w.fail(linksFollow, "first", nil, "%s is at %v, and the table prefers %v", l.name, ends, leads.places[0])
-		}
-	}
-	for _, b := range w.stores {
-		for _, c := range b.conns {
-			isUsed := c.usedAt > w.now()-5*time.Second || slices.ContainsFunc(b.links, func(l *storeLink) bool { return l.c == c && !l.isCoordinator })
-			if v := c.visit; v != nil && !isUsed && (v.ended || !w.mayBeHome(b)) {
-				w.fail(noTrace, "connection", nil, "%s keeps a connection of %s that is not in use", b.name, v.name)
-			}
-		}
-	}
-}
-
-func (l *appLink) hasBlockedAddress() bool {
-	return l.isAnonymous() && slices.ContainsFunc(linkAddresses, func(a string) bool { return l.leads(a, span{l.w.now(), l.w.now()}).isBlocked })
-}
-
-// mayBeHome reports whether a broker is the home of a listener, or the last one that the table had.
-func (w *linkWorld) mayBeHome(b *store) bool {
-	return slices.ContainsFunc(w.gateways, func(g *gateway) bool {
-		leads := w.leadsDuring(g, "", true, span{w.now(), w.now()})
-		return leads.isBlocked || leads.has(b.name, "")
-	})
 }
 
 // checkProgress checks that healthy clients have done all their work.
 func (w *linkWorld) checkProgress() {
-	calm := span{w.calmAt, w.now()}
 	for _, a := range w.apps {
 		for _, t := range a.tasks {
-			if a.hasLeft || t.hasQuit || w.mayRefuseOpen(a.gateway, calm) {
-				continue
+			if !a.hasLeft && !t.hasQuit && !t.mayBeRefused() {
+				w.checkTask(t)
 			}
-			var leads lead
-			if t.from != "" {
-				leads.merge(w.leadsDuring(a.gateway, t.from, false, calm))
-			}
-			if t.sends {
-				leads.merge(w.leadsDuring(a.gateway, t.options.text("target"), true, calm))
-			}
-			switch isAttached := t.session != nil && !slices.ContainsFunc(t.links(), func(l *appLink) bool { return !l.isLive() }); {
-			case !isAttached:
-				if !leads.isBlocked && !(t.isTransacted && a.gateway.home == "") && !t.options.has("dynamic") {
-					w.fail(noTrace, "attach", nil, "%s is not attached", t.name)
-				}
-			case t.awaitsMessageRoutes():
-			case len(t.backlog) > 0 && !leads.isUnrouted:
-				w.fail(noTrace, "credit", t.backlog[0], "was never sent, for lack of credit")
-			case t.in != nil && t.in.drainAt < w.now()-time.Second:
-				w.fail(noTrace, "drain", nil, "the drain of %s has not ended", t.in.name)
-			case t.in != nil:
-				for _, end := range t.in.liveEnds() {
-					if left := end.c.b.queues[end.backlog()]; len(left) > 0 && !w.isHeldBack(t.session) {
-						w.fail(noTrace, "queue", left[0], "is still in %v", end)
-					}
-				}
-			}
+		}
+	}
+}
+
+func (t *task) isAttached() bool {
+	return t.session != nil && !slices.ContainsFunc(t.links(), func(l *appLink) bool { return !l.isLive() })
+}
+
+// mayBeRefused reports whether the task has no links, and the table gives a reason for that.
+func (t *task) mayBeRefused() bool {
+	w, g := t.w, t.app.gateway
+	calm := span{w.calmAt, w.now()}
+	isBlocked := t.from != "" && w.leadsDuring(g, t.from, false, calm).isBlocked ||
+		t.sends && w.leadsDuring(g, t.options.text("target"), true, calm).isBlocked
+	lacksHome := g.home == "" && t.isTransacted
+	return !t.isAttached() && (isBlocked || lacksHome || w.mayRefuseOpen(g, calm))
+}
+
+func (w *linkWorld) checkTask(t *task) {
+	switch {
+	case !t.isAttached():
+		w.fail(noTrace, "attach", nil, "%s is not attached", t.name)
+	case t.mayStillWait():
+	case len(t.backlog) > 0 && !t.out.mayLead(t.out.address).isUnrouted:
+		w.fail(noTrace, "credit", t.backlog[0], "was never sent, for lack of credit")
+	case t.in != nil && t.in.drainAt < w.now()-time.Second:
+		w.fail(noTrace, "drain", nil, "the drain of %s has not ended", t.in.name)
+	case t.in != nil:
+		ends := t.in.liveEnds() // One that is held back may be attached at its next broker too.
+		isEmptied := func(end *storeLink) bool { return len(end.c.b.queues[end.backlog]) == 0 }
+		isAtRouter := t.in.session.isHeldBack() && t.in.mayLead(t.from).byMessages
+		if len(ends) > 0 && !slices.ContainsFunc(ends, isEmptied) && !isAtRouter {
+			w.fail(noTrace, "queue", ends[0].c.b.queues[ends[0].backlog][0], "is still in %v", ends[0])
 		}
 	}
 }

@@ -37,15 +37,23 @@ type visit struct {
 	sessions map[string]*appSession
 
 	// What the brokers have done to it.
-	hasLostBroker        bool
-	expulsions, refusals []string // their errors
+	conns                        []*storeConn // all that stand for it
+	expulsions, refusals, vetoes []string     // the brokers' errors
 
-	isKilled bool
+	isLost bool // it has ended without the answer to a close of its client
 }
 
 type appSession struct {
 	*engine.Session
-	leftAt time.Duration // when the client has ended it, or its connection
+	visit   *visit
+	links   []*appLink
+	begunAt time.Duration
+	leftAt  time.Duration // when the client has ended it, or its connection
+	isLost  bool          // the router has ended it
+
+	since      time.Duration // tables that have ended before lead none of its links: see linkfollow.go
+	restsSince time.Duration // when it was last seen to have a reason not to move
+	staysUntil time.Duration // likewise, for a change to a fresh token
 }
 
 // addApp connects a client. Its options are those of connect.
@@ -81,11 +89,13 @@ func (v *visit) Closed(err error) {
 	a.w.log("%s is closed: %v", v.name, err)
 	a.w.checkProtocol(v.name, err)
 	v.life.to = a.w.now()
-	if a.retry.begin(a.w, retryAfter); !a.hasLeft {
-		var e *wire.Error
-		if said, ok := errors.AsType[*engine.ConnectionError](err); ok {
-			e = &wire.Error{Condition: said.Condition, Description: said.Text}
-		}
+	a.retry.begin(a.w, retryAfter)
+	var e *wire.Error
+	if said, ok := errors.AsType[*engine.ConnectionError](err); ok {
+		e = &wire.Error{Condition: said.Condition, Description: said.Text}
+	}
+	v.isLost = v.isLost || !a.hasLeft || e != nil && e.Condition != ""
+	if !a.hasLeft {
 		a.w.checkClose(v, e)
 	}
 }
@@ -95,11 +105,14 @@ func (v *visit) session(name string) *appSession {
 	if s := v.sessions[name]; s != nil && !s.Ended() {
 		return s
 	}
-	s := &appSession{Session: must(v.Begin()), leftAt: never}
+	w := v.app.w
+	s := &appSession{Session: must(v.Begin()), visit: v, begunAt: w.now(), since: w.now(), leftAt: never}
+	w.sessions = append(w.sessions, s)
 	v.sessions[name], s.OnEnd = s, func(e *wire.Error) {
+		s.isLost = s.isLost || s.leftAt == never && v.IsOpen() || e != nil
 		if s.leftAt == never && v.IsOpen() {
-			v.app.w.log("%s loses its session %s: %s", v.name, name, describeError(e))
-			v.app.w.checkSessionEnd(v, e)
+			w.log("%s loses its session %s: %s", v.name, name, describeError(e))
+			w.checkSessionEnd(v, e)
 		}
 	}
 	return s
@@ -125,7 +138,7 @@ func (a *app) close() {
 // kill ends the client for good, without a word.
 func (a *app) kill(Step) {
 	if a.hasLeft = true; a.visit != nil {
-		a.visit.isKilled = true
+		a.visit.isLost = true
 		a.visit.end(io.EOF)
 	}
 }
@@ -203,10 +216,21 @@ func (t *task) quit(what string) {
 	}
 }
 
+// detach detaches the task's links. It closes a durable subscription only when it quits.
 func (t *task) detach() {
 	for _, l := range t.links() {
+		if l.link.IsUsable() {
+			l.isClosed = t.hasQuit || !l.isDurable
+		}
 		l.leftAt = min(l.leftAt, t.w.now())
-		l.link.SendDetach(true, nil)
+		l.link.SendDetach(l.isClosed, nil)
+	}
+}
+
+// suspend has a consumer detach its link, and attach it again later.
+func (t *task) suspend(Step) {
+	if t.in != nil && !t.sends && !t.isTransacted {
+		t.detach()
 	}
 }
 
@@ -247,6 +271,9 @@ func (t *task) work() {
 		t.attach()
 	}
 	if t.session == nil || slices.ContainsFunc(t.links(), func(l *appLink) bool { return l.attached.to == never }) {
+		return
+	}
+	if t.in != nil && t.in.leftAt != never { // It is suspended.
 		return
 	}
 	if t.out != nil {
@@ -374,18 +401,24 @@ func (t *task) isReady() bool {
 // appLink is a link of a client, from its attach to its end.
 type appLink struct {
 	wireEnd
-	task     *task
-	name     string
-	visit    *visit
-	session  *appSession
-	address  string
-	attached span          // from the attach to its answer
-	leftAt   time.Duration // when the client has detached it
-	isLost   bool          // the router has detached it
-	ends     []*storeLink  // all that brokers have attached for it
+	task      *task
+	name      string
+	visit     *visit
+	session   *appSession
+	asked     *wire.Attach
+	address   string
+	isDurable bool          // it is a durable subscription
+	attached  span          // from the attach to its answer
+	leftAt    time.Duration // when the client has detached it
+	isClosed  bool          // that detach was a closing one
+	isLost    bool          // the router has detached it
+	ends      []*storeLink  // all that brokers have attached for it
+	worksAt   *storeLink    // the latest of them that has got credit or a message, or nil
 
-	hasHalted   bool // it has taken credit back
-	serial      int  // counts its deliveries
+	hasHalted   bool      // it has taken credit back
+	serial      int       // counts its deliveries
+	parcels     []*parcel // that a sender has sent, by serial from 1
+	granted     int       // the highest serial that a receiver has given credit for
 	held        []*heldDelivery
 	settling    int                // how many of those a consumer has decided to settle
 	latest      map[*storeLink]int // the serial of each far end's latest delivery
@@ -397,6 +430,7 @@ type appLink struct {
 // heldDelivery is a message that a receiver has not dealt with.
 type heldDelivery struct {
 	*parcel
+	link    *appLink
 	in      *engine.InDelivery // nil if it came settled
 	handout *handout           // nil if it came by a message route
 	landing *landing           // otherwise nil
@@ -410,12 +444,18 @@ func (t *task) newLink(address string, a *wire.Attach) *appLink {
 	w := t.w
 	l := &appLink{
 		wireEnd: wireEnd{w: w}, task: t, name: fmt.Sprint(t.name, "#", len(w.appLinks)), visit: t.app.visit, session: t.session,
-		address: address, attached: span{w.now(), never}, leftAt: never, drainAt: never, latest: map[*storeLink]int{},
+		asked: a, isDurable: a.Source.Durable != 0, address: address, attached: span{w.now(), never}, leftAt: never, drainAt: never, latest: map[*storeLink]int{},
 	}
 	a.Name, a.Properties = l.name, wire.Map{{Key: linkProperty, Value: int64(len(w.appLinks))}}
+	if l.isDurable {
+		a.Name = t.name
+	}
 	l.link, w.appLinks = must(t.session.AttachRelayed(a, l)), append(w.appLinks, l)
+	t.session.links = append(t.session.links, l)
 	return l
 }
+
+func (l *appLink) isLive() bool { return l.link.IsUsable() && l.attached.to != never }
 
 func (l *appLink) liveEnds() []*storeLink {
 	return slices.DeleteFunc(slices.Clone(l.ends), func(end *storeLink) bool { return !end.link.IsUsable() })
@@ -448,14 +488,20 @@ func (l *appLink) HandleFlow(f *wire.Flow) {
 func (l *appLink) HandleDetach(d *wire.Detach) {
 	if l.leftAt == never {
 		l.w.log("%s is detached: %s", l.name, describeError(d.Error))
-		l.isLost = true
 		l.w.checkDetach(l, d.Error)
 	}
+	l.isLost = l.leftAt == never || d.Error != nil
 	l.link.SendDetach(d.Closed, nil)
 }
 
-// HandleSenderState forgets a delivery that message routes have taken back.
+// HandleSenderState notes a broker's settlement, and forgets a delivery that message routes have taken back.
 func (l *appLink) HandleSenderState(in *engine.InDelivery, _ []byte, settled bool) {
+	if h, ok := in.Context.(*handout); ok && h != nil && settled {
+		h.isConfirmed = true
+		if h.heard == nil {
+			l.w.fail(queuesAreSafe, "confirmed", h.parcel, "is settled for %s, and %v has not heard its outcome", l.name, h.end)
+		}
+	}
 	for _, x := range l.held {
 		if x.in == in && settled {
 			x.in = nil
@@ -467,6 +513,7 @@ func (l *appLink) Dropped(err error) { l.w.checkProtocol(l.name, err) }
 
 func (l *appLink) publish(p *parcel) {
 	l.serial++
+	l.parcels, p.since = append(l.parcels, p), l.since()
 	p.link, p.serial, p.sent.from, p.txn = l, l.serial, l.w.now(), l.task.txn
 	d := &departure{out: &engine.OutDelivery{Context: p}, transfer: wire.Transfer{Settled: p.isSettled}, gap: p.gap, aborts: p.isAborted}
 	if d.done = func() { p.isWhole = !p.isAborted }; p.txn != nil {
@@ -480,6 +527,7 @@ func (l *appLink) publish(p *parcel) {
 func (p *parcel) address() string { return cmp.Or(p.link.address, p.to) }
 
 func (l *appLink) HandleReceiverState(out *engine.OutDelivery, state []byte, settled bool) {
+	l.w.checkUnseen(l, state)
 	switch x := out.Context.(type) {
 	case *appTxn:
 		x.handleAnswer(state)
@@ -500,8 +548,10 @@ func (l *appLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payloa
 	}
 	l.serial++
 	l.w.log("%s gets %s as %q", l.name, p.id, l.arriving.Tag)
-	x := &heldDelivery{parcel: p, in: in, handout: h, serial: l.serial, at: l.w.now()}
-	if l.w.checkReceived(l, p, h, in.Settled); h == nil {
+	x := &heldDelivery{parcel: p, link: l, in: in, handout: h, serial: l.serial, at: l.w.now()}
+	in.Context = h
+	l.w.checkReceived(l, p, h, in.Settled)
+	if h == nil {
 		x.landing = &landing{queue: l.address}
 		p.landings = append(p.landings, x.landing)
 	}
@@ -552,5 +602,8 @@ func (l *appLink) grantCredit() {
 	case has == 0 && l.poll.isOver(l.w):
 		l.drainAt, l.drainedFrom = l.w.now(), l.serial
 		l.link.SetCredit(uint32(l.prefetch()), true)
+	}
+	if !l.link.IsReceiving() {
+		l.granted = max(l.granted, l.serial+int(l.link.Credit()))
 	}
 }

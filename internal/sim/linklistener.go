@@ -27,7 +27,8 @@ type appTxn struct {
 	coordinator *appLink
 	links       []*appLink
 	life        span
-	id          []byte // nil until it is declared
+	since       time.Duration // that of its session, when it began
+	id          []byte        // nil until it is declared
 	parcels     []*parcel
 	settled     []*heldDelivery
 	steps       int // counts the messages of its batch
@@ -50,7 +51,7 @@ func (t *task) transact() {
 	if t.coordinator.goOn(); t.txn == nil {
 		hasWork := len(t.backlog) > 0 || t.in != nil && len(t.in.held) > 0
 		if t.coordinator.canSend() && t.retry.isOver(t.w) && (hasWork || !t.options.has("lazy")) {
-			t.txn = &appTxn{task: t, name: fmt.Sprint("t", len(t.w.txns)), coordinator: t.coordinator, links: t.links(), life: span{t.w.now(), never}}
+			t.txn = &appTxn{task: t, name: fmt.Sprint("t", len(t.w.txns)), coordinator: t.coordinator, links: t.links(), life: span{t.w.now(), never}, since: t.session.since}
 			t.w.txns = append(t.w.txns, t.txn)
 			t.txn.ask(&wire.TxnControl{})
 		}

@@ -27,11 +27,14 @@ type listing struct {
 
 type listedRoute struct{ pattern, host, name, mode, pick string }
 
+// deliveryTimeout is that of every gateway.
+const deliveryTimeout = 30 * time.Second
+
 // addGateway starts a node whose listener has the "home" that is given, if any. "memory" and "frame" are as
 // for a node. Its message routes wait long for a broker, so that only a fault makes them give up.
 func (w *linkWorld) addGateway(s Step) {
 	options := slices.DeleteFunc(slices.Clone(s.options()), func(o string) bool { return strings.HasPrefix(o, "home") })
-	if n := w.newNode(slices.Concat(Step{"node", s[1], "timeout=30s", "routeWait=100ms"}, options)); n != nil {
+	if n := w.newNode(slices.Concat(Step{"node", s[1], "timeout=" + deliveryTimeout.String(), "routeWait=100ms"}, options)); n != nil {
 		n.home = s.text("home")
 		n.startFirst()
 		w.gateways = append(w.gateways, &gateway{node: n})
@@ -89,13 +92,13 @@ func (g *gateway) undrain() {
 }
 
 // noteTable lists the table if it has changed.
-func (g *gateway) noteTable(now time.Duration) {
+func (w *linkWorld) noteTable(g *gateway) {
 	if g.listings != nil && g.table.Revision() == g.revision {
 		return
 	}
 	table := g.table.Snapshot()
 	g.revision = table.Revision()
-	x := &listing{span: span{now, never}, revision: g.revision, drains: maps.Clone(table.Objects())}
+	x := &listing{revision: g.revision, drains: maps.Clone(table.Objects())}
 	for r := range table.Routes() {
 		if rest, ok := strings.CutPrefix(r.Address, "amqp://"); ok && cmp.Or(r.Origin, "operator") == "operator" {
 			host, name, _ := strings.Cut(rest, "/")
@@ -107,8 +110,10 @@ func (g *gateway) noteTable(now time.Duration) {
 		if slices.Equal(last.routes, x.routes) && maps.Equal(last.drains, x.drains) {
 			return
 		}
-		last.to = now
+		last.to = w.now()
 	}
+	w.edits++
+	w.editedAt, x.span = w.now(), span{w.now(), never}
 	g.listings = append(g.listings, x)
 }
 
@@ -116,6 +121,8 @@ func (g *gateway) noteTable(now time.Duration) {
 // and link routes for "*", and no fallbacks.
 type lead struct {
 	places     []linkPlace // among which the link is given one
+	drained    []linkPlace // the first hops that would be among places, but for a drain
+	routed     []linkPlace // those of the address's message routes, even if a link route hides them
 	isFirst    bool        // the first is preferred
 	byMessages bool        // the node serves the link itself
 	isUnrouted bool        // then no message route matches, or it is drained
@@ -138,10 +145,13 @@ func (x *listing) lead(home, address string, isSender bool) (l lead) {
 	if len(routes) == 0 && address != "" {
 		routes = matching("*", modes...)
 	}
+	for _, r := range messageRoutes {
+		l.routed = append(l.routed, linkPlace{broker: r.host, queue: r.name})
+	}
 	switch {
 	case len(routes) > 0:
 	case isSender && len(messageRoutes) > 0:
-		return lead{byMessages: true, isUnrouted: len(x.drains) > 0}
+		return lead{routed: l.routed, byMessages: true, isUnrouted: !x.routesMessages(address)}
 	case home == "":
 		return lead{byMessages: true, isUnrouted: true}
 	default:
@@ -149,12 +159,24 @@ func (x *listing) lead(home, address string, isSender bool) (l lead) {
 	}
 	for _, r := range routes {
 		p := linkPlace{broker: r.host, queue: cmp.Or(strings.ReplaceAll(r.name, "$1", address), address)}
-		if x.drains["drain/amqp://"+p.broker] == "" && x.drains["drain/amqp://"+p.broker+"/"+p.queue] == "" {
+		if !x.isDrained(p.broker, p.queue) {
 			l.places, l.isFirst = append(l.places, p), r.pick == "first"
+		} else {
+			l.drained = append(l.drained, p)
 		}
 	}
 	l.isBlocked = len(l.places) == 0
 	return l
+}
+
+func (x *listing) isDrained(broker, queue string) bool {
+	return x.drains["drain/amqp://"+broker] != "" || x.drains["drain/amqp://"+broker+"/"+queue] != ""
+}
+
+// routesMessages reports whether an address has message routes, and none of them is drained.
+func (x *listing) routesMessages(address string) bool {
+	routes := slices.DeleteFunc(slices.Clone(x.routes), func(r listedRoute) bool { return r.pattern != address || r.mode != "message" })
+	return len(routes) > 0 && !slices.ContainsFunc(routes, func(r listedRoute) bool { return x.isDrained(r.host, r.name) })
 }
 
 // leadsDuring returns where a node's tables have led during a period, through a further node too.
@@ -166,6 +188,7 @@ func (w *linkWorld) leadsDuring(g *gateway, address string, isSender bool, durin
 		}
 		l := x.lead(g.home, address, isSender)
 		all.merge(l)
+		all.goesHome, all.drained = all.goesHome || l.goesHome, append(all.drained, l.drained...)
 		for _, p := range l.places {
 			next := w.gateway(p.broker)
 			if next == nil {
@@ -186,7 +209,7 @@ func (w *linkWorld) leadsDuring(g *gateway, address string, isSender bool, durin
 
 func (l *lead) merge(x lead) {
 	l.isFirst = l.isFirst && (x.isFirst || len(x.places) == 1)
-	l.goesHome = l.goesHome || x.goesHome
+	l.routed = append(l.routed, x.routed...)
 	l.byMessages, l.isUnrouted, l.isBlocked = l.byMessages || x.byMessages, l.isUnrouted || x.isUnrouted, l.isBlocked || x.isBlocked
 }
 
@@ -195,8 +218,10 @@ func (w *linkWorld) mayRefuseOpen(g *gateway, during span) bool {
 	return g.home != "" && w.leadsDuring(g, "", true, during).isBlocked
 }
 
-func (l *lead) has(broker, queue string) bool {
-	return slices.ContainsFunc(l.places, func(p linkPlace) bool { return p.broker == broker && p.queue == queue })
+// exceeds reports whether a lead allows something that another does not.
+func (l *lead) exceeds(other lead) bool {
+	hasMorePlaces := slices.ContainsFunc(l.places, func(p linkPlace) bool { return !slices.Contains(other.places, p) })
+	return hasMorePlaces || l.byMessages && !other.byMessages
 }
 
 // onlyBroker returns the one connection on which all places are, and the zero value if there is none.
@@ -210,11 +235,13 @@ func (l *lead) onlyBroker() (at linkPlace) {
 	return at
 }
 
-// editTimes returns when the table of any node has changed.
-func (w *linkWorld) editTimes() (all []time.Duration) {
+// editsSince returns when the table of any node has changed after a time.
+func (w *linkWorld) editsSince(t time.Duration) (all []time.Duration) {
 	for _, g := range w.gateways {
 		for _, x := range g.listings {
-			all = append(all, x.from)
+			if x.from > t {
+				all = append(all, x.from)
+			}
 		}
 	}
 	return all

@@ -20,7 +20,9 @@ type linkWorld struct {
 	stores    []*store
 	apps      []*app
 	lagging   []*laggingConn
-	hasLag    bool
+	edits     int           // counts the listings of all nodes
+	editedAt  time.Duration // the time of the latest
+	workedAt  time.Duration // the latest instant in which the peers have worked
 	isHurried bool          // the last step is over, and no peer is slow any more
 	calmAt    time.Duration // a minute after that
 
@@ -29,9 +31,7 @@ type linkWorld struct {
 	visits   []*visit
 	appLinks []*appLink
 	txns     []*appTxn
-	closures []span // a broker was dead, or refused links
-	holdUps  []span // a broker gave no credit, or had its window closed
-	ends     int    // counts the steps by which a broker has ended links or sessions
+	sessions []*appSession
 }
 
 // linkVerbs is the language of these scenarios. They also use wait, drain, renew, kill, cut and silence.
@@ -57,11 +57,13 @@ func linkVerbs() map[string]verb {
 
 		// What clients and brokers end, and faults.
 		"quit":    {"TASK WHAT", "", on(func(t *task, s Step) { t.quit(s[2]) })},
+		"suspend": {"TASK", "", on((*task).suspend)},
 		"halt":    {"TASK", "for", on((*task).halt)},
 		"starve":  {"BROKER", "revoke drain for", on((*store).starve)},
 		"shut":    {"BROKER", "for", on((*store).shut)},
 		"deny":    {"BROKER", "for", on((*store).deny)},
 		"decline": {"BROKER HOW", "n", on((*store).decline)},
+		"veto":    {"BROKER WHAT", "n", on((*store).veto)},
 		"expel":   {"BROKER WHAT", "nth", on((*store).expel)},
 	}
 }
@@ -76,11 +78,19 @@ func inLinks(do func(*linkWorld, Step)) func(*world, Step) {
 	}
 }
 
+// now is the world's time, plus a nanosecond for each edit so far. What happens in one instant is so
+// before or after an edit, and a table that has ended does not excuse what follows.
+func (w *linkWorld) now() time.Duration { return w.world.now() + time.Duration(w.edits) }
+
 // work lets the peers act on what they have seen, and reports whether a lagging connection has moved bytes.
 func (w *linkWorld) work() (moved bool) {
 	for _, g := range w.gateways {
-		g.noteTable(w.now())
+		w.noteTable(g)
 		w.checkMemory(g)
+	}
+	if instant := w.world.now(); instant > w.workedAt {
+		w.workedAt = instant
+		w.noteMoves()
 	}
 	for _, b := range w.stores {
 		b.work()
@@ -108,7 +118,6 @@ func (w *linkWorld) connect(s *socket, options Step, config engine.Config, h eng
 	c := w.newConn(s, config, h)
 	if options.has("lag") {
 		w.conns, w.lagging = w.conns[:len(w.conns)-1], append(w.lagging, &laggingConn{conn: c, lag: options.duration("lag", 0)})
-		w.hasLag = true
 	}
 	return c
 }
@@ -166,6 +175,7 @@ func (w *linkWorld) finish() {
 	}
 	w.wait(10 * time.Second)
 	w.checkHistory()
+	w.checkRefusedLogins()
 	w.checkProgress()
 
 	w.log("> the clients close")
@@ -173,6 +183,9 @@ func (w *linkWorld) finish() {
 		a.close()
 	}
 	w.wait(10 * time.Second)
+	if slices.ContainsFunc(w.visits, func(v *visit) bool { return !v.ended }) {
+		w.wait(deliveryTimeout) // A close stays behind messages that wait for a broker.
+	}
 	w.checkAllClosed()
 	for _, b := range w.stores {
 		b.kill(Step{"kill", b.name})
@@ -184,19 +197,22 @@ type parcel struct {
 	id          string
 	to          string
 	bytes, bare []byte
+	madeAt      time.Duration
 	forebears   int // how many messages in a row a listener has answered, up to this one
 	handouts    int // how often a broker has begun to deliver it
 
 	isSettled, isAborted bool
 	every, gap           time.Duration // the pause after it, and that in its middle
 
-	link     *appLink // nil until it is sent
-	serial   int      // on that link
-	sent     span     // from its first frame to its outcome
-	isWhole  bool     // the sender has written its last frame
-	txn      *appTxn
-	outcome  []byte // nil until the sender has seen it settled
-	landings []*landing
+	link      *appLink      // nil until it is sent
+	serial    int           // on that link
+	sent      span          // from its first frame to its outcome
+	since     time.Duration // that of its link, when it was sent
+	isWhole   bool          // the sender has written its last frame
+	isDropped bool          // by a broker that refuses an expired token
+	txn       *appTxn
+	outcome   []byte // nil until the sender has seen it settled
+	landings  []*landing
 }
 
 // landing is the arrival of a client's message at a broker, or by a message route at another client.
@@ -205,6 +221,21 @@ type landing struct {
 	queue   string
 	outcome []byte // nil until it is given
 	txn     *storeTxn
+}
+
+func (x *landing) String() string {
+	switch {
+	case x.end == nil:
+		return "a receiver of " + x.queue
+	case !x.isPassed():
+		return x.end.String() + " by a message route"
+	}
+	return x.end.String()
+}
+
+// isAt reports whether a message route to a place, which may be at a further node, has led here.
+func (x *landing) isAt(p linkPlace) bool {
+	return p.broker == x.end.c.b.name && p.queue == x.queue || p.broker == x.end.c.socket.other.owner
 }
 
 // isPassed reports whether the message came on the client's own link, and not by a message route.
@@ -224,15 +255,16 @@ type handout struct {
 	heard   []byte // the outcome, as the broker has heard it
 	heardIn *storeTxn
 
-	isReceived bool
-	given      []byte // the outcome that the client has given
-	givenIn    *appTxn
+	isReceived  bool
+	isConfirmed bool   // its consumer has heard that the broker has settled it
+	given       []byte // the outcome that the client has given
+	givenIn     *appTxn
 }
 
 const parcelMark = "parcel:"
 
 func (w *linkWorld) newParcel(to string, size int) *parcel {
-	p := &parcel{id: fmt.Sprint("p", len(w.parcels)), to: to, sent: span{never, never}}
+	p := &parcel{id: fmt.Sprint("p", len(w.parcels)), to: to, madeAt: w.now(), sent: span{never, never}}
 	p.bytes = (&wire.Header{Priority: 5, HasPriority: true}).Append(nil)
 	head := len(p.bytes)
 	p.bytes = must((&wire.Message{
@@ -321,11 +353,14 @@ func (e *wireEnd) goOn() {
 	}
 }
 
-// gather takes a frame, and reports whether the message is whole.
+// gather takes a frame, checks its state, and reports whether the message is whole.
 func (e *wireEnd) gather(in *engine.InDelivery, t *wire.Transfer, payload []byte) bool {
 	if in.First {
 		e.arriving, e.payload = *t, e.payload[:0]
 		e.arriving.Tag, e.arriving.State = bytes.Clone(t.Tag), bytes.Clone(t.State)
+	}
+	if t.State != nil && !bytes.Equal(t.State, e.arriving.State) { // AMQP 1.0 part 4, 4.4.1
+		e.w.fail(wholeTransactions, "frames", nil, "the frames of the delivery %q have different states", e.arriving.Tag)
 	}
 	e.payload = append(e.payload, payload...)
 	return !t.More && !t.Aborted

@@ -46,7 +46,7 @@ func (n *node) renew(s Step) {
 	case *broker:
 		b.tokens[n.name] = rules
 	case *store:
-		b.tokens = rules
+		b.tokens[n.name] = rules
 	}
 	hops := map[string]*forwarder.Hop{}
 	maps.Copy(hops, n.options.Hops.By)

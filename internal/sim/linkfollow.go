@@ -1,0 +1,344 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// Links follow the table, but a move may have to wait. The checker therefore keeps for each session the
+// time since which tables may lead it. That time advances when nothing that docs/passed-links.md names
+// has kept the session from moving. From then on, the earlier tables excuse nothing.
+
+const (
+	moveTakes        = 10 * time.Millisecond // for an idle session
+	timedMoveTakes   = time.Second           // the router waits for a tick of its clock, or for a broker to be quiet
+	laggingMoveTakes = 8 * time.Second       // a login, an attach and an echo take many turns
+	retryWithin      = 4 * time.Second       // after a refusal
+	triedLastFor     = 5 * time.Second       // a broker that was unreachable
+)
+
+// noteMoves advances the time of each session that must have followed the table by now. It has to see
+// each instant before the peers act in it.
+func (w *linkWorld) noteMoves() {
+	for _, s := range w.sessions {
+		if s.Ended() || s.visit.ended {
+			continue
+		}
+		w.checkRenewed(s)
+		switch {
+		case s.since >= w.editedAt:
+		case s.isBusy() || s.isHeldBack():
+			s.restsSince = w.now()
+		case s.hasHadTimeToMove(max(s.restsSince, w.editedAt)):
+			s.since = w.now()
+			w.checkMoved(s)
+		}
+	}
+}
+
+// path returns the way to the brokers that the session is to use, and to all that its client uses. A
+// stalled one of those holds up the whole connection.
+func (s *appSession) path() linkPath {
+	var places []linkPlace
+	for _, l := range s.liveLinks() {
+		places = append(places, l.leadsNow(l.address).places...)
+	}
+	for _, c := range s.visit.conns {
+		if !c.ended {
+			places = append(places, c.place())
+		}
+	}
+	return s.visit.pathTo(places)
+}
+
+// hasHadTimeToMove reports whether the session's path has been clear for long enough since a time.
+func (s *appSession) hasHadTimeToMove(since time.Duration) bool {
+	path, now, takes := s.path(), s.visit.app.w.now(), moveTakes
+	isAtNode := slices.ContainsFunc(s.liveLinks(), func(l *appLink) bool { return len(l.liveEnds()) == 0 })
+	if path.hasLag() {
+		takes = laggingMoveTakes
+	} else if isAtNode || path.hasBroker(func(b *store) bool { return b.options.has("no-echo") }) {
+		takes = timedMoveTakes
+	}
+	// The router gives a move up when the new connection's token is due, and begins again.
+	isTooShortLived := slices.ContainsFunc(s.visit.conns, func(c *storeConn) bool {
+		return c.dueAt != never && c.dueAt > now-takes-time.Second && c.rules.issuer.life/2 < takes
+	})
+	lately := span{now - takes - retryWithin, now}
+	return now-since >= takes && !isTooShortLived && !path.mayHoldUp(lately) && !s.wasHeldBack(lately)
+}
+
+// liveLinks returns the senders and receivers that the client has not lost or given up.
+func (s *appSession) liveLinks() []*appLink {
+	return slices.DeleteFunc(slices.Clone(s.links), func(l *appLink) bool {
+		return l.link.Gone() || l.leftAt != never || l == l.task.coordinator
+	})
+}
+
+// isBusy reports whether the session has an unanswered attach, an unsettled delivery or a transaction
+// with work. Behind a lag, the messages of other sessions are in its way too.
+func (s *appSession) isBusy() bool {
+	hasWork := slices.ContainsFunc(s.liveLinks(), func(l *appLink) bool {
+		hasTransaction := l.task.txn != nil && l.task.txn.size() > 0
+		return !l.isLive() || len(l.held) > 0 || hasTransaction || l.hasMessagesUnderWay() || l.mayHaveCopies()
+	})
+	return hasWork || s.path().hasLag() && slices.ContainsFunc(s.visit.app.w.appLinks, func(l *appLink) bool {
+		return l.visit == s.visit && len(l.liveEnds()) > 0 && l.hasMessagesUnderWay()
+	})
+}
+
+// mayHaveCopies reports whether the node may have a message queued for a receiver that it serves.
+func (l *appLink) mayHaveCopies() bool {
+	return !l.link.IsSender() && len(l.liveEnds()) == 0 && slices.ContainsFunc(l.w.parcels, func(p *parcel) bool {
+		isOpen := p.link != nil && p.outcome == nil && !slices.ContainsFunc(p.landings, func(x *landing) bool { return isAccepted(x.outcome) })
+		return isOpen && (p.to == l.address || p.address() == l.address)
+	})
+}
+
+func (l *appLink) hasMessagesUnderWay() bool {
+	isSending := slices.ContainsFunc(l.parcels, func(p *parcel) bool {
+		return p.awaitsOutcome() || p.isSettled && !p.isAborted && len(p.landings) == 0
+	})
+	isReceiving := slices.ContainsFunc(l.liveEnds(), func(end *storeLink) bool {
+		return slices.ContainsFunc(end.handouts, func(h *handout) bool { return !h.isOver || !h.isReceived })
+	})
+	return isSending || isReceiving || l.leaving != nil
+}
+
+// isHeldBack reports whether the table leads a link of the session nowhere, or to a broker that lacks
+// the transactions which it uses. The links of a session switch together.
+func (s *appSession) isHeldBack() bool {
+	now := s.visit.app.w.now()
+	return s.wasHeldBack(span{now, now})
+}
+
+func (s *appSession) wasHeldBack(during span) bool {
+	return slices.ContainsFunc(s.liveLinks(), func(l *appLink) bool {
+		leads := l.leads(l.address, during)
+		lacksTransactions := s.visit.pathTo(leads.places).hasBroker(func(b *store) bool { return !b.hasTransactions() })
+		return !l.belongsToBroker() && (leads.isBlocked || l.task.isTransacted && lacksTransactions)
+	})
+}
+
+// belongsToBroker reports whether the link stays where it is.
+func (l *appLink) belongsToBroker() bool {
+	return l.isDurable || !l.link.IsSender() && l.address == ""
+}
+
+func (l *appLink) isAnonymous() bool { return l.link.IsSender() && l.address == "" }
+
+// since returns the time of the oldest table that may lead the link. A new link goes by the present
+// table, but an anonymous sender by that of its session.
+func (l *appLink) since() time.Duration {
+	switch {
+	case l.belongsToBroker():
+		return l.attached.from
+	case l.isAnonymous():
+		return l.session.since
+	}
+	return max(l.attached.from, l.session.since)
+}
+
+// leads returns where the tables have led an address of the link during a period. An anonymous sender's
+// unclaimed messages go to the home at which it still is, which may be that of an earlier table.
+func (l *appLink) leads(address string, during span) lead {
+	w, g := l.w, l.visit.app.gateway
+	leads := w.leadsDuring(g, address, l.link.IsSender(), during)
+	if !l.isAnonymous() || address == "" || !leads.goesHome {
+		return leads
+	}
+	for _, home := range w.leadsDuring(g, "", true, during).places {
+		via := w.gateway(home.via)
+		if via == nil {
+			leads.places = append(leads.places, linkPlace{broker: home.broker, queue: address})
+			continue
+		}
+		further := w.leadsDuring(via, address, true, during)
+		leads.merge(further)
+		for _, p := range further.places {
+			leads.places = append(leads.places, linkPlace{via.name, p.broker, p.queue})
+		}
+	}
+	return leads
+}
+
+func (l *appLink) leadsNow(address string) lead { return l.leads(address, span{l.w.now(), l.w.now()}) }
+
+// mayLead returns where the tables lead an address that the link may still go by.
+func (l *appLink) mayLead(address string) lead { return l.leads(address, span{l.since(), l.w.now()}) }
+
+// begun returns when the message was sent, or its transaction began.
+func (p *parcel) begun() time.Duration {
+	if p.txn != nil {
+		return p.txn.life.from
+	}
+	return p.sent.from
+}
+
+// mayFallBack reports whether a new broker may have refused the address of an anonymous sender's message
+// up to a time. The link then sends to the broker that it used before, or by hidden message routes.
+func (p *parcel) mayFallBack(until time.Duration) bool {
+	l, leads := p.link, p.link.leads(p.address(), span{p.since, until})
+	return l.isAnonymous() && (leads.isBlocked || l.visit.pathTo(leads.places).mayRefuse(span{p.begun(), until}))
+}
+
+// tables returns the period whose tables may lead a message up to a time.
+func (p *parcel) tables(until time.Duration) span {
+	if p.mayFallBack(until) {
+		return span{p.link.session.begunAt, until}
+	}
+	return span{p.since, until}
+}
+
+func (p *parcel) leads(until time.Duration) lead {
+	l := p.link
+	leads := l.leads(p.address(), p.tables(until))
+	if len(leads.routed) > 0 && l.attached.from < l.w.editedAt && p.mayFallBack(until) {
+		leads.byMessages = true
+	}
+	return leads
+}
+
+// isLedBy reports whether a far end is at one of the places of a lead.
+func (l *storeLink) isLedBy(leads lead) bool {
+	at := l.c.place()
+	if !l.link.IsSender() || l.of.address != "" { // The broker names a dynamic source.
+		at.queue = l.queue
+	}
+	return slices.Contains(leads.places, at)
+}
+
+// isLedDuring reports whether a table of a period has led the far end's link there, or one of the
+// addresses of an anonymous sender.
+func (l *storeLink) isLedDuring(during span) bool {
+	addresses := []string{l.of.address}
+	if l.of.isAnonymous() {
+		addresses = append(addresses, linkAddresses...)
+	}
+	return slices.ContainsFunc(addresses, func(address string) bool { return l.isLedBy(l.of.leads(address, during)) })
+}
+
+// checkAttach checks a new far end. Those for an anonymous sender's addresses are checked by the
+// messages that they get.
+func (w *linkWorld) checkAttach(end *storeLink) {
+	l := end.of
+	tables := span{l.since(), w.now()}
+	if l.isAnonymous() && end.queue != "" || l.visit.pathTo([]linkPlace{end.c.place()}).mayDelay(span{end.c.acceptedAt, w.now()}) {
+		tables.from = l.session.begunAt
+	}
+	if !end.isLedDuring(tables) {
+		w.fail(linksFollow, "attach", nil, "%v is attached, and the table does not lead there", end)
+	}
+}
+
+// checkLed checks that a message has arrived where the table leads it.
+func (w *linkWorld) checkLed(p *parcel, x *landing) {
+	l, leads := p.link, p.leads(w.now())
+	w.noteCheck("the present table, of arrivals", p, leads.exceeds(l.leads(p.address(), span{p.sent.from, w.now()})))
+	var isLed bool
+	switch {
+	case !x.isPassed():
+		isLed = leads.byMessages && (x.end == nil || slices.ContainsFunc(p.messageRoutes(w.now()), x.isAt))
+	case x.end.queue == "":
+		isLed = leads.goesHome && x.end.isLedBy(l.leads("", p.tables(w.now())))
+	default:
+		isLed = x.end.isLedBy(leads)
+	}
+	if !isLed {
+		w.fail(linksFollow, "message", p, "has reached %v, and the table does not lead there", x)
+	}
+}
+
+// messageRoutes returns where message routes may lead a message up to a time. Only the tables of its
+// flight count. They prefer its own address to its link's target. They take a link route for one of their
+// own, unless that has claimed the link and hides message routes.
+func (p *parcel) messageRoutes(until time.Duration) (places []linkPlace) {
+	for _, x := range p.link.visit.app.gateway.listings {
+		if !x.overlaps(span{p.sent.from, until}) {
+			continue
+		}
+		during := span{x.from, min(x.to, until)}
+		own, target := p.link.leads(p.to, during), p.link.leads(p.address(), during)
+		places = slices.Concat(places, own.routed, target.routed)
+		if p.to != p.address() || !x.routesMessages(p.to) {
+			places = slices.Concat(places, own.places, own.drained, target.places, target.drained)
+		}
+	}
+	return places
+}
+
+// checkMoved checks that the links of a session work where the present table leads.
+func (w *linkWorld) checkMoved(s *appSession) {
+	for _, l := range s.liveLinks() {
+		leads, ends := l.leadsNow(l.address), l.liveEnds()
+		isThere := slices.ContainsFunc(ends, func(end *storeLink) bool { return end.isLedBy(leads) })
+		if !isThere && !leads.byMessages && !l.belongsToBroker() {
+			w.fail(linksFollow, "idle", nil, "%s is idle at %v, and the table leads to %v", l.name, ends, leads.places)
+		}
+	}
+}
+
+// checkPlaces checks that each link is where the table leads, and that brokers have nothing else.
+func (w *linkWorld) checkPlaces() {
+	for _, l := range w.appLinks {
+		switch ends := l.liveEnds(); {
+		case l.isLive() && l != l.task.coordinator:
+			w.checkPlace(l)
+		case l.link.IsUsable(), w.now()-l.attached.from <= time.Second: // A client that keeps trying may just have left.
+		case len(ends) > 0:
+			w.fail(noTrace, "link", nil, "%v outlives the client's link", ends[0])
+		}
+	}
+	for _, b := range w.stores {
+		for _, c := range b.conns {
+			hasLink := slices.ContainsFunc(b.links, func(l *storeLink) bool { return l.c == c && !l.isCoordinator })
+			isUsed := hasLink || c.usedAt > w.now()-5*time.Second
+			if v := c.visit; v != nil && !isUsed && (v.ended || !w.mayBeHome(b)) {
+				w.fail(noTrace, "connection", nil, "%s keeps a connection of %s that is not in use", b.name, v.name)
+			}
+		}
+	}
+}
+
+// checkPlace checks where a link is a minute after the last fault.
+func (w *linkWorld) checkPlace(l *appLink) {
+	ends, leads := l.liveEnds(), l.leadsNow(l.address)
+	isAstray := func(end *storeLink) bool { return !end.isLedDuring(span{w.now(), w.now()}) }
+	switch {
+	case len(ends) == 0 && !l.mayLead(l.address).byMessages:
+		w.fail(asDirectly, "unnoticed", nil, "%s is at no broker, and its client has not been told", l.name)
+	case l.belongsToBroker():
+		w.checkStayed(l)
+	case l.session.isHeldBack():
+	case slices.ContainsFunc(ends, isAstray) && !l.hasBlockedAddress(),
+		!l.isAnonymous() && len(ends) != min(len(leads.places), 1) && !leads.byMessages:
+		w.fail(linksFollow, "place", nil, "%s is at %v, and the table leads to %v", l.name, ends, leads.places)
+	case !l.isAnonymous() && len(ends) == 1 && leads.isFirst && ends[0].c.b.name != leads.places[0].broker:
+		life := span{l.visit.life.from - triedLastFor, w.now()}
+		if !l.visit.pathTo(leads.places[:1]).mayRefuse(life) && !l.leads(l.address, life).isBlocked {
+			w.fail(linksFollow, "first", nil, "%s is at %v, and the table prefers %v", l.name, ends, leads.places[0])
+		}
+	}
+}
+
+// checkStayed checks that a link which belongs to its broker has not left it. A far end whose answer
+// was lost does not count.
+func (w *linkWorld) checkStayed(l *appLink) {
+	for _, end := range l.ends {
+		if !end.link.IsUsable() && !end.isBroken() {
+			w.fail(linksFollow, "stay", nil, "%s has left %v", l.name, end)
+		}
+	}
+}
+
+func (l *appLink) hasBlockedAddress() bool {
+	return l.isAnonymous() && slices.ContainsFunc(linkAddresses, func(a string) bool { return l.leadsNow(a).isBlocked })
+}
+
+// mayBeHome reports whether a broker is the home of a listener, or the last one that the table had.
+func (w *linkWorld) mayBeHome(b *store) bool {
+	return slices.ContainsFunc(w.gateways, func(g *gateway) bool {
+		leads := w.leadsDuring(g, "", true, span{w.now(), w.now()})
+		return leads.isBlocked || slices.ContainsFunc(leads.places, func(p linkPlace) bool { return p.broker == b.name })
+	})
+}

@@ -1,0 +1,155 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// A fault excuses something only if it lies on its path: the client's connection, and the connections
+// by which the router reaches the brokers concerned. This file says what was wrong on a path.
+
+// outage is a time in which a broker has failed its clients.
+type outage struct {
+	span
+	visit   *visit // the only one that it concerns, or nil
+	isStall bool   // the broker only gave no credit, or kept its window closed
+}
+
+// linkPath is the way from a client's connection to some places.
+type linkPath struct {
+	*visit
+	places []linkPlace
+}
+
+// pathTo returns the path to some places. A node between depends on its own home too.
+func (v *visit) pathTo(places []linkPlace) linkPath {
+	w, all := v.app.w, slices.Clone(places)
+	for _, p := range places {
+		if via := w.gateway(p.via); via != nil {
+			for _, home := range w.leadsDuring(via, "", true, span{v.life.from, w.now()}).places {
+				all = append(all, linkPlace{via: p.via, broker: home.broker})
+			}
+		}
+	}
+	return linkPath{v, all}
+}
+
+// has reports whether a fault of the network lies beyond the client's node.
+func (p linkPath) has(x between) bool {
+	node := p.app.gateway.name
+	return slices.ContainsFunc(p.places, func(to linkPlace) bool {
+		if to.via == "" {
+			return x.covers(node, to.broker)
+		}
+		return x.covers(node, to.via) || x.covers(to.via, to.broker)
+	})
+}
+
+func (p linkPath) hasBroker(test func(*store) bool) bool {
+	return slices.ContainsFunc(p.places, func(to linkPlace) bool {
+		b, ok := p.app.w.actors[to.broker].(*store)
+		return ok && test(b)
+	})
+}
+
+func (p linkPath) hasOutage(during span, isStall bool) bool {
+	return p.hasBroker(func(b *store) bool {
+		return slices.ContainsFunc(b.outages, func(o *outage) bool {
+			return o.isStall == isStall && o.overlaps(during) && (o.visit == nil || o.visit == p.visit)
+		})
+	})
+}
+
+// newsTakes is how long after a fault the router may act on it. A lagging broker writes late, and a
+// refusal holds for an anonymous sender's further messages of a second.
+const newsTakes = 2 * time.Second
+
+// mayRefuse reports whether an attempt to attach at one of the places may have failed.
+func (p linkPath) mayRefuse(during span) bool {
+	w := p.app.w
+	during.from -= newsTakes
+	isSilent := slices.ContainsFunc(w.silences, func(x *silence) bool { return x.overlaps(during) && p.has(x.between) })
+	isCut := slices.ContainsFunc(w.faults, func(f *fault) bool { return f.overlaps(during) && p.has(f.between) })
+	return isSilent || isCut || p.hasOutage(during, false)
+}
+
+// mayHoldUp reports whether a fault may have delayed frames on the path.
+func (p linkPath) mayHoldUp(during span) bool {
+	return p.mayRefuse(during) || p.hasOutage(during, true) || p.isSilent(during)
+}
+
+// hasLag reports whether a peer on the path reads and writes in turns.
+func (p linkPath) hasLag() bool {
+	return p.app.options.has("lag") || p.hasBroker(func(b *store) bool { return b.options.has("lag") })
+}
+
+// mayDelay reports whether a frame may have been read later than it was written.
+func (p linkPath) mayDelay(during span) bool { return p.hasLag() || p.mayHoldUp(during) }
+
+// isSilent reports whether the client's own connection was silent at some time.
+func (v *visit) isSilent(during span) bool {
+	during.from -= time.Microsecond // See linkWorld.now.
+	return slices.ContainsFunc(v.app.w.silences, func(x *silence) bool {
+		return x.overlaps(during) && x.covers(v.app.name, v.app.gateway.name)
+	})
+}
+
+// isCut reports whether the network has broken the connection.
+func (c *conn) isCut() bool {
+	c.socket.net.mu.Lock()
+	defer c.socket.net.mu.Unlock()
+	return *c.socket.fuse == 0
+}
+
+// place returns where the connection is, as its client's table names it.
+func (c *storeConn) place() linkPlace {
+	if dialler := c.socket.other.owner; c.visit != nil && dialler != c.visit.app.gateway.name {
+		return linkPlace{via: dialler, broker: c.b.name}
+	}
+	return linkPlace{broker: c.b.name}
+}
+
+// isBroken reports whether the broker or the network has ended the connection.
+func (c *storeConn) isBroken() bool { return c.isEndedByBroker || c.isCut() }
+
+// hasLostBroker reports whether a connection that stands for the client's has broken.
+func (v *visit) hasLostBroker() bool {
+	return slices.ContainsFunc(v.conns, (*storeConn).isBroken) || v.hasLostNode()
+}
+
+// hasLostNode reports whether the client's connection to a node between may have broken.
+func (v *visit) hasLostNode() bool {
+	w, node := v.app.w, v.app.gateway
+	return slices.ContainsFunc(w.gateways, func(g *gateway) bool {
+		return g != node && slices.ContainsFunc(w.faults, func(f *fault) bool {
+			return f.overlaps(v.life) && f.covers(node.name, g.name)
+		})
+	})
+}
+
+// isBroken reports whether a fault may have swallowed frames between the client's node and the far
+// end. Behind a further node all far ends share one connection, which that node ends for any of them.
+func (l *storeLink) isBroken() bool {
+	v, via := l.c.visit, l.c.place().via
+	if via == "" {
+		return l.isExpelled || l.c.isBroken()
+	}
+	return v.hasLostNode() || slices.ContainsFunc(v.conns, func(c *storeConn) bool {
+		return c.place().via == via && (c.isBroken() || c.hasExpelled)
+	})
+}
+
+// isBroken reports whether the link has ended otherwise than by its client's detach, end or close.
+// The checker asks for the cause of each such end when it happens.
+func (l *appLink) isBroken() bool {
+	v := l.visit
+	return l.isLost || l.session.isLost || v.isLost || v.isCut()
+}
+
+// placesOf returns where far ends are.
+func placesOf(ends []*storeLink) (places []linkPlace) {
+	for _, end := range ends {
+		places = append(places, end.c.place())
+	}
+	return places
+}

@@ -1,0 +1,133 @@
+package sim
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A renewal of tokens is no fault, and excuses nothing. A broker that ends a login breaks that
+// connection, like any other loss. This file checks who changes connections before that, by the rules
+// in docs/brokers.md.
+
+// noteLogin notes when the router has to stop using a new connection for new sessions.
+func (c *storeConn) noteLogin() {
+	w, rules := c.b.w, c.rules
+	c.token.restart(w.world, rules, c.conn)
+	if rules.areUsed && !rules.takesNew && !rules.issuer.isOver.Load() {
+		c.dueAt = w.now() + rules.issuer.life/2
+		w.after(rules.issuer.life-time.Millisecond, func() {}) // noteMoves looks before the expiry.
+	}
+}
+
+// noteExpiry notes that the broker has closed the connection for its token.
+func (c *storeConn) noteExpiry() {
+	if c.token.hasExpired && c.rules.closes && !c.isEndedByBroker {
+		c.isEndedByBroker = true
+		c.noteOutage()
+	}
+}
+
+// refusesLogin reports whether the broker keeps the connection open after the expiry, but serves it no
+// longer. Artemis does so.
+func (c *storeConn) refusesLogin() bool { return c.token.hasExpired && c.rules.denies }
+
+const refusesToken = "refuses an expired token"
+
+// refuseLogin returns the error for a transfer, an attach or a commit on such a connection. The router
+// has to end the connection then.
+func (c *storeConn) refuseLogin() *wire.Error {
+	e := c.newError(wire.CondUnauthorizedAccess, refusesToken)
+	c.b.w.log("%s", e.Description)
+	c.noteOutage()
+	c.isEndedByBroker, c.refusedAt = true, min(c.refusedAt, c.b.w.now())
+	return e
+}
+
+// checkUnseen checks that a client is not told of the router's expired token.
+func (w *linkWorld) checkUnseen(l *appLink, state []byte) {
+	if bytes.Contains(state, []byte(refusesToken)) {
+		w.fail(tokensAreRenewed, "seen", nil, "%s is told %s", l.name, describeState(state))
+	}
+}
+
+// checkRefusedLogins checks that a client has been closed if a broker has refused the token of a
+// connection on which it had a link.
+func (w *linkWorld) checkRefusedLogins() {
+	for _, v := range w.visits {
+		for _, c := range v.conns {
+			hasWorked := slices.ContainsFunc(w.appLinks, func(l *appLink) bool { return l.worksAt != nil && l.worksAt.c == c })
+			if c.refusedAt < w.now()-newsTakes && (!c.ended || hasWorked && !v.ended) {
+				w.fail(tokensAreRenewed, "refused", nil, "%s has refused the token of %s, which goes on", c.b.name, v.name)
+			}
+		}
+	}
+}
+
+// canFollow reports whether the far end's link may change to a connection with a fresh token.
+func (l *storeLink) canFollow() bool {
+	isQueue := slices.Contains(l.of.asked.Source.Capabilities, "queue") || strings.HasPrefix(l.queue, "/queues/")
+	return !l.c.rules.areKept && (l.of.link.IsSender() || isQueue)
+}
+
+// checkLogin checks the connection of a new far end. A new session gets a fresh token, and a link
+// that cannot follow is not attached again.
+func (w *linkWorld) checkLogin(end *storeLink) {
+	l, c := end.of, end.c
+	mayHaveFailed := l.visit.pathTo([]linkPlace{c.place()}).mayRefuse(span{c.acceptedAt, w.now()})
+	if c.dueAt < l.session.begunAt-time.Millisecond && !mayHaveFailed {
+		w.fail(tokensAreRenewed, "new session", nil, "%v is attached on a connection whose token was due before its session began", end)
+	}
+	old := l.worksAt
+	if old == nil || old.c == c || old.c.place() != c.place() || old.queue != end.queue || l.isAnonymous() {
+		return
+	}
+	if !old.canFollow() && w.editedAt <= l.attached.from {
+		w.fail(tokensAreRenewed, "moved", nil, "%v is attached on a second connection", end)
+	}
+}
+
+// noteWork notes that a far end has got credit or a message. It checks that the link has not gone
+// ahead of one in its session that has to stay.
+func (w *linkWorld) noteWork(end *storeLink) {
+	l := end.of
+	if l.worksAt == nil || l.worksAt.askedAt <= end.askedAt {
+		l.worksAt = end
+	}
+	for _, other := range l.session.liveLinks() {
+		stays := other.worksAt
+		if stays == nil || stays.canFollow() || !stays.link.IsUsable() || stays.isBroken() {
+			continue
+		}
+		isLeftBehind := stays.c.place() == end.c.place() && stays.c.dueAt < end.c.dueAt
+		if isLeftBehind && !l.session.path().mayDelay(span{w.now(), w.now()}) {
+			w.fail(tokensAreRenewed, "parted", nil, "%v works on a later connection than %v", end, stays)
+		}
+	}
+}
+
+// checkRenewed checks that a session which can follow has left each connection whose token is due,
+// unless it has a reason to wait.
+func (w *linkWorld) checkRenewed(s *appSession) {
+	var ends []*storeLink
+	for _, l := range s.liveLinks() {
+		ends = append(ends, l.liveEnds()...)
+	}
+	i := slices.IndexFunc(ends, func(end *storeLink) bool { return end.c.dueAt < w.now() })
+	if i < 0 {
+		return
+	}
+	mustStay := slices.ContainsFunc(ends, func(end *storeLink) bool { return !end.canFollow() })
+	if mustStay || s.isBusy() || s.isHeldBack() {
+		s.staysUntil = w.now()
+		return
+	}
+	c, path := ends[i].c, s.path()
+	mayHaveFailed := path.mayRefuse(span{c.acceptedAt, w.now()})
+	if !mayHaveFailed && s.hasHadTimeToMove(max(c.dueAt, s.staysUntil, w.editedAt)) {
+		w.fail(tokensAreRenewed, "stays", nil, "%v is idle, and still on a connection whose token is due", ends[i])
+	}
+}
