@@ -37,6 +37,7 @@ listeners:
     streaming: true               # forward messages over 1 MiB while they are still arriving
     rejectFailures: false         # report released and modified as rejected, for go-amqp's Send
     home: ""                      # a link route that takes all unclaimed links; routectl needs a listener without one
+    otherProtocols: ""            # home relays AMQP 0-9-1, Core, OpenWire, STOMP and MQTT to the home
     send: []                      # message routes that clients whom the home broker logs in may use
   # - url: "amqps://0.0.0.0:5671"
   #   tls: {cert: tls.crt, key: tls.key, clientCA: ca.crt}

@@ -16,6 +16,7 @@ func (n *Node) registerEntities() {
 	admin.SetTraffic(n.core, n)
 	admin.SetRecent(n.core, n.recent.list)
 	admin.SetLinkPreview(n.core, n.previewLinks)
+	admin.SetTableCheck(n.core, n.checkOtherProtocols)
 	admin.SetDrainPreview(n.core, previewDrains)
 	n.core.Register(admin.Peers(n.peerEntities))
 	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))

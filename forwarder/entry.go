@@ -51,6 +51,10 @@ type ListenOptions struct {
 	// up when a client connects. Empty is no home.
 	Home string
 
+	// OtherProtocols relays connections that are not AMQP 1.0 to the home, byte for byte. It needs Home,
+	// whose hop needs ClientLogin, and does not go with WebSocket.
+	OtherProtocols bool
+
 	// Send lists the addresses for which a client that the home broker has logged in may use message
 	// routes. The entries are patterns, as in a user's send list.
 	Send []string
@@ -238,7 +242,8 @@ func (h *hosts) addSocket(from net.Addr, n, limit int) bool {
 	return h.count.add(from, n, limit)
 }
 
-// addClient counts a client if the limits allow one more. The caller must then list its connection.
+// addClient counts a client if the limits allow one more. The caller must then list its connection,
+// or call removeUnlisted.
 func (h *hosts) addClient(from net.Addr, l *Limits) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -247,6 +252,14 @@ func (h *hosts) addClient(from net.Addr, l *Limits) bool {
 	}
 	h.total++
 	return true
+}
+
+// removeUnlisted undoes addClient for a client that has no AMQP connection.
+func (h *hosts) removeUnlisted(from net.Addr) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.total--
+	h.clients.add(from, -1, 0)
 }
 
 func (h *hosts) list(c *amqp.Conn, fits bool) {
@@ -284,13 +297,20 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 		return nil, fmt.Errorf("listen at %s: send: %w", o.Address, err)
 	}
 	o.delegated = &admin.Account{Send: send, Receive: nobody()}
+	if o.OtherProtocols && (o.Home == "" || o.WebSocket != nil) {
+		return nil, fmt.Errorf("listen at %s: OtherProtocols needs Home, and does not go with WebSocket", o.Address)
+	}
 	port, err := n.options.Network.Listen(o.Address)
 	if err != nil {
 		return nil, err
 	}
+	if o.OtherProtocols {
+		n.others.addHome(o.Home)
+		n.warnOfOtherProtocols()
+	}
 	port = balancer.Listen(port, o.ProxyFrom, n.log)
 	ln := amqp.ListenOn(port, amqp.ListenOptions{
-		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected,
+		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected, Divert: n.divertOthers(&o),
 		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, &o) },
 		Failing: func(err error) {
 			n.log.Error("failed to accept a connection; retrying", "listener", o.Address, "error", err)

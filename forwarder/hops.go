@@ -76,6 +76,7 @@ func (n *Node) SetHops(h Hops) {
 	old := n.hops.Swap(newHops(h))
 	close(old.changed)
 	n.warnOfStaleConnections()
+	n.warnOfOtherProtocols()
 }
 
 // hops is the Hops in force.

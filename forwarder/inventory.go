@@ -18,7 +18,7 @@ import (
 // Connection describes an open connection for operators.
 type Connection struct {
 	ID        uint64
-	Class     string // client, websocket, router, hop
+	Class     string // client, websocket, router, hop, other-protocol
 	Container string // the other end's container id; of a Fingerpost router, its name
 	Remote    string // its address
 	Transport string // tcp, tls, websocket, websocket+tls
@@ -26,11 +26,11 @@ type Connection struct {
 	Mechanism string // the SASL mechanism, if any
 	Role      string // at $management
 	NodeID    string // set if the other end is a Fingerpost router
-	Hop       string // the dialled hop or the neighbour; empty for a client
+	Hop       string // the dialled hop, the neighbour, or the broker of another protocol; empty for an AMQP client
 	Since     time.Time
 	Links     int
-	Received  uint64 // messages
-	Sent      uint64 // copies
+	Received  uint64 // messages; bytes of another protocol
+	Sent      uint64 // copies; bytes of another protocol
 
 	PassedLinks int // those of Links that link routes have passed
 }
@@ -98,7 +98,7 @@ func (n *Node) listedConnections() []*conn {
 
 // Connections returns the open connections, oldest first. It takes their locks one at a time.
 func (n *Node) Connections() []Connection {
-	var all []Connection
+	all := n.otherConnections()
 	for _, c := range n.listedConnections() {
 		c.c.Lock()
 		x := Connection{
@@ -121,6 +121,7 @@ func (n *Node) Connections() []Connection {
 		c.c.Mutex().Unlock()
 		all = append(all, x)
 	}
+	slices.SortFunc(all, func(a, b Connection) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
@@ -311,7 +312,7 @@ func (n *Node) CloseConnection(id string) bool {
 	c := n.conns[number]
 	n.mu.Unlock()
 	if c == nil {
-		return false
+		return n.others.CloseConnection(number)
 	}
 	c.c.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: fmt.Sprintf("connection %d was closed by an operator", number)})
 	return true

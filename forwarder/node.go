@@ -18,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dedup"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/passthrough"
 	"github.com/fingerpost/fingerpost/internal/store/spool"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -68,6 +69,7 @@ type Node struct {
 	outbox  *outbox
 	cluster cluster
 	links   *linkroute.Router
+	others  otherProtocols
 
 	managementPlan *plan
 	releaseTable   func() // ends the claim of NewNode; nil after New
@@ -149,6 +151,7 @@ func New(core *admin.Core, o Options) *Node {
 		ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log,
 		DeliveryTimeout: n.options.DeliveryTimeout,
 	})
+	n.others.Server = passthrough.NewServer()
 	n.management = newManagementEndpoint(n)
 	n.managementPlan = newManagementPlan(n.management)
 	n.registerEntities()
@@ -231,6 +234,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.drain(ctx)
 	n.awaitOutcomes(ctx)
 	n.dismissMembers()
+	n.others.Stop()
 	closing, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	var closed sync.WaitGroup // The listeners close in parallel, since each may wait for a silent client.

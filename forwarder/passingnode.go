@@ -78,6 +78,7 @@ func (n *Node) followLinks(f *linkFollower) {
 	}
 	f.revision, f.isWaiting = table.Revision(), false
 	n.links.Follow()
+	n.warnOfOtherProtocols()
 	for _, c := range n.connections() {
 		if c.client.accepted && (c.home() != "" || table.HasLinkRoutes()) {
 			c.c.Do(func() { f.isWaiting = c.handOverClaimed() || f.isWaiting })

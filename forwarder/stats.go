@@ -111,6 +111,7 @@ func (n *Node) Stats() Stats {
 	for k := range connClasses {
 		s.Connections[k.String()] = by.connections[k].Load()
 	}
+	s.Connections[otherProtocolClass] = int64(n.others.Len())
 	for k := range linkClasses {
 		if k == linkHop {
 			s.Copies[k.String()] = by.copies[k].Load()

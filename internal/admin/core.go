@@ -22,12 +22,13 @@ type Core struct {
 	shared *routetable.Table
 	log    Log
 
-	batches sync.Pool // of *batch
-	recent  atomic.Pointer[func() []SeenAddress]
-	moves   atomic.Pointer[LinkPreview]
-	drains  atomic.Pointer[DrainPreview]
-	traces  Traces
-	audit   atomic.Pointer[slog.Logger]
+	batches    sync.Pool // of *batch
+	recent     atomic.Pointer[func() []SeenAddress]
+	moves      atomic.Pointer[LinkPreview]
+	tableCheck atomic.Pointer[TableCheck]
+	drains     atomic.Pointer[DrainPreview]
+	traces     Traces
+	audit      atomic.Pointer[slog.Logger]
 
 	mu        sync.Mutex // guards what follows; a leaf
 	providers []Provider

@@ -86,6 +86,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	c.addRerouted(body, before, after)
 	if local.Before != local.After {
 		c.addMovingLinks(body, local.After)
+		c.addNewWarnings(a, local.Before, local.After)
 	}
 	return a, nil
 }

@@ -68,11 +68,14 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarn
 	if dryRun {
 		return c.dryRun(caller, cmd, warnings)
 	}
+	before := c.table.Snapshot()
 	ch, err := c.Do(caller, cmd)
 	if err != nil {
 		return answer{}, err
 	}
-	return warnings.answer(ch), nil
+	a := warnings.answer(ch)
+	c.addNewWarnings(a, before, c.table.Snapshot())
+	return a, nil
 }
 
 func parseEdit(operation string, a args) (cmd Command, dryRun bool, err error) {

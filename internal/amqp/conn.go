@@ -197,9 +197,11 @@ func (c *Conn) Serve() error {
 }
 
 func (c *Conn) readLoop() error {
-	for {
-		if n, err := c.in.Fill(); n == 0 {
-			return c.readError(err)
+	for hasInput := len(c.in.Bytes()) > 0; ; hasInput = false { // ListenOptions.Divert may have read some.
+		if !hasInput {
+			if n, err := c.in.Fill(); n == 0 {
+				return c.readError(err)
+			}
 		}
 		if err := c.guarded(); err != nil {
 			return err

@@ -57,6 +57,11 @@ func (o *DialOptions) staysOnLoopback() bool {
 	return isLoopback(o.Address) && (o.Proxy == nil || isLoopback(httpproxy.Address(o.Proxy)))
 }
 
+// AllowsPlain reports whether a password may be shown on the connection.
+func (o *DialOptions) AllowsPlain() bool {
+	return o.TLS != nil || o.AllowInsecurePlain || o.staysOnLoopback()
+}
+
 // errNotOpened ends a dial whose peer closed in order instead of opening.
 var errNotOpened = errors.New("the peer closed the connection before it opened")
 
@@ -133,6 +138,16 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 // DialTCP opens a socket to host:port.
 func DialTCP(ctx context.Context, address string) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, "tcp", address)
+}
+
+// DialSocket opens a connection on which somebody else will speak. It shows no client certificate, with
+// which that one could log in as us.
+func DialSocket(ctx context.Context, o DialOptions) (net.Conn, error) {
+	if o.TLS != nil {
+		o.TLS = o.TLS.Clone()
+		o.TLS.Certificates, o.TLS.GetClientCertificate, o.TLS.ClientSessionCache = nil, nil, nil
+	}
+	return o.open(ctx)
 }
 
 // open opens the connection by address, TLS and WebSocket.

@@ -24,6 +24,10 @@ type ListenOptions struct {
 	// Accept tells whether a socket is taken; it is asked before anything is read. Nil takes all.
 	Accept func(net.Conn) bool
 
+	// Divert gets each socket after TLS, and may serve it by itself. Otherwise it returns the bytes that it has
+	// read. Close closes the socket and waits for it. It is nil if there is only AMQP, and with WebSocket.
+	Divert func(net.Conn) (first []byte, isServed bool)
+
 	// CheckUpgrade may refuse a WebSocket handshake; the client gets the error with status 403. Nil refuses none.
 	CheckUpgrade func(*http.Request) error
 
@@ -41,7 +45,7 @@ type Listener struct {
 
 	mu      sync.Mutex // guards what follows
 	conns   map[*Conn]struct{}
-	shaking map[net.Conn]struct{} // TLS is not agreed on yet
+	shaking map[net.Conn]struct{} // in the TLS handshake, or with Divert
 	closed  bool
 	served  sync.WaitGroup
 }
@@ -121,11 +125,11 @@ func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn)
 		return
 	}
 	l.served.Add(1)
-	if secure != nil {
+	if secure != nil || l.o.Divert != nil {
 		l.shaking[nc] = struct{}{}
 		go func() {
 			defer l.served.Done()
-			err := l.shake(nc, newConn, ended)
+			err := l.shake(nc, secure, newConn, ended)
 			l.gone(nc, err)
 		}()
 		return
@@ -155,26 +159,42 @@ func (l *Listener) over(nc net.Conn, err error) {
 	}
 }
 
-// shake agrees on TLS, and serves the connection. What is known of the peer then, newConn can ask.
-func (l *Listener) shake(nc net.Conn, newConn func(net.Conn) *Conn, ended func(*Conn, error)) error {
-	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
-	defer cancel()
-	t := tls.Server(nc, l.o.TLS)
-	err := t.HandshakeContext(ctx)
+// shake agrees on TLS, asks Divert, and serves the connection. What is known of the peer then, newConn can ask.
+func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, ended func(*Conn, error)) error {
+	nc, err := acceptTLS(socket, secure)
+	var first []byte
+	var isServed bool
+	if err == nil && l.o.Divert != nil {
+		first, isServed = l.o.Divert(nc)
+	}
 	l.mu.Lock()
-	delete(l.shaking, nc)
-	if err != nil || l.closed {
+	delete(l.shaking, socket)
+	if err != nil || isServed || l.closed {
 		l.mu.Unlock()
-		nc.Close()
-		if err != nil {
-			err = fmt.Errorf("TLS: %w", err)
-		}
+		socket.Close()
 		return err
 	}
-	c := l.add(t, newConn)
+	c := l.add(nc, newConn)
 	l.mu.Unlock()
-	l.run(c, t, ended)
+	if c != nil {
+		c.in.Push(first)
+	}
+	l.run(c, nc, ended)
 	return nil
+}
+
+// acceptTLS returns the socket itself if secure is nil.
+func acceptTLS(socket net.Conn, secure *tls.Config) (net.Conn, error) {
+	if secure == nil {
+		return socket, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
+	defer cancel()
+	t := tls.Server(socket, secure)
+	if err := t.HandshakeContext(ctx); err != nil {
+		return nil, fmt.Errorf("TLS: %w", err)
+	}
+	return t, nil
 }
 
 // add makes the connection of a socket, nil where it is turned away. Called under the lock.

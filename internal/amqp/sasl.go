@@ -172,7 +172,7 @@ type clientSASL struct {
 
 func newClientSASL(o *DialOptions) *clientSASL {
 	s := &clientSASL{user: o.User, password: o.Password, hasPassword: o.PLAIN, external: o.hasCertificate()}
-	s.plain = o.TLS != nil || o.AllowInsecurePlain || o.staysOnLoopback()
+	s.plain = o.AllowsPlain()
 	for _, m := range o.Mechanisms {
 		s.only = append(s.only, wire.Symbol(m))
 	}

@@ -9,9 +9,12 @@ import (
 )
 
 // Transport names what carries the connection: tcp, tls, websocket, or websocket+tls.
-func (c *Conn) Transport() string {
-	_, isWeb := c.nc.(*websocket.Stream)
-	switch isTLS := Secured(c.nc) != nil; {
+func (c *Conn) Transport() string { return TransportOf(c.nc) }
+
+// TransportOf is Conn.Transport for a socket.
+func TransportOf(nc net.Conn) string {
+	_, isWeb := nc.(*websocket.Stream)
+	switch isTLS := Secured(nc) != nil; {
 	case isWeb && isTLS:
 		return "websocket+tls"
 	case isWeb:

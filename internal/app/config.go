@@ -130,6 +130,10 @@ type Listener struct {
 	// those to `$management`. Keep a listener without `home` for `routectl`. See
 	// [Link routes](link-routes.md#the-home).
 	Home string `yaml:"home"`
+	// OtherProtocols is `home` to relay connections that are not AMQP 1.0 to the home, byte for byte, such
+	// as those of AMQP 0-9-1, Core, OpenWire, STOMP and MQTT. The home's hop needs `login: client`. See
+	// [Other protocols](fronting-a-broker.md#other-protocols). Default: such connections are refused.
+	OtherProtocols string `yaml:"otherProtocols"`
 	// Send lists the addresses for which a client may use message routes if the home broker checked
 	// its login (`hops[].login`). The entries are patterns, as in a user's `send` list. A broker that
 	// admits anybody opens these addresses to anybody. It needs `home`.

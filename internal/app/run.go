@@ -90,6 +90,7 @@ func Check(c Config) error {
 func Warn(c Config, log *slog.Logger) {
 	c.warnOfMistakes(log)
 	warnOfTables(c, log)
+	c.warnOfHomesInFiles(log)
 }
 
 func (c *Config) warnOfMistakes(log *slog.Logger) {
@@ -103,6 +104,7 @@ func (c *Config) warnOfMistakes(log *slog.Logger) {
 		log.Warn(m.text, "do", m.remedy)
 	}
 	c.warnOfHomes(log)
+	c.warnOfOtherProtocols(log)
 }
 
 // checkTables reads each table by itself, and all of them together where there is nothing wrong with one.
@@ -332,6 +334,7 @@ func (a *App) listen() (lines []string, err error) {
 		o := forwarder.ListenOptions{
 			Address: address, TLS: a.secret.listenerTLS(listenerPath(i)), SASL: l.SASL, AllowInsecurePlain: l.AllowInsecurePlain, Direct: l.Direct, Shared: l.Shared,
 			WholeOnly: isOff(l.Streaming), RejectFailures: l.RejectFailures, Home: l.Home, Send: l.Send, ProxyFrom: l.ProxyProtocol.balancers(),
+			OtherProtocols: l.OtherProtocols == otherProtocolsHome,
 		}
 		if scheme[0] == 'w' {
 			o.WebSocket = &amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}

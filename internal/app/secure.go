@@ -330,5 +330,8 @@ func (c *Config) checkListener(l *Listener) (key string, err error) {
 	if key, err := l.checkHome(); err != nil {
 		return key, err
 	}
+	if err := c.checkOtherProtocols(l); err != nil {
+		return ".otherProtocols", err
+	}
 	return c.checkSASL(l.SASL, l.TLS, l.AllowInsecurePlain || c.isTrusted(address), l.Home != "")
 }

@@ -46,7 +46,7 @@ func connectionsCommand(r *run) *cobra.Command {
 			{"ID", "name", false}, {"CLASS", "class", false}, {"CONTAINER", "container", false}, {"REMOTE", "remote", false}, {"USER", "user", false},
 			{"ROLE", "role", false}, {"LINKS", "links", false}, {"PASSED-LINKS", "passedLinks", false},
 			{"RECEIVED", "received", false}, {"SENT", "sent", false}, {"SINCE", "since", false},
-			{"TRANSPORT", "transport", true}, {"MECHANISM", "mechanism", true}, {"NODE-ID", "nodeId", true}, {"HOP", "hop", true},
+			{"TRANSPORT", "transport", true}, {"MECHANISM", "mechanism", true}, {"NODE-ID", "nodeId", true}, {"HOP", "hop", false},
 		},
 		sparse: []string{"passedLinks", "hop"},
 	}

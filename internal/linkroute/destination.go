@@ -163,12 +163,17 @@ func (c *Client) checkUsable(v *view, d *destination, s *subject) *wire.Error {
 
 // order returns the destinations in the order in which they are tried. It advances the group's rotation.
 func (c *Client) order(ch choice) []destination {
+	return c.r.order(ch, c.conn.Engine.Remote().ContainerID)
+}
+
+// order is Client.order for the client that key identifies in a group that is balanced by hash.
+func (r *Router) order(ch choice, key string) []destination {
 	if ch.rule.All() {
 		return ch.all
 	}
 	in := pick.Input{
-		Busy:     func(i int) (int, bool) { return c.r.loadOf(ch.all[i].broker.Name) },
-		Property: func(string) (string, bool) { return c.conn.Engine.Remote().ContainerID, true },
+		Busy:     func(i int) (int, bool) { return r.loadOf(ch.all[i].broker.Name) },
+		Property: func(string) (string, bool) { return key, true },
 	}
 	in.Up = func(i int) bool { _, up := in.Busy(i); return up }
 	var ordered []destination

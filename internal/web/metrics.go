@@ -293,7 +293,7 @@ var (
 	memoryLimit = metric{"memory_limit_bytes", "The memory limit for messages: limits.memory.", prometheus.GaugeValue, nil}
 	memoryUsed  = metric{"memory_used_bytes", "Memory that messages occupy, by protocol: amqp, events, relay, mesh, components.", prometheus.GaugeValue, []string{"protocol"}}
 
-	connectionsBy  = metric{"open_connections", "Open connections, by class: client, websocket, router (another Fingerpost router connected to this one), hop (this router connected).", prometheus.GaugeValue, []string{"class"}}
+	connectionsBy  = metric{"open_connections", "Open connections, by class: client, websocket, router (another Fingerpost router connected to this one), hop (this router connected), other-protocol (relayed to a home).", prometheus.GaugeValue, []string{"class"}}
 	linksBy        = metric{"open_links", "Attached links of clients, by class: sender, anonymous, management, receiver.", prometheus.GaugeValue, []string{"class"}}
 	passedLinks    = metric{"passed_links", "Links of clients that link routes pass to a broker, by state: attaching, attached, moving. They are not in fingerpost_open_links.", prometheus.GaugeValue, []string{"state"}}
 	receivedBy     = metric{"link_messages_received_total", "Messages received, by class of link.", prometheus.CounterValue, []string{"class"}}
@@ -391,6 +391,7 @@ var (
 		"eventsMissed":          {"events_missed_total", "Copies of events lost because the hop of their route was too slow or unreachable.", prometheus.CounterValue, nil},
 		"replayed":              {"messages_replayed_total", "Events replayed to AMQP receivers.", prometheus.CounterValue, nil},
 		"connectionsRefused":    {"connections_refused_total", "Client connections refused at limits.connections or limits.connectionsPerHost.", prometheus.CounterValue, nil},
+		"otherProtocolsRefused": {"other_protocols_refused_total", "Connections of other protocols that could not be relayed to the home. The log has the reason.", prometheus.CounterValue, nil},
 		"handshakesFailed":      {"handshakes_failed_total", "Connections that failed in the TLS handshake.", prometheus.CounterValue, nil},
 		"loginsFailed":          {"logins_failed_total", "Logins refused: a wrong password, an unknown user, or too many failed attempts.", prometheus.CounterValue, nil},
 		"unauthorized":          {"unauthorized_total", "Messages and links refused because the client may not use the address.", prometheus.CounterValue, nil},

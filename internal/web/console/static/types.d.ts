@@ -81,6 +81,7 @@ interface Source extends Entity {
 }
 interface Connection extends Entity {
   class: string; container: string; remote: string; transport: string; user: string; since: string; links: number; received: number; sent: number;
+  hop: string;
 }
 /** Where a passed link leads. Other links have none of this. */
 interface Passage { hop?: string; remote?: string; state?: string; movingTo?: string; reason?: string }

@@ -22,11 +22,13 @@ export function Connections({ can }) {
   const { ask, dialog } = useQuestion();
   /** @type {import("../ui.js").Column<Link>[]} */
   const passedTo = links.data?.some((l) => l.state) ? [["Passed to", passageView, "wide"]] : [];
+  /** @type {import("../ui.js").Column<Connection>[]} */
+  const hop = connections.data?.some((c) => c.hop) ? [["Hop", (c) => c.hop && code(c.hop), "wide"]] : [];
   const close = (/** @type {Connection} */ c) =>
     ask({
       title: `Close connection ${c.name}?`,
       verb: "Close connection",
-      content: html`<p>${c.container} at ${code(c.remote)} is disconnected. It may connect again.</p>`,
+      content: html`<p>${c.container || "The client"} at ${code(c.remote)} is disconnected. It may connect again.</p>`,
       action: () => request("DELETE", url(`connections/${encodeURIComponent(c.name)}`)),
     });
   return html`
@@ -36,6 +38,7 @@ export function Connections({ can }) {
         ["Client", (c) => html`${c.container} ${soft(`#${c.name}`)}`, "wide"],
         ["Class", (c) => html`${c.class} ${soft(c.transport)}`],
         ["Remote", (c) => code(c.remote)],
+        ...hop,
         ["User", (c) => c.user],
         ["Rate", (c) => rate(rates.get(c.identity)), "number"],
         ["Received", (c) => count(c.received), "number"],

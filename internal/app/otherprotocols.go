@@ -1,0 +1,75 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// otherProtocolsHome is the one value of Listener.OtherProtocols.
+const otherProtocolsHome = "home"
+
+// checkOtherProtocols says why a listener can never relay other protocols. Which hop is its home is up to the
+// table, so the node checks that one at each change.
+func (c *Config) checkOtherProtocols(l *Listener) error {
+	switch {
+	case l.OtherProtocols == "":
+		return nil
+	case l.OtherProtocols != otherProtocolsHome:
+		return fmt.Errorf("%q: write home, or leave otherProtocols out to serve only AMQP 1.0", l.OtherProtocols)
+	case !strings.HasPrefix(l.URL, "amqp"):
+		return fmt.Errorf("%s: otherProtocols is for amqp:// and amqps:// listeners", l.URL)
+	case l.Home == "":
+		return errors.New("otherProtocols relays connections to the listener's home: set home too, such as home: MAIN")
+	case !slices.ContainsFunc(c.Hops, func(h Hop) bool { return h.Login == loginClient }):
+		return errors.New("otherProtocols needs login: client on the home's hop, since only the broker can check these clients: set that in its entry in hops")
+	}
+	return nil
+}
+
+// warnOfOtherProtocols logs the listeners that will refuse most clients of other protocols.
+func (c *Config) warnOfOtherProtocols(log *slog.Logger) {
+	for _, l := range c.Listeners {
+		address, _ := listenAddress(l.URL)
+		hasRemoteClients := !c.isTrusted(address) || isPublic(address, l.ProxyProtocol)
+		if l.OtherProtocols != "" && hasRemoteClients && !l.secure() && !l.AllowInsecurePlain {
+			log.Warn("otherProtocols at "+l.URL+" relays only local clients, since the passwords of others would have no TLS",
+				"do", "listen at amqps://, or set allowInsecurePlain: true on the listener")
+		}
+	}
+}
+
+// warnOfHomesInFiles logs the homes to which the table files give a hop that cannot get other protocols. It
+// stands in for the node's own check where none is started.
+func (c *Config) warnOfHomesInFiles(log *slog.Logger) {
+	relaying := slices.DeleteFunc(slices.Clone(c.Listeners), func(l Listener) bool { return l.OtherProtocols == "" })
+	if len(relaying) == 0 {
+		return
+	}
+	table := routetable.New()
+	hops, err := c.hops()
+	if err == nil {
+		err = newTableFiles(admin.New(table, admin.Options{}), slog.New(slog.DiscardHandler)).use(c.Tables)
+	}
+	if err != nil {
+		return // Check reports it.
+	}
+	for _, l := range relaying {
+		g, _ := table.Snapshot().LookupLink(l.Home, false)
+		for _, m := range g.Matches {
+			if m.Hop == nil {
+				continue
+			}
+			key := forwarder.HopKey(m.Hop)
+			if h := hops.By[key]; h == nil || !h.ClientLogin {
+				log.Warn("otherProtocols cannot relay to the home "+l.Home+": the hop "+key+" lacks login: client", "do", "set that in its entry in hops")
+			}
+		}
+	}
+}

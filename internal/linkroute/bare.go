@@ -1,0 +1,111 @@
+package linkroute
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A client of another protocol than AMQP 1.0 gets a bare socket to its home, which is chosen as for any
+// client. The router cannot see what such a client sends, so it has to assume a password.
+
+// DialHome opens a socket to a broker of a home. key stands for the container id in a group that is balanced
+// by hash. The hop counts the socket among its connections until ctx ends.
+func (r *Router) DialHome(ctx context.Context, home, key string) (_ net.Conn, hop string, err error) {
+	v := r.view()
+	g, _ := v.LookupLink(home, false)
+	err = fmt.Errorf("the home %q has no link route, or only drained ones: add one with routectl add %[1]s amqp://BROKER --mode link", home)
+	var ch choice
+	var members []routetable.Match
+	for _, m := range g.Matches {
+		if m.Hop != nil && !v.isDrained(m.Hop, "") {
+			ch.all, members = append(ch.all, destination{broker: r.Node.Broker(m.Hop)}), append(members, m)
+		}
+	}
+	if len(members) > 1 && !pick.All(&g) {
+		ch.rule = pick.New(&g, members, r.Node.Counter(members[0].Route).Cursor())
+	}
+	for _, d := range r.order(ch, key) {
+		var nc net.Conn
+		nc, err = r.dialSocket(ctx, &d.broker, len(members) > 1)
+		if err == nil {
+			return nc, d.broker.Name, nil
+		}
+	}
+	return nil, "", err
+}
+
+func (r *Router) dialSocket(ctx context.Context, b *Broker, hasStandby bool) (nc net.Conn, err error) {
+	addresses, err := socketAddresses(b)
+	if err != nil {
+		return nil, err
+	}
+	timeout := amqp.HandshakeTimeout
+	if hasStandby || len(addresses) > 1 {
+		timeout = hurriedDial
+	}
+	hop := r.useHop(b.Name)
+	for _, o := range addresses {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		nc, err = amqp.DialSocket(attempt, o)
+		cancel()
+		if err == nil {
+			break
+		}
+	}
+	if ctx.Err() == nil {
+		r.noteDial(hop, err)
+	}
+	if err != nil {
+		r.releaseHop(hop)
+		return nil, fmt.Errorf("%s cannot be reached: %w", b.Name, err)
+	}
+	hop.connections.Add(1)
+	context.AfterFunc(ctx, func() {
+		hop.connections.Add(-1)
+		r.releaseHop(hop)
+	})
+	return nc, nil
+}
+
+// socketAddresses returns those addresses of a broker to which other protocols may be relayed. The error
+// says why there are none.
+func socketAddresses(b *Broker) (usable []amqp.DialOptions, err error) {
+	if !b.ClientLogin {
+		return nil, fmt.Errorf("the hop %s lacks login: client: set that in its entry in hops, and reload", b.Name)
+	}
+	addresses, err := b.Dial()
+	for _, o := range addresses {
+		switch {
+		case o.WebSocket != "":
+			err = fmt.Errorf("the hop %s is dialled by WebSocket, which carries only AMQP 1.0: dial it by amqps://", b.Name)
+		case !o.AllowsPlain():
+			err = fmt.Errorf("the hop %s has no TLS, and passwords would pass: dial it by amqps://, or set allowInsecurePlain in its entry in hops", b.Name)
+		default:
+			usable = append(usable, o)
+		}
+	}
+	if len(usable) == 0 {
+		return nil, err
+	}
+	return usable, nil
+}
+
+// CheckOtherProtocols returns, for each broker of a home in a table that cannot be given other protocols, why not.
+func (r *Router) CheckOtherProtocols(table *routetable.Snapshot, home string) (problems []error) {
+	g, _ := table.LookupLink(home, false)
+	for _, m := range g.Matches {
+		if m.Hop == nil {
+			continue
+		}
+		b := r.Node.Broker(m.Hop)
+		if _, err := socketAddresses(&b); err != nil {
+			problems = append(problems, err)
+		}
+	}
+	return problems
+}

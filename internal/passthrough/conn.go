@@ -1,0 +1,107 @@
+package passthrough
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/net/socket"
+)
+
+const (
+	// A direction waits with a small buffer, since most connections are idle. It borrows a large one for a burst.
+	smallBuffer = 2 << 10
+	largeBuffer = 64 << 10
+
+	// linger is how long a connection may be idle once the broker has finished, or a side has failed.
+	linger = 5 * time.Second
+)
+
+// conn is a client with its connection to the broker.
+type conn struct {
+	Client
+	broker net.Conn
+	hop    string
+	since  time.Time
+	close  context.CancelFunc // ends relay
+
+	received, sent atomic.Uint64 // bytes from and to the client
+}
+
+// relay copies both directions until both have ended, or ctx has. It calls answered for the broker's bytes.
+//
+// A client that has only finished sending may listen for as long as the broker likes. After any other end
+// of one direction, the other lasts only while bytes move, so that no dead connection counts toward the limits.
+func (c *conn) relay(ctx context.Context, answered func()) {
+	isHalfClosed := make(chan bool, 2) // gets one value at the end of each direction
+	var copying sync.WaitGroup
+	copying.Go(func() {
+		err := pipe(c.broker, io.MultiReader(bytes.NewReader(c.First), c.Conn), func(n int) { c.received.Add(uint64(n)) })
+		isHalfClosed <- err == io.EOF
+	})
+	copying.Go(func() {
+		pipe(c.Conn, c.broker, func(n int) { c.sent.Add(uint64(n)); answered() })
+		isHalfClosed <- false
+	})
+	defer copying.Wait()
+	defer c.broker.Close()
+	defer c.Conn.Close()
+
+	var idleCheck <-chan time.Time
+	var moved uint64
+	for open := 2; open > 0; {
+		select {
+		case mayListen := <-isHalfClosed:
+			open--
+			if !mayListen {
+				idleCheck, moved = time.Tick(linger), c.moved()
+			}
+		case <-idleCheck:
+			if c.moved() == moved {
+				return
+			}
+			moved = c.moved()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (c *conn) moved() uint64 { return c.received.Load() + c.sent.Load() }
+
+// pipe copies until a side ends. It passes the end on as a half-close, and returns its cause, which is
+// io.EOF if from has finished in order.
+func pipe(to net.Conn, from io.Reader, count func(n int)) (err error) {
+	if half, ok := to.(interface{ CloseWrite() error }); ok {
+		defer half.CloseWrite()
+	} else {
+		defer to.Close()
+	}
+	small := make([]byte, smallBuffer)
+	for err == nil {
+		var wasFull bool
+		wasFull, err = copyOnce(to, from, small, count)
+		for wasFull && err == nil {
+			large := socket.Get(largeBuffer)
+			wasFull, err = copyOnce(to, from, *large, count)
+			socket.Put(large)
+		}
+	}
+	return err
+}
+
+// copyOnce writes what one read gives, and reports whether that has filled the buffer.
+func copyOnce(to io.Writer, from io.Reader, buffer []byte, count func(n int)) (wasFull bool, err error) {
+	n, err := from.Read(buffer)
+	if n > 0 {
+		count(n)
+		if _, err := to.Write(buffer[:n]); err != nil {
+			return false, err
+		}
+	}
+	return n == len(buffer), err
+}
