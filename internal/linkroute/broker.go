@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -188,7 +189,8 @@ func (b *broker) Opened() {
 		b.hop.connections.Add(1)
 	}
 	b.scheduleRenewal()
-	for far := range b.ends {
+	byAge := func(x, y *farEnd) int { return cmp.Compare(x.serial, y.serial) }
+	for _, far := range slices.SortedFunc(maps.Keys(b.ends), byAge) {
 		far.attach()
 	}
 }

@@ -55,13 +55,15 @@ type Client struct {
 
 	sessions      map[*engine.Session]*session
 	changing      []*session // those that are ending or have moving links
+	stalled       []*session // those to which a broker has closed its window
+	orders        []*order   // those in which frames wait
 	brokers       []*broker
 	awaitingNames []*farEnd          // see attachAwaitingNames
 	links         int                // counts the client's links that are passed, and its coordinators
 	temporary     map[string]*farEnd // by address: those that have created the dynamic nodes of its links
 	transactions  map[uint64]*transaction
 	progressed    []*transaction // see noteProgress
-	serial        uint64         // numbers transactions, and link names that had to be changed
+	serial        uint64         // numbers far ends, transactions, and link names that had to be changed
 
 	toBrokers, toClient direction
 	meter               memory.Meter
@@ -140,6 +142,11 @@ func (c *Client) advance() {
 		c.advanceSessions()
 		c.advanceTransactions()
 	}
+	for c.advanceOrders() { // The frames may be what a transaction, a move or an end has waited for.
+		c.advanceTransactions()
+		c.advanceSessions()
+	}
+	c.stalled = slices.DeleteFunc(c.stalled, (*session).followWindows)
 	switch c.phase {
 	case open:
 		c.attachAwaitingNames()

@@ -106,9 +106,10 @@ func (co *coordinator) handleDeclare(in *engine.InDelivery, control *wire.TxnCon
 
 func (co *coordinator) handleDischarge(in *engine.InDelivery, control *wire.TxnControl) *wire.Error {
 	t := co.s.c.findTransaction(control.TxnID)
-	if t.owner != co {
-		return newError(wire.CondTxnUnknownID, "this coordinator has no open transaction with that id")
+	if t.isOver {
+		return t.failure
 	}
+	t.owner = co // Artemis takes a discharge on any coordinator link of the connection.
 	if t.isDischarged, t.rollsBack = true, control.Fail; !in.Settled {
 		t.discharge, in.Context = in, t
 	}

@@ -14,11 +14,15 @@ import (
 // not every client library copes with that. What it has beyond the rule is queued.
 
 // sides returns the link on which messages arrive and the one on which they leave. The broker's is nil while
-// the link has no usable far end.
+// the link has no far end that takes flows.
 func (l *link) sides() (from, to *engine.Link) {
+	end := l.far
+	if !l.isAnswered {
+		end = l.next
+	}
 	var far *engine.Link
-	if l.far != nil && l.retiring == nil && l.far.engine.IsUsable() {
-		far = l.far.engine
+	if end != nil && l.retiring == nil && end.engine != nil && end.engine.MayFlow() {
+		far = end.engine
 	}
 	if l.isSender {
 		return l.engine, far
@@ -29,7 +33,7 @@ func (l *link) sides() (from, to *engine.Link) {
 // updateCredit passes the receiver's credit and drain to the sender, and the end of a drain back.
 func (l *link) updateCredit() {
 	from, to := l.sides()
-	if from == nil || to == nil || l.move.isHeld {
+	if from == nil || to == nil || l.move.isHeld || l.awaitsDeclare() {
 		return
 	}
 	isStopped := l.move.isStopped || l.c.r.stopped.Err() != nil
@@ -38,14 +42,11 @@ func (l *link) updateCredit() {
 		to.FinishDrain(l.owedFlow)
 		l.owedFlow = nil
 	}
-	if l.owedFlow != nil && isIdle && !to.Draining() {
-		to.SendFlow(l.owedFlow)
-		l.owedFlow = nil
-	}
+	l.passOwedFlow()
 	if from.Draining() && to.Draining() && !isStopped { // More credit would only begin the sender's drain again.
 		return
 	}
-	if isStopped && !l.isSender && l.far.presettles {
+	if isStopped && !l.isSender && l.main().presettles {
 		// Artemis forgets a pre-settled message that it is about to send when it loses the credit for it. A drain makes
 		// that much rarer.
 		from.SetCredit(from.Credit(), from.Credit() > 0 || from.Draining())
@@ -59,6 +60,18 @@ func (l *link) updateCredit() {
 		credit = max(credit, from.Credit())
 	}
 	from.SetCredit(credit, to.Draining() && !isStopped && (credit > 0 || from.Draining()))
+}
+
+// passOwedFlow sends the sender's flow once the frames before it have gone. One that may end a drain
+// waits for updateCredit.
+func (l *link) passOwedFlow() {
+	if l.owedFlow == nil || l.queue.popped < l.owedAfter {
+		return
+	}
+	if _, to := l.sides(); to != nil && !to.Draining() {
+		to.SendFlow(l.owedFlow)
+		l.owedFlow = nil
+	}
 }
 
 // handleReceiverFlow takes a flow from the end that receives.
@@ -81,6 +94,7 @@ func (l *link) handleReceiverFlow(f *wire.Flow) {
 // the answer to an echo, after which the receiver expects no more deliveries.
 func (l *link) handleSenderFlow(f *wire.Flow) {
 	l.owedFlow = &wire.Flow{Available: f.Available, HasAvailable: f.HasAvailable, Echo: f.Echo, Properties: f.Properties}
+	l.owedAfter = l.queue.pushed()
 	l.pump()
 }
 
@@ -88,6 +102,8 @@ func (l *link) handleSenderFlow(f *wire.Flow) {
 func (l *link) HandleFlow(f *wire.Flow) {
 	if l.isSender {
 		l.handleSenderFlow(f)
+	} else if id, ok := f.Properties.Get(txnIDProperty); ok {
+		l.acquire(id, f)
 	} else {
 		l.handleReceiverFlow(f)
 	}

@@ -11,7 +11,7 @@
 //	login.go        the login and the open of a listener that has a home
 //	destination.go  where the table leads a link; rights.go says whether the client may go there
 //	broker.go       a connection to a broker; farend.go is one link on it
-//	link.go         attach and detach; credit.go has flows, queue.go the frames that must wait
+//	link.go         attach and detach; credit.go has flows, queue.go the frames that must wait, order.go their turns
 //	anonymous.go    a sender whose messages each have their own address
 //	coordinator.go  the two kinds of coordinator link; transaction.go binds a transaction to a broker
 //	move.go         links follow the table; hidden.go has the message routes that serve a sender meanwhile

@@ -21,6 +21,7 @@ type farEnd struct {
 	placement
 	candidates []destination // are tried in order while their brokers are unreachable
 	tried      int
+	serial     uint64 // gives the order of attaches
 
 	broker  *broker        // nil once it is gone
 	session *brokerSession // nil until the broker is connected
@@ -50,7 +51,8 @@ type farEnd struct {
 
 // newFarEnd returns a far end that is yet to connect.
 func (l *link) newFarEnd(candidates []destination) *farEnd {
-	far := &farEnd{link: l, isSender: l.isSender, candidates: candidates, usedAt: time.Now()}
+	l.c.serial++
+	far := &farEnd{link: l, serial: l.c.serial, isSender: l.isSender, candidates: candidates, usedAt: time.Now()}
 	l.ends = append(l.ends, far)
 	return far
 }
@@ -58,6 +60,7 @@ func (l *link) newFarEnd(candidates []destination) *farEnd {
 // connect attaches the far end at its next candidate.
 func (far *farEnd) connect() {
 	c := far.link.c
+	far.session, far.engine = nil, nil
 	far.setPlacement(placeAt(far.candidates, far.tried))
 	far.tried++
 	b := far.keptBroker()
@@ -116,6 +119,8 @@ func (far *farEnd) attach() {
 	var err error
 	if far.engine, err = far.session.engine.AttachRelayed(a, far); err != nil {
 		far.finish(errorOf(err))
+	} else if !l.isAnswered { // The client's flows follow its attach, as they would at the broker.
+		l.updateCredit()
 	}
 }
 
@@ -129,6 +134,12 @@ func (c *Client) attachAwaitingNames() {
 		}
 	}
 }
+
+// isMove reports whether the far end is to replace the one by which its link works.
+func (far *farEnd) isMove() bool { return far == far.link.next && far.link.far != nil }
+
+// isWorking reports whether the far end carries its link's messages, or will as its first.
+func (far *farEnd) isWorking() bool { return !far.isDetaching && !far.isMove() }
 
 // isReady reports whether the far end, which may be nil, can become its link's own.
 func (far *farEnd) isReady() bool {
@@ -205,6 +216,7 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	default:
 		l.checkNext(a)
 	}
+	l.passAcquiring()
 	l.pump()
 }
 

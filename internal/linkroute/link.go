@@ -33,9 +33,12 @@ type link struct {
 	left     []*farEnd // those with pre-settled messages of a sender, until their detach is answered
 
 	queue      queue
-	arriving   *delivery  // the client has sent a part of it
-	owedFlow   *wire.Flow // of the sending end; it waits for the queue
-	heldStates int        // counts the dispositions that wait for a broker to declare their transaction
+	arriving   *delivery    // the client has sent a part of it
+	owedFlow   *wire.Flow   // of the sending end; it waits for the queue
+	owedAfter  uint64       // the number of the first part that came after owedFlow
+	acquiresIn *transaction // the latest that a receiver's flow has named, or nil
+	acquiring  *wire.Flow   // that flow, until the broker has declared the transaction
+	heldStates int          // counts the dispositions that wait for a broker to declare their transaction
 	messages   uint64
 
 	anonymous anonymousRoutes

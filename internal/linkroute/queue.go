@@ -30,6 +30,7 @@ type part struct {
 	from     *backlog
 	size     int       // as counted there
 	queuedAt time.Time // zero until it is queued
+	order    *order    // in which it has a turn, or nil
 }
 
 func (p *part) isLast() bool { return !p.transfer.More || p.transfer.Aborted }
@@ -41,10 +42,24 @@ type queue struct {
 	deliveries int    // counts those of which nothing has been sent
 	chunk      []byte // its free capacity takes the next bytes
 
+	popped  uint64 // counts the parts that have left; it is the number of the first
+	waitsIn *order // in which the first part holds its turn, or nil
+
 	isPumping, pumpAgain bool // see link.pump
 }
 
 func (q *queue) isEmpty() bool { return q.head == len(q.parts) }
+
+// pushed returns the number that the next part gets.
+func (q *queue) pushed() uint64 { return q.popped + uint64(len(q.parts)-q.head) }
+
+// at returns a part by its number, or nil if that has left.
+func (q *queue) at(number uint64) *part {
+	if number < q.popped {
+		return nil
+	}
+	return &q.parts[q.head+int(number-q.popped)]
+}
 
 // push copies a part out of the reader's buffer.
 func (q *queue) push(p *part, from *backlog) {
@@ -72,6 +87,7 @@ func (q *queue) pop() {
 	p := &q.parts[q.head]
 	p.from.add(-p.size)
 	*p = part{}
+	q.popped++
 	switch q.head++; {
 	case q.isEmpty(): // An idle link holds no memory.
 		q.parts, q.head, q.chunk = nil, 0, nil
@@ -82,20 +98,26 @@ func (q *queue) pop() {
 	}
 }
 
-// backlog counts the queued bytes that came by one session, and closes its window while there are many.
+// backlog counts the queued bytes that came by one session, and closes its window while there are many,
+// or while a broker's is closed.
 type backlog struct {
 	session   *engine.Session
 	direction *direction
 	bytes     int
+	isLarge   bool
+	isStalled bool // see session.followWindows
 }
 
 func (b *backlog) add(bytes int) {
 	b.bytes += bytes
 	b.direction.queued += bytes
 	if b.bytes > holdWindowFrom || b.bytes < holdWindowFrom/2 {
-		b.session.HoldWindow(b.bytes > holdWindowFrom)
+		b.isLarge = b.bytes > holdWindowFrom
+		b.updateWindow()
 	}
 }
+
+func (b *backlog) updateWindow() { b.session.HoldWindow(b.isLarge || b.isStalled) }
 
 // direction is all that goes from a client to its brokers, or back.
 type direction struct {

@@ -158,9 +158,6 @@ func (far *farEnd) isOutdated() bool {
 	return far.broker != nil && far.broker.isLeft() && !far.isDetaching
 }
 
-// isMove reports whether the far end is to replace the one by which its link works.
-func (far *farEnd) isMove() bool { return far == far.link.next && far.link.far != nil }
-
 // needsRenewal reports whether the link has to leave an outdated connection.
 func (l *link) needsRenewal() bool {
 	return !l.s.isPinned && slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far != l.next && far.isOutdated() })
@@ -219,7 +216,7 @@ func (s *session) uses(b *broker) bool {
 		return true
 	}
 	for l := range s.links {
-		worksThere := func(far *farEnd) bool { return far.broker == b && !far.isDetaching && !far.isMove() }
+		worksThere := func(far *farEnd) bool { return far.broker == b && far.isWorking() }
 		if slices.ContainsFunc(l.ends, worksThere) {
 			return true
 		}

@@ -28,12 +28,13 @@ type session struct {
 
 // brokerSession stands for a client's session at one broker.
 type brokerSession struct {
-	s           *session
-	broker      *broker
-	engine      *engine.Session
-	backlog     backlog // of what the broker has sent
-	coordinator *brokerCoordinator
-	endError    *wire.Error // with which the broker has ended it
+	s                  *session
+	broker             *broker
+	engine             *engine.Session
+	backlog            backlog // of what the broker has sent
+	toBroker, toClient order
+	coordinator        *brokerCoordinator
+	endError           *wire.Error // with which the broker has ended it
 }
 
 func (c *Client) sessionOf(es *engine.Session) *session {
@@ -56,7 +57,7 @@ func (s *session) at(b *broker) (*brokerSession, *wire.Error) {
 		return nil, errorOf(err)
 	}
 	bs := &brokerSession{s: s, broker: b, engine: es, backlog: backlog{session: es, direction: &s.c.toClient}}
-	s.far[b], es.OnEnd = bs, bs.handleEnd
+	s.far[b], es.OnEnd, es.OnStall = bs, bs.handleEnd, s.noteStall
 	return bs, nil
 }
 
@@ -82,6 +83,37 @@ func (bs *brokerSession) handleEnd(e *wire.Error) {
 			return
 		}
 	}
+}
+
+// noteStall has the client's window follow those of the brokers, until they are all open again.
+func (s *session) noteStall() {
+	if !slices.Contains(s.c.stalled, s) {
+		s.c.stalled = append(s.c.stalled, s)
+	}
+}
+
+// followWindows closes the session's window while a broker that it sends to has closed its own, as
+// RabbitMQ does in an alarm. It reports whether all brokers' windows are open.
+func (s *session) followWindows() (areOpen bool) {
+	areOpen, s.backlog.isStalled = true, false
+	for _, bs := range s.far {
+		if bs.engine.IsStalled() {
+			areOpen, s.backlog.isStalled = false, s.backlog.isStalled || s.sendsBy(bs)
+		}
+	}
+	s.backlog.updateWindow()
+	return areOpen
+}
+
+// sendsBy reports whether a sender works in a broker's session. One that has left a broker in alarm does not.
+func (s *session) sendsBy(bs *brokerSession) bool {
+	worksThere := func(far *farEnd) bool { return far.session == bs && far.isWorking() }
+	for l := range s.links {
+		if l.isSender && slices.ContainsFunc(l.ends, worksThere) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *session) markChanging() {

@@ -132,6 +132,7 @@ func (c *Client) advanceTransactions() {
 		t.passWaiting()
 		for _, s := range t.sessions {
 			for l := range s.links {
+				l.passAcquiring()
 				if !l.queue.isEmpty() || l.isClosing() {
 					l.pump()
 				}
@@ -199,6 +200,34 @@ func (t *transaction) finish(state []byte) {
 		t.at.broker.transactions--
 	}
 	delete(c.transactions, binary.BigEndian.Uint64(t.id[:]))
+}
+
+// txnIDProperty makes a receiver's flow acquire messages within a transaction (AMQP 1.0 part 4, 4.4.3).
+const txnIDProperty = "txn-id"
+
+// acquire takes such a flow. Its credit waits for the broker's id of the transaction.
+func (l *link) acquire(id any, f *wire.Flow) {
+	binaryID, _ := id.([]byte)
+	l.acquiresIn = l.c.findTransaction(binaryID)
+	l.acquiring = &wire.Flow{Drain: f.Drain, Echo: f.Echo, Properties: without(f.Properties, txnIDProperty)}
+	l.passAcquiring()
+}
+
+func (l *link) awaitsDeclare() bool { return l.acquiring != nil }
+
+// passAcquiring passes a flow that names a transaction, once the broker knows that.
+func (l *link) passAcquiring() {
+	f, t := l.acquiring, l.acquiresIn
+	if f == nil || l.far == nil || !t.touch(l.far) && t.failure == nil {
+		return
+	}
+	l.acquiring = nil
+	if t.failure != nil {
+		l.fail(t.failure)
+		return
+	}
+	f.Properties = append(f.Properties, wire.KV{Key: wire.Symbol(txnIDProperty), Value: t.brokerID})
+	l.handleReceiverFlow(f)
 }
 
 // enlist makes a sender's delivery a part of the transaction that its first frame names, if any.

@@ -214,3 +214,27 @@ func TestAnOpenTransactionKeepsItsConnectionAndEndsWithItsCoordinator(t *testing
 		old.closed()
 	})
 }
+
+func TestAFlowNamesTheBrokersTransaction(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		in, source := passed(client, old, 0, receiver("r", "orders"))
+		txn := client.coordinator().declare()
+		in.flow(wire.Flow{LinkCredit: 1, Properties: wire.Map{{Key: wire.Symbol("txn-id"), Value: txn}}})
+		old.acceptCoordinator().declares("t1")
+		id, _ := source.hasCredit(1).Properties.Get("txn-id")
+		w.equal("the id at the broker", id, []byte("t1"))
+		source.transfer(wire.Transfer{State: within([]byte("t1"), nil)}, message("", "acquired"))
+		w.equal("the state at the client", in.hear("acquired").State, within(txn, nil))
+	})
+}
+
+func TestAnotherCoordinatorLinkMayDischarge(t *testing.T) {
+	scene(t, func(w *world) {
+		client, _ := w.atHome()
+		txn, a := client.coordinator().declare(), coordinator(wire.LocalTransactions)
+		a.Name = "another"
+		another := client.attach(coordinatorHandle+1, a).attached()
+		w.equal("the outcome", client.outcome(another.discharge(txn, false)).Kind, wire.Accepted)
+	})
+}

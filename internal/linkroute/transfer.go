@@ -55,6 +55,9 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 	wasEmpty := l.queue.isEmpty()
 	if !wasEmpty || !l.pass(&p) {
 		l.queue.push(&p, from)
+		if o := l.queue.waitsIn; o != nil {
+			o.add(l, l.queue.pushed()-1)
+		}
 	}
 	isDiverted := l.isSender && l.engine.Credit() == 0 || l.isAnonymous()
 	if !wasEmpty || isDiverted { // The frame may complete a message's address, or spare the far end's credit.
@@ -65,6 +68,7 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 // pass sends what it can of a part, and reports whether that is all.
 func (l *link) pass(p *part) bool {
 	d, to, far := p.d, l.engine, p.d.far
+	l.queue.waitsIn = nil
 	if l.isSender && d.isWaiting {
 		if far = l.chooseEnd(p); far == nil && !d.isDiscarded {
 			return false
@@ -76,15 +80,23 @@ func (l *link) pass(p *part) bool {
 		} else if d.isWaiting && !to.HadCredit() {
 			return false
 		}
+		if !l.hasTurn(far) {
+			return false
+		}
 		t := p.transfer
 		if l.isSender && d.txn != nil {
 			t.State = d.stateWithID(t.State, d.txn.brokerID)
+		} else if l.acquiresIn != nil && wire.PeekState(t.State) == wire.Transactional {
+			t.State = d.stateWithID(t.State, l.acquiresIn.id[:])
 		}
 		n, done := to.SendPart(&d.out, &t, p.payload)
 		if p.payload = p.payload[n:]; d.isWaiting && (n > 0 || done) {
 			d.begin(far)
 		}
 		if !done {
+			if to.IsUsable() {
+				l.holdTurn(far)
+			}
 			return false
 		}
 	}
@@ -115,7 +127,13 @@ func (l *link) chooseEnd(p *part) *farEnd {
 		l.awaitBroker(p)
 		return nil
 	}
-	if far == nil || !far.isAttached || far.engine.Credit() == 0 || len(l.left) > 0 && l.mayOvertake(far) {
+	if far == nil || len(l.left) > 0 && l.mayOvertake(far) {
+		return nil
+	}
+	if !far.isAttached || far.engine.Credit() == 0 {
+		if far.link != nil && far.isAboutToOpen() {
+			l.holdTurn(far)
+		}
 		return nil
 	}
 	if far.checksTo && !l.mayNameAddress(p, far) {
@@ -124,6 +142,8 @@ func (l *link) chooseEnd(p *part) *farEnd {
 	if d.txn != nil && !d.txn.touch(far) {
 		if d.txn.failure != nil {
 			d.discardInTransaction()
+		} else {
+			l.holdTurn(far)
 		}
 		return nil
 	}
@@ -143,7 +163,9 @@ func (l *link) pump() {
 		}
 		for !l.queue.isEmpty() && l.pass(&l.queue.parts[l.queue.head]) {
 			l.queue.pop()
+			l.passOwedFlow()
 		}
+		l.takeTurn()
 		if l.isClosing() {
 			l.advanceDetach()
 		} else {

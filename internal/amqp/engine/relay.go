@@ -95,6 +95,11 @@ func (l *Link) maySend() bool {
 	return l.answered && l.hasRemote && !l.gone && !l.closing && l.s.c.phase == phaseOpened
 }
 
+// MayFlow is IsUsable for flows alone, which may follow our attach before it has an answer.
+func (l *Link) MayFlow() bool {
+	return l.answered && !l.gone && !l.closing && !l.peerDetached && l.s.c.phase == phaseOpened
+}
+
 // HadCredit reports whether the receiver has at any time given credit for the next delivery. It has to
 // take such a delivery, which may have been under way when it lowered its credit (2.6.7).
 func (l *Link) HadCredit() bool { return int32(l.granted-l.deliveryCount) > 0 }
@@ -104,7 +109,7 @@ func (l *Link) HasLostCredit() bool { return int32(l.granted-l.deliveryCount-l.c
 
 // SendFlow sends the state of a relayed link at once. It takes available, echo and the properties from extra.
 func (l *Link) SendFlow(extra *wire.Flow) {
-	if !l.IsUsable() {
+	if !l.MayFlow() {
 		return
 	}
 	l.wantFlow = false
@@ -112,9 +117,10 @@ func (l *Link) SendFlow(extra *wire.Flow) {
 	l.s.sendFlow(l, extra)
 }
 
-// SetCredit sets the credit and the drain flag of a relayed receiving link. They go out with the next flush.
+// SetCredit sets the credit and the drain flag of a relayed receiving link. They go out with the
+// next flush, or before the session's next relayed transfer.
 func (l *Link) SetCredit(credit uint32, drain bool) {
-	if l.IsUsable() && (l.credit != credit || l.drain != drain) {
+	if l.MayFlow() && (l.credit != credit || l.drain != drain) {
 		l.setCredit(credit)
 		l.drain = drain
 		l.touchFlow()
@@ -190,6 +196,9 @@ func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int
 			l.stall()
 			break
 		}
+		if s.isDirty { // A transfer overtakes no flow.
+			s.flush()
+		}
 		*f = *t
 		f.Handle, f.DeliveryID, f.HasDeliveryID = l.handle, s.nextDelivery, l.out == nil
 		if len(f.State) > c.frameRoom()/2 {
@@ -206,7 +215,7 @@ func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int
 		}
 		f.More = t.More || n+k < len(payload)
 		c.out.buf = wire.AppendTransferFrame(c.out.buf, s.local, f, payload[n:n+k])
-		s.remoteWindow--
+		s.setRemoteWindow(s.remoteWindow - 1)
 		s.nextOut++
 		if n += k; n == len(payload) {
 			l.endPart(d, t)

@@ -48,6 +48,9 @@ type Session struct {
 	// OnEnd, if not nil, is called when either end has ended the session, or its connection is over, before
 	// its links are reported gone. e is the error of the end frame, if any.
 	OnEnd func(e *wire.Error)
+
+	// OnStall, if not nil, is called when IsStalled may have become true for a session of relayed links.
+	OnStall func()
 }
 
 // handles finds links by the peer's handle: low ones, and those of a peer that counts up, in a slice, the rest in a map, so that memory
@@ -192,7 +195,7 @@ func (c *Conn) handleBegin(ch uint16, body []byte) error {
 	s.remote, s.hasRemote = ch, true
 	s.nextIn = b.NextOutgoingID
 	s.told, s.most = s.nextIn+c.cfg.Window, s.nextIn+c.cfg.Window
-	s.remoteWindow = b.IncomingWindow - min(b.IncomingWindow, s.nextOut-s.initialOut)
+	s.setRemoteWindow(b.IncomingWindow - min(b.IncomingWindow, s.nextOut-s.initialOut))
 	s.remoteHandleMax = b.HandleMax
 	if c.byRemote == nil {
 		c.byRemote = map[uint16]*Session{}
@@ -344,6 +347,16 @@ func (s *Session) HoldWindow(held bool) {
 	}
 }
 
+// IsStalled reports whether the peer has begun the session, and its window takes no transfer.
+func (s *Session) IsStalled() bool { return s.hasRemote && !s.ended && s.remoteWindow == 0 }
+
+func (s *Session) setRemoteWindow(n uint32) {
+	s.remoteWindow = n
+	if n == 0 && s.OnStall != nil {
+		s.OnStall()
+	}
+}
+
 // opens tells whether it is time to tell the peer that it may send more.
 func (s *Session) opens() bool {
 	left := int32(s.told - s.nextIn)
@@ -396,7 +409,7 @@ func (c *Conn) handleFlow(ch uint16, body []byte) error {
 	if int32(inTransit) < 0 {
 		return sessionErr(wire.CondInvalidField, "flow: next-incoming-id %d is ahead of what was sent (%d)", seen, s.nextOut)
 	}
-	s.remoteWindow = f.IncomingWindow - min(f.IncomingWindow, inTransit)
+	s.setRemoteWindow(f.IncomingWindow - min(f.IncomingWindow, inTransit))
 
 	var l *Link
 	if f.HasHandle {

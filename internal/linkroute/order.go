@@ -1,0 +1,112 @@
+package linkroute
+
+import (
+	"slices"
+	"time"
+)
+
+// Between a session and one broker, a transfer overtakes no other, whatever their links. A client with
+// a small window would otherwise fill it with parts of several messages, and could complete none.
+//
+// A frame that waits takes a turn, and later frames wait behind it. Flows and dispositions take no turn,
+// so that a consumer can clear a broker's alarm. A frame loses its turn if its wait could last for ever
+// without the others: for credit, for a move, or for another broker.
+
+// order is the turns of the frames that wait to go one way between a session and a broker.
+type order struct {
+	turns    []turn
+	isListed bool // it is in Client.orders
+}
+
+// turn is the place of a link's part.
+type turn struct {
+	link   *link
+	number uint64 // of the part in the link's queue
+}
+
+// add gives the last turn to a part of a link's queue.
+func (o *order) add(l *link, number uint64) {
+	l.queue.at(number).order = o
+	o.turns = append(o.turns, turn{l, number})
+	if !o.isListed {
+		o.isListed, l.c.orders = true, append(l.c.orders, o)
+	}
+}
+
+// first returns the link whose turn it is, or nil. It drops the turns before that.
+func (o *order) first() *link {
+	for ; len(o.turns) > 0; o.turns = o.turns[1:] {
+		t := o.turns[0]
+		switch p := t.link.queue.at(t.number); {
+		case p == nil || p.order != o:
+		case t.link.queue.waitsIn == o:
+			return t.link
+		default:
+			p.order = nil
+		}
+	}
+	o.turns = nil
+	return nil
+}
+
+// orderAt returns the order of the link's frames at a far end, or nil while that has no session.
+func (l *link) orderAt(far *farEnd) *order {
+	switch {
+	case far == nil || far.session == nil:
+		return nil
+	case l.isSender:
+		return &far.session.toBroker
+	}
+	return &far.session.toClient
+}
+
+// hasTurn reports whether the link's next frame may go by a far end now.
+func (l *link) hasTurn(far *farEnd) bool {
+	o := l.orderAt(far)
+	if len(o.turns) == 0 {
+		return true
+	}
+	l.queue.waitsIn = o
+	first := o.first()
+	return first == nil || first == l
+}
+
+// holdTurn lets the link's next frame keep later ones from a far end's broker.
+func (l *link) holdTurn(far *farEnd) { l.queue.waitsIn = l.orderAt(far) }
+
+// firstCreditWait is how long a message keeps its turn while a new far end has yet to get credit.
+const firstCreditWait = 2 * time.Second
+
+// isAboutToOpen reports whether a sender's far end awaits its broker's attach or first credit.
+func (far *farEnd) isAboutToOpen() bool {
+	return !far.isAttached || far.sent == 0 && !far.link.c.hasCome(far.usedAt.Add(firstCreditWait))
+}
+
+// takeTurn gives the first part of the link's queue a turn where it waits, unless it has one.
+func (l *link) takeTurn() {
+	q := &l.queue
+	if !q.isEmpty() && q.waitsIn != nil && q.at(q.popped).order != q.waitsIn {
+		q.waitsIn.add(l, q.popped)
+	}
+}
+
+// advanceOrders passes the frames whose turn has come. It reports whether there were any.
+func (c *Client) advanceOrders() (hasPassed bool) {
+	for i := 0; i < len(c.orders); i++ { // A pump may add to the list.
+		o := c.orders[i]
+		for l := o.first(); l != nil; {
+			before := l.queue.popped
+			l.pump()
+			next := o.first()
+			if next == l && l.queue.popped == before {
+				break
+			}
+			l, hasPassed = next, true
+		}
+	}
+	c.orders = slices.DeleteFunc(c.orders, func(o *order) bool {
+		o.isListed = len(o.turns) > 0
+		return !o.isListed
+	})
+	return hasPassed
+}
