@@ -58,6 +58,13 @@ func (c *conn) home() string {
 	return c.client.listener.Home
 }
 
+func (c *conn) naming() linkroute.Naming {
+	if c.passed != nil {
+		return c.passed.Naming()
+	}
+	return linkroute.Naming{Home: c.home()}
+}
+
 // mayPassLinks reports whether any link of the connection could be passed. It is all that a message costs
 // while there is neither a home nor a link route.
 func (c *conn) mayPassLinks() bool {
@@ -79,7 +86,7 @@ func (c *conn) ClaimLink(l *engine.Link) bool {
 	if c.claimTokenLink(l) {
 		return true
 	}
-	if !c.mayPassLinks() || !c.n.links.Claims(c.home(), l.Remote()) {
+	if !c.mayPassLinks() || !c.n.links.Claims(c.naming(), l.Remote()) {
 		return false
 	}
 	if c.hasAllLinks() {
@@ -102,7 +109,7 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 	revision := c.n.table.Snapshot().Revision()
 	switch {
 	case c.passed != nil && wire.PeekState(t.State) == wire.Transactional,
-		in.hasTarget && in.unclaimedAt != revision+1 && c.n.links.Claims(c.home(), recallAttach(l)),
+		in.hasTarget && in.unclaimedAt != revision+1 && c.n.links.Claims(c.naming(), recallAttach(l)),
 		!in.hasTarget && c.peerID == "" && c.passing().ClaimsMessage(payload, !t.More): // A router may give a message another name.
 		c.forwardPending()
 		in.handOver()
@@ -174,9 +181,9 @@ func (r *receiver) handOver() {
 
 // eachClaimed calls f for the links that the node serves although claims says that they are passed. The caller
 // holds the lock.
-func (c *conn) eachClaimed(claims func(home string, a *wire.Attach) bool, f func(*engine.Link)) {
+func (c *conn) eachClaimed(claims func(linkroute.Naming, *wire.Attach) bool, f func(*engine.Link)) {
 	c.c.Engine.Links(func(l *engine.Link) {
-		if a := recallAttach(l); a != nil && claims(c.home(), a) {
+		if a := recallAttach(l); a != nil && claims(c.naming(), a) {
 			f(l)
 		}
 	})
@@ -214,7 +221,7 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 	if !l.hasTarget && c.peerID == "" {
 		address = string(to)
 	}
-	if !c.n.links.ClaimsSender(table, c.home(), address) {
+	if !c.n.links.ClaimsSender(table, c.naming(), address) {
 		if c.client.front != nil && l.hasTarget { // Other links get this from ClaimTransfer.
 			l.unclaimedAt = table.Revision() + 1
 		}

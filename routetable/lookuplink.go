@@ -85,6 +85,11 @@ func (s *Snapshot) withoutHidden(addr string, routes []*Route) []*Route {
 //
 // LookupLink uses no cache of addresses. It allocates as [Snapshot.LookupUncached] does.
 func (s *Snapshot) LookupLink(address string, isSender bool) (Group, Claim) {
+	return s.LookupLinkAmong(address, isSender, nil)
+}
+
+// LookupLinkAmong is LookupLink for the routes whose pattern is taken. nil takes all.
+func (s *Snapshot) LookupLinkAmong(address string, isSender bool, takes func(pattern string) bool) (Group, Claim) {
 	if !isSender && !s.HasLinkRoutes() {
 		return Group{}, ClaimNone
 	}
@@ -92,10 +97,13 @@ func (s *Snapshot) LookupLink(address string, isSender bool) (Group, Claim) {
 	defer s.caches.putMatcher(m)
 	m.find(s, address, hashAddress(address), nil) // Link routes have no predicate.
 	routes := s.withoutHidden(address, m.sortedRoutes(s))
+	if takes != nil {
+		routes = slices.DeleteFunc(slices.Clone(routes), func(r *Route) bool { return !takes(r.Pattern) })
+	}
 	if g, _ := m.linkGroup(s, address, routes, isSender, false); len(g.Matches) > 0 {
 		return withoutProblems(g), ClaimLink
 	}
-	if isSender && s.claimsMessages(address, routes, m.matched.Selective&SelectiveOther != 0) {
+	if isSender && s.claimsMessages(address, routes, m.matched.Selective&SelectiveOther != 0, takes) {
 		return Group{}, ClaimMessages
 	}
 	if g, _ := m.linkGroup(s, address, routes, isSender, true); len(g.Matches) > 0 {
@@ -132,7 +140,7 @@ func (m *Matcher) linkGroup(s *Snapshot, addr string, routes []*Route, isSender,
 
 // claimsMessages reports whether a message route claims the senders of addr. routes are those that
 // fit and have no predicate. If selective is set, routes with a predicate are searched too.
-func (s *Snapshot) claimsMessages(addr string, routes []*Route, selective bool) bool {
+func (s *Snapshot) claimsMessages(addr string, routes []*Route, selective bool, takes func(string) bool) bool {
 	claims := func(r *Route) bool {
 		if r.Mode != ModeMessage || r.Fallback || r.Optional || !Configured(r.Origin) {
 			return false
@@ -145,7 +153,7 @@ func (s *Snapshot) claimsMessages(addr string, routes []*Route, selective bool) 
 	}
 	if selective {
 		for r := range s.fitting(addr) {
-			if claims(r) {
+			if claims(r) && (takes == nil || takes(r.Pattern)) {
 				return true
 			}
 		}

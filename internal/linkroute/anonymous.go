@@ -26,7 +26,8 @@ type anonymousRoutes struct {
 	pruned  *view // by which those were found that lead to no broker
 	targets map[string]*target
 
-	attachedAt uint64 // the table's revision when the node began to serve the link
+	attachedAt uint64    // the table's revision when the node began to serve the link
+	waitsSince time.Time // zero unless its next message waits for a connection
 
 	// These describe the latest message that went to its former broker: see fallBack.
 	problem, wanted string
@@ -49,7 +50,7 @@ type lead struct {
 // isOutdated reports whether the table has to be asked for the address again.
 func (t *target) isOutdated() bool {
 	far := t.far
-	return t.foundAt.IsZero() || far != nil && (far.isDetaching || far.link == nil && time.Since(far.failedAt) > retryTarget)
+	return t.foundAt.IsZero() || far != nil && (far.isDetaching || far.link == nil && time.Since(far.failedAt) >= retryTarget)
 }
 
 // addressIn returns the address of a message that begins with head. ok is false if more of it is needed.
@@ -121,16 +122,24 @@ func (l *link) endForMessage(p *part) *farEnd {
 	if far.link == nil {
 		refusal = far.failure
 	}
+	isStranded := false // The message routes that it has used are gone.
 	if t.served != far || refusal != nil {
-		switch former := l.fallBack(t, string(address), far, refusal); {
-		case former == nil:
-		case former.isSelf() && !c.view.hidesRoutes(string(address)):
-			c.hasCome(time.Now().Add(retryTarget)) // The broker is then tried again.
-			l.awaitBroker(p)
-			return nil
-		default:
+		former := l.fallBack(t, string(address), far, refusal)
+		if former != nil && (!former.isSelf() || c.view.hidesRoutes(cmp.Or(former.address, string(address)))) {
+			x.waitsSince = time.Time{}
 			return former
 		}
+		isStranded = former != nil
+	}
+	if t.refusal == nil && far.awaitsConnection() {
+		l.awaitConnection(p, far)
+		return nil
+	}
+	x.waitsSince = time.Time{}
+	if isStranded {
+		c.hasCome(time.Now().Add(retryTarget)) // The broker is then asked again.
+		l.awaitBroker(p)
+		return nil
 	}
 	if refusal != nil {
 		p.d.reject(refusal)
@@ -161,7 +170,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 	case !wanted.isAttached, l.s.transactions == 0, x.problemAt.Before(t.foundAt.Add(-patience)):
 		return nil
 	}
-	if c.checkRights(&former.destination, &subject{address: address, isSender: true}) != nil || former.link == nil && !former.isAttached {
+	if c.checkRights(&former.destination, new(c.Naming().subjectFor(address, true))) != nil || former.link == nil && !former.isAttached {
 		return nil
 	}
 	if former.link == nil || former.isDetaching {
@@ -207,7 +216,7 @@ func (l *link) viewFor(address string) *view {
 	if v == c.view {
 		return v
 	}
-	ch, _ := c.choiceFor(v, &c.home, &subject{address: address, isSender: true})
+	ch, _ := c.choiceFor(v, &c.home, new(c.Naming().subjectFor(address, true)))
 	if slices.ContainsFunc(c.brokers, func(b *broker) bool {
 		return b.Key != "" && len(b.ends) > 0 && slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == b.Key })
 	}) {
@@ -217,10 +226,11 @@ func (l *link) viewFor(address string) *view {
 }
 
 func (l *link) leadOf(v *view, address string) lead {
-	c, s := l.c, subject{address: address, isSender: true}
+	c, s := l.c, l.c.Naming().subjectFor(address, true)
 	_, isTemporary := c.temporary[address]
 	way, _ := v.wayOf(&s, c.home.name != "")
-	if !isTemporary && (way == toHome || way == byMessageRoutes && l.far.isSelf()) {
+	isUnderstoodAtHome := s.kind == "" || l.far.isAtFirstHome()
+	if !isTemporary && (way == toHome && isUnderstoodAtHome || way == byMessageRoutes && l.far.isSelf()) {
 		if address == "" && c.needsEntry(&l.far.destination) {
 			return lead{refusal: unauthorized("a message on an anonymous link needs an address in its to")}
 		}
@@ -230,7 +240,7 @@ func (l *link) leadOf(v *view, address string) lead {
 	if err != nil {
 		return lead{refusal: err}
 	}
-	if ch.all[0].isSelf() {
+	if way == byMessageRoutes && ch.all[0].isSelf() {
 		ch.all[0].address = "" // One anonymous link serves all addresses.
 	}
 	for _, far := range l.ends {
@@ -286,7 +296,7 @@ func (c *Client) ClaimsMessage(head []byte, isWhole bool) bool {
 		if c.claims == nil || len(c.claims) >= maxTargets {
 			c.claims = map[string]bool{}
 		}
-		way, _ := c.view.wayOf(&subject{address: string(address), isSender: true}, false)
+		way, _ := c.view.wayOf(new(c.Naming().subjectFor(string(address), true)), false)
 		isClaimed = way != byMessageRoutes
 		c.claims[string(address)] = isClaimed
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -23,6 +24,7 @@ type broker struct {
 	trying   *amqp.Conn    // the latest attempt; the dialling goroutine sets it
 	settings string        // the amqp.DialOptions.Destination of that attempt
 	conn     *amqp.Conn    // nil until the broker has opened
+	prefixes prefixes      // of its open
 	dialled  chan struct{} // closed when conn or failure is set
 	gone     chan struct{} // closed when the connection is over
 
@@ -30,12 +32,15 @@ type broker struct {
 	detaching    map[string]*farEnd // by name: those of ends whose detach has had no answer
 	transactions int                // counts those that belong to it
 	hasServed    bool               // the client has had its open, or a link of it
-	unusedSince  time.Time          // zero while it is in use
+	hasAnswered  bool               // it has answered an attach
+	openedAt     time.Time
+	unusedSince  time.Time // zero while it is in use
 	isClosing    bool
 	renewal      brokerRenewal
 
-	failure       *wire.Error // why it is gone, as the client may be told
-	isUnreachable bool        // it has not refused anything, so another broker may be tried
+	failure        *wire.Error // why it is gone, as the client may be told
+	isUnreachable  bool        // it has not refused anything
+	hasRefusedOpen bool        // it has taken the login, and then turned the connection away
 }
 
 // maxBrokers bounds the connections of one client.
@@ -177,13 +182,47 @@ func (b *broker) failDial(err error) {
 	if b.failure = refusalOf(err); b.failure == nil {
 		b.failure, b.isUnreachable = newError(wire.CondDetachForced, "the broker cannot be reached"), true
 	}
+	b.noteRefusal(err)
 	close(b.dialled)
 	b.remove(err)
+}
+
+// noteRefusal tells operators if the broker has turned the connection away for err. The hop does not
+// count as down, because the broker may take other clients.
+func (b *broker) noteRefusal(err error) {
+	e, isClose := errors.AsType[*engine.ConnectionError](err)
+	b.hasRefusedOpen = !b.isUnreachable && isClose || errors.Is(err, amqp.ErrHungUpAfterLogin)
+	if !b.hasRefusedOpen || b.hop == nil || b.hasPredecessor() {
+		return
+	}
+	reason := fmt.Sprint("it has refused a client: ", err)
+	if isClose && e.Condition == wire.CondConnectionRedirect {
+		host, _ := e.Info.Get("network-host")
+		port, _ := e.Info.Get("port")
+		reason = fmt.Sprintf("it redirects clients to %v:%v, and the router follows no redirect: route to that broker", host, port)
+	}
+	b.c.r.setRefusal(b.hop, clip(reason))
+}
+
+// noteAnswer notes that the broker serves the connection.
+func (b *broker) noteAnswer() {
+	if !b.hasAnswered && b.hop != nil {
+		b.c.r.setRefusal(b.hop, "")
+	}
+	b.hasAnswered = true
+}
+
+// mayBeSkipped reports whether the next route of a group is tried after the connection has failed. It is
+// not if the client's id is in use there, or two JMS clients with one id would both get in.
+func (b *broker) mayBeSkipped() bool {
+	field, _ := b.failure.Info.Get("invalid-field")
+	return b.isUnreachable || b.hasRefusedOpen && fmt.Sprint(field) != "container-id"
 }
 
 // Opened attaches the links that have waited for the connection.
 func (b *broker) Opened() {
 	b.conn, b.hasServed = b.trying, b.c.phase == opening || b.hasPredecessor()
+	b.openedAt, b.prefixes = time.Now(), prefixesIn(b.conn.Engine.Remote())
 	close(b.dialled)
 	if b.hop != nil {
 		b.hop.connections.Add(1)
@@ -206,7 +245,11 @@ func (b *broker) Closed(err error) {
 	if b.renewal.timer != nil {
 		b.renewal.timer.Stop()
 	}
-	b.failure, b.isUnreachable = b.lossOf(err), refusalOf(err) == nil
+	b.failure = b.lossOf(err)
+	b.isUnreachable = b.failure.Condition == wire.CondConnectionForced
+	if !b.hasAnswered && time.Since(b.openedAt) < hurriedDial {
+		b.noteRefusal(err)
+	}
 	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || errors.Is(err, engine.ErrLoginExpired)) {
 		b.c.closeFor(b.failure)
 		b.c.r.Log.Info("client disconnected: its connection to a broker has ended", "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)

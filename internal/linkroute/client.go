@@ -50,6 +50,7 @@ type Client struct {
 	view    *view // the table that its links follow
 	isStale bool  // they have to look at it again
 	home    home
+	told    prefixes // by the open that it has had
 	login   login
 	claims  map[string]bool // see ClaimsMessage; valid for view
 
@@ -73,8 +74,9 @@ type Client struct {
 	free    []*delivery
 	scratch []byte
 
-	timer  *time.Timer
-	wakeAt time.Time // zero if the timer is not set
+	redialAt time.Time // see link.awaitRedial
+	timer    *time.Timer
+	wakeAt   time.Time // zero if the timer is not set
 }
 
 // NewClient returns the client of a connection. home is the listener's, or empty. With a home the connection
@@ -191,6 +193,7 @@ func (c *Client) wake() {
 		c.wakeAt = time.Time{}
 		for l := range c.allLinks() {
 			l.checkHandOver()
+			l.checkOutage()
 			if !l.queue.isEmpty() { // A message may have waited long enough for its new broker.
 				l.pump()
 			}

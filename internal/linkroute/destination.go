@@ -1,6 +1,7 @@
 package linkroute
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -10,7 +11,10 @@ import (
 )
 
 // place identifies a node at a broker. The key of the router's own message routes is empty.
-type place struct{ key, address string }
+type place struct {
+	key, address string
+	kind         kind // that of the prefix which the client has written
+}
 
 // destination is a place that the table leads a link to.
 type destination struct {
@@ -36,13 +40,15 @@ type choice struct {
 
 // subject is what the table is asked about a link, or about a message of an anonymous sender.
 type subject struct {
-	address   string
+	address   string // as the client has written it
+	name      string // the same without a prefix
+	kind      kind   // that the prefix stands for
 	isSender  bool
 	isDynamic bool
 	isOurs    bool // it asks for a feature of the router, such as a tap
 }
 
-func subjectOf(a *wire.Attach) (s subject) {
+func (n Naming) subjectOf(a *wire.Attach) (s subject) {
 	switch s.isSender = a.Role == wire.RoleSender; {
 	case s.isSender && a.Target != nil:
 		s.address, s.isDynamic = a.Target.Address, a.Target.Dynamic
@@ -50,6 +56,7 @@ func subjectOf(a *wire.Attach) (s subject) {
 		s.address, s.isDynamic = a.Source.Address, a.Source.Dynamic
 		s.isOurs = slices.ContainsFunc(a.Source.Capabilities, func(c wire.Symbol) bool { return strings.HasPrefix(string(c), "fingerpost:") })
 	}
+	s.name, s.kind = n.told.cut(s.address)
 	return s
 }
 
@@ -66,7 +73,8 @@ const cbsAddress = "$cbs"
 type way uint8
 
 const (
-	byMessageRoutes way = iota
+	byMessageRoutes        way = iota
+	byRenamedMessageRoutes     // those of its name without the prefix
 	byLinkRoute
 	toHome
 )
@@ -81,10 +89,12 @@ func (v *view) wayOf(s *subject, hasHome bool) (way, routetable.Group) {
 	if s.address == "" || s.isDynamic || isReserved && !hasHome {
 		return unclaimed, routetable.Group{}
 	}
-	switch g, claim := v.LookupLink(s.address, s.isSender); {
+	switch g, claim, matched := v.lookup(s); {
 	case s.isManagement() && hasHome && g.Pattern != s.address: // No wildcard means these.
 	case claim == routetable.ClaimLink, claim == routetable.ClaimFallback && !hasHome:
 		return byLinkRoute, g
+	case claim == routetable.ClaimMessages && matched != s.address:
+		return byRenamedMessageRoutes, routetable.Group{}
 	case claim == routetable.ClaimMessages:
 		return byMessageRoutes, routetable.Group{}
 	}
@@ -103,13 +113,15 @@ func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 		return c.choiceOf(v, &g, s)
 	case way == byMessageRoutes:
 		return choice{all: []destination{self(s.address)}}, nil
+	case way == byRenamedMessageRoutes:
+		return choice{all: []destination{self(s.name)}}, nil
 	case h.problem != nil:
 		return choice{}, h.problem
 	}
 	var ch choice
 	var problem *wire.Error
 	for i, d := range h.order {
-		d.address, d.tier = s.address, i
+		d.address, d.kind, d.tier = s.name, s.kind, i
 		if problem = c.checkUsable(v, &d, s); problem == nil {
 			ch.all = append(ch.all, d)
 		}
@@ -131,9 +143,7 @@ func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject) (ch choice, 
 		}
 		d := destination{broker: c.r.Node.Broker(m.Hop), route: m.Route, isHome: isHome}
 		if d.key = d.broker.Key; !isHome {
-			if d.address = m.Hop.Name; d.address == "" {
-				d.address = s.address
-			}
+			d.address, d.kind = cmp.Or(m.Hop.Name, s.name), s.kind
 		}
 		if problem = c.checkUsable(v, &d, s); problem == nil {
 			ch.all, members = append(ch.all, d), append(members, m)

@@ -10,6 +10,8 @@
 //	router.go       what all clients share; client.go and session.go have one connection and one session
 //	login.go        the login and the open of a listener that has a home
 //	destination.go  where the table leads a link; rights.go says whether the client may go there
+//	names.go        prefixes and capabilities, which say whether an address is a queue or a topic
+//	outage.go       links and messages that wait for a broker that is down
 //	broker.go       a connection to a broker; farend.go is one link on it
 //	link.go         attach and detach; credit.go has flows, queue.go the frames that must wait, order.go their turns
 //	anonymous.go    a sender whose messages each have their own address

@@ -24,14 +24,16 @@ type farEnd struct {
 	serial     uint64 // gives the order of attaches
 
 	broker  *broker        // nil once it is gone
+	remote  string         // its address as its broker was told
 	session *brokerSession // nil until the broker is connected
 	engine  *engine.Link   // likewise
 
 	isSender    bool        // the client sends by it
 	isAttached  bool        // the broker has accepted it
-	isLog       bool        // the broker says that its source keeps its messages
+	readsQueue  bool        // its source is declared to be a queue, and the broker does not contradict
 	checksTo    bool        // see link.mayNameAddress
 	presettles  bool        // it has carried a pre-settled delivery, or its broker sends no others
+	isDown      bool        // a candidate was unreachable, and none has answered its attach
 	isDetaching bool        // our detach is out
 	failure     *wire.Error // why it is gone
 	failedAt    time.Time
@@ -67,6 +69,7 @@ func (far *farEnd) connect() {
 	if b == nil {
 		var err *wire.Error
 		if b, err = c.brokerFor(&far.destination, far.tried < len(far.candidates)); err != nil {
+			far.isDown = false
 			far.finish(err)
 			return
 		}
@@ -91,15 +94,11 @@ func (far *farEnd) setPlacement(p placement) {
 // attach sends the client's attach to the broker, with the translated address.
 func (far *farEnd) attach() {
 	l, conn := far.link, far.broker.conn.Engine
-	if !conn.IsOpen() { // handleBrokerGone follows.
+	if !conn.IsOpen() || conn.Remote().IsRefusal() { // handleBrokerGone follows.
 		return
 	}
-	a := withAddress(l.asked, l.isSender, far.address)
-	if far.route != nil && far.route.Capabilities != "" && l.isSender && a.Target != nil && len(a.Target.Capabilities) == 0 {
-		for name := range strings.SplitSeq(far.route.Capabilities, ",") {
-			a.Target.Capabilities = append(a.Target.Capabilities, wire.Symbol(name))
-		}
-	}
+	a := far.translate()
+	far.readsQueue = !l.isSender && a.Source != nil && amqp.NamesQueue(a.Source)
 	if l.isAnswered { // The deliveries that it lists are not this broker's.
 		a.Unsettled, a.IncompleteUnsettled = nil, false
 	}
@@ -197,15 +196,19 @@ func (l *link) isRefusal(a *wire.Attach) bool {
 // HandleAttach takes the broker's answer.
 func (far *farEnd) HandleAttach(a *wire.Attach) {
 	l := far.link
+	far.isDown = false
+	if far.broker != nil {
+		far.broker.noteAnswer()
+	}
 	if l == nil || l.isAnswered && l.isRefusal(a) {
 		return
 	}
 	far.isAttached, far.broker.hasServed, far.broker.renewal.replaces = true, true, nil
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
 	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
-	far.isLog = !l.isSender && amqp.ReadsInPlace(a.Source)
+	far.readsQueue = far.readsQueue && !amqp.ReadsInPlace(a.Source)
 	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
-	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable.
+	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable, or have refused.
 		l.c.home.settleAt(far.key)
 		l.c.isStale = true
 	}
@@ -254,10 +257,15 @@ func (far *farEnd) handleBrokerGone(cause error) {
 		far.tried--
 		far.leaveBroker()
 		far.connect()
-	case b.isUnreachable && far.tried < len(far.candidates):
+	case !b.mayBeSkipped():
+		far.isDown = false
+		far.finish(b.failure)
+	case far.tried < len(far.candidates):
+		far.isDown = far.isDown || b.isUnreachable
 		far.leaveBroker()
 		far.connect()
 	default:
+		far.isDown = far.isDown || b.isUnreachable
 		far.finish(b.failure)
 	}
 }

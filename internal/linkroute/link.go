@@ -21,6 +21,7 @@ type link struct {
 	asked  *wire.Attach // the client's attach
 	subject
 
+	askedAt      time.Time
 	isAnswered   bool     // the client has had an attach
 	created      string   // the address of the dynamic node that it has created
 	filters      []string // the keys of those that its first broker applies
@@ -28,6 +29,7 @@ type link struct {
 
 	far      *farEnd   // where it is; nil until a broker has answered
 	next     *farEnd   // where it is about to be, or nil
+	down     *farEnd   // the latest first far end whose brokers were all down, or nil
 	retiring *farEnd   // where a receiver was, until that broker has answered the detach
 	ends     []*farEnd // all that are not gone, also those of an anonymous sender
 	left     []*farEnd // those with pre-settled messages of a sender, until their detach is answered
@@ -47,23 +49,22 @@ type link struct {
 	toBroker, toClient *wire.Detach // what each side is to be told; nil while the link is in use
 }
 
-// claims reports whether the table passes a link that is asked for at a listener with that home.
-func (v *view) claims(home string, a *wire.Attach) bool {
+// claims reports whether the table passes a link that a client asks for.
+func (v *view) claims(n Naming, a *wire.Attach) bool {
 	if a.Coordinator {
-		return home != "" || v.HasLinkRoutes()
+		return n.Home != "" || v.HasLinkRoutes()
 	}
-	s := subjectOf(a)
-	way, _ := v.wayOf(&s, home != "")
+	s := n.subjectOf(a)
+	way, _ := v.wayOf(&s, n.Home != "")
 	return way != byMessageRoutes
 }
 
-// Claims reports whether a link is passed that a client asks for at a listener with that home, which may be
-// empty. It needs no lock.
-func (r *Router) Claims(home string, a *wire.Attach) bool { return r.view().claims(home, a) }
+// Claims reports whether a link is passed that a client asks for. It needs no lock.
+func (r *Router) Claims(n Naming, a *wire.Attach) bool { return r.view().claims(n, a) }
 
 // ClaimsSender reports whether a table passes a sender's link to an address. It needs no lock.
-func (*Router) ClaimsSender(table *routetable.Snapshot, home, address string) bool {
-	way, _ := (&view{Snapshot: table}).wayOf(&subject{address: address, isSender: true}, home != "")
+func (*Router) ClaimsSender(table *routetable.Snapshot, n Naming, address string) bool {
+	way, _ := (&view{Snapshot: table}).wayOf(new(n.subjectFor(address, true)), n.Home != "")
 	return way != byMessageRoutes
 }
 
@@ -83,17 +84,11 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 		return
 	}
 	c.follow()
-	l := &link{c: c, s: s, engine: el, asked: a, subject: subjectOf(a), isAnswered: isAnswered}
+	l := &link{c: c, s: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
 	s.links[l], l.anonymous.view, l.anonymous.attachedAt = struct{}{}, cmp.Or(s.move.from, c.view), attachedAt
 	el.SetRelay(l)
-	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
-	if err != nil {
-		l.handleRefusal(err)
-		return
-	}
-	l.move.view, l.next = c.view, l.newFarEnd(c.order(ch))
-	l.next.connect()
-	l.noteChange()
+	l.connectFirst()
+	l.checkOutage()
 	l.checkHandOver()
 }
 
@@ -128,7 +123,7 @@ func (l *link) main() *farEnd { return cmp.Or(l.far, l.next) }
 
 // handleAnswer passes the first broker's answer to the client.
 func (l *link) handleAnswer(a *wire.Attach) {
-	l.far, l.next = l.next, nil
+	l.far, l.next, l.down = l.next, nil, nil
 	l.c.isStale = l.c.isStale || l.move.view != l.c.view
 	l.noteChange()
 	if l.isAnswered {
@@ -172,10 +167,7 @@ func (l *link) belongsToConnection() bool {
 
 // namesTemporary reports whether the link's terminus is temporary, whoever has made it.
 func (l *link) namesTemporary() bool {
-	capabilities := cmp.Or(l.asked.Source, &wire.Source{}).Capabilities
-	if l.isSender {
-		capabilities = cmp.Or(l.asked.Target, &wire.Target{}).Capabilities
-	}
+	capabilities := capabilitiesOf(l.asked)
 	return slices.Contains(capabilities, "temporary-queue") || slices.Contains(capabilities, "temporary-topic")
 }
 
@@ -183,11 +175,12 @@ func (l *link) namesTemporary() bool {
 func (l *link) isDurable() bool {
 	const unsettledState = 2 // AMQP 1.0 part 3, 3.5.5
 	source := cmp.Or(l.asked.Source, &wire.Source{})
-	if l.isSender || l.isDynamic || slices.Contains(source.Capabilities, "queue") {
+	k := cmp.Or(l.kind, kindIn(source.Capabilities))
+	if l.isSender || l.isDynamic || k == queueKind {
 		return false
 	}
 	return l.address == "" || source.ExpiryPolicy == wire.ExpireNever || source.Durable == unsettledState ||
-		source.Durable != 0 && slices.Contains(source.Capabilities, "topic")
+		source.Durable != 0 && k == topicKind
 }
 
 // HandleAttach is not called: the client has attached first.
@@ -224,6 +217,8 @@ func (l *link) handleEndGone(far *farEnd, wasVital bool) {
 		l.endRetiring()
 	case !wasVital && far == l.next && l.far != nil:
 		l.handleMoveRefused(far)
+	case wasVital && !l.isAnswered && far.isDown:
+		l.awaitRedial(far)
 	case wasVital && l.far == nil:
 		l.handleRefusal(far.failure)
 	case wasVital && l.toClient == nil:

@@ -294,7 +294,8 @@ func TestAStandbyIsChosenWhileTheFirstIsDown(t *testing.T) {
 		w.equal("the link", []string{w.link("s").State, w.link("s").Hop}, []string{"attached", w.new.url})
 
 		w.add("down", w.old.url, asLink)
-		w.contains("the refusal", client.attach(1, sender("d", "down")).refused().Description, "cannot be reached")
+		client.attach(1, sender("d", "down"))
+		w.equal("the link without a standby", w.link("d").State, "attaching")
 		w.equal("the hop", w.node.Hops()[0].State, "failed")
 	})
 }

@@ -158,7 +158,7 @@ func (c *Client) answerAs(b *broker, ours *wire.Open) *wire.Error {
 		c.await(b.gone)
 		return b.failure
 	}
-	c.phase = open
+	c.phase, c.told = open, b.prefixes
 	return nil
 }
 

@@ -112,6 +112,7 @@ func (c *Client) follow() {
 func (l *link) follow() {
 	c, m := l.c, &l.move
 	if l.far == nil || l.isClosing() && !l.awaitsBroker() {
+		l.checkOutage()
 		return
 	}
 	if l.belongsToBroker() {

@@ -335,11 +335,14 @@ func TestASenderWithoutHiddenRoutesWaitsForItsNewBroker(t *testing.T) {
 				w.set("orders", w.new.url, asLink)
 				pass(2 * time.Second)
 
-				late := near.transfer(wire.Transfer{}, message("orders", "too late"))
-				w.stall(20 * time.Second)
+				if target != "" { // An anonymous sender's client would be closed.
+					late := near.transfer(wire.Transfer{}, message("orders", "too late"))
+					w.stall(20 * time.Second)
+					client.isQuiet()
+					w.equal("the outcome after the delivery timeout", client.outcome(late).Kind, wire.Released)
+				}
 				id := near.transfer(wire.Transfer{}, message("orders", "in time"))
-				client.isQuiet()
-				w.equal("the outcome after the delivery timeout", client.outcome(late).Kind, wire.Released)
+				w.stall(20 * time.Second)
 
 				far := w.brokerAt(w.new.port.Addr().String()).accept().accept(0)
 				far.grant(1)
@@ -417,8 +420,9 @@ func TestAnAnonymousSenderKeepsAMessageRouteThatItUsesLongAfterTheEdit(t *testin
 		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
 
 		late := client.attach(1, sender("late", "")).attached()
-		id = late.transfer(wire.Transfer{}, message("orders", "it has never had that route"))
-		w.equal("the outcome on a later link", client.outcome(id).Kind, wire.Rejected)
+		late.transfer(wire.Transfer{}, message("orders", "it has never had that route"))
+		w.stall(10 * time.Second)
+		hop.isQuiet()
 	})
 }
 

@@ -28,7 +28,7 @@ func (r *Router) Preview(after *routetable.Snapshot) Preview {
 }
 
 // ClaimsOf returns a function that is Claims for another table.
-func (r *Router) ClaimsOf(table *routetable.Snapshot) func(home string, a *wire.Attach) bool {
+func (r *Router) ClaimsOf(table *routetable.Snapshot) func(Naming, *wire.Attach) bool {
 	return r.viewOf(table).claims
 }
 
@@ -124,7 +124,7 @@ func (l *link) describeKind() string {
 func (l *link) isDivertedBy(v *view) bool {
 	c := l.c
 	for address := range l.anonymous.targets {
-		s := subject{address: address, isSender: true}
+		s := c.Naming().subjectFor(address, true)
 		before, _ := c.choiceFor(c.view, &c.home, &s)
 		after, _ := c.choiceFor(v, &c.home, &s)
 		if !slices.EqualFunc(before.all, after.all, func(a, b destination) bool { return a.place == b.place }) {

@@ -146,11 +146,7 @@ func (s *session) hasPinnedLink() bool {
 
 // canReconnect reports whether a new link would go on where a far end ends.
 func (l *link) canReconnect(far *farEnd) bool {
-	if l.isSender || l.belongsToConnection() {
-		return !l.belongsToConnection()
-	}
-	source := withAddress(l.asked, false, far.address).Source
-	return source != nil && amqp.NamesQueue(source) && !far.isLog
+	return !l.belongsToConnection() && (l.isSender || far.readsQueue)
 }
 
 // isOutdated reports whether the far end is on a connection that is being left.

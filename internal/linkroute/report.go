@@ -2,6 +2,7 @@ package linkroute
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -30,10 +31,12 @@ type LinkState struct {
 func StateOf(el *engine.Link) LinkState {
 	l := el.Context.(*link)
 	x := LinkState{IsSender: l.isSender, Address: cmp.Or(l.address, l.created), InFlight: l.inFlight(), Messages: l.messages, State: "attached"}
-	if far := l.main(); far != nil {
-		x.Hop, x.Remote = far.destination.broker.Name, cmp.Or(far.address, l.created)
+	if far := l.waitedFor(); far != nil {
+		x.Hop, x.Remote = far.destination.broker.Name, cmp.Or(far.remote, far.address, l.created)
 	}
 	switch {
+	case l.down != nil:
+		x.State, x.Reason = "attaching", clip(fmt.Sprint("waiting for the broker, which is down: ", l.down.detail))
 	case l.far == nil:
 		x.State = "attaching"
 	case l.move.isWanted:
@@ -107,7 +110,7 @@ type HopState struct {
 	Links       int
 	Connections int
 	Messages    uint64 // in both directions
-	Failure     string // of the last dial, if that has failed
+	Failure     string // of the last dial, if that has failed or was refused
 	Counter     HopCounter
 }
 
@@ -117,6 +120,7 @@ func (r *Router) Hops() (all []HopState) {
 	defer r.mu.Unlock()
 	for _, h := range r.hops {
 		x := HopState{Name: h.name, Links: int(h.links.Load()), Connections: int(h.connections.Load()), Messages: h.messages.Load(), Counter: h.counter}
+		x.Failure = h.refusal
 		if h.failure != nil {
 			x.Failure = h.failure.Error()
 		}

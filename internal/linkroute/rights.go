@@ -31,14 +31,14 @@ func (c *Client) checkRights(d *destination, s *subject) *wire.Error {
 	if !c.needsEntry(d) || s == nil || s.address == "" && (s.isDynamic || s.isSender || account.Name != "") {
 		return nil // Each message of an anonymous sender is checked, and a subscription has the user's container id.
 	}
-	if _, isOwn := c.temporary[s.address]; isOwn || s.isSender && account.Send.Lists(s.address) || !s.isSender && account.Receive.Lists(s.address) {
+	list, grants := "receive", account.Receive
+	if s.isSender {
+		list, grants = "send", account.Send
+	}
+	if c.temporary[s.address] != nil || grants.Lists(s.name) || grants.Lists(s.address) {
 		return nil
 	}
-	list := "receive"
-	if s.isSender {
-		list = "send"
-	}
-	return unauthorized("this link would use the router's login at the broker: the client needs an entry for %.200q in its %s list", s.address, list)
+	return unauthorized("this link would use the router's login at the broker: the client needs an entry for %.200q in its %s list", s.name, list)
 }
 
 // needsEntry reports whether the client's lists bound what it may do at a destination.
@@ -54,7 +54,7 @@ func (l *link) mayNameAddress(p *part, far *farEnd) bool {
 	if !ok || len(to) == 0 || string(to) == l.address {
 		return ok
 	}
-	err := l.c.checkRights(&far.destination, &subject{address: string(to), isSender: true})
+	err := l.c.checkRights(&far.destination, new(l.c.Naming().subjectFor(string(to), true)))
 	if err != nil {
 		p.d.reject(err)
 	}

@@ -148,6 +148,7 @@ type hopState struct {
 	users    int // counts the connections, also those that are being dialled
 	failure  error
 	failedAt time.Time
+	refusal  string // why it has turned a connection away, unless it has served a later one
 }
 
 // maxUnusedHops is the number of hops from which those without a connection are forgotten. A route
@@ -185,6 +186,12 @@ func (r *Router) noteDial(h *hopState, failure error) {
 	if failure != nil && !wasDown {
 		r.Log.Warn("links cannot be passed: the hop is unreachable", "hop", h.name, "reason", failure)
 	}
+}
+
+func (r *Router) setRefusal(h *hopState, reason string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h.refusal = reason
 }
 
 // loadOf returns how many links and connections a hop has, and whether it is worth dialling.

@@ -1,0 +1,88 @@
+package linkroute
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A broker that is down has refused nothing. Clients retry connections and not links, so a new link or
+// an anonymous sender's message waits while no broker of its route is reachable. After the delivery
+// timeout the client's connection is closed, and its own reconnect logic takes over.
+
+// redialEvery is how often a client's waiting links try their brokers again.
+const redialEvery = 500 * time.Millisecond
+
+// awaitsConnection reports whether the far end has no broker, because that is being dialled or is down.
+func (far *farEnd) awaitsConnection() bool {
+	if far.link == nil {
+		return far.isDown
+	}
+	return far.broker != nil && far.broker.conn == nil
+}
+
+// connectFirst leads a link that has no far end to its broker.
+func (l *link) connectFirst() {
+	c := l.c
+	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
+	if err != nil {
+		l.handleRefusal(err)
+		return
+	}
+	l.move.view, l.next = c.view, l.newFarEnd(c.order(ch))
+	l.next.connect()
+	l.noteChange()
+}
+
+// awaitRedial keeps a new link unanswered whose brokers are all down. A client's links try again together.
+func (l *link) awaitRedial(down *farEnd) {
+	c := l.c
+	l.next, l.down = nil, down
+	if now := time.Now(); !c.redialAt.After(now) {
+		c.redialAt = now.Add(redialEvery)
+	}
+	c.hasCome(c.redialAt)
+}
+
+// checkOutage tries the brokers of a link that waits for one, or gives up.
+func (l *link) checkOutage() {
+	c := l.c
+	isWaiting := l.next == nil && l.down != nil || l.next != nil && l.next.awaitsConnection()
+	switch {
+	case l.isAnswered || l.isClosing() || c.farewell != nil || !isWaiting:
+	case c.hasCome(l.askedAt.Add(c.r.DeliveryTimeout)):
+		c.giveUpOn(l.waitedFor())
+	case l.next == nil && (l.move.view != c.view || c.hasCome(c.redialAt)):
+		l.connectFirst()
+	}
+}
+
+// waitedFor returns the far end that a link works by, or else the one that it has tried last. It may be nil.
+func (l *link) waitedFor() *farEnd { return cmp.Or(l.main(), l.down) }
+
+// awaitConnection lets the message that p begins wait for a far end's broker, or gives up.
+func (l *link) awaitConnection(p *part, far *farEnd) {
+	c, x := l.c, &l.anonymous
+	x.waitsSince = cmp.Or(x.waitsSince, time.Now())
+	if !c.hasCome(x.waitsSince.Add(c.r.DeliveryTimeout)) {
+		c.hasCome(time.Now().Add(retryTarget))
+		return
+	}
+	c.giveUpOn(far)
+	if p.d.in == nil {
+		c.warnOfDrop("the broker cannot be reached")
+	}
+	if p.d.txn != nil {
+		p.d.txn.spoil("the broker cannot be reached")
+	}
+	p.d.discard(nil)
+}
+
+// giveUpOn closes the client's connection, because a far end's broker has stayed down.
+func (c *Client) giveUpOn(far *farEnd) {
+	if c.farewell == nil && c.phase == open {
+		c.r.Log.Info("client disconnected: a broker that it needs is unreachable", "hop", far.destination.broker.Name, "from", c.conn.RemoteAddr().String())
+	}
+	c.closeFor(newError(wire.CondConnectionForced, "a broker has been unreachable for %v: connect again", c.r.DeliveryTimeout))
+}
