@@ -20,7 +20,7 @@ BROKER_JARS ?= $(CURDIR)/.tools/brokers
 export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS
 
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
-docs test interop soak fuzz lint: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
+docs test interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
 
 # By default the race detector sleeps for a second at each exit. It also maps fresh memory for each allocation over 64 KiB,
 # whose page faults cost tests with large messages a third of their time.
@@ -28,6 +28,9 @@ RACEFLAGS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 
 # go test, with the summary line "N passed, M failed" at the end.
 SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
+
+# The packages that have a test file with the build tag heavy.
+HEAVY_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir={.tools,node_modules} '^//go:build heavy' .)))
 
 HARNESS = go run -C bench .
 
@@ -43,7 +46,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: console-tools console-libs lint-console lint-clients java jms artemis embedded-brokers
+.PHONY: vet-platforms console-tools console-libs lint-console lint-clients java jms artemis embedded-brokers
 .PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
@@ -58,12 +61,12 @@ docs: ## regenerate docs/commands.md, docs/configuration.md and docs/metrics.md
 
 # Many tests wait for a timer or a process, so four packages run at a time, the longest first. interop builds the programs
 # itself, and would compile their packages a second time if they were not in the build cache yet.
-test: parts ## the whole suite
+test: parts ## every package, without the heavy cases
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
-interop: parts broker edri-tools rembus-tools ## foreign clients and bad peers, with more messages and the slow cases; the forwarder and the table with full counts
-	@$(SUMMED) -timeout 75m -p 1 -tags heavy ./interop ./forwarder ./routetable ./internal/cluster
+interop: parts broker edri-tools rembus-tools ## real brokers, the slow cases of every package, and full counts
+	@$(SUMMED) -timeout 75m -p 1 -tags heavy $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
@@ -120,7 +123,7 @@ bench-relay bench-events bench-components: ## one adapter
 
 bench-mesh: ## the Rembus mesh, and the number of frames in a flood
 	@$(HARNESS) -only mesh $(BENCHFLAGS)
-	@go test -count=1 -run 'FloodOnFiftyRouters' -v ./internal/adapter/mesh/linkstate | grep 'links,'
+	@go test -count=1 -tags heavy -run 'FloodOnFiftyRouters' -v ./internal/adapter/mesh/linkstate | grep 'links,'
 
 fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 	@for p in $$(go list ./...); do \
@@ -131,17 +134,19 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 		done; \
 	done
 
-lint: lint-console lint-clients lint-edri ## gofmt, go vet (the programs also for Windows and macOS), staticcheck, lint-console, lint-clients and lint-edri
+lint: lint-console lint-clients lint-edri ## gofmt, go vet, staticcheck, lint-console, lint-clients and lint-edri
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
 	go vet -tags heavy,soak,mutants ./...
-	@# Without optimisation and debug information the dependencies compile much faster.
-	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
 	go run $(STATICCHECK) -tags heavy,soak,mutants ./...
 	@# bench is a module of its own, which "./..." leaves out. Its tests check the report and measure nothing.
 	go vet -C bench ./...
 	go test -C bench -vet=off ./...
 	go run -C bench $(STATICCHECK) ./...
+
+# Without optimisation and debug information the dependencies compile much faster.
+vet-platforms: ## before a release: go vet of the programs for Windows and macOS
+	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
 
 lint-clients: jms embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
 	classes=$$(mktemp -d) && trap 'rm -rf "$$classes"' EXIT && \

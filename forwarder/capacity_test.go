@@ -363,25 +363,6 @@ func TestTheFirstCreditIsNotTheLast(t *testing.T) {
 	}
 }
 
-// However large its messages, a sender whose hop takes them goes on.
-func TestCreditForLargerMessagesComesBack(t *testing.T) {
-	for _, c := range []struct{ size, n int }{{200 << 10, 120}, {900 << 10, 110}, {20 << 20, 3}} {
-		runSimulated(t, fmt.Sprint(c.size), func(t *testing.T) {
-			r := start(t, forwarder.Options{LinkCredit: 100})
-			rcv := r.recv("q")
-			got := 0
-			rcv.auto = func(a *arrival) { got++; a.d.SettleAs(wire.Accepted) }
-			rcv.credit(1000)
-			s := r.send("q")
-			payload, _ := body("", c.size).Append(nil)
-			for range c.n {
-				s.putEncoded(payload, false)
-			}
-			rcv.until("all of them", func() bool { return got == c.n })
-		})
-	}
-}
-
 // Messages so large that an idle hop has room for few, or for less than one: their link goes on as long as the hop takes them.
 func TestLargeMessagesGoOn(t *testing.T) {
 	for _, size := range []int{100, 20_000, 200_000, 1_500_000} {

@@ -4,11 +4,10 @@ package forwarder_test
 
 // These are the counts of "make test". heavy_test.go has those of "make interop".
 const (
-	matrixStep      = 47 // It has no divisor in common with the sides of the matrix.
-	matrixBytes     = 4 << 20
-	messagesToMany  = 30_000
-	returnRoutes    = 3000
-	streamScripts   = 4
-	whimConnections = 1
-	releasedJobs    = 25
+	matrixStep     = 47 // It has no divisor in common with the sides of the matrix.
+	matrixBytes    = 4 << 20
+	messagesToMany = 30_000
+	returnRoutes   = 3000
+	streamScripts  = 4
+	releasedJobs   = 25
 )

@@ -4,7 +4,6 @@ package interop
 
 import (
 	"math/rand/v2"
-	"time"
 )
 
 // How much is done where the tests are part of the whole suite.
@@ -12,10 +11,8 @@ const (
 	changesUnderLoad  = 24
 	messagesUnderLoad = 2_500
 	requesters        = 200
-	largeBody         = 100 << 20              // well above what the router may grow by
-	hostility         = 250 * time.Millisecond // of each hostile client
-	streamedBody      = 2 << 20                // above 1 MiB, so that it is streamed
-	messagesPerLink   = 120                    // more than a receiver's credit
+	streamedBody      = 2 << 20 // above 1 MiB, so that it is streamed
+	messagesPerLink   = 120     // more than a receiver's credit
 	crashRounds       = 4
 )
 

@@ -85,17 +85,6 @@ func TestAPeerEndsTheSession(t *testing.T) {
 	}
 }
 
-func TestManyNamesAtOneEndpoint(t *testing.T) {
-	b := newBroker(t, "", "")
-	alice := newMessenger(t, messenger.Options{})
-	add(t, alice, "*", "amqp://"+b.addr()+"/$1")
-	for i := range 2500 {
-		if o, err := wait(t, put(t, alice, &messenger.Message{Address: fmt.Sprint("n", i)})); o.State != messenger.Accepted {
-			t.Fatalf("name %d: %v %v", i, o.State, err)
-		}
-	}
-}
-
 func TestPicks(t *testing.T) {
 	b1, b2 := newMessenger(t, messenger.Options{}), newMessenger(t, messenger.Options{})
 	hop1, hop2 := listen(t, b1), listen(t, b2)

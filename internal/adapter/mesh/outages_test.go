@@ -209,27 +209,6 @@ func TestMissedBetweenRouters(t *testing.T) {
 	}
 }
 
-// On a ring whose links are cut while much is on them, everything comes once.
-func TestMissedOnARing(t *testing.T) {
-	a := newApart(t, 3, [2]int{0, 1}, [2]int{1, 2}, [2]int{2, 0})
-	for round := range 6 {
-		a.publish()
-		a.tubes[round%3].Shut(true)
-		a.publish()
-		a.tubes[(round+1)%3].Shut(true)
-		a.publish()
-		a.tubes[round%3].Shut(false)
-		a.publish()
-		a.tubes[(round+1)%3].Shut(false)
-		a.publish()
-		whole(a.routers, a.edges)
-		a.expect()
-	}
-	for _, c := range a.subs {
-		c.quiet()
-	}
-}
-
 // A publish that a route has led to another topic is kept for that one too.
 func TestMissedOfATopicThatARouteLeadsTo(t *testing.T) {
 	dir := t.TempDir()

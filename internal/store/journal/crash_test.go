@@ -199,10 +199,6 @@ func TestACrashOrAnErrorAtEveryCallLosesNothingAcknowledged(t *testing.T) {
 	if len(quiet.acked) != 30 || quiet.pending != nil {
 		t.Fatalf("a quiet life ends with %d words", len(quiet.acked))
 	}
-	step := 1
-	if testing.Short() {
-		step = 7
-	}
 	type trouble struct {
 		name string
 		set  func(m *memory, at int)
@@ -223,7 +219,7 @@ func TestACrashOrAnErrorAtEveryCallLosesNothingAcknowledged(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			for at := 1; at <= calls && !t.Failed(); at += step {
+			for at := 1; at <= calls && !t.Failed(); at += crashStep {
 				k := &keeper{m: newMemory()}
 				c.set(k.m, at)
 				k.run(t)

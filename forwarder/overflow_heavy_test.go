@@ -1,0 +1,85 @@
+//go:build heavy
+
+package forwarder_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+func TestAHeldStreamHoldsNoOtherLinkOfItsSession(t *testing.T) {
+	for _, attached := range []string{"before", "when the window is shut"} {
+		runSimulated(t, attached, func(t *testing.T) {
+			r := start(t, patient, "free --> null")
+			slow, s, m := r.recv("q"), r.send("q"), large("", 40*mib)
+			var free *engine.Link
+			if attached == "before" {
+				free = s.sibling()
+			}
+			x := s.begin(m, false, 4*mib)
+			if r.sentUpTo(x, 3*mib); free == nil {
+				free = s.sibling()
+			}
+			x.rest()
+			r.sentUpTo(x, len(x.payload))
+			s.passes(free)
+			r.spools(true)
+			x.crosses(slow, m)
+			r.spools(false)
+		})
+	}
+}
+
+func TestAStreamLosesNothingWhereTheSpoolFails(t *testing.T) {
+	for name, c := range map[string]struct {
+		dir  string
+		room int
+	}{"full": {"", 16 * mib}, "no directory": {"missing", 0}} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("TMPDIR", filepath.Join(t.TempDir(), c.dir))
+			o := patient
+			o.Spool = int64(c.room)
+			r := start(t, o, "free --> null")
+			slow, s, m := r.recv("q"), r.send("q"), large("", 40*mib)
+			free := s.sibling()
+			x := s.begin(m, false, 41*mib)
+			r.sentUpTo(x, c.room+5*mib)
+			r.spools(true)
+			x.crosses(slow, m)
+			s.passes(free)
+			r.spools(false)
+		})
+	}
+}
+
+func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
+	for name, end := range map[string]func(x *tale, slow *hand){
+		"aborted":       func(x *tale, _ *hand) { x.abort() },
+		"sender lost":   func(x *tale, _ *hand) { x.h.cut() },
+		"receiver lost": func(_ *tale, slow *hand) { slow.cut() },
+		"receiver lost when all has come": func(x *tale, slow *hand) {
+			x.rest()
+			x.h.until("all has left", func() bool { return x.at == len(x.payload) })
+			slow.cut()
+			if got := x.h.outcome(x.d); got != "modified failed" {
+				slow.t.Errorf("the sender is told %s", got)
+			}
+		},
+	} {
+		runSimulated(t, name, func(t *testing.T) {
+			r := start(t, patient, "free --> null")
+			slow, s := r.recv("q"), r.send("q")
+			slow.credit(1)
+			s.sibling()
+			x := s.begin(large("", 40*mib), false, 2*mib)
+			slow.has(mib)
+			slow.conn.Do(func() { slow.link.Session().SetWindow(0) })
+			x.tell(30 * mib)
+			r.spools(true)
+			end(x, slow)
+			r.spools(false)
+		})
+	}
+}

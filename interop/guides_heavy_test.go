@@ -1,0 +1,81 @@
+//go:build heavy
+
+package interop
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// guides are the pages whose sh blocks run as they are written, in order and in one shell.
+var guides = []struct {
+	page   string
+	until  string         // a heading from which on the blocks are not run
+	before map[int]string // what the page assumes, by the index of the block that needs it
+	want   string         // what a background program must print
+}{
+	{page: "getting-started.md", want: "hello, A",
+		before: map[int]string{0: "export FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"}},
+	{page: "fronting-a-broker.md", want: "through the home", before: map[int]string{
+		0: "router --listen amqp://127.0.0.1:5682 &\n", // A second router stands in for the broker.
+		1: "routectl --url amqp://127.0.0.1:5672 recv orders --count 0 &\nsleep 1\n" +
+			"routectl --url amqp://127.0.0.1:5682 send orders 'through the home'\n",
+	}},
+	{page: "canary.md", want: "hello"},
+	{page: "failover.md", want: "to the standby"},
+	{page: "mirroring.md"},
+	{page: "dead-letters.md", want: "saved"},
+	{page: "draining.md"},
+	{page: "table-in-git.md"},
+	{page: "security.md"},
+	{page: "three-routers.md", until: "## A secured member", want: "hello"},
+	{page: "backup.md"},
+	{page: "monitoring.md"},
+	{page: "troubleshooting.md", before: map[int]string{
+		0: "router --listen $ROUTECTL_URL &\nsleep 1\nroutectl add orders null\nwhile routectl send orders x; do sleep 0.1; done &\n",
+	}},
+	{page: "http-api.md", before: map[int]string{
+		0: "router --listen $ROUTECTL_URL --http 127.0.0.1:8080 &\nsleep 1\n",
+	}},
+}
+
+func TestManualGuides(t *testing.T) {
+	t.Parallel()
+	for _, guide := range guides {
+		t.Run(guide.page, func(t *testing.T) {
+			t.Parallel()
+			var script string
+			for i, commands := range shellBlocks(t, guide.page, guide.until) {
+				script += guide.before[i] + commands
+			}
+			if out := newStage(t).follow(script); !strings.Contains(out, guide.want) {
+				t.Errorf("nothing has printed %q", guide.want)
+			}
+		})
+	}
+}
+
+var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
+
+// shellBlocks returns the sh blocks of a page in docs/, up to a heading if one is given.
+func shellBlocks(t *testing.T, page, until string) (blocks []string) {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join("..", "docs", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := string(content)
+	if until != "" {
+		text, _, _ = strings.Cut(text, "\n"+until+"\n")
+	}
+	for _, m := range shellBlock.FindAllStringSubmatch(text, -1) {
+		blocks = append(blocks, m[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no sh block", page)
+	}
+	return blocks
+}
