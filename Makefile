@@ -65,7 +65,7 @@ test: parts ## every package, without the heavy cases
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
-interop: parts broker edri-tools rembus-tools ## real brokers, the slow cases of every package, and full counts
+interop: parts broker edri-tools rembus-tools pika-tools ## real brokers, the slow cases of every package, and full counts
 	@$(SUMMED) -timeout 75m -p 1 -tags heavy $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
@@ -134,7 +134,7 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 		done; \
 	done
 
-lint: lint-console lint-clients lint-edri ## gofmt, go vet, staticcheck, lint-console, lint-clients and lint-edri
+lint: lint-console lint-clients lint-pika lint-edri ## gofmt, go vet, staticcheck, lint-console, lint-clients, lint-pika and lint-edri
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
 	go vet -tags heavy,soak,mutants ./...
@@ -148,9 +148,10 @@ lint: lint-console lint-clients lint-edri ## gofmt, go vet, staticcheck, lint-co
 vet-platforms: ## before a release: go vet of the programs for Windows and macOS
 	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
 
-lint-clients: jms embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
+lint-clients: artemis jms embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
 	classes=$$(mktemp -d) && trap 'rm -rf "$$classes"' EXIT && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -cp "$(JMS)/*" -d "$$classes" testdata/jms/*.java && \
+		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(ARTEMIS)/lib/*" -d "$$classes" testdata/core/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(BROKER_JARS)/*" -d "$$classes" testdata/brokers/*.java
 	go vet -C testdata/sdk ./...
 	go run -C testdata/sdk $(STATICCHECK) ./...
@@ -246,3 +247,4 @@ java:
 include packaging/packages.mk
 include fingerpost-edri/tools.mk
 include testdata/interop/rembus/tools.mk
+include testdata/interop/pika/tools.mk

@@ -61,7 +61,7 @@ func startHomeRouter(t *testing.T, addrs ...string) homeRouter {
 	}
 	front, control, dir := ports.Reserve(t), ports.Reserve(t), t.TempDir()
 	writeTexts(t, dir, map[string]string{"router.yaml": fmt.Sprintf(`
-listeners: [{url: "amqp://%s", home: MAIN}, {url: "amqp://%s"}]
+listeners: [{url: "amqp://%s", home: MAIN, otherProtocols: home}, {url: "amqp://%s"}]
 hops: [%s]`, front, control, strings.Join(hops, ", "))})
 	r := startRouterIn(t, dir, control)
 	r.ctl(t, "add", "MAIN", "amqp://"+addrs[0], "--mode", "link")

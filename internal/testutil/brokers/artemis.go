@@ -21,6 +21,9 @@ type Artemis struct {
 	// Optimize lets the JVM compile hot code fully, which tests do not run long enough to repay.
 	Optimize bool
 
+	// AllProtocols has the acceptor serve Core, OpenWire, STOMP and MQTT too.
+	AllProtocols bool
+
 	// AdmitsAll turns logins and permissions off, so that any token is a password.
 	AdmitsAll bool
 }
@@ -50,6 +53,9 @@ func (a Artemis) Prepare() (command []string, err error) {
 	}
 	if a.AdmitsAll {
 		command = append(command, "-Dbrokerconfig.securityEnabled=false")
+	}
+	if a.AllProtocols {
+		command = append(command, "-Dprotocols=AMQP,CORE,OPENWIRE,STOMP,MQTT")
 	}
 	return append(command,
 		"-Dacceptor="+a.Addr, "-Dartemis.home="+home, "-Dartemis.instance="+a.Dir, "-Djava.io.tmpdir="+a.Dir,

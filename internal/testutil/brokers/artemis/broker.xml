@@ -13,7 +13,7 @@
     <journal-file-size>2M</journal-file-size>
 
     <acceptors>
-      <acceptor name="amqp">tcp://${acceptor}?protocols=AMQP</acceptor>
+      <acceptor name="amqp">tcp://${acceptor}?protocols=${protocols:AMQP}</acceptor>
     </acceptors>
 
     <security-settings>

@@ -1,0 +1,59 @@
+//go:build heavy
+
+package interop
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+)
+
+func TestUnchangedPika(t *testing.T) {
+	python := filepath.Join(installed(t, "PIKA_VENV", "pika", "pika-tools"), "bin", "python")
+	runRelayed(t, "interop/pika/cases.txt", startRabbit(t).addr, func(addr string) []string {
+		return []string{python, "pika/cases.py", addr, brokers.User, brokers.Password}
+	})
+}
+
+func TestUnchangedCoreAndOpenWire(t *testing.T) {
+	classes := t.TempDir()
+	path := classes + ":" + filepath.Join(installed(t, "ARTEMIS", "artemis", "broker"), "lib", "*")
+	compileIn(t, "core", "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "-d", classes, "CoreCases.java")
+	b := startArtemis(t, func(a *brokers.Artemis) { a.AllProtocols = true })
+	for _, protocol := range []string{"core", "openwire"} {
+		t.Run(protocol, func(t *testing.T) {
+			runRelayed(t, "core/cases.txt", b.addr, func(addr string) []string {
+				return []string{"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1",
+					"-Dlog4j2.level=off", "-cp", path, "CoreCases", protocol, addr, brokers.User, brokers.Password}
+			})
+		})
+	}
+}
+
+// installed returns a directory of tools, which a target of the Makefile installs.
+func installed(t *testing.T, variable, name, target string) string {
+	t.Helper()
+	dir, err := brokers.Installed(variable, name)
+	if err == nil {
+		_, err = os.Stat(dir)
+	}
+	if err != nil {
+		t.Fatalf("%v: make %s installs it", err, target)
+	}
+	return dir
+}
+
+// runRelayed is runBothWays for a client of another protocol. It also checks how the router lists that client.
+func runRelayed(t *testing.T, file, broker string, client func(addr string) []string) {
+	t.Run("direct", func(t *testing.T) { runCases(t, file, client(broker)) })
+	t.Run("routed", func(t *testing.T) {
+		r := startHomeRouter(t, broker)
+		runCases(t, file, client(r.front))
+		if got := r.ctl(t, "connections", "--class", "other-protocol"); !strings.Contains(got, "amqp://"+broker) {
+			t.Errorf("the client is not listed with its hop:\n%s", got)
+		}
+	})
+}
