@@ -26,7 +26,9 @@
 //
 //	linkworld.go, generatelinks.go    their verbs, history and seeds
 //	linkbroker.go, linkclient.go, linklistener.go    peers that see frames and transactions
-//	linktable.go, linkcheck.go        where the tables lead a link, and the promises
+//	linktable.go, linkfollow.go       where the tables lead a link, and by when it has to be there
+//	linkpath.go                       which faults lie on a link's path
+//	linkcheck.go, linktransactions.go, linktokens.go    the promises
 //
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
 //
@@ -40,7 +42,8 @@
 // members. The model treats the cluster as one router.
 //
 // Every fourth seed plays link routes: one node or a chain of two, brokers with queues and transactions, and clients
-// with several sessions. Edits, rollbacks and drains move their links. Logins and filters are not played.
+// with several sessions. Edits, rollbacks, drains and renewals of tokens move their links. Brokers refuse links,
+// declares and commits, keep durable subscriptions, and end logins. Clients' own logins and filters are not played.
 //
 // # Promises
 //
@@ -71,11 +74,13 @@
 //   - Outcomes are the broker's, except for an anonymous message that cannot be passed, and inside a transaction
 //     that then fails.
 //   - Bytes, tags and order are unchanged. Brokers get no more credit than the client has given.
-//   - Unless a fault ends a link or a connection, each message and each acknowledgement arrives once, also across a
-//     move.
+//   - Each message and each acknowledgement arrives once, also across a move, unless a break on its own path may
+//     have swallowed it. Only its client's closing detach deletes a durable subscription.
 //   - A committed transaction is whole at one broker, and any other leaves nothing.
-//   - Each error that a client sees has a cause at a broker or in the table.
-//   - A minute after the last fault, each link is where the table leads, and brokers have no unused connection.
+//   - Each error that a client sees has a cause at a broker on its path, or in the table.
+//   - A session that is idle and has a clear path follows the present table, and so do its later messages. A minute
+//     after the last fault, brokers have no unused connection.
+//   - Only sessions of senders and declared queues follow a fresh token. No client sees a broker refuse an expired one.
 //
 // # Adding a feature
 //
@@ -84,6 +89,7 @@
 // message in question. If it switches the check off, count that in the [Tally].
 //
 // A mutant in testdata/mutants is a fault as a text replacement in one file. "make sim-mutants" builds each with
-// "go test -overlay", and fails if the search does not find it within two minutes. When you change the text that a
-// mutant replaces, put the same fault into the new code.
+// "go test -overlay", and fails if the search does not find it within two minutes. The name of one
+// that only passed links can show begins with "link-". When you change the text that a mutant replaces,
+// put the same fault into the new code.
 package sim

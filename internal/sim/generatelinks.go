@@ -30,7 +30,7 @@ func (g *generator) links() {
 		}
 	}
 	if g.IntN(2) == 0 { // The other half must lose nothing, and see no error.
-		for _, action := range []func(){x.deny, x.expel, x.expel, x.kill, x.cut} {
+		for _, action := range []func(){x.deny, x.claim, x.expel, x.expel, x.kill, x.cut} {
 			if g.Float64() < g.share+0.2 {
 				actions = append(actions, action)
 			}
@@ -199,12 +199,31 @@ func (g *linkGenerator) slowMove() {
 	g.add("edit n1 replace", address, "amqp://"+to+"/"+address, "mode=link")
 }
 
+// claim gives a sender's address a link route whose broker refuses it for a while. The link route hides
+// the message route, or replaces it.
+func (g *linkGenerator) claim() {
+	address, task := g.one(linkAddresses...), name(&g.tasks, "s")
+	g.add("edit n1 replace", address, "amqp://b1/"+address)
+	g.add("produce", task, g.one(g.apps...), "session=s4", g.one("", "target="+address, "target="+address))
+	g.add("wait", g.one("10ms", "3s"))
+	g.add("deny b2", g.one("for=1s", "for=8s", "for=35s"))
+	g.add("edit n1", g.one("add", "add", "replace"), address, "amqp://b2/"+address, "mode=link")
+	g.pause()
+	g.add("publish", task, "n=5 every=150ms to="+address, g.maybe("settled"), g.maybe("then", "link", "session"))
+	g.add("wait", g.one("1100ms", "3s"))
+}
+
 // subscribe attaches a subscriber of a topic, and publishes there for a while.
 func (g *linkGenerator) subscribe() {
 	g.add("edit n1 replace news", g.destinations("n1", "/news", "link"))
-	g.add("consume", name(&g.tasks, "r"), g.one(g.apps...), "news", g.one("", "session=s2"), g.one("durable", "durable", "declared", ""), g.maybe("delay", "300ms"))
+	task := name(&g.tasks, "r")
+	g.add("consume", task, g.one(g.apps...), "news", g.one("", "session=s2"), g.one("durable", "durable", "declared", ""), g.maybe("delay", "300ms"))
 	for _, b := range g.brokers {
 		g.add("stock", b, "news n=10", g.one("every=50ms", "every=700ms"))
+	}
+	if g.IntN(2) == 0 {
+		g.pause()
+		g.add("suspend", task)
 	}
 }
 

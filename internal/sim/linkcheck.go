@@ -228,6 +228,7 @@ func (w *linkWorld) checkHistory() {
 		if p.link != nil {
 			w.checkOutcomeOf(p)
 			w.checkArrived(p)
+			w.checkHiddenRoutes(p)
 		}
 	}
 	for _, l := range w.appLinks {
@@ -340,6 +341,24 @@ func (w *linkWorld) checkOutcomeOf(p *parcel) {
 	case p.mayBeRouted() && !isAccepted(outcome) && w.mayFailByRoute(p):
 	default:
 		w.fail(brokersOutcomes, "made up", p, "is %s, and no broker has said so", describeState(p.outcome))
+	}
+}
+
+// checkHiddenRoutes checks that a message has not waited for a new broker that refuses its link, while
+// the link route has hidden message routes whose brokers were ready.
+func (w *linkWorld) checkHiddenRoutes(p *parcel) {
+	l, soon := p.link, span{p.sent.from, p.sent.from + timedMoveTakes}
+	wasPassed := slices.ContainsFunc(l.ends, func(end *storeLink) bool { return end.askedAt <= soon.to })
+	hasWaited := !p.isSettled && p.outcome != nil && p.sent.to > soon.to && p.gap == 0 &&
+		!slices.ContainsFunc(p.landings, func(x *landing) bool { return !x.isPassed() })
+	if !hasWaited || wasPassed || l.isAnonymous() || p.txn != nil || p.to != l.address || w.hasRoutedReceiver(p) {
+		return
+	}
+	lacksRoutes := slices.ContainsFunc(l.visit.app.gateway.listings, func(x *listing) bool {
+		return x.overlaps(span{l.attached.from, soon.to}) && !x.routesMessages(p.to)
+	})
+	if !lacksRoutes && !l.visit.pathTo(p.messageRoutes(soon.to)).mayDelay(span{l.attached.from, soon.to}) {
+		w.fail(linksFollow, "hidden", p, "has waited for its new broker, although its address has message routes")
 	}
 }
 

@@ -267,7 +267,8 @@ func (t *task) work() {
 		t.in, t.out, t.coordinator, t.txn, t.session = nil, nil, nil, nil, nil
 		t.retry.begin(t.w, retryAfter)
 	}
-	if t.session == nil && t.retry.isOver(t.w) {
+	isNameFree := !t.app.visit.HasLink(t.name, wire.RoleReceiver) // A durable subscription always has the same.
+	if t.session == nil && t.retry.isOver(t.w) && isNameFree {
 		t.attach()
 	}
 	if t.session == nil || slices.ContainsFunc(t.links(), func(l *appLink) bool { return l.attached.to == never }) {

@@ -22,6 +22,9 @@ func TestMutants(t *testing.T) {
 			mutant, original := newWorker(t, buildMutant(t, file)), newWorker(t, os.Args[0])
 			for seed, began := *firstSeed, time.Now(); time.Since(began) < findWithin; seed++ {
 				sc := Generate(seed)
+				if strings.HasPrefix(filepath.Base(file), "link-") && sc[0][0] != "store" {
+					continue // Only the scenarios of link routes pass links.
+				}
 				fails := func(w *worker) bool { return len(w.run(sc).Violations) > 0 }
 				if r := mutant.run(sc); len(r.Violations) > 0 && fails(mutant) && !fails(original) && !fails(original) && !fails(original) {
 					t.Logf("seed %d finds it after %v: %.300v", seed, time.Since(began).Round(time.Second/10), r.Violations[0])

@@ -13,7 +13,7 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSeeds")
 	seeds     = flag.Uint64("seeds", 36, "how many seeds TestSeeds runs")
-	stride    = flag.Uint64("stride", 1, "the distance between two seeds: 4 from a multiple of 4 gives only clusters")
+	stride    = flag.Uint64("stride", 1, "the distance between two seeds: 4 gives only clusters from seed 0, and only link routes from seed 2")
 	searchFor = flag.Duration("for", 0, "how long TestSeeds runs, in place of -seeds")
 	kept      = flag.String("scenarios", "testdata/*.sim", "the files that TestKeptScenarios plays")
 )
