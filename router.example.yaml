@@ -36,6 +36,7 @@ listeners:
     shared: false                 # receivers on one name compete instead of each getting a copy
     streaming: true               # forward messages over 1 MiB while they are still arriving
     rejectFailures: false         # report released and modified as rejected, for go-amqp's Send
+    idleTimeout: 60s              # heartbeat interval; leave it out with a home, whose own applies
     home: ""                      # a link route that takes all unclaimed links; routectl needs a listener without one
     otherProtocols: ""            # home relays AMQP 0-9-1, Core, OpenWire, STOMP and MQTT to the home
     send: []                      # message routes that clients whom the home broker logs in may use
@@ -82,6 +83,7 @@ hops:
     sasl: []                      # default: the strongest mechanism that the hop offers
     failover: ["amqps://b2.example"]   # dialled in order while the hop is unreachable
     virtualHost: ""               # for RabbitMQ: "vhost:NAME"
+    forceVirtualHost: false       # with login: client, it also replaces a client's own virtual host
     serverName: ""                # the name that TLS verifies; default: the dialled host
     idleTimeout: 60s              # heartbeat interval
     streaming: true

@@ -17,12 +17,13 @@ func (n *Node) registerEntities() {
 	admin.SetRecent(n.core, n.recent.list)
 	admin.SetLinkPreview(n.core, n.previewLinks)
 	admin.SetTableCheck(n.core, n.checkOtherProtocols)
+	admin.SetLinkHopWarning(n.core, n.warnOfLinkHop)
 	admin.SetDrainPreview(n.core, previewDrains)
 	n.core.Register(admin.Peers(n.peerEntities))
 	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,
 		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited",
-		"state", "hop", "remote", "movingTo", "reason"))
+		"state", "hop", "remote", "movingTo", "reason", "virtualHost"))
 	n.core.Register(admin.Listing("hop", n.hopEntities, append([]string{
 		"state", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections",
 	}, admin.TrafficAttributes()...)...))
@@ -66,6 +67,7 @@ func (n *Node) linkEntities() (list []Entity) {
 		}
 		if l.State != "" {
 			e["state"], e["hop"], e["remote"], e["movingTo"], e["reason"] = l.State, l.Hop, l.Remote, l.MovingTo, l.Reason
+			e["virtualHost"] = l.VirtualHost
 		}
 		list = append(list, e)
 	}

@@ -35,8 +35,13 @@ type ListenOptions struct {
 
 	// SASL names the mechanisms to offer. Empty offers ANONYMOUS, plus SCRAM and PLAIN if there are
 	// users, plus PLAIN if there are tokens, plus EXTERNAL if the client has shown a certificate. Without
-	// ANONYMOUS every client has to log in.
+	// ANONYMOUS every client has to log in. XOAUTH2 and MSSBCBS are offered only if they are named, and
+	// the home's hop has ClientLogin.
 	SASL []string
+
+	// IdleTimeout is announced to clients, which are closed after twice as long without a frame. 0 is
+	// 60 s. With a Home, that of its broker applies instead.
+	IdleTimeout time.Duration
 
 	AllowInsecurePlain bool // allows PLAIN without TLS for clients that are not local
 	Direct             bool // an amqp URL that matches no route is dialled
@@ -409,6 +414,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 		direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly,
 	}}
 	cfg := n.engineConfig()
+	cfg.IdleTimeout = o.IdleTimeout
 	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(owner, nc, o)
 	if cfg.Claimer = owner; o.Home != "" {
 		owner.setHome(&cfg, a, nc)

@@ -22,7 +22,7 @@ func (h *Hop) destination(endpoint *routetable.Hop) string {
 	if h.Proxy != nil {
 		proxy = h.Proxy.Scheme + "://" + h.Proxy.Host
 	}
-	return fmt.Sprintf("%q %t", []string{HopKey(at), path, proxy, h.VirtualHost, h.User}, h.ClientLogin)
+	return fmt.Sprintf("%q %t %t", []string{HopKey(at), path, proxy, h.VirtualHost, h.User}, h.ClientLogin, h.ForceVirtualHost)
 }
 
 // staleConnections returns, by hop, the ids of the connections that were dialled for another destination. For passed links

@@ -46,6 +46,9 @@ type Hop struct {
 
 	VirtualHost string // the hostname of the open frame, verbatim; defaults to the dialled host
 
+	// ForceVirtualHost makes VirtualHost hold under ClientLogin too, where a client's own would override it.
+	ForceVirtualHost bool
+
 	// IdleTimeout is announced to the hop, which counts as down after twice as long without a frame.
 	// If it is set, copies that a silent hop has not answered go to a standby route. 0 is 60 s.
 	IdleTimeout time.Duration

@@ -50,11 +50,12 @@ type Link struct {
 	Origin     string // likewise: the origin of its route
 
 	// These are set only for a passed link.
-	State    string // attaching, attached or moving
-	Hop      string // its broker
-	Remote   string // its address there
-	MovingTo string // the broker that a moving link is to have
-	Reason   string // what it waits for
+	State       string // attaching, attached or moving
+	Hop         string // its broker
+	Remote      string // its address there
+	MovingTo    string // the broker that a moving link is to have
+	Reason      string // what it waits for
+	VirtualHost string // the one that it uses at Hop, if its connection names one
 }
 
 // HopState describes a dialled hop for operators. State is "connected", "refused" (connected, but a

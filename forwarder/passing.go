@@ -26,23 +26,22 @@ func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
 	if !c.passed.DelegatesLogin() {
 		return
 	}
-	plain, anonymous := amqp.Delegated(c.passed.Verify)
 	c.client.isDelegated, cfg.Mechanisms = true, nil
-	if slices.Contains(o.mechanisms(), "PLAIN") && a.allowsPlain(nc, o) {
-		cfg.Mechanisms = append(cfg.Mechanisms, plain)
-	}
-	if !cfg.RequireSASL {
-		cfg.Mechanisms = append(cfg.Mechanisms, anonymous)
+	for _, name := range o.mechanisms() {
+		m, ok := amqp.Delegated(name, c.passed.Verify)
+		if ok && (!amqp.ShowsSecret(name) || a.allowsPlain(nc, o)) {
+			cfg.Mechanisms = append(cfg.Mechanisms, m)
+		}
 	}
 }
 
-func (c *conn) answerFromHome(ours *wire.Open) *wire.Error {
+func (c *conn) answerFromHome(ours *engine.Answer) error {
 	if c.c.Engine.Mechanism() == memberlogin.Mechanism {
 		return nil
 	}
 	var err error
 	if c.account, err = c.n.access.Load().accountOf(c.c.Engine.User(), &c.client); err != nil {
-		return &wire.Error{Condition: wire.CondUnauthorizedAccess, Description: err.Error()}
+		return &engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: err.Error()}
 	}
 	problem := c.passed.Answer(ours)
 	if c.takesNewTokens(c.n.access.Load()) && !slices.Contains(ours.OfferedCapabilities, amqp.TokenRenewal) {

@@ -17,8 +17,10 @@ import (
 type linkNode struct{ n *Node }
 
 func (x linkNode) Broker(hop *routetable.Hop) linkroute.Broker {
+	h := x.n.settingsOf(hop)
 	return linkroute.Broker{
-		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: x.n.settingsOf(hop).ClientLogin,
+		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: h.ClientLogin,
+		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost,
 		Dial: func() ([]amqp.DialOptions, error) { return x.n.dialOptions(hop) },
 	}
 }
@@ -97,6 +99,12 @@ func (n *Node) previewLinks(after *routetable.Snapshot) (links int, warnings []s
 	return p.Links, p.Warnings
 }
 
+// warnOfLinkHop returns what an edit that leads a link route to a hop is warned of, or "".
+func (n *Node) warnOfLinkHop(hop *routetable.Hop) string {
+	b := linkNode{n}.Broker(hop)
+	return b.VirtualHostWarning()
+}
+
 // describePassed returns the entry of Links for a passed link.
 func describePassed(x Link, l *engine.Link) Link {
 	s := linkroute.StateOf(l)
@@ -105,6 +113,7 @@ func describePassed(x Link, l *engine.Link) Link {
 	}
 	x.Address, x.InFlight, x.Messages = masked(s.Address), s.InFlight, s.Messages
 	x.State, x.Hop, x.Remote, x.MovingTo, x.Reason = s.State, s.Hop, masked(s.Remote), s.MovingTo, s.Reason
+	x.VirtualHost = s.VirtualHost
 	return x
 }
 

@@ -13,6 +13,7 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 			q, a := requests[i], answer{}
 			if err == nil {
 				a = changeAnswer(ch)
+				c.warnOfLinkHops(a, ch)
 			}
 			answered(replyWith(q, c.withRevision(tableOperations[q.operation], a), err))
 		})

@@ -25,6 +25,7 @@ type Core struct {
 	batches    sync.Pool // of *batch
 	recent     atomic.Pointer[func() []SeenAddress]
 	moves      atomic.Pointer[LinkPreview]
+	hopWarning atomic.Pointer[func(*routetable.Hop) string] // see SetLinkHopWarning
 	tableCheck atomic.Pointer[TableCheck]
 	drains     atomic.Pointer[DrainPreview]
 	traces     Traces

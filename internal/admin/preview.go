@@ -84,6 +84,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 		body["shares"] = shares
 	}
 	c.addRerouted(body, before, after)
+	c.warnOfLinkHops(a, r.Change)
 	if local.Before != local.After {
 		c.addMovingLinks(body, local.After)
 		c.addNewWarnings(a, local.Before, local.After)
@@ -111,11 +112,7 @@ func (c *Core) addMovingLinks(body map[string]any, after *routetable.Snapshot) {
 	if links > 0 {
 		body["movingLinks"] = uint64(links)
 	}
-	all, _ := body["warnings"].([]any)
-	for _, w := range warnings {
-		all = append(all, validText(w))
-	}
-	body["warnings"] = all
+	addWarnings(body, warnings...)
 }
 
 // revisionSeen returns the revision on which a command is conditional, or nil.

@@ -75,6 +75,7 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarn
 	}
 	a := warnings.answer(ch)
 	c.addNewWarnings(a, before, c.table.Snapshot())
+	c.warnOfLinkHops(a, ch)
 	return a, nil
 }
 

@@ -42,3 +42,36 @@ func warningTexts(list []routetable.Warning, others int) []any {
 	}
 	return texts
 }
+
+// SetLinkHopWarning tells edits how to ask about the hop of a link route. warn returns a warning, or "".
+func SetLinkHopWarning(c *Core, warn func(*routetable.Hop) string) { c.hopWarning.Store(&warn) }
+
+// warnOfLinkHops adds to an answer the warnings for the hops of the link routes that a change adds or updates.
+func (c *Core) warnOfLinkHops(a answer, ch routetable.Change) {
+	warn, lists := c.hopWarning.Load(), ch.Lists()
+	if warn == nil {
+		return
+	}
+	for _, list := range []routetable.RouteList{lists.Added, lists.Updated} {
+		for r := range list.All() {
+			if r.Mode != routetable.ModeLink && r.Mode != routetable.ModeLinkSenders {
+				continue
+			}
+			if hop, err := routetable.ParseHop(r.Address); err == nil {
+				addWarnings(a.body.(map[string]any), (*warn)(hop))
+			}
+		}
+	}
+}
+
+// addWarnings adds to an answer those warnings that it lacks.
+func addWarnings(body map[string]any, warnings ...string) {
+	all, _ := body["warnings"].([]any)
+	earlier := all
+	for _, w := range warnings {
+		if text := validText(w); w != "" && !slices.Contains(earlier, any(text)) {
+			all = append(all, text)
+		}
+	}
+	body["warnings"] = all
+}

@@ -307,6 +307,9 @@ func (c *Conn) need(p []byte) int {
 	return c.Engine.Need(p)
 }
 
+// longestTick lets an idle connection free its buffers, however long its idle time-outs are.
+const longestTick = 15 * time.Second
+
 // tick runs on the connection's timer: the handshake limit first, idle timeouts later.
 func (c *Conn) tick() {
 	c.mu.Lock()
@@ -329,7 +332,7 @@ func (c *Conn) tick() {
 		c.mu.Unlock()
 		return
 	}
-	c.timer.Reset(min(next, time.Hour))
+	c.timer.Reset(min(next, longestTick))
 	c.Release()
 }
 

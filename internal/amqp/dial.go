@@ -34,6 +34,9 @@ type DialOptions struct {
 	Tokens   TokenSource
 	Replaces Token
 
+	// Passed, unless it is anonymous, is the login of a client, which is repeated in place of User's.
+	Passed Credentials
+
 	SASL engine.ClientSASL // if set, the only way to log in; it serves one dial
 
 	// LoggedIn, if not nil, is the result of DialLogin. Dial then only opens it, and closes it if that fails.
@@ -78,7 +81,7 @@ func Dial(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn
 	if o.Tokens != nil && o.SASL == nil {
 		return dialWithToken(ctx, o, newOwner)
 	}
-	withSASL := o.SASL != nil || o.PLAIN || o.hasCertificate()
+	withSASL := o.SASL != nil || o.PLAIN || !o.Passed.IsAnonymous() || o.hasCertificate()
 	for {
 		c, err := dialOnce(ctx, o, withSASL, newOwner)
 		if err == nil || withSASL || !wantsSASL(err) {

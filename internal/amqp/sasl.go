@@ -20,6 +20,10 @@ const (
 	mechAnonymous = wire.Symbol("ANONYMOUS")
 	mechPlain     = wire.Symbol("PLAIN")
 	mechExternal  = wire.Symbol("EXTERNAL")
+
+	// These are only passed on: see Delegated.
+	mechXOAuth2 = wire.Symbol("XOAUTH2")
+	mechCBS     = wire.Symbol("MSSBCBS") // Azure's: no login, since tokens follow on a link to $cbs
 )
 
 // Anonymous is the server side of ANONYMOUS (RFC 4505): anybody, with no name.
@@ -39,37 +43,13 @@ func Plain(verify func(user, password string) bool) engine.Mechanism {
 // Plain is the server side of PLAIN for these users.
 func (l *Logins) Plain() engine.Mechanism { return plain{l.Check, l.Name}.mechanism() }
 
-// Delegated returns the server side of PLAIN and of ANONYMOUS for a login that somebody else judges. judge gets an
-// empty user for ANONYMOUS, and returns an error as engine.Exchange does. The connection has no user afterwards.
-func Delegated(judge func(user, password string) error) (plainMechanism, anonymousMechanism engine.Mechanism) {
-	return engine.Mechanism{Name: mechPlain, Start: func() engine.Exchange { return delegated{judge, true} }},
-		engine.Mechanism{Name: mechAnonymous, Start: func() engine.Exchange { return delegated{judge, false} }}
-}
+var errMalformedPlain = fmt.Errorf("%w: PLAIN response is malformed", engine.ErrAuthentication)
 
-type delegated struct {
-	judge   func(user, password string) error
-	isPlain bool
-}
-
-func (d delegated) Step(response []byte) (challenge []byte, user string, done bool, err error) {
-	if !d.isPlain {
-		return nil, "", true, d.judge("", "")
-	}
-	if response == nil {
-		return []byte{}, "", false, nil
-	}
-	user, password, err := parsePlain(response) // A token may be as long as a frame.
-	if err != nil {
-		return nil, "", false, err
-	}
-	return nil, "", true, d.judge(user, password)
-}
-
-// parsePlain reads [authorisation id] NUL user NUL password.
+// parsePlain reads [authorisation id] NUL user NUL password. The user may be empty.
 func parsePlain(response []byte) (user, password string, err error) {
 	parts := bytes.SplitN(response, []byte{0}, 4)
-	if len(parts) != 3 || len(parts[1]) == 0 {
-		return "", "", fmt.Errorf("%w: PLAIN response is malformed", engine.ErrAuthentication)
+	if len(parts) != 3 {
+		return "", "", errMalformedPlain
 	}
 	if user = string(parts[1]); len(parts[0]) > 0 && string(parts[0]) != user {
 		return "", "", LoginFailure(user, "logging in on behalf of another user is not supported")
@@ -96,6 +76,9 @@ func (p plain) Step(response []byte) ([]byte, string, bool, error) {
 	user, password, err := parsePlain(response)
 	if err != nil {
 		return nil, "", false, err
+	}
+	if user == "" {
+		return nil, "", false, errMalformedPlain
 	}
 	if !p.verify(user, password) {
 		return nil, "", false, LoginFailure(user, "wrong user name or password")
@@ -164,6 +147,7 @@ type clientSASL struct {
 	plain          bool // a password may be shown on this connection
 	external       bool
 	only           []wire.Symbol // the mechanisms to use, nil: any
+	passed         Credentials   // see DialOptions.Passed
 
 	chosen wire.Symbol
 	scram  *scramClient
@@ -171,7 +155,7 @@ type clientSASL struct {
 }
 
 func newClientSASL(o *DialOptions) *clientSASL {
-	s := &clientSASL{user: o.User, password: o.Password, hasPassword: o.PLAIN, external: o.hasCertificate()}
+	s := &clientSASL{user: o.User, password: o.Password, hasPassword: o.PLAIN, external: o.hasCertificate(), passed: o.Passed}
 	s.plain = o.AllowsPlain()
 	for _, m := range o.Mechanisms {
 		s.only = append(s.only, wire.Symbol(m))
@@ -181,6 +165,9 @@ func newClientSASL(o *DialOptions) *clientSASL {
 
 // order gives the mechanisms that fit what is known, the best first.
 func (s *clientSASL) order() (fit []wire.Symbol) {
+	if !s.passed.IsAnonymous() {
+		return []wire.Symbol{s.passed.mechanism}
+	}
 	if s.hasPassword {
 		for _, h := range scramHashes() {
 			fit = append(fit, h.mechanism)
@@ -202,7 +189,7 @@ func (s *clientSASL) Choose(offered []wire.Symbol) (wire.Symbol, []byte, bool) {
 		if !slices.Contains(offered, m) || s.only != nil && !slices.Contains(s.only, m) {
 			continue
 		}
-		if m == mechPlain && !s.plain {
+		if ShowsSecret(string(m)) && !s.plain {
 			s.err = ErrInsecurePlain
 			continue
 		}
@@ -229,6 +216,9 @@ func (s *clientSASL) start(m wire.Symbol) (initial []byte, err error) {
 
 // outright gives all that a mechanism says; ok is false for one that has more to say.
 func (s *clientSASL) outright(m wire.Symbol) (all []byte, ok bool) {
+	if !s.passed.IsAnonymous() {
+		return s.passed.initialResponse(), true
+	}
 	switch m {
 	case mechPlain:
 		return []byte("\x00" + s.user + "\x00" + s.password), true
@@ -242,6 +232,9 @@ func (s *clientSASL) outright(m wire.Symbol) (all []byte, ok bool) {
 
 // Respond answers a challenge.
 func (s *clientSASL) Respond(challenge []byte) ([]byte, error) {
+	if s.chosen == mechXOAuth2 && len(challenge) > 0 { // It describes a failure, and the outcome follows an empty response.
+		return []byte{}, nil
+	}
 	if all, ok := s.outright(s.chosen); ok {
 		return all, nil
 	}

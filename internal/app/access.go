@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 )
 
 // allowsAnonymous reports whether a sasl setting admits clients that do not log in.
@@ -59,10 +60,13 @@ func (c *Config) checkHTTPAccess() (key string, err error) {
 // plainIsSafe reports whether the listener may offer PLAIN even without TLS.
 // With hasHome, a broker may check PLAIN, which then needs no users.
 func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe, hasHome bool) (key string, err error) {
+	mayDelegate := hasHome && slices.ContainsFunc(c.Hops, func(h Hop) bool { return h.Login == loginClient })
 	for i, m := range sasl {
 		at := fmt.Sprintf(".sasl[%d]", i)
 		switch {
-		case !slices.Contains(forwarder.Mechanisms(), m):
+		case amqp.IsOnlyDelegated(m) && !mayDelegate:
+			return at, fmt.Errorf("only a broker can check %s: it needs a listener with a home whose hop has login: client", m)
+		case !amqp.IsOnlyDelegated(m) && !slices.Contains(forwarder.Mechanisms(), m):
 			return at, fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(forwarder.Mechanisms(), ", "))
 		case slices.Contains(sasl[:i], m):
 			return at, fmt.Errorf("%s is listed twice", m)
@@ -72,8 +76,8 @@ func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe, hasHome bool) (key
 			return at, errors.New("PLAIN needs users: FILE, or oauth")
 		case strings.HasPrefix(m, "SCRAM") && c.Users == "":
 			return at, fmt.Errorf("%s needs users: FILE", m)
-		case m == "PLAIN" && t == TLS{} && !plainIsSafe:
-			return at, errors.New("PLAIN would show passwords on the network: use TLS, or set allowInsecurePlain: true")
+		case amqp.ShowsSecret(m) && t == TLS{} && !plainIsSafe:
+			return at, fmt.Errorf("%s would show passwords on the network: use TLS, or set allowInsecurePlain: true", m)
 		}
 	}
 	return "", nil

@@ -108,9 +108,10 @@ type Listener struct {
 	ProxyProtocol ProxyProtocol `yaml:"proxyProtocol"`
 	// SASL lists the login mechanisms to offer (AMQP only). Without `ANONYMOUS` every client must
 	// log in. Default: `ANONYMOUS`; with `users` also `SCRAM-SHA-256`, `SCRAM-SHA-512`,
-	// `SCRAM-SHA-1` and `PLAIN`; with `oauth` also `PLAIN`; with `tls.clientCA` also `EXTERNAL`.
+	// `SCRAM-SHA-1` and `PLAIN`; with `oauth` also `PLAIN`; with `tls.clientCA` also `EXTERNAL`. If the
+	// home's hop has `login: client`, the list may have `XOAUTH2` and `MSSBCBS`.
 	SASL []string `yaml:"sasl"`
-	// AllowInsecurePlain offers `PLAIN` without TLS to clients that are not local (AMQP only).
+	// AllowInsecurePlain offers `PLAIN` and `XOAUTH2` without TLS to clients that are not local (AMQP only).
 	AllowInsecurePlain bool `yaml:"allowInsecurePlain"`
 	// Direct lets senders use an AMQP URL as the address: if no route matches, the router dials it.
 	Direct bool `yaml:"direct"`
@@ -125,6 +126,10 @@ type Listener struct {
 	// conditions `fingerpost:released` and `fingerpost:modified`. Set it for clients that take those
 	// outcomes for success, as go-amqp's `Send` does. Other routers still get the true outcomes.
 	RejectFailures bool `yaml:"rejectFailures"`
+	// IdleTimeout is the heartbeat interval that the router asks of AMQP clients, from `1s` to `24h`. A
+	// client that is silent for twice as long is closed. A listener with `home` takes its broker's
+	// instead. Default: `60s`.
+	IdleTimeout Duration `yaml:"idleTimeout"`
 	// Home names a link route, which is looked up when a client connects (AMQP only). The client then
 	// sees that route's broker: every link that no configured route claims is passed there, including
 	// those to `$management`. Keep a listener without `home` for `routectl`. See

@@ -16,6 +16,8 @@ func (l *Listener) checkHome() (key string, err error) {
 	switch {
 	case l.Home != "" && isRembus(l.URL):
 		return ".home", fmt.Errorf("%s: home is for AMQP", l.URL)
+	case l.Home != "" && l.IdleTimeout != 0:
+		return ".idleTimeout", errors.New("a listener with a home has the idle time-out of its broker: set it there, and remove this key")
 	case len(l.Send) > 0 && l.Home == "":
 		return ".send", errors.New("send is for clients that a home broker has logged in: set home too, or give users a send list in the users file")
 	}

@@ -1,6 +1,8 @@
 package app
 
 import (
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -41,6 +43,37 @@ func TestThePagesShowALinkThatGoesHome(t *testing.T) {
 	} {
 		if got := s.want(200, target); !strings.Contains(got, want) {
 			t.Errorf("%s: %s is not in %.2000s", target, want, got)
+		}
+	}
+}
+
+func TestAnEditWarnsOfAVirtualHostThatClientsCanOverride(t *testing.T) {
+	s := newSite(t, "listeners: [{url: 'amqp://127.0.0.1:0'}]\n"+withHTTP+`
+hops:
+  - {url: amqp://green, login: client, virtualHost: "vhost:green"}
+  - {url: amqp://forced, login: client, virtualHost: "vhost:green", forceVirtualHost: true}
+  - {url: amqp://own, virtualHost: "vhost:green"}
+`)
+	for route, want := range map[string]int{
+		"a --> amqp://green ; mode=link\nb --> amqp://green/b ; mode=link": 1,
+		"q.* --> amqp://green/$1 ; mode=link-senders":                      1,
+		"a --> amqp://green/a":                                             0,
+		"a --> amqp://forced ; mode=link":                                  0,
+		"a --> amqp://own ; mode=link":                                     0,
+	} {
+		for _, query := range []string{"?dryRun=true", ""} {
+			r, _ := http.NewRequest(http.MethodPut, "http://"+s.at["http"]+"/api/v1/table"+query, strings.NewReader(route))
+			r.Header.Set("Content-Type", "text/vnd.fingerpost.routes")
+			r.Close = true
+			w, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			answer, _ := io.ReadAll(w.Body)
+			w.Body.Close()
+			if w.StatusCode != http.StatusOK || strings.Count(string(answer), "forceVirtualHost") != want {
+				t.Errorf("%s%s: got %d %s, want %d warnings", route, query, w.StatusCode, answer, want)
+			}
 		}
 	}
 }

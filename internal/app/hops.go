@@ -61,6 +61,9 @@ type Hop struct {
 	// VirtualHost is sent verbatim as the `hostname` of the open frame. RabbitMQ expects
 	// `vhost:NAME`. Default: the dialled host.
 	VirtualHost string `yaml:"virtualHost"`
+	// ForceVirtualHost sends `virtualHost` also for a client that names its own `vhost:`. Without it,
+	// `login: client` passes the client's on.
+	ForceVirtualHost bool `yaml:"forceVirtualHost"`
 	// ServerName is the name that TLS asks for and verifies. Default: the dialled host.
 	ServerName string `yaml:"serverName"`
 	// IdleTimeout is the heartbeat interval that the router asks of the hop, from `1s` to `24h`. A
@@ -80,6 +83,14 @@ const (
 	maxIdleTimeout = Duration(24 * time.Hour)
 	maxVirtualHost = 255 // bytes: the open frame has to fit into 512
 )
+
+// checkIdleTimeout says what is wrong with the idleTimeout of a hop or a listener.
+func checkIdleTimeout(d Duration) error {
+	if d != 0 && (d < minIdleTimeout || d > maxIdleTimeout) {
+		return fmt.Errorf("%v is out of range: 1s to 24h", time.Duration(d))
+	}
+	return nil
+}
 
 // hops reads the files of the hops.
 func (c *Config) hops() (forwarder.Hops, error) {
@@ -114,7 +125,7 @@ func (c *Config) hops() (forwarder.Hops, error) {
 func (h *Hop) settings() (o *forwarder.Hop, key string, err error) {
 	o = &forwarder.Hop{
 		User: cmp.Or(h.User, h.OAuth.ClientID), SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, ClientLogin: h.Login == loginClient,
-		VirtualHost: h.VirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
+		VirtualHost: h.VirtualHost, ForceVirtualHost: h.ForceVirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
 	}
 	addresses, _, _ := h.addresses()
 	o.Dial, o.Failover = addresses[0], addresses[1:]
@@ -216,8 +227,10 @@ func (h *Hop) check() (key string, err error) {
 		return ".serverName", fmt.Errorf("%q: write a host name alone, such as broker.example", h.ServerName)
 	case len(h.VirtualHost) > maxVirtualHost:
 		return ".virtualHost", fmt.Errorf("%d bytes are too many: up to %d", len(h.VirtualHost), maxVirtualHost)
-	case h.IdleTimeout != 0 && (h.IdleTimeout < minIdleTimeout || h.IdleTimeout > maxIdleTimeout):
-		return ".idleTimeout", fmt.Errorf("%v is out of range: 1s to 24h", time.Duration(h.IdleTimeout))
+	case h.ForceVirtualHost && h.VirtualHost == "":
+		return ".forceVirtualHost", errors.New(`there is no virtual host to force: set virtualHost too, such as "vhost:NAME"`)
+	case checkIdleTimeout(h.IdleTimeout) != nil:
+		return ".idleTimeout", checkIdleTimeout(h.IdleTimeout)
 	case h.Login != "" && h.Login != loginClient:
 		return ".login", fmt.Errorf("%q: write client, or leave login out for the hop's own login", h.Login)
 	case h.PasswordFile != "" && h.User == "":

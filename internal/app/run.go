@@ -335,6 +335,7 @@ func (a *App) listen() (lines []string, err error) {
 			Address: address, TLS: a.secret.listenerTLS(listenerPath(i)), SASL: l.SASL, AllowInsecurePlain: l.AllowInsecurePlain, Direct: l.Direct, Shared: l.Shared,
 			WholeOnly: isOff(l.Streaming), RejectFailures: l.RejectFailures, Home: l.Home, Send: l.Send, ProxyFrom: l.ProxyProtocol.balancers(),
 			OtherProtocols: l.OtherProtocols == otherProtocolsHome,
+			IdleTimeout:    time.Duration(l.IdleTimeout),
 		}
 		if scheme[0] == 'w' {
 			o.WebSocket = &amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}

@@ -324,6 +324,12 @@ func (c *Config) checkListener(l *Listener) (key string, err error) {
 	if isRembus(l.URL) && l.RejectFailures {
 		return ".rejectFailures", fmt.Errorf("%s: rejectFailures is for AMQP", l.URL)
 	}
+	if isRembus(l.URL) && l.IdleTimeout != 0 {
+		return ".idleTimeout", fmt.Errorf("%s: idleTimeout is for AMQP", l.URL)
+	}
+	if err := checkIdleTimeout(l.IdleTimeout); err != nil {
+		return ".idleTimeout", err
+	}
 	if _, key, err := l.ProxyProtocol.networks(); err != nil {
 		return key, err
 	}

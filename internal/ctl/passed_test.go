@@ -66,3 +66,13 @@ func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
 	expect("1 changed", host, move...)
 	expect("attached amqp://new q mine", host, "links")
 }
+
+func TestAnEditWarnsOfAVirtualHostThatClientsCanOverride(t *testing.T) {
+	t.Parallel()
+	_, node, host := startNode(t)
+	node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{"amqp://green:5672": {ClientLogin: true, VirtualHost: "vhost:green"}}})
+	out, errs, _ := routectl(t, "add", "MAIN", "amqp://green", "--mode", "link", "--url", host)
+	if !strings.Contains(out, "set forceVirtualHost: true") {
+		t.Errorf("no warning in %q", out+errs)
+	}
+}

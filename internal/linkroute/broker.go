@@ -39,6 +39,7 @@ type broker struct {
 	renewal      brokerRenewal
 
 	failure        *wire.Error // why it is gone, as the client may be told
+	dialError      error       // why it has never opened
 	isUnreachable  bool        // it has not refused anything
 	hasRefusedOpen bool        // it has taken the login, and then turned the connection away
 }
@@ -179,6 +180,7 @@ func refusalOf(err error) *wire.Error {
 }
 
 func (b *broker) failDial(err error) {
+	b.dialError = err
 	if b.failure = refusalOf(err); b.failure == nil {
 		b.failure, b.isUnreachable = newError(wire.CondDetachForced, "the broker cannot be reached"), true
 	}
@@ -274,7 +276,7 @@ func (b *broker) isVital() bool {
 			return true
 		}
 	}
-	return b.isHome() || b.transactions > 0
+	return b.isHome() && b.c.phase != opening || b.transactions > 0 // Answer may yet choose another home.
 }
 
 // isHome reports whether the connection is the one that the client keeps to its home.

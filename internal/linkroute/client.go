@@ -279,7 +279,7 @@ func (c *Client) closeBrokers() {
 	said, wasClosed := errors.AsType[*engine.ConnectionError](cause)
 	for _, b := range c.brokers {
 		switch {
-		case c.conn.Engine.Done() && !wasClosed:
+		case c.conn.Engine.Done() && !wasClosed, wasClosed && said.Silent:
 			b.abort(cause)
 		case wasClosed && said.Remote && said.Condition != "":
 			b.close(&wire.Error{Condition: said.Condition, Description: said.Text, Info: said.Info})
@@ -295,7 +295,7 @@ func (c *Client) closeBrokers() {
 // closeFor has the client's connection closed because a broker's has ended.
 func (c *Client) closeFor(e *wire.Error) {
 	if c.farewell == nil && c.phase != closing {
-		c.farewell = &engine.ConnectionError{Condition: e.Condition, Text: e.Description, Info: e.Info}
+		c.farewell = connectionError(e)
 		c.closeBy = time.Now().Add(windDown)
 	}
 }

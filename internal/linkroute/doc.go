@@ -9,6 +9,7 @@
 //
 //	router.go       what all clients share; client.go and session.go have one connection and one session
 //	login.go        the login and the open of a listener that has a home
+//	virtualhost.go  whose virtual host counts: the client's or the hop's
 //	destination.go  where the table leads a link; rights.go says whether the client may go there
 //	names.go        prefixes and capabilities, which say whether an address is a queue or a topic
 //	outage.go       links and messages that wait for a broker that is down

@@ -75,12 +75,12 @@ func TestADeliveryPassesUnchangedAndIsSettledOnlyByItsEnds(t *testing.T) {
 
 func TestFramesAreCutToTheReceiversSizeAndWindow(t *testing.T) {
 	scene(t, func(w *world) {
-		w.add("MAIN", w.old.url, asLink)
-		client := w.dial(w.home)
+		w.add("q", w.old.url, asLink) // A home's frame size would be the client's too.
+		near := w.dial(w.plain).begin().attach(0, sender("s", "q"))
 		old := w.old.accept(&wire.Open{ContainerID: "b", MaxFrameSize: 512, ChannelMax: 1})
 		old.window = 3
-		near, far := passed(client.begin(), old, 0, sender("s", "q"))
-		passCredit(far, near, 2)
+		far := old.accept(0)
+		passCredit(far, near.attached(), 2)
 		body := bytes.Repeat([]byte("0123456789"), 600)
 		near.transfer(wire.Transfer{More: true, Tag: make([]byte, 32)}, body[:5000])
 		near.goOn(wire.Transfer{}, body[5000:])

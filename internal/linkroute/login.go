@@ -1,12 +1,13 @@
 package linkroute
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -14,13 +15,10 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// credentials are what a client has shown by PLAIN. The zero value is ANONYMOUS.
-type credentials struct{ user, password string }
-
 // login is the login of a client that a broker judges.
 type login struct {
-	isBrokers bool // the router has not verified the client
-	credentials
+	isBrokers   bool // the router has not verified the client
+	credentials amqp.Credentials
 
 	// early is the connection to the home on which the broker has accepted the login. Its open has to
 	// wait for the client's.
@@ -46,18 +44,18 @@ func (c *Client) DelegatesLogin() bool {
 }
 
 // LoginName returns the name with which a broker has let the client in, or "".
-func (c *Client) LoginName() string { return clip(c.login.user) }
+func (c *Client) LoginName() string { return clip(c.login.credentials.User) }
 
 // maxSameLogins bounds the logins with the same credentials that wait for a verdict. Those beyond it get theirs
 // with the answer to their open. A loop of homes would otherwise dial without end, since only an open can show it.
 const maxSameLogins = 16
 
-// Verify has the home's broker judge a login, which is ANONYMOUS if user is empty. It releases the lock while
-// it waits. The error is one that an engine.Exchange returns.
-func (c *Client) Verify(user, password string) error {
-	c.login.credentials = credentials{user, password}
-	defer c.r.countLogin(c.login.credentials, -1)
-	if c.r.countLogin(c.login.credentials, 1) > maxSameLogins {
+// Verify has the home's broker judge a login. It releases the lock while it waits. The error is
+// one that an engine.Exchange returns.
+func (c *Client) Verify(who amqp.Credentials) error {
+	c.login.credentials = who
+	defer c.r.countLogin(who, -1)
+	if c.r.countLogin(who, 1) > maxSameLogins {
 		return nil
 	}
 	c.follow()
@@ -76,19 +74,19 @@ func (c *Client) Verify(user, password string) error {
 			c.login.early, c.login.earlyKey = nc, d.key
 			c.home.settleAt(d.key)
 			return nil
-		case errors.Is(err, amqp.ErrInsecurePlain), user == "" && errors.Is(err, engine.ErrProtocolHeader):
+		case errors.Is(err, amqp.ErrInsecurePlain), who.IsAnonymous() && errors.Is(err, engine.ErrProtocolHeader):
 			return nil // Answer refuses the first, and does without SASL for the second.
 		case isLoginRefused(err):
-			return amqp.LoginFailure(user, fmt.Sprintf("at %s: %v", d.broker.Name, err))
+			return amqp.LoginFailure(who.User, fmt.Sprintf("at %s: %v", d.broker.Name, err))
 		}
 	}
-	if err == nil || user == "" {
-		return nil // Answer tells the client why there is no home.
+	if err == nil || who.IsAnonymous() {
+		return nil // Answer finds out why there is no home.
 	}
 	return fmt.Errorf("%w: no broker of the home could verify the login: %v", engine.ErrUnanswered, err)
 }
 
-func (r *Router) countLogin(who credentials, by int) int {
+func (r *Router) countLogin(who amqp.Credentials, by int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.logins[who] + by
@@ -117,49 +115,111 @@ func isLoginRefused(err error) bool {
 	return errors.Is(err, engine.ErrAuthentication) || errors.Is(err, engine.ErrNoMechanism) || errors.Is(err, amqp.ErrHungUpAfterLogin)
 }
 
-// Answer connects to the home, and makes ours the broker's answer to the client's open. It releases the lock
-// while it waits.
-func (c *Client) Answer(ours *wire.Open) *wire.Error {
+// Answer connects to the home, and makes ours the broker's answer to the client's open. A broker that is
+// down or refuses the client is skipped. Answer releases the lock while it waits. The error is one that
+// engine.Config.Answer returns.
+func (c *Client) Answer(ours *engine.Answer) error {
 	defer c.login.closeEarly()
 	if c.home.isByContainer { // That id was not known at the login.
 		c.home.at = placement{}
 	}
 	c.isStale = true // The open may show a loop.
 	c.follow()
-	problem := c.home.problem
-	for _, d := range c.home.order {
+	order := c.home.order
+	if len(order) == 0 {
+		return refuse(ours, c.home.problem)
+	}
+	var last, down *broker
+	for i, d := range order {
 		c.home.settleAt(d.key)
-		b, err := c.brokerFor(&d, len(c.home.order) > 1)
-		if problem = err; err != nil {
-			break
+		b, problem := c.brokerFor(&d, len(order) > 1)
+		if problem != nil {
+			return refuse(ours, problem)
 		}
-		c.await(b.dialled)
-		if b.conn != nil {
-			return c.answerAs(b, ours)
+		if c.awaitVerdict(b, i < len(order)-1) {
+			c.phase, c.told = open, b.prefixes
+			imitate(ours, b.conn.Engine.Remote())
+			return nil
 		}
-		if problem = b.failure; !b.isUnreachable {
-			break
+		if !b.mayBeSkipped() {
+			return failAs(b, ours)
+		}
+		last = b
+		if b.conn == nil && b.isUnreachable {
+			down = b
 		}
 	}
-	if problem.Condition == wire.CondDetachForced { // Clients reconnect after this condition.
-		problem = &wire.Error{Condition: wire.CondConnectionForced, Description: problem.Description}
-	}
-	ours.Properties = append(slices.Clip(ours.Properties), wire.KV{Key: wire.EstablishmentFailed, Value: true})
-	return problem
+	return failAs(cmp.Or(down, last), ours) // A broker that is down might take the client at its next try.
 }
 
-// answerAs gives the client the open of a broker. If that has refused the client, the client gets no further.
-func (c *Client) answerAs(b *broker, ours *wire.Open) *wire.Error {
-	theirs := b.conn.Engine.Remote()
-	ours.OfferedCapabilities, ours.Properties = theirs.OfferedCapabilities, without(theirs.Properties, "failover-server-list", nodeIDProperty)
-	if theirs.IsRefusal() || !b.conn.Engine.IsOpen() {
-		b.isClosing = true
-		b.conn.CloseLocked(nil)
-		c.await(b.gone)
-		return b.failure
+// failAs ends the client's connection as a broker has ended ours.
+func failAs(b *broker, ours *engine.Answer) error {
+	switch {
+	case b.conn != nil:
+		imitate(ours, b.conn.Engine.Remote())
+		return connectionError(b.failure)
+	case b.isUnreachable, errors.Is(b.dialError, amqp.ErrHungUpAfterLogin):
+		// Clients would take an open of the router's for the broker's, and judge its product and version.
+		return fmt.Errorf("%w: the home %s has sent no open: %v", engine.ErrUnanswered, b.Name, b.dialError)
+	default:
+		return refuse(ours, b.failure)
 	}
-	c.phase, c.told = open, b.prefixes
-	return nil
+}
+
+// closeFollowsWithin is how long the client waits to see whether a broker's open was only the start of a
+// refusal. Not every broker marks such an open, or writes it together with the close.
+const closeFollowsWithin = 50 * time.Millisecond
+
+// awaitVerdict reports whether a broker that is being dialled takes the client. If not, it is gone.
+func (c *Client) awaitVerdict(b *broker, hasStandby bool) bool {
+	c.await(b.dialled)
+	if b.conn == nil {
+		return false
+	}
+	isTaken := func() bool { return b.conn.Engine.IsOpen() && !b.conn.Engine.Remote().IsRefusal() }
+	if hasStandby && isTaken() {
+		c.conn.Pause()
+		select {
+		case <-b.gone:
+		case <-time.After(closeFollowsWithin):
+		}
+		c.conn.Lock()
+	}
+	if isTaken() {
+		return true
+	}
+	b.isClosing = true
+	b.conn.CloseLocked(nil)
+	c.await(b.gone)
+	return false
+}
+
+// imitate makes ours the open of a broker, within the router's own limits.
+func imitate(ours *engine.Answer, theirs *wire.Open) {
+	ours.ContainerID, ours.IdleTimeout = theirs.ContainerID, theirs.IdleTimeout
+	ours.MaxFrameSize, ours.ChannelMax = min(ours.MaxFrameSize, theirs.MaxFrameSize), min(ours.ChannelMax, theirs.ChannelMax)
+	ours.OfferedCapabilities, ours.DesiredCapabilities = theirs.OfferedCapabilities, theirs.DesiredCapabilities
+	ours.Properties = without(theirs.Properties, "failover-server-list", nodeIDProperty)
+
+	// Brokers announce half of their limit (AMQP 1.0 part 2, 2.4.5). RabbitMQ announces half of its heartbeat
+	// setting, and waits two to three times that setting. Its blocking clients depend on that.
+	if product, _ := theirs.Properties.Get("product"); product == "RabbitMQ" {
+		ours.MaxSilence = 5 * time.Duration(theirs.IdleTimeout) * time.Millisecond
+	}
+}
+
+// refuse makes ours the open with which the router itself refuses a client, and returns the error to close with.
+func refuse(ours *engine.Answer, problem *wire.Error) error {
+	ours.Properties = append(slices.Clip(ours.Properties), wire.KV{Key: wire.EstablishmentFailed, Value: true})
+	e := connectionError(problem)
+	if e.Condition == wire.CondDetachForced {
+		e.Condition = wire.CondConnectionForced // Clients reconnect after this condition.
+	}
+	return e
+}
+
+func connectionError(e *wire.Error) *engine.ConnectionError {
+	return &engine.ConnectionError{Condition: e.Condition, Text: e.Description, Info: e.Info}
 }
 
 // await releases the lock until done is closed.
@@ -189,10 +249,10 @@ func (c *Client) dialOptions(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 			o.Engine.ContainerID = c.containerAt(b)
 			continue
 		}
+		o.Passed, o.User, o.Password, o.PLAIN, o.Tokens = c.login.credentials, "", "", false, nil
 		// No other mechanism may be tried: EXTERNAL would log the client in by the router's certificate.
-		o.User, o.Password, o.PLAIN, o.Mechanisms = c.login.user, c.login.password, c.login.user != "", []string{"PLAIN", "ANONYMOUS"}
-		o.Tokens = nil
-		if strings.HasPrefix(theirs.Hostname, "vhost:") {
+		o.Mechanisms = []string{o.Passed.Mechanism()}
+		if c.namesVirtualHost() && !b.ForcesVirtualHost {
 			o.Engine.Hostname = theirs.Hostname
 		}
 	}

@@ -35,11 +35,16 @@ func withUsers(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
 // logIn sends a login by PLAIN, and returns the mechanisms that were offered.
 func (w *world) logIn(address, user, password string) (*peer, []wire.Symbol) {
 	w.Helper()
+	return w.logInBy(address, "PLAIN", []byte("\x00"+user+"\x00"+password))
+}
+
+func (w *world) logInBy(address string, mechanism wire.Symbol, response []byte) (*peer, []wire.Symbol) {
+	w.Helper()
 	p := w.peer(must(w.net.Dial(context.Background(), address)))
 	io.WriteString(p.nc, wire.ProtoSASL)
 	expect[string](p)
 	offered := expect[*wire.SASLMechanisms](p).Mechanisms
-	p.write(wire.FrameSASL, &wire.SASLInit{Mechanism: "PLAIN", InitialResponse: []byte("\x00" + user + "\x00" + password), HasInitialResponse: true}, nil)
+	p.write(wire.FrameSASL, &wire.SASLInit{Mechanism: mechanism, InitialResponse: response, HasInitialResponse: response != nil}, nil)
 	return p, offered
 }
 
@@ -56,7 +61,7 @@ func (b *broker) judge(code uint8) (*peer, *wire.SASLInit) {
 	p := b.socket()
 	b.w.equal("the header", expect[string](p), wire.ProtoSASL)
 	io.WriteString(p.nc, wire.ProtoSASL)
-	p.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"EXTERNAL", "PLAIN", "ANONYMOUS"}}, nil)
+	p.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"EXTERNAL", "PLAIN", "ANONYMOUS", "XOAUTH2", "MSSBCBS"}}, nil)
 	init := expect[*wire.SASLInit](p)
 	p.write(wire.FrameSASL, &wire.SASLOutcome{Code: code}, nil)
 	return p, init
@@ -84,7 +89,7 @@ func TestTheHomeAnswersTheOpen(t *testing.T) {
 		w.equal("the refusal", client.begin().closed(), why)
 
 		w.old.port.Close()
-		w.equal("the condition", w.dial(w.home).begin().closed().Condition, wire.Symbol(wire.CondConnectionForced))
+		w.dial(w.home).getsNoOpen()
 	})
 }
 
@@ -121,6 +126,67 @@ func TestTheBrokersVerdictIsTheLogin(t *testing.T) {
 		client, _ = w.logIn(w.home, "root", token)
 		w.equal("the answer without a broker", expect[error](client), io.EOF) // Any SASL outcome would stop its reconnecting.
 	}, clientLoginAtOld, withUsers)
+}
+
+func TestALoginReachesBrokersAsTheClientSentIt(t *testing.T) {
+	listed := func(w *world, o *forwarder.Options, home *forwarder.ListenOptions) {
+		o.Hops.By = map[string]*forwarder.Hop{w.old.url: {ClientLogin: true}, w.new.url: {ClientLogin: true}}
+		home.SASL = []string{"SCRAM-SHA-256", "PLAIN", "XOAUTH2", "MSSBCBS"}
+	}
+	for _, tc := range []struct {
+		mechanism wire.Symbol
+		response  []byte
+		user      string
+	}{
+		{"PLAIN", []byte("\x00\x00token"), ""},
+		{"XOAUTH2", []byte("user=alice\x01auth=Bearer token\x01\x01"), "alice (at the broker)"},
+		{"MSSBCBS", nil, ""},
+		{"MSSBCBS", []byte{}, ""},
+	} {
+		scene(t, func(w *world) {
+			w.add("MAIN", w.old.url, asLink)
+			w.add("moved", w.new.url, asLink)
+			client, offered := w.logInBy(w.home, tc.mechanism, tc.response)
+			w.equal("the mechanisms", offered, []wire.Symbol{"PLAIN", "XOAUTH2", "MSSBCBS"})
+			w.old.judge(wire.SASLAuth)
+			w.equal("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
+
+			client, _ = w.logInBy(w.home, tc.mechanism, tc.response)
+			old, atHome := w.old.judge(wire.SASLOK)
+			client.loggedIn()
+			old.answerOpen(&wire.Open{ContainerID: "b", ChannelMax: 9})
+			client.begin().attach(0, sender("s", "moved"))
+			_, elsewhere := w.new.judge(wire.SASLOK)
+			for _, init := range []*wire.SASLInit{atHome, elsewhere} {
+				w.equal("the login", []any{init.Mechanism, init.InitialResponse}, []any{tc.mechanism, tc.response})
+			}
+			w.equal("the user", w.node.Connections()[0].User, tc.user)
+		}, listed, withUsers)
+	}
+}
+
+func TestTheRouterItselfTakesNoEmptyNameAndNoMechanismOfBrokers(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("MAIN", w.old.url, asLink)
+		client, offered := w.logIn(w.home, "", "s3cret")
+		w.equal("the mechanisms", offered, []wire.Symbol{"PLAIN"})
+		w.equal("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
+	}, withUsers, func(_ *world, _ *forwarder.Options, home *forwarder.ListenOptions) {
+		home.SASL = []string{"PLAIN", "XOAUTH2", "MSSBCBS"}
+	})
+}
+
+func TestATokenDoesNotGoToARemoteBrokerWithoutTLS(t *testing.T) {
+	scene(t, func(w *world) {
+		remote := strings.Replace(w.old.url, "127.0.0.1", "192.0.2.1", 1) // The network in memory goes by the port.
+		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{remote: {ClientLogin: true}}})
+		w.add("MAIN", remote, asLink)
+		w.logInBy(w.home, "XOAUTH2", []byte("user=alice\x01auth=Bearer token\x01\x01"))
+		old := w.old.socket()
+		io.WriteString(old.nc, expect[string](old))
+		old.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"XOAUTH2"}}, nil)
+		w.equal("what the broker gets", expect[error](old), io.EOF)
+	}, func(_ *world, _ *forwarder.Options, home *forwarder.ListenOptions) { home.SASL = []string{"XOAUTH2"} })
 }
 
 func TestALoopOfHomesWithClientLoginsEnds(t *testing.T) {

@@ -137,6 +137,9 @@ func (l *link) isDivertedBy(v *view) bool {
 // warnOfBroker adds the warnings for a link that would come to another broker.
 func (p *preview) warnOfBroker(l *link, to *destination, needsToken, hasTemporary bool) {
 	from := l.far.destination.broker.Name
+	if warning := to.broker.VirtualHostWarning(); warning != "" && l.c.namesVirtualHost() {
+		p.warn("%s", warning)
+	}
 	if needsToken {
 		p.warn("$cbs tokens do not move: clients have put theirs at %s, so %s may refuse their links", from, to.broker.Name)
 	}

@@ -25,6 +25,8 @@ type LinkState struct {
 	Remote   string // its address there
 	MovingTo string
 	Reason   string // what a moving link waits for
+
+	VirtualHost string // of its connection to Hop, if that names one
 }
 
 // StateOf describes a link of EngineLinks. The caller holds its lock.
@@ -33,6 +35,7 @@ func StateOf(el *engine.Link) LinkState {
 	x := LinkState{IsSender: l.isSender, Address: cmp.Or(l.address, l.created), InFlight: l.inFlight(), Messages: l.messages, State: "attached"}
 	if far := l.waitedFor(); far != nil {
 		x.Hop, x.Remote = far.destination.broker.Name, cmp.Or(far.remote, far.address, l.created)
+		x.VirtualHost = clip(far.broker.virtualHost())
 	}
 	switch {
 	case l.down != nil:

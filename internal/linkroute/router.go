@@ -36,6 +36,9 @@ type Broker struct {
 	Name        string // for operators
 	ClientLogin bool   // it gets the client's credentials
 
+	VirtualHost       string // the hop's own, or empty
+	ForcesVirtualHost bool   // a client's own does not override it
+
 	// Dial returns the options for the hop's own address, then for each failover address.
 	Dial func() ([]amqp.DialOptions, error)
 }
@@ -77,13 +80,13 @@ type Router struct {
 
 	mu      sync.Mutex // guards what follows; a leaf
 	clients map[*Client]struct{}
-	hops    map[string]*hopState // by Broker.Name
-	logins  map[credentials]int  // counts the logins that wait for a broker's verdict
+	hops    map[string]*hopState     // by Broker.Name
+	logins  map[amqp.Credentials]int // counts the logins that wait for a broker's verdict
 }
 
 // New returns a router without clients.
 func New(o Options) *Router {
-	r := &Router{Options: o, clients: map[*Client]struct{}{}, hops: map[string]*hopState{}, logins: map[credentials]int{}}
+	r := &Router{Options: o, clients: map[*Client]struct{}{}, hops: map[string]*hopState{}, logins: map[amqp.Credentials]int{}}
 	r.stopped, r.stop = context.WithCancel(context.Background())
 	return r
 }

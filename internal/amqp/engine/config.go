@@ -30,10 +30,10 @@ type Config struct {
 	Exempt      wire.Symbol      // the mechanism to whose logins Refuse does not apply, if any
 	Claimer     Claimer          // nil: no link of the peer's is relayed
 
-	// Answer, if not nil, is called when the client's open has arrived. It may change the offered capabilities
-	// and the properties of ours, and may return an error to close with. Like Exchange.Step, it may release
-	// the lock while it waits.
-	Answer func(ours *wire.Open) *wire.Error
+	// Answer, if not nil, is called when the client's open has arrived, and may change ours. If it returns
+	// a *ConnectionError, a close follows the open. After any other error the connection ends without an
+	// open. Like Exchange.Step, it may release the lock while it waits.
+	Answer func(ours *Answer) error
 
 	// Client end.
 	Client bool
@@ -43,6 +43,13 @@ type Config struct {
 	// with amqp:unauthorized-access. If it has, the connection ends with [ErrLoginExpired], and the
 	// handler does not see that refusal.
 	HasLoginExpired func() bool
+}
+
+// Answer is what a server end tells a client in its open, and then holds it to. MaxFrameSize and
+// ChannelMax may only be lowered.
+type Answer struct {
+	wire.Open
+	MaxSilence time.Duration // the client is closed after so long without a frame; 0 is twice IdleTimeout
 }
 
 // Mechanism is one SASL mechanism of a server end.

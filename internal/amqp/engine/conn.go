@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -57,7 +58,8 @@ type Conn struct {
 	flow      wire.Flow
 	tag       [4]byte
 
-	heard, spoke bool // since the last Tick
+	heard, spoke bool          // since the last Tick
+	maxSilence   time.Duration // see Answer
 	lastHeard    time.Time
 	lastSpoke    time.Time
 	terminated   bool
@@ -83,6 +85,9 @@ func (c *Conn) Start() {
 
 // Remote is the peer's open; its zero value before the peer has opened.
 func (c *Conn) Remote() *wire.Open { return &c.remote }
+
+// Hostname returns the hostname of our open.
+func (c *Conn) Hostname() string { return c.cfg.Hostname }
 
 // User is the name proven by SASL; empty for ANONYMOUS and without SASL.
 func (c *Conn) User() string { return c.user }
@@ -338,18 +343,20 @@ func (c *Conn) awaitAnswer() error {
 	if c.cfg.Answer == nil {
 		return nil
 	}
-	ours := wire.Open{OfferedCapabilities: c.cfg.OfferedCapabilities, Properties: c.cfg.Properties}
-	refusal := c.cfg.Answer(&ours)
-	c.cfg.OfferedCapabilities, c.cfg.Properties = ours.OfferedCapabilities, ours.Properties
-	switch {
-	case c.phase != phaseOpen: // The owner has closed the connection meanwhile.
+	ours := Answer{Open: c.ourOpen()}
+	err := c.cfg.Answer(&ours)
+	if c.phase != phaseOpen { // The owner has closed the connection meanwhile.
 		return ErrUnanswered
-	case refusal != nil:
-		c.sendClose(refusal)
-		c.phase = phaseClosed
-		return &ConnectionError{Condition: refusal.Condition, Text: refusal.Description}
 	}
-	return nil
+	cfg := &c.cfg
+	cfg.ContainerID, cfg.MaxFrameSize, cfg.ChannelMax = ours.ContainerID, ours.MaxFrameSize, ours.ChannelMax
+	cfg.OfferedCapabilities, cfg.DesiredCapabilities, cfg.Properties = ours.OfferedCapabilities, ours.DesiredCapabilities, ours.Properties
+	cfg.IdleTimeout, c.maxSilence = time.Duration(ours.IdleTimeout)*time.Millisecond, ours.MaxSilence
+	if e, ok := err.(*ConnectionError); ok {
+		c.sendClose(&wire.Error{Condition: e.Condition, Description: e.Text, Info: e.Info})
+		c.phase = phaseClosed
+	}
+	return err
 }
 
 func (c *Conn) sendOpen() {
@@ -357,6 +364,11 @@ func (c *Conn) sendOpen() {
 		return
 	}
 	c.openSent = true
+	o := c.ourOpen()
+	c.sendPerformative(0, o.Append)
+}
+
+func (c *Conn) ourOpen() wire.Open {
 	o := wire.Open{
 		ContainerID:         c.cfg.ContainerID,
 		Hostname:            c.cfg.Hostname,
@@ -369,7 +381,7 @@ func (c *Conn) sendOpen() {
 	if c.cfg.IdleTimeout > 0 {
 		o.IdleTimeout = uint32(min(c.cfg.IdleTimeout.Milliseconds(), 1<<31))
 	}
-	c.sendPerformative(0, o.Append)
+	return o
 }
 
 func (c *Conn) handleClose(body []byte) error {
@@ -462,7 +474,7 @@ func (c *Conn) Tick(now time.Time) (time.Duration, error) {
 	}
 	next := time.Duration(1 << 62)
 	if c.cfg.IdleTimeout > 0 {
-		limit := 2 * c.cfg.IdleTimeout
+		limit := cmp.Or(c.maxSilence, 2*c.cfg.IdleTimeout)
 		if now.Sub(c.lastHeard) >= limit {
 			return 0, c.fail(&ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: fmt.Sprintf("no frame for %v", limit), Silent: true})
 		}

@@ -16,7 +16,7 @@ type ConnectionError struct {
 	Text      string
 	Info      wire.Map
 	Remote    bool
-	Silent    bool // the peer sent nothing for twice the idle time-out
+	Silent    bool // the peer has sent nothing for longer than the idle time-out allows
 }
 
 // SessionError ends a session; the connection lives on.

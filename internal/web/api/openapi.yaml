@@ -314,7 +314,7 @@ paths:
       parameters: *named
       responses: {"204": {description: The connection is closed.}, default: *error}
   /api/v1/links:
-    get: {<<: *list, summary: List the AMQP links}
+    get: {<<: *list, summary: List the AMQP links, description: "A passed link also has state, hop, virtualHost, remote, movingTo and reason."}
   /api/v1/peers:
     get: {<<: *list, summary: List linked routers and the components of the mesh}
   /api/v1/peers/{name}/forget:

@@ -84,7 +84,7 @@ interface Connection extends Entity {
   hop: string;
 }
 /** Where a passed link leads. Other links have none of this. */
-interface Passage { hop?: string; remote?: string; state?: string; movingTo?: string; reason?: string }
+interface Passage { hop?: string; virtualHost?: string; remote?: string; state?: string; movingTo?: string; reason?: string }
 interface Link extends Entity, Passage {
   connection: number; container: string; class: string; address: string; credit: number; inFlight: number; messages: number;
 }

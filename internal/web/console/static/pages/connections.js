@@ -4,10 +4,10 @@ import { useListing, useRates } from "../hooks.js";
 import { actions, chip, code, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {Link} link */
-function passageView({ hop, remote, state, movingTo, reason }) {
+function passageView({ hop, virtualHost, remote, state, movingTo, reason }) {
   if (!state) return "";
   return html`
-    <div>${hop && code(hop)} ${remote && code(remote)} ${chip(state)} ${movingTo && html`to ${code(movingTo)}`}</div>
+    <div>${hop && code(hop)} ${virtualHost && code(virtualHost)} ${remote && code(remote)} ${chip(state)} ${movingTo && html`to ${code(movingTo)}`}</div>
     ${reason && soft(reason)}`;
 }
 

@@ -1,0 +1,79 @@
+package amqp
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Credentials are a client's login, kept to be shown to brokers. They are comparable, and the zero
+// value is ANONYMOUS.
+type Credentials struct {
+	User string // the name that the client has given, if any
+
+	mechanism   wire.Symbol
+	response    string
+	hasResponse bool
+}
+
+// IsAnonymous reports whether the client has used ANONYMOUS, or no SASL.
+func (c Credentials) IsAnonymous() bool { return c.mechanism == "" }
+
+// Mechanism returns the name of the SASL mechanism.
+func (c Credentials) Mechanism() string { return string(cmp.Or(c.mechanism, mechAnonymous)) }
+
+func (c Credentials) initialResponse() []byte {
+	if !c.hasResponse {
+		return nil
+	}
+	return []byte(c.response)
+}
+
+// ShowsSecret reports whether a mechanism sends a password or a token as it is, and so needs TLS.
+func ShowsSecret(mechanism string) bool {
+	return mechanism == string(mechPlain) || mechanism == string(mechXOAuth2)
+}
+
+// IsOnlyDelegated reports whether a mechanism is one that only a broker can judge.
+func IsOnlyDelegated(mechanism string) bool {
+	return mechanism == string(mechXOAuth2) || mechanism == string(mechCBS)
+}
+
+// Delegated returns the server side of a mechanism for a login that somebody else judges. ok is false
+// if such a login cannot be repeated at a broker. judge returns an error as engine.Exchange does. The
+// connection has no user afterwards.
+func Delegated(mechanism string, judge func(Credentials) error) (_ engine.Mechanism, ok bool) {
+	d := delegated{wire.Symbol(mechanism), judge}
+	ok = d.mechanism == mechPlain || d.mechanism == mechAnonymous || IsOnlyDelegated(mechanism)
+	return engine.Mechanism{Name: d.mechanism, Start: func() engine.Exchange { return d }}, ok
+}
+
+type delegated struct {
+	mechanism wire.Symbol
+	judge     func(Credentials) error
+}
+
+func (d delegated) Step(response []byte) (challenge []byte, user string, done bool, err error) {
+	if response == nil && ShowsSecret(string(d.mechanism)) {
+		return []byte{}, "", false, nil // The client sends its secret in answer to an empty challenge.
+	}
+	c := Credentials{mechanism: d.mechanism, response: string(response), hasResponse: response != nil}
+	switch d.mechanism {
+	case mechAnonymous:
+		c = Credentials{}
+	case mechPlain: // A token may be as long as a frame, and RabbitMQ's clients send no name with it.
+		name, password, err := parsePlain(response)
+		if err != nil {
+			return nil, "", false, err
+		}
+		c.User, c.response = name, "\x00"+name+"\x00"+password
+	case mechXOAuth2: // user=NAME ^A auth=Bearer TOKEN ^A ^A
+		first, _, hasMore := strings.Cut(c.response, "\x01")
+		if name, ok := strings.CutPrefix(first, "user="); ok && hasMore {
+			c.User = name
+		}
+	}
+	return nil, "", true, d.judge(c)
+}
