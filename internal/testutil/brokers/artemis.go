@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 //go:embed artemis
@@ -26,6 +27,9 @@ type Artemis struct {
 
 	// AdmitsAll turns logins and permissions off, so that any token is a password.
 	AdmitsAll bool
+
+	// IdleLimit, if not 0, is how long a client may be silent.
+	IdleLimit time.Duration
 }
 
 // Prepare writes the broker's files, and returns the command that runs the distribution in $ARTEMIS.
@@ -50,6 +54,9 @@ func (a Artemis) Prepare() (command []string, err error) {
 	command = []string{"java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:-UsePerfData"}
 	if !a.Optimize {
 		command = append(command, "-XX:TieredStopAtLevel=1")
+	}
+	if a.IdleLimit != 0 {
+		command = append(command, fmt.Sprintf("-Dbrokerconfig.connectionTTLOverride=%d", a.IdleLimit.Milliseconds()))
 	}
 	if a.AdmitsAll {
 		command = append(command, "-Dbrokerconfig.securityEnabled=false")

@@ -23,6 +23,8 @@ type Rabbit struct {
 	// its kid. The tokens need the audience "rabbitmq". The users above can still log in.
 	TokenKey, TokenKeyID string
 
+	Heartbeat int // the setting of that name, in seconds; 0 leaves the default
+
 	install string // the conda environment; set by Prepare
 }
 
@@ -45,6 +47,9 @@ func (r *Rabbit) Prepare() (err error) {
 			"distribution.listener.interface = 127.0.0.1\n" +
 			"load_definitions = " + r.path("definitions.json") + "\n" +
 			"log.console = false\nlog.file = " + r.Log() + "\nlog.file.level = warning\n",
+	}
+	if r.Heartbeat != 0 {
+		files["rabbitmq.conf"] += fmt.Sprintf("heartbeat = %d\n", r.Heartbeat)
 	}
 	if r.TokenKey != "" {
 		files["plugins"], files["token-key.pem"] = "[rabbitmq_shovel, rabbitmq_auth_backend_oauth2].", r.TokenKey
