@@ -9,11 +9,15 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 	var requests []request
 	var commands []Command
 	flush := func() {
+		before := c.table.Snapshot()
 		c.commit(caller, commands, func(i int, ch routetable.Change, err error) {
 			q, a := requests[i], answer{}
 			if err == nil {
 				a = changeAnswer(ch)
 				c.warnOfLinkHops(a, ch)
+				after := c.table.Snapshot() // It may hold later edits of the batch, whose warnings then come early.
+				c.addNewWarnings(a, before, after)
+				before = after
 			}
 			answered(replyWith(q, c.withRevision(tableOperations[q.operation], a), err))
 		})

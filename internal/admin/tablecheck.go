@@ -15,7 +15,7 @@ func SetTableCheck(c *Core, check TableCheck) { c.tableCheck.Store(&check) }
 // addNewWarnings adds to an answer the warnings of the TableCheck that hold after a change, and did not before.
 func (c *Core) addNewWarnings(a answer, before, after *routetable.Snapshot) {
 	check := c.tableCheck.Load()
-	if check == nil {
+	if check == nil || before == after {
 		return
 	}
 	body, old := a.body.(map[string]any), (*check)(before)
