@@ -27,7 +27,7 @@ type generator struct {
 
 // Generate returns the scenario of a seed. Every fourth is that of a cluster, every fourth one of
 // link routes, and every sixteenth a comparison with and without optional routes.
-// Another eighth has publishes, a sixteenth a source that reads a topic, and a sixteenth failovers to names.
+// Another eighth has publishes, a sixteenth a source that reads a topic, and a sixteenth failovers.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
@@ -314,7 +314,7 @@ func (g *generator) outage() {
 	g.add("wait", oneOf(g, "1ms", "12s"))
 }
 
-// failover sends to a group whose standby is a name with several hops. Other routes may lead to those too.
+// failover sends to a group whose standby is a hop, or a name with several. Other routes may lead to those too.
 func (g *generator) failover() {
 	node, sender := g.node(), name(&g.senders, "s")
 	address, standby := "to-"+sender, "standby-"+sender
@@ -322,12 +322,14 @@ func (g *generator) failover() {
 	route := func(words ...string) { g.routes = append(g.routes, g.add("route", node, strings.Join(words, " "))) }
 	pick := oneOf(g, "pick=first", "pick=any")
 	route(address, oneOf(g, "amqp://absent/q1", hop()), pick)
-	route(address, "route:"+standby, pick, "order=1")
-	for range 2 + g.IntN(2) {
+	spare := hop()
+	route(address, oneOf(g, "route:"+standby, spare), pick, "order=1")
+	route(standby, spare)
+	for range 1 + g.IntN(2) {
 		route(standby, hop(), oneOf(g, "", "", "", "optional"))
 	}
 	for range g.IntN(3) {
-		route(address+"*", hop(), oneOf(g, "optional", "optional timeout=500ms", "pick=first", "pick=first"))
+		route(address+"*", oneOf(g, spare, hop()), oneOf(g, "", "", "optional", "optional timeout=500ms", "pick=first", "pick=first"))
 	}
 	g.add("sender", sender, node, "target="+address)
 	g.add("answer", oneOf(g, g.brokers...), string(oneOf(g, release, release, reject)), oneOf(g, "n=1", "n=4"))
