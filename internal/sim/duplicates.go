@@ -74,16 +74,17 @@ func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 func (w *world) mayBeRetriedBlindly(x *arrival, f fate) bool {
 	m, ways := x.m, f.paths.to(x.place)
 	since := span{m.attempts[0].from, x.from}
+	mayWaitInLoop := f.mayLoop && since.to-since.from >= time.Second // for the credit that it holds itself
 	switch {
 	case !m.isPulled() && !m.durable: // It is sent again only if no required receiver has it.
-		return ways.areRemote() && !f.requires(x.place) && (f.mayMiss || w.mayHaveFailed(x, f.countingPaths()))
+		return ways.areRemote() && !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
 	case since.to-since.from >= fanOutTimeout && w.hasSilenceOn(ways, since): // The router may have given up on the answer.
 		return true
 	case !f.requires(x.place):
 		return f.mayFail() || w.mayHaveFailed(x, f.paths)
 	case !ways.areRemote():
 		return false
-	case f.mayMissInPart, f.mayLoop && since.to-since.from >= time.Second: // A copy in a loop may wait for its own credit.
+	case f.mayMissInPart, mayWaitInLoop:
 		return true
 	case f.changed: // A source asks a router again if its other hops have gone.
 		return w.mayHaveFailed(x, f.countingPaths())
