@@ -116,7 +116,8 @@ func (l *link) follow() {
 		return
 	}
 	if l.belongsToBroker() {
-		if m.isRenewal = l.needsRenewal(); m.isRenewal {
+		m.view, m.isRenewal = c.view, l.needsRenewal() // It must not keep an old table in memory.
+		if m.isRenewal {
 			l.wantMove()
 			l.moveInPlace()
 		} else {
