@@ -288,6 +288,7 @@ func (s *Session) drop(e *wire.Error, why error) {
 	}
 	for _, l := range s.links {
 		if l != nil {
+			l.forgetName() // An attach that has had no answer will get none.
 			l.drop(why)
 		}
 	}
