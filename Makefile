@@ -16,8 +16,9 @@ RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
 ARTEMIS     ?= $(CURDIR)/.tools/artemis
 JMS         ?= $(CURDIR)/.tools/jms
 BROKER_JARS ?= $(CURDIR)/.tools/brokers
+OIDC_JARS   ?= $(CURDIR)/.tools/artemis-oidc
 
-export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS
+export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS
 
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
 docs test interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
@@ -152,7 +153,8 @@ lint-clients: artemis jms embedded-brokers ## the client programs and brokers of
 	classes=$$(mktemp -d) && trap 'rm -rf "$$classes"' EXIT && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -cp "$(JMS)/*" -d "$$classes" testdata/jms/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(ARTEMIS)/lib/*" -d "$$classes" testdata/core/*.java && \
-		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(BROKER_JARS)/*" -d "$$classes" testdata/brokers/*.java
+		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(BROKER_JARS)/*" -d "$$classes" testdata/brokers/*.java && \
+		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(OIDC_JARS)/*" -d "$$classes" testdata/artemis/*.java
 	go vet -C testdata/sdk ./...
 	go run -C testdata/sdk $(STATICCHECK) ./...
 
@@ -236,9 +238,10 @@ endef
 jms: java
 	$(call INSTALL_JARS,testdata/jms/pom.xml,$(JMS))
 
-# ActiveMQ Classic and Qpid Broker-J.
+# ActiveMQ Classic, Qpid Broker-J, and an Artemis that is new enough to check tokens.
 embedded-brokers: java
 	$(call INSTALL_JARS,testdata/brokers/pom.xml,$(BROKER_JARS))
+	$(call INSTALL_JARS,testdata/artemis/pom.xml,$(OIDC_JARS))
 
 java:
 	@{ command -v javac && command -v mvn; } >/dev/null || \

@@ -17,15 +17,16 @@ import (
 type artemis struct {
 	*process // the JVM
 
-	owner   *testing.T // the broker outlives a subtest that restarts it
-	addr    string
-	command []string
+	owner    *testing.T // the broker outlives a subtest that restarts it
+	addr     string
+	password string // of brokers.User
+	command  []string
 }
 
 // startArtemis starts the broker that $ARTEMIS names, by default the one that make broker installs.
 func startArtemis(t *testing.T, options ...func(*brokers.Artemis)) *artemis {
 	t.Helper()
-	b := &artemis{owner: t, addr: ports.Reserve(t)}
+	b := &artemis{owner: t, addr: ports.Reserve(t), password: brokers.Password}
 	settings := brokers.Artemis{Dir: t.TempDir(), Addr: b.addr}
 	for _, option := range options {
 		option(&settings)
@@ -57,7 +58,7 @@ func (b *artemis) run(t *testing.T) {
 }
 
 func (b *artemis) dial(t *testing.T) (*amqp.Conn, error) {
-	return amqp.Dial(within(t), "amqp://"+b.addr, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(brokers.User, brokers.Password)})
+	return amqp.Dial(within(t), "amqp://"+b.addr, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(brokers.User, b.password)})
 }
 
 // session connects straight to the broker until the test ends.

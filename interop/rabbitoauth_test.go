@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -83,6 +84,27 @@ func TestRabbitMQOAuth(t *testing.T) {
 		r.finishSource(t, 1000, backlog, 0)
 	})
 
+	kept := b.queue(t, "classic")
+	t.Run("a passed link gets new tokens on its connection, until the issuer gives none", func(t *testing.T) {
+		t.Parallel()
+		var frames frameCounts
+		c := layCable(t, b.addr)
+		c.editFrames(frames.count)
+		tokens.SetClient("revoked", issuer.Client{Secret: rabbitPassword, Audience: "rabbitmq", Lifetime: tokenLife})
+		login := strings.Replace(oauth, "clientID: router", "clientID: revoked", 1)
+		r := startBrokerRouter(t, rows("JOBS", kept.via("broker.invalid")+" ; mode=link"),
+			fmt.Sprintf(`{url: "amqp://broker.invalid", dial: "amqp://%s", %s}`, c.addr, login))
+		sender := senderTo(t, r, "JOBS")
+		for n := range ticks(100*time.Millisecond, 2*tokenLife) {
+			wantOutcome(t, sender, messageWithID(fmt.Sprint(n)), "accepted")
+		}
+		if connections := frames.opens.Load() / 2; connections != 1 {
+			t.Errorf("the router has made %d connections, want 1", connections)
+		}
+		tokens.SetClient("revoked", issuer.Client{Secret: "another"})
+		wantForcedClose(t, sender)
+	})
+
 	for _, way := range []string{"link route", "source"} {
 		q := b.queue(t, "quorum")
 		t.Run("an unsettled message outlasts its token/"+way, func(t *testing.T) {
@@ -129,6 +151,20 @@ func TestRabbitMQOAuth(t *testing.T) {
 			to := passed.via("broker.invalid") + " ; mode=link"
 			passThroughRenewals(t, startBrokerRouter(t, rows("IN", to, "OUT", to), hop("broker.invalid", oauth)), passed)
 		})
+	}
+}
+
+// wantForcedClose sends until that fails. The reason must be amqp:connection:forced.
+func wantForcedClose(t *testing.T, sender *amqp.Sender) {
+	t.Helper()
+	var err error
+	eventually(t, "sending fails", func() bool {
+		err = sender.Send(within(t), messageWithID("late"), nil)
+		return err != nil
+	})
+	closed, ok := errors.AsType[*amqp.ConnError](err)
+	if !ok || closed.RemoteErr == nil || closed.RemoteErr.Condition != amqp.ErrCondConnectionForced {
+		t.Errorf("got %v, want a close with %s", err, amqp.ErrCondConnectionForced)
 	}
 }
 

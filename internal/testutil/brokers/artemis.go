@@ -25,9 +25,6 @@ type Artemis struct {
 	// AllProtocols has the acceptor serve Core, OpenWire, STOMP and MQTT too.
 	AllProtocols bool
 
-	// AdmitsAll turns logins and permissions off, so that any token is a password.
-	AdmitsAll bool
-
 	// IdleLimit, if not 0, is how long a client may be silent.
 	IdleLimit time.Duration
 }
@@ -57,9 +54,6 @@ func (a Artemis) Prepare() (command []string, err error) {
 	}
 	if a.IdleLimit != 0 {
 		command = append(command, fmt.Sprintf("-Dbrokerconfig.connectionTTLOverride=%d", a.IdleLimit.Milliseconds()))
-	}
-	if a.AdmitsAll {
-		command = append(command, "-Dbrokerconfig.securityEnabled=false")
 	}
 	if a.AllProtocols {
 		command = append(command, "-Dprotocols=AMQP,CORE,OPENWIRE,STOMP,MQTT")

@@ -16,16 +16,30 @@ const (
 
 // Command returns the command that runs the broker from the jars in $BROKER_JARS, on a port of loopback. dir is empty.
 func (e Embedded) Command(port, dir string) ([]string, error) {
-	jars, err := Installed("BROKER_JARS", "brokers")
+	return launch("BROKER_JARS", "brokers", "brokers/Broker.java", string(e), port, Password, dir)
+}
+
+// OIDCArtemis returns the command that runs an Artemis which takes the tokens of an issuer, from the
+// jars in $OIDC_JARS. testdata/artemis/OidcArtemis.java describes the settings. dir is empty.
+func OIDCArtemis(port, issuerURL, dir string) ([]string, error) {
+	return launch("OIDC_JARS", "artemis-oidc", "artemis/OidcArtemis.java", port, issuerURL, dir)
+}
+
+// launch returns the command that runs a source file of testdata with the jars that Installed finds.
+func launch(variable, name, source string, args ...string) ([]string, error) {
+	jars, err := Installed(variable, name)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := os.Stat(jars); err != nil {
 		return nil, fmt.Errorf("%w: make broker installs it", err)
 	}
-	launcher, err := filepath.Abs(filepath.Join("..", "testdata", "brokers", "Broker.java"))
-	return []string{
-		"java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(jars, "*"),
-		launcher, string(e), port, Password, dir,
-	}, err
+	launcher, err := filepath.Abs(filepath.Join("..", "testdata", source))
+	if err != nil {
+		return nil, err
+	}
+	return append([]string{
+		"java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1",
+		"-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", filepath.Join(jars, "*"), launcher,
+	}, args...), nil
 }
