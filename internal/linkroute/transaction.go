@@ -177,10 +177,13 @@ func (t *transaction) advance() {
 // finish answers the discharge with the broker's outcome, unless a commit has become a rollback.
 func (t *transaction) finish(state []byte) {
 	c := t.owner.s.c
-	if t.failure != nil && !t.rollsBack {
+	hasFailed := t.failure != nil && !t.rollsBack
+	if hasFailed {
 		state = (&wire.State{Kind: wire.Rejected, Error: t.failure}).Append(nil)
 	}
-	if t.discharge != nil {
+	// A client that has lost its broker learns that from the close, as it would directly.
+	isToldByClose := hasFailed && c.farewell != nil
+	if t.discharge != nil && !isToldByClose {
 		t.discharge.SendState(state, true)
 	}
 	t.discharge, t.isOver = nil, true
