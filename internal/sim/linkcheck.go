@@ -187,7 +187,8 @@ func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
 	case slices.Contains(v.expulsions, describeError(e)):
 	case v.hasLostBroker() && (isForced || e == nil && v.isSilent(life)):
 	case !v.isOpen && e == nil && v.isSilent(life):
-	case !v.isOpen && (w.mayRefuseOpen(v.app.gateway, life) || isForced && v.pathTo(home.places).mayRefuse(life)):
+	case !v.isOpen && w.mayRefuseOpen(v.app.gateway, life):
+	case !v.isOpen && (isForced || e == nil) && v.pathTo(home.places).mayRefuse(life):
 	default:
 		w.fail(asDirectly, "close", nil, "%s is closed with %s", v.name, describeError(e))
 	}
