@@ -85,7 +85,8 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		q.finish(cp, cause.TooLarge, nil)
 		return true
 	}
-	settled := m.wantsNoOutcome()
+	// Only an outcome shows that a broker refuses an expired token. Artemis drops pre-settled messages then.
+	settled := m.wantsNoOutcome() && !(q.peer != nil && q.c.c.Token().HasExpired())
 	switch l.SenderMode() {
 	case engine.SenderSettled:
 		settled = true

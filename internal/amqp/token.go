@@ -50,8 +50,7 @@ const maxClockSkew = 30 * time.Second
 // HasExpired reports whether a broker may take the token to have expired. That allows for a tenth
 // of its life, or for maxClockSkew if that is less.
 func (t Token) HasExpired() bool {
-	skew := min(t.Expiry.Sub(t.RenewAt)/5, maxClockSkew)
-	return !t.Expiry.IsZero() && time.Until(t.Expiry) <= skew
+	return !t.Expiry.IsZero() && time.Until(t.Expiry) <= min(t.Expiry.Sub(t.RenewAt)/5, maxClockSkew)
 }
 
 // withoutPassword returns what a connection keeps of the token.

@@ -326,3 +326,18 @@ func TestOnlyASourceOfADeclaredQueueFollows(t *testing.T) {
 		})
 	}
 }
+
+func TestAHopWithOnlyPreSettledMessagesNoticesAnExpiredToken(t *testing.T) {
+	scene(t, func(w *world) {
+		b := w.start(&tokenBroker{refusal: refusalsOfAnExpiredToken["unauthorized"], keepConnections: true})
+		w.add("out", b.url+"/out")
+		client := w.dial(w.plain).begin()
+		out := client.attach(0, sender("s", "out")).attached()
+		expect[*wire.Flow](client)
+		for i := range 4 {
+			out.transfer(wire.Transfer{Settled: true}, message("", fmt.Sprint(i)))
+			w.stall(tokenLife / 2)
+		}
+		w.contains("the queue", fmt.Sprint(b.state().Ready), "3")
+	})
+}
