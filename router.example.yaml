@@ -19,6 +19,8 @@ oauth:
   issuer: ""                      # the iss of the tokens, such as https://login.example/realms/main
   audience: ""                    # their aud, such as fingerpost
   jwks: ""                        # a file or URL; default: from the issuer's discovery document
+  claims: []                      # that hold the scopes, such as [scp, roles]; default: [scope]
+  refresh:                        # how often the keys are read; default: 20s
 
 # Whether the receivers of an address compete or each get a copy. The first match decides.
 addresses:
@@ -74,6 +76,7 @@ hops:
       clientSecret:               # a secret
       clientSecretFile: ""
       scopes: []
+      parameters: {}              # further fields of the token request, such as audience
       ca: ""                      # verifies the issuer's certificate; default: the system's CAs
       keepConnections: false      # true if the broker checks a token only at the login
     login: ""                     # client: passed links log in with their client's credentials

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -66,12 +67,34 @@ func (c *Conn) RenewToken(ctx context.Context) error {
 	case <-ctx.Done():
 		err = errors.New("the hop has not answered the new token")
 	}
+	if err == nil && r.receiver != nil {
+		err = c.awaitVerdict(ctx, old, token)
+	}
 	c.Do(func() {
 		if s.End(nil); err == nil {
 			c.token = token.withoutPassword()
 		}
 	})
 	return err
+}
+
+// verdictWait is how long RabbitMQ gets to check a new token.
+const verdictWait = time.Second
+
+// awaitVerdict returns an error if RabbitMQ refuses a token. It answers 204 before its check, and then
+// closes the connection if that fails.
+func (c *Conn) awaitVerdict(ctx context.Context, old, token Token) error {
+	select {
+	case <-time.After(min(verdictWait, time.Until(old.Expiry).Abs()/4)):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-c.Done():
+	}
+	if refusesLogin(c.Err()) {
+		c.tokens.Discard(token)
+	}
+	return errors.New("the hop has closed the connection after the new token")
 }
 
 // tokenRequest is the engine.Relay of a renewal's links.

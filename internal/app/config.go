@@ -52,10 +52,11 @@ type Config struct {
 	// Users is the users file, as `routectl user add` writes it. It is read again when it changes.
 	Users string `yaml:"users"`
 	// OAuth lets clients log in with a JWT of up to 16 KiB: as the `PLAIN` password with any user name, or
-	// over HTTP as a Bearer token. The user is its `sub`. Its `scope` gives the rights: `fingerpost.role:ROLE`,
+	// over HTTP as a Bearer token. The user is its `sub`. Its scopes give the rights: `fingerpost.role:ROLE`,
 	// and `fingerpost.send:`, `fingerpost.receive:`, `fingerpost.edit:` or `fingerpost.edit-to:` with one entry
-	// of that list. The highest role counts, and is at most `operator` beside `edit` or `edit-to`. A token is
-	// refused if it has none of these scopes, another one that begins with `fingerpost.`, or no `exp`. A
+	// of that list. The highest role counts, and is at most `operator` beside `edit` or `edit-to`. Without a
+	// role, `edit` makes an operator. A token is refused if it has none of these scopes, another one that
+	// begins with `fingerpost.` in any letter case, no `exp`, a `cnf`, or the `typ` of another kind of token. A
 	// reload that changes `oauth` closes the connections that logged in with a token.
 	OAuth OAuth `yaml:"oauth"`
 	// Relay configures the Thuum relay: requests and responses on topics, over WebSockets at

@@ -3,6 +3,8 @@ package app
 import (
 	"crypto/tls"
 	"errors"
+	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -26,6 +28,9 @@ type HopOAuth struct {
 	ClientSecretFile string `yaml:"clientSecretFile"`
 	// Scopes are the scopes to ask for. Default: those that the issuer chooses.
 	Scopes []string `yaml:"scopes"`
+	// Parameters are further fields of the token request, such as `{audience: "https://broker.example"}`
+	// for Auth0, or `resource`.
+	Parameters map[string]string `yaml:"parameters"`
 	// CA is the PEM file of the CAs that verify the issuer's certificate. Default: the system's CAs.
 	CA string `yaml:"ca"`
 	// KeepConnections is for a broker that checks a token only at the login, as Qpid Broker-J does. No link then
@@ -34,7 +39,7 @@ type HopOAuth struct {
 }
 
 func (o *HopOAuth) isSet() bool {
-	return o.TokenURL+o.ClientID+o.ClientSecretFile+o.CA != "" || len(o.Scopes) > 0 || o.KeepConnections
+	return o.TokenURL+o.ClientID+o.ClientSecretFile+o.CA != "" || len(o.Scopes)+len(o.Parameters) > 0 || o.KeepConnections
 }
 
 // checkOAuth says what is wrong with the hop's oauth, and under which key, without reading files.
@@ -57,12 +62,20 @@ func (h *Hop) checkOAuth() (key string, err error) {
 	case len(h.SASL) > 0 && !slices.Contains(h.SASL, "PLAIN"):
 		return ".sasl", errors.New("a token is sent by PLAIN: remove sasl, or add PLAIN")
 	}
+	for _, name := range slices.Sorted(maps.Keys(o.Parameters)) {
+		isTaken := slices.Contains([]string{"grant_type", "client_id", "client_secret"}, name) || name == "scope" && len(o.Scopes) > 0
+		if isTaken {
+			return ".oauth.parameters", fmt.Errorf("the router sets %s itself: remove it", name)
+		}
+	}
 	return "", nil
 }
 
 // source reads the files of a valid oauth. key is the one that names what is wrong.
 func (o *HopOAuth) source() (_ forwarder.TokenSource, key string, err error) {
-	options := oauthclient.Options{TokenURL: o.TokenURL, ClientID: o.ClientID, Scopes: o.Scopes, TLS: &tls.Config{MinVersion: tls.VersionTLS12}}
+	options := oauthclient.Options{
+		TokenURL: o.TokenURL, ClientID: o.ClientID, Scopes: o.Scopes, Parameters: o.Parameters, TLS: &tls.Config{MinVersion: tls.VersionTLS12},
+	}
 	if options.ClientSecret, err = readPassword(o.ClientSecretFile); err != nil {
 		return nil, ".clientSecretFile", err
 	}

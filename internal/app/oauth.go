@@ -1,6 +1,9 @@
 package app
 
 import (
+	"reflect"
+	"time"
+
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/tokenlogin"
 )
@@ -11,21 +14,34 @@ type OAuth struct {
 	Issuer string `yaml:"issuer"`
 	// Audience must be in the `aud` of a token.
 	Audience string `yaml:"audience"`
-	// JWKS is the file or URL of the issuer's public keys: RSA, ECDSA or Ed25519. They are read every 20 s,
+	// JWKS is the file or URL of the issuer's public keys: RSA, ECDSA or Ed25519. They are read as `refresh` says,
 	// and when a token has an unknown key. While that fails, the known keys stay in use. `http://` is
 	// allowed on loopback only; `https://` is verified with the system's CAs. Default: the `jwks_uri` of
 	// `ISSUER/.well-known/openid-configuration`.
 	JWKS string `yaml:"jwks"`
+	// Claims lists the claims that hold scopes, each as a text or an array, such as
+	// `[scp, roles, permissions, realm_access.roles]`. Their scopes add up. A dot leads into an object,
+	// unless a claim has that whole name. Default: `[scope]`.
+	Claims []string `yaml:"claims"`
+	// Refresh is how often the keys are read, and so how long a withdrawn key still works. It is at
+	// least 1 s. Default: `20s`.
+	Refresh Duration `yaml:"refresh"`
 }
 
-func (o OAuth) on() bool { return o != OAuth{} }
+func (o OAuth) on() bool {
+	return o.Issuer+o.Audience+o.JWKS != "" || len(o.Claims) > 0 || o.Refresh != 0
+}
+
+func (o OAuth) options() tokenlogin.Options {
+	return tokenlogin.Options{Issuer: o.Issuer, Audience: o.Audience, JWKS: o.JWKS, Claims: o.Claims, Refresh: time.Duration(o.Refresh)}
+}
 
 // check says what is wrong, and under which key. It asks no server.
 func (o OAuth) check() (key string, err error) {
 	if !o.on() {
 		return "", nil
 	}
-	key, err = tokenlogin.Options(o).Check()
+	key, err = o.options().Check()
 	return "." + key, err
 }
 
@@ -53,7 +69,7 @@ func (c *Config) loginKey() string {
 func (s *secrets) useOAuth(o OAuth) forwarder.Tokens {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if v := s.tokens.Load(); v != nil && OAuth(v.Options()) != o {
+	if v := s.tokens.Load(); v != nil && !reflect.DeepEqual(v.Options(), o.options()) {
 		v.Close()
 		s.tokens.Store(nil)
 	}
@@ -61,7 +77,7 @@ func (s *secrets) useOAuth(o OAuth) forwarder.Tokens {
 		return nil
 	}
 	if s.tokens.Load() == nil {
-		s.tokens.Store(tokenlogin.Start(tokenlogin.Options(o), s.log))
+		s.tokens.Store(tokenlogin.Start(o.options(), s.log))
 	}
 	return s.tokens.Load()
 }

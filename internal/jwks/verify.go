@@ -44,8 +44,17 @@ func parseToken(text string) (*jwt.JSONWebToken, error) {
 	return t, nil
 }
 
-// Verify checks a token's signature, and decodes its claims into a struct. The caller has to check those.
-func (s *Set) Verify(text string, claims any) error {
+// TypeOf returns a token's header typ in lower case and without "application/" (RFC 7515, 4.1.9), or "".
+func TypeOf(text string) string {
+	t, err := parseToken(text)
+	if err != nil || t.Headers[0].ExtraHeaders[jose.HeaderType] == nil {
+		return ""
+	}
+	return strings.TrimPrefix(strings.ToLower(fmt.Sprint(t.Headers[0].ExtraHeaders[jose.HeaderType])), "application/")
+}
+
+// Verify checks a token's signature, and decodes its claims into each struct or map. The caller has to check those.
+func (s *Set) Verify(text string, claims ...any) error {
 	t, err := parseToken(text)
 	if err != nil {
 		return err
@@ -55,7 +64,7 @@ func (s *Set) Verify(text string, claims any) error {
 		if differ(k.KeyID, header.KeyID) || differ(k.Algorithm, header.Algorithm) {
 			continue
 		}
-		if err = t.Claims(k.Key, claims); err == nil {
+		if err = t.Claims(k.Key, claims...); err == nil {
 			return nil
 		}
 		refusal = fmt.Errorf("%w: %s", ErrSignature, strings.TrimPrefix(err.Error(), "go-jose/go-jose: "))

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// A key that is added or withdrawn is known after loadEvery + loadTimeout, which is less than 30 s.
-	loadEvery   = 20 * time.Second
-	loadTimeout = 8 * time.Second
+	// A key that is withdrawn is known after defaultRefresh + loadTimeout, which is less than 30 s.
+	defaultRefresh = 20 * time.Second
+	loadTimeout    = 8 * time.Second
 
 	// askEvery is the least time between two loads that logins cause, so that bad tokens cannot flood the issuer.
 	askEvery = 5 * time.Second
@@ -26,6 +26,7 @@ const (
 // keyCache holds the keys that were last loaded. They stay in use for as long as loading fails.
 type keyCache struct {
 	load      func(context.Context) (*jwks.Set, error)
+	every     time.Duration
 	log       *slog.Logger
 	keys      atomic.Pointer[jwks.Set]
 	isFailing atomic.Bool // the latest load has failed
@@ -39,9 +40,9 @@ type keyCache struct {
 	askedAt  time.Time
 }
 
-func startKeyCache(load func(context.Context) (*jwks.Set, error), log *slog.Logger) *keyCache {
+func startKeyCache(load func(context.Context) (*jwks.Set, error), every time.Duration, log *slog.Logger) *keyCache {
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &keyCache{load: load, log: log, wake: make(chan struct{}, 1), cancel: cancel, stopped: make(chan struct{}), nextDone: make(chan struct{})}
+	c := &keyCache{load: load, every: every, log: log, wake: make(chan struct{}, 1), cancel: cancel, stopped: make(chan struct{}), nextDone: make(chan struct{})}
 	c.keys.Store(&jwks.Set{})
 	go c.run(ctx)
 	return c
@@ -76,9 +77,8 @@ func (c *keyCache) refresh(ctx context.Context) {
 
 func (c *keyCache) run(ctx context.Context) {
 	defer close(c.stopped)
-	ticker := time.NewTicker(loadEvery)
-	defer ticker.Stop()
 	for {
+		began := time.Now()
 		switch err := c.loadOnce(ctx); {
 		case ctx.Err() != nil:
 			return
@@ -87,8 +87,12 @@ func (c *keyCache) run(ctx context.Context) {
 		case err == nil && c.isFailing.Swap(false):
 			c.log.Info("loaded the keys for tokens again")
 		}
+		pause := c.every
+		if c.isFailing.Load() { // A failed load must not double the time for which a withdrawn key works.
+			pause = min(pause, defaultRefresh)
+		}
 		select {
-		case <-ticker.C:
+		case <-time.After(pause - time.Since(began)):
 		case <-c.wake:
 		case <-ctx.Done():
 			return

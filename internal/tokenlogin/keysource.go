@@ -9,9 +9,12 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/jwks"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/smallfile"
 )
 
@@ -26,6 +29,10 @@ func (o Options) Check() (key string, err error) {
 		return "issuer", errors.New("it is missing: write the iss of the tokens, such as https://login.example/realms/main")
 	case o.Audience == "":
 		return "audience", errors.New("it is missing: write the aud that tokens for the router have, such as fingerpost")
+	case slices.Contains(o.Claims, ""):
+		return "claims", errors.New("an entry is empty: write the name of a claim, such as scp or realm_access.roles")
+	case o.Refresh != 0 && o.Refresh < time.Second:
+		return "refresh", errors.New("write 1s or more")
 	}
 	if o.JWKS == "" || strings.HasPrefix(strings.ToLower(o.Issuer), "http://") {
 		if err := checkURL(o.Issuer); err != nil {
@@ -65,7 +72,7 @@ const maxRedirects = 10
 
 func newKeySource(o Options) *keySource {
 	return &keySource{o, http.Client{
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		Transport: &backoff.Transport{Next: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}},
 		CheckRedirect: func(r *http.Request, before []*http.Request) error {
 			if len(before) >= maxRedirects {
 				return errors.New("too many redirects")

@@ -16,33 +16,62 @@ const scopePrefix = "fingerpost."
 // rights are what the scopes of a token give.
 type rights struct {
 	role                        admin.Role
+	namesRole                   bool
 	send, receive, edit, editTo []string
 }
 
 func (r *rights) isScoped() bool { return r.edit != nil || r.editTo != nil }
 
-// parseScopes reads the claim scope. A scope of the router's that it cannot read refuses the token: if a misspelt
-// edit scope were ignored, its operator could edit everything.
-func parseScopes(claim any) (r rights, err error) {
+// parseScopes reads the values of the claims that hold scopes. A scope of the router's that it cannot read
+// refuses the token: if a misspelt edit scope were ignored, its operator could edit everything.
+func parseScopes(claims ...any) (r rights, err error) {
 	found := false
-	for _, scope := range scopeList(claim) {
-		if rest, isOurs := strings.CutPrefix(scope, scopePrefix); isOurs {
-			kind, value, _ := strings.Cut(rest, ":")
-			if err := r.add(kind, value); err != nil {
+	for _, claim := range claims {
+		for _, scope := range scopeList(claim) {
+			if !strings.HasPrefix(strings.ToLower(scope), scopePrefix) {
+				continue
+			}
+			if err := r.add(scope); err != nil {
 				return r, fmt.Errorf("the token's scope %.200q: %w", scope, err)
 			}
 			found = true
 		}
 	}
-	if !found {
-		return r, errors.New("the token has no scope for the router, such as fingerpost.send:PATTERN or fingerpost.role:viewer")
-	}
-	if r.isScoped() { // An admin could lift the limit.
+	switch {
+	case !found:
+		return r, errNoScope
+	case r.edit != nil && !r.namesRole:
+		r.role = admin.RoleOperator
+	case r.isScoped(): // An admin could lift the limit.
 		r.role = min(r.role, admin.RoleOperator)
 	}
 	return r, nil
 }
 
+var errNoScope = errors.New("the token has no scope for the router, such as fingerpost.send:PATTERN or fingerpost.role:viewer")
+
+// findClaim returns the value at a path such as realm_access.roles, or nil. A claim's own name may have
+// dots too, as Auth0's https://example.com/roles has.
+func findClaim(claims map[string]any, path string) any {
+	if value, ok := claims[path]; ok {
+		return value
+	}
+	for i, c := range path {
+		if c != '.' {
+			continue
+		}
+		inner, _ := claims[path[:i]].(map[string]any)
+		if len(inner) == 0 {
+			continue
+		}
+		if value := findClaim(inner, path[i+1:]); value != nil {
+			return value
+		}
+	}
+	return nil
+}
+
+// scopeList reads words in one string (RFC 8693, 4.2), or a list as some issuers write it.
 func scopeList(claim any) (scopes []string) {
 	if words, ok := claim.(string); ok {
 		return strings.Fields(words)
@@ -56,14 +85,19 @@ func scopeList(claim any) (scopes []string) {
 	return scopes
 }
 
-func (r *rights) add(kind, value string) error {
+func (r *rights) add(scope string) error {
+	rest, isLowerCase := strings.CutPrefix(scope, scopePrefix)
+	if !isLowerCase {
+		return errors.New("write " + scopePrefix + " in lower case")
+	}
+	kind, value, _ := strings.Cut(rest, ":")
 	if value == "" {
 		return errors.New("a colon and a value must follow")
 	}
 	switch kind {
 	case "role":
 		role, err := admin.ParseRole(value)
-		r.role = max(r.role, role)
+		r.role, r.namesRole = max(r.role, role), true
 		return err
 	case "send":
 		r.send = append(r.send, value)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/jwks"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
 )
@@ -50,6 +51,14 @@ func TestClaimsGiveAnAccountOrARefusal(t *testing.T) {
 		{c{"scope": "openid fingerpost.role:viewer"}, "ann viewer send=false receive=false"},
 		{c{"scope": []string{"fingerpost.receive:a/*", "fingerpost.role:admin", "fingerpost.role:viewer"}}, "ann admin send=false receive=true"},
 		{c{"scope": "fingerpost.role:admin fingerpost.edit:a/* fingerpost.edit-to:amqp://b/*"}, "ann operator send=false receive=false &{[a/*] [amqp://b/*]}"},
+		{c{"scope": "fingerpost.edit:a/*"}, "ann operator send=false receive=false &{[a/*] []}"},
+		{c{"scope": "fingerpost.edit:a/* fingerpost.role:viewer"}, "ann viewer"},
+		{c{"scope": "fingerpost.edit-to:null"}, "ann none"},
+		{c{"scope": "fingerpost.role:operator Fingerpost.edit:a/*"}, "lower case"},
+		{c{"scope": nil, "scp": "fingerpost.role:viewer"}, "oauth.claims names: scope"},
+		{c{"typ": "Bearer"}, "ann none"},
+		{c{"typ": "ID"}, "log in with an access token"},
+		{c{"cnf": c{"jkt": "x"}}, "bound to a key"},
 		{c{"scope": "openid rabbitmq.read:*/*"}, "no scope for the router"},
 		{c{"scope": nil}, "no scope for the router"},
 		{c{"scope": "fingerpost.role:operator fingerpost.edits:a/*"}, "write role, send"},
@@ -98,6 +107,69 @@ func TestClaimsGiveAnAccountOrARefusal(t *testing.T) {
 	}
 }
 
+func TestScopesComeFromTheNamedClaims(t *testing.T) {
+	t.Parallel()
+	i := issuer.New(t)
+	v := start(t, Options{Issuer: i.URL, Audience: "router", Claims: []string{"scp", "roles", "permissions", "realm_access.roles", "https://a.example/roles"}})
+	const edit = "fingerpost.edit:a/*"
+	for name, shape := range map[string]issuer.Claims{
+		"Entra ID, a user":         {"scp": "openid " + edit},
+		"Entra ID, an application": {"roles": []string{edit}},
+		"Okta":                     {"scp": []string{"openid", edit}},
+		"Auth0":                    {"permissions": []string{edit}},
+		"Auth0, a custom claim":    {"https://a.example/roles": []string{edit}},
+		"Keycloak":                 {"typ": "Bearer", "realm_access": issuer.Claims{"roles": []string{"offline_access", edit}}},
+		"two claims":               {"scp": "fingerpost.role:admin", "roles": []string{edit}},
+	} {
+		claims := i.Claims("ann", "router", time.Hour, "fingerpost.send:a/*") // The claim scope is not named.
+		maps.Copy(claims, shape)
+		if a, err := v.Verify(t.Context(), i.Sign(claims)); err != nil || !a.IsScoped() || a.Role.String() != "operator" || a.Send.Allow("a/1") {
+			t.Errorf("%s: got %+v, %v", name, a, err)
+		}
+	}
+}
+
+func TestOnlyTheTypesOfAccessTokensPass(t *testing.T) {
+	for typ, passes := range map[string]bool{`"JWT"`: true, `"application/at+JWT"`: true, `"logout+jwt"`: false, `"dpop+jwt"`: false} {
+		header := base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, `{"alg":"RS256","typ":%s}`, typ))
+		if err := new(claims).checkKind(jwks.TypeOf(header + ".e30.AA")); (err == nil) != passes {
+			t.Errorf("%s: got %v", typ, err)
+		}
+	}
+}
+
+func TestARoleBesideAnEditScopeIsWarnedOfOnce(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	i := issuer.New(t)
+	v := Start(Options{Issuer: i.URL, Audience: "router"}, slog.New(slog.NewTextHandler(&log, nil)))
+	for range 2 {
+		v.Verify(t.Context(), i.Token("ann", "router", time.Hour, "fingerpost.role:operator", "fingerpost.edit:a/*"))
+		v.Verify(t.Context(), i.Token("bob", "router", time.Hour, "fingerpost.edit:a/*"))
+	}
+	v.Close()
+	if got := log.String(); strings.Count(got, "sub=ann") != 1 || strings.Contains(got, "bob") {
+		t.Errorf("the log is %q", got)
+	}
+}
+
+func TestKeysAreReadAsOftenAsAsked(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var loads atomic.Int64
+		c := startKeyCache(func(context.Context) (*jwks.Set, error) {
+			if loads.Add(1) == 1 {
+				return nil, errors.New("down")
+			}
+			return &jwks.Set{}, nil
+		}, time.Hour, noLog)
+		defer c.close()
+		time.Sleep(time.Hour + time.Minute)
+		if n := loads.Load(); n != 3 {
+			t.Errorf("got %d loads, want a failure, its retry, and one an hour later", n)
+		}
+	})
+}
+
 func TestKeysFollowTheIssuer(t *testing.T) {
 	t.Parallel()
 	i := issuer.New(t)
@@ -118,7 +190,7 @@ func TestKeysFollowTheIssuer(t *testing.T) {
 			}
 			<-ctx.Done()
 			return nil, ctx.Err()
-		}, noLog)}
+		}, defaultRefresh, noLog)}
 		defer v.Close()
 		want := func(when, token string, accepted bool, within time.Duration) {
 			t.Helper()
@@ -197,7 +269,7 @@ func TestKeysAreNotFetchedFromWhereTheyCouldBeForged(t *testing.T) {
 	defer server.Close()
 	for kind, want := range map[string]string{"redirect": "loopback only", "plain": "loopback only", "file": "write a URL", "other": "names the issuer"} {
 		s := newKeySource(Options{Issuer: server.URL + "/" + kind})
-		s.client.Transport.(*http.Transport).Proxy = func(r *http.Request) (*url.URL, error) {
+		s.client.Transport.(*backoff.Transport).Next.(*http.Transport).Proxy = func(r *http.Request) (*url.URL, error) {
 			if r.URL.Host != server.Listener.Addr().String() {
 				return nil, errors.New("another host was asked")
 			}

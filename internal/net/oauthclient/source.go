@@ -18,6 +18,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
 
 const (
@@ -32,6 +33,12 @@ const (
 
 	// unknownLife is how long a token without an expiry is used for new connections.
 	unknownLife = time.Minute
+
+	// firstBackOff is how long a refused token stays in use if the one before it was refused too.
+	firstBackOff = 10 * time.Second
+
+	// provenAge is the age from which a token is taken to have worked. Its refusal begins a new series.
+	provenAge = time.Minute
 )
 
 // Options says where tokens come from.
@@ -39,7 +46,8 @@ type Options struct {
 	TokenURL               string
 	ClientID, ClientSecret string
 	Scopes                 []string
-	TLS                    *tls.Config // nil uses the system's CAs
+	Parameters             map[string]string // further fields of the request
+	TLS                    *tls.Config       // nil uses the system's CAs
 }
 
 // Source is an amqp.TokenSource.
@@ -48,19 +56,29 @@ type Source struct {
 	client *http.Client
 
 	mu        sync.Mutex    // guards what follows; a leaf
-	token     amqp.Token    // the latest; zero before the first, and once it is refused
+	token     amqp.Token    // the latest; zero before the first
 	fetchAt   time.Time     // from then on a new token is wanted
 	fetching  chan struct{} // closed when the request under way has ended; nil if there is none
 	fetchedAt time.Time     // when the latest request ended
 	failure   error         // of that request
+
+	receivedAt time.Time     // when token came
+	isRefused  bool          // a broker has refused token since then
+	backOff    time.Duration // from receivedAt to the next request, should token be refused
 }
 
 // New returns a source. It fetches nothing until a token is needed.
 func New(o Options) *Source {
+	parameters := url.Values{}
+	for name, value := range o.Parameters {
+		parameters.Set(name, value)
+	}
 	return &Source{
-		config: clientcredentials.Config{TokenURL: o.TokenURL, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes},
+		config: clientcredentials.Config{
+			TokenURL: o.TokenURL, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, EndpointParams: parameters,
+		},
 		client: &http.Client{
-			Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS, DisableKeepAlives: true},
+			Transport: &backoff.Transport{Next: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS, DisableKeepAlives: true}},
 			// A redirect would take the secret to an address that nobody has configured.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
@@ -73,7 +91,7 @@ func (s *Source) Token(ctx context.Context, expiresAfter time.Time) (amqp.Token,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.hasToken(expiresAfter) || !time.Now().Before(s.fetchAt) {
-		s.awaitFetch(ctx, s.hasToken(expiresAfter))
+		s.awaitFetch(ctx, s.hasToken(expiresAfter) && !s.isRefused)
 	}
 	switch {
 	case s.hasToken(expiresAfter):
@@ -92,13 +110,21 @@ func (s *Source) hasToken(expiresAfter time.Time) bool {
 	return t.Password != "" && (t.Expiry.IsZero() || t.Expiry.After(expiresAfter) && time.Now().Before(t.Expiry))
 }
 
-// Discard has the next login use a new token.
+// Discard brings the next request forward: after one refusal to now, and after each further one in a row
+// by less. A broker that refuses every token would otherwise use up the issuer's quota. The refused token
+// stays in use meanwhile, since the broker may be what gets mended. No request is ever put off, so
+// renewals get their tokens in time.
 func (s *Source) Discard(refused amqp.Token) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.token.Password == refused.Password {
-		s.token = amqp.Token{}
+	if s.token.Password != refused.Password || s.isRefused {
+		return
 	}
+	if time.Since(s.receivedAt) >= provenAge {
+		s.backOff = 0
+	}
+	wait := min(s.backOff, s.fetchAt.Sub(s.receivedAt))
+	s.isRefused, s.fetchAt, s.backOff = true, s.receivedAt.Add(wait), max(2*wait, firstBackOff)
 }
 
 // awaitFetch starts a request unless one is under way, and waits for it. It releases mu meanwhile.
@@ -135,6 +161,10 @@ func (s *Source) fetch(notBefore time.Time) {
 		s.failure = s.errorOf(err)
 		return
 	}
+	if !s.isRefused {
+		s.backOff = 0
+	}
+	s.receivedAt, s.isRefused = s.fetchedAt, false
 	expiry := expiryOf(answer)
 	if answer.AccessToken == s.token.Password { // Some issuers hand out one token until it has nearly expired.
 		expiry = s.token.Expiry

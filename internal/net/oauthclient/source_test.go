@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
 )
@@ -70,6 +71,68 @@ func TestATokenIsSharedRenewedAndOutlastsItsIssuer(t *testing.T) {
 		e.isDown.Store(false)
 		want("t4")
 	})
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+func TestABrokerThatRefusesEveryTokenCostsFew(t *testing.T) {
+	for _, test := range []struct{ life, lasts, most int }{{86400, 60, 4}, {86400, 3 * 86400, 20}, {4, 60, 32}} {
+		bubble.Test(t, func(t *testing.T) {
+			issued, s := 0, New(Options{TokenURL: "https://issuer.invalid/token", Parameters: map[string]string{"audience": "broker"}})
+			s.client.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+				if got := r.FormValue("audience"); got != "broker" {
+					t.Errorf("the audience is %q", got)
+				}
+				issued++
+				w := httptest.NewRecorder()
+				w.Header().Set("Content-Type", "application/json")
+				fmt.Fprintf(w, `{"access_token": "t%d", "expires_in": %d}`, issued, test.life)
+				return w.Result(), nil
+			})
+			lasts := time.Duration(test.lasts) * time.Second
+			for began := time.Now(); time.Since(began) < lasts; time.Sleep(min(lasts/600, 30*time.Second)) {
+				token, err := s.Token(t.Context(), time.Time{})
+				if err != nil || time.Now().After(token.RenewAt) {
+					t.Fatalf("%+v: got an old token or %v", test, err)
+				}
+				s.Discard(token)
+			}
+			if issued < 3 || issued > test.most {
+				t.Errorf("%+v: %d tokens were fetched", test, issued)
+			}
+		})
+	}
+}
+
+func TestRetryAfterIsObeyed(t *testing.T) {
+	for _, isDate := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			requests, s := 0, New(Options{TokenURL: "https://issuer.invalid/token", ClientSecret: "hunter2"})
+			s.client.Transport.(*backoff.Transport).Next = roundTripper(func(r *http.Request) (*http.Response, error) {
+				if requests++; requests > 1 {
+					return new(endpoint).RoundTrip(r)
+				}
+				w := httptest.NewRecorder()
+				w.Header().Set("Retry-After", "3600")
+				if isDate {
+					w.Header().Set("Retry-After", time.Now().Add(time.Hour).UTC().Format(http.TimeFormat))
+				}
+				w.WriteHeader(http.StatusTooManyRequests)
+				return w.Result(), nil
+			})
+			for range 6 {
+				if _, err := s.Token(t.Context(), time.Time{}); err == nil || !strings.Contains(err.Error(), "429") {
+					t.Errorf("got %v", err)
+				}
+				time.Sleep(10 * time.Minute)
+			}
+			if _, err := s.Token(t.Context(), time.Time{}); err != nil || requests != 2 {
+				t.Errorf("after an hour and %d requests: %v", requests, err)
+			}
+		})
+	}
 }
 
 func TestAJWTExpiresByItsOwnClaim(t *testing.T) {
