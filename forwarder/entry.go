@@ -485,7 +485,7 @@ func (n *Node) connEnded(c *amqp.Conn, err error) {
 		n.tooMany(c.RemoteAddr())
 	}
 	n.count.connections.Add(-1)
-	if err == nil || n.ctx.Err() != nil {
+	if err == nil || n.ctx.Err() != nil || c.WasProbe() {
 		return
 	}
 	from := c.RemoteAddr()

@@ -64,8 +64,9 @@ type Conn struct {
 	done   chan struct{} // closed when Serve has returned
 
 	// Owned by the reader.
-	in   socket.Reader
-	part int // bytes, about
+	in      socket.Reader
+	part    int  // bytes, about
+	hasRead bool // a byte has arrived
 
 	mu       *sync.Mutex // guards what follows, and Engine
 	token    Token
@@ -143,6 +144,9 @@ func (c *Conn) Done() <-chan struct{}  { return c.done }
 // Err is why the connection is over; valid after Done.
 func (c *Conn) Err() error { return c.cause }
 
+// WasProbe reports, after Done, whether the peer has hung up without sending a byte, as a health check does.
+func (c *Conn) WasProbe() bool { return !c.hasRead && IsHangUp(c.cause) }
+
 // RemoteAddr is the peer's address, LocalAddr ours.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 func (c *Conn) LocalAddr() net.Addr  { return c.nc.LocalAddr() }
@@ -203,6 +207,7 @@ func (c *Conn) readLoop() error {
 				return c.readError(err)
 			}
 		}
+		c.hasRead = true
 		if err := c.guarded(); err != nil {
 			return err
 		}

@@ -73,7 +73,7 @@ func (l *Listener) serveWeb(newConn func(net.Conn) *Conn, ended func(*Conn, erro
 
 // DialWebSocket makes a WebSocket of a connection to host (as in the URL, with its port), for AMQP.
 func DialWebSocket(ctx context.Context, nc net.Conn, host, path string) (net.Conn, error) {
-	s, err := websocket.DialStream(ctx, nc, host, path, wsProtocol)
+	s, err := websocket.DialStream(ctx, nc, host, path, wsProtocol, wsProtocolAzure)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ type Hop struct {
 	// `ws` or `wss`; the last two may have a path. The rules for TLS and loopback apply to this URL.
 	// Default: `url`.
 	Dial string `yaml:"dial"`
-	// Proxy is the HTTP proxy through which the hop and its failovers are dialled, by `CONNECT`:
+	// Proxy is the HTTP proxy through which the hop and its failovers are dialled, by `CONNECT` with a Basic login:
 	// `http://[USER[:PASSWORD]@]HOST:PORT`, or the same with `https`. The system's CAs verify an `https`
 	// proxy; the environment variable `SSL_CERT_FILE` can name others.
 	Proxy string `yaml:"proxy"`

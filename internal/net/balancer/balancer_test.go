@@ -27,13 +27,16 @@ var headers = []struct{ name, header, want string }{
 	{"version 1 without a client", "PROXY UNKNOWN\r\n", "<nil>"},
 	{"version 2", v2Start + "\x21\x11\x00\x0c" + v2Client, "192.0.2.7:4000"},
 	{"version 2 with a further field", v2Start + "\x21\x11\x00\x10" + v2Client + "\x04\x00\x01x", "192.0.2.7:4000"},
+	{"version 2 with the longest fields", v2Start + "\x21\x11\xff\xff" + v2Client + "\x04\xff\xf0" + strings.Repeat("x", 0xfff0), "192.0.2.7:4000"},
+	{"version 2 with a client of no family", v2Start + "\x21\x00\x00\x00", "<nil>"},
+	{"version 1 from IPv4 to IPv6", "PROXY TCP6 192.0.2.7 2001:db8::1 4000 5672\r\n", "192.0.2.7:4000"},
+	{"version 1 from IPv6 to IPv4", "PROXY TCP4 2001:db8::7 192.0.2.1 4000 5672\r\n", "[2001:db8::7]:4000"},
 	{"a health check", v2Start + "\x20\x00\x00\x00", "<nil>"},
 	{"the address in a health check is ignored", v2Start + "\x20\x11\x00\x0c" + v2Client, "<nil>"},
 	{"AMQP", "AMQP\x03\x01\x00\x00", "refused"},
 	{"HTTP", "POST / HTTP/1.1\r\n", "refused"},
 	{"a bad address", "PROXY TCP4 localhost 192.0.2.1 4000 5672\r\n", "refused"},
 	{"a line without end", "PROXY " + strings.Repeat("x", 200), "refused"},
-	{"a length that is too large", v2Start + "\x21\x11\xff\xff" + strings.Repeat("x", 70_000), "refused"},
 	{"a header that is cut", v2Start + "\x21\x11\x00\x20", "refused"},
 }
 

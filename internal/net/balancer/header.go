@@ -7,15 +7,18 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
+	"strings"
 
 	"github.com/pires/go-proxyproto"
 )
 
 // These sizes are those of the PROXY protocol specification, sections 2.1 and 2.2.
 const (
-	minHeader   = len("PROXY UNKNOWN\r\n")
-	maxV1Header = 107
-	v2Prefix    = 16 // the fixed part, which ends with the length of the rest
+	minHeader      = len("PROXY UNKNOWN\r\n")
+	maxV1Header    = 107
+	v2Prefix       = 16  // the fixed part, which ends with the length of the rest
+	maxV2Addresses = 216 // those of Unix sockets; optional fields follow
 )
 
 var errNoHeader = errors.New("the peer is in proxyProtocol.from, and sent no PROXY header")
@@ -27,7 +30,7 @@ func readClient(r io.Reader) (*net.TCPAddr, error) {
 	if err != nil {
 		return nil, err
 	}
-	header, err := proxyproto.Read(bufio.NewReader(bytes.NewReader(text)))
+	header, err := proxyproto.Read(bufio.NewReader(bytes.NewReader(simplify(text))))
 	if err != nil {
 		return nil, err
 	}
@@ -35,6 +38,34 @@ func readClient(r io.Reader) (*net.TCPAddr, error) {
 		return client, nil
 	}
 	return nil, nil
+}
+
+// simplify removes from a header what the router does not need, and the library would refuse: long optional
+// fields, and a destination of another family than the client's. A client of no family becomes no client.
+func simplify(text []byte) []byte {
+	if bytes.HasPrefix(text, proxyproto.SIGV2) {
+		command, family := &text[len(proxyproto.SIGV2)], text[len(proxyproto.SIGV2)+1]
+		if *command == byte(proxyproto.PROXY) && family == byte(proxyproto.UNSPEC) {
+			*command = byte(proxyproto.LOCAL)
+		}
+		text = text[:min(len(text), v2Prefix+maxV2Addresses)]
+		binary.BigEndian.PutUint16(text[v2Prefix-2:], uint16(len(text)-v2Prefix))
+		return text
+	}
+	words := strings.Split(string(text), " ") // PROXY FAMILY CLIENT DESTINATION PORT PORT
+	if len(words) != 6 || words[1] != "TCP4" && words[1] != "TCP6" {
+		return text
+	}
+	client, clientErr := netip.ParseAddr(words[2])
+	destination, destinationErr := netip.ParseAddr(words[3])
+	switch {
+	case clientErr != nil || destinationErr != nil || client.Is4() == destination.Is4():
+	case client.Is4():
+		words[1], words[3] = "TCP4", "0.0.0.0"
+	default:
+		words[1], words[3] = "TCP6", "::"
+	}
+	return []byte(strings.Join(words, " "))
 }
 
 // readHeader returns the bytes of a header, and reads none beyond it. The library would read ahead, and its buffer
@@ -61,7 +92,7 @@ func readHeader(r io.Reader) ([]byte, error) {
 		}
 	case bytes.HasPrefix(proxyproto.SIGV2, text):
 		if err = readMore(v2Prefix - len(text)); err == nil {
-			err = readMore(int(min(binary.BigEndian.Uint16(text[v2Prefix-2:]), proxyproto.MaxV2HeaderSize)))
+			err = readMore(int(binary.BigEndian.Uint16(text[v2Prefix-2:])))
 		}
 	default:
 		err = errNoHeader

@@ -60,7 +60,11 @@ func request(nc net.Conn, user *url.Userinfo, address string) error {
 	if err := r.Write(nc); err != nil {
 		return err
 	}
-	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(byteReader{nc}, maxAnswer)), r)
+	in := bufio.NewReader(io.LimitReader(byteReader{nc}, maxAnswer))
+	answer, err := http.ReadResponse(in, r)
+	for err == nil && answer.StatusCode/100 == 1 { // An interim answer precedes the final one (RFC 9110, 15.2).
+		answer, err = http.ReadResponse(in, r)
+	}
 	switch {
 	case err != nil: // Its text would quote the answer, which may echo the request.
 		return errors.New("the answer to CONNECT is not HTTP")

@@ -84,16 +84,19 @@ func secure(ctx context.Context, nc net.Conn, name string, config *tls.Config) (
 	return t, nil
 }
 
-// DialStream makes a Stream of a connection to host (as in the URL, with its port), by a subprotocol. The path is as in
+// DialStream makes a Stream of a connection to host (as in the URL, with its port), by one of some subprotocols. The path is as in
 // the URL too, and may have a query.
-func DialStream(ctx context.Context, nc net.Conn, host, path, protocol string) (*Stream, error) {
+func DialStream(ctx context.Context, nc net.Conn, host, path string, protocols ...string) (*Stream, error) {
 	u, err := url.ParseRequestURI(cmp.Or(path, "/"))
 	if err != nil {
 		u = &url.URL{Path: path}
 	}
 	u.Host = host
 	_, isTLS := nc.(*tls.Conn)
-	nc, already, err := handshake(ctx, nc, u, DialOptions{Protocols: []string{protocol}})
+	nc, already, err := handshake(ctx, nc, u, DialOptions{Protocols: protocols})
+	if refused, ok := errors.AsType[*RefusedError](err); ok && u.RawQuery != "" {
+		refused.Text = "" // It may repeat the request.
+	}
 	if !isTLS && errors.Is(err, io.EOF) {
 		err = fmt.Errorf("%w; if the port has TLS, write wss://", err)
 	}

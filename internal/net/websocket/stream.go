@@ -52,6 +52,8 @@ const (
 	maxFrame    = 64 << 20         // bytes of a frame: it is read as it comes, so this only tells sense from nonsense
 	controlWait = 10 * time.Second // how long a pong or a close may take to send
 	maxSent     = 64 << 10         // bytes of a client's frame: servers that use Netty, such as Artemis, take no more
+
+	protocolHeaderSize = 8 // AMQP 1.0 part 2, 2.2
 )
 
 // NewStream makes a Stream of a connection after the handshake; already are bytes of it that were read.
@@ -226,7 +228,8 @@ func (c *Stream) writeControl(op ws.OpCode, body []byte) error {
 	return err
 }
 
-// Write sends p as one binary frame, or from a client as several if it is large. After a close it fails with net.ErrClosed.
+// Write sends p as one binary frame, or from a client as several if it is large. A client's protocol header gets
+// a frame of its own, since a server may read it as one message. After a close Write fails with net.ErrClosed.
 func (c *Stream) Write(p []byte) (n int, err error) {
 	c.wmu.Lock()
 	if c.shut {
@@ -235,7 +238,9 @@ func (c *Stream) Write(p []byte) (n int, err error) {
 	}
 	for isFirst := true; err == nil && (isFirst || n < len(p)); isFirst = false {
 		rest, sent := p[n:], 0
-		if c.client {
+		if c.client && bytes.HasPrefix(rest, []byte("AMQP")) { // To cut other bytes that begin so does no harm.
+			rest = rest[:min(len(rest), protocolHeaderSize)]
+		} else if c.client {
 			rest = rest[:min(len(rest), maxSent)]
 		}
 		sent, err = c.writeFrame(ws.OpBinary, rest)
