@@ -3,6 +3,7 @@ package app
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/users"
 )
 
 // allowsAnonymous reports whether a sasl setting admits clients that do not log in.
@@ -92,4 +94,20 @@ func isLoopbackAddress(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	ip := net.ParseIP(host)
 	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
+}
+
+// warnOfUsers logs the users who can do more than their lists suggest. Others report a file that cannot be read.
+func (c *Config) warnOfUsers(log *slog.Logger) {
+	if c.Users == "" {
+		return
+	}
+	f, err := users.Read(c.Users)
+	if err != nil {
+		return
+	}
+	for _, u := range f.Users {
+		if text := u.Warning(); text != "" {
+			log.Warn(text)
+		}
+	}
 }

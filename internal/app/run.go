@@ -103,6 +103,7 @@ func (c *Config) warnOfMistakes(log *slog.Logger) {
 	for _, m := range c.clusterMistakes() {
 		log.Warn(m.text, "do", m.remedy)
 	}
+	c.warnOfUsers(log)
 	c.warnOfHomes(log)
 	c.warnOfOtherProtocols(log)
 }

@@ -131,11 +131,25 @@ func (r *run) userAdd(c *cobra.Command, file, name string, f *userFlags) error {
 	if err != nil {
 		return no("user add: %v", err)
 	}
+	r.warnOfUser(file, name)
 	did := "changed"
 	if added {
 		did = "added"
 	}
 	return r.print(map[string]string{"user": name, "done": did}, func(p *printer) { p.line("user " + name + " " + did + " in " + file) })
+}
+
+// warnOfUser reads the user back, because a change keeps the lists that it does not name.
+func (r *run) warnOfUser(file, name string) {
+	f, err := users.Read(file)
+	if err != nil {
+		return
+	}
+	for _, u := range f.Users {
+		if text := u.Warning(); text != "" && users.IsSameName(u.Name, name) {
+			fmt.Fprintln(r.env.Stderr, "warning: "+text)
+		}
+	}
 }
 
 func (f *userFlags) checkScope() error {

@@ -30,6 +30,8 @@ func TestUsers(t *testing.T) {
 		{"user list", "", 0, "alice  admin  yes       orders topic:a/*  (nothing)\nbob    none   no        (plain names)     (plain names)", ""},
 		{"user remove bob", "", 0, "removed", ""},
 		{"user remove bob", "", 0, "was not there", ""},
+		{"user add team --role operator --edit a/* --no-password", "", 0, "added", "--send and --receive"},
+		{"user add team --send a/* --no-password", "", 0, "changed", "but can read and reject"},
 		{"user list -o json", "", 0, `"password": true`, ""},
 		{"user", "", 2, "", "give add NAME"},
 		{"user list --file t.yaml", "", 2, "", "--users"},

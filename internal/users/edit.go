@@ -232,6 +232,9 @@ func find(users *yaml.Node, name string) (similar *yaml.Node) {
 	return similar
 }
 
+// IsSameName reports whether two names are those of one user.
+func IsSameName(a, b string) bool { return normalise(a) == normalise(b) }
+
 // normalise applies SASLprep to a name. It leaves a name that SASLprep refuses as it is.
 func normalise(name string) string {
 	if prepared, err := amqp.PrepareName(name); err == nil {

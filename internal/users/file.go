@@ -28,6 +28,22 @@ type User struct {
 	Verifiers    []amqp.Verifier // none: by certificate only
 }
 
+// Warning says if the user's edits are limited and its messages are not. It is empty otherwise.
+func (u *User) Warning() string {
+	var flags, rights []string
+	if u.Send == nil {
+		flags, rights = append(flags, "--send"), append(rights, "send to")
+	}
+	if u.Receive == nil {
+		flags, rights = append(flags, "--receive"), append(rights, "read and reject the messages of")
+	}
+	if u.Edit == nil || flags == nil {
+		return ""
+	}
+	return fmt.Sprintf("the user %q has an edit list, but can %s every team: limit it with routectl user add %s",
+		u.Name, strings.Join(rights, ", and "), strings.Join(flags, " and "))
+}
+
 // File is a users file.
 type File struct {
 	Secret []byte // makes salts for names that nobody has
