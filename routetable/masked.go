@@ -1,6 +1,8 @@
 package routetable
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
@@ -13,38 +15,97 @@ func IsMasked(text string) bool {
 }
 
 // FirstMasked returns the first route whose address [IsMasked], or nil. It decodes no other route.
-func (f *File) FirstMasked() *Route {
+func (f *File) FirstMasked() *Route { return f.first(IsMasked) }
+
+// first returns the first route of whose address is holds, or nil.
+func (f *File) first(is func(address string) bool) *Route {
 	for i := range f.Routes {
-		if IsMasked(f.Routes[i].Address) {
+		if is(f.Routes[i].Address) {
 			return &f.Routes[i]
 		}
 	}
 	for _, rec := range f.records {
-		if IsMasked(rec.address()) {
+		if is(rec.address()) {
 			return decodeRecord(rec, 0)
 		}
 	}
 	return nil
 }
 
-// Unmask returns a file in which the routes outside the scope have the logins that they have in s. The scope's
-// operator sees them masked, and can thus load a table that it has stored. The scope may be nil.
+// replyAddress matches an address that was made for replies. Its group is the part that is no secret.
+var replyAddress = regexp.MustCompile(`(\$reply/[^\s/]+/(?:rembus/)?)[0-9a-f]{16,}`)
+
+// MaskReplies replaces the random part of each reply address in a text by "***". Anybody who knows
+// such an address may send to it.
+func MaskReplies(text string) string {
+	if !strings.Contains(text, "$reply/") {
+		return text
+	}
+	return replyAddress.ReplaceAllString(text, "${1}"+address.Mask)
+}
+
+// hidesLogin reports whether an address has a login that the scope's own addresses do not spell out.
+func (sc *Scope) hidesLogin(text string) bool {
+	if MaskUserinfo(text) == text {
+		return IsMasked(text)
+	}
+	login, rest, _ := strings.Cut(text, "@")
+	host, _, _ := strings.Cut(rest, "/")
+	server := key(login+"@"+host) + "/"
+	return !slices.ContainsFunc(sc.addresses, func(e span) bool { return strings.HasPrefix(e.text+"/", server) })
+}
+
+// withoutGuess returns an address with a login that matches no route's. One that is masked stays so.
+func withoutGuess(text string) string {
+	if IsMasked(text) {
+		return text
+	}
+	return strings.Replace(MaskUserinfo(text), address.Mask+"@", address.Mask+":"+address.Mask+"@", 1)
+}
+
+// UnmaskAddress returns what the scope's operator means by an address of a pattern. A login that is hidden
+// from it counts as "***", so that no answer tells a right guess from a wrong one. It stands for the login
+// of the one route in s that looks the same when masked. The scope may be nil.
+func (sc *Scope) UnmaskAddress(pattern, text string, s *Snapshot) string {
+	if sc == nil || !sc.hidesLogin(text) {
+		return text
+	}
+	var alike []string
+	routes, _ := s.RowsOf(pattern, s.Len())
+	for _, r := range routes {
+		if key(MaskUserinfo(r.Address)) == key(MaskUserinfo(text)) && sc.hidesLogin(r.Address) {
+			alike = append(alike, r.Address)
+		}
+	}
+	if len(alike) == 1 {
+		return alike[0]
+	}
+	return withoutGuess(text)
+}
+
+// Unmask is [Scope.UnmaskAddress] for a file. Routes that look the same get their logins in table order.
+// The scope's operator can thus load a table that it has stored. The scope may be nil.
 func (sc *Scope) Unmask(f *File, s *Snapshot) *File {
-	if sc == nil || f.FirstMasked() == nil {
+	if sc == nil || f.first(sc.hidesLogin) == nil {
 		return f
 	}
 	type seen struct{ pattern, address string }
 	hidden := map[seen][]string{}
 	for r := range s.Routes() {
-		if masked := MaskUserinfo(r.Address); masked != r.Address && !sc.Covers(r.Pattern) {
+		masked := MaskUserinfo(r.Address)
+		if masked != r.Address && (!sc.Covers(r.Pattern) || sc.hidesLogin(r.Address)) {
 			hidden[seen{r.Pattern, masked}] = append(hidden[seen{r.Pattern, masked}], r.Address)
 		}
 	}
 	whole := &File{Match: f.Match, HasMatch: f.HasMatch}
 	for r := range f.All() {
-		route, key := *r, seen{r.Pattern, r.Address}
-		if addresses := hidden[key]; len(addresses) > 0 {
+		route, key := *r, seen{r.Pattern, MaskUserinfo(r.Address)}
+		switch addresses := hidden[key]; {
+		case !sc.hidesLogin(r.Address):
+		case len(addresses) > 0:
 			route.Address, hidden[key] = addresses[0], addresses[1:]
+		default:
+			route.Address = withoutGuess(r.Address)
 		}
 		whole.Routes = append(whole.Routes, route)
 	}

@@ -12,8 +12,8 @@ type Search struct {
 	// Text must occur in the pattern, address, origin, note, name, when, selector or dead-letter.
 	// Case is ignored.
 	Text string
-	// Masked makes Text be compared with addresses as MaskUserinfo shows them, so that a search does
-	// not reveal a password.
+	// Masked makes Text be compared with addresses as MaskUserinfo shows them, and with patterns as
+	// MaskReplies does, so that a search reveals neither a password nor a reply address.
 	Masked bool
 	// Takes, if not nil, must also hold.
 	Takes func(pattern, origin string) bool
@@ -73,11 +73,11 @@ func (s *Snapshot) recordsAfter(first []uint64) iter.Seq[record] {
 
 // occursIn reports whether has is true of a column that a search covers.
 func (q *Search) occursIn(rec record, has func(text string) bool) bool {
-	address := rec.address()
-	if q.Masked && strings.IndexByte(address, '@') >= 0 {
-		address = MaskUserinfo(address)
+	pattern, address := rec.pattern(), rec.address()
+	if q.Masked {
+		pattern, address = MaskReplies(pattern), MaskUserinfo(address)
 	}
-	if has(rec.pattern()) || has(address) || has(rec.origin()) {
+	if has(pattern) || has(address) || has(rec.origin()) {
 		return true
 	}
 	// The tail holds the other columns between tags and lengths, so a hit there has to be confirmed.

@@ -13,12 +13,13 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 		c.commit(caller, commands, func(i int, ch routetable.Change, err error) {
 			q, a := requests[i], answer{}
 			if err == nil {
-				a = changeAnswer(ch)
+				a = changeAnswer(caller, ch)
 				c.warnOfLinkHops(a, ch)
 				after := c.table.Snapshot() // It may hold later edits of the batch, whose warnings then come early.
 				c.addNewWarnings(a, before, after)
 				before = after
 			}
+			a, err = caller.shown(a, err)
 			answered(replyWith(q, c.withRevision(tableOperations[q.operation], a), err))
 		})
 		requests, commands = requests[:0], commands[:0]

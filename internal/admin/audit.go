@@ -63,7 +63,7 @@ func Attempt(c *Core, caller *Caller, what string) (finish func(error)) {
 func (c *Core) handle(caller Caller, q request) (a answer, err error) {
 	edits, completes := c.classify(q)
 	if !edits {
-		return c.dispatch(caller, q)
+		return caller.shown(c.dispatch(caller, q))
 	}
 	what := q.describe()
 	finish := Attempt(c, &caller, what)
@@ -75,7 +75,7 @@ func (c *Core) handle(caller Caller, q request) (a answer, err error) {
 		}
 		c.writeAudit(slog.LevelInfo, event, caller, what, c.table.Revision())
 	}
-	return a, err
+	return caller.shown(a, err)
 }
 
 // Reader is an Operator that says which of its requests change nothing. Those are not in the audit log.

@@ -55,6 +55,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 		if masked {
 			address, result = routetable.MaskUserinfo(address), routetable.MaskUserinfo(result)
 		}
+		if address != m.Address && m.Problem != "" { // A capture may have moved the login to where no mask finds it.
+			result = address
+		}
 		one := map[string]any{
 			"pattern": m.Pattern, "address": address, "captures": listOf(m.Captures), "result": result,
 			"pick": m.Pick.String(), "group": int64(m.Group), "fallback": m.Fallback, "optional": m.Optional, "used": m.Used,

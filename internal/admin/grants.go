@@ -85,7 +85,8 @@ func GrantsOfSchemes(schemes ...string) *Grants { return &Grants{schemes: scheme
 // GrantsOfPubSub returns grants of all plain names and all names of publish-subscribe schemes.
 func GrantsOfPubSub() *Grants { return &Grants{pubSub: true} }
 
-// Allow tells whether an address may be named. Addresses made for replies always may: nobody can guess them.
+// Allow tells whether an address may be named. Addresses made for replies always may: nobody can guess them,
+// and only those who may edit every route are shown them.
 func (g *Grants) Allow(address string) bool {
 	if strings.HasPrefix(address, replyPrefix) {
 		return true

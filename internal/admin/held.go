@@ -96,13 +96,17 @@ func (c *Core) storeText(h *heldSnapshot, form storeForm) ([]byte, error) {
 	if err := f.WriteArrow(&b); err != nil {
 		return nil, err
 	}
+	text = b.Bytes()
+	if form.masked { // Offsets count the text as it is shown.
+		text = []byte(routetable.MaskReplies(b.String()))
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h.text == nil {
 		h.text = map[storeForm][]byte{}
 	}
-	h.text[form] = b.Bytes()
-	return b.Bytes(), nil
+	h.text[form] = text
+	return text, nil
 }
 
 // dropText gives the memory of a snapshot's arrow text back: its last page is out.

@@ -195,7 +195,10 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	}
 	s := c.shared.Snapshot()
 	h.from, h.to = s.Revision(), firstOf(x.source, "-")
-	if h.d, err = s.DiffFile(caller.Scope.Unmask(f, s)); err != nil {
+	if caller.masksLogins() {
+		f = new(routetable.Scope).Unmask(f, s) // The empty scope knows no login.
+	}
+	if h.d, err = s.DiffFile(f); err != nil {
 		return err
 	}
 	narrowDiff(h.d, caller.Scope)
@@ -242,12 +245,9 @@ func (c *Core) differenceMap(caller Caller, d *routetable.Difference) (m map[str
 
 // rowMap is a row with its attributes that are not the default.
 func (c *Core) rowMap(caller Caller, r *routetable.Route) map[string]any {
-	m := map[string]any{"pattern": r.Pattern, "address": r.Address, "pick": r.Pick.String(), "order": int64(r.Order), "origin": originOf(r)}
+	m := map[string]any{"pattern": r.Pattern, "address": caller.ShownAddress(r.Address), "pick": r.Pick.String(), "order": int64(r.Order), "origin": originOf(r)}
 	if r.ID != 0 {
 		m["identity"] = rowIdentity(r)
-	}
-	if caller.masksLogins() {
-		m["address"] = routetable.MaskUserinfo(r.Address)
 	}
 	read := routeKind{c}.reader(caller, r, func() int { return 0 })
 	for _, kv := range routetable.FormatColumns(r) {

@@ -1,6 +1,13 @@
 package admin
 
-import "github.com/fingerpost/fingerpost/routetable"
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
 
 // checkUnmasked refuses an address as a viewer sees it, since storing it would replace the real
 // password. The stored password is not put back instead, because a load can be planned on a table
@@ -14,4 +21,71 @@ func checkUnmasked(pattern string, addresses ...string) error {
 		}
 	}
 	return nil
+}
+
+// ShownAddress returns a route's address as the caller sees it. What a caller sends is compared with that.
+func (c Caller) ShownAddress(address string) string {
+	if c.masksLogins() {
+		return routetable.MaskUserinfo(address)
+	}
+	return address
+}
+
+// disguiseKey is new for each process.
+var disguiseKey = rand.Text()
+
+// disguise returns a stand-in for a checksum that covers passwords, against which guesses could be
+// tested. Equal checksums have equal stand-ins.
+func disguise(checksum string) string {
+	mac := hmac.New(sha256.New, []byte(disguiseKey))
+	mac.Write([]byte(checksum))
+	text := hex.EncodeToString(mac.Sum(nil))
+	return text[:min(len(text), len(checksum))]
+}
+
+// ShownText returns a text without the reply addresses, if the caller may not see those.
+func (c Caller) ShownText(text string) string {
+	if c.masksLogins() {
+		return routetable.MaskReplies(text)
+	}
+	return text
+}
+
+// hideReplies applies ShownText to every text in a map or a list, in place. Answers, events and entities
+// all pass here, so a new field needs no mask of its own. Whatever has no reply address is only read.
+func (c Caller) hideReplies(value any) {
+	if !c.masksLogins() {
+		return
+	}
+	switch v := value.(type) {
+	case []any:
+		for i, x := range v {
+			if text, _ := x.(string); c.ShownText(text) != text {
+				v[i] = c.ShownText(text)
+			}
+			c.hideReplies(x)
+		}
+	case map[string]any:
+		for name, x := range v {
+			if text, _ := x.(string); c.ShownText(text) != text {
+				v[name] = c.ShownText(text)
+			}
+			c.hideReplies(x)
+		}
+	}
+}
+
+// shown returns the result of a request as the caller may see it.
+func (c Caller) shown(a answer, err error) (answer, error) {
+	if !c.masksLogins() {
+		return a, err
+	}
+	if err != nil {
+		refusal := AsError(err)
+		refusal.Text = c.ShownText(refusal.Text)
+		return a, refusal
+	}
+	a.text = c.ShownText(a.text)
+	c.hideReplies(a.body)
+	return a, nil
 }

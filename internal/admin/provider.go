@@ -99,6 +99,7 @@ func (l listed) list(caller Caller) []Entity {
 		}
 		if caller.masksLogins() {
 			maskEntity(e)
+			caller.hideReplies(map[string]any(e))
 		}
 	}
 	return list
@@ -154,11 +155,16 @@ func (l listed) remove(caller Caller, name, identity string) (answer, error) {
 	return a, nil
 }
 
-// maskEntity hides userinfo in every text of an entity.
+// maskEntity hides userinfo in every text of an entity, and disguises the checksums of files and tables.
 func maskEntity(e Entity) {
-	for k, v := range e {
-		if s, ok := v.(string); ok {
-			e[k] = maskUserinfo(s)
+	for name, value := range e {
+		text, _ := value.(string)
+		switch {
+		case text == "":
+		case name == "hash", name == "checksum":
+			e[name] = disguise(text)
+		default:
+			e[name] = maskUserinfo(text)
 		}
 	}
 }

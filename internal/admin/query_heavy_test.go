@@ -32,12 +32,12 @@ func TestAnswersAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, a := range map[string]answer{"load": changeAnswer(ch), "lint": lint} {
+	for name, a := range map[string]answer{"load": changeAnswer(caller, ch), "lint": lint} {
 		if size := len(fmt.Sprint(a.body)); size > maxPageBytes+maxPageBytes/4 {
 			t.Errorf("%s: the answer has %d bytes", name, size)
 		}
 	}
-	warnings := changeAnswer(ch).body.(map[string]any)["warnings"].([]any)
+	warnings := changeAnswer(caller, ch).body.(map[string]any)["warnings"].([]any)
 	if got := fmt.Sprint(warnings[len(warnings)-1]); got != "and 200 more" || len(warnings) != 101 {
 		t.Errorf("got %d warnings, the last is %.100q", len(warnings), got)
 	}

@@ -33,10 +33,11 @@ func (routeKind) attributes() []string {
 func (routeKind) operations() []string { return []string{"CREATE", "READ", "UPDATE", "DELETE"} }
 
 // rowIdentity names a row for as long as its pattern, address and origin are what they are: the table's own id, which
-// a replace in place keeps, and a hash of the three. An address counts by its normal form.
+// a replace in place keeps, and a hash of the three. An address counts by its normal form, and
+// without its login: a viewer could test guesses against the hash.
 func rowIdentity(r *routetable.Route) string {
 	h := fnv.New32a()
-	for _, s := range [...]string{r.Pattern, addressKey(r.Address), originOf(r)} {
+	for _, s := range [...]string{r.Pattern, addressKey(maskUserinfo(r.Address)), originOf(r)} {
 		h.Write([]byte(s))
 		h.Write([]byte{0})
 	}
@@ -76,10 +77,7 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 		case "pattern":
 			return r.Pattern
 		case "address":
-			if caller.masksLogins() {
-				return routetable.MaskUserinfo(r.Address)
-			}
-			return r.Address
+			return caller.ShownAddress(r.Address)
 		case "pick":
 			return r.Pick.String()
 		case "balance":
@@ -217,7 +215,8 @@ func (k routeKind) create(caller Caller, name string, attributes args) (answer, 
 		}
 	}
 	if name != "" {
-		if r, err := k.find(k.c.table.Snapshot(), name, ""); err == nil && (r.Pattern != op.Route.Pattern || r.Address != op.Route.Address) {
+		r, err := k.find(k.c.table.Snapshot(), name, "")
+		if err == nil && (r.Pattern != op.Route.Pattern || caller.ShownAddress(r.Address) != caller.ShownAddress(op.Route.Address)) {
 			return a, refuse(StatusConflict, "name %q is already used by %s", name, rowIdentity(r))
 		}
 		op.Route.Name = name

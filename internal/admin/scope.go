@@ -16,9 +16,42 @@ func (c *Core) plan(caller Caller, cmd Command, s *routetable.Snapshot) ([]route
 	return caller.Scope.Confine(c.tableOf(cmd), s, ops)
 }
 
-// unmask gives the files that a command loads the logins that are hidden from the scope, which may be nil.
+// unmask gives a command's addresses the logins that are hidden from the scope, which may be nil. What the
+// command then does cannot depend on a guess at such a login.
 func unmask(cmd Command, scope *routetable.Scope, s *routetable.Snapshot) Command {
+	if scope == nil {
+		return cmd
+	}
+	mend := func(pattern string, address *string) { *address = scope.UnmaskAddress(pattern, *address, s) }
 	switch c := cmd.(type) {
+	case Add:
+		mend(c.Route.Pattern, &c.Route.Address)
+		return c
+	case Insert:
+		mend(c.Route.Pattern, &c.Route.Address)
+		mend(c.Anchor, &c.AnchorAddress)
+		return c
+	case Set:
+		mend(c.Route.Pattern, &c.Route.Address)
+		return c
+	case Replace:
+		mend(c.Route.Pattern, &c.Route.Address)
+		return c
+	case Delete:
+		mend(c.Pattern, &c.Address)
+		return c
+	case ReplaceAll:
+		c.Addresses = slices.Clone(c.Addresses)
+		for i := range c.Addresses {
+			mend(c.Pattern, &c.Addresses[i])
+		}
+		return c
+	case Split:
+		c.Shares = slices.Clone(c.Shares)
+		for i := range c.Shares {
+			mend(c.Pattern, &c.Shares[i].Address)
+		}
+		return c
 	case Load:
 		c.File = scope.Unmask(c.File, s)
 		return c
@@ -41,7 +74,7 @@ func (c Caller) mayAffectAll(what string) error {
 }
 
 // masksLogins reports whether the caller sees *** for the logins in addresses. With the password of another
-// team's route, a scoped operator could go around its edit-to list.
+// team's route, a scoped operator could go around its edit-to list. It sees no reply address either.
 func (c Caller) masksLogins() bool { return c.Role < RoleOperator || c.Scope != nil }
 
 // WithoutRights returns the caller for what the router does on a client's behalf, such as the route of

@@ -73,7 +73,7 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarn
 	if err != nil {
 		return answer{}, err
 	}
-	a := warnings.answer(ch)
+	a := warnings.answer(caller, ch)
 	c.addNewWarnings(a, before, c.table.Snapshot())
 	c.warnOfLinkHops(a, ch)
 	return a, nil
@@ -90,7 +90,7 @@ func parseEdit(operation string, a args) (cmd Command, dryRun bool, err error) {
 const maxChangeRows = 100
 
 // changeAnswer tells what a change did: counts, the note, the warnings, and the first rows.
-func changeAnswer(ch routetable.Change) answer {
+func changeAnswer(caller Caller, ch routetable.Change) answer {
 	rows, room, l := []any{}, maxPageBytes, ch.Lists()
 	for _, part := range []struct {
 		what string
@@ -102,7 +102,7 @@ func changeAnswer(ch routetable.Change) answer {
 			}
 			rows = append(rows, map[string]any{
 				"change": part.what, "identity": rowIdentity(r),
-				"pattern": r.Pattern, "address": r.Address, "origin": originOf(r),
+				"pattern": r.Pattern, "address": caller.ShownAddress(r.Address), "origin": originOf(r),
 			})
 		}
 	}
@@ -322,11 +322,7 @@ func (c *Core) handleLint(caller Caller, _ args) (answer, error) {
 		if room -= len(w.Pattern) + len(w.Address) + len(w.What); len(list) == maxPageRows || room < 0 {
 			break
 		}
-		address := w.Address
-		if caller.masksLogins() {
-			address = routetable.MaskUserinfo(address)
-		}
-		list = append(list, map[string]any{"pattern": w.Pattern, "address": address, "what": w.What})
+		list = append(list, map[string]any{"pattern": w.Pattern, "address": caller.ShownAddress(w.Address), "what": w.What})
 	}
 	body := map[string]any{"warnings": list}
 	if more := len(warnings) - len(list); more > 0 {

@@ -12,6 +12,8 @@ import (
 // These bound the number of traces, and what waits for the reader of one.
 const (
 	maxTraces        = 16
+	maxTracesOfUser  = 8
+	tracesForAdmins  = 4 // of maxTraces
 	maxTraceMessages = 8192
 	maxTraceBytes    = 4 << 20
 )
@@ -120,18 +122,39 @@ func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.Len() >= maxTraces {
-		return nil, refuse(StatusTooLarge, "TRACE: %d traces are running already: end one of them", maxTraces)
+	if err := s.checkCapacity(caller); err != nil {
+		return nil, err
 	}
-	t := &Trace{set: s, pattern: pattern, matches: matches, ready: make(chan struct{}, 1), capacity: maxTraceMessages}
+	t := &Trace{set: s, user: caller.Identity(), pattern: pattern, matches: matches, ready: make(chan struct{}, 1), capacity: maxTraceMessages}
 	s.running.Store(new(append(slices.Clone(s.all()), t)))
 	return t, nil
+}
+
+// checkCapacity refuses a trace that would leave too few for others. Anonymous admins cannot be told apart,
+// and do not count as one user. The caller holds mu.
+func (s *Traces) checkCapacity(caller Caller) error {
+	own, isAdmin := 0, caller.Role == RoleAdmin
+	for _, t := range s.all() {
+		if t.user == caller.Identity() {
+			own++
+		}
+	}
+	switch {
+	case s.Len() >= maxTraces:
+		return refuse(StatusTooLarge, "TRACE: %d traces are running already: end one of them", maxTraces)
+	case own >= maxTracesOfUser && (caller.User != "" || !isAdmin):
+		return refuse(StatusTooLarge, "TRACE: this user has %d traces running already: end one of them", own)
+	case s.Len() >= maxTraces-tracesForAdmins && !isAdmin:
+		return refuse(StatusTooLarge, "TRACE: %d traces are running already, and the rest are for admins: end one of them", s.Len())
+	}
+	return nil
 }
 
 // Trace holds the records that one reader has not taken yet. It never blocks the node: what does not
 // fit is skipped and counted. Its methods are safe for concurrent use.
 type Trace struct {
 	set     *Traces
+	user    string // its Caller.Identity
 	pattern string
 	matches func(address string) bool
 	ready   chan struct{}

@@ -10,7 +10,7 @@ import (
 
 func startTrace(t *testing.T, s *Traces, pattern string) *Trace {
 	t.Helper()
-	trace, err := s.Start(Caller{Role: RoleOperator}, pattern)
+	trace, err := s.Start(Caller{Role: RoleAdmin}, pattern)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,6 +59,21 @@ func TestTracesAreBoundedAndEnd(t *testing.T) {
 	}
 	if s.Any() {
 		t.Error("a trace is running")
+	}
+}
+
+func TestUsersLeaveTracesForOthers(t *testing.T) {
+	var s Traces
+	for _, test := range []struct {
+		caller Caller
+		want   int
+	}{{Caller{User: "a", Role: RoleOperator}, 8}, {Caller{User: "b", Role: RoleOperator}, 12}, {Caller{User: "root", Role: RoleAdmin}, 16}} {
+		for range maxTraces {
+			s.Start(test.caller, "*")
+		}
+		if s.Len() != test.want {
+			t.Errorf("after %s: %d traces, want %d", test.caller.User, s.Len(), test.want)
+		}
 	}
 }
 

@@ -25,8 +25,8 @@ func takeWarnings(f *routetable.File) fileWarnings {
 }
 
 // answer is changeAnswer with the warnings of both the change and the file.
-func (w fileWarnings) answer(ch routetable.Change) answer {
-	a := changeAnswer(ch)
+func (w fileWarnings) answer(caller Caller, ch routetable.Change) answer {
+	a := changeAnswer(caller, ch)
 	a.body.(map[string]any)["warnings"] = append(listOf(w.failures), warningTexts(routetable.JoinWarnings(ch.Warnings, w.first), w.others)...)
 	return a
 }

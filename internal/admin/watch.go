@@ -317,6 +317,7 @@ func (w *Watch) change(x waitingChange) []byte {
 // encode makes the message of an event. Its kind is the application property event, which answers do not have.
 func (w *Watch) encode(event string, body map[string]any) []byte {
 	body["event"] = event
+	w.caller.hideReplies(body)
 	if w.format != nil {
 		return w.format(body)
 	}

@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"encoding/json"
+	"io"
 	"math"
 	"net/http"
 	"slices"
@@ -512,7 +513,8 @@ func answer(w http.ResponseWriter, r *http.Request, page string, data func() any
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(v)
+	text, _ := json.Marshal(v)                                   // The views hold nothing that fails to encode.
+	io.WriteString(w, routetable.MaskReplies(string(text))+"\n") // These pages may be open to anybody.
 }
 
 // wantsHTML tells whether an Accept prefers text/html, which browsers name and others do not.

@@ -76,7 +76,7 @@ func (c *call) readPasted(operation string, arguments map[string]any) (warnings 
 func (c *call) hasRoute(pattern, address string) (bool, error) {
 	routes, ok := c.core.Table().Snapshot().RowsOf(pattern, maxLimit)
 	for _, r := range routes {
-		if address == "" || r.Address == address {
+		if address == "" || c.caller.ShownAddress(r.Address) == c.caller.ShownAddress(address) {
 			return true, nil
 		}
 	}

@@ -54,6 +54,9 @@ func (c *call) listProblems() error {
 	}
 	all = append(all, c.failingRoutes()...)
 	all = append(all, c.stalled()...)
+	for i, p := range all {
+		all[i].Name, all[i].Reason = c.caller.ShownText(p.Name), c.caller.ShownText(p.Reason)
+	}
 	slices.SortStableFunc(all, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	return c.reply(http.StatusOK, all)
 }
@@ -151,7 +154,7 @@ func judgeFile(e admin.Entity) problem {
 func (c *call) unroutedJudge() func(admin.Entity) problem {
 	accepted := map[string]bool{}
 	for _, x := range c.node.Unrouted() {
-		accepted[x.Address] = x.Accepted
+		accepted[c.caller.ShownText(x.Address)] = x.Accepted
 	}
 	return func(e admin.Entity) problem {
 		if accepted[attribute(e, "address")] {
