@@ -30,7 +30,7 @@ type DialOptions struct {
 	Password  string
 	PLAIN     bool // log in with User and Password: by SCRAM where the peer has it, else by PLAIN
 
-	// Tokens, if not nil, provides the password, which is sent as PLAIN. The token expires later than Replaces.
+	// Tokens, if not nil, provides the password, which is sent as PLAIN or XOAUTH2. The token expires later than Replaces.
 	Tokens   TokenSource
 	Replaces Token
 

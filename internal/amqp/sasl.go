@@ -21,7 +21,7 @@ const (
 	mechPlain     = wire.Symbol("PLAIN")
 	mechExternal  = wire.Symbol("EXTERNAL")
 
-	// These are only passed on: see Delegated.
+	// A server end only passes these on: see Delegated.
 	mechXOAuth2 = wire.Symbol("XOAUTH2")
 	mechCBS     = wire.Symbol("MSSBCBS") // Azure's: no login, since tokens follow on a link to $cbs
 )
@@ -144,6 +144,7 @@ var ErrInsecurePlain = errors.New("the peer offers PLAIN only, and the connectio
 type clientSASL struct {
 	user, password string
 	hasPassword    bool
+	isToken        bool // the password comes from DialOptions.Tokens
 	plain          bool // a password may be shown on this connection
 	external       bool
 	only           []wire.Symbol // the mechanisms to use, nil: any
@@ -156,7 +157,7 @@ type clientSASL struct {
 
 func newClientSASL(o *DialOptions) *clientSASL {
 	s := &clientSASL{user: o.User, password: o.Password, hasPassword: o.PLAIN, external: o.hasCertificate(), passed: o.Passed}
-	s.plain = o.AllowsPlain()
+	s.plain, s.isToken = o.AllowsPlain(), o.Tokens != nil
 	for _, m := range o.Mechanisms {
 		s.only = append(s.only, wire.Symbol(m))
 	}
@@ -167,6 +168,9 @@ func newClientSASL(o *DialOptions) *clientSASL {
 func (s *clientSASL) order() (fit []wire.Symbol) {
 	if !s.passed.IsAnonymous() {
 		return []wire.Symbol{s.passed.mechanism}
+	}
+	if s.isToken {
+		return []wire.Symbol{mechPlain, mechXOAuth2}
 	}
 	if s.hasPassword {
 		for _, h := range scramHashes() {
@@ -222,6 +226,8 @@ func (s *clientSASL) outright(m wire.Symbol) (all []byte, ok bool) {
 	switch m {
 	case mechPlain:
 		return []byte("\x00" + s.user + "\x00" + s.password), true
+	case mechXOAuth2:
+		return []byte("user=" + s.user + "\x01auth=Bearer " + s.password + "\x01\x01"), true
 	case mechExternal:
 		return []byte{}, true
 	case mechAnonymous:

@@ -87,10 +87,10 @@ func dialWithToken(ctx context.Context, o DialOptions, newOwner func(*Conn) Owne
 	return c, err
 }
 
-// useToken makes a token the password. It is sent as PLAIN, since SCRAM would not show it to the broker.
+// useToken makes a token the password. SCRAM would not show it to the broker, so it is sent as PLAIN, or else as XOAUTH2.
 func (o *DialOptions) useToken(ctx context.Context) (Token, error) {
 	token, err := o.Tokens.Token(ctx, o.Replaces.Expiry)
-	o.Password, o.PLAIN, o.Mechanisms = token.Password, true, []string{string(mechPlain)}
+	o.Password, o.PLAIN = token.Password, true
 	return token, err
 }
 

@@ -27,3 +27,25 @@ func TestACloseAfterRabbitMQsAnswerRefusesTheToken(t *testing.T) {
 		t.Errorf("after a close: got %v and %d refusals", err, tokens.refusals)
 	}
 }
+
+func TestATokenGoesByPlainOrElseByXOAuth2(t *testing.T) {
+	const bearer = "user=router\x01auth=Bearer t1\x01\x01"
+	for _, test := range []struct {
+		address string
+		only    []string
+		offered []wire.Symbol
+		want    string
+	}{
+		{"localhost:1", nil, []wire.Symbol{"SCRAM-SHA-256", mechXOAuth2, mechPlain}, "\x00router\x00t1"},
+		{"localhost:1", nil, []wire.Symbol{"SCRAM-SHA-256", mechXOAuth2, mechAnonymous}, bearer},
+		{"localhost:1", []string{"XOAUTH2"}, []wire.Symbol{mechPlain, mechXOAuth2}, bearer},
+		{"localhost:1", []string{"PLAIN"}, []wire.Symbol{mechXOAuth2}, ""},
+		{"without-tls.invalid:1", nil, []wire.Symbol{mechXOAuth2}, ""},
+	} {
+		o := DialOptions{Address: test.address, User: "router", Tokens: &oneToken{}, Mechanisms: test.only}
+		o.useToken(t.Context())
+		if _, got, _ := newClientSASL(&o).Choose(test.offered); string(got) != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}

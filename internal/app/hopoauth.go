@@ -59,8 +59,8 @@ func (h *Hop) checkOAuth() (key string, err error) {
 		return ".oauth", errors.New("the secret is missing: set clientSecret or clientSecretFile")
 	case h.PasswordFile != "":
 		return ".oauth", errors.New("the token is the password: remove password and passwordFile, or oauth")
-	case len(h.SASL) > 0 && !slices.Contains(h.SASL, "PLAIN"):
-		return ".sasl", errors.New("a token is sent by PLAIN: remove sasl, or add PLAIN")
+	case len(h.SASL) > 0 && !slices.ContainsFunc(h.SASL, amqp.ShowsSecret):
+		return ".sasl", errors.New("a token is sent by PLAIN or XOAUTH2: remove sasl, or add one of them")
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Parameters)) {
 		isTaken := slices.Contains([]string{"grant_type", "client_id", "client_secret"}, name) || name == "scope" && len(o.Scopes) > 0

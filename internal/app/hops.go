@@ -38,7 +38,7 @@ type Hop struct {
 	// PasswordFile is short for `password: {file: PATH}`.
 	PasswordFile string `yaml:"passwordFile"`
 	// OAuth has the router fetch a token by the client credentials grant, and send it as the `PLAIN`
-	// password. At half of a token's life it changes to a new connection with a new token.
+	// password, or by `XOAUTH2` if the hop offers only that. At half of a token's life it changes to a new connection with a new token.
 	OAuth HopOAuth `yaml:"oauth"`
 	// Login is `client` to log passed links in with their client's own credentials, so that the broker
 	// decides what the client may do. Message routes and sources still use `user`. Default: passed links
@@ -212,7 +212,8 @@ func (h *Hop) check() (key string, err error) {
 		atKey = ".dial"
 	}
 	for i, m := range h.SASL {
-		if !slices.Contains(forwarder.Mechanisms(), m) {
+		isForToken := m == "XOAUTH2" && h.OAuth.isSet()
+		if !isForToken && !slices.Contains(forwarder.Mechanisms(), m) {
 			return fmt.Sprintf(".sasl[%d]", i), fmt.Errorf("no mechanism %q: choose from %s", m, strings.Join(forwarder.Mechanisms(), ", "))
 		}
 	}
