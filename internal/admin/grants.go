@@ -65,12 +65,15 @@ type Grants struct {
 	table   *routetable.Table // a row for each pattern; nil: plain names
 	schemes []string          // all of whose names are allowed
 	pubSub  bool              // the names of every publish-subscribe scheme are allowed
+
+	patterns     entries // those of table
+	hasEveryName bool    // one of them is a wildcard alone
 }
 
 // NewGrants makes grants of patterns, in the dialects of the table: "orders/*", "topic:orders.#", "glob:eu/{a,b}". As in the table, a pattern fits names of a
 // scheme only where it begins with that scheme. No pattern is no address.
 func NewGrants(patterns []string) (*Grants, error) {
-	g := &Grants{table: routetable.New()}
+	g := &Grants{table: routetable.New(), patterns: slices.Clone(patterns), hasEveryName: slices.ContainsFunc(patterns, matchesEveryName)}
 	for _, p := range patterns {
 		if _, err := g.table.Add(p, routetable.NullAddress); err != nil {
 			return nil, fmt.Errorf("pattern %q: %w", p, err)

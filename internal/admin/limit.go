@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/brokername"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// LimitOf returns what bounds the further names that a broker reads from a passed link. Such a link
+// needs entries, so grants without a list allow no name. name is "send" or "receive".
+func LimitOf(g *Grants, name string) brokername.Limit {
+	switch {
+	case g == nil || g.table == nil:
+		return brokername.Limit{List: entries(nil), Name: name}
+	case g.hasEveryName:
+		return brokername.Limit{}
+	}
+	return brokername.Limit{List: listedGrants{g}, Name: name}
+}
+
+// SendLimitOf is LimitOf for message routes, where an account without a list may send to any name. If
+// it is a scoped operator's, its edit list stands in, or the captures of its routes would lead anywhere.
+func SendLimitOf(a *Account) brokername.Limit {
+	switch {
+	case a.Send != nil && a.Send.table != nil:
+		return LimitOf(a.Send, "send")
+	case a.IsScoped():
+		return brokername.Limit{List: (*entries)(&a.Edits.Edit), Name: "send"}
+	}
+	return brokername.Limit{}
+}
+
+// listedGrants is the brokername.List of grants that were made of patterns.
+type listedGrants struct{ *Grants }
+
+func (g listedGrants) Has(name string) bool       { return g.Cover(name) }
+func (g listedGrants) HasAll(prefix string) bool  { return g.patterns.HasAll(prefix) }
+func (g listedGrants) Spells(address string) bool { return g.patterns.Spells(address) }
+
+// entries is the brokername.List of those patterns that are a literal, or a literal prefix and "*".
+type entries []string
+
+func (e entries) Has(name string) bool { return e.Spells(name) || e.HasAll(name) }
+
+func (e entries) HasAll(prefix string) bool {
+	return slices.ContainsFunc(e, func(pattern string) bool {
+		_, isLiteral := routetable.LiteralOf(pattern)
+		stem, hasLiteralStem := routetable.LiteralOf(strings.TrimRight(pattern, "*"))
+		return !isLiteral && hasLiteralStem && strings.HasPrefix(prefix, stem)
+	})
+}
+
+func (e entries) Spells(address string) bool {
+	return slices.ContainsFunc(e, func(pattern string) bool {
+		literal, isLiteral := routetable.LiteralOf(pattern)
+		return isLiteral && literal == address
+	})
+}
+
+// matchesEveryName reports whether a pattern is a wildcard alone.
+func matchesEveryName(pattern string) bool {
+	return pattern == "*" || pattern == "**" || pattern == "glob:**"
+}
