@@ -117,7 +117,7 @@ func (sc *Scope) checkRoute(r *Route) error {
 		return outside(r, "dynamic-host needs an operator without an edit list")
 	case !sc.holdsResults(r):
 		return outside(r, "it can lead to an address outside this user's edit-to list")
-	case r.DeadLetter != "" && !sc.hasAddresses(span{text: routeScheme + r.DeadLetter}):
+	case r.DeadLetter != "" && !sc.hasAddress(routeScheme+r.DeadLetter):
 		return outside(r, "its dead letters go to "+arrowField(routeScheme+r.DeadLetter)+", which is outside this user's edit-to list")
 	}
 	return nil
@@ -135,7 +135,7 @@ func outside(r *Route, why string) error {
 func (sc *Scope) holdsResults(r *Route) bool {
 	t := compileTemplate(r.Address)
 	if t.literal {
-		return sc.hasAddresses(span{text: t.value})
+		return sc.hasAddress(t.value)
 	}
 	p, err := pattern.Compile(r.Pattern)
 	if err != nil {
@@ -147,8 +147,16 @@ func (sc *Scope) holdsResults(r *Route) bool {
 		if !sc.hasAddresses(t.results(names, p.Groups, r.Encode)) || hasReservedName(shortest) && !sc.hasAddresses(span{text: shortest}) {
 			return false
 		}
+		if !sc.hasEachName(t.outline(names, p.Groups, r.Encode)) {
+			return false
+		}
 	}
 	return true
+}
+
+// hasAddress reports whether one address is within the scope, however a broker reads it.
+func (sc *Scope) hasAddress(text string) bool {
+	return sc.hasAddresses(span{text: text}) && sc.hasEachName(text)
 }
 
 func hasReservedName(text string) bool {
