@@ -28,7 +28,7 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 		p = c.n.findPlan(l, &d.Message)
 	}
 	name := c.n.deadLetterName(p.deadLetter)
-	if name == "" || len(d.copies) == 0 && !c.mayUse(l, d, p) {
+	if name == "" || len(d.copies) == 0 && !c.mayUse(l, d, p) || d.hasUncheckedNames() {
 		return nil
 	}
 	x := &deadLetter{name: name, cause: why, address: p.askedFor(l, d), original: o}
@@ -61,7 +61,7 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 	}
 	rule := c.cause.Rule()
 	switch {
-	case rule.Letter == cause.NoLetter, d.isDeadLetter():
+	case rule.Letter == cause.NoLetter, d.isDeadLetter(), d.hasUncheckedNames():
 		return nil
 	case c.cause == cause.LoopAhead: // The message has one, if all its copies loop.
 		return nil

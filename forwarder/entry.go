@@ -80,7 +80,8 @@ func Mechanisms() []string {
 	return []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "SCRAM-SHA-1", "EXTERNAL", "PLAIN", "ANONYMOUS"}
 }
 
-// Users is the set of users who may log in.
+// Users is the set of users who may log in. If it also has a method HasScopedOperators() bool that
+// reports true, hops without an entry in Hops.By may only send replies.
 type Users interface {
 	Account(name string) *admin.Account // nil if there is no such user
 	Logins() *amqp.Logins
@@ -145,20 +146,6 @@ func newAccess(a Access) *access {
 		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
 		remote: &admin.Account{Role: a.AnonymousRole},
 	}
-}
-
-// grants returns what a peer may do on links that it attaches. A peer that only senders have named
-// may be their own server, so it gets no more than any client.
-func (p *peer) grants() *admin.Account {
-	switch {
-	case p.account != nil:
-		return p.account
-	case p.named.Load() || p.n.hops.Load().By[HopKey(&p.endpoint)] != nil:
-		return &admin.Account{Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()}
-	case !p.n.access.Load().hasLogins():
-		return &admin.Account{}
-	}
-	return &admin.Account{Send: nobody(), Receive: nobody()}
 }
 
 // options returns the options of a listener. Nil stands for the HTTP listener, whose options are
@@ -569,6 +556,7 @@ func (n *Node) SetAccess(a Access) {
 			}
 		})
 	}
+	n.updateHopAccounts()
 	n.detachForbidden() // This comes last, as receivers could attach under the old grants until now.
 	n.awaitEdits()
 }

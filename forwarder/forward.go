@@ -62,7 +62,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	case l.held.watched && d.extras().orphanedAt != 0 && p.hasLostReceiver(): // Its route is about to go.
 		l.hold(heldMessage{d: d, why: heldForRoute})
 	case !c.mayUse(l, d, p):
-		d.fail(cause.Unauthorized, nil)
+		d.fail(cause.Unauthorized, c.refusalOf(d, p))
 	case !c.n.cluster.hasFastPath(c) && l.awaitsMembers(d, p):
 	case l.owner != nil && l.owner.holds(d, p):
 	case p.hasReceiver():

@@ -17,18 +17,16 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if l.kind == neighbourLink && !c.mayPass(l, p.askedFor(l, d)) {
 		return false
 	}
-	if d.annotated && d.extras().byTarget && c.client.accepted && p.hops.onward {
-		if to, ok := d.ownAddress(); ok && !allowsNameIn(c.account.Send, string(to)) { // The next node may route by it.
-			return false
-		}
+	if p.hops.onward && c.isOutsider() && !c.mayCarry(d, p) {
+		return false
 	}
 	if sendAlike(p.allowed.Load(), c.account) {
 		return true
 	}
-	if !c.account.Send.Allow(p.askedFor(l, d)) || c.client.accepted && p.hops.onward && !c.mayUseOnward(p, p.nameOf(&d.Message)) {
+	if !c.account.Send.Allow(p.askedFor(l, d)) || p.hops.onward && c.isOutsider() && !c.mayUseOnward(p, &d.Message) {
 		return false
 	}
-	if c.client.accepted && !c.mayUseLinkRoute(cmp.Or(p.hidden, c.n.table.Snapshot()), p.askedFor(l, d)) {
+	if c.isOutsider() && !c.mayUseLinkRoute(cmp.Or(p.hidden, c.n.table.Snapshot()), p.askedFor(l, d)) {
 		return false
 	}
 	if !p.anyName {
@@ -37,16 +35,29 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	return true
 }
 
+// mayCarry checks what the next node may route by, and what differs among the messages of one plan.
+func (c *conn) mayCarry(d *delivery, p *plan) bool {
+	limit := admin.SendLimitOf(c.account)
+	if d.annotated && d.extras().byTarget {
+		to, ok := d.ownAddress()
+		if ok && !allowsNameIn(c.account.Send, string(to)) || p.checkAddresses(limit, &d.Message) != nil {
+			return false
+		}
+	}
+	return !limit.IsSet() || p.checkHead(limit, d) == nil
+}
+
 // mayUseOnward reports whether the client may send to what the next node will route by. That node
 // knows only this node's grants, and prefers a message's own address to the target that it was routed
 // by here.
-func (c *conn) mayUseOnward(p *plan, own string) bool {
+func (c *conn) mayUseOnward(p *plan, m *Message) bool {
 	for _, target := range p.chosen {
 		if toManagement := target == managementAddress; toManagement && (c.account.Role < admin.RoleAdmin || c.account.IsScoped()) || !toManagement && !c.account.Send.Allow(target) {
 			return false
 		}
 	}
-	return own == "" || allowsNameIn(c.account.Send, own)
+	own := p.nameOf(m)
+	return (own == "" || allowsNameIn(c.account.Send, own)) && p.checkAddresses(admin.SendLimitOf(c.account), m) == nil
 }
 
 // noteTarget records a target at a dialled hop that is the management endpoint or has a reserved

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -59,6 +60,10 @@ type Hop struct {
 	// ClientLogin makes passed links log in with their client's credentials. Message routes and
 	// sources still use User.
 	ClientLogin bool
+
+	// Send and Receive limit the links that the hop itself attaches, as a user's lists do. Nil allows plain
+	// names, topics and events. A list with an invalid pattern allows nothing.
+	Send, Receive []string
 }
 
 type (
@@ -78,6 +83,8 @@ func addressOf(h *routetable.Hop) string { return net.JoinHostPort(h.Host, strco
 func (n *Node) SetHops(h Hops) {
 	old := n.hops.Swap(newHops(h))
 	close(old.changed)
+	n.updateHopAccounts()
+	n.detachForbidden()
 	n.warnOfStaleConnections()
 	n.warnOfOtherProtocols()
 }
@@ -86,9 +93,11 @@ func (n *Node) SetHops(h Hops) {
 type hops struct {
 	Hops
 	changed chan struct{} // closed by SetHops, so that hops that are down are redialled at once
+
+	accounts map[string]*admin.Account // by HopKey
 }
 
-func newHops(h Hops) *hops { return &hops{h, make(chan struct{})} }
+func newHops(h Hops) *hops { return &hops{h, make(chan struct{}), accountsOf(h)} }
 
 // errTableCredentials fails the dial of a hop whose route has credentials that may not be used.
 var errTableCredentials = errors.New("the route's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")

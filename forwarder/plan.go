@@ -62,6 +62,8 @@ type plan struct {
 	// sender chose them and not the route. They need the sender's own permission.
 	chosen []string
 
+	composed []string // the targets at dialled hops in which the sender has put further names
+
 	retained []string // the names that a durable message is retained for: see retained.go
 
 	groups   []planGroup
@@ -112,6 +114,8 @@ type hopKinds struct {
 	foreign   bool // an adapter's outlet, which takes only whole AMQP messages
 	member    bool // a member of the cluster, which is told the receivers
 	onward    bool // a hop that may look the message's address up again
+	byAddress bool // a dialled hop whose route has no name, so that it gets the message's
+	byOwnName bool // a dialled hop that may go by the message's own address
 }
 
 // planProblem says why a plan leads nowhere.

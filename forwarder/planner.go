@@ -86,6 +86,7 @@ func (n *Node) direct(p *plan, l *inboundLink, hop *routetable.Hop, to string, h
 	p.address, p.found, p.hops.dialled = cmp.Or(to, l.target), true, true
 	p.hops.onward = true
 	p.noteTarget(hop.Name, "")
+	p.noteNames(hop, nil, false)
 	q := n.queueFor(hop, l.queueKeyFor(hop, p, hasTo))
 	p.setOnlyHop(q, hop, n.options.DeliveryTimeout)
 }
@@ -272,6 +273,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			q.peer.named.Store(true)
 		}
 		b.p.hops.dialled, b.p.hops.onward = true, true
+		b.p.noteNames(m.Hop, m.Route, q.peer.isRouter.Load())
 		if outer.hop == nil || m.Hop.Name != outer.hop.Text { // Otherwise the outer route has named it.
 			b.p.noteTarget(m.Hop.Name, m.Route.Address)
 		}

@@ -9,8 +9,9 @@ import (
 
 // Directory is a users file made ready to be asked. It is not changed once it is made.
 type Directory struct {
-	logins   *amqp.Logins
-	accounts map[string]*admin.Account
+	logins    *amqp.Logins
+	accounts  map[string]*admin.Account
+	hasScoped bool
 }
 
 // Directory makes the file ready.
@@ -37,6 +38,7 @@ func (f *File) Directory() (*Directory, error) {
 		a := &admin.Account{Name: u.Name, Role: u.Role}
 		if u.Edit != nil {
 			a.Edits = &admin.EditLists{Edit: u.Edit, EditTo: u.EditTo}
+			d.hasScoped = true
 		}
 		var err error
 		if a.Send, err = grants(u.Send); err != nil {
@@ -57,6 +59,9 @@ func (d *Directory) Account(name string) *admin.Account { return d.accounts[name
 
 // Logins check passwords.
 func (d *Directory) Logins() *amqp.Logins { return d.logins }
+
+// HasScopedOperators reports whether any user has an edit list.
+func (d *Directory) HasScopedOperators() bool { return d.hasScoped }
 
 // Len is how many users there are.
 func (d *Directory) Len() int { return len(d.accounts) }

@@ -1,0 +1,99 @@
+package forwarder
+
+import (
+	"cmp"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/brokername"
+	"github.com/fingerpost/fingerpost/internal/brokername/inframe"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A message route uses the hop's own login, so the sender's list has to hold for every name that a
+// broker reads from the message. The package brokername knows these names.
+
+// isOutsider reports whether the other end is a client, or a hop that has a send list. Neither may
+// borrow the rights that the router has at its hops.
+func (c *conn) isOutsider() bool {
+	return c.client.accepted || c.dialled != nil && c.dialled.account == nil && admin.SendLimitOf(c.account).IsSet()
+}
+
+// sendLimit returns what bounds the names that brokers read from the connection's messages.
+func (c *conn) sendLimit() brokername.Limit {
+	if !c.isOutsider() || c.member != nil { // A member has checked its own clients.
+		return brokername.Limit{}
+	}
+	return admin.SendLimitOf(c.account)
+}
+
+// noteNames records what a dialled hop will read names from. route is nil for a direct URL.
+func (p *plan) noteNames(hop *routetable.Hop, route *routetable.Route, isRouter bool) {
+	written, isEncoded := "", false
+	if route != nil {
+		written, isEncoded = route.Address, route.Encode == routetable.EncodePercent
+	}
+	if brokername.AddsNames(written, hop.Name) {
+		p.composed = append(p.composed, hop.Name)
+	}
+	p.hops.byAddress = p.hops.byAddress || !hop.HasName
+	// A hop is not known to be a router before it has answered, but a route that encodes is for RabbitMQ.
+	p.hops.byOwnName = p.hops.byOwnName || !hop.HasName || isRouter || !isEncoded
+}
+
+// checkAddresses checks each name in the addresses by which the plan's hops get a message.
+func (p *plan) checkAddresses(limit brokername.Limit, m *Message) (err error) {
+	if !limit.IsSet() {
+		return nil
+	}
+	if own, ok := m.ownAddress(); ok && p.hops.byOwnName {
+		err = cmp.Or(limit.CheckAddress(view(own)), limit.CheckAddress(targetFor(view(own), "")))
+	}
+	if p.hops.byAddress {
+		err = cmp.Or(err, limit.CheckAddress(p.addressOf(m)))
+	}
+	if len(p.composed) == 0 || limit.List.Spells(p.addressOf(m)) {
+		return err
+	}
+	for _, target := range p.composed {
+		err = cmp.Or(err, limit.CheckAddress(target))
+	}
+	return err
+}
+
+// checkHead checks a message's x-cc for each dialled hop of the plan.
+func (p *plan) checkHead(limit brokername.Limit, d *delivery) (err error) {
+	head := d.readHead()
+	if head.IsPlain() {
+		return nil
+	}
+	unnamed := targetFor(p.nameOf(&d.Message), p.addressOf(&d.Message))
+	for _, t := range p.targets {
+		if t.hop != nil && (t.hop.Scheme == "amqp" || t.hop.Scheme == "amqps") {
+			err = cmp.Or(err, head.Check(limit, cmp.Or(t.hop.Name, unnamed)))
+		}
+	}
+	return err
+}
+
+func (d *delivery) readHead() inframe.Head { return inframe.ReadHead(d.Payload, d.stream == nil) }
+
+// hasUncheckedNames reports whether a message must not become a dead letter: its x-cc has been checked
+// for its own hops only.
+func (d *delivery) hasUncheckedNames() bool {
+	return d.conn.sendLimit().IsSet() && !d.readHead().IsPlain()
+}
+
+// refusalOf returns the state for a message that may not use a plan, or nil for the usual one.
+func (c *conn) refusalOf(d *delivery, p *plan) *wire.State {
+	limit := c.sendLimit()
+	if !limit.IsSet() || !c.account.Send.Allow(p.askedFor(d.link, d)) {
+		return nil
+	}
+	err := cmp.Or(p.checkAddresses(limit, &d.Message), p.checkHead(limit, d))
+	if err == nil {
+		return nil
+	}
+	return cause.Rejection(wire.CondUnauthorizedAccess, err.Error())
+}

@@ -1,0 +1,60 @@
+package forwarder
+
+import (
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// grants returns what a peer may do on links that it attaches. A peer that only senders have named
+// may be their own server, so it gets no more than any client. Where there are teams, that holds for
+// every peer without an entry, since a team may have written its route.
+func (p *peer) grants() *admin.Account {
+	a, listed := p.n.access.Load(), p.n.hops.Load().accounts[HopKey(&p.endpoint)]
+	switch {
+	case p.account != nil:
+		return p.account
+	case listed != nil:
+		return listed
+	case p.named.Load() && !a.hasTeams():
+		return &admin.Account{Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()}
+	case !a.hasLogins():
+		return &admin.Account{}
+	}
+	return &admin.Account{Send: nobody(), Receive: nobody()}
+}
+
+// hasTeams reports whether a scoped operator could log in.
+func (a *access) hasTeams() bool {
+	users, ok := a.Users.(interface{ HasScopedOperators() bool })
+	return a.Tokens != nil || ok && users.HasScopedOperators()
+}
+
+// accountsOf returns the account of each entry, by HopKey.
+func accountsOf(h Hops) map[string]*admin.Account {
+	accounts := map[string]*admin.Account{}
+	for key, hop := range h.By {
+		if hop != nil {
+			accounts[key] = &admin.Account{Send: grantsOfHop(hop.Send), Receive: grantsOfHop(hop.Receive)}
+		}
+	}
+	return accounts
+}
+
+func grantsOfHop(patterns []string) *admin.Grants {
+	if patterns == nil {
+		return admin.GrantsOfPubSub()
+	}
+	g, err := admin.NewGrants(patterns)
+	if err != nil {
+		return nobody()
+	}
+	return g
+}
+
+// updateHopAccounts gives open connections to hops the grants that are now in force.
+func (n *Node) updateHopAccounts() {
+	for _, c := range n.connections() {
+		if c.dialled != nil && c.dialled.account == nil {
+			c.c.Do(func() { c.account = c.dialled.grants() })
+		}
+	}
+}
