@@ -69,13 +69,18 @@ func (l *link) addressOf(p *part) (to []byte, ok bool) {
 	if to, ok = addressIn(p.payload, p.isLast()); ok || l.queue.isEmpty() {
 		return to, ok
 	}
-	head, isWhole := []byte(nil), l.isClosing()
+	return addressIn(l.joinHead())
+}
+
+// joinHead joins the waiting frames of the first delivery in the queue, up to about maxHead bytes.
+func (l *link) joinHead() (head []byte, isWhole bool) {
+	isWhole = l.isClosing()
 	for _, x := range l.queue.parts[l.queue.head:] {
 		if head, isWhole = append(head, x.payload...), isWhole || x.isLast(); x.isLast() || len(head) > maxHead {
 			break
 		}
 	}
-	return addressIn(head, isWhole)
+	return head, isWhole
 }
 
 // isAborted reports whether the sender has taken back the delivery that p begins.
@@ -170,7 +175,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 	case !wanted.isAttached, l.s.transactions == 0, x.problemAt.Before(t.foundAt.Add(-patience)):
 		return nil
 	}
-	if c.checkRights(&former.destination, new(c.Naming().subjectFor(address, true))) != nil || former.link == nil && !former.isAttached {
+	if c.checkRights(&former.destination, new(l.subjectTo(address))) != nil || former.link == nil && !former.isAttached {
 		return nil
 	}
 	if former.link == nil || former.isDetaching {
@@ -226,7 +231,7 @@ func (l *link) viewFor(address string) *view {
 }
 
 func (l *link) leadOf(v *view, address string) lead {
-	c, s := l.c, l.c.Naming().subjectFor(address, true)
+	c, s := l.c, l.subjectTo(address)
 	_, isTemporary := c.temporary[address]
 	way, _ := v.wayOf(&s, c.home.name != "")
 	isUnderstoodAtHome := s.kind == "" || l.far.isAtFirstHome()

@@ -23,6 +23,8 @@ type delivery struct {
 	outcome     wire.StateKind
 	sentAt      time.Duration // 0 unless its time to settle is measured
 
+	owedState []byte // of a discarded delivery, until its last frame has come
+
 	held  *heldState // nil unless a transaction keeps the client's disposition from the broker
 	to    string     // the address of an anonymous sender's message, while a trace is running
 	trace *trace
@@ -75,12 +77,17 @@ func (d *delivery) setEnd(far *farEnd) {
 	}
 }
 
-// discard keeps a delivery from being sent. Its sender is told state, unless that is nil.
+// discard keeps a delivery from being sent. Its sender is told state, unless that is nil. That waits for
+// the last frame, because go-amqp overlooks the outcome of a delivery that it is still sending.
 func (d *delivery) discard(state []byte) {
 	d.stopWaiting()
-	if d.isDiscarded = true; d.in != nil && state != nil {
-		d.in.SendState(state, true)
-		d.in = nil
+	d.isDiscarded = true
+	switch {
+	case state == nil:
+	case d == d.link.arriving:
+		d.owedState = state
+	default:
+		d.tellSender(state, true)
 	}
 }
 
@@ -112,6 +119,9 @@ func (d *delivery) lose() {
 
 // complete notes that the last frame is passed, or that the rest will never be.
 func (d *delivery) complete(isCut bool) {
+	if d.owedState != nil && !isCut {
+		d.tellSender(d.owedState, true)
+	}
 	if d.isComplete = true; d.isSettled {
 		d.out.SendState(nil, true)
 	}

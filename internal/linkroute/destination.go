@@ -46,6 +46,8 @@ type subject struct {
 	isSender  bool
 	isDynamic bool
 	isOurs    bool // it asks for a feature of the router, such as a tap
+
+	attach *wire.Attach // the client's, which may hold further names; nil if they need no check
 }
 
 func (n Naming) subjectOf(a *wire.Attach) (s subject) {
@@ -57,6 +59,7 @@ func (n Naming) subjectOf(a *wire.Attach) (s subject) {
 		s.isOurs = slices.ContainsFunc(a.Source.Capabilities, func(c wire.Symbol) bool { return strings.HasPrefix(string(c), "fingerpost:") })
 	}
 	s.name, s.kind = n.told.cut(s.address)
+	s.attach = a
 	return s
 }
 

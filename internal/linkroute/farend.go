@@ -31,13 +31,14 @@ type farEnd struct {
 	isSender    bool        // the client sends by it
 	isAttached  bool        // the broker has accepted it
 	readsQueue  bool        // its source is declared to be a queue, and the broker does not contradict
-	checksTo    bool        // see link.mayNameAddress
 	presettles  bool        // it has carried a pre-settled delivery, or its broker sends no others
 	isDown      bool        // a candidate was unreachable, and none has answered its attach
 	isDetaching bool        // our detach is out
 	failure     *wire.Error // why it is gone
 	failedAt    time.Time
 	detail      error // what only operators are told of the failure
+
+	checks messageChecks
 
 	arriving *delivery // the broker has sent a part of it
 	open     int       // counts the deliveries that it has carried and that are not over
@@ -205,9 +206,8 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	}
 	far.isAttached, far.broker.hasServed, far.broker.renewal.replaces = true, true, nil
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
-	_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
 	far.readsQueue = far.readsQueue && !amqp.ReadsInPlace(a.Source)
-	far.checksTo = isRouter && !l.isAnonymous() && l.c.needsEntry(&far.destination)
+	far.setChecks()
 	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 { // The others are unreachable, or have refused.
 		l.c.home.settleAt(far.key)
 		l.c.isStale = true

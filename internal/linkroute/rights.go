@@ -1,10 +1,14 @@
 package linkroute
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/brokername"
+	"github.com/fingerpost/fingerpost/internal/brokername/inframe"
 )
 
 // A broker judges the login that it is shown. With login: client that is the client's own, and the router
@@ -27,18 +31,13 @@ func (c *Client) checkRights(d *destination, s *subject) *wire.Error {
 	if c.login.isBrokers {
 		return unauthorized("this client has logged in at a broker, so its links are passed only to hops with login: client")
 	}
-	account, _ := c.host.Account()
-	if !c.needsEntry(d) || s == nil || s.address == "" && (s.isDynamic || s.isSender || account.Name != "") {
-		return nil // Each message of an anonymous sender is checked, and a subscription has the user's container id.
-	}
-	list, grants := "receive", account.Receive
-	if s.isSender {
-		list, grants = "send", account.Send
-	}
-	if c.temporary[s.address] != nil || grants.Lists(s.name) || grants.Lists(s.address) {
+	if !c.needsEntry(d) || s == nil {
 		return nil
 	}
-	return unauthorized("this link would use the router's login at the broker: the client needs an entry for %.200q in its %s list", s.name, list)
+	if err := c.checkEntry(s); err != nil {
+		return err
+	}
+	return asRefusal(c.checkFurtherNames(d, s))
 }
 
 // needsEntry reports whether the client's lists bound what it may do at a destination.
@@ -47,24 +46,152 @@ func (c *Client) needsEntry(d *destination) bool {
 	return !d.isSelf() && !d.broker.ClientLogin && !isLocal
 }
 
-// mayNameAddress checks the address of the message that p begins, for a far end at another router. That one
-// prefers a message's own address to the link's target. If the result is false, the message waits or is rejected.
-func (l *link) mayNameAddress(p *part, far *farEnd) bool {
-	to, ok := l.addressOf(p)
-	if !ok || len(to) == 0 || string(to) == l.address {
-		return ok
+// listFor returns the client's list for a direction, and its name.
+func (c *Client) listFor(isSender bool) (_ *admin.Grants, name string) {
+	account, _ := c.host.Account()
+	if isSender {
+		return account.Send, "send"
 	}
-	err := l.c.checkRights(&far.destination, new(l.c.Naming().subjectFor(string(to), true)))
-	if err != nil {
-		p.d.reject(err)
+	return account.Receive, "receive"
+}
+
+// checkEntry returns an error unless the client's list has the address that it has written.
+func (c *Client) checkEntry(s *subject) *wire.Error {
+	account, _ := c.host.Account()
+	if s.address == "" && (s.isDynamic || s.isSender || account.Name != "") {
+		return nil // Each message of an anonymous sender is checked, and so is the name of a subscription.
 	}
-	return err == nil
+	grants, list := c.listFor(s.isSender)
+	if c.temporary[s.address] != nil || grants.Lists(s.name) || grants.Lists(s.address) {
+		return nil
+	}
+	return unauthorized("this link would use the router's login at the broker: the client needs an entry for %.200q in its %s list", s.name, list)
+}
+
+// checkFurtherNames checks whatever else the broker takes for a name, in the attach and in the address
+// that it is given. Names that the route itself has written need no entry.
+func (c *Client) checkFurtherNames(d *destination, s *subject) error {
+	limit := admin.LimitOf(c.listFor(s.isSender))
+	if !limit.IsSet() {
+		return nil
+	}
+	if s.attach != nil {
+		if err := inframe.CheckAttach(limit, s.attach, c.containerAt(&d.broker)); err != nil {
+			return err
+		}
+	}
+	written, target := "", cmp.Or(d.address, s.name)
+	if d.route != nil && !d.isHome {
+		written = d.route.Address
+	}
+	if c.temporary[s.address] != nil || !brokername.AddsNames(written, target) || limit.List.Spells(s.name) {
+		return nil
+	}
+	if target == s.name && !brokername.IsPlain(s.address) { // The list may spell the prefix.
+		target = s.address
+	}
+	return limit.CheckAddress(target)
+}
+
+func asRefusal(err error) *wire.Error {
+	if err == nil {
+		return nil
+	}
+	return unauthorized("%v", err)
+}
+
+// subjectTo returns the subject of one of the link's messages. Its far end gets the link's attach.
+func (l *link) subjectTo(address string) subject {
+	s := l.c.Naming().subjectFor(address, true)
+	s.attach = l.asked
+	return s
+}
+
+// messageChecks says what is checked in each message that a sender's far end takes.
+type messageChecks struct {
+	limit      brokername.Limit // of x-cc; the zero value if the client's list has every name
+	ownAddress bool             // the far end is at another router, which prefers that to the link's target
+}
+
+func (x messageChecks) isNeeded() bool { return x.limit.IsSet() || x.ownAddress }
+
+// setChecks decides on the checks of a far end that is attached.
+func (far *farEnd) setChecks() {
+	c := far.link.c
+	far.checks = messageChecks{}
+	if far.isSender && c.needsEntry(&far.destination) {
+		_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
+		far.checks = messageChecks{limit: admin.LimitOf(c.listFor(true)), ownAddress: isRouter}
+	}
+}
+
+// mayCarry checks the names in the message that p begins. If the result is false, the message waits
+// for more of its frames, or is discarded.
+func (l *link) mayCarry(p *part, far *farEnd) bool {
+	var head inframe.Head
+	if far.checks.limit.IsSet() {
+		var isKnown bool
+		if head, isKnown = l.headOf(p); !isKnown {
+			return false
+		}
+	}
+	if head.IsPlain() && !far.checks.ownAddress {
+		return true
+	}
+	to, isKnown := l.addressOf(p)
+	if !isKnown {
+		return false
+	}
+	refusal := l.checkMessage(far, head, to)
+	switch {
+	case refusal == nil:
+	case l.isAborted(p):
+		p.d.discard(nil)
+	default:
+		p.d.reject(refusal)
+	}
+	return refusal == nil
+}
+
+// headOf returns the head of the message that p begins, once enough of it has arrived.
+func (l *link) headOf(p *part) (_ inframe.Head, isKnown bool) {
+	head := inframe.ReadHead(p.payload, p.isLast())
+	if !head.IsShort() || l.queue.isEmpty() {
+		return head, !head.IsShort()
+	}
+	payload, isWhole := l.joinHead()
+	head = inframe.ReadHead(payload, isWhole)
+	return head, !head.IsShort() || len(payload) > maxHead
+}
+
+// checkMessage returns an error if a message with a head and an own address may not take a far end.
+func (l *link) checkMessage(far *farEnd, head inframe.Head, to []byte) *wire.Error {
+	if !head.IsPlain() {
+		if err := head.Check(far.checks.limit, cmp.Or(far.address, string(to))); err != nil {
+			return asRefusal(err)
+		}
+	}
+	if !far.checks.ownAddress || len(to) == 0 {
+		return nil
+	}
+	hasEntry := l.isAnonymous() || string(to) == l.address
+	if hasEntry && (!far.checks.limit.IsSet() || brokername.IsPlain(string(to))) {
+		return nil
+	}
+	unrouted := far.destination
+	unrouted.address, unrouted.route = "", nil
+	return l.c.checkRights(&unrouted, new(l.c.Naming().subjectFor(string(to), true)))
 }
 
 // CheckRights detaches the links that the client's account no longer allows.
 func (c *Client) CheckRights() {
 	for l := range c.allLinks() {
 		clear(l.anonymous.targets)
+		for _, far := range l.ends {
+			if far.isAttached && far.broker != nil {
+				far.setChecks()
+			}
+		}
 		if far := l.main(); far != nil {
 			if err := c.checkRights(&far.destination, &l.subject); err != nil {
 				l.fail(err)

@@ -136,7 +136,7 @@ func (l *link) chooseEnd(p *part) *farEnd {
 		}
 		return nil
 	}
-	if far.checksTo && !l.mayNameAddress(p, far) {
+	if far.checks.isNeeded() && !l.mayCarry(p, far) {
 		return nil
 	}
 	if d.txn != nil && !d.txn.touch(far) {
