@@ -80,6 +80,8 @@ hops:
       ca: ""                      # verifies the issuer's certificate; default: the system's CAs
       keepConnections: false      # true if the broker checks a token only at the login
     login: ""                     # client: passed links log in with their client's credentials
+    send:                         # limits the links that the hop itself attaches: ["team-a/*"], or [] for replies only
+    receive:                      # likewise; default: plain names, topic: and event:
     ca: ""                        # verifies the hop's certificate; default: the system's CAs
     cert: ""                      # a client certificate; without a user it is the login
     key: ""

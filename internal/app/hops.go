@@ -44,6 +44,12 @@ type Hop struct {
 	// decides what the client may do. Message routes and sources still use `user`. Default: passed links
 	// use the hop's login too.
 	Login string `yaml:"login"`
+	// Send lists the addresses to which the hop may send on links that it attaches itself, as a user's
+	// list does. Replies need no entry. Default: plain names, `topic:` and `event:`.
+	Send []string `yaml:"send"`
+	// Receive lists the addresses from which the hop may receive on such links. Routes to the hop need
+	// no entry. Default: plain names, `topic:` and `event:`.
+	Receive []string `yaml:"receive"`
 	// CA is the PEM file of the CAs that verify the hop's certificate. Default: the system's CAs.
 	CA string `yaml:"ca"`
 	// Cert is the PEM file of a client certificate. Without `user` it is the login (`EXTERNAL`).
@@ -126,6 +132,7 @@ func (h *Hop) settings() (o *forwarder.Hop, key string, err error) {
 	o = &forwarder.Hop{
 		User: cmp.Or(h.User, h.OAuth.ClientID), SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, ClientLogin: h.Login == loginClient,
 		VirtualHost: h.VirtualHost, ForceVirtualHost: h.ForceVirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
+		Send: h.Send, Receive: h.Receive,
 	}
 	addresses, _, _ := h.addresses()
 	o.Dial, o.Failover = addresses[0], addresses[1:]
@@ -205,6 +212,9 @@ func (h *Hop) check() (key string, err error) {
 		return key, err
 	}
 	if key, err := h.checkOAuth(); err != nil {
+		return key, err
+	}
+	if key, err := h.checkLists(); err != nil {
 		return key, err
 	}
 	at, atKey := addresses[0], ".url"

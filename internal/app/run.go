@@ -105,6 +105,8 @@ func (c *Config) warnOfMistakes(log *slog.Logger) {
 	}
 	c.warnOfUsers(log)
 	c.warnOfHomes(log)
+	c.warnOfTeamsHops(log)
+	c.warnOfLoopbackLogins(log)
 	c.warnOfOtherProtocols(log)
 }
 
