@@ -167,7 +167,11 @@ func (l *link) headOf(p *part) (_ inframe.Head, isKnown bool) {
 // checkMessage returns an error if a message with a head and an own address may not take a far end.
 func (l *link) checkMessage(far *farEnd, head inframe.Head, to []byte) *wire.Error {
 	if !head.IsPlain() {
-		if err := head.Check(far.checks.limit, cmp.Or(far.address, string(to))); err != nil {
+		target := cmp.Or(l.created, far.address)
+		if l.isAnonymous() && target == "" {
+			target = string(to)
+		}
+		if err := head.Check(far.checks.limit, target); err != nil {
 			return asRefusal(err)
 		}
 	}

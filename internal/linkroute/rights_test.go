@@ -154,6 +154,18 @@ func TestAPassedMessageIsCheckedForEachName(t *testing.T) {
 	}
 }
 
+func TestXCCIsReadAtTheLinksTargetWhateverTheMessagesOwnAddress(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.userAtHome("a", artemis)
+		a := sender("s", "")
+		a.Target.Dynamic = true
+		near := client.attach(0, a)
+		far := old.accept(0, func(a *wire.Attach) { a.Target = &wire.Target{Address: "/queues/temporary", Dynamic: true} })
+		passCredit(far, near.attached(), 100)
+		w.lacksEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("/queues/b", "b"))).Error, "/queues/b")
+	}, withTeams)
+}
+
 func TestARejectionWaitsForTheLastFrame(t *testing.T) {
 	scene(t, func(w *world) {
 		client, old := w.userAtHome("a", artemis)
