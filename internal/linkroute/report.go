@@ -45,7 +45,7 @@ func StateOf(el *engine.Link) LinkState {
 	case l.move.isWanted:
 		x.State, x.MovingTo, x.Reason = "moving", l.move.to, clip(l.waitsFor())
 	case time.Since(l.anonymous.problemAt) < patience:
-		x.State, x.MovingTo, x.Reason = "moving", l.anonymous.wanted, clip("some of its messages still go to their former broker: "+l.anonymous.problem)
+		x.State, x.MovingTo, x.Reason = "moving", l.anonymous.wanted, clip("some of its messages wait, or still go to their former broker: "+l.anonymous.problem)
 	case l.isLeftBehind(l.c.view, &l.c.home):
 		x.Reason = "it belongs to this broker, and stays although the table leads elsewhere"
 	}
