@@ -198,6 +198,9 @@ func (s *source) handleAttached(l *engine.Link) {
 func (s *source) handleDetached(err error) {
 	l := s.link
 	isIdle := s.idleLink != nil
+	if s.isRetired() { // It must not connect again before the clock's next tick.
+		s.cancel()
+	}
 	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
