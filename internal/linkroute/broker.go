@@ -269,6 +269,10 @@ func (b *broker) lossOf(err error) *wire.Error {
 	return cmp.Or(refusal, newError(wire.CondConnectionForced, "the connection to the broker is lost"))
 }
 
+// isEnding reports whether the connection takes no more far ends. One that has failed has its old ones until
+// remove has told them all.
+func (b *broker) isEnding() bool { return b.isClosing || b.failure != nil }
+
 // isVital reports whether the client has anything at the broker.
 func (b *broker) isVital() bool {
 	for far := range b.ends {

@@ -196,7 +196,7 @@ func (far *farEnd) keptBroker() *broker {
 	}
 	for _, x := range l.s.move.links { // The session is about to use the connection that its links move to.
 		next := x.next
-		if next == nil || next.broker == nil || next.broker.Key != far.key || next.broker.isClosing {
+		if next == nil || next.broker == nil || next.broker.Key != far.key || next.broker.isEnding() {
 			continue
 		}
 		if !next.isOutdated() || l.s.isPinned {
