@@ -203,6 +203,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 	if !isSource { // The link asks for replies.
 		return
 	}
+	c.checkNotDeleted(source.Name)
 	o := &outlet{link: l, ready: b.ready(queue), pull: &pull{
 		span: span{w.now(), never}, broker: b.owner, queue: queue, node: c.node, source: source,
 		mayFollow: c.rules.reconnect() && slices.Contains(source.Capabilities, "queue"),
@@ -264,6 +265,14 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	}
 }
 
-func (c *brokerConn) RemoteSettled(d *engine.InDelivery, _ []byte) { c.b.lose(d) }
-func (c *brokerConn) InDropped(d *engine.InDelivery)               { c.b.lose(d) }
-func (c *brokerConn) Aborted(d *engine.InDelivery)                 { c.b.abort(d) }
+// RemoteSettled keeps a whole copy of a pre-settled message. The node sends those unsettled once its token has
+// expired, and need not wait for the outcome.
+func (c *brokerConn) RemoteSettled(d *engine.InDelivery, _ []byte) {
+	if held, ok := d.Context.(*heldCopy); ok && held.delivery == d && held.m.settled {
+		held.answer = accept
+	}
+	c.b.lose(d)
+}
+
+func (c *brokerConn) InDropped(d *engine.InDelivery) { c.b.lose(d) }
+func (c *brokerConn) Aborted(d *engine.InDelivery)   { c.b.abort(d) }

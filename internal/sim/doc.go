@@ -28,6 +28,7 @@
 //	linkbroker.go, linkclient.go, linklistener.go    peers that see frames and transactions
 //	linktable.go, linkfollow.go       where the tables lead a link, and by when it has to be there
 //	linkpath.go                       which faults lie on a link's path
+//	linkoutage.go                     what waits for a broker that is down, and for how long
 //	linkcheck.go, linktransactions.go, linktokens.go    the promises
 //
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
@@ -77,7 +78,8 @@
 //   - Each message and each acknowledgement arrives once, also across a move, unless a break on its own path may
 //     have swallowed it. Only its client's closing detach deletes a durable subscription.
 //   - A committed transaction is whole at one broker, and any other leaves nothing.
-//   - Each error that a client sees has a cause at a broker on its path, or in the table.
+//   - Each error that a client sees has a cause at a broker on its path, or in the table. A broker that is down
+//     refuses nothing: new links and anonymous messages wait, and their client is closed after the delivery timeout.
 //   - A session that is idle and has a clear path follows the present table, and so do its later messages. A minute
 //     after the last fault, brokers have no unused connection.
 //   - Only sessions of senders and declared queues follow a fresh token. No client sees a broker refuse an expired one.

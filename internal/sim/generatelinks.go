@@ -30,7 +30,7 @@ func (g *generator) links() {
 		}
 	}
 	if g.IntN(2) == 0 { // The other half must lose nothing, and see no error.
-		for _, action := range []func(){x.deny, x.claim, x.expel, x.expel, x.kill, x.cut} {
+		for _, action := range []func(){x.deny, x.claim, x.expel, x.expel, x.kill, x.cut, x.outage} {
 			if g.Float64() < g.share+0.2 {
 				actions = append(actions, action)
 			}
@@ -211,6 +211,17 @@ func (g *linkGenerator) claim() {
 	g.pause()
 	g.add("publish", task, "n=5 every=150ms to="+address, g.maybe("settled"), g.maybe("then", "link", "session"))
 	g.add("wait", g.one("1100ms", "3s"))
+}
+
+// outage gives a broker that is down a new link, or the messages of an anonymous sender. It may outlast the
+// delivery timeout.
+func (g *linkGenerator) outage() {
+	address, broker, task := g.one(linkAddresses...), g.one(g.brokers...), name(&g.tasks, "s")
+	g.add("kill", broker, g.one("for=1s", "for=8s", "for=25s", "for=40s"))
+	g.add("edit n1 replace", address, "amqp://"+broker+"/"+address, "mode=link")
+	g.add("produce", task, g.one(g.apps...), "session=s4", g.one("", "target="+address))
+	g.add("publish", task, "n=3 to="+address, g.maybe("settled"), g.maybe("then", "link", "session"))
+	g.add("wait", g.one("1100ms", "3s", "33s"))
 }
 
 // subscribe attaches a subscriber of a topic, and publishes there for a while.

@@ -497,7 +497,7 @@ func (b *store) during(s Step, count *int, o outage, after func()) {
 
 // starve gives senders no new credit. It takes back what they have with "revoke" or "drain".
 func (b *store) starve(s Step) {
-	b.during(s, &b.starvings, outage{isStall: true}, func() {})
+	b.during(s, &b.starvings, outage{kind: stalling}, func() {})
 	for _, l := range b.links {
 		switch {
 		case l.link.IsSender():
@@ -515,7 +515,7 @@ func (b *store) shut(s Step) {
 	for _, l := range b.links {
 		sessions = append(sessions, l.link.Session())
 	}
-	b.during(s, &b.shuttings, outage{isStall: true}, func() {
+	b.during(s, &b.shuttings, outage{kind: stalling}, func() {
 		for _, x := range sessions {
 			x.HoldWindow(false)
 		}
@@ -523,7 +523,7 @@ func (b *store) shut(s Step) {
 }
 
 // deny refuses new links.
-func (b *store) deny(s Step) { b.during(s, &b.denials, outage{}, func() {}) }
+func (b *store) deny(s Step) { b.during(s, &b.denials, outage{kind: refusing}, func() {}) }
 
 // decline answers the next "n" messages with reject, release or modify.
 func (b *store) decline(s Step) {
@@ -563,7 +563,7 @@ func (b *store) expel(s Step) {
 // noteOutage notes that the broker ends the connection, or something on it.
 func (c *storeConn) noteOutage() {
 	now := c.b.w.now()
-	c.b.outages = append(c.b.outages, &outage{span: span{now, now}, visit: c.visit})
+	c.b.outages = append(c.b.outages, &outage{span: span{now, now}, kind: refusing, visit: c.visit})
 }
 
 // kill is a crash. The queues survive it.
@@ -576,7 +576,7 @@ func (b *store) kill(s Step) {
 		c.isEndedByBroker = c.isEndedByBroker || !c.ended
 		c.end(errors.Join(io.EOF, syscall.ECONNRESET))
 	}
-	b.during(s, &b.deaths, outage{}, func() {
+	b.during(s, &b.deaths, outage{kind: dead}, func() {
 		if b.deaths == 0 {
 			b.listener = b.w.net.listen(b.name)
 		}

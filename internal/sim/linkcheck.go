@@ -183,6 +183,8 @@ func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
 	isForced, life := e != nil && e.Condition == wire.CondConnectionForced, span{v.life.from, w.now()}
 	home := w.leadsDuring(v.app.gateway, "", true, life)
 	switch {
+	case isGivingUp(e):
+		w.checkGivingUp(v)
 	case e == nil && v.isCut():
 	case slices.Contains(v.expulsions, describeError(e)):
 	case v.hasLostBroker() && (isForced || e == nil && v.isSilent(life)):
@@ -208,7 +210,7 @@ func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
 	switch {
 	case slices.Contains(v.expulsions, describeError(e)):
 	case isNew && slices.Contains(v.refusals, describeError(e)):
-	case isNew && isRoutersOwn && (leads.isBlocked || v.pathTo(leads.places).mayRefuse(life)):
+	case isNew && isRoutersOwn && l.mayBeTurnedAway(leads, life):
 	case isNew && l == l.task.coordinator && v.app.gateway.home == "": // Without any link route there are no transactions.
 	default:
 		w.fail(asDirectly, "detach", nil, "%s is detached with %s", l.name, describeError(e))
@@ -251,8 +253,7 @@ func (p *parcel) mayBeRouted() bool {
 
 // mayBeRefused reports whether a message of an anonymous sender may have had nowhere to go.
 func (p *parcel) mayBeRefused() bool {
-	l, leads := p.link, p.leads(p.sent.to)
-	return l.isAnonymous() && (leads.isBlocked || l.visit.pathTo(leads.places).mayRefuse(p.sent))
+	return p.link.isAnonymous() && p.link.mayBeTurnedAway(p.leads(p.sent.to), p.sent)
 }
 
 // keepsMessageRoutes reports whether a message of an anonymous sender has to take message routes if a broker refuses

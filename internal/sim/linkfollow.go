@@ -90,8 +90,11 @@ func (s *appSession) isBusy() bool {
 // mayHaveCopies reports whether the node may have a message queued for a receiver that it serves.
 func (l *appLink) mayHaveCopies() bool {
 	return !l.link.IsSender() && len(l.liveEnds()) == 0 && slices.ContainsFunc(l.w.parcels, func(p *parcel) bool {
-		isOpen := p.link != nil && p.outcome == nil && !slices.ContainsFunc(p.landings, func(x *landing) bool { return isAccepted(x.outcome) })
-		return isOpen && (p.to == l.address || p.address() == l.address)
+		if p.link == nil || p.outcome != nil || p.to != l.address && p.address() != l.address {
+			return false
+		}
+		isAwaited := p.awaitsOutcome() && p.link.isLive() // Then another receiver's acceptance has not ended it.
+		return isAwaited || !slices.ContainsFunc(p.landings, func(x *landing) bool { return isAccepted(x.outcome) })
 	})
 }
 

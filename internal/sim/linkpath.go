@@ -11,9 +11,17 @@ import (
 // outage is a time in which a broker has failed its clients.
 type outage struct {
 	span
-	visit   *visit // the only one that it concerns, or nil
-	isStall bool   // the broker only gave no credit, or kept its window closed
+	kind  outageKind
+	visit *visit // the only one that it concerns, or nil
 }
+
+type outageKind int
+
+const (
+	refusing outageKind = iota // the broker has refused or ended something, with an error
+	stalling                   // it only gave no credit, or kept its window closed
+	dead                       // it could not be reached
+)
 
 // linkPath is the way from a client's connection to some places.
 type linkPath struct {
@@ -52,10 +60,10 @@ func (p linkPath) hasBroker(test func(*store) bool) bool {
 	})
 }
 
-func (p linkPath) hasOutage(during span, isStall bool) bool {
+func (p linkPath) hasOutage(during span, kind outageKind) bool {
 	return p.hasBroker(func(b *store) bool {
 		return slices.ContainsFunc(b.outages, func(o *outage) bool {
-			return o.isStall == isStall && o.overlaps(during) && (o.visit == nil || o.visit == p.visit)
+			return o.kind == kind && o.overlaps(during) && (o.visit == nil || o.visit == p.visit)
 		})
 	})
 }
@@ -66,16 +74,22 @@ const newsTakes = 2 * time.Second
 
 // mayRefuse reports whether an attempt to attach at one of the places may have failed.
 func (p linkPath) mayRefuse(during span) bool {
+	return p.mayBeDown(during) || p.hasOutage(span{during.from - newsTakes, during.to}, refusing)
+}
+
+// mayBeDown reports whether the router may have taken one of the places for unreachable.
+func (p linkPath) mayBeDown(during span) bool {
 	w := p.app.w
 	during.from -= newsTakes
 	isSilent := slices.ContainsFunc(w.silences, func(x *silence) bool { return x.overlaps(during) && p.has(x.between) })
 	isCut := slices.ContainsFunc(w.faults, func(f *fault) bool { return f.overlaps(during) && p.has(f.between) })
-	return isSilent || isCut || p.hasOutage(during, false)
+	isMissing := slices.ContainsFunc(p.places, func(to linkPlace) bool { return w.actors[to.broker] == nil })
+	return isSilent || isCut || isMissing || p.hasOutage(during, dead)
 }
 
 // mayHoldUp reports whether a fault may have delayed frames on the path.
 func (p linkPath) mayHoldUp(during span) bool {
-	return p.mayRefuse(during) || p.hasOutage(during, true) || p.isSilent(during)
+	return p.mayRefuse(during) || p.hasOutage(during, stalling) || p.isSilent(during)
 }
 
 // hasLag reports whether a peer on the path reads and writes in turns.

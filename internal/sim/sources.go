@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -48,6 +49,19 @@ func (w *world) hasReasonToEnd(p *pull) bool {
 	return p.isForced || isSilent || isDeleted || w.hasStop(p.node, end) || slices.ContainsFunc(w.faults, isCause)
 }
 
+// checkNotDeleted checks that a source which asks for a link exists, or that its attach may be an old one.
+func (c *brokerConn) checkNotDeleted(name string) {
+	w := c.b.world
+	n := w.actors[c.node].(*node)
+	deletions := n.deletions[name]
+	if len(deletions) == 0 || slices.ContainsFunc(n.sources, func(s forwarder.Source) bool { return s.Name == name }) {
+		return
+	}
+	if since := (span{deletions[len(deletions)-1], w.now()}); since.from < since.to && !w.isDisturbed(c.conn, since) {
+		w.violate(queuesAreSafe, "deleted", nil, "the source %s at %s attaches, although it is deleted", name, c.node)
+	}
+}
+
 // checkSources checks that each source is attached after the faults, and has delivered all that it can.
 func (w *world) checkSources(n *node) {
 	for _, source := range n.sources {
@@ -67,7 +81,7 @@ func (w *world) checkSources(n *node) {
 			w.violate(noTrace, "source link", nil, "the source %s at %s has no link", source.Name, n.name)
 		default:
 			w.checkNewReceivers(pulls[len(pulls)-1])
-			w.checkEmptied(pulls[len(pulls)-1])
+			w.checkEmptied(pulls)
 		}
 	}
 }
@@ -100,14 +114,15 @@ const mostHeld = 100
 
 // checkEmptied checks that only those messages are left for a source that lack a destination, unless a message
 // has paused the source, or it holds as many as it may.
-func (w *world) checkEmptied(p *pull) {
+func (w *world) checkEmptied(pulls []*pull) {
+	p := pulls[len(pulls)-1]
 	held := p.unsettled()
 	left := slices.Concat(held, *w.actors[p.broker].(*broker).outletOf(p).ready)
 	canFlow := func(m *message) bool { return w.isSafe(*m, attempt{node: p.node, target: p.source.To, pull: p}) }
-	mayPause := func(m *message) bool { return len(m.attempts) > 0 && w.mayPause(p, m) } // A pause outlasts the link.
+	mayPause := func(m *message) bool { return w.mayPause(p, m) }
 	isLarge := func(m *message) bool { return m.isLarge() }
 	isFull := len(held) >= min(mostHeld, cmp.Or(p.source.Prefetch, mostHeld), cmp.Or(w.settings[p.node].credit, mostHeld)) || slices.ContainsFunc(held, isLarge)
-	isOff := slices.ContainsFunc(left, mayPause)
+	isOff := slices.ContainsFunc(unanswered(pulls), mayPause)
 	w.tally.note(emptiedQueue, isOff)
 	if isFull && !slices.ContainsFunc(held, canFlow) || isOff {
 		return
@@ -115,6 +130,20 @@ func (w *world) checkEmptied(p *pull) {
 	if i := slices.IndexFunc(left, canFlow); i >= 0 {
 		w.violate(noTrace, "source", left[i], "is one of %d that are still in %s/%s", len(left), p.broker, p.queue)
 	}
+}
+
+// unanswered returns the messages that the links of a source have got, and given no outcome. A pause outlasts
+// the link, even if its message has gone to another consumer since, or with its subscription.
+func unanswered(pulls []*pull) (all []*message) {
+	for _, p := range pulls {
+		for _, a := range p.attempts {
+			all = slices.DeleteFunc(all, func(m *message) bool { return m == a.m })
+			if a.outcome == wire.StateNone {
+				all = append(all, a.m)
+			}
+		}
+	}
+	return all
 }
 
 // mayPause reports whether a message that a source has had may have paused it: a hop or a table has refused it.

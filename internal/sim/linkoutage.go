@@ -1,0 +1,62 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A broker that is down has refused nothing. A new link or an anonymous sender's message waits for it,
+// and its client is closed if that lasts for the delivery timeout.
+
+// isGivingUp reports whether the router closes a client because it has waited for too long.
+func isGivingUp(e *wire.Error) bool {
+	return e != nil && e.Condition == wire.CondConnectionForced && strings.Contains(e.Description, "has been unreachable for")
+}
+
+// checkGivingUp checks that a link or a message of the client has waited for the delivery timeout, and
+// that none of its brokers was reachable meanwhile.
+func (w *linkWorld) checkGivingUp(v *visit) {
+	for _, l := range w.appLinks {
+		if l.visit != v {
+			continue
+		}
+		isStranded := func(p *parcel) bool {
+			return len(p.landings) == 0 && p.outcome == nil && l.hasOutlastedTimeout(p.address(), p.sent.from)
+		}
+		if l.attached.to == never && l.hasOutlastedTimeout(l.address, l.attached.from) || l.isAnonymous() && slices.ContainsFunc(l.parcels, isStranded) {
+			return
+		}
+	}
+	w.fail(asDirectly, "gives up", nil, "%s is closed, although nothing of it has waited %v for an unreachable broker", v.name, deliveryTimeout)
+}
+
+// hasOutlastedTimeout reports whether the brokers of an address have been unreachable for the delivery
+// timeout, at some time since another. The client may hear of that late.
+func (l *appLink) hasOutlastedTimeout(address string, since time.Duration) bool {
+	var lasted time.Duration
+	for at := since; at < l.w.now() && lasted < deliveryTimeout; at += time.Second {
+		lasted += time.Second
+		if !l.mayBeUnreachable(address, span{at, at + time.Second}) {
+			lasted = 0
+		}
+	}
+	return lasted >= deliveryTimeout && l.w.now()-since >= deliveryTimeout-time.Millisecond
+}
+
+// mayBeUnreachable reports whether one of the tables that may lead an address has only unreachable brokers for it.
+func (l *appLink) mayBeUnreachable(address string, during span) bool {
+	isReachable := func(to linkPlace) bool { return !l.visit.pathTo([]linkPlace{to}).mayBeDown(during) }
+	return slices.ContainsFunc(append(l.w.editsSince(l.since()), l.since()), func(at time.Duration) bool {
+		places := l.leads(address, span{at, at}).places
+		return at <= during.to && len(places) > 0 && !slices.ContainsFunc(places, isReachable)
+	})
+}
+
+// mayBeTurnedAway reports whether the table or a broker may have refused an address of the link.
+func (l *appLink) mayBeTurnedAway(leads lead, during span) bool {
+	during.from -= newsTakes
+	return leads.isBlocked || l.visit.pathTo(leads.places).hasOutage(during, refusing)
+}
