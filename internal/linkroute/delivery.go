@@ -1,6 +1,7 @@
 package linkroute
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -85,7 +86,7 @@ func (d *delivery) discard(state []byte) {
 	switch {
 	case state == nil:
 	case d == d.link.arriving:
-		d.owedState = state
+		d.owedState = bytes.Clone(state) // It may be in Client.scratch.
 	default:
 		d.tellSender(state, true)
 	}
