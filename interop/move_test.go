@@ -53,9 +53,6 @@ func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLengt
 		command := strings.Replace(s.elsewhere(block(t, page, heading, "sh")), "/orders", "/"+newAddress, 1)
 		r.ctl(t, strings.Fields(command)[1:]...)
 	}
-	awaitArrival := func() {
-		eventually(t, "no link is moving", func() bool { return !strings.Contains(r.ctl(t, "links"), "moving") })
-	}
 
 	follow(first)
 	url := s.elsewhere("amqp://127.0.0.1:5672")
@@ -82,11 +79,11 @@ func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLengt
 	app.tell(t, "slow")
 	eventually(t, "the new queue has a backlog", func() bool { return newLength(t) > backlog })
 	r.ctl(t, "rollback", "1")
-	awaitArrival()
+	r.awaitArrival(t)
 	moveQueue()
 
 	follow("## Retire the old broker")
-	awaitArrival()
+	r.awaitArrival(t)
 	eventually(t, "the clients have left the old broker", func() bool { return old.connections(t) == 1 })
 	oldBroker.stop()
 	app.awaitMore(t, 50)
@@ -99,6 +96,12 @@ func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLengt
 	}
 	eventually(t, "the new queue is empty", func() bool { return newLength(t) == 0 })
 	t.Logf("%d messages have arrived", sent)
+}
+
+// awaitArrival waits until the links have followed an edit.
+func (r *router) awaitArrival(t *testing.T) {
+	t.Helper()
+	eventually(t, "no link is moving", func() bool { return !strings.Contains(r.ctl(t, "links"), "moving") })
 }
 
 // numbers is a running testdata/jms/Numbers.java.

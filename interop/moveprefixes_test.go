@@ -1,0 +1,88 @@
+//go:build heavy
+
+package interop
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+)
+
+// ActiveMQ Classic tells JMS clients to call a queue queue://NAME, and Artemis does not. Clients that
+// were told either must go on sharing one queue and one topic with the clients of Artemis itself.
+func TestJMSMovesFromClassicToArtemis(t *testing.T) {
+	java, classic, b := compileJMS(t), startEmbedded(t, brokers.Classic), startArtemis(t)
+	startApp := func(t *testing.T, queue, topic string) destinations {
+		return destinations{startCommand(t, "Destinations", append(java, "Destinations", brokers.User, brokers.Password, queue, topic))}
+	}
+
+	t.Run("direct", func(t *testing.T) {
+		app := startApp(t, "direct.orders", "direct.news")
+		for name, addr := range map[string]string{"classic": classic, "artemis": b.addr} {
+			app.do(t, "connect", name, "amqp://"+addr)
+			app.do(t, "listen", name)
+			app.do(t, "send", name)
+		}
+	})
+	for _, plan := range []struct {
+		name, queue, topic string
+		hasRoutes          bool
+	}{
+		{"by routes and then by the home", "routed.orders", "routed.news", true},
+		{"by the home alone", "home.orders", "home.news", false},
+	} {
+		t.Run(plan.name, func(t *testing.T) {
+			r, app := startHomeRouter(t, classic, b.addr), startApp(t, plan.queue, plan.topic)
+			app.do(t, "connect", "early", "amqp://"+r.front)
+			app.do(t, "listen", "early")
+			app.do(t, "send", "early")
+
+			if plan.hasRoutes {
+				r.ctl(t, "add", plan.queue, b.url(plan.queue), "--mode", "link")
+				r.ctl(t, "add", plan.topic, b.url(plan.topic), "--mode", "link")
+				r.awaitArrival(t)
+				app.do(t, "send", "early")
+				app.do(t, "connect", "between", "amqp://"+r.front)
+				app.do(t, "connect", "direct", "amqp://"+b.addr)
+				app.exchange(t, "early", "between", "direct")
+			}
+
+			r.ctl(t, "replace", "MAIN", "amqp://"+b.addr, "--mode", "link")
+			r.awaitArrival(t)
+			app.do(t, "send", "early")
+			app.do(t, "connect", "late", "amqp://"+r.front)
+			app.do(t, "connect", "direct", "amqp://"+b.addr)
+			app.exchange(t, "early", "late", "direct")
+
+			addresses := artemisAttribute[[]string](t, b.queue(t, plan.queue), "broker", "addressNames")
+			if slices.ContainsFunc(addresses, func(address string) bool { return strings.Contains(address, "://") }) {
+				t.Errorf("Artemis has an address with a prefix: %q", addresses)
+			}
+		})
+	}
+}
+
+// destinations is a running testdata/jms/Destinations.java.
+type destinations struct{ *process }
+
+// do gives the program a command, which must succeed.
+func (p destinations) do(t *testing.T, command ...string) {
+	t.Helper()
+	if answer := p.ask(t, strings.Join(command, " ")); answer != "ok" {
+		t.Fatalf("%q: %s", command, answer)
+	}
+}
+
+// exchange has each client receive from every client. The first is the consumer before and afterwards,
+// and begins with the links that it has.
+func (p destinations) exchange(t *testing.T, clients ...string) {
+	t.Helper()
+	for i := range clients {
+		for _, producer := range clients {
+			p.do(t, "send", producer)
+		}
+		p.do(t, "listen", clients[(i+1)%len(clients)])
+	}
+}
