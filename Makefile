@@ -47,7 +47,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: vet-platforms console-tools console-libs lint-console lint-clients java jms artemis embedded-brokers
+.PHONY: vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms artemis embedded-brokers
 .PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
@@ -66,7 +66,7 @@ test: parts ## every package, without the heavy cases
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
-interop: parts broker edri-tools rembus-tools pika-tools ## real brokers, the slow cases of every package, and full counts
+interop: parts broker edri-tools rembus-tools pika-tools rabbitmq-python-tools ## real brokers, the slow cases of every package, and full counts
 	@$(SUMMED) -timeout 75m -p 1 -tags heavy $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
@@ -135,7 +135,7 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 		done; \
 	done
 
-lint: lint-console lint-clients lint-pika lint-edri ## gofmt, go vet, staticcheck, lint-console, lint-clients, lint-pika and lint-edri
+lint: lint-console lint-clients lint-python lint-edri ## gofmt, go vet, staticcheck, lint-console, lint-clients, lint-python and lint-edri
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
 	go vet -tags heavy,soak,mutants ./...
@@ -157,6 +157,12 @@ lint-clients: artemis jms embedded-brokers ## the client programs and brokers of
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(OIDC_JARS)/*" -d "$$classes" testdata/artemis/*.java
 	go vet -C testdata/sdk ./...
 	go run -C testdata/sdk $(STATICCHECK) ./...
+
+PYTHON_CLIENTS = testdata/interop/pika testdata/interop/rabbitmq testdata/interop/reconnecting
+
+lint-python: edri-tools ## ruff on the Python clients of brokers, with the rules of fingerpost-edri
+	"$(EDRI_VENV)/bin/ruff" check --no-cache --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
+	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
 
 lint-console: console-tools ## the console's linter and type checker, and whether its libraries are those of the lock file
 	$(CONSOLE)/node_modules/.bin/biome ci --error-on-warnings
@@ -251,3 +257,4 @@ include packaging/packages.mk
 include fingerpost-edri/tools.mk
 include testdata/interop/rembus/tools.mk
 include testdata/interop/pika/tools.mk
+include testdata/interop/rabbitmq/tools.mk

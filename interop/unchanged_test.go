@@ -32,6 +32,14 @@ func TestUnchangedRabbitMQClient(t *testing.T) {
 	})
 }
 
+func TestUnchangedRabbitMQPythonClient(t *testing.T) {
+	python := filepath.Join(installed(t, "AMQP_CLIENT_VENV", "rabbitmq-python", "rabbitmq-python-tools"), "bin", "python")
+	b := startRabbit(t)
+	runBothWays(t, "interop/rabbitmq/cases.txt", func(*testing.T) string { return b.addr }, func(addr string) []string {
+		return []string{python, "rabbitmq/cases.py", addr, brokers.User, brokers.Password}
+	})
+}
+
 func TestUnchangedServiceBusSDK(t *testing.T) {
 	sdk := buildSDK(t)
 	runBothWays(t, "sdk/servicebus.txt", startServiceBus, func(addr string) []string {

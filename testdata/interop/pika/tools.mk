@@ -3,11 +3,7 @@ PIKA_VENV ?= $(CURDIR)/.tools/pika
 
 export PIKA_VENV
 
-.PHONY: pika-tools lint-pika
-
-lint-pika: edri-tools ## ruff on the program that uses pika, with the rules of fingerpost-edri
-	"$(EDRI_VENV)/bin/ruff" check --no-cache --config fingerpost-edri/pyproject.toml testdata/interop/pika
-	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config fingerpost-edri/pyproject.toml testdata/interop/pika
+.PHONY: pika-tools
 
 # pika comes from PyPI into the virtual environment $(PIKA_VENV), and again when its version changes. It uses EDRI's Python.
 pika-tools: edri-tools
