@@ -32,7 +32,7 @@ type farEnd struct {
 	isAttached  bool        // the broker has accepted it
 	readsQueue  bool        // its source is declared to be a queue, and the broker does not contradict
 	presettles  bool        // it has carried a pre-settled delivery, or its broker sends no others
-	isDown      bool        // a candidate was unreachable, and none has answered its attach
+	isDown      bool        // it has lost its broker, or a candidate was unreachable and none has answered
 	isDetaching bool        // our detach is out
 	failure     *wire.Error // why it is gone
 	failedAt    time.Time
@@ -250,6 +250,7 @@ func (far *farEnd) handleBrokerGone(cause error) {
 	far.detail = cause
 	switch {
 	case far.link == nil || far.isAttached || far.isDetaching:
+		far.isDown = b.isUnreachable
 		far.finish(b.failure)
 	case b.hasPredecessor() && far.isMove() && far.link.move.isRenewal:
 		far.finish(nil)
