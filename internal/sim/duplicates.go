@@ -74,7 +74,7 @@ func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 func (w *world) mayBeRetriedBlindly(x *arrival, f fate) bool {
 	m, ways := x.m, f.paths.to(x.place)
 	since := span{m.attempts[0].from, x.from}
-	mayWaitInLoop := f.mayLoop && since.to-since.from >= time.Second // for the credit that it holds itself
+	mayWaitInLoop := f.mayLoop && w.mayBeStuckInLoop(x, f)
 	switch {
 	case !m.isPulled() && !m.durable: // It is sent again only if no required receiver has it.
 		return ways.areRemote() && !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
@@ -90,6 +90,25 @@ func (w *world) mayBeRetriedBlindly(x *arrival, f fate) bool {
 		return w.mayHaveFailed(x, f.countingPaths())
 	}
 	return w.mayHaveFailed(x, f.countingPaths().beside(ways))
+}
+
+// mayBeStuckInLoop reports whether the message of an arrival, or an earlier one in the same loop, has waited for the
+// credit that it holds itself. Later messages then fail at once at that hop.
+func (w *world) mayBeStuckInLoop(x *arrival, f fate) bool {
+	began, longAgo := x.m.attempts[0].from, x.from-time.Second
+	if began <= longAgo {
+		return true
+	}
+	isOnOwnWay := func(p path) bool {
+		return p.isRemote() && slices.ContainsFunc(f.paths, func(own path) bool { return own.dials(p.first().between) })
+	}
+	return slices.ContainsFunc(w.messages, func(m *message) bool {
+		if !slices.ContainsFunc(m.attempts, func(a *attempt) bool { return a.from <= longAgo && a.to >= began }) {
+			return false
+		}
+		other := w.fateUntil(m, x.from)
+		return other.mayLoop && slices.ContainsFunc(other.paths, isOnOwnWay)
+	})
 }
 
 // mayHaveFailed reports whether a copy on one of some paths may have failed before an arrival of its message.

@@ -167,10 +167,13 @@ func (w *world) checkGap(g gapNotice) {
 	if g.member == r.node && w.wasRemoved(r.node, span{g.at, g.at}) {
 		return
 	}
+	mayHaveOldRecord := false // A removal leaves the member's record until its next restart.
 	for _, s := range w.separations(g.member, r.node) {
-		if s.untilRedial().contains(g.at) && (w.mayMakeGap(g.member, s) || w.mayRepeatGap(g.member, s)) {
+		restarts := w.countStops(g.member, s.span) > 0
+		if s.untilRedial().contains(g.at) && (w.mayMakeGap(g.member, s) || w.mayRepeatGap(g.member, s) || restarts && mayHaveOldRecord) {
 			return
 		}
+		mayHaveOldRecord = s.kind&removed != 0 || mayHaveOldRecord && !restarts
 	}
 	w.violate(gapsAreTold, "false alarm", nil, "%s was told of a gap at %v, but %s cannot have routed a message without it", r.address, g.at, g.member)
 }
