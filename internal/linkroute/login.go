@@ -142,25 +142,42 @@ func (c *Client) Answer(ours *engine.Answer) error {
 			return nil
 		}
 		if !b.mayBeSkipped() {
-			return failAs(b, ours)
+			return c.failAs(b, ours)
 		}
 		last = b
-		if b.conn == nil && b.isUnreachable {
+		if b.isDown() {
 			down = b
 		}
 	}
-	return failAs(cmp.Or(down, last), ours) // A broker that is down might take the client at its next try.
+	return c.failAs(cmp.Or(down, last), ours) // A broker that is down might take the client at its next try.
+}
+
+// homeDownProperty marks the open with which a router refuses another one because its home is down. A hang-up
+// would look like a refused login.
+const homeDownProperty = "fingerpost-home-down"
+
+// isDown reports whether a broker has sent no open for want of a connection, here or at a router between.
+func (b *broker) isDown() bool {
+	if b.conn == nil {
+		return b.isUnreachable
+	}
+	_, isBehindRouter := b.conn.Engine.Remote().Properties.Get(homeDownProperty)
+	return isBehindRouter
 }
 
 // failAs ends the client's connection as a broker has ended ours.
-func failAs(b *broker, ours *engine.Answer) error {
+func (c *Client) failAs(b *broker, ours *engine.Answer) error {
+	isRouter := len(pathOf(c.conn.Engine.Remote())) > 0
 	switch {
-	case b.conn != nil:
+	case b.isDown() && isRouter:
+		ours.Properties = append(slices.Clip(ours.Properties), wire.KV{Key: wire.Symbol(homeDownProperty), Value: true})
+		return refuse(ours, b.failure)
+	case b.conn != nil && !b.isDown():
 		imitate(ours, b.conn.Engine.Remote())
 		return connectionError(b.failure)
-	case b.isUnreachable, errors.Is(b.dialError, amqp.ErrHungUpAfterLogin):
+	case b.isDown(), errors.Is(b.dialError, amqp.ErrHungUpAfterLogin):
 		// Clients would take an open of the router's for the broker's, and judge its product and version.
-		return fmt.Errorf("%w: the home %s has sent no open: %v", engine.ErrUnanswered, b.Name, b.dialError)
+		return fmt.Errorf("%w: the home %s has sent no open: %v", engine.ErrUnanswered, b.Name, cmp.Or[error](b.dialError, connectionError(b.failure)))
 	default:
 		return refuse(ours, b.failure)
 	}
