@@ -228,6 +228,9 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 		}
 	case *outlet:
 		x.to, x.isRenewed, x.isForced = w.now(), isRenewal, x.isForced || isClosed
+		if c.rules.takesNew && w.isDisturbed(c.conn, x.span) { // The renewal in place may have failed.
+			x.mayFollow = slices.Contains(x.source.Capabilities, "queue")
+		}
 		w.log("%s/%s loses its consumer, and takes %d messages back: %v", b.owner, x.queue, len(x.returned), err)
 		b.outlets = slices.DeleteFunc(b.outlets, func(o *outlet) bool { return o == x })
 		b.requeue(x.ready, x.returned...)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -210,7 +211,7 @@ func (w *linkWorld) checkDetach(l *appLink, e *wire.Error) {
 	switch {
 	case slices.Contains(v.expulsions, describeError(e)):
 	case isNew && slices.Contains(v.refusals, describeError(e)):
-	case isNew && isRoutersOwn && l.mayBeTurnedAway(leads, life):
+	case isNew && isRoutersOwn && l.mayBeTurnedAway(leads, life, e.Description):
 	case isNew && l == l.task.coordinator && v.app.gateway.home == "": // Without any link route there are no transactions.
 	default:
 		w.fail(asDirectly, "detach", nil, "%s is detached with %s", l.name, describeError(e))
@@ -253,7 +254,11 @@ func (p *parcel) mayBeRouted() bool {
 
 // mayBeRefused reports whether a message of an anonymous sender may have had nowhere to go.
 func (p *parcel) mayBeRefused() bool {
-	return p.link.isAnonymous() && p.link.mayBeTurnedAway(p.leads(p.sent.to), p.sent)
+	reason := describeState(p.outcome)
+	if p.outcome == nil { // Any may apply.
+		reason = amqp.ErrHungUpAfterLogin.Error()
+	}
+	return p.link.isAnonymous() && p.link.mayBeTurnedAway(p.leads(p.sent.to), p.sent, reason)
 }
 
 // keepsMessageRoutes reports whether a message of an anonymous sender has to take message routes if a broker refuses
@@ -387,7 +392,7 @@ func (w *linkWorld) checkArrived(p *parcel) {
 	if p.outcome != nil || !p.isWhole || p.txn != nil {
 		return
 	}
-	isExcused := p.isDropped || p.mayBeLost() || p.mayBeRefused() || p.mayBeRouted() && (w.mayFailByRoute(p) || !p.isSettled)
+	isExcused := p.isDropped || p.mayBeLost() || p.mayHaveTimedOut() || p.mayBeRefused() || p.mayBeRouted() && (w.mayFailByRoute(p) || !p.isSettled)
 	if p.isSettled {
 		w.noteCheck("loss, of pre-settled messages", p, isExcused)
 	}

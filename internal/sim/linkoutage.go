@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -23,14 +24,18 @@ func (w *linkWorld) checkGivingUp(v *visit) {
 		if l.visit != v {
 			continue
 		}
-		isStranded := func(p *parcel) bool {
-			return len(p.landings) == 0 && p.outcome == nil && l.hasOutlastedTimeout(p.address(), p.sent.from)
-		}
-		if l.attached.to == never && l.hasOutlastedTimeout(l.address, l.attached.from) || l.isAnonymous() && slices.ContainsFunc(l.parcels, isStranded) {
+		hasTimedOut := l.attached.to == never && l.hasOutlastedTimeout(l.address, l.attached.from)
+		if hasTimedOut || slices.ContainsFunc(l.parcels, (*parcel).mayHaveTimedOut) {
 			return
 		}
 	}
 	w.fail(asDirectly, "gives up", nil, "%s is closed, although nothing of it has waited %v for an unreachable broker", v.name, deliveryTimeout)
+}
+
+// mayHaveTimedOut reports whether an anonymous sender's message may have waited for its broker in vain.
+func (p *parcel) mayHaveTimedOut() bool {
+	isWaiting := len(p.landings) == 0 && p.outcome == nil
+	return p.link.isAnonymous() && isWaiting && p.link.hasOutlastedTimeout(p.address(), p.sent.from)
 }
 
 // hasOutlastedTimeout reports whether the brokers of an address have been unreachable for the delivery
@@ -55,8 +60,11 @@ func (l *appLink) mayBeUnreachable(address string, during span) bool {
 	})
 }
 
-// mayBeTurnedAway reports whether the table or a broker may have refused an address of the link.
-func (l *appLink) mayBeTurnedAway(leads lead, during span) bool {
+// mayBeTurnedAway reports whether the table or a broker may have refused an address of the link. A connection
+// that is cut right after its login looks like RabbitMQ's refusal of a virtual host.
+func (l *appLink) mayBeTurnedAway(leads lead, during span, reason string) bool {
+	path := l.visit.pathTo(leads.places)
 	during.from -= newsTakes
-	return leads.isBlocked || l.visit.pathTo(leads.places).hasOutage(during, refusing)
+	isCutAtLogin := strings.Contains(reason, amqp.ErrHungUpAfterLogin.Error()) && path.hasCut(during)
+	return leads.isBlocked || path.hasOutage(during, refusing) || isCutAtLogin
 }

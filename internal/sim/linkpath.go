@@ -68,6 +68,10 @@ func (p linkPath) hasOutage(during span, kind outageKind) bool {
 	})
 }
 
+func (p linkPath) hasCut(during span) bool {
+	return slices.ContainsFunc(p.app.w.faults, func(f *fault) bool { return f.overlaps(during) && p.has(f.between) })
+}
+
 // newsTakes is how long after a fault the router may act on it. A lagging broker writes late, and a
 // refusal holds for an anonymous sender's further messages of a second.
 const newsTakes = 2 * time.Second
@@ -82,9 +86,8 @@ func (p linkPath) mayBeDown(during span) bool {
 	w := p.app.w
 	during.from -= newsTakes
 	isSilent := slices.ContainsFunc(w.silences, func(x *silence) bool { return x.overlaps(during) && p.has(x.between) })
-	isCut := slices.ContainsFunc(w.faults, func(f *fault) bool { return f.overlaps(during) && p.has(f.between) })
 	isMissing := slices.ContainsFunc(p.places, func(to linkPlace) bool { return w.actors[to.broker] == nil })
-	return isSilent || isCut || isMissing || p.hasOutage(during, dead)
+	return isSilent || p.hasCut(during) || isMissing || p.hasOutage(during, dead)
 }
 
 // mayHoldUp reports whether a fault may have delayed frames on the path.
