@@ -35,6 +35,8 @@ type fate struct {
 	copies map[string]int
 	// optional is the same for the copies that do not count for the outcome.
 	optional map[string]int
+	// ends is the most copies on one way, with those that end at a node for lack of a route, or in a loop.
+	ends int
 	// paths lead to the places of both.
 	paths paths
 }
@@ -42,9 +44,9 @@ type fate struct {
 const inAll = ""
 
 var (
-	nowhere  = fate{void: true, mayMiss: true}
-	looping  = fate{void: true, mayLoop: true}
-	declined = fate{mayMiss: true, mayDecline: true}
+	nowhere  = fate{void: true, mayMiss: true, ends: 1}
+	looping  = fate{void: true, mayLoop: true, ends: 1}
+	declined = fate{mayMiss: true, mayDecline: true, ends: 1}
 )
 
 // or is the fate of a message that goes one way or the other.
@@ -74,12 +76,13 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 		inTurn: a.inTurn || b.inTurn, hasChoice: a.hasChoice || b.hasChoice, changed: a.changed || b.changed, mayLoop: a.mayLoop || b.mayLoop,
 		mayDecline: a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
 		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
+		ends: combine(a.ends, b.ends),
 	}
 }
 
 // aside is the fate of a copy that does not count for the outcome.
 func (a fate) aside() fate {
-	return fate{void: true, remote: a.remote, optional: merge(a.copies, a.optional, add), paths: a.paths}
+	return fate{void: true, remote: a.remote, optional: merge(a.copies, a.optional, add), ends: a.ends, paths: a.paths}
 }
 
 // mostAt returns how many copies a place gets at most. A hop gets one however many routes lead there, so each
@@ -89,7 +92,7 @@ func (a fate) mostAt(place string) int {
 	if !strings.HasSuffix(place, asLetter) {
 		return most
 	}
-	return most * max(a.copies[inAll]+a.optional[inAll], 1)
+	return most * max(a.copies[inAll]+a.optional[inAll], a.ends, 1)
 }
 
 // countingPaths returns the paths to the places whose copies may count for the outcome.
@@ -518,7 +521,7 @@ func (f *flight) place(at position, place string) fate {
 	if at.isLetter {
 		place += asLetter
 	}
-	return fate{done: strings.Contains(f.accepted, ","+place+","), copies: map[string]int{place: 1, inAll: 1}, paths: paths{{place, at.last}}}
+	return fate{done: strings.Contains(f.accepted, ","+place+","), copies: map[string]int{place: 1, inAll: 1}, ends: 1, paths: paths{{place, at.last}}}
 }
 
 // globs has the names that each glob matches, of those that scenarios use.
