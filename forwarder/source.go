@@ -145,6 +145,10 @@ func (s *source) noteError(text string) {
 // attach asks the broker for the link. It gets credit only after the broker's answer. The caller
 // holds the lock.
 func (s *source) attach(c *conn) {
+	if s.isRetired() { // A renewal may have waited for the same outcomes as the retirement.
+		s.cancel()
+		return
+	}
 	s.idleLink = nil
 	in := &inboundLink{c: c, kind: sourceLink, owner: s, target: s.config.To, hasTarget: s.config.To != ""}
 	l, err := s.peer.s.Attach(engine.AttachOptions{
