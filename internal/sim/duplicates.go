@@ -92,10 +92,13 @@ func (w *world) mayBeRetriedBlindly(x *arrival, f fate) bool {
 	return w.mayHaveFailed(x, f.countingPaths().beside(ways))
 }
 
+// stuckAfter is how long a hop must have taken nothing before further messages for it are released at once.
+const stuckAfter = time.Second
+
 // mayBeStuckInLoop reports whether the message of an arrival, or an earlier one in the same loop, has waited for the
 // credit that it holds itself. Later messages then fail at once at that hop.
 func (w *world) mayBeStuckInLoop(x *arrival, f fate) bool {
-	began, longAgo := x.m.attempts[0].from, x.from-time.Second
+	began, longAgo := x.m.attempts[0].from, x.from-stuckAfter
 	if began <= longAgo {
 		return true
 	}
@@ -117,7 +120,8 @@ func (w *world) mayHaveFailed(x *arrival, ps paths) bool {
 	return slices.ContainsFunc(ps, func(p path) bool {
 		isFailure := func(e *arrival) bool { return e != x && e.place == p.place && e.answer != accept && e.to <= x.from }
 		hasFailed := slices.ContainsFunc(x.m.arrivals, isFailure) || w.hasLeft(p.place, since)
-		return hasFailed || since.from < since.to && w.mayHoldUp(p, since)
+		mayBeStuck := w.mayHoldUp(p, span{since.from - stuckAfter, since.from - stuckAfter})
+		return hasFailed || (since.from < since.to || mayBeStuck) && w.mayHoldUp(p, since)
 	})
 }
 

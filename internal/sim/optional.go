@@ -135,5 +135,13 @@ func (g *generator) watched() {
 			step("answer main release", g.lasting())
 		}
 	}
+	if g.IntN(2) == 0 { // The only required receiver of an address leaves while messages are queued for it.
+		step("receiver r2", last, "jobs credit=1")
+		step("receiver", name(&g.receivers, "t"), last, "jobs tap")
+		step("sender s3", last, "target=jobs")
+		step("pause r2")
+		step("send s3 n=3")
+		step("kill r2")
+	}
 	g.add("wait", lastWait)
 }
