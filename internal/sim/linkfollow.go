@@ -11,6 +11,7 @@ import (
 
 const (
 	moveTakes        = 10 * time.Millisecond // for an idle session
+	standbyAdds      = 50 * time.Millisecond // to the connection to a router whose home has a further route
 	timedMoveTakes   = time.Second           // the router waits for a tick of its clock, or for a broker to be quiet
 	laggingMoveTakes = 8 * time.Second       // a login, an attach and an echo take many turns
 	retryWithin      = 4 * time.Second       // after a refusal
@@ -59,6 +60,8 @@ func (s *appSession) hasHadTimeToMove(since time.Duration) bool {
 		takes = laggingMoveTakes
 	} else if isAtNode || path.hasBroker(func(b *store) bool { return b.options.has("no-echo") }) {
 		takes = timedMoveTakes
+	} else if path.hasHomeWithStandby() {
+		takes += standbyAdds
 	}
 	// The router gives a move up when the new connection's token is due, and begins again.
 	isTooShortLived := slices.ContainsFunc(s.visit.conns, func(c *storeConn) bool {

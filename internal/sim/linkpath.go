@@ -95,6 +95,15 @@ func (p linkPath) mayHoldUp(during span) bool {
 	return p.mayRefuse(during) || p.hasOutage(during, stalling) || p.isSilent(during)
 }
 
+// hasHomeWithStandby reports whether the path leads through a node whose home has several routes.
+func (p linkPath) hasHomeWithStandby() bool {
+	w := p.app.w
+	return slices.ContainsFunc(p.places, func(to linkPlace) bool {
+		via := w.gateway(to.via)
+		return via != nil && len(w.leadsDuring(via, "", true, span{w.now(), w.now()}).places) > 1
+	})
+}
+
 // hasLag reports whether a peer on the path reads and writes in turns.
 func (p linkPath) hasLag() bool {
 	return p.app.options.has("lag") || p.hasBroker(func(b *store) bool { return b.options.has("lag") })

@@ -55,11 +55,13 @@ func (w *linkWorld) checkUnseen(l *appLink, state []byte) {
 }
 
 // checkRefusedLogins checks that a client has been closed if a broker has refused the token of a
-// connection on which it had a link.
+// connection on which it still had a link.
 func (w *linkWorld) checkRefusedLogins() {
 	for _, v := range w.visits {
 		for _, c := range v.conns {
-			hasWorked := slices.ContainsFunc(w.appLinks, func(l *appLink) bool { return l.worksAt != nil && l.worksAt.c == c })
+			hasWorked := slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
+				return l.worksAt != nil && l.worksAt.c == c && min(l.leftAt, l.session.leftAt) > c.refusedAt
+			})
 			if c.refusedAt < w.now()-newsTakes && (!c.ended || hasWorked && !v.ended) {
 				w.fail(tokensAreRenewed, "refused", nil, "%s has refused the token of %s, which goes on", c.b.name, v.name)
 			}
