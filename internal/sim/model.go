@@ -29,6 +29,7 @@ type fate struct {
 	mayMissInPart bool // like that, while another copy has a route
 	mayDecline    bool // like that, since routes match and all decline it
 
+	discards     bool // some way leads a required copy to null, which accepts it
 	dropsLetters bool // some way leads a dead letter to null
 
 	// copies is the most copies that each place gets on one way, if each route makes one. The key inAll has their sum.
@@ -76,7 +77,7 @@ func (a fate) join(b fate, combine func(x, y int) int) fate {
 		inTurn: a.inTurn || b.inTurn, hasChoice: a.hasChoice || b.hasChoice, changed: a.changed || b.changed, mayLoop: a.mayLoop || b.mayLoop,
 		mayDecline: a.mayDecline || b.mayDecline, dropsLetters: a.dropsLetters || b.dropsLetters,
 		copies: merge(a.copies, b.copies, combine), optional: merge(a.optional, b.optional, combine), paths: a.paths.with(b.paths),
-		ends: combine(a.ends, b.ends),
+		ends: combine(a.ends, b.ends), discards: a.discards || b.discards,
 	}
 }
 
@@ -468,7 +469,7 @@ func (f *flight) hop(at position, name string, r *route) fate {
 		result = f.place(at, address)
 		result.remote = f.pulled && r.node != at.node // To a source, another member is one hop.
 	case address == "null":
-		result = fate{done: true, dropsLetters: at.isLetter}
+		result = fate{done: true, discards: true, dropsLetters: at.isLetter}
 	case scheme == "route":
 		result = f.alias(at, name, rest)
 	case scheme == "topic":
