@@ -166,7 +166,8 @@ func TestADurableMessageHasOneTrueRecordForEachAttempt(t *testing.T) {
 	r.accepting("X")
 	trace, routes := r.trace("X"), fmt.Sprintf("adapter | X | [{X %s} {X link}] | ", url)
 	r.publisher().send(forwarder.RetryAll, "1")
-	if m := trace.expect(routes + "link accepted | " + url + " rejected | held"); m.PreSettled {
+	// The two copies are listed as they end, and either may be first.
+	if m := trace.expect(routes+"link accepted | "+url+" rejected | held", routes+url+" rejected | link accepted | held"); m.PreSettled {
 		t.Error("it is shown as pre-settled")
 	}
 	hop.answerWith(isAccepted)

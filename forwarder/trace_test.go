@@ -3,6 +3,7 @@ package forwarder_test
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,8 +31,8 @@ func (r *router) trace(pattern string) *tracing {
 
 var linkNumber = regexp.MustCompile(`link:\d+`)
 
-// expect checks the next record, without its times.
-func (x *tracing) expect(want string) *admin.TracedMessage {
+// expect checks the next record, without its times. It must be one of want.
+func (x *tracing) expect(want ...string) *admin.TracedMessage {
 	x.t.Helper()
 	for ctx := within(x.t); len(x.taken) == 0; x.taken = x.Take().Messages {
 		select {
@@ -53,7 +54,7 @@ func (x *tracing) expect(want string) *admin.TracedMessage {
 		parts = append(parts, c.Hop+" "+describe(c.Outcome, c.DeadLetter))
 	}
 	parts = append(parts, describe(m.Outcome, m.DeadLetter))
-	if got := linkNumber.ReplaceAllString(strings.Join(parts, " | "), "link"); got != want {
+	if got := linkNumber.ReplaceAllString(strings.Join(parts, " | "), "link"); !slices.Contains(want, got) {
 		x.t.Fatalf("got  %s\nwant %s", got, want)
 	}
 	return m
