@@ -61,6 +61,7 @@ func Attempt(c *Core, caller *Caller, what string) (finish func(error)) {
 
 // handle runs one request, and sees to its line in the audit log.
 func (c *Core) handle(caller Caller, q request) (a answer, err error) {
+	caller.replyTo = q.replyTo
 	edits, completes := c.classify(q)
 	if !edits {
 		return caller.shown(c.dispatch(caller, q))

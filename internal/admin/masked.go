@@ -43,9 +43,9 @@ func disguise(checksum string) string {
 	return text[:min(len(text), len(checksum))]
 }
 
-// ShownText returns a text without the reply addresses, if the caller may not see those.
+// ShownText returns a text without others' reply addresses, if the caller may not see those.
 func (c Caller) ShownText(text string) string {
-	if c.masksLogins() {
+	if c.masksLogins() && text != c.replyTo {
 		return routetable.MaskReplies(text)
 	}
 	return text

@@ -57,7 +57,8 @@ type Caller struct {
 	Role     Role
 	Scope    *routetable.Scope // the routes that it may edit; nil is all, and whatever else its role allows
 
-	audited *bool // of its request: whether that has its line in the audit log; see Attempt
+	audited *bool  // of its request: whether that has its line in the audit log; see Attempt
+	replyTo string // of its request; it may see that address
 }
 
 // Identity returns what must be compared in place of User, because a token may have the name of another user. It is

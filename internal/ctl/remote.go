@@ -315,6 +315,9 @@ func (t *remote) explain(ctx context.Context, q question) (explanation, error) {
 func (t *remote) withoutOwn(text []byte) []byte {
 	own := []byte(" " + t.caller.replyTo() + " ")
 	at := bytes.Index(text, own)
+	if at < 0 { // A viewer's export has all such rows masked alike.
+		at = bytes.Index(text, []byte(routetable.MaskReplies(string(own))))
+	}
 	if at < 0 {
 		return text
 	}
