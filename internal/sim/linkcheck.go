@@ -319,7 +319,8 @@ func (w *linkWorld) hasRoutedReceiver(p *parcel) bool {
 func (p *parcel) mayStillWait() bool {
 	w := p.link.w
 	isWithinTimeout := w.now()-p.sent.from <= deliveryTimeout
-	return p.awaitsOutcome() && p.mayBeRouted() && (w.hasRoutedReceiver(p) || isWithinTimeout && p.link.leadsNow(p.address()).isBlocked)
+	isBlocked := p.link.leadsNow(p.address()).isBlocked || p.link.leadsNow(p.to).isBlocked // Message routes prefer its own address.
+	return p.awaitsOutcome() && p.mayBeRouted() && (w.hasRoutedReceiver(p) || isWithinTimeout && isBlocked)
 }
 
 // mayStillWait reports whether the task settles nothing before such a message has its outcome.

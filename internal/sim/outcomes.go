@@ -120,12 +120,21 @@ func (w *world) checkModified(a *attempt) {
 	}
 	hasLeft := func(p path) bool { return w.hasLeft(p.place, a.span) }
 	isInDoubt := slices.ContainsFunc(m.arrivals, isLost) || slices.ContainsFunc(ways, hasLeft) || w.isInterrupted(ways, a.span)
-	isOpen := func(p path) bool { return p.isRemote() || !m.isAcceptedAt(p.place) }
+	isOpen := func(p path) bool { return p.isRemote() || m.countAcceptedAt(p.place) < len(ways.to(p.place)) }
 	mayBeMixed := f.copies[inAll] > 1 || f.discards || f.remote && f.mayFail()
 	open := slices.DeleteFunc(slices.Clone(ways), func(p path) bool { return !isOpen(p) })
 	if !isInDoubt && !m.isStreamed() && !(mayBeMixed && w.mayBeReleased(a, f, open)) {
 		w.violate(failuresHaveCauses, "modified", m, "was modified, but no copy has failed or is in doubt")
 	}
+}
+
+func (m *message) countAcceptedAt(place string) (n int) {
+	for _, x := range m.arrivals {
+		if x.place == place && x.answer == accept {
+			n++
+		}
+	}
+	return n
 }
 
 // checkReleased checks that nobody has kept a message, and that something has kept it from its receivers.
