@@ -268,6 +268,9 @@ func (p *parcel) messageRoutes(until time.Duration) (places []linkPlace) {
 		places = slices.Concat(places, own.routed, target.routed)
 		if p.to != p.address() || !x.routesMessages(p.to) {
 			places = slices.Concat(places, own.places, own.drained, target.places, target.drained)
+			if own.isBlocked { // A further node without a route leaves the link of the message route where it is.
+				places = append(places, x.lead(p.link.visit.app.gateway.home, p.to, true).places...)
+			}
 		}
 	}
 	return places
