@@ -18,6 +18,7 @@
 //	anonymous.go    a sender whose messages each have their own address
 //	coordinator.go  the two kinds of coordinator link; transaction.go binds a transaction to a broker
 //	move.go         links follow the table; hidden.go has the message routes that serve a sender meanwhile
+//	earlier.go      the table that a session keeps, so that an edit cuts no transaction
 //	renewal.go      a connection whose token will expire
 //	bare.go         a bare socket to the home, for a client that does not speak AMQP 1.0
 //	report.go       what operators see; preview.go is the dry run

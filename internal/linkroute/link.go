@@ -85,7 +85,7 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	}
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
-	s.links[l], l.anonymous.view, l.anonymous.attachedAt = struct{}{}, cmp.Or(s.move.from, c.view), attachedAt
+	s.links[l], l.anonymous.view, l.anonymous.attachedAt = struct{}{}, cmp.Or(s.earlier.view, c.view), attachedAt
 	el.SetRelay(l)
 	l.connectFirst()
 	l.checkOutage()

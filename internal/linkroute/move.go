@@ -52,7 +52,6 @@ type linkMove struct {
 
 // sessionMove is the state of a session's moving links.
 type sessionMove struct {
-	from     *view   // the table that the links come from; nil unless some move
 	links    []*link // that want to move
 	retiring []*link // that have moved, and whose old broker has yet to answer
 
@@ -86,9 +85,7 @@ func (c *Client) follow() {
 		return
 	}
 	for _, s := range c.sessions {
-		if len(s.move.links) == 0 {
-			s.move.from = c.view
-		}
+		s.keepTable()
 	}
 	c.view, c.isStale, c.claims = c.r.view(), false, nil
 	c.home = c.homeIn(c.view, c.order)
@@ -103,9 +100,7 @@ func (c *Client) follow() {
 		l.pump()
 	}
 	for _, s := range c.sessions {
-		if len(s.move.links) == 0 {
-			s.move.from = nil
-		}
+		s.releaseTable()
 	}
 }
 
@@ -282,7 +277,10 @@ func (s *session) advanceMove() bool {
 	}
 	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
 	for _, l := range slices.Clone(m.links) {
-		areReady = (!s.isEnding() || l.awaitsBroker()) && l.isReady() && areReady
+		isReady := (!s.isEnding() || l.awaitsBroker()) && l.isReady()
+		// A listener may attach a sender for each message. Its receivers stay stopped while that is attached.
+		hasJoinedLate := m.isStopping && l.isSender && l.next != nil
+		areReady = areReady && (isReady || hasJoinedLate)
 	}
 	isIdle := func() bool { return !slices.ContainsFunc(m.links, func(l *link) bool { return l.unsettled() > 0 }) }
 	switch {
@@ -293,7 +291,7 @@ func (s *session) advanceMove() bool {
 		s.advanceStop()
 	}
 	if len(m.links) == 0 {
-		m.from = nil
+		s.releaseTable()
 		for l := range s.links {
 			l.forgetTargets()
 		}
@@ -342,7 +340,7 @@ func (s *session) advanceStop() {
 			mayHold = l.isQuiet() && l.unsettled() == 0 && mayHold
 		}
 	}
-	maySwitch := mayHold
+	maySwitch := mayHold && !s.awaitsLateLink()
 	for _, l := range links {
 		if l.isSender && l.move.isHeld != mayHold {
 			l.move.isHeld = mayHold

@@ -26,11 +26,15 @@ func (far *farEnd) awaitsConnection() bool {
 func (l *link) connectFirst() {
 	c := l.c
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
+	l.move.view = c.view
+	if earlier := l.earlierChoice(ch); earlier.all != nil {
+		ch, err, l.move.view = earlier, nil, l.s.earlier.view
+	}
 	if err != nil {
 		l.handleRefusal(err)
 		return
 	}
-	l.move.view, l.next = c.view, l.newFarEnd(c.order(ch))
+	l.next = l.newFarEnd(c.order(ch))
 	l.next.connect()
 	l.noteChange()
 }

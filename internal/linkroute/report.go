@@ -37,13 +37,15 @@ func StateOf(el *engine.Link) LinkState {
 		x.Hop, x.Remote = far.destination.broker.Name, cmp.Or(far.remote, far.address, l.created)
 		x.VirtualHost = clip(far.broker.virtualHost())
 	}
-	switch {
+	switch heldBackFrom := l.heldBackFrom(); {
 	case l.down != nil:
 		x.State, x.Reason = "attaching", clip(fmt.Sprint("waiting for the broker, which is down: ", l.down.detail))
 	case l.far == nil:
 		x.State = "attaching"
 	case l.move.isWanted:
 		x.State, x.MovingTo, x.Reason = "moving", l.move.to, clip(l.waitsFor())
+	case heldBackFrom != nil:
+		x.State, x.MovingTo, x.Reason = "moving", heldBackFrom.broker.Name, "waiting for the end of a transaction"
 	case time.Since(l.anonymous.problemAt) < patience:
 		x.State, x.MovingTo, x.Reason = "moving", l.anonymous.wanted, clip("some of its messages wait, or still go to their former broker: "+l.anonymous.problem)
 	case l.isLeftBehind(l.c.view, &l.c.home):

@@ -19,6 +19,7 @@ type session struct {
 	coordinators int // counts the client's coordinator links
 	transactions int // counts the open transactions that have touched its links
 	move         sessionMove
+	earlier      earlierTable
 	isPinned     bool // Client.follow has found a link that keeps it on an outdated connection
 
 	endedAt  time.Time // not zero once the session has ended at the client

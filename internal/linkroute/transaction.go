@@ -194,6 +194,7 @@ func (t *transaction) finish(state []byte) {
 	for _, s := range t.sessions {
 		s.transactions--
 		s.move.progress++
+		s.releaseTable()
 		for l := range s.links { // A listener begins its next transaction before it sends again.
 			l.forgetTargets()
 		}
