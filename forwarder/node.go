@@ -149,7 +149,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.self, n.outbox = &conn{n: n}, newOutbox(n)
 	n.links = linkroute.New(linkroute.Options{
 		ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log,
-		DeliveryTimeout: n.options.DeliveryTimeout,
+		Survey: admin.SurveyOf(core), DeliveryTimeout: n.options.DeliveryTimeout,
 	})
 	n.others.Server = passthrough.NewServer()
 	n.management = newManagementEndpoint(n)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -28,6 +29,8 @@ type Core struct {
 	hopWarning atomic.Pointer[func(*routetable.Hop) string] // see SetLinkHopWarning
 	tableCheck atomic.Pointer[TableCheck]
 	drains     atomic.Pointer[DrainPreview]
+	survey     *survey.Survey
+	census     atomic.Pointer[func() *survey.Census]
 	traces     Traces
 	audit      atomic.Pointer[slog.Logger]
 
@@ -68,7 +71,7 @@ func New(t *routetable.Table, o Options) *Core {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	c := &Core{table: t, shared: t, o: o}
+	c := &Core{table: t, shared: t, o: o, survey: survey.New(o.Now())}
 	c.batches.New = func() any { return new(batch) }
 	c.born.base = t.Revision()
 	c.unwatch = t.OnPackedChange(c.noteChange)

@@ -25,6 +25,8 @@
 // Traces (trace.go) passes records of messages from the forwarder to readers. tracefeed.go is the
 // reader for $management.
 //
+// Survey (survey.go) answers with what passed links have done, at this router or in its cluster.
+//
 // In a cluster, step 3 passes edits of the shared table to the cluster's Log (shared.go), and their
 // changes come back through Mirror.
 //

@@ -47,6 +47,7 @@ var tableOperations = map[string]tableOperation{
 	"TEST":           {RoleViewer, false, false, (*Core).handleTest},
 	"DIFF":           {RoleViewer, false, false, (*Core).handleDiff},
 	"HISTORY":        {RoleViewer, false, false, (*Core).handleHistory},
+	"SURVEY":         {RoleViewer, false, false, (*Core).handleSurvey},
 	"ROLLBACK":       {RoleOperator, true, false, (*Core).handleRollback},
 	"WATCH":          {RoleViewer, false, false, nil},   // handleTable passes the whole request to handleWatch
 	"TRACE":          {RoleOperator, false, false, nil}, // and to handleTrace

@@ -34,6 +34,7 @@
 //	format.go     keeps routes out of the log that a member of an older release cannot read
 //	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
+//	addresses.go  the members' surveys of the addresses that passed links use
 //	routing.go    what a report says of the member's AMQP connections and settings
 //	revisions.go  the last known revision of each member
 //	redundancy.go the number of replicas, and how many failures they survive

@@ -141,7 +141,7 @@ func (r *run) root() *cobra.Command {
 		diffCommand(r), historyCommand(r), rollbackCommand(r), watchCommand(r), traceCommand(r),
 		testCommand(r), lintCommand(r), ruleCommand(r), clusterCommand(r), componentCommand(r), sourceCommand(r),
 		r.warnOfPasted(sendCommand(r)), r.warnOfPasted(recvCommand(r)), statusCommand(r), stateCommand(r), userCommand(r),
-		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),
+		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), surveyCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),
 		drainCommand(r), undrainCommand(r), logLevelCommand(r), backupCommand(r), restoreCommand(r),
 		versionCommand(r),
 	)

@@ -15,7 +15,7 @@ func groupCommands(root *cobra.Command) {
 		{"everyday", "Everyday commands:", "add delete explain list recv send set split status"},
 		{"edit", "More ways to change routes:", "apply clear delete-pattern insert replace replace-all"},
 		{"files", "Table files and history:", "diff history lint load rollback store test"},
-		{"observe", "Observe a router:", "connections hops links peers top trace unrouted watch"},
+		{"observe", "Observe a router:", "connections hops links peers survey top trace unrouted watch"},
 		{"operate", "Operate a router:", "backup cluster drain log-level restore source state undrain user"},
 		{"protocols", "Other protocols:", "component relay rule"},
 		{other, "Other commands:", ""},

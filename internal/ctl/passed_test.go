@@ -57,6 +57,9 @@ func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
 	expect("passed-receiver orders 7 0 0 attached amqp://old orders mine", host, "links")
 	expect("PASSED-CONNECTIONS WAITING COPIES BLOCKED REASON amqp://old connected 1 1 1", host, "hops")
 	expect("LINKS PASSED-LINKS", host, "connections")
+	expect("TRANSACTIONS orders unknown amqp://old 0 0 1 0 0 0 surveyed since", host, "survey")
+	expect(`"receivers": [ { "hop": "amqp://old", "links": 1,`, host, "survey", "ord*", "-o", "json")
+	expect("none surveyed since", host, "survey", "other")
 
 	move := []string{"replace", "orders", "amqp://" + next + "/q", "--mode", "link"}
 	expect(`warning: receivers of "orders" would leave amqp://old`, host, append(move, "--dry-run")...)

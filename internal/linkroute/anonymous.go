@@ -37,6 +37,8 @@ type anonymousRoutes struct {
 // target is what an anonymous sender knows of one address.
 type target struct {
 	lead
+	address string
+	usage   *usage    // at the broker that took its latest message; may be nil
 	foundAt time.Time // zero if the table has to be asked again
 	served  *farEnd   // took its latest message
 }
@@ -114,9 +116,10 @@ func (l *link) endForMessage(p *part) *farEnd {
 		if x.targets == nil || len(x.targets) >= maxTargets {
 			x.targets = map[string]*target{}
 		}
-		t = &target{}
-		x.targets[string(address)] = t
+		t = &target{address: string(address)}
+		x.targets[t.address] = t
 	}
+	l.feed.target = t
 	if t.isOutdated() {
 		t.lead, t.foundAt = l.leadOf(l.viewFor(string(address)), string(address)), time.Now()
 	}

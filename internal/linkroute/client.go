@@ -71,6 +71,7 @@ type Client struct {
 	received, sent      uint64 // messages from and to the client
 
 	tallied []*farEnd // those whose tally is not zero
+	counted []*usage  // those with messages that the survey lacks
 	free    []*delivery
 	scratch []byte
 

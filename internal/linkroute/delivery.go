@@ -17,6 +17,8 @@ type delivery struct {
 	out  engine.OutDelivery
 	txn  *transaction // the latest that it was a part of
 
+	usage *usage // nil unless the survey counts it
+
 	isWaiting   bool // nothing of it has been sent or discarded
 	isDiscarded bool
 	isComplete  bool // its last frame is passed
@@ -65,6 +67,7 @@ func (d *delivery) setEnd(far *farEnd) {
 	c := d.link.c
 	d.far = far
 	far.open++
+	d.beginUsage()
 	far.presettles = far.presettles || d.in == nil || d.in.Settled
 	tally := c.tallyOf(far)
 	tally.Matched++
@@ -144,6 +147,7 @@ func (d *delivery) finishIfOver() {
 	l, c := d.link, d.link.c
 	if far := d.far; far != nil {
 		far.open--
+		d.endUsage()
 		l.s.move.progress++
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:

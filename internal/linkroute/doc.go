@@ -22,6 +22,7 @@
 //	renewal.go      a connection whose token will expire
 //	bare.go         a bare socket to the home, for a client that does not speak AMQP 1.0
 //	report.go       what operators see; preview.go is the dry run
+//	feed.go         what the survey of addresses is told
 //
 // # Locks
 //

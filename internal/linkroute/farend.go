@@ -47,6 +47,7 @@ type farEnd struct {
 
 	counter   Counter // of its route; nil for the router itself
 	hop       *hopState
+	usage     *usage // for an anonymous sender, that of its latest message; may be nil
 	tally     admin.RowCounters
 	sent      uint64 // counts its messages
 	isTallied bool   // it is in Client.tallied
@@ -315,6 +316,7 @@ func (far *farEnd) detach(closed bool, e *wire.Error) {
 		return
 	}
 	far.noteLeaving()
+	far.surveySubscription(closed)
 	if far.isDetaching = true; far.engine != nil && !far.engine.Gone() {
 		if far.broker != nil {
 			far.broker.detaching[far.engine.Name()] = far

@@ -45,6 +45,7 @@ type link struct {
 
 	anonymous anonymousRoutes
 	move      linkMove
+	feed      linkFeed
 
 	toBroker, toClient *wire.Detach // what each side is to be told; nil while the link is in use
 }
@@ -126,6 +127,7 @@ func (l *link) handleAnswer(a *wire.Attach) {
 	l.far, l.next, l.down = l.next, nil, nil
 	l.c.isStale = l.c.isStale || l.move.view != l.c.view
 	l.noteChange()
+	l.surveyAnswer(a)
 	if l.isAnswered {
 		return
 	}
@@ -291,5 +293,6 @@ func (l *link) forget() {
 	}
 	delete(l.c.temporary, l.created)
 	delete(l.s.links, l)
+	l.surveyEnd()
 	l.noteChange()
 }

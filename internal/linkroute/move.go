@@ -383,6 +383,7 @@ func (l *link) switchOver() {
 	l.cancelMove()
 	l.anonymous.outdate(func(*target) bool { return true })
 	l.leaveOutdated(old)
+	l.surveyArrival()
 	l.c.r.Log.Log(l.c.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
 	if l.owedFlow, l.move.coordinator = nil, nil; l.isSender {
 		if old.abandon(); len(l.left) > 0 {

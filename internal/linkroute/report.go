@@ -158,6 +158,7 @@ func (c *Client) flushTallies() {
 		}
 		far.tally, far.isTallied, far.usedAt = admin.RowCounters{}, false, at
 	}
+	c.flushUsages(at)
 	clear(c.tallied)
 	c.tallied = c.tallied[:0]
 }

@@ -63,6 +63,7 @@ type Options struct {
 	Node   Node
 	Table  *routetable.Table
 	Traces *admin.Traces
+	Survey Survey
 	Memory *memory.Account
 	Log    *slog.Logger
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/survey"
 )
 
 // transaction is a local transaction of the client (AMQP 1.0 part 4). The router gives it an id of its own, and
@@ -24,6 +25,8 @@ type transaction struct {
 	unsent   int         // counts its messages that have arrived and are not passed on
 	waiting  []*delivery // whose dispositions wait for brokerID
 	strays   []*delivery // whose dispositions the broker will never see
+
+	touched []*survey.Tally // its addresses
 
 	isDischarged bool
 	rollsBack    bool               // the client has asked for that
@@ -69,6 +72,7 @@ func (t *transaction) touch(far *farEnd) bool {
 	if t.isOver {
 		return false
 	}
+	t.noteUsage(far)
 	if l := far.link; l != nil {
 		if l.isTransacted = true; !slices.Contains(t.sessions, l.s) {
 			t.sessions = append(t.sessions, l.s)
@@ -187,6 +191,7 @@ func (t *transaction) finish(state []byte) {
 		t.discharge.SendState(state, true)
 	}
 	t.discharge, t.isOver = nil, true
+	c.r.Survey.NoteTransaction(t.touched)
 	for _, d := range t.strays {
 		d.giveBack()
 		d.finishIfOver()

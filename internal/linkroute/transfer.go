@@ -36,6 +36,7 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 		l.c.sent++
 		l.s.move.noteTransfer(l)
 		far.arriving = l.newDelivery(in)
+		far.surveyMessage(l, payload)
 		far.arriving.setEnd(far)
 	}
 	if far.arriving != nil {
@@ -139,6 +140,7 @@ func (l *link) chooseEnd(p *part) *farEnd {
 	if far.checks.isNeeded() && !l.mayCarry(p, far) {
 		return nil
 	}
+	far.surveyMessage(l, p.payload)
 	if d.txn != nil && !d.txn.touch(far) {
 		if d.txn.failure != nil {
 			d.discardInTransaction()

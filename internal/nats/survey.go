@@ -18,6 +18,13 @@ func (l *Log) Listen(topic string, handle func(data []byte) []byte) (*Subscripti
 	})
 }
 
+// ListenInPieces is Listen for questions of Ask whose answer may take several messages.
+func (l *Log) ListenInPieces(topic string, handle func(data []byte, reply func([]byte))) (*Subscription, error) {
+	return l.subscribe("all."+topic, func(m *nats.Msg) {
+		handle(m.Data, func(piece []byte) { m.Respond(piece) }) // The one who asked notices a loss.
+	})
+}
+
 // Tell sends a message to all who listen on a topic, if NATS can be reached.
 func (l *Log) Tell(topic string, data []byte) {
 	if l.c.Connected() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/survey"
 )
 
 // entities returns the entities of a type. Waiting for the cluster's members to answer is no work, so it
@@ -66,6 +67,14 @@ func operate(kind, operation string) func(*call) error {
 		c.setETag(c.revision())
 		return c.reply(http.StatusOK, result)
 	}
+}
+
+func (c *call) showSurvey() error {
+	report, err := admin.Survey(c.core, c.caller, survey.Query{Pattern: c.text("pattern")})
+	if err != nil {
+		return err
+	}
+	return c.reply(http.StatusOK, report)
 }
 
 func (c *call) closeConnection() error {

@@ -315,6 +315,15 @@ paths:
       responses: {"204": {description: The connection is closed.}, default: *error}
   /api/v1/links:
     get: {<<: *list, summary: List the AMQP links, description: "A passed link also has state, hop, virtualHost, remote, movingTo and reason."}
+  /api/v1/survey:
+    get:
+      summary: List the addresses that passed links have used, at all members of a cluster
+      x-role: viewer
+      parameters:
+        - {name: pattern, in: query, schema: *text, description: Only the addresses that this route pattern matches.}
+      responses:
+        "200": {description: As routectl survey -o json., content: {application/json: {schema: {$ref: "#/components/schemas/Survey"}}}}
+        default: *error
   /api/v1/peers:
     get: {<<: *list, summary: List linked routers and the components of the mesh}
   /api/v1/peers/{name}/forget:
@@ -485,6 +494,46 @@ components:
         modified: *count
         messageMemory: {type: integer, description: Bytes that count against limits.memory.}
         processMemory: {type: integer, description: Bytes that the process holds of the system.}
+    Survey:
+      type: object
+      required: [since, dropped, members, addresses]
+      properties:
+        since: *time
+        dropped: {type: integer, description: How often an address was left out because the survey was full.}
+        members:
+          type: array
+          items: {type: object, required: [name, answered, revision], properties: {name: *text, answered: *flag, revision: *count}}
+        addresses: {type: array, items: {$ref: "#/components/schemas/SurveyedAddress"}}
+    SurveyedAddress:
+      type: object
+      required: [address, kind, uses, senders, receivers, subscriptions, transactions]
+      properties:
+        address: *text
+        kind: {type: string, enum: [queue, topic, exchange, stream, temporary, unknown]}
+        uses: {type: array, items: {type: string, enum: [transactions, selectors, groups, delays]}}
+        senders: &ends {type: array, items: {$ref: "#/components/schemas/SurveyedEnd"}}
+        receivers: *ends
+        subscriptions:
+          description: The durable ones.
+          type: array
+          items: {type: object, required: [name, client, hop, attached], properties: {name: *text, client: *text, hop: *text, attached: *flag}}
+        transactions:
+          type: array
+          items: {type: object, required: [receives, sends], properties: {receives: *texts, sends: *texts}}
+        backlog: {type: integer, nullable: true}
+        backlogReason: {type: string, description: Why a broker that was asked has given no backlog.}
+    SurveyedEnd:
+      description: The senders or the receivers of an address at one hop.
+      type: object
+      required: [hop, links, messages, unsettled, openTransactions, clients]
+      properties:
+        hop: *text
+        links: *count
+        messages: *count
+        unsettled: *count
+        openTransactions: *count
+        lastMessage: {type: string, format: date-time, nullable: true}
+        clients: *texts
     Problem:
       type: object
       required: [severity, type, name, state, reason]

@@ -99,6 +99,9 @@ func checkDescribed(t *testing.T, r *http.Response, body []byte) {
 // validate checks types and members. Unlike JSON Schema, it allows a member that a schema with
 // properties does not name only if the schema says additionalProperties.
 func validate(root, schema object, value any) error {
+	if value == nil && schema["nullable"] == true {
+		return nil
+	}
 	kinds := map[string]string{"string": "string", "integer": "float64", "number": "float64", "boolean": "bool", "array": "[]interface {}", "object": "map[string]interface {}"}
 	if enum, ok := schema["enum"].([]any); fmt.Sprintf("%T", value) != kinds[schema["type"].(string)] || ok && !slices.Contains(enum, value) {
 		return fmt.Errorf("%v does not fit %v", value, schema)

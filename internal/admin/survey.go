@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"encoding/json"
+
+	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// SurveyLog is a Log that can ask the members for their surveys.
+type SurveyLog interface {
+	// Surveys returns own, and the LocalSurvey of each other member. That of a silent member has
+	// only its Members.
+	Surveys(q survey.Query, own *survey.Report) []*survey.Report
+}
+
+// SurveyOf returns the survey that the node's links feed.
+func SurveyOf(c *Core) *survey.Survey { return c.survey }
+
+// SetCensus tells the survey how to count what the links are doing.
+func SetCensus(c *Core, census func() *survey.Census) { c.census.Store(&census) }
+
+// LocalSurvey returns this router's part of the survey.
+func LocalSurvey(c *Core, q survey.Query) (*survey.Report, error) {
+	matches := func(string) bool { return true }
+	if q.Pattern != "" {
+		var err error
+		if matches, err = routetable.CompilePattern(q.Pattern); err != nil {
+			return nil, refuse(StatusBadRequest, "pattern: %v", err)
+		}
+	}
+	revision, now := c.table.Revision(), survey.NewCensus() // The links have at least this revision.
+	if census := c.census.Load(); census != nil {
+		now = (*census)()
+	}
+	part := c.survey.Report(now, q.After, matches)
+	part.Members = []survey.Member{{Name: c.o.Name, Answered: true, Revision: revision}}
+	return part, nil
+}
+
+// Survey returns the survey of the router, or of all members of its cluster, as a caller may see it.
+func Survey(c *Core, caller Caller, q survey.Query) (*survey.Report, error) {
+	if err := caller.may(RoleViewer, "SURVEY"); err != nil {
+		return nil, err
+	}
+	report, err := c.gatherSurvey(q)
+	if err != nil {
+		return nil, err
+	}
+	report.Mask(caller.ShownText)
+	return report, nil
+}
+
+func (c *Core) gatherSurvey(q survey.Query) (*survey.Report, error) {
+	own, err := LocalSurvey(c, q)
+	if err != nil {
+		return nil, err
+	}
+	if log, ok := c.log.(SurveyLog); ok {
+		return survey.Merge(log.Surveys(q, own)...), nil
+	}
+	return survey.Merge(own), nil
+}
+
+// handleSurvey answers one page of the survey: report, which is JSON, and next if there is another
+// page. That is asked for with next as the argument after.
+func (c *Core) handleSurvey(caller Caller, a args) (answer, error) {
+	var q survey.Query
+	var err error
+	if q.Pattern, err = a.text("pattern"); err != nil {
+		return answer{}, err
+	}
+	if q.After, err = a.text("after"); err != nil {
+		return answer{}, err
+	}
+	report, err := Survey(c, caller, q)
+	if err != nil {
+		return answer{}, err
+	}
+	body := map[string]any{}
+	if n := countSurveyPage(report.Addresses); n < len(report.Addresses) {
+		report.Addresses, body["next"] = report.Addresses[:n], report.Addresses[n-1].Address
+	}
+	text, err := json.Marshal(report)
+	body["report"] = string(text)
+	return answer{status: StatusOK, body: body}, err
+}
+
+// countSurveyPage returns how many of the addresses fill one page.
+func countSurveyPage(addresses []*survey.Address) (n int) {
+	for size := 0; n < len(addresses) && size < maxPageBytes; n++ {
+		text, _ := json.Marshal(addresses[n]) // The report is encoded next, and gives the error.
+		size += len(text)
+	}
+	return n
+}

@@ -1,0 +1,112 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"slices"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/survey"
+)
+
+// A member's survey of addresses can be larger than a message of NATS, and slow to make. The member
+// therefore answers at once with an empty piece, and sends the survey in further pieces.
+
+const (
+	topicAddresses = "addresses"
+
+	pieceBytes    = 512 << 10        // half of what a NATS server takes by default
+	piecesTimeout = 10 * time.Second // for the rest of an answer that has begun
+)
+
+// piece is a part of a member's survey.Report. That is encoded by gob, which also takes the fields
+// that JSON leaves out.
+type piece struct {
+	NodeID string `cbor:"1,keyasint"`
+	Data   []byte `cbor:"2,keyasint,omitempty"`
+	IsLast bool   `cbor:"3,keyasint,omitempty"`
+}
+
+// addressQuestion asks the other members for their surveys.
+type addressQuestion struct {
+	Asker   string `cbor:"1,keyasint"` // its instance
+	Pattern []byte `cbor:"2,keyasint,omitempty"`
+	After   []byte `cbor:"3,keyasint,omitempty"`
+}
+
+func (m *Member) answerAddresses(data []byte, reply func([]byte)) {
+	var q addressQuestion
+	if cbor.Unmarshal(data, &q) != nil || q.Asker == m.instance {
+		return
+	}
+	id := m.self.NodeID
+	reply(marshal(piece{NodeID: id}))
+	var encoded bytes.Buffer
+	part, err := admin.LocalSurvey(m.core, survey.Query{Pattern: string(q.Pattern), After: string(q.After)})
+	if err == nil && gob.NewEncoder(&encoded).Encode(part) == nil {
+		for data := range slices.Chunk(encoded.Bytes(), pieceBytes) {
+			reply(marshal(piece{NodeID: id, Data: data}))
+		}
+	}
+	reply(marshal(piece{NodeID: id, IsLast: true}))
+}
+
+// Surveys implements admin.SurveyLog.
+func (m *Member) Surveys(q survey.Query, own *survey.Report) []*survey.Report {
+	parts := []*survey.Report{own}
+	select {
+	case <-m.started:
+	case <-m.ctx.Done():
+		return parts
+	}
+	own.Members[0].Name = m.self.Name
+	others := slices.DeleteFunc(m.members(), func(p Peer) bool { return p.NodeID == m.self.NodeID })
+	answers := m.collectPieces(q, others)
+	for _, p := range others {
+		part := &survey.Report{}
+		if gob.NewDecoder(bytes.NewReader(answers[p.NodeID])).Decode(part) != nil || len(part.Members) != 1 {
+			revision, _ := m.lastKnownRevision(p)
+			part = &survey.Report{Members: []survey.Member{{Revision: revision}}}
+		}
+		part.Members[0].Name = p.Name
+		parts = append(parts, part)
+	}
+	return parts
+}
+
+// collectPieces returns what each member has answered, by its node id. An answer may be incomplete.
+func (m *Member) collectPieces(q survey.Query, members []Peer) map[string][]byte {
+	answers, unfinished := map[string][]byte{}, map[string]bool{}
+	if len(members) == 0 {
+		return answers
+	}
+	ctx, cancel := context.WithCancel(m.ctx)
+	defer cancel()
+	silentAt := time.Now().Add(surveyTimeout)
+	end := time.AfterFunc(surveyTimeout, cancel)
+	defer end.Stop()
+	question := addressQuestion{Asker: m.instance, Pattern: []byte(q.Pattern), After: []byte(q.After)}
+	m.log.Ask(ctx, topicAddresses, marshal(question), func(data []byte) {
+		var x piece
+		if cbor.Unmarshal(data, &x) != nil || !slices.ContainsFunc(members, func(p Peer) bool { return p.NodeID == x.NodeID }) {
+			return
+		}
+		answers[x.NodeID], unfinished[x.NodeID] = append(answers[x.NodeID], x.Data...), true
+		if x.IsLast {
+			delete(unfinished, x.NodeID)
+		}
+		switch {
+		case len(unfinished) > 0:
+			end.Reset(piecesTimeout)
+		case len(answers) < len(members):
+			end.Reset(time.Until(silentAt))
+		default:
+			cancel()
+		}
+	})
+	return answers
+}

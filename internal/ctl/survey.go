@@ -1,0 +1,135 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/survey"
+)
+
+func surveyCommand(r *run) *cobra.Command {
+	return &cobra.Command{
+		Use: "survey [PATTERN]", Short: "list the addresses that passed links have used, and how", Args: arguments(cobra.MaximumNArgs(1)),
+		RunE: func(c *cobra.Command, argv []string) error {
+			m, err := r.caller(c.Context())
+			if err != nil {
+				return err
+			}
+			defer m.close()
+			asked := map[string]any{}
+			if len(argv) > 0 {
+				asked["pattern"] = text(argv[0])
+			}
+			report, err := (&remote{caller: m}).survey(c.Context(), asked)
+			if err != nil {
+				return err
+			}
+			return r.print(report, func(p *printer) { drawSurvey(p, report) })
+		},
+	}
+}
+
+// survey reads the pages of SURVEY.
+func (t *remote) survey(ctx context.Context, asked map[string]any) (*survey.Report, error) {
+	var all *survey.Report
+	for {
+		a, err := t.ask(ctx, "SURVEY", asked)
+		if err != nil {
+			return nil, err
+		}
+		page := &survey.Report{}
+		if err := json.Unmarshal([]byte(stringOf(a.body, "report")), page); err != nil {
+			return nil, unreachable("malformed response to SURVEY: %v", err)
+		}
+		all = joinSurveyPages(all, page)
+		next := stringOf(a.body, "next")
+		if next == "" {
+			return all, nil
+		}
+		asked["after"] = next
+	}
+}
+
+// joinSurveyPages adds a page to those before it. A member has answered only if it has for all.
+func joinSurveyPages(all, page *survey.Report) *survey.Report {
+	if all == nil {
+		return page
+	}
+	all.Addresses = append(all.Addresses, page.Addresses...)
+	for i, m := range all.Members {
+		hasAnswered := func(x survey.Member) bool { return x.Name == m.Name && x.Answered }
+		all.Members[i].Answered = m.Answered && slices.ContainsFunc(page.Members, hasAnswered)
+	}
+	return all
+}
+
+func drawSurvey(p *printer, report *survey.Report) {
+	if len(report.Addresses) == 0 {
+		p.line("none")
+	} else {
+		p.columns("ADDRESS", "KIND", "USES", "HOP", "SENDERS", "SENT", "RECEIVERS", "RECEIVED", "UNSETTLED", "TRANSACTIONS")
+	}
+	for _, a := range report.Addresses {
+		drawSurveyedHops(p, a)
+	}
+	drawn := map[string]bool{} // A transaction is listed at each of its addresses.
+	for _, a := range report.Addresses {
+		for _, note := range surveyNotes(a) {
+			if !drawn[note] {
+				drawn[note] = true
+				p.line(note)
+			}
+		}
+	}
+	p.line("surveyed since " + report.Since.Format(time.DateTime) + "Z")
+	if report.Dropped > 0 {
+		p.line(fmt.Sprintf("warning: the survey is full; addresses dropped: %d", report.Dropped))
+	}
+	for _, m := range report.Members {
+		if !m.Answered {
+			p.line("warning: the member " + cell(m.Name) + " has not answered, so its clients are missing")
+		}
+	}
+}
+
+// drawSurveyedHops prints a row for each hop at which an address was used.
+func drawSurveyedHops(p *printer, a *survey.Address) {
+	senders, receivers := map[string]survey.End{}, map[string]survey.End{}
+	var hops []string
+	for _, e := range a.Senders {
+		senders[e.Hop], hops = e, append(hops, e.Hop)
+	}
+	for _, e := range a.Receivers {
+		receivers[e.Hop], hops = e, append(hops, e.Hop)
+	}
+	slices.Sort(hops)
+	for _, hop := range slices.Compact(hops) {
+		s, r := senders[hop], receivers[hop]
+		p.columns(a.Address, string(a.Kind), strings.Join(a.Uses.Names(), ","), hop,
+			fmt.Sprint(s.Links), fmt.Sprint(s.Messages), fmt.Sprint(r.Links), fmt.Sprint(r.Messages),
+			fmt.Sprint(s.Unsettled+r.Unsettled), fmt.Sprint(s.OpenTransactions+r.OpenTransactions))
+	}
+}
+
+// surveyNotes describes an address's subscriptions, and the transactions that join it to others.
+func surveyNotes(a *survey.Address) (notes []string) {
+	for _, x := range a.Subscriptions {
+		state := "not attached"
+		if x.Attached {
+			state = "attached"
+		}
+		notes = append(notes, fmt.Sprintf("durable subscription %q of client %q to %q at %s: %s", x.Name, x.Client, a.Address, cell(x.Hop), state))
+	}
+	for _, x := range a.Transactions {
+		if len(x.Receives)+len(x.Sends) > 1 {
+			notes = append(notes, fmt.Sprintf("a transaction receives from %q and sends to %q", x.Receives, x.Sends))
+		}
+	}
+	return notes
+}

@@ -1,0 +1,288 @@
+package linkroute
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/survey"
+)
+
+// This file feeds the survey. A message changes only plain fields of a usage, under the client's
+// lock. Management links and the router's own message routes are not surveyed.
+
+// Survey is told how links use addresses. Its methods are called under a connection's lock.
+type Survey interface {
+	Join(survey.Link, time.Time) *survey.Tally
+	Leave(*survey.Tally)
+	NoteMessage(*survey.Tally, survey.Traits)
+	NoteTransaction(touched []*survey.Tally)
+	NoteSubscription(_ *survey.Tally, _ survey.SubscriptionID, hasEnded bool, at time.Time)
+}
+
+// The survey reads the first messages of a usage, and then one in surveyEvery. That is a prime, so
+// that it does not keep step with a pattern in the traffic.
+const (
+	surveyFirst = 64
+	surveyEvery = 251
+)
+
+// usage is a link's use of one address at one broker.
+type usage struct {
+	usageKey
+	tally   *survey.Tally
+	sampled survey.Traits // of the last message that was read
+
+	messages  uint64
+	unflushed uint64 // those of messages that the tally lacks; if not 0, it is in Client.counted
+	open      int    // counts the deliveries that are not over
+	touchedBy uint64 // the serial of the latest transaction: see transaction.noteUsage
+	hasLeft   bool
+}
+
+type usageKey struct {
+	broker  string // its Key
+	address string // as the client has written it
+}
+
+// linkFeed is what a link keeps for the survey.
+type linkFeed struct {
+	subject      subject                // for a link without an address, the broker's answer has given one
+	traits       survey.Traits          // of its attach
+	subscription *survey.SubscriptionID // without the hop; nil unless the link is durable
+	usages       map[usageKey]*usage
+	target       *target // of the message that an anonymous sender is about to pass
+}
+
+// surveyAnswer reads the answer to the link's first attach.
+func (l *link) surveyAnswer(a *wire.Attach) {
+	if l.isRefusal(a) || l.isAnonymous() || l.isManagement() {
+		return
+	}
+	f := &l.feed
+	f.subject, f.traits = l.subject, survey.ReadLink(l.asked, a)
+	switch {
+	case l.address != "":
+	case l.isSender && a.Target != nil:
+		f.subject = l.c.Naming().subjectFor(a.Target.Address, true)
+	case !l.isSender:
+		f.subject = l.c.Naming().subjectFor(a.Source.Address, false)
+	}
+	if l.isDurable() {
+		f.subscription = l.subscriptionAt(cmp.Or(l.asked.Source, a.Source))
+	}
+	l.surveyArrival()
+}
+
+// subscriptionAt names a durable link's subscription. The links of a shared one differ after "|".
+func (l *link) subscriptionAt(source *wire.Source) *survey.SubscriptionID {
+	has := func(c wire.Symbol) bool {
+		return slices.Contains(source.Capabilities, c) || slices.Contains(l.asked.DesiredCapabilities, c)
+	}
+	name, client := l.asked.Name, l.c.conn.Engine.Remote().ContainerID
+	if has("shared") {
+		name, _, _ = strings.Cut(name, "|")
+	}
+	if has("global") {
+		client = ""
+	}
+	return &survey.SubscriptionID{Name: clip(name), Client: clip(client)}
+}
+
+// surveyArrival notes that the link has come to a new far end.
+func (l *link) surveyArrival() {
+	l.far.usage = l.ensureUsage(l.far, &l.feed.subject, l.feed.traits)
+	l.far.surveySubscription(false)
+}
+
+// surveySubscription notes whether a durable link's subscription exists at the far end's broker.
+func (far *farEnd) surveySubscription(hasEnded bool) {
+	if id, ok := far.subscription(); ok {
+		far.link.c.r.Survey.NoteSubscription(far.usage.tally, id, hasEnded, time.Now())
+	}
+}
+
+func (far *farEnd) subscription() (id survey.SubscriptionID, ok bool) {
+	if far.link == nil || far.link.feed.subscription == nil || far.usage == nil {
+		return id, false
+	}
+	id = *far.link.feed.subscription
+	id.Hop = far.destination.broker.Name
+	return id, true
+}
+
+// ensureUsage returns the link's usage of an address at a far end, or nil if that is not surveyed.
+func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage {
+	if far.isSelf() || s.address == "" || s.isManagement() {
+		return nil
+	}
+	c, key := l.c, usageKey{far.key, s.address}
+	if u := l.feed.usages[key]; u != nil {
+		return u
+	}
+	if l.feed.usages == nil {
+		l.feed.usages = map[usageKey]*usage{}
+	}
+	if len(l.feed.usages)%maxTargets == maxTargets-1 {
+		l.leaveUsages(func(u *usage) bool { return u.open == 0 })
+	}
+	traits.Kind = far.kindOf(s, traits.Kind)
+	u := &usage{usageKey: key, tally: c.r.Survey.Join(survey.Link{
+		Way: survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)}, Traits: traits,
+		IsSender: l.isSender, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
+	}, time.Now())}
+	l.feed.usages[key] = u
+	return u
+}
+
+// kindOf returns the kind that was shown, or else that of the prefix or of the route.
+func (far *farEnd) kindOf(s *subject, shown survey.Kind) survey.Kind {
+	if shown != "" && shown != survey.Unknown {
+		return shown
+	}
+	if s.kind != "" || far.route == nil {
+		return survey.Kind(s.kind)
+	}
+	for name := range strings.SplitSeq(far.route.Capabilities, ",") {
+		if k := survey.KindOfCapability(name); k != survey.Unknown {
+			return k
+		}
+	}
+	return survey.Unknown
+}
+
+func (l *link) leaveUsages(which func(*usage) bool) {
+	for key, u := range l.feed.usages {
+		if which(u) {
+			u.hasLeft = true
+			l.c.r.Survey.Leave(u.tally)
+			delete(l.feed.usages, key)
+		}
+	}
+}
+
+// surveyEnd notes that the link is gone.
+func (l *link) surveyEnd() { l.leaveUsages(func(*usage) bool { return true }) }
+
+// surveyMessage precedes a message that begins with head, and that the far end is to carry. It
+// gives an anonymous sender's far end the usage of the message's address.
+func (far *farEnd) surveyMessage(l *link, head []byte) {
+	if t := l.feed.target; t != nil {
+		if t.usage == nil || t.usage.hasLeft || t.usage.broker != far.key {
+			t.usage = l.usageOfMessage(far, t.address, head)
+		}
+		far.usage = t.usage
+	}
+	u := far.usage
+	if u == nil || u.messages >= surveyFirst && u.messages%surveyEvery != 0 {
+		return
+	}
+	if shown := survey.ReadMessage(head, l.isSender); shown != u.sampled {
+		u.sampled = shown
+		l.c.r.Survey.NoteMessage(u.tally, shown)
+	}
+}
+
+func (l *link) usageOfMessage(far *farEnd, address string, head []byte) *usage {
+	if far.isSelf() {
+		return nil
+	}
+	s := l.c.Naming().subjectFor(address, true)
+	return l.ensureUsage(far, &s, survey.ReadMessage(head, true))
+}
+
+// beginUsage counts a delivery that has its far end.
+func (d *delivery) beginUsage() {
+	u := d.far.usage
+	if u == nil {
+		return
+	}
+	if u.unflushed == 0 {
+		d.link.c.counted = append(d.link.c.counted, u)
+	}
+	d.usage = u
+	u.messages++
+	u.unflushed++
+	u.open++
+}
+
+// endUsage notes that the delivery is over.
+func (d *delivery) endUsage() {
+	if d.usage != nil {
+		d.usage.open--
+	}
+}
+
+func (c *Client) flushUsages(at time.Time) {
+	for _, u := range c.counted {
+		u.tally.Add(u.unflushed, at)
+		u.unflushed = 0
+	}
+	clear(c.counted)
+	c.counted = c.counted[:0]
+}
+
+// noteUsage adds the address that a far end is carrying to those of the transaction.
+func (t *transaction) noteUsage(far *farEnd) {
+	u, serial := far.usage, binary.BigEndian.Uint64(t.id[:])
+	if u == nil || u.touchedBy == serial {
+		return
+	}
+	u.touchedBy = serial
+	if len(t.touched) < maxTargets && !slices.Contains(t.touched, u.tally) {
+		t.touched = append(t.touched, u.tally)
+	}
+}
+
+// Census counts the links, unsettled deliveries and open transactions. Each client follows the
+// current table first. The caller holds no lock.
+func (r *Router) Census() *survey.Census {
+	census := survey.NewCensus()
+	r.eachClient(func(c *Client) {
+		if c.phase == open {
+			c.follow()
+		}
+		for l := range c.allLinks() {
+			l.addTo(census)
+		}
+		for _, t := range c.transactions {
+			census.Transactions = append(census.Transactions, slices.Clone(t.touched))
+		}
+	})
+	return census
+}
+
+func (l *link) addTo(census *survey.Census) {
+	isAttached := l.far != nil && !l.isClosing()
+	uses := map[*survey.Tally]bool{} // Folded addresses share a tally.
+	for _, u := range l.feed.usages {
+		census.Unsettled[u.tally] += u.open
+		if isAttached && !uses[u.tally] && l.isUsing(u) {
+			uses[u.tally] = true
+			census.Links[u.tally]++
+		}
+	}
+	if l.far == nil || l.far.usage == nil || l.isAnonymous() {
+		return
+	}
+	if l.isSender {
+		census.Unsettled[l.far.usage.tally] += l.queue.deliveries
+	}
+	if id, ok := l.far.subscription(); ok && isAttached {
+		census.Subscriptions[id] = l.far.usage.tally
+	}
+}
+
+// isUsing reports whether the link is at a usage's broker. An anonymous sender is there while the
+// table leads the address there.
+func (l *link) isUsing(u *usage) bool {
+	if !l.isAnonymous() {
+		return l.far.usage == u
+	}
+	c := l.c
+	ch, _ := c.choiceFor(c.view, &c.home, new(c.Naming().subjectFor(u.address, true)))
+	return slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == u.broker })
+}

@@ -1,0 +1,28 @@
+package survey
+
+import "time"
+
+// location is an address at a hop.
+type location struct{ address, hop string }
+
+// KnownBacklog is a count that a broker has given.
+type KnownBacklog struct {
+	Address, Hop string
+	Count        uint64
+	Consumed     uint64 // Address.consumedAt at that time
+	At           time.Time
+}
+
+// NoteBacklog remembers the backlog that a hop has reported for an address of a report. Edits warn
+// of it until receivers have taken as many messages there.
+func (s *Survey) NoteBacklog(a *Address, hop string, count uint64, at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	setBounded(s.backlogs, location{a.Address, hop}, KnownBacklog{a.Address, hop, count, a.consumedAt(hop), at})
+}
+
+// consumedAt returns how many messages the address's receivers have settled at a hop.
+func (a *Address) consumedAt(hop string) uint64 {
+	e := endAt(a.Receivers, hop)
+	return e.Messages - min(e.Messages, uint64(e.Unsettled))
+}

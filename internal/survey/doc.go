@@ -1,0 +1,14 @@
+// Package survey remembers how passed links have used each address, so that an operator knows what
+// a move would break. Read [Survey.Join] first, then [Survey.Report].
+//
+// The survey stores only what outlasts a link: kinds, uses, counts of messages, subscriptions and
+// the addresses of transactions. What holds at the moment, such as the number of links, is counted
+// for each report and passed in as a [Census], so it cannot drift.
+//
+//	survey.go    what links tell the survey
+//	traits.go    the kind and the uses that an attach or a message shows; pure
+//	report.go    what operators see; merge.go joins the reports of a cluster's members
+//	backlog.go   the backlogs that brokers have reported
+//
+// Survey.mu is a leaf lock. A message takes it only if it is sampled and shows something new.
+package survey

@@ -1,0 +1,96 @@
+package survey
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Merge joins the parts of one or more routers, which it takes over. In the result every list is
+// sorted, and none is nil.
+func Merge(parts ...*Report) *Report {
+	all, byName := &Report{Members: []Member{}, Addresses: []*Address{}}, map[string]*Address{}
+	for _, part := range parts {
+		if part.Since.After(all.Since) {
+			all.Since = part.Since.UTC().Truncate(time.Millisecond)
+		}
+		all.Dropped += part.Dropped
+		all.Members, all.Backlogs = append(all.Members, part.Members...), append(all.Backlogs, part.Backlogs...)
+		for _, a := range part.Addresses {
+			if known := byName[a.Address]; known != nil {
+				known.add(a)
+			} else {
+				byName[a.Address], all.Addresses = a, append(all.Addresses, a)
+			}
+		}
+	}
+	slices.SortFunc(all.Members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(all.Addresses, func(a, b *Address) int { return cmp.Compare(a.Address, b.Address) })
+	for _, a := range all.Addresses {
+		a.Senders, a.Receivers = mergeEnds(a.Senders), mergeEnds(a.Receivers)
+		a.Subscriptions, a.Transactions = mergeSubscriptions(a.Subscriptions), sortTransactions(a.Transactions)
+	}
+	return all
+}
+
+func (a *Address) add(other *Address) {
+	a.Kind, a.Uses = a.Kind.or(other.Kind), a.Uses|other.Uses
+	a.Senders, a.Receivers = append(a.Senders, other.Senders...), append(a.Receivers, other.Receivers...)
+	a.Subscriptions = append(a.Subscriptions, other.Subscriptions...)
+	for _, x := range other.Transactions {
+		a.Transactions = withTransaction(a.Transactions, x)
+	}
+}
+
+// mergeEnds returns one end for each hop.
+func mergeEnds(ends []End) []End {
+	slices.SortFunc(ends, func(a, b End) int { return cmp.Or(cmp.Compare(a.Hop, b.Hop), b.UsedAt.Compare(a.UsedAt)) })
+	merged := []End{}
+	for _, e := range ends {
+		if len(merged) == 0 || merged[len(merged)-1].Hop != e.Hop {
+			merged = append(merged, End{Hop: e.Hop, Way: e.Way, UsedAt: e.UsedAt})
+		}
+		sum := &merged[len(merged)-1]
+		sum.Links += e.Links
+		sum.Messages += e.Messages
+		sum.Unsettled += e.Unsettled
+		sum.OpenTransactions += e.OpenTransactions
+		sum.Clients = union(maxClients, sum.Clients, e.Clients)
+		if e.LastMessage != nil && (sum.LastMessage == nil || e.LastMessage.After(*sum.LastMessage)) {
+			sum.LastMessage = e.LastMessage
+		}
+	}
+	return merged
+}
+
+// mergeSubscriptions returns those that are attached, or that existed when they were last seen.
+func mergeSubscriptions(seen []Subscription) []Subscription {
+	latest := map[SubscriptionID]Subscription{}
+	for _, x := range seen {
+		known, isKnown := latest[x.SubscriptionID]
+		isNewer := x.Attached || !known.Attached && !x.SeenAt.Before(known.SeenAt)
+		if !isKnown || isNewer {
+			latest[x.SubscriptionID] = x
+		}
+	}
+	merged := []Subscription{}
+	for _, x := range latest {
+		if !x.HasEnded {
+			merged = append(merged, x)
+		}
+	}
+	slices.SortFunc(merged, func(a, b Subscription) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Client, b.Client), cmp.Compare(a.Hop, b.Hop))
+	})
+	return merged
+}
+
+// sortTransactions returns a sorted copy. Lists that were empty arrive from other members as nil.
+func sortTransactions(list []Transaction) []Transaction {
+	sorted := []Transaction{}
+	for _, x := range list {
+		sorted = append(sorted, Transaction{union(maxJoined, x.Receives), union(maxJoined, x.Sends)})
+	}
+	slices.SortFunc(sorted, Transaction.compare)
+	return sorted
+}

@@ -1,0 +1,203 @@
+package survey
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Report is the survey as operators see it. Fields without a JSON name travel only between members.
+type Report struct {
+	Since     time.Time  `json:"since"`
+	Dropped   uint64     `json:"dropped"` // how often an address was left out for lack of space
+	Members   []Member   `json:"members"`
+	Addresses []*Address `json:"addresses"` // sorted
+
+	Backlogs []KnownBacklog `json:"-"`
+}
+
+// Member is a router that was asked.
+type Member struct {
+	Name     string `json:"name"`
+	Answered bool   `json:"answered"`
+	Revision uint64 `json:"revision"` // of its table; without an answer, the last that is known
+}
+
+// Address is what is known of one address.
+type Address struct {
+	Address       string         `json:"address"`
+	Kind          Kind           `json:"kind"`
+	Uses          Uses           `json:"uses"`
+	Senders       []End          `json:"senders"`
+	Receivers     []End          `json:"receivers"`
+	Subscriptions []Subscription `json:"subscriptions"`
+	Transactions  []Transaction  `json:"transactions"`
+
+	Backlog       *uint64 `json:"backlog"`                 // nil unless a broker was asked, and has answered
+	BacklogReason string  `json:"backlogReason,omitempty"` // why it has not
+}
+
+// End describes the senders or the receivers of an address at one hop.
+type End struct {
+	Hop              string     `json:"hop"`
+	Links            int        `json:"links"`
+	Messages         uint64     `json:"messages"`
+	Unsettled        int        `json:"unsettled"`
+	OpenTransactions int        `json:"openTransactions"`
+	LastMessage      *time.Time `json:"lastMessage"`
+	Clients          []string   `json:"clients"` // container ids, also of links that have ended
+
+	Way    Way       `json:"-"` // of the latest link
+	UsedAt time.Time `json:"-"` // of the latest link or message
+}
+
+// endAt returns the end at a hop, or the zero value.
+func endAt(ends []End, hop string) End {
+	for _, e := range ends {
+		if e.Hop == hop {
+			return e
+		}
+	}
+	return End{}
+}
+
+// SubscriptionID identifies a durable subscription.
+type SubscriptionID struct {
+	Name   string `json:"name"`
+	Client string `json:"client"` // empty if all clients share it
+	Hop    string `json:"hop"`
+}
+
+// Subscription is a durable subscription.
+type Subscription struct {
+	SubscriptionID
+	Attached bool `json:"attached"`
+
+	HasEnded bool      `json:"-"` // Merge leaves such out
+	SeenAt   time.Time `json:"-"`
+}
+
+// Transaction lists the addresses that one transaction has touched. The lists are never changed.
+type Transaction struct {
+	Receives []string `json:"receives"`
+	Sends    []string `json:"sends"`
+}
+
+func (t Transaction) compare(other Transaction) int {
+	return cmp.Or(slices.Compare(t.Receives, other.Receives), slices.Compare(t.Sends, other.Sends))
+}
+
+// Census is what links and transactions are doing at one moment.
+type Census struct {
+	Links, Unsettled map[*Tally]int
+	Subscriptions    map[SubscriptionID]*Tally // that are attached
+	Transactions     [][]*Tally                // what each open one has touched, each tally once
+}
+
+// NewCensus returns an empty census.
+func NewCensus() *Census {
+	return &Census{Links: map[*Tally]int{}, Unsettled: map[*Tally]int{}, Subscriptions: map[SubscriptionID]*Tally{}}
+}
+
+// Query selects addresses.
+type Query struct {
+	Pattern string // a route's pattern; empty selects all
+	After   string // only addresses that sort after this one
+}
+
+// Report returns this router's part of a report, which Merge completes. It has the addresses after
+// a given one that matches selects.
+func (s *Survey) Report(now *Census, after string, matches func(string) bool) *Report {
+	open := map[*Tally]int{}
+	for _, touched := range now.Transactions {
+		for _, t := range touched {
+			open[t]++
+		}
+	}
+	report, byName := &Report{Since: s.since}, map[string]*Address{}
+	for _, r := range s.listRecords() { // The lock is taken for each, so that links need not wait.
+		s.mu.Lock()
+		if r.name > after && r.isMatchedBy(matches) {
+			byName[r.name] = r.describe(now, open)
+			report.Addresses = append(report.Addresses, byName[r.name])
+		}
+		s.mu.Unlock()
+	}
+	for _, touched := range now.Transactions {
+		x := transactionOf(touched)
+		for _, t := range touched {
+			if a := byName[t.record.name]; a != nil {
+				a.Uses, a.Transactions = a.Uses|Transactions, withTransaction(a.Transactions, x)
+			}
+		}
+	}
+	for id, t := range now.Subscriptions {
+		if a := byName[t.record.name]; a != nil {
+			a.Subscriptions = append(a.Subscriptions, Subscription{SubscriptionID: id, Attached: true})
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, x := range s.subscriptions {
+		if a := byName[x.address]; a != nil {
+			a.Subscriptions = append(a.Subscriptions, Subscription{SubscriptionID: id, HasEnded: x.hasEnded, SeenAt: x.at})
+		}
+	}
+	for _, b := range s.backlogs {
+		report.Backlogs = append(report.Backlogs, b)
+	}
+	report.Dropped = s.dropped
+	return report
+}
+
+func (s *Survey) listRecords() []*record {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := make([]*record, 0, len(s.records))
+	for _, r := range s.records {
+		all = append(all, r)
+	}
+	return all
+}
+
+// isMatchedBy reports whether a pattern selects the address, also by a prefix or a routing key.
+func (r *record) isMatchedBy(matches func(string) bool) bool {
+	return matches(r.name) || slices.ContainsFunc(r.tallies, func(t *Tally) bool {
+		return t.way.Address != "" && t.way.Address != r.name && matches(t.way.Address)
+	})
+}
+
+func (r *record) describe(now *Census, openTransactions map[*Tally]int) *Address {
+	a := &Address{Address: r.name, Kind: r.Kind, Uses: r.Uses, Transactions: r.transactions}
+	for _, t := range r.tallies {
+		e := End{
+			Hop: t.hop, Links: now.Links[t], Messages: t.messages.Load(), Unsettled: now.Unsettled[t],
+			OpenTransactions: openTransactions[t], Clients: slices.Clone(t.clients), Way: t.way, UsedAt: time.Unix(0, t.lastUse()),
+		}
+		if last := t.last.Load(); last != 0 {
+			e.LastMessage = new(time.Unix(0, last).UTC().Truncate(time.Millisecond))
+		}
+		if t.isSender {
+			a.Senders = append(a.Senders, e)
+		} else {
+			a.Receivers = append(a.Receivers, e)
+		}
+	}
+	return a
+}
+
+// Mask applies a function to the texts of a merged report that clients have chosen freely.
+// Addresses need none, since reply addresses are folded.
+func (r *Report) Mask(mask func(string) string) {
+	for _, a := range r.Addresses {
+		for _, e := range slices.Concat(a.Senders, a.Receivers) {
+			for i, client := range e.Clients {
+				e.Clients[i] = mask(client)
+			}
+		}
+		for i := range a.Subscriptions {
+			x := &a.Subscriptions[i]
+			x.Name, x.Client = mask(x.Name), mask(x.Client)
+		}
+	}
+}

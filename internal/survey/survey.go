@@ -1,0 +1,269 @@
+package survey
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Clients choose addresses, names and ids, so everything that the survey keeps has a bound.
+const (
+	MaxAddresses = 100_000 // it also bounds the subscriptions, the backlogs and the temporary names
+
+	maxTallies      = 64  // of an address: one for each hop and direction
+	maxClients      = 20  // of a tally; the latest are kept
+	maxTransactions = 16  // of an address; further ones are joined to the last
+	maxJoined       = 100 // addresses that a transaction lists in each direction
+
+	evictionSample = 32 // addresses among which the one to drop is chosen
+)
+
+// Survey is what one router has seen. Its methods are safe for concurrent use.
+type Survey struct {
+	since time.Time
+
+	mu            sync.Mutex // guards what follows, the records, and the tallies but for their atomics
+	records       map[string]*record
+	dropped       uint64
+	subscriptions map[SubscriptionID]subscription
+	backlogs      map[location]KnownBacklog
+
+	// temporary and wasTemporary have the latest names that were folded. A client that replies to
+	// one may show nothing of its kind.
+	temporary, wasTemporary map[string]bool
+}
+
+// New returns an empty survey that begins at a time.
+func New(since time.Time) *Survey {
+	return &Survey{
+		since: since, records: map[string]*record{}, subscriptions: map[SubscriptionID]subscription{},
+		backlogs: map[location]KnownBacklog{}, temporary: map[string]bool{},
+	}
+}
+
+// record is what is known of one address.
+type record struct {
+	Traits
+	name         string
+	tallies      []*Tally
+	transactions []Transaction
+	holders      int // counts the calls of Join that Leave has not followed
+}
+
+// Way is what the table is asked about a link.
+type Way struct {
+	Home    string // of the client's listener, or empty
+	Address string // as the client has written it
+	Name    string // the same without a prefix that the client was told
+}
+
+// Link describes a link at a broker, or the messages of an anonymous sender to one address there.
+// Its texts are bounded, valid UTF-8, and without passwords.
+type Link struct {
+	Way
+	Traits
+	IsSender    bool
+	Hop, Client string
+}
+
+// Tally counts the messages of all links that have one address, hop and direction.
+type Tally struct {
+	messages atomic.Uint64
+	last     atomic.Int64 // of the last message, in nanoseconds since 1970
+
+	record   *record
+	hop      string
+	isSender bool
+	way      Way // of the latest link; zero for temporary addresses
+	joinedAt time.Time
+	clients  []string
+}
+
+// Add counts messages. It takes no lock.
+func (t *Tally) Add(messages uint64, at time.Time) {
+	t.messages.Add(messages)
+	t.last.Store(at.UnixNano())
+}
+
+func (t *Tally) lastUse() int64 { return max(t.last.Load(), t.joinedAt.UnixNano()) }
+
+// Join notes that a link uses an address, and returns where it counts its messages. The address is
+// not dropped before the caller has called Leave.
+func (s *Survey) Join(l Link, at time.Time) *Tally {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	name, kind := l.Name, l.Kind.or(kindOfName(l.Name))
+	switch {
+	case kind == Temporary || s.temporary[name] || s.wasTemporary[name]:
+		s.noteTemporary(name)
+		name, kind, l.Way = "(temporary at "+l.Hop+")", Temporary, Way{}
+	case kindOfName(name) == Exchange:
+		name = withoutRoutingKey(name)
+	}
+	r := s.records[name]
+	if r == nil {
+		r = s.addRecord(name)
+	}
+	r.Kind, r.Uses = r.Kind.or(kind), r.Uses|l.Uses
+	r.holders++
+	t := r.ensureTally(l.Hop, l.IsSender)
+	t.way, t.joinedAt = l.Way, at
+	if !slices.Contains(t.clients, l.Client) {
+		t.clients = append(t.clients[max(0, len(t.clients)+1-maxClients):], l.Client)
+	}
+	return t
+}
+
+// Leave ends what Join has begun.
+func (s *Survey) Leave(t *Tally) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.record.holders--
+}
+
+func (s *Survey) noteTemporary(name string) {
+	if len(s.temporary) >= MaxAddresses/2 {
+		s.temporary, s.wasTemporary = map[string]bool{}, s.temporary
+	}
+	s.temporary[name] = true
+}
+
+// addRecord returns the record of a new address. A full survey drops an address that has long been
+// unused, or else the new one.
+func (s *Survey) addRecord(name string) *record {
+	r := &record{name: name}
+	if len(s.records) >= MaxAddresses {
+		s.dropped++
+		unused := s.findUnused()
+		if unused == nil {
+			return r
+		}
+		delete(s.records, unused.name)
+	}
+	s.records[name] = r
+	return r
+}
+
+// findUnused returns the least recently used of some records that no link holds, or nil.
+func (s *Survey) findUnused() (oldest *record) {
+	left := evictionSample
+	for _, r := range s.records {
+		if r.holders == 0 && (oldest == nil || r.lastUse() < oldest.lastUse()) {
+			oldest = r
+		}
+		left--
+		if left == 0 {
+			break
+		}
+	}
+	return oldest
+}
+
+func (r *record) lastUse() int64 { return slices.MaxFunc(r.tallies, byLastUse).lastUse() }
+
+func byLastUse(a, b *Tally) int { return cmp.Compare(a.lastUse(), b.lastUse()) }
+
+func (r *record) ensureTally(hop string, isSender bool) *Tally {
+	for _, t := range r.tallies {
+		if t.hop == hop && t.isSender == isSender {
+			return t
+		}
+	}
+	if len(r.tallies) == maxTallies {
+		i := slices.Index(r.tallies, slices.MinFunc(r.tallies, byLastUse))
+		r.tallies = slices.Delete(r.tallies, i, i+1)
+	}
+	t := &Tally{record: r, hop: hop, isSender: isSender}
+	r.tallies = append(r.tallies, t)
+	return t
+}
+
+// NoteMessage adds the traits of a sampled message. It is too late to fold the address then.
+func (s *Survey) NoteMessage(t *Tally, shown Traits) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := t.record
+	r.Uses |= shown.Uses
+	if shown.Kind == Stream || r.Kind == Unknown && shown.Kind != Temporary {
+		r.Kind = r.Kind.or(shown.Kind)
+	}
+}
+
+// NoteTransaction notes what a transaction has touched.
+func (s *Survey) NoteTransaction(touched []*Tally) {
+	x := transactionOf(touched)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range touched {
+		t.record.Uses |= Transactions
+		t.record.transactions = withTransaction(t.record.transactions, x)
+	}
+}
+
+func transactionOf(touched []*Tally) Transaction {
+	var receives, sends []string
+	for _, t := range touched {
+		if t.isSender {
+			sends = append(sends, t.record.name)
+		} else {
+			receives = append(receives, t.record.name)
+		}
+	}
+	return Transaction{Receives: union(maxJoined, receives), Sends: union(maxJoined, sends)}
+}
+
+// withTransaction returns a list that has x. It does not change the given one, which reports share.
+func withTransaction(list []Transaction, x Transaction) []Transaction {
+	if slices.ContainsFunc(list, func(known Transaction) bool { return known.compare(x) == 0 }) {
+		return list
+	}
+	if len(list) == maxTransactions {
+		last := list[maxTransactions-1]
+		list = list[:maxTransactions-1]
+		x = Transaction{union(maxJoined, last.Receives, x.Receives), union(maxJoined, last.Sends, x.Sends)}
+	}
+	return append(slices.Clip(list), x)
+}
+
+// union returns the first texts of some lists, in order and each once. The result is not nil.
+func union(most int, lists ...[]string) []string {
+	all := []string{}
+	for _, list := range lists {
+		all = append(all, list...)
+	}
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if len(all) > most {
+		return slices.Clone(all[:most])
+	}
+	return all
+}
+
+// subscription is the last that was seen of a durable subscription. One that has ended is kept,
+// because another member may have seen only its beginning.
+type subscription struct {
+	address  string
+	hasEnded bool
+	at       time.Time
+}
+
+// NoteSubscription notes that a durable subscription to a tally's address exists, or has ended.
+func (s *Survey) NoteSubscription(t *Tally, id SubscriptionID, hasEnded bool, at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	setBounded(s.subscriptions, id, subscription{t.record.name, hasEnded, at})
+}
+
+// setBounded sets an entry. A map that is full loses another.
+func setBounded[K comparable, V any](m map[K]V, key K, value V) {
+	delete(m, key)
+	for other := range m {
+		if len(m) < MaxAddresses {
+			break
+		}
+		delete(m, other)
+	}
+	m[key] = value
+}

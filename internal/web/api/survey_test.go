@@ -1,0 +1,21 @@
+package api
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/survey"
+)
+
+func TestAViewerGetsTheSurveyWithoutReplyAddresses(t *testing.T) {
+	r := newRouter(t)
+	const secret = "0123456789abcdef0123456789abcdef"
+	for _, address := range []string{"orders", "$reply/east/" + secret} {
+		link := survey.Link{Way: survey.Way{Address: address, Name: address}, Hop: "amqp://old", Client: "$reply/east/" + secret}
+		admin.SurveyOf(r.api.core).Join(link, time.Now())
+	}
+	r.want(200, "GET survey", "", as("viewer")).has(`"address":"orders"`, `"kind":"temporary"`, `"backlog":null`).lacks(secret)
+	r.want(200, "GET survey?pattern=ord*", "").has("orders").lacks("temporary")
+	r.want(200, "GET survey?pattern=$reply/east/0*", "").has(`"addresses":[]`)
+}
