@@ -55,6 +55,7 @@ func (n *Node) tick(at int64) {
 	n.recheckBlocked()
 	n.replies.sweep(n.self, at)
 	n.cluster.local.announceCredit()
+	n.announceTemporaries()
 	for _, p := range peers {
 		p.tick(at)
 	}

@@ -104,6 +104,7 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 	n, unconfirmed := x.n, maps.Clone(x.interests)
 	var told gapReport
+	isFirst := true
 	for {
 		select {
 		case payload := <-x.received:
@@ -114,6 +115,11 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 			for _, y := range a.Added {
 				delete(unconfirmed, y.ID)
 			}
+			if isFirst {
+				n.links.ForgetTemporaries(x.name)
+				isFirst = false
+			}
+			n.links.LearnTemporaries(x.name, a.Temporaries)
 			isComplete := !wasUp && !a.More
 			if isComplete {
 				a.Removed = slices.AppendSeq(a.Removed, maps.Keys(unconfirmed))
@@ -258,6 +264,7 @@ func (x *memberConn) commit(commands []admin.Command, removed []*remoteInterest)
 func (x *memberConn) close() {
 	p := x.peer
 	p.down.Store(true)
+	x.n.links.ForgetTemporaries(x.name)
 	if len(x.interests) > 0 {
 		x.commit([]admin.Command{admin.Withdraw{Origin: memberOrigin(x.name) + "/"}}, slices.Collect(maps.Values(x.interests)))
 	}

@@ -98,6 +98,15 @@ func (x *localInterests) announceCredit() {
 	})
 }
 
+// announceTemporaries tells the other members of the temporary addresses that they cannot find by
+// the table. The node's clock calls it.
+func (n *Node) announceTemporaries() {
+	if n.cluster.membership.Load() != nil {
+		strays := n.links.StrayTemporaries()
+		n.cluster.local.with(func(s *interestSet) { s.SetTemporaries(strays) })
+	}
+}
+
 // find returns an interest, its version, and its receivers from the oldest on. The interest is nil if
 // its last receiver has left.
 func (x *localInterests) find(id uint64) (in *localInterest, version uint64, all []interested) {

@@ -79,6 +79,7 @@ func (n *Node) followLinks(f *linkFollower) {
 		return
 	}
 	f.revision, f.isWaiting = table.Revision(), false
+	n.announceTemporaries()
 	n.links.Follow()
 	n.warnOfOtherProtocols()
 	for _, c := range n.connections() {

@@ -235,7 +235,7 @@ func (l *link) viewFor(address string) *view {
 
 func (l *link) leadOf(v *view, address string) lead {
 	c, s := l.c, l.subjectTo(address)
-	_, isTemporary := c.temporary[address]
+	isTemporary := c.temporary[address] != nil || l.missesTemporary(&s)
 	way, _ := v.wayOf(&s, c.home.name != "")
 	isUnderstoodAtHome := s.kind == "" || l.far.isAtFirstHome()
 	if !isTemporary && (way == toHome && isUnderstoodAtHome || way == byMessageRoutes && l.far.isSelf()) {
@@ -304,8 +304,9 @@ func (c *Client) ClaimsMessage(head []byte, isWhole bool) bool {
 		if c.claims == nil || len(c.claims) >= maxTargets {
 			c.claims = map[string]bool{}
 		}
-		way, _ := c.view.wayOf(new(c.Naming().subjectFor(string(address), true)), false)
-		isClaimed = way != byMessageRoutes
+		s := c.Naming().subjectFor(string(address), true)
+		way, _ := c.view.wayOf(&s, false)
+		isClaimed = way != byMessageRoutes || c.r.temporaries.find(&s) != nil
 		c.claims[string(address)] = isClaimed
 	}
 	return isClaimed

@@ -111,6 +111,14 @@ func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 		d.address, d.tier, d.isHome = s.address, 0, false
 		return choice{all: []destination{d}}, nil
 	}
+	if t := c.r.temporaries.find(s); t != nil {
+		return c.choiceAt(t, v, h, s)
+	}
+	return c.routedChoiceFor(v, h, s)
+}
+
+// routedChoiceFor is choiceFor for an address that is not temporary.
+func (c *Client) routedChoiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 	switch way, g := v.wayOf(s, h.name != ""); {
 	case way == byLinkRoute:
 		return c.choiceOf(v, &g, s)

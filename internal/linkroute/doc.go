@@ -12,6 +12,7 @@
 //	virtualhost.go  whose virtual host counts: the client's or the hop's
 //	destination.go  where the table leads a link; rights.go says whether the client may go there
 //	names.go        prefixes and capabilities, which say whether an address is a queue or a topic
+//	temporary.go    a temporary address leads every client to the broker that has made it
 //	outage.go       links and messages that wait for a broker that is down
 //	broker.go       a connection to a broker; farend.go is one link on it
 //	link.go         attach and detach; credit.go has flows, queue.go the frames that must wait, order.go their turns
@@ -28,5 +29,5 @@
 //
 // A client's connection and all its connections to brokers share one lock, which guards everything
 // that hangs from the Client. Whoever releases it calls [Client.Flush] first. Flush takes the steps that
-// have become possible, and writes to all these connections. Router.mu is a leaf.
+// have become possible, and writes to all these connections. Router.mu and temporaries.mu are leaves.
 package linkroute

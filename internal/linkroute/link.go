@@ -61,7 +61,9 @@ func (v *view) claims(n Naming, a *wire.Attach) bool {
 }
 
 // Claims reports whether a link is passed that a client asks for. It needs no lock.
-func (r *Router) Claims(n Naming, a *wire.Attach) bool { return r.view().claims(n, a) }
+func (r *Router) Claims(n Naming, a *wire.Attach) bool {
+	return r.view().claims(n, a) || r.temporaries.find(new(n.subjectOf(a))) != nil
+}
 
 // ClaimsSender reports whether a table passes a sender's link to an address. It needs no lock.
 func (*Router) ClaimsSender(table *routetable.Snapshot, n Naming, address string) bool {
@@ -150,16 +152,17 @@ func (l *link) handleAnswer(a *wire.Attach) {
 	}
 }
 
-// noteCreated leads the client's later links with a dynamic node's address to the broker that has it.
+// noteCreated leads later links with a dynamic node's address to the broker that has it.
 func (l *link) noteCreated(address string) {
 	if address != "" {
 		l.created, l.c.temporary[address] = address, l.far
+		l.shareCreated()
 	}
 }
 
 // belongsToBroker reports whether the link stands for something that only its present broker has.
 func (l *link) belongsToBroker() bool {
-	return l.belongsToConnection() || l.isDurable() || l.namesTemporary()
+	return l.belongsToConnection() || l.isDurable() || l.namesTemporary() && !l.missesTemporary(&l.subject)
 }
 
 // belongsToConnection reports whether the link stands for something that ends with its connection to the broker.
@@ -292,6 +295,7 @@ func (l *link) forget() {
 		}
 	}
 	delete(l.c.temporary, l.created)
+	l.unshareCreated()
 	delete(l.s.links, l)
 	l.surveyEnd()
 	l.noteChange()

@@ -41,11 +41,10 @@ func (p *preview) warn(format string, a ...any) { p.warnings[fmt.Sprintf(format,
 
 func (p *preview) addClient(c *Client, v *view) {
 	home := c.homeIn(v, func(ch choice) []destination { return ch.all })
-	hasToken, hasTemporary := map[string]bool{}, map[string]bool{} // by Broker.Key
+	hasToken := map[string]bool{} // by Broker.Key
 	for l := range c.allLinks() {
 		if l.far != nil {
 			hasToken[l.far.key] = hasToken[l.far.key] || l.address == cbsAddress
-			hasTemporary[l.far.key] = hasTemporary[l.far.key] || l.belongsToBroker() && (l.isDynamic || l.isSender && !l.isManagement())
 		}
 	}
 	for _, s := range c.sessions {
@@ -77,7 +76,7 @@ func (p *preview) addClient(c *Client, v *view) {
 				p.warn("receivers of %q would leave %s: a backlog there stays there. Move the senders first (mode link-senders), and wait until it is empty", clip(l.address), from.broker.Name)
 			}
 			if from.key != to.key {
-				p.warnOfBroker(l, to.destination, hasToken[from.key] && !hasToken[to.key], hasTemporary[from.key])
+				p.warnOfBroker(l, to.destination, hasToken[from.key] && !hasToken[to.key])
 			}
 		}
 		if isMoving && len(transacted) > 1 {
@@ -135,16 +134,13 @@ func (l *link) isDivertedBy(v *view) bool {
 }
 
 // warnOfBroker adds the warnings for a link that would come to another broker.
-func (p *preview) warnOfBroker(l *link, to *destination, needsToken, hasTemporary bool) {
+func (p *preview) warnOfBroker(l *link, to *destination, needsToken bool) {
 	from := l.far.destination.broker.Name
 	if warning := to.broker.VirtualHostWarning(); warning != "" && l.c.namesVirtualHost() {
 		p.warn("%s", warning)
 	}
 	if needsToken {
 		p.warn("$cbs tokens do not move: clients have put theirs at %s, so %s may refuse their links", from, to.broker.Name)
-	}
-	if hasTemporary {
-		p.warn("replies to temporary queues would not arrive: those queues stay at %s, while links of their clients move to %s", from, to.broker.Name)
 	}
 	switch {
 	case !l.needsTransactions():

@@ -79,6 +79,8 @@ type Router struct {
 	stopped context.Context // ends with Stop
 	stop    context.CancelFunc
 
+	temporaries temporaries
+
 	mu      sync.Mutex // guards what follows; a leaf
 	clients map[*Client]struct{}
 	hops    map[string]*hopState     // by Broker.Name

@@ -17,6 +17,10 @@ type Announcement struct {
 	Credit   []uint64 `json:"credit,omitempty"`   // competing consumers of which one has credit
 	NoCredit []uint64 `json:"noCredit,omitempty"` // those of which none has
 	More     bool     `json:"more,omitempty"`     // further changes did not fit
+
+	// Temporaries has changes of Set.SetTemporaries: the hop of each address, or "" if it has left the
+	// list. Releases up to 0ed0c8d6 ignore it.
+	Temporaries map[string]string `json:"temporaries,omitempty"`
 }
 
 // Added is a new group.
@@ -52,12 +56,14 @@ type Feed[R any] struct {
 	pending  map[*Group[R]]bool // the value is true if the member has never heard of the group
 	upToDate bool               // the latest announcement had all changes
 	changed  func()
+
+	temporaries map[string]string // the next Announcement.Temporaries
 }
 
 // Subscribe returns a feed that begins with all groups. The set calls changed when it adds to the feed.
 func (s *Set[R]) Subscribe(changed func()) *Feed[R] {
 	f := &Feed[R]{pending: map[*Group[R]]bool{}, changed: changed}
-	s.feeds[f] = true
+	s.feeds[f], f.temporaries = true, maps.Clone(s.temporaries)
 	for _, g := range s.Groups {
 		if !g.retracted {
 			f.pending[g] = true
@@ -84,7 +90,7 @@ func (s *Set[R]) announce(g *Group[R], isNew bool) {
 // Next takes changes, those of the oldest groups first, until the announcement is full. It returns nil if the
 // member is up to date. A member that waits for the end of the list gets even an empty announcement.
 func (f *Feed[R]) Next() *Announcement {
-	if f.upToDate && len(f.pending) == 0 {
+	if f.upToDate && len(f.pending) == 0 && len(f.temporaries) == 0 {
 		return nil
 	}
 	a, size := &Announcement{}, 0
@@ -106,6 +112,7 @@ func (f *Feed[R]) Next() *Announcement {
 		}
 		delete(f.pending, g)
 	}
+	f.addTemporaries(a, announcementBytes-size)
 	if f.upToDate = !a.More; f.upToDate && len(a.Added)+len(a.Removed) > 64 {
 		f.pending = map[*Group[R]]bool{} // A map does not shrink, and each later call would walk all of it.
 	}

@@ -43,6 +43,8 @@ type Set[R any] struct {
 	feeds      map[*Feed[R]]bool
 	lastID     uint64
 	leaving    bool
+
+	temporaries map[string]string // see SetTemporaries
 }
 
 // NewSet returns an empty set.

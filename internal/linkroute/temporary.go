@@ -1,0 +1,222 @@
+package linkroute
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A temporary address exists only at the broker that has made it. Another broker would create a
+// queue of that name, which nobody reads. So the address leads to its broker for every client,
+// whatever the table says, until the link that has asked for it ends.
+
+// temporary is a dynamic node that a broker has made for a client. It is immutable, but for away.
+type temporary struct {
+	hop   *routetable.Hop
+	key   string            // the hop's Broker.Key
+	route *routetable.Route // counts and traces its messages
+
+	maker  *link  // nil if the client is at another member
+	home   string // of the maker's listener
+	member string // the name of that other member
+
+	away awayVerdict // the caller of StrayTemporaries owns it
+}
+
+// awayVerdict saves asking one revision of the table about an address more than once.
+type awayVerdict struct {
+	isKnown, isAway bool
+	revision        uint64
+}
+
+func (a awayVerdict) isBy(v *view) bool { return a.isKnown && a.revision == v.Revision() }
+
+// temporaries has the temporary addresses of all clients, and those that other members have
+// announced. The zero value is empty.
+type temporaries struct {
+	mu        sync.RWMutex // a leaf
+	byAddress map[string]*temporary
+}
+
+// find returns the temporary node that a client's address names, or nil.
+func (x *temporaries) find(s *subject) *temporary {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if t := x.byAddress[s.address]; t != nil {
+		return t
+	}
+	return x.byAddress[s.name]
+}
+
+// put adds an address. The caller holds the lock.
+func (x *temporaries) put(address string, t *temporary) {
+	if x.byAddress == nil {
+		x.byAddress = map[string]*temporary{}
+	}
+	x.byAddress[address] = t
+}
+
+// shareCreated leads other clients to the dynamic node that the link has created. A name that the
+// client has proposed is not shared: a broker that repeats it would let the client capture any address.
+func (l *link) shareCreated() {
+	if l.far.isSelf() || l.address != "" {
+		return
+	}
+	b, x := &l.far.destination.broker, &l.c.r.temporaries
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.put(l.created, &temporary{hop: b.Hop, key: b.Key, route: l.far.route, maker: l, home: l.c.home.name})
+}
+
+// unshareCreated undoes shareCreated.
+func (l *link) unshareCreated() {
+	if l.created == "" {
+		return
+	}
+	x := &l.c.r.temporaries
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if t := x.byAddress[l.created]; t != nil && t.maker == l {
+		delete(x.byAddress, l.created)
+	}
+}
+
+// choiceAt returns the way to another client's temporary node.
+func (c *Client) choiceAt(t *temporary, v *view, h *home, s *subject) (choice, *wire.Error) {
+	d := destination{place: place{t.key, s.name, s.kind}, broker: c.r.Node.Broker(t.hop), route: t.route}
+	routed, _ := c.routedChoiceFor(v, h, s)
+	if i := indexOf(routed.all, d.place); i >= 0 {
+		d = routed.all[i]
+		d.tier = 0
+	}
+	refusal := c.checkRights(&d, s)
+
+	// A message route may lead to the same broker, with a login that a passed link would not have.
+	_, claim, _ := v.lookup(s)
+	lacksLogin := d.broker.ClientLogin && !c.login.isBrokers && claim == routetable.ClaimMessages
+	endsAtRouter := len(routed.all) > 0 && routed.all[0].isSelf()
+	switch {
+	case endsAtRouter && (refusal != nil || lacksLogin):
+		return routed, nil
+	case refusal != nil:
+		return choice{}, refusal
+	}
+	return choice{all: []destination{d}}, nil
+}
+
+// missesTemporary reports whether an address is a temporary node of another broker than the link's.
+func (l *link) missesTemporary(s *subject) bool {
+	t := l.c.r.temporaries.find(s)
+	return t != nil && l.far != nil && l.far.key != t.key
+}
+
+// StrayTemporaries returns the temporary addresses of this router's clients that the other members
+// cannot find by the table, each with its hop. Only one goroutine may call it, without a lock.
+func (r *Router) StrayTemporaries() map[string]string {
+	type entry struct {
+		address string
+		*temporary
+	}
+	v, x := r.view(), &r.temporaries
+	var candidates []entry
+	x.mu.RLock()
+	for address, t := range x.byAddress {
+		hasSecret := t.hop.HasUser || t.hop.HasPass // The link between members may have no TLS.
+		if t.maker != nil && !hasSecret && (t.away.isAway || !t.away.isBy(v)) {
+			candidates = append(candidates, entry{address, t})
+		}
+	}
+	x.mu.RUnlock()
+
+	strays := map[string]string{}
+	for _, e := range candidates {
+		if !e.away.isBy(v) {
+			e.away = awayVerdict{isKnown: true, isAway: r.isAway(v, e.address, e.temporary), revision: v.Revision()}
+		}
+		if e.away.isAway {
+			strays[e.address] = e.hop.Text
+		}
+	}
+	return strays
+}
+
+// isAway reports whether a table may lead a sender anywhere but to a temporary node. That includes
+// a home of several brokers, since each client has its own among them.
+func (r *Router) isAway(v *view, address string, t *temporary) bool {
+	if way, _ := v.wayOf(new(Naming{}.subjectFor(address, true)), true); way != toHome {
+		return true
+	}
+	home, _ := v.LookupLink(t.home, false)
+	isElsewhere := func(m routetable.Match) bool { return m.Hop == nil || r.Node.Broker(m.Hop).Key != t.key }
+	return slices.ContainsFunc(home.Matches, isElsewhere)
+}
+
+// LearnTemporaries takes changes of another member's StrayTemporaries. An address with an empty hop
+// is no longer one of them. The caller holds no lock.
+func (r *Router) LearnTemporaries(member string, changes map[string]string) {
+	if len(changes) == 0 {
+		return
+	}
+	added, byHop := map[string]*temporary{}, map[string]*temporary{}
+	for address, text := range changes {
+		if byHop[text] == nil {
+			byHop[text] = r.announcedAt(member, text)
+		}
+		if t := byHop[text]; t != nil && address != "" {
+			added[address] = t
+		}
+	}
+
+	x := &r.temporaries
+	x.mu.Lock()
+	for address := range changes {
+		switch known := x.byAddress[address]; {
+		case known != nil && known.maker != nil: // Two brokers have made one name, and ours counts.
+		case added[address] != nil:
+			x.put(address, added[address])
+		case known != nil && known.member == member:
+			delete(x.byAddress, address)
+		}
+	}
+	x.mu.Unlock()
+	if len(added) > 0 {
+		r.eachClient(func(c *Client) { c.followTemporaries(added) })
+	}
+}
+
+// announcedAt returns the entry of a member's addresses at a hop, or nil if that is no broker.
+func (r *Router) announcedAt(member, text string) *temporary {
+	hop, err := routetable.ParseHop(text)
+	if err != nil || hop.Host == "" {
+		return nil
+	}
+	route := &routetable.Route{Pattern: "(temporary)", Address: hop.Text, Mode: routetable.ModeLink}
+	return &temporary{hop: hop, key: r.Node.Broker(hop).Key, route: route, member: member}
+}
+
+// followTemporaries looks again for the addresses that the client has used before they were announced.
+func (c *Client) followTemporaries(added map[string]*temporary) {
+	c.claims = nil
+	for l := range c.allLinks() {
+		if added[l.address] != nil || added[l.name] != nil {
+			c.isStale = true
+		}
+		for address, t := range l.anonymous.targets {
+			if name, _ := c.told.cut(address); added[address] != nil || added[name] != nil {
+				t.foundAt = time.Time{}
+			}
+		}
+	}
+}
+
+// ForgetTemporaries drops what a member has announced. The caller holds no lock.
+func (r *Router) ForgetTemporaries(member string) {
+	x := &r.temporaries
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	maps.DeleteFunc(x.byAddress, func(_ string, t *temporary) bool { return t.member == member })
+}
