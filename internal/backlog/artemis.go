@@ -1,0 +1,110 @@
+package backlog
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// askArtemis reads attributes from activemq.management. The replies need a temporary queue, which
+// ends with the connection. An empty address costs one request.
+func askArtemis(ctx context.Context, c *client, addresses []string) []Count {
+	err := c.attach(ctx,
+		engine.AttachOptions{Name: "requests", Source: &wire.Source{}, Target: &wire.Target{Address: "activemq.management"}},
+		engine.AttachOptions{Name: "replies", Source: &wire.Source{Dynamic: true}, Target: &wire.Target{}, SenderMode: engine.SenderSettled})
+	if err != nil {
+		return failAll(addresses, err)
+	}
+	resources := make([]string, len(addresses))
+	for i, address := range addresses {
+		resources[i] = resourceOf(address)
+	}
+	counts := make([]Count, len(addresses))
+	var filled []int // the indexes of the addresses that have messages
+	for i, a := range readAttribute[int64](ctx, c, resources, "messageCount") {
+		counts[i] = Count{Messages: a.value, Err: a.err}
+		if a.value > 0 {
+			filled = append(filled, i)
+		}
+	}
+
+	// Only queues count scheduled messages. One that has just been deleted has none.
+	queues, owners := queuesOf(ctx, c, resources, filled)
+	for i, a := range readAttribute[int64](ctx, c, queues, "scheduledCount") {
+		counts[owners[i]].Scheduled += a.value
+	}
+	isComplete := !c.hasFailed()
+	for i := range counts {
+		counts[i].HasScheduled = counts[i].Err == nil && (isComplete || counts[i].Messages == 0)
+	}
+	return counts
+}
+
+// resourceOf returns the name by which an address is managed. ADDRESS::QUEUE names one queue.
+func resourceOf(address string) string {
+	if _, queue, isQualified := strings.Cut(address, "::"); isQualified {
+		return "queue." + queue
+	}
+	return "address." + address
+}
+
+// queuesOf returns the queues of the resources at some indexes, each with that index.
+func queuesOf(ctx context.Context, c *client, resources []string, indexes []int) (queues []string, owners []int) {
+	var addresses []string
+	var asked []int
+	for _, i := range indexes {
+		if strings.HasPrefix(resources[i], "queue.") {
+			queues, owners = append(queues, resources[i]), append(owners, i)
+		} else {
+			addresses, asked = append(addresses, resources[i]), append(asked, i)
+		}
+	}
+	for i, a := range readAttribute[[]string](ctx, c, addresses, "queueNames") {
+		for _, name := range a.value {
+			queues, owners = append(queues, "queue."+name), append(owners, asked[i])
+		}
+	}
+	return queues, owners
+}
+
+// attribute is the value that a resource has, or why that is not known.
+type attribute[T any] struct {
+	value T
+	err   error
+}
+
+// readAttribute reads one attribute of each resource.
+func readAttribute[T any](ctx context.Context, c *client, resources []string, name string) []attribute[T] {
+	calls := make([]*call, len(resources))
+	for i, resource := range resources {
+		calls[i] = &call{request: wire.Message{
+			Properties:            &wire.Properties{ReplyTo: c.replyTo},
+			ApplicationProperties: wire.Map{{Key: "_AMQ_ResourceName", Value: resource}, {Key: "_AMQ_Attribute", Value: name}},
+			Value:                 "[]", HasValue: true,
+		}}
+	}
+	c.callAll(ctx, calls)
+	all := make([]attribute[T], len(calls))
+	for i, x := range calls {
+		all[i] = attributeIn[T](x)
+	}
+	return all
+}
+
+// attributeIn reads a reply, whose body is a JSON array of the value or of an error's text.
+func attributeIn[T any](x *call) attribute[T] {
+	if x.err != nil {
+		return attribute[T]{err: x.err}
+	}
+	body, _ := x.reply.Value.(string)
+	var values []*T
+	err := json.Unmarshal([]byte(body), &values)
+	if err != nil || len(values) != 1 || values[0] == nil {
+		return attribute[T]{err: fmt.Errorf("the broker cannot read the address, which may not exist: %.300s", strings.Trim(body, `[]"`))}
+	}
+	return attribute[T]{value: *values[0]}
+}

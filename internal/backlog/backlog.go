@@ -1,0 +1,75 @@
+package backlog
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+)
+
+// Timeout bounds Ask. It leaves time to learn of a refused login, which RabbitMQ delays by 3 s.
+const Timeout = 5 * time.Second
+
+// Count is what a broker has said of one address.
+type Count struct {
+	// Messages includes scheduled and unacknowledged messages, if the broker counts them. Of a topic,
+	// it is the sum over the subscriptions.
+	Messages int64
+
+	Scheduled    int64 // those of Messages that are not due yet
+	HasScheduled bool  // the broker has told that too
+
+	Err error // why there is no count
+}
+
+// Ask returns a count for each address, which is spelled as the broker knows it. It uses one
+// connection, by the first of ways that works. What is not answered within Timeout has an error.
+func Ask(ctx context.Context, ways []amqp.DialOptions, addresses []string) []Count {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	c, err := dial(ctx, ways)
+	if err != nil {
+		return failAll(addresses, err)
+	}
+	defer c.close(ctx)
+	switch {
+	case strings.Contains(strings.ToLower(c.product), "artemis"):
+		return askArtemis(ctx, c, addresses)
+	case c.product == "RabbitMQ":
+		return askRabbitMQ(ctx, c, addresses)
+	}
+	return failAll(addresses, fmt.Errorf("only Artemis and RabbitMQ can be asked, and this broker's product is %.50q", c.product))
+}
+
+// dial tries each way for an equal share of the time that is left.
+func dial(ctx context.Context, ways []amqp.DialOptions) (*client, error) {
+	err := errors.New("the hop has no address")
+	deadline, _ := ctx.Deadline()
+	for i, o := range ways {
+		// Brokers may allow a container id only once, and the router's own has other connections.
+		o.Engine.ContainerID += "/backlog-" + rand.Text()
+		attempt, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(ways)-i))
+		var c *client
+		c, err = connect(attempt, o)
+		cancel()
+		if err == nil {
+			return c, nil
+		}
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, errLate
+	}
+	return nil, fmt.Errorf("connect with the hop's own user: %w", err)
+}
+
+func failAll(addresses []string, err error) []Count {
+	counts := make([]Count, len(addresses))
+	for i := range counts {
+		counts[i].Err = err
+	}
+	return counts
+}
