@@ -150,11 +150,12 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 	} else if dryRun {
 		return e.dryRun(caller, command, hop)
 	}
+	before := e.n.table.Snapshot()
 	change, err := e.n.core.Do(caller, command)
 	if err != nil {
 		return nil, err
 	}
-	warnings := []any{}
+	warnings := append([]any{}, admin.LinkWarnings(e.n.core, before, change)...)
 	for _, w := range e.n.warnOfDrain(hop, operation == "DRAIN") {
 		warnings = append(warnings, w)
 	}

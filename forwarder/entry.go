@@ -296,6 +296,9 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Home != "" {
+		n.links.AddHome(o.Home)
+	}
 	if o.OtherProtocols {
 		n.others.addHome(o.Home)
 		n.warnOfOtherProtocols()

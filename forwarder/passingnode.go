@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -89,11 +90,11 @@ func (n *Node) followLinks(f *linkFollower) {
 	}
 }
 
-// previewLinks returns how many links would move if the table became after, and what the moves could not carry.
-func (n *Node) previewLinks(after *routetable.Snapshot) (links int, warnings []string) {
-	p, claims := n.links.Preview(after), n.links.ClaimsOf(after)
+// previewLinks is the node's admin.LinkPreview.
+func (n *Node) previewLinks(edit admin.LinkEdit) (links int, warnings []string) {
+	p, claims := n.links.Preview(edit), n.links.ClaimsOf(edit.After)
 	for _, c := range n.connections() {
-		if c.client.accepted && (c.home() != "" || after.HasLinkRoutes()) {
+		if c.client.accepted && (c.home() != "" || edit.After.HasLinkRoutes()) {
 			c.c.Do(func() { c.eachClaimed(claims, func(*engine.Link) { p.Links++ }) })
 		}
 	}

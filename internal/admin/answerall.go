@@ -10,11 +10,13 @@ func (c *Core) AnswerAll(caller Caller, messages [][]byte, answered func(Reply))
 	var commands []Command
 	flush := func() {
 		before := c.table.Snapshot()
+		links := c.newLinkReview(before)
 		c.commit(caller, commands, func(i int, ch routetable.Change, err error) {
 			q, a := requests[i], answer{}
 			if err == nil {
 				a = changeAnswer(caller, ch)
 				c.warnOfLinkHops(a, ch)
+				links.warn(a, ch)
 				after := c.table.Snapshot() // It may hold later edits of the batch, whose warnings then come early.
 				c.addNewWarnings(a, before, after)
 				before = after

@@ -26,6 +26,7 @@
 // reader for $management.
 //
 // Survey (survey.go) answers with what passed links have done, at this router or in its cluster.
+// Edits and their dry runs take warnings from it (moves.go).
 //
 // In a cluster, step 3 passes edits of the shared table to the cluster's Log (shared.go), and their
 // changes come back through Mirror.

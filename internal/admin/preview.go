@@ -22,13 +22,6 @@ type SeenAddress struct {
 // SetRecent gives dry runs their source of recent addresses.
 func SetRecent(c *Core, list func() []SeenAddress) { c.recent.Store(&list) }
 
-// LinkPreview says how many passed links would move if the table became after, and what a move could
-// not carry.
-type LinkPreview func(after *routetable.Snapshot) (links int, warnings []string)
-
-// SetLinkPreview tells dry runs how to ask about passed links.
-func SetLinkPreview(c *Core, preview LinkPreview) { c.moves.Store(&preview) }
-
 // These bound the lists in the answer to a dry run.
 const (
 	maxRerouted     = 1000
@@ -44,7 +37,7 @@ const (
 //	seen           the number of recent addresses that were examined
 //	rerouted       those that would go elsewhere, latest first: address, lastSeen, before and after
 //	reroutedTotal  their number, of which rerouted lists at most maxRerouted
-//	movingLinks    the number of passed links that would move, if any; warnings says what they could not carry
+//	movingLinks    the number of passed links that would move, if any; warnings says what that would break
 func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer, error) {
 	if seen := revisionSeen(cmd); seen != nil && *seen > c.table.Revision() { // Another member may have acknowledged it.
 		if err := c.Sync(); err != nil {
@@ -86,7 +79,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 	c.addRerouted(body, before, after)
 	c.warnOfLinkHops(a, r.Change)
 	if local.Before != local.After {
-		c.addMovingLinks(body, local.After)
+		c.newLinkReview(local.Before).rehearse(a, r.Change, local.After)
 		c.addNewWarnings(a, local.Before, local.After)
 	}
 	return a, nil
@@ -100,19 +93,6 @@ func DryRun(c *Core, caller Caller, cmd Command) (map[string]any, error) {
 	a, err := c.dryRun(caller, cmd, fileWarnings{})
 	body, _ := a.body.(map[string]any)
 	return body, err
-}
-
-// addMovingLinks adds to an answer what would become of passed links.
-func (c *Core) addMovingLinks(body map[string]any, after *routetable.Snapshot) {
-	preview := c.moves.Load()
-	if preview == nil {
-		return
-	}
-	links, warnings := (*preview)(after)
-	if links > 0 {
-		body["movingLinks"] = uint64(links)
-	}
-	addWarnings(body, warnings...)
 }
 
 // revisionSeen returns the revision on which a command is conditional, or nil.

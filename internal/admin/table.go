@@ -77,6 +77,7 @@ func (c *Core) change(caller Caller, cmd Command, dryRun bool, warnings fileWarn
 	a := warnings.answer(caller, ch)
 	c.addNewWarnings(a, before, c.table.Snapshot())
 	c.warnOfLinkHops(a, ch)
+	c.newLinkReview(before).warn(a, ch)
 	return a, nil
 }
 

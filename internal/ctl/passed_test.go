@@ -62,7 +62,7 @@ func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
 	expect("none surveyed since", host, "survey", "other")
 
 	move := []string{"replace", "orders", "amqp://" + next + "/q", "--mode", "link"}
-	expect(`warning: receivers of "orders" would leave amqp://old`, host, append(move, "--dry-run")...)
+	expect(`warning: the link route "Order" matches no address in the survey: clients use "orders"`, host, "add", "Order", "amqp://"+next, "--mode", "link")
 	expect("1 link would move", host, append(move, "--dry-run")...)
 	expect("1 added", host, "add", "orders", "amqp://"+next+"/$$refused", "--mode", "link")
 	expect("moving amqp://old orders amqp://new mine amqp:not-allowed", host, "links")

@@ -49,8 +49,8 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 func TestADryRunOfAVerbSaysHowManyLinksWouldMove(t *testing.T) {
 	t.Parallel()
 	router := newCoreCaller(t, admin.RoleAdmin)
-	admin.SetLinkPreview(router.core, func(after *routetable.Snapshot) (int, []string) {
-		if _, claim := after.LookupLink("q", false); claim != routetable.ClaimLink {
+	admin.SetLinkPreview(router.core, func(edit admin.LinkEdit) (int, []string) {
+		if _, claim := edit.After.LookupLink("q", false); claim != routetable.ClaimLink {
 			return 0, nil
 		}
 		return 2, []string{"a backlog stays behind"}

@@ -54,7 +54,7 @@ func TestADryRunOfADrainChangesNothing(t *testing.T) {
 	}
 	run("split", "p", "amqp://127.0.0.1:1=9", "null=1")
 	admin.SetRecent(core, func() []admin.SeenAddress { return []admin.SeenAddress{{Address: "p"}} })
-	admin.SetLinkPreview(core, func(*routetable.Snapshot) (int, []string) { return 3, nil })
+	admin.SetLinkPreview(core, func(admin.LinkEdit) (int, []string) { return 3, nil })
 	wantParts(t, "drain", run("drain", "amqp://127.0.0.1:1", "--dry-run"), "3 links would move | amqp://127.0.0.1:1 (drained), null | dry run: | would be drained")
 	wantParts(t, "undrain", run("undrain", "amqp://127.0.0.1:1", "--dry-run"), "dry run: nothing changed")
 	wantParts(t, "rollback", run("rollback", "0", "--dry-run"), "3 links would move | dry run: 2 removed")

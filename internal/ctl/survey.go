@@ -128,7 +128,7 @@ func surveyNotes(a *survey.Address) (notes []string) {
 	}
 	for _, x := range a.Transactions {
 		if len(x.Receives)+len(x.Sends) > 1 {
-			notes = append(notes, fmt.Sprintf("a transaction receives from %q and sends to %q", x.Receives, x.Sends))
+			notes = append(notes, "seen: "+x.String())
 		}
 	}
 	return notes

@@ -228,6 +228,7 @@ func (b *broker) Opened() {
 	close(b.dialled)
 	if b.hop != nil {
 		b.hop.connections.Add(1)
+		b.hop.noteOpen(b.conn.Engine.Remote())
 	}
 	b.scheduleRenewal()
 	byAge := func(x, y *farEnd) int { return cmp.Compare(x.serial, y.serial) }

@@ -227,6 +227,9 @@ func (co *brokerCoordinator) HandleReceiverState(out *engine.OutDelivery, state 
 
 func (co *brokerCoordinator) HandleDetach(d *wire.Detach) {
 	co.failure = withoutHost(d.Error)
+	if !co.isAttached && d.Error != nil && d.Error.Condition == wire.CondNotImplemented {
+		co.broker.hop.refusesTransactions.Store(true)
+	}
 	co.engine.SendDetach(d.Closed, nil)
 }
 

@@ -22,7 +22,8 @@
 //	earlier.go      the table that a session keeps, so that an edit cuts no transaction
 //	renewal.go      a connection whose token will expire
 //	bare.go         a bare socket to the home, for a client that does not speak AMQP 1.0
-//	report.go       what operators see; preview.go is the dry run
+//	report.go       what operators see; preview.go has the warnings of an edit
+//	features.go     what a broker is known to lack
 //	feed.go         what the survey of addresses is told
 //
 // # Locks

@@ -130,6 +130,9 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 		l.leaveUsages(func(u *usage) bool { return u.open == 0 })
 	}
 	traits.Kind = far.kindOf(s, traits.Kind)
+	if c.r.temporaries.find(s) != nil { // Its maker may be at another member.
+		traits.Kind = survey.Temporary
+	}
 	u := &usage{usageKey: key, tally: c.r.Survey.Join(survey.Link{
 		Way: survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)}, Traits: traits,
 		IsSender: l.isSender, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),

@@ -1,30 +1,41 @@
 package linkroute
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Preview says what a change of the table would do to the links that are attached.
+// Preview says what a change of the table does to passed links.
 type Preview struct {
-	Links    int      // how many would move
-	Warnings []string // what the moves cannot carry
+	Links    int      // how many have yet to move
+	Warnings []string // what the change breaks
 }
 
-// Preview compares the passed links with where another table would lead them. The caller holds no lock.
-func (r *Router) Preview(after *routetable.Snapshot) Preview {
-	v, p := r.viewOf(after), preview{warnings: map[string]bool{}}
+// Preview compares where the tables before and after an edit lead the surveyed addresses, and the
+// links that are attached. The caller holds no lock.
+func (r *Router) Preview(edit admin.LinkEdit) Preview {
+	p := &preview{
+		r: r, before: r.viewOf(edit.Before), after: r.viewOf(edit.After),
+		ofClients: map[string]bool{}, probable: map[string]Broker{}, probed: map[string]survey.Uses{},
+	}
 	r.eachClient(func(c *Client) {
 		if c.phase == open {
-			p.addClient(c, v)
+			p.addClient(c)
 		}
 	})
-	return Preview{Links: p.links, Warnings: slices.Sorted(maps.Keys(p.warnings))}
+	var warnings []string
+	if edit.Survey != nil {
+		warnings = append(edit.Survey.Warnings(p), r.warnOfUnmatched(edit.Patterns, edit.Survey)...)
+	}
+	return Preview{Links: p.links, Warnings: append(warnings, slices.Sorted(maps.Keys(p.ofClients))...)}
 }
 
 // ClaimsOf returns a function that is Claims for another table.
@@ -32,55 +43,176 @@ func (r *Router) ClaimsOf(table *routetable.Snapshot) func(Naming, *wire.Attach)
 	return r.viewOf(table).claims
 }
 
+// preview is a survey.Edit.
 type preview struct {
-	links    int
-	warnings map[string]bool
+	r             *Router
+	before, after *view
+
+	links     int
+	ofClients map[string]bool // the warnings that depend on a client, and not on an address
+
+	probable map[string]Broker      // by name: those that may be probed
+	probed   map[string]survey.Uses // by name: what they lack
 }
 
-func (p *preview) warn(format string, a ...any) { p.warnings[fmt.Sprintf(format, a...)] = true }
+// MoveOf is choiceFor without a client, so it knows nothing of rights.
+func (p *preview) MoveOf(w survey.Way, isSender bool, hop string) survey.Move {
+	s := &subject{address: w.Address, name: w.Name, isSender: isSender}
+	from := placement{destination: destination{place: place{address: w.Name}, broker: Broker{Name: hop}}}
+	if all := p.destinationsOf(p.before, s, w.Home); len(all) > 0 {
+		from = placeAt(all, max(0, slices.IndexFunc(all, func(d destination) bool { return d.broker.Name == hop })))
+	}
+	to, all := from.destination, p.destinationsOf(p.after, s, w.Home)
+	if _, stays := from.within(all); !stays && len(all) > 0 {
+		to = all[0]
+	}
+	return survey.Move{From: from.surveyed(), To: to.surveyed()}
+}
 
-func (p *preview) addClient(c *Client, v *view) {
-	home := c.homeIn(v, func(ch choice) []destination { return ch.all })
-	hasToken := map[string]bool{} // by Broker.Key
-	for l := range c.allLinks() {
-		if l.far != nil {
-			hasToken[l.far.key] = hasToken[l.far.key] || l.address == cbsAddress
+func (d *destination) surveyed() survey.Place {
+	return survey.Place{Hop: d.broker.Name, Address: d.address}
+}
+
+// destinationsOf returns where a table leads the links of any client that has a home, or none.
+func (p *preview) destinationsOf(v *view, s *subject, home string) (all []destination) {
+	way, g := v.wayOf(s, home != "")
+	switch way {
+	case byMessageRoutes, byRenamedMessageRoutes:
+		return []destination{self(s.name)}
+	case toHome:
+		g, _ = v.LookupLink(home, false)
+	}
+	var members []routetable.Match
+	for _, m := range g.Matches {
+		if m.Hop == nil {
+			continue
+		}
+		d := destination{broker: p.r.Node.Broker(m.Hop)}
+		d.key, d.address = d.broker.Key, s.name
+		if way != toHome {
+			d.address = cmp.Or(m.Hop.Name, s.name)
+		}
+		if !m.Route.DynamicHost { // Clients would choose whom an edit connects to.
+			p.probable[d.broker.Name] = d.broker
+		}
+		if !v.isDrained(m.Hop, d.address) {
+			all, members = append(all, d), append(members, m)
 		}
 	}
-	for _, s := range c.sessions {
-		transacted, isMoving := map[string]string{}, false // the names of brokers by their keys
-		for l := range s.links {
-			if l.far == nil || l.isClosing() {
-				continue
-			}
-			from, planned := &l.far.destination, l.destinationIn(c.view, &c.home)
-			to := l.destinationIn(v, &home)
-			if to.problem != nil && planned.problem == nil {
-				p.warn("%s would stay at %s: %s", l.describeKind(), from.broker.Name, to.problem.Description)
-			}
-			if l.isDurable() && l.isLeftBehind(v, &home) && !l.isLeftBehind(c.view, &c.home) {
-				p.warn("durable subscriptions to %q would stay at %s, and get nothing from publishers that move: close their connections once they are empty", clip(l.address), from.broker.Name)
-			}
-			if l.needsTransactions() && (l.isTransacted || !l.isDynamic && !l.isManagement()) {
-				transacted[to.key] = to.broker.Name
-			}
-			if from.place == to.place || planned.place == to.place {
-				if l.isAnonymous() && l.isDivertedBy(v) {
-					p.links++
-				}
-				continue
-			}
-			isMoving = true
-			p.links++
-			if !l.isSender && !from.isSelf() {
-				p.warn("receivers of %q would leave %s: a backlog there stays there. Move the senders first (mode link-senders), and wait until it is empty", clip(l.address), from.broker.Name)
-			}
-			if from.key != to.key {
-				p.warnOfBroker(l, to.destination, hasToken[from.key] && !hasToken[to.key])
+	if len(members) > 1 && !pick.All(&g) {
+		rule := pick.New(&g, members, new(pick.Cursor))
+		for i := 1; i < len(all); i++ {
+			all[i].tier = i
+			if rule.SameTier(i-1, i) {
+				all[i].tier = all[i-1].tier
 			}
 		}
-		if isMoving && len(transacted) > 1 {
-			p.warn("transactions would span two brokers and be rolled back: a transacted session would have links at %s", strings.Join(slices.Sorted(maps.Values(transacted)), " and "))
+	}
+	return all
+}
+
+// maxProbes bounds the brokers that one edit connects to.
+const maxProbes = 4
+
+// Lacks asks a broker to which no client has been connected, unless its address shows what it is.
+func (p *preview) Lacks(at survey.Place) survey.Uses {
+	if at.Hop == self("").broker.Name {
+		return survey.Transactions
+	}
+	if lacks, isKnown := p.r.knownLacks(at.Hop); isKnown {
+		return lacks
+	}
+	if survey.IsRabbitMQ(at.Address) {
+		return rabbitMQLacks
+	}
+	b, isProbable := p.probable[at.Hop]
+	if _, isProbed := p.probed[at.Hop]; isProbable && !isProbed && len(p.probed) < maxProbes {
+		p.probed[at.Hop] = p.r.probeLacks(&b)
+	}
+	return p.probed[at.Hop]
+}
+
+// AddHome notes the name of a listener's home, whose route is not meant to match an address.
+func (r *Router) AddHome(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.homes = append(r.homes, name)
+}
+
+// These bound the search for patterns without an address, each of which may read the whole survey.
+const (
+	maxUnmatched = 10
+	maxSearches  = 200
+)
+
+// warnOfUnmatched warns of the patterns that match no surveyed address. An empty survey says nothing.
+func (r *Router) warnOfUnmatched(patterns []string, report *survey.Report) (warnings []string) {
+	if len(patterns) == 0 || len(report.Addresses) == 0 {
+		return nil
+	}
+	names := report.Spellings()
+	r.mu.Lock()
+	for _, home := range r.homes {
+		names[home] = true
+	}
+	r.mu.Unlock()
+	patterns = slices.DeleteFunc(slices.Compact(slices.Clone(patterns)), func(pattern string) bool {
+		return names[pattern] || report.HasExchangeOf(pattern) || (&subject{address: pattern}).isManagement()
+	})
+	for _, pattern := range patterns[:min(len(patterns), maxSearches)] {
+		if len(warnings) == maxUnmatched || matchesAny(pattern, names) {
+			continue
+		}
+		text := fmt.Sprintf("the link route %q matches no address in the survey", clip(pattern))
+		if near := report.Near(pattern); near != "" {
+			text += fmt.Sprintf(": clients use %q", near)
+		}
+		warnings = append(warnings, text)
+	}
+	return warnings
+}
+
+func matchesAny(pattern string, names map[string]bool) bool {
+	matches, err := routetable.CompilePattern(pattern)
+	for name := range names {
+		if err == nil && matches(name) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *preview) warn(format string, a ...any) { p.ofClients[fmt.Sprintf(format, a...)] = true }
+
+func (p *preview) addClient(c *Client) {
+	inOrder := func(ch choice) []destination { return ch.all }
+	homeBefore, homeAfter := c.homeIn(p.before, inOrder), c.homeIn(p.after, inOrder)
+	hasToken := map[string]bool{} // by Broker.Key
+	for l := range c.allLinks() {
+		if l.far != nil && l.address == cbsAddress {
+			hasToken[l.far.key] = true
+		}
+	}
+	for l := range c.allLinks() {
+		if l.far == nil || l.isClosing() {
+			continue
+		}
+		from, to := l.destinationIn(p.before, &homeBefore), l.destinationIn(p.after, &homeAfter)
+		if to.problem != nil && from.problem == nil {
+			p.warn("%s would stay at %s: %s", l.describeKind(), to.broker.Name, to.problem.Description)
+		}
+		moves := to.place != from.place && to.place != l.far.place
+		if moves || l.isAnonymous() && l.isDivertedBy(p.after) {
+			p.links++
+		}
+		if from.key == to.key || to.problem != nil {
+			continue
+		}
+		if warning := to.broker.VirtualHostWarning(); warning != "" && c.namesVirtualHost() {
+			p.warn("%s", warning)
+		}
+		if hasToken[from.key] && !hasToken[to.key] {
+			p.warn("$cbs tokens do not move: clients have put theirs at %s, so %s may refuse their links", from.broker.Name, to.broker.Name)
 		}
 	}
 }
@@ -131,28 +263,4 @@ func (l *link) isDivertedBy(v *view) bool {
 		}
 	}
 	return false
-}
-
-// warnOfBroker adds the warnings for a link that would come to another broker.
-func (p *preview) warnOfBroker(l *link, to *destination, needsToken bool) {
-	from := l.far.destination.broker.Name
-	if warning := to.broker.VirtualHostWarning(); warning != "" && l.c.namesVirtualHost() {
-		p.warn("%s", warning)
-	}
-	if needsToken {
-		p.warn("$cbs tokens do not move: clients have put theirs at %s, so %s may refuse their links", from, to.broker.Name)
-	}
-	switch {
-	case !l.needsTransactions():
-	case to.isSelf():
-		p.warn("transactions on %s would be rolled back: a message route has none", l.describeKind())
-	case !l.c.r.hasTransactions(to.broker.Name):
-		p.warn("transactions would reach %s, which is not known to have any: if it has none, transacted sessions stay at %s", to.broker.Name, from)
-	}
-}
-
-func (r *Router) hasTransactions(name string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.hops[name] != nil && r.hops[name].hasTransactions.Load()
 }

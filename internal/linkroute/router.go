@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -85,6 +86,7 @@ type Router struct {
 	clients map[*Client]struct{}
 	hops    map[string]*hopState     // by Broker.Name
 	logins  map[amqp.Credentials]int // counts the logins that wait for a broker's verdict
+	homes   []string                 // of the listeners
 }
 
 // New returns a router without clients.
@@ -143,12 +145,15 @@ const downFor = 5 * time.Second
 
 // hopState is what all clients together know of one broker.
 type hopState struct {
-	name            string
-	counter         HopCounter
-	links           atomic.Int64 // far ends
-	connections     atomic.Int64 // that are open
-	messages        atomic.Uint64
-	hasTransactions atomic.Bool // it has accepted a coordinator link
+	name        string
+	counter     HopCounter
+	links       atomic.Int64 // far ends
+	connections atomic.Int64 // that are open
+	messages    atomic.Uint64
+
+	lacks               atomic.Pointer[survey.Uses] // by its latest open
+	hasTransactions     atomic.Bool                 // it has accepted a coordinator link
+	refusesTransactions atomic.Bool                 // it has refused one
 
 	// Router.mu guards these.
 	users    int // counts the connections, also those that are being dialled

@@ -26,3 +26,10 @@ func (a *Address) consumedAt(hop string) uint64 {
 	e := endAt(a.Receivers, hop)
 	return e.Messages - min(e.Messages, uint64(e.Unsettled))
 }
+
+// backlogOf returns what is left of the last count of an address at a hop, and when that was taken.
+func (v *review) backlogOf(a *reviewed, hop string) (left uint64, countedAt time.Time) {
+	b := v.backlogs[location{a.Address.Address, hop}]
+	consumed := max(a.consumedAt(hop), b.Consumed) - b.Consumed
+	return b.Count - min(b.Count, consumed), b.At
+}

@@ -150,6 +150,18 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 	return report
 }
 
+// Has reports whether the survey has an address.
+func (s *Survey) Has(address string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.records[address] != nil
+}
+
+// HasAny reports whether the survey has an address that matches selects.
+func (s *Survey) HasAny(matches func(string) bool) bool {
+	return slices.ContainsFunc(s.listRecords(), func(r *record) bool { return matches(r.name) })
+}
+
 func (s *Survey) listRecords() []*record {
 	s.mu.Lock()
 	defer s.mu.Unlock()

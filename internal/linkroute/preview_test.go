@@ -1,0 +1,139 @@
+package linkroute_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/survey"
+)
+
+func (w surveyed) call(operation string, arguments map[string]any) (warnings []string) {
+	w.Helper()
+	synctest.Wait()
+	body := must(admin.Call(w.core, admin.Caller{Role: admin.RoleAdmin}, admin.Request{Operation: operation, Arguments: arguments}))
+	list, _ := body.(map[string]any)["warnings"].([]any)
+	for _, text := range list {
+		warnings = append(warnings, w.shorten(fmt.Sprint(text)))
+	}
+	return warnings
+}
+
+// warned checks that there is one warning for each of the parts.
+func (w surveyed) warned(warnings []string, parts ...string) {
+	w.Helper()
+	if len(warnings) != len(parts) {
+		w.Fatalf("the warnings are %q, want %q", warnings, parts)
+	}
+	for i, part := range parts {
+		w.contains("the warning", warnings[i], part)
+	}
+}
+
+func (w surveyed) rehearse(pattern, address, mode string) []string {
+	return w.call("REPLACE", map[string]any{"pattern": pattern, "address": address, "mode": mode, "dryRun": true})
+}
+
+// use tells the survey of links that have ended.
+func (w surveyed) use(address string, traits survey.Traits, isSender bool, at *broker, messages uint64) {
+	link := survey.Link{Way: survey.Way{Home: "MAIN", Address: address, Name: address}, Traits: traits, IsSender: isSender, Hop: at.url}
+	admin.SurveyOf(w.core).Join(link, time.Now()).Add(messages, time.Now())
+}
+
+func TestAnEditWarnsIfItPartsATopic(t *testing.T) {
+	surveyScene(t, func(w surveyed) {
+		client, old := w.atHome()
+		plain := receiver("r", "news")
+		plain.Source.Capabilities = []wire.Symbol{"topic"}
+		passed(client, old, 0, plain)
+		passed(client, old, 1, sender("s", "news"))
+		const subscribers, durable = `topic "news" would be at new and its subscribers at old`, `the durable subscription "audit" at old`
+		w.warned(w.rehearse("n*", w.new.url, "link-senders"), subscribers)
+		w.warned(w.rehearse("MAIN", w.new.url, "link"))
+
+		passed(client, old, 2, durableSubscriber("audit", "news"))
+		w.warned(w.rehearse("MAIN", w.new.url, "link"), durable)
+		w.warned(w.call("ADD", map[string]any{"pattern": "news", "address": w.new.url, "mode": "link-senders"}), subscribers, durable)
+	})
+}
+
+func TestAnEditWarnsIfItPartsATransaction(t *testing.T) {
+	surveyScene(t, func(w surveyed) {
+		w.pipeline(w.atHome())
+		w.new.port.Close()
+		w.warned(w.rehearse("out", w.new.url, "link-senders"), `receives from "in" and sends to "out" would span`)
+		w.warned(w.rehearse("in", w.new.url, "link-senders"))
+		w.warned(w.rehearse("MAIN", w.new.url, "link"))
+		w.warned(w.rehearse("MAIN", w.old.url, "link"))
+	})
+}
+
+func TestAnEditWarnsOfAQueueOnlyIfMessagesWouldStayBehind(t *testing.T) {
+	surveyScene(t, func(w surveyed) {
+		client, old := w.atHome()
+		passed(client, old, 0, receiver("r", "idle"))
+		w.warned(w.rehearse("idle", w.new.url, "link"))
+		passed(client, old, 1, sender("s", "idle"))
+		w.warned(w.rehearse("idle", w.new.url, "link"), `receivers of "idle" would leave old, where it has senders`)
+
+		w.use("orders", survey.Traits{}, true, w.old, 9)
+		w.use("orders", survey.Traits{}, false, w.old, 2)
+		revision := w.table.Revision()
+		w.warned(w.call("ADD", map[string]any{"pattern": "orders", "address": w.new.url, "mode": "link-senders"}))
+		w.warned(w.rehearse("orders", w.new.url, "link"))
+
+		report := must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{Pattern: "orders"}))
+		admin.SurveyOf(w.core).NoteBacklog(report.Addresses[0], w.old.url, 7, time.Now())
+		w.use("orders", survey.Traits{}, false, w.old, 3)
+		w.warned(w.rehearse("orders", w.new.url, "link"), "a backlog of 4")
+		w.use("orders", survey.Traits{}, false, w.old, 4)
+		w.warned(w.rehearse("orders", w.new.url, "link"))
+
+		w.use("/exchanges/shop/eu", survey.Traits{}, true, w.old, 1)
+		w.warned(w.rehearse("orders", w.new.url, "link"), `the exchange "/exchanges/shop" has senders`)
+
+		w.use("orders", survey.Traits{}, true, w.new, 5)
+		w.warned(w.call("ROLLBACK", map[string]any{"revision": revision}), `sent to "orders" at new would stay there`)
+	})
+}
+
+func TestAnEditWarnsOfWhatTheNewBrokerLacks(t *testing.T) {
+	surveyScene(t, func(w surveyed) {
+		w.atHome()
+		w.use("orders", survey.Traits{Uses: survey.Groups | survey.Delays}, true, w.old, 1)
+		const lacks = `"orders" uses groups and delays, which new lacks`
+		w.warned(w.rehearse("orders", w.new.url+"//queues/orders", "link-senders"), lacks)
+		w.new.isNotDialled()
+
+		for product, want := range map[string][]string{"RabbitMQ": {lacks}, "apache-activemq-artemis": nil} {
+			answered := make(chan []string)
+			go func() {
+				arguments := map[string]any{"pattern": "MAIN", "address": w.new.url, "mode": "link", "dryRun": true}
+				body := must(admin.Call(w.core, admin.Caller{Role: admin.RoleAdmin}, admin.Request{Operation: "REPLACE", Arguments: arguments}))
+				answered <- []string{w.shorten(fmt.Sprint(body.(map[string]any)["warnings"]))}
+			}()
+			w.new.accept(&wire.Open{ContainerID: "broker", Properties: wire.Map{{Key: wire.Symbol("product"), Value: product}}}).closed()
+			w.equal(product, <-answered, []string{"[" + strings.Join(want, "") + "]"})
+		}
+	})
+}
+
+func TestALinkRouteWithoutAnAddressIsToldOfANearOne(t *testing.T) {
+	surveyScene(t, func(w surveyed) {
+		w.atHome()
+		w.warned(w.rehearse("orders", w.new.url, "link"))
+		w.use("/queues/orders", survey.Traits{}, true, w.old, 0)
+		w.use("/exchanges/shop/eu", survey.Traits{}, true, w.old, 0)
+		for _, pattern := range []string{"orders", "Ord*", "/queues/ordres"} {
+			w.warned(w.rehearse(pattern, w.new.url, "link"), `matches no address in the survey: clients use "/queues/orders"`)
+		}
+		w.warned(w.rehearse("invoices", w.new.url, "link"), "matches no address")
+		for _, pattern := range []string{"/queues/*", "/exchanges/shop/us", "MAIN"} {
+			w.warned(w.rehearse(pattern, w.new.url, "link"))
+		}
+	})
+}

@@ -1,0 +1,78 @@
+package survey
+
+import (
+	"slices"
+	"strings"
+)
+
+// Spellings returns the names by which routes can match the report's addresses, as far as the survey
+// knows them. An exchange has one of its routing keys.
+func (r *Report) Spellings() map[string]bool {
+	all := map[string]bool{}
+	for _, a := range r.Addresses {
+		for _, e := range slices.Concat(a.Senders, a.Receivers) {
+			all[e.Way.Address], all[e.Way.Name] = true, true
+		}
+	}
+	delete(all, "")
+	return all
+}
+
+// HasExchangeOf reports whether a pattern spells some routing keys of a surveyed exchange.
+func (r *Report) HasExchangeOf(pattern string) bool {
+	name := withoutRoutingKey(pattern)
+	_, found := slices.BinarySearchFunc(r.Addresses, name, func(a *Address, name string) int { return strings.Compare(a.Address, name) })
+	return found && name != pattern && kindOfName(pattern) == Exchange
+}
+
+// maxTypos is how many letters of a pattern may be wrong. A short one may have fewer.
+const maxTypos = 2
+
+// Near returns the address that a pattern which matches none may have meant, or "".
+func (r *Report) Near(pattern string) (nearest string) {
+	stem, isWildcard := pattern, false
+	if i := strings.IndexAny(pattern, "*%"); i >= 0 {
+		stem, isWildcard = pattern[:i], true
+	}
+	stem = bareName(stem)
+	least := min(maxTypos, len(stem)/3) + 1
+	for _, a := range r.Addresses {
+		name := bareName(a.Address)
+		if isWildcard {
+			name = name[:min(len(name), len(stem))]
+		}
+		if a.Kind == Temporary || stem == "" || max(len(name)-len(stem), len(stem)-len(name)) >= least {
+			continue
+		}
+		if d := editDistance(stem, name); d < least {
+			nearest, least = a.Address, d
+		}
+	}
+	return nearest
+}
+
+// bareName returns an address in lower case, without a prefix or a path.
+func bareName(address string) string {
+	address = strings.TrimSuffix(address, "/")
+	return strings.ToLower(address[strings.LastIndexByte(address, '/')+1:])
+}
+
+// editDistance returns how many bytes must be added, removed or replaced to make one text the other.
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			replaced := diagonal
+			if a[i] != b[j] {
+				replaced++
+			}
+			diagonal, row[j+1] = row[j+1], min(replaced, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}

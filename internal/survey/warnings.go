@@ -1,0 +1,308 @@
+package survey
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Warnings compare where two tables lead the ways that the survey has seen. They hardly depend on
+// where links are at the moment, so an edit gets the same ones as its dry run.
+
+// Place is a node at a broker.
+type Place struct{ Hop, Address string }
+
+// Move says where links are led before an edit and after it.
+type Move struct {
+	From, To Place
+
+	// These are the places of a standby route, at which a subscription collects messages too.
+	StandbyBefore, StandbyAfter Place
+}
+
+// Edit is a change of the table.
+type Edit interface {
+	// MoveOf returns the move of links that have come by a way, and were last seen at a hop.
+	MoveOf(w Way, isSender bool, hop string) Move
+
+	// Lacks returns the features that a broker is known to lack.
+	Lacks(Place) Uses
+}
+
+// maxWarnings bounds the warnings of one edit. The rest are counted.
+const maxWarnings = 100
+
+// Warnings returns what an edit would break for the addresses of a merged report.
+func (r *Report) Warnings(edit Edit) []string {
+	v := review{edit: edit, byName: map[string]*reviewed{}, backlogs: map[location]KnownBacklog{}, found: map[string]bool{}}
+	for _, b := range r.Backlogs {
+		if at := (location{b.Address, b.Hop}); !b.At.Before(v.backlogs[at].At) {
+			v.backlogs[at] = b
+		}
+	}
+	var all []*reviewed
+	for _, a := range r.Addresses {
+		all = append(all, v.add(a))
+	}
+	for _, a := range all {
+		switch {
+		case a.Kind == Topic, len(a.Subscriptions) > 0:
+			v.checkTopic(a)
+		case a.Kind == Queue, a.Kind == Unknown:
+			v.checkReceivers(a)
+			v.checkSenders(a)
+		}
+		v.checkUses(a)
+		for _, x := range a.Transactions {
+			v.checkTransaction(x)
+		}
+	}
+	for _, m := range r.Members {
+		if !m.Answered {
+			v.warn("the member %q has not answered, so its clients were not considered", m.Name)
+		}
+	}
+	if more := len(v.found) - len(v.warnings); more > 0 {
+		return append(v.warnings, fmt.Sprintf("and %d more warnings about passed links", more))
+	}
+	return v.warnings
+}
+
+// review is the search for the warnings of one edit.
+type review struct {
+	edit      Edit
+	byName    map[string]*reviewed
+	exchanges []*reviewed
+	backlogs  map[location]KnownBacklog // the latest
+	found     map[string]bool
+	warnings  []string
+}
+
+// reviewed is an address with the moves of its ends. If the survey has seen only one direction, the
+// other has an end without a hop, which says where such links would go.
+type reviewed struct {
+	*Address
+	senders, receivers []movedEnd
+}
+
+type movedEnd struct {
+	End
+	Move
+}
+
+func (e movedEnd) moves() bool { return e.From != e.To }
+
+// isSeenAt reports whether the survey has seen the end at a place that the table has led it to.
+func (e movedEnd) isSeenAt(p Place) bool { return e.Hop == p.Hop && e.From == p }
+
+func (v *review) warn(format string, a ...any) {
+	text := fmt.Sprintf(format, a...)
+	if !v.found[text] && len(v.warnings) < maxWarnings {
+		v.warnings = append(v.warnings, text)
+	}
+	v.found[text] = true
+}
+
+func (v *review) add(a *Address) *reviewed {
+	x := &reviewed{a, v.movesOf(a.Senders, a.Receivers, true), v.movesOf(a.Receivers, a.Senders, false)}
+	v.byName[a.Address] = x
+	if a.Kind == Exchange {
+		v.exchanges = append(v.exchanges, x)
+	}
+	return x
+}
+
+func (v *review) movesOf(ends, others []End, isSender bool) (moved []movedEnd) {
+	moveOf := func(e End) Move {
+		if e.Way == (Way{}) { // A temporary address stays at the broker that has made it.
+			return Move{From: Place{Hop: e.Hop}, To: Place{Hop: e.Hop}}
+		}
+		return v.edit.MoveOf(e.Way, isSender, e.Hop)
+	}
+	for _, e := range ends {
+		moved = append(moved, movedEnd{e, moveOf(e)})
+	}
+	if len(ends) == 0 {
+		for _, e := range others {
+			moved = append(moved, movedEnd{Move: moveOf(e)})
+		}
+	}
+	return moved
+}
+
+// checkTopic warns of each subscription that a publisher reaches before the edit, and not after it.
+func (v *review) checkTopic(a *reviewed) {
+	for _, publisher := range a.senders {
+		for _, r := range a.receivers {
+			if r.Links > a.countAttached(r.Hop) && isParted(publisher.Move, r.Move) {
+				v.warn("publishers of the topic %q would be at %s and its subscribers at %s, which would miss messages: add a link-standby route first",
+					a.Address.Address, publisher.To.Hop, r.To.Hop)
+			}
+			for _, x := range a.Subscriptions {
+				isCopied := !x.Attached && publisher.To.Hop != x.Hop && a.hasSubscription(SubscriptionID{x.Name, x.Client, publisher.To.Hop})
+				if !isCopied && isParted(publisher.Move, x.moveBy(r.Move, publisher.From)) {
+					v.warn("publishers of the topic %q would be at %s and the durable subscription %q at %s, which would miss messages: add a link-standby route first, while its subscriber is connected",
+						a.Address.Address, publisher.To.Hop, x.Name, x.Hop)
+				}
+			}
+		}
+	}
+}
+
+func isParted(publisher, subscriber Move) bool {
+	isReached := publisher.From == subscriber.From || publisher.From == subscriber.StandbyBefore
+	staysReached := publisher.To == subscriber.To || publisher.To == subscriber.StandbyAfter
+	return isReached && !staysReached
+}
+
+// countAttached returns how many durable subscriptions are attached at a hop.
+func (a *Address) countAttached(hop string) (n int) {
+	for _, x := range a.Subscriptions {
+		if x.Attached && x.Hop == hop {
+			n++
+		}
+	}
+	return n
+}
+
+func (a *Address) hasSubscription(id SubscriptionID) bool {
+	return slices.ContainsFunc(a.Subscriptions, func(x Subscription) bool { return x.SubscriptionID == id })
+}
+
+// moveBy returns the move of a durable subscription, given that of other receivers. It leaves its
+// broker only for its standby, which it has only while it is attached.
+func (x Subscription) moveBy(receivers Move, publishers Place) Move {
+	at := Place{Hop: x.Hop}
+	for _, p := range [...]Place{publishers, receivers.From} { // One of them knows the topic's name there.
+		if p.Hop == x.Hop {
+			at = p
+		}
+	}
+	if !x.Attached {
+		return Move{From: at, To: at}
+	}
+	m := receivers
+	m.From = at
+	if m.To != m.StandbyBefore {
+		m.To = at
+	}
+	return m
+}
+
+// checkReceivers warns if a queue loses its last receivers while it has, or may get, messages.
+func (v *review) checkReceivers(a *reviewed) {
+	name := a.Address.Address
+	for _, r := range a.receivers {
+		at := r.From
+		if slices.ContainsFunc(a.receivers, func(other movedEnd) bool { return other.To == at }) {
+			continue
+		}
+		if n, _ := v.backlogOf(a, at.Hop); n > 0 {
+			v.warn("receivers of %q would leave %s, where it has a backlog of %d: wait until it is empty", name, at.Hop, n)
+		}
+		if !r.isSeenAt(at) {
+			continue
+		}
+		if a.hasSendersAt(at) {
+			v.warn("receivers of %q would leave %s, where it has senders: move those first (mode link-senders), and wait until it is empty", name, at.Hop)
+		}
+		for _, x := range v.exchanges {
+			if at.Hop != r.To.Hop && x.keepsSendersAt(at.Hop) {
+				v.warn("receivers of %q would leave %s, where the exchange %q has senders: if the queue is bound to it, move those first", name, at.Hop, x.Address.Address)
+				break
+			}
+		}
+	}
+}
+
+// hasSendersAt reports whether senders are at work at a place, or may come back to it. Those that
+// have ended and are led away count only if receivers have not had their messages.
+func (a *reviewed) hasSendersAt(p Place) bool {
+	return slices.ContainsFunc(a.senders, func(s movedEnd) bool {
+		isAtWork := s.Links+s.Unsettled+s.OpenTransactions > 0
+		isLedElsewhereThere := s.From.Hop == p.Hop && s.From != p
+		hasLeftMessages := s.From == p && s.Messages > a.consumedAt(p.Hop)
+		return s.Hop == p.Hop && (isAtWork && !isLedElsewhereThere || s.To == p || hasLeftMessages)
+	})
+}
+
+func (a *reviewed) keepsSendersAt(hop string) bool {
+	return slices.ContainsFunc(a.senders, func(s movedEnd) bool { return s.Hop == hop && s.To.Hop == hop })
+}
+
+// checkSenders warns if a queue's senders have gone ahead of its receivers, and are led away again.
+func (v *review) checkSenders(a *reviewed) {
+	for _, s := range a.senders {
+		at := s.From
+		hasReceivers := slices.ContainsFunc(a.receivers, func(r movedEnd) bool { return r.From == at || r.To == at })
+		if !s.moves() || !s.isSeenAt(at) || hasReceivers {
+			continue
+		}
+		n, countedAt := v.backlogOf(a, at.Hop)
+		isCountCurrent := s.LastMessage == nil || countedAt.After(*s.LastMessage)
+		if n > 0 || !isCountCurrent && s.Messages > a.consumedAt(at.Hop) {
+			v.warn("the messages that were sent to %q at %s would stay there without a receiver: fetch them with a source", a.Address.Address, at.Hop)
+		}
+	}
+}
+
+// checkUses warns if an address is led to a broker that lacks a feature which its present one has.
+func (v *review) checkUses(a *reviewed) {
+	for _, e := range slices.Concat(a.senders, a.receivers) {
+		if a.Uses == 0 || e.From.Hop == e.To.Hop {
+			continue
+		}
+		lacking := a.Uses & v.edit.Lacks(e.To)
+		if lacking != 0 {
+			lacking &^= v.edit.Lacks(e.From)
+		}
+		if lacking != 0 {
+			v.warn("%q uses %s, which %s lacks", a.Address.Address, strings.Join(lacking.Names(), " and "), e.To.Hop)
+		}
+	}
+}
+
+// checkTransaction warns if the ends that a transaction has touched would no longer be at one broker.
+func (v *review) checkTransaction(x Transaction) {
+	before, after := map[string]bool{}, map[string]bool{}
+	add := func(ends []movedEnd) {
+		if len(ends) > 0 {
+			latest := slices.MaxFunc(ends, func(a, b movedEnd) int { return a.UsedAt.Compare(b.UsedAt) })
+			before[latest.From.Hop], after[latest.To.Hop] = true, true
+		}
+	}
+	for _, name := range x.Receives {
+		if a := v.byName[name]; a != nil {
+			add(a.receivers)
+		}
+	}
+	for _, name := range x.Sends {
+		if a := v.byName[name]; a != nil {
+			add(a.senders)
+		}
+	}
+	if len(before) == 1 && len(after) > 1 {
+		v.warn("%s would span %s, and be rolled back: move these links in one edit", x, strings.Join(slices.Sorted(maps.Keys(after)), " and "))
+	}
+}
+
+// String describes the transaction for operators.
+func (t Transaction) String() string {
+	quote := func(names []string) string {
+		const most = 10
+		text := strings.Trim(fmt.Sprintf("%q", names[:min(len(names), most)]), "[]")
+		if len(names) > most {
+			return fmt.Sprintf("%s (and %d more)", text, len(names)-most)
+		}
+		return text
+	}
+	var parts []string
+	if len(t.Receives) > 0 {
+		parts = append(parts, "receives from "+quote(t.Receives))
+	}
+	if len(t.Sends) > 0 {
+		parts = append(parts, "sends to "+quote(t.Sends))
+	}
+	return "a transaction that " + strings.Join(parts, " and ")
+}
