@@ -17,6 +17,7 @@ func (n *Node) registerEntities() {
 	admin.SetRecent(n.core, n.recent.list)
 	admin.SetLinkPreview(n.core, n.previewLinks)
 	admin.SetCensus(n.core, n.links.Census)
+	admin.SetBacklogSource(n.core, n.fillBacklogs)
 	admin.SetTableCheck(n.core, n.checkOtherProtocols)
 	admin.SetLinkHopWarning(n.core, n.warnOfLinkHop)
 	admin.SetDrainPreview(n.core, previewDrains)

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -10,7 +11,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	brokerbacklog "github.com/fingerpost/fingerpost/internal/backlog"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
+	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -105,6 +108,25 @@ func (n *Node) previewLinks(edit admin.LinkEdit) (links int, warnings []string) 
 func (n *Node) warnOfLinkHop(hop *routetable.Hop) string {
 	b := linkNode{n}.Broker(hop)
 	return b.VirtualHostWarning()
+}
+
+func (n *Node) fillBacklogs(addresses []*survey.Address) {
+	brokerbacklog.Fill(n.ctx, n.ownLoginAt, addresses)
+}
+
+// ownLoginAt is a backlog.Dialer. The name of a hop hides any credentials that its route has.
+func (n *Node) ownLoginAt(name string) ([]amqp.DialOptions, error) {
+	hop, err := routetable.ParseHop(name)
+	if err != nil {
+		return nil, err
+	}
+	h := n.settingsOf(hop)
+	hasCertificate := h.TLS != nil && (len(h.TLS.Certificates) > 0 || h.TLS.GetClientCertificate != nil)
+	hasOwnLogin := h.User != "" || h.Tokens != nil || hasCertificate
+	if !hasOwnLogin && (h.ClientLogin || hop.HasUser) {
+		return nil, errors.New("the hop has no user of its own to ask with: give it one in hops: of the configuration")
+	}
+	return n.dialOptions(hop)
 }
 
 // describePassed returns the entry of Links for a passed link.

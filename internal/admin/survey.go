@@ -44,6 +44,9 @@ func Survey(c *Core, caller Caller, q survey.Query) (*survey.Report, error) {
 		return nil, err
 	}
 	report, err := c.gatherSurvey(q)
+	if err == nil && q.Backlog {
+		err = c.fillBacklogs(report.Addresses)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +76,14 @@ func (c *Core) handleSurvey(caller Caller, a args) (answer, error) {
 	if q.After, err = a.text("after"); err != nil {
 		return answer{}, err
 	}
+	wantsBacklog, err := a.flag("backlog")
+	if err != nil {
+		return answer{}, err
+	}
 	report, err := Survey(c, caller, q)
+	if err == nil && wantsBacklog { // Only for what can be on this page. The answers may shorten it.
+		err = c.fillBacklogs(report.Addresses[:countSurveyPage(report.Addresses)])
+	}
 	if err != nil {
 		return answer{}, err
 	}

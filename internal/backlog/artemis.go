@@ -25,7 +25,7 @@ func askArtemis(ctx context.Context, c *client, addresses []string) []Count {
 	}
 	counts := make([]Count, len(addresses))
 	var filled []int // the indexes of the addresses that have messages
-	for i, a := range readAttribute[int64](ctx, c, resources, "messageCount") {
+	for i, a := range readAttribute[uint64](ctx, c, resources, "messageCount") {
 		counts[i] = Count{Messages: a.value, Err: a.err}
 		if a.value > 0 {
 			filled = append(filled, i)
@@ -34,7 +34,7 @@ func askArtemis(ctx context.Context, c *client, addresses []string) []Count {
 
 	// Only queues count scheduled messages. One that has just been deleted has none.
 	queues, owners := queuesOf(ctx, c, resources, filled)
-	for i, a := range readAttribute[int64](ctx, c, queues, "scheduledCount") {
+	for i, a := range readAttribute[uint64](ctx, c, queues, "scheduledCount") {
 		counts[owners[i]].Scheduled += a.value
 	}
 	isComplete := !c.hasFailed()

@@ -18,10 +18,10 @@ const Timeout = 5 * time.Second
 type Count struct {
 	// Messages includes scheduled and unacknowledged messages, if the broker counts them. Of a topic,
 	// it is the sum over the subscriptions.
-	Messages int64
+	Messages uint64
 
-	Scheduled    int64 // those of Messages that are not due yet
-	HasScheduled bool  // the broker has told that too
+	Scheduled    uint64 // those of Messages that are not due yet
+	HasScheduled bool   // the broker has told that too
 
 	Err error // why there is no count
 }

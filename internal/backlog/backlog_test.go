@@ -64,8 +64,8 @@ func (b *broker) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
 	}
 }
 
-// ask asks the broker, behind an address that is down. It returns each count or error as text.
-func (b *broker) ask(t *testing.T, addresses ...string) (texts []string, took time.Duration) {
+// serve runs a test that reaches the broker behind an address that is down.
+func (b *broker) serve(t *testing.T, test func(*testing.T, []amqp.DialOptions)) {
 	bubble.Test(t, func(t *testing.T) {
 		var network memnet.Network
 		port, _ := network.Listen("127.0.0.1:0")
@@ -76,7 +76,14 @@ func (b *broker) ask(t *testing.T, addresses ...string) (texts []string, took ti
 			config := engine.Config{Properties: wire.Map{{Key: wire.Symbol("product"), Value: b.product}}}
 			amqp.NewConn(nc, config, nil, func(*amqp.Conn) amqp.Owner { return b }).Serve()
 		})
-		ways := []amqp.DialOptions{{Connect: network.Dial, Address: "127.0.0.1:1"}, {Connect: network.Dial, Address: port.Addr().String()}}
+		test(t, []amqp.DialOptions{{Connect: network.Dial, Address: "127.0.0.1:1"}, {Connect: network.Dial, Address: port.Addr().String()}})
+		served.Wait()
+	})
+}
+
+// ask returns each count or error as text.
+func (b *broker) ask(t *testing.T, addresses ...string) (texts []string, took time.Duration) {
+	b.serve(t, func(t *testing.T, ways []amqp.DialOptions) {
 		began := time.Now()
 		for _, c := range backlog.Ask(t.Context(), ways, addresses) {
 			text := fmt.Sprintf("%d, %d scheduled", c.Messages, c.Scheduled)
@@ -86,7 +93,6 @@ func (b *broker) ask(t *testing.T, addresses ...string) (texts []string, took ti
 			texts = append(texts, text)
 		}
 		took = time.Since(began)
-		served.Wait()
 	})
 	return texts, took
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net/url"
 	"strings"
 
@@ -79,5 +78,5 @@ func queueCountIn(x *call) Count {
 		text, _ := x.reply.Value.(string)
 		return Count{Err: fmt.Errorf("the broker answers: %.10s %.300s", status, text)}
 	}
-	return Count{Messages: int64(min(n, math.MaxInt64))}
+	return Count{Messages: n}
 }

@@ -59,6 +59,7 @@ func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
 	expect("LINKS PASSED-LINKS", host, "connections")
 	expect("TRANSACTIONS orders unknown amqp://old 0 0 1 0 0 0 surveyed since", host, "survey")
 	expect(`"receivers": [ { "hop": "amqp://old", "links": 1,`, host, "survey", "ord*", "-o", "json")
+	expect("BACKLOG SCHEDULED orders unknown amqp://old 0 0 1 0 0 0 - - no backlog from amqp://old: only Artemis and RabbitMQ", host, "survey", "--backlog")
 	expect("none surveyed since", host, "survey", "other")
 
 	move := []string{"replace", "orders", "amqp://" + next + "/q", "--mode", "link"}

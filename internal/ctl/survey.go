@@ -14,7 +14,8 @@ import (
 )
 
 func surveyCommand(r *run) *cobra.Command {
-	return &cobra.Command{
+	var withBacklog bool
+	c := &cobra.Command{
 		Use: "survey [PATTERN]", Short: "list the addresses that passed links have used, and how", Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			m, err := r.caller(c.Context())
@@ -26,13 +27,18 @@ func surveyCommand(r *run) *cobra.Command {
 			if len(argv) > 0 {
 				asked["pattern"] = text(argv[0])
 			}
+			if withBacklog {
+				asked["backlog"] = true
+			}
 			report, err := (&remote{caller: m}).survey(c.Context(), asked)
 			if err != nil {
 				return err
 			}
-			return r.print(report, func(p *printer) { drawSurvey(p, report) })
+			return r.print(report, func(p *printer) { drawSurvey(p, report, withBacklog) })
 		},
 	}
+	c.Flags().BoolVar(&withBacklog, "backlog", false, "also ask the brokers how many messages wait")
+	return c
 }
 
 // survey reads the pages of SURVEY.
@@ -69,14 +75,18 @@ func joinSurveyPages(all, page *survey.Report) *survey.Report {
 	return all
 }
 
-func drawSurvey(p *printer, report *survey.Report) {
+func drawSurvey(p *printer, report *survey.Report, withBacklog bool) {
+	heads := []string{"ADDRESS", "KIND", "USES", "HOP", "SENDERS", "SENT", "RECEIVERS", "RECEIVED", "UNSETTLED", "TRANSACTIONS"}
+	if withBacklog {
+		heads = append(heads, "BACKLOG", "SCHEDULED")
+	}
 	if len(report.Addresses) == 0 {
 		p.line("none")
 	} else {
-		p.columns("ADDRESS", "KIND", "USES", "HOP", "SENDERS", "SENT", "RECEIVERS", "RECEIVED", "UNSETTLED", "TRANSACTIONS")
+		p.columns(heads...)
 	}
 	for _, a := range report.Addresses {
-		drawSurveyedHops(p, a)
+		drawSurveyedHops(p, a, withBacklog)
 	}
 	drawn := map[string]bool{} // A transaction is listed at each of its addresses.
 	for _, a := range report.Addresses {
@@ -99,7 +109,7 @@ func drawSurvey(p *printer, report *survey.Report) {
 }
 
 // drawSurveyedHops prints a row for each hop at which an address was used.
-func drawSurveyedHops(p *printer, a *survey.Address) {
+func drawSurveyedHops(p *printer, a *survey.Address, withBacklog bool) {
 	senders, receivers := map[string]survey.End{}, map[string]survey.End{}
 	var hops []string
 	for _, e := range a.Senders {
@@ -111,14 +121,40 @@ func drawSurveyedHops(p *printer, a *survey.Address) {
 	slices.Sort(hops)
 	for _, hop := range slices.Compact(hops) {
 		s, r := senders[hop], receivers[hop]
-		p.columns(a.Address, string(a.Kind), strings.Join(a.Uses.Names(), ","), hop,
+		cells := []string{a.Address, string(a.Kind), strings.Join(a.Uses.Names(), ","), hop,
 			fmt.Sprint(s.Links), fmt.Sprint(s.Messages), fmt.Sprint(r.Links), fmt.Sprint(r.Messages),
-			fmt.Sprint(s.Unsettled+r.Unsettled), fmt.Sprint(s.OpenTransactions+r.OpenTransactions))
+			fmt.Sprint(s.Unsettled + r.Unsettled), fmt.Sprint(s.OpenTransactions + r.OpenTransactions)}
+		if withBacklog {
+			cells = append(cells, backlogCells(a, hop)...)
+		}
+		p.columns(cells...)
 	}
 }
 
-// surveyNotes describes an address's subscriptions, and the transactions that join it to others.
+// backlogCells returns the backlog and the scheduled messages of an address at a hop.
+func backlogCells(a *survey.Address, hop string) []string {
+	shown := func(n *uint64) string {
+		if n == nil {
+			return "-"
+		}
+		return fmt.Sprint(*n)
+	}
+	for _, b := range a.Backlogs {
+		if b.Hop == hop {
+			return []string{shown(b.Backlog), shown(b.Scheduled)}
+		}
+	}
+	return []string{"-", "-"}
+}
+
+// surveyNotes describes an address's subscriptions, the transactions that join it to others, and why
+// a hop has given no backlog.
 func surveyNotes(a *survey.Address) (notes []string) {
+	for _, b := range a.Backlogs {
+		if b.Backlog == nil {
+			notes = append(notes, fmt.Sprintf("no backlog from %s: %s", cell(b.Hop), cell(b.Reason)))
+		}
+	}
 	for _, x := range a.Subscriptions {
 		state := "not attached"
 		if x.Attached {

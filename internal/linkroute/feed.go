@@ -46,6 +46,7 @@ type usage struct {
 type usageKey struct {
 	broker  string // its Key
 	address string // as the client has written it
+	node    string // the far end's address; empty if that is anonymous
 }
 
 // linkFeed is what a link keeps for the survey.
@@ -119,7 +120,7 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	if far.isSelf() || s.address == "" || s.isManagement() {
 		return nil
 	}
-	c, key := l.c, usageKey{far.key, s.address}
+	c, key := l.c, usageKey{far.key, s.address, far.address}
 	if u := l.feed.usages[key]; u != nil {
 		return u
 	}
@@ -136,6 +137,7 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	u := &usage{usageKey: key, tally: c.r.Survey.Join(survey.Link{
 		Way: survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)}, Traits: traits,
 		IsSender: l.isSender, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
+		Node: clip(cmp.Or(far.address, s.name)),
 	}, time.Now())}
 	l.feed.usages[key] = u
 	return u
@@ -174,7 +176,7 @@ func (l *link) surveyEnd() { l.leaveUsages(func(*usage) bool { return true }) }
 // gives an anonymous sender's far end the usage of the message's address.
 func (far *farEnd) surveyMessage(l *link, head []byte) {
 	if t := l.feed.target; t != nil {
-		if t.usage == nil || t.usage.hasLeft || t.usage.broker != far.key {
+		if t.usage == nil || t.usage.hasLeft || t.usage.broker != far.key || t.usage.node != far.address {
 			t.usage = l.usageOfMessage(far, t.address, head)
 		}
 		far.usage = t.usage

@@ -48,7 +48,7 @@ func mergeEnds(ends []End) []End {
 	merged := []End{}
 	for _, e := range ends {
 		if len(merged) == 0 || merged[len(merged)-1].Hop != e.Hop {
-			merged = append(merged, End{Hop: e.Hop, Way: e.Way, UsedAt: e.UsedAt})
+			merged = append(merged, End{Hop: e.Hop, Way: e.Way, Node: e.Node, UsedAt: e.UsedAt})
 		}
 		sum := &merged[len(merged)-1]
 		sum.Links += e.Links

@@ -35,6 +35,8 @@ type Address struct {
 
 	Backlog       *uint64 `json:"backlog"`                 // nil unless a broker was asked, and has answered
 	BacklogReason string  `json:"backlogReason,omitempty"` // why it has not
+
+	Backlogs []HopBacklog `json:"backlogs,omitempty"` // the parts of Backlog
 }
 
 // End describes the senders or the receivers of an address at one hop.
@@ -48,6 +50,7 @@ type End struct {
 	Clients          []string   `json:"clients"` // container ids, also of links that have ended
 
 	Way    Way       `json:"-"` // of the latest link
+	Node   string    `json:"-"` // its address at the broker
 	UsedAt time.Time `json:"-"` // of the latest link or message
 }
 
@@ -103,6 +106,7 @@ func NewCensus() *Census {
 type Query struct {
 	Pattern string // a route's pattern; empty selects all
 	After   string // only addresses that sort after this one
+	Backlog bool   // the brokers are asked for backlogs
 }
 
 // Report returns this router's part of a report, which Merge completes. It has the addresses after
@@ -184,7 +188,7 @@ func (r *record) describe(now *Census, openTransactions map[*Tally]int) *Address
 	for _, t := range r.tallies {
 		e := End{
 			Hop: t.hop, Links: now.Links[t], Messages: t.messages.Load(), Unsettled: now.Unsettled[t],
-			OpenTransactions: openTransactions[t], Clients: slices.Clone(t.clients), Way: t.way, UsedAt: time.Unix(0, t.lastUse()),
+			OpenTransactions: openTransactions[t], Clients: slices.Clone(t.clients), Way: t.way, Node: t.node, UsedAt: time.Unix(0, t.lastUse()),
 		}
 		if last := t.last.Load(); last != 0 {
 			e.LastMessage = new(time.Unix(0, last).UTC().Truncate(time.Millisecond))

@@ -66,6 +66,7 @@ type Link struct {
 	Traits
 	IsSender    bool
 	Hop, Client string
+	Node        string // the address at the broker, without a prefix that it announces
 }
 
 // Tally counts the messages of all links that have one address, hop and direction.
@@ -76,7 +77,8 @@ type Tally struct {
 	record   *record
 	hop      string
 	isSender bool
-	way      Way // of the latest link; zero for temporary addresses
+	way      Way    // of the latest link; zero for temporary addresses
+	node     string // likewise
 	joinedAt time.Time
 	clients  []string
 }
@@ -98,7 +100,7 @@ func (s *Survey) Join(l Link, at time.Time) *Tally {
 	switch {
 	case kind == Temporary || s.temporary[name] || s.wasTemporary[name]:
 		s.noteTemporary(name)
-		name, kind, l.Way = "(temporary at "+l.Hop+")", Temporary, Way{}
+		name, kind, l.Way, l.Node = "(temporary at "+l.Hop+")", Temporary, Way{}, ""
 	case kindOfName(name) == Exchange:
 		name = withoutRoutingKey(name)
 	}
@@ -109,7 +111,7 @@ func (s *Survey) Join(l Link, at time.Time) *Tally {
 	r.Kind, r.Uses = r.Kind.or(kind), r.Uses|l.Uses
 	r.holders++
 	t := r.ensureTally(l.Hop, l.IsSender)
-	t.way, t.joinedAt = l.Way, at
+	t.way, t.node, t.joinedAt = l.Way, l.Node, at
 	if !slices.Contains(t.clients, l.Client) {
 		t.clients = append(t.clients[max(0, len(t.clients)+1-maxClients):], l.Client)
 	}

@@ -67,7 +67,7 @@ func endpoints() []endpoint {
 		{get, "connections", viewer, paging, list("connection")},
 		{remove, "connections/{name}", admin.RoleAdmin, "", (*call).closeConnection},
 		{get, "links", viewer, paging, list("link")},
-		{get, "survey", viewer, "pattern", (*call).showSurvey},
+		{get, "survey", viewer, "pattern backlog", (*call).showSurvey},
 		{get, "peers", viewer, paging, list("peer")},
 		{post, "peers/{name}/forget", operator, "", operate("peer", "FORGET")},
 		{get, "unrouted", viewer, paging, list("unrouted")},

@@ -70,7 +70,11 @@ func operate(kind, operation string) func(*call) error {
 }
 
 func (c *call) showSurvey() error {
-	report, err := admin.Survey(c.core, c.caller, survey.Query{Pattern: c.text("pattern")})
+	backlog, err := c.arguments.Flag("backlog")
+	if err != nil {
+		return err
+	}
+	report, err := admin.Survey(c.core, c.caller, survey.Query{Pattern: c.text("pattern"), Backlog: backlog})
 	if err != nil {
 		return err
 	}

@@ -321,6 +321,7 @@ paths:
       x-role: viewer
       parameters:
         - {name: pattern, in: query, schema: *text, description: Only the addresses that this route pattern matches.}
+        - {name: backlog, in: query, schema: *flag, description: Also ask the brokers for backlogs. That takes up to 5 s.}
       responses:
         "200": {description: As routectl survey -o json., content: {application/json: {schema: {$ref: "#/components/schemas/Survey"}}}}
         default: *error
@@ -522,6 +523,13 @@ components:
           items: {type: object, required: [receives, sends], properties: {receives: *texts, sends: *texts}}
         backlog: {type: integer, nullable: true}
         backlogReason: {type: string, description: Why a broker that was asked has given no backlog.}
+        backlogs:
+          description: What each hop has said. The backlog is the sum, if all have given a count.
+          type: array
+          items:
+            type: object
+            required: [hop]
+            properties: {hop: *text, backlog: {type: integer, nullable: true}, scheduled: {type: integer, nullable: true}, reason: *text}
     SurveyedEnd:
       description: The senders or the receivers of an address at one hop.
       type: object

@@ -19,3 +19,14 @@ func TestAViewerGetsTheSurveyWithoutReplyAddresses(t *testing.T) {
 	r.want(200, "GET survey?pattern=ord*", "").has("orders").lacks("temporary")
 	r.want(200, "GET survey?pattern=$reply/east/0*", "").has(`"addresses":[]`)
 }
+
+func TestTheBrokersAreAskedForBacklogsOnlyOnRequest(t *testing.T) {
+	r := newRouter(t)
+	admin.SurveyOf(r.api.core).Join(survey.Link{Way: survey.Way{Address: "orders", Name: "orders"}, Hop: "amqp://old"}, time.Now())
+	admin.SetBacklogSource(r.api.core, func(addresses []*survey.Address) {
+		addresses[0].SetBacklogs([]survey.HopBacklog{{Hop: "amqp://old", Backlog: new(uint64(12))}})
+	})
+	r.want(200, "GET survey?backlog", "", as("viewer")).has(`"backlog":12,"backlogs":[{"hop":"amqp://old","backlog":12,`)
+	r.want(200, "GET survey?backlog=false", "").has(`"backlog":null`)
+	r.want(400, "GET survey?backlog=soon", "")
+}

@@ -1,0 +1,59 @@
+package survey
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Site is a hop at which an address was used.
+type Site struct {
+	Hop   string
+	Nodes []string // what the broker calls the address; routes may give senders and receivers different names
+}
+
+// HopBacklog is what one hop has said of an address.
+type HopBacklog struct {
+	Hop       string  `json:"hop"`
+	Backlog   *uint64 `json:"backlog"`          // nil if it has given no count
+	Scheduled *uint64 `json:"scheduled"`        // those of Backlog that are not due yet; nil if it has not said
+	Reason    string  `json:"reason,omitempty"` // why Backlog is nil
+}
+
+// Sites returns where the backlog of an address is, sorted by hop. Temporary addresses have none,
+// because their names are not kept.
+func (a *Address) Sites() (sites []Site) {
+	if a.Kind == Temporary {
+		return nil
+	}
+	ends := slices.Concat(a.Senders, a.Receivers)
+	slices.SortFunc(ends, func(x, y End) int { return cmp.Compare(x.Hop, y.Hop) })
+	for _, e := range ends {
+		if len(sites) == 0 || sites[len(sites)-1].Hop != e.Hop {
+			sites = append(sites, Site{Hop: e.Hop})
+		}
+		at, node := &sites[len(sites)-1], cmp.Or(e.Node, a.Address)
+		if !slices.Contains(at.Nodes, node) {
+			at.Nodes = append(at.Nodes, node)
+		}
+	}
+	return sites
+}
+
+// SetBacklogs sets the backlog of each of the address's Sites, and their sum. There is no sum unless
+// every hop has given a count, since a part of it could pass for an empty queue.
+func (a *Address) SetBacklogs(backlogs []HopBacklog) {
+	a.Backlogs, a.Backlog, a.BacklogReason = backlogs, nil, ""
+	if a.Kind == Temporary {
+		a.BacklogReason = "temporary addresses are not counted"
+		return
+	}
+	var sum uint64
+	for _, b := range backlogs {
+		if b.Backlog == nil {
+			a.BacklogReason = b.Hop + ": " + b.Reason
+			return
+		}
+		sum += *b.Backlog
+	}
+	a.Backlog = &sum
+}
