@@ -25,7 +25,7 @@ func (n *Node) registerEntities() {
 	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,
 		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited",
-		"state", "hop", "remote", "movingTo", "reason", "virtualHost"))
+		"state", "hop", "remote", "movingTo", "reason", "virtualHost", "standby"))
 	n.core.Register(admin.Listing("hop", n.hopEntities, append([]string{
 		"state", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections",
 	}, admin.TrafficAttributes()...)...))
@@ -69,7 +69,7 @@ func (n *Node) linkEntities() (list []Entity) {
 		}
 		if l.State != "" {
 			e["state"], e["hop"], e["remote"], e["movingTo"], e["reason"] = l.State, l.Hop, l.Remote, l.MovingTo, l.Reason
-			e["virtualHost"] = l.VirtualHost
+			e["virtualHost"], e["standby"] = l.VirtualHost, l.Standby
 		}
 		list = append(list, e)
 	}

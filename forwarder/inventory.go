@@ -56,6 +56,7 @@ type Link struct {
 	MovingTo    string // the broker that a moving link is to have
 	Reason      string // what it waits for
 	VirtualHost string // the one that it uses at Hop, if its connection names one
+	Standby     string // "ready" or the reason why not, if a standby route matches
 }
 
 // HopState describes a dialled hop for operators. State is "connected", "refused" (connected, but a

@@ -137,7 +137,7 @@ func describePassed(x Link, l *engine.Link) Link {
 	}
 	x.Address, x.InFlight, x.Messages = masked(s.Address), s.InFlight, s.Messages
 	x.State, x.Hop, x.Remote, x.MovingTo, x.Reason = s.State, s.Hop, masked(s.Remote), s.MovingTo, s.Reason
-	x.VirtualHost = s.VirtualHost
+	x.VirtualHost, x.Standby = s.VirtualHost, s.Standby
 	return x
 }
 

@@ -183,8 +183,8 @@ func TestADirectoryThatIsNotUnderstood(t *testing.T) {
 		text func() []byte
 		want []string
 	}{
-		"a journal of another version":  {journalFile, func() []byte { return header("fpstjrnl", 9, 1) }, []string{journalFile + ": journal version 9: this program reads versions 1 to 5"}},
-		"a snapshot of another version": {snapshotFile, func() []byte { return append(header("fpstsnap", 7, 2), make([]byte, 100)...) }, []string{snapshotFile + ": snapshot version 7: this program reads versions 1 to 5"}},
+		"a journal of another version":  {journalFile, func() []byte { return header("fpstjrnl", 9, 1) }, []string{journalFile + ": journal version 9: this program reads versions 1 to 6"}},
+		"a snapshot of another version": {snapshotFile, func() []byte { return append(header("fpstsnap", 7, 2), make([]byte, 100)...) }, []string{snapshotFile + ": snapshot version 7: this program reads versions 1 to 6"}},
 		"garbage":                       {journalFile, func() []byte { return bytes.Repeat([]byte("garbage "), 100) }, []string{journalFile + ": offset 0: this is not a journal", "routectl state check ", "routectl state repair "}},
 	} {
 		t.Run(name, func(t *testing.T) {

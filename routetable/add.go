@@ -84,6 +84,9 @@ func (e *edit) insert(op *Op) error {
 	}
 	// A configured route is preferred as the anchor.
 	anchor := e.edge(op.Anchor, want, true, !op.Before)
+	if anchor == nil && want != "" {
+		anchor = e.edge(op.Anchor, keyFor(ModeLinkStandby, want), true, !op.Before)
+	}
 	if anchor == nil {
 		anchor = e.edge(op.Anchor, want, false, !op.Before)
 	}

@@ -51,12 +51,12 @@ func (e *edit) takeOwnPart(mirror *Snapshot) {
 	putBefore := func(next record) {
 		for _, p := range waiting {
 			r := p.newRoute()
-			if e.find(r.Pattern, key(r.Address), r.Origin) != nil {
+			if e.find(r.Pattern, p.route.key(), r.Origin) != nil {
 				continue
 			}
 			var anchor *Route
 			if next != nil && next.order() == p.route.order() {
-				anchor = e.find(next.pattern(), key(next.address()), OriginOperator)
+				anchor = e.find(next.pattern(), next.key(), OriginOperator)
 			}
 			if anchor != nil {
 				r.pos = e.posBeside(anchor, true)

@@ -77,6 +77,9 @@ func (w *commandWriter) op(op *Op) {
 	case VerbDelete:
 		w.word(op.Route.Pattern)
 		w.address(op.Route.Address)
+		if op.Route.Mode != ModeMessage {
+			w.WriteString(" --mode " + op.Route.Mode.String())
+		}
 		w.origin(op.Origin)
 	case VerbDeletePattern:
 		w.word(op.Route.Pattern)

@@ -130,7 +130,9 @@ func isCleared(origin, cleared string) bool {
 func (sc *Scope) deletions(s *Snapshot, is func(record) bool) (ops []Op) {
 	for rec := range s.records {
 		if is(rec) && sc.Covers(rec.pattern()) {
-			ops = append(ops, Op{Verb: VerbDelete, Route: NewRoute(rec.pattern(), rec.address()), Origin: rec.origin()})
+			op := Op{Verb: VerbDelete, Route: NewRoute(rec.pattern(), rec.address()), Origin: rec.origin()}
+			op.Route.Mode = rec.mode()
+			ops = append(ops, op)
 		}
 	}
 	return ops

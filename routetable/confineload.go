@@ -206,6 +206,9 @@ func (a *arrangement) insertions(keep []bool) (ops []Op) {
 		}
 		op := next
 		op.Route = NewRoute(a.l.routes.texts(x.index))
+		if a.l.routes.at(x.index, new(Route)).isStandby() { // The merge finds it by that.
+			op.Route.Mode = ModeLinkStandby
+		}
 		if old := a.l.e.recordOf(a.l.old[x.index]); old != nil { // A load keeps a route's origin.
 			op.Route.Origin = old.origin()
 		}

@@ -20,7 +20,7 @@ func (e *routeError) byOp(ops []Op) error {
 	for i, op := range slices.Backward(ops) {
 		switch op.Verb {
 		case VerbAdd, VerbInsert, VerbReplace, VerbReplaceAll:
-			if op.Route.Pattern != e.route.Pattern || op.Verb != VerbReplaceAll && key(op.Route.Address) != e.route.c.key {
+			if op.Route.Pattern != e.route.Pattern || op.Verb != VerbReplaceAll && keyFor(op.Route.Mode, key(op.Route.Address)) != e.route.c.key {
 				continue
 			}
 		case VerbLoad:

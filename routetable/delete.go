@@ -6,10 +6,9 @@ import (
 )
 
 func (e *edit) delete(op *Op) error {
-	k := key(op.Route.Address)
-	r := e.find(op.Route.Pattern, k, op.Origin)
+	r := e.findMeant(op)
 	if r == nil {
-		e.note("nothing to delete%s", e.learnedHint(op.Route.Pattern, k, op.Origin))
+		e.note("nothing to delete%s", e.learnedHint(op.Route.Pattern, key(op.Route.Address), op.Origin))
 		return nil
 	}
 	e.drop(r)

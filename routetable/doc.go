@@ -9,7 +9,8 @@
 //
 //	routes     route.go, columns.go, mode.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses, and encode.go encodes it
 //	lookups    matcher.go and fitting.go find routes, lookup.go groups them; group.go, snapshot.go;
-//	           resolve.go follows names that lead to names; lookuplink.go finds the link routes of an address
+//	           resolve.go follows names that lead to names; lookuplink.go finds the link routes of an address,
+//	           and standby.go its standby routes
 //	caches     cache.go, routecache.go, matchcache.go; recentchanges.go says which entries are still valid
 //	indexes    index.go (adding), probes.go (searching), outline.go, filter.go;
 //	           compact.go for small tables; crowd.go for many routes of a pattern
@@ -129,6 +130,9 @@
 //
 //   - An add compares only the columns that it names with an existing route. It inherits the group's
 //     balance unless it names one.
+//   - A standby route may have the pattern and the address of another route. A set or a delete then
+//     means the other, unless it has the standby's mode. A delete that has no mode takes a standby
+//     before a route with ModeLink.
 //   - An insert takes its anchor's order unless it names one. "After a pattern" means after the
 //     pattern's last route.
 //   - A replace keeps id, origin, position, note and name, and resets every other unnamed column.

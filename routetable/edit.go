@@ -195,7 +195,7 @@ func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 		c.template = compileTemplate(r.Address)
 	}
 	if !c.template.literal {
-		c.key = templateKey(r.Address)
+		c.key = keyFor(r.Mode, templateKey(r.Address))
 		return nil
 	}
 	value := c.template.of(r.Address)
@@ -203,7 +203,7 @@ func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 	if err := h.Parse(value); err != nil {
 		return err
 	}
-	c.key, c.hop, c.warning = h.Key, h.Hop, h.Warning
+	c.key, c.hop, c.warning = keyFor(r.Mode, h.Key), h.Hop, h.Warning
 	c.match[0] = Match{Result: value, Problem: h.Problem}
 	if h.Problem == "" {
 		c.match[0].Hop = &c.hop
@@ -214,6 +214,9 @@ func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 // holds reports whether c is known to be what compile makes of r. It is not known of a selector.
 func (c *compiled) holds(r *Route) bool {
 	if c.pattern.Text != r.Pattern || r.Selector != "" || (c.when == nil) != (r.When == "") || c.when != nil && c.when.String() != r.When {
+		return false
+	}
+	if isStandbyKey(c.key) != r.isStandby() {
 		return false
 	}
 	if c.template == &literalTemplate {
@@ -492,6 +495,7 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 			return nil, Change{}, err
 		}
 	}
+	c.ranksModes = s.ranksModes(c.Lists())
 	if err := s.checkObjects(); len(c.Objects) > 0 && err != nil {
 		return nil, Change{}, err
 	}

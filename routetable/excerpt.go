@@ -203,7 +203,7 @@ func (x *excerpt) restore(text string) (parts []string, ok bool) {
 	followUpTo := func(line int) {
 		for ; len(routes) > 0 && routes[0].line < line; routes = routes[1:] {
 			r := &routes[0]
-			if rec := x.table.findRecord(r.Pattern, r.Address, keyHash32(key(r.Address)), OriginOperator); rec == nil {
+			if rec := x.table.findRecord(r.Pattern, r.Address, keyHash32(keyOf(r).key), OriginOperator); rec == nil {
 				ok = false
 			} else if !seen[rec.slot()] {
 				seen[rec.slot()] = true

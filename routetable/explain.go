@@ -105,8 +105,8 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 	s.explainNames(x.Matches, groups, barriers, property)
 	x.Near = s.near(routed)
 	x.Hops = s.hops(x.Hops, groups, barriers.choose, property)
-	if s.HasLinkRoutes() {
-		if links := s.explainLinks(addr); len(links.Senders.Hops)+len(links.Receivers.Hops) > 0 {
+	if s.links.count > 0 {
+		if links := s.explainLinks(addr); len(links.Senders.Hops)+len(links.Receivers.Hops)+len(links.Standby) > 0 {
 			x.Links = links
 		}
 	}
@@ -235,6 +235,8 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 		return whyDeclined(r, property)
 	}
 	switch {
+	case r.isStandby():
+		return "a standby route takes no messages and claims no links"
 	case winner == nil:
 		return "no required route was found"
 	case r.isLastResort() && !winner.isLastResort():

@@ -5,6 +5,9 @@ type LinkExplanation struct {
 	Senders   LinkFate `json:"senders"`
 	Receivers LinkFate `json:"receivers"`
 
+	// Standby lists the hops of the standby routes. A passed link is also attached at one of them.
+	Standby []string `json:"standby,omitempty"`
+
 	// Homes lists the listeners that have a home. A running router fills it.
 	Homes []Home `json:"homes,omitempty"`
 }
@@ -26,7 +29,11 @@ type Home struct {
 
 // explainLinks returns what takes the links to an address.
 func (s *Snapshot) explainLinks(addr string) *LinkExplanation {
-	return &LinkExplanation{Senders: s.linkFate(addr, true), Receivers: s.linkFate(addr, false)}
+	x := &LinkExplanation{Senders: s.linkFate(addr, true), Receivers: s.linkFate(addr, false)}
+	for _, m := range s.LookupStandby(addr, nil).Matches {
+		x.Standby = append(x.Standby, m.Hop.Text)
+	}
+	return x
 }
 
 func (s *Snapshot) linkFate(addr string, isSender bool) LinkFate {

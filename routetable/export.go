@@ -66,7 +66,7 @@ func (x *historyEntry) sharedPart() *historyEntry {
 		case it.route == nil:
 			u = appendText(appendText(append(u, itemAbsent), it.pattern), it.key)
 		case isLocal(it):
-			u = appendText(appendText(append(u, itemAbsent), it.pattern), key(it.route.address()))
+			u = appendText(appendText(append(u, itemAbsent), it.pattern), it.route.key())
 		default:
 			u = append(append(u, itemRoute), it.route...)
 		}

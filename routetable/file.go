@@ -79,7 +79,7 @@ type comments struct {
 // routeKey tells routes apart as the table does.
 type routeKey struct{ pattern, key string }
 
-func keyOf(r *Route) routeKey { return routeKey{r.Pattern, key(r.Address)} }
+func keyOf(r *Route) routeKey { return routeKey{r.Pattern, keyFor(r.Mode, key(r.Address))} }
 
 // FileError says where in a file something is wrong.
 type FileError struct {

@@ -134,7 +134,7 @@ func (f *finder) find(text, normal, origin string) *Route {
 // findNormal returns the record of the route that find would.
 func (f *finder) findNormal(text, normal, origin string) (found record) {
 	f.withHash(text, textKind(text), keyHash32(normal), func(rec record) bool {
-		if f.s.reaches(origin, rec.origin()) && key(rec.address()) == normal {
+		if f.s.reaches(origin, rec.origin()) && rec.key() == normal {
 			found = rec
 		}
 		return found == nil
@@ -142,7 +142,7 @@ func (f *finder) findNormal(text, normal, origin string) (found record) {
 	return found
 }
 
-// findRecord is find for an address as it was written, whose normal form has the given hash.
+// findRecord is find for an address as it was written, whose key has the given hash.
 func (f *finder) findRecord(text, address string, hash uint32, origin string) (found record) {
 	f.withHash(text, textKind(text), hash, func(rec record) bool {
 		if f.s.reaches(origin, rec.origin()) && sameAddress(rec.address(), address) {
@@ -158,7 +158,7 @@ func (f *finder) findRecord(text, address string, hash uint32, origin string) (f
 func (f *finder) edge(text, normal string, configured, last bool) *Route {
 	var best record
 	take := func(rec record) bool {
-		if Configured(rec.origin()) == configured && (normal == "" || key(rec.address()) == normal) &&
+		if Configured(rec.origin()) == configured && (normal == "" || rec.key() == normal) &&
 			(best == nil || rec.before(best) != last) {
 			best = rec
 		}

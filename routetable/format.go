@@ -1,6 +1,9 @@
 package routetable
 
-import "slices"
+import (
+	"iter"
+	"slices"
+)
 
 // Format is the first version of the stored form of routes that can hold some routes. Older releases
 // read neither a state directory, nor an export, nor ops that need a later version than theirs.
@@ -12,15 +15,21 @@ type Format struct {
 // LatestFormatVersion returns the last version that this release reads.
 func LatestFormatVersion() uint32 { return latestFormatVersion }
 
-const latestFormatVersion = 5
+const latestFormatVersion = 6
 
 var firstFormat = Format{Version: 1}
+
+// rankedFormat is that of a table in which link-senders wins over link under one pattern. Earlier
+// releases would refuse the edit, and would give the senders to whichever route comes first.
+var rankedFormat = Format{6, "mode=link-senders beside mode=link"}
 
 // format returns the format that the route needs. A directory stays at version 1, which older routers
 // read, until it stores a route that needs a later one. It does not go back, because the history
 // keeps the route.
 func (r *Route) format() Format {
 	switch {
+	case r.isStandby():
+		return Format{6, "mode=link-standby"}
 	case r.Mode != ModeMessage:
 		return Format{5, "mode"}
 	case r.Encode != EncodeNone:
@@ -68,6 +77,62 @@ func FormatOf(ops []Op) Format {
 	return f
 }
 
+// FormatOf returns the format that the ops need if they are applied to s.
+func (s *Snapshot) FormatOf(ops []Op) Format {
+	f := FormatOf(ops)
+	isSet := func(op Op) bool { return op.Verb == VerbSet }
+	mayRankModes := f.Version == 5 || f.Version < 5 && s.HasLinkRoutes() && slices.ContainsFunc(ops, isSet)
+	if !mayRankModes {
+		return f
+	}
+	if c, err := s.Rehearse(ops...); err == nil && c.ranksModes {
+		return rankedFormat
+	}
+	return f
+}
+
+// ranksModes reports whether a change needs rankedFormat.
+func (s *Snapshot) ranksModes(changed ChangeLists) bool {
+	return s.hasRankedModes(func(yield func(record) bool) {
+		for _, routes := range [...]RouteList{changed.Added, changed.Updated} {
+			for i := range routes.Len() {
+				if !yield(s.record(uint32(routes.id(i)))) {
+					return
+				}
+			}
+		}
+	})
+}
+
+// hasRankedModes reports whether one of the records shares its senders with a route of another mode,
+// outside a group.
+func (s *Snapshot) hasRankedModes(records iter.Seq[record]) (found bool) {
+	if s.links.count < 2 {
+		return false
+	}
+	seen := map[linkRank]bool{}
+	for rec := range records {
+		rank := rankOf(rec)
+		if !rank.mode.Passes(true) || seen[rank] {
+			continue
+		}
+		read := 0
+		s.recordsOf(rank.pattern, func(o record) bool {
+			other := rankOf(o)
+			read++
+			found = other.mode.Passes(true) && other.mode != rank.mode && other.fallback == rank.fallback && !areOneGroup(o, rec)
+			return !found
+		})
+		if found {
+			return true
+		}
+		if read > manyRoutes {
+			seen[rank] = true
+		}
+	}
+	return false
+}
+
 // Format returns the format that the stored routes and the history need. It reads all of them.
 func (t *Table) Format() Format {
 	t.editMu.Lock()
@@ -79,6 +144,9 @@ func (t *Table) Format() Format {
 // formatOfState returns the format of what writeState writes.
 func formatOfState(s *Snapshot, keeps func(origin string) bool, entries []*historyEntry) Format {
 	f := firstFormat
+	if s.hasRankedModes(s.records) {
+		f = rankedFormat
+	}
 	for rec := range s.records {
 		f.includeRecord(rec, keeps)
 	}
@@ -92,6 +160,9 @@ func formatOfState(s *Snapshot, keeps func(origin string) bool, entries []*histo
 func versionFor(changes []Change) uint32 {
 	f := firstFormat
 	for i := range changes {
+		if changes[i].ranksModes {
+			f = rankedFormat
+		}
 		l := changes[i].Lists()
 		for _, routes := range [...]RouteList{l.Added, l.Updated} {
 			for r := range routes.All() {

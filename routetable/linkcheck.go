@@ -45,20 +45,28 @@ func mayBeAMQP(text string) bool {
 	return normal[0] == '$' || strings.HasPrefix(normal, "amqp:") || strings.HasPrefix(normal, "amqps:")
 }
 
-// checkFanOut refuses a change after which a link would take two routes of one pattern.
+// linkRank is what the link routes have in common of which a link takes one.
+type linkRank struct {
+	pattern  string
+	fallback bool
+	mode     Mode
+}
+
+func rankOf(rec record) linkRank { return linkRank{rec.pattern(), rec.fallback(), rec.mode()} }
+
+// areOneGroup reports whether a pick chooses between two link routes of one pattern.
+func areOneGroup(a, b record) bool { return a.pick() == b.pick() && a.pick() != PickAll }
+
+// checkFanOut refuses a change after which a link would take two routes of one pattern and mode.
 func (s *Snapshot) checkFanOut(changed ChangeLists) error {
 	if s.links.count < 2 {
 		return nil
 	}
-	type rank struct {
-		pattern  string
-		fallback bool
-	}
-	crowded := map[rank]bool{} // Those with many routes are checked only once.
+	crowded := map[linkRank]bool{} // Those with many routes are checked only once.
 	for _, routes := range [...]RouteList{changed.Added, changed.Updated} {
 		for i := routes.Len() - 1; i >= 0; i-- {
 			rec := s.record(uint32(routes.id(i)))
-			if !rec.isLink() || crowded[rank{rec.pattern(), rec.fallback()}] {
+			if !rec.isLink() || crowded[rankOf(rec)] {
 				continue
 			}
 			rival, read := s.fanOutRival(rec)
@@ -67,19 +75,20 @@ func (s *Snapshot) checkFanOut(changed ChangeLists) error {
 				return &routeError{atLine(r, fanOutError(r, s.peekRoute(rival.slot()))), r}
 			}
 			if read > manyRoutes {
-				crowded[rank{rec.pattern(), rec.fallback()}] = true
+				crowded[rankOf(rec)] = true
 			}
 		}
 	}
 	return nil
 }
 
-// fanOutRival returns a link route that a sender would take as well as rec, or nil, and the number of
+// fanOutRival returns a link route that a link would take as well as rec, or nil, and the number of
 // routes that it has read.
 func (s *Snapshot) fanOutRival(rec record) (rival record, read int) {
+	rank := rankOf(rec)
 	s.recordsOf(rec.pattern(), func(o record) bool {
 		read++
-		if o.isLink() && o.slot() != rec.slot() && o.fallback() == rec.fallback() && (o.pick() != rec.pick() || o.pick() == PickAll) {
+		if o.isLink() && o.slot() != rec.slot() && !areOneGroup(o, rec) && rankOf(o) == rank {
 			rival = o
 		}
 		return rival == nil
@@ -112,7 +121,7 @@ type overlapFinder struct {
 
 // warnOverlaps appends the warnings about the routes that a small change adds or updates.
 func (s *Snapshot) warnOverlaps(dst []Warning, c *Change) []Warning {
-	if !s.HasLinkRoutes() || len(c.Added)+len(c.Updated) > bulk {
+	if s.links.count == 0 || len(c.Added)+len(c.Updated) > bulk {
 		return dst
 	}
 	f := overlapFinder{s, editOverlapReads}
@@ -182,7 +191,7 @@ func sharedAddress(p *pattern.Pattern, sample string, q *pattern.Pattern) (strin
 // describeOverlap says what follows for r from sharing addr with o, or returns "" if nothing does.
 // That a fallback gives way to other routes is what it is for.
 func (s *Snapshot) describeOverlap(r, o *Route, addr string) string {
-	if o.Optional || o.Fallback != r.Fallback || !Configured(o.Origin) {
+	if o.Optional || o.Fallback != r.Fallback || !Configured(o.Origin) || o.isStandby() != r.isStandby() {
 		return ""
 	}
 	example := short(arrowField(addr))
@@ -193,6 +202,9 @@ func (s *Snapshot) describeOverlap(r, o *Route, addr string) string {
 		return "it gets no messages for " + example + ": the link route " + routeText(o) + " hides it"
 	case isLink && o.Pattern != r.Pattern:
 		g, _ := s.LookupLink(addr, true)
+		if r.isStandby() {
+			g = s.LookupStandby(addr, nil)
+		}
 		what := "it overlaps the link route " + routeText(o)
 		if len(g.Matches) > 0 {
 			what += ": for " + example + " the pattern " + short(arrowField(g.Pattern)) + " wins"

@@ -102,7 +102,7 @@ func (l *linter) routesOf(pattern string) *patternRoutes {
 
 // alwaysCounts reports whether the route is used for whatever its pattern matches.
 func (r *Route) alwaysCounts() bool {
-	return !r.Optional && r.c.when == nil && r.c.match[0].Problem == "" && !r.isLastResort()
+	return !r.Optional && r.c.when == nil && r.c.match[0].Problem == "" && !r.isLastResort() && !r.isStandby()
 }
 
 func warning(r *Route, what string) Warning {

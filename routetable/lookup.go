@@ -139,7 +139,7 @@ func (m *Matcher) appendGroups(dst []Group, s *Snapshot, addr string, routes []*
 // It returns the groups of link routes that would have won if their addresses were usable. They belong
 // in the result, so that a caller's cache can see that it depends on captured text.
 func (m *Matcher) draft(s *Snapshot, addr string, routes []*Route, fallback bool) (failed []Group) {
-	if !s.HasLinkRoutes() {
+	if s.links.count == 0 {
 		m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Fallback == fallback })
 		return nil
 	}
@@ -240,13 +240,19 @@ const manyRoutes = 32
 type groupKey struct {
 	pick               Pick
 	fallback, optional bool
+	mode               Mode // ModeMessage unless the mode sets the route apart
 	pattern            string
 }
 
 // groupOf returns what the routes of r's group have in common. Where a group picks one route, the
-// optional ones form a group of their own, so that they never take the copy that counts.
+// optional ones form a group of their own, so that they never take the copy that counts. So do
+// standby routes, and a link-senders route without a pick.
 func groupOf(r *Route) groupKey {
-	return groupKey{r.Pick, r.Fallback, r.Optional && r.Pick != PickAll, r.Pattern}
+	k := groupKey{pick: r.Pick, fallback: r.Fallback, optional: r.Optional && r.Pick != PickAll, pattern: r.Pattern}
+	if r.isStandby() || r.Mode == ModeLinkSenders && r.Pick == PickAll {
+		k.mode = r.Mode
+	}
+	return k
 }
 
 // appendDrafts applies the match mode to drafts, expands their addresses, and appends them as groups.

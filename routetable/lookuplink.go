@@ -31,8 +31,8 @@ func (c *Claim) UnmarshalText(text []byte) error {
 	return err
 }
 
-// HasLinkRoutes reports whether any route has another mode than ModeMessage. It reads one counter.
-func (s *Snapshot) HasLinkRoutes() bool { return s.links.count > 0 }
+// HasLinkRoutes reports whether any route has ModeLink or ModeLinkSenders. It reads two counters.
+func (s *Snapshot) HasLinkRoutes() bool { return s.links.count > s.links.standbys }
 
 // HasSameLinkPatterns reports whether two tables have link routes for the same patterns, and as many for each. It
 // compares two hashes.
@@ -41,6 +41,7 @@ func (s *Snapshot) HasSameLinkPatterns(other *Snapshot) bool { return s.links ==
 // linkSummary describes a table's link routes without listing them.
 type linkSummary struct {
 	count    int
+	standbys int    // how many of those have ModeLinkStandby
 	patterns uint64 // the sum of their hashes
 }
 
@@ -51,6 +52,12 @@ func (x *linkSummary) replace(old, next record) {
 	}
 	if next.isLink() {
 		x.count, x.patterns = x.count+1, x.patterns+hashAddress(next.pattern())
+	}
+	if old.mode() == ModeLinkStandby {
+		x.standbys--
+	}
+	if next.mode() == ModeLinkStandby {
+		x.standbys++
 	}
 }
 
@@ -81,7 +88,8 @@ func (s *Snapshot) withoutHidden(addr string, routes []*Route) []*Route {
 //
 // For ClaimLink and ClaimFallback, the group holds the matches of one pattern, each with an amqp or
 // amqps Hop. Of several patterns a literal one wins, and otherwise the first in table order. In match
-// mode first, table order alone decides.
+// mode first, table order alone decides. Under one pattern, ModeLinkSenders wins over ModeLink,
+// unless a pick makes the routes one group. Standby routes claim nothing.
 //
 // LookupLink uses no cache of addresses. It allocates as [Snapshot.LookupUncached] does.
 func (s *Snapshot) LookupLink(address string, isSender bool) (Group, Claim) {
@@ -116,7 +124,13 @@ func (s *Snapshot) LookupLinkAmong(address string, isSender bool, takes func(pat
 // order. It considers either the fallback routes or the others. The group is empty if there is none.
 // failed lists the groups that were passed over because none of their addresses is usable.
 func (m *Matcher) linkGroup(s *Snapshot, addr string, routes []*Route, isSender, fallback bool) (winner Group, failed []Group) {
-	m.drafts = groupRoutes(m.drafts[:0], routes, func(r *Route) bool { return r.Mode.Passes(isSender) && r.Fallback == fallback })
+	return m.winningGroup(s, addr, routes, func(r *Route) bool { return r.Mode.Passes(isSender) && r.Fallback == fallback })
+}
+
+// winningGroup is linkGroup among the routes for which holds is true.
+func (m *Matcher) winningGroup(s *Snapshot, addr string, routes []*Route, holds func(*Route) bool) (winner Group, failed []Group) {
+	m.drafts = groupRoutes(m.drafts[:0], routes, holds)
+	putSendersFirst(m.drafts)
 	for i := range m.drafts {
 		d := &m.drafts[i]
 		literal := d.pattern.IsLiteral()
@@ -136,6 +150,16 @@ func (m *Matcher) linkGroup(s *Snapshot, addr string, routes []*Route, isSender,
 		}
 	}
 	return winner, failed
+}
+
+// putSendersFirst gives a group of link-senders routes the place of the first group of its pattern.
+func putSendersFirst(drafts []draftGroup) {
+	for i := range drafts {
+		if r := drafts[i].first(); r.Mode == ModeLinkSenders {
+			first := slices.IndexFunc(drafts, func(d draftGroup) bool { return d.first().Pattern == r.Pattern })
+			drafts[first], drafts[i] = drafts[i], drafts[first]
+		}
+	}
 }
 
 // claimsMessages reports whether a message route claims the senders of addr. routes are those that

@@ -18,7 +18,7 @@ func describeLink(g Group, claim Claim) string {
 }
 
 func TestWhatClaimsALink(t *testing.T) {
-	const link, senders = " ; mode=link\n", " ; mode=link-senders\n"
+	const link, senders, standby = " ; mode=link\n", " ; mode=link-senders\n", " ; mode=link-standby\n"
 	for _, c := range []struct{ name, table, address, sender, receiver, messages string }{
 		{"a link route takes both", "* --> b/$1" + link, "q", "link amqp://b/q", "link amqp://b/q", "amqp://b/q"},
 		{"link-senders leaves receivers to the next pattern", "* --> old/$1" + link + "q --> new/q" + senders, "q", "link amqp://new/q", "link amqp://old/q", "amqp://new/q"},
@@ -26,6 +26,11 @@ func TestWhatClaimsALink(t *testing.T) {
 		{"in match mode first a literal has no privilege", "match: first\n* --> a" + link + "q --> b" + link, "q", "link amqp://a", "link amqp://a", "amqp://a"},
 		{"a link route outranks earlier message routes", "match: first\nq --> m\n* --> a" + link, "q", "link amqp://a", "link amqp://a", "amqp://a"},
 		{"optional routes stay", "q --> m\nq --> tap ; optional\nq --> a" + link, "q", "link amqp://a", "link amqp://a", "amqp://tap amqp://a"},
+		{"under one pattern link-senders wins", "q --> a" + link + "q --> b" + senders + "q --> b" + standby, "q", "link amqp://b", "link amqp://a", "amqp://b"},
+		{"it wins at the place of the pattern", "q* --> a" + link + "* --> c" + link + "q* --> b" + senders, "q", "link amqp://b", "link amqp://a", "amqp://b"},
+		{"it wins over a group", "q --> a ; pick=any" + link + "q --> c ; pick=any" + link + "q --> b" + senders, "q", "link amqp://b", "link amqp://a amqp://c", "amqp://b"},
+		{"a standby claims nothing", "q --> a" + standby, "q", "none", "none", ""},
+		{"a standby hides nothing", "match: first\nq --> a" + standby + "* --> m ; fallback", "q", "none", "none", "amqp://m"},
 		{"a group keeps its order", "q --> a ; pick=first" + senders + "q --> b ; pick=first" + link, "q", "link amqp://a amqp://b", "link amqp://b", "amqp://a amqp://b"},
 		{"a message route claims senders whatever its selector", "q --> m ; selector=x\n* --> a ; fallback" + link, "q", "messages", "fallback amqp://a", "amqp://a"},
 		{"fallback and optional routes claim nothing", "q --> m ; fallback\nq --> tap ; optional", "q", "none", "none", "amqp://tap amqp://m"},
@@ -50,14 +55,17 @@ func naiveLink(s *Snapshot, addr string, isSender bool) ([]uint64, Claim) {
 	fitting := slices.DeleteFunc(slices.Collect(s.Routes()), func(r *Route) bool { return !r.c.pattern.Fits(addr) })
 	winners := func(fallback bool) (ids []uint64) {
 		links := slices.DeleteFunc(slices.Clone(fitting), func(r *Route) bool {
-			return r.Fallback != fallback || r.Mode == ModeMessage || r.Mode == ModeLinkSenders && !isSender
+			return r.Fallback != fallback || !r.Mode.Passes(isSender)
 		})
 		first := 0
 		if s.Match() == MatchAll {
 			first = max(0, slices.IndexFunc(links, func(r *Route) bool { return r.Pattern == addr }))
 		}
 		for _, r := range links {
-			if r.Pattern == links[first].Pattern {
+			outranks := func(o *Route) bool {
+				return o.Pattern == r.Pattern && o.Mode > r.Mode && (o.Pick != r.Pick || o.Pick == PickAll)
+			}
+			if r.Pattern == links[first].Pattern && !slices.ContainsFunc(links, outranks) {
 				ids = append(ids, r.ID)
 			}
 		}
@@ -91,7 +99,7 @@ func requiredIDs(groups ...Group) (ids []uint64) {
 func randomLinkEdit(rnd *rand.Rand) Op {
 	patterns := []string{"a", "b", "ab", "a*", "*b", "*", "%"}
 	r := NewRoute(patterns[rnd.IntN(len(patterns))], fmt.Sprint("amqp://h", rnd.IntN(12)))
-	r.Mode, r.Pick, r.Order, r.Fallback = Mode(max(0, rnd.IntN(6)-3)), Pick(rnd.IntN(3)), rnd.IntN(2), rnd.IntN(4) == 0
+	r.Mode, r.Pick, r.Order, r.Fallback = Mode(max(0, rnd.IntN(7)-3)), Pick(rnd.IntN(3)), rnd.IntN(2), rnd.IntN(4) == 0
 	switch rnd.IntN(16) {
 	case 0:
 		return Op{Verb: VerbMatch, Match: MatchMode(rnd.IntN(2))}
@@ -167,7 +175,7 @@ func TestEditsThatALinkCannotFollowAreRefused(t *testing.T) {
 		name, want string
 		edit       func(*Table) (Change, error)
 	}{
-		{"a second route with pick all", "a link would take both q --> a (pick all) and q --> b (pick all)", add("q", "b", WithMode(ModeLinkSenders))},
+		{"a second route with pick all", "a link would take both q --> a (pick all) and q --> b (pick all)", add("q", "b", link)},
 		{"a second group", "give both routes pick first", add("q", "b", link, WithPick(PickFirst))},
 		{"a set", "would take both", func(table *Table) (Change, error) { return table.Set("q", "m", link) }},
 		{"a replace-all", "would take both", func(table *Table) (Change, error) { return table.ReplaceAll("q", []string{"b", "c"}, link) }},
@@ -180,7 +188,7 @@ func TestEditsThatALinkCannotFollowAreRefused(t *testing.T) {
 		{"a name", "cannot lead to route:q", add("r", "route:q", link)},
 		{"a captured name", "cannot lead to topic:$1", add("r*", "topic:$1", link)},
 		{"another scheme", "cannot lead to http://h/$1", add("r*", "http://h/$1", link)},
-		{"an unknown mode", "use message, link, link-senders", add("r", "b", WithMode(3))},
+		{"an unknown mode", "use message, link, link-senders", add("r", "b", WithMode(4))},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			table := tableOf(t, "q --> a ; mode=link\nq --> m\nq --> spare ; mode=link ; fallback ; timeout=1s ; retry=1 ; dead-letter=DLQ")

@@ -77,6 +77,7 @@ func (sc *Scope) UnmaskAddress(pattern, text string, s *Snapshot) string {
 			alike = append(alike, r.Address)
 		}
 	}
+	alike = slices.Compact(alike) // A standby route may share its address.
 	if len(alike) == 1 {
 		return alike[0]
 	}

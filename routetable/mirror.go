@@ -49,19 +49,16 @@ type delta struct {
 	objects  map[string]string // those that changed, or all if whole is set
 
 	whole  []record // all routes, in place of the two lists
-	gone   []routeName
+	gone   []routeKey
 	routes []placement // in table order
 }
-
-// routeName identifies a shared route.
-type routeName struct{ pattern, address string }
 
 // placement is a route that is new or has changed.
 type placement struct {
 	route  record
-	was    *routeName // nil for a new route
-	stays  bool       // it keeps its place
-	anchor record     // it goes before this route, which stays; nil is behind all others
+	was    *routeKey // nil for a new route
+	stays  bool      // it keeps its place
+	anchor record    // it goes before this route, which stays; nil is behind all others
 }
 
 // Mirror returns the op that makes a mirror agree with s. It costs time for every route.
@@ -87,7 +84,7 @@ func (e *edit) deltaOf(c *Change) *delta {
 		d.objects[o.Name] = o.After
 	}
 	for r := range l.Removed.All() {
-		d.gone = append(d.gone, routeName{r.Pattern, r.Address})
+		d.gone = append(d.gone, keyOf(r))
 	}
 	for r := range l.Added.All() {
 		d.routes = append(d.routes, placement{route: s.record(uint32(r.ID))})
@@ -96,7 +93,7 @@ func (e *edit) deltaOf(c *Change) *delta {
 		was := l.Before.compiled(i)
 		now := s.record(uint32(was.ID))
 		stays := now.orderKey() == was.orderKey() && !e.renumbered && !e.isMoved(was.ID)
-		d.routes = append(d.routes, placement{route: now, was: &routeName{was.Pattern, was.Address}, stays: stays})
+		d.routes = append(d.routes, placement{route: now, was: new(keyOf(was)), stays: stays})
 	}
 	slices.SortFunc(d.routes, func(a, b placement) int {
 		if a.route.before(b.route) {
@@ -162,22 +159,22 @@ func (e *edit) setMatchOf(mark string, mode MatchMode) {
 
 func (e *edit) mirrorRoutes(d *delta) error {
 	missing := false
-	find := func(pattern, address string) *Route {
-		r := e.find(pattern, key(address), OriginOperator)
+	find := func(k routeKey) *Route {
+		r := e.find(k.pattern, k.key, OriginOperator)
 		missing = missing || r == nil
 		return r
 	}
 	// All are found first, because one route may take the address of another.
 	var leaving []*Route
-	for _, name := range d.gone {
-		leaving = append(leaving, find(name.pattern, name.address))
+	for _, k := range d.gone {
+		leaving = append(leaving, find(k))
 	}
 	old := make([]*Route, len(d.routes))
 	for i, p := range d.routes {
 		if p.was == nil {
 			continue
 		}
-		if old[i] = find(p.was.pattern, p.was.address); !p.stays {
+		if old[i] = find(*p.was); !p.stays {
 			leaving = append(leaving, old[i])
 		}
 	}
@@ -201,7 +198,7 @@ func (e *edit) mirrorRoutes(d *delta) error {
 		r := p.newRoute()
 		if p.anchor == nil {
 			r.pos = e.lastPos()
-		} else if anchor := find(p.anchor.pattern(), p.anchor.address()); anchor != nil {
+		} else if anchor := find(routeKey{p.anchor.pattern(), p.anchor.key()}); anchor != nil {
 			r.pos = e.posBeside(anchor, true)
 		} else {
 			return errNotMirror

@@ -8,9 +8,10 @@ const (
 	ModeMessage     Mode = iota // the router takes each message and forwards it
 	ModeLink                    // senders and receivers are attached at the route's hop
 	ModeLinkSenders             // only senders are
+	ModeLinkStandby             // it claims nothing: links that other routes pass are also attached at its hop
 )
 
-var modeNames = [...]string{"message", "link", "link-senders"}
+var modeNames = [...]string{"message", "link", "link-senders", "link-standby"}
 
 func (m Mode) String() string { return nameOf(modeNames[:], int(m)) }
 

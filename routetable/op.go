@@ -132,6 +132,8 @@ type Change struct {
 	moved  []record     // the routes of which only the position has changed
 	delta  *delta       // for Mirror; set if the table has a mirror
 	packed *ChangeLists // instead of Added, Removed, Updated and Before
+
+	ranksModes bool // see Snapshot.ranksModes
 }
 
 // Changed reports whether the table is another than before.

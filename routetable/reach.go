@@ -100,7 +100,7 @@ func (r *Route) isLastResort() bool {
 
 // withoutLastResorts removes, in place, the routes that give way to another of the list.
 func withoutLastResorts(routes []*Route) []*Route {
-	carries := func(r *Route) bool { return !r.Optional && !r.isLastResort() }
+	carries := func(r *Route) bool { return !r.Optional && !r.isLastResort() && !r.isStandby() }
 	if !slices.ContainsFunc(routes, (*Route).isLastResort) || !slices.ContainsFunc(routes, carries) {
 		return routes
 	}

@@ -18,7 +18,7 @@ import (
 //	 8  u32 serial: together the id
 //	12  i32 order
 //	16  i64 position
-//	24  u32 hash of the address in normalised form
+//	24  u32 hash of the key: the address in normalised form, marked for a standby
 //	28  u8 pick, u8 balance, u8 flags, u8 unused
 //	32  u32 length of the pattern
 //	36  u32 length of the address
@@ -89,6 +89,19 @@ func (b record) predicates() int {
 
 // isLink reports whether the route is a link route. b may be nil.
 func (b record) isLink() bool { return b != nil && b.flags()&recLink != 0 }
+
+// mode returns the route's mode. b may be nil. Only the record of a link route is decoded.
+func (b record) mode() Mode {
+	if !b.isLink() {
+		return ModeMessage
+	}
+	var r Route
+	b.decode(&r)
+	return r.Mode
+}
+
+// key returns what tells the route apart from the others of its pattern.
+func (b record) key() string { return keyFor(b.mode(), key(b.address())) }
 
 func (b record) orderKey() persistent.OrderKey {
 	return persistent.OrderKey{Pos: b.pos(), Order: int32(b.order()), Slot: b.slot()}

@@ -7,7 +7,7 @@ import (
 
 func (e *edit) set(op *Op) error {
 	origin := op.Origin
-	old := e.find(op.Route.Pattern, key(op.Route.Address), origin)
+	old := e.findMeant(op)
 	if old == nil {
 		where := ""
 		if origin != "" {

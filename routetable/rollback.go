@@ -255,7 +255,7 @@ func (p *past) configuredGoals(present []record, d *Diff) []goal {
 		if !Configured(rec.origin()) {
 			continue
 		}
-		k := routeKey{rec.pattern(), key(rec.address())}
+		k := routeKey{rec.pattern(), rec.key()}
 		was, differs := p.routes[k]
 		if differs {
 			seen[k] = true

@@ -92,7 +92,7 @@ type compiled struct {
 	pattern  *pattern.Pattern
 	template *template
 	when     *When    // nil is always
-	key      string   // the address in normalised form: routes are told apart by it
+	key      string   // the address in normalised form, marked for a standby: routes are told apart by it
 	match    [1]Match // of a literal address: Result, Hop and Problem
 	hop      Hop      // of a literal address; Hop of the match points here
 	warning  string   // what is probably not meant in a literal address

@@ -151,7 +151,7 @@ func (r *Route) normalAddress() string {
 	if r.c != nil {
 		return r.c.key
 	}
-	return key(r.Address)
+	return keyOf(r).key
 }
 
 // ChangeLists are the lists of a [Change], whether it is packed or not.

@@ -136,7 +136,11 @@ func (s *Snapshot) Position(r *Route) int { return s.order.Rank(r.orderKey()) }
 // Find returns the route with a pattern and an address that an edit by origin would act on, or nil.
 // Among configured routes the origin does not matter. Addresses are compared in normalised form.
 func (s *Snapshot) Find(pattern, address, origin string) *Route {
-	return s.find(pattern, key(address), origin)
+	normal := key(address)
+	if r := s.find(pattern, normal, origin); r != nil || !s.HasStandbyRoutes() {
+		return r
+	}
+	return s.find(pattern, keyFor(ModeLinkStandby, normal), origin)
 }
 
 // Named returns the first route whose Name is name, or nil. It reads every route, in about 50 ns
@@ -291,8 +295,10 @@ func (s *Snapshot) routesFor(addr string) []*Route {
 
 // hasRouteFor reports whether the pattern of any route fits addr.
 func (s *Snapshot) hasRouteFor(addr string) bool {
-	for range s.fitting(addr) {
-		return true
+	for r := range s.fitting(addr) {
+		if !r.isStandby() {
+			return true
+		}
 	}
 	return false
 }

@@ -460,6 +460,9 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 		if r.c.when != nil {
 			whens++
 		}
+		if r.isStandby() {
+			links.standbys++
+		}
 		if r.Mode != ModeMessage {
 			links.count, links.patterns = links.count+1, links.patterns+hashAddress(r.Pattern)
 			if rival, _ := s.fanOutRival(s.record(uint32(r.ID))); rival != nil && !s.follows {

@@ -218,7 +218,7 @@ func (s *Snapshot) before(entries []*historyEntry) *past {
 				}
 				k := routeKey{it.pattern, it.key}
 				if it.route != nil {
-					k.key = key(it.route.address())
+					k.key = it.route.key()
 				}
 				p.routes[k] = pastRoute{it.route, len(p.shifts)}
 			})

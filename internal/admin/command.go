@@ -49,11 +49,13 @@ type Replace struct {
 type ReplaceAll struct {
 	Pattern   string
 	Addresses []string
+	Mode      routetable.Mode
 }
 
 // Delete deletes one row: a configured one, or a learned one of Origin.
 type Delete struct {
 	Pattern, Address, Origin string
+	Mode                     routetable.Mode // tells a standby route from another with its address
 }
 
 // DeletePattern deletes the rows of a pattern.
@@ -205,11 +207,15 @@ func (c ReplaceAll) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 	if err := checkUnmasked(c.Pattern, c.Addresses...); err != nil {
 		return nil, err
 	}
-	return []routetable.Op{{Verb: routetable.VerbReplaceAll, Route: routetable.NewRoute(c.Pattern, ""), Addresses: c.Addresses}}, nil
+	op := routetable.Op{Verb: routetable.VerbReplaceAll, Route: routetable.NewRoute(c.Pattern, ""), Addresses: c.Addresses}
+	op.Route.Mode = c.Mode
+	return []routetable.Op{op}, nil
 }
 
 func (c Delete) plan(*routetable.Snapshot) ([]routetable.Op, error) {
-	return []routetable.Op{{Verb: routetable.VerbDelete, Route: routetable.NewRoute(c.Pattern, c.Address), Origin: c.Origin}}, nil
+	op := routetable.Op{Verb: routetable.VerbDelete, Route: routetable.NewRoute(c.Pattern, c.Address), Origin: c.Origin}
+	op.Route.Mode = c.Mode
+	return []routetable.Op{op}, nil
 }
 
 func (c DeletePattern) plan(*routetable.Snapshot) ([]routetable.Op, error) {

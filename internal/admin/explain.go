@@ -136,6 +136,9 @@ func linksMap(x *routetable.LinkExplanation) map[string]any {
 		return m
 	}
 	body := map[string]any{"senders": fate(x.Senders), "receivers": fate(x.Receivers)}
+	if len(x.Standby) > 0 {
+		body["standby"] = listOf(x.Standby)
+	}
 	var homes []any
 	for _, h := range x.Homes {
 		homes = append(homes, map[string]any{"listener": h.Listener, "name": h.Name, "hops": listOf(h.Hops)})

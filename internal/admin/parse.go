@@ -123,8 +123,12 @@ func parseCommand(operation string, a args) (Command, error) {
 		if err != nil {
 			return nil, err
 		}
+		mode, err := a.mode()
+		if err != nil {
+			return nil, err
+		}
 		origin, err := a.text("origin")
-		return Delete{Pattern: pattern, Address: address, Origin: origin}, err
+		return Delete{Pattern: pattern, Address: address, Origin: origin, Mode: mode}, err
 	case "DELETE-PATTERN":
 		pattern, err := a.required("pattern")
 		if err != nil {
@@ -286,7 +290,15 @@ func (a args) replaceAll() (Command, error) {
 	if len(c.Addresses) == 0 {
 		return nil, refuse(StatusBadRequest, "addresses: empty: use DELETE-PATTERN to delete all routes of a pattern")
 	}
-	return c, nil
+	c.Mode, err = a.mode()
+	return c, err
+}
+
+// mode reads the column mode, for a command that takes no other.
+func (a args) mode() (routetable.Mode, error) {
+	var op routetable.Op
+	err := setColumn(&op, "mode", a["mode"])
+	return op.Route.Mode, err
 }
 
 func (a args) batch() (Command, error) {

@@ -271,6 +271,9 @@ func (k routeKind) update(caller Caller, name, identity string, changes args) (a
 		op.Columns |= routetable.ColName
 	}
 	if op.Columns != 0 {
+		if r.Mode == routetable.ModeLinkStandby && op.Columns&routetable.ColMode == 0 {
+			op.Route.Mode = r.Mode // Another route may have its address.
+		}
 		ch, err := k.c.Do(caller, Set{Route: op.Route, Columns: op.Columns, Origin: learnedOrigin(r)})
 		a = a.with("revision", k.revisionAfter(ch, err))
 		if err != nil {
@@ -301,7 +304,7 @@ func (k routeKind) remove(caller Caller, name, identity string) (answer, error) 
 	if err != nil {
 		return a, err
 	}
-	ch, err := k.c.Do(caller, Delete{Pattern: r.Pattern, Address: r.Address, Origin: learnedOrigin(r)})
+	ch, err := k.c.Do(caller, Delete{Pattern: r.Pattern, Address: r.Address, Origin: learnedOrigin(r), Mode: r.Mode})
 	a = a.with("revision", k.revisionAfter(ch, err))
 	if err != nil {
 		return a, err

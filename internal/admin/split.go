@@ -164,7 +164,7 @@ func (c Split) ops(s *routetable.Snapshot) ([]routetable.Op, error) {
 	}
 	p := &splitPlan{Split: c, fresh: c.used()}
 	for _, r := range routes {
-		if routetable.Configured(r.Origin) {
+		if routetable.Configured(r.Origin) && r.Mode != routetable.ModeLinkStandby {
 			p.classify(r)
 		}
 	}
@@ -175,7 +175,9 @@ func (c Split) ops(s *routetable.Snapshot) ([]routetable.Op, error) {
 		return nil, err
 	}
 	for _, r := range p.dropped {
-		p.ops = append(p.ops, routetable.Op{Verb: routetable.VerbDelete, Route: routetable.NewRoute(c.Pattern, r.Address)})
+		op := routetable.Op{Verb: routetable.VerbDelete, Route: routetable.NewRoute(c.Pattern, r.Address)}
+		op.Route.Mode = r.Mode
+		p.ops = append(p.ops, op)
 	}
 	for _, r := range p.kept {
 		if !p.isPlain(r) {

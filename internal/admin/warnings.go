@@ -54,7 +54,7 @@ func (c *Core) warnOfLinkHops(a answer, ch routetable.Change) {
 	}
 	for _, list := range []routetable.RouteList{lists.Added, lists.Updated} {
 		for r := range list.All() {
-			if r.Mode != routetable.ModeLink && r.Mode != routetable.ModeLinkSenders {
+			if r.Mode == routetable.ModeMessage {
 				continue
 			}
 			if hop, err := routetable.ParseHop(r.Address); err == nil {

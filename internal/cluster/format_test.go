@@ -114,3 +114,36 @@ func TestATableWithANewColumnDoesNotReplaceThatOfOlderMembers(t *testing.T) {
 		t.Errorf("a reseed: %v", err)
 	}
 }
+
+func TestTheModesOfAMoveWaitUntilEveryMemberKnowsThem(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b")
+	a, b := all[0], all[1]
+	a.expectPeers("a", "b")
+	add := func(address string, mode routetable.Mode) error {
+		a.verdict.Store(nil)
+		route := routetable.NewRoute("q", address)
+		route.Mode = mode
+		_, err := a.edit(admin.Add{Route: route})
+		return err
+	}
+	stop := b.downgradeTo(5)
+	eventually(t, "a link route is added", func() bool { return add("old", routetable.ModeLink) == nil })
+	modes := []routetable.Mode{routetable.ModeLinkStandby, routetable.ModeLinkSenders}
+	for _, mode := range modes {
+		eventually(t, "the mode is refused", func() bool {
+			err := add("new", mode)
+			if err == nil {
+				t.Fatalf("a route with %s was added", mode)
+			}
+			return statusOf(err) == admin.StatusConflict && strings.Contains(err.Error(), "mode="+mode.String())
+		})
+	}
+	stop()
+	b.start().await(StateOK)
+	for _, mode := range modes {
+		eventually(t, "the mode is taken", func() bool { return add("new", mode) == nil })
+	}
+	b.expect("q q q")
+	agree(t, a, b)
+}

@@ -122,7 +122,8 @@ func (m *Member) write(fill func(*entry) error) error {
 // stores a blob.
 func (m *Member) encode(p *proposal, beforeStore func() error) error {
 	x := p.request
-	ops, err := x.Plan(m.shared.Snapshot())
+	table := m.shared.Snapshot()
+	ops, err := x.Plan(table)
 	if err != nil {
 		return err
 	}
@@ -130,7 +131,7 @@ func (m *Member) encode(p *proposal, beforeStore func() error) error {
 	if err != nil {
 		return err
 	}
-	if err := m.checkFormat(routetable.FormatOf(ops)); err != nil {
+	if err := m.checkFormat(table.FormatOf(ops)); err != nil {
 		return err
 	}
 	p.edit = edit{User: clip(x.Author.User), From: clip(x.Author.From), Command: clip(x.Author.Command), At: x.Author.At.UnixNano(), IfRevision: x.IfRevision}

@@ -20,7 +20,7 @@ type columnFlag struct {
 }
 
 var columnFlags = []columnFlag{
-	{name: "mode", usage: "what the route forwards, `message|link|link-senders`: messages (default), whole links, or only the links of senders"},
+	{name: "mode", usage: "what the route forwards, `message|link|link-senders|link-standby`: messages (default), whole links, only the links of senders, or nothing while it prepares a move"},
 	{name: "pick", usage: "which routes of the pattern get a message, `all|any|first`: each (default), one, or the first reachable"},
 	{name: "balance", usage: "`MODE` of --pick any: least-busy (default), round-robin, weighted or hash"},
 	{name: "weight", usage: "with --balance weighted, get `N` shares of the messages; 0 counts as 1 and does not stop traffic"},
@@ -84,6 +84,9 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 				}
 				if f := c.Flags().Lookup("origin"); f != nil && f.Changed {
 					m["origin"] = text(f.Value.String())
+				}
+				if f := c.Flags().Lookup("mode"); f != nil && f.Changed {
+					m["mode"] = text(f.Value.String())
 				}
 				e := edit{operation: operation, arguments: m, ifRevision: wantedRevision(c)}
 				if f := c.Flags().Lookup("dry-run"); f != nil {
@@ -151,6 +154,8 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 		return rowArguments(argv, nil), nil
 	})
 	addOrigin(del)
+	del.Flags().String("mode", "", "the route's `MODE`, if a standby route shares its address")
+	replaceAll.Flags().String("mode", "", "the `MODE` of the new routes")
 	deletePattern := verb("delete-pattern PATTERN", "delete all routes of a pattern", "DELETE-PATTERN", cobra.ExactArgs(1), func(argv []string) (map[string]any, error) {
 		return map[string]any{"pattern": text(argv[0])}, nil
 	})
@@ -179,7 +184,7 @@ func completeColumns(c *cobra.Command) {
 }
 
 var flagValues = map[string][]string{
-	"mode":       {"message", "link", "link-senders"},
+	"mode":       {"message", "link", "link-senders", "link-standby"},
 	"pick":       {"all", "any", "first"},
 	"balance":    {"least-busy", "round-robin", "weighted", "hash"},
 	"encode":     {"none", "percent"},

@@ -250,6 +250,9 @@ func drawLinks(p *printer, x *routetable.LinkExplanation) {
 	}
 	p.line("senders: " + describeFate(x.Senders))
 	p.line("receivers: " + describeFate(x.Receivers))
+	if len(x.Standby) > 0 {
+		p.line("standby: passed links are also attached at " + cell(strings.Join(x.Standby, " or ")))
+	}
 	var unclaimed []string
 	if c := x.Senders.Claim; c == routetable.ClaimNone || c == routetable.ClaimFallback {
 		unclaimed = append(unclaimed, "senders")

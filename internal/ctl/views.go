@@ -72,9 +72,9 @@ func linksCommand(r *run) *cobra.Command {
 			{"CONNECTION", "connection", false}, {"CLASS", "class", false}, {"ADDRESS", "address", false}, {"CREDIT", "credit", false},
 			{"IN-FLIGHT", "inFlight", false}, {"MESSAGES", "messages", false}, {"LIMITED", "limited", false},
 			{"STATE", "state", false}, {"HOP", "hop", false}, {"VIRTUAL-HOST", "virtualHost", false}, {"REMOTE", "remote", false}, {"MOVING-TO", "movingTo", false},
-			{"NAME", "name", false}, {"CONTAINER", "container", true}, {"REASON", "reason", false},
+			{"NAME", "name", false}, {"CONTAINER", "container", true}, {"STANDBY", "standby", false}, {"REASON", "reason", false},
 		},
-		sparse: []string{"state", "hop", "virtualHost", "remote", "movingTo", "reason"},
+		sparse: []string{"state", "hop", "virtualHost", "remote", "movingTo", "standby", "reason"},
 	}
 	var class, connection, address string
 	c := r.viewCommand(v)

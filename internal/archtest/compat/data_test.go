@@ -98,6 +98,31 @@ func TestOpsOfVersion5AreRead(t *testing.T) {
 	}
 }
 
+func TestStateOfVersion6Opens(t *testing.T) {
+	checkStates(t, []string{"state-v6/upgraded", "state-v6/compacted"}, func(r *routetable.Route) string { return r.Mode.String() },
+		[]string{"news link", "news link-standby", "news link-senders"}, []string{"news link", "orders link-standby"})
+}
+
+func TestBackupOfVersion6IsRestored(t *testing.T) {
+	backup, err := os.ReadFile("../../../testdata/state-v6/table.backup")
+	must(t, err)
+	table := routetable.New()
+	must(t, table.Restore(backup, nil))
+	if g := table.Snapshot().LookupStandby("news", nil); len(g.Matches) != 1 {
+		t.Errorf("the standby routes are %v", g.Matches)
+	}
+}
+
+func TestOpsOfVersion6AreRead(t *testing.T) {
+	data, err := os.ReadFile("../../../testdata/state-v6/edit.ops")
+	must(t, err)
+	ops, err := routetable.ReadOps(data)
+	must(t, err)
+	if len(ops) != 1 || ops[0].Route.Mode != routetable.ModeLinkStandby || routetable.FormatOf(ops).Version != 6 {
+		t.Errorf("got %+v", ops)
+	}
+}
+
 // checkStates opens the state directories of fixtures. It compares their routes with now, and with
 // then after a rollback to revision 2.
 func checkStates(t *testing.T, fixtures []string, describe func(*routetable.Route) string, now, then []string) {

@@ -14,7 +14,7 @@ import (
 const (
 	// All versions have the same framing. They differ in what the owner may put into payloads.
 	firstVersion = 1
-	lastVersion  = 5
+	lastVersion  = 6
 
 	kindSnapshot = "snapshot"
 	kindJournal  = "journal"

@@ -188,9 +188,9 @@ func TestADirectoryIsReadAsFarAsItCanBeTrusted(t *testing.T) {
 		{"an empty snapshot file", map[string][]byte{snapshot2: {}, journal2: next}, "the snapshot is truncated", "cannot be repaired"},
 
 		{"a snapshot of another version", map[string][]byte{journal1: old, snapshot2: version9(snapshotOf(2, 3, "abc")), journal2: next},
-			"/state/table.00000002.snapshot: snapshot version 9: this program reads versions 1 to 5; use the program that wrote it, or start with an empty directory", "version 9"},
+			"/state/table.00000002.snapshot: snapshot version 9: this program reads versions 1 to 6; use the program that wrote it, or start with an empty directory", "version 9"},
 		{"a journal of another version", map[string][]byte{journal1: old, journal2: version9(next)},
-			"/state/table.00000002.journal: journal version 9: this program reads versions 1 to 5; use the program that wrote it, or start with an empty directory", "version 9"},
+			"/state/table.00000002.journal: journal version 9: this program reads versions 1 to 6; use the program that wrote it, or start with an empty directory", "version 9"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			report, err := check(diskOf(c.files), dir, nil)

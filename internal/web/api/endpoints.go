@@ -44,7 +44,7 @@ func endpoints() []endpoint {
 		{get, "routes", viewer, paging + " pattern origin space sort", (*call).listRoutes},
 		{post, "routes", operator, "dryRun", editRoutes("ADD")},
 		{patch, "routes", operator, "dryRun", editRoutes("SET")},
-		{remove, "routes", operator, "pattern address origin dryRun", (*call).deleteRoutes},
+		{remove, "routes", operator, "pattern address origin mode dryRun", (*call).deleteRoutes},
 		{post, "apply", operator, "dryRun", editTable("APPLY")},
 		{get, "explain", viewer, "address target properties", (*call).explain},
 		{get, "table", viewer, "format", (*call).exportTable},

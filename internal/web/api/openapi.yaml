@@ -106,6 +106,7 @@ paths:
         - {name: pattern, in: query, schema: *text}
         - {name: address, in: query, schema: *text}
         - {name: origin, in: query, schema: *text, description: The origin of a learned route.}
+        - {name: mode, in: query, schema: *text, description: "The route's mode, if a standby route shares its address."}
         - *dryRun
         - *ifMatch
       responses: *changed
@@ -314,7 +315,7 @@ paths:
       parameters: *named
       responses: {"204": {description: The connection is closed.}, default: *error}
   /api/v1/links:
-    get: {<<: *list, summary: List the AMQP links, description: "A passed link also has state, hop, virtualHost, remote, movingTo and reason."}
+    get: {<<: *list, summary: List the AMQP links, description: "A passed link also has state, hop, virtualHost, remote, movingTo, reason and standby, which is ready or the reason why not if a standby route matches."}
   /api/v1/survey:
     get:
       summary: List the addresses that passed links have used, at all members of a cluster
@@ -372,7 +373,7 @@ components:
         dead-letter: *text
         dynamic-host: *flag
         encode: {type: string, enum: [none, percent], description: How captured text is written into the address.}
-        mode: {type: string, enum: [message, link, link-senders], description: "Whether the route forwards messages, passes links, or passes only the links of senders."}
+        mode: {type: string, enum: [message, link, link-senders, link-standby], description: "Whether the route forwards messages, passes links, passes only the links of senders, or has passed links stand by at its hop."}
         capabilities: *text
         durability: *text
         origin: *text
@@ -466,6 +467,7 @@ components:
               required: [claim]
               properties: {claim: {type: string, enum: [none, messages, link, fallback]}, pattern: *text, pick: *text, hops: *texts}
             receivers: *fate
+            standby: *texts
             homes:
               type: array
               items: {type: object, required: [listener, name, hops], properties: {listener: *text, name: *text, hops: *texts}}

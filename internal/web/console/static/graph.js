@@ -129,7 +129,7 @@ class Builder {
     client.rate += rate;
     this.connect(isSender ? client : name, isSender ? name : client, rate);
     // The edge of a link route shows where the senders of its pattern lead.
-    const isDrawn = isSender && this.t.routes.some((r) => r.mode && r.pattern === l.address && r.hop === hop);
+    const isDrawn = isSender && this.t.routes.some((r) => r.mode && r.mode !== "link-standby" && r.pattern === l.address && r.hop === hop);
     if (!hop || isDrawn) return;
     const broker = isSender ? this.destination({ address: hop, hop }) : this.node(SENDERS, hop, hop, ["broker"], "ok");
     if (!isSender) broker.rate += rate; // A route counts what its hop gets.

@@ -11,7 +11,7 @@ const MAIN = [
   { name: "pattern", label: "Pattern", hint: "* matches any text, and % any without a slash", required: true },
   { name: "address", label: "Address", hint: "amqp://host:5672/queue, route:NAME or null", required: true },
   { name: "pick", label: "Pick", hint: "Which routes of the pattern get a copy", options: ["all", "any", "first"] },
-  { name: "mode", label: "Mode", hint: "Empty forwards messages; the others pass links", options: ["", "link", "link-senders"] },
+  { name: "mode", label: "Mode", hint: "Empty forwards messages; the others are for links", options: ["", "link", "link-senders", "link-standby"] },
   { name: "note", label: "Note" },
 ];
 
@@ -47,11 +47,15 @@ function textOf(route, name) {
 /** @param {Route | undefined} route @returns {Record<string, string>} */
 const valuesOf = (route) => Object.fromEntries([...MAIN, ...MORE].map(({ name }) => [name, textOf(route, name)]));
 
-/** @param {Route} route @returns {Promise<Route>} the route as the table has it now */
-async function readAgain({ pattern, address, origin }) {
+/** @param {Route} route */
+const isStandby = (route) => route.mode === "link-standby";
+
+/** @param {Route} old @returns {Promise<Route>} the route as the table has it now */
+async function readAgain(old) {
+  const { pattern, address, origin } = old;
   /** @type {{ data: Route[] }} */
   const { data } = await request("GET", url("routes", { pattern, origin, search: address }));
-  const current = data.find((route) => route.pattern === pattern && route.address === address);
+  const current = data.find((route) => route.pattern === pattern && route.address === address && isStandby(route) === isStandby(old));
   if (!current) throw new Error("Somebody has deleted this route meanwhile, or changed its pattern or address.");
   return current;
 }
@@ -65,16 +69,17 @@ function commandsFor(old, edits) {
   const given = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== ""));
   if (!old) return [{ operation: "add", ...given }];
   const { pattern, address } = old;
+  const standby = isStandby(old) && { mode: old.mode }; // Another route may have its address.
   if (values.pattern !== pattern || values.address !== address) {
     // Pattern and address identify a route, so a new one takes its place.
     return [
       { operation: "insert", before: pattern, anchorAddress: address, ...given },
-      { operation: "delete", pattern, address },
+      { operation: "delete", pattern, address, mode: old.mode },
     ];
   }
   const changed = [...MAIN, ...MORE].filter(({ name }) => values[name] !== textOf(old, name));
   const columns = Object.fromEntries(changed.map(({ name }) => [name, given[name] ?? null]));
-  return changed.length ? [{ operation: "set", pattern, address, ...columns }] : [];
+  return changed.length ? [{ operation: "set", pattern, address, ...standby, ...columns }] : [];
 }
 
 /** @param {{ route?: Route, onClose: () => void }} props without a route, the form adds one */

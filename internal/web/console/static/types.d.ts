@@ -60,7 +60,7 @@ interface Match {
   inner?: Explanation;
 }
 interface LinkFate { claim: "none" | "messages" | "link" | "fallback"; hops?: string[] }
-interface LinkExplanation { senders: LinkFate; receivers: LinkFate; homes?: { listener: string; name: string; hops: string[] }[] }
+interface LinkExplanation { senders: LinkFate; receivers: LinkFate; standby?: string[]; homes?: { listener: string; name: string; hops: string[] }[] }
 interface Explanation {
   address: string; matches: Match[]; hops: string[]; near?: string[]; drained?: string[]; emptied?: { pattern: string; revision: number };
   links?: LinkExplanation; warnings?: string[];
@@ -84,7 +84,7 @@ interface Connection extends Entity {
   hop: string;
 }
 /** Where a passed link leads. Other links have none of this. */
-interface Passage { hop?: string; virtualHost?: string; remote?: string; state?: string; movingTo?: string; reason?: string }
+interface Passage { hop?: string; virtualHost?: string; remote?: string; state?: string; movingTo?: string; reason?: string; standby?: string }
 interface Link extends Entity, Passage {
   connection: number; container: string; class: string; address: string; credit: number; inFlight: number; messages: number;
 }

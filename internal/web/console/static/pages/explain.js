@@ -70,7 +70,7 @@ function branches(explanation, hops) {
 const alternatives = (hops) => hops.map((hop, i) => html`${i > 0 && " or "}${code(hop)}`);
 
 /** @param {LinkExplanation} links */
-function linksView({ senders, receivers, homes = [] }) {
+function linksView({ senders, receivers, standby, homes = [] }) {
   const fate = (/** @type {string} */ who, /** @type {LinkFate} */ { claim, hops = [] }) => {
     const text = {
       link: "links are passed to",
@@ -87,7 +87,10 @@ function linksView({ senders, receivers, homes = [] }) {
       : !isClaimed && html`<p>At ${code(listener)}, unclaimed links go home (${code(name)}), to ${alternatives(hops)}</p>`;
   return html`
     <${Card} title="Links to this address">
-      <div class="padded">${fate("Senders", senders)}${fate("Receivers", receivers)}${homes.map(home)}</div>
+      <div class="padded">
+        ${fate("Senders", senders)}${fate("Receivers", receivers)}
+        ${standby && html`<p>Standby: passed links are also attached at ${alternatives(standby)}</p>`}${homes.map(home)}
+      </div>
     <//>`;
 }
 

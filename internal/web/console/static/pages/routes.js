@@ -57,8 +57,8 @@ export function Routes({ can, query }) {
   const edit = (/** @type {Route | undefined} */ route) => setDialog(html`<${RouteForm} route=${route} onClose=${close} />`);
   const review = (/** @type {Proposal} */ proposal) =>
     setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
-  const remove = (/** @type {Route} */ { pattern, address }) =>
-    review({ title: "Delete this route?", method: "DELETE", path: "routes", body: { pattern, address } });
+  const remove = (/** @type {Route} */ { pattern, address, mode }) =>
+    review({ title: "Delete this route?", method: "DELETE", path: "routes", body: { pattern, address, mode } });
   const load = (/** @type {{ currentTarget: HTMLInputElement }} */ { currentTarget }) => {
     const file = currentTarget.files?.[0];
     if (file) {

@@ -1,0 +1,67 @@
+package routetable
+
+import "strings"
+
+// A topic moves by a standby route and a link-senders route that lead to the same address. Routes
+// are otherwise told apart by pattern and address, so the key of a standby route has a mark.
+
+// standbyMark begins the key of a standby route, and no other.
+const standbyMark = "\x00standby "
+
+// keyFor returns the key of a route, given its mode and its normalised address.
+func keyFor(m Mode, normal string) string {
+	if m == ModeLinkStandby {
+		return standbyMark + normal
+	}
+	return normal
+}
+
+func isStandbyKey(key string) bool { return strings.HasPrefix(key, standbyMark) }
+
+func (r *Route) isStandby() bool { return r.Mode == ModeLinkStandby }
+
+// findMeant returns the route that a set or a delete names, or nil. Where a standby route shares its
+// address with another, that is the standby only if the op has its mode.
+func (e *edit) findMeant(op *Op) *Route {
+	normal := key(op.Route.Address)
+	other := e.find(op.Route.Pattern, normal, op.Origin)
+	if !e.s.HasStandbyRoutes() && !op.Route.isStandby() {
+		return other
+	}
+	standby := e.find(op.Route.Pattern, keyFor(ModeLinkStandby, normal), op.Origin)
+	isDelete := op.Verb == VerbDelete
+	// A standby has no effect beside the link route that has taken its place, so it goes first.
+	isLeftOver := isDelete && op.Route.Mode == ModeMessage && other != nil && other.Mode == ModeLink
+	switch {
+	case isDelete && op.Route.isStandby():
+		return standby
+	case standby != nil && (other == nil || op.Route.isStandby() || isLeftOver):
+		return standby
+	}
+	return other
+}
+
+// HasStandbyRoutes reports whether any route has ModeLinkStandby. It reads one counter.
+func (s *Snapshot) HasStandbyRoutes() bool { return s.links.standbys > 0 }
+
+// LookupStandby returns the standby routes of an address, or an empty group. Patterns compete as in
+// [Snapshot.LookupLink], and fallback routes count if no other does. Only routes whose pattern is
+// taken count; nil takes all.
+func (s *Snapshot) LookupStandby(address string, takes func(pattern string) bool) Group {
+	if !s.HasStandbyRoutes() {
+		return Group{}
+	}
+	m := s.caches.matchers.Get().(*Matcher)
+	defer s.caches.putMatcher(m)
+	m.find(s, address, hashAddress(address), nil)
+	routes := m.sortedRoutes(s)
+	for _, fallback := range [...]bool{false, true} {
+		g, _ := m.winningGroup(s, address, routes, func(r *Route) bool {
+			return r.isStandby() && r.Fallback == fallback && (takes == nil || takes(r.Pattern))
+		})
+		if len(g.Matches) > 0 {
+			return withoutProblems(g)
+		}
+	}
+	return Group{}
+}
