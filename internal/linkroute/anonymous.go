@@ -266,7 +266,9 @@ func (l *link) leadOf(v *view, address string) lead {
 }
 
 // isOther reports whether a far end was attached for some messages of an anonymous sender.
-func (l *link) isOther(far *farEnd) bool { return far != l.far && far != l.next && far != l.retiring }
+func (l *link) isOther(far *farEnd) bool {
+	return far != l.far && far != l.next && far != l.retiring && !far.isStandby()
+}
 
 // detachIdleEnds detaches the far ends that an anonymous sender has not used lately, or that the table no
 // longer leads to.

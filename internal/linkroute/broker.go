@@ -253,7 +253,8 @@ func (b *broker) Closed(err error) {
 	if !b.hasAnswered && time.Since(b.openedAt) < hurriedDial {
 		b.noteRefusal(err)
 	}
-	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || errors.Is(err, engine.ErrLoginExpired)) {
+	hasLostLogin := errors.Is(err, engine.ErrLoginExpired) && !b.servesOnlyStandbys()
+	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || hasLostLogin) {
 		b.c.closeFor(b.failure)
 		b.c.r.Log.Info("client disconnected: its connection to a broker has ended", "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
 	}

@@ -59,6 +59,7 @@ type Client struct {
 	stalled       []*session // those to which a broker has closed its window
 	orders        []*order   // those in which frames wait
 	brokers       []*broker
+	standbys      []*standby         // those that are being checked, or are due
 	awaitingNames []*farEnd          // see attachAwaitingNames
 	links         int                // counts the client's links that are passed, and its coordinators
 	temporary     map[string]*farEnd // by address: those that have created the dynamic nodes of its links
@@ -141,6 +142,7 @@ func (c *Client) advance() {
 		c.follow()
 	}
 	c.advanceTransactions()
+	c.advanceStandbys()
 	if len(c.changing) > 0 {
 		c.advanceSessions()
 		c.advanceTransactions()
@@ -195,6 +197,7 @@ func (c *Client) wake() {
 		for l := range c.allLinks() {
 			l.checkHandOver()
 			l.checkOutage()
+			l.retryStandby()
 			if !l.queue.isEmpty() { // A message may have waited long enough for its new broker.
 				l.pump()
 			}

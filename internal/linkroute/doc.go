@@ -20,6 +20,7 @@
 //	coordinator.go  the two kinds of coordinator link; transaction.go binds a transaction to a broker
 //	move.go         links follow the table; hidden.go has the message routes that serve a sender meanwhile
 //	earlier.go      the table that a session keeps, so that an edit cuts no transaction
+//	standby.go      a link that is also attached where it may move, so that a subscription collects there
 //	renewal.go      a connection whose token will expire
 //	bare.go         a bare socket to the home, for a client that does not speak AMQP 1.0
 //	report.go       what operators see; preview.go has the warnings of an edit

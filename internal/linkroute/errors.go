@@ -52,3 +52,11 @@ func describe(e *wire.Error) string {
 	}
 	return string(e.Condition) + ": " + e.Description
 }
+
+// describeFailure is describe for operators, who also learn why a connection has failed. detail may be nil.
+func describeFailure(e *wire.Error, detail error) string {
+	if detail != nil && e.Condition == wire.CondDetachForced {
+		return fmt.Sprintf("%s: %v", e.Description, detail)
+	}
+	return describe(e)
+}

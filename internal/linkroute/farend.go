@@ -140,7 +140,7 @@ func (c *Client) attachAwaitingNames() {
 func (far *farEnd) isMove() bool { return far == far.link.next && far.link.far != nil }
 
 // isWorking reports whether the far end carries its link's messages, or will as its first.
-func (far *farEnd) isWorking() bool { return !far.isDetaching && !far.isMove() }
+func (far *farEnd) isWorking() bool { return !far.isDetaching && !far.isMove() && !far.isStandby() }
 
 // isReady reports whether the far end, which may be nil, can become its link's own.
 func (far *farEnd) isReady() bool {
@@ -214,9 +214,14 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 		l.c.isStale = true
 	}
 	switch {
+	case far.isStandby():
+		l.standby.handleAnswer(a)
 	case far != l.next:
 	case l.far == nil:
 		l.handleAnswer(a)
+		if !l.isRefusal(a) && !l.isClosing() {
+			l.followStandby()
+		}
 	default:
 		l.checkNext(a)
 	}

@@ -59,7 +59,7 @@ func (r *Router) NoteChange(c routetable.Change) {
 	}
 	lists, wasLink := c.Lists(), map[uint64]bool{}
 	for route := range lists.Before.All() {
-		wasLink[route.ID] = route.Mode != routetable.ModeMessage
+		wasLink[route.ID] = route.Mode.Passes(true)
 	}
 	for route := range lists.Removed.All() {
 		delete(r.claimed.at, route.ID)
@@ -69,7 +69,7 @@ func (r *Router) NoteChange(c routetable.Change) {
 	}
 	for _, list := range []routetable.RouteList{lists.Added, lists.Updated} {
 		for route := range list.All() {
-			if route.Mode != routetable.ModeMessage && !wasLink[route.ID] {
+			if route.Mode.Passes(true) && !wasLink[route.ID] {
 				r.claimed.at[route.ID] = c.Revision
 			}
 		}

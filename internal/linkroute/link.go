@@ -46,6 +46,7 @@ type link struct {
 	anonymous anonymousRoutes
 	move      linkMove
 	feed      linkFeed
+	standby   *standby // nil unless a standby route matches, or has made way for a link route
 
 	toBroker, toClient *wire.Detach // what each side is to be told; nil while the link is in use
 }
@@ -220,6 +221,8 @@ func (l *link) handleEndGone(far *farEnd, wasVital bool) {
 	switch {
 	case far == l.retiring:
 		l.endRetiring()
+	case l.standby != nil && far == l.standby.far:
+		l.standby.handleGone()
 	case !wasVital && far == l.next && l.far != nil:
 		l.handleMoveRefused(far)
 	case wasVital && !l.isAnswered && far.isDown:
@@ -264,6 +267,7 @@ func (l *link) advanceDetach() {
 		return
 	}
 	l.cancelMove()
+	l.dropStandby()
 	main := l.main()
 	for _, far := range slices.Clone(l.ends) {
 		if far != main {

@@ -70,6 +70,9 @@ func (m *sessionMove) noteTransfer(l *link) {
 	if l.move.isStopped {
 		l.move.heardAt = time.Now()
 	}
+	if l.standby != nil {
+		l.standby.idle = idleClock{}
+	}
 }
 
 // followSoon has the links follow a new table before the lock is released.
@@ -108,6 +111,11 @@ func (l *link) follow() {
 	c, m := l.c, &l.move
 	if l.far == nil || l.isClosing() && !l.awaitsBroker() {
 		l.checkOutage()
+		return
+	}
+	l.followStandby()
+	if l.hasDueStandby() {
+		m.view = c.view
 		return
 	}
 	if l.belongsToBroker() {
@@ -176,7 +184,9 @@ func (l *link) leavesMessageRoutes() bool {
 func (l *link) dropNext() {
 	if next := l.next; next != nil && l.far != nil {
 		l.next, l.move.coordinator = nil, nil
-		next.abandon()
+		if !next.isStandby() { // That goes on collecting.
+			next.abandon()
+		}
 	}
 }
 
@@ -189,20 +199,38 @@ func (l *link) cancelMove() {
 	}
 }
 
-// checkNext takes the new broker's answer. A broker that leaves out a filter would send what the client does
-// not want (AMQP 1.0 part 3, 3.5.3).
+// checkNext takes the new broker's answer.
 func (l *link) checkNext(a *wire.Attach) {
-	if !l.isSender {
-		for _, key := range l.filters {
-			if _, ok := a.Source.Filter.Get(key); !ok {
-				l.refuseNext(newError(wire.CondNotImplemented, "the new broker does not apply the filter %.100q", key))
-				return
-			}
+	if refusal := l.checkFilters(a); refusal != nil {
+		l.refuseNext(refusal)
+		return
+	}
+	l.move.coordinator = l.coordinatorFor(l.next)
+}
+
+// checkFilters returns an error if a new broker's answer leaves out a filter. That broker would send what
+// the client does not want (AMQP 1.0 part 3, 3.5.3).
+func (l *link) checkFilters(a *wire.Attach) *wire.Error {
+	for _, key := range l.filters {
+		if _, ok := a.Source.Filter.Get(key); !ok {
+			return newError(wire.CondNotImplemented, "the new broker does not apply the filter %.100q", key)
 		}
 	}
-	if l.needsTransactions() && !l.far.isSelf() && !l.next.isSelf() && l.next.key != l.far.key {
-		l.move.coordinator = l.s.coordinatorAt(l.next.broker)
+	return nil
+}
+
+// coordinatorFor attaches a coordinator at a far end's broker, if that is new to a link that needs
+// transactions. Otherwise it returns nil.
+func (l *link) coordinatorFor(far *farEnd) *brokerCoordinator {
+	if !l.needsTransactions() || l.far.isSelf() || far.isSelf() || far.key == l.far.key {
+		return nil
 	}
+	return l.s.coordinatorAt(far.broker)
+}
+
+// refusal returns why no link can move to a broker whose coordinator has failed.
+func (co *brokerCoordinator) refusal() *wire.Error {
+	return newError(co.failure.Condition, "the new broker has no transactions: %s", co.failure.Description)
 }
 
 func (l *link) needsTransactions() bool { return l.isTransacted || l.s.coordinators > 0 }
@@ -220,11 +248,7 @@ func (l *link) handleMoveRefused(next *farEnd) {
 
 // noteRefusal has the move tried again later.
 func (l *link) noteRefusal(e *wire.Error, detail error) {
-	m := &l.move
-	problem := describe(e)
-	if detail != nil && e.Condition == wire.CondDetachForced {
-		problem = fmt.Sprintf("%s: %v", e.Description, detail)
-	}
+	m, problem := &l.move, describeFailure(e, detail)
 	if m.problem == "" {
 		l.c.r.Log.Warn("link cannot move: it stays at its current broker", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
@@ -236,14 +260,14 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 func (l *link) isReady() bool {
 	m := &l.move
 	if co := m.coordinator; co != nil && co.failure != nil {
-		l.refuseNext(newError(co.failure.Condition, "the new broker has no transactions: %s", co.failure.Description))
+		l.refuseNext(co.refusal())
 	}
-	if l.next == nil && m.isWanted && l.c.hasCome(m.retryAt) {
+	if l.next == nil && m.isWanted && !l.hasDueStandby() && l.c.hasCome(m.retryAt) {
 		if l.follow(); l.next == nil {
 			l.c.hasCome(m.retryAt)
 		}
 	}
-	return l.next.isReady() && (m.coordinator == nil || m.coordinator.isAttached)
+	return l.next.isReady() && !l.awaitsOldSubscription() && (m.coordinator == nil || m.coordinator.isAttached)
 }
 
 // isQuiet reports whether a stopped receiver expects no more deliveries from its old broker.
@@ -381,6 +405,7 @@ func (l *link) switchOver() {
 		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
 	}
 	l.cancelMove()
+	wasDurable := l.finishStandby()
 	l.anonymous.outdate(func(*target) bool { return true })
 	l.leaveOutdated(old)
 	l.surveyArrival()
@@ -394,7 +419,7 @@ func (l *link) switchOver() {
 	l.retiring, l.move.retireBy = old, time.Now().Add(retireTimeout)
 	l.s.move.retiring = append(l.s.move.retiring, l)
 	l.c.hasCome(l.move.retireBy)
-	old.detach(true, nil)
+	old.detach(!wasDurable, nil)
 }
 
 // endRetiring lets a receiver's new broker have its credit. A delivery that the old one has not finished is aborted.

@@ -89,17 +89,19 @@ func (v *view) lookup(s *subject) (_ routetable.Group, _ routetable.Claim, match
 		g, claim := v.LookupLink(s.address, s.isSender)
 		return g, claim, s.address
 	}
-	prefix := strings.TrimSuffix(s.address, s.name)
-	spellsPrefix := func(pattern string) bool {
-		return strings.HasPrefix(pattern, prefix) || strings.HasSuffix(prefix, "://") && strings.Contains(pattern, "://")
-	}
-	spelled, spelledClaim := v.LookupLinkAmong(s.address, s.isSender, spellsPrefix)
+	spelled, spelledClaim := v.LookupLinkAmong(s.address, s.isSender, s.isSpelledBy)
 	g, claim := v.LookupLink(s.name, s.isSender)
 	isFallbackOnly := spelledClaim == routetable.ClaimFallback && (claim == routetable.ClaimLink || claim == routetable.ClaimMessages)
 	if spelledClaim != routetable.ClaimNone && !isFallbackOnly {
 		return spelled, spelledClaim, s.address
 	}
 	return g, claim, s.name
+}
+
+// isSpelledBy reports whether a pattern spells the prefix of the address.
+func (s *subject) isSpelledBy(pattern string) bool {
+	prefix := strings.TrimSuffix(s.address, s.name)
+	return strings.HasPrefix(pattern, prefix) || strings.HasSuffix(prefix, "://") && strings.Contains(pattern, "://")
 }
 
 // isAtFirstHome reports whether a far end is at a home that reads addresses as the client was told.

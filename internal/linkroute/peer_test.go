@@ -70,6 +70,7 @@ func pass(d time.Duration) {
 var (
 	asLink    = routetable.WithMode(routetable.ModeLink)
 	asSenders = routetable.WithMode(routetable.ModeLinkSenders)
+	asStandby = routetable.WithMode(routetable.ModeLinkStandby)
 	first     = routetable.WithPick(routetable.PickFirst)
 )
 

@@ -224,6 +224,9 @@ type prospect struct {
 }
 
 func (l *link) destinationIn(v *view, h *home) prospect {
+	if p, isDue := l.standbyIn(v, h); isDue {
+		return prospect{destination: &p.destination}
+	}
 	if l.belongsToBroker() {
 		return prospect{destination: &l.far.destination}
 	}
@@ -236,7 +239,7 @@ func (l *link) destinationIn(v *view, h *home) prospect {
 
 // isLeftBehind reports whether the link belongs to its broker, although a table leads its address elsewhere.
 func (l *link) isLeftBehind(v *view, h *home) bool {
-	if !l.belongsToBroker() {
+	if _, isDue := l.standbyIn(v, h); isDue || !l.belongsToBroker() {
 		return false
 	}
 	ch, err := l.c.choiceFor(v, h, &l.subject)

@@ -156,7 +156,8 @@ func (far *farEnd) isOutdated() bool {
 
 // needsRenewal reports whether the link has to leave an outdated connection.
 func (l *link) needsRenewal() bool {
-	return !l.s.isPinned && slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far != l.next && far.isOutdated() })
+	mustLeave := func(far *farEnd) bool { return far != l.next && !far.isStandby() && far.isOutdated() }
+	return !l.s.isPinned && slices.ContainsFunc(l.ends, mustLeave)
 }
 
 // moveInPlace attaches the link once more where it is. An anonymous sender does so also if only its other far ends

@@ -25,6 +25,7 @@ type LinkState struct {
 	Remote   string // its address there
 	MovingTo string
 	Reason   string // what a moving link waits for
+	Standby  string // "ready" or the reason why not, if a standby route matches
 
 	VirtualHost string // of its connection to Hop, if that names one
 }
@@ -37,11 +38,14 @@ func StateOf(el *engine.Link) LinkState {
 		x.Hop, x.Remote = far.destination.broker.Name, cmp.Or(far.remote, far.address, l.created)
 		x.VirtualHost = clip(far.broker.virtualHost())
 	}
+	x.Standby = l.standby.describe()
 	switch heldBackFrom := l.heldBackFrom(); {
 	case l.down != nil:
 		x.State, x.Reason = "attaching", clip(fmt.Sprint("waiting for the broker, which is down: ", l.down.detail))
 	case l.far == nil:
 		x.State = "attaching"
+	case l.hasDueStandby():
+		x.State, x.MovingTo, x.Reason = "moving", l.move.to, clip(l.standby.waitsFor())
 	case l.move.isWanted:
 		x.State, x.MovingTo, x.Reason = "moving", l.move.to, clip(l.waitsFor())
 	case heldBackFrom != nil:

@@ -191,6 +191,7 @@ func (l *link) checkMessage(far *farEnd, head inframe.Head, to []byte) *wire.Err
 func (c *Client) CheckRights() {
 	for l := range c.allLinks() {
 		clear(l.anonymous.targets)
+		c.isStale = c.isStale || l.standby != nil
 		for _, far := range l.ends {
 			if far.isAttached && far.broker != nil {
 				far.setChecks()
