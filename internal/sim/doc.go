@@ -27,6 +27,7 @@
 //	linkworld.go, generatelinks.go    their verbs, history and seeds
 //	linkbroker.go, linkclient.go, linklistener.go    peers that see frames and transactions
 //	linktable.go, linkfollow.go       where the tables lead a link, and by when it has to be there
+//	linkstandby.go                    which far ends are standbys, and what they promise
 //	linkpath.go                       which faults lie on a link's path
 //	linkoutage.go                     what waits for a broker that is down, and for how long
 //	linkcheck.go, linktransactions.go, linktokens.go    the promises
@@ -82,6 +83,8 @@
 //     refuses nothing: new links and anonymous messages wait, and their client is closed after the delivery timeout.
 //   - A session that is idle and has a clear path follows the present table, and so do its later messages. A minute
 //     after the last fault, brokers have no unused connection.
+//   - A subscription's standby has no credit, and stays while its route does. Its subscriber switches to it only after
+//     it has had the old subscription's backlog.
 //   - Only sessions of senders and declared queues follow a fresh token. No client sees a broker refuse an expired one.
 //
 // # Adding a feature

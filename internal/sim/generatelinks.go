@@ -23,7 +23,7 @@ func (g *generator) links() {
 	var actions []func()
 	for _, action := range []func(){
 		x.task, x.edit, x.edit, x.moveHome, x.moveHome, x.threeCommands, x.rollBack, x.drain, x.quit,
-		x.flood, x.slowMove, x.subscribe, x.veto, x.suspend, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
+		x.flood, x.slowMove, x.subscribe, x.standBy, x.moveTopic, x.veto, x.suspend, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
 	} {
 		if g.Float64() < g.share+0.1 {
 			actions = append(actions, action)
@@ -236,6 +236,43 @@ func (g *linkGenerator) subscribe() {
 		g.pause()
 		g.add("suspend", task)
 	}
+}
+
+// standBy tries the links of one address, or all links, at a broker.
+func (g *linkGenerator) standBy() {
+	to, address := "amqp://"+g.one(g.brokers...), g.one(linkAddresses...)
+	if g.IntN(3) == 0 {
+		g.add("edit n1 add *", to+"/$1", "mode=link-standby")
+	} else {
+		g.add("edit n1 add", address, to+"/"+address, "mode=link-standby")
+	}
+}
+
+// moveTopic moves a topic by the three modes, while its subscribers have a backlog at the old broker.
+// Something else may happen between the steps.
+func (g *linkGenerator) moveTopic() {
+	from, to := "b1", "b2"
+	if g.IntN(2) == 0 {
+		from, to = to, from
+	}
+	edit := func(how, broker, mode string) {
+		g.add("edit n1", how, "news amqp://"+broker+"/news mode="+mode)
+		g.pause()
+		if g.IntN(4) == 0 {
+			oneOf(g.generator, g.others...)()
+		}
+	}
+	g.add("edit n1 replace news amqp://" + from + "/news mode=link")
+	for range 1 + g.IntN(2) {
+		g.add("consume", name(&g.tasks, "r"), g.one(g.apps...), "news", g.one("", "session=s2"), g.one("durable", "declared"),
+			g.one("", "credit=1", "credit=3"), g.one("", "delay=300ms", "delay=3s"), g.maybe("drain"), g.maybe("release", "3"))
+	}
+	g.add("wait", g.one("10ms", "3s"))
+	edit("add", to, "link-standby")
+	g.add("stock", from, "news n=8")
+	edit("add", to, "link-senders")
+	g.add("stock", to, "news n=8", g.one("", "every=700ms"))
+	edit("replace", to, "link")
 }
 
 // veto has the brokers refuse a declare or a commit, and gives the listeners work.

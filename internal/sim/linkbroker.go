@@ -159,6 +159,11 @@ type storeLink struct {
 	unusedCredit    uint32 // after its latest turn to deliver
 	handouts        []*handout
 	lastSerial      map[string]int // by queue: of the latest message that has arrived
+
+	mayBeStandby   bool      // a standby route explains it
+	beganAsStandby bool      // nothing else does
+	hasWorked      bool      // it has got credit or a message
+	leftBehind     []*parcel // what its subscription held when it was detached
 }
 
 func (l *storeLink) String() string {
@@ -213,6 +218,7 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	b.links = append(b.links, l)
 	if l.of != nil {
 		l.of.ends = append(l.of.ends, l)
+		l.noteStandby()
 		b.w.checkAttach(l)
 		b.w.checkTerms(l, asked)
 		b.w.checkLogin(l)
@@ -248,6 +254,9 @@ func (l *storeLink) HandleFlow(f *wire.Flow) {
 		l.w.log("%v has credit %d, drain %t", l, l.link.Credit(), f.Drain)
 		l.w.checkCredit(l)
 		l.w.checkRevoked(l, f)
+		if l.link.Credit() > 0 && l.beganAsStandby && !l.hasWorked {
+			l.w.checkTakeOver(l)
+		}
 		if l.link.Credit() > 0 {
 			l.w.noteWork(l)
 		}
@@ -261,6 +270,12 @@ func (l *storeLink) HandleFlow(f *wire.Flow) {
 func (l *storeLink) HandleDetach(d *wire.Detach) {
 	if l.isDurable && !l.isExpelled && l.of != nil {
 		l.w.checkUnsubscribed(l, d.Closed)
+	}
+	if l.beganAsStandby && !l.hasWorked && !l.isExpelled {
+		l.w.checkStandbyKept(l)
+	}
+	if isTopic(l.queue) {
+		l.leftBehind = slices.Clone(l.c.b.queues[l.backlog])
 	}
 	l.isDurable = l.isDurable && !d.Closed
 	l.link.SendDetach(d.Closed, nil)

@@ -49,7 +49,9 @@ func (w *linkWorld) checkTerms(end *storeLink, a *wire.Attach) {
 
 // checkUnsubscribed checks that only the client's closing detach deletes a durable subscription.
 func (w *linkWorld) checkUnsubscribed(end *storeLink, isClosed bool) {
-	if l := end.of; isClosed != l.isClosed && !l.isLost {
+	l := end.of
+	mayBeLeft := !isClosed && l.hasHadStandby()
+	if isClosed != l.isClosed && !l.isLost && !mayBeLeft {
 		w.fail(nothingLost, "subscription", nil, "%v is detached with closed %t, unlike the client's link", end, isClosed)
 	}
 }

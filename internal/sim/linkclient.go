@@ -458,8 +458,13 @@ func (t *task) newLink(address string, a *wire.Attach) *appLink {
 
 func (l *appLink) isLive() bool { return l.link.IsUsable() && l.attached.to != never }
 
-func (l *appLink) liveEnds() []*storeLink {
+func (l *appLink) attachedEnds() []*storeLink {
 	return slices.DeleteFunc(slices.Clone(l.ends), func(end *storeLink) bool { return !end.link.IsUsable() })
+}
+
+// liveEnds returns the far ends by which the link works, or is about to.
+func (l *appLink) liveEnds() []*storeLink {
+	return slices.DeleteFunc(l.attachedEnds(), (*storeLink).standsBy)
 }
 
 func (l *appLink) HandleAttach(a *wire.Attach) {

@@ -83,7 +83,7 @@ func (s *appSession) liveLinks() []*appLink {
 func (s *appSession) isBusy() bool {
 	hasWork := slices.ContainsFunc(s.liveLinks(), func(l *appLink) bool {
 		hasTransaction := l.task.txn != nil && l.task.txn.size() > 0
-		return !l.isLive() || len(l.held) > 0 || hasTransaction || l.hasMessagesUnderWay() || l.mayHaveCopies()
+		return !l.isLive() || len(l.held) > 0 || hasTransaction || l.hasMessagesUnderWay() || l.mayHaveCopies() || l.mayAwaitEmptySubscription()
 	})
 	return hasWork || s.path().hasLag() && slices.ContainsFunc(s.visit.app.w.appLinks, func(l *appLink) bool {
 		return l.visit == s.visit && len(l.liveEnds()) > 0 && l.hasMessagesUnderWay()
@@ -232,7 +232,7 @@ func (w *linkWorld) checkAttach(end *storeLink) {
 	if l.isAnonymous() && end.queue != "" || l.visit.pathTo([]linkPlace{end.c.place()}).mayDelay(span{end.c.acceptedAt, w.now()}) {
 		tables.from = l.session.begunAt
 	}
-	if !end.isLedDuring(tables) {
+	if !end.isLedDuring(tables) && !end.isLedBy(l.standbysDuring(tables)) {
 		w.fail(linksFollow, "attach", nil, "%v is attached, and the table does not lead there", end)
 	}
 }
@@ -290,9 +290,10 @@ func (w *linkWorld) checkMoved(s *appSession) {
 // checkPlaces checks that each link is where the table leads, and that brokers have nothing else.
 func (w *linkWorld) checkPlaces() {
 	for _, l := range w.appLinks {
-		switch ends := l.liveEnds(); {
+		switch ends := l.attachedEnds(); {
 		case l.isLive() && l != l.task.coordinator:
 			w.checkPlace(l)
+			w.checkStandbys(l)
 		case l.link.IsUsable(), w.now()-l.attached.from <= time.Second: // A client that keeps trying may just have left.
 		case len(ends) > 0:
 			w.fail(noTrace, "link", nil, "%v outlives the client's link", ends[0])
@@ -331,10 +332,10 @@ func (w *linkWorld) checkPlace(l *appLink) {
 }
 
 // checkStayed checks that a link which belongs to its broker has not left it. A far end whose answer
-// was lost does not count.
+// was lost does not count, and a subscription moves by its standby.
 func (w *linkWorld) checkStayed(l *appLink) {
 	for _, end := range l.ends {
-		if !end.link.IsUsable() && !end.isBroken() {
+		if !end.link.IsUsable() && !end.isBroken() && !l.hasHadStandby() {
 			w.fail(linksFollow, "stay", nil, "%s has left %v", l.name, end)
 		}
 	}

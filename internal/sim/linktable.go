@@ -133,17 +133,26 @@ type lead struct {
 // linkPlace is a queue of a broker. via is the node between, if there is one.
 type linkPlace struct{ via, broker, queue string }
 
+func (x *listing) matching(pattern string, modes ...string) []listedRoute {
+	return slices.DeleteFunc(slices.Clone(x.routes), func(r listedRoute) bool { return r.pattern != pattern || !slices.Contains(modes, r.mode) })
+}
+
+// linkRoutes returns those of a pattern that pass a link. link-senders wins, unless a pick joins the modes.
+func (x *listing) linkRoutes(pattern string, isSender bool) []listedRoute {
+	links, senders := x.matching(pattern, "link"), x.matching(pattern, "link-senders")
+	switch {
+	case !isSender || len(senders) == 0:
+		return links
+	case len(links) > 0 && links[0].pick == senders[0].pick && links[0].pick != "all":
+		return x.matching(pattern, "link", "link-senders")
+	}
+	return senders
+}
+
 func (x *listing) lead(home, address string, isSender bool) (l lead) {
-	matching := func(pattern string, modes ...string) []listedRoute {
-		return slices.DeleteFunc(slices.Clone(x.routes), func(r listedRoute) bool { return r.pattern != pattern || !slices.Contains(modes, r.mode) })
-	}
-	modes := []string{"link"}
-	if isSender {
-		modes = append(modes, "link-senders")
-	}
-	routes, messageRoutes := matching(address, modes...), matching(address, "message")
+	routes, messageRoutes := x.linkRoutes(address, isSender), x.matching(address, "message")
 	if len(routes) == 0 && address != "" {
-		routes = matching("*", modes...)
+		routes = x.linkRoutes("*", isSender)
 	}
 	for _, r := range messageRoutes {
 		l.routed = append(l.routed, linkPlace{broker: r.host, queue: r.name})
@@ -155,7 +164,7 @@ func (x *listing) lead(home, address string, isSender bool) (l lead) {
 	case home == "":
 		return lead{byMessages: true, isUnrouted: true}
 	default:
-		routes, l.goesHome = matching(home, "link"), true
+		routes, l.goesHome = x.matching(home, "link"), true
 	}
 	for _, r := range routes {
 		p := linkPlace{broker: r.host, queue: cmp.Or(strings.ReplaceAll(r.name, "$1", address), address)}

@@ -95,8 +95,9 @@ func (w *linkWorld) checkLogin(end *storeLink) {
 // noteWork notes that a far end has got credit or a message. It checks that the link has not gone
 // ahead of one in its session that has to stay.
 func (w *linkWorld) noteWork(end *storeLink) {
-	l := end.of
-	if l.worksAt == nil || l.worksAt.askedAt <= end.askedAt {
+	l, takesOver := end.of, end.mayBeStandby && !end.hasWorked
+	end.hasWorked = true
+	if l.worksAt == nil || l.worksAt.askedAt <= end.askedAt || takesOver {
 		l.worksAt = end
 	}
 	for _, other := range l.session.liveLinks() {
