@@ -26,7 +26,14 @@ func TestATopicMovesWithItsSubscribers(t *testing.T) {
 	move := func(from, to *artemis) {
 		old, fresh := from.queue(t, "news"), to.queue(t, "news")
 		stored := func(q *artemisQueue) int { return q.counter(t, "address.news", "messageCount") }
-		r.ctl(t, "add", "news", to.url("news"), "--mode", "link-standby")
+		edit := func(verb, mode string) {
+			command := []string{verb, "news", to.url("news"), "--mode", mode}
+			if answer := r.ctl(t, append(command, "--dry-run", "-o", "json")...); strings.Contains(answer, "would miss") {
+				t.Errorf("the step %s is warned of: %s", mode, answer)
+			}
+			r.ctl(t, command...)
+		}
+		edit("add", "link-standby")
 		eventually(t, "every standby is ready", func() bool { return strings.Count(r.ctl(t, "links"), " ready") == links })
 		if n := fresh.subscriptions(t); n != subscriptions {
 			t.Fatalf("the new broker has %d subscriptions, want %d", n, subscriptions)
@@ -34,10 +41,10 @@ func TestATopicMovesWithItsSubscribers(t *testing.T) {
 
 		app.tell(t, "slow")
 		eventually(t, "the old subscriptions have a backlog", func() bool { return stored(old) > 2*backlog })
-		r.ctl(t, "add", "news", to.url("news"), "--mode", "link-senders")
+		edit("add", "link-senders")
 		eventually(t, "the standbys collect", func() bool { return stored(fresh) > backlog })
 
-		r.ctl(t, "replace-all", "news", to.url("news"), "--mode", "link") // The backlog is still there.
+		edit("replace-all", "link") // The backlog is still there.
 		eventually(t, "the subscribers wait", func() bool { return strings.Contains(r.ctl(t, "links"), "old subscription") })
 		app.tell(t, "fast")
 		eventually(t, "no link is moving", func() bool { return !strings.Contains(r.ctl(t, "links"), "moving") })

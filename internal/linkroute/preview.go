@@ -66,7 +66,20 @@ func (p *preview) MoveOf(w survey.Way, isSender bool, hop string) survey.Move {
 	if _, stays := from.within(all); !stays && len(all) > 0 {
 		to = all[0]
 	}
-	return survey.Move{From: from.surveyed(), To: to.surveyed()}
+	return survey.Move{
+		From: from.surveyed(), To: to.surveyed(),
+		StandbyBefore: p.standbyOf(p.before, s), StandbyAfter: p.standbyOf(p.after, s),
+	}
+}
+
+// standbyOf returns the place of the first standby route that is not drained, or the zero value.
+func (p *preview) standbyOf(v *view, s *subject) survey.Place {
+	for _, m := range v.lookupStandby(s).Matches {
+		if address := cmp.Or(m.Hop.Name, s.name); !v.isDrained(m.Hop, address) {
+			return survey.Place{Hop: p.r.Node.Broker(m.Hop).Name, Address: address}
+		}
+	}
+	return survey.Place{}
 }
 
 func (d *destination) surveyed() survey.Place {

@@ -86,13 +86,13 @@ func (l *link) subscribesBy(route *routetable.Route) bool {
 	if l.isSender {
 		return false
 	}
-	k := cmp.Or(l.kind, kindIn(capabilitiesOf(l.asked)), kindOf(route), kindOf(l.far.route))
+	k := cmp.Or(l.kind, kindIn(capabilitiesOf(l.asked)), kindOfRoute(route), kindOfRoute(l.far.route))
 	looksLikeTopic := strings.HasPrefix(l.address, "topic:") || amqp.ReadsInPlace(l.asked.Source)
 	return l.isDurable() || k == topicKind || k == "" && looksLikeTopic
 }
 
-// kindOf returns the kind that a route's capabilities name. The route may be nil.
-func kindOf(route *routetable.Route) kind {
+// kindOfRoute returns the kind that a route's capabilities name. The route may be nil.
+func kindOfRoute(route *routetable.Route) kind {
 	if route == nil {
 		return ""
 	}
