@@ -321,7 +321,7 @@ func (far *farEnd) detach(closed bool, e *wire.Error) {
 		return
 	}
 	far.noteLeaving()
-	far.surveySubscription(closed)
+	far.surveyDetach(closed)
 	if far.isDetaching = true; far.engine != nil && !far.engine.Gone() {
 		if far.broker != nil {
 			far.broker.detaching[far.engine.Name()] = far

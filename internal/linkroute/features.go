@@ -1,8 +1,11 @@
 package linkroute
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -44,29 +47,59 @@ func (r *Router) knownLacks(name string) (_ survey.Uses, isKnown bool) {
 	return lacks, true
 }
 
-// probeTimeout is how long an edit waits for a broker's open.
+// probeTimeout is how long an edit waits for each answer of a broker.
 const probeTimeout = time.Second
 
-// probeLacks connects to a broker with the hop's own login, and returns what its open shows. The
-// caller holds no lock.
+// probeLacks connects to a broker, and returns what it shows of itself. The caller holds no lock.
 func (r *Router) probeLacks(b *Broker) survey.Uses {
 	addresses, err := b.Dial()
-	if err != nil {
+	if err != nil || len(addresses) == 0 {
 		return 0
 	}
-	ctx, cancel := context.WithTimeout(r.stopped, probeTimeout)
-	defer cancel()
-	for _, o := range addresses {
-		conn, err := amqp.Dial(ctx, o, func(*amqp.Conn) amqp.Owner { return amqp.IdleOwner{} })
-		if err != nil {
-			continue
-		}
-		var lacks survey.Uses
-		conn.Do(func() {
-			lacks = lacksByOpen(conn.Engine.Remote())
-			conn.CloseLocked(nil)
-		})
-		return lacks
+	if open := r.fetchOpen(addresses[0]); open != nil {
+		return lacksByOpen(open)
+	}
+	if r.greetsAsRabbitMQ(addresses[0]) {
+		return rabbitMQLacks
 	}
 	return 0
+}
+
+// fetchOpen returns the open that a broker sends after the hop's own login, or nil.
+func (r *Router) fetchOpen(o amqp.DialOptions) (open *wire.Open) {
+	ctx, cancel := context.WithTimeout(r.stopped, probeTimeout)
+	defer cancel()
+	conn, err := amqp.Dial(ctx, o, func(*amqp.Conn) amqp.Owner { return amqp.IdleOwner{} })
+	if err != nil {
+		return nil
+	}
+	conn.Do(func() {
+		open = conn.Engine.Remote()
+		conn.CloseLocked(nil)
+	})
+	return open
+}
+
+// greetsAsRabbitMQ needs no login, which a hop with login: client may lack. RabbitMQ answers the
+// header of AMQP 0-9-1 with a frame that names the product.
+func (r *Router) greetsAsRabbitMQ(o amqp.DialOptions) bool {
+	const header, frameHead, maxFrame = "AMQP\x00\x00\x09\x01", 7, 4096 // AMQP 0-9-1, 4.2.2 and 4.2.3
+	ctx, cancel := context.WithTimeout(r.stopped, probeTimeout)
+	defer cancel()
+	nc, err := amqp.DialSocket(ctx, o)
+	if err != nil {
+		return false
+	}
+	defer nc.Close()
+	defer context.AfterFunc(ctx, func() { nc.Close() })()
+	if _, err := io.WriteString(nc, header); err != nil {
+		return false
+	}
+	head := make([]byte, frameHead)
+	if _, err := io.ReadFull(nc, head); err != nil || bytes.HasPrefix(head, []byte("AMQP")) {
+		return false
+	}
+	size := min(binary.BigEndian.Uint32(head[3:]), maxFrame)
+	frame, _ := io.ReadAll(io.LimitReader(nc, int64(size))) // A part of it may do.
+	return bytes.Contains(frame, []byte("RabbitMQ"))
 }

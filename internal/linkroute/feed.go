@@ -20,7 +20,8 @@ type Survey interface {
 	Leave(*survey.Tally)
 	NoteMessage(*survey.Tally, survey.Traits)
 	NoteTransaction(touched []*survey.Tally)
-	NoteSubscription(_ *survey.Tally, _ survey.SubscriptionID, hasEnded bool, at time.Time)
+	NoteSubscription(*survey.Tally, survey.SubscriptionID, time.Time)
+	NoteUnsubscribe(survey.SubscriptionID, time.Time)
 }
 
 // The survey reads the first messages of a usage, and then one in surveyEvery. That is a prime, so
@@ -51,7 +52,7 @@ type usageKey struct {
 
 // linkFeed is what a link keeps for the survey.
 type linkFeed struct {
-	subject      subject                // for a link without an address, the broker's answer has given one
+	subject      subject                // with the address of a dynamic node
 	traits       survey.Traits          // of its attach
 	subscription *survey.SubscriptionID // without the hop; nil unless the link is durable
 	usages       map[usageKey]*usage
@@ -66,20 +67,20 @@ func (l *link) surveyAnswer(a *wire.Attach) {
 	f := &l.feed
 	f.subject, f.traits = l.subject, survey.ReadLink(l.asked, a)
 	switch {
-	case l.address != "":
+	case !l.isDynamic: // To a link that names only a subscription, Artemis answers with its own queue.
 	case l.isSender && a.Target != nil:
 		f.subject = l.c.Naming().subjectFor(a.Target.Address, true)
 	case !l.isSender:
 		f.subject = l.c.Naming().subjectFor(a.Source.Address, false)
 	}
 	if l.isDurable() {
-		f.subscription = l.subscriptionAt(cmp.Or(l.asked.Source, a.Source))
+		f.subscription = l.nameSubscription(cmp.Or(l.asked.Source, a.Source))
 	}
 	l.surveyArrival()
 }
 
-// subscriptionAt names a durable link's subscription. The links of a shared one differ after "|".
-func (l *link) subscriptionAt(source *wire.Source) *survey.SubscriptionID {
+// nameSubscription names a durable link's subscription. The links of a shared one differ after "|".
+func (l *link) nameSubscription(source *wire.Source) *survey.SubscriptionID {
 	has := func(c wire.Symbol) bool {
 		return slices.Contains(source.Capabilities, c) || slices.Contains(l.asked.DesiredCapabilities, c)
 	}
@@ -96,23 +97,28 @@ func (l *link) subscriptionAt(source *wire.Source) *survey.SubscriptionID {
 // surveyArrival notes that the link has come to a new far end.
 func (l *link) surveyArrival() {
 	l.far.usage = l.ensureUsage(l.far, &l.feed.subject, l.feed.traits)
-	l.far.surveySubscription(false)
-}
-
-// surveySubscription notes whether a durable link's subscription exists at the far end's broker.
-func (far *farEnd) surveySubscription(hasEnded bool) {
-	if id, ok := far.subscription(); ok {
-		far.link.c.r.Survey.NoteSubscription(far.usage.tally, id, hasEnded, time.Now())
+	if l.far.usage != nil && l.feed.subscription != nil {
+		l.c.r.Survey.NoteSubscription(l.far.usage.tally, l.subscriptionAt(l.far), time.Now())
 	}
 }
 
-func (far *farEnd) subscription() (id survey.SubscriptionID, ok bool) {
-	if far.link == nil || far.link.feed.subscription == nil || far.usage == nil {
-		return id, false
+// surveyDetach notes a detach at the broker. One that closes a durable link ends its subscription.
+func (far *farEnd) surveyDetach(closed bool) {
+	l := far.link
+	hasServed := l != nil && (far == l.far || far.usage != nil)
+	switch {
+	case !hasServed || l.feed.subscription == nil:
+	case closed:
+		l.c.r.Survey.NoteUnsubscribe(l.subscriptionAt(far), time.Now())
+	case far.usage != nil:
+		l.c.r.Survey.NoteSubscription(far.usage.tally, l.subscriptionAt(far), time.Now())
 	}
-	id = *far.link.feed.subscription
+}
+
+func (l *link) subscriptionAt(far *farEnd) survey.SubscriptionID {
+	id := *l.feed.subscription
 	id.Hop = far.destination.broker.Name
-	return id, true
+	return id
 }
 
 // ensureUsage returns the link's usage of an address at a far end, or nil if that is not surveyed.
@@ -270,14 +276,12 @@ func (l *link) addTo(census *survey.Census) {
 			census.Links[u.tally]++
 		}
 	}
-	if l.far == nil || l.far.usage == nil || l.isAnonymous() {
-		return
+	if isAttached && l.feed.subscription != nil {
+		census.Subscriptions[l.subscriptionAt(l.far)] = true
 	}
-	if l.isSender {
+	isNamedSender := l.isSender && !l.isAnonymous()
+	if isNamedSender && l.far != nil && l.far.usage != nil {
 		census.Unsettled[l.far.usage.tally] += l.queue.deliveries
-	}
-	if id, ok := l.far.subscription(); ok && isAttached {
-		census.Subscriptions[id] = l.far.usage.tally
 	}
 }
 

@@ -145,16 +145,20 @@ func durableSubscriber(name, topic string) *wire.Attach {
 func TestADurableSubscriptionIsSurveyedUntilItIsClosed(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		client, old := w.atHome()
-		for handle, isClosed := range []bool{false, true} {
-			in, source := passed(client, old, uint32(handle), durableSubscriber(fmt.Sprint("audit|", handle), "news"))
-			w.shows("news topic [] from old:1/0/0/0 audit@old:true")
-			client.send(&wire.Detach{Handle: in.handle, Closed: isClosed})
-			source.detached()
-			expect[*wire.Detach](client)
-			if !isClosed {
-				w.shows("news topic [] from old:0/0/0/0 audit@old:false")
-			}
-		}
+		in, source := passed(client, old, 0, durableSubscriber("audit|2", "news"))
+		w.shows("news topic [] from old:1/0/0/0 audit@old:true")
+		client.send(&wire.Detach{Handle: in.handle})
+		source.detached()
+		expect[*wire.Detach](client)
+		w.shows("news topic [] from old:0/0/0/0 audit@old:false")
+
+		// This is an unsubscribe of JMS, with the answer of Artemis.
+		in = client.attach(1, &wire.Attach{Name: "audit", Role: wire.RoleReceiver, Target: &wire.Target{}})
+		source = old.accept(1, func(a *wire.Attach) { a.Source = &wire.Source{Address: "client.audit"} })
+		in.attached()
+		client.send(&wire.Detach{Handle: in.handle, Closed: true})
+		source.detached()
+		expect[*wire.Detach](client)
 		w.shows("news topic [] from old:0/0/0/0")
 	})
 }

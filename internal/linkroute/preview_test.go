@@ -82,6 +82,7 @@ func TestAnEditWarnsOfAQueueOnlyIfMessagesWouldStayBehind(t *testing.T) {
 
 		w.use("orders", survey.Traits{}, true, w.old, 9)
 		w.use("orders", survey.Traits{}, false, w.old, 2)
+		w.warned(w.rehearse("orders", w.new.url, "link"), "fewer messages than were sent")
 		revision := w.table.Revision()
 		w.warned(w.call("ADD", map[string]any{"pattern": "orders", "address": w.new.url, "mode": "link-senders"}))
 		w.warned(w.rehearse("orders", w.new.url, "link"))

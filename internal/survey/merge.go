@@ -10,7 +10,13 @@ import (
 // sorted, and none is nil.
 func Merge(parts ...*Report) *Report {
 	all, byName := &Report{Members: []Member{}, Addresses: []*Address{}}, map[string]*Address{}
+	endedAt := map[SubscriptionID]time.Time{}
 	for _, part := range parts {
+		for _, x := range part.Unsubscribed {
+			if x.SeenAt.After(endedAt[x.SubscriptionID]) {
+				endedAt[x.SubscriptionID] = x.SeenAt
+			}
+		}
 		if part.Since.After(all.Since) {
 			all.Since = part.Since.UTC().Truncate(time.Millisecond)
 		}
@@ -28,7 +34,7 @@ func Merge(parts ...*Report) *Report {
 	slices.SortFunc(all.Addresses, func(a, b *Address) int { return cmp.Compare(a.Address, b.Address) })
 	for _, a := range all.Addresses {
 		a.Senders, a.Receivers = mergeEnds(a.Senders), mergeEnds(a.Receivers)
-		a.Subscriptions, a.Transactions = mergeSubscriptions(a.Subscriptions), sortTransactions(a.Transactions)
+		a.Subscriptions, a.Transactions = mergeSubscriptions(a.Subscriptions, endedAt), sortTransactions(a.Transactions)
 	}
 	return all
 }
@@ -63,21 +69,17 @@ func mergeEnds(ends []End) []End {
 	return merged
 }
 
-// mergeSubscriptions returns those that are attached, or that existed when they were last seen.
-func mergeSubscriptions(seen []Subscription) []Subscription {
-	latest := map[SubscriptionID]Subscription{}
+// mergeSubscriptions returns those that are attached, or that were seen after they had last ended.
+func mergeSubscriptions(seen []Subscription, endedAt map[SubscriptionID]time.Time) []Subscription {
+	isAttached := map[SubscriptionID]bool{}
 	for _, x := range seen {
-		known, isKnown := latest[x.SubscriptionID]
-		isNewer := x.Attached || !known.Attached && !x.SeenAt.Before(known.SeenAt)
-		if !isKnown || isNewer {
-			latest[x.SubscriptionID] = x
+		if x.Attached || !x.SeenAt.Before(endedAt[x.SubscriptionID]) {
+			isAttached[x.SubscriptionID] = isAttached[x.SubscriptionID] || x.Attached
 		}
 	}
 	merged := []Subscription{}
-	for _, x := range latest {
-		if !x.HasEnded {
-			merged = append(merged, x)
-		}
+	for id, attached := range isAttached {
+		merged = append(merged, Subscription{SubscriptionID: id, Attached: attached})
 	}
 	slices.SortFunc(merged, func(a, b Subscription) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Client, b.Client), cmp.Compare(a.Hop, b.Hop))

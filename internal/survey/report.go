@@ -13,7 +13,8 @@ type Report struct {
 	Members   []Member   `json:"members"`
 	Addresses []*Address `json:"addresses"` // sorted
 
-	Backlogs []KnownBacklog `json:"-"`
+	Backlogs     []KnownBacklog `json:"-"`
+	Unsubscribed []Subscription `json:"-"` // of any address; Merge applies them
 }
 
 // Member is a router that was asked.
@@ -76,8 +77,7 @@ type Subscription struct {
 	SubscriptionID
 	Attached bool `json:"attached"`
 
-	HasEnded bool      `json:"-"` // Merge leaves such out
-	SeenAt   time.Time `json:"-"`
+	SeenAt time.Time `json:"-"`
 }
 
 // Transaction lists the addresses that one transaction has touched. The lists are never changed.
@@ -93,13 +93,13 @@ func (t Transaction) compare(other Transaction) int {
 // Census is what links and transactions are doing at one moment.
 type Census struct {
 	Links, Unsettled map[*Tally]int
-	Subscriptions    map[SubscriptionID]*Tally // that are attached
-	Transactions     [][]*Tally                // what each open one has touched, each tally once
+	Subscriptions    map[SubscriptionID]bool // that are attached
+	Transactions     [][]*Tally              // what each open one has touched, each tally once
 }
 
 // NewCensus returns an empty census.
 func NewCensus() *Census {
-	return &Census{Links: map[*Tally]int{}, Unsettled: map[*Tally]int{}, Subscriptions: map[SubscriptionID]*Tally{}}
+	return &Census{Links: map[*Tally]int{}, Unsettled: map[*Tally]int{}, Subscriptions: map[SubscriptionID]bool{}}
 }
 
 // Query selects addresses.
@@ -135,16 +135,14 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 			}
 		}
 	}
-	for id, t := range now.Subscriptions {
-		if a := byName[t.record.name]; a != nil {
-			a.Subscriptions = append(a.Subscriptions, Subscription{SubscriptionID: id, Attached: true})
-		}
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, x := range s.subscriptions {
-		if a := byName[x.address]; a != nil {
-			a.Subscriptions = append(a.Subscriptions, Subscription{SubscriptionID: id, HasEnded: x.hasEnded, SeenAt: x.at})
+		seen := Subscription{SubscriptionID: id, Attached: now.Subscriptions[id], SeenAt: x.at}
+		if x.hasEnded && !seen.Attached { // A shared one lasts while another link has it.
+			report.Unsubscribed = append(report.Unsubscribed, seen)
+		} else if a := byName[x.address]; a != nil {
+			a.Subscriptions = append(a.Subscriptions, seen)
 		}
 	}
 	for _, b := range s.backlogs {

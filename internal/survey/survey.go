@@ -251,11 +251,18 @@ type subscription struct {
 	at       time.Time
 }
 
-// NoteSubscription notes that a durable subscription to a tally's address exists, or has ended.
-func (s *Survey) NoteSubscription(t *Tally, id SubscriptionID, hasEnded bool, at time.Time) {
+// NoteSubscription notes that a durable subscription to a tally's address exists.
+func (s *Survey) NoteSubscription(t *Tally, id SubscriptionID, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	setBounded(s.subscriptions, id, subscription{t.record.name, hasEnded, at})
+	setBounded(s.subscriptions, id, subscription{address: t.record.name, at: at})
+}
+
+// NoteUnsubscribe notes that a durable subscription has ended.
+func (s *Survey) NoteUnsubscribe(id SubscriptionID, at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	setBounded(s.subscriptions, id, subscription{s.subscriptions[id].address, true, at})
 }
 
 // setBounded sets an entry. A map that is full loses another.

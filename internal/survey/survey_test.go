@@ -29,8 +29,8 @@ func TestMembersAreMergedIntoOneReport(t *testing.T) {
 
 	// One member has seen the subscription begin, and the other has seen it end.
 	id := SubscriptionID{"audit", "shop", "amqp://old"}
-	a.NoteSubscription(sent, id, false, at(6))
-	b.NoteSubscription(b.Join(linkTo("/queues/orders", "amqp://old", true), at(7)), id, true, at(7))
+	a.NoteSubscription(sent, id, at(6))
+	b.NoteUnsubscribe(id, at(7))
 
 	got, _ := json.Marshal(Merge(partOf(a, now), partOf(b, NewCensus())))
 	const want = `{"since":"1970-01-01T00:00:02Z","dropped":0,"members":[],"addresses":[{"address":"/queues/orders","kind":"queue","uses":["transactions"],` +

@@ -204,8 +204,12 @@ func (v *review) checkReceivers(a *reviewed) {
 		if !r.isSeenAt(at) {
 			continue
 		}
-		if a.hasSendersAt(at) {
-			v.warn("receivers of %q would leave %s, where it has senders: move those first (mode link-senders), and wait until it is empty", name, at.Hop)
+		const remedy = "move the senders first (mode link-senders), and wait until it is empty"
+		switch {
+		case a.hasSendersAt(at):
+			v.warn("receivers of %q would leave %s, where it has senders: %s", name, at.Hop, remedy)
+		case a.isAheadAt(at):
+			v.warn("receivers of %q would leave %s, where they have had fewer messages than were sent: %s", name, at.Hop, remedy)
 		}
 		for _, x := range v.exchanges {
 			if at.Hop != r.To.Hop && x.keepsSendersAt(at.Hop) {
@@ -216,15 +220,18 @@ func (v *review) checkReceivers(a *reviewed) {
 	}
 }
 
-// hasSendersAt reports whether senders are at work at a place, or may come back to it. Those that
-// have ended and are led away count only if receivers have not had their messages.
+// hasSendersAt reports whether senders are at work at a place, or may come back to it.
 func (a *reviewed) hasSendersAt(p Place) bool {
 	return slices.ContainsFunc(a.senders, func(s movedEnd) bool {
 		isAtWork := s.Links+s.Unsettled+s.OpenTransactions > 0
 		isLedElsewhereThere := s.From.Hop == p.Hop && s.From != p
-		hasLeftMessages := s.From == p && s.Messages > a.consumedAt(p.Hop)
-		return s.Hop == p.Hop && (isAtWork && !isLedElsewhereThere || s.To == p || hasLeftMessages)
+		return s.Hop == p.Hop && (isAtWork && !isLedElsewhereThere || s.To == p)
 	})
+}
+
+// isAheadAt reports whether senders that were led to a place have sent more than was consumed there.
+func (a *reviewed) isAheadAt(p Place) bool {
+	return slices.ContainsFunc(a.senders, func(s movedEnd) bool { return s.isSeenAt(p) && s.Messages > a.consumedAt(p.Hop) })
 }
 
 func (a *reviewed) keepsSendersAt(hop string) bool {
