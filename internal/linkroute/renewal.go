@@ -140,6 +140,9 @@ func (s *session) hasPinnedLink() bool {
 		if far := l.main(); far != nil && far.isOutdated() && !l.canReconnect(far) {
 			return true
 		}
+		if far := l.transactedStandby(); far != nil && far.isOutdated() {
+			return true
+		}
 	}
 	return false
 }
@@ -213,7 +216,7 @@ func (s *session) uses(b *broker) bool {
 		return true
 	}
 	for l := range s.links {
-		worksThere := func(far *farEnd) bool { return far.broker == b && far.isWorking() }
+		worksThere := func(far *farEnd) bool { return far.broker == b && (far.isWorking() || far == l.transactedStandby()) }
 		if slices.ContainsFunc(l.ends, worksThere) {
 			return true
 		}

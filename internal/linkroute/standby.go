@@ -119,6 +119,16 @@ func (b *broker) servesOnlyStandbys() bool {
 	return len(b.ends) > 0
 }
 
+// transactedStandby returns the far end of a subscription's standby if the link needs transactions, and
+// otherwise nil. It cannot change connections, so its session has to use the same one at that broker.
+func (l *link) transactedStandby() *farEnd {
+	x := l.standby
+	if x == nil || x.far == nil || x.far.link == nil || !x.isSubscription || !l.needsTransactions() {
+		return nil
+	}
+	return x.far
+}
+
 // hasDueStandby reports whether the link moves by its standby.
 func (l *link) hasDueStandby() bool { return l.standby != nil && l.standby.isDue }
 

@@ -267,6 +267,10 @@ func (g *linkGenerator) moveTopic() {
 		g.add("consume", name(&g.tasks, "r"), g.one(g.apps...), "news", g.one("", "session=s2"), g.one("durable", "declared"),
 			g.one("", "credit=1", "credit=3"), g.one("", "delay=300ms", "delay=3s"), g.maybe("drain"), g.maybe("release", "3"))
 	}
+	if g.IntN(3) == 0 {
+		g.add("listen", name(&g.tasks, "l"), g.one(g.apps...), "from=news declared", g.one("", "target="+g.one(linkAddresses...)),
+			g.one("", "credit=1"), g.maybe("batch", "2"), g.maybe("rollback", "2", "5"))
+	}
 	g.add("wait", g.one("10ms", "3s"))
 	edit("add", to, "link-standby")
 	g.add("stock", from, "news n=8")

@@ -106,7 +106,8 @@ func (w *linkWorld) noteWork(end *storeLink) {
 			continue
 		}
 		isLeftBehind := stays.c.place() == end.c.place() && stays.c.dueAt < end.c.dueAt
-		if isLeftBehind && !l.session.path().mayDelay(span{w.now(), w.now()}) {
+		hasStoodByAlone := stays.mayBeStandby && !other.task.isTransacted // Only transactions need one connection.
+		if isLeftBehind && !hasStoodByAlone && !l.session.path().mayDelay(span{w.now(), w.now()}) {
 			w.fail(tokensAreRenewed, "parted", nil, "%v works on a later connection than %v", end, stays)
 		}
 	}
