@@ -11,7 +11,12 @@ const MAIN = [
   { name: "pattern", label: "Pattern", hint: "* matches any text, and % any without a slash", required: true },
   { name: "address", label: "Address", hint: "amqp://host:5672/queue, route:NAME or null", required: true },
   { name: "pick", label: "Pick", hint: "Which routes of the pattern get a copy", options: ["all", "any", "first"] },
-  { name: "mode", label: "Mode", hint: "Empty forwards messages; the others are for links", options: ["", "link", "link-senders", "link-standby"] },
+  {
+    name: "mode",
+    label: "Mode",
+    hint: "Empty forwards messages; the others are for links",
+    options: ["", "link", "link-senders", "link-standby"],
+  },
   { name: "note", label: "Note" },
 ];
 
