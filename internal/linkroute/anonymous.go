@@ -121,7 +121,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 	}
 	l.feed.target = t
 	if t.isOutdated() {
-		t.lead, t.foundAt = l.leadOf(l.viewFor(string(address)), string(address)), time.Now()
+		t.lead, t.foundAt = l.leadOf(l.viewFor(string(address)), string(address), p.payload), time.Now()
 	}
 	if c.r.Traces.Any() {
 		p.d.to = string(address)
@@ -233,7 +233,8 @@ func (l *link) viewFor(address string) *view {
 	return c.view
 }
 
-func (l *link) leadOf(v *view, address string) lead {
+// leadOf returns where a table leads an address. head is the first frame of a message to it.
+func (l *link) leadOf(v *view, address string, head []byte) lead {
 	c, s := l.c, l.subjectTo(address)
 	isTemporary := c.temporary[address] != nil || l.missesTemporary(&s)
 	way, _ := v.wayOf(&s, c.home.name != "")
@@ -251,6 +252,7 @@ func (l *link) leadOf(v *view, address string) lead {
 	if way == byMessageRoutes && ch.all[0].isSelf() {
 		ch.all[0].address = "" // One anonymous link serves all addresses.
 	}
+	ch.addKindOf(head)
 	for _, far := range l.ends {
 		if _, ok := far.within(ch.all); ok && l.isOther(far) && !far.isDetaching {
 			far.chosenBy = v

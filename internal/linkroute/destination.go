@@ -13,7 +13,7 @@ import (
 // place identifies a node at a broker. The key of the router's own message routes is empty.
 type place struct {
 	key, address string
-	kind         kind // that of the prefix which the client has written
+	kind         kind // by the client's prefix, or by an anonymous message's annotation
 }
 
 // destination is a place that the table leads a link to.

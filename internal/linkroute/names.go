@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -27,6 +28,18 @@ func kindIn(capabilities []wire.Symbol) kind {
 		}
 	}
 	return ""
+}
+
+// addKindOf gives the destinations of an anonymous message the kind that JMS has annotated it with,
+// unless a prefix or their route names one. Artemis would make a topic for a link of no kind, and
+// discard a queue's messages there.
+func (ch choice) addKindOf(head []byte) {
+	k := kindIn([]wire.Symbol{wire.Symbol(survey.ReadMessage(head, true).Kind)})
+	for i := range ch.all {
+		if d := &ch.all[i]; d.kind == "" && !d.isSelf() && kindOfRoute(d.route) == "" {
+			d.kind = k
+		}
+	}
 }
 
 // prefixes are those that a broker announces. Either may be empty.

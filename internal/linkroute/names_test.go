@@ -120,3 +120,20 @@ func TestAMessageRouteClaimsANameWithoutItsPrefix(t *testing.T) {
 		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
 	})
 }
+
+func TestAnAnonymousJMSMessageGivesItsLinkAKind(t *testing.T) {
+	for want, destination := range map[string]int8{"queue": 0, "topic": 1} {
+		scene(t, func(w *world) {
+			client, old := w.atHome()
+			w.add("orders", w.new.url, asSenders)
+			near, farAnonymous := passed(client, old, 0, sender("any", ""))
+			passCredit(farAnonymous, near, 10)
+			m := wire.Message{MessageAnnotations: wire.Map{{Key: wire.Symbol("x-opt-jms-dest"), Value: destination}}, Properties: &wire.Properties{To: "orders"}, Data: [][]byte{{1}}}
+			near.transfer(wire.Transfer{}, must(m.Append(nil)))
+			far := w.new.accept().accept(0)
+			w.equal("the terminus", terminusOf(far.asked, wire.RoleSender), [2]string{"orders", want})
+			far.grant(1)
+			far.receive()
+		})
+	}
+}
