@@ -138,3 +138,22 @@ func TestALinkRouteWithoutAnAddressIsToldOfANearOne(t *testing.T) {
 		}
 	})
 }
+
+func TestAnEditWarnsIfSubscribersWouldMissMessagesThatAreToCome(t *testing.T) {
+	surveyScene(t, func(w surveyed) {
+		client, old := w.atHome()
+		passed(client, old, 0, declared("r", "news", "topic"))
+		w.call("ADD", map[string]any{"pattern": "news", "address": w.new.url, "mode": "link-standby"})
+		removeStandby := map[string]any{"pattern": "news", "address": w.new.url, "mode": "link-standby", "dryRun": true}
+		w.warned(w.call("DELETE-ROUTE", removeStandby))
+		w.use("news", survey.Traits{}, true, w.new, 3)
+		w.warned(w.call("DELETE-ROUTE", removeStandby), "would miss what their standbys have collected at new")
+
+		out, target := passed(client, old, 1, sender("s", "news"))
+		passCredit(target, out, 1)
+		out.transfer(wire.Transfer{State: within(client.coordinator().declare(), nil), Settled: true}, message("", "open"))
+		old.acceptCoordinator().declares("t1")
+		target.hear("open")
+		w.warned(w.rehearse("MAIN", w.new.url, "link"), "where a publisher has an open transaction")
+	})
+}

@@ -49,6 +49,7 @@ func (r *Report) Warnings(edit Edit) []string {
 		switch {
 		case a.Kind == Topic, len(a.Subscriptions) > 0:
 			v.checkTopic(a)
+			v.checkSubscribers(a)
 		case a.Kind == Queue, a.Kind == Unknown:
 			v.checkReceivers(a)
 			v.checkSenders(a)
@@ -148,6 +149,30 @@ func (v *review) checkTopic(a *reviewed) {
 			}
 		}
 	}
+}
+
+// checkSubscribers warns if a topic's subscribers would give up a subscription that has messages to come.
+func (v *review) checkSubscribers(a *reviewed) {
+	name := a.Address.Address
+	for _, r := range a.receivers {
+		if r.Links == 0 {
+			continue
+		}
+		if r.moves() && endAt(a.Senders, r.From.Hop).OpenTransactions > 0 {
+			v.warn("subscribers of the topic %q would leave %s, where a publisher has an open transaction: wait until no publisher is moving", name, r.From.Hop)
+		}
+		at := r.StandbyBefore
+		isGivenUp := at != Place{} && at != r.StandbyAfter && at != r.To && at != r.From
+		if isGivenUp && a.isUnreadAt(at.Hop) {
+			v.warn("subscribers of the topic %q would miss what their standbys have collected at %s: finish the move, and then move back", name, at.Hop)
+		}
+	}
+}
+
+// isUnreadAt reports whether a message was sent at a hop since the last one was received there.
+func (a *Address) isUnreadAt(hop string) bool {
+	sent, received := endAt(a.Senders, hop).LastMessage, endAt(a.Receivers, hop).LastMessage
+	return sent != nil && (received == nil || received.Before(*sent))
 }
 
 func isParted(publisher, subscriber Move) bool {
