@@ -121,8 +121,7 @@ func (s *appSession) isHeldBack() bool {
 func (s *appSession) wasHeldBack(during span) bool {
 	return slices.ContainsFunc(s.liveLinks(), func(l *appLink) bool {
 		leads := l.leads(l.address, during)
-		lacksTransactions := s.visit.pathTo(leads.places).hasBroker(func(b *store) bool { return !b.hasTransactions() })
-		return !l.belongsToBroker() && (leads.isBlocked || l.task.isTransacted && lacksTransactions)
+		return !l.belongsToBroker() && (leads.isBlocked || l.missesTransactionsAt(leads.places...))
 	})
 }
 

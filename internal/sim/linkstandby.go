@@ -8,8 +8,8 @@ import (
 )
 
 // A broker cannot tell a standby from a link that is about to move to it. The checker therefore takes
-// a far end for a standby while a standby route explains it, it has not worked, and the table does not
-// lead its link there.
+// a far end for a standby while a standby route explains it, it has not worked, and its link is
+// neither there nor to move there.
 
 // standbyPlaces returns where the standby routes of an address lead. They name only brokers.
 func (x *listing) standbyPlaces(address string) (places []linkPlace) {
@@ -67,7 +67,32 @@ func (l *storeLink) noteStandby() {
 
 // standsBy reports whether the far end is only a standby now.
 func (l *storeLink) standsBy() bool {
-	return l.mayBeStandby && !l.hasWorked && !l.isLedBy(l.of.leadsNow(l.of.address))
+	if !l.mayBeStandby || l.hasWorked {
+		return false
+	}
+	leads, others := l.of.leadsNow(l.of.address), l.endsAhead()
+	if l.isLedBy(leads) { // A link stays at the member of a group where it is.
+		return slices.ContainsFunc(others, func(end *storeLink) bool { return end.c.place() != l.c.place() && end.isLedBy(leads) })
+	}
+	// An idle link may have come here by an earlier table, and be unable to leave.
+	return len(others) > 0 || !l.isLedDuring(span{l.of.session.begunAt, l.w.now()})
+}
+
+// endsAhead returns the link's other attached far ends that are older or have worked.
+func (l *storeLink) endsAhead() (ahead []*storeLink) {
+	position := slices.Index(l.of.ends, l)
+	for i, end := range l.of.ends {
+		if end != l && end.link.IsUsable() && (i < position || end.hasWorked) {
+			ahead = append(ahead, end)
+		}
+	}
+	return ahead
+}
+
+// missesTransactionsAt reports whether the link is transacted, and the broker of a place has no
+// transactions. Neither the link nor its standby can stay there.
+func (l *appLink) missesTransactionsAt(places ...linkPlace) bool {
+	return l.task.isTransacted && l.visit.pathTo(places).hasBroker(func(b *store) bool { return !b.hasTransactions() })
 }
 
 // checkTakeOver checks a standby that gets its first credit. The table must have led its link there,
@@ -109,7 +134,7 @@ func (w *linkWorld) checkStandbyKept(end *storeLink) {
 	isRival := slices.ContainsFunc(l.ends, func(other *storeLink) bool {
 		return other != end && (other.isBroken() || other.isLedBy(l.standbysDuring(l.lifeSoFar())))
 	})
-	if !hasLapsed && !isRival {
+	if !hasLapsed && !isRival && !l.missesTransactionsAt(end.c.place()) {
 		w.fail(nothingLost, "collected", nil, "%v is detached, although its subscriber is to come there", end)
 	}
 }
@@ -129,7 +154,7 @@ func (w *linkWorld) checkStandbys(l *appLink) {
 		return
 	}
 	isThere := slices.ContainsFunc(ends, func(end *storeLink) bool { return end.isLedBy(wanted) })
-	if len(wanted.places) > 0 && !isThere && !l.session.isHeldBack() {
+	if len(wanted.places) > 0 && !isThere && !l.session.isHeldBack() && !l.missesTransactionsAt(wanted.places...) {
 		w.fail(linksFollow, "no standby", nil, "%s is at %v, and has no standby at %v", l.name, ends, wanted.places)
 	}
 	isOverdue := slices.ContainsFunc(l.liveEnds(), func(end *storeLink) bool { return end.beganAsStandby && !end.hasWorked })
