@@ -23,7 +23,7 @@ func (g *generator) links() {
 	var actions []func()
 	for _, action := range []func(){
 		x.task, x.edit, x.edit, x.moveHome, x.moveHome, x.threeCommands, x.rollBack, x.drain, x.quit,
-		x.flood, x.slowMove, x.subscribe, x.standBy, x.moveTopic, x.veto, x.suspend, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
+		x.flood, x.slowMove, x.subscribe, x.standBy, x.moveTopic, x.joinLate, x.veto, x.suspend, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
 	} {
 		if g.Float64() < g.share+0.1 {
 			actions = append(actions, action)
@@ -277,6 +277,21 @@ func (g *linkGenerator) moveTopic() {
 	edit("add", to, "link-senders")
 	g.add("stock", to, "news n=8", g.one("", "every=700ms"))
 	edit("replace", to, "link")
+}
+
+// joinLate moves a queue while a listener has a transaction open there, and has yet to attach its sender.
+func (g *linkGenerator) joinLate() {
+	address, from, to := g.one(linkAddresses...), "b1", "b2"
+	if g.IntN(2) == 0 {
+		from, to = to, from
+	}
+	g.add("edit n1 replace", address, "amqp://"+from+"/"+address, "mode=link")
+	g.add("listen", name(&g.tasks, "l"), g.one(g.apps...), "from="+address, "target="+address, "late batch=5", g.one("linger=1s", "linger=5s"))
+	g.add("wait", g.one("10ms", "3s"))
+	g.add("stock", from, address, "n=4")
+	g.add("wait", g.one("10ms", "300ms"))
+	g.add("edit n1 replace", address, "amqp://"+to+"/"+address, "mode=link")
+	g.add("wait", g.one("10ms", "1100ms"))
 }
 
 // veto has the brokers refuse a declare or a commit, and gives the listeners work.

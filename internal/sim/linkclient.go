@@ -324,9 +324,14 @@ func (t *task) attach() {
 		}
 		t.in = t.newLink(a.Source.Address, a)
 	}
-	if target := s.text("target"); t.sends {
-		t.out = t.newLink(target, &wire.Attach{SndSettleMode: wire.SenderMixed, Source: &wire.Source{}, Target: &wire.Target{Address: target}})
+	if t.sends {
+		t.attachSender()
 	}
+}
+
+func (t *task) attachSender() {
+	target := t.options.text("target")
+	t.out = t.newLink(target, &wire.Attach{SndSettleMode: wire.SenderMixed, Source: &wire.Source{}, Target: &wire.Target{Address: target}})
 }
 
 func declaredSource(address string) *wire.Source {
@@ -409,6 +414,7 @@ type appLink struct {
 	asked     *wire.Attach
 	address   string
 	isDurable bool          // it is a durable subscription
+	isLate    bool          // it was attached inside a transaction with work
 	attached  span          // from the attach to its answer
 	leftAt    time.Duration // when the client has detached it
 	isClosed  bool          // that detach was a closing one

@@ -133,12 +133,12 @@ func (l *appLink) belongsToBroker() bool {
 func (l *appLink) isAnonymous() bool { return l.link.IsSender() && l.address == "" }
 
 // since returns the time of the oldest table that may lead the link. A new link goes by the present
-// table, but an anonymous sender by that of its session.
+// table, but an anonymous sender, or a link that joins a transaction, by that of its session.
 func (l *appLink) since() time.Duration {
 	switch {
 	case l.belongsToBroker():
 		return l.attached.from
-	case l.isAnonymous():
+	case l.isAnonymous(), l.isLate:
 		return l.session.since
 	}
 	return max(l.attached.from, l.session.since)

@@ -15,9 +15,10 @@ import (
 // It discharges after "batch" messages, or when no further one has come for "linger". Every transaction whose
 // number "rollback" divides is rolled back. With "lazy" it declares only when it has work, and with "pipelined"
 // it does not wait for outcomes before it discharges. With "answer-first" it settles a message only when its
-// answer has an outcome, as JMS does.
+// answer has an outcome, as JMS does. With "late" it attaches its sender only at the end of its first transaction.
 func (w *linkWorld) addListener(s Step) {
-	w.addTask(s, &task{sessionName: s[1], from: s.text("from"), sends: s.has("target") || s.has("to"), isTransacted: true})
+	sends := (s.has("target") || s.has("to")) && !s.has("late")
+	w.addTask(s, &task{sessionName: s[1], from: s.text("from"), sends: sends, isTransacted: true})
 }
 
 // appTxn is a transaction as its client knows it.
@@ -66,6 +67,10 @@ func (t *task) transact() {
 		x.linger.begin(t.w, t.w.slowness(t.options.duration("linger", 10*time.Millisecond)))
 	}
 	isFull := x.steps == batch || x.steps > 0 && x.linger.isOver(t.w)
+	if isFull && !t.sends && t.options.has("late") && t.options.has("target") {
+		t.attachLate()
+		return
+	}
 	isAnswered := t.options.has("pipelined") || !slices.ContainsFunc(x.parcels, (*parcel).awaitsOutcome)
 	if isFull && isAnswered && (t.out == nil || t.out.leaving == nil) && t.coordinator.canSend() {
 		t.transactions++
@@ -74,6 +79,15 @@ func (t *task) transact() {
 		t.w.log("%s discharges %s, fail %t", t.name, x.name, x.rollsBack)
 		x.ask(&wire.TxnControl{IsDischarge: true, TxnID: x.id, Fail: x.rollsBack})
 	}
+}
+
+// attachLate attaches the sender, and keeps the transaction open for a message on it. The link is not among
+// the transaction's links, because no edit excuses it for going to another broker.
+func (t *task) attachLate() {
+	t.sends, t.txn.steps = true, 0
+	t.attachSender()
+	t.out.isLate = true
+	t.publish(Step{"publish", t.name, "to=" + t.out.address})
 }
 
 func (p *parcel) awaitsOutcome() bool { return !p.isSettled && !p.isAborted && p.outcome == nil }
