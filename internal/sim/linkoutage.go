@@ -61,10 +61,10 @@ func (l *appLink) mayBeUnreachable(address string, during span) bool {
 }
 
 // mayBeTurnedAway reports whether the table or a broker may have refused an address of the link. A connection
-// that is cut right after its login looks like RabbitMQ's refusal of a virtual host.
+// that is cut, or whose broker crashes, right after its login looks like RabbitMQ's refusal of a virtual host.
 func (l *appLink) mayBeTurnedAway(leads lead, during span, reason string) bool {
 	path := l.visit.pathTo(leads.places)
 	during.from -= newsTakes
-	isCutAtLogin := strings.Contains(reason, amqp.ErrHungUpAfterLogin.Error()) && path.hasCut(during)
+	isCutAtLogin := strings.Contains(reason, amqp.ErrHungUpAfterLogin.Error()) && (path.hasCut(during) || path.hasCrash(during))
 	return leads.isBlocked || path.hasOutage(during, refusing) || isCutAtLogin
 }

@@ -72,6 +72,13 @@ func (p linkPath) hasCut(during span) bool {
 	return slices.ContainsFunc(p.app.w.faults, func(f *fault) bool { return f.overlaps(during) && p.has(f.between) })
 }
 
+// hasCrash reports whether a broker has died within a period. One that was dead before does not count.
+func (p linkPath) hasCrash(during span) bool {
+	return p.hasBroker(func(b *store) bool {
+		return slices.ContainsFunc(b.outages, func(o *outage) bool { return o.kind == dead && during.contains(o.from) })
+	})
+}
+
 // newsTakes is how long after a fault the router may act on it. A lagging broker writes late, and a
 // refusal holds for an anonymous sender's further messages of a second.
 const newsTakes = 2 * time.Second
