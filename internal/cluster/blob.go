@@ -40,6 +40,7 @@ func storeBlob(ctx context.Context, log *nats.Log, data []byte) (*blob, error) {
 	b := &blob{Name: rand.Text(), Size: int64(len(data)), Checksum: sha256.Sum256(data)}
 	for chunk := range slices.Chunk(data, chunkBytes) {
 		ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
+		//lint:ignore SA1019 S2 is the stored format, which members of older releases read.
 		seq, err := log.PutChunk(ctx, b.chunkName(b.Chunks), s2.Encode(nil, chunk))
 		cancel()
 		if err != nil {

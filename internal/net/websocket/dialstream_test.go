@@ -30,6 +30,7 @@ func TestAProtocolHeaderHasItsOwnMessage(t *testing.T) {
 	defer server.Close()
 	go NewStream(ours, nil, true).Write([]byte("AMQP\x00\x01\x00\x00open"))
 	for _, want := range []int{8, 4} {
+		//lint:ignore SA1019 The test writes the frames, so their size can be trusted.
 		if f, err := ws.ReadFrame(server); err != nil || len(f.Payload) != want {
 			t.Errorf("got %d bytes and %v, want %d", len(f.Payload), err, want)
 		}
