@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -49,7 +50,12 @@ func answerText(c *Core, caller Caller, operation string, arguments args) string
 }
 
 // The same requests go to two routers that differ in a password alone. One of them has the guess.
+// Answers name the time of the router's start, so the clock must stand still.
 func TestNoAnswerDependsOnAHiddenPassword(t *testing.T) {
+	synctest.Test(t, compareAnswersWithAndWithoutTheGuess)
+}
+
+func compareAnswersWithAndWithoutTheGuess(t *testing.T) {
 	const guess = "amqp://u:right@h/x"
 	for _, caller := range maskedCallers() {
 		for _, pattern := range []string{"a/x", "b/x"} {
