@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,39 +13,65 @@ import (
 // Lint reports what is allowed but probably not intended: the warnings of an add, routes that can
 // never be used, cycles of names through wildcards, groups whose routes disagree, and link routes that
 // share addresses with other routes. It costs some microseconds for each route.
-func (s *Snapshot) Lint() []Warning {
-	l := newLinter(s)
-	overlaps := overlapFinder{s, lintOverlapReads}
-	var warnings []Warning
-	for r := range s.Routes() {
-		same := l.routesOf(r.Pattern)
-		warnings = s.warnRoute(warnings, r)
-		warnings = warnUnindexed(warnings, r)
-		warnings = warnGroup(warnings, r, same)
-		if same.routes[0].ID == r.ID {
-			warnings = s.warnLonePick(warnings, same.routes)
-			warnings = s.warnReceiverOutsideSplit(warnings, same.routes)
+func (s *Snapshot) Lint() []Warning { return slices.Collect(s.Warnings()) }
+
+// Warnings yields what [Snapshot.Lint] returns. It holds few routes at a time, but a warning that
+// the caller keeps holds its route, which takes about a kilobyte.
+func (s *Snapshot) Warnings() iter.Seq[Warning] {
+	return func(yield func(Warning) bool) {
+		l := newLinter(s)
+		var warnings []Warning
+		for r := range s.Routes() {
+			warnings = l.check(warnings[:0], r)
+			for _, w := range warnings {
+				if !yield(w) {
+					return
+				}
+			}
 		}
-		if r.Mode == ModeMessage {
-			warnings = l.warnShadowed(warnings, r)
-		} else {
-			warnings = overlaps.warn(warnings, r)
-		}
-		warnings = s.warnDuplicates(warnings, r, same)
-		warnings = l.warnNames(warnings, r)
 	}
-	return warnings
+}
+
+// check appends the warnings about a route. It is called for the routes in table order.
+func (l *linter) check(dst []Warning, r *Route) []Warning {
+	s, same := l.s, l.routesOf(r.Pattern)
+	dst = s.warnRoute(dst, r)
+	dst = warnUnindexed(dst, r)
+	dst = warnGroup(dst, r, same)
+	if same.routes[0].ID == r.ID {
+		dst = s.warnLonePick(dst, same.routes)
+		dst = s.warnReceiverOutsideSplit(dst, same.routes)
+	}
+	if r.Mode == ModeMessage {
+		dst = l.warnShadowed(dst, r)
+	} else {
+		dst = l.overlaps.warn(dst, r)
+	}
+	dst = s.warnDuplicates(dst, r, same)
+	if same.routes[len(same.routes)-1].ID == r.ID {
+		delete(l.many, r.Pattern)
+	}
+	return l.warnNames(dst, r)
 }
 
 // linter caches what routes are compared with.
 type linter struct {
-	s     *Snapshot
-	stars map[string][]*Route // by prefix: the first two "prefix*" patterns that always count, and two fallbacks
-	sizes []int               // of the prefixes, ascending
-	last  *patternRoutes
-	many  map[string]*patternRoutes // of patterns with many routes
-	names map[string]string         // what is wrong with a name, by its canonical text; empty if nothing is
+	s        *Snapshot
+	overlaps overlapFinder
+	stars    map[uint64]starRoutes // by the hash of the prefix
+	sizes    []int                 // of the prefixes, ascending
+	last     *patternRoutes
+	many     map[string]*patternRoutes // of patterns with many routes, until the last is checked
+	names    map[string]string         // what is wrong with a name, by its canonical text; empty if nothing is
 }
+
+// starRoutes holds the first two "prefix*" patterns of a prefix that always count, and then two
+// fallbacks. Each is its route's slot plus 1, or 0. A table may consist of such patterns, so their
+// routes are not kept.
+type starRoutes [4]uint32
+
+// maxLintNames bounds linter.names.
+const maxLintNames = 10_000
 
 // patternRoutes holds the routes of one pattern in table order, and their groups if there are several.
 type patternRoutes struct {
@@ -54,32 +81,43 @@ type patternRoutes struct {
 	rivals  []*Route // see linter.rivals; nil until it is asked
 }
 
-func newLinter(s *Snapshot) *linter {
-	l := &linter{s: s, stars: map[string][]*Route{}, last: &patternRoutes{}, many: map[string]*patternRoutes{}, names: map[string]string{}}
-	s.records(func(rec record) bool {
-		if rec.flags()&recWild == 0 {
-			return true
+func newLinter(table *Snapshot) *linter {
+	s := new(*table)
+	s.caches = newCaches() // Reading every route would fill the table's, and evict what messages use.
+	l := &linter{
+		s: s, overlaps: overlapFinder{s, lintOverlapReads}, stars: map[uint64]starRoutes{},
+		last: &patternRoutes{}, many: map[string]*patternRoutes{}, names: map[string]string{},
+	}
+	for rec := range s.records {
+		if rec.isWild() {
+			l.noteStar(decodeRecord(rec, 0))
 		}
-		r := s.routeOf(rec.slot())
-		prefix, ok := r.c.pattern.StarPrefix()
-		if !ok || !r.alwaysCounts() {
-			return true
-		}
-		n := 0
-		for _, o := range l.stars[prefix] {
-			if o.Fallback == r.Fallback {
-				if n++; n == 2 || o.Pattern == r.Pattern {
-					return true
-				}
-			}
-		}
-		l.stars[prefix] = append(l.stars[prefix], r)
-		if at, there := slices.BinarySearch(l.sizes, len(prefix)); !there {
-			l.sizes = slices.Insert(l.sizes, at, len(prefix))
-		}
-		return true
-	})
+	}
 	return l
+}
+
+// noteStar adds a route to stars if it belongs there.
+func (l *linter) noteStar(r *Route) {
+	prefix, ok := r.c.pattern.StarPrefix()
+	if !ok || !r.alwaysCounts() {
+		return
+	}
+	key := hashAddress(prefix)
+	stars := l.stars[key]
+	two := stars[:2]
+	if r.Fallback {
+		two = stars[2:]
+	}
+	switch {
+	case two[0] == 0:
+		two[0] = uint32(r.ID) + 1
+	case two[1] == 0 && l.s.record(two[0]-1).pattern() != r.Pattern:
+		two[1] = uint32(r.ID) + 1
+	}
+	l.stars[key] = stars
+	if at, there := slices.BinarySearch(l.sizes, len(prefix)); !there {
+		l.sizes = slices.Insert(l.sizes, at, len(prefix))
+	}
 }
 
 func (l *linter) routesOf(pattern string) *patternRoutes {
@@ -288,15 +326,16 @@ func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 // matches. It recognises only the simple cases: a literal, the same pattern, and "prefix*".
 func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 	var first *Route
-	look := func(routes []*Route) {
-		for _, o := range routes {
-			if o.alwaysCounts() && is(o) && (first == nil || o.before(first)) {
-				first = o
-			}
+	look := func(o *Route) {
+		if is(o) && (first == nil || o.before(first)) {
+			first = o
 		}
 	}
 	p := r.c.pattern
-	if look(l.rivals(p)); p.IsLiteral() {
+	for _, o := range l.rivals(p) {
+		look(o)
+	}
+	if p.IsLiteral() {
 		return first
 	}
 	common := p.Prefix()
@@ -304,8 +343,13 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 		if n > len(common) {
 			break
 		}
-		if routes := l.stars[common[:n]]; len(routes) > 0 && routes[0].c.pattern.Covers(p) {
-			look(routes)
+		for _, slot := range l.stars[hashAddress(common[:n])] {
+			if slot == 0 {
+				continue
+			}
+			if o := l.s.routeOf(slot - 1); o.c.pattern.Covers(p) {
+				look(o)
+			}
 		}
 	}
 	return first
@@ -342,6 +386,9 @@ func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
 	hop := r.c.match[0].Hop
 	what, known := l.names[hop.Text]
 	if !known {
+		if len(l.names) == maxLintNames {
+			clear(l.names)
+		}
 		what = l.s.checkName(hop)
 		l.names[strings.Clone(hop.Text)] = what
 	}
