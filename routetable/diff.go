@@ -3,9 +3,11 @@ package routetable
 import (
 	"bufio"
 	"cmp"
+	"encoding/binary"
 	"io"
 	"slices"
 	"sort"
+	"unsafe"
 )
 
 // Difference is a configured route that two tables do not have in common, or have with other columns, origin or place.
@@ -75,9 +77,65 @@ func (d *Diff) WriteText(w io.Writer, mask bool) error {
 	return b.Flush()
 }
 
+// PackedDiff is a [Diff] that decodes its routes on demand, and takes a tenth of the memory.
+type PackedDiff struct {
+	Match       [2]MatchMode // before and after
+	MatchDiffer bool
+	Objects     []ObjectChange
+
+	pairs  []*pair
+	isLoad bool // the second table is a file, whose load would leave origins alone
+}
+
+// Len returns the number of routes that differ.
+func (d *PackedDiff) Len() int { return len(d.pairs) }
+
+// At returns what Diff.Rows has at i.
+func (d *PackedDiff) At(i int) Difference {
+	p := d.pairs[i]
+	x := Difference{Before: p.before.decode(p.a), After: p.after.decode(p.b), Moved: p.isSame}
+	if d.isLoad && x.After != nil {
+		x.After.Origin = OriginOperator
+		if x.Before != nil {
+			x.After.Origin = x.Before.Origin
+		}
+	}
+	return x
+}
+
+// DeleteFunc removes the differences of which del holds.
+func (d *PackedDiff) DeleteFunc(del func(Difference) bool) {
+	kept := 0
+	for i, p := range d.pairs {
+		if !del(d.At(i)) {
+			d.pairs[kept] = p
+			kept++
+		}
+	}
+	d.pairs = d.pairs[:kept]
+}
+
+// unpack returns the difference with all its routes. d may be nil.
+func (d *PackedDiff) unpack() *Diff {
+	if d == nil {
+		return nil
+	}
+	whole := &Diff{Match: d.Match, MatchDiffer: d.MatchDiffer, Objects: d.Objects}
+	for i := range d.pairs {
+		whole.Rows = append(whole.Rows, d.At(i))
+	}
+	return whole
+}
+
 // Diff compares the configured routes and the objects of two revisions that the history still reaches. The revision now is always reached, and a may be
 // later than b. A revision that is not reached is a RefusedError, which says how far the history goes.
 func (t *Table) Diff(a, b uint64) (*Diff, error) {
+	d, err := t.PackedDiff(a, b)
+	return d.unpack(), err
+}
+
+// PackedDiff is [Table.Diff] for tables of any size.
+func (t *Table) PackedDiff(a, b uint64) (*PackedDiff, error) {
 	t.mu.Lock()
 	s := t.snapshot.Load()
 	toA, err := t.history.since(s, a)
@@ -95,8 +153,13 @@ func (t *Table) Diff(a, b uint64) (*Diff, error) {
 // DiffFile compares the configured routes of the table with those of a file: what loading the file in replace mode would change. The routes
 // of the cluster are not meant. A file that a load would refuse for one of its routes is refused.
 func (s *Snapshot) DiffFile(f *File) (*Diff, error) {
+	d, err := s.PackedDiffFile(f)
+	return d.unpack(), err
+}
+
+// PackedDiffFile is [Snapshot.DiffFile] for tables of any size.
+func (s *Snapshot) PackedDiffFile(f *File) (*PackedDiff, error) {
 	e := newEdit(new(Table), s)
-	c := comparison{match: [2]MatchMode{s.match, f.Match}}
 	routes := RouteList{records: f.distinct}
 	if f.distinct == nil {
 		var err error
@@ -106,47 +169,34 @@ func (s *Snapshot) DiffFile(f *File) (*Diff, error) {
 	}
 	// inFile is the index of each slot's route in the file, plus 1.
 	inFile := make([]int32, s.slots.Len())
-	c.pairs = make([]pair, 0, routes.Len())
-	var a, b Route
-	after := func(i int, origin string) *Route {
-		r := *routes.at(i, &b)
-		r.pos, r.Origin = int64(i), origin
-		return &r
-	}
+	var added []int32
 	for i := range routes.Len() {
 		if rec := routes.findIn(&e.finder, i, OriginOperator); rec != nil {
 			inFile[rec.slot()] = int32(i + 1)
 		} else {
-			c.add(nil, after(i, OriginOperator))
+			added = append(added, int32(i))
 		}
 	}
-	index := -1
+	c := comparison{match: [2]MatchMode{s.match, f.Match}, pairs: make([]pair, 0, s.Len()+len(added)), isLoad: true}
+	for _, i := range added {
+		c.add(placed{}, placed{routes.records[i], int64(i)})
+	}
 	for rec := range s.records {
-		index++
 		if origin := rec.origin(); !Configured(origin) || origin == OriginCluster {
 			continue
 		}
-		rec.decode(&a)
-		i := int(inFile[rec.slot()]) - 1
-		if i >= 0 {
-			if r := routes.at(i, &b); r.Address == a.Address && sameColumns(&a, r) {
-				c.pairs = append(c.pairs, pair{a: spotOf(&a), b: spot{a.Order, int64(i)}, index: index})
-				continue
-			}
+		var after placed
+		if i := inFile[rec.slot()] - 1; i >= 0 {
+			after = placed{routes.records[i], int64(i)}
 		}
-		before := a
-		if i < 0 {
-			c.add(&before, nil)
-		} else {
-			c.add(&before, after(i, a.Origin)) // A load leaves the origin alone.
-		}
+		c.add(placed{rec, rec.pos()}, after)
 	}
-	return c.diff(s), nil
+	return c.diff(), nil
 }
 
-// distinctRoutes compiles routes. Of those with the same pattern and address it keeps the first.
+// distinctRoutes checks and packs routes. Of those with the same pattern and address it keeps the first.
 func (e *edit) distinctRoutes(routes []Route) (RouteList, error) {
-	var distinct []*Route
+	var distinct []record
 	seen := map[routeKey]bool{}
 	for i := range routes {
 		r := new(Route)
@@ -154,10 +204,10 @@ func (e *edit) distinctRoutes(routes []Route) (RouteList, error) {
 			return RouteList{}, err
 		}
 		if k := (routeKey{r.Pattern, r.c.key}); !seen[k] {
-			seen[k], distinct = true, append(distinct, r)
+			seen[k], distinct = true, append(distinct, appendRecord(nil, r))
 		}
 	}
-	return RouteList{routes: distinct}, nil
+	return RouteList{records: distinct}, nil
 }
 
 // sameRoute reports whether two routes of one identity are the same but for their places.
@@ -166,39 +216,36 @@ func sameRoute(a, b *Route) bool {
 }
 
 // between compares two pasts of the snapshot.
-func (s *Snapshot) between(a, b *past) *Diff {
+func (s *Snapshot) between(a, b *past) *PackedDiff {
 	c := comparison{match: [2]MatchMode{a.match, b.match}, oneNumbering: len(a.shifts) == len(b.shifts)}
-	known, f := map[routeKey]bool{}, newFinder(s)
-	moved := !c.oneNumbering
-	for _, routes := range [...]map[routeKey]pastRoute{a.routes, b.routes} {
-		for k := range routes {
-			if known[k] {
-				continue
-			}
-			known[k] = true
-			present := f.find(k.pattern, k.key, OriginOperator)
-			was, is := a.route(k, present), b.route(k, present)
-			if was != nil || is != nil {
-				c.add(was, is)
-				moved = moved || was != nil && is != nil && was.pos != is.pos
+	c.pairs = make([]pair, 0, max(len(a.routes), len(b.routes)))
+	f, moved := newFinder(s), !c.oneNumbering
+	add := func(k routeKey) {
+		present := f.findNormal(k.pattern, k.key, OriginOperator)
+		was, is := a.route(k, present), b.route(k, present)
+		if was.rec != nil || is.rec != nil {
+			c.add(was, is)
+			moved = moved || was.rec != nil && is.rec != nil && was.pos != is.pos
+		}
+	}
+	for k := range a.routes {
+		add(k)
+	}
+	for k := range b.routes {
+		if !a.differsAt(k) {
+			add(k)
+		}
+	}
+	if moved && len(c.pairs) > 0 { // A route may have passed others.
+		c.pairs = slices.Grow(c.pairs, max(0, s.Len()-len(c.pairs)))
+		for rec := range s.records {
+			if k := (routeKey{rec.pattern(), rec.key()}); Configured(rec.origin()) && !a.differsAt(k) && !b.differsAt(k) {
+				c.add(a.route(k, rec), b.route(k, rec))
 			}
 		}
 	}
-	objects := s.objectsBetween(a, b)
-	if !moved || len(c.pairs) == 0 {
-		d := c.diff(nil) // no route passed another one
-		d.Objects = objects
-		return d
-	}
-	i := 0
-	for r := range s.Routes() {
-		if Configured(r.Origin) && !known[routeKey{r.Pattern, r.c.key}] {
-			c.pairs = append(c.pairs, pair{a: spot{r.Order, a.pos(r.Order, r.pos, 0)}, b: spot{r.Order, b.pos(r.Order, r.pos, 0)}, index: i})
-		}
-		i++
-	}
-	d := c.diff(s)
-	d.Objects = objects
+	d := c.diff()
+	d.Objects = s.objectsBetween(a, b)
 	return d
 }
 
@@ -208,8 +255,6 @@ type spot struct {
 	pos   int64
 }
 
-func spotOf(r *Route) spot { return spot{r.Order, r.pos} }
-
 func (s spot) compare(o spot) int {
 	if s.order != o.order {
 		return cmp.Compare(int64(s.order), int64(o.order))
@@ -217,44 +262,74 @@ func (s spot) compare(o spot) int {
 	return cmp.Compare(s.pos, o.pos)
 }
 
-// pair is a route in two tables. One that is in both with the same columns may be there by its index among the routes of a snapshot alone.
-type pair struct {
-	before, after *Route
-	a, b          spot
-	index         int
-
-	kept int  // routes that kept their places before this one
-	stay bool // the route is in both and kept its place
+// placed is a route with the position that it has in some table. rec is nil if that table lacks it.
+type placed struct {
+	rec record
+	pos int64
 }
 
-func (p *pair) inBoth() bool { return (p.before == nil) == (p.after == nil) }
+// recordRef is a record, or nil, in a third of the space. A record begins with its size.
+type recordRef struct{ first *byte }
+
+// decode returns the route, not compiled, as it is at a place. It returns nil if there is none.
+func (ref recordRef) decode(at spot) *Route {
+	if ref.first == nil {
+		return nil
+	}
+	r, size := new(Route), binary.LittleEndian.Uint32(unsafe.Slice(ref.first, 4))
+	record(unsafe.Slice(ref.first, size)).decode(r)
+	r.pos = at.pos
+	return r
+}
+
+// pair is a route in two tables. A comparison has one for every route, so it is kept small.
+type pair struct {
+	before, after recordRef
+	a, b          spot
+	index         int // for callers of longestRun
+
+	kept   int32 // routes that kept their places before this one
+	isSame bool  // the route is in both, and differs at most in its place
+	stay   bool  // it has kept its place too
+}
+
+func (p *pair) isGone() bool { return p.after.first == nil }
 
 // comparison is two tables on the way to a Diff.
 type comparison struct {
 	match        [2]MatchMode
 	pairs        []pair
 	oneNumbering bool // spots of both tables can be compared with each other
+	isLoad       bool // see PackedDiff
+
+	before, after Route // scratch
 }
 
-func (c *comparison) add(before, after *Route) {
-	p := pair{before: before, after: after}
-	if before != nil {
-		p.a = spotOf(before)
+func (c *comparison) add(before, after placed) {
+	var p pair
+	if before.rec != nil {
+		p.before, p.a = recordRef{&before.rec[0]}, spot{before.rec.order(), before.pos}
 	}
-	if after != nil {
-		p.b = spotOf(after)
+	if after.rec != nil {
+		p.after, p.b = recordRef{&after.rec[0]}, spot{after.rec.order(), after.pos}
+	}
+	if before.rec != nil && after.rec != nil {
+		before.rec.decode(&c.before)
+		after.rec.decode(&c.after)
+		if c.isLoad {
+			c.after.Origin = c.before.Origin
+		}
+		p.isSame = sameRoute(&c.before, &c.after)
 	}
 	c.pairs = append(c.pairs, p)
 }
 
-// diff finds the fewest routes that have to move, and puts the differences in order. s has the routes that are there by index.
-func (c *comparison) diff(s *Snapshot) *Diff {
-	d := &Diff{Match: c.match, MatchDiffer: c.match[0] != c.match[1]}
+// diff finds the fewest routes that have to move, and puts the differences in order.
+func (c *comparison) diff() *PackedDiff {
 	// The routes that are the same, in order of the first table. Those of a longest run that the second has in the same order stay.
 	same := make([]*pair, 0, len(c.pairs))
 	for i := range c.pairs {
-		p := &c.pairs[i]
-		if p.inBoth() && (p.before == nil || sameRoute(p.before, p.after)) {
+		if p := &c.pairs[i]; p.isSame {
 			same = append(same, p)
 		}
 	}
@@ -263,41 +338,23 @@ func (c *comparison) diff(s *Snapshot) *Diff {
 	for _, p := range stay {
 		p.stay = true
 	}
-	missing := map[int]*pair{}
-	var routes []*pair
+	differing := same[:0]
 	for i := range c.pairs {
 		p := &c.pairs[i]
 		if p.stay {
 			continue
 		}
-		if p.before == nil && p.after == nil {
-			missing[p.index] = p
-		}
 		// The spots of those that stay ascend in both tables.
-		p.kept = sort.Search(len(stay), func(i int) bool {
-			if p.after == nil && p.before != nil {
+		p.kept = int32(sort.Search(len(stay), func(i int) bool {
+			if p.isGone() {
 				return stay[i].a.compare(p.a) > 0
 			}
 			return stay[i].b.compare(p.b) > 0
-		})
-		routes = append(routes, p)
+		}))
+		differing = append(differing, p)
 	}
-	if len(missing) > 0 {
-		i := 0
-		for rec := range s.records {
-			if p := missing[i]; p != nil {
-				r := decodeRecord(rec, 0)
-				p.before, p.after = r, r
-			}
-			i++
-		}
-	}
-	slices.SortFunc(routes, c.order)
-	for _, p := range routes {
-		moved := p.before != nil && p.after != nil && sameRoute(p.before, p.after)
-		d.Rows = append(d.Rows, Difference{p.before, p.after, moved})
-	}
-	return d
+	slices.SortFunc(differing, c.order)
+	return &PackedDiff{Match: c.match, MatchDiffer: c.match[0] != c.match[1], pairs: differing, isLoad: c.isLoad}
 }
 
 // order is that of differences: between the same routes that stay, gone ones stand where they stood.
@@ -305,7 +362,7 @@ func (c *comparison) order(x, y *pair) int {
 	if x.kept != y.kept {
 		return cmp.Compare(int64(x.kept), int64(y.kept))
 	}
-	xGone, yGone := x.after == nil, y.after == nil
+	xGone, yGone := x.isGone(), y.isGone()
 	if xGone == yGone {
 		if xGone {
 			return x.a.compare(y.a)

@@ -236,7 +236,7 @@ func FuzzHistoryEntry(f *testing.F) {
 		}
 		s := New().Snapshot()
 		p := s.before([]*historyEntry{x})
-		d := s.between(p, s.before(nil))
+		d := s.between(p, s.before(nil)).unpack()
 		if err := d.WriteText(&bytes.Buffer{}, true); err != nil {
 			t.Fatal(err)
 		}
@@ -260,10 +260,10 @@ func (m *historyModel) note(t *rapid.T) {
 	checkTable(t, s)
 	places := map[spot]bool{}
 	for r := range s.Routes() {
-		if places[spotOf(r)] || r.pos > m.table.nextPos {
-			t.Fatalf("position %d of %s is taken (%v), or not below the next, %d", r.pos, r.Pattern, places[spotOf(r)], m.table.nextPos)
+		if places[spot{r.Order, r.pos}] || r.pos > m.table.nextPos {
+			t.Fatalf("position %d of %s is taken (%v), or not below the next, %d", r.pos, r.Pattern, places[spot{r.Order, r.pos}], m.table.nextPos)
 		}
-		places[spotOf(r)] = true
+		places[spot{r.Order, r.pos}] = true
 	}
 }
 

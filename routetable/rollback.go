@@ -38,7 +38,7 @@ func (e *edit) rollback(op *Op) error {
 	goals := e.goalsInPlace(p)
 	if !slices.ContainsFunc(goals, goal.differs) {
 		d := s.between(s.before(nil), p)
-		if d.Empty() {
+		if d.Len()+len(d.Objects) == 0 && !d.MatchDiffer {
 			e.note("the table is as it was at revision %d already", op.To)
 			return nil
 		}
@@ -197,7 +197,7 @@ func (s *Snapshot) differing(p *past) []goal {
 
 // goalsAnew numbers all routes of the table anew. Learned routes keep their order. Each stays after
 // the configured route that it follows now, of those that keep their places.
-func (e *edit) goalsAnew(p *past, d *Diff) []goal {
+func (e *edit) goalsAnew(p *past, d *PackedDiff) []goal {
 	present := slices.AppendSeq(make([]record, 0, e.s.Len()), e.s.records)
 	slices.SortFunc(present, func(a, b record) int { return cmp.Compare(a.pos(), b.pos()) })
 	goals := p.configuredGoals(present, d)
@@ -236,10 +236,10 @@ func (e *edit) goalsAnew(p *past, d *Diff) []goal {
 
 // configuredGoals returns a goal, with the past position, for each configured route of present in its
 // order, and then for each route that only the past has. d leads from the present to the past.
-func (p *past) configuredGoals(present []record, d *Diff) []goal {
+func (p *past) configuredGoals(present []record, d *PackedDiff) []goal {
 	moved, seen := map[routeKey]bool{}, map[routeKey]bool{}
-	for _, r := range d.Rows {
-		if r.Moved {
+	for i := range d.Len() {
+		if r := d.At(i); r.Moved {
 			moved[keyOf(r.After)] = true
 		}
 	}

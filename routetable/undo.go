@@ -237,25 +237,22 @@ func (p *past) pos(order int, now int64, done int) int64 {
 	return now
 }
 
-// route is the route as it was, not compiled; nil where it was not there. present is the route of the snapshot, if any.
-func (p *past) route(k routeKey, present *Route) *Route {
-	was, ok := p.routes[k]
-	switch {
-	case ok && was.route == nil, !ok && present == nil:
-		return nil
-	case ok:
-		r := new(Route)
-		if !was.route.decode(r) {
-			return nil
-		}
-		r.pos = p.pos(r.Order, r.pos, was.shifts)
-		return r
-	case len(p.shifts) == 0:
-		return present
+// differsAt reports whether a route may have been other than it is in the snapshot.
+func (p *past) differsAt(k routeKey) bool {
+	_, differs := p.routes[k]
+	return differs
+}
+
+// route returns a route as it was. present is its record in the snapshot, or nil.
+func (p *past) route(k routeKey, present record) placed {
+	was, differs := p.routes[k]
+	if !differs {
+		was.route = present
 	}
-	r := *present
-	r.pos = p.pos(r.Order, r.pos, 0)
-	return &r
+	if was.route == nil {
+		return placed{}
+	}
+	return placed{was.route, p.pos(was.route.order(), was.route.pos(), was.shifts)}
 }
 
 func appendNumbers(dst []byte, numbers ...uint64) []byte {
