@@ -1,8 +1,8 @@
 package admin
 
 import (
-	"bytes"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -19,7 +19,7 @@ type heldSnapshot struct {
 	s       *routetable.Snapshot
 	touched time.Time
 
-	text map[storeForm][]byte
+	text map[storeForm]string
 }
 
 // storeForm is what STORE makes of a snapshot.
@@ -81,29 +81,32 @@ func (c *Core) Sweep() {
 }
 
 // storeText gives the snapshot's arrow text.
-func (c *Core) storeText(h *heldSnapshot, form storeForm) ([]byte, error) {
+func (c *Core) storeText(h *heldSnapshot, form storeForm) (string, error) {
 	c.mu.Lock()
 	text, ok := h.text[form]
 	c.mu.Unlock()
 	if ok {
 		return text, nil
 	}
+	defer collectOftenIf(isLarge(h.s))()
 	f := h.s.PackedFile(form.all)
 	if form.masked {
 		f.Mask()
 	}
-	var b bytes.Buffer
+	const usualLine = 64
+	var b strings.Builder
+	b.Grow(f.Len() * usualLine) // Growing step by step leaves four times the text as garbage.
 	if err := f.WriteArrow(&b); err != nil {
-		return nil, err
+		return "", err
 	}
-	text = b.Bytes()
+	text = b.String()
 	if form.masked { // Offsets count the text as it is shown.
-		text = []byte(routetable.MaskReplies(b.String()))
+		text = routetable.MaskReplies(text)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h.text == nil {
-		h.text = map[storeForm][]byte{}
+		h.text = map[storeForm]string{}
 	}
 	h.text[form] = text
 	return text, nil

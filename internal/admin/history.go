@@ -98,7 +98,7 @@ type heldDiff struct {
 	token    string
 	user     string
 	from, to any // a revision, or the name of a file
-	d        *routetable.Diff
+	d        *routetable.PackedDiff
 	touched  time.Time
 }
 
@@ -123,25 +123,26 @@ func (c *Core) handleDiff(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	if offset > uint64(len(h.d.Rows)) {
-		return answer{}, refuse(StatusBadRequest, "offset: %d is past the last of %d routes", offset, len(h.d.Rows))
+	if offset > uint64(h.d.Len()) {
+		return answer{}, refuse(StatusBadRequest, "offset: %d is past the last of %d routes", offset, h.d.Len())
 	}
 	rows := []any{}
 	room := maxPageBytes
 	next := int(offset)
-	for ; next < len(h.d.Rows) && len(rows) < maxPageRows && room > 0; next++ {
-		row, size := c.differenceMap(caller, &h.d.Rows[next])
+	for ; next < h.d.Len() && len(rows) < maxPageRows && room > 0; next++ {
+		row, size := c.differenceMap(caller, new(h.d.At(next)))
 		rows = append(rows, row)
 		room -= size
 	}
-	body := map[string]any{"from": h.from, "to": h.to, "rows": rows, "total": uint64(len(h.d.Rows))}
+	collectAfterPage(len(rows))
+	body := map[string]any{"from": h.from, "to": h.to, "rows": rows, "total": uint64(h.d.Len())}
 	if h.d.MatchDiffer {
 		body["match"] = []any{h.d.Match[0].String(), h.d.Match[1].String()}
 	}
 	if len(h.d.Objects) > 0 {
 		body["objects"] = ObjectMaps(h.d.Objects)
 	}
-	if next < len(h.d.Rows) {
+	if next < h.d.Len() {
 		c.keepDiff(h)
 		body["diff"], body["next"] = h.token, uint64(next)
 	} else {
@@ -174,7 +175,8 @@ func (c *Core) makeDiff(caller Caller, a args) (*heldDiff, error) {
 		to = c.table.Revision()
 	}
 	h.from, h.to = from, to
-	if h.d, err = c.shared.Diff(from, to); err != nil {
+	defer collectOftenIf(isLarge(c.table.Snapshot()))()
+	if h.d, err = c.shared.PackedDiff(from, to); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -198,7 +200,7 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	if caller.masksLogins() {
 		f = new(routetable.Scope).Unmask(f, s) // The empty scope knows no login.
 	}
-	if h.d, err = s.DiffFile(f); err != nil {
+	if h.d, err = s.PackedDiffFile(f); err != nil {
 		return err
 	}
 	narrowDiff(h.d, caller.Scope)

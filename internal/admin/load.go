@@ -15,7 +15,7 @@ import (
 const (
 	maxLoads      = 4
 	maxChunkBytes = 1 << 20
-	maxLoadBytes  = 256 << 20 // of one load
+	MaxLoadBytes  = 256 << 20 // of one load
 	maxLoadsBytes = 512 << 20 // of all together
 	maxLoadIdle   = 2 * time.Minute
 	spareLoadIdle = 15 * time.Second // where another wants to begin, or the connection has closed
@@ -63,16 +63,23 @@ func (x *load) parse(name string) (*routetable.File, error) {
 // limitGarbage keeps the heap small while the load is parsed and meets a table, until stop is called.
 func (x *load) limitGarbage(s *routetable.Snapshot) (stop func()) {
 	const largeText = 16 << 20
-	return collectOftenIf(x.size >= largeText || s.Len() >= largeTable)
+	return collectOftenIf(x.size >= largeText || isLarge(s))
 }
 
-// largeTable is the number of routes from which work on all of them leaves much garbage.
-const largeTable = 200_000
+// isLarge reports whether work on all routes of a table leaves much garbage.
+func isLarge(s *routetable.Snapshot) bool { return s.Len() >= 50_000 }
+
+// collectAfterPage keeps the heap small while a client pages through a long list.
+func collectAfterPage(rows int) {
+	if rows >= maxPageRows/10 {
+		memory.CollectIfDue()
+	}
+}
 
 // limitGarbage keeps the heap small while commands may change all routes of a large table, until
 // stop is called.
 func (c *Core) limitGarbage(commands ...Command) (stop func()) {
-	return collectOftenIf(c.table.Snapshot().Len() >= largeTable && slices.ContainsFunc(commands, isSweeping))
+	return collectOftenIf(isLarge(c.table.Snapshot()) && slices.ContainsFunc(commands, isSweeping))
 }
 
 // isSweeping reports whether a short command can change any number of configured routes.
@@ -171,9 +178,9 @@ func (l *loads) chunk(now time.Time, caller Caller, id string, text []byte) (tot
 	switch {
 	case len(text) > maxChunkBytes:
 		return 0, refuse(StatusTooLarge, "LOAD-CHUNK: %d bytes: at most %d in one chunk", len(text), maxChunkBytes)
-	case x.size+len(text) > maxLoadBytes, l.bytes+len(text) > maxLoadsBytes:
+	case x.size+len(text) > MaxLoadBytes, l.bytes+len(text) > maxLoadsBytes:
 		l.drop(id)
-		return 0, refuse(StatusTooLarge, "LOAD-CHUNK: the table is over %d MiB: the load is dropped", maxLoadBytes>>20)
+		return 0, refuse(StatusTooLarge, "LOAD-CHUNK: the table is over %d MiB: the load is dropped", MaxLoadBytes>>20)
 	}
 	x.append(text)
 	x.touched, x.remote, x.orphan = now, caller.Remote, false

@@ -19,13 +19,13 @@ func TestLoadsAreBounded(t *testing.T) {
 		t.Errorf("a chunk that is too large: got %v", err)
 	}
 	chunk := bytes.Repeat([]byte{'#'}, maxChunkBytes)
-	for range maxLoadBytes / maxChunkBytes {
+	for range MaxLoadBytes / maxChunkBytes {
 		if _, err := l.chunk(now, Caller{User: "u"}, id, chunk); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if l.bytes != maxLoadBytes {
-		t.Errorf("got %d bytes held, want %d", l.bytes, maxLoadBytes)
+	if l.bytes != MaxLoadBytes {
+		t.Errorf("got %d bytes held, want %d", l.bytes, MaxLoadBytes)
 	}
 	if _, err := l.chunk(now, Caller{User: "u"}, id, []byte("#")); err == nil || err.Error() != "LOAD-CHUNK: the table is over 256 MiB: the load is dropped" {
 		t.Errorf("a load that is too large: got %v", err)

@@ -74,6 +74,7 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 		return answer{}, err
 	}
 	results, total := c.page(caller, kinds, routes, names, clampInt(offset), int(count))
+	collectAfterPage(len(results))
 	a := answer{status: StatusOK, body: map[string]any{"attributeNames": listOf(names), "results": results}}
 	return a.with("snapshot", h.token()).with("total", uint64(total)), nil
 }

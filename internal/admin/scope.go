@@ -84,10 +84,10 @@ func (c Caller) WithoutRights() Caller {
 }
 
 // narrowDiff removes from the difference to a file what a load within a scope leaves alone.
-func narrowDiff(d *routetable.Diff, scope *routetable.Scope) {
+func narrowDiff(d *routetable.PackedDiff, scope *routetable.Scope) {
 	if scope == nil {
 		return
 	}
 	d.MatchDiffer = false
-	d.Rows = slices.DeleteFunc(d.Rows, func(x routetable.Difference) bool { return x.After == nil && !scope.Covers(x.Before.Pattern) })
+	d.DeleteFunc(func(x routetable.Difference) bool { return x.After == nil && !scope.Covers(x.Before.Pattern) })
 }

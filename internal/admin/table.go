@@ -1,13 +1,13 @@
 package admin
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -186,7 +186,7 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 	}
 	// testsExpect tells routectl that LOAD-COMMIT runs the file's expect tests. Older routers ignore strict.
 	return answer{status: StatusOK, body: map[string]any{
-		"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(maxLoadBytes), "testsExpect": true,
+		"session": id, "mode": mode, "maxChunk": uint64(maxChunkBytes), "maxFile": uint64(MaxLoadBytes), "testsExpect": true,
 	}}, nil
 }
 
@@ -299,14 +299,15 @@ func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 	page := text[offset:]
 	if len(page) > storePageBytes {
 		page = page[:storePageBytes]
-		if end := bytes.LastIndexByte(page, '\n'); end >= 0 {
+		if end := strings.LastIndexByte(page, '\n'); end >= 0 {
 			page = page[:end+1]
 		}
 		body["next"] = offset + uint64(len(page))
+		memory.CollectIfDue()
 	} else {
 		c.dropText(h, form)
 	}
-	body["text"] = string(page)
+	body["text"] = page
 	return answer{status: StatusOK, body: body}.with("snapshot", h.token()), nil
 }
 
@@ -318,16 +319,19 @@ func (c *Core) handleLint(caller Caller, _ args) (answer, error) {
 	if s.Len() > maxLintRows {
 		return answer{}, refuse(StatusTooLarge, "LINT: the table has %d routes, and the router checks at most %d: use routectl store FILE, then routectl lint FILE", s.Len(), maxLintRows)
 	}
-	list, room := []any{}, maxPageBytes
-	warnings := s.Lint()
-	for _, w := range warnings {
-		if room -= len(w.Pattern) + len(w.Address) + len(w.What); len(list) == maxPageRows || room < 0 {
-			break
+	defer collectOftenIf(isLarge(s))()
+	list, room, more := []any{}, maxPageBytes, 0
+	for w := range s.Warnings() {
+		room -= len(w.Pattern) + len(w.Address) + len(w.What)
+		if len(list) == maxPageRows || room < 0 {
+			more++
+			continue
 		}
-		list = append(list, map[string]any{"pattern": w.Pattern, "address": caller.ShownAddress(w.Address), "what": w.What})
+		// The copies let go of the route.
+		list = append(list, map[string]any{"pattern": strings.Clone(w.Pattern), "address": strings.Clone(caller.ShownAddress(w.Address)), "what": w.What})
 	}
 	body := map[string]any{"warnings": list}
-	if more := len(warnings) - len(list); more > 0 {
+	if more > 0 {
 		body["more"] = uint64(more)
 	}
 	return answer{status: StatusOK, body: body}, nil

@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// collectAfter is how much CollectOften lets the process allocate between two collections.
-	collectAfter = 80 << 20
+	// These bound how much CollectOften lets the process allocate between two collections.
+	collectAfter      = 80 << 20
+	leastCollectAfter = 16 << 20
 
 	// collectPoll is short enough for work that allocates some hundred MiB a second.
 	collectPoll = 20 * time.Millisecond
@@ -20,9 +21,9 @@ const (
 	largeHeap = 448 << 20
 )
 
-// CollectOften runs the garbage collector after every 80 MiB of allocations, until stop is called.
-// It is for work on a large table. Left alone, the runtime lets the heap double before it collects,
-// although a table holds few pointers and a collection is short. It changes no setting of the runtime.
+// CollectOften runs the garbage collector whenever the heap has grown by a quarter, or by 80 MiB, until
+// stop is called. It is for work on a large table. Left alone, the runtime lets the heap double before it
+// collects, although a table holds few pointers and a collection is short. It changes no setting of the runtime.
 //
 // Large slices do not fit the gaps of a used heap, so the process would grow although it has free
 // pages. CollectOften therefore returns the free pages of a large heap to the system: at the start,
@@ -43,7 +44,7 @@ func CollectOften() (stop func()) {
 				return
 			case <-poll.C:
 			}
-			if h := readHeap(); h.allocated-last >= collectAfter {
+			if h := readHeap(); h.allocated-last >= h.allowance() {
 				last = h.allocated
 				h.collect()
 			}
@@ -57,12 +58,24 @@ func CollectOften() (stop func()) {
 	}
 }
 
+// CollectIfDue is [CollectOften] for work that comes in short steps. It is called after each.
+func CollectIfDue() {
+	if h := readHeap(); h.objects >= h.live+h.allowance() {
+		runtime.GC()
+	}
+}
+
 // heapState describes the heap at one moment, in bytes.
 type heapState struct {
 	allocated uint64 // all allocations since the process began
 	retained  uint64 // what the runtime has from the system
 	free      uint64 // the part of retained that holds neither objects nor garbage
+	objects   uint64 // the part that holds either
+	live      uint64 // the objects that the last collection has kept
 }
+
+// allowance returns how much may be allocated between two collections.
+func (h heapState) allowance() uint64 { return min(max(h.live/4, leastCollectAfter), collectAfter) }
 
 func readHeap() heapState {
 	m := []metrics.Sample{
@@ -70,9 +83,12 @@ func readHeap() heapState {
 		{Name: "/memory/classes/total:bytes"},
 		{Name: "/memory/classes/heap/released:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/gc/heap/live:bytes"},
 	}
 	metrics.Read(m)
-	return heapState{m[0].Value.Uint64(), m[1].Value.Uint64() - m[2].Value.Uint64(), m[3].Value.Uint64()}
+	value := func(i int) uint64 { return m[i].Value.Uint64() }
+	return heapState{allocated: value(0), retained: value(1) - value(2), free: value(3), objects: value(4), live: value(5)}
 }
 
 // collect runs a collection, and returns the free pages of a large heap if there are many.
