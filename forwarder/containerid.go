@@ -26,28 +26,50 @@ const nameProperty = "fingerpost-name"
 // containerIDs is the set of ids that hops and sources hold.
 type containerIDs struct {
 	mu    sync.Mutex // a leaf
-	inUse map[string]bool
+	inUse map[string]numberedID
+	taken map[string]int // by base: no number up to this one is free, so a search starts after it
+}
+
+// numberedID is a container id. The number 1 is not written.
+type numberedID struct {
+	base   string
+	number int
+}
+
+func (n numberedID) String() string {
+	if n.number == 1 {
+		return n.base
+	}
+	return fmt.Sprintf("%s/%d", n.base, n.number)
 }
 
 // acquire returns base if that is free, and else base with the lowest free number.
 func (x *containerIDs) acquire(base string) string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	id := base
-	for i := 2; x.inUse[id]; i++ {
-		id = fmt.Sprintf("%s/%d", base, i)
-	}
 	if x.inUse == nil {
-		x.inUse = map[string]bool{}
+		x.inUse, x.taken = map[string]numberedID{}, map[string]int{}
 	}
-	x.inUse[id] = true
-	return id
+	for {
+		x.taken[base]++
+		n := numberedID{base, x.taken[base]}
+		if id := n.String(); x.inUse[id].number == 0 {
+			x.inUse[id] = n
+			return id
+		}
+	}
 }
 
 func (x *containerIDs) release(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	n := x.inUse[id]
 	delete(x.inUse, id)
+	if n.number <= 1 {
+		delete(x.taken, n.base)
+	} else if x.taken[n.base] >= n.number {
+		x.taken[n.base] = n.number - 1
+	}
 }
 
 // ownContainerID returns the id of a hop's connections. A hop keeps its id until it is removed, so that
