@@ -106,6 +106,10 @@ func (m *Mesh) maxBody() int { return min(m.opts.MaxMessage, 1<<20) }
 func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok bool) {
 	slow := http.NewResponseController(w)
 	slow.SetReadDeadline(time.Now().Add(handshakeWait))
+	if r.ContentLength > int64(g.m.maxBody()) {
+		w.WriteHeader(http.StatusRequestEntityTooLarge)
+		return nil, false
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), handshakeWait)
 	defer cancel()
 	b, err := g.m.opts.memory.ReadAll(ctx, http.MaxBytesReader(w, r.Body, int64(g.m.maxBody())), r.ContentLength, g.m.maxBody())

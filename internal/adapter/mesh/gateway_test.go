@@ -205,3 +205,13 @@ func TestWhoIsOfThisMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestABodyThatIsAnnouncedAsTooLargeIsNotRead(t *testing.T) {
+	r := startRouter(t, Options{MaxMessage: 10_000, HardQueue: 30_000})
+	body := strings.NewReader(strings.Repeat(" ", 10_001))
+	w := httptest.NewRecorder()
+	r.m.Gateway(false).ServeHTTP(w, httptest.NewRequest("POST", "http://localhost/t", body))
+	if w.Code != http.StatusRequestEntityTooLarge || body.Len() != 10_001 {
+		t.Errorf("got %d, with %d bytes unread", w.Code, body.Len())
+	}
+}

@@ -88,8 +88,23 @@ func (c *call) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// checkLength refuses a body that is announced to be over limit bytes, before any of it is read.
+func (c *call) checkLength(limit int64) error {
+	if c.r.ContentLength > limit {
+		return errTooLarge(limit)
+	}
+	return nil
+}
+
+func errTooLarge(limit int64) error {
+	return admin.Refuse(http.StatusRequestEntityTooLarge, "the body has more than %d bytes", limit)
+}
+
 // decode reads a JSON body of at most limit bytes into v. An empty body leaves v as it is.
 func (c *call) decode(v any, limit int64) error {
+	if err := c.checkLength(limit); err != nil {
+		return err
+	}
 	const bom = "\ufeff" // Windows programs begin a file with it.
 	body := bufio.NewReader(http.MaxBytesReader(c.w, io.NopCloser(c), limit))
 	head, err := body.Peek(len(bom))
@@ -112,7 +127,7 @@ func (c *call) decode(v any, limit int64) error {
 		return nil
 	}
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return admin.Refuse(http.StatusRequestEntityTooLarge, "the body has more than %d bytes", limit)
+		return errTooLarge(limit)
 	}
 	if x, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return admin.Refuse(http.StatusBadRequest, "%s cannot be a JSON %s: see %sopenapi.json", cmp.Or(x.Field, "the body"), x.Value, Prefix)

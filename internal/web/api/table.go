@@ -71,7 +71,8 @@ func (c *call) storeTable() (text []byte, err error) {
 func convertTable(arrow []byte, format string) (mediaType string, text []byte, err error) {
 	tooLarge := admin.Refuse(http.StatusNotAcceptable, "a table in YAML or JSON has at most %d routes and %d MiB: ask for format=arrow",
 		routetable.MaxYAMLRows, routetable.MaxYAMLBytes>>20)
-	if len(arrow) > routetable.MaxYAMLBytes {
+	routes := bytes.Count(arrow, []byte("\n")) - 1 // The first line has the match mode.
+	if len(arrow) > routetable.MaxYAMLBytes || routes > routetable.MaxYAMLRows {
 		return "", nil, tooLarge
 	}
 	f, err := routetable.ParseFile("table", arrow)
@@ -84,7 +85,7 @@ func convertTable(arrow []byte, format string) (mediaType string, text []byte, e
 	} else {
 		mediaType, err = jsonType, json.NewEncoder(&b).Encode(map[string]any{"match": f.Match.String(), "routes": append([]routetable.Route{}, f.Routes...)})
 	}
-	if len(f.Routes) > routetable.MaxYAMLRows || b.Len() > routetable.MaxYAMLBytes {
+	if b.Len() > routetable.MaxYAMLBytes {
 		return "", nil, tooLarge
 	}
 	return mediaType, b.Bytes(), err
@@ -105,6 +106,9 @@ func (c *call) loadTable() error {
 	}
 	strict, err := c.arguments.Flag("strict")
 	if err != nil {
+		return err
+	}
+	if err := c.checkLength(admin.MaxLoadBytes); err != nil {
 		return err
 	}
 	if err := c.readIfMatch(); err != nil {
