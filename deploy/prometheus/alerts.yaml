@@ -78,7 +78,7 @@ groups:
           runbook: docs/troubleshooting.md#a-queue-is-not-emptied
 
       - alert: FingerpostSourcePaused
-        expr: fingerpost_source_state{state="paused"} == 1
+        expr: fingerpost_source_state{state="paused"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:

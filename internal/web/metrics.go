@@ -35,6 +35,8 @@ type Metrics struct {
 	Cluster  func() Cluster
 
 	Certificates func() []Certificate
+
+	sourceSeries *sourceSeries // set by handler
 }
 
 // Certificate is a certificate that the router serves or presents, with its chain.
@@ -64,6 +66,7 @@ type File struct {
 const maxScrapes = 4
 
 func (m Metrics) handler() http.Handler {
+	m.sourceSeries = &sourceSeries{}
 	r := prometheus.NewRegistry()
 	r.MustRegister(m, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
@@ -108,7 +111,7 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	if m.Sources != nil {
-		collectSources(m.Sources(), put)
+		m.sourceSeries.collect(m.Sources, put)
 	}
 	if m.Relay != nil {
 		collectRelay(m.Relay(), put)
@@ -180,21 +183,6 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 
 func byOutcome(o forwarder.Outcomes) map[string]uint64 {
 	return map[string]uint64{"accepted": o.Accepted, "rejected": o.Rejected, "released": o.Released, "modified": o.Modified}
-}
-
-// collectSources gives the series of the sources that run.
-func collectSources(sources []forwarder.SourceState, put func(d metric, v float64, labels ...string)) {
-	for _, s := range sources {
-		if s.State == "unused" { // Its name may be that of another.
-			continue
-		}
-		put(sourceState, 1, s.Name, s.State)
-		put(sourceHeld, float64(s.Held), s.Name)
-		put(sourceRetries, float64(s.Retries), s.Name)
-		for fate, n := range map[string]uint64{"received": s.Received, "accepted": s.Accepted, "dead-lettered": s.DeadLettered, "expired": s.Expired} {
-			put(sourceMessages, float64(n), s.Name, fate)
-		}
-	}
 }
 
 // collectCluster gives the series of a member.
@@ -307,7 +295,7 @@ var (
 	hopWaiting     = metric{"hop_waiting", "Copies for the hop that are queued, or sent and not yet settled.", prometheus.GaugeValue, []string{"hop"}}
 	hopCopies      = metric{"hop_copies_total", "Copies handed to the hop.", prometheus.CounterValue, []string{"hop"}}
 
-	sourceState    = metric{"source_state", "1 for the state that the source is in: connecting, running, waiting, paused, refused, reconnecting.", prometheus.GaugeValue, []string{"source", "state"}}
+	sourceState    = metric{"source_state", "1 for the state that the source is in: connecting, running, waiting, paused, refused, reconnecting. The first 100 sources get their own series; the rest are added up in the series other.", prometheus.GaugeValue, []string{"source", "state"}}
 	sourceHeld     = metric{"source_held_messages", "Messages that the source holds unsettled, because it cannot deliver them yet.", prometheus.GaugeValue, []string{"source"}}
 	sourceRetries  = metric{"source_retries_total", "Failed attempts after which the source held a message.", prometheus.CounterValue, []string{"source"}}
 	sourceMessages = metric{"source_messages_total", "Messages of the source, by fate: received (all), accepted (dead letters too), dead-lettered, expired.", prometheus.CounterValue, []string{"source", "fate"}}
