@@ -335,7 +335,11 @@ func TestAStormOfConnections(t *testing.T) {
 			t.Fatal(got)
 		}
 	}
-	r.until("all are taken or refused", func() bool { return int(r.counter("connectionsRefused")) >= len(conns)-(limit-1) })
+	// A local socket just beyond the limit is refused only at its open, which may be an admin's.
+	r.until("all are taken or refused", func() bool { return int(r.counter("connectionsRefused"))+int(r.node.Sockets())-1 >= len(conns) })
+	if n := r.node.Sockets(); n > 2*limit {
+		t.Errorf("%d sockets are open", n)
+	}
 	for c := range conns {
 		c.Close()
 	}

@@ -204,7 +204,7 @@ type hosts struct {
 	total   int        // the sum of clients
 
 	// fits has the connections of clients, with true for those that are within the limits. Those beyond
-	// them are listed only in a cluster, where they may yet log in as members.
+	// them are listed only if they may yet log in as members, or as a local admin.
 	fits map[*amqp.Conn]bool
 }
 
@@ -324,12 +324,16 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 
 // mayConnect reports whether a socket is accepted, before anything is read from it.
 func (n *Node) mayConnect(nc net.Conn) bool {
-	limits, members := &n.access.Load().Limits, n.memberSlots()
+	a := n.access.Load()
+	limits, reserved := &a.Limits, n.memberSlots()
+	if a.trust.Local(amqp.PeerOf(nc)) {
+		reserved += adminSeats
+	}
 	ofHost := limits.ConnectionsPerHost
 	if ofHost > 0 {
-		ofHost += refusalSlots(ofHost) + members
+		ofHost += refusalSlots(ofHost) + reserved
 	}
-	if n.sockets.Add(1) <= int64(limits.Connections+refusalSlots(limits.Connections)+members) {
+	if n.sockets.Add(1) <= int64(limits.Connections+refusalSlots(limits.Connections)+reserved) {
 		if n.hosts.addSocket(nc.RemoteAddr(), 1, ofHost) {
 			return true
 		}
@@ -418,9 +422,11 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	cfg.ChannelMax = uint16(min(a.Limits.Sessions, 1<<16) - 1)
 	n.count.connections.Add(1)
 	fits := n.hosts.addClient(nc.RemoteAddr(), &a.Limits)
-	if !fits {
-		cfg.Exempt = memberlogin.Mechanism
-		cfg.Refuse = &engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "too many connections"}
+	mayManage := !fits && o.Home == "" && a.trust.Local(owner.client.from)
+	if mayManage {
+		cfg.Answer = owner.answerSurplus
+	} else if !fits {
+		cfg.Exempt, cfg.Refuse = memberlogin.Mechanism, tooManyConnections()
 	}
 	ac := amqp.NewConn(nc, cfg, nil, func(ac *amqp.Conn) amqp.Owner {
 		owner.c = ac
@@ -430,7 +436,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 		owner.passed.Bind(ac)
 		owner.hasPassed.Store(true)
 	}
-	if fits || owner.client.members != nil {
+	if fits || mayManage || owner.client.members != nil {
 		n.hosts.list(ac, fits)
 	} else {
 		n.tooMany(nc.RemoteAddr())

@@ -34,3 +34,7 @@ func (e *routerEntity) List() []Entity {
 	}
 	return []Entity{x}
 }
+
+// ManagerProperty is the key, among the properties of an open, by which a client says that it only
+// uses $management. A local admin who does is let in beyond the limits of connections.
+const ManagerProperty = "fingerpost-manager"

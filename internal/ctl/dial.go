@@ -15,6 +15,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
@@ -48,6 +49,7 @@ type endpoint struct {
 	tls      *tls.Config
 	path     string // of a WebSocket, with its slash; empty is none
 	showing  bool   // the password may be shown to whoever listens
+	manages  bool   // the connection is only for $management
 }
 
 // tlsFiles are the flags that make the TLS configuration of an amqps URL.
@@ -161,6 +163,9 @@ func (e endpoint) dial(ctx context.Context) (*amqp.Conn, *amqp.Session, error) {
 	defer cancel()
 	o := amqp.ConnOptions{
 		ContainerID: fmt.Sprintf("routectl-%d-%x", os.Getpid(), time.Now().UnixNano()),
+	}
+	if e.manages {
+		o.Properties = map[string]any{admin.ManagerProperty: true}
 	}
 	conn, err := e.connect(ctx, &o)
 	if err != nil {

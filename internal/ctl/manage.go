@@ -53,6 +53,7 @@ const nodeIDProperty = "fingerpost-node-id"
 const homeWithoutRoute = "the home of this listener"
 
 func openManager(ctx context.Context, at endpoint) (*manager, error) {
+	at.manages = true
 	conn, session, err := at.dial(ctx)
 	if err != nil && strings.Contains(err.Error(), homeWithoutRoute) {
 		return nil, no("%s: this listener has a home, so give --url of one without, and add the home's link route there", at.addr)
