@@ -16,6 +16,7 @@ func (n *Node) registerEntities() {
 	admin.SetTraffic(n.core, n)
 	admin.SetRecent(n.core, n.recent.list)
 	admin.SetLinkPreview(n.core, n.previewLinks)
+	admin.SetPassedLinks(n.core, n.links)
 	admin.SetCensus(n.core, n.links.Census)
 	admin.SetBacklogSource(n.core, n.fillBacklogs)
 	admin.SetTableCheck(n.core, n.checkOtherProtocols)

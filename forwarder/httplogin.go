@@ -44,6 +44,7 @@ var (
 	errNoToken       = errors.New("a login is required: send a token (Authorization: Bearer TOKEN)")
 	errNoLogin       = errors.New("a login is required: send the name and password of a user (HTTP Basic), or a token that has not expired (Authorization: Bearer TOKEN)")
 	errNoCertificate = errors.New("a login is required: show the client certificate of a user")
+	errNoUsers       = errors.New("a login is required, and this listener takes none: give the router users, or set anonymousRole")
 	errWrongPassword = errors.New("wrong user name or password")
 )
 
@@ -69,6 +70,8 @@ func (n *Node) Authenticate(r *http.Request) (*admin.Account, error) {
 		}
 	}
 	switch {
+	case !takesPasswords && r.TLS == nil:
+		return nil, errNoUsers
 	case !takesPasswords:
 		return nil, errNoCertificate
 	case a.Users == nil:

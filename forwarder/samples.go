@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -18,9 +19,14 @@ type Sample struct {
 	Unrouted uint64 `json:"unrouted"`
 	Outcomes        // that senders were told
 
+	Passed PassedTotals `json:"passed"` // the counters above leave passed links out
+
 	MessageMemory int64  `json:"messageMemory"` // bytes that the budget counts
 	ProcessMemory uint64 `json:"processMemory"` // bytes that the Go runtime holds of the system
 }
+
+// PassedTotals sums up the counters of passed links.
+type PassedTotals = admin.PassedTotals
 
 // maxSamples covers an hour.
 const maxSamples = int(time.Hour/readEvery) + 1
@@ -56,6 +62,7 @@ func (n *Node) Sample() Sample {
 	return Sample{
 		Time: time.Now().UTC(), Received: c.received(), Copies: sumOf(c.by.copies[:]), Unrouted: c.unrouted.Load(),
 		Outcomes:      Outcomes{Accepted: c.outcome(wire.Accepted), Rejected: c.outcome(wire.Rejected), Released: c.outcome(wire.Released), Modified: c.outcome(wire.Modified)},
+		Passed:        n.links.Counts().Totals(),
 		MessageMemory: n.budget.Used(), ProcessMemory: memory[0].Value.Uint64() - memory[1].Value.Uint64(),
 	}
 }

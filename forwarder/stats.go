@@ -32,7 +32,7 @@ type RouteStats struct {
 type HopStats struct {
 	Hop       string // "other" for all that have no series of their own
 	Copies    uint64
-	Connected int // connections that are open
+	Connected int // connections that are open, also those of passed links
 	Waiting   int // copies that are queued or unsettled
 
 	Outcomes   Outcomes   // of the attempts to deliver a copy
@@ -165,6 +165,11 @@ func (n *Node) hopStats() []HopStats {
 		}
 		for _, q := range p.allQueues() {
 			h.Waiting += q.Busy()
+		}
+	}
+	for _, p := range n.links.Hops() {
+		if h := stats[p.Counter.(passedHop).series()]; h != nil {
+			h.Connected += p.Connections
 		}
 	}
 	all := make([]HopStats, 0, len(stats))

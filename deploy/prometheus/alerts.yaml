@@ -69,6 +69,35 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the copies from {{ $labels.instance }} to {{ $labels.hop }} fail."
           runbook: docs/troubleshooting.md#messages-are-not-accepted
 
+      - alert: FingerpostBrokerUnreachable
+        expr: fingerpost_passed_hop_unreachable == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Clients of {{ $labels.instance }} wait for {{ $labels.hop }}, or are turned away."
+          runbook: docs/troubleshooting.md#a-broker-is-unreachable
+
+      - alert: FingerpostMoveStuck
+        expr: fingerpost_passed_stuck_links > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Links that have been moving for 30 s at {{ $labels.instance }}: {{ $value }}."
+          runbook: docs/troubleshooting.md#a-move-is-stuck
+
+      - alert: FingerpostTransactionSplit
+        expr: increase(fingerpost_passed_split_transactions_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rolls back transactions that span two brokers."
+          runbook: docs/troubleshooting.md#a-transaction-spans-two-brokers
+
+      - alert: FingerpostAddressSplit
+        expr: fingerpost_passed_split_addresses > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Addresses whose senders and receivers are at different brokers, as {{ $labels.instance }} sees it: {{ $value }}."
+          runbook: docs/troubleshooting.md#an-address-is-split
+
       - alert: FingerpostSourceStopped
         expr: sum without (state) (fingerpost_source_state{state!~"running|paused"}) > 0
         for: 10m

@@ -327,3 +327,55 @@ tests:
             exp_annotations:
               summary: "The certificate a.pem of bad has expired, or will within 14 days."
               runbook: docs/troubleshooting.md#a-client-cannot-connect
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_passed_hop_unreachable{job="fingerpost", instance="good", hop="amqp://old:5672"}', values: 0x23 1 0x6}
+      - {series: 'fingerpost_passed_hop_unreachable{job="fingerpost", instance="bad", hop="amqp://old:5672"}', values: 0x20 1x10}
+    alert_rule_test:
+      - alertname: FingerpostBrokerUnreachable
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, hop: "amqp://old:5672", severity: critical}
+            exp_annotations:
+              summary: "Clients of bad wait for amqp://old:5672, or are turned away."
+              runbook: docs/troubleshooting.md#a-broker-is-unreachable
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_passed_stuck_links{job="fingerpost", instance="good"}', values: 0x10 2x5 0x15}
+      - {series: 'fingerpost_passed_stuck_links{job="fingerpost", instance="bad"}', values: 0x20 2x10}
+    alert_rule_test:
+      - alertname: FingerpostMoveStuck
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "Links that have been moving for 30 s at bad: 2."
+              runbook: docs/troubleshooting.md#a-move-is-stuck
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_passed_split_transactions_total{job="fingerpost", instance="good"}', values: 0x10 1x20}
+      - {series: 'fingerpost_passed_split_transactions_total{job="fingerpost", instance="bad"}', values: 0x22 1x8}
+    alert_rule_test:
+      - alertname: FingerpostTransactionSplit
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: critical}
+            exp_annotations:
+              summary: "bad rolls back transactions that span two brokers."
+              runbook: docs/troubleshooting.md#a-transaction-spans-two-brokers
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_passed_split_addresses{job="fingerpost", instance="good"}', values: 0x10 2x5 0x15}
+      - {series: 'fingerpost_passed_split_addresses{job="fingerpost", instance="bad"}', values: 0x20 2x10}
+    alert_rule_test:
+      - alertname: FingerpostAddressSplit
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "Addresses whose senders and receivers are at different brokers, as bad sees it: 2."
+              runbook: docs/troubleshooting.md#an-address-is-split

@@ -31,6 +31,7 @@ type Core struct {
 	drains     atomic.Pointer[DrainPreview]
 	survey     *survey.Survey
 	census     atomic.Pointer[func() *survey.Census]
+	passed     atomic.Pointer[PassedLinks]
 	backlogs   backlogSource
 	traces     Traces
 	audit      atomic.Pointer[slog.Logger]

@@ -24,6 +24,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/version"
 	"github.com/fingerpost/fingerpost/internal/web"
 	"github.com/fingerpost/fingerpost/internal/web/api"
@@ -58,6 +59,7 @@ type App struct {
 	files      *tableFiles
 	backups    *backup.Service
 	secret     *secrets
+	problems   *problem.Finder
 
 	settings atomic.Pointer[map[string][]byte] // Config.commonSettings of the configuration in force
 
@@ -207,6 +209,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		RouteWait: c.Limits.routeWait(), ForgetAfter: c.Cluster.forgetAfter(),
 		DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
+	a.problems = problem.Register(core, a.node)
 	a.useAddresses(&c)
 	a.settings.Store(new(c.commonSettings()))
 	a.relay = relay.New(core, relay.Options{
@@ -274,6 +277,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	ctx, a.cancel = context.WithCancel(context.Background())
 	a.running.Go(func() { a.files.watch(ctx) })
 	a.running.Go(func() { a.secret.watch(ctx) })
+	a.running.Go(func() { a.problems.Watch(ctx) })
 	c.warnOfMistakes(log)
 	a.warnOfExposures()
 	if local := c.localProtocols(); len(local) > 0 {
@@ -360,6 +364,7 @@ func (a *App) listen() (lines []string, err error) {
 			Metrics: web.Metrics{
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
 				Memory: a.Budget(), Cluster: a.clusterMetrics(), Sources: a.node.Sources, Certificates: a.certificates,
+				Passed: admin.PassedLinksOf(a.core).Counts, SplitAddresses: a.problems.SplitAddresses,
 			},
 		})
 		if err != nil {
@@ -423,10 +428,17 @@ func (a *App) Reload() error {
 	return a.node.SetSources(c.sources())
 }
 
-// status is the counters that the router entity shows: those of the node and of events.
+// status is the counters that the router entity shows: those of the node, of events and of passed links.
 func (a *App) status() map[string]uint64 {
 	all := a.node.Counters()
 	maps.Copy(all, a.events.Counters())
+	passed := admin.PassedLinksOf(a.core).Counts().Totals()
+	maps.Copy(all, map[string]uint64{
+		"messagesIn": all["received"] + passed.ToBrokers, "messagesOut": all["copies"] + passed.ToClients,
+		"passedToBrokers": passed.ToBrokers, "passedToClients": passed.ToClients, "passedRefusals": passed.Refusals,
+		"passedAccepted": passed.Outcomes.Accepted, "passedRejected": passed.Outcomes.Rejected,
+		"passedReleased": passed.Outcomes.Released, "passedModified": passed.Outcomes.Modified,
+	})
 	return all
 }
 

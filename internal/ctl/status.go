@@ -6,15 +6,17 @@ import (
 	"sort"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // statusFirst are the attributes that stand first in a status; the counters follow by name.
-var statusFirst = [...]string{"name", "nodeId", "version", "uptime", "revision", "generation", "rows"}
+var statusFirst = [...]string{"name", "nodeId", "version", "uptime", "revision", "generation", "rows", "health", "messagesIn", "messagesOut"}
 
 func statusCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show the router's name, table revision and counters",
+		Short: "show the router's name, table revision, counters and problems",
 		Args:  arguments(cobra.NoArgs),
 		RunE:  func(c *cobra.Command, _ []string) error { return r.status(c.Context()) },
 	}
@@ -37,11 +39,15 @@ func (r *run) status(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	problems, hasProblems := queryProblems(ctx, m)
+	if hasProblems { // The name "problems" is that of a counter.
+		entity["health"], entity["currentProblems"] = admin.HealthOf(problems), problems
+	}
 	return r.print(entity, func(p *printer) {
-		shown := map[string]bool{"identity": true, "type": true, "started": true}
+		shown := map[string]bool{"identity": true, "type": true, "started": true, "currentProblems": true}
 		var names []string
 		for _, name := range statusFirst {
-			if !shown[name] {
+			if entity[name] != nil {
 				shown[name], names = true, append(names, name)
 			}
 		}
@@ -63,7 +69,20 @@ func (r *run) status(ctx context.Context) error {
 		if zero > 0 {
 			p.line(fmt.Sprintf("and %s at 0, which -o wide shows", plural(zero, "counter")))
 		}
+		for _, x := range problems {
+			p.line(cell(fmt.Sprintf("%s: %s %s is %s: %s", x.Severity, x.Type, x.Name, x.State, x.Reason)))
+		}
 	})
+}
+
+// queryProblems returns what is wrong now. An older or an embedded router lists no problems.
+func queryProblems(ctx context.Context, m caller) (all []admin.Problem, ok bool) {
+	entities, err := queryEntities(ctx, m, "problem")
+	all = []admin.Problem{}
+	for _, e := range entities {
+		all = append(all, admin.ProblemOf(admin.Entity(e)))
+	}
+	return all, err == nil
 }
 
 // firstEntity makes a map of the first row of a QUERY's answer.

@@ -46,6 +46,12 @@ type topHop struct {
 // topCounters are the counters of the router that top shows as rates.
 var topCounters = [...]string{"received", "copies", "accepted", "rejected", "released", "modified", "unrouted", "discarded"}
 
+// passedCounters has, for some of topCounters, the counter of passed links that top adds to it on the screen.
+var passedCounters = map[string]string{
+	"received": "passedToBrokers", "copies": "passedToClients",
+	"accepted": "passedAccepted", "rejected": "passedRejected", "released": "passedReleased", "modified": "passedModified",
+}
+
 // How much of a list top shows.
 const topRows = 10
 
@@ -156,7 +162,7 @@ func between(a, b look) *topView {
 		Busiest: []topConnection{}, Hops: []topHop{}, NewUnrouted: []entity{},
 	}
 	for name := range b.router {
-		if slices.Contains(topCounters[:], name) || isDropped(name) {
+		if slices.Contains(topCounters[:], name) || isDropped(name) || strings.HasPrefix(name, "passed") || strings.HasPrefix(name, "messages") {
 			v.Rates[name] = rate(b.router.number(name), a.router.number(name))
 		}
 	}
@@ -192,7 +198,7 @@ func (r *run) drawTop(v *topView) string {
 	p.line(fmt.Sprintf("%s  %s  %d connections, %d routes, revision %d", v.At.Local().Format(time.TimeOnly), v.Router, v.Open, v.Rows, v.Revision))
 	heads, cells := []string{}, []string{}
 	for _, name := range topCounters {
-		heads, cells = append(heads, name+"/s"), append(cells, perSecond(v.Rates[name]))
+		heads, cells = append(heads, name+"/s"), append(cells, perSecond(v.Rates[name]+v.Rates[passedCounters[name]]))
 	}
 	dropped := 0.0
 	for name, n := range v.Rates {

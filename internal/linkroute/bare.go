@@ -2,6 +2,7 @@ package linkroute
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 
@@ -12,6 +13,8 @@ import (
 
 // A client of another protocol than AMQP 1.0 gets a bare socket to its home, which is chosen as for any
 // client. The router cannot see what such a client sends, so it has to assume a password.
+
+var errUnreachable = errors.New("cannot be reached")
 
 // DialHome opens a socket to a broker of a home. key stands for the container id in a group that is balanced
 // by hash. The hop counts the socket among its connections until ctx ends.
@@ -35,6 +38,12 @@ func (r *Router) DialHome(ctx context.Context, home, key string) (_ net.Conn, ho
 		if err == nil {
 			return nc, d.broker.Name, nil
 		}
+		if errors.Is(err, errUnreachable) {
+			hop = d.broker.Name
+		}
+	}
+	if hop != "" && ctx.Err() == nil {
+		r.countRefusalAt(hop, refusedUnreachable)
 	}
 	return nil, "", err
 }
@@ -62,7 +71,7 @@ func (r *Router) dialSocket(ctx context.Context, b *Broker, hasStandby bool) (nc
 	}
 	if err != nil {
 		r.releaseHop(hop)
-		return nil, fmt.Errorf("%s cannot be reached: %w", b.Name, err)
+		return nil, fmt.Errorf("%s %w: %w", b.Name, errUnreachable, err)
 	}
 	hop.connections.Add(1)
 	context.AfterFunc(ctx, func() {

@@ -154,8 +154,10 @@ func (d *delivery) finishIfOver() {
 			tally.Delivered++
 		case wire.Rejected:
 			tally.Dropped++
+			far.countUnaccepted(d.outcome)
 		default:
 			tally.Released++
+			far.countUnaccepted(d.outcome)
 		}
 	}
 	if d.trace != nil {

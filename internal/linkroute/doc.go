@@ -24,6 +24,7 @@
 //	renewal.go      a connection whose token will expire
 //	bare.go         a bare socket to the home, for a client that does not speak AMQP 1.0
 //	report.go       what operators see; preview.go has the warnings of an edit
+//	counts.go       the counters of the metrics; problems.go has outages, stuck moves and split transactions
 //	features.go     what a broker is known to lack
 //	feed.go         what the survey of addresses is told
 //

@@ -136,6 +136,7 @@ func (l *link) handleAnswer(a *wire.Attach) {
 	}
 	switch {
 	case l.isRefusal(a):
+		l.far.hop.countRefusal(refusedLink)
 	case !l.isDynamic:
 		a = withAddress(a, l.isSender, l.address)
 	case l.isSender:
@@ -228,6 +229,9 @@ func (l *link) handleEndGone(far *farEnd, wasVital bool) {
 	case wasVital && !l.isAnswered && far.isDown:
 		l.awaitRedial(far)
 	case wasVital && l.far == nil:
+		if !l.isAnswered && !l.isClosing() {
+			far.hop.countRefusal(far.refusalKind())
+		}
 		l.handleRefusal(far.failure)
 	case wasVital && l.toClient == nil:
 		l.fail(far.failure)

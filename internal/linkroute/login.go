@@ -60,6 +60,7 @@ func (c *Client) Verify(who amqp.Credentials) error {
 	}
 	c.follow()
 	var err error
+	var tried string
 	for _, d := range c.home.order {
 		addresses, problem := c.dialOptions(&d.broker)
 		if problem != nil {
@@ -69,6 +70,7 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		c.conn.Pause()
 		nc, failure := c.logInAt(d.broker.Name, addresses, hasStandby)
 		c.conn.Lock()
+		tried = d.broker.Name
 		switch err = failure; {
 		case err == nil:
 			c.login.early, c.login.earlyKey = nc, d.key
@@ -77,12 +79,14 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		case errors.Is(err, amqp.ErrInsecurePlain), who.IsAnonymous() && errors.Is(err, engine.ErrProtocolHeader):
 			return nil // Answer refuses the first, and does without SASL for the second.
 		case isLoginRefused(err):
+			c.r.countRefusalAt(d.broker.Name, refusedLogin)
 			return amqp.LoginFailure(who.User, fmt.Sprintf("at %s: %v", d.broker.Name, err))
 		}
 	}
 	if err == nil || who.IsAnonymous() {
 		return nil // Answer finds out why there is no home.
 	}
+	c.r.countRefusalAt(tried, refusedUnreachable)
 	return fmt.Errorf("%w: no broker of the home could verify the login: %v", engine.ErrUnanswered, err)
 }
 
@@ -167,6 +171,7 @@ func (b *broker) isDown() bool {
 
 // failAs ends the client's connection as a broker has ended ours.
 func (c *Client) failAs(b *broker, ours *engine.Answer) error {
+	b.hop.countRefusal(b.refusalKind())
 	isRouter := len(pathOf(c.conn.Engine.Remote())) > 0
 	switch {
 	case b.isDown() && isRouter:

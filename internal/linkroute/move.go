@@ -433,6 +433,13 @@ func (l *link) endRetiring() {
 	}
 }
 
+// These are the reasons of waitsFor that WatchMoves tells apart.
+const (
+	awaitsUnsettled       = "waiting for unsettled deliveries"
+	awaitsOtherLink       = "waiting for another link of its session, which moves with it"
+	awaitsOtherDeliveries = "waiting for the other links of its session to settle their deliveries"
+)
+
 // waitsFor says what a moving link waits for.
 func (l *link) waitsFor() string {
 	m, s := &l.move, l.s
@@ -440,11 +447,11 @@ func (l *link) waitsFor() string {
 	case !l.next.isReady():
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
 	case slices.ContainsFunc(s.move.links, func(x *link) bool { return !x.next.isReady() }):
-		return "waiting for another link of its session, which moves with it"
+		return awaitsOtherLink
 	case s.transactions > 0:
 		return "waiting for the end of a transaction"
 	case l.unsettled() > 0:
-		return fmt.Sprintf("waiting for unsettled deliveries: %d", l.unsettled())
+		return fmt.Sprintf("%s: %d", awaitsUnsettled, l.unsettled())
 	}
-	return "waiting for the other links of its session to settle their deliveries"
+	return awaitsOtherDeliveries
 }

@@ -43,6 +43,7 @@ func (l *link) connectFirst() {
 func (l *link) awaitRedial(down *farEnd) {
 	c := l.c
 	l.next, l.down = nil, down
+	down.hop.noteMissed()
 	if now := time.Now(); !c.redialAt.After(now) {
 		c.redialAt = now.Add(redialEvery)
 	}
@@ -69,6 +70,9 @@ func (l *link) waitedFor() *farEnd { return cmp.Or(l.main(), l.down) }
 func (l *link) awaitConnection(p *part, far *farEnd) {
 	c, x := l.c, &l.anonymous
 	x.waitsSince = cmp.Or(x.waitsSince, time.Now())
+	if far.link == nil {
+		far.hop.noteMissed()
+	}
 	if !c.hasCome(x.waitsSince.Add(c.r.DeliveryTimeout)) {
 		c.hasCome(time.Now().Add(retryTarget))
 		return
@@ -86,6 +90,7 @@ func (l *link) awaitConnection(p *part, far *farEnd) {
 // giveUpOn closes the client's connection, because a far end's broker has stayed down.
 func (c *Client) giveUpOn(far *farEnd) {
 	if c.farewell == nil && c.phase == open {
+		far.hop.countRefusal(refusedUnreachable)
 		c.r.Log.Info("client disconnected: a broker that it needs is unreachable", "hop", far.destination.broker.Name, "from", c.conn.RemoteAddr().String())
 	}
 	c.closeFor(newError(wire.CondConnectionForced, "a broker has been unreachable for %v: connect again", c.r.DeliveryTimeout))

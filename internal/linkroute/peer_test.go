@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/testutil/memnet"
@@ -26,6 +27,7 @@ type world struct {
 	*testing.T
 	net         memnet.Network
 	table       *routetable.Table
+	core        *admin.Core // nil unless a setUp makes it
 	node        *forwarder.Node
 	plain, home string
 	old, new    *broker
@@ -41,7 +43,11 @@ func scene(t *testing.T, test func(w *world), setUp ...func(*world, *forwarder.O
 		for _, f := range setUp {
 			f(w, &o, &home)
 		}
-		w.node = must(forwarder.NewNode(w.table, o))
+		if w.core != nil {
+			w.node = forwarder.New(w.core, o)
+		} else {
+			w.node = must(forwarder.NewNode(w.table, o))
+		}
 		t.Cleanup(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()

@@ -133,6 +133,9 @@ func (r *Router) Hops() (all []HopState) {
 		if h.failure != nil {
 			x.Failure = h.failure.Error()
 		}
+		if r.isAbandoned(h) {
+			x.Failure = ""
+		}
 		all = append(all, x)
 	}
 	slices.SortFunc(all, func(a, b HopState) int { return cmp.Compare(a.Name, b.Name) })
@@ -156,6 +159,8 @@ func (c *Client) flushTallies() {
 		if far.tally.LastUsed = at; far.counter != nil {
 			far.counter.Add(far.tally)
 			far.hop.messages.Add(far.tally.Copied)
+			far.counts().messages.Add(far.tally.Copied)
+			far.counts().accepted.Add(far.tally.Delivered)
 		}
 		if far.isSender && far.hop != nil {
 			far.hop.counter.AddAccepted(far.tally.Delivered)

@@ -81,17 +81,24 @@ type Router struct {
 	stop    context.CancelFunc
 
 	temporaries temporaries
+	watch       moveWatch
 
 	mu      sync.Mutex // guards what follows; a leaf
 	clients map[*Client]struct{}
 	hops    map[string]*hopState     // by Broker.Name
 	logins  map[amqp.Credentials]int // counts the logins that wait for a broker's verdict
 	homes   []string                 // of the listeners
+
+	series      map[string]*series // by Broker.Name
+	otherSeries series
+	split       splitTransactions
+	stuck       stuckMoves
 }
 
 // New returns a router without clients.
 func New(o Options) *Router {
 	r := &Router{Options: o, clients: map[*Client]struct{}{}, hops: map[string]*hopState{}, logins: map[amqp.Credentials]int{}}
+	r.series = map[string]*series{}
 	r.stopped, r.stop = context.WithCancel(context.Background())
 	return r
 }
@@ -150,16 +157,22 @@ type hopState struct {
 	links       atomic.Int64 // far ends
 	connections atomic.Int64 // that are open
 	messages    atomic.Uint64
+	series      *series
+
+	// These describe the present outage.
+	missedAt   atomic.Pointer[time.Time] // when a client last waited or was turned away; may be nil
+	turnedAway atomic.Uint64
 
 	lacks               atomic.Pointer[survey.Uses] // by its latest open
 	hasTransactions     atomic.Bool                 // it has accepted a coordinator link
 	refusesTransactions atomic.Bool                 // it has refused one
 
 	// Router.mu guards these.
-	users    int // counts the connections, also those that are being dialled
-	failure  error
-	failedAt time.Time
-	refusal  string // why it has turned a connection away, unless it has served a later one
+	users     int // counts the connections, also those that are being dialled
+	failure   error
+	failedAt  time.Time
+	dialledAt uint64 // the table's revision at the last dial
+	refusal   string // why it has turned a connection away, unless it has served a later one
 }
 
 // maxUnusedHops is the number of hops from which those without a connection are forgotten. A route
@@ -173,7 +186,7 @@ func (r *Router) useHop(name string) *hopState {
 	defer r.mu.Unlock()
 	h := r.hops[name]
 	if h == nil {
-		h = &hopState{name: name, counter: counter}
+		h = &hopState{name: name, counter: counter, series: r.ensureSeries(name)}
 		r.hops[name] = h
 	}
 	h.users++
@@ -192,8 +205,12 @@ func (r *Router) releaseHop(h *hopState) {
 func (r *Router) noteDial(h *hopState, failure error) {
 	r.mu.Lock()
 	wasDown := h.failure != nil
-	h.failure, h.failedAt = failure, time.Now()
+	h.failure, h.failedAt, h.dialledAt = failure, time.Now(), r.Table.Revision()
 	r.mu.Unlock()
+	if failure == nil {
+		h.missedAt.Store(nil)
+		h.turnedAway.Store(0)
+	}
 	if failure != nil && !wasDown {
 		r.Log.Warn("links cannot be passed: the hop is unreachable", "hop", h.name, "reason", failure)
 	}

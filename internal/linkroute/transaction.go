@@ -88,7 +88,7 @@ func (t *transaction) touch(far *farEnd) bool {
 	case t.at == nil:
 		t.declareAt(far.broker)
 	case t.at.broker != far.broker:
-		t.spoil("it has used links at two brokers, " + t.at.broker.Name + " and " + far.broker.Name)
+		t.spoilAsSplit(far.broker)
 	}
 	return t.failure == nil && t.brokerID != nil
 }

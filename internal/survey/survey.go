@@ -89,6 +89,9 @@ func (t *Tally) Add(messages uint64, at time.Time) {
 	t.last.Store(at.UnixNano())
 }
 
+// Address returns the survey's name of the address. It takes no lock.
+func (t *Tally) Address() string { return t.record.name }
+
 func (t *Tally) lastUse() int64 { return max(t.last.Load(), t.joinedAt.UnixNano()) }
 
 // Join notes that a link uses an address, and returns where it counts its messages. The address is

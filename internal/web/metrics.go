@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
 	"github.com/fingerpost/fingerpost/internal/version"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -37,6 +38,9 @@ type Metrics struct {
 	Certificates func() []Certificate
 
 	sourceSeries *sourceSeries // set by handler
+
+	Passed         func() admin.PassedCounts
+	SplitAddresses func() int
 }
 
 // Certificate is a certificate that the router serves or presents, with its chain.
@@ -110,6 +114,12 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 			}
 		}
 	}
+	if m.Passed != nil {
+		collectPassed(m.Passed(), put)
+	}
+	if m.SplitAddresses != nil {
+		put(passedSplitAddresses, float64(m.SplitAddresses()))
+	}
 	if m.Sources != nil {
 		m.sourceSeries.collect(m.Sources, put)
 	}
@@ -177,6 +187,25 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 		put(hopCopies, float64(h.Copies), h.Hop)
 		for outcome, n := range byOutcome(h.Outcomes) {
 			put(hopOutcomes, float64(n), h.Hop, outcome)
+		}
+	}
+}
+
+// collectPassed gives the series of passed links.
+func collectPassed(c admin.PassedCounts, put func(d metric, v float64, labels ...string)) {
+	put(passedStuckLinks, float64(c.StuckLinks))
+	put(passedSplitTransactions, float64(c.SplitTransactions))
+	for _, h := range c.Hops {
+		put(passedUnreachable, map[bool]float64{true: 1}[h.IsUnreachable], h.Hop)
+		for reason, n := range h.Refusals {
+			put(passedRefusals, float64(n), h.Hop, reason)
+		}
+		for direction, m := range map[string]admin.PassedMessages{"to_broker": h.ToBroker, "to_client": h.ToClient} {
+			put(passedMessages, float64(m.Count), h.Hop, direction)
+			put(passedOutcomes, float64(m.NoOutcome), h.Hop, direction, "none")
+			for outcome, n := range byOutcome(m.Outcomes) {
+				put(passedOutcomes, float64(n), h.Hop, direction, outcome)
+			}
 		}
 	}
 }
@@ -267,6 +296,16 @@ var (
 )
 
 var (
+	passedMessages          = metric{"passed_messages_total", "Messages of passed links, by direction: to_broker, to_client. The other message counters leave them out, except those of routes and fingerpost_hop_outcomes_total.", prometheus.CounterValue, []string{"hop", "direction"}}
+	passedOutcomes          = metric{"passed_outcomes_total", "Those messages by outcome: accepted (pre-settled too), rejected, released, modified, none (the link ended first).", prometheus.CounterValue, []string{"hop", "direction", "outcome"}}
+	passedRefusals          = metric{"passed_refusals_total", "Connections and links that clients did not get, by reason: the broker was unreachable, or refused the login, connection or link.", prometheus.CounterValue, []string{"hop", "reason"}}
+	passedUnreachable       = metric{"passed_hop_unreachable", "1 while clients wait for the broker or are turned away, until it answers or 5 minutes after the last, else 0.", prometheus.GaugeValue, []string{"hop"}}
+	passedStuckLinks        = metric{"passed_stuck_links", "Links that have been moving for 30 s.", prometheus.GaugeValue, nil}
+	passedSplitTransactions = metric{"passed_split_transactions_total", "Transactions rolled back because they spanned two brokers.", prometheus.CounterValue, nil}
+	passedSplitAddresses    = metric{"passed_split_addresses", "Addresses, in the whole cluster, whose senders have sent to one broker for 5 minutes while all their receivers are at another.", prometheus.GaugeValue, nil}
+)
+
+var (
 	buildInfo       = metric{"build_info", "The running build; always 1.", prometheus.GaugeValue, []string{"version", "revision", "goversion"}}
 	tableRows       = metric{"table_rows", "Routes in the table, configured and learned.", prometheus.GaugeValue, nil}
 	tableRevision   = metric{"table_revision", "Revision of the table, which counts the changes of configured routes.", prometheus.GaugeValue, nil}
@@ -291,7 +330,7 @@ var (
 	routeOutcomes  = metric{"route_outcomes_total", "Copies of the route, by the outcome with which they left it: accepted, rejected, released, modified. Each route of a split counts only its own copies.", prometheus.CounterValue, []string{"pattern", "address", "outcome"}}
 	hopOutcomes    = metric{"hop_outcomes_total", "Attempts to deliver a copy to the hop, by outcome: accepted, rejected, released, modified. A copy that could not be sent counts as released, and a pre-settled one that was sent as accepted. Copies that expire, loop or wait for a drained hop are left out.", prometheus.CounterValue, []string{"hop", "outcome"}}
 	hopSettle      = metric{"hop_settle_seconds", "Time from sending a copy to the hop until its outcome. It is sampled: beyond 100 copies a second, and on passed links, one copy in 64 is measured.", histogramValue, []string{"hop"}}
-	hopConnections = metric{"hop_connections", "Open connections to the hop. The first 100 hops get their own series; the rest share the series other.", prometheus.GaugeValue, []string{"hop"}}
+	hopConnections = metric{"hop_connections", "Open connections to the hop, also those of passed links. The first 100 hops get their own series; the rest share the series other.", prometheus.GaugeValue, []string{"hop"}}
 	hopWaiting     = metric{"hop_waiting", "Copies for the hop that are queued, or sent and not yet settled.", prometheus.GaugeValue, []string{"hop"}}
 	hopCopies      = metric{"hop_copies_total", "Copies handed to the hop.", prometheus.CounterValue, []string{"hop"}}
 

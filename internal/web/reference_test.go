@@ -42,8 +42,9 @@ some of its links, or of an attached receiver, the problems have a warning.
 var metricSections = []struct{ title, pattern string }{
 	{"Messages", ``},
 	{"Routes and hops", `^(table|route|hop|row)_`},
+	{"Passed links", `^passed_`},
 	{"Sources", `^source_`},
-	{"Connections and access", `^(connections|open_|passed_|links?_|logins|handshakes|unauthorized|too_large|users|certificate|hops_)`},
+	{"Connections and access", `^(connections|open_|links?_|logins|handshakes|unauthorized|too_large|users|certificate|hops_)`},
 	{"Cluster", `^cluster_`},
 	{"Process", `^(build|memory|spool)_`},
 	{"Events", `^(events?_|receivers_behind|messages_replayed)`},

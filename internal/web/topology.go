@@ -32,7 +32,8 @@ type Topology struct {
 	Relay  *relay.Broker // nil: there is none
 	Mesh   *mesh.Mesh    // the same
 	Broker *components.Broker
-	Hidden bool // /topology is not served
+	Core   *admin.Core // has the problems; nil: /health lists none
+	Hidden bool        // /topology is not served
 }
 
 // view is the answer of /topology.
@@ -386,7 +387,11 @@ func (t *Topology) register(handle func(pattern, name string, page http.HandlerF
 	}
 	for _, path := range []string{"/health", "/edri/health", "/edri/health-check-status"} {
 		handle("GET "+path, "health", func(w http.ResponseWriter, r *http.Request) {
-			answer(w, r, "health", func() any { return t.health() })
+			var problems []admin.Problem // They wait for the members, which is no part of Server-Timing.
+			if !wantsHTML(r.Header.Get("Accept")) {
+				problems = t.problems()
+			}
+			answer(w, r, "health", func() any { return t.health(problems...) })
 		})
 	}
 }
@@ -398,7 +403,9 @@ type healthView struct {
 		Missed   []missedView   `json:"missed"`
 	} `json:"data"`
 	Status string `json:"status"` // of the answer
-	Health string `json:"health"` // the worst of Statuses
+	Health string `json:"health"` // the worst of Statuses and Problems
+
+	Problems []admin.Problem `json:"problems"`
 }
 
 type healthStatus struct {
@@ -415,8 +422,23 @@ type healthStatus struct {
 	Outbound       events.Outbound   `json:"outbound"`
 }
 
-func (t *Topology) health() *healthView {
-	v := &healthView{Status: "OK", Health: "OK"}
+// problems returns the problems for a page that may be open to anybody. The reasons of some may quote
+// files and the configuration, so only the API gives those.
+func (t *Topology) problems() []admin.Problem {
+	if t.Core == nil {
+		return nil
+	}
+	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
+	for i, p := range all {
+		if p.Type == "file" || p.Type == "source" || p.Type == "member" && p.State != "unreachable" {
+			all[i].Reason = "a viewer can read the reason at /api/v1/problems"
+		}
+	}
+	return all
+}
+
+func (t *Topology) health(problems ...admin.Problem) *healthView {
+	v := &healthView{Status: "OK", Health: admin.HealthOf(problems), Problems: append([]admin.Problem{}, problems...)}
 	v.Data.Statuses = []healthStatus{}
 	for _, c := range t.Events.Statuses() {
 		s := healthStatus{c.Name, "component", c.Health, "", "", c.Connected, nil, c.Raised, c.Exceptions, c.Vitals, c.Outbound}

@@ -69,6 +69,17 @@ func operate(kind, operation string) func(*call) error {
 	}
 }
 
+func (c *call) listProblems() error {
+	all, err := admin.Problems(c.core, c.caller)
+	if err != nil {
+		return err
+	}
+	if c.core.Provider("member") != nil { // Most of the time was spent waiting for the members.
+		c.began = time.Now()
+	}
+	return c.reply(http.StatusOK, all)
+}
+
 func (c *call) showSurvey() error {
 	backlog, err := c.arguments.Flag("backlog")
 	if err != nil {

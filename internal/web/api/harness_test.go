@@ -14,6 +14,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/problem"
 	"github.com/fingerpost/fingerpost/internal/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/internal/users"
@@ -39,6 +40,7 @@ func newRouter(t *testing.T, origins ...string) *router {
 	})
 	r.node = forwarder.New(core, forwarder.Options{Access: forwarder.Access{Users: r.users("secret")}})
 	r.check(r.node.SetSources(nil))
+	problem.Register(core, r.node)
 	r.api = New(core, r.node, origins)
 	mux := http.NewServeMux()
 	r.api.Register(mux)

@@ -495,6 +495,10 @@ components:
         rejected: *count
         released: *count
         modified: *count
+        passed:
+          description: The messages of passed links, which the counters above leave out. The outcomes are those that senders were told.
+          type: object
+          properties: {toBrokers: *count, toClients: *count, refusals: *count, outcomes: {type: object, additionalProperties: true}}
         messageMemory: {type: integer, description: Bytes that count against limits.memory.}
         processMemory: {type: integer, description: Bytes that the process holds of the system.}
     Survey:

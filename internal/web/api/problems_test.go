@@ -1,26 +1,6 @@
 package api
 
-import (
-	"testing"
-
-	"github.com/fingerpost/fingerpost/internal/admin"
-)
-
-func TestAConnectedHopIsAProblemIfItIsBlockedOrHasAReason(t *testing.T) {
-	for _, c := range []struct {
-		blocked bool
-		reason  string
-		want    problem
-	}{
-		{false, "", problem{State: "connected"}},
-		{false, "a link is refused", problem{Severity: severityWarning, State: "connected", Reason: "a link is refused"}},
-		{true, "no credit", problem{Severity: severityError, State: "blocked", Reason: "no credit"}},
-	} {
-		if got := judgeHop(admin.Entity{"state": "connected", "blocked": c.blocked, "reason": c.reason}); got != c.want {
-			t.Errorf("got %+v, want %+v", got, c.want)
-		}
-	}
-}
+import "testing"
 
 func TestATopicWithoutSubscribersIsUnroutedButNoProblem(t *testing.T) {
 	r := newRouter(t)

@@ -47,10 +47,3 @@ func TestSamplesEndWithThePresent(t *testing.T) {
 	r.want(200, "GET samples?since=2999-01-01T00:00:00Z", "").has(`[{"time":"20`, `"unrouted":1`)
 	r.want(400, "GET samples?since=yesterday", "").has("give a time")
 }
-
-func TestAFailingHopIsAnError(t *testing.T) {
-	got := judgeHop(admin.Entity{"state": "connected", "failing": true, "reason": "rejected"})
-	if want := (problem{Severity: severityError, State: "failing", Reason: "rejected"}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-}

@@ -9,7 +9,7 @@ interface Session { user: string; role: Role; canLogIn: boolean; canLogOut: bool
 
 interface Status {
   name: string; version: string; uptime: number; started: string; revision: number; rows: number; connections: number;
-  received: number; copies: number; accepted: number; rejected: number; released: number; modified: number; unrouted: number;
+  messagesIn: number; messagesOut: number; received: number; copies: number; accepted: number; rejected: number; released: number; modified: number; unrouted: number;
   memory: { used: number; limit: number; byProtocol: Record<string, number> };
 }
 
@@ -17,6 +17,7 @@ interface Outcomes { accepted: number; rejected: number; released: number; modif
 
 interface Sample extends Outcomes {
   time: string; received: number; copies: number; unrouted: number; messageMemory: number; processMemory: number;
+  passed: { toBrokers: number; toClients: number; outcomes: Outcomes };
 }
 
 /** How the copies of a route or a hop fare. */
@@ -118,7 +119,7 @@ interface HealthStatus {
   name: string; class: string; status: string; state?: string; connected: boolean; reason?: string; lastReply: string | null;
   exceptionCount: number; exceptions: unknown[]; vitals: unknown; outbound: Outbound;
 }
-interface Health { health: string; data: { statuses: HealthStatus[]; missed: Missed[] } }
+interface Health { health: string; problems: Problem[]; data: { statuses: HealthStatus[]; missed: Missed[] } }
 
 /** What the shell gives every page. */
 interface PageProps {

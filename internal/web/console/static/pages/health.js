@@ -1,5 +1,6 @@
 import { usePoll } from "../api.js";
 import { ago, backlog, count, plural, toneOf } from "../format.js";
+import { Problems } from "../problems.js";
 import { Card, chip, code, failure, Heading, html, soft, table } from "../ui.js";
 
 /** @param {Missed[]} missed */
@@ -27,8 +28,9 @@ export function Health() {
   /** @type {import("../api.js").Polled<Health>} */
   const { data, error } = usePoll("/health");
   return html`
-    <${Heading} title="Health" about="Hops that are down or failing, event components, and gRPC components.">${data && chip(data.health)}<//>
-    <${Card}>
+    <${Heading} title="Health" about="The worst of the problems, and of the hops and components below.">${data && chip(data.health)}<//>
+    ${data && html`<${Problems} problems=${data.problems} />`}
+    <${Card} title="Hops and components">
       ${failure(error)}
       ${table(data?.data.statuses, (s) => `${s.class} ${s.name}`, "No hop is down or failing, and no component has connected.", [
         ["Name", (s) => html`<div class="address">${s.name}</div>`, "wide"],

@@ -24,7 +24,8 @@ export function Login({ session, role, onDone }) {
               </form>`
             : html`<p class="padded">
                 This listener does not accept passwords. Open the console on the router's own machine, or give the router a users
-                file with <code>routectl user add</code>.
+                file with <code>routectl user add</code>. A router in a container takes no browser as local. To let everybody read the
+                console, set <code>anonymousRole: viewer</code> in its configuration.
               </p>`
         }
       <//>

@@ -1,48 +1,27 @@
 import { useMemo } from "preact/hooks";
 import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
-import { bytes, compact, count, duration, rate, reasonText } from "../format.js";
+import { bytes, compact, count, duration, rate } from "../format.js";
+import { Problems } from "../problems.js";
 import { secondsOf, useSamples } from "../samples.js";
-import { Card, chip, code, failure, Heading, html, table } from "../ui.js";
+import { Card, code, failure, Heading, html, table } from "../ui.js";
 import { faultChip, routeKey } from "./routes.js";
 
 /** @typedef {"received" | "copies" | "accepted" | "rejected" | "released" | "modified" | "unrouted"} Counter */
 
+/** Returns a counter with the messages of passed links. @param {Sample} sample @param {Counter} counter */
+function totalOf(sample, counter) {
+  const { toBrokers, toClients, outcomes } = sample.passed;
+  return sample[counter] + { ...outcomes, received: toBrokers, copies: toClients, unrouted: 0 }[counter];
+}
+
 /** @param {Sample[]} samples @param {Counter} counter @returns {number[]} a rate for each sample but the first */
 const ratesOf = (samples, counter) =>
-  samples.slice(1).map((s, i) => (s[counter] - samples[i][counter]) / (secondsOf(s) - secondsOf(samples[i])));
+  samples.slice(1).map((s, i) => (totalOf(s, counter) - totalOf(samples[i], counter)) / (secondsOf(s) - secondsOf(samples[i])));
 
 /** @param {string} label @param {string} value @param {string} detail */
 const figure = (label, value, detail) =>
   html`<div class="card"><dt>${label}</dt><dd><b>${value}</b><span class="soft">${detail}</span></dd></div>`;
-
-/** @param {Problem} problem @returns {string} the page that says more */
-function placeOf({ type, name }) {
-  if (type === "unrouted") return `#/explain?${new URLSearchParams({ address: name })}`;
-  return (
-    { hop: "#/hops", source: "#/sources", member: "#/cluster", file: "#/routes", route: "#/routes?sort=failures" }[type] ?? "#/connections"
-  );
-}
-
-function Problems() {
-  /** @type {import("../api.js").Polled<Problem[]>} */
-  const { data: latest, error } = usePoll(url("problems"));
-  const data = error ? undefined : latest;
-  return html`
-    <${Card} title="What is wrong now" aside=${data?.length ? count(data.length) : ""}>
-      ${error && html`<p class="empty">Unknown. ${error}</p>`}
-      ${data?.length === 0 && html`<p class="empty">Nothing. No hop, source, member or receiver reports a problem.</p>`}
-      <ul class="problems">
-        ${data?.map(
-          (p) => html`
-            <li key="${p.type} ${p.name}">
-              <div><a href=${placeOf(p)}>${code(p.name)}</a>${chip(p.type === p.state ? p.state : `${p.type} ${p.state}`, p.severity)}</div>
-              <p class="soft">${reasonText(p.reason)}</p>
-            </li>`,
-        )}
-      </ul>
-    <//>`;
-}
 
 const ASKED_ROUTES = 50; // Some may be the router's own.
 const SHOWN_ROUTES = 6;
@@ -69,6 +48,8 @@ const BINARY_STEPS = Array.from({ length: 44 }, (_, power) => 2 ** power);
 /** @param {PageProps} props */
 export function Overview({ status }) {
   const samples = useSamples(status);
+  /** @type {import("../api.js").Polled<Problem[]>} */
+  const problems = usePoll(url("problems"));
   const times = useMemo(() => samples.slice(1).map(secondsOf), [samples]);
   if (!status) return html`<${Heading} title="Overview" />`;
   const series = (/** @type {Counter} */ label, /** @type {string} */ colour) => ({ label, colour, values: ratesOf(samples, label) });
@@ -77,8 +58,8 @@ export function Overview({ status }) {
   return html`
     <${Heading} title="Overview" about="Version ${status.version}, up for ${duration(status.uptime)}" />
     <dl class="figures">
-      ${figure("Messages in", latest("received"), `${count(status.received)} in all`)}
-      ${figure("Copies out", latest("copies"), `${count(status.copies)} in all`)}
+      ${figure("Messages in", latest("received"), `${count(status.messagesIn)} in all`)}
+      ${figure("Copies out", latest("copies"), `${count(status.messagesOut)} in all`)}
       ${figure("Routes", count(status.rows), `revision ${status.revision}`)}
       ${figure("Connections", count(status.connections), "AMQP clients")}
     </dl>
@@ -98,5 +79,5 @@ export function Overview({ status }) {
           ]} />
       <//>
     </div>
-    <div class="grid two"><${Problems} /><${BusiestRoutes} /></div>`;
+    <div class="grid two"><${Problems} problems=${problems.data} error=${problems.error} /><${BusiestRoutes} /></div>`;
 }

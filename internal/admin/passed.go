@@ -1,0 +1,60 @@
+package admin
+
+// PassedLinks is what monitoring reads of the links that are passed to brokers. The caller of its
+// methods holds no connection's lock.
+type PassedLinks interface {
+	Counts() PassedCounts
+	Problems() []Problem
+
+	// WatchMoves notes which links are moving. It is called about once a second.
+	WatchMoves()
+}
+
+// SetPassedLinks gives the core what PassedLinksOf returns.
+func SetPassedLinks(c *Core, links PassedLinks) { c.passed.Store(&links) }
+
+// PassedLinksOf returns the passed links of the core's node, which must have been started.
+func PassedLinksOf(c *Core) PassedLinks { return *c.passed.Load() }
+
+// PassedCounts holds the counters of passed links, in a bounded number of series.
+type PassedCounts struct {
+	Hops              []PassedHop
+	SplitTransactions uint64 // that were rolled back because they spanned two brokers
+	StuckLinks        int    // that have been moving for too long
+}
+
+// PassedHop holds the counters of one broker, or of all that have no series of their own.
+type PassedHop struct {
+	Hop                string
+	ToBroker, ToClient PassedMessages
+	Refusals           map[string]uint64 // by reason
+	IsUnreachable      bool              // clients wait for it, or are turned away
+}
+
+// PassedMessages counts the messages of one direction.
+type PassedMessages struct {
+	Count uint64
+	Outcomes
+	NoOutcome uint64 // their link has ended first
+}
+
+// PassedTotals sums up the counters of all brokers.
+type PassedTotals struct {
+	ToBrokers uint64   `json:"toBrokers"`
+	ToClients uint64   `json:"toClients"`
+	Refusals  uint64   `json:"refusals"`
+	Outcomes  Outcomes `json:"outcomes"` // that senders were told
+}
+
+// Totals returns the sums.
+func (c PassedCounts) Totals() (t PassedTotals) {
+	for _, h := range c.Hops {
+		t.ToBrokers += h.ToBroker.Count
+		t.ToClients += h.ToClient.Count
+		t.Outcomes.Add(h.ToBroker.Outcomes)
+		for _, n := range h.Refusals {
+			t.Refusals += n
+		}
+	}
+	return t
+}

@@ -1,0 +1,59 @@
+package admin
+
+// Problem is something that is wrong now.
+type Problem struct {
+	Severity string `json:"severity"` // SeverityError or SeverityWarning
+	Type     string `json:"type"`     // of what Name names
+	Name     string `json:"name"`
+	State    string `json:"state"`
+	Reason   string `json:"reason"`
+
+	Needs string `json:"-"` // the hop whose outage would explain it, if any
+}
+
+// These are the severities of problems. The worse one sorts first.
+const (
+	SeverityError   = "error"   // messages or changes do not get through
+	SeverityWarning = "warning" // they are held up, or a few are lost
+)
+
+// ProblemList returns the Provider of problems.
+func ProblemList(list func() []Problem) Provider {
+	return Listing("problem", func() (all []Entity) {
+		for _, p := range list() {
+			all = append(all, Entity{
+				"name": p.Name, "identity": "problem/" + p.Type + "/" + p.Name,
+				"severity": p.Severity, "subject": p.Type, "state": p.State, "reason": p.Reason,
+			})
+		}
+		return all
+	}, "severity", "subject", "state", "reason")
+}
+
+// ProblemOf is the problem that an entity of ProblemList describes.
+func ProblemOf(e Entity) Problem {
+	text := func(name string) string { s, _ := e[name].(string); return s }
+	return Problem{Severity: text("severity"), Type: text("subject"), Name: text("name"), State: text("state"), Reason: text("reason")}
+}
+
+// Problems returns what is wrong now, as a caller may see it. The result is not nil.
+func Problems(c *Core, caller Caller) ([]Problem, error) {
+	entities, err := Entities(c, caller, "problem")
+	all := []Problem{}
+	for _, e := range entities {
+		all = append(all, ProblemOf(e))
+	}
+	return all, err
+}
+
+// HealthOf returns OK, WARNING or ERROR: the worst of some problems.
+func HealthOf(problems []Problem) string {
+	health := "OK"
+	for _, p := range problems {
+		if p.Severity == SeverityError {
+			return "ERROR"
+		}
+		health = "WARNING"
+	}
+	return health
+}

@@ -1,0 +1,56 @@
+package ctl
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// serveCore runs a node until the test ends, and returns its URL.
+func serveCore(t *testing.T, core *admin.Core, access forwarder.Access) string {
+	node := forwarder.New(core, forwarder.Options{Access: access})
+	t.Cleanup(func() { node.Stop(context.Background()) })
+	address, err := node.Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return "amqp://" + address.String()
+}
+
+func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
+	core := admin.New(routetable.New(), admin.Options{})
+	core.Register(admin.ProblemList(func() []admin.Problem {
+		return []admin.Problem{{Severity: admin.SeverityWarning, Type: "move", Name: "orders\x1b[2J", State: "stuck", Reason: "no such queue"}}
+	}))
+	url := serveCore(t, core, forwarder.Access{})
+	for form, want := range map[string]string{"wide": `warning: move orders\x1b[2J is stuck: no such queue`, "json": `"WARNING"`} {
+		if out, errs, status := routectl(t, "--url", url, "status", "-o", form); status != exitDone || !strings.Contains(out, want) {
+			t.Errorf("status %d, want %s in:\n%s%s", status, want, out, errs)
+		}
+	}
+}
+
+func TestOnlyALocalAdminManagesAtTheConnectionLimit(t *testing.T) {
+	for _, isLocal := range []bool{true, false} {
+		access := forwarder.Access{Limits: forwarder.Limits{Connections: 1}, DistrustLoopback: !isLocal, AnonymousRole: admin.RoleAdmin}
+		url := serveCore(t, admin.New(routetable.New(), admin.Options{}), access)
+		leak, err := amqp.Dial(t.Context(), url, &amqp.ConnOptions{ContainerID: "the-leak"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		out, errs, _ := routectl(t, "--url", url, "connections")
+		if strings.Contains(out, "the-leak") != isLocal {
+			t.Errorf("local %v: got %s%s", isLocal, out, errs)
+		}
+		if _, errs, _ := routectl(t, "--url", url, "send", "orders", "x"); !strings.Contains(errs, "too many connections") {
+			t.Errorf("local %v: send: %s", isLocal, errs)
+		}
+		leak.Close()
+	}
+}

@@ -1,0 +1,151 @@
+package linkroute
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// maxSeries bounds the hops that have counters of their own. The others share one.
+const maxSeries = 100
+
+// series holds the counters of a hop. Unlike a hopState, it is never forgotten.
+type series struct {
+	toBroker, toClient messageCounts
+	refusals           [len(refusalNames)]atomic.Uint64
+}
+
+type messageCounts struct {
+	messages, accepted, rejected, released, modified, noOutcome atomic.Uint64
+}
+
+// refusal says why a client has not got a connection or a link.
+type refusal uint8
+
+const (
+	refusedUnreachable refusal = iota // the router has turned the connection away, or has closed it
+	refusedLogin
+	refusedConnection
+	refusedLink
+)
+
+var refusalNames = [...]string{"unreachable", "login", "connection", "link"}
+
+// ensureSeries returns the counters of a hop. The caller holds r.mu.
+func (r *Router) ensureSeries(name string) *series {
+	if r.series[name] == nil && len(r.series) < maxSeries {
+		r.series[name] = &series{}
+	}
+	if s := r.series[name]; s != nil {
+		return s
+	}
+	return &r.otherSeries
+}
+
+// counts returns the counters of the far end's direction. It must have a hop.
+func (far *farEnd) counts() *messageCounts {
+	if far.isSender {
+		return &far.hop.series.toBroker
+	}
+	return &far.hop.series.toClient
+}
+
+// countUnaccepted counts a delivery that is over. The accepted ones are counted in batches.
+func (far *farEnd) countUnaccepted(outcome wire.StateKind) {
+	if far.hop == nil {
+		return
+	}
+	switch counts := far.counts(); outcome {
+	case wire.Rejected:
+		counts.rejected.Add(1)
+	case wire.Released:
+		counts.released.Add(1)
+	case wire.Modified:
+		counts.modified.Add(1)
+	default:
+		counts.noOutcome.Add(1)
+	}
+}
+
+// countRefusal counts a connection or a link that a hop has not served. The hop is nil for the
+// router itself.
+func (h *hopState) countRefusal(why refusal) {
+	if h == nil {
+		return
+	}
+	h.series.refusals[why].Add(1)
+	if why == refusedUnreachable {
+		h.turnedAway.Add(1)
+		h.noteMissed()
+	}
+}
+
+// countRefusalAt is countRefusal for a caller that has no connection to the hop.
+func (r *Router) countRefusalAt(name string, why refusal) {
+	h := r.useHop(name)
+	defer r.releaseHop(h)
+	h.countRefusal(why)
+}
+
+// noteMissed notes that a client waits for a hop that is down, or was turned away.
+func (h *hopState) noteMissed() {
+	if h != nil {
+		h.missedAt.Store(new(time.Now()))
+	}
+}
+
+// refusalKind says why a broker has not taken a client's connection.
+func (b *broker) refusalKind() refusal {
+	switch {
+	case b.isDown():
+		return refusedUnreachable
+	case b.failure != nil && b.failure.Condition == wire.CondUnauthorizedAccess:
+		return refusedLogin
+	}
+	return refusedConnection
+}
+
+// refusalKind says why a far end has ended before its broker has answered.
+func (far *farEnd) refusalKind() refusal {
+	switch {
+	case far.engine != nil:
+		return refusedLink
+	case far.failure != nil && far.failure.Condition == wire.CondUnauthorizedAccess:
+		return refusedLogin
+	}
+	return refusedConnection
+}
+
+func (m *messageCounts) read() admin.PassedMessages {
+	return admin.PassedMessages{
+		Count: m.messages.Load(), NoOutcome: m.noOutcome.Load(),
+		Outcomes: admin.Outcomes{Accepted: m.accepted.Load(), Rejected: m.rejected.Load(), Released: m.released.Load(), Modified: m.modified.Load()},
+	}
+}
+
+// Counts returns the counters of passed links. It takes no connection's lock.
+func (r *Router) Counts() admin.PassedCounts {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	isUnreachable := map[*series]bool{}
+	for _, h := range r.hops {
+		if r.isMissed(h) {
+			isUnreachable[h.series] = true
+		}
+	}
+	all := admin.PassedCounts{SplitTransactions: r.split.count, StuckLinks: r.stuck.links}
+	add := func(name string, s *series) {
+		h := admin.PassedHop{Hop: name, ToBroker: s.toBroker.read(), ToClient: s.toClient.read(), Refusals: map[string]uint64{}, IsUnreachable: isUnreachable[s]}
+		for i, reason := range refusalNames {
+			h.Refusals[reason] = s.refusals[i].Load()
+		}
+		all.Hops = append(all.Hops, h)
+	}
+	for name, s := range r.series {
+		add(name, s)
+	}
+	add("other", &r.otherSeries)
+	return all
+}

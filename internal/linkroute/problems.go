@@ -1,0 +1,207 @@
+package linkroute
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+const (
+	stuckAfter = 30 * time.Second // a link that has been moving for so long is a problem
+	shownFor   = 5 * time.Minute  // so long a client that was turned away, or a rollback, is one
+
+	// lookEvery is the pause of WatchMoves while nothing moves and the table stays the same.
+	lookEvery = 10 * time.Second
+
+	// maxExplained bounds the stuck links that are asked for their reason, which may take a walk
+	// over their session.
+	maxExplained = 1000
+)
+
+// Problems returns the unreachable brokers that clients miss, the stuck moves, and the latest
+// transaction that spanned two brokers.
+func (r *Router) Problems() (all []admin.Problem) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(r.hops)) {
+		if h := r.hops[name]; r.isMissed(h) {
+			all = append(all, admin.Problem{Severity: admin.SeverityError, Type: "hop", Name: name, State: "unreachable", Reason: h.describeOutage()})
+		}
+	}
+	if r.split.count > 0 && time.Since(r.split.at) < shownFor {
+		all = append(all, r.split.describe())
+	}
+	return append(all, r.stuck.problems...)
+}
+
+// isMissed reports whether clients wait for a hop, or are turned away. The caller holds r.mu.
+func (r *Router) isMissed(h *hopState) bool {
+	at := h.missedAt.Load()
+	return at != nil && time.Since(*at) < shownFor && !r.isAbandoned(h)
+}
+
+// isAbandoned reports whether nobody has dialled a hop again since an edit, which has probably led
+// the clients elsewhere. Its last failure then says nothing. The caller holds r.mu.
+func (r *Router) isAbandoned(h *hopState) bool {
+	return h.users == 0 && h.dialledAt != r.Table.Revision() && time.Since(h.failedAt) > downFor
+}
+
+// describeOutage says what an outage does to clients. The caller holds Router.mu.
+func (h *hopState) describeOutage() string {
+	text := "the broker is unreachable, and clients wait for it"
+	if n := h.turnedAway.Load(); n > 0 {
+		text = fmt.Sprintf("the broker is unreachable, and clients are turned away (%d so far)", n)
+	}
+	if h.failure != nil {
+		text += ": " + h.failure.Error()
+	}
+	return text
+}
+
+// splitTransactions counts the transactions that spanned two brokers, and describes the latest.
+type splitTransactions struct {
+	count     uint64
+	at        time.Time
+	brokers   string
+	addresses []string
+}
+
+// spoilAsSplit spoils a transaction that is about to use a second broker.
+func (t *transaction) spoilAsSplit(second *broker) {
+	brokers := t.at.broker.Name + " and " + second.Name
+	t.spoil("it has used links at two brokers, " + brokers)
+	var addresses []string
+	for _, tally := range t.touched {
+		addresses = append(addresses, tally.Address())
+	}
+	r := second.c.r
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.split = splitTransactions{r.split.count + 1, time.Now(), brokers, addresses}
+}
+
+func (s *splitTransactions) describe() admin.Problem {
+	return admin.Problem{
+		Severity: admin.SeverityError, Type: "transaction", Name: listSome(s.addresses), State: "split",
+		Reason: fmt.Sprintf("a transaction was rolled back %v ago because it spanned two brokers, %s (%d so far)",
+			time.Since(s.at).Round(time.Second), s.brokers, s.count),
+	}
+}
+
+// listSome names the first few of some addresses.
+func listSome(addresses []string) string {
+	const most = 3
+	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
+	if len(addresses) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(addresses[:most], ", "), len(addresses)-most)
+	}
+	return strings.Join(addresses, ", ")
+}
+
+// moveWatch is what WatchMoves remembers. Sampling spares each link a time of its own.
+type moveWatch struct {
+	since    map[*link]time.Time // when each link was first seen moving
+	revision uint64
+	lookedAt time.Time
+}
+
+// stuckMoves is the result of WatchMoves.
+type stuckMoves struct {
+	links    int
+	problems []admin.Problem
+}
+
+// obstacle is what keeps links from moving. Those with the same one make one problem.
+type obstacle struct{ hop, reason string }
+
+type heldLinks struct {
+	addresses []string // one for each link
+	longest   time.Duration
+}
+
+// WatchMoves finds the links that have been moving for too long. Only one goroutine calls it.
+func (r *Router) WatchMoves() {
+	w, now, revision := &r.watch, time.Now(), r.Table.Revision()
+	if len(w.since) == 0 && revision == w.revision && now.Sub(w.lookedAt) < lookEvery {
+		return
+	}
+	since, held, stuck := map[*link]time.Time{}, map[obstacle]*heldLinks{}, 0
+	r.eachClient(func(c *Client) {
+		if c.phase == open {
+			c.follow() // The node may not have told it of the revision yet.
+		}
+		for l := range c.allLinks() {
+			if !l.isMoving() {
+				continue
+			}
+			since[l] = cmp.Or(w.since[l], now)
+			age := now.Sub(since[l])
+			if age < stuckAfter {
+				continue
+			}
+			stuck++
+			if stuck <= maxExplained {
+				l.addStuck(held, age)
+			}
+		}
+	})
+	*w = moveWatch{since, revision, now}
+	problems := describeStuck(held)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stuck = stuckMoves{stuck, problems}
+}
+
+// isMoving reports whether StateOf says "moving", at a lower cost.
+func (l *link) isMoving() bool {
+	if l.down != nil || l.far == nil || l.isClosing() {
+		return false
+	}
+	hasFallenBack := l.isAnonymous() && time.Since(l.anonymous.problemAt) < patience
+	return l.move.isWanted || l.hasDueStandby() || hasFallenBack || l.heldBackFrom() != nil
+}
+
+func (l *link) addStuck(held map[obstacle]*heldLinks, age time.Duration) {
+	state := StateOf(l.engine)
+	if strings.HasPrefix(state.Reason, awaitsUnsettled) { // It goes on with the link's own number.
+		state.Reason = awaitsUnsettled
+	}
+	o := obstacle{state.MovingTo, state.Reason}
+	if held[o] == nil {
+		held[o] = &heldLinks{}
+	}
+	h := held[o]
+	h.addresses, h.longest = append(h.addresses, clip(cmp.Or(state.Address, "(anonymous sender)"))), max(h.longest, age)
+}
+
+// describeStuck leaves out the links that only wait for others, if those are stuck too.
+func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
+	var followers []admin.Problem
+	for o, h := range held {
+		links := "a link has"
+		if len(h.addresses) > 1 {
+			links = fmt.Sprintf("%d links have", len(h.addresses))
+		}
+		p := admin.Problem{
+			Severity: admin.SeverityWarning, Type: "move", Name: listSome(h.addresses), State: "stuck", Needs: o.hop,
+			Reason: fmt.Sprintf("%s been moving to %s for %v: %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), o.reason),
+		}
+		if o.reason == awaitsOtherLink || o.reason == awaitsOtherDeliveries {
+			followers = append(followers, p)
+		} else {
+			all = append(all, p)
+		}
+	}
+	if len(all) == 0 {
+		all = followers
+	}
+	slices.SortFunc(all, func(a, b admin.Problem) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Needs, b.Needs))
+	})
+	return all
+}

@@ -1,0 +1,173 @@
+package linkroute_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/problem"
+)
+
+// monitored is a scene whose problems are watched.
+func monitored(t *testing.T, test func(w *world)) {
+	withCore := func(w *world, _ *forwarder.Options, _ *forwarder.ListenOptions) {
+		w.core = admin.New(w.table, admin.Options{})
+	}
+	scene(t, func(w *world) {
+		go problem.Register(w.core, w.node).Watch(w.Context())
+		test(w)
+	}, withCore)
+}
+
+// hasProblems checks the type, name and state of each problem, and returns the last reason.
+func (w *world) hasProblems(want ...string) (reason string) {
+	w.Helper()
+	pass(0)
+	var got []string
+	for _, p := range must(admin.Problems(w.core, admin.Caller{Role: admin.RoleViewer})) {
+		got, reason = append(got, p.Type+" "+p.Name+" "+p.State), p.Reason
+	}
+	w.equal("the problems", got, want)
+	return reason
+}
+
+func (w *world) countsAt(b *broker) admin.PassedHop {
+	pass(0)
+	for _, h := range admin.PassedLinksOf(w.core).Counts().Hops {
+		if h.Hop == b.url {
+			return h
+		}
+	}
+	return admin.PassedHop{}
+}
+
+func TestPassedMessagesAreCountedOnceInEachDirection(t *testing.T) {
+	monitored(t, func(w *world) {
+		client, old := w.atHome()
+		out, target := passed(client, old, 0, sender("s", "orders"))
+		passCredit(target, out, 10)
+		in, source := passed(client, old, 1, receiver("r", "orders"))
+		passCredit(in, source, 10)
+		carry(out, target, "one")
+		id := out.say("two")
+		old.settle(target.hear("two").DeliveryID, (&wire.State{Kind: wire.Modified}).Append(nil))
+		client.outcome(id)
+		carry(source, in, "one")
+		client.attach(2, sender("typo", "ordrs"))
+		old.refuse(2, &wire.Error{Condition: wire.CondNotFound})
+
+		h := w.countsAt(w.old)
+		w.equal("to the broker", h.ToBroker, admin.PassedMessages{Count: 2, Outcomes: admin.Outcomes{Accepted: 1, Modified: 1}})
+		w.equal("to the client", h.ToClient, admin.PassedMessages{Count: 1, Outcomes: admin.Outcomes{Accepted: 1}})
+		w.equal("the refusals", h.Refusals, map[string]uint64{"unreachable": 0, "login": 0, "connection": 0, "link": 1})
+		s := w.node.Sample()
+		w.equal("the sample", []uint64{s.Received, s.Passed.ToBrokers, s.Passed.ToClients}, []uint64{0, 2, 1})
+		w.equal("the hop's connections", w.node.Stats().Hops[0].Connected, 1)
+	})
+}
+
+func TestAnUnreachableBrokerIsOneProblem(t *testing.T) {
+	monitored(t, func(w *world) {
+		client, old := w.atHome()
+		passed(client, old, 0, receiver("r", "orders"))
+		w.new.port.Close()
+		w.add("orders", w.new.url, asLink)
+		pass(32 * time.Second)
+		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "move orders is stuck")
+		w.equal("whether a client misses it", w.countsAt(w.new).IsUnreachable, false)
+
+		second := w.dial(w.plain).begin()
+		second.attach(0, sender("s", "orders"))
+		pass(time.Second)
+		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "clients wait")
+		pass(30 * time.Second)
+		second.closed()
+		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "turned away (1 so far)")
+		h := w.countsAt(w.new)
+		w.equal("the metrics", []any{h.IsUnreachable, h.Refusals["unreachable"]}, []any{true, uint64(1)})
+
+		must(w.table.DeletePattern("orders"))
+		pass(6 * time.Second)
+		w.hasProblems()
+	})
+}
+
+func TestConnectionsToAHomeThatIsDownAreCounted(t *testing.T) {
+	monitored(t, func(w *world) {
+		w.add("MAIN", w.old.url, asLink)
+		w.old.port.Close()
+		for range 3 {
+			w.dial(w.home)
+			pass(time.Second)
+		}
+		w.contains("the reason", w.hasProblems("hop "+w.old.url+" failed"), "turned away (3 so far)")
+
+		back := w.brokerAt(w.old.port.Addr().String())
+		client := w.dial(w.home)
+		back.accept()
+		client.begin()
+		w.hasProblems()
+		h := w.countsAt(w.old)
+		w.equal("the metrics", []any{h.IsUnreachable, h.Refusals["unreachable"]}, []any{false, uint64(3)})
+	})
+}
+
+func TestALinkThatMovesForThirtySecondsIsStuck(t *testing.T) {
+	monitored(t, func(w *world) {
+		client, old := w.atHome()
+		passed(client, old, 0, receiver("r", "orders"))
+		w.add("orders", w.new.url, asLink)
+		w.new.accept()
+		pass(29 * time.Second)
+		w.hasProblems()
+		pass(3 * time.Second)
+		w.contains("the reason", w.hasProblems("move orders stuck"), "waiting for the new broker to attach")
+		w.equal("the stuck links", admin.PassedLinksOf(w.core).Counts().StuckLinks, 1)
+
+		must(w.table.DeletePattern("orders"))
+		pass(time.Second)
+		w.hasProblems()
+	})
+}
+
+func TestATransactionAtTwoBrokersIsAProblemForFiveMinutes(t *testing.T) {
+	monitored(t, func(w *world) {
+		client, old := w.atHome()
+		w.add("b", w.new.url, asLink)
+		control := client.coordinator()
+		first, target := passed(client, old, 0, sender("first", "a"))
+		passCredit(target, first, 10)
+		second := client.attach(1, sender("second", "b"))
+		other := w.new.accept().accept(0)
+		passCredit(other, second.attached(), 10)
+		txn := control.declare()
+		first.transfer(wire.Transfer{State: within(txn, nil), Settled: true}, message("", "x"))
+		old.acceptCoordinator().declares("t1")
+		second.transfer(wire.Transfer{State: within(txn, nil), Settled: true}, message("", "y"))
+		w.contains("the reason", w.hasProblems("transaction a, b split"), w.old.url+" and "+w.new.url)
+
+		pass(5 * time.Minute)
+		w.hasProblems()
+		w.equal("the count", admin.PassedLinksOf(w.core).Counts().SplitTransactions, uint64(1))
+	})
+}
+
+func TestAnAddressIsSplitAfterFiveMinutes(t *testing.T) {
+	monitored(t, func(w *world) {
+		client, old := w.atHome()
+		passed(client, old, 0, receiver("r", "orders"))
+		w.add("orders", w.new.url, asSenders)
+		out := client.attach(1, sender("s", "orders"))
+		target := w.new.accept().accept(0)
+		passCredit(target, out.attached(), 100)
+		for range 10 {
+			w.hasProblems()
+			carry(out, target, "stranded")
+			old.nc.Write([]byte{0, 0, 0, 8, 2, 0, 0, 0}) // A heartbeat.
+			pass(32 * time.Second)
+		}
+		w.contains("the reason", w.hasProblems("address orders split"), "sent to "+w.new.url+", while all its receivers are at "+w.old.url)
+	})
+}

@@ -1,0 +1,111 @@
+package problem
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+const maxOfType = 20
+
+// Finder lists the problems of one router.
+type Finder struct {
+	core   *admin.Core
+	node   *forwarder.Node
+	passed admin.PassedLinks
+
+	split atomic.Pointer[[]admin.Problem] // the addresses that are split; not nil
+
+	mu      sync.Mutex // is held while a list is made
+	latest  []admin.Problem
+	foundAt time.Time
+}
+
+// Register makes a node's problems entities of its core. Those that take time to show need Watch.
+func Register(core *admin.Core, node *forwarder.Node) *Finder {
+	f := &Finder{core: core, node: node, passed: admin.PassedLinksOf(core)}
+	f.split.Store(new([]admin.Problem))
+	core.Register(admin.ProblemList(f.list))
+	return f
+}
+
+// Watch looks for stuck moves and split addresses until ctx ends.
+func (f *Finder) Watch(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { f.watchAddresses(ctx) }) // It may wait for a silent member.
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			f.passed.WatchMoves()
+		}
+	}
+}
+
+// SplitAddresses counts the addresses whose senders and receivers have long been at different brokers.
+func (f *Finder) SplitAddresses() int { return len(*f.split.Load()) }
+
+// list returns the errors, then the warnings. Callers that overlap share one list, because anybody
+// may ask for the health, and in a cluster that asks every member.
+func (f *Finder) list() []admin.Problem {
+	askedAt := time.Now()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.foundAt.After(askedAt) {
+		f.latest = f.find()
+		f.foundAt = time.Now()
+	}
+	return f.latest
+}
+
+func (f *Finder) find() []admin.Problem {
+	var members []admin.Problem
+	var asking sync.WaitGroup // The members and the sources each wait for a silent member.
+	asking.Go(func() { members = foldMembers(f.judge("member", judgeMember)) })
+	others := slices.Concat(
+		f.judge("file", judgeFile), f.judge("hop", judgeHop), f.passed.Problems(), *f.split.Load(),
+		f.judge("source", judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
+	asking.Wait()
+	all := slices.Concat(f.tightMemory(), members, foldOutages(others))
+	slices.SortStableFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Severity, b.Severity) })
+	ofType := map[string]int{}
+	return slices.DeleteFunc(all, func(p admin.Problem) bool {
+		ofType[p.Type]++
+		return ofType[p.Type] > maxOfType
+	})
+}
+
+// judge returns the problems among the entities of a type. verdict gives no severity to one that is well.
+func (f *Finder) judge(kind string, verdict func(admin.Entity) admin.Problem) (all []admin.Problem) {
+	provider := f.core.Provider(kind)
+	if provider == nil {
+		return nil
+	}
+	for _, e := range provider.List() {
+		if p := verdict(e); p.Severity != "" {
+			p.Type, p.Name = kind, attribute(e, "name")
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+func (f *Finder) tightMemory() []admin.Problem {
+	budget := f.node.Budget()
+	if !budget.Tight() {
+		return nil
+	}
+	reason := fmt.Sprintf("messages occupy %d of %d MiB, so senders get less credit", budget.Used()>>20, budget.Limit()>>20)
+	return []admin.Problem{{Severity: admin.SeverityWarning, Type: "memory", Name: "limits.memory", State: "tight", Reason: reason}}
+}

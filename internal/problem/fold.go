@@ -1,0 +1,81 @@
+package problem
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// maxConsequences bounds the problems that the reason of an outage names.
+const maxConsequences = 3
+
+func isOutage(p admin.Problem) bool {
+	return p.Type == "hop" && (p.State == "away" || p.State == "failed" || p.State == "unreachable")
+}
+
+// foldOutages makes one problem of a hop that is down, and of the moves, sources and routes that need it.
+func foldOutages(all []admin.Problem) (folded []admin.Problem) {
+	outages, consequences := map[string]admin.Problem{}, map[string][]string{}
+	for _, p := range all {
+		if first, ok := outages[p.Name]; ok && isOutage(p) { // A later one says what becomes of clients.
+			first.Reason = p.Reason
+			outages[p.Name] = first
+		} else if isOutage(p) {
+			outages[p.Name] = p
+		}
+	}
+	for _, p := range all {
+		if _, isDown := outages[p.Needs]; isDown {
+			consequences[p.Needs] = append(consequences[p.Needs], fmt.Sprintf("%s %s is %s", p.Type, p.Name, p.State))
+		}
+	}
+	isListed := map[string]bool{}
+	for _, p := range all {
+		outage, isDown := outages[p.Name]
+		switch {
+		case consequences[p.Needs] != nil:
+		case p.Type != "hop" || !isDown:
+			folded = append(folded, p)
+		case !isListed[p.Name]:
+			isListed[p.Name] = true
+			outage.Reason += describeConsequences(consequences[p.Name])
+			folded = append(folded, outage)
+		}
+	}
+	return folded
+}
+
+func describeConsequences(all []string) string {
+	if len(all) == 0 {
+		return ""
+	}
+	text := "; because of it, " + strings.Join(all[:min(len(all), maxConsequences)], "; ")
+	if len(all) > maxConsequences {
+		text += fmt.Sprintf("; and %d more", len(all)-maxConsequences)
+	}
+	return text
+}
+
+// foldMembers leaves one problem for each member that does not answer. The others then warn of lost
+// connections and replicas, and may lack a majority. A warning that several members give counts once.
+func foldMembers(all []admin.Problem) (folded []admin.Problem) {
+	has := func(state string) bool {
+		return slices.ContainsFunc(all, func(p admin.Problem) bool { return p.State == state })
+	}
+	hasSilent, lacksMajority := has("unreachable"), has("no-quorum")
+	for _, p := range all {
+		isConsequence := hasSilent && (p.State == "warning" || p.State == "no-quorum")
+		isRepeat := p.State != "unreachable" && slices.ContainsFunc(folded, func(earlier admin.Problem) bool {
+			return earlier.State == p.State && earlier.Reason == p.Reason
+		})
+		if p.State == "unreachable" && lacksMajority {
+			p.Reason += "; without it there is no majority (no-quorum), so edits are refused"
+		}
+		if !isConsequence && !isRepeat {
+			folded = append(folded, p)
+		}
+	}
+	return folded
+}

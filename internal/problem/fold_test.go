@@ -1,0 +1,40 @@
+package problem
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+func TestOneCauseMakesOneProblem(t *testing.T) {
+	member := func(name, state, reason string) admin.Problem {
+		return admin.Problem{Type: "member", Name: name, State: state, Reason: reason}
+	}
+	for _, c := range []struct {
+		name        string
+		fold        func([]admin.Problem) []admin.Problem
+		all         []admin.Problem
+		want        []string
+		firstReason string
+	}{
+		{"a dead member", foldMembers, []admin.Problem{member("a", "warning", "x"), member("b", "warning", "y"), member("c", "unreachable", "silent")}, []string{"c"}, "silent"},
+		{"two dead members", foldMembers, []admin.Problem{member("a", "no-quorum", ""), member("b", "unreachable", ""), member("c", "unreachable", "")}, []string{"b", "c"}, "no majority"},
+		{"a warning that all share", foldMembers, []admin.Problem{member("a", "warning", "x"), member("b", "warning", "x"), member("c", "warning", "y")}, []string{"a", "c"}, "x"},
+		{"a dead member beside a diverged one", foldMembers, []admin.Problem{member("a", "diverged", ""), member("b", "unreachable", "")}, []string{"a", "b"}, ""},
+		{"a broker that is down", foldOutages, []admin.Problem{
+			{Type: "hop", Name: "old", State: "away"}, {Type: "hop", Name: "old", State: "unreachable", Reason: "clients wait"},
+			{Type: "source", Name: "in", State: "reconnecting", Needs: "old"}, {Type: "source", Name: "other", State: "refused", Needs: "new"},
+		}, []string{"old", "other"}, "clients wait; because of it, source in is reconnecting"},
+	} {
+		got := c.fold(c.all)
+		var names []string
+		for _, p := range got {
+			names = append(names, p.Name)
+		}
+		if !slices.Equal(names, c.want) || !strings.Contains(got[0].Reason, c.firstReason) {
+			t.Errorf("%s: got %+v", c.name, got)
+		}
+	}
+}

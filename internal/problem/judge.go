@@ -1,0 +1,129 @@
+package problem
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+const (
+	stalledAfter = 5 * time.Second
+	unroutedFor  = time.Minute // how long after its last message an address is a problem
+)
+
+func (f *Finder) failingRoutes() (all []admin.Problem) {
+	for _, r := range f.node.FailingRoutes() {
+		_, address, _ := strings.Cut(r.Name, " --> ")
+		p := admin.Problem{Severity: admin.SeverityError, Type: "route", Name: r.Name, State: "failing", Reason: r.Reason, Needs: forwarder.HopName(address)}
+		if r.Optional {
+			p.Severity = admin.SeverityWarning
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// stalled returns the receivers that take nothing, although copies wait for them, or that settle nothing.
+func (f *Finder) stalled() (all []admin.Problem) {
+	for _, l := range f.node.Links() {
+		p := admin.Problem{Type: "receiver", State: "stalled"}
+		switch {
+		case len(all) == maxOfType:
+			return all
+		case l.Stalled >= stalledAfter:
+			p.Severity, p.Reason = admin.SeverityError, fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
+		case l.Unanswered > 0: // It may be a worker with a long job.
+			p.Severity, p.Reason = admin.SeverityWarning, fmt.Sprintf("it has taken copies, and settled none for %v", l.Unanswered.Round(time.Second))
+		default:
+			continue
+		}
+		p.Name = fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
+		all = append(all, p)
+	}
+	return all
+}
+
+func attribute(e admin.Entity, name string) string {
+	text, _ := e[name].(string)
+	return text
+}
+
+func judgeMember(e admin.Entity) admin.Problem {
+	if state := attribute(e, "state"); state != "ok" {
+		return admin.Problem{Severity: admin.SeverityError, State: state, Reason: attribute(e, "reason")}
+	}
+	if warning := attribute(e, "warning"); warning != "" {
+		return admin.Problem{Severity: admin.SeverityWarning, State: "warning", Reason: warning}
+	}
+	return admin.Problem{}
+}
+
+func judgeHop(e admin.Entity) admin.Problem {
+	p := admin.Problem{State: attribute(e, "state"), Reason: attribute(e, "reason")}
+	switch p.State {
+	case "away", "refused", "failed":
+		p.Severity, p.Reason = admin.SeverityError, cmp.Or(p.Reason, "the router is connecting")
+	case "draining", "drained":
+		p.Severity, p.Reason = admin.SeverityWarning, "an operator has drained it, so it gets no new messages"
+	default:
+		if blocked, _ := e["blocked"].(bool); blocked {
+			p.Severity, p.State = admin.SeverityError, "blocked"
+		} else if failing, _ := e["failing"].(bool); failing && (p.State == "connected" || p.State == "idle") {
+			p.Severity, p.State = admin.SeverityError, "failing"
+		} else if p.Reason != "" {
+			p.Severity = admin.SeverityWarning
+		}
+	}
+	return p
+}
+
+func judgeSource(e admin.Entity) admin.Problem {
+	switch state := attribute(e, "state"); state {
+	case "running", "connecting":
+		if warning := attribute(e, "warning"); warning != "" {
+			return admin.Problem{Severity: admin.SeverityWarning, State: state, Reason: warning}
+		}
+		return admin.Problem{}
+	case "elsewhere":
+		return admin.Problem{}
+	case "waiting":
+		return admin.Problem{Severity: admin.SeverityWarning, State: state, Reason: attribute(e, "waitingFor")}
+	default:
+		return admin.Problem{Severity: admin.SeverityError, State: state, Reason: attribute(e, "lastError"), Needs: forwarder.HopName(attribute(e, "url"))}
+	}
+}
+
+func judgeFile(e admin.Entity) admin.Problem {
+	if reason := attribute(e, "error"); reason != "" {
+		return admin.Problem{Severity: admin.SeverityError, State: "refused", Reason: reason}
+	}
+	if reason := attribute(e, "warning"); reason != "" {
+		return admin.Problem{Severity: admin.SeverityWarning, State: "failing", Reason: reason}
+	}
+	return admin.Problem{}
+}
+
+// unroutedJudge leaves out the addresses whose messages are accepted: a topic may have no subscribers.
+func (f *Finder) unroutedJudge() func(admin.Entity) admin.Problem {
+	accepted := map[string]bool{}
+	for _, x := range f.node.Unrouted() {
+		accepted[x.Address] = x.Accepted
+	}
+	return func(e admin.Entity) admin.Problem {
+		if accepted[attribute(e, "address")] {
+			return admin.Problem{}
+		}
+		return judgeUnrouted(e)
+	}
+}
+
+func judgeUnrouted(e admin.Entity) admin.Problem {
+	if last, _ := time.Parse(time.RFC3339, attribute(e, "last")); time.Since(last) > unroutedFor {
+		return admin.Problem{}
+	}
+	return admin.Problem{Severity: admin.SeverityWarning, State: "unrouted", Reason: fmt.Sprintf("%s (%d so far)", attribute(e, "reason"), e["count"])}
+}

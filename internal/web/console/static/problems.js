@@ -1,0 +1,30 @@
+// The list of what is wrong now.
+import { count, reasonText, visible } from "./format.js";
+import { Card, chip, code, html } from "./ui.js";
+
+/** @param {Problem} problem @returns {string} the page that says more */
+function placeOf({ type, name }) {
+  if (type === "unrouted") return `#/explain?${new URLSearchParams({ address: name })}`;
+  return (
+    { hop: "#/hops", source: "#/sources", member: "#/cluster", file: "#/routes", route: "#/routes?sort=failures" }[type] ?? "#/connections"
+  );
+}
+
+/** @param {{ problems?: Problem[], error?: string }} props */
+export function Problems({ problems: latest, error }) {
+  const problems = error ? undefined : latest;
+  return html`
+    <${Card} title="What is wrong now" aside=${problems?.length ? count(problems.length) : ""}>
+      ${error && html`<p class="empty">Unknown. ${error}</p>`}
+      ${problems?.length === 0 && html`<p class="empty">Nothing. No hop, source, member or receiver reports a problem.</p>`}
+      <ul class="problems">
+        ${problems?.map(
+          (p) => html`
+            <li>
+              <div><a href=${placeOf(p)}>${code(p.name)}</a>${chip(p.type === p.state ? p.state : `${p.type} ${p.state}`, p.severity)}</div>
+              <p class="soft">${visible(reasonText(p.reason))}</p>
+            </li>`,
+        )}
+      </ul>
+    <//>`;
+}
