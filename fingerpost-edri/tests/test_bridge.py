@@ -112,15 +112,43 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
         self.assertIn("backlog is full", logs.output[0])
         self.assertIn("with 5 events", logs.output[1])
 
-    async def test_what_cannot_be_sent_is_skipped(self) -> None:
+    async def test_a_request_that_cannot_be_sent_fails_at_once(self) -> None:
         await self.welcome()
-        with self.assertLogs("fingerpost_edri", "WARNING") as logs:
-            for n, extra in enumerate([object(), float("nan"), "x" * (4 << 20), None]):
-                self.bridge.handle_local(Ask(n=n, extra=extra))
-        self.assertEqual(len(logs.output), 3)
+        for extra in (object(), ValueError(), "x" * (4 << 20)):
+            request = Ask(n=1, extra=extra)
+            with self.assertLogs("fingerpost_edri", "ERROR"):
+                self.bridge.handle_local(request)
+            answer = await self.delivered()
+            self.assertEqual((answer._id, answer.response.get_status()), (request._id, ResponseStatus.FAILED))
+        self.bridge.handle_local(Ask(n=3))
         self.assertEqual((await self.read())["data"]["n"], 3)
 
-    async def test_what_does_not_fit_is_skipped(self) -> None:
+    async def test_a_request_that_cannot_be_sent_is_left_to_a_local_manager(self) -> None:
+        self.bridge.handle_local(SubscribedNew(event=Ask, request=True))
+        with self.assertLogs("fingerpost_edri", "ERROR"):
+            self.bridge.handle_local(Ask(n=1, extra=object()))
+        self.assertTrue(self.local.empty())
+
+    async def test_a_response_that_cannot_be_sent_becomes_a_failure(self) -> None:
+        await self.welcome()
+        await self.send_event()
+        request = await self.delivered()
+        request.response.text = object()
+        with self.assertLogs("fingerpost_edri", "ERROR"):
+            self.bridge.handle_local(request)
+        frame = await self.read()
+        self.assertEqual((frame["id"], frame["data"]["n"], frame["response"]["status"]), ("1", 1, "FAILED"))
+
+    async def test_a_response_that_does_not_fit_becomes_a_failure(self) -> None:
+        await self.welcome()
+        self.bridge.handle_local(Ask(n=2.5))
+        frame = await self.read()
+        with self.assertLogs("fingerpost_edri", "ERROR"):
+            await self.send_event(**frame, response={"status": "OK", "data": {"text": 1}})
+            answer = await self.delivered()
+        self.assertEqual((answer.n, answer.response.get_status()), (2.5, ResponseStatus.FAILED))
+
+    async def test_what_does_not_fit_is_skipped_and_a_request_fails(self) -> None:
         await self.welcome()
         with self.assertLogs("fingerpost_edri", "WARNING") as logs:
             await self.send_event(id="a", data={"n": "one"})
@@ -132,6 +160,10 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
             await self.send_event(data={"n": 2, "newer": True, "_api": 1})
             self.assertEqual(await self.delivered(), Ask(n=2))
         self.assertEqual(len(logs.output), 6)
+        failures = [await self.read() for _ in range(3)]
+        self.assertEqual(
+            [(f["id"], f["response"]["status"]) for f in failures], [(i, "FAILED") for i in "abe"]
+        )
 
     async def test_echoes_replays_and_resent_events_are_dropped(self) -> None:
         await self.welcome()
@@ -156,7 +188,7 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
 
     async def test_a_foreign_response_may_copy_or_omit_the_request(self) -> None:
         await self.welcome()
-        request = Ask(n=7)
+        request = Ask(n=7, extra=b"x")
         request._api = ApiInfo("key", ApiType.REST)
         self.bridge.handle_local(request)
         frame = await self.read()
@@ -164,7 +196,7 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
         await self.send_event(id=frame["id"], time="later", data=None, response={"status": "FAILED"})
         for status in (ResponseStatus.OK, ResponseStatus.FAILED):
             answer = await self.delivered()
-            self.assertEqual((answer._id, answer._api, answer.n), (request._id, request._api, 7))
+            self.assertEqual((answer._id, answer._api, answer.extra), (request._id, request._api, b"x"))
             self.assertEqual(answer.response.get_status(), status)
 
     async def test_directives_cross(self) -> None:

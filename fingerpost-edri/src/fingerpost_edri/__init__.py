@@ -3,7 +3,8 @@
 Read connector.py first. This is the path of an event that leaves the application:
 
     local.py    reads it from EDRI's Router
-    frames.py   makes it an edri.v1 frame; values.py converts its fields
+    frames.py   makes it an edri.v1 frame; values.py converts its fields, and notes.py adds
+                the types that their hints do not decide
     session.py  sends the frame, and retains it until Fingerpost has answered
 
 The pipe and the queue of EDRI's Router carry pickles between the application's own processes. The

@@ -13,12 +13,26 @@ from multiprocessing.queues import Queue
 from uuid import UUID, uuid4
 
 from edri.dataclass.event import Event, shareable_events
+from edri.dataclass.response import ResponseStatus
 from edri.events.edri.router import LastEvents, SubscribedNew
 
-from .frames import Frame, Types, direction, origin, to_event, to_frame
+from .frames import (
+    FAILURE,
+    Frame,
+    Types,
+    complete,
+    direction,
+    expects_response,
+    origin,
+    to_bare_frame,
+    to_event,
+    to_failure,
+    to_frame,
+)
 from .local import LocalRouter, control
 from .session import Recent, Session
 from .settings import Settings
+from .values import MisfitError
 
 log = logging.getLogger(__package__)
 
@@ -86,6 +100,7 @@ class Bridge:
         self._put = put
         self._seen = Recent[int](MAX_SEEN)
         self._requests = Recent[tuple[str, str]](MAX_REQUESTS)  # our own, by type and id
+        self._handled: set[type[Event]] = set()  # the requests that a manager of this application takes
         self._checks: dict[UUID | None, tuple[int, str]] = {}  # the connection and the check, by marker
         self.session.declare(
             {"op": "types", "ref": "the shareable types", "shareable": sorted(types.classes)}
@@ -103,6 +118,8 @@ class Bridge:
                 self._publish(event)
         except Exception as error:
             log.error("skipped an outgoing %s: %s", type(event).__name__, error)
+            with suppress(Exception):
+                self._fail_outgoing(event)
 
     def handle_remote(self, frame: Frame) -> None:
         if frame["op"] == "health_check":
@@ -116,6 +133,8 @@ class Bridge:
                 self._deliver(frame)
             except Exception as error:
                 log.error("skipped an incoming %r with id %r: %s", frame["type"], frame["id"], error)
+                with suppress(Exception):
+                    self._fail_incoming(frame)
 
     def _learn(self, cls: type[Event]) -> str:
         """Returns the type of a class, which may have been imported since the start."""
@@ -127,6 +146,8 @@ class Bridge:
 
     def _subscribe(self, cls: type[Event], way: str) -> None:
         name = self._learn(cls)
+        if way == "request":
+            self._handled.add(cls)
         frame = {"op": "subscribe", "type": name, "direction": way, "from_time": "restart"}
         self.session.declare({"ref": f"the subscription to {way}s of {name:.100}"} | frame)
 
@@ -148,6 +169,38 @@ class Bridge:
         if frame["type"] not in self._types.classes:
             raise LookupError("this application has no shareable class of that name")
         if frame.get("response") and (text := self._requests.texts.get((frame["type"], frame["id"]))):
-            request = json.loads(text)
-            frame = frame | {part: request[part] for part in ("data", "context") if not frame.get(part)}
+            frame = complete(frame, json.loads(text))
         self._put(to_event(frame, self._types.classes[frame["type"]]))
+
+    def _fail_outgoing(self, event: Event) -> None:
+        """Ends the wait of the caller of an event that cannot be sent."""
+        if event.response is None or event._switch is None:
+            return
+        name = self._types.name(type(event))
+        if not event.has_response() and type(event) not in self._handled:
+            event.response.add_directive(FAILURE)
+            event.response.set_status(ResponseStatus.FAILED)
+            event._switch.received = True
+            self._put(event)
+        elif event.has_response() and hasattr(event._switch, "fingerpost"):
+            event.remove_response()
+            try:
+                request = to_frame(event, name, self._name)
+            except Exception:
+                request = to_bare_frame(event, name)
+            self._answer_failed(request)
+
+    def _fail_incoming(self, frame: Frame) -> None:
+        """Ends the wait of the caller of an event that cannot be rebuilt."""
+        cls = self._types.classes[frame["type"]]
+        if not frame.get("response"):
+            if expects_response(cls):
+                self._answer_failed(frame)
+        elif text := self._requests.texts.get((frame["type"], frame["id"])):
+            self._put(to_event(to_failure(json.loads(text), self._name), cls))
+
+    def _answer_failed(self, request: Frame) -> None:
+        try:
+            self.session.publish(to_failure(request, self._name))
+        except MisfitError:  # It is too large. The caller's bridge has the request's data.
+            self.session.publish(to_failure(request | {"data": None}, self._name))

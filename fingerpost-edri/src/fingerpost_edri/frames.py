@@ -9,18 +9,23 @@ from uuid import NAMESPACE_OID, UUID, uuid4, uuid5
 
 from edri.api.event_registry import ensure_populated
 from edri.dataclass.directive import ResponseDirective
+from edri.dataclass.directive.base import InternalServerErrorResponseDirective
 from edri.dataclass.directive.html import RedirectResponseDirective
 from edri.dataclass.event import ApiInfo, Event, SwitchInfo
 from edri.dataclass.response import Response, ResponseStatus
 
+from .notes import Notes, decode_noted, encode_noted
 from .settings import SetupError
+from .shapes import Builder, name_of
 from .values import MisfitError, decode, encode
 
 type Frame = dict[str, Any]
 
 # A response may have any of EDRI's directives, even one that this application has not imported.
-importlib.import_module("edri.dataclass.directive.base")
 importlib.import_module("edri.dataclass.directive.http")
+
+# What a caller is told. The reason is only logged, since the caller may be an outside HTTP client.
+FAILURE = InternalServerErrorResponseDirective("a value cannot cross between the applications")
 
 
 class Types:
@@ -45,13 +50,13 @@ class Types:
 
 
 def _dotted_name(cls: type) -> str:
-    module = "__main__" if cls.__module__ == "__mp_main__" else cls.__module__  # its name after a spawn
-    return f"{module}.{cls.__qualname__}"
+    return name_of(cls).replace(":", ".")
 
 
-def dump(frame: Frame) -> str:
-    """Returns the text of a frame. It is ASCII, so its length is its size in bytes."""
-    return json.dumps(frame, separators=(",", ":"), allow_nan=False)
+def dump(frame: Frame) -> bytes:
+    """Returns the text of a frame in UTF-8. A lone surrogate becomes its JSON escape."""
+    text = json.dumps(frame, separators=(",", ":"), allow_nan=False, ensure_ascii=False)
+    return text.encode(errors="backslashreplace")
 
 
 def direction(frame: Frame) -> str:
@@ -60,21 +65,52 @@ def direction(frame: Frame) -> str:
 
 def to_frame(event: Event, type_name: str, app: str) -> Frame:
     """Returns the frame of an event. A response to a remote request has that request's id and context."""
-    event_id, context = getattr(event._switch, "fingerpost", (str(event._id), {}))
-    frame: Frame = {"op": "event", "id": event_id, "type": type_name, "data": encode(event)}
+    frame, notes = to_bare_frame(event, type_name), dict[str, Any]()
+    frame["data"], notes["data"] = encode_noted(event, "data")
     if response := event.get_response():
-        frame["response"] = {"status": response.get_status().name, "data": encode(response)}
-        if directives := response.get_directives():
-            frame["response"]["directives"] = [_encode_directive(directive) for directive in directives]
-    ours = {"app": app, "for": _label(frame), "nonce": uuid4().hex}
-    ours |= {key: encode(v) for key, v in (("api", event._api), ("worker", event._worker)) if v is not None}
-    frame["context"] = context | {"edri": ours}
-    return frame
+        frame["response"], notes["response"] = _encode_response(response, type(event))
+    return _sign(frame, app, notes)
+
+
+def to_bare_frame(event: Event, type_name: str) -> Frame:
+    """Returns a frame that has only what leads a response to its caller."""
+    event_id, context = getattr(event._switch, "fingerpost", (str(event._id), {}))
+    ours = {key: encode(v) for key, v in (("api", event._api), ("worker", event._worker)) if v is not None}
+    return {"op": "event", "id": event_id, "type": type_name, "context": context | {"edri": ours}}
+
+
+def to_failure(request: Frame, app: str) -> Frame:
+    """Returns the response that tells a caller that its request or the answer cannot cross."""
+    frame: Frame = {key: v for key, v in request.items() if key in ("op", "id", "type", "data", "context")}
+    frame["response"] = {"status": "FAILED", "data": {}, "directives": [_encode_directive(FAILURE)[0]]}
+    return _sign(frame, app, {"data": _notes(request).get("data")})
+
+
+def complete(response: Frame, request: Frame) -> Frame:
+    """Returns a response with what its sender has left out of the request, or has copied from it."""
+    frame = response | {part: request[part] for part in ("data", "context") if not response.get(part)}
+    if frame["data"] != request["data"] or "data" in _notes(response):
+        return frame
+    return _sign(frame, "", _notes(response) | {"data": _notes(request).get("data")})
+
+
+def _sign(frame: Frame, app: str, notes: Notes) -> Frame:
+    context = _member(frame, "context")
+    ours = {key: item for key, item in _member(context, "edri").items() if key in ("api", "worker")}
+    ours |= {"app": app, "for": _label(frame), "nonce": uuid4().hex}
+    if notes := {part: note for part, note in notes.items() if note}:
+        ours["types"] = notes
+    return frame | {"context": context | {"edri": ours}}
+
+
+def _notes(frame: Frame) -> Notes:
+    return _member(frame["context"]["edri"], "types") if origin(frame) else {}
 
 
 def to_event(frame: Frame, cls: type[Event]) -> Event:
     """Builds the event of a frame, marked so that EDRI's Router does not send it back."""
-    event: Event = decode({} if frame.get("data") is None else frame["data"], cls, "data")
+    notes = _notes(frame)
+    event: Event = decode_noted(frame.get("data"), cls, _member(notes, "data"), "data")
     try:
         event._id = UUID(frame["id"])  # By this id EDRI finds the client or worker that waits.
     except ValueError:
@@ -86,9 +122,7 @@ def to_event(frame: Frame, cls: type[Event]) -> Event:
     # A plain attribute stays with the event in every process, also in one without this package.
     vars(event._switch)["fingerpost"] = (frame["id"], context)
     if answer := frame.get("response"):
-        event.response = _decode_response(
-            answer, Response if event.response is None else type(event.response)
-        )
+        event.response = _decode_response(answer, _response_class(cls), _member(notes, "response"))
     # An object that cannot be rebuilt from its state, or is nested too deeply, would end EDRI's Router
     # on its way through the queue. A deep copy takes the same steps, and fails here instead.
     return copy.deepcopy(event)
@@ -112,28 +146,56 @@ def _member(parent: Frame, name: str) -> Frame:
     return value if isinstance(value, dict) else {}
 
 
-def _decode_response(answer: Frame, cls: type[Response]) -> Response:
-    response: Response = decode({} if answer.get("data") is None else answer["data"], cls, "response.data")
-    for directive in decode(answer.get("directives", []), list[dict[str, Any]], "response.directives"):
-        response.add_directive(_decode_directive(directive))
+def expects_response(cls: type[Event]) -> bool:
+    return isinstance(cls.__dataclass_fields__["response"].default_factory, type)
+
+
+def _response_class(cls: type[Event]) -> type[Response]:
+    factory = cls.__dataclass_fields__["response"].default_factory
+    return factory if isinstance(factory, type) else Response
+
+
+def _encode_response(response: Response, cls: type[Event]) -> tuple[Frame, Notes]:
+    data, notes = encode_noted(response, "response.data")
+    answer: Frame = {"status": response.get_status().name, "data": data}
+    if type(response) is not _response_class(cls):
+        notes["type"] = name_of(type(response))
+    if directives := [_encode_directive(directive) for directive in response.get_directives()]:
+        answer["directives"] = [member for member, _ in directives]
+    if any(its for _, its in directives):
+        notes["directives"] = [its for _, its in directives]
+    return answer, notes
+
+
+def _decode_response(answer: Frame, cls: type[Response], notes: Notes) -> Response:
+    if "type" in notes:
+        cls = Builder(cls).find(notes["type"])
+    if not issubclass(cls, Response):
+        raise MisfitError(f"response: {cls.__name__} is no response")
+    response: Response = decode_noted(answer.get("data"), cls, notes, "response.data")
+    directives = decode(answer.get("directives", []), list[dict[str, Any]], "response.directives")
+    their_notes: list[Notes] = notes.get("directives") or [{}] * len(directives)
+    for directive, its in zip(directives, their_notes, strict=True):
+        response.add_directive(_decode_directive(directive, its))
     response.set_status(ResponseStatus[answer["status"]])
     return response
 
 
-def _encode_directive(directive: ResponseDirective) -> Frame:
+def _encode_directive(directive: ResponseDirective) -> tuple[Frame, Notes]:
     if isinstance(directive, RedirectResponseDirective):  # Its location may be an event class.
         ensure_populated()
-        return {"type": RedirectResponseDirective.__name__, "data": {"location": directive.path}}
-    return {"type": type(directive).__name__, "data": encode(directive)}
+        return {"type": RedirectResponseDirective.__name__, "data": {"location": directive.path}}, {}
+    data, notes = encode_noted(directive, "response.directives")
+    return {"type": type(directive).__name__, "data": data}, notes
 
 
-def _decode_directive(member: Frame) -> Any:
+def _decode_directive(member: Frame, notes: Notes) -> Any:
     name, where = member.get("type"), "response.directives"
     if name == RedirectResponseDirective.__name__:  # Its constructor does not follow its fields.
         return RedirectResponseDirective(decode(_member(member, "data").get("location"), str, where))
     for cls in _subclasses(ResponseDirective):
         if cls.__name__ == name:
-            return decode(member.get("data", {}), cls, where)
+            return decode_noted(member.get("data"), cls, notes, where)
     raise MisfitError(f"{where}: this application has no directive {name!r:.100}")
 
 

@@ -27,11 +27,11 @@ class Recent[K: Hashable]:
     """Texts by key, bounded in number and in bytes. The oldest is dropped first."""
 
     def __init__(self, limit: int) -> None:
-        self.texts: OrderedDict[K, str] = OrderedDict()
+        self.texts: OrderedDict[K, bytes] = OrderedDict()
         self._limit = limit
         self._bytes = 0
 
-    def add(self, key: K, text: str = "") -> int:
+    def add(self, key: K, text: bytes = b"") -> int:
         """Returns how many texts were dropped for this one."""
         self.remove(key)
         self.texts[key] = text
@@ -41,8 +41,8 @@ class Recent[K: Hashable]:
             self.remove(next(iter(self.texts)))
         return before - len(self.texts)
 
-    def remove(self, key: K) -> str:
-        text = self.texts.pop(key, "")
+    def remove(self, key: K) -> bytes:
+        text = self.texts.pop(key, b"")
         self._bytes -= len(text)
         return text
 
@@ -53,8 +53,8 @@ class Session:
     def __init__(self, settings: Settings, on_frame: Callable[[Frame], None]) -> None:
         self._settings = settings
         self._on_frame = on_frame
-        self._standing: dict[str, None] = {}  # the frames that every connection begins with
-        self._control: list[str] = []  # frames for this connection, which go ahead of events
+        self._standing: dict[bytes, None] = {}  # the frames that every connection begins with
+        self._control: list[bytes] = []  # frames for this connection, which go ahead of events
         self._backlog = Recent[int](settings.backlog)  # unanswered events, by ref
         self._refs = 0  # the next ref
         self._read_up_to = 0  # the router has read the events before this ref, on this connection
@@ -74,7 +74,7 @@ class Session:
         self._control.append(dump(frame))
         self._wake.set()
 
-    def publish(self, frame: Frame) -> str:
+    def publish(self, frame: Frame) -> bytes:
         """Adds an event to the backlog, and returns its text."""
         text = dump({"ref": self._refs} | frame)
         if len(text) > MAX_FRAME_BYTES:
@@ -123,7 +123,7 @@ class Session:
 
     async def _greet(self, socket: ClientConnection) -> None:
         name = self._settings.name
-        await socket.send(dump({"op": "hello", "name": name, "protocol": 1}))
+        await socket.send(dump({"op": "hello", "name": name, "protocol": 1}), text=True)
         answer = json.loads(await asyncio.wait_for(socket.recv(), 10))
         if answer.get("op") != "welcome":
             raise ConnectionError(f"the name {name!r} was refused: {answer.get('message')} (FINGERPOST_NAME)")
@@ -148,15 +148,15 @@ class Session:
             oldest = next(iter(self._backlog.texts), self._refs)
             ref = max(ref, oldest)
             if self._control:  # A subscription to a response must precede the request.
-                await socket.send(self._control.pop(0))
+                await socket.send(self._control.pop(0), text=True)
             elif ref < min(self._refs, max(oldest, self._read_up_to) + MAX_IN_FLIGHT):
                 if text := self._backlog.texts.get(ref):
-                    await socket.send(text)
+                    await socket.send(text, text=True)
                 ref += 1
             elif ref < self._refs and pinged <= self._read_up_to:
                 # Answers may wait for a slow broker, which must not delay the other subscribers.
                 pinged = ref
-                await socket.send(dump({"op": "ping", "ref": f"{PING}{ref}"}))
+                await socket.send(dump({"op": "ping", "ref": f"{PING}{ref}"}), text=True)
             else:
                 self._wake.clear()
                 await self._wake.wait()

@@ -1,23 +1,29 @@
 """Converts Python values to JSON values, and back by their type hints.
 
-Only a type hint decides which class is built. A JSON value never names a class to import.
+Here only a type hint decides which class is built. shapes.py covers the values that it does not decide.
 """
 
 import base64
 import dataclasses
+import inspect
+import ipaddress
 import json
+import math
 import reprlib
+import sys
 import typing
 from collections import abc, deque
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
+from fractions import Fraction
 from functools import cache
 from pathlib import PurePath
 from types import NoneType, UnionType
 from typing import Any, get_args, get_origin
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 from edri.api.dataclass import Cookie, Header, Scope
 from edri.dataclass.event import Event
@@ -25,6 +31,12 @@ from edri.dataclass.injection import Injection
 from edri.dataclass.response import Response
 from edri.utility.coercion import TypeCoercer
 
+# The classes that cross as their text.
+TEXTS: tuple[type, ...] = (
+    *(UUID, Decimal, Fraction, complex, ZoneInfo),
+    *(ipaddress.IPv4Address, ipaddress.IPv4Network, ipaddress.IPv4Interface),
+    *(ipaddress.IPv6Address, ipaddress.IPv6Network, ipaddress.IPv6Interface),
+)
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
 _CONCRETE: dict[Any, type] = {
     abc.Iterable: list,
@@ -42,10 +54,37 @@ class MisfitError(ValueError):
     """A value has no JSON form, or does not fit its type hint."""
 
 
+class Unresolved:
+    """Stands for a hint that cannot be evaluated, such as a name imported under TYPE_CHECKING."""
+
+
+def is_model(cls: type) -> bool:
+    return _extends(cls, "pydantic.main", "BaseModel")
+
+
+def is_url(cls: type) -> bool:
+    return _extends(cls, "pydantic.networks", "AnyUrl")
+
+
+def _extends(cls: type, module: str, name: str) -> bool:
+    """Tests for a class of a package that the application may not have."""
+    return module in sys.modules and issubclass(cls, getattr(sys.modules[module], name))
+
+
+def members_of(record: Any) -> dict[str, Any]:
+    """Returns the fields of a dataclass or a pydantic model that are in its JSON."""
+    cls: Any = type(record)
+    members = {name: getattr(record, name) for name in (cls.model_fields if is_model(cls) else _fields(cls))}
+    # These defaults only tell EDRI's API where to find a value.
+    return {name: v for name, v in members.items() if not isinstance(v, Cookie | Header | Scope)}
+
+
 def encode(value: Any) -> Any:
     match value:
         case Enum():
             return encode(value.value)
+        case float() if not math.isfinite(value):
+            return json.dumps(value)
         case None | bool() | int() | float() | str():
             return value
         case bytes() | bytearray():
@@ -54,16 +93,19 @@ def encode(value: Any) -> Any:
             return value.isoformat()
         case timedelta():
             return value.total_seconds()
-        case UUID() | Decimal() | PurePath():
-            return str(value)
+        case range():
+            return [value.start, value.stop, value.step]
         case abc.Mapping():
-            return {_encode_key(key): encode(item) for key, item in value.items()}
+            members = {_encode_key(key): encode(item) for key, item in value.items()}
+            if len(members) < len(value):
+                raise MisfitError("two keys have the same text")
+            return members
     if isinstance(value, _COLLECTIONS):
         return [encode(item) for item in value]
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        members = {name: getattr(value, name) for name in _fields(type(value))}
-        # These defaults only tell EDRI's API where to find a value.
-        return {name: encode(v) for name, v in members.items() if not isinstance(v, Cookie | Header | Scope)}
+    if isinstance(value, (*TEXTS, PurePath)) or is_url(type(value)):
+        return str(value)
+    if dataclasses.is_dataclass(type(value)) or is_model(type(value)):
+        return {name: encode(item) for name, item in members_of(value).items()}
     raise MisfitError(f"{type(value).__name__} has no JSON form")
 
 
@@ -113,7 +155,9 @@ def _decode(value: Any, hint: Any, where: str) -> Any:
             return _choose(value, cls)
         return cls(_expect(value, int))  # a combination of flags
     if dataclasses.is_dataclass(cls):
-        return _decode_dataclass(value, cls, where)
+        return decode_dataclass(value, cls, where, {})
+    if is_model(cls):
+        return cls.model_validate(value)
     if issubclass(cls, dict):
         return _decode_dict(_expect(value, dict), cls, args, where)
     if issubclass(cls, _COLLECTIONS):
@@ -141,7 +185,7 @@ def _decode_scalar(value: Any, cls: Any) -> Any:
         return cls(_expect(value, int))
     if issubclass(cls, float):
         return cls(_expect(value, int, float))
-    if issubclass(cls, str | UUID | Decimal | PurePath):
+    if issubclass(cls, (str, PurePath, *TEXTS)) or is_url(cls):
         return cls(_expect(value, str))
     if issubclass(cls, bytes | bytearray):
         return cls(base64.b64decode(_expect(value, str), validate=True))
@@ -149,13 +193,15 @@ def _decode_scalar(value: Any, cls: Any) -> Any:
         return cls.fromisoformat(_expect(value, str))
     if issubclass(cls, timedelta):
         return cls(seconds=_expect(value, int, float))
+    if cls is range:
+        return range(*_expect(value, list))
     raise TypeError("that class has no JSON form")
 
 
 def _decode_collection(items: list[Any], cls: Any, args: tuple[Any, ...], where: str) -> Any:
     is_named_tuple = hasattr(cls, "_fields")
     if is_named_tuple:
-        hints = [_hints(cls).get(name, Any) for name in cls._fields]
+        hints = [hints_of(cls).get(name, Any) for name in cls._fields]
     elif cls is tuple and args and args[-1] is not ...:
         hints = list(args)
     else:
@@ -170,7 +216,7 @@ def _decode_dict(members: dict[str, Any], cls: Any, args: tuple[Any, ...], where
     if typing.is_typeddict(cls):
         if missing := cls.__required_keys__ - members.keys():
             raise ValueError(f"{min(missing)} is missing")
-        return {k: decode(v, _hints(cls).get(k, Any), f"{where}.{k:.40}") for k, v in members.items()}
+        return {k: decode(v, hints_of(cls).get(k, Any), f"{where}.{k:.40}") for k, v in members.items()}
     key_hint, item_hint = (*args, Any, Any)[:2]
     result = cls()
     for text, item in members.items():
@@ -182,22 +228,28 @@ def _decode_dict(members: dict[str, Any], cls: Any, args: tuple[Any, ...], where
     return result
 
 
-def _decode_dataclass(value: Any, cls: Any, where: str) -> Any:
+def decode_dataclass(value: Any, cls: Any, where: str, built: dict[str, Any]) -> Any:
+    """Builds a dataclass. The fields in built need no decoding."""
     fields, members = _fields(cls), _expect(value, dict)
     # A newer sender may add fields to an event. Deeper down, the fields tell a union's classes apart.
     if not issubclass(cls, Event | Response) and (unknown := members.keys() - fields.keys()):
         raise ValueError(f"it has no field {min(unknown)!r}")
-    decoded = {}
-    for name, field in fields.items():
-        if name in members:
-            # EDRI starts response fields as None, and leaves absent headers and cookies None.
-            may_be_none = isinstance(field.default, NoneType | Cookie | Header | Scope)
-            is_unset = members[name] is None and may_be_none
-            decoded[name] = None if is_unset else decode(members[name], _hints(cls)[name], f"{where}.{name}")
+    decoded = {
+        name: built[name] if name in built else decode_field(members[name], cls, name, f"{where}.{name}")
+        for name in fields
+        if name in members
+    }
     result = cls(**{name: item for name, item in decoded.items() if fields[name].init})
     for name, item in decoded.items():  # The sender's __post_init__ has had its effect on these already.
         object.__setattr__(result, name, item)
     return result
+
+
+def decode_field(value: Any, cls: Any, name: str, where: str) -> Any:
+    # EDRI starts response fields as None, and leaves absent headers and cookies None.
+    if value is None and isinstance(_fields(cls)[name].default, NoneType | Cookie | Header | Scope):
+        return None
+    return decode(value, hints_of(cls)[name], where)
 
 
 def _decode_validated(value: Any, hint: Injection, where: str) -> Any:
@@ -221,5 +273,16 @@ def _fields(cls: Any) -> dict[str, dataclasses.Field[Any]]:
 
 
 @cache
-def _hints(cls: Any) -> dict[str, Any]:
-    return typing.get_type_hints(cls)
+def hints_of(cls: Any) -> dict[str, Any]:
+    """Returns the hints of a class. It evaluates each alone, so that one bad hint spoils no other."""
+    hints: dict[str, Any] = {}
+    for base in reversed(cls.__mro__):
+        parameters = {parameter.__name__: parameter for parameter in getattr(base, "__type_params__", ())}
+        names = dict(vars(base)) | getattr(sys.modules.get(base.__module__), "__dict__", {}) | parameters
+        for name, hint in inspect.get_annotations(base).items():
+            holder = type("Holder", (), {"__annotations__": {name: hint}})
+            try:
+                hints |= typing.get_type_hints(holder, names, names)
+            except Exception:
+                hints[name] = Unresolved | None
+    return hints
