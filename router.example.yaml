@@ -163,6 +163,7 @@ mesh:
 events:
   window: 30s                     # how long events are retained for replay
   windowBytes: 256MiB
+  mailbox: 1h                     # and for an absent application with a fixed name
   soft: 800                       # queue length at which a component is reported as slow
   hard: 5000                      # queue length at which it is disconnected
   stall: 5s                       # a write that takes longer is shown as stalled

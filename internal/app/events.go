@@ -29,6 +29,9 @@ type Events struct {
 	Window Duration `yaml:"window"`
 	// WindowBytes limits the size of the retained events. At least `1MiB`.
 	WindowBytes Size `yaml:"windowBytes"`
+	// Mailbox is how long events are retained for an absent EDRI application with a fixed name.
+	// All mailboxes together may take `windowBytes` once more.
+	Mailbox Duration `yaml:"mailbox"`
 	// Soft is the length of a component's send queue at which it is reported as slow. The default
 	// is lowered to `hard` if that is less.
 	Soft int `yaml:"soft"`
@@ -88,7 +91,7 @@ func (e *Events) check() (key string, err error) {
 	for _, d := range []struct {
 		key string
 		of  Duration
-	}{{".window", e.Window}, {".stall", e.Stall}, {".healthEvery", e.HealthEvery}, {".infoEvery", e.InfoEvery}} {
+	}{{".window", e.Window}, {".mailbox", e.Mailbox}, {".stall", e.Stall}, {".healthEvery", e.HealthEvery}, {".infoEvery", e.InfoEvery}} {
 		if d.of < 0 || d.of > 0 && d.of < minEventTime {
 			return d.key, fmt.Errorf("%v is out of range: at least %v, or 0 for the default", time.Duration(d.of), time.Duration(minEventTime))
 		}
@@ -141,6 +144,7 @@ func (c *Config) Environment(lookup func(string) (string, bool)) error {
 	}{
 		{"WINDOW", "EDRI_CACHE_TIMEOUT", e.Window.set},
 		{"WINDOW_BYTES", "", e.WindowBytes.set},
+		{"MAILBOX", "", e.Mailbox.set},
 		{"INFO_EVERY", "EDRI_CACHE_INFO_MESSAGE", e.InfoEvery.set},
 		{"SOFT", "EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT", setInt(&e.Soft)},
 		{"HARD", "EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT", setInt(&e.Hard)},
@@ -344,7 +348,7 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 		ID: id, Window: time.Duration(c.Window), WindowBytes: int(c.WindowBytes), Soft: c.Soft, Hard: c.Hard, Stall: time.Duration(c.Stall),
 		HealthEvery: time.Duration(c.HealthEvery), HealthLimit: c.HealthLimit, InfoEvery: time.Duration(c.InfoEvery),
 		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Trust: a.node.Trust, Log: a.log,
-		Memory: a.Budget().Account("events"), Name: name, TakersFile: takers,
+		Memory: a.Budget().Account("events"), Name: name, TakersFile: takers, Mailbox: time.Duration(c.Mailbox),
 	})
 	return a.events.Attach(a.node)
 }

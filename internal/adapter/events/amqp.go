@@ -126,7 +126,7 @@ func (o *nameOutlet) event(m *forwarder.Message, f *frame, e *event) error {
 	if err := f.event(e); err != nil {
 		return err
 	}
-	e.form = form
+	e.form, e.isRepeat = form, false
 	if string(e.typ) != o.typ || e.response != o.response {
 		return fmt.Errorf("this is an event of %.200s", addressOf(string(e.typ), e.response))
 	}

@@ -45,6 +45,7 @@ func spanOf(chunks []*chunk) span {
 func (r *Router) trim() {
 	r.mu.Lock()
 	r.ring.makeRoom(0)
+	r.mail.ring.makeRoom(0)
 	kept := r.ring.start()
 	conns := slices.Collect(maps.Keys(r.open))
 	r.mu.Unlock()

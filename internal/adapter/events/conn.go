@@ -229,15 +229,22 @@ func (c *conn) refuse(d *dirty, ref []byte, code, message string) {
 }
 
 // subscribed queues the answer to a subscribe, and the replay behind it.
-func (c *conn) subscribed(ref []byte, v view, d *dirty) {
+func (c *conn) subscribed(ref []byte, replays []view, d *dirty) {
+	count := 0
+	for _, v := range replays {
+		count += len(v.places)
+	}
 	c.say(d, func(b []byte) []byte {
 		b = append(appendAnswer(b, "subscribed", ref), `,"replaying":`...)
-		n, _ := json.Marshal(len(v.places))
+		n, _ := json.Marshal(count)
 		return append(append(b, n...), '}')
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.over {
+	if c.over {
+		return
+	}
+	for _, v := range replays {
 		c.out.replay(v)
 	}
 }
@@ -353,6 +360,7 @@ func (c *conn) join(name string, again bool) bool {
 	}
 	c.again = again
 	c.record = c.r.recordOf(c)
+	c.r.openMailbox(c, word(c.f.retain))
 	c.welcome()
 	c.r.mu.Unlock()
 	c.log.Info("component connected", "remote", c.remote)
@@ -405,6 +413,7 @@ func (c *conn) welcome() {
 	c.say(&c.dirty, func(b []byte) []byte {
 		b = append(appendAnswer(b, "welcome", c.f.ref), `,"router":`...)
 		b = appendTime(append(appendText(b, r.o.ID), `,"time":`...), max(r.now(), r.last))
+		b = appendTime(append(b, `,"started":`...), r.began.UnixNano())
 		more, _ := json.Marshal(struct {
 			Window float64 `json:"window"`
 			Soft   int     `json:"soft"`
@@ -580,6 +589,7 @@ func (c *conn) handleUnsubscribeAll() {
 	c.done = true
 	c.r.mu.Lock()
 	c.r.withdraw(c)
+	delete(c.r.mail.of, c.key)
 	c.answer(&c.dirty, "unsubscribed", c.f.ref, "")
 	c.r.mu.Unlock()
 	c.mu.Lock()

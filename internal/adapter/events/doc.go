@@ -31,6 +31,7 @@
 //
 // health.go checks the components. restartpoints.go remembers where a component or receiver that
 // has left resumes, and restart.go runs the command that starts a component again.
+// mailbox.go retains events beyond the window for a component that is behind or absent.
 //
 // Linked routers (link.go) demand event types of each other, as routes to event-conn:@ROUTER. A
 // demand carries its path, so that no cycle keeps it alive. An event carries the router that it

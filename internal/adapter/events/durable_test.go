@@ -188,3 +188,16 @@ func TestADurableMessageStaysDurableThroughAnEventName(t *testing.T) {
 		t.Errorf("the answers are %s", answers)
 	}
 }
+
+func TestAnEventThatIsSentAgainReachesComponentsButNoBroker(t *testing.T) {
+	near, far := startNodeWithoutItsBroker(t).withOutbox(t.TempDir()), startNodeWithoutItsBroker(t).withOutbox(t.TempDir())
+	sender, subscriber := near.component(`{"op":"hello","name":"A"}`, shareT), far.component(`{"op":"hello","name":"B"}`, shareT, subscribeToT)
+	near.linkTo(far)
+	say(sender, `{"op":"event","id":"1","type":"T","ref":1,"again":"request"}`)
+	if answer, copied := near.read(sender), far.read(subscriber); !strings.Contains(answer, "accepted") || !strings.Contains(copied, `"id":"1"`) {
+		t.Fatalf("got %s and %s", answer, copied)
+	}
+	if held := near.forwarder.Counters()["outbox"] + far.forwarder.Counters()["outbox"]; held != 0 {
+		t.Errorf("%d copies wait for brokers", held)
+	}
+}

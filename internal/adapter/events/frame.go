@@ -27,7 +27,7 @@ type frame struct {
 	check, status, exceptions, vitals                        []byte
 	router, origin, seq, requests, responses, markers, paths []byte
 	code, message, durable, fullRequests, fullResponses      []byte
-	offers, path                                             []byte
+	offers, path, retain, again                              []byte
 }
 
 // field gives the place of a member; nil where no op knows the name.
@@ -57,6 +57,10 @@ func (f *frame) field(name []byte) *[]byte {
 		return &f.protocol
 	case "restart":
 		return &f.restart
+	case "retain":
+		return &f.retain
+	case "again":
+		return &f.again
 	case "shareable":
 		return &f.shareable
 	case "check":
@@ -155,6 +159,10 @@ type event struct {
 	sender   *conn    // the component or the linked router that sent it; nil is none
 	form     bodyForm // how its message held it
 
+	// isRepeat says that a router had accepted it before its sender sent it again. Brokers have it
+	// therefore, and it goes only to the subscribers that can ask for a replay.
+	isRepeat bool
+
 	wantsAnswer bool                 // it has a ref, or came unsettled, here or at its first router
 	retry       forwarder.Retry      // what its sender is spared, if it wants an answer
 	receipts    []*forwarder.Receipt // what the answer waits for, once it is published
@@ -176,14 +184,17 @@ func (f *frame) event(e *event) error {
 	if e.data == nil {
 		e.data = []byte("null")
 	}
-	if isNull(f.response) {
-		return nil
+	if !isNull(f.response) {
+		status, err := statusOf(f.response)
+		if err != nil {
+			return err
+		}
+		if status != "NONE" {
+			e.response, e.answer = true, f.response
+		}
 	}
-	status, err := statusOf(f.response)
-	if err != nil || status == "NONE" {
-		return err
-	}
-	e.response, e.answer = true, f.response
+	// The mark names a direction, since a response may be a copy of its request's frame.
+	e.isRepeat = f.again != nil && word(f.again) == directionOf(e.response)
 	return nil
 }
 
@@ -261,6 +272,9 @@ func (e *event) bodySize() int {
 	if e.context != nil {
 		n += len(`,"context":`) + len(e.context)
 	}
+	if e.isRepeat {
+		n += len(`,"again":""`) + len(directionOf(e.response))
+	}
 	return n
 }
 
@@ -273,6 +287,9 @@ func (e *event) appendBody(b []byte) []byte {
 	}
 	if e.context != nil {
 		b = append(append(b, `,"context":`...), e.context...)
+	}
+	if e.isRepeat {
+		b = appendText(append(b, `,"again":`...), directionOf(e.response))
 	}
 	return b
 }

@@ -78,10 +78,11 @@ func (c *conn) leave(why error) {
 	onPurpose := ce != nil && ce.Code == websocket.Normal
 	r.mu.Lock()
 	had := c.subscriptions
-	c.yield()
 	rec, now := c.record, r.now()
 	rec.conn, rec.since = nil, now
 	point, stopping := cmp.Or(earlier(unread, c.missed), max(now, r.last+1)), r.stopping
+	r.leaveMailbox(c, point, now)
+	c.yield()
 	if had > 0 {
 		r.restartPoints.keep(c.key, point, now)
 	} else if before := r.restartPoints.at(c.key, now); before != 0 { // one that has subscribed to nothing goes on where it was before
@@ -225,6 +226,7 @@ func (r *Router) sweep(now int64) {
 	defer r.mu.Unlock()
 	r.countAll()
 	r.ring.evict(now)
+	r.sweepMail(now)
 	r.restartPoints.forget(now)
 	r.clearUnrouted()
 	r.recheckFull()

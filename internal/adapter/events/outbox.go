@@ -143,7 +143,9 @@ func (o *outbox) replay(v view) {
 	if len(v.places) > 0 {
 		o.queue = append(o.queue, segment{replay: v})
 		o.unread.add(v.at(0).at)
-		o.pin(v.chunks)
+		if !v.isMail {
+			o.pin(v.chunks)
+		}
 	}
 }
 

@@ -194,7 +194,7 @@ func hasSubscriber(groups []routetable.Group, ignored func(*routetable.Hop) bool
 // isWanted reports whether some events to an address have a subscriber here. The caller holds r.mu.
 func (r *Router) isWanted(s *routetable.Snapshot, address string) bool {
 	r.groups = s.LookupInto(r.groups[:0], address, nil)
-	return hasSubscriber(r.groups, isLink) || pick.Conditional(s, address)
+	return hasSubscriber(r.groups, isLink) || pick.Conditional(s, address) || r.mail.awaits(address)
 }
 
 // alwaysLeadsTo reports whether every event to an address also reaches another name.

@@ -67,6 +67,8 @@ type ring struct {
 	max    int         // bytes
 	forget func(*kind) // is told of a kind whose last event went; nil: nobody is
 
+	leaving func(*chunk) // is shown a chunk before it goes; nil: nobody is
+
 	meter  memory.Meter // counts bytes
 	end    int64        // the bytes of all chunks that there ever were
 	chunks []*chunk     // the oldest first
@@ -203,6 +205,9 @@ func (r *ring) evict(now int64) {
 // dropFirst forgets the oldest chunk, and tells how many events were in it.
 func (r *ring) dropFirst() (n int) {
 	c := r.chunks[0]
+	if r.leaving != nil {
+		r.leaving(c)
+	}
 	for _, of := range c.runs {
 		n += of.n
 		k := of.kind
@@ -238,6 +243,7 @@ type view struct {
 	chunks  []*chunk
 	first   uint64
 	origins []string
+	isMail  bool // Its chunks are those of the mailboxes.
 }
 
 // view gives the events of a kind that are in the window now and came at from or later.

@@ -24,6 +24,7 @@ type Options struct {
 	ID          string        // of this router, as it is told to components and other routers
 	Window      time.Duration // how long events are kept for replay; 0 is 30 s
 	WindowBytes int           // and how many bytes of them at most; 0 is 256 MiB
+	Mailbox     time.Duration // how long they are kept for a component that asks for a mailbox; 0 is an hour
 	Soft        int           // events that wait for a component from which it is slow; 0 is 800, or Hard where that is less
 	Hard        int           // at which it is disconnected; 0 is 5000
 	HardBytes   int           // or at so many bytes; 0 is 64 MiB
@@ -75,6 +76,7 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	def(&o.Window, 30*time.Second)
+	def(&o.Mailbox, time.Hour)
 	def(&o.Stall, 5*time.Second)
 	def(&o.HealthEvery, 10*time.Second)
 	def(&o.InfoEvery, time.Minute)
@@ -134,6 +136,7 @@ type Router struct {
 	joined        uint64              // counts comings and goings of conns: plans from before are made anew
 	records       map[string]*record  // by key
 	restartPoints restartPoints
+	mail          mailboxes
 	valueRequests valueRequests
 	unrouted      tally
 	shareable     map[string]bool
@@ -173,7 +176,8 @@ func New(core *admin.Core, o Options) *Router {
 		origins: []string{o.ID}, seen: []*seen{nil},
 	}
 	r.unwatch = r.table.OnPackedChange(r.noteChange)
-	r.ring.forget = r.forgetKind
+	r.ring.forget, r.ring.leaving = r.forgetKind, r.saveMail
+	r.mail.init(o)
 	r.ring.meter.Account, r.pinned.Account = o.Memory, o.Memory
 	r.untrim = o.Memory.OnTight(r.trim)
 	r.running.Go(r.loop)
@@ -215,6 +219,7 @@ func (r *Router) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ring.meter.Close()
+	r.mail.ring.meter.Close()
 	r.pinned.Close()
 }
 

@@ -37,7 +37,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	k := r.kindOf(e)
 	p := r.planOf(k, e)
 	to, links := p.to, p.links
-	if p.viaNode && r.inlet != nil {
+	if p.viaNode && r.inlet != nil && !e.isRepeat {
 		to, links = r.sendOn(k, e, at) // The node counts the event for all routes.
 	} else {
 		p.uses, p.usedAt = p.uses+1, at
@@ -56,7 +56,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	sent := seq != 0 && r.sendLinks(from, origin, seq, links, payload, e.wantsAnswer, at, d)
 	if from != nil && e.receipts != nil {
 		r.unsafe[eventID{origin, seq}] = nil
-	} else if from == nil && seq != 0 && e.wantsAnswer {
+	} else if from == nil && seq != 0 && e.wantsAnswer && !e.isRepeat {
 		sent = r.handOver(k, e, seq, payload, d) || sent
 	}
 	b = websocket.EndFrame(append(b, '}'), frameAt, true, false)
@@ -187,14 +187,18 @@ func (r *Router) subscribe(c *conn, list []asked, d *dirty) {
 			continue
 		}
 		r.unrouted.clear(a.typ, a.response)
-		c.subscribed(a.ref, r.replayOf(a.typ, a.response, a.from), d)
+		c.subscribed(a.ref, r.replaysFor(c, a), d)
 	}
 }
 
 // replayOf returns the retained events of a name from a time on, including those of other kinds
 // that routes always lead to the name. The caller holds r.mu.
-func (r *Router) replayOf(typ string, response bool, from int64) (v view) {
-	now := max(r.now(), r.last)
+func (r *Router) replayOf(typ string, response bool, from int64) view {
+	return r.replayAt(typ, response, from, max(r.now(), r.last))
+}
+
+// replayAt is replayOf for a window that ends at now, and reaches to the present.
+func (r *Router) replayAt(typ string, response bool, from, now int64) (v view) {
 	k := r.kinds[direction(response)][typ]
 	if k != nil {
 		v = r.ring.view(k, from, now)
@@ -240,6 +244,9 @@ func (r *Router) withdraw(c *conn) {
 func (r *Router) restartPoint(who string) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if box := r.mail.of[who]; box != nil && r.now() <= box.until {
+		return box.from
+	}
 	return r.restartPoints.at(who, r.now())
 }
 

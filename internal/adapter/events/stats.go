@@ -21,7 +21,7 @@ type Stats struct {
 	Links      int // routers that are
 	Slow       int // of both, past the soft limit now
 	Waiting    int // events that wait for them
-	Kept       int // events in the ring
+	Kept       int // events in the ring and in mailboxes
 	KeptBytes  int // its memory
 
 	Events      uint64 // that were taken
@@ -41,6 +41,7 @@ func (r *Router) Stats() Stats {
 	r.mu.Lock()
 	s.Events, s.Unrouted, s.Copies = r.taken, r.nowhere, r.copies
 	s.Kept, s.KeptBytes, s.Evicted, s.Dropped = r.ring.count, r.ring.bytes, r.ring.evicted, r.ring.dropped
+	s.Kept, s.KeptBytes = s.Kept+r.mail.ring.count, s.KeptBytes+r.mail.ring.bytes
 	all := r.list()
 	r.mu.Unlock()
 	for _, c := range all {
