@@ -82,8 +82,12 @@ func (e edriTools) installFromGit(t *testing.T) string {
 // launch runs a script of tests/apps, in a process group of its own because EDRI has many processes.
 func (e edriTools) launch(t *testing.T, env []string, script string, args ...string) *process {
 	t.Helper()
-	p := start(t, script, "env", slices.Concat(env,
-		[]string{"setsid", e.python, "-m", "fingerpost_edri", filepath.Join(e.source, "tests", "apps", script)}, args)...)
+	return e.launchWith(t, script, env, append([]string{filepath.Join(e.source, "tests", "apps", script)}, args...))
+}
+
+func (e edriTools) launchWith(t *testing.T, name string, env, args []string) *process {
+	t.Helper()
+	p := start(t, name, "env", slices.Concat(env, []string{"setsid", e.python, "-m", "fingerpost_edri"}, args)...)
 	t.Cleanup(func() { killGroup(p) })
 	return p
 }
@@ -194,6 +198,10 @@ func TestEDRIApplications(t *testing.T) {
 	wantParts(t, s.get("/quote?article=nothing"), "404 ")
 	wantParts(t, s.get("/compare?article=milk"), "200 ", `"cents":401`)
 
+	t.Log("a value that misses its hint arrives, and one that cannot cross fails its caller at once")
+	wantParts(t, s.get("/quote?article=half"), "200 ", `"cents":0.5`)
+	wantParts(t, s.get("/quote?article=error"), "500 ", "a value cannot cross")
+
 	t.Log("an AMQP client asks, and answers")
 	s.speakAMQP(t)
 
@@ -235,6 +243,71 @@ func TestEDRIApplications(t *testing.T) {
 	eventually(t, "the router has seen a normal close", func() bool {
 		return strings.Contains(s.router.log.String(), `msg="component disconnected" component=shop-`)
 	})
+}
+
+// The window is short, so what the packer gets after an absence comes from its mailbox or the shop.
+func TestEDRIApplicationMissesNothingWhileBehindOrAbsent(t *testing.T) {
+	e := findEDRI(t)
+	s, web := &edriScene{api: ports.Reserve(t)}, ports.Reserve(t)
+	host, port, _ := net.SplitHostPort(s.api)
+	path := filepath.Join(e.source, "src") + ":" + filepath.Join(e.source, "tests", "apps")
+	env := []string{"PYTHONPATH=" + path, "FINGERPOST_URL=ws://" + web, "EDRI_HOST=" + host, "EDRI_PORT=" + port}
+	metrics := "http://" + web + "/metrics"
+	const packerName = "00000000-0000-0000-0000-000000000007"
+	startTheRouter := func(window string) {
+		config := filepath.Join(t.TempDir(), "router.yaml")
+		if err := os.WriteFile(config, []byte("events: {healthEvery: 100ms, window: "+window+"}\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.router = startRouter(t, "edri", rows("orders", "event:req/Ordered"), "--http", web, "--config", config)
+	}
+	startPacker := func(stuckAt string) *process { return e.launchWith(t, "packer", env, []string{"-m", "packer", stuckAt}) }
+	stop := func(p *process) {
+		p.cmd.Process.Signal(syscall.SIGTERM)
+		p.wait()
+		eventually(t, "the packer has left", func() bool { return !s.hasRoute(t, "event:req/Ordered", packerName) })
+	}
+	// pass has the shop send orders, and waits until they have left the window.
+	pass := func(first, last int) {
+		const evicted = `fingerpost_events_forgotten_total{reason="window"}`
+		before := scrape(t, metrics, evicted)
+		s.order(t, first, last)
+		eventually(t, "the window has passed", func() bool { return scrape(t, metrics, evicted) >= before+last-first+1 })
+	}
+	startTheRouter("1s")
+	s.shop = e.launch(t, env, "shop.py")
+	packer := startPacker("11")
+	eventually(t, "the shop's API listens", func() bool { return strings.HasPrefix(s.get("/order?first=1&last=0"), "200 ") })
+	eventually(t, "both have subscribed", func() bool {
+		return s.hasRoute(t, "event:req/Ordered", packerName) && s.hasRoute(t, "event:req/Ordered", "shop-")
+	})
+
+	t.Log("the packer is stopped while it is behind, and stays away")
+	pass(1, 5)
+	pass(6, 30)
+	wantOrdered(t, packer, 1, 10)
+	stop(packer)
+	pass(31, 40)
+	packer = startPacker("1000")
+	first := packer.expect("ordered").number("number")
+	if first > 11 {
+		t.Fatalf("the replay starts at %d", first)
+	}
+	wantOrdered(t, packer, first+1, 40)
+	stop(packer)
+
+	t.Log("the router restarts while the packer is away")
+	s.router.stop()
+	startTheRouter("5m")
+	s.order(t, 41, 50)
+	eventually(t, "the router has the orders", func() bool { return scrape(t, metrics, "fingerpost_events_total") >= 10 })
+	s.router.stop()
+	startTheRouter("5m")
+	packer = startPacker("1000")
+	for packer.expect("ordered").number("number") != 41 {
+		t.Log("an older order came again")
+	}
+	wantOrdered(t, packer, 42, 50)
 }
 
 // speakAMQP sends a request that the stock answers, and answers one of the shop's HTTP client.

@@ -19,6 +19,7 @@ from websockets.asyncio.server import ServerConnection, serve
 
 from fingerpost_edri.connector import Bridge
 from fingerpost_edri.frames import Frame, Types, to_frame
+from fingerpost_edri.handled import Probe
 from fingerpost_edri.settings import Settings, SetupError
 
 PATIENCE = 60
@@ -50,11 +51,11 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
         self.bridge = Bridge(settings, Types(False, [Ask]), self.local.put_nowait)
         self.addCleanup(asyncio.create_task(self.bridge.session.run()).cancel)
 
-    async def welcome(self) -> None:
+    async def welcome(self, started: str = "first") -> None:
         self.socket = await asyncio.wait_for(self.connections.get(), PATIENCE)
         self.assertEqual(self.socket.request.headers["Authorization"], "Bearer secret")
         self.assertEqual((await self.read())["name"], "me")
-        await self.write({"op": "welcome"})
+        await self.write({"op": "welcome", "started": started, "window": 600})
         self.assertEqual((await self.read())["shareable"], ["Ask"])
 
     async def read(self) -> Frame:
@@ -83,6 +84,17 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
         self.assertIn("refused an event Ask: not yours", logs.output[0])
         self.assertEqual((await self.read())["from_time"], "restart")
         self.assertEqual(await self.read(), unanswered)
+
+    async def test_accepted_events_are_sent_again_after_a_restart_of_the_router(self) -> None:
+        await self.welcome()
+        for n in range(2):
+            self.bridge.handle_local(Ask(n=n))
+        accepted, unanswered = [await self.read() for _ in range(2)]
+        await self.write({"op": "accepted", "ref": accepted["ref"]})
+        with self.assertLogs("fingerpost_edri", "WARNING"):
+            await self.socket.close()
+            await self.welcome("second")
+        self.assertEqual([await self.read() for _ in range(2)], [accepted | {"again": "request"}, unanswered])
 
     async def test_an_event_that_the_router_postpones_is_sent_again(self) -> None:
         await self.welcome()
@@ -207,13 +219,17 @@ class BridgeTest(unittest.IsolatedAsyncioTestCase):
         await self.send_event(**to_frame(answer, "Ask", "other"))
         self.assertEqual((await self.delivered()).response.get_directives(), directives)
 
-    async def test_a_health_check_is_answered_through_the_local_router(self) -> None:
+    async def test_a_health_check_is_answered_when_the_managers_have_handled_the_events(self) -> None:
         await self.welcome()
+        await self.write({"op": "health_check", "check": "3"})
+        self.assertEqual((await self.read())["check"], "3")
+        await self.send_event()
         await self.write({"op": "health_check", "check": "4"})
-        marker = await self.delivered()
-        self.bridge.handle_local(Ask(n=1))
-        self.assertEqual((await self.read())["op"], "event")
-        self.bridge.handle_local(marker)
+        _, marker = await self.delivered(), await self.delivered()
+        for marker.probe in (Probe(asked={"A", "B"}), Probe(answered={"B"}), Probe(answered={"A"})):
+            self.bridge.handle_local(Ask(n=1))
+            self.assertEqual((await self.read())["op"], "event")
+            self.bridge.handle_local(marker)
         self.assertEqual(await self.read(), {"op": "health", "check": "4", "status": "OK"})
 
 
@@ -236,7 +252,7 @@ class SetupTest(unittest.TestCase):
     def test_the_name_is_stable_and_tells_scripts_apart(self) -> None:
         self.assertEqual(self.settings(), self.settings())
         self.assertNotEqual(self.settings(("a/app.py",)).name, self.settings(("b/app.py",)).name)
-        self.assertEqual(self.settings(NAME="shop"), replace(self.settings(), name="shop"))
+        self.assertEqual(self.settings(NAME="shop"), replace(self.settings(), name="shop", is_named=True))
         with mock.patch.dict(os.environ, {"FINGERPOST_URL": "ws://h:1"}, clear=True):
             self.assertEqual(Settings.from_environment(UUID(int=1)).name, str(UUID(int=1)))
 

@@ -7,6 +7,8 @@ Read connector.py first. This is the path of an event that leaves the applicatio
                 the types that their hints do not decide
     session.py  sends the frame, and retains it until Fingerpost has answered
 
+handled.py finds out when an event that has come in may be confirmed.
+
 The pipe and the queue of EDRI's Router carry pickles between the application's own processes. The
 network carries only JSON.
 """

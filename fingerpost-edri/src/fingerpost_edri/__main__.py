@@ -1,5 +1,6 @@
-"""python -m fingerpost_edri app.py [ARGUMENT...] runs an EDRI application with Fingerpost's connector."""
+"""python -m fingerpost_edri runs a script or a module of EDRI with Fingerpost's connector."""
 
+import importlib.util
 import multiprocessing
 import runpy
 import sys
@@ -12,7 +13,7 @@ from edri import EDRI
 from .connector import Connector
 from .settings import Settings, SetupError
 
-USAGE = "usage: FINGERPOST_URL=ws://HOST:PORT python -m fingerpost_edri app.py [ARGUMENT...]"
+USAGE = "usage: FINGERPOST_URL=ws://HOST:PORT python -m fingerpost_edri (app.py | -m package) [ARGUMENT...]"
 
 
 def replace_connector() -> None:
@@ -37,19 +38,35 @@ def replace_connector() -> None:
     edri.router.connector.Connector = Connector  # type: ignore[assignment, misc]
 
 
+def run_script() -> None:
+    script = Path(sys.argv[0])
+    if not script.exists():
+        raise SetupError(f"{script} does not exist")
+    if not sys.flags.safe_path:
+        sys.path[0] = str(script.resolve().parent)
+    runpy.run_path(str(script), run_name="__main__")
+
+
+def run_module() -> None:
+    name, parts = sys.argv[0], sys.argv[0].split(".")
+    for end in range(1, len(parts) + 1):
+        spec = importlib.util.find_spec(".".join(parts[:end])) if all(parts) else None
+        if spec is None or (end < len(parts) and spec.submodule_search_locations is None):
+            raise SetupError(f"there is no module {name}")
+    runpy.run_module(name, run_name="__main__", alter_sys=True)
+
+
 def main() -> None:
     del sys.argv[0]
+    is_module = sys.argv[:1] == ["-m"]
+    if is_module:
+        del sys.argv[0]
     if not sys.argv or sys.argv[0].startswith("-"):
         sys.exit(USAGE)
-    script = Path(sys.argv[0])
     try:
-        if not script.exists():
-            raise SetupError(f"{script} does not exist")
         Settings.from_environment()  # A mistake shows before the application has started any process.
         replace_connector()
-        if not sys.flags.safe_path:
-            sys.path[0] = str(script.resolve().parent)
-        runpy.run_path(str(script), run_name="__main__")
+        (run_module if is_module else run_script)()
     except SetupError as error:
         for child in multiprocessing.active_children():  # Python would wait for them at exit.
             child.terminate()

@@ -9,8 +9,9 @@ import signal
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from multiprocessing.queues import Queue
-from uuid import UUID, uuid4
+from uuid import UUID
 
 from edri.dataclass.event import Event, shareable_events
 from edri.dataclass.response import ResponseStatus
@@ -29,7 +30,8 @@ from .frames import (
     to_failure,
     to_frame,
 )
-from .local import LocalRouter, control
+from .handled import Progress, install_probes
+from .local import LocalRouter
 from .session import Recent, Session
 from .settings import Settings
 from .values import MisfitError
@@ -56,6 +58,7 @@ class Connector(multiprocessing.Process):
 
     def start(self) -> None:
         self._types = Types(self._settings.dotted_types, shareable_events)
+        install_probes()
         super().start()
 
     def quit(self) -> None:
@@ -101,7 +104,7 @@ class Bridge:
         self._seen = Recent[int](MAX_SEEN)
         self._requests = Recent[tuple[str, str]](MAX_REQUESTS)  # our own, by type and id
         self._handled: set[type[Event]] = set()  # the requests that a manager of this application takes
-        self._checks: dict[UUID | None, tuple[int, str]] = {}  # the connection and the check, by marker
+        self._progress = Progress(put)
         self.session.declare(
             {"op": "types", "ref": "the shareable types", "shareable": sorted(types.classes)}
         )
@@ -111,9 +114,7 @@ class Bridge:
             if isinstance(event, SubscribedNew):
                 self._subscribe(event.event, "request" if event.request else "response")
             elif isinstance(event, LastEvents):
-                connection, check = self._checks.pop(event.router_id)
-                if connection == self.session.connection:
-                    self.session.tell({"op": "health", "check": check, "status": "OK"})
+                self._progress.handle_marker(event)
             else:
                 self._publish(event)
         except Exception as error:
@@ -123,11 +124,8 @@ class Bridge:
 
     def handle_remote(self, frame: Frame) -> None:
         if frame["op"] == "health_check":
-            # The answer moves the point from which a restart replays. It waits until a marker has
-            # followed the earlier events through EDRI's Router.
-            marker = uuid4()
-            self._checks[marker] = (self.session.connection, frame["check"])
-            self._put(control.LastEvents(router_id=marker))
+            # The answer moves the point from which a restart replays, so it waits for the managers.
+            self._progress.when_handled(partial(self._confirm, self.session.connection, frame["check"]))
         elif frame["op"] == "event":
             try:
                 self._deliver(frame)
@@ -135,6 +133,10 @@ class Bridge:
                 log.error("skipped an incoming %r with id %r: %s", frame["type"], frame["id"], error)
                 with suppress(Exception):
                     self._fail_incoming(frame)
+
+    def _confirm(self, connection: int, check: str) -> None:
+        if connection == self.session.connection:
+            self.session.tell({"op": "health", "check": check, "status": "OK"})
 
     def _learn(self, cls: type[Event]) -> str:
         """Returns the type of a class, which may have been imported since the start."""
@@ -171,6 +173,7 @@ class Bridge:
         if frame.get("response") and (text := self._requests.texts.get((frame["type"], frame["id"]))):
             frame = complete(frame, json.loads(text))
         self._put(to_event(frame, self._types.classes[frame["type"]]))
+        self._progress.delivered += 1
 
     def _fail_outgoing(self, event: Event) -> None:
         """Ends the wait of the caller of an event that cannot be sent."""

@@ -1,22 +1,24 @@
-"""The connection to Fingerpost, and what outlasts it: the subscriptions and the backlog."""
+"""The connection to Fingerpost, and what outlasts it: the subscriptions and the events to send."""
 
 import asyncio
 import json
 import logging
 import random
+import time
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from contextlib import suppress
 
 from websockets.asyncio.client import ClientConnection, connect
 
-from .frames import Frame, dump
+from .frames import Frame, direction, dump
 from .settings import Settings
 from .values import MisfitError
 
 log = logging.getLogger(__package__)
 
 MAX_FRAME_BYTES = 4 << 20  # The router closes a connection that sends more.
+MARK_BYTES = 32  # of a frame are left for what is added when it is sent again
 MAX_RETAINED_BYTES = 64 << 20
 MAX_IN_FLIGHT = 256  # Our own events come back, and must stay below the router's limits for a slow reader.
 PING = "ping "  # begins the ref of a ping, which goes on with the ref of the next event
@@ -56,6 +58,9 @@ class Session:
         self._standing: dict[bytes, None] = {}  # the frames that every connection begins with
         self._control: list[bytes] = []  # frames for this connection, which go ahead of events
         self._backlog = Recent[int](settings.backlog)  # unanswered events, by ref
+        self._accepted = Recent[tuple[int, float]](settings.backlog)  # within the window, by ref and time
+        self._again: OrderedDict[int, bytes] = OrderedDict()  # those that this router has yet to accept
+        self._welcome: Frame = {}  # the last one
         self._refs = 0  # the next ref
         self._read_up_to = 0  # the router has read the events before this ref, on this connection
         self._dropped = 0
@@ -77,7 +82,7 @@ class Session:
     def publish(self, frame: Frame) -> bytes:
         """Adds an event to the backlog, and returns its text."""
         text = dump({"ref": self._refs} | frame)
-        if len(text) > MAX_FRAME_BYTES:
+        if len(text) > MAX_FRAME_BYTES - MARK_BYTES:
             raise MisfitError(f"it has {len(text)} bytes, and the router takes {MAX_FRAME_BYTES}")
         dropped = self._backlog.add(self._refs, text)
         if dropped and not self._dropped:
@@ -91,7 +96,7 @@ class Session:
         """Gives the router some time to answer the backlog, and logs what is left."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
-                while self._backlog.texts:  # noqa: ASYNC110 (it runs once, at shutdown)
+                while self._backlog.texts or self._again:  # noqa: ASYNC110 (it runs once, at shutdown)
                     await asyncio.sleep(0.02)
         if lost := len(self._backlog.texts) + self._dropped:
             log.error("shutting down with %d events that Fingerpost has not accepted", lost)
@@ -123,7 +128,8 @@ class Session:
 
     async def _greet(self, socket: ClientConnection) -> None:
         name = self._settings.name
-        await socket.send(dump({"op": "hello", "name": name, "protocol": 1}), text=True)
+        retain = "mailbox" if self._settings.is_named else "unconfirmed"
+        await socket.send(dump({"op": "hello", "name": name, "protocol": 1, "retain": retain}), text=True)
         answer = json.loads(await asyncio.wait_for(socket.recv(), 10))
         if answer.get("op") != "welcome":
             raise ConnectionError(f"the name {name!r} was refused: {answer.get('message')} (FINGERPOST_NAME)")
@@ -132,6 +138,23 @@ class Session:
         self._problem = ""
         self._control = list(self._standing)
         self._read_up_to = 0
+        # Another router, or another run of it, lacks the events that absent applications have missed.
+        if "started" in answer and answer["started"] != self._welcome.get("started"):
+            self._repeat_accepted()
+        self._welcome = answer
+
+    def _repeat_accepted(self) -> None:
+        """Has the recent events sent again, marked so that brokers do not get them twice."""
+        self._again.clear()
+        for (ref, _), text in sorted(self._accepted.texts.items()):
+            frame = json.loads(text)
+            self._again[ref] = dump(frame | {"again": direction(frame)})
+
+    def _expire_accepted(self) -> None:
+        """Runs only when the router is heard from, so that an outage does not age the events."""
+        oldest = time.monotonic() - self._welcome.get("window", 0)
+        while (key := next(iter(self._accepted.texts), None)) and key[1] < oldest:
+            self._accepted.remove(key)
 
     async def _exchange(self, socket: ClientConnection) -> None:
         try:
@@ -145,12 +168,12 @@ class Session:
     async def _write(self, socket: ClientConnection) -> None:
         ref = pinged = 0
         while True:
-            oldest = next(iter(self._backlog.texts), self._refs)
+            oldest = min(next(iter(texts), self._refs) for texts in (self._backlog.texts, self._again))
             ref = max(ref, oldest)
             if self._control:  # A subscription to a response must precede the request.
                 await socket.send(self._control.pop(0), text=True)
             elif ref < min(self._refs, max(oldest, self._read_up_to) + MAX_IN_FLIGHT):
-                if text := self._backlog.texts.get(ref):
+                if text := self._backlog.texts.get(ref) or self._again.get(ref):
                     await socket.send(text, text=True)
                 ref += 1
             elif ref < self._refs and pinged <= self._read_up_to:
@@ -168,6 +191,7 @@ class Session:
             except (ValueError, RecursionError) as error:  # Python limits the digits of a number, too.
                 log.warning("skipped a frame that cannot be read: %s", error)
                 continue
+            self._expire_accepted()
             if (ref := str(frame.get("ref"))).startswith(PING):
                 self._read_up_to = int(ref.removeprefix(PING))
                 self._wake.set()
@@ -182,6 +206,7 @@ class Session:
             self.publish(json.loads(text) | {"ref": self._refs})
 
     def _handle_answer(self, frame: Frame) -> None:
+        self._again.pop(frame.get("ref", -1), None)
         if frame.get("code") == "try_again":  # The router has no capacity for this type.
             asyncio.get_running_loop().call_later(RETRY_SECONDS[1], self._send_again, frame["ref"])
             return
@@ -189,6 +214,8 @@ class Session:
         if frame["op"] == "error":
             what = f"an event {json.loads(text)['type']}" if text else frame.get("ref", "a frame")
             log.error("Fingerpost refused %s: %s", what, frame.get("message"))
+        elif text:
+            self._accepted.add((frame["ref"], time.monotonic()), text)
         if self._dropped and not self._backlog.texts:
             log.error("dropped %d events while the backlog was full", self._dropped)
             self._dropped = 0

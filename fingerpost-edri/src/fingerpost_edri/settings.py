@@ -27,10 +27,12 @@ class Settings:
     token: str = field(default="", repr=False)
     backlog: int = 10_000
     dotted_types: bool = False
+    is_named: bool = False  # The user has chosen the name, so the application is expected back.
 
     @classmethod
     def from_environment(cls, router_id: UUID | None = None) -> Self:
-        name = os.getenv("FINGERPOST_NAME") or str(router_id or _derive_name())
+        chosen = os.getenv("FINGERPOST_NAME") or router_id
+        name = str(chosen or _derive_name())
         if len(name.encode()) > MAX_NAME_BYTES:
             raise SetupError(f"FINGERPOST_NAME may have at most {MAX_NAME_BYTES} bytes")
         backlog = os.getenv("FINGERPOST_BACKLOG") or str(cls.backlog)
@@ -40,7 +42,8 @@ class Settings:
         if types not in ("short", "dotted"):
             raise SetupError(f"FINGERPOST_TYPES is {types!r}: set it to short or dotted")
         url = _parse_url(os.getenv("FINGERPOST_URL", ""))
-        return cls(url, name, os.getenv("FINGERPOST_TOKEN", "").strip(), int(backlog), types == "dotted")
+        token = os.getenv("FINGERPOST_TOKEN", "").strip()
+        return cls(url, name, token, int(backlog), types == "dotted", bool(chosen))
 
 
 def _parse_url(text: str) -> str:
@@ -58,4 +61,5 @@ def _derive_name() -> str:
     """Returns a name that outlasts a restart, and differs between two scripts called app.py."""
     script = Path(sys.argv[0]).resolve()
     identity = repr((socket.gethostname(), script, sys.argv[1:]))
-    return f"{script.stem[:24]}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}"
+    stem = script.parent.name if script.name == "__main__.py" else script.stem
+    return f"{stem[:24]}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}"

@@ -24,6 +24,10 @@ class Stock(ManagerBase):
         if event.article == "nothing":
             event.response.add_directive(NotFoundResponseDirective("no such article"))
             event.response.set_status(ResponseStatus.FAILED)
+        elif event.article == "half":
+            event.response.cents = 0.5
+        elif event.article == "error":
+            event.response.cents = ValueError("no bridge carries this")
         else:
             event.response.cents = 100 * len(event.article)
 
