@@ -110,6 +110,14 @@ func (n *Node) warnOfLinkHop(hop *routetable.Hop) string {
 	return b.VirtualHostWarning()
 }
 
+func (n *Node) takeCensus() *survey.Census {
+	census := n.links.Census()
+	for _, c := range n.others.Connections() {
+		census.OtherProtocols[c.Hop]++
+	}
+	return census
+}
+
 func (n *Node) fillBacklogs(addresses []*survey.Address) {
 	brokerbacklog.Fill(n.ctx, n.ownLoginAt, addresses)
 }

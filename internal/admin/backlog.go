@@ -21,6 +21,20 @@ func SetBacklogSource(c *Core, fill func([]*survey.Address)) { c.backlogs.fill.S
 
 // fillBacklogs asks the brokers, and remembers their counts for the warnings of later edits.
 func (c *Core) fillBacklogs(addresses []*survey.Address) error {
+	if err := c.askForBacklogs(addresses); err != nil {
+		return err
+	}
+	for _, a := range addresses {
+		for _, b := range a.Backlogs {
+			if b.Backlog != nil {
+				c.survey.NoteBacklog(a, b.Hop, *b.Backlog, c.o.Now())
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Core) askForBacklogs(addresses []*survey.Address) error {
 	fill := c.backlogs.fill.Load()
 	if fill == nil {
 		return nil
@@ -30,12 +44,5 @@ func (c *Core) fillBacklogs(addresses []*survey.Address) error {
 		return refuse(StatusUnavailable, "%d surveys are waiting for brokers already: try again", maxBacklogRequests)
 	}
 	(*fill)(addresses)
-	for _, a := range addresses {
-		for _, b := range a.Backlogs {
-			if b.Backlog != nil {
-				c.survey.NoteBacklog(a, b.Hop, *b.Backlog, c.o.Now())
-			}
-		}
-	}
 	return nil
 }

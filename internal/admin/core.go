@@ -33,6 +33,7 @@ type Core struct {
 	census     atomic.Pointer[func() *survey.Census]
 	passed     atomic.Pointer[PassedLinks]
 	backlogs   backlogSource
+	features   atomic.Pointer[func(survey.Place) survey.Features]
 	traces     Traces
 	audit      atomic.Pointer[slog.Logger]
 

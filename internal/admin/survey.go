@@ -2,6 +2,7 @@ package admin
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -50,6 +51,7 @@ func Survey(c *Core, caller Caller, q survey.Query) (*survey.Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	report.At = c.o.Now().UTC().Truncate(time.Millisecond)
 	report.Mask(caller.ShownText)
 	return report, nil
 }

@@ -26,7 +26,7 @@ func askArtemis(ctx context.Context, c *client, addresses []string) []Count {
 	counts := make([]Count, len(addresses))
 	var filled []int // the indexes of the addresses that have messages
 	for i, a := range readAttribute[uint64](ctx, c, resources, "messageCount") {
-		counts[i] = Count{Messages: a.value, Err: a.err}
+		counts[i] = Count{Messages: a.value, Err: a.err, IsMissing: a.isMissing}
 		if a.value > 0 {
 			filled = append(filled, i)
 		}
@@ -73,8 +73,9 @@ func queuesOf(ctx context.Context, c *client, resources []string, indexes []int)
 
 // attribute is the value that a resource has, or why that is not known.
 type attribute[T any] struct {
-	value T
-	err   error
+	value     T
+	err       error
+	isMissing bool
 }
 
 // readAttribute reads one attribute of each resource.
@@ -104,7 +105,10 @@ func attributeIn[T any](x *call) attribute[T] {
 	var values []*T
 	err := json.Unmarshal([]byte(body), &values)
 	if err != nil || len(values) != 1 || values[0] == nil {
-		return attribute[T]{err: fmt.Errorf("the broker cannot read the address, which may not exist: %.300s", strings.Trim(body, `[]"`))}
+		return attribute[T]{
+			err:       fmt.Errorf("the broker cannot read the address, which may not exist: %.300s", strings.Trim(body, `[]"`)),
+			isMissing: strings.Contains(body, "Cannot find resource"),
+		}
 	}
 	return attribute[T]{value: *values[0]}
 }

@@ -23,7 +23,8 @@ type Count struct {
 	Scheduled    uint64 // those of Messages that are not due yet
 	HasScheduled bool   // the broker has told that too
 
-	Err error // why there is no count
+	Err       error // why there is no count
+	IsMissing bool  // the reason is that the broker has no such address
 }
 
 // Ask returns a count for each address, which is spelled as the broker knows it. It uses one

@@ -77,7 +77,7 @@ func sumAt(at survey.Site, counts map[string]Count) survey.HopBacklog {
 			continue
 		}
 		if c.Err != nil {
-			return survey.HopBacklog{Hop: at.Hop, Reason: c.Err.Error()}
+			return survey.HopBacklog{Hop: at.Hop, Reason: c.Err.Error(), IsMissing: c.IsMissing}
 		}
 		messages, scheduled = messages+c.Messages, scheduled+c.Scheduled
 		hasQueue, hasScheduled = true, hasScheduled && c.HasScheduled

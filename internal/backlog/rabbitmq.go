@@ -76,7 +76,7 @@ func queueCountIn(x *call) Count {
 	n, isNumber := value.(uint64)
 	if status := x.reply.Properties.Subject; status != "200" || !isNumber {
 		text, _ := x.reply.Value.(string)
-		return Count{Err: fmt.Errorf("the broker answers: %.10s %.300s", status, text)}
+		return Count{Err: fmt.Errorf("the broker answers: %.10s %.300s", status, text), IsMissing: status == "404"}
 	}
 	return Count{Messages: n}
 }

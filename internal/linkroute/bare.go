@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/pick"
@@ -36,6 +37,7 @@ func (r *Router) DialHome(ctx context.Context, home, key string) (_ net.Conn, ho
 		var nc net.Conn
 		nc, err = r.dialSocket(ctx, &d.broker, len(members) > 1)
 		if err == nil {
+			r.Survey.NoteOtherProtocol(d.broker.Name, time.Now())
 			return nc, d.broker.Name, nil
 		}
 		if errors.Is(err, errUnreachable) {

@@ -220,7 +220,7 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	case l.far == nil:
 		l.handleAnswer(a)
 		if !l.isRefusal(a) && !l.isClosing() {
-			l.followStandby()
+			l.beginStandby()
 		}
 	default:
 		l.checkNext(a)

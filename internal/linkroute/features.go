@@ -11,6 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Brokers do not say what they lack. The router knows it of RabbitMQ, and of a broker that has
@@ -45,6 +46,29 @@ func (r *Router) knownLacks(name string) (_ survey.Uses, isKnown bool) {
 		lacks |= survey.Transactions
 	}
 	return lacks, true
+}
+
+// guessLacks is knownLacks, but also takes an address of RabbitMQ's for a sign of that broker.
+func (r *Router) guessLacks(at survey.Place) (_ survey.Uses, isKnown bool) {
+	lacks, isKnown := r.knownLacks(at.Hop)
+	if !isKnown && survey.IsRabbitMQ(at.Address) {
+		return rabbitMQLacks, true
+	}
+	return lacks, isKnown
+}
+
+// FeaturesAt says what a broker lacks, and may connect to it for that. The caller holds no lock.
+func (r *Router) FeaturesAt(at survey.Place) survey.Features {
+	hop, err := routetable.ParseHop(at.Hop)
+	if err != nil {
+		return survey.Features{}
+	}
+	b := r.Node.Broker(hop)
+	lacks, isKnown := r.guessLacks(at)
+	if !isKnown {
+		lacks = r.probeLacks(&b)
+	}
+	return survey.Features{Lacks: lacks, Warning: b.VirtualHostWarning()}
 }
 
 // probeTimeout is how long an edit waits for each answer of a broker.

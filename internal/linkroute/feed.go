@@ -22,6 +22,7 @@ type Survey interface {
 	NoteTransaction(touched []*survey.Tally)
 	NoteSubscription(*survey.Tally, survey.SubscriptionID, time.Time)
 	NoteUnsubscribe(survey.SubscriptionID, time.Time)
+	NoteOtherProtocol(hop string, at time.Time)
 }
 
 // The survey reads the first messages of a usage, and then one in surveyEvery. That is a prime, so
@@ -268,12 +269,18 @@ func (r *Router) Census() *survey.Census {
 
 func (l *link) addTo(census *survey.Census) {
 	isAttached := l.far != nil && !l.isClosing()
+	var holdup survey.Holdup
+	if isAttached {
+		l.forgetTargets() // An anonymous sender would do that at its next message.
+		holdup = l.holdup()
+	}
 	uses := map[*survey.Tally]bool{} // Folded addresses share a tally.
 	for _, u := range l.feed.usages {
 		census.Unsettled[u.tally] += u.open
 		if isAttached && !uses[u.tally] && l.isUsing(u) {
 			uses[u.tally] = true
 			census.Links[u.tally]++
+			census.Holdups[u.tally] = census.Holdups[u.tally].Plus(holdup)
 		}
 	}
 	if isAttached && l.feed.subscription != nil {
@@ -285,13 +292,25 @@ func (l *link) addTo(census *survey.Census) {
 	}
 }
 
-// isUsing reports whether the link is at a usage's broker. An anonymous sender is there while the
-// table leads the address there.
+func (l *link) holdup() survey.Holdup {
+	h := l.standby.holdup()
+	if s := StateOf(l.engine); s.State == "moving" {
+		h.Moving = s.Reason
+	}
+	return h
+}
+
+// isUsing reports whether the link is at a usage's broker. An anonymous sender is there while its
+// next message to the address may go there.
 func (l *link) isUsing(u *usage) bool {
 	if !l.isAnonymous() {
 		return l.far.usage == u
 	}
-	c := l.c
+	c, x := l.c, &l.anonymous
+	mayLag := x.view != c.view || time.Since(x.problemAt) < patience
+	if t := x.targets[u.address]; mayLag && t != nil && t.usage == u {
+		return true
+	}
 	ch, _ := c.choiceFor(c.view, &c.home, new(c.Naming().subjectFor(u.address, true)))
 	return slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == u.broker })
 }

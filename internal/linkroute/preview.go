@@ -132,11 +132,8 @@ func (p *preview) Lacks(at survey.Place) survey.Uses {
 	if at.Hop == self("").broker.Name {
 		return survey.Transactions
 	}
-	if lacks, isKnown := p.r.knownLacks(at.Hop); isKnown {
+	if lacks, isKnown := p.r.guessLacks(at); isKnown {
 		return lacks
-	}
-	if survey.IsRabbitMQ(at.Address) {
-		return rabbitMQLacks
 	}
 	b, isProbable := p.probable[at.Hop]
 	if _, isProbed := p.probed[at.Hop]; isProbable && !isProbed && len(p.probed) < maxProbes {

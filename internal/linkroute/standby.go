@@ -8,6 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -32,6 +33,7 @@ type standby struct {
 	isReady        bool // the broker has accepted the link, and a subscription is still attached
 	isDue          bool // the table leads the link itself there
 	isListed       bool // it is in Client.standbys
+	isOfNewLink    bool // the link has attached after the standby route was added
 
 	problem    string // why the latest try has failed
 	retryAt    time.Time
@@ -151,6 +153,14 @@ func (l *link) standbyIn(v *view, h *home) (_ placement, isDue bool) {
 		return placement{}, false
 	}
 	return placeAt(ch.all, i), true
+}
+
+// beginStandby is followStandby for a link that its first broker has just attached.
+func (l *link) beginStandby() {
+	l.followStandby()
+	if l.standby != nil {
+		l.standby.isOfNewLink = true
+	}
 }
 
 // followStandby gives the link the standby that the table asks for. One that is due needs no standby
@@ -402,6 +412,18 @@ func (x *standby) describe() string {
 		return "the subscription's name is in use at that broker"
 	}
 	return clip(cmp.Or(x.problem, "waiting for the broker to attach the link"))
+}
+
+// holdup says whether a move has to wait for the standby. It does not wait for the first answer to a
+// new link of a queue: among clients that attach for each message, one always awaits that.
+func (x *standby) holdup() survey.Holdup {
+	switch {
+	case x == nil, x.isReady:
+		return survey.Holdup{}
+	case x.problem == "" && x.isOfNewLink && !x.isSubscription:
+		return survey.Holdup{}
+	}
+	return survey.Holdup{Preparing: 1, Refusal: clip(x.problem)}
 }
 
 // waitsFor says what a link waits for whose standby is due.

@@ -9,9 +9,12 @@ import (
 // Merge joins the parts of one or more routers, which it takes over. In the result every list is
 // sorted, and none is nil.
 func Merge(parts ...*Report) *Report {
-	all, byName := &Report{Members: []Member{}, Addresses: []*Address{}}, map[string]*Address{}
-	endedAt := map[SubscriptionID]time.Time{}
+	all := &Report{Members: []Member{}, Addresses: []*Address{}, OtherProtocols: map[string]Relayed{}}
+	byName, endedAt := map[string]*Address{}, map[SubscriptionID]time.Time{}
 	for _, part := range parts {
+		for hop, x := range part.OtherProtocols {
+			all.OtherProtocols[hop] = x.plus(all.OtherProtocols[hop])
+		}
 		for _, x := range part.Unsubscribed {
 			if x.SeenAt.After(endedAt[x.SubscriptionID]) {
 				endedAt[x.SubscriptionID] = x.SeenAt
@@ -39,8 +42,16 @@ func Merge(parts ...*Report) *Report {
 	return all
 }
 
+func (x Relayed) plus(other Relayed) Relayed {
+	x.Connections += other.Connections
+	if other.Last.After(x.Last) {
+		x.Last = other.Last
+	}
+	return x
+}
+
 func (a *Address) add(other *Address) {
-	a.Kind, a.Uses = a.Kind.or(other.Kind), a.Uses|other.Uses
+	a.Kind, a.Keyless, a.Uses = a.Kind.or(other.Kind), a.Keyless || other.Keyless, a.Uses|other.Uses
 	a.Senders, a.Receivers = append(a.Senders, other.Senders...), append(a.Receivers, other.Receivers...)
 	a.Subscriptions = append(a.Subscriptions, other.Subscriptions...)
 	for _, x := range other.Transactions {
@@ -61,6 +72,7 @@ func mergeEnds(ends []End) []End {
 		sum.Messages += e.Messages
 		sum.Unsettled += e.Unsettled
 		sum.OpenTransactions += e.OpenTransactions
+		sum.Holdup = sum.Plus(e.Holdup)
 		sum.Clients = union(maxClients, sum.Clients, e.Clients)
 		if e.LastMessage != nil && (sum.LastMessage == nil || e.LastMessage.After(*sum.LastMessage)) {
 			sum.LastMessage = e.LastMessage

@@ -20,7 +20,7 @@ func (r *Report) Spellings() map[string]bool {
 
 // HasExchangeOf reports whether a pattern spells some routing keys of a surveyed exchange.
 func (r *Report) HasExchangeOf(pattern string) bool {
-	name := withoutRoutingKey(pattern)
+	name := WithoutRoutingKey(pattern)
 	_, found := slices.BinarySearchFunc(r.Addresses, name, func(a *Address, name string) int { return strings.Compare(a.Address, name) })
 	return found && name != pattern && kindOfName(pattern) == Exchange
 }

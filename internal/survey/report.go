@@ -9,12 +9,21 @@ import (
 // Report is the survey as operators see it. Fields without a JSON name travel only between members.
 type Report struct {
 	Since     time.Time  `json:"since"`
+	At        time.Time  `json:"at"`      // of the report, by the clock that the other times have
 	Dropped   uint64     `json:"dropped"` // how often an address was left out for lack of space
 	Members   []Member   `json:"members"`
 	Addresses []*Address `json:"addresses"` // sorted
 
+	OtherProtocols map[string]Relayed `json:"otherProtocols,omitempty"` // by hop
+
 	Backlogs     []KnownBacklog `json:"-"`
 	Unsubscribed []Subscription `json:"-"` // of any address; Merge applies them
+}
+
+// Relayed describes the connections of other protocols to one hop. Their addresses are not known.
+type Relayed struct {
+	Connections int       `json:"connections"`
+	Last        time.Time `json:"last"` // when the latest one began
 }
 
 // Member is a router that was asked.
@@ -28,6 +37,7 @@ type Member struct {
 type Address struct {
 	Address       string         `json:"address"`
 	Kind          Kind           `json:"kind"`
+	Keyless       bool           `json:"keyless,omitempty"` // an exchange was also used without a routing key
 	Uses          Uses           `json:"uses"`
 	Senders       []End          `json:"senders"`
 	Receivers     []End          `json:"receivers"`
@@ -50,9 +60,23 @@ type End struct {
 	LastMessage      *time.Time `json:"lastMessage"`
 	Clients          []string   `json:"clients"` // container ids, also of links that have ended
 
-	Way    Way       `json:"-"` // of the latest link
-	Node   string    `json:"-"` // its address at the broker
-	UsedAt time.Time `json:"-"` // of the latest link or message
+	Holdup
+
+	Way    Way       `json:"way,omitzero"` // of the latest link
+	Node   string    `json:"-"`            // its address at the broker
+	UsedAt time.Time `json:"-"`            // of the latest link or message
+}
+
+// Holdup says what keeps the links of an end from following the table.
+type Holdup struct {
+	Preparing int    `json:"preparing,omitempty"` // links whose standby is not ready
+	Refusal   string `json:"refusal,omitempty"`   // why a broker has not taken one of those
+	Moving    string `json:"moving,omitempty"`    // what one of the moving links waits for
+}
+
+// Plus returns the holdup of the links of both.
+func (h Holdup) Plus(other Holdup) Holdup {
+	return Holdup{h.Preparing + other.Preparing, max(h.Refusal, other.Refusal), max(h.Moving, other.Moving)}
 }
 
 // endAt returns the end at a hop, or the zero value.
@@ -93,13 +117,18 @@ func (t Transaction) compare(other Transaction) int {
 // Census is what links and transactions are doing at one moment.
 type Census struct {
 	Links, Unsettled map[*Tally]int
+	Holdups          map[*Tally]Holdup
+	OtherProtocols   map[string]int          // connections, by hop
 	Subscriptions    map[SubscriptionID]bool // that are attached
 	Transactions     [][]*Tally              // what each open one has touched, each tally once
 }
 
 // NewCensus returns an empty census.
 func NewCensus() *Census {
-	return &Census{Links: map[*Tally]int{}, Unsettled: map[*Tally]int{}, Subscriptions: map[SubscriptionID]bool{}}
+	return &Census{
+		Links: map[*Tally]int{}, Unsettled: map[*Tally]int{}, Holdups: map[*Tally]Holdup{},
+		OtherProtocols: map[string]int{}, Subscriptions: map[SubscriptionID]bool{},
+	}
 }
 
 // Query selects addresses.
@@ -148,6 +177,10 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 	for _, b := range s.backlogs {
 		report.Backlogs = append(report.Backlogs, b)
 	}
+	report.OtherProtocols = map[string]Relayed{}
+	for hop, last := range s.relayedAt {
+		report.OtherProtocols[hop] = Relayed{now.OtherProtocols[hop], last.UTC().Truncate(time.Millisecond)}
+	}
 	report.Dropped = s.dropped
 	return report
 }
@@ -182,11 +215,12 @@ func (r *record) isMatchedBy(matches func(string) bool) bool {
 }
 
 func (r *record) describe(now *Census, openTransactions map[*Tally]int) *Address {
-	a := &Address{Address: r.name, Kind: r.Kind, Uses: r.Uses, Transactions: r.transactions}
+	a := &Address{Address: r.name, Kind: r.Kind, Keyless: r.isKeyless, Uses: r.Uses, Transactions: r.transactions}
 	for _, t := range r.tallies {
 		e := End{
 			Hop: t.hop, Links: now.Links[t], Messages: t.messages.Load(), Unsettled: now.Unsettled[t],
-			OpenTransactions: openTransactions[t], Clients: slices.Clone(t.clients), Way: t.way, Node: t.node, UsedAt: time.Unix(0, t.lastUse()),
+			OpenTransactions: openTransactions[t], Clients: slices.Clone(t.clients), Holdup: now.Holdups[t],
+			Way: t.way, Node: t.node, UsedAt: time.Unix(0, t.lastUse()),
 		}
 		if last := t.last.Load(); last != 0 {
 			e.LastMessage = new(time.Unix(0, last).UTC().Truncate(time.Millisecond))
@@ -204,14 +238,21 @@ func (r *record) describe(now *Census, openTransactions map[*Tally]int) *Address
 // Addresses need none, since reply addresses are folded.
 func (r *Report) Mask(mask func(string) string) {
 	for _, a := range r.Addresses {
-		for _, e := range slices.Concat(a.Senders, a.Receivers) {
-			for i, client := range e.Clients {
-				e.Clients[i] = mask(client)
-			}
-		}
+		maskEnds(a.Senders, mask)
+		maskEnds(a.Receivers, mask)
 		for i := range a.Subscriptions {
 			x := &a.Subscriptions[i]
 			x.Name, x.Client = mask(x.Name), mask(x.Client)
+		}
+	}
+}
+
+func maskEnds(ends []End, mask func(string) string) {
+	for i := range ends {
+		e := &ends[i]
+		e.Refusal, e.Moving = mask(e.Refusal), mask(e.Moving)
+		for i, client := range e.Clients {
+			e.Clients[i] = mask(client)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package survey
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // Site is a hop at which an address was used.
@@ -14,10 +15,27 @@ type Site struct {
 // HopBacklog is what one hop has said of an address.
 type HopBacklog struct {
 	Hop       string  `json:"hop"`
-	Backlog   *uint64 `json:"backlog"`          // nil if it has given no count
-	Scheduled *uint64 `json:"scheduled"`        // those of Backlog that are not due yet; nil if it has not said
-	Reason    string  `json:"reason,omitempty"` // why Backlog is nil
+	Backlog   *uint64 `json:"backlog"`           // nil if it has given no count
+	Scheduled *uint64 `json:"scheduled"`         // those of Backlog that are not due yet; nil if it has not said
+	Reason    string  `json:"reason,omitempty"`  // why Backlog is nil
+	IsMissing bool    `json:"missing,omitempty"` // the reason is that the broker has no such address
 }
+
+// Features is what is known of a broker before links go there.
+type Features struct {
+	Lacks   Uses   `json:"lacks"`
+	Warning string `json:"warning,omitempty"` // about the settings of its hop
+}
+
+// Node is an address at a broker, with the name that clients have for it.
+type Node struct {
+	Name    string `json:"name"`
+	Hop     string `json:"hop"`
+	Address string `json:"address"`
+}
+
+// URL returns the address of a route that leads to the node.
+func (n Node) URL() string { return n.Hop + "/" + strings.ReplaceAll(n.Address, "$", "$$") }
 
 // Sites returns where the backlog of an address is, sorted by hop. Temporary addresses have none,
 // because their names are not kept.

@@ -29,6 +29,7 @@ type Survey struct {
 	dropped       uint64
 	subscriptions map[SubscriptionID]subscription
 	backlogs      map[location]KnownBacklog
+	relayedAt     map[string]time.Time // by hop: the latest connection of another protocol
 
 	// temporary and wasTemporary have the latest names that were folded. A client that replies to
 	// one may show nothing of its kind.
@@ -39,7 +40,7 @@ type Survey struct {
 func New(since time.Time) *Survey {
 	return &Survey{
 		since: since, records: map[string]*record{}, subscriptions: map[SubscriptionID]subscription{},
-		backlogs: map[location]KnownBacklog{}, temporary: map[string]bool{},
+		backlogs: map[location]KnownBacklog{}, relayedAt: map[string]time.Time{}, temporary: map[string]bool{},
 	}
 }
 
@@ -47,6 +48,7 @@ func New(since time.Time) *Survey {
 type record struct {
 	Traits
 	name         string
+	isKeyless    bool
 	tallies      []*Tally
 	transactions []Transaction
 	holders      int // counts the calls of Join that Leave has not followed
@@ -54,9 +56,9 @@ type record struct {
 
 // Way is what the table is asked about a link.
 type Way struct {
-	Home    string // of the client's listener, or empty
-	Address string // as the client has written it
-	Name    string // the same without a prefix that the client was told
+	Home    string `json:"home,omitempty"` // of the client's listener, or empty
+	Address string `json:"address"`        // as the client has written it
+	Name    string `json:"name"`           // the same without a prefix that the client was told
 }
 
 // Link describes a link at a broker, or the messages of an anonymous sender to one address there.
@@ -105,13 +107,14 @@ func (s *Survey) Join(l Link, at time.Time) *Tally {
 		s.noteTemporary(name)
 		name, kind, l.Way, l.Node = "(temporary at "+l.Hop+")", Temporary, Way{}, ""
 	case kindOfName(name) == Exchange:
-		name = withoutRoutingKey(name)
+		name = WithoutRoutingKey(name)
 	}
 	r := s.records[name]
 	if r == nil {
 		r = s.addRecord(name)
 	}
 	r.Kind, r.Uses = r.Kind.or(kind), r.Uses|l.Uses
+	r.isKeyless = r.isKeyless || kind == Exchange && name == l.Name
 	r.holders++
 	t := r.ensureTally(l.Hop, l.IsSender)
 	t.way, t.node, t.joinedAt = l.Way, l.Node, at
@@ -266,6 +269,13 @@ func (s *Survey) NoteUnsubscribe(id SubscriptionID, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	setBounded(s.subscriptions, id, subscription{s.subscriptions[id].address, true, at})
+}
+
+// NoteOtherProtocol notes that a connection of another protocol is relayed to a hop.
+func (s *Survey) NoteOtherProtocol(hop string, at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	setBounded(s.relayedAt, hop, at)
 }
 
 // setBounded sets an entry. A map that is full loses another.

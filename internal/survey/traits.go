@@ -163,8 +163,8 @@ func IsRabbitMQ(address string) bool {
 	return strings.HasPrefix(address, "/queues/") || strings.HasPrefix(address, "/exchanges/")
 }
 
-// withoutRoutingKey returns "/exchanges/shop" for "/exchanges/shop/order.eu".
-func withoutRoutingKey(name string) string {
+// WithoutRoutingKey returns "/exchanges/shop" for "/exchanges/shop/order.eu".
+func WithoutRoutingKey(name string) string {
 	parts := strings.SplitN(name, "/", 4)
 	return strings.Join(parts[:min(len(parts), 3)], "/")
 }
