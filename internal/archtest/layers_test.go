@@ -74,6 +74,7 @@ var dependencies = map[string][]string{
 	"github.com/fxamacker/cbor/v2":          {"internal/adapter/mesh", "internal/adapter/mesh/wire", "internal/cluster", "internal/convert"},
 	"github.com/klauspost/compress/s2":      {"internal/cluster"},
 	"golang.org/x/sys":                      {"internal/ctl", "internal/load", "internal/store/journal", "internal/net/socket", "internal/store/spool", "internal/users"},
+	"golang.org/x/term":                     {"internal/ctl"},
 	"google.golang.org/grpc":                {"internal/adapter/components", "messenger/component", "messenger/component/brokerpb"},
 	"google.golang.org/protobuf":            {"internal/adapter/components/proto", "messenger/component/brokerpb"},
 	"github.com/prometheus/client_golang":   {"internal/web"},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/term"
 
 	"github.com/fingerpost/fingerpost/internal/version"
 )
@@ -23,6 +24,20 @@ type Env struct {
 	Getenv         func(string) string
 	Terminal       bool // Stderr is a terminal: progress may be shown
 	Screen         bool // Stdout is a terminal that can be cleared: what is shown may be shown again in its place
+}
+
+// screenHeight returns how many lines the screen has.
+func (e Env) screenHeight() int {
+	const usual = 24
+	f, isFile := e.Stdout.(*os.File)
+	if !isFile {
+		return usual
+	}
+	_, height, err := term.GetSize(int(f.Fd()))
+	if err != nil || height == 0 {
+		return usual
+	}
+	return height
 }
 
 // OSEnv is the environment of this process.
@@ -142,7 +157,7 @@ func (r *run) root() *cobra.Command {
 		testCommand(r), lintCommand(r), ruleCommand(r), clusterCommand(r), componentCommand(r), sourceCommand(r),
 		r.warnOfPasted(sendCommand(r)), r.warnOfPasted(recvCommand(r)), statusCommand(r), stateCommand(r), userCommand(r),
 		connectionsCommand(r), linksCommand(r), peersCommand(r), hopsCommand(r), surveyCommand(r), unroutedCommand(r), topCommand(r), benchCommand(r), benchRelayCommand(r), relayVerbs(r),
-		drainCommand(r), undrainCommand(r), logLevelCommand(r), backupCommand(r), restoreCommand(r),
+		moveCommand(r), drainCommand(r), undrainCommand(r), logLevelCommand(r), backupCommand(r), restoreCommand(r),
 		versionCommand(r),
 	)
 	root.SetHelpCommand(helpCommand(root))

@@ -43,7 +43,7 @@ func (t *remote) do(ctx context.Context, q call) (reply, error) {
 		if status.status == 500 {
 			return a, no("%s: the router failed: %v: see its log", verbOf(q.operation), status)
 		}
-		return a, no("%v", status)
+		return a, &fault{status: exitNo, text: status.Error(), err: status}
 	}
 	return a, err
 }

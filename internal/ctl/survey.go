@@ -133,15 +133,9 @@ func drawSurveyedHops(p *printer, a *survey.Address, withBacklog bool) {
 
 // backlogCells returns the backlog and the scheduled messages of an address at a hop.
 func backlogCells(a *survey.Address, hop string) []string {
-	shown := func(n *uint64) string {
-		if n == nil {
-			return "-"
-		}
-		return fmt.Sprint(*n)
-	}
 	for _, b := range a.Backlogs {
 		if b.Hop == hop {
-			return []string{shown(b.Backlog), shown(b.Scheduled)}
+			return []string{countCell(b.Backlog), countCell(b.Scheduled)}
 		}
 	}
 	return []string{"-", "-"}

@@ -1,0 +1,131 @@
+package ctl
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/move"
+)
+
+// moveDisplay shows how a move goes: a screen has one line for each address, and any other output
+// gets each change once.
+type moveDisplay struct {
+	r        *run
+	isScreen bool
+	shown    []move.Status
+	rates    []backlogRate // beside shown
+	lines    int           // that the screen has, and the next drawing replaces
+}
+
+func (r *run) newMoveDisplay() *moveDisplay {
+	return &moveDisplay{r: r, isScreen: r.env.Screen && r.isForPeople()}
+}
+
+// backlogRate says how fast a backlog changes.
+type backlogRate struct {
+	count     uint64
+	at        time.Time
+	perSecond float64
+}
+
+// ratePeriod is the least time over which a rate is measured.
+const ratePeriod = time.Second
+
+func (x *backlogRate) add(count uint64, at time.Time) {
+	passed := at.Sub(x.at)
+	switch {
+	case x.at.IsZero(), count == 0:
+		*x = backlogRate{count: count, at: at}
+	case passed >= ratePeriod:
+		*x = backlogRate{count, at, (float64(count) - float64(x.count)) / passed.Seconds()}
+	}
+}
+
+func (d *moveDisplay) show(statuses []move.Status, at time.Time) error {
+	if d.shown == nil {
+		d.shown, d.rates = make([]move.Status, len(statuses)), make([]backlogRate, len(statuses))
+	}
+	before := d.shown
+	d.shown = statuses
+	for i, s := range statuses {
+		if s.Backlog != nil && s.Step != move.Check {
+			d.rates[i].add(*s.Backlog, at)
+		}
+		if d.isScreen || describeStatus(s) == describeStatus(before[i]) {
+			continue
+		}
+		if err := d.r.stream().item(s, describeStatus(s)); err != nil {
+			return err
+		}
+	}
+	if d.isScreen {
+		return d.draw(d.r.env.screenHeight() - 3)
+	}
+	return nil
+}
+
+func describeStatus(s move.Status) string {
+	text := cell(s.Address) + ": " + string(s.Step)
+	if s.Backlog != nil && (*s.Backlog > 0 || s.Step == move.Empty) {
+		text += fmt.Sprintf(", backlog %d", *s.Backlog)
+	}
+	if s.Scheduled > 0 {
+		text += fmt.Sprintf(" (%d scheduled)", s.Scheduled)
+	}
+	if s.WaitsFor != "" {
+		text += ", waits for " + cell(s.WaitsFor)
+	}
+	return text
+}
+
+// These are the terminal's commands to go up and erase what follows, and to cut or to wrap long lines.
+const eraseLines, cutLines, wrapLines = "\x1b[%dF\x1b[J", "\x1b[?7l", "\x1b[?7h"
+
+// draw replaces the last drawing by one of at most a number of addresses. Those that are done give way first.
+func (d *moveDisplay) draw(most int) error {
+	text := d.table(max(1, most))
+	_, err := fmt.Fprintf(d.r.env.Stdout, "%s%s%s%s", d.erasure(), cutLines, text, wrapLines)
+	d.lines = bytes.Count(text, []byte("\n"))
+	return printFailed(err)
+}
+
+func (d *moveDisplay) erasure() string {
+	if d.lines == 0 {
+		return ""
+	}
+	return fmt.Sprintf(eraseLines, d.lines)
+}
+
+func (d *moveDisplay) table(most int) []byte {
+	isDone := func(s move.Status) bool { return s.Step == move.Done }
+	unfinished := len(slices.DeleteFunc(slices.Clone(d.shown), isDone))
+	p, rows, spare := &printer{}, 0, most-unfinished
+	p.columns("ADDRESS", "STEP", "BACKLOG", "RATE", "WAITS FOR")
+	for i, s := range d.shown {
+		if isDone(s) {
+			spare--
+		}
+		if rows == most || isDone(s) && spare < 0 {
+			continue
+		}
+		rate := ""
+		if perSecond := d.rates[i].perSecond; perSecond != 0 {
+			rate = fmt.Sprintf("%+.0f/s", perSecond)
+		}
+		p.columns(s.Address, string(s.Step), countCell(s.Backlog), rate, s.WaitsFor)
+		rows++
+	}
+	if rows < len(d.shown) {
+		p.line(fmt.Sprintf("and %d more; %d of %d are done", len(d.shown)-rows, len(d.shown)-unfinished, len(d.shown)))
+	}
+	return p.bytes()
+}
+
+// close leaves every address on the screen, with its whole line.
+func (d *moveDisplay) close() {
+	if d.lines > 0 {
+		fmt.Fprintf(d.r.env.Stdout, "%s%s", d.erasure(), d.table(len(d.shown)))
+	}
+}

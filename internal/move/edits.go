@@ -1,0 +1,103 @@
+package move
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// routeAddress returns the address of the route that has one of the address's patterns.
+func (a *Address) routeAddress(pattern string) string {
+	if a.takesKeys(pattern) {
+		return a.url + "/$1"
+	}
+	return a.url
+}
+
+// opsFor returns the ops that give an address its routes of one mode. A link route replaces all its
+// link routes, and the others only their like.
+func (a *Address) opsFor(table *routetable.Snapshot, mode routetable.Mode) (ops []routetable.Op) {
+	for _, pattern := range a.patterns {
+		for _, r := range linkRoutesOf(table, pattern) {
+			if mode == routetable.ModeLink || r.Mode == mode {
+				ops = append(ops, deletionOf(r))
+			}
+		}
+		op := routetable.Op{Verb: routetable.VerbAdd, Route: a.newRoute(table, pattern, mode)}
+		if rival := rivalOf(table, a.sampleFor(pattern), pattern, mode); rival != "" {
+			op.Verb, op.Before, op.Anchor = routetable.VerbInsert, true, rival
+		}
+		ops = append(ops, op)
+	}
+	return ops
+}
+
+func deletionOf(r *routetable.Route) routetable.Op {
+	op := routetable.Op{Verb: routetable.VerbDelete, Route: routetable.NewRoute(r.Pattern, r.Address)}
+	op.Route.Mode = r.Mode
+	return op
+}
+
+func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode routetable.Mode) routetable.Route {
+	r := routetable.NewRoute(pattern, a.routeAddress(pattern))
+	r.Mode, r.Note = mode, a.note()
+	if a.Kind != survey.Exchange {
+		r.Capabilities = string(a.Kind)
+	}
+	// Messages from sources and other protocols take the senders' link route, with these columns.
+	if g, claim := table.LookupLink(a.sampleFor(pattern), true); claim == routetable.ClaimLink {
+		former := g.Matches[0].Route
+		r.Timeout, r.Retry, r.DeadLetter, r.Durability = former.Timeout, former.Retry, former.DeadLetter, former.Durability
+	}
+	return r
+}
+
+// rivalOf returns the first other pattern whose routes compete with a route for an address, or "". In
+// match mode first, the route applies only if it stands before them.
+func rivalOf(table *routetable.Snapshot, address, pattern string, mode routetable.Mode) string {
+	isOther := func(other string) bool { return other != pattern }
+	if mode == routetable.ModeLinkStandby {
+		return table.LookupStandby(address, isOther).Pattern
+	}
+	g, _ := table.LookupLinkAmong(address, true, isOther)
+	return g.Pattern
+}
+
+// opsToWithdraw returns the ops that delete an address's standby routes.
+func (a *Address) opsToWithdraw(table *routetable.Snapshot) (ops []routetable.Op) {
+	for _, pattern := range a.patterns {
+		for _, r := range linkRoutesOf(table, pattern) {
+			if r.Mode == routetable.ModeLinkStandby {
+				ops = append(ops, deletionOf(r))
+			}
+		}
+	}
+	return ops
+}
+
+// opsToFinish returns the ops that replace the note of an address's link routes.
+func (a *Address) opsToFinish(table *routetable.Snapshot) (ops []routetable.Op) {
+	for _, pattern := range a.patterns {
+		for _, r := range linkRoutesOf(table, pattern) {
+			if r.Mode == routetable.ModeLink && strings.HasPrefix(r.Note, notePrefix) {
+				op := routetable.Op{Verb: routetable.VerbSet, Route: routetable.NewRoute(r.Pattern, r.Address)}
+				op.Route.Note = finishedPrefix + a.From.Hop
+				ops = append(ops, op)
+			}
+		}
+	}
+	return ops
+}
+
+// describeRoutes returns a text that changes whenever one of the address's link routes does.
+func (a *Address) describeRoutes(table *routetable.Snapshot) string {
+	var text strings.Builder
+	for _, pattern := range a.patterns {
+		for _, r := range linkRoutesOf(table, pattern) {
+			fmt.Fprintln(&text, pattern, routetable.MaskUserinfo(r.Address), routetable.FormatColumns(r))
+		}
+	}
+	return text.String()
+}

@@ -1,0 +1,298 @@
+package move
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Obstacle is a reason not to move.
+type Obstacle struct {
+	Addresses []string `json:"addresses"` // that it concerns; empty if it concerns all
+	Problem   string   `json:"problem"`
+	Remedy    string   `json:"remedy"`
+	Forceable bool     `json:"forceable"` // Request.Force accepts it
+}
+
+// Answers is what the brokers have said.
+type Answers struct {
+	Backlogs map[string]survey.HopBacklog // at the old broker, by the address's name
+	Features map[string]survey.Features   // by hop
+}
+
+func (p *Plan) refuse(problem, remedy string, names ...string) {
+	p.obstacles = append(p.obstacles, Obstacle{Addresses: names, Problem: problem, Remedy: remedy})
+}
+
+// review is the search for obstacles.
+type review struct {
+	*Plan
+	Answers
+	found []Obstacle
+	index map[string]int // of found, by problem and remedy
+}
+
+// add notes an obstacle. Addresses with the same one share an entry.
+func (v *review) add(o Obstacle) {
+	key := o.Problem + o.Remedy
+	i, isKnown := v.index[key]
+	if !isKnown {
+		i, v.index[key] = len(v.found), len(v.found)
+		v.found = append(v.found, Obstacle{Addresses: []string{}, Problem: o.Problem, Remedy: o.Remedy, Forceable: o.Forceable})
+	}
+	v.found[i].Addresses = append(v.found[i].Addresses, o.Addresses...)
+}
+
+func (v *review) refuse(problem, remedy string, names ...string) {
+	v.add(Obstacle{Addresses: names, Problem: problem, Remedy: remedy})
+}
+
+func (v *review) warn(problem, remedy string, names ...string) {
+	v.add(Obstacle{Addresses: names, Problem: problem, Remedy: remedy, Forceable: true})
+}
+
+// Obstacles returns what stands in the way, those that cannot be forced first. An address whose move
+// has begun was reviewed then, and a router that has restarted since knows less of it.
+func (p *Plan) Obstacles(answers Answers) []Obstacle {
+	v := &review{Plan: p, Answers: answers, found: []Obstacle{}, index: map[string]int{}}
+	for _, o := range p.obstacles {
+		v.add(o)
+	}
+	var fresh []*Address
+	for _, a := range p.Addresses {
+		if a.stage == planned && a.From.Hop != "" {
+			fresh = append(fresh, a)
+			v.checkKind(a)
+			v.checkUses(a)
+			v.checkBacklog(a)
+		}
+	}
+	if len(fresh) > 0 || len(p.Addresses) == 0 {
+		v.checkSurvey()
+	}
+	v.checkTransactions()
+	v.checkOutsiders(fresh)
+	v.checkNames()
+	v.checkRoutes(fresh)
+	for i := range v.found {
+		slices.Sort(v.found[i].Addresses)
+		v.found[i].Addresses = slices.Compact(v.found[i].Addresses)
+	}
+	firm := slices.DeleteFunc(slices.Clone(v.found), func(o Obstacle) bool { return o.Forceable })
+	return append(firm, slices.DeleteFunc(v.found, func(o Obstacle) bool { return !o.Forceable })...)
+}
+
+func (v *review) checkSurvey() {
+	for _, m := range v.seen.Members {
+		if !m.Answered {
+			v.refuse(fmt.Sprintf("the member %q does not answer, so its clients are not known", m.Name),
+				"start it, or remove it from the cluster")
+		}
+	}
+	if age := v.seen.age(); age < v.request.Observed {
+		v.warn(fmt.Sprintf("the survey is %v old, and so younger than --observed %v", age.Round(time.Second), v.request.Observed),
+			"wait until every application has been at work, or give a shorter --observed")
+	}
+	if v.seen.Dropped > 0 {
+		v.warn(fmt.Sprintf("the survey is full, and has dropped addresses: %d", v.seen.Dropped),
+			"restart the routers, and move before the survey is full again")
+	}
+}
+
+func (o observation) age() time.Duration { return o.At.Sub(o.Since) }
+
+func (v *review) checkKind(a *Address) {
+	switch a.Kind {
+	case survey.Unknown:
+		v.refuse("the kind is unknown: no client has said whether it is a queue or a topic",
+			"give --kind queue or --kind topic, with a pattern for each kind", a.Name)
+	case survey.Stream:
+		v.refuse("a stream keeps its messages, and its readers' offsets mean nothing at another broker",
+			"leave it out of the move", a.Name)
+	case survey.Topic:
+		for _, x := range absentSubscriptions(a, v.seen.of(a.Name)) {
+			v.warn(fmt.Sprintf("the durable subscriber %s is not connected, and would miss messages", describeSubscription(x)),
+				"connect it, or have it unsubscribe", a.Name)
+		}
+	}
+}
+
+// absentSubscriptions returns the durable subscriptions at the old broker that have no subscriber.
+func absentSubscriptions(a *Address, seen *survey.Address) (absent []survey.Subscription) {
+	for _, x := range seen.Subscriptions {
+		if x.Hop == a.From.Hop && !x.Attached {
+			absent = append(absent, x)
+		}
+	}
+	return absent
+}
+
+func describeSubscription(x survey.Subscription) string {
+	if x.Client == "" {
+		return fmt.Sprintf("%q", x.Name)
+	}
+	return fmt.Sprintf("%q of the client %q", x.Name, x.Client)
+}
+
+// checkUses leaves out what the old broker lacks too, since the applications do without that.
+func (v *review) checkUses(a *Address) {
+	lacking := v.seen.of(a.Name).Uses & v.Features[a.To.Hop].Lacks &^ v.Features[a.From.Hop].Lacks
+	describe := func(uses survey.Uses) string {
+		return fmt.Sprintf("clients use %s, which %s lacks", strings.Join(uses.Names(), " and "), a.To.Hop)
+	}
+	if uses := lacking & (survey.Transactions | survey.Selectors); uses != 0 {
+		v.refuse(describe(uses), "their links cannot move there: change the applications, or choose another broker", a.Name)
+	}
+	if uses := lacking & (survey.Groups | survey.Delays); uses != 0 {
+		v.warn(describe(uses), "it would ignore them: change the applications, or choose another broker", a.Name)
+	}
+}
+
+func (v *review) checkBacklog(a *Address) {
+	if !a.HoldsMessages() {
+		return
+	}
+	seen, backlog := v.seen.of(a.Name), v.Backlogs[a.Name]
+	count := countOf(a, seen, backlog)
+	switch {
+	case count == nil:
+		v.warn(fmt.Sprintf("%s gives no count: %s", a.From.Hop, backlog.Reason),
+			"give its hop a user that may read counts, or let --force go by --quiet", a.Name)
+	case *count > 0 && !v.seen.hasReceivers(a, v.request.Quiet):
+		v.warn(fmt.Sprintf("%q has a backlog of %d at %s, and no receiver there", a.Name, *count, a.From.Hop),
+			"start a receiver, or fetch the messages with a source after the move", a.Name)
+	}
+}
+
+// countOf returns the backlog of an address at its old broker, or nil if that is not known. A broker
+// may have deleted an idle queue. If links are attached to a missing one, the router's own login has
+// looked in another place, such as another virtual host.
+func countOf(a *Address, seen *survey.Address, backlog survey.HopBacklog) *uint64 {
+	links := endAt(seen.Senders, a.From.Hop).Links + endAt(seen.Receivers, a.From.Hop).Links
+	if backlog.IsMissing && links == 0 {
+		return new(uint64(0))
+	}
+	return backlog.Backlog
+}
+
+// hasReceivers reports whether the old broker has a receiver, or lately had one at work. Some
+// clients attach for each message.
+func (o observation) hasReceivers(a *Address, lately time.Duration) bool {
+	e := endAt(o.of(a.Name).Receivers, a.From.Hop)
+	return e.Links > 0 || !a.hasReceiversAhead && e.LastMessage != nil && o.At.Sub(*e.LastMessage) < lately
+}
+
+// endAt returns the end at a hop, or the zero value.
+func endAt(ends []survey.End, hop string) survey.End {
+	for _, e := range ends {
+		if e.Hop == hop {
+			return e
+		}
+	}
+	return survey.End{}
+}
+
+func (v *review) checkTransactions() {
+	byName := map[string]*Address{}
+	for _, a := range v.Addresses {
+		byName[a.Name] = a
+	}
+	for _, a := range v.Addresses {
+		for _, x := range a.transactions {
+			if slices.ContainsFunc(endsOf(x, byName), func(e end) bool { return !e.hasMoved() }) {
+				v.checkTransaction(x, byName)
+			}
+		}
+	}
+	if names := v.order.cycle(); names != nil {
+		v.refuse("transactions form a cycle, so these receivers can move neither before nor after the senders",
+			"stop one of the applications, empty the queues, and take the steps by hand", names...)
+	}
+}
+
+func (v *review) checkTransaction(x survey.Transaction, byName map[string]*Address) {
+	for _, name := range slices.Concat(x.Receives, x.Sends) {
+		switch {
+		case byName[name] != nil:
+		case v.seen.of(name).Kind == survey.Temporary:
+			v.refuse(x.String()+" would be rolled back: a temporary address stays at its broker",
+				"have the application reply outside the transaction, or stop it and move the home")
+		default:
+			v.refuse(x.String()+" would be rolled back: it touches an address outside the move", "add that to the patterns", name)
+		}
+	}
+}
+
+// checkOutsiders looks for clients that could go on filling an old queue, or reading from it.
+func (v *review) checkOutsiders(fresh []*Address) {
+	isLeft, hasQueues := map[string]bool{}, map[string]bool{} // by hop
+	for _, a := range fresh {
+		isLeft[a.From.Hop] = true
+		hasQueues[a.From.Hop] = hasQueues[a.From.Hop] || a.Kind == survey.Queue
+	}
+	for hop, x := range v.seen.OtherProtocols {
+		if isLeft[hop] && (x.Connections > 0 || v.seen.At.Sub(x.Last) < v.request.Observed) {
+			v.warn(fmt.Sprintf("clients reach %s by otherProtocols, and will not follow", hop),
+				"make sure that they use none of these addresses: routectl connections --class other-protocol lists them")
+		}
+	}
+	for _, seen := range v.seen.Addresses {
+		isSelected := func(a *Address) bool { return a.Name == seen.Address }
+		if seen.Kind != survey.Exchange || slices.ContainsFunc(v.order.exchanges, isSelected) {
+			continue
+		}
+		for _, e := range seen.Senders {
+			if hasQueues[e.Hop] && !v.leadsAway(e) {
+				v.warn(fmt.Sprintf("clients outside the move send to an exchange at %s, to which a queue of the move may be bound", e.Hop),
+					"add the exchange to the patterns", seen.Address)
+			}
+		}
+	}
+}
+
+// leadsAway reports whether the senders of an end have left its hop for good.
+func (v *review) leadsAway(e survey.End) bool {
+	g, claim := v.table.LookupLink(e.Way.Name, true)
+	if claim != routetable.ClaimLink && e.Way.Home != "" {
+		g, _ = v.table.LookupLink(e.Way.Home, false)
+	}
+	isThere := func(m routetable.Match) bool { return placeOf(m.Hop, "").Hop == e.Hop }
+	return e.Links == 0 && !slices.ContainsFunc(g.Matches, isThere)
+}
+
+// checkNames refuses to merge queues, as a URL with a fixed name would.
+func (v *review) checkNames() {
+	first := map[survey.Place]*Address{}
+	for _, a := range v.Addresses {
+		other := first[a.To]
+		switch {
+		case other == nil:
+			first[a.To] = a
+		case other.From != a.From && a.stage == planned:
+			v.warn("several addresses would become "+describePlace(a.To),
+				"give only the host as URL, or use a capture such as $1", other.Name, a.Name)
+		}
+	}
+}
+
+// checkRoutes looks for routes that spell a prefix, such as queue://orders. They outrank the move's own.
+func (v *review) checkRoutes(fresh []*Address) {
+	for _, a := range fresh {
+		seen := v.seen.of(a.Name)
+		for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
+			prefix := strings.TrimSuffix(e.Way.Address, e.Way.Name)
+			if prefix == "" {
+				continue
+			}
+			g, claim := v.table.LookupLinkAmong(e.Way.Address, true, func(pattern string) bool { return strings.HasPrefix(pattern, prefix) })
+			if claim == routetable.ClaimLink || claim == routetable.ClaimMessages {
+				v.refuse(fmt.Sprintf("the route %q spells the prefix %s, and would outrank the routes of the move", g.Pattern, prefix),
+					"write its pattern without the prefix", a.Name)
+			}
+		}
+	}
+}

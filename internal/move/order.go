@@ -1,0 +1,190 @@
+package move
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/survey"
+)
+
+// end is the senders or the receivers of an address.
+type end struct {
+	*Address
+	isSenders bool
+}
+
+// hasMoved reports whether the table leads the end to the new broker.
+func (e end) hasMoved() bool {
+	if e.isSenders {
+		return e.stage >= sendersMoved
+	}
+	return e.stage >= receiversMoved || e.hasReceiversAhead
+}
+
+// unit is the ends that move in one edit, because transactions have touched them together.
+type unit struct {
+	ends []end
+
+	// turn counts the edits that must come before the unit's, plus one. It is 0 if the unit waits for itself.
+	turn int
+}
+
+// order says which ends move together, and when. Receivers move after the senders of their address,
+// and those of a queue also after the senders of all exchanges, whose bindings nobody knows.
+type order struct {
+	units     []*unit
+	unitOf    map[end]*unit
+	exchanges []*Address
+}
+
+func newOrder(addresses []*Address) order {
+	o := order{unitOf: map[end]*unit{}}
+	byName := map[string]*Address{}
+	for _, a := range addresses {
+		byName[a.Name] = a
+		for _, e := range [...]end{{a, true}, {a, false}} {
+			o.unitOf[e] = &unit{ends: []end{e}}
+		}
+		if a.Kind == survey.Exchange {
+			o.exchanges = append(o.exchanges, a)
+		}
+	}
+	for _, a := range addresses {
+		for _, x := range a.transactions {
+			o.join(endsOf(x, byName))
+		}
+	}
+	for _, a := range addresses {
+		for _, e := range [...]end{{a, true}, {a, false}} {
+			if u := o.unitOf[e]; u.ends[0] == e {
+				o.units = append(o.units, u)
+			}
+		}
+	}
+	o.numberTurns()
+	return o
+}
+
+// endsOf returns the ends that a transaction has touched, as far as they belong to the move.
+func endsOf(x survey.Transaction, byName map[string]*Address) (ends []end) {
+	add := func(names []string, isSenders bool) {
+		for _, name := range names {
+			if a := byName[name]; a != nil {
+				ends = append(ends, end{a, isSenders})
+			}
+		}
+	}
+	add(x.Receives, false)
+	add(x.Sends, true)
+	return ends
+}
+
+// join makes one unit of those of some ends.
+func (o *order) join(ends []end) {
+	for _, e := range ends {
+		into, from := o.unitOf[ends[0]], o.unitOf[e]
+		if into == from {
+			continue
+		}
+		into.ends = append(into.ends, from.ends...)
+		for _, moved := range from.ends {
+			o.unitOf[moved] = into
+		}
+	}
+}
+
+// feedersOf returns the addresses whose senders can fill the address's old queue.
+func (o *order) feedersOf(a *Address) []*Address {
+	if a.Kind == survey.Queue {
+		return append([]*Address{a}, o.exchanges...)
+	}
+	return []*Address{a}
+}
+
+// before returns the units that have yet to move before u can.
+func (o *order) before(u *unit) (earlier []*unit) {
+	for _, e := range u.ends {
+		if e.isSenders || e.hasMoved() {
+			continue
+		}
+		for _, feeder := range o.feedersOf(e.Address) {
+			if senders := (end{feeder, true}); !senders.hasMoved() {
+				earlier = append(earlier, o.unitOf[senders])
+			}
+		}
+	}
+	return earlier
+}
+
+// numberTurns gives each unit its turn. Those in a cycle, and those after one, get none.
+func (o *order) numberTurns() {
+	awaited, followers := map[*unit]int{}, map[*unit][]*unit{}
+	var due []*unit
+	for _, u := range o.units {
+		for _, earlier := range o.before(u) {
+			awaited[u]++
+			followers[earlier] = append(followers[earlier], u)
+		}
+		if awaited[u] == 0 {
+			u.turn, due = 1, append(due, u)
+		}
+	}
+	for i := 0; i < len(due); i++ { // The turns in due never fall, so the last unit that u awaits decides.
+		for _, u := range followers[due[i]] {
+			awaited[u]--
+			if awaited[u] == 0 {
+				u.turn, due = due[i].turn+1, append(due, u)
+			}
+		}
+	}
+}
+
+// cycle returns the addresses of one cycle of transactions, or nil.
+func (o *order) cycle() (names []string) {
+	isStuck := func(u *unit) bool { return u.turn == 0 }
+	var path []*unit
+	for next := o.units; slices.ContainsFunc(next, isStuck); {
+		u := next[slices.IndexFunc(next, isStuck)]
+		if i := slices.Index(path, u); i >= 0 {
+			path = path[i:]
+			break
+		}
+		path, next = append(path, u), o.before(u)
+	}
+	for _, u := range path {
+		for _, e := range u.ends {
+			names = append(names, e.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Edit lists ends that move together.
+type Edit struct {
+	Turn      int      `json:"turn"` // an edit waits only for some of those with a lower turn
+	Senders   []string `json:"senders"`
+	Receivers []string `json:"receivers"`
+}
+
+// Edits returns the edits that are left after the check, by turn. Addresses that nothing joins have
+// one for their senders, and one for their receivers.
+func (p *Plan) Edits() []Edit {
+	edits := []Edit{}
+	for _, u := range p.order.units {
+		edit := Edit{Turn: u.turn, Senders: []string{}, Receivers: []string{}}
+		for _, e := range u.ends {
+			switch {
+			case e.hasMoved():
+			case e.isSenders:
+				edit.Senders = append(edit.Senders, e.Name)
+			case e.HoldsMessages():
+				edit.Receivers = append(edit.Receivers, e.Name)
+			}
+		}
+		if u.turn > 0 && len(edit.Senders)+len(edit.Receivers) > 0 {
+			edits = append(edits, edit)
+		}
+	}
+	slices.SortStableFunc(edits, func(a, b Edit) int { return a.Turn - b.Turn })
+	return edits
+}

@@ -1,0 +1,221 @@
+package move
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Step is how far an address has come.
+type Step string
+
+// The steps, in their order.
+const (
+	Check     Step = "check"     // its links are tried at the new broker
+	Senders   Step = "senders"   // its senders are leaving the old broker
+	Empty     Step = "empty"     // its receivers empty the old queue
+	Receivers Step = "receivers" // its receivers are leaving the old broker
+	Done      Step = "done"
+)
+
+// Status describes an address during a move.
+type Status struct {
+	Address   string      `json:"address"`
+	Step      Step        `json:"step"`
+	Backlog   *uint64     `json:"backlog"`             // at the old broker; nil if it is not known
+	Scheduled uint64      `json:"scheduled,omitempty"` // those of Backlog that are not due yet
+	WaitsFor  string      `json:"waitsFor,omitempty"`
+	Kind      survey.Kind `json:"kind"`
+	From      string      `json:"from"`
+	To        string      `json:"to"`
+}
+
+// UnderWay returns the status of each address whose move has begun and is not done, sorted by name.
+// The backlogs are those that the report has. It is for observers, who cannot tell whether a
+// routectl is still at work; an address that waits for nothing else waits for that.
+func UnderWay(report *survey.Report, table *routetable.Snapshot) []Status {
+	begun := readBegun(table)
+	var addresses []*Address
+	for _, name := range slices.Sorted(maps.Keys(begun)) {
+		addresses = append(addresses, begun[name])
+	}
+	v := view{order: newOrder(addresses), seen: observe(report), revision: table.Revision()}
+	all := []Status{}
+	for _, a := range addresses {
+		var backlog survey.HopBacklog
+		for _, b := range v.seen.of(a.Name).Backlogs {
+			if b.Hop == a.From.Hop {
+				backlog = b
+			}
+		}
+		s := v.statusOf(a, backlog)
+		if s.WaitsFor == "" {
+			s.WaitsFor = "routectl move to go on"
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// view is a move at one moment.
+type view struct {
+	order    order
+	seen     observation
+	revision uint64 // of the table, which was read before the survey
+}
+
+// statusOf says what an address waits for, as far as one look can tell.
+func (v view) statusOf(a *Address, backlog survey.HopBacklog) Status {
+	s := Status{Address: a.Name, Kind: a.Kind, From: a.From.Hop, To: a.To.Hop}
+	if a.HoldsMessages() {
+		s.Backlog = countOf(a, v.seen.of(a.Name), backlog)
+	}
+	if backlog.Scheduled != nil {
+		s.Scheduled = *backlog.Scheduled
+	}
+	switch a.stage {
+	case planned, checking:
+		s.Step, s.WaitsFor = Check, cmp.Or(v.awaitMembers(), v.awaitStandbys(a), v.awaitTurn(a))
+	case sendersMoved:
+		s.Step, s.WaitsFor = Senders, v.awaitDeparture(end{a, true})
+		if s.WaitsFor == "" && a.HoldsMessages() {
+			s.Step, s.WaitsFor = Empty, v.awaitEmpty(a, s)
+		}
+	case receiversMoved:
+		s.Step, s.WaitsFor = Receivers, v.awaitSwitch(a)
+		if s.WaitsFor == "" && s.Backlog != nil && *s.Backlog > 0 {
+			s.WaitsFor = "somebody to fetch the messages that are left at the old broker"
+		}
+	default:
+		s.Step = Done
+	}
+	return s
+}
+
+// The functions whose names begin with await return what is awaited, or "" if nothing is.
+
+func (v view) awaitMembers() string {
+	for _, m := range v.seen.Members {
+		switch {
+		case !m.Answered:
+			return fmt.Sprintf("the member %q, which does not answer", m.Name)
+		case m.Revision < v.revision:
+			return fmt.Sprintf("the member %q to have the edit", m.Name)
+		}
+	}
+	return ""
+}
+
+// holdupOf sums the holdups of an address's links that are not at the new broker.
+func (v view) holdupOf(a *Address) (sum survey.Holdup) {
+	seen := v.seen.of(a.Name)
+	for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
+		if e.Hop != a.To.Hop {
+			sum = sum.Plus(e.Holdup)
+		}
+	}
+	return sum
+}
+
+func (v view) awaitStandbys(a *Address) string {
+	switch h := v.holdupOf(a); {
+	case h.Refusal != "":
+		return "the new broker, which refuses a link: " + h.Refusal
+	case h.Preparing > 0:
+		return "the new broker to attach its links"
+	}
+	return ""
+}
+
+// awaitTurn names the receivers that move in one edit with the address's senders.
+func (v view) awaitTurn(a *Address) string {
+	for _, e := range v.order.unitOf[end{a, true}].ends {
+		if !e.isSenders && !e.hasMoved() {
+			return fmt.Sprintf("%q to be empty, with which it shares a transaction", e.Name)
+		}
+	}
+	return ""
+}
+
+// awaitDeparture waits until an end has left all other brokers, with those that moved in its edit. A
+// transacted session attaches new links at the old broker until all its links have switched.
+func (v view) awaitDeparture(e end) string {
+	if member := v.awaitMembers(); member != "" {
+		return member
+	}
+	if own := v.awaitEnd(e); own != "" {
+		return own
+	}
+	for _, other := range v.order.unitOf[e].ends {
+		if other.hasMoved() && v.awaitEnd(other) != "" {
+			return fmt.Sprintf("the links of %q, with which it shares a transaction", other.Name)
+		}
+	}
+	return ""
+}
+
+// awaitSwitch waits until the address has no link at another broker.
+func (v view) awaitSwitch(a *Address) string {
+	return cmp.Or(v.awaitDeparture(end{a, true}), v.awaitDeparture(end{a, false}))
+}
+
+func (v view) awaitEnd(e end) string {
+	ends, who := v.seen.of(e.Name).Receivers, "receivers"
+	if e.isSenders {
+		ends, who = v.seen.of(e.Name).Senders, "senders"
+	}
+	for _, at := range ends {
+		switch {
+		case at.Hop == e.To.Hop:
+		case at.OpenTransactions > 0:
+			return fmt.Sprintf("an open transaction of its %s at %s", who, at.Hop)
+		case at.Links > 0 && at.Moving != "":
+			return fmt.Sprintf("its %s to leave %s: %s", who, at.Hop, strings.TrimPrefix(at.Moving, "waiting for "))
+		case at.Links > 0:
+			return fmt.Sprintf("its %s to leave %s", who, at.Hop)
+		case at.Unsettled > 0:
+			return fmt.Sprintf("unsettled messages of its %s at %s", who, at.Hop)
+		}
+	}
+	return ""
+}
+
+// awaitExchanges waits until nothing sends to an exchange at a queue's old broker.
+func (v view) awaitExchanges(a *Address) string {
+	for _, feeder := range v.order.feedersOf(a)[1:] {
+		if e := (end{feeder, true}); !e.hasMoved() || v.awaitEnd(e) != "" {
+			return fmt.Sprintf("the senders of the exchange %q", feeder.Name)
+		}
+	}
+	return ""
+}
+
+// awaitSettled waits until the old broker's receivers have nothing in their hands.
+func (v view) awaitSettled(a *Address) string {
+	if e := endAt(v.seen.of(a.Name).Receivers, a.From.Hop); e.Unsettled+e.OpenTransactions > 0 {
+		return "its receivers to settle their messages"
+	}
+	return ""
+}
+
+func (v view) awaitEmpty(a *Address, s Status) string {
+	exchanges := v.awaitExchanges(a)
+	switch {
+	case exchanges != "":
+		return exchanges
+	case s.Backlog == nil || *s.Backlog == 0:
+		return v.awaitSettled(a)
+	case s.Scheduled == *s.Backlog:
+		return "scheduled messages to become due"
+	case endAt(v.seen.of(a.Name).Receivers, a.From.Hop).Links == 0:
+		return "a receiver for the backlog"
+	case a.Kind == survey.Topic && len(absentSubscriptions(a, v.seen.of(a.Name))) > 0:
+		return "the durable subscriber " + describeSubscription(absentSubscriptions(a, v.seen.of(a.Name))[0])
+	}
+	return "its receivers to take the backlog"
+}
