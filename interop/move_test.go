@@ -42,33 +42,31 @@ func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLengt
 	java, oldBroker, s := compileJMS(t), startArtemis(t), newStage(t)
 	old := oldBroker.queue(t, "orders")
 	s.free["5682"], s.free["5692"] = portOf(oldBroker.addr), portOf(newBroker)
-	writeTexts(t, s.dir, map[string]string{"router.yaml": s.elsewhere(block(t, page, first, "yaml"))})
-	r := startRouterIn(t, s.dir, s.elsewhere("127.0.0.1:5673"))
+	r := startGuideRouter(t, s, block(t, page, first, "yaml"))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("routectl links:\n%s", r.ctl(t, "links"))
 		}
 	})
-	follow := func(heading string) {
-		command := strings.Replace(s.elsewhere(block(t, page, heading, "sh")), "/orders", "/"+newAddress, 1)
-		r.ctl(t, strings.Fields(command)[1:]...)
+	follow := func(command string) {
+		r.ctl(t, strings.Fields(strings.Replace(s.elsewhere(command), "/orders", "/"+newAddress, 1))[1:]...)
 	}
+	moveSenders, moveReceivers, _ := strings.Cut(block(t, "moving-by-hand.md", "# Moving by hand", "sh"), "\n")
 
-	follow(first)
 	url := s.elsewhere("amqp://127.0.0.1:5672")
 	app := numbers{startCommand(t, "Numbers", append(java, "Numbers", url, brokers.User, brokers.Password, "orders", mode))}
 	app.awaitMore(t, 50)
 	moveQueue := func() {
 		eventually(t, "the old queue has a backlog", func() bool { return old.length(t) > backlog })
 		had := newLength(t)
-		follow("## 2. Move the senders")
+		follow(moveSenders)
 		eventually(t, "the new queue grows", func() bool { return newLength(t) > had+backlog })
 		app.tell(t, "fast")
 		eventually(t, "the old queue is empty", func() bool { return old.length(t) == 0 })
 		if n := old.consumers(t); n != 2 {
 			t.Errorf("the old queue has %d consumers before they are moved, want 2", n)
 		}
-		follow("## 3. Move the consumers")
+		follow(moveReceivers)
 		eventually(t, "the old queue has no consumer", func() bool { return old.consumers(t) == 0 })
 		app.awaitMore(t, 50)
 	}
@@ -82,7 +80,7 @@ func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLengt
 	r.awaitArrival(t)
 	moveQueue()
 
-	follow("## Retire the old broker")
+	follow(block(t, page, "## Retire the old broker", "sh"))
 	r.awaitArrival(t)
 	eventually(t, "the clients have left the old broker", func() bool { return old.connections(t) == 1 })
 	oldBroker.stop()

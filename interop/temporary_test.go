@@ -43,12 +43,18 @@ func TestRequestAndReplySurviveAChangeOfTheHome(t *testing.T) {
 	askAll("back at the old home")
 }
 
+// countedHop returns an entry of hops that passes clients' logins, and has a user that may read counts.
+func countedHop(t *testing.T, addr string) string {
+	t.Setenv("BROKER_PASSWORD", brokers.Password)
+	return fmt.Sprintf(`{url: "amqp://%s", login: client, user: %s, password: {env: BROKER_PASSWORD}}`, addr, brokers.User)
+}
+
 // startHomeCluster is startHomeRouter for a cluster of three.
 func startHomeCluster(t *testing.T, addrs ...string) (members []homeRouter) {
 	t.Helper()
 	var hops []string
 	for _, addr := range addrs {
-		hops = append(hops, fmt.Sprintf(`{url: "amqp://%s", login: client}`, addr))
+		hops = append(hops, countedHop(t, addr))
 	}
 	nats := []string{ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)}
 	for i := range nats {

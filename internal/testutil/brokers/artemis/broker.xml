@@ -40,6 +40,9 @@
         <auto-delete-queues>false</auto-delete-queues>
         <auto-delete-addresses>false</auto-delete-addresses>
       </address-setting>
+      <address-setting match="app.#">
+        <dead-letter-address>DLQ</dead-letter-address>
+      </address-setting>
       <address-setting match="missing.#">
         <auto-create-queues>false</auto-create-queues>
         <auto-create-addresses>false</auto-create-addresses>
@@ -53,6 +56,9 @@
     <addresses>
       <address name="secret.plans">
         <anycast><queue name="secret.plans"/></anycast>
+      </address>
+      <address name="DLQ">
+        <anycast><queue name="DLQ"/></anycast>
       </address>
       <address name="orders">
         <anycast><queue name="orders"/></anycast>
