@@ -48,7 +48,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
 .PHONY: vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms artemis embedded-brokers
-.PHONY: build cluster docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster demo docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -56,6 +56,10 @@ build: ## bin/router and bin/routectl
 cluster: build ## three routers as a cluster on loopback, until Ctrl-C
 	@go build -o bin/ ./internal/trycluster
 	@exec bin/trycluster bin
+
+demo: build artemis ## two brokers, a router and applications to move, on loopback, until Ctrl-C
+	@go build -o bin/ ./internal/demo
+	@exec bin/demo bin
 
 docs: ## regenerate docs/commands.md, docs/configuration.md and docs/metrics.md
 	go test -vet=off -count=1 -run ReferencePage ./cmd/router ./internal/app ./internal/web -update-docs

@@ -23,7 +23,7 @@ import (
 const module = "github.com/fingerpost/fingerpost"
 
 // support lists the folders of test code and tools, which no product package may import.
-var support = []string{"internal/archtest", "internal/sim", "internal/testutil", "interop"}
+var support = []string{"internal/archtest", "internal/demo", "internal/sim", "internal/testutil", "interop"}
 
 func isSupport(path string) bool {
 	return slices.ContainsFunc(support, func(dir string) bool { return under(path, dir) })
@@ -78,7 +78,7 @@ var dependencies = map[string][]string{
 	"google.golang.org/grpc":                {"internal/adapter/components", "messenger/component", "messenger/component/brokerpb"},
 	"google.golang.org/protobuf":            {"internal/adapter/components/proto", "messenger/component/brokerpb"},
 	"github.com/prometheus/client_golang":   {"internal/web"},
-	"github.com/Azure/go-amqp":              {"internal/ctl"},
+	"github.com/Azure/go-amqp":              {"internal/ctl", "internal/demo"},
 	"github.com/spf13/cobra":                {"cmd/router", "cmd/routectl", "internal/ctl"},
 	"github.com/coreos/go-systemd/v22":      {"cmd/router"},
 	"go.uber.org/goleak":                    {"internal/testutil/leaks"},

@@ -4,23 +4,21 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/tryout"
 )
 
 const (
 	firstPort    = 5701 // of AMQP; a port that is taken is replaced by a free one
 	restartDelay = 10 * time.Second
 	startTimeout = 2 * time.Minute
-	stopTimeout  = 15 * time.Second
 )
 
 func main() {
@@ -28,8 +26,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: trycluster DIR, where DIR holds router and routectl")
 		os.Exit(2)
 	}
-	// With SIGPIPE caught, a closed standard output cannot end this program before the routers.
-	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
+	ctx := tryout.UntilInterrupted()
 	if err := run(ctx, os.Args[1]); err != nil && ctx.Err() == nil {
 		fmt.Fprintln(os.Stderr, "trycluster:", err)
 		os.Exit(1)
@@ -96,7 +93,7 @@ nats: {url: embedded, cluster: %[3]q, routes: [%[4]s]}
 // configure chooses the ports, and writes the configuration of each router.
 func configure(dir string) ([]router, error) {
 	routers := []router{{name: "a"}, {name: "b"}, {name: "c"}}
-	addresses, err := freeAddresses(2 * len(routers))
+	addresses, err := tryout.FreeAddresses(firstPort, 2*len(routers))
 	if err != nil {
 		return nil, err
 	}
@@ -115,21 +112,6 @@ func configure(dir string) ([]router, error) {
 	return routers, nil
 }
 
-// freeAddresses returns n different addresses on loopback at which nothing listens.
-func freeAddresses(n int) (addresses []string, err error) {
-	for i := range n {
-		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", firstPort+i))
-		if err != nil {
-			if l, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-				return nil, err
-			}
-		}
-		defer l.Close()
-		addresses = append(addresses, l.Addr().String())
-	}
-	return addresses, nil
-}
-
 // keepRunning runs the router until ctx ends. If it ends before the cluster is ready, that is an error.
 func (r router) keepRunning(ctx context.Context, program string, ready <-chan struct{}) error {
 	log, err := os.Create(r.log)
@@ -138,9 +120,7 @@ func (r router) keepRunning(ctx context.Context, program string, ready <-chan st
 	}
 	defer log.Close()
 	for {
-		cmd := exec.CommandContext(ctx, program, "--config", r.config)
-		cmd.Stderr, cmd.WaitDelay, cmd.SysProcAttr = log, stopTimeout, endWithParent()
-		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+		cmd := tryout.Command(ctx, log, program, "--config", r.config)
 		if err := cmd.Start(); err != nil {
 			return err
 		}

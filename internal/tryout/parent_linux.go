@@ -1,6 +1,6 @@
-package main
+package tryout
 
 import "syscall"
 
-// endWithParent has the kernel stop a router if this program is killed.
+// endWithParent has the kernel stop a child if this program is killed.
 func endWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} }

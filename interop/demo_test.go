@@ -1,0 +1,57 @@
+//go:build heavy
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// The commands that "make demo" prints move its applications without loss, and an interrupt leaves no file.
+func TestMakeDemo(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "demo")
+	if out, err := exec.Command("go", "build", "-o", program, "../internal/demo").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	temp, artemis := t.TempDir(), installed(t, "ARTEMIS", "artemis", "artemis")
+	p := start(t, "demo", "env", "TMPDIR="+temp, "ARTEMIS="+artemis, program, filepath.Dir(routerProgram))
+	var moved []byte
+	for line := ""; !strings.Contains(line, "Ctrl-C"); {
+		line = p.line()
+		if !strings.Contains(line, "routectl --url") {
+			continue
+		}
+		var err error
+		moved, err = exec.CommandContext(within(t), "sh", "-c", line).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", line, err, moved)
+		}
+	}
+	if !strings.Contains(string(moved), "done: 3 addresses") {
+		t.Fatalf("the move has printed:\n%s", moved)
+	}
+	t.Logf("%s", moved)
+
+	var sent, received, waiting, lost, repeated int
+	readCounts := func() {
+		fmt.Sscanf(p.line(), "sent %d, received %d, waiting %d, lost %d, repeated %d", &sent, &received, &waiting, &lost, &repeated)
+	}
+	for sent == 0 || len(p.lines) > 0 {
+		readCounts()
+	}
+	goal := sent + 100
+	eventually(t, "messages arrive after the move", func() bool { readCounts(); return received > goal })
+	if lost+repeated > 0 || p.log.String() != "" {
+		t.Errorf("%d lost and %d repeated:\n%s", lost, repeated, p.log)
+	}
+	p.cmd.Process.Signal(syscall.SIGINT)
+	status := p.wait()
+	if left, err := os.ReadDir(temp); status != 0 || err != nil || len(left) > 0 {
+		t.Errorf("exit status %d; files are left: %v, %v", status, left, err)
+	}
+}
