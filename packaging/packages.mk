@@ -24,6 +24,7 @@ stage_share = \
 	gzip -9n "$$stage"/share/man/man1/*; \
 	cp -R README.md ARCHITECTURE.md router.example.yaml docs tables deploy "$$docs"; \
 	sh packaging/unlink.sh "$$docs"; \
+	sh packaging/rename.sh "$$docs"; \
 	{ cat LICENSE; $(library_licences); } >"$$docs/copyright"; \
 	chmod -R u=rwX,go=rX "$$stage/share"
 
