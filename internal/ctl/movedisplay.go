@@ -53,7 +53,7 @@ func (d *moveDisplay) show(statuses []move.Status, at time.Time) error {
 		if s.Backlog != nil && s.Step != move.Check {
 			d.rates[i].add(*s.Backlog, at)
 		}
-		if d.isScreen || describeStatus(s) == describeStatus(before[i]) {
+		if d.isScreen || !isNews(s, before[i]) {
 			continue
 		}
 		if err := d.r.stream().item(s, describeStatus(s)); err != nil {
@@ -64,6 +64,14 @@ func (d *moveDisplay) show(statuses []move.Status, at time.Time) error {
 		return d.draw(d.r.env.screenHeight() - 3)
 	}
 	return nil
+}
+
+// isNews reports whether a status is worth a line. The end of a wait is not, since the next step follows.
+func isNews(s, before move.Status) bool {
+	if s.WaitsFor == "" {
+		before.WaitsFor = ""
+	}
+	return describeStatus(s) != describeStatus(before)
 }
 
 func describeStatus(s move.Status) string {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -175,7 +174,7 @@ func (v view) awaitEnd(e end) string {
 		case at.OpenTransactions > 0:
 			return fmt.Sprintf("an open transaction of its %s at %s", who, at.Hop)
 		case at.Links > 0 && at.Moving != "":
-			return fmt.Sprintf("its %s to leave %s: %s", who, at.Hop, strings.TrimPrefix(at.Moving, "waiting for "))
+			return fmt.Sprintf("its %s to leave %s (%s)", who, at.Hop, at.Moving)
 		case at.Links > 0:
 			return fmt.Sprintf("its %s to leave %s", who, at.Hop)
 		case at.Unsettled > 0:
