@@ -154,6 +154,9 @@ func (x *mover) plan(ctx context.Context) (plan *move.Plan, answers move.Answers
 		return nil, answers, err
 	}
 	answers.Features, err = x.router.features(ctx, slices.Collect(maps.Values(brokers)))
+	if err == nil && plan.ReplacesRoutes() {
+		answers.Files, err = x.router.filesOfLinkRoutes(ctx)
+	}
 	return plan, answers, err
 }
 

@@ -107,12 +107,18 @@ func TestMove(t *testing.T) {
 			t.Errorf("status %d:\n%s%s", status, stdout, stderr)
 		}
 	})
+	inBubble(t, "it warns of a table file that has the old route", func(t *testing.T, m *movingRouter) {
+		m.core.Table().Add("orders", "amqp://old/orders", routetable.WithMode(routetable.ModeLink), routetable.WithOrigin("file:shop.routes"))
+		stdout, stderr, _ := m.move()
+		wantParts(t, "the output", stdout+stderr, "warning: the move replaces link routes of the table file shop.routes | done: 1 address")
+	})
 	inBubble(t, "a screen has the rate", func(t *testing.T, m *movingRouter) {
 		m.backlog, m.screen = 12, true
 		stdout, _, _ := m.move()
 		wantParts(t, "the screen", strings.Join(strings.Fields(stdout), " "), "orders empty 3 -1/s | orders done 0 | done: 1 address")
 	})
 	inBubble(t, "a scoped operator asks only brokers that it may use", func(t *testing.T, m *movingRouter) {
+		runOn(m, "", "add", "theirs", "amqp://u:secret@old/theirs")
 		m.as.Scope, _ = routetable.NewScope([]string{"ord*"}, []string{"amqp://other/*"})
 		if _, stderr, status := m.move("--dry-run"); status != 1 || !strings.Contains(stderr, "amqp://new") {
 			t.Errorf("status %d: %s", status, stderr)

@@ -30,7 +30,7 @@ type plannedAddress struct {
 }
 
 func newPlanView(plan *move.Plan, answers move.Answers, isForced bool) *planView {
-	v := &planView{Addresses: []plannedAddress{}, Edits: plan.Edits(), Warnings: []string{}, Obstacles: plan.Obstacles(answers), isForced: isForced}
+	v := &planView{Addresses: []plannedAddress{}, Edits: plan.Edits(), Warnings: plan.Warnings(answers), Obstacles: plan.Obstacles(answers), isForced: isForced}
 	urlOf := func(at survey.Place, name string) string {
 		if at.Address == name || at.Hop == "" {
 			return at.Hop
@@ -47,9 +47,6 @@ func newPlanView(plan *move.Plan, answers move.Answers, isForced bool) *planView
 			x.Step = s.Step
 		}
 		v.Addresses = append(v.Addresses, x)
-		if warning := answers.Features[a.To.Hop].Warning; warning != "" && !slices.Contains(v.Warnings, warning) {
-			v.Warnings = append(v.Warnings, warning)
-		}
 	}
 	return v
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -87,17 +88,24 @@ func (t *moveRouter) edit(ctx context.Context, ops []routetable.Op) (isMade bool
 }
 
 func editOf(op routetable.Op) edit {
-	operations := map[routetable.Verb]string{
-		routetable.VerbAdd: "ADD", routetable.VerbInsert: "INSERT", routetable.VerbSet: "SET", routetable.VerbDelete: "DELETE-ROUTE",
-	}
+	operations := map[routetable.Verb]string{routetable.VerbAdd: "ADD", routetable.VerbSet: "SET", routetable.VerbDelete: "DELETE-ROUTE"}
 	e := edit{operation: operations[op.Verb], arguments: rowArguments([]string{op.Route.Pattern, op.Route.Address}, nil)}
 	for _, column := range routetable.FormatColumns(&op.Route) {
 		e.arguments[admin.AttributeName(column.Key)] = text(column.Value)
 	}
-	if op.Verb == routetable.VerbInsert {
-		e.arguments["before"] = text(op.Anchor)
-	}
 	return e
+}
+
+// filesOfLinkRoutes returns the table file of each pattern that has a link route there.
+func (t *moveRouter) filesOfLinkRoutes(ctx context.Context) (map[string]string, error) {
+	rows, err := t.rows(ctx, filter{RouteFilter: admin.RouteFilter{Origin: "file"}})
+	files := map[string]string{}
+	for _, r := range rows {
+		if r.Mode != routetable.ModeMessage {
+			files[r.Pattern] = strings.TrimPrefix(r.Origin, "file:")
+		}
+	}
+	return files, err
 }
 
 // backlogBatch is how many counts a busy broker gives within the time that the router waits for it.

@@ -2,6 +2,7 @@ package move
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/survey"
@@ -25,11 +26,7 @@ func (a *Address) opsFor(table *routetable.Snapshot, mode routetable.Mode) (ops 
 				ops = append(ops, deletionOf(r))
 			}
 		}
-		op := routetable.Op{Verb: routetable.VerbAdd, Route: a.newRoute(table, pattern, mode)}
-		if rival := rivalOf(table, a.sampleFor(pattern), pattern, mode); rival != "" {
-			op.Verb, op.Before, op.Anchor = routetable.VerbInsert, true, rival
-		}
-		ops = append(ops, op)
+		ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: a.newRoute(table, pattern, mode)})
 	}
 	return ops
 }
@@ -46,6 +43,11 @@ func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode rout
 	if a.Kind != survey.Exchange {
 		r.Capabilities = string(a.Kind)
 	}
+	// In match mode first, a route applies only if it stands before its rivals. It cannot be inserted
+	// there if they come from a member's table file.
+	if rivals := rivalsOf(table, a.sampleFor(pattern), pattern, mode); len(rivals.Matches) > 0 {
+		r.Order = rivals.Matches[0].Route.Order - 1
+	}
 	// Messages from sources and other protocols take the senders' link route, with these columns.
 	if g, claim := table.LookupLink(a.sampleFor(pattern), true); claim == routetable.ClaimLink {
 		former := g.Matches[0].Route
@@ -54,15 +56,24 @@ func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode rout
 	return r
 }
 
-// rivalOf returns the first other pattern whose routes compete with a route for an address, or "". In
-// match mode first, the route applies only if it stands before them.
-func rivalOf(table *routetable.Snapshot, address, pattern string, mode routetable.Mode) string {
+// rivalsOf returns the first routes of another pattern that compete with a route for an address.
+func rivalsOf(table *routetable.Snapshot, address, pattern string, mode routetable.Mode) routetable.Group {
 	isOther := func(other string) bool { return other != pattern }
 	if mode == routetable.ModeLinkStandby {
-		return table.LookupStandby(address, isOther).Pattern
+		return table.LookupStandby(address, isOther)
 	}
 	g, _ := table.LookupLinkAmong(address, true, isOther)
-	return g.Pattern
+	return g
+}
+
+// ReplacesRoutes reports whether the move would replace a link route that no move has made.
+func (p *Plan) ReplacesRoutes() bool {
+	isForeign := func(r *routetable.Route) bool {
+		return !strings.HasPrefix(r.Note, notePrefix) && !strings.HasPrefix(r.Note, finishedPrefix)
+	}
+	return slices.ContainsFunc(p.Addresses, func(a *Address) bool {
+		return len(a.patterns) > 0 && slices.ContainsFunc(linkRoutesOf(p.table, a.patterns[0]), isForeign)
+	})
 }
 
 // opsToWithdraw returns the ops that delete an address's standby routes.

@@ -18,14 +18,36 @@ type Obstacle struct {
 	Forceable bool     `json:"forceable"` // Request.Force accepts it
 }
 
-// Answers is what the brokers have said.
+// Answers is what the router and the brokers have said about a plan.
 type Answers struct {
 	Backlogs map[string]survey.HopBacklog // at the old broker, by the address's name
 	Features map[string]survey.Features   // by hop
+
+	// Files has the table file of each pattern that has a link route there. It is needed only if
+	// Plan.ReplacesRoutes.
+	Files map[string]string
 }
 
 func (p *Plan) refuse(problem, remedy string, names ...string) {
 	p.obstacles = append(p.obstacles, Obstacle{Addresses: names, Problem: problem, Remedy: remedy})
+}
+
+// Warnings returns what the operator should know, and what does not stop the move.
+func (p *Plan) Warnings(answers Answers) []string {
+	warnings := []string{}
+	for _, a := range p.Addresses {
+		if a.stage == finished || a.From.Hop == "" {
+			continue
+		}
+		if warning := answers.Features[a.To.Hop].Warning; warning != "" {
+			warnings = append(warnings, warning)
+		}
+		if file := answers.Files[a.patterns[0]]; file != "" {
+			warnings = append(warnings, fmt.Sprintf("the move replaces link routes of the table file %s: remove them there afterwards", file))
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }
 
 // review is the search for obstacles.
@@ -279,9 +301,14 @@ func (v *review) checkNames() {
 	}
 }
 
-// checkRoutes looks for routes that spell a prefix, such as queue://orders. They outrank the move's own.
+// checkRoutes looks for routes that would outrank the move's own: those that a cluster cannot delete,
+// and those that spell a prefix, such as queue://orders.
 func (v *review) checkRoutes(fresh []*Address) {
 	for _, a := range fresh {
+		if file := v.Files[a.patterns[0]]; file != "" && len(v.seen.Members) > 1 {
+			v.refuse(fmt.Sprintf("its link route is in the table file %s, which no edit of the cluster changes", file),
+				"remove it from the file, and add it with routectl", a.Name)
+		}
 		seen := v.seen.of(a.Name)
 		for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
 			prefix := strings.TrimSuffix(e.Way.Address, e.Way.Name)

@@ -86,6 +86,9 @@ func TestObstacles(t *testing.T) {
 		}, none, ""},
 		{"two queues would become one", func(w *world) { w.URL = "amqp://new/all" }, forceable, `[app.a app.b] | become "all"`},
 		{"only the name would change", func(w *world) { w.Patterns, w.URL = []string{"app.a"}, "amqp://old/a" }, firm, "not names"},
+		{"a member's table file has the route", func(w *world) {
+			w.Files, w.Members = map[string]string{"app.a": "shop.routes"}, append(w.Members, survey.Member{Name: "b", Answered: true})
+		}, firm, "[app.a] | shop.routes"},
 		{"a route spells the prefix", func(w *world) {
 			w.load("MAIN --> amqp://old ; mode=link\nqueue://* --> amqp://old/$1 ; mode=link")
 			w.of("app.a").Senders[0].Way.Address = "queue://app.a"
