@@ -27,7 +27,7 @@ func TestAnEstateMovesByOneCommand(t *testing.T) {
 		command = append(command, "amqp://"+m.front)
 	}
 	app := numbers{startCommand(t, "Estate", command)}
-	app.awaitMore(t, 1000)
+	app.awaitMore(t, 500)
 
 	startMove := func(to *artemis) *moving { return r.startMove(t, "app.*", "amqp://"+to.addr, "--observed", "1s") }
 	moveWith := func(name string, from, to *artemis, take func()) {
@@ -54,10 +54,13 @@ func TestAnEstateMovesByOneCommand(t *testing.T) {
 		if n := old.counter(t, "queue.DLQ", "messageCount"); n > 0 {
 			t.Errorf("%s: %d dead letters", name, n)
 		}
-		app.awaitMore(t, 500)
+		app.awaitMore(t, 200)
 	}
 
-	t.Logf("the plan:\n%s", r.ctl(t, "move", "app.*", "amqp://"+second.addr, "--observed", "1s", "--dry-run"))
+	plan := r.ctl(t, "move", "app.*", "amqp://"+second.addr, "--observed", "1s", "--dry-run")
+	if !strings.Contains(plan, "2. receivers of app.in, with senders of app.out") {
+		t.Fatalf("the plan is:\n%s", plan)
+	}
 	moveWith("at once", first, second, func() {
 		m := startMove(second)
 		m.await(t, "app.q0", move.Empty)

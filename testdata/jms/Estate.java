@@ -117,17 +117,21 @@ public final class Estate {
             listen(consumers[i % consumers.length], name, message -> {
                 count(name, message);
                 if (slow && name.equals("app.q0")) {
-                    pause(1000);
+                    pause(500);
                 }
             });
-            if (i % 2 == 0) {
+            if (i == 0) {
+                Session session = connect().createSession();
+                MessageProducer producer = session.createProducer(session.createQueue(name));
+                repeat(50, () -> producer.send(session.createTextMessage(next(name))));
+            } else if (i % 2 == 0) {
                 MessageProducer producer = own.createProducer(own.createQueue(name));
                 sends.add(() -> producer.send(own.createTextMessage(next(name))));
             } else {
                 sends.add(() -> template.convertAndSend(name, next(name)));
             }
         }
-        repeat(100, () -> {
+        repeat(250, () -> {
             for (Step send : sends) {
                 send.run();
             }
