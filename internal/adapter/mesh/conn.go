@@ -80,6 +80,9 @@ func (m *Mesh) newConn(t transport, arrival trust.Peer, from string) *conn {
 func (m *Mesh) serve(t transport, dialled *peer) error {
 	c := m.newConn(t, arrivalOf(t), t.remote().String())
 	c.dialled = dialled
+	if t, ok := t.(interface{ SetSkip(func([]byte, bool) bool) }); ok {
+		t.SetSkip(c.refuseOversize)
+	}
 	if !m.addConn(c) {
 		t.close(goingAway, "too many connections")
 		t.end()

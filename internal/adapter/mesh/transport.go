@@ -53,6 +53,7 @@ type tcpTransport struct {
 
 	// The reader owns these fields.
 	limit  int
+	skip   func(head []byte, text bool) bool
 	in     socket.Reader
 	intake memory.Intake // charges in to the budget
 	used   int
@@ -79,6 +80,9 @@ func (t *tcpTransport) remote() net.Addr { return t.nc.RemoteAddr() }
 
 func (t *tcpTransport) SetMaxMessage(bytes int) { t.limit = bytes }
 
+// SetSkip is that of a WebSocket.
+func (t *tcpTransport) SetSkip(f func(head []byte, text bool) bool) { t.skip = f }
+
 func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 	t.in.Use(t.used)
 	t.used = 0
@@ -90,7 +94,10 @@ func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 		b := t.in.Bytes()
 		size, n, ok, err := wire.ParseTCPHeader(b, t.limit)
 		if err != nil {
-			return nil, false, false, err
+			if err := t.skipMessage(err); err != nil {
+				return nil, false, false, err
+			}
+			continue
 		}
 		if ok && len(b) >= size+n {
 			t.used = size + n
@@ -100,6 +107,34 @@ func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 			return nil, false, false, t.failed(err)
 		}
 	}
+}
+
+// skipMessage discards the message whose header was refused, if it is only too long and the owner agrees.
+func (t *tcpTransport) skipMessage(refusal error) error {
+	size, n, _, err := wire.ParseTCPHeader(t.in.Bytes(), websocket.MaxSkipped)
+	if err != nil || t.skip == nil {
+		return refusal
+	}
+	need := size + min(n, websocket.HeadBytes)
+	for len(t.in.Bytes()) < need {
+		if got, err := t.fill(need); got == 0 {
+			return t.failed(err)
+		}
+	}
+	if !t.skip(t.in.Bytes()[size:need], false) {
+		return refusal
+	}
+	for left := size + n; left > 0; {
+		if len(t.in.Bytes()) == 0 {
+			if got, err := t.fill(1); got == 0 {
+				return t.failed(err)
+			}
+		}
+		part := min(left, len(t.in.Bytes()))
+		t.in.Use(part)
+		left -= part
+	}
+	return nil
 }
 
 // fill reads more of a message of need bytes. A large message waits for the memory budget.

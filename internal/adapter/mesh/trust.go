@@ -11,7 +11,7 @@ func (c *conn) isLocal() bool { return c.m.node.Trust().Local(c.arrival) }
 
 // acceptedWebSocket is a transport that remembers what its handshake showed.
 type acceptedWebSocket struct {
-	transport
+	webTransport
 	arrival trust.Peer
 }
 

@@ -80,6 +80,9 @@ type Conn struct {
 	text       bool // the fragments are
 	err        error
 
+	skip    func(head []byte, text bool) bool // see SetSkip
+	skipped int64                             // bytes of the fragments of a message that is being discarded
+
 	heard   atomic.Bool // something came since the last tick
 	probe   atomic.Pointer[probe]
 	waiting atomic.Bool // the reader waits for the peer
@@ -199,8 +202,8 @@ func (c *Conn) frame(m *Message) (done bool, err error) {
 		if err := checkHeader(&h, c.client, c.fragmented); err != nil {
 			return false, err
 		}
-		if h.Length > int64(c.o.MaxMessage-c.wholeLen) && !h.OpCode.IsControl() {
-			return false, &CloseError{Code: TooBig, Text: "the message is too long"}
+		if isTooLong := c.skipped > 0 || h.Length > int64(c.o.MaxMessage-c.wholeLen); isTooLong && !h.OpCode.IsControl() {
+			return false, c.skipFrame(&h, size)
 		}
 		size += int(h.Length)
 		if !h.OpCode.IsControl() && (len(b) < size || c.fragmented) {

@@ -210,6 +210,7 @@ func FuzzFrame(f *testing.F) {
 		f.Add(unhex(f, x.Hex))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
+		ParseCallHead(b, false)
 		var first, second Frame
 		if ParseFrame(b, &first) != nil {
 			return

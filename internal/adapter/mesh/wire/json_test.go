@@ -127,6 +127,7 @@ func FuzzJSON(f *testing.F) {
 	}
 	f.Add([]byte(`{"id":"x:01","error":{"__type__":4,"sts":40,"data":[1.5,{"a":null}]}}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
+		ParseCallHead(b, true)
 		var fr Frame
 		if ParseJSON(b, &fr) != nil {
 			return

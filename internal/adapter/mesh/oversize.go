@@ -1,0 +1,29 @@
+package mesh
+
+import (
+	"fmt"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+)
+
+// refuseOversize tells the caller of a request or a response that is over the size limit, of which
+// only the head is read. It returns false for any other message, which ends the connection.
+func (c *conn) refuseOversize(head []byte, text bool) bool {
+	f, ok := wire.ParseCallHead(head, text)
+	if !ok || !c.permitted() {
+		return false
+	}
+	c.flushAll()
+	c.json.Store(text)
+	if f.ID.Form == wire.IDNumber {
+		c.numbers.Store(true)
+	}
+	limit := fmt.Sprintf(" is too large: the router takes %d bytes", c.m.opts.MaxMessage)
+	if f.Type == wire.Request {
+		c.refuse(f.ID, wire.StatusError, "the request"+limit)
+		return true
+	}
+	c.m.count.refused.Add(1)
+	c.handleResponse(errorResponse(f.ID, wire.StatusError, "the response"+limit))
+	return true
+}
