@@ -261,7 +261,9 @@ func TestEDRIApplicationMissesNothingWhileBehindOrAbsent(t *testing.T) {
 		}
 		s.router = startRouter(t, "edri", rows("orders", "event:req/Ordered"), "--http", web, "--config", config)
 	}
-	startPacker := func(stuckAt string) *process { return e.launchWith(t, "packer", env, []string{"-m", "packer", stuckAt}) }
+	startPacker := func(stuckAt string) *process {
+		return e.launchWith(t, "packer", env, []string{"-m", "packer", stuckAt})
+	}
 	stop := func(p *process) {
 		p.cmd.Process.Signal(syscall.SIGTERM)
 		p.wait()
