@@ -6,6 +6,7 @@ resources:
   - services.yaml
   - statefulset.yaml
   - policies.yaml
+  - relay.yaml # remove it unless router.yaml gets relay.keys
 images:
   - name: fingerpost
     newName: fingerpost # where you have pushed the image of deploy/Dockerfile

@@ -15,6 +15,8 @@ type Routing struct {
 
 	// Settings has a digest of each configuration key that should be the same at all members.
 	Settings map[string][]byte `cbor:"2,keyasint"`
+
+	RelayDomains []string `cbor:"3,keyasint,omitempty"` // those that have connections at the router
 }
 
 // Connection is the AMQP connection that a router keeps to another member.
@@ -65,6 +67,26 @@ func warnOfSettings(reports []Report) {
 			if same, others := compareSetting(reports, key, r.Routing.Settings[key]); same <= len(others) {
 				r.warn(fmt.Sprintf("its key %s differs from that of %s: give all members the same, and reload them", key, strings.Join(others, ", ")))
 			}
+		}
+	}
+}
+
+// warnOfRelayDomains warns of a domain whose servers and clients may not meet, at the first router that has it.
+func warnOfRelayDomains(reports []Report) {
+	at := map[string][]string{}
+	for _, r := range reports {
+		if r.Routing == nil {
+			continue
+		}
+		for _, domain := range r.Routing.RelayDomains {
+			at[domain] = append(at[domain], r.Name)
+		}
+	}
+	for _, domain := range slices.Backward(slices.Sorted(maps.Keys(at))) {
+		if names := slices.Sorted(slices.Values(at[domain])); len(names) > 1 {
+			first := slices.IndexFunc(reports, func(r Report) bool { return r.Name == names[0] })
+			reports[first].warn(fmt.Sprintf("the relay domain %s has connections at %s, which do not reach each other: have the balancer choose by the path",
+				domain, strings.Join(names, ", ")))
 		}
 	}
 }

@@ -170,6 +170,7 @@ func (m *Member) Reports() []Report {
 	}
 	reports := m.reportMembers(answers)
 	warnOfSettings(reports)
+	warnOfRelayDomains(reports)
 	for _, r := range answers {
 		isShown := slices.ContainsFunc(reports, func(shown Report) bool { return shown.Instance == r.Instance })
 		if isShown || r.State == StateRemoved && own.hasRemoved(r.NodeID) {

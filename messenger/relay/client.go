@@ -142,7 +142,7 @@ func (c *Client) OnRole(f func(topic string, role Role)) {
 }
 
 // OnError has f called with what concerns no call: a lost connection, one that cannot be made again, a topic that cannot be served again, an error of a
-// handler, a complaint of the relay. It is called as that of OnRole is.
+// handler, a response that is not delivered, a complaint of the relay. It is called as that of OnRole is.
 func (c *Client) OnError(f func(error)) {
 	c.mu.Lock()
 	c.onError = f

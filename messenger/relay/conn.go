@@ -192,6 +192,12 @@ func (c *Client) send(p *op, to string, answered func(*op)) {
 		answered = func(*op) {}
 	}
 	c.refs[ref] = answered
+	if topic := p.Topic; to != "" {
+		c.refs[ref] = func(answer *op) {
+			c.reportUndelivered(topic, answer)
+			answered(answer)
+		}
+	}
 	c.way(to).AppendWith(true, func(b []byte) []byte {
 		b = append(append(append(b, `[{"op":"`...), p.Op...), '"')
 		b = appendField(b, "topic", p.Topic)
@@ -206,6 +212,19 @@ func (c *Client) send(p *op, to string, answered func(*op)) {
 		}
 		return append(b, "}]"...)
 	})
+}
+
+// reportUndelivered tells OnError of a part of a response that the relay has refused. The handler has
+// usually returned by then. Called under mu.
+func (c *Client) reportUndelivered(topic string, answer *op) {
+	err := &Error{Code: answer.Code, Message: answer.Message, Topic: topic}
+	switch answer.Code {
+	case "", Closed, ClientGone: // Nobody waits for the response.
+	case BadRequest: // The router does not know the address.
+		c.tellError(fmt.Errorf("a response was not delivered, perhaps because a balancer has given the second connection to another router: %w", err))
+	default:
+		c.tellError(fmt.Errorf("a response was not delivered: %w", err))
+	}
 }
 
 func appendField(b []byte, name, value string) []byte {

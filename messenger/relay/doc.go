@@ -11,7 +11,8 @@
 // nothing for Options.Hold then loses its stream: a response is cancelled, the body of a served request fails, with an Error of the code "busy".
 // Who must not be slowed down uses a Client of its own.
 //
-// A Client that serves has a second connection, by which its responses go: a handler whose request's body is held up still sends.
+// A Client that serves has a second connection, by which its responses go: a handler whose request's body is held up still sends. Both must reach the same
+// router, or [Client.OnError] reports that responses are not delivered.
 //
 // # Failures
 //

@@ -745,3 +745,17 @@ func TestServeIsRefused(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAResponseThatIsNotDeliveredIsReported(t *testing.T) {
+	s := newScripted(t)
+	c, f := s.connect(relay.Options{})
+	b := s.serving(c, f, func(context.Context, *relay.Request) error { return nil })
+	problems := make(chan error, 3)
+	c.OnError(func(err error) { problems <- err })
+	for _, code := range []string{relay.ClientGone, relay.BadRequest} {
+		f.say(`[{"op":"head","topic":"t","id":%q,"from":"A.b","done":true}]`, code)
+		ref := b.hear(`[{"op":"head","topic":"t","id":"` + code + `","to":"A.b","ref":"#","done":true}]`)
+		b.say(`[{"op":"head:error","ref":%q,"code":%q}]`, ref, code)
+	}
+	wantCode(t, <-problems, relay.BadRequest)
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -372,6 +373,20 @@ func (b *Broker) Connections() []Connection {
 		c.mu.Unlock()
 	}
 	return list
+}
+
+// maxDomains bounds the result of Domains, which must fit a message to the other members.
+const maxDomains = 1000
+
+// Domains returns the domains that have connections, sorted.
+func (b *Broker) Domains() []string {
+	domains := map[string]bool{}
+	b.mu.RLock()
+	for _, c := range b.conns {
+		domains[c.domain] = true
+	}
+	b.mu.RUnlock()
+	return slices.Sorted(maps.Keys(domains))[:min(len(domains), maxDomains)]
 }
 
 // CloseConnection closes a connection by its name, and reports whether there was one.
