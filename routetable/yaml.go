@@ -13,6 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
@@ -355,6 +356,9 @@ var yamlLine = regexp.MustCompile(`(?s)^yaml: (?:line (\d+): )?(.*)$`)
 
 // yamlError gives a syntax error a place. The parser tells the line alone: the column is that of the line's first character.
 func yamlError(err error, text string) error {
+	if known, ok := errors.AsType[*yamlsyntax.Error](yamlsyntax.Explain([]byte(text), err)); ok {
+		return place{known.Line, known.Column}.errorf("%s", known.What)
+	}
 	at := place{1, 1}
 	msg := err.Error()
 	if m := yamlLine.FindStringSubmatch(msg); m != nil {

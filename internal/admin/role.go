@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -33,9 +34,9 @@ func (r Role) String() string {
 	return fmt.Sprintf("Role(%d)", uint8(r))
 }
 
-// ParseRole reads the name of a role; the empty name is RoleNone.
+// ParseRole reads the name of a role in any letter case; the empty name is RoleNone.
 func ParseRole(name string) (Role, error) {
-	switch name {
+	switch strings.ToLower(name) {
 	case "", "none":
 		return RoleNone, nil
 	case "viewer":

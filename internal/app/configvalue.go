@@ -13,6 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -58,11 +59,14 @@ func (r valueRules) rewrite(n *yaml.Node, t reflect.Type) error {
 		return err
 	}
 	text, err := expand(n.Value)
-	if err != nil || text == n.Value {
+	if err != nil {
 		return err
 	}
-	if n.Value, n.Tag = text, "!!str"; t.Kind() == reflect.Int || t.Kind() == reflect.Bool {
-		n.Tag, n.Style = "", 0 // YAML decides by the text.
+	if text != n.Value {
+		n.Value, n.Tag = text, "!!str"
+	}
+	if t.Kind() == reflect.Int || t.Kind() == reflect.Bool {
+		n.Tag, n.Style = "", 0 // YAML decides by the text, even if a template has put it in quotes.
 	}
 	return nil
 }
@@ -79,11 +83,8 @@ func (r valueRules) rewriteSecret(n *yaml.Node) error {
 	return err
 }
 
-// curlyQuotes are what word processors make of quotes. To YAML they are a part of the value.
-const curlyQuotes = "“”„‘’‚«»"
-
 func checkQuotes(n *yaml.Node) error {
-	if first, _ := utf8.DecodeRuneInString(n.Value); n.Style == 0 && strings.ContainsRune(curlyQuotes, first) {
+	if first, _ := utf8.DecodeRuneInString(n.Value); n.Style == 0 && strings.ContainsRune(yamlsyntax.CurlyQuotes, first) {
 		return fmt.Errorf(`the value is in curly quotes (%c, %U): write straight quotes ("), or none`, first, first)
 	}
 	return nil

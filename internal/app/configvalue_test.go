@@ -72,6 +72,8 @@ func TestMistakesInValuesAreNamed(t *testing.T) {
 		"sources: [{to: 'a\u00a0'}]":  "sources[0].to: found the invisible character U+00A0",
 		"name: “a: b”":                "curly quotes",
 		"name: r\nlimits:\n\tmemory:": "line 3: column 1: YAML does not allow a tab",
+		"hops: [{send: [*]}]":         "line 1: column 16: YAML takes an unquoted *",
+		"limits: {linkCredit: '1.5'}": "expected a whole number",
 		"limits: {memory: 256m}":      "is not a size",
 
 		"hops: [{url: amqp://h, user: u, password: hunter2}]":                        "hops[0].password: a secret is not written out",
@@ -147,6 +149,27 @@ func TestAPathThatOnlyAShellWouldExpandIsWarnedOf(t *testing.T) {
 		var log strings.Builder
 		if c.warnOfMistakes(slog.New(slog.NewTextHandler(&log, nil))); strings.Contains(log.String(), "as it is written") != want {
 			t.Errorf("%s: the log has %q", text, &log)
+		}
+	}
+}
+
+func TestQuotedValuesAreRead(t *testing.T) {
+	c, err := parseConfig([]byte(`{limits: {linkCredit: "1500"}, trustLoopback: 'false', anonymousRole: Viewer}`))
+	if err != nil || c.Limits.LinkCredit != 1500 || !isOff(c.TrustLoopback) {
+		t.Fatalf("got %+v, %v", c, err)
+	}
+	if _, err := c.validate(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAVirtualHostWithoutItsPrefixGivesAWarning(t *testing.T) {
+	for name, warns := range map[string]bool{"prod": true, "/": true, "vhost:prod": false, "bus.example": false, "": false} {
+		var out strings.Builder
+		c := Config{Hops: []Hop{{URL: "amqp://h", VirtualHost: name}}}
+		c.warnOfMistakes(slog.New(slog.NewTextHandler(&out, nil)))
+		if strings.Contains(out.String(), "write vhost:"+name) != warns {
+			t.Errorf("%q: got %q", name, out.String())
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/duration"
 	"github.com/fingerpost/fingerpost/internal/web"
+	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
 )
 
 // Events configures the event router.
@@ -260,7 +261,7 @@ func readTokens(file string) ([]token, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
+		return nil, fmt.Errorf("%s: %w", file, yamlsyntax.Explain(text, err))
 	}
 	for i := range list {
 		if err := list[i].prepare(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/url"
 	"slices"
@@ -96,6 +97,17 @@ func checkIdleTimeout(d Duration) error {
 		return fmt.Errorf("%v is out of range: 1s to 24h", time.Duration(d))
 	}
 	return nil
+}
+
+// warnOfVirtualHosts logs each virtualHost that has no prefix and does not look like a host's name.
+// The configuration does not say which broker a hop is.
+func (c *Config) warnOfVirtualHosts(log *slog.Logger) {
+	for _, h := range c.Hops {
+		if h.VirtualHost != "" && !strings.ContainsAny(h.VirtualHost, ":.") {
+			log.Warn("if the hop "+h.URL+" is RabbitMQ, it ignores the virtualHost "+h.VirtualHost+" and uses its default one",
+				"do", "for RabbitMQ, write vhost:"+h.VirtualHost)
+		}
+	}
 }
 
 // hops reads the files of the hops.

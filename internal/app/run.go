@@ -109,6 +109,7 @@ func (c *Config) warnOfMistakes(log *slog.Logger) {
 	c.warnOfHomes(log)
 	c.warnOfTeamsHops(log)
 	c.warnOfLoopbackLogins(log)
+	c.warnOfVirtualHosts(log)
 	c.warnOfOtherProtocols(log)
 }
 

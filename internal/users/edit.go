@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 
 	"gopkg.in/yaml.v3"
 
@@ -84,7 +85,7 @@ func (e *Edit) setScope(u *yaml.Node) error {
 	}
 	role := ""
 	if n := lookup(u, "role"); n != nil {
-		role = n.Value
+		role = strings.ToLower(n.Value)
 	}
 	switch hasEdit := lookup(u, "edit") != nil; {
 	case (e.Edit != nil || e.EditTo != nil) && role != admin.RoleOperator.String():

@@ -1,12 +1,12 @@
 package users
 
 import (
-	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -28,8 +29,14 @@ type User struct {
 	Verifiers    []amqp.Verifier // none: by certificate only
 }
 
-// Warning says if the user's edits are limited and its messages are not. It is empty otherwise.
+// Warning says if an entry of the user's lists has spaces at its ends, or else if its edits are
+// limited and its messages are not. It is empty otherwise.
 func (u *User) Warning() string {
+	for _, entry := range slices.Concat(u.Send, u.Receive, u.Edit, u.EditTo) {
+		if strings.TrimSpace(entry) != entry {
+			return fmt.Sprintf("the entry %q of the user %q begins or ends with a space, which counts as a part of it: remove the space", entry, u.Name)
+		}
+	}
 	var flags, rights []string
 	if u.Send == nil {
 		flags, rights = append(flags, "--send"), append(rights, "send to")
@@ -145,22 +152,20 @@ var errUnknown = errors.New("unknown key")
 
 type parser struct{ name string }
 
+// at returns an error about a node. A no-break space in unquoted text is the likelier cause: it
+// makes a key or a value of what looks like indentation.
 func (p parser) at(n *yaml.Node, format string, args ...any) error {
+	if before, _, found := strings.Cut(n.Value, "\u00a0"); found && n.Style == 0 {
+		return &Error{p.name, n.Line, n.Column + utf8.RuneCountInString(before), yamlsyntax.NoBreakSpace}
+	}
 	return &Error{p.name, n.Line, n.Column, fmt.Sprintf(format, args...)}
 }
 
 // document gives the top of the text, nil where there is none.
 func (p parser) document(text []byte) (*yaml.Node, error) {
-	var doc yaml.Node
-	dec := yaml.NewDecoder(bytes.NewReader(text))
-	switch err := dec.Decode(&doc); {
-	case errors.Is(err, io.EOF):
-		return nil, nil
-	case err != nil:
+	doc, err := yamlsyntax.Decode(text)
+	if err != nil {
 		return nil, p.yamlError(err)
-	}
-	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return nil, &Error{File: p.name, What: "more than one document in the file"}
 	}
 	if len(doc.Content) != 1 || doc.Content[0].Tag == "!!null" {
 		return nil, nil
@@ -170,6 +175,9 @@ func (p parser) document(text []byte) (*yaml.Node, error) {
 
 // yamlError puts what the YAML reader says in our form.
 func (p parser) yamlError(err error) error {
+	if known, ok := errors.AsType[*yamlsyntax.Error](err); ok {
+		return &Error{p.name, known.Line, known.Column, known.What}
+	}
 	e := &Error{File: p.name, Column: 1, What: strings.TrimPrefix(err.Error(), "yaml: ")}
 	if n, _ := fmt.Sscanf(e.What, "line %d: ", &e.Line); n == 1 {
 		_, e.What, _ = strings.Cut(e.What, ": ")

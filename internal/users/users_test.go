@@ -31,6 +31,11 @@ func TestWhatIsWrongWithAUsersFile(t *testing.T) {
 		{"users: {}", "u: line 1: column 8: users: expected a list"},
 		{"- a", "u: line 1: column 1: expected a map of keys"},
 		{"users: [", "u: line 1: column 1: did not find"},
+		{"users: [{name: a, role: OPERATOR}]", ""},
+		{"users:\n  - name: a\n    send: [*]", "u: line 3: column 12: YAML takes an unquoted *"},
+		{"users:\n\t- name: a", "u: line 2: column 1: YAML does not allow a tab"},
+		{"users:\n  - name:\u00a0a", "u: line 2: column 10: YAML does not take a no-break space"},
+		{"users:\n\u00a0\u00a0- name: a", "u: line 2: column 1: YAML does not take a no-break space"},
 		{"secret: AAAA", "u: line 1: column 9: secret"},
 		{"users: []\n---\nusers: []", "u: more than one document"},
 		{"users: &a [{name: x}]\nusers: *a", `u: line 2: column 1: key "users" occurs twice`},
@@ -224,5 +229,25 @@ func TestScopeListsAreWrittenAndChecked(t *testing.T) {
 		if _, err := Parse("users.yaml", []byte("users: ["+user+"]")); err == nil {
 			t.Errorf("%s is accepted", user)
 		}
+	}
+}
+
+func TestAnEntryWithSpacesGivesAWarning(t *testing.T) {
+	f, err := Parse("u", []byte("users: [{name: a, send: [b,\u00a0c]}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := f.Users[0].Warning(); !strings.Contains(got, `"\u00a0c"`) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestAnEditReadsARoleInCapitals(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "users.yaml")
+	if err := os.WriteFile(path, []byte("users: [{name: a, role: OPERATOR}]"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Put(path, Edit{Name: "a", Edit: []string{"a/*"}}); err != nil {
+		t.Error(err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/smallfile"
+	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
 	"gopkg.in/yaml.v3"
 )
 
@@ -49,7 +50,7 @@ func decodeObjects(text []byte) (*Objects, error) {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
 	if err := d.Decode(o); err != nil && !errors.Is(err, io.EOF) {
-		return nil, plainYAML(err)
+		return nil, yamlsyntax.Explain(text, plainYAML(err))
 	}
 	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("more than one document in the file")
