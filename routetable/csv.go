@@ -22,6 +22,7 @@ type csvHeader struct {
 	offset, line int // where it begins in the text
 	separator    rune
 	keys         []string // by cell: see csvKey
+	isAligned    bool     // its cells are filled up with spaces, so those of the routes are no surprise
 }
 
 // maxTitleBytes bounds the text in which a header is looked for.
@@ -67,6 +68,7 @@ func readCSVHeader(line string) *csvHeader {
 		h := &csvHeader{separator: separator}
 		for _, cell := range cells {
 			h.keys = append(h.keys, csvKey(cell))
+			h.isAligned = h.isAligned || trimBlanks(cell) != cell
 		}
 		if slices.Contains(h.keys, "pattern") && slices.Contains(h.keys, "address") {
 			return h
@@ -213,8 +215,12 @@ func (f *File) csvRow(cells []string, h *csvHeader, line int) error {
 		if i >= len(h.keys) || h.keys[i] == "" {
 			return at.errorf("the cell %q has no header: name its column, or quote the cell that has a %q in it", shown(MaskUserinfo(cell)), h.separator)
 		}
-		if err := f.csvCell(r, h.keys[i], cell, at); err != nil {
+		key := h.keys[i]
+		if err := f.csvCell(r, key, cell, at); err != nil {
 			return err
+		}
+		if cell != cells[i] && !h.isAligned && (key == "pattern" || key == "address") {
+			f.pending = append(f.pending, "the "+key+" begins or ends with a space, and is read without it")
 		}
 	}
 	if strings.HasPrefix(r.op.Route.Pattern, "#") {

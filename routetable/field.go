@@ -197,12 +197,13 @@ func (f *File) keepField(name string, err error) {
 	f.pending = append(f.pending, fmt.Sprintf("the %s is kept as it was stored, but: %v", name, err))
 }
 
-// noteRoute turns what is pending into notices about the route that was read last.
+// noteRoute turns what is pending into notices about the route that was read last, and adds those of its spaces.
 func (f *File) noteRoute() {
+	r := &f.Routes[len(f.Routes)-1]
 	for _, what := range f.pending {
-		f.notices = append(f.notices, warning(&f.Routes[len(f.Routes)-1], what))
+		f.notices = append(f.notices, warning(r, what))
 	}
-	f.pending = nil
+	f.notices, f.pending = warnSpaces(f.notices, r), nil
 }
 
 // Notices returns those of the Warnings that are about how the file was read, and that every reader

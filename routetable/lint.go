@@ -11,7 +11,7 @@ import (
 )
 
 // Lint reports what is allowed but probably not intended: the warnings of an add, routes that can
-// never be used, cycles of names through wildcards, groups whose routes disagree, and link routes that
+// never be used, names that loop or lead too deep, groups whose routes disagree, and link routes that
 // share addresses with other routes. It costs some microseconds for each route.
 func (s *Snapshot) Lint() []Warning { return slices.Collect(s.Warnings()) }
 
@@ -35,6 +35,7 @@ func (s *Snapshot) Warnings() iter.Seq[Warning] {
 // check appends the warnings about a route. It is called for the routes in table order.
 func (l *linter) check(dst []Warning, r *Route) []Warning {
 	s, same := l.s, l.routesOf(r.Pattern)
+	dst = warnSpaces(dst, r)
 	dst = s.warnRoute(dst, r)
 	dst = warnUnindexed(dst, r)
 	dst = warnGroup(dst, r, same)
@@ -378,8 +379,11 @@ func (l *linter) rivals(p *pattern.Pattern) []*Route {
 	return k.rivals
 }
 
-// warnNames warns if a literal name leads nowhere, or back to the route.
+// warnNames warns if a name leads too deep, or back to the route, or if a literal one leads nowhere.
 func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
+	if !r.c.template.literal {
+		return l.s.warnCapturedName(dst, r)
+	}
 	if _, ok := nextName(r); !ok {
 		return dst
 	}
@@ -406,11 +410,34 @@ func (s *Snapshot) checkName(hop *Hop) string {
 	}
 	any := func(string) (string, bool) { return "", false }
 	for _, c := range s.Resolve(nil, s.LookupInto(nil, name, any), nil, any) {
-		if c.End == EndTooDeep {
-			return "the name forms a loop, or is nested too deeply: " + arrowField(c.Name)
+		if c.End == EndTooDeep || c.Depth == MaxDepth { // The hop itself is one more name.
+			return tooDeep(c.Name)
 		}
 	}
 	return ""
+}
+
+// warnCapturedName follows a sample address through a route whose address has captured text.
+func (s *Snapshot) warnCapturedName(dst []Warning, r *Route) []Warning {
+	if strings.HasPrefix(r.Address, "amqp") { // It is no name, as in most large tables.
+		return dst
+	}
+	sample, ok := r.c.pattern.Sample()
+	if !ok {
+		return dst
+	}
+	draft := draftGroup{pattern: r.c.pattern, matches: r.c.match[:], template: true}
+	none := func(string) (string, bool) { return "", false }
+	for _, c := range s.Resolve(nil, []Group{s.expandDraft(&draft, sample, 1)}, nil, none) {
+		if c.End == EndTooDeep {
+			return append(dst, warning(r, tooDeep(c.Name)))
+		}
+	}
+	return dst
+}
+
+func tooDeep(name string) string {
+	return "the name forms a loop, or is nested too deeply: " + arrowField(name) + " (a message passes at most " + strconv.Itoa(MaxDepth) + " names)"
 }
 
 // sortWarnings puts warnings in the order of their lines.

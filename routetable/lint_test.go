@@ -1,8 +1,10 @@
 package routetable
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -43,6 +45,53 @@ func TestLintFindsWhatCoversARoute(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLintFindsExactlyTheChainsThatAreTooDeep(t *testing.T) {
+	for _, form := range []struct{ pattern, address string }{{"n%d/x", "route:n%d/x"}, {"n%d/*", "route:n%d/$1"}} {
+		for names := MaxDepth - 1; names <= MaxDepth+2; names++ {
+			tb := New()
+			for i := range names + 1 {
+				address := fmt.Sprintf(form.address, i+1)
+				if i == names {
+					address = "amqp://h/q"
+				}
+				if _, err := tb.Apply(Op{Verb: VerbAdd, Route: NewRoute(fmt.Sprintf(form.pattern, i), address)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			got := tb.Snapshot().Lint()
+			if len(got) != max(0, names-MaxDepth) || len(got) > 0 && !strings.Contains(got[0].What, "too deeply") {
+				t.Errorf("%d names like %s: got %v", names, form.address, got)
+			}
+		}
+	}
+}
+
+func TestAnEditAndLintWarnOfSpaces(t *testing.T) {
+	for _, r := range []Route{NewRoute(" a", "h"), NewRoute("a*\u00a0", "h"), NewRoute("a*", "amqp://h/$1 ")} {
+		tb := New()
+		change, err := tb.Apply(Op{Verb: VerbAdd, Route: r})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range [][]Warning{change.Warnings, tb.Snapshot().Lint()} {
+			if len(got) != 1 || !strings.Contains(got[0].What, "ends with a space") {
+				t.Errorf("%q --> %q: got %v", r.Pattern, r.Address, got)
+			}
+		}
+	}
+}
+
+func TestAYAMLTableNamesStarsAndTabs(t *testing.T) {
+	for text, want := range map[string]string{
+		"routes:\n- pattern: *\n  address: h\n":   "line 2, column 12: YAML takes an unquoted *",
+		"routes:\n\t- {pattern: a, address: h}\n": "line 2, column 1: YAML does not allow a tab",
+	} {
+		if _, err := ParseFile("", []byte(text)); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
 }
 
 func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {

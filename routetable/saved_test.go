@@ -68,6 +68,7 @@ func TestSavedFilesGiveTheCleanTable(t *testing.T) {
 		{"```\n" + twoRoutes + "```\n", twoRoutes},
 		{"```yaml\nroutes:\n- {pattern: a, address: h, pick: ANY, optional: TRUE, note: null}\n```\n", "a --> h ; pick=any ; optional\n"},
 		{`{"routes": [{"pattern": "\ud83e\udd8a", "address": "h", "note": "\\ud83e\\udd8a"}]}`, `🦊 --> h ; note="\\ud83e\\udd8a"` + "\n"},
+		{"pattern , address\na       , h\n", "a --> h\n"},
 		{"a ---> h\n", "a --> h\n"},
 		{`"“a”" --> "NULL"`, "\"“a”\" --> \"NULL\"\n"},
 	}
@@ -84,7 +85,10 @@ func TestSavedFilesGiveTheCleanTable(t *testing.T) {
 func TestFilesWarnOfWhatReadsOtherwiseThanItLooks(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"a--->h\n": "a part of the pattern",
+		`" a" --> h`:                             "the pattern begins or ends with a space",
+		`- {pattern: a, address: "amqp://h/q "}`: "the address begins or ends with a space",
+		"pattern,address\n a ,h\n":               "is read without it",
+		"a--->h\n":                               "a part of the pattern",
 		"a --> h ; pick=any ; balance=weighted ; weight=0\n": "counts as 1",
 	} {
 		if got := parse(t, text).Notices(); len(got) != 1 || !strings.Contains(got[0].What, want) {
@@ -175,7 +179,7 @@ func TestOddFieldsOfTheReleaseOpen(t *testing.T) {
 			t.Fatalf("the state lacks %s, or another row:\n%s", route, want)
 		}
 	}
-	for name, notices := range map[string]int{"stored.routes": 10, "stored-all.routes": 10, "stored.yaml": 4} {
+	for name, notices := range map[string]int{"stored.routes": 11, "stored-all.routes": 11, "stored.yaml": 5} {
 		text := readText(t, dir+name)
 		f := parse(t, text)
 		if got := routesText(f); got != want || len(f.Notices()) != notices {

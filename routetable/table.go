@@ -167,10 +167,10 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 	}
 	if len(c.Added)+len(c.Updated) <= bulk {
 		for _, r := range c.Added {
-			c.Warnings = s.warnRoute(c.Warnings, r)
+			c.Warnings = s.warnRoute(warnSpaces(c.Warnings, r), r)
 		}
 		for _, r := range c.Updated {
-			c.Warnings = s.warnRoute(c.Warnings, r)
+			c.Warnings = s.warnRoute(warnSpaces(c.Warnings, r), r)
 		}
 		c.Warnings = s.warnManyUnindexed(c.Warnings, c.Added)
 	}

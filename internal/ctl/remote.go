@@ -137,8 +137,11 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 		x.Warnings[i] = lineOfFile(text, f)
 	}
 	x.Warnings = append(failures, x.Warnings...)
-	for _, w := range f.Notices() { // The router got the rows written anew, so it has seen none of this.
-		x.Warnings = append(x.Warnings, w.String())
+	told := x.Warnings
+	for _, w := range f.Notices() { // The router got the rows written anew, so it has not seen all of this.
+		if text := w.String(); !slices.Contains(told, text) {
+			x.Warnings = append(x.Warnings, text)
+		}
 	}
 	return x, nil
 }

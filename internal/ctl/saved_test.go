@@ -68,9 +68,10 @@ func TestAListLoadsAsTheTableItWas(t *testing.T) {
 123 --> amqp://h/q ; capabilities=queue ; durability=configuration
 `)
 	for _, form := range []string{"json", "yaml"} {
-		list := writeTemp(t, "list", runLine(t, []string{"--file", table, "list", "-o", form}, nil))
-		if got := runLine(t, []string{"--file", table, "diff", list}, nil); !strings.HasPrefix(got, "no difference\n") {
-			t.Errorf("-o %s: %s", form, got)
+		list, _, _ := routectl(t, "--file", table, "list", "-o", form)
+		got, errs, _ := routectl(t, "--file", table, "diff", writeTemp(t, "list", list))
+		if !strings.HasPrefix(got, "no difference\n") {
+			t.Errorf("-o %s: %s", form, got+errs)
 		}
 	}
 }

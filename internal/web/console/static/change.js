@@ -80,7 +80,7 @@ function reroutedView({ seen, rerouted, reroutedTotal }) {
 
 /** @param {{ proposal: Proposal, onCancel: () => void, onDone: () => void }} props */
 export function Review({ proposal, onCancel, onDone }) {
-  const { title, method, path, query } = proposal;
+  const { title, method, path, query, warnings = [] } = proposal;
   const [preview, setPreview] = useState(/** @type {Change & { body: object } | undefined} */ (undefined));
   const { busy, error, run } = useAction();
   const rehearse = async () => {
@@ -109,7 +109,7 @@ export function Review({ proposal, onCancel, onDone }) {
       ${
         preview
           ? html`
-            ${[...preview.warnings, ...fileWarnings(preview)].map((warning) => html`<p class="notice warning">${warning}</p>`)}
+            ${[...warnings, ...preview.warnings, ...fileWarnings(preview)].map((warning) => html`<p class="notice warning">${warning}</p>`)}
             <h3>Table</h3>
             ${totals && html`<p>${totals}</p>`}
             ${diffView({ ...preview, rows: preview.diff, total: preview.added + preview.removed + preview.updated })}

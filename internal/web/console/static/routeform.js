@@ -96,7 +96,10 @@ export function RouteForm({ route, onClose }) {
     const typed = Object.entries(values).filter(([name, value]) => value !== textOf(route, name));
     const edits = Object.fromEntries(typed.map(([name, value]) => [name, value.trim()]));
     const body = async () => ({ ops: commandsFor(route && (await readAgain(route)), edits) });
-    setProposal({ title: "Review the change", method: "POST", path: "apply", body });
+    const warnings = typed
+      .filter(([name, value]) => ["pattern", "address"].includes(name) && value !== edits[name])
+      .map(([name]) => `The ${name} begins or ends with a space, and is read without it.`);
+    setProposal({ title: "Review the change", method: "POST", path: "apply", body, warnings });
   };
   const field = (/** @type {Input} */ input) => {
     const isFlag = input.type === "checkbox";

@@ -47,6 +47,8 @@ interface Proposal {
   title: string; method: string; path: string; query?: Record<string, string>;
   /** A function makes the body anew for each preview. */
   body: object | File | (() => Promise<object>);
+  /** What the form has to say of its input. */
+  warnings?: string[];
 }
 
 interface Revision {
