@@ -71,6 +71,8 @@ type Node struct {
 	links   *linkroute.Router
 	others  otherProtocols
 
+	someHome atomic.Pointer[string] // the home of any one listener; nil if none has one
+
 	managementPlan *plan
 	releaseTable   func() // ends the claim of NewNode; nil after New
 

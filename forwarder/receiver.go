@@ -125,7 +125,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	}
 	var options engine.AttachOptions
 	if r.isTap {
-		answer.Capabilities, options.Properties = append(answer.Capabilities, capTap), wire.Map{{Key: capTap, Value: true}}
+		answer.Capabilities, options.Properties = append(answer.Capabilities, capTap), c.n.tapProperties(r)
 	}
 	target := l.Remote().Target
 	accept := func() { l.Accept(answer, target, 0, options) }

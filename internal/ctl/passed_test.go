@@ -80,3 +80,27 @@ func TestAnEditWarnsOfAVirtualHostThatClientsCanOverride(t *testing.T) {
 		t.Errorf("no warning in %q", out+errs)
 	}
 }
+
+func TestATapOnAPassedAddressWarns(t *testing.T) {
+	t.Parallel()
+	_, node, host := startNode(t)
+	expect := func(want string, args ...string) {
+		t.Helper()
+		_, errs, _ := routectl(t, append(args, "--tap", "--count", "0", "--timeout", "1ms", "--url", host)...)
+		warning, _, isAttached := strings.Cut(errs, "attached to")
+		if !isAttached || !strings.Contains(warning, want) || want == "" && warning != "" {
+			t.Errorf("%s: got %q, want %q", args, errs, want)
+		}
+	}
+	expect("", "recv", "*", "--pattern")
+	routectl(t, "add", "passed", "amqp://127.0.0.1:0", "--mode", "link", "--url", host)
+	routectl(t, "add", "routed", "null", "--url", host)
+	expect("will see nothing: a link route", "recv", "passed")
+	expect("will see nothing of the links", "recv", "*", "--pattern")
+	expect("", "recv", "other")
+	if _, err := node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", Home: "passed"}); err != nil {
+		t.Fatal(err)
+	}
+	expect("will see nothing from listeners with a home", "recv", "other")
+	expect("", "recv", "routed")
+}

@@ -22,6 +22,9 @@ const recvCredit = 100
 // tapCapability asks the router for an optional route. Its answer has a link property of that name.
 const tapCapability = "fingerpost:tap"
 
+// warningProperty is the link property in which the router tells a tap what it will not see.
+const warningProperty = "fingerpost:warning"
+
 type recvOptions struct {
 	address  string
 	pattern  bool // the address is one
@@ -101,7 +104,11 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 		return linkFailed(at, "receive from "+o.address, err)
 	}
 	if o.tap && receiver.Properties()[tapCapability] != true {
-		return no("receive from %s: %s offers no taps, and would count this receiver: upgrade it, or leave out --tap", o.address, at.addr)
+		return no("receive from %s: %s offers no taps, and would count this receiver: upgrade it, or leave out --tap. "+
+			"If this listener has a home, its broker has answered, and a tap will see nothing of the links that are passed to it", o.address, at.addr)
+	}
+	if warning, ok := receiver.Properties()[warningProperty].(string); ok {
+		fmt.Fprintln(r.env.Stderr, "warning: "+cell(warning))
 	}
 	if o.selector != "" && receiver.LinkSourceFilterValue(string(wire.SelectorFilter)) == nil {
 		return no("receive from %s: %s does not apply selectors, and would send every message: upgrade it, or leave out --selector", o.address, at.addr)
