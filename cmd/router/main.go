@@ -40,9 +40,9 @@ type flags struct {
 const help = `Router is an AMQP 1.0 message router. It looks up the address of each message in a route table, and
 sends a copy to every destination that matches. Use routectl to change the table while it runs.
 
-Without flags it listens on amqp://127.0.0.1:5672 and http://127.0.0.1:8080, and loads
-tables/default.yaml if that file exists. SIGHUP reloads the configuration. SIGTERM or Ctrl-C shuts
-the router down gracefully.
+Without flags it listens on amqp://127.0.0.1:5672 and http://127.0.0.1:8080. Without --config and
+--table it loads tables/default.yaml, if that file exists. SIGHUP reloads the configuration. SIGTERM
+or Ctrl-C shuts the router down gracefully.
 
 Every flag but --check has an environment variable, such as FINGERPOST_LISTEN for --listen and
 FINGERPOST_LOG_LEVEL for --log-level. Separate the values of a list by commas. Flags override the
