@@ -211,6 +211,9 @@ func (c *Core) handleLoadChunk(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	if total > maxChunkBytes {
+		memory.CollectIfDue() // Each chunk leaves several copies of itself.
+	}
 	return answer{status: StatusOK, body: map[string]any{"session": id, "bytes": uint64(total)}}, nil
 }
 
