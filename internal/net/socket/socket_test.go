@@ -180,8 +180,8 @@ func TestRoomGrowsWithWhatIsMoved(t *testing.T) {
 	r.Init(near, 64<<10)
 	frame := make([]byte, 40_000)
 	go func() {
-		for range 100 * len(frame) / 25_000 { // no frame ends with a write for long
-			far.Write(frame[:25_000])
+		for range 100 * len(frame) / 25_000 {
+			far.Write(frame[:25_001]) // No frame ends with a write: the reader would give its buffer back.
 		}
 		far.Close()
 	}()
