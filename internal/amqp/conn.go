@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -82,6 +83,8 @@ type Conn struct {
 	over     bool // the socket is gone: nothing is written any more
 	cause    error
 	timer    *time.Timer
+	tickAt   time.Time
+	parking  parking
 }
 
 // NewConn puts an engine on a socket. mu is the lock to use, nil for one of its own: connections of one destination that
@@ -112,7 +115,8 @@ func (h handler) Opened() {
 	h.c.opened = true
 	close(h.c.ready)
 	h.Owner.Opened()
-	h.c.timer.Reset(time.Millisecond) // the peer's idle time-out is known now
+	next, _ := h.c.Engine.Tick(time.Now()) // The peer's idle time-out is known now, and it has just been heard.
+	h.c.scheduleTick(min(next, cmp.Or(h.c.parking.patience, longestTick)))
 }
 
 // Received passes on what the owner may want to hear.
@@ -169,15 +173,21 @@ func (c *Conn) Do(f func()) {
 
 // Serve reads until the connection is over, and returns why: nil after an orderly close. It is called once.
 func (c *Conn) Serve() error {
+	c.start()
+	return c.finish(c.readLoop())
+}
+
+func (c *Conn) start() {
 	c.mu.Lock()
 	c.timer = time.AfterFunc(HandshakeTimeout, c.tick)
 	if c.Engine.Client() {
 		c.Engine.Start()
 	}
 	c.Release()
+}
 
-	err := c.readLoop()
-
+// finish ends a connection whose reading has ended for err, and returns that.
+func (c *Conn) finish(err error) error {
 	c.mu.Lock()
 	c.awaitOwner()
 	c.mute = false
@@ -201,10 +211,13 @@ func (c *Conn) Serve() error {
 }
 
 func (c *Conn) readLoop() error {
-	for hasInput := len(c.in.Bytes()) > 0; ; hasInput = false { // ListenOptions.Divert may have read some.
+	for hasInput := !c.hasRead && len(c.in.Bytes()) > 0; ; hasInput = false { // ListenOptions.Divert may have read some.
 		if !hasInput {
 			if n, err := c.in.Fill(); n == 0 {
-				return c.readError(err)
+				if err = c.handleReadFailure(err); err == nil {
+					continue
+				}
+				return err
 			}
 		}
 		c.hasRead = true
@@ -337,8 +350,14 @@ func (c *Conn) tick() {
 		c.mu.Unlock()
 		return
 	}
-	c.timer.Reset(min(next, longestTick))
+	c.scheduleTick(min(next, longestTick))
+	c.askToPark()
 	c.Release()
+}
+
+func (c *Conn) scheduleTick(after time.Duration) {
+	c.tickAt = time.Now().Add(after)
+	c.timer.Reset(after)
 }
 
 // fail ends the connection from this side; the reader wakes and cleans up. One whose reader is done ends as it is. Called under the lock.
@@ -350,7 +369,7 @@ func (c *Conn) fail(err error) {
 		c.cause = err
 		close(c.quit)
 	}
-	c.nc.SetReadDeadline(time.Unix(1, 0))
+	c.setReadDeadline(time.Unix(1, 0))
 }
 
 // Abort ends the connection at once, for err.
@@ -378,6 +397,6 @@ func (c *Conn) CloseLocked(e *engine.ConnectionError) {
 	if !c.closing {
 		c.closing = true
 		c.Engine.Close(closeError(e))
-		c.nc.SetReadDeadline(time.Now().Add(closeWait))
+		c.setReadDeadline(time.Now().Add(closeWait))
 	}
 }

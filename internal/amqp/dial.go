@@ -72,10 +72,10 @@ var errNotOpened = errors.New("the peer closed the connection before it opened")
 var ErrHungUpAfterLogin = errors.New("the peer hung up after the login: check the virtual host and the user's permissions for it")
 
 // Dial connects to a peer and waits until it has opened. Where there is neither user nor certificate, AMQP is spoken without a SASL layer
-// first, and with ANONYMOUS where the peer asks for SASL. newOwner is called for each try. The connection is served by a goroutine that ends with it.
+// first, and with ANONYMOUS where the peer asks for SASL. newOwner is called for each try. The connection is served until it ends.
 func Dial(ctx context.Context, o DialOptions, newOwner func(*Conn) Owner) (*Conn, error) {
-	if o.LoggedIn != nil {
-		o.Open = func(context.Context) (net.Conn, error) { return o.LoggedIn, nil }
+	if nc := o.LoggedIn; nc != nil {
+		o.Open = func(context.Context) (net.Conn, error) { return nc, nil }
 		return dialOnce(ctx, o, false, newOwner)
 	}
 	if o.Tokens != nil && o.SASL == nil {
@@ -100,10 +100,11 @@ func wantsSASL(err error) bool {
 func IsHangUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, socket.ErrReset) }
 
 func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*Conn) Owner) (*Conn, error) {
-	if o.Open == nil {
-		o.Open = o.open
+	open := o.Open
+	if open == nil {
+		open = o.open
 	}
-	nc, err := o.Open(ctx)
+	nc, err := open(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +116,7 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 		cfg.SASL = login
 	}
 	c := NewConn(nc, cfg, o.Lock, newOwner)
-	go c.Serve()
+	go c.serveThen(func(error) {})
 	select {
 	case <-c.Ready():
 		return c, nil

@@ -111,7 +111,7 @@ func (l *Listener) Serve(newConn func(net.Conn) *Conn, ended func(*Conn, error))
 	}
 }
 
-// serve takes one socket, on which TLS is to be agreed on unless secure is nil. Its goroutine is waited for by Close.
+// serve takes one socket, on which TLS is to be agreed on unless secure is nil. Close waits for its release.
 func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, ended func(*Conn, error)) {
 	if l.o.Accept != nil && !l.limitsSockets() && !l.o.Accept(nc) {
 		nc.Close()
@@ -127,19 +127,16 @@ func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn)
 	l.served.Add(1)
 	if secure != nil || l.o.Divert != nil {
 		l.shaking[nc] = struct{}{}
-		go func() {
-			defer l.served.Done()
-			err := l.shake(nc, secure, newConn, ended)
-			l.gone(nc, err)
-		}()
+		go l.shake(nc, secure, newConn, ended)
 		return
 	}
-	c := l.add(nc, newConn)
-	go func() {
-		defer l.served.Done()
-		l.run(c, nc, ended)
-		l.gone(nc, nil)
-	}()
+	go l.run(l.add(nc, newConn), nc, ended)
+}
+
+// release is the last step for a socket that serve has taken.
+func (l *Listener) release(socket net.Conn, err error) {
+	l.gone(socket, err)
+	l.served.Done()
 }
 
 // limitsSockets reports whether the connection limit is applied by listen.Limit. A WebSocket port
@@ -160,7 +157,7 @@ func (l *Listener) over(nc net.Conn, err error) {
 }
 
 // shake agrees on TLS, asks Divert, and serves the connection. What is known of the peer then, newConn can ask.
-func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, ended func(*Conn, error)) error {
+func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, ended func(*Conn, error)) {
 	nc, err := acceptTLS(socket, secure)
 	var first []byte
 	var isServed bool
@@ -172,15 +169,17 @@ func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.C
 	if err != nil || isServed || l.closed {
 		l.mu.Unlock()
 		socket.Close()
-		return err
+		l.release(socket, err)
+		return
 	}
 	c := l.add(nc, newConn)
 	l.mu.Unlock()
 	if c != nil {
 		c.in.Push(first)
+	} else {
+		nc.Close() // TLS says goodbye.
 	}
-	l.run(c, nc, ended)
-	return nil
+	l.run(c, socket, ended)
 }
 
 // acceptTLS returns the socket itself if secure is nil.
@@ -206,18 +205,21 @@ func (l *Listener) add(nc net.Conn, newConn func(net.Conn) *Conn) *Conn {
 	return c
 }
 
-func (l *Listener) run(c *Conn, nc net.Conn, ended func(*Conn, error)) {
+func (l *Listener) run(c *Conn, socket net.Conn, ended func(*Conn, error)) {
 	if c == nil {
-		nc.Close()
+		socket.Close()
+		l.release(socket, nil)
 		return
 	}
-	err := c.Serve()
-	l.mu.Lock()
-	delete(l.conns, c)
-	l.mu.Unlock()
-	if ended != nil {
-		ended(c, err)
-	}
+	c.serveThen(func(err error) {
+		l.mu.Lock()
+		delete(l.conns, c)
+		l.mu.Unlock()
+		if ended != nil {
+			ended(c, err)
+		}
+		l.release(socket, nil)
+	})
 }
 
 // Stop takes no more connections; those that are there live on.

@@ -146,8 +146,8 @@ func (w *Writer) run() {
 	}
 }
 
-// idleBytes is what a connection may write between two calls of Idle and still count as idle: heartbeats do.
-const idleBytes = 256
+// idleBytes is what a connection may write between two calls of Idle and still count as idle: heartbeats do, and a handshake.
+const idleBytes = 2 << 10
 
 // Idle forgets the spare buffer where next to nothing was written since the last call, and reports
 // whether that was so. It is for a clock. Called with the lock.
