@@ -46,7 +46,8 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 
 // take passes a frame of the arriving delivery on, or queues it.
 func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer, payload []byte, from *backlog) {
-	p := part{d: *arriving, transfer: *t, payload: payload}
+	var p part // A literal would be built apart, and then copied.
+	p.d, p.transfer, p.payload = *arriving, *t, payload
 	if in.Settled {
 		p.d.in = nil
 	}
@@ -84,13 +85,14 @@ func (l *link) pass(p *part) bool {
 		if !l.hasTurn(far) {
 			return false
 		}
-		t := p.transfer
+		t, state := &p.transfer, p.transfer.State
 		if l.isSender && d.txn != nil {
 			t.State = d.stateWithID(t.State, d.txn.brokerID)
 		} else if l.acquiresIn != nil && wire.PeekState(t.State) == wire.Transactional {
 			t.State = d.stateWithID(t.State, l.acquiresIn.id[:])
 		}
-		n, done := to.SendPart(&d.out, &t, p.payload)
+		n, done := to.SendPart(&d.out, t, p.payload)
+		t.State = state // The part may have to wait, and the other state is in Client.scratch.
 		if p.payload = p.payload[n:]; d.isWaiting && (n > 0 || done) {
 			d.begin(far)
 		}

@@ -103,42 +103,34 @@ type Target struct {
 
 // Flow tells the state of a session, and of a link where HasHandle (AMQP 1.0 part 2, 2.7.4).
 type Flow struct {
-	NextIncomingID    uint32
-	HasNextIncomingID bool
-	IncomingWindow    uint32 // frames
-	NextOutgoingID    uint32
-	OutgoingWindow    uint32 // frames
-	Handle            uint32
-	HasHandle         bool
-	DeliveryCount     uint32
-	HasDeliveryCount  bool
-	LinkCredit        uint32 // messages
-	HasLinkCredit     bool
-	Available         uint32 // messages
-	HasAvailable      bool
-	Drain             bool
-	Echo              bool
-	Properties        Map
+	NextIncomingID uint32
+	IncomingWindow uint32 // frames
+	NextOutgoingID uint32
+	OutgoingWindow uint32 // frames
+	Handle         uint32
+	DeliveryCount  uint32
+	LinkCredit     uint32 // messages
+	Available      uint32 // messages
+	Properties     Map
+
+	HasNextIncomingID, HasHandle, HasDeliveryCount, HasLinkCredit, HasAvailable bool
+
+	Drain, Echo bool
 }
 
 // Transfer begins or continues a delivery; the payload follows it in the frame (AMQP 1.0 part 2, 2.7.5).
+// It is copied for every frame that is passed, so the fields stand by their size.
 type Transfer struct {
-	Handle           uint32
-	DeliveryID       uint32
-	HasDeliveryID    bool
-	Tag              []byte // Parse: aliases the input
-	HasTag           bool
-	MessageFormat    uint32
-	HasMessageFormat bool
-	Settled          bool
-	HasSettled       bool
-	More             bool
-	RcvSettleMode    uint8
-	HasRcvSettleMode bool
-	State            []byte // encoded delivery state, nil if absent; Parse: aliases the input
-	Resume           bool
-	Aborted          bool
-	Batchable        bool
+	Tag           []byte // Parse: aliases the input
+	State         []byte // encoded delivery state, nil if absent; Parse: aliases the input
+	Handle        uint32
+	DeliveryID    uint32
+	MessageFormat uint32
+	RcvSettleMode uint8
+
+	HasDeliveryID, HasTag, HasMessageFormat, HasSettled, HasRcvSettleMode bool
+
+	Settled, More, Resume, Aborted, Batchable bool
 }
 
 // Disposition tells the state of deliveries First to Last (AMQP 1.0 part 2, 2.7.6).

@@ -62,7 +62,17 @@ type State struct {
 //
 // Cost: about 10 ns where the descriptor is a smallulong; no allocation.
 func PeekState(raw []byte) StateKind {
-	if len(raw) == 0 || raw[0] == fmtNull {
+	if len(raw) == 0 { // This much is inlined: most transfers have no state.
+		return StateNone
+	}
+	return peekState(raw)
+}
+
+func peekState(raw []byte) StateKind {
+	if string(raw) == EncodedAccepted {
+		return Accepted
+	}
+	if raw[0] == fmtNull {
 		return StateNone
 	}
 	code, _, bad := descriptor(raw, 0)
