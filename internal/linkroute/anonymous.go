@@ -226,7 +226,7 @@ func (l *link) viewFor(address string) *view {
 	}
 	ch, _ := c.choiceFor(v, &c.home, new(c.Naming().subjectFor(address, true)))
 	if slices.ContainsFunc(c.brokers, func(b *broker) bool {
-		return b.Key != "" && len(b.ends) > 0 && slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == b.Key })
+		return b.Key != "" && b.ends.Len() > 0 && slices.ContainsFunc(ch.all, func(d destination) bool { return d.key == b.Key })
 	}) {
 		return v
 	}

@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/smallmap"
 )
 
 // broker is a client's own connection to one broker. Links that the broker attaches are refused.
@@ -28,7 +28,7 @@ type broker struct {
 	dialled  chan struct{} // closed when conn or failure is set
 	gone     chan struct{} // closed when the connection is over
 
-	ends         map[*farEnd]struct{}
+	ends         smallmap.Map[*farEnd, struct{}]
 	detaching    map[string]*farEnd // by name: those of ends whose detach has had no answer
 	transactions int                // counts those that belong to it
 	hasServed    bool               // the client has had its open, or a link of it
@@ -85,7 +85,7 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 // addBroker returns a connection that is yet to be dialled.
 func (c *Client) addBroker(to Broker) *broker {
 	b := &broker{Broker: to, c: c, dialled: make(chan struct{}), gone: make(chan struct{})}
-	b.ends, b.detaching = map[*farEnd]struct{}{}, map[string]*farEnd{}
+	b.detaching = map[string]*farEnd{}
 	if b.Key != "" {
 		b.hop = c.r.useHop(b.Name)
 	}
@@ -103,12 +103,11 @@ func (c *Client) addressesOf(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 		config := engine.Config{ContainerID: c.conn.Engine.Remote().ContainerID, IdleTimeout: -1}
 		return []amqp.DialOptions{{LoggedIn: nc, Lock: c.conn.Mutex(), Engine: config}}, nil
 	}
-	addresses, err := c.dialOptions(b)
-	if err == nil && c.login.early != nil && c.login.earlyKey == b.Key {
-		addresses = addresses[:1]
-		addresses[0].LoggedIn, c.login.early = c.login.early, nil
+	if early := c.login.early; early != nil && c.login.earlyKey == b.Key {
+		c.login.early = nil
+		return c.onBehalf(b, early), nil
 	}
-	return addresses, err
+	return c.dialOptions(b)
 }
 
 // dial runs until the broker has opened, or cannot be reached. It first waits for the client's previous
@@ -232,7 +231,7 @@ func (b *broker) Opened() {
 	}
 	b.scheduleRenewal()
 	byAge := func(x, y *farEnd) int { return cmp.Compare(x.serial, y.serial) }
-	for _, far := range slices.SortedFunc(maps.Keys(b.ends), byAge) {
+	for _, far := range slices.SortedFunc(b.ends.Keys, byAge) {
 		far.attach()
 	}
 }
@@ -277,7 +276,7 @@ func (b *broker) isEnding() bool { return b.isClosing || b.failure != nil }
 
 // isVital reports whether the client has anything at the broker.
 func (b *broker) isVital() bool {
-	for far := range b.ends {
+	for far := range b.ends.All {
 		if far.isVital() && (far.isAttached || far == far.link.far) { // A link may move before its attach is answered.
 			return true
 		}
@@ -295,8 +294,8 @@ func (b *broker) isHome() bool {
 func (b *broker) remove(cause error) {
 	c := b.c
 	c.brokers = slices.DeleteFunc(c.brokers, func(x *broker) bool { return x == b })
-	for _, s := range c.sessions {
-		delete(s.far, b)
+	for _, s := range c.sessions.All {
+		s.far.Delete(b)
 	}
 	if b.hop != nil {
 		c.r.releaseHop(b.hop)
@@ -305,7 +304,7 @@ func (b *broker) remove(cause error) {
 	if b.hasPredecessor() && !b.isClosing { // Some brokers refuse a connection only after their open.
 		b.renewal.replaces.restore(cmp.Or(cause, errors.New("the broker has closed the new connection")))
 	}
-	for far := range b.ends {
+	for far := range b.ends.All {
 		far.handleBrokerGone(cause)
 	}
 	b.renewal.replaces = nil
@@ -317,7 +316,7 @@ const lingerUnused = time.Second
 func (c *Client) closeUnusedBrokers() {
 	for _, b := range c.brokers {
 		switch {
-		case len(b.ends) > 0 || b.transactions > 0:
+		case b.ends.Len() > 0 || b.transactions > 0:
 			b.unusedSince = time.Time{}
 		case b.isHome():
 			b.unusedSince = time.Time{}

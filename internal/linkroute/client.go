@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/smallmap"
 )
 
 // Host is the node's side of a client's connection. Its methods are called under the lock.
@@ -54,7 +55,7 @@ type Client struct {
 	login   login
 	claims  map[string]bool // see ClaimsMessage; valid for view
 
-	sessions      map[*engine.Session]*session
+	sessions      smallmap.Map[*engine.Session, *session]
 	changing      []*session // those that are ending or have moving links
 	stalled       []*session // those to which a broker has closed its window
 	orders        []*order   // those in which frames wait
@@ -86,7 +87,7 @@ type Client struct {
 func (r *Router) NewClient(home string, host Host) *Client {
 	c := &Client{
 		r: r, host: host, view: r.view(), meter: memory.Meter{Account: r.Memory},
-		sessions: map[*engine.Session]*session{}, temporary: map[string]*farEnd{}, transactions: map[uint64]*transaction{},
+		temporary: map[string]*farEnd{}, transactions: map[uint64]*transaction{},
 	}
 	if c.home.name = home; home == "" {
 		c.phase = open
@@ -111,8 +112,8 @@ func (c *Client) Messages() (received, sent uint64) { return c.received, c.sent 
 
 func (c *Client) allLinks() iter.Seq[*link] {
 	return func(yield func(*link) bool) {
-		for _, s := range c.sessions {
-			for l := range s.links {
+		for _, s := range c.sessions.All {
+			for l := range s.links.All {
 				if !yield(l) {
 					return
 				}
@@ -264,7 +265,7 @@ func (c *Client) beginClosing() {
 		return
 	}
 	c.phase = closing
-	for _, s := range c.sessions {
+	for _, s := range c.sessions.All {
 		s.handleEnd(nil)
 	}
 }

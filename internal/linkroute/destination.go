@@ -280,6 +280,8 @@ func (c *Client) homeIn(v *view, choose func(choice) []destination) home {
 func (h *home) settleAt(key string) {
 	if i := indexOf(h.order, place{key: key}); i >= 0 {
 		h.at = placeAt(h.order, i)
-		h.order = slices.Concat(h.order[i:i+1], h.order[:i], h.order[i+1:])
+		if i > 0 {
+			h.order = slices.Concat(h.order[i:i+1], h.order[:i], h.order[i+1:])
+		}
 	}
 }

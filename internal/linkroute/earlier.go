@@ -9,7 +9,7 @@ import "slices"
 // earlierTable is the table that a session has yet to leave, with the client's home in it.
 type earlierTable struct {
 	view *view // nil if the session has none
-	home home
+	home *home
 }
 
 // needsEarlierTable reports whether the session has something that an earlier table has placed.
@@ -18,7 +18,7 @@ func (s *session) needsEarlierTable() bool { return s.transactions > 0 || len(s.
 // keepTable is called before the client follows a new table.
 func (s *session) keepTable() {
 	if s.earlier.view == nil {
-		s.earlier = earlierTable{s.c.view, s.c.home}
+		s.earlier = earlierTable{s.c.view, new(s.c.home)}
 	}
 }
 
@@ -50,7 +50,7 @@ func (l *link) earlierChoice(present choice) choice {
 	if s.earlier.view == nil || slices.ContainsFunc(present.all, isTransacting) {
 		return choice{}
 	}
-	earlier, _ := l.c.choiceFor(s.earlier.view, &s.earlier.home, &l.subject)
+	earlier, _ := l.c.choiceFor(s.earlier.view, s.earlier.home, &l.subject)
 	if i := slices.IndexFunc(earlier.all, isTransacting); i >= 0 {
 		return choice{all: earlier.all[i : i+1]}
 	}
@@ -60,7 +60,7 @@ func (l *link) earlierChoice(present choice) choice {
 // awaitsLateLink reports whether a link is being attached where an earlier table leads. The session's
 // move waits for it, because its first message may belong to a transaction.
 func (s *session) awaitsLateLink() bool {
-	for l := range s.links {
+	for l := range s.links.All {
 		if !l.isAnswered && l.next != nil && l.move.view != s.c.view && s.transactsAt(l.next.key) {
 			return true
 		}

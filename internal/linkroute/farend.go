@@ -67,6 +67,9 @@ func (far *farEnd) connect() {
 	far.session, far.engine = nil, nil
 	far.setPlacement(placeAt(far.candidates, far.tried))
 	far.tried++
+	if far.tried == len(far.candidates) {
+		far.candidates = nil // The placement has the last.
+	}
 	b := far.keptBroker()
 	if b == nil {
 		var err *wire.Error
@@ -76,7 +79,8 @@ func (far *farEnd) connect() {
 			return
 		}
 	}
-	far.broker, far.hop, b.ends[far] = b, b.hop, struct{}{}
+	far.broker, far.hop = b, b.hop
+	b.ends.Put(far, struct{}{})
 	if b.hop != nil {
 		b.hop.links.Add(1)
 	}
@@ -279,7 +283,7 @@ func (far *farEnd) handleBrokerGone(cause error) {
 
 func (far *farEnd) leaveBroker() {
 	if b := far.broker; b != nil {
-		delete(b.ends, far)
+		b.ends.Delete(far)
 		if far.engine != nil && b.detaching[far.engine.Name()] == far {
 			delete(b.detaching, far.engine.Name())
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/smallmap"
 	"github.com/fingerpost/fingerpost/internal/survey"
 )
 
@@ -56,7 +57,7 @@ type linkFeed struct {
 	subject      subject                // with the address of a dynamic node
 	traits       survey.Traits          // of its attach
 	subscription *survey.SubscriptionID // without the hop; nil unless the link is durable
-	usages       map[usageKey]*usage
+	usages       smallmap.Map[usageKey, *usage]
 	target       *target // of the message that an anonymous sender is about to pass
 }
 
@@ -128,13 +129,10 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 		return nil
 	}
 	c, key := l.c, usageKey{far.key, s.address, far.address}
-	if u := l.feed.usages[key]; u != nil {
+	if u := l.feed.usages.Get(key); u != nil {
 		return u
 	}
-	if l.feed.usages == nil {
-		l.feed.usages = map[usageKey]*usage{}
-	}
-	if len(l.feed.usages)%maxTargets == maxTargets-1 {
+	if l.feed.usages.Len()%maxTargets == maxTargets-1 {
 		l.leaveUsages(func(u *usage) bool { return u.open == 0 })
 	}
 	traits.Kind = far.kindOf(s, traits.Kind)
@@ -146,7 +144,7 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 		IsSender: l.isSender, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
 		Node: clip(cmp.Or(far.address, s.name)),
 	}, time.Now())}
-	l.feed.usages[key] = u
+	l.feed.usages.Put(key, u)
 	return u
 }
 
@@ -167,11 +165,11 @@ func (far *farEnd) kindOf(s *subject, shown survey.Kind) survey.Kind {
 }
 
 func (l *link) leaveUsages(which func(*usage) bool) {
-	for key, u := range l.feed.usages {
+	for key, u := range l.feed.usages.All {
 		if which(u) {
 			u.hasLeft = true
 			l.c.r.Survey.Leave(u.tally)
-			delete(l.feed.usages, key)
+			l.feed.usages.Delete(key)
 		}
 	}
 }
@@ -275,7 +273,7 @@ func (l *link) addTo(census *survey.Census) {
 		holdup = l.holdup()
 	}
 	uses := map[*survey.Tally]bool{} // Folded addresses share a tally.
-	for _, u := range l.feed.usages {
+	for _, u := range l.feed.usages.All {
 		census.Unsettled[u.tally] += u.open
 		if isAttached && !uses[u.tally] && l.isUsing(u) {
 			uses[u.tally] = true

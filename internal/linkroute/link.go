@@ -89,7 +89,8 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	}
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
-	s.links[l], l.anonymous.view, l.anonymous.attachedAt = struct{}{}, cmp.Or(s.earlier.view, c.view), attachedAt
+	s.links.Put(l, struct{}{})
+	l.anonymous.view, l.anonymous.attachedAt = cmp.Or(s.earlier.view, c.view), attachedAt
 	el.SetRelay(l)
 	l.connectFirst()
 	l.checkOutage()
@@ -304,7 +305,7 @@ func (l *link) forget() {
 	}
 	delete(l.c.temporary, l.created)
 	l.unshareCreated()
-	delete(l.s.links, l)
+	l.s.links.Delete(l)
 	l.surveyEnd()
 	l.noteChange()
 }

@@ -22,13 +22,13 @@ type login struct {
 
 	// early is the connection to the home on which the broker has accepted the login. Its open has to
 	// wait for the client's.
-	early    net.Conn
+	early    []amqp.DialOptions // one, with LoggedIn
 	earlyKey string
 }
 
 func (l *login) closeEarly() {
 	if l.early != nil {
-		l.early.Close()
+		l.early[0].LoggedIn.Close()
 		l.early = nil
 	}
 }
@@ -73,7 +73,8 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		tried = d.broker.Name
 		switch err = failure; {
 		case err == nil:
-			c.login.early, c.login.earlyKey = nc, d.key
+			addresses[0].LoggedIn = nc
+			c.login.early, c.login.earlyKey = addresses[:1], d.key
 			c.home.settleAt(d.key)
 			return nil
 		case errors.Is(err, amqp.ErrInsecurePlain), who.IsAnonymous() && errors.Is(err, engine.ErrProtocolHeader):
@@ -261,6 +262,11 @@ func (c *Client) dialOptions(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 	if err != nil {
 		return nil, unauthorized("%v", err)
 	}
+	return c.onBehalf(b, addresses), nil
+}
+
+// onBehalf puts the client's login and open into a broker's addresses, as far as they are known.
+func (c *Client) onBehalf(b *Broker, addresses []amqp.DialOptions) []amqp.DialOptions {
 	theirs := c.conn.Engine.Remote()
 	for i := range addresses {
 		o := &addresses[i]
@@ -278,5 +284,5 @@ func (c *Client) dialOptions(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 			o.Engine.Hostname = theirs.Hostname
 		}
 	}
-	return addresses, nil
+	return addresses
 }

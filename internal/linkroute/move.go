@@ -87,14 +87,14 @@ func (c *Client) follow() {
 	if c.followSoon(); !c.isStale && (c.home.name == "" || c.home.order != nil || c.home.problem != nil) {
 		return
 	}
-	for _, s := range c.sessions {
+	for _, s := range c.sessions.All {
 		s.keepTable()
 	}
 	c.view, c.isStale, c.claims = c.r.view(), false, nil
 	c.home = c.homeIn(c.view, c.order)
-	for _, s := range c.sessions {
+	for _, s := range c.sessions.All {
 		s.isPinned = s.hasPinnedLink()
-		for l := range s.links {
+		for l := range s.links.All {
 			l.follow()
 		}
 	}
@@ -102,7 +102,7 @@ func (c *Client) follow() {
 		l.forgetTargets()
 		l.pump()
 	}
-	for _, s := range c.sessions {
+	for _, s := range c.sessions.All {
 		s.releaseTable()
 	}
 }
@@ -316,13 +316,13 @@ func (s *session) advanceMove() bool {
 	}
 	if len(m.links) == 0 {
 		s.releaseTable()
-		for l := range s.links {
+		for l := range s.links.All {
 			l.forgetTargets()
 		}
 	}
 	if !m.sendersRetireBy.IsZero() && s.c.hasCome(m.sendersRetireBy) {
 		m.sendersRetireBy = time.Time{}
-		for l := range s.links {
+		for l := range s.links.All {
 			l.pump()
 		}
 	}

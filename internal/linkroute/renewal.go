@@ -136,7 +136,7 @@ func (s *session) hasPinnedLink() bool {
 	if !slices.ContainsFunc(s.c.brokers, (*broker).isLeft) {
 		return false
 	}
-	for l := range s.links {
+	for l := range s.links.All {
 		if far := l.main(); far != nil && far.isOutdated() && !l.canReconnect(far) {
 			return true
 		}
@@ -212,10 +212,10 @@ func (far *farEnd) keptBroker() *broker {
 
 // uses reports whether the session has an open transaction on a connection, or a link that works there.
 func (s *session) uses(b *broker) bool {
-	if bs := s.far[b]; bs != nil && bs.coordinator != nil && len(bs.coordinator.transactions) > 0 {
+	if bs := s.far.Get(b); bs != nil && bs.coordinator != nil && len(bs.coordinator.transactions) > 0 {
 		return true
 	}
-	for l := range s.links {
+	for l := range s.links.All {
 		worksThere := func(far *farEnd) bool { return far.broker == b && (far.isWorking() || far == l.transactedStandby()) }
 		if slices.ContainsFunc(l.ends, worksThere) {
 			return true

@@ -6,14 +6,15 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/smallmap"
 )
 
 // session is a session of the client that has, or has had, a passed link or a coordinator.
 type session struct {
 	c       *Client
 	engine  *engine.Session
-	links   map[*link]struct{}
-	far     map[*broker]*brokerSession
+	links   smallmap.Map[*link, struct{}]
+	far     smallmap.Map[*broker, *brokerSession]
 	backlog backlog // of what the client has sent
 
 	coordinators int // counts the client's coordinator links
@@ -39,18 +40,19 @@ type brokerSession struct {
 }
 
 func (c *Client) sessionOf(es *engine.Session) *session {
-	s := c.sessions[es]
+	s := c.sessions.Get(es)
 	if s == nil {
-		s = &session{c: c, engine: es, links: map[*link]struct{}{}, far: map[*broker]*brokerSession{}}
+		s = &session{c: c, engine: es}
 		s.backlog = backlog{session: es, direction: &c.toBrokers}
-		c.sessions[es], es.OnEnd = s, s.handleEnd
+		c.sessions.Put(es, s)
+		es.OnEnd = s.handleEnd
 	}
 	return s
 }
 
 // at returns the session's counterpart at a broker that is connected, and begins it if necessary.
 func (s *session) at(b *broker) (*brokerSession, *wire.Error) {
-	if bs := s.far[b]; bs != nil && !bs.engine.Ended() {
+	if bs := s.far.Get(b); bs != nil && !bs.engine.Ended() {
 		return bs, nil
 	}
 	es, err := b.conn.Engine.Begin()
@@ -58,7 +60,8 @@ func (s *session) at(b *broker) (*brokerSession, *wire.Error) {
 		return nil, errorOf(err)
 	}
 	bs := &brokerSession{s: s, broker: b, engine: es, backlog: backlog{session: es, direction: &s.c.toClient}}
-	s.far[b], es.OnEnd, es.OnStall = bs, bs.handleEnd, s.noteStall
+	s.far.Put(b, bs)
+	es.OnEnd, es.OnStall = bs.handleEnd, s.noteStall
 	return bs, nil
 }
 
@@ -77,7 +80,7 @@ func (bs *brokerSession) handleEnd(e *wire.Error) {
 	if bs.endError = withoutHost(e); bs.s.isEnding() || !bs.broker.conn.Engine.IsOpen() {
 		return
 	}
-	for far := range bs.broker.ends {
+	for far := range bs.broker.ends.All {
 		if far.session == bs && far.isVital() {
 			bs.s.handleEnd(nil)
 			bs.s.engine.EndWith(bs.endError)
@@ -97,7 +100,7 @@ func (s *session) noteStall() {
 // RabbitMQ does in an alarm. It reports whether all brokers' windows are open.
 func (s *session) followWindows() (areOpen bool) {
 	areOpen, s.backlog.isStalled = true, false
-	for _, bs := range s.far {
+	for _, bs := range s.far.All {
 		if bs.engine.IsStalled() {
 			areOpen, s.backlog.isStalled = false, s.backlog.isStalled || s.sendsBy(bs)
 		}
@@ -109,7 +112,7 @@ func (s *session) followWindows() (areOpen bool) {
 // sendsBy reports whether a sender works in a broker's session. One that has left a broker in alarm does not.
 func (s *session) sendsBy(bs *brokerSession) bool {
 	worksThere := func(far *farEnd) bool { return far.session == bs && far.isWorking() }
-	for l := range s.links {
+	for l := range s.links.All {
 		if l.isSender && slices.ContainsFunc(l.ends, worksThere) {
 			return true
 		}
@@ -145,18 +148,18 @@ func (s *session) advanceEnd() bool {
 		}
 		return false
 	}
-	for l := range s.links {
+	for l := range s.links.All {
 		l.forget()
 	}
 	isOver := true
-	for _, bs := range s.far {
+	for _, bs := range s.far.All {
 		if c.phase == open && bs.broker.conn.Engine.IsOpen() {
 			bs.engine.EndWith(s.endError)
 			isOver = isOver && (bs.engine.IsOver() || !bs.broker.hasServed)
 		}
 	}
 	if isOver = isOver || isLate; isOver {
-		delete(c.sessions, s.engine)
+		c.sessions.Delete(s.engine)
 	}
 	return isOver
 }
@@ -165,7 +168,7 @@ func (s *session) advanceEnd() bool {
 // may take the senders' last messages only when another consumer has had those.
 func (c *Client) detachEndedReceivers() {
 	for _, b := range c.brokers {
-		for far := range b.ends {
+		for far := range b.ends.All {
 			if !far.isSender && far.session != nil && far.session.s.isEnding() {
 				far.detach(false, nil)
 			}

@@ -113,12 +113,12 @@ func (far *farEnd) isStandby() bool {
 
 // servesOnlyStandbys reports whether the connection has far ends, and the client works by none.
 func (b *broker) servesOnlyStandbys() bool {
-	for far := range b.ends {
+	for far := range b.ends.All {
 		if !far.isStandby() {
 			return false
 		}
 	}
-	return len(b.ends) > 0
+	return b.ends.Len() > 0
 }
 
 // transactedStandby returns the far end of a subscription's standby if the link needs transactions, and

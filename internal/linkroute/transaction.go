@@ -135,7 +135,7 @@ func (c *Client) advanceTransactions() {
 		c.progressed = slices.Delete(c.progressed, 0, 1)
 		t.passWaiting()
 		for _, s := range t.sessions {
-			for l := range s.links {
+			for l := range s.links.All {
 				l.passAcquiring()
 				if !l.queue.isEmpty() || l.isClosing() {
 					l.pump()
@@ -200,7 +200,7 @@ func (t *transaction) finish(state []byte) {
 		s.transactions--
 		s.move.progress++
 		s.releaseTable()
-		for l := range s.links { // A listener begins its next transaction before it sends again.
+		for l := range s.links.All { // A listener begins its next transaction before it sends again.
 			l.forgetTargets()
 		}
 	}

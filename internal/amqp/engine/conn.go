@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/smallmap"
 )
 
 type phase uint8
@@ -37,12 +38,12 @@ type Conn struct {
 	peerMaxFrame uint32
 
 	// Sessions by the peer's channel and by ours. The last one used is kept at hand.
-	byRemote map[uint16]*Session
-	byLocal  map[uint16]*Session
+	byRemote smallmap.Map[uint16, *Session]
+	byLocal  smallmap.Map[uint16, *Session]
 	last     *Session
 
 	// Links by name, of our role.
-	senders, receivers map[string]*Link
+	senders, receivers smallmap.Map[string, *Link]
 
 	out      output
 	stalled  []*Link    // links that could not send for want of window or output room
@@ -333,6 +334,7 @@ func (c *Conn) handleOpen(body []byte) error {
 		return err
 	}
 	c.phase = phaseOpened
+	c.cfg.Mechanisms, c.cfg.Answer = nil, nil // They have served, and the connection may last long.
 	c.sendOpen()
 	c.h.Opened()
 	return nil
@@ -443,14 +445,14 @@ func (c *Conn) Terminate(err error) {
 // failed, to learn of them before it has written the close. Terminate calls it in any case.
 func (c *Conn) DropSessions() {
 	encoded := len(c.out.buf)
-	for _, s := range c.byLocal {
+	for _, s := range c.byLocal.All {
 		s.ended = true
 		s.drop(nil, c.closeErr)
 	}
 	c.out.buf = c.out.buf[:encoded] // No frame may follow the close, whatever the handler did.
 	c.owed.waiting = nil
-	clear(c.byLocal)
-	clear(c.byRemote)
+	c.byLocal.Clear()
+	c.byRemote.Clear()
 	c.last = nil
 }
 

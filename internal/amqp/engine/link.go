@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/smallmap"
 )
 
 // The roles of a link's end, ours.
@@ -107,16 +108,12 @@ func (s *Session) newLink(name string, role wire.Role) *Link {
 	if role == RoleReceiver {
 		s.receivers++
 	}
-	names := s.c.namesOf(role)
-	if *names == nil {
-		*names = map[string]*Link{}
-	}
-	(*names)[name] = l
+	s.c.namesOf(role).Put(name, l)
 	return l
 }
 
 // namesOf gives the links of one role by their names.
-func (c *Conn) namesOf(role wire.Role) *map[string]*Link {
+func (c *Conn) namesOf(role wire.Role) *smallmap.Map[string, *Link] {
 	if role == RoleSender {
 		return &c.senders
 	}
@@ -200,7 +197,7 @@ func (c *Conn) handleAttach(ch uint16, body []byte) error {
 		return sessionErr(wire.CondFrameSizeTooSmall, "the answer to this attach is larger than max-frame-size %d", c.peerMaxFrame)
 	}
 	role := !a.Role // ours
-	old := (*c.namesOf(role))[a.Name]
+	old := c.namesOf(role).Get(a.Name)
 	if old != nil && old.isLocal && !old.hasRemote && old.s == s {
 		return c.attachAnswered(s, old, a)
 	}
@@ -421,8 +418,8 @@ func (l *Link) freeHandle() {
 }
 
 func (l *Link) forgetName() {
-	if names := *l.s.c.namesOf(l.role); names[l.name] == l {
-		delete(names, l.name)
+	if names := l.s.c.namesOf(l.role); names.Get(l.name) == l {
+		names.Delete(l.name)
 	}
 }
 

@@ -67,7 +67,7 @@ func (s *Session) AttachRelayed(a *wire.Attach, r Relay) (*Link, error) {
 }
 
 // HasLink reports whether a link of our role has the name.
-func (c *Conn) HasLink(name string, role wire.Role) bool { return (*c.namesOf(role))[name] != nil }
+func (c *Conn) HasLink(name string, role wire.Role) bool { return c.namesOf(role).Get(name) != nil }
 
 // AnswerRelayed answers the peer's attach with a, whose name, handle, role and delivery count it sets.
 // It returns false, and sends nothing, if a is too large for the peer's frames.

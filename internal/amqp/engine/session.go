@@ -102,7 +102,7 @@ func (c *Conn) session(ch uint16) *Session {
 	if s := c.last; s != nil && s.remote == ch && s.hasRemote {
 		return s
 	}
-	s := c.byRemote[ch]
+	s := c.byRemote.Get(ch)
 	if s != nil {
 		c.last = s
 	}
@@ -127,18 +127,15 @@ func (c *Conn) newSession() (*Session, bool) {
 	if c.phase < phaseOpened {
 		limit = uint32(c.cfg.ChannelMax)
 	}
-	if uint32(len(c.byLocal)) > limit {
+	if uint32(c.byLocal.Len()) > limit {
 		return nil, false
 	}
-	ch := uint16(len(c.byLocal))
-	for c.byLocal[ch] != nil {
+	ch := uint16(c.byLocal.Len())
+	for c.byLocal.Get(ch) != nil {
 		ch = uint16((uint32(ch) + 1) % (limit + 1))
 	}
 	s := &Session{c: c, local: ch, window: c.cfg.Window, wanted: c.cfg.Window, told: c.cfg.Window, most: c.cfg.Window}
-	if c.byLocal == nil {
-		c.byLocal = map[uint16]*Session{}
-	}
-	c.byLocal[ch] = s
+	c.byLocal.Put(ch, s)
 	return s, true
 }
 
@@ -156,7 +153,7 @@ func (c *Conn) Begin() (*Session, error) {
 }
 
 // Sessions returns the number of channels in use.
-func (c *Conn) Sessions() int { return len(c.byLocal) }
+func (c *Conn) Sessions() int { return c.byLocal.Len() }
 
 func (s *Session) sendBegin() {
 	b := wire.Begin{
@@ -177,12 +174,12 @@ func (c *Conn) handleBegin(ch uint16, body []byte) error {
 	if ch > c.cfg.ChannelMax {
 		return connErr(wire.CondFramingError, "channel %d is above channel-max %d", ch, c.cfg.ChannelMax)
 	}
-	if c.byRemote[ch] != nil {
+	if c.byRemote.Get(ch) != nil {
 		return connErr(wire.CondNotAllowed, "begin on channel %d, which is in use", ch)
 	}
 	var s *Session
 	if b.HasRemoteChannel {
-		s = c.byLocal[b.RemoteChannel]
+		s = c.byLocal.Get(b.RemoteChannel)
 		if s == nil || s.hasRemote {
 			return connErr(wire.CondNotAllowed, "begin answers channel %d, which has no pending begin", b.RemoteChannel)
 		}
@@ -197,10 +194,7 @@ func (c *Conn) handleBegin(ch uint16, body []byte) error {
 	s.told, s.most = s.nextIn+c.cfg.Window, s.nextIn+c.cfg.Window
 	s.setRemoteWindow(b.IncomingWindow - min(b.IncomingWindow, s.nextOut-s.initialOut))
 	s.remoteHandleMax = b.HandleMax
-	if c.byRemote == nil {
-		c.byRemote = map[uint16]*Session{}
-	}
-	c.byRemote[ch] = s
+	c.byRemote.Put(ch, s)
 	if !b.HasRemoteChannel {
 		s.sendBegin()
 	}
@@ -221,7 +215,7 @@ func (s *Session) Links() int { return len(s.links) }
 func (s *Session) Receivers() int { return s.receivers }
 
 // IsOver reports whether both ends have ended the session, or its connection is over.
-func (s *Session) IsOver() bool { return s.c.byLocal[s.local] != s }
+func (s *Session) IsOver() bool { return s.c.byLocal.Get(s.local) != s }
 
 // End ends the session; err (which may be nil) goes to the peer.
 func (s *Session) End(err *SessionError) {
@@ -270,12 +264,12 @@ func (c *Conn) handleEnd(ch uint16, body []byte) error {
 		s.drop(e.Error, why)
 		c.answer(func() {
 			c.sendPerformative(s.local, (&wire.End{}).Append)
-			delete(c.byLocal, s.local)
+			c.byLocal.Delete(s.local)
 		})
 	} else {
-		delete(c.byLocal, s.local)
+		c.byLocal.Delete(s.local)
 	}
-	delete(c.byRemote, ch)
+	c.byRemote.Delete(ch)
 	c.last = nil
 	return nil
 }
