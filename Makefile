@@ -120,8 +120,8 @@ pgo: ## write default.pgo of both programs, the router's CPU profile by which th
 		-only '^(amqp|dialled|chain|wildcards|link-routes)$$' $(BENCHFLAGS) >/dev/null
 	cp cmd/router/default.pgo cmd/routectl/default.pgo
 
-bench-links: broker ## link routes: the CPU of a passed message, and the throughput of Artemis and RabbitMQ beside a TCP relay
-	@$(HARNESS) -only 'link-routes|brokers' $(BENCHFLAGS)
+bench-links: broker ## link routes: passed messages and clients beside HAProxy, and the throughput of Artemis and RabbitMQ beside a TCP relay
+	@$(HARNESS) -only 'link-routes|haproxy|brokers' $(BENCHFLAGS)
 
 bench-relay bench-events bench-components: ## one adapter
 	@$(HARNESS) -only $(@:bench-%=%) $(BENCHFLAGS)

@@ -50,6 +50,8 @@ var suites = []suite{
 	{"wildcards", workloads("wildcards")},
 	{"transports", workloads("transports")},
 	{"link-routes", measureLinkRoutes},
+	{"haproxy-messages", measurePassedMessages},
+	{"haproxy-connections", measurePassedClients},
 	{"brokers", measureBrokers},
 	{"members", measureMembers},
 	{"clients", measureClients},
@@ -102,8 +104,9 @@ func main() {
 		usage("-only takes a regular expression, -rows is at least 100, other numbers are positive, and there are no arguments")
 	}
 	selected := slices.DeleteFunc(suites, func(x suite) bool {
-		// A round of bulk takes more than a minute, and brokers needs what "make broker" installs.
-		if (x.name == "bulk" || x.name == "brokers") && *only == "" {
+		// A round of bulk takes more than a minute, and the others need what "make broker" installs.
+		isOptional := x.name == "bulk" || x.name == "brokers" || strings.HasPrefix(x.name, "haproxy")
+		if isOptional && *only == "" {
 			return true
 		}
 		return !chosen.MatchString(x.name) || (strings.HasPrefix(x.name, "release") || x.name == "bulk") && s.against == ""

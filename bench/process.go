@@ -82,7 +82,10 @@ type part struct {
 }
 
 func startPart(program string, args ...string) *part {
-	cmd := exec.Command(program, args...)
+	return startCommand(exec.Command(program, args...))
+}
+
+func startCommand(cmd *exec.Cmd) *part {
 	must(cmd.StdinPipe()) // cmd holds the pipe open; a yardstick exits when it closes
 	p := &part{cmd: cmd, out: bufio.NewScanner(must(cmd.StdoutPipe()))}
 	check(cmd.Start())

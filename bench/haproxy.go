@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/fingerpost/fingerpost/internal/load"
+)
+
+// The suites of this file compare a router that passes links with HAProxy in TCP mode. Both stand in
+// front of another router, which stands in for the broker.
+
+// measurePassedMessages has a sender and a receiver both go through the subject, so each message passes twice.
+func measurePassedMessages(s settings) (figures []figure) {
+	broker := startPlainRouter(s)
+	defer broker.end()
+	passing, proxy := startPassingRouter(s, broker.addr), startHAProxy(s, broker.addr, 2)
+	defer passing.end()
+	defer proxy.end()
+	perMessage := func(f *load.Figures) float64 { return f.PerMsg * 1e3 }
+	for _, w := range []struct {
+		name string
+		load.Options
+	}{
+		{"100 B, unsettled", load.Options{Size: 100}},
+		{"100 B, pre-settled", load.Options{Size: 100, Settled: true}},
+		{"64 KiB, unsettled", load.Options{Size: 64 << 10}},
+		{"1 KiB at 5,000/s, unsettled", load.Options{Size: 1 << 10, Rate: 5000}},
+	} {
+		turn := func(via *part) func() (*load.Figures, error) {
+			return load.Across(via.addr, via.addr, via.cmd.Process.Pid).Turn(context.Background(), w.Options, s.turn)
+		}
+		r := must(load.Alternate(3*s.count, turn(passing), turn(proxy)))
+		figures = append(figures, compare(w.name+": CPU per message", ns, load.Column(r[0], perMessage), "HAProxy", load.Column(r[1], perMessage)))
+	}
+	return figures
+}
+
+// measurePassedClients connects clients to a fresh process, one after another, and leaves them idle.
+func measurePassedClients(s settings) []figure {
+	n := max(s.connections/5, 1) // The subject needs two open files for each.
+	broker := startPlainRouter(s)
+	defer broker.end()
+	turn := func(start func() *part) func() []float64 {
+		return func() []float64 {
+			via := start()
+			defer via.end()
+			defer connectReceiver(via.addr, "first").Close() // The subject has started when it has served one.
+			cpu, rss := via.cpu(), via.rss()
+			for i := range n {
+				defer connectReceiver(via.addr, fmt.Sprint("idle/", i)).Close()
+			}
+			cpu = via.cpu() - cpu
+			time.Sleep(2 * time.Second) // as for the other figures of idle memory
+			return []float64{float64(cpu) / float64(n), (via.rss() - rss) / float64(n)}
+		}
+	}
+	r := interleave(s.memoryRounds(),
+		turn(func() *part { return startPassingRouter(s, broker.addr) }),
+		turn(func() *part { return startHAProxy(s, broker.addr, n+1) }))
+	what := thousands(n) + " clients with one link each"
+	return []figure{
+		compare("Connecting "+what+": CPU per client", ns, column(r[0], 0), "HAProxy", column(r[1], 0)),
+		compare(what+", idle: memory per client", memory, column(r[0], 1), "HAProxy", column(r[1], 1)),
+	}
+}
+
+// connectReceiver logs a client in, and attaches a receiver.
+func connectReceiver(addr, source string) *amqp.Conn {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	conn := must(amqp.Dial(ctx, "amqp://"+addr, &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous()}))
+	must(must(conn.NewSession(ctx, nil)).NewReceiver(ctx, source, nil))
+	return conn
+}
+
+// startHAProxy starts HAProxy with its default tuning, for a number of clients.
+func startHAProxy(s settings, broker string, clients int) *part {
+	program, err := exec.LookPath("haproxy")
+	if err != nil {
+		program = "/usr/sbin/haproxy"
+	}
+	const spare = 100 // for connections that are closing
+	config := writeFile(s, "*.cfg", fmt.Sprintf(`
+global
+    maxconn %d
+listen amqp
+    mode tcp
+    bind fd@3
+    timeout connect 10s
+    timeout client 10m
+    timeout server 10m
+    server broker %s
+`, clients+spare, broker))
+	listener := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	defer listener.Close()
+	socket := must(listener.File())
+	defer socket.Close()
+	cmd := exec.Command(program, "-db", "-f", config)
+	cmd.ExtraFiles, cmd.Stderr = []*os.File{socket}, os.Stderr
+	p := startCommand(cmd)
+	p.addr = listener.Addr().String()
+	return p
+}
