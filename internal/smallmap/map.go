@@ -1,5 +1,3 @@
-// Package smallmap has a map for what there is mostly one of, such as the sessions of a connection.
-// The first entry of a Go map takes 200 bytes or more, and that of a [Map] only its own size.
 package smallmap
 
 // Map is a map whose zero value is empty. It is not copied. As with a Go map, a loop over it may add and
