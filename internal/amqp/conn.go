@@ -60,9 +60,10 @@ type Conn struct {
 	guard  *Guard        // of a server end: slows logins down where many have failed; nil: nobody does
 	quit   chan struct{} // closed by fail
 	owner  Owner
-	waiter Waiter        // the owner, where it is one
-	ready  chan struct{} // closed when the peer has opened
-	done   chan struct{} // closed when Serve has returned
+	waiter Waiter // the owner, where it is one
+
+	ready Latch // set when the peer has opened
+	done  Latch // set when the connection is over
 
 	// Owned by the reader.
 	in      socket.Reader
@@ -93,7 +94,7 @@ func NewConn(nc net.Conn, cfg engine.Config, mu *sync.Mutex, newOwner func(*Conn
 	if mu == nil {
 		mu = &sync.Mutex{}
 	}
-	c := &Conn{nc: nc, mu: mu, part: largestPart, ready: make(chan struct{}), done: make(chan struct{}), quit: make(chan struct{})}
+	c := &Conn{nc: nc, mu: mu, part: largestPart, quit: make(chan struct{})}
 	c.in.Init(nc, max(leastBuffer, 2*int(cfg.MaxFrameSize)))
 	c.w.Init(nc, mu, source{c})
 	c.owner = newOwner(c)
@@ -113,7 +114,7 @@ type handler struct {
 
 func (h handler) Opened() {
 	h.c.opened = true
-	close(h.c.ready)
+	h.c.ready.Set()
 	h.Owner.Opened()
 	next, _ := h.c.Engine.Tick(time.Now()) // The peer's idle time-out is known now, and it has just been heard.
 	h.c.scheduleTick(min(next, cmp.Or(h.c.parking.patience, longestTick)))
@@ -142,8 +143,8 @@ func (c *Conn) awaitOwner() {
 }
 
 // Ready is closed when the peer has opened; Done when the connection is over.
-func (c *Conn) Ready() <-chan struct{} { return c.ready }
-func (c *Conn) Done() <-chan struct{}  { return c.done }
+func (c *Conn) Ready() <-chan struct{} { return c.ready.Wait() }
+func (c *Conn) Done() <-chan struct{}  { return c.done.Wait() }
 
 // Err is why the connection is over; valid after Done.
 func (c *Conn) Err() error { return c.cause }
@@ -206,7 +207,7 @@ func (c *Conn) finish(err error) error {
 	c.awaitOwner()
 	c.Pause()
 	c.in.Free()
-	close(c.done)
+	c.done.Set()
 	return err
 }
 

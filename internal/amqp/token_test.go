@@ -17,12 +17,12 @@ func (s *oneToken) Discard(Token)                                 { s.refusals++
 
 func TestACloseAfterRabbitMQsAnswerRefusesTheToken(t *testing.T) {
 	tokens := &oneToken{}
-	c := &Conn{tokens: tokens, done: make(chan struct{})}
+	c := &Conn{tokens: tokens}
 	if err := c.awaitVerdict(t.Context(), Token{Expiry: time.Now()}, Token{}); err != nil {
 		t.Errorf("on an open connection: %v", err)
 	}
 	c.cause = &engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Remote: true}
-	close(c.done)
+	c.done.Set()
 	if err := c.awaitVerdict(t.Context(), Token{Expiry: time.Now().Add(time.Hour)}, Token{}); err == nil || tokens.refusals != 1 {
 		t.Errorf("after a close: got %v and %d refusals", err, tokens.refusals)
 	}

@@ -21,12 +21,12 @@ type broker struct {
 	c   *Client
 	hop *hopState // nil for the router itself
 
-	trying   *amqp.Conn    // the latest attempt; the dialling goroutine sets it
-	settings string        // the amqp.DialOptions.Destination of that attempt
-	conn     *amqp.Conn    // nil until the broker has opened
-	prefixes prefixes      // of its open
-	dialled  chan struct{} // closed when conn or failure is set
-	gone     chan struct{} // closed when the connection is over
+	trying   *amqp.Conn // the latest attempt; the dialling goroutine sets it
+	settings string     // the amqp.DialOptions.Destination of that attempt
+	conn     *amqp.Conn // nil until the broker has opened
+	prefixes prefixes   // of its open
+	dialled  amqp.Latch // follows the setting of conn or failure
+	gone     amqp.Latch // set when the connection is over
 
 	ends         smallmap.Map[*farEnd, struct{}]
 	detaching    map[string]*farEnd // by name: those of ends whose detach has had no answer
@@ -84,7 +84,7 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 
 // addBroker returns a connection that is yet to be dialled.
 func (c *Client) addBroker(to Broker) *broker {
-	b := &broker{Broker: to, c: c, dialled: make(chan struct{}), gone: make(chan struct{})}
+	b := &broker{Broker: to, c: c}
 	b.detaching = map[string]*farEnd{}
 	if b.Key != "" {
 		b.hop = c.r.useHop(b.Name)
@@ -114,7 +114,7 @@ func (c *Client) addressesOf(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 // connection to that broker, which has the same container id.
 func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby bool) {
 	if previous != nil {
-		<-previous.gone
+		<-previous.gone.Wait()
 	}
 	hop := b.hop
 	if b.renewal.replaces != nil { // The broker is not down while it serves the client.
@@ -133,7 +133,7 @@ func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 		return b
 	})
 	select {
-	case <-b.dialled: // It has opened, and Closed reports whatever has followed.
+	case <-b.dialled.Wait(): // It has opened, and Closed reports whatever has followed.
 		return nil
 	default:
 		return err
@@ -184,7 +184,7 @@ func (b *broker) failDial(err error) {
 		b.failure, b.isUnreachable = newError(wire.CondDetachForced, "the broker cannot be reached"), true
 	}
 	b.noteRefusal(err)
-	close(b.dialled)
+	b.dialled.Set()
 	b.remove(err)
 }
 
@@ -224,7 +224,7 @@ func (b *broker) mayBeSkipped() bool {
 func (b *broker) Opened() {
 	b.conn, b.hasServed = b.trying, b.c.phase == opening || b.hasPredecessor()
 	b.openedAt, b.prefixes = time.Now(), prefixesIn(b.conn.Engine.Remote())
-	close(b.dialled)
+	b.dialled.Set()
 	if b.hop != nil {
 		b.hop.connections.Add(1)
 		b.hop.noteOpen(b.conn.Engine.Remote())
@@ -300,7 +300,7 @@ func (b *broker) remove(cause error) {
 	if b.hop != nil {
 		c.r.releaseHop(b.hop)
 	}
-	close(b.gone)
+	b.gone.Set()
 	if b.hasPredecessor() && !b.isClosing { // Some brokers refuse a connection only after their open.
 		b.renewal.replaces.restore(cmp.Or(cause, errors.New("the broker has closed the new connection")))
 	}

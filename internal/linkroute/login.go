@@ -195,7 +195,7 @@ const closeFollowsWithin = 50 * time.Millisecond
 
 // awaitVerdict reports whether a broker that is being dialled takes the client. If not, it is gone.
 func (c *Client) awaitVerdict(b *broker, hasStandby bool) bool {
-	c.await(b.dialled)
+	c.await(b.dialled.Wait())
 	if b.conn == nil {
 		return false
 	}
@@ -203,7 +203,7 @@ func (c *Client) awaitVerdict(b *broker, hasStandby bool) bool {
 	if hasStandby && isTaken() {
 		c.conn.Pause()
 		select {
-		case <-b.gone:
+		case <-b.gone.Wait():
 		case <-time.After(closeFollowsWithin):
 		}
 		c.conn.Lock()
@@ -213,7 +213,7 @@ func (c *Client) awaitVerdict(b *broker, hasStandby bool) bool {
 	}
 	b.isClosing = true
 	b.conn.CloseLocked(nil)
-	c.await(b.gone)
+	c.await(b.gone.Wait())
 	return false
 }
 
