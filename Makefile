@@ -17,8 +17,9 @@ ARTEMIS     ?= $(CURDIR)/.tools/artemis
 JMS         ?= $(CURDIR)/.tools/jms
 BROKER_JARS ?= $(CURDIR)/.tools/brokers
 OIDC_JARS   ?= $(CURDIR)/.tools/artemis-oidc
+VERTX       ?= $(CURDIR)/.tools/vertx
 
-export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS
+export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX
 
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
 docs test interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
@@ -47,7 +48,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms artemis embedded-brokers
+.PHONY: vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx artemis embedded-brokers
 .PHONY: build cluster demo docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
@@ -153,9 +154,10 @@ lint: lint-console lint-clients lint-python lint-edri ## gofmt, go vet, staticch
 vet-platforms: ## before a release: go vet of the programs for Windows and macOS
 	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
 
-lint-clients: artemis jms embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
+lint-clients: artemis jms vertx embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
 	classes=$$(mktemp -d) && trap 'rm -rf "$$classes"' EXIT && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -cp "$(JMS)/*" -d "$$classes" testdata/jms/*.java && \
+		javac -J-XX:TieredStopAtLevel=1 -Xlint:all,-classfile -Werror -proc:none -cp "$(VERTX)/*" -d "$$classes" testdata/vertx/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(ARTEMIS)/lib/*" -d "$$classes" testdata/core/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(BROKER_JARS)/*" -d "$$classes" testdata/brokers/*.java && \
 		javac -J-XX:TieredStopAtLevel=1 -Xlint -Werror -proc:none -cp "$(OIDC_JARS)/*" -d "$$classes" testdata/artemis/*.java
@@ -206,7 +208,7 @@ parts:
 
 # What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS, HAProxy and a browser. They are installed and not started; the tests
 # start their own. RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists. NATS, HAProxy and the browser come from Debian.
-broker: artemis jms embedded-brokers
+broker: artemis jms vertx embedded-brokers
 	@if [ ! -e "$(RABBITMQ)" ]; then \
 		command -v micromamba >/dev/null || { echo "RabbitMQ 4 is installed with micromamba, which is not on the PATH: install micromamba, or set RABBITMQ to a conda environment that has rabbitmq-server" >&2; exit 1; }; \
 		micromamba create -q -y -p "$(RABBITMQ)" --override-channels -c conda-forge 'rabbitmq-server>=4.2,<5'; \
@@ -247,6 +249,10 @@ endef
 # Qpid JMS and Spring.
 jms: java
 	$(call INSTALL_JARS,testdata/jms/pom.xml,$(JMS))
+
+# Vert.x's AMQP client.
+vertx: java
+	$(call INSTALL_JARS,testdata/vertx/pom.xml,$(VERTX))
 
 # ActiveMQ Classic, Qpid Broker-J, and an Artemis that is new enough to check tokens.
 embedded-brokers: java

@@ -193,8 +193,21 @@ func (q *rabbitQueue) declare(t *testing.T, arguments map[string]any) {
 	q.manage(t, "PUT", map[string]any{"durable": true, "arguments": arguments})
 }
 
+func (q *rabbitQueue) bind(t *testing.T, exchange, key string) {
+	t.Helper()
+	q.request(t, "POST", "/bindings", map[string]any{
+		"source": exchange, "destination_queue": q.name, "binding_key": key, "arguments": map[string]any{},
+	})
+}
+
 // manage sends a request about the queue to RabbitMQ's management node and returns the reply's body.
 func (q *rabbitQueue) manage(t *testing.T, method string, body any) map[string]any {
+	t.Helper()
+	return q.request(t, method, q.address(), body)
+}
+
+// request is manage for any path of the queue's virtual host.
+func (q *rabbitQueue) request(t *testing.T, method, path string, body any) map[string]any {
 	t.Helper()
 	conn, session := q.b.connect(t, q.vhost)
 	paired := map[string]any{"paired": true}
@@ -221,20 +234,20 @@ func (q *rabbitQueue) manage(t *testing.T, method string, body any) map[string]a
 		t.Fatal(err)
 	}
 	request := &amqp.Message{Value: body, Properties: &amqp.MessageProperties{
-		MessageID: "request", To: new(q.address()), Subject: &method, ReplyTo: new("$me"),
+		MessageID: "request", To: &path, Subject: &method, ReplyTo: new("$me"),
 	}}
 	var reply *amqp.Message
 	if err = requests.Send(within(t), request, nil); err == nil {
 		reply, err = replies.Receive(within(t), nil)
 	}
 	if err != nil && strings.Contains(err.Error(), "insufficient credit") { // go-amqp had not sent it yet.
-		return q.manage(t, method, body)
+		return q.request(t, method, path, body)
 	}
 	if err != nil {
-		t.Fatalf("%s %s: %v", method, q.address(), err)
+		t.Fatalf("%s %s: %v", method, path, err)
 	}
 	if status := *reply.Properties.Subject; status[0] != '2' {
-		t.Fatalf("%s %s: status %s: %v", method, q.address(), status, reply.Value)
+		t.Fatalf("%s %s: status %s: %v", method, path, status, reply.Value)
 	}
 	fields, _ := reply.Value.(map[string]any)
 	return fields

@@ -25,6 +25,8 @@ type Rabbit struct {
 
 	Heartbeat int // the setting of that name, in seconds; 0 leaves the default
 
+	NewAddressesOnly bool // refuse the address forms of RabbitMQ 3, as 4.3 does by default
+
 	install string // the conda environment; set by Prepare
 }
 
@@ -50,6 +52,9 @@ func (r *Rabbit) Prepare() (err error) {
 	}
 	if r.Heartbeat != 0 {
 		files["rabbitmq.conf"] += fmt.Sprintf("heartbeat = %d\n", r.Heartbeat)
+	}
+	if r.NewAddressesOnly {
+		files["rabbitmq.conf"] += "deprecated_features.permit.amqp_address_v1 = false\n"
 	}
 	if r.TokenKey != "" {
 		files["plugins"], files["token-key.pem"] = "[rabbitmq_shovel, rabbitmq_auth_backend_oauth2].", r.TokenKey
