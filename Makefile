@@ -62,8 +62,9 @@ demo: build artemis ## two brokers, a router and applications to move, on loopba
 	@go build -o bin/ ./internal/demo
 	@exec bin/demo bin
 
-docs: ## regenerate docs/commands.md, docs/configuration.md and docs/metrics.md
+docs: ## regenerate docs/commands.md, docs/configuration.md, docs/metrics.md and the PrometheusRule
 	go test -vet=off -count=1 -run ReferencePage ./cmd/router ./internal/app ./internal/web -update-docs
+	go test -vet=off -count=1 -run PrometheusRule ./internal/archtest -update-docs
 
 # Many tests wait for a timer or a process, so four packages run at a time, the longest first. interop builds the programs
 # itself, and would compile their packages a second time if they were not in the build cache yet.

@@ -12,7 +12,7 @@ RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -buildvcs
       -ldflags "-s -w -X github.com/fingerpost/fingerpost/internal/version.stampedVersion=$VERSION" \
       -o /image/usr/bin/ ./cmd/router ./cmd/routectl
 RUN mv /image/usr/bin/router /image/usr/bin/fingerpost-router \
- && install -D -m 0644 deploy/docker/router.yaml /image/etc/fingerpost/router.yaml \
+ && install -D -m 0644 -t /image/etc/fingerpost deploy/docker/router.yaml deploy/docker/trial.yaml \
  && install -D -m 0644 LICENSE /image/usr/share/doc/fingerpost/copyright \
  && install -D -m 0644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
  && install -d -m 1777 /image/tmp \

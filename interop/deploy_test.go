@@ -48,11 +48,17 @@ type pod struct {
 	env          []string // NAME=VALUE
 }
 
-// readPods does the part of Kubernetes: it names the pods, and fills in their environments.
-func readPods(t *testing.T) (pods []pod) {
+// readPods returns the pods of deploy/kubernetes.
+func readPods(t *testing.T) []pod {
+	t.Helper()
+	return podsOf(t, func(kind string, into any) { readDeployed(t, "kubernetes/"+kind+".yaml", into) })
+}
+
+// podsOf does the part of Kubernetes: it names the pods, and fills in their environments.
+func podsOf(t *testing.T, read func(kind string, into any)) (pods []pod) {
 	t.Helper()
 	var config struct{ Data map[string]string }
-	readDeployed(t, "kubernetes/configmap.yaml", &config)
+	read("configmap", &config)
 	type variable struct {
 		Name, Value string
 		From        map[string]map[string]string `yaml:"valueFrom"`
@@ -66,7 +72,7 @@ func readPods(t *testing.T) (pods []pod) {
 			}
 		}
 	}
-	readDeployed(t, "kubernetes/statefulset.yaml", &set)
+	read("statefulset", &set)
 	for i := range set.Spec.Replicas {
 		p := pod{name: fmt.Sprint(set.Metadata.Name, "-", i), config: config.Data["router.yaml"]}
 		var references []string
@@ -97,6 +103,28 @@ func TestDeployedConfigurationsAreValid(t *testing.T) {
 	}
 	outputIn(t, deployDir, "promtool", "check", "config", "prometheus/prometheus.yaml")
 	outputIn(t, deployDir, "promtool", "test", "rules", "prometheus/alerts_test.yaml")
+}
+
+// The documented "docker run" lets a client of the published port use the console's API. Without
+// its arguments, the image tells that client what to do.
+func TestDeployedImageHasAConsole(t *testing.T) {
+	t.Parallel()
+	_, named, _ := strings.Cut(block(t, "containers.md", "## Docker", "sh"), "--config /etc/fingerpost/")
+	named, _, _ = strings.Cut(named, "\n")
+	for file, want := range map[string]string{named: `"added"`, "router.yaml": "set anonymousRole"} {
+		if !strings.Contains(outputIn(t, deployDir, "cat", "Dockerfile"), " deploy/docker/"+file) {
+			t.Fatalf("the image lacks %q", file)
+		}
+		web := ports.Reserve(t)
+		config := strings.NewReplacer("0.0.0.0:5672", "127.0.0.1:0", "0.0.0.0:8080", web, "/var/lib/fingerpost", t.TempDir()).
+			Replace(outputIn(t, deployDir, "cat", "docker/"+file))
+		config += "trustLoopback: false\n" // A client of a published port is not local.
+		start(t, file, routerProgram, "--config", scratchFile(t, file, config)).line()
+		answer := outputIn(t, ".", "curl", "-s", "http://"+web+"/api/v1/routes", "-H", "Origin: http://"+web, "--json", `{"pattern": "a", "address": "null"}`)
+		if !strings.Contains(answer, want) {
+			t.Errorf("with %s, an edit is answered %s; want %s", file, answer, want)
+		}
+	}
 }
 
 // startPods runs the pods as processes, with loopback ports in place of their addresses. The first

@@ -45,7 +45,7 @@ build_programs = \
 
 write_checksums = cd "$(DIST)"; sha256sum fingerpost_* >SHA256SUMS
 
-.PHONY: dist deb monitoring
+.PHONY: dist deb monitoring kubernetes-tools
 
 # An archive is copied to /usr/local, where zsh reads site-functions. Only Debian's /usr has vendor-completions.
 dist: ## an archive for each of PLATFORMS, and SHA256SUMS, in dist/
@@ -83,3 +83,22 @@ monitoring:
 		DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
 	fi
 	@command -v promtool >/dev/null
+
+KUBERNETES          ?= $(CURDIR)/.tools/kubernetes
+PROMETHEUS_OPERATOR ?= github.com/prometheus-operator/prometheus-operator@v0.94.1
+
+export KUBERNETES
+
+# kubectl, an API server and its etcd come from conda-forge into $(KUBERNETES), unless that directory exists.
+# The Prometheus Operator's resource definitions come from its Go module.
+interop: kubernetes-tools
+kubernetes-tools:
+	@if [ ! -e "$(KUBERNETES)" ]; then \
+		command -v micromamba >/dev/null || { echo "Kubernetes is installed with micromamba, which is not on the PATH: install micromamba, or set KUBERNETES to a directory that has kubectl, kube-apiserver and etcd in bin" >&2; exit 1; }; \
+		micromamba create -q -y -p "$(KUBERNETES)" --override-channels -c conda-forge kubernetes-client=1.34 kubernetes-server=1.34 etcd; \
+	fi
+	@if [ ! -e "$(KUBERNETES)/crds/monitoring.coreos.com_servicemonitors.yaml" ]; then \
+		go -C / mod download $(PROMETHEUS_OPERATOR); \
+		install -D -m 644 -t "$(KUBERNETES)/crds" \
+			"$$(go env GOMODCACHE)/$(PROMETHEUS_OPERATOR)"/example/prometheus-operator-crd/*_{prometheusrules,servicemonitors}.yaml; \
+	fi
