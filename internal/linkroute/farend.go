@@ -67,9 +67,6 @@ func (far *farEnd) connect() {
 	far.session, far.engine = nil, nil
 	far.setPlacement(placeAt(far.candidates, far.tried))
 	far.tried++
-	if far.tried == len(far.candidates) {
-		far.candidates = nil // The placement has the last.
-	}
 	b := far.keptBroker()
 	if b == nil {
 		var err *wire.Error
