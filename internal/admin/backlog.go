@@ -19,6 +19,9 @@ type backlogSource struct {
 // SetBacklogSource gives the survey a function that calls SetBacklogs on each address, in a bounded time.
 func SetBacklogSource(c *Core, fill func([]*survey.Address)) { c.backlogs.fill.Store(&fill) }
 
+// FillBacklogs is the part of Survey that asks the brokers, for some addresses of its report.
+func FillBacklogs(c *Core, addresses []*survey.Address) error { return c.fillBacklogs(addresses) }
+
 // fillBacklogs asks the brokers, and remembers their counts for the warnings of later edits.
 func (c *Core) fillBacklogs(addresses []*survey.Address) error {
 	if err := c.askForBacklogs(addresses); err != nil {

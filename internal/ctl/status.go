@@ -70,7 +70,7 @@ func (r *run) status(ctx context.Context) error {
 			p.line(fmt.Sprintf("and %s at 0, which -o wide shows", plural(zero, "counter")))
 		}
 		for _, x := range problems {
-			p.line(cell(fmt.Sprintf("%s: %s %s is %s: %s", x.Severity, x.Type, x.Name, x.State, x.Reason)))
+			p.line(cell(fmt.Sprintf("%s: %s %s (%s): %s", x.Severity, x.Type, x.Name, x.State, x.Reason)))
 		}
 	})
 }

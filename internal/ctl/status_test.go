@@ -29,7 +29,7 @@ func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
 		return []admin.Problem{{Severity: admin.SeverityWarning, Type: "move", Name: "orders\x1b[2J", State: "stuck", Reason: "no such queue"}}
 	}))
 	url := serveCore(t, core, forwarder.Access{})
-	for form, want := range map[string]string{"wide": `warning: move orders\x1b[2J is stuck: no such queue`, "json": `"WARNING"`} {
+	for form, want := range map[string]string{"wide": `warning: move orders\x1b[2J (stuck): no such queue`, "json": `"WARNING"`} {
 		if out, errs, status := routectl(t, "--url", url, "status", "-o", form); status != exitDone || !strings.Contains(out, want) {
 			t.Errorf("status %d, want %s in:\n%s%s", status, want, out, errs)
 		}

@@ -16,6 +16,7 @@
 //	obstacles.go  what stands in the way
 //	edits.go      the edits of the table
 //	progress.go   what an address waits for; [UnderWay] gives that to observers
+//	finished.go   the addresses that have arrived, for the same observers
 //	run.go        the steps, one look at a time
 //	advice.go     the commands that an operator is offered
 package move

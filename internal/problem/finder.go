@@ -77,7 +77,7 @@ func (f *Finder) find() []admin.Problem {
 		f.judge("file", judgeFile), f.judge("hop", judgeHop), f.passed.Problems(), *f.split.Load(),
 		f.judge("source", judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
 	asking.Wait()
-	all := slices.Concat(f.tightMemory(), members, foldOutages(others))
+	all := slices.Concat(f.tightMemory(), members, foldOutages(withoutHopsOf(members, others)))
 	slices.SortStableFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	ofType := map[string]int{}
 	return slices.DeleteFunc(all, func(p admin.Problem) bool {

@@ -58,6 +58,15 @@ func describeConsequences(all []string) string {
 	return text
 }
 
+// withoutHopsOf leaves out the hops by which the members that do not answer are reached.
+func withoutHopsOf(members, others []admin.Problem) []admin.Problem {
+	return slices.DeleteFunc(others, func(p admin.Problem) bool {
+		return p.Type == "hop" && slices.ContainsFunc(members, func(m admin.Problem) bool {
+			return m.State == "unreachable" && p.Name == "member:"+m.Name
+		})
+	})
+}
+
 // foldMembers leaves one problem for each member that does not answer. The others then warn of lost
 // connections and replicas, and may lack a majority. A warning that several members give counts once.
 func foldMembers(all []admin.Problem) (folded []admin.Problem) {

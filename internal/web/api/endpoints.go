@@ -68,6 +68,7 @@ func endpoints() []endpoint {
 		{remove, "connections/{name}", admin.RoleAdmin, "", (*call).closeConnection},
 		{get, "links", viewer, paging, list("link")},
 		{get, "survey", viewer, "pattern backlog", (*call).showSurvey},
+		{get, "addresses", viewer, paging + " address hop step", (*call).showAddresses},
 		{get, "peers", viewer, paging, list("peer")},
 		{post, "peers/{name}/forget", operator, "", operate("peer", "FORGET")},
 		{get, "unrouted", viewer, paging, list("unrouted")},

@@ -326,6 +326,21 @@ paths:
       responses:
         "200": {description: As routectl survey -o json., content: {application/json: {schema: {$ref: "#/components/schemas/Survey"}}}}
         default: *error
+  /api/v1/addresses:
+    get:
+      summary: Show one page of the survey as the console draws it, with the moves that are under way
+      description: The brokers are asked for the backlogs of the page's moving addresses, and of the one in address. That takes up to 5 s.
+      x-role: viewer
+      parameters:
+        - *search
+        - *offset
+        - *limit
+        - {name: address, in: query, schema: *text, description: "Only this address, and then those that share its transactions."}
+        - {name: hop, in: query, schema: *text, description: "Only the addresses that were used at this hop, or move to it."}
+        - {name: step, in: query, schema: *text, description: Only the addresses at this step of a move.}
+      responses:
+        "200": {description: The sums cover all addresses., headers: *paging, content: {application/json: {schema: {$ref: "#/components/schemas/AddressMap"}}}}
+        default: *error
   /api/v1/peers:
     get: {<<: *list, summary: List linked routers and the components of the mesh}
   /api/v1/peers/{name}/forget:
@@ -511,6 +526,47 @@ components:
           type: array
           items: {type: object, required: [name, answered, revision], properties: {name: *text, answered: *flag, revision: *count}}
         addresses: {type: array, items: {$ref: "#/components/schemas/SurveyedAddress"}}
+    AddressMap:
+      type: object
+      required: [since, dropped, members, surveyed, moves, hops, addresses]
+      properties:
+        since: *time
+        dropped: *count
+        members: {type: array, items: {type: object}, description: As in Survey.}
+        surveyed: *count
+        moves:
+          type: array
+          items:
+            type: object
+            properties:
+              from: *text
+              to: *text
+              steps: {type: object, description: The number of addresses at each step.}
+              refusals: {type: array, items: {type: object, properties: {reason: *text, addresses: *count}}}
+        hops:
+          type: array
+          items: {type: object, properties: {hop: *text, addresses: *count, senders: *count, receivers: *count, sent: *count, received: *count}}
+        addresses:
+          type: array
+          items:
+            description: The other members are those of SurveyedAddress.
+            type: object
+            additionalProperties: true
+            properties:
+              joined: {type: integer, description: The same for addresses that transactions join.}
+              holdup: {type: string, description: What one of its links waits for.}
+              refused: {type: boolean, description: The holdup is the new broker's refusal.}
+              move:
+                type: object
+                properties:
+                  address: *text
+                  step: {type: string, enum: [check, senders, empty, receivers, done]}
+                  backlog: {type: integer, nullable: true, description: At the old broker.}
+                  scheduled: *count
+                  waitsFor: *text
+                  kind: *text
+                  from: *text
+                  to: *text
     SurveyedAddress:
       type: object
       required: [address, kind, uses, senders, receivers, subscriptions, transactions]

@@ -30,3 +30,22 @@ func TestTheBrokersAreAskedForBacklogsOnlyOnRequest(t *testing.T) {
 	r.want(200, "GET survey?backlog=false", "").has(`"backlog":null`)
 	r.want(400, "GET survey?backlog=soon", "")
 }
+
+func TestAddressesHaveTheirMovesAndOnlyTheseAreCounted(t *testing.T) {
+	r := newRouter(t)
+	for _, name := range []string{"done", "orders", "other"} {
+		admin.SurveyOf(r.api.core).Join(survey.Link{Way: survey.Way{Address: name, Name: name}, Hop: "amqp://old:5672"}, time.Now())
+	}
+	admin.SetBacklogSource(r.api.core, func(addresses []*survey.Address) {
+		for _, a := range addresses {
+			a.SetBacklogs([]survey.HopBacklog{{Hop: "amqp://old:5672", Backlog: new(uint64(12))}})
+		}
+	})
+	r.want(201, "POST routes", `[
+		{"pattern": "orders", "address": "amqp://ann:secret@new:5672", "mode": "link-senders", "note": "move {\"from\":\"amqp://old:5672\",\"kind\":\"queue\"}"},
+		{"pattern": "done", "address": "amqp://ann:secret@new:5672", "mode": "link", "note": "moved from amqp://old:5672"}]`)
+	r.want(200, "GET addresses", "", as("viewer")).
+		has(`"steps":{"done":1,"empty":1}`, `"step":"empty","backlog":12,"waitsFor":"a receiver for the backlog"`).lacks("secret")
+	r.want(200, "GET addresses?search=other", "").has(`"surveyed":3`, `"backlog":null`).lacks(`"backlog":12`)
+	r.want(200, "GET addresses?address=other", "").has(`"backlog":12`)
+}

@@ -67,9 +67,9 @@ const PAUSE_FACTOR = 300;
 /**
  * Fetches a URL again and again while the page is visible, and at once after a write.
  * The data of the previous URL stays until that of a new one has arrived.
- * @template T @param {string | null} target @returns {Polled<T>}
+ * @template T @param {string | null} target @param {number} [pauseFactor] @returns {Polled<T>}
  */
-export function usePoll(target) {
+export function usePoll(target, pauseFactor = PAUSE_FACTOR) {
   const [state, setState] = useState(/** @type {Polled<T>} */ ({ total: 0, at: 0 }));
   useEffect(() => {
     if (target === null) return;
@@ -90,7 +90,7 @@ export function usePoll(target) {
         const previous = cost;
         cost = Number(headers.get("Server-Timing")?.split("dur=")[1] ?? 0);
         // One slow response may be chance, so the faster of two counts.
-        pause = Math.min(Math.max(POLL_MS, Math.min(cost, previous) * PAUSE_FACTOR), SLOWEST_POLL_MS);
+        pause = Math.min(Math.max(POLL_MS, Math.min(cost, previous) * pauseFactor), SLOWEST_POLL_MS);
         setState({ data, total: Number(headers.get("X-Total-Count")), at: Date.now() / 1000 });
       } catch (error) {
         if (signal.aborted) return;

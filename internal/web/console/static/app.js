@@ -3,11 +3,14 @@ import { render } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { bus, messageOf, request, url, usePoll } from "./api.js";
 import { clock } from "./format.js";
+import { Address } from "./pages/address.js";
+import { Addresses } from "./pages/addresses.js";
 import { Cluster } from "./pages/cluster.js";
 import { Connections } from "./pages/connections.js";
 import { Explain } from "./pages/explain.js";
 import { Health } from "./pages/health.js";
 import { History } from "./pages/history.js";
+import { HopDetails } from "./pages/hop.js";
 import { Hops } from "./pages/hops.js";
 import { Login } from "./pages/login.js";
 import { Overview } from "./pages/overview.js";
@@ -20,14 +23,20 @@ import { announce, failure, html } from "./ui.js";
 /** @type {Role[]} */
 const ROLES = ["none", "viewer", "operator", "admin"];
 
-/** @type {[name: string, page: (props: PageProps) => Markup, role: Role][]} */
+/**
+ * A page of details is not in the navigation, which marks its parent instead.
+ * @type {[name: string, page: (props: PageProps) => Markup, role: Role, parent?: string][]}
+ */
 const PAGES = [
   ["Overview", Overview, "viewer"],
+  ["Addresses", Addresses, "viewer"],
+  ["Address", Address, "viewer", "Addresses"],
   ["Routes", Routes, "viewer"],
   ["Explain", Explain, "viewer"],
   ["Trace", Trace, "operator"],
   ["History", History, "viewer"],
   ["Hops", Hops, "viewer"],
+  ["Hop", HopDetails, "viewer", "Hops"],
   ["Sources", Sources, "viewer"],
   ["Connections", Connections, "viewer"],
   ["Cluster", Cluster, "viewer"],
@@ -100,7 +109,7 @@ function Console({ session, refused, refresh }) {
   const { previous, visit, name, query } = usePlace();
   /** @type {import("./api.js").Polled<Status>} */
   const { data: status, at, error } = usePoll(can("viewer") ? url("status") : null);
-  const [title, Page, role] = PAGES.find(([page]) => page.toLowerCase() === name) ?? PAGES[0];
+  const [title, Page, role, parent = title] = PAGES.find(([page]) => page.toLowerCase() === name) ?? PAGES[0];
   const needsLogin = name === "login" || !can(role) || (refused && !can("viewer"));
   const router = status?.name;
   const main = useRef(/** @type {HTMLElement | null} */ (null));
@@ -117,7 +126,7 @@ function Console({ session, refused, refresh }) {
     return refresh();
   };
   const link = (/** @type {string} */ page) =>
-    html`<a href="#/${page.toLowerCase()}" aria-current=${page === title && !needsLogin ? "page" : undefined}>${page}</a>`;
+    html`<a href="#/${page.toLowerCase()}" aria-current=${page === parent && !needsLogin ? "page" : undefined}>${page}</a>`;
   return html`
     <button type="button" class="skip" onClick=${focusPage}>Skip to the page</button>
     <aside>
@@ -126,7 +135,7 @@ function Console({ session, refused, refresh }) {
         <div><b>Fingerpost</b><span class="soft">${router}</span></div>
         <span id="state" class=${error ? "error" : "ok"} role="status">${error ? "offline" : "live"}</span>
       </div>
-      <nav aria-label="Pages">${PAGES.filter(([, , needed]) => can(needed)).map(([page]) => link(page))}</nav>
+      <nav aria-label="Pages">${PAGES.filter(([, , needed, above]) => can(needed) && !above).map(([page]) => link(page))}</nav>
       <div class="account"><${Account} session=${session} onChange=${refresh} /><${ThemeSwitch} /></div>
     </aside>
     <main ref=${main} class=${error ? "offline" : ""}>

@@ -2,12 +2,15 @@
 import { count, reasonText, visible } from "./format.js";
 import { Card, chip, code, html } from "./ui.js";
 
+/** Returns the addresses that the problem of a move or a transaction names. @param {{ name: string }} problem */
+export const addressesOf = ({ name }) => name.split(/, | and \d+ more$/);
+
 /** @param {Problem} problem @returns {string} the page that says more */
 function placeOf({ type, name }) {
   if (type === "unrouted") return `#/explain?${new URLSearchParams({ address: name })}`;
-  return (
-    { hop: "#/hops", source: "#/sources", member: "#/cluster", file: "#/routes", route: "#/routes?sort=failures" }[type] ?? "#/connections"
-  );
+  if (type === "hop" || type === "address") return `#/${type}?${new URLSearchParams({ name })}`;
+  if (type === "move" || type === "transaction") return `#/addresses?${new URLSearchParams({ search: addressesOf({ name })[0] })}`;
+  return { source: "#/sources", member: "#/cluster", file: "#/routes", route: "#/routes?sort=failures" }[type] ?? "#/connections";
 }
 
 /** @param {{ problems?: Problem[], error?: string }} props */

@@ -77,7 +77,7 @@ interface Traced {
 }
 
 interface Entity { name: string; identity: string }
-interface Hop extends Entity, Traffic { state: string; blocked: boolean; reason: string; links: number; passedLinks?: number; waiting: number; copies: number }
+interface Hop extends Entity, Traffic { state: string; blocked: boolean; reason: string; links: number; passedLinks?: number; passedConnections?: number; waiting: number; copies: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
   received: number; inFlight: number; held: number;
@@ -94,6 +94,24 @@ interface Link extends Entity, Passage {
 interface Peer extends Entity { class: string; state: string; remote: string; waiting: number }
 interface Unrouted extends Entity { address: string; reason: string; count: number; last: string }
 interface Member extends Entity { state: string; revision: number; checksum: string; advertise: string; reason: string; warning: string; self: boolean; lag: number; connected?: string[] | null; disconnected?: string[] | null; logSurvives?: number | null; chunksSurvive?: number | null }
+
+/** The senders or the receivers of an address at one hop. */
+interface End { hop: string; links: number; messages: number; unsettled: number; openTransactions: number; lastMessage: string | null; clients: string[] }
+type Step = "check" | "senders" | "empty" | "receivers" | "done";
+interface MoveStatus { step: Step; backlog: number | null; scheduled?: number; waitsFor?: string; kind: string; from: string; to: string }
+interface MoveSummary { from: string; to: string; steps: Partial<Record<Step, number>>; refusals: { reason: string; addresses: number }[] }
+interface DrawnAddress {
+  address: string; kind: string; uses: string[]; senders: End[]; receivers: End[];
+  subscriptions: { name: string; client: string; hop: string; attached: boolean }[];
+  transactions: { receives: string[]; sends: string[] }[];
+  backlog: number | null; backlogReason?: string; backlogs?: object[];
+  move?: MoveStatus; joined?: number; holdup?: string; refused?: boolean;
+}
+interface AddressMap {
+  since: string; dropped: number; members: { name: string; answered: boolean }[]; surveyed: number; moves: MoveSummary[];
+  hops: { hop: string; addresses: number; senders: number; receivers: number; sent: number; received: number }[];
+  addresses: DrawnAddress[];
+}
 
 interface Outbound { depth: number; slow: boolean; sent: number; stalledSeconds?: number | null }
 interface Missed { hop: string; count: number; last: string }

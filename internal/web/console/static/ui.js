@@ -37,6 +37,16 @@ export const code = (text) =>
           .flatMap((part, i) => (i ? [html`<wbr />`, part] : part))
   }</code>`;
 
+/** Leads to the page of an address. @param {string} name */
+export const addressLink = (name) => html`<a href="#/address?${new URLSearchParams({ name })}">${code(name)}</a>`;
+
+/** Leads to the page of a hop. @param {string} name @param {string} [text] */
+export const hopLink = (name, text = name) => html`<a href="#/hop?${new URLSearchParams({ name })}">${code(text)}</a>`;
+
+/** @param {string} label @param {string} value @param {string} detail */
+export const figure = (label, value, detail) =>
+  html`<div class="card"><dt>${label}</dt><dd><b>${value}</b><span class="soft">${detail}</span></dd></div>`;
+
 /** @param {Markup} text */
 export const soft = (text) => text && html`<span class="soft">${text}</span>`;
 

@@ -4,7 +4,7 @@ import { useListing, useRates } from "../hooks.js";
 import { actions, chip, code, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {Link} link */
-function passageView({ hop, virtualHost, remote, state, movingTo, reason, standby }) {
+export function passageView({ hop, virtualHost, remote, state, movingTo, reason, standby }) {
   if (!state) return "";
   return html`
     <div>${hop && code(hop)} ${virtualHost && code(virtualHost)} ${remote && code(remote)} ${chip(state)} ${movingTo && html`to ${code(movingTo)}`}</div>

@@ -2,7 +2,7 @@ import { request, url } from "../api.js";
 import { ago, count, rate, reasonText, stateOfHop } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
 import { failures, lastError } from "../traffic.js";
-import { actions, announce, chip, code, Field, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+import { actions, announce, chip, code, Field, Heading, hopLink, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {"drain" | "undrain"} verb @param {string} hop */
 async function operate(verb, hop) {
@@ -46,7 +46,7 @@ export function Hops({ can }) {
       ${table(hops.data, (h) => h.identity, "No hop is listed.", [
         [
           "Hop",
-          (h) => html`<div class="address">${code(h.name)}</div>${h.reason ? html`<div class="note">${h.reason}</div>` : lastError(h)}`,
+          (h) => html`<div class="address">${hopLink(h.name)}</div>${h.reason ? html`<div class="note">${h.reason}</div>` : lastError(h)}`,
           "wide",
         ],
         ["State", (h) => chip(stateOfHop(h))],

@@ -4,7 +4,7 @@ import { Chart } from "../chart.js";
 import { bytes, compact, count, duration, rate } from "../format.js";
 import { Problems } from "../problems.js";
 import { secondsOf, useSamples } from "../samples.js";
-import { Card, code, failure, Heading, html, table } from "../ui.js";
+import { Card, code, failure, figure, Heading, html, table } from "../ui.js";
 import { faultChip, routeKey } from "./routes.js";
 
 /** @typedef {"received" | "copies" | "accepted" | "rejected" | "released" | "modified" | "unrouted"} Counter */
@@ -18,10 +18,6 @@ function totalOf(sample, counter) {
 /** @param {Sample[]} samples @param {Counter} counter @returns {number[]} a rate for each sample but the first */
 const ratesOf = (samples, counter) =>
   samples.slice(1).map((s, i) => (totalOf(s, counter) - totalOf(samples[i], counter)) / (secondsOf(s) - secondsOf(samples[i])));
-
-/** @param {string} label @param {string} value @param {string} detail */
-const figure = (label, value, detail) =>
-  html`<div class="card"><dt>${label}</dt><dd><b>${value}</b><span class="soft">${detail}</span></dd></div>`;
 
 const ASKED_ROUTES = 50; // Some may be the router's own.
 const SHOWN_ROUTES = 6;

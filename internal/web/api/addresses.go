@@ -1,0 +1,78 @@
+package api
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/move"
+	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/web/addressmap"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// showAddresses answers with one page of the survey, and the moves that are under way.
+func (c *call) showAddresses() error {
+	offset, limit, err := c.page()
+	if err != nil {
+		return err
+	}
+	table := c.core.Table().Snapshot() // Before the survey, which then has links that have followed it.
+	report, err := admin.Survey(c.core, c.caller, survey.Query{})
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(report.Members, func(m survey.Member) bool { return !m.Answered }) {
+		c.began = time.Now() // Waiting is no work.
+	}
+	var moves, finished []move.Status
+	if table.HasLinkRoutes() || table.HasStandbyRoutes() {
+		moves = withoutLogins(move.UnderWay(report, table))
+	}
+	if len(moves) > 0 {
+		finished = withoutLogins(move.Finished(table))
+	}
+	m := addressmap.New(report, moves, finished)
+	m.Select(addressmap.Filter{Address: c.text("address"), Hop: c.text("hop"), Step: move.Step(c.text("step")), Search: c.text("search")})
+	total := len(m.Addresses)
+	end := min(offset+limit, total)
+	m.Addresses = m.Addresses[min(offset, total):end]
+	c.addBacklogs(m.Addresses, report, table)
+	return c.replyPage(m, end, total)
+}
+
+// addBacklogs asks the brokers about the addresses of a page that move, or that were asked for by name.
+func (c *call) addBacklogs(page []*addressmap.Address, report *survey.Report, table *routetable.Snapshot) {
+	var counted []*survey.Address
+	moving := map[string]*addressmap.Address{}
+	for _, a := range page {
+		name := a.Address.Address
+		if a.Move != nil && a.Move.Step != move.Done {
+			moving[name] = a
+		}
+		if moving[name] != nil || name == c.text("address") {
+			counted = append(counted, a.Address)
+		}
+	}
+	askedAt := time.Now()
+	if len(counted) == 0 || admin.FillBacklogs(c.core, counted) != nil { // If too many are asking, the page has no counts.
+		return
+	}
+	c.began = c.began.Add(time.Since(askedAt))
+	if len(moving) == 0 {
+		return
+	}
+	for _, s := range withoutLogins(move.UnderWay(report, table)) {
+		if a := moving[s.Address]; a != nil {
+			a.Move = &s
+		}
+	}
+}
+
+// withoutLogins spells the hops of moves as the survey does.
+func withoutLogins(all []move.Status) []move.Status {
+	for i := range all {
+		all[i].From, all[i].To = routetable.MaskUserinfo(all[i].From), routetable.MaskUserinfo(all[i].To)
+	}
+	return all
+}

@@ -1,0 +1,88 @@
+// Checks the page of addresses during a move: node addresses.mjs URL OLD-BROKER [SCREENSHOTS]
+import assert from "node:assert/strict";
+import { turn, visit, withConsole } from "./browser.mjs";
+
+const [url, old, screenshots] = process.argv.slice(2);
+
+await withConsole(url, async (page) => {
+  const rows = page.locator(".board tbody tr");
+  const row = (name) => rows.filter({ has: page.getByRole("link", { name, exact: true }) });
+  const heading = (name) => page.getByRole("heading", { name, level: 1 }).waitFor();
+  const hasRows = (n) => page.waitForFunction((want) => document.querySelectorAll(".board tbody tr").length === want, n);
+
+  /** Checks the page at the width of a phone, and takes a picture at both widths. */
+  async function inspect(name) {
+    for (const width of [390, 1360]) {
+      await page.setViewportSize({ width, height: 860 });
+      await page.waitForFunction((want) => document.documentElement.scrollWidth === want, width);
+      if (screenshots) await page.screenshot({ path: `${screenshots}/${name}-${width}.png`, fullPage: true });
+    }
+    assert.equal(await page.locator("main script, main img").count(), 0, `${name} has made elements of a text`);
+  }
+
+  await page
+    .getByText(/^[1-9][\d,]* in all$/)
+    .nth(1)
+    .waitFor(); // Passed messages come in, and go out.
+  await visit(page, "Addresses");
+  await hasRows(40);
+  assert.equal(await page.locator(".board .joined").count(), 5);
+  await row("shop.carts.created").getByText(/\/s$/).first().waitFor();
+  await inspect("rest");
+  await page.getByRole("button", { name: "mailer" }).click();
+  await hasRows(4);
+  await page.getByRole("searchbox").fill("");
+  await turn("at rest");
+
+  await row("shop.carts.created").getByText("done").waitFor();
+  await row("shop.checks.out").getByText("done").waitFor();
+  await turn("some are done");
+  const invoices = row("shop.billing.invoices");
+  await invoices.getByText("its receivers to take the backlog").waitFor();
+  assert.match(await invoices.locator(".backlog").innerText(), /^\d,\d\d\d$/);
+  await row("shop.approvals.ok").getByText('"shop.approvals.in" to be empty').waitFor();
+  await page.getByText("27 of 40 addresses done").waitFor();
+  await invoices.getByText(/\/s\)$/).waitFor();
+  await page.getByRole("heading", { level: 1 }).click(); // The search box loses the focus.
+  await inspect("move");
+  await turn("drawn");
+  await page.getByRole("button", { name: /^check 2/ }).click();
+  await hasRows(2);
+  await page.getByRole("button", { name: "Show all steps" }).click();
+
+  await page.getByRole("link", { name: "shop.approvals.in" }).click();
+  await heading("shop.approvals.in");
+  await hasRows(3);
+  await page.getByText("It waits for its receivers to take the backlog.").waitFor();
+  await page.getByRole("heading", { name: "Transactions", exact: true }).waitFor();
+  await page.locator(".chart canvas").nth(1).waitFor();
+  await inspect("address");
+  await turn("address shown");
+  await page.getByRole("link", { name: old }).first().click();
+  await heading(old);
+  await page.getByText("13 leaving, 0 arriving").waitFor();
+  await page.locator(".chart canvas").waitFor();
+  await inspect("hop");
+  const markup = await turn("moving");
+
+  await visit(page, "Addresses");
+  await page.getByText("The links of 1 address cannot move").waitFor();
+  await row(markup).getByText("the new broker, which refuses a link").waitFor();
+  await row("invoices").getByText("unauthorized-access").waitFor();
+  await turn("held up");
+  await page.locator(".problems li").filter({ hasText: "invoices" }).getByText("move stuck").waitFor();
+  await turn("a problem");
+  await inspect("stuck");
+  await page.getByRole("link", { name: markup }).click();
+  await heading(markup);
+  await page.locator(".tags").getByText(markup).waitFor();
+  await inspect("stuck-address");
+  await turn("refused");
+
+  await visit(page, "Addresses");
+  await page.getByText("1–50 of 10,042").waitFor();
+  await hasRows(50);
+  await inspect("many");
+  await page.getByRole("searchbox").fill("many.0999");
+  await hasRows(10);
+});
