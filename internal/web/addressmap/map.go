@@ -19,7 +19,7 @@ type Map struct {
 	Moves    []*Move         `json:"moves"`
 	Hops     []*Hop          `json:"hops"`
 
-	// Addresses begins with those that move. Those that transactions join are neighbours.
+	// Addresses begins with those whose move is refused, and then those that move. Those that transactions join are neighbours.
 	Addresses []*Address `json:"addresses"`
 }
 
@@ -45,7 +45,8 @@ type group struct {
 type rank int
 
 const (
-	moving rank = iota
+	refused rank = iota
+	moving
 	heldUp
 	ordinary
 	temporary
@@ -104,6 +105,8 @@ func (a *Address) name() string { return a.Address.Address }
 
 func (a *Address) rank() rank {
 	switch {
+	case a.Refused:
+		return refused
 	case a.Move != nil:
 		return moving
 	case a.Holdup != "":

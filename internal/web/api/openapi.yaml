@@ -520,6 +520,8 @@ components:
       type: object
       required: [since, dropped, members, addresses]
       properties:
+        at: *time
+        otherProtocols: {type: object, description: "By hop, the number of connections of other protocols, and when the last began."}
         since: *time
         dropped: {type: integer, description: How often an address was left out because the survey was full.}
         members:
@@ -583,6 +585,7 @@ components:
         transactions:
           type: array
           items: {type: object, required: [receives, sends], properties: {receives: *texts, sends: *texts}}
+        keyless: {type: boolean, description: An exchange was also used without a routing key.}
         backlog: {type: integer, nullable: true}
         backlogReason: {type: string, description: Why a broker that was asked has given no backlog.}
         backlogs:
@@ -591,7 +594,7 @@ components:
           items:
             type: object
             required: [hop]
-            properties: {hop: *text, backlog: {type: integer, nullable: true}, scheduled: {type: integer, nullable: true}, reason: *text}
+            properties: {hop: *text, backlog: {type: integer, nullable: true}, scheduled: {type: integer, nullable: true}, reason: *text, missing: *flag}
     SurveyedEnd:
       description: The senders or the receivers of an address at one hop.
       type: object
@@ -604,6 +607,10 @@ components:
         openTransactions: *count
         lastMessage: {type: string, format: date-time, nullable: true}
         clients: *texts
+        preparing: {type: integer, description: Links whose standby is not ready.}
+        refusal: {type: string, description: Why a broker has not taken one of those.}
+        moving: {type: string, description: What one of the moving links waits for.}
+        way: {type: object, description: What the table is asked about the latest link., properties: {home: *text, address: *text, name: *text}}
     Problem:
       type: object
       required: [severity, type, name, state, reason]
