@@ -23,6 +23,9 @@ func (m *Message) Source() any { return m.extras().source }
 // Tag returns the inlet's Tag at the time the message was sent, or 0 if it came over AMQP.
 func (m *Message) Tag() int64 { return m.extras().tag }
 
+// Stamp returns the id that a message has at every router of the mesh, or zero if it crosses to none.
+func (m *Message) Stamp() [16]byte { return m.extras().stamp }
+
 // Keep makes the message's payload outlive the call of Deliver. An outlet that queues a copy calls
 // it.
 func (c *Copy) Keep() { c.in.retainPayload() }

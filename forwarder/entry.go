@@ -306,7 +306,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	}
 	port = balancer.Listen(port, o.ProxyFrom, n.log)
 	ln := amqp.ListenOn(port, amqp.ListenOptions{
-		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected, Divert: n.divertOthers(&o),
+		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected, Divert: n.divert(&o),
 		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, &o) },
 		Failing: func(err error) {
 			n.log.Error("failed to accept a connection; retrying", "listener", o.Address, "error", err)
@@ -345,10 +345,10 @@ func (n *Node) mayConnect(nc net.Conn) bool {
 }
 
 // memberSlots returns how many sockets beyond the limits are accepted for the other members. Each has
-// two, since it may dial again before its last connection is seen to be dead.
+// twice its connections, since it may dial again before the last ones are seen to be dead.
 func (n *Node) memberSlots() int {
 	if m := n.cluster.membership.Load(); m != nil {
-		return 2 * len(m.Others)
+		return 2 * (1 + maxMemberStreams) * len(m.Others)
 	}
 	return 0
 }

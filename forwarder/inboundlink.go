@@ -56,6 +56,9 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		answer.Dynamic, answer.DynamicNodeProperties = true, deleteOnClose()
 	}
 	in := &inboundLink{c: c, l: l, kind: c.kindOfSender(answer.Address), target: answer.Address, hasTarget: answer.HasAddress && answer.Address != ""}
+	if in.kind == neighbourLink {
+		in.inlet.filter = c.dialled.neighbour.Filter
+	}
 	if err := c.mayName(in); err != nil {
 		return err
 	}

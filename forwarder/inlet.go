@@ -5,6 +5,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // InletOptions configures an Inlet. The zero value is usable.
@@ -27,6 +28,14 @@ type InletOptions struct {
 	Asides bool
 	// Window is how many messages the adapter lets be without an outcome. Zero is Options.LinkCredit.
 	Window int
+	// Filter, unless it is nil, limits the routes that apply.
+	Filter RouteFilter
+}
+
+// RouteFilter selects the routes for messages that another member of the cluster has routed. Plans are
+// cached, so the answer must depend only on the arguments, and an adapter must have one filter.
+type RouteFilter interface {
+	Follows(*routetable.Route, *routetable.Hop) bool
 }
 
 // PropertySource is an InletOptions.Source that gives its messages further properties, for `when`
@@ -57,12 +66,15 @@ type Inlet struct {
 // Sender is the client of an adapter that has sent a message, as a trace shows it.
 type Sender struct{ Name, User, Remote string }
 
-// inletTraits holds the InletOptions that routing needs. It is zero for the other kinds of link.
+// inletTraits holds the InletOptions that routing needs. Other kinds of link have at most a filter.
 type inletTraits struct {
 	quiet       bool // InletOptions.Asides
 	source      any
 	inside, own string
+	filter      RouteFilter
 }
+
+func (x *inletTraits) sharesPlans() bool { return x.inside == "" && x.filter == nil }
 
 // NewInlet returns a new inlet. It needs no closing.
 func (n *Node) NewInlet(o InletOptions) *Inlet {
@@ -78,7 +90,7 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 		}
 	}
 	c := &conn{n: n, account: o.Account}
-	l := &inboundLink{c: c, kind: inletLink, inlet: inletTraits{quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own}}
+	l := &inboundLink{c: c, kind: inletLink, inlet: inletTraits{quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own, filter: o.Filter}}
 	l.credit.window.Store(int32(o.Window))
 	return &Inlet{c: c, l: l, most: min(o.MaxMessage, maxWhole)}
 }

@@ -103,6 +103,8 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 // interests, so they also show which of the known ones have ended.
 func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 	n, unconfirmed := x.n, maps.Clone(x.interests)
+	lasting, cancel := context.WithCancel(n.ctx)
+	defer cancel()
 	var told gapReport
 	isFirst := true
 	for {
@@ -128,6 +130,7 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 			if x.conn.Do(func() { x.link.Grant(1) }); isComplete {
 				wasUp, told = true, x.reportGap()
 				x.noteConnected()
+				x.offerStreams(lasting, all)
 				n.log.Info("member connected", "member", x.name, "url", all.hops[x.name].Text, "routes", len(x.interests))
 			}
 		case <-told:
@@ -213,7 +216,7 @@ func (x *memberConn) apply(a *interest.Announcement) {
 			known.hasCredit.Store(false) // As for a new one, a.Credit says otherwise.
 			continue
 		}
-		if !n.cluster.isShared(y.Pattern) {
+		if !n.isSharedInterest(y.Interest) {
 			continue
 		}
 		in := &remoteInterest{Interest: y.Interest, conn: x, id: y.ID, name: url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10)}

@@ -80,7 +80,7 @@ func (x *localInterests) noteChange(n *Node, c routetable.Change) {
 }
 
 func (x *localInterests) add(n *Node, r *routetable.Route) {
-	if in, ok := interest.Of(r); ok && n.cluster.isShared(r.Pattern) {
+	if in, ok := interest.Of(r); ok && n.isSharedInterest(in) {
 		if to := n.receiver(strings.TrimPrefix(r.Address, "link:")); to != nil {
 			x.set.Add(in, r.ID, interested{r, to})
 		}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -30,6 +31,7 @@ import (
 //	memberjoin.go      messages wait until this router knows the others' receivers
 //	membergap.go       receivers are told that they have missed messages
 //	memberleave.go     this router shuts down
+//	memberstream.go    the adapters of two members get their links
 //	memberremoved.go   this router is removed while it runs
 //
 // Replies return by the reply link that every dialled router has (replies.go). The packages interest
@@ -71,6 +73,7 @@ func (m *membership) mechanism() engine.Mechanism {
 type cluster struct {
 	membership atomic.Pointer[membership] // nil outside a cluster
 	local      localInterests
+	streams    MemberStreams // is set before the node listens, or nil
 
 	// fastPathUntil is the time until which messages skip awaitsMembers, or 0 outside a cluster.
 	fastPathUntil atomic.Int64
@@ -236,6 +239,14 @@ func (x *cluster) isShared(pattern string) bool {
 		return slices.Contains(carried, scheme)
 	}
 	return !isReplyPattern(pattern)
+}
+
+// isSharedInterest is isShared for receivers. Every member gets the messages of a scheme with a
+// replay by its adapter, but only one of the cluster's competing consumers may.
+func (n *Node) isSharedInterest(in interest.Interest) bool {
+	scheme, _ := routetable.ReservedScheme(in.Pattern)
+	_, hasReplay := n.schemes[scheme].(Replayer)
+	return n.cluster.isShared(in.Pattern) || hasReplay && in.Pick != routetable.PickAll
 }
 
 // remoteInterest returns the receivers at another member that a link: hop names, or nil.

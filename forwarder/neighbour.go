@@ -27,6 +27,8 @@ type NeighbourOptions struct {
 	Name string                                      // the name of its hop
 	Dial func(ctx context.Context) (net.Conn, error) // nil if the other end dials: see Take
 	May  func(address string) bool                   // whether it may send to an address; nil allows all
+
+	Filter RouteFilter // limits the routes for its messages; nil is none
 }
 
 // Neighbourly is a Scheme that has neighbours among its hops.
@@ -59,14 +61,24 @@ func (b *Neighbour) queueFor(hop *routetable.Hop, name string) *sendQueue {
 }
 
 // Take serves a connection that the other end has opened, until it ends or the node does.
-func (b *Neighbour) Take(nc net.Conn) {
+func (b *Neighbour) Take(nc net.Conn) { b.take(nc, func() {}) }
+
+// Serve is Take, and returns when the connection has ended.
+func (b *Neighbour) Serve(nc net.Conn) {
+	ended := make(chan struct{})
+	b.take(nc, func() { close(ended) })
+	<-ended
+}
+
+func (b *Neighbour) take(nc net.Conn, ended func()) {
 	p := b.p
 	p.mu.Lock()
-	free := !p.taken && p.leaving == 0 && p.n.start(func() { p.serve(nc) })
+	free := !p.taken && p.leaving == 0 && p.n.start(func() { p.serve(nc); ended() })
 	p.taken = p.taken || free
 	p.mu.Unlock()
 	if !free {
 		nc.Close()
+		ended()
 	}
 }
 

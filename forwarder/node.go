@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -198,6 +199,9 @@ func (n *Node) engineConfig() engine.Config {
 	}
 	if n.cluster.fastPathUntil.Load() != 0 {
 		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(processProperty), Value: n.process})
+	}
+	if x := n.cluster.streams; x != nil {
+		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(protocolsProperty), Value: strings.Join(x.Protocols(), " ")})
 	}
 	return cfg
 }

@@ -34,26 +34,12 @@ func (o *otherProtocols) addHome(name string) {
 	}
 }
 
-// divertOthers returns the amqp.ListenOptions.Divert of a listener.
-func (n *Node) divertOthers(o *ListenOptions) func(net.Conn) ([]byte, bool) {
-	if !o.OtherProtocols {
-		return nil
-	}
-	return func(nc net.Conn) (first []byte, isServed bool) {
-		first, isOther, err := passthrough.ReadHeader(nc, amqp.HandshakeTimeout)
-		if err != nil {
-			n.log.Debug("connection ended before its protocol was known", "from", nc.RemoteAddr().String(), "reason", err)
-			return nil, true
-		}
-		if !isOther {
-			return first, false
-		}
-		err = n.relayOther(nc, first, o)
-		if err != nil && !n.draining.Load() {
-			n.count.othersRefused.Add(1)
-			n.log.Warn("connection refused: its protocol cannot be relayed to the home", "listener", o.Address, "from", nc.RemoteAddr().String(), "reason", err)
-		}
-		return nil, true
+// serveOther relays a connection to the listener's home, or logs why not.
+func (n *Node) serveOther(nc net.Conn, first []byte, o *ListenOptions) {
+	err := n.relayOther(nc, first, o)
+	if err != nil && !n.draining.Load() {
+		n.count.othersRefused.Add(1)
+		n.log.Warn("connection refused: its protocol cannot be relayed to the home", "listener", o.Address, "from", nc.RemoteAddr().String(), "reason", err)
 	}
 }
 

@@ -55,7 +55,7 @@ func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 		l.handleTableChange(s)
 	}
 	to, hasTo := m.lookupName()
-	shares := hasTo && !l.hasTarget && !l.c.client.direct && l.inlet.inside == ""
+	shares := hasTo && !l.hasTarget && !l.c.client.direct && l.inlet.sharesPlans()
 	if p := l.c.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(n, s) {
 		return p
 	}

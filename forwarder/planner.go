@@ -137,7 +137,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			if b.isSpent(g.Matches[j].Route) || b.from.excludes(g.Matches[j].Route) || isOptional && b.skipsOptional {
 				continue
 			}
-			if b.givesWay(&g.Matches[j], groups) {
+			if !b.follows(&g.Matches[j]) || b.givesWay(&g.Matches[j], groups) {
 				continue
 			}
 			b.p.hasOptional = b.p.hasOptional || isOptional
@@ -178,6 +178,12 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		at = append(at, place)
 	}
 	return at
+}
+
+// follows reports whether the link's RouteFilter, if it has one, lets a route apply.
+func (b *planner) follows(m *routetable.Match) bool {
+	filter := b.from.inlet.filter
+	return filter == nil || m.Hop != nil && filter.Follows(m.Route, m.Hop)
 }
 
 // isSpent reports whether a route is a fallback that has led here. It does not catch the names that

@@ -148,7 +148,8 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 		written = to
 	}
 	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != ""
-	x.key = appendText(append(x.key[:0], firstQuestion, bit(hasTo)|bit(l.hasTarget)<<1|bit(l.c.client.direct)<<2|bit(hasMore)<<3), l.target)
+	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.c.client.direct)<<2 | bit(hasMore)<<3 | bit(l.inlet.filter != nil)<<4
+	x.key = appendText(append(x.key[:0], firstQuestion, flags), l.target)
 	if hasMore {
 		x.key = appendText(appendText(appendText(x.key, l.inlet.own), l.inlet.inside), written)
 	}

@@ -58,7 +58,7 @@ func (l *inboundLink) retainedNames(address string, p *plan) []string {
 	x := &l.c.n.outbox.retainer
 	scheme, _ := routetable.ReservedScheme(address)
 	switch {
-	case x.Retainer == nil:
+	case x.Retainer == nil || l.inlet.filter != nil: // The member that has routed it has done this too.
 		return nil
 	case scheme != x.scheme || l.inlet.own != "" || slices.Contains(p.retained, address): // The mesh retains its own publish.
 		return p.retained

@@ -223,3 +223,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no AMQP connection to the member {{ $labels.member }}, and does not reach its receivers."
           runbook: docs/troubleshooting.md#a-member-has-a-warning
+
+      - alert: FingerpostClusterLinkMissing
+        expr: fingerpost_cluster_member_linked == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no {{ $labels.protocol }} link to the member {{ $labels.member }}."
+          runbook: docs/troubleshooting.md#a-member-has-a-warning

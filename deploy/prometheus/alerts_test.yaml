@@ -293,7 +293,16 @@ tests:
       - {series: 'fingerpost_cluster_member_connected{job="fingerpost", instance="good", member="b"}', values: 1x24 0 1x4}
       - {series: 'fingerpost_cluster_member_connected{job="fingerpost", instance="bad", member="b"}', values: 0x30}
       - {series: 'fingerpost_cluster_member_connected{job="fingerpost", instance="bad", member="c"}', values: 1x30}
+      - {series: 'fingerpost_cluster_member_linked{job="fingerpost", instance="good", member="b", protocol="mesh"}', values: 1x24 0 1x4}
+      - {series: 'fingerpost_cluster_member_linked{job="fingerpost", instance="bad", member="c", protocol="mesh"}', values: 0x30}
     alert_rule_test:
+      - alertname: FingerpostClusterLinkMissing
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, member: c, protocol: mesh, severity: warning}
+            exp_annotations:
+              summary: "bad has no mesh link to the member c."
+              runbook: docs/troubleshooting.md#a-member-has-a-warning
       - alertname: FingerpostClusterMemberDisconnected
         eval_time: 25m
         exp_alerts:

@@ -154,6 +154,9 @@ func DialSocket(ctx context.Context, o DialOptions) (net.Conn, error) {
 	return o.open(ctx)
 }
 
+// DialTransport opens a connection on which the caller speaks another protocol than AMQP.
+func DialTransport(ctx context.Context, o DialOptions) (net.Conn, error) { return o.open(ctx) }
+
 // open opens the connection by address, TLS and WebSocket.
 func (o *DialOptions) open(ctx context.Context) (net.Conn, error) {
 	connect := o.Connect

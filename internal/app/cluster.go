@@ -147,6 +147,7 @@ func (a *App) startCluster(name string, ready []string) error {
 		for i, p := range peers {
 			members[i] = forwarder.Member{Name: p.Name, URL: p.Advertise, Key: p.Key[:], NodeID: p.NodeID}
 		}
+		a.links.SetMembers(members)
 		if err := a.node.SetMembers(name, key, members); err != nil {
 			a.log.Error("cluster: a member cannot be used", "error", err)
 		}
@@ -158,6 +159,11 @@ func (a *App) routing() cluster.Routing {
 	r := cluster.Routing{Settings: *a.settings.Load(), RelayDomains: a.relay.Domains()}
 	for _, m := range a.node.Members() {
 		r.Connections = append(r.Connections, cluster.Connection{Member: m.Name, Connected: m.Connected, Reason: m.Reason})
+	}
+	for _, link := range a.links.States() {
+		if link.Problem != nil {
+			r.MissingLinks = append(r.MissingLinks, cluster.MissingLink{Member: link.Member, Protocol: link.Protocol, Reason: link.Problem.Error()})
+		}
 	}
 	return r
 }
@@ -179,7 +185,7 @@ func (a *App) clusterMetrics() func() web.Cluster {
 		return nil
 	}
 	return func() web.Cluster {
-		c := web.Cluster{Status: a.member.Status(), Others: a.node.Members()}
+		c := web.Cluster{Status: a.member.Status(), Others: a.node.Members(), Links: a.links.States()}
 		c.Log, c.Chunks = a.member.Redundancy()
 		return c
 	}
@@ -187,7 +193,10 @@ func (a *App) clusterMetrics() func() web.Cluster {
 
 // isReady reports whether clients should be sent to this router.
 func (a *App) isReady() bool {
-	return a.ready.Load() && a.node.Joined() && (a.member == nil || a.member.Status().State != cluster.StateRefused)
+	if !a.ready.Load() || !a.node.Joined() {
+		return false
+	}
+	return a.member == nil || a.hasLinks.Load() && a.member.Status().State != cluster.StateRefused
 }
 
 // closeState closes NATS and the state directory, when nothing else uses them.

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
 )
@@ -118,12 +117,6 @@ func (c *Config) sourceMistakes() (all []mistake) {
 func (c *Config) localProtocols() (all []string) {
 	if !c.inCluster() {
 		return nil
-	}
-	if len(c.Mesh.Peers) == 0 && slices.ContainsFunc(c.listenerURLs(), isRembus) {
-		all = append(all, "Rembus, unless mesh.peers links the members")
-	}
-	if len(c.Events.Links) == 0 && c.HTTP.on() && !reflect.ValueOf(c.Events).IsZero() {
-		all = append(all, "events, unless events.links links the members")
 	}
 	if c.Relay.Keys != "" && c.HTTP.on() {
 		all = append(all, "the relay")

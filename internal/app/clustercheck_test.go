@@ -88,7 +88,7 @@ func TestTheProtocolsThatDoNotSpanMembersAreNamed(t *testing.T) {
 	const rembus, http = "listeners: [{url: 'amqp://10.0.0.1'}, {url: 'rembus+ws://10.0.0.1'}]\n", "http: {listen: ':8080'}\n"
 	for more, want := range map[string][]string{
 		http: nil,
-		rembus + http + "relay: {keys: k}\nevents: {tokens: t}":      {"Rembus", "events", "relay"},
+		rembus + http + "relay: {keys: k}\nevents: {tokens: t}":      {"relay"},
 		rembus + "mesh: {peers: [{url: 'ws://b:8338'}]}":             nil,
 		http + "events: {links: [{url: 'ws://b:8080/router/link'}]}": nil,
 	} {

@@ -350,11 +350,13 @@ func (a *App) startEvents(core *admin.Core, id string) error {
 		HealthEvery: time.Duration(c.HealthEvery), HealthLimit: c.HealthLimit, InfoEvery: time.Duration(c.InfoEvery),
 		Restart: restart, Origins: a.config.HTTP.Origins, Authorize: authorizer(tokens), Trust: a.node.Trust, Log: a.log,
 		Memory: a.Budget().Account("events"), Name: name, TakersFile: takers, Mailbox: time.Duration(c.Mailbox),
+		InCluster: a.config.inCluster(),
 	})
 	return a.events.Attach(a.node)
 }
 
-// dialEventLinks connects to the linked routers. The outbox must be open, since their events may go into it.
+// dialEventLinks connects to the linked routers. The outbox must be open, since their events may go into it,
+// and a member must know the others, since only one of them routes those events.
 func (a *App) dialEventLinks() error {
 	links, err := a.config.eventLinks()
 	if err != nil {

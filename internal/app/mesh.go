@@ -79,7 +79,8 @@ type Mesh struct {
 	// HTTPSubscribe lets anybody set a component's subscriptions and methods through the HTTP
 	// gateway.
 	HTTPSubscribe bool `yaml:"httpSubscribe"`
-	// Peers lists the routers to connect to. A lost connection is opened again.
+	// Peers lists the routers to connect to. A lost connection is opened again. The members of a
+	// cluster need no entries for each other.
 	Peers []MeshPeer `yaml:"peers"`
 }
 
@@ -274,6 +275,9 @@ func (c *Config) checkListeners() (key string, err error) {
 	if c.Mesh.HTTPSubscribe && !(listens && c.HTTP.on()) {
 		return ".httpSubscribe", errors.New("it needs http.listen and a listener with a rembus+ scheme")
 	}
+	if c.inCluster() { // The members share one file, and each ignores itself.
+		return "", nil
+	}
 	for i, p := range c.Mesh.Peers {
 		url, _ := mesh.CheckPeer(p.URL)
 		for _, l := range c.Listeners {
@@ -347,7 +351,7 @@ func (a *App) startMesh(core *admin.Core, name string) (err error) {
 	} else if a.config.State != "" {
 		o.LastingName = a.node.ID()
 	}
-	o.AlwaysReactive = c.Reactive == "always"
+	o.AlwaysReactive, o.InCluster = c.Reactive == "always", a.config.inCluster()
 	o.Admins, o.ReloadAdmins = c.Admins, func() ([]string, map[string]string, error) {
 		now, err := a.load()
 		return now.Mesh.Admins, now.Mesh.Tenants, err

@@ -22,6 +22,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/backup"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/memberlinks"
 	"github.com/fingerpost/fingerpost/internal/nats"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/problem"
@@ -52,9 +53,10 @@ type App struct {
 	mesh       *mesh.Mesh
 	grants     *routetable.Table // who may use private topics of the mesh
 	events     *events.Router
-	components *broker         // nil: there is none
-	nats       *nats.Conn      // of the cluster and the components; nil if neither needs it
-	member     *cluster.Member // nil outside a cluster
+	components *broker            // nil: there is none
+	nats       *nats.Conn         // of the cluster and the components; nil if neither needs it
+	member     *cluster.Member    // nil outside a cluster
+	links      *memberlinks.Links // the same
 	http       *web.Server
 	files      *tableFiles
 	backups    *backup.Service
@@ -63,9 +65,10 @@ type App struct {
 
 	settings atomic.Pointer[map[string][]byte] // Config.commonSettings of the configuration in force
 
-	ready   atomic.Bool        // tables are loaded, listeners are open, and the end has not begun
-	cancel  context.CancelFunc // of the watch
-	running sync.WaitGroup
+	ready    atomic.Bool        // tables are loaded, listeners are open, and the end has not begun
+	hasLinks atomic.Bool        // a member has its links to the others, or has waited for them
+	cancel   context.CancelFunc // of the watch
+	running  sync.WaitGroup
 
 	shutdown chan struct{} // see ShutdownAsked
 }
@@ -243,13 +246,10 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 			return nil, err
 		}
 	}
-	if err := a.dialEventLinks(); err != nil {
-		a.Stop()
-		return nil, err
-	}
 	a.offerBackups(name, id)
 	registerAdapters(core, a.node, a.relay, a.events, a.mesh, a.components)
 	if a.member != nil {
+		a.linkMembers(name)
 		a.node.AwaitMembers()
 	}
 	lines, err := a.listen()
@@ -263,6 +263,9 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		var more []string
 		more, err = a.listenComponents()
 		lines = append(lines, more...)
+	}
+	if err == nil {
+		err = a.dialEventLinks()
 	}
 	if err == nil {
 		err = a.joinMesh(name)
@@ -279,6 +282,9 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	a.running.Go(func() { a.files.watch(ctx) })
 	a.running.Go(func() { a.secret.watch(ctx) })
 	a.running.Go(func() { a.problems.Watch(ctx) })
+	if a.member != nil {
+		a.running.Go(func() { a.awaitMemberLinks(ctx) })
+	}
 	c.warnOfMistakes(log)
 	a.warnOfExposures()
 	if local := c.localProtocols(); len(local) > 0 {

@@ -17,7 +17,12 @@ type Routing struct {
 	Settings map[string][]byte `cbor:"2,keyasint"`
 
 	RelayDomains []string `cbor:"3,keyasint,omitempty"` // those that have connections at the router
+
+	MissingLinks []MissingLink `cbor:"-"` // become warnings
 }
+
+// MissingLink is a link between the adapters of two connected members that should be there.
+type MissingLink struct{ Member, Protocol, Reason string }
 
 // Connection is the AMQP connection that a router keeps to another member.
 type Connection struct {
@@ -44,6 +49,10 @@ func (m *Member) reportRouting(r *Report) {
 		return
 	}
 	r.Routing = new(m.o.Routing())
+	for _, l := range slices.Backward(r.Routing.MissingLinks) {
+		r.warn(fmt.Sprintf("its %s link to %s is missing, so their clients of that protocol do not reach each other (%.300s)",
+			l.Protocol, l.Member, strings.ToValidUTF8(l.Reason, "?")))
+	}
 	for i := range slices.Backward(r.Routing.Connections) {
 		c := &r.Routing.Connections[i]
 		if c.Connected {

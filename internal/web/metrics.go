@@ -18,6 +18,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/memberlinks"
 	"github.com/fingerpost/fingerpost/internal/version"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -55,6 +56,7 @@ type Cluster struct {
 	cluster.Status
 	Log, Chunks cluster.Redundancy
 	Others      []forwarder.MemberState
+	Links       []memberlinks.State
 }
 
 // File is a table file.
@@ -234,6 +236,9 @@ func collectCluster(s Cluster, put func(d metric, v float64, labels ...string)) 
 	for _, other := range s.Others {
 		put(clusterConnected, oneIf[other.Connected], other.Name)
 	}
+	for _, link := range s.Links {
+		put(clusterLinked, oneIf[link.Problem == nil], link.Member, link.Protocol)
+	}
 }
 
 // collectEvents gives the series of the event router.
@@ -290,6 +295,7 @@ var (
 	clusterReplicas    = metric{"cluster_log_replicas", "NATS servers that are reachable and have the whole log.", prometheus.GaugeValue, nil}
 	clusterSurvives    = metric{"cluster_survivable_failures", "How many more NATS servers can fail before the `log`, or the store of `chunks` for large edits, has no majority.", prometheus.GaugeValue, []string{"store"}}
 	clusterDegraded    = metric{"cluster_store_degraded", "1 while the status warns that the `log` or the `chunks` lack replicas, else 0.", prometheus.GaugeValue, []string{"store"}}
+	clusterLinked      = metric{"cluster_member_linked", "1 if this router has its link for a protocol (`mesh` or `events`) to that connected member, else 0.", prometheus.GaugeValue, []string{"member", "protocol"}}
 	clusterConnected   = metric{"cluster_member_connected", "1 if this router has an AMQP connection to that member, and so reaches its receivers, else 0.", prometheus.GaugeValue, []string{"member"}}
 	clusterState       = metric{"cluster_state", "1 for the state that this router is in, else 0. It takes edits only in `ok`.", prometheus.GaugeValue, []string{"state"}}
 	clusterFailedEdits = metric{"cluster_edits_failed_total", "Edits that the state of the cluster made `refused`, or `unknown` in their outcome.", prometheus.CounterValue, []string{"outcome"}}

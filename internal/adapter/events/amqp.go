@@ -24,8 +24,10 @@ const contentType = "application/json"
 func (r *Router) Attach(n *forwarder.Node) error {
 	inside := &admin.Account{Name: "events", Send: admin.GrantsOfSchemes("event")}
 	options := forwarder.InletOptions{Account: inside, Source: r, Inside: "event"}
+	own := options
+	own.Filter, own.Asides = ownSubscribers{}, true
 	r.mu.Lock() // The clock is running.
-	r.node, r.inlet = n, n.NewInlet(options)
+	r.node, r.inlet, r.ownInlet = n, n.NewInlet(options), n.NewInlet(own)
 	r.mu.Unlock()
 	n.SetDepositor("event-conn", r.restoreHandover)
 	n.SetResendOptions("event", options)
@@ -87,11 +89,17 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 			c.Settle(forwarder.Postponed())
 			continue
 		}
-		if o.r.publish(&e, &d); e.receipts != nil {
+		at := o.r.publish(&e, &d)
+		switch {
+		case at < 0 && e.retry == forwarder.RetryBackPressure:
+			c.Settle(forwarder.Outcome{Kind: wire.Released})
+		case at < 0:
+			c.Settle(forwarder.Postponed())
+		case e.receipts != nil:
 			thenAll(e.receipts, c.Settle)
-			continue
+		default:
+			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
 		}
-		c.Settle(forwarder.Outcome{Kind: wire.Accepted})
 	}
 	d.flush()
 	return len(batch), nil
@@ -220,12 +228,16 @@ func (r *Router) sendOn(k *kind, e *event, at int64) (to, links []*conn) {
 	} else {
 		payload = r.message(k, e, at)
 	}
-	r.inlet.Tag, r.inlet.Sender = at, e.sender.asSender()
+	inlet := r.inlet
+	if e.isRouted {
+		inlet = r.ownInlet
+	}
+	inlet.Tag, inlet.Sender = at, e.sender.asSender()
 	r.picked.restart(at)
-	if err := r.sendToNode(k, e, payload); err != nil {
+	if err := r.sendToNode(inlet, k, e, payload); err != nil {
 		r.log.Warn("failed to forward an event", "type", k.typ, "error", err)
 	}
-	r.inlet.Flush()
+	inlet.Flush()
 	p := &k.plan
 	keys := r.picked.restart(0)
 	if !p.picks {

@@ -44,6 +44,12 @@ func startNodeWith(t *testing.T, o forwarder.Options) *node {
 
 func startNodeOf(t *testing.T, o forwarder.Options, eo events.Options) *node {
 	t.Helper()
+	return startNodeAfter(t, o, eo, func(*node) {})
+}
+
+// startNodeAfter calls prepare before the node listens.
+func startNodeAfter(t *testing.T, o forwarder.Options, eo events.Options, prepare func(*node)) *node {
+	t.Helper()
 	n := &node{t: t, table: routetable.New()}
 	core := admin.New(n.table, admin.Options{})
 	f := forwarder.New(core, o)
@@ -53,6 +59,7 @@ func startNodeOf(t *testing.T, o forwarder.Options, eo events.Options) *node {
 		t.Fatal(err)
 	}
 	n.core, n.forwarder = core, f
+	prepare(n)
 	address, err := f.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)

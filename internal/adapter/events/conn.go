@@ -378,7 +378,7 @@ func (c *conn) claim(name, key, kind string) bool {
 			break
 		}
 		r.mu.Unlock()
-		if old.ws.Probe(probeWait) {
+		if !c.isMember() && old.ws.Probe(probeWait) { // A member's link replaces a configured one.
 			return false
 		}
 		old.ws.Abort(errReplace)
@@ -390,7 +390,9 @@ func (c *conn) claim(name, key, kind string) bool {
 	c.mu.Lock() // the clock may log under it
 	c.log = r.log.With(kind, name)
 	c.mu.Unlock()
-	r.keepEvents()
+	if !c.isMember() {
+		r.keepEvents()
+	}
 	r.conns[key], c.since = c, time.Now()
 	r.counters.connects.Add(1)
 	r.present.Store(key, c)
@@ -530,7 +532,7 @@ func (c *conn) handleEvent() {
 	}
 	if e.receipts != nil {
 		c.answerLater(e.receipts, slices.Clone(c.f.ref), at)
-	} else if e.wantsAnswer {
+	} else if e.wantsAnswer && at > 0 {
 		c.accept(&c.dirty, c.f.ref, at)
 	}
 }

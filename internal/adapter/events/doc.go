@@ -37,6 +37,8 @@
 // demand carries its path, so that no cycle keeps it alive. An event carries the router that it
 // reached first and its number there, by which seen.go drops duplicates.
 //
+// members.go has what is different on the links between the members of a cluster.
+//
 // Router.mu, the sequencer's lock, is taken before the lock of a connection, whether a component's
 // or the forwarder's. No goroutine holds the locks of two connections.
 package events

@@ -31,14 +31,14 @@ type typeKey struct {
 }
 
 // sendToNode gives the inlet an event's message, and adds to e.receipts if the answer has to wait. The caller holds r.mu.
-func (r *Router) sendToNode(k *kind, e *event, payload []byte) error {
-	if !e.wantsAnswer {
-		return r.inlet.SendAs(k.address, payload, nil)
+func (r *Router) sendToNode(inlet *forwarder.Inlet, k *kind, e *event, payload []byte) error {
+	if !e.wantsAnswer || e.isRouted {
+		return inlet.SendAs(k.address, payload, nil)
 	}
-	if e.isFromLink() && r.node.MayHaveToWait() && r.inlet.MustWait(k.address, payload) {
+	if e.isFromLink() && r.node.MayHaveToWait() && inlet.MustWait(k.address, payload) {
 		r.noteFull(k, payload)
 	}
-	receipt, err := r.inlet.SendDurable(k.address, payload, e.retry)
+	receipt, err := inlet.SendDurable(k.address, payload, e.retry)
 	if receipt != nil {
 		e.receipts = append(e.receipts, receipt)
 	}
@@ -91,7 +91,7 @@ func (r *Router) mustWait(e *event) bool {
 func (e *event) isFromLink() bool { return e.sender != nil && e.sender.link != nil }
 
 func (r *Router) mustWaitHere(e *event) bool {
-	if r.node == nil || !r.node.MayHaveToWait() {
+	if r.node == nil || !r.node.MayHaveToWait() || e.isRouted {
 		return false
 	}
 	r.mu.Lock()

@@ -163,6 +163,7 @@ type event struct {
 	// therefore, and it goes only to the subscribers that can ask for a replay.
 	isRepeat bool
 
+	isRouted    bool                 // another member of the cluster applies the routes
 	wantsAnswer bool                 // it has a ref, or came unsettled, here or at its first router
 	retry       forwarder.Retry      // what its sender is spared, if it wants an answer
 	receipts    []*forwarder.Receipt // what the answer waits for, once it is published

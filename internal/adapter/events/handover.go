@@ -74,7 +74,7 @@ func (q *handovers) rewind() {
 func (r *Router) handOver(k *kind, e *event, seq uint64, payload []byte, d *dirty) bool {
 	var message, frame []byte
 	for _, t := range r.takers {
-		if !t.takes(k.address) {
+		if !t.takes(k.address) || r.isOfCluster(t.Key) {
 			continue
 		}
 		if message == nil {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"math"
 	"net"
 	"net/http"
 	"slices"
@@ -38,6 +39,8 @@ type linkPart struct {
 	told    []byte                 // the demands that it was sent last
 	linked  bool                   // it is in Router.conns
 	dialled bool
+
+	isMember bool // it leads to another member of the cluster; set before it is served
 }
 
 // demands is what the routers behind a link ask of this one.
@@ -118,7 +121,12 @@ func (r *Router) Dial(l Link) {
 		}()
 		retry := backoff.Backoff{First: 100 * time.Millisecond, Max: redialMost}
 		for ctx.Err() == nil {
-			if r.dial(ctx, l) {
+			linked, err := r.dial(ctx, l)
+			if r.o.InCluster && errors.Is(err, errSelf) { // The members share one configuration.
+				r.log.Info("a link to this member itself is ignored", "url", l.URL)
+				return
+			}
+			if linked {
 				retry.Reset()
 			}
 			retry.Wait(ctx)
@@ -127,7 +135,7 @@ func (r *Router) Dial(l Link) {
 }
 
 // dial is one connection of Dial, to its end; it reports whether there was a link.
-func (r *Router) dial(ctx context.Context, l Link) bool {
+func (r *Router) dial(ctx context.Context, l Link) (linked bool, err error) {
 	c := r.newConn(&Account{}, nil)
 	c.link = &linkPart{dialled: true}
 	c.remote = l.URL
@@ -137,20 +145,23 @@ func (r *Router) dial(ctx context.Context, l Link) bool {
 	}
 	dialing, cancel := context.WithTimeout(ctx, helloWait)
 	defer cancel()
-	var err error
 	if c.ws, err = r.dialer(dialing, l.URL, o); err != nil {
 		r.log.Info("linked router unreachable", "url", l.URL, "error", err)
-		return false
+		return false, err
 	}
 	if !r.enter(c) {
 		c.ws.End(closeGoingAway, "the router is shutting down")
-		return false
+		return false, errStopping
 	}
 	defer r.exit(c)
-	return c.serveLink()
+	err = c.serveLink()
+	return c.link.linked, err
 }
 
-func (c *conn) serveLink() (linked bool) {
+var errSelf = &websocket.CloseError{Code: websocket.BadPolicy, Text: "a router cannot link to itself"}
+
+// serveLink returns why the connection has ended.
+func (c *conn) serveLink() error {
 	c.sayLink()
 	c.dirty.flush()
 	late := time.AfterFunc(helloWait, func() {
@@ -162,7 +173,7 @@ func (c *conn) serveLink() (linked bool) {
 	})
 	err := c.readLink()
 	late.Stop()
-	if linked = c.link.linked; linked { // written by this goroutine
+	if c.link.linked { // written by this goroutine
 		c.unlink(err)
 	}
 	close(c.left)
@@ -171,7 +182,7 @@ func (c *conn) serveLink() (linked bool) {
 		code, text = ce.Code, ce.Text
 	}
 	c.ws.End(code, text)
-	return linked
+	return err
 }
 
 func (c *conn) sayLink() {
@@ -218,6 +229,8 @@ func (c *conn) handleLink(text []byte) (err error) {
 		return c.handleMarkers()
 	case "event":
 		return c.handleLinkEvent(path)
+	case "types":
+		return c.handleMemberTypes()
 	case "taken":
 		return c.handleTaken(path)
 	case "error":
@@ -237,7 +250,7 @@ func (c *conn) joinLink() error {
 	case id == "" || len(id) > maxNameBytes:
 		return errors.New("router: expected an id of 1 to 128 bytes")
 	case id == r.o.ID:
-		c.ws.Abort(&websocket.CloseError{Code: websocket.BadPolicy, Text: "a router cannot link to itself"})
+		c.ws.Abort(errSelf)
 		return nil
 	case c.f.protocol != nil && string(c.f.protocol) != "1":
 		return errors.New("protocol: only version 1 is supported")
@@ -267,6 +280,9 @@ func (c *conn) tellMarkers() {
 			all[c.r.origins[i]] = s.pairs()
 		}
 	}
+	if self := c.r.o.ID; c.isMember() { // It lacks only its events of an earlier run.
+		all[self] = append(all[self], [2]uint64{c.r.firstSeq + 1, math.MaxUint64})
+	}
 	b, _ := json.Marshal(all)
 	c.say(&c.dirty, func(out []byte) []byte {
 		return append(append(append(out, `{"op":"markers","markers":`...), b...), '}')
@@ -282,6 +298,7 @@ func (c *conn) unlink(why error) {
 	r.mu.Lock()
 	c.yield()
 	r.links.Add(-1)
+	r.updateMemberLinks()
 	r.updateTakers(&c.dirty)
 	r.mu.Unlock()
 	c.dirty.flush()
@@ -340,8 +357,12 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 			}
 			return true
 		}
-		wanted.merge(c.link.demands.wanted, keep)
+		wanted.merge(c.sharedDemands(), keep)
 		full.merge(c.link.demands.full, keep)
+	}
+	offers := r.offersFor(to, wanted)
+	if to.isMember() {
+		r.addSubscribed(wanted)
 	}
 	b, err := json.Marshal(struct {
 		Op        string              `json:"op"`
@@ -353,7 +374,7 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 		FullResponses map[string][]string `json:"full_responses,omitempty"`
 
 		Offers []offer `json:"offers"`
-	}{"demands", wanted[0], wanted[1], paths, full[0], full[1], r.offersFor(to, wanted)})
+	}{"demands", wanted[0], wanted[1], paths, full[0], full[1], offers})
 	if err != nil || bytes.Equal(b, to.link.told) {
 		return
 	}
@@ -397,7 +418,7 @@ func (c *conn) handleDemands() error {
 		if err := r.linkRows(c); err != nil {
 			return err
 		}
-		if behind { // a hub that was away is told of it only after it was linked
+		if behind && !c.isMember() { // a hub that was away is told of it only after it was linked
 			r.replayTo(c)
 		}
 	}
@@ -475,6 +496,10 @@ func (c *conn) handleMarkers() error {
 		return err
 	}
 	c.link.marked, c.link.markers = true, markers
+	if c.isMember() {
+		r.updateMemberLinks()
+		c.tellShareable(slices.Collect(maps.Keys(r.shareable)), &c.dirty)
+	}
 	r.replayTo(c)
 	r.wanted()
 	return nil
@@ -483,6 +508,7 @@ func (c *conn) handleMarkers() error {
 // replayTo sends a link what is kept, was not seen by the other router when it was linked, and is demanded. Called under the lock.
 func (r *Router) replayTo(c *conn) {
 	v := linkView{chunks: r.ring.chunks, origins: r.origins, self: r.o.ID, client: c.ws.Client(), kinds: map[uint32]*kind{}, seen: map[uint32]*seen{}}
+	v.isConfined = map[uint32]bool{}
 	if n := len(v.chunks); n > 0 {
 		v.end = v.chunks[n-1].used
 	}
@@ -490,13 +516,15 @@ func (r *Router) replayTo(c *conn) {
 		if k == nil {
 			continue
 		}
-		if _, wanted := c.link.demands.wanted[direction(k.response)][k.typ]; wanted {
+		if _, wanted := c.link.demands.wanted[direction(k.response)][k.typ]; wanted || c.isMember() {
 			v.kinds[k.id] = k
+			v.isConfined[k.id] = !c.isMember() && !r.shareable[k.typ]
 		}
 	}
 	for i, id := range r.origins {
 		v.seen[uint32(i)] = seenOf(c.link.markers[id])
-		if id == c.link.router {
+		v.isOfCluster = append(v.isOfCluster, r.isOfCluster(id))
+		if id == c.link.router && !c.isMember() {
 			v.skip = uint32(i)
 		}
 	}
@@ -518,9 +546,12 @@ func (c *conn) handleLinkEvent(path []string) error {
 	switch {
 	case origin == "" || len(origin) > maxNameBytes || err != nil || seq == 0:
 		return errors.New("origin and seq: expected the event's first router, and its sequence number there")
-	case origin == r.o.ID:
+	case origin == r.o.ID && (!c.isMember() || seq > r.firstSeq):
 		return nil // it has been here
 	}
+	r.mu.Lock()
+	e.isRouted = r.isRoutedElsewhere(origin)
+	r.mu.Unlock()
 	e.sender, e.wantsAnswer, e.retry = c, string(f.durable) == "true", forwarder.RetryAll
 	if c.done || e.wantsAnswer && !c.awaitHops(e) {
 		return nil // The link is closing, and the next one replays the event.
@@ -550,8 +581,8 @@ func (c *conn) handleLinkEvent(path []string) error {
 
 // originOf gives the number of a router whose events come here; 0 where there are too many. Called under the lock.
 func (r *Router) originOf(id string) uint32 {
-	if n := slices.Index(r.origins, id); n > 0 {
-		return uint32(n)
+	if n := slices.Index(r.origins[1:], id); n >= 0 { // An earlier run of this router has a number of its own.
+		return uint32(n + 1)
 	}
 	if len(r.origins) >= maxOrigins {
 		return 0
@@ -573,6 +604,18 @@ type linkView struct {
 	origins []string
 	self    string
 	client  bool
+
+	isConfined  map[uint32]bool // by kind: the cluster's own events of it do not cross this link
+	isOfCluster []bool          // by origin
+}
+
+// lacks reports whether the other router is to get an event of a kind that it demands.
+func (v *linkView) lacks(e entry) bool {
+	isOwn := v.skip != 0 && e.origin == v.skip
+	if isOwn || v.isConfined[e.kind] && v.isOfCluster[e.origin] {
+		return false
+	}
+	return e.seq != 0 && e.at >= v.from && !v.seen[e.origin].has(e.seq)
 }
 
 // appendFrames appends frames until there are n bytes or no events are left.
@@ -590,7 +633,7 @@ func (v *linkView) appendFrames(b []byte, n int) []byte {
 		e := entryAt(c.b[v.at:])
 		v.at += headBytes + len(e.body)
 		k := v.kinds[e.kind]
-		if k == nil || e.seq == 0 || e.at < v.from || v.skip != 0 && e.origin == v.skip || v.seen[e.origin].has(e.seq) {
+		if k == nil || !v.lacks(e) {
 			continue
 		}
 		var at int

@@ -36,6 +36,9 @@ type Options struct {
 	// Name is what linked routers know this one by after its restart. It is empty if there is no such name.
 	Name string
 
+	// InCluster says that the router is a member of a cluster: see members.go.
+	InCluster bool
+
 	// TakersFile persists which routers lead events to amqp: hops. Empty keeps them in memory.
 	TakersFile string
 
@@ -108,6 +111,8 @@ type Router struct {
 	links   atomic.Int32 // routers that are linked
 	present sync.Map     // a copy of conns, for readers that cannot take mu
 
+	hasNewTypes atomic.Bool // a route of an event has changed since members.subscribed was made
+
 	fullAhead atomic.Pointer[map[typeKey]bool] // the types that are full at other routers; nil is none
 
 	running  sync.WaitGroup
@@ -144,6 +149,8 @@ type Router struct {
 	origins       []string           // routers whose events came here, by number; this one is 0. What is in it does not change
 	seen          []*seen            // of each, but of this one
 	ownSeq        uint64             // of the last shareable event that came to this router first
+	firstSeq      uint64             // those up to it are of an earlier run
+	members       members
 	takers        []*taker
 	takersChanged bool                 // they differ from Options.TakersFile
 	unsafe        map[eventID][]string // links' events that are neither stored nor at their hops, with the path of a handover that waits
@@ -156,6 +163,7 @@ type Router struct {
 	linkFrame     []byte
 	sent          []byte
 	inlet         *forwarder.Inlet // for hops that are not ours; nil: there is no node
+	ownInlet      *forwarder.Inlet // the same, for events that another member routes
 	node          *forwarder.Node  // the same
 	stamp         stamp
 	stopping      bool
@@ -175,6 +183,8 @@ func New(core *admin.Core, o Options) *Router {
 		demands:       make(chan struct{}, 1), dialer: websocket.Dial, ownSeq: uint64(time.Now().UnixMicro()), // numbers rise over a restart too
 		origins: []string{o.ID}, seen: []*seen{nil},
 	}
+	r.firstSeq = r.ownSeq
+	r.hasNewTypes.Store(true)
 	r.unwatch = r.table.OnPackedChange(r.noteChange)
 	r.ring.forget, r.ring.leaving = r.forgetKind, r.saveMail
 	r.mail.init(o)
@@ -210,6 +220,12 @@ func (r *Router) Close() {
 	}
 	open := slices.Collect(maps.Keys(r.open))
 	r.mu.Unlock()
+	deadline := time.Now().Add(drainWait)
+	for _, c := range open {
+		if c.isMember() {
+			c.awaitSent(deadline)
+		}
+	}
 	for _, c := range open {
 		c.ws.Close(closeGoingAway, "the router is shutting down")
 	}
@@ -226,14 +242,30 @@ func (r *Router) Close() {
 // noteChange has links told where a change of the table may change what is demanded here.
 func (r *Router) noteChange(ch routetable.Change) {
 	if r.links.Load() == 0 {
+		r.hasNewTypes.Store(true)
 		return
 	}
-	for row := range ch.Lists().All() {
-		if !strings.HasPrefix(row.Origin, "event:"+linkPrefix) {
-			r.wanted()
-			return
+	isOwn := func(_, origin string) bool { return !strings.HasPrefix(origin, "event:"+linkPrefix) }
+	isOwnType := func(pattern, origin string) bool {
+		return strings.HasPrefix(pattern, "event:") && isOwn(pattern, origin)
+	}
+	if hasRoute(ch, isOwnType) {
+		r.hasNewTypes.Store(true)
+	}
+	if hasRoute(ch, isOwn) {
+		r.wanted()
+	}
+}
+
+// hasRoute reports whether a change concerns a route that is selected.
+func hasRoute(ch routetable.Change, selects func(pattern, origin string) bool) bool {
+	l := ch.Lists()
+	for _, routes := range [...]routetable.RouteList{l.Removed, l.Before, l.Added, l.Updated} {
+		for range routes.Where(selects) {
+			return true
 		}
 	}
+	return false
 }
 
 // list gives the components that are connected. Called under the lock.

@@ -18,13 +18,16 @@ func (r *Router) publish(e *event, d *dirty) (at int64) { return r.publishFrom(n
 
 // publishFrom is publish for an event that may have come over a link. origin is the router that the
 // event reached first, and seq is its number there. The result is 0 for a duplicate, and negative
-// for an event that may not cross between routers.
+// for an event that may not cross between routers, or that a stopping member can no longer pass on.
 func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d *dirty) (at int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.keepEvents()
 	at = r.tick()
 	number := uint32(0)
+	if from == nil && e.wantsAnswer && r.stopping && len(r.members.ids) > 0 {
+		return -1
+	}
 	if from == nil {
 		seq = r.nextSeq(e)
 	} else if !r.crosses(from, e) {
@@ -53,10 +56,10 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	if from != nil {
 		b = appendText(append(b, `,"via":`...), origin)
 	}
-	sent := seq != 0 && r.sendLinks(from, origin, seq, links, payload, e.wantsAnswer, at, d)
+	sent := seq != 0 && r.sendLinks(k, from, origin, seq, links, payload, e.wantsAnswer, at, d)
 	if from != nil && e.receipts != nil {
 		r.unsafe[eventID{origin, seq}] = nil
-	} else if from == nil && seq != 0 && e.wantsAnswer && !e.isRepeat {
+	} else if from == nil && e.wantsAnswer && r.shareable[k.typ] && !e.isRepeat {
 		sent = r.handOver(k, e, seq, payload, d) || sent
 	}
 	b = websocket.EndFrame(append(b, '}'), frameAt, true, false)
@@ -72,7 +75,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	if !p.viaNode && r.core.Traces().Any() {
 		r.trace(k, p, e.sender, at, sent)
 	}
-	if !p.routed && !sent {
+	if !p.routed && !sent && !e.isRouted {
 		r.dropped(k, at)
 	}
 	if !p.keep {
@@ -84,23 +87,31 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	return at
 }
 
-// sendLinks queues an event for linked routers, except the one it came from and its origin. The
-// payload lacks its closing brace.
-func (r *Router) sendLinks(from *conn, origin string, seq uint64, links []*conn, payload []byte, isDurable bool, at int64, d *dirty) (sent bool) {
-	if len(links) == 0 {
+// sendLinks queues an event for the links that demand it and for all members, except the router it
+// came from and its origin. It reports whether any has demanded it. The payload lacks its closing brace.
+func (r *Router) sendLinks(k *kind, from *conn, origin string, seq uint64, links []*conn, payload []byte, isDurable bool, at int64, d *dirty) (sent bool) {
+	if len(links) == 0 && len(r.members.links) == 0 {
 		return false
 	}
 	if from == nil {
 		origin = r.o.ID
 	}
 	b := appendLinkEvent(append(append(r.linkFrame[:0], payload...), '}'), origin, seq, isDurable)
+	r.linkFrame = b
+	lacks := func(c *conn) bool { return c != from && c.link.router != origin }
+	for _, c := range r.members.links {
+		if lacks(c) {
+			c.pushLink(b, at, d)
+			sent = sent || slices.Contains(links, c)
+		}
+	}
+	mayLeave := r.shareable[k.typ] || !r.isOfCluster(origin)
 	for _, c := range links {
-		if c != from && c.link.router != origin {
+		if mayLeave && lacks(c) && !c.isMember() {
 			c.pushLink(b, at, d)
 			sent = true
 		}
 	}
-	r.linkFrame = b
 	return sent
 }
 
@@ -116,7 +127,7 @@ func (r *Router) tick() int64 {
 // nextSeq numbers an event that may cross to other routers, and returns 0 for any other. The caller
 // holds r.mu.
 func (r *Router) nextSeq(e *event) uint64 {
-	if len(r.shareable) == 0 || !r.shareable[string(e.typ)] {
+	if !r.o.InCluster && !r.shareable[string(e.typ)] {
 		return 0
 	}
 	r.ownSeq++

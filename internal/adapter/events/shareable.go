@@ -37,6 +37,7 @@ func (c *conn) handleTypes() {
 		c.refuse(&c.dirty, f.ref, "bad_request", "there are too many shareable types")
 		return
 	}
+	c.r.tellMembersShareable(types, &c.dirty)
 	c.answer(&c.dirty, "ok", f.ref, "")
 }
 
@@ -91,21 +92,27 @@ func (r *Router) forgetShareable(but []string) {
 
 // crosses tells whether an event may come by a link: its type is shareable here, or a router behind another link demands it. Called under the lock.
 func (r *Router) crosses(from *conn, e *event) bool {
-	if r.shareable[string(e.typ)] {
+	if from.isMember() || r.shareable[string(e.typ)] {
 		return true
 	}
 	if k := r.kinds[direction(e.response)][string(e.typ)]; k != nil {
-		return slices.ContainsFunc(r.planOf(k, e).links, func(c *conn) bool { return c != from })
+		return slices.ContainsFunc(r.planOf(k, e).links, func(c *conn) bool { return c != from && !c.isMember() })
 	}
 	r.groups = r.table.Snapshot().LookupInto(r.groups[:0], addressOf(string(e.typ), e.response), nil)
 	for i := range r.groups {
 		for j := range r.groups[i].Matches {
-			if h := r.groups[i].Matches[j].Hop; isLink(h) && h.Name != from.key {
+			if h := r.groups[i].Matches[j].Hop; isLink(h) && h.Name != from.key && r.isOutside(h.Name) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// isOutside reports whether a key is that of a link which leaves the cluster, if there is one.
+func (r *Router) isOutside(key string) bool {
+	c := r.conns[key]
+	return c == nil || !c.isMember()
 }
 
 // subscriptions gives what the table leads to a component.

@@ -145,6 +145,9 @@ func (r *Router) updateTakers(d *dirty) {
 	}
 	best := r.bestOffers(r.o.ID)
 	for _, key := range slices.Sorted(maps.Keys(best)) {
+		if r.isOfCluster(key) { // This member applies the same routes.
+			continue
+		}
 		if o := best[key]; len(o.Addresses) > 0 && !slices.ContainsFunc(r.takers, func(t *taker) bool { return t.Key == key }) {
 			r.addTaker(o, best)
 		}

@@ -33,6 +33,7 @@ var adminCommands = map[string]adminCommand{
 	"enable_debug":          {true, (*conn).handleDebug},
 	"disable_debug":         {true, (*conn).handleDebug},
 	advertiseCommand:        {false, (*conn).handleAdvertisements},
+	subscriptionsCommand:    {false, (*conn).handleSubscriptions},
 	handoverCommand:         {false, (*conn).handleHandover},
 }
 
@@ -101,6 +102,7 @@ func (c *conn) runFlooded(f *wire.Frame, cmd *command, change func(s *session, t
 	if c.dialled != nil {
 		c.dialled.noteCommand(strings.TrimPrefix(*cmd.Cmd, "un"), topic)
 	}
+	defer c.noteSubscriptions()
 	return commandResult(change(s, topic), refusal)
 }
 
@@ -152,7 +154,7 @@ func (c *conn) handleAdvertisements(_ *wire.Frame, cmd *command) (wire.Status, [
 		p.openNeighbour(s)
 	}
 	if t, ok := c.transport.(interface{ SetMaxMessage(int) }); ok { // An HTTP exchange has no such limit.
-		t.SetMaxMessage(c.m.opts.MaxMessage + handoverOverhead)
+		t.SetMaxMessage(c.m.opts.MaxMessage + handoverOverhead + memberOverhead)
 	}
 	c.m.native.addNeighbour(s, cmd.RouterID)
 	c.m.native.receive(s, decodeAdvertisements(cmd.Advertisements))
@@ -178,6 +180,7 @@ func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 		cmd.Exposers, cmd.Subscribers = append(cmd.Exposers, exposed...), append(cmd.Subscribers, subscribed...)
 	}
 	refusal := c.m.replaceRoutes(s, cmd.Exposers, cmd.Subscribers)
+	c.noteSubscriptions()
 	c.startDeliveryAfterSetup(s)
 	s.flush(c)
 	return commandResult(refusal == "", refusal)

@@ -60,6 +60,17 @@ func (b *batch) fillEnvelope(p *batchedPublish, e *envelope) {
 	e.to, e.data, e.id, e.hasID, e.flags = b.to, b.data[p.begin:p.end], p.id.Bytes(), p.hasID, p.flags
 }
 
+// envelopes yields each publish with its stamp.
+func (b *batch) envelopes(yield func(*envelope, int64) bool) {
+	var e envelope
+	for i := range b.all {
+		b.fillEnvelope(&b.all[i], &e)
+		if !yield(&e, b.all[i].stamp) {
+			return
+		}
+	}
+}
+
 // flushBatch writes the batch to the retention log and then delivers it.
 func (c *conn) flushBatch() {
 	b := &c.batch
@@ -71,6 +82,9 @@ func (c *conn) flushBatch() {
 		defer log.Delivered(&c.source.publisher)
 	}
 	c.m.count.published.Add(uint64(len(b.all)))
+	if len(c.m.linkedMembers()) > 0 {
+		c.m.sendToMembers(&c.source, string(b.to[len("topic:"):]), b.envelopes)
+	}
 	if !c.inlet.SendStraight(b.to, len(b.all), c.deliverBatch) {
 		c.sendEnvelopes()
 	}
@@ -106,24 +120,24 @@ func (c *conn) deliverBatch(o forwarder.Outlet) (taken int, err error) {
 
 // sendEnvelopes sends each publish through the node. The envelopes borrow the batch's buffer.
 func (c *conn) sendEnvelopes() {
-	b := &c.batch
+	b, inlet := &c.batch, c.publishInlet()
 	var e envelope
 	for i := range b.all {
 		b.fillEnvelope(&b.all[i], &e)
 		at := len(b.data)
 		b.data = appendEnvelope(b.data, "", b.to, &e)
-		c.inlet.Tag = b.all[i].stamp
-		c.inlet.Publish = c.m.identify(&e, b.all[i].stamp)
+		inlet.Tag = b.all[i].stamp
+		inlet.Publish = c.m.identify(&e, b.all[i].stamp)
 		var err error
 		if message := b.data[at:len(b.data):len(b.data)]; e.flags&wire.QoSMask == 0 {
-			err = c.inlet.Send(message, nil)
+			err = inlet.Send(message, nil)
 		} else {
-			b.receipt, err = c.inlet.SendDurable(string(b.to), message, forwarder.RetryAll)
+			b.receipt, err = inlet.SendDurable(string(b.to), message, forwarder.RetryAll)
 		}
 		if err != nil {
 			c.transport.Abort(err)
 			break
 		}
 	}
-	c.inlet.Flush()
+	inlet.Flush()
 }

@@ -95,7 +95,7 @@ func decodeAdvertisements(items []encodedAdvertisement) []linkstate.Advertisemen
 	list := make([]linkstate.Advertisement, 0, len(items))
 	highest := 1<<62 + uint64(time.Now().UnixNano())
 	for _, i := range items {
-		if linkstate.Kind(i.Kind) <= linkstate.Durable && i.Number <= highest && wire.NameProblem(i.Name) == "" {
+		if linkstate.Kind(i.Kind) <= linkstate.Pool && i.Number <= highest && wire.NameProblem(i.Name) == "" {
 			list = append(list, linkstate.Advertisement{
 				Origin:  i.Origin,
 				Key:     linkstate.Key{Kind: linkstate.Kind(i.Kind), Name: i.Name},

@@ -28,7 +28,8 @@ type conn struct {
 	m         *Mesh
 	transport transport
 	arrival   trust.Peer
-	dialled   *peer // is nil for an accepted connection
+	dialled   *peer       // is nil for an accepted connection
+	member    *memberConn // is nil unless the peer is another member of the cluster
 	from      string
 	since     time.Time
 
@@ -80,6 +81,11 @@ func (m *Mesh) newConn(t transport, arrival trust.Peer, from string) *conn {
 func (m *Mesh) serve(t transport, dialled *peer) error {
 	c := m.newConn(t, arrivalOf(t), t.remote().String())
 	c.dialled = dialled
+	return c.serve()
+}
+
+func (c *conn) serve() error {
+	m, t, dialled := c.m, c.transport, c.dialled
 	if t, ok := t.(interface{ SetSkip(func([]byte, bool) bool) }); ok {
 		t.SetSkip(c.refuseOversize)
 	}
@@ -94,7 +100,7 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 		if err := dialled.identify(c); err != nil {
 			return err
 		}
-	case m.opts.Authenticated:
+	case m.opts.Authenticated && c.member == nil:
 		c.requireLogin()
 	}
 	c.assumeReactive()
@@ -109,9 +115,18 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 
 // newInlet returns an inlet for publishes or, with asides, for notices that need no subscriber.
 func (m *Mesh) newInlet(src *source, asides bool) *forwarder.Inlet {
-	return m.node.NewInlet(forwarder.InletOptions{
-		Account: m.account, Source: src, Asides: asides, Own: "peer", MaxMessage: m.opts.MaxMessage + 16<<10,
-	})
+	return m.node.NewInlet(m.inletOptions(src, asides))
+}
+
+// newPeersInlet returns an inlet for publishes that another member has routed.
+func (m *Mesh) newPeersInlet(src *source) *forwarder.Inlet {
+	o := m.inletOptions(src, true)
+	o.Filter = peersOnly{}
+	return m.node.NewInlet(o)
+}
+
+func (m *Mesh) inletOptions(src *source, asides bool) forwarder.InletOptions {
+	return forwarder.InletOptions{Account: m.account, Source: src, Asides: asides, Own: "peer", MaxMessage: m.opts.MaxMessage + 16<<10}
 }
 
 // addConn registers a connection with an anonymous session. It fails at shutdown or at the limit.
@@ -119,7 +134,7 @@ func (m *Mesh) addConn(c *conn) bool {
 	s := newSession(m, wire.NewAnonymousName())
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.stopping || len(m.conns) >= m.opts.Connections {
+	if m.stopping || len(m.conns) >= m.opts.Connections && c.member == nil {
 		return false
 	}
 	m.conns[c] = struct{}{}
@@ -217,6 +232,11 @@ func (c *conn) handleMessage(data []byte, text bool) error {
 		c.attested.Store(c.login.Attested)
 	}
 	return err
+}
+
+func (c *conn) closeForShutdown() {
+	c.session.Load().stopSending()
+	c.transport.close(goingAway, "the router is shutting down")
 }
 
 // fail closes the connection, and tells a WebSocket peer about a malformed frame.

@@ -70,14 +70,19 @@ func (x crossing) publishOf(address string, stamp [16]byte, message *forwarder.M
 	}
 	f = &wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, Name: []byte(topic), Data: e.appendPayload(nil)}
 	if from == nil {
-		node, number := binary.BigEndian.Uint64(stamp[:]), binary.BigEndian.Uint64(stamp[8:])
-		e.id = binary.BigEndian.AppendUint64(nil, node^number)
+		e.id = foldStamp(stamp)
 	} else {
 		f.Flags = e.flags &^ wire.FlagReplayed
 	}
 	id, _ := wire.MakeID(e.id)
 	f.ID = x.m.idForTopic(id, topic)
 	return f, from
+}
+
+// foldStamp returns the id of the publish that stands for a message with a stamp.
+func foldStamp(stamp [16]byte) []byte {
+	node, number := binary.BigEndian.Uint64(stamp[:]), binary.BigEndian.Uint64(stamp[8:])
+	return binary.BigEndian.AppendUint64(nil, node^number)
 }
 
 // retainForRouters reports whether the retention log has taken a publish.

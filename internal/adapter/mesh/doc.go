@@ -6,7 +6,8 @@
 // connection if the peer has a name. Subscriptions and exposed methods are routes in the table
 // (routes.go). Other Fingerpost routers are native peers, which exchange link-state advertisements
 // (native.go) and carry AMQP messages over AMQP (neighbour.go). Other Rembus routers are sent
-// flooded commands (flood.go). Requests are in request.go and amqprequest.go.
+// flooded commands (flood.go). Requests are in request.go and amqprequest.go. members.go introduces
+// the links between the members of a cluster.
 //
 // # The path of one publish
 //
@@ -27,7 +28,7 @@
 //
 // # Locks
 //
-// The order is Mesh.admitting; takeovers.deciding; then one of nameRegistry.mu, nativePeers.mu and autoReactive.mu;
+// The order is session.replacing; Mesh.admitting; takeovers.deciding; then one of nameRegistry.mu, nativePeers.mu and autoReactive.mu;
 // Mesh.mu; session.mu; the transport's lock. responder.mu is held while a notice is delivered, so
 // it precedes Mesh.mu. All other locks are leaves. The mesh takes no lock of the node under Mesh.mu
 // or session.mu, because the node may hold one of its own when it calls the mesh.

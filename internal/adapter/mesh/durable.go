@@ -119,6 +119,6 @@ func (s *session) handlePostponed(f *wire.Frame) {
 // mustWait reports whether a publish with QoS cannot be taken now: see Inlet.MustWait.
 func (c *conn) mustWait(address string, f *wire.Frame) bool {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
-	return c.m.node.MayHaveToWait() && (c.inlet.MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e)) ||
+	return c.m.node.MayHaveToWait() && (c.publishInlet().MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e)) ||
 		c.session.Load().nativeID.Load() == 0 && c.m.takers.isFull(string(f.Name)))
 }

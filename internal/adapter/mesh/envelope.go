@@ -31,6 +31,8 @@ type envelope struct {
 	correlation []byte
 	raw         bool // data is the content of the only argument, not CBOR
 	data        []byte
+
+	sender string // is what a member is told of the publisher; it is not encoded
 }
 
 // envelopeOverhead bounds what an envelope adds to the topic and payload of a publish.

@@ -80,7 +80,12 @@ func (m *Mesh) privateTopics() []byte {
 }
 
 func (m *Mesh) mayUse(s *session, topic string) bool {
-	return !m.hasPrivateTopics.Load() || m.allowed(s.name, topic)
+	return !m.hasPrivateTopics.Load() || s.isMember.Load() || s.isOfMember() || m.allowed(s.name, topic)
+}
+
+// linkMayUse is mayUse for the name of a link to another router.
+func (m *Mesh) linkMayUse(link, topic string) bool {
+	return !m.hasPrivateTopics.Load() || m.isMemberName(link) || m.allowed(link, topic)
 }
 
 // checkTopic returns the reason why a session may not use a topic, or "" if it may.
@@ -96,7 +101,7 @@ func (m *Mesh) checkTopic(s *session, topic string) string {
 
 // mayReceive reports whether a subscriber may receive a private topic. Admins always may.
 func (m *Mesh) mayReceive(s *session, topic string) bool {
-	return m.allowed(s.name, topic) || m.isAdmin(s.name)
+	return m.allowed(s.name, topic) || m.isAdmin(s.name) || s.isMember.Load()
 }
 
 func (m *Mesh) isAdmin(name string) bool { return (*m.admins.Load())[name] }

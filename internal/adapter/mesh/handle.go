@@ -42,8 +42,10 @@ func (c *conn) handle(f *wire.Frame) error {
 
 // permitted reports whether the peer may do more than log in.
 func (c *conn) permitted() bool {
-	return !c.m.opts.Authenticated || c.login.Attested || c.isLocal() || c.dialled != nil
+	return !c.m.opts.Authenticated || c.login.Attested || c.isLocal() || c.isTrustedLink()
 }
+
+func (c *conn) isTrustedLink() bool { return c.dialled != nil || c.member != nil }
 
 // handlePublish accepts and acknowledges a publish. It silently drops one that is not allowed.
 func (c *conn) handlePublish(f *wire.Frame) error {
@@ -51,6 +53,13 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		return errNotPermitted
 	}
 	s := c.session.Load()
+	if c.member != nil && !c.takeSender(&f.Name) {
+		c.m.count.refused.Add(1)
+		if f.QoS() != 0 { // Or it would hold up the link's other publishes.
+			c.reply(&wire.Frame{Type: wire.Ack, ID: f.ID})
+		}
+		return nil
+	}
 	if wire.NameProblem(f.Name) != "" || c.m.hasPrivateTopics.Load() && !c.m.mayUse(s, string(f.Name)) {
 		c.m.count.refused.Add(1)
 		return nil
@@ -107,7 +116,7 @@ func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 	if !c.batch.accepts(f.Name) {
 		c.flushBatch() // this preserves the order across topics
 	}
-	p := c.batch.add(f, c.m.retainPublish(&c.source.publisher, s, f))
+	p := c.batch.add(f, c.m.retainPublish(&c.source.publisher, c.source.session, f))
 	if p.flags |= replayed; !p.hasID && c.m.native.count.Load() > 0 {
 		p.id, p.hasID = c.m.idOfStamp(p.stamp), true
 	}
@@ -171,6 +180,10 @@ func (m *Mesh) publishAs(in *forwarder.Inlet, src *source, topic string, data []
 	}
 	e := m.noticeEnvelope(data, in.Tag)
 	in.Publish = m.identify(&e, in.Tag)
+	if src.session != nil {
+		e.to = []byte("topic:" + topic)
+		m.sendToMembers(src, topic, func(yield func(*envelope, int64) bool) { yield(&e, in.Tag) })
+	}
 	if in.Send(appendEnvelope(nil, "topic:", []byte(topic), &e), nil) == nil {
 		in.Flush()
 	}

@@ -44,16 +44,17 @@ func (c *conn) handleHandover(_ *wire.Frame, cmd *command) (wire.Status, []byte)
 	if s.nativeID.Load() == 0 || h == nil {
 		return wire.StatusUnknownCommand, nil
 	}
+	mayCross := c.member == nil || len(h.Topic) == 0 || c.takeSender(&h.Topic)
 	id, ok := wire.MakeID(h.ID)
 	switch {
 	case !ok:
 		return wire.StatusError, wire.AppendText(nil, "the id of a publish has at most 16 bytes")
 	case len(h.Topic) == 0:
 		m.passAnswer(*h)
-	case m.checkTopic(s, string(h.Topic)) != "": // The publish itself is dropped here too.
+	case !mayCross || m.checkTopic(s, string(h.Topic)) != "": // The publish itself is dropped here too.
 		m.passAnswer(h.answer())
 	case h.To != m.routerID:
-		m.passHandover(*h, s.tenant)
+		m.passHandover(*h, c.source.session.tenant)
 	case h.Flags&wire.QoSMask == 0 || !isOneItem(h.Data):
 		return wire.StatusError, wire.AppendText(nil, "a handover needs a QoS, and one item of CBOR")
 	default:
@@ -70,13 +71,18 @@ func isOneItem(data []byte) bool {
 // mayCross reports whether the link of a session carries a tenant's publishes of a topic. The empty tenant stands for
 // another protocol.
 func (m *Mesh) mayCross(link, tenant, topic string) bool {
-	return (tenant == "" || tenant == wire.TenantOf(link)) && (!m.hasPrivateTopics.Load() || m.allowed(link, topic))
+	hasTenant := tenant == "" || tenant == wire.TenantOf(link) || m.isMemberName(link)
+	return hasTenant && m.linkMayUse(link, topic)
 }
 
 // passHandover sends a handover toward its taker, or drops it if the path is not free now. It goes through the send
 // queue, so that it overtakes no publish. A link that does not carry it ends the wait: nothing is owed beyond that.
 func (m *Mesh) passHandover(h handoverFrame, tenant string) {
-	s, f := m.native.nextSession(h.To), h.forNextHop()
+	s, sent := m.native.nextSession(h.To), h
+	if s != nil && s.isMember.Load() {
+		sent.Topic = []byte(m.withSender(string(h.Topic), senderOfTenant(tenant)))
+	}
+	f := sent.forNextHop()
 	switch {
 	case s == nil || f == nil:
 	case !m.mayCross(s.name, tenant, string(h.Topic)) || m.native.isOlderRelease(s):

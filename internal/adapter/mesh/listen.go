@@ -9,9 +9,11 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/balancer"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
@@ -69,6 +71,25 @@ func (m *Mesh) Listen(o ListenOptions) (net.Addr, error) {
 		l.web.Serve(ln)
 	})
 	return ln.Addr(), nil
+}
+
+// listensAt reports whether an address that was dialled is that of one of the listeners.
+func (m *Mesh) listensAt(address net.Addr) bool {
+	to, err := netip.ParseAddrPort(address.String())
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return err == nil && slices.ContainsFunc(m.listeners, func(l *listener) bool {
+		own, _ := netip.ParseAddrPort(l.ln.Addr().String())
+		return own.Port() == to.Port() && (own == to || own.Addr().IsUnspecified() && isOwnIP(to.Addr()))
+	})
+}
+
+func isOwnIP(ip netip.Addr) bool {
+	own, _ := net.InterfaceAddrs()
+	return ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(ip.AsSlice())
+	})
 }
 
 func (l *listener) stop() {
@@ -129,7 +150,7 @@ func (l *listener) serve(nc net.Conn, secure *tls.Config) {
 	t := newTCPTransport(nc, &l.m.opts)
 	err := l.m.serve(t, nil)
 	if err == errSwitchToAMQP {
-		l.m.acceptAMQPTCP(nc, t.token)
+		l.m.acceptAMQPTCP(nc, t.token, (*forwarder.Neighbour).Take)
 		return
 	}
 	l.m.logClose(nc.RemoteAddr(), err)

@@ -14,6 +14,11 @@ func (c *conn) handleIdentity(f *wire.Frame) {
 		c.refuse(f.ID, wire.StatusError, "already identified")
 		return
 	}
+	if c.member != nil { // Its stream has proven who it is.
+		c.login.Name = c.member.name
+		c.finishLoginStep(f, auth.Result{LoggedIn: true})
+		return
+	}
 	name := wire.CleanName(string(f.Name))
 	key, err := c.m.findKey(name)
 	c.finishLoginStep(f, c.login.Identify(name, key, err))
@@ -126,6 +131,9 @@ func (m *Mesh) authenticate(header string) (name string, attested bool, refusal 
 // bindName moves a connection from its anonymous session to the named one, or returns why it
 // cannot.
 func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
+	if c.member == nil && m.isMemberName(c.login.Name) {
+		return "the name is reserved for the members of the cluster"
+	}
 	if !m.names.hold(c.login.Name, m.isAdmin(c.login.Name)) {
 		return tooManyNames
 	}
@@ -139,7 +147,11 @@ func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
 	s.unlinking.Unlock()
 	old.releaseQueue()
 	m.withdraw(old)
-	m.writeNameRoutes(s)
+	if c.member == nil {
+		s.replacing.Lock()
+		defer s.replacing.Unlock()
+		m.writeNameRoutes(s)
+	}
 	return ""
 }
 
@@ -153,7 +165,7 @@ func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string
 		m.sessions[name] = s
 	}
 	if s.connected.Load() {
-		if !m.opts.Overwrite {
+		if !m.opts.Overwrite && c.member == nil {
 			return nil, nil, "already connected"
 		}
 		if other := s.currentConn(); other != nil {
@@ -169,6 +181,10 @@ func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string
 }
 
 func (m *Mesh) componentConnected(s *session, c *conn) {
+	if c.member != nil {
+		return
+	}
+	m.native.noteComponent(s)
 	m.opts.Log.Info("component connected", "component", s.name, "from", c.from)
 	if s.named {
 		c.publishComponentInfo("connection_up", s)
@@ -177,6 +193,13 @@ func (m *Mesh) componentConnected(s *session, c *conn) {
 
 // sessionDisconnected cleans up after a session has lost its connection.
 func (m *Mesh) sessionDisconnected(s *session, c *conn) {
+	if c.member != nil {
+		m.saveAcks(s)
+		return
+	}
+	if c.login.Name != "" {
+		m.native.noteComponent(s)
+	}
 	if !s.named {
 		m.withdraw(s)
 		s.releaseQueue()

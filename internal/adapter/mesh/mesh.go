@@ -298,11 +298,11 @@ func (m *Mesh) Stop(ctx context.Context) {
 	m.stopping = true
 	conns := slices.Collect(maps.Keys(m.conns))
 	m.mu.Unlock()
+	m.drainToMembers(ctx, conns)
 	m.cancel()
 	m.unwatch()
 	for _, c := range conns {
-		c.session.Load().stopSending()
-		c.transport.close(goingAway, "the router is shutting down")
+		c.closeForShutdown()
 	}
 	over := make(chan struct{})
 	go func() { m.running.Wait(); close(over) }()

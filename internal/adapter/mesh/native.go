@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -26,7 +27,14 @@ type nativePeers struct {
 	outages  outages
 	held     []heldReplay // lists replays that wait for routes; it is empty while mu is free
 
-	// reached lists the node names of the reachable routers. It is nil until the router knows of any
+	awaitsMembers     bool             // a member has started, and uses no other link yet
+	brokers           map[uint64]*conn // holds a member's links to routers that are not native, by peer.brokerID
+	components        map[string]bool  // lists the names that a member advertises
+	changedComponents map[string]bool  // lists those that the other members are yet to be told of
+
+	members atomic.Pointer[[]linkedMember]
+
+	// reached lists the node names of the reachable routers, except linked members. It is nil until the router knows of any
 	// native peer, even from an earlier run.
 	reached atomic.Pointer[[]string]
 
@@ -44,6 +52,7 @@ func newNativePeers(m *Mesh) *nativePeers {
 	return &nativePeers{
 		m: m, db: linkstate.New(m.routerID),
 		adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1),
+		awaitsMembers: m.opts.InCluster, brokers: map[uint64]*conn{}, components: map[string]bool{}, changedComponents: map[string]bool{},
 	}
 }
 
@@ -101,6 +110,7 @@ func (np *nativePeers) run() {
 			}
 		}
 		np.broadcast(nil, np.localChanges())
+		np.tellComponents()
 		np.broadcast(nil, np.db.Refresh())
 		np.mu.Unlock()
 		np.m.announce(np.m.patterns.takeTouched())
@@ -108,22 +118,31 @@ func (np *nativePeers) run() {
 	}
 }
 
+// advertise changes an entry of this router, and appends the advertisement if that is news. The
+// caller holds np.mu.
+func (np *nativePeers) advertise(list []linkstate.Advertisement, key linkstate.Key, alive bool) []linkstate.Advertisement {
+	if ad, ok := np.db.Advertise(key, alive); ok {
+		return append(list, ad)
+	}
+	return list
+}
+
 // localChanges returns advertisements for this router's changed patterns. The caller holds np.mu.
 func (np *nativePeers) localChanges() (list []linkstate.Advertisement) {
-	advertise := func(key linkstate.Key, alive bool) {
-		if ad, ok := np.db.Advertise(key, alive); ok {
-			list = append(list, ad)
-		}
-	}
-	own, durable := np.m.patterns.changes()
+	own, durable, subscribed := np.m.patterns.changes()
 	for pattern, alive := range durable { // These come first, so that no router has a topic's route without them.
 		if key, ok := keyOfPattern(pattern); ok {
-			advertise(linkstate.Key{Kind: linkstate.Durable, Name: key.Name}, alive)
+			list = np.advertise(list, linkstate.Key{Kind: linkstate.Durable, Name: key.Name}, alive)
 		}
 	}
 	for pattern, alive := range own {
 		if key, ok := keyOfPattern(pattern); ok {
-			advertise(key, alive)
+			list = np.advertise(list, key, alive)
+		}
+	}
+	for pattern, alive := range subscribed {
+		if key, ok := keyOfPattern(pattern); ok && np.m.opts.InCluster {
+			list = np.advertise(list, linkstate.Key{Kind: linkstate.Subscribed, Name: key.Name}, alive)
 		}
 	}
 	return list
@@ -154,6 +173,9 @@ func (np *nativePeers) broadcast(but *session, list []linkstate.Advertisement) {
 const maxAdvertisedBytes = 256 << 10
 
 func (np *nativePeers) send(s *session, list []linkstate.Advertisement) {
+	if np.m.opts.InCluster && !s.isMember.Load() {
+		list = withoutMembersOnly(list)
+	}
 	for len(list) > 0 {
 		n, size := 0, 0
 		for n < len(list) && n < maxListed && size < maxAdvertisedBytes {
@@ -177,13 +199,16 @@ func (np *nativePeers) addNeighbour(s *session, id uint64) {
 	}
 	np.publishReached()
 	np.count.Add(1)
-	np.adjacent[id] = append(np.adjacent[id], s)
+	if s.isMember.Load() { // It takes the place of a configured link.
+		np.adjacent[id] = slices.Insert(np.adjacent[id], 0, s)
+		maps.Copy(np.changedComponents, np.components)
+		signal(np.wake)
+	} else {
+		np.adjacent[id] = append(np.adjacent[id], s)
+	}
 	np.m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // drop routes from its earlier commands
 	np.m.patterns.startCounts()
-	list := np.localChanges()
-	if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(id)}, true); ok {
-		list = append(list, ad)
-	}
+	list := np.advertise(np.localChanges(), linkKey(id), np.mayUseLink(id))
 	np.send(s, np.db.All())
 	np.installRoutes(nil, true)
 	np.broadcast(s, list)
@@ -202,15 +227,14 @@ func (np *nativePeers) removeNeighbour(s *session) {
 	left := slices.DeleteFunc(np.adjacent[id], func(o *session) bool { return o == s })
 	if np.adjacent[id] = left; len(left) == 0 {
 		delete(np.adjacent, id)
-		if ad, ok := np.db.Advertise(linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(id)}, false); ok {
-			np.broadcast(nil, []linkstate.Advertisement{ad})
-		}
+		np.broadcast(nil, np.advertise(nil, linkKey(id), false))
 	}
 	np.installRoutes(nil, true)
 	np.releaseReplays()
 	if since := np.outages.since[node]; since != 0 {
 		s.dropReplayable(since)
 	}
+	np.reviewLinks()
 }
 
 // receive applies advertisements. It installs their routes before it floods them, because a router
@@ -230,6 +254,9 @@ func (np *nativePeers) receive(s *session, list []linkstate.Advertisement) {
 	np.broadcast(s, fresh)
 	np.broadcast(nil, renewed)
 	np.releaseReplays()
+	if graph {
+		np.reviewLinks()
+	}
 }
 
 // installRoutes applies fresh advertisements to the table, and recomputes paths if graph is set.
@@ -259,13 +286,16 @@ func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool
 	if len(commands) > 0 {
 		np.m.apply("", admin.Together{Commands: commands})
 	}
+	if graph && np.m.opts.InCluster {
+		np.updateMembers()
+	}
 }
 
 // publishReached brings np.reached up to date. The caller holds np.mu.
 func (np *nativePeers) publishReached() {
 	var nodes []string
 	for origin := range np.nextHops {
-		if node := np.db.NodeName(origin); node != "" {
+		if node := np.db.NodeName(origin); node != "" && np.memberSession(origin) == nil {
 			nodes = append(nodes, node)
 		}
 	}
@@ -326,6 +356,8 @@ func (np *nativePeers) isAdjacent(name string) bool {
 type heldReplay struct {
 	to     *session
 	replay *replay
+
+	hadAMQP bool // the neighbour was reachable, so it lacks no message of another protocol
 }
 
 // holdReplay starts to replay what a reachable router has missed. It must run before that router's
@@ -338,14 +370,17 @@ func (np *nativePeers) holdReplay(origin uint64) {
 	}
 	if since := np.outages.start(node, s); since != 0 {
 		np.outages.reportGaps()
-		np.held = append(np.held, heldReplay{s, s.replayToRouter(since, origin)})
+		np.held = append(np.held, heldReplay{to: s, replay: s.replayToRouter(since, origin)})
 	}
 }
 
 func (np *nativePeers) releaseReplays() {
 	for _, h := range np.held {
 		h.to.mu.Lock()
-		h.replay.busy, h.replay.routed, h.to.needsClock = false, np.m.retained.LastStamp(), true
+		h.replay.busy, h.to.needsClock = false, true
+		if !h.hadAMQP {
+			h.replay.routed = np.m.retained.LastStamp()
+		}
 		h.to.mu.Unlock()
 		h.to.flush(nil)
 	}
@@ -399,13 +434,15 @@ func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, ad
 // route returns the route for an advertised topic or method. ok is false for other entries, and for
 // a private topic that this router's grants deny to the next hop.
 func (np *nativePeers) route(p nextHop, origin uint64, key linkstate.Key) (r routetable.Route, ok bool) {
-	switch key.Kind {
-	case linkstate.Topic:
+	switch {
+	case np.memberSession(origin) != nil && np.m.isMemberName(p.name) && p.hops == 1:
+		r, ok = np.m.memberRoute(p.name, key)
+	case key.Kind == linkstate.Topic:
 		r, ok = topicRoute(p.name, key.Name, 0), true
-	case linkstate.Method:
+	case key.Kind == linkstate.Method:
 		r, ok = np.m.methodRoute(p.name, key.Name)
 	}
-	ok = ok && (!np.m.hasPrivateTopics.Load() || np.m.allowed(p.name, key.Name))
+	ok = ok && np.m.linkMayUse(p.name, key.Name)
 	r.Origin, r.Order = learnedOrigin(p, origin), p.hops
 	return r, ok
 }

@@ -38,7 +38,11 @@ func newToken() (k amqpToken) {
 
 // newNeighbour returns the AMQP neighbour for a session. open is nil if the peer dials.
 func (m *Mesh) newNeighbour(s *session, open func(context.Context) (net.Conn, error)) *forwarder.Neighbour {
-	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Dial: open,
+	var filter forwarder.RouteFilter
+	if s.isMember.Load() {
+		filter = peersOnly{}
+	}
+	return m.node.NewNeighbour(forwarder.NeighbourOptions{Name: s.name, Dial: open, Filter: filter,
 		May: func(address string) bool {
 			topic, ok := strings.CutPrefix(address, "topic:")
 			return ok && m.checkTopic(s, topic) == ""
@@ -116,6 +120,13 @@ func (m *Mesh) closeNeighbour(s *session) {
 }
 
 func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Conn, error) {
+	if p.dialMember != nil {
+		nc, err := p.dialMember(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return sendToken(ctx, nc, key)
+	}
 	scheme, address, err := peerAddress(text)
 	if err != nil {
 		return nil, err
@@ -127,10 +138,15 @@ func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Co
 	if scheme[0] == 'w' {
 		return websocket.DialStream(ctx, nc, address, amqpPath+hex.EncodeToString(key[:]), "amqp")
 	}
+	return sendToken(ctx, nc, key)
+}
+
+// sendToken turns a TCP connection into one for AMQP, or closes it.
+func sendToken(ctx context.Context, nc net.Conn, key amqpToken) (net.Conn, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		nc.SetDeadline(deadline)
 	}
-	_, err = nc.Write(append(append(wire.AppendTCPHeader(nil, 1+tokenSize), tokenMarker), key[:]...))
+	_, err := nc.Write(append(append(wire.AppendTCPHeader(nil, 1+tokenSize), tokenMarker), key[:]...))
 	if err == nil {
 		err = awaitTokenAccepted(nc)
 	}
@@ -227,8 +243,8 @@ func (c *conn) acceptToken(key []byte) bool {
 	return true
 }
 
-// acceptAMQPTCP acknowledges a token and hands the connection to the forwarder.
-func (m *Mesh) acceptAMQPTCP(nc net.Conn, key amqpToken) {
+// acceptAMQPTCP acknowledges a token and hands the connection to the forwarder by take.
+func (m *Mesh) acceptAMQPTCP(nc net.Conn, key amqpToken, take func(*forwarder.Neighbour, net.Conn)) {
 	nb := m.neighbourByToken(key)
 	if nb == nil {
 		nc.Close()
@@ -239,5 +255,5 @@ func (m *Mesh) acceptAMQPTCP(nc net.Conn, key amqpToken) {
 		nc.Close()
 		return
 	}
-	nb.Take(nc)
+	take(nb, nc)
 }

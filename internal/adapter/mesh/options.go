@@ -21,6 +21,8 @@ type Options struct {
 	// across a restart.
 	LastingName string
 
+	InCluster bool // the router is a member of a cluster: see members.go, and call NoteMembersLinked
+
 	EID uint64 // marks flooded commands and is at least 2^32; 0 picks one at random
 
 	Policy         string            // picks an exposer: first_up (default), round_robin or less_busy

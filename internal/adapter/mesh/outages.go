@@ -113,6 +113,9 @@ func (x *outages) start(node string, link *session) int64 {
 // mayHaveForgotten reports whether an unknown router behind a link may be one that an earlier run knew. Without a state
 // directory, those are the routers that are reached soon after the start, or after the first connection to a configured peer.
 func (x *outages) mayHaveForgotten(link *session) bool {
+	if link.isMember.Load() { // A new member needs what its subscribers may ask for.
+		return true
+	}
 	began := x.m.started
 	if c := link.currentConn(); c != nil && c.dialled != nil {
 		began = c.dialled.firstReached

@@ -73,20 +73,22 @@ func (m *Mesh) mayGrow(s *session, more int) bool {
 type patternIndex struct {
 	table *routetable.Table
 
-	mu          sync.Mutex            // guards the fields below; it is a leaf
-	routes      map[string]int        // counts routes by pattern: topic:T or rpc:T; nil until lockCounts
-	local       map[string]int        // counts those that are not learned from native peers
-	changed     map[string]bool       // holds patterns whose local count has left 0 (true) or reached it
-	durable     map[string]int        // counts those that may lead a topic to a broker
-	newDurable  map[string]bool       // is to durable what changed is to local
-	touched     map[string]bool       // lists patterns that have gained or lost any route
-	usage       map[string]routeUsage // is keyed by peer name
-	weight      int                   // is the sum over usage
-	cleared     []string              // lists peers that have lost their last route
-	wake        chan struct{}         // signals a change
-	charged     uint64                // is the generation of the scan that usage began with
-	counted     uint64                // is the generation of the scan that routes began with
-	ignorePeers bool                  // leaves out the routes to peers, for Options.Server
+	mu            sync.Mutex            // guards the fields below; it is a leaf
+	routes        map[string]int        // counts routes by pattern: topic:T or rpc:T; nil until lockCounts
+	local         map[string]int        // counts those that are not learned from native peers
+	changed       map[string]bool       // holds patterns whose local count has left 0 (true) or reached it
+	durable       map[string]int        // counts those that may lead a topic to a broker
+	newDurable    map[string]bool       // is to durable what changed is to local
+	subscribed    map[string]int        // counts those that lead a topic to a peer, and are not learned
+	newSubscribed map[string]bool       // is to subscribed what changed is to local
+	touched       map[string]bool       // lists patterns that have gained or lost any route
+	usage         map[string]routeUsage // is keyed by peer name
+	weight        int                   // is the sum over usage
+	cleared       []string              // lists peers that have lost their last route
+	wake          chan struct{}         // signals a change
+	charged       uint64                // is the generation of the scan that usage began with
+	counted       uint64                // is the generation of the scan that routes began with
+	ignorePeers   bool                  // leaves out the routes to peers, for Options.Server
 }
 
 // isAnnounced reports whether peers are told about a pattern.
@@ -116,9 +118,16 @@ func (n *patternIndex) count(by int, r *routetable.Route) {
 	if !isLearned(r.Origin) && tally(n.local, pattern, by) {
 		n.changed[pattern] = by > 0
 	}
+	if isSubscription(r) && tally(n.subscribed, pattern, by) {
+		n.newSubscribed[pattern] = by > 0
+	}
 	if mayLeadToBroker(r) && tally(n.durable, pattern, by) {
 		n.newDurable[pattern] = by > 0
 	}
+}
+
+func isSubscription(r *routetable.Route) bool {
+	return strings.HasPrefix(r.Pattern, "topic:") && strings.HasPrefix(r.Address, "peer:") && !isLearned(r.Origin)
 }
 
 // mayLeadToBroker reports whether a route takes a topic to an amqp: hop, or to a name that may lead to one. The
@@ -145,6 +154,7 @@ func (n *patternIndex) lockCounts() {
 	size, from := s.Where(hasAnnouncedPattern)
 	n.routes, n.local, n.changed = make(map[string]int, size), make(map[string]int, size), make(map[string]bool, size)
 	n.durable, n.newDurable = map[string]int{}, map[string]bool{}
+	n.subscribed, n.newSubscribed = map[string]int{}, map[string]bool{}
 	n.touched, n.counted = map[string]bool{}, s.Generation()
 	for r := range from(0) {
 		n.count(1, r)
@@ -161,14 +171,15 @@ func tally(counts map[string]int, pattern string, by int) bool {
 	return (before > 0) != (before+by > 0)
 }
 
-// changes returns, for each pattern changed since the previous call, whether it has a local route, and whether
-// it may lead to a broker.
-func (n *patternIndex) changes() (own, durable map[string]bool) {
+// changes returns, for each pattern changed since the previous call, whether it has a local route, whether
+// it may lead to a broker, and whether it leads to a peer.
+func (n *patternIndex) changes() (own, durable, subscribed map[string]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	own, n.changed = n.changed, map[string]bool{}
 	durable, n.newDurable = n.newDurable, map[string]bool{}
-	return own, durable
+	subscribed, n.newSubscribed = n.newSubscribed, map[string]bool{}
+	return own, durable, subscribed
 }
 
 // takeTouched returns the patterns whose routes have changed since the previous call.

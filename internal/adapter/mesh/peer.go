@@ -42,6 +42,8 @@ type peer struct {
 
 	url string // is the URL last dialled
 
+	dialMember func(context.Context) (net.Conn, error) // is set if the router is another member of the cluster
+
 	firstReached time.Time // is set once, before the first connection is served
 
 	// The connection's reader owns these fields.
@@ -151,7 +153,15 @@ func (p *peer) run() {
 				return
 			}
 			first = false
+			if !p.awaitTurn() {
+				return
+			}
 			t, err := p.dial(u)
+			if err == nil && p.m.opts.InCluster && p.m.listensAt(t.remote()) { // The members share one configuration.
+				p.m.opts.Log.Info("a peer that is this member itself is ignored", "url", u)
+				t.end()
+				return
+			}
 			if err == nil {
 				if p.firstReached.IsZero() {
 					p.firstReached = time.Now()
@@ -161,6 +171,7 @@ func (p *peer) run() {
 					p.m.disconnectClients()
 				}
 				err, told = p.m.serve(t, p), false
+				p.setBroker(nil)
 			}
 			p.wasLost = true
 			if p.m.ctx.Err() != nil {
@@ -353,6 +364,7 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 		p.m.native.addNeighbour(s, id)
 		return
 	}
+	p.setBroker(c)
 	exposed, subscribed, err := parseExports(p.exports)
 	if err != nil {
 		p.m.opts.Log.Warn("failed to read the topics of a peer router", "url", p.opts.URL, "error", err)

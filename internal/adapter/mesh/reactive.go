@@ -53,11 +53,21 @@ func (c *conn) startDeliveryAfterSetup(s *session) {
 	isReactive := s.reactive
 	s.mu.Unlock()
 	switch {
+	case c.m.replaysAtSetup(s) && c.auto.timer != nil:
+		c.auto.since = 0
+	case c.m.replaysAtSetup(s):
+		c.m.startDelivery(s, math.Inf(1), 0)
 	case isReactive || s.isRouter.Load():
 		s.setReactive(true)
 	case c.auto.timer == nil: // Otherwise resumeDelivery is about to.
 		c.m.startDelivery(s, math.Inf(1), notHeld)
 	}
+}
+
+// replaysAtSetup reports whether a component that reconnects gets all that is newer than its position
+// here. It may come from another member, and setup does not say how far its subscriptions look back.
+func (m *Mesh) replaysAtSetup(s *session) bool {
+	return m.opts.InCluster && m.retained != nil && s.named && !s.isRouter.Load()
 }
 
 // assumeReactive starts delivery to a component that has connected or named itself, under
@@ -67,7 +77,8 @@ func (c *conn) assumeReactive() {
 	if !c.m.opts.AlwaysReactive || s.isRouter.Load() {
 		return
 	}
-	if (s.describe().Waiting > 0 || c.m.maxLookBack(s) > 0) && c.postponeDelivery() {
+	mayHaveMissed := s.describe().Waiting > 0 || c.m.maxLookBack(s) > 0 || c.m.replaysAtSetup(s)
+	if mayHaveMissed && c.postponeDelivery() {
 		return
 	}
 	c.auto.mu.Lock()

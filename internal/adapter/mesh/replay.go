@@ -259,7 +259,8 @@ func (s *session) replayRecord(r *replay, line []byte) {
 	var f wire.Frame
 	stamp, from, frame, err := retain.ParseRecord(line, r.scratch, &f)
 	from, isForRouters := strings.CutSuffix(from, forRouters)
-	if r.scratch = frame; err != nil || isForRouters && stamp > r.routed || from == s.name || from != "" && (s.m.opts.Server || wire.TenantOf(from) != s.tenant) { // as in mayRelayTo
+	r.scratch = frame
+	if err != nil || isForRouters && stamp > r.routed || !s.mayBeReplayed(from) {
 		return
 	}
 	topic := string(f.Name)
@@ -267,13 +268,14 @@ func (s *session) replayRecord(r *replay, line []byte) {
 		return
 	}
 	native := s.nativeID.Load() != 0
-	if native && from == "" && !isForRouters && stamp <= r.live {
-		return // AMQP messages reach native peers over AMQP
+	if native && from == "" && !isForRouters && s.hasByAMQP(r, stamp) {
+		return
 	}
 	now := time.Time{}
 	covered := func(route *routetable.Route) bool { return stamp > r.live && !isForRouters || r.covers(route, stamp) }
 	for _, k := range s.replayKeys(topic, covered) {
 		sub, e := &subscription{s, k}, envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags, data: f.Data}
+		e.sender = cmp.Or(from, foreignSender)
 		head := wire.Frame{Type: wire.Publish}
 		if native {
 			head = s.nativeHeader(r, line, &f)
@@ -286,11 +288,28 @@ func (s *session) replayRecord(r *replay, line []byte) {
 	}
 }
 
+// hasByAMQP reports whether a native peer needs no replay of another protocol's message. Those are
+// sent over AMQP. Only a member gets the ones that it has missed, for its retention log.
+func (s *session) hasByAMQP(r *replay, stamp int64) bool {
+	if s.isMember.Load() {
+		return stamp > r.routed
+	}
+	return stamp <= r.live
+}
+
+// mayBeReplayed is mayRelayTo for the name of a publisher in the log, which is empty for another protocol.
+func (s *session) mayBeReplayed(from string) bool {
+	if from == "" || s.isMember.Load() {
+		return true
+	}
+	return from != s.name && !s.m.opts.Server && wire.TenantOf(from) == s.tenant
+}
+
 // nativeHeader returns the flags and id of a publish that is replayed to a native peer.
 func (s *session) nativeHeader(r *replay, line []byte, f *wire.Frame) wire.Frame {
 	head := wire.Frame{Type: wire.Publish, HasID: true, Flags: cmp.Or(f.Flags, wire.FlagSlot)}
 	head.ID, _ = s.m.retained.IDOf(line)
-	if r.origins != nil {
+	if r.origins != nil || s.isMember.Load() { // A member gets the publishes of the others again.
 		head.Flags |= wire.FlagReplayed
 	}
 	return head
@@ -301,6 +320,9 @@ func (s *session) nativeHeader(r *replay, line []byte, f *wire.Frame) wire.Frame
 // choice of a group. So routes with a predicate are left out (send delivers their copies at once),
 // and every member of an any group's active tier counts.
 func (s *session) replayKeys(topic string, keep func(*routetable.Route) bool) (keys []subscriptionKey) {
+	if s.isMember.Load() {
+		return []subscriptionKey{memberKey(topic)}
+	}
 	var scratch [4]routetable.Group
 	var static pick.Static
 	name := "topic:" + topic

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"bytes"
 	"encoding/hex"
 	"fmt"
 	"time"
@@ -16,7 +17,9 @@ type pendingRequest struct {
 	from       *session // is the caller, or nil if onResponse is set
 	id         wire.ID  // is the caller's id
 	topic      string
-	data       []byte // holds the arguments
+	data       []byte     // holds the arguments
+	target     []byte     // names the component of a direct request that a member has
+	declined   []*session // lists the members that could not run it
 	deadline   time.Time
 	onResponse func(f *wire.Frame) // receives the response or the timeout
 }
@@ -34,7 +37,11 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 			f.Target, f.Name = nil, []byte(whole)
 		}
 	}
-	s, topic := c.session.Load(), string(f.Name)
+	if c.member != nil && !c.takeSender(&f.Name) {
+		c.refuse(f.ID, wire.StatusError, "unauthorized")
+		return nil
+	}
+	s, topic := c.source.session, string(f.Name)
 	c.m.count.requests.Add(1)
 	if reason := c.m.checkTopic(s, topic); reason != "" {
 		c.refuse(f.ID, wire.StatusError, reason)
@@ -128,6 +135,9 @@ func (c *conn) handleResponse(f *wire.Frame) {
 		s.handlePostponed(f)
 		return
 	}
+	if c.member != nil && isDeclined(f.Status) && c.askAnother(q) {
+		return
+	}
 	if q.onResponse != nil {
 		q.onResponse(f)
 		if q.notifiesSubscribers(f) {
@@ -171,7 +181,7 @@ func (m *Mesh) checkMethod(s *session, topic string, f *wire.Frame) (wire.Status
 		switch other := m.findSession(hop.Name); {
 		case other == s:
 			own = true
-		case other != nil && other.connected.Load() && s.mayRelayTo(other):
+		case other != nil && other.connected.Load() && s.mayCall(other):
 			return wire.StatusOK, ""
 		}
 	}
@@ -234,6 +244,9 @@ func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bo
 	sent.ID = id
 	if !s.isRouter.Load() { // rembus.python would forward a target that is not exactly its own name
 		sent.Target = nil
+	}
+	if s.isMember.Load() {
+		sent.Name, q.target = []byte(s.m.withSender(q.topic, q.from.senderName())), bytes.Clone(f.Target)
 	}
 	s.sendLocked(&sent)
 	s.mu.Unlock()

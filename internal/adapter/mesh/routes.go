@@ -81,20 +81,27 @@ func (m *Mesh) applyPolicy() {
 // nameRoutes returns the routes by which direct requests reach a session.
 func (m *Mesh) nameRoutes(name string) []routetable.Route {
 	var routes []routetable.Route
-	if pattern, ok := routetable.QuotePattern("node:" + name); ok {
-		r := routetable.NewRoute(pattern, hopOf(name))
-		r.Pick = routetable.PickFirst
+	if r, ok := m.nameRoute(name, name, false); ok {
 		routes = append(routes, r)
 	}
-	if group, _, ok := strings.Cut(name, "@"); ok && group != "" {
-		if pattern, ok := routetable.QuotePattern("node:" + group); ok {
-			r := routetable.NewRoute(pattern, hopOf(name))
-			r.Pick, r.Balance = m.pick()
-			r.Fallback = true
+	if pool, _, ok := strings.Cut(name, "@"); ok && pool != "" {
+		if r, ok := m.nameRoute(name, pool, true); ok {
 			routes = append(routes, r)
 		}
 	}
 	return routes
+}
+
+// nameRoute returns the route that leads a component's name, or that of a pool, to a session.
+func (m *Mesh) nameRoute(session, target string, isPool bool) (r routetable.Route, ok bool) {
+	pattern, ok := routetable.QuotePattern("node:" + target)
+	r = routetable.NewRoute(pattern, hopOf(session))
+	r.Pick = routetable.PickFirst
+	if isPool {
+		r.Pick, r.Balance = m.pick()
+		r.Fallback = true
+	}
+	return r, ok
 }
 
 func (m *Mesh) writeNameRoutes(s *session) {

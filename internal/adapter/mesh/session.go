@@ -22,11 +22,12 @@ type session struct {
 	tenant      string
 	named       bool
 	escapedName string   // is the name as the retention log stores it
-	actsFor     *session // is the peer whose JSON-RPC batch this session runs, or nil
+	actsFor     *session // is the peer whose JSON-RPC batch this session runs, the member whose sender it is, or nil
 
 	connected    atomic.Bool
 	placeholder  atomic.Bool                         // the name is not registered, and a login creates another session
 	isRouter     atomic.Bool                         // the peer relays for others
+	isMember     atomic.Bool                         // the peer is another member of the cluster
 	nativeID     atomic.Uint64                       // is the router id of a native peer, or 0
 	pendingCount atomic.Int64                        // is len(pending)
 	neighbour    atomic.Pointer[forwarder.Neighbour] // carries AMQP to a native peer; it may be nil
@@ -34,6 +35,9 @@ type session struct {
 	// unlinking is held while a closed connection's link is removed. A new login waits for it, or that removal could
 	// hit the new link. Take it before any other lock.
 	unlinking sync.Mutex
+
+	// replacing orders a login with the subscriptions that another member reports. It is held while routes are written.
+	replacing sync.Mutex
 
 	mu       sync.Mutex // guards the fields below
 	conn     *conn      // is nil while the peer is offline
@@ -73,6 +77,9 @@ func newSession(m *Mesh, name string) *session {
 
 // send buffers a frame and flushes it as flush does.
 func (s *session) send(by *conn, f *wire.Frame) {
+	if s.isOfMember() {
+		s = s.actsFor
+	}
 	s.mu.Lock()
 	s.sendLocked(f)
 	s.mu.Unlock()
@@ -282,6 +289,7 @@ func (s *session) attach(c *conn, router bool) {
 		s.heldUntil, s.needsClock = time.Now().Add(s.m.opts.RequestTimeout), true
 	}
 	s.isRouter.Store(router)
+	s.isMember.Store(c.member != nil && s.named)
 	s.out.resetRetries()
 	s.mu.Unlock()
 	s.connected.Store(true)
@@ -354,8 +362,11 @@ func (s *session) describe() Peer {
 	return p
 }
 
-// mayRelayTo reports whether two sessions share a tenant on a router that relays.
-func (s *session) mayRelayTo(o *session) bool { return !s.m.opts.Server && s.tenant == o.tenant }
+// mayRelayTo reports whether two sessions share a tenant on a router that relays. A member has all
+// tenants, and so has a sender of another protocol there.
+func (s *session) mayRelayTo(o *session) bool {
+	return !s.m.opts.Server && (s.tenant == o.tenant || s.tenant == "" || o.isMember.Load())
+}
 
 func (s *session) handleAck2(id wire.ID) {
 	s.mu.Lock()

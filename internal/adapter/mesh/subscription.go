@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -205,7 +206,23 @@ func (sub *subscription) sendCopy(cp *forwarder.Copy, now *time.Time) (keeps boo
 func (sub *subscription) send(
 	cp *forwarder.Copy, e *envelope, from *session, stamp int64, now *time.Time,
 ) (keeps bool, bad *forwarder.Outcome, full bool) {
+	if sub.session.isMember.Load() && from != nil && e.isFor(sub.name) { // sendToMembers has sent it.
+		return false, nil, false
+	}
+	return sub.offer(cp, e, from, stamp, now)
+}
+
+// isFor reports whether a publish has a topic, so that no route has redirected it there.
+func (e *envelope) isFor(topic string) bool {
+	return string(e.to[min(len("topic:"), len(e.to)):]) == topic
+}
+
+// offer sends a publish now, leaves it to a replay, or skips it. Its results are those of sendCopy.
+func (sub *subscription) offer(
+	cp *forwarder.Copy, e *envelope, from *session, stamp int64, now *time.Time,
+) (keeps bool, bad *forwarder.Outcome, full bool) {
 	s := sub.session
+	e.sender = from.senderName()
 	wanted := from == nil && !cp.Message().Settled && sub.kind != toPattern // an AMQP sender waits for the ack
 	if from == s || from != nil && (from.actsFor == s || !from.mayRelayTo(s)) || s.m.hasPrivateTopics.Load() && !s.m.mayReceive(s, sub.name) {
 		return false, nil, false
@@ -254,9 +271,11 @@ func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *sessi
 	case from == nil:
 		return log.AppendOnce(retain.CopyKey{Message: cp.Serial(), Topic: sub.name}, "", func() (*wire.Frame, wire.ID) {
 			f := &wire.Frame{Type: wire.Publish, Name: []byte(sub.name), Data: e.appendPayload(nil)}
-			if !cp.Message().Settled {
-				f.Flags, f.HasID, f.ID = wire.FlagQoS1, true, serialID(cp)
+			id := sub.meshID(cp)
+			if cp.Message().Settled {
+				return f, id
 			}
+			f.Flags, f.HasID, f.ID = wire.FlagQoS1, true, cmp.Or(id, serialID(cp))
 			return f, wire.ID{}
 		})
 	}
@@ -265,6 +284,17 @@ func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *sessi
 	}
 	key := retain.CopyKey{Message: cp.Serial(), Topic: sub.name}
 	return log.AppendOnce(key, from.escapedName, func() (*wire.Frame, wire.ID) { return sub.redirectedFrame(e, from) })
+}
+
+// meshID returns the id under which all members retain another protocol's message, or the zero id if
+// it has not crossed to any.
+func (sub *subscription) meshID(cp *forwarder.Copy) wire.ID {
+	stamp := cp.Message().Stamp()
+	if !sub.session.m.opts.InCluster || stamp == [16]byte{} {
+		return wire.ID{}
+	}
+	id, _ := wire.MakeID(foldStamp(stamp))
+	return sub.session.m.idForTopic(id, sub.name)
 }
 
 // redirectedFrame returns the record and the router id of a publish redirected to another topic.
@@ -288,7 +318,7 @@ func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelop
 	if sub.kind == toTopic {
 		f.ID, _ = wire.MakeID(e.id)
 		f.Flags, f.HasID = e.flags, e.hasID
-		if from != nil && f.HasID && string(e.to[min(len("topic:"), len(e.to)):]) != sub.name { // a route has redirected it
+		if from != nil && f.HasID && !e.isFor(sub.name) { // a route has redirected it
 			f.ID = sub.session.m.idForTopic(f.ID, sub.name)
 		}
 	}
@@ -352,6 +382,9 @@ func (sub *subscription) appendPublish(b []byte, f *wire.Frame, e *envelope) []b
 	b = wire.AppendPublishHeader(b, f)
 	if sub.kind == toPattern {
 		return e.appendPatternPayload(wire.AppendText(b, sub.pattern), sub.name)
+	}
+	if s := sub.session; s.isMember.Load() {
+		return e.appendPayload(wire.AppendText(b, s.m.withSender(sub.name, e.sender)))
 	}
 	return e.appendPayload(wire.AppendText(b, sub.name))
 }
@@ -418,7 +451,7 @@ func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) 
 			defer cp.Settle(forwarder.Rejected(amqpwire.CondDecodeError, "the message cannot be read"))
 			continue
 		}
-		if src.session == sub.session && sub.kind == toMethod || !src.session.mayRelayTo(sub.session) || !sub.sendRembusRequest(src, &e) {
+		if src.session == sub.session && sub.kind == toMethod || !src.session.mayCall(sub.session) || !sub.sendRembusRequest(src, &e) {
 			return i, forwarder.ErrGone
 		}
 		src.taken = true

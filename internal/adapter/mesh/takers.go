@@ -95,7 +95,7 @@ type offer struct {
 func (np *nativePeers) updateTakers(fresh []linkstate.Advertisement, graph bool) {
 	changed := map[uint64]bool{}
 	for _, ad := range fresh {
-		if ad.Kind >= linkstate.Floor {
+		if ad.Kind >= linkstate.Floor && ad.Kind <= linkstate.Durable {
 			changed[ad.Origin] = true
 		}
 	}

@@ -41,6 +41,11 @@ const (
 	// Release bf1e2c25 drops the kinds from here on.
 	Taker   // names a router that understands handovers
 	Durable // is a Topic that the router may lead to a broker
+
+	// Only the members of a cluster send each other the kinds from here on.
+	Subscribed // is a Topic that the router leads to a peer
+	Component  // names a connected component
+	Pool       // is the GROUP of connected components named GROUP@...
 )
 
 var floorKey = Key{Floor, "floor"}
@@ -235,6 +240,16 @@ func (db *Database) neighboursOf(at uint64) (list []uint64) {
 		}
 	}
 	slices.Sort(list)
+	return list
+}
+
+// LinksOf returns the other ends of the links that a router advertises.
+func (db *Database) LinksOf(origin uint64) (list []uint64) {
+	for to, says := range db.graph[origin] {
+		if says {
+			list = append(list, to)
+		}
+	}
 	return list
 }
 

@@ -1,0 +1,147 @@
+package forwarder
+
+import (
+	"context"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/passthrough"
+)
+
+// The adapters of two members link by streams: connections to the advertised AMQP port that begin
+// with the members' login, and then carry the adapter's own protocol.
+
+// protocolsProperty is the property of a member's open frame that lists MemberStreams.Protocols.
+// Releases up to 0ed0c8d6 have none, and take no streams.
+const protocolsProperty = "fingerpost-protocols"
+
+// maxMemberStreams is how many streams one member may have open to another.
+const maxMemberStreams = 3
+
+// MemberStreams opens and serves the streams between this node and the other members.
+type MemberStreams interface {
+	// Protocols returns the protocols for which this member wants streams: at least one.
+	Protocols() []string
+
+	// Connected is called when the node has its AMQP connection to a member. ctx ends with that.
+	Connected(ctx context.Context, to MemberConnection)
+
+	// Serve serves a stream that a member has opened. The node closes it when Serve returns.
+	Serve(member, protocol string, nc net.Conn)
+}
+
+// MemberConnection describes the node's AMQP connection to another member.
+type MemberConnection struct {
+	Name, NodeID string
+	Protocols    []string // those that the member wants; empty if its release has no streams
+
+	// Dial opens a stream to the member.
+	Dial func(ctx context.Context, protocol string) (net.Conn, error)
+}
+
+// MemberStream is an authenticated connection between the adapters of two members.
+type MemberStream struct {
+	Conn           net.Conn
+	Member, NodeID string // of the other end
+
+	// Dial opens another stream to the same adapter. It is nil at the end that was dialled.
+	Dial func(context.Context) (net.Conn, error)
+}
+
+// SetMemberStreams lets the node's AMQP listeners take streams. Call it before the node listens.
+func (n *Node) SetMemberStreams(x MemberStreams) { n.cluster.streams = x }
+
+// offerStreams tells the node's MemberStreams of the connection, which lasts as long as ctx.
+func (x *memberConn) offerStreams(ctx context.Context, all *membership) {
+	n := x.n
+	if n.cluster.streams == nil {
+		return
+	}
+	var value any
+	x.conn.Do(func() { value, _ = x.conn.Engine.Remote().Properties.Get(protocolsProperty) })
+	protocols, _ := value.(string)
+	to := MemberConnection{Name: x.name, NodeID: all.nodeIDOf[x.name], Protocols: strings.Fields(protocols)}
+	to.Dial = func(ctx context.Context, protocol string) (net.Conn, error) {
+		return n.dialStream(ctx, all, to.Name, protocol)
+	}
+	n.start(func() { n.cluster.streams.Connected(ctx, to) })
+}
+
+func (n *Node) dialStream(ctx context.Context, all *membership, member, protocol string) (net.Conn, error) {
+	addresses, err := n.dialOptions(all.hops[member])
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout(&addresses[0]))
+	defer cancel()
+	nc, err := amqp.DialTransport(ctx, addresses[0])
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { nc.Close() })()
+	if err := all.Dial(member).OpenStream(nc, protocol); err != nil {
+		nc.Close()
+		return nil, err
+	}
+	return nc, nil
+}
+
+// divert returns the amqp.ListenOptions.Divert of a listener.
+func (n *Node) divert(o *ListenOptions) func(net.Conn) ([]byte, bool) {
+	takesStreams := n.cluster.streams != nil && o.WebSocket == nil
+	if !o.OtherProtocols && !takesStreams {
+		return nil
+	}
+	return func(nc net.Conn) (first []byte, isServed bool) {
+		first, isOther, err := passthrough.ReadHeader(nc, amqp.HandshakeTimeout)
+		if err != nil {
+			n.log.Debug("connection ended before its protocol was known", "from", nc.RemoteAddr().String(), "reason", err)
+			return nil, true
+		}
+		if isOther && takesStreams {
+			first = readStreamHeader(nc, first)
+		}
+		switch {
+		case takesStreams && string(first) == memberlogin.StreamHeader:
+			n.serveStream(nc)
+		case isOther && o.OtherProtocols:
+			n.serveOther(nc, first, o)
+		default:
+			return first, false
+		}
+		return nil, true
+	}
+}
+
+// readStreamHeader reads on for as long as the first bytes may become the header of a stream.
+func readStreamHeader(nc net.Conn, first []byte) []byte {
+	nc.SetReadDeadline(time.Now().Add(amqp.HandshakeTimeout))
+	defer nc.SetReadDeadline(time.Time{})
+	for len(first) < len(memberlogin.StreamHeader) && strings.HasPrefix(memberlogin.StreamHeader, string(first)) {
+		var next [1]byte
+		if _, err := io.ReadFull(nc, next[:]); err != nil {
+			break
+		}
+		first = append(first, next[0])
+	}
+	return first
+}
+
+func (n *Node) serveStream(nc net.Conn) {
+	all := n.cluster.membership.Load()
+	if all == nil {
+		return
+	}
+	nc.SetDeadline(time.Now().Add(amqp.HandshakeTimeout))
+	member, protocol, err := all.Listen().AcceptStream(nc)
+	if err == nil {
+		nc.SetDeadline(time.Time{})
+		n.cluster.streams.Serve(member, protocol, nc)
+	} else if !amqp.IsHangUp(err) { // A newcomer hangs up while it is unlisted.
+		n.reportFailedLogin(nc.RemoteAddr(), err)
+	}
+}

@@ -1,0 +1,181 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// The members of a cluster are native peers of each other. Their link differs in these ways:
+//
+//   - It carries every publish, so that each member retains all of them.
+//   - It carries all tenants, since each frame names its sender (membersender.go).
+//   - The member where a message enters applies the table. The others serve only their peers.
+//
+// memberroutes.go has what members tell each other of their components, and memberuplinks.go has
+// the links to routers outside the cluster.
+
+// memberPrefix begins the name of a member's session.
+const memberPrefix = "member:"
+
+// linkedMember is another member that this one has a working link to.
+type linkedMember struct {
+	session    *session
+	router     uint64
+	node       string
+	neighbours []uint64 // the routers that it has links to
+}
+
+// ServeMember speaks with another member until the stream ends.
+func (m *Mesh) ServeMember(s forwarder.MemberStream) error {
+	if !m.enter() {
+		return errClosed
+	}
+	name := memberPrefix + s.Member
+	m.names.hold(name, true) // for good: its session has no route that would keep it
+	t := newTCPTransport(s.Conn, &m.opts)
+	c := m.newConn(t, arrivalOf(t), t.remote().String())
+	c.member = &memberConn{name: name, node: s.NodeID, inlet: m.newPeersInlet(&c.source)}
+	if s.Dial != nil {
+		c.dialled = &peer{m: m, name: name, opts: PeerOptions{URL: name, As: memberPrefix + m.opts.Name}, dialMember: s.Dial}
+	}
+	err := c.serve()
+	m.running.Done() // The node waits for an AMQP connection.
+	if errors.Is(err, errSwitchToAMQP) {
+		m.acceptAMQPTCP(s.Conn, t.token, (*forwarder.Neighbour).Serve)
+	}
+	return err
+}
+
+// peersOnly is the forwarder.RouteFilter for a message that another member has routed.
+type peersOnly struct{}
+
+func (peersOnly) Follows(_ *routetable.Route, hop *routetable.Hop) bool { return hop.Scheme == "peer" }
+
+// IsLinked reports whether the mesh reaches a node.
+func (m *Mesh) IsLinked(node string) bool {
+	if reached := m.native.reached.Load(); reached != nil && slices.Contains(*reached, node) {
+		return true
+	}
+	return slices.ContainsFunc(m.linkedMembers(), func(x linkedMember) bool { return x.node == node })
+}
+
+func (m *Mesh) linkedMembers() []linkedMember {
+	if all := m.native.members.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// isMemberName reports whether a name is reserved for the link to a member.
+func (m *Mesh) isMemberName(name string) bool {
+	return m.opts.InCluster && strings.HasPrefix(name, memberPrefix)
+}
+
+// memberSession returns the session of a router that is a linked member, or nil. The caller holds np.mu.
+func (np *nativePeers) memberSession(router uint64) *session {
+	if sessions := np.adjacent[router]; sessions != nil && sessions[0].isMember.Load() {
+		return sessions[0]
+	}
+	return nil
+}
+
+// lostInTransit is how far back a member may lack the publishes of another whose link it has lost.
+// Either end gives a silent member up after 6 s.
+const lostInTransit = 15 * time.Second
+
+// updateMembers lists the linked members. One that has lost its link to a third may lack publishes
+// which this one has, and is replayed the recent ones. The caller holds np.mu.
+func (np *nativePeers) updateMembers() {
+	var all []linkedMember
+	for router, hop := range np.nextHops {
+		s := np.memberSession(router)
+		if s == nil || s.name != hop.name {
+			continue
+		}
+		if c := s.currentConn(); c != nil {
+			all = append(all, linkedMember{s, router, c.member.node, np.db.LinksOf(router)})
+		}
+	}
+	for _, was := range np.m.linkedMembers() {
+		isLost := func(router uint64) bool {
+			return np.isOfCluster(router) && !slices.Contains(np.db.LinksOf(was.router), router)
+		}
+		if np.m.retained != nil && np.memberSession(was.router) != nil && slices.ContainsFunc(was.neighbours, isLost) {
+			r := was.session.replayToRouter(time.Now().Add(-lostInTransit).UnixNano(), was.router)
+			np.held = append(np.held, heldReplay{to: was.session, replay: r, hadAMQP: np.outages.since[was.node] == 0})
+		}
+	}
+	np.members.Store(&all)
+}
+
+// isOfCluster reports whether a router claims the name of this router's cluster. The caller holds np.mu.
+func (np *nativePeers) isOfCluster(router uint64) bool {
+	own, _, _ := strings.Cut(np.m.takerEntry(), " ")
+	return strings.HasPrefix(np.db.TakerName(router), own+" ")
+}
+
+// memberKey is the subscription by which a member gets the publishes of a topic.
+func memberKey(topic string) subscriptionKey {
+	return subscriptionKey{kind: toTopic, name: topic, isTopic: true, isLearned: true}
+}
+
+// sendToMembers gives publishes to each member that does not get them from their sender. each
+// yields them with their stamps.
+func (m *Mesh) sendToMembers(src *source, topic string, each func(yield func(*envelope, int64) bool)) {
+	from := src.session
+	for _, x := range m.linkedMembers() {
+		s := x.session
+		if from.isOfMember() && (from.actsFor == s || slices.Contains(x.neighbours, from.nativeID.Load())) {
+			continue
+		}
+		sub, now := subscription{s, memberKey(topic)}, time.Time{}
+		s.beginPublishes()
+		for e, stamp := range each {
+			sub.offer(nil, e, from, stamp, &now)
+		}
+		s.endPublishes()
+		s.flush(src.conn)
+	}
+}
+
+// drainWait bounds the time in which a router that stops sends the other members what it has accepted.
+const drainWait = 2 * time.Second
+
+// drainToMembers closes the other connections, and waits until the members have all publishes.
+func (m *Mesh) drainToMembers(ctx context.Context, conns []*conn) {
+	ctx, cancel := context.WithTimeout(ctx, drainWait)
+	defer cancel()
+	members := m.linkedMembers()
+	for _, c := range conns {
+		if len(members) > 0 && c.member == nil {
+			c.closeForShutdown()
+		}
+	}
+	for _, x := range members {
+		for x.session.isBehind() && ctx.Err() == nil {
+			time.Sleep(5 * time.Millisecond)
+		}
+	}
+}
+
+func (s *session) isBehind() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.conn != nil && (s.replay != nil || len(s.out.waiting) > 0)
+}
+
+// withoutMembersOnly returns the advertisements that routers outside the cluster get.
+func withoutMembersOnly(list []linkstate.Advertisement) []linkstate.Advertisement {
+	return slices.DeleteFunc(slices.Clone(list), func(ad linkstate.Advertisement) bool { return ad.Kind > linkstate.Durable })
+}
+
+// memberOverhead bounds what the link between members adds to a frame.
+const memberOverhead = wire.MaxName + 16

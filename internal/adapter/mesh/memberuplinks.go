@@ -1,0 +1,106 @@
+package mesh
+
+import (
+	"hash/fnv"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
+)
+
+// Several members may have a link to the same router outside the cluster. Only one of them uses
+// it, or that router's publishes would enter the cluster more than once. The others stand by:
+//
+//   - A link to a native peer stays open but is not advertised, so that no path takes it.
+//   - Another kind of broker is not dialled. It is advertised under an id made of its URL.
+//
+// The member that uses a link keeps it. Of two that begin at once, the lower router id does.
+
+// NoteMembersLinked lets a member that has started use its links to other routers.
+func (m *Mesh) NoteMembersLinked() {
+	np := m.native
+	np.mu.Lock()
+	defer np.mu.Unlock()
+	np.awaitsMembers = false
+	np.reviewLinks()
+}
+
+func linkKey(router uint64) linkstate.Key {
+	return linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(router)}
+}
+
+// mayUseLink reports whether it is this router's turn to use its link to another. The caller holds np.mu.
+func (np *nativePeers) mayUseLink(to uint64) bool {
+	if np.memberSession(to) != nil {
+		return true
+	}
+	isInUse := slices.Contains(np.db.LinksOf(np.m.routerID), to)
+	for router := range np.adjacent {
+		isRival := np.memberSession(router) != nil && slices.Contains(np.db.LinksOf(router), to)
+		if isRival && (!isInUse || router < np.m.routerID) {
+			return false
+		}
+	}
+	return !np.awaitsMembers
+}
+
+// reviewLinks begins and ends the use of links, after a change among the members. The caller holds np.mu.
+func (np *nativePeers) reviewLinks() {
+	if !np.m.opts.InCluster {
+		return
+	}
+	var list []linkstate.Advertisement
+	for router := range np.adjacent {
+		list = np.advertise(list, linkKey(router), np.mayUseLink(router))
+	}
+	for id, c := range np.brokers {
+		if !np.mayUseLink(id) {
+			c.transport.close(goingAway, "another member of the cluster has this link")
+		}
+	}
+	if len(list) > 0 {
+		np.installRoutes(nil, true)
+		np.broadcast(nil, list)
+		np.releaseReplays()
+	}
+}
+
+// brokerID returns the id under which the members advertise a peer that is not native.
+func (p *peer) brokerID() uint64 {
+	url, _ := CheckPeer(p.opts.URL)
+	h := fnv.New64a()
+	h.Write([]byte(wire.TenantOf(p.opts.As) + " " + url))
+	return h.Sum64()
+}
+
+// awaitTurn waits while the peer must not be dialled. It returns false if the mesh stops.
+func (p *peer) awaitTurn() bool {
+	np, id := p.m.native, p.brokerID()
+	retry := backoff.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
+	for {
+		np.mu.Lock()
+		isDue := np.mayUseLink(id)
+		np.mu.Unlock()
+		if isDue || !retry.Wait(p.m.ctx) {
+			return isDue
+		}
+	}
+}
+
+// setBroker advertises the connection to a peer that is not native, or with nil that there is none.
+func (p *peer) setBroker(c *conn) {
+	np, id := p.m.native, p.brokerID()
+	if !p.m.opts.InCluster {
+		return
+	}
+	np.mu.Lock()
+	defer np.mu.Unlock()
+	delete(np.brokers, id)
+	if c != nil {
+		np.brokers[id] = c
+	}
+	np.broadcast(nil, np.advertise(nil, linkKey(id), c != nil))
+	np.reviewLinks()
+}

@@ -1,0 +1,28 @@
+package app
+
+import (
+	"context"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/memberlinks"
+)
+
+// linkMembers has the mesh and the event router linked with those of the other members. Events
+// need no configuration, so they are always linked.
+func (a *App) linkMembers(name string) {
+	c := &a.config
+	protocols := []memberlinks.Protocol{{Name: "events", IsWanted: true, Serve: a.events.ServeMember, IsLinked: a.events.IsLinked}}
+	if !c.Mesh.Server {
+		hasRembus := len(c.Mesh.Peers) > 0 || slices.ContainsFunc(c.listenerURLs(), isRembus)
+		protocols = append(protocols, memberlinks.Protocol{Name: "mesh", IsWanted: hasRembus, Serve: a.mesh.ServeMember, IsLinked: a.mesh.IsLinked})
+	}
+	a.links = memberlinks.New(memberlinks.Options{Self: name, Protocols: protocols, SetNodes: a.events.SetMembers})
+	a.node.SetMemberStreams(a.links)
+}
+
+// awaitMemberLinks lets clients and the mesh's other neighbours in once the members are linked.
+func (a *App) awaitMemberLinks(ctx context.Context) {
+	a.links.AwaitStart(ctx, a.node)
+	a.mesh.NoteMembersLinked()
+	a.hasLinks.Store(true)
+}

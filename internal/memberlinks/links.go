@@ -1,0 +1,227 @@
+package memberlinks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
+)
+
+// Protocol is an adapter that members link.
+type Protocol struct {
+	Name     string // is the same in every release
+	IsWanted bool   // two members link it if either wants to
+
+	// Serve serves a stream until it ends, and returns why.
+	Serve func(forwarder.MemberStream) error
+
+	// IsLinked reports whether the adapter reaches a node, which it may also do by a configured link.
+	IsLinked func(nodeID string) bool
+}
+
+// Options configure Links.
+type Options struct {
+	Self      string // this member's name
+	Protocols []Protocol
+
+	// SetNodes is told the ids of the other members, except those of a release without these links.
+	SetNodes func(ids []string)
+}
+
+// Links implements forwarder.MemberStreams.
+type Links struct {
+	o Options
+
+	telling sync.Mutex // orders the calls of Options.SetNodes
+
+	mu          sync.Mutex             // guards what follows
+	nodeIDs     []string               // of the other members
+	connections map[string]*connection // the latest to each member, by name; it may have ended
+}
+
+type connection struct {
+	forwarder.MemberConnection
+	ctx      context.Context
+	failures map[string]error // why the latest stream has ended, by protocol
+}
+
+// isOlder reports whether the member's release has no such links.
+func (c *connection) isOlder() bool { return len(c.Protocols) == 0 }
+
+func (c *connection) needs(p Protocol) bool {
+	return p.IsWanted || slices.Contains(c.Protocols, p.Name)
+}
+
+const (
+	// startWait bounds the wait for something that follows within milliseconds between live members.
+	startWait = 5 * time.Second
+	pollEvery = 10 * time.Millisecond
+)
+
+// New returns links that the node starts: see forwarder.Node.SetMemberStreams.
+func New(o Options) *Links { return &Links{o: o, connections: map[string]*connection{}} }
+
+// SetMembers takes the list of members, which may include this one.
+func (x *Links) SetMembers(members []forwarder.Member) {
+	x.change(func() {
+		x.nodeIDs = nil
+		for _, m := range members {
+			if m.Name != x.o.Self {
+				x.nodeIDs = append(x.nodeIDs, m.NodeID)
+			}
+		}
+		maps.DeleteFunc(x.connections, func(_ string, c *connection) bool { return !slices.Contains(x.nodeIDs, c.NodeID) })
+	})
+}
+
+// change runs f under the lock, and then calls Options.SetNodes.
+func (x *Links) change(f func()) {
+	x.telling.Lock()
+	defer x.telling.Unlock()
+	x.mu.Lock()
+	f()
+	ids := slices.Clone(x.nodeIDs)
+	for _, c := range x.connections {
+		ids = slices.DeleteFunc(ids, func(id string) bool { return id == c.NodeID && c.isOlder() })
+	}
+	x.mu.Unlock()
+	x.o.SetNodes(ids)
+}
+
+// Protocols returns the names of the protocols that this member wants.
+func (x *Links) Protocols() (names []string) {
+	for _, p := range x.o.Protocols {
+		if p.IsWanted {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// Connected keeps the links to a member until ctx ends. The member with the lower name dials.
+func (x *Links) Connected(ctx context.Context, to forwarder.MemberConnection) {
+	c := &connection{MemberConnection: to, ctx: ctx, failures: map[string]error{}}
+	x.change(func() {
+		if ctx.Err() == nil { // Otherwise a later connection may be listed.
+			x.connections[to.Name] = c
+		}
+	})
+	if c.isOlder() || to.Name < x.o.Self {
+		return
+	}
+	var running sync.WaitGroup
+	for _, p := range x.o.Protocols {
+		if c.needs(p) {
+			running.Go(func() { x.keepDialling(c, p) })
+		}
+	}
+	running.Wait()
+}
+
+func (x *Links) keepDialling(c *connection, p Protocol) {
+	dial := func(ctx context.Context) (net.Conn, error) { return c.Dial(ctx, p.Name) }
+	retry := backoff.Backoff{First: 50 * time.Millisecond, Max: time.Second}
+	for isDue := true; isDue; isDue = retry.Wait(c.ctx) {
+		nc, err := dial(c.ctx)
+		if err == nil {
+			err = c.serve(p, nc, dial)
+		}
+		x.mu.Lock()
+		c.failures[p.Name] = err
+		x.mu.Unlock()
+	}
+}
+
+func (c *connection) serve(p Protocol, nc net.Conn, dial func(context.Context) (net.Conn, error)) error {
+	defer nc.Close()
+	defer context.AfterFunc(c.ctx, func() { nc.Close() })()
+	return p.Serve(forwarder.MemberStream{Conn: nc, Member: c.Name, NodeID: c.NodeID, Dial: dial})
+}
+
+// Serve serves a stream that a member has opened, once this router is connected to that member too.
+func (x *Links) Serve(member, protocol string, nc net.Conn) {
+	var c *connection
+	isConnected := func() bool {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		c = x.connections[member]
+		return c != nil && c.ctx.Err() == nil
+	}
+	i := slices.IndexFunc(x.o.Protocols, func(p Protocol) bool { return p.Name == protocol })
+	if i >= 0 && await(context.Background(), time.Second, isConnected) {
+		c.serve(x.o.Protocols[i], nc, nil)
+	}
+}
+
+// await polls a condition for a limited time, and reports whether it holds.
+func await(ctx context.Context, limit time.Duration, holds func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for !holds() {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(pollEvery):
+		}
+	}
+	return true
+}
+
+// AwaitStart returns when a starting node has joined its cluster and has its links, or has waited
+// long enough for them.
+func (x *Links) AwaitStart(ctx context.Context, node *forwarder.Node) {
+	isPending := func(s State) bool { return s.Problem != nil && s.Problem != errOlder }
+	isUnknown := func(m forwarder.MemberState) bool {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		return m.Connected && x.connections[m.Name] == nil
+	}
+	await(ctx, startWait, func() bool {
+		return node.Joined() && !slices.ContainsFunc(node.Members(), isUnknown) && !slices.ContainsFunc(x.States(), isPending)
+	})
+}
+
+// State is that of one link.
+type State struct {
+	Member, Protocol string
+	Problem          error // is nil if the link is there
+}
+
+var (
+	errOlder     = errors.New("that member runs an older release")
+	errNotOpened = errors.New("it is not open yet")
+)
+
+// States returns the links that this member should have with the members that it is connected to.
+func (x *Links) States() (all []State) {
+	x.mu.Lock()
+	connections := maps.Clone(x.connections)
+	x.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(connections)) {
+		for _, p := range x.o.Protocols {
+			if c := connections[name]; c.ctx.Err() == nil && c.needs(p) {
+				all = append(all, State{name, p.Name, x.problem(c, p)})
+			}
+		}
+	}
+	return all
+}
+
+func (x *Links) problem(c *connection, p Protocol) error {
+	switch {
+	case p.IsLinked(c.NodeID):
+		return nil
+	case c.isOlder():
+		return errOlder
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return cmp.Or(c.failures[p.Name], errNotOpened)
+}
