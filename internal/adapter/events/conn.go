@@ -68,7 +68,7 @@ type conn struct {
 	missed        int64 // when the first event came that was not queued for it any more; 0 is none
 
 	mu     sync.Mutex // guards what follows, and the writing side of ws
-	out    outbox
+	out    sendQueue
 	listed bool // on somebody's list of what is to be flushed
 	slow   bool // past the soft limit; it is over when half of that is gone
 	over   bool // past the hard limit, or leaving: it gets nothing more

@@ -10,7 +10,7 @@
 //	sequencer.go  stamps it and, under the same lock, does the next three steps
 //	plan.go       looks up its type, and caches the result until the table changes it
 //	ring.go       retains it for replay
-//	outbox.go     queues the one encoded frame for each subscriber
+//	sendqueue.go  queues the one encoded frame for each subscriber
 //
 // The subscribers' sockets are flushed when the sender's input is drained. Router.subscribe adds a
 // route under the sequencer's lock too, and queues the answer, the replay and the later events in

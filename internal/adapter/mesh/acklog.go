@@ -58,7 +58,7 @@ func (m *Mesh) ackFile(name string) string {
 // deliveryState is the part of a session that the ack log persists.
 type deliveryState struct {
 	in       inbox
-	out      outbox
+	out      sendQueue
 	position int64   // is the stamp of the newest publish sent to the peer
 	skipped  []int64 // holds older stamps that the peer has missed
 }

@@ -35,7 +35,7 @@ func TestOutbox(t *testing.T) {
 		{"who is back gets it anew", "push:1:1 next at:2 due back next at:3 due at:4 due", "1 again1 1 - again1"},
 		{"nothing is due of what was not sent", "push:1:1 at:99 due", "-"},
 	} {
-		var o outbox
+		var o sendQueue
 		now := start
 		var got []string
 		for _, step := range strings.Fields(c.steps) {

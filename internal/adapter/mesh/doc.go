@@ -16,8 +16,8 @@
 //     and adds it to the connection's batch.
 //  3. flushBatch has the node look up topic:T once for the batch. If all routes lead to peers, the
 //     batch goes straight to them. Otherwise each publish crosses the node in an envelope.
-//  4. subscription.send writes the frame to the subscriber's connection, or queues it in the outbox
-//     behind one that awaits an ack. The ack log persists the outbox; then the publisher is acked.
+//  4. subscription.send writes the frame to the subscriber's connection, or adds it to the send queue
+//     behind one that awaits an ack. The ack log persists that queue; then the publisher is acked.
 //     If a route leads to an amqp: hop, that ack waits for the node's receipt (durable.go). So it does for
 //     an event: name, which may lead to one.
 //  5. When its input is drained, the reader flushes each connection that it has written to.

@@ -14,17 +14,17 @@ const segmentBytes = 32 << 10
 // segment is a part of what waits for a component: frames, or a replay whose frames are made when their turn comes.
 type segment struct {
 	frames []byte
-	size   int          // its part of outbox.own
-	shared *sharedFrame // frames is its bytes; nil: frames is the outbox's own
+	size   int          // its part of sendQueue.own
+	shared *sharedFrame // frames is its bytes; nil: frames is the sendQueue's own
 	events int
 	replay view
 	link   *linkView // a replay for another router
 }
 
-// outbox is all that waits for a component, in order: answers, replays and live events. The connection's lock guards it.
+// sendQueue is all that waits for a component, in order: answers, replays and live events. The connection's lock guards it.
 //
 // Invariant: depth is the events in queue, replays not counted, and in writing.
-type outbox struct {
+type sendQueue struct {
 	queue   []segment
 	writing segment  // given to the socket, which has not taken all of it
 	left    int      // bytes of it
@@ -41,7 +41,7 @@ type outbox struct {
 }
 
 // tail gives the segment that frames are appended to.
-func (o *outbox) tail() *segment {
+func (o *sendQueue) tail() *segment {
 	if n := len(o.queue); n > 0 && !o.queue[n-1].isReplay() && len(o.queue[n-1].frames) < segmentBytes {
 		return &o.queue[n-1]
 	}
@@ -54,7 +54,7 @@ func (o *outbox) tail() *segment {
 }
 
 // push puts an event's frame behind the rest.
-func (o *outbox) push(frame []byte, at int64) {
+func (o *sendQueue) push(frame []byte, at int64) {
 	s := o.tail()
 	s.frames = append(s.frames, frame...)
 	o.bytes += len(frame)
@@ -63,7 +63,7 @@ func (o *outbox) push(frame []byte, at int64) {
 }
 
 // pushShared puts a large event behind the rest, without copying it.
-func (o *outbox) pushShared(f *sharedFrame, at int64) {
+func (o *sendQueue) pushShared(f *sharedFrame, at int64) {
 	f.refs.Add(1)
 	o.queue = append(o.queue, segment{frames: f.bytes, shared: f})
 	o.bytes += len(f.bytes)
@@ -71,20 +71,20 @@ func (o *outbox) pushShared(f *sharedFrame, at int64) {
 }
 
 // measure counts the memory of a segment that has grown, once it is full and so grows no more.
-func (o *outbox) measure(s *segment) {
+func (o *sendQueue) measure(s *segment) {
 	if len(s.frames) >= segmentBytes {
 		o.charge(s)
 	}
 }
 
-func (o *outbox) charge(s *segment) {
+func (o *sendQueue) charge(s *segment) {
 	s.size = cap(s.frames)
 	o.own += s.size
 	o.meter.Set(o.own)
 }
 
 // free gives back the memory of a segment that is written or dropped.
-func (o *outbox) free(s *segment) {
+func (o *sendQueue) free(s *segment) {
 	o.own -= s.size
 	o.meter.Set(o.own)
 	s.shared.release()
@@ -92,11 +92,11 @@ func (o *outbox) free(s *segment) {
 }
 
 // held is the bytes that the socket has not taken, replays not counted.
-func (o *outbox) held() int { return o.bytes + o.left }
+func (o *sendQueue) held() int { return o.bytes + o.left }
 
 // drop forgets all that waits. What the socket is writing is no longer counted: it goes with the
 // connection.
-func (o *outbox) drop() {
+func (o *sendQueue) drop() {
 	for i := range o.queue {
 		o.free(&o.queue[i])
 	}
@@ -105,7 +105,7 @@ func (o *outbox) drop() {
 }
 
 // pin notes that a replay refers to chunks of the ring.
-func (o *outbox) pin(chunks []*chunk) {
+func (o *sendQueue) pin(chunks []*chunk) {
 	s := spanOf(chunks)
 	if o.span != (span{}) {
 		s.from = min(s.from, o.span.from)
@@ -114,7 +114,7 @@ func (o *outbox) pin(chunks []*chunk) {
 }
 
 // replaySpan returns the part of the ring that unfinished replays refer to.
-func (o *outbox) replaySpan() span {
+func (o *sendQueue) replaySpan() span {
 	if o.span != (span{}) && !slices.ContainsFunc(o.queue, func(s segment) bool { return s.isReplay() }) {
 		o.span = span{}
 	}
@@ -122,14 +122,14 @@ func (o *outbox) replaySpan() span {
 }
 
 // count says that what was put last is an event.
-func (o *outbox) count(at int64) {
+func (o *sendQueue) count(at int64) {
 	o.queue[len(o.queue)-1].events++
 	o.unread.add(at)
 	o.depth++
 }
 
 // say puts a message that is no event behind the rest.
-func (o *outbox) say(write func([]byte) []byte, client bool) {
+func (o *sendQueue) say(write func([]byte) []byte, client bool) {
 	s := o.tail()
 	n := len(s.frames)
 	b, at := websocket.BeginFrame(s.frames, client)
@@ -139,7 +139,7 @@ func (o *outbox) say(write func([]byte) []byte, client bool) {
 }
 
 // replay puts a replay behind the rest.
-func (o *outbox) replay(v view) {
+func (o *sendQueue) replay(v view) {
 	if len(v.places) > 0 {
 		o.queue = append(o.queue, segment{replay: v})
 		o.unread.add(v.at(0).at)
@@ -150,7 +150,7 @@ func (o *outbox) replay(v view) {
 }
 
 // replayLink queues a replay for a link. It takes the place of one that is not done.
-func (o *outbox) replayLink(v *linkView) {
+func (o *sendQueue) replayLink(v *linkView) {
 	if len(v.chunks) > 0 {
 		o.pin(v.chunks)
 	}
@@ -171,7 +171,7 @@ func (s *segment) isReplay() bool {
 }
 
 // Output gives the socket what is next.
-func (o *outbox) Output(spare []byte) []byte {
+func (o *sendQueue) Output(spare []byte) []byte {
 	for len(o.queue) > 0 {
 		s := &o.queue[0]
 		out := s.frames
@@ -208,14 +208,14 @@ const maxQueue = 16
 const maxSpares = 4
 
 // keep has a buffer used again.
-func (o *outbox) keep(b []byte) {
+func (o *sendQueue) keep(b []byte) {
 	if cap(b) > 0 && cap(b) <= 4*segmentBytes && len(o.spares) < maxSpares {
 		o.spares = append(o.spares, b[:0])
 	}
 }
 
 // Wrote is told what the socket took.
-func (o *outbox) Wrote(n int) {
+func (o *sendQueue) Wrote(n int) {
 	o.left -= n
 	o.since = time.Now()
 	if o.left == 0 {
@@ -226,17 +226,17 @@ func (o *outbox) Wrote(n int) {
 }
 
 // idle gives buffers back where nothing waits: it is for a clock.
-func (o *outbox) idle() {
+func (o *sendQueue) idle() {
 	if o.empty() {
 		o.spares, o.queue = nil, nil
 	}
 }
 
 // empty tells whether the socket has taken everything.
-func (o *outbox) empty() bool { return o.left == 0 && len(o.queue) == 0 }
+func (o *sendQueue) empty() bool { return o.left == 0 && len(o.queue) == 0 }
 
 // stalled tells how long the socket has taken nothing of what it was given.
-func (o *outbox) stalled(now time.Time) time.Duration {
+func (o *sendQueue) stalled(now time.Time) time.Duration {
 	if o.left == 0 {
 		return 0
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
-// outbox is the ordered send queue of a session. A publish with QoS is resent until it is
+// sendQueue is the ordered send queue of a session. A publish with QoS is resent until it is
 // acknowledged or given up, and those behind it wait. The caller supplies the time.
-type outbox struct {
+type sendQueue struct {
 	waiting []queuedPublish // its first element is in flight if tries > 0
 	bytes   int
 	tries   int
@@ -35,13 +35,13 @@ type retryPolicy struct {
 	retries int
 }
 
-func (o *outbox) push(p queuedPublish) {
+func (o *sendQueue) push(p queuedPublish) {
 	o.waiting = append(o.waiting, p)
 	o.bytes += len(p.frame)
 }
 
 // next returns the next publish to send, or nil while one is in flight. It pops one without QoS.
-func (o *outbox) next(now time.Time, r retryPolicy) *queuedPublish {
+func (o *sendQueue) next(now time.Time, r retryPolicy) *queuedPublish {
 	if len(o.waiting) == 0 || o.tries > 0 {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (o *outbox) next(now time.Time, r retryPolicy) *queuedPublish {
 	return &p
 }
 
-func (o *outbox) pop() {
+func (o *sendQueue) pop() {
 	o.bytes -= len(o.waiting[0].frame)
 	o.waiting[0] = queuedPublish{}
 	o.waiting = o.waiting[1:]
@@ -65,7 +65,7 @@ func (o *outbox) pop() {
 }
 
 // acked pops the publish in flight if it has the id, and ignores any other ack.
-func (o *outbox) acked(id wire.ID) (p queuedPublish, ok bool) {
+func (o *sendQueue) acked(id wire.ID) (p queuedPublish, ok bool) {
 	if o.tries == 0 || o.waiting[0].id.Bare() != id.Bare() {
 		return p, false
 	}
@@ -75,14 +75,14 @@ func (o *outbox) acked(id wire.ID) (p queuedPublish, ok bool) {
 }
 
 // postpone notes that the peer cannot acknowledge the publish in flight yet, if that has the id.
-func (o *outbox) postpone(id wire.ID) {
+func (o *sendQueue) postpone(id wire.ID) {
 	if o.tries > 0 && o.waiting[0].id.Bare() == id.Bare() {
 		o.isPostponed = true
 	}
 }
 
 // remove deletes the first publish with the id, at any position.
-func (o *outbox) remove(id wire.ID) {
+func (o *sendQueue) remove(id wire.ID) {
 	for i := range o.waiting {
 		if o.waiting[i].id.Bare() == id.Bare() {
 			o.bytes -= len(o.waiting[i].frame)
@@ -94,7 +94,7 @@ func (o *outbox) remove(id wire.ID) {
 
 // removeRetained removes and returns the publishes that a replay from since will send, and the handovers, which
 // must not overtake them.
-func (o *outbox) removeRetained(since int64) (gone []queuedPublish) {
+func (o *sendQueue) removeRetained(since int64) (gone []queuedPublish) {
 	var left []queuedPublish
 	for _, p := range o.waiting {
 		if !p.isHandover && (p.copy != nil || p.stamp == 0 || p.stamp < since) {
@@ -110,7 +110,7 @@ func (o *outbox) removeRetained(since int64) (gone []queuedPublish) {
 }
 
 // due returns the publish in flight if it is time to resend it or to give it up.
-func (o *outbox) due(now time.Time, r retryPolicy) (again, gaveUp *queuedPublish) {
+func (o *sendQueue) due(now time.Time, r retryPolicy) (again, gaveUp *queuedPublish) {
 	if o.tries == 0 || now.Before(o.retryAt) {
 		return nil, nil
 	}
@@ -127,10 +127,10 @@ func (o *outbox) due(now time.Time, r retryPolicy) (again, gaveUp *queuedPublish
 }
 
 // resetRetries makes next send the first publish again, as after a reconnection.
-func (o *outbox) resetRetries() { o.tries, o.retryAt, o.isPostponed = 0, time.Time{}, false }
+func (o *sendQueue) resetRetries() { o.tries, o.retryAt, o.isPostponed = 0, time.Time{}, false }
 
-func (o *outbox) clear() []queuedPublish {
+func (o *sendQueue) clear() []queuedPublish {
 	all := o.waiting
-	*o = outbox{}
+	*o = sendQueue{}
 	return all
 }
