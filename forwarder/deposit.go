@@ -44,15 +44,22 @@ func (r *Receipt) charge(hop string) {
 	r.o.addBacklog(hop, r.size())
 }
 
-// returnDeposit gives a restored message to its adapter, and reports whether it is a deposit.
+// returnDeposit gives a restored message to its adapter, and reports whether it is a deposit. One
+// whose adapter is missing stays stored. Its address is that of a hop, which a route for all names
+// would match.
 func (o *outbox) returnDeposit(r *Receipt) bool {
-	scheme, _, _ := strings.Cut(r.address, ":")
+	scheme, _, hasScheme := strings.Cut(r.address, ":")
 	o.mu.Lock()
-	restore := o.depositors[scheme]
+	restore, isName := o.depositors[scheme], !hasScheme || o.inlets[strings.ToLower(scheme)] != nil
 	o.mu.Unlock()
-	if restore != nil {
+	switch {
+	case restore != nil:
 		r.charge(r.address)
 		restore(r.address, r.payload, r)
+	case isName:
+		return false
+	default:
+		o.n.log.Warn("a stored message stays in the outbox: no adapter takes its address", "address", peerText(r.address))
 	}
-	return restore != nil
+	return true
 }

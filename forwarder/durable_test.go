@@ -296,6 +296,21 @@ func TestStoredMessagesGoToTheHopsThatLackThemAfterARestart(t *testing.T) {
 	}
 }
 
+func TestAStoredDepositIsNotRoutedWithoutItsAdapter(t *testing.T) {
+	runSimulated(t, "a route for all names", func(t *testing.T) {
+		broker, dir := startBroker(t, brokerScript{}), filepath.Join(t.TempDir(), "outbox")
+		r := startWithOutbox(t, dir)
+		r.node.Deposit("far-router:r1", r.publisher().payload("1"), forwarder.RetryAll)
+		r.stopAtOnce()
+		r = startWithOutbox(t, dir, "* --> "+broker.url+"/q")
+		pass(time.Second)
+		broker.wantBodies()
+		if held := r.node.Counters()["outbox"]; held != 1 {
+			t.Errorf("the outbox has %d messages", held)
+		}
+	})
+}
+
 func TestARouterThatStopsWarnsOfItsStoredMessages(t *testing.T) {
 	if rerunSimulated(t, TestARouterThatStopsWarnsOfItsStoredMessages) {
 		return

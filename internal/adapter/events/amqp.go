@@ -27,9 +27,10 @@ func (r *Router) Attach(n *forwarder.Node) error {
 	own := options
 	own.Filter, own.Asides = ownSubscribers{}, true
 	r.mu.Lock() // The clock is running.
+	r.takers = r.newTakers(n)
 	r.node, r.inlet, r.ownInlet = n, n.NewInlet(options), n.NewInlet(own)
 	r.mu.Unlock()
-	n.SetDepositor("event-conn", r.restoreHandover)
+	n.SetDepositor(takerScheme, r.restoreHandover)
 	n.SetResendOptions("event", options)
 	n.Handle("event", nameScheme{r})
 	n.Handle("event-conn", hopScheme{r})

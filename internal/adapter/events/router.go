@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/memory"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
+	"github.com/fingerpost/fingerpost/internal/outbox"
 	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -120,10 +121,6 @@ type Router struct {
 
 	picked picked
 
-	// saving is taken before mu, and orders the writes of Options.TakersFile.
-	saving     sync.Mutex
-	cannotSave bool // the last of them has failed
-
 	// large is taken before mu for a large event, so that a small one waits behind one at most.
 	large sync.Mutex
 
@@ -151,8 +148,9 @@ type Router struct {
 	ownSeq        uint64             // of the last shareable event that came to this router first
 	firstSeq      uint64             // those up to it are of an earlier run
 	members       members
-	takers        []*taker
-	takersChanged bool                 // they differ from Options.TakersFile
+	takers        *outbox.Takers       // nil: there is no node
+	offers        map[string]*offer    // those that takers was last told of, by key
+	hasStoredFor  map[string]bool      // the keys of the takers that an earlier run has left events for
 	unsafe        map[eventID][]string // links' events that are neither stored nor at their hops, with the path of a handover that waits
 	groups        []routetable.Group
 	ends          []routetable.Candidate
@@ -177,6 +175,7 @@ func New(core *admin.Core, o Options) *Router {
 		o: o, log: o.Log, core: core, table: core.Table(), began: time.Now(), stop: make(chan struct{}),
 		open: map[*conn]struct{}{}, conns: map[string]*conn{}, records: map[string]*record{}, shareable: map[string]bool{},
 		kinds: [2]map[string]*kind{{}, {}}, leading: map[*kind]struct{}{}, full: map[typeKey][]byte{},
+		hasStoredFor:  map[string]bool{},
 		unsafe:        map[eventID][]string{},
 		ring:          ring{window: int64(o.Window), max: o.WindowBytes},
 		restartPoints: restartPoints{window: int64(o.Window)},

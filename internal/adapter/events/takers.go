@@ -4,21 +4,21 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/outbox"
 	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/internal/store/statefile"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// A taker is another router whose routes lead some types of events to an amqp: hop. Each router says so in an offer,
-// which travels with the demands. Demands end with their link. Offers are remembered, also across a restart, since
-// the acknowledged events of those types have to wait for the taker (handover.go).
+// A router whose routes lead some types of events to an amqp: hop says so in an offer, which makes it
+// a taker of those: see package outbox. Offers travel with the demands.
 
 // offer is what a router says of itself.
 type offer struct {
@@ -32,33 +32,6 @@ func (o *offer) id() string { return o.Path[len(o.Path)-1] }
 
 // key identifies the router for as long as possible.
 func (o *offer) key() string { return cmp.Or(o.Name, o.id()) }
-
-// taker is a router that has offered to take events. Router.mu guards it.
-type taker struct {
-	storedTaker
-	offer     *offer    // the one with the shortest path; nil while it is unreachable
-	reachedAt time.Time // since when this run of it is reachable
-	handovers
-}
-
-// storedTaker is the part of a taker that outlives the process.
-type storedTaker struct {
-	Hop       string           `json:"hop"` // names it in the outbox, and never changes
-	Key       string           `json:"key"`
-	IsUnnamed bool             `json:"unnamed,omitempty"` // Key is an id, which changes when it restarts
-	Addresses map[string]int64 `json:"addresses"`         // each with the run that has offered it last
-}
-
-// takersFile is the format of Options.TakersFile.
-type takersFile struct {
-	Version int           `json:"version"`
-	Takers  []storedTaker `json:"routers"`
-}
-
-const (
-	takersVersion  = 1
-	maxTakersBytes = 1 << 30
-)
 
 // leadsToBroker reports whether events to an address may be durable messages here. The caller holds r.mu.
 func (r *Router) leadsToBroker(s *routetable.Snapshot, address string, hasBrokers func() bool) bool {
@@ -140,117 +113,67 @@ func (c *conn) readOffers() (all []offer, err error) {
 
 // updateTakers follows a change of the links' offers. The caller holds r.mu.
 func (r *Router) updateTakers(d *dirty) {
-	if r.node == nil {
+	if r.takers == nil {
 		return
 	}
-	best := r.bestOffers(r.o.ID)
-	for _, key := range slices.Sorted(maps.Keys(best)) {
-		if r.isOfCluster(key) { // This member applies the same routes.
-			continue
-		}
-		if o := best[key]; len(o.Addresses) > 0 && !slices.ContainsFunc(r.takers, func(t *taker) bool { return t.Key == key }) {
-			r.addTaker(o, best)
-		}
+	var offers []outbox.Offer
+	r.offers = r.bestOffers(r.o.ID)
+	for _, key := range slices.Sorted(maps.Keys(r.offers)) {
+		o := r.offers[key]
+		id := outbox.Identity{Name: key, IsUnnamed: o.Name == "", Label: key, Via: strings.Join(o.Path, " "), Router: o.id(), Run: uint64(o.Started)}
+		offers = append(offers, outbox.Offer{Identity: id, Names: func() []string { return r.takenBy(o) }})
 	}
-	for _, t := range r.takers {
-		old, o := t.offer, best[t.Key]
-		if t.offer = o; o == nil {
-			if old != nil && !r.stopping {
-				r.log.Warn("a router that leads events to an AMQP hop is unreachable: acknowledged events wait for it",
-					"router", t.Key, "do", "if it will never return, discard them with routectl peers forget NAME")
-			}
-			continue
-		}
-		isBack := old == nil || old.Started != o.Started
-		if isBack {
-			t.reachedAt = time.Now()
-		}
-		r.updateAddresses(t)
-		if isBack || !slices.Equal(old.Path, o.Path) || !slices.Equal(old.Addresses, o.Addresses) {
-			t.rewind()
-			r.sendHandovers(t, d)
-		}
-	}
+	r.takers.Follow(offers)
+	r.sendHandovers(d)
 }
 
-// addTaker remembers a router. One without a name cannot be recognised after its restart, so it takes the place of
-// an unreachable one without a name that has offered one of its types.
-func (r *Router) addTaker(o *offer, reachable map[string]*offer) {
-	r.takersChanged = true
-	for _, t := range r.takers {
-		if o.Name == "" && t.IsUnnamed && reachable[t.Key] == nil && slices.ContainsFunc(o.Addresses, t.takes) {
-			t.Key = o.key()
-			return
-		}
-	}
-	if len(r.takers) < maxOrigins {
-		hop := "event-conn:" + linkPrefix + keyOf(o.key())
-		r.takers = append(r.takers, &taker{storedTaker: storedTaker{hop, o.key(), o.Name == "", map[string]int64{}}})
-	}
-}
-
-func (t *taker) takes(address string) bool {
-	_, ok := t.Addresses[address]
-	return ok
-}
-
-// isOffered reports whether the taker is reachable, and takes an address now.
-func (t *taker) isOffered(address string) bool {
-	return t.offer != nil && t.takes(address) && t.Addresses[address] == t.offer.Started
-}
-
-// updateAddresses applies the offer of a reachable taker. After a restart its components have yet to declare their
-// types, so what an earlier run has offered stays for one window.
-func (r *Router) updateAddresses(t *taker) {
-	o, all := t.offer, map[string]int64{}
-	for address, run := range t.Addresses {
-		if run != o.Started && time.Since(t.reachedAt) < r.o.Window {
-			all[address] = run
-		}
-	}
-	for _, address := range o.Addresses {
-		all[address] = o.Started
-	}
-	r.takersChanged = r.takersChanged || !maps.Equal(all, t.Addresses)
-	t.Addresses = all
-}
-
-// loadTakers reads Options.TakersFile, if there is one.
-func (r *Router) loadTakers() error {
-	var file takersFile
-	if err := statefile.ReadJSON(r.o.TakersFile, maxTakersBytes, takersVersion, &file); err != nil {
-		return fmt.Errorf("read the linked routers from %s: %w", r.o.TakersFile, err)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, t := range file.Takers {
-		r.takers = append(r.takers, &taker{storedTaker: t})
-	}
-	return nil
-}
-
-// saveTakers writes Options.TakersFile if the takers have changed. After a failure, which it logs, the next call
-// tries again.
-func (r *Router) saveTakers() error {
-	r.saving.Lock()
-	defer r.saving.Unlock()
-	r.mu.Lock()
-	file, hasChanged := takersFile{Version: takersVersion}, r.takersChanged
-	for i := 0; hasChanged && i < len(r.takers); i++ {
-		file.Takers = append(file.Takers, r.takers[i].storedTaker) // Its map is replaced, never changed.
-	}
-	r.takersChanged = false
-	r.mu.Unlock()
-	if !hasChanged || r.o.TakersFile == "" {
+// takenBy returns the addresses whose events have to wait for a router. None do for another member
+// of the cluster, since this one has the same routes, unless an earlier release has stored some.
+func (r *Router) takenBy(o *offer) []string {
+	if r.isOfCluster(o.key()) && !r.hasStoredFor[o.key()] {
 		return nil
 	}
-	text, _ := json.Marshal(file)
-	err := statefile.Write(r.o.TakersFile, text)
-	if err != nil && !r.cannotSave {
-		r.log.Error("the linked routers cannot be persisted: after a restart, events do not wait for them", "file", r.o.TakersFile, "error", err)
-	}
+	return o.Addresses
+}
+
+const takerScheme = "event-conn"
+
+// handoverRetry is how long a handover waits for its answer before it is sent again.
+const handoverRetry = 5 * time.Second
+
+func (r *Router) newTakers(n *forwarder.Node) *outbox.Takers {
+	return outbox.New(n, outbox.Options{
+		Class: "event-router", Noun: "events",
+		HopOf:       func(key string) string { return takerScheme + ":" + linkPrefix + keyOf(key) },
+		ShownHop:    func(t outbox.Record) string { return t.Hop },
+		RestartWait: r.o.Window, Retry: handoverRetry, GiveUpAfter: r.o.Window,
+		File: r.o.TakersFile, Encode: encodeTakers, Log: r.log,
+	})
+}
+
+// Awaited implements admin.Awaiter. Call Attach first.
+func (r *Router) Awaited() []admin.AwaitedRouter { return r.takers.Awaited() }
+
+// Forget implements admin.Awaiter. Call Attach first.
+func (r *Router) Forget(name string) (discarded int, err error) { return r.takers.Forget(name) }
+
+// sweepTakers does what is due by time.
+func (r *Router) sweepTakers(now time.Time) {
+	var d dirty
+	defer d.flush()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.cannotSave, r.takersChanged = err != nil, r.takersChanged || err != nil
-	return err
+	if r.takers != nil {
+		r.takers.Sweep(now)
+		r.sendHandovers(&d)
+	}
+}
+
+func (r *Router) saveTakers() {
+	r.mu.Lock()
+	takers := r.takers
+	r.mu.Unlock()
+	if takers != nil {
+		takers.Save() // It logs a failure.
+	}
 }

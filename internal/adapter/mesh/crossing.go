@@ -45,7 +45,7 @@ func (x crossing) Rescue(address string, stamp [16]byte, message *forwarder.Mess
 }
 
 func (x crossing) IsFull(address string) bool {
-	return x.m.takers.isFull(strings.TrimPrefix(address, "topic:"))
+	return x.m.isOutboxFull(strings.TrimPrefix(address, "topic:"))
 }
 
 func (x crossing) deposit(f *wire.Frame, from *session, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
@@ -53,14 +53,14 @@ func (x crossing) deposit(f *wire.Frame, from *session, retry forwarder.Retry, t
 	if from != nil {
 		e.subject = []byte(from.tenant)
 	}
-	return x.m.takers.deposit(string(f.Name), &e, retry, table)
+	return x.m.deposit(string(f.Name), &e, retry, table)
 }
 
 // publishOf returns the publish that stands for a message at a topic, or nil if no other router needs one. from is nil
 // for a message of another protocol.
 func (x crossing) publishOf(address string, stamp [16]byte, message *forwarder.Message) (f *wire.Frame, from *session) {
 	topic := strings.TrimPrefix(address, "topic:")
-	if x.m.native.reached.Load() == nil && !x.m.takers.any.Load() || wire.NameProblem(topic) != "" {
+	if x.m.native.reached.Load() == nil && x.m.takers.IsEmpty() || wire.NameProblem(topic) != "" {
 		return nil, nil
 	}
 	var e envelope

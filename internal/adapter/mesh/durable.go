@@ -48,9 +48,9 @@ func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, e
 		return c.takeOver(s, f)
 	}
 	receipts, err := c.deliverDurable(s, f)
-	if err == nil && c.m.takers.any.Load() {
+	if err == nil && !c.m.takers.IsEmpty() {
 		e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data, subject: []byte(s.tenant)}
-		receipts = append(receipts, c.m.takers.deposit(string(f.Name), &e, forwarder.RetryAll, nil)...)
+		receipts = append(receipts, c.m.deposit(string(f.Name), &e, forwarder.RetryAll, nil)...)
 	}
 	return receipts, err
 }
@@ -120,5 +120,5 @@ func (s *session) handlePostponed(f *wire.Frame) {
 func (c *conn) mustWait(address string, f *wire.Frame) bool {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
 	return c.m.node.MayHaveToWait() && (c.publishInlet().MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e)) ||
-		c.session.Load().nativeID.Load() == 0 && c.m.takers.isFull(string(f.Name)))
+		c.session.Load().nativeID.Load() == 0 && c.m.isOutboxFull(string(f.Name)))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/testutil/tube"
@@ -107,7 +108,7 @@ func (x *farBroker) route() {
 			members++
 		}
 	}
-	x.near().until("the near router has the route", func() bool { return x.near().m.takers.any.Load() && len(x.near().m.Awaited()) == 0 })
+	x.near().until("the near router has the route", func() bool { return !x.near().m.takers.IsEmpty() && len(x.near().m.Awaited()) == 0 })
 	x.near().knows("topic:T", members)
 }
 
@@ -264,12 +265,16 @@ func TestAPublishThatOnlyTheRetentionLogHasGoesToTheBrokerAndToNoSubscriber(t *t
 	x.expectAck(x.publish("T", "one"))
 
 	// The far router was killed between its retention log and its outbox.
-	x.near().m.takers.mu.Lock()
-	for id := range x.near().m.takers.all[0].byID {
-		x.far().m.retainForRouters("publisher", &wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, ID: id, Name: []byte("T"), Data: []byte{0x80}})
-		x.far().m.markSeen(id)
+	var stored retain.Cursor
+	x.near().m.retained.Seek(&stored, 0)
+	lines, _ := x.near().m.retained.Read(&stored)
+	for line := range bytes.Lines(lines) {
+		var f wire.Frame
+		if _, _, _, err := retain.ParseRecord(line, nil, &f); err == nil && string(f.Name) == "T" {
+			x.far().m.retainForRouters("publisher", &f)
+			x.far().m.markSeen(f.ID)
+		}
 	}
-	x.near().m.takers.mu.Unlock()
 	subscriber := x.far().component("subscriber", "T")
 	x.cut(false)
 	x.expect("one")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 )
 
@@ -98,8 +99,8 @@ func (m *Mesh) passHandover(h handoverFrame, tenant string) {
 // passAnswer takes an answer, or sends it toward the first router. If it is lost, the handover comes again.
 func (m *Mesh) passAnswer(h handoverFrame) {
 	if h.To == m.routerID {
-		id, _ := wire.MakeID(h.ID)
-		m.takers.handleAnswer(h.From, id)
+		m.takers.Confirm(linkstate.FormatID(h.From), string(h.ID))
+		signal(m.handoversDue)
 	} else if s, f := m.native.nextSession(h.To), h.forNextHop(); s != nil && f != nil {
 		s.send(nil, f)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dedup"
+	"github.com/fingerpost/fingerpost/internal/outbox"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -36,6 +37,9 @@ type Mesh struct {
 	retained  *retain.Log // is nil if retention is off
 	names     *nameRegistry
 	native    *nativePeers
+	takers    *outbox.Takers
+
+	handoversDue chan struct{} // wakes runHandovers
 
 	seenCommands  *dedup.Window[floodKey]
 	seenPublishes *dedup.Window[wire.ID]
@@ -44,7 +48,6 @@ type Mesh struct {
 	admitting sync.Mutex
 
 	patterns  patternIndex
-	takers    takers
 	takeovers takeovers
 	responder responder
 	count     counters
@@ -119,7 +122,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.hasPrivateTopics.Store(m.opts.Grants.Snapshot().Len() > 0)
 	m.SetAdmins(m.opts.Admins, m.opts.Tenants)
-	m.takers.m, m.takers.wake = m, make(chan struct{}, 1)
+	m.takers, m.handoversDue = m.newTakers(), make(chan struct{}, 1)
 	m.takeovers.m, m.takeovers.unsafe, m.takeovers.routed.Size = m, map[wire.ID]*handoverFrame{}, maxRouted
 	m.native = newNativePeers(m)
 	m.native.advertiseNames()
@@ -136,7 +139,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.unwatch = m.patterns.watch(m.table)
 	node.Handle("peer", m)
 	node.SetResendOptions("topic", forwarder.InletOptions{Account: m.account, Own: "peer"})
-	node.SetDepositor(takerScheme, m.takers.restore)
+	node.SetDepositor(takerScheme, m.restoreDeposit)
 	if !m.opts.Server {
 		node.SetRetainer("topic", crossing{m})
 	}
@@ -249,8 +252,8 @@ func (m *Mesh) runClock() {
 				m.retained.Expire(now)
 				m.native.reportGaps()
 			}
-			if m.takers.any.Load() {
-				signal(m.takers.wake)
+			if !m.takers.IsEmpty() {
+				signal(m.handoversDue)
 			}
 			for _, s := range m.timedSessions() {
 				if !s.tick(now) {

@@ -24,6 +24,7 @@ type nativePeers struct {
 	db       *linkstate.Database
 	adjacent map[uint64][]*session // lists sessions by router id; the first is used
 	nextHops map[uint64]nextHop    // is keyed by the id of each reachable router
+	offered  map[uint64]bool       // lists the routers that the takers were last told of
 	outages  outages
 	held     []heldReplay // lists replays that wait for routes; it is empty while mu is free
 

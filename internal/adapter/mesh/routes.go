@@ -229,6 +229,8 @@ func (m *Mesh) topicsFor(s *session) (exposed, subscribed []string) {
 	return exposed, subscribed
 }
 
+func isLiteral(pattern string) bool { return !strings.ContainsAny(pattern, `*%\`) }
+
 // unquoted returns the method that an rpc: pattern matches. ok is false if it has wildcards.
 func unquoted(pattern string) (topic string, ok bool) {
 	topic = strings.TrimPrefix(pattern, "rpc:")

@@ -81,7 +81,7 @@ func (x *takeovers) answerIfKnown(id wire.ID, answer handoverFrame, needsNone bo
 // addAnswer leaves the sending to Mesh.runHandovers, since the outbox's goroutine must not wait. The caller holds x.mu.
 func (x *takeovers) addAnswer(answer handoverFrame) {
 	x.answers = append(x.answers, answer)
-	signal(x.m.takers.wake)
+	signal(x.m.handoversDue)
 }
 
 func (x *takeovers) takeAnswers() (due []handoverFrame) {

@@ -1,9 +1,9 @@
-package mesh
+package outbox
 
 import "testing"
 
-func TestATopicSetMatchesAsTheTableDoes(t *testing.T) {
-	var s topicSet
+func TestANameSetMatchesAsTheTableDoes(t *testing.T) {
+	s := nameSet{scheme: "topic"}
 	for _, pattern := range []string{"plain", "a/*", "100%", "gone", "gone/*"} {
 		s.set(pattern, true)
 	}

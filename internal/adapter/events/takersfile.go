@@ -1,0 +1,50 @@
+package events
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/outbox"
+)
+
+// takersFile is the format of Options.TakersFile.
+type takersFile struct {
+	Version int           `json:"version"`
+	Takers  []storedTaker `json:"routers"`
+}
+
+type storedTaker struct {
+	Hop       string           `json:"hop"`
+	Key       string           `json:"key"`
+	IsUnnamed bool             `json:"unnamed,omitempty"` // Key is an id, which changes when it restarts
+	Addresses map[string]int64 `json:"addresses"`         // each with the run that offers it, or 0 for an earlier one
+}
+
+const takersVersion = 1
+
+// loadTakers reads Options.TakersFile, if there is one.
+func (r *Router) loadTakers() error {
+	var file takersFile
+	return r.takers.Load(takersVersion, &file, func() (all []outbox.Record) {
+		for _, t := range file.Takers {
+			id := outbox.Identity{Name: t.Key, IsUnnamed: t.IsUnnamed, Label: t.Key}
+			all = append(all, outbox.Record{Identity: id, Hop: t.Hop, Names: slices.Collect(maps.Keys(t.Addresses))})
+		}
+		return all
+	})
+}
+
+func encodeTakers(all []outbox.Record) any {
+	file := takersFile{Version: takersVersion}
+	for _, r := range all {
+		t := storedTaker{r.Hop, r.Name, r.IsUnnamed, map[string]int64{}}
+		for _, address := range r.Former {
+			t.Addresses[address] = 0
+		}
+		for _, address := range r.Names {
+			t.Addresses[address] = int64(r.Run)
+		}
+		file.Takers = append(file.Takers, t)
+	}
+	return file
+}
