@@ -82,6 +82,7 @@ func (c *conn) leave(why error) {
 	rec.conn, rec.since = nil, now
 	point, stopping := cmp.Or(earlier(unread, c.missed), max(now, r.last+1)), r.stopping
 	r.leaveMailbox(c, point, now)
+	r.tellMailbox(c.key, &c.dirty)
 	c.yield()
 	if had > 0 {
 		r.restartPoints.keep(c.key, point, now)
@@ -89,6 +90,7 @@ func (c *conn) leave(why error) {
 		point = before
 	}
 	r.mu.Unlock()
+	c.dirty.flush()
 	if onPurpose || stopping {
 		c.log.Info("component disconnected", "reason", words(why))
 		return
@@ -257,10 +259,13 @@ func (r *Router) logWindow(told window) window {
 
 // checkHealth asks every component how it is: each connection is written to, so that a dead one is found.
 func (r *Router) checkHealth(n uint64) {
+	var d dirty
 	r.mu.Lock()
 	conns := r.list()
+	for _, c := range conns {
+		r.tellMailbox(c.key, &d)
+	}
 	r.mu.Unlock()
-	var d dirty
 	id := strconv.FormatUint(n, 10)
 	for _, c := range conns {
 		if c.link != nil {

@@ -231,6 +231,8 @@ func (c *conn) handleLink(text []byte) (err error) {
 		return c.handleLinkEvent(path)
 	case "types":
 		return c.handleMemberTypes()
+	case "mailbox":
+		return c.handleMailbox(text)
 	case "taken":
 		return c.handleTaken(path)
 	case "error":

@@ -200,6 +200,7 @@ func (r *Router) subscribe(c *conn, list []asked, d *dirty) {
 		r.unrouted.clear(a.typ, a.response)
 		c.subscribed(a.ref, r.replaysFor(c, a), d)
 	}
+	r.tellMailbox(c.key, d)
 }
 
 // replayOf returns the retained events of a name from a time on, including those of other kinds
