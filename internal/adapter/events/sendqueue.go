@@ -15,7 +15,7 @@ const segmentBytes = 32 << 10
 type segment struct {
 	frames []byte
 	size   int          // its part of sendQueue.own
-	shared *sharedFrame // frames is its bytes; nil: frames is the sendQueue's own
+	shared *sharedFrame // frames is its bytes; nil: frames is the queue's own
 	events int
 	replay view
 	link   *linkView // a replay for another router

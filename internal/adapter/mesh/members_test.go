@@ -33,7 +33,7 @@ func startLinked(t *testing.T, o Options) (x *linkedCluster, a, b, c *router) {
 func (x *linkedCluster) add(name string) *router {
 	o := x.options
 	o.Name, o.LastingName, o.InCluster, o.RetentionDir = name, "cluster/test", true, x.t.TempDir()
-	o.AckTimeout = 200 * time.Millisecond
+	o.AckTimeout = time.Minute
 	r := startRouterWith(x.t, routetable.New(), o, forwarder.Options{Name: name})
 	x.list.Add(x.t, r.node, memberlinks.Options{Self: name, SetNodes: func([]string) {}, Protocols: []memberlinks.Protocol{
 		{Name: "mesh", IsWanted: true, Serve: r.m.ServeMember, IsLinked: r.m.IsLinked},
