@@ -166,7 +166,9 @@ func (s *tallied) tally() (sent, missing, repeats int) {
 type applications struct {
 	t                 *testing.T
 	publishes, events *tallied
-	calls             atomic.Int64 // that were answered, by method and by name
+	calls             atomic.Int64 // that were answered
+	callsByName       atomic.Int64
+	hasOlderMember    bool         // such a member passes no call to a named component
 	probes            atomic.Int64 // that have reached both subscribers
 	cluster           *linkedCluster
 	shop              edriScene
@@ -195,6 +197,8 @@ func (x *linkedCluster) startApplications() *applications {
 		switch e.text("event") {
 		case "called":
 			a.calls.Add(1)
+		case "called by name":
+			a.callsByName.Add(1)
 		case "probed":
 			a.probes.Add(1)
 		default:
@@ -267,8 +271,9 @@ func (a *applications) awaitProgress() {
 		before, _, _ := s.tally()
 		eventually(a.t, s.name+" are acknowledged", func() bool { sent, _, _ := s.tally(); return sent >= before+20 })
 	}
-	before := a.calls.Load()
-	eventually(a.t, "calls are answered", func() bool { return a.calls.Load() >= before+5 })
+	calls, byName := a.calls.Load(), a.callsByName.Load()
+	eventually(a.t, "calls are answered", func() bool { return a.calls.Load() >= calls+5 })
+	eventually(a.t, "calls by name are answered", func() bool { return a.hasOlderMember || a.callsByName.Load() >= byName+5 })
 }
 
 func TestRembusAndEDRIThroughHAProxyAndThreeMembers(t *testing.T) {
@@ -354,6 +359,7 @@ func TestAClusterOf0ed0c8d6IsUpgradedMemberByMember(t *testing.T) {
 	t.Run("with links by hand", func(t *testing.T) {
 		x := startLinkedCluster(t, released, true)
 		a := x.startApplications()
+		a.hasOlderMember = true
 		a.during("before the upgrade", func() {})
 		for i, m := range x.members {
 			// A member of that release does not replay to a subscriber that comes from another. So
@@ -364,6 +370,7 @@ func TestAClusterOf0ed0c8d6IsUpgradedMemberByMember(t *testing.T) {
 			a.awaitSubscribers()
 			a.during(fmt.Sprint("after the upgrade of member ", i), func() {})
 		}
+		a.hasOlderMember = false
 		for i, m := range x.members {
 			a.during(fmt.Sprint("the restart of member ", i), func() {
 				m.stop()

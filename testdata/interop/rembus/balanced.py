@@ -62,8 +62,10 @@ async def main() -> None:
         report("acknowledged", number=number)
 
     async def call(number: int) -> None:
-        if await publisher.rpc("double", number) == await publisher.direct("server", "double", number) == 2 * number:
+        if await publisher.rpc("double", number) == 2 * number:
             report("called")
+        if await publisher.direct("server", "double", number) == 2 * number:
+            report("called by name")
 
     async def probe() -> None:
         for number in probe_numbers:
