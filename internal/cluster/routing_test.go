@@ -12,7 +12,7 @@ func TestTheStatusShowsTheConnectionsOfEachMember(t *testing.T) {
 	a, b, older := newRouter(t, conn, "a"), newRouter(t, conn, "b"), newRouter(t, conn, "c")
 	reports := func(deadLetter string, connections ...Connection) func() Routing {
 		return func() Routing {
-			return Routing{append([]Connection{}, connections...), map[string][]byte{"deadLetter": []byte(deadLetter)}}
+			return Routing{Connections: append([]Connection{}, connections...), Settings: map[string][]byte{"deadLetter": []byte(deadLetter)}}
 		}
 	}
 	a.o.Routing = reports("x", Connection{"b", true, ""}, Connection{"c", true, ""})

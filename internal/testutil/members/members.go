@@ -1,4 +1,3 @@
-// Package members makes nodes the members of a cluster whose adapters are linked, without NATS.
 package members
 
 import (
