@@ -40,7 +40,9 @@ async def subscribe(name: str, probes: set[tuple[str, int]]) -> Any:
     return component
 
 
-async def repeat(running: asyncio.Event, step: Callable[[int], Awaitable[None]]) -> None:
+async def repeat(
+    running: asyncio.Event, step: Callable[[int], Awaitable[None]]
+) -> None:
     """Runs numbered steps. One that fails, as while its member restarts, reports nothing."""
     for number in itertools.count(1):
         await running.wait()
