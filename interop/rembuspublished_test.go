@@ -35,7 +35,7 @@ func TestThePublishedPythonClientOfRembus(t *testing.T) {
 		r, now = startRembus(t, "hub", state+config, listener)
 		fmt.Fprintln(p.stdin, now[0])
 	}
-	expect("publishes", "requests", "keys", "broker", "waiting")
+	expect("publishes", "requests", "moved", "oversize", "keys", "broker", "waiting")
 	wantReadings(t, hop, 2)
 	restart(anyPort, "")
 	expect("waiting")

@@ -174,6 +174,7 @@ func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 		s.flush(c)
 		return wire.StatusOK, answer
 	}
+	listed := slices.Clone(cmd.Exposers)
 	if s.isRouter.Load() && slices.ContainsFunc(cmd.Exposers, installsCode) {
 		// Rembus.jl and rembus.python list only their own methods here, not their components'.
 		exposed, subscribed := c.m.topicsOf(s)
@@ -181,6 +182,7 @@ func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	}
 	refusal := c.m.replaceRoutes(s, cmd.Exposers, cmd.Subscribers)
 	c.noteSubscriptions()
+	c.m.noteExposed(s, listed...)
 	c.startDeliveryAfterSetup(s)
 	s.flush(c)
 	return commandResult(refusal == "", refusal)

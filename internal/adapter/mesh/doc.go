@@ -6,7 +6,8 @@
 // connection if the peer has a name. Subscriptions and exposed methods are routes in the table
 // (routes.go). Other Fingerpost routers are native peers, which exchange link-state advertisements
 // (native.go) and carry AMQP messages over AMQP (neighbour.go). Other Rembus routers are sent
-// flooded commands (flood.go). Requests are in request.go and amqprequest.go. members.go introduces
+// flooded commands (flood.go). Requests are in request.go and amqprequest.go, and exposers.go
+// says which routes they prefer. members.go introduces
 // the links between the members of a cluster.
 //
 // # The path of one publish

@@ -145,6 +145,8 @@ func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
 	s.unlinking.Lock()
 	m.unlink(s) // a router that replaces its connection starts afresh
 	s.unlinking.Unlock()
+	s.exposed.Clear()
+	m.reviewExposed(s)
 	old.releaseQueue()
 	m.withdraw(old)
 	if c.member == nil {
@@ -204,6 +206,7 @@ func (m *Mesh) sessionDisconnected(s *session, c *conn) {
 		m.withdraw(s)
 		s.releaseQueue()
 	} else {
+		m.reviewExposed(s)
 		m.saveAcks(s)
 		if c.dialled == nil { // peer.run logs the loss of a dialled router
 			m.opts.Log.Info("component disconnected", "component", s.name, "from", c.from)

@@ -174,7 +174,7 @@ func (s *session) isBehind() bool {
 
 // withoutMembersOnly returns the advertisements that routers outside the cluster get.
 func withoutMembersOnly(list []linkstate.Advertisement) []linkstate.Advertisement {
-	return slices.DeleteFunc(slices.Clone(list), func(ad linkstate.Advertisement) bool { return ad.Kind > linkstate.Durable })
+	return slices.DeleteFunc(slices.Clone(list), func(ad linkstate.Advertisement) bool { return ad.Kind > linkstate.Retained })
 }
 
 // memberOverhead bounds what the link between members adds to a frame.

@@ -126,14 +126,18 @@ func (c *conn) askAnother(q *pendingRequest) bool {
 		address = "node:" + string(q.target)
 	}
 	q.declined = append(q.declined, c.session.Load())
-	for hop := range hopsOf(m.lookup(nil, address, &f)) {
-		s := m.findSession(hop.Name)
-		if hop.Scheme != "peer" || s == nil || slices.Contains(q.declined, s) {
-			continue
-		}
-		isAllowed := q.from == nil || q.from != s && q.from.mayCall(s)
-		if isAllowed && s.sendRequest(c, &f, q) {
-			return true
+	groups := m.lookup(nil, address, &f)
+	for _, takesRetained := range []bool{false, true} {
+		for _, g := range groups {
+			for _, match := range g.Matches {
+				s := m.exposerOf(match, q.from)
+				if s == nil || slices.Contains(q.declined, s) || m.isRetained(match, q.topic) != takesRetained {
+					continue
+				}
+				if s.sendRequest(c, &f, q) {
+					return true
+				}
+			}
 		}
 	}
 	return false

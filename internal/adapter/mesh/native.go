@@ -137,7 +137,11 @@ func (np *nativePeers) localChanges() (list []linkstate.Advertisement) {
 		}
 	}
 	for pattern, alive := range own {
-		if key, ok := keyOfPattern(pattern); ok {
+		key, ok := keyOfPattern(pattern)
+		if ok && key.Kind == linkstate.Method {
+			list = np.advertise(list, retainedKey(key.Name), alive && np.m.hasOnlyRetained(key.Name))
+		}
+		if ok {
 			list = np.advertise(list, key, alive)
 		}
 	}
@@ -422,6 +426,10 @@ func (np *nativePeers) setupOf(p nextHop, origin uint64) admin.Setup {
 
 // appendRouteChange appends the command that applies one advertisement to the table.
 func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, ad linkstate.Advertisement) []admin.Command {
+	if ad.Kind == linkstate.Retained { // It changes the order of the method's route.
+		ad.Kind = linkstate.Method
+		ad.Alive = np.db.Has(ad.Origin, ad.Key)
+	}
 	r, ok := np.route(p, ad.Origin, ad.Key)
 	switch {
 	case !ok:
@@ -445,6 +453,9 @@ func (np *nativePeers) route(p nextHop, origin uint64, key linkstate.Key) (r rou
 	}
 	ok = ok && np.m.linkMayUse(p.name, key.Name)
 	r.Origin, r.Order = learnedOrigin(p, origin), p.hops
+	if key.Kind == linkstate.Method && np.db.Has(origin, retainedKey(key.Name)) {
+		r.Order += retainedOrder
+	}
 	return r, ok
 }
 

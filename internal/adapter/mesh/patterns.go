@@ -115,8 +115,11 @@ func (n *patternIndex) count(by int, r *routetable.Route) {
 	pattern := strings.Clone(r.Pattern) // The text of a packed route would keep its whole chunk alive.
 	tally(n.routes, pattern, by)
 	n.touched[pattern] = true
-	if !isLearned(r.Origin) && tally(n.local, pattern, by) {
-		n.changed[pattern] = by > 0
+	if !isLearned(r.Origin) {
+		isNews := tally(n.local, pattern, by)
+		if isNews || strings.HasPrefix(pattern, "rpc:") { // Any route of a method bears on hasOnlyRetained.
+			n.changed[pattern] = n.local[pattern] > 0
+		}
 	}
 	if isSubscription(r) && tally(n.subscribed, pattern, by) {
 		n.newSubscribed[pattern] = by > 0

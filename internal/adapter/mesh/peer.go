@@ -378,6 +378,7 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	if refusal := p.m.replaceRoutes(s, exposed, subscribed); refusal != "" {
 		p.m.opts.Log.Warn("topics of a peer router refused", "url", p.opts.URL, "reason", refusal)
 	}
+	p.m.noteExposed(s, exposed...)
 	p.request(c, adminOf("reactive"), func(*conn, *wire.Frame) {})
 }
 

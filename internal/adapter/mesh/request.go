@@ -179,7 +179,7 @@ func (m *Mesh) checkMethod(s *session, topic string, f *wire.Frame) (wire.Status
 			return wire.StatusOK, ""
 		}
 		switch other := m.findSession(hop.Name); {
-		case other == s:
+		case other != nil && s.isOrActsFor(other):
 			own = true
 		case other != nil && other.connected.Load() && s.mayCall(other):
 			return wire.StatusOK, ""

@@ -128,6 +128,7 @@ func (m *Mesh) expose(s *session, topic string) bool {
 		return false
 	}
 	_, ok = m.apply(s.name, admin.Assert{Route: r})
+	m.noteExposed(s, topic)
 	return ok
 }
 
@@ -138,6 +139,7 @@ func (m *Mesh) unsubscribe(s *session, topic string) bool {
 
 func (m *Mesh) unexpose(s *session, topic string) bool {
 	r, ok := m.methodRoute(s.name, topic)
+	s.exposed.Delete(topic)
 	return ok && m.retract(s, r)
 }
 
@@ -176,6 +178,11 @@ func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusa
 	}
 	if _, ok := m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c", Routes: routes}); !ok {
 		return "the routes cannot be written"
+	}
+	for method, pattern := range s.exposed.Range {
+		if m.table.Snapshot().Find(pattern.(string), hopOf(s.name), originOf(s.name)+"c") == nil {
+			s.exposed.Delete(method)
+		}
 	}
 	return ""
 }

@@ -32,6 +32,8 @@ type session struct {
 	pendingCount atomic.Int64                        // is len(pending)
 	neighbour    atomic.Pointer[forwarder.Neighbour] // carries AMQP to a native peer; it may be nil
 
+	exposed sync.Map // has the methods that the present connection has exposed, and their patterns
+
 	// unlinking is held while a closed connection's link is removed. A new login waits for it, or that removal could
 	// hit the new link. Take it before any other lock.
 	unlinking sync.Mutex

@@ -434,6 +434,9 @@ func (e *envelope) openMessage(m *forwarder.Message) (from *session, bad string)
 func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) {
 	for i, cp := range copies {
 		src, ok := cp.Message().Source().(*source)
+		if !ok && sub.yields(nil) || ok && sub.yields(src.session) {
+			return i, forwarder.ErrGone
+		}
 		if !ok {
 			taken, bad := sub.sendAMQPRequest(cp)
 			switch {
@@ -451,7 +454,7 @@ func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) 
 			defer cp.Settle(forwarder.Rejected(amqpwire.CondDecodeError, "the message cannot be read"))
 			continue
 		}
-		if src.session == sub.session && sub.kind == toMethod || !src.session.mayCall(sub.session) || !sub.sendRembusRequest(src, &e) {
+		if src.session.isOrActsFor(sub.session) && sub.kind == toMethod || !src.session.mayCall(sub.session) || !sub.sendRembusRequest(src, &e) {
 			return i, forwarder.ErrGone
 		}
 		src.taken = true

@@ -87,6 +87,26 @@ async def requests() -> None:
             assert frame.equals(await caller.rpc("echo", frame))
 
 
+async def moved() -> None:
+    async with rembus.connect(f"{URL}/old") as old:
+        await old.expose(add, "moved")
+    async with rembus.connect(f"{URL}/new") as new, rembus.connect(f"{URL}/old") as old:
+        await new.expose(add, "moved")
+        async with rembus.connect(URL) as caller:
+            for asker in caller, caller, old:
+                assert await asker.rpc("moved", 1, 2) == 3
+
+
+async def oversize() -> None:
+    async with rembus.connect(f"{URL}/bulky") as service:
+        await service.expose(lambda size: "x" * size, "text")
+        for name, encoding in ("cbor", rembus.CBOR), ("json", rembus.JSON):
+            async with rembus.connect(f"{URL}/large-{name}", enc=encoding) as caller:
+                await expect_status(10, caller.rpc("text", "x" * (20 << 20)))
+                await expect_status(10, caller.rpc("text", 20 << 20))
+                assert await caller.rpc("text", 1) == "x"
+
+
 async def keys() -> None:
     for name, scheme in ("rsa", rembus.SIG_RSA), ("ecdsa", rembus.SIG_ECDSA):
         async with rembus.connect(URL) as anonymous:
@@ -129,4 +149,4 @@ async def main(*checks: Callable[[], Awaitable[None]]) -> None:
         print(check.__name__, flush=True)
 
 
-asyncio.run(main(publishes, requests, keys, broker, reconnects, authenticated))
+asyncio.run(main(publishes, requests, moved, oversize, keys, broker, reconnects, authenticated))

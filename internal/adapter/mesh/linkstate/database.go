@@ -42,6 +42,9 @@ const (
 	Taker   // names a router that understands handovers
 	Durable // is a Topic that the router may lead to a broker
 
+	// Release 0ed0c8d6 drops the kinds from here on.
+	Retained // is a Method that no connected component has exposed since it last connected
+
 	// Only the members of a cluster send each other the kinds from here on.
 	Subscribed // is a Topic that the router leads to a peer
 	Component  // names a connected component
@@ -287,6 +290,9 @@ func (db *Database) Len() int { return len(db.origins) }
 func (db *Database) Entries(origin uint64) iter.Seq2[Key, Version] {
 	return maps.All(db.origins[origin])
 }
+
+// Has reports whether a router advertises an entry.
+func (db *Database) Has(origin uint64, key Key) bool { return db.origins[origin][key].Alive }
 
 // NodeName returns the name that a router keeps across restarts, or "" if it advertises none.
 func (db *Database) NodeName(origin uint64) string { return db.nodes[origin] }

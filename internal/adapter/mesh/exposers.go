@@ -1,0 +1,114 @@
+package mesh
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A named component keeps its methods' routes when it leaves, but may return without a method. Such a
+// route is retained until the component exposes the method again, and a call takes it only if no
+// other route can serve it. A router that has only retained routes for a method advertises that.
+
+// retainedOrder is added to the order of a learned route if its router has only retained ones.
+const retainedOrder = 1000
+
+// noteExposed records the methods that a peer has exposed on its present connection.
+func (m *Mesh) noteExposed(s *session, methods ...string) {
+	for _, method := range methods {
+		if r, ok := m.methodRoute(s.name, method); ok && m.hasRoute(r) {
+			s.exposed.Store(method, r.Pattern)
+			m.patterns.review(r.Pattern)
+		}
+	}
+}
+
+// reviewExposed has a peer's methods advertised anew, after it has connected or left.
+func (m *Mesh) reviewExposed(s *session) {
+	for _, r := range m.table.Snapshot().OfOrigin(originOf(s.name) + "c") {
+		if strings.HasPrefix(r.Pattern, "rpc:") {
+			m.patterns.review(r.Pattern)
+		}
+	}
+}
+
+func (s *session) exposes(method string) bool {
+	_, ok := s.exposed.Load(method)
+	return ok && s.connected.Load()
+}
+
+// isRetained reports whether a route of a method remains from an earlier connection of its exposer.
+func (m *Mesh) isRetained(match routetable.Match, method string) bool {
+	switch origin := match.Route.Origin; {
+	case isLearned(origin):
+		return match.Route.Order >= retainedOrder
+	case !strings.HasPrefix(origin, "peer:") || match.Hop == nil:
+		return false
+	}
+	s := m.findSession(match.Hop.Name)
+	return s == nil || !s.exposes(method)
+}
+
+// exposerOf returns the connected peer that a route leads to, if a caller may use it. The caller is
+// nil for another protocol.
+func (m *Mesh) exposerOf(match routetable.Match, caller *session) *session {
+	if match.Hop == nil || match.Hop.Scheme != "peer" {
+		return nil
+	}
+	s := m.findSession(match.Hop.Name)
+	if s == nil || !s.connected.Load() || caller != nil && (caller.isOrActsFor(s) || !caller.mayCall(s)) {
+		return nil
+	}
+	return s
+}
+
+func (s *session) isOrActsFor(o *session) bool { return s == o || s.actsFor == o }
+
+// yields reports whether a call has come by a retained route, and another route can serve it.
+func (sub *subscription) yields(caller *session) bool {
+	s, m := sub.session, sub.session.m
+	if sub.kind != toMethod || s.exposes(sub.name) || s.nativeID.Load() != 0 {
+		return false // Learned routes are in the right order already.
+	}
+	isOwn := func(match routetable.Match) bool { return match.Route.Origin == originOf(s.name)+"c" }
+	isBetter := func(match routetable.Match) bool {
+		other := m.exposerOf(match, caller)
+		return other != nil && other != s && !m.isRetained(match, sub.name)
+	}
+	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, "rpc:"+sub.name, nil), func(g routetable.Group) bool {
+		return slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isBetter)
+	})
+}
+
+// hasOnlyRetained reports whether all of this router's own routes for a method are retained ones.
+func (m *Mesh) hasOnlyRetained(method string) (is bool) {
+	for _, g := range m.table.Snapshot().LookupInto(nil, "rpc:"+method, nil) {
+		for _, match := range g.Matches {
+			if isLearned(match.Route.Origin) {
+				continue
+			}
+			if !m.isRetained(match, method) {
+				return false
+			}
+			is = true
+		}
+	}
+	return is
+}
+
+// retainedKey returns the entry which says that a router has only retained routes for a method.
+func retainedKey(method string) linkstate.Key {
+	return linkstate.Key{Kind: linkstate.Retained, Name: method}
+}
+
+// review has the advertisements of a pattern brought up to date.
+func (n *patternIndex) review(pattern string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.routes != nil {
+		n.changed[strings.Clone(pattern)] = n.local[pattern] > 0
+		signal(n.wake)
+	}
+}
