@@ -89,7 +89,8 @@ def to_failure(request: Frame, app: str) -> Frame:
 def complete(response: Frame, request: Frame) -> Frame:
     """Returns a response with what its sender has left out of the request, or has copied from it."""
     frame = response | {part: request[part] for part in ("data", "context") if not response.get(part)}
-    if frame["data"] != request["data"] or "data" in _notes(response):
+    has_own_notes = origin(response) and response.get("data") is not None
+    if has_own_notes or frame["data"] != request["data"]:
         return frame
     return _sign(frame, "", _notes(response) | {"data": _notes(request).get("data")})
 
