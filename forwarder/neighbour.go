@@ -28,7 +28,7 @@ type NeighbourOptions struct {
 	Dial func(ctx context.Context) (net.Conn, error) // nil if the other end dials: see Take
 	May  func(address string) bool                   // whether it may send to an address; nil allows all
 
-	Filter RouteFilter // limits the routes for its messages; nil is none
+	Filter RouteFilter // is set for another member of the cluster, and limits the routes for its messages
 }
 
 // Neighbourly is a Scheme that has neighbours among its hops.

@@ -140,6 +140,9 @@ func (p *peer) attachReplyLink(at int64) {
 	if c == nil || c.peerID == "" || c.peerID == p.n.id || p.replies.link != nil || at < p.replies.retryAt || !c.c.Engine.IsOpen() {
 		return
 	}
+	if p.neighbour != nil && p.neighbour.Filter != nil { // It is a member, whose own connection has the replies.
+		return
+	}
 	if p.s.Ended() {
 		s, err := c.c.Engine.Begin()
 		if err != nil {

@@ -7,8 +7,7 @@
 // (routes.go). Other Fingerpost routers are native peers, which exchange link-state advertisements
 // (native.go) and carry AMQP messages over AMQP (neighbour.go). Other Rembus routers are sent
 // flooded commands (flood.go). Requests are in request.go and amqprequest.go, and exposers.go
-// says which routes they prefer. members.go introduces
-// the links between the members of a cluster.
+// says which routes they prefer. members.go introduces the links between the members of a cluster.
 //
 // # The path of one publish
 //

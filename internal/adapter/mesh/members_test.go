@@ -100,6 +100,7 @@ func (x *linkedCluster) subscribeAll(topic string) (subscribers []*client) {
 func TestAMessageAtAnyMemberReachesEachSubscriberAndTheBrokerOnce(t *testing.T) {
 	x, a, b, _ := startLinked(t, Options{})
 	a.join(b, "by-hand")
+	defer x.all[2].hasRoutes(1, "$reply/"+a.node.ID()+"/*", "link:") // Replies have one way, which keeps their order.
 	queue, subscribers, rcv := x.shareBroker(), x.subscribeAll("T"), receiver(t, b.session(), "topic:T")
 	a.hasRoutes(1, "topic:T", "member:")
 	x.all[2].hasRoutes(1, "topic:T", "member:")

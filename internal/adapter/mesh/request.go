@@ -180,7 +180,7 @@ func (m *Mesh) checkMethod(s *session, topic string, f *wire.Frame) (wire.Status
 		}
 		switch other := m.findSession(hop.Name); {
 		case other != nil && s.isOrActsFor(other):
-			own = true
+			own = own || !other.isMember.Load() // That link is not the caller itself.
 		case other != nil && other.connected.Load() && s.mayCall(other):
 			return wire.StatusOK, ""
 		}
