@@ -23,7 +23,7 @@ type relayCluster struct {
 	web     []string
 }
 
-// relayDomains are enough for each member to have some.
+// relayDomains are enough to spread over several members.
 var relayDomains = strings.Fields("acme bell cork dune echo fern gale hill iris")
 
 func startRelayCluster(t *testing.T) *relayCluster {
@@ -62,6 +62,9 @@ func (x *relayCluster) status() string {
 
 func (x *relayCluster) awaitMembers() {
 	eventually(x, "all members are ok", func() bool { return strings.Count(x.status(), " ok ") == 3 })
+	for _, web := range x.web {
+		eventually(x, "a member is ready", func() bool { return isReadyAt(web) })
+	}
 }
 
 // startHAProxy runs a configuration, in which it replaces the texts in pairs.
@@ -125,13 +128,21 @@ func (x *relayCluster) checkRestarts(haproxy *process, address string) {
 		x.serve(address, domain)
 	}
 	x.wantAnswers(address, "at first")
+	// awaitState waits until HAProxy's last word on a member is UP or DOWN.
+	awaitState := func(i int, state string) {
+		changes := regexp.MustCompile(fmt.Sprintf(`Server relay/(?:%c|fingerpost-%d) is (UP|DOWN)`, 'a'+i, i))
+		eventually(x, fmt.Sprint("HAProxy has member ", i, " ", state), func() bool {
+			all := changes.FindAllStringSubmatch(haproxy.log.String(), -1)
+			return len(all) > 0 && all[len(all)-1][1] == state
+		})
+	}
 	restart := func(i int, end func(*process)) {
-		ups := strings.Count(haproxy.log.String(), " is UP, reason")
 		end(x.members[i].process)
+		awaitState(i, "DOWN")
 		x.wantAnswers(address, fmt.Sprint("without member ", i))
 		x.startMember(i)
 		x.awaitMembers()
-		eventually(x, "HAProxy uses the member again", func() bool { return strings.Count(haproxy.log.String(), " is UP, reason") > ups })
+		awaitState(i, "UP")
 		x.wantAnswers(address, fmt.Sprint("after the return of member ", i))
 	}
 	for i := range x.members {
