@@ -83,7 +83,7 @@ func TestTheSurveyKeepsTheAddressOfALinkThatHasEnded(t *testing.T) {
 	})
 }
 
-func TestAnAnonymousSenderCountsForEachAddressWhileTheTableLeadsThere(t *testing.T) {
+func TestAnAnonymousSenderCountsForEachAddressWhileItsMessagesGoThere(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		client, old := w.atHome()
 		out, target := passed(client, old, 0, sender("s", ""))
@@ -99,8 +99,20 @@ func TestAnAnonymousSenderCountsForEachAddressWhileTheTableLeadsThere(t *testing
 		others := []string{"(temporary at old) temporary [] to old:1/2/0/0", "/exchanges/shop exchange [] to old:1/2/0/0", "a unknown [] to old:1/1/0/0"}
 		w.shows(append(others, `b unknown [transactions] to old:1/1/1/1 {"receives":[],"sends":["b"]}`)...)
 
-		w.add("b", w.new.url, asSenders)
-		w.shows(append(others, `b unknown [transactions] to old:0/1/1/1 {"receives":[],"sends":["b"]}`)...)
+		w.add("b", w.new.url, asSenders) // The transaction keeps the sender at the old broker.
+		w.shows(append(others, `b unknown [transactions] to old:1/1/1/1 {"receives":[],"sends":["b"]}`)...)
+	})
+}
+
+func TestAnIdleAnonymousSenderLeavesWithTheEdit(t *testing.T) {
+	surveyScene(t, func(w surveyed) {
+		client, old := w.atHome()
+		out, target := passed(client, old, 0, sender("s", ""))
+		passCredit(target, out, 9)
+		out.transfer(wire.Transfer{Settled: true}, message("a", "x"))
+		target.receive()
+		w.add("a", w.new.url, asSenders)
+		w.shows("a unknown [] to old:0/1/0/0")
 	})
 }
 

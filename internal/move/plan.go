@@ -31,11 +31,13 @@ func (q Request) Check() error {
 // compile returns a table for each pattern, which leads it to the URL.
 func (q Request) compile() (tables []*routetable.Snapshot, err error) {
 	for _, pattern := range q.Patterns {
-		t := routetable.New()
-		if _, err := t.Add(pattern, q.URL, routetable.WithMode(routetable.ModeLink)); err != nil {
+		route := routetable.NewRoute(pattern, q.URL)
+		route.Mode = routetable.ModeLink
+		table, err := routetable.New().Snapshot().After(routetable.Op{Verb: routetable.VerbAdd, Route: route})
+		if err != nil {
 			return nil, err
 		}
-		tables = append(tables, t.Snapshot())
+		tables = append(tables, table)
 	}
 	return tables, nil
 }
