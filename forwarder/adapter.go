@@ -28,7 +28,7 @@ func (m *Message) Stamp() [16]byte { return m.extras().stamp }
 
 // Keep makes the message's payload outlive the call of Deliver. An outlet that queues a copy calls
 // it.
-func (c *Copy) Keep() { c.in.retainPayload() }
+func (c *Copy) Keep() { c.in.copyPayload() }
 
 // Expires returns when an unsent copy has to be given back. If life is true, its time to live ends
 // then, and its outcome is Expired; otherwise it is released.

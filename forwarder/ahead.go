@@ -107,7 +107,7 @@ func (c *conn) forwardPending() {
 		}
 	}
 	for i := range all {
-		all[i].d.retainIfUnsettled()
+		all[i].d.copyIfUnsettled()
 		if p := all[i].guess; p != nil {
 			prefetch.ToRead(unsafe.StringData(p.key), 1)
 			if q := p.target.queue; q != nil {

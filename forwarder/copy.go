@@ -83,15 +83,15 @@ const (
 type copyRole uint8
 
 const (
-	roleRequired copyRole = iota // it counts
-	roleLent                     // it counts, also for another copy that has failed over to its hop
-	roleOptional                 // its route is optional, or its receiver is a tap
-	roleFailed                   // it was optional, and its hop has not accepted it; its dead letter may be pending
-	roleDemoted                  // it is pre-settled and for a slow hop, or its receivers had left before it came
-	roleMerged                   // another copy for the same hop counts in its place
+	roleRequired            copyRole = iota // it counts
+	roleSharedAfterFailover                 // two routes now depend on its outcome
+	roleOptional                            // its route is optional, or its receiver is a tap
+	roleFailed                              // it was optional, and its hop has not accepted it; its dead letter may be pending
+	roleDemoted                             // it is pre-settled and for a slow hop, or its receivers had left before it came
+	roleMerged                              // another copy for the same hop counts in its place
 )
 
-func (r copyRole) counts() bool { return r <= roleLent }
+func (r copyRole) counts() bool { return r <= roleSharedAfterFailover }
 
 func (c *Copy) counts() bool { return c.role.counts() }
 

@@ -35,7 +35,7 @@
 //     overflow.go, whole.go.
 //   - A hop is dialled, and its links are replaced: hops.go, hopchange.go, peer.go, redial.go, outbound.go, shards.go, norelay.go,
 //     malformed.go, containerid.go. Its token expires: renewal.go, and tokenrenewal.go for the other end.
-//   - A broker ends a link because of one message: quarantine.go, probe.go, released.go, retain.go; the verdicts are in
+//   - A broker ends a link because of one message: quarantine.go, probe.go, released.go, keepchunks.go; the verdicts are in
 //     internal/quarantine.
 //   - A message returns, or loops: loop.go, annotations.go.
 //   - A message is routed by a name that the router gave it: routeby.go.

@@ -66,7 +66,7 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepe
 	role := durableRole{isResend: isRepeat}
 	if p != nil {
 		if names := in.l.retainedNames(address, p); len(names) > 0 {
-			id, deposits = in.retain(names, payload, retry, table)
+			id, deposits = in.logForMesh(names, payload, retry, table)
 			role.plan = p
 		}
 	}

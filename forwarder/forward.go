@@ -16,7 +16,7 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 		return
 	}
 	if !d.Settled {
-		d.retainPayload() // It may have to be sent again.
+		d.copyPayload() // It may have to be sent again.
 		c.prefetchBuffer(len(d.Payload))
 	}
 	if c.editsDone != c.editsBegun {
@@ -120,7 +120,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 		return false
 	}
 	if l.kind == neighbourLink {
-		l.takeOver(d)
+		l.storeForNeighbour(d)
 	}
 	if hasFields {
 		c.learnReplyRoute(d)

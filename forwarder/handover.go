@@ -45,10 +45,10 @@ func withHandoverKey(payload, value []byte) []byte {
 	return slices.Concat(s.Header.Of(payload), section, s.MessageAnnotations.Of(payload), payload[s.Bare:])
 }
 
-// takeOver makes a neighbour's message a durable message of this node, if the neighbour asks for that. The
+// storeForNeighbour makes a neighbour's message a durable message of this node, if the neighbour asks for that. The
 // message goes on pre-settled, and another delivery keeps its credit until the receipt has an answer. While the
 // outbox is full the message is not stored, so that this credit holds the neighbour back. The caller holds the lock.
-func (l *inboundLink) takeOver(d *delivery) {
+func (l *inboundLink) storeForNeighbour(d *delivery) {
 	if d.in == nil || d.stream != nil || d.Format != 0 || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
 		return
 	}
@@ -61,7 +61,7 @@ func (l *inboundLink) takeOver(d *delivery) {
 		if isFull {
 			retry = RetryBackPressure
 		}
-		deposits, _ = c.n.retain(l.retainedNames(l.target, p), id, &d.Message, retry, table)
+		deposits, _ = c.n.logForMesh(l.retainedNames(l.target, p), id, &d.Message, retry, table)
 		d.extra.durable.plan = p
 	}
 	r := o.add(l.target, d.Payload, RetryAll, isAllowed && p.hasTarget((*planTarget).isBroker) && !isFull)

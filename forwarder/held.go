@@ -47,7 +47,7 @@ const (
 // hold adds a message to those that are held.
 func (l *inboundLink) hold(h heldMessage) {
 	x := &l.held
-	h.d.retainPayload()
+	h.d.copyPayload()
 	i, _ := slices.BinarySearchFunc(x.messages, h.d.seq, func(y heldMessage, seq uint64) int { return cmp.Compare(y.d.seq, seq) })
 	x.messages = slices.Insert(x.messages, i, h)
 	if h.why == heldInOrder && (!x.blocks || i == 0) {
@@ -131,7 +131,7 @@ func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 			l.hold(h)
 			continue
 		}
-		l.retainAgain(h.d)
+		l.logForMeshAgain(h.d)
 		sent = l.route(h.d, b) || sent
 	}
 	return sent

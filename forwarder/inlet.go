@@ -142,7 +142,7 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 	if role.receipt != nil {
 		x.onOutcome = role.receipt.endUnrouted
 	}
-	d.retainIfUnsettled()
+	d.copyIfUnsettled()
 	l.take(d)
 	if s := &in.Sender; s.Name != "" && c.n.traces.Any() {
 		if l.beginTrace(d); d.traced {

@@ -60,7 +60,7 @@ func (d *managementEndpoint) Deliver(batch []*Copy) (int, error) {
 		if d.count >= maxRequests {
 			return i, ErrBusy
 		}
-		c.in.retainPayload()
+		c.in.copyPayload()
 		from := c.in.conn
 		list, isWaiting := d.waiting[from]
 		due := !d.n.draining.Load()

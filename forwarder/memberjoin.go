@@ -121,10 +121,16 @@ func (x *cluster) noteRunning(at int64) {
 	x.beatAt = at
 }
 
+// These values of fastPathUntil stand for no time.
+const (
+	notInCluster int64 = iota
+	fastPathOff        // it reads as a time that has long passed
+)
+
 // updateFastPath lets messages skip awaitsMembers while that would do nothing. Each heartbeat extends the
 // time, so the first message after a pause finds that it has run out. The caller holds x.mu.
 func (x *cluster) updateFastPath() {
-	until := int64(1) // It has passed, and 0 has another meaning.
+	until := fastPathOff
 	if x.hasJoined(now()) && x.hasNotedRouting() {
 		until = x.beatAt + int64(shortestPause)
 	}
@@ -134,7 +140,7 @@ func (x *cluster) updateFastPath() {
 // hasFastPath reports whether a message may skip awaitsMembers. Any goroutine may call it.
 func (x *cluster) hasFastPath(c *conn) bool {
 	until := x.fastPathUntil.Load()
-	return until == 0 || c.clock() < until
+	return until == notInCluster || c.clock() < until
 }
 
 // awaitsMembers holds or ends a message that has to wait, and reports whether it did. A message waits until the

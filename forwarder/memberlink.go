@@ -188,9 +188,9 @@ func (n *Node) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberP
 	return p
 }
 
-// handBack returns the condition with which a member is told that no receiver has seen its message, or
+// unseenCondition returns the condition with which a member is told that no receiver has seen its message, or
 // "" if one has. The outcome released, which cannot carry a reason, is left for a receiver's own.
-func (d *delivery) handBack() wire.Symbol {
+func (d *delivery) unseenCondition() wire.Symbol {
 	why := d.extras().cause
 	for i := range d.copies {
 		switch c := &d.copies[i]; {

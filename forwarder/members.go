@@ -75,7 +75,7 @@ type cluster struct {
 	local      localInterests
 	streams    MemberStreams // is set before the node listens, or nil
 
-	// fastPathUntil is the time until which messages skip awaitsMembers, or 0 outside a cluster.
+	// fastPathUntil is the time until which messages skip awaitsMembers, or notInCluster.
 	fastPathUntil atomic.Int64
 
 	isRemoved atomic.Bool // its standing at the latest heartbeat or list; sources do not run then

@@ -88,7 +88,7 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 		t.timeout = b.n.options.DeliveryTimeout
 	}
 	e := receiversEntry{id: in.id, optional: t.optional, timeout: t.timeout, retry: t.retry}
-	if t.maybe { // A released copy comes back at once, for the group's next route.
+	if t.inPickOneGroup { // A released copy comes back at once, for the group's next route.
 		t.setOutlet(in)
 		e.retry = 0
 	} else { // The member retries, since other receivers may have accepted the same copy.
@@ -123,7 +123,7 @@ func (b *planner) concludeMembers() {
 			continue
 		}
 		in := t.member.first
-		if all := b.all[in.conn]; t.maybe && all != nil {
+		if all := b.all[in.conn]; t.inPickOneGroup && all != nil {
 			if e, ok := all.member.entries[in]; ok { // It gets the message anyway, and must not get it twice.
 				e.optional = e.optional && t.optional
 				all.member.entries[in] = e
@@ -183,7 +183,7 @@ func (d *delivery) noteMemberCopies(at int64) {
 }
 
 func (c *Copy) addRemoteBusy(copies int32) {
-	if t := c.plannedTarget(); t.member != nil && t.maybe {
+	if t := c.plannedTarget(); t.member != nil && t.inPickOneGroup {
 		t.member.first.busy.Add(copies)
 	}
 }
@@ -234,7 +234,7 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 	if c.state = copyQueued; c.cause == cause.Yielded && c.expires <= now() {
 		c.end(cause.Late, nil)
 	}
-	if c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.maybe && c.counts() && d.hasOtherRequiredCopy(c) {
+	if c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.inPickOneGroup && c.counts() && d.hasOtherRequiredCopy(c) {
 		d.setRole(c, roleDemoted) // The others decide.
 	}
 }

@@ -100,8 +100,8 @@ func (m *Message) To() (to []byte, ok bool) {
 	return m.scan.ToText(m.Payload), m.scan.HasTo
 }
 
-// retainPayload copies the payload out of the reader's buffer.
-func (m *Message) retainPayload() {
+// copyPayload copies the payload out of the reader's buffer.
+func (m *Message) copyPayload() {
 	if m.owned {
 		return
 	}
@@ -112,10 +112,10 @@ func (m *Message) retainPayload() {
 	m.Payload, m.owned = m.buf, true
 }
 
-// retainIfUnsettled retains a message that may have to be sent again.
-func (m *Message) retainIfUnsettled() {
+// copyIfUnsettled copies the payload of a message that may have to be sent again.
+func (m *Message) copyIfUnsettled() {
 	if !m.Settled {
-		m.retainPayload()
+		m.copyPayload()
 	}
 }
 

@@ -197,7 +197,7 @@ func (n *Node) engineConfig() engine.Config {
 			{Key: wire.Symbol(nodeIDProperty), Value: n.id},
 		},
 	}
-	if n.cluster.fastPathUntil.Load() != 0 {
+	if n.cluster.fastPathUntil.Load() != notInCluster {
 		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(processProperty), Value: n.process})
 	}
 	if x := n.cluster.streams; x != nil {

@@ -102,7 +102,7 @@ func (c *Copy) isGivenUp() bool {
 // standsInFor returns the required copy that has failed over to the hop of an optional one, and whose
 // outcome that one now gives. It returns nil for any other copy.
 func (c *Copy) standsInFor() *Copy {
-	for i := 0; c.role == roleLent && i < len(c.in.copies); i++ {
+	for i := 0; c.role == roleSharedAfterFailover && i < len(c.in.copies); i++ {
 		if other := &c.in.copies[i]; other.role == roleMerged && other.extras().standIn == c {
 			return other
 		}

@@ -111,7 +111,7 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 		in.hasTarget && in.unclaimedAt != revision+1 && c.n.links.Claims(c.naming(), recallAttach(l)),
 		!in.hasTarget && c.peerID == "" && c.passing().ClaimsMessage(payload, !t.More): // A router may give a message another name.
 		c.forwardPending()
-		in.handOver()
+		in.passToBroker()
 	default:
 		in.unclaimedAt = revision + 1
 	}
@@ -159,23 +159,23 @@ func recallAttach(l *engine.Link) *wire.Attach {
 	return nil
 }
 
-// handOver gives the link to linkroute. The messages that have arrived are routed and answered as before.
-func (l *inboundLink) handOver() {
+// passToBroker gives the link to linkroute. The messages that have arrived are routed and answered as before.
+func (l *inboundLink) passToBroker() {
 	c, el := l.c, l.l
 	c.links--
 	c.n.count.by.links[l.class()].Add(-1)
 	l.leave()
 	l.unwatchIfIdle()
-	c.passing().TakeOver(el, recallAttach(el), l.attachedAt)
+	c.passing().Adopt(el, recallAttach(el), l.attachedAt)
 }
 
-// handOver gives the link of a receiver that has no copies to linkroute.
-func (r *receiver) handOver() {
+// passToBroker gives the link of a receiver that has no copies to linkroute.
+func (r *receiver) passToBroker() {
 	c, el := r.c, r.l
 	c.links--
 	c.n.count.by.links[linkReceiver].Add(-1)
 	r.close()
-	c.passing().TakeOver(el, recallAttach(el), 0)
+	c.passing().Adopt(el, recallAttach(el), 0)
 }
 
 // eachClaimed calls f for the links that the node serves although claims says that they are passed. The caller
@@ -188,9 +188,9 @@ func (c *conn) eachClaimed(claims func(linkroute.Naming, *wire.Attach) bool, f f
 	})
 }
 
-// handOverClaimed hands over the links that the table has come to pass. It reports whether one has to wait
+// passClaimedLinks passes the links that the table has come to pass. It reports whether one has to wait
 // for its deliveries. The caller holds the lock.
-func (c *conn) handOverClaimed() (isWaiting bool) {
+func (c *conn) passClaimedLinks() (isWaiting bool) {
 	if !c.mayPassLinks() || !c.c.Engine.IsOpen() {
 		return false
 	}
@@ -199,9 +199,9 @@ func (c *conn) handOverClaimed() (isWaiting bool) {
 		case l.IsReceiving(), isReceiver && (r.Busy() > 0 || l.HasUnsettled() || l.IsSending()):
 			isWaiting = true
 		case isReceiver:
-			r.handOver()
+			r.passToBroker()
 		default:
-			l.Context.(*inboundLink).handOver()
+			l.Context.(*inboundLink).passToBroker()
 		}
 	})
 	return isWaiting || c.c.Engine.OwesAnswers()

@@ -88,7 +88,7 @@ func (n *Node) followLinks(f *linkFollower) {
 	n.warnOfOtherProtocols()
 	for _, c := range n.connections() {
 		if c.client.accepted && (c.home() != "" || table.HasLinkRoutes()) {
-			c.c.Do(func() { f.isWaiting = c.handOverClaimed() || f.isWaiting })
+			c.c.Do(func() { f.isWaiting = c.passClaimedLinks() || f.isWaiting })
 		}
 	}
 }

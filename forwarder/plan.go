@@ -145,15 +145,15 @@ type planGroup struct {
 // planTarget is one route in a plan. It has either a hop's outlet or, for a name, the groups that the
 // name leads to. The fields that every message reads come first.
 type planTarget struct {
-	outlet   Outlet
-	queue    *sendQueue    // the outlet, if that is a send queue
-	route    *routeCount   // nil if the hop comes from no route
-	timeout  time.Duration // for a name, 0 if it sets none
-	optional bool
-	isNull   bool
-	maybe    bool   // a group above it picks one target, so it may get no copy
-	isShard  bool   // queue is the shard of the link that made the plan: see queueFor
-	hash     uint32 // the hash of outlet
+	outlet         Outlet
+	queue          *sendQueue    // the outlet, if that is a send queue
+	route          *routeCount   // nil if the hop comes from no route
+	timeout        time.Duration // for a name, 0 if it sets none
+	optional       bool
+	isNull         bool
+	inPickOneGroup bool   // a group above it picks one target, so it may get no copy
+	isShard        bool   // queue is the shard of the link that made the plan: see queueFor
+	hash           uint32 // the hash of outlet
 
 	member   *memberTarget // nil unless the hop is at a member of the cluster
 	consumer *receiver     // nil unless the hop is a competing consumer
@@ -162,7 +162,7 @@ type planTarget struct {
 	hop    *routetable.Hop
 	inner  []int32
 	retry  int     // how often a copy may be sent again; -1 means no limit
-	lookup *lookup // for a name with maybe set: the routes that count if it is followed
+	lookup *lookup // for a name with inPickOneGroup set: the routes that count if it is followed
 
 	deadLetter string // the column; empty is the node's
 

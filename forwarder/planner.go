@@ -131,7 +131,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			targets = make([]planTarget, 0, len(g.Matches)) // b.all points into it, so it must not grow.
 		}
 		routes := b.n.routeCounts.find(g.Matches)
-		certain := pick.All(g) && !outer.maybe
+		certain := pick.All(g) && !outer.inPickOneGroup
 		for j := range g.Matches {
 			isOptional := g.Matches[j].Route.Optional
 			if b.isSpent(g.Matches[j].Route) || b.from.excludes(g.Matches[j].Route) || isOptional && b.skipsOptional {
@@ -234,7 +234,7 @@ func (b *planner) merge(t *planTarget) bool {
 // target resolves a route to its target. It returns false if the route leads nowhere.
 func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, depth int, picksOne bool) (planTarget, bool) {
 	t := planTarget{hop: m.Hop, optional: m.Route.Optional || outer.optional, timeout: m.Route.Timeout, retry: m.Route.Retry}
-	t.maybe, t.deadLetter = outer.maybe || picksOne, cmp.Or(outer.deadLetter, m.Route.DeadLetter)
+	t.inPickOneGroup, t.deadLetter = outer.inPickOneGroup || picksOne, cmp.Or(outer.deadLetter, m.Route.DeadLetter)
 	if outer.timeout != 0 {
 		t.timeout = outer.timeout
 	}
@@ -389,7 +389,7 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 		b.p.declined |= b.under.selective
 	}
 	used := outer
-	if t.maybe {
+	if t.inPickOneGroup {
 		used = &lookup{}
 		t.lookup = used
 	}
@@ -399,7 +399,7 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 	b.noteRetained(&t, b.under.varies)
 	b.under = under
 	if len(t.inner) == 0 {
-		if t.maybe { // It can never be picked, so its routes count now.
+		if t.inPickOneGroup { // It can never be picked, so its routes count now.
 			outer.routes = append(outer.routes, used.routes...)
 		}
 		switch {

@@ -139,7 +139,7 @@ func (s *suspects) holdsBack(cp *Copy) bool { return !cp.droppable && s.keepsOrd
 
 // park takes a copy that has to wait.
 func (s *suspects) park(cp *Copy) {
-	cp.in.retainPayload()
+	cp.in.copyPayload()
 	s.parked = append(s.parked, cp)
 }
 

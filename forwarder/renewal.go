@@ -136,7 +136,7 @@ func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error
 		if left > 0 {
 			return false
 		}
-		sessions, replies = owner.detachForRenewal(), p.handOverReplies()
+		sessions, replies = owner.detachForRenewal(), p.replaceReplyLink()
 		p.forgetConnection()
 		p.use(next.Owner().(*conn), session)
 		return true
@@ -206,9 +206,9 @@ func (p *peer) setPaused(isPaused bool) {
 	}
 }
 
-// handOverReplies returns the link on which a router sends replies, or nil, and lets the peer attach another. The
+// replaceReplyLink returns the link on which a router sends replies, or nil, and lets the peer attach another. The
 // router prefers the newer link, and the old one finishes with the replies that it has. The caller holds the lock.
-func (p *peer) handOverReplies() *inboundLink {
+func (p *peer) replaceReplyLink() *inboundLink {
 	old := p.replies.link
 	if old != nil {
 		old.owner, p.replies.link = &peerReplies{link: old}, nil

@@ -46,9 +46,9 @@ func (b *planner) noteRetained(t *planTarget, varies bool) {
 		b.depends.bind()
 	}
 	switch name := t.hop.LookupName(); {
-	case !t.maybe && !slices.Contains(b.p.retained, name):
+	case !t.inPickOneGroup && !slices.Contains(b.p.retained, name):
 		b.p.retained = append(b.p.retained, name)
-	case t.maybe && t.onlyTaps && b.lastResort == "":
+	case t.inPickOneGroup && t.onlyTaps && b.lastResort == "":
 		b.lastResort = name
 	}
 }
@@ -79,8 +79,8 @@ func (l *inboundLink) planAndTable(m *Message) (p *plan, table *routetable.Snaps
 	return p, nil
 }
 
-// retain gives a durable message to the retainer for each name, and reports whether it is stored for any.
-func (n *Node) retain(names []string, id stamp, m *Message, retry Retry, table *routetable.Snapshot) (deposits []*Receipt, isStored bool) {
+// logForMesh gives a durable message to the retainer for each name, and reports whether it is stored for any.
+func (n *Node) logForMesh(names []string, id stamp, m *Message, retry Retry, table *routetable.Snapshot) (deposits []*Receipt, isStored bool) {
 	for _, name := range names {
 		more, ok := n.outbox.retainer.Retain(name, id, m, retry, table)
 		deposits, isStored = append(deposits, more...), isStored || ok
@@ -88,22 +88,22 @@ func (n *Node) retain(names []string, id stamp, m *Message, retry Retry, table *
 	return deposits, isStored
 }
 
-// retain is Node.retain for a message of SendDurable. It returns the message's stamp, or zero if it needs none.
-func (in *Inlet) retain(names []string, payload []byte, retry Retry, table *routetable.Snapshot) (stamp, []*Receipt) {
+// logForMesh is Node.logForMesh for a message of SendDurable. It returns the message's stamp, or zero if it needs none.
+func (in *Inlet) logForMesh(names []string, payload []byte, retry Retry, table *routetable.Snapshot) (stamp, []*Receipt) {
 	n := in.c.n
 	id, m := n.newStamp(), &Message{}
 	m.setPayload(payload)
 	m.ensureExtras().source = in.l.inlet.source
-	deposits, isStored := n.retain(names, id, m, retry, table)
+	deposits, isStored := n.logForMesh(names, id, m, retry, table)
 	if !isStored {
 		return stamp{}, nil
 	}
 	return id, deposits
 }
 
-// retainAgain updates the plan of a retained message if its routes have changed while it was held. It deposits the
+// logForMeshAgain updates the plan of a retained message if its routes have changed while it was held. It deposits the
 // message for the routers that the new plan misses. The caller holds the lock.
-func (l *inboundLink) retainAgain(d *delivery) {
+func (l *inboundLink) logForMeshAgain(d *delivery) {
 	n, x := l.c.n, d.extras()
 	if x.durable.plan == nil || x.durable.plan.isValid(n, n.table.Snapshot()) {
 		return

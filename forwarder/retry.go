@@ -200,7 +200,7 @@ func (d *delivery) move(c *Copy, to targetRef, tried pick.Tried) {
 	}
 	c.state = copyQueued
 	d.countCopy(t)
-	d.retainPayload()
+	d.copyPayload()
 }
 
 func (c *Copy) clearDelay() {
@@ -279,7 +279,7 @@ func (d *delivery) relyOn(other, c *Copy) {
 	if merged := other.standsInFor(); merged != nil { // Two copies now rely on it, so failOverAs must not replace it.
 		merged.extra.standIn = nil
 	}
-	d.setRole(other, roleLent)
+	d.setRole(other, roleSharedAfterFailover)
 }
 
 // mergeCopy stops counting a copy whose new target already has another, and counts that one in its

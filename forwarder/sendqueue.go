@@ -203,7 +203,7 @@ func (q *sendQueue) enqueue(cp *Copy, back []*Copy) []*Copy {
 		}
 		return q.refuseBusy(cp, back)
 	}
-	cp.in.retainPayload()
+	cp.in.copyPayload()
 	if cp.extras().due != 0 {
 		q.delay(cp)
 	} else {

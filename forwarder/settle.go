@@ -117,7 +117,7 @@ func (d *delivery) handleCopyOutcome(c *Copy, again *[]*Copy) {
 func (d *delivery) recoverCopy(c *Copy, again *[]*Copy) bool {
 	step := retryEnded
 	d.conn.countHopFailure(c)
-	c.isShared = c.isShared || c.role == roleLent && c.plannedTarget().member == nil
+	c.isShared = c.isShared || c.role == roleSharedAfterFailover && c.plannedTarget().member == nil
 	if c.findsReceiverGone() {
 		c.end(cause.Gone, nil)
 	}
@@ -211,8 +211,8 @@ func (d *delivery) sendDisposition(o Outcome) (held bool) {
 	switch {
 	case o.Kind == wire.Accepted:
 		d.in.SettleAs(o.Kind)
-	case o.Kind == wire.Released && d.link.kind == memberLink && d.handBack() != "":
-		d.in.Settle(cause.Rejection(d.handBack(), ""))
+	case o.Kind == wire.Released && d.link.kind == memberLink && d.unseenCondition() != "":
+		d.in.Settle(cause.Rejection(d.unseenCondition(), ""))
 	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
 		d.in.Settle(d.asRejection(o))
 	case o.Kind == wire.Released:

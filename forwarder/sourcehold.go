@@ -92,7 +92,7 @@ func (p *plan) missingTarget(groups []int32, isReady func(*planTarget) bool) *pl
 // admit begins an attempt to deliver a message.
 func (s *source) admit(d *delivery) bool {
 	l, c := d.link, d.conn
-	if d.extras().pulled != nil && !c.scanHead(d) { // handOver has copied it.
+	if d.extras().pulled != nil && !c.scanHead(d) { // cloneForRetry has copied it.
 		return false
 	}
 	if s.selects && !s.selector.Match(c.inquire(s.n.table.Snapshot(), &d.Message).property) {
@@ -182,7 +182,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		return
 	}
 	s.noteMissingAtHop(d)
-	h := heldMessage{d: d.handOver(o, history), plan: d.plan}
+	h := heldMessage{d: d.cloneForRetry(o, history), plan: d.plan}
 	if why == cause.Modified || why == cause.Released {
 		s.setAside(h.d)
 	} else if _, isAside := s.window.aside[d.seq]; !isAside {
@@ -226,9 +226,9 @@ func (s *source) noteAccepted(d *delivery) {
 	}
 }
 
-// handOver moves a message that has failed to a new delivery, since optional copies may still use
+// cloneForRetry moves a message that has failed to a new delivery, since optional copies may still use
 // this one. The caller holds the lock.
-func (d *delivery) handOver(o Outcome, history *pullHistory) *delivery {
+func (d *delivery) cloneForRetry(o Outcome, history *pullHistory) *delivery {
 	next := newDelivery(d.conn, d.link, d.in)
 	d.in.Context, d.in = next, nil
 	next.buf = next.buf[:0]

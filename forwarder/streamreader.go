@@ -24,7 +24,7 @@ type streamReader struct {
 	limit    uint64 // the receiver's maximum message size, or 0
 	tooLarge bool   // the message exceeds limit
 
-	retains     bool // the copy may have to be sent again: see retain.go
+	keepsChunks bool // the copy may have to be sent again: see keepchunks.go
 	quarantined bool
 }
 
@@ -107,7 +107,7 @@ func (t *streamReader) begin(q *sendQueue, from int) bool {
 	}
 	t.queue, t.begun, t.at, t.movedAt, t.limit = q, true, from, q.c.clock(), q.l.MaxMessage()
 	t.begunAt = t.movedAt
-	t.retains, t.quarantined = q.peer != nil && q.c.peerID == "" && !t.cp.in.wantsNoOutcome(), false
+	t.keepsChunks, t.quarantined = q.peer != nil && q.c.peerID == "" && !t.cp.in.wantsNoOutcome(), false
 	return true
 }
 

@@ -98,7 +98,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	}
 	if !l.Fits(len(head) + len(body)) {
 		whole := len(body) == len(m.Payload)
-		m.retainPayload() // The engine may read it after the reader's buffer is reused.
+		m.copyPayload() // The engine may read it after the reader's buffer is reused.
 		if whole {
 			body = m.Payload
 		} else {
@@ -184,7 +184,7 @@ const maxKeptHead = 4 << 10
 func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {
 	q.decBusy()
 	if cp.state == copyQueued {
-		cp.in.retainPayload() // It may become a dead letter after the reader's buffer is reused.
+		cp.in.copyPayload() // It may become a dead letter after the reader's buffer is reused.
 	}
 	if t := cp.extras().reader; t != nil {
 		if q.sending == t {

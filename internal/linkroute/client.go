@@ -196,7 +196,7 @@ func (c *Client) wake() {
 	c.conn.Do(func() {
 		c.wakeAt = time.Time{}
 		for l := range c.allLinks() {
-			l.checkHandOver()
+			l.checkAdoption()
 			l.checkOutage()
 			l.retryStandby()
 			if !l.queue.isEmpty() { // A message may have waited long enough for its new broker.

@@ -75,9 +75,9 @@ func (*Router) ClaimsSender(table *routetable.Snapshot, n Naming, address string
 // Pass takes a new link, whose attach has had no answer.
 func (c *Client) Pass(el *engine.Link) { c.take(el, el.Remote(), false, 0) }
 
-// TakeOver takes a link that the node has served until now, and that has no delivery to the client. The client has
+// Adopt takes a link that the node has served until now, and that has no delivery to the client. The client has
 // asked for it with a. For a sender, attachedAt is the table's revision at that time.
-func (c *Client) TakeOver(el *engine.Link, a *wire.Attach, attachedAt uint64) {
+func (c *Client) Adopt(el *engine.Link, a *wire.Attach, attachedAt uint64) {
 	c.take(el, a, true, attachedAt)
 }
 
@@ -94,18 +94,18 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	el.SetRelay(l)
 	l.connectFirst()
 	l.checkOutage()
-	l.checkHandOver()
+	l.checkAdoption()
 }
 
-// HandOverWait is how long a link that the node has served pauses for its broker's answer. Most brokers answer
+// AdoptionWait is how long a link that the node has served pauses for its broker's answer. Most brokers answer
 // sooner, and the link then needs no way back to the message routes.
-const HandOverWait = time.Second
+const AdoptionWait = time.Second
 
-// checkHandOver lets a link that the node has served work at the message routes if its broker is slow to answer.
+// checkAdoption lets a link that the node has served work at the message routes if its broker is slow to answer.
 // They have nothing for a transaction, and a link that belongs to its broker would never leave them again.
-func (l *link) checkHandOver() {
+func (l *link) checkAdoption() {
 	next := l.next
-	if l.isAnswered && l.far == nil && next != nil && !next.isSelf() && l.s.coordinators == 0 && !l.belongsToBroker() && l.c.hasCome(next.usedAt.Add(HandOverWait)) {
+	if l.isAnswered && l.far == nil && next != nil && !next.isSelf() && l.s.coordinators == 0 && !l.belongsToBroker() && l.c.hasCome(next.usedAt.Add(AdoptionWait)) {
 		l.next = nil
 		next.abandon()
 		l.handleRefusal(newError(wire.CondDetachForced, "the broker has not answered"))

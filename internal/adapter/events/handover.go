@@ -20,9 +20,9 @@ import (
 // them only pass both on. The event also crosses like any other, and the taker drops whichever comes
 // second.
 
-// handOver deposits a local event for each taker of its type, and reports whether there is one. payload is its frame
+// depositForTakers deposits a local event for each taker of its type, and reports whether there is one. payload is its frame
 // without the closing brace. The caller holds r.mu.
-func (r *Router) handOver(k *kind, e *event, seq uint64, payload []byte, d *dirty) bool {
+func (r *Router) depositForTakers(k *kind, e *event, seq uint64, payload []byte, d *dirty) bool {
 	if r.takers == nil || r.takers.IsEmpty() {
 		return false
 	}

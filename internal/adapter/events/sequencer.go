@@ -60,7 +60,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	if from != nil && e.receipts != nil {
 		r.unsafe[eventID{origin, seq}] = nil
 	} else if from == nil && e.wantsAnswer && r.shareable[k.typ] && !e.isRepeat {
-		sent = r.handOver(k, e, seq, payload, d) || sent
+		sent = r.depositForTakers(k, e, seq, payload, d) || sent
 	}
 	b = websocket.EndFrame(append(b, '}'), frameAt, true, false)
 	r.frame = b

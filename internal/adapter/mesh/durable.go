@@ -45,7 +45,7 @@ func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, e
 	if s.nativeID.Load() != 0 { // Its first router has made the deposits.
 		c.m.takeovers.deciding.Lock()
 		defer c.m.takeovers.deciding.Unlock()
-		return c.takeOver(s, f)
+		return c.deliverOnce(s, f)
 	}
 	receipts, err := c.deliverDurable(s, f)
 	if err == nil && !c.m.takers.IsEmpty() {

@@ -91,8 +91,8 @@ func (x *takeovers) takeAnswers() (due []handoverFrame) {
 	return due
 }
 
-// takeOver delivers a native peer's publish with QoS, unless it is a repeat. The caller holds takeovers.deciding.
-func (c *conn) takeOver(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
+// deliverOnce delivers a native peer's publish with QoS, unless it is a repeat. The caller holds takeovers.deciding.
+func (c *conn) deliverOnce(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
 	receipts, err := c.deliverDurable(s, f)
 	if len(receipts) > 0 {
 		c.m.takeovers.begin(f.ID)
@@ -113,7 +113,7 @@ func (c *conn) takeHandover(s *session, f *wire.Frame, answer handoverFrame) {
 	if x.answerIfKnown(f.ID, answer, false) {
 		return
 	}
-	receipts, err := c.takeOver(s, f)
+	receipts, err := c.deliverOnce(s, f)
 	if len(receipts) == 0 && err == nil { // The subscribers have had it, or no route leads to a broker.
 		receipts, err = c.repeatForBrokers(f)
 	}

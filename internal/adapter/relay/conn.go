@@ -77,7 +77,7 @@ func (c *Conn) Output(spare []byte) []byte {
 	out := c.sendQueue.output(spare)
 	c.meter.Set(c.sendQueue.size())
 	if c.sendQueue.layered {
-		c.sendQueue.handOver(len(out), func(w *waiting) { c.note(w, codeNone) })
+		c.sendQueue.confirmWritten(len(out), func(w *waiting) { c.note(w, codeNone) })
 	}
 	return out
 }

@@ -172,10 +172,10 @@ func (q *sendQueue) output(spare []byte) []byte {
 // layeredBytes is about how much is written at a time through a layer, which cannot give bytes back.
 const layeredBytes = 32 << 10
 
-// handOver calls done for the ops that a layer has for good after getting n bytes. They count as
+// confirmWritten calls done for the ops that a layer has for good after getting n bytes. They count as
 // taken, since they would arrive even if they were answered busy. An op that ends beyond layeredBytes
 // is the one being written.
-func (q *sendQueue) handOver(n int, done func(*waiting)) {
+func (q *sendQueue) confirmWritten(n int, done func(*waiting)) {
 	list, to := q.placed(), q.took+uint64(min(n, layeredBytes))
 	for i := 0; i < len(list) && list[i].end <= to; i++ {
 		done(&list[i])

@@ -76,7 +76,7 @@ func (l *listener) acceptAll() {
 		nc, err := l.Listener.Accept()
 		socket, isTCP := nc.(*net.TCPConn)
 		if !isTCP || !l.isBalancer(socket.RemoteAddr()) {
-			l.handOver(accepted{nc, err})
+			l.deliver(accepted{nc, err})
 			continue
 		}
 		l.pending <- struct{}{} // Close makes room.
@@ -111,10 +111,10 @@ func (l *listener) identify(socket *net.TCPConn) {
 	if client == nil {
 		client, _ = socket.RemoteAddr().(*net.TCPAddr)
 	}
-	l.handOver(accepted{conn: &conn{socket, client}})
+	l.deliver(accepted{conn: &conn{socket, client}})
 }
 
-func (l *listener) handOver(next accepted) {
+func (l *listener) deliver(next accepted) {
 	select {
 	case l.ready <- next:
 	case <-l.ctx.Done():

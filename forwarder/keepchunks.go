@@ -2,29 +2,29 @@ package forwarder
 
 // A stream normally frees each chunk as soon as all copies have sent it. A broker may end a link
 // because of any one message, though, and every copy in flight then has to be sent again (see
-// quarantine.go). So a copy for a broker retains its stream's chunks until the outcome, as long as
-// the message is no larger than maxRetained and the memory budget is not full.
+// quarantine.go). So a copy for a broker keeps its stream's chunks until the outcome, as long as
+// the message is no larger than maxKeptChunks and the memory budget is not full.
 
-// maxRetained is the largest message that can be sent again: RabbitMQ 4's default maximum.
-const maxRetained = 16 << 20
+// maxKeptChunks is the largest message that can be sent again: RabbitMQ 4's default maximum.
+const maxKeptChunks = 16 << 20
 
 // firstNeeded returns the offset of the first byte that the copy may still send. The caller holds the
 // stream's mutex.
 func (t *streamReader) firstNeeded() int {
 	s := t.s
-	if t.retains && s.isRetained() && !s.c.n.budget.Full() {
+	if t.keepsChunks && s.hasAllChunks() && !s.c.n.budget.Full() {
 		return 0
 	}
 	return t.at
 }
 
-// isRetained reports whether the stream has all its bytes and may keep them. The caller holds s.mu.
-func (s *stream) isRetained() bool { return s.base == len(s.first) && s.end <= maxRetained }
+// hasAllChunks reports whether the stream has all its bytes and may keep them. The caller holds s.mu.
+func (s *stream) hasAllChunks() bool { return s.base == len(s.first) && s.end <= maxKeptChunks }
 
 // setsPace reports whether the sender has to wait for the copy. It does not wait for one in
 // quarantine, which is sent only when the whole message has arrived. The caller holds the stream's
 // mutex.
-func (t *streamReader) setsPace() bool { return !t.tap && !(t.quarantined && t.s.isRetained()) }
+func (t *streamReader) setsPace() bool { return !t.tap && !(t.quarantined && t.s.hasAllChunks()) }
 
 // rewind prepares a copy whose link was lost to be sent from its beginning, and reports whether that
 // is possible. The caller holds the queue's lock.
@@ -32,10 +32,10 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 	s := t.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !t.retains || s.dead || t.lagging {
+	if !t.keepsChunks || s.dead || t.lagging {
 		return false
 	}
-	if !s.isRetained() {
+	if !s.hasAllChunks() {
 		q.n.log.Warn("large message in doubt and not retried: it is over 16 MiB, or limits.memory was exhausted", "hop", q.hop.Text, "bytes", s.end)
 		return false
 	}
@@ -65,7 +65,7 @@ func (c *Copy) probeState() (ready, lost bool) {
 	s := t.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lost = s.dead || t.lagging || !s.isRetained()
+	lost = s.dead || t.lagging || !s.hasAllChunks()
 	return s.whole && !lost, lost
 }
 
