@@ -145,7 +145,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 	}
 	x.waitsSince = time.Time{}
 	if isStranded {
-		c.hasCome(time.Now().Add(retryTarget)) // The broker is then asked again.
+		c.wakeAt(time.Now().Add(retryTarget)) // The broker is then asked again.
 		l.awaitBroker(p)
 		return nil
 	}
@@ -170,10 +170,14 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 	if former == nil || former.isSelf() && l.s.transactions > 0 || former.place == wanted.place && t.refusal == nil {
 		return nil
 	}
+	answerBy := t.foundAt.Add(patienceInTransaction)
+	if refusal == nil && !wanted.isAttached {
+		c.wakeAt(answerBy)
+	}
 	switch {
 	case refusal != nil:
 		x.problem = describe(refusal)
-	case !wanted.isAttached && c.hasCome(t.foundAt.Add(patienceInTransaction)):
+	case !wanted.isAttached && isPast(answerBy):
 		x.problem = "waiting for the new broker to attach the link"
 	case !wanted.isAttached, l.s.transactions == 0, x.problemAt.Before(t.foundAt.Add(-patience)):
 		return nil
@@ -184,7 +188,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 	if former.link == nil || former.isDetaching {
 		former = l.newFarEnd([]destination{former.destination})
 		former.connect()
-		c.hasCome(former.usedAt.Add(idleEnd))
+		c.wakeAt(former.usedAt.Add(idleEnd))
 	}
 	if t.served, former.chosenBy, x.problemAt, x.wanted = former, c.view, time.Now(), ""; t.refusal == nil {
 		x.wanted = wanted.destination.broker.Name
@@ -263,7 +267,7 @@ func (l *link) leadOf(v *view, address string, head []byte) lead {
 	far := l.newFarEnd(c.order(ch))
 	far.chosenBy = v
 	far.connect()
-	c.hasCome(far.usedAt.Add(idleEnd))
+	c.wakeAt(far.usedAt.Add(idleEnd))
 	return lead{far: far}
 }
 
@@ -288,9 +292,15 @@ func (l *link) detachIdleEnds() {
 		}
 		switch {
 		case isBusy, l.anonymous.view != l.c.view && !isCrowded:
-			l.c.hasCome(time.Now().Add(retryTarget))
-		case isCrowded, l.c.hasCome(far.usedAt.Add(linger)):
+			l.c.wakeAt(time.Now().Add(retryTarget))
+		case isCrowded:
 			far.detach(true, nil)
+		default:
+			idleAt := far.usedAt.Add(linger)
+			l.c.wakeAt(idleAt)
+			if isPast(idleAt) {
+				far.detach(true, nil)
+			}
 		}
 	}
 }

@@ -326,7 +326,9 @@ func (c *Client) closeUnusedBrokers() {
 			if b.unusedSince.IsZero() {
 				b.unusedSince = time.Now()
 			}
-			if c.hasCome(b.unusedSince.Add(lingerUnused)) {
+			closeAt := b.unusedSince.Add(lingerUnused)
+			c.wakeAt(closeAt)
+			if isPast(closeAt) {
 				b.close(nil)
 			}
 		}

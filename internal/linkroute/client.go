@@ -79,7 +79,7 @@ type Client struct {
 
 	redialAt time.Time // see link.awaitRedial
 	timer    *time.Timer
-	wakeAt   time.Time // zero if the timer is not set
+	timerAt  time.Time // zero if the timer is not set
 }
 
 // NewClient returns the client of a connection. home is the listener's, or empty. With a home the connection
@@ -157,10 +157,8 @@ func (c *Client) advance() {
 	case open:
 		c.attachAwaitingNames()
 		c.closeUnusedBrokers()
-		if c.farewell != nil && (c.toClient.queued == 0 || c.hasCome(c.closeBy)) {
-			c.conn.CloseLocked(c.farewell)
-			c.beginClosing()
-			c.closeBrokers()
+		if c.farewell != nil {
+			c.closeWhenSent()
 		}
 	case closing:
 		c.closeBrokers()
@@ -176,25 +174,39 @@ func (c *Client) advance() {
 	}
 }
 
-// hasCome reports whether a time has come. If not, advance is called again at that time.
-func (c *Client) hasCome(at time.Time) bool {
+// closeWhenSent closes the connection with its farewell, once the client has what the brokers have sent.
+func (c *Client) closeWhenSent() {
+	if c.toClient.queued > 0 {
+		c.wakeAt(c.closeBy)
+		if !isPast(c.closeBy) {
+			return
+		}
+	}
+	c.conn.CloseLocked(c.farewell)
+	c.beginClosing()
+	c.closeBrokers()
+}
+
+// wakeAt has advance called again at a time, unless that is past. Call it before isPast, or the time
+// could pass between the two.
+func (c *Client) wakeAt(at time.Time) {
 	wait := time.Until(at)
 	switch {
 	case wait <= 0:
-		return true
-	case !c.wakeAt.IsZero() && !at.Before(c.wakeAt):
+	case !c.timerAt.IsZero() && !at.Before(c.timerAt):
 	case c.timer == nil:
-		c.wakeAt, c.timer = at, time.AfterFunc(wait, c.wake)
+		c.timerAt, c.timer = at, time.AfterFunc(wait, c.wake)
 	default:
-		c.wakeAt = at
+		c.timerAt = at
 		c.timer.Reset(wait)
 	}
-	return false
 }
+
+func isPast(at time.Time) bool { return time.Until(at) <= 0 }
 
 func (c *Client) wake() {
 	c.conn.Do(func() {
-		c.wakeAt = time.Time{}
+		c.timerAt = time.Time{}
 		for l := range c.allLinks() {
 			l.checkAdoption()
 			l.checkOutage()
@@ -257,7 +269,8 @@ func (c *Client) isOverdue(at *time.Time) bool {
 	if at.IsZero() {
 		*at = time.Now().Add(windDown)
 	}
-	return c.hasCome(*at)
+	c.wakeAt(*at)
+	return isPast(*at)
 }
 
 func (c *Client) beginClosing() {

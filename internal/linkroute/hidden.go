@@ -40,7 +40,9 @@ func (l *link) awaitsBroker() bool { return !l.queue.isEmpty() && l.toClient == 
 
 // awaitBroker lets the message that p begins wait, and releases it after the delivery timeout.
 func (l *link) awaitBroker(p *part) {
-	if !l.c.hasCome(cmp.Or(p.queuedAt, time.Now()).Add(l.c.r.DeliveryTimeout)) {
+	deadline := cmp.Or(p.queuedAt, time.Now()).Add(l.c.r.DeliveryTimeout)
+	l.c.wakeAt(deadline)
+	if !isPast(deadline) {
 		return
 	}
 	if p.d.in == nil {

@@ -129,7 +129,7 @@ func (l *link) follow() {
 		return
 	}
 	if m.view != c.view && l.isAnonymous() && len(l.ends) > 1 { // Far ends that get no message from now on are detached.
-		c.hasCome(time.Now().Add(retryTarget))
+		c.wakeAt(time.Now().Add(retryTarget))
 	}
 	m.view = c.view
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
@@ -262,17 +262,32 @@ func (l *link) isReady() bool {
 	if co := m.coordinator; co != nil && co.failure != nil {
 		l.refuseNext(co.refusal())
 	}
-	if l.next == nil && m.isWanted && !l.hasDueStandby() && l.c.hasCome(m.retryAt) {
-		if l.follow(); l.next == nil {
-			l.c.hasCome(m.retryAt)
-		}
+	if l.next == nil && m.isWanted && !l.hasDueStandby() {
+		l.retryMove()
 	}
 	return l.next.isReady() && !l.awaitsOldSubscription() && (m.coordinator == nil || m.coordinator.isAttached)
 }
 
+// retryMove tries the new broker again when that is due.
+func (l *link) retryMove() {
+	l.c.wakeAt(l.move.retryAt)
+	if !isPast(l.move.retryAt) {
+		return
+	}
+	l.follow()
+	if l.next == nil {
+		l.c.wakeAt(l.move.retryAt)
+	}
+}
+
 // isQuiet reports whether a stopped receiver expects no more deliveries from its old broker.
 func (l *link) isQuiet() bool {
-	return l.move.isConfirmed || l.c.hasCome(l.move.heardAt.Add(quietAfter))
+	if l.move.isConfirmed {
+		return true
+	}
+	quietAt := l.move.heardAt.Add(quietAfter)
+	l.c.wakeAt(quietAt)
+	return isPast(quietAt)
 }
 
 // unsettled counts the deliveries that the link's far ends have carried, and that are not over.
@@ -287,7 +302,11 @@ func (l *link) unsettled() (n int) {
 func (s *session) advanceMove() bool {
 	m := &s.move
 	for _, l := range slices.Clone(m.retiring) {
-		if !l.retiring.presettles && s.c.hasCome(l.move.retireBy) { // A broker takes back only what is unsettled.
+		if l.retiring.presettles { // A broker takes back only what is unsettled.
+			continue
+		}
+		s.c.wakeAt(l.move.retireBy)
+		if isPast(l.move.retireBy) {
 			l.retiring.abandon()
 			l.endRetiring()
 			l.pump()
@@ -306,11 +325,10 @@ func (s *session) advanceMove() bool {
 		hasJoinedLate := m.isStopping && l.isSender && l.next != nil
 		areReady = areReady && (isReady || hasJoinedLate)
 	}
-	isIdle := func() bool { return !slices.ContainsFunc(m.links, func(l *link) bool { return l.unsettled() > 0 }) }
 	switch {
 	case !areReady || len(m.links) == 0:
 		s.setStopping(false)
-	case m.isStopping || s.transactions == 0 && (isIdle() || s.c.hasCome(m.notBefore)):
+	case m.isStopping || s.mayStop():
 		s.setStopping(true)
 		s.advanceStop()
 	}
@@ -320,13 +338,27 @@ func (s *session) advanceMove() bool {
 			l.forgetTargets()
 		}
 	}
-	if !m.sendersRetireBy.IsZero() && s.c.hasCome(m.sendersRetireBy) {
+	s.c.wakeAt(m.sendersRetireBy)
+	if !m.sendersRetireBy.IsZero() && isPast(m.sendersRetireBy) {
 		m.sendersRetireBy = time.Time{}
 		for l := range s.links.All {
 			l.pump()
 		}
 	}
 	return len(m.links)+len(m.retiring) > 0 || !m.sendersRetireBy.IsZero()
+}
+
+// mayStop reports whether step 2 may begin. After a try without progress, that waits until the
+// client is idle or the pause is over.
+func (s *session) mayStop() bool {
+	if s.transactions > 0 {
+		return false
+	}
+	if !slices.ContainsFunc(s.move.links, func(l *link) bool { return l.unsettled() > 0 }) {
+		return true
+	}
+	s.c.wakeAt(s.move.notBefore)
+	return isPast(s.move.notBefore)
 }
 
 // setStopping takes the receivers' credit back, or lets all links work again.
@@ -389,9 +421,11 @@ func (s *session) advanceStop() {
 	if s.transactions > 0 {
 		wait = patienceInTransaction
 	}
-	if s.c.hasCome(m.seenAt.Add(wait)) {
+	giveUpAt := m.seenAt.Add(wait)
+	s.c.wakeAt(giveUpAt)
+	if isPast(giveUpAt) {
 		m.notBefore = time.Now().Add(patience)
-		s.c.hasCome(m.notBefore)
+		s.c.wakeAt(m.notBefore)
 		s.setStopping(false)
 	}
 }
@@ -418,7 +452,7 @@ func (l *link) switchOver() {
 	}
 	l.retiring, l.move.retireBy = old, time.Now().Add(retireTimeout)
 	l.s.move.retiring = append(l.s.move.retiring, l)
-	l.c.hasCome(l.move.retireBy)
+	l.c.wakeAt(l.move.retireBy)
 	old.detach(!wasDurable, nil)
 }
 

@@ -79,7 +79,12 @@ const firstCreditWait = 2 * time.Second
 
 // isAboutToOpen reports whether a sender's far end awaits its broker's attach or first credit.
 func (far *farEnd) isAboutToOpen() bool {
-	return !far.isAttached || far.sent == 0 && !far.link.c.hasCome(far.usedAt.Add(firstCreditWait))
+	if !far.isAttached || far.sent > 0 {
+		return !far.isAttached
+	}
+	creditBy := far.usedAt.Add(firstCreditWait)
+	far.link.c.wakeAt(creditBy)
+	return !isPast(creditBy)
 }
 
 // takeTurn gives the first part of the link's queue a turn where it waits, unless it has one.

@@ -47,19 +47,29 @@ func (l *link) awaitRedial(down *farEnd) {
 	if now := time.Now(); !c.redialAt.After(now) {
 		c.redialAt = now.Add(redialEvery)
 	}
-	c.hasCome(c.redialAt)
+	c.wakeAt(c.redialAt)
 }
 
 // checkOutage tries the brokers of a link that waits for one, or gives up.
 func (l *link) checkOutage() {
 	c := l.c
 	isWaiting := l.next == nil && l.down != nil || l.next != nil && l.next.awaitsConnection()
+	if l.isAnswered || l.isClosing() || c.farewell != nil || !isWaiting {
+		return
+	}
+	deadline := l.askedAt.Add(c.r.DeliveryTimeout)
+	c.wakeAt(deadline)
 	switch {
-	case l.isAnswered || l.isClosing() || c.farewell != nil || !isWaiting:
-	case c.hasCome(l.askedAt.Add(c.r.DeliveryTimeout)):
+	case isPast(deadline):
 		c.giveUpOn(l.waitedFor())
-	case l.next == nil && (l.move.view != c.view || c.hasCome(c.redialAt)):
+	case l.next != nil:
+	case l.move.view != c.view:
 		l.connectFirst()
+	default:
+		c.wakeAt(c.redialAt)
+		if isPast(c.redialAt) {
+			l.connectFirst()
+		}
 	}
 }
 
@@ -73,8 +83,10 @@ func (l *link) awaitConnection(p *part, far *farEnd) {
 	if far.link == nil {
 		far.hop.noteMissed()
 	}
-	if !c.hasCome(x.waitsSince.Add(c.r.DeliveryTimeout)) {
-		c.hasCome(time.Now().Add(retryTarget))
+	deadline := x.waitsSince.Add(c.r.DeliveryTimeout)
+	c.wakeAt(deadline)
+	if !isPast(deadline) {
+		c.wakeAt(time.Now().Add(retryTarget))
 		return
 	}
 	c.giveUpOn(far)

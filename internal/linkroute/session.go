@@ -143,7 +143,12 @@ func (s *session) advanceEnd() bool {
 	c := s.c
 	isLate := c.isOverdue(&s.giveUpAt)
 	if s.backlog.bytes > 0 && !isLate {
-		if len(c.transactions) == 0 && c.hasCome(s.endedAt.Add(windDown)) {
+		if len(c.transactions) > 0 {
+			return false
+		}
+		detachAt := s.endedAt.Add(windDown)
+		c.wakeAt(detachAt)
+		if isPast(detachAt) {
 			c.detachEndedReceivers()
 		}
 		return false

@@ -237,11 +237,16 @@ func (x *standby) attach(candidates []destination) {
 // hasFailed reports whether the latest try is over, and another has to follow.
 func (x *standby) hasFailed() bool { return x.far != nil && x.far.link == nil && !x.isReady }
 
-func (x *standby) isRetryDue() bool { return x.hasFailed() && !time.Now().Before(x.retryAt) }
+func (x *standby) isRetryDue() bool { return x.hasFailed() && isPast(x.retryAt) }
 
 // retryStandby is called when the client's timer has fired.
 func (l *link) retryStandby() {
-	if x := l.standby; x != nil && x.hasFailed() && l.c.hasCome(x.retryAt) {
+	x := l.standby
+	if x == nil || !x.hasFailed() {
+		return
+	}
+	l.c.wakeAt(x.retryAt)
+	if isPast(x.retryAt) {
 		l.follow()
 	}
 }
@@ -279,7 +284,7 @@ func (x *standby) noteFailure(e *wire.Error, detail error) {
 	x.isReady, x.coordinator, x.problem = false, nil, problem
 	x.retryAfter = min(max(2*x.retryAfter, firstRetry), lastRetry)
 	x.retryAt = time.Now().Add(x.retryAfter)
-	l.c.hasCome(x.retryAt)
+	l.c.wakeAt(x.retryAt)
 }
 
 // isDurable reports whether a detach that closes the link would delete a durable subscription.
@@ -385,7 +390,7 @@ func (x *standby) watchOldSubscription() {
 	isHeldUp := l.c.toClient.isFull.Load() || old.session != nil && old.session.backlog.isLarge
 	isRunning := x.idle.isSettled && hasCredit && !isHeldUp
 	if idle := x.idle.read(now, isRunning); isRunning && idle < emptyAfter {
-		l.c.hasCome(now.Add(emptyAfter - idle))
+		l.c.wakeAt(now.Add(emptyAfter - idle))
 	}
 }
 
@@ -394,7 +399,11 @@ func (x *standby) watchOldSubscription() {
 // subscription from becoming empty.
 func (x *standby) joinMove() {
 	l := x.link
-	if l.next != nil || !x.isReady || l.awaitsOldSubscription() || !l.c.hasCome(l.move.retryAt) {
+	if l.next != nil || !x.isReady || l.awaitsOldSubscription() {
+		return
+	}
+	l.c.wakeAt(l.move.retryAt)
+	if !isPast(l.move.retryAt) {
 		return
 	}
 	l.wantMove()
