@@ -66,7 +66,9 @@ func (l *inboundLink) unhold(d *delivery) {
 // be on their way in another batch than b, or have been looked up in an older table.
 func (l *inboundLink) wouldOvertake(b *batch) bool {
 	x := &l.held
-	return x.blocks || x.resuming && b == &l.c.reader.batch || len(x.messages) > 0 && l.plans.generation != x.generation
+	areInOtherBatch := x.resuming && b == &l.c.reader.batch
+	areOfOlderTable := len(x.messages) > 0 && l.plans.generation != x.generation
+	return x.blocks || areInOtherBatch || areOfOlderTable
 }
 
 // dropHeld ends the held messages of a link that is gone; their sender was not told that they were taken.
@@ -149,7 +151,9 @@ func (l *inboundLink) watch() {
 
 // unwatchIfIdle undoes watch if the link waits for nothing.
 func (l *inboundLink) unwatchIfIdle() {
-	if n, x := l.c.n, &l.held; x.watched && len(x.messages) == 0 && !x.resuming && (!l.credit.limited || l.l == nil) {
+	n, x := l.c.n, &l.held
+	awaitsCredit := l.credit.limited && l.l != nil
+	if x.watched && len(x.messages) == 0 && !x.resuming && !awaitsCredit {
 		x.watched, x.blocks = false, false
 		n.mu.Lock()
 		delete(n.watched, l)

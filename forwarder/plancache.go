@@ -66,7 +66,7 @@ func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 		if p := n.findByAddress(s, l, to, hasTo, shares); p != nil {
 			return p
 		}
-	} else if !last.tested && l.plans.current && hasTo && string(to) == string(l.plans.lastName) && last.isValid(n, s) {
+	} else if hasTo && l.plans.repeatsLast(to) && last.isValid(n, s) {
 		return last
 	}
 	x := l.c.inquire(s, m)
@@ -166,10 +166,16 @@ func (c *planCache) noteRouted(p *plan, m *Message) {
 	}
 }
 
+// repeatsLast reports whether a message has the address of the last one, whose plan has tested no property.
+func (c *planCache) repeatsLast(to []byte) bool {
+	return !c.last.tested && c.current && string(to) == string(c.lastName)
+}
+
 // latest returns the plan of the latest routed message if that would get it again, or else nil.
 func (c *planCache) latest(n *Node) *plan {
 	p, s := c.last, n.table.Snapshot()
-	if p == nil || p.isByAnswers() && !(c.current && c.generation == s.Generation()) || !p.isValid(n, s) {
+	isCurrent := c.current && c.generation == s.Generation()
+	if p == nil || p.isByAnswers() && !isCurrent || !p.isValid(n, s) {
 		return nil
 	}
 	return p

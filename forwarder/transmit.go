@@ -76,7 +76,8 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		return true
 	}
 	head, body := []byte(nil), m.Payload
-	if isRemote || m.annotated || (m.expiresAt != 0 || cp.extras().acquired) && cp.needsNewHeader(q.c.clock()) {
+	mayChangeHeader := m.expiresAt != 0 || cp.extras().acquired
+	if isRemote || m.annotated || mayChangeHeader && cp.needsNewHeader(q.c.clock()) {
 		if body = m.Payload[m.scan.Bare:]; m.Format == 0 || id != "" || !isRemote { // Only a router can tell where the head of another format ends.
 			head = q.makeHead(cp)
 		}

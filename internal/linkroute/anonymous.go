@@ -51,8 +51,12 @@ type lead struct {
 
 // isOutdated reports whether the table has to be asked for the address again.
 func (t *target) isOutdated() bool {
-	far := t.far
-	return t.foundAt.IsZero() || far != nil && (far.isDetaching || far.link == nil && time.Since(far.failedAt) >= retryTarget)
+	return t.foundAt.IsZero() || t.far != nil && t.far.isSpent()
+}
+
+// isSpent reports whether a far end is being detached, or was refused so long ago that another try is due.
+func (far *farEnd) isSpent() bool {
+	return far.isDetaching || far.link == nil && time.Since(far.failedAt) >= retryTarget
 }
 
 // addressIn returns the address of a message that begins with head. ok is false if more of it is needed.
@@ -164,10 +168,16 @@ func (l *link) endForMessage(p *part) *farEnd {
 // that has begun meanwhile is over.
 func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire.Error) *farEnd {
 	c, x, former := l.c, &l.anonymous, t.served
-	if former == nil && l.far.isSelf() && (refusal != nil || !wanted.isAttached) && l.predatesClaim(address) {
+	isUnavailable := refusal != nil || !wanted.isAttached
+	if former == nil && l.far.isSelf() && isUnavailable && l.predatesClaim(address) {
 		former = l.far // The node has served the link.
 	}
-	if former == nil || former.isSelf() && l.s.transactions > 0 || former.place == wanted.place && t.refusal == nil {
+	if former == nil {
+		return nil
+	}
+	wouldSpoilTransaction := former.isSelf() && l.s.transactions > 0
+	isSamePlace := former.place == wanted.place && t.refusal == nil
+	if wouldSpoilTransaction || isSamePlace {
 		return nil
 	}
 	answerBy := t.foundAt.Add(patienceInTransaction)
@@ -243,7 +253,8 @@ func (l *link) leadOf(v *view, address string, head []byte) lead {
 	isTemporary := c.temporary[address] != nil || l.missesTemporary(&s)
 	way, _ := v.wayOf(&s, c.home.name != "")
 	isUnderstoodAtHome := s.kind == "" || l.far.isAtFirstHome()
-	if !isTemporary && (way == toHome && isUnderstoodAtHome || way == byMessageRoutes && l.far.isSelf()) {
+	takesOwnEnd := way == toHome && isUnderstoodAtHome || way == byMessageRoutes && l.far.isSelf()
+	if takesOwnEnd && !isTemporary {
 		if address == "" && c.needsEntry(&l.far.destination) {
 			return lead{refusal: unauthorized("a message on an anonymous link needs an address in its to")}
 		}
@@ -285,7 +296,8 @@ func (l *link) detachIdleEnds() {
 		if !l.isOther(far) || far.isDetaching {
 			continue
 		}
-		isBusy := far.open > 0 || !l.queue.isEmpty() && !isCrowded || l.s.transactions > 0 && !isCrowded
+		mayBeNeeded := !l.queue.isEmpty() || l.s.transactions > 0
+		isBusy := far.open > 0 || mayBeNeeded && !isCrowded
 		linger := idleEnd
 		if far.chosenBy != l.c.view { // The next message would choose it again if the table still led there.
 			linger = retryTarget

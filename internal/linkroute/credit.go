@@ -37,8 +37,7 @@ func (l *link) updateCredit() {
 		return
 	}
 	isStopped := l.move.isStopped || l.c.r.stopped.Err() != nil
-	isIdle := l.queue.isEmpty() && !to.IsSending()
-	if to.Draining() && isIdle && from.Credit() == 0 && (from.Draining() || to.Credit() == 0 || isStopped && l.isQuiet()) {
+	if to.Draining() && l.drainIsComplete(from, to, isStopped) {
 		to.FinishDrain(l.owedFlow)
 		l.owedFlow = nil
 	}
@@ -60,6 +59,19 @@ func (l *link) updateCredit() {
 		credit = max(credit, from.Credit())
 	}
 	from.SetCredit(credit, to.Draining() && !isStopped && (credit > 0 || from.Draining()))
+}
+
+// drainIsComplete reports whether a receiver that drains will get no further message.
+func (l *link) drainIsComplete(from, to *engine.Link, isStopped bool) bool {
+	switch {
+	case !l.queue.isEmpty(), to.IsSending(), from.Credit() > 0: // A message is on its way, or may come.
+		return false
+	case from.Draining(): // The sender has answered the drain.
+		return true
+	case to.Credit() == 0: // Messages have used the credit up.
+		return true
+	}
+	return isStopped && l.isQuiet() // The sender was not asked, because the link is about to leave it.
 }
 
 // passOwedFlow sends the sender's flow once the frames before it have gone. One that may end a drain

@@ -38,7 +38,8 @@ func (s *session) transactsAt(key string) bool {
 		}
 	}
 	return slices.ContainsFunc(s.move.links, func(l *link) bool {
-		return !l.isSender && !l.move.isRenewal && l.needsTransactions() && !l.far.isSelf() && l.far.key == key
+		isTransactedReceiver := !l.isSender && l.needsTransactions()
+		return isTransactedReceiver && !l.move.isRenewal && !l.far.isSelf() && l.far.key == key
 	})
 }
 

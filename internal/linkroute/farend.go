@@ -153,7 +153,8 @@ func (far *farEnd) isReady() bool {
 func (far *farEnd) isNameTaken(a *wire.Attach) bool {
 	l := far.link
 	return l.isAnswered && far.broker.detaching[a.Name] != nil || slices.ContainsFunc(l.c.brokers, func(b *broker) bool {
-		return (b == far.broker || b.Key == far.broker.Key && b.conn != nil && !l.isDurable()) && b.conn.Engine.HasLink(a.Name, a.Role)
+		sharesNames := b == far.broker || b.Key == far.broker.Key && b.conn != nil && !l.isDurable()
+		return sharesNames && b.conn.Engine.HasLink(a.Name, a.Role)
 	})
 }
 
@@ -193,7 +194,10 @@ func withAddress(a *wire.Attach, isSender bool, address string) *wire.Attach {
 
 // isRefusal reports whether a broker's attach announces a detach (AMQP 1.0 part 2, 2.6.3).
 func (l *link) isRefusal(a *wire.Attach) bool {
-	return l.isSender && a.Target == nil && l.asked.Target != nil || !l.isSender && a.Source == nil
+	if l.isSender {
+		return a.Target == nil && l.asked.Target != nil
+	}
+	return a.Source == nil
 }
 
 // HandleAttach takes the broker's answer.
@@ -344,7 +348,9 @@ func (far *farEnd) abandon() {
 
 // noteLeaving remembers a far end that is about to be detached, if a sender's later messages could overtake its own.
 func (far *farEnd) noteLeaving() {
-	if l := far.link; l != nil && l.isSender && far.presettles && far.broker != nil && far.former == nil {
+	l := far.link
+	mayBeOvertaken := l != nil && l.isSender && far.presettles
+	if mayBeOvertaken && far.broker != nil && far.former == nil {
 		l.left, far.former = append(l.left, far), l
 	}
 }

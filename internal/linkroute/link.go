@@ -115,7 +115,9 @@ func (l *link) checkAdoption() {
 // handleRefusal deals with a link that gets no first far end. If the node has served it, that is a move which the
 // new broker refuses: the link returns to the message routes, and tries again from there.
 func (l *link) handleRefusal(e *wire.Error) {
-	if !l.isAnswered || l.isClosing() && l.queue.isEmpty() || l.next != nil && l.next.isSelf() {
+	isOver := l.isClosing() && l.queue.isEmpty()
+	isRefusedByNode := l.next != nil && l.next.isSelf()
+	if !l.isAnswered || isOver || isRefusedByNode {
 		l.fail(e)
 		return
 	}
@@ -187,8 +189,8 @@ func (l *link) isDurable() bool {
 	if l.isSender || l.isDynamic || k == queueKind {
 		return false
 	}
-	return l.address == "" || source.ExpiryPolicy == wire.ExpireNever || source.Durable == unsettledState ||
-		source.Durable != 0 && k == topicKind
+	asksToOutlast := source.ExpiryPolicy == wire.ExpireNever || source.Durable == unsettledState
+	return l.address == "" || asksToOutlast || source.Durable != 0 && k == topicKind
 }
 
 // HandleAttach is not called: the client has attached first.

@@ -178,7 +178,7 @@ func (l *link) wantMove() {
 
 // leavesMessageRoutes reports whether a sender's new broker has attached it, so that its new messages wait.
 func (l *link) leavesMessageRoutes() bool {
-	return l.isSender && l.far.isSelf() && !l.move.isRenewal && l.next != nil && l.next.isAttached
+	return l.isSender && l.far.isSelf() && !l.move.isRenewal && l.next.isReady()
 }
 
 func (l *link) dropNext() {

@@ -128,7 +128,8 @@ func (far *farEnd) translate() *wire.Attach {
 	l := far.link
 	address, capabilities := far.address, capabilitiesOf(l.asked)
 	isOrdinary := address != "" && !far.isSelf() && !l.belongsToConnection() && l.c.temporary[address] == nil
-	if len(capabilities) == 0 && far.route != nil && far.route.Capabilities != "" && (l.isSender || isOrdinary) {
+	hasRouteCapabilities := far.route != nil && far.route.Capabilities != ""
+	if len(capabilities) == 0 && hasRouteCapabilities && (l.isSender || isOrdinary) {
 		for name := range strings.SplitSeq(far.route.Capabilities, ",") {
 			capabilities = append(capabilities, wire.Symbol(name))
 		}

@@ -38,7 +38,8 @@ func (b *broker) scheduleRenewal() {
 }
 
 func (b *broker) isInUse() bool {
-	return !b.isClosing && b.conn != nil && b.conn.Engine.IsOpen() && b.c.phase != closing && b.c.ctx.Err() == nil
+	isOpen := !b.isClosing && b.conn != nil && b.conn.Engine.IsOpen()
+	return isOpen && b.c.phase != closing && b.c.ctx.Err() == nil
 }
 
 // renew gives the connection a new token, or makes it outdated.
@@ -179,7 +180,8 @@ func (l *link) moveInPlace() {
 // leaveOutdated detaches the other far ends of an anonymous sender that has moved from old.
 func (l *link) leaveOutdated(old *farEnd) {
 	for _, far := range slices.Clone(l.ends) {
-		if far != old && l.isOther(far) && far.isOutdated() && far.open == 0 && !l.s.isPinned {
+		mayLeave := far.open == 0 && !l.s.isPinned
+		if far != old && l.isOther(far) && far.isOutdated() && mayLeave {
 			far.abandon()
 		}
 	}

@@ -210,7 +210,9 @@ func (c *Client) CheckRights() {
 func (c *Client) containerAt(b *Broker) string {
 	id := c.conn.Engine.Remote().ContainerID
 	account, isLocal := c.host.Account()
-	if b.Key == "" || b.ClientLogin || isLocal || account.Name == "" && !strings.Contains(id, "/") {
+	sharesLogin := b.Key != "" && !b.ClientLogin
+	cannotPoseAsUser := account.Name == "" && !strings.Contains(id, "/")
+	if !sharesLogin || isLocal || cannotPoseAsUser {
 		return id
 	}
 	user := strings.NewReplacer("%", "%25", "/", "%2F").Replace(account.Name)

@@ -125,7 +125,8 @@ func (b *broker) servesOnlyStandbys() bool {
 // otherwise nil. It cannot change connections, so its session has to use the same one at that broker.
 func (l *link) transactedStandby() *farEnd {
 	x := l.standby
-	if x == nil || x.far == nil || x.far.link == nil || !x.isSubscription || !l.needsTransactions() {
+	hasFarEnd := x != nil && x.far != nil && x.far.link != nil
+	if !hasFarEnd || !x.isSubscription || !l.needsTransactions() {
 		return nil
 	}
 	return x.far

@@ -167,7 +167,8 @@ func (t *transaction) passWaiting() {
 
 // advance discharges the transaction once the client has asked for that, and all its work is at the broker.
 func (t *transaction) advance() {
-	if !t.isDischarged || t.isOver || t.isAsking || t.unsent > 0 && t.failure == nil {
+	hasWorkLeft := t.unsent > 0 && t.failure == nil
+	if !t.isDischarged || t.isOver || t.isAsking || hasWorkLeft {
 		return
 	}
 	if t.passWaiting(); t.brokerID == nil || t.at.failure != nil {
