@@ -91,7 +91,8 @@ func (b *batch) deliverToQueues(n *Node, p *bucket[*sync.Mutex], more bool) {
 		}
 		q = q.current()
 		var err error
-		if b.ended, err = q.add(rest[:k], b.ended); err == errMoved {
+		b.ended, err = q.add(rest[:k], b.ended)
+		if err == errMoved {
 			moved = append(moved, rest[:k])
 		} else if err != nil {
 			b.refuse(rest[:k], err)

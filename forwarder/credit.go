@@ -104,7 +104,8 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 	n := l.c.n
 	p := l.plans.latest(n)
 	if p == nil {
-		if p = l.targetPlan(); p == nil { // The next message will find the route.
+		p = l.targetPlan()
+		if p == nil { // The next message will find the route.
 			return free
 		}
 	}
@@ -125,7 +126,8 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 			q.level.block(l)
 		}
 	}
-	if capacity = l.capacityOf(p); capacity >= min(free, enough) { // A queue drained meanwhile.
+	capacity = l.capacityOf(p)
+	if capacity >= min(free, enough) { // A queue drained meanwhile.
 		return min(free, capacity)
 	}
 	return 0

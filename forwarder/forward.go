@@ -196,7 +196,8 @@ func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch
 		return false
 	}
 	d.countUnrouted()
-	if c.countLookup(p); d.traced {
+	c.countLookup(p)
+	if d.traced {
 		d.traceRoutes(p)
 	}
 	accepted := l.needsNoReceiver(d)

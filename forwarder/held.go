@@ -77,7 +77,8 @@ func (l *inboundLink) dropHeld() {
 	all, isStuck := l.held.messages, l.source() != nil
 	l.held.messages = nil
 	for _, h := range all {
-		if isStuck = isStuck || h.why == heldForRoute; !isStuck && h.why < heldForRoute {
+		isStuck = isStuck || h.why == heldForRoute
+		if !isStuck && h.why < heldForRoute {
 			l.held.messages = append(l.held.messages, h)
 			continue
 		}

@@ -62,7 +62,8 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	if err := c.mayName(in); err != nil {
 		return err
 	}
-	if l.Context = in; in.kind == senderLink && !t.Dynamic {
+	l.Context = in
+	if in.kind == senderLink && !t.Dynamic {
 		in.asked, in.attachedAt = c.rememberAttach(l), c.n.table.Snapshot().Revision()
 	}
 	in.joinSession()

@@ -80,7 +80,8 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 	var worst *Copy
 	counted := 0
 	for c := range d.countedCopies {
-		if counted++; worst == nil || c.severity() > worst.severity() {
+		counted++
+		if worst == nil || c.severity() > worst.severity() {
 			worst = c
 		}
 		count[c.outcome.Kind]++

@@ -40,7 +40,8 @@ func (c *conn) answerFromHome(ours *engine.Answer) error {
 		return nil
 	}
 	var err error
-	if c.account, err = c.n.access.Load().accountOf(c.c.Engine.User(), &c.client); err != nil {
+	c.account, err = c.n.access.Load().accountOf(c.c.Engine.User(), &c.client)
+	if err != nil {
 		return &engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: err.Error()}
 	}
 	problem := c.passed.Answer(ours)

@@ -157,7 +157,8 @@ func (c *planCache) noteRouted(p *plan, m *Message) {
 		return
 	}
 	name, _ := m.lookupName()
-	if c.current = len(name) <= maxPlanName; !c.current {
+	c.current = len(name) <= maxPlanName
+	if !c.current {
 		name = nil
 	}
 	c.lastName = append(c.lastName[:0], name...)

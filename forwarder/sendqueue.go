@@ -130,7 +130,8 @@ func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 		if q.anonymous && q.peer.noRelay.Load() {
 			return q.takeByAddress(copies, back), nil
 		}
-		if q.used = true; q.isDrained() {
+		q.used = true
+		if q.isDrained() {
 			return q.hold(copies, back), nil
 		}
 		q.attach()

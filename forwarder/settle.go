@@ -152,7 +152,8 @@ func (d *delivery) endCopy(c *Copy) {
 	if t := c.extras().reader; t != nil && t.remove() {
 		d.conn.updateWindow(t.s.session)
 	}
-	switch d.releaseCopy(c.role); {
+	d.releaseCopy(c.role)
+	switch {
 	case d.counting == 0 && !d.answered:
 		d.finish()
 	case d.pending == 0:

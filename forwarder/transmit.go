@@ -78,7 +78,8 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	head, body := []byte(nil), m.Payload
 	mayChangeHeader := m.expiresAt != 0 || cp.extras().acquired
 	if isRemote || m.annotated || mayChangeHeader && cp.needsNewHeader(q.c.clock()) {
-		if body = m.Payload[m.scan.Bare:]; m.Format == 0 || id != "" || !isRemote { // Only a router can tell where the head of another format ends.
+		body = m.Payload[m.scan.Bare:]
+		if m.Format == 0 || id != "" || !isRemote { // Only a router can tell where the head of another format ends.
 			head = q.makeHead(cp)
 		}
 	}
@@ -159,7 +160,8 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 		cp.answerBy = (q.c.clock() + int64(q.n.options.FanOutTimeout)) &^ isSampled
 	}
 	if c := q.c; q.peer != nil {
-		if c.counters.sampler.skip--; c.counters.sampler.skip < 0 {
+		c.counters.sampler.skip--
+		if c.counters.sampler.skip < 0 {
 			c.sampleCopy(cp)
 		}
 	}

@@ -72,7 +72,8 @@ func addressIn(head []byte, isWhole bool) (to []byte, ok bool) {
 
 // addressOf returns the address of the delivery that p begins. It is valid until the next call.
 func (l *link) addressOf(p *part) (to []byte, ok bool) {
-	if to, ok = addressIn(p.payload, p.isLast()); ok || l.queue.isEmpty() {
+	to, ok = addressIn(p.payload, p.isLast())
+	if ok || l.queue.isEmpty() {
 		return to, ok
 	}
 	return addressIn(l.joinHead())
@@ -82,7 +83,8 @@ func (l *link) addressOf(p *part) (to []byte, ok bool) {
 func (l *link) joinHead() (head []byte, isWhole bool) {
 	isWhole = l.isClosing()
 	for _, x := range l.queue.parts[l.queue.head:] {
-		if head, isWhole = append(head, x.payload...), isWhole || x.isLast(); x.isLast() || len(head) > maxHead {
+		head, isWhole = append(head, x.payload...), isWhole || x.isLast()
+		if x.isLast() || len(head) > maxHead {
 			break
 		}
 	}
@@ -111,7 +113,8 @@ func (l *link) endForMessage(p *part) *farEnd {
 		p.d.discard(nil)
 		return nil
 	}
-	if c.followSoon(); c.isStale {
+	c.followSoon()
+	if c.isStale {
 		return nil
 	}
 	l.forgetTargets()
@@ -200,7 +203,8 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 		former.connect()
 		c.wakeAt(former.usedAt.Add(idleEnd))
 	}
-	if t.served, former.chosenBy, x.problemAt, x.wanted = former, c.view, time.Now(), ""; t.refusal == nil {
+	t.served, former.chosenBy, x.problemAt, x.wanted = former, c.view, time.Now(), ""
+	if t.refusal == nil {
 		x.wanted = wanted.destination.broker.Name
 	}
 	if former.link == nil {

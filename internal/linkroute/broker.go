@@ -154,7 +154,8 @@ func (c *Client) dialEach(hop *hopState, addresses []amqp.DialOptions, hasStandb
 		ctx, cancel := context.WithTimeout(c.ctx, timeout)
 		err = dial(ctx, o)
 		cancel()
-		if failure = err; err == nil || refusalOf(err) != nil || errors.Is(err, engine.ErrProtocolHeader) {
+		failure = err
+		if err == nil || refusalOf(err) != nil || errors.Is(err, engine.ErrProtocolHeader) {
 			failure = nil
 			break
 		}
@@ -180,7 +181,8 @@ func refusalOf(err error) *wire.Error {
 
 func (b *broker) failDial(err error) {
 	b.dialError = err
-	if b.failure = refusalOf(err); b.failure == nil {
+	b.failure = refusalOf(err)
+	if b.failure == nil {
 		b.failure, b.isUnreachable = newError(wire.CondDetachForced, "the broker cannot be reached"), true
 	}
 	b.noteRefusal(err)
@@ -342,7 +344,8 @@ func (b *broker) close(e *wire.Error) {
 		return
 	}
 	b.isClosing = true
-	if b.conn.Engine.Close(e); !b.hasServed || b.c.r.stopped.Err() != nil {
+	b.conn.Engine.Close(e)
+	if !b.hasServed || b.c.r.stopped.Err() != nil {
 		b.conn.CloseLocked(nil)
 	}
 }

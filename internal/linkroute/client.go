@@ -89,7 +89,8 @@ func (r *Router) NewClient(home string, host Host) *Client {
 		r: r, host: host, view: r.view(), meter: memory.Meter{Account: r.Memory},
 		temporary: map[string]*farEnd{}, transactions: map[uint64]*transaction{},
 	}
-	if c.home.name = home; home == "" {
+	c.home.name = home
+	if home == "" {
 		c.phase = open
 	}
 	c.ctx, c.cancel = context.WithCancel(r.stopped)

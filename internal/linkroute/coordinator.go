@@ -110,7 +110,8 @@ func (co *coordinator) handleDischarge(in *engine.InDelivery, control *wire.TxnC
 		return t.failure
 	}
 	t.owner = co // Artemis takes a discharge on any coordinator link of the connection.
-	if t.isDischarged, t.rollsBack = true, control.Fail; !in.Settled {
+	t.isDischarged, t.rollsBack = true, control.Fail
+	if !in.Settled {
 		t.discharge, in.Context = in, t
 	}
 	t.advance()
@@ -182,7 +183,8 @@ func (s *session) coordinatorAt(b *broker) *brokerCoordinator {
 		Coordinator: true, CoordinatorCapabilities: []wire.Symbol{wire.LocalTransactions},
 	}
 	var err error
-	if co.engine, err = bs.engine.AttachRelayed(a, co); err != nil {
+	co.engine, err = bs.engine.AttachRelayed(a, co)
+	if err != nil {
 		co.failure = errorOf(err)
 	}
 	bs.coordinator = co
@@ -202,7 +204,8 @@ func (co *brokerCoordinator) Resume() {
 	for co.isAttached && len(co.requests) > 0 && (co.engine.Credit() > 0 || co.engine.IsSending()) {
 		r := co.requests[0]
 		n, done := co.engine.SendPart(&r.out, &wire.Transfer{Tag: r.tag, HasTag: true, HasMessageFormat: true}, r.payload)
-		if r.payload = r.payload[n:]; !done {
+		r.payload = r.payload[n:]
+		if !done {
 			return
 		}
 		co.requests = slices.Delete(co.requests, 0, 1)
@@ -210,7 +213,8 @@ func (co *brokerCoordinator) Resume() {
 }
 
 func (co *brokerCoordinator) HandleAttach(a *wire.Attach) {
-	if co.isAttached = a.Coordinator; co.isAttached {
+	co.isAttached = a.Coordinator
+	if co.isAttached {
 		co.broker.hop.hasTransactions.Store(true)
 	}
 }
@@ -243,7 +247,8 @@ func (co *brokerCoordinator) Dropped(err error) {
 			b.c.closeFor(b.lossOf(b.conn.Engine.CloseError()))
 		}
 		if isInDoubt {
-			if t.discharge = nil; co.broker.c.farewell == nil {
+			t.discharge = nil
+			if co.broker.c.farewell == nil {
 				t.owner.engine.SendDetach(true, co.failure)
 			}
 		}

@@ -126,7 +126,8 @@ func (far *farEnd) HandleFlow(f *wire.Flow) {
 	switch l := far.link; {
 	case l == nil:
 	case far != l.far:
-		if l.pump(); far.engine.Draining() && l.isSender && l.queue.isEmpty() {
+		l.pump()
+		if far.engine.Draining() && l.isSender && l.queue.isEmpty() {
 			far.engine.FinishDrain(nil)
 		} else if f.Echo {
 			far.engine.SendFlow(nil)

@@ -57,7 +57,8 @@ func (d *delivery) stopWaiting() {
 
 // begin notes that the first bytes have been sent.
 func (d *delivery) begin(far *farEnd) {
-	if d.stopWaiting(); d.far == nil {
+	d.stopWaiting()
+	if d.far == nil {
 		d.setEnd(far)
 	}
 }
@@ -126,15 +127,18 @@ func (d *delivery) complete(isCut bool) {
 	if d.owedState != nil && !isCut {
 		d.tellSender(d.owedState, true)
 	}
-	if d.isComplete = true; d.isSettled {
+	d.isComplete = true
+	if d.isSettled {
 		d.out.SendState(nil, true)
 	}
 	if d.in == nil && d.outcome == wire.StateNone && !isCut {
 		d.outcome = wire.Accepted
 	}
 	txn, isSender := d.txn, d.link.isSender
-	if d.finishIfOver(); txn != nil && isSender {
-		if txn.unsent--; txn.isDischarged {
+	d.finishIfOver()
+	if txn != nil && isSender {
+		txn.unsent--
+		if txn.isDischarged {
 			txn.owner.s.c.noteProgress(txn)
 		}
 	}
@@ -163,7 +167,8 @@ func (d *delivery) finishIfOver() {
 	if d.trace != nil {
 		d.endTrace()
 	}
-	if *d = (delivery{}); len(c.free) < maxFree {
+	*d = (delivery{})
+	if len(c.free) < maxFree {
 		c.free = append(c.free, d)
 	}
 }
@@ -175,7 +180,8 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 	if isTransactional {
 		outcome = inner
 	}
-	if d.noteOutcome(outcome); settled && d.outcome == wire.StateNone {
+	d.noteOutcome(outcome)
+	if settled && d.outcome == wire.StateNone {
 		d.outcome = wire.Accepted
 	}
 	switch {
@@ -197,7 +203,8 @@ func (d *delivery) noteOutcome(state []byte) {
 		if kind != wire.Accepted || d.sentAt != 0 {
 			d.countOutcome(kind, state)
 		}
-		if d.outcome = kind; d.trace != nil {
+		d.outcome = kind
+		if d.trace != nil {
 			d.trace.noteOutcome(state)
 		}
 	}
@@ -205,7 +212,8 @@ func (d *delivery) noteOutcome(state []byte) {
 
 func (d *delivery) tellSender(state []byte, settled bool) {
 	if d.in != nil {
-		if d.in.SendState(state, settled); settled {
+		d.in.SendState(state, settled)
+		if settled {
 			d.in = nil
 		}
 	}

@@ -51,7 +51,8 @@ type subject struct {
 }
 
 func (n Naming) subjectOf(a *wire.Attach) (s subject) {
-	switch s.isSender = a.Role == wire.RoleSender; {
+	s.isSender = a.Role == wire.RoleSender
+	switch {
 	case s.isSender && a.Target != nil:
 		s.address, s.isDynamic = a.Target.Address, a.Target.Dynamic
 	case !s.isSender && a.Source != nil:
@@ -133,7 +134,8 @@ func (c *Client) routedChoiceFor(v *view, h *home, s *subject) (choice, *wire.Er
 	var problem *wire.Error
 	for i, d := range h.order {
 		d.address, d.kind, d.tier = s.name, s.kind, i
-		if problem = c.checkUsable(v, &d, s); problem == nil {
+		problem = c.checkUsable(v, &d, s)
+		if problem == nil {
 			ch.all = append(ch.all, d)
 		}
 	}
@@ -153,10 +155,12 @@ func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject) (ch choice, 
 			continue
 		}
 		d := destination{broker: c.r.Node.Broker(m.Hop), route: m.Route, isHome: isHome}
-		if d.key = d.broker.Key; !isHome {
+		d.key = d.broker.Key
+		if !isHome {
 			d.address, d.kind = cmp.Or(m.Hop.Name, s.name), s.kind
 		}
-		if problem = c.checkUsable(v, &d, s); problem == nil {
+		problem = c.checkUsable(v, &d, s)
+		if problem == nil {
 			ch.all, members = append(ch.all, d), append(members, m)
 		}
 	}
@@ -166,7 +170,8 @@ func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject) (ch choice, 
 	if len(members) > 1 && !pick.All(g) {
 		ch.rule = pick.New(g, members, c.r.Node.Counter(members[0].Route).Cursor())
 		for i := 1; i < len(members); i++ {
-			if ch.all[i].tier = i; ch.rule.SameTier(i-1, i) {
+			ch.all[i].tier = i
+			if ch.rule.SameTier(i-1, i) {
 				ch.all[i].tier = ch.all[i-1].tier
 			}
 		}
@@ -263,7 +268,8 @@ func (c *Client) homeIn(v *view, choose func(choice) []destination) home {
 	}
 	ch, problem := c.choiceOf(v, &g, nil)
 	h.isByContainer = ch.rule.ByKey()
-	if h.problem = problem; problem != nil {
+	h.problem = problem
+	if problem != nil {
 		return h
 	}
 	if _, stays := h.at.within(ch.all); stays {

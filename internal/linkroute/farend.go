@@ -70,7 +70,8 @@ func (far *farEnd) connect() {
 	b := far.keptBroker()
 	if b == nil {
 		var err *wire.Error
-		if b, err = c.brokerFor(&far.destination, far.tried < len(far.candidates)); err != nil {
+		b, err = c.brokerFor(&far.destination, far.tried < len(far.candidates))
+		if err != nil {
 			far.isDown = false
 			far.finish(err)
 			return
@@ -89,7 +90,8 @@ func (far *farEnd) connect() {
 func (far *farEnd) setPlacement(p placement) {
 	c := far.link.c
 	c.flushTallies()
-	if far.placement, far.counter = p, nil; p.route != nil {
+	far.placement, far.counter = p, nil
+	if p.route != nil {
 		far.counter = c.r.Node.Counter(p.route)
 	}
 }
@@ -119,7 +121,8 @@ func (far *farEnd) attach() {
 		return
 	}
 	var err error
-	if far.engine, err = far.session.engine.AttachRelayed(a, far); err != nil {
+	far.engine, err = far.session.engine.AttachRelayed(a, far)
+	if err != nil {
 		far.finish(errorOf(err))
 	} else if !l.isAnswered { // The client's flows follow its attach, as they would at the broker.
 		l.updateCredit()
@@ -288,7 +291,8 @@ func (far *farEnd) leaveBroker() {
 		if far.engine != nil && b.detaching[far.engine.Name()] == far {
 			delete(b.detaching, far.engine.Name())
 		}
-		if far.broker = nil; b.hop != nil {
+		far.broker = nil
+		if b.hop != nil {
 			b.hop.links.Add(-1)
 		}
 	}
@@ -327,7 +331,8 @@ func (far *farEnd) detach(closed bool, e *wire.Error) {
 	}
 	far.noteLeaving()
 	far.surveyDetach(closed)
-	if far.isDetaching = true; far.engine != nil && !far.engine.Gone() {
+	far.isDetaching = true
+	if far.engine != nil && !far.engine.Gone() {
 		if far.broker != nil {
 			far.broker.detaching[far.engine.Name()] = far
 		}

@@ -83,7 +83,8 @@ func (c *Client) Adopt(el *engine.Link, a *wire.Attach, attachedAt uint64) {
 
 func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attachedAt uint64) {
 	s := c.sessionOf(el.Session())
-	if c.links++; a.Coordinator {
+	c.links++
+	if a.Coordinator {
 		s.attachCoordinator(el, a)
 		return
 	}
@@ -152,7 +153,8 @@ func (l *link) handleAnswer(a *wire.Attach) {
 			l.filters = append(l.filters, fmt.Sprint(kv.Key))
 		}
 	}
-	if l.isAnswered = true; !l.engine.AnswerRelayed(a) {
+	l.isAnswered = true
+	if !l.engine.AnswerRelayed(a) {
 		l.fail(newError(wire.CondFrameSizeTooSmall, "the broker's answer to this attach is larger than the client's frames"))
 	}
 }
@@ -301,7 +303,8 @@ func (l *link) forget() {
 	l.clearQueue()
 	l.cancelMove()
 	for _, far := range slices.Clone(l.ends) {
-		if far.disown(); far.engine == nil {
+		far.disown()
+		if far.engine == nil {
 			far.leaveBroker()
 		}
 	}

@@ -71,7 +71,8 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		nc, failure := c.logInAt(d.broker.Name, addresses, hasStandby)
 		c.conn.Lock()
 		tried = d.broker.Name
-		switch err = failure; {
+		err = failure
+		switch {
 		case err == nil:
 			addresses[0].LoggedIn = nc
 			c.login.early, c.login.earlyKey = addresses[:1], d.key
@@ -95,7 +96,8 @@ func (r *Router) countLogin(who amqp.Credentials, by int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.logins[who] + by
-	if r.logins[who] = n; n == 0 {
+	r.logins[who] = n
+	if n == 0 {
 		delete(r.logins, who)
 	}
 	return n

@@ -84,7 +84,8 @@ func (c *Client) followSoon() {
 
 // follow starts and ends moves by the current table.
 func (c *Client) follow() {
-	if c.followSoon(); !c.isStale && (c.home.name == "" || c.home.order != nil || c.home.problem != nil) {
+	c.followSoon()
+	if !c.isStale && (c.home.name == "" || c.home.order != nil || c.home.problem != nil) {
 		return
 	}
 	for _, s := range c.sessions.All {
@@ -137,7 +138,8 @@ func (l *link) follow() {
 	if stays {
 		l.far.setPlacement(p)
 	}
-	if m.isRenewal = (stays || err != nil) && l.needsRenewal(); stays && !m.isRenewal {
+	m.isRenewal = (stays || err != nil) && l.needsRenewal()
+	if stays && !m.isRenewal {
 		l.cancelMove()
 		return
 	}
@@ -153,7 +155,8 @@ func (l *link) follow() {
 		}
 		l.dropNext()
 	}
-	if m.to = ""; err != nil {
+	m.to = ""
+	if err != nil {
 		l.noteRefusal(err, nil)
 		return
 	}
@@ -241,7 +244,8 @@ func (l *link) refuseNext(e *wire.Error) {
 }
 
 func (l *link) handleMoveRefused(next *farEnd) {
-	if l.next, l.move.coordinator, l.move.to = nil, nil, next.destination.broker.Name; next.failure != nil {
+	l.next, l.move.coordinator, l.move.to = nil, nil, next.destination.broker.Name
+	if next.failure != nil {
 		l.noteRefusal(next.failure, next.detail)
 	}
 }
@@ -444,8 +448,10 @@ func (l *link) switchOver() {
 	l.leaveOutdated(old)
 	l.surveyArrival()
 	l.c.r.Log.Log(l.c.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
-	if l.owedFlow, l.move.coordinator = nil, nil; l.isSender {
-		if old.abandon(); len(l.left) > 0 {
+	l.owedFlow, l.move.coordinator = nil, nil
+	if l.isSender {
+		old.abandon()
+		if len(l.left) > 0 {
 			l.s.move.sendersRetireBy = time.Now().Add(retireTimeout)
 		}
 		return

@@ -88,7 +88,8 @@ func (q *queue) pop() {
 	p.from.add(-p.size)
 	*p = part{}
 	q.popped++
-	switch q.head++; {
+	q.head++
+	switch {
 	case q.isEmpty(): // An idle link holds no memory.
 		q.parts, q.head, q.chunk = nil, 0, nil
 	case q.head > len(q.parts)/2:

@@ -156,7 +156,8 @@ func (c *Client) flushTallies() {
 	}
 	at := time.Now()
 	for _, far := range c.tallied {
-		if far.tally.LastUsed = at; far.counter != nil {
+		far.tally.LastUsed = at
+		if far.counter != nil {
 			far.counter.Add(far.tally)
 			far.hop.messages.Add(far.tally.Copied)
 			far.counts().messages.Add(far.tally.Copied)

@@ -131,7 +131,8 @@ func (l *link) mayCarry(p *part, far *farEnd) bool {
 	var head inframe.Head
 	if far.checks.limit.IsSet() {
 		var isKnown bool
-		if head, isKnown = l.headOf(p); !isKnown {
+		head, isKnown = l.headOf(p)
+		if !isKnown {
 			return false
 		}
 	}

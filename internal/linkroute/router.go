@@ -196,7 +196,8 @@ func (r *Router) useHop(name string) *hopState {
 func (r *Router) releaseHop(h *hopState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if h.users--; h.users == 0 && len(r.hops) > maxUnusedHops {
+	h.users--
+	if h.users == 0 && len(r.hops) > maxUnusedHops {
 		delete(r.hops, h.name)
 	}
 }

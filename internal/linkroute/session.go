@@ -77,7 +77,8 @@ func (s *session) handleEnd(e *wire.Error) {
 
 // handleEnd ends the client's session if the broker has ended one that a link depends on.
 func (bs *brokerSession) handleEnd(e *wire.Error) {
-	if bs.endError = withoutHost(e); bs.s.isEnding() || !bs.broker.conn.Engine.IsOpen() {
+	bs.endError = withoutHost(e)
+	if bs.s.isEnding() || !bs.broker.conn.Engine.IsOpen() {
 		return
 	}
 	for far := range bs.broker.ends.All {
@@ -163,7 +164,8 @@ func (s *session) advanceEnd() bool {
 			isOver = isOver && (bs.engine.IsOver() || !bs.broker.hasServed)
 		}
 	}
-	if isOver = isOver || isLate; isOver {
+	isOver = isOver || isLate
+	if isOver {
 		c.sessions.Delete(s.engine)
 	}
 	return isOver

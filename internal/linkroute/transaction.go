@@ -74,7 +74,8 @@ func (t *transaction) touch(far *farEnd) bool {
 	}
 	t.noteUsage(far)
 	if l := far.link; l != nil {
-		if l.isTransacted = true; !slices.Contains(t.sessions, l.s) {
+		l.isTransacted = true
+		if !slices.Contains(t.sessions, l.s) {
 			t.sessions = append(t.sessions, l.s)
 			l.s.transactions++
 		}
@@ -106,7 +107,8 @@ func (t *transaction) declareAt(b *broker) {
 
 // handleAnswer takes the broker's outcome of a declare or a discharge.
 func (t *transaction) handleAnswer(state []byte) {
-	if t.isAsking = false; t.brokerID != nil {
+	t.isAsking = false
+	if t.brokerID != nil {
 		t.finish(state)
 		return
 	}
@@ -154,7 +156,8 @@ func (t *transaction) passWaiting() {
 	waiting := t.waiting
 	t.waiting = nil
 	for _, d := range waiting {
-		if d.link.heldStates--; t.failure != nil {
+		d.link.heldStates--
+		if t.failure != nil {
 			t.strays = append(t.strays, d)
 			continue
 		}
@@ -171,7 +174,8 @@ func (t *transaction) advance() {
 	if !t.isDischarged || t.isOver || t.isAsking || hasWorkLeft {
 		return
 	}
-	if t.passWaiting(); t.brokerID == nil || t.at.failure != nil {
+	t.passWaiting()
+	if t.brokerID == nil || t.at.failure != nil {
 		t.finish([]byte(wire.EncodedAccepted))
 		return
 	}
@@ -265,11 +269,13 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 		return
 	}
 	t := d.link.c.findTransaction(id)
-	if d.txn = t; t.touch(d.far) && len(t.waiting) == 0 {
+	d.txn = t
+	if t.touch(d.far) && len(t.waiting) == 0 {
 		d.tellSender(d.stateWithID(state, t.brokerID), settled)
 		return
 	}
-	switch d.held = (&heldState{bytes.Clone(state), settled}); {
+	d.held = (&heldState{bytes.Clone(state), settled})
+	switch {
 	case t.isOver:
 		d.giveBack()
 	case t.failure != nil:

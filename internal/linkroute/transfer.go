@@ -72,7 +72,8 @@ func (l *link) pass(p *part) bool {
 	d, to, far := p.d, l.engine, p.d.far
 	l.queue.waitsIn = nil
 	if l.isSender && d.isWaiting {
-		if far = l.chooseEnd(p); far == nil && !d.isDiscarded {
+		far = l.chooseEnd(p)
+		if far == nil && !d.isDiscarded {
 			return false
 		}
 	}
@@ -93,7 +94,8 @@ func (l *link) pass(p *part) bool {
 		}
 		n, done := to.SendPart(&d.out, t, p.payload)
 		t.State = state // The part may have to wait, and the other state is in Client.scratch.
-		if p.payload = p.payload[n:]; d.isWaiting && (n > 0 || done) {
+		p.payload = p.payload[n:]
+		if d.isWaiting && (n > 0 || done) {
 			d.begin(far)
 		}
 		if !done {
@@ -162,7 +164,8 @@ func (l *link) pump() {
 	}
 	l.queue.isPumping = true
 	for again := true; again; again = l.queue.pumpAgain {
-		if l.queue.pumpAgain = false; l.hasNoReceiver() {
+		l.queue.pumpAgain = false
+		if l.hasNoReceiver() {
 			l.clearQueue()
 		}
 		for !l.queue.isEmpty() && l.pass(&l.queue.parts[l.queue.head]) {
