@@ -170,7 +170,8 @@ func (d *delivery) copyToTarget(gi, ti int32, b *batch, at int64) {
 	d.addCopy(gi, ti, at)
 }
 
-// copyTo returns the copy that goes to an outlet, or nil. It skips an optional copy that has ended released.
+// copyTo returns the copy that goes to an outlet, or nil. It skips an optional copy that has ended
+// released.
 func (d *delivery) copyTo(o Outlet) *Copy {
 	if o == nil {
 		return nil

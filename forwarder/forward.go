@@ -26,8 +26,8 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 	l.route(d, &c.reader.batch)
 }
 
-// route decides what becomes of a message that is new or was held: it gets copies, is held, or fails. It
-// reports whether it added copies to b. The caller holds the lock.
+// route decides what becomes of a message that is new or was held: it gets copies, is held, or
+// fails. It reports whether it added copies to b. The caller holds the lock.
 func (l *inboundLink) route(d *delivery, b *batch) bool {
 	c := l.c
 	if l.owner != nil && !l.owner.admit(d) {
@@ -73,12 +73,13 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	return false
 }
 
-// mayHold reports whether a message can wait in the link's held list. A source's stream cannot: it would
-// block its session, and so the outcomes that the messages before it wait for.
+// mayHold reports whether a message can wait in the link's held list. A source's stream cannot: it
+// would block its session, and so the outcomes that the messages before it wait for.
 func (l *inboundLink) mayHold(d *delivery) bool { return d.stream == nil || l.kind != sourceLink }
 
 // screen makes the checks that need no lookup, by the kind of link, and reports whether the message
-// goes on. If it does not, it has its outcome. Every message passes here first, so its trace begins here.
+// goes on. If it does not, it has its outcome. Every message passes here first, so its trace begins
+// here.
 func (l *inboundLink) screen(d *delivery) bool {
 	if l.kind == memberLink {
 		return d.annotated || l.screenFromMember(d) // A deferred stream comes here twice.
@@ -180,8 +181,8 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	return false
 }
 
-// endWithoutReceiver ends a message that no required receiver would get, and that does not wait for one.
-// It reports whether it added copies for taps to b.
+// endWithoutReceiver ends a message that no required receiver would get, and that does not wait for
+// one. It reports whether it added copies for taps to b.
 func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	if l.hasTarget && !l.isRouted(p) && p.declined == 0 && !l.needsNoReceiver(d) {
 		l.limitCredit()

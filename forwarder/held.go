@@ -25,8 +25,8 @@ type heldMessage struct {
 	why holdReason
 	due int64 // when it is routed again; for heldForEdit, the value of conn.editsDone
 
-	// plan is that of an attempt that failed, or nil. The message is due early once the plan is invalid,
-	// or without one, once the table changes.
+	// plan is that of an attempt that failed, or nil. The message is due early once the plan is
+	// invalid, or without one, once the table changes.
 	plan *plan
 }
 
@@ -62,8 +62,8 @@ func (l *inboundLink) unhold(d *delivery) {
 	l.held.messages = slices.DeleteFunc(l.held.messages, func(h heldMessage) bool { return h.d == d })
 }
 
-// wouldOvertake reports whether a message that was just looked up has to wait behind held ones. Those may
-// be on their way in another batch than b, or have been looked up in an older table.
+// wouldOvertake reports whether a message that was just looked up has to wait behind held ones.
+// Those may be on their way in another batch than b, or have been looked up in an older table.
 func (l *inboundLink) wouldOvertake(b *batch) bool {
 	x := &l.held
 	areInOtherBatch := x.resuming && b == &l.c.reader.batch
@@ -71,8 +71,8 @@ func (l *inboundLink) wouldOvertake(b *batch) bool {
 	return x.blocks || areInOtherBatch || areOfOlderTable
 }
 
-// dropHeld ends the held messages of a link that is gone; their sender was not told that they were taken.
-// Those that only wait for their turn go on, as they would have without that wait.
+// dropHeld ends the held messages of a link that is gone; their sender was not told that they were
+// taken. Those that only wait for their turn go on, as they would have without that wait.
 func (l *inboundLink) dropHeld() {
 	all, isStuck := l.held.messages, l.source() != nil
 	l.held.messages = nil

@@ -118,7 +118,8 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 	c.forward(l, d)
 }
 
-// scanHead finds the sections of a message, and reports whether it could. If not, the message has failed.
+// scanHead finds the sections of a message, and reports whether it could. If not, the message has
+// failed.
 func (c *conn) scanHead(d *delivery) bool {
 	if d.Format != 0 {
 		d.scanOpaque(c.peerID != "")

@@ -132,7 +132,8 @@ func (d *delivery) countedCopies(yield func(*Copy) bool) {
 	}
 }
 
-// hasLoopInDoubt reports whether a copy that is left out as a loop may have been delivered by an earlier attempt.
+// hasLoopInDoubt reports whether a copy that is left out as a loop may have been delivered by an
+// earlier attempt.
 func (d *delivery) hasLoopInDoubt() bool {
 	for i := range d.copies {
 		if c := &d.copies[i]; c.counts() && c.cause == cause.LoopAhead && c.inDoubt {

@@ -15,9 +15,9 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// The package linkroute passes links to brokers. A client's conn is the engine.Claimer that gives it those
-// links, and the linkroute.Host that answers its questions. A link that the node has served is handed over
-// when the table comes to claim it. The way back leads through DialSelf.
+// The package linkroute passes links to brokers. A client's conn is the engine.Claimer that gives
+// it those links, and the linkroute.Host that answers its questions. A link that the node has
+// served is handed over when the table comes to claim it. The way back leads through DialSelf.
 
 // setHome prepares the connection of a listener that has a home, before it is served.
 func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
@@ -65,13 +65,14 @@ func (c *conn) naming() linkroute.Naming {
 	return linkroute.Naming{Home: c.home()}
 }
 
-// mayPassLinks reports whether any link of the connection could be passed. It is all that a message costs
-// while there is neither a home nor a link route.
+// mayPassLinks reports whether any link of the connection could be passed. It is all that a message
+// costs while there is neither a home nor a link route.
 func (c *conn) mayPassLinks() bool {
 	return (c.passed != nil || c.n.table.Snapshot().HasLinkRoutes()) && c.member == nil
 }
 
-// passing returns the connection's part in linkroute, which a listener without a home makes when it is needed.
+// passing returns the connection's part in linkroute, which a listener without a home makes when it
+// is needed.
 func (c *conn) passing() *linkroute.Client {
 	if c.passed == nil {
 		c.passed = c.n.links.NewClient("", c)
@@ -97,7 +98,8 @@ func (c *conn) ClaimLink(l *engine.Link) bool {
 	return true
 }
 
-// ClaimTransfer hands a sender over before a message that is to be passed, or that belongs to a transaction.
+// ClaimTransfer hands a sender over before a message that is to be passed, or that belongs to a
+// transaction.
 func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 	if !c.mayPassLinks() {
 		return
@@ -118,8 +120,9 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 	}
 }
 
-// askedAttach is what a hand-over needs of a link's attach: all but the name and the address, encoded. Most links
-// share theirs with many others. A link that has the zero value is never handed over.
+// askedAttach is what a hand-over needs of a link's attach: all but the name and the address,
+// encoded. Most links share theirs with many others. A link that has the zero value is never handed
+// over.
 type askedAttach = unique.Handle[string]
 
 func (c *conn) rememberAttach(l *engine.Link) (none askedAttach) {
@@ -160,7 +163,8 @@ func recallAttach(l *engine.Link) *wire.Attach {
 	return nil
 }
 
-// passToBroker gives the link to linkroute. The messages that have arrived are routed and answered as before.
+// passToBroker gives the link to linkroute. The messages that have arrived are routed and answered
+// as before.
 func (l *inboundLink) passToBroker() {
 	c, el := l.c, l.l
 	c.links--
@@ -179,8 +183,8 @@ func (r *receiver) passToBroker() {
 	c.passing().Adopt(el, recallAttach(el), 0)
 }
 
-// eachClaimed calls f for the links that the node serves although claims says that they are passed. The caller
-// holds the lock.
+// eachClaimed calls f for the links that the node serves although claims says that they are passed.
+// The caller holds the lock.
 func (c *conn) eachClaimed(claims func(linkroute.Naming, *wire.Attach) bool, f func(*engine.Link)) {
 	c.c.Engine.Links(func(l *engine.Link) {
 		if a := recallAttach(l); a != nil && claims(c.naming(), a) {
@@ -236,8 +240,8 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 	return p
 }
 
-// mayUseLinkRoute reports whether a client's message that is not passed may take a link route. It would go with
-// the hop's own login, so the client needs the rights of a link that does.
+// mayUseLinkRoute reports whether a client's message that is not passed may take a link route. It
+// would go with the hop's own login, so the client needs the rights of a link that does.
 func (c *conn) mayUseLinkRoute(table *routetable.Snapshot, address string) bool {
 	if !table.HasLinkRoutes() {
 		return true

@@ -97,9 +97,9 @@ func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 	return p
 }
 
-// planOfAddress returns a plan that is invalid if the routes of a pulled message have changed since its
-// attempt began. A plan for many addresses stays valid when one of them gets a route of its own. The caller
-// holds the lock.
+// planOfAddress returns a plan that is invalid if the routes of a pulled message have changed since
+// its attempt began. A plan for many addresses stays valid when one of them gets a route of its
+// own. The caller holds the lock.
 func (d *delivery) planOfAddress() *plan {
 	if d.plan == nil || !d.plan.anyName {
 		return d.plan
@@ -167,7 +167,8 @@ func (c *planCache) noteRouted(p *plan, m *Message) {
 	}
 }
 
-// repeatsLast reports whether a message has the address of the last one, whose plan has tested no property.
+// repeatsLast reports whether a message has the address of the last one, whose plan has tested no
+// property.
 func (c *planCache) repeatsLast(to []byte) bool {
 	return !c.last.tested && c.current && string(to) == string(c.lastName)
 }
@@ -223,7 +224,8 @@ func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
 	return p.generation.Load() == s.Generation() || p.hasSameRoutes(n, s)
 }
 
-// hasSameRoutes is isValid without regard to the send queues of dialled hops, which may have been replaced.
+// hasSameRoutes is isValid without regard to the send queues of dialled hops, which may have been
+// replaced.
 func (p *plan) hasSameRoutes(n *Node, s *routetable.Snapshot) bool {
 	known := p.generation.Load()
 	if known == s.Generation() {
@@ -256,7 +258,8 @@ type planDeps struct {
 	volatile bool         // the plan is valid for one generation of the table only
 }
 
-// add records that a name was looked up. A plan with too many names, or a very long one, becomes volatile.
+// add records that a name was looked up. A plan with too many names, or a very long one, becomes
+// volatile.
 func (d *planDeps) add(name string) {
 	switch {
 	case d.volatile || slices.Contains(d.names, name):

@@ -32,8 +32,8 @@ func (q *sendQueue) sendWaiting() {
 	q.publishCapacity()
 }
 
-// prefetchWaiting asks for the memory of the next copies, which another processor may have queued. Each step
-// follows a pointer that an earlier call has asked for.
+// prefetchWaiting asks for the memory of the next copies, which another processor may have queued.
+// Each step follows a pointer that an earlier call has asked for.
 func (q *sendQueue) prefetchWaiting() {
 	if q.waiting.n > 6 {
 		prefetch.Start(q.waiting.at(6))
@@ -87,7 +87,8 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		q.finish(cp, cause.TooLarge, nil)
 		return true
 	}
-	// Only an outcome shows that a broker refuses an expired token. Artemis drops pre-settled messages then.
+	// Only an outcome shows that a broker refuses an expired token. Artemis drops pre-settled
+	// messages then.
 	settled := m.wantsNoOutcome() && !(q.peer != nil && q.c.c.Token().HasExpired())
 	switch l.SenderMode() {
 	case engine.SenderSettled:
@@ -167,8 +168,8 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 	}
 }
 
-// makeHead returns the head of a copy that the link can send now. Its memory is used again, unless the first
-// frame may not take all of it.
+// makeHead returns the head of a copy that the link can send now. Its memory is used again, unless
+// the first frame may not take all of it.
 func (q *sendQueue) makeHead(cp *Copy) []byte {
 	c := q.c
 	c.head = q.appendHead(c.head[:0], cp, c.clock())

@@ -9,8 +9,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// The far end of an anonymous sender is where unclaimed links go, and gives it its credit. A message whose
-// address leads elsewhere goes on another far end, which is attached for that address.
+// The far end of an anonymous sender is where unclaimed links go, and gives it its credit. A
+// message whose address leads elsewhere goes on another far end, which is attached for that
+// address.
 
 const (
 	maxTargets   = 4096             // addresses whose way a link remembers
@@ -54,12 +55,14 @@ func (t *target) isOutdated() bool {
 	return t.foundAt.IsZero() || t.far != nil && t.far.isSpent()
 }
 
-// isSpent reports whether a far end is being detached, or was refused so long ago that another try is due.
+// isSpent reports whether a far end is being detached, or was refused so long ago that another try
+// is due.
 func (far *farEnd) isSpent() bool {
 	return far.isDetaching || far.link == nil && time.Since(far.failedAt) >= retryTarget
 }
 
-// addressIn returns the address of a message that begins with head. ok is false if more of it is needed.
+// addressIn returns the address of a message that begins with head. ok is false if more of it is
+// needed.
 func addressIn(head []byte, isWhole bool) (to []byte, ok bool) {
 	var s wire.Sections
 	err := wire.ScanHead(head, &s)
@@ -101,8 +104,8 @@ func (l *link) isAborted(p *part) bool {
 	return p.transfer.Aborted
 }
 
-// endForMessage returns the far end for the message that p begins. It returns nil if the message has to wait,
-// or if it has rejected it.
+// endForMessage returns the far end for the message that p begins. It returns nil if the message
+// has to wait, or if it has rejected it.
 func (l *link) endForMessage(p *part) *farEnd {
 	c, x := l.c, &l.anonymous
 	address, ok := l.addressOf(p)
@@ -166,9 +169,9 @@ func (l *link) endForMessage(p *part) *farEnd {
 	return far
 }
 
-// fallBack returns the far end at the broker that an address has led to so far, if that is to take its next message.
-// It is, as for a link that moves, while the new broker refuses or is slow to answer, and until the transaction
-// that has begun meanwhile is over.
+// fallBack returns the far end at the broker that an address has led to so far, if that is to take
+// its next message. It is, as for a link that moves, while the new broker refuses or is slow to
+// answer, and until the transaction that has begun meanwhile is over.
 func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire.Error) *farEnd {
 	c, x, former := l.c, &l.anonymous, t.served
 	isUnavailable := refusal != nil || !wanted.isAttached
@@ -213,8 +216,8 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 	return former
 }
 
-// forgetTargets follows a new table. The ways to brokers change with the link's session. The others cannot wait
-// for that, since the old message routes and the reasons for old refusals are gone.
+// forgetTargets follows a new table. The ways to brokers change with the link's session. The others
+// cannot wait for that, since the old message routes and the reasons for old refusals are gone.
 func (l *link) forgetTargets() {
 	switch x := &l.anonymous; {
 	case x.view == l.c.view:
@@ -235,8 +238,8 @@ func (x *anonymousRoutes) outdate(which func(*target) bool) {
 	}
 }
 
-// viewFor returns the table that leads an address. While the link's session has yet to follow the current one, that
-// is the session's, if it leads to a broker that the client has.
+// viewFor returns the table that leads an address. While the link's session has yet to follow the
+// current one, that is the session's, if it leads to a broker that the client has.
 func (l *link) viewFor(address string) *view {
 	c, v := l.c, l.anonymous.view
 	if v == c.view {
@@ -291,8 +294,8 @@ func (l *link) isOther(far *farEnd) bool {
 	return far != l.far && far != l.next && far != l.retiring && !far.isStandby()
 }
 
-// detachIdleEnds detaches the far ends that an anonymous sender has not used lately, or that the table no
-// longer leads to.
+// detachIdleEnds detaches the far ends that an anonymous sender has not used lately, or that the
+// table no longer leads to.
 func (l *link) detachIdleEnds() {
 	l.forgetTargets()
 	isCrowded := len(l.ends) >= maxOtherEnds
@@ -321,8 +324,8 @@ func (l *link) detachIdleEnds() {
 	}
 }
 
-// ClaimsMessage reports whether the table passes a message that begins with head, on an anonymous link which
-// the node serves.
+// ClaimsMessage reports whether the table passes a message that begins with head, on an anonymous
+// link which the node serves.
 func (c *Client) ClaimsMessage(head []byte, isWhole bool) bool {
 	address, ok := addressIn(head, isWhole)
 	if !ok {

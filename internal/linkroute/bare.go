@@ -17,8 +17,8 @@ import (
 
 var errUnreachable = errors.New("cannot be reached")
 
-// DialHome opens a socket to a broker of a home. key stands for the container id in a group that is balanced
-// by hash. The hop counts the socket among its connections until ctx ends.
+// DialHome opens a socket to a broker of a home. key stands for the container id in a group that is
+// balanced by hash. The hop counts the socket among its connections until ctx ends.
 func (r *Router) DialHome(ctx context.Context, home, key string) (_ net.Conn, hop string, err error) {
 	v := r.view()
 	g, _ := v.LookupLink(home, false)
@@ -83,8 +83,8 @@ func (r *Router) dialSocket(ctx context.Context, b *Broker, hasStandby bool) (nc
 	return nc, nil
 }
 
-// socketAddresses returns those addresses of a broker to which other protocols may be relayed. The error
-// says why there are none.
+// socketAddresses returns those addresses of a broker to which other protocols may be relayed. The
+// error says why there are none.
 func socketAddresses(b *Broker) (usable []amqp.DialOptions, err error) {
 	if !b.ClientLogin {
 		return nil, fmt.Errorf("the hop %s lacks login: client: set that in its entry in hops, and reload", b.Name)
@@ -106,7 +106,8 @@ func socketAddresses(b *Broker) (usable []amqp.DialOptions, err error) {
 	return usable, nil
 }
 
-// CheckOtherProtocols returns, for each broker of a home in a table that cannot be given other protocols, why not.
+// CheckOtherProtocols returns, for each broker of a home in a table that cannot be given other
+// protocols, why not.
 func (r *Router) CheckOtherProtocols(table *routetable.Snapshot, home string) (problems []error) {
 	g, _ := table.LookupLink(home, false)
 	for _, m := range g.Matches {

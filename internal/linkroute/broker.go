@@ -47,7 +47,8 @@ type broker struct {
 // maxBrokers bounds the connections of one client.
 const maxBrokers = 64
 
-// brokerFor returns the client's connection to a destination for a new session, and dials it if necessary.
+// brokerFor returns the client's connection to a destination for a new session, and dials it if
+// necessary.
 func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Error) {
 	var previous, outdated *broker
 	for _, b := range c.brokers {
@@ -140,10 +141,12 @@ func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 	}
 }
 
-// hurriedDial is the time for a dial if there is another address to try. RabbitMQ takes 3 s to refuse a login.
+// hurriedDial is the time for a dial if there is another address to try. RabbitMQ takes 3 s to
+// refuse a login.
 const hurriedDial = 4 * time.Second
 
-// dialEach calls dial for each address until a broker has answered. hop may be nil. The caller holds no lock.
+// dialEach calls dial for each address until a broker has answered. hop may be nil. The caller
+// holds no lock.
 func (c *Client) dialEach(hop *hopState, addresses []amqp.DialOptions, hasStandby bool, dial func(context.Context, amqp.DialOptions) error) (err error) {
 	timeout := amqp.HandshakeTimeout
 	if hasStandby || len(addresses) > 1 {
@@ -215,8 +218,8 @@ func (b *broker) noteAnswer() {
 	b.hasAnswered = true
 }
 
-// mayBeSkipped reports whether the next route of a group is tried after the connection has failed. It is
-// not if the client's id is in use there, or two JMS clients with one id would both get in.
+// mayBeSkipped reports whether the next route of a group is tried after the connection has failed.
+// It is not if the client's id is in use there, or two JMS clients with one id would both get in.
 func (b *broker) mayBeSkipped() bool {
 	field, _ := b.failure.Info.Get("invalid-field")
 	return b.isUnreachable || b.hasRefusedOpen && fmt.Sprint(field) != "container-id"
@@ -238,7 +241,8 @@ func (b *broker) Opened() {
 	}
 }
 
-// Closed closes the client's connection too if it depends on this one, so that its own reconnect logic runs.
+// Closed closes the client's connection too if it depends on this one, so that its own reconnect
+// logic runs.
 func (b *broker) Closed(err error) {
 	if b.conn == nil { // The attempt has failed, and dial goes on.
 		return
@@ -272,8 +276,8 @@ func (b *broker) lossOf(err error) *wire.Error {
 	return cmp.Or(refusal, newError(wire.CondConnectionForced, "the connection to the broker is lost"))
 }
 
-// isEnding reports whether the connection takes no more far ends. One that has failed has its old ones until
-// remove has told them all.
+// isEnding reports whether the connection takes no more far ends. One that has failed has its old
+// ones until remove has told them all.
 func (b *broker) isEnding() bool { return b.isClosing || b.failure != nil }
 
 // isVital reports whether the client has anything at the broker.
@@ -312,7 +316,8 @@ func (b *broker) remove(cause error) {
 	b.renewal.replaces = nil
 }
 
-// lingerUnused is how long a connection without links is kept. Some clients attach a sender for each message.
+// lingerUnused is how long a connection without links is kept. Some clients attach a sender for
+// each message.
 const lingerUnused = time.Second
 
 func (c *Client) closeUnusedBrokers() {
@@ -337,8 +342,8 @@ func (c *Client) closeUnusedBrokers() {
 	}
 }
 
-// close closes the connection behind what has been written. A broker that may have messages to read has no deadline
-// for its answer but the idle timeout, until the router shuts down.
+// close closes the connection behind what has been written. A broker that may have messages to read
+// has no deadline for its answer but the idle timeout, until the router shuts down.
 func (b *broker) close(e *wire.Error) {
 	if b.conn == nil {
 		return
@@ -350,8 +355,8 @@ func (b *broker) close(e *wire.Error) {
 	}
 }
 
-// abort ends the connection without a close frame, once the socket has all output. Brokers treat unsettled deliveries
-// differently then.
+// abort ends the connection without a close frame, once the socket has all output. Brokers treat
+// unsettled deliveries differently then.
 func (b *broker) abort(cause error) {
 	if b.conn == nil {
 		return

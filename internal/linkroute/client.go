@@ -21,7 +21,8 @@ type Host interface {
 	// Account returns what the router lets the client do, and whether it is a local ANONYMOUS client.
 	Account() (_ *admin.Account, isLocal bool)
 
-	// DialSelf returns a connection to the node's message routes, on which the client has its own rights.
+	// DialSelf returns a connection to the node's message routes, on which the client has its own
+	// rights.
 	DialSelf() (net.Conn, error)
 }
 
@@ -82,8 +83,8 @@ type Client struct {
 	timerAt  time.Time // zero if the timer is not set
 }
 
-// NewClient returns the client of a connection. home is the listener's, or empty. With a home the connection
-// must not be served yet, and its engine must call Answer. Without, it must be open.
+// NewClient returns the client of a connection. home is the listener's, or empty. With a home the
+// connection must not be served yet, and its engine must call Answer. Without, it must be open.
 func (r *Router) NewClient(home string, host Host) *Client {
 	c := &Client{
 		r: r, host: host, view: r.view(), meter: memory.Meter{Account: r.Memory},
@@ -123,8 +124,8 @@ func (c *Client) allLinks() iter.Seq[*link] {
 	}
 }
 
-// Flush takes the steps that have become possible, and writes to the client and the brokers. It is called
-// before each release of the lock.
+// Flush takes the steps that have become possible, and writes to the client and the brokers. It is
+// called before each release of the lock.
 func (c *Client) Flush() {
 	for again := true; again; { // A write makes space for frames that wait.
 		c.advance()
@@ -175,7 +176,8 @@ func (c *Client) advance() {
 	}
 }
 
-// closeWhenSent closes the connection with its farewell, once the client has what the brokers have sent.
+// closeWhenSent closes the connection with its farewell, once the client has what the brokers have
+// sent.
 func (c *Client) closeWhenSent() {
 	if c.toClient.queued > 0 {
 		c.wakeAt(c.closeBy)
@@ -222,9 +224,10 @@ func (c *Client) wake() {
 	})
 }
 
-// Defer has f called once the brokers have seen the end of the client's sessions, or of its connection. A
-// client that has its answer may count on that: its messages are back in their queues, and its container id is
-// free. Defer returns false, and does not call f, if there is nothing to wait for.
+// Defer has f called once the brokers have seen the end of the client's sessions, or of its
+// connection. A client that has its answer may count on that: its messages are back in their
+// queues, and its container id is free. Defer returns false, and does not call f, if there is
+// nothing to wait for.
 func (c *Client) Defer(f func()) bool {
 	if c.phase == open && !c.conn.Engine.IsOpen() {
 		c.beginClosing()
@@ -261,8 +264,9 @@ func (c *Client) unlist() {
 // windDown bounds the waits at an end that cannot last as long as the peer takes.
 const windDown = 5 * time.Second
 
-// isOverdue reports whether an end has waited too long for a broker. Only a shutdown gives it a deadline, which is
-// stored in at. Otherwise it waits while the broker's connection lasts, as bytes in a socket would.
+// isOverdue reports whether an end has waited too long for a broker. Only a shutdown gives it a
+// deadline, which is stored in at. Otherwise it waits while the broker's connection lasts, as bytes
+// in a socket would.
 func (c *Client) isOverdue(at *time.Time) bool {
 	if c.r.stopped.Err() == nil {
 		return false

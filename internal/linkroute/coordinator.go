@@ -26,7 +26,8 @@ func (noEvents) Resume()                                                   {}
 func (noEvents) InDropped(*engine.InDelivery)                              {}
 func (noEvents) OutDropped(*engine.OutDelivery)                            {}
 
-// coordinator is a link on which the client declares and discharges transactions. The router answers it.
+// coordinator is a link on which the client declares and discharges transactions. The router
+// answers it.
 type coordinator struct {
 	noEvents
 	s       *session
@@ -147,7 +148,8 @@ func (co *coordinator) Dropped(error) {
 	}
 }
 
-// brokerCoordinator is the router's link to a broker's coordinator, on the session that stands for the client's.
+// brokerCoordinator is the router's link to a broker's coordinator, on the session that stands for
+// the client's.
 type brokerCoordinator struct {
 	noEvents
 	broker       *broker
@@ -167,7 +169,8 @@ type request struct {
 	payload []byte // what is still to be sent
 }
 
-// coordinatorAt returns the session's coordinator at a broker that is connected, and attaches it if necessary.
+// coordinatorAt returns the session's coordinator at a broker that is connected, and attaches it if
+// necessary.
 func (s *session) coordinatorAt(b *broker) *brokerCoordinator {
 	bs, refusal := s.at(b)
 	if refusal != nil {
@@ -237,8 +240,8 @@ func (co *brokerCoordinator) HandleDetach(d *wire.Detach) {
 	co.engine.SendDetach(d.Closed, nil)
 }
 
-// Dropped ends the transactions of the link, which the broker has rolled back. If a discharge was under way,
-// nobody knows its outcome, so the client's coordinator is detached as the broker's was.
+// Dropped ends the transactions of the link, which the broker has rolled back. If a discharge was
+// under way, nobody knows its outcome, so the client's coordinator is detached as the broker's was.
 func (co *brokerCoordinator) Dropped(err error) {
 	co.failure = cmp.Or(co.failure, co.session.endError, errorOf(err), newError(wire.CondDetachForced, "the broker has ended the coordinator link"))
 	for t := range co.transactions {

@@ -9,12 +9,13 @@ import (
 //
 //	sender's credit = receiver's credit - queue.deliveries
 //
-// A delivery that passes lowers both, so only a flow of the receiver causes a flow to the sender. After a move
-// the same rule carries the unused credit over. A client loses credit only if its broker takes some back, since
-// not every client library copes with that. What it has beyond the rule is queued.
+// A delivery that passes lowers both, so only a flow of the receiver causes a flow to the sender.
+// After a move the same rule carries the unused credit over. A client loses credit only if its
+// broker takes some back, since not every client library copes with that. What it has beyond the
+// rule is queued.
 
-// sides returns the link on which messages arrive and the one on which they leave. The broker's is nil while
-// the link has no far end that takes flows.
+// sides returns the link on which messages arrive and the one on which they leave. The broker's is
+// nil while the link has no far end that takes flows.
 func (l *link) sides() (from, to *engine.Link) {
 	end := l.far
 	if !l.isAnswered {
@@ -46,8 +47,8 @@ func (l *link) updateCredit() {
 		return
 	}
 	if isStopped && !l.isSender && l.main().presettles {
-		// Artemis forgets a pre-settled message that it is about to send when it loses the credit for it. A drain makes
-		// that much rarer.
+		// Artemis forgets a pre-settled message that it is about to send when it loses the credit
+		// for it. A drain makes that much rarer.
 		from.SetCredit(from.Credit(), from.Credit() > 0 || from.Draining())
 		return
 	}
@@ -102,8 +103,8 @@ func (l *link) handleReceiverFlow(f *wire.Flow) {
 	}
 }
 
-// handleSenderFlow takes a flow from the end that sends. It is passed on behind the queue, because it may be
-// the answer to an echo, after which the receiver expects no more deliveries.
+// handleSenderFlow takes a flow from the end that sends. It is passed on behind the queue, because
+// it may be the answer to an echo, after which the receiver expects no more deliveries.
 func (l *link) handleSenderFlow(f *wire.Flow) {
 	l.owedFlow = &wire.Flow{Available: f.Available, HasAvailable: f.HasAvailable, Echo: f.Echo, Properties: f.Properties}
 	l.owedAfter = l.queue.pushed()

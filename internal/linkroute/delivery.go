@@ -8,8 +8,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// delivery joins a delivery that arrives to the one that is sent for it. It is over, and reused, when all its
-// frames are passed and neither side has it unsettled.
+// delivery joins a delivery that arrives to the one that is sent for it. It is over, and reused,
+// when all its frames are passed and neither side has it unsettled.
 type delivery struct {
 	link *link
 	far  *farEnd            // nil until a sender's delivery has begun to leave
@@ -82,8 +82,9 @@ func (d *delivery) setEnd(far *farEnd) {
 	}
 }
 
-// discard keeps a delivery from being sent. Its sender is told state, unless that is nil. That waits for
-// the last frame, because go-amqp overlooks the outcome of a delivery that it is still sending.
+// discard keeps a delivery from being sent. Its sender is told state, unless that is nil. That
+// waits for the last frame, because go-amqp overlooks the outcome of a delivery that it is still
+// sending.
 func (d *delivery) discard(state []byte) {
 	d.stopWaiting()
 	d.isDiscarded = true

@@ -179,7 +179,8 @@ func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject) (ch choice, 
 	return ch, nil
 }
 
-// checkUsable returns an error if a destination is drained, or closed to the client. For a home, s is nil.
+// checkUsable returns an error if a destination is drained, or closed to the client. For a home, s
+// is nil.
 func (c *Client) checkUsable(v *view, d *destination, s *subject) *wire.Error {
 	if v.isDrained(d.broker.Hop, d.address) {
 		return newError(wire.CondDetachForced, "the broker is drained, and no other link route leads on")
@@ -187,7 +188,8 @@ func (c *Client) checkUsable(v *view, d *destination, s *subject) *wire.Error {
 	return c.checkRights(d, s)
 }
 
-// order returns the destinations in the order in which they are tried. It advances the group's rotation.
+// order returns the destinations in the order in which they are tried. It advances the group's
+// rotation.
 func (c *Client) order(ch choice) []destination {
 	return c.r.order(ch, c.conn.Engine.Remote().ContainerID)
 }
@@ -214,8 +216,8 @@ func (r *Router) order(ch choice, key string) []destination {
 	return ordered
 }
 
-// placement is where a link or a home is, and which better places were down when it came there. It stays
-// while the table has no other better place for it, so a hop that comes back moves no link.
+// placement is where a link or a home is, and which better places were down when it came there. It
+// stays while the table has no other better place for it, so a hop that comes back moves no link.
 type placement struct {
 	destination
 	passedOver []place

@@ -1,9 +1,9 @@
 // Package linkroute passes a client's links through to brokers, and moves them when the table changes.
 //
-// A [Client] is one client connection with its own connection to each broker that it uses. A link of the
-// client has one far end at a broker, and frames go from one to the other as they arrive. The router's own
-// message routes are a broker too, which is reached through memory: that is how a passed link comes to a
-// message route, and how an anonymous sender uses both kinds of route.
+// A [Client] is one client connection with its own connection to each broker that it uses. A link
+// of the client has one far end at a broker, and frames go from one to the other as they arrive.
+// The router's own message routes are a broker too, which is reached through memory: that is how a
+// passed link comes to a message route, and how an anonymous sender uses both kinds of route.
 //
 // Read link.pass in transfer.go first. The other files:
 //
@@ -31,6 +31,7 @@
 // # Locks
 //
 // A client's connection and all its connections to brokers share one lock, which guards everything
-// that hangs from the Client. Whoever releases it calls [Client.Flush] first. Flush takes the steps that
-// have become possible, and writes to all these connections. Router.mu and temporaries.mu are leaves.
+// that hangs from the Client. Whoever releases it calls [Client.Flush] first. Flush takes the steps
+// that have become possible, and writes to all these connections. Router.mu and temporaries.mu are
+// leaves.
 package linkroute

@@ -20,8 +20,8 @@ func unauthorized(format string, a ...any) *wire.Error {
 	return newError(wire.CondUnauthorizedAccess, format, a...)
 }
 
-// errorOf returns an error of the engine as it goes on the wire. It is nil for any other error, and for an
-// orderly end.
+// errorOf returns an error of the engine as it goes on the wire. It is nil for any other error, and
+// for an orderly end.
 func errorOf(err error) *wire.Error {
 	if e, ok := errors.AsType[*engine.LinkError](err); ok && e.Condition != "" {
 		return &wire.Error{Condition: e.Condition, Description: e.Text}
@@ -32,8 +32,8 @@ func errorOf(err error) *wire.Error {
 	return nil
 }
 
-// withoutHost returns a broker's error without what would lead the client around the router (AMQP 1.0 part 2,
-// 2.8.16 and 2.8.18).
+// withoutHost returns a broker's error without what would lead the client around the router (AMQP
+// 1.0 part 2, 2.8.16 and 2.8.18).
 func withoutHost(e *wire.Error) *wire.Error {
 	if e == nil || e.Condition != wire.CondConnectionRedirect && e.Condition != wire.CondLinkRedirect {
 		return e
@@ -53,7 +53,8 @@ func describe(e *wire.Error) string {
 	return string(e.Condition) + ": " + e.Description
 }
 
-// describeFailure is describe for operators, who also learn why a connection has failed. detail may be nil.
+// describeFailure is describe for operators, who also learn why a connection has failed. detail may
+// be nil.
 func describeFailure(e *wire.Error, detail error) string {
 	if detail != nil && e.Condition == wire.CondDetachForced {
 		return fmt.Sprintf("%s: %v", e.Description, detail)

@@ -151,8 +151,9 @@ func (far *farEnd) isReady() bool {
 	return far != nil && far.isAttached
 }
 
-// isNameTaken reports whether an attach would steal a link. Names belong to the container, so those on the client's other
-// connections to the broker count too (AMQP 1.0 part 2, 2.6.1). A durable subscription needs its name.
+// isNameTaken reports whether an attach would steal a link. Names belong to the container, so those
+// on the client's other connections to the broker count too (AMQP 1.0 part 2, 2.6.1). A durable
+// subscription needs its name.
 func (far *farEnd) isNameTaken(a *wire.Attach) bool {
 	l := far.link
 	return l.isAnswered && far.broker.detaching[a.Name] != nil || slices.ContainsFunc(l.c.brokers, func(b *broker) bool {
@@ -161,7 +162,8 @@ func (far *farEnd) isNameTaken(a *wire.Attach) bool {
 	})
 }
 
-// stemOf returns how another name for an attach begins. That of a shared subscription keeps its part before "|".
+// stemOf returns how another name for an attach begins. That of a shared subscription keeps its
+// part before "|".
 func stemOf(a *wire.Attach) string {
 	if a.Role == wire.RoleReceiver && a.Source != nil && slices.Contains(a.Source.Capabilities, "shared") && !strings.Contains(a.Name, "|") {
 		return a.Name + "|"
@@ -169,8 +171,8 @@ func stemOf(a *wire.Attach) string {
 	return a.Name
 }
 
-// freeName returns a link name that a broker has not seen. A link that has the name would be stolen, and some
-// brokers take a name to be in use until they have answered its detach.
+// freeName returns a link name that a broker has not seen. A link that has the name would be
+// stolen, and some brokers take a name to be in use until they have answered its detach.
 func (c *Client) freeName(b *broker, stem string, role wire.Role) string {
 	for {
 		c.serial++
@@ -180,7 +182,8 @@ func (c *Client) freeName(b *broker, stem string, role wire.Role) string {
 	}
 }
 
-// withAddress returns a copy of an attach whose terminus at the broker has an address, unless that is empty.
+// withAddress returns a copy of an attach whose terminus at the broker has an address, unless that
+// is empty.
 func withAddress(a *wire.Attach, isSender bool, address string) *wire.Attach {
 	copied := *a
 	switch {
@@ -250,7 +253,8 @@ func (far *farEnd) HandleDetach(d *wire.Detach) {
 	far.engine.SendDetach(d.Closed, nil)
 }
 
-// Dropped reports that the link at the broker is gone. If its connection has ended, handleBrokerGone follows.
+// Dropped reports that the link at the broker is gone. If its connection has ended,
+// handleBrokerGone follows.
 func (far *farEnd) Dropped(err error) {
 	if far.broker != nil && far.broker.conn.Engine.IsOpen() {
 		far.finish(cmp.Or(far.session.endError, errorOf(err), newError(wire.CondDetachForced, "the broker has ended the link")))
@@ -351,7 +355,8 @@ func (far *farEnd) abandon() {
 	}
 }
 
-// noteLeaving remembers a far end that is about to be detached, if a sender's later messages could overtake its own.
+// noteLeaving remembers a far end that is about to be detached, if a sender's later messages could
+// overtake its own.
 func (far *farEnd) noteLeaving() {
 	l := far.link
 	mayBeOvertaken := l != nil && l.isSender && far.presettles
@@ -360,7 +365,8 @@ func (far *farEnd) noteLeaving() {
 	}
 }
 
-// mayOvertake reports whether a message on a far end could pass one that an earlier far end has carried.
+// mayOvertake reports whether a message on a far end could pass one that an earlier far end has
+// carried.
 func (l *link) mayOvertake(far *farEnd) bool {
 	return !l.s.move.sendersRetireBy.IsZero() || slices.ContainsFunc(l.left, func(x *farEnd) bool {
 		return x.key == far.key && (x.address == far.address || x.address == "" || far.address == "")

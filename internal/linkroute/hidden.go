@@ -79,13 +79,15 @@ func (r *Router) NoteChange(c routetable.Change) {
 	}
 }
 
-// claimTimes has the revision at which each route became a link route, unless that was before the start.
+// claimTimes has the revision at which each route became a link route, unless that was before the
+// start.
 type claimTimes struct {
 	mu sync.Mutex        // guards at; a leaf
 	at map[uint64]uint64 // by the route's id
 }
 
-// predatesClaim reports whether the node served an anonymous sender before link routes claimed an address.
+// predatesClaim reports whether the node served an anonymous sender before link routes claimed an
+// address.
 func (l *link) predatesClaim(address string) bool {
 	g, _ := l.c.view.LookupLink(address, true)
 	x := &l.c.r.claimed

@@ -75,8 +75,9 @@ func (*Router) ClaimsSender(table *routetable.Snapshot, n Naming, address string
 // Pass takes a new link, whose attach has had no answer.
 func (c *Client) Pass(el *engine.Link) { c.take(el, el.Remote(), false, 0) }
 
-// Adopt takes a link that the node has served until now, and that has no delivery to the client. The client has
-// asked for it with a. For a sender, attachedAt is the table's revision at that time.
+// Adopt takes a link that the node has served until now, and that has no delivery to the client.
+// The client has asked for it with a. For a sender, attachedAt is the table's revision at that
+// time.
 func (c *Client) Adopt(el *engine.Link, a *wire.Attach, attachedAt uint64) {
 	c.take(el, a, true, attachedAt)
 }
@@ -98,12 +99,13 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	l.checkAdoption()
 }
 
-// AdoptionWait is how long a link that the node has served pauses for its broker's answer. Most brokers answer
-// sooner, and the link then needs no way back to the message routes.
+// AdoptionWait is how long a link that the node has served pauses for its broker's answer. Most
+// brokers answer sooner, and the link then needs no way back to the message routes.
 const AdoptionWait = time.Second
 
-// checkAdoption lets a link that the node has served work at the message routes if its broker is slow to answer.
-// They have nothing for a transaction, and a link that belongs to its broker would never leave them again.
+// checkAdoption lets a link that the node has served work at the message routes if its broker is
+// slow to answer. They have nothing for a transaction, and a link that belongs to its broker would
+// never leave them again.
 func (l *link) checkAdoption() {
 	next := l.next
 	if l.isAnswered && l.far == nil && next != nil && !next.isSelf() && l.s.coordinators == 0 && !l.belongsToBroker() && l.c.hasCome(next.usedAt.Add(AdoptionWait)) {
@@ -113,8 +115,9 @@ func (l *link) checkAdoption() {
 	}
 }
 
-// handleRefusal deals with a link that gets no first far end. If the node has served it, that is a move which the
-// new broker refuses: the link returns to the message routes, and tries again from there.
+// handleRefusal deals with a link that gets no first far end. If the node has served it, that is a
+// move which the new broker refuses: the link returns to the message routes, and tries again from
+// there.
 func (l *link) handleRefusal(e *wire.Error) {
 	isOver := l.isClosing() && l.queue.isEmpty()
 	isRefusedByNode := l.next != nil && l.next.isSelf()
@@ -172,7 +175,8 @@ func (l *link) belongsToBroker() bool {
 	return l.belongsToConnection() || l.isDurable() || l.namesTemporary() && !l.missesTemporary(&l.subject)
 }
 
-// belongsToConnection reports whether the link stands for something that ends with its connection to the broker.
+// belongsToConnection reports whether the link stands for something that ends with its connection
+// to the broker.
 func (l *link) belongsToConnection() bool {
 	return l.c.temporary[l.address] != nil || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management")
 }
@@ -183,7 +187,8 @@ func (l *link) namesTemporary() bool {
 	return slices.Contains(capabilities, "temporary-queue") || slices.Contains(capabilities, "temporary-topic")
 }
 
-// isDurable reports whether the link is a subscription that outlasts it. One without a source resumes or ends such.
+// isDurable reports whether the link is a subscription that outlasts it. One without a source
+// resumes or ends such.
 func (l *link) isDurable() bool {
 	const unsettledState = 2 // AMQP 1.0 part 3, 3.5.5
 	source := cmp.Or(l.asked.Source, &wire.Source{})
@@ -264,8 +269,9 @@ func (l *link) hasNoReceiver() bool {
 	return l.toBroker != nil && l.toClient == nil || l.engine.Gone()
 }
 
-// takesLateMessages reports whether a receiver that has detached still gets the pre-settled messages that
-// its broker has sent meanwhile. Another router does: it detaches a link that it moves, and its client stays.
+// takesLateMessages reports whether a receiver that has detached still gets the pre-settled
+// messages that its broker has sent meanwhile. Another router does: it detaches a link that it
+// moves, and its client stays.
 func (l *link) takesLateMessages() bool {
 	return l.toBroker != nil && !l.isSender && len(pathOf(l.c.conn.Engine.Remote())) > 0
 }

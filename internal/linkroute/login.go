@@ -33,9 +33,9 @@ func (l *login) closeEarly() {
 	}
 }
 
-// DelegatesLogin decides whether the home's broker judges the client's login, and reports that. Without a
-// home route it does, so that any client gets as far as the error of its open. It needs no lock, and is called
-// before the connection is served.
+// DelegatesLogin decides whether the home's broker judges the client's login, and reports that.
+// Without a home route it does, so that any client gets as far as the error of its open. It needs
+// no lock, and is called before the connection is served.
 func (c *Client) DelegatesLogin() bool {
 	g, _ := c.view.LookupLink(c.home.name, false)
 	c.login.isBrokers = len(g.Matches) == 0 ||
@@ -46,8 +46,9 @@ func (c *Client) DelegatesLogin() bool {
 // LoginName returns the name with which a broker has let the client in, or "".
 func (c *Client) LoginName() string { return clip(c.login.credentials.User) }
 
-// maxSameLogins bounds the logins with the same credentials that wait for a verdict. Those beyond it get theirs
-// with the answer to their open. A loop of homes would otherwise dial without end, since only an open can show it.
+// maxSameLogins bounds the logins with the same credentials that wait for a verdict. Those beyond
+// it get theirs with the answer to their open. A loop of homes would otherwise dial without end,
+// since only an open can show it.
 const maxSameLogins = 16
 
 // Verify has the home's broker judge a login. It releases the lock while it waits. The error is
@@ -122,9 +123,9 @@ func isLoginRefused(err error) bool {
 	return errors.Is(err, engine.ErrAuthentication) || errors.Is(err, engine.ErrNoMechanism) || errors.Is(err, amqp.ErrHungUpAfterLogin)
 }
 
-// Answer connects to the home, and makes ours the broker's answer to the client's open. A broker that is
-// down or refuses the client is skipped. Answer releases the lock while it waits. The error is one that
-// engine.Config.Answer returns.
+// Answer connects to the home, and makes ours the broker's answer to the client's open. A broker
+// that is down or refuses the client is skipped. Answer releases the lock while it waits. The error
+// is one that engine.Config.Answer returns.
 func (c *Client) Answer(ours *engine.Answer) error {
 	defer c.login.closeEarly()
 	if c.home.isByContainer { // That id was not known at the login.
@@ -159,11 +160,12 @@ func (c *Client) Answer(ours *engine.Answer) error {
 	return c.failAs(cmp.Or(down, last), ours) // A broker that is down might take the client at its next try.
 }
 
-// homeDownProperty marks the open with which a router refuses another one because its home is down. A hang-up
-// would look like a refused login.
+// homeDownProperty marks the open with which a router refuses another one because its home is down.
+// A hang-up would look like a refused login.
 const homeDownProperty = "fingerpost-home-down"
 
-// isDown reports whether a broker has sent no open for want of a connection, here or at a router between.
+// isDown reports whether a broker has sent no open for want of a connection, here or at a router
+// between.
 func (b *broker) isDown() bool {
 	if b.conn == nil {
 		return b.isUnreachable
@@ -184,15 +186,16 @@ func (c *Client) failAs(b *broker, ours *engine.Answer) error {
 		imitate(ours, b.conn.Engine.Remote())
 		return connectionError(b.failure)
 	case b.isDown(), errors.Is(b.dialError, amqp.ErrHungUpAfterLogin):
-		// Clients would take an open of the router's for the broker's, and judge its product and version.
+		// Clients would take an open of the router's for the broker's, and judge its product and
+		// version.
 		return fmt.Errorf("%w: the home %s has sent no open: %v", engine.ErrUnanswered, b.Name, cmp.Or[error](b.dialError, connectionError(b.failure)))
 	default:
 		return refuse(ours, b.failure)
 	}
 }
 
-// closeFollowsWithin is how long the client waits to see whether a broker's open was only the start of a
-// refusal. Not every broker marks such an open, or writes it together with the close.
+// closeFollowsWithin is how long the client waits to see whether a broker's open was only the start
+// of a refusal. Not every broker marks such an open, or writes it together with the close.
 const closeFollowsWithin = 50 * time.Millisecond
 
 // awaitVerdict reports whether a broker that is being dialled takes the client. If not, it is gone.
@@ -226,14 +229,16 @@ func imitate(ours *engine.Answer, theirs *wire.Open) {
 	ours.OfferedCapabilities, ours.DesiredCapabilities = theirs.OfferedCapabilities, theirs.DesiredCapabilities
 	ours.Properties = without(theirs.Properties, "failover-server-list", nodeIDProperty)
 
-	// Brokers announce half of their limit (AMQP 1.0 part 2, 2.4.5). RabbitMQ announces half of its heartbeat
-	// setting, and waits two to three times that setting. Its blocking clients depend on that.
+	// Brokers announce half of their limit (AMQP 1.0 part 2, 2.4.5). RabbitMQ announces half of its
+	// heartbeat setting, and waits two to three times that setting. Its blocking clients depend on
+	// that.
 	if product, _ := theirs.Properties.Get("product"); product == "RabbitMQ" {
 		ours.MaxSilence = 5 * time.Duration(theirs.IdleTimeout) * time.Millisecond
 	}
 }
 
-// refuse makes ours the open with which the router itself refuses a client, and returns the error to close with.
+// refuse makes ours the open with which the router itself refuses a client, and returns the error
+// to close with.
 func refuse(ours *engine.Answer, problem *wire.Error) error {
 	ours.Properties = append(slices.Clip(ours.Properties), wire.KV{Key: wire.EstablishmentFailed, Value: true})
 	e := connectionError(problem)
@@ -254,8 +259,8 @@ func (c *Client) await(done <-chan struct{}) {
 	c.conn.Lock()
 }
 
-// nodeIDProperty is how routers recognise each other. It does not pass, since what two routers say to each
-// other holds for one connection.
+// nodeIDProperty is how routers recognise each other. It does not pass, since what two routers say
+// to each other holds for one connection.
 const nodeIDProperty = "fingerpost-node-id"
 
 // dialOptions returns how the client's own connection to a broker is dialled.
@@ -280,7 +285,8 @@ func (c *Client) onBehalf(b *Broker, addresses []amqp.DialOptions) []amqp.DialOp
 			continue
 		}
 		o.Passed, o.User, o.Password, o.PLAIN, o.Tokens = c.login.credentials, "", "", false, nil
-		// No other mechanism may be tried: EXTERNAL would log the client in by the router's certificate.
+		// No other mechanism may be tried: EXTERNAL would log the client in by the router's
+		// certificate.
 		o.Mechanisms = []string{o.Passed.Mechanism()}
 		if c.namesVirtualHost() && !b.ForcesVirtualHost {
 			o.Engine.Hostname = theirs.Hostname

@@ -18,10 +18,11 @@ import (
 //  3. When the receivers' deliveries are settled and no transaction is open, new messages of the senders wait.
 //  4. When the senders' deliveries are settled too, the old far ends are detached.
 //
-// A client may wait for more messages before it settles any. If steps 2 and 3 make no progress, the links
-// therefore work as before for a while, and try again.
+// A client may wait for more messages before it settles any. If steps 2 and 3 make no progress, the
+// links therefore work as before for a while, and try again.
 //
-// A sender at the router's message routes has no transaction to keep whole, so it does not wait for its session.
+// A sender at the router's message routes has no transaction to keep whole, so it does not wait for
+// its session.
 
 const (
 	patience              = 10 * time.Second       // without progress, and then before the next try
@@ -61,8 +62,8 @@ type sessionMove struct {
 	seenAt     time.Time // when the last progress was noticed
 	notBefore  time.Time // of the next try, unless the client is idle
 
-	// Until sendersRetireBy, a sender that has moved waits for its old broker to read its pre-settled messages. Two
-	// hops may lead to one queue.
+	// Until sendersRetireBy, a sender that has moved waits for its old broker to read its
+	// pre-settled messages. Two hops may lead to one queue.
 	sendersRetireBy time.Time
 }
 
@@ -179,7 +180,8 @@ func (l *link) wantMove() {
 	}
 }
 
-// leavesMessageRoutes reports whether a sender's new broker has attached it, so that its new messages wait.
+// leavesMessageRoutes reports whether a sender's new broker has attached it, so that its new
+// messages wait.
 func (l *link) leavesMessageRoutes() bool {
 	return l.isSender && l.far.isSelf() && !l.move.isRenewal && l.next.isReady()
 }
@@ -211,8 +213,8 @@ func (l *link) checkNext(a *wire.Attach) {
 	l.move.coordinator = l.coordinatorFor(l.next)
 }
 
-// checkFilters returns an error if a new broker's answer leaves out a filter. That broker would send what
-// the client does not want (AMQP 1.0 part 3, 3.5.3).
+// checkFilters returns an error if a new broker's answer leaves out a filter. That broker would
+// send what the client does not want (AMQP 1.0 part 3, 3.5.3).
 func (l *link) checkFilters(a *wire.Attach) *wire.Error {
 	for _, key := range l.filters {
 		if _, ok := a.Source.Filter.Get(key); !ok {
@@ -325,7 +327,8 @@ func (s *session) advanceMove() bool {
 	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
 	for _, l := range slices.Clone(m.links) {
 		isReady := (!s.isEnding() || l.awaitsBroker()) && l.isReady()
-		// A listener may attach a sender for each message. Its receivers stay stopped while that is attached.
+		// A listener may attach a sender for each message. Its receivers stay stopped while that is
+		// attached.
 		hasJoinedLate := m.isStopping && l.isSender && l.next != nil
 		areReady = areReady && (isReady || hasJoinedLate)
 	}
@@ -462,7 +465,8 @@ func (l *link) switchOver() {
 	old.detach(!wasDurable, nil)
 }
 
-// endRetiring lets a receiver's new broker have its credit. A delivery that the old one has not finished is aborted.
+// endRetiring lets a receiver's new broker have its credit. A delivery that the old one has not
+// finished is aborted.
 func (l *link) endRetiring() {
 	old := l.retiring
 	l.retiring = nil

@@ -8,9 +8,9 @@ import (
 // Between a session and one broker, a transfer overtakes no other, whatever their links. A client with
 // a small window would otherwise fill it with parts of several messages, and could complete none.
 //
-// A frame that waits takes a turn, and later frames wait behind it. Flows and dispositions take no turn,
-// so that a consumer can clear a broker's alarm. A frame loses its turn if its wait could last for ever
-// without the others: for credit, for a move, or for another broker.
+// A frame that waits takes a turn, and later frames wait behind it. Flows and dispositions take no
+// turn, so that a consumer can clear a broker's alarm. A frame loses its turn if its wait could
+// last for ever without the others: for credit, for a move, or for another broker.
 
 // order is the turns of the frames that wait to go one way between a session and a broker.
 type order struct {

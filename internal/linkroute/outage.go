@@ -39,7 +39,8 @@ func (l *link) connectFirst() {
 	l.noteChange()
 }
 
-// awaitRedial keeps a new link unanswered whose brokers are all down. A client's links try again together.
+// awaitRedial keeps a new link unanswered whose brokers are all down. A client's links try again
+// together.
 func (l *link) awaitRedial(down *farEnd) {
 	c := l.c
 	l.next, l.down = nil, down
@@ -73,7 +74,8 @@ func (l *link) checkOutage() {
 	}
 }
 
-// waitedFor returns the far end that a link works by, or else the one that it has tried last. It may be nil.
+// waitedFor returns the far end that a link works by, or else the one that it has tried last. It
+// may be nil.
 func (l *link) waitedFor() *farEnd { return cmp.Or(l.main(), l.down) }
 
 // awaitConnection lets the message that p begins wait for a far end's broker, or gives up.

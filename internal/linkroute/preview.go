@@ -247,7 +247,8 @@ func (l *link) destinationIn(v *view, h *home) prospect {
 	return prospect{destination: &ch.all[0]}
 }
 
-// isLeftBehind reports whether the link belongs to its broker, although a table leads its address elsewhere.
+// isLeftBehind reports whether the link belongs to its broker, although a table leads its address
+// elsewhere.
 func (l *link) isLeftBehind(v *view, h *home) bool {
 	if _, isDue := l.standbyIn(v, h); isDue || !l.belongsToBroker() {
 		return false
@@ -264,7 +265,8 @@ func (l *link) describeKind() string {
 	return fmt.Sprintf("links of %q", clip(l.address))
 }
 
-// isDivertedBy reports whether a table would send some of an anonymous sender's recent addresses elsewhere.
+// isDivertedBy reports whether a table would send some of an anonymous sender's recent addresses
+// elsewhere.
 func (l *link) isDivertedBy(v *view) bool {
 	c := l.c
 	for address := range l.anonymous.targets {

@@ -10,9 +10,10 @@ import (
 	"github.com/fingerpost/fingerpost/internal/memory"
 )
 
-// A frame normally leaves as it arrives. It is queued if its receiver has no window or does not read, if
-// a broker has yet to answer, or while its link changes brokers. Three things bound the queues: the
-// link's credit, the window of the sender's session, and at last the sender's socket, which is not read.
+// A frame normally leaves as it arrives. It is queued if its receiver has no window or does not
+// read, if a broker has yet to answer, or while its link changes brokers. Three things bound the
+// queues: the link's credit, the window of the sender's session, and at last the sender's socket,
+// which is not read.
 
 const (
 	holdWindowFrom = 1 << 20  // bytes of one session
@@ -158,11 +159,12 @@ func (d *direction) await(conn *amqp.Conn, quit <-chan struct{}) {
 	}
 }
 
-// AwaitRoom keeps the client's connection from being read while a broker is too far behind. The caller holds
-// no lock.
+// AwaitRoom keeps the client's connection from being read while a broker is too far behind. The
+// caller holds no lock.
 func (c *Client) AwaitRoom(quit <-chan struct{}) { c.toBrokers.await(c.conn, quit) }
 
-// updateMemory counts what the client's frames hold against the budget, and stops the readers if that is too much.
+// updateMemory counts what the client's frames hold against the budget, and stops the readers if
+// that is too much.
 func (c *Client) updateMemory() {
 	up, down := c.toBrokers.queued, c.toClient.queued+c.conn.Engine.OutputPending()
 	for _, b := range c.brokers {

@@ -57,8 +57,8 @@ func (b *broker) renew() {
 	}()
 }
 
-// handleRenewal takes the result of giving the connection a new token. After a failure the sessions that
-// can will move, and the others need further tries.
+// handleRenewal takes the result of giving the connection a new token. After a failure the sessions
+// that can will move, and the others need further tries.
 func (b *broker) handleRenewal(err error) {
 	if !b.isInUse() {
 		return
@@ -85,9 +85,9 @@ func (b *broker) retryRenewal(why error) {
 // soleConnection asks a broker to refuse a connection if another has its container id. JMS clients do.
 const soleConnection wire.Symbol = "sole-connection-for-container"
 
-// succeed makes b the successor of old, and returns how it is dialled: at the same address, and without
-// asking to be the sole connection. The client's first connection has asked for that. So a broker either
-// refuses this one, or goes on refusing other clients with the id.
+// succeed makes b the successor of old, and returns how it is dialled: at the same address, and
+// without asking to be the sole connection. The client's first connection has asked for that. So a
+// broker either refuses this one, or goes on refusing other clients with the id.
 func (b *broker) succeed(old *broker, addresses []amqp.DialOptions) []amqp.DialOptions {
 	i := slices.IndexFunc(addresses, func(o amqp.DialOptions) bool { return o.Address == old.renewal.address })
 	o := addresses[max(i, 0)]
@@ -164,8 +164,8 @@ func (l *link) needsRenewal() bool {
 	return !l.s.isPinned && slices.ContainsFunc(l.ends, mustLeave)
 }
 
-// moveInPlace attaches the link once more where it is. An anonymous sender does so also if only its other far ends
-// are outdated, since its messages have to pause with the session.
+// moveInPlace attaches the link once more where it is. An anonymous sender does so also if only its
+// other far ends are outdated, since its messages have to pause with the session.
 func (l *link) moveInPlace() {
 	if l.next != nil && l.next.place == l.far.place {
 		return
@@ -187,8 +187,9 @@ func (l *link) leaveOutdated(old *farEnd) {
 	}
 }
 
-// keptBroker returns the connection on which a new far end has to be attached, or nil if that is the
-// one for new sessions. A session uses one connection to a broker, because a transaction cannot span two.
+// keptBroker returns the connection on which a new far end has to be attached, or nil if that is
+// the one for new sessions. A session uses one connection to a broker, because a transaction cannot
+// span two.
 func (far *farEnd) keptBroker() *broker {
 	l := far.link
 	if maker := l.c.temporary[far.address]; maker != nil && maker.key == far.key {

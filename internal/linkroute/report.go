@@ -67,7 +67,8 @@ func (c *Client) EngineLinks(f func(*engine.Link)) {
 	}
 }
 
-// EachBroker calls f for each open connection of the client to a hop, with its amqp.DialOptions.Destination.
+// EachBroker calls f for each open connection of the client to a hop, with its
+// amqp.DialOptions.Destination.
 func (c *Client) EachBroker(f func(hop *routetable.Hop, destination string)) {
 	for _, b := range c.brokers {
 		if b.conn != nil && !b.isClosing && b.Key != "" {
@@ -83,8 +84,8 @@ func (l *link) inFlight() int {
 	return l.unsettled()
 }
 
-// InFlight returns the number of the client's deliveries that are not settled, and of its transactions that
-// a broker knows.
+// InFlight returns the number of the client's deliveries that are not settled, and of its
+// transactions that a broker knows.
 func (c *Client) InFlight() (n int) {
 	for l := range c.allLinks() {
 		n += l.inFlight()
@@ -101,7 +102,8 @@ func (r *Router) InFlight() (n int) {
 	return n
 }
 
-// CountLinks returns how many far ends there are at the targets that matches selects. The caller holds no lock.
+// CountLinks returns how many far ends there are at the targets that matches selects. The caller
+// holds no lock.
 func (r *Router) CountLinks(matches func(hop *routetable.Hop, target string) bool) (n int) {
 	r.eachLink(func(l *link) {
 		for _, far := range l.ends {
@@ -179,8 +181,8 @@ const sampleEvery = 64
 // started is the origin of delivery.sentAt.
 var started = time.Now()
 
-// countOutcome counts the first outcome of a delivery, if that is a failure or the delivery is a sample. A
-// consumer that releases what it has prefetched does not fail.
+// countOutcome counts the first outcome of a delivery, if that is a failure or the delivery is a
+// sample. A consumer that releases what it has prefetched does not fail.
 func (d *delivery) countOutcome(kind wire.StateKind, state []byte) {
 	far := d.far
 	if far == nil || far.hop == nil || d.outcome != wire.StateNone {
@@ -210,7 +212,8 @@ type trace struct {
 	readers []*admin.Trace
 }
 
-// beginTrace gives a delivery a record if a trace selects it. The copy of a message to a receiver is the client's.
+// beginTrace gives a delivery a record if a trace selects it. The copy of a message to a receiver
+// is the client's.
 func (d *delivery) beginTrace() {
 	l, far := d.link, d.far
 	address := cmp.Or(d.to, l.address, l.created)

@@ -11,10 +11,12 @@ import (
 	"github.com/fingerpost/fingerpost/internal/brokername/inframe"
 )
 
-// A broker judges the login that it is shown. With login: client that is the client's own, and the router
-// has nothing to decide. Otherwise it is the hop's, so the router must know the client and its rights.
+// A broker judges the login that it is shown. With login: client that is the client's own, and the
+// router has nothing to decide. Otherwise it is the hop's, so the router must know the client and
+// its rights.
 
-// checkRights returns an error if the client may not pass a link to a destination. For a home, s is nil.
+// checkRights returns an error if the client may not pass a link to a destination. For a home, s is
+// nil.
 func (c *Client) checkRights(d *destination, s *subject) *wire.Error {
 	if d.isSelf() {
 		return nil
@@ -206,8 +208,9 @@ func (c *Client) CheckRights() {
 	}
 }
 
-// containerAt returns the client's container id at a broker. Clients that share the hop's login must not be
-// able to take each other's subscriptions, so a user's name comes first, and nobody else can write it there.
+// containerAt returns the client's container id at a broker. Clients that share the hop's login
+// must not be able to take each other's subscriptions, so a user's name comes first, and nobody
+// else can write it there.
 func (c *Client) containerAt(b *Broker) string {
 	id := c.conn.Engine.Remote().ContainerID
 	account, isLocal := c.host.Account()

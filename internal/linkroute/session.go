@@ -110,7 +110,8 @@ func (s *session) followWindows() (areOpen bool) {
 	return areOpen
 }
 
-// sendsBy reports whether a sender works in a broker's session. One that has left a broker in alarm does not.
+// sendsBy reports whether a sender works in a broker's session. One that has left a broker in alarm
+// does not.
 func (s *session) sendsBy(bs *brokerSession) bool {
 	worksThere := func(far *farEnd) bool { return far.session == bs && far.isWorking() }
 	for l := range s.links.All {
@@ -138,8 +139,9 @@ func (c *Client) advanceSessions() {
 	}
 }
 
-// advanceEnd ends the session at the brokers once the client's messages are passed on. Its links are not
-// detached one by one, as that would end durable subscriptions. It reports whether the session is over.
+// advanceEnd ends the session at the brokers once the client's messages are passed on. Its links
+// are not detached one by one, as that would end durable subscriptions. It reports whether the
+// session is over.
 func (s *session) advanceEnd() bool {
 	c := s.c
 	isLate := c.isOverdue(&s.giveUpAt)
@@ -171,8 +173,9 @@ func (s *session) advanceEnd() bool {
 	return isOver
 }
 
-// detachEndedReceivers gives the brokers back what the receivers of ended sessions have not settled. A full queue
-// may take the senders' last messages only when another consumer has had those.
+// detachEndedReceivers gives the brokers back what the receivers of ended sessions have not
+// settled. A full queue may take the senders' last messages only when another consumer has had
+// those.
 func (c *Client) detachEndedReceivers() {
 	for _, b := range c.brokers {
 		for far := range b.ends.All {

@@ -10,8 +10,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/survey"
 )
 
-// transaction is a local transaction of the client (AMQP 1.0 part 4). The router gives it an id of its own, and
-// declares it at a broker when a link first touches it. The frames that name it wait for that broker's id.
+// transaction is a local transaction of the client (AMQP 1.0 part 4). The router gives it an id of
+// its own, and declares it at a broker when a link first touches it. The frames that name it wait
+// for that broker's id.
 type transaction struct {
 	id    [8]byte
 	owner *coordinator
@@ -40,8 +41,8 @@ type heldState struct {
 	isSettled bool
 }
 
-// findTransaction returns an open transaction. For an unknown id it returns one that has failed, so that no id
-// of the client's choice reaches a broker.
+// findTransaction returns an open transaction. For an unknown id it returns one that has failed, so
+// that no id of the client's choice reaches a broker.
 func (c *Client) findTransaction(id []byte) *transaction {
 	if len(id) == 8 {
 		if t := c.transactions[binary.BigEndian.Uint64(id)]; t != nil && !t.isDischarged {
@@ -67,7 +68,8 @@ func (t *transaction) spoil(why string) {
 	}
 }
 
-// touch binds the transaction to the broker of a far end. It reports whether frames that name it may go there now.
+// touch binds the transaction to the broker of a far end. It reports whether frames that name it
+// may go there now.
 func (t *transaction) touch(far *farEnd) bool {
 	if t.isOver {
 		return false
@@ -168,7 +170,8 @@ func (t *transaction) passWaiting() {
 	}
 }
 
-// advance discharges the transaction once the client has asked for that, and all its work is at the broker.
+// advance discharges the transaction once the client has asked for that, and all its work is at the
+// broker.
 func (t *transaction) advance() {
 	hasWorkLeft := t.unsent > 0 && t.failure == nil
 	if !t.isDischarged || t.isOver || t.isAsking || hasWorkLeft {
@@ -252,8 +255,9 @@ func (d *delivery) enlist(state []byte) {
 	}
 }
 
-// discardInTransaction discards a message of a transaction that has failed. The sender learns of that from
-// its commit, as the outcome inside a transactional state holds only if the commit succeeds.
+// discardInTransaction discards a message of a transaction that has failed. The sender learns of
+// that from its commit, as the outcome inside a transactional state holds only if the commit
+// succeeds.
 func (d *delivery) discardInTransaction() {
 	if d.txn.owner == nil {
 		d.discard((&wire.State{Kind: wire.Rejected, Error: d.txn.failure}).Append(nil))
@@ -262,7 +266,8 @@ func (d *delivery) discardInTransaction() {
 	}
 }
 
-// acknowledgeInTransaction passes on a receiver's disposition that names a transaction, or follows one that does.
+// acknowledgeInTransaction passes on a receiver's disposition that names a transaction, or follows
+// one that does.
 func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 	if d.held != nil {
 		d.held.isSettled = d.held.isSettled || settled
@@ -286,8 +291,8 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 	}
 }
 
-// giveBack does for a delivery what the rollback would have done, had its broker known the transaction. One
-// that the client has not settled stays the client's (AMQP 1.0 part 4, 4.4.4.2).
+// giveBack does for a delivery what the rollback would have done, had its broker known the
+// transaction. One that the client has not settled stays the client's (AMQP 1.0 part 4, 4.4.4.2).
 func (d *delivery) giveBack() {
 	if d.held.isSettled {
 		d.tellSender((&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil), true)
@@ -300,7 +305,8 @@ func (d *delivery) inTransaction(outcome []byte) []byte {
 	return d.link.c.encodeState(d.txn.id[:], outcome)
 }
 
-// stateWithID returns a transactional state, which may be nil, with another id. It is valid until the next such call.
+// stateWithID returns a transactional state, which may be nil, with another id. It is valid until
+// the next such call.
 func (d *delivery) stateWithID(state, id []byte) []byte {
 	_, outcome, _ := wire.SplitTransactional(state)
 	return d.link.c.encodeState(id, outcome)

@@ -31,7 +31,8 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 	if l == nil {
 		return
 	}
-	// The broker takes back an unsettled delivery that has crossed our detach. A pre-settled one has no other way.
+	// The broker takes back an unsettled delivery that has crossed our detach. A pre-settled one
+	// has no other way.
 	if in.First && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
 		l.c.sent++
 		l.s.move.noteTransfer(l)
@@ -111,8 +112,8 @@ func (l *link) pass(p *part) bool {
 	return true
 }
 
-// chooseEnd returns the far end that takes a sender's delivery now. It returns nil if the delivery has to
-// wait, or if it has discarded it.
+// chooseEnd returns the far end that takes a sender's delivery now. It returns nil if the delivery
+// has to wait, or if it has discarded it.
 func (l *link) chooseEnd(p *part) *farEnd {
 	d, far := p.d, l.far
 	switch {

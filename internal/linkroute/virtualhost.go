@@ -12,7 +12,8 @@ func (c *Client) namesVirtualHost() bool {
 	return strings.HasPrefix(c.conn.Engine.Remote().Hostname, virtualHostPrefix)
 }
 
-// VirtualHostWarning returns a warning if clients can override the hop's virtual host, and otherwise "".
+// VirtualHostWarning returns a warning if clients can override the hop's virtual host, and
+// otherwise "".
 func (b *Broker) VirtualHostWarning() string {
 	if !b.ClientLogin || b.VirtualHost == "" || b.ForcesVirtualHost {
 		return ""
@@ -21,8 +22,8 @@ func (b *Broker) VirtualHostWarning() string {
 		b.Name, b.VirtualHost)
 }
 
-// virtualHost returns the virtual host that the connection was opened with. It is "" if the open has named
-// only the dialled host. b may be nil.
+// virtualHost returns the virtual host that the connection was opened with. It is "" if the open
+// has named only the dialled host. b may be nil.
 func (b *broker) virtualHost() string {
 	if b == nil || b.conn == nil {
 		return ""
