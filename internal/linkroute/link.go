@@ -108,7 +108,13 @@ const AdoptionWait = time.Second
 // never leave them again.
 func (l *link) checkAdoption() {
 	next := l.next
-	if l.isAnswered && l.far == nil && next != nil && !next.isSelf() && l.s.coordinators == 0 && !l.belongsToBroker() && l.c.hasCome(next.usedAt.Add(AdoptionWait)) {
+	awaitsFirstBroker := l.isAnswered && l.far == nil && next != nil && !next.isSelf()
+	if !awaitsFirstBroker || l.s.coordinators > 0 || l.belongsToBroker() {
+		return
+	}
+	answerBy := next.usedAt.Add(AdoptionWait)
+	l.c.wakeAt(answerBy)
+	if isPast(answerBy) {
 		l.next = nil
 		next.abandon()
 		l.handleRefusal(newError(wire.CondDetachForced, "the broker has not answered"))

@@ -131,7 +131,11 @@ func (s *session) markChanging() {
 func (c *Client) advanceSessions() {
 	for i := 0; i < len(c.changing); {
 		s := c.changing[i]
-		if isMoving := s.advanceMove(); s.isEnding() && !s.advanceEnd() || !s.isEnding() && isMoving {
+		hasStepsLeft := s.advanceMove()
+		if s.isEnding() {
+			hasStepsLeft = !s.advanceEnd()
+		}
+		if hasStepsLeft {
 			i++
 		} else {
 			c.changing = slices.Delete(c.changing, i, i+1)
