@@ -169,7 +169,7 @@ func linkRoutesOf(table *routetable.Snapshot, pattern string) (routes []*routeta
 
 // placeOf returns where a hop leads a link to name, in the survey's spelling.
 func placeOf(hop *routetable.Hop, name string) survey.Place {
-	return survey.Place{Hop: withoutPath(hop.Text), Address: cmp.Or(hop.Name, name)}
+	return survey.Place{Hop: withoutPath(routetable.MaskUserinfo(hop.Text)), Address: cmp.Or(hop.Name, name)}
 }
 
 // withoutPath returns the scheme and the authority of a URL.

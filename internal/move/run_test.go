@@ -62,6 +62,7 @@ func TestTheRoutesOfAFinishedMove(t *testing.T) {
 	for _, c := range []struct{ name, table, pattern, url, address, want string }{
 		{"a host keeps the name", "", "app.*", newHop, "app.a", home + "app.a amqp://new/app.a link queue\n"},
 		{"a capture changes it", "", "app.*", "amqp://new//queues/$1", "app.a", home + "app.a amqp://new//queues/a link queue\n"},
+		{"a login stays in the route", "", "app.*", "amqp://u:secret@new", "app.a", home + "app.a amqp://u:secret@new/app.a link queue\n"},
 		{"special characters stay text", "", "app.*", newHop, "app.*$1", home + `app.\*$1 amqp://new/app.*$$1 link queue` + "\n"},
 		{"the route of an earlier move is replaced", "app.a --> amqp://old/a ; mode=link", "app.a", newHop, "app.a", home + "app.a amqp://new/app.a link queue\n"},
 		{"it stands before a wildcard", "match: first\napp.* --> amqp://old ; mode=link ; order=-3", "app.a", newHop, "app.a",

@@ -66,7 +66,9 @@ func (w *world) use(name string, kind survey.Kind) *survey.Address {
 
 func (w *world) of(name string) *survey.Address { return observe(w.Report).of(name) }
 
-func (w *world) count(name string, n uint64) { w.Answers.Backlogs[name] = survey.HopBacklog{Backlog: &n} }
+func (w *world) count(name string, n uint64) {
+	w.Answers.Backlogs[name] = survey.HopBacklog{Backlog: &n}
+}
 
 // join notes a transaction that receives from one address and sends to another.
 func (w *world) join(in, out string) {
@@ -109,7 +111,7 @@ func (w *world) follow() {
 			if claim != routetable.ClaimLink {
 				g, _ = table.LookupLink("MAIN", false)
 			}
-			ends[0].Hop = placeOf(g.Matches[0].Hop, "").Hop
+			ends[0].Hop = withoutPath(routetable.MaskUserinfo(g.Matches[0].Result))
 		}
 	}
 }
