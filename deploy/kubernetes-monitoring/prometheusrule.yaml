@@ -103,7 +103,7 @@ spec:
             runbook: docs/troubleshooting.md#an-address-is-split
 
         - alert: FingerpostSourceStopped
-          expr: sum without (state) (fingerpost_source_state{state!~"running|paused"}) > 0
+          expr: sum without (state) (fingerpost_source_state{state!~"running|paused|elsewhere"}) > 0
           for: 10m
           labels: {severity: warning}
           annotations:
@@ -226,4 +226,12 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} has no AMQP connection to the member {{ $labels.member }}, and does not reach its receivers."
+            runbook: docs/troubleshooting.md#a-member-has-a-warning
+
+        - alert: FingerpostClusterLinkMissing
+          expr: fingerpost_cluster_member_linked == 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has no {{ $labels.protocol }} link to the member {{ $labels.member }}."
             runbook: docs/troubleshooting.md#a-member-has-a-warning
