@@ -27,10 +27,10 @@ func (c *call) showAddresses() error {
 	}
 	var moves, finished []move.Status
 	if table.HasLinkRoutes() || table.HasStandbyRoutes() {
-		moves = withoutLogins(move.UnderWay(report, table))
+		moves = move.UnderWay(report, table)
 	}
 	if len(moves) > 0 {
-		finished = withoutLogins(move.Finished(table))
+		finished = move.Finished(table)
 	}
 	m := addressmap.New(report, moves, finished)
 	m.Select(addressmap.Filter{Address: c.text("address"), Hop: c.text("hop"), Step: move.Step(c.text("step")), Search: c.text("search")})
@@ -62,17 +62,9 @@ func (c *call) addBacklogs(page []*addressmap.Address, report *survey.Report, ta
 	if len(moving) == 0 {
 		return
 	}
-	for _, s := range withoutLogins(move.UnderWay(report, table)) {
+	for _, s := range move.UnderWay(report, table) {
 		if a := moving[s.Address]; a != nil {
 			a.Move = &s
 		}
 	}
-}
-
-// withoutLogins spells the hops of moves as the survey does.
-func withoutLogins(all []move.Status) []move.Status {
-	for i := range all {
-		all[i].From, all[i].To = routetable.MaskUserinfo(all[i].From), routetable.MaskUserinfo(all[i].To)
-	}
-	return all
 }
