@@ -84,7 +84,7 @@ func TestTheStatusShowsWhatAMemberLacks(t *testing.T) {
 	x.awaitRoutes(a, 1)
 	restart(a, "--http", web)
 	awaitHealth()
-	if _, stderr, _ := x.routers[b].tryCtl(t, "list"); !strings.Contains(stderr, "too many connections") {
+	if _, stderr, _ := x.routers[b].tryCtl(t, "send", "orders", "no seat"); !strings.Contains(stderr, "too many connections") {
 		t.Errorf("a second client at b is told: %s", stderr)
 	}
 	x.routers[a].ctl(t, "send", "orders", "hello")
