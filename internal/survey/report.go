@@ -9,8 +9,8 @@ import (
 // Report is the survey as operators see it. Fields without a JSON name travel only between members.
 type Report struct {
 	Since     time.Time  `json:"since"`
-	At        time.Time  `json:"at"`      // of the report, by the clock that the other times have
-	Dropped   uint64     `json:"dropped"` // how often an address was left out for lack of space
+	At        time.Time  `json:"at,omitzero"` // of the report, by the clock that the other times have
+	Dropped   uint64     `json:"dropped"`     // how often an address was left out for lack of space
 	Members   []Member   `json:"members"`
 	Addresses []*Address `json:"addresses"` // sorted
 

@@ -177,7 +177,11 @@ func TestOneMemberAtATimeDialsAnotherKindOfBroker(t *testing.T) {
 		t.Fatal("two members have dialled")
 	}
 	a.stopOnce()
-	greet()
+	for c := range conns { // b may have dialled, and given way again, while a was stopping.
+		if _, hasIdentified := <-c.got; hasIdentified {
+			break
+		}
+	}
 }
 
 func TestAMemberIgnoresAPeerThatIsItself(t *testing.T) {
