@@ -118,7 +118,8 @@ func (r homeRouter) wantBacklogs(t *testing.T, want map[string]string) {
 	for _, a := range report.Addresses {
 		if a.Backlog == nil {
 			reason, wantsNone := strings.CutPrefix(want[a.Address], "none: ")
-			if !wantsNone || !strings.Contains(a.BacklogReason, reason) {
+			isMissing := strings.HasPrefix(a.Address, "missing.")
+			if !wantsNone || !strings.Contains(a.BacklogReason, reason) || a.Backlogs[0].IsMissing != isMissing {
 				t.Errorf("%s: got no backlog (%s), want %s", a.Address, a.BacklogReason, want[a.Address])
 			}
 			continue

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -26,7 +27,7 @@ func askArtemis(ctx context.Context, c *client, addresses []string) []Count {
 	counts := make([]Count, len(addresses))
 	var filled []int // the indexes of the addresses that have messages
 	for i, a := range readAttribute[uint64](ctx, c, resources, "messageCount") {
-		counts[i] = Count{Messages: a.value, Err: a.err, IsMissing: a.isMissing}
+		counts[i] = Count{Messages: a.value, Err: a.err}
 		if a.value > 0 {
 			filled = append(filled, i)
 		}
@@ -41,7 +42,23 @@ func askArtemis(ctx context.Context, c *client, addresses []string) []Count {
 	for i := range counts {
 		counts[i].HasScheduled = counts[i].Err == nil && (isComplete || counts[i].Messages == 0)
 	}
+	markMissing(ctx, c, addresses, counts)
 	return counts
+}
+
+// markMissing finds out which of the addresses without a count do not exist. Artemis has the same
+// words for every failure to read an attribute.
+func markMissing(ctx context.Context, c *client, addresses []string, counts []Count) {
+	if !slices.ContainsFunc(counts, func(count Count) bool { return count.Err != nil }) {
+		return
+	}
+	existing := readAttribute[[]string](ctx, c, []string{"broker"}, "addressNames")[0]
+	slices.Sort(existing.value)
+	for i, address := range addresses {
+		address, _, _ = strings.Cut(address, "::")
+		_, exists := slices.BinarySearch(existing.value, address)
+		counts[i].IsMissing = counts[i].Err != nil && existing.err == nil && !exists
+	}
 }
 
 // resourceOf returns the name by which an address is managed. ADDRESS::QUEUE names one queue.
@@ -73,9 +90,8 @@ func queuesOf(ctx context.Context, c *client, resources []string, indexes []int)
 
 // attribute is the value that a resource has, or why that is not known.
 type attribute[T any] struct {
-	value     T
-	err       error
-	isMissing bool
+	value T
+	err   error
 }
 
 // readAttribute reads one attribute of each resource.
@@ -105,10 +121,7 @@ func attributeIn[T any](x *call) attribute[T] {
 	var values []*T
 	err := json.Unmarshal([]byte(body), &values)
 	if err != nil || len(values) != 1 || values[0] == nil {
-		return attribute[T]{
-			err:       fmt.Errorf("the broker cannot read the address, which may not exist: %.300s", strings.Trim(body, `[]"`)),
-			isMissing: strings.Contains(body, "Cannot find resource"),
-		}
+		return attribute[T]{err: fmt.Errorf("the broker cannot read the address, which may not exist: %.300s", strings.Trim(body, `[]"`))}
 	}
 	return attribute[T]{value: *values[0]}
 }
