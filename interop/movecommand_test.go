@@ -151,6 +151,9 @@ func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
 	app := numbers{startCommand(t, "Numbers", append(java, "Numbers", s.elsewhere("amqp://127.0.0.1:5672"), brokers.User, brokers.Password, "app.orders", "plain"))}
 	app.awaitMore(t, 50)
 
+	if plan := r.ctl(t, "move", "app.*", "amqp://"+ports.Reserve(t), "--observed", "0s", "--dry-run"); !strings.Contains(plan, "cannot be reached") {
+		t.Errorf("the plan for a broker that is down:\n%s", plan)
+	}
 	before := r.ctl(t, "store", "-")
 	out, _, status := r.tryCtl(t, "move", "app.*", second.url("missing.$1"), "--observed", "0s")
 	if status != 1 || !strings.Contains(out, "amqp:not-found") || r.ctl(t, "store", "-") != before {

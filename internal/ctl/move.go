@@ -113,6 +113,10 @@ func (x *mover) move(ctx context.Context, dryRun bool) error {
 		return no("move: %s; nothing was changed", plural(blocking, "obstacle"))
 	case dryRun:
 		return nil
+	case !x.r.isForPeople():
+		for _, warning := range view.Warnings {
+			fmt.Fprintln(x.r.env.Stderr, "warning: "+cell(warning))
+		}
 	}
 	run := plan.Start(answers)
 	failure, err := x.takeSteps(ctx, run)

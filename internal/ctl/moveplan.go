@@ -83,7 +83,7 @@ func (v *planView) draw(p *printer) {
 	}
 }
 
-// describeObstacle returns the problem, after the addresses that it does not name itself.
+// describeObstacle returns the problem, after the addresses unless it begins with the only one.
 func describeObstacle(o move.Obstacle) string {
 	isNamed := len(o.Addresses) == 1 && strings.HasPrefix(o.Problem, fmt.Sprintf("%q", o.Addresses[0]))
 	if len(o.Addresses) == 0 || isNamed {

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"net"
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -65,10 +67,32 @@ func (r *Router) FeaturesAt(at survey.Place) survey.Features {
 	}
 	b := r.Node.Broker(hop)
 	lacks, isKnown := r.guessLacks(at)
+	if err := r.checkReachable(&b); err != nil {
+		return survey.Features{Lacks: lacks, Warning: clip(fmt.Sprintf("%s cannot be reached: %v", b.Name, err))}
+	}
 	if !isKnown {
 		lacks = r.probeLacks(&b)
 	}
 	return survey.Features{Lacks: lacks, Warning: b.VirtualHostWarning()}
+}
+
+// checkReachable opens a socket to a broker, unless clients are connected to it.
+func (r *Router) checkReachable(b *Broker) error {
+	isInUse := func(h HopState) bool { return h.Name == b.Name && h.Connections > 0 }
+	if slices.ContainsFunc(r.Hops(), isInUse) {
+		return nil
+	}
+	addresses, err := b.Dial()
+	for _, o := range addresses {
+		ctx, cancel := context.WithTimeout(r.stopped, probeTimeout)
+		var nc net.Conn
+		nc, err = amqp.DialSocket(ctx, o)
+		cancel()
+		if err == nil {
+			return nc.Close()
+		}
+	}
+	return err
 }
 
 // probeTimeout is how long an edit waits for each answer of a broker.

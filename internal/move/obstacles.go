@@ -46,8 +46,28 @@ func (p *Plan) Warnings(answers Answers) []string {
 			warnings = append(warnings, fmt.Sprintf("the move replaces link routes of the table file %s: remove them there afterwards", file))
 		}
 	}
+	warnings = append(warnings, p.warnOfQueuesLeft()...)
 	slices.Sort(warnings)
 	return slices.Compact(warnings)
+}
+
+// warnOfQueuesLeft warns if exchanges move without the queues beside them. That is no obstacle, since
+// it is the first half of moving both, and the messages wait at the new broker.
+func (p *Plan) warnOfQueuesLeft() (warnings []string) {
+	losesExchange, isSelected := map[string]bool{}, map[string]bool{}
+	for _, a := range p.Addresses {
+		isSelected[a.Name] = true
+		losesExchange[a.From.Hop] = losesExchange[a.From.Hop] || a.Kind == survey.Exchange && a.stage != finished
+	}
+	for _, seen := range p.seen.Addresses {
+		for _, e := range seen.Receivers {
+			if losesExchange[e.Hop] && e.Links > 0 && !isSelected[seen.Address] {
+				const text = "exchanges leave %s, where receivers such as those of %q stay: a queue that is bound to one gets nothing more until you move it too"
+				warnings, losesExchange[e.Hop] = append(warnings, fmt.Sprintf(text, e.Hop, seen.Address)), false
+			}
+		}
+	}
+	return warnings
 }
 
 // review is the search for obstacles.
@@ -135,6 +155,10 @@ func (v *review) checkKind(a *Address) {
 	case survey.Stream:
 		v.refuse("a stream keeps its messages, and its readers' offsets mean nothing at another broker",
 			"leave it out of the move", a.Name)
+	case survey.Queue:
+		if seen := v.seen.of(a.Name); seen.Kind == survey.Unknown && len(seen.Subscriptions) > 0 {
+			v.warn("it has durable subscribers, which would compete for the messages of a queue", "give --kind topic", a.Name)
+		}
 	case survey.Topic:
 		for _, x := range absentSubscriptions(a, v.seen.of(a.Name)) {
 			v.warn(fmt.Sprintf("the durable subscriber %s is not connected, and would miss messages", describeSubscription(x)),
@@ -185,7 +209,7 @@ func (v *review) checkBacklog(a *Address) {
 		v.warn(fmt.Sprintf("%s gives no count: %s", a.From.Hop, backlog.Reason),
 			"give its hop a user that may read counts, or let --force go by --quiet", a.Name)
 	case *count > 0 && !v.seen.hasReceivers(a, v.request.Quiet):
-		v.warn(fmt.Sprintf("%q has a backlog of %d at %s, and no receiver there", a.Name, *count, a.From.Hop),
+		v.warn(fmt.Sprintf("a backlog waits at %s, and no receiver is there", a.From.Hop),
 			"start a receiver, or fetch the messages with a source after the move", a.Name)
 	}
 }
@@ -259,7 +283,7 @@ func (v *review) checkOutsiders(fresh []*Address) {
 	for hop, x := range v.seen.OtherProtocols {
 		if isLeft[hop] && (x.Connections > 0 || v.seen.At.Sub(x.Last) < v.request.Observed) {
 			v.warn(fmt.Sprintf("clients reach %s by otherProtocols, and will not follow", hop),
-				"make sure that they use none of these addresses: routectl connections --class other-protocol lists them")
+				"make sure that they use none of these addresses; routectl connections --class other-protocol lists those that are connected, and others count for --observed")
 		}
 	}
 	for _, seen := range v.seen.Addresses {

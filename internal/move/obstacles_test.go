@@ -57,6 +57,9 @@ func TestObstacles(t *testing.T) {
 		{"the address is a stream", func(w *world) { w.use("app.log", survey.Stream) }, firm, "[app.log] | stream"},
 		{"the kind is unknown", func(w *world) { w.use("app.x", survey.Unknown) }, firm, "[app.x] | --kind"},
 		{"the kind is given", func(w *world) { w.use("app.x", survey.Unknown); w.Kind = survey.Queue }, none, ""},
+		{"the given kind does not fit durable subscribers", func(w *world) {
+			w.Kind, w.use("app.x", survey.Unknown).Subscriptions = survey.Queue, []survey.Subscription{{Attached: true}}
+		}, forceable, "[app.x] | --kind topic"},
 		{"the survey is young", func(w *world) { w.Since = noon.Add(-20 * time.Second) }, forceable, "20s old | --observed 1m"},
 		{"the survey has dropped addresses", func(w *world) { w.Dropped = 3 }, forceable, "dropped"},
 		{"a durable subscriber is not connected", func(w *world) {
@@ -65,7 +68,7 @@ func TestObstacles(t *testing.T) {
 		{"an earlier move has left a subscription at the new broker", func(w *world) {
 			w.use("app.news", survey.Topic).Subscriptions = []survey.Subscription{{SubscriptionID: survey.SubscriptionID{Name: "audit", Hop: newHop}}}
 		}, none, ""},
-		{"a queue has a backlog and no receiver", func(w *world) { w.count("app.a", 7); w.of("app.a").Receivers[0].Links = 0 }, forceable, "backlog of 7 | no receiver"},
+		{"a queue has a backlog and no receiver", func(w *world) { w.count("app.a", 7); w.of("app.a").Receivers[0].Links = 0 }, forceable, "[app.a] | backlog | no receiver"},
 		{"a receiver attaches for each message", func(w *world) {
 			w.count("app.a", 7)
 			w.of("app.a").Receivers[0].Links, w.of("app.a").Receivers[0].LastMessage = 0, new(noon.Add(-time.Second))
@@ -112,5 +115,16 @@ func TestObstacles(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAnExchangeThatMovesWithoutItsQueuesGivesAWarning(t *testing.T) {
+	w := newWorld(t, "/queues/a", "/queues/b")
+	w.use("/exchanges/shop", survey.Exchange)
+	for pattern, want := range map[string]int{"/exchanges/*": 1, "*": 0} {
+		w.Patterns = []string{pattern}
+		if got := w.plan().Warnings(w.Answers); len(got) != want {
+			t.Errorf("%s: got %q", pattern, got)
+		}
 	}
 }
