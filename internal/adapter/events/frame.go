@@ -27,7 +27,7 @@ type frame struct {
 	check, status, exceptions, vitals                        []byte
 	router, origin, seq, requests, responses, markers, paths []byte
 	code, message, durable, fullRequests, fullResponses      []byte
-	offers, path, retain, again                              []byte
+	offers, path, retain, again, mail, age                   []byte
 }
 
 // field gives the place of a member; nil where no op knows the name.
@@ -94,6 +94,10 @@ func (f *frame) linkField(name []byte) *[]byte {
 		return &f.paths
 	case "offers":
 		return &f.offers
+	case "mail":
+		return &f.mail
+	case "age":
+		return &f.age
 	case "path":
 		return &f.path
 	case "code":

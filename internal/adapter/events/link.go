@@ -35,6 +35,7 @@ type linkPart struct {
 	offers  []offer                // of the routers behind it, and its own
 	paths   map[string][]string    // how each of these is reached: ids, the other's own first
 	markers map[string][][2]uint64 // what it had seen when it was linked
+	mail    map[string]uint64      // its mailboxes.lastSeq when it was linked; nil unless it is a member
 	marked  bool                   // its markers came: it gets events
 	told    []byte                 // the demands that it was sent last
 	linked  bool                   // it is in Router.conns
@@ -286,6 +287,10 @@ func (c *conn) tellMarkers() {
 		all[self] = append(all[self], [2]uint64{c.r.firstSeq + 1, math.MaxUint64})
 	}
 	b, _ := json.Marshal(all)
+	if c.isMember() {
+		mail, _ := json.Marshal(c.r.mail.lastSeq)
+		b = append(append(b, `,"mail":`...), mail...)
+	}
 	c.say(&c.dirty, func(out []byte) []byte {
 		return append(append(append(out, `{"op":"markers","markers":`...), b...), '}')
 	})
@@ -494,6 +499,9 @@ func (c *conn) handleMarkers() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if c.isMember() && json.Unmarshal(c.f.mail, &c.link.mail) != nil {
+		return errors.New("mail: expected a map of routers to numbers")
+	}
 	if err := r.linkRows(c); err != nil {
 		return err
 	}
@@ -501,6 +509,7 @@ func (c *conn) handleMarkers() error {
 	if c.isMember() {
 		r.updateMemberLinks()
 		c.tellShareable(slices.Collect(maps.Keys(r.shareable)), &c.dirty)
+		r.replayMailTo(c)
 	}
 	r.replayTo(c)
 	r.wanted()
@@ -508,13 +517,16 @@ func (c *conn) handleMarkers() error {
 }
 
 // replayTo sends a link what is kept, was not seen by the other router when it was linked, and is demanded. Called under the lock.
-func (r *Router) replayTo(c *conn) {
-	v := linkView{chunks: r.ring.chunks, origins: r.origins, self: r.o.ID, client: c.ws.Client(), kinds: map[uint32]*kind{}, seen: map[uint32]*seen{}}
+func (r *Router) replayTo(c *conn) { c.replayLink(r.linkViewOf(c, &r.ring)) }
+
+// linkViewOf returns what a link lacks of a ring. The caller holds r.mu.
+func (r *Router) linkViewOf(c *conn, of *ring) *linkView {
+	v := &linkView{chunks: of.chunks, origins: r.origins, self: r.o.ID, client: c.ws.Client(), kinds: map[uint32]*kind{}, seen: map[uint32]*seen{}}
 	v.isConfined = map[uint32]bool{}
 	if n := len(v.chunks); n > 0 {
 		v.end = v.chunks[n-1].used
 	}
-	for _, k := range r.ring.kinds {
+	for _, k := range of.kinds {
 		if k == nil {
 			continue
 		}
@@ -530,10 +542,14 @@ func (r *Router) replayTo(c *conn) {
 			v.skip = uint32(i)
 		}
 	}
-	v.from = r.now() - r.ring.window
+	v.from, v.mail, v.now = r.now()-r.ring.window, c.link.mail, r.now
+	return v
+}
+
+func (c *conn) replayLink(v *linkView) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.out.replayLink(&v)
+	c.out.replayLink(v)
 	c.dirty.note(c)
 }
 
@@ -550,6 +566,8 @@ func (c *conn) handleLinkEvent(path []string) error {
 		return errors.New("origin and seq: expected the event's first router, and its sequence number there")
 	case origin == r.o.ID && (!c.isMember() || seq > r.firstSeq):
 		return nil // it has been here
+	case f.age != nil:
+		return c.handleMail(origin, seq, e)
 	}
 	r.mu.Lock()
 	e.isRouted = r.isRoutedElsewhere(origin)
@@ -609,6 +627,11 @@ type linkView struct {
 
 	isConfined  map[uint32]bool // by kind: the cluster's own events of it do not cross this link
 	isOfCluster []bool          // by origin
+
+	// A member also gets the events before from, with their age, for its mailboxes.
+	mail   map[string]uint64 // as in linkPart
+	now    func() int64
+	isMail bool // Its chunks are those of the mailboxes.
 }
 
 // lacks reports whether the other router is to get an event of a kind that it demands.
@@ -617,7 +640,10 @@ func (v *linkView) lacks(e entry) bool {
 	if isOwn || v.isConfined[e.kind] && v.isOfCluster[e.origin] {
 		return false
 	}
-	return e.seq != 0 && e.at >= v.from && !v.seen[e.origin].has(e.seq)
+	if e.at < v.from && (v.mail == nil || e.seq <= v.mail[v.origin(e.origin)]) {
+		return false
+	}
+	return e.seq != 0 && !v.seen[e.origin].has(e.seq)
 }
 
 // appendFrames appends frames until there are n bytes or no events are left.
@@ -641,6 +667,9 @@ func (v *linkView) appendFrames(b []byte, n int) []byte {
 		var at int
 		b, at = websocket.BeginFrame(b, v.client)
 		b = appendLinkEvent(s.appendEvent(b, k.head, e.at, e.body, "", false), v.origin(e.origin), e.seq, e.isDurable)
+		if e.at < v.from {
+			b = append(strconv.AppendInt(append(b[:len(b)-1], `,"age":`...), v.now()-e.at, 10), '}')
+		}
 		b = websocket.EndFrame(b, at, true, v.client)
 	}
 	return b

@@ -21,6 +21,8 @@ type mailboxes struct {
 	ring   ring
 	kinds  map[string]*kind // of ring, by address
 	logged uint64           // ring.dropped when it was last logged
+
+	lastSeq map[string]uint64 // by origin, the highest number that ring has had
 }
 
 // mailbox says which events one component still needs.
@@ -35,7 +37,7 @@ type mailbox struct {
 }
 
 func (m *mailboxes) init(o Options) {
-	m.of, m.kinds = map[string]*mailbox{}, map[string]*kind{}
+	m.of, m.kinds, m.lastSeq = map[string]*mailbox{}, map[string]*kind{}, map[string]uint64{}
 	m.ring = ring{window: int64(max(o.Mailbox, o.Window)), max: o.WindowBytes, meter: memory.Meter{Account: o.Memory}}
 	m.ring.forget = func(k *kind) { delete(m.kinds, k.address) }
 }
@@ -130,14 +132,21 @@ func (r *Router) saveMail(c *chunk) {
 		if oldest := from[e.kind]; oldest == 0 || e.at < oldest {
 			continue
 		}
-		source := r.ring.kinds[e.kind]
-		k := r.mail.kinds[source.address]
-		if k == nil {
-			k = newKind(source.typ, source.response)
-			r.mail.kinds[k.address] = k
-		}
+		source, origin := r.ring.kinds[e.kind], r.origins[e.origin]
+		k := r.mail.kindOf(source.typ, source.response)
+		r.mail.lastSeq[origin] = max(r.mail.lastSeq[origin], e.seq)
 		r.mail.ring.add(k, e.at, e.origin, e.seq, e.isDurable, len(e.body), func(b []byte) []byte { return append(b, e.body...) })
 	}
+}
+
+// kindOf returns a kind of the mail, which it makes if there is none.
+func (m *mailboxes) kindOf(typ string, response bool) *kind {
+	k := m.kinds[addressOf(typ, response)]
+	if k == nil {
+		k = newKind(typ, response)
+		m.kinds[k.address] = k
+	}
+	return k
 }
 
 // neededOf returns, by the id of a kind, from when on a mailbox needs the events of a chunk.

@@ -4,32 +4,56 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"math"
 	"slices"
+	"strconv"
 )
 
 // A component with a mailbox may return to any member of a cluster. So its member tells the others
-// what it still needs, and they keep a mailbox for it as if it had left them.
+// what it still needs, and they keep a mailbox for it as if it had left them. A member that links
+// anew is told of all mailboxes, and its replay begins with the events that are past the window.
 
 // mailboxFrame says what a component needs. It is sent when that changes, and with each health check.
 type mailboxFrame struct {
 	Op        string   `json:"op"`
 	Key       string   `json:"key"`
 	Addresses []string `json:"addresses"`
-	Age       int64    `json:"age"` // of the oldest event that it may need, in nanoseconds
+	Age       int64    `json:"age"`   // of the oldest event that it may need, in nanoseconds
+	Stays     int64    `json:"stays"` // how long the mailbox lasts without another frame
+
+	IsCopy bool `json:"copy"` // It is no news of the component, so the receiver may know better.
 }
 
-// tellMailbox tells the other members of a component's mailbox, if it outlasts the window. The
-// caller holds r.mu.
+// tellMailbox tells the other members of a component's mailbox. The caller holds r.mu.
 func (r *Router) tellMailbox(key string, d *dirty) {
-	box, now := r.mail.of[key], r.now()
-	if box == nil || box.stays <= r.ring.window || len(r.members.links) == 0 {
+	if r.mail.of[key] == nil || len(r.members.links) == 0 {
 		return
 	}
-	addresses := slices.Collect(maps.Keys(box.wanted(r.table.Snapshot(), now)))
-	text, _ := json.Marshal(mailboxFrame{"mailbox", key, addresses, now - earlier(now, box.oldest(now))})
+	text := r.describeMailbox(key, false)
 	for _, c := range r.members.links {
 		r.sendToLink(c.link.router, d, text)
 	}
+}
+
+func (r *Router) describeMailbox(key string, isCopy bool) []byte {
+	box, now := r.mail.of[key], r.now()
+	stays := box.until - now
+	if box.conn != nil {
+		stays = box.stays + int64(r.o.HealthEvery)
+	}
+	addresses := slices.Collect(maps.Keys(box.wanted(r.table.Snapshot(), now)))
+	text, _ := json.Marshal(mailboxFrame{"mailbox", key, addresses, now - earlier(now, box.oldest(now)), stays, isCopy})
+	return text
+}
+
+// replayMailTo sends a member that has linked all mailboxes, and then their events. The caller holds r.mu.
+func (r *Router) replayMailTo(c *conn) {
+	for key, box := range r.mail.of {
+		r.sendToLink(c.link.router, &c.dirty, r.describeMailbox(key, box.conn == nil))
+	}
+	v := r.linkViewOf(c, &r.mail.ring)
+	v.from, v.isMail = math.MaxInt64, true
+	c.replayLink(v)
 }
 
 // handleMailbox takes a mailboxFrame. Members stamp an event at different times, so the mailbox
@@ -46,10 +70,36 @@ func (c *conn) handleMailbox(text []byte) error {
 		return nil
 	}
 	box, now := r.mailboxOf(f.Key), r.now()
-	box.stays, box.addresses = r.mail.ring.window, map[string]bool{}
-	box.from, box.until = now-f.Age-r.ring.window, now+box.stays
+	if !f.IsCopy || box.addresses == nil {
+		box.from, box.addresses = now-f.Age-r.ring.window, map[string]bool{}
+	}
+	box.until = max(box.until, now+f.Stays)
 	for _, address := range f.Addresses {
 		box.addresses[address] = true
 	}
+	r.wanted()
+	return nil
+}
+
+// handleMail takes an event that is past the window, for the mailboxes alone. Each member sends an
+// origin's events in order, so one number tells which of them are here. Only events from before this
+// run are taken: the ring's follow them in the mail, whose times must rise.
+func (c *conn) handleMail(origin string, seq uint64, e *event) error {
+	age, err := strconv.ParseInt(string(c.f.age), 10, 64)
+	if !c.isMember() || err != nil {
+		return errors.New("age: expected nanoseconds, from a member of the cluster")
+	}
+	r, m := c.r, &c.r.mail
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at, number := r.now()-age, r.originOf(origin)
+	if at >= r.began.UnixNano() || seq <= m.lastSeq[origin] || number == 0 {
+		return nil
+	}
+	if n := len(m.ring.chunks); n > 0 {
+		at = max(at, m.ring.chunks[n-1].newest+1)
+	}
+	m.ring.add(m.kindOf(string(e.typ), e.response), at, number, seq, false, e.bodySize(), e.appendBody)
+	m.lastSeq[origin] = seq
 	return nil
 }

@@ -151,11 +151,11 @@ func (o *sendQueue) replay(v view) {
 
 // replayLink queues a replay for a link. It takes the place of one that is not done.
 func (o *sendQueue) replayLink(v *linkView) {
-	if len(v.chunks) > 0 {
+	if len(v.chunks) > 0 && !v.isMail {
 		o.pin(v.chunks)
 	}
 	for i := range o.queue {
-		if l := o.queue[i].link; l != nil {
+		if l := o.queue[i].link; l != nil && l.isMail == v.isMail {
 			*l = *v
 			return
 		}
