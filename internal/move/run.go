@@ -292,10 +292,16 @@ func (r *Run) areDue(v view, ends []end) bool {
 	return late == nil
 }
 
-// awaitSubscribers keeps a topic's publishers until the subscribers have had time to return after a
-// restart of the router. One without a standby would miss messages.
+// awaitSubscribers keeps a topic's publishers while a subscriber may lack its standby, and would miss
+// messages: it has left since the plan, or has not had the time to return after the router's restart.
 func (r *Run) awaitSubscribers(v view, e end) string {
-	if e.isSenders && e.Kind == survey.Topic && !r.request.Force && v.seen.age() < r.request.Observed {
+	if !e.isSenders || e.Kind != survey.Topic || r.request.Force {
+		return ""
+	}
+	if absent := absentSubscriptions(e.Address, v.seen.of(e.Name)); len(absent) > 0 {
+		return "the durable subscriber " + describeSubscription(absent[0])
+	}
+	if v.seen.age() < r.request.Observed {
 		return fmt.Sprintf("the survey to be %v old, so that all subscribers have returned", r.request.Observed)
 	}
 	return ""

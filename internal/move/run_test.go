@@ -276,6 +276,23 @@ func TestATopicWhosePublishersHaveMovedCannotTurnBack(t *testing.T) {
 	}
 }
 
+func TestPublishersWaitForSubscribersThatMayLackAStandby(t *testing.T) {
+	for waitsFor, arrange := range map[string]func(*world){
+		`subscriber "audit"`: func(w *world) {
+			w.of("app.news").Subscriptions = []survey.Subscription{{SubscriptionID: survey.SubscriptionID{Name: "audit", Hop: oldHop}}}
+		},
+		"the survey to be 1m0s old": func(w *world) { w.Since = w.At },
+	} {
+		w := newWorld(t)
+		w.use("app.news", survey.Topic)
+		w.start()
+		w.step()
+		arrange(w)
+		w.settle()
+		w.wantStatus("app.news", Check, waitsFor)
+	}
+}
+
 func TestEditsAreBatched(t *testing.T) {
 	w := newWorld(t)
 	for i := range 300 {
