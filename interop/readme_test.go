@@ -23,7 +23,7 @@ func block(t *testing.T, page, heading, fence string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, after, _ := strings.Cut(string(text), "\n"+heading+"\n")
+	_, after, _ := strings.Cut("\n"+string(text), "\n"+heading+"\n")
 	after, _, _ = strings.Cut(after, "\n## ")
 	_, after, _ = strings.Cut(after, "```"+fence+"\n")
 	inside, _, found := strings.Cut(after, "```")
