@@ -57,7 +57,7 @@ var hostiles = []hostile{
 	{"unsettled maps that are full", 4, eachTime(func(n int) []byte {
 		return join(bytesOf(0, 0, composite(attach, str(fmt.Sprint("bomb-", n)), uint32v(5), boolean(false), null, null, composite(source), composite(target, str("QUIET")), unsettledBomb, null, uint32v(0))),
 			bytesOf(0, 0, composite(detach, uint32v(5), boolean(true))))
-	}), 100},
+	}), 150},
 	{"giant symbols", 4, eachTime(func(int) []byte {
 		return bytesOf(0, 0, composite(attach, str("giant"), uint32v(5), boolean(false), null, null, composite(source, null, null, null, null, null, sym(string(make([]byte, 30_000)))), composite(target, str("QUIET")), null, null, uint32v(0), null, sym(string(make([]byte, 30_000)))))
 	}), 100},
