@@ -32,7 +32,9 @@ func (c *Conn) serveThen(ended func(error)) {
 		ended(c.Serve())
 		return
 	}
+	c.mu.Lock() // A dial that is given up may abort the connection meanwhile.
 	c.parking = parking{ended: ended, patience: firstPark}
+	c.mu.Unlock()
 	c.start()
 	c.read()
 }
