@@ -14,7 +14,7 @@ import (
 
 // copiedReleases each stored one series of edits in three ways: in a single router, in its backup,
 // and in a cluster.
-var copiedReleases = []release{second, third}
+var copiedReleases = []release{second, third, fourth}
 
 // content returns what a router has of those edits, in the form of the files in expected/.
 func (r *router) content() map[string]any {
@@ -120,7 +120,7 @@ func TestReleasedClusterOpens(t *testing.T) {
 				release.expect(t, "cluster.json", r.content())
 			}
 			members[1].expectUndo()
-			if release == third {
+			if release != second {
 				members[0].awaitMetrics(release, "cluster-metrics.txt")
 			}
 		})

@@ -23,9 +23,10 @@ const (
 	first  release = "59a7cde"
 	second release = "bf1e2c25"
 	third  release = "0ed0c8d6"
+	fourth release = "c6260695"
 )
 
-var releases = []release{first, second, third}
+var releases = []release{first, second, third, fourth}
 
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {

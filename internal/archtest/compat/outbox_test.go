@@ -13,7 +13,17 @@ import (
 // The stored route leads nowhere, so a shutdown would wait for the outbox for all of its grace.
 const outboxConfig = `{state: state, users: users.yaml, shutdownGrace: 10ms, listeners: [{url: "amqp://127.0.0.1:0"}]}`
 
+// outboxReleases each stored an outbox and a users file with an edit list.
+var outboxReleases = []release{third, fourth}
+
 func TestReleasedOutboxIsDelivered(t *testing.T) {
+	t.Parallel()
+	for _, r := range outboxReleases {
+		t.Run(string(r), r.expectOutboxDelivered)
+	}
+}
+
+func (r release) expectOutboxDelivered(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -27,7 +37,7 @@ func TestReleasedOutboxIsDelivered(t *testing.T) {
 	must(t, err)
 
 	dir := t.TempDir()
-	unpack(t, third.stored("outbox.tar.gz"), dir)
+	unpack(t, r.stored("outbox.tar.gz"), dir)
 	t.Run("change the route", func(t *testing.T) {
 		startConfigured(t, dir, outboxConfig).query("replace", "topic:temp", broker.urls["amqp"]+"/q")
 	})
@@ -50,9 +60,15 @@ func TestReleasedOutboxIsDelivered(t *testing.T) {
 
 func TestReleasedOperatorEditsOnlyItsOwnNames(t *testing.T) {
 	t.Parallel()
+	for _, r := range outboxReleases {
+		t.Run(string(r), r.expectEditList)
+	}
+}
+
+func (r release) expectEditList(t *testing.T) {
 	dir := t.TempDir()
-	unpack(t, third.stored("outbox.tar.gz"), dir)
-	r := startConfigured(t, dir, outboxConfig)
+	unpack(t, r.stored("outbox.tar.gz"), dir)
+	router := startConfigured(t, dir, outboxConfig)
 	for _, c := range []struct {
 		password, pattern string
 		isAllowed         bool
@@ -61,7 +77,7 @@ func TestReleasedOperatorEditsOnlyItsOwnNames(t *testing.T) {
 		{"pw", "team-b/orders", false},
 		{"wrong", "team-a/invoices", false},
 	} {
-		status := r.statusAs("team-a", c.password, "add", c.pattern, "null")
+		status := router.statusAs("team-a", c.password, "add", c.pattern, "null")
 		if (status == 0) != c.isAllowed {
 			t.Errorf("add %s with the password %q: status %d", c.pattern, c.password, status)
 		}
