@@ -29,7 +29,7 @@ docs test interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env
 RACEFLAGS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 
 # go test, with the summary line "N passed, M failed" at the end.
-SUMMED = go build -o bin/testsum ./internal/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
+SUMMED = go build -o bin/testsum ./internal/dev/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
 
 # The packages that have a test file with the build tag heavy.
 HEAVY_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir={.tools,node_modules} '^//go:build heavy' .)))
@@ -55,16 +55,16 @@ build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
 
 cluster: build ## three routers as a cluster on loopback, until Ctrl-C
-	@go build -o bin/ ./internal/trycluster
+	@go build -o bin/ ./internal/dev/trycluster
 	@exec bin/trycluster bin
 
 demo: build artemis ## two brokers, a router and applications to move, on loopback, until Ctrl-C
-	@go build -o bin/ ./internal/demo
+	@go build -o bin/ ./internal/dev/demo
 	@exec bin/demo bin
 
 docs: ## regenerate docs/commands.md, docs/configuration.md, docs/metrics.md and the PrometheusRule
 	go test -vet=off -count=1 -run ReferencePage ./cmd/router ./internal/app ./internal/web -update-docs
-	go test -vet=off -count=1 -run PrometheusRule ./internal/archtest -update-docs
+	go test -vet=off -count=1 -run PrometheusRule ./internal/dev/archtest -update-docs
 
 # Many tests wait for a timer or a process, so four packages run at a time, the longest first. interop builds the programs
 # itself, and would compile their packages a second time if they were not in the build cache yet.
@@ -79,7 +79,7 @@ soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (Test
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
 
 # The simulator uses one core. Without SEED it begins at a seed that the clock gives.
-SIMULATE = go test -vet=off -count=1 -timeout 0 -v ./internal/sim
+SIMULATE = go test -vet=off -count=1 -timeout 0 -v ./internal/dev/sim
 
 sim: ## the simulator: new seeds for SIM=10m, or one by SEED=n, or SCENARIO=file
 ifdef SCENARIO
@@ -90,7 +90,7 @@ else
 	@$(SIMULATE) -run TestSeeds -seed $$(date +%s)000 -for $(SIM)
 endif
 
-sim-mutants: ## whether the simulator finds each fault of internal/sim/testdata/mutants: all, or MUTANT=regexp
+sim-mutants: ## whether the simulator finds each fault of internal/dev/sim/testdata/mutants: all, or MUTANT=regexp
 	@$(SIMULATE) -tags mutants -run 'TestMutants/($(MUTANT))'
 
 bench: ## benchmarks, all or BENCH=regexp

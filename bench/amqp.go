@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 // workloads returns a suite that reports some groups of the load generator's standard workloads.

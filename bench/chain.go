@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 // startChain starts two routers, of which the first dials the second for the messages to an address.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 	"github.com/fingerpost/fingerpost/messenger"
 )
 

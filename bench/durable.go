@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/mix"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/load"
-	"github.com/fingerpost/fingerpost/internal/testutil/mix"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/load"
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 )
 
 const (

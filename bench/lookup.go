@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/load"
-	"github.com/fingerpost/fingerpost/internal/testutil/mix"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

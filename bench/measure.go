@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 // interleave runs the turns in alternation for count rounds and returns the results of each.

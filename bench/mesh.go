@@ -11,7 +11,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 // A Rembus message is a CBOR array whose first element is one of these types. All but a publish

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 const (

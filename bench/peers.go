@@ -9,7 +9,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 	"github.com/nats-io/nats-server/v2/server/gsl"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/mix"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/mix"
 )
 
 // matcher is an index of the generated routes that have no glob.

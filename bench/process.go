@@ -11,7 +11,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 // cleanups stop child processes and remove files, however the run ends.

@@ -9,7 +9,7 @@ RUN go mod download
 COPY . .
 ARG TARGETOS TARGETARCH VERSION
 RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
-      -ldflags "-s -w -X github.com/fingerpost/fingerpost/internal/version.stampedVersion=$VERSION" \
+      -ldflags "-s -w -X github.com/fingerpost/fingerpost/internal/base/version.stampedVersion=$VERSION" \
       -o /image/usr/bin/ ./cmd/router ./cmd/routectl
 RUN mv /image/usr/bin/router /image/usr/bin/fingerpost-router \
  && install -D -m 0644 -t /image/etc/fingerpost deploy/docker/router.yaml deploy/docker/trial.yaml \

@@ -15,13 +15,13 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/admin/users"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/testutil/journal"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
-	"github.com/fingerpost/fingerpost/internal/testutil/verifiers"
-	"github.com/fingerpost/fingerpost/internal/users"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/verifiers"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

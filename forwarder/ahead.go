@@ -3,7 +3,7 @@ package forwarder
 import (
 	"unsafe"
 
-	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
 // batch collects copies by destination while a reader handles its input. Each destination is then

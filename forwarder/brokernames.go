@@ -5,9 +5,9 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
+	"github.com/fingerpost/fingerpost/internal/amqp/brokername/inframe"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/brokername"
-	"github.com/fingerpost/fingerpost/internal/brokername/inframe"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

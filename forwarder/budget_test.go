@@ -8,7 +8,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 )
 
 // occupy has another protocol hold some sixteenths of the budget, until free is called.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
-	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // conn is the node's side of one AMQP connection, whichever end opened it. It handles the events of

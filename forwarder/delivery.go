@@ -6,7 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
 // delivery is a message from its arrival until its last copy has ended. The lock of conn guards it.

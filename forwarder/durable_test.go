@@ -17,8 +17,8 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/store/journal"
-	logs "github.com/fingerpost/fingerpost/internal/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/base/store/journal"
+	logs "github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/net/balancer"
-	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // ListenOptions configures a listener. Only Address is required.

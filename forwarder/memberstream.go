@@ -9,7 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/passthrough"
+	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 )
 
 // The adapters of two members link by streams: connections to the advertised AMQP port that begin

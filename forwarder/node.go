@@ -16,11 +16,11 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/dedup"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/store/spool"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
-	"github.com/fingerpost/fingerpost/internal/memory"
-	"github.com/fingerpost/fingerpost/internal/passthrough"
-	"github.com/fingerpost/fingerpost/internal/store/spool"
+	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/store/journal"
+	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 )
 
 // The outbox is stored as a journal. An entry is one record: a byte for its kind, the message's id as a

@@ -1,7 +1,7 @@
 package forwarder
 
 import (
-	"github.com/fingerpost/fingerpost/internal/store/spool"
+	"github.com/fingerpost/fingerpost/internal/base/store/spool"
 )
 
 // Within a message, AMQP can pace a sender only by the session window (AMQP 1.0 part 2, 2.5.6), which

@@ -11,9 +11,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	brokerbacklog "github.com/fingerpost/fingerpost/internal/backlog"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
-	"github.com/fingerpost/fingerpost/internal/survey"
+	brokerbacklog "github.com/fingerpost/fingerpost/internal/move/backlog"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

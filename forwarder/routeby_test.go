@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/users"
 )
 
 // sendAsRouter attaches a sender whose connection says that it is a router.

@@ -8,8 +8,8 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/internal/prefetch"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

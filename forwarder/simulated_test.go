@@ -13,8 +13,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
-	"github.com/fingerpost/fingerpost/internal/testutil/memnet"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
 )
 
 // tick is the period of a node's clock.

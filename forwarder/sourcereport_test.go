@@ -9,7 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 )
 
 func TestALoopIsReportedAlthoughADeadLetterTakesItsMessages(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
 // sendWaiting sends waiting copies while the link takes them. The caller holds the lock.

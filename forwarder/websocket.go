@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 )
 
 // WebSocket returns a handler that accepts AMQP connections over WebSocket, under the rules of

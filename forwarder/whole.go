@@ -3,7 +3,7 @@ package forwarder
 import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/store/spool"
+	"github.com/fingerpost/fingerpost/internal/base/store/spool"
 )
 
 // A hop or a listener with WholeOnly gets no part of a large message before all of it has arrived.

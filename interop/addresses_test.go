@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 // One link sends to ten million different addresses, after a smaller run has filled every cache.

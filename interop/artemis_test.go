@@ -10,7 +10,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 )
 
 // Message routes and sources do with ActiveMQ Artemis what docs/brokers.md says.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
-	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/issuer"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // artemisTokenLife is twice the time for which Artemis caches a login.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/survey"
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 func TestBacklogAtArtemis(t *testing.T) {

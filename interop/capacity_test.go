@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // measuredCluster is routers without the race detector, on one external NATS server.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // startFromSource runs a Java source file with the jars that make has installed.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // The manual's commands and configuration run as they are written, but for hosts and ports.

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/nats"
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // loadResult is what became of requests.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/issuer"
 )
 
 func TestTheConsoleTakesAToken(t *testing.T) {

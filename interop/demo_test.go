@@ -15,7 +15,7 @@ import (
 // The commands that "make demo" prints move its applications without loss, and an interrupt leaves no file.
 func TestMakeDemo(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "demo")
-	if out, err := exec.Command("go", "build", "-o", program, "../internal/demo").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-o", program, "../internal/dev/demo").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	temp, artemis := t.TempDir(), installed(t, "ARTEMIS", "artemis", "artemis")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/tube"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 )
 
 // The near router is killed while its link is down, after it has acknowledged events for a broker behind the far one.

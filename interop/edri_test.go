@@ -19,7 +19,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // edriTools is the Python that has EDRI, and the source of fingerpost-edri.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/tube"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	events "github.com/fingerpost/fingerpost/messenger/event"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/tube"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	events "github.com/fingerpost/fingerpost/messenger/event"
 )
 

@@ -17,9 +17,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
-	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/issuer"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // balancerIP is where HAProxy connects from. Members dial each other from 127.0.0.1, and send no header.

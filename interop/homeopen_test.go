@@ -12,9 +12,9 @@ import (
 
 	ouramqp "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
-	"github.com/fingerpost/fingerpost/internal/testutil/issuer"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/issuer"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 func TestConnectingToArtemisAsAHome(t *testing.T) {

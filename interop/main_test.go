@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 )
 
 // What the tests run, made or found by TestMain.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/tube"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 )
 
 // Four routers, each a process, in a ring with a chord, and a cut between the first and the others: every publish comes to every subscriber once, every command to

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/internal/move"
-	"github.com/fingerpost/fingerpost/internal/survey"
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // testdata/jms/Estate.java runs through three members while its addresses move four times.

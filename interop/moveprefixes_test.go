@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 )
 
 // ActiveMQ Classic tells JMS clients to call a queue queue://NAME, and Artemis does not. Clients that

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 )
 
 // rhea and Proton retry connections, not links. While a moved queue's broker is down, the home lets

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 )
 
 // A topic moves by the three modes, and then back, while testdata/jms/Subscribers.java uses it.

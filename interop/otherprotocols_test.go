@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 )
 
 func TestUnchangedPika(t *testing.T) {

@@ -128,7 +128,7 @@ func TestPackageVersion(t *testing.T) {
 	}
 	dir := t.TempDir()
 	const commit, suffix = "git -c user.name=n -c user.email=n@example.com -c commit.gpgsign=false commit -qam m", `\+\d{14}\.[0-9a-f]{12}`
-	outputIn(t, "..", "cp", "--parents", "internal/version/version.go", dir)
+	outputIn(t, "..", "cp", "--parents", "internal/base/version/version.go", dir)
 	for _, step := range []struct{ do, want string }{
 		{"touch file", `\d+\.\d+\.\d+\+devel`},
 		{"git init -q && git add . && " + commit, `\d+\.\d+\.\d+` + suffix},

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	rembus "github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	rembus "github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
 )
 
 // relayRouter is a router with a relay, and the keys of the conformance driver.

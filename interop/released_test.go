@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// This test needs the built program. The other tests of the releases are in internal/archtest/compat.
+// This test needs the built program. The other tests of the releases are in internal/dev/archtest/compat.
 func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 	t.Parallel()
 	help, err := exec.CommandContext(t.Context(), routerProgram, "--help").Output()

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
 // startRembus runs a router with listeners of Rembus; more is more of its configuration. It gives the URLs of the listeners, in order, as clients have them.

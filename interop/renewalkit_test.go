@@ -14,7 +14,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // together runs subtests at the same time. They mostly wait for tokens to expire, and t.Parallel

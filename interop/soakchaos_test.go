@@ -20,7 +20,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
 // Three routers and clients of all kinds live with whatever can go wrong, for the time that SOAK says: connections are cut and held up, routers

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/testutil/ports"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/messenger"
 	"github.com/fingerpost/fingerpost/routetable"
 )

@@ -9,7 +9,7 @@ NFPM      ?= github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --no-show-signature --format=%ct 2>/dev/null || date +%s)
 
 package_version = $(VERSION:v%=%)
-version_package = github.com/fingerpost/fingerpost/internal/version
+version_package = github.com/fingerpost/fingerpost/internal/base/version
 release_flags   = -trimpath -buildvcs=false -ldflags '-s -w -X $(version_package).stampedVersion=$(package_version) \
 	-X $(version_package).stampedRevision=$(shell git rev-parse HEAD 2>/dev/null)'
 

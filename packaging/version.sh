@@ -8,7 +8,7 @@
 # Uncommitted changes add ".dirty". Without tags, 1.2.3 is the release that the source names.
 set -eu
 
-release=$(sed -n 's/^const lastRelease = "\(.*\)"$/\1/p' internal/version/version.go)
+release=$(sed -n 's/^const lastRelease = "\(.*\)"$/\1/p' internal/base/version/version.go)
 if [ ! -e .git ] || ! command -v git >/dev/null; then
 	echo "$release+devel"
 	exit

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/mix"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/duration"
+	"github.com/fingerpost/fingerpost/internal/base/duration"
 )
 
 // ColumnSet is a set of columns.

@@ -83,7 +83,7 @@
 // [Open] keeps a table in a directory. Each change is one journal entry: the records of the changed
 // routes, the ids of the removed ones, and the history entry. When the journal outgrows the table
 // and 8 MiB, a snapshot file replaces it. Routes of a live connection ([Live]) and system routes are
-// not stored. The package internal/store/journal does framing, checksums, fsync and repair.
+// not stored. The package internal/base/store/journal does framing, checksums, fsync and repair.
 //
 // # Adding a column
 //

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/mix"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/mix"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/brokername"
+	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
 )
 
 // A broker may read several names from one address, as in "a.x,b.q". Each that a route writes must be

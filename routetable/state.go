@@ -10,7 +10,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/store/journal"
+	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 )
 
 // state is where a table is kept: a journal of its changes, and a snapshot of the whole now and then. What is in it are the routes that

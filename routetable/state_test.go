@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/store/journal"
+	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 	"pgregory.net/rapid"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/app"
-	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }

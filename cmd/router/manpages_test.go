@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
 
+	"github.com/fingerpost/fingerpost/internal/base/version"
 	"github.com/fingerpost/fingerpost/internal/ctl"
-	"github.com/fingerpost/fingerpost/internal/version"
 )
 
 var shareDir = flag.String("share", "", "write the man pages and completions into this `directory`")

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fingerpost/fingerpost/internal/ctl"
-	"github.com/fingerpost/fingerpost/internal/testutil/refpage"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/refpage"
 )
 
 const commandsIntro = `# Command reference

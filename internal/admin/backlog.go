@@ -3,7 +3,7 @@ package admin
 import (
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // maxBacklogRequests bounds the requests that wait for brokers at once. Viewers may send them, and

@@ -26,7 +26,7 @@ func (c *Core) DoAll(caller Caller, commands []Command, done func(i int, err err
 // few enough not to hold up other writers.
 const maxBatch = 1024
 
-// commit is the only function by which a router changes its table; internal/archtest checks that.
+// commit is the only function by which a router changes its table; internal/dev/archtest checks that.
 // It authorises the commands, applies them in order, and calls done for each when its change is
 // visible and, with a state directory, on disk.
 func (c *Core) commit(caller Caller, commands []Command, done func(i int, ch routetable.Change, err error)) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/brokername"
+	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

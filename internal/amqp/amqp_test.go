@@ -11,7 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }

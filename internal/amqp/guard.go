@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 )
 
 // ErrTooManyLogins ends a connection from where so many logins have failed that there is a queue of others.

@@ -4,8 +4,8 @@ import (
 	"crypto/tls"
 	"net"
 
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // Transport names what carries the connection: tcp, tls, websocket, or websocket+tls.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin/users"
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/users"
 )
 
 // allowsAnonymous reports whether a sasl setting admits clients that do not log in.

@@ -3,7 +3,7 @@ package app
 import (
 	"path/filepath"
 
-	"github.com/fingerpost/fingerpost/internal/backup"
+	"github.com/fingerpost/fingerpost/internal/admin/backup"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
 func TestMetricsGiveTheExpiryOfTheCertificatesInUse(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 )
 
 const (

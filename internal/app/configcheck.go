@@ -12,8 +12,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/memory"
-	"github.com/fingerpost/fingerpost/internal/store/spool"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/store/spool"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

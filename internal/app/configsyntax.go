@@ -6,7 +6,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
+	"github.com/fingerpost/fingerpost/internal/base/yamlsyntax"
 )
 
 // parseYAML reads the one document of a file. Its errors name the characters that are hard to see.

@@ -10,7 +10,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/internal/duration"
+	"github.com/fingerpost/fingerpost/internal/base/duration"
 )
 
 // Duration is a time, written as 500ms, 30s or 1d12h.

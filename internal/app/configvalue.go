@@ -13,7 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
+	"github.com/fingerpost/fingerpost/internal/base/yamlsyntax"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
 func (d *desk) readConfig(text string) (Config, error) {

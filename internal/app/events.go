@@ -19,9 +19,9 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/duration"
+	"github.com/fingerpost/fingerpost/internal/base/duration"
+	"github.com/fingerpost/fingerpost/internal/base/yamlsyntax"
 	"github.com/fingerpost/fingerpost/internal/web"
-	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
 )
 
 // Events configures the event router.

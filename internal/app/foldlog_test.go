@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 // foldedLog is a log behind Fold, and what it writes without times.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
 // startProxy starts an HTTP proxy for the user u with the password "p w". It counts its tunnels.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/net/oauthclient"
+	"github.com/fingerpost/fingerpost/internal/amqp/oauthclient"
 )
 
 // HopOAuth says where the tokens for a hop come from.

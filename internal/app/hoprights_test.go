@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/users"
+	"github.com/fingerpost/fingerpost/internal/admin/users"
 )
 
 func warningsOfHops(c Config) string {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/memberlinks"
+	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
 )
 
 // linkMembers has the mesh and the event router linked with those of the other members. Events

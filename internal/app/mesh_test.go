@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	rembus "github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	rembus "github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 

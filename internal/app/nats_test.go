@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/nats"
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
 func TestTheServerNameSurvivesARestart(t *testing.T) {

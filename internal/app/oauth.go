@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/tokenlogin"
+	"github.com/fingerpost/fingerpost/internal/admin/tokenlogin"
 )
 
 // OAuth names the issuer of the tokens that clients log in with.

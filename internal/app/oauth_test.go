@@ -11,7 +11,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	testissuer "github.com/fingerpost/fingerpost/internal/testutil/issuer"
+	testissuer "github.com/fingerpost/fingerpost/internal/dev/testutil/issuer"
 )
 
 // tokenSite is a site that takes the tokens of an issuer.

@@ -14,7 +14,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
 )
 
 const fromLoopback = "proxyProtocol: {from: [127.0.0.0/8]}"

@@ -19,7 +19,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/testutil/refpage"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/refpage"
 )
 
 const configurationIntro = `# Configuration reference

@@ -12,8 +12,8 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/testutil/journal"
-	"github.com/fingerpost/fingerpost/internal/users"
+	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 )
 
 const withUsers = "users: users.yaml\nlisteners: [{url: 'amqp://127.0.0.1:0'}]\n" + withHTTP

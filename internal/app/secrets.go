@@ -15,7 +15,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
-	"github.com/fingerpost/fingerpost/internal/tokenlogin"
+	"github.com/fingerpost/fingerpost/internal/admin/tokenlogin"
 )
 
 // secrets are the users, the certificates and the passwords that the router uses, which are files. They are looked at now and then; what

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 )
 
 // expectNoReseed checks that a reseed without force is refused with these texts, and gives no other advice.

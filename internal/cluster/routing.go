@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 )
 
 // Routing is what a router reports of its part in the address space. The log knows nothing of it.

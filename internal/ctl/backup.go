@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fingerpost/fingerpost/internal/backup"
+	"github.com/fingerpost/fingerpost/internal/admin/backup"
 )
 
 func backupCommand(r *run) *cobra.Command {

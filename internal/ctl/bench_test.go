@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/load"
+	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
 func TestBenchOnARouter(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
-	"github.com/fingerpost/fingerpost/internal/version"
+	"github.com/fingerpost/fingerpost/internal/base/version"
 )
 
 // Env is what the process gives to a command line.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestOutcomes(t *testing.T) {

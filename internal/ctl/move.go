@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fingerpost/fingerpost/internal/move"
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

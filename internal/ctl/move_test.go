@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 	"github.com/fingerpost/fingerpost/internal/move"
-	"github.com/fingerpost/fingerpost/internal/survey"
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move"
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // planView is the plan of a move as routectl prints it.

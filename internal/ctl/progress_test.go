@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestSlowWorkShowsProgressOnATerminal(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/store/journal"
+	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 )
 
 func stateCommand(r *run) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/store/journal"
+	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 )
 
 func TestStateCheckAndRepair(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 func surveyCommand(r *run) *cobra.Command {

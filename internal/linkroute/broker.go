@@ -11,7 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/smallmap"
+	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 )
 
 // broker is a client's own connection to one broker. Links that the broker attaches are refused.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/smallmap"
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/base/smallmap"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // This file feeds the survey. A message changes only plain fields of a usage, under the client's

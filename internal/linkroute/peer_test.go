@@ -15,8 +15,8 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
-	"github.com/fingerpost/fingerpost/internal/testutil/memnet"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/memnet"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

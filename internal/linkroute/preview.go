@@ -8,8 +8,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/internal/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

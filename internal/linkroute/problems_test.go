@@ -7,7 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/problem"
+	"github.com/fingerpost/fingerpost/internal/web/problem"
 )
 
 // monitored is a scene whose problems are watched.

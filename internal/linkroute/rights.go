@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/brokername"
+	"github.com/fingerpost/fingerpost/internal/amqp/brokername/inframe"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/brokername"
-	"github.com/fingerpost/fingerpost/internal/brokername/inframe"
 )
 
 // A broker judges the login that it is shown. With login: client that is the client's own, and the

@@ -6,7 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/smallmap"
+	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 )
 
 // session is a session of the client that has, or has had, a passed link or a coordinator.

@@ -3,7 +3,7 @@ package move
 import (
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // end is the senders or the receivers of an address.

@@ -15,11 +15,11 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
+	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/version"
 	"github.com/fingerpost/fingerpost/internal/cluster"
-	"github.com/fingerpost/fingerpost/internal/memberlinks"
-	"github.com/fingerpost/fingerpost/internal/version"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/refpage"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/refpage"
 )
 
 const metricsIntro = `# Metrics

@@ -3,7 +3,7 @@ package component
 import (
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // Whatever comes, a component makes a request and a response of it or refuses it.

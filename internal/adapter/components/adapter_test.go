@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // withOutside starts a broker whose adapter echo leads to a place that answers "outside", with a content type.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // Credentials are what a component shows.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // hello serves the deployment hello-main: the frontend asks the backend whom to greet.

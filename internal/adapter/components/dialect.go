@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // dialects is what streams have shown. A component need not ever send a value, so its dialect may show in nothing but this: it drops the stream that

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // requestEvent returns the event for an HTTP request.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // together starts brokers that share a NATS: the first has the server, the others connect to it.

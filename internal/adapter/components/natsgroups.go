@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
-	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // maxAnnouncing is how long a replica waits at most until other brokers can reach it.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
-	"github.com/fingerpost/fingerpost/internal/nats"
+	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // A broker that dies tells nobody, but NATS knows at once that its subscriptions are gone. While a

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
-	"github.com/fingerpost/fingerpost/internal/nats"
-	"github.com/fingerpost/fingerpost/internal/testutil/tube"
+	"github.com/fingerpost/fingerpost/internal/cluster/nats"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 )
 
 // Of two brokers with the backend one dies: a slow call at the other is not given up, however often it is probed. When that dies too, the caller is told.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // A replica whose stream ends leaves nobody waiting: a request that came in, one of another component, one that came by another broker.

@@ -4,7 +4,7 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // spanOf is the SpanContext of a request: that of its W3C trace headers. Where its trace is wanted the trace state is kf=1 and no more: kits compare

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // stream is the state of one connected replica of a component. Its reader (streamread.go) routes

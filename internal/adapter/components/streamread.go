@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/adapter/components/rules"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // readLoop routes the component's events, and returns the reason for which the stream ends.

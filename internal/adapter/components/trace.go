@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // requestTrace is the record of an HTTP request under its web: address, which the node never sees. The

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/testutil/race"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 )
 
 // sharedFrame is a large frame that all its receivers' outboxes refer to, so that a fan-out costs

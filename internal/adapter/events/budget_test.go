@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 )
 
 func sized(id int, typ string, bytes int) string {

@@ -23,7 +23,7 @@
 // calls nameScheme.Replay, which has the attach answered under the sequencer's lock.
 //
 // durable.go has the answer to an event wait for the amqp: hops that it is routed to, and holds
-// senders back while an outbox is full, here or at a linked router. takers.go tells package outbox
+// senders back while an outbox is full, here or at a linked router. takers.go tells package handover
 // of the routers that have such hops, and handover.go sends them the events that wait there.
 //
 // trace.go records the events that the forwarder does not see, for running traces.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // handler authorises WebSocket handshakes and passes the connections to the router.

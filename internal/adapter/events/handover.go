@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/outbox"
 )
 
 // An acknowledged event stays in the outbox of its first router until each remote router that forwards
@@ -27,7 +27,7 @@ func (r *Router) depositForTakers(k *kind, e *event, seq uint64, payload []byte,
 		return false
 	}
 	id := strconv.FormatUint(seq, 10)
-	isOutside := func(t outbox.Candidate) bool { return !r.isOfCluster(t.Name) }
+	isOutside := func(t handover.Candidate) bool { return !r.isOfCluster(t.Name) }
 	receipts := r.takers.Deposit(id, k.address, e.retry, isOutside, func() []byte {
 		frame := appendLinkEvent(append(slices.Clip(payload), '}'), r.o.ID, seq, true)
 		return wire.AppendDataMessage(nil, []byte(id), k.address, contentType, wire.Timestamp(r.last/1e6), frame)
@@ -58,8 +58,8 @@ func (r *Router) restoreHandover(hop string, message []byte, receipt *forwarder.
 	defer r.mu.Unlock()
 	r.ownSeq = max(r.ownSeq, seq) // The clock may have gone back.
 	r.hasStoredFor[key] = true
-	m := outbox.Message{ID: string(f.seq), Name: addressOf(string(e.typ), e.response), Payload: message}
-	r.takers.Restore(outbox.Record{Identity: outbox.Identity{Name: key, Label: key}, Hop: hop}, m, receipt)
+	m := handover.Message{ID: string(f.seq), Name: addressOf(string(e.typ), e.response), Payload: message}
+	r.takers.Restore(handover.Record{Identity: handover.Identity{Name: key, Label: key}, Hop: hop}, m, receipt)
 }
 
 // sendHandovers sends the handovers that are due. The caller holds r.mu.

@@ -11,8 +11,8 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/tube"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/testutil/tube"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

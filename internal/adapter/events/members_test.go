@@ -11,9 +11,9 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
-	"github.com/fingerpost/fingerpost/internal/memberlinks"
+	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/members"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/testutil/members"
 )
 
 // cluster is three members, which link their event routers by themselves.

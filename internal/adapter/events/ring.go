@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 )
 
 const (

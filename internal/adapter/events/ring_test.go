@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/race"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 )
 
 func add(r *ring, k *kind, at int64, body string) {

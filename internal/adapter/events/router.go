@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/outbox"
-	"github.com/fingerpost/fingerpost/internal/trust"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -148,7 +148,7 @@ type Router struct {
 	ownSeq        uint64             // of the last shareable event that came to this router first
 	firstSeq      uint64             // those up to it are of an earlier run
 	members       members
-	takers        *outbox.Takers       // nil: there is no node
+	takers        *handover.Takers     // nil: there is no node
 	offers        map[string]*offer    // those that takers was last told of, by key
 	hasStoredFor  map[string]bool      // the keys of the takers that an earlier run has left events for
 	unsafe        map[eventID][]string // links' events that are neither stored nor at their hops, with the path of a handover that waits

@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
-	"github.com/fingerpost/fingerpost/internal/testutil/journal"
-	"github.com/fingerpost/fingerpost/internal/testutil/race"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

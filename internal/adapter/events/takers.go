@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/outbox"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A router whose routes lead some types of events to an amqp: hop says so in an offer, which makes it
-// a taker of those: see package outbox. Offers travel with the demands.
+// a taker of those: see package handover. Offers travel with the demands.
 
 // offer is what a router says of itself.
 type offer struct {
@@ -116,12 +116,12 @@ func (r *Router) updateTakers(d *dirty) {
 	if r.takers == nil {
 		return
 	}
-	var offers []outbox.Offer
+	var offers []handover.Offer
 	r.offers = r.bestOffers(r.o.ID)
 	for _, key := range slices.Sorted(maps.Keys(r.offers)) {
 		o := r.offers[key]
-		id := outbox.Identity{Name: key, IsUnnamed: o.Name == "", Label: key, Via: strings.Join(o.Path, " "), Router: o.id(), Run: uint64(o.Started)}
-		offers = append(offers, outbox.Offer{Identity: id, Names: func() []string { return r.takenBy(o) }})
+		id := handover.Identity{Name: key, IsUnnamed: o.Name == "", Label: key, Via: strings.Join(o.Path, " "), Router: o.id(), Run: uint64(o.Started)}
+		offers = append(offers, handover.Offer{Identity: id, Names: func() []string { return r.takenBy(o) }})
 	}
 	r.takers.Follow(offers)
 	r.sendHandovers(d)
@@ -141,11 +141,11 @@ const takerScheme = "event-conn"
 // handoverRetry is how long a handover waits for its answer before it is sent again.
 const handoverRetry = 5 * time.Second
 
-func (r *Router) newTakers(n *forwarder.Node) *outbox.Takers {
-	return outbox.New(n, outbox.Options{
+func (r *Router) newTakers(n *forwarder.Node) *handover.Takers {
+	return handover.New(n, handover.Options{
 		Class: "event-router", Noun: "events",
 		HopOf:       func(key string) string { return takerScheme + ":" + linkPrefix + keyOf(key) },
-		ShownHop:    func(t outbox.Record) string { return t.Hop },
+		ShownHop:    func(t handover.Record) string { return t.Hop },
 		RestartWait: r.o.Window, Retry: handoverRetry, GiveUpAfter: r.o.Window,
 		File: r.o.TakersFile, Encode: encodeTakers, Log: r.log,
 	})

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/internal/outbox"
+	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 )
 
 // takersFile is the format of Options.TakersFile.
@@ -25,16 +25,16 @@ const takersVersion = 1
 // loadTakers reads Options.TakersFile, if there is one.
 func (r *Router) loadTakers() error {
 	var file takersFile
-	return r.takers.Load(takersVersion, &file, func() (all []outbox.Record) {
+	return r.takers.Load(takersVersion, &file, func() (all []handover.Record) {
 		for _, t := range file.Takers {
-			id := outbox.Identity{Name: t.Key, IsUnnamed: t.IsUnnamed, Label: t.Key}
-			all = append(all, outbox.Record{Identity: id, Hop: t.Hop, Names: slices.Collect(maps.Keys(t.Addresses))})
+			id := handover.Identity{Name: t.Key, IsUnnamed: t.IsUnnamed, Label: t.Key}
+			all = append(all, handover.Record{Identity: id, Hop: t.Hop, Names: slices.Collect(maps.Keys(t.Addresses))})
 		}
 		return all
 	})
 }
 
-func encodeTakers(all []outbox.Record) any {
+func encodeTakers(all []handover.Record) any {
 	file := takersFile{Version: takersVersion}
 	for _, r := range all {
 		t := storedTaker{r.Hop, r.Name, r.IsUnnamed, map[string]int64{}}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/convert"
-	"github.com/fingerpost/fingerpost/internal/dedup"
-	"github.com/fingerpost/fingerpost/internal/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/codec/convert"
+	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
 )
 
 // This file makes events of AMQP values and of Rembus publishes, and AMQP values of the responses.

@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/store/statefile"
+	"github.com/fingerpost/fingerpost/internal/base/store/statefile"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // The ack log of a named session is a file that lets its QoS state survive a restart or crash. It

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -2,7 +2,7 @@ package mesh
 
 import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // A Rembus.jl or rembus.python router must know a topic or method for as long as anyone else has

@@ -3,7 +3,7 @@ package mesh
 import (
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // neighbour connects as a router.

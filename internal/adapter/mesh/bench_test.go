@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/testutil/race"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 )
 
 // BenchmarkPublish is one publisher of 100-byte payloads, QoS 0, through a router to subscribers, over WebSocket on loopback. The clients are part of what is

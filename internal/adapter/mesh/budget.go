@@ -3,8 +3,8 @@ package mesh
 import (
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // fill has another protocol use the whole budget, until free is called.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 func number(n uint64) wire.ID {

@@ -4,7 +4,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // This file holds the workarounds for differences between the Rembus clients.

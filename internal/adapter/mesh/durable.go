@@ -4,7 +4,7 @@ import (
 	"hash/maphash"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // A publish with QoS that a route leads to an amqp: hop is acknowledged when the node has stored it or,

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/convert"
+	"github.com/fingerpost/fingerpost/internal/codec/convert"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // envelope is the AMQP message in which a Rembus publish or request crosses the node:

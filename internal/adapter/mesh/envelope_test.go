@@ -5,8 +5,8 @@ import (
 	"encoding/hex"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // An envelope is a message to every reader of AMQP, and gives our own outlets back what was put in, byte for byte.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // floodKey identifies a flooded command by its id and the first router that marked it. In a mesh

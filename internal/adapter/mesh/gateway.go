@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // gateway serves Rembus over HTTP. Each request runs in its own httpSession.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/outbox"
+	"github.com/fingerpost/fingerpost/internal/adapter/handover"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -18,7 +18,7 @@ import (
 // deposit puts a publish into the node's outbox for each taker of its topic. It skips the takers that
 // table already routes the topic to. table may be nil. The subject of e is the publisher's tenant.
 func (m *Mesh) deposit(topic string, e *envelope, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
-	needs := func(t outbox.Candidate) bool {
+	needs := func(t handover.Candidate) bool {
 		return !isRoutedBy(table, t, topic) && m.mayCross(t.Via, string(e.subject), topic)
 	}
 	defer signal(m.handoversDue)
@@ -27,7 +27,7 @@ func (m *Mesh) deposit(topic string, e *envelope, retry forwarder.Retry, table *
 
 // isRoutedBy reports whether a table leads a topic to a taker, and the taker leads it on to a broker.
 // The takers change before their routes do, and a message may be routed by an older table.
-func isRoutedBy(table *routetable.Snapshot, t outbox.Candidate, topic string) bool {
+func isRoutedBy(table *routetable.Snapshot, t handover.Candidate, topic string) bool {
 	return table != nil && t.HasPattern(topic, func(pattern string) bool {
 		return table.Find("topic:"+pattern, hopOf(t.Via), learnedOrigin(nextHop{name: t.Via}, t.Run)) != nil
 	})
@@ -47,7 +47,7 @@ func (m *Mesh) restoreDeposit(hop string, message []byte, r *forwarder.Receipt) 
 		return
 	}
 	name, topic := strings.TrimPrefix(hop, takerScheme+":"), strings.TrimPrefix(string(e.to), "topic:")
-	m.takers.Restore(outbox.Record{Identity: takerIdentity(name, name, ""), Hop: hop}, outbox.Message{ID: string(e.id), Name: topic, Payload: message}, r)
+	m.takers.Restore(handover.Record{Identity: takerIdentity(name, name, ""), Hop: hop}, handover.Message{ID: string(e.id), Name: topic, Payload: message}, r)
 }
 
 // runHandovers sends the handovers and the answers that are due, and persists the takers.
@@ -72,7 +72,7 @@ func (m *Mesh) runHandovers() {
 	}
 }
 
-func (m *Mesh) sendHandovers(to outbox.Identity) {
+func (m *Mesh) sendHandovers(to handover.Identity) {
 	now := time.Now()
 	for _, due := range m.takers.TakeDue(to, now) {
 		var e envelope

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // httpSession is a component that exists for one HTTP request or JSON-RPC batch. It has an ordinary conn

@@ -1,7 +1,7 @@
 package mesh
 
 import (
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // inbox holds the ids of a peer's QoS 2 publishes until their ack2, so that each is accepted once.

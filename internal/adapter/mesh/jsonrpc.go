@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // handleRPC answers JSON-RPC 2.0.

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/balancer"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
-	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 // ListenOptions configure a listener. Only Address is required.

@@ -9,9 +9,9 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/memberlinks"
-	"github.com/fingerpost/fingerpost/internal/testutil/members"
+	"github.com/fingerpost/fingerpost/internal/adapter/memberlinks"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/members"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

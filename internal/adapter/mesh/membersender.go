@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // Between members, a topic or method is followed by a zero byte and the name of its sender, and by

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/dedup"
-	"github.com/fingerpost/fingerpost/internal/outbox"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -37,7 +37,7 @@ type Mesh struct {
 	retained  *retain.Log // is nil if retention is off
 	names     *nameRegistry
 	native    *nativePeers
-	takers    *outbox.Takers
+	takers    *handover.Takers
 
 	handoversDue chan struct{} // wakes runHandovers
 

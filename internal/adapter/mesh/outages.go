@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/store/statefile"
+	"github.com/fingerpost/fingerpost/internal/base/store/statefile"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // outages records since when each native peer may have missed publishes, so that they can be

@@ -3,7 +3,7 @@ package mesh
 import (
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // refuseOversize tells the caller of a request or a response that is over the size limit, of which

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 func TestACallOverTheSizeLimitFailsAndTheConnectionsStay(t *testing.T) {

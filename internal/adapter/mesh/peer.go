@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // A component gets publishes only while it is reactive, which it asks for with a command.

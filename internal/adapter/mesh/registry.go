@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // nameRegistry limits the names that have routes, a session or an ack log. When it is full, a new

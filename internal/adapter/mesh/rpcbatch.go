@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // A JSON-RPC batch on a WebSocket runs as it does over HTTP, in an httpSession that has the name and the

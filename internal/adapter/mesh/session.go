@@ -8,9 +8,9 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // session is the state of a remote component or router, which Rembus calls a twin. A named session

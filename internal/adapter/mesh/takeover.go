@@ -4,8 +4,8 @@ import (
 	"sync"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/dedup"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // takeovers is what a taker knows of the publishes that other routers wait for (handover.go). It lasts for one run: the

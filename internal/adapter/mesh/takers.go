@@ -6,13 +6,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/adapter/handover"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/outbox"
 )
 
 // A router advertises the topics that it may lead to a broker, which makes it a taker of those: see
-// package outbox. Its learned routes end with the path to it, but the taker is remembered.
+// package handover. Its learned routes end with the path to it, but the taker is remembered.
 
 const (
 	takerScheme = "mesh-router"
@@ -21,11 +21,11 @@ const (
 	unnamedMark = "~"
 )
 
-func (m *Mesh) newTakers() *outbox.Takers {
-	return outbox.New(m.node, outbox.Options{
+func (m *Mesh) newTakers() *handover.Takers {
+	return handover.New(m.node, handover.Options{
 		Class: "rembus-router", Noun: "publishes", PatternScheme: "topic",
 		HopOf:       func(name string) string { return takerScheme + ":" + name },
-		ShownHop:    func(r outbox.Record) string { return hopOf(r.Via) },
+		ShownHop:    func(r handover.Record) string { return hopOf(r.Via) },
 		RestartWait: m.restartWait(), Retry: m.opts.AckTimeout,
 		File: m.opts.TakersFile, Encode: encodeTakers, Log: m.opts.Log,
 	})
@@ -48,8 +48,8 @@ func (m *Mesh) takerEntry() string {
 // restartWait is the time that a router has after its start to get its links and routes back.
 func (m *Mesh) restartWait() time.Duration { return 3 * m.opts.RequestTimeout }
 
-func takerIdentity(name, label, via string) outbox.Identity {
-	return outbox.Identity{Name: name, IsUnnamed: strings.HasPrefix(name, unnamedMark), Label: label, Via: via}
+func takerIdentity(name, label, via string) handover.Identity {
+	return handover.Identity{Name: name, IsUnnamed: strings.HasPrefix(name, unnamedMark), Label: label, Via: via}
 }
 
 // updateTakers follows fresh advertisements, and a change of the graph. It runs before their routes are written. The
@@ -64,11 +64,11 @@ func (np *nativePeers) updateTakers(fresh []linkstate.Advertisement, graph bool)
 	if !graph && len(changed) == 0 {
 		return
 	}
-	var offers []outbox.Offer
+	var offers []handover.Offer
 	wasOffered := np.offered
 	np.offered = map[uint64]bool{}
 	for _, id := range np.nearestTakers() {
-		o := outbox.Offer{Identity: id}
+		o := handover.Offer{Identity: id}
 		if changed[id.Run] || !wasOffered[id.Run] {
 			o.Names = func() []string { return np.durableTopics(id.Run) }
 		}
@@ -80,9 +80,9 @@ func (np *nativePeers) updateTakers(fresh []linkstate.Advertisement, graph bool)
 
 // nearestTakers returns the reachable routers by name. Any member of a cluster will do, and this
 // router does for its own. The caller holds np.mu.
-func (np *nativePeers) nearestTakers() map[string]outbox.Identity {
+func (np *nativePeers) nearestTakers() map[string]handover.Identity {
 	own, _, _ := strings.Cut(np.m.takerEntry(), " ")
-	nearest, paths := map[string]outbox.Identity{}, np.db.Paths()
+	nearest, paths := map[string]handover.Identity{}, np.db.Paths()
 	for router, path := range paths {
 		name, label, _ := strings.Cut(np.db.TakerName(router), " ")
 		if name == "" || name == own || np.adjacent[path.Via] == nil {

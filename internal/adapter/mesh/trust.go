@@ -3,7 +3,7 @@ package mesh
 import (
 	"net/http"
 
-	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 )
 
 // isLocal reports whether the peer is a program on this machine, by the node's current policy.

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
-	"github.com/fingerpost/fingerpost/internal/store/statefile"
+	"github.com/fingerpost/fingerpost/internal/base/store/statefile"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // A publish of QoS 0 waits in a component's send queue while an earlier one is unacknowledged. The

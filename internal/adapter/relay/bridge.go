@@ -12,8 +12,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/convert"
-	"github.com/fingerpost/fingerpost/internal/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/codec/convert"
+	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 

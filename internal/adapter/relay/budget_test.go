@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 )
 
 func TestAtTheBoundLargeOpsAreBusyAndSmallOnesPass(t *testing.T) {

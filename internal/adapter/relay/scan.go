@@ -3,7 +3,7 @@ package relay
 import (
 	"errors"
 
-	"github.com/fingerpost/fingerpost/internal/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
 )
 
 // kind is what an op of a client asks for.

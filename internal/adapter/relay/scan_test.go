@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fingerpost/fingerpost/internal/jsonscan"
+	"github.com/fingerpost/fingerpost/internal/codec/jsonscan"
 )
 
 // checkScan holds the scanner to encoding/json.

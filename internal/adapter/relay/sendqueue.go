@@ -1,7 +1,7 @@
 package relay
 
 import (
-	"github.com/fingerpost/fingerpost/internal/memory"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 

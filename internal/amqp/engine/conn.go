@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/smallmap"
+	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 )
 
 type phase uint8

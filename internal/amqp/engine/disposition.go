@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
 // dispositions holds back a run of like outcomes so that one frame tells of all of them (AMQP 1.0 part 2, 2.7.6).

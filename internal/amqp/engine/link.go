@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/smallmap"
+	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 )
 
 // The roles of a link's end, ours.

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
 // output collects encoded frames until the owner takes them.

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
 // InDelivery is a delivery that the peer sends. The handler keeps an unsettled one and answers it by Settle.

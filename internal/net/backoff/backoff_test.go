@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestDelaysStayWithinTheirBounds(t *testing.T) {

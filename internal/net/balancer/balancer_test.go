@@ -11,8 +11,8 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
-	"github.com/fingerpost/fingerpost/internal/trust"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
-	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }

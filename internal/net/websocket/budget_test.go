@@ -10,8 +10,8 @@ import (
 
 	"github.com/gobwas/ws"
 
-	"github.com/fingerpost/fingerpost/internal/memory"
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/base/memory"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestALongMessageWaitsForItsTurnInAFullBudget(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 
 	"github.com/gobwas/ws"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/bubble"
-	"github.com/fingerpost/fingerpost/internal/testutil/leaks"
-	"github.com/fingerpost/fingerpost/internal/testutil/race"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 )
 
 func TestMain(m *testing.M) { leaks.Main(m) }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gobwas/ws"
 
-	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 )
 
 // handshakeWait is how long a client may take to read the answer of the handshake.

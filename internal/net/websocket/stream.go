@@ -12,7 +12,7 @@ import (
 
 	"github.com/gobwas/ws"
 
-	"github.com/fingerpost/fingerpost/internal/trust"
+	"github.com/fingerpost/fingerpost/internal/base/trust"
 )
 
 // Stream is a WebSocket as a stream of bytes: the payloads of its binary frames, one after the other, whatever their borders (AMQP WebSocket

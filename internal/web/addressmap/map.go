@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/move"
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // Map is some addresses of a survey, with sums over all of them.

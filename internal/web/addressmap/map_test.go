@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/move"
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // estate has a pipeline a → x → z, and three addresses that move. One of those is done.

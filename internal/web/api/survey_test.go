@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/survey"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 func TestAViewerGetsTheSurveyWithoutReplyAddresses(t *testing.T) {

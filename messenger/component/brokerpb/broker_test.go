@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	router "github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	router "github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 	"github.com/fingerpost/fingerpost/messenger/component/brokerpb"
 )
 

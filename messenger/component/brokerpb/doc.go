@@ -4,4 +4,4 @@
 // Read first: BrokerClient. The router reads and writes the same messages without it, in place; a test here holds the two together.
 package brokerpb
 
-//go:generate protoc -I ../../../internal/adapter/components/proto --go_out=paths=source_relative:. --go-grpc_out=paths=source_relative:. broker.proto
+//go:generate protoc -I ../../../internal/codec/kubefox/proto --go_out=paths=source_relative:. --go-grpc_out=paths=source_relative:. broker.proto

@@ -12,7 +12,7 @@ import (
 	"github.com/gobwas/glob"
 	"pgregory.net/rapid"
 
-	"github.com/fingerpost/fingerpost/internal/testutil/race"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 

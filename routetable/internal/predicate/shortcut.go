@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"math/bits"
 
-	"github.com/fingerpost/fingerpost/internal/prefetch"
+	"github.com/fingerpost/fingerpost/internal/base/prefetch"
 )
 
 // shortcuts answers the usual lookup in a large table from one cache line: a short text that exactly

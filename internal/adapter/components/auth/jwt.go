@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/jwks"
-	"github.com/fingerpost/fingerpost/internal/smallfile"
+	"github.com/fingerpost/fingerpost/internal/base/jwks"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 )
 
 // claims are the claims of a service account's token.

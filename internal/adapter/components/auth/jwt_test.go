@@ -24,7 +24,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/fingerpost/fingerpost/internal/jwks"
+	"github.com/fingerpost/fingerpost/internal/base/jwks"
 )
 
 // secretClaims are the claims of the token in a Kubernetes Secret.

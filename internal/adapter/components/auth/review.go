@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/jwks"
-	"github.com/fingerpost/fingerpost/internal/smallfile"
+	"github.com/fingerpost/fingerpost/internal/base/jwks"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 )
 
 // TokenReviewOptions say where the Kubernetes API is, and which tokens are accepted.

@@ -6,7 +6,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/components/proto"
+	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
 )
 
 // Knows returns an error unless the component is an adapter of the platform, or is in a deployment

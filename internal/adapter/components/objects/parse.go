@@ -9,8 +9,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/smallfile"
-	"github.com/fingerpost/fingerpost/internal/yamlsyntax"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
+	"github.com/fingerpost/fingerpost/internal/base/yamlsyntax"
 	"gopkg.in/yaml.v3"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/smallfile"
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"gopkg.in/yaml.v3"
 )
 

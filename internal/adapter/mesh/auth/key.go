@@ -12,7 +12,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 // Key authenticates a component. It is a public key or a shared secret.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fingerpost/fingerpost/internal/store/statefile"
+	"github.com/fingerpost/fingerpost/internal/base/store/statefile"
 )
 
 // Keyring stores keys in memory or, if it has a directory, in these files (NAME is escaped):

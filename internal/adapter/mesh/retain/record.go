@@ -7,7 +7,7 @@ import (
 	"errors"
 	"net/url"
 
-	"github.com/fingerpost/fingerpost/internal/adapter/mesh/wire"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
 func appendRecord(b []byte, stamp int64, from string, id wire.ID, frame []byte) []byte {

@@ -1,0 +1,67 @@
+package handover
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// A stored message has no time limit. If its taker is gone for good, an operator has it forgotten.
+
+// Awaited lists the takers that are unreachable, or have no route for a message that waits, by name.
+func (x *Takers) Awaited() (list []admin.AwaitedRouter) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, t := range x.all {
+		if waiting := len(t.stranded()); !t.isReachable() || waiting > 0 {
+			hop := x.o.ShownHop(Record{Identity: t.Identity, Hop: t.hop})
+			list = append(list, admin.AwaitedRouter{Name: t.Label, Class: x.o.Class, Hop: hop, Waiting: waiting, IsRefusing: t.isReachable()})
+		}
+	}
+	slices.SortFunc(list, func(a, b admin.AwaitedRouter) int { return cmp.Compare(a.Name, b.Name) })
+	return list
+}
+
+// Forget implements admin.Awaiter.
+func (x *Takers) Forget(label string) (discarded int, err error) {
+	if discarded, err = x.discardStranded(label); err != nil {
+		return 0, err
+	}
+	x.o.Log.Warn("an operator has ended the wait for a router: its "+x.o.Noun+" are discarded", "router", label, x.o.Noun, discarded)
+	return discarded, x.Save()
+}
+
+// discardStranded ends the messages that a taker has no route for, and forgets the names that it
+// does not take now.
+func (x *Takers) discardStranded(label string) (int, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	t := cmp.Or( // A router that has lost its state directory has two entries.
+		x.find(func(t *taker) bool { return t.Label == label && !t.isReachable() }),
+		x.find(func(t *taker) bool { return t.Label == label }))
+	if t == nil {
+		return 0, admin.ErrNotAwaited
+	}
+	stranded := t.stranded()
+	if !t.isReachable() {
+		x.all = slices.DeleteFunc(x.all, func(o *taker) bool { return o == t })
+	} else if len(stranded) == 0 {
+		return 0, admin.ErrReachable
+	}
+	for _, id := range stranded {
+		t.end(id, inDoubt())
+	}
+	t.former, x.isUnsaved = x.newSet(), true
+	return len(stranded), nil
+}
+
+// stranded returns the ids of the messages that wait for the taker to return, or to take their name again.
+func (t *taker) stranded() (ids []string) {
+	for id, h := range t.byID {
+		if !t.hasRoute(h.Name) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,215 @@
+package handover
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+)
+
+// Options say what differs between adapters.
+type Options struct {
+	Class string // of its routers in the list of peers
+	Noun  string // is what the log calls its messages
+
+	// PatternScheme is the scheme by whose rules offered names are patterns. If empty, they are literal.
+	PatternScheme string
+
+	HopOf    func(name string) string // names a new taker in the node's outbox
+	ShownHop func(Record) string      // names a taker in the list of peers
+
+	// RestartWait is how long the names of a taker's earlier run still count. A router may get its
+	// routes only some time after its start.
+	RestartWait time.Duration
+
+	// Retry is how long a message waits for its answer before it is sent again.
+	Retry time.Duration
+
+	// GiveUpAfter is set if a sender can be told of a failure. It limits the wait of one who still has
+	// its message. A message that is not stored is also given up when the taker no longer takes it.
+	GiveUpAfter time.Duration
+
+	File   string             // persists the takers; empty means none
+	Encode func([]Record) any // returns the file's content, for JSON
+	Log    *slog.Logger
+}
+
+// Takers lists the takers of one adapter. Its methods are safe for concurrent use.
+type Takers struct {
+	o      Options
+	node   *forwarder.Node
+	hasAny atomic.Bool
+
+	saving    sync.Mutex // is held while the file is written
+	isFailing bool       // the latest write has failed, and that is logged
+
+	mu        sync.Mutex // guards what follows, and the takers
+	all       []*taker
+	deposits  uint64 // counts them
+	isUnsaved bool
+}
+
+// Identity is what is known of a taker apart from its names.
+type Identity struct {
+	Name      string // identifies it for as long as possible
+	IsUnnamed bool   // it has another Name after its restart
+	Label     string // is what an operator calls it
+	Via       string // names the latest path to it
+	Router    string // identifies it in answers
+	Run       uint64 // tells its runs apart
+}
+
+// Offer is what a reachable router says of itself.
+type Offer struct {
+	Identity
+
+	// Names returns the names that it leads to a broker. It may be nil if those have not changed.
+	Names func() []string
+}
+
+type taker struct {
+	Identity
+	hop        string    // names it in the node's outbox, and never changes
+	reachedAt  time.Time // is zero while it is unreachable
+	isReported bool      // a warning has said that messages wait for it
+
+	names  nameSet
+	former nameSet // of its earlier runs; messages are deposited for these, but not sent
+	queue
+}
+
+// maxTakers bounds the routers that are remembered.
+const maxTakers = 10_000
+
+// New returns an empty list.
+func New(node *forwarder.Node, o Options) *Takers { return &Takers{o: o, node: node} }
+
+// IsEmpty reports whether there is no taker. It takes no lock.
+func (x *Takers) IsEmpty() bool { return !x.hasAny.Load() }
+
+func (t *taker) isReachable() bool { return !t.reachedAt.IsZero() }
+
+func (t *taker) takes(name string) bool { return t.names.matches(name) || t.former.matches(name) }
+
+// hasRoute reports whether the taker is reachable, and leads a name to a broker now.
+func (t *taker) hasRoute(name string) bool { return t.isReachable() && t.names.matches(name) }
+
+// Follow takes the offers of all reachable routers, one for each name.
+func (x *Takers) Follow(offers []Offer) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	isOffered := map[string]bool{}
+	for _, o := range offers {
+		isOffered[o.Name] = true
+	}
+	for _, t := range x.all {
+		if !isOffered[t.Name] {
+			t.reachedAt = time.Time{}
+		}
+	}
+	for _, o := range offers {
+		var names []string
+		if o.Names != nil {
+			names = o.Names()
+		}
+		t := x.find(func(t *taker) bool { return t.Name == o.Name })
+		if t == nil && len(names) > 0 {
+			t = x.add(o, names)
+		}
+		if t != nil {
+			x.update(t, o, names)
+		}
+	}
+}
+
+func (x *Takers) find(is func(*taker) bool) *taker {
+	if i := slices.IndexFunc(x.all, is); i >= 0 {
+		return x.all[i]
+	}
+	return nil
+}
+
+// add returns the taker for a new name, or nil at the limit. An unnamed router takes the place of an
+// unreachable unnamed one that has had one of its names.
+func (x *Takers) add(o Offer, names []string) *taker {
+	t := x.find(func(t *taker) bool {
+		hasHad := func(name string) bool { return t.names.patterns[name] || t.former.patterns[name] }
+		return o.IsUnnamed && t.IsUnnamed && !t.isReachable() && slices.ContainsFunc(names, hasHad)
+	})
+	if t == nil && len(x.all) < maxTakers {
+		t = x.insert(Record{Hop: x.o.HopOf(o.Name)})
+	}
+	return t
+}
+
+// update applies an offer, and has the queue sent again if anything has changed.
+func (x *Takers) update(t *taker, o Offer, names []string) {
+	isChanged := o.Names != nil && t.setNames(names, t.Run != o.Run)
+	if !t.isReachable() || t.Identity != o.Identity {
+		t.Identity, t.reachedAt, t.isReported, isChanged = o.Identity, time.Now(), false, true
+	}
+	if isChanged {
+		x.isUnsaved = true
+		t.rewind(t.hasRoute)
+	}
+}
+
+// setNames replaces the taker's names, and reports whether that is a change.
+func (t *taker) setNames(names []string, isNewRun bool) (isChanged bool) {
+	isOffered := map[string]bool{}
+	for _, name := range names {
+		isOffered[name] = true
+		isChanged = t.names.set(name, true) || isChanged
+		t.former.set(name, false)
+	}
+	for name := range t.names.patterns {
+		if !isOffered[name] {
+			isChanged = t.names.set(name, false)
+			t.former.set(name, isNewRun)
+		}
+	}
+	return isChanged
+}
+
+// Sweep does what is due by time, and drops the takers that take nothing and have no messages.
+func (x *Takers) Sweep(now time.Time) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.all = slices.DeleteFunc(x.all, func(t *taker) bool {
+		if t.isReachable() && len(t.former.patterns) > 0 && now.Sub(t.reachedAt) >= x.o.RestartWait {
+			t.former, x.isUnsaved = x.newSet(), true
+		}
+		if x.o.GiveUpAfter > 0 {
+			x.giveUp(t, now)
+		}
+		isGone := len(t.names.patterns)+len(t.former.patterns)+len(t.byID) == 0
+		x.isUnsaved = x.isUnsaved || isGone
+		return isGone
+	})
+	x.hasAny.Store(len(x.all) > 0)
+}
+
+func (x *Takers) giveUp(t *taker, now time.Time) {
+	for _, h := range t.byID {
+		isLate := h.isBrief && now.Sub(h.Since) >= x.o.GiveUpAfter
+		if isLate || !t.takes(h.Name) && !h.receipts[0].IsStored() {
+			t.end(h.ID, inDoubt())
+		}
+	}
+}
+
+// IsFull reports whether the node's outbox is full for a taker of a name, and whether such a taker
+// cannot be sent anything for it now.
+func (x *Takers) IsFull(name string) (isFull, isStranded bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, t := range x.all {
+		if x.node.IsHopFull(t.hop) && t.takes(name) {
+			isFull, isStranded = true, isStranded || !t.hasRoute(name)
+		}
+	}
+	return isFull, isStranded
+}

@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/base/smallfile"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Router is what a backup is taken of.
+type Router struct {
+	Manifest Manifest // without At
+	Table    *routetable.Table
+	Grants   *routetable.Table // of the mesh
+	Keys     string            // the directory of the mesh's keys; empty is none
+
+	// Shared returns the cluster's table, as current as it can be had. It is nil outside a cluster.
+	Shared func() *routetable.Table
+}
+
+// capture fixes the content of a backup, and returns the function that writes it.
+func (r *Router) capture(now time.Time) (func(io.Writer) error, error) {
+	m := r.Manifest
+	m.At = now.UTC()
+	manifest, err := json.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	parts := []part{fixedPart(manifestPart, manifest)}
+	if r.Shared != nil {
+		parts = append(parts, part{clusterPart, r.Shared().Export()})
+	}
+	parts = append(parts, part{tablePart, r.Table.Backup()}, part{grantsPart, r.Grants.Backup()})
+	keys, err := readKeys(r.Keys)
+	if err != nil {
+		return nil, fmt.Errorf("read the keys of the mesh: %w", err)
+	}
+	return func(w io.Writer) error { return writeFile(w, append(parts, keys...)) }, nil
+}
+
+// maxKeyBytes is far more than any key file that the mesh reads.
+const maxKeyBytes = 1 << 20
+
+func readKeys(dir string) (keys []part, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, e := range entries {
+		if e.IsDir() || strings.HasPrefix(e.Name(), ".new-") { // The mesh is writing that one.
+			continue
+		}
+		key, err := smallfile.Read(filepath.Join(dir, e.Name()), maxKeyBytes)
+		if err == nil {
+			keys = append(keys, fixedPart(keysPrefix+e.Name(), key))
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return keys, nil
+}

@@ -1,0 +1,77 @@
+package archtest
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// pagesAt returns the text of the Markdown files that match the patterns, by their path from the root.
+func pagesAt(t *testing.T, patterns ...string) map[string]string {
+	t.Helper()
+	pages := map[string]string{}
+	for _, pattern := range patterns {
+		names, err := filepath.Glob(filepath.Join("..", "..", "..", pattern))
+		if err != nil || len(names) == 0 {
+			t.Fatalf("%s matches no page: %v", pattern, err)
+		}
+		for _, name := range names {
+			text, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			pages[strings.TrimPrefix(filepath.ToSlash(name), "../../../")] = string(text)
+		}
+	}
+	return pages
+}
+
+var (
+	codeBlock    = regexp.MustCompile("(?s)```.*?```")
+	markdownLink = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a scheme
+	heading      = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	notInAnchor  = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+// anchors returns the names by which links reach the headings of a page.
+func anchors(page string) (names []string) {
+	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
+		names = append(names, strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	return names
+}
+
+// Links of the pages lead to files that are there, and to headings that these have.
+func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
+	pages := pagesAt(t, "*.md", "*/*.md")
+	anchorsOf := map[string][]string{}
+	for name, text := range pages {
+		anchorsOf[name] = anchors(text)
+	}
+	for name, text := range pages {
+		for _, m := range markdownLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
+			file, anchor, _ := strings.Cut(m[1], "#")
+			target := name
+			if file != "" {
+				target = filepath.ToSlash(filepath.Join(filepath.Dir(name), file))
+			}
+			if _, err := os.Stat(filepath.Join("..", "..", "..", target)); err != nil {
+				t.Errorf("%s links to %s, which does not exist", name, m[1])
+			} else if anchor != "" && !slices.Contains(anchorsOf[target], anchor) {
+				t.Errorf("%s links to %s, but that page has no such heading", name, m[1])
+			}
+		}
+	}
+}
+
+func TestTheReadmeListsEveryPage(t *testing.T) {
+	_, index, _ := strings.Cut(pagesAt(t, "README.md")["README.md"], "\n## Documentation\n")
+	for name := range pagesAt(t, "docs/*.md") {
+		if !strings.Contains(index, "("+name+")") {
+			t.Errorf("the README's table of pages has no link to %s", name)
+		}
+	}
+}

@@ -1,0 +1,256 @@
+package archtest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/parser"
+	"go/token"
+	"io"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+)
+
+const module = "github.com/fingerpost/fingerpost"
+
+// support lists the folders of test code and tools, which no product package may import.
+var support = []string{"internal/dev/archtest", "internal/dev/demo", "internal/dev/sim", "internal/dev/testutil", "interop"}
+
+func isSupport(path string) bool {
+	return slices.ContainsFunc(support, func(dir string) bool { return under(path, dir) })
+}
+
+// layers maps a folder to its layer, as the table in ARCHITECTURE.md gives it.
+type layers map[string]int
+
+func readLayers(t *testing.T) layers {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "ARCHITECTURE.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	drawn := layers{}
+	for _, row := range regexp.MustCompile("(?m)^\\| (\\d+) \\| `([^`]+)` \\|").FindAllStringSubmatch(string(text), -1) {
+		drawn[row[2]], _ = strconv.Atoi(row[1])
+	}
+	if len(drawn) == 0 {
+		t.Fatal("ARCHITECTURE.md has no table of layers")
+	}
+	return drawn
+}
+
+// folderOf returns the nearest listed folder that holds a package, or "" if there is none.
+func (l layers) folderOf(pkg string) string {
+	for dir := pkg; dir != "."; dir = path.Dir(dir) {
+		if _, ok := l[dir]; ok {
+			return dir
+		}
+	}
+	return ""
+}
+
+// dependencies tells which packages may use what is not in the standard library, by prefix of the import path.
+var dependencies = map[string][]string{
+	"github.com/fsnotify/fsnotify":          {"internal/app"},
+	"github.com/KimMachineGun/automemlimit": {"internal/base/memory"},
+	"github.com/gobwas/glob":                {"routetable/internal/pattern"},
+	"gopkg.in/yaml.v3":                      {"routetable", "internal/admin/users", "internal/base/yamlsyntax", "internal/app", "internal/ctl", "internal/web/api", "internal/codec/rembus/wire", "internal/adapter/components", "internal/adapter/components/objects", "internal/adapter/components/rules"},
+	"github.com/xdg-go/scram":               {"internal/amqp"},
+	"github.com/xdg-go/stringprep":          {"internal/amqp"},
+	"github.com/gobwas/ws":                  {"internal/net/websocket"},
+	"github.com/go-jose/go-jose/v4":         {"internal/base/jwks", "internal/adapter/components/auth", "internal/amqp/oauthclient", "internal/dev/testutil/issuer"},
+	"golang.org/x/oauth2":                   {"internal/amqp/oauthclient"},
+	"github.com/pires/go-proxyproto":        {"internal/net/balancer"},
+	"github.com/nats-io":                    {"internal/cluster/nats"},
+	"github.com/fxamacker/cbor/v2":          {"internal/adapter/mesh", "internal/codec/rembus/wire", "internal/cluster", "internal/codec/convert"},
+	"github.com/klauspost/compress/s2":      {"internal/cluster"},
+	"golang.org/x/sys":                      {"internal/ctl", "internal/ctl/load", "internal/base/store/journal", "internal/net/socket", "internal/base/store/spool", "internal/admin/users"},
+	"golang.org/x/term":                     {"internal/ctl"},
+	"google.golang.org/grpc":                {"internal/adapter/components", "messenger/component", "messenger/component/brokerpb"},
+	"google.golang.org/protobuf":            {"internal/codec/kubefox/proto", "messenger/component/brokerpb"},
+	"github.com/prometheus/client_golang":   {"internal/web"},
+	"github.com/Azure/go-amqp":              {"internal/ctl", "internal/dev/demo"},
+	"github.com/spf13/cobra":                {"cmd/router", "cmd/routectl", "internal/ctl"},
+	"github.com/coreos/go-systemd/v22":      {"cmd/router"},
+	"go.uber.org/goleak":                    {"internal/dev/testutil/leaks"},
+	"github.com/spf13/pflag":                {"cmd/router", "cmd/routectl", "internal/ctl"},
+}
+
+// entrances are dependencies that enter through one file, so that they can leave through it.
+var entrances = map[string]string{
+	"github.com/fsnotify/fsnotify":        "internal/app/watch.go",
+	"github.com/xdg-go/scram":             "internal/amqp/scram.go",
+	"github.com/prometheus/client_golang": "internal/web/metrics.go",
+}
+
+// testDependencies may be used by every test, and by nothing else; so may Azure/go-amqp, the independent client.
+var testDependencies = []string{"google.golang.org/grpc", "golang.org/x/net/http2", "github.com/Azure/go-amqp", "go.uber.org/goleak", "pgregory.net/rapid"}
+
+// pkg is a package as go list tells of it.
+type pkg struct {
+	ImportPath, Dir, Name, Doc         string
+	GoFiles, TestGoFiles, XTestGoFiles []string
+	Imports, TestImports, XTestImports []string
+	Incomplete                         bool
+	Error                              *struct{ Err string }
+}
+
+func (p *pkg) path() string { return strings.TrimPrefix(p.ImportPath, module+"/") }
+
+var list = sync.OnceValues(func() ([]*pkg, error) {
+	// With a profile, go list adds the name of the program to the path of each import.
+	cmd := exec.Command("go", "list", "-pgo=off", "-e", "-json=ImportPath,Dir,Name,Doc,GoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports,Incomplete,Error", "./...")
+	cmd.Dir = filepath.Join("..", "..", "..")
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w", err)
+	}
+	var all []*pkg
+	for d := json.NewDecoder(bytes.NewReader(out)); ; {
+		p := new(pkg)
+		if err := d.Decode(p); errors.Is(err, io.EOF) {
+			return all, nil
+		} else if err != nil {
+			return nil, err
+		}
+		all = append(all, p)
+	}
+})
+
+func packages(t *testing.T) []*pkg {
+	t.Helper()
+	all, err := list()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(all) < 5 {
+		t.Fatalf("go list gave %d packages: it did not look at the module", len(all))
+	}
+	return all
+}
+
+// Imports lead to a lower layer, or stay within one folder of the table.
+func TestImportsGoDownOnly(t *testing.T) {
+	drawn := readLayers(t)
+	for _, p := range packages(t) {
+		if isSupport(p.path()) {
+			continue
+		}
+		from := drawn.folderOf(p.path())
+		if from == "" {
+			t.Errorf("%s is in no layer: add it to the table in ARCHITECTURE.md", p.path())
+			continue
+		}
+		for _, imported := range slices.Concat(p.Imports, inside(p)) {
+			target, ours := strings.CutPrefix(imported, module+"/")
+			if !ours {
+				continue
+			}
+			switch to := drawn.folderOf(target); {
+			case to == "":
+				t.Errorf("%s imports %s, which is no package of the product", p.path(), target)
+			case to != from && drawn[to] >= drawn[from]:
+				t.Errorf("%s (layer %d) imports %s (layer %d), which is not below it", p.path(), drawn[from], target, drawn[to])
+			}
+		}
+	}
+}
+
+// inside returns the imports of a package's own tests, without test helpers. Tests in a package
+// x_test may import any layer.
+func inside(p *pkg) []string {
+	return slices.DeleteFunc(slices.Clone(p.TestImports), func(i string) bool { return isSupport(strings.TrimPrefix(i, module+"/")) })
+}
+
+func TestDependenciesStayWhereTheyBelong(t *testing.T) {
+	for _, p := range packages(t) {
+		for _, imported := range p.Imports {
+			name, found := dependency(imported)
+			if !found {
+				continue
+			}
+			if name == "" {
+				t.Errorf("%s imports %s, which nobody may: a new dependency is a decision, add it to the table of this test", p.path(), imported)
+			} else if !slices.Contains(dependencies[name], p.path()) {
+				t.Errorf("%s imports %s, which is for %s only", p.path(), imported, strings.Join(dependencies[name], ", "))
+			}
+		}
+		for _, imported := range slices.Concat(p.TestImports, p.XTestImports) {
+			name, found := dependency(imported)
+			if !found || slices.ContainsFunc(testDependencies, func(d string) bool { return under(imported, d) }) {
+				continue
+			}
+			if name == "" || !slices.Contains(dependencies[name], p.path()) && !isSupport(p.path()) {
+				t.Errorf("a test of %s imports %s, which is for %s only", p.path(), imported, strings.Join(dependencies[name], ", "))
+			}
+		}
+	}
+}
+
+func TestDependenciesEnterByOneFile(t *testing.T) {
+	for _, p := range packages(t) {
+		for _, file := range p.GoFiles {
+			f, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, file), nil, parser.ImportsOnly)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, i := range f.Imports {
+				name, _ := dependency(strings.Trim(i.Path.Value, `"`))
+				if only := entrances[name]; only != "" && p.path()+"/"+file != only {
+					t.Errorf("%s/%s imports %s, which enters by %s only", p.path(), file, name, only)
+				}
+			}
+		}
+	}
+}
+
+// dependency names the table's entry for an import that is neither ours nor of the standard library; an import without
+// an entry is found with no name.
+func dependency(imported string) (name string, found bool) {
+	first, _, _ := strings.Cut(imported, "/")
+	if !strings.Contains(first, ".") || under(imported, module) {
+		return "", false
+	}
+	for d := range dependencies {
+		if under(imported, d) {
+			return d, true
+		}
+	}
+	return "", true
+}
+
+func under(path, prefix string) bool { return path == prefix || strings.HasPrefix(path, prefix+"/") }
+
+func TestEveryPackageSaysWhatItIs(t *testing.T) {
+	for _, p := range packages(t) {
+		if p.Name == "main" {
+			if p.Doc == "" {
+				t.Errorf("%s has no package comment", p.path())
+			}
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(p.Dir, "doc.go"))
+		if err != nil {
+			t.Errorf("%s has no doc.go", p.path())
+		} else if !bytes.Contains(text, []byte("// Package "+p.Name+" ")) {
+			t.Errorf("%s/doc.go has no comment that begins with: Package %s", p.path(), p.Name)
+		}
+	}
+}
+
+func TestEveryDrawnFolderIsAPackage(t *testing.T) {
+	for dir := range readLayers(t) {
+		if !slices.ContainsFunc(packages(t), func(p *pkg) bool { return p.path() == dir }) {
+			t.Errorf("ARCHITECTURE.md lists %s, which is not a package", dir)
+		}
+	}
+}

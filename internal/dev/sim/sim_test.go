@@ -1,0 +1,89 @@
+package sim
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSeeds")
+	seeds     = flag.Uint64("seeds", 36, "how many seeds TestSeeds runs")
+	stride    = flag.Uint64("stride", 1, "the distance between two seeds: 4 gives only clusters from seed 0, and only link routes from seed 2")
+	searchFor = flag.Duration("for", 0, "how long TestSeeds runs, in place of -seeds")
+	kept      = flag.String("scenarios", "testdata/*.sim", "the files that TestKeptScenarios plays")
+)
+
+// Each file is a scenario that once broke a promise. The workers run this test too, to serve.
+func TestKeptScenarios(t *testing.T) {
+	if os.Getenv(workerVariable) != "" {
+		serve(t)
+		return
+	}
+	files := must(filepath.Glob(*kept))
+	if len(files) == 0 {
+		t.Fatalf("no file matches %s", *kept)
+	}
+	w := newWorker(t, os.Args[0])
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			sc, err := Parse(string(must(os.ReadFile(file))))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r := w.run(sc); len(r.Violations) > 0 {
+				t.Error(describe(sc, r))
+			}
+		})
+	}
+}
+
+// The search goes on after a failure. It explains the first seed that breaks each rule, and names the others.
+func TestSeeds(t *testing.T) {
+	w, began := newWorker(t, os.Args[0]), time.Now()
+	isExplained, tally := map[string]bool{}, Tally{}
+	n := uint64(0)
+	for ; *searchFor == 0 && n < *seeds || time.Since(began) < *searchFor; n++ {
+		seed := *firstSeed + n**stride
+		sc := Generate(seed)
+		r := w.run(sc)
+		tally.Add(r.Tally)
+		switch {
+		case len(r.Violations) == 0:
+		case isExplained[r.Violations[0].Rule]:
+			t.Errorf("make sim SEED=%d\n%.300v", seed, r.Violations[0])
+		default:
+			isExplained[r.Violations[0].Rule] = true
+			t.Errorf("make sim SEED=%d\n%s", seed, w.explain(sc, r))
+		}
+	}
+	t.Logf("%d seeds from %d in %v", n, *firstSeed, time.Since(began).Round(time.Millisecond))
+	t.Logf("an excuse switched a check off for:\n%v", tally)
+}
+
+func TestMutantsAreUpToDate(t *testing.T) {
+	for _, file := range must(filepath.Glob("testdata/mutants/*.txt")) {
+		t.Run(filepath.Base(file), func(t *testing.T) { applyMutant(t, file) })
+	}
+}
+
+// mutantForm matches a mutant's file: what the fault is, and then the file, the old text and the new text.
+var mutantForm = regexp.MustCompile(`(?s)\n-- (\S+) --\n(.+)\n-- becomes --\n(.*)\n$`)
+
+// applyMutant returns the path of the source file that a mutant changes, and its text with the fault.
+func applyMutant(t *testing.T, file string) (source, mutated string) {
+	parts := mutantForm.FindStringSubmatch(string(must(os.ReadFile(file))))
+	if parts == nil {
+		t.Fatalf("%s needs a description, a line -- FILE --, the old text, a line -- becomes --, and the new text", file)
+	}
+	source, old := must(filepath.Abs(filepath.Join("..", "..", "..", parts[1]))), parts[2]
+	text, err := os.ReadFile(source)
+	if n := strings.Count(string(text), old); err != nil || n != 1 {
+		t.Fatalf("%s is out of date: put its fault into today's code. %s has this text %d times, and must have it once:\n%s", file, parts[1], n, old)
+	}
+	return source, strings.Replace(string(text), old, parts[3], 1)
+}
