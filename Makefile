@@ -62,7 +62,7 @@ demo: build artemis ## two brokers, a router and applications to move, on loopba
 	@go build -o bin/ ./internal/dev/demo
 	@exec bin/demo bin
 
-docs: ## regenerate docs/commands.md, docs/configuration.md, docs/metrics.md and the PrometheusRule
+docs: ## regenerate docs/reference/commands.md, docs/reference/configuration.md, docs/reference/metrics.md and the PrometheusRule
 	go test -vet=off -count=1 -run ReferencePage ./cmd/router ./internal/app ./internal/web -update-docs
 	go test -vet=off -count=1 -run PrometheusRule ./internal/dev/archtest -update-docs
 

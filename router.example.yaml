@@ -1,5 +1,5 @@
 # An example for "router --config FILE" that shows every key. All sections are optional, and
-# docs/configuration.md explains each key. Numbers, durations, sizes and booleans are shown at
+# docs/reference/configuration.md explains each key. Numbers, durations, sizes and booleans are shown at
 # their defaults; names, addresses and list entries are examples. File names are relative to
 # this file.
 
@@ -122,14 +122,14 @@ limits:
   deliveryTimeout: 30s            # how long a message may wait to be sent
   routeWait: 30s                  # how long it may wait for a route; default: deliveryTimeout
 
-# The Thuum relay: see docs/relay.md.
+# The Thuum relay: see docs/protocols/relay.md.
 relay:
   keys: ""                        # the file of access keys; without it the relay is off
   busy: 30s                       # how long an op may wait for the receiving connection
   maxData: 1MiB                   # per op
   maxMessage: 16MiB               # per WebSocket message
 
-# The Rembus mesh: see docs/mesh.md. Its ports are the listeners with a rembus+ scheme.
+# The Rembus mesh: see docs/protocols/mesh.md. Its ports are the listeners with a rembus+ scheme.
 mesh:
   eid: auto                       # marks the commands that this router has seen
   policy: first_up                # or round_robin, less_busy
@@ -159,7 +159,7 @@ mesh:
       secretFile: ""
       ca: ""
 
-# The EDRI event router: see docs/edri.md.
+# The EDRI event router: see docs/protocols/edri.md.
 events:
   window: 30s                     # how long events are retained for replay
   windowBytes: 256MiB
@@ -178,7 +178,7 @@ events:
   links:                          # other routers to exchange events with
     - {url: "ws://127.0.0.1:8899/router/link", token: null, tokenFile: ""}
 
-# The KubeFox component broker: see docs/components.md.
+# The KubeFox component broker: see docs/protocols/components.md.
 components:
   file: ""                        # components.yaml; without it the broker is off
   grpc: ""                        # where components connect, such as 127.0.0.1:6060

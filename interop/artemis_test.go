@@ -13,7 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 )
 
-// Message routes and sources do with ActiveMQ Artemis what docs/brokers.md says.
+// Message routes and sources do with ActiveMQ Artemis what docs/reference/brokers.md says.
 func TestArtemis(t *testing.T) {
 	b := startArtemis(t)
 	run := func(name string, test func(*testing.T, *artemis)) {

@@ -25,7 +25,7 @@ type measuredCluster struct {
 	states                 []string
 }
 
-// TestClusterCapacity prints the constants of docs/cluster-capacity.md.
+// TestClusterCapacity prints the constants of docs/reference/cluster-capacity.md.
 func TestClusterCapacity(t *testing.T) {
 	program := buildWithoutRace(t)
 	t.Run("table", func(t *testing.T) {

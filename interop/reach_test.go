@@ -13,7 +13,7 @@ import (
 	events "github.com/fingerpost/fingerpost/messenger/event"
 )
 
-// reachRow is a row of the matrix in docs/compatibility.md: a kind of sender.
+// reachRow is a row of the matrix in docs/reference/compatibility.md: a kind of sender.
 type reachRow struct {
 	title    string
 	protocol string
@@ -76,7 +76,7 @@ func (p *protocols) reachRows() []reachRow {
 // reachCells returns the cells of a row of the matrix.
 func reachCells(t *testing.T, title string) []string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/compatibility.md")
+	page, err := os.ReadFile("../docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}

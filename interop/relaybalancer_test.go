@@ -160,7 +160,7 @@ func (x *relayCluster) checkRestarts(haproxy *process, address string) {
 }
 
 func TestTheRelayThroughTheHAProxyOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../docs/load-balancer.md")
+	page, err := os.ReadFile("../docs/guides/load-balancer.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-# The archives and the Debian package; see docs/installing.md. They need Go, GNU tar and gzip.
+# The archives and the Debian package; see docs/start/installing.md. They need Go, GNU tar and gzip.
 DIST      ?= dist
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DEB_ARCH  ?= $(shell go env GOHOSTARCH)

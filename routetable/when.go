@@ -45,7 +45,7 @@ type Capture = predicate.Capture
 func CompileWhen(text string) (*When, error) { return predicate.Compile(text) }
 
 // CompileSelector parses a JMS message selector, such as "region = 'eu' AND amount > 1000". The
-// language is that of JMS 2.0, section 3.8.1; docs/selectors.md describes it. A blank selector always
+// language is that of JMS 2.0, section 3.8.1; docs/reference/selectors.md describes it. A blank selector always
 // holds. The error is a *RefusedError that gives the column.
 //
 // A selector asks its property function for TypedProperty(name). If the function answers false, the

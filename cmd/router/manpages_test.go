@@ -20,7 +20,7 @@ import (
 var shareDir = flag.String("share", "", "write the man pages and completions into this `directory`")
 
 // TestManPagesAndCompletions generates what the packages install under /usr/share. It is a test,
-// like the generator of docs/commands.md, so that the programs need not link a Markdown converter.
+// like the generator of docs/reference/commands.md, so that the programs need not link a Markdown converter.
 func TestManPagesAndCompletions(t *testing.T) {
 	t.Parallel()
 	share := *shareDir

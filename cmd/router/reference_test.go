@@ -24,7 +24,7 @@ the commands below it.
 |---|---|
 `
 
-// TestCommandsReferencePage generates docs/commands.md from the command trees of both programs.
+// TestCommandsReferencePage generates docs/reference/commands.md from the command trees of both programs.
 func TestCommandsReferencePage(t *testing.T) {
 	t.Parallel()
 	router := command("router", new(int))
@@ -44,7 +44,7 @@ func TestCommandsReferencePage(t *testing.T) {
 		}
 		writeCommand(t, &sections, c)
 	}
-	refpage.Check(t, "../../docs/commands.md", commandsIntro+index.String()+sections.String())
+	refpage.Check(t, "../../docs/reference/commands.md", commandsIntro+index.String()+sections.String())
 }
 
 // withSubcommands returns c and all commands below it that are not hidden.

@@ -13,14 +13,14 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "Prometheus cannot scrape {{ $labels.instance }}."
-            runbook: docs/troubleshooting.md#the-router-does-not-start
+            runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
         - alert: FingerpostRestarting
           expr: changes(process_start_time_seconds{job="fingerpost"}[15m]) > 2
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} has restarted more than twice in 15 minutes."
-            runbook: docs/troubleshooting.md#the-router-does-not-start
+            runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
         - alert: FingerpostMessagesFailing
           expr: |
@@ -30,7 +30,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} does not accept {{ $value | humanizePercentage }} of its messages."
-            runbook: docs/troubleshooting.md#messages-are-not-accepted
+            runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
         - alert: FingerpostMessagesDropped
           expr: rate(fingerpost_dropped_total[5m]) > 0
@@ -38,14 +38,14 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} drops pre-settled copies or copies for taps: {{ $labels.reason }}."
-            runbook: docs/troubleshooting.md#messages-are-missing-or-arrive-twice
+            runbook: docs/guides/troubleshooting.md#messages-are-missing-or-arrive-twice
 
         - alert: FingerpostRoutingLoop
           expr: increase(fingerpost_messages_looped_total[5m]) > 0
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} refuses messages that are in a loop."
-            runbook: docs/troubleshooting.md#messages-are-not-accepted
+            runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
         - alert: FingerpostDeadLettersFailing
           expr: increase(fingerpost_dead_letters_failed_total[5m]) > 0
@@ -53,7 +53,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} cannot deliver its dead letters."
-            runbook: docs/troubleshooting.md#messages-are-not-accepted
+            runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
         - alert: FingerpostHopDown
           expr: max_over_time(fingerpost_hop_connections[2m]) == 0 and max_over_time(fingerpost_hop_waiting[2m]) > 0
@@ -61,7 +61,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} has messages for {{ $labels.hop }} and no connection to it."
-            runbook: docs/troubleshooting.md#senders-are-slow-or-stuck
+            runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
 
         - alert: FingerpostHopFailing
           expr: |
@@ -71,7 +71,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $value | humanizePercentage }} of the copies from {{ $labels.instance }} to {{ $labels.hop }} fail."
-            runbook: docs/troubleshooting.md#messages-are-not-accepted
+            runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
         - alert: FingerpostBrokerUnreachable
           expr: fingerpost_passed_hop_unreachable == 1
@@ -79,28 +79,28 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "Clients of {{ $labels.instance }} wait for {{ $labels.hop }}, or are turned away."
-            runbook: docs/troubleshooting.md#a-broker-is-unreachable
+            runbook: docs/guides/troubleshooting.md#a-broker-is-unreachable
 
         - alert: FingerpostMoveStuck
           expr: fingerpost_passed_stuck_links > 0
           labels: {severity: warning}
           annotations:
             summary: "Links that have been moving for 30 s at {{ $labels.instance }}: {{ $value }}."
-            runbook: docs/troubleshooting.md#a-move-is-stuck
+            runbook: docs/guides/troubleshooting.md#a-move-is-stuck
 
         - alert: FingerpostTransactionSplit
           expr: increase(fingerpost_passed_split_transactions_total[5m]) > 0
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} rolls back transactions that span two brokers."
-            runbook: docs/troubleshooting.md#a-transaction-spans-two-brokers
+            runbook: docs/guides/troubleshooting.md#a-transaction-spans-two-brokers
 
         - alert: FingerpostAddressSplit
           expr: fingerpost_passed_split_addresses > 0
           labels: {severity: warning}
           annotations:
             summary: "Addresses whose senders and receivers are at different brokers, as {{ $labels.instance }} sees it: {{ $value }}."
-            runbook: docs/troubleshooting.md#an-address-is-split
+            runbook: docs/guides/troubleshooting.md#an-address-is-split
 
         - alert: FingerpostSourceStopped
           expr: sum without (state) (fingerpost_source_state{state!~"running|paused|elsewhere"}) > 0
@@ -108,7 +108,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "The source {{ $labels.source }} of {{ $labels.instance }} is not running."
-            runbook: docs/troubleshooting.md#a-queue-is-not-emptied
+            runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
 
         - alert: FingerpostSourcePaused
           expr: fingerpost_source_state{state="paused"} > 0
@@ -116,7 +116,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "The source {{ $labels.source }} of {{ $labels.instance }} is paused."
-            runbook: docs/troubleshooting.md#a-queue-is-not-emptied
+            runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
 
         - alert: FingerpostMemoryHigh
           expr: sum without (protocol) (fingerpost_memory_used_bytes) / fingerpost_memory_limit_bytes > 0.75
@@ -124,7 +124,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of limits.memory, and slows its senders."
-            runbook: docs/troubleshooting.md#memory-is-high
+            runbook: docs/guides/troubleshooting.md#memory-is-high
 
         - alert: FingerpostConnectionsRefused
           expr: increase(fingerpost_connections_refused_total[5m]) > 0
@@ -132,7 +132,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} refuses clients at a connection limit."
-            runbook: docs/troubleshooting.md#a-client-cannot-connect
+            runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
         - alert: FingerpostLoginsFailing
           expr: rate(fingerpost_logins_failed_total[5m]) > 0.1
@@ -140,7 +140,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "Logins at {{ $labels.instance }} keep failing."
-            runbook: docs/troubleshooting.md#a-client-cannot-connect
+            runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
         - alert: FingerpostTableFileRefused
           expr: fingerpost_table_file_ok == 0
@@ -148,7 +148,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} has refused {{ $labels.file }}, and routes by its earlier content."
-            runbook: docs/troubleshooting.md#a-change-has-no-effect
+            runbook: docs/guides/troubleshooting.md#a-change-has-no-effect
 
         - alert: FingerpostSecretFileRefused
           expr: |
@@ -158,7 +158,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} has refused a changed users, certificate or password file."
-            runbook: docs/troubleshooting.md#a-change-has-no-effect
+            runbook: docs/guides/troubleshooting.md#a-change-has-no-effect
 
         - alert: FingerpostTokenKeysFailing
           expr: fingerpost_oauth_keys_failing == 1
@@ -166,7 +166,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} cannot load the issuer's keys, and refuses tokens with a new key."
-            runbook: docs/troubleshooting.md#a-client-cannot-connect
+            runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
         - alert: FingerpostCertificateExpiring
           expr: fingerpost_certificate_expiry_seconds - time() < 14 * 86400
@@ -174,7 +174,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "The certificate {{ $labels.file }} of {{ $labels.instance }} has expired, or will within 14 days."
-            runbook: docs/troubleshooting.md#a-client-cannot-connect
+            runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
         - alert: FingerpostClusterNoQuorum
           expr: fingerpost_cluster_quorum == 0
@@ -182,7 +182,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} reaches no majority. It routes, and refuses edits."
-            runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+            runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
         - alert: FingerpostClusterMemberStuck
           expr: fingerpost_cluster_state{state!~"ok|no-quorum"} == 1
@@ -190,7 +190,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} does not follow the cluster: {{ $labels.state }}."
-            runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+            runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
         - alert: FingerpostClusterLagging
           expr: |
@@ -200,7 +200,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} is {{ $value }} entries behind the log."
-            runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+            runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
         - alert: FingerpostClusterReplicaLost
           expr: |
@@ -210,7 +210,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} sees only {{ $value }} current copies of the log."
-            runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+            runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
         - alert: FingerpostClusterStoreDegraded
           expr: fingerpost_cluster_survivable_failures and fingerpost_cluster_store_degraded == 1
@@ -218,7 +218,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} lacks replicas of the {{ $labels.store }}, which can survive {{ $value }} more failures."
-            runbook: docs/troubleshooting.md#a-member-has-a-warning
+            runbook: docs/guides/troubleshooting.md#a-member-has-a-warning
 
         - alert: FingerpostClusterMemberDisconnected
           expr: fingerpost_cluster_member_connected == 0
@@ -226,7 +226,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} has no AMQP connection to the member {{ $labels.member }}, and does not reach its receivers."
-            runbook: docs/troubleshooting.md#a-member-has-a-warning
+            runbook: docs/guides/troubleshooting.md#a-member-has-a-warning
 
         - alert: FingerpostClusterLinkMissing
           expr: fingerpost_cluster_member_linked == 0
@@ -234,4 +234,4 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} has no {{ $labels.protocol }} link to the member {{ $labels.member }}."
-            runbook: docs/troubleshooting.md#a-member-has-a-warning
+            runbook: docs/guides/troubleshooting.md#a-member-has-a-warning

@@ -1,4 +1,4 @@
-# A cluster of three routers; see docs/containers.md. Create the secret fingerpost-nats first.
+# A cluster of three routers; see docs/reference/containers.md. Create the secret fingerpost-nats first.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

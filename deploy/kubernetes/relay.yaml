@@ -1,5 +1,5 @@
 # The relay's servers and clients connect to ws://fingerpost-relay:8080. A Service cannot choose a
-# member by the path, so HAProxy does; see docs/load-balancer.md.
+# member by the path, so HAProxy does; see docs/guides/load-balancer.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

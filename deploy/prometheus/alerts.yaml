@@ -1,4 +1,4 @@
-# Alerts for routers that Prometheus scrapes as the job "fingerpost"; see docs/monitoring.md.
+# Alerts for routers that Prometheus scrapes as the job "fingerpost"; see docs/guides/monitoring.md.
 # Each runbook is a section of the manual.
 groups:
   - name: fingerpost
@@ -9,14 +9,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
-          runbook: docs/troubleshooting.md#the-router-does-not-start
+          runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
       - alert: FingerpostRestarting
         expr: changes(process_start_time_seconds{job="fingerpost"}[15m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has restarted more than twice in 15 minutes."
-          runbook: docs/troubleshooting.md#the-router-does-not-start
+          runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
       - alert: FingerpostMessagesFailing
         expr: |
@@ -26,7 +26,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not accept {{ $value | humanizePercentage }} of its messages."
-          runbook: docs/troubleshooting.md#messages-are-not-accepted
+          runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
       - alert: FingerpostMessagesDropped
         expr: rate(fingerpost_dropped_total[5m]) > 0
@@ -34,14 +34,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops pre-settled copies or copies for taps: {{ $labels.reason }}."
-          runbook: docs/troubleshooting.md#messages-are-missing-or-arrive-twice
+          runbook: docs/guides/troubleshooting.md#messages-are-missing-or-arrive-twice
 
       - alert: FingerpostRoutingLoop
         expr: increase(fingerpost_messages_looped_total[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses messages that are in a loop."
-          runbook: docs/troubleshooting.md#messages-are-not-accepted
+          runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
       - alert: FingerpostDeadLettersFailing
         expr: increase(fingerpost_dead_letters_failed_total[5m]) > 0
@@ -49,7 +49,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot deliver its dead letters."
-          runbook: docs/troubleshooting.md#messages-are-not-accepted
+          runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
       - alert: FingerpostHopDown
         expr: max_over_time(fingerpost_hop_connections[2m]) == 0 and max_over_time(fingerpost_hop_waiting[2m]) > 0
@@ -57,7 +57,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has messages for {{ $labels.hop }} and no connection to it."
-          runbook: docs/troubleshooting.md#senders-are-slow-or-stuck
+          runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
 
       - alert: FingerpostHopFailing
         expr: |
@@ -67,7 +67,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the copies from {{ $labels.instance }} to {{ $labels.hop }} fail."
-          runbook: docs/troubleshooting.md#messages-are-not-accepted
+          runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
       - alert: FingerpostBrokerUnreachable
         expr: fingerpost_passed_hop_unreachable == 1
@@ -75,28 +75,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Clients of {{ $labels.instance }} wait for {{ $labels.hop }}, or are turned away."
-          runbook: docs/troubleshooting.md#a-broker-is-unreachable
+          runbook: docs/guides/troubleshooting.md#a-broker-is-unreachable
 
       - alert: FingerpostMoveStuck
         expr: fingerpost_passed_stuck_links > 0
         labels: {severity: warning}
         annotations:
           summary: "Links that have been moving for 30 s at {{ $labels.instance }}: {{ $value }}."
-          runbook: docs/troubleshooting.md#a-move-is-stuck
+          runbook: docs/guides/troubleshooting.md#a-move-is-stuck
 
       - alert: FingerpostTransactionSplit
         expr: increase(fingerpost_passed_split_transactions_total[5m]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} rolls back transactions that span two brokers."
-          runbook: docs/troubleshooting.md#a-transaction-spans-two-brokers
+          runbook: docs/guides/troubleshooting.md#a-transaction-spans-two-brokers
 
       - alert: FingerpostAddressSplit
         expr: fingerpost_passed_split_addresses > 0
         labels: {severity: warning}
         annotations:
           summary: "Addresses whose senders and receivers are at different brokers, as {{ $labels.instance }} sees it: {{ $value }}."
-          runbook: docs/troubleshooting.md#an-address-is-split
+          runbook: docs/guides/troubleshooting.md#an-address-is-split
 
       - alert: FingerpostSourceStopped
         expr: sum without (state) (fingerpost_source_state{state!~"running|paused|elsewhere"}) > 0
@@ -104,7 +104,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The source {{ $labels.source }} of {{ $labels.instance }} is not running."
-          runbook: docs/troubleshooting.md#a-queue-is-not-emptied
+          runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
 
       - alert: FingerpostSourcePaused
         expr: fingerpost_source_state{state="paused"} > 0
@@ -112,7 +112,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The source {{ $labels.source }} of {{ $labels.instance }} is paused."
-          runbook: docs/troubleshooting.md#a-queue-is-not-emptied
+          runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
 
       - alert: FingerpostMemoryHigh
         expr: sum without (protocol) (fingerpost_memory_used_bytes) / fingerpost_memory_limit_bytes > 0.75
@@ -120,7 +120,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of limits.memory, and slows its senders."
-          runbook: docs/troubleshooting.md#memory-is-high
+          runbook: docs/guides/troubleshooting.md#memory-is-high
 
       - alert: FingerpostConnectionsRefused
         expr: increase(fingerpost_connections_refused_total[5m]) > 0
@@ -128,7 +128,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses clients at a connection limit."
-          runbook: docs/troubleshooting.md#a-client-cannot-connect
+          runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
       - alert: FingerpostLoginsFailing
         expr: rate(fingerpost_logins_failed_total[5m]) > 0.1
@@ -136,7 +136,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Logins at {{ $labels.instance }} keep failing."
-          runbook: docs/troubleshooting.md#a-client-cannot-connect
+          runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
       - alert: FingerpostTableFileRefused
         expr: fingerpost_table_file_ok == 0
@@ -144,7 +144,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has refused {{ $labels.file }}, and routes by its earlier content."
-          runbook: docs/troubleshooting.md#a-change-has-no-effect
+          runbook: docs/guides/troubleshooting.md#a-change-has-no-effect
 
       - alert: FingerpostSecretFileRefused
         expr: |
@@ -154,7 +154,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has refused a changed users, certificate or password file."
-          runbook: docs/troubleshooting.md#a-change-has-no-effect
+          runbook: docs/guides/troubleshooting.md#a-change-has-no-effect
 
       - alert: FingerpostTokenKeysFailing
         expr: fingerpost_oauth_keys_failing == 1
@@ -162,7 +162,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot load the issuer's keys, and refuses tokens with a new key."
-          runbook: docs/troubleshooting.md#a-client-cannot-connect
+          runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
       - alert: FingerpostCertificateExpiring
         expr: fingerpost_certificate_expiry_seconds - time() < 14 * 86400
@@ -170,7 +170,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate {{ $labels.file }} of {{ $labels.instance }} has expired, or will within 14 days."
-          runbook: docs/troubleshooting.md#a-client-cannot-connect
+          runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
       - alert: FingerpostClusterNoQuorum
         expr: fingerpost_cluster_quorum == 0
@@ -178,7 +178,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reaches no majority. It routes, and refuses edits."
-          runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+          runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
       - alert: FingerpostClusterMemberStuck
         expr: fingerpost_cluster_state{state!~"ok|no-quorum"} == 1
@@ -186,7 +186,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not follow the cluster: {{ $labels.state }}."
-          runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+          runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
       - alert: FingerpostClusterLagging
         expr: |
@@ -196,7 +196,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} entries behind the log."
-          runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+          runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
       - alert: FingerpostClusterReplicaLost
         expr: |
@@ -206,7 +206,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} sees only {{ $value }} current copies of the log."
-          runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+          runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
       - alert: FingerpostClusterStoreDegraded
         expr: fingerpost_cluster_survivable_failures and fingerpost_cluster_store_degraded == 1
@@ -214,7 +214,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lacks replicas of the {{ $labels.store }}, which can survive {{ $value }} more failures."
-          runbook: docs/troubleshooting.md#a-member-has-a-warning
+          runbook: docs/guides/troubleshooting.md#a-member-has-a-warning
 
       - alert: FingerpostClusterMemberDisconnected
         expr: fingerpost_cluster_member_connected == 0
@@ -222,7 +222,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no AMQP connection to the member {{ $labels.member }}, and does not reach its receivers."
-          runbook: docs/troubleshooting.md#a-member-has-a-warning
+          runbook: docs/guides/troubleshooting.md#a-member-has-a-warning
 
       - alert: FingerpostClusterLinkMissing
         expr: fingerpost_cluster_member_linked == 0
@@ -230,4 +230,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has no {{ $labels.protocol }} link to the member {{ $labels.member }}."
-          runbook: docs/troubleshooting.md#a-member-has-a-warning
+          runbook: docs/guides/troubleshooting.md#a-member-has-a-warning

@@ -13,7 +13,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: critical}
             exp_annotations:
               summary: "Prometheus cannot scrape bad."
-              runbook: docs/troubleshooting.md#the-router-does-not-start
+              runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
   - interval: 1m
     input_series:
@@ -26,7 +26,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad has restarted more than twice in 15 minutes."
-              runbook: docs/troubleshooting.md#the-router-does-not-start
+              runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
   - interval: 1m
     input_series:
@@ -41,7 +41,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad does not accept 25% of its messages."
-              runbook: docs/troubleshooting.md#messages-are-not-accepted
+              runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
   - interval: 1m
     input_series:
@@ -54,7 +54,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, reason: busy, severity: warning}
             exp_annotations:
               summary: "bad drops pre-settled copies or copies for taps: busy."
-              runbook: docs/troubleshooting.md#messages-are-missing-or-arrive-twice
+              runbook: docs/guides/troubleshooting.md#messages-are-missing-or-arrive-twice
 
   - interval: 1m
     input_series:
@@ -67,7 +67,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad refuses messages that are in a loop."
-              runbook: docs/troubleshooting.md#messages-are-not-accepted
+              runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
   - interval: 1m
     input_series:
@@ -80,7 +80,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad cannot deliver its dead letters."
-              runbook: docs/troubleshooting.md#messages-are-not-accepted
+              runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
   - interval: 1m
     input_series:
@@ -95,7 +95,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, hop: b1, severity: critical}
             exp_annotations:
               summary: "75% of the copies from bad to b1 fail."
-              runbook: docs/troubleshooting.md#messages-are-not-accepted
+              runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
   - interval: 1m
     input_series:
@@ -110,7 +110,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, hop: b1, severity: critical}
             exp_annotations:
               summary: "bad has messages for b1 and no connection to it."
-              runbook: docs/troubleshooting.md#senders-are-slow-or-stuck
+              runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
 
   - interval: 1m
     input_series:
@@ -127,7 +127,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, source: in, severity: warning}
             exp_annotations:
               summary: "The source in of bad is not running."
-              runbook: docs/troubleshooting.md#a-queue-is-not-emptied
+              runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
 
   - interval: 1m
     input_series:
@@ -140,7 +140,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, source: in, state: paused, severity: critical}
             exp_annotations:
               summary: "The source in of bad is paused."
-              runbook: docs/troubleshooting.md#a-queue-is-not-emptied
+              runbook: docs/guides/troubleshooting.md#a-queue-is-not-emptied
 
   - interval: 1m
     input_series:
@@ -157,7 +157,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad uses 80% of limits.memory, and slows its senders."
-              runbook: docs/troubleshooting.md#memory-is-high
+              runbook: docs/guides/troubleshooting.md#memory-is-high
 
   - interval: 1m
     input_series:
@@ -170,7 +170,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad refuses clients at a connection limit."
-              runbook: docs/troubleshooting.md#a-client-cannot-connect
+              runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
   - interval: 1m
     input_series:
@@ -183,7 +183,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "Logins at bad keep failing."
-              runbook: docs/troubleshooting.md#a-client-cannot-connect
+              runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
   - interval: 1m
     input_series:
@@ -196,7 +196,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, file: routes.yaml, severity: warning}
             exp_annotations:
               summary: "bad has refused routes.yaml, and routes by its earlier content."
-              runbook: docs/troubleshooting.md#a-change-has-no-effect
+              runbook: docs/guides/troubleshooting.md#a-change-has-no-effect
 
   - interval: 1m
     input_series:
@@ -211,7 +211,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad has refused a changed users, certificate or password file."
-              runbook: docs/troubleshooting.md#a-change-has-no-effect
+              runbook: docs/guides/troubleshooting.md#a-change-has-no-effect
 
   - interval: 1m
     input_series:
@@ -224,7 +224,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: critical}
             exp_annotations:
               summary: "bad reaches no majority. It routes, and refuses edits."
-              runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+              runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
   - interval: 1m
     input_series:
@@ -239,7 +239,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, state: diverged, severity: critical}
             exp_annotations:
               summary: "bad does not follow the cluster: diverged."
-              runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+              runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
   - interval: 1m
     input_series:
@@ -254,7 +254,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad is 2 entries behind the log."
-              runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+              runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
   - interval: 1m
     input_series:
@@ -269,7 +269,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad sees only 2 current copies of the log."
-              runbook: docs/troubleshooting.md#the-cluster-refuses-edits
+              runbook: docs/guides/troubleshooting.md#the-cluster-refuses-edits
 
   - interval: 1m
     input_series:
@@ -286,7 +286,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, store: chunks, severity: warning}
             exp_annotations:
               summary: "bad lacks replicas of the chunks, which can survive 0 more failures."
-              runbook: docs/troubleshooting.md#a-member-has-a-warning
+              runbook: docs/guides/troubleshooting.md#a-member-has-a-warning
 
   - interval: 1m
     input_series:
@@ -302,14 +302,14 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, member: c, protocol: mesh, severity: warning}
             exp_annotations:
               summary: "bad has no mesh link to the member c."
-              runbook: docs/troubleshooting.md#a-member-has-a-warning
+              runbook: docs/guides/troubleshooting.md#a-member-has-a-warning
       - alertname: FingerpostClusterMemberDisconnected
         eval_time: 25m
         exp_alerts:
           - exp_labels: {job: fingerpost, instance: bad, member: b, severity: critical}
             exp_annotations:
               summary: "bad has no AMQP connection to the member b, and does not reach its receivers."
-              runbook: docs/troubleshooting.md#a-member-has-a-warning
+              runbook: docs/guides/troubleshooting.md#a-member-has-a-warning
 
   - interval: 1m
     input_series:
@@ -322,7 +322,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "bad cannot load the issuer's keys, and refuses tokens with a new key."
-              runbook: docs/troubleshooting.md#a-client-cannot-connect
+              runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
   - interval: 1m
     input_series:
@@ -335,7 +335,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, key: http.tls, file: a.pem, severity: warning}
             exp_annotations:
               summary: "The certificate a.pem of bad has expired, or will within 14 days."
-              runbook: docs/troubleshooting.md#a-client-cannot-connect
+              runbook: docs/guides/troubleshooting.md#a-client-cannot-connect
 
   - interval: 1m
     input_series:
@@ -348,7 +348,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, hop: "amqp://old:5672", severity: critical}
             exp_annotations:
               summary: "Clients of bad wait for amqp://old:5672, or are turned away."
-              runbook: docs/troubleshooting.md#a-broker-is-unreachable
+              runbook: docs/guides/troubleshooting.md#a-broker-is-unreachable
 
   - interval: 1m
     input_series:
@@ -361,7 +361,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "Links that have been moving for 30 s at bad: 2."
-              runbook: docs/troubleshooting.md#a-move-is-stuck
+              runbook: docs/guides/troubleshooting.md#a-move-is-stuck
 
   - interval: 1m
     input_series:
@@ -374,7 +374,7 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: critical}
             exp_annotations:
               summary: "bad rolls back transactions that span two brokers."
-              runbook: docs/troubleshooting.md#a-transaction-spans-two-brokers
+              runbook: docs/guides/troubleshooting.md#a-transaction-spans-two-brokers
 
   - interval: 1m
     input_series:
@@ -387,4 +387,4 @@ tests:
           - exp_labels: {job: fingerpost, instance: bad, severity: warning}
             exp_annotations:
               summary: "Addresses whose senders and receivers are at different brokers, as bad sees it: 2."
-              runbook: docs/troubleshooting.md#an-address-is-split
+              runbook: docs/guides/troubleshooting.md#an-address-is-split

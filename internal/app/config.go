@@ -8,7 +8,7 @@ import (
 )
 
 // Config is the router's configuration; the yaml tags are the keys of its file. The comments on the
-// fields, here and in the structs below it, are the text of docs/configuration.md: each begins with
+// fields, here and in the structs below it, are the text of docs/reference/configuration.md: each begins with
 // the field's name, and ends with "Default: ..." unless the default is empty, false or a fixed
 // number.
 type Config struct {
@@ -43,7 +43,7 @@ type Config struct {
 	Log Log `yaml:"log"`
 	// DeadLetter is the name that failed messages are sent to: those that have no route, expire, are
 	// rejected by a receiver, or run out of time or retries. The route column `dead-letter` overrides
-	// it. See [Dead letters](dead-letters.md).
+	// it. See [Dead letters](../guides/dead-letters.md).
 	DeadLetter string `yaml:"deadLetter"`
 	// Limits are the bounds on the router's memory, queues, connections and waiting times.
 	Limits Limits `yaml:"limits"`
@@ -77,7 +77,7 @@ type Config struct {
 	// Components configures the KubeFox component broker. Its components connect by gRPC, and HTTP
 	// requests become their events.
 	Components Components `yaml:"components"`
-	// Cluster makes the router a member of a [cluster](cluster.md): routers with one table and one
+	// Cluster makes the router a member of a [cluster](../concepts/cluster.md): routers with one table and one
 	// address space. It needs `state`.
 	Cluster Cluster `yaml:"cluster"`
 	// NATS configures the NATS that holds a cluster's log and connects component brokers. It is used
@@ -134,11 +134,11 @@ type Listener struct {
 	// Home names a link route, which is looked up when a client connects (AMQP only). The client then
 	// sees that route's broker: every link that no configured route claims is passed there, including
 	// those to `$management`. Keep a listener without `home` for `routectl`. See
-	// [Link routes](link-routes.md#the-home).
+	// [Link routes](../concepts/link-routes.md#the-home).
 	Home string `yaml:"home"`
 	// OtherProtocols is `home` to relay connections that are not AMQP 1.0 to the home, byte for byte, such
 	// as those of AMQP 0-9-1, Core, OpenWire, STOMP and MQTT. The home's hop needs `login: client`. See
-	// [Other protocols](fronting-a-broker.md#other-protocols). Default: such connections are refused.
+	// [Other protocols](../guides/fronting-a-broker.md#other-protocols). Default: such connections are refused.
 	OtherProtocols string `yaml:"otherProtocols"`
 	// Send lists the addresses for which a client may use message routes if the home broker checked
 	// its login (`hops[].login`). The entries are patterns, as in a user's `send` list. A broker that

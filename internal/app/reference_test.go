@@ -24,7 +24,7 @@ import (
 
 const configurationIntro = `# Configuration reference
 
-Every key of the YAML file that ~router --config FILE~ reads. [router.example.yaml](../router.example.yaml)
+Every key of the YAML file that ~router --config FILE~ reads. [router.example.yaml](../../router.example.yaml)
 is a complete example, and ~router --config FILE --check~ validates a file.
 
 - [Flags](commands.md#router) override environment variables, which override the file.
@@ -41,7 +41,7 @@ is a complete example, and ~router --config FILE --check~ validates a file.
   does turning TLS on or off for a port. If anything in the new configuration is invalid, a reload changes nothing.
 `
 
-// TestConfigurationReferencePage generates docs/configuration.md. Meanings come from the field
+// TestConfigurationReferencePage generates docs/reference/configuration.md. Meanings come from the field
 // comments, numeric defaults from a running router, and the reload column from needRestart.
 func TestConfigurationReferencePage(t *testing.T) {
 	t.Parallel()
@@ -77,7 +77,7 @@ func TestConfigurationReferencePage(t *testing.T) {
 			sections += row
 		}
 	}
-	refpage.Check(t, "../../docs/configuration.md", strings.ReplaceAll(configurationIntro, "~", "`")+general+sections)
+	refpage.Check(t, "../../docs/reference/configuration.md", strings.ReplaceAll(configurationIntro, "~", "`")+general+sections)
 }
 
 func TestExampleConfigurationIsValidAndShowsEveryKey(t *testing.T) {

@@ -70,7 +70,7 @@ func TestARouterFollowsItsFiles(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, page)
 		}
 	}
-	docs, err := os.ReadFile("../../docs/metrics.md")
+	docs, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

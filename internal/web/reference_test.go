@@ -53,7 +53,7 @@ var metricSections = []struct{ title, pattern string }{
 	{"Components", `^(component|nats)_`},
 }
 
-// TestMetricsReferencePage generates docs/metrics.md from the metric literals of metrics.go.
+// TestMetricsReferencePage generates docs/reference/metrics.md from the metric literals of metrics.go.
 func TestMetricsReferencePage(t *testing.T) {
 	t.Parallel()
 	file, err := parser.ParseFile(token.NewFileSet(), "metrics.go", nil, parser.SkipObjectResolution)
@@ -79,7 +79,7 @@ func TestMetricsReferencePage(t *testing.T) {
 		slices.Sort(rows[i])
 		page += "\n## " + s.title + "\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n" + strings.Join(rows[i], "")
 	}
-	refpage.Check(t, "../../docs/metrics.md", page)
+	refpage.Check(t, "../../docs/reference/metrics.md", page)
 }
 
 // metricRow returns the name and the table row of a literal {"name", "help", kind, labels}, and

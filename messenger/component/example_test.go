@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/messenger/component"
 )
 
-// The frontend of the example in docs/components.md asks the backend whom to greet.
+// The frontend of the example in docs/protocols/components.md asks the backend whom to greet.
 func ExampleConnect() {
 	c, err := component.Connect(context.Background(), component.Options{
 		Broker: "127.0.0.1:6060", Platform: "lab", App: "hello", Name: "frontend", Hash: "aaaaaaa", Token: "frontend-token",

@@ -2,7 +2,7 @@
 # /usr/share/doc/fingerpost/router.example.yaml shows every key. File names are relative to this file.
 
 # Only this machine can connect, and each of its users is an administrator of the router.
-# To change either, see /usr/share/doc/fingerpost/docs/security.md.
+# To change either, see /usr/share/doc/fingerpost/docs/guides/security.md.
 listeners:
   - url: "amqp://127.0.0.1:5672"
 http:

@@ -6,7 +6,7 @@ import (
 )
 
 // Links follow the table, but a move may have to wait. The checker therefore keeps for each session the
-// time since which tables may lead it. That time advances when nothing that docs/passed-links.md names
+// time since which tables may lead it. That time advances when nothing that docs/reference/passed-links.md names
 // has kept the session from moving. From then on, the earlier tables excuse nothing.
 
 const (

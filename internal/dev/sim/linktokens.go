@@ -11,7 +11,7 @@ import (
 
 // A renewal of tokens is no fault, and excuses nothing. A broker that ends a login breaks that
 // connection, like any other loss. This file checks who changes connections before that, by the rules
-// in docs/brokers.md.
+// in docs/reference/brokers.md.
 
 // noteLogin notes when the router has to stop using a new connection for new sessions.
 func (c *storeConn) noteLogin() {
