@@ -12,7 +12,7 @@ import (
 )
 
 // conn is the node's side of one AMQP connection, whichever end opened it. It handles the events of
-// the connection's engine (handlers.go). An inlet has a conn too, without a socket.
+// the connection's engine (connhandlers.go). An inlet has a conn too, without a socket.
 type conn struct {
 	// These never change.
 	n         *Node
@@ -21,7 +21,7 @@ type conn struct {
 	client    clientOrigin
 	dialledBy *amqp.DialOptions // nil unless the node dialled
 
-	isSuccessor bool // it was dialled to replace another connection: see renewal.go
+	isSuccessor bool // it was dialled to replace another connection: see hoprenewal.go
 
 	mu sync.Mutex // the connection's lock where c is nil
 
@@ -42,7 +42,7 @@ type conn struct {
 	passed    *linkroute.Client // nil without a home, until a link is passed
 	hasPassed atomic.Bool       // passed is not nil, for the reader when it has no lock
 
-	editsBegun, editsDone int64 // count the connection's edits of the table: see edits.go
+	editsBegun, editsDone int64 // count the connection's edits of the table: see receiveredits.go
 
 	reassembly  connReassembly
 	memory      connMemory

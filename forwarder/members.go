@@ -34,7 +34,7 @@ import (
 //	memberstream.go    the adapters of two members get their links
 //	memberremoved.go   this router is removed while it runs
 //
-// Replies return by the reply link that every dialled router has (replies.go). The packages interest
+// Replies return by the reply link that every dialled router has (reply.go). The packages interest
 // and memberlogin have the parts that need no lock.
 
 // Member is a router of a cluster.

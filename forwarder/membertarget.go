@@ -17,7 +17,7 @@ import (
 // message of a plan share one copy. One that a group may or may not pick gets a copy of its own, because
 // it may come back and go elsewhere without the others.
 //
-// Copies travel on the peer's shards (shards.go), where each target of a sender has its own. That keeps
+// Copies travel on the peer's shards (hopshards.go), where each target of a sender has its own. That keeps
 // the order of a sender's messages, whichever interests they are for. A large message or a slow receiver
 // holds up no sender with another target.
 

@@ -53,7 +53,7 @@ type messageExtras struct {
 	returned bool // it has been at this node before
 	byTarget bool // the link's target outranks its own address
 
-	unreadable bool // a predicate has asked for a property that cannot be read: see unreadable.go
+	unreadable bool // a predicate has asked for a property that cannot be read: see unroutedunreadable.go
 
 	forgetsPasses bool // its earlier passes do not count, and are not passed on: see source.pullMark
 
@@ -64,7 +64,7 @@ type messageExtras struct {
 	cause      cause.Cause  // why it has failed
 	isLetter   bool         // it is a dead letter that this node has made
 
-	durable durableRole // see durable.go
+	durable durableRole // see outboxdurable.go
 
 	trace *messageTrace // nil unless a trace has selected it
 
@@ -73,7 +73,7 @@ type messageExtras struct {
 	orphanedAt  int64 // when a receiver left for which it was queued, or 0
 	wasUnrouted bool  // it is counted as unrouted
 
-	// A message that is routed again leaves its optional copies with its former delivery: see optional.go.
+	// A message that is routed again leaves its optional copies with its former delivery: see receivertap.go.
 	hasOptionalCopies bool // this is the new delivery
 	isSuperseded      bool // this is the former one
 }

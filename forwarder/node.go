@@ -51,7 +51,7 @@ type Node struct {
 	count       counters
 	routeCounts routeCounts
 	shared      sharedPlans               // by address, for anonymous links, except those of direct listeners
-	byAnswers   sharedPlans               // the decision tree: see questions.go
+	byAnswers   sharedPlans               // the decision tree: see planquestions.go
 	branches    atomic.Uint64             // the id of its latest branch
 	cachedPlans atomic.Int64              // counts the plans in the caches of links
 	stamps      atomic.Uint64             // numbers the messages that enter the mesh here
@@ -86,7 +86,7 @@ type Node struct {
 	containerIDs containerIDs
 
 	addressRules   atomic.Pointer[[]AddressRule]
-	dynamicTargets sync.Map // its keys are addresses: see dynamictarget.go
+	dynamicTargets sync.Map // its keys are addresses: see replydynamictarget.go
 
 	// changedSince is routetable.Snapshot.ChangedSince; tests replace it.
 	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool

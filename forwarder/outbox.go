@@ -10,7 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// outbox has the durable messages of adapters (durable.go) until their amqp: hops have them. Its goroutine
+// outbox has the durable messages of adapters (outboxdurable.go) until their amqp: hops have them. Its goroutine
 // writes them to disk, answers their senders, and routes those again that have failed.
 type outbox struct {
 	n     *Node
@@ -23,7 +23,7 @@ type outbox struct {
 
 	mu         sync.Mutex                                              // guards what follows, and the receipts; a leaf
 	inlets     map[string]*Inlet                                       // for resends, by scheme
-	depositors map[string]func(hop string, payload []byte, r *Receipt) // by scheme: see deposit.go
+	depositors map[string]func(hop string, payload []byte, r *Receipt) // by scheme: see outboxdeposit.go
 	lastID     uint64
 	all        map[uint64]*Receipt
 	backlog    map[string]int64 // the bytes that wait for each hop

@@ -15,7 +15,7 @@ import (
 
 // plan is the cached answer of the table, with each hop resolved to its outlet. It saves a message the
 // following of names and the search for outlets. It is cached by its address, which saves the lookup
-// too, or by the routes that apply (questions.go). Links share plans, so only the atomics change once
+// too, or by the routes that apply (planquestions.go). Links share plans, so only the atomics change once
 // a plan is cached.
 //
 // The fields up to target are those that every message reads. They fill few cache lines, since with
@@ -39,7 +39,7 @@ type plan struct {
 	hasRivals bool // it is for a member that has other competing consumers
 	hops      hopKinds
 
-	hasOptional bool // an optional route takes part: see optional.go
+	hasOptional bool // an optional route takes part: see receivertap.go
 
 	declined routetable.Selective // if no route counts, the kinds of route whose predicates failed
 
@@ -64,7 +64,7 @@ type plan struct {
 
 	composed []string // the targets at dialled hops in which the sender has put further names
 
-	retained []string // the names that a durable message is retained for: see retained.go
+	retained []string // the names that a durable message is retained for: see outboxretained.go
 
 	groups   []planGroup
 	roots    []int32     // the groups of the first lookup

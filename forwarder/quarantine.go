@@ -12,7 +12,7 @@ import (
 
 // Some brokers answer one bad message by ending the link, the session or the connection. All copies
 // in flight are then in doubt, and to send them again together would repeat the failure and store
-// the good ones once more each time. So they go into quarantine: probers (probe.go) send them one at
+// the good ones once more each time. So they go into quarantine: probers (quarantineprobe.go) send them one at
 // a time on connections of their own, while other senders go on by the usual link.
 //
 // Package quarantine chooses the copy to probe, and gives the verdict.

@@ -26,7 +26,7 @@ type receiver struct {
 	pick             routetable.Pick
 	selector         string
 	isAnswered       bool // the client accepted a link that the node attached
-	isContainerReply bool // the node attached it: see containerreplies.go
+	isContainerReply bool // the node attached it: see replycontainer.go
 	hasRoute         bool // addRoute was called
 	asked            askedAttach
 	defaultState     *wire.State // the source's default outcome, or nil

@@ -17,7 +17,7 @@ import (
 // The session window holds the sender to streamWindow bytes ahead of the slowest copy that counts. If
 // bytes already in transit put it further ahead, the node pauses reading the connection. An optional
 // copy that lags by more is aborted, and so is any copy that takes nothing for Options.StalledAfter.
-// overflow.go keeps the window open for the session's other links.
+// streamoverflow.go keeps the window open for the session's other links.
 const (
 	streamThreshold = 1 << 20
 	streamWindow    = 4 << 20                             // for all streams of a session together
@@ -45,7 +45,7 @@ type stream struct {
 	arrived bool      // the same as whole, for holders of this lock
 
 	fullAt   atomic.Int64 // since when the rest is held up at the sender or in overflow, or 0
-	deferred atomic.Bool  // nothing is sent before the last frame: see whole.go
+	deferred atomic.Bool  // nothing is sent before the last frame: see streamwhole.go
 	warned   atomic.Bool  // the spool has refused some of the message
 
 	overflow *overflow // may be nil; set once, under both the lock of c and mu

@@ -24,7 +24,7 @@ type streamReader struct {
 	limit    uint64 // the receiver's maximum message size, or 0
 	tooLarge bool   // the message exceeds limit
 
-	keepsChunks bool // the copy may have to be sent again: see keepchunks.go
+	keepsChunks bool // the copy may have to be sent again: see streamkeepchunks.go
 	quarantined bool
 }
 

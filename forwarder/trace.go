@@ -18,7 +18,7 @@ type messageTrace struct {
 	admin.TracedMessage
 	traces []*admin.Trace
 
-	// The attempts of a durable message (durable.go) share the record, and give it its outcome.
+	// The attempts of a durable message (outboxdurable.go) share the record, and give it its outcome.
 	isDurable bool
 	others    int // the deliveries that have not ended, less one
 }

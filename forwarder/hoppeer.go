@@ -30,7 +30,7 @@ type peer struct {
 	count    *hopCount
 	up       atomic.Bool // connected
 	down     atomic.Bool // the last dial failed, or the connection broke
-	noRelay  atomic.Bool // it has no anonymous terminus: see norelay.go
+	noRelay  atomic.Bool // it has no anonymous terminus: see hopnorelay.go
 	named    atomic.Bool // a route names its host, so it is not just a sender's choice
 	isRouter atomic.Bool // nodeID is not empty
 
@@ -49,7 +49,7 @@ type peer struct {
 	mu             sync.Mutex // the lock of its connections and queues; guards what follows
 	c              *conn      // nil while not connected
 	s              *engine.Session
-	isRenewing     bool // no message is sent or pulled: see renewal.go
+	isRenewing     bool // no message is sent or pulled: see hoprenewal.go
 	held           bool // queues wait for the peer to begin its session
 	sessionPerLink bool // each queue has its own session
 	served         bool // it began a session on the last connection; even a refusal sends an open
@@ -96,7 +96,7 @@ type peerRecovery struct {
 type queueKey struct {
 	target    string
 	anonymous bool   // the link has a null target
-	shard     uint16 // only if anonymous is set: see shards.go
+	shard     uint16 // only if anonymous is set: see hopshards.go
 	terminus
 }
 

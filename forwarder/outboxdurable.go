@@ -14,7 +14,7 @@ import (
 // the message until the attempts have ended, and routes it again for those that fail.
 //
 // The guarantee travels with the message. A hop that looks the message up again may lead to a broker, so its
-// copy is an attempt too: a handover (handover.go).
+// copy is an attempt too: a handover (outboxhandover.go).
 
 // Retry says which failures of a durable message the node does not pass on to the sender.
 type Retry uint8

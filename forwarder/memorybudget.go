@@ -10,10 +10,10 @@ import (
 // The node counts the memory of its messages in the router's budget, and keeps to it in three steps:
 //
 //  1. Credit. A link gets credit for its share of the budget, judged by the size of its messages.
-//  2. The session window (throttle.go), for senders that have credit from a better time.
-//  3. Not reading (throttle.go), for senders that go on although their window is closed.
+//  2. The session window (memorythrottle.go), for senders that have credit from a better time.
+//  3. Not reading (memorythrottle.go), for senders that go on although their window is closed.
 //
-// Copies that no sender's credit covers are bounded by the hard limit (hardlimit.go) instead.
+// Copies that no sender's credit covers are bounded by the hard limit (memoryhardlimit.go) instead.
 
 // pressure is how much of the budget is used.
 type pressure uint8

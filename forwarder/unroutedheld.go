@@ -35,9 +35,9 @@ type holdReason uint8
 
 const (
 	heldInOrder     holdReason = iota // the messages before it
-	heldForEdit                       // the routes that its connection has asked for: see edits.go
+	heldForEdit                       // the routes that its connection has asked for: see receiveredits.go
 	heldForMembers                    // see memberjoin.go, membergap.go and memberleave.go
-	heldForRoute                      // see routewait.go
+	heldForRoute                      // see unroutedwait.go
 	heldForReceiver                   // of a temporary queue, or of a source's message
 	heldForRetry                      // the rest are a source's: see sourcehold.go
 	heldForCapacity

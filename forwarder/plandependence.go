@@ -7,7 +7,7 @@ import (
 )
 
 // dependence records, while a plan is made, what it depends on. A lookup whose answer may differ becomes
-// a question (questions.go). Every name goes to plan.deps, even one that only the first message has: each
+// a question (planquestions.go). Every name goes to plan.deps, even one that only the first message has: each
 // pattern of the plan matches one of them, so the plan is invalid once any of its groups changes.
 type dependence struct {
 	x *inquiry
