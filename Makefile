@@ -264,7 +264,7 @@ java:
 	@{ command -v javac && command -v mvn; } >/dev/null || \
 		{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends default-jdk-headless maven; }
 
-include packaging/packages.mk
+include deploy/packaging/packages.mk
 include fingerpost-edri/tools.mk
 include testdata/interop/rembus/tools.mk
 include testdata/interop/pika/tools.mk

@@ -1,6 +1,6 @@
 # Build from the root of the repository:
 #
-#   docker build -f deploy/Dockerfile --build-arg VERSION=$(sh packaging/version.sh) -t fingerpost .
+#   docker build -f deploy/Dockerfile --build-arg VERSION=$(sh deploy/packaging/version.sh) -t fingerpost .
 
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src

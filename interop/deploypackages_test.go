@@ -122,7 +122,7 @@ func checkUnit(t *testing.T, root string) {
 // The version follows the tags, and a clone without any has one too.
 func TestPackageVersion(t *testing.T) {
 	t.Parallel()
-	script, err := filepath.Abs("../packaging/version.sh")
+	script, err := filepath.Abs("../deploy/packaging/version.sh")
 	if err != nil {
 		t.Fatal(err)
 	}

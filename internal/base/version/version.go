@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// lastRelease names the builds of a checkout that has no tags. packaging/version.sh reads this line.
+// lastRelease names the builds of a checkout that has no tags. deploy/packaging/version.sh reads this line.
 const lastRelease = "0.3.0"
 
 // The linker sets these in "make dist" and "make deb". Nothing else writes them.

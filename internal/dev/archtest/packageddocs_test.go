@@ -21,7 +21,7 @@ func TestPackagedPagesLinkOnlyToPackagedFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := exec.Command("sh", "../../../packaging/unlink.sh", dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("sh", "../../../deploy/packaging/unlink.sh", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if got, _ := os.ReadFile(page); string(got) != after {

@@ -18,11 +18,11 @@ umask: 0o022
 contents:
   - {src: "${STAGE}/bin/*", dst: /usr/bin/, expand: true, file_info: {mode: 0o755}}
   - {src: "${STAGE}/share", dst: /usr/share, type: tree, expand: true}
-  - {src: packaging/debian/router.yaml, dst: /etc/fingerpost/router.yaml, type: config|noreplace, file_info: {mode: 0o644}}
-  - {src: packaging/debian/routes.yaml, dst: /etc/fingerpost/routes.yaml, type: config|noreplace, file_info: {mode: 0o644}}
-  - {src: packaging/debian/fingerpost.service, dst: /usr/lib/systemd/system/fingerpost.service, file_info: {mode: 0o644}}
+  - {src: deploy/packaging/debian/router.yaml, dst: /etc/fingerpost/router.yaml, type: config|noreplace, file_info: {mode: 0o644}}
+  - {src: deploy/packaging/debian/routes.yaml, dst: /etc/fingerpost/routes.yaml, type: config|noreplace, file_info: {mode: 0o644}}
+  - {src: deploy/packaging/debian/fingerpost.service, dst: /usr/lib/systemd/system/fingerpost.service, file_info: {mode: 0o644}}
 
 scripts:
-  postinstall: packaging/debian/postinst
-  preremove: packaging/debian/prerm
-  postremove: packaging/debian/postrm
+  postinstall: deploy/packaging/debian/postinst
+  preremove: deploy/packaging/debian/prerm
+  postremove: deploy/packaging/debian/postrm

@@ -2,7 +2,7 @@
 DIST      ?= dist
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DEB_ARCH  ?= $(shell go env GOHOSTARCH)
-VERSION   ?= $(shell sh packaging/version.sh)
+VERSION   ?= $(shell sh deploy/packaging/version.sh)
 NFPM      ?= github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
 # Files get the time of the commit, so that two builds of one commit are identical.
@@ -23,8 +23,8 @@ stage_share = \
 	go test $(release_flags) -vet=off -count=1 -run ManPagesAndCompletions ./cmd/router -share "$$stage/share"; \
 	gzip -9n "$$stage"/share/man/man1/*; \
 	cp -R README.md ARCHITECTURE.md router.example.yaml docs tables deploy "$$docs"; \
-	sh packaging/unlink.sh "$$docs"; \
-	sh packaging/rename.sh "$$docs"; \
+	sh deploy/packaging/unlink.sh "$$docs"; \
+	sh deploy/packaging/rename.sh "$$docs"; \
 	{ cat LICENSE; $(library_licences); } >"$$docs/copyright"; \
 	chmod -R u=rwX,go=rX "$$stage/share"
 
@@ -68,10 +68,10 @@ deb: ## the Debian package for DEB_ARCH, in dist/
 	find "$$stage" -exec touch -d @$$SOURCE_DATE_EPOCH {} +; \
 	unset CGO_ENABLED; \
 	STAGE="$$stage" VERSION=$(package_version) ARCH=$(DEB_ARCH) \
-		go run $(NFPM) package --config packaging/debian/nfpm.yaml --packager deb --target "$(DIST)"; \
+		go run $(NFPM) package --config deploy/packaging/debian/nfpm.yaml --packager deb --target "$(DIST)"; \
 	$(write_checksums)
 
-# What the tests of packaging/ and deploy/ need. Prometheus is installed and not started; the tests start their own.
+# What the tests of deploy/packaging/ and deploy/ need. Prometheus is installed and not started; the tests start their own.
 interop: monitoring
 monitoring:
 	@need=(); \
