@@ -9,7 +9,7 @@
 //	dispatch.go     it gets a copy for each hop, which batch.go hands to the outlets
 //	sendqueue.go    a copy waits for its receiver's credit, and transmit.go sends it
 //	settle.go       its outcome returns to the sender's connection
-//	outcome.go      the outcomes are combined; failure.go ends a message that failed
+//	outcome.go      the outcomes are combined, and a message that has failed is ended
 //	credit.go       the sender gets new credit
 //
 // Other protocols enter through an [Inlet] and are reached as an [Outlet]. A [Source] pulls from a broker.
@@ -18,36 +18,27 @@
 // linkkind.go says how the kinds of inbound link differ. The decisions that need no lock are in the
 // packages cause, health, quarantine, interest and memberlogin. members.go introduces the cluster.
 //
-// # The less common cases
+// # The other files
 //
-//   - No route matches yet: unroutedwait.go, unroutedheld.go, statsunrouted.go.
-//   - A receiver's route waits for the table: receiveredits.go.
-//   - A reply waits for the consumer of a temporary queue: unroutedwait.go, replydynamictarget.go.
-//   - Routes match, but no selector holds, or one cannot read the message: unrouteddeclined.go, unroutedunreadable.go, receivernolocal.go.
-//   - A client asks for what only a broker has, or reports only rejections: connunsupported.go, listenerrejectfailures.go.
-//   - A message or a copy that has failed becomes a dead letter: deadletter.go, deadlettercause.go,
-//     deadlettermessage.go.
-//   - A route is optional, or a receiver is a tap: receivertap.go.
-//   - A copy is released, or times out: retry.go, retrysweep.go, retrytimeouts.go, retryalarms.go.
-//   - A hop is slow or takes nothing: hophealth.go, retrysweep.go, capacity.go, hopslow.go, receiveridle.go, memoryhardlimit.go,
-//     hopblocked.go.
-//   - A message of more than 1 MiB is sent on while it arrives: stream.go, streamreader.go, streamwindow.go,
-//     streamoverflow.go, streamwhole.go.
-//   - A hop is dialled, and its links are replaced: hops.go, hopchange.go, hoppeer.go, hopredial.go, hopoutbound.go, hopshards.go, hopnorelay.go,
-//     hopmalformed.go, hopcontainerid.go. Its token expires: hoprenewal.go, and accesstokenrenewal.go for the other end.
-//   - A broker ends a link because of one message: quarantine.go, quarantineprobe.go, quarantinereleased.go, streamkeepchunks.go; the verdicts are in
-//     internal/quarantine.
-//   - A message returns, or loops: loop.go, annotations.go.
-//   - A message is routed by a name that the router gave it: routeby.go.
-//   - A reply returns through routers that do not dial back: reply.go, replycontainer.go.
-//   - Messages are pulled from a queue: sourceset.go, and source.go, which lists the other source*.go.
-//   - A route or a hop has a rate, or is failing: statsfailures.go, statswindow.go, statsroutetraffic.go, statshoptraffic.go, statsunanswered.go, statssamples.go.
-//   - A message is traced: trace.go.
-//   - Memory is short: memorybudget.go, memorythrottle.go.
-//   - A receiver asks for past events: receiverreplay.go, receivercursor.go, adapternamespace.go.
-//   - A message goes to a router of the mesh: adapterneighbour.go. A durable message waits for one that is unreachable:
-//     outboxretained.go, outboxdeposit.go.
-//   - A receiver is attached to another member of a cluster: members.go, which lists the other member*.go.
+// A prefix says which job a file belongs to:
+//
+//	node*        the node, its options and its clock
+//	listener*    ports; conn* has one connection
+//	plan*        the cached answers of the table
+//	unrouted*    a message that no route takes, or not yet
+//	receiver*    attached receivers, with their filters, taps and replays
+//	reply*       replies, which return through routers that do not dial back
+//	hop*         dialled hops: connections, outbound links, health and drains
+//	retry*       a copy that is released or times out; deadletter* and loop.go follow it
+//	quarantine*  a broker that ends a link because of one message
+//	stream*      a message of more than 1 MiB, which is sent on while it arrives
+//	memory*      the budget
+//	source*      messages that are pulled from a queue; read sourceset.go first
+//	member*      receivers at other members of a cluster; read members.go first
+//	adapter*     the API for other protocols; outbox* stores what their senders must not lose
+//	passing*     links and connections that are passed to a broker
+//	access*      logins and rights
+//	stats*       counters and rates; management* and trace.go show them to operators
 //
 // # Locks
 //

@@ -53,7 +53,7 @@ type messageExtras struct {
 	returned bool // it has been at this node before
 	byTarget bool // the link's target outranks its own address
 
-	unreadable bool // a predicate has asked for a property that cannot be read: see unroutedunreadable.go
+	unreadable bool // a predicate has asked for a property that cannot be read: see unrouteddeclined.go
 
 	forgetsPasses bool // its earlier passes do not count, and are not passed on: see source.pullMark
 

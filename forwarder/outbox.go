@@ -23,7 +23,7 @@ type outbox struct {
 
 	mu         sync.Mutex                                              // guards what follows, and the receipts; a leaf
 	inlets     map[string]*Inlet                                       // for resends, by scheme
-	depositors map[string]func(hop string, payload []byte, r *Receipt) // by scheme: see outboxdeposit.go
+	depositors map[string]func(hop string, payload []byte, r *Receipt) // by scheme: see outboxhandover.go
 	lastID     uint64
 	all        map[uint64]*Receipt
 	backlog    map[string]int64 // the bytes that wait for each hop

@@ -1,6 +1,8 @@
 package forwarder
 
 import (
+	"fmt"
+
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -60,4 +62,31 @@ func (d *delivery) declinedOutcome(p *plan) (cause.Cause, *wire.State) {
 		return cause.Unroutable, cause.Rejection(wire.CondNotFound, reasonDeclined)
 	}
 	return cause.Unroutable, cause.Rejection(wire.CondNotFound, d.link.noRouteText(d, &plan{})+cause.DeclinedSuffix)
+}
+
+// A predicate that cannot read a message has neither chosen nor declined it. Any guess would lose the
+// message for a receiver that wants it, or send it down a route that is meant for others. So there is
+// one rule: a message that a predicate of a required route cannot read is rejected, and gets no copy.
+//
+// A stream begins only behind its properties, so a large message is as readable as a small one.
+
+// reasonUnreadable is the reason of such a message among the unrouted addresses.
+const reasonUnreadable = "a selector cannot read it"
+
+// isUnreadableFor reports whether the plan, which was just found for the message, rests on a guess.
+func (d *delivery) isUnreadableFor(p *plan) bool { return p.selective && d.extras().unreadable }
+
+func (c *conn) rejectUnreadable(l *inboundLink, d *delivery, p *plan) {
+	c.countLookup(p)
+	c.n.count.unrouted.Add(1)
+	c.n.noteUnrouted(l, d, reasonUnreadable)
+	d.fail(cause.Unroutable, d.unreadableOutcome())
+}
+
+func (d *delivery) unreadableOutcome() *wire.State {
+	const text = "a route or a receiver of this address has a selector or a when, which cannot read this message: "
+	if d.Format != 0 {
+		return cause.Rejection(wire.CondNotImplemented, fmt.Sprintf("%sits message-format is %#x; send messages of format 0, and not as a batch", text, d.Format))
+	}
+	return cause.Rejection(wire.CondDecodeError, text+"its properties are malformed")
 }
