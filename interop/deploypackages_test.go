@@ -96,8 +96,7 @@ func checkInstallation(t *testing.T, prefix, version string) {
 			t.Fatal(err)
 		}
 	}
-	manual, _ := filepath.Rel(filepath.Join(clients, "..", "..", "docs"), filepath.Join(prefix, "share/doc/fingerpost/docs"))
-	example := block(t, filepath.Join(manual, "getting-started.md"), "## Route through two routers", "sh")
+	example := block(t, filepath.Join(prefix, "share/doc/fingerpost/docs/start/getting-started.md"), "## Route through two routers", "sh")
 	example = strings.ReplaceAll(example, "tables/", "share/doc/fingerpost/tables/")
 	if out := s.follow(example); strings.Count(out, "hello, both") != 2 {
 		t.Errorf("the COLOSSUS example: want two copies, got\n%s", out)

@@ -3,8 +3,6 @@
 package interop
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -63,11 +61,7 @@ var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
 // shellBlocks returns the sh blocks of a page in docs/, up to a heading if one is given.
 func shellBlocks(t *testing.T, page, until string) (blocks []string) {
 	t.Helper()
-	content, err := os.ReadFile(filepath.Join("..", "docs", page))
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := string(content)
+	text := readManual(t, page)
 	if until != "" {
 		text, _, _ = strings.Cut(text, "\n"+until+"\n")
 	}

@@ -16,14 +16,23 @@ import (
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
-// block returns the first code block of one kind under a heading of a page in docs/.
-func block(t *testing.T, page, heading, fence string) string {
+// readManual returns a page of the manual by its file name, or else the file at a path.
+func readManual(t *testing.T, page string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "docs", page))
+	if found, _ := filepath.Glob(filepath.Join("..", "docs", "*", page)); len(found) == 1 {
+		page = found[0]
+	}
+	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, after, _ := strings.Cut("\n"+string(text), "\n"+heading+"\n")
+	return string(text)
+}
+
+// block returns the first code block of one kind under a heading of a page.
+func block(t *testing.T, page, heading, fence string) string {
+	t.Helper()
+	_, after, _ := strings.Cut("\n"+readManual(t, page), "\n"+heading+"\n")
 	after, _, _ = strings.Cut(after, "\n## ")
 	_, after, _ = strings.Cut(after, "```"+fence+"\n")
 	inside, _, found := strings.Cut(after, "```")

@@ -23,6 +23,7 @@ stage_share = \
 	go test $(release_flags) -vet=off -count=1 -run ManPagesAndCompletions ./cmd/router -share "$$stage/share"; \
 	gzip -9n "$$stage"/share/man/man1/*; \
 	cp -R README.md ARCHITECTURE.md router.example.yaml docs tables deploy "$$docs"; \
+	rm -r "$$docs/deploy/packaging"; \
 	sh deploy/packaging/unlink.sh "$$docs"; \
 	sh deploy/packaging/rename.sh "$$docs"; \
 	{ cat LICENSE; $(library_licences); } >"$$docs/copyright"; \
@@ -71,7 +72,7 @@ deb: ## the Debian package for DEB_ARCH, in dist/
 		go run $(NFPM) package --config deploy/packaging/debian/nfpm.yaml --packager deb --target "$(DIST)"; \
 	$(write_checksums)
 
-# What the tests of deploy/packaging/ and deploy/ need. Prometheus is installed and not started; the tests start their own.
+# What the tests of deploy/ need. Prometheus is installed and not started; the tests start their own.
 interop: monitoring
 monitoring:
 	@need=(); \

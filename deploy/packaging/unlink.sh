@@ -6,7 +6,7 @@ cd "$1"
 find . -name '*.md' | while read -r page; do
 	grep -oE '\]\([A-Za-z0-9_./-]+[)#]' "$page" | sed 's/^](//; s/.$//' | sort -u | while read -r file; do
 		if [ ! -e "$(dirname "$page")/$file" ]; then
-			sed -E "s|\[([^]]*)\]\($file(#[^)]*)?\)|\1 (\`${file#../}\` in the source)|g" "$page" >"$page.new"
+			sed -E "s|\[([^]]*)\]\($file(#[^)]*)?\)|\1 (\`${file##*../}\` in the source)|g" "$page" >"$page.new"
 			mv "$page.new" "$page"
 		fi
 	done

@@ -46,7 +46,7 @@ func anchors(page string) (names []string) {
 
 // Links of the pages lead to files that are there, and to headings that these have.
 func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
-	pages := pagesAt(t, "*.md", "*/*.md")
+	pages := pagesAt(t, "*.md", "*/*.md", "docs/*/*.md")
 	anchorsOf := map[string][]string{}
 	for name, text := range pages {
 		anchorsOf[name] = anchors(text)
@@ -67,11 +67,11 @@ func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
 	}
 }
 
-func TestTheReadmeListsEveryPage(t *testing.T) {
-	_, index, _ := strings.Cut(pagesAt(t, "README.md")["README.md"], "\n## Documentation\n")
-	for name := range pagesAt(t, "docs/*.md") {
-		if !strings.Contains(index, "("+name+")") {
-			t.Errorf("the README's table of pages has no link to %s", name)
+func TestTheIndexListsEveryPage(t *testing.T) {
+	index := pagesAt(t, "docs/README.md")["docs/README.md"]
+	for name := range pagesAt(t, "docs/*/*.md") {
+		if !strings.Contains(index, "("+strings.TrimPrefix(name, "docs/")+")") {
+			t.Errorf("docs/README.md has no link to %s", name)
 		}
 	}
 }

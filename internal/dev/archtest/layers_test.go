@@ -23,16 +23,73 @@ import (
 const module = "github.com/fingerpost/fingerpost"
 
 // support lists the folders of test code and tools, which no product package may import.
-var support = []string{"internal/dev/archtest", "internal/dev/demo", "internal/dev/sim", "internal/dev/testutil", "interop"}
+var support = []string{"internal/dev", "interop"}
 
 func isSupport(path string) bool {
 	return slices.ContainsFunc(support, func(dir string) bool { return under(path, dir) })
 }
 
-// layers maps a folder to its layer, as the table in ARCHITECTURE.md gives it.
+// layers maps a folder to its height. An entry covers the folders below it that have none of their own.
 type layers map[string]int
 
-func readLayers(t *testing.T) layers {
+// packagesByLayer orders the packages more finely than the floors of ARCHITECTURE.md.
+var packagesByLayer = [][]string{
+	9: {
+		"cmd/routectl", "cmd/router",
+	},
+	8: {
+		"internal/app", "internal/ctl",
+	},
+	7: {
+		"internal/web",
+	},
+	6: {
+		"internal/adapter/components", "internal/adapter/events", "internal/adapter/mesh", "internal/adapter/relay",
+		"internal/web/problem",
+	},
+	5: {
+		"internal/adapter/handover", "internal/adapter/memberlinks",
+	},
+	4: {
+		"forwarder",
+	},
+	3: {
+		"internal/admin/backup", "internal/admin/tokenlogin", "internal/admin/users", "internal/amqp/oauthclient",
+		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move/backlog", "messenger",
+		"messenger/component", "messenger/event", "messenger/relay",
+	},
+	2: {
+		"forwarder/internal/interest", "forwarder/internal/quarantine", "internal/admin", "internal/amqp",
+		"internal/cluster/nats", "internal/move", "internal/pick",
+	},
+	1: {
+		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
+		"internal/amqp/engine", "internal/codec/convert", "internal/linkroute/passthrough", "internal/move/survey",
+		"internal/net/balancer", "internal/net/websocket", "routetable",
+	},
+	0: {
+		"forwarder/internal/health", "internal/amqp/brokername", "internal/amqp/wire", "internal/base/dedup",
+		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/prefetch",
+		"internal/base/smallfile", "internal/base/smallmap", "internal/base/store/journal",
+		"internal/base/store/spool", "internal/base/store/statefile", "internal/base/trust",
+		"internal/base/version", "internal/base/yamlsyntax", "internal/codec/jsonscan",
+		"internal/codec/kubefox/proto", "internal/codec/rembus/wire", "internal/net/backoff",
+		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",
+	},
+}
+
+func packageLayers() layers {
+	all := layers{}
+	for layer, paths := range packagesByLayer {
+		for _, path := range paths {
+			all[path] = layer
+		}
+	}
+	return all
+}
+
+// readFloors reads the table of folders in ARCHITECTURE.md.
+func readFloors(t *testing.T) layers {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "..", "ARCHITECTURE.md"))
 	if err != nil {
@@ -43,7 +100,7 @@ func readLayers(t *testing.T) layers {
 		drawn[row[2]], _ = strconv.Atoi(row[1])
 	}
 	if len(drawn) == 0 {
-		t.Fatal("ARCHITECTURE.md has no table of layers")
+		t.Fatal("ARCHITECTURE.md has no table of folders")
 	}
 	return drawn
 }
@@ -138,16 +195,20 @@ func packages(t *testing.T) []*pkg {
 	return all
 }
 
-// Imports lead to a lower layer, or stay within one folder of the table.
 func TestImportsGoDownOnly(t *testing.T) {
-	drawn := readLayers(t)
+	t.Run("between the folders of ARCHITECTURE.md", func(t *testing.T) { checkImports(t, readFloors(t)) })
+	t.Run("between the packages of packagesByLayer", func(t *testing.T) { checkImports(t, packageLayers()) })
+}
+
+// checkImports checks that imports lead to a lower layer, or stay within one folder.
+func checkImports(t *testing.T, drawn layers) {
 	for _, p := range packages(t) {
 		if isSupport(p.path()) {
 			continue
 		}
 		from := drawn.folderOf(p.path())
 		if from == "" {
-			t.Errorf("%s is in no layer: add it to the table in ARCHITECTURE.md", p.path())
+			t.Errorf("%s is in no layer: add it", p.path())
 			continue
 		}
 		for _, imported := range slices.Concat(p.Imports, inside(p)) {
@@ -247,10 +308,23 @@ func TestEveryPackageSaysWhatItIs(t *testing.T) {
 	}
 }
 
-func TestEveryDrawnFolderIsAPackage(t *testing.T) {
-	for dir := range readLayers(t) {
-		if !slices.ContainsFunc(packages(t), func(p *pkg) bool { return p.path() == dir }) {
-			t.Errorf("ARCHITECTURE.md lists %s, which is not a package", dir)
+func TestEveryListedFolderHasAPackage(t *testing.T) {
+	for _, listed := range []layers{readFloors(t), packageLayers()} {
+		for dir := range listed {
+			if !slices.ContainsFunc(packages(t), func(p *pkg) bool { return under(p.path(), dir) }) {
+				t.Errorf("%s has a layer, and no package", dir)
+			}
 		}
+	}
+}
+
+func TestInternalHasFewFolders(t *testing.T) {
+	const most = 15 // A newcomer takes that many in at a glance.
+	folders, err := os.ReadDir(filepath.Join("..", "..", "..", "internal"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(folders) > most {
+		t.Errorf("internal has %d folders: put the new package into one of the %d that there were", len(folders), most)
 	}
 }
