@@ -104,6 +104,7 @@ sources:                          # queues that the router pulls from; the login
     member: ""                    # in a cluster, the only router that runs it
     prefetch: 0                   # the most unsettled messages; 0 is what the receivers can take
     detachWhenIdle: false         # leave the queue to other consumers while there is no receiver
+    carry: false                  # take the messages to the broker that to has moved to
 
 limits:
   memory: 0                       # for all messages, such as 256MiB; 0 is 60 % of the memory

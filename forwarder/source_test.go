@@ -461,6 +461,7 @@ func TestBadSourcesAreRefused(t *testing.T) {
 		{forwarder.Source{Name: "a", URL: url, Capabilities: []string{"a b"}}, "capabilities"},
 		{forwarder.Source{Name: "a", URL: url, Prefetch: -1}, "prefetch"},
 		{forwarder.Source{Name: "a", URL: url, DetachWhenIdle: true}, "detachWhenIdle"},
+		{forwarder.Source{Name: "a", URL: url, Carry: true}, "carry"},
 	} {
 		if key, err := c.source.Check(); key != c.key || err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%+v: got %s: %v, want a fault of %s", c.source, key, err, c.key)

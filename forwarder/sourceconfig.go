@@ -33,6 +33,10 @@ type Source struct {
 
 	// DetachWhenIdle has the link detached while To has no receiver. That deletes an auto-delete queue.
 	DetachWhenIdle bool `json:"detachWhenIdle,omitempty"`
+
+	// Carry makes the source a carrier, which takes a queue's messages to the broker that To has moved
+	// to. It is detached while To has no route or leads to the source's own broker.
+	Carry bool `json:"carry,omitempty"`
 }
 
 // maxPrefetch is the largest Options.LinkCredit.
@@ -78,6 +82,9 @@ func (s *Source) Check() (key string, err error) {
 	}
 	if s.DetachWhenIdle && s.To == "" {
 		return "detachWhenIdle", errors.New("the source needs a to: without one, it must take a message to learn whether that has a receiver")
+	}
+	if s.Carry && s.To == "" {
+		return "carry", errors.New("the source needs a to: give the name whose route leads to the new broker")
 	}
 	return "", nil
 }
@@ -159,6 +166,9 @@ func (s *Source) command() string {
 	}
 	if s.DetachWhenIdle {
 		words = append(words, "--detach-when-idle")
+	}
+	if s.Carry {
+		words = append(words, "--carry")
 	}
 	return strings.Join(words, " ")
 }

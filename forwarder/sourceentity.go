@@ -85,7 +85,7 @@ func (sourceEntity) Operations() []string { return []string{addSource, deleteSou
 func (sourceEntity) Attributes() []string {
 	return []string{
 		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
-		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning",
+		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning", "carry",
 	}
 }
 
@@ -100,7 +100,7 @@ func (e sourceEntity) List() (list []Entity) {
 			"capabilities": strings.Join(s.Capabilities, ","), "member": s.Member, "origin": s.Origin, "state": s.State, "waitingFor": s.WaitingFor,
 			"lastError": s.LastError, "lastErrorAt": at, "received": s.Received, "accepted": s.Accepted, "expired": s.Expired,
 			"deadLettered": s.DeadLettered, "retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
-			"prefetch": uint64(max(s.Prefetch, 0)), "detachWhenIdle": s.DetachWhenIdle, "warning": s.Warning,
+			"prefetch": uint64(max(s.Prefetch, 0)), "detachWhenIdle": s.DetachWhenIdle, "warning": s.Warning, "carry": s.Carry,
 		})
 	}
 	return list
@@ -112,6 +112,10 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 		return nil, err
 	}
 	s, err := readSource(operation, a)
+	if err != nil {
+		return nil, err
+	}
+	words, err := readCommand(a)
 	if err != nil {
 		return nil, err
 	}
@@ -127,6 +131,7 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	if err != nil {
 		return nil, err
 	}
+	command.Words = cmp.Or(words, command.Words)
 	change, err := e.x.n.core.Do(caller, command)
 	if err != nil {
 		return nil, err
@@ -135,11 +140,35 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	return map[string]any{"revision": e.x.n.table.Revision(), "objects": admin.ObjectMaps(change.Objects), "note": change.Note}, nil
 }
 
-// readSource reads the arguments of an operation. Only ADD-SOURCE takes more than the name.
+// maxCommandBytes bounds what a caller may have the history show.
+const maxCommandBytes = 1 << 10
+
+// readCommand returns what the history shows of an operation that is part of a larger command, or "".
+func readCommand(a admin.Arguments) (string, error) {
+	text, err := a.Text("command")
+	if err != nil {
+		return "", err
+	}
+	if !isOneLine(text) {
+		return "", admin.Refuse(admin.StatusBadRequest, "command: write one line of UTF-8")
+	}
+	words := strings.Fields(text)
+	for i, word := range words {
+		words[i] = masked(word)
+	}
+	text = strings.Join(words, " ")
+	if len(text) > maxCommandBytes {
+		text = strings.ToValidUTF8(text[:maxCommandBytes], "") + " …"
+	}
+	return text, nil
+}
+
+// readSource reads the source that the arguments of an operation describe. Only ADD-SOURCE has more than its name.
 func readSource(operation string, a admin.Arguments) (s Source, err error) {
 	texts := map[string]*string{"name": &s.Name, "url": &s.URL, "to": &s.To, "selector": &s.Selector, "member": &s.Member}
 	for name := range a {
 		switch text := texts[name]; {
+		case name == "command" && operation != resumeSource:
 		case name != "name" && operation != addSource:
 			err = admin.Refuse(admin.StatusBadRequest, "%s: there is no argument %q", operation, name)
 		case text != nil:
@@ -152,6 +181,8 @@ func readSource(operation string, a admin.Arguments) (s Source, err error) {
 			s.Prefetch = int(min(n, math.MaxInt))
 		case name == "detachWhenIdle":
 			s.DetachWhenIdle, err = a.Flag(name)
+		case name == "carry":
+			s.Carry, err = a.Flag(name)
 		default:
 			err = admin.Refuse(admin.StatusBadRequest, "%s: there is no argument %q", operation, name)
 		}

@@ -33,6 +33,9 @@ type Source struct {
 	// DetachWhenIdle has the link detached while `to` has no receiver, so that a queue with a single
 	// active consumer serves somebody else. That deletes an auto-delete queue. Default: false.
 	DetachWhenIdle bool `yaml:"detachWhenIdle"`
+	// Carry makes the source a [carrier](sources.md#carriers), which takes a queue's messages to the
+	// broker that `to` has moved to. Default: false.
+	Carry bool `yaml:"carry"`
 }
 
 // nameList is a list of names. It may also be written as the route column is: one text with commas.
@@ -51,7 +54,7 @@ func (c *Config) sources() (all []forwarder.Source) {
 	for _, s := range c.Sources {
 		all = append(all, forwarder.Source{
 			Name: s.Name, URL: s.URL, To: s.To, Selector: s.Selector, Capabilities: s.Capabilities, Member: s.Member,
-			Prefetch: s.Prefetch, DetachWhenIdle: s.DetachWhenIdle,
+			Prefetch: s.Prefetch, DetachWhenIdle: s.DetachWhenIdle, Carry: s.Carry,
 		})
 	}
 	return all

@@ -24,7 +24,7 @@ func sourceAddCommand(r *run) *cobra.Command {
 	var to, selector, member string
 	var capabilities []string
 	var prefetch int
-	var detachWhenIdle bool
+	var detachWhenIdle, carry bool
 	c := &cobra.Command{
 		Use:   "add NAME URL",
 		Short: "start pulling from a queue",
@@ -47,6 +47,9 @@ func sourceAddCommand(r *run) *cobra.Command {
 			if detachWhenIdle {
 				body["detachWhenIdle"] = true
 			}
+			if carry {
+				body["carry"] = true
+			}
 			return r.editSource(c.Context(), "ADD-SOURCE", body)
 		},
 	}
@@ -56,6 +59,7 @@ func sourceAddCommand(r *run) *cobra.Command {
 	c.Flags().StringSliceVar(&capabilities, "capabilities", nil, "capabilities of the link's source: `NAMES` with commas, such as queue")
 	c.Flags().IntVar(&prefetch, "prefetch", 0, "have at most `N` messages unsettled (default: as many as the receivers can take)")
 	c.Flags().BoolVar(&detachWhenIdle, "detach-when-idle", false, "detach from the queue while --to has no receiver; this deletes an auto-delete queue")
+	c.Flags().BoolVar(&carry, "carry", false, "carry the queue's messages to the broker that --to has moved to, as routectl move does")
 	return c
 }
 
@@ -65,7 +69,7 @@ func sourceListCommand(r *run) *cobra.Command {
 		columns: []viewColumn{
 			{"NAME", "name", false}, {"STATE", "state", false}, {"URL", "url", false}, {"TO", "to", false},
 			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"MEMBER", "member", true}, {"ORIGIN", "origin", true},
-			{"PREFETCH", "prefetch", true}, {"DETACH-WHEN-IDLE", "detachWhenIdle", true},
+			{"PREFETCH", "prefetch", true}, {"DETACH-WHEN-IDLE", "detachWhenIdle", true}, {"CARRY", "carry", true},
 			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"HELD", "held", false},
 			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"DEAD-LETTERED", "deadLettered", true}, {"EXPIRED", "expired", true},
 			{"WAITING-FOR", "waitingFor", false}, {"LAST-ERROR-AT", "lastErrorAt", true}, {"LAST-ERROR", "lastError", false},

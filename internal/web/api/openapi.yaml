@@ -291,7 +291,16 @@ paths:
               type: object
               required: [name, url]
               properties:
-                {name: *text, url: *text, to: *text, selector: *text, capabilities: *texts, member: *text, prefetch: {type: integer, minimum: 0}, detachWhenIdle: {type: boolean}}
+                name: *text
+                url: *text
+                to: *text
+                selector: *text
+                capabilities: *texts
+                member: *text
+                prefetch: {type: integer, minimum: 0}
+                detachWhenIdle: {type: boolean}
+                carry: {type: boolean}
+                command: {type: string, description: What the history shows in place of source add.}
       responses: *operated
   /api/v1/sources/{name}:
     delete:

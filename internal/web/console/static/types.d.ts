@@ -80,7 +80,7 @@ interface Entity { name: string; identity: string }
 interface Hop extends Entity, Traffic { state: string; blocked: boolean; reason: string; links: number; passedLinks?: number; passedConnections?: number; waiting: number; copies: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
-  received: number; inFlight: number; held: number;
+  received: number; inFlight: number; held: number; carry: boolean;
 }
 interface Connection extends Entity {
   class: string; container: string; remote: string; transport: string; user: string; since: string; links: number; received: number; sent: number;

@@ -40,7 +40,7 @@ export function Sources({ can }) {
     <//>
     <${Listing} list=${sources} what="sources">
       ${table(sources.data, (s) => s.identity, "No source is listed.", [
-        ["Name", (s) => html`<b>${s.name}</b>`],
+        ["Name", (s) => html`<b>${s.name}</b>${s.carry && html` ${soft("carrier")}`}`],
         ["Queue", (s) => html`${code(s.url)}${s.to && html` → ${code(s.to)}`}`, "wide"],
         ["State", (s) => chip(s.state)],
         ["Reason", (s) => soft(s.state === "running" ? s.warning : s.waitingFor || s.lastError), "wide"],
