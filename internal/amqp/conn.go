@@ -1,7 +1,6 @@
 package amqp
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -84,8 +83,6 @@ type Conn struct {
 	over     bool // the socket is gone: nothing is written any more
 	cause    error
 	timer    *time.Timer
-	tickAt   time.Time
-	parking  parking
 }
 
 // NewConn puts an engine on a socket. mu is the lock to use, nil for one of its own: connections of one destination that
@@ -117,7 +114,7 @@ func (h handler) Opened() {
 	h.c.ready.Set()
 	h.Owner.Opened()
 	next, _ := h.c.Engine.Tick(time.Now()) // The peer's idle time-out is known now, and it has just been heard.
-	h.c.scheduleTick(min(next, cmp.Or(h.c.parking.patience, longestTick)))
+	h.c.timer.Reset(min(next, longestTick))
 }
 
 // Received passes on what the owner may want to hear.
@@ -174,17 +171,13 @@ func (c *Conn) Do(f func()) {
 
 // Serve reads until the connection is over, and returns why: nil after an orderly close. It is called once.
 func (c *Conn) Serve() error {
-	c.start()
-	return c.finish(c.readLoop())
-}
-
-func (c *Conn) start() {
 	c.mu.Lock()
 	c.timer = time.AfterFunc(HandshakeTimeout, c.tick)
 	if c.Engine.Client() {
 		c.Engine.Start()
 	}
 	c.Release()
+	return c.finish(c.readLoop())
 }
 
 // finish ends a connection whose reading has ended for err, and returns that.
@@ -212,13 +205,10 @@ func (c *Conn) finish(err error) error {
 }
 
 func (c *Conn) readLoop() error {
-	for hasInput := !c.hasRead && len(c.in.Bytes()) > 0; ; hasInput = false { // ListenOptions.Divert may have read some.
+	for hasInput := len(c.in.Bytes()) > 0; ; hasInput = false { // ListenOptions.Divert may have read some.
 		if !hasInput {
 			if n, err := c.in.Fill(); n == 0 {
-				if err = c.handleReadFailure(err); err == nil {
-					continue
-				}
-				return err
+				return c.readError(err)
 			}
 		}
 		c.hasRead = true
@@ -351,14 +341,8 @@ func (c *Conn) tick() {
 		c.mu.Unlock()
 		return
 	}
-	c.scheduleTick(min(next, longestTick))
-	c.askToPark()
+	c.timer.Reset(min(next, longestTick))
 	c.Release()
-}
-
-func (c *Conn) scheduleTick(after time.Duration) {
-	c.tickAt = time.Now().Add(after)
-	c.timer.Reset(after)
 }
 
 // fail ends the connection from this side; the reader wakes and cleans up. One whose reader is done ends as it is. Called under the lock.
@@ -370,7 +354,7 @@ func (c *Conn) fail(err error) {
 		c.cause = err
 		close(c.quit)
 	}
-	c.setReadDeadline(time.Unix(1, 0))
+	c.nc.SetReadDeadline(time.Unix(1, 0))
 }
 
 // Abort ends the connection at once, for err.
@@ -398,6 +382,6 @@ func (c *Conn) CloseLocked(e *engine.ConnectionError) {
 	if !c.closing {
 		c.closing = true
 		c.Engine.Close(closeError(e))
-		c.setReadDeadline(time.Now().Add(closeWait))
+		c.nc.SetReadDeadline(time.Now().Add(closeWait))
 	}
 }

@@ -116,7 +116,7 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 		cfg.SASL = login
 	}
 	c := NewConn(nc, cfg, o.Lock, newOwner)
-	go c.serveThen(func(error) {})
+	go c.Serve()
 	select {
 	case <-c.Ready():
 		return c, nil

@@ -3,5 +3,5 @@
 //
 // Each Conn has one lock, which guards its engine and whatever its owner keeps beside it. The reader goroutine of a
 // connection handles all frames of one read under that lock, then releases it and calls Owner.AfterInput. Locks are leaves: nobody
-// holds two. An idle connection has no reader goroutine: see park.go. Read first: (*Conn).Serve in conn.go, then (*Conn).Release in write.go.
+// holds two. Read first: (*Conn).Serve in conn.go, then (*Conn).Release in write.go.
 package amqp

@@ -211,15 +211,14 @@ func (l *Listener) run(c *Conn, socket net.Conn, ended func(*Conn, error)) {
 		l.release(socket, nil)
 		return
 	}
-	c.serveThen(func(err error) {
-		l.mu.Lock()
-		delete(l.conns, c)
-		l.mu.Unlock()
-		if ended != nil {
-			ended(c, err)
-		}
-		l.release(socket, nil)
-	})
+	err := c.Serve()
+	l.mu.Lock()
+	delete(l.conns, c)
+	l.mu.Unlock()
+	if ended != nil {
+		ended(c, err)
+	}
+	l.release(socket, nil)
 }
 
 // Stop takes no more connections; those that are there live on.
