@@ -9,7 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 )
 
-// sharedFrame is a large frame that all its receivers' outboxes refer to, so that a fan-out costs
+// sharedFrame is a large frame that all its receivers' send queues refer to, so that a fan-out costs
 // its memory once. Its capacity exceeds websocket.MaxSpare, so no writer fills it again.
 type sharedFrame struct {
 	bytes   []byte

@@ -20,8 +20,8 @@ func number(n uint64) wire.ID {
 	return id
 }
 
-// The outbox, step by step: what it has sent at which second.
-func TestOutbox(t *testing.T) {
+// The send queue, step by step: what it has sent at which second.
+func TestSendQueueRetries(t *testing.T) {
 	start := time.Unix(1000, 0)
 	r := retryPolicy{timeout: 2 * time.Second, retries: 3}
 	for _, c := range []struct{ name, steps, want string }{

@@ -75,9 +75,9 @@ func appendCode(dst []byte, c code, words string) []byte {
 	return append(dst, `"}`...)
 }
 
-// outbox holds answers on their way to the senders. A connection has one for the ops in its send
+// answerList holds answers on their way to the senders. A connection has one for the ops in its send
 // queue; one goroutine at a time delivers them, in order.
-type outbox struct {
+type answerList struct {
 	answers []answer
 	settles []settled
 	text    []byte
@@ -88,9 +88,7 @@ type outbox struct {
 type answer struct {
 	to         *Conn
 	begin, end int
-	bytes      int  // of the op's frame, which is on its way no more
-	failed     bool // it is an error
-	last       bool // the op was the last of its request or response
+	bytes      int // of the op's frame, which is on its way no more
 }
 
 // settled is an op of another wire that has its result.
@@ -99,24 +97,24 @@ type settled struct {
 	result code
 }
 
-var outboxes = sync.Pool{New: func() any { return &outbox{} }}
+var answerLists = sync.Pool{New: func() any { return &answerList{} }}
 
-func (x *outbox) clear() {
+func (x *answerList) clear() {
 	clear(x.answers)
 	clear(x.settles)
 	x.settles = x.settles[:0]
 	x.answers, x.text = x.answers[:0], x.text[:0]
 }
 
-func (x *outbox) free() {
+func (x *answerList) free() {
 	x.clear()
 	if cap(x.text) <= keepBuffer {
-		outboxes.Put(x)
+		answerLists.Put(x)
 	}
 }
 
 // add makes an answer; c is codeNone for success.
-func (x *outbox) add(to *Conn, k kind, tail []byte, bytes int, c code, last bool) {
+func (x *answerList) add(to *Conn, k kind, tail []byte, bytes int, c code) {
 	begin := len(x.text)
 	if c == codeNone {
 		x.text = append(appendOK(x.text, k, tail), '}')
@@ -124,7 +122,7 @@ func (x *outbox) add(to *Conn, k kind, tail []byte, bytes int, c code, last bool
 		x.text = appendError(x.text, k, tail, c, laterWords[c])
 	}
 	x.counts.result(k, c)
-	x.answers = append(x.answers, answer{to, begin, len(x.text), bytes, c != codeNone, last})
+	x.answers = append(x.answers, answer{to, begin, len(x.text), bytes})
 }
 
 // note makes the answer to an op in the connection's send queue. The caller holds the lock.
@@ -132,23 +130,23 @@ func (c *Conn) note(w *waiting, reason code) {
 	if w.from == nil && w.settle == nil {
 		return
 	}
-	if c.outbox == nil {
-		c.outbox = outboxes.Get().(*outbox)
+	if c.answers == nil {
+		c.answers = answerLists.Get().(*answerList)
 	}
 	if w.settle != nil {
-		c.outbox.counts.result(w.kind, reason)
-		c.outbox.settles = append(c.outbox.settles, settled{w.settle, reason})
+		c.answers.counts.result(w.kind, reason)
+		c.answers.settles = append(c.answers.settles, settled{w.settle, reason})
 		return
 	}
-	c.outbox.add(w.from, w.kind, c.sendQueue.tailOf(w), w.size(), reason, w.last)
+	c.answers.add(w.from, w.kind, c.sendQueue.tailOf(w), w.size(), reason)
 }
 
 // batch is the connections that are to be written to because of what was done on others, when no lock is held.
 type batch struct {
 	b      *Broker
-	own    outbox  // answers to ops that were never queued
-	dirty  []*Conn // have something to write
-	done   int     // of dirty
+	own    answerList // answers to ops that were never queued
+	dirty  []*Conn    // have something to write
+	done   int        // of dirty
 	counts tally
 }
 
@@ -188,7 +186,7 @@ func (b *batch) run() {
 }
 
 // bring brings answers to their connections, those that follow each other for one in one message.
-func (b *batch) bring(x *outbox) {
+func (b *batch) bring(x *answerList) {
 	for i := 0; i < len(x.answers); {
 		to, j := x.answers[i].to, i+1
 		for j < len(x.answers) && x.answers[j].to == to {
@@ -206,12 +204,11 @@ func (b *batch) bring(x *outbox) {
 }
 
 // answered brings answers to their connection, in one message, and tells whether there is something to write.
-func (c *Conn) answered(x *outbox, list []answer) bool {
+func (c *Conn) answered(x *answerList, list []answer) bool {
 	bytes := 0
 	c.mu.Lock()
-	is, delayed := !c.over, false
-	if is {
-		delayed = c.mayDelay(list)
+	isOpen := !c.over
+	if isOpen {
 		before := len(c.sendQueue.buf)
 		buf, at := websocket.BeginFrame(c.sendQueue.buf, false)
 		sep := byte('[')
@@ -224,36 +221,30 @@ func (c *Conn) answered(x *outbox, list []answer) bool {
 		c.sendQueue.end += uint64(len(c.sendQueue.buf) - before)
 		c.meter.Set(c.sendQueue.size())
 	}
-	isNew := delayed && c.delayQueued()
 	c.mu.Unlock()
-	if isNew {
-		c.b.delayed.add(c)
-	}
 	for i := range list {
 		bytes += list[i].bytes
 	}
 	c.pending.Add(-int32(len(list)))
 	c.pendingBytes.Add(-int64(bytes))
 	c.signalRoom()
-	return is && !delayed
+	return isOpen
 }
 
-// flush writes as much of a connection's queue as its socket takes, unless it has only delayed
-// answers.
+// flush writes as much of a connection's queue as its socket takes.
 func (c *Conn) flush(b *batch) {
 	c.mu.Lock()
-	if !c.sendQueue.onlyDelayed() {
-		c.ws.Flush()
-	}
+	c.ws.Flush()
 	c.unlock(b)
 }
 
 // unlock lets go of the lock, and has the answers brought that came up under it. A goroutine that is at that already takes these too.
 func (c *Conn) unlock(b *batch) {
 	late := c.lateLocked()
-	for c.outbox != nil && !c.answering {
-		x := c.outbox
-		c.outbox, c.answering = nil, true
+	for c.answers != nil && !c.answering {
+		x := c.answers
+		c.answers = nil
+		c.answering = true
 		c.mu.Unlock()
 		b.bring(x)
 		x.free()

@@ -35,8 +35,7 @@ type Options struct {
 
 	Log *slog.Logger // nil: no log
 
-	received func([]byte)  // of tests: called with each message
-	delay    time.Duration // for tests: see answerDelay
+	received func([]byte) // of tests: called with each message
 }
 
 func (o Options) withDefaults() Options {
@@ -54,9 +53,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.PingEvery == 0 {
 		o.PingEvery = 30 * time.Second
-	}
-	if o.delay == 0 {
-		o.delay = answerDelay
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -82,7 +78,6 @@ type Broker struct {
 	stats  stats
 	serial atomic.Uint64
 
-	delayed   delayList
 	aliased   atomic.Bool // a topic has led to another once: a change of one topic's rows may be one of others' roles
 	ownCursor pick.Cursor // stands in for the cursors of a node while there is no bridge
 
@@ -104,7 +99,6 @@ func New(core *admin.Core, o Options) *Broker {
 	b.prefix = hex.EncodeToString(tag[:]) + "-"
 	b.now.Store(time.Now().UnixNano())
 	b.roles = newRoles(b)
-	b.delayed.b = b
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
 	unwatch := b.table.OnPackedChange(b.roles.note)
@@ -342,7 +336,6 @@ func (b *Broker) Stop(ctx context.Context) {
 		<-over
 	}
 	b.cancel()
-	b.delayed.stop()
 	b.running.Wait()
 }
 

@@ -61,11 +61,10 @@ type Conn struct {
 	served         int             // topics
 	over           bool            // nothing is queued any more
 	late           bool            // it is on the broker's list
-	outbox         *outbox         // answers to the ops in sendQueue, or nil
+	answers        *answerList     // answers to the ops in sendQueue, or nil
 	answering      bool            // somebody brings them
 	closing        int             // the code of a close that we began; 0: none
-	delay          delayState
-	sent           uint64 // ops
+	sent           uint64          // ops
 }
 
 // name of a connection, in rows and for people.
@@ -73,7 +72,6 @@ func (c *Conn) name() string { return c.origin[len("relay:"):] }
 
 // Output, Wrote and Trim are the websocket's Line. They are called under the lock.
 func (c *Conn) Output(spare []byte) []byte {
-	c.noteDelaySaved()
 	out := c.sendQueue.output(spare)
 	c.meter.Set(c.sendQueue.size())
 	if c.sendQueue.layered {
@@ -91,7 +89,7 @@ func (c *Conn) Trim(rest []byte) int { return c.sendQueue.trim(rest) }
 
 // release unlocks where the websocket has locked: by the writer's goroutine, and for pings and closes.
 func (c *Conn) release() {
-	if c.outbox == nil {
+	if c.answers == nil {
 		c.unlock(nil)
 		return
 	}
@@ -287,7 +285,7 @@ func (c *Conn) end(err error) {
 	}
 	b := c.b.newBatch()
 	c.mu.Lock()
-	c.ws.Flush() // There may be delayed answers.
+	c.ws.Flush() // Another goroutine may have queued answers, and not yet written them.
 	c.over = true
 	for i := c.sendQueue.first; i < len(c.sendQueue.ops); i++ {
 		w := &c.sendQueue.ops[i]

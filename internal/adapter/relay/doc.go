@@ -16,9 +16,9 @@
 //	sendqueue.go  holds the frame for the destination, under that connection's lock
 //	batch.go      writes once to each destination after the read, and answers the senders
 //
-// An op is answered, in order, when the destination's socket has taken it; delayed.go may hold the
-// answer back briefly to save a write. What the socket does not take at once is written frame by
-// frame in the background, so that Conn.expire can still fail the ops that are not begun as busy.
+// An op is answered, in order, when the destination's socket has taken it. What the socket does not
+// take at once is written frame by frame in the background, so that Conn.expire can still fail the
+// ops that are not begun as busy.
 //
 // bridge.go is the forwarder's outlet for relay-conn: hops. It turns messages of other protocols
 // into requests, and sends the responses to their reply-to.

@@ -220,7 +220,7 @@ func (c *Conn) discard(w *work, o *op) { c.later(w, o, codeNone) }
 func (c *Conn) later(w *work, o *op, reason code) {
 	c.pending.Add(1)
 	w.words = appendTail(w.words[:0], o)
-	w.batch.own.add(c, o.kind, w.words, 0, reason, false)
+	w.batch.own.add(c, o.kind, w.words, 0, reason)
 }
 
 // passActive passes an op to the active server; p.to is nil where there is none. A server that was told meanwhile that it is active no more gets no
@@ -295,7 +295,7 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 	before := len(*buf)
 	*buf = appendPushed(*buf, o, p)
 	n = len(*buf) - before
-	entry := waiting{at: c.b.now.Load(), kind: o.kind, response: response, settle: o.settle, last: o.done != nil && o.done[0] == 't'}
+	entry := waiting{at: c.b.now.Load(), kind: o.kind, response: response, settle: o.settle}
 	if o.kind != kindCancel && o.settle == nil {
 		entry.from = from
 	}

@@ -24,9 +24,6 @@ type sendQueue struct {
 	tails []byte
 	bytes int // the size of their frames
 
-	// delayedTo equals end if only delayed answers wait: see delayed.go.
-	delayedTo uint64
-
 	// holds is set while the reply to the connection's own serve is being made. What others send
 	// waits in held meanwhile: see Conn.asks.
 	holds    bool
@@ -44,7 +41,6 @@ type waiting struct {
 	tailLen    int
 	kind       kind
 	response   bool // it has a "to"
-	last       bool // it ends its request or response
 }
 
 // size returns the size of the frame.
@@ -55,8 +51,6 @@ func (q *sendQueue) own() int { return int(q.end-q.took) + len(q.held) - q.bytes
 
 // size returns the memory of the queued frames.
 func (q *sendQueue) size() int { return q.given + memory.SizeOf(q.buf) + memory.SizeOf(q.held) }
-
-func (q *sendQueue) empty() bool { return q.end == q.took && len(q.held) == 0 }
 
 // tailOf returns what the answer to an op echoes.
 func (q *sendQueue) tailOf(w *waiting) []byte { return q.tails[w.tail : w.tail+w.tailLen] }

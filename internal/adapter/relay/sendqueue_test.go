@@ -192,3 +192,5 @@ func TestLine(t *testing.T) {
 		}
 	}
 }
+
+func (q *sendQueue) empty() bool { return q.end == q.took && len(q.held) == 0 }
