@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/web/api"
 	"github.com/fingerpost/fingerpost/internal/web/console"
+	"github.com/fingerpost/fingerpost/internal/web/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -236,7 +237,8 @@ func (v *view) readNode(t *Topology) {
 	}
 	for _, h := range n.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
-		o.Failed = h.State == "away" || h.State == "refused"
+		health := problem.JudgeHop(&h)
+		o.Failed = health.IsDown() && health != problem.HopFailed // Nothing needs a failed hop any more.
 		v.Hops = append(v.Hops, hopView{h.Hop, h.State, h.Reason, h.Blocked, h.Failing, h.Waiting, h.Copies, o})
 	}
 	for _, x := range n.Unrouted() {
@@ -463,13 +465,19 @@ func (t *Topology) health(problems ...admin.Problem) *healthView {
 func (t *Topology) addDownHops(v *healthView) {
 	for _, h := range t.Node.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
-		o.Failed = h.State == "away" || h.State == "refused" || h.State == "failed"
-		if isConnected := h.State == "connected" || h.State == "refused"; o.Failed || h.Blocked || faultOf(&h) == "failing" || isConnected && o.StalledSeconds != nil {
-			v.Data.Statuses = append(v.Data.Statuses, healthStatus{
-				Name: h.Hop, Class: "hop", Status: "ERROR", State: faultOf(&h), Reason: h.Reason,
-				Connected: isConnected, Exceptions: []json.RawMessage{}, Outbound: o,
-			})
+		health := problem.JudgeHop(&h)
+		if health == problem.HopConnected && o.StalledSeconds != nil { // This page has its own limit for a stall.
+			health = problem.HopBlocked
 		}
+		if !health.IsError() && !h.Blocked { // A blockage also holds up a drain.
+			continue
+		}
+		o.Failed = health.IsDown()
+		state := problem.HopHealth(h.State)
+		v.Data.Statuses = append(v.Data.Statuses, healthStatus{
+			Name: h.Hop, Class: "hop", Status: "ERROR", State: string(health), Reason: h.Reason,
+			Connected: state == problem.HopConnected || state == problem.HopRefused, Exceptions: []json.RawMessage{}, Outbound: o,
+		})
 	}
 }
 
@@ -481,17 +489,6 @@ func (t *Topology) addFailingRoutes(v *healthView) {
 		}
 		v.Data.Statuses = append(v.Data.Statuses, s)
 	}
-}
-
-// faultOf names what is wrong with a hop that is not well.
-func faultOf(h *forwarder.HopState) string {
-	switch {
-	case h.Failing && !h.Blocked && (h.State == "connected" || h.State == "idle"):
-		return "failing"
-	case h.State != "connected":
-		return h.State
-	}
-	return "blocked"
 }
 
 // addOthers adds those who are not asked how they are: they are well while they take what there is for them.

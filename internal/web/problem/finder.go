@@ -74,7 +74,7 @@ func (f *Finder) find() []admin.Problem {
 	var asking sync.WaitGroup // The members and the sources each wait for a silent member.
 	asking.Go(func() { members = foldMembers(f.judge("member", judgeMember)) })
 	others := slices.Concat(
-		f.judge("file", judgeFile), f.judge("hop", judgeHop), f.passed.Problems(), *f.split.Load(),
+		f.judge("file", judgeFile), f.unwellHops(), f.passed.Problems(), *f.split.Load(),
 		f.judge("source", judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
 	asking.Wait()
 	all := slices.Concat(f.tightMemory(), members, foldOutages(withoutHopsOf(members, others)))

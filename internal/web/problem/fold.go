@@ -12,7 +12,8 @@ import (
 const maxConsequences = 3
 
 func isOutage(p admin.Problem) bool {
-	return p.Type == "hop" && (p.State == "away" || p.State == "failed" || p.State == "unreachable")
+	health := HopHealth(p.State)
+	return p.Type == "hop" && (health == HopAway || health == HopFailed || p.State == "unreachable")
 }
 
 // foldOutages makes one problem of a hop that is down, and of the moves, sources and routes that need it.

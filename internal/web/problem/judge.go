@@ -1,7 +1,6 @@
 package problem
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -60,25 +59,6 @@ func judgeMember(e admin.Entity) admin.Problem {
 		return admin.Problem{Severity: admin.SeverityWarning, State: "warning", Reason: warning}
 	}
 	return admin.Problem{}
-}
-
-func judgeHop(e admin.Entity) admin.Problem {
-	p := admin.Problem{State: attribute(e, "state"), Reason: attribute(e, "reason")}
-	switch p.State {
-	case "away", "refused", "failed":
-		p.Severity, p.Reason = admin.SeverityError, cmp.Or(p.Reason, "the router is connecting")
-	case "draining", "drained":
-		p.Severity, p.Reason = admin.SeverityWarning, "an operator has drained it, so it gets no new messages"
-	default:
-		if blocked, _ := e["blocked"].(bool); blocked {
-			p.Severity, p.State = admin.SeverityError, "blocked"
-		} else if failing, _ := e["failing"].(bool); failing && (p.State == "connected" || p.State == "idle") {
-			p.Severity, p.State = admin.SeverityError, "failing"
-		} else if p.Reason != "" {
-			p.Severity = admin.SeverityWarning
-		}
-	}
-	return p
 }
 
 func judgeSource(e admin.Entity) admin.Problem {

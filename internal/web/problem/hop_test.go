@@ -1,0 +1,35 @@
+package problem
+
+import (
+	"testing"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+func TestTheHealthOfAHopDecidesItsProblem(t *testing.T) {
+	failing := forwarder.Traffic{Failing: true}
+	for _, c := range []struct {
+		name string
+		hop  forwarder.HopState
+		want admin.Problem
+	}{
+		{"a connected hop is well", forwarder.HopState{State: "connected"},
+			admin.Problem{State: "connected"}},
+		{"a reason is a warning", forwarder.HopState{State: "connected", Reason: "a link is refused"},
+			admin.Problem{Severity: admin.SeverityWarning, State: "connected", Reason: "a link is refused"}},
+		{"a blockage counts before failures", forwarder.HopState{State: "connected", Blocked: true, Traffic: failing, Reason: "no credit"},
+			admin.Problem{Severity: admin.SeverityError, State: "blocked", Reason: "no credit"}},
+		{"an idle hop can be failing", forwarder.HopState{State: "idle", Traffic: failing, Reason: "rejected"},
+			admin.Problem{Severity: admin.SeverityError, State: "failing", Reason: "rejected"}},
+		{"an outage counts before failures", forwarder.HopState{State: "away", Traffic: failing},
+			admin.Problem{Severity: admin.SeverityError, State: "away", Reason: "the router is connecting"}},
+		{"a drain is a warning", forwarder.HopState{State: "drained", Traffic: failing},
+			admin.Problem{Severity: admin.SeverityWarning, State: "drained", Reason: "an operator has drained it, so it gets no new messages"}},
+	} {
+		c.want.Type = "hop"
+		if got := describeHop(&c.hop); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}
