@@ -43,7 +43,7 @@ type Client struct {
 
 	phase    clientPhase
 	closeBy  time.Time               // the deadline of farewell
-	giveUpAt time.Time               // of closing: see isOverdue
+	giveUpAt time.Time               // of closing: see limitWait
 	farewell *engine.ConnectionError // closes the connection once what the brokers have sent is passed on
 	deferred []func()                // see Defer
 	ctx      context.Context         // of its dials
@@ -264,19 +264,20 @@ func (c *Client) unlist() {
 // windDown bounds the waits at an end that cannot last as long as the peer takes.
 const windDown = 5 * time.Second
 
-// isOverdue reports whether an end has waited too long for a broker. Only a shutdown gives it a
-// deadline, which is stored in at. Otherwise it waits while the broker's connection lasts, as bytes
-// in a socket would.
-func (c *Client) isOverdue(at *time.Time) bool {
+// limitWait gives an end that waits for a broker a deadline, if the router shuts down. Otherwise the
+// end waits while the broker's connection lasts, as bytes in a socket would.
+func (c *Client) limitWait(deadline *time.Time) {
 	if c.r.stopped.Err() == nil {
-		return false
+		return
 	}
-	if at.IsZero() {
-		*at = time.Now().Add(windDown)
+	if deadline.IsZero() {
+		*deadline = time.Now().Add(windDown)
 	}
-	c.wakeAt(*at)
-	return isPast(*at)
+	c.wakeAt(*deadline)
 }
+
+// isOverdue reports whether there is a deadline, and it is past.
+func isOverdue(deadline time.Time) bool { return !deadline.IsZero() && isPast(deadline) }
 
 func (c *Client) beginClosing() {
 	if c.phase == closing {
@@ -291,8 +292,11 @@ func (c *Client) beginClosing() {
 // closeBrokers ends the connections to the brokers as the client has ended its own, once its messages
 // are passed on.
 func (c *Client) closeBrokers() {
-	if c.toBrokers.queued > 0 && len(c.brokers) > 0 && !c.isOverdue(&c.giveUpAt) {
-		return
+	if c.toBrokers.queued > 0 && len(c.brokers) > 0 {
+		c.limitWait(&c.giveUpAt)
+		if !isOverdue(c.giveUpAt) {
+			return
+		}
 	}
 	for l := range c.allLinks() {
 		l.clearQueue()

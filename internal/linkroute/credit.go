@@ -34,10 +34,10 @@ func (l *link) sides() (from, to *engine.Link) {
 // updateCredit passes the receiver's credit and drain to the sender, and the end of a drain back.
 func (l *link) updateCredit() {
 	from, to := l.sides()
-	if from == nil || to == nil || l.move.isHeld || l.awaitsDeclare() {
+	if from == nil || to == nil || l.move.step == holding || l.awaitsDeclare() {
 		return
 	}
-	isStopped := l.move.isStopped || l.c.r.stopped.Err() != nil
+	isStopped := l.move.withholdsCredit() || l.c.r.stopped.Err() != nil
 	if to.Draining() && l.drainIsComplete(from, to, isStopped) {
 		to.FinishDrain(l.owedFlow)
 		l.owedFlow = nil
@@ -72,7 +72,7 @@ func (l *link) drainIsComplete(from, to *engine.Link, isStopped bool) bool {
 	case to.Credit() == 0: // Messages have used the credit up.
 		return true
 	}
-	return isStopped && l.isQuiet() // The sender was not asked, because the link is about to leave it.
+	return isStopped && l.move.isQuiet() // The sender was not asked, because the link is about to leave it.
 }
 
 // passOwedFlow sends the sender's flow once the frames before it have gone. One that may end a drain
@@ -96,7 +96,7 @@ func (l *link) handleReceiverFlow(f *wire.Flow) {
 	l.pump()
 	switch {
 	case !f.Echo && f.Properties == nil:
-	case from != nil && !l.move.isStopped:
+	case from != nil && !l.move.withholdsCredit():
 		from.SendFlow(&wire.Flow{Echo: f.Echo, Properties: f.Properties})
 	case f.Echo && to != nil:
 		to.SendFlow(nil)
@@ -135,8 +135,10 @@ func (far *farEnd) HandleFlow(f *wire.Flow) {
 		}
 	case l.isSender:
 		l.handleReceiverFlow(f)
-	case l.move.isStopped: // It answers the router's own echo.
-		l.move.isConfirmed = l.move.isConfirmed || f.HasLinkCredit && f.LinkCredit == 0
+	case l.move.withholdsCredit(): // It answers the router's own echo.
+		if f.HasLinkCredit && f.LinkCredit == 0 {
+			l.move.step = stopped
+		}
 		l.pump()
 	default:
 		l.handleSenderFlow(f)

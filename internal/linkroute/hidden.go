@@ -30,7 +30,7 @@ func (v *view) hidesRoutes(address string) bool {
 
 // lacksRoutes reports whether a sender is at the message routes, and none of them takes its address.
 func (l *link) lacksRoutes() bool {
-	isToLeave := l.move.isWanted || l.move.view == nil // After a failed adoption, the move has yet to begin.
+	isToLeave := l.move.isWanted() || l.move.view == nil // After a failed adoption, the move has yet to begin.
 	return isToLeave && l.far.isSelf() && !l.isAnonymous() && !l.c.view.hidesRoutes(l.far.address)
 }
 

@@ -27,16 +27,32 @@ import (
 const (
 	patience              = 10 * time.Second       // without progress, and then before the next try
 	patienceInTransaction = 2 * time.Second        // a transaction that waits for a message holds up its client
-	quietAfter            = 250 * time.Millisecond // for a broker that answers no echo: see link.isQuiet
+	quietAfter            = 250 * time.Millisecond // for a broker that answers no echo: see linkMove.quietAt
 	retireTimeout         = 2 * time.Second        // for the old broker's answer to the detach
 	firstRetry, lastRetry = 250 * time.Millisecond, 4 * time.Second
+)
+
+// moveStep says how far a link's move has come.
+//
+//	a receiver:  staying → working → stopping → stopped
+//	a sender:    staying → working → holding
+//
+// A try that is given up leads back to working. A switch, or the end of the move, leads back to staying.
+type moveStep uint8
+
+const (
+	staying  moveStep = iota // no move is wanted
+	working                  // the link is in sessionMove.links, and still works where it is
+	stopping                 // a receiver's credit at the old broker is taken back
+	stopped                  // that broker has confirmed it
+	holding                  // a sender's new messages wait
 )
 
 // linkMove is the state of a link's move.
 type linkMove struct {
 	view *view // the table that the link was last led by
 
-	isWanted    bool
+	step        moveStep
 	isRenewal   bool   // it moves only to another connection: see renewal.go
 	to          string // the name of the broker
 	problem     string // why the last try has failed
@@ -44,11 +60,22 @@ type linkMove struct {
 	retryAfter  time.Duration
 	coordinator *brokerCoordinator // at the new broker, for a link that needs transactions there
 
-	isStopped   bool      // a receiver has no credit at the old broker
-	isConfirmed bool      // that broker has said so
-	heardAt     time.Time // when it was stopped, or last got a delivery
-	isHeld      bool      // a sender's new messages wait
-	retireBy    time.Time
+	quietAt  time.Time // when a stopping receiver counts as stopped, unless it gets another delivery
+	retireBy time.Time
+}
+
+func (m *linkMove) isWanted() bool { return m.step != staying }
+
+// withholdsCredit reports whether a receiver's old broker is to have no credit.
+func (m *linkMove) withholdsCredit() bool { return m.step == stopping || m.step == stopped }
+
+// isQuiet reports whether a receiver whose credit is withheld expects no more deliveries.
+func (m *linkMove) isQuiet() bool { return m.step != stopping || isPast(m.quietAt) }
+
+func (m *linkMove) reset() {
+	m.step = staying
+	m.isRenewal = false
+	m.problem = ""
 }
 
 // sessionMove is the state of a session's moving links.
@@ -68,8 +95,8 @@ type sessionMove struct {
 }
 
 func (m *sessionMove) noteTransfer(l *link) {
-	if l.move.isStopped {
-		l.move.heardAt = time.Now()
+	if l.move.step == stopping {
+		l.move.quietAt = time.Now().Add(quietAfter)
 	}
 	if l.standby != nil {
 		l.standby.idle = idleClock{}
@@ -171,8 +198,8 @@ func (l *link) follow() {
 
 // wantMove has the link take part in the move of its session.
 func (l *link) wantMove() {
-	if m := &l.move; !m.isWanted {
-		m.isWanted, m.retryAfter, l.s.move.links = true, 0, append(l.s.move.links, l)
+	if m := &l.move; !m.isWanted() {
+		m.step, m.retryAfter, l.s.move.links = working, 0, append(l.s.move.links, l)
 		l.s.markChanging()
 	}
 	if l.next != nil && l.next.isOutdated() && !l.s.isPinned {
@@ -197,9 +224,9 @@ func (l *link) dropNext() {
 
 // cancelMove lets the link work where it is.
 func (l *link) cancelMove() {
-	if m := &l.move; m.isWanted {
+	if l.move.isWanted() {
 		l.dropNext()
-		m.isWanted, m.isRenewal, m.isStopped, m.isHeld, m.problem = false, false, false, false, ""
+		l.move.reset()
 		l.s.move.links = slices.DeleteFunc(l.s.move.links, func(x *link) bool { return x == l })
 	}
 }
@@ -262,16 +289,21 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 	m.problem, m.retryAt = problem, time.Now().Add(m.retryAfter)
 }
 
-// isReady reports whether the link's new broker has attached it. It tries again after a refusal.
-func (l *link) isReady() bool {
+// advanceAttach takes step 1: it notes a coordinator's refusal, and tries again after any refusal.
+func (l *link) advanceAttach() {
 	m := &l.move
 	if co := m.coordinator; co != nil && co.failure != nil {
 		l.refuseNext(co.refusal())
 	}
-	if l.next == nil && m.isWanted && !l.hasDueStandby() {
+	if l.next == nil && m.isWanted() && !l.hasDueStandby() {
 		l.retryMove()
 	}
-	return l.next.isReady() && !l.awaitsOldSubscription() && (m.coordinator == nil || m.coordinator.isAttached)
+}
+
+// isReady reports whether the link has finished step 1.
+func (l *link) isReady() bool {
+	co := l.move.coordinator
+	return l.next.isReady() && !l.awaitsOldSubscription() && (co == nil || co.isAttached)
 }
 
 // retryMove tries the new broker again when that is due.
@@ -284,16 +316,6 @@ func (l *link) retryMove() {
 	if l.next == nil {
 		l.c.wakeAt(l.move.retryAt)
 	}
-}
-
-// isQuiet reports whether a stopped receiver expects no more deliveries from its old broker.
-func (l *link) isQuiet() bool {
-	if l.move.isConfirmed {
-		return true
-	}
-	quietAt := l.move.heardAt.Add(quietAfter)
-	l.c.wakeAt(quietAt)
-	return isPast(quietAt)
 }
 
 // unsettled counts the deliveries that the link's far ends have carried, and that are not over.
@@ -326,18 +348,18 @@ func (s *session) advanceMove() bool {
 	}
 	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
 	for _, l := range slices.Clone(m.links) {
-		isReady := (!s.isEnding() || l.awaitsBroker()) && l.isReady()
+		if !s.isEnding() || l.awaitsBroker() {
+			l.advanceAttach()
+		}
 		// A listener may attach a sender for each message. Its receivers stay stopped while that is
 		// attached.
 		hasJoinedLate := m.isStopping && l.isSender && l.next != nil
-		areReady = areReady && (isReady || hasJoinedLate)
+		areReady = areReady && (l.isReady() || hasJoinedLate)
 	}
-	switch {
-	case !areReady || len(m.links) == 0:
-		s.setStopping(false)
-	case m.isStopping || s.mayStop():
-		s.setStopping(true)
+	if areReady && len(m.links) > 0 {
 		s.advanceStop()
+	} else {
+		s.resumeLinks()
 	}
 	if len(m.links) == 0 {
 		s.releaseTable()
@@ -346,7 +368,7 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	s.c.wakeAt(m.sendersRetireBy)
-	if !m.sendersRetireBy.IsZero() && isPast(m.sendersRetireBy) {
+	if isOverdue(m.sendersRetireBy) {
 		m.sendersRetireBy = time.Time{}
 		for l := range s.links.All {
 			l.pump()
@@ -358,56 +380,75 @@ func (s *session) advanceMove() bool {
 // mayStop reports whether step 2 may begin. After a try without progress, that waits until the
 // client is idle or the pause is over.
 func (s *session) mayStop() bool {
-	if s.transactions > 0 {
-		return false
-	}
-	if !slices.ContainsFunc(s.move.links, func(l *link) bool { return l.unsettled() > 0 }) {
-		return true
-	}
-	s.c.wakeAt(s.move.notBefore)
-	return isPast(s.move.notBefore)
+	isBusy := func(l *link) bool { return l.unsettled() > 0 }
+	return s.transactions == 0 && (!slices.ContainsFunc(s.move.links, isBusy) || isPast(s.move.notBefore))
 }
 
-// setStopping takes the receivers' credit back, or lets all links work again.
-func (s *session) setStopping(isStopping bool) {
-	m := &s.move
-	if isStopping && !m.isStopping {
-		m.seen, m.seenAt = m.progress, time.Now()
-	}
-	m.isStopping = isStopping
-	for _, l := range slices.Clone(m.links) {
-		switch x := &l.move; {
-		case isStopping && !l.isSender && !x.isStopped:
-			l.stop()
-		case !isStopping && (x.isStopped || x.isHeld):
-			x.isStopped, x.isHeld = false, false
+// stopReceivers takes step 2. It asks the old brokers to confirm that they have no credit.
+func (s *session) stopReceivers() {
+	for _, l := range slices.Clone(s.move.links) {
+		if !l.isSender && l.move.step == working {
+			l.move.step = stopping
+			l.move.quietAt = time.Now().Add(quietAfter)
 			l.pump()
+			l.far.engine.SendFlow(&wire.Flow{Echo: true})
 		}
 	}
 }
 
-// stop takes a receiver's credit back, and asks the old broker to confirm that.
-func (l *link) stop() {
-	l.move.isStopped, l.move.isConfirmed, l.move.heardAt = true, false, time.Now()
-	l.pump()
-	l.far.engine.SendFlow(&wire.Flow{Echo: true})
+// resumeLinks takes back steps 2 and 3.
+func (s *session) resumeLinks() {
+	s.move.isStopping = false
+	for _, l := range slices.Clone(s.move.links) {
+		l.resume()
+	}
 }
 
-// advanceStop takes steps 3 and 4.
+// resume lets a moving link work where it is.
+func (l *link) resume() {
+	if l.move.withholdsCredit() || l.move.step == holding {
+		l.move.step = working
+		l.pump()
+	}
+}
+
+// hold has a moving sender's new messages wait.
+func (l *link) hold() {
+	if l.move.step == working {
+		l.move.step = holding
+		l.pump()
+	}
+}
+
+// advanceStop takes steps 2 to 4.
 func (s *session) advanceStop() {
-	m, links := &s.move, slices.Clone(s.move.links)
+	m := &s.move
+	if !m.isStopping {
+		s.c.wakeAt(m.notBefore)
+		if !s.mayStop() {
+			return
+		}
+		m.isStopping = true
+		m.seen, m.seenAt = m.progress, time.Now()
+	}
+	s.stopReceivers()
+	links := slices.Clone(m.links)
 	mayHold := s.transactions == 0
 	for _, l := range links {
+		if l.move.step == stopping {
+			s.c.wakeAt(l.move.quietAt)
+		}
 		if !l.isSender {
 			l.pump() // It may finish a drain now.
-			mayHold = l.isQuiet() && l.unsettled() == 0 && mayHold
+			mayHold = mayHold && l.move.isQuiet() && l.unsettled() == 0
 		}
 	}
 	maySwitch := mayHold && !s.awaitsLateLink()
 	for _, l := range links {
-		if l.isSender && l.move.isHeld != mayHold {
-			l.move.isHeld = mayHold
-			l.pump()
+		if l.isSender && mayHold {
+			l.hold()
+		} else if l.isSender {
+			l.resume()
 		}
 		maySwitch = maySwitch && l.unsettled() == 0 && l.next.isReady()
 	}
@@ -433,7 +474,7 @@ func (s *session) advanceStop() {
 	if isPast(giveUpAt) {
 		m.notBefore = time.Now().Add(patience)
 		s.c.wakeAt(m.notBefore)
-		s.setStopping(false)
+		s.resumeLinks()
 	}
 }
 

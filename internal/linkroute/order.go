@@ -60,8 +60,9 @@ func (l *link) orderAt(far *farEnd) *order {
 	return &far.session.toClient
 }
 
-// hasTurn reports whether the link's next frame may go by a far end now.
-func (l *link) hasTurn(far *farEnd) bool {
+// claimTurn has the link's next frame wait in a far end's order, if others do. It reports whether
+// the frame may go now.
+func (l *link) claimTurn(far *farEnd) bool {
 	o := l.orderAt(far)
 	if len(o.turns) == 0 {
 		return true
@@ -77,14 +78,18 @@ func (l *link) holdTurn(far *farEnd) { l.queue.waitsIn = l.orderAt(far) }
 // firstCreditWait is how long a message keeps its turn while a new far end has yet to get credit.
 const firstCreditWait = 2 * time.Second
 
-// isAboutToOpen reports whether a sender's far end awaits its broker's attach or first credit.
-func (far *farEnd) isAboutToOpen() bool {
-	if !far.isAttached || far.sent > 0 {
-		return !far.isAttached
+// holdTurnWhileOpening is holdTurn while a sender's far end awaits its broker's attach or first credit.
+func (l *link) holdTurnWhileOpening(far *farEnd) {
+	switch {
+	case !far.isAttached:
+		l.holdTurn(far)
+	case far.sent == 0:
+		creditBy := far.usedAt.Add(firstCreditWait)
+		l.c.wakeAt(creditBy)
+		if !isPast(creditBy) {
+			l.holdTurn(far)
+		}
 	}
-	creditBy := far.usedAt.Add(firstCreditWait)
-	far.link.c.wakeAt(creditBy)
-	return !isPast(creditBy)
 }
 
 // takeTurn gives the first part of the link's queue a turn where it waits, unless it has one.

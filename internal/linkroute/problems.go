@@ -163,7 +163,7 @@ func (l *link) isMoving() bool {
 		return false
 	}
 	hasFallenBack := l.isAnonymous() && time.Since(l.anonymous.problemAt) < patience
-	return l.move.isWanted || l.hasDueStandby() || hasFallenBack || l.heldBackFrom() != nil
+	return l.move.isWanted() || l.hasDueStandby() || hasFallenBack || l.heldBackFrom() != nil
 }
 
 func (l *link) addStuck(held map[obstacle]*heldLinks, age time.Duration) {

@@ -46,7 +46,7 @@ func StateOf(el *engine.Link) LinkState {
 		x.State = "attaching"
 	case l.hasDueStandby():
 		x.State, x.MovingTo, x.Reason = "moving", l.move.to, clip(l.standby.waitsFor())
-	case l.move.isWanted:
+	case l.move.isWanted():
 		x.State, x.MovingTo, x.Reason = "moving", l.move.to, clip(l.waitsFor())
 	case heldBackFrom != nil:
 		x.State, x.MovingTo, x.Reason = "moving", heldBackFrom.broker.Name, "waiting for the end of a transaction"

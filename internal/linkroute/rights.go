@@ -127,9 +127,9 @@ func (far *farEnd) setChecks() {
 	}
 }
 
-// mayCarry checks the names in the message that p begins. If the result is false, the message waits
+// admit checks the names in the message that p begins. If the result is false, the message waits
 // for more of its frames, or is discarded.
-func (l *link) mayCarry(p *part, far *farEnd) bool {
+func (l *link) admit(p *part, far *farEnd) bool {
 	var head inframe.Head
 	if far.checks.limit.IsSet() {
 		var isKnown bool

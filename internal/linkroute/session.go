@@ -24,7 +24,7 @@ type session struct {
 	isPinned     bool // Client.follow has found a link that keeps it on an outdated connection
 
 	endedAt  time.Time // not zero once the session has ended at the client
-	giveUpAt time.Time // see Client.isOverdue
+	giveUpAt time.Time // see Client.limitWait
 	endError *wire.Error
 }
 
@@ -148,7 +148,8 @@ func (c *Client) advanceSessions() {
 // session is over.
 func (s *session) advanceEnd() bool {
 	c := s.c
-	isLate := c.isOverdue(&s.giveUpAt)
+	c.limitWait(&s.giveUpAt)
+	isLate := isOverdue(s.giveUpAt)
 	if s.backlog.bytes > 0 && !isLate {
 		if len(c.transactions) > 0 {
 			return false

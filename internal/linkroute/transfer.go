@@ -84,7 +84,7 @@ func (l *link) pass(p *part) bool {
 		} else if d.isWaiting && !to.HadCredit() {
 			return false
 		}
-		if !l.hasTurn(far) {
+		if !l.claimTurn(far) {
 			return false
 		}
 		t, state := &p.transfer, p.transfer.State
@@ -123,7 +123,7 @@ func (l *link) chooseEnd(p *part) *farEnd {
 	case d.txn != nil && d.txn.failure != nil:
 		d.discardInTransaction()
 		return nil
-	case far == nil || l.move.isHeld:
+	case far == nil || l.move.step == holding:
 		return nil
 	case l.isAnonymous():
 		far = l.endForMessage(p)
@@ -137,12 +137,12 @@ func (l *link) chooseEnd(p *part) *farEnd {
 		return nil
 	}
 	if !far.isAttached || far.engine.Credit() == 0 {
-		if far.link != nil && far.isAboutToOpen() {
-			l.holdTurn(far)
+		if far.link != nil {
+			l.holdTurnWhileOpening(far)
 		}
 		return nil
 	}
-	if far.checks.isNeeded() && !l.mayCarry(p, far) {
+	if far.checks.isNeeded() && !l.admit(p, far) {
 		return nil
 	}
 	far.surveyMessage(l, p.payload)

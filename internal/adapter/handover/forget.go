@@ -25,7 +25,8 @@ func (x *Takers) Awaited() (list []admin.AwaitedRouter) {
 
 // Forget implements admin.Awaiter.
 func (x *Takers) Forget(label string) (discarded int, err error) {
-	if discarded, err = x.discardStranded(label); err != nil {
+	discarded, err = x.discardStranded(label)
+	if err != nil {
 		return 0, err
 	}
 	x.o.Log.Warn("an operator has ended the wait for a router: its "+x.o.Noun+" are discarded", "router", label, x.o.Noun, discarded)

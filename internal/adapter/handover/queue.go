@@ -17,10 +17,11 @@ const window = 1 << 20
 // handover is a message in a queue.
 type handover struct {
 	Message
-	number   uint64               // rises in the order of the deposits; 0 once it has ended
+	number   uint64               // rises in the order of the deposits
 	receipts []*forwarder.Receipt // has several if the message was deposited again
 	sentAt   time.Time            // is zero unless it is in flight
 	isBrief  bool                 // its sender still has it, and waits for the outcome
+	hasEnded bool
 }
 
 func (h *handover) cost() int { return len(h.Payload) + window/256 }
@@ -81,10 +82,8 @@ func (q *queue) end(id string, o forwarder.Outcome) {
 		r.Settle(o)
 	}
 	delete(q.byID, id)
-	*h = handover{}
+	*h = handover{hasEnded: true}
 }
-
-func (h *handover) hasEnded() bool { return h.number == 0 }
 
 // setSent puts a message in flight, or with the zero time takes it back.
 func (q *queue) setSent(h *handover, at time.Time) {
@@ -114,7 +113,7 @@ func (q *queue) rewind(hasRoute func(name string) bool) {
 func (q *queue) takeDue(now time.Time, retry time.Duration) (due []Message) {
 	overdue := map[*nameQueue][]*handover{}
 	for ; len(q.sent) > 0 && now.Sub(q.sent[0].sentAt) >= retry; q.sent = q.sent[1:] {
-		if h := q.sent[0]; !h.hasEnded() {
+		if h := q.sent[0]; !h.hasEnded {
 			q.setSent(h, time.Time{})
 			n := q.byName[h.Name]
 			overdue[n] = append(overdue[n], h)
@@ -137,7 +136,7 @@ func (q *queue) next() (oldest *nameQueue) {
 		return nil
 	}
 	for _, n := range q.byName {
-		for len(n.unsent) > 0 && n.unsent[0].hasEnded() {
+		for len(n.unsent) > 0 && n.unsent[0].hasEnded {
 			n.unsent = n.unsent[1:]
 		}
 		isHeldBack := n.inFlight >= window/2 || n.isOverdue && q.inFlight >= window/2
