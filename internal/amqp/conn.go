@@ -74,7 +74,7 @@ type Conn struct {
 	w        socket.Writer
 	flushing bool
 	midRead  bool  // the reader is between two parts of a read: it flushes after the last
-	holder   any   // who waits a moment with a flush, for others that have something for the peer; nil: nobody
+	holder   any   // delays the flush so that other senders can share the write; nil if nobody does
 	company  uint8 // how many flushes more wait: others came lately
 	turn     uint8 // of the flushes that do not
 	mute     bool  // nothing is written until the owner has finished its work

@@ -86,7 +86,8 @@ func (l *link) addressOf(p *part) (to []byte, ok bool) {
 func (l *link) joinHead() (head []byte, isWhole bool) {
 	isWhole = l.isClosing()
 	for _, x := range l.queue.parts[l.queue.head:] {
-		head, isWhole = append(head, x.payload...), isWhole || x.isLast()
+		head = append(head, x.payload...)
+		isWhole = isWhole || x.isLast()
 		if x.isLast() || len(head) > maxHead {
 			break
 		}
@@ -107,7 +108,8 @@ func (l *link) isAborted(p *part) bool {
 // endForMessage returns the far end for the message that p begins. It returns nil if the message
 // has to wait, or if it has rejected it.
 func (l *link) endForMessage(p *part) *farEnd {
-	c, x := l.c, &l.anonymous
+	c := l.c
+	x := &l.anonymous
 	address, ok := l.addressOf(p)
 	if !ok {
 		return nil
@@ -131,12 +133,14 @@ func (l *link) endForMessage(p *part) *farEnd {
 	}
 	l.feed.target = t
 	if t.isOutdated() {
-		t.lead, t.foundAt = l.leadOf(l.viewFor(string(address)), string(address), p.payload), time.Now()
+		t.lead = l.leadOf(l.viewFor(string(address)), string(address), p.payload)
+		t.foundAt = time.Now()
 	}
 	if c.r.Traces.Any() {
 		p.d.to = string(address)
 	}
-	far, refusal := cmp.Or(t.far, l.far), t.refusal
+	far := cmp.Or(t.far, l.far)
+	refusal := t.refusal
 	if far.link == nil {
 		refusal = far.failure
 	}
@@ -173,7 +177,9 @@ func (l *link) endForMessage(p *part) *farEnd {
 // its next message. It is, as for a link that moves, while the new broker refuses or is slow to
 // answer, and until the transaction that has begun meanwhile is over.
 func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire.Error) *farEnd {
-	c, x, former := l.c, &l.anonymous, t.served
+	c := l.c
+	x := &l.anonymous
+	former := t.served
 	isUnavailable := refusal != nil || !wanted.isAttached
 	if former == nil && l.far.isSelf() && isUnavailable && l.predatesClaim(address) {
 		former = l.far // The node has served the link.
@@ -206,7 +212,10 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 		former.connect()
 		c.wakeAt(former.usedAt.Add(idleEnd))
 	}
-	t.served, former.chosenBy, x.problemAt, x.wanted = former, c.view, time.Now(), ""
+	t.served = former
+	former.chosenBy = c.view
+	x.problemAt = time.Now()
+	x.wanted = ""
 	if t.refusal == nil {
 		x.wanted = wanted.destination.broker.Name
 	}
@@ -241,7 +250,8 @@ func (x *anonymousRoutes) outdate(which func(*target) bool) {
 // viewFor returns the table that leads an address. While the link's session has yet to follow the
 // current one, that is the session's, if it leads to a broker that the client has.
 func (l *link) viewFor(address string) *view {
-	c, v := l.c, l.anonymous.view
+	c := l.c
+	v := l.anonymous.view
 	if v == c.view {
 		return v
 	}
@@ -256,7 +266,8 @@ func (l *link) viewFor(address string) *view {
 
 // leadOf returns where a table leads an address. head is the first frame of a message to it.
 func (l *link) leadOf(v *view, address string, head []byte) lead {
-	c, s := l.c, l.subjectTo(address)
+	c := l.c
+	s := l.subjectTo(address)
 	isTemporary := c.temporary[address] != nil || l.missesTemporary(&s)
 	way, _ := v.wayOf(&s, c.home.name != "")
 	isUnderstoodAtHome := s.kind == "" || l.far.isAtFirstHome()

@@ -27,7 +27,8 @@ func (r *Router) DialHome(ctx context.Context, home, key string) (_ net.Conn, ho
 	var members []routetable.Match
 	for _, m := range g.Matches {
 		if m.Hop != nil && !v.isDrained(m.Hop, "") {
-			ch.all, members = append(ch.all, destination{broker: r.Node.Broker(m.Hop)}), append(members, m)
+			ch.all = append(ch.all, destination{broker: r.Node.Broker(m.Hop)})
+			members = append(members, m)
 		}
 	}
 	if len(members) > 1 && !pick.All(&g) {

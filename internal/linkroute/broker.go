@@ -77,7 +77,8 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 	}
 	b := c.addBroker(d.broker)
 	if outdated != nil && outdated.isInUse() {
-		addresses, previous = b.succeed(outdated, addresses), nil
+		addresses = b.succeed(outdated, addresses)
+		previous = nil
 	}
 	go b.dial(previous, addresses, hasStandby) // Client.Defer waits for it.
 	return b, nil
@@ -130,7 +131,9 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 // dialAt tries one address. The caller holds no lock.
 func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 	_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
-		b.trying, b.settings, b.renewal.address = conn, o.Destination, o.Address
+		b.trying = conn
+		b.settings = o.Destination
+		b.renewal.address = o.Address
 		return b
 	})
 	select {
@@ -186,7 +189,8 @@ func (b *broker) failDial(err error) {
 	b.dialError = err
 	b.failure = refusalOf(err)
 	if b.failure == nil {
-		b.failure, b.isUnreachable = newError(wire.CondDetachForced, "the broker cannot be reached"), true
+		b.failure = newError(wire.CondDetachForced, "the broker cannot be reached")
+		b.isUnreachable = true
 	}
 	b.noteRefusal(err)
 	b.dialled.Set()
@@ -227,8 +231,10 @@ func (b *broker) mayBeSkipped() bool {
 
 // Opened attaches the links that have waited for the connection.
 func (b *broker) Opened() {
-	b.conn, b.hasServed = b.trying, b.c.phase == opening || b.hasPredecessor()
-	b.openedAt, b.prefixes = time.Now(), prefixesIn(b.conn.Engine.Remote())
+	b.conn = b.trying
+	b.hasServed = b.c.phase == opening || b.hasPredecessor()
+	b.openedAt = time.Now()
+	b.prefixes = prefixesIn(b.conn.Engine.Remote())
 	b.dialled.Set()
 	if b.hop != nil {
 		b.hop.connections.Add(1)

@@ -198,7 +198,8 @@ func (c *Client) wakeAt(at time.Time) {
 	case wait <= 0:
 	case !c.timerAt.IsZero() && !at.Before(c.timerAt):
 	case c.timer == nil:
-		c.timerAt, c.timer = at, time.AfterFunc(wait, c.wake)
+		c.timerAt = at
+		c.timer = time.AfterFunc(wait, c.wake)
 	default:
 		c.timerAt = at
 		c.timer.Reset(wait)

@@ -111,9 +111,11 @@ func (co *coordinator) handleDischarge(in *engine.InDelivery, control *wire.TxnC
 		return t.failure
 	}
 	t.owner = co // Artemis takes a discharge on any coordinator link of the connection.
-	t.isDischarged, t.rollsBack = true, control.Fail
+	t.isDischarged = true
+	t.rollsBack = control.Fail
 	if !in.Settled {
-		t.discharge, in.Context = in, t
+		t.discharge = in
+		in.Context = t
 	}
 	t.advance()
 	return nil
@@ -198,7 +200,8 @@ func (co *brokerCoordinator) ask(t *transaction, control *wire.TxnControl) {
 	c := co.broker.c
 	c.serial++
 	r := &request{txn: t, tag: binary.BigEndian.AppendUint64(nil, c.serial), payload: control.Append(nil)}
-	r.out.Context, co.requests = r, append(co.requests, r)
+	r.out.Context = r
+	co.requests = append(co.requests, r)
 	co.Resume()
 }
 
@@ -245,7 +248,8 @@ func (co *brokerCoordinator) HandleDetach(d *wire.Detach) {
 func (co *brokerCoordinator) Dropped(err error) {
 	co.failure = cmp.Or(co.failure, co.session.endError, errorOf(err), newError(wire.CondDetachForced, "the broker has ended the coordinator link"))
 	for t := range co.transactions {
-		b, isInDoubt := co.broker, t.isAsking && t.brokerID != nil
+		b := co.broker
+		isInDoubt := t.isAsking && t.brokerID != nil
 		if !b.conn.Engine.IsOpen() && !b.isClosing {
 			b.c.closeFor(b.lossOf(b.conn.Engine.CloseError()))
 		}

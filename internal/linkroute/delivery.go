@@ -42,7 +42,11 @@ func (l *link) newDelivery(in *engine.InDelivery) (d *delivery) {
 	} else {
 		d = &delivery{}
 	}
-	d.link, d.in, d.isWaiting, d.out.Context, in.Context = l, in, true, d, d
+	d.link = l
+	d.in = in
+	d.isWaiting = true
+	d.out.Context = d
+	in.Context = d
 	l.messages++
 	l.queue.deliveries++
 	return d
@@ -135,7 +139,8 @@ func (d *delivery) complete(isCut bool) {
 	if d.in == nil && d.outcome == wire.StateNone && !isCut {
 		d.outcome = wire.Accepted
 	}
-	txn, isSender := d.txn, d.link.isSender
+	txn := d.txn
+	isSender := d.link.isSender
 	d.finishIfOver()
 	if txn != nil && isSender {
 		txn.unsent--
@@ -149,7 +154,8 @@ func (d *delivery) finishIfOver() {
 	if !d.isComplete || d.in != nil || d.out.Link() != nil || d.held != nil {
 		return
 	}
-	l, c := d.link, d.link.c
+	l := d.link
+	c := d.link.c
 	if far := d.far; far != nil {
 		far.open--
 		d.endUsage()
@@ -230,7 +236,8 @@ func (d *delivery) handleSenderState(state []byte, settled bool) {
 		}
 	}
 	if settled {
-		d.in, d.isSettled = nil, true
+		d.in = nil
+		d.isSettled = true
 	}
 	d.out.SendState(state, settled)
 	d.finishIfOver()

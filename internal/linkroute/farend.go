@@ -90,7 +90,8 @@ func (far *farEnd) connect() {
 func (far *farEnd) setPlacement(p placement) {
 	c := far.link.c
 	c.flushTallies()
-	far.placement, far.counter = p, nil
+	far.placement = p
+	far.counter = nil
 	if p.route != nil {
 		far.counter = c.r.Node.Counter(p.route)
 	}
@@ -98,7 +99,8 @@ func (far *farEnd) setPlacement(p placement) {
 
 // attach sends the client's attach to the broker, with the translated address.
 func (far *farEnd) attach() {
-	l, conn := far.link, far.broker.conn.Engine
+	l := far.link
+	conn := far.broker.conn.Engine
 	if !conn.IsOpen() || conn.Remote().IsRefusal() { // handleBrokerGone follows.
 		return
 	}
@@ -216,7 +218,9 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	if l == nil || l.isAnswered && l.isRefusal(a) {
 		return
 	}
-	far.isAttached, far.broker.hasServed, far.broker.renewal.replaces = true, true, nil
+	far.isAttached = true
+	far.broker.hasServed = true
+	far.broker.renewal.replaces = nil
 	far.presettles = !l.isSender && a.SndSettleMode == wire.SenderSettled
 	far.readsQueue = far.readsQueue && !amqp.ReadsInPlace(a.Source)
 	far.setChecks()
@@ -306,7 +310,8 @@ func (far *farEnd) leaveBroker() {
 func (far *farEnd) finish(why *wire.Error) {
 	far.leaveBroker()
 	if l := far.former; l != nil {
-		l.left, far.former = slices.DeleteFunc(l.left, func(x *farEnd) bool { return x == far }), nil
+		l.left = slices.DeleteFunc(l.left, func(x *farEnd) bool { return x == far })
+		far.former = nil
 		defer l.pump()
 	}
 	if l := far.link; l != nil {
@@ -319,7 +324,8 @@ func (far *farEnd) finish(why *wire.Error) {
 
 func (far *farEnd) disown() {
 	l := far.link
-	l.ends, far.link = slices.DeleteFunc(l.ends, func(x *farEnd) bool { return x == far }), nil
+	l.ends = slices.DeleteFunc(l.ends, func(x *farEnd) bool { return x == far })
+	far.link = nil
 }
 
 // isVital reports whether the client's link cannot go on without the far end.
@@ -361,7 +367,8 @@ func (far *farEnd) noteLeaving() {
 	l := far.link
 	mayBeOvertaken := l != nil && l.isSender && far.presettles
 	if mayBeOvertaken && far.broker != nil && far.former == nil {
-		l.left, far.former = append(l.left, far), l
+		l.left = append(l.left, far)
+		far.former = l
 	}
 }
 

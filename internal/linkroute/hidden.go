@@ -60,7 +60,8 @@ func (r *Router) NoteChange(c routetable.Change) {
 		r.claimed.at = nil
 		return
 	}
-	lists, wasLink := c.Lists(), map[uint64]bool{}
+	lists := c.Lists()
+	wasLink := map[uint64]bool{}
 	for route := range lists.Before.All() {
 		wasLink[route.ID] = route.Mode.Passes(true)
 	}

@@ -92,7 +92,8 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
 	s.links.Put(l, struct{}{})
-	l.anonymous.view, l.anonymous.attachedAt = cmp.Or(s.earlier.view, c.view), attachedAt
+	l.anonymous.view = cmp.Or(s.earlier.view, c.view)
+	l.anonymous.attachedAt = attachedAt
 	el.SetRelay(l)
 	l.connectFirst()
 	l.checkOutage()
@@ -131,7 +132,8 @@ func (l *link) handleRefusal(e *wire.Error) {
 		l.fail(e)
 		return
 	}
-	l.move.view, l.next = nil, l.newFarEnd([]destination{self(l.address)})
+	l.move.view = nil
+	l.next = l.newFarEnd([]destination{self(l.address)})
 	l.next.connect()
 }
 
@@ -140,7 +142,9 @@ func (l *link) main() *farEnd { return cmp.Or(l.far, l.next) }
 
 // handleAnswer passes the first broker's answer to the client.
 func (l *link) handleAnswer(a *wire.Attach) {
-	l.far, l.next, l.down = l.next, nil, nil
+	l.far = l.next
+	l.next = nil
+	l.down = nil
 	l.c.isStale = l.c.isStale || l.move.view != l.c.view
 	l.noteChange()
 	l.surveyAnswer(a)
@@ -171,7 +175,8 @@ func (l *link) handleAnswer(a *wire.Attach) {
 // noteCreated leads later links with a dynamic node's address to the broker that has it.
 func (l *link) noteCreated(address string) {
 	if address != "" {
-		l.created, l.c.temporary[address] = address, l.far
+		l.created = address
+		l.c.temporary[address] = l.far
 		l.shareCreated()
 	}
 }

@@ -89,7 +89,8 @@ func TestFramesAreCutToTheReceiversSizeAndWindow(t *testing.T) {
 		var got []byte
 		for more := true; more; {
 			t, f := expectFrame[*wire.Transfer](old)
-			if got, more = append(got, f.payload...), t.More; f.size > 512 {
+			got, more = append(got, f.payload...), t.More
+			if f.size > 512 {
 				w.Fatalf("a frame of %d bytes", f.size)
 			}
 			if old.nextIn%3 == 0 {
@@ -328,7 +329,8 @@ func TestAStalledPeerHoldsBoundedMemory(t *testing.T) {
 		if used := w.node.Budget().Used(); used < 1<<20 || used > 9<<20 {
 			w.Fatalf("%d bytes are held", used)
 		}
-		if old.isQuiet(); !old.theirWindowClosed {
+		old.isQuiet()
+		if !old.theirWindowClosed {
 			w.Fatal("the broker's window is open")
 		}
 		client.window = 1 << 20

@@ -145,7 +145,8 @@ func (c *Client) Answer(ours *engine.Answer) error {
 			return refuse(ours, problem)
 		}
 		if c.awaitVerdict(b, i < len(order)-1) {
-			c.phase, c.told = open, b.prefixes
+			c.phase = open
+			c.told = b.prefixes
 			imitate(ours, b.conn.Engine.Remote())
 			return nil
 		}
@@ -224,8 +225,10 @@ func (c *Client) awaitVerdict(b *broker, hasStandby bool) bool {
 
 // imitate makes ours the open of a broker, within the router's own limits.
 func imitate(ours *engine.Answer, theirs *wire.Open) {
-	ours.ContainerID, ours.IdleTimeout = theirs.ContainerID, theirs.IdleTimeout
-	ours.MaxFrameSize, ours.ChannelMax = min(ours.MaxFrameSize, theirs.MaxFrameSize), min(ours.ChannelMax, theirs.ChannelMax)
+	ours.ContainerID = theirs.ContainerID
+	ours.IdleTimeout = theirs.IdleTimeout
+	ours.MaxFrameSize = min(ours.MaxFrameSize, theirs.MaxFrameSize)
+	ours.ChannelMax = min(ours.ChannelMax, theirs.ChannelMax)
 	ours.OfferedCapabilities, ours.DesiredCapabilities = theirs.OfferedCapabilities, theirs.DesiredCapabilities
 	ours.Properties = without(theirs.Properties, "failover-server-list", nodeIDProperty)
 
@@ -278,13 +281,19 @@ func (c *Client) onBehalf(b *Broker, addresses []amqp.DialOptions) []amqp.DialOp
 	for i := range addresses {
 		o := &addresses[i]
 		o.Lock = c.conn.Mutex()
-		o.Engine.ContainerID, o.Engine.OfferedCapabilities, o.Engine.DesiredCapabilities = theirs.ContainerID, theirs.OfferedCapabilities, theirs.DesiredCapabilities
+		o.Engine.ContainerID = theirs.ContainerID
+		o.Engine.OfferedCapabilities = theirs.OfferedCapabilities
+		o.Engine.DesiredCapabilities = theirs.DesiredCapabilities
 		o.Engine.Properties = append(without(theirs.Properties, nodeIDProperty, pathProperty), wire.KV{Key: wire.Symbol(pathProperty), Value: append(pathOf(theirs), c.r.ID)})
 		if !b.ClientLogin {
 			o.Engine.ContainerID = c.containerAt(b)
 			continue
 		}
-		o.Passed, o.User, o.Password, o.PLAIN, o.Tokens = c.login.credentials, "", "", false, nil
+		o.Passed = c.login.credentials
+		o.User = ""
+		o.Password = ""
+		o.PLAIN = false
+		o.Tokens = nil
 		// No other mechanism may be tried: EXTERNAL would log the client in by the router's
 		// certificate.
 		o.Mechanisms = []string{o.Passed.Mechanism()}

@@ -119,7 +119,9 @@ func (c *Client) follow() {
 	for _, s := range c.sessions.All {
 		s.keepTable()
 	}
-	c.view, c.isStale, c.claims = c.r.view(), false, nil
+	c.view = c.r.view()
+	c.isStale = false
+	c.claims = nil
 	c.home = c.homeIn(c.view, c.order)
 	for _, s := range c.sessions.All {
 		s.isPinned = s.hasPinnedLink()
@@ -137,7 +139,8 @@ func (c *Client) follow() {
 }
 
 func (l *link) follow() {
-	c, m := l.c, &l.move
+	c := l.c
+	m := &l.move
 	if l.far == nil || l.isClosing() && !l.awaitsBroker() {
 		l.checkOutage()
 		return
@@ -148,7 +151,8 @@ func (l *link) follow() {
 		return
 	}
 	if l.belongsToBroker() {
-		m.view, m.isRenewal = c.view, l.needsRenewal() // It must not keep an old table in memory.
+		m.view = c.view // It must not keep an old table in memory.
+		m.isRenewal = l.needsRenewal()
 		if m.isRenewal {
 			l.wantMove()
 			l.moveInPlace()
@@ -192,14 +196,17 @@ func (l *link) follow() {
 	if i := indexOf(ch.all, l.far.place); i >= 0 { // It may stay, so only better places are worth a move.
 		candidates = slices.DeleteFunc(slices.Clone(candidates), func(d destination) bool { return d.tier >= ch.all[i].tier })
 	}
-	m.to, l.next = candidates[0].broker.Name, l.newFarEnd(candidates)
+	m.to = candidates[0].broker.Name
+	l.next = l.newFarEnd(candidates)
 	l.next.connect()
 }
 
 // wantMove has the link take part in the move of its session.
 func (l *link) wantMove() {
 	if m := &l.move; !m.isWanted() {
-		m.step, m.retryAfter, l.s.move.links = working, 0, append(l.s.move.links, l)
+		m.step = working
+		m.retryAfter = 0
+		l.s.move.links = append(l.s.move.links, l)
 		l.s.markChanging()
 	}
 	if l.next != nil && l.next.isOutdated() && !l.s.isPinned {
@@ -273,7 +280,9 @@ func (l *link) refuseNext(e *wire.Error) {
 }
 
 func (l *link) handleMoveRefused(next *farEnd) {
-	l.next, l.move.coordinator, l.move.to = nil, nil, next.destination.broker.Name
+	l.next = nil
+	l.move.coordinator = nil
+	l.move.to = next.destination.broker.Name
 	if next.failure != nil {
 		l.noteRefusal(next.failure, next.detail)
 	}
@@ -281,12 +290,14 @@ func (l *link) handleMoveRefused(next *farEnd) {
 
 // noteRefusal has the move tried again later.
 func (l *link) noteRefusal(e *wire.Error, detail error) {
-	m, problem := &l.move, describeFailure(e, detail)
+	m := &l.move
+	problem := describeFailure(e, detail)
 	if m.problem == "" {
 		l.c.r.Log.Warn("link cannot move: it stays at its current broker", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
 	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
-	m.problem, m.retryAt = problem, time.Now().Add(m.retryAfter)
+	m.problem = problem
+	m.retryAt = time.Now().Add(m.retryAfter)
 }
 
 // advanceAttach takes step 1: it notes a coordinator's refusal, and tries again after any refusal.
@@ -456,7 +467,8 @@ func (s *session) advanceStop() {
 		for _, l := range links {
 			l.switchOver()
 		}
-		m.isStopping, m.notBefore = false, time.Time{}
+		m.isStopping = false
+		m.notBefore = time.Time{}
 		for _, l := range links {
 			l.pump()
 		}
@@ -484,7 +496,8 @@ func (l *link) switchOver() {
 	l.far, l.next = l.next, nil
 	level := slog.LevelInfo
 	if l.move.isRenewal {
-		level, l.c.isStale = slog.LevelDebug, true // The table may lead it elsewhere too.
+		level = slog.LevelDebug
+		l.c.isStale = true // The table may lead it elsewhere too.
 	}
 	l.cancelMove()
 	wasDurable := l.finishStandby()
@@ -492,7 +505,8 @@ func (l *link) switchOver() {
 	l.leaveOutdated(old)
 	l.surveyArrival()
 	l.c.r.Log.Log(l.c.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
-	l.owedFlow, l.move.coordinator = nil, nil
+	l.owedFlow = nil
+	l.move.coordinator = nil
 	if l.isSender {
 		old.abandon()
 		if len(l.left) > 0 {
@@ -500,7 +514,8 @@ func (l *link) switchOver() {
 		}
 		return
 	}
-	l.retiring, l.move.retireBy = old, time.Now().Add(retireTimeout)
+	l.retiring = old
+	l.move.retireBy = time.Now().Add(retireTimeout)
 	l.s.move.retiring = append(l.s.move.retiring, l)
 	l.c.wakeAt(l.move.retireBy)
 	old.detach(!wasDurable, nil)
@@ -527,7 +542,8 @@ const (
 
 // waitsFor says what a moving link waits for.
 func (l *link) waitsFor() string {
-	m, s := &l.move, l.s
+	m := &l.move
+	s := l.s
 	switch {
 	case !l.next.isReady():
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")

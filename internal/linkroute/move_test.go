@@ -390,7 +390,8 @@ func TestASenderKeepsItsMessageRoutesWhileTheNewBrokerFails(t *testing.T) {
 					id = send("moved")
 				}
 				next := standby.accept().accept(0)
-				if next.grant(1); target != "" {
+				next.grant(1)
+				if target != "" {
 					pass(0)
 					id = send("moved")
 				}

@@ -29,7 +29,8 @@ func (o *order) add(l *link, number uint64) {
 	l.queue.at(number).order = o
 	o.turns = append(o.turns, turn{l, number})
 	if !o.isListed {
-		o.isListed, l.c.orders = true, append(l.c.orders, o)
+		o.isListed = true
+		l.c.orders = append(l.c.orders, o)
 	}
 }
 
@@ -111,7 +112,8 @@ func (c *Client) advanceOrders() (hasPassed bool) {
 			if next == l && l.queue.popped == before {
 				break
 			}
-			l, hasPassed = next, true
+			l = next
+			hasPassed = true
 		}
 	}
 	c.orders = slices.DeleteFunc(c.orders, func(o *order) bool {

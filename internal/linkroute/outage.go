@@ -28,7 +28,9 @@ func (l *link) connectFirst() {
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
 	l.move.view = c.view
 	if earlier := l.earlierChoice(ch); earlier.all != nil {
-		ch, err, l.move.view = earlier, nil, l.s.earlier.view
+		ch = earlier
+		err = nil
+		l.move.view = l.s.earlier.view
 	}
 	if err != nil {
 		l.handleRefusal(err)
@@ -43,7 +45,8 @@ func (l *link) connectFirst() {
 // together.
 func (l *link) awaitRedial(down *farEnd) {
 	c := l.c
-	l.next, l.down = nil, down
+	l.next = nil
+	l.down = down
 	down.hop.noteMissed()
 	if now := time.Now(); !c.redialAt.After(now) {
 		c.redialAt = now.Add(redialEvery)
@@ -80,7 +83,8 @@ func (l *link) waitedFor() *farEnd { return cmp.Or(l.main(), l.down) }
 
 // awaitConnection lets the message that p begins wait for a far end's broker, or gives up.
 func (l *link) awaitConnection(p *part, far *farEnd) {
-	c, x := l.c, &l.anonymous
+	c := l.c
+	x := &l.anonymous
 	x.waitsSince = cmp.Or(x.waitsSince, time.Now())
 	if far.link == nil {
 		far.hop.noteMissed()

@@ -170,7 +170,8 @@ func (b *broker) accept(ours ...*wire.Open) *peer {
 
 func (b *broker) isNotDialled() {
 	b.w.Helper()
-	if synctest.Wait(); len(b.arrived) > 0 {
+	synctest.Wait()
+	if len(b.arrived) > 0 {
 		b.w.Fatal("the router has connected")
 	}
 }
@@ -246,7 +247,8 @@ func (p *peer) send(x performative) { p.write(wire.FrameAMQP, x, nil) }
 // next returns the next frame, if one comes within the time. It deals with those that concern only the session.
 func (p *peer) next(within time.Duration) (frame, bool) {
 	for {
-		if synctest.Wait(); within == 0 && len(p.frames) == 0 {
+		synctest.Wait()
+		if within == 0 && len(p.frames) == 0 {
 			return frame{}, false
 		}
 		var f frame
@@ -262,7 +264,8 @@ func (p *peer) next(within time.Duration) (frame, bool) {
 			}
 			continue
 		case *wire.Flow:
-			if p.theirWindowClosed = x.IncomingWindow == 0; !x.HasHandle {
+			p.theirWindowClosed = x.IncomingWindow == 0
+			if !x.HasHandle {
 				continue
 			}
 		case *wire.Transfer:

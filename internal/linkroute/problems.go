@@ -126,11 +126,15 @@ type heldLinks struct {
 
 // WatchMoves finds the links that have been moving for too long. Only one goroutine calls it.
 func (r *Router) WatchMoves() {
-	w, now, revision := &r.watch, time.Now(), r.Table.Revision()
+	w := &r.watch
+	now := time.Now()
+	revision := r.Table.Revision()
 	if len(w.since) == 0 && revision == w.revision && now.Sub(w.lookedAt) < lookEvery {
 		return
 	}
-	since, held, stuck := map[*link]time.Time{}, map[obstacle]*heldLinks{}, 0
+	since := map[*link]time.Time{}
+	held := map[obstacle]*heldLinks{}
+	stuck := 0
 	r.eachClient(func(c *Client) {
 		if c.phase == open {
 			c.follow() // The node may not have told it of the revision yet.
@@ -176,7 +180,8 @@ func (l *link) addStuck(held map[obstacle]*heldLinks, age time.Duration) {
 		held[o] = &heldLinks{}
 	}
 	h := held[o]
-	h.addresses, h.longest = append(h.addresses, clip(cmp.Or(state.Address, "(anonymous sender)"))), max(h.longest, age)
+	h.addresses = append(h.addresses, clip(cmp.Or(state.Address, "(anonymous sender)")))
+	h.longest = max(h.longest, age)
 }
 
 // describeStuck leaves out the links that only wait for others, if those are stuck too.

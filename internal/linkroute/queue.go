@@ -67,7 +67,9 @@ func (q *queue) push(p *part, from *backlog) {
 	kept := *p
 	t := &kept.transfer
 	t.Tag, t.State, kept.payload = q.keep(t.Tag), q.keep(t.State), q.keep(p.payload)
-	kept.from, kept.size, kept.queuedAt = from, partOverhead+len(t.State)+len(p.payload), time.Now()
+	kept.from = from
+	kept.size = partOverhead + len(t.State) + len(p.payload)
+	kept.queuedAt = time.Now()
 	from.add(kept.size)
 	q.parts = append(q.parts, kept)
 }
@@ -144,7 +146,8 @@ func (d *direction) setFull(isFull bool) {
 func (d *direction) await(conn *amqp.Conn, quit <-chan struct{}) {
 	for d.isFull.Load() {
 		conn.Lock()
-		emptied, isOpen := d.emptied, conn.Engine.IsOpen()
+		emptied := d.emptied
+		isOpen := conn.Engine.IsOpen()
 		conn.Engine.Heard()
 		conn.Release()
 		if !isOpen {

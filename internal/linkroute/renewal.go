@@ -48,7 +48,8 @@ func (b *broker) renew() {
 		return
 	}
 	if !b.conn.TakesNewToken() {
-		b.renewal.isOutdated, b.c.isStale = true, true
+		b.renewal.isOutdated = true
+		b.c.isStale = true
 		return
 	}
 	go func() { // It ends with the connection, or with the client's dials.
@@ -63,7 +64,8 @@ func (b *broker) handleRenewal(err error) {
 	if !b.isInUse() {
 		return
 	}
-	b.renewal.isOutdated, b.c.isStale = err != nil, true
+	b.renewal.isOutdated = err != nil
+	b.c.isStale = true
 	if err != nil {
 		b.retryRenewal(err)
 	} else {
@@ -91,7 +93,8 @@ const soleConnection wire.Symbol = "sole-connection-for-container"
 func (b *broker) succeed(old *broker, addresses []amqp.DialOptions) []amqp.DialOptions {
 	i := slices.IndexFunc(addresses, func(o amqp.DialOptions) bool { return o.Address == old.renewal.address })
 	o := addresses[max(i, 0)]
-	o.Replaces, b.renewal.replaces = old.conn.Token(), old
+	o.Replaces = old.conn.Token()
+	b.renewal.replaces = old
 	o.Engine.DesiredCapabilities = slices.DeleteFunc(slices.Clone(o.Engine.DesiredCapabilities), func(s wire.Symbol) bool { return s == soleConnection })
 	return []amqp.DialOptions{o}
 }
@@ -103,7 +106,8 @@ func (b *broker) hasPredecessor() bool {
 
 // restore lets a connection that gets no successor serve all sessions until the next try.
 func (b *broker) restore(why error) {
-	b.renewal.isOutdated, b.c.isStale = false, true
+	b.renewal.isOutdated = false
+	b.c.isStale = true
 	b.retryRenewal(why)
 }
 
@@ -172,7 +176,8 @@ func (l *link) moveInPlace() {
 	}
 	l.dropNext()
 	next := l.newFarEnd([]destination{l.far.destination})
-	l.move.to, l.next = l.far.destination.broker.Name, next
+	l.move.to = l.far.destination.broker.Name
+	l.next = next
 	next.connect()
 	next.passedOver = l.far.passedOver
 }

@@ -33,7 +33,8 @@ func (*issuer) Discard(forwarder.Token) {}
 
 func (i *issuer) Verify(_ context.Context, token string) (*admin.Account, error) {
 	parts, expiry := strings.Split(token, "."), int64(0)
-	if fmt.Sscan(parts[2], &expiry); parts[1] == "forged" {
+	fmt.Sscan(parts[2], &expiry)
+	if parts[1] == "forged" {
 		return nil, errors.New("the signature is wrong")
 	}
 	return &admin.Account{Name: parts[1], Send: i.rights, Receive: i.rights, Expires: time.Unix(0, expiry)}, nil

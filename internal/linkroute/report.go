@@ -147,7 +147,8 @@ func (r *Router) Hops() (all []HopState) {
 // tallyOf returns what the next flush adds to the counters of a far end's route.
 func (c *Client) tallyOf(far *farEnd) *admin.RowCounters {
 	if !far.isTallied {
-		far.isTallied, c.tallied = true, append(c.tallied, far)
+		far.isTallied = true
+		c.tallied = append(c.tallied, far)
 	}
 	return &far.tally
 }
@@ -168,7 +169,9 @@ func (c *Client) flushTallies() {
 		if far.isSender && far.hop != nil {
 			far.hop.counter.AddAccepted(far.tally.Delivered)
 		}
-		far.tally, far.isTallied, far.usedAt = admin.RowCounters{}, false, at
+		far.tally = admin.RowCounters{}
+		far.isTallied = false
+		far.usedAt = at
 	}
 	c.flushUsages(at)
 	clear(c.tallied)
@@ -215,13 +218,15 @@ type trace struct {
 // beginTrace gives a delivery a record if a trace selects it. The copy of a message to a receiver
 // is the client's.
 func (d *delivery) beginTrace() {
-	l, far := d.link, d.far
+	l := d.link
+	far := d.far
 	address := cmp.Or(d.to, l.address, l.created)
 	readers := l.c.r.Traces.Select(address)
 	if readers == nil {
 		return
 	}
-	client, broker := clip(l.c.conn.Engine.Remote().ContainerID), clip(far.destination.broker.Name+"/"+cmp.Or(far.address, address))
+	client := clip(l.c.conn.Engine.Remote().ContainerID)
+	broker := clip(far.destination.broker.Name + "/" + cmp.Or(far.address, address))
 	x := admin.TracedMessage{
 		Time: time.Now().UTC(), Sender: client, User: clip(l.c.conn.Engine.User()), Remote: l.c.conn.RemoteAddr().String(),
 		Address: clip(address), PreSettled: d.in == nil || d.in.Settled, Copies: []admin.TracedCopy{{Hop: broker}},
@@ -241,11 +246,14 @@ func (t *trace) noteOutcome(state []byte) {
 
 func (d *delivery) endTrace() {
 	t := d.trace
-	t.Outcome, t.Millis = d.outcome.String(), float64(time.Since(t.Time).Microseconds())/1e3
+	t.Outcome = d.outcome.String()
+	t.Millis = float64(time.Since(t.Time).Microseconds()) / 1e3
 	if d.outcome == wire.StateNone {
 		t.Error = "a link has ended before the outcome"
 	}
-	t.Copies[0].Outcome, t.Copies[0].Error, t.Copies[0].Millis = t.Outcome, t.Error, t.Millis
+	t.Copies[0].Outcome = t.Outcome
+	t.Copies[0].Error = t.Error
+	t.Copies[0].Millis = t.Millis
 	for _, reader := range t.readers {
 		reader.Add(&t.TracedMessage)
 	}

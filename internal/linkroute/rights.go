@@ -82,7 +82,8 @@ func (c *Client) checkFurtherNames(d *destination, s *subject) error {
 			return err
 		}
 	}
-	written, target := "", cmp.Or(d.address, s.name)
+	written := ""
+	target := cmp.Or(d.address, s.name)
 	if d.route != nil && !d.isHome {
 		written = d.route.Address
 	}

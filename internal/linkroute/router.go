@@ -139,7 +139,8 @@ func (r *Router) viewOf(s *routetable.Snapshot) *view { return &view{s, r.Node.D
 
 // view returns the current revision. It is the same pointer until the next one, but for a race.
 func (r *Router) view() *view {
-	s, v := r.Table.Snapshot(), r.latest.Load()
+	s := r.Table.Snapshot()
+	v := r.latest.Load()
 	if v == nil || v.Revision() != s.Revision() {
 		v = r.viewOf(s)
 		r.latest.Store(v)
@@ -206,7 +207,9 @@ func (r *Router) releaseHop(h *hopState) {
 func (r *Router) noteDial(h *hopState, failure error) {
 	r.mu.Lock()
 	wasDown := h.failure != nil
-	h.failure, h.failedAt, h.dialledAt = failure, time.Now(), r.Table.Revision()
+	h.failure = failure
+	h.failedAt = time.Now()
+	h.dialledAt = r.Table.Revision()
 	r.mu.Unlock()
 	if failure == nil {
 		h.missedAt.Store(nil)

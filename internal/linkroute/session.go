@@ -61,7 +61,8 @@ func (s *session) at(b *broker) (*brokerSession, *wire.Error) {
 	}
 	bs := &brokerSession{s: s, broker: b, engine: es, backlog: backlog{session: es, direction: &s.c.toClient}}
 	s.far.Put(b, bs)
-	es.OnEnd, es.OnStall = bs.handleEnd, s.noteStall
+	es.OnEnd = bs.handleEnd
+	es.OnStall = s.noteStall
 	return bs, nil
 }
 
@@ -100,10 +101,12 @@ func (s *session) noteStall() {
 // followWindows closes the session's window while a broker that it sends to has closed its own, as
 // RabbitMQ does in an alarm. It reports whether all brokers' windows are open.
 func (s *session) followWindows() (areOpen bool) {
-	areOpen, s.backlog.isStalled = true, false
+	areOpen = true
+	s.backlog.isStalled = false
 	for _, bs := range s.far.All {
 		if bs.engine.IsStalled() {
-			areOpen, s.backlog.isStalled = false, s.backlog.isStalled || s.sendsBy(bs)
+			areOpen = false
+			s.backlog.isStalled = s.backlog.isStalled || s.sendsBy(bs)
 		}
 	}
 	s.backlog.updateWindow()

@@ -179,7 +179,8 @@ func (l *link) followStandby() {
 	}
 	if x.isDue != isDue {
 		l.cancelMove()
-		x.isDue, x.idle = isDue, idleClock{}
+		x.isDue = isDue
+		x.idle = idleClock{}
 	}
 	if !isDue {
 		return
@@ -278,11 +279,14 @@ func (x *standby) handleGone() {
 
 // noteFailure has the standby tried again later.
 func (x *standby) noteFailure(e *wire.Error, detail error) {
-	l, problem := x.link, describeFailure(e, detail)
+	l := x.link
+	problem := describeFailure(e, detail)
 	if x.problem == "" && !l.isClosing() {
 		l.c.r.Log.Warn("a link's standby is not ready", "address", clip(l.address), "hop", x.far.destination.broker.Name, "reason", clip(problem))
 	}
-	x.isReady, x.coordinator, x.problem = false, nil, problem
+	x.isReady = false
+	x.coordinator = nil
+	x.problem = problem
 	x.retryAfter = min(max(2*x.retryAfter, firstRetry), lastRetry)
 	x.retryAt = time.Now().Add(x.retryAfter)
 	l.c.wakeAt(x.retryAt)
@@ -332,7 +336,8 @@ func (l *link) finishStandby() (wasDurable bool) {
 		return false
 	}
 	if x.far == l.far {
-		l.standby, wasDurable = nil, x.isDurable()
+		l.standby = nil
+		wasDurable = x.isDurable()
 	}
 	l.c.isStale = true // A standby route may lead to where the link is now, or to where it was.
 	return wasDurable
@@ -340,7 +345,8 @@ func (l *link) finishStandby() (wasDurable bool) {
 
 func (x *standby) list() {
 	if c := x.link.c; !x.isListed {
-		x.isListed, c.standbys = true, append(c.standbys, x)
+		x.isListed = true
+		c.standbys = append(c.standbys, x)
 	}
 }
 
@@ -376,7 +382,8 @@ func (x *standby) finishCheck() {
 	case co != nil && co.failure != nil:
 		x.refuse(co.refusal())
 	case co == nil || co.isAttached:
-		x.isReady, x.problem = true, ""
+		x.isReady = true
+		x.problem = ""
 		if !x.isSubscription {
 			x.detach(true)
 		}
@@ -385,7 +392,9 @@ func (x *standby) finishCheck() {
 
 // watchOldSubscription runs the idle clock while nothing keeps the old broker from sending.
 func (x *standby) watchOldSubscription() {
-	l, old, now := x.link, x.link.far, time.Now()
+	l := x.link
+	old := x.link.far
+	now := time.Now()
 	x.idle.isSettled = x.idle.isSettled || l.inFlight() == 0 && l.queue.isEmpty() && l.s.transactions == 0
 	hasCredit := old.engine != nil && old.engine.Credit() > 0
 	isHeldUp := l.c.toClient.isFull.Load() || old.session != nil && old.session.backlog.isLarge
@@ -408,7 +417,8 @@ func (x *standby) joinMove() {
 		return
 	}
 	l.wantMove()
-	l.next, l.move.coordinator = x.far, l.coordinatorFor(x.far)
+	l.next = x.far
+	l.move.coordinator = l.coordinatorFor(x.far)
 }
 
 // describe returns "ready", or the reason why not. x may be nil.

@@ -66,7 +66,8 @@ func (l *link) shareCreated() {
 	if l.far.isSelf() || l.address != "" {
 		return
 	}
-	b, x := &l.far.destination.broker, &l.c.r.temporaries
+	b := &l.far.destination.broker
+	x := &l.c.r.temporaries
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.put(l.created, &temporary{hop: b.Hop, key: b.Key, route: l.far.route, maker: l, home: l.c.home.name})
@@ -121,7 +122,8 @@ func (r *Router) StrayTemporaries() map[string]string {
 		address string
 		*temporary
 	}
-	v, x := r.view(), &r.temporaries
+	v := r.view()
+	x := &r.temporaries
 	var candidates []entry
 	x.mu.RLock()
 	for address, t := range x.byAddress {
@@ -161,7 +163,8 @@ func (r *Router) LearnTemporaries(member string, changes map[string]string) {
 	if len(changes) == 0 {
 		return
 	}
-	added, byHop := map[string]*temporary{}, map[string]*temporary{}
+	added := map[string]*temporary{}
+	byHop := map[string]*temporary{}
 	for address, text := range changes {
 		if byHop[text] == nil {
 			byHop[text] = r.announcedAt(member, text)

@@ -102,7 +102,9 @@ func (t *transaction) declareAt(b *broker) {
 		t.spoil("the broker has refused it: " + describe(at.failure))
 		return
 	}
-	t.at, t.isAsking, at.transactions[t] = at, true, struct{}{}
+	t.at = at
+	t.isAsking = true
+	at.transactions[t] = struct{}{}
 	b.transactions++
 	at.ask(t, &wire.TxnControl{})
 }
@@ -198,7 +200,8 @@ func (t *transaction) finish(state []byte) {
 	if t.discharge != nil && !isToldByClose {
 		t.discharge.SendState(state, true)
 	}
-	t.discharge, t.isOver = nil, true
+	t.discharge = nil
+	t.isOver = true
 	c.r.Survey.NoteTransaction(t.touched)
 	for _, d := range t.strays {
 		d.giveBack()
@@ -234,7 +237,8 @@ func (l *link) awaitsDeclare() bool { return l.acquiring != nil }
 
 // passAcquiring passes a flow that names a transaction, once the broker knows that.
 func (l *link) passAcquiring() {
-	f, t := l.acquiring, l.acquiresIn
+	f := l.acquiring
+	t := l.acquiresIn
 	if f == nil || l.far == nil || !t.touch(l.far) && t.failure == nil {
 		return
 	}
@@ -297,7 +301,8 @@ func (d *delivery) giveBack() {
 	if d.held.isSettled {
 		d.tellSender((&wire.State{Kind: wire.Modified, DeliveryFailed: true}).Append(nil), true)
 	}
-	d.held, d.outcome = nil, wire.Modified
+	d.held = nil
+	d.outcome = wire.Modified
 }
 
 // inTransaction returns an outcome as a state for the client. It is valid until the next such call.

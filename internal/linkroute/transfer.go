@@ -70,7 +70,9 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 
 // pass sends what it can of a part, and reports whether that is all.
 func (l *link) pass(p *part) bool {
-	d, to, far := p.d, l.engine, p.d.far
+	d := p.d
+	to := l.engine
+	far := p.d.far
 	l.queue.waitsIn = nil
 	if l.isSender && d.isWaiting {
 		far = l.chooseEnd(p)
@@ -87,7 +89,8 @@ func (l *link) pass(p *part) bool {
 		if !l.claimTurn(far) {
 			return false
 		}
-		t, state := &p.transfer, p.transfer.State
+		t := &p.transfer
+		state := p.transfer.State
 		if l.isSender && d.txn != nil {
 			t.State = d.stateWithID(t.State, d.txn.brokerID)
 		} else if l.acquiresIn != nil && wire.PeekState(t.State) == wire.Transactional {
@@ -115,7 +118,8 @@ func (l *link) pass(p *part) bool {
 // chooseEnd returns the far end that takes a sender's delivery now. It returns nil if the delivery
 // has to wait, or if it has discarded it.
 func (l *link) chooseEnd(p *part) *farEnd {
-	d, far := p.d, l.far
+	d := p.d
+	far := l.far
 	switch {
 	case l.hasNoReceiver():
 		d.discard(nil)

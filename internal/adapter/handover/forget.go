@@ -53,7 +53,8 @@ func (x *Takers) discardStranded(label string) (int, error) {
 	for _, id := range stranded {
 		t.end(id, inDoubt())
 	}
-	t.former, x.isUnsaved = x.newSet(), true
+	t.former = x.newSet()
+	x.isUnsaved = true
 	return len(stranded), nil
 }
 

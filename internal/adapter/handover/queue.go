@@ -58,7 +58,8 @@ func (q *queue) push(h *handover, hasRoute func(name string) bool) {
 			q.unrouted++
 		}
 	}
-	q.byID[h.ID], n.unsent = h, append(n.unsent, h)
+	q.byID[h.ID] = h
+	n.unsent = append(n.unsent, h)
 	n.count++
 }
 
@@ -120,12 +121,15 @@ func (q *queue) takeDue(now time.Time, retry time.Duration) (due []Message) {
 		}
 	}
 	for n, again := range overdue {
-		n.unsent, n.isOverdue = append(again, n.unsent...), true
+		n.unsent = append(again, n.unsent...)
+		n.isOverdue = true
 	}
 	for n := q.next(); n != nil; n = q.next() {
 		h := n.unsent[0]
 		q.setSent(h, now)
-		n.unsent, q.sent, due = n.unsent[1:], append(q.sent, h), append(due, h.Message)
+		n.unsent = n.unsent[1:]
+		q.sent = append(q.sent, h)
+		due = append(due, h.Message)
 	}
 	return due
 }

@@ -149,7 +149,10 @@ func (x *Takers) add(o Offer, names []string) *taker {
 func (x *Takers) update(t *taker, o Offer, names []string) {
 	isChanged := o.Names != nil && t.setNames(names, t.Run != o.Run)
 	if !t.isReachable() || t.Identity != o.Identity {
-		t.Identity, t.reachedAt, t.isReported, isChanged = o.Identity, time.Now(), false, true
+		t.Identity = o.Identity
+		t.reachedAt = time.Now()
+		t.isReported = false
+		isChanged = true
 	}
 	if isChanged {
 		x.isUnsaved = true
@@ -180,7 +183,8 @@ func (x *Takers) Sweep(now time.Time) {
 	defer x.mu.Unlock()
 	x.all = slices.DeleteFunc(x.all, func(t *taker) bool {
 		if t.isReachable() && len(t.former.patterns) > 0 && now.Sub(t.reachedAt) >= x.o.RestartWait {
-			t.former, x.isUnsaved = x.newSet(), true
+			t.former = x.newSet()
+			x.isUnsaved = true
 		}
 		if x.o.GiveUpAfter > 0 {
 			x.giveUp(t, now)
@@ -208,7 +212,8 @@ func (x *Takers) IsFull(name string) (isFull, isStranded bool) {
 	defer x.mu.Unlock()
 	for _, t := range x.all {
 		if x.node.IsHopFull(t.hop) && t.takes(name) {
-			isFull, isStranded = true, isStranded || !t.hasRoute(name)
+			isFull = true
+			isStranded = isStranded || !t.hasRoute(name)
 		}
 	}
 	return isFull, isStranded

@@ -107,7 +107,8 @@ func (s suspect) blame(text []byte, err error) int {
 
 // replace returns a copy of the text with the stand-in at each offset.
 func (s suspect) replace(text []byte, offsets []int) []byte {
-	out, from := make([]byte, 0, len(text)), 0
+	out := make([]byte, 0, len(text))
+	from := 0
 	for _, at := range offsets {
 		_, size := utf8.DecodeRune(text[at:])
 		out = append(out, text[from:at]...)

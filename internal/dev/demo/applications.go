@@ -108,7 +108,9 @@ func (a *application) send(ctx context.Context, session *amqp.Session) error {
 func (a *application) receive(ctx context.Context, session *amqp.Session, noteSubscribed func()) error {
 	options := &amqp.ReceiverOptions{Credit: 10, SourceCapabilities: []string{a.kind}}
 	if a.kind == "topic" {
-		options.Name, options.SourceDurability, options.SourceExpiryPolicy = "archive", amqp.DurabilityUnsettledState, amqp.ExpiryPolicyNever
+		options.Name = "archive"
+		options.SourceDurability = amqp.DurabilityUnsettledState
+		options.SourceExpiryPolicy = amqp.ExpiryPolicyNever
 	}
 	receiver, err := session.NewReceiver(ctx, a.address, options)
 	if err != nil {

@@ -58,7 +58,8 @@ func (c *conn) relay(ctx context.Context, answered func()) {
 		case mayListen := <-isHalfClosed:
 			open--
 			if !mayListen {
-				idleCheck, moved = time.Tick(linger), c.moved()
+				idleCheck = time.Tick(linger)
+				moved = c.moved()
 			}
 		case <-idleCheck:
 			if c.moved() == moved {

@@ -61,7 +61,8 @@ func New(report *survey.Report, moves, finished []move.Status) *Map {
 		a := &Address{Address: surveyed}
 		a.Holdup, a.Refused = holdupOf(surveyed)
 		a.group = &group{members: []*Address{a}}
-		byName[surveyed.Address], m.Addresses = a, append(m.Addresses, a)
+		byName[surveyed.Address] = a
+		m.Addresses = append(m.Addresses, a)
 	}
 	for _, a := range report.Addresses {
 		add(a)
@@ -73,7 +74,9 @@ func New(report *survey.Report, moves, finished []move.Status) *Map {
 		byName[s.Address].Move = &s
 	}
 	m.arrange(byName)
-	m.Surveyed, m.Moves, m.Hops = len(m.Addresses), sumMoves(m.Addresses), sumHops(m.Addresses)
+	m.Surveyed = len(m.Addresses)
+	m.Moves = sumMoves(m.Addresses)
+	m.Hops = sumHops(m.Addresses)
 	return m
 }
 

@@ -36,7 +36,8 @@ type Hop struct {
 }
 
 func sumMoves(addresses []*Address) []*Move {
-	all, byHops := []*Move{}, map[[2]string]*Move{}
+	all := []*Move{}
+	byHops := map[[2]string]*Move{}
 	for _, a := range addresses {
 		if a.Move == nil {
 			continue

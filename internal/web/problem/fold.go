@@ -18,7 +18,8 @@ func isOutage(p admin.Problem) bool {
 
 // foldOutages makes one problem of a hop that is down, and of the moves, sources and routes that need it.
 func foldOutages(all []admin.Problem) (folded []admin.Problem) {
-	outages, consequences := map[string]admin.Problem{}, map[string][]string{}
+	outages := map[string]admin.Problem{}
+	consequences := map[string][]string{}
 	for _, p := range all {
 		if first, ok := outages[p.Name]; ok && isOutage(p) { // A later one says what becomes of clients.
 			first.Reason = p.Reason

@@ -77,11 +77,13 @@ func (w *splitWatch) look(addresses []*survey.Address, now time.Time) (all []adm
 			}
 			since[at] = began
 			if age := now.Sub(began); age >= splitAfter && !isReported {
-				all, isReported = append(all, describeSplit(at, receiving, age)), true
+				all = append(all, describeSplit(at, receiving, age))
+				isReported = true
 			}
 		}
 	}
-	w.since, w.lookedAt = since, now
+	w.since = since
+	w.lookedAt = now
 	return all
 }
 
