@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -15,83 +16,25 @@ import (
 // A drain is an object of the table. The node follows the objects and not the commands, so a restart
 // and a rollback need no code of their own.
 
-// drainPrefix precedes the name of the hop in the name of a drain's object.
-const drainPrefix = "drain/"
-
-// drainedHop is a dialled endpoint, or one target at it. It has no login, so it stands for all.
-type drainedHop struct {
-	endpoint string // scheme://host[:port]
-	target   string // empty for all targets
-}
-
-// drainedHopOf returns the endpoint and the target of a hop. ok is false if the hop is not dialled.
-func drainedHopOf(h *routetable.Hop) (_ drainedHop, ok bool) {
-	if h.Scheme != "amqp" && h.Scheme != "amqps" {
-		return drainedHop{}, false
-	}
-	authority, _ := cutName(h.Text)
-	authority = authority[len(h.Scheme):]
-	return drainedHop{h.Scheme + "://" + authority[strings.LastIndexByte(authority, '@')+1:], h.Name}, true
-}
-
-// parseDrainedHop is drainedHopOf for an address as a route has it.
-func parseDrainedHop(address string) (_ drainedHop, ok bool) {
-	h, err := routetable.ParseHop(address)
-	if err != nil {
-		return drainedHop{}, false
-	}
-	return drainedHopOf(h)
-}
-
-func (h drainedHop) String() string {
-	if h.target == "" {
-		return h.endpoint
-	}
-	return h.endpoint + "/" + h.target
-}
-
-// covers reports whether draining h drains x.
-func (h drainedHop) covers(x drainedHop) bool {
-	return h.endpoint == x.endpoint && (h.target == "" || h.target == x.target)
-}
-
-// drainSet is the drained hops. It is replaced, and never changed.
-type drainSet map[drainedHop]bool
-
-// drainsOf returns the drains of a table.
-func drainsOf(s *routetable.Snapshot) drainSet {
-	drains := drainSet{}
-	for name := range s.Objects() {
-		if address, ok := strings.CutPrefix(name, drainPrefix); ok {
-			if h, ok := parseDrainedHop(address); ok {
-				drains[h] = true
-			}
-		}
-	}
-	return drains
-}
-
-func (s drainSet) covers(h drainedHop) bool { return s[h] || s[drainedHop{endpoint: h.endpoint}] }
-
 // isDrained reports whether a hop's address is drained.
 func (n *Node) isDrained(address string) bool {
 	n.mu.Lock()
 	drains := n.drains
 	n.mu.Unlock()
-	h, ok := parseDrainedHop(address)
-	return ok && drains.covers(h)
+	h, ok := pick.ParseDrained(address)
+	return ok && drains.Covers(h)
 }
 
 // drainedHop returns what a queue to a peer leads to. A neighbour's queue gives the zero value.
-func (q *sendQueue) drainedHop() drainedHop {
-	h, _ := drainedHopOf(&q.peer.endpoint)
-	h.target = q.target
+func (q *sendQueue) drainedHop() pick.Drained {
+	h, _ := pick.DrainedOf(&q.peer.endpoint)
+	h.Target = q.target
 	return h
 }
 
 // noteDrains follows the drains if a change of the table affects them.
 func (n *Node) noteDrains(c routetable.Change) {
-	if slices.ContainsFunc(c.Objects, func(o routetable.ObjectChange) bool { return strings.HasPrefix(o.Name, drainPrefix) }) {
+	if slices.ContainsFunc(c.Objects, func(o routetable.ObjectChange) bool { return strings.HasPrefix(o.Name, pick.DrainPrefix) }) {
 		n.followDrains()
 	}
 }
@@ -101,7 +44,7 @@ func (n *Node) noteDrains(c routetable.Change) {
 func (n *Node) followDrains() {
 	var undrained []*sendQueue
 	n.mu.Lock()
-	n.drains = drainsOf(n.table.Snapshot())
+	n.drains = pick.DrainsOf(n.table.Snapshot())
 	for q := range n.queues {
 		if n.markDrained(q) {
 			undrained = append(undrained, q)
@@ -118,7 +61,7 @@ func (n *Node) followDrains() {
 
 // markDrained updates q.drain, and reports whether a drain has ended. The caller holds Node.mu.
 func (n *Node) markDrained(q *sendQueue) (ended bool) {
-	if len(n.drains) == 0 || !n.drains.covers(q.drainedHop()) {
+	if len(n.drains) == 0 || !n.drains.Covers(q.drainedHop()) {
 		return q.drain.Swap(0) != 0
 	}
 	if q.drain.Load() == 0 {

@@ -7,12 +7,13 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // drainState describes a drain for operators.
 type drainState struct {
-	hop      drainedHop
+	hop      pick.Drained
 	held     int // copies that wait for the end of the drain
 	inFlight int // copies from before the drain that have no outcome yet, and passed links that have not moved yet
 }
@@ -31,9 +32,9 @@ func (n *Node) drainStates() (all []drainState) {
 	n.mu.Unlock()
 	queues = slices.DeleteFunc(queues, func(q *sendQueue) bool { return !q.isDrained() })
 	for h := range drains {
-		s := drainState{hop: h, inFlight: n.links.CountLinks(drainSet{h: true}.coversTarget)}
+		s := drainState{hop: h, inFlight: n.links.CountLinks(pick.Drains{h: true}.CoversTarget)}
 		for _, q := range queues {
-			if h.covers(q.drainedHop()) {
+			if h.Covers(q.drainedHop()) {
 				held, inFlight := q.countDrained()
 				s.held, s.inFlight = s.held+held, s.inFlight+inFlight
 			}
@@ -50,7 +51,7 @@ func (n *Node) withDrains(hops []HopState) []HopState {
 	for _, d := range n.drainStates() {
 		listed := false
 		for i := range hops {
-			if h, _ := parseDrainedHop(hops[i].Hop); h == d.hop {
+			if h, _ := pick.ParseDrained(hops[i].Hop); h == d.hop {
 				hops[i].State, listed = d.state(), true
 			}
 		}
@@ -122,7 +123,7 @@ func (e drainEntity) List() []Entity {
 func (e drainEntity) ListLocal() (list []Entity) {
 	for _, d := range e.n.drainStates() {
 		list = append(list, Entity{
-			"name": d.hop.String(), "identity": drainPrefix + d.hop.String(),
+			"name": d.hop.String(), "identity": pick.DrainPrefix + d.hop.String(),
 			"state": d.state(), "inFlight": uint64(max(d.inFlight, 0)), "held": uint64(d.held),
 		})
 	}
@@ -141,7 +142,7 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 	if err != nil {
 		return nil, err
 	}
-	command := admin.SetObject{Name: drainPrefix + hop.String(), Words: strings.ToLower(operation) + " " + quoteWord(hop.String())}
+	command := admin.SetObject{Name: pick.DrainPrefix + hop.String(), Words: strings.ToLower(operation) + " " + quoteWord(hop.String())}
 	if operation == "DRAIN" {
 		command.Text = "drained"
 	}
@@ -163,7 +164,7 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 }
 
 // dryRun answers as the dry run of an edit does, and adds hop and changed.
-func (e drainEntity) dryRun(caller admin.Caller, command admin.SetObject, hop drainedHop) (map[string]any, error) {
+func (e drainEntity) dryRun(caller admin.Caller, command admin.SetObject, hop pick.Drained) (map[string]any, error) {
 	body, err := admin.DryRun(e.n.core, caller, command)
 	if err != nil {
 		return nil, err
@@ -178,25 +179,25 @@ func (e drainEntity) dryRun(caller admin.Caller, command admin.SetObject, hop dr
 
 // previewDrains is the node's admin.DrainPreview.
 func previewDrains(s *routetable.Snapshot) func(address string) bool {
-	drains := drainsOf(s)
+	drains := pick.DrainsOf(s)
 	return func(address string) bool {
 		if len(drains) == 0 {
 			return false
 		}
-		h, ok := parseDrainedHop(address)
-		return ok && drains.covers(h)
+		h, ok := pick.ParseDrained(address)
+		return ok && drains.Covers(h)
 	}
 }
 
 // readDrainedHop reads the hop that an operator names.
-func readDrainedHop(address string) (drainedHop, error) {
+func readDrainedHop(address string) (pick.Drained, error) {
 	const hint = "give a broker or a router as amqp://HOST:PORT, or one target at it as amqp://HOST:PORT/NAME"
 	shown := routetable.MaskUserinfo(address)
 	h, err := routetable.ParseHop(address)
 	if err != nil {
-		return drainedHop{}, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not an address: %s", shown, hint)
+		return pick.Drained{}, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not an address: %s", shown, hint)
 	}
-	hop, ok := drainedHopOf(h)
+	hop, ok := pick.DrainedOf(h)
 	if !ok {
 		return hop, admin.Refuse(admin.StatusBadRequest, "hop %.200q is not dialled, so it cannot be drained: %s", shown, hint)
 	}
@@ -217,7 +218,7 @@ func firstCapture(address string) int {
 }
 
 // warnOfDrain says where a drain, or its end, will not do what the operator is likely to expect.
-func (n *Node) warnOfDrain(hop drainedHop, drained bool) (warnings []string) {
+func (n *Node) warnOfDrain(hop pick.Drained, drained bool) (warnings []string) {
 	if drained {
 		if !mayLeadTo(n.table.Snapshot(), hop) {
 			warnings = append(warnings, "no route leads to "+hop.String()+": compare it with the addresses in routectl list")
@@ -225,7 +226,7 @@ func (n *Node) warnOfDrain(hop drainedHop, drained bool) (warnings []string) {
 		return warnings
 	}
 	for _, d := range n.drainStates() {
-		if d.hop != hop && (d.hop.covers(hop) || hop.covers(d.hop)) {
+		if d.hop != hop && (d.hop.Covers(hop) || hop.Covers(d.hop)) {
 			warnings = append(warnings, d.hop.String()+" is still drained")
 		}
 	}
@@ -233,14 +234,14 @@ func (n *Node) warnOfDrain(hop drainedHop, drained bool) (warnings []string) {
 }
 
 // mayLeadTo reports whether a route's address is the hop, or may become it by its captures.
-func mayLeadTo(s *routetable.Snapshot, hop drainedHop) bool {
+func mayLeadTo(s *routetable.Snapshot, hop pick.Drained) bool {
 	for r := range s.Routes() {
 		fixed, captures := r.Address, false
 		if i := firstCapture(fixed); i >= 0 {
 			fixed, captures = fixed[:i], true
 		}
-		to, ok := parseDrainedHop(fixed)
-		if r.DynamicHost || ok && (hop.covers(to) || captures && hop.endpoint == to.endpoint && strings.HasPrefix(hop.target, to.target)) {
+		to, ok := pick.ParseDrained(fixed)
+		if r.DynamicHost || ok && (hop.Covers(to) || captures && hop.Endpoint == to.Endpoint && strings.HasPrefix(hop.Target, to.Target)) {
 			return true
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/store/spool"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -107,7 +108,7 @@ type Node struct {
 	peers     map[string]*peer
 	active    []*sendQueue            // the receivers' queues that have copies, or lately had
 	queues    map[*sendQueue]struct{} // the queues of dialled hops
-	drains    drainSet
+	drains    pick.Drains
 	watched   map[*inboundLink]struct{} // links that hold messages, or whose target has no route
 	blocked   map[*inboundLink]struct{} // links without credit for lack of capacity
 	listeners []*amqp.Listener

@@ -29,10 +29,6 @@ func (x linkNode) Broker(hop *routetable.Hop) linkroute.Broker {
 	}
 }
 
-func (linkNode) Drains(table *routetable.Snapshot) func(*routetable.Hop, string) bool {
-	return drainsOf(table).coversTarget
-}
-
 func (x linkNode) Counter(route *routetable.Route) linkroute.Counter {
 	return passedRoute{x.n.CounterOf(route)}
 }
@@ -59,15 +55,6 @@ func passedFailure(s *wire.State) *failures {
 	why, _ := cause.Read(s, cause.Other)
 	f.note(why, s, true, 1)
 	return f
-}
-
-func (s drainSet) coversTarget(hop *routetable.Hop, target string) bool {
-	if len(s) == 0 {
-		return false
-	}
-	h, _ := drainedHopOf(hop)
-	h.target = target
-	return s.covers(h)
 }
 
 // linkFollower is what the node's clock remembers of followLinks.

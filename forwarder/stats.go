@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -181,12 +182,4 @@ func (n *Node) hopStats() []HopStats {
 }
 
 // endpointText names the peer of a hop, without a password and without a target.
-func endpointText(h *routetable.Hop) string {
-	text := routetable.MaskUserinfo(h.Text)
-	if i := strings.Index(text, "://"); i >= 0 {
-		if j := strings.IndexByte(text[i+3:], '/'); j >= 0 {
-			text = text[:i+3+j]
-		}
-	}
-	return label(text)
-}
+func endpointText(h *routetable.Hop) string { return label(survey.HopName(h)) }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -52,6 +53,7 @@ func Survey(c *Core, caller Caller, q survey.Query) (*survey.Report, error) {
 		return nil, err
 	}
 	report.At = c.o.Now().UTC().Truncate(time.Millisecond)
+	report.Drained = pick.ListDrains(c.table.Snapshot())
 	report.Mask(caller.ShownText)
 	return report, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // The far end of an anonymous sender is where unclaimed links go, and gives it its credit. A
@@ -269,9 +270,9 @@ func (l *link) leadOf(v *view, address string, head []byte) lead {
 	c := l.c
 	s := l.subjectTo(address)
 	isTemporary := c.temporary[address] != nil || l.missesTemporary(&s)
-	way, _ := v.wayOf(&s, c.home.name != "")
+	way, _ := v.WayOf(s.question(c.home.name))
 	isUnderstoodAtHome := s.kind == "" || l.far.isAtFirstHome()
-	takesOwnEnd := way == toHome && isUnderstoodAtHome || way == byMessageRoutes && l.far.isSelf()
+	takesOwnEnd := way == pick.ToHome && isUnderstoodAtHome || way == pick.ByMessageRoutes && l.far.isSelf()
 	if takesOwnEnd && !isTemporary {
 		if address == "" && c.needsEntry(&l.far.destination) {
 			return lead{refusal: unauthorized("a message on an anonymous link needs an address in its to")}
@@ -282,7 +283,7 @@ func (l *link) leadOf(v *view, address string, head []byte) lead {
 	if err != nil {
 		return lead{refusal: err}
 	}
-	if way == byMessageRoutes && ch.all[0].isSelf() {
+	if way == pick.ByMessageRoutes && ch.all[0].isSelf() {
 		ch.all[0].address = "" // One anonymous link serves all addresses.
 	}
 	ch.addKindOf(head)
@@ -349,8 +350,8 @@ func (c *Client) ClaimsMessage(head []byte, isWhole bool) bool {
 			c.claims = map[string]bool{}
 		}
 		s := c.Naming().subjectFor(string(address), true)
-		way, _ := c.view.wayOf(&s, false)
-		isClaimed = way != byMessageRoutes || c.r.temporaries.find(&s) != nil
+		way, _ := c.view.WayOf(s.question(""))
+		isClaimed = way != pick.ByMessageRoutes || c.r.temporaries.find(&s) != nil
 		c.claims[string(address)] = isClaimed
 	}
 	return isClaimed

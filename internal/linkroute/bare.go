@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -20,23 +19,12 @@ var errUnreachable = errors.New("cannot be reached")
 // DialHome opens a socket to a broker of a home. key stands for the container id in a group that is
 // balanced by hash. The hop counts the socket among its connections until ctx ends.
 func (r *Router) DialHome(ctx context.Context, home, key string) (_ net.Conn, hop string, err error) {
-	v := r.view()
-	g, _ := v.LookupLink(home, false)
+	lead := r.view().LeadHome(home, "")
 	err = fmt.Errorf("the home %q has no link route, or only drained ones: add one with routectl add %[1]s amqp://BROKER --mode link", home)
-	var ch choice
-	var members []routetable.Match
-	for _, m := range g.Matches {
-		if m.Hop != nil && !v.isDrained(m.Hop, "") {
-			ch.all = append(ch.all, destination{broker: r.Node.Broker(m.Hop)})
-			members = append(members, m)
-		}
-	}
-	if len(members) > 1 && !pick.All(&g) {
-		ch.rule = pick.New(&g, members, r.Node.Counter(members[0].Route).Cursor())
-	}
+	ch := r.choiceAmong(&lead, r.cursorOf, nil)
 	for _, d := range r.order(ch, key) {
 		var nc net.Conn
-		nc, err = r.dialSocket(ctx, &d.broker, len(members) > 1)
+		nc, err = r.dialSocket(ctx, &d.broker, len(ch.all) > 1)
 		if err == nil {
 			r.Survey.NoteOtherProtocol(d.broker.Name, time.Now())
 			return nc, d.broker.Name, nil

@@ -67,42 +67,16 @@ func (n Naming) subjectOf(a *wire.Attach) (s subject) {
 func (s *subject) isAnonymous() bool { return s.isSender && s.address == "" && !s.isDynamic }
 
 // isManagement reports whether the link talks to the broker itself and not to a queue.
-func (s *subject) isManagement() bool {
-	return s.address == cbsAddress || s.address == "$management" || s.address == "/management"
-}
+func (s *subject) isManagement() bool { return pick.IsManagement(s.address) }
 
 const cbsAddress = "$cbs"
 
-// way says which kind of route a link takes.
-type way uint8
-
-const (
-	byMessageRoutes        way = iota
-	byRenamedMessageRoutes     // those of its name without the prefix
-	byLinkRoute
-	toHome
-)
-
-// wayOf returns how the table routes a link. The group is that of byLinkRoute.
-func (v *view) wayOf(s *subject, hasHome bool) (way, routetable.Group) {
-	unclaimed := byMessageRoutes
-	if hasHome {
-		unclaimed = toHome
+// question returns what the table is asked, given the home of the client's listener.
+func (s *subject) question(home string) pick.Link {
+	if s.isDynamic {
+		return pick.Link{Home: home, IsSender: s.isSender}
 	}
-	isReserved := s.isOurs || s.address == "$management" || strings.HasPrefix(s.address, "$reply/")
-	if s.address == "" || s.isDynamic || isReserved && !hasHome {
-		return unclaimed, routetable.Group{}
-	}
-	switch g, claim, matched := v.lookup(s); {
-	case s.isManagement() && hasHome && g.Pattern != s.address: // No wildcard means these.
-	case claim == routetable.ClaimLink, claim == routetable.ClaimFallback && !hasHome:
-		return byLinkRoute, g
-	case claim == routetable.ClaimMessages && matched != s.address:
-		return byRenamedMessageRoutes, routetable.Group{}
-	case claim == routetable.ClaimMessages:
-		return byMessageRoutes, routetable.Group{}
-	}
-	return unclaimed, routetable.Group{}
+	return pick.Link{Address: s.address, Name: s.name, Home: home, IsSender: s.isSender, IsOurs: s.isOurs}
 }
 
 // choiceFor returns where a table leads a link of the client, given the destinations of its home.
@@ -120,55 +94,75 @@ func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 
 // routedChoiceFor is choiceFor for an address that is not temporary.
 func (c *Client) routedChoiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
-	switch way, g := v.wayOf(s, h.name != ""); {
-	case way == byLinkRoute:
-		return c.choiceOf(v, &g, s)
-	case way == byMessageRoutes:
+	lead := v.Lead(s.question(h.name))
+	switch {
+	case lead.Way == pick.ByLinkRoute:
+		return c.choiceOf(&lead, s)
+	case lead.Way == pick.ByMessageRoutes:
 		return choice{all: []destination{self(s.address)}}, nil
-	case way == byRenamedMessageRoutes:
+	case lead.Way == pick.ByRenamedMessageRoutes:
 		return choice{all: []destination{self(s.name)}}, nil
 	case h.problem != nil:
 		return choice{}, h.problem
 	}
 	var ch choice
 	var problem *wire.Error
-	for i, d := range h.order {
+	for i, d := range h.order { // The client has its own order of the home's brokers, perhaps by an earlier table.
+		if v.Drains.CoversTarget(d.broker.Hop, s.name) {
+			continue
+		}
 		d.address, d.kind, d.tier = s.name, s.kind, i
-		problem = c.checkUsable(v, &d, s)
+		problem = c.checkRights(&d, s)
 		if problem == nil {
 			ch.all = append(ch.all, d)
 		}
 	}
+	if len(ch.all) == 0 {
+		return ch, cmp.Or(problem, errDrained())
+	}
+	return ch, nil
+}
+
+// choiceOf returns the places of a lead that the client may take. For a home, s is nil.
+func (c *Client) choiceOf(lead *pick.Lead, s *subject) (ch choice, problem *wire.Error) {
+	switch {
+	case len(lead.Places) > 0:
+	case lead.IsDrained:
+		return ch, errDrained()
+	default:
+		return ch, newError(wire.CondNotFound, "the link route of this address leads nowhere: %s", lead.Problem)
+	}
+	ch = c.r.choiceAmong(lead, c.r.cursorOf, func(d *destination) bool {
+		if s != nil {
+			d.kind = s.kind
+		}
+		problem = c.checkRights(d, s)
+		return problem == nil
+	})
 	if len(ch.all) == 0 {
 		return ch, problem
 	}
 	return ch, nil
 }
 
-// choiceOf returns the routes of a group that a link may take now. For a home, s is nil.
-func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject) (ch choice, problem *wire.Error) {
-	isHome := s == nil
+func errDrained() *wire.Error {
+	return newError(wire.CondDetachForced, "the broker is drained, and no other link route leads on")
+}
+
+// choiceAmong returns a destination for each place of a lead. admit may be nil; it may complete a
+// destination, and reports whether that can be used.
+func (r *Router) choiceAmong(lead *pick.Lead, cursorOf func(*routetable.Route) *pick.Cursor, admit func(*destination) bool) (ch choice) {
 	var members []routetable.Match
-	for _, m := range g.Matches {
-		if m.Hop == nil {
-			problem = newError(wire.CondNotFound, "the link route of this address leads nowhere: %s", m.Problem)
-			continue
-		}
-		d := destination{broker: c.r.Node.Broker(m.Hop), route: m.Route, isHome: isHome}
-		d.key = d.broker.Key
-		if !isHome {
-			d.address, d.kind = cmp.Or(m.Hop.Name, s.name), s.kind
-		}
-		problem = c.checkUsable(v, &d, s)
-		if problem == nil {
-			ch.all, members = append(ch.all, d), append(members, m)
+	for _, p := range lead.Places {
+		d := destination{broker: r.Node.Broker(p.Hop), route: p.Route, isHome: lead.Way == pick.ToHome}
+		d.place = place{key: d.broker.Key, address: p.Address}
+		if admit == nil || admit(&d) {
+			ch.all = append(ch.all, d)
+			members = append(members, p.Match)
 		}
 	}
-	if len(members) == 0 {
-		return ch, problem
-	}
-	if len(members) > 1 && !pick.All(g) {
-		ch.rule = pick.New(g, members, c.r.Node.Counter(members[0].Route).Cursor())
+	if len(members) > 1 && !pick.All(&lead.Group) {
+		ch.rule = pick.New(&lead.Group, members, cursorOf(members[0].Route))
 		for i := 1; i < len(members); i++ {
 			ch.all[i].tier = i
 			if ch.rule.SameTier(i-1, i) {
@@ -176,16 +170,12 @@ func (c *Client) choiceOf(v *view, g *routetable.Group, s *subject) (ch choice, 
 			}
 		}
 	}
-	return ch, nil
+	return ch
 }
 
-// checkUsable returns an error if a destination is drained, or closed to the client. For a home, s
-// is nil.
-func (c *Client) checkUsable(v *view, d *destination, s *subject) *wire.Error {
-	if v.isDrained(d.broker.Hop, d.address) {
-		return newError(wire.CondDetachForced, "the broker is drained, and no other link route leads on")
-	}
-	return c.checkRights(d, s)
+// cursorOf returns the rotation of the group that begins with a route.
+func (r *Router) cursorOf(route *routetable.Route) *pick.Cursor {
+	return r.Node.Counter(route).Cursor()
 }
 
 // order returns the destinations in the order in which they are tried. It advances the group's
@@ -263,12 +253,12 @@ func (c *Client) homeIn(v *view, choose func(choice) []destination) home {
 	if h.name == "" {
 		return h
 	}
-	g, claim := v.LookupLink(h.name, false)
-	if claim != routetable.ClaimLink && claim != routetable.ClaimFallback {
+	lead := v.LeadHome(h.name, "")
+	if len(lead.Group.Matches) == 0 {
 		h.problem = newError(wire.CondNotFound, "the home of this listener, %q, has no link route: add one with routectl add NAME amqp://BROKER --mode link", h.name)
 		return h
 	}
-	ch, problem := c.choiceOf(v, &g, nil)
+	ch, problem := c.choiceOf(&lead, nil)
 	h.isByContainer = ch.rule.ByKey()
 	h.problem = problem
 	if problem != nil {

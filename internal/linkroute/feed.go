@@ -156,12 +156,7 @@ func (far *farEnd) kindOf(s *subject, shown survey.Kind) survey.Kind {
 	if s.kind != "" || far.route == nil {
 		return survey.Kind(s.kind)
 	}
-	for name := range strings.SplitSeq(far.route.Capabilities, ",") {
-		if k := survey.KindOfCapability(name); k != survey.Unknown {
-			return k
-		}
-	}
-	return survey.Unknown
+	return survey.KindOfCapabilities(far.route.Capabilities)
 }
 
 func (l *link) leaveUsages(which func(*usage) bool) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -57,8 +58,8 @@ func (v *view) claims(n Naming, a *wire.Attach) bool {
 		return n.Home != "" || v.HasLinkRoutes()
 	}
 	s := n.subjectOf(a)
-	way, _ := v.wayOf(&s, n.Home != "")
-	return way != byMessageRoutes
+	way, _ := v.WayOf(s.question(n.Home))
+	return way != pick.ByMessageRoutes
 }
 
 // Claims reports whether a link is passed that a client asks for. It needs no lock.
@@ -68,8 +69,8 @@ func (r *Router) Claims(n Naming, a *wire.Attach) bool {
 
 // ClaimsSender reports whether a table passes a sender's link to an address. It needs no lock.
 func (*Router) ClaimsSender(table *routetable.Snapshot, n Naming, address string) bool {
-	way, _ := (&view{Snapshot: table}).wayOf(new(n.subjectFor(address, true)), n.Home != "")
-	return way != byMessageRoutes
+	way, _ := pick.Links{Snapshot: table}.WayOf(new(n.subjectFor(address, true)).question(n.Home))
+	return way != pick.ByMessageRoutes
 }
 
 // Pass takes a new link, whose attach has had no answer.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // ActiveMQ Classic and Solace announce a prefix for queues and one for topics, which JMS clients put
@@ -93,28 +92,6 @@ func (n Naming) subjectFor(address string, isSender bool) subject {
 	s := subject{address: address, isSender: isSender}
 	s.name, s.kind = n.told.cut(address)
 	return s
-}
-
-// lookup returns the routes that claim a link, and the address that they have matched. Patterns that
-// spell the link's prefix come first.
-func (v *view) lookup(s *subject) (_ routetable.Group, _ routetable.Claim, matched string) {
-	if s.name == s.address {
-		g, claim := v.LookupLink(s.address, s.isSender)
-		return g, claim, s.address
-	}
-	spelled, spelledClaim := v.LookupLinkAmong(s.address, s.isSender, s.isSpelledBy)
-	g, claim := v.LookupLink(s.name, s.isSender)
-	isFallbackOnly := spelledClaim == routetable.ClaimFallback && (claim == routetable.ClaimLink || claim == routetable.ClaimMessages)
-	if spelledClaim != routetable.ClaimNone && !isFallbackOnly {
-		return spelled, spelledClaim, s.address
-	}
-	return g, claim, s.name
-}
-
-// isSpelledBy reports whether a pattern spells the prefix of the address.
-func (s *subject) isSpelledBy(pattern string) bool {
-	prefix := strings.TrimSuffix(s.address, s.name)
-	return strings.HasPrefix(pattern, prefix) || strings.HasSuffix(prefix, "://") && strings.Contains(pattern, "://")
 }
 
 // isAtFirstHome reports whether a far end is at a home that reads addresses as the client was told.

@@ -1,7 +1,6 @@
 package linkroute
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,7 +22,7 @@ type Preview struct {
 // links that are attached. The caller holds no lock.
 func (r *Router) Preview(edit admin.LinkEdit) Preview {
 	p := &preview{
-		r: r, before: r.viewOf(edit.Before), after: r.viewOf(edit.After),
+		r: r, before: viewOf(edit.Before), after: viewOf(edit.After),
 		ofClients: map[string]bool{}, probable: map[string]Broker{}, probed: map[string]survey.Uses{},
 	}
 	r.eachClient(func(c *Client) {
@@ -40,7 +39,7 @@ func (r *Router) Preview(edit admin.LinkEdit) Preview {
 
 // ClaimsOf returns a function that is Claims for another table.
 func (r *Router) ClaimsOf(table *routetable.Snapshot) func(Naming, *wire.Attach) bool {
-	return r.viewOf(table).claims
+	return viewOf(table).claims
 }
 
 // preview is a survey.Edit.
@@ -55,29 +54,27 @@ type preview struct {
 	probed   map[string]survey.Uses // by name: what they lack
 }
 
-// MoveOf is choiceFor without a client, so it knows nothing of rights.
+// MoveOf knows nothing of a client's rights.
 func (p *preview) MoveOf(w survey.Way, isSender bool, hop string) survey.Move {
-	s := &subject{address: w.Address, name: w.Name, isSender: isSender}
+	l := w.Link(isSender)
 	from := placement{destination: destination{place: place{address: w.Name}, broker: Broker{Name: hop}}}
-	if all := p.destinationsOf(p.before, s, w.Home); len(all) > 0 {
+	if all := p.destinationsOf(p.before, l); len(all) > 0 {
 		from = placeAt(all, max(0, slices.IndexFunc(all, func(d destination) bool { return d.broker.Name == hop })))
 	}
-	to, all := from.destination, p.destinationsOf(p.after, s, w.Home)
+	to, all := from.destination, p.destinationsOf(p.after, l)
 	if _, stays := from.within(all); !stays && len(all) > 0 {
 		to = all[0]
 	}
 	return survey.Move{
 		From: from.surveyed(), To: to.surveyed(),
-		StandbyBefore: p.standbyOf(p.before, s), StandbyAfter: p.standbyOf(p.after, s),
+		StandbyBefore: standbyOf(p.before, l), StandbyAfter: standbyOf(p.after, l),
 	}
 }
 
-// standbyOf returns the place of the first standby route that is not drained, or the zero value.
-func (p *preview) standbyOf(v *view, s *subject) survey.Place {
-	for _, m := range v.lookupStandby(s).Matches {
-		if address := cmp.Or(m.Hop.Name, s.name); !v.isDrained(m.Hop, address) {
-			return survey.Place{Hop: p.r.Node.Broker(m.Hop).Name, Address: address}
-		}
+// standbyOf returns the place of the first standby route, or the zero value.
+func standbyOf(v *view, l pick.Link) survey.Place {
+	if places := v.LeadStandby(l).Places; len(places) > 0 {
+		return survey.PlaceOf(places[0])
 	}
 	return survey.Place{}
 }
@@ -86,39 +83,17 @@ func (d *destination) surveyed() survey.Place {
 	return survey.Place{Hop: d.broker.Name, Address: d.address}
 }
 
-// destinationsOf returns where a table leads the links of any client that has a home, or none.
-func (p *preview) destinationsOf(v *view, s *subject, home string) (all []destination) {
-	way, g := v.wayOf(s, home != "")
-	switch way {
-	case byMessageRoutes, byRenamedMessageRoutes:
-		return []destination{self(s.name)}
-	case toHome:
-		g, _ = v.LookupLink(home, false)
+// destinationsOf returns where a table leads the link of any client.
+func (p *preview) destinationsOf(v *view, l pick.Link) []destination {
+	lead := v.Lead(l)
+	if lead.Way == pick.ByMessageRoutes || lead.Way == pick.ByRenamedMessageRoutes {
+		return []destination{self(l.Name)}
 	}
-	var members []routetable.Match
-	for _, m := range g.Matches {
-		if m.Hop == nil {
-			continue
-		}
-		d := destination{broker: p.r.Node.Broker(m.Hop)}
-		d.key, d.address = d.broker.Key, s.name
-		if way != toHome {
-			d.address = cmp.Or(m.Hop.Name, s.name)
-		}
-		if !m.Route.DynamicHost { // Clients would choose whom an edit connects to.
+	// A route of a dry run must get no counters.
+	all := p.r.choiceAmong(&lead, func(*routetable.Route) *pick.Cursor { return new(pick.Cursor) }, nil).all
+	for _, d := range all {
+		if !d.route.DynamicHost { // Clients would choose whom an edit connects to.
 			p.probable[d.broker.Name] = d.broker
-		}
-		if !v.isDrained(m.Hop, d.address) {
-			all, members = append(all, d), append(members, m)
-		}
-	}
-	if len(members) > 1 && !pick.All(&g) {
-		rule := pick.New(&g, members, new(pick.Cursor))
-		for i := 1; i < len(all); i++ {
-			all[i].tier = i
-			if rule.SameTier(i-1, i) {
-				all[i].tier = all[i-1].tier
-			}
 		}
 	}
 	return all
@@ -167,7 +142,7 @@ func (r *Router) warnOfUnmatched(patterns []string, report *survey.Report) (warn
 	}
 	r.mu.Unlock()
 	patterns = slices.DeleteFunc(slices.Compact(slices.Clone(patterns)), func(pattern string) bool {
-		return names[pattern] || report.HasExchangeOf(pattern) || (&subject{address: pattern}).isManagement()
+		return names[pattern] || report.HasExchangeOf(pattern) || pick.IsManagement(pattern)
 	})
 	for _, pattern := range patterns[:min(len(patterns), maxSearches)] {
 		if len(warnings) == maxUnmatched || matchesAny(pattern, names) {

@@ -23,9 +23,6 @@ type Node interface {
 	// Broker returns how a hop is dialled.
 	Broker(*routetable.Hop) Broker
 
-	// Drains returns a function that reports whether a table has drained a target at a hop.
-	Drains(*routetable.Snapshot) func(hop *routetable.Hop, target string) bool
-
 	Counter(*routetable.Route) Counter
 	HopCounter(name string) HopCounter
 }
@@ -130,19 +127,16 @@ func (r *Router) eachLink(f func(*link)) {
 }
 
 // view is a revision of the table. Receivers' routes change the table too, but claim no link.
-type view struct {
-	*routetable.Snapshot
-	isDrained func(hop *routetable.Hop, target string) bool
-}
+type view struct{ pick.Links }
 
-func (r *Router) viewOf(s *routetable.Snapshot) *view { return &view{s, r.Node.Drains(s)} }
+func viewOf(s *routetable.Snapshot) *view { return &view{pick.LinksOf(s)} }
 
 // view returns the current revision. It is the same pointer until the next one, but for a race.
 func (r *Router) view() *view {
 	s := r.Table.Snapshot()
 	v := r.latest.Load()
 	if v == nil || v.Revision() != s.Revision() {
-		v = r.viewOf(s)
+		v = viewOf(s)
 		r.latest.Store(v)
 	}
 	return v

@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -68,16 +69,6 @@ func (k *idleClock) read(now time.Time, isRunning bool) time.Duration {
 	return k.total
 }
 
-// lookupStandby returns the standby routes of a link. Patterns that spell its prefix come first.
-func (v *view) lookupStandby(s *subject) routetable.Group {
-	if s.name != s.address {
-		if g := v.LookupStandby(s.address, s.isSpelledBy); len(g.Matches) > 0 {
-			return g
-		}
-	}
-	return v.LookupStandby(s.name, nil)
-}
-
 // mayStandBy reports whether the link has an address that means something at another broker.
 func (l *link) mayStandBy() bool {
 	return l.address != "" && !l.isOurs && !l.belongsToConnection() && !l.namesTemporary()
@@ -98,12 +89,7 @@ func kindOfRoute(route *routetable.Route) kind {
 	if route == nil {
 		return ""
 	}
-	for name := range strings.SplitSeq(route.Capabilities, ",") {
-		if k := kindIn([]wire.Symbol{wire.Symbol(name)}); k != "" {
-			return k
-		}
-	}
-	return ""
+	return kindIn([]wire.Symbol{wire.Symbol(survey.KindOfCapabilities(route.Capabilities))})
 }
 
 // isStandby reports whether the far end is its link's standby.
@@ -201,15 +187,15 @@ func (l *link) followStandby() {
 // placeStandby follows the standby routes.
 func (l *link) placeStandby() {
 	c := l.c
-	var g routetable.Group
+	var lead pick.Lead
 	if c.view.HasStandbyRoutes() && l.mayStandBy() {
-		g = c.view.lookupStandby(&l.subject)
+		lead = c.view.LeadStandby(l.question(c.home.name))
 	}
-	if len(g.Matches) == 0 {
+	if len(lead.Group.Matches) == 0 {
 		l.dropStandby()
 		return
 	}
-	ch, refusal := c.choiceOf(c.view, &g, &l.subject)
+	ch, refusal := c.choiceOf(&lead, &l.subject)
 	x := l.standby
 	if x != nil && x.far != nil && indexOf(ch.all, x.far.place) >= 0 {
 		if x.isRetryDue() {
@@ -218,7 +204,7 @@ func (l *link) placeStandby() {
 		return
 	}
 	l.dropStandby()
-	x = &standby{link: l, isSubscription: l.subscribesBy(g.Matches[0].Route)}
+	x = &standby{link: l, isSubscription: l.subscribesBy(lead.Group.Matches[0].Route)}
 	l.standby = x
 	switch {
 	case refusal != nil:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -97,7 +98,7 @@ func (c *Client) choiceAt(t *temporary, v *view, h *home, s *subject) (choice, *
 	refusal := c.checkRights(&d, s)
 
 	// A message route may lead to the same broker, with a login that a passed link would not have.
-	_, claim, _ := v.lookup(s)
+	_, claim, _ := v.ClaimOf(s.question(h.name))
 	lacksLogin := d.broker.ClientLogin && !c.login.isBrokers && claim == routetable.ClaimMessages
 	endsAtRouter := len(routed.all) > 0 && routed.all[0].isSelf()
 	switch {
@@ -149,7 +150,8 @@ func (r *Router) StrayTemporaries() map[string]string {
 // isAway reports whether a table may lead a sender anywhere but to a temporary node. That includes
 // a home of several brokers, since each client has its own among them.
 func (r *Router) isAway(v *view, address string, t *temporary) bool {
-	if way, _ := v.wayOf(new(Naming{}.subjectFor(address, true)), true); way != toHome {
+	const anyHome = "home" // Only its presence counts.
+	if way, _ := v.WayOf(pick.Link{Address: address, Name: address, Home: anyHome, IsSender: true}); way != pick.ToHome {
 		return true
 	}
 	home, _ := v.LookupLink(t.home, false)

@@ -169,16 +169,5 @@ func linkRoutesOf(table *routetable.Snapshot, pattern string) (routes []*routeta
 
 // placeOf returns where a hop leads a link to name, in the survey's spelling.
 func placeOf(hop *routetable.Hop, name string) survey.Place {
-	return survey.Place{Hop: withoutPath(routetable.MaskUserinfo(hop.Text)), Address: cmp.Or(hop.Name, name)}
-}
-
-// withoutPath returns the scheme and the authority of a URL.
-func withoutPath(url string) string {
-	scheme, rest, hasScheme := strings.Cut(url, "://")
-	if !hasScheme {
-		authority, _, _ := strings.Cut(url, "/")
-		return authority
-	}
-	authority, _, _ := strings.Cut(rest, "/")
-	return scheme + "://" + authority
+	return survey.Place{Hop: survey.HopName(hop), Address: cmp.Or(hop.Name, name)}
 }

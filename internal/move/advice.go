@@ -78,7 +78,7 @@ func (r *Run) CommandsToGoBack(flags ...string) (commands []string) {
 	}
 	isUntouched := func(a *Address) bool { return a.From == a.To }
 	for _, url := range slices.Sorted(maps.Keys(patterns)) {
-		if len(patterns) == 1 && url == withoutPath(url) && !slices.ContainsFunc(r.Addresses, isUntouched) {
+		if len(patterns) == 1 && url == survey.WithoutPath(url) && !slices.ContainsFunc(r.Addresses, isUntouched) {
 			patterns[url] = r.request.Patterns
 		}
 		commands = append(commands, moveCommand(patterns[url], url, flags...))
@@ -88,7 +88,7 @@ func (r *Run) CommandsToGoBack(flags ...string) (commands []string) {
 
 // listCreated returns what a broker may have made for an address's standbys.
 func listCreated(a *Address, seen *survey.Address) (created []string) {
-	hasLinks := endAt(seen.Senders, a.From.Hop).Links+endAt(seen.Receivers, a.From.Hop).Links > 0
+	hasLinks := survey.EndAt(seen.Senders, a.From.Hop).Links+survey.EndAt(seen.Receivers, a.From.Hop).Links > 0
 	if hasLinks && a.HoldsMessages() {
 		created = append(created, fmt.Sprintf("the %s %s", a.Kind, describePlace(a.To)))
 	}

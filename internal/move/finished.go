@@ -3,10 +3,11 @@ package move
 import (
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Finished returns a status for each route that a finished move has left. It has no kind and no backlog.
+// Finished returns a status for each route that a finished move has left. It has no backlog.
 func Finished(table *routetable.Snapshot) (all []Status) {
 	for r := range table.Routes() {
 		from, isNote := strings.CutPrefix(r.Note, finishedPrefix)
@@ -14,10 +15,18 @@ func Finished(table *routetable.Snapshot) (all []Status) {
 			continue
 		}
 		name, isLiteral := routetable.LiteralOf(strings.TrimSuffix(r.Pattern, anyKey))
-		hop, err := routetable.ParseHop(withoutPath(r.Address))
+		hop, err := routetable.ParseHop(survey.WithoutPath(r.Address))
 		if isLiteral && err == nil {
-			all = append(all, Status{Address: name, Step: Done, From: from, To: placeOf(hop, name).Hop})
+			all = append(all, Status{Address: name, Kind: kindOf(r), Step: Done, From: from, To: placeOf(hop, name).Hop})
 		}
 	}
 	return all
+}
+
+// kindOf returns the kind of the address that a route of a move leads. Only an exchange has no capability.
+func kindOf(r *routetable.Route) survey.Kind {
+	if r.Capabilities == "" {
+		return survey.Exchange
+	}
+	return survey.KindOfCapabilities(r.Capabilities)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -218,7 +219,7 @@ func (v *review) checkBacklog(a *Address) {
 // may have deleted an idle queue. If links are attached to a missing one, the router's own login has
 // looked in another place, such as another virtual host.
 func countOf(a *Address, seen *survey.Address, backlog survey.HopBacklog) *uint64 {
-	links := endAt(seen.Senders, a.From.Hop).Links + endAt(seen.Receivers, a.From.Hop).Links
+	links := survey.EndAt(seen.Senders, a.From.Hop).Links + survey.EndAt(seen.Receivers, a.From.Hop).Links
 	if backlog.IsMissing && links == 0 {
 		return new(uint64(0))
 	}
@@ -228,18 +229,8 @@ func countOf(a *Address, seen *survey.Address, backlog survey.HopBacklog) *uint6
 // hasReceivers reports whether the old broker has a receiver, or lately had one at work. Some
 // clients attach for each message.
 func (o observation) hasReceivers(a *Address, lately time.Duration) bool {
-	e := endAt(o.of(a.Name).Receivers, a.From.Hop)
+	e := survey.EndAt(o.of(a.Name).Receivers, a.From.Hop)
 	return e.Links > 0 || !a.hasReceiversAhead && e.LastMessage != nil && o.At.Sub(*e.LastMessage) < lately
-}
-
-// endAt returns the end at a hop, or the zero value.
-func endAt(ends []survey.End, hop string) survey.End {
-	for _, e := range ends {
-		if e.Hop == hop {
-			return e
-		}
-	}
-	return survey.End{}
 }
 
 func (v *review) checkTransactions() {
@@ -302,12 +293,8 @@ func (v *review) checkOutsiders(fresh []*Address) {
 
 // leadsAway reports whether the senders of an end have left its hop for good.
 func (v *review) leadsAway(e survey.End) bool {
-	g, claim := v.table.LookupLink(e.Way.Name, true)
-	if claim != routetable.ClaimLink && e.Way.Home != "" {
-		g, _ = v.table.LookupLink(e.Way.Home, false)
-	}
-	isThere := func(m routetable.Match) bool { return placeOf(m.Hop, "").Hop == e.Hop }
-	return e.Links == 0 && !slices.ContainsFunc(g.Matches, isThere)
+	isThere := func(p pick.Place) bool { return survey.HopName(p.Hop) == e.Hop }
+	return e.Links == 0 && !slices.ContainsFunc(v.links.Lead(e.Way.Link(true)).Places, isThere)
 }
 
 // checkNames refuses to merge queues, as a URL with a fixed name would.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -48,6 +49,7 @@ type Plan struct {
 
 	request Request
 	table   *routetable.Snapshot
+	links   pick.Links // table, with the router's drains
 	seen    observation
 	order   order
 
@@ -85,6 +87,7 @@ func NewPlan(q Request, report *survey.Report, table *routetable.Snapshot) (*Pla
 		return nil, err
 	}
 	p := &Plan{request: q, table: table, seen: observe(report)}
+	p.links = pick.Links{Snapshot: table, Drains: pick.ParseDrains(report.Drained)}
 	begun := readBegun(table)
 	names := slices.AppendSeq(slices.Collect(maps.Keys(begun)), maps.Keys(p.seen.byName))
 	slices.Sort(names)
@@ -163,17 +166,17 @@ func (p *Plan) selectBy(selector *routetable.Snapshot, a *Address) bool {
 		}
 		if a.url == "" {
 			m := g.Matches[0]
-			a.To = a.placeAt(m.Hop)
-			a.url = survey.Node{Hop: withoutPath(m.Result), Address: a.To.Address}.URL()
+			a.To = a.withoutKey(placeOf(m.Hop, a.Name))
+			withScheme := m.Hop.Scheme + "://" + strings.TrimPrefix(m.Result, m.Hop.Scheme+"://") // Hop.Text lacks the login.
+			a.url = survey.Node{Hop: survey.WithoutPath(withScheme), Address: a.To.Address}.URL()
 		}
 		return true
 	}
 	return false
 }
 
-// placeAt returns where a route's hop has the address.
-func (a *Address) placeAt(hop *routetable.Hop) survey.Place {
-	at := placeOf(hop, a.Name)
+// withoutKey returns a place of the address without an exchange's routing key.
+func (a *Address) withoutKey(at survey.Place) survey.Place {
 	if a.Kind == survey.Exchange {
 		at.Address = survey.WithoutRoutingKey(at.Address)
 	}
@@ -251,26 +254,19 @@ func (p *Plan) placesOf(a *Address, seen *survey.Address, isSender bool) (places
 
 // placeFor returns where the table leads a link of a client that has a home, or none.
 func (p *Plan) placeFor(a *Address, home string, isSender bool) (_ survey.Place, ok bool) {
-	g, claim := p.table.LookupLink(a.sampleFor(a.patterns[0]), isSender)
-	if claim == routetable.ClaimMessages {
+	name := a.sampleFor(a.patterns[0])
+	lead := p.links.Lead(pick.Link{Address: name, Name: name, Home: home, IsSender: isSender})
+	if _, claim := p.table.LookupLink(name, isSender); claim == routetable.ClaimMessages {
 		p.refuseMessageRoute(a.Name)
 	}
-	isHome := claim != routetable.ClaimLink && home != ""
-	if isHome {
-		g, _ = p.table.LookupLink(home, false)
-	}
-	if len(g.Matches) == 0 {
+	if len(lead.Places) == 0 {
 		return survey.Place{}, false
 	}
-	if len(g.Matches) > 1 {
-		p.refuse(fmt.Sprintf("the group of %q leads the address to several brokers", g.Pattern),
+	if len(lead.Places) > 1 {
+		p.refuse(fmt.Sprintf("the group of %q leads the address to several brokers", lead.Group.Pattern),
 			"give the address one link route, to the broker that has its messages", a.Name)
 	}
-	at := a.placeAt(g.Matches[0].Hop)
-	if isHome {
-		at.Address = a.Name
-	}
-	return at, true
+	return a.withoutKey(survey.PlaceOf(lead.Places[0])), true
 }
 
 func describePlace(at survey.Place) string { return fmt.Sprintf("%q at %s", at.Address, at.Hop) }
@@ -300,12 +296,8 @@ func (p *Plan) refuseUnmatched(pattern string, selector *routetable.Snapshot) {
 // addFinished adds the addresses that a finished move has led where a pattern asks, and reports
 // whether there are any. A router that has restarted since may not have seen them again.
 func (p *Plan) addFinished(selector *routetable.Snapshot) (hasAny bool) {
-	for r := range p.table.Routes() {
-		name, isLiteral := routetable.LiteralOf(r.Pattern)
-		if !isLiteral || !strings.HasPrefix(r.Note, finishedPrefix) {
-			continue
-		}
-		a := &Address{Name: name, Kind: survey.KindOfCapability(r.Capabilities), patterns: []string{r.Pattern}, stage: finished}
+	for _, s := range Finished(p.table) {
+		a := &Address{Name: s.Address, Kind: s.Kind, patterns: patternsOf(s.Address, s.Kind, false), stage: finished}
 		a.From, _ = p.placeFor(a, "", false)
 		if p.selectBy(selector, a) && a.From == a.To {
 			p.Addresses, hasAny = append(p.Addresses, a), true

@@ -196,7 +196,7 @@ func (v view) awaitExchanges(a *Address) string {
 
 // awaitSettled waits until the old broker's receivers have nothing in their hands.
 func (v view) awaitSettled(a *Address) string {
-	if e := endAt(v.seen.of(a.Name).Receivers, a.From.Hop); e.Unsettled+e.OpenTransactions > 0 {
+	if e := survey.EndAt(v.seen.of(a.Name).Receivers, a.From.Hop); e.Unsettled+e.OpenTransactions > 0 {
 		return "its receivers to settle their messages"
 	}
 	return ""
@@ -211,7 +211,7 @@ func (v view) awaitEmpty(a *Address, s Status) string {
 		return v.awaitSettled(a)
 	case s.Scheduled == *s.Backlog:
 		return "scheduled messages to become due"
-	case endAt(v.seen.of(a.Name).Receivers, a.From.Hop).Links == 0:
+	case survey.EndAt(v.seen.of(a.Name).Receivers, a.From.Hop).Links == 0:
 		return "a receiver for the backlog"
 	case a.Kind == survey.Topic && len(absentSubscriptions(a, v.seen.of(a.Name))) > 0:
 		return "the durable subscriber " + describeSubscription(absentSubscriptions(a, v.seen.of(a.Name))[0])

@@ -177,7 +177,7 @@ func (r *Run) update(v view, a *Address, look Look) {
 	hasAbsentees := a.Kind == survey.Topic && len(absentSubscriptions(a, seen)) > 0
 	hasBacklog := s.status.Backlog != nil && *s.status.Backlog > 0
 	s.isAbandoned = r.request.Force && hasBacklog && (hasAbsentees || !v.seen.hasReceivers(a, r.request.Quiet))
-	received := endAt(seen.Receivers, a.From.Hop).Messages
+	received := survey.EndAt(seen.Receivers, a.From.Hop).Messages
 	awaited, period, thenAwaited := s.status.WaitsFor, emptyFor, "a second count of 0"
 	switch {
 	case s.isAbandoned, r.goesWithoutCount(s):

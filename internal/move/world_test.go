@@ -111,7 +111,7 @@ func (w *world) follow() {
 			if claim != routetable.ClaimLink {
 				g, _ = table.LookupLink("MAIN", false)
 			}
-			ends[0].Hop = withoutPath(routetable.MaskUserinfo(g.Matches[0].Result))
+			ends[0].Hop = survey.WithoutPath(routetable.MaskUserinfo(g.Matches[0].Result))
 		}
 	}
 }

@@ -9,5 +9,7 @@
 // every message, without allocating. Callers that have no plan use a [Resolver], which applies the
 // same choice at every name on the way.
 //
+// [Links.Lead] says where the table leads a passed link, with the drains of drain.go.
+//
 // A new route column that affects the choice is read in [New] and used in Choose.
 package pick

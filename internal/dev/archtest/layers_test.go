@@ -34,37 +34,39 @@ type layers map[string]int
 
 // packagesByLayer orders the packages more finely than the floors of ARCHITECTURE.md.
 var packagesByLayer = [][]string{
-	9: {
+	11: {
 		"cmd/routectl", "cmd/router",
 	},
-	8: {
+	10: {
 		"internal/app", "internal/ctl",
 	},
-	7: {
+	9: {
 		"internal/web",
 	},
-	6: {
+	8: {
 		"internal/adapter/components", "internal/adapter/events", "internal/adapter/mesh", "internal/adapter/relay",
 		"internal/web/problem",
 	},
-	5: {
+	7: {
 		"internal/adapter/handover", "internal/adapter/memberlinks",
 	},
-	4: {
+	6: {
 		"forwarder",
 	},
-	3: {
+	5: {
 		"internal/admin/backup", "internal/admin/tokenlogin", "internal/admin/users", "internal/amqp/oauthclient",
-		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move/backlog", "messenger",
+		"internal/cluster", "internal/ctl/load", "internal/linkroute", "internal/move", "internal/move/backlog", "messenger",
 		"messenger/component", "messenger/event", "messenger/relay",
 	},
-	2: {
+	4: {
 		"forwarder/internal/interest", "forwarder/internal/quarantine", "internal/admin", "internal/amqp",
-		"internal/cluster/nats", "internal/move", "internal/pick",
+		"internal/cluster/nats",
 	},
+	3: {"internal/move/survey"},
+	2: {"internal/pick"},
 	1: {
 		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
-		"internal/amqp/engine", "internal/codec/convert", "internal/linkroute/passthrough", "internal/move/survey",
+		"internal/amqp/engine", "internal/codec/convert", "internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/websocket", "routetable",
 	},
 	0: {

@@ -23,7 +23,7 @@ func (s *Survey) NoteBacklog(a *Address, hop string, count uint64, at time.Time)
 
 // consumedAt returns how many messages the address's receivers have settled at a hop.
 func (a *Address) consumedAt(hop string) uint64 {
-	e := endAt(a.Receivers, hop)
+	e := EndAt(a.Receivers, hop)
 	return e.Messages - min(e.Messages, uint64(e.Unsettled))
 }
 

@@ -16,6 +16,8 @@ type Report struct {
 
 	OtherProtocols map[string]Relayed `json:"otherProtocols,omitempty"` // by hop
 
+	Drained []string `json:"drained,omitempty"` // the addresses of the hops that the table has drained
+
 	Backlogs     []KnownBacklog `json:"-"`
 	Unsubscribed []Subscription `json:"-"` // of any address; Merge applies them
 }
@@ -79,8 +81,8 @@ func (h Holdup) Plus(other Holdup) Holdup {
 	return Holdup{h.Preparing + other.Preparing, max(h.Refusal, other.Refusal), max(h.Moving, other.Moving)}
 }
 
-// endAt returns the end at a hop, or the zero value.
-func endAt(ends []End, hop string) End {
+// EndAt returns the end at a hop, or the zero value.
+func EndAt(ends []End, hop string) End {
 	for _, e := range ends {
 		if e.Hop == hop {
 			return e

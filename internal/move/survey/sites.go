@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Site is a hop at which an address was used.
@@ -75,3 +78,20 @@ func (a *Address) SetBacklogs(backlogs []HopBacklog) {
 	}
 	a.Backlog = &sum
 }
+
+// HopName returns the name by which operators and the survey know the peer of a hop. It has no password
+// and no target.
+func HopName(h *routetable.Hop) string { return WithoutPath(routetable.MaskUserinfo(h.Text)) }
+
+// WithoutPath returns the scheme and the authority of a URL. Any other text stays as it is.
+func WithoutPath(url string) string {
+	scheme, rest, hasScheme := strings.Cut(url, "://")
+	if !hasScheme {
+		return url
+	}
+	authority, _, _ := strings.Cut(rest, "/")
+	return scheme + "://" + authority
+}
+
+// PlaceOf returns a place of the table in the survey's spelling.
+func PlaceOf(p pick.Place) Place { return Place{HopName(p.Hop), p.Address} }

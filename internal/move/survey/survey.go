@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // Clients choose addresses, names and ids, so everything that the survey keeps has a bound.
@@ -59,6 +61,11 @@ type Way struct {
 	Home    string `json:"home,omitempty"` // of the client's listener, or empty
 	Address string `json:"address"`        // as the client has written it
 	Name    string `json:"name"`           // the same without a prefix that the client was told
+}
+
+// Link returns what the table is asked about a link that has come by the way.
+func (w Way) Link(isSender bool) pick.Link {
+	return pick.Link{Address: w.Address, Name: w.Name, Home: w.Home, IsSender: isSender}
 }
 
 // Link describes a link at a broker, or the messages of an anonymous sender to one address there.

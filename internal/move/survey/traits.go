@@ -139,6 +139,16 @@ func KindOfCapability(name string) Kind {
 	return Unknown
 }
 
+// KindOfCapabilities returns the first kind that a route's list of capabilities names.
+func KindOfCapabilities(list string) Kind {
+	for name := range strings.SplitSeq(list, ",") {
+		if k := KindOfCapability(name); k != Unknown {
+			return k
+		}
+	}
+	return Unknown
+}
+
 // kindOfName returns the kind that the form of an address shows.
 func kindOfName(name string) Kind {
 	begins := func(heads ...string) bool {

@@ -158,7 +158,7 @@ func (v *review) checkSubscribers(a *reviewed) {
 		if r.Links == 0 {
 			continue
 		}
-		if r.moves() && endAt(a.Senders, r.From.Hop).OpenTransactions > 0 {
+		if r.moves() && EndAt(a.Senders, r.From.Hop).OpenTransactions > 0 {
 			v.warn("subscribers of the topic %q would leave %s, where a publisher has an open transaction: wait until no publisher is moving", name, r.From.Hop)
 		}
 		at := r.StandbyBefore
@@ -171,7 +171,7 @@ func (v *review) checkSubscribers(a *reviewed) {
 
 // isUnreadAt reports whether a message was sent at a hop since the last one was received there.
 func (a *Address) isUnreadAt(hop string) bool {
-	sent, received := endAt(a.Senders, hop).LastMessage, endAt(a.Receivers, hop).LastMessage
+	sent, received := EndAt(a.Senders, hop).LastMessage, EndAt(a.Receivers, hop).LastMessage
 	return sent != nil && (received == nil || received.Before(*sent))
 }
 

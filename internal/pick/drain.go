@@ -1,0 +1,87 @@
+package pick
+
+import (
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// DrainPrefix precedes the name of the hop in the name of a drain's object in the table.
+const DrainPrefix = "drain/"
+
+// Drained is a dialled endpoint, or one target at it. It has no login, so it stands for all.
+type Drained struct {
+	Endpoint string // scheme://host[:port]
+	Target   string // empty for all targets
+}
+
+// DrainedOf returns the endpoint and the target of a hop. ok is false if the hop is not dialled.
+func DrainedOf(h *routetable.Hop) (_ Drained, ok bool) {
+	if h.Scheme != "amqp" && h.Scheme != "amqps" {
+		return Drained{}, false
+	}
+	authority, _, _ := strings.Cut(strings.Replace(h.Text, "://", "", 1), "/")
+	authority = authority[len(h.Scheme):]
+	return Drained{h.Scheme + "://" + authority[strings.LastIndexByte(authority, '@')+1:], h.Name}, true
+}
+
+// ParseDrained is DrainedOf for an address as a route has it.
+func ParseDrained(address string) (_ Drained, ok bool) {
+	h, err := routetable.ParseHop(address)
+	if err != nil {
+		return Drained{}, false
+	}
+	return DrainedOf(h)
+}
+
+func (h Drained) String() string {
+	if h.Target == "" {
+		return h.Endpoint
+	}
+	return h.Endpoint + "/" + h.Target
+}
+
+// Covers reports whether draining h drains x.
+func (h Drained) Covers(x Drained) bool {
+	return h.Endpoint == x.Endpoint && (h.Target == "" || h.Target == x.Target)
+}
+
+// Drains is the drained hops. It is replaced, and never changed.
+type Drains map[Drained]bool
+
+// DrainsOf returns the drains of a table.
+func DrainsOf(s *routetable.Snapshot) Drains { return ParseDrains(ListDrains(s)) }
+
+// ListDrains returns the address of each hop that a table has drained.
+func ListDrains(s *routetable.Snapshot) (addresses []string) {
+	for name := range s.Objects() {
+		if address, ok := strings.CutPrefix(name, DrainPrefix); ok {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
+}
+
+// ParseDrains reads the result of ListDrains.
+func ParseDrains(addresses []string) Drains {
+	drains := Drains{}
+	for _, address := range addresses {
+		if h, ok := ParseDrained(address); ok {
+			drains[h] = true
+		}
+	}
+	return drains
+}
+
+// Covers reports whether h, or its whole endpoint, is drained.
+func (s Drains) Covers(h Drained) bool { return s[h] || s[Drained{Endpoint: h.Endpoint}] }
+
+// CoversTarget is Covers for a target at a hop's endpoint.
+func (s Drains) CoversTarget(hop *routetable.Hop, target string) bool {
+	if len(s) == 0 {
+		return false
+	}
+	h, _ := DrainedOf(hop)
+	h.Target = target
+	return s.Covers(h)
+}
