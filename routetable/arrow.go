@@ -25,9 +25,7 @@ func (f *File) parseArrow(text string) error {
 	if f.packer == nil {
 		f.Routes = make([]Route, 0, min(strings.Count(text, "\n")+1, 1<<20))
 	}
-	if f.later == nil {
-		f.compiled = make([]*compiled, 0, cap(f.Routes))
-	}
+	f.compiled = make([]*compiled, 0, cap(f.Routes))
 	var pending []string
 	begun := false
 	for number := 1; text != ""; number++ {
@@ -171,12 +169,7 @@ func (f *File) arrowRoute(l *arrowLine) (comment string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if comment = l.blank(); l.end() && f.later != nil { // nothing that needs more care
-		f.Routes = append(f.Routes, Route{Pattern: pattern, Address: address, Retry: -1, line: begin.line, column: begin.column})
-		f.noteRoute()
-		f.compileMore(laterRoutes)
-		return comment, nil
-	}
+	comment = l.blank()
 	r := &f.route
 	*r = fileRoute{op: Op{Route: NewRoute(pattern, address)}, pattern: begin, hasPattern: true, hasAddress: true}
 	r.address = l.placeOf(at)

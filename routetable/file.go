@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
 
@@ -34,7 +32,6 @@ type File struct {
 	Warnings []Warning // of ParseFile
 
 	compiled []*compiled // of Routes, as they were read
-	later    *later      // while many routes are read; nil: each is compiled when it is read
 	once     bool        // none of Routes is there twice, as they were read
 
 	// Of a packed file, whose Routes are empty: see packedfile.go.
@@ -185,7 +182,7 @@ func parseFile(name, data string, pack bool) (*File, error) {
 	if err != nil {
 		return nil, inFile(name, err)
 	}
-	f.order, f.later = order, nil
+	f.order = order
 	return f, nil
 }
 
@@ -208,16 +205,7 @@ func parseText(whole string, verbatim, pack bool) (*File, error) {
 		}
 		return f, err
 	}
-	if len(text) > manyFileBytes && !pack {
-		f.later = new(later)
-	}
-	err := f.parseArrow(text)
-	if f.later != nil && (!f.compileLater() || err != nil) {
-		// Route by route, so that the first error is told, and where.
-		f = newFile(whole, verbatim)
-		err = f.parseArrow(text)
-	}
-	return f, err
+	return f, f.parseArrow(text)
 }
 
 // inFile returns err as a *FileError of the file of that name.
@@ -275,12 +263,6 @@ func (f *File) addRoute(r *fileRoute, at place) error {
 	if r.op.Columns&ColWeight != 0 && route.Weight == 0 {
 		f.pending = append(f.pending, ZeroWeightWarning)
 	}
-	if f.later != nil {
-		f.Routes = append(f.Routes, *route)
-		f.noteRoute()
-		f.compileMore(laterRoutes)
-		return nil
-	}
 	if k := f.packer; k != nil {
 		k.c = compiled{}
 		if err := r.compile(&k.c, k.compilePattern, at); err != nil {
@@ -314,89 +296,7 @@ func (r *fileRoute) compile(c *compiled, compilePattern func(string) (*pattern.P
 	return nil
 }
 
-// laterRoutes is how many routes are compiled together.
-const laterRoutes = 1 << 12
-
-// later is routes of a file that are compiled while others are read.
-type later struct {
-	begun int // routes
-	parts [][]compiledRoute
-	bad   atomic.Bool
-	wg    sync.WaitGroup
-}
-
-// compiledRoute is what is made of a route of a file, and the hash that tells it apart from others.
-type compiledRoute struct {
-	c    *compiled
-	hash uint64
-}
-
-// compileMore begins with the routes that were read since it was called last, where they are least or more.
-func (f *File) compileMore(least int) {
-	l := f.later
-	routes := f.Routes[l.begun:]
-	if len(routes) < least {
-		return
-	}
-	part := make([]compiledRoute, len(routes))
-	l.begun, l.parts = len(f.Routes), append(l.parts, part)
-	l.wg.Go(func() {
-		if !l.bad.Load() && !compileRoutes(part, routes) {
-			l.bad.Store(true)
-		}
-	})
-}
-
-// compileRoutes reports whether there is nothing wrong with any of the routes.
-func compileRoutes(part []compiledRoute, routes []Route) (ok bool) {
-	type plainRoute struct {
-		compiled
-		pattern pattern.Pattern
-		literal pattern.PlainStorage
-	}
-	var room []plainRoute
-	for i := range routes {
-		r := &routes[i]
-		if len(room) == 0 {
-			room = make([]plainRoute, min(len(routes)-i, 64)) // not more: who keeps one route keeps all of them
-		}
-		w := &room[0]
-		room = room[1:]
-		p := &w.pattern
-		if len(r.Pattern) <= MaxTextBytes && pattern.IsPlain(r.Pattern) {
-			p.CompilePlain(&w.literal, r.Pattern)
-		} else {
-			var err error
-			if p, err = pattern.Compile(r.Pattern); err != nil {
-				return false
-			}
-		}
-		if w.compile(r, p) != nil || checkColumns(r) != nil {
-			return false
-		}
-		part[i] = compiledRoute{&w.compiled, routeHash(r.Pattern, w.key)}
-	}
-	return true
-}
-
-// compileLater ends what compileMore began, and reports whether there is nothing wrong with any route.
-func (f *File) compileLater() (ok bool) {
-	l := f.later
-	f.compileMore(1)
-	l.wg.Wait()
-	if l.bad.Load() {
-		return false
-	}
-	f.compiled = make([]*compiled, 0, len(f.Routes))
-	for _, part := range l.parts {
-		for i := range part {
-			f.compiled = append(f.compiled, part[i].c)
-		}
-	}
-	return true
-}
-
-// manyFileBytes is the size from which the routes of a file are compiled together.
+// manyFileBytes is the size from which ScanFile packs a file.
 const manyFileBytes = 1 << 20
 
 // manyFileRoutes is where a check puts only those routes into a table that can lead back to each other or
@@ -438,22 +338,15 @@ func (f *File) check() error {
 	}
 	f.Warnings = append(e.warn, f.notices...)
 	unindexed := f.unindexedRoutes()
-	var mu sync.Mutex
-	inParts(len(f.Routes), func(from, to int) {
-		var list []Warning
-		var r Route
-		for i := from; i < to; i++ {
-			r = f.Routes[i]
-			r.c = f.compiled[i]
-			list = s.warnRoute(list, &r)
-			if unindexed > manyUnindexed {
-				list = warnUnindexed(list, &r)
-			}
+	var r Route
+	for i := range f.Routes {
+		r = f.Routes[i]
+		r.c = f.compiled[i]
+		f.Warnings = s.warnRoute(f.Warnings, &r)
+		if unindexed > manyUnindexed {
+			f.Warnings = warnUnindexed(f.Warnings, &r)
 		}
-		mu.Lock()
-		f.Warnings = append(f.Warnings, list...)
-		mu.Unlock()
-	})
+	}
 	if len(f.Routes) <= manyFileRoutes {
 		f.Warnings = s.warnLonePicksOfFile(f.Warnings, f.Routes)
 	}
@@ -477,19 +370,9 @@ func (f *File) unindexedRoutes() int {
 func (e *edit) namesOf(f *File) (names []Route, compiled []*compiled, err error) {
 	seen := newSeen(len(f.Routes))
 	f.once = true
-	part := 0
 	for i := range f.Routes {
 		r := &f.Routes[i]
-		var hash uint64
-		if f.later == nil {
-			hash = routeHash(r.Pattern, f.compiled[i].key)
-		} else {
-			if len(f.later.parts[0]) == part {
-				f.later.parts, part = f.later.parts[1:], 0
-			}
-			hash = f.later.parts[0][part].hash
-			part++
-		}
+		hash := routeHash(r.Pattern, f.compiled[i].key)
 		if o := seen.putRoute(f.Routes, f.compiled, i, hash); o >= 0 {
 			if err := e.twice(&f.Routes[o], r); err != nil {
 				return nil, nil, err
