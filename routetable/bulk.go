@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
@@ -14,32 +15,24 @@ import (
 // bunchRoutes is the number of routes in a bunch.
 const bunchRoutes = 2048
 
-// bunch holds what the edit needs of some routes: their records, the hashes that they are indexed
-// under, and for each wildcard form the keys to choose from. Each list is that of all routes in turn.
+// bunch holds what the edit needs of some routes: their records, and the keys that they are indexed under.
 type bunch struct {
 	from, to int // its part of the routes that are put
 	raw      []byte
 
-	routes  []bunchRoute
-	records []byte
+	records []byte                // of the routes that the table does not have yet, one after another
 	order   []persistent.OrderKey // only of records that are read from disk
-	hashes  []uint32
-	forms   []int // where the keys of each form end
-	keys    []formKey
+	keys    index.Batch
 	whens   int
 	err     error
 	done    chan struct{}
 }
 
-// bunchRoute says where the lists of one route end.
-type bunchRoute struct {
-	slot                  uint32
-	record, hashes, forms int
-}
-
 func (b *bunch) clear() {
-	b.routes, b.records, b.order, b.hashes = b.routes[:0], b.records[:0], b.order[:0], b.hashes[:0]
-	b.forms, b.keys, b.whens, b.err = b.forms[:0], b.keys[:0], 0, nil
+	b.records, b.order = b.records[:0], b.order[:0]
+	b.keys.Reset()
+	b.whens = 0
+	b.err = nil
 }
 
 // addRoute notes a compiled route.
@@ -52,25 +45,7 @@ func (b *bunch) addRoute(r *Route) {
 // file notes the keys of a route. Its record is the last of b.records, unless the table has it already.
 func (b *bunch) file(rec record, p *pattern.Pattern) {
 	b.whens += rec.predicates()
-	if !p.IsPlain() {
-		b.hashes = append(b.hashes, uint32(hashText(kindText, p.Text)>>32))
-	}
-	for _, lit := range p.Literals {
-		b.hashes = append(b.hashes, uint32(hashText(kindExact, lit)>>32))
-	}
-	for h := range originKeys(rec.origin()) {
-		b.hashes = append(b.hashes, uint32(h>>32))
-	}
-	for i := range p.Forms {
-		// Most forms are indexed by their segments. Grams are expensive, so they are computed on demand.
-		if k, ok := pathKey(&p.Forms[i]); ok && k.cost == 0 {
-			b.keys = append(b.keys, k)
-		} else {
-			b.keys = appendFormKeys(b.keys, &p.Forms[i])
-		}
-		b.forms = append(b.forms, len(b.keys))
-	}
-	b.routes = append(b.routes, bunchRoute{rec.slot(), len(b.records), len(b.hashes), len(b.forms)})
+	b.keys.Add(entryOf(rec.slot(), p, rec.origin()))
 }
 
 // inBunches processes bunches. next fills one, and reports false if nothing is left. work runs on any
@@ -115,38 +90,15 @@ func inBunches(next func(*bunch) bool, work func(*bunch), put func(*bunch) error
 
 // putBunch writes and indexes the new routes of a bunch. It leaves the order of the table to the caller.
 func (e *edit) putBunch(b *bunch) error {
-	var record, hash, form, key int
-	var buffer [maxGrams + 4]formKey
-	x := &e.s.index
-	if x.keys.Len() > 0 {
-		x.keys.Prefetch(b.hashes)
+	for rest := b.records; len(rest) > 0; {
+		rec := record(rest[:record(rest).size()])
+		if e.s.record(rec.slot()) != nil {
+			return errChange
+		}
+		e.writeRecord(rec)
+		rest = rest[len(rec):]
 	}
-	for i := range b.routes {
-		r := &b.routes[i]
-		if record < r.record { // Otherwise the table has the record already.
-			if e.s.record(r.slot) != nil {
-				return errChange
-			}
-			e.writeRecord(b.records[record:r.record])
-			record = r.record
-		}
-		first := hash // A pattern that has forms is filed under its text first.
-		for ; hash < r.hashes; hash++ {
-			x.keys.Add(b.hashes[hash], r.slot, e.owner)
-		}
-		var decoded *Route
-		for firstForm := form; form < r.forms; form++ {
-			keys := b.keys[key:b.forms[form]]
-			if len(keys) == 1 && keys[0].kind == kindPath && !x.acceptsFirstKey(keys[0], b.hashes[first]) {
-				if decoded == nil {
-					decoded = decodeRecord(e.s.record(r.slot), 0)
-				}
-				keys = appendFormKeys(buffer[:0], &decoded.c.pattern.Forms[form-firstForm])
-			}
-			x.addToFilter(x.addForm(keys, b.hashes[first], r.slot, e.owner))
-			key = b.forms[form]
-		}
-	}
+	e.s.index.AddBatch(&b.keys, indexedRoutes{e.s}, e.owner)
 	e.s.whens += b.whens
 	return nil
 }
@@ -189,7 +141,7 @@ func (e *edit) isMany(n int) bool { return n >= bulk && n >= e.s.Len()/16 }
 // fileAll puts n new routes, which fill adds to bunches. They need about words entries in the index,
 // and order is the order of the table with them.
 func (e *edit) fileAll(n, words int, order []persistent.OrderKey, fill func(*bunch)) error {
-	e.s.index.keys.Reserve(words, e.owner)
+	e.s.index.Reserve(words, e.owner)
 	e.s.order.Fill(order, e.owner)
 	at := 0
 	return inBunches(func(b *bunch) bool {
@@ -231,7 +183,7 @@ func (e *edit) dropRoutes(ids []uint64) error {
 		}
 		return true
 	})
-	e.s.index, e.s.whens = index{}, 0
+	e.s.index, e.s.whens = index.Index{}, 0
 	return e.fileSlots(slots, wild, keys)
 }
 
@@ -253,8 +205,8 @@ func (e *edit) fileSlots(slots []uint32, wild int, order []persistent.OrderKey) 
 
 // reserveWild prepares the index for more routes with wildcards.
 func (e *edit) reserveWild(more int) {
-	e.s.index.keys.Settle(e.owner)
-	e.s.index.reserve(e.s, more)
+	e.s.index.Settle(e.owner)
+	e.s.index.ReserveWild(indexedRoutes{e.s}, more)
 }
 
 // inParts calls f for ranges that cover 0 to n, on all processors if n is large.

@@ -2,16 +2,15 @@ package routetable
 
 import (
 	"math/bits"
-	"strings"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
-// compact is a second index, for small tables. For each segment position it has the set of wildcard
-// routes that accept a given segment there, as a bit mask. The intersection of the sets of an address
-// holds the candidates. Without it, a router runs about 12 % more instructions for a message that
-// takes a wildcard route.
+// compact is a second index, for small tables: a hash table of the literal routes, and an index.Sieve
+// of the others. Without it, a router runs about 12 % more instructions for a message that takes a
+// wildcard route.
 //
 // It is built from a whole snapshot, after compactAfter lookups. A snapshot with more than 64
 // wildcard routes has none, and neither has one with a crowd.
@@ -20,17 +19,10 @@ type compact struct {
 	lookups    atomic.Int32 // counted until the index is built
 	built      atomic.Bool
 
-	exact    []exactRoute                // by address hash; open addressing, a power of two in size, half empty
-	wild     []*Route                    // by bit, in table order
-	sized    [compactLevels + 2]routeSet // by the number of segments; the last is for more
-	open     [compactLevels]routeSet     // by position from the start: the routes that accept any segment there
-	openEnd  [compactEnds]routeSet       // the same by position from the end
-	ends     routeSet                    // the routes that require a segment at a position from the end
-	segments []segmentRoutes             // open addressing, as exact
+	exact []exactRoute // by address hash; open addressing, a power of two in size, half empty
+	wild  []*Route     // by bit, in table order
+	sieve index.Sieve  // of the patterns of wild
 }
-
-// routeSet has a bit for each wildcard route.
-type routeSet uint64
 
 // exactRoute is a route with the hash of an address that its pattern matches literally.
 type exactRoute struct {
@@ -38,18 +30,9 @@ type exactRoute struct {
 	route *Route // nil in an empty entry
 }
 
-// segmentRoutes holds the routes that require one segment at one position, by its hashAt. Segments
-// whose hashes collide share an entry, which is safe because every candidate is matched.
-type segmentRoutes struct {
-	hash   uint64
-	routes routeSet // 0 in an empty entry
-}
-
 // The limits of the compact index.
 const (
 	compactMaxRoutes = 256 // every edit discards the index, so building it must be cheap
-	compactLevels    = 8   // indexed segments from the start
-	compactEnds      = 2   // indexed segments from the end, after a wildcard that matches slashes
 	compactTried     = 4   // so few wildcard routes are cheaper to try than to select
 	compactAfter     = 16  // lookups before it is built, which spares a table that changes constantly
 )
@@ -84,17 +67,17 @@ func (s *Snapshot) compact() *compact {
 // pattern.
 func (c *compact) build(s *Snapshot) {
 	var literals []exactRoute
-	var segs []segmentRoutes
+	var patterns []*pattern.Pattern
 	var routes []*Route
 	s.records(func(rec record) bool { routes = append(routes, s.routeOf(rec.slot())); return true })
 	perPattern := map[string]int{}
 	for _, r := range routes {
-		if perPattern[r.Pattern]++; perPattern[r.Pattern] > fewSlots {
+		if perPattern[r.Pattern]++; perPattern[r.Pattern] > index.FewSlots {
 			c.wild = nil
 			return
 		}
 		for _, lit := range r.c.pattern.Literals {
-			literals = append(literals, exactRoute{hashAddress(lit), r})
+			literals = append(literals, exactRoute{index.Hash(lit), r})
 		}
 		if len(r.c.pattern.Forms) == 0 {
 			continue
@@ -103,21 +86,10 @@ func (c *compact) build(s *Snapshot) {
 			c.wild = nil
 			return
 		}
-		bit := routeSet(1) << len(c.wild)
 		c.wild = append(c.wild, r)
-		for i := range r.c.pattern.Forms {
-			segs = c.addForm(segs, &r.c.pattern.Forms[i], bit)
-		}
+		patterns = append(patterns, r.c.pattern)
 	}
-	c.segments = make([]segmentRoutes, 1<<bits.Len(uint(2*len(segs))))
-	for _, one := range segs {
-		at := int(one.hash) & (len(c.segments) - 1)
-		for c.segments[at].routes != 0 && c.segments[at].hash != one.hash {
-			at = (at + 1) & (len(c.segments) - 1)
-		}
-		c.segments[at].hash = one.hash
-		c.segments[at].routes |= one.routes
-	}
+	c.sieve = index.NewSieve(patterns)
 	c.exact = make([]exactRoute, 1<<bits.Len(uint(2*len(literals))))
 	for _, one := range literals {
 		at := int(one.hash) & (len(c.exact) - 1)
@@ -127,44 +99,6 @@ func (c *compact) build(s *Snapshot) {
 		c.exact[at] = one
 	}
 }
-
-// addForm adds a form of the route that has bit to the sets, and appends the segments that the form
-// requires.
-func (c *compact) addForm(segs []segmentRoutes, form *pattern.Form, bit routeSet) []segmentRoutes {
-	var path segments
-	path.read(form)
-	least, most := len(path.before()), len(path.before())
-	if path.deep {
-		least, most = least+len(path.after())+1, len(c.sized)
-	}
-	if path.long {
-		least, most = 0, len(c.sized)
-	}
-	for n := range c.sized {
-		if n >= min(least, len(c.sized)-1) && n <= most {
-			c.sized[n] |= bit
-		}
-	}
-	for i := range c.open {
-		if path.long || i >= len(path.before()) || path.before()[i].wild {
-			c.open[i] |= bit
-		} else {
-			segs = append(segs, segmentRoutes{hashAt(path.before()[i].text, i), bit})
-		}
-	}
-	for i := range c.openEnd {
-		if last := len(path.after()) - 1 - i; path.long || last < 0 || path.after()[last].wild {
-			c.openEnd[i] |= bit
-		} else {
-			segs = append(segs, segmentRoutes{hashAt(path.after()[last].text, ^i), bit})
-			c.ends |= bit
-		}
-	}
-	return segs
-}
-
-// hashAt returns the hash of a segment at a position, which is i from the start or -1-i from the end.
-func hashAt(segment string, position int) uint64 { return hashSegment(segment) + uint64(position) }
 
 // find appends the routes that fit addr, in no order and possibly more than once.
 func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
@@ -180,49 +114,15 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 	if len(c.wild) == 0 {
 		return dst
 	}
-	set := routeSet(1)<<len(c.wild) - 1
+	set := uint64(1)<<len(c.wild) - 1
 	if len(c.wild) > compactTried {
-		set = c.candidates(addr)
+		set = c.sieve.Candidates(addr)
 	}
 	for ; set != 0; set &= set - 1 {
-		r := c.wild[bits.TrailingZeros64(uint64(set))]
+		r := c.wild[bits.TrailingZeros64(set)]
 		if r.c.pattern.Fits(addr) {
 			dst = append(dst, r)
 		}
 	}
 	return dst
-}
-
-// candidates returns the wildcard routes that may fit addr.
-func (c *compact) candidates(addr string) routeSet {
-	set := ^routeSet(0)
-	n, previous, rest := 0, "", addr // n segments are read; previous is the last of them
-	for end := strings.IndexByte(rest, '/'); end >= 0; end = strings.IndexByte(rest, '/') {
-		previous, rest = rest[:end], rest[end+1:]
-		if n < compactLevels {
-			set &= c.open[n] | c.accepting(hashAt(previous, n))
-		}
-		n++
-	}
-	if n < compactLevels {
-		set &= c.open[n] | c.accepting(hashAt(rest, n))
-	}
-	if set &= c.sized[min(n+1, len(c.sized)-1)]; set&c.ends == 0 {
-		return set
-	}
-	set &= c.openEnd[0] | c.accepting(hashAt(rest, -1))
-	if n > 0 {
-		set &= c.openEnd[1] | c.accepting(hashAt(previous, -2))
-	}
-	return set
-}
-
-// accepting returns the routes that require the segment with a hash.
-func (c *compact) accepting(hash uint64) routeSet {
-	for at := hash; ; at++ {
-		e := &c.segments[at&uint64(len(c.segments)-1)]
-		if e.hash == hash || e.routes == 0 {
-			return e.routes
-		}
-	}
 }

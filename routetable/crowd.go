@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/predicate"
 )
@@ -20,9 +21,6 @@ type crowd struct {
 	words    []uint64      // of the multimap, which copies them when one is added or removed
 	families []*family
 }
-
-// fewSlots is the number of routes under one key that a lookup still tries one by one.
-const fewSlots = 8
 
 // family is the routes of a crowd that have one pattern.
 type family struct {
@@ -97,7 +95,7 @@ type crowdEntry struct {
 // routes with a predicate take some tens of megabytes.
 const sweepAfter = 1 << 16
 
-// crowd returns the crowd under a key that has more than fewSlots routes. s must be published.
+// crowd returns the crowd under a key that has more than index.FewSlots routes. s must be published.
 func (s *Snapshot) crowd(key uint32) *crowd {
 	cache := &s.caches.crowds
 	v, ok := cache.entries.Load(key)
@@ -153,7 +151,7 @@ func (c *crowd) holds(s *Snapshot, key uint32) bool {
 	if s.generation <= until {
 		return c.from <= s.generation
 	}
-	words := s.index.keys.Get(key)
+	words := s.index.Crowd(key)
 	changes, known := s.recent.since(until)
 	if !known || len(words) != len(c.words) || &words[0] != &c.words[0] {
 		return false
@@ -181,7 +179,7 @@ func (c *crowdCache) sweep(keep func(key uint32, e *crowdEntry) bool) {
 // edits or removals for each crowd, so that an edit pays a constant share.
 func (c *crowdCache) noteEdit(s *Snapshot) {
 	c.edits += max(1, c.routes-s.Len())
-	if c.routes = s.Len(); c.edits < fewSlots*int(c.count.Load()) {
+	if c.routes = s.Len(); c.edits < index.FewSlots*int(c.count.Load()) {
 		return
 	}
 	c.edits = 0
@@ -191,13 +189,13 @@ func (c *crowdCache) noteEdit(s *Snapshot) {
 	c.sweep(func(key uint32, e *crowdEntry) bool {
 		e.before.Store(nil)
 		now := e.now.Load()
-		return now == nil || len(s.index.keys.Get(key)) > max(fewSlots, len(now.words)/2)
+		return now == nil || len(s.index.Crowd(key)) > max(index.FewSlots, len(now.words)/2)
 	})
 }
 
 // buildCrowd compiles the routes under a key. It takes what has not changed from old, which may be nil.
 func (s *Snapshot) buildCrowd(key uint32, old *crowd) *crowd {
-	c := &crowd{from: s.generation, words: s.index.keys.Get(key)}
+	c := &crowd{from: s.generation, words: s.index.Crowd(key)}
 	c.until.Store(s.generation)
 	type run struct {
 		text  string

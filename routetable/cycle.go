@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 
 // routeError is a refusal of the table that an edit would make, with the route of the edit that causes it.
@@ -48,7 +49,7 @@ func (s *Snapshot) checkCycles(changed ChangeLists) error {
 	}
 	// leadsOn reports whether a name may lead to further names. Most do not, and no cycle goes through them.
 	leadsOn := func(name string) bool {
-		if state[name] == 0 && s.index.keys.Count(uint32(hashText(kindExact, name)>>32)) > 0 {
+		if state[name] == 0 && s.index.Count(index.Exact, name) > 0 {
 			if len(s.namesBehind(name)) > 0 {
 				return true
 			}
@@ -105,7 +106,7 @@ func (s *Snapshot) checkCycles(changed ChangeLists) error {
 // namesBehind lists the names that the literal routes of a name lead to.
 func (s *Snapshot) namesBehind(name string) []string {
 	var names []string
-	for _, w := range s.index.keys.Get(uint32(hashText(kindExact, name) >> 32)) {
+	for _, w := range s.index.Slots(index.Exact, name) {
 		r := s.routeOf(uint32(w))
 		if next, ok := nextName(r); ok && slices.Contains(r.c.pattern.Literals, name) {
 			names = append(names, next)

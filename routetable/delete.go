@@ -3,6 +3,8 @@ package routetable
 import (
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 
 func (e *edit) delete(op *Op) error {
@@ -103,7 +105,7 @@ func (e *edit) dropOrigin(origin string) (int, error) {
 		return e.dropAll(is)
 	}
 	var gone []uint32
-	for _, w := range e.s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32)) {
+	for _, w := range e.s.index.Slots(index.Origin, origin) {
 		if rec := e.s.record(uint32(w)); rec != nil && is(rec) {
 			gone = append(gone, rec.slot())
 		}

@@ -268,7 +268,7 @@ func (e *edit) put(r *Route) {
 func (e *edit) insertRoute(r *Route) {
 	e.write(r)
 	e.s.order.Add(r.orderKey(), e.owner)
-	e.s.index.add(r, e.owner)
+	e.s.index.Add(r.entry(), e.owner)
 	if r.c.when != nil {
 		e.s.whens++
 	}
@@ -323,8 +323,8 @@ func (e *edit) change(old, r *Route) {
 		e.s.order.Add(r.orderKey(), e.owner)
 	}
 	if r.Origin != old.Origin && (Learned(r.Origin) || Learned(old.Origin)) {
-		e.s.index.remove(old, e.owner)
-		e.s.index.add(r, e.owner)
+		e.s.index.Remove(old.entry(), e.owner)
+		e.s.index.Add(r.entry(), e.owner)
 	}
 	if old.c.when != nil {
 		e.s.whens--
@@ -345,7 +345,7 @@ func (e *edit) drop(r *Route) {
 	e.touch(r.ID, r, nil)
 	e.setSlot(uint32(r.ID), 0)
 	e.s.order.Remove(r.orderKey(), e.owner)
-	e.s.index.remove(r, e.owner)
+	e.s.index.Remove(r.entry(), e.owner)
 	if r.c.when != nil {
 		e.s.whens--
 	}
@@ -477,7 +477,7 @@ func (e *edit) mark(marks map[string]string) {
 
 // finish makes the next snapshot and says what changed. Where nothing did, the snapshot is base.
 func (e *edit) finish() (*Snapshot, Change, error) {
-	e.s.index.keys.Settle(e.owner)
+	e.s.index.Settle(e.owner)
 	c := Change{Note: strings.Join(e.notes, "; "), Warnings: e.warn, MatchSet: e.s.match != e.base.match, Objects: e.objectChanges()}
 	configured := e.listTouched(&c) || c.MatchSet || len(c.Objects) > 0
 	if !c.Changed() && len(c.moved) == 0 && !e.marked {
@@ -646,7 +646,7 @@ func (e *edit) abandon() *Snapshot {
 		e.t.arena.drop(ref)
 	}
 	s := e.s
-	s.index.keys.Settle(e.owner)
+	s.index.Settle(e.owner)
 	s.match, s.generation, s.revision, s.recent = e.base.match, e.base.generation, e.base.revision, e.base.recent
 	s.marks, s.objects = e.base.marks, e.base.objects
 	return s

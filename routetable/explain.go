@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
@@ -325,9 +326,9 @@ func (s *Snapshot) near(addr string) []string {
 // unguarded returns at most maxNear patterns that would fit addr without pattern.MinPrefix.
 func (s *Snapshot) unguarded(addr string) []*pattern.Pattern {
 	var found []*pattern.Pattern
-	var p probes
-	s.index.find(&p, addr, hashAddress(addr))
-	for _, slot := range p.expand(&s.index) {
+	var p index.Probes
+	s.index.Find(&p, addr, index.Hash(addr))
+	for _, slot := range p.Expand(&s.index) {
 		rec := s.record(slot)
 		if len(found) == maxNear || rec == nil || rec.flags()&recWild == 0 {
 			continue

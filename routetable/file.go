@@ -13,6 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
@@ -358,7 +359,7 @@ func (f *File) check() error {
 func (f *File) unindexedRoutes() int {
 	n := 0
 	for _, c := range f.compiled {
-		if !c.pattern.IsPlain() && isUnindexed(c.pattern) {
+		if !c.pattern.IsPlain() && index.IsUnindexed(c.pattern) {
 			n++
 		}
 	}

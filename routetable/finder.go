@@ -1,9 +1,10 @@
 package routetable
 
 import (
+	"hash/maphash"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
@@ -44,8 +45,10 @@ func (c *patternIndex) group(fallback bool) *persistent.OrderTree {
 	return &c.groups[0]
 }
 
+var spreadSeed = maphash.MakeSeed()
+
 // spreadKey spreads the hash that a record holds, which is the same in every process.
-func spreadKey(keyHash uint32) uint32 { return uint32(mix(uint64(keyHash), gramSeed)) }
+func spreadKey(keyHash uint32) uint32 { return uint32(maphash.Comparable(spreadSeed, keyHash)) }
 
 func (c *patternIndex) add(rec record) {
 	c.byKey.Add(spreadKey(rec.keyHash()), rec.slot(), indexOwner)
@@ -79,17 +82,9 @@ func (f *finder) replace(old, rec record) {
 	}
 }
 
-// textKind returns the kind of index key under which the routes of a pattern are found.
-func textKind(text string) int {
-	if pattern.IsPlain(text) {
-		return kindExact
-	}
-	return kindText
-}
-
 // indexOf returns the index of a pattern, or nil if the pattern has few routes.
-func (f *finder) indexOf(text string, kind int) *patternIndex {
-	if c := f.indexes[text]; c != nil || f.s.index.keys.Count(uint32(hashText(kind, text)>>32)) <= manyRoutes {
+func (f *finder) indexOf(text string, kind index.Kind) *patternIndex {
+	if c := f.indexes[text]; c != nil || f.s.index.Count(kind, text) <= manyRoutes {
 		return c
 	}
 	c := &patternIndex{}
@@ -101,7 +96,7 @@ func (f *finder) indexOf(text string, kind int) *patternIndex {
 }
 
 // withHash yields the records of a pattern whose normalised address has the hash, in no order.
-func (f *finder) withHash(text string, kind int, hash uint32, yield func(record) bool) {
+func (f *finder) withHash(text string, kind index.Kind, hash uint32, yield func(record) bool) {
 	c := f.indexOf(text, kind)
 	if c == nil {
 		f.s.recordsOfKind(kind, text, func(rec record) bool { return rec.keyHash() != hash || yield(rec) })
@@ -122,7 +117,7 @@ func (s *Snapshot) reaches(origin, other string) bool {
 
 // find is Snapshot.find.
 func (f *finder) find(text, normal, origin string) *Route {
-	if Learned(origin) && f.s.index.keys.Count(uint32(hashText(kindOrigin, origin)>>32)) <= manyRoutes {
+	if Learned(origin) && f.s.index.Count(index.Origin, origin) <= manyRoutes {
 		return f.s.find(text, normal, origin)
 	}
 	if rec := f.findNormal(text, normal, origin); rec != nil {

@@ -32,7 +32,7 @@ func (s *Snapshot) warnLonePicks(dst []Warning, c *Change) []Warning {
 
 // warnLonePickOf is warnLonePick for a pattern. Most patterns have one pick, and are not decoded.
 func (s *Snapshot) warnLonePickOf(dst []Warning, pattern string) []Warning {
-	if s.index.keys.Count(uint32(hashText(textKind(pattern), pattern)>>32)) > maxLoneRoutes {
+	if s.index.Count(textKind(pattern), pattern) > maxLoneRoutes {
 		return dst
 	}
 	picks := 0

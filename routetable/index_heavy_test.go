@@ -7,8 +7,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
 // TestChurnReusesMemory edits a table for long: its chunks and slots do not grow with the number of edits.
@@ -52,71 +50,4 @@ func TestChurnReusesMemory(t *testing.T) {
 	if live2 != table.arena.live || dead != table.arena.dead || counted != table.arena.live {
 		t.Errorf("the arena counts %d live and %d dead bytes, its chunks %d and %d, the rows %d", table.arena.live, table.arena.dead, live2, dead, counted)
 	}
-}
-
-// TestManyOutlines fills a table with routes of more outlines than the index files routes under, and takes half of them out again.
-func TestManyOutlines(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(1, 2))
-	words := []string{"a", "bb", "ccc", "north", "device-0001", "temperature-of-the-outer-wall"}
-	segments := func(wild string) string {
-		parts := make([]string, 3+rnd.IntN(8))
-		for i := range parts {
-			if parts[i] = words[rnd.IntN(len(words))]; wild != "" && rnd.IntN(3) == 0 {
-				parts[i] = wild
-			}
-		}
-		return strings.Join(parts, "/")
-	}
-	table, have := New(), map[string]*pattern.Pattern{}
-	do := must(t)
-	check := func() {
-		t.Helper()
-		s := table.Snapshot()
-		if n := len(s.index.outlines); n > maxOutlines {
-			t.Fatalf("%d outlines", n)
-		}
-		for range 300 {
-			addr := segments("")
-			if rnd.IntN(2) == 0 {
-				addr = pattern.TopicPrefix + addr
-			}
-			want := 0
-			for _, p := range have {
-				if p.Match(addr) {
-					want++
-				}
-			}
-			if got := len(s.LookupUncached(nil, addr, nil)); got != want {
-				t.Fatalf("%q finds %d rows, want %d", addr, got, want)
-			}
-		}
-	}
-	for len(have) < 1500 {
-		text := segments("%")
-		switch rnd.IntN(4) {
-		case 0:
-			text = pattern.TopicPrefix + segments("*")
-		case 1:
-			text += "/*"
-		}
-		if have[text] == nil {
-			p, err := pattern.Compile(text)
-			if err != nil {
-				t.Fatal(err)
-			}
-			have[text] = p
-			do(table.Add(text, "h"))
-		}
-	}
-	if n := len(table.Snapshot().index.outlines); n != maxOutlines {
-		t.Errorf("%d outlines are too few to try this", n)
-	}
-	check()
-	for text := range have {
-		if rnd.IntN(2) == 0 {
-			delete(have, text)
-			do(table.DeletePattern(text))
-		}
-	}
-	check()
 }

@@ -12,6 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
@@ -130,9 +131,9 @@ func TestRepeatedGramsCostLittle(t *testing.T) {
 		do(table.Add(fmt.Sprintf("*temperature*xyz%d*", i), "h"))
 	}
 	s, addr := table.Snapshot(), strings.Repeat("temperature", 5900)
-	var p probes
-	s.index.find(&p, addr, hashAddress(addr))
-	found := p.expand(&s.index)
+	var p index.Probes
+	s.index.Find(&p, addr, index.Hash(addr))
+	found := p.Expand(&s.index)
 	if n := len(found); n > 40*len("temperature") {
 		t.Errorf("%d are found", n)
 	}

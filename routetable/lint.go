@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
@@ -103,7 +104,7 @@ func (l *linter) noteStar(r *Route) {
 	if !ok || !r.alwaysCounts() {
 		return
 	}
-	key := hashAddress(prefix)
+	key := index.Hash(prefix)
 	stars := l.stars[key]
 	two := stars[:2]
 	if r.Fallback {
@@ -225,7 +226,7 @@ const manyUnindexed = 64
 
 // warnUnindexed warns if the index has only the catch-all key for the route's pattern.
 func warnUnindexed(dst []Warning, r *Route) []Warning {
-	if !isUnindexed(r.c.pattern) {
+	if !index.IsUnindexed(r.c.pattern) {
 		return dst
 	}
 	return append(dst, warning(r, "the pattern is tested against every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
@@ -233,7 +234,7 @@ func warnUnindexed(dst []Warning, r *Route) []Warning {
 
 // warnManyUnindexed is warnUnindexed for new routes, if the table has many such patterns.
 func (s *Snapshot) warnManyUnindexed(dst []Warning, routes []*Route) []Warning {
-	if s.index.formCounts[kindCatchAll] <= manyUnindexed {
+	if s.index.CatchAlls() <= manyUnindexed {
 		return dst
 	}
 	for _, r := range routes {
@@ -344,7 +345,7 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 		if n > len(common) {
 			break
 		}
-		for _, slot := range l.stars[hashAddress(common[:n])] {
+		for _, slot := range l.stars[index.Hash(common[:n])] {
 			if slot == 0 {
 				continue
 			}

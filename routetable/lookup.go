@@ -2,6 +2,7 @@ package routetable
 
 import (
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
@@ -51,14 +52,14 @@ func (s *Snapshot) LookupInto(dst []Group, addr string, property func(string) (s
 // LookupUncached is LookupInto without the cache of addresses. It allocates for each route that is not
 // in the route cache, and for a group that has several routes or an address with captures.
 func (s *Snapshot) LookupUncached(dst []Group, addr string, property func(string) (string, bool)) []Group {
-	dst, _, _, _ = s.search(dst, addr, hashAddress(addr), property)
+	dst, _, _, _ = s.search(dst, addr, index.Hash(addr), property)
 	return dst
 }
 
 // lookup appends the groups for addr. A route counts if it is not optional and has no problem. found
 // reports whether any route counts, and first whether one counts that is not a fallback.
 func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
-	hash := hashAddress(addr)
+	hash := index.Hash(addr)
 	if s.unlinked != "" { // The cache is that of the whole table.
 		out, first, found, _ = s.search(dst, addr, hash, property)
 		return out, first, found
@@ -104,7 +105,7 @@ func newMatcher() *Matcher {
 		drafts           [8]draftGroup
 	}{}
 	m := &x.Matcher
-	m.probes.slots, m.probes.crowded, m.holding = x.slots[:0], x.crowded[:0], x.holding[:0]
+	m.probes.Slots, m.probes.Crowded, m.holding = x.slots[:0], x.crowded[:0], x.holding[:0]
 	m.hits, m.always, m.found, m.drafts = x.hits[:0], x.always[:0], x.routes[:0], x.drafts[:0]
 	m.fitting.routes, m.fitting.families = x.tested[:0], x.families[:0]
 	return m

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 
 // Claim says which routes take a link that attaches to an address.
@@ -48,10 +49,10 @@ type linkSummary struct {
 // replace follows the change of one route. Either record may be nil.
 func (x *linkSummary) replace(old, next record) {
 	if old.isLink() {
-		x.count, x.patterns = x.count-1, x.patterns-hashAddress(old.pattern())
+		x.count, x.patterns = x.count-1, x.patterns-index.Hash(old.pattern())
 	}
 	if next.isLink() {
-		x.count, x.patterns = x.count+1, x.patterns+hashAddress(next.pattern())
+		x.count, x.patterns = x.count+1, x.patterns+index.Hash(next.pattern())
 	}
 	if old.mode() == ModeLinkStandby {
 		x.standbys--
@@ -103,7 +104,7 @@ func (s *Snapshot) LookupLinkAmong(address string, isSender bool, takes func(pat
 	}
 	m := s.caches.matchers.Get().(*Matcher)
 	defer s.caches.putMatcher(m)
-	m.find(s, address, hashAddress(address), nil) // Link routes have no predicate.
+	m.find(s, address, index.Hash(address), nil) // Link routes have no predicate.
 	routes := s.withoutHidden(address, m.sortedRoutes(s))
 	if takes != nil {
 		routes = slices.DeleteFunc(slices.Clone(routes), func(r *Route) bool { return !takes(r.Pattern) })

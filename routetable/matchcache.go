@@ -1,7 +1,6 @@
 package routetable
 
 import (
-	"hash/maphash"
 	"math/rand/v2"
 	"strings"
 	"sync/atomic"
@@ -101,8 +100,6 @@ func (set *matchSet) find(addr string, hash uint64) (e *cachedResult, i int) {
 	}
 	return nil, 0
 }
-
-func hashAddress(addr string) uint64 { return maphash.String(seed, addr) }
 
 // matchTag returns the tag of a hash. It is never 0, which marks an empty entry.
 func matchTag(hash uint64) uint32 { return uint32(hash>>32) | 1 }

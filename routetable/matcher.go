@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
@@ -19,7 +20,7 @@ type Matcher struct {
 	fitting fitting
 
 	// Buffers of the search.
-	probes  probes
+	probes  index.Probes
 	pattern pattern.Pattern // of a record that is not in the route cache
 	scratch pattern.Scratch
 	holding []int32
@@ -91,7 +92,7 @@ func (m *Matcher) Match(s *Snapshot, name string, property func(string) (string,
 	if f.isFor(s, name) {
 		m.hits, out.Keys, out.Plain = m.hits[:f.hits], out.Keys[:0], f.plain
 	} else {
-		m.findFitting(s, name, hashAddress(name))
+		m.findFitting(s, name, index.Hash(name))
 		out.Mode = s.matchedMode(name)
 		f.keepFor(s, name, len(m.hits), out.Plain)
 	}
@@ -170,14 +171,14 @@ func (m *Matcher) findFitting(s *Snapshot, addr string, hash uint64) {
 		return
 	}
 	p := &m.probes
-	s.index.find(p, addr, hash)
-	if len(p.crowded) > 0 && !s.isPublished() {
-		p.expand(&s.index)
+	s.index.Find(p, addr, hash)
+	if len(p.Crowded) > 0 && !s.isPublished() {
+		p.Expand(&s.index)
 	}
-	for slots := range slices.Chunk(p.slots, sideBySide) {
+	for slots := range slices.Chunk(p.Slots, sideBySide) {
 		m.trySlots(s, slots, addr)
 	}
-	for _, key := range p.crowded {
+	for _, key := range p.Crowded {
 		for _, f := range s.crowd(key).families {
 			if f.pattern.Fits(addr) {
 				m.fitting.families = append(m.fitting.families, f)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 
 // scenario generates edits and messages from few texts, so that many routes share a pattern or a key.
@@ -232,11 +234,11 @@ func propertyIs(value string) func(string) (string, bool) {
 // onlyFamily returns the one family that a lookup of name meets, with no route beside it.
 func onlyFamily(t *testing.T, s *Snapshot, name string) *family {
 	t.Helper()
-	var p probes
-	if s.index.find(&p, name, hashAddress(name)); len(p.slots) != 0 || len(p.crowded) != 1 {
-		t.Fatalf("%s meets %d routes and %d crowds, want one crowd", name, len(p.slots), len(p.crowded))
+	var p index.Probes
+	if s.index.Find(&p, name, index.Hash(name)); len(p.Slots) != 0 || len(p.Crowded) != 1 {
+		t.Fatalf("%s meets %d routes and %d crowds, want one crowd", name, len(p.Slots), len(p.Crowded))
 	}
-	return s.crowd(p.crowded[0]).families[0]
+	return s.crowd(p.Crowded[0]).families[0]
 }
 
 func TestManyPredicatesOfAPatternCostOneLookup(t *testing.T) {
@@ -334,7 +336,7 @@ func TestASnapshotThatIsGivenUpLeavesNothingInTheCaches(t *testing.T) {
 					t.Error("a plan does not see the edit before it")
 				}
 			}
-			if s.caches.crowds.count.Load() != 0 || s.cachedResult("b", hashAddress("b")) != nil {
+			if s.caches.crowds.count.Load() != 0 || s.cachedResult("b", index.Hash("b")) != nil {
 				t.Error("a snapshot that is not published has filled a cache")
 			}
 			return nil, nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 )
 
@@ -153,11 +154,11 @@ func (k *packer) add(route *Route) {
 		k.warnings = slices.Grow(k.warnings, max(0, cap(k.records)-len(k.warnings)))
 	}
 	k.warnings = k.empty.warnRoute(k.warnings, r)
-	if p := k.c.pattern; !p.IsPlain() && isUnindexed(p) {
+	if p := k.c.pattern; !p.IsPlain() && index.IsUnindexed(p) {
 		k.unindexed = append(k.unindexed, len(k.records))
 	}
 	if name, ok := nextName(r); ok && len(k.c.pattern.Literals) > 0 {
-		k.names, k.targets[hashAddress(name)] = append(k.names, len(k.records)), struct{}{}
+		k.names, k.targets[index.Hash(name)] = append(k.names, len(k.records)), struct{}{}
 	}
 	k.records, k.hashes = append(k.records, rec), append(k.hashes, routeHash(r.Pattern, k.c.key))
 }
@@ -201,7 +202,7 @@ func (f *File) checkPacked(e *edit) (names []record, err error) {
 	names = []record{}
 	for _, i := range k.names {
 		rec := k.records[i]
-		if _, reached := k.targets[hashAddress(rec.pattern())]; !repeated[i] && (reached || rec.flags()&recWild != 0) {
+		if _, reached := k.targets[index.Hash(rec.pattern())]; !repeated[i] && (reached || rec.flags()&recWild != 0) {
 			names = append(names, rec)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 
 // Clients of Solace and ActiveMQ write a broker's topic as topic://news, which is also the name of a
@@ -24,7 +25,7 @@ func (s *Snapshot) lookupForMessage(dst []Group, addr string, property func(stri
 	}
 	m := s.caches.matchers.Get().(*Matcher)
 	defer s.caches.putMatcher(m)
-	m.find(s, addr, hashAddress(addr), property)
+	m.find(s, addr, index.Hash(addr), property)
 	routes := slices.DeleteFunc(m.sortedRoutes(s), func(r *Route) bool { return r.takesAsTopic(addr) })
 	out = dst // The topic's optional routes stay.
 	for _, fallback := range [...]bool{false, true} {

@@ -1,6 +1,9 @@
 package routetable
 
-import "github.com/fingerpost/fingerpost/routetable/internal/pattern"
+import (
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
 
 // recentChanges lists the patterns that the latest edits changed, so that an edit invalidates only
 // the cached results that it may affect. The list is append-only: snapshots share it, and each has
@@ -68,7 +71,7 @@ func hasPattern(changes []recentChange, p *pattern.Pattern) bool {
 // changeOf returns the entry for a change of p, without its generation.
 func changeOf(p *pattern.Pattern) recentChange {
 	if p.IsLiteral() {
-		return recentChange{hash: hashAddress(p.Literals[0])}
+		return recentChange{hash: index.Hash(p.Literals[0])}
 	}
 	return recentChange{pattern: p}
 }

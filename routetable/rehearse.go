@@ -2,7 +2,6 @@ package routetable
 
 import (
 	"slices"
-	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
@@ -63,24 +62,11 @@ func (s *Snapshot) rehearse(past history, ops []Op) (*Snapshot, Change, error) {
 func (s *Snapshot) newRehearsal(past history) *edit {
 	fork := *s
 	fork.caches, fork.emptied = newCaches(), &emptied{}
-	fork.index.paths, fork.index.grams = s.index.paths.clone(), s.index.grams.clone()
+	fork.index = s.index.Fork()
 	t := &Table{owner: rehearsalOwner, history: past}
 	for _, c := range s.chunks {
 		t.arena.lastID = max(t.arena.lastID, c.id)
 	}
 	t.resume(&fork)
 	return newEdit(t, t.Snapshot())
-}
-
-// clone returns a copy of the bits, while the table's writer may be setting more. The counts are the
-// writer's, and are not read.
-func (f *filter) clone() *filter {
-	if f == nil {
-		return nil
-	}
-	c := &filter{bits: make([]atomic.Uint64, len(f.bits))}
-	for i := range f.bits {
-		c.bits[i].Store(f.bits[i].Load())
-	}
-	return c
 }

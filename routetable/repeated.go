@@ -1,6 +1,11 @@
 package routetable
 
-import "fmt"
+import (
+	"fmt"
+	"math/bits"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
+)
 
 // seen is a hash table that finds the routes that a list has twice. An entry is an index in the list, plus 1.
 type seen []int32
@@ -15,7 +20,7 @@ func newSeen(n int) seen {
 
 // routeHash is the hash of the pattern and the normalised address of a route.
 func routeHash(pattern, key string) uint64 {
-	return mix(hashAddress(pattern)^mix(hashAddress(key), 1), 2)
+	return index.Hash(pattern) ^ bits.RotateLeft64(index.Hash(key), 32)
 }
 
 // putRoute is put for compiled routes.

@@ -10,7 +10,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
@@ -22,12 +21,13 @@ var (
 
 // replay makes a table of a snapshot and the changes behind it: one edit that nobody sees before it is done.
 type replay struct {
-	t *Table
-	e *edit
+	t       *Table
+	e       *edit
+	scratch routeScratch
 }
 
 func newReplay(t *Table) *replay {
-	return &replay{t, newEdit(t, t.snapshot.Load())}
+	return &replay{t: t, e: newEdit(t, t.snapshot.Load())}
 }
 
 // snapshot reads what writeState wrote.
@@ -57,8 +57,8 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 	}
 	s.match, s.generation, s.revision = MatchMode(flags&flagMatchFirst), numbers[0], numbers[1]
 	r.e.ids.serial, r.e.nextPos = uint32(numbers[2]), pos
-	s.index.reserve(s, int(numbers[3]))
-	s.index.keys.Reserve(int(routes+numbers[3]), r.e.owner)
+	s.index.ReserveWild(indexedRoutes{s}, int(numbers[3]))
+	s.index.Reserve(int(routes+numbers[3]), r.e.owner)
 	if err := r.routes(b, size, int(routes)); err != nil {
 		return err
 	}
@@ -283,19 +283,10 @@ func (r *replay) put(b []byte) error {
 	if route.hasPredicate() {
 		e.s.whens++
 	}
-	if rec.flags()&recWild == 0 {
-		e.s.index.keys.Add(uint32(hashText(kindExact, route.Pattern)>>32), rec.slot(), e.owner)
-		for h := range originKeys(route.Origin) {
-			e.s.index.keys.Add(uint32(h>>32), rec.slot(), e.owner)
-		}
-		return nil
-	}
-	p, err := pattern.Recompile(route.Pattern)
-	if err != nil {
+	if err := r.scratch.recompilePattern(rec); err != nil {
 		return fmt.Errorf("%w: %w", errChange, err)
 	}
-	route.c = &compiled{pattern: p}
-	e.s.index.add(&route, e.owner)
+	e.s.index.Add(entryOf(rec.slot(), &r.scratch.pattern, route.Origin), e.owner)
 	return nil
 }
 
@@ -306,7 +297,7 @@ func (r *replay) remove(old *Route) {
 	e.t.arena.drop(*at)
 	*at = 0
 	e.s.order.Remove(old.orderKey(), e.owner)
-	e.s.index.remove(old, e.owner)
+	e.s.index.Remove(old.entry(), e.owner)
 	if old.hasPredicate() {
 		e.s.whens--
 	}
@@ -315,7 +306,7 @@ func (r *replay) remove(old *Route) {
 // finish makes what was read the table.
 func (r *replay) finish() {
 	s := r.e.s
-	s.index.refresh(s, r.e.owner)
+	s.index.Refresh(indexedRoutes{s}, r.e.owner)
 	s.recent = recentChanges{start: s.generation}
 	serial, pos := r.e.ids.serial, r.e.nextPos
 	r.t.resume(s)

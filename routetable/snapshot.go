@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"unsafe"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
@@ -23,7 +24,7 @@ type Snapshot struct {
 	chunks  []chunk              // records
 	slots   persistent.RefArray  // the ref of each slot's record; 0 if the slot is free
 	order   persistent.OrderTree // routes in table order
-	index   index                // routes by pattern
+	index   index.Index          // routes by pattern
 	whens   int                  // routes with a predicate
 	links   linkSummary
 	marks   map[string]string
@@ -176,15 +177,15 @@ func (s *Snapshot) recordsOf(text string, yield func(record) bool) {
 }
 
 // recordsOfKind is recordsOf for a caller that knows the textKind of the pattern.
-func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool) {
-	for _, w := range s.index.keys.Get(uint32(hashText(kind, text) >> 32)) {
+func (s *Snapshot) recordsOfKind(kind index.Kind, text string, yield func(record) bool) {
+	for _, w := range s.index.Slots(kind, text) {
 		if s.scanned != nil {
 			s.scanned.Add(1)
 		}
 		rec := s.record(uint32(w))
-		// Another pattern that matches this text literally has the same kindExact key, so the record's own
+		// Another pattern that matches this text literally has the same index.Exact key, so the record's own
 		// pattern decides.
-		if rec != nil && rec.pattern() == text && (rec.flags()&recWild != 0) == (kind == kindText) && !yield(rec) {
+		if rec != nil && rec.pattern() == text && (rec.flags()&recWild != 0) == (kind == index.Text) && !yield(rec) {
 			return
 		}
 	}
@@ -192,7 +193,7 @@ func (s *Snapshot) recordsOfKind(kind int, text string, yield func(record) bool)
 
 // recordsOfOrigin is recordsOf for the routes of one learned origin.
 func (s *Snapshot) recordsOfOrigin(origin, text string, yield func(record) bool) {
-	words := s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32))
+	words := s.index.Slots(index.Origin, origin)
 	if len(words) > manyRoutes {
 		s.recordsOf(text, yield)
 		return
@@ -275,9 +276,9 @@ func (s *Snapshot) fitting(addr string) iter.Seq[*Route] {
 		if len(addr) > MaxTextBytes {
 			return
 		}
-		var p probes
-		s.index.find(&p, addr, hashAddress(addr))
-		for _, slot := range p.expand(&s.index) {
+		var p index.Probes
+		s.index.Find(&p, addr, index.Hash(addr))
+		for _, slot := range p.Expand(&s.index) {
 			if rec := s.record(slot); rec == nil || !mayFit(rec, addr) {
 				continue
 			}
@@ -316,14 +317,14 @@ func sortRoutes(routes []*Route) []*Route {
 // A caller that caches results stores their generation, and asks this at each use for every name that
 // it looked up. It costs a few nanoseconds for each change since.
 func (s *Snapshot) ChangedSince(generation uint64, addr string) bool {
-	return generation != s.generation && s.recent.touches(generation, s.generation, addr, hashAddress(addr))
+	return generation != s.generation && s.recent.touches(generation, s.generation, addr, index.Hash(addr))
 }
 
 // OfOrigin returns the routes of a learned origin, in table order. An origin that ends with a slash
 // stands for all origins with that prefix.
 func (s *Snapshot) OfOrigin(origin string) []*Route {
 	var routes []*Route
-	for _, w := range s.index.keys.Get(uint32(hashText(kindOrigin, origin) >> 32)) {
+	for _, w := range s.index.Slots(index.Origin, origin) {
 		rec := s.record(uint32(w))
 		if rec == nil {
 			continue

@@ -1,6 +1,10 @@
 package routetable
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
+)
 
 // A topic moves by a standby route and a link-senders route that lead to the same address. Routes
 // are otherwise told apart by pattern and address, so the key of a standby route has a mark.
@@ -53,7 +57,7 @@ func (s *Snapshot) LookupStandby(address string, takes func(pattern string) bool
 	}
 	m := s.caches.matchers.Get().(*Matcher)
 	defer s.caches.putMatcher(m)
-	m.find(s, address, hashAddress(address), nil)
+	m.find(s, address, index.Hash(address), nil)
 	routes := m.sortedRoutes(s)
 	for _, fallback := range [...]bool{false, true} {
 		g, _ := m.winningGroup(s, address, routes, func(r *Route) bool {

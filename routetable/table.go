@@ -174,7 +174,7 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 		}
 		c.Warnings = s.warnManyUnindexed(c.Warnings, c.Added)
 	}
-	s.index.refresh(s, e.owner)
+	s.index.Refresh(indexedRoutes{s}, e.owner)
 	c.Warnings = s.warnOverlaps(c.Warnings, &c)
 	c.Warnings = s.warnLonePicks(c.Warnings, &c)
 	c.Warnings = s.warnWeightedReceivers(c.Warnings, &c)

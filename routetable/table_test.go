@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 
 // routeTexts lists the routes of a table, columns included.
@@ -439,7 +440,8 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 	ids := map[uint64]bool{}
 	slots := map[uint32]bool{}
 	byPattern := map[string][]*Route{}
-	whens, links, forms, words := 0, linkSummary{}, 0, 0
+	whens, links := 0, linkSummary{}
+	var entries []index.Entry
 	var last *Route
 	for r := range s.Routes() {
 		if last != nil && !last.before(r) {
@@ -464,14 +466,12 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 			links.standbys++
 		}
 		if r.Mode != ModeMessage {
-			links.count, links.patterns = links.count+1, links.patterns+hashAddress(r.Pattern)
+			links.count, links.patterns = links.count+1, links.patterns+index.Hash(r.Pattern)
 			if rival, _ := s.fanOutRival(s.record(uint32(r.ID))); rival != nil && !s.follows {
 				t.Errorf("a link to %s has two far ends", r.Pattern)
 			}
 		}
-		w, f := checkFiled(t, s, r)
-		words += w
-		forms += f
+		entries = append(entries, r.entry())
 	}
 	if links != s.links {
 		t.Errorf("got the link routes %v, counted %v", s.links, links)
@@ -501,50 +501,9 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 			t.Errorf("the first row of %q is not found", text)
 		}
 	}
-	total := 0
-	for _, n := range s.index.formCounts {
-		total += int(n)
+	if err := s.index.Check(entries); err != nil {
+		t.Errorf("%v", err)
 	}
-	if total != forms || s.index.keys.Len() != words {
-		t.Errorf("%d forms are filed, not %d, with %d words, not %d", total, forms, s.index.keys.Len(), words)
-	}
-}
-
-// checkFiled looks up what a route must be indexed under, and returns how many words and forms that is.
-func checkFiled(t interface{ Errorf(string, ...any) }, s *Snapshot, r *Route) (words, forms int) {
-	p, seen := r.c.pattern, map[uint32]bool{}
-	must := func(h uint64) {
-		if !slices.Contains(s.index.keys.Get(uint32(h>>32)), h>>32<<32|uint64(uint32(r.ID))) {
-			t.Errorf("%q is not filed under a key of its own", r.Pattern)
-		}
-		seen[uint32(h>>32)] = true
-	}
-	if !p.IsPlain() {
-		must(hashText(kindText, p.Text))
-	}
-	for _, lit := range p.Literals {
-		must(hashText(kindExact, lit))
-	}
-	for h := range originKeys(r.Origin) {
-		must(h)
-	}
-	filed := map[uint32]bool{}
-	for i := range p.Forms {
-		found := false
-		for _, k := range appendFormKeys(nil, &p.Forms[i]) {
-			if slices.Contains(s.index.keys.Get(uint32(k.hash>>32)), k.hash>>32<<32|uint64(uint32(r.ID))) {
-				found = true
-				filed[uint32(k.hash>>32)] = true
-				if k.kind != kindCatchAll && !s.index.paths.has(k.hash) && !s.index.grams.has(k.hash) {
-					t.Errorf("the filter does not know a key of %q", r.Pattern)
-				}
-			}
-		}
-		if !found {
-			t.Errorf("a form of %q is not filed", r.Pattern)
-		}
-	}
-	return len(seen) + len(filed), len(filed)
 }
 
 // naiveMatches is the documented meaning of a lookup, route by route.

@@ -1,4 +1,4 @@
-package routetable
+package index
 
 import "sync/atomic"
 
@@ -48,3 +48,16 @@ func (f *filter) needsRebuild() bool {
 
 // isTooSmall reports whether the filter lacks the capacity for more hashes.
 func (f *filter) isTooSmall(more int) bool { return (f.added+more)*filterBits > len(f.bits)*64 }
+
+// clone returns a copy of the bits, while the table's writer may be setting more. The counts are the
+// writer's, and are not read.
+func (f *filter) clone() *filter {
+	if f == nil {
+		return nil
+	}
+	c := &filter{bits: make([]atomic.Uint64, len(f.bits))}
+	for i := range f.bits {
+		c.bits[i].Store(f.bits[i].Load())
+	}
+	return c
+}

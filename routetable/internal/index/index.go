@@ -1,4 +1,4 @@
-package routetable
+package index
 
 import (
 	"encoding/binary"
@@ -12,7 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// index finds the routes whose pattern may fit an address. It is copy-on-write: edits of one copy do
+// Index finds the routes whose pattern may fit an address. It is copy-on-write: edits of one copy do
 // not show in another.
 //
 // One multimap, keys, leads from hashes to slots. A route is indexed under:
@@ -31,7 +31,7 @@ import (
 // an address has one key for each. Most of those keys have no routes, and a Bloom filter skips them.
 // A false positive costs only a probe, because the caller matches every candidate. Prefixes and grams
 // have a filter of their own: it is read for every byte of an address, so it should be small.
-type index struct {
+type Index struct {
 	keys           persistent.Multimap
 	outlines       []outline    // append-only until the filters are rebuilt
 	paths          *filter      // the keys of segments; nil if there are no wildcard forms
@@ -41,13 +41,34 @@ type index struct {
 	gramsDeferred  bool         // forms that have grams may be under the catch-all key
 }
 
-// The kinds of keys. Each length of a prefix or a gram is a kind of its own.
+// Entry is a route as the index knows it.
+type Entry struct {
+	Slot    uint32
+	Pattern *pattern.Pattern
+	Origin  string // empty if the route need not be found by its origin
+}
+
+// Routes is the table that an Index belongs to. The index reads it to choose keys again.
+type Routes interface {
+	// Entry returns the route in a slot.
+	Entry(slot uint32) Entry
+	// EachWild calls f for each route with wildcards. The pattern is valid only during the call.
+	EachWild(f func(slot uint32, p *pattern.Pattern))
+}
+
+// Kind says what a text is that routes are indexed under.
+type Kind int
+
 const (
-	kindText = iota
-	kindExact
-	kindOrigin
-	kindCatchAll
-	kindPath // literal segments of a form
+	Text   Kind = iota // the text of a pattern that is not plain
+	Exact              // an address that a pattern matches literally
+	Origin             // an origin, or a prefix of one that ends with a slash
+)
+
+// The kinds of keys of wildcard forms. Each length of a prefix or a gram is a kind of its own.
+const (
+	kindCatchAll = int(Origin) + 1 + iota
+	kindPath     // literal segments of a form
 	kindPrefix
 	kindGram = kindPrefix + len(prefixLengths)
 	kinds    = kindGram + len(gramSizes)
@@ -79,6 +100,9 @@ const fewGrams = 6
 // seed is the hash seed of the process, so that a peer cannot choose colliding names.
 var seed = maphash.MakeSeed()
 
+// Hash returns the hash of an address, which Find takes.
+func Hash(addr string) uint64 { return maphash.String(seed, addr) }
+
 // mix derives a hash from h and a salt, by the folded multiplication of wyhash.
 func mix(h, salt uint64) uint64 { return fold(h ^ salt*0x9e3779b97f4a7c15 ^ 0xe7037ed1a0b428db) }
 
@@ -88,6 +112,9 @@ func fold(h uint64) uint64 {
 }
 
 func hashText(kind int, text string) uint64 { return mix(maphash.String(seed, text), uint64(kind)+1) }
+
+// textKey returns the key of a text in the multimap.
+func textKey(kind Kind, text string) uint32 { return uint32(hashText(int(kind), text) >> 32) }
 
 // gramAt returns the hash of the n bytes at s[i:]. n is from 4 to 8.
 func gramAt(s string, i, n, kind int) uint64 {
@@ -151,10 +178,10 @@ func appendFormKeys(dst []formKey, f *pattern.Form) []formKey {
 	return append(dst, formKey{kind: kindCatchAll, hash: catchAllKey})
 }
 
-// isUnindexed reports whether a form of p has literal text but only the catch-all key, so that every
+// IsUnindexed reports whether a form of p has literal text but only the catch-all key, so that every
 // lookup must try it. Patterns without literal text, such as "*" and "%/%", do not count: they cannot
 // be written in a better way.
-func isUnindexed(p *pattern.Pattern) bool {
+func IsUnindexed(p *pattern.Pattern) bool {
 	for i := range p.Forms {
 		f := &p.Forms[i]
 		hasText, longest := false, 0
@@ -213,30 +240,35 @@ func costliest(keys []formKey) (most int) {
 	return most
 }
 
-// add indexes a route that already has its slot.
-func (x *index) add(r *Route, o persistent.Owner) {
-	slot, p := uint32(r.ID), r.c.pattern
-	addKey := func(h uint64) { x.keys.Add(uint32(h>>32), slot, o) }
-	var text uint64
-	if !p.IsPlain() {
-		text = hashText(kindText, p.Text)
-		addKey(text)
+// Slots returns the routes under a text, and those of any text with the same hash. The low half of
+// each word is a slot. The caller must not change the words.
+func (x *Index) Slots(kind Kind, text string) []uint64 { return x.keys.Get(textKey(kind, text)) }
+
+// Count returns how many words Slots would.
+func (x *Index) Count(kind Kind, text string) int { return x.keys.Count(textKey(kind, text)) }
+
+// Crowd is Slots for a key of Probes.Crowded. An edit of the key's routes copies the words.
+func (x *Index) Crowd(key uint32) []uint64 { return x.keys.Get(key) }
+
+// CatchAlls returns the number of wildcard forms that every lookup tries.
+func (x *Index) CatchAlls() int { return int(x.formCounts[kindCatchAll]) }
+
+// Add indexes a route.
+func (x *Index) Add(e Entry, o persistent.Owner) {
+	var text uint32
+	if !e.Pattern.IsPlain() {
+		text = textKey(Text, e.Pattern.Text)
 	}
-	for _, lit := range p.Literals {
-		addKey(hashText(kindExact, lit))
-	}
-	for i := range p.Forms {
+	e.eachTextKey(func(key uint32) { x.keys.Add(key, e.Slot, o) })
+	for i := range e.Pattern.Forms {
 		var buffer [maxGrams + 4]formKey
-		x.addToFilter(x.addForm(appendFormKeys(buffer[:0], &p.Forms[i]), uint32(text>>32), slot, o))
-	}
-	for h := range originKeys(r.Origin) {
-		addKey(h)
+		x.addToFilter(x.addForm(appendFormKeys(buffer[:0], &e.Pattern.Forms[i]), text, e.Slot, o))
 	}
 }
 
 // addForm indexes a form under one of its keys, and returns that key. text is the key of its
 // pattern's text.
-func (x *index) addForm(keys []formKey, text, slot uint32, o persistent.Owner) formKey {
+func (x *Index) addForm(keys []formKey, text, slot uint32, o persistent.Owner) formKey {
 	key, ok := x.sharedKey(keys, text, slot)
 	if !ok {
 		key = x.rarestKey(keys)
@@ -248,13 +280,13 @@ func (x *index) addForm(keys []formKey, text, slot uint32, o persistent.Owner) f
 }
 
 // acceptsFirstKey reports whether addForm would choose k, the first key of a form, whatever the others are.
-func (x *index) acceptsFirstKey(k formKey, text uint32) bool {
+func (x *Index) acceptsFirstKey(k formKey, text uint32) bool {
 	return x.keys.Count(text) == 1 && x.keys.Count(uint32(k.hash>>32)) < fewPaths && (len(x.outlines) < maxOutlines || x.hasOutline(k.outline))
 }
 
 // sharedKey returns the key of another route of the same pattern, unless that is the catch-all key.
 // The routes of a pattern then form one crowd.
-func (x *index) sharedKey(keys []formKey, text, slot uint32) (formKey, bool) {
+func (x *Index) sharedKey(keys []formKey, text, slot uint32) (formKey, bool) {
 	if other, ok := x.keys.Other(text, slot); ok {
 		for _, k := range keys {
 			if k.kind != kindCatchAll && x.hasSlot(k, other) {
@@ -266,11 +298,11 @@ func (x *index) sharedKey(keys []formKey, text, slot uint32) (formKey, bool) {
 }
 
 // hasSlot reports whether a slot is indexed under k.
-func (x *index) hasSlot(k formKey, slot uint32) bool { return x.keys.Has(uint32(k.hash>>32), slot) }
+func (x *Index) hasSlot(k formKey, slot uint32) bool { return x.keys.Has(uint32(k.hash>>32), slot) }
 
 // rarestKey returns the key with the fewest routes, weighted by its cost. It avoids grams until the
 // catch-all key has fewGrams forms.
-func (x *index) rarestKey(keys []formKey) formKey {
+func (x *Index) rarestKey(keys []formKey) formKey {
 	best, least := keys[len(keys)-1], -1
 	nonGram, nonGramIsRare := best, false // the key to use instead of a gram
 	for _, k := range keys {
@@ -295,7 +327,7 @@ func (x *index) rarestKey(keys []formKey) formKey {
 	return best
 }
 
-func (x *index) countForms(kind int, n int32) {
+func (x *Index) countForms(kind int, n int32) {
 	x.formCounts[kind] += n
 	if kind >= kindPrefix {
 		x.substringForms += n
@@ -303,31 +335,31 @@ func (x *index) countForms(kind int, n int32) {
 }
 
 // hasGrams reports whether any form is indexed by a gram.
-func (x *index) hasGrams() bool {
+func (x *Index) hasGrams() bool {
 	return x.formCounts[kindGram]|x.formCounts[kindGram+1]|x.formCounts[kindGram+2] != 0
 }
 
 // reindexDeferred moves the forms that have grams away from the catch-all key, once lookups hash
-// grams anyway. x is the index of s.
-func (x *index) reindexDeferred(s *Snapshot, o persistent.Owner) {
+// grams anyway.
+func (x *Index) reindexDeferred(routes Routes, o persistent.Owner) {
 	if !x.gramsDeferred || !x.hasGrams() {
 		return
 	}
 	x.gramsDeferred = false
 	for _, w := range slices.Clone(x.keys.Get(uint32(catchAllKey >> 32))) {
-		r := s.routeOf(uint32(w))
-		for i := range r.c.pattern.Forms {
+		e := routes.Entry(uint32(w))
+		for i := range e.Pattern.Forms {
 			var buffer [maxGrams + 4]formKey
-			if appendFormKeys(buffer[:0], &r.c.pattern.Forms[i])[0].kind != kindCatchAll {
-				x.remove(r, o)
-				x.add(r, o)
+			if appendFormKeys(buffer[:0], &e.Pattern.Forms[i])[0].kind != kindCatchAll {
+				x.Remove(e, o)
+				x.Add(e, o)
 				break
 			}
 		}
 	}
 }
 
-func (x *index) hasOutline(want outline) bool {
+func (x *Index) hasOutline(want outline) bool {
 	for i := range x.outlines {
 		if x.outlines[i].salt == want.salt {
 			return true
@@ -337,7 +369,7 @@ func (x *index) hasOutline(want outline) bool {
 }
 
 // addToFilter makes lookups probe k: it adds k to its filter, and k's outline to the list.
-func (x *index) addToFilter(k formKey) {
+func (x *Index) addToFilter(k formKey) {
 	if x.paths == nil {
 		x.paths, x.grams = newFilter(0), newFilter(0)
 	}
@@ -353,20 +385,14 @@ func (x *index) addToFilter(k formKey) {
 	}
 }
 
-// remove removes a route from the index.
-func (x *index) remove(r *Route, o persistent.Owner) {
-	slot, p := uint32(r.ID), r.c.pattern
-	removeKey := func(h uint64) bool { return x.keys.Remove(uint32(h>>32), slot, o) }
-	if !p.IsPlain() {
-		removeKey(hashText(kindText, p.Text))
-	}
-	for _, lit := range p.Literals {
-		removeKey(hashText(kindExact, lit))
-	}
+// Remove removes a route from the index.
+func (x *Index) Remove(e Entry, o persistent.Owner) {
+	p := e.Pattern
+	e.eachTextKey(func(key uint32) { x.keys.Remove(key, e.Slot, o) })
 	for i := range p.Forms {
 		var buffer [maxGrams + 4]formKey
 		for _, k := range appendFormKeys(buffer[:0], &p.Forms[i]) {
-			if removeKey(k.hash) {
+			if x.keys.Remove(uint32(k.hash>>32), e.Slot, o) {
 				x.countForms(k.kind, -1)
 				switch {
 				case x.paths == nil || k.kind == kindCatchAll:
@@ -378,66 +404,68 @@ func (x *index) remove(r *Route, o persistent.Owner) {
 			}
 		}
 	}
-	for h := range originKeys(r.Origin) {
-		removeKey(h)
-	}
 }
 
-// refresh does the index's upkeep after an edit. x is the index of s.
-func (x *index) refresh(s *Snapshot, o persistent.Owner) {
-	x.reindexDeferred(s, o)
+// Settle makes the edits so far readable.
+func (x *Index) Settle(o persistent.Owner) { x.keys.Settle(o) }
+
+// Refresh does the index's upkeep after an edit.
+func (x *Index) Refresh(routes Routes, o persistent.Owner) {
+	x.reindexDeferred(routes, o)
 	x.keys.Settle(o)
 	if x.paths != nil && (x.paths.needsRebuild() || x.grams.needsRebuild()) {
-		x.rebuildFilters(s, 0)
+		x.rebuildFilters(routes, 0)
 	}
 }
 
-// reserve makes the filters large enough for more wildcard forms.
-func (x *index) reserve(s *Snapshot, more int) {
+// Reserve prepares the index for more keys: about one for each route and each wildcard form.
+func (x *Index) Reserve(more int, o persistent.Owner) { x.keys.Reserve(more, o) }
+
+// ReserveWild makes the filters large enough for more wildcard forms.
+func (x *Index) ReserveWild(routes Routes, more int) {
 	if more > 64 && (x.paths == nil || x.paths.isTooSmall(more) || x.grams.isTooSmall(more/8)) {
-		x.rebuildFilters(s, more)
+		x.rebuildFilters(routes, more)
 	}
 }
 
 // rebuildFilters replaces the filters and the outlines, with capacity for more wildcard forms.
-func (x *index) rebuildFilters(s *Snapshot, more int) {
+func (x *Index) rebuildFilters(routes Routes, more int) {
 	paths, substrings := int(x.formCounts[kindPath]), int(x.substringForms)
 	x.paths, x.grams, x.outlines = newFilter(paths+more), newFilter(2*substrings+more/8), nil
 	if paths+substrings+int(x.formCounts[kindCatchAll]) == 0 {
 		return
 	}
-	var scratch routeScratch
-	s.records(func(rec record) bool {
-		if rec.flags()&recWild == 0 || scratch.recompilePattern(rec) != nil {
-			return true
-		}
-		forms := scratch.pattern.Forms
-		for i := range forms {
+	routes.EachWild(func(slot uint32, p *pattern.Pattern) {
+		for i := range p.Forms {
 			var buffer [maxGrams + 4]formKey
-			for _, k := range appendFormKeys(buffer[:0], &forms[i]) {
-				if x.hasSlot(k, rec.slot()) {
+			for _, k := range appendFormKeys(buffer[:0], &p.Forms[i]) {
+				if x.hasSlot(k, slot) {
 					x.addToFilter(k)
 				}
 			}
 		}
-		return true
 	})
 }
 
-// originKeys yields the keys of a learned origin: that of the whole text, and those of its prefixes
-// that end with a slash.
-func originKeys(origin string) func(yield func(uint64) bool) {
-	return func(yield func(uint64) bool) {
-		if !Learned(origin) {
-			return
-		}
-		if !yield(hashText(kindOrigin, origin)) {
-			return
-		}
-		for i := 0; i < len(origin)-1; i++ {
-			if origin[i] == '/' && !yield(hashText(kindOrigin, origin[:i+1])) {
-				return
-			}
+// Fork returns a copy that can be edited beside the table's writer. Plain copies share their filters.
+func (x *Index) Fork() Index {
+	fork := *x
+	fork.paths, fork.grams = x.paths.clone(), x.grams.clone()
+	return fork
+}
+
+// eachTextKey calls f with the keys that do not depend on other routes. That of the pattern's text
+// comes first.
+func (e Entry) eachTextKey(f func(key uint32)) {
+	if !e.Pattern.IsPlain() {
+		f(textKey(Text, e.Pattern.Text))
+	}
+	for _, lit := range e.Pattern.Literals {
+		f(textKey(Exact, lit))
+	}
+	for i := range len(e.Origin) {
+		if e.Origin[i] == '/' || i == len(e.Origin)-1 {
+			f(textKey(Origin, e.Origin[:i+1]))
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package routetable
+package index
 
 import (
 	"encoding/binary"
@@ -183,7 +183,7 @@ type parts struct {
 }
 
 // findPaths adds the keys that the segments of addr have in each outline.
-func (x *index) findPaths(p *probes, addr string) {
+func (x *Index) findPaths(p *Probes, addr string) {
 	var a parts
 	a.read(addr)
 	filter := x.paths.bits

@@ -1,4 +1,4 @@
-package routetable
+package index
 
 import (
 	"encoding/binary"
@@ -8,38 +8,41 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/persistent"
 )
 
-// probes holds the keys of one lookup and the slots that they lead to. Keys are collected and then
+// FewSlots is the number of routes under one key that a lookup still tries one by one.
+const FewSlots = 8
+
+// Probes holds the keys of one lookup and the slots that they lead to. Keys are collected and then
 // probed together, so that their CPU cache misses overlap.
-type probes struct {
+type Probes struct {
 	keys    [8]uint32
 	n       int
-	slots   []uint32        // may have duplicates
-	crowded []uint32        // the keys that have more than fewSlots slots, which are not in slots
+	Slots   []uint32        // may have duplicates
+	Crowded []uint32        // the keys that have more than FewSlots slots, which are not in Slots
 	grams   map[uint64]bool // the grams of a long address that were probed already
 	touch   uint64
 }
 
-// expand adds the slots of the crowded keys to the others, and returns all.
-func (p *probes) expand(x *index) []uint32 {
-	for _, key := range p.crowded {
+// Expand adds the slots of the crowded keys to the others, and returns all.
+func (p *Probes) Expand(x *Index) []uint32 {
+	for _, key := range p.Crowded {
 		for _, w := range x.keys.Get(key) {
-			p.slots = append(p.slots, uint32(w))
+			p.Slots = append(p.Slots, uint32(w))
 		}
 	}
-	p.crowded = p.crowded[:0]
-	return p.slots
+	p.Crowded = p.Crowded[:0]
+	return p.Slots
 }
 
-// find sets p to the slots of the routes that may fit addr, whose hash is given.
+// Find sets p to the slots of the routes that may fit addr, whose Hash is given.
 //
 // It costs a step for each segment of addr and for each outline, a step for each byte if grams are in
 // use, and a probe of the multimap for each key that passes its filter.
-func (x *index) find(p *probes, addr string, hash uint64) {
-	p.slots, p.crowded = p.slots[:0], p.crowded[:0]
+func (x *Index) Find(p *Probes, addr string, hash uint64) {
+	p.Slots, p.Crowded = p.Slots[:0], p.Crowded[:0]
 	if p.grams != nil {
 		clear(p.grams)
 	}
-	p.add(x, mix(hash, kindExact+1))
+	p.add(x, mix(hash, uint64(Exact)+1))
 	if x.formCounts[kindCatchAll] > 0 {
 		p.add(x, catchAllKey)
 	}
@@ -55,7 +58,7 @@ func (x *index) find(p *probes, addr string, hash uint64) {
 }
 
 // findSubstrings probes the prefixes and grams of addr that pass the filter.
-func (x *index) findSubstrings(p *probes, addr string) {
+func (x *Index) findSubstrings(p *Probes, addr string) {
 	for i, cut := range prefixLengths {
 		if cut > len(addr) {
 			break
@@ -73,7 +76,7 @@ func (x *index) findSubstrings(p *probes, addr string) {
 	}
 }
 
-func (p *probes) add(x *index, h uint64) {
+func (p *Probes) add(x *Index, h uint64) {
 	if x.keys.Len() <= smallMultimap {
 		if x.keys.Len() > 0 {
 			p.take(x.keys.Bucket(uint32(h>>32)), uint32(h>>32))
@@ -92,7 +95,7 @@ func (p *probes) add(x *index, h uint64) {
 const smallMultimap = 1 << 12
 
 // flush probes the collected keys. Within each loop, no load depends on an earlier one.
-func (p *probes) flush(x *index) {
+func (p *Probes) flush(x *Index) {
 	var lists [len(p.keys)][]uint64
 	for i, k := range p.keys[:p.n] {
 		lists[i] = x.keys.Bucket(k)
@@ -109,20 +112,20 @@ func (p *probes) flush(x *index) {
 }
 
 // take appends the slots that a bucket has for a key, or the key if they are a crowd.
-func (p *probes) take(words []uint64, key uint32) {
+func (p *Probes) take(words []uint64, key uint32) {
 	i := persistent.Search(words, uint64(key)<<32)
-	if i+fewSlots < len(words) && uint32(words[i+fewSlots]>>32) == key {
-		p.crowded = append(p.crowded, key)
+	if i+FewSlots < len(words) && uint32(words[i+FewSlots]>>32) == key {
+		p.Crowded = append(p.Crowded, key)
 		return
 	}
 	for ; i < len(words) && uint32(words[i]>>32) == key; i++ {
-		p.slots = append(p.slots, uint32(words[i]))
+		p.Slots = append(p.Slots, uint32(words[i]))
 	}
 }
 
 // findGrams probes the grams of addr that pass the filter. It probes each only once, because a sender
 // may repeat a gram thousands of times.
-func (x *index) findGrams(p *probes, addr string, kind, size int) {
+func (x *Index) findGrams(p *Probes, addr string, kind, size int) {
 	bits := x.grams.bits
 	salt := uint64(kind) + 1
 	mask := uint64(1)<<(8*size) - 1
@@ -141,7 +144,7 @@ func (x *index) findGrams(p *probes, addr string, kind, size int) {
 }
 
 // addGram probes the gram at an offset of addr, unless it also occurs earlier.
-func (x *index) addGram(p *probes, addr string, at int, h uint64, size int) {
+func (x *Index) addGram(p *Probes, addr string, at int, h uint64, size int) {
 	if len(addr) <= 1<<10 {
 		if strings.Index(addr, addr[at:at+size]) < at {
 			return

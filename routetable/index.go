@@ -1,0 +1,39 @@
+package routetable
+
+import (
+	"github.com/fingerpost/fingerpost/routetable/internal/index"
+	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
+)
+
+// entryOf returns a route as the index knows it. Only learned routes are found by their origin.
+func entryOf(slot uint32, p *pattern.Pattern, origin string) index.Entry {
+	if !Learned(origin) {
+		origin = ""
+	}
+	return index.Entry{Slot: slot, Pattern: p, Origin: origin}
+}
+
+// entry is entryOf for a compiled route that has its slot.
+func (r *Route) entry() index.Entry { return entryOf(uint32(r.ID), r.c.pattern, r.Origin) }
+
+// indexedRoutes shows a snapshot to its index.
+type indexedRoutes struct{ s *Snapshot }
+
+func (x indexedRoutes) Entry(slot uint32) index.Entry { return x.s.peekRoute(slot).entry() }
+
+func (x indexedRoutes) EachWild(f func(slot uint32, p *pattern.Pattern)) {
+	var scratch routeScratch
+	for rec := range x.s.records {
+		if rec.isWild() && scratch.recompilePattern(rec) == nil {
+			f(rec.slot(), &scratch.pattern)
+		}
+	}
+}
+
+// textKind returns the kind of index key under which the routes of a pattern are found.
+func textKind(text string) index.Kind {
+	if pattern.IsPlain(text) {
+		return index.Exact
+	}
+	return index.Text
+}
