@@ -5,6 +5,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/tabletext"
 )
 
 // An edit that keeps the text of a file (keep.go) needs some kilobytes for each route. For a packed
@@ -172,18 +174,15 @@ func (x *excerpt) cutText() string {
 		b.WriteString(takeUpTo(from))
 		run := hiddenRun{from, to, takeUpTo(to)}
 		// A blank line at the end of the run stays in the excerpt, because new routes copy the spacing.
-		blank := ""
-		if endsBlank(run.text) {
-			blank = run.text[lineStart(run.text, len(run.text)):]
-			run.text = strings.TrimSuffix(run.text, blank)
-		}
+		var blank string
+		run.text, blank = tabletext.CutBlankLine(run.text)
 		b.WriteString(x.markerLine(run) + blank)
 		x.runs = append(x.runs, run)
 	}
 }
 
 // markerLine returns the line that stands for a run.
-func (x *excerpt) markerLine(run hiddenRun) string { return x.marker + eolOf(run.text) }
+func (x *excerpt) markerLine(run hiddenRun) string { return x.marker + tabletext.LineBreak(run.text) }
 
 // restore puts the runs back into the edited excerpt. It reports false if the result would not list
 // the routes of each order as the table does.

@@ -3,6 +3,8 @@ package routetable
 import (
 	"strconv"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/tabletext"
 )
 
 // Release 0.1.0 stored some fields without quotes that are refused today, or read otherwise (see
@@ -31,7 +33,7 @@ func (f *File) isReleased(data string) bool {
 	}
 	routes := f.Routes
 	for line := range strings.SplitSeq(f.text, "\n") {
-		if line == "" || line == "match: "+f.Match.String() || f.yaml && line == "routes:" || isComment(line) {
+		if line == "" || line == "match: "+f.Match.String() || f.yaml && line == "routes:" || tabletext.IsComment(line) {
 			continue
 		}
 		if len(routes) == 0 {

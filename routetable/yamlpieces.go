@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/tabletext"
 )
 
 // The YAML parser builds the tree of a whole document, at some 4 KiB for each route. A packed file
@@ -34,7 +36,7 @@ func cutPieces(text string) (document string, p yamlPieces) {
 		content := strings.TrimLeft(line, " ")
 		indent := len(line) - len(content)
 		if p.keyLine == 0 {
-			if rest, ok := strings.CutPrefix(line, "routes:"); ok && (trimBlanks(rest) == "" || rest[0] == ' ' && isComment(rest)) {
+			if rest, ok := strings.CutPrefix(line, "routes:"); ok && (trimBlanks(rest) == "" || rest[0] == ' ' && tabletext.IsComment(rest)) {
 				p.keyLine, first, begin = number, at, at
 			}
 			continue

@@ -122,7 +122,7 @@ var dependencies = map[string][]string{
 	"github.com/fsnotify/fsnotify":          {"internal/app"},
 	"github.com/KimMachineGun/automemlimit": {"internal/base/memory"},
 	"github.com/gobwas/glob":                {"routetable/internal/pattern"},
-	"gopkg.in/yaml.v3":                      {"routetable", "internal/admin/users", "internal/base/yamlsyntax", "internal/app", "internal/ctl", "internal/web/api", "internal/codec/rembus/wire", "internal/adapter/components", "internal/adapter/components/objects", "internal/adapter/components/rules"},
+	"gopkg.in/yaml.v3":                      {"routetable", "routetable/internal/tabletext", "internal/admin/users", "internal/base/yamlsyntax", "internal/app", "internal/ctl", "internal/web/api", "internal/codec/rembus/wire", "internal/adapter/components", "internal/adapter/components/objects", "internal/adapter/components/rules"},
 	"github.com/xdg-go/scram":               {"internal/amqp"},
 	"github.com/xdg-go/stringprep":          {"internal/amqp"},
 	"github.com/gobwas/ws":                  {"internal/net/websocket"},

@@ -1,10 +1,15 @@
-package routetable
+package tabletext
 
-import "strings"
+import (
+	"strings"
+	"unicode"
+)
 
-// arrowSheet takes the text that f was read from apart.
-func (f *File) arrowSheet(text string) (*sheet, bool) {
-	s := newSheet(text)
+const arrow = "-->"
+
+// arrowSheet takes the text of d apart.
+func (d *Document) arrowSheet(syntax Syntax) (*sheet, bool) {
+	s := newSheet(d.Text)
 	y := sourceOf(s.pieces[0].text)
 	s.pieces = nil
 	routes := 0
@@ -12,15 +17,15 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 	matchFrom, matchTo, begin := -1, -1, -1
 	for n := range len(y.lines) - 1 {
 		line := y.lineText(n)
-		l := &arrowLine{text: strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"), line: n + 1}
-		if l.blank(); l.end() {
+		text := strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
+		rest := strings.TrimLeftFunc(text, func(c rune) bool { return c == '\t' || unicode.Is(unicode.Zs, c) })
+		if rest == "" || rest[0] == '#' {
 			continue
 		}
-		rest := l.text[l.at:]
-		if word, ok := cutMatch(rest); ok {
-			matchFrom = y.lines[n] + strings.LastIndex(l.text, word)
-			matchTo = matchFrom + len(f.Match.String())
-			if matchTo > len(y.text) || !strings.EqualFold(y.text[matchFrom:matchTo], f.Match.String()) {
+		if word, ok := syntax.CutMatch(rest); ok {
+			matchFrom = y.lines[n] + strings.LastIndex(text, word)
+			matchTo = matchFrom + len(d.Match)
+			if matchTo > len(y.text) || !strings.EqualFold(y.text[matchFrom:matchTo], d.Match) {
 				return nil, false
 			}
 			continue
@@ -28,23 +33,25 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 		if begin < 0 {
 			begin = y.lines[n]
 		}
-		if routes == len(f.Routes) || f.Routes[routes].line != l.line {
+		if routes == len(d.Rows) || d.Rows[routes].Line != n+1 {
 			continue // An expectation, a title or a rule.
 		}
-		p, ok := arrowPiece(l)
+		spans, ok := syntax.SplitArrow(rest)
 		if !ok {
 			return nil, false
 		}
-		p.route = &f.Routes[routes]
+		p := arrowPiece(rest, spans)
+		p.pre = text[:len(text)-len(rest)]
+		p.route = &d.Rows[routes]
 		routes++
 		lead := y.aboutRoute(n, at)
 		s.between(y, at, lead)
 		p.lead = y.text[y.lines[lead]:y.lines[n]]
-		p.post += line[len(l.text):]
+		p.post += line[len(text):]
 		s.pieces = append(s.pieces, p)
 		at = n + 1
 	}
-	if routes != len(f.Routes) {
+	if routes != len(d.Rows) {
 		return nil, false
 	}
 	s.between(y, at, len(y.lines)-1)
@@ -70,54 +77,13 @@ func (f *File) arrowSheet(text string) (*sheet, bool) {
 	return s, true
 }
 
-// arrowPiece takes a line apart that holds a route.
-func arrowPiece(l *arrowLine) (p piece, ok bool) {
-	begin := l.at
-	p.pre = l.text[:begin]
-	f := field{name: "pattern"}
-	if _, err := l.pattern(); err != nil {
-		return p, false
+// arrowPiece takes a line apart that begins with a route.
+func arrowPiece(line string, spans []Span) (p piece) {
+	end := 0
+	for _, s := range spans {
+		p.fields = append(p.fields, field{name: s.Name, from: end, key: s.Key, value: s.Value, end: s.End})
+		end = s.End
 	}
-	f.end = l.at - begin
-	p.fields = append(p.fields, f)
-	if l.arrow() != nil {
-		return p, false
-	}
-	f = field{name: "address", from: f.end, key: l.at - begin, keyEnd: l.at - begin, value: l.at - begin}
-	if _, err := l.field("", false); err != nil {
-		return p, false
-	}
-	f.end = l.at - begin
-	p.fields = append(p.fields, f)
-	for {
-		mark := l.at
-		if l.blank(); l.end() {
-			p.item, p.post = l.text[begin:mark], l.text[mark:]
-			return p, true
-		}
-		f := field{from: mark - begin}
-		if !l.take(";") {
-			return p, false
-		}
-		l.blank()
-		f.key = l.at - begin
-		name, err := l.field("", true)
-		if err != nil {
-			return p, false
-		}
-		f.name, f.keyEnd = name, l.at-begin
-		mark = l.at
-		if l.blank(); l.take("=") {
-			l.blank()
-			f.value = l.at - begin
-			if _, err := l.field("", false); err != nil {
-				return p, false
-			}
-		} else {
-			l.at = mark
-			f.value = mark - begin
-		}
-		f.end = l.at - begin
-		p.fields = append(p.fields, f)
-	}
+	p.item, p.post = line[:end], line[end:]
+	return p
 }

@@ -1,4 +1,4 @@
-package routetable
+package tabletext
 
 import (
 	"cmp"
@@ -30,32 +30,6 @@ func replaced(item string, splices []splice) (text string, ok bool) {
 	return b.String(), true
 }
 
-// rank orders the fields of a route as the writers do.
-func rank(name string) int {
-	switch name {
-	case "pattern":
-		return -2
-	case "address":
-		return -1
-	}
-	return slices.IndexFunc(columns, func(c column) bool { return c.name == name })
-}
-
-// textOf is the text of a field of a route. The default of a column has one too.
-func textOf(r *Route, name string) string {
-	switch name {
-	case "pattern":
-		return r.Pattern
-	case "address":
-		return r.Address
-	case "retry":
-		if r.Retry < 0 {
-			return "none"
-		}
-	}
-	return findColumn(name).format(r)
-}
-
 func (p *piece) field(name string) *field {
 	for i := range p.fields {
 		if p.fields[i].name == name {
@@ -67,7 +41,7 @@ func (p *piece) field(name string) *field {
 
 // changed is the piece with the route in the place of its own. What is the same in both stays as written. A column whose value is now the
 // default goes, unless there is a comment at it.
-func (p *piece) changed(r *Route, eol string) (piece, bool) {
+func (p *piece) changed(r *Row, n *notation) (piece, bool) {
 	q := *p
 	q.route = r
 	set, gone := map[string]bool{}, map[string]bool{}
@@ -77,19 +51,19 @@ func (p *piece) changed(r *Route, eol string) (piece, bool) {
 	if p.route.Address != r.Address {
 		set["address"] = true
 	}
-	for i := range columns {
-		c := &columns[i]
-		if differingColumn(p.route, r, c.set) == "" {
+	for _, c := range n.columns {
+		text := n.textOf(r, c.Name)
+		if text == n.textOf(p.route, c.Name) {
 			continue
 		}
-		f := p.field(c.name)
+		f := p.field(c.Name)
 		switch {
-		case c.isSet(r) || f != nil && p.commented(f):
-			set[c.name] = true
+		case text != c.Default || f != nil && p.commented(f):
+			set[c.Name] = true
 		case f == nil:
 			return q, false
 		default:
-			gone[c.name] = true
+			gone[c.Name] = true
 		}
 	}
 	var splices []splice
@@ -100,7 +74,7 @@ func (p *piece) changed(r *Route, eol string) (piece, bool) {
 		case !gone[f.name]:
 			only = false
 			if set[f.name] {
-				splices = append(splices, splice{f.value, f.end, p.value(f, r)})
+				splices = append(splices, splice{f.value, f.end, p.value(f, r, n)})
 				delete(set, f.name)
 			}
 		case only && i+1 < len(p.fields):
@@ -111,14 +85,14 @@ func (p *piece) changed(r *Route, eol string) (piece, bool) {
 			splices = append(splices, splice{f.from, f.end, ""})
 		}
 	}
-	for i := range columns { // new fields, in canonical order
-		name := columns[i].name
+	for _, c := range n.columns { // new fields, in canonical order
+		name := c.Name
 		if !set[name] {
 			continue
 		}
 		behind := -1
 		for k := range p.fields {
-			if f := &p.fields[k]; !gone[f.name] && rank(f.name) < rank(name) {
+			if f := &p.fields[k]; !gone[f.name] && n.rank(f.name) < n.rank(name) {
 				behind = k
 			}
 		}
@@ -126,7 +100,7 @@ func (p *piece) changed(r *Route, eol string) (piece, bool) {
 			return q, false
 		}
 		f := &p.fields[behind]
-		text := p.added(name, r, eol)
+		text := p.added(name, r, n)
 		at := f.end
 		if p.shape == blockRoute {
 			at = f.lineTo
@@ -181,23 +155,19 @@ func (p *piece) commented(f *field) bool {
 }
 
 // value writes the value of a field anew, quoted as it was.
-func (p *piece) value(f *field, r *Route) string {
-	text := textOf(r, f.name)
+func (p *piece) value(f *field, r *Row, n *notation) string {
+	text := n.textOf(r, f.name)
 	old := p.item[f.value:f.end]
 	if p.shape == arrowRoute {
 		switch {
-		case f.name == "pattern":
-			return arrowPattern(text)
-		case f.name == "address":
-			return arrowAddress(text)
-		case isFlag(f.name) && old == "" && text == "true":
+		case n.column(f.name).IsFlag && old == "" && text == "true":
 			return ""
-		case isFlag(f.name) && old == "":
+		case n.column(f.name).IsFlag && old == "":
 			return "=" + text
 		}
-		return arrowField(text)
+		return n.ArrowValue(f.name, text)
 	}
-	value := yamlValue(f.name, text, old)
+	value := n.YAMLValue(f.name, text, old)
 	if old == "" {
 		value = " " + value
 	}
@@ -205,8 +175,8 @@ func (p *piece) value(f *field, r *Route) string {
 }
 
 // added is a field that the item has not, with what separates it from the one before.
-func (p *piece) added(name string, r *Route, eol string) string {
-	text := textOf(r, name)
+func (p *piece) added(name string, r *Row, n *notation) string {
+	text := n.textOf(r, name)
 	switch p.shape {
 	case arrowRoute:
 		sep := " ; "
@@ -215,13 +185,13 @@ func (p *piece) added(name string, r *Route, eol string) string {
 				sep = s
 			}
 		}
-		if isFlag(name) {
+		if n.column(name).IsFlag {
 			return sep + name
 		}
-		return sep + name + "=" + arrowField(text)
+		return sep + name + "=" + n.ArrowValue(name, text)
 	case flowRoute:
-		key, like := p.keyLike(name)
-		return p.separator() + key + ": " + yamlValue(name, text, like)
+		key, like := p.keyLike(name, n)
+		return p.separator() + key + ": " + n.YAMLValue(name, text, like)
 	}
 	indent := ""
 	for _, f := range p.fields[1:] {
@@ -229,8 +199,8 @@ func (p *piece) added(name string, r *Route, eol string) string {
 			break
 		}
 	}
-	key, like := p.keyLike(name)
-	return indent + key + ": " + yamlValue(name, text, like) + eol
+	key, like := p.keyLike(name, n)
+	return indent + key + ": " + n.YAMLValue(name, text, like) + n.eol
 }
 
 // separator is what stands between two fields of a flow mapping.
@@ -244,27 +214,27 @@ func (p *piece) separator() string {
 }
 
 // keyLike is a key as the route writes its keys, and a value to take the quotes of, empty for the writers' own.
-func (p *piece) keyLike(name string) (key, like string) {
+func (p *piece) keyLike(name string, n *notation) (key, like string) {
 	for _, f := range p.fields {
 		if p.item[f.key] != '"' {
 			return name, ""
 		}
 	}
-	if kind := kindOfKey(name); kind == wordColumn || kind == textColumn {
+	if c := n.column(name); !c.IsFlag && !c.IsNumber {
 		like = `"`
 	}
 	return `"` + name + `"`, like
 }
 
 // likeOf is keyLike for a new route in the style of p. Quotes that the value in p needs say nothing of one that does not.
-func (p *piece) likeOf(name, text string) (key, like string) {
-	key, like = p.keyLike(name)
+func (p *piece) likeOf(name, text string, n *notation) (key, like string) {
+	key, like = p.keyLike(name, n)
 	f := p.field(name)
 	if like != "" || f == nil {
 		return key, like
 	}
-	value := textOf(p.route, name)
-	if isQuoted(p.item[f.value:f.end]) && isQuoted(yamlScalar(value)) && !isQuoted(yamlScalar(text)) {
+	value := n.textOf(p.route, name)
+	if isQuoted(p.item[f.value:f.end]) && isQuoted(n.YAMLScalar(value)) && !isQuoted(n.YAMLScalar(text)) {
 		return key, ""
 	}
 	return key, p.item[f.value:f.end]
@@ -299,8 +269,8 @@ func (s *sheet) addressColumn() int {
 }
 
 // fresh is a new route in the style of p.
-func (p *piece) fresh(r *Route, column int, eol string) piece {
-	q := piece{route: r, pre: p.pre, post: eol, shape: p.shape}
+func (p *piece) fresh(r *Row, column int, n *notation) piece {
+	q := piece{route: r, pre: p.pre, post: n.eol, shape: p.shape}
 	if strings.Trim(q.pre, " \t-") != "" { // a comment, an anchor, a line break
 		indent := q.pre[:len(q.pre)-len(strings.TrimLeft(q.pre, " "))]
 		if q.pre = indent; strings.HasPrefix(p.pre[len(indent):], "-") {
@@ -309,29 +279,33 @@ func (p *piece) fresh(r *Route, column int, eol string) piece {
 	}
 	switch p.shape {
 	case arrowRoute:
-		q.item = p.freshArrow(r)
+		q.item = p.freshArrow(r, n)
 	case flowRoute:
-		q.item = p.freshFlow(r, column)
+		q.item = p.freshFlow(r, column, n)
 	default:
-		q.item, q.post = p.freshBlock(r, strings.Repeat(" ", utf8.RuneCountInString(q.pre)), eol), ""
+		q.item, q.post = p.freshBlock(r, strings.Repeat(" ", utf8.RuneCountInString(q.pre)), n), ""
 	}
 	return q
 }
 
-func (p *piece) freshArrow(r *Route) string {
+func (p *piece) freshArrow(r *Row, n *notation) string {
 	if len(p.fields) == 0 {
-		return arrowText(r, 0)
+		text := n.ArrowValue("pattern", r.Pattern) + " " + arrow + " " + n.ArrowValue("address", r.Address)
+		for _, c := range r.Cells {
+			text += p.added(c.Name, r, n)
+		}
+		return text
 	}
 	pattern, address := &p.fields[0], &p.fields[1]
-	at := pattern.end + blankLen(p.item[pattern.end:])
+	at := address.key
 	blanks := at - pattern.end
-	text := arrowPattern(r.Pattern)
+	text := n.ArrowValue("pattern", r.Pattern)
 	if pad := utf8.RuneCountInString(p.item[:at]) - utf8.RuneCountInString(text); blanks > 0 {
 		text += strings.Repeat(" ", max(1, pad))
 	}
-	text += p.item[at:address.value] + arrowAddress(r.Address)
-	for i, kv := range FormatColumns(r) {
-		column := p.added(kv.Key, r, "")
+	text += p.item[at:address.value] + n.ArrowValue("address", r.Address)
+	for i, c := range r.Cells {
+		column := p.added(c.Name, r, n)
 		if i == 0 && len(p.fields) > 2 {
 			column = strings.TrimLeft(column, " \t")
 			if sep := p.item[p.fields[2].from:p.fields[2].key]; strings.TrimLeft(sep, " \t") != sep {
@@ -343,9 +317,13 @@ func (p *piece) freshArrow(r *Route) string {
 	return text
 }
 
-func (p *piece) freshFlow(r *Route, column int) string {
+func (p *piece) freshFlow(r *Row, column int, n *notation) string {
 	if len(p.fields) == 0 {
-		return yamlText(r)
+		var pairs []string
+		for _, c := range r.fields() {
+			pairs = append(pairs, c.Name+": "+n.YAMLValue(c.Name, c.Text, ""))
+		}
+		return "{" + strings.Join(pairs, ", ") + "}"
 	}
 	open, shut := p.item[:p.open], p.item[p.close:]
 	first, last := &p.fields[0], &p.fields[len(p.fields)-1]
@@ -360,7 +338,7 @@ func (p *piece) freshFlow(r *Route, column int) string {
 		open = "{" // an anchor or a tag
 	}
 	text := open + inner
-	for i, name := range append([]string{"pattern", "address"}, fieldNames(r)...) {
+	for i, c := range r.fields() {
 		if i > 0 {
 			sep := p.separator()
 			if i == 1 && column > 0 {
@@ -368,34 +346,26 @@ func (p *piece) freshFlow(r *Route, column int) string {
 			}
 			text += sep
 		}
-		key, like := p.likeOf(name, textOf(r, name))
+		key, like := p.likeOf(c.Name, c.Text, n)
 		colon := ": "
-		if f := p.field(name); f != nil && f.value < f.end {
-			if c := p.item[f.keyEnd:f.value]; strings.HasSuffix(c, " ") && strings.Trim(c, " :") == "" {
-				colon = c
+		if f := p.field(c.Name); f != nil && f.value < f.end {
+			if was := p.item[f.keyEnd:f.value]; strings.HasSuffix(was, " ") && strings.Trim(was, " :") == "" {
+				colon = was
 			}
 		}
-		text += key + colon + yamlValue(name, textOf(r, name), like)
+		text += key + colon + n.YAMLValue(c.Name, c.Text, like)
 	}
 	return text + outer + shut
 }
 
-func fieldNames(r *Route) []string {
-	var names []string
-	for _, kv := range FormatColumns(r) {
-		names = append(names, kv.Key)
-	}
-	return names
-}
-
-func (p *piece) freshBlock(r *Route, indent, eol string) string {
+func (p *piece) freshBlock(r *Row, indent string, n *notation) string {
 	text := ""
-	for i, name := range append([]string{"pattern", "address"}, fieldNames(r)...) {
+	for i, c := range r.fields() {
 		if i > 0 {
 			text += indent
 		}
-		key, like := p.likeOf(name, textOf(r, name))
-		text += key + ": " + yamlValue(name, textOf(r, name), like) + eol
+		key, like := p.likeOf(c.Name, c.Text, n)
+		text += key + ": " + n.YAMLValue(c.Name, c.Text, like) + n.eol
 	}
 	return text
 }

@@ -1,7 +1,7 @@
-package routetable
+package tabletext
 
 import (
-	"cmp"
+	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -31,7 +31,7 @@ type sheet struct {
 // piece is a route, or what stands between routes.
 type piece struct {
 	text  string // of what is no route: whole lines
-	route *Route // as read; nil for no route
+	route *Row   // as read; nil for no route
 
 	// Of a route; together its lines.
 	lead string // the lines of a comment about it
@@ -67,95 +67,15 @@ type match struct{ piece, from, to int }
 
 // slot is a route of the result: one of the sheet's or a new one.
 type slot struct {
-	route *Route
+	route *Row
 	was   int  // the piece, -1 for a new route
 	stay  bool // it stands where it stood
 }
 
-// edited is the text of the file that f was kept from (Keep), changed where f is another table. It is not ok where the text cannot be
-// taken apart, or what comes of it would not be read as f: then all of it is to be written anew.
-func (f *File) edited(yaml bool) (text string, ok bool) {
-	old := f.old
-	if old == nil || old.text == "" || old.verbatim || old.listing || len(f.live) > 0 || !sameExpects(f.Expect, old.Expect) {
-		return "", false
-	}
-	for i := range f.Routes {
-		if o := f.Routes[i].Origin; o != "" && o != OriginOperator {
-			return "", false // a comment says whose it is
-		}
-	}
-	body := strings.TrimPrefix(old.text, bom)
-	var s *sheet
-	if yaml {
-		s, ok = old.yamlSheet(body, len(f.Routes) > 0)
-	} else {
-		s, ok = old.arrowSheet(body)
-	}
-	if !ok {
-		return "", false
-	}
-	if len(f.Routes) == 0 && s.routes > 0 {
-		s.insert(s.routes, " []")
-	}
-	if f.Match != old.Match && !s.setMatch(f.Match) {
-		return "", false
-	}
-	text, ok = s.write(s.plan(f.Routes))
-	if !ok {
-		return "", false
-	}
-	text = old.text[:len(old.text)-len(body)] + text
-	back, err := ParseFile("", []byte(text))
-	if err != nil || back.verbatim || back.yaml != old.yaml && len(back.Routes)+len(back.Expect) > 0 && len(old.Routes)+len(old.Expect) > 0 ||
-		back.Match != f.Match || !sameExpects(back.Expect, f.Expect) || !sameTables(back.Routes, f.Routes) {
-		return "", false
-	}
-	return text, true
-}
-
-func sameExpects(a, b []Expect) bool {
-	return slices.EqualFunc(a, b, func(a, b Expect) bool {
-		if a.Address != b.Address || a.Target != b.Target || !slices.Equal(a.Hops, b.Hops) || len(a.Properties) != len(b.Properties) {
-			return false
-		}
-		for k, v := range a.Properties {
-			if w, ok := b.Properties[k]; !ok || v != w {
-				return false
-			}
-		}
-		return true
-	})
-}
-
-// sameText reports whether two routes are the same to a reader of the file.
-func sameText(a, b *Route) bool {
-	return a.Pattern == b.Pattern && a.Address == b.Address && sameColumns(a, b)
-}
-
-// sameTables reports whether two lists of routes make the same table.
-func sameTables(a, b []Route) bool {
-	return slices.EqualFunc(tableOrder(a), tableOrder(b), sameText)
-}
-
-// tableOrder is the routes that a table makes of a list, in its order.
-func tableOrder(routes []Route) []*Route {
-	list := make([]*Route, 0, len(routes))
-	seen := make(map[routeKey]bool, len(routes))
-	for i := range routes {
-		if k := keyOf(&routes[i]); !seen[k] {
-			seen[k] = true
-			list = append(list, &routes[i])
-		}
-	}
-	slices.SortStableFunc(list, func(a, b *Route) int { return cmp.Compare(a.Order, b.Order) })
-	return list
-}
-
 // plan says which route of the sheet each wanted route is, and which of them stay in place: of each order as many as can. The others stand
 // behind the route that they follow in the table.
-func (s *sheet) plan(routes []Route) []slot {
-	wanted := tableOrder(routes)
-	pieceOf := make(map[routeKey]int, len(s.pieces))
+func (s *sheet) plan(wanted []Row) []slot {
+	pieceOf := make(map[rowKey]int, len(s.pieces))
 	for i := range s.pieces {
 		if r := s.pieces[i].route; r != nil {
 			if _, twice := pieceOf[keyOf(r)]; !twice {
@@ -166,14 +86,15 @@ func (s *sheet) plan(routes []Route) []slot {
 	slots := make([]slot, len(wanted))
 	left := map[string][]int{} // pieces of routes that are gone, by pattern
 	taken := make(map[int]bool, len(wanted))
-	for j, r := range wanted {
+	for j := range wanted {
+		r := &wanted[j]
 		slots[j] = slot{route: r, was: -1}
 		if i, ok := pieceOf[keyOf(r)]; ok {
 			slots[j].was = i
 			taken[i] = true
 		}
 	}
-	for _, i := range sortedValues(pieceOf) {
+	for _, i := range slices.Sorted(maps.Values(pieceOf)) {
 		if !taken[i] {
 			p := s.pieces[i].route.Pattern
 			left[p] = append(left[p], i)
@@ -204,7 +125,7 @@ func (s *sheet) plan(routes []Route) []slot {
 }
 
 // repeated puts the routes back that the table did not take, since the file has them before. They stay as long as the first one is as it was.
-func (s *sheet) repeated(slots []slot, pieceOf map[routeKey]int) []slot {
+func (s *sheet) repeated(slots []slot, pieceOf map[rowKey]int) []slot {
 	same := map[int]bool{}
 	for _, sl := range slots {
 		if sl.stay && sameText(s.pieces[sl.was].route, sl.route) {
@@ -233,15 +154,6 @@ func (s *sheet) repeated(slots []slot, pieceOf map[routeKey]int) []slot {
 	for _, i := range again {
 		list = append(list, slot{route: s.pieces[i].route, was: i, stay: true})
 	}
-	return list
-}
-
-func sortedValues(m map[routeKey]int) []int {
-	list := make([]int, 0, len(m))
-	for _, i := range m {
-		list = append(list, i)
-	}
-	slices.Sort(list)
 	return list
 }
 
@@ -323,7 +235,7 @@ func ordered(slots []slot) []slot {
 }
 
 // place gives every slot its piece: as it was, changed, or new in the style of a neighbour.
-func (s *sheet) place(slots []slot) ([]piece, bool) {
+func (s *sheet) place(slots []slot, n *notation) ([]piece, bool) {
 	list := make([]piece, len(slots))
 	near, column := -1, -1
 	for j, sl := range slots {
@@ -332,7 +244,7 @@ func (s *sheet) place(slots []slot) ([]piece, bool) {
 			p := s.pieces[sl.was]
 			if !sameText(p.route, sl.route) {
 				var ok bool
-				if p, ok = p.changed(sl.route, s.eol); !ok {
+				if p, ok = p.changed(sl.route, n); !ok {
 					return nil, false
 				}
 			}
@@ -356,14 +268,14 @@ func (s *sheet) place(slots []slot) ([]piece, bool) {
 		if column < 0 {
 			column = s.addressColumn()
 		}
-		list[j] = style.fresh(sl.route, column, s.eol)
+		list[j] = style.fresh(sl.route, column, n)
 	}
 	return list, true
 }
 
 // newSheet is a text as one piece, with a line break at its end.
 func newSheet(text string) *sheet {
-	s := &sheet{eol: eolOf(text), first: -1}
+	s := &sheet{eol: LineBreak(text), first: -1}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		s.cut = true
 		text += s.eol
@@ -372,7 +284,8 @@ func newSheet(text string) *sheet {
 	return s
 }
 
-func eolOf(text string) string {
+// LineBreak returns the line break that a text uses.
+func LineBreak(text string) string {
 	if i := strings.IndexByte(text, '\n'); i > 0 && text[i-1] == '\r' {
 		return "\r\n"
 	}

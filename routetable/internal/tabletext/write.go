@@ -1,4 +1,4 @@
-package routetable
+package tabletext
 
 import (
 	"slices"
@@ -6,8 +6,8 @@ import (
 )
 
 // write puts the text together.
-func (s *sheet) write(slots []slot) (string, bool) {
-	routes, ok := s.place(slots)
+func (s *sheet) write(slots []slot, n *notation) (string, bool) {
+	routes, ok := s.place(slots, n)
 	if !ok {
 		return "", false
 	}
@@ -170,6 +170,15 @@ func endsBlank(text string) bool {
 	return text != "" && strings.Trim(text[lineStart(text, len(text)):], " \t\r\n") == ""
 }
 
+// CutBlankLine splits off the last line of a text, if it is blank.
+func CutBlankLine(text string) (rest, blank string) {
+	if !endsBlank(text) {
+		return text, ""
+	}
+	at := lineStart(text, len(text))
+	return text[:at], text[at:]
+}
+
 // writeInline joins the items of a list in brackets that stand beside each other.
 func (s *sheet) writeInline(slots []slot, routes []piece) string {
 	n := len(s.pieces) - 2 // items; the pieces are the text before, the items, the text after
@@ -234,16 +243,16 @@ func (p *piece) setComma(comma bool) {
 }
 
 // setMatch changes the match mode, or writes one before the routes.
-func (s *sheet) setMatch(m MatchMode) bool {
+func (s *sheet) setMatch(mode string) bool {
 	if s.match != nil {
 		p := &s.pieces[s.match.piece]
-		p.text = p.text[:s.match.from] + m.String() + p.text[s.match.to:]
+		p.text = p.text[:s.match.from] + mode + p.text[s.match.to:]
 		return true
 	}
 	if s.first < 0 {
 		return false
 	}
-	line := piece{text: "match: " + m.String() + s.eol}
+	line := piece{text: "match: " + mode + s.eol}
 	s.pieces = slices.Insert(s.pieces, s.first, line)
 	if s.hole >= s.first {
 		s.hole++

@@ -1,4 +1,4 @@
-package routetable
+package tabletext
 
 import (
 	"strings"
@@ -267,17 +267,18 @@ func (y *yamlSource) route(n *yaml.Node) (p piece, item, end int, ok bool) {
 	return p, item, end, true
 }
 
-// yamlSheet takes the text that f was read from apart. more is whether there will be routes.
-func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
-	if !f.yaml || strings.ContainsAny(text, "\x00\u0085\u2028\u2029") || strings.Count(text, "\r") != strings.Count(text, "\r\n") || !utf8.ValidString(text) {
+// yamlSheet takes the text of d apart. more is whether there will be routes.
+func (d *Document) yamlSheet(more bool) (*sheet, bool) {
+	text := d.Text
+	if strings.ContainsAny(text, "\x00\u0085\u2028\u2029") || strings.Count(text, "\r") != strings.Count(text, "\r\n") || !utf8.ValidString(text) {
 		return nil, false
 	}
 	s := newSheet(text)
 	text = s.pieces[0].text
 	s.pieces = nil
 	var root, routesKey, routes, expectKey *yaml.Node
-	if f.doc != nil {
-		root = f.doc.Content[0]
+	if d.Tree != nil {
+		root = d.Tree.Content[0]
 		for i := 0; i+1 < len(root.Content); i += 2 {
 			switch k, v := root.Content[i], root.Content[i+1]; k.Value {
 			case "routes":
@@ -293,10 +294,10 @@ func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
 			root = nil
 		}
 	}
-	if len(f.Routes) == 0 && more {
+	if len(d.Rows) == 0 && more {
 		var at int
 		var ok bool
-		if text, at, ok = f.makeRoom(text, root, routesKey, routes, expectKey); !ok {
+		if text, at, ok = d.makeRoom(text, root, routesKey, routes, expectKey); !ok {
 			return nil, false
 		}
 		if at < 0 { // in a list in brackets
@@ -305,7 +306,7 @@ func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
 			s.inline, s.first = true, -1
 			s.holeStyle = &piece{shape: flowRoute}
 			s.pieces = []piece{{text: text[:open]}, {text: text[open:]}}
-			return s, f.findMatch(s, y, root)
+			return s, d.findMatch(s, y, root)
 		}
 		indent := "  "
 		if root != nil && len(root.Content) > 0 {
@@ -315,25 +316,25 @@ func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
 		s.pieces = []piece{{text: text[:at]}, {text: text[at:]}}
 		s.hole = 1
 		y := sourceOf(text)
-		return s, f.findMatch(s, y, root)
+		return s, d.findMatch(s, y, root)
 	}
 	y := sourceOf(text)
-	if len(f.Routes) == 0 {
+	if len(d.Rows) == 0 {
 		s.pieces = []piece{{text: text}}
 		s.hole = 1
-		return s, f.findMatch(s, y, root)
+		return s, d.findMatch(s, y, root)
 	}
-	if len(routes.Content) != len(f.Routes) {
+	if len(routes.Content) != len(d.Rows) {
 		return nil, false
 	}
-	pieces := make([]piece, len(f.Routes))
+	pieces := make([]piece, len(d.Rows))
 	items, ends := make([]int, len(pieces)), make([]int, len(pieces))
 	for i, n := range routes.Content {
 		var ok bool
 		if pieces[i], items[i], ends[i], ok = y.route(n); !ok || i > 0 && items[i] < ends[i-1] {
 			return nil, false
 		}
-		pieces[i].route = &f.Routes[i]
+		pieces[i].route = &d.Rows[i]
 	}
 	var ok bool
 	switch {
@@ -345,14 +346,14 @@ func (f *File) yamlSheet(text string, more bool) (*sheet, bool) {
 	default:
 		ok = s.beside(y, pieces, items, ends)
 	}
-	return s, ok && f.findMatch(s, y, root)
+	return s, ok && d.findMatch(s, y, root)
 }
 
 // makeRoom writes the key "routes" where there is none, and takes the empty value away where it has one. at is where routes go, -1 between
 // the brackets of the list.
-func (f *File) makeRoom(text string, root, routesKey, routes, expectKey *yaml.Node) (changed string, at int, ok bool) {
+func (d *Document) makeRoom(text string, root, routesKey, routes, expectKey *yaml.Node) (changed string, at int, ok bool) {
 	y := sourceOf(text)
-	eol := eolOf(text)
+	eol := LineBreak(text)
 	if root != nil && root.Style&yaml.FlowStyle != 0 {
 		ok = routes != nil && routes.Kind == yaml.SequenceNode
 		return text, -1, ok && y.offset(routes) >= 0 && y.text[y.offset(routes)] == '['
@@ -365,7 +366,7 @@ func (f *File) makeRoom(text string, root, routesKey, routes, expectKey *yaml.No
 		}
 		if expectKey != nil {
 			n := expectKey.Line - 1
-			for n > 0 && isComment(y.lineText(n-1)) {
+			for n > 0 && IsComment(y.lineText(n-1)) {
 				n--
 			}
 			at = y.lines[n]
@@ -401,13 +402,14 @@ func (f *File) makeRoom(text string, root, routesKey, routes, expectKey *yaml.No
 	return text, at, rest == "" || rest[0] == '#'
 }
 
-func isComment(line string) bool { return strings.HasPrefix(strings.TrimLeft(line, " \t"), "#") }
+// IsComment reports whether a line holds only a comment.
+func IsComment(line string) bool { return strings.HasPrefix(strings.TrimLeft(line, " \t"), "#") }
 
 // aboutRoute is the number of the first line of the comment that stands directly before line n and is about the route there. What heads the
 // file is not about its first route, and routes that were made comments stand for themselves.
 func (y *yamlSource) aboutRoute(n, low int) int {
 	first := n
-	for first > low && isComment(y.lineText(first-1)) {
+	for first > low && IsComment(y.lineText(first-1)) {
 		text := strings.TrimLeft(strings.TrimLeft(y.lineText(first-1), " \t"), "# \t")
 		if strings.HasPrefix(text, "- ") || strings.HasPrefix(text, "{") || strings.Contains(text, arrow) {
 			break
@@ -469,7 +471,7 @@ func (s *sheet) dashLines(y *yamlSource, routes []piece, items, ends []int, dash
 
 func (y *yamlSource) onlyComments(from, to int, check bool) bool {
 	for n := from; check && n < to; n++ {
-		if line := y.lineText(n); !isComment(line) && strings.Trim(line, " \t\r\n") != "" {
+		if line := y.lineText(n); !IsComment(line) && strings.Trim(line, " \t\r\n") != "" {
 			return false
 		}
 	}
@@ -528,7 +530,7 @@ func (s *sheet) beside(y *yamlSource, routes []piece, items, ends []int) bool {
 }
 
 // findMatch finds the match mode in the pieces, or where one goes.
-func (f *File) findMatch(s *sheet, y *yamlSource, root *yaml.Node) bool {
+func (d *Document) findMatch(s *sheet, y *yamlSource, root *yaml.Node) bool {
 	if root == nil {
 		s.first = 0
 		return true

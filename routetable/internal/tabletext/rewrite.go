@@ -1,0 +1,130 @@
+package tabletext
+
+import (
+	"slices"
+
+	"gopkg.in/yaml.v3"
+)
+
+// Document is a table file as it was read.
+type Document struct {
+	Text   string // without a byte order mark
+	IsYAML bool
+	Tree   *yaml.Node // of YAML that has a document
+	Match  string     // the match mode
+	Rows   []Row      // in text order
+}
+
+// Row is a route as a file shows it.
+type Row struct {
+	Pattern, Address string
+	Key              string // routes with the same Pattern and Key are one to the table
+	Order            int
+	Line             int    // in a Document, from 1
+	Cells            []Cell // the columns that are not at their default, in canonical order
+}
+
+// Cell is the name and the text of a column.
+type Cell struct{ Name, Text string }
+
+// Syntax reads and writes the values of a table file. A name is "pattern", "address" or a column's.
+type Syntax interface {
+	// Columns lists the columns in canonical order.
+	Columns() []Column
+	// CutMatch returns what follows the colon, if a line of the arrow form sets the match mode.
+	CutMatch(line string) (rest string, ok bool)
+	// SplitArrow returns the pattern, the address and the columns of a line that begins with a route.
+	SplitArrow(line string) (spans []Span, ok bool)
+	// ArrowValue writes a value in the arrow form.
+	ArrowValue(name, text string) string
+	// YAMLValue writes a value in YAML, quoted as the value like is. An empty like is the usual way.
+	YAMLValue(name, text, like string) string
+	// YAMLScalar writes any text in YAML, with quotes only if it needs them.
+	YAMLScalar(text string) string
+}
+
+// Column describes a column.
+type Column struct {
+	Name, Default    string
+	IsFlag, IsNumber bool
+}
+
+// Span is where a field stands in a line of the arrow form, in bytes. The key of the address is the
+// arrow. Value is End if the field has no value.
+type Span struct {
+	Name            string
+	Key, Value, End int
+}
+
+// Rewrite returns the text of old with another match mode and other routes, which are distinct and in
+// table order. It is not ok if the text cannot be taken apart. The caller must read the result back,
+// because an unusual layout can give it another meaning.
+func Rewrite(old Document, match string, rows []Row, syntax Syntax) (text string, ok bool) {
+	var s *sheet
+	if old.IsYAML {
+		s, ok = old.yamlSheet(len(rows) > 0)
+	} else {
+		s, ok = old.arrowSheet(syntax)
+	}
+	if !ok {
+		return "", false
+	}
+	if len(rows) == 0 && s.routes > 0 {
+		s.insert(s.routes, " []")
+	}
+	if match != old.Match && !s.setMatch(match) {
+		return "", false
+	}
+	return s.write(s.plan(rows), &notation{syntax, syntax.Columns(), s.eol})
+}
+
+// rowKey tells routes apart as the table does.
+type rowKey struct{ pattern, key string }
+
+func keyOf(r *Row) rowKey { return rowKey{r.Pattern, r.Key} }
+
+// sameText reports whether two routes are the same to a reader of the file.
+func sameText(a, b *Row) bool {
+	return a.Pattern == b.Pattern && a.Address == b.Address && slices.Equal(a.Cells, b.Cells)
+}
+
+// fields returns the pattern, the address and the cells.
+func (r *Row) fields() []Cell {
+	return append([]Cell{{"pattern", r.Pattern}, {"address", r.Address}}, r.Cells...)
+}
+
+// notation is how the routes of one text are written.
+type notation struct {
+	Syntax
+	columns []Column
+	eol     string
+}
+
+// rank orders the fields of a route as the writers do.
+func (n *notation) rank(name string) int {
+	switch name {
+	case "pattern":
+		return -2
+	case "address":
+		return -1
+	}
+	return slices.IndexFunc(n.columns, func(c Column) bool { return c.Name == name })
+}
+
+// column returns the column of a name. Pattern and address have the zero Column.
+func (n *notation) column(name string) Column {
+	if i := n.rank(name); i >= 0 {
+		return n.columns[i]
+	}
+	return Column{}
+}
+
+// textOf is the text of a field of a route. The default of a column has one too.
+func (n *notation) textOf(r *Row, name string) string {
+	for _, c := range r.fields() {
+		if c.Name == name {
+			return c.Text
+		}
+	}
+	return n.column(name).Default
+}

@@ -1,0 +1,171 @@
+package routetable
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable/internal/tabletext"
+)
+
+// edited is the text of the file that f was kept from (Keep), changed where f is another table. It is not ok where the text cannot be
+// taken apart, or what comes of it would not be read as f: then all of it is to be written anew.
+func (f *File) edited(yaml bool) (text string, ok bool) {
+	old := f.old
+	if old == nil || old.text == "" || old.verbatim || old.listing || len(f.live) > 0 || !sameExpects(f.Expect, old.Expect) {
+		return "", false
+	}
+	for i := range f.Routes {
+		if o := f.Routes[i].Origin; o != "" && o != OriginOperator {
+			return "", false // a comment says whose it is
+		}
+	}
+	body := strings.TrimPrefix(old.text, bom)
+	if yaml && !old.yaml {
+		return "", false
+	}
+	doc := tabletext.Document{Text: body, IsYAML: yaml, Tree: old.doc, Match: old.Match.String()}
+	for i := range old.Routes {
+		doc.Rows = append(doc.Rows, textRow(&old.Routes[i]))
+	}
+	var rows []tabletext.Row
+	for _, r := range tableOrder(f.Routes) {
+		rows = append(rows, textRow(r))
+	}
+	text, ok = tabletext.Rewrite(doc, f.Match.String(), rows, fileSyntax{})
+	if !ok {
+		return "", false
+	}
+	text = old.text[:len(old.text)-len(body)] + text
+	back, err := ParseFile("", []byte(text))
+	if err != nil || back.verbatim || back.yaml != old.yaml && len(back.Routes)+len(back.Expect) > 0 && len(old.Routes)+len(old.Expect) > 0 ||
+		back.Match != f.Match || !sameExpects(back.Expect, f.Expect) || !sameTables(back.Routes, f.Routes) {
+		return "", false
+	}
+	return text, true
+}
+
+func sameExpects(a, b []Expect) bool {
+	return slices.EqualFunc(a, b, func(a, b Expect) bool {
+		if a.Address != b.Address || a.Target != b.Target || !slices.Equal(a.Hops, b.Hops) || len(a.Properties) != len(b.Properties) {
+			return false
+		}
+		for k, v := range a.Properties {
+			if w, ok := b.Properties[k]; !ok || v != w {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// sameText reports whether two routes are the same to a reader of the file.
+func sameText(a, b *Route) bool {
+	return a.Pattern == b.Pattern && a.Address == b.Address && sameColumns(a, b)
+}
+
+// sameTables reports whether two lists of routes make the same table.
+func sameTables(a, b []Route) bool {
+	return slices.EqualFunc(tableOrder(a), tableOrder(b), sameText)
+}
+
+// tableOrder is the routes that a table makes of a list, in its order.
+func tableOrder(routes []Route) []*Route {
+	list := make([]*Route, 0, len(routes))
+	seen := make(map[routeKey]bool, len(routes))
+	for i := range routes {
+		if k := keyOf(&routes[i]); !seen[k] {
+			seen[k] = true
+			list = append(list, &routes[i])
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *Route) int { return cmp.Compare(a.Order, b.Order) })
+	return list
+}
+
+// textRow returns a route as the text editor knows it.
+func textRow(r *Route) tabletext.Row {
+	row := tabletext.Row{Pattern: r.Pattern, Address: r.Address, Key: keyOf(r).key, Order: r.Order, Line: r.line}
+	for _, kv := range FormatColumns(r) {
+		row.Cells = append(row.Cells, tabletext.Cell{Name: kv.Key, Text: kv.Value})
+	}
+	return row
+}
+
+// fileSyntax lends the text editor the lexer and the writers of table files.
+type fileSyntax struct{}
+
+func (fileSyntax) Columns() []tabletext.Column {
+	list, defaults := make([]tabletext.Column, len(columns)), NewRoute("", "")
+	for i, c := range columns {
+		list[i] = tabletext.Column{Name: c.name, Default: c.format(&defaults), IsFlag: c.kind == flagColumn, IsNumber: c.kind == numberColumn}
+		if c.set == ColRetry {
+			list[i].Default = "none"
+		}
+	}
+	return list
+}
+
+func (fileSyntax) ArrowValue(name, text string) string {
+	switch name {
+	case "pattern":
+		return arrowPattern(text)
+	case "address":
+		return arrowAddress(text)
+	}
+	return arrowField(text)
+}
+
+func (fileSyntax) YAMLValue(name, text, like string) string { return yamlValue(name, text, like) }
+
+func (fileSyntax) YAMLScalar(text string) string { return yamlScalar(text) }
+
+func (fileSyntax) CutMatch(line string) (rest string, ok bool) { return cutMatch(line) }
+
+func (fileSyntax) SplitArrow(line string) (spans []tabletext.Span, ok bool) {
+	l := &arrowLine{text: line}
+	if _, err := l.pattern(); err != nil {
+		return nil, false
+	}
+	spans = append(spans, tabletext.Span{Name: "pattern", End: l.at})
+	address := tabletext.Span{Name: "address", Key: l.at + blankLen(line[l.at:])}
+	if l.arrow() != nil {
+		return nil, false
+	}
+	address.Value = l.at
+	if _, err := l.address(); err != nil {
+		return nil, false
+	}
+	address.End = l.at
+	spans = append(spans, address)
+	for l.blank(); !l.end(); l.blank() {
+		column, ok := l.columnSpan()
+		if !ok {
+			return nil, false
+		}
+		spans = append(spans, column)
+	}
+	return spans, true
+}
+
+// columnSpan reads ";" key [ "=" value ].
+func (l *arrowLine) columnSpan() (span tabletext.Span, ok bool) {
+	if !l.take(";") {
+		return span, false
+	}
+	l.blank()
+	span.Key = l.at
+	var err error
+	if span.Name, err = l.field("", true); err != nil {
+		return span, false
+	}
+	span.Value, span.End = l.at, l.at
+	l.blank()
+	if l.take("=") {
+		l.blank()
+		span.Value = l.at
+		_, err = l.field("", false)
+		span.End = l.at
+	}
+	return span, err == nil
+}
