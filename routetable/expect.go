@@ -1,8 +1,15 @@
 package routetable
 
 import (
+	"bufio"
+	"fmt"
+	"io"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // Expect is one line of a table file's own test: the hops that an address must lead to.
@@ -81,4 +88,99 @@ func hopList(hops []string) string {
 		return "none"
 	}
 	return strings.Join(hops, ", ")
+}
+
+// Test returns the file's expect tests that fail. They are checked against the routes of the file or,
+// if onto is not nil, against the configured routes of onto with the file merged into them. Learned
+// routes never count, so the result does not depend on who is attached. Neither f nor onto changes.
+func (f *File) Test(onto *Snapshot) ([]ExpectFailure, error) {
+	if len(f.Expect) == 0 {
+		return nil, nil
+	}
+	t, load := New(), f.Op(LoadMerge)
+	load.chunks = nil // The table that loads the file in earnest takes over its memory.
+	if onto != nil {
+		base := Op{Verb: VerbLoad, records: []record{}, Match: onto.match, SetMatch: true}
+		known := newFinder(onto)
+		for rec := range onto.records {
+			// A member of a cluster may have a route twice: from its own file, and from the shared table.
+			isRepeated := onto.follows && !Shared(rec.origin()) && known.findRecord(rec.pattern(), rec.address(), rec.keyHash(), OriginOperator) != nil
+			if Configured(rec.origin()) && !isRepeated {
+				base.records = append(base.records, rec)
+			}
+		}
+		if _, err := t.Apply(base); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := t.Apply(load); err != nil {
+		return nil, err
+	}
+	return CheckExpect(t.Snapshot(), f.Expect), nil
+}
+
+// String is the failure in a line for people.
+func (x ExpectFailure) String() string {
+	s := "expect test failed: " + shown(x.Msg)
+	if x.Expect.Line > 0 {
+		s = fmt.Sprintf("line %d: %s", x.Expect.Line, s)
+	}
+	return s
+}
+
+// WriteExpect writes each expect test on a line of its own, in the arrow form. It can follow [File.WriteRows].
+func (f *File) WriteExpect(w io.Writer) error {
+	b := bufio.NewWriter(w)
+	for i := range f.Expect {
+		b.WriteString(arrowExpectText(&f.Expect[i]) + "\n")
+	}
+	return b.Flush()
+}
+
+// ParseProperty reads a message property that a person wrote as KEY=TEXT. A key that ends in
+// ":int", ":float", ":bool" or ":string" gives the name before that, and an int64, a float64, a bool
+// or a string; AMQP's ":long", ":double" and ":boolean" do too. Any other key is the name of a string.
+func ParseProperty(key, text string) (name string, value any, err error) {
+	at := strings.LastIndexByte(key, ':')
+	if at <= 0 {
+		return key, text, nil
+	}
+	var want string
+	switch key[at+1:] {
+	case "string":
+		value = text
+	case "int", "long":
+		value, err = strconv.ParseInt(text, 10, 64)
+		want = "a whole number of at most 64 bits, such as 1500"
+	case "float", "double":
+		var f float64
+		if f, err = strconv.ParseFloat(text, 64); math.IsNaN(f) || math.IsInf(f, 0) {
+			err = strconv.ErrRange
+		}
+		value, want = f, "a finite number, such as 2.5"
+	case "bool", "boolean":
+		value, err = strconv.ParseBool(strings.ToLower(text))
+		want = "true or false"
+	default:
+		return key, text, nil
+	}
+	if err != nil {
+		return "", nil, fmt.Errorf("%.64q is not %s", text, want)
+	}
+	return key[:at], value, nil
+}
+
+// withTo returns the properties of a message whose to is address, unless they give another.
+func withTo(property func(string) (string, bool), address string) func(string) (string, bool) {
+	if property == nil || address == "" {
+		return property
+	}
+	own := PropertiesOf(map[string]any{"to": address})
+	return func(name string) (string, bool) {
+		value, ok := property(name)
+		if name == "to" && !ok || name == wire.TypedPrefix+"JMSDestination" && value == wire.EncodedNull {
+			return own(name)
+		}
+		return value, ok
+	}
 }

@@ -1,10 +1,14 @@
 package routetable
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // Durability is the terminus durability that a route asks for on the target of its dialled link.
@@ -101,3 +105,70 @@ func warnTarget(dst []Warning, r *Route) []Warning {
 	}
 	return dst
 }
+
+// Mode says whether a route forwards messages or passes whole links.
+type Mode uint8
+
+// The modes. A route with another mode than ModeMessage is a link route.
+const (
+	ModeMessage     Mode = iota // the router takes each message and forwards it
+	ModeLink                    // senders and receivers are attached at the route's hop
+	ModeLinkSenders             // only senders are
+	ModeLinkStandby             // it claims nothing: links that other routes pass are also attached at its hop
+)
+
+var modeNames = [...]string{"message", "link", "link-senders", "link-standby"}
+
+func (m Mode) String() string { return nameOf(modeNames[:], int(m)) }
+
+// MarshalText returns the name, for JSON.
+func (m Mode) MarshalText() ([]byte, error) { return []byte(m.String()), nil }
+
+// UnmarshalText reads the name.
+func (m *Mode) UnmarshalText(text []byte) error {
+	n, err := readName("mode", modeNames[:], string(text))
+	*m = Mode(n)
+	return err
+}
+
+// Passes reports whether a route of this mode passes a client's sender, or else its receiver.
+func (m Mode) Passes(isSender bool) bool {
+	return m == ModeLink || m == ModeLinkSenders && isSender
+}
+
+// isAMQP reports whether a hop is a peer that the router dials by AMQP. h may be nil.
+func isAMQP(h *Hop) bool { return h != nil && (h.Scheme == "amqp" || h.Scheme == "amqps") }
+
+// maxDeadLetter bounds a dead-letter name, in bytes. Every dead letter carries it to the next router.
+const maxDeadLetter = 1 << 10
+
+// CheckDeadLetter returns why a text cannot be a dead-letter name, or nil. The empty text means none.
+func CheckDeadLetter(name string) error {
+	switch {
+	case len(name) > maxDeadLetter:
+		return errors.New("the name is longer than 1 KiB")
+	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
+		return errors.New("the name has control characters, or is not UTF-8")
+	case strings.HasPrefix(name, "$"):
+		return errors.New("names that begin with $ are reserved")
+	case strings.Contains(name, "://"):
+		return errors.New("this is a URL, not a name: give a name such as DLQ, and add a route from it to the URL")
+	case name == NullAddress, strings.HasPrefix(name, "link:"):
+		return errors.New("this is a hop, not a name: give a name such as DLQ, and add a route from it to the hop")
+	case strings.HasPrefix(name, "route:"):
+		return errors.New(`give the name without "route:" in front`)
+	}
+	return nil
+}
+
+func parseDeadLetter(name string) (string, error) {
+	if err := CheckDeadLetter(name); err != nil {
+		return "", &RefusedError{What: err.Error(), Where: "dead-letter"}
+	}
+	return name, nil
+}
+
+var captureSyntax = regexp.MustCompile(`\$\{?[0-9]`)
+
+// hasCaptureSyntax reports whether a text has what stands for captured text in an address.
+func hasCaptureSyntax(text string) bool { return text != "" && captureSyntax.MatchString(text) }
