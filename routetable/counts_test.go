@@ -4,7 +4,7 @@ package routetable
 
 import "flag"
 
-// These are the counts of "make test". heavy_test.go has those of "make interop".
+// These are the counts of "make test". counts_heavy_test.go has those of "make interop".
 const (
 	linkLookupSeeds = 2
 	mirrorSeeds     = 1

@@ -7,26 +7,26 @@
 //
 // # Files
 //
-//	routes     route.go, columns.go, mode.go, target.go, deadletter.go; expand.go substitutes "$1" in addresses, and encode.go encodes it
-//	lookups    matcher.go and fitting.go find routes, lookup.go groups them; group.go, snapshot.go;
-//	           resolve.go follows names that lead to names; lookuplink.go finds the link routes of an address,
-//	           and standby.go its standby routes
-//	caches     cache.go, routecache.go, matchcache.go; recentchanges.go says which entries are still valid
+//	routes     route.go, routecolumns.go, routecolumnvalues.go, routecolumnvalues.go, routecolumnvalues.go; routeexpand.go substitutes "$1" in addresses, and routeexpand.go encodes it
+//	lookups    lookupmatcher.go and lookupmatcher.go find routes, lookup.go groups them; lookup.go, snapshot.go;
+//	           lookupresolve.go follows names that lead to names; lookuplink.go finds the link routes of an address,
+//	           and routestandby.go its standby routes
+//	caches     cache.go, cacheroute.go, cachematch.go; cachechanges.go says which entries are still valid
 //	indexes    index.go (adding), probes.go (searching), outline.go, filter.go;
-//	           compact.go for small tables; crowd.go for many routes of a pattern
-//	memory     record.go encodes a route as bytes; arena.go holds the records
-//	edits      op.go and verbs.go (the API), table.go, groupcommit.go (queue and commit), ops.go (dispatch);
-//	           add.go, replace.go and delete.go (the verbs); load.go, loading.go, loadplace.go and repeated.go (a load);
-//	           edit.go, bulk.go, slotmap.go, cycle.go, linkcheck.go, rehearse.go; object.go (named texts); emptied.go (patterns that lost their routes)
-//	disk       state.go writes, replay.go reads; format.go says which version routes need
-//	history    history.go, command.go, undo.go, diff.go, rollback.go
-//	packing    packedfile.go, yamlpieces.go (reading), packededit.go (editing), routelist.go, excerpt.go (writing)
-//	replicas   opcodec.go (ops as bytes), export.go (a whole table as bytes), mirror.go (a table that follows another)
-//	diagnosis  explain.go, explainlink.go, lint.go, groupwarnings.go
-//	files      file.go, decode.go, form.go, field.go, expect*.go, property.go; arrow*.go, yaml*.go and csv.go (the formats);
-//	           keep*.go (edits that preserve the rest of a file); released.go (files of release 0.1.0)
+//	           indexcompact.go for small tables; indexcrowd.go for many routes of a pattern
+//	memory     record.go encodes a route as bytes; recordarena.go holds the records
+//	edits      op.go and opverbs.go (the API), table.go, editcommit.go (queue and commit), editdispatch.go (dispatch);
+//	           editadd.go, editreplace.go and editdelete.go (the verbs); load.go, loading.go, loadplace.go and load.go (a load);
+//	           edit.go, editbulk.go, editslotmap.go, editcycles.go, editlinks.go, editrehearse.go; editobject.go (named texts); snapshotemptied.go (patterns that lost their routes)
+//	disk       state.go writes, statereplay.go reads; stateformat.go says which version routes need
+//	history    history.go, historycommand.go, historyundo.go, historydiff.go, historyrollback.go
+//	packing    filepacked.go, fileyamlpieces.go (reading), editpacked.go (editing), routelist.go, fileexcerpt.go (writing)
+//	replicas   opcodec.go (ops as bytes), stateexport.go (a whole table as bytes), statemirror.go (a table that follows another)
+//	diagnosis  explain.go, explain.go, lint.go, lintgroups.go
+//	files      file.go, filedecode.go, fileform.go, filefield.go, expect*.go, fileexpect.go; arrow*.go, yaml*.go and filecsv.go (the formats);
+//	           keep*.go (edits that preserve the rest of a file); filereleased.go (files of release 0.1.0)
 //
-// address.go, pattern.go and when.go export parts of the sub-packages internal/address (addresses and
+// routeaddress.go, routepattern.go and routepredicate.go export parts of the sub-packages internal/address (addresses and
 // the list of schemes), internal/pattern (the matchers) and internal/predicate (the when and selector columns).
 // internal/persistent has the copy-on-write structures of a snapshot.
 //
@@ -88,14 +88,14 @@
 // # Adding a column
 //
 //  1. Add the field to [Route] (route.go).
-//  2. In columns.go add a Col constant at the end, and an entry to columns. Table files, JSON, diffs,
+//  2. In routecolumns.go add a Col constant at the end, and an entry to columns. Table files, JSON, diffs,
 //     the history and the verbs then know the column. If the field can hold an invalid value, refuse
 //     that in checkColumns. A With function in op.go is optional.
 //  3. In record.go add a tag at the end, write it in appendRecord and read it in record.decode. Older
 //     routers refuse the tag, so it needs a new format version and fixtures: add it to Route.format
-//     (format.go), and raise latestFormatVersion and the journal's lastVersion. Backups then carry the
+//     (stateformat.go), and raise latestFormatVersion and the journal's lastVersion. Backups then carry the
 //     version, and a cluster refuses the column until all its members know it.
-//  4. Add a value to sampleValues in columns_test.go, which then checks steps 2 and 3.
+//  4. Add a value to sampleValues in routecolumns_test.go, which then checks steps 2 and 3.
 //  5. Add the flag to columnFlags (internal/ctl/edit.go), the management attribute to
 //     routeKind.reader (internal/admin/route.go), and a line to the manual.
 //  6. Use the field where it takes effect: Match.Route has it.

@@ -23,8 +23,8 @@ type edit struct {
 	// The pages of base are those of a batch that nobody reads yet, and this edit may change them too.
 	shared bool
 
-	mirrored bool // the edit repeats a change of another table: see mirror.go
-	packed   bool // the edit keeps no Routes: see packededit.go
+	mirrored bool // the edit repeats a change of another table: see statemirror.go
+	packed   bool // the edit keeps no Routes: see editpacked.go
 
 	nextPos    int64
 	appended   int64 // the last position given behind all others

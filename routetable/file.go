@@ -35,7 +35,7 @@ type File struct {
 	compiled []*compiled // of Routes, as they were read
 	once     bool        // none of Routes is there twice, as they were read
 
-	// Of a packed file, whose Routes are empty: see packedfile.go.
+	// Of a packed file, whose Routes are empty: see filepacked.go.
 	records  []record
 	distinct []record    // records without those that are there twice
 	chunks   *fileChunks // the memory of records, if the file was read
@@ -58,7 +58,7 @@ type File struct {
 	hasRoutes bool      // it has a YAML list of routes, which may be empty
 	listing   bool      // that list is the whole document
 
-	verbatim bool      // unquoted fields are taken as they stand: see released.go
+	verbatim bool      // unquoted fields are taken as they stand: see filereleased.go
 	doubted  bool      // verbatim makes a difference to some field
 	pending  []string  // notices about the route that is being read
 	notices  []Warning // see Notices

@@ -14,10 +14,10 @@ import (
 //	route     = field arrow field { ";" column }
 //	expect  = "expect:" field arrow { field } { ";" column }  the columns are target and, as often as needed, property="k=v"
 //	column  = key [ "=" field ]
-//	field   = Go quoted string | text without blanks, ";", quotes and "-->" (see field.go)
+//	field   = Go quoted string | text without blanks, ";", quotes and "-->" (see filefield.go)
 //	arrow   = dashes or "=" signs, and ">" | one of arrowSigns
 //	comment = "#" at the start of a line or after a blank
-//	title   = text above a rule, which is a line of dashes (see form.go)
+//	title   = text above a rule, which is a line of dashes (see fileform.go)
 
 const arrow = "-->"
 

@@ -16,7 +16,7 @@ type arrowLine struct {
 	text string
 	line int
 	at   int
-	odd  bool // The last field has a byte that the rules of field.go look at.
+	odd  bool // The last field has a byte that the rules of filefield.go look at.
 }
 
 func (l *arrowLine) place() place { return l.placeOf(l.at) }

@@ -14,7 +14,7 @@ import (
 // The CSV form is what a spreadsheet saves: a header that names pattern, address and any columns, and a
 // route in each row below it. Lines above the header are a title. An empty cell is the default.
 //
-// A spreadsheet decides by itself which cells to quote, so every cell is held to the rules of field.go.
+// A spreadsheet decides by itself which cells to quote, so every cell is held to the rules of filefield.go.
 // The column of a place is the number of the cell.
 
 // csvHeader is the header of a CSV table.

@@ -9,7 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/tabletext"
 )
 
-// An edit that keeps the text of a file (keep.go) needs some kilobytes for each route. For a packed
+// An edit that keeps the text of a file (filekeep.go) needs some kilobytes for each route. For a packed
 // file it therefore works on an excerpt: the text in which each long run of untouched routes is
 // replaced by a comment. The runs are put back when the result is written.
 

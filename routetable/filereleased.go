@@ -8,7 +8,7 @@ import (
 )
 
 // Release 0.1.0 stored some fields without quotes that are refused today, or read otherwise (see
-// field.go). Its files must still give the same routes. They carry no version, so a file counts as
+// filefield.go). Its files must still give the same routes. They carry no version, so a file counts as
 // one of them if each of its lines is one that the release's store or edits can have written.
 
 // mayBeReleased is the cheap half of isReleased: every stored file has its match mode on a line.

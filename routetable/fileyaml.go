@@ -219,7 +219,7 @@ func listedOrigin(n *yaml.Node) (origin string, listed bool) {
 // where people quote most addresses.
 const verbatimTag = "!!str "
 
-// yamlField returns the text of a scalar under the rules of field.go. A listed route was in a table
+// yamlField returns the text of a scalar under the rules of filefield.go. A listed route was in a table
 // already, so its address is kept whatever it is.
 func (f *File) yamlField(name string, v *yaml.Node, listed bool) (string, error) {
 	text, err := scalar(v, name)

@@ -84,7 +84,7 @@ type Route struct {
 	plain  bool   // the pattern matches only its own text
 	simple bool   // group is the result as it stands: a usable literal address, not optional, no fallback, no link route, no competition
 
-	barrier barrier // see reach.go
+	barrier barrier // see routereach.go
 }
 
 // compiled is what the table makes of a route's texts, once.

@@ -18,7 +18,7 @@ type Table struct {
 	claimed  atomic.Bool
 
 	queueMu sync.Mutex // guards queued; a leaf
-	queued  []*Request // the caller that finds it empty applies the requests (groupcommit.go)
+	queued  []*Request // the caller that finds it empty applies the requests (editcommit.go)
 	callers sync.Pool  // of *caller
 
 	editMu      sync.Mutex // held while edits are applied and committed; guards the fields below
