@@ -32,7 +32,7 @@ func ExampleLoad() {
 		fmt.Println(err)
 		return
 	}
-	t.Snapshot().File(false).WriteYAML(os.Stdout)
+	t.Store(os.Stdout)
 	_, err = routetable.Load(strings.NewReader("HAL9000 --> h:port\n"))
 	fmt.Println(err)
 	// Output:

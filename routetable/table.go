@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -86,6 +87,26 @@ func Load(r io.Reader, opts ...Option) (*Table, error) {
 		return nil, err
 	}
 	return t, nil
+}
+
+// Store writes the match mode and the configured routes as YAML that [Load] reads. If they exceed
+// [MaxYAMLRows] or [MaxYAMLBytes], it writes nothing and returns an error; [File.WriteArrow] can
+// write such a table.
+func (t *Table) Store(w io.Writer) error {
+	f := t.Snapshot().PackedFile(false)
+	f.records = slices.DeleteFunc(f.records, func(rec record) bool { return !Configured(rec.origin()) })
+	if f.Len() > MaxYAMLRows {
+		return errors.New("store table: " + tooManyRoutes)
+	}
+	var text bytes.Buffer
+	f.WriteYAML(&text) // A Buffer takes everything.
+	if text.Len() > MaxYAMLBytes {
+		return errors.New("store table: " + yamlTooLong)
+	}
+	if _, err := text.WriteTo(w); err != nil {
+		return fmt.Errorf("store table: %w", err)
+	}
+	return nil
 }
 
 // Snapshot returns the current table.

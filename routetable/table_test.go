@@ -3,6 +3,7 @@ package routetable
 import (
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"maps"
 	"math/rand/v2"
@@ -744,5 +745,28 @@ func TestAFileKeepsItsPlace(t *testing.T) {
 	load("file:1", "B --> h\nP --> h\nQ --> h\nNEW --> h\n")
 	if got := routeTexts(table.Snapshot()); got[0] != "B --> h of file:1" || got[len(got)-3] != "NEW --> h of file:1" || got[len(got)-4] != "Q --> h of file:1" {
 		t.Errorf("got %v", got)
+	}
+}
+
+func TestLoadReadsWhatStoreWrites(t *testing.T) {
+	table, do := New(), must(t)
+	do(table.SetMatch(MatchFirst))
+	do(table.Add("COLOSSUS", "amqp://user:secret@h1", WithNote("a # b")))
+	do(table.Add("sensors/*", "null", WithOrigin("file:sensors")))
+	want := table.Snapshot().File(false).Routes
+	do(table.Add("topic:news", "peer:east", WithOrigin("peer:east/1/s")))
+	do(table.Add("topic:news", "node:west", WithOrigin("rembus:west")))
+	var text strings.Builder
+	if err := table.Store(&text); err != nil {
+		t.Fatal(err)
+	}
+	back := must2(Load(strings.NewReader(text.String()))).Snapshot()
+	if back.Match() != MatchFirst || !sameTables(back.File(true).Routes, want) {
+		t.Errorf("another table is read from\n%s", &text)
+	}
+	_, closed := io.Pipe()
+	closed.Close()
+	if err := table.Store(closed); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("got %v from a closed writer", err)
 	}
 }
