@@ -86,3 +86,20 @@ func ExampleQuotePattern() {
 	fmt.Println(p)
 	// Output: 50\%
 }
+
+func ExampleTable_Store() {
+	t := routetable.New()
+	t.Add("COLOSSUS", "amqp://5.6.7.8:1234")
+	t.Add("COLOSSUS", "amqp://5.6.7.9:1234")
+	t.Add("HAL9000", "null")
+	t.Replace("HAL9000", "amqp://1.2.3.4")
+	t.Delete("COLOSSUS", "amqp://5.6.7.9:1234")
+	if err := t.Store(os.Stdout); err != nil {
+		fmt.Println(err)
+	}
+	// Output:
+	// match: all
+	// routes:
+	//   - {pattern: COLOSSUS, address: "amqp://5.6.7.8:1234"}
+	//   - {pattern: HAL9000, address: "amqp://1.2.3.4"}
+}

@@ -107,7 +107,7 @@ type column struct {
 	copy   func(dst, src *Route)
 }
 
-// columns lists the columns in canonical order. The package comment says how to add one.
+// columns lists the columns in canonical order. README.md says how to add one.
 var columns = []column{
 	keyword("pick", ColPick, pickNames[:], func(r *Route) *Pick { return &r.Pick }),
 	keyword("balance", ColBalance, balanceNames[:], func(r *Route) *Balance { return &r.Balance }),
