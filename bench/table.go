@@ -39,9 +39,11 @@ func arrowText(n int) []byte {
 	return b.Bytes()
 }
 
+// loadTable loads a file as a router does.
 func loadTable(text []byte) any {
+	f := must(routetable.ScanTable("bench", bytes.NewReader(text), int64(len(text))))
 	t := routetable.New()
-	must(t.LoadFile(must(routetable.ParseFile("bench", text)), routetable.LoadReplace))
+	must(t.LoadFile(f, routetable.LoadReplace))
 	return t
 }
 
