@@ -64,7 +64,7 @@ func measureDurable(s settings) []figure {
 		compare(thousands(concurrentEdits)+" concurrent edits: time per edit", ns, took[2], fsyncName, took[1]))
 }
 
-// measureOpen creates the state directory and times opening it, with and without a journal.
+// measureOpen creates the state directory and measures the CPU of opening it, with and without a journal.
 func measureOpen(s settings, state string) []figure {
 	text := arrowText(s.rows)
 	f := must(routetable.ParseFile("bench", text))
@@ -81,7 +81,7 @@ func measureOpen(s settings, state string) []figure {
 		return func() float64 {
 			runtime.GC()
 			var t *routetable.Table
-			took := timed(func() { t = must(routetable.Open(dir, nil)) })
+			took := ownCPU(func() { t = must(routetable.Open(dir, nil)) })
 			if n := t.Snapshot().Len(); n != s.rows {
 				check(fmt.Errorf("opened %d routes of %d", n, s.rows))
 			}
@@ -104,7 +104,7 @@ func measureOpen(s settings, state string) []figure {
 	took := interleave(s.count, open(state+"-snapshot"), loadTurn(text, loadTable), open(state))
 	what, yardstick := "Open "+thousands(s.rows)+" routes from a snapshot", "load from a table file"
 	return []figure{
-		compare(what, ns, took[0], yardstick, took[1]),
-		compare(what+" and a journal of "+thousands(changed), ns, took[2], yardstick, took[1]),
+		compare(what+": CPU", ns, took[0], yardstick, took[1]),
+		compare(what+" and a journal of "+thousands(changed)+": CPU", ns, took[2], yardstick, took[1]),
 	}
 }

@@ -57,18 +57,25 @@ func loadMap(text []byte) any {
 	return m
 }
 
-// loadTurn returns a function that times one load, starting from a collected heap.
+// ownCPU returns the CPU time that this process spends during f, that of the garbage collector included.
+func ownCPU(f func()) float64 {
+	start := must(load.UsageOf(os.Getpid())).CPU
+	f()
+	return float64(must(load.UsageOf(os.Getpid())).CPU - start)
+}
+
+// loadTurn returns a function that measures the CPU of one load, starting from a collected heap.
 func loadTurn(text []byte, build func([]byte) any) func() float64 {
 	return func() float64 {
 		runtime.GC()
-		return timed(func() { build(text) })
+		return ownCPU(func() { build(text) })
 	}
 }
 
 func measureLoad(s settings) []figure {
 	text := arrowText(s.rows)
 	took := interleave(s.count, loadTurn(text, loadTable), loadTurn(text, loadMap))
-	return []figure{compare("Parse, check and load "+thousands(s.rows)+" routes", ns, took[0], mapName, took[1])}
+	return []figure{compare("Parse, check and load "+thousands(s.rows)+" routes: CPU", ns, took[0], mapName, took[1])}
 }
 
 // measureMemory measures what remains of a loaded table after its file has been collected.
@@ -79,9 +86,7 @@ func measureMemory(s settings) []figure {
 			loaded := build(arrowText(s.rows))
 			defer runtime.KeepAlive(loaded)
 			perRoute := (heap() - before) / float64(s.rows)
-			start := must(load.UsageOf(os.Getpid())).CPU
-			runtime.GC()
-			return []float64{perRoute, float64(must(load.UsageOf(os.Getpid())).CPU - start)}
+			return []float64{perRoute, ownCPU(runtime.GC)}
 		}
 	}
 	r := interleave(s.memoryRounds(), turn(loadTable), turn(loadMap))
