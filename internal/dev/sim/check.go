@@ -194,6 +194,17 @@ func (w *world) mayFailOver(x *arrival, f fate, during span) bool {
 	return f.hasChoice && slices.ContainsFunc(f.countingPaths(), isOtherHeldUp)
 }
 
+// mayBeRoutedAgain reports whether a message may have gone to another member first, whose receiver had left. That
+// member sends it back, and only so can it reach a receiver that attached after it was sent.
+func (w *world) mayBeRoutedAgain(x *arrival, f fate, during span) bool {
+	r := w.routeOf(x.place)
+	if r == nil || r.added.from < during.from {
+		return false
+	}
+	hasLeftMember := func(p path) bool { return p.isRemote() && w.hasLeft(p.place, span{0, during.to}) }
+	return slices.ContainsFunc(f.countingPaths(), hasLeftMember)
+}
+
 // mayBeOvertaken reports whether a copy may have been tried again or moved, or has several ways to go.
 func (w *world) mayBeOvertaken(x *arrival) bool {
 	a := x.m.attempts[0]
@@ -203,7 +214,7 @@ func (w *world) mayBeOvertaken(x *arrival) bool {
 	switch {
 	case x.isLetter(), len(ways) > 1, isRetry, len(x.m.attempts) > 1:
 		return true
-	case len(w.breaksOn(ways, since)) > 0, a.pull != nil && f.mayFail(), w.mayFailOver(x, f, since):
+	case len(w.breaksOn(ways, since)) > 0, a.pull != nil && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
 		return true
 	}
 	// A source or a router sends a copy again that has timed out, or that the next router has released.
