@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	brokerbacklog "github.com/fingerpost/fingerpost/internal/move/backlog"
 )
 
 // registerEntities lists the node's connections, links, hops, peers and unrouted addresses at the
@@ -19,7 +20,7 @@ func (n *Node) registerEntities() {
 	admin.SetPassedLinks(n.core, n.links)
 	admin.SetCensus(n.core, n.takeCensus)
 	admin.SetFeatureSource(n.core, n.links.FeaturesAt)
-	admin.SetBacklogSource(n.core, n.fillBacklogs)
+	admin.SetBrokers(n.core, brokerbacklog.Brokers{Context: n.ctx, Dial: n.links.DialOwn})
 	admin.SetTableCheck(n.core, n.checkOtherProtocols)
 	admin.SetLinkHopWarning(n.core, n.warnOfLinkHop)
 	admin.SetDrainPreview(n.core, previewDrains)

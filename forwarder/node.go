@@ -152,7 +152,7 @@ func New(core *admin.Core, o Options) *Node {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.self, n.outbox = &conn{n: n}, newOutbox(n)
 	n.links = linkroute.New(linkroute.Options{
-		ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log,
+		Name: n.options.Name, ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log,
 		Survey: admin.SurveyOf(core), DeliveryTimeout: n.options.DeliveryTimeout,
 	})
 	n.others.Server = passthrough.NewServer()

@@ -258,6 +258,9 @@ func (c *conn) Account() (_ *admin.Account, isLocal bool) {
 	return c.account, c.userName() == "" && !c.client.isDelegated && c.n.access.Load().trust.Local(c.client.from)
 }
 
+// ID returns the number by which operators know the connection.
+func (c *conn) ID() uint64 { return c.id }
+
 // userName returns the user that the client has logged in as, or "".
 func (c *conn) userName() string {
 	if c.client.front != nil {

@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
-	brokerbacklog "github.com/fingerpost/fingerpost/internal/move/backlog"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -22,8 +20,10 @@ type linkNode struct{ n *Node }
 
 func (x linkNode) Broker(hop *routetable.Hop) linkroute.Broker {
 	h := x.n.settingsOf(hop)
+	hasCertificate := h.TLS != nil && (len(h.TLS.Certificates) > 0 || h.TLS.GetClientCertificate != nil)
 	return linkroute.Broker{
 		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: h.ClientLogin,
+		HasUser: h.User != "" || h.Tokens != nil || hasCertificate, IsListed: x.n.hops.Load().By[HopKey(hop)] != nil,
 		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost,
 		Dial: func() ([]amqp.DialOptions, error) { return x.n.dialOptions(hop) },
 	}
@@ -103,25 +103,6 @@ func (n *Node) takeCensus() *survey.Census {
 		census.OtherProtocols[c.Hop]++
 	}
 	return census
-}
-
-func (n *Node) fillBacklogs(addresses []*survey.Address) {
-	brokerbacklog.Fill(n.ctx, n.ownLoginAt, addresses)
-}
-
-// ownLoginAt is a backlog.Dialer. The name of a hop hides any credentials that its route has.
-func (n *Node) ownLoginAt(name string) ([]amqp.DialOptions, error) {
-	hop, err := routetable.ParseHop(name)
-	if err != nil {
-		return nil, err
-	}
-	h := n.settingsOf(hop)
-	hasCertificate := h.TLS != nil && (len(h.TLS.Certificates) > 0 || h.TLS.GetClientCertificate != nil)
-	hasOwnLogin := h.User != "" || h.Tokens != nil || hasCertificate
-	if !hasOwnLogin && (h.ClientLogin || hop.HasUser) {
-		return nil, errors.New("the hop has no user of its own to ask with: give it one in hops: of the configuration")
-	}
-	return n.dialOptions(hop)
 }
 
 // describePassed returns the entry of Links for a passed link.

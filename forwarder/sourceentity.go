@@ -115,7 +115,7 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	if err != nil {
 		return nil, err
 	}
-	words, err := readCommand(a)
+	words, err := admin.ReadCommand(a)
 	if err != nil {
 		return nil, err
 	}
@@ -138,29 +138,6 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	}
 	e.x.sync()
 	return map[string]any{"revision": e.x.n.table.Revision(), "objects": admin.ObjectMaps(change.Objects), "note": change.Note}, nil
-}
-
-// maxCommandBytes bounds what a caller may have the history show.
-const maxCommandBytes = 1 << 10
-
-// readCommand returns what the history shows of an operation that is part of a larger command, or "".
-func readCommand(a admin.Arguments) (string, error) {
-	text, err := a.Text("command")
-	if err != nil {
-		return "", err
-	}
-	if !isOneLine(text) {
-		return "", admin.Refuse(admin.StatusBadRequest, "command: write one line of UTF-8")
-	}
-	words := strings.Fields(text)
-	for i, word := range words {
-		words[i] = masked(word)
-	}
-	text = strings.Join(words, " ")
-	if len(text) > maxCommandBytes {
-		text = strings.ToValidUTF8(text[:maxCommandBytes], "") + " …"
-	}
-	return text, nil
 }
 
 // readSource reads the source that the arguments of an operation describe. Only ADD-SOURCE has more than its name.

@@ -10,21 +10,28 @@ import (
 // must not occupy all workers of the management endpoint.
 const maxBacklogRequests = 8
 
-// backlogSource asks brokers for the backlogs of surveyed addresses.
-type backlogSource struct {
-	fill    atomic.Pointer[func([]*survey.Address)]
-	waiting atomic.Int32 // counts the calls of fill that have not returned
+// Brokers asks brokers about their queues. Each method returns in a bounded time.
+type Brokers interface {
+	Fill([]*survey.Address) // calls SetBacklogs on each
+	List(hop string, addresses []string) survey.Listing
+	Try(hop string, trials []survey.Trial) []survey.Refusal
 }
 
-// SetBacklogSource gives the survey a function that calls SetBacklogs on each address, in a bounded time.
-func SetBacklogSource(c *Core, fill func([]*survey.Address)) { c.backlogs.fill.Store(&fill) }
+// brokerSource is the core's way to the brokers.
+type brokerSource struct {
+	brokers atomic.Pointer[Brokers]
+	waiting atomic.Int32 // counts the questions that have no answer yet
+}
+
+// SetBrokers tells the core how to ask brokers.
+func SetBrokers(c *Core, brokers Brokers) { c.backlogs.brokers.Store(&brokers) }
 
 // FillBacklogs is the part of Survey that asks the brokers, for some addresses of its report.
 func FillBacklogs(c *Core, addresses []*survey.Address) error { return c.fillBacklogs(addresses) }
 
 // fillBacklogs asks the brokers, and remembers their counts for the warnings of later edits.
 func (c *Core) fillBacklogs(addresses []*survey.Address) error {
-	if err := c.askForBacklogs(addresses); err != nil {
+	if err := c.askBrokers(func(b Brokers) { b.Fill(addresses) }); err != nil {
 		return err
 	}
 	for _, a := range addresses {
@@ -37,15 +44,16 @@ func (c *Core) fillBacklogs(addresses []*survey.Address) error {
 	return nil
 }
 
-func (c *Core) askForBacklogs(addresses []*survey.Address) error {
-	fill := c.backlogs.fill.Load()
-	if fill == nil {
+// askBrokers calls ask, unless the router has no way to brokers.
+func (c *Core) askBrokers(ask func(Brokers)) error {
+	brokers := c.backlogs.brokers.Load()
+	if brokers == nil {
 		return nil
 	}
 	defer c.backlogs.waiting.Add(-1)
 	if c.backlogs.waiting.Add(1) > maxBacklogRequests {
 		return refuse(StatusUnavailable, "%d surveys are waiting for brokers already: try again", maxBacklogRequests)
 	}
-	(*fill)(addresses)
+	ask(*brokers)
 	return nil
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -9,11 +10,70 @@ import (
 )
 
 // A move asks brokers about addresses that the survey may not have: a new broker before its first
-// link, and an old one after a restart of the router. Both operations take the argument nodes, a
-// JSON list of survey.Node, and give a JSON list with one answer for each.
+// link, and an old one after a restart of the router. These operations take the argument nodes, a
+// JSON list of survey.Node, and give a JSON list of answers.
 
 // SetFeatureSource gives the core a function that says what a broker lacks, in a bounded time.
-func SetFeatureSource(c *Core, find func(survey.Place) survey.Features) { c.features.Store(&find) }
+func SetFeatureSource(c *Core, find func(survey.Node) survey.Features) { c.features.Store(&find) }
+
+// handleCaller tells the caller what it may do, and which member of a cluster it has reached.
+func (c *Core) handleCaller(caller Caller, _ args) (answer, error) {
+	body := map[string]any{"role": caller.Role.String(), "scoped": caller.Scope != nil, "member": ""}
+	if c.log != nil {
+		body["member"] = c.o.Name
+	}
+	return answer{status: StatusOK, body: body}, nil
+}
+
+// handleQueues answers with one survey.Listing, of the hop that all nodes have. A node without a name
+// stands for the hop alone. A scoped operator is shown only the queues that it may lead.
+func (c *Core) handleQueues(caller Caller, a args) (answer, error) {
+	nodes, err := c.readNodes(caller, a)
+	if err != nil {
+		return answer{}, err
+	}
+	if len(nodes) == 0 || slices.ContainsFunc(nodes, func(n survey.Node) bool { return n.Hop != nodes[0].Hop }) {
+		return answer{}, refuse(StatusBadRequest, "nodes: give one or more of the same hop")
+	}
+	var addresses []string
+	for _, n := range nodes {
+		addresses = append(addresses, n.Address)
+	}
+	listing := survey.Listing{Reason: "this router asks no brokers"}
+	if err := c.askBrokers(func(b Brokers) { listing = b.List(nodes[0].Hop, addresses) }); err != nil {
+		return answer{}, err
+	}
+	if caller.Scope != nil && listing.IsComplete {
+		isHidden := func(address string) bool {
+			pattern, _ := routetable.QuotePattern(address)
+			return !caller.Scope.Covers(pattern) && !slices.Contains(addresses, address)
+		}
+		listing.Queues = slices.DeleteFunc(listing.Queues, func(q survey.ListedQueue) bool { return isHidden(q.Address) })
+		maps.DeleteFunc(listing.Kinds, func(address string, _ survey.Kind) bool { return isHidden(address) })
+	}
+	return answerWithJSON([]survey.Listing{listing})
+}
+
+// handleTry takes a list of survey.Trial at one hop, and answers with a survey.Refusal for each.
+func (c *Core) handleTry(caller Caller, a args) (answer, error) {
+	if err := caller.mayAffectAll("TRY"); err != nil { // It may create a queue with the hop's own user.
+		return answer{}, err
+	}
+	text, err := a.required("nodes")
+	if err != nil {
+		return answer{}, err
+	}
+	var trials []survey.Trial
+	isElsewhere := func(t survey.Trial) bool { return t.Hop != trials[0].Hop }
+	if json.Unmarshal([]byte(text), &trials) != nil || len(trials) == 0 || slices.ContainsFunc(trials, isElsewhere) {
+		return answer{}, refuse(StatusBadRequest, "nodes: give a JSON list of objects with address and capability, and all with the same hop")
+	}
+	refusals := slices.Repeat([]survey.Refusal{{Reason: "this router asks no brokers"}}, len(trials))
+	if err := c.askBrokers(func(b Brokers) { refusals = b.Try(trials[0].Hop, trials) }); err != nil {
+		return answer{}, err
+	}
+	return answerWithJSON(refusals)
+}
 
 // handleBacklog answers with a survey.HopBacklog for each node.
 func (c *Core) handleBacklog(caller Caller, a args) (answer, error) {
@@ -28,7 +88,7 @@ func (c *Core) handleBacklog(caller Caller, a args) (answer, error) {
 			Backlogs: []survey.HopBacklog{{Hop: n.Hop, Reason: "this router asks no brokers"}},
 		}
 	}
-	if err := c.askForBacklogs(addresses); err != nil {
+	if err := c.askBrokers(func(b Brokers) { b.Fill(addresses) }); err != nil {
 		return answer{}, err
 	}
 	backlogs := make([]survey.HopBacklog, len(nodes))
@@ -53,7 +113,7 @@ func (c *Core) handleFeatures(caller Caller, a args) (answer, error) {
 	features := make([]survey.Features, len(nodes))
 	if find := c.features.Load(); find != nil {
 		for i, n := range nodes {
-			features[i] = (*find)(survey.Place{Hop: n.Hop, Address: n.Address})
+			features[i] = (*find)(n)
 		}
 	}
 	return answerWithJSON(features)
@@ -72,15 +132,15 @@ func (c *Core) readNodes(caller Caller, a args) (nodes []survey.Node, err error)
 	if err := json.Unmarshal([]byte(text), &nodes); err != nil {
 		return nil, refuse(StatusBadRequest, "nodes: give a JSON list of objects with name, hop and address: %v", err)
 	}
-	if caller.Scope == nil {
+	if caller.Scope == nil && caller.Role >= RoleOperator {
 		return nodes, nil
 	}
 	return nodes, c.checkNodesInScope(caller, nodes)
 }
 
-// checkNodesInScope keeps a scoped operator from having the router connect to a host of its choice,
-// or ask about other teams' queues. A node must be in the survey, which every viewer may read, or
-// where the operator may lead its name.
+// checkNodesInScope keeps a viewer or a scoped operator from having the router connect to a host of its
+// choice, or ask about other teams' queues. A node must be in the survey, which every viewer may read,
+// or be the caller's own at a hop of a link route, or be where the operator may lead its name.
 func (c *Core) checkNodesInScope(caller Caller, nodes []survey.Node) error {
 	report, err := c.gatherSurvey(survey.Query{})
 	if err != nil {
@@ -90,12 +150,19 @@ func (c *Core) checkNodesInScope(caller Caller, nodes []survey.Node) error {
 	for _, a := range report.Addresses {
 		sites[a.Address] = a.Sites()
 	}
+	linked := survey.LinkedHops(table)
 	for _, n := range nodes {
 		isThere := func(at survey.Site) bool { return at.Hop == n.Hop && slices.Contains(at.Nodes, n.Address) }
-		if slices.ContainsFunc(sites[n.Name], isThere) {
+		parent, _ := survey.CutQueue(n.Address)
+		pattern, _ := routetable.QuotePattern(parent)
+		isOwn := n.Address == "" || caller.Scope.Covers(pattern)
+		if slices.ContainsFunc(sites[n.Name], isThere) || isOwn && linked[n.Hop] {
 			continue
 		}
-		pattern, _ := routetable.QuotePattern(n.Name)
+		if err := caller.may(RoleOperator, "a question to "+routetable.MaskUserinfo(n.Hop)); err != nil {
+			return err
+		}
+		pattern, _ = routetable.QuotePattern(n.Name)
 		route := routetable.NewRoute(pattern, n.URL())
 		route.Mode = routetable.ModeLinkStandby
 		if _, err := c.plan(caller, Add{Route: route}, table); err != nil {

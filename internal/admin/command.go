@@ -79,6 +79,7 @@ type Load struct {
 type Apply struct {
 	Commands   []Command
 	IfRevision *uint64
+	Words      string // the larger command that it is part of, for the history; the audit log has the edits themselves
 }
 
 // Rollback restores the configured routes and the match mode of revision To, as a new change.

@@ -116,6 +116,9 @@ func (c *Core) authorOf(caller Caller, cmd Command, now time.Time) routetable.Au
 	if caller.Scope != nil { // The ops that reach the table may not be those that were asked for.
 		text = c.describe(cmd)
 	}
+	if apply, ok := cmd.(Apply); ok && apply.Words != "" {
+		text = apply.Words
+	}
 	return routetable.Author{User: caller.User, From: firstOf(caller.Remote, caller.Via), Command: text, At: now}
 }
 

@@ -32,8 +32,8 @@ type Core struct {
 	survey     *survey.Survey
 	census     atomic.Pointer[func() *survey.Census]
 	passed     atomic.Pointer[PassedLinks]
-	backlogs   backlogSource
-	features   atomic.Pointer[func(survey.Place) survey.Features]
+	backlogs   brokerSource
+	features   atomic.Pointer[func(survey.Node) survey.Features]
 	traces     Traces
 	audit      atomic.Pointer[slog.Logger]
 

@@ -86,7 +86,7 @@ func ParseCommand(operation string, arguments map[string]any) (Command, error) {
 // commandArguments are the arguments of commands that are no columns.
 var commandArguments = []string{
 	"operation", "verb", "type", "name", "identity", "ifRevision", "dryRun",
-	"before", "after", "anchorAddress", "addresses", "weights", "ops",
+	"before", "after", "anchorAddress", "addresses", "weights", "ops", "command",
 }
 
 // known refuses what is no argument of any command: a column with a typing error must not be lost in silence.
@@ -309,7 +309,11 @@ func (a args) batch() (Command, error) {
 	if len(list) > maxApplyOps {
 		return nil, refuse(StatusTooLarge, "ops: %d: at most %d in one APPLY: use a load", len(list), maxApplyOps)
 	}
-	c := Apply{Commands: make([]Command, 0, len(list))}
+	words, err := ReadCommand(Arguments(a))
+	if err != nil {
+		return nil, err
+	}
+	c := Apply{Commands: make([]Command, 0, len(list)), Words: words}
 	for i, v := range list {
 		m, ok := v.(map[string]any)
 		if !ok {

@@ -48,8 +48,11 @@ var tableOperations = map[string]tableOperation{
 	"DIFF":           {RoleViewer, false, false, (*Core).handleDiff},
 	"HISTORY":        {RoleViewer, false, false, (*Core).handleHistory},
 	"SURVEY":         {RoleViewer, false, false, (*Core).handleSurvey},
-	"BACKLOG":        {RoleOperator, false, false, (*Core).handleBacklog},
-	"FEATURES":       {RoleOperator, false, false, (*Core).handleFeatures},
+	"CALLER":         {RoleViewer, false, false, (*Core).handleCaller},
+	"QUEUES":         {RoleViewer, false, false, (*Core).handleQueues},
+	"TRY":            {RoleOperator, false, false, (*Core).handleTry},
+	"BACKLOG":        {RoleViewer, false, false, (*Core).handleBacklog},
+	"FEATURES":       {RoleViewer, false, false, (*Core).handleFeatures},
 	"ROLLBACK":       {RoleOperator, true, false, (*Core).handleRollback},
 	"WATCH":          {RoleViewer, false, false, nil},   // handleTable passes the whole request to handleWatch
 	"TRACE":          {RoleOperator, false, false, nil}, // and to handleTrace

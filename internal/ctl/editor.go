@@ -48,6 +48,7 @@ type edit struct {
 // applyOptions say how edits are made.
 type applyOptions struct {
 	ifRevision *uint64 // where not nil, what the table must be at
+	command    string  // what the history shows in place of the edits
 	dryRun     bool    // say what would change, and change nothing
 }
 

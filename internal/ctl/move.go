@@ -2,210 +2,133 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/fingerpost/fingerpost/internal/move"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
-	"github.com/fingerpost/fingerpost/routetable"
 )
-
-// A move looks again soon after an edit, and less often while it waits. Each look may connect to
-// the old broker.
-const firstMovePause, lastMovePause = 100 * time.Millisecond, time.Second
 
 func moveCommand(r *run) *cobra.Command {
 	var q move.Request
 	var kind string
-	var dryRun bool
-	var timeout time.Duration
+	var o moveOptions
 	c := &cobra.Command{
 		Use: "move PATTERN... URL", Short: "move queues, topics and exchanges to another broker, or say why not", Args: arguments(cobra.MinimumNArgs(2)),
 		RunE: func(c *cobra.Command, argv []string) error {
-			q.Patterns, q.URL, q.Kind = argv[:len(argv)-1], argv[len(argv)-1], survey.Kind(kind)
-			if err := checkMove(q, timeout); err != nil {
-				return err
+			q.Patterns = argv[:len(argv)-1]
+			q.URL = argv[len(argv)-1]
+			q.Kind = survey.Kind(kind)
+			if q.Kind != "" && q.Kind != survey.Queue && q.Kind != survey.Topic {
+				return usage("--kind %q: give queue or topic", q.Kind)
 			}
-			m, err := r.caller(c.Context())
-			if err != nil {
-				return err
+			if err := q.Check(); err != nil {
+				return usage("move: %v", err)
 			}
-			defer m.close()
-			x := &mover{r: r, router: &moveRouter{remote: remote{caller: m}}, request: q, timeout: timeout, flags: repeatedFlags(c)}
-			return x.move(c.Context(), dryRun)
+			return r.withMover(c, q, o, (*mover).move)
 		},
 	}
-	f := c.Flags()
-	f.BoolVar(&dryRun, "dry-run", false, "show the plan and its obstacles, and change nothing")
-	f.BoolVar(&q.Force, "force", false, "accept the obstacles that the plan marks so; messages may then be lost or left behind")
-	f.StringVar(&kind, "kind", "", "the `KIND` of addresses whose clients name none: queue or topic")
-	f.DurationVar(&q.Observed, "observed", time.Minute, "refuse unless the router has watched the clients for this `DURATION`")
-	f.DurationVar(&q.Quiet, "quiet", 5*time.Second, "without a count, a queue is empty when its receivers have had no message for this `DURATION`")
-	f.DurationVar(&timeout, "timeout", 0, "exit with 1 if the move is not done after this `DURATION` (default: no limit)")
+	o.addFlags(c, &q, move.ObstacleNames())
+	c.Flags().StringVar(&kind, "kind", "", "the `KIND` of addresses whose clients and broker name none: queue or topic")
+	c.Flags().BoolVar(&q.NoCarry, "no-carry", false, "add no carriers, and wait until each old queue is empty")
 	c.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions([]string{"queue", "topic"}, cobra.ShellCompDirectiveNoFileComp))
 	return c
 }
 
-func checkMove(q move.Request, timeout time.Duration) error {
-	if q.Kind != "" && q.Kind != survey.Queue && q.Kind != survey.Topic {
-		return usage("--kind %q: give queue or topic", q.Kind)
-	}
-	if min(q.Observed, q.Quiet, timeout) < 0 {
-		return usage("--observed, --quiet and --timeout cannot be negative")
-	}
-	if err := q.Check(); err != nil {
-		return usage("move: %v", err)
-	}
-	return nil
-}
-
-// repeatedFlags returns the flags that a command to go on or back needs too.
-func repeatedFlags(c *cobra.Command) (flags []string) {
-	c.Flags().Visit(func(f *pflag.Flag) {
-		switch {
-		case f.Name == "timeout", f.Name == "output":
-		case f.Value.Type() != "bool":
-			flags = append(flags, "--"+f.Name, routetable.MaskUserinfo(f.Value.String()))
-		case f.Value.String() == "true":
-			flags = append(flags, "--"+f.Name)
-		}
-	})
-	return flags
-}
-
-// mover is one run of routectl move.
-type mover struct {
-	r       *run
-	router  *moveRouter
-	request move.Request
-	timeout time.Duration
-	flags   []string
-}
-
-func (x *mover) move(ctx context.Context, dryRun bool) error {
-	if x.timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, x.timeout)
-		defer cancel()
-	}
-	plan, answers, err := x.plan(ctx)
-	if ctx.Err() != nil {
-		return no("%s; nothing was changed", x.whyEnded(ctx))
-	}
+func (x *mover) move(ctx context.Context) error {
+	plan, err := x.planMove(ctx)
 	if err != nil {
+		return x.explainEarlyEnd(ctx, err)
+	}
+	view := newPlanView(plan)
+	if isOver, err := x.showPlan(view, view.draw, view.Obstacles, view.Warnings); isOver {
 		return err
 	}
-	view := newPlanView(plan, answers, x.request.Force)
-	blocking := view.countBlocking()
-	if dryRun || blocking > 0 || x.r.isForPeople() {
-		if err := x.r.print(view, view.draw); err != nil {
-			return err
-		}
+	plan, err = x.checkCarriers(ctx, plan, view.Obstacles)
+	if err != nil {
+		return x.explainEarlyEnd(ctx, err)
 	}
-	switch {
-	case blocking > 0:
-		return no("move: %s; nothing was changed", plural(blocking, "obstacle"))
-	case dryRun:
-		return nil
-	case !x.r.isForPeople():
-		for _, warning := range view.Warnings {
-			fmt.Fprintln(x.r.env.Stderr, "warning: "+cell(warning))
-		}
-	}
-	run := plan.Start(answers)
+	run := plan.Start()
+	x.router.command = plan.Command()
 	failure, err := x.takeSteps(ctx, run)
-	if err != nil && ctx.Err() != nil {
+	if err != nil && hasEnded(ctx) {
 		err = no("%s; the move is not finished", x.whyEnded(ctx))
 	}
 	return x.conclude(run, failure, err)
 }
 
-func (x *mover) whyEnded(ctx context.Context) string {
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Sprintf("--timeout %v has passed", x.timeout)
-	}
-	return "interrupted"
+func (x *mover) planMove(ctx context.Context) (*move.Plan, error) {
+	return completePlan(ctx, x.router, func(facts move.Facts) (*move.Plan, error) { return move.NewPlan(x.request, facts) })
 }
 
-func (x *mover) plan(ctx context.Context) (plan *move.Plan, answers move.Answers, err error) {
-	look, err := x.router.look(ctx, nil)
+// checkCarriers has the hops' users try their links, and plans anew without the carriers that cannot work.
+func (x *mover) checkCarriers(ctx context.Context, plan *move.Plan, shown []move.Obstacle) (_ *move.Plan, err error) {
+	facts := plan.Facts
+	facts.Refusals, err = x.router.try(ctx, plan.Trials())
+	if err != nil || len(facts.Refusals) == 0 {
+		return plan, err
+	}
+	checked, err := move.NewPlan(x.request, facts)
 	if err != nil {
-		return nil, answers, err
+		return nil, err
 	}
-	plan, err = move.NewPlan(x.request, look.Survey, look.Table)
-	if err != nil {
-		return nil, answers, usage("move: %v", err)
-	}
-	var counted []*move.Address
-	brokers := map[string]survey.Node{} // by hop
-	for _, a := range plan.Addresses {
-		if a.IsDone() || a.From.Hop == "" {
-			continue
-		}
-		if a.HoldsMessages() {
-			counted = append(counted, a)
-		}
-		brokers[a.From.Hop], brokers[a.To.Hop] = a.Old(), a.New()
-	}
-	answers.Backlogs, err = x.router.backlogs(ctx, counted)
-	if err != nil {
-		return nil, answers, err
-	}
-	answers.Features, err = x.router.features(ctx, slices.Collect(maps.Values(brokers)))
-	if err == nil && plan.ReplacesRoutes() {
-		answers.Files, err = x.router.filesOfLinkRoutes(ctx)
-	}
-	return plan, answers, err
+	p := &printer{}
+	drawUncarried(p, checked.Addresses)
+	return checked, x.showCheck(p, move.Blocking(checked.Obstacles(), shown))
 }
 
 // takeSteps edits the table until the run is over, or its check has failed.
-func (x *mover) takeSteps(ctx context.Context, run *move.Run) (*move.CheckFailure, error) {
+func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failure *move.CheckFailure, err error) {
 	display := x.r.newMoveDisplay()
 	defer display.close()
-	for pause := firstMovePause; !run.IsOver(); pause = min(2*pause, lastMovePause) {
-		began := time.Now()
+	var unanswered *move.Change // The router may have made it.
+	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) {
 		look, err := x.router.look(ctx, run.Counted())
 		if err != nil {
-			return nil, err
+			return false, false, err
+		}
+		run.Member = x.router.member
+		if unanswered != nil && run.IsIn(unanswered, look.Table) {
+			run.Commit(unanswered, look.Table)
+			failure = unanswered.Failure
+			unanswered = nil
+			return true, failure != nil || run.IsOver(), nil
 		}
 		change, err := run.Advance(look)
 		if err != nil {
-			return nil, no("%v; the move has stopped", err)
+			return false, false, no("%v; the move has stopped", err)
 		}
-		took := time.Since(began)
-		if err := display.show(run.Statuses(), look.At); err != nil {
-			return nil, err
+		x.tellHoldups(display, run.Holdups())
+		if err := display.show(run.Statuses(), look.At); err != nil || change.IsEmpty() {
+			return false, run.IsOver(), err
 		}
-		if !change.IsEmpty() {
-			isMade, err := x.router.edit(ctx, change.Ops)
-			switch {
-			case err != nil:
-				return nil, err
-			case !isMade:
-				continue
-			}
+		unanswered = change
+		isMade, err := x.router.edit(ctx, change)
+		if err != nil {
+			return false, false, err
+		}
+		unanswered = nil
+		if isMade {
 			run.Commit(change, x.router.table)
-			if change.Failure != nil {
-				return change.Failure, nil
-			}
-			pause = firstMovePause
-			if err := display.show(run.Statuses(), look.At); err != nil || run.IsOver() {
-				return nil, err
-			}
+			failure = change.Failure
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(max(pause, min(took, 2*lastMovePause))): // A large survey must not keep the router busy.
+		return true, failure != nil || run.IsOver(), display.show(run.Statuses(), look.At)
+	})
+	return failure, err
+}
+
+// tellHoldups says once how each connection can be closed.
+func (x *mover) tellHoldups(display *moveDisplay, holdups []move.Holdup) {
+	for _, h := range holdups {
+		command, where := h.CommandToClose(x.accessFlags...), ""
+		if x.router.member != "" && h.Member != x.router.member {
+			command = h.CommandToClose()
+			where = fmt.Sprintf(" at the member %q", h.Member)
 		}
+		display.tellOnce(fmt.Sprintf("%s: a receiver holds unsettled messages. To return them to the old queue, close its connection%s: %s",
+			cell(h.Address), where, cell(command)))
 	}
-	return nil, display.show(run.Statuses(), time.Now())
 }
 
 // conclude says how a run has ended, and what the operator can do now.
@@ -222,17 +145,10 @@ func (x *mover) conclude(run *move.Run, failure *move.CheckFailure, err error) e
 		p.line("Then finish the move: " + cell(run.CommandToGoOn(x.flags...)))
 		err = no("move: messages are left at the old broker for %s", countAddresses(stranded))
 	default:
-		p.line("done: " + countAddresses(len(run.Addresses)) + " at " + cell(run.Addresses[0].To.Hop))
+		drawEnd(p, run)
 	}
-	out := x.r.env.Stderr
-	if x.r.isForPeople() {
-		out = x.r.env.Stdout
-	}
-	if _, failed := out.Write(p.bytes()); err == nil {
-		return printFailed(failed)
+	if failed := x.tell(p); err == nil {
+		return failed
 	}
 	return err
 }
-
-// isForPeople reports whether standard output takes sentences.
-func (r *run) isForPeople() bool { return r.output != "json" && r.output != "yaml" }

@@ -22,6 +22,7 @@ type movingRouter struct {
 	backlog uint64 // falls by one with each count
 	screen  bool
 	onCall  func(operation string) // may be nil
+	lostAt  string                 // the answer to this operation is lost once
 }
 
 func newMovingRouter(t *testing.T) *movingRouter {
@@ -32,20 +33,34 @@ func newMovingRouter(t *testing.T) *movingRouter {
 		tally := admin.SurveyOf(m.core).Join(survey.Link{Way: way, Traits: survey.Traits{Kind: survey.Queue}, IsSender: isSender, Hop: "amqp://old"}, time.Now())
 		tally.Add(1, time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC))
 	}
-	admin.SetBacklogSource(m.core, func(addresses []*survey.Address) {
-		for _, a := range addresses {
-			a.SetBacklogs([]survey.HopBacklog{{Hop: a.Sites()[0].Hop, Backlog: new(m.backlog)}})
-		}
-		m.backlog -= min(1, m.backlog)
-	})
+	admin.SetBrokers(m.core, m)
+	m.core.Register(admin.Listing("source", func() []admin.Entity { return nil }))
 	return m
+}
+
+func (m *movingRouter) Fill(addresses []*survey.Address) {
+	for _, a := range addresses {
+		a.SetBacklogs([]survey.HopBacklog{{Hop: a.Sites()[0].Hop, Backlog: new(m.backlog)}})
+	}
+	m.backlog -= min(1, m.backlog)
+}
+
+func (m *movingRouter) List(string, []string) survey.Listing { return survey.Listing{} }
+
+func (m *movingRouter) Try(_ string, trials []survey.Trial) []survey.Refusal {
+	return make([]survey.Refusal, len(trials))
 }
 
 func (m *movingRouter) call(ctx context.Context, q call) (reply, error) {
 	if m.onCall != nil {
 		m.onCall(q.operation)
 	}
-	return m.coreCaller.call(ctx, q)
+	a, err := m.coreCaller.call(ctx, q)
+	if q.operation == m.lostAt {
+		m.lostAt = ""
+		return reply{}, unreachable("connection lost")
+	}
+	return a, err
 }
 
 func (m *movingRouter) move(flags ...string) (stdout, stderr string, status int) {
@@ -107,6 +122,28 @@ func TestMove(t *testing.T) {
 			t.Errorf("status %d:\n%s%s", status, stdout, stderr)
 		}
 	})
+	inBubble(t, "it goes on after the answer to an edit was lost, and the history names it", func(t *testing.T, m *movingRouter) {
+		m.lostAt = "APPLY"
+		if stdout, stderr, status := m.move(); status != 0 || !strings.Contains(stderr, "trying again") {
+			t.Errorf("status %d:\n%s%s", status, stdout, stderr)
+		}
+		if got := m.core.Table().History(0, 1)[0].Command; got != "move 'ord*' amqp://new" {
+			t.Errorf("the history has %q", got)
+		}
+	})
+	inBubble(t, "an obstacle is accepted by its name alone", func(t *testing.T, m *movingRouter) {
+		stdout, _, refused := m.move("--observed", "1h", "--accept", "full")
+		wantParts(t, "the refusal", stdout, "--accept young | no carrier: orders: the hop amqp://old has no user")
+		if _, _, status := m.move("--observed", "1h", "--accept", "full", "--accept", "young"); refused != 1 || status != 0 {
+			t.Errorf("the statuses are %d and %d", refused, status)
+		}
+	})
+	inBubble(t, "a viewer gets a plan", func(t *testing.T, m *movingRouter) {
+		m.as.Role = admin.RoleViewer
+		if stdout, stderr, status := m.move("--dry-run"); status != 0 {
+			t.Errorf("status %d:\n%s%s", status, stdout, stderr)
+		}
+	})
 	inBubble(t, "it warns of a table file that has the old route", func(t *testing.T, m *movingRouter) {
 		m.core.Table().Add("orders", "amqp://old/orders", routetable.WithMode(routetable.ModeLink), routetable.WithOrigin("file:shop.routes"))
 		stdout, stderr, _ := m.move()
@@ -129,7 +166,7 @@ func TestMove(t *testing.T) {
 		}
 	})
 	inBubble(t, "mistakes in the command line", func(t *testing.T, m *movingRouter) {
-		for _, flags := range [][]string{{"--kind", "stream"}, {"--quiet", "-1s"}, {"null"}} {
+		for _, flags := range [][]string{{"--kind", "stream"}, {"--quiet", "-1s"}, {"--accept", "all"}, {"null"}} {
 			if _, stderr, status := m.move(flags...); status != 2 {
 				t.Errorf("%v: status %d: %s", flags, status, stderr)
 			}

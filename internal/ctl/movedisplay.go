@@ -17,10 +17,20 @@ type moveDisplay struct {
 	shown    []move.Status
 	rates    []backlogRate // beside shown
 	lines    int           // that the screen has, and the next drawing replaces
+	told     map[string]bool
 }
 
 func (r *run) newMoveDisplay() *moveDisplay {
-	return &moveDisplay{r: r, isScreen: r.env.Screen && r.isForPeople()}
+	return &moveDisplay{r: r, isScreen: r.env.Screen && r.isForPeople(), told: map[string]bool{}}
+}
+
+// tellOnce prints a sentence above the table, unless it has been printed.
+func (d *moveDisplay) tellOnce(text string) {
+	if !d.told[text] {
+		fmt.Fprintln(d.r.sentences(), d.erasure()+text)
+		d.told[text] = true
+		d.lines = 0
+	}
 }
 
 // backlogRate says how fast a backlog changes.
@@ -44,8 +54,9 @@ func (x *backlogRate) add(count uint64, at time.Time) {
 }
 
 func (d *moveDisplay) show(statuses []move.Status, at time.Time) error {
-	if d.shown == nil {
-		d.shown, d.rates = make([]move.Status, len(statuses)), make([]backlogRate, len(statuses))
+	if len(d.shown) != len(statuses) {
+		d.shown = make([]move.Status, len(statuses))
+		d.rates = make([]backlogRate, len(statuses))
 	}
 	before := d.shown
 	d.shown = statuses
@@ -107,7 +118,7 @@ func (d *moveDisplay) erasure() string {
 }
 
 func (d *moveDisplay) table(most int) []byte {
-	isDone := func(s move.Status) bool { return s.Step == move.Done }
+	isDone := func(s move.Status) bool { return s.Step == move.Done || s.Step == move.Stays }
 	unfinished := len(slices.DeleteFunc(slices.Clone(d.shown), isDone))
 	p, rows, spare := &printer{}, 0, most-unfinished
 	p.columns("ADDRESS", "STEP", "BACKLOG", "RATE", "WAITS FOR")

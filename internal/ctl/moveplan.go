@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,8 +16,9 @@ type planView struct {
 	Edits     []move.Edit      `json:"edits"`
 	Warnings  []string         `json:"warnings"`
 	Obstacles []move.Obstacle  `json:"obstacles"`
+	LeftOut   []move.Omission  `json:"leftOut"`
 
-	isForced bool
+	plan *move.Plan
 }
 
 type plannedAddress struct {
@@ -24,26 +26,33 @@ type plannedAddress struct {
 	Kind      survey.Kind `json:"kind"`
 	From      string      `json:"from"`
 	To        string      `json:"to"`
-	Step      move.Step   `json:"step,omitempty"` // if its move has begun
+	Step      move.Step   `json:"step,omitempty"` // if its move has begun, or it stays
 	Backlog   *uint64     `json:"backlog"`
 	Scheduled *uint64     `json:"scheduled"`
+	IsUnseen  bool        `json:"unseen,omitempty"`
+	IsCarried bool        `json:"carrier"`
+	NoCarrier string      `json:"noCarrier,omitempty"` // the reason
 }
 
-func newPlanView(plan *move.Plan, answers move.Answers, isForced bool) *planView {
-	v := &planView{Addresses: []plannedAddress{}, Edits: plan.Edits(), Warnings: plan.Warnings(answers), Obstacles: plan.Obstacles(answers), isForced: isForced}
+func newPlanView(plan *move.Plan) *planView {
+	v := &planView{
+		Addresses: []plannedAddress{}, Edits: plan.Edits(), Warnings: plan.Warnings(), Obstacles: plan.Obstacles(),
+		LeftOut: append([]move.Omission{}, plan.LeftOut...), plan: plan,
+	}
 	urlOf := func(at survey.Place, name string) string {
 		if at.Address == name || at.Hop == "" {
 			return at.Hop
 		}
 		return at.Hop + "/" + at.Address
 	}
-	for i, s := range plan.Start(answers).Statuses() {
+	for i, s := range plan.Start().Statuses() {
 		a := plan.Addresses[i]
 		x := plannedAddress{
 			Address: a.Name, Kind: a.Kind, From: urlOf(a.From, a.Name), To: urlOf(a.To, a.Name),
-			Backlog: s.Backlog, Scheduled: answers.Backlogs[a.Name].Scheduled,
+			Backlog: s.Backlog, Scheduled: plan.Backlogs[a.Name].Scheduled,
+			IsUnseen: a.IsUnseen, IsCarried: a.IsCarried(), NoCarrier: a.NoCarrier,
 		}
-		if a.HasBegun() {
+		if a.HasBegun() || a.Stays() {
 			x.Step = s.Step
 		}
 		v.Addresses = append(v.Addresses, x)
@@ -51,35 +60,79 @@ func newPlanView(plan *move.Plan, answers move.Answers, isForced bool) *planView
 	return v
 }
 
-// countBlocking returns how many obstacles keep the move from beginning.
-func (v *planView) countBlocking() (n int) {
-	for _, o := range v.Obstacles {
-		if !v.isAccepted(o) {
-			n++
-		}
-	}
-	return n
-}
-
-func (v *planView) isAccepted(o move.Obstacle) bool { return v.isForced && o.Forceable }
-
 func (v *planView) draw(p *printer) {
 	v.drawAddresses(p)
 	if len(v.Edits) > 0 {
 		v.drawSteps(p)
 	}
+	drawStayers(p, v.plan.Addresses)
+	drawUncarried(p, v.plan.Addresses)
+	drawByReason(p, "left out: ", v.LeftOut)
 	for _, warning := range v.Warnings {
 		p.line("warning: " + cell(warning))
 	}
-	for _, o := range v.Obstacles {
+	drawObstacles(p, v.Obstacles)
+}
+
+func drawObstacles(p *printer, obstacles []move.Obstacle) {
+	for _, o := range obstacles {
 		head, remedy := "obstacle: ", o.Remedy
-		if v.isAccepted(o) {
-			head = "accepted by --force: "
-		} else if o.Forceable {
-			remedy += " (--force accepts this obstacle)"
+		if o.AcceptedBy != "" {
+			head = "accepted by " + o.AcceptedBy + ": "
+		}
+		if o.Forceable {
+			remedy += " (--accept " + o.Name + " accepts this obstacle)"
 		}
 		p.line(head + describeObstacle(o))
 		p.line("  remedy: " + cell(remedy))
+	}
+}
+
+// drawByReason has one line for all addresses with the same reason.
+func drawByReason(p *printer, head string, all []move.Omission) {
+	names := map[string][]string{}
+	for _, x := range all {
+		names[x.Reason] = append(names[x.Reason], x.Address)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(names)) {
+		p.line(head + listNames(names[reason]) + ": " + cell(reason))
+	}
+}
+
+func drawUncarried(p *printer, addresses []*move.Address) {
+	var uncarried []move.Omission
+	for _, a := range addresses {
+		if a.NoCarrier != "" {
+			uncarried = append(uncarried, move.Omission{Address: a.Name, Reason: a.NoCarrier})
+		}
+	}
+	drawByReason(p, "no carrier: ", uncarried)
+}
+
+// drawStayers returns the number of the addresses that stay.
+func drawStayers(p *printer, addresses []*move.Address) int {
+	var stayers []move.Omission
+	for _, a := range addresses {
+		if a.Stays() {
+			reason := "only " + a.From.Hop + " knows who gets these messages, so the senders stay there until the home moves"
+			stayers = append(stayers, move.Omission{Address: a.Name, Reason: reason})
+		}
+	}
+	drawByReason(p, "stays: ", stayers)
+	return len(stayers)
+}
+
+// drawEnd says what a finished move has left.
+func drawEnd(p *printer, run *move.Run) {
+	moved := len(run.Addresses) - drawStayers(p, run.Addresses)
+	drawUncarried(p, run.Addresses)
+	drawByReason(p, "left out: ", run.LeftOut)
+	p.line("done: " + countAddresses(moved) + " at " + cell(run.Addresses[0].To.Hop))
+	switch n := run.CountCarriers(); {
+	case n == 1:
+		p.line("1 carrier stands, and must go before the old broker is stopped: routectl retire sees to that.")
+	case n > 1:
+		p.line(fmt.Sprintf("%d carriers stand, and must go before the old broker is stopped: routectl retire sees to that.", n))
 	}
 }
 
@@ -96,13 +149,22 @@ func (v *planView) drawAddresses(p *printer) {
 	if len(v.Addresses) == 0 {
 		return
 	}
-	heads := []string{"ADDRESS", "KIND", "FROM", "TO", "BACKLOG", "SCHEDULED"}
-	if slices.ContainsFunc(v.Addresses, func(a plannedAddress) bool { return a.Step != "" }) {
+	heads := []string{"ADDRESS", "KIND", "FROM", "TO", "BACKLOG", "SCHEDULED", "CARRIER"}
+	if slices.ContainsFunc(v.Addresses, func(a plannedAddress) bool { return a.Step != "" || a.IsUnseen }) {
 		heads = append(heads, "STEP")
 	}
 	p.columns(heads...)
 	for _, a := range v.Addresses {
-		p.columns(a.Address, string(a.Kind), a.From, a.To, countCell(a.Backlog), countCell(a.Scheduled), string(a.Step))
+		carrier, step := "-", string(a.Step)
+		if a.IsCarried {
+			carrier = "yes"
+		} else if a.NoCarrier != "" {
+			carrier = "no"
+		}
+		if a.IsUnseen && step == "" {
+			step = "(unseen: no client has used it)"
+		}
+		p.columns(a.Address, string(a.Kind), a.From, a.To, countCell(a.Backlog), countCell(a.Scheduled), carrier, step)
 	}
 	p.line("")
 }
@@ -120,8 +182,8 @@ func (v *planView) drawSteps(p *printer) {
 	p.line("The steps of each address:")
 	p.columns("  check", "try its links at the new broker")
 	p.columns("  senders", "move its senders")
-	p.columns("  empty", "wait until the old queue is empty; until then its consumers get nothing new")
-	p.columns("  receivers", "move its receivers")
+	p.columns("  empty", "let its receivers empty the old queue; until then its consumers get nothing new")
+	p.columns("  receivers", "move its receivers; a carrier then sends on whatever the old queue has or gets")
 	if slices.ContainsFunc(v.Addresses, func(a plannedAddress) bool { return a.Kind == survey.Exchange }) {
 		p.line("The senders of exchanges move before the receivers of any queue. Bindings must exist at the new broker, and are not checked.")
 	}
@@ -169,26 +231,31 @@ func listNames(names []string) string {
 }
 
 func drawCheckFailure(p *printer, f *move.CheckFailure) {
-	for _, o := range f.Refusals {
+	const most = 10 // A broker's words may name each queue.
+	for _, o := range f.Refusals[:min(len(f.Refusals), most)] {
 		p.line("refused: " + describeObstacle(o))
+	}
+	if more := len(f.Refusals) - most; more > 0 {
+		p.line("and " + plural(more, "more refusal"))
 	}
 	if len(f.Withdrawn) > 0 {
 		p.line("The routes of the check are taken back, and no link has moved for them.")
 	}
 	if len(f.Created) > 0 {
-		p.line("The check may have created:")
+		p.line("The check may have created these at the new broker: " + listNames(f.Created))
 	}
-	for _, what := range f.Created {
-		p.line("  " + cell(what))
+	if len(f.Subscribed) > 0 {
+		p.line("It may have left these durable subscriptions there: " + listNames(f.Subscribed))
 	}
 }
 
-// drawLeftovers returns the number of those that --force has not accepted.
+// drawLeftovers returns the number of those that the operator has not accepted.
 func drawLeftovers(p *printer, leftovers []move.Leftover) (stranded int) {
 	for _, x := range leftovers {
 		head := "warning: "
 		if !x.IsAccepted {
-			head, stranded = "stranded: ", stranded+1
+			head = "stranded: "
+			stranded++
 		}
 		p.line(fmt.Sprintf("%s%q still has %s at %s", head, x.Name, plural(int(x.Count), "message"), cell(x.From.Hop)))
 		if x.Command == "" {

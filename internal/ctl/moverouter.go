@@ -1,9 +1,11 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -17,12 +19,133 @@ import (
 // moveRouter is a router as a move sees it, with a copy of its table.
 type moveRouter struct {
 	remote
+	connect func(context.Context) (caller, error)
+	command string // what the history shows of the edits
+
+	// These are what the router has said of the caller.
+	role     string
+	isScoped bool
+	member   string
+
 	table    *routetable.Snapshot
 	revision uint64 // of the router's table when that was equal to table
 }
 
+// open connects, unless there is a connection.
+func (t *moveRouter) open(ctx context.Context) (err error) {
+	if t.caller != nil {
+		return nil
+	}
+	t.caller, err = t.connect(ctx)
+	if err != nil {
+		return err
+	}
+	a, err := t.ask(ctx, "CALLER", nil)
+	if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusNotImplemented {
+		err = no("the router is older than this routectl: upgrade it, or use the routectl of its version")
+	}
+	if err != nil {
+		t.close()
+		return err
+	}
+	who, _ := a.body.(map[string]any)
+	t.role = stringOf(who, "role")
+	t.isScoped = who["scoped"] == true
+	t.member = stringOf(who, "member")
+	return nil
+}
+
+// close ends the connection, if there is one. The next may reach another table at the same revision.
+func (t *moveRouter) close() {
+	if t.caller != nil {
+		t.remote.close()
+	}
+	t.caller = nil
+	t.table = nil
+}
+
+// readFacts reads what the router itself knows.
+func (t *moveRouter) readFacts(ctx context.Context, facts *move.Facts) error {
+	look, err := t.look(ctx, nil)
+	if err != nil {
+		return err
+	}
+	facts.Table = look.Table
+	facts.Survey = look.Survey
+	facts.Member = t.member
+	facts.IsScoped = t.isScoped
+	facts.Sources, err = t.sources(ctx)
+	return err
+}
+
+func (t *moveRouter) sources(ctx context.Context) (all []move.Source, err error) {
+	entities, err := queryEntities(ctx, t.caller, "source")
+	for _, e := range entities {
+		all = append(all, move.Source{
+			Name: e.text("name"), URL: e.text("url"), To: e.text("to"), Member: e.text("member"), Capabilities: e.text("capabilities"),
+			IsCarrier: e["carry"] == true, IsStored: e.text("origin") == routetable.OriginOperator,
+			State: e.text("state"), Trouble: cmp.Or(e.text("waitingFor"), e.text("lastError")),
+			Received: uint64(e.number("received")), Unsettled: uint64(e.number("inFlight") + e.number("held")),
+		})
+	}
+	return all, err
+}
+
+// answer asks the brokers, and adds what they say to the facts.
+func (t *moveRouter) answer(ctx context.Context, q move.Questions, facts *move.Facts) error {
+	for _, n := range q.Features {
+		features, err := askBrokers[survey.Features](ctx, &t.remote, "FEATURES", []survey.Node{n}, 1)
+		if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusForbidden && t.role == admin.RoleViewer.String() {
+			warning := "a viewer's plan does not know what " + n.Hop + " lacks, nor whether its hop has a user"
+			features = []survey.Features{{HasUser: true, Warning: warning}}
+		} else if err != nil {
+			return err
+		}
+		facts.Features[n.Hop] = features[0]
+	}
+	for _, nodes := range q.Listings {
+		listings, err := askBrokers[survey.Listing](ctx, &t.remote, "QUEUES", nodes, 1)
+		if err != nil {
+			return err
+		}
+		facts.Listings[nodes[0].Hop] = listings[0]
+	}
+	backlogs, err := t.backlogs(ctx, q.Backlogs)
+	maps.Copy(facts.Backlogs, backlogs)
+	if err == nil && q.Files {
+		facts.Files, err = t.filesOfLinkRoutes(ctx)
+	}
+	return err
+}
+
+// trialBatch is how many links a busy broker attaches within the time that the router waits for it.
+const trialBatch = 100
+
+// try has the hops' own users attach some links, and returns the refusals.
+func (t *moveRouter) try(ctx context.Context, trials []survey.Trial) (map[survey.Trial]survey.Refusal, error) {
+	byHop := map[string][]survey.Trial{}
+	for _, x := range trials {
+		byHop[x.Hop] = append(byHop[x.Hop], x)
+	}
+	all := map[survey.Trial]survey.Refusal{}
+	for _, trials := range byHop {
+		for batch := range slices.Chunk(trials, trialBatch) {
+			refusals, err := askBrokers[survey.Refusal](ctx, &t.remote, "TRY", batch, len(batch))
+			if err != nil {
+				return nil, err
+			}
+			for i, refusal := range refusals {
+				if refusal.Reason != "" {
+					all[batch[i]] = refusal
+				}
+			}
+		}
+	}
+	return all, nil
+}
+
 // look reads the table, the survey, and the old backlogs of some addresses.
-func (t *moveRouter) look(ctx context.Context, counted []*move.Address) (look move.Look, err error) {
+func (t *moveRouter) look(ctx context.Context, counted []survey.Node) (look move.Look, err error) {
 	if err := t.refresh(ctx); err != nil {
 		return look, err
 	}
@@ -60,9 +183,10 @@ func (t *moveRouter) refresh(ctx context.Context) error {
 }
 
 // edit makes one change. isMade is false if somebody else has changed the table since the last look.
-func (t *moveRouter) edit(ctx context.Context, ops []routetable.Op) (isMade bool, err error) {
+func (t *moveRouter) edit(ctx context.Context, change *move.Change) (isMade bool, err error) {
+	ops := change.Ops
 	if len(ops) == 0 {
-		return true, nil
+		return true, t.editSources(ctx, change)
 	}
 	after, err := t.table.After(ops...)
 	if err != nil {
@@ -73,7 +197,7 @@ func (t *moveRouter) edit(ctx context.Context, ops []routetable.Op) (isMade bool
 		edits[i] = editOf(op)
 	}
 	// After an interrupt, the operator still has to be told where the move stands.
-	x, err := t.apply(context.WithoutCancel(ctx), edits, applyOptions{ifRevision: new(t.revision)})
+	x, err := t.apply(context.WithoutCancel(ctx), edits, applyOptions{ifRevision: new(t.revision), command: t.command})
 	if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusConflict {
 		known := t.revision
 		if t.refresh(ctx) == nil && t.revision != known {
@@ -85,6 +209,32 @@ func (t *moveRouter) edit(ctx context.Context, ops []routetable.Op) (isMade bool
 	}
 	t.table, t.revision = after, x.Revision
 	return true, nil
+}
+
+// editSources may be repeated, since adding a source again changes nothing.
+func (t *moveRouter) editSources(ctx context.Context, change *move.Change) error {
+	ask := func(operation string, body map[string]any) error {
+		body["command"] = t.command
+		_, err := t.do(ctx, call{operation: operation, kind: "source", name: "main", body: body})
+		return err
+	}
+	for _, s := range change.Add {
+		capabilities := []any{}
+		for name := range strings.FieldsFuncSeq(s.Capabilities, func(r rune) bool { return r == ',' }) {
+			capabilities = append(capabilities, name)
+		}
+		err := ask("ADD-SOURCE", map[string]any{"name": s.Name, "url": s.URL, "to": s.To, "capabilities": capabilities, "member": s.Member, "carry": true})
+		if err != nil {
+			return err
+		}
+	}
+	for _, name := range change.Delete {
+		err := ask("DELETE-SOURCE", map[string]any{"name": name})
+		if status, ok := errors.AsType[*statusError](err); err != nil && (!ok || status.status != admin.StatusNotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 func editOf(op routetable.Op) edit {
@@ -112,45 +262,28 @@ func (t *moveRouter) filesOfLinkRoutes(ctx context.Context) (map[string]string, 
 const backlogBatch = 1000
 
 // backlogs returns the backlog of each address at its old broker, by name.
-func (t *moveRouter) backlogs(ctx context.Context, addresses []*move.Address) (map[string]survey.HopBacklog, error) {
+func (t *moveRouter) backlogs(ctx context.Context, nodes []survey.Node) (map[string]survey.HopBacklog, error) {
 	all := map[string]survey.HopBacklog{}
-	for batch := range slices.Chunk(addresses, backlogBatch) {
-		nodes := make([]survey.Node, len(batch))
-		for i, a := range batch {
-			nodes[i] = a.Old()
-		}
-		backlogs, err := askBrokers[survey.HopBacklog](ctx, &t.remote, "BACKLOG", nodes)
+	for batch := range slices.Chunk(nodes, backlogBatch) {
+		backlogs, err := askBrokers[survey.HopBacklog](ctx, &t.remote, "BACKLOG", batch, len(batch))
 		if err != nil {
 			return nil, err
 		}
-		for i, a := range batch {
-			all[a.Name] = backlogs[i]
+		for i, n := range batch {
+			all[n.Name] = backlogs[i]
 		}
 	}
 	return all, nil
 }
 
-// features returns what is known of the broker of each node, by hop.
-func (t *moveRouter) features(ctx context.Context, nodes []survey.Node) (map[string]survey.Features, error) {
-	all := map[string]survey.Features{}
-	for _, n := range nodes {
-		features, err := askBrokers[survey.Features](ctx, &t.remote, "FEATURES", []survey.Node{n})
-		if err != nil {
-			return nil, err
-		}
-		all[n.Hop] = features[0]
-	}
-	return all, nil
-}
-
-// askBrokers calls an operation that gives one answer for each node.
-func askBrokers[T any](ctx context.Context, t *remote, operation string, nodes []survey.Node) (answers []T, err error) {
+// askBrokers calls an operation that takes a list of nodes, and gives a number of answers.
+func askBrokers[T any](ctx context.Context, t *remote, operation string, nodes any, want int) (answers []T, err error) {
 	asked, _ := json.Marshal(nodes) // They have only texts.
 	a, err := t.ask(ctx, operation, map[string]any{"nodes": string(asked)})
 	if err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal([]byte(stringOf(a.body, "answers")), &answers); err != nil || len(answers) != len(nodes) {
+	if err := json.Unmarshal([]byte(stringOf(a.body, "answers")), &answers); err != nil || len(answers) != want {
 		return nil, unreachable("malformed response to %s", operation)
 	}
 	return answers, nil

@@ -79,6 +79,9 @@ func (t *remote) apply(ctx context.Context, edits []edit, o applyOptions) (resul
 	if o.ifRevision != nil {
 		arguments["ifRevision"] = *o.ifRevision
 	}
+	if o.command != "" {
+		arguments["command"] = o.command
+	}
 	a, err := t.ask(ctx, "APPLY", arguments)
 	if err != nil {
 		return result{}, err

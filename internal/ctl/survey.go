@@ -110,17 +110,13 @@ func drawSurvey(p *printer, report *survey.Report, withBacklog bool) {
 
 // drawSurveyedHops prints a row for each hop at which an address was used.
 func drawSurveyedHops(p *printer, a *survey.Address, withBacklog bool) {
-	senders, receivers := map[string]survey.End{}, map[string]survey.End{}
 	var hops []string
-	for _, e := range a.Senders {
-		senders[e.Hop], hops = e, append(hops, e.Hop)
-	}
-	for _, e := range a.Receivers {
-		receivers[e.Hop], hops = e, append(hops, e.Hop)
+	for _, e := range slices.Concat(a.Senders, a.Receivers) {
+		hops = append(hops, e.Hop)
 	}
 	slices.Sort(hops)
 	for _, hop := range slices.Compact(hops) {
-		s, r := senders[hop], receivers[hop]
+		s, r := survey.EndAt(a.Senders, hop), survey.EndAt(a.Receivers, hop)
 		cells := []string{a.Address, string(a.Kind), strings.Join(a.Uses.Names(), ","), hop,
 			fmt.Sprint(s.Links), fmt.Sprint(s.Messages), fmt.Sprint(r.Links), fmt.Sprint(r.Messages),
 			fmt.Sprint(s.Unsettled + r.Unsettled), fmt.Sprint(s.OpenTransactions + r.OpenTransactions)}
@@ -147,6 +143,11 @@ func surveyNotes(a *survey.Address) (notes []string) {
 	for _, b := range a.Backlogs {
 		if b.Backlog == nil {
 			notes = append(notes, fmt.Sprintf("no backlog from %s: %s", cell(b.Hop), cell(b.Reason)))
+		}
+	}
+	for _, e := range slices.Concat(a.Senders, a.Receivers) {
+		if e.VirtualHost != "" {
+			notes = append(notes, fmt.Sprintf("clients use the virtual host %q at %s", e.VirtualHost, cell(e.Hop)))
 		}
 	}
 	for _, x := range a.Subscriptions {

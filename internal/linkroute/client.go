@@ -21,6 +21,9 @@ type Host interface {
 	// Account returns what the router lets the client do, and whether it is a local ANONYMOUS client.
 	Account() (_ *admin.Account, isLocal bool)
 
+	// ID returns the number by which operators know the connection.
+	ID() uint64
+
 	// DialSelf returns a connection to the node's message routes, on which the client has its own
 	// rights.
 	DialSelf() (net.Conn, error)

@@ -89,6 +89,9 @@ func (l *link) passOwedFlow() {
 
 // handleReceiverFlow takes a flow from the end that receives.
 func (l *link) handleReceiverFlow(f *wire.Flow) {
+	if f.Drain {
+		l.feed.drains++
+	}
 	from, to := l.sides()
 	if from != nil && f.Drain { // This is a new drain, whatever the sender has finished.
 		from.SetCredit(from.Credit(), false)

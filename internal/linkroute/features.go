@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -16,64 +17,67 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Brokers do not say what they lack. The router knows it of RabbitMQ, and of a broker that has
-// refused a coordinator link.
-
-const rabbitMQLacks = survey.Transactions | survey.Selectors | survey.Groups | survey.Delays
-
-// lacksByOpen returns the features that the broker which has sent an open is known to lack.
-func lacksByOpen(open *wire.Open) survey.Uses {
-	if product, _ := open.Properties.Get("product"); fmt.Sprint(product) == "RabbitMQ" {
-		return rabbitMQLacks
-	}
-	return 0
-}
-
 // noteOpen notes what a broker's open shows.
-func (h *hopState) noteOpen(open *wire.Open) { h.lacks.Store(new(lacksByOpen(open))) }
+func (h *hopState) noteOpen(open *wire.Open) { h.features.Store(new(survey.ReadOpen(open))) }
 
-// knownLacks returns what a broker lacks. isKnown is false if no client has been connected to it.
-func (r *Router) knownLacks(name string) (_ survey.Uses, isKnown bool) {
+// knownFeatures returns what clients have found out about a broker. Without them, an address of
+// RabbitMQ's is a sign of that product.
+func (r *Router) knownFeatures(at survey.Place) (_ survey.Features, isKnown bool) {
 	r.mu.Lock()
-	h := r.hops[name]
+	h := r.hops[at.Hop]
 	r.mu.Unlock()
-	if h == nil || h.lacks.Load() == nil {
-		return 0, false
+	switch {
+	case h != nil && h.features.Load() != nil:
+	case survey.IsRabbitMQ(at.Address):
+		return survey.FeaturesOfRabbitMQ(), true
+	default:
+		return survey.Features{}, false
 	}
-	lacks := *h.lacks.Load()
+	f := *h.features.Load()
 	if h.hasTransactions.Load() {
-		return lacks &^ survey.Transactions, true
+		f.Lacks &^= survey.Transactions
+	} else if h.refusesTransactions.Load() {
+		f.Lacks |= survey.Transactions
 	}
-	if h.refusesTransactions.Load() {
-		lacks |= survey.Transactions
-	}
-	return lacks, true
+	return f, true
 }
 
-// guessLacks is knownLacks, but also takes an address of RabbitMQ's for a sign of that broker.
-func (r *Router) guessLacks(at survey.Place) (_ survey.Uses, isKnown bool) {
-	lacks, isKnown := r.knownLacks(at.Hop)
-	if !isKnown && survey.IsRabbitMQ(at.Address) {
-		return rabbitMQLacks, true
-	}
-	return lacks, isKnown
-}
-
-// FeaturesAt says what a broker lacks, and may connect to it for that. The caller holds no lock.
-func (r *Router) FeaturesAt(at survey.Place) survey.Features {
-	hop, err := routetable.ParseHop(at.Hop)
+// FeaturesAt says what a broker offers and lacks, and may connect to it for that. The caller holds no lock.
+func (r *Router) FeaturesAt(n survey.Node) survey.Features {
+	hop, err := routetable.ParseHop(n.Hop)
 	if err != nil {
 		return survey.Features{}
 	}
 	b := r.Node.Broker(hop)
-	lacks, isKnown := r.guessLacks(at)
+	if n.IsNoted && !b.IsListed {
+		return survey.Features{IsUnlisted: true}
+	}
+	f, isKnown := r.knownFeatures(survey.Place{Hop: n.Hop, Address: n.Address})
+	warning := b.VirtualHostWarning()
 	if err := r.checkReachable(&b); err != nil {
-		return survey.Features{Lacks: lacks, Warning: clip(fmt.Sprintf("%s cannot be reached: %v", b.Name, err))}
+		warning = clip(fmt.Sprintf("%s cannot be reached: %v", b.Name, err))
+	} else if !isKnown {
+		f = r.probeFeatures(&b, planProbeTimeout)
 	}
-	if !isKnown {
-		lacks = r.probeLacks(&b)
+	f.Warning = warning
+	f.HasUser = b.HasUser
+	f.VirtualHost = b.VirtualHost
+	f.KeepsVirtualHost = b.ClientLogin && !b.ForcesVirtualHost
+	return f
+}
+
+// DialOwn returns the ways to reach a hop with its own login. The name of a hop hides any credentials
+// that its route has.
+func (r *Router) DialOwn(name string) ([]amqp.DialOptions, error) {
+	hop, err := routetable.ParseHop(name)
+	if err != nil {
+		return nil, err
 	}
-	return survey.Features{Lacks: lacks, Warning: b.VirtualHostWarning()}
+	b := r.Node.Broker(hop)
+	if !b.HasUser && (b.ClientLogin || hop.HasUser) {
+		return nil, errors.New("the hop has no user of its own to ask with: give it one in hops: of the configuration")
+	}
+	return b.Dial()
 }
 
 // checkReachable opens a socket to a broker, unless clients are connected to it.
@@ -95,27 +99,30 @@ func (r *Router) checkReachable(b *Broker) error {
 	return err
 }
 
-// probeTimeout is how long an edit waits for each answer of a broker.
-const probeTimeout = time.Second
+// An edit waits for each answer of a broker for probeTimeout. A plan can wait for a cold broker's open.
+const (
+	probeTimeout     = time.Second
+	planProbeTimeout = 5 * time.Second
+)
 
-// probeLacks connects to a broker, and returns what it shows of itself. The caller holds no lock.
-func (r *Router) probeLacks(b *Broker) survey.Uses {
+// probeFeatures connects to a broker, and returns what it shows of itself. The caller holds no lock.
+func (r *Router) probeFeatures(b *Broker, timeout time.Duration) survey.Features {
 	addresses, err := b.Dial()
 	if err != nil || len(addresses) == 0 {
-		return 0
+		return survey.Features{}
 	}
-	if open := r.fetchOpen(addresses[0]); open != nil {
-		return lacksByOpen(open)
+	if open := r.fetchOpen(addresses[0], timeout); open != nil {
+		return survey.ReadOpen(open)
 	}
 	if r.greetsAsRabbitMQ(addresses[0]) {
-		return rabbitMQLacks
+		return survey.FeaturesOfRabbitMQ()
 	}
-	return 0
+	return survey.Features{}
 }
 
 // fetchOpen returns the open that a broker sends after the hop's own login, or nil.
-func (r *Router) fetchOpen(o amqp.DialOptions) (open *wire.Open) {
-	ctx, cancel := context.WithTimeout(r.stopped, probeTimeout)
+func (r *Router) fetchOpen(o amqp.DialOptions, timeout time.Duration) (open *wire.Open) {
+	ctx, cancel := context.WithTimeout(r.stopped, timeout)
 	defer cancel()
 	conn, err := amqp.Dial(ctx, o, func(*amqp.Conn) amqp.Owner { return amqp.IdleOwner{} })
 	if err != nil {

@@ -39,11 +39,12 @@ type usage struct {
 	tally   *survey.Tally
 	sampled survey.Traits // of the last message that was read
 
-	messages  uint64
-	unflushed uint64 // those of messages that the tally lacks; if not 0, it is in Client.counted
-	open      int    // counts the deliveries that are not over
-	touchedBy uint64 // the serial of the latest transaction: see transaction.noteUsage
-	hasLeft   bool
+	messages   uint64
+	unflushed  uint64 // those of messages that the tally lacks; if not 0, it is in Client.counted
+	open       int    // counts the deliveries that are not over
+	touchedBy  uint64 // the serial of the latest transaction: see transaction.noteUsage
+	hasLeft    bool
+	isBrowsing bool // its messages stay in their queue, and are not counted
 }
 
 type usageKey struct {
@@ -57,6 +58,7 @@ type linkFeed struct {
 	subject      subject                // with the address of a dynamic node
 	traits       survey.Traits          // of its attach
 	subscription *survey.SubscriptionID // without the hop; nil unless the link is durable
+	drains       uint64                 // counts the flows by which a receiver has polled
 	usages       smallmap.Map[usageKey, *usage]
 	target       *target // of the message that an anonymous sender is about to pass
 }
@@ -142,8 +144,9 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	u := &usage{usageKey: key, tally: c.r.Survey.Join(survey.Link{
 		Way: survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)}, Traits: traits,
 		IsSender: l.isSender, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
-		Node: clip(cmp.Or(far.address, s.name)),
+		Node: clip(cmp.Or(far.address, s.name)), VirtualHost: clip(far.broker.virtualHost()),
 	}, time.Now())}
+	u.isBrowsing = traits.Kind == survey.Queue && !l.isSender && l.asked.Source != nil && l.asked.Source.DistributionMode == "copy"
 	l.feed.usages.Put(key, u)
 	return u
 }
@@ -202,7 +205,7 @@ func (l *link) usageOfMessage(far *farEnd, address string, head []byte) *usage {
 // beginUsage counts a delivery that has its far end.
 func (d *delivery) beginUsage() {
 	u := d.far.usage
-	if u == nil {
+	if u == nil || u.isBrowsing {
 		return
 	}
 	if u.unflushed == 0 {
@@ -246,6 +249,9 @@ func (t *transaction) noteUsage(far *farEnd) {
 // current table first. The caller holds no lock.
 func (r *Router) Census() *survey.Census {
 	census := survey.NewCensus()
+	r.mu.Lock()
+	census.Homes = slices.Clone(r.homes)
+	r.mu.Unlock()
 	r.eachClient(func(c *Client) {
 		if c.phase == open {
 			c.follow()
@@ -274,6 +280,7 @@ func (l *link) addTo(census *survey.Census) {
 			uses[u.tally] = true
 			census.Links[u.tally]++
 			census.Holdups[u.tally] = census.Holdups[u.tally].Plus(holdup)
+			census.Demands[u.tally] = census.Demands[u.tally].With(l.demand(u))
 		}
 	}
 	if isAttached && l.feed.subscription != nil {
@@ -283,6 +290,21 @@ func (l *link) addTo(census *survey.Census) {
 	if isNamedSender && l.far != nil && l.far.usage != nil {
 		census.Unsettled[l.far.usage.tally] += l.queue.deliveries
 	}
+}
+
+// demand returns how a receiver asks for the messages of a usage.
+func (l *link) demand(u *usage) (d survey.Demand) {
+	switch {
+	case l.isSender:
+	case u.isBrowsing:
+		d.Browsers = 1
+	case l.engine.Credit() == 0:
+		d = survey.Demand{WithoutCredit: 1, Polls: l.feed.drains}
+	}
+	if !l.isSender && u.open > 0 {
+		d.Holders = []survey.Holder{{Member: l.c.r.Name, Connection: l.c.host.ID()}}
+	}
+	return d
 }
 
 func (l *link) holdup() survey.Holdup {

@@ -158,11 +158,11 @@ func TestADurableSubscriptionIsSurveyedUntilItIsClosed(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		client, old := w.atHome()
 		in, source := passed(client, old, 0, durableSubscriber("audit|2", "news"))
-		w.shows("news topic [] from old:1/0/0/0 audit@old:true")
+		w.shows("news topic [shared-subscriptions] from old:1/0/0/0 audit@old:true")
 		client.send(&wire.Detach{Handle: in.handle})
 		source.detached()
 		expect[*wire.Detach](client)
-		w.shows("news topic [] from old:0/0/0/0 audit@old:false")
+		w.shows("news topic [shared-subscriptions] from old:0/0/0/0 audit@old:false")
 
 		// This is an unsubscribe of JMS, with the answer of Artemis.
 		in = client.attach(1, &wire.Attach{Name: "audit", Role: wire.RoleReceiver, Target: &wire.Target{}})
@@ -171,6 +171,6 @@ func TestADurableSubscriptionIsSurveyedUntilItIsClosed(t *testing.T) {
 		client.send(&wire.Detach{Handle: in.handle, Closed: true})
 		source.detached()
 		expect[*wire.Detach](client)
-		w.shows("news topic [] from old:0/0/0/0")
+		w.shows("news topic [shared-subscriptions] from old:0/0/0/0")
 	})
 }

@@ -1,11 +1,13 @@
 package linkroute
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // ActiveMQ Classic and Solace announce a prefix for queues and one for topics, which JMS clients put
@@ -116,7 +118,7 @@ func (far *farEnd) translate() *wire.Attach {
 	case far.isAtFirstHome() && !l.isAnonymous() && far.broker.prefixes != prefixes{}:
 		address = l.address
 	default:
-		capabilities = withKind(capabilities, far.kind)
+		capabilities = withKind(capabilities, cmp.Or(kindOfParent(far.route), far.kind))
 		if _, k := far.broker.prefixes.cut(address); k == "" && !strings.Contains(address, "://") {
 			address = far.broker.prefixes.of(kindIn(capabilities)) + address
 		}
@@ -127,6 +129,15 @@ func (far *farEnd) translate() *wire.Attach {
 		setCapabilities(a, capabilities)
 	}
 	return a
+}
+
+// kindOfParent returns the kind of a route that leads to Artemis's ADDRESS::QUEUE, which is that of the
+// address. A client may call a topic's subscription a queue, and Artemis would make one that gets nothing.
+func kindOfParent(route *routetable.Route) kind {
+	if route == nil || !strings.Contains(strings.TrimPrefix(route.Address, survey.WithoutPath(route.Address)), survey.Qualifier) {
+		return ""
+	}
+	return kindOfRoute(route)
 }
 
 // withKind returns capabilities that name a kind and no other, unless that is empty.

@@ -23,7 +23,7 @@ type Preview struct {
 func (r *Router) Preview(edit admin.LinkEdit) Preview {
 	p := &preview{
 		r: r, before: viewOf(edit.Before), after: viewOf(edit.After),
-		ofClients: map[string]bool{}, probable: map[string]Broker{}, probed: map[string]survey.Uses{},
+		ofClients: map[string]bool{}, probable: map[string]Broker{}, probed: map[string]survey.Features{},
 	}
 	r.eachClient(func(c *Client) {
 		if c.phase == open {
@@ -50,8 +50,8 @@ type preview struct {
 	links     int
 	ofClients map[string]bool // the warnings that depend on a client, and not on an address
 
-	probable map[string]Broker      // by name: those that may be probed
-	probed   map[string]survey.Uses // by name: what they lack
+	probable map[string]Broker          // by name: those that may be probed
+	probed   map[string]survey.Features // by name
 }
 
 // MoveOf knows nothing of a client's rights.
@@ -102,17 +102,17 @@ func (p *preview) destinationsOf(v *view, l pick.Link) []destination {
 // maxProbes bounds the brokers that one edit connects to.
 const maxProbes = 4
 
-// Lacks asks a broker to which no client has been connected, unless its address shows what it is.
-func (p *preview) Lacks(at survey.Place) survey.Uses {
+// FeaturesAt asks a broker to which no client has been connected, unless its address shows what it is.
+func (p *preview) FeaturesAt(at survey.Place) survey.Features {
 	if at.Hop == self("").broker.Name {
-		return survey.Transactions
+		return survey.Features{Lacks: survey.Transactions}
 	}
-	if lacks, isKnown := p.r.guessLacks(at); isKnown {
-		return lacks
+	if f, isKnown := p.r.knownFeatures(at); isKnown {
+		return f
 	}
 	b, isProbable := p.probable[at.Hop]
 	if _, isProbed := p.probed[at.Hop]; isProbable && !isProbed && len(p.probed) < maxProbes {
-		p.probed[at.Hop] = p.r.probeLacks(&b)
+		p.probed[at.Hop] = p.r.probeFeatures(&b, probeTimeout)
 	}
 	return p.probed[at.Hop]
 }

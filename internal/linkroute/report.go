@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -264,5 +265,5 @@ func clip(text string) string {
 	if strings.Contains(text, "://") {
 		text = routetable.MaskUserinfo(text)
 	}
-	return strings.ToValidUTF8(text[:min(len(text), 500)], "\uFFFD")
+	return strings.ToValidUTF8(text[:min(len(text), survey.MaxText)], "\uFFFD")
 }

@@ -33,6 +33,8 @@ type Broker struct {
 	Key         string // equal for hops that share a connection; it may hold a password
 	Name        string // for operators
 	ClientLogin bool   // it gets the client's credentials
+	HasUser     bool   // it has a login of its own
+	IsListed    bool   // the configuration has it
 
 	VirtualHost       string // the hop's own, or empty
 	ForcesVirtualHost bool   // a client's own does not override it
@@ -57,6 +59,7 @@ type HopCounter interface {
 
 // Options configures a Router. All fields are required.
 type Options struct {
+	Name   string // the router's
 	ID     string // the node's id, by which loops are found
 	Node   Node
 	Table  *routetable.Table
@@ -158,9 +161,9 @@ type hopState struct {
 	missedAt   atomic.Pointer[time.Time] // when a client last waited or was turned away; may be nil
 	turnedAway atomic.Uint64
 
-	lacks               atomic.Pointer[survey.Uses] // by its latest open
-	hasTransactions     atomic.Bool                 // it has accepted a coordinator link
-	refusesTransactions atomic.Bool                 // it has refused one
+	features            atomic.Pointer[survey.Features] // by its latest open
+	hasTransactions     atomic.Bool                     // it has accepted a coordinator link
+	refusesTransactions atomic.Bool                     // it has refused one
 
 	// Router.mu guards these.
 	users     int // counts the connections, also those that are being dialled

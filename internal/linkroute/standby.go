@@ -79,7 +79,7 @@ func (l *link) subscribesBy(route *routetable.Route) bool {
 	if l.isSender {
 		return false
 	}
-	k := cmp.Or(l.kind, kindIn(capabilitiesOf(l.asked)), kindOfRoute(route), kindOfRoute(l.far.route))
+	k := cmp.Or(kindOfParent(route), l.kind, kindIn(capabilitiesOf(l.asked)), kindOfRoute(route), kindOfRoute(l.far.route))
 	looksLikeTopic := strings.HasPrefix(l.address, "topic:") || amqp.ReadsInPlace(l.asked.Source)
 	return l.isDurable() || k == topicKind || k == "" && looksLikeTopic
 }

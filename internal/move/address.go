@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -20,6 +19,7 @@ const (
 	sendersMoved
 	receiversMoved
 	finished
+	staying // the senders stay, and the address gets no route
 )
 
 // Address is one address of a move.
@@ -28,10 +28,22 @@ type Address struct {
 	Kind     survey.Kind
 	From, To survey.Place
 
+	IsUnseen  bool   // no client has used it
+	NoCarrier string // why a queue has none
+
 	url          string               // the address of a route to To
+	capability   survey.Kind          // of its routes, if that is not Kind
 	patterns     []string             // of its routes
 	transactions []survey.Transaction // that have touched it
 	stage        stage
+	site         site       // From, as the broker reads it
+	feeders      []*Address // the others whose senders reach its receivers
+	carriages    []carriage
+
+	hasGivenKind         bool // only the operator has told Kind
+	hasBindings          bool // only the broker knows who gets its messages
+	isSendersOnly        bool // its messages wait at other addresses
+	isInOtherVirtualHost bool // than the one in which the router counts
 
 	// hasReceiversAhead means that the table leads the receivers to To already, as it does when an
 	// unfinished move is taken back. The senders are then the only ones to move.
@@ -39,13 +51,25 @@ type Address struct {
 }
 
 // HasBegun reports whether the table has a route of the move for the address.
-func (a *Address) HasBegun() bool { return a.stage != planned }
+func (a *Address) HasBegun() bool { return a.stage != planned && a.stage != staying }
 
-// IsDone reports whether nothing is left to do for the address.
-func (a *Address) IsDone() bool { return a.stage == finished }
+// Stays reports whether the address's senders stay at the old broker.
+func (a *Address) Stays() bool { return a.stage == staying }
+
+// IsCarried reports whether the address gets a carrier.
+func (a *Address) IsCarried() bool { return len(a.carriages) > 0 }
 
 // HoldsMessages reports whether the address can have a backlog.
-func (a *Address) HoldsMessages() bool { return a.Kind != survey.Exchange }
+func (a *Address) HoldsMessages() bool { return a.Kind != survey.Exchange && !a.isSendersOnly }
+
+// leadTo gives the address its destination. broker is a URL that may have a login.
+func (a *Address) leadTo(broker string, to survey.Place) {
+	a.To = to
+	a.url = survey.Node{Hop: broker, Address: to.Address}.URL()
+}
+
+// routeCapability returns the kind that the address's links ask the new broker for.
+func (a *Address) routeCapability() survey.Kind { return cmp.Or(a.capability, a.Kind) }
 
 // Old returns the address at the broker that it leaves.
 func (a *Address) Old() survey.Node {
@@ -57,35 +81,43 @@ func (a *Address) New() survey.Node {
 	return survey.Node{Name: a.Name, Hop: a.To.Hop, Address: a.To.Address}
 }
 
-// anyKey ends the pattern that takes all routing keys of an exchange.
-const anyKey = "/*"
+// These end the patterns that take all routing keys of an exchange, and all parts of an address.
+const (
+	anyKey  = "/*"
+	anyPart = survey.Qualifier + "*"
+)
 
-// patternsOf returns the patterns of an address's routes, or nil if none can spell it. An exchange
-// needs its own name too if clients send to it without a routing key.
-func patternsOf(name string, kind survey.Kind, isKeyless bool) []string {
+// patternsOf returns the patterns of an address's routes, or nil if none can spell it. It needs a second
+// one if the table has that, or if hasMore: an exchange is used without a routing key, or another
+// address has parts.
+func patternsOf(table *routetable.Snapshot, name string, kind survey.Kind, hasMore bool) []string {
 	literal, ok := routetable.QuotePattern(name)
-	switch {
-	case !ok:
+	if !ok {
 		return nil
-	case kind != survey.Exchange:
-		return []string{literal}
-	case isKeyless:
-		return []string{literal + anyKey, literal}
 	}
-	return []string{literal + anyKey}
+	patterns := []string{literal, literal + anyPart}
+	if kind == survey.Exchange {
+		patterns = []string{literal + anyKey, literal}
+	}
+	if hasMore || len(linkRoutesOf(table, patterns[1])) > 0 {
+		return patterns
+	}
+	return patterns[:1]
+}
+
+// wildcardOf returns how one of the address's patterns ends after the name: anyKey, anyPart or "".
+func (a *Address) wildcardOf(pattern string) string {
+	switch isExchange, isFirst := a.Kind == survey.Exchange, pattern == a.patterns[0]; {
+	case isExchange && isFirst:
+		return anyKey
+	case !isExchange && !isFirst:
+		return anyPart
+	}
+	return ""
 }
 
 // sampleFor returns an address that one of the address's patterns matches.
-func (a *Address) sampleFor(pattern string) string {
-	if a.takesKeys(pattern) {
-		return a.Name + anyKey
-	}
-	return a.Name
-}
-
-func (a *Address) takesKeys(pattern string) bool {
-	return a.Kind == survey.Exchange && pattern == a.patterns[0]
-}
+func (a *Address) sampleFor(pattern string) string { return a.Name + a.wildcardOf(pattern) }
 
 // note is what the routes of a move record. It is written as JSON after notePrefix.
 type note struct {
@@ -93,6 +125,9 @@ type note struct {
 	Node         string               `json:"node,omitempty"` // if the old broker has another name for the address
 	Kind         survey.Kind          `json:"kind"`
 	Transactions []survey.Transaction `json:"joined,omitempty"`
+
+	HasBindings   bool `json:"bindings,omitempty"`
+	IsSendersOnly bool `json:"sendersOnly,omitempty"`
 }
 
 const (
@@ -101,7 +136,7 @@ const (
 )
 
 func (a *Address) note() string {
-	n := note{From: a.From.Hop, Kind: a.Kind, Transactions: a.transactions}
+	n := note{From: a.From.Hop, Kind: a.Kind, Transactions: a.transactions, HasBindings: a.hasBindings, IsSendersOnly: a.isSendersOnly}
 	if a.From.Address != a.Name {
 		n.Node = a.From.Address
 	}
@@ -148,11 +183,11 @@ func readRoute(table *routetable.Snapshot, r *routetable.Route) *Address {
 	if !isLiteral || err != nil {
 		return nil
 	}
-	hasNote := func(r *routetable.Route) bool { return strings.HasPrefix(r.Note, notePrefix) }
 	return &Address{
 		Name: name, Kind: n.Kind, From: survey.Place{Hop: n.From, Address: cmp.Or(n.Node, name)}, To: placeOf(hop, name),
 		url: url, transactions: n.Transactions, stage: stageOfMode[r.Mode],
-		patterns: patternsOf(name, n.Kind, slices.ContainsFunc(linkRoutesOf(table, literal), hasNote)),
+		patterns: patternsOf(table, name, n.Kind, false), capability: survey.Kind(r.Capabilities),
+		hasBindings: n.HasBindings, isSendersOnly: n.IsSendersOnly,
 	}
 }
 

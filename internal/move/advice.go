@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -15,7 +16,7 @@ import (
 type Leftover struct {
 	*Address
 	Count      uint64
-	IsAccepted bool   // by Request.Force
+	IsAccepted bool   // by the operator
 	Command    string // that fetches it; empty for a topic, whose subscriptions a source cannot tell apart
 }
 
@@ -24,12 +25,12 @@ func (r *Run) Leftovers() (all []Leftover) {
 	for _, a := range r.Addresses {
 		s := r.states[a]
 		count := s.status.Backlog
-		if count == nil || *count == 0 || a.From == a.To || !s.isStranded && a.stage != finished {
+		if count == nil || *count == 0 || a.From == a.To || a.IsCarried() || !s.isStranded && a.stage != finished {
 			continue
 		}
 		x := Leftover{Address: a, Count: *count, IsAccepted: !s.isStranded}
 		if a.Kind == survey.Queue {
-			x.Command = command("source", "add", sourceName(a.Name), a.From.Hop+"/"+a.From.Address, "--to", a.Name, "--capabilities", "queue")
+			x.Command = command("source", "add", sourceName(a.Name), a.From.Hop+"/"+a.From.Address, "--to", a.Name, "--capabilities", string(a.routeCapability()))
 		}
 		all = append(all, x)
 	}
@@ -60,14 +61,18 @@ func (p *Plan) CommandToGoOn(flags ...string) string {
 }
 
 // CommandsToGoBack returns the moves that lead the addresses back. They need --force where messages
-// wait at the new broker and no receiver does; the move then says how to fetch those.
+// wait at the new broker without a receiver or a carrier; the move then says how to fetch those. A topic
+// whose publishers have moved cannot go back before it has arrived.
 func (r *Run) CommandsToGoBack(flags ...string) (commands []string) {
-	if len(r.Waiting()) > 0 && !slices.Contains(flags, "--force") {
+	isStuck := func(a *Address) bool { return a.stage == sendersMoved && a.Kind == survey.Topic }
+	isUntouched := func(a *Address) bool { return a.From == a.To || isStuck(a) }
+	needsForce := func(a *Address) bool { return a.stage == sendersMoved && a.NoCarrier != "" }
+	if slices.ContainsFunc(r.Addresses, needsForce) && !slices.Contains(flags, "--force") {
 		flags = append(slices.Clip(flags), "--force")
 	}
 	patterns := map[string][]string{} // by URL
 	for _, a := range r.Addresses {
-		if a.From == a.To || a.stage == planned {
+		if isUntouched(a) || !a.HasBegun() {
 			continue
 		}
 		url := a.From.Hop
@@ -76,7 +81,6 @@ func (r *Run) CommandsToGoBack(flags ...string) (commands []string) {
 		}
 		patterns[url] = append(patterns[url], a.patterns[0])
 	}
-	isUntouched := func(a *Address) bool { return a.From == a.To }
 	for _, url := range slices.Sorted(maps.Keys(patterns)) {
 		if len(patterns) == 1 && url == survey.WithoutPath(url) && !slices.ContainsFunc(r.Addresses, isUntouched) {
 			patterns[url] = r.request.Patterns
@@ -86,18 +90,61 @@ func (r *Run) CommandsToGoBack(flags ...string) (commands []string) {
 	return commands
 }
 
-// listCreated returns what a broker may have made for an address's standbys.
-func listCreated(a *Address, seen *survey.Address) (created []string) {
-	hasLinks := survey.EndAt(seen.Senders, a.From.Hop).Links+survey.EndAt(seen.Receivers, a.From.Hop).Links > 0
-	if hasLinks && a.HoldsMessages() {
-		created = append(created, fmt.Sprintf("the %s %s", a.Kind, describePlace(a.To)))
+// noteCreated notes what the new broker may have made for an address's standbys.
+func (f *CheckFailure) noteCreated(a *Address, seen observation) {
+	if a.HoldsMessages() && (a.IsCarried() || seen.linksAt(a.Name, a.From.Hop) > 0) {
+		f.Created = append(f.Created, a.To.Address)
 	}
-	for _, x := range seen.Subscriptions {
+	for _, x := range seen.of(a.Name).Subscriptions {
 		if x.Hop == a.From.Hop && x.Attached {
-			created = append(created, fmt.Sprintf("the durable subscription %s to %s", describeSubscription(x), describePlace(a.To)))
+			f.Subscribed = append(f.Subscribed, fmt.Sprintf("%s to %q", describeSubscription(x), a.To.Address))
 		}
 	}
-	return created
+}
+
+// Warnings returns what the operator should know, and what does not stop the move.
+func (p *Plan) Warnings() []string {
+	warnings := []string{}
+	warn := func(format string, a ...any) { warnings = append(warnings, fmt.Sprintf(format, a...)) }
+	for _, a := range p.moving() {
+		hop, listed := a.From.Hop, p.listingAt(a.From.Hop)
+		if warning := p.Features[a.To.Hop].Warning; warning != "" {
+			warn("%s", warning)
+		}
+		if file := p.Files[a.patterns[0]]; file != "" {
+			warn("the move replaces link routes of the table file %s: remove them there afterwards", file)
+		}
+		if a.IsCarried() && p.Features[a.To.Hop].Product == survey.RabbitMQ {
+			warn("a carried message has its queue's name as routing key, so a queue at %s that dead-letters needs x-dead-letter-routing-key", a.To.Hop)
+		}
+		if a.stage != planned {
+			continue
+		}
+		if !listed.IsComplete {
+			warn("%s cannot list its queues%s: a queue that no client has used moves only if a pattern without wildcards names it", hop, p.whyNoList(hop))
+		}
+		if a.HoldsMessages() && !listed.countsConsumers(a.site) {
+			warn("%s cannot count its consumers, so the router would not notice one that bypasses it", hop)
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
+}
+
+// whyNoList returns the reason in brackets, if the broker could have said more.
+func (p *Plan) whyNoList(hop string) string {
+	if reason := p.Listings[hop].Reason; reason != "" && p.Features[hop].Product != survey.Classic {
+		return " (" + reason + ")"
+	}
+	return ""
+}
+
+// Command returns the command line of the request, without the name of the program.
+func (p *Plan) Command() string { return strings.TrimPrefix(p.CommandToGoOn(), "routectl ") }
+
+// CommandToClose returns the command that closes a client's connection.
+func (h Holdup) CommandToClose(flags ...string) string {
+	return command(append([]string{"connections", "--close", strconv.FormatUint(h.Connection, 10)}, flags...)...)
 }
 
 func moveCommand(patterns []string, url string, flags ...string) string {

@@ -1,5 +1,9 @@
 // Package move plans and steers the move of addresses from one broker to another. It is pure: it
-// reads a survey and a table, and returns edits. Read [NewPlan] first, then [Run.Advance].
+// reads a survey, a table and the answers of brokers, and returns edits. Read [NewPlan] first, then
+// [Run.Advance].
+//
+// The router cannot know everything about the old broker. So a queue gets a carrier when its receivers
+// have left: a source that sends on whatever is in the old queue, or reaches it later.
 //
 // The table is the only record of a move. The modes of an address's routes say how far it has come,
 // and their note says where it comes from:
@@ -10,13 +14,15 @@
 //
 // The files, in the order of a move:
 //
-//	address.go    an address, its routes and its note
-//	plan.go       which addresses move, from where and to where
-//	order.go      which ends move together, and what each waits for
-//	obstacles.go  what stands in the way
-//	edits.go      the edits of the table
-//	progress.go   what an address waits for; [UnderWay] gives that to observers
-//	finished.go   the addresses that have arrived, for the same observers
-//	run.go        the steps, one look at a time
-//	advice.go     the commands that an operator is offered
+//	address.go      an address, its routes and its note
+//	facts.go        what a plan is made of, and what it has yet to ask; observation.go reads the survey
+//	plan.go         which addresses move; locate.go finds from where
+//	site.go         the queue behind an address; relations.go has the addresses that reach one another
+//	carrier.go      which queues get a carrier
+//	order.go        which ends move together, and what each waits for
+//	obstacles.go    what stands in the way; outsiders.go has the clients that would not follow
+//	edits.go        the edits of the table
+//	progress.go     what an address waits for; [UnderWay] and [Finished] give that to observers
+//	run.go          the steps, one look at a time; empty.go decides when the receivers may leave
+//	advice.go       what an operator is told and offered
 package move

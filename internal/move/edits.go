@@ -11,10 +11,7 @@ import (
 
 // routeAddress returns the address of the route that has one of the address's patterns.
 func (a *Address) routeAddress(pattern string) string {
-	if a.takesKeys(pattern) {
-		return a.url + "/$1"
-	}
-	return a.url
+	return a.url + strings.Replace(a.wildcardOf(pattern), "*", "$1", 1)
 }
 
 // opsFor returns the ops that give an address its routes of one mode. A link route replaces all its
@@ -39,9 +36,10 @@ func deletionOf(r *routetable.Route) routetable.Op {
 
 func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode routetable.Mode) routetable.Route {
 	r := routetable.NewRoute(pattern, a.routeAddress(pattern))
-	r.Mode, r.Note = mode, a.note()
+	r.Mode = mode
+	r.Note = a.note()
 	if a.Kind != survey.Exchange {
-		r.Capabilities = string(a.Kind)
+		r.Capabilities = string(a.routeCapability())
 	}
 	// In match mode first, a route applies only if it stands before its rivals. It cannot be inserted
 	// there if they come from a member's table file.
@@ -66,13 +64,13 @@ func rivalsOf(table *routetable.Snapshot, address, pattern string, mode routetab
 	return g
 }
 
-// ReplacesRoutes reports whether the move would replace a link route that no move has made.
-func (p *Plan) ReplacesRoutes() bool {
+// replacesRoutes reports whether the move would replace a link route that no move has made.
+func (p *Plan) replacesRoutes() bool {
 	isForeign := func(r *routetable.Route) bool {
 		return !strings.HasPrefix(r.Note, notePrefix) && !strings.HasPrefix(r.Note, finishedPrefix)
 	}
 	return slices.ContainsFunc(p.Addresses, func(a *Address) bool {
-		return len(a.patterns) > 0 && slices.ContainsFunc(linkRoutesOf(p.table, a.patterns[0]), isForeign)
+		return len(a.patterns) > 0 && slices.ContainsFunc(linkRoutesOf(p.Table, a.patterns[0]), isForeign)
 	})
 }
 

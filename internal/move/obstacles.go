@@ -3,116 +3,130 @@ package move
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
-	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// The names of the obstacles that can be accepted.
+const (
+	Young            = "young"
+	Full             = "full"
+	AbsentSubscriber = "absent-subscriber"
+	NoCount          = "no-count"
+	NoReceiver       = "no-receiver"
+	Lacks            = "lacks"
+	Outsiders        = "outsiders"
+	Bindings         = "bindings"
+	VirtualHost      = "virtual-host"
+	Merged           = "merged"
+	WrongKind        = "kind"
+)
+
+// ObstacleNames returns those of a move.
+func ObstacleNames() []string {
+	return []string{Young, Full, AbsentSubscriber, NoCount, NoReceiver, Lacks, Outsiders, Bindings, VirtualHost, Merged, WrongKind}
+}
 
 // Obstacle is a reason not to move.
 type Obstacle struct {
-	Addresses []string `json:"addresses"` // that it concerns; empty if it concerns all
-	Problem   string   `json:"problem"`
-	Remedy    string   `json:"remedy"`
-	Forceable bool     `json:"forceable"` // Request.Force accepts it
+	Name       string   `json:"name,omitempty"` // by which it can be accepted; empty if it cannot
+	Addresses  []string `json:"addresses"`      // that it concerns; empty if it concerns all
+	Problem    string   `json:"problem"`
+	Remedy     string   `json:"remedy"`
+	Forceable  bool     `json:"forceable"`            // it has a name
+	AcceptedBy string   `json:"acceptedBy,omitempty"` // the flag
 }
 
-// Answers is what the router and the brokers have said about a plan.
-type Answers struct {
-	Backlogs map[string]survey.HopBacklog // at the old broker, by the address's name
-	Features map[string]survey.Features   // by hop
-
-	// Files has the table file of each pattern that has a link route there. It is needed only if
-	// Plan.ReplacesRoutes.
-	Files map[string]string
-}
-
-func (p *Plan) refuse(problem, remedy string, names ...string) {
-	p.obstacles = append(p.obstacles, Obstacle{Addresses: names, Problem: problem, Remedy: remedy})
-}
-
-// Warnings returns what the operator should know, and what does not stop the move.
-func (p *Plan) Warnings(answers Answers) []string {
-	warnings := []string{}
-	for _, a := range p.Addresses {
-		if a.stage == finished || a.From.Hop == "" {
-			continue
-		}
-		if warning := answers.Features[a.To.Hop].Warning; warning != "" {
-			warnings = append(warnings, warning)
-		}
-		if file := answers.Files[a.patterns[0]]; file != "" {
-			warnings = append(warnings, fmt.Sprintf("the move replaces link routes of the table file %s: remove them there afterwards", file))
-		}
-	}
-	warnings = append(warnings, p.warnOfQueuesLeft()...)
-	slices.Sort(warnings)
-	return slices.Compact(warnings)
-}
-
-// warnOfQueuesLeft warns if exchanges move without the queues beside them. That is no obstacle, since
-// it is the first half of moving both, and the messages wait at the new broker.
-func (p *Plan) warnOfQueuesLeft() (warnings []string) {
-	losesExchange, isSelected := map[string]bool{}, map[string]bool{}
-	for _, a := range p.Addresses {
-		isSelected[a.Name] = true
-		losesExchange[a.From.Hop] = losesExchange[a.From.Hop] || a.Kind == survey.Exchange && a.stage != finished
-	}
-	for _, seen := range p.seen.Addresses {
-		for _, e := range seen.Receivers {
-			if losesExchange[e.Hop] && e.Links > 0 && !isSelected[seen.Address] {
-				const text = "exchanges leave %s, where receivers such as those of %q stay: a queue that is bound to one gets nothing more until you move it too"
-				warnings, losesExchange[e.Hop] = append(warnings, fmt.Sprintf(text, e.Hop, seen.Address)), false
-			}
-		}
-	}
-	return warnings
+func (p *Plan) refuse(problem, remedy string, addresses ...string) {
+	p.obstacles = append(p.obstacles, Obstacle{Addresses: addresses, Problem: problem, Remedy: remedy})
 }
 
 // review is the search for obstacles.
 type review struct {
 	*Plan
-	Answers
 	found []Obstacle
 	index map[string]int // of found, by problem and remedy
 }
 
-// add notes an obstacle. Addresses with the same one share an entry.
-func (v *review) add(o Obstacle) {
-	key := o.Problem + o.Remedy
+func (p *Plan) newReview() *review {
+	v := &review{Plan: p, found: []Obstacle{}, index: map[string]int{}}
+	for _, o := range p.obstacles {
+		v.refuse(o.Problem, o.Remedy, o.Addresses...)
+	}
+	return v
+}
+
+// object notes an obstacle. Addresses with the same one share an entry.
+func (v *review) object(name, problem, remedy string, addresses ...string) {
+	key := problem + remedy
 	i, isKnown := v.index[key]
 	if !isKnown {
-		i, v.index[key] = len(v.found), len(v.found)
-		v.found = append(v.found, Obstacle{Addresses: []string{}, Problem: o.Problem, Remedy: o.Remedy, Forceable: o.Forceable})
+		i = len(v.found)
+		v.index[key] = i
+		v.found = append(v.found, Obstacle{Name: name, Addresses: []string{}, Problem: problem, Remedy: remedy, Forceable: name != ""})
 	}
-	v.found[i].Addresses = append(v.found[i].Addresses, o.Addresses...)
+	v.found[i].Addresses = append(v.found[i].Addresses, addresses...)
 }
 
-func (v *review) refuse(problem, remedy string, names ...string) {
-	v.add(Obstacle{Addresses: names, Problem: problem, Remedy: remedy})
+// refuse notes an obstacle that cannot be accepted.
+func (v *review) refuse(problem, remedy string, addresses ...string) {
+	v.object("", problem, remedy, addresses...)
 }
 
-func (v *review) warn(problem, remedy string, names ...string) {
-	v.add(Obstacle{Addresses: names, Problem: problem, Remedy: remedy, Forceable: true})
-}
-
-// Obstacles returns what stands in the way, those that cannot be forced first. An address whose move
-// has begun was reviewed then, and a router that has restarted since knows less of it.
-func (p *Plan) Obstacles(answers Answers) []Obstacle {
-	v := &review{Plan: p, Answers: answers, found: []Obstacle{}, index: map[string]int{}}
-	for _, o := range p.obstacles {
-		v.add(o)
-	}
-	var fresh []*Address
-	for _, a := range p.Addresses {
-		if a.stage == planned && a.From.Hop != "" {
-			fresh = append(fresh, a)
-			v.checkKind(a)
-			v.checkUses(a)
-			v.checkBacklog(a)
+// result returns the obstacles, those that cannot be accepted first.
+func (v *review) result() []Obstacle {
+	for i := range v.found {
+		o := &v.found[i]
+		slices.Sort(o.Addresses)
+		o.Addresses = slices.Compact(o.Addresses)
+		switch {
+		case slices.Contains(v.request.Accept, o.Name):
+			o.AcceptedBy = "--accept " + o.Name
+		case o.Forceable && v.request.Force:
+			o.AcceptedBy = "--force"
 		}
+	}
+	firm := slices.DeleteFunc(slices.Clone(v.found), func(o Obstacle) bool { return o.Forceable })
+	return append(firm, slices.DeleteFunc(v.found, func(o Obstacle) bool { return !o.Forceable })...)
+}
+
+// Blocking returns the obstacles that are not accepted. --force accepts only those whose names are
+// among shown, since the operator has not seen what only the check finds.
+func Blocking(obstacles, shown []Obstacle) (blocking []Obstacle) {
+	for _, o := range obstacles {
+		if o.AcceptedBy == "--force" && !slices.ContainsFunc(shown, func(x Obstacle) bool { return x.Name == o.Name }) {
+			o.AcceptedBy = ""
+		}
+		if o.AcceptedBy == "" {
+			blocking = append(blocking, o)
+		}
+	}
+	return blocking
+}
+
+// Obstacles returns what stands in the way.
+func (p *Plan) Obstacles() []Obstacle {
+	v, fresh := p.newReview(), p.fresh()
+	for _, a := range p.moving() {
+		if p.Features[a.From.Hop].IsUnlisted {
+			v.refuse(fmt.Sprintf("a route's note says that it comes from %s, which no route leads to", a.From.Hop),
+				"list that broker under hops in the configuration, or delete the route", a.Name)
+		}
+		if a.Stays() {
+			v.checkSubscribers(a)
+		}
+	}
+	for _, a := range fresh {
+		v.checkKind(a)
+		v.checkUses(a)
+		v.checkVirtualHosts(a)
+		v.checkBacklog(a)
+		v.checkConsumers(a)
+		v.checkReaders(a)
+		v.checkNewQueues(a)
 	}
 	if len(fresh) > 0 || len(p.Addresses) == 0 {
 		v.checkSurvey()
@@ -121,32 +135,22 @@ func (p *Plan) Obstacles(answers Answers) []Obstacle {
 	v.checkOutsiders(fresh)
 	v.checkNames()
 	v.checkRoutes(fresh)
-	for i := range v.found {
-		slices.Sort(v.found[i].Addresses)
-		v.found[i].Addresses = slices.Compact(v.found[i].Addresses)
-	}
-	firm := slices.DeleteFunc(slices.Clone(v.found), func(o Obstacle) bool { return o.Forceable })
-	return append(firm, slices.DeleteFunc(v.found, func(o Obstacle) bool { return !o.Forceable })...)
+	return v.result()
 }
 
 func (v *review) checkSurvey() {
-	for _, m := range v.seen.Members {
-		if !m.Answered {
-			v.refuse(fmt.Sprintf("the member %q does not answer, so its clients are not known", m.Name),
-				"start it, or remove it from the cluster")
-		}
+	for _, name := range v.seen.Silent() {
+		v.refuse(fmt.Sprintf("the member %q does not answer, so its clients are not known", name), "start it, or remove it from the cluster")
 	}
 	if age := v.seen.age(); age < v.request.Observed {
-		v.warn(fmt.Sprintf("the survey is %v old, and so younger than --observed %v", age.Round(time.Second), v.request.Observed),
+		v.object(Young, fmt.Sprintf("the survey is %v old, and so younger than --observed %v", age.Round(time.Second), v.request.Observed),
 			"wait until every application has been at work, or give a shorter --observed")
 	}
 	if v.seen.Dropped > 0 {
-		v.warn(fmt.Sprintf("the survey is full, and has dropped addresses: %d", v.seen.Dropped),
+		v.object(Full, fmt.Sprintf("the survey is full, and has dropped addresses: %d", v.seen.Dropped),
 			"restart the routers, and move before the survey is full again")
 	}
 }
-
-func (o observation) age() time.Duration { return o.At.Sub(o.Since) }
 
 func (v *review) checkKind(a *Address) {
 	switch a.Kind {
@@ -157,86 +161,106 @@ func (v *review) checkKind(a *Address) {
 		v.refuse("a stream keeps its messages, and its readers' offsets mean nothing at another broker",
 			"leave it out of the move", a.Name)
 	case survey.Queue:
-		if seen := v.seen.of(a.Name); seen.Kind == survey.Unknown && len(seen.Subscriptions) > 0 {
-			v.warn("it has durable subscribers, which would compete for the messages of a queue", "give --kind topic", a.Name)
+		if a.hasGivenKind && len(v.seen.of(a.Name).Subscriptions) > 0 {
+			v.object(WrongKind, "it has durable subscribers, which would compete for the messages of a queue", "give --kind topic", a.Name)
 		}
 	case survey.Topic:
-		for _, x := range absentSubscriptions(a, v.seen.of(a.Name)) {
-			v.warn(fmt.Sprintf("the durable subscriber %s is not connected, and would miss messages", describeSubscription(x)),
-				"connect it, or have it unsubscribe", a.Name)
-		}
+		v.checkSubscribers(a)
+	}
+	if a.hasBindings && !slices.Contains(v.request.Accept, Bindings) {
+		v.object(Bindings, fmt.Sprintf("only %s knows who gets its messages, and its senders cannot stay there: %s", a.From.Hop, v.whyCannotStay(a)),
+			fmt.Sprintf("make sure that %s delivers them to the same receivers", a.To.Hop), a.Name)
 	}
 }
 
-// absentSubscriptions returns the durable subscriptions at the old broker that have no subscriber.
-func absentSubscriptions(a *Address, seen *survey.Address) (absent []survey.Subscription) {
-	for _, x := range seen.Subscriptions {
-		if x.Hop == a.From.Hop && !x.Attached {
-			absent = append(absent, x)
+func (v *review) checkSubscribers(a *Address) {
+	for _, subscriber := range slices.Concat(v.seen.absentSubscribers(a), v.unseenSubscribers(a)) {
+		v.object(AbsentSubscriber, fmt.Sprintf("the durable subscriber %s is not connected, and would miss messages", subscriber),
+			"connect it, or have it unsubscribe", a.Name)
+	}
+}
+
+// unseenSubscribers names the durable subscriptions without a subscriber that only the broker knows of.
+// Artemis calls one CLIENT.NAME.
+func (p *Plan) unseenSubscribers(a *Address) (absent []string) {
+	for _, q := range p.listingAt(a.From.Hop).byAddress[a.site.queue] {
+		isSeen := func(x survey.Subscription) bool {
+			return x.Hop == a.From.Hop && !x.Attached && strings.HasPrefix(strings.TrimPrefix(q.Name, x.Client+"."), x.Name)
+		}
+		if q.IsSubscription && !q.IsTransient && q.Consumers == 0 && !slices.ContainsFunc(p.seen.of(a.Name).Subscriptions, isSeen) {
+			absent = append(absent, strconv.Quote(q.Name))
 		}
 	}
 	return absent
 }
 
-func describeSubscription(x survey.Subscription) string {
-	if x.Client == "" {
-		return fmt.Sprintf("%q", x.Name)
-	}
-	return fmt.Sprintf("%q of the client %q", x.Name, x.Client)
-}
-
-// checkUses leaves out what the old broker lacks too, since the applications do without that.
 func (v *review) checkUses(a *Address) {
-	lacking := v.seen.of(a.Name).Uses & v.Features[a.To.Hop].Lacks &^ v.Features[a.From.Hop].Lacks
+	lacking := v.Features[a.To.Hop].Missing(v.seen.of(a.Name).Needs(a.Kind), v.Features[a.From.Hop])
 	describe := func(uses survey.Uses) string {
 		return fmt.Sprintf("clients use %s, which %s lacks", strings.Join(uses.Names(), " and "), a.To.Hop)
 	}
-	if uses := lacking & (survey.Transactions | survey.Selectors); uses != 0 {
-		v.refuse(describe(uses), "their links cannot move there: change the applications, or choose another broker", a.Name)
+	const vital = survey.Transactions | survey.Selectors
+	if uses := lacking & vital; uses != 0 {
+		v.refuse(describe(uses), "their links cannot move there: change the applications and run routectl survey --forget, or choose another broker", a.Name)
 	}
-	if uses := lacking & (survey.Groups | survey.Delays); uses != 0 {
-		v.warn(describe(uses), "it would ignore them: change the applications, or choose another broker", a.Name)
+	if uses := lacking &^ vital; uses != 0 {
+		v.object(Lacks, describe(uses), "it would ignore them: change the applications, or choose another broker", a.Name)
 	}
 }
 
+func (v *review) checkVirtualHosts(a *Address) {
+	hosts, to := v.seen.virtualHostsOf(a.Name, a.From.Hop, v.Features[a.From.Hop]), v.Features[a.To.Hop]
+	keepsThemApart := to.KeepsVirtualHost && (to.Product == survey.RabbitMQ || to.Product == "")
+	switch {
+	case len(hosts) > 1 && !keepsThemApart:
+		v.refuse(fmt.Sprintf("it is used in several virtual hosts of %s, whose messages would mix at %s", a.From.Hop, a.To.Hop),
+			"move to a hop with login: client and without forceVirtualHost", a.Name)
+	case a.isInOtherVirtualHost:
+		v.object(VirtualHost, fmt.Sprintf("clients use it in the virtual host %q, where the router can neither count nor carry it", hosts[len(hosts)-1]),
+			fmt.Sprintf("set that as the virtualHost of the hop %s", a.From.Hop), a.Name)
+	}
+}
+
+// checkBacklog concerns what has no carrier. Such a move depends on the count.
 func (v *review) checkBacklog(a *Address) {
-	if !a.HoldsMessages() {
+	if !a.HoldsMessages() || a.IsCarried() || a.isInOtherVirtualHost {
 		return
 	}
-	seen, backlog := v.seen.of(a.Name), v.Backlogs[a.Name]
-	count := countOf(a, seen, backlog)
+	backlog := v.Backlogs[a.Name]
+	count := v.seen.countOf(a, backlog)
 	switch {
 	case count == nil:
-		v.warn(fmt.Sprintf("%s gives no count: %s", a.From.Hop, backlog.Reason),
-			"give its hop a user that may read counts, or let --force go by --quiet", a.Name)
+		remedy := "give its hop a user that may read counts, or go by --quiet"
+		if backlog.IsLate {
+			remedy = "try again, or go by --quiet"
+		} else if product := v.Features[a.From.Hop].Product; product == survey.Classic {
+			remedy = "go by --quiet"
+		}
+		v.object(NoCount, fmt.Sprintf("%s gives no count: %s", a.From.Hop, backlog.Reason), remedy, a.Name)
 	case *count > 0 && !v.seen.hasReceivers(a, v.request.Quiet):
-		v.warn(fmt.Sprintf("a backlog waits at %s, and no receiver is there", a.From.Hop),
+		v.object(NoReceiver, fmt.Sprintf("a backlog waits at %s, and no receiver is there", a.From.Hop),
 			"start a receiver, or fetch the messages with a source after the move", a.Name)
 	}
 }
 
-// countOf returns the backlog of an address at its old broker, or nil if that is not known. A broker
-// may have deleted an idle queue. If links are attached to a missing one, the router's own login has
-// looked in another place, such as another virtual host.
-func countOf(a *Address, seen *survey.Address, backlog survey.HopBacklog) *uint64 {
-	links := survey.EndAt(seen.Senders, a.From.Hop).Links + survey.EndAt(seen.Receivers, a.From.Hop).Links
-	if backlog.IsMissing && links == 0 {
-		return new(uint64(0))
+// checkNewQueues refuses a queue that the new broker does not have. No client may be attached to show that.
+func (v *review) checkNewQueues(a *Address) {
+	if a.Kind != survey.Queue {
+		return
 	}
-	return backlog.Backlog
-}
-
-// hasReceivers reports whether the old broker has a receiver, or lately had one at work. Some
-// clients attach for each message.
-func (o observation) hasReceivers(a *Address, lately time.Duration) bool {
-	e := survey.EndAt(o.of(a.Name).Receivers, a.From.Hop)
-	return e.Links > 0 || !a.hasReceiversAhead && e.LastMessage != nil && o.At.Sub(*e.LastMessage) < lately
+	for _, c := range v.carriagesOf(a) {
+		if refusal := v.Refusals[c.trials()[1]]; refusal.IsMissing {
+			v.refuse(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, conditionIn(refusal.Reason)), "create the queue there, or leave it out of the move", a.Name)
+		}
+	}
 }
 
 func (v *review) checkTransactions() {
 	byName := map[string]*Address{}
 	for _, a := range v.Addresses {
-		byName[a.Name] = a
+		if !a.Stays() {
+			byName[a.Name] = a
+		}
 	}
 	for _, a := range v.Addresses {
 		for _, x := range a.transactions {
@@ -247,7 +271,7 @@ func (v *review) checkTransactions() {
 	}
 	if names := v.order.cycle(); names != nil {
 		v.refuse("transactions form a cycle, so these receivers can move neither before nor after the senders",
-			"stop one of the applications, empty the queues, and take the steps by hand", names...)
+			"move them with the home, by routectl retire", names...)
 	}
 }
 
@@ -257,44 +281,11 @@ func (v *review) checkTransaction(x survey.Transaction, byName map[string]*Addre
 		case byName[name] != nil:
 		case v.seen.of(name).Kind == survey.Temporary:
 			v.refuse(x.String()+" would be rolled back: a temporary address stays at its broker",
-				"have the application reply outside the transaction, or stop it and move the home")
+				"move it with the home, by routectl retire; or have the application reply outside the transaction, and run routectl survey --forget")
 		default:
 			v.refuse(x.String()+" would be rolled back: it touches an address outside the move", "add that to the patterns", name)
 		}
 	}
-}
-
-// checkOutsiders looks for clients that could go on filling an old queue, or reading from it.
-func (v *review) checkOutsiders(fresh []*Address) {
-	isLeft, hasQueues := map[string]bool{}, map[string]bool{} // by hop
-	for _, a := range fresh {
-		isLeft[a.From.Hop] = true
-		hasQueues[a.From.Hop] = hasQueues[a.From.Hop] || a.Kind == survey.Queue
-	}
-	for hop, x := range v.seen.OtherProtocols {
-		if isLeft[hop] && (x.Connections > 0 || v.seen.At.Sub(x.Last) < v.request.Observed) {
-			v.warn(fmt.Sprintf("clients reach %s by otherProtocols, and will not follow", hop),
-				"make sure that they use none of these addresses; routectl connections --class other-protocol lists those that are connected, and others count for --observed")
-		}
-	}
-	for _, seen := range v.seen.Addresses {
-		isSelected := func(a *Address) bool { return a.Name == seen.Address }
-		if seen.Kind != survey.Exchange || slices.ContainsFunc(v.order.exchanges, isSelected) {
-			continue
-		}
-		for _, e := range seen.Senders {
-			if hasQueues[e.Hop] && !v.leadsAway(e) {
-				v.warn(fmt.Sprintf("clients outside the move send to an exchange at %s, to which a queue of the move may be bound", e.Hop),
-					"add the exchange to the patterns", seen.Address)
-			}
-		}
-	}
-}
-
-// leadsAway reports whether the senders of an end have left its hop for good.
-func (v *review) leadsAway(e survey.End) bool {
-	isThere := func(p pick.Place) bool { return survey.HopName(p.Hop) == e.Hop }
-	return e.Links == 0 && !slices.ContainsFunc(v.links.Lead(e.Way.Link(true)).Places, isThere)
 }
 
 // checkNames refuses to merge queues, as a URL with a fixed name would.
@@ -303,10 +294,11 @@ func (v *review) checkNames() {
 	for _, a := range v.Addresses {
 		other := first[a.To]
 		switch {
+		case a.Stays():
 		case other == nil:
 			first[a.To] = a
-		case other.From != a.From && a.stage == planned:
-			v.warn("several addresses would become "+describePlace(a.To),
+		case a.stage == planned && (other.From.Hop != a.From.Hop || other.site.queue != a.site.queue):
+			v.object(Merged, "several addresses would become "+describePlace(a.To),
 				"give only the host as URL, or use a capture such as $1", other.Name, a.Name)
 		}
 	}
@@ -322,12 +314,8 @@ func (v *review) checkRoutes(fresh []*Address) {
 		}
 		seen := v.seen.of(a.Name)
 		for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
-			prefix := strings.TrimSuffix(e.Way.Address, e.Way.Name)
-			if prefix == "" {
-				continue
-			}
-			g, claim := v.table.LookupLinkAmong(e.Way.Address, true, func(pattern string) bool { return strings.HasPrefix(pattern, prefix) })
-			if claim == routetable.ClaimLink || claim == routetable.ClaimMessages {
+			if g, _, matched := v.links.ClaimOf(e.Way.Link(true)); matched != e.Way.Name {
+				prefix := strings.TrimSuffix(e.Way.Address, e.Way.Name)
 				v.refuse(fmt.Sprintf("the route %q spells the prefix %s, and would outrank the routes of the move", g.Pattern, prefix),
 					"write its pattern without the prefix", a.Name)
 			}

@@ -24,7 +24,7 @@ func TestObstacles(t *testing.T) {
 	}{
 		{"two plain queues", func(*world) {}, none, ""},
 		{"nothing matches", func(w *world) { w.Patterns = []string{"aap.*"} }, firm, `nothing matches "aap.*" | clients use "app.a"`},
-		{"one of two patterns matches nothing", func(w *world) { w.Patterns = []string{"app.*", "zoo"} }, firm, `nothing matches "zoo"`},
+		{"one of two patterns matches nothing", func(w *world) { w.Patterns = []string{"app.*", "zoo*"} }, firm, `nothing matches "zoo*" | drop it`},
 		{"a member does not answer", func(w *world) { w.Members = append(w.Members, survey.Member{Name: "c"}) }, firm, `"c" does not answer`},
 		{"a group leads the address", func(w *world) {
 			w.load("MAIN --> amqp://old ; mode=link\napp.a --> amqp://old ; mode=link ; pick=any\napp.a --> amqp://old2 ; mode=link ; pick=any")
@@ -73,10 +73,10 @@ func TestObstacles(t *testing.T) {
 			w.count("app.a", 7)
 			w.of("app.a").Receivers[0].Links, w.of("app.a").Receivers[0].LastMessage = 0, new(noon.Add(-time.Second))
 		}, none, ""},
-		{"the old broker gives no count", func(w *world) { w.Answers.Backlogs["app.a"] = survey.HopBacklog{Reason: "no login"} }, forceable, "no count: no login | user"},
-		{"the old broker does not find a queue that has links", func(w *world) { w.Answers.Backlogs["app.a"] = survey.HopBacklog{IsMissing: true} }, forceable, "no count"},
+		{"the old broker gives no count", func(w *world) { w.Facts.Backlogs["app.a"] = survey.HopBacklog{Reason: "no login"} }, forceable, "no count: no login | user"},
+		{"the old broker does not find a queue that has links", func(w *world) { w.Facts.Backlogs["app.a"] = survey.HopBacklog{IsMissing: true} }, forceable, "no count"},
 		{"the old broker has deleted an idle queue", func(w *world) {
-			w.Answers.Backlogs["app.a"] = survey.HopBacklog{IsMissing: true}
+			w.Facts.Backlogs["app.a"] = survey.HopBacklog{IsMissing: true}
 			w.of("app.a").Senders[0].Links, w.of("app.a").Receivers[0].Links = 0, 0
 		}, none, ""},
 		{"clients outside send to an exchange", func(w *world) { w.use("/exchanges/shop", survey.Exchange) }, forceable, "[/exchanges/shop] | exchange"},
@@ -92,6 +92,11 @@ func TestObstacles(t *testing.T) {
 		{"a member's table file has the route", func(w *world) {
 			w.Files, w.Members = map[string]string{"app.a": "shop.routes"}, append(w.Members, survey.Member{Name: "b", Answered: true})
 		}, firm, "[app.a] | shop.routes"},
+		{"the survey has cut a name", func(w *world) { w.use("app."+strings.Repeat("x", survey.MaxText), survey.Queue) }, firm, "first 500 bytes"},
+		{"a group has one hop that is not drained", func(w *world) {
+			w.load("MAIN --> amqp://old ; mode=link ; pick=first\nMAIN --> amqp://old2 ; mode=link ; pick=first")
+			w.Drained = []string{"amqp://old2"}
+		}, none, ""},
 		{"a route spells the prefix", func(w *world) {
 			w.load("MAIN --> amqp://old ; mode=link\nqueue://* --> amqp://old/$1 ; mode=link")
 			w.of("app.a").Senders[0].Way.Address = "queue://app.a"
@@ -100,7 +105,7 @@ func TestObstacles(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, "app.a", "app.b")
 			c.arrange(w)
-			got := w.plan().Obstacles(w.Answers)
+			got := w.plan().Obstacles()
 			if len(got) != min(1, c.class) {
 				t.Fatalf("got %+v", got)
 			}
@@ -115,16 +120,5 @@ func TestObstacles(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestAnExchangeThatMovesWithoutItsQueuesGivesAWarning(t *testing.T) {
-	w := newWorld(t, "/queues/a", "/queues/b")
-	w.use("/exchanges/shop", survey.Exchange)
-	for pattern, want := range map[string]int{"/exchanges/*": 1, "*": 0} {
-		w.Patterns = []string{pattern}
-		if got := w.plan().Warnings(w.Answers); len(got) != want {
-			t.Errorf("%s: got %q", pattern, got)
-		}
 	}
 }

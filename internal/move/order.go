@@ -29,11 +29,11 @@ type unit struct {
 }
 
 // order says which ends move together, and when. Receivers move after the senders of their address,
-// and those of a queue also after the senders of all exchanges, whose bindings nobody knows.
+// and of those that feed it. Any exchange may feed a queue, since nobody knows its bindings.
 type order struct {
 	units     []*unit
 	unitOf    map[end]*unit
-	exchanges []*Address
+	exchanges []*Address // and the other addresses that have bindings
 }
 
 func newOrder(addresses []*Address) order {
@@ -44,7 +44,7 @@ func newOrder(addresses []*Address) order {
 		for _, e := range [...]end{{a, true}, {a, false}} {
 			o.unitOf[e] = &unit{ends: []end{e}}
 		}
-		if a.Kind == survey.Exchange {
+		if a.Kind == survey.Exchange || a.hasBindings {
 			o.exchanges = append(o.exchanges, a)
 		}
 	}
@@ -92,12 +92,20 @@ func (o *order) join(ends []end) {
 	}
 }
 
-// feedersOf returns the addresses whose senders can fill the address's old queue.
+// feedersOf returns the addresses whose senders can fill the address's old queue, itself first.
 func (o *order) feedersOf(a *Address) []*Address {
-	if a.Kind == survey.Queue {
-		return append([]*Address{a}, o.exchanges...)
+	all := []*Address{a}
+	if !a.HoldsMessages() {
+		return all
 	}
-	return []*Address{a}
+	all = append(all, a.feeders...)
+	for _, x := range o.exchanges {
+		// Two transacted addresses could wait for each other, on a mere guess that one feeds the other.
+		if a.Kind == survey.Queue && (len(x.transactions) == 0 || len(a.transactions) == 0) {
+			all = append(all, x)
+		}
+	}
+	return slices.DeleteFunc(all, (*Address).Stays)
 }
 
 // before returns the units that have yet to move before u can.
@@ -125,14 +133,16 @@ func (o *order) numberTurns() {
 			followers[earlier] = append(followers[earlier], u)
 		}
 		if awaited[u] == 0 {
-			u.turn, due = 1, append(due, u)
+			u.turn = 1
+			due = append(due, u)
 		}
 	}
 	for i := 0; i < len(due); i++ { // The turns in due never fall, so the last unit that u awaits decides.
 		for _, u := range followers[due[i]] {
 			awaited[u]--
 			if awaited[u] == 0 {
-				u.turn, due = due[i].turn+1, append(due, u)
+				u.turn = due[i].turn + 1
+				due = append(due, u)
 			}
 		}
 	}
@@ -148,7 +158,8 @@ func (o *order) cycle() (names []string) {
 			path = path[i:]
 			break
 		}
-		path, next = append(path, u), o.before(u)
+		path = append(path, u)
+		next = o.before(u)
 	}
 	for _, u := range path {
 		for _, e := range u.ends {

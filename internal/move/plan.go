@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,11 +17,14 @@ import (
 type Request struct {
 	Patterns []string
 	URL      string      // a route's address, which may have captures
-	Kind     survey.Kind // of the addresses whose kind the survey does not know; may be empty
-	Force    bool
+	Kind     survey.Kind // of the addresses whose kind nobody has told; may be empty
+	NoCarry  bool
+
+	Accept []string // the names of obstacles
+	Force  bool     // accepts the obstacles that the plan has
 
 	Observed time.Duration // how long the survey must have watched
-	Quiet    time.Duration // how long receivers must be idle where a broker gives no count
+	Quiet    time.Duration // how long receivers must be idle where the count does not reach 0
 }
 
 // Check returns an error if a pattern or the URL is malformed.
@@ -43,59 +47,65 @@ func (q Request) compile() (tables []*routetable.Snapshot, err error) {
 	return tables, nil
 }
 
+// targetHop returns the name of the new broker.
+func (q Request) targetHop() string {
+	hop, err := routetable.ParseHop(survey.WithoutPath(q.URL))
+	if err != nil {
+		return ""
+	}
+	return survey.HopName(hop)
+}
+
+func (q Request) accepts(obstacle string) bool { return q.Force || slices.Contains(q.Accept, obstacle) }
+
 // Plan is the move of some addresses.
 type Plan struct {
+	Facts
 	Addresses []*Address // sorted by name
+	LeftOut   []Omission
 
 	request Request
-	table   *routetable.Snapshot
-	links   pick.Links // table, with the router's drains
+	links   pick.Links // Table, with the router's drains
 	seen    observation
+	listed  map[string]*listing // by hop
+	users   map[string]*users   // by hop
 	order   order
 
 	abandoned []*Address // begun moves that need only their standby routes deleted
-	obstacles []Obstacle // those that the table and the survey show
+	obstacles []Obstacle // those that the selection has met
 }
 
-// observation is a survey whose addresses can be found by name.
-type observation struct {
-	*survey.Report
-	byName map[string]*survey.Address
+// Omission is an address that a pattern matches, and that does not move.
+type Omission struct {
+	Address string `json:"address"`
+	Reason  string `json:"reason"`
 }
 
-func observe(report *survey.Report) observation {
-	o := observation{report, make(map[string]*survey.Address, len(report.Addresses))}
-	for _, a := range report.Addresses {
-		o.byName[a.Address] = a
+func newPlan(q Request, facts Facts) *Plan {
+	return &Plan{
+		Facts: facts, request: q, seen: observe(facts.Survey, facts.Table), listed: map[string]*listing{}, users: map[string]*users{},
+		links: pick.Links{Snapshot: facts.Table, Drains: pick.ParseDrains(facts.Survey.Drained)},
 	}
-	return o
 }
 
-// of returns what the survey has of an address, which is nothing after a restart of the router.
-func (o observation) of(name string) *survey.Address {
-	if a := o.byName[name]; a != nil {
-		return a
-	}
-	return &survey.Address{Address: name, Kind: survey.Unknown}
-}
-
-// NewPlan selects the addresses of a move among those of the survey and those whose move has begun.
-// It returns an error only for a malformed request; [Plan.Obstacles] has all other reasons not to go on.
-func NewPlan(q Request, report *survey.Report, table *routetable.Snapshot) (*Plan, error) {
+// NewPlan selects the addresses of a move. It returns an error only for a malformed request;
+// [Plan.Obstacles] has all other reasons not to go on.
+func NewPlan(q Request, facts Facts) (*Plan, error) {
 	selectors, err := q.compile()
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{request: q, table: table, seen: observe(report)}
-	p.links = pick.Links{Snapshot: table, Drains: pick.ParseDrains(report.Drained)}
-	begun := readBegun(table)
-	names := slices.AppendSeq(slices.Collect(maps.Keys(begun)), maps.Keys(p.seen.byName))
+	p := newPlan(q, facts)
+	begun, unseen := readBegun(p.Table), p.findUnseen()
+	names := slices.Collect(maps.Keys(begun))
+	names = slices.AppendSeq(names, maps.Keys(unseen))
+	names = slices.AppendSeq(names, maps.Keys(p.seen.byName))
 	slices.Sort(names)
 	hasMatched := make([]bool, len(selectors))
 	for _, name := range slices.Compact(names) {
-		a := p.describe(name, begun[name])
+		a := p.describe(name, begun[name], unseen[name])
 		for i, selector := range selectors {
-			hasMatched[i] = p.selectBy(selector, a) || hasMatched[i]
+			hasMatched[i] = p.selectBy(selector, a, unseen[name].spelling) || hasMatched[i]
 		}
 		if a.url != "" {
 			p.add(a, begun[name])
@@ -103,31 +113,74 @@ func NewPlan(q Request, report *survey.Report, table *routetable.Snapshot) (*Pla
 	}
 	for i, pattern := range q.Patterns {
 		if !hasMatched[i] {
-			p.refuseUnmatched(pattern, selectors[i])
+			p.refuseUnmatched(pattern)
 		}
 	}
-	p.order = newOrder(p.Addresses)
+	if len(p.Addresses)+len(p.obstacles) == 0 {
+		p.refuse("every address that matches is left out", "give other patterns, or move the home with routectl retire")
+	}
+	p.relate()
+	p.assignCarriers()
+	p.letSendersStay()
+	p.order = newOrder(slices.DeleteFunc(slices.Clone(p.Addresses), (*Address).Stays))
 	return p, nil
 }
 
-// describe returns an address without its places. begun may be nil.
-func (p *Plan) describe(name string, begun *Address) *Address {
-	seen := p.seen.of(name)
-	a := &Address{Name: name, Kind: seen.Kind}
-	for _, x := range seen.Transactions {
-		if len(x.Receives)+len(x.Sends) > 1 {
-			a.transactions = append(a.transactions, x)
+// moving returns the addresses that have a step left, and a broker to leave.
+func (p *Plan) moving() []*Address {
+	return slices.DeleteFunc(slices.Clone(p.Addresses), func(a *Address) bool { return a.stage == finished || a.From.Hop == "" })
+}
+
+// fresh returns the addresses whose move would begin. One that has begun was reviewed then, and a
+// router that has restarted since knows less of it.
+func (p *Plan) fresh() []*Address {
+	return slices.DeleteFunc(p.moving(), func(a *Address) bool { return a.stage != planned })
+}
+
+// candidate is an address that the survey lacks.
+type candidate struct {
+	kind     survey.Kind
+	spelling string // another text by which a pattern may select it
+}
+
+// findUnseen returns the addresses that earlier moves have routed, the queues that brokers list, and
+// where a broker cannot do that, the patterns without wildcards.
+func (p *Plan) findUnseen() map[string]candidate {
+	unseen := map[string]candidate{}
+	for _, pattern := range p.request.Patterns {
+		address, isLiteral := routetable.LiteralOf(pattern)
+		name := withoutPrefix(address)
+		places := p.placesOfUnseen(name)
+		if isLiteral && len(places) > 0 && !p.Listings[places[0].Hop].IsComplete && p.seen.wholes[name] == "" {
+			unseen[name] = candidate{survey.KindOfName(address), address}
 		}
 	}
+	for hop := range p.Listings {
+		for _, q := range p.unseenQueuesAt(hop) {
+			if slices.Contains(p.placesOfUnseen(q.Name), survey.Place{Hop: hop, Address: q.Name}) {
+				unseen[q.Name] = candidate{survey.Queue, q.Address}
+			}
+		}
+	}
+	for _, s := range Finished(p.Table) {
+		unseen[s.Address] = candidate{kind: s.Kind}
+	}
+	maps.DeleteFunc(unseen, func(name string, _ candidate) bool { return p.seen.byName[name] != nil })
+	return unseen
+}
+
+// describe returns an address without its places. begun may be nil.
+func (p *Plan) describe(name string, begun *Address, unseen candidate) *Address {
+	seen := p.seen.of(name)
+	a := &Address{Name: name, Kind: cmp.Or(unseen.kind, seen.Kind), transactions: p.seen.transactionsOf(name)}
 	if begun != nil {
-		a.Kind, a.patterns = begun.Kind, begun.patterns
+		a.Kind = begun.Kind
+		a.patterns = begun.patterns
 		a.transactions = joinTransactions(begun.transactions, a.transactions)
 		return a
 	}
-	if a.Kind == survey.Unknown && p.request.Kind != "" {
-		a.Kind = p.request.Kind
-	}
-	a.patterns = patternsOf(name, a.Kind, seen.Keyless)
+	a.IsUnseen = p.seen.byName[name] == nil
+	a.patterns = patternsOf(p.Table, name, a.Kind, seen.Keyless || len(p.seen.parts[name]) > 0)
 	return a
 }
 
@@ -143,9 +196,9 @@ func joinTransactions(known, more []survey.Transaction) []survey.Transaction {
 	return known
 }
 
-// selectBy reports whether a pattern matches the address, also by a prefix or a routing key. The
-// first pattern that does gives the address its destination.
-func (p *Plan) selectBy(selector *routetable.Snapshot, a *Address) bool {
+// selectBy reports whether a pattern matches the address, also by a prefix, a routing key, a part or
+// another spelling. The first pattern that does gives the address its destination.
+func (p *Plan) selectBy(selector *routetable.Snapshot, a *Address, other string) bool {
 	if a.Kind == survey.Temporary {
 		return false
 	}
@@ -155,45 +208,37 @@ func (p *Plan) selectBy(selector *routetable.Snapshot, a *Address) bool {
 	}
 	seen := p.seen.of(a.Name)
 	for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
-		if e.Way.Address != "" && !slices.Contains(spellings, e.Way.Address) {
-			spellings = append(spellings, e.Way.Address)
-		}
+		spellings = append(spellings, e.Way.Address)
 	}
-	for _, spelling := range spellings {
+	for _, spelling := range slices.Compact(append(spellings, other)) {
 		g, claim := selector.LookupLink(spelling, true)
-		if claim != routetable.ClaimLink {
+		if spelling == "" || claim != routetable.ClaimLink {
 			continue
 		}
 		if a.url == "" {
 			m := g.Matches[0]
-			a.To = a.withoutKey(placeOf(m.Hop, a.Name))
 			withScheme := m.Hop.Scheme + "://" + strings.TrimPrefix(m.Result, m.Hop.Scheme+"://") // Hop.Text lacks the login.
-			a.url = survey.Node{Hop: survey.WithoutPath(withScheme), Address: a.To.Address}.URL()
+			a.leadTo(survey.WithoutPath(withScheme), p.wholeOf(a, placeOf(m.Hop, a.Name)))
 		}
 		return true
 	}
 	return false
 }
 
-// withoutKey returns a place of the address without an exchange's routing key.
-func (a *Address) withoutKey(at survey.Place) survey.Place {
-	if a.Kind == survey.Exchange {
-		at.Address = survey.WithoutRoutingKey(at.Address)
-	}
-	return at
-}
-
 // add takes a selected address into the plan. begun is what the table records of it, or nil.
 func (p *Plan) add(a, begun *Address) {
-	p.Addresses = append(p.Addresses, a)
 	switch {
 	case a.patterns == nil:
 		p.refuse(fmt.Sprintf("no pattern can spell the address %q", a.Name), "leave it out of the move", a.Name)
+	case len(a.Name) >= survey.MaxText:
+		p.refuse(fmt.Sprintf("the survey has only the first %d bytes of the name", survey.MaxText),
+			"leave it out of the move, and take the steps by hand", a.Name)
 	case begun == nil:
 		p.locate(a)
-	case begun.To == a.To:
-		a.From, a.stage = begun.From, begun.stage
-	case begun.stage == sendersMoved && (begun.From != a.To || a.Kind == survey.Topic):
+	case isSameQueue(begun.To, a.To):
+		begun.transactions = a.transactions
+		a = begun
+	case begun.stage == sendersMoved && (!isSameQueue(begun.From, a.To) || a.Kind == survey.Topic):
 		// A topic's subscribers would lose what their standbys have collected.
 		p.refuse(fmt.Sprintf("the senders of %q have moved to %s, and its receivers have not", a.Name, begun.To.Hop),
 			"finish that move first: "+moveCommand([]string{a.patterns[0]}, begun.routeAddress(a.patterns[0])), a.Name)
@@ -203,105 +248,73 @@ func (p *Plan) add(a, begun *Address) {
 			p.abandoned = append(p.abandoned, begun)
 		}
 	}
+	if a.From.Hop != "" && a.stage != finished {
+		p.askBroker(a)
+	}
+	if reason := p.whyLeftOut(a); reason != "" {
+		p.LeftOut = append(p.LeftOut, Omission{a.Name, reason})
+		return
+	}
+	p.Addresses = append(p.Addresses, a)
 }
 
-// locate finds the broker that an address leaves.
-func (p *Plan) locate(a *Address) {
-	seen := p.seen.of(a.Name)
-	senders, receivers := p.placesOf(a, seen, true), p.placesOf(a, seen, false)
-	isNew := func(at survey.Place) bool { return at.Hop == a.To.Hop }
-	old := slices.DeleteFunc(slices.Concat(receivers, senders), isNew)
-	old = slices.Compact(old)
+// askBroker completes an address by what its old broker has listed.
+func (p *Plan) askBroker(a *Address) {
+	a.site = p.siteOf(a.From)
+	old := p.Features[a.From.Hop]
+	a.isInOtherVirtualHost = slices.ContainsFunc(p.seen.virtualHostsOf(a.Name, a.From.Hop, old), func(host string) bool { return host != "" })
+	if a.stage != planned {
+		return
+	}
+	switch q, kind := p.listingAt(a.From.Hop).queueOf(a.site), p.kindAt(a.From); {
+	case q.IsStream:
+		a.Kind = survey.Stream
+	case a.site.isBound:
+		a.Kind = survey.Queue
+		a.capability = kind
+		a.From.Address = a.site.queue
+		if product := p.Features[a.To.Hop].Product; a.To.Address == q.Name && (product == survey.Artemis || product == "") {
+			a.leadTo(survey.WithoutPath(a.url), survey.Place{Hop: a.To.Hop, Address: a.site.queue})
+		}
+	case kind != "":
+		a.Kind = kind
+	case a.Kind == survey.Unknown && p.request.Kind != "":
+		a.Kind = p.request.Kind
+		a.hasGivenKind = true
+	}
+}
+
+// whyLeftOut returns why an address does not move although a pattern matches it, or "".
+func (p *Plan) whyLeftOut(a *Address) string {
+	if a.stage != planned || a.From.Hop == "" || a.isInOtherVirtualHost {
+		return ""
+	}
+	listed := p.listingAt(a.From.Hop)
+	q := listed.queueOf(a.site)
 	switch {
-	case len(old) > 1:
-		p.refuse(fmt.Sprintf("%q is at several places: %s and %s", a.Name, describePlace(old[0]), describePlace(old[1])),
-			"give it one link route first", a.Name)
-	case len(old) == 1:
-		a.From = old[0]
-		a.hasReceiversAhead = len(receivers) > 0 && !slices.Contains(receivers, a.From)
-	case len(senders) > 0 && senders[0].Address != a.To.Address && a.To.Address != a.Name:
-		p.refuse(fmt.Sprintf("%q is at %s already, where it is called %q", a.Name, a.To.Hop, senders[0].Address),
-			"move changes brokers and not names: take the steps by hand", a.Name)
-	default:
-		a.From, a.stage = a.To, finished
-		// After an edit by hand, links may be stuck where they were.
-		for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
-			if e.Hop != a.To.Hop && e.Links > 0 {
-				a.From, a.stage = survey.Place{Hop: e.Hop, Address: a.Name}, receiversMoved
-			}
-		}
+	case q.IsTransient:
+		return "it is exclusive or auto-delete, and ends with its clients"
+	case a.IsUnseen && q.Consumers > p.countSourcesAt(a.From.Hop, a.site):
+		return "it has consumers that do not come through the router"
+	case listed.isMissing[a.site.queue] && !a.IsUnseen && p.seen.linksAt(a.Name, a.From.Hop) == 0:
+		return "the old broker no longer has it"
 	}
+	return ""
 }
 
-// placesOf returns where the table leads the senders or the receivers of an address: one place for
-// each way by which clients have come.
-func (p *Plan) placesOf(a *Address, seen *survey.Address, isSender bool) (places []survey.Place) {
-	ends := slices.Concat(seen.Senders, seen.Receivers)
-	if len(ends) == 0 {
-		ends = []survey.End{{}}
-	}
-	for _, e := range ends {
-		at, ok := p.placeFor(a, e.Way.Home, isSender)
-		if !ok {
-			at = survey.Place{Hop: e.Hop, Address: a.Name} // Its links stay where they are.
-		}
-		if at.Hop != "" && !slices.Contains(places, at) {
-			places = append(places, at)
-		}
-	}
-	return places
-}
-
-// placeFor returns where the table leads a link of a client that has a home, or none.
-func (p *Plan) placeFor(a *Address, home string, isSender bool) (_ survey.Place, ok bool) {
-	name := a.sampleFor(a.patterns[0])
-	lead := p.links.Lead(pick.Link{Address: name, Name: name, Home: home, IsSender: isSender})
-	if _, claim := p.table.LookupLink(name, isSender); claim == routetable.ClaimMessages {
-		p.refuseMessageRoute(a.Name)
-	}
-	if len(lead.Places) == 0 {
-		return survey.Place{}, false
-	}
-	if len(lead.Places) > 1 {
-		p.refuse(fmt.Sprintf("the group of %q leads the address to several brokers", lead.Group.Pattern),
-			"give the address one link route, to the broker that has its messages", a.Name)
-	}
-	return a.withoutKey(survey.PlaceOf(lead.Places[0])), true
-}
-
-func describePlace(at survey.Place) string { return fmt.Sprintf("%q at %s", at.Address, at.Hop) }
-
-func (p *Plan) refuseMessageRoute(name string) {
-	p.refuse("a message route leads the senders, so the router cannot tell when they have left",
-		"replace it by a link route, or move the queue with a source", name)
-}
-
-func (p *Plan) refuseUnmatched(pattern string, selector *routetable.Snapshot) {
+func (p *Plan) refuseUnmatched(pattern string) {
 	if name, isLiteral := routetable.LiteralOf(pattern); isLiteral {
-		if _, claim := p.table.LookupLink(name, true); claim == routetable.ClaimMessages {
+		if _, claim := p.Table.LookupLink(name, true); claim == routetable.ClaimMessages {
 			p.refuseMessageRoute(name)
 			return
 		}
 	}
-	if p.addFinished(selector) {
-		return
-	}
 	remedy := "routectl survey lists the addresses that clients have used"
 	if near := p.seen.Near(pattern); near != "" {
-		remedy = fmt.Sprintf("clients use %q; %s", near, "routectl survey lists all addresses")
+		remedy = fmt.Sprintf("clients use %q; routectl survey lists all addresses", near)
+	}
+	if len(p.request.Patterns) > 1 {
+		remedy = "correct this pattern, or drop it; " + remedy
 	}
 	p.refuse(fmt.Sprintf("nothing matches %q", pattern), remedy)
-}
-
-// addFinished adds the addresses that a finished move has led where a pattern asks, and reports
-// whether there are any. A router that has restarted since may not have seen them again.
-func (p *Plan) addFinished(selector *routetable.Snapshot) (hasAny bool) {
-	for _, s := range Finished(p.table) {
-		a := &Address{Name: s.Address, Kind: s.Kind, patterns: patternsOf(s.Address, s.Kind, false), stage: finished}
-		a.From, _ = p.placeFor(a, "", false)
-		if p.selectBy(selector, a) && a.From == a.To {
-			p.Addresses, hasAny = append(p.Addresses, a), true
-		}
-	}
-	return hasAny
 }

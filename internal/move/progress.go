@@ -20,6 +20,8 @@ const (
 	Empty     Step = "empty"     // its receivers empty the old queue
 	Receivers Step = "receivers" // its receivers are leaving the old broker
 	Done      Step = "done"
+
+	Stays Step = "stays" // in place of all others: its senders stay, and follow with the home
 )
 
 // Status describes an address during a move.
@@ -43,7 +45,7 @@ func UnderWay(report *survey.Report, table *routetable.Snapshot) []Status {
 	for _, name := range slices.Sorted(maps.Keys(begun)) {
 		addresses = append(addresses, begun[name])
 	}
-	v := view{order: newOrder(addresses), seen: observe(report), revision: table.Revision()}
+	v := view{order: newOrder(addresses), seen: observe(report, table), revision: table.Revision()}
 	all := []Status{}
 	for _, a := range addresses {
 		var backlog survey.HopBacklog
@@ -66,30 +68,39 @@ type view struct {
 	order    order
 	seen     observation
 	revision uint64 // of the table, which was read before the survey
+
+	givenUp      map[string]bool // the members that have long been silent
+	isAllCarried bool            // no queue of the move lacks a carrier
 }
 
 // statusOf says what an address waits for, as far as one look can tell.
 func (v view) statusOf(a *Address, backlog survey.HopBacklog) Status {
 	s := Status{Address: a.Name, Kind: a.Kind, From: a.From.Hop, To: a.To.Hop}
 	if a.HoldsMessages() {
-		s.Backlog = countOf(a, v.seen.of(a.Name), backlog)
+		s.Backlog = v.seen.countOf(a, backlog)
 	}
 	if backlog.Scheduled != nil {
 		s.Scheduled = *backlog.Scheduled
 	}
 	switch a.stage {
 	case planned, checking:
-		s.Step, s.WaitsFor = Check, cmp.Or(v.awaitMembers(), v.awaitStandbys(a), v.awaitTurn(a))
+		s.Step = Check
+		s.WaitsFor = cmp.Or(v.awaitMembers(a), v.awaitStandbys(a), v.awaitTurn(a))
 	case sendersMoved:
-		s.Step, s.WaitsFor = Senders, v.awaitDeparture(end{a, true})
+		s.Step = Senders
+		s.WaitsFor = v.awaitDeparture(end{a, true})
 		if s.WaitsFor == "" && a.HoldsMessages() {
-			s.Step, s.WaitsFor = Empty, v.awaitEmpty(a, s)
+			s.Step = Empty
+			s.WaitsFor = v.awaitEmpty(a, s)
 		}
 	case receiversMoved:
-		s.Step, s.WaitsFor = Receivers, v.awaitSwitch(a)
-		if s.WaitsFor == "" && s.Backlog != nil && *s.Backlog > 0 {
+		s.Step = Receivers
+		s.WaitsFor = v.awaitSwitch(a)
+		if s.WaitsFor == "" && !a.IsCarried() && s.Backlog != nil && *s.Backlog > 0 {
 			s.WaitsFor = "somebody to fetch the messages that are left at the old broker"
 		}
+	case staying:
+		s.Step = Stays
 	default:
 		s.Step = Done
 	}
@@ -98,9 +109,13 @@ func (v view) statusOf(a *Address, backlog survey.HopBacklog) Status {
 
 // The functions whose names begin with await return what is awaited, or "" if nothing is.
 
-func (v view) awaitMembers() string {
+// awaitMembers does without a member that has long been silent, if carriers would bring what its clients
+// still send to an address. a is nil for the check, which moves nothing.
+func (v view) awaitMembers(a *Address) string {
+	isCovered := a == nil || a.IsCarried() || v.isAllCarried && a.Kind != survey.Topic
 	for _, m := range v.seen.Members {
 		switch {
+		case isCovered && v.givenUp[m.Name]:
 		case !m.Answered:
 			return fmt.Sprintf("the member %q, which does not answer", m.Name)
 		case m.Revision < v.revision:
@@ -144,7 +159,7 @@ func (v view) awaitTurn(a *Address) string {
 // awaitDeparture waits until an end has left all other brokers, with those that moved in its edit. A
 // transacted session attaches new links at the old broker until all its links have switched.
 func (v view) awaitDeparture(e end) string {
-	if member := v.awaitMembers(); member != "" {
+	if member := v.awaitMembers(e.Address); member != "" {
 		return member
 	}
 	if own := v.awaitEnd(e); own != "" {
@@ -184,11 +199,11 @@ func (v view) awaitEnd(e end) string {
 	return ""
 }
 
-// awaitExchanges waits until nothing sends to an exchange at a queue's old broker.
-func (v view) awaitExchanges(a *Address) string {
+// awaitFeeders waits until the other addresses that feed an old queue have no senders there.
+func (v view) awaitFeeders(a *Address) string {
 	for _, feeder := range v.order.feedersOf(a)[1:] {
 		if e := (end{feeder, true}); !e.hasMoved() || v.awaitEnd(e) != "" {
-			return fmt.Sprintf("the senders of the exchange %q", feeder.Name)
+			return fmt.Sprintf("the senders of the %s %q", feeder.Kind, feeder.Name)
 		}
 	}
 	return ""
@@ -196,25 +211,25 @@ func (v view) awaitExchanges(a *Address) string {
 
 // awaitSettled waits until the old broker's receivers have nothing in their hands.
 func (v view) awaitSettled(a *Address) string {
-	if e := survey.EndAt(v.seen.of(a.Name).Receivers, a.From.Hop); e.Unsettled+e.OpenTransactions > 0 {
+	if e := v.seen.receiversOf(a); e.Unsettled+e.OpenTransactions > 0 {
 		return "its receivers to settle their messages"
 	}
 	return ""
 }
 
 func (v view) awaitEmpty(a *Address, s Status) string {
-	exchanges := v.awaitExchanges(a)
+	feeders, absent := v.awaitFeeders(a), v.seen.absentSubscribers(a)
 	switch {
-	case exchanges != "":
-		return exchanges
+	case feeders != "":
+		return feeders
 	case s.Backlog == nil || *s.Backlog == 0:
 		return v.awaitSettled(a)
 	case s.Scheduled == *s.Backlog:
 		return "scheduled messages to become due"
-	case survey.EndAt(v.seen.of(a.Name).Receivers, a.From.Hop).Links == 0:
+	case v.seen.receiversOf(a).Consumers() == 0:
 		return "a receiver for the backlog"
-	case a.Kind == survey.Topic && len(absentSubscriptions(a, v.seen.of(a.Name))) > 0:
-		return "the durable subscriber " + describeSubscription(absentSubscriptions(a, v.seen.of(a.Name))[0])
+	case a.Kind == survey.Topic && len(absent) > 0:
+		return "the durable subscriber " + absent[0]
 	}
 	return "its receivers to take the backlog"
 }

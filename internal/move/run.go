@@ -10,8 +10,8 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// emptyFor is how long a backlog must stay 0. A message may be on its way during one count.
-const emptyFor = time.Second
+// silentFor is how long carried queues wait for a member that does not answer.
+const silentFor = 10 * time.Second
 
 // maxBatch is how many ops fill one edit. The ends of one unit stay together, whatever their number.
 const maxBatch = 5000
@@ -31,8 +31,10 @@ type Run struct {
 	*Plan
 	states map[*Address]*state
 
-	isChecked bool       // the new broker has taken every link
-	added     []*Address // whose standby routes the run has added
+	isChecked   bool                 // the new broker has taken every link
+	added       []*Address           // whose standby routes the run has added
+	silentSince map[string]time.Time // by member
+	isTended    bool                 // the carriers of the addresses that were finished before need nothing
 }
 
 // state is what a run remembers of an address.
@@ -41,34 +43,35 @@ type state struct {
 	backlog survey.HopBacklog // the latest answer
 	routes  string            // describeRoutes after the run's latest edit
 
-	hasCounted  bool // the old broker has given a count
-	isAbandoned bool // Request.Force has accepted a backlog that nobody takes
-	isStranded  bool // messages were left at the old broker, and nothing more can be done
+	hasCounted     bool // the old broker has given a count
+	mayBeForgotten bool // the survey may have begun after the address's move
+	isAbandoned    bool // the operator has accepted a backlog that nobody takes
+	isStranded     bool // messages were left at the old broker, and nothing more can be done
+	isEmpty        bool // the receivers may leave
 
-	idleSince time.Time // zero unless the old queue looks empty
-	received  uint64    // by the old broker's receivers, at the last look
-	isEmpty   bool
+	receivers activity
+	emptying
 }
 
-// Start returns a run of the plan. The answers are those that its obstacles were found by.
-func (p *Plan) Start(answers Answers) *Run {
-	r := &Run{Plan: p, states: map[*Address]*state{}}
+// Start returns a run of the plan.
+func (p *Plan) Start() *Run {
+	r := &Run{Plan: p, states: map[*Address]*state{}, silentSince: map[string]time.Time{}}
 	v := view{order: p.order, seen: p.seen}
 	for _, a := range p.Addresses {
-		backlog := answers.Backlogs[a.Name]
-		r.states[a] = &state{status: v.statusOf(a, backlog), backlog: backlog, routes: a.describeRoutes(p.table)}
+		backlog := p.Backlogs[a.Name]
+		r.states[a] = &state{status: v.statusOf(a, backlog), backlog: backlog, routes: a.describeRoutes(p.Table), mayBeForgotten: a.HasBegun()}
 	}
 	return r
 }
 
 // Counted returns the addresses whose old backlog the next look needs.
-func (r *Run) Counted() (addresses []*Address) {
+func (r *Run) Counted() (nodes []survey.Node) {
 	for _, a := range r.Addresses {
 		if a.HoldsMessages() && (a.stage == sendersMoved || a.stage == receiversMoved) && !r.states[a].isStranded {
-			addresses = append(addresses, a)
+			nodes = append(nodes, a.Old())
 		}
 	}
-	return addresses
+	return nodes
 }
 
 // Statuses returns the status of each address, in the order of Addresses.
@@ -82,14 +85,18 @@ func (r *Run) Statuses() []Status {
 
 // IsOver reports whether no address has a step left.
 func (r *Run) IsOver() bool {
-	hasStep := func(a *Address) bool { return a.stage != finished && !r.states[a].isStranded }
-	return len(r.abandoned) == 0 && !slices.ContainsFunc(r.Addresses, hasStep)
+	hasStep := func(a *Address) bool { return a.stage < finished && !r.states[a].isStranded }
+	return r.isTended && len(r.abandoned) == 0 && !slices.ContainsFunc(r.Addresses, hasStep)
 }
 
 // Change is one edit of the table, which [Run.Commit] has to be told of. It is valid only at the
 // revision of its look.
 type Change struct {
 	Ops []routetable.Op
+
+	// A change of sources has no ops. The additions come first.
+	Add    []Source
+	Delete []string
 
 	// Failure is set if the edit takes a failed check back. The run is then over.
 	Failure *CheckFailure
@@ -98,36 +105,50 @@ type Change struct {
 }
 
 // IsEmpty reports whether there is nothing to do but to wait.
-func (c *Change) IsEmpty() bool { return len(c.Ops) == 0 && len(c.stages) == 0 && c.Failure == nil }
+func (c *Change) IsEmpty() bool {
+	return len(c.Ops)+len(c.Add)+len(c.Delete)+len(c.stages) == 0 && c.Failure == nil
+}
 
 func (c *Change) add(a *Address, to stage, ops []routetable.Op) {
-	c.Ops, c.stages[a] = append(c.Ops, ops...), to
+	c.Ops = append(c.Ops, ops...)
+	c.stages[a] = to
 }
 
 // CheckFailure says why the new broker has refused links.
 type CheckFailure struct {
-	Refusals  []Obstacle
-	Withdrawn []*Address // whose standby routes are deleted
-	Created   []string   // what the check may have made at the new broker
+	Refusals   []Obstacle
+	Withdrawn  []*Address // whose standby routes are deleted
+	Created    []string   // the addresses that the check may have made at the new broker
+	Subscribed []string   // the durable subscriptions likewise
 }
 
 // Advance takes a look, and returns the next edit. It returns an error if somebody else has changed
 // a route of the move.
 func (r *Run) Advance(look Look) (*Change, error) {
-	r.seen = observe(look.Survey)
-	if look.Table != r.table {
+	hasRestarted := look.Survey.Since.After(r.seen.Since)
+	r.seen = observe(look.Survey, look.Table)
+	if look.Table != r.Table {
 		for _, a := range r.Addresses {
-			if a.stage != finished && a.describeRoutes(look.Table) != r.states[a].routes {
+			if a.stage < finished && a.describeRoutes(look.Table) != r.states[a].routes {
 				return nil, fmt.Errorf("somebody else has changed the routes of %q", a.Name)
 			}
 		}
-		r.table = look.Table
+		r.Table = look.Table
 	}
-	v := view{order: r.order, seen: r.seen, revision: look.Revision}
+	v := view{order: r.order, seen: r.seen, revision: look.Revision, givenUp: r.giveUpMembers(look.At)}
+	v.isAllCarried = !slices.ContainsFunc(r.Addresses, func(a *Address) bool { return a.NoCarrier != "" })
 	for _, a := range r.Addresses {
+		if s := r.states[a]; hasRestarted {
+			s.mayBeForgotten = true
+			s.goal = 0
+		}
 		r.update(v, a, look)
 	}
 	c := &Change{stages: map[*Address]stage{}}
+	r.tendAllCarriers(v, c)
+	if !c.IsEmpty() {
+		return c, nil
+	}
 	r.addStandbys(c)
 	if c.IsEmpty() && !r.isChecked {
 		r.judgeCheck(v, c)
@@ -141,82 +162,95 @@ func (r *Run) Advance(look Look) (*Change, error) {
 	return c, nil
 }
 
+// giveUpMembers returns the members that have been silent for long.
+func (r *Run) giveUpMembers(at time.Time) map[string]bool {
+	since, givenUp := map[string]time.Time{}, map[string]bool{}
+	for _, name := range r.seen.Silent() {
+		since[name] = cmp.Or(r.silentSince[name], at)
+		givenUp[name] = at.Sub(since[name]) >= silentFor
+	}
+	r.silentSince = since
+	return givenUp
+}
+
 // Commit notes that the router has made a change. after is the table that has resulted.
 func (r *Run) Commit(c *Change, after *routetable.Snapshot) {
-	r.table, r.abandoned = after, nil
+	r.noteSources(c)
+	if len(c.Add)+len(c.Delete) > 0 {
+		return
+	}
+	r.Table = after
+	r.abandoned = nil
 	steps := [...]Step{planned: Check, checking: Check, sendersMoved: Senders, receiversMoved: Receivers, finished: Done}
 	for a, to := range c.stages {
 		s := r.states[a]
-		a.stage, s.routes = to, a.describeRoutes(after)
-		s.status.Step, s.status.WaitsFor = steps[to], ""
+		a.stage = to
+		s.routes = a.describeRoutes(after)
+		s.status.Step = steps[to]
+		s.status.WaitsFor = ""
 		if to == checking {
 			r.added = append(r.added, a)
 		}
 	}
 }
 
-// update gives an address its status, and finds out whether its old queue is empty.
+// IsIn reports whether a table has the ops of a change whose answer was lost.
+func (r *Run) IsIn(c *Change, table *routetable.Snapshot) bool {
+	after, err := r.Table.After(c.Ops...)
+	for a := range c.stages {
+		if err != nil || a.describeRoutes(table) != a.describeRoutes(after) {
+			return false
+		}
+	}
+	return len(c.stages) > 0
+}
+
+// update gives an address its status, and finds out whether its receivers may leave.
 func (r *Run) update(v view, a *Address, look Look) {
 	s := r.states[a]
-	backlog, isFresh := look.Backlogs[a.Name]
-	if isFresh {
+	if backlog, isFresh := look.Backlogs[a.Name]; isFresh {
 		s.backlog = backlog
 	}
-	if a.stage == finished || s.isStranded {
+	if a.stage >= finished || s.isStranded {
 		return
 	}
 	s.status = v.statusOf(a, s.backlog)
 	s.hasCounted = s.hasCounted || s.status.Backlog != nil
-	s.isEmpty = s.status.Step == Senders && s.status.WaitsFor == "" // An exchange holds nothing.
+	s.isEmpty = s.status.Step == Senders && s.status.WaitsFor == "" // It holds nothing.
+	if s.status.Step == Check || s.status.Step == Senders {
+		s.receivers = activity{}
+		s.emptying = emptying{}
+		return
+	}
+	s.receivers.update(v.seen.receiversOf(a), look.At)
 	if s.status.Step != Empty {
-		s.idleSince = time.Time{}
 		return
 	}
-
-	seen := v.seen.of(a.Name)
-	hasAbsentees := a.Kind == survey.Topic && len(absentSubscriptions(a, seen)) > 0
-	hasBacklog := s.status.Backlog != nil && *s.status.Backlog > 0
-	s.isAbandoned = r.request.Force && hasBacklog && (hasAbsentees || !v.seen.hasReceivers(a, r.request.Quiet))
-	received := survey.EndAt(seen.Receivers, a.From.Hop).Messages
-	awaited, period, thenAwaited := s.status.WaitsFor, emptyFor, "a second count of 0"
-	switch {
-	case s.isAbandoned, r.goesWithoutCount(s):
-		awaited, period = cmp.Or(v.awaitExchanges(a), v.awaitSettled(a)), r.request.Quiet
-		thenAwaited = fmt.Sprintf("its receivers to have no message for %v", period)
-		if received != s.received {
-			s.idleSince = time.Time{}
-		}
-	case s.status.Backlog == nil:
-		awaited = awaitCount(s.backlog)
+	if count := s.status.Backlog; s.goal == 0 && count != nil && *count > 0 {
+		s.goal = s.receivers.last.Messages + *count // Not every broker counts the unsettled ones.
 	}
-	s.received = received
-	if awaited != "" {
-		s.idleSince, s.status.WaitsFor = time.Time{}, awaited
-		return
-	}
-	if s.idleSince.IsZero() {
-		s.idleSince = look.At
-	}
-	s.isEmpty = look.At.Sub(s.idleSince) >= period
-	s.status.WaitsFor = thenAwaited
+	r.judgeEmpty(v, a, s, look.At)
 }
 
-// goesWithoutCount reports whether the operator has accepted that the old broker cannot count. One
-// that has counted before is waited for.
-func (r *Run) goesWithoutCount(s *state) bool { return r.request.Force && !s.hasCounted }
-
-func awaitCount(backlog survey.HopBacklog) string {
-	return "a count from the old broker: " + backlog.Reason
+// tendAllCarriers sees to the carriers of each address whose links have all switched.
+func (r *Run) tendAllCarriers(v view, c *Change) {
+	isCarried := r.carriedPlaces()
+	for _, a := range r.Addresses {
+		if a.stage == finished && !r.isTended || a.stage == receiversMoved && v.awaitSwitch(a) == "" {
+			r.tendCarriers(a, isCarried, c)
+		}
+	}
+	r.isTended = r.isTended || c.IsEmpty()
 }
 
 // addStandbys begins the check. Addresses whose receivers are at the new broker need none.
 func (r *Run) addStandbys(c *Change) {
 	for _, a := range r.abandoned {
-		c.Ops = append(c.Ops, a.opsToWithdraw(r.table)...)
+		c.Ops = append(c.Ops, a.opsToWithdraw(r.Table)...)
 	}
 	for _, a := range r.Addresses {
 		if a.stage == planned && !a.hasReceiversAhead && len(c.Ops) < maxBatch {
-			c.add(a, checking, a.opsFor(r.table, routetable.ModeLinkStandby))
+			c.add(a, checking, a.opsFor(r.Table, routetable.ModeLinkStandby))
 		}
 	}
 }
@@ -224,7 +258,8 @@ func (r *Run) addStandbys(c *Change) {
 // judgeCheck ends the check once every link is ready, or one is refused.
 func (r *Run) judgeCheck(v view, c *Change) {
 	refusals := &review{index: map[string]int{}}
-	isReady, hasMoved := v.awaitMembers() == "", false
+	isReady := v.awaitMembers(nil) == ""
+	hasMoved := false
 	for _, a := range r.Addresses {
 		hasMoved = hasMoved || a.stage == sendersMoved || a.stage == receiversMoved
 		if a.stage != checking {
@@ -244,18 +279,15 @@ func (r *Run) judgeCheck(v view, c *Change) {
 	for _, a := range r.Addresses {
 		// The routes of an earlier run stay if that has got further, since others may wait for them.
 		if a.stage == checking && (!hasMoved || slices.Contains(r.added, a)) {
-			c.add(a, planned, a.opsToWithdraw(r.table))
+			c.add(a, planned, a.opsToWithdraw(r.Table))
 			c.Failure.Withdrawn = append(c.Failure.Withdrawn, a)
-			c.Failure.Created = append(c.Failure.Created, listCreated(a, v.seen.of(a.Name))...)
+			c.Failure.noteCreated(a, v.seen)
 		}
 	}
 }
 
 // moveUnits moves each unit whose ends are all due.
 func (r *Run) moveUnits(v view, c *Change) {
-	if v.awaitMembers() != "" {
-		return
-	}
 	for _, u := range r.order.units {
 		ends := slices.DeleteFunc(slices.Clone(u.ends), end.hasMoved)
 		if len(c.Ops) >= maxBatch || !r.areDue(v, ends) {
@@ -263,9 +295,9 @@ func (r *Run) moveUnits(v view, c *Change) {
 		}
 		for _, e := range ends {
 			if e.isSenders && !e.hasReceiversAhead {
-				c.add(e.Address, sendersMoved, e.opsFor(r.table, routetable.ModeLinkSenders))
+				c.add(e.Address, sendersMoved, e.opsFor(r.Table, routetable.ModeLinkSenders))
 			} else {
-				c.add(e.Address, receiversMoved, e.opsFor(r.table, routetable.ModeLink))
+				c.add(e.Address, receiversMoved, e.opsFor(r.Table, routetable.ModeLink))
 			}
 		}
 	}
@@ -280,8 +312,9 @@ func (r *Run) areDue(v view, ends []end) bool {
 			late = e.Address
 			continue
 		}
-		if awaited := cmp.Or(v.awaitStandbys(e.Address), r.awaitSubscribers(v, e)); awaited != "" {
-			late, s.status.WaitsFor = e.Address, awaited
+		if awaited := cmp.Or(v.awaitMembers(e.Address), v.awaitStandbys(e.Address), r.awaitSubscribers(v, e)); awaited != "" {
+			late = e.Address
+			s.status.WaitsFor = awaited
 		}
 	}
 	for _, e := range ends {
@@ -295,13 +328,18 @@ func (r *Run) areDue(v view, ends []end) bool {
 // awaitSubscribers keeps a topic's publishers while a subscriber may lack its standby, and would miss
 // messages: it has left since the plan, or has not had the time to return after the router's restart.
 func (r *Run) awaitSubscribers(v view, e end) string {
-	if !e.isSenders || e.Kind != survey.Topic || r.request.Force {
+	if !e.isSenders || e.Kind != survey.Topic {
 		return ""
 	}
-	if absent := absentSubscriptions(e.Address, v.seen.of(e.Name)); len(absent) > 0 {
-		return "the durable subscriber " + describeSubscription(absent[0])
+	for _, a := range r.Addresses {
+		if a != e.Address && !slices.Contains(a.feeders, e.Address) {
+			continue
+		}
+		if absent := v.seen.absentSubscribers(a); len(absent) > 0 && !r.request.accepts(AbsentSubscriber) {
+			return "the durable subscriber " + absent[0]
+		}
 	}
-	if v.seen.age() < r.request.Observed {
+	if v.seen.age() < r.request.Observed && !r.request.accepts(Young) {
 		return fmt.Sprintf("the survey to be %v old, so that all subscribers have returned", r.request.Observed)
 	}
 	return ""
@@ -315,14 +353,16 @@ func (r *Run) finish(v view, c *Change) {
 			continue
 		}
 		// The queue of receivers that are ahead had none to empty it, and the plan has said so.
-		isAccepted := s.isAbandoned || r.request.Force && a.hasReceiversAhead
+		isAccepted := s.isAbandoned || r.request.accepts(NoReceiver) && a.hasReceiversAhead
 		switch count := s.status.Backlog; {
-		case count == nil && a.HoldsMessages() && !r.goesWithoutCount(s):
+		case a.IsCarried():
+			c.add(a, finished, a.opsToFinish(r.Table))
+		case count == nil && a.HoldsMessages() && !r.goesWithoutCount(a, s):
 			s.status.WaitsFor = awaitCount(s.backlog)
 		case count != nil && *count > 0 && !isAccepted:
 			s.isStranded = true
 		default:
-			c.add(a, finished, a.opsToFinish(r.table))
+			c.add(a, finished, a.opsToFinish(r.Table))
 		}
 	}
 }

@@ -112,7 +112,7 @@ func TestAMoveGoesOnAfterTheRouterHasForgottenAll(t *testing.T) {
 		t.Errorf("got\n%s", edits)
 	}
 	w.start()
-	if !w.run.IsOver() {
+	if !w.step().IsEmpty() || !w.run.IsOver() {
 		t.Error("the finished move has steps left")
 	}
 }
@@ -135,9 +135,9 @@ func TestWhatKeepsTheReceiversAtTheOldBroker(t *testing.T) {
 		}, Senders, "unsettled"},
 		{"a receiver's message", func(w *world) { w.of("app.a").Receivers[0].Unsettled = 1 }, Empty, "settle"},
 		{"a scheduled message", func(w *world) {
-			w.Answers.Backlogs["app.a"] = survey.HopBacklog{Backlog: new(uint64(1)), Scheduled: new(uint64(1))}
+			w.Facts.Backlogs["app.a"] = survey.HopBacklog{Backlog: new(uint64(1)), Scheduled: new(uint64(1))}
 		}, Empty, "scheduled"},
-		{"a broker that has ceased to count", func(w *world) { w.Answers.Backlogs["app.a"] = survey.HopBacklog{Reason: "down"} }, Empty, "a count from the old broker: down"},
+		{"a broker that has ceased to count", func(w *world) { w.Facts.Backlogs["app.a"] = survey.HopBacklog{Reason: "down"} }, Empty, "a count from the old broker: down"},
 		{"a link that the new broker has come to refuse", func(w *world) {
 			w.of("app.a").Receivers[0].Holdup = survey.Holdup{Preparing: 1, Refusal: "no such user"}
 		}, Empty, "no such user"},
@@ -174,7 +174,7 @@ func TestOneCountOfZeroIsNotEnough(t *testing.T) {
 
 func TestWithoutACountTheReceiversMustBeQuiet(t *testing.T) {
 	w := newWorld(t, "app.a")
-	w.Force, w.Answers.Backlogs["app.a"] = true, survey.HopBacklog{Reason: "no login"}
+	w.Force, w.Facts.Backlogs["app.a"] = true, survey.HopBacklog{Reason: "no login"}
 	w.start()
 	for i := range uint64(20) {
 		w.of("app.a").Receivers[0].Messages = i / 5
@@ -194,7 +194,7 @@ func TestARefusedLinkTakesTheCheckBack(t *testing.T) {
 	}
 	w.of("app.b").Receivers[0].Refusal = "amqp:not-found"
 	f := w.step().Failure
-	if f == nil || !strings.Contains(f.Refusals[0].Problem, "amqp:not-found") || !slices.Contains(f.Created, `the queue "app.a" at amqp://new`) {
+	if f == nil || !strings.Contains(f.Refusals[0].Problem, "amqp:not-found") || !slices.Contains(f.Created, "app.a") {
 		t.Errorf("got %+v", f)
 	}
 	w.wantRoutes(home)
@@ -271,7 +271,7 @@ func TestATopicWhosePublishersHaveMovedCannotTurnBack(t *testing.T) {
 	w.start()
 	w.settle()
 	w.URL = oldHop
-	if got := w.plan().Obstacles(w.Answers); len(got) != 1 || got[0].Forceable || !strings.Contains(got[0].Remedy, "routectl move app.news amqp://new/app.news") {
+	if got := w.plan().Obstacles(); len(got) != 1 || got[0].Forceable || !strings.Contains(got[0].Remedy, "routectl move app.news amqp://new/app.news") {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -313,7 +313,7 @@ func BenchmarkPlan10000(b *testing.B) {
 	}
 	for b.Loop() {
 		p := w.plan()
-		p.Obstacles(w.Answers)
+		p.Obstacles()
 		p.Edits()
 	}
 }

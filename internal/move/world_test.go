@@ -19,7 +19,7 @@ var noon = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 type world struct {
 	t     *testing.T
 	table *routetable.Table
-	Answers
+	Facts
 	*survey.Report
 	Request
 
@@ -31,8 +31,8 @@ type world struct {
 func newWorld(t *testing.T, queues ...string) *world {
 	w := &world{
 		t: t, table: routetable.New(), stuck: map[string]bool{},
-		Answers: Answers{Backlogs: map[string]survey.HopBacklog{}, Features: map[string]survey.Features{}},
-		Report:  &survey.Report{Since: noon.Add(-time.Hour), At: noon, Members: []survey.Member{{Name: "a", Answered: true}}},
+		Facts:   Facts{Backlogs: map[string]survey.HopBacklog{}, Features: map[string]survey.Features{}, Listings: map[string]survey.Listing{}},
+		Report:  &survey.Report{Since: noon.Add(-time.Hour), At: noon, Homes: []string{"MAIN"}, Members: []survey.Member{{Name: "a", Answered: true}}},
 		Request: Request{Patterns: []string{"app.*"}, URL: newHop, Observed: time.Minute, Quiet: 5 * time.Second},
 	}
 	w.load("MAIN --> amqp://old ; mode=link")
@@ -64,10 +64,12 @@ func (w *world) use(name string, kind survey.Kind) *survey.Address {
 	return a
 }
 
-func (w *world) of(name string) *survey.Address { return observe(w.Report).of(name) }
+func (w *world) of(name string) *survey.Address {
+	return observe(w.Report, w.table.Snapshot()).of(name)
+}
 
 func (w *world) count(name string, n uint64) {
-	w.Answers.Backlogs[name] = survey.HopBacklog{Backlog: &n}
+	w.Facts.Backlogs[name] = survey.HopBacklog{Backlog: &n}
 }
 
 // join notes a transaction that receives from one address and sends to another.
@@ -80,7 +82,8 @@ func (w *world) join(in, out string) {
 
 func (w *world) plan() *Plan {
 	w.t.Helper()
-	p, err := NewPlan(w.Request, w.Report, w.table.Snapshot())
+	w.Table, w.Survey = w.table.Snapshot(), w.Report
+	p, err := NewPlan(w.Request, w.Facts)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -91,12 +94,12 @@ func (w *world) plan() *Plan {
 func (w *world) start() {
 	w.t.Helper()
 	p := w.plan()
-	for _, o := range p.Obstacles(w.Answers) {
-		if !o.Forceable || !w.Force {
+	for _, o := range p.Obstacles() {
+		if o.AcceptedBy == "" {
 			w.t.Fatalf("obstacle: %+v", o)
 		}
 	}
-	w.run = p.Start(w.Answers)
+	w.run = p.Start()
 }
 
 func (w *world) follow() {
@@ -122,7 +125,7 @@ func (w *world) step() *Change {
 	w.follow()
 	w.At = w.At.Add(time.Second)
 	table := w.table.Snapshot()
-	c, err := w.run.Advance(Look{Table: table, Revision: table.Revision(), Survey: w.Report, Backlogs: w.Answers.Backlogs, At: w.At})
+	c, err := w.run.Advance(Look{Table: table, Revision: table.Revision(), Survey: w.Report, Backlogs: w.Facts.Backlogs, At: w.At})
 	if err == nil && len(c.Ops) > 0 {
 		_, err = w.table.Apply(c.Ops...)
 	}
@@ -130,6 +133,7 @@ func (w *world) step() *Change {
 		w.t.Fatal(err)
 	}
 	w.run.Commit(c, w.table.Snapshot())
+	w.Sources = w.run.Sources
 	return c
 }
 

@@ -11,12 +11,26 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// askArtemis reads attributes from activemq.management. The replies need a temporary queue, which
-// ends with the connection. An empty address costs one request.
-func askArtemis(ctx context.Context, c *client, addresses []string) []Count {
-	err := c.attach(ctx,
+// attachArtemis attaches to activemq.management. The replies need a temporary queue, which ends with
+// the connection.
+func attachArtemis(ctx context.Context, c *client) error {
+	return c.attach(ctx,
 		engine.AttachOptions{Name: "requests", Source: &wire.Source{}, Target: &wire.Target{Address: "activemq.management"}},
 		engine.AttachOptions{Name: "replies", Source: &wire.Source{Dynamic: true}, Target: &wire.Target{}, SenderMode: engine.SenderSettled})
+}
+
+// artemisCall returns a request for an attribute or an operation, as key says. arguments is a JSON list.
+func (c *client) artemisCall(resource, key, name, arguments string) *call {
+	return &call{request: wire.Message{
+		Properties:            &wire.Properties{ReplyTo: c.replyTo},
+		ApplicationProperties: wire.Map{{Key: "_AMQ_ResourceName", Value: resource}, {Key: key, Value: name}},
+		Value:                 arguments, HasValue: true,
+	}}
+}
+
+// askArtemis reads attributes. An empty address costs one request.
+func askArtemis(ctx context.Context, c *client, addresses []string) []Count {
+	err := attachArtemis(ctx, c)
 	if err != nil {
 		return failAll(addresses, err)
 	}
@@ -75,14 +89,17 @@ func queuesOf(ctx context.Context, c *client, resources []string, indexes []int)
 	var asked []int
 	for _, i := range indexes {
 		if strings.HasPrefix(resources[i], "queue.") {
-			queues, owners = append(queues, resources[i]), append(owners, i)
+			queues = append(queues, resources[i])
+			owners = append(owners, i)
 		} else {
-			addresses, asked = append(addresses, resources[i]), append(asked, i)
+			addresses = append(addresses, resources[i])
+			asked = append(asked, i)
 		}
 	}
 	for i, a := range readAttribute[[]string](ctx, c, addresses, "queueNames") {
 		for _, name := range a.value {
-			queues, owners = append(queues, "queue."+name), append(owners, asked[i])
+			queues = append(queues, "queue."+name)
+			owners = append(owners, asked[i])
 		}
 	}
 	return queues, owners
@@ -98,11 +115,7 @@ type attribute[T any] struct {
 func readAttribute[T any](ctx context.Context, c *client, resources []string, name string) []attribute[T] {
 	calls := make([]*call, len(resources))
 	for i, resource := range resources {
-		calls[i] = &call{request: wire.Message{
-			Properties:            &wire.Properties{ReplyTo: c.replyTo},
-			ApplicationProperties: wire.Map{{Key: "_AMQ_ResourceName", Value: resource}, {Key: "_AMQ_Attribute", Value: name}},
-			Value:                 "[]", HasValue: true,
-		}}
+		calls[i] = c.artemisCall(resource, "_AMQ_Attribute", name, "[]")
 	}
 	c.callAll(ctx, calls)
 	all := make([]attribute[T], len(calls))

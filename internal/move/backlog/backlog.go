@@ -5,10 +5,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // Timeout bounds Ask. It leaves time to learn of a refused login, which RabbitMQ delays by 3 s.
@@ -37,14 +37,16 @@ func Ask(ctx context.Context, ways []amqp.DialOptions, addresses []string) []Cou
 		return failAll(addresses, err)
 	}
 	defer c.close(ctx)
-	switch {
-	case strings.Contains(strings.ToLower(c.product), "artemis"):
+	switch c.product {
+	case survey.Artemis:
 		return askArtemis(ctx, c, addresses)
-	case c.product == "RabbitMQ":
+	case survey.RabbitMQ:
 		return askRabbitMQ(ctx, c, addresses)
 	}
-	return failAll(addresses, fmt.Errorf("only Artemis and RabbitMQ can be asked, and this broker's product is %.50q", c.product))
+	return failAll(addresses, fmt.Errorf("%w, and this broker's product is %.50q", errOtherProduct, c.productName))
 }
+
+var errOtherProduct = errors.New("only Artemis and RabbitMQ can be asked")
 
 // dial tries each way for an equal share of the time that is left.
 func dial(ctx context.Context, ways []amqp.DialOptions) (*client, error) {

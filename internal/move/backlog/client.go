@@ -10,6 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // maxReply bounds a reply. The largest is the list of a topic's subscriptions.
@@ -23,9 +24,12 @@ type client struct {
 	conn    *amqp.Conn
 	changed chan struct{} // signals what await may be waiting for
 
-	product, version string // from the broker's open
+	// These are from the broker's open.
+	product              survey.Product
+	productName, version string
 
 	// The connection's lock guards these.
+	session           *engine.Session
 	requests, replies *engine.Link
 	attached          int              // counts the links that the broker has accepted
 	replyTo           string           // the source of replies, as the broker has named it
@@ -70,22 +74,39 @@ func (c *client) close(ctx context.Context) {
 	<-c.conn.Done()
 }
 
-// attach attaches both links, and waits for the broker's answers.
+// attach attaches the links for requests and for replies.
 func (c *client) attach(ctx context.Context, requests, replies engine.AttachOptions) error {
-	requests.Role, replies.Role = engine.RoleSender, engine.RoleReceiver
+	requests.Role = engine.RoleSender
+	replies.Role = engine.RoleReceiver
+	links, err := c.attachAll(ctx, requests, replies)
+	if err == nil {
+		c.conn.Do(func() { c.requests, c.replies = links[0], links[1] })
+	}
+	return err
+}
+
+// attachAll attaches links, and waits for the broker's answers. It forgets the failure of earlier links,
+// and begins a new session if they have taken theirs with them.
+func (c *client) attachAll(ctx context.Context, options ...engine.AttachOptions) (links []*engine.Link, err error) {
+	if ctx.Err() != nil {
+		return nil, errLate
+	}
 	c.conn.Do(func() {
-		s, err := c.conn.Engine.Begin()
-		if err == nil {
-			c.requests, err = s.Attach(requests)
+		c.failure = nil
+		c.attached = 0
+		if c.session == nil || c.session.Ended() {
+			c.session, err = c.conn.Engine.Begin()
 		}
-		if err == nil {
-			c.replies, err = s.Attach(replies)
-		}
-		if err != nil {
-			c.fail(err)
+		for i := 0; i < len(options) && err == nil; i++ {
+			var l *engine.Link
+			l, err = c.session.Attach(options[i])
+			links = append(links, l)
 		}
 	})
-	return c.await(ctx, func() bool { return c.attached == 2 })
+	if err != nil {
+		return nil, err
+	}
+	return links, c.await(ctx, func() bool { return c.attached == len(options) })
 }
 
 // callAll sends all requests without waiting for a reply. Afterwards each call has a reply or an error.
@@ -112,7 +133,8 @@ func (c *client) enqueue(calls []*call) {
 		var payload []byte
 		payload, x.err = x.request.Append(nil)
 		if x.err == nil {
-			c.awaited[id], c.unsent = x, append(c.unsent, payload)
+			c.awaited[id] = x
+			c.unsent = append(c.unsent, payload)
 		}
 	}
 	if c.failure == nil {
@@ -162,9 +184,10 @@ func (c *client) signal() {
 
 // Opened reads the broker's product and version, each a string or a symbol.
 func (c *client) Opened() {
+	c.product = survey.ReadOpen(c.conn.Engine.Remote()).Product
 	properties := c.conn.Engine.Remote().Properties
 	if product, ok := properties.Get("product"); ok {
-		c.product = fmt.Sprint(product)
+		c.productName = fmt.Sprint(product)
 	}
 	if version, ok := properties.Get("version"); ok {
 		c.version = fmt.Sprint(version)
@@ -177,8 +200,11 @@ func (c *client) Attached(l *engine.Link) {
 		c.IdleOwner.Attached(l)
 		return
 	}
-	if source := l.Remote().Source; l == c.replies && source != nil {
-		c.replyTo = source.Address
+	switch a := l.Remote(); {
+	case l.IsSender() && a.Target == nil, !l.IsSender() && a.Source == nil: // The detach that follows has the reason.
+		return
+	case !l.IsSender():
+		c.replyTo = a.Source.Address
 	}
 	c.attached++
 	c.signal()
@@ -240,6 +266,6 @@ func (c *client) Aborted(*engine.InDelivery) { c.parts = nil }
 // Detached fails the client, also if the session or the connection has ended.
 func (c *client) Detached(l *engine.Link, err error) {
 	if l.Local() {
-		c.fail(fmt.Errorf("ask with the hop's own user: %.300v", cmp.Or(err, errors.New("the broker has ended the link"))))
+		c.fail(fmt.Errorf("with the hop's own user: %.300w", cmp.Or(err, errors.New("the broker has ended the link"))))
 	}
 }

@@ -19,14 +19,14 @@ type Dialer func(hop string) ([]amqp.DialOptions, error)
 
 // Fill gives each address of a merged report its backlog at the hops where it was used. It asks
 // all hops at once, and takes at most Timeout.
-func Fill(ctx context.Context, dialer Dialer, addresses []*survey.Address) {
+func (b Brokers) Fill(addresses []*survey.Address) {
 	nodes := map[string][]string{} // by hop
 	for _, a := range addresses {
 		for _, at := range a.Sites() {
 			nodes[at.Hop] = append(nodes[at.Hop], at.Nodes...)
 		}
 	}
-	counts := askHops(ctx, dialer, nodes)
+	counts := askHops(b.Context, b.Dial, nodes)
 	for _, a := range addresses {
 		var backlogs []survey.HopBacklog
 		for _, at := range a.Sites() {
@@ -77,10 +77,12 @@ func sumAt(at survey.Site, counts map[string]Count) survey.HopBacklog {
 			continue
 		}
 		if c.Err != nil {
-			return survey.HopBacklog{Hop: at.Hop, Reason: c.Err.Error(), IsMissing: c.IsMissing}
+			return survey.HopBacklog{Hop: at.Hop, Reason: c.Err.Error(), IsMissing: c.IsMissing, IsLate: errors.Is(c.Err, errLate)}
 		}
-		messages, scheduled = messages+c.Messages, scheduled+c.Scheduled
-		hasQueue, hasScheduled = true, hasScheduled && c.HasScheduled
+		messages += c.Messages
+		scheduled += c.Scheduled
+		hasQueue = true
+		hasScheduled = hasScheduled && c.HasScheduled
 	}
 	switch {
 	case !hasQueue:

@@ -22,12 +22,12 @@ func TestAnAddressHasTheSumOfItsHopsIfAllHaveAnswered(t *testing.T) {
 	requests := 0
 	b := rabbitMQ(func(string) (uint64, bool) { requests++; return 3, true })
 	b.serve(t, func(t *testing.T, ways []amqp.DialOptions) {
-		backlog.Fill(t.Context(), func(hop string) ([]amqp.DialOptions, error) {
+		backlog.Brokers{Context: t.Context(), Dial: func(hop string) ([]amqp.DialOptions, error) {
 			if hop == "closed" {
 				return nil, errors.New("no user")
 			}
 			return ways, nil
-		}, addresses)
+		}}.Fill(addresses)
 	})
 
 	var got []string

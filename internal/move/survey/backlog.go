@@ -23,8 +23,7 @@ func (s *Survey) NoteBacklog(a *Address, hop string, count uint64, at time.Time)
 
 // consumedAt returns how many messages the address's receivers have settled at a hop.
 func (a *Address) consumedAt(hop string) uint64 {
-	e := EndAt(a.Receivers, hop)
-	return e.Messages - min(e.Messages, uint64(e.Unsettled))
+	return EndAt(a.Receivers, hop).Consumed()
 }
 
 // backlogOf returns what is left of the last count of an address at a hop, and when that was taken.

@@ -24,20 +24,25 @@ func Merge(parts ...*Report) *Report {
 			all.Since = part.Since.UTC().Truncate(time.Millisecond)
 		}
 		all.Dropped += part.Dropped
-		all.Members, all.Backlogs = append(all.Members, part.Members...), append(all.Backlogs, part.Backlogs...)
+		all.Members = append(all.Members, part.Members...)
+		all.Backlogs = append(all.Backlogs, part.Backlogs...)
+		all.Homes = union(MaxAddresses, all.Homes, part.Homes)
 		for _, a := range part.Addresses {
 			if known := byName[a.Address]; known != nil {
 				known.add(a)
 			} else {
-				byName[a.Address], all.Addresses = a, append(all.Addresses, a)
+				byName[a.Address] = a
+				all.Addresses = append(all.Addresses, a)
 			}
 		}
 	}
 	slices.SortFunc(all.Members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
 	slices.SortFunc(all.Addresses, func(a, b *Address) int { return cmp.Compare(a.Address, b.Address) })
 	for _, a := range all.Addresses {
-		a.Senders, a.Receivers = mergeEnds(a.Senders), mergeEnds(a.Receivers)
-		a.Subscriptions, a.Transactions = mergeSubscriptions(a.Subscriptions, endedAt), sortTransactions(a.Transactions)
+		a.Senders = mergeEnds(a.Senders)
+		a.Receivers = mergeEnds(a.Receivers)
+		a.Subscriptions = mergeSubscriptions(a.Subscriptions, endedAt)
+		a.Transactions = sortTransactions(a.Transactions)
 	}
 	return all
 }
@@ -51,34 +56,44 @@ func (x Relayed) plus(other Relayed) Relayed {
 }
 
 func (a *Address) add(other *Address) {
-	a.Kind, a.Keyless, a.Uses = a.Kind.or(other.Kind), a.Keyless || other.Keyless, a.Uses|other.Uses
-	a.Senders, a.Receivers = append(a.Senders, other.Senders...), append(a.Receivers, other.Receivers...)
+	a.Kind = a.Kind.or(other.Kind)
+	a.Keyless = a.Keyless || other.Keyless
+	a.Uses |= other.Uses
+	a.Senders = append(a.Senders, other.Senders...)
+	a.Receivers = append(a.Receivers, other.Receivers...)
 	a.Subscriptions = append(a.Subscriptions, other.Subscriptions...)
 	for _, x := range other.Transactions {
 		a.Transactions = withTransaction(a.Transactions, x)
 	}
 }
 
-// mergeEnds returns one end for each hop.
+// mergeEnds returns one end for each hop and virtual host.
 func mergeEnds(ends []End) []End {
-	slices.SortFunc(ends, func(a, b End) int { return cmp.Or(cmp.Compare(a.Hop, b.Hop), b.UsedAt.Compare(a.UsedAt)) })
+	bySite := func(a, b End) int {
+		return cmp.Or(cmp.Compare(a.Hop, b.Hop), cmp.Compare(a.VirtualHost, b.VirtualHost))
+	}
+	slices.SortFunc(ends, func(a, b End) int { return cmp.Or(bySite(a, b), b.UsedAt.Compare(a.UsedAt)) })
 	merged := []End{}
 	for _, e := range ends {
-		if len(merged) == 0 || merged[len(merged)-1].Hop != e.Hop {
-			merged = append(merged, End{Hop: e.Hop, Way: e.Way, Node: e.Node, UsedAt: e.UsedAt})
+		if len(merged) == 0 || bySite(merged[len(merged)-1], e) != 0 {
+			merged = append(merged, End{Hop: e.Hop, VirtualHost: e.VirtualHost, Way: e.Way, Node: e.Node, UsedAt: e.UsedAt})
 		}
-		sum := &merged[len(merged)-1]
-		sum.Links += e.Links
-		sum.Messages += e.Messages
-		sum.Unsettled += e.Unsettled
-		sum.OpenTransactions += e.OpenTransactions
-		sum.Holdup = sum.Plus(e.Holdup)
-		sum.Clients = union(maxClients, sum.Clients, e.Clients)
-		if e.LastMessage != nil && (sum.LastMessage == nil || e.LastMessage.After(*sum.LastMessage)) {
-			sum.LastMessage = e.LastMessage
-		}
+		merged[len(merged)-1].add(e)
 	}
 	return merged
+}
+
+func (e *End) add(other End) {
+	e.Links += other.Links
+	e.Messages += other.Messages
+	e.Unsettled += other.Unsettled
+	e.OpenTransactions += other.OpenTransactions
+	e.Holdup = e.Plus(other.Holdup)
+	e.Demand = e.With(other.Demand)
+	e.Clients = union(maxClients, e.Clients, other.Clients)
+	if other.LastMessage != nil && (e.LastMessage == nil || other.LastMessage.After(*e.LastMessage)) {
+		e.LastMessage = other.LastMessage
+	}
 }
 
 // mergeSubscriptions returns those that are attached, or that were seen after they had last ended.

@@ -22,7 +22,7 @@ func (r *Report) Spellings() map[string]bool {
 func (r *Report) HasExchangeOf(pattern string) bool {
 	name := WithoutRoutingKey(pattern)
 	_, found := slices.BinarySearchFunc(r.Addresses, name, func(a *Address, name string) int { return strings.Compare(a.Address, name) })
-	return found && name != pattern && kindOfName(pattern) == Exchange
+	return found && name != pattern && KindOfName(pattern) == Exchange
 }
 
 // maxTypos is how many letters of a pattern may be wrong. A short one may have fewer.

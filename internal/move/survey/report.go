@@ -16,6 +16,7 @@ type Report struct {
 
 	OtherProtocols map[string]Relayed `json:"otherProtocols,omitempty"` // by hop
 
+	Homes   []string `json:"homes,omitempty"`   // of the listeners
 	Drained []string `json:"drained,omitempty"` // the addresses of the hops that the table has drained
 
 	Backlogs     []KnownBacklog `json:"-"`
@@ -26,6 +27,16 @@ type Report struct {
 type Relayed struct {
 	Connections int       `json:"connections"`
 	Last        time.Time `json:"last"` // when the latest one began
+}
+
+// Silent returns the names of the members that have not answered.
+func (r *Report) Silent() (names []string) {
+	for _, m := range r.Members {
+		if !m.Answered {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 // Member is a router that was asked.
@@ -52,9 +63,18 @@ type Address struct {
 	Backlogs []HopBacklog `json:"backlogs,omitempty"` // the parts of Backlog
 }
 
-// End describes the senders or the receivers of an address at one hop.
+// Needs returns what a broker must have to serve the address, if that is of a kind.
+func (a *Address) Needs(kind Kind) Uses {
+	if kind == Topic {
+		return a.Uses | Topics
+	}
+	return a.Uses
+}
+
+// End describes the senders or the receivers of an address at one hop, in one virtual host.
 type End struct {
 	Hop              string     `json:"hop"`
+	VirtualHost      string     `json:"virtualHost,omitempty"`
 	Links            int        `json:"links"`
 	Messages         uint64     `json:"messages"`
 	Unsettled        int        `json:"unsettled"`
@@ -63,10 +83,11 @@ type End struct {
 	Clients          []string   `json:"clients"` // container ids, also of links that have ended
 
 	Holdup
+	Demand
 
-	Way    Way       `json:"way,omitzero"` // of the latest link
-	Node   string    `json:"-"`            // its address at the broker
-	UsedAt time.Time `json:"-"`            // of the latest link or message
+	Way    Way       `json:"way,omitzero"`   // of the latest link
+	Node   string    `json:"node,omitempty"` // its address at the broker
+	UsedAt time.Time `json:"-"`              // of the latest link or message
 }
 
 // Holdup says what keeps the links of an end from following the table.
@@ -81,14 +102,51 @@ func (h Holdup) Plus(other Holdup) Holdup {
 	return Holdup{h.Preparing + other.Preparing, max(h.Refusal, other.Refusal), max(h.Moving, other.Moving)}
 }
 
-// EndAt returns the end at a hop, or the zero value.
-func EndAt(ends []End, hop string) End {
-	for _, e := range ends {
-		if e.Hop == hop {
-			return e
+// Demand says how the links of an end of receivers ask for messages.
+type Demand struct {
+	Browsers      int      `json:"browsers,omitempty"`      // links that only look; Messages leaves theirs out
+	WithoutCredit int      `json:"withoutCredit,omitempty"` // the other links that have no credit
+	Polls         uint64   `json:"polls,omitempty"`         // how often those have given credit for a moment
+	Holders       []Holder `json:"holders,omitempty"`       // some connections with unsettled messages
+}
+
+// Holder is a client's connection.
+type Holder struct {
+	Member     string `json:"member"`
+	Connection uint64 `json:"connection"`
+}
+
+// With returns the demand of the links of both.
+func (d Demand) With(other Demand) Demand {
+	d.Browsers += other.Browsers
+	d.WithoutCredit += other.WithoutCredit
+	d.Polls += other.Polls
+	for _, h := range other.Holders {
+		if len(d.Holders) < maxClients && !slices.Contains(d.Holders, h) {
+			d.Holders = append(slices.Clip(d.Holders), h)
 		}
 	}
-	return End{}
+	return d
+}
+
+// Consumers returns how many links of an end of receivers take messages.
+func (e End) Consumers() int { return e.Links - e.Browsers }
+
+// Consumed returns how many messages an end of receivers has settled.
+func (e End) Consumed() uint64 { return e.Messages - min(e.Messages, uint64(e.Unsettled)) }
+
+// EndAt returns the sum of the ends at a hop, which is zero if there is none.
+func EndAt(ends []End, hop string) (sum End) {
+	for _, e := range ends {
+		switch {
+		case e.Hop != hop:
+		case sum.Hop == "":
+			sum = e
+		default:
+			sum.add(e)
+		}
+	}
+	return sum
 }
 
 // SubscriptionID identifies a durable subscription.
@@ -120,6 +178,8 @@ func (t Transaction) compare(other Transaction) int {
 type Census struct {
 	Links, Unsettled map[*Tally]int
 	Holdups          map[*Tally]Holdup
+	Demands          map[*Tally]Demand
+	Homes            []string
 	OtherProtocols   map[string]int          // connections, by hop
 	Subscriptions    map[SubscriptionID]bool // that are attached
 	Transactions     [][]*Tally              // what each open one has touched, each tally once
@@ -128,7 +188,7 @@ type Census struct {
 // NewCensus returns an empty census.
 func NewCensus() *Census {
 	return &Census{
-		Links: map[*Tally]int{}, Unsettled: map[*Tally]int{}, Holdups: map[*Tally]Holdup{},
+		Links: map[*Tally]int{}, Unsettled: map[*Tally]int{}, Holdups: map[*Tally]Holdup{}, Demands: map[*Tally]Demand{},
 		OtherProtocols: map[string]int{}, Subscriptions: map[SubscriptionID]bool{},
 	}
 }
@@ -149,7 +209,7 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 			open[t]++
 		}
 	}
-	report, byName := &Report{Since: s.since}, map[string]*Address{}
+	report, byName := &Report{Since: s.since, Homes: now.Homes}, map[string]*Address{}
 	for _, r := range s.listRecords() { // The lock is taken for each, so that links need not wait.
 		s.mu.Lock()
 		if r.name > after && r.isMatchedBy(matches) {
@@ -222,7 +282,7 @@ func (r *record) describe(now *Census, openTransactions map[*Tally]int) *Address
 		e := End{
 			Hop: t.hop, Links: now.Links[t], Messages: t.messages.Load(), Unsettled: now.Unsettled[t],
 			OpenTransactions: openTransactions[t], Clients: slices.Clone(t.clients), Holdup: now.Holdups[t],
-			Way: t.way, Node: t.node, UsedAt: time.Unix(0, t.lastUse()),
+			VirtualHost: t.virtualHost, Demand: now.Demands[t], Way: t.way, Node: t.node, UsedAt: time.Unix(0, t.lastUse()),
 		}
 		if last := t.last.Load(); last != 0 {
 			e.LastMessage = new(time.Unix(0, last).UTC().Truncate(time.Millisecond))
@@ -244,7 +304,8 @@ func (r *Report) Mask(mask func(string) string) {
 		maskEnds(a.Receivers, mask)
 		for i := range a.Subscriptions {
 			x := &a.Subscriptions[i]
-			x.Name, x.Client = mask(x.Name), mask(x.Client)
+			x.Name = mask(x.Name)
+			x.Client = mask(x.Client)
 		}
 	}
 }
@@ -252,7 +313,9 @@ func (r *Report) Mask(mask func(string) string) {
 func maskEnds(ends []End, mask func(string) string) {
 	for i := range ends {
 		e := &ends[i]
-		e.Refusal, e.Moving = mask(e.Refusal), mask(e.Moving)
+		e.Refusal = mask(e.Refusal)
+		e.Moving = mask(e.Moving)
+		e.VirtualHost = mask(e.VirtualHost)
 		for i, client := range e.Clients {
 			e.Clients[i] = mask(client)
 		}

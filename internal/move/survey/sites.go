@@ -22,12 +22,7 @@ type HopBacklog struct {
 	Scheduled *uint64 `json:"scheduled"`         // those of Backlog that are not due yet; nil if it has not said
 	Reason    string  `json:"reason,omitempty"`  // why Backlog is nil
 	IsMissing bool    `json:"missing,omitempty"` // the reason is that the broker has no such address
-}
-
-// Features is what is known of a broker before links go there.
-type Features struct {
-	Lacks   Uses   `json:"lacks"`
-	Warning string `json:"warning,omitempty"` // about the settings of its hop
+	IsLate    bool    `json:"late,omitempty"`    // the reason is that the broker has not answered in time
 }
 
 // Node is an address at a broker, with the name that clients have for it.
@@ -35,6 +30,10 @@ type Node struct {
 	Name    string `json:"name"`
 	Hop     string `json:"hop"`
 	Address string `json:"address"`
+
+	// IsNoted means that only a route's note names the hop. Anybody who may edit a route can write that,
+	// so the router dials such a hop only if its configuration lists it.
+	IsNoted bool `json:"noted,omitempty"`
 }
 
 // URL returns the address of a route that leads to the node.
@@ -63,7 +62,9 @@ func (a *Address) Sites() (sites []Site) {
 // SetBacklogs sets the backlog of each of the address's Sites, and their sum. There is no sum unless
 // every hop has given a count, since a part of it could pass for an empty queue.
 func (a *Address) SetBacklogs(backlogs []HopBacklog) {
-	a.Backlogs, a.Backlog, a.BacklogReason = backlogs, nil, ""
+	a.Backlogs = backlogs
+	a.Backlog = nil
+	a.BacklogReason = ""
 	if a.Kind == Temporary {
 		a.BacklogReason = "temporary addresses are not counted"
 		return
@@ -95,3 +96,17 @@ func WithoutPath(url string) string {
 
 // PlaceOf returns a place of the table in the survey's spelling.
 func PlaceOf(p pick.Place) Place { return Place{HopName(p.Hop), p.Address} }
+
+// LinkedHops returns the names of the hops that link routes spell out.
+func LinkedHops(table *routetable.Snapshot) map[string]bool {
+	hops := map[string]bool{}
+	for r := range table.Routes() {
+		if r.Mode == routetable.ModeMessage || r.DynamicHost {
+			continue
+		}
+		if hop, err := routetable.ParseHop(WithoutPath(r.Address)); err == nil {
+			hops[HopName(hop)] = true
+		}
+	}
+	return hops
+}

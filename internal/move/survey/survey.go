@@ -14,7 +14,7 @@ import (
 const (
 	MaxAddresses = 100_000 // it also bounds the subscriptions, the backlogs and the temporary names
 
-	maxTallies      = 64  // of an address: one for each hop and direction
+	maxTallies      = 64  // of an address: one for each hop, virtual host and direction
 	maxClients      = 20  // of a tally; the latest are kept
 	maxTransactions = 16  // of an address; further ones are joined to the last
 	maxJoined       = 100 // addresses that a transaction lists in each direction
@@ -75,21 +75,23 @@ type Link struct {
 	Traits
 	IsSender    bool
 	Hop, Client string
+	VirtualHost string // of its connection to the hop, if that names one
 	Node        string // the address at the broker, without a prefix that it announces
 }
 
-// Tally counts the messages of all links that have one address, hop and direction.
+// Tally counts the messages of all links that have one address, hop, virtual host and direction.
 type Tally struct {
 	messages atomic.Uint64
 	last     atomic.Int64 // of the last message, in nanoseconds since 1970
 
-	record   *record
-	hop      string
-	isSender bool
-	way      Way    // of the latest link; zero for temporary addresses
-	node     string // likewise
-	joinedAt time.Time
-	clients  []string
+	record      *record
+	hop         string
+	virtualHost string
+	isSender    bool
+	way         Way    // of the latest link; zero for temporary addresses
+	node        string // likewise
+	joinedAt    time.Time
+	clients     []string
 }
 
 // Add counts messages. It takes no lock.
@@ -108,23 +110,29 @@ func (t *Tally) lastUse() int64 { return max(t.last.Load(), t.joinedAt.UnixNano(
 func (s *Survey) Join(l Link, at time.Time) *Tally {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	name, kind := l.Name, l.Kind.or(kindOfName(l.Name))
+	name, kind := l.Name, l.Kind.or(KindOfName(l.Name))
 	switch {
 	case kind == Temporary || s.temporary[name] || s.wasTemporary[name]:
 		s.noteTemporary(name)
-		name, kind, l.Way, l.Node = "(temporary at "+l.Hop+")", Temporary, Way{}, ""
-	case kindOfName(name) == Exchange:
+		name = "(temporary at " + l.Hop + ")"
+		kind = Temporary
+		l.Way = Way{}
+		l.Node = ""
+	case KindOfName(name) == Exchange:
 		name = WithoutRoutingKey(name)
 	}
 	r := s.records[name]
 	if r == nil {
 		r = s.addRecord(name)
 	}
-	r.Kind, r.Uses = r.Kind.or(kind), r.Uses|l.Uses
+	r.Kind = r.Kind.or(kind)
+	r.Uses |= l.Uses
 	r.isKeyless = r.isKeyless || kind == Exchange && name == l.Name
 	r.holders++
-	t := r.ensureTally(l.Hop, l.IsSender)
-	t.way, t.node, t.joinedAt = l.Way, l.Node, at
+	t := r.ensureTally(l)
+	t.way = l.Way
+	t.node = l.Node
+	t.joinedAt = at
 	if !slices.Contains(t.clients, l.Client) {
 		t.clients = append(t.clients[max(0, len(t.clients)+1-maxClients):], l.Client)
 	}
@@ -180,9 +188,9 @@ func (r *record) lastUse() int64 { return slices.MaxFunc(r.tallies, byLastUse).l
 
 func byLastUse(a, b *Tally) int { return cmp.Compare(a.lastUse(), b.lastUse()) }
 
-func (r *record) ensureTally(hop string, isSender bool) *Tally {
+func (r *record) ensureTally(l Link) *Tally {
 	for _, t := range r.tallies {
-		if t.hop == hop && t.isSender == isSender {
+		if t.hop == l.Hop && t.virtualHost == l.VirtualHost && t.isSender == l.IsSender {
 			return t
 		}
 	}
@@ -190,7 +198,7 @@ func (r *record) ensureTally(hop string, isSender bool) *Tally {
 		i := slices.Index(r.tallies, slices.MinFunc(r.tallies, byLastUse))
 		r.tallies = slices.Delete(r.tallies, i, i+1)
 	}
-	t := &Tally{record: r, hop: hop, isSender: isSender}
+	t := &Tally{record: r, hop: l.Hop, virtualHost: l.VirtualHost, isSender: l.IsSender}
 	r.tallies = append(r.tallies, t)
 	return t
 }

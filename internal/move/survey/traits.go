@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -36,9 +37,12 @@ const (
 	Selectors
 	Groups
 	Delays
+	SharedSubscriptions
+	ClassicDelays // the properties AMQ_SCHEDULED_…
+	Topics        // only in Address.Needs
 )
 
-const useNames = "transactions selectors groups delays"
+const useNames = "transactions selectors groups delays shared-subscriptions amq-scheduled-delays topics"
 
 // Names returns the names of the features.
 func (u Uses) Names() []string {
@@ -99,6 +103,9 @@ func readSource(s *wire.Source) (t Traits) {
 		return t
 	}
 	t.Kind = kindOfTerminus(s.Dynamic, s.Capabilities)
+	if slices.Contains(s.Capabilities, "shared") {
+		t.Uses |= SharedSubscriptions
+	}
 	for _, entry := range s.Filter {
 		value, isSelector := wire.SelectorValue(entry)
 		if isSelector && value != nil && value != any("") {
@@ -149,8 +156,8 @@ func KindOfCapabilities(list string) Kind {
 	return Unknown
 }
 
-// kindOfName returns the kind that the form of an address shows.
-func kindOfName(name string) Kind {
+// KindOfName returns the kind that the form of an address shows.
+func KindOfName(name string) Kind {
 	begins := func(heads ...string) bool {
 		return slices.ContainsFunc(heads, func(head string) bool { return strings.HasPrefix(name, head) })
 	}
@@ -196,6 +203,9 @@ func ReadMessage(head []byte, isFromClient bool) (t Traits) {
 			t.Uses |= Delays
 		}
 	}
+	if hasClassicDelay(head) {
+		t.Uses |= ClassicDelays
+	}
 	if isFromClient { // A receiver's message may have been sent to another address first.
 		// These are the values of the AMQP JMS mapping.
 		kinds, i := [...]Kind{Queue, Topic, Temporary, Temporary}, digitOf(annotations, "x-opt-jms-dest")
@@ -206,6 +216,17 @@ func ReadMessage(head []byte, isFromClient bool) (t Traits) {
 		t.Kind = Stream
 	}
 	return t
+}
+
+// hasClassicDelay reports whether a message has one of the application properties AMQ_SCHEDULED_….
+func hasClassicDelay(head []byte) bool {
+	prefix := []byte("AMQ_SCHEDULED_")
+	if !bytes.Contains(head, prefix) {
+		return false
+	}
+	var s wire.Sections
+	wire.ScanMessage(head, &s) // The body may be cut, and what precedes it is located all the same.
+	return bytes.Contains(s.ApplicationProperties.Of(head), prefix)
 }
 
 // digitOf returns an annotation's value if that is one digit, 10 for any other value, and -1 if

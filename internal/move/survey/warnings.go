@@ -26,8 +26,8 @@ type Edit interface {
 	// MoveOf returns the move of links that have come by a way, and were last seen at a hop.
 	MoveOf(w Way, isSender bool, hop string) Move
 
-	// Lacks returns the features that a broker is known to lack.
-	Lacks(Place) Uses
+	// FeaturesAt returns what is known of a broker.
+	FeaturesAt(Place) Features
 }
 
 // maxWarnings bounds the warnings of one edit. The rest are counted.
@@ -59,10 +59,8 @@ func (r *Report) Warnings(edit Edit) []string {
 			v.checkTransaction(x)
 		}
 	}
-	for _, m := range r.Members {
-		if !m.Answered {
-			v.warn("the member %q has not answered, so its clients were not considered", m.Name)
-		}
+	for _, name := range r.Silent() {
+		v.warn("the member %q has not answered, so its clients were not considered", name)
 	}
 	if more := len(v.found) - len(v.warnings); more > 0 {
 		return append(v.warnings, fmt.Sprintf("and %d more warnings about passed links", more))
@@ -282,13 +280,11 @@ func (v *review) checkSenders(a *reviewed) {
 // checkUses warns if an address is led to a broker that lacks a feature which its present one has.
 func (v *review) checkUses(a *reviewed) {
 	for _, e := range slices.Concat(a.senders, a.receivers) {
-		if a.Uses == 0 || e.From.Hop == e.To.Hop {
+		needs := a.Needs(a.Kind)
+		if needs == 0 || e.From.Hop == e.To.Hop {
 			continue
 		}
-		lacking := a.Uses & v.edit.Lacks(e.To)
-		if lacking != 0 {
-			lacking &^= v.edit.Lacks(e.From)
-		}
+		lacking := v.edit.FeaturesAt(e.To).Missing(needs, v.edit.FeaturesAt(e.From))
 		if lacking != 0 {
 			v.warn("%q uses %s, which %s lacks", a.Address.Address, strings.Join(lacking.Names(), " and "), e.To.Hop)
 		}
@@ -301,7 +297,8 @@ func (v *review) checkTransaction(x Transaction) {
 	add := func(ends []movedEnd) {
 		if len(ends) > 0 {
 			latest := slices.MaxFunc(ends, func(a, b movedEnd) int { return a.UsedAt.Compare(b.UsedAt) })
-			before[latest.From.Hop], after[latest.To.Hop] = true, true
+			before[latest.From.Hop] = true
+			after[latest.To.Hop] = true
 		}
 	}
 	for _, name := range x.Receives {

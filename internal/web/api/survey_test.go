@@ -23,9 +23,9 @@ func TestAViewerGetsTheSurveyWithoutReplyAddresses(t *testing.T) {
 func TestTheBrokersAreAskedForBacklogsOnlyOnRequest(t *testing.T) {
 	r := newRouter(t)
 	admin.SurveyOf(r.api.core).Join(survey.Link{Way: survey.Way{Address: "orders", Name: "orders"}, Hop: "amqp://old"}, time.Now())
-	admin.SetBacklogSource(r.api.core, func(addresses []*survey.Address) {
+	admin.SetBrokers(r.api.core, counter{fill: func(addresses []*survey.Address) {
 		addresses[0].SetBacklogs([]survey.HopBacklog{{Hop: "amqp://old", Backlog: new(uint64(12))}})
-	})
+	}})
 	r.want(200, "GET survey?backlog", "", as("viewer")).has(`"backlog":12,"backlogs":[{"hop":"amqp://old","backlog":12,`)
 	r.want(200, "GET survey?backlog=false", "").has(`"backlog":null`)
 	r.want(400, "GET survey?backlog=soon", "")
@@ -36,11 +36,11 @@ func TestAddressesHaveTheirMovesAndOnlyTheseAreCounted(t *testing.T) {
 	for _, name := range []string{"done", "orders", "other"} {
 		admin.SurveyOf(r.api.core).Join(survey.Link{Way: survey.Way{Address: name, Name: name}, Hop: "amqp://old:5672"}, time.Now())
 	}
-	admin.SetBacklogSource(r.api.core, func(addresses []*survey.Address) {
+	admin.SetBrokers(r.api.core, counter{fill: func(addresses []*survey.Address) {
 		for _, a := range addresses {
 			a.SetBacklogs([]survey.HopBacklog{{Hop: "amqp://old:5672", Backlog: new(uint64(12))}})
 		}
-	})
+	}})
 	r.want(201, "POST routes", `[
 		{"pattern": "orders", "address": "amqp://ann:secret@new:5672", "mode": "link-senders", "note": "move {\"from\":\"amqp://old:5672\",\"kind\":\"queue\"}"},
 		{"pattern": "done", "address": "amqp://ann:secret@new:5672", "mode": "link", "note": "moved from amqp://old:5672"}]`)
@@ -49,3 +49,11 @@ func TestAddressesHaveTheirMovesAndOnlyTheseAreCounted(t *testing.T) {
 	r.want(200, "GET addresses?search=other", "").has(`"surveyed":3`, `"backlog":null`).lacks(`"backlog":12`)
 	r.want(200, "GET addresses?address=other", "").has(`"backlog":12`)
 }
+
+// counter is brokers that can only count.
+type counter struct {
+	admin.Brokers
+	fill func([]*survey.Address)
+}
+
+func (c counter) Fill(addresses []*survey.Address) { c.fill(addresses) }

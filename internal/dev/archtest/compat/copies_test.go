@@ -119,10 +119,10 @@ func TestReleasedClusterOpens(t *testing.T) {
 			for _, r := range members {
 				release.expect(t, "cluster.json", r.content())
 			}
-			members[1].expectUndo()
-			if release != second {
+			if release != second { // Some metrics are those of the sources, which the rollback deletes.
 				members[0].awaitMetrics(release, "cluster-metrics.txt")
 			}
+			members[1].expectUndo()
 		})
 	}
 }

@@ -1,0 +1,232 @@
+package move
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+)
+
+// MaxSources is how many sources may be stored before a queue gets no carrier. A router takes 1,000, and
+// operators need some for themselves.
+const MaxSources = 900
+
+// carriage is the way of one queue's messages to the new broker.
+type carriage struct {
+	from, to   survey.Place
+	name       string // by which the messages are routed
+	capability survey.Kind
+}
+
+func (c carriage) trials() []survey.Trial {
+	return []survey.Trial{
+		{Node: survey.Node{Hop: c.from.Hop, Address: c.from.Address}, Capability: c.capability},
+		{Node: survey.Node{Hop: c.to.Hop, Address: c.to.Address}, Capability: c.capability, IsSender: true},
+	}
+}
+
+// carrierAt returns the source that does a carriage at a member, or at a single router.
+func (c carriage) carrierAt(member string) Source {
+	s := Source{URL: c.from.Hop + "/" + c.from.Address, To: c.name, Capabilities: string(c.capability), IsCarrier: true, IsStored: true}
+	return s.runBy(member)
+}
+
+// runBy returns a carrier as a member runs it. The name differs for each queue and member, so that a
+// carrier can be added before the one that it replaces is deleted.
+func (s Source) runBy(member string) Source {
+	const most = 45 // A source's name has up to 64 characters.
+	isOther := func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+	words := strings.Join(strings.FieldsFunc(s.To, isOther), "-")
+	sum := sha256.Sum256([]byte(s.URL + "\n" + member))
+	s.Name = fmt.Sprintf("carry-%s-%x", words[:min(len(words), most)], sum[:4])
+	s.Member = member
+	return s
+}
+
+// carriagesOf returns one for each queue of an address.
+func (p *Plan) carriagesOf(a *Address) (all []carriage) {
+	parts := p.seen.parts[a.Name]
+	if len(parts) == 0 || !p.listingAt(a.From.Hop).lacksQueue(a.site) {
+		all = append(all, carriage{survey.Place{Hop: a.From.Hop, Address: a.site.queue}, a.To, a.Name, a.routeCapability()})
+	}
+	for _, part := range parts {
+		_, queue := survey.CutQueue(part)
+		from := survey.Place{Hop: a.From.Hop, Address: qualify(a.site.queue, queue)}
+		if from.Address != a.site.queue {
+			to := survey.Place{Hop: a.To.Hop, Address: a.To.Address + survey.Qualifier + queue}
+			all = append(all, carriage{from, to, part, survey.Queue})
+		}
+	}
+	return all
+}
+
+// carriedPlaces returns the queues that have a carrier already.
+func (p *Plan) carriedPlaces() map[survey.Place]bool {
+	places := map[survey.Place]bool{}
+	for _, s := range p.Sources {
+		if s.IsCarrier {
+			places[s.Place()] = true
+		}
+	}
+	return places
+}
+
+// assignCarriers decides which queues get a carrier. Those with a backlog come first.
+func (p *Plan) assignCarriers() {
+	queues := slices.DeleteFunc(p.moving(), func(a *Address) bool { return a.Kind != survey.Queue || a.isSendersOnly })
+	rank := func(a *Address) int {
+		if count := p.Backlogs[a.Name].Backlog; count != nil && *count > 0 {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(queues, func(a, b *Address) int { return rank(a) - rank(b) })
+	isCarried, stored := p.carriedPlaces(), countStored(p.Sources)
+	for _, a := range queues {
+		carriages := p.carriagesOf(a)
+		added := slices.DeleteFunc(slices.Clone(carriages), func(c carriage) bool { return isCarried[c.from] })
+		a.NoCarrier = p.whyNoCarrier(a, carriages)
+		if a.NoCarrier == "" && len(added) > 0 && stored+len(added) > MaxSources {
+			a.NoCarrier = fmt.Sprintf("%d sources are stored already", MaxSources)
+		}
+		if a.NoCarrier != "" {
+			continue
+		}
+		a.carriages = carriages
+		stored += len(added)
+		for _, c := range added {
+			isCarried[c.from] = true
+		}
+	}
+}
+
+func countStored(sources []Source) (n int) {
+	for _, s := range sources {
+		if s.IsStored {
+			n++
+		}
+	}
+	return n
+}
+
+// whyNoCarrier returns why a queue cannot be carried, or "".
+func (p *Plan) whyNoCarrier(a *Address, carriages []carriage) string {
+	lacksUser := func(hop string) string { return fmt.Sprintf("the hop %s has no user", hop) }
+	switch {
+	case p.request.NoCarry:
+		return "--no-carry"
+	case p.IsScoped:
+		return "an operator with an edit list may not add sources"
+	case !p.Features[a.From.Hop].HasUser:
+		return lacksUser(a.From.Hop)
+	case !p.Features[a.To.Hop].HasUser:
+		return lacksUser(a.To.Hop)
+	case a.isInOtherVirtualHost:
+		return "it is used in another virtual host than the hop's own"
+	case !a.site.isPlain():
+		return "the address stands for several queues"
+	case strings.HasPrefix(a.Name, "$") || strings.Contains(a.Name, "://") || strings.ContainsFunc(a.Name, unicode.IsControl):
+		return "a source cannot route by this name"
+	}
+	for _, c := range carriages {
+		for _, t := range c.trials() {
+			switch refusal := p.Refusals[t]; {
+			case refusal.Reason == "":
+			case refusal.IsMissing:
+				return fmt.Sprintf("%s has no such queue", t.Hop)
+			case t.IsSender:
+				return fmt.Sprintf("the user of the hop %s may not send there (%s)", t.Hop, conditionIn(refusal.Reason))
+			default:
+				return fmt.Sprintf("the user of the hop %s may not read there (%s)", t.Hop, conditionIn(refusal.Reason))
+			}
+		}
+	}
+	return ""
+}
+
+// conditionIn returns the AMQP condition of a refusal, or else all of it. A broker's own words name the
+// queue, and would give each of thousands its own line.
+func conditionIn(reason string) string {
+	for word := range strings.FieldsSeq(reason) {
+		if strings.HasPrefix(word, "amqp:") && !strings.HasPrefix(word, "amqp://") {
+			return strings.TrimRight(word, ":,")
+		}
+	}
+	return reason
+}
+
+// Trials returns the links that the hops' users must be able to attach, so that the carriers can work.
+func (p *Plan) Trials() (trials []survey.Trial) {
+	for _, a := range p.Addresses {
+		for _, c := range a.carriages {
+			trials = append(trials, c.trials()...)
+		}
+	}
+	return trials
+}
+
+// carriersOf returns the stored carriers that route by the name of an address or of its parts.
+func (p *Plan) carriersOf(a *Address) (carriers []Source) {
+	for _, s := range p.Sources {
+		parent, _ := survey.CutQueue(s.To)
+		if s.IsCarrier && s.IsStored && (s.To == a.Name || parent == a.Name && len(a.patterns) > 1) {
+			carriers = append(carriers, s)
+		}
+	}
+	return carriers
+}
+
+// tendCarriers adds an address's own carriers, deletes those of a move that it takes back, and gives
+// this member those of members that are down.
+func (r *Run) tendCarriers(a *Address, isCarried map[survey.Place]bool, c *Change) {
+	if r.IsScoped {
+		return
+	}
+	for _, x := range a.carriages {
+		if !isCarried[x.from] {
+			isCarried[x.from] = true
+			c.Add = append(c.Add, x.carrierAt(r.Member))
+		}
+	}
+	for _, s := range r.carriersOf(a) {
+		switch {
+		case s.Place().Hop == a.To.Hop:
+			c.Delete = append(c.Delete, s.Name)
+		case r.isOrphan(s):
+			c.Add = append(c.Add, s.runBy(r.Member))
+			c.Delete = append(c.Delete, s.Name)
+		}
+	}
+}
+
+// isOrphan reports whether the member that should run a source is down or gone.
+func (p *Plan) isOrphan(s Source) bool {
+	isUp := func(m survey.Member) bool { return m.Name == s.Member && m.Answered }
+	return s.Member != "" && s.Member != p.Member && !slices.ContainsFunc(p.seen.Members, isUp)
+}
+
+// CountCarriers returns how many carriers the router has, as far as the plan knows.
+func (p *Plan) CountCarriers() (n int) {
+	for _, s := range p.Sources {
+		if s.IsCarrier {
+			n++
+		}
+	}
+	return n
+}
+
+// noteSources notes that the router has added and deleted the sources of a change.
+func (p *Plan) noteSources(c *Change) {
+	isGone := map[string]bool{}
+	for _, name := range c.Delete {
+		isGone[name] = true
+	}
+	for _, s := range c.Add {
+		isGone[s.Name] = true
+	}
+	kept := slices.DeleteFunc(slices.Clone(p.Sources), func(s Source) bool { return isGone[s.Name] })
+	p.Sources = append(kept, c.Add...)
+}

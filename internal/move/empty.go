@@ -1,0 +1,145 @@
+package move
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+)
+
+const (
+	// emptyFor is how long a backlog must stay 0. A message may be on its way during one count.
+	emptyFor = time.Second
+
+	// heldFor is how long receivers may do nothing with unsettled messages before the operator is told.
+	heldFor = 30 * time.Second
+)
+
+// activity is what the receivers at the old broker have done, from one look to the next.
+type activity struct {
+	last      survey.End
+	lookedAt  time.Time
+	changedAt time.Time     // when they last took or settled a message
+	idle      time.Duration // how long they have had credit since
+}
+
+func (x *activity) update(e survey.End, at time.Time) {
+	switch {
+	case x.lookedAt.IsZero(), e.Messages != x.last.Messages, e.Unsettled != x.last.Unsettled:
+		x.changedAt = at
+		x.idle = 0
+	case e.WithoutCredit == 0 || e.Polls != x.last.Polls:
+		x.idle += at.Sub(x.lookedAt)
+	}
+	x.last = e
+	x.lookedAt = at
+}
+
+// emptying is what a run remembers of an address in the step Empty.
+type emptying struct {
+	emptySince time.Time // zero unless the old queue looks empty
+	goal       uint64    // what the receivers will have consumed when they have taken the first backlog; 0 if none was counted
+}
+
+// judgeEmpty decides whether the receivers of an address may leave, and otherwise what they wait for.
+func (r *Run) judgeEmpty(v view, a *Address, s *state, at time.Time) {
+	if feeders := v.awaitFeeders(a); feeders != "" {
+		s.emptying = emptying{}
+		s.receivers.idle = 0
+		s.status.WaitsFor = feeders
+		return
+	}
+	count := s.status.Backlog
+	hasBacklog := count != nil && *count > 0
+	hasAbsentees := a.Kind == survey.Topic && (len(v.seen.absentSubscribers(a)) > 0 || len(r.unseenSubscribers(a)) > 0)
+	isUnread := !a.IsCarried() && r.request.accepts(NoReceiver) && !v.seen.hasReceivers(a, r.request.Quiet)
+	s.isAbandoned = hasBacklog && (isUnread || hasAbsentees && r.request.accepts(AbsentSubscriber))
+	awaitedQuiet := fmt.Sprintf("its receivers to have no message for %v", r.request.Quiet)
+
+	switch {
+	case a.IsCarried() && r.skipsEmpty(v, a, s):
+		s.isEmpty = true
+		s.status.Step = Senders
+		s.status.WaitsFor = ""
+	case a.IsCarried() && (count == nil || hasBacklog || s.status.WaitsFor != ""):
+		s.emptySince = time.Time{}
+		s.isEmpty = s.hasTakenBacklog() || s.receivers.idle >= r.request.Quiet && v.seen.hasReceivers(a, r.request.Quiet)
+		s.status.WaitsFor = awaitedQuiet
+		if hasBacklog && s.status.Scheduled < *count {
+			s.status.WaitsFor = "its receivers to take the backlog"
+		}
+	case s.isAbandoned, !a.IsCarried() && r.goesWithoutCount(a, s):
+		s.status.WaitsFor = v.awaitSettled(a)
+		s.waitUnchanged(at, r.request.Quiet, awaitedQuiet)
+		s.isEmpty = s.isEmpty && at.Sub(s.receivers.changedAt) >= r.request.Quiet
+	case count == nil:
+		s.emptySince = time.Time{}
+		s.status.WaitsFor = awaitCount(s.backlog)
+	default:
+		s.waitUnchanged(at, emptyFor, "the old queue to stay empty for a second")
+	}
+}
+
+// waitUnchanged makes the address empty once it has waited for nothing else for a period.
+func (s *state) waitUnchanged(at time.Time, period time.Duration, awaited string) {
+	if s.status.WaitsFor != "" {
+		s.emptySince = time.Time{}
+		return
+	}
+	if s.emptySince.IsZero() {
+		s.emptySince = at
+	}
+	s.isEmpty = at.Sub(s.emptySince) >= period
+	s.status.WaitsFor = awaited
+}
+
+// hasTakenBacklog reports whether the receivers have consumed as many messages as were first counted.
+// A queue that senders outside the move keep filling is never empty.
+func (s *state) hasTakenBacklog() bool {
+	return s.goal > 0 && s.receivers.last.Consumed() >= s.goal
+}
+
+// skipsEmpty reports whether waiting would keep no order: nobody would empty the queue, or no sender
+// has left it. A router that has restarted must first have seen its clients again.
+func (r *Run) skipsEmpty(v view, a *Address, s *state) bool {
+	patience := r.request.Quiet
+	if !r.request.accepts(Young) {
+		patience = max(patience, r.request.Observed)
+	}
+	if s.mayBeForgotten && v.seen.age() < patience {
+		return false
+	}
+	hasSenders := func(feeder *Address) bool { return len(v.seen.of(feeder.Name).Senders) > 0 }
+	return !v.seen.hasReceivers(a, r.request.Quiet) || !slices.ContainsFunc(r.order.feedersOf(a), hasSenders)
+}
+
+// goesWithoutCount reports whether the operator has accepted that the old broker cannot count. One
+// that has counted before is waited for.
+func (r *Run) goesWithoutCount(a *Address, s *state) bool {
+	return !s.hasCounted && (r.request.accepts(NoCount) || a.isInOtherVirtualHost && r.request.accepts(VirtualHost))
+}
+
+func awaitCount(backlog survey.HopBacklog) string {
+	return "a count from the old broker: " + backlog.Reason
+}
+
+// Holdup is a client's connection that has long kept an address waiting by its unsettled messages.
+type Holdup struct {
+	survey.Holder
+	Address string
+}
+
+// Holdups returns the connections that the operator may close. Their messages then return to the old queue.
+func (r *Run) Holdups() (all []Holdup) {
+	for _, a := range r.Addresses {
+		s := r.states[a]
+		isWaiting := s.status.Step == Empty || s.status.Step == Receivers
+		if x := &s.receivers; isWaiting && x.lookedAt.Sub(x.changedAt) >= heldFor {
+			for _, h := range x.last.Holders {
+				all = append(all, Holdup{h, a.Name})
+			}
+		}
+	}
+	return all
+}

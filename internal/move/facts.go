@@ -1,0 +1,128 @@
+package move
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Facts is what a plan is made of. [Plan.Questions] says which answers it lacks.
+type Facts struct {
+	Table   *routetable.Snapshot
+	Survey  *survey.Report
+	Sources []Source
+
+	Member   string // of a cluster, that routectl has reached; empty for a single router
+	IsScoped bool   // the operator has an edit list, and may therefore not change sources
+
+	Features map[string]survey.Features   // by hop
+	Listings map[string]survey.Listing    // by hop
+	Backlogs map[string]survey.HopBacklog // at the old broker, by the address's name
+	Files    map[string]string            // the table file of each pattern that has a link route there; nil until it is asked
+
+	Refusals map[survey.Trial]survey.Refusal // of [Plan.Trials], once the check has begun
+
+	agreed map[string]bool // the addresses whose consumers the router and the broker have once counted alike
+}
+
+// Source is a source of the router.
+type Source struct {
+	Name, URL, To, Member, Capabilities string
+
+	IsCarrier bool
+	IsStored  bool // an operator has added it, and may delete it
+
+	State, Trouble      string // Trouble says why it does not run
+	Received, Unsettled uint64
+}
+
+// Place returns the queue that the source reads.
+func (s Source) Place() survey.Place {
+	hop, err := routetable.ParseHop(s.URL)
+	if err != nil {
+		return survey.Place{}
+	}
+	return placeOf(hop, "")
+}
+
+// Questions is what has to be asked next. The answers may lead to further ones.
+type Questions struct {
+	Features []survey.Node   // one for each hop
+	Listings [][]survey.Node // each of one hop
+	Backlogs []survey.Node
+	Files    bool
+}
+
+// IsEmpty reports whether the plan is complete.
+func (q Questions) IsEmpty() bool {
+	return len(q.Features)+len(q.Listings)+len(q.Backlogs) == 0 && !q.Files
+}
+
+// Questions returns what the facts of the plan lack.
+func (p *Plan) Questions() (q Questions) {
+	old := map[string][]survey.Node{} // by hop
+	sample := map[string]survey.Node{}
+	for _, hop := range p.searchedHops() {
+		old[hop] = []survey.Node{{Hop: hop}}
+		sample[hop] = old[hop][0]
+	}
+	linked := survey.LinkedHops(p.Table)
+	for _, a := range p.moving() {
+		node := a.Old()
+		node.IsNoted = a.HasBegun() && !linked[node.Hop]
+		old[node.Hop] = append(old[node.Hop], node)
+		sample[node.Hop] = node
+		sample[a.To.Hop] = a.New()
+	}
+	for _, hop := range slices.Sorted(maps.Keys(sample)) {
+		if _, isKnown := p.Features[hop]; !isKnown {
+			q.Features = append(q.Features, sample[hop])
+		}
+	}
+	if !q.IsEmpty() {
+		return q
+	}
+	for _, hop := range slices.Sorted(maps.Keys(old)) {
+		if _, isKnown := p.Listings[hop]; !isKnown && !p.Features[hop].IsUnlisted {
+			q.Listings = append(q.Listings, old[hop])
+		}
+	}
+	if !q.IsEmpty() {
+		return q
+	}
+	for _, a := range p.moving() {
+		if _, isKnown := p.Backlogs[a.Name]; !isKnown && a.HoldsMessages() && !p.Features[a.From.Hop].IsUnlisted {
+			q.Backlogs = append(q.Backlogs, a.Old())
+		}
+	}
+	q.Files = p.Files == nil && p.replacesRoutes()
+	return q
+}
+
+// searchedHops returns the brokers that may have unseen queues which match a pattern.
+func (p *Plan) searchedHops() (hops []string) {
+	for _, pattern := range p.request.Patterns {
+		for _, at := range p.placesOfUnseen(pattern) {
+			if at.Hop != p.request.targetHop() {
+				hops = append(hops, at.Hop)
+			}
+		}
+	}
+	return hops
+}
+
+// Recount returns the facts for another count of consumers, which lack the listings and need a new
+// survey. isNeeded is false if the router and the brokers have agreed about every address.
+func (p *Plan) Recount() (_ Facts, isNeeded bool) {
+	f := p.Facts
+	f.Listings = map[string]survey.Listing{}
+	f.agreed = map[string]bool{}
+	for _, a := range p.fresh() {
+		_, differs := p.compareConsumers(a)
+		f.agreed[a.Name] = !differs
+		isNeeded = isNeeded || differs
+	}
+	return f, isNeeded
+}

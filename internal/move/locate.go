@@ -1,0 +1,123 @@
+package move
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// locate finds the broker that an address leaves.
+func (p *Plan) locate(a *Address) {
+	seen := p.seen.of(a.Name)
+	senders, receivers := p.placesOf(a, seen, true), p.placesOf(a, seen, false)
+	isNew := func(at survey.Place) bool { return at.Hop == a.To.Hop }
+	old := slices.DeleteFunc(slices.Concat(receivers, senders), isNew)
+	old = slices.Compact(old)
+	switch {
+	case len(old) > 1 && slices.ContainsFunc(old, func(at survey.Place) bool { return at != old[0] }):
+		p.refuse(fmt.Sprintf("%q is at several places: %s and %s", a.Name, describePlace(old[0]), describePlace(old[1])),
+			"give it one link route first", a.Name)
+	case len(old) > 0:
+		a.From = old[0]
+		a.hasReceiversAhead = len(receivers) > 0 && !slices.Contains(receivers, a.From)
+	case len(senders) > 0 && senders[0].Address != a.To.Address && a.To.Address != a.Name:
+		p.refuse(fmt.Sprintf("%q is at %s already, where it is called %q", a.Name, a.To.Hop, senders[0].Address),
+			"move changes brokers and not names: take the steps by hand", a.Name)
+	default:
+		a.From = a.To
+		a.stage = finished
+		// After an edit by hand, links may be stuck where they were.
+		for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
+			if e.Hop != a.To.Hop && e.Links > 0 {
+				a.From = survey.Place{Hop: e.Hop, Address: a.Name}
+				a.stage = receiversMoved
+			}
+		}
+	}
+}
+
+// placesOf returns where the table leads the senders or the receivers of an address: one place for
+// each way by which clients have come.
+func (p *Plan) placesOf(a *Address, seen *survey.Address, isSender bool) (places []survey.Place) {
+	ends := slices.Concat(seen.Senders, seen.Receivers)
+	if len(ends) == 0 {
+		for _, home := range p.homes() {
+			ends = append(ends, survey.End{Way: survey.Way{Home: home}})
+		}
+	}
+	for _, e := range ends {
+		at, ok := p.placeFor(a, e.Way.Home, isSender)
+		if !ok {
+			at = survey.Place{Hop: e.Hop, Address: a.Name} // Its links stay where they are.
+		}
+		if at.Hop != "" && !slices.Contains(places, at) {
+			places = append(places, at)
+		}
+	}
+	return places
+}
+
+// homes returns those of the listeners, and "" for a listener without one.
+func (p *Plan) homes() []string { return append(slices.Clip(p.seen.Homes), "") }
+
+// placeFor returns where the table leads a link of a client that has a home, or none.
+func (p *Plan) placeFor(a *Address, home string, isSender bool) (_ survey.Place, ok bool) {
+	name := a.sampleFor(a.patterns[0])
+	lead := p.links.Lead(pick.Link{Address: name, Name: name, Home: home, IsSender: isSender})
+	if _, claim := p.Table.LookupLink(name, isSender); claim == routetable.ClaimMessages {
+		p.refuseMessageRoute(a.Name)
+	}
+	if len(lead.Places) == 0 {
+		return survey.Place{}, false
+	}
+	if len(lead.Places) > 1 {
+		p.refuse(fmt.Sprintf("the group of %q leads the address to several brokers", lead.Group.Pattern),
+			"give the address one link route, to the broker that has its messages", a.Name)
+	}
+	return p.wholeOf(a, survey.PlaceOf(lead.Places[0])), true
+}
+
+// placesOfUnseen returns where the table would lead a sender that came to an address by any listener.
+func (p *Plan) placesOfUnseen(name string) (places []survey.Place) {
+	for _, home := range p.homes() {
+		for _, at := range p.links.Lead(pick.Link{Address: name, Name: name, Home: home, IsSender: true}).Places {
+			if !at.Route.DynamicHost {
+				places = append(places, survey.PlaceOf(at))
+			}
+		}
+	}
+	return places
+}
+
+// leadsBack reports whether an end is at its hop, or the table would bring its links back there.
+func (p *Plan) leadsBack(e survey.End, isSender bool) bool {
+	isThere := func(at pick.Place) bool { return survey.HopName(at.Hop) == e.Hop }
+	return e.Links > 0 || e.Way != survey.Way{} && slices.ContainsFunc(p.links.Lead(e.Way.Link(isSender)).Places, isThere)
+}
+
+// wholeOf returns a place of an address without an exchange's routing key, and without a part's queue.
+func (p *Plan) wholeOf(a *Address, at survey.Place) survey.Place {
+	switch {
+	case a.Kind == survey.Exchange:
+		at.Address = survey.WithoutRoutingKey(at.Address)
+	case len(p.seen.parts[a.Name]) > 0:
+		at.Address, _ = survey.CutQueue(at.Address)
+	}
+	return at
+}
+
+// isSameQueue reports whether two places are equal, but for the address before the name of a queue.
+func isSameQueue(qualified, plain survey.Place) bool {
+	_, queue := survey.CutQueue(qualified.Address)
+	return qualified == plain || qualified.Hop == plain.Hop && queue == plain.Address
+}
+
+func describePlace(at survey.Place) string { return fmt.Sprintf("%q at %s", at.Address, at.Hop) }
+
+func (p *Plan) refuseMessageRoute(name string) {
+	p.refuse("a message route leads the senders, so the router cannot tell when they have left",
+		"replace it by a link route, or move the queue with a source", name)
+}

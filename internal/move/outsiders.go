@@ -1,0 +1,158 @@
+package move
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+)
+
+// This file has the obstacles of clients that use the old broker's messages, and would not follow.
+
+// compareConsumers describes how the broker's number of an address's consumers differs from the router's.
+func (p *Plan) compareConsumers(a *Address) (_ string, differs bool) {
+	hop, listed := a.From.Hop, p.listingAt(a.From.Hop)
+	if p.agreed[a.Name] || a.Kind == survey.Exchange || a.isInOtherVirtualHost || len(a.site.names) > 1 || !listed.countsConsumers(a.site) {
+		return "", false
+	}
+	name, theirs, ours := a.site.names[0], 0, 0
+	for _, q := range listed.byAddress[name] {
+		theirs += q.Consumers
+	}
+	for _, u := range p.usersAt(hop).byName[name] {
+		ours += u.consumers
+	}
+	switch {
+	case theirs < ours:
+		return "fewer consumers than the router has there, so its count is of another queue", true
+	case theirs > ours && theirs > ours+p.countSourcesAt(hop, a.site):
+		return "more consumers than the router has there, so some bypass the router", true
+	}
+	return "", false
+}
+
+// countSourcesAt returns how many consumers the router's own sources may be at a site's address.
+func (p *Plan) countSourcesAt(hop string, s site) (n int) {
+	for _, source := range p.Sources {
+		at := source.Place()
+		switch {
+		case at.Hop != hop || p.siteOf(at).names[0] != s.names[0]:
+		case source.Member == "":
+			n += len(p.seen.Members)
+		default:
+			n++
+		}
+	}
+	return n
+}
+
+func (v *review) checkConsumers(a *Address) {
+	if difference, differs := v.compareConsumers(a); differs {
+		v.object(Outsiders, fmt.Sprintf("%s counts %s", a.From.Hop, difference),
+			"let all clients come through the router, and let the hop name one broker", a.Name)
+	}
+}
+
+// checkReaders refuses to move an address away from receivers that read it by another one.
+func (v *review) checkReaders(a *Address) {
+	all := v.usersAt(a.From.Hop)
+	u := all.byAddress[a]
+	for _, r := range all.readersOf(u) {
+		if r.address == nil && (u.hasSenders || r.queue == u.queue) && !(a.hasBindings && r.isBound) {
+			v.object(Outsiders, fmt.Sprintf("the receivers of %q get its messages, and would stay at %s", r.name, a.From.Hop),
+				"add that address to the patterns", a.Name)
+		}
+	}
+}
+
+// checkOutsiders looks for clients outside the move that could go on filling an old queue, or reading from it.
+func (v *review) checkOutsiders(fresh []*Address) {
+	byHop := map[string][]*Address{}
+	for _, a := range fresh {
+		byHop[a.From.Hop] = append(byHop[a.From.Hop], a)
+	}
+	for _, hop := range slices.Sorted(maps.Keys(byHop)) {
+		leaving := byHop[hop]
+		v.checkOtherProtocols(hop, leaving)
+		has := func(kind survey.Kind) []string {
+			return namesOf(leaving, func(a *Address) bool { return a.Kind == kind })
+		}
+		queues, exchanges := has(survey.Queue), has(survey.Exchange)
+		var stayers []string
+		for _, u := range v.usersAt(hop).all {
+			if u.address != nil {
+				continue
+			}
+			if u.hasSenders && u.kind == survey.Exchange && len(queues) > 0 {
+				v.object(Outsiders, fmt.Sprintf("clients outside the move send to an exchange at %s, to which a queue of the move may be bound", hop),
+					"add the exchange to the patterns", u.name)
+			}
+			if u.hasSenders && u.kind != survey.Exchange {
+				v.checkSenders(hop, u, leaving)
+			}
+			if u.hasReceivers && (u.consumers > 0 || v.mayReturn(hop, u)) {
+				stayers = append(stayers, u.name)
+			}
+		}
+		if len(exchanges) > 0 && len(stayers) > 0 {
+			v.object(Bindings, fmt.Sprintf("receivers stay at %s, such as those of %q, and get nothing more if their queue is bound to the exchange", hop, stayers[0]),
+				"add their queues to the patterns, or move all with routectl retire", exchanges...)
+		}
+	}
+}
+
+// mayReturn reports whether the receivers of a user are only away, and their queue is not gone.
+func (v *review) mayReturn(hop string, u *user) bool {
+	return u.kind != survey.Temporary && v.seen.isRecent(survey.EndAt(v.seen.of(u.name).Receivers, hop), v.request.Quiet)
+}
+
+func namesOf(addresses []*Address, holds func(*Address) bool) (names []string) {
+	for _, a := range addresses {
+		if holds(a) {
+			names = append(names, a.Name)
+		}
+	}
+	return names
+}
+
+// checkSenders refuses to move receivers away from the senders of a user, unless a carrier brings their messages.
+func (v *review) checkSenders(hop string, u *user, leaving []*Address) {
+	var fed []*Address
+	for _, r := range v.usersAt(hop).readersOf(u) {
+		fed = append(fed, r.address)
+	}
+	name := Outsiders
+	if v.needsBindings(hop, u) {
+		name = Bindings
+		for _, a := range leaving {
+			if a.Kind == survey.Queue && strings.HasSuffix(a.site.queue, "."+u.queue) { // Classic's virtual topics are named so.
+				fed = append(fed, a)
+			}
+		}
+	}
+	for _, a := range fed {
+		if a != nil && a.stage == planned && !a.IsCarried() {
+			v.object(name, fmt.Sprintf("it gets what is sent to %q, whose senders would stay at %s", u.name, hop),
+				"add that address to the patterns", a.Name)
+		}
+	}
+}
+
+// checkOtherProtocols objects to clients whose addresses the router cannot see. An unseen queue may be
+// theirs, however long ago they were connected.
+func (v *review) checkOtherProtocols(hop string, leaving []*Address) {
+	x, hasBeenUsed := v.seen.OtherProtocols[hop]
+	if !hasBeenUsed {
+		return
+	}
+	if x.Connections > 0 || v.seen.At.Sub(x.Last) < v.request.Observed {
+		v.object(Outsiders, fmt.Sprintf("clients reach %s by otherProtocols, and will not follow", hop),
+			"make sure that they use none of these addresses; routectl connections --class other-protocol lists those that are connected, and others count for --observed")
+	}
+	if unseen := namesOf(leaving, func(a *Address) bool { return a.IsUnseen }); len(unseen) > 0 {
+		v.object(Outsiders, "no client of AMQP 1.0 has used it, so it may belong to a client of otherProtocols, which will not follow",
+			"leave it out of the move, and let routectl retire move it with those clients", unseen...)
+	}
+}

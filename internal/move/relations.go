@@ -1,0 +1,159 @@
+package move
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+)
+
+// Different addresses may reach the same messages: by another spelling, by a route, by a wildcard, or
+// because one is a queue of the other. Senders move only toward their receivers, so such addresses move
+// together. Where only the old broker knows who gets an address's messages, its senders stay.
+
+// user is an address that is used at a broker, whether it moves or not.
+type user struct {
+	site
+	name    string
+	kind    survey.Kind
+	address *Address // nil if it is outside the move
+
+	hasSenders, hasReceivers bool // that are there, or would come there again
+	consumers                int  // that are attached
+}
+
+// users is the users of one broker.
+type users struct {
+	all       []*user
+	byAddress map[*Address]*user
+	byName    map[string][]*user // by each of site.names
+	wildcards []*user
+}
+
+// usersAt returns the users of a broker. The plan must have its addresses.
+func (p *Plan) usersAt(hop string) *users {
+	if x := p.users[hop]; x != nil {
+		return x
+	}
+	x := &users{byAddress: map[*Address]*user{}, byName: map[string][]*user{}}
+	isMoving := map[string]bool{}
+	for _, a := range p.moving() {
+		if a.From.Hop == hop {
+			isMoving[a.Name] = true
+			seen := p.seen.of(a.Name)
+			x.add(&user{
+				site: a.site, name: a.Name, kind: a.Kind, address: a, consumers: p.seen.receiversOf(a).Consumers(),
+				hasSenders: len(seen.Senders) > 0, hasReceivers: len(seen.Receivers) > 0,
+			})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.seen.byName)) {
+		if u := p.outsiderAt(hop, p.seen.byName[name]); u != nil && !isMoving[name] {
+			x.add(u)
+		}
+	}
+	p.users[hop] = x
+	return x
+}
+
+// outsiderAt returns an address as a user of a broker, or nil if its clients do not come there.
+func (p *Plan) outsiderAt(hop string, seen *survey.Address) *user {
+	senders, receivers := survey.EndAt(seen.Senders, hop), survey.EndAt(seen.Receivers, hop)
+	u := &user{
+		name: seen.Address, consumers: receivers.Consumers(),
+		hasSenders: senders.Hop != "" && p.leadsBack(senders, true), hasReceivers: receivers.Hop != "" && p.leadsBack(receivers, false),
+	}
+	if !u.hasSenders && !u.hasReceivers {
+		return nil
+	}
+	at := survey.Place{Hop: hop, Address: cmp.Or(senders.Node, receivers.Node, seen.Address)}
+	u.site = p.siteOf(at)
+	u.kind = cmp.Or(p.kindAt(at), seen.Kind)
+	return u
+}
+
+func (x *users) add(u *user) {
+	x.all = append(x.all, u)
+	if u.address != nil {
+		x.byAddress[u.address] = u
+	}
+	for _, name := range u.names {
+		x.byName[name] = append(x.byName[name], u)
+	}
+	if slices.ContainsFunc(u.names, survey.HasWildcard) {
+		x.wildcards = append(x.wildcards, u)
+	}
+}
+
+// readersOf returns the other users whose receivers get what is sent to a user's address.
+func (x *users) readersOf(u *user) (readers []*user) {
+	for _, name := range u.names {
+		readers = append(readers, x.byName[name]...)
+		for _, w := range x.wildcards {
+			isOfKind := w.kind == u.kind || w.kind == survey.Unknown || u.kind == survey.Unknown
+			if isOfKind && slices.ContainsFunc(w.names, func(pattern string) bool { return survey.Matches(pattern, name) }) {
+				readers = append(readers, w)
+			}
+		}
+	}
+	return slices.DeleteFunc(readers, func(r *user) bool { return r == u || !r.hasReceivers || u.isQualified && r.queue != u.queue })
+}
+
+// needsBindings reports whether only the broker knows who gets what a user's senders send.
+func (p *Plan) needsBindings(hop string, u *user) bool {
+	isNamed := u.hasReceivers || slices.ContainsFunc(p.usersAt(hop).readersOf(u), func(r *user) bool { return !r.isBound })
+	holdsNothing := u.kind == survey.Topic || u.kind == survey.Queue && p.listingAt(hop).lacksQueue(u.site)
+	return u.hasSenders && !isNamed && holdsNothing
+}
+
+// relate tells each address which others feed it, and finds those that only feed others.
+func (p *Plan) relate() {
+	for _, a := range p.moving() {
+		hop := a.From.Hop
+		u := p.usersAt(hop).byAddress[a]
+		isRead := false
+		for _, r := range p.usersAt(hop).readersOf(u) {
+			if r.address != nil {
+				r.address.feeders = append(r.address.feeders, a)
+				isRead = isRead || a.Kind == survey.Topic || r.queue == u.queue || p.listingAt(hop).lacksQueue(u.site)
+			}
+		}
+		if a.stage == planned {
+			a.hasBindings = p.needsBindings(hop, u)
+			a.isSendersOnly = a.hasBindings || isRead && !u.hasReceivers
+		}
+	}
+}
+
+// letSendersStay keeps senders at the broker that knows their receivers, so that carriers bring their messages.
+func (p *Plan) letSendersStay() {
+	if slices.Contains(p.request.Accept, Bindings) {
+		return
+	}
+	for _, a := range p.fresh() {
+		if a.hasBindings && p.whyCannotStay(a) == "" {
+			a.stage = staying
+		}
+	}
+}
+
+// whyCannotStay returns what keeps the senders of an address from staying, or "".
+func (p *Plan) whyCannotStay(a *Address) string {
+	for _, other := range p.Addresses {
+		if other.stage == finished || other.hasBindings || other.From.Hop != a.From.Hop {
+			continue
+		}
+		isTouched := func(x survey.Transaction) bool {
+			return slices.Contains(x.Receives, other.Name) || slices.Contains(x.Sends, other.Name)
+		}
+		switch {
+		case slices.ContainsFunc(a.transactions, isTouched):
+			return fmt.Sprintf("they share a transaction with %q", other.Name)
+		case other.NoCarrier != "":
+			return fmt.Sprintf("the queue %q has no carrier", other.Name)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,137 @@
+package move
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+)
+
+// site is a place as its broker reads it. Several addresses may have the same.
+type site struct {
+	names []string // the addresses that it stands for: several if it is a composite, perhaps with wildcards
+	queue string   // the one spelling of its queue, or of its address if it names no queue
+
+	isQualified bool // it is one queue among those of its address
+	isBound     bool // likewise, but only the broker knows that address
+}
+
+// isPlain reports whether the site is one queue or topic.
+func (s site) isPlain() bool { return len(s.names) == 1 && !survey.HasWildcard(s.names[0]) }
+
+// withoutPrefix removes the prefixes of ActiveMQ Classic.
+func withoutPrefix(address string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(address, "queue://"), "topic://")
+}
+
+func (p *Plan) siteOf(at survey.Place) (s site) {
+	if p.Features[at.Hop].Product == survey.RabbitMQ || strings.HasPrefix(at.Address, "/") && p.Features[at.Hop].Product == "" {
+		s.queue = at.Address
+		if path, isQueue := survey.RabbitMQQueue(at.Address); isQueue {
+			s.queue = path
+		}
+		s.names = []string{s.queue}
+		return s
+	}
+	address, _, _ := strings.Cut(at.Address, "?")
+	listed := p.listingAt(at.Hop)
+	for part := range strings.SplitSeq(address, ",") {
+		parent, queue := survey.CutQueue(withoutPrefix(part))
+		if q, isQueue := listed.byName[parent]; isQueue && queue == "" && len(listed.byAddress[parent]) == 0 {
+			parent, queue = q.Address, q.Name
+			s.isBound = true
+		}
+		s.names = append(s.names, parent)
+		s.queue = qualify(parent, queue)
+		s.isQualified = s.queue != parent
+	}
+	return s
+}
+
+// qualify returns the shortest name of a queue at Artemis.
+func qualify(address, queue string) string {
+	if queue == "" || queue == address {
+		return address
+	}
+	return address + survey.Qualifier + queue
+}
+
+// listing is what a broker has listed, with indexes.
+type listing struct {
+	survey.Listing
+	byName    map[string]survey.ListedQueue
+	byAddress map[string][]survey.ListedQueue
+	isMissing map[string]bool
+}
+
+// listingAt returns an empty listing if the broker has not been asked.
+func (p *Plan) listingAt(hop string) *listing {
+	if l := p.listed[hop]; l != nil {
+		return l
+	}
+	l := &listing{p.Listings[hop], map[string]survey.ListedQueue{}, map[string][]survey.ListedQueue{}, map[string]bool{}}
+	for _, q := range l.Queues {
+		l.byName[q.Name] = q
+		l.byAddress[q.Address] = append(l.byAddress[q.Address], q)
+	}
+	for _, address := range l.Missing {
+		l.isMissing[address] = true
+	}
+	p.listed[hop] = l
+	return l
+}
+
+// queueOf returns the queue of a site, or the zero value.
+func (l *listing) queueOf(s site) survey.ListedQueue {
+	parent, name := survey.CutQueue(s.queue)
+	if q := l.byName[cmp.Or(name, parent)]; q.Address == parent {
+		return q
+	}
+	return survey.ListedQueue{}
+}
+
+// lacksQueue reports whether a site is an address of Artemis that has no queue of its own name.
+func (l *listing) lacksQueue(s site) bool {
+	exists := l.Kinds[s.queue] != "" || len(l.byAddress[s.queue]) > 0
+	return l.IsComplete && exists && l.queueOf(s).Name == ""
+}
+
+// countsConsumers reports whether the broker has said how many consumers a site has.
+func (l *listing) countsConsumers(s site) bool {
+	return l.IsComplete || l.isMissing[s.queue] || l.queueOf(s).Name != ""
+}
+
+// kindAt returns the kind that a broker has told of a place's address, or "".
+func (p *Plan) kindAt(at survey.Place) survey.Kind {
+	s, listed := p.siteOf(at), p.listingAt(at.Hop)
+	switch q := listed.queueOf(s); {
+	case !s.isPlain():
+	case s.isQualified && q.IsSubscription:
+		return survey.Topic
+	case s.isQualified && q.Name != "", !listed.IsComplete && q.Name != "":
+		return survey.Queue
+	}
+	return listed.Kinds[s.names[0]]
+}
+
+// unseenQueuesAt returns the lasting queues that a broker has listed, and that no client has used.
+func (p *Plan) unseenQueuesAt(hop string) (unseen []survey.ListedQueue) {
+	if !p.Listings[hop].IsComplete {
+		return nil
+	}
+	isUsed := map[string]bool{}
+	for _, a := range p.seen.Addresses {
+		for _, e := range slices.Concat(a.Senders, a.Receivers) {
+			if e.Hop == hop {
+				isUsed[p.siteOf(survey.Place{Hop: hop, Address: cmp.Or(e.Node, a.Address)}).queue] = true
+			}
+		}
+	}
+	for _, q := range p.Listings[hop].Queues {
+		if !q.IsSubscription && !q.IsTransient && !isUsed[qualify(q.Address, q.Name)] {
+			unseen = append(unseen, q)
+		}
+	}
+	return unseen
+}

@@ -1,0 +1,113 @@
+package survey
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Product is a make of broker whose ways the router knows. It is empty for any other.
+type Product string
+
+// The products.
+const (
+	Artemis  Product = "Artemis"
+	Classic  Product = "ActiveMQ Classic"
+	RabbitMQ Product = "RabbitMQ"
+)
+
+// Features is what is known of a broker and of its hop before links go there.
+type Features struct {
+	Product Product `json:"product,omitempty"`
+	Lacks   Uses    `json:"lacks"` // for certain
+
+	HasOpen bool `json:"hasOpen,omitempty"` // the router has seen the broker's open, which Offers is read from
+	Offers  Uses `json:"offers"`
+
+	HasUser          bool   `json:"hasUser,omitempty"`          // the hop has a login of its own
+	VirtualHost      string `json:"virtualHost,omitempty"`      // the hop's own
+	KeepsVirtualHost bool   `json:"keepsVirtualHost,omitempty"` // a client's own overrides that
+
+	IsUnlisted bool   `json:"unlisted,omitempty"` // nothing was asked: see Node.IsNoted
+	Warning    string `json:"warning,omitempty"`  // about the settings of its hop
+}
+
+// FeaturesOfRabbitMQ returns what is known of that product without its open. Brokers do not say what they lack.
+func FeaturesOfRabbitMQ() Features {
+	return Features{Product: RabbitMQ, Lacks: Transactions | Selectors | Groups | Delays | SharedSubscriptions | Topics}
+}
+
+// ReadOpen returns the features that a broker's open shows.
+func ReadOpen(open *wire.Open) (f Features) {
+	product, _ := open.Properties.Get("product")
+	switch name := fmt.Sprint(product); {
+	case name == "RabbitMQ":
+		f = FeaturesOfRabbitMQ()
+	case strings.Contains(strings.ToLower(name), "artemis"):
+		f.Product = Artemis
+	case name == "ActiveMQ":
+		f = Features{Product: Classic, Offers: ClassicDelays}
+	}
+	f.HasOpen = true
+	if slices.Contains(open.OfferedCapabilities, "SHARED-SUBS") {
+		f.Offers |= SharedSubscriptions
+	}
+	if slices.Contains(open.OfferedCapabilities, "DELAYED_DELIVERY") {
+		f.Offers |= Delays
+	}
+	return f
+}
+
+// Missing returns the uses that clients would lose if they came from an old broker to this one. It
+// leaves out what the old one lacks too, since the applications do without that.
+func (f Features) Missing(uses Uses, old Features) Uses {
+	unoffered := old.Offers &^ f.Offers
+	if !f.HasOpen {
+		unoffered &= ClassicDelays
+	}
+	return uses & (f.Lacks&^old.Lacks | unoffered)
+}
+
+// IsOwnVirtualHost reports whether the virtual host of an end is the one in which the hop's own user works.
+func (f Features) IsOwnVirtualHost(name string) bool {
+	const unnamed = "vhost:/"
+	return name == "" || name == f.VirtualHost || name == unnamed && f.VirtualHost == ""
+}
+
+// Listing is what a broker says of its queues.
+type Listing struct {
+	Queues []ListedQueue   `json:"queues"`
+	Kinds  map[string]Kind `json:"kinds,omitempty"` // of the addresses that have only one
+
+	// IsComplete means that the broker has listed all its queues. Otherwise Queues has those that were
+	// asked for by name and exist, and Missing those that do not.
+	IsComplete bool     `json:"complete,omitempty"`
+	Missing    []string `json:"missing,omitempty"`
+	Reason     string   `json:"reason,omitempty"` // why the broker has said nothing, or less than it can
+}
+
+// ListedQueue is a queue, or a subscription of a topic.
+type ListedQueue struct {
+	Name      string `json:"name"`
+	Address   string `json:"address"` // that feeds it; RabbitMQ's queues have their own
+	Consumers int    `json:"consumers,omitempty"`
+
+	IsSubscription bool `json:"subscription,omitempty"`
+	IsStream       bool `json:"stream,omitempty"`
+	IsTransient    bool `json:"transient,omitempty"` // it ends with its clients, or is the broker's own
+}
+
+// Trial is a link that the hop's own user tries at a node.
+type Trial struct {
+	Node
+	IsSender   bool `json:"sender,omitempty"`
+	Capability Kind `json:"capability"`
+}
+
+// Refusal says why a broker has not taken a trial. It is zero if the broker has.
+type Refusal struct {
+	Reason    string `json:"reason,omitempty"`
+	IsMissing bool   `json:"missing,omitempty"` // the broker has no such node
+}
