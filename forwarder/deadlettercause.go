@@ -13,7 +13,7 @@ import (
 func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 	c, l, rule := d.conn, d.link, why.Rule()
 	switch {
-	case l == nil || !l.rules().hasLetters:
+	case l == nil || !l.rules().hasLetters, d.isCarried():
 		return nil
 	case rule.Letter == cause.NoLetter, d.isDeadLetter():
 		return nil
@@ -50,7 +50,7 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 	switch {
 	case name == "", l == nil, !l.rules().isTraffic, l.inlet.quiet, !l.rules().hasLetters && !d.Settled && !c.isAttempt():
 		return nil
-	case c.isRetriedByOutbox():
+	case c.isRetriedByOutbox(), d.isCarried():
 		return nil
 	case l.kind == sourceLink && !d.Settled && c.counts() && c.isOutage(): // The source or its broker keeps the message.
 		return nil

@@ -103,7 +103,7 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if l.kind == replyLink && !c.checkReply(d) {
 		return false
 	}
-	if d.annotated && l.rules().checksLoops && !c.checkReturn(l, d, via) {
+	if d.annotated && l.rules().checksLoops && !d.isCarried() && !c.checkReturn(l, d, via) {
 		return false
 	}
 	if l.kind == neighbourLink {

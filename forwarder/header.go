@@ -6,7 +6,8 @@ import (
 
 // A message expires after the ttl of its header, counted from its arrival, or at its
 // absolute-expiry-time, whichever comes first. A dead letter has lost its ttl, and its
-// absolute-expiry-time, which is part of the bare message, is ignored.
+// absolute-expiry-time, which is part of the bare message, is ignored. Only brokers let a carried
+// message expire.
 
 // headerWithTTL is the size of the shortest header section that has a priority or a later field.
 const headerWithTTL = 9
@@ -30,6 +31,9 @@ func (m *Message) readHeader() {
 		if until := expiryOf(p); until != 0 && (m.expiresAt == 0 || until < m.expiresAt) && !m.isDeadLetter() {
 			m.expiresAt = until
 		}
+	}
+	if m.isCarried() {
+		m.ttl, m.expiresAt = 0, 0
 	}
 }
 
@@ -99,7 +103,7 @@ func expiryNanos(ms wire.Timestamp) int64 {
 // appendHead appends what precedes the bare message of a copy at this queue's hop. The caller holds the lock.
 func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 	d := c.in
-	if c.needsNewHeader(at) {
+	if c.needsNewHeader(at) || d.scan.Header.Present() && d.hasSpentTTL() {
 		dst = d.appendHeader(dst, c, at)
 	} else if d.scan.Header.Present() {
 		dst = append(dst, d.scan.Header.Of(d.Payload)...)
@@ -109,6 +113,8 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 		return q.appendForMember(dst, c, at)
 	case q.takesGivenNames():
 		return d.appendAnnotations(dst, &q.n.marker, onwardOf(c))
+	case q.peer != nil && d.isCarried():
+		return q.appendCarried(dst, &d.Message)
 	case isRemote:
 		return d.appendAnnotations(dst, &q.n.marker, onward{})
 	}
@@ -144,6 +150,9 @@ func (m *Message) appendHeader(dst []byte, c *Copy, at int64) []byte {
 	}
 	if m.ttl > 0 {
 		h.TTL = max(m.ttl-uint32(min(max(at-m.receivedAt, 0)/1e6, int64(m.ttl))), 1)
+	}
+	if m.hasSpentTTL() {
+		h.TTL, h.HasTTL = 0, false
 	}
 	return h.Append(dst)
 }

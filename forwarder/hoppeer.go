@@ -53,6 +53,7 @@ type peer struct {
 	held           bool // queues wait for the peer to begin its session
 	sessionPerLink bool // each queue has its own session
 	served         bool // it began a session on the last connection; even a refusal sends an open
+	isArtemis      bool // by the open of its last connection
 	nodeID         string
 	containerID    string             // of its connections; empty until it is first dialled
 	running        bool               // the goroutine that dials it exists
@@ -341,6 +342,7 @@ func (p *peer) opened(c *conn) {
 func (p *peer) use(c *conn, s *engine.Session) {
 	p.c, p.s, p.nodeID = c, s, c.peerID
 	p.isRouter.Store(c.peerID != "")
+	p.isArtemis = isArtemis(c.c.Engine)
 	p.failure = quarantine.Refusal{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
 		p.n.pruned.Add(1)

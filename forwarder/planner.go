@@ -337,6 +337,9 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 	var seen bool
 	if key.terminus, seen = b.termini[target]; !seen {
 		key.terminus = terminus{m.Route.Capabilities, m.Route.Durability}
+		if key.capabilities == "" && b.from.isCarrier() { // Artemis would make a topic of a new address, and drop the messages.
+			key.capabilities = "queue"
+		}
 		if b.termini == nil {
 			b.termini = map[hopTarget]terminus{}
 		}

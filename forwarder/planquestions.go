@@ -148,7 +148,7 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 		written = to
 	}
 	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != ""
-	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.c.client.direct)<<2 | bit(hasMore)<<3 | bit(l.inlet.filter != nil)<<4
+	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.c.client.direct)<<2 | bit(hasMore)<<3 | bit(l.inlet.filter != nil)<<4 | bit(l.isCarrier())<<5
 	x.key = appendText(append(x.key[:0], firstQuestion, flags), l.target)
 	if hasMore {
 		x.key = appendText(appendText(appendText(x.key, l.inlet.own), l.inlet.inside), written)

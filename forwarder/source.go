@@ -23,6 +23,7 @@ import (
 // attached, and sourcewindow.go gives it credit, by sourcedestination.go and sourcepace.go.
 // sourcehold.go keeps the messages that cannot be delivered yet, sourceretry.go remembers their attempts,
 // sourcerefusal.go says which failures are final, and sourcepause.go stops the source for one of those.
+// sourcecarry.go has what is different for a carrier.
 //
 // A source has a connection of its own. A broker counts a redelivery for every unsettled message when
 // a connection ends, and it may end or block one because of what the node sends to it.
@@ -38,6 +39,9 @@ type source struct {
 	origin    string       // sourceSet.mu guards it
 	retiredAt atomic.Int64 // when the source was deleted or replaced, or 0
 
+	// strandedAt is when the name of an attached carrier stopped leading to another broker, or 0.
+	strandedAt atomic.Int64
+
 	// The peer's lock guards the rest.
 	link     *inboundLink       // nil from a detach until the next attach is sent
 	attached bool               // the broker has accepted link
@@ -47,7 +51,7 @@ type source struct {
 	warned   bool               // the log has told of the current outage
 	selects  bool               // the broker does not apply the selector, so the node tests each message
 
-	idleLink  *inboundLink // the link that was detached for want of a receiver, until the next attach
+	idleLink  *inboundLink // the link that is detached for want of a receiver or a route, until the next attach
 	idleSince int64        // since when there is no receiver, or 0
 
 	report SourceState // its State is for when no link is attached; Received lacks the messages of link
@@ -149,8 +153,14 @@ func (s *source) attach(c *conn) {
 		s.cancel()
 		return
 	}
-	s.idleLink = nil
 	in := &inboundLink{c: c, kind: sourceLink, owner: s, target: s.config.To, hasTarget: s.config.To != ""}
+	s.idleLink = in
+	if s.missingForLink() != "" { // Even a brief attach may create the queue, and its end may delete one.
+		s.warned = false
+		return
+	}
+	s.idleLink = nil
+	s.strandedAt.Store(0)
 	l, err := s.peer.s.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/source/%s/%d", s.n.name, s.config.Name, s.n.nextID.Add(1)), Role: engine.RoleReceiver,
 		Source: s.terminus(), Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
@@ -244,7 +254,12 @@ func (s *source) checkLink(at int64) {
 	case s.link != nil && !s.attached && at-s.askedAt > int64(attachTimeout):
 		s.disconnect(fmt.Errorf("the broker has not answered the attach within %v", attachTimeout))
 	}
-	if s.checkIdle(at); s.link != nil {
+	if s.config.Carry {
+		s.checkCarrier(at)
+	} else {
+		s.checkIdle(at)
+	}
+	if s.link != nil {
 		s.checkWindow(at)
 		s.link.scheduleCredit()
 	}

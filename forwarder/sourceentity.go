@@ -15,9 +15,9 @@ import (
 type SourceState struct {
 	Source
 	Origin string // "config", or "operator" for one that is stored in the table
-	State  string // connecting, running, waiting, paused, refused, reconnecting, unused or elsewhere
+	State  string // connecting, running, waiting, detached, paused, refused, reconnecting, unused or elsewhere
 
-	WaitingFor  string    // what is missing, if State is "waiting"
+	WaitingFor  string    // what is missing, if State is "waiting" or "detached"
 	Warning     string    // what may lose messages although the source runs
 	LastError   string    // stays after the source has recovered
 	LastErrorAt time.Time // zero if there was none
@@ -36,6 +36,7 @@ const (
 	sourceConnecting   = "connecting"   // the first attempt is under way
 	sourceRunning      = "running"      // the broker has credit as far as there is capacity
 	sourceWaiting      = "waiting"      // a route, a receiver or a hop is missing
+	sourceDetached     = "detached"     // a carrier's name does not lead to another broker
 	sourcePaused       = "paused"       // see sourcePause
 	sourceRefused      = "refused"      // the broker refuses the login or the link
 	sourceReconnecting = "reconnecting" // the broker is unreachable, or the link has ended
@@ -49,7 +50,11 @@ func (s *source) describe() SourceState {
 	x := s.report
 	x.Source, x.Origin, x.Held, x.Warning = s.config, s.origin, len(s.held()), s.warning()
 	l := s.link
-	if s.idleLink != nil {
+	switch {
+	case s.idleLink == nil:
+	case s.missingForLink() != "":
+		x.State, x.WaitingFor = sourceDetached, s.missingForLink()
+	default:
 		x.State, x.WaitingFor = sourceWaiting, cmp.Or(s.missingForTarget(), "its link")+" (detached)"
 	}
 	if l == nil || !s.attached {

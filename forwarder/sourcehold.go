@@ -48,6 +48,9 @@ func (s *source) lacksReceiver() bool {
 // missingForTarget says why no message of a source with a to could be delivered now, or returns "".
 // The caller holds the lock.
 func (s *source) missingForTarget() string {
+	if missing := s.missingForLink(); missing != "" {
+		return missing
+	}
 	switch p := s.onlyPlan(); {
 	case p == nil:
 	case !p.hasReceiver():
@@ -121,6 +124,10 @@ func (s *source) admit(d *delivery) bool {
 
 // holds keeps a message that has no receiver until it has one.
 func (s *source) holds(d *delivery, p *plan) bool {
+	if s.config.Carry && s.missingForCarrier(p) != "" {
+		s.hold(heldMessage{d: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
+		return true
+	}
 	if p.hasReceiver() && !p.discarded && !p.refuses {
 		s.window.noteDestination(p, d.conn.clock())
 	}
@@ -168,7 +175,7 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 		return
 	}
 	why := d.extra.cause
-	if o.Kind == wire.Rejected && (d.isExpired(now()) || why == cause.ExpiredAhead) {
+	if o.Kind == wire.Rejected && !s.config.Carry && (d.isExpired(now()) || why == cause.ExpiredAhead) {
 		s.report.Expired++ // No retry can deliver it, and its sender has asked that it be discarded.
 		s.noteSettled(d)
 		return

@@ -67,7 +67,7 @@ func (c *Copy) isWithdrawn() bool {
 	if s == nil || c.droppable || c.in.wantsNoOutcome() {
 		return false
 	}
-	return c.in.link.gone.Load() || s.isRetired()
+	return c.in.link.gone.Load() || s.isRetired() || s.strandedAt.Load() != 0
 }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.

@@ -148,6 +148,8 @@ func (d *delivery) describeRejection(o Outcome) string {
 	}
 	const remove = ", or take the message out of the queue"
 	switch letters := d.failedLetters(); {
+	case d.isCarried():
+		return what + ", and stays in the old queue: " + fix + remove
 	case d.stream != nil:
 		return what + ", and is too large for a dead letter: " + fix + remove
 	case len(letters) > 0 && d.Format == 0:

@@ -38,6 +38,7 @@ type pullAttempt struct {
 	inFlight   int      // how many messages of the source were on their way then, with this one
 	barred     []Outlet // of the history
 	pullMark   string   // see source.pullMark
+	isCarried  bool     // the source is a carrier
 }
 
 // owedMessages outlives the link, and with it the histories, so that the source knows a message that is
@@ -81,11 +82,12 @@ func (m *Message) fingerprint() uint64 {
 func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
 	x.attempt = pullAttempt{beganAt: d.conn.clock(), generation: s.n.table.Snapshot().Generation(), inFlight: d.link.credit.inFlight - len(s.held()), pullMark: s.pullMark()}
+	x.attempt.isCarried = s.config.Carry
 	if x.pulled != nil {
 		x.attempt.barred = x.pulled.barred
 	}
 	switch {
-	case x.pulled != nil && x.pulled.owed, s.owed.has(&d.Message):
+	case s.config.Carry, x.pulled != nil && x.pulled.owed, s.owed.has(&d.Message):
 		x.need = needDelivery
 	case !d.link.hasTarget: // A given name says the same.
 		x.need = needReceiver

@@ -63,6 +63,9 @@ func (w *world) check() {
 	for _, p := range w.pulls {
 		w.checkPrefetch(p)
 		w.checkEnd(p)
+		if p.source.Carry {
+			w.checkCarried(p)
+		}
 	}
 }
 

@@ -12,6 +12,7 @@
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers
 //	tokens.go                 logins that expire, so that connections are renewed
 //	topic.go                  sources that read a subscription
+//	carriers.go               sources that carry a queue to another broker
 //	publisher.go              an adapter whose messages are durable
 //	closedhop.go              a hop that takes only the messages of another protocol
 //	history.go                what they saw
@@ -59,7 +60,8 @@
 //   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight. A hop
 //     gets one copy, and one more for each break on the way to it. Changes of order have a documented cause.
 //   - Queues are safe: a source takes only what its receivers can take, and ends its link only for a reason. A message
-//     leaves its queue only if it was accepted, or has expired.
+//     leaves its queue only if it was accepted, or has expired. A carrier's message leaves it only for another broker,
+//     without a loop mark, and the carrier has no link while its name leads to none.
 //   - Tokens are renewed: a broker that takes a new token gets it in time. At others, hops and sources on declared
 //     queues change connections when nothing is unsettled, unless they have keepConnections. Other sources stay.
 //     No sender sees the rejections of a broker that keeps a connection beyond its token.

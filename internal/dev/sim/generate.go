@@ -27,7 +27,8 @@ type generator struct {
 
 // Generate returns the scenario of a seed. Every fourth is that of a cluster, every fourth one of
 // link routes, and every sixteenth a comparison with and without optional routes.
-// Another eighth has publishes, a sixteenth a source that reads a topic, and a sixteenth failovers.
+// Another eighth has publishes, a sixteenth a source that reads a topic, a sixteenth a carrier, and
+// a sixteenth failovers.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
@@ -57,6 +58,10 @@ func Generate(seed uint64) Scenario {
 	if seed%16 == 7 {
 		publish := g.subscribe()
 		actions = append(actions, publish, publish, publish)
+	}
+	if seed%16 == 9 {
+		reroute := g.carry()
+		actions = append(actions, reroute, reroute, reroute)
 	}
 	for _, action := range []func(){
 		g.route, g.unroute, g.drain, g.receiver, g.sender, g.source, g.unsource,

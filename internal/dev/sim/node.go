@@ -259,6 +259,7 @@ func (n *node) addSource(s Step) {
 		source := forwarder.Source{
 			Name: s[2] + "." + s[3], URL: "amqp://" + queue, To: s.text("to"),
 			Prefetch: s.number("prefetch", 0), DetachWhenIdle: s.has("detachWhenIdle") && s.has("to"),
+			Carry: s.has("carry") && s.text("to") == carriedName,
 		}
 		if s.has("declared") {
 			source.Capabilities = []string{string(declaredSource(s[3]).Capabilities[0])}

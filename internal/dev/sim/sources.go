@@ -46,7 +46,8 @@ func (w *world) hasReasonToEnd(p *pull) bool {
 	}
 	isSilent := end.from < end.to
 	isDeleted := slices.ContainsFunc(w.settings[p.node].deletions[p.source.Name], lately.contains)
-	return p.isForced || isSilent || isDeleted || w.hasStop(p.node, end) || slices.ContainsFunc(w.faults, isCause)
+	isRerouted := p.source.Carry && w.hasChange(lately)
+	return p.isForced || isSilent || isDeleted || isRerouted || w.hasStop(p.node, end) || slices.ContainsFunc(w.faults, isCause)
 }
 
 // checkNotDeleted checks that a source which asks for a link exists, or that its attach may be an old one.
@@ -73,9 +74,17 @@ func (w *world) checkSources(n *node) {
 		}
 		broker, _, _ := strings.Cut(source.Name, ".")
 		isAttached := len(pulls) > 0 && pulls[len(pulls)-1].to == never
+		leadsOn, isKnown := true, true
+		if source.Carry {
+			leadsOn, isKnown = w.carrierLeadsOn(n.name, broker)
+		}
 		switch {
 		case w.actors[broker] == nil:
-		case mayBackOff(pulls), !isAttached && source.DetachWhenIdle:
+		case isKnown && !leadsOn:
+			if isAttached {
+				w.violate(queuesAreSafe, "carrier", nil, "the carrier %s at %s has a link, although its name leads to no other broker", source.Name, n.name)
+			}
+		case !isKnown, mayBackOff(pulls), !isAttached && source.DetachWhenIdle:
 			w.tally.note(emptiedQueue, true)
 		case !isAttached:
 			w.violate(noTrace, "source link", nil, "the source %s at %s has no link", source.Name, n.name)

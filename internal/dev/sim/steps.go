@@ -52,7 +52,7 @@ func init() {
 		"unroute":  {"NODE PATTERN ADDRESS", "", on((*node).deleteRoute)},
 		"match":    {"NODE MODE", "", on((*node).setMatch)},
 		"drain":    {"NODE HOP", "for", on((*node).drain)},
-		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle declared", on((*node).addSource)},
+		"source":   {"NODE BROKER QUEUE", "to prefetch detachWhenIdle carry declared", on((*node).addSource)},
 		"unsource": {"NODE BROKER QUEUE", "", on((*node).deleteSource)},
 		"renew":    {"NODE BROKER", "life for in-place expires denies keep single", on((*node).renew)},
 

@@ -1,0 +1,123 @@
+package forwarder
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// A carrier is a source that takes a queue's messages to the broker that its name has moved to. It has
+// one rule: a message leaves the old queue only when another broker has accepted it. So the router
+// decides nothing about a carried message. It finds no loop, makes no dead letter and lets none expire.
+//
+// Without loop marks, nothing would stop a message that returns to its queue. So a carrier has a link
+// only while its name leads to another broker. The queue's consumers get its messages otherwise.
+
+// isCarrier reports whether the link is that of a carrier.
+func (l *inboundLink) isCarrier() bool {
+	s := l.source()
+	return s != nil && s.config.Carry
+}
+
+// isCarried reports whether a carrier routes the message.
+func (m *Message) isCarried() bool { return m.extras().attempt.isCarried }
+
+// missingForCarrier says why a carrier must not use a plan, or returns "". Each way through the plan must
+// need a broker. A fallback route is no such way, since it is for the names that nobody has thought of.
+func (s *source) missingForCarrier(p *plan) string {
+	needsBroker, mayAvoidBroker := false, false
+	for _, t := range p.targets {
+		isBroker := t.hop != nil && (t.hop.Scheme == "amqp" || t.hop.Scheme == "amqps")
+		switch own := &s.peer.endpoint; {
+		case isBroker && t.hop.Host == own.Host && t.hop.Port == own.Port:
+			return "a route that leads " + strconv.Quote(s.config.To) + " away from its own broker"
+		case t.optional, t.outlet == nil:
+		case isBroker:
+			needsBroker = true
+		case t.inPickOneGroup:
+			mayAvoidBroker = true
+		}
+	}
+	if !needsBroker || mayAvoidBroker || p.hasFallback || p.refuses {
+		return "a route from " + strconv.Quote(s.config.To) + " to another broker"
+	}
+	return ""
+}
+
+// missingForLink says why a carrier must have no link now. It returns "" if it may, and for any other
+// source. The caller holds the lock.
+func (s *source) missingForLink() string {
+	if !s.config.Carry {
+		return ""
+	}
+	return s.missingForCarrier(s.n.findPlan(cmp.Or(s.link, s.idleLink), &s.blank))
+}
+
+// checkCarrier attaches or detaches a carrier's link, as the table demands. The detach waits for the
+// outcomes of the copies that were sent, as a retired source does. The caller holds the lock.
+func (s *source) checkCarrier(at int64) {
+	if s.isRetired() || !s.attached && s.idleLink == nil {
+		return
+	}
+	missing := s.missingForLink()
+	if s.idleLink != nil {
+		if missing == "" && !s.peer.isRenewing {
+			s.attach(s.idleLink.c)
+		}
+		return
+	}
+	if missing == "" {
+		s.strandedAt.Store(0)
+		return
+	}
+	if s.strandedAt.CompareAndSwap(0, at) {
+		s.n.runOnClock(s.n.withdrawCopies)
+	}
+	if l := s.link; l.credit.inFlight == len(s.held()) || at-s.strandedAt.Load() > int64(retireGrace) {
+		s.n.log.Info("carrier detached", "source", s.config.Name, "waitingFor", missing)
+		s.idleLink = l
+		l.l.Detach(nil)
+	}
+}
+
+// hasSpentTTL reports whether a carried message is one that RabbitMQ has dead-lettered. RabbitMQ ignores
+// its ttl from then on, but leaves it in the header, where the next queue would apply it again.
+func (m *Message) hasSpentTTL() bool {
+	return m.isCarried() && hasAnnotation(m.scan.MessageAnnotations.Of(m.Payload), "x-first-death-reason")
+}
+
+// routingTypeKey is the message annotation by which Artemis chooses among the queues of an address. Without
+// it, Artemis goes by where JMS first sent the message, and drops one that finds no queue of that type.
+const routingTypeKey = "x-opt-routing-type"
+
+// These are the values of routingTypeKey, encoded as an AMQP byte.
+const (
+	multicast = "\x51\x00"
+	anycast   = "\x51\x01"
+)
+
+// appendCarried appends the annotations of a carried message at this queue's broker. The caller holds the lock.
+func (q *sendQueue) appendCarried(dst []byte, m *Message) []byte {
+	dst = m.appendDeliveryAnnotations(dst, onward{}, "", false)
+	annotations := m.scan.MessageAnnotations.Of(m.Payload)
+	if !q.peer.isArtemis {
+		return append(dst, annotations...)
+	}
+	routingType := anycast
+	for capability := range strings.SplitSeq(q.capabilities, ",") {
+		if wire.Symbol(capability) == capTopic {
+			routingType = multicast
+		}
+	}
+	return appendWith(dst, annotations, wire.CodeMessageAnnotations, routingTypeKey, bytesOf(routingType))
+}
+
+// isArtemis reports whether a peer's open frame is that of Artemis.
+func isArtemis(c *engine.Conn) bool {
+	product, _ := c.Remote().Properties.Get("product")
+	return strings.Contains(strings.ToLower(fmt.Sprint(product)), "artemis")
+}
