@@ -103,7 +103,7 @@ spec:
             runbook: docs/guides/troubleshooting.md#an-address-is-split
 
         - alert: FingerpostSourceStopped
-          expr: sum without (state) (fingerpost_source_state{state!~"running|paused|elsewhere"}) > 0
+          expr: sum without (state) (fingerpost_source_state{state!~"running|paused|elsewhere|detached"}) > 0
           for: 10m
           labels: {severity: warning}
           annotations:

@@ -115,6 +115,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'fingerpost_source_state{job="fingerpost", instance="good", source="in", state="running"}', values: 1x30}
+      - {series: 'fingerpost_source_state{job="fingerpost", instance="good", source="carry", state="detached"}', values: 1x30}
       - {series: 'fingerpost_source_state{job="fingerpost", instance="bad", source="in", state="running"}', values: 0x30}
       - {series: 'fingerpost_source_state{job="fingerpost", instance="good", source="in", state="connecting"}', values: 0x30}
       - {series: 'fingerpost_source_state{job="fingerpost", instance="bad", source="in", state="connecting"}', values: 1x20 0x10}

@@ -70,14 +70,17 @@ func (f *Finder) list() []admin.Problem {
 }
 
 func (f *Finder) find() []admin.Problem {
-	var members []admin.Problem
+	var memberEntities []admin.Entity
 	var asking sync.WaitGroup // The members and the sources each wait for a silent member.
-	asking.Go(func() { members = foldMembers(f.judge("member", judgeMember)) })
+	asking.Go(func() { memberEntities = f.entities("member") })
+	sources := f.entities("source")
 	others := slices.Concat(
 		f.judge("file", judgeFile), f.unwellHops(), f.passed.Problems(), *f.split.Load(),
-		f.judge("source", judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
+		judgeAll("source", sources, judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
 	asking.Wait()
-	all := slices.Concat(f.tightMemory(), members, foldOutages(withoutHopsOf(members, others)))
+	members := foldMembers(judgeAll("member", memberEntities, judgeMember))
+	others = foldWithCarriers(withoutHopsOf(members, others), sources)
+	all := slices.Concat(f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)
 	slices.SortStableFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	ofType := map[string]int{}
 	return slices.DeleteFunc(all, func(p admin.Problem) bool {
@@ -86,13 +89,21 @@ func (f *Finder) find() []admin.Problem {
 	})
 }
 
-// judge returns the problems among the entities of a type. verdict gives no severity to one that is well.
-func (f *Finder) judge(kind string, verdict func(admin.Entity) admin.Problem) (all []admin.Problem) {
+func (f *Finder) entities(kind string) []admin.Entity {
 	provider := f.core.Provider(kind)
 	if provider == nil {
 		return nil
 	}
-	for _, e := range provider.List() {
+	return provider.List()
+}
+
+func (f *Finder) judge(kind string, verdict func(admin.Entity) admin.Problem) []admin.Problem {
+	return judgeAll(kind, f.entities(kind), verdict)
+}
+
+// judgeAll returns the problems among the entities of a type. verdict gives no severity to one that is well.
+func judgeAll(kind string, entities []admin.Entity, verdict func(admin.Entity) admin.Problem) (all []admin.Problem) {
+	for _, e := range entities {
 		if p := verdict(e); p.Severity != "" {
 			p.Type, p.Name = kind, attribute(e, "name")
 			all = append(all, p)

@@ -68,7 +68,7 @@ func judgeSource(e admin.Entity) admin.Problem {
 			return admin.Problem{Severity: admin.SeverityWarning, State: state, Reason: warning}
 		}
 		return admin.Problem{}
-	case "elsewhere":
+	case "elsewhere", "detached":
 		return admin.Problem{}
 	case "waiting":
 		return admin.Problem{Severity: admin.SeverityWarning, State: state, Reason: attribute(e, "waitingFor")}

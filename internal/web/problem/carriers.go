@@ -1,0 +1,93 @@
+package problem
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// A move leaves up to 900 carriers standing. What stops them all is one problem.
+
+// carriersBy groups the carriers among the sources by a key, and leaves out those whose key is empty.
+func carriersBy(sources []admin.Entity, keyOf func(admin.Entity) string) map[string][]admin.Entity {
+	groups := map[string][]admin.Entity{}
+	for _, e := range sources {
+		if key := keyOf(e); e["carry"] == true && key != "" {
+			groups[key] = append(groups[key], e)
+		}
+	}
+	return groups
+}
+
+// nameCarriers names the first of some carriers, and counts the others.
+func nameCarriers(carriers []admin.Entity) string {
+	first := attribute(carriers[0], "name")
+	if len(carriers) == 1 {
+		return first
+	}
+	return fmt.Sprintf("%s and %d more", first, len(carriers)-1)
+}
+
+// orphanedCarriers returns a problem for each member that should run carriers, and is down or removed.
+func orphanedCarriers(sources, members []admin.Entity) (all []admin.Problem) {
+	groups := carriersBy(sources, func(e admin.Entity) string {
+		if attribute(e, "state") != "elsewhere" {
+			return ""
+		}
+		return attribute(e, "member")
+	})
+	for _, m := range members {
+		if attribute(m, "state") != "unreachable" {
+			delete(groups, attribute(m, "name"))
+		}
+	}
+	for _, member := range slices.Sorted(maps.Keys(groups)) {
+		all = append(all, admin.Problem{
+			Severity: admin.SeverityWarning, Type: "source", Name: nameCarriers(groups[member]), State: "waiting",
+			Reason: "the member " + member + " is down, so the messages of its carriers wait at the old broker: " +
+				"the same routectl move gives them to a member that is up",
+		})
+	}
+	return all
+}
+
+// cutOffCarriers returns, by hop, the carriers of the brokers to which none of this router's is connected.
+func cutOffCarriers(sources []admin.Entity) map[string][]admin.Entity {
+	groups := carriersBy(sources, func(e admin.Entity) string {
+		if state := attribute(e, "state"); state == "elsewhere" || state == "unused" || state == "connecting" {
+			return ""
+		}
+		return forwarder.HopName(attribute(e, "url"))
+	})
+	maps.DeleteFunc(groups, func(_ string, carriers []admin.Entity) bool {
+		return slices.ContainsFunc(carriers, func(e admin.Entity) bool { return attribute(e, "state") != "reconnecting" })
+	})
+	return groups
+}
+
+// foldWithCarriers is foldOutages, with one problem of the hop in place of those of its carriers that are cut off.
+func foldWithCarriers(all []admin.Problem, sources []admin.Entity) []admin.Problem {
+	groups, isCutOff := cutOffCarriers(sources), map[string]bool{}
+	var outages []admin.Problem
+	for _, hop := range slices.Sorted(maps.Keys(groups)) {
+		for _, e := range groups[hop] {
+			isCutOff[attribute(e, "name")] = true
+		}
+		if !slices.ContainsFunc(all, func(p admin.Problem) bool { return isOutage(p) && p.Name == hop }) {
+			outages = append(outages, admin.Problem{
+				Severity: admin.SeverityError, Type: "hop", Name: hop, State: "unreachable", Reason: attribute(groups[hop][0], "lastError"),
+			})
+		}
+	}
+	all = slices.DeleteFunc(slices.Concat(outages, all), func(p admin.Problem) bool { return p.Type == "source" && isCutOff[p.Name] })
+	all = foldOutages(all)
+	for i, p := range all {
+		if carriers := groups[p.Name]; isOutage(p) && carriers != nil {
+			all[i].Reason += "; it has carriers (" + nameCarriers(carriers) + "): start the broker, or if it is gone for good, delete them with routectl source delete"
+		}
+	}
+	return all
+}

@@ -1,0 +1,50 @@
+package problem
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+func carriers(n int, state, member string) (all []admin.Entity) {
+	for i := range n {
+		all = append(all, admin.Entity{
+			"name": fmt.Sprint("carry-", member, i), "url": fmt.Sprint("amqp://old:1/q", i), "carry": true, "state": state, "member": member, "lastError": "refused",
+		})
+	}
+	return all
+}
+
+func TestABrokerThatIsStoppedUnderItsCarriersIsOneProblem(t *testing.T) {
+	away := admin.Problem{Severity: admin.SeverityError, Type: "hop", Name: "amqp://old:1", State: "away", Reason: "no answer"}
+	for _, c := range []struct {
+		name    string
+		sources []admin.Entity
+		others  []admin.Problem
+		want    string
+	}{
+		{"only carriers use it", carriers(900, "reconnecting", ""), nil, "hop amqp://old:1: refused; it has carriers (carry-0 and 899 more): start the broker, or"},
+		{"a route uses it too", carriers(1, "reconnecting", ""), []admin.Problem{away}, "hop amqp://old:1: no answer; it has carriers (carry-0): start"},
+		{"another carrier is connected", append(carriers(1, "reconnecting", "a"), carriers(1, "detached", "b")...), nil, "source carry-a0: refused"},
+	} {
+		got := foldWithCarriers(append(c.others, judgeAll("source", c.sources, judgeSource)...), c.sources)
+		if len(got) != 1 || !strings.HasPrefix(got[0].Type+" "+got[0].Name+": "+got[0].Reason, c.want) {
+			t.Errorf("%s: got %+v", c.name, got)
+		}
+	}
+}
+
+func TestCarriersAreAProblemWhileTheirMemberIsDown(t *testing.T) {
+	members := []admin.Entity{{"name": "up", "state": "ok"}, {"name": "down", "state": "unreachable"}}
+	sources := append(carriers(2, "elsewhere", "up"), admin.Entity{"name": "in", "state": "elsewhere", "member": "down", "carry": false})
+	if got := orphanedCarriers(sources, members); len(got) != 0 {
+		t.Errorf("got %+v", got)
+	}
+	sources = append(append(sources, carriers(3, "elsewhere", "down")...), carriers(1, "elsewhere", "removed")...)
+	got := orphanedCarriers(sources, members)
+	if len(got) != 2 || got[0].Name != "carry-down0 and 2 more" || got[1].Name != "carry-removed0" || !strings.Contains(got[0].Reason, "routectl move") {
+		t.Errorf("got %+v", got)
+	}
+}
