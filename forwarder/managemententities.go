@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	brokerbacklog "github.com/fingerpost/fingerpost/internal/move/backlog"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // registerEntities lists the node's connections, links, hops, peers and unrouted addresses at the
@@ -21,6 +22,9 @@ func (n *Node) registerEntities() {
 	admin.SetCensus(n.core, n.takeCensus)
 	admin.SetFeatureSource(n.core, n.links.FeaturesAt)
 	admin.SetBrokers(n.core, brokerbacklog.Brokers{Context: n.ctx, Dial: n.links.DialOwn})
+	admin.SetClientSource(n.core, func(hop string, closing survey.Closing) survey.Clients {
+		return n.links.ClientsAt(hop, closing, n.others.Server)
+	})
 	admin.SetTableCheck(n.core, n.checkOtherProtocols)
 	admin.SetLinkHopWarning(n.core, n.warnOfLinkHop)
 	admin.SetDrainPreview(n.core, previewDrains)

@@ -23,6 +23,12 @@ const shortTokenLife = 6 * time.Second
 func startEmbedded(t *testing.T, kind brokers.Embedded) (addr string) {
 	t.Helper()
 	addr = ports.Reserve(t)
+	runEmbedded(t, kind, addr)
+	return addr
+}
+
+func runEmbedded(t *testing.T, kind brokers.Embedded, addr string) *process {
+	t.Helper()
 	command, err := kind.Command(portOf(addr), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +41,7 @@ func startEmbedded(t *testing.T, kind brokers.Embedded) (addr string) {
 		c, err := net.Dial("tcp", addr)
 		return err == nil && c.Close() == nil
 	})
-	return addr
+	return p
 }
 
 // tokenGate lets a broker that has one password take tokens. It issues tokens of that password's length, and

@@ -26,13 +26,13 @@ func TestMakeDemo(t *testing.T) {
 		if !strings.Contains(line, "routectl --url") {
 			continue
 		}
-		var err error
-		moved, err = exec.CommandContext(within(t), "sh", "-c", line).CombinedOutput()
+		out, err := exec.CommandContext(within(t), "sh", "-c", line).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", line, err, moved)
+			t.Fatalf("%s: %v\n%s", line, err, out)
 		}
+		moved = append(moved, out...)
 	}
-	if !strings.Contains(string(moved), "done: 3 addresses") {
+	if !strings.Contains(string(moved), "done: 3 addresses") || !strings.Contains(string(moved), "can be stopped") {
 		t.Fatalf("the move has printed:\n%s", moved)
 	}
 	t.Logf("%s", moved)

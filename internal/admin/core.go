@@ -34,6 +34,7 @@ type Core struct {
 	passed     atomic.Pointer[PassedLinks]
 	backlogs   brokerSource
 	features   atomic.Pointer[func(survey.Node) survey.Features]
+	clients    atomic.Pointer[func(string, survey.Closing) survey.Clients]
 	traces     Traces
 	audit      atomic.Pointer[slog.Logger]
 

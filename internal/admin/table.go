@@ -49,6 +49,7 @@ var tableOperations = map[string]tableOperation{
 	"HISTORY":        {RoleViewer, false, false, (*Core).handleHistory},
 	"SURVEY":         {RoleViewer, false, false, (*Core).handleSurvey},
 	"CALLER":         {RoleViewer, false, false, (*Core).handleCaller},
+	"CLIENTS":        {RoleAdmin, false, false, (*Core).handleClients},
 	"QUEUES":         {RoleViewer, false, false, (*Core).handleQueues},
 	"TRY":            {RoleOperator, false, false, (*Core).handleTry},
 	"BACKLOG":        {RoleViewer, false, false, (*Core).handleBacklog},

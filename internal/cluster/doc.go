@@ -35,6 +35,7 @@
 //	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
 //	addresses.go  the members' surveys of the addresses that passed links use
+//	clients.go    the members' clients of a broker that is being retired
 //	routing.go    what a report says of the member's AMQP connections and settings
 //	revisions.go  the last known revision of each member
 //	redundancy.go the number of replicas, and how many failures they survive

@@ -12,7 +12,7 @@ import (
 func groupCommands(root *cobra.Command) {
 	const other = "other"
 	groups := []struct{ id, title, commands string }{
-		{"everyday", "Everyday commands:", "add delete explain list move recv send set split status"},
+		{"everyday", "Everyday commands:", "add delete explain list move recv retire send set split status"},
 		{"edit", "More ways to change routes:", "apply clear delete-pattern insert replace replace-all"},
 		{"files", "Table files and history:", "diff history lint load rollback store test"},
 		{"observe", "Observe a router:", "connections hops links peers survey top trace unrouted watch"},

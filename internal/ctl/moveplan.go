@@ -34,6 +34,16 @@ type plannedAddress struct {
 	NoCarrier string      `json:"noCarrier,omitempty"` // the reason
 }
 
+func (a plannedAddress) carrierCell() string {
+	switch {
+	case a.IsCarried:
+		return "yes"
+	case a.NoCarrier != "":
+		return "no"
+	}
+	return "-"
+}
+
 func newPlanView(plan *move.Plan) *planView {
 	v := &planView{
 		Addresses: []plannedAddress{}, Edits: plan.Edits(), Warnings: plan.Warnings(), Obstacles: plan.Obstacles(),
@@ -155,16 +165,11 @@ func (v *planView) drawAddresses(p *printer) {
 	}
 	p.columns(heads...)
 	for _, a := range v.Addresses {
-		carrier, step := "-", string(a.Step)
-		if a.IsCarried {
-			carrier = "yes"
-		} else if a.NoCarrier != "" {
-			carrier = "no"
-		}
+		step := string(a.Step)
 		if a.IsUnseen && step == "" {
 			step = "(unseen: no client has used it)"
 		}
-		p.columns(a.Address, string(a.Kind), a.From, a.To, countCell(a.Backlog), countCell(a.Scheduled), carrier, step)
+		p.columns(a.Address, string(a.Kind), a.From, a.To, countCell(a.Backlog), countCell(a.Scheduled), a.carrierCell(), step)
 	}
 	p.line("")
 }

@@ -138,21 +138,9 @@ func completePlan[P planner](ctx context.Context, t *moveRouter, newPlan func(mo
 	const counts, pause = 3, time.Second
 	facts := move.Facts{Features: map[string]survey.Features{}, Listings: map[string]survey.Listing{}, Backlogs: map[string]survey.HopBacklog{}}
 	for count := 1; ; count++ {
-		if err := t.readFacts(ctx, &facts); err != nil {
+		plan, err = answerPlan(ctx, t, facts, newPlan)
+		if err != nil {
 			return plan, err
-		}
-		for {
-			plan, err = newPlan(facts)
-			if err != nil {
-				return plan, usage("%v", err)
-			}
-			questions := plan.Questions()
-			if questions.IsEmpty() {
-				break
-			}
-			if err := t.answer(ctx, questions, &facts); err != nil {
-				return plan, err
-			}
 		}
 		next, isNeeded := plan.Recount()
 		if !isNeeded || count == counts {
@@ -163,6 +151,20 @@ func completePlan[P planner](ctx context.Context, t *moveRouter, newPlan func(mo
 			return plan, err
 		}
 	}
+}
+
+// answerPlan reads the router anew, and asks the brokers what the facts lack.
+func answerPlan[P planner](ctx context.Context, t *moveRouter, facts move.Facts, newPlan func(move.Facts) (P, error)) (plan P, err error) {
+	for err = t.readFacts(ctx, &facts); err == nil; err = t.answer(ctx, plan.Questions(), &facts) {
+		plan, err = newPlan(facts)
+		if err != nil {
+			return plan, usage("%v", err)
+		}
+		if plan.Questions().IsEmpty() {
+			break
+		}
+	}
+	return plan, err
 }
 
 func pauseFor(ctx context.Context, pause time.Duration) error {

@@ -283,6 +283,10 @@ func askBrokers[T any](ctx context.Context, t *remote, operation string, nodes a
 	if err != nil {
 		return nil, err
 	}
+	return readAnswers[T](a, operation, want)
+}
+
+func readAnswers[T any](a reply, operation string, want int) (answers []T, err error) {
 	if err := json.Unmarshal([]byte(stringOf(a.body, "answers")), &answers); err != nil || len(answers) != want {
 		return nil, unreachable("malformed response to %s", operation)
 	}

@@ -26,6 +26,7 @@
 //	report.go       what operators see; preview.go has the warnings of an edit
 //	counts.go       the counters of the metrics; problems.go has outages, stuck moves and split transactions
 //	features.go     what a broker is known to lack
+//	retire.go       the clients of a broker that is to be stopped
 //	feed.go         what the survey of addresses is told
 //
 // # Locks

@@ -56,6 +56,7 @@ func (r *Router) FeaturesAt(n survey.Node) survey.Features {
 	warning := b.VirtualHostWarning()
 	if err := r.checkReachable(&b); err != nil {
 		warning = clip(fmt.Sprintf("%s cannot be reached: %v", b.Name, err))
+		f.IsUnreachable = true
 	} else if !isKnown {
 		f = r.probeFeatures(&b, planProbeTimeout)
 	}

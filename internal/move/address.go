@@ -35,6 +35,7 @@ type Address struct {
 	capability   survey.Kind          // of its routes, if that is not Kind
 	patterns     []string             // of its routes
 	transactions []survey.Transaction // that have touched it
+	fixedNote    string               // of its routes, if they are those of a retirement
 	stage        stage
 	site         site       // From, as the broker reads it
 	feeders      []*Address // the others whose senders reach its receivers
@@ -133,9 +134,13 @@ type note struct {
 const (
 	notePrefix     = "move "
 	finishedPrefix = "moved from "
+	retirePrefix   = "retiring "
 )
 
 func (a *Address) note() string {
+	if a.fixedNote != "" {
+		return a.fixedNote
+	}
 	n := note{From: a.From.Hop, Kind: a.Kind, Transactions: a.transactions, HasBindings: a.hasBindings, IsSendersOnly: a.isSendersOnly}
 	if a.From.Address != a.Name {
 		n.Node = a.From.Address

@@ -115,7 +115,7 @@ func (p *Plan) Warnings() []string {
 			warn("the move replaces link routes of the table file %s: remove them there afterwards", file)
 		}
 		if a.IsCarried() && p.Features[a.To.Hop].Product == survey.RabbitMQ {
-			warn("a carried message has its queue's name as routing key, so a queue at %s that dead-letters needs x-dead-letter-routing-key", a.To.Hop)
+			warn("%s", describeLostRoutingKey(a.To.Hop))
 		}
 		if a.stage != planned {
 			continue
@@ -124,11 +124,20 @@ func (p *Plan) Warnings() []string {
 			warn("%s cannot list its queues%s: a queue that no client has used moves only if a pattern without wildcards names it", hop, p.whyNoList(hop))
 		}
 		if a.HoldsMessages() && !listed.countsConsumers(a.site) {
-			warn("%s cannot count its consumers, so the router would not notice one that bypasses it", hop)
+			warn("%s", describeUncountedConsumers(hop))
 		}
 	}
 	slices.Sort(warnings)
 	return slices.Compact(warnings)
+}
+
+func describeLostRoutingKey(hop string) string {
+	return "a carried message loses its routing key, and has its queue's name instead: a queue at " + hop +
+		" that dead-letters needs x-dead-letter-routing-key"
+}
+
+func describeUncountedConsumers(hop string) string {
+	return hop + " cannot count its consumers, so the router would not notice one that bypasses it"
 }
 
 // whyNoList returns the reason in brackets, if the broker could have said more.

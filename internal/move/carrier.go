@@ -16,21 +16,21 @@ const MaxSources = 900
 
 // carriage is the way of one queue's messages to the new broker.
 type carriage struct {
-	from, to   survey.Place
-	name       string // by which the messages are routed
-	capability survey.Kind
+	from, to         survey.Place
+	name             string      // by which the messages are routed
+	fromKind, toKind survey.Kind // that each broker is asked for
 }
 
 func (c carriage) trials() []survey.Trial {
 	return []survey.Trial{
-		{Node: survey.Node{Hop: c.from.Hop, Address: c.from.Address}, Capability: c.capability},
-		{Node: survey.Node{Hop: c.to.Hop, Address: c.to.Address}, Capability: c.capability, IsSender: true},
+		{Node: survey.Node{Hop: c.from.Hop, Address: c.from.Address}, Capability: c.fromKind},
+		{Node: survey.Node{Hop: c.to.Hop, Address: c.to.Address}, Capability: c.toKind, IsSender: true},
 	}
 }
 
 // carrierAt returns the source that does a carriage at a member, or at a single router.
 func (c carriage) carrierAt(member string) Source {
-	s := Source{URL: c.from.Hop + "/" + c.from.Address, To: c.name, Capabilities: string(c.capability), IsCarrier: true, IsStored: true}
+	s := Source{URL: c.from.Hop + "/" + c.from.Address, To: c.name, Capabilities: string(c.fromKind), IsCarrier: true, IsStored: true}
 	return s.runBy(member)
 }
 
@@ -50,26 +50,38 @@ func (s Source) runBy(member string) Source {
 func (p *Plan) carriagesOf(a *Address) (all []carriage) {
 	parts := p.seen.parts[a.Name]
 	if len(parts) == 0 || !p.listingAt(a.From.Hop).lacksQueue(a.site) {
-		all = append(all, carriage{survey.Place{Hop: a.From.Hop, Address: a.site.queue}, a.To, a.Name, a.routeCapability()})
+		from := survey.Place{Hop: a.From.Hop, Address: a.site.queue}
+		all = append(all, carriage{from, a.To, a.Name, a.routeCapability(), a.routeCapability()})
 	}
 	for _, part := range parts {
 		_, queue := survey.CutQueue(part)
 		from := survey.Place{Hop: a.From.Hop, Address: qualify(a.site.queue, queue)}
 		if from.Address != a.site.queue {
 			to := survey.Place{Hop: a.To.Hop, Address: a.To.Address + survey.Qualifier + queue}
-			all = append(all, carriage{from, to, part, survey.Queue})
+			all = append(all, carriage{from, to, part, survey.Queue, survey.Queue})
 		}
 	}
 	return all
 }
 
-// carriedPlaces returns the queues that have a carrier already.
+// carriers returns the carriers that stand, by their queues.
+func (p *Plan) carriers() map[survey.Place]Source {
+	if p.byQueue == nil {
+		p.byQueue = map[survey.Place]Source{}
+		for _, s := range p.Sources {
+			if at := s.Place(); s.IsCarrier {
+				p.byQueue[survey.Place{Hop: at.Hop, Address: p.siteOf(at).queue}] = s
+			}
+		}
+	}
+	return p.byQueue
+}
+
+// carriedPlaces returns the queues that have a carrier already. The caller may add to it.
 func (p *Plan) carriedPlaces() map[survey.Place]bool {
 	places := map[survey.Place]bool{}
-	for _, s := range p.Sources {
-		if s.IsCarrier {
-			places[s.Place()] = true
-		}
+	for at := range p.carriers() {
+		places[at] = true
 	}
 	return places
 }
@@ -229,4 +241,5 @@ func (p *Plan) noteSources(c *Change) {
 	}
 	kept := slices.DeleteFunc(slices.Clone(p.Sources), func(s Source) bool { return isGone[s.Name] })
 	p.Sources = append(kept, c.Add...)
+	p.byQueue = nil
 }

@@ -38,8 +38,8 @@ func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode rout
 	r := routetable.NewRoute(pattern, a.routeAddress(pattern))
 	r.Mode = mode
 	r.Note = a.note()
-	if a.Kind != survey.Exchange {
-		r.Capabilities = string(a.routeCapability())
+	if kind := a.routeCapability(); kind == survey.Queue || kind == survey.Topic {
+		r.Capabilities = string(kind)
 	}
 	// In match mode first, a route applies only if it stands before its rivals. It cannot be inserted
 	// there if they come from a member's table file.

@@ -105,7 +105,7 @@ func (p *Plan) Questions() (q Questions) {
 func (p *Plan) searchedHops() (hops []string) {
 	for _, pattern := range p.request.Patterns {
 		for _, at := range p.placesOfUnseen(pattern) {
-			if at.Hop != p.request.targetHop() {
+			if at.Hop != hopNameOf(p.request.URL) {
 				hops = append(hops, at.Hop)
 			}
 		}
@@ -115,11 +115,13 @@ func (p *Plan) searchedHops() (hops []string) {
 
 // Recount returns the facts for another count of consumers, which lack the listings and need a new
 // survey. isNeeded is false if the router and the brokers have agreed about every address.
-func (p *Plan) Recount() (_ Facts, isNeeded bool) {
+func (p *Plan) Recount() (_ Facts, isNeeded bool) { return p.recount(p.fresh()) }
+
+func (p *Plan) recount(addresses []*Address) (_ Facts, isNeeded bool) {
 	f := p.Facts
 	f.Listings = map[string]survey.Listing{}
 	f.agreed = map[string]bool{}
-	for _, a := range p.fresh() {
+	for _, a := range addresses {
 		_, differs := p.compareConsumers(a)
 		f.agreed[a.Name] = !differs
 		isNeeded = isNeeded || differs

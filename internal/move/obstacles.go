@@ -129,7 +129,8 @@ func (p *Plan) Obstacles() []Obstacle {
 		v.checkNewQueues(a)
 	}
 	if len(fresh) > 0 || len(p.Addresses) == 0 {
-		v.checkSurvey()
+		v.checkMembers()
+		v.checkAge()
 	}
 	v.checkTransactions()
 	v.checkOutsiders(fresh)
@@ -138,10 +139,14 @@ func (p *Plan) Obstacles() []Obstacle {
 	return v.result()
 }
 
-func (v *review) checkSurvey() {
+func (v *review) checkMembers() {
 	for _, name := range v.seen.Silent() {
 		v.refuse(fmt.Sprintf("the member %q does not answer, so its clients are not known", name), "start it, or remove it from the cluster")
 	}
+}
+
+// checkAge objects to a survey that may lack clients.
+func (v *review) checkAge() {
 	if age := v.seen.age(); age < v.request.Observed {
 		v.object(Young, fmt.Sprintf("the survey is %v old, and so younger than --observed %v", age.Round(time.Second), v.request.Observed),
 			"wait until every application has been at work, or give a shorter --observed")

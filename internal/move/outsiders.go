@@ -143,11 +143,10 @@ func (v *review) checkSenders(hop string, u *user, leaving []*Address) {
 // checkOtherProtocols objects to clients whose addresses the router cannot see. An unseen queue may be
 // theirs, however long ago they were connected.
 func (v *review) checkOtherProtocols(hop string, leaving []*Address) {
-	x, hasBeenUsed := v.seen.OtherProtocols[hop]
-	if !hasBeenUsed {
+	if _, hasBeenUsed := v.seen.OtherProtocols[hop]; !hasBeenUsed {
 		return
 	}
-	if x.Connections > 0 || v.seen.At.Sub(x.Last) < v.request.Observed {
+	if v.hasOtherProtocols(hop) {
 		v.object(Outsiders, fmt.Sprintf("clients reach %s by otherProtocols, and will not follow", hop),
 			"make sure that they use none of these addresses; routectl connections --class other-protocol lists those that are connected, and others count for --observed")
 	}
@@ -155,4 +154,10 @@ func (v *review) checkOtherProtocols(hop string, leaving []*Address) {
 		v.object(Outsiders, "no client of AMQP 1.0 has used it, so it may belong to a client of otherProtocols, which will not follow",
 			"leave it out of the move, and let routectl retire move it with those clients", unseen...)
 	}
+}
+
+// hasOtherProtocols reports whether such clients are at a hop, or lately were. Some connect for each message.
+func (p *Plan) hasOtherProtocols(hop string) bool {
+	x, hasBeenUsed := p.seen.OtherProtocols[hop]
+	return hasBeenUsed && (x.Connections > 0 || p.seen.At.Sub(x.Last) < p.request.Observed)
 }

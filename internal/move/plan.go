@@ -47,9 +47,9 @@ func (q Request) compile() (tables []*routetable.Snapshot, err error) {
 	return tables, nil
 }
 
-// targetHop returns the name of the new broker.
-func (q Request) targetHop() string {
-	hop, err := routetable.ParseHop(survey.WithoutPath(q.URL))
+// hopNameOf returns the name of the broker in a URL.
+func hopNameOf(url string) string {
+	hop, err := routetable.ParseHop(survey.WithoutPath(url))
 	if err != nil {
 		return ""
 	}
@@ -67,8 +67,9 @@ type Plan struct {
 	request Request
 	links   pick.Links // Table, with the router's drains
 	seen    observation
-	listed  map[string]*listing // by hop
-	users   map[string]*users   // by hop
+	listed  map[string]*listing     // by hop
+	users   map[string]*users       // by hop
+	byQueue map[survey.Place]Source // see carriers
 	order   order
 
 	abandoned []*Address // begun moves that need only their standby routes deleted
@@ -258,11 +259,16 @@ func (p *Plan) add(a, begun *Address) {
 	p.Addresses = append(p.Addresses, a)
 }
 
+// locateSite finds the queue behind an address, and whether the router can reach that.
+func (p *Plan) locateSite(a *Address) {
+	a.site = p.siteOf(a.From)
+	hosts := p.seen.virtualHostsOf(a.Name, a.From.Hop, p.Features[a.From.Hop])
+	a.isInOtherVirtualHost = slices.ContainsFunc(hosts, func(host string) bool { return host != "" })
+}
+
 // askBroker completes an address by what its old broker has listed.
 func (p *Plan) askBroker(a *Address) {
-	a.site = p.siteOf(a.From)
-	old := p.Features[a.From.Hop]
-	a.isInOtherVirtualHost = slices.ContainsFunc(p.seen.virtualHostsOf(a.Name, a.From.Hop, old), func(host string) bool { return host != "" })
+	p.locateSite(a)
 	if a.stage != planned {
 		return
 	}
@@ -284,6 +290,8 @@ func (p *Plan) askBroker(a *Address) {
 	}
 }
 
+const isTransient = "it is exclusive or auto-delete, and ends with its clients"
+
 // whyLeftOut returns why an address does not move although a pattern matches it, or "".
 func (p *Plan) whyLeftOut(a *Address) string {
 	if a.stage != planned || a.From.Hop == "" || a.isInOtherVirtualHost {
@@ -293,7 +301,7 @@ func (p *Plan) whyLeftOut(a *Address) string {
 	q := listed.queueOf(a.site)
 	switch {
 	case q.IsTransient:
-		return "it is exclusive or auto-delete, and ends with its clients"
+		return isTransient
 	case a.IsUnseen && q.Consumers > p.countSourcesAt(a.From.Hop, a.site):
 		return "it has consumers that do not come through the router"
 	case listed.isMissing[a.site.queue] && !a.IsUnseen && p.seen.linksAt(a.Name, a.From.Hop) == 0:

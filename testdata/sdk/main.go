@@ -1,7 +1,7 @@
 // Command sdk uses brokers through their makers' client libraries, for the tests in interop. It is a
 // module of its own so that the product does not depend on those libraries.
 //
-//	sdk rabbitmq|shop|servicebus HOST:PORT USER PASSWORD
+//	sdk rabbitmq|shop|declaring|servicebus HOST:PORT USER PASSWORD
 //
 // Each line of the input names a case. The program answers with one line, which says what the case
 // has observed. rabbitmq.txt and servicebus.txt have the right answers.
@@ -27,9 +27,11 @@ type run struct {
 }
 
 func main() {
-	libraries := map[string]map[string]func(*run){"rabbitmq": rabbitCases(), "shop": new(shop).cases(), "servicebus": serviceBusCases()}
+	libraries := map[string]map[string]func(*run){
+		"rabbitmq": rabbitCases(), "shop": new(shop).cases(), "declaring": new(declaring).cases(), "servicebus": serviceBusCases(),
+	}
 	if len(os.Args) != 5 || libraries[os.Args[1]] == nil {
-		fmt.Fprintln(os.Stderr, "usage: sdk rabbitmq|shop|servicebus HOST:PORT USER PASSWORD")
+		fmt.Fprintln(os.Stderr, "usage: sdk rabbitmq|shop|declaring|servicebus HOST:PORT USER PASSWORD")
 		os.Exit(2)
 	}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {

@@ -56,7 +56,11 @@ In another terminal, read the plan, and then move them while they run:
   %[6]s --url amqp://%[4]s move 'app.*' amqp://%[2]s --observed 0s --dry-run
   %[6]s --url amqp://%[4]s move 'app.*' amqp://%[2]s --observed 0s
 
-To move them back, name the old broker. Without --observed, move wants to have watched for a minute.
+To move them back, name the old broker. Or finish the migration, so that the old broker could be stopped:
+
+  %[6]s --url amqp://%[4]s retire amqp://%[1]s amqp://%[2]s --observed 0s
+
+Without --observed, both commands want to have watched for a minute.
 Configuration and logs are in %[7]s. Ctrl-C stops everything and removes that directory.
 
 `

@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,8 +31,9 @@ type Features struct {
 	VirtualHost      string `json:"virtualHost,omitempty"`      // the hop's own
 	KeepsVirtualHost bool   `json:"keepsVirtualHost,omitempty"` // a client's own overrides that
 
-	IsUnlisted bool   `json:"unlisted,omitempty"` // nothing was asked: see Node.IsNoted
-	Warning    string `json:"warning,omitempty"`  // about the settings of its hop
+	IsUnlisted    bool   `json:"unlisted,omitempty"`    // nothing was asked: see Node.IsNoted
+	IsUnreachable bool   `json:"unreachable,omitempty"` // Warning says why
+	Warning       string `json:"warning,omitempty"`     // about the settings of its hop
 }
 
 // FeaturesOfRabbitMQ returns what is known of that product without its open. Brokers do not say what they lack.
@@ -70,10 +72,16 @@ func (f Features) Missing(uses Uses, old Features) Uses {
 	return uses & (f.Lacks&^old.Lacks | unoffered)
 }
 
+const defaultVirtualHost = "vhost:/"
+
+// HasVirtualHostOf reports whether two hops name the same virtual host of RabbitMQ, or none.
+func (f Features) HasVirtualHostOf(other Features) bool {
+	return cmp.Or(f.VirtualHost, defaultVirtualHost) == cmp.Or(other.VirtualHost, defaultVirtualHost)
+}
+
 // IsOwnVirtualHost reports whether the virtual host of an end is the one in which the hop's own user works.
 func (f Features) IsOwnVirtualHost(name string) bool {
-	const unnamed = "vhost:/"
-	return name == "" || name == f.VirtualHost || name == unnamed && f.VirtualHost == ""
+	return name == "" || name == cmp.Or(f.VirtualHost, defaultVirtualHost)
 }
 
 // Listing is what a broker says of its queues.

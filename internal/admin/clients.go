@@ -1,0 +1,57 @@
+package admin
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// ClientsLog is a Log that can ask the members for the clients of a hop.
+type ClientsLog interface {
+	// Clients returns the sum of the other members' LocalClients.
+	Clients(hop string, closing survey.Closing) survey.Clients
+}
+
+// SetClientSource tells the core how to find and close the clients that use a hop.
+func SetClientSource(c *Core, find func(hop string, closing survey.Closing) survey.Clients) {
+	c.clients.Store(&find)
+}
+
+// LocalClients returns this router's clients of a hop, and closes some.
+func LocalClients(c *Core, hop string, closing survey.Closing) survey.Clients {
+	if find := c.clients.Load(); find != nil {
+		return (*find)(hop, closing)
+	}
+	return survey.Clients{}
+}
+
+// handleClients answers with the survey.Clients of all members. It takes the arguments hop and close.
+func (c *Core) handleClients(caller Caller, a args) (answer, error) {
+	hop, err := a.required("hop")
+	if err != nil {
+		return answer{}, err
+	}
+	text, err := a.text("close")
+	if err != nil {
+		return answer{}, err
+	}
+	closing := survey.Closing(text)
+	if !slices.Contains([]survey.Closing{survey.CloseNone, survey.CloseBound, survey.CloseAll}, closing) {
+		return answer{}, refuse(StatusBadRequest, "close %.50q: give bound or all, or leave it out", text)
+	}
+	all := survey.Clients{Some: []survey.BoundClient{}}
+	if log, ok := c.log.(ClientsLog); ok {
+		others := log.Clients(hop, closing)
+		all.Add(others)
+		all.Silent = others.Silent
+	}
+	all.Add(LocalClients(c, hop, closing))
+	if closing == survey.CloseAll && all.Count > 0 || closing == survey.CloseBound && all.Bound > 0 {
+		what := fmt.Sprintf("retire: close %s clients of %s", closing, routetable.MaskUserinfo(hop))
+		c.writeAudit(slog.LevelInfo, auditClosed, caller, what, c.table.Revision())
+	}
+	return answerWithJSON([]survey.Clients{all})
+}

@@ -1,0 +1,183 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/move"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+func retireCommand(r *run) *cobra.Command {
+	var q move.RetireRequest
+	var queues string
+	var o moveOptions
+	c := &cobra.Command{
+		Use: "retire OLD NEW", Short: "move all that is left at a broker, so that it can be stopped", Args: arguments(cobra.ExactArgs(2)),
+		RunE: func(c *cobra.Command, argv []string) (err error) {
+			q.Old = argv[0]
+			q.URL = argv[1]
+			if err := q.Check(); err != nil {
+				return usage("retire: %v", err)
+			}
+			q.HasQueues = c.Flags().Changed("queues")
+			if q.HasQueues {
+				q.Queues, err = r.readQueues(queues)
+			}
+			if err != nil {
+				return err
+			}
+			return r.withMover(c, q.Request, o, func(x *mover, ctx context.Context) error { return x.retire(ctx, q) })
+		},
+	}
+	o.addFlags(c, &q.Request, move.RetireObstacleNames())
+	c.Flags().StringVar(&queues, "queues", "", "a `FILE` with the old broker's queues, one on each line; - is standard input")
+	return c
+}
+
+func (r *run) readQueues(file string) (_ []string, err error) {
+	var data []byte
+	if file == "-" {
+		data, err = io.ReadAll(r.env.Stdin)
+	} else {
+		data, err = os.ReadFile(file)
+	}
+	if err != nil {
+		return nil, usage("--queues: %v", err)
+	}
+	text, err := routetable.DecodeText(file, data)
+	if err != nil {
+		return nil, usage("--queues: %v", err)
+	}
+	if file == "-" && strings.TrimSpace(text) == "" { // The command before the pipe may have failed.
+		return nil, usage("--queues -: standard input is empty: list the old broker's queues, or give --accept unlisted if it has none")
+	}
+	return move.ReadQueueList(text), nil
+}
+
+func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
+	if x.router.role != admin.RoleAdmin.String() || x.router.isScoped {
+		return no("retire needs role admin, since it closes connections; this caller has %s", x.router.role)
+	}
+	newPlan := func(facts move.Facts) (*move.Retirement, error) { return move.NewRetirement(q, facts), nil }
+	plan, err := completePlan(ctx, x.router, newPlan)
+	if err != nil {
+		return x.explainEarlyEnd(ctx, err)
+	}
+	clients, err := x.router.clients(ctx, plan.Old, survey.CloseNone)
+	if err != nil {
+		return x.explainEarlyEnd(ctx, err)
+	}
+	view := newRetireView(plan, clients)
+	if isOver, err := x.showPlan(view, view.draw, view.Obstacles, view.Warnings); isOver {
+		return err
+	}
+	facts := plan.Facts
+	facts.Refusals, err = x.router.try(ctx, plan.Trials())
+	if err != nil {
+		return x.explainEarlyEnd(ctx, err)
+	}
+	plan = move.NewRetirement(q, facts)
+	if err := x.showCheck(&printer{}, move.Blocking(plan.Obstacles(), view.Obstacles)); err != nil {
+		return err
+	}
+
+	x.router.command = strings.TrimPrefix(plan.CommandToGoOn(), "routectl ")
+	run := plan.Start()
+	var failure *move.CheckFailure
+	display := x.r.newMoveDisplay()
+	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) {
+		before := run.Status().Step
+		if err := display.show([]move.Status{run.Status()}, time.Now()); err != nil {
+			return false, false, err
+		}
+		next, change, err := x.advanceRetirement(ctx, run, plan, newPlan)
+		if err != nil {
+			return false, false, err
+		}
+		plan = next
+		isMade, err := x.router.edit(ctx, change)
+		if isMade {
+			failure = change.Failure
+		}
+		return !change.IsEmpty() || run.Status().Step != before, failure != nil || run.IsOver(), err
+	})
+	display.close()
+	return x.concludeRetirement(ctx, plan, failure, err)
+}
+
+// advanceRetirement closes the clients that are due, plans anew, and returns that plan with its next edit.
+func (x *mover) advanceRetirement(ctx context.Context, run *move.RetireRun, last *move.Retirement,
+	newPlan func(move.Facts) (*move.Retirement, error)) (*move.Retirement, *move.Change, error) {
+	clients, err := x.router.clients(ctx, last.Old, run.Closing(time.Now()))
+	if err != nil {
+		return nil, nil, err
+	}
+	facts := last.Facts
+	if run.NeedsCounts() {
+		facts.Listings = map[string]survey.Listing{}
+		facts.Backlogs = map[string]survey.HopBacklog{}
+	}
+	plan, err := answerPlan(ctx, x.router, facts, newPlan)
+	if err != nil {
+		return nil, nil, err
+	}
+	change, err := run.Advance(plan, x.router.revision, clients, time.Now())
+	if _, isRemains := errors.AsType[*move.Remains](err); err != nil && !isRemains {
+		err = no("%v; retire has stopped", err)
+	}
+	return plan, change, err
+}
+
+// concludeRetirement says how a run has ended, and what the operator can do now.
+func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, failure *move.CheckFailure, err error) error {
+	p := &printer{}
+	remains, hasRemains := errors.AsType[*move.Remains](err)
+	switch {
+	case failure != nil:
+		drawCheckFailure(p, failure)
+		err = no("retire: the check has failed: %s", cell(failure.Refusals[0].Problem))
+	case hasRemains:
+		drawByReason(p, "not empty: ", remains.Queues)
+		p.line("The carriers stay. Keep the old broker running, and finish later: " + cell(plan.CommandToGoOn(x.flags...)))
+		names := make([]string, len(remains.Queues))
+		for i, q := range remains.Queues {
+			names[i] = q.Address
+		}
+		err = no("retire: %v: %s", remains, listNames(names))
+	case err != nil:
+		p.line("Keep the old broker running. To go on: " + cell(plan.CommandToGoOn(x.flags...)))
+		if hasEnded(ctx) {
+			err = no("%s; retire is not finished", x.whyEnded(ctx))
+		}
+	default:
+		drawUncarried(p, slices.DeleteFunc(slices.Clone(plan.Queues), func(a *move.Address) bool { return !plan.IsToBeCarried(a) }))
+		p.line("done: " + cell(plan.Old) + " has no client of the router, and can be stopped")
+	}
+	if failed := x.tell(p); err == nil {
+		return failed
+	}
+	return err
+}
+
+// clients returns the connections that use a hop at any member, and closes some.
+func (t *moveRouter) clients(ctx context.Context, hop string, closing survey.Closing) (survey.Clients, error) {
+	a, err := t.ask(ctx, "CLIENTS", map[string]any{"hop": hop, "close": string(closing)})
+	if err != nil {
+		return survey.Clients{}, err
+	}
+	answers, err := readAnswers[survey.Clients](a, "CLIENTS", 1)
+	if err != nil {
+		return survey.Clients{}, err
+	}
+	return answers[0], nil
+}

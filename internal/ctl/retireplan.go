@@ -1,0 +1,79 @@
+package ctl
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/move"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+)
+
+// retireView is the plan of a retirement as routectl prints it.
+type retireView struct {
+	From        string           `json:"from"`
+	To          string           `json:"to"`
+	Homes       []string         `json:"homes"`
+	Queues      []plannedAddress `json:"queues"`
+	Topics      []plannedAddress `json:"topics"`
+	Exchanges   []string         `json:"exchanges"` // and other addresses with bindings
+	Connections survey.Clients   `json:"connections"`
+	LeftOut     []move.Omission  `json:"leftOut"`
+	Warnings    []string         `json:"warnings"`
+	Obstacles   []move.Obstacle  `json:"obstacles"`
+}
+
+func newRetireView(plan *move.Retirement, clients survey.Clients) *retireView {
+	describe := func(addresses []*move.Address) []plannedAddress {
+		all := []plannedAddress{}
+		for _, a := range addresses {
+			backlog := plan.BacklogOf(a)
+			all = append(all, plannedAddress{
+				Address: a.Name, Kind: a.Kind, From: plan.Old, To: plan.New, Backlog: backlog.Backlog, Scheduled: backlog.Scheduled,
+				IsCarried: a.IsCarried() && plan.IsToBeCarried(a), NoCarrier: a.NoCarrier,
+			})
+		}
+		return all
+	}
+	return &retireView{
+		From: plan.Old, To: plan.New, Homes: append([]string{}, plan.Homes...),
+		Queues: describe(plan.Queues), Topics: describe(plan.Topics), Exchanges: append([]string{}, plan.Exchanges()...),
+		Connections: clients, LeftOut: append([]move.Omission{}, plan.LeftOut...), Warnings: plan.Warnings(), Obstacles: plan.Obstacles(),
+	}
+}
+
+func (v *retireView) draw(p *printer) {
+	if len(v.Queues)+len(v.Topics)+len(v.Exchanges) > 0 {
+		v.drawAddresses(p)
+	}
+	if len(v.Homes) == 0 {
+		p.line("No home leads to " + cell(v.From) + ".")
+	} else {
+		p.line("These homes will lead from " + cell(v.From) + " to " + cell(v.To) + ": " + listNames(v.Homes))
+	}
+	if c := v.Connections; c.Count > 0 {
+		p.line(fmt.Sprintf("Connections there: %d. Of those, %d will be closed at once, and any that has not followed the home after 10 s.", c.Count, c.Bound))
+	}
+	for _, c := range v.Connections.Some {
+		p.line(fmt.Sprintf("  connection %d at %s, of %s: %s", c.Connection, cell(c.Member), cell(c.Client), c.Reason))
+	}
+	drawByReason(p, "left out: ", v.LeftOut)
+	for _, warning := range v.Warnings {
+		p.line("warning: " + cell(warning))
+	}
+	drawObstacles(p, v.Obstacles)
+}
+
+func (v *retireView) drawAddresses(p *printer) {
+	p.columns("ADDRESS", "KIND", "BACKLOG", "SCHEDULED", "CARRIER")
+	for _, a := range slices.Concat(v.Queues, v.Topics) {
+		p.columns(a.Address, string(a.Kind), countCell(a.Backlog), countCell(a.Scheduled), a.carrierCell())
+	}
+	for _, name := range v.Exchanges {
+		kind := "bindings"
+		if survey.KindOfName(name) == survey.Exchange {
+			kind = string(survey.Exchange)
+		}
+		p.columns(name, kind, "-", "-", "-")
+	}
+	p.line("")
+}

@@ -1,0 +1,288 @@
+package move
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// A retirement moves all that is left at a broker at once, by leading the homes away, and then carries
+// the stored messages after it. Like a move it stores nothing but routes and sources, so each look plans
+// anew: retireplan.go has what depends on the old broker, retirequeues.go its queues, and retirerun.go
+// the steps.
+
+// The names of the obstacles that only a retirement has.
+const (
+	NoCarrier = "no-carrier"
+	Topics    = "topics"
+	Unlisted  = "unlisted"
+)
+
+// RetireObstacleNames returns the names of the obstacles of a retirement that can be accepted.
+func RetireObstacleNames() []string {
+	return []string{NoCarrier, Topics, Unlisted, Bindings, Young, Full, Lacks, Outsiders, VirtualHost}
+}
+
+// RetireRequest is what the operator has asked for. Request.URL is the new broker, and it has no patterns.
+type RetireRequest struct {
+	Request
+	Old string
+
+	Queues    []string // that the operator has listed
+	HasQueues bool
+}
+
+// Check returns an error unless the URLs name two brokers.
+func (q RetireRequest) Check() error {
+	var names []string
+	for _, url := range []string{q.Old, q.URL} {
+		hop, err := routetable.ParseHop(url)
+		switch {
+		case err != nil:
+			return err
+		case !strings.Contains(url, "://") || hop.Scheme != "amqp" && hop.Scheme != "amqps" || hop.Name != "":
+			return fmt.Errorf("%q: write a broker as amqp://HOST:PORT or amqps://HOST:PORT, without a queue", routetable.MaskUserinfo(url))
+		}
+		names = append(names, survey.HopName(hop))
+	}
+	if names[0] == names[1] {
+		return fmt.Errorf("both URLs name %s: give the old broker, and then the new one", names[0])
+	}
+	return nil
+}
+
+// Retirement is the plan to leave a broker. Its Addresses are those that clients still use there.
+type Retirement struct {
+	*Plan
+	Old, New string     // the hops' names
+	Homes    []string   // that lead to Old
+	Queues   []*Address // sorted by name
+	Topics   []*Address // that have subscribers or subscriptions at Old
+
+	asked RetireRequest
+}
+
+// NewRetirement finds what depends on the old broker. The request must have passed its Check.
+func NewRetirement(q RetireRequest, facts Facts) *Retirement {
+	x := &Retirement{Plan: newPlan(q.Request, facts), Old: hopNameOf(q.Old), New: hopNameOf(q.URL), asked: q}
+	for _, home := range x.seen.Homes {
+		if slices.ContainsFunc(linkRoutesOf(x.Table, homePattern(home)), x.leadsToOld) {
+			x.Homes = append(x.Homes, home)
+		}
+	}
+	x.findAddresses()
+	x.findQueues()
+	x.findTopics()
+	return x
+}
+
+func homePattern(home string) string {
+	pattern, _ := routetable.QuotePattern(home)
+	return pattern
+}
+
+// leadsToOld reports whether a route of any mode names the old broker, with whatever login.
+func (x *Retirement) leadsToOld(r *routetable.Route) bool {
+	at, isDialled := pick.ParseDrained(survey.WithoutPath(r.Address))
+	old, _ := pick.ParseDrained(x.Old)
+	return isDialled && at.Endpoint == old.Endpoint
+}
+
+// note returns that of the routes which the retirement adds, and deletes again.
+func (x *Retirement) note() string { return retirePrefix + x.Old }
+
+// newAddress returns an address that goes from a node at the old broker to its name at the new one.
+func (x *Retirement) newAddress(name, node string, kind survey.Kind) *Address {
+	a := &Address{Name: name, Kind: kind, From: survey.Place{Hop: x.Old, Address: node}, fixedNote: x.note()}
+	a.patterns = patternsOf(x.Table, name, kind, x.seen.of(name).Keyless || len(x.seen.parts[name]) > 0)
+	a.leadTo(survey.WithoutPath(x.asked.URL), survey.Place{Hop: x.New, Address: name})
+	x.locateSite(a)
+	return a
+}
+
+// findAddresses finds those whose clients are at the old broker, or would come there again.
+func (x *Retirement) findAddresses() {
+	for _, u := range x.usersAt(x.Old).all {
+		a := x.newAddress(u.name, u.name, u.kind)
+		a.hasBindings = u.hasSenders && u.kind == survey.Exchange || x.needsBindings(x.Old, u)
+		x.Addresses = append(x.Addresses, a)
+	}
+}
+
+// findTopics finds those that the survey or the broker knows to have subscribers or subscriptions.
+func (x *Retirement) findTopics() {
+	names := map[string]bool{}
+	for _, a := range x.Addresses {
+		names[a.Name] = a.Kind == survey.Topic && x.seen.receiversOf(a).Links > 0
+	}
+	for name, seen := range x.seen.byName {
+		isThere := func(s survey.Subscription) bool { return s.Hop == x.Old }
+		names[name] = names[name] || !x.Listings[x.Old].IsComplete && slices.ContainsFunc(seen.Subscriptions, isThere)
+	}
+	for _, q := range x.Listings[x.Old].Queues {
+		isCarried := x.carriers()[survey.Place{Hop: x.Old, Address: qualify(q.Address, q.Name)}].Name != ""
+		names[q.Address] = names[q.Address] || q.IsSubscription && !q.IsTransient && !isCarried
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if names[name] {
+			x.Topics = append(x.Topics, x.newAddress(name, name, survey.Topic))
+		}
+	}
+}
+
+// Exchanges returns the exchanges, and the other addresses whose receivers only the old broker knows.
+func (x *Retirement) Exchanges() []string {
+	return namesOf(x.Addresses, func(a *Address) bool { return a.hasBindings })
+}
+
+// Questions returns what the facts of the plan lack.
+func (x *Retirement) Questions() (q Questions) {
+	for _, hop := range []string{x.Old, x.New} {
+		if _, isKnown := x.Features[hop]; !isKnown {
+			q.Features = append(q.Features, survey.Node{Hop: hop})
+		}
+	}
+	if !q.IsEmpty() {
+		return q
+	}
+	if _, isKnown := x.Listings[x.Old]; !isKnown {
+		nodes := []survey.Node{{Hop: x.Old}}
+		for _, a := range x.Queues {
+			nodes = append(nodes, a.Old())
+		}
+		return Questions{Listings: [][]survey.Node{nodes}}
+	}
+	for _, a := range slices.Concat(x.Queues, x.Topics) {
+		if node := x.countedNode(a); x.Backlogs[node.Name].Hop == "" {
+			q.Backlogs = append(q.Backlogs, node)
+		}
+	}
+	q.Files = x.Files == nil && len(x.Homes) > 0
+	return q
+}
+
+// Recount is that of a Plan, for the queues. Clients of other protocols are consumers that the router cannot count.
+func (x *Retirement) Recount() (_ Facts, isNeeded bool) { return x.recount(x.comparedQueues()) }
+
+func (x *Retirement) comparedQueues() []*Address {
+	if x.hasOtherProtocols(x.Old) {
+		return nil
+	}
+	return x.Queues
+}
+
+// Obstacles returns what stands in the way.
+func (x *Retirement) Obstacles() []Obstacle {
+	v := x.newReview()
+	x.checkDependants(v)
+	v.checkMembers()
+	if len(x.Homes) > 0 { // Otherwise no client can come, and waiting would show nothing.
+		v.checkAge()
+	}
+	if f := x.Features[x.New]; f.IsUnreachable {
+		v.refuse(f.Warning, "start it, or correct its URL")
+	}
+	if !x.Listings[x.Old].IsComplete && !x.asked.HasQueues {
+		v.object(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used", x.Old, x.whyNoList(x.Old)),
+			"give --queues FILE with their names, such as the output of rabbitmqctl list_queues name")
+	}
+	for _, a := range x.Addresses {
+		v.checkUses(a)
+		v.checkVirtualHosts(a)
+	}
+	if names := x.Exchanges(); len(names) > 0 {
+		v.object(Bindings, fmt.Sprintf("only %s knows who gets these messages", x.Old),
+			fmt.Sprintf("make sure that %s has the same bindings", x.New), names...)
+	}
+	for _, a := range x.Topics {
+		if x.hasSubscribersLeft(a) {
+			v.object(Topics, fmt.Sprintf("it has subscribers or subscriptions at %s, and these cannot be carried", x.Old),
+				"move it first with routectl move, and delete the subscriptions that nobody needs", a.Name)
+		}
+	}
+	for _, a := range x.Queues {
+		x.checkQueue(v, a)
+	}
+	for _, a := range x.comparedQueues() {
+		v.checkConsumers(a)
+	}
+	if old, to := x.Features[x.Old], x.Features[x.New]; x.hasOtherProtocols(x.Old) && !old.HasVirtualHostOf(to) {
+		v.object(Outsiders, fmt.Sprintf("clients of otherProtocols name their own virtual host, and would not reach that of %s", x.New),
+			"give those applications the new virtual host")
+	}
+	return v.result()
+}
+
+// checkDependants refuses what a retirement neither leads away nor deletes.
+func (x *Retirement) checkDependants(v *review) {
+	if begun := readBegun(x.Table); len(begun) > 0 {
+		v.refuse("a move is under way", "finish it, or take it back", slices.Collect(maps.Keys(begun))...)
+	}
+	for r := range x.Table.Routes() {
+		isHome := r.Mode != routetable.ModeMessage && slices.ContainsFunc(x.Homes, func(home string) bool { return homePattern(home) == r.Pattern })
+		switch file := x.Files[r.Pattern]; {
+		case !x.leadsToOld(r):
+		case !isHome:
+			v.refuse(fmt.Sprintf("its route leads to %s, and is no home", x.Old), "move the address, or replace or delete the route", r.Pattern)
+		case file != "" && len(x.seen.Members) > 1:
+			v.refuse(fmt.Sprintf("the home's route is in the table file %s, which no edit of the cluster changes", file),
+				"remove it from the file, and add it with routectl", r.Pattern)
+		}
+	}
+	for _, s := range x.Sources {
+		if s.Place().Hop == x.Old && !(s.IsCarrier && s.IsStored) {
+			v.refuse(fmt.Sprintf("the source %s pulls from %s", s.Name, x.Old), "delete it, or let it pull from the new broker")
+		}
+	}
+}
+
+// hasSubscribersLeft reports whether a topic has more at the old broker than the empty subscriptions
+// that its move has left. Without a count, one is empty if its subscriber has arrived at another broker.
+func (x *Retirement) hasSubscribersLeft(a *Address) bool {
+	_, isRouted := x.routeOf(a.Name)
+	if !isRouted || x.seen.receiversOf(a).Links > 0 {
+		return true
+	}
+	if count := x.countOf(a); count != nil {
+		return *count > 0
+	}
+	all := x.seen.of(a.Name).Subscriptions
+	return slices.ContainsFunc(all, func(s survey.Subscription) bool {
+		isTwin := func(t survey.Subscription) bool { return t.Hop != x.Old && t.Name == s.Name && t.Client == s.Client }
+		return s.Hop == x.Old && !slices.ContainsFunc(all, isTwin)
+	})
+}
+
+// Warnings returns what the operator should know.
+func (x *Retirement) Warnings() []string {
+	warnings := []string{}
+	if f := x.Features[x.New]; f.Warning != "" && !f.IsUnreachable {
+		warnings = append(warnings, f.Warning)
+	}
+	for _, home := range x.Homes {
+		if file := x.Files[homePattern(home)]; file != "" {
+			warnings = append(warnings, fmt.Sprintf("the home %s is in the table file %s: change it there afterwards", home, file))
+		}
+	}
+	if len(x.Queues) == 0 {
+		return warnings
+	}
+	warnings = append(warnings, "order is not kept in a queue that is carried: its old messages arrive after newer ones; routectl move keeps the order")
+	if x.Features[x.New].Product == survey.RabbitMQ {
+		warnings = append(warnings, describeLostRoutingKey(x.New))
+	}
+	if !x.listingAt(x.Old).countsConsumers(x.Queues[0].site) {
+		warnings = append(warnings, describeUncountedConsumers(x.Old))
+	}
+	return warnings
+}
+
+// CommandToGoOn returns the command line of the request, with some flags added.
+func (x *Retirement) CommandToGoOn(flags ...string) string {
+	return command(slices.Concat([]string{"retire", routetable.MaskUserinfo(x.asked.Old), routetable.MaskUserinfo(x.asked.URL)}, flags)...)
+}
