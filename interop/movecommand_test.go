@@ -140,6 +140,10 @@ func TestManualMoveBetweenVirtualHosts(t *testing.T) {
 	if n := old.length(t); n != 0 {
 		t.Errorf("the old queue has %d messages", n)
 	}
+	eventually(t, "status says where the application's new bindings go", func() bool {
+		out, _, _ := r.tryCtl(t, "status")
+		return strings.Contains(out, "new bindings go to the wrong broker") && strings.Contains(out, "routectl retire amqp://"+b.addr+" amqp://green")
+	})
 }
 
 // The guide's first move, after one that the new broker refuses and one that is taken back.

@@ -88,6 +88,20 @@ spec:
             summary: "Links that have been moving for 30 s at {{ $labels.instance }}: {{ $value }}."
             runbook: docs/guides/troubleshooting.md#a-move-is-stuck
 
+        - alert: FingerpostMoveWaiting
+          expr: fingerpost_passed_waiting_addresses > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "Addresses whose move waits for routectl, as {{ $labels.instance }} sees it: {{ $value }}."
+            runbook: docs/guides/troubleshooting.md#a-move-waits-for-routectl
+
+        - alert: FingerpostExchangeSplit
+          expr: fingerpost_passed_split_exchanges > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "Exchanges whose new bindings go to the wrong broker at {{ $labels.instance }}: {{ $value }}."
+            runbook: docs/guides/troubleshooting.md#new-bindings-go-to-the-wrong-broker
+
         - alert: FingerpostTransactionSplit
           expr: increase(fingerpost_passed_split_transactions_total[5m]) > 0
           labels: {severity: critical}

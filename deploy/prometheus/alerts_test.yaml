@@ -366,6 +366,32 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_passed_waiting_addresses{job="fingerpost", instance="good"}', values: 0x10 2x5 0x15}
+      - {series: 'fingerpost_passed_waiting_addresses{job="fingerpost", instance="bad"}', values: 0x20 2x10}
+    alert_rule_test:
+      - alertname: FingerpostMoveWaiting
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "Addresses whose move waits for routectl, as bad sees it: 2."
+              runbook: docs/guides/troubleshooting.md#a-move-waits-for-routectl
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_passed_split_exchanges{job="fingerpost", instance="good"}', values: 0x10 2x5 0x15}
+      - {series: 'fingerpost_passed_split_exchanges{job="fingerpost", instance="bad"}', values: 0x20 2x10}
+    alert_rule_test:
+      - alertname: FingerpostExchangeSplit
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "Exchanges whose new bindings go to the wrong broker at bad: 2."
+              runbook: docs/guides/troubleshooting.md#new-bindings-go-to-the-wrong-broker
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_passed_split_transactions_total{job="fingerpost", instance="good"}', values: 0x10 1x20}
       - {series: 'fingerpost_passed_split_transactions_total{job="fingerpost", instance="bad"}', values: 0x22 1x8}
     alert_rule_test:

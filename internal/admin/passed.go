@@ -1,5 +1,7 @@
 package admin
 
+import "github.com/fingerpost/fingerpost/internal/move/survey"
+
 // PassedLinks is what monitoring reads of the links that are passed to brokers. The caller of its
 // methods holds no connection's lock.
 type PassedLinks interface {
@@ -8,6 +10,9 @@ type PassedLinks interface {
 
 	// WatchMoves notes which links are moving. It is called about once a second.
 	WatchMoves()
+
+	// Retell is the links' part of survey.Survey.Forget.
+	Retell(isForgotten func(*survey.Tally) bool)
 }
 
 // SetPassedLinks gives the core what PassedLinksOf returns.
@@ -21,6 +26,7 @@ type PassedCounts struct {
 	Hops              []PassedHop
 	SplitTransactions uint64 // that were rolled back because they spanned two brokers
 	StuckLinks        int    // that have been moving for too long
+	SplitExchanges    int    // that are led away from a home at which clients declare bindings
 }
 
 // PassedHop holds the counters of one broker, or of all that have no series of their own.

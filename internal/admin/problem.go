@@ -1,5 +1,11 @@
 package admin
 
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
 // Problem is something that is wrong now.
 type Problem struct {
 	Severity string `json:"severity"` // SeverityError or SeverityWarning
@@ -16,6 +22,16 @@ const (
 	SeverityError   = "error"   // messages or changes do not get through
 	SeverityWarning = "warning" // they are held up, or a few are lost
 )
+
+// ListSome names the first few of some addresses, for the name of a problem.
+func ListSome(addresses []string) string {
+	const most = 3
+	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
+	if len(addresses) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(addresses[:most], ", "), len(addresses)-most)
+	}
+	return strings.Join(addresses, ", ")
+}
 
 // ProblemList returns the Provider of problems.
 func ProblemList(list func() []Problem) Provider {

@@ -31,11 +31,18 @@ func LocalSurvey(c *Core, q survey.Query) (*survey.Report, error) {
 			return nil, refuse(StatusBadRequest, "pattern: %v", err)
 		}
 	}
+	var forgotten []string
+	if q.Forgets {
+		forgotten = c.survey.Forget(matches, c.retell)
+	}
 	revision, now := c.table.Revision(), survey.NewCensus() // The links have at least this revision.
 	if census := c.census.Load(); census != nil {
 		now = (*census)()
 	}
 	part := c.survey.Report(now, q.After, matches)
+	part.Forgotten = forgotten
+	part.HasForgotten = q.Forgets
+	part.Steerings = c.survey.Steerings(c.o.Now())
 	part.Members = []survey.Member{{Name: c.o.Name, Answered: true, Revision: revision}}
 	return part, nil
 }
@@ -84,6 +91,9 @@ func (c *Core) handleSurvey(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	if err := c.noteSteering(caller, a); err != nil {
+		return answer{}, err
+	}
 	report, err := Survey(c, caller, q)
 	if err == nil && wantsBacklog { // Only for what can be on this page. The answers may shorten it.
 		err = c.fillBacklogs(report.Addresses[:countSurveyPage(report.Addresses)])
@@ -99,6 +109,34 @@ func (c *Core) handleSurvey(caller Caller, a args) (answer, error) {
 	body["report"] = string(text)
 	return answer{status: StatusOK, body: body}, err
 }
+
+// maxSteeringBytes bounds the argument steering. The digests of a full survey take half of it.
+const maxSteeringBytes = 1 << 20
+
+// noteSteering reads the argument steering, which is the JSON of a survey.Steering. A viewer steers nothing.
+func (c *Core) noteSteering(caller Caller, a args) error {
+	text, err := a.text("steering")
+	if err != nil || text == "" || caller.Role < RoleOperator {
+		return err
+	}
+	if len(text) > maxSteeringBytes {
+		return refuse(StatusBadRequest, "steering: %d bytes: at most %d", len(text), maxSteeringBytes)
+	}
+	var x survey.Steering
+	if err := json.Unmarshal([]byte(text), &x); err != nil || x.Command == "" {
+		return refuse(StatusBadRequest, "steering: give a JSON object with a command")
+	}
+	if x.Retirement != nil {
+		if err := caller.may(RoleAdmin, "retiring a broker"); err != nil {
+			return err
+		}
+	}
+	c.survey.NoteSteering(x, c.o.Now())
+	return nil
+}
+
+// HistoryOf returns the revisions of the operator's routes, the latest first.
+func HistoryOf(c *Core) []routetable.Revision { return c.shared.History(0, 0) }
 
 // countSurveyPage returns how many of the addresses fill one page.
 func countSurveyPage(addresses []*survey.Address) (n int) {

@@ -48,6 +48,7 @@ var tableOperations = map[string]tableOperation{
 	"DIFF":           {RoleViewer, false, false, (*Core).handleDiff},
 	"HISTORY":        {RoleViewer, false, false, (*Core).handleHistory},
 	"SURVEY":         {RoleViewer, false, false, (*Core).handleSurvey},
+	"FORGET-SURVEY":  {RoleOperator, true, false, (*Core).handleForgetSurvey},
 	"CALLER":         {RoleViewer, false, false, (*Core).handleCaller},
 	"CLIENTS":        {RoleAdmin, false, false, (*Core).handleClients},
 	"QUEUES":         {RoleViewer, false, false, (*Core).handleQueues},

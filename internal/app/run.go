@@ -371,7 +371,7 @@ func (a *App) listen() (lines []string, err error) {
 			Metrics: web.Metrics{
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
 				Memory: a.Budget(), Cluster: a.clusterMetrics(), Sources: a.node.Sources, Certificates: a.certificates,
-				Passed: admin.PassedLinksOf(a.core).Counts, SplitAddresses: a.problems.SplitAddresses,
+				Passed: admin.PassedLinksOf(a.core).Counts, SplitAddresses: a.problems.SplitAddresses, WaitingAddresses: a.problems.WaitingAddresses,
 			},
 		})
 		if err != nil {

@@ -36,6 +36,7 @@ type addressQuestion struct {
 	Asker   string `cbor:"1,keyasint"` // its instance
 	Pattern []byte `cbor:"2,keyasint,omitempty"`
 	After   []byte `cbor:"3,keyasint,omitempty"`
+	Forgets bool   `cbor:"4,keyasint,omitempty"`
 }
 
 func (m *Member) answerAddresses(data []byte, reply func([]byte)) {
@@ -46,7 +47,7 @@ func (m *Member) answerAddresses(data []byte, reply func([]byte)) {
 	id := m.self.NodeID
 	reply(marshal(piece{NodeID: id}))
 	var encoded bytes.Buffer
-	part, err := admin.LocalSurvey(m.core, survey.Query{Pattern: string(q.Pattern), After: string(q.After)})
+	part, err := admin.LocalSurvey(m.core, survey.Query{Pattern: string(q.Pattern), After: string(q.After), Forgets: q.Forgets})
 	if err == nil && gob.NewEncoder(&encoded).Encode(part) == nil {
 		for data := range slices.Chunk(encoded.Bytes(), pieceBytes) {
 			reply(marshal(piece{NodeID: id, Data: data}))
@@ -68,7 +69,8 @@ func (m *Member) Surveys(q survey.Query, own *survey.Report) []*survey.Report {
 	answers := m.collectPieces(q, others)
 	for _, p := range others {
 		part := &survey.Report{}
-		if gob.NewDecoder(bytes.NewReader(answers[p.NodeID])).Decode(part) != nil || len(part.Members) != 1 {
+		err := gob.NewDecoder(bytes.NewReader(answers[p.NodeID])).Decode(part)
+		if err != nil || len(part.Members) != 1 || part.HasForgotten != q.Forgets {
 			revision, _ := m.lastKnownRevision(p)
 			part = &survey.Report{Members: []survey.Member{{Revision: revision}}}
 		}
@@ -89,7 +91,7 @@ func (m *Member) collectPieces(q survey.Query, members []Peer) map[string][]byte
 	silentAt := time.Now().Add(surveyTimeout)
 	end := time.AfterFunc(surveyTimeout, cancel)
 	defer end.Stop()
-	question := addressQuestion{Asker: m.instance, Pattern: []byte(q.Pattern), After: []byte(q.After)}
+	question := addressQuestion{Asker: m.instance, Pattern: []byte(q.Pattern), After: []byte(q.After), Forgets: q.Forgets}
 	m.log.Ask(ctx, topicAddresses, marshal(question), func(data []byte) {
 		var x piece
 		if cbor.Unmarshal(data, &x) != nil || !slices.ContainsFunc(members, func(p Peer) bool { return p.NodeID == x.NodeID }) {

@@ -36,3 +36,25 @@ func TestTheSurveyCoversAllMembersAndNamesASilentOne(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestAllMembersForgetAndKnowWhoSteers(t *testing.T) {
+	t.Parallel()
+	all := startMembers(t, newNATS(t), "a", "b", "c")
+	all[0].expectPeers("a", "b", "c")
+	for _, address := range []string{"orders", "other"} {
+		link := survey.Link{Way: survey.Way{Address: address, Name: address}, Hop: "amqp://old"}
+		admin.SurveyOf(all[1].core).Join(link, time.Now())
+	}
+	steering := survey.Steering{Command: "move other amqp://new"}
+	steering.Add("other", "amqp://new")
+	admin.SurveyOf(all[1].core).NoteSteering(steering, time.Now())
+	all[2].stop()
+
+	report, err := admin.Survey(all[0].core, admin.Caller{Role: admin.RoleOperator}, survey.Query{Pattern: "ord*", Forgets: true})
+	check(t, err)
+	rest := admin.SurveyOf(all[1].core)
+	got := fmt.Sprint(report.Forgotten, report.Silent(), rest.Has("orders"), rest.Has("other"), report.Steerers().Of("other", "amqp://new").IsRunning())
+	if want := "[orders] [c] false true true"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -51,6 +51,7 @@ func (x *mover) move(ctx context.Context) error {
 	}
 	run := plan.Start()
 	x.router.command = plan.Command()
+	x.router.steering = plan.Steering(x.ownFlags...)
 	failure, err := x.takeSteps(ctx, run)
 	if err != nil && hasEnded(ctx) {
 		err = no("%s; the move is not finished", x.whyEnded(ctx))

@@ -107,6 +107,9 @@ func TestMove(t *testing.T) {
 		stdout, stderr, status := m.move("--timeout", "10s")
 		wantParts(t, "the end", stdout+stderr,
 			"until the move goes on: orders | To go on: routectl move 'ord*' amqp://new --observed 0s To go back: routectl move 'ord*' amqp://old --observed 0s --force | --timeout 10s")
+		if told := admin.SurveyOf(m.core).Steerings(time.Now()); len(told) != 1 || told[0].Command != "move 'ord*' amqp://new --observed 0s" {
+			t.Errorf("the router was told %+v", told)
+		}
 		if stdout, stderr, again := m.move(); status != 1 || again != 0 {
 			t.Errorf("the statuses are %d and %d:\n%s%s", status, again, stdout, stderr)
 		}

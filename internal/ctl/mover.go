@@ -58,6 +58,7 @@ type mover struct {
 
 	flags       []string // that a command to go on or back needs too
 	accessFlags []string // those of flags that say how to reach the router
+	ownFlags    []string // the others
 }
 
 // withMover checks the flags, connects, and calls work.
@@ -79,6 +80,7 @@ func (r *run) withMover(c *cobra.Command, q move.Request, o moveOptions, work fu
 	x := &mover{moveOptions: o, r: r, verb: c.Name(), router: &moveRouter{connect: r.caller}, request: q}
 	x.flags = repeatedFlags(c, func(string) bool { return true })
 	x.accessFlags = repeatedFlags(c, func(name string) bool { return c.InheritedFlags().Lookup(name) != nil })
+	x.ownFlags = repeatedFlags(c, func(name string) bool { return c.InheritedFlags().Lookup(name) == nil })
 	if err := x.router.open(ctx); err != nil {
 		return x.explainEarlyEnd(ctx, err)
 	}

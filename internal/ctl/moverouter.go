@@ -22,6 +22,9 @@ type moveRouter struct {
 	connect func(context.Context) (caller, error)
 	command string // what the history shows of the edits
 
+	// steering is sent with each look, so that the router knows that the command is running. It may be nil.
+	steering *survey.Steering
+
 	// These are what the router has said of the caller.
 	role     string
 	isScoped bool
@@ -150,7 +153,12 @@ func (t *moveRouter) look(ctx context.Context, counted []survey.Node) (look move
 		return look, err
 	}
 	look.Table, look.Revision = t.table, t.revision
-	look.Survey, err = t.survey(ctx, map[string]any{})
+	asked := map[string]any{}
+	if t.steering != nil {
+		note, _ := json.Marshal(t.steering) // It has only texts.
+		asked["steering"] = string(note)
+	}
+	look.Survey, err = t.survey(ctx, asked)
 	if err != nil {
 		return look, err
 	}

@@ -15,14 +15,22 @@ import (
 
 func surveyCommand(r *run) *cobra.Command {
 	var withBacklog bool
+	var forgotten string
 	c := &cobra.Command{
 		Use: "survey [PATTERN]", Short: "list the addresses that passed links have used, and how", Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
+			forgets := c.Flags().Changed("forget")
+			if forgets && (forgotten == "" || len(argv) > 0 || withBacklog) {
+				return usage("survey: --forget takes one pattern, and no --backlog; '*' selects all addresses")
+			}
 			m, err := r.caller(c.Context())
 			if err != nil {
 				return err
 			}
 			defer m.close()
+			if forgets {
+				return r.forgetSurvey(c.Context(), &remote{caller: m}, forgotten)
+			}
 			asked := map[string]any{}
 			if len(argv) > 0 {
 				asked["pattern"] = text(argv[0])
@@ -38,6 +46,7 @@ func surveyCommand(r *run) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&withBacklog, "backlog", false, "also ask the brokers how many messages wait")
+	c.Flags().StringVar(&forgotten, "forget", "", "drop what was seen of the addresses of this `PATTERN`, at all members")
 	return c
 }
 

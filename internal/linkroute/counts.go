@@ -135,7 +135,7 @@ func (r *Router) Counts() admin.PassedCounts {
 			isUnreachable[h.series] = true
 		}
 	}
-	all := admin.PassedCounts{SplitTransactions: r.split.count, StuckLinks: r.stuck.links}
+	all := admin.PassedCounts{SplitTransactions: r.split.count, StuckLinks: r.stuck.links, SplitExchanges: r.exchanges.count}
 	add := func(name string, s *series) {
 		h := admin.PassedHop{Hop: name, ToBroker: s.toBroker.read(), ToClient: s.toClient.read(), Refusals: map[string]uint64{}, IsUnreachable: isUnreachable[s]}
 		for i, reason := range refusalNames {

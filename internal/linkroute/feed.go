@@ -19,6 +19,7 @@ import (
 type Survey interface {
 	Join(survey.Link, time.Time) *survey.Tally
 	Leave(*survey.Tally)
+	NoteLink(t *survey.Tally, client string, shown survey.Traits)
 	NoteMessage(*survey.Tally, survey.Traits)
 	NoteTransaction(touched []*survey.Tally)
 	NoteSubscription(*survey.Tally, survey.SubscriptionID, time.Time)
@@ -37,9 +38,10 @@ const (
 type usage struct {
 	usageKey
 	tally   *survey.Tally
+	kind    survey.Kind   // that its attach or its first message has shown
 	sampled survey.Traits // of the last message that was read
 
-	messages   uint64
+	messages   uint64 // decides which are read
 	unflushed  uint64 // those of messages that the tally lacks; if not 0, it is in Client.counted
 	open       int    // counts the deliveries that are not over
 	touchedBy  uint64 // the serial of the latest transaction: see transaction.noteUsage
@@ -141,7 +143,7 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	if c.r.temporaries.find(s) != nil { // Its maker may be at another member.
 		traits.Kind = survey.Temporary
 	}
-	u := &usage{usageKey: key, tally: c.r.Survey.Join(survey.Link{
+	u := &usage{usageKey: key, kind: traits.Kind, tally: c.r.Survey.Join(survey.Link{
 		Way: survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)}, Traits: traits,
 		IsSender: l.isSender, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
 		Node: clip(cmp.Or(far.address, s.name)), VirtualHost: clip(far.broker.virtualHost()),

@@ -23,8 +23,8 @@ const (
 	maxExplained = 1000
 )
 
-// Problems returns the unreachable brokers that clients miss, the stuck moves, and the latest
-// transaction that spanned two brokers.
+// Problems returns the unreachable brokers that clients miss, the stuck moves, the exchanges that
+// have left their bindings, and the latest transaction that spanned two brokers.
 func (r *Router) Problems() (all []admin.Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -36,7 +36,7 @@ func (r *Router) Problems() (all []admin.Problem) {
 	if r.split.count > 0 && time.Since(r.split.at) < shownFor {
 		all = append(all, r.split.describe())
 	}
-	return append(all, r.stuck.problems...)
+	return slices.Concat(all, r.stuck.problems, r.exchanges.problems)
 }
 
 // isMissed reports whether clients wait for a hop, or are turned away. The caller holds r.mu.
@@ -87,20 +87,10 @@ func (t *transaction) spoilAsSplit(second *broker) {
 
 func (s *splitTransactions) describe() admin.Problem {
 	return admin.Problem{
-		Severity: admin.SeverityError, Type: "transaction", Name: listSome(s.addresses), State: "split",
+		Severity: admin.SeverityError, Type: "transaction", Name: admin.ListSome(s.addresses), State: "split",
 		Reason: fmt.Sprintf("a transaction was rolled back %v ago because it spanned two brokers, %s (%d so far)",
 			time.Since(s.at).Round(time.Second), s.brokers, s.count),
 	}
-}
-
-// listSome names the first few of some addresses.
-func listSome(addresses []string) string {
-	const most = 3
-	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
-	if len(addresses) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(addresses[:most], ", "), len(addresses)-most)
-	}
-	return strings.Join(addresses, ", ")
 }
 
 // moveWatch is what WatchMoves remembers. Sampling spares each link a time of its own.
@@ -124,7 +114,8 @@ type heldLinks struct {
 	longest   time.Duration
 }
 
-// WatchMoves finds the links that have been moving for too long. Only one goroutine calls it.
+// WatchMoves finds the links that have been moving for too long, and the exchanges that have left their
+// bindings. Only one goroutine calls it.
 func (r *Router) WatchMoves() {
 	w := &r.watch
 	now := time.Now()
@@ -134,12 +125,14 @@ func (r *Router) WatchMoves() {
 	}
 	since := map[*link]time.Time{}
 	held := map[obstacle]*heldLinks{}
+	managed := map[managedHome]bool{}
 	stuck := 0
 	r.eachClient(func(c *Client) {
 		if c.phase == open {
 			c.follow() // The node may not have told it of the revision yet.
 		}
 		for l := range c.allLinks() {
+			l.addManagedHome(managed)
 			if !l.isMoving() {
 				continue
 			}
@@ -156,9 +149,11 @@ func (r *Router) WatchMoves() {
 	})
 	*w = moveWatch{since, revision, now}
 	problems := describeStuck(held)
+	exchanges := findAwayExchanges(r.Table.Snapshot(), managed)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stuck = stuckMoves{stuck, problems}
+	r.exchanges = exchanges
 }
 
 // isMoving reports whether StateOf says "moving", at a lower cost.
@@ -193,7 +188,7 @@ func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
 			links = fmt.Sprintf("%d links have", len(h.addresses))
 		}
 		p := admin.Problem{
-			Severity: admin.SeverityWarning, Type: "move", Name: listSome(h.addresses), State: "stuck", Needs: o.hop,
+			Severity: admin.SeverityWarning, Type: "move", Name: admin.ListSome(h.addresses), State: "stuck", Needs: o.hop,
 			Reason: fmt.Sprintf("%s been moving to %s for %v: %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), o.reason),
 		}
 		if o.reason == awaitsOtherLink || o.reason == awaitsOtherDeliveries {

@@ -171,3 +171,24 @@ func TestAnAddressIsSplitAfterFiveMinutes(t *testing.T) {
 		w.contains("the reason", w.hasProblems("address orders split"), "sent to "+w.new.url+", while all its receivers are at "+w.old.url)
 	})
 }
+
+func TestAnExchangeIsSplitWhileAClientDeclaresBindingsAtItsHome(t *testing.T) {
+	monitored(t, func(w *world) {
+		w.add("/exchanges/shop/*", w.new.url+"//exchanges/shop/$1", asSenders)
+		w.add("/exchanges/stays/*", w.old.url+"//exchanges/stays/$1", asSenders)
+		client, old := w.atHome()
+		pass(2 * time.Second)
+		w.hasProblems()
+
+		out, target := passed(client, old, 0, sender("m", "/management"))
+		pass(11 * time.Second)
+		w.contains("the reason", w.hasProblems("exchange /exchanges/shop split"), "routectl retire "+w.old.url+" "+w.new.url)
+		w.equal("the count", admin.PassedLinksOf(w.core).Counts().SplitExchanges, 1)
+
+		client.send(&wire.Detach{Handle: out.handle, Closed: true})
+		target.detached()
+		expect[*wire.Detach](client)
+		pass(11 * time.Second)
+		w.hasProblems()
+	})
+}

@@ -93,6 +93,7 @@ type Router struct {
 	otherSeries series
 	split       splitTransactions
 	stuck       stuckMoves
+	exchanges   awayExchanges
 }
 
 // New returns a router without clients.

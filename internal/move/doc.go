@@ -24,6 +24,7 @@
 //	edits.go        the edits of the table
 //	progress.go     what an address waits for; [UnderWay] and [Finished] give that to observers
 //	run.go          the steps, one look at a time; empty.go decides when the receivers may leave
+//	steering.go     which command steers an address, or goes on with it
 //	advice.go       what an operator is told and offered
 //	retire*.go      [NewRetirement] moves all that is left, so that the old broker can be stopped
 package move

@@ -3,7 +3,6 @@ package move
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -40,11 +39,7 @@ type Status struct {
 // The backlogs are those that the report has. It is for observers, who cannot tell whether a
 // routectl is still at work; an address that waits for nothing else waits for that.
 func UnderWay(report *survey.Report, table *routetable.Snapshot) []Status {
-	begun := readBegun(table)
-	var addresses []*Address
-	for _, name := range slices.Sorted(maps.Keys(begun)) {
-		addresses = append(addresses, begun[name])
-	}
+	addresses := Begun(table)
 	v := view{order: newOrder(addresses), seen: observe(report, table), revision: table.Revision()}
 	all := []Status{}
 	for _, a := range addresses {

@@ -40,8 +40,9 @@ type Metrics struct {
 
 	sourceSeries *sourceSeries // set by handler
 
-	Passed         func() admin.PassedCounts
-	SplitAddresses func() int
+	Passed           func() admin.PassedCounts
+	SplitAddresses   func() int
+	WaitingAddresses func() int
 }
 
 // Certificate is a certificate that the router serves or presents, with its chain.
@@ -122,6 +123,9 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 	if m.SplitAddresses != nil {
 		put(passedSplitAddresses, float64(m.SplitAddresses()))
 	}
+	if m.WaitingAddresses != nil {
+		put(passedWaitingAddresses, float64(m.WaitingAddresses()))
+	}
 	if m.Sources != nil {
 		m.sourceSeries.collect(m.Sources, put)
 	}
@@ -196,6 +200,7 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 // collectPassed gives the series of passed links.
 func collectPassed(c admin.PassedCounts, put func(d metric, v float64, labels ...string)) {
 	put(passedStuckLinks, float64(c.StuckLinks))
+	put(passedSplitExchanges, float64(c.SplitExchanges))
 	put(passedSplitTransactions, float64(c.SplitTransactions))
 	for _, h := range c.Hops {
 		put(passedUnreachable, map[bool]float64{true: 1}[h.IsUnreachable], h.Hop)
@@ -308,6 +313,8 @@ var (
 	passedUnreachable       = metric{"passed_hop_unreachable", "1 while clients wait for the broker or are turned away, until it answers or 5 minutes after the last, else 0.", prometheus.GaugeValue, []string{"hop"}}
 	passedStuckLinks        = metric{"passed_stuck_links", "Links that have been moving for 30 s.", prometheus.GaugeValue, nil}
 	passedSplitTransactions = metric{"passed_split_transactions_total", "Transactions rolled back because they spanned two brokers.", prometheus.CounterValue, nil}
+	passedWaitingAddresses  = metric{"passed_waiting_addresses", "Addresses, in the whole cluster, whose move has begun and has waited 30 s for routectl.", prometheus.GaugeValue, nil}
+	passedSplitExchanges    = metric{"passed_split_exchanges", "Exchanges that are led away from a home at which clients of this router declare bindings.", prometheus.GaugeValue, nil}
 	passedSplitAddresses    = metric{"passed_split_addresses", "Addresses, in the whole cluster, whose senders have sent to one broker for 5 minutes while all their receivers are at another.", prometheus.GaugeValue, nil}
 )
 

@@ -6,6 +6,7 @@
 // for each report and passed in as a [Census], so it cannot drift.
 //
 //	survey.go    what links tell the survey
+//	forget.go    what an operator has it drop; steering.go has what a running routectl tells it
 //	traits.go    the kind and the uses that an attach or a message shows; pure
 //	report.go    what operators see; merge.go joins the reports of a cluster's members
 //	backlog.go   the backlogs that brokers have reported; sites.go says where to ask, and sums the answers

@@ -2,6 +2,7 @@ package survey
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -26,6 +27,8 @@ func Merge(parts ...*Report) *Report {
 		all.Dropped += part.Dropped
 		all.Members = append(all.Members, part.Members...)
 		all.Backlogs = append(all.Backlogs, part.Backlogs...)
+		all.Steerings = append(all.Steerings, part.Steerings...)
+		all.Forgotten = union(math.MaxInt, all.Forgotten, part.Forgotten)
 		all.Homes = union(MaxAddresses, all.Homes, part.Homes)
 		for _, a := range part.Addresses {
 			if known := byName[a.Address]; known != nil {
@@ -36,6 +39,7 @@ func Merge(parts ...*Report) *Report {
 			}
 		}
 	}
+	slices.SortStableFunc(all.Steerings, byAge)
 	slices.SortFunc(all.Members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
 	slices.SortFunc(all.Addresses, func(a, b *Address) int { return cmp.Compare(a.Address, b.Address) })
 	for _, a := range all.Addresses {

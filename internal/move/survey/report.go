@@ -21,6 +21,10 @@ type Report struct {
 
 	Backlogs     []KnownBacklog `json:"-"`
 	Unsubscribed []Subscription `json:"-"` // of any address; Merge applies them
+	Steerings    []Steering     `json:"-"` // Merge sorts the latest first
+
+	Forgotten    []string `json:"-"` // the addresses that Query.Forgets has selected
+	HasForgotten bool     `json:"-"` // a member of an older version answers without forgetting
 }
 
 // Relayed describes the connections of other protocols to one hop. Their addresses are not known.
@@ -198,11 +202,14 @@ type Query struct {
 	Pattern string // a route's pattern; empty selects all
 	After   string // only addresses that sort after this one
 	Backlog bool   // the brokers are asked for backlogs
+	Forgets bool   // what was seen of these addresses is dropped first
 }
 
 // Report returns this router's part of a report, which Merge completes. It has the addresses after
 // a given one that matches selects.
 func (s *Survey) Report(now *Census, after string, matches func(string) bool) *Report {
+	s.forgetting.RLock()
+	defer s.forgetting.RUnlock()
 	open := map[*Tally]int{}
 	for _, touched := range now.Transactions {
 		for _, t := range touched {
@@ -299,6 +306,14 @@ func (r *record) describe(now *Census, openTransactions map[*Tally]int) *Address
 // Mask applies a function to the texts of a merged report that clients have chosen freely.
 // Addresses need none, since reply addresses are folded.
 func (r *Report) Mask(mask func(string) string) {
+	for i := range r.Steerings {
+		x := &r.Steerings[i]
+		x.Command = mask(x.Command)
+		if x.Retirement != nil {
+			x.Retirement = new(*x.Retirement) // The survey shares it.
+			x.Retirement.WaitsFor = mask(x.Retirement.WaitsFor)
+		}
+	}
 	for _, a := range r.Addresses {
 		maskEnds(a.Senders, mask)
 		maskEnds(a.Receivers, mask)

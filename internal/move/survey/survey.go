@@ -26,12 +26,15 @@ const (
 type Survey struct {
 	since time.Time
 
+	forgetting sync.RWMutex // is held by Forget, and shared by reports; taken before any connection's lock
+
 	mu            sync.Mutex // guards what follows, the records, and the tallies but for their atomics
 	records       map[string]*record
 	dropped       uint64
 	subscriptions map[SubscriptionID]subscription
 	backlogs      map[location]KnownBacklog
 	relayedAt     map[string]time.Time // by hop: the latest connection of another protocol
+	steerings     []Steering           // the latest is last
 
 	// temporary and wasTemporary have the latest names that were folded. A client that replies to
 	// one may show nothing of its kind.
@@ -133,10 +136,14 @@ func (s *Survey) Join(l Link, at time.Time) *Tally {
 	t.way = l.Way
 	t.node = l.Node
 	t.joinedAt = at
-	if !slices.Contains(t.clients, l.Client) {
-		t.clients = append(t.clients[max(0, len(t.clients)+1-maxClients):], l.Client)
-	}
+	t.addClient(l.Client)
 	return t
+}
+
+func (t *Tally) addClient(client string) {
+	if !slices.Contains(t.clients, client) {
+		t.clients = append(t.clients[max(0, len(t.clients)+1-maxClients):], client)
+	}
 }
 
 // Leave ends what Join has begun.

@@ -19,6 +19,8 @@ type Map struct {
 	Moves    []*Move         `json:"moves"`
 	Hops     []*Hop          `json:"hops"`
 
+	Retirements []survey.Retirement `json:"retirements"` // that are running
+
 	// Addresses begins with those whose move is refused, and then those that move. Those that transactions join are neighbours.
 	Addresses []*Address `json:"addresses"`
 }
@@ -53,9 +55,9 @@ const (
 )
 
 // New returns the map of all addresses. moves has those under way, and finished those that are done.
-// The latter count only while others still move between the same brokers.
+// The latter count only while their own command still moves others.
 func New(report *survey.Report, moves, finished []move.Status) *Map {
-	m := &Map{Since: report.Since, Dropped: report.Dropped, Members: report.Members, Addresses: []*Address{}}
+	m := &Map{Since: report.Since, Dropped: report.Dropped, Members: report.Members, Addresses: []*Address{}, Retirements: report.Retirements()}
 	byName := map[string]*Address{}
 	add := func(surveyed *survey.Address) {
 		a := &Address{Address: surveyed}
@@ -67,7 +69,7 @@ func New(report *survey.Report, moves, finished []move.Status) *Map {
 	for _, a := range report.Addresses {
 		add(a)
 	}
-	for _, s := range withFinished(moves, finished) {
+	for _, s := range withFinished(moves, finished, report.Steerers()) {
 		if byName[s.Address] == nil { // No client has used it since a restart.
 			add(survey.Merge(&survey.Report{Addresses: []*survey.Address{{Address: s.Address, Kind: cmp.Or(s.Kind, survey.Unknown)}}}).Addresses[0])
 		}
@@ -81,12 +83,14 @@ func New(report *survey.Report, moves, finished []move.Status) *Map {
 }
 
 // withFinished returns the finished moves that count, and then those under way.
-func withFinished(moves, finished []move.Status) []move.Status {
-	isUnderWay := map[[2]string]bool{}
+func withFinished(moves, finished []move.Status, steerers survey.Steerers) []move.Status {
+	isUnderWay := map[*survey.Steering]bool{}
 	for _, s := range moves {
-		isUnderWay[[2]string{s.From, s.To}] = true
+		if x := steerers.Of(s.Address, s.To); x != nil {
+			isUnderWay[x] = true
+		}
 	}
-	isPast := func(s move.Status) bool { return !isUnderWay[[2]string{s.From, s.To}] }
+	isPast := func(s move.Status) bool { return !isUnderWay[steerers.Of(s.Address, s.To)] }
 	return append(slices.DeleteFunc(slices.Clone(finished), isPast), moves...)
 }
 

@@ -23,9 +23,16 @@ func estate() *Map {
 		{Address: "x", Transactions: []survey.Transaction{joins("a", "x"), joins("x", "z")}},
 		{Address: "z", Transactions: []survey.Transaction{joins("x", "z")}},
 	}}
+	report.Steerings = make([]survey.Steering, 2)
+	report.Steerings[0].Add("m", "new")
+	report.Steerings[0].Add("n", "new")
+	report.Steerings[1].Add("z", "new") // An earlier move between the same brokers.
 	return New(report,
 		[]move.Status{{Address: "m", Step: move.Check, From: "old", To: "new"}, {Address: "unseen", Step: move.Empty, From: "old", To: "new"}},
-		[]move.Status{{Address: "n", Step: move.Done, From: "old", To: "new"}, {Address: "b", Step: move.Done, From: "older", To: "old"}})
+		[]move.Status{
+			{Address: "n", Step: move.Done, From: "old", To: "new"}, {Address: "z", Step: move.Done, From: "old", To: "new"},
+			{Address: "b", Step: move.Done, From: "older", To: "old"},
+		})
 }
 
 func TestAddressesAreArrangedAndSelected(t *testing.T) {

@@ -54,8 +54,9 @@ func (c *call) addBacklogs(page []*addressmap.Address, report *survey.Report, ta
 			counted = append(counted, a.Address)
 		}
 	}
+	ahead := unseenAtNewBroker(moving, table)
 	askedAt := time.Now()
-	if len(counted) == 0 || admin.FillBacklogs(c.core, counted) != nil { // If too many are asking, the page has no counts.
+	if len(counted) == 0 || admin.FillBacklogs(c.core, slices.Concat(counted, ahead)) != nil { // If too many are asking, the page has no counts.
 		return
 	}
 	c.began = c.began.Add(time.Since(askedAt))
@@ -67,4 +68,24 @@ func (c *call) addBacklogs(page []*addressmap.Address, report *survey.Report, ta
 			a.Move = &s
 		}
 	}
+	for _, x := range ahead {
+		a := moving[x.Address]
+		a.Backlogs = append(a.Backlogs, x.Backlogs...)
+	}
+}
+
+// unseenAtNewBroker returns the new queues that may have messages, and that the survey does not have. Their
+// senders have not come back since a restart of the router.
+func unseenAtNewBroker(moving map[string]*addressmap.Address, table *routetable.Snapshot) (all []*survey.Address) {
+	if len(moving) == 0 {
+		return nil
+	}
+	for _, begun := range move.Begun(table) {
+		a := moving[begun.Name]
+		isNew := func(at survey.Site) bool { return at.Hop == begun.To.Hop }
+		if a != nil && a.Move.Step != move.Check && begun.HoldsMessages() && !slices.ContainsFunc(a.Sites(), isNew) {
+			all = append(all, &survey.Address{Address: begun.Name, Kind: begun.Kind, Senders: []survey.End{{Hop: begun.To.Hop, Node: begun.To.Address}}})
+		}
+	}
+	return all
 }

@@ -539,7 +539,7 @@ components:
         addresses: {type: array, items: {$ref: "#/components/schemas/SurveyedAddress"}}
     AddressMap:
       type: object
-      required: [since, dropped, members, surveyed, moves, hops, addresses]
+      required: [since, dropped, members, surveyed, moves, hops, retirements, addresses]
       properties:
         since: *time
         dropped: *count
@@ -557,6 +557,12 @@ components:
         hops:
           type: array
           items: {type: object, properties: {hop: *text, addresses: *count, senders: *count, receivers: *count, sent: *count, received: *count}}
+        retirements:
+          type: array
+          description: Each routectl retire that has been heard of within 30 s.
+          items:
+            type: object
+            properties: {from: *text, to: *text, step: {type: string, enum: [check, home, reconnect, carry, done]}, waitsFor: *text}
         addresses:
           type: array
           items:

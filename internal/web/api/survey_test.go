@@ -38,16 +38,30 @@ func TestAddressesHaveTheirMovesAndOnlyTheseAreCounted(t *testing.T) {
 	}
 	admin.SetBrokers(r.api.core, counter{fill: func(addresses []*survey.Address) {
 		for _, a := range addresses {
-			a.SetBacklogs([]survey.HopBacklog{{Hop: "amqp://old:5672", Backlog: new(uint64(12))}})
+			a.SetBacklogs([]survey.HopBacklog{{Hop: a.Sites()[0].Hop, Backlog: new(uint64(12))}})
 		}
 	}})
 	r.want(201, "POST routes", `[
 		{"pattern": "orders", "address": "amqp://ann:secret@new:5672", "mode": "link-senders", "note": "move {\"from\":\"amqp://old:5672\",\"kind\":\"queue\"}"},
 		{"pattern": "done", "address": "amqp://ann:secret@new:5672", "mode": "link", "note": "moved from amqp://old:5672"}]`)
+	r.want(200, "GET addresses", "").has(`"steps":{"empty":1}`) // An earlier move has finished the other.
+	steering := survey.Steering{Command: "move '*' amqp://new:5672"}
+	steering.Add("orders", "amqp://***@new")
+	steering.Add("done", "amqp://***@new")
+	admin.SurveyOf(r.api.core).NoteSteering(steering, time.Now())
 	r.want(200, "GET addresses", "", as("viewer")).
-		has(`"steps":{"done":1,"empty":1}`, `"step":"empty","backlog":12,"waitsFor":"a receiver for the backlog"`).lacks("secret")
+		has(`{"hop":"amqp://***@new","backlog":12`, `"steps":{"done":1,"empty":1}`, `"step":"empty","backlog":12,"waitsFor":"a receiver for the backlog"`).lacks("secret")
 	r.want(200, "GET addresses?search=other", "").has(`"surveyed":3`, `"backlog":null`).lacks(`"backlog":12`)
 	r.want(200, "GET addresses?address=other", "").has(`"backlog":12`)
+}
+
+func TestAddressesHaveTheRetirementsThatAreRunning(t *testing.T) {
+	r := newRouter(t)
+	for from, age := range map[string]time.Duration{"amqp://old": 0, "amqp://stopped": time.Hour} {
+		x := &survey.Retirement{From: from, To: "amqp://new", Step: "carry", WaitsFor: "orders"}
+		admin.SurveyOf(r.api.core).NoteSteering(survey.Steering{Command: "retire " + from, Retirement: x}, time.Now().Add(-age))
+	}
+	r.want(200, "GET addresses", "", as("viewer")).has(`"retirements":[{"from":"amqp://old","to":"amqp://new","step":"carry","waitsFor":"orders"}]`)
 }
 
 // counter is brokers that can only count.

@@ -21,7 +21,8 @@ type Finder struct {
 	node   *forwarder.Node
 	passed admin.PassedLinks
 
-	split atomic.Pointer[[]admin.Problem] // the addresses that are split; not nil
+	split   atomic.Pointer[[]admin.Problem] // the addresses that are split; not nil
+	waiting atomic.Pointer[waitingMoves]    // not nil
 
 	mu      sync.Mutex // is held while a list is made
 	latest  []admin.Problem
@@ -32,15 +33,17 @@ type Finder struct {
 func Register(core *admin.Core, node *forwarder.Node) *Finder {
 	f := &Finder{core: core, node: node, passed: admin.PassedLinksOf(core)}
 	f.split.Store(new([]admin.Problem))
+	f.waiting.Store(new(waitingMoves))
 	core.Register(admin.ProblemList(f.list))
 	return f
 }
 
-// Watch looks for stuck moves and split addresses until ctx ends.
+// Watch looks for stuck and waiting moves, and for split addresses until ctx ends.
 func (f *Finder) Watch(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { f.watchAddresses(ctx) }) // It may wait for a silent member.
+	running.Go(func() { f.watchWaitingMoves(ctx) })
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -55,6 +58,9 @@ func (f *Finder) Watch(ctx context.Context) {
 
 // SplitAddresses counts the addresses whose senders and receivers have long been at different brokers.
 func (f *Finder) SplitAddresses() int { return len(*f.split.Load()) }
+
+// WaitingAddresses counts the addresses whose move has long waited for routectl.
+func (f *Finder) WaitingAddresses() int { return f.waiting.Load().addresses }
 
 // list returns the errors, then the warnings. Callers that overlap share one list, because anybody
 // may ask for the health, and in a cluster that asks every member.
@@ -75,7 +81,7 @@ func (f *Finder) find() []admin.Problem {
 	asking.Go(func() { memberEntities = f.entities("member") })
 	sources := f.entities("source")
 	others := slices.Concat(
-		f.judge("file", judgeFile), f.unwellHops(), f.passed.Problems(), *f.split.Load(),
+		f.judge("file", judgeFile), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll("source", sources, judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
 	asking.Wait()
 	members := foldMembers(judgeAll("member", memberEntities, judgeMember))

@@ -39,14 +39,20 @@ await withConsole(url, async (page) => {
   await turn("some are done");
   const invoices = row("shop.billing.invoices");
   await invoices.getByText("its receivers to take the backlog").waitFor();
-  assert.match(await invoices.locator(".backlog").innerText(), /^\d,\d\d\d$/);
+  assert.match(await invoices.locator(".backlog").first().innerText(), /^\d,\d\d\d$/);
+  assert.match(await invoices.locator(".backlog").last().innerText(), /^[\d,]+$/);
+  await invoices.getByText("emptying").waitFor();
   await row("shop.approvals.ok").getByText('"shop.approvals.in" to be empty').waitFor();
   await page.getByText("27 of 40 addresses done").waitFor();
   await invoices.getByText(/\/s\)$/).waitFor();
   await page.getByRole("heading", { level: 1 }).click(); // The search box loses the focus.
   await inspect("move");
   await turn("drawn");
+  await visit(page, "Overview");
+  await page.getByText("27 of 40 addresses done").waitFor();
+  await inspect("overview");
   await page.getByRole("button", { name: /^check 2/ }).click();
+  await heading("Addresses");
   await hasRows(2);
   await page.getByRole("button", { name: "Show all steps" }).click();
 

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { compact, count, plural, rate, visible } from "./format.js";
 import { useRates } from "./hooks.js";
-import { stepTrack } from "./moves.js";
+import { newBacklogOf, stepTrack } from "./moves.js";
 import { addressLink, hopLink, html } from "./ui.js";
 
 // These are pixels, as style.css has them for .board.
@@ -138,12 +138,14 @@ function jointOf(rows, i) {
   return `joined ${rows[i - 1]?.joined === joined ? "above" : ""} ${rows[i + 1]?.joined === joined ? "below" : ""}`;
 }
 
-/** @param {DrawnAddress} row @param {number} largest */
-function backlogCell({ move }, largest) {
-  if (!move || move.step === "done" || move.kind === "exchange") return null;
-  if (move.backlog === null) return html`<span class="soft" title="The old broker gives no count.">?</span>`;
-  const width = move.backlog && Math.max(2, (100 * move.backlog) / largest);
-  return html`<span class=${move.backlog ? "" : "soft"}>${count(move.backlog)}</span><i class="bar" style=${{ width: `${width}%` }}></i>`;
+/** @param {DrawnAddress} row @param {"old" | "new"} side @param {number} largest */
+function backlogCell(row, side, largest) {
+  const { move } = row;
+  if (!move || move.step === "done" || move.kind === "exchange" || (side === "new" && move.step === "check")) return null;
+  const backlog = side === "old" ? move.backlog : newBacklogOf(row);
+  if (backlog === null) return html`<span class="soft" title="The ${side} broker gives no count.">?</span>`;
+  const width = backlog && Math.max(2, (100 * backlog) / largest);
+  return html`<span class=${backlog ? "" : "soft"}>${count(backlog)}</span><i class="bar" style=${{ width: `${width}%` }}></i>`;
 }
 
 /** @param {{ map: AddressMap, at: number, problems: Problem[], pick?: (client: string) => void }} props */
@@ -160,7 +162,7 @@ export function Board({ map, at, problems, pick }) {
   const lanes = lanesOf(map);
   const hasMoves = rows.some((a) => a.move);
   const hasWaits = hasMoves || rows.some((a) => a.holdup);
-  const largest = Math.max(1, ...rows.map((a) => a.move?.backlog ?? 0));
+  const largest = Math.max(1, ...rows.flatMap((a) => [a.move?.backlog ?? 0, newBacklogOf(a) ?? 0]));
   const pointedClient = layout.clients.find((c) => c.name === pointed.client);
   const litRows = pointedClient ? [...pointedClient.sends, ...pointedClient.receives] : [];
   const laneHead = (/** @type {string[]} */ hops) => {
@@ -187,7 +189,8 @@ export function Board({ map, at, problems, pick }) {
           hasMoves
             ? html`
               <td class="progress" data-head="Step">${a.move ? stepTrack(a.move.step) : null}</td>
-              <td class="number backlog" data-head="Backlog">${backlogCell(a, largest)}</td>`
+              <td class="number backlog" data-head="Old backlog">${backlogCell(a, "old", largest)}</td>
+              <td class="number backlog" data-head="New backlog">${backlogCell(a, "new", largest)}</td>`
             : html`
               <td class="number" data-head="In">${rate(rates.get(`in ${a.address}`)) || null}</td>
               <td class="number" data-head="Out">${rate(rates.get(`out ${a.address}`)) || null}</td>`
@@ -211,7 +214,8 @@ export function Board({ map, at, problems, pick }) {
           ${lanes.map(laneHead)}
           ${
             hasMoves
-              ? html`<th scope="col" class="progress">Step</th><th scope="col" class="number">Backlog</th>`
+              ? html`<th scope="col" class="progress">Step</th>
+                <th scope="col" class="number">Old backlog</th><th scope="col" class="number">New backlog</th>`
               : html`<th scope="col" class="number">In</th><th scope="col" class="number">Out</th>`
           }
           <th scope="col" class="waits">${hasWaits ? "Waits for" : "Uses"}</th>

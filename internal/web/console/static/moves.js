@@ -11,22 +11,66 @@ export const STEPS = [
   ["done", "all links have followed"],
 ];
 
+/** @type {[step: string, meaning: string][]} */
+const RETIREMENT_STEPS = [
+  ["check", "links are tried at the new broker"],
+  ["home", "the homes are led there"],
+  ["reconnect", "clients leave the old broker"],
+  ["carry", "stored messages follow"],
+  ["done", "the old broker can be stopped"],
+];
+
+/** Beside a backlog, "empty" would read as a state of the queue. @param {string} step */
+const stepName = (step) => (step === "empty" ? "emptying" : step);
+
+/** @param {DrawnAddress} a @returns {number | null} the backlog at the broker that the address moves to */
+export const newBacklogOf = ({ move, backlogs }) => backlogs?.find((b) => b.hop === move?.to)?.backlog ?? null;
+
 /** Draws a step as a short track. @param {Step} step */
 export function stepTrack(step) {
   const reached = STEPS.findIndex(([name]) => name === step);
   return html`
     <span class="track" aria-hidden="true">${STEPS.slice(0, -1).map((_, i) => html`<i class=${i < reached ? "past" : i === reached ? "now" : ""}></i>`)}</span>
-    <span class=${step === "done" ? "ok" : ""}>${step}</span>`;
+    <span class=${step === "done" ? "ok" : ""}>${stepName(step)}</span>`;
 }
 
 /** @param {{ from: string, to: string }} move */
 export const moveTitle = ({ from, to }) => html`Move from ${hopLink(from)} to ${hopLink(to)}`;
 
 /**
- * Sums up the addresses that move between two brokers. A step or a reason selects its addresses.
- * @param {{ move: MoveSummary, step: string, setStep: (step: string) => void, setSearch: (text: string) => void }} props
+ * Draws the steps of one address, or of a retirement.
+ * @param {Markup} title @param {[string, string][]} steps @param {{ step: string, waitsFor?: string }} now @param {boolean} [isRefused]
  */
-export function MoveCard({ move, step, setStep, setSearch }) {
+export function stepsCard(title, steps, { step, waitsFor }, isRefused) {
+  const reached = steps.findIndex(([name]) => name === step);
+  return html`
+    <section class="card move">
+      <header><h2>${title}</h2></header>
+      <ol class="steps">
+        ${steps.map(
+          ([name, meaning], i) => html`
+            <li class="at-${name} ${i > reached ? "none" : ""}" aria-current=${i === reached ? "step" : undefined}>
+              <span>${stepName(name)} ${i < reached && html`<span class="ok" role="img" aria-label="is over">✓</span>`}</span><small>${meaning}</small>
+            </li>`,
+        )}
+      </ol>
+      ${waitsFor && html`<p class="notice ${isRefused ? "error" : "neutral"}">It waits for ${visible(waitsFor)}.</p>`}
+    </section>`;
+}
+
+/** @typedef {{ step: string, setStep: (step: string) => void, setSearch: (text: string) => void }} MoveChoice */
+
+/** Draws the retirements and the moves that are under way. @param {AddressMap} map @param {MoveChoice} choice */
+export const moveCards = ({ retirements, moves }, choice) => [
+  ...retirements.map((r) => stepsCard(html`Retirement of ${hopLink(r.from)}, for ${hopLink(r.to)}`, RETIREMENT_STEPS, r)),
+  ...moves.map((m) => html`<${MoveCard} key="${m.from} ${m.to}" move=${m} ...${choice} />`),
+];
+
+/**
+ * Sums up the addresses that move between two brokers. A step or a reason selects its addresses.
+ * @param {{ move: MoveSummary } & MoveChoice} props
+ */
+function MoveCard({ move, step, setStep, setSearch }) {
   const countOf = (/** @type {Step} */ name) => move.steps[name] ?? 0;
   const total = STEPS.reduce((sum, [name]) => sum + countOf(name), 0);
   return html`
@@ -42,7 +86,7 @@ export function MoveCard({ move, step, setStep, setSearch }) {
         ${STEPS.map(
           ([name, meaning]) => html`
             <button type="button" class="at-${name} ${countOf(name) ? "" : "none"}" aria-pressed=${step === name} onClick=${() => setStep(step === name ? "" : name)}>
-              <span>${name} <b>${count(countOf(name))}</b></span><small>${meaning}</small>
+              <span>${stepName(name)} <b>${count(countOf(name))}</b></span><small>${meaning}</small>
             </button>`,
         )}
       </div>

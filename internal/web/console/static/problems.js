@@ -2,14 +2,14 @@
 import { count, reasonText, visible } from "./format.js";
 import { Card, chip, code, html } from "./ui.js";
 
-/** Returns the addresses that the problem of a move or a transaction names. @param {{ name: string }} problem */
+/** Returns the addresses that the problem of a move, a transaction or an exchange names. @param {{ name: string }} problem */
 export const addressesOf = ({ name }) => name.split(/, | and \d+ more$/);
 
 /** @param {Problem} problem @returns {string} the page that says more */
 function placeOf({ type, name }) {
   if (type === "unrouted") return `#/explain?${new URLSearchParams({ address: name })}`;
   if (type === "hop" || type === "address") return `#/${type}?${new URLSearchParams({ name })}`;
-  if (type === "move" || type === "transaction") return `#/addresses?${new URLSearchParams({ search: addressesOf({ name })[0] })}`;
+  if (["move", "transaction", "exchange"].includes(type)) return `#/addresses?${new URLSearchParams({ search: addressesOf({ name })[0] })}`;
   return { source: "#/sources", member: "#/cluster", file: "#/routes", route: "#/routes?sort=failures" }[type] ?? "#/connections";
 }
 

@@ -100,15 +100,17 @@ interface End { hop: string; links: number; messages: number; unsettled: number;
 type Step = "check" | "senders" | "empty" | "receivers" | "done";
 interface MoveStatus { step: Step; backlog: number | null; scheduled?: number; waitsFor?: string; kind: string; from: string; to: string }
 interface MoveSummary { from: string; to: string; steps: Partial<Record<Step, number>>; refusals: { reason: string; addresses: number }[] }
+interface Retirement { from: string; to: string; step: string; waitsFor?: string }
 interface DrawnAddress {
   address: string; kind: string; uses: string[]; senders: End[]; receivers: End[];
   subscriptions: { name: string; client: string; hop: string; attached: boolean }[];
   transactions: { receives: string[]; sends: string[] }[];
-  backlog: number | null; backlogReason?: string; backlogs?: object[];
+  backlog: number | null; backlogReason?: string; backlogs?: { hop: string; backlog: number | null }[];
   move?: MoveStatus; joined?: number; holdup?: string; refused?: boolean;
 }
 interface AddressMap {
   since: string; dropped: number; members: { name: string; answered: boolean }[]; surveyed: number; moves: MoveSummary[];
+  retirements: Retirement[];
   hops: { hop: string; addresses: number; senders: number; receivers: number; sent: number; received: number }[];
   addresses: DrawnAddress[];
 }

@@ -4,29 +4,11 @@ import { Board, boardLegend, sumOf } from "../board.js";
 import { ago, count, plural, visible } from "../format.js";
 import { PAGE_SIZE } from "../hooks.js";
 import { backlogCard, latestRate, ratesCard, useReadings } from "../livechart.js";
-import { moveTitle, STEPS } from "../moves.js";
+import { moveTitle, newBacklogOf, STEPS, stepsCard } from "../moves.js";
 import { addressesOf, Problems } from "../problems.js";
 import { addressLink, Card, chip, code, failure, figure, Heading, hopLink, html, soft, table } from "../ui.js";
 import { gapsOf } from "./addresses.js";
 import { passageView } from "./connections.js";
-
-/** @param {MoveStatus} move @param {boolean} [isRefused] */
-function moveCard(move, isRefused) {
-  const reached = STEPS.findIndex(([name]) => name === move.step);
-  return html`
-    <section class="card move">
-      <header><h2>${moveTitle(move)}</h2></header>
-      <ol class="steps">
-        ${STEPS.map(
-          ([name, meaning], i) => html`
-            <li class="at-${name} ${i > reached ? "none" : ""}" aria-current=${i === reached ? "step" : undefined}>
-              <span>${name} ${i < reached && html`<span class="ok" role="img" aria-label="is over">✓</span>`}</span><small>${meaning}</small>
-            </li>`,
-        )}
-      </ol>
-      ${move.waitsFor && html`<p class="notice ${isRefused ? "error" : "neutral"}">It waits for ${visible(move.waitsFor)}.</p>`}
-    </section>`;
-}
 
 /** @param {DrawnAddress} a */
 function endsCard(a) {
@@ -88,9 +70,14 @@ function Links({ name }) {
 }
 
 /** @param {DrawnAddress} a @returns {[string, string]} the backlog, and a remark */
-function backlogOf({ backlog, backlogs, move }) {
-  if (move && move.backlog !== null)
-    return [count(move.backlog), move.scheduled ? `${count(move.scheduled)} scheduled` : "at the old broker"];
+function backlogOf(a) {
+  const { backlog, backlogs, move } = a;
+  const ahead = newBacklogOf(a);
+  if (move && (move.backlog !== null || ahead !== null)) {
+    const scheduled = move.scheduled ? ` (${count(move.scheduled)} scheduled)` : "";
+    const atNew = ahead === null ? "" : `; ${count(ahead)} at the new one`;
+    return [move.backlog === null ? "?" : count(move.backlog), `at the old broker${scheduled}${atNew}`];
+  }
   return backlog === null ? ["–", "not counted"] : [count(backlog), `at ${plural(backlogs?.length ?? 1, "broker")}`];
 }
 
@@ -112,7 +99,7 @@ export function Address({ query }) {
   return html`
     ${heading}${gapsOf(map)}
     ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
-    ${a.move && moveCard(a.move, a.refused)}
+    ${a.move && stepsCard(moveTitle(a.move), STEPS, a.move, a.refused)}
     <dl class="figures">
       ${figure("From senders", latestRate(readings.sent), plural(sumOf(a.senders, "links"), "link"))}
       ${figure("To receivers", latestRate(readings.received), plural(sumOf(a.receivers, "links"), "link"))}

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { AddressList, useAddressList, useProblems } from "../addresslist.js";
 import { ago, plural, visible } from "../format.js";
 import { useInputsInURL } from "../hooks.js";
-import { MoveCard } from "../moves.js";
+import { moveCards } from "../moves.js";
 import { Problems } from "../problems.js";
 import { Heading, html } from "../ui.js";
 
@@ -32,13 +32,13 @@ export function Addresses({ query }) {
   const problems = useProblems();
   const map = list.data;
   const isAtHop = (/** @type {Problem} */ p) => p.type === "hop" && map?.hops.some((h) => h.hop === p.name);
-  const ours = problems.filter((p) => ["move", "transaction", "address"].includes(p.type) || isAtHop(p));
+  const ours = problems.filter((p) => ["move", "transaction", "address", "exchange"].includes(p.type) || isAtHop(p));
   return html`
     <${Heading} title="Addresses" about=${map && about(map)}>
       ${step && html`<button type="button" onClick=${() => setStep("")}>Show all steps</button>`}
     <//>
     ${map && gapsOf(map)}
     ${ours.length > 0 && html`<${Problems} problems=${ours} />`}
-    ${map?.moves.map((m) => html`<${MoveCard} key="${m.from} ${m.to}" move=${m} step=${step} setStep=${setStep} setSearch=${list.setSearch} />`)}
+    ${map && moveCards(map, { step, setStep, setSearch: list.setSearch })}
     <${AddressList} list=${list} problems=${problems} empty=${map?.surveyed ? "No address matches." : NONE_YET} />`;
 }

@@ -1,7 +1,9 @@
 import { useMemo } from "preact/hooks";
+import { useAddressMap } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
 import { bytes, compact, count, duration, rate } from "../format.js";
+import { moveCards } from "../moves.js";
 import { Problems } from "../problems.js";
 import { secondsOf, useSamples } from "../samples.js";
 import { Card, code, failure, figure, Heading, html, table } from "../ui.js";
@@ -39,6 +41,14 @@ function BusiestRoutes() {
     <//>`;
 }
 
+/** Shows what is under way. A step or a reason opens its addresses. */
+function Moves() {
+  const { data } = useAddressMap({ step: "done", limit: 1 }); // No broker is asked for the backlog of such an address.
+  const open = (/** @type {string} */ key) => (/** @type {string} */ value) =>
+    location.assign(`#/addresses?${new URLSearchParams({ [key]: value })}`);
+  return data ? moveCards(data, { step: "", setStep: open("step"), setSearch: open("search") }) : null;
+}
+
 const BINARY_STEPS = Array.from({ length: 44 }, (_, power) => 2 ** power);
 
 /** @param {PageProps} props */
@@ -59,6 +69,7 @@ export function Overview({ status }) {
       ${figure("Routes", count(status.rows), `revision ${status.revision}`)}
       ${figure("Connections", count(status.connections), "AMQP clients")}
     </dl>
+    <${Moves} />
     <div class="grid three">
       <${Card} title="Rates" aside="per second">
         <${Chart} times=${times} format=${compact} series=${[series("received", "accent"), series("copies", "blue"), series("unrouted", "warning")]} />

@@ -1,0 +1,48 @@
+package linkroute
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+)
+
+// Retell tells the survey again of the links and the open transactions at addresses that it has
+// forgotten. The caller holds no lock.
+func (r *Router) Retell(isForgotten func(*survey.Tally) bool) {
+	r.eachClient(func(c *Client) {
+		client := clip(c.conn.Engine.Remote().ContainerID)
+		for l := range c.allLinks() {
+			l.leaveUsages(func(u *usage) bool { return isForgotten(u.tally) && !l.needs(u) })
+			for _, u := range l.feed.usages.All {
+				if isForgotten(u.tally) {
+					l.retell(u, client)
+				}
+			}
+		}
+		for _, t := range c.transactions {
+			for _, tally := range t.touched {
+				if isForgotten(tally) {
+					r.Survey.NoteLink(tally, client, survey.Traits{})
+				}
+			}
+		}
+	})
+}
+
+// needs reports whether the link may still count something in a usage. One that waits for its broker
+// keeps them all, since its client is attached.
+func (l *link) needs(u *usage) bool {
+	isAtFarEnd := slices.ContainsFunc(l.ends, func(far *farEnd) bool { return far.usage == u })
+	return u.open > 0 || l.far == nil || isAtFarEnd || l.isUsing(u)
+}
+
+// retell also has the link's next messages read as if they were its first.
+func (l *link) retell(u *usage, client string) {
+	u.sampled = survey.Traits{}
+	u.messages = 0
+	l.c.r.Survey.NoteLink(u.tally, client, survey.Traits{Kind: u.kind, Uses: l.feed.traits.Uses})
+	if l.feed.subscription != nil && l.far != nil && l.far.usage == u {
+		l.c.r.Survey.NoteSubscription(u.tally, l.subscriptionAt(l.far), time.Now())
+	}
+}

@@ -1,0 +1,94 @@
+package problem
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/move"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+)
+
+const waitingEvery = 2 * time.Second
+
+// afterAllAddresses sorts after any valid UTF-8, so a survey that begins there has no addresses.
+const afterAllAddresses = "\xff"
+
+// waitingMoves is the moves that have begun, and that no routectl steers.
+type waitingMoves struct {
+	addresses int
+	problems  []admin.Problem
+}
+
+// moveWatch remembers the addresses whose move has begun.
+type moveWatch struct {
+	core     *admin.Core
+	revision uint64
+	begun    []*move.Address
+
+	// steeredAt has the last time at which each is known to have been steered, or else when it was first
+	// seen. So a routectl has the time to come back after the router's restart.
+	steeredAt map[site]time.Time
+}
+
+func (f *Finder) watchWaitingMoves(ctx context.Context) {
+	w := moveWatch{core: f.core}
+	for {
+		f.waiting.Store(new(w.look()))
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(waitingEvery):
+		}
+	}
+}
+
+// look asks the members only if an address may have waited for too long.
+func (w *moveWatch) look() (found waitingMoves) {
+	now := time.Now()
+	w.readTable(now)
+	isWaiting := func(a *move.Address) bool { return now.Sub(w.steeredAt[site{a.Name, a.To.Hop}]) >= survey.SteeredFor }
+	if !slices.ContainsFunc(w.begun, isWaiting) {
+		return found
+	}
+	report, _ := admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{After: afterAllAddresses}) // Only a pattern can be refused.
+	steerers := report.Steerers()
+	var waiting []*move.Address
+	for _, a := range w.begun {
+		if x := steerers.Of(a.Name, a.To.Hop); x != nil && x.IsRunning() {
+			w.steeredAt[site{a.Name, a.To.Hop}] = now.Add(-x.Age)
+		} else if isWaiting(a) {
+			waiting = append(waiting, a)
+		}
+	}
+	found.addresses = len(waiting)
+	names := move.GroupByCommand(waiting, steerers, admin.HistoryOf(w.core))
+	for _, command := range slices.Sorted(maps.Keys(names)) {
+		found.problems = append(found.problems, admin.Problem{
+			Severity: admin.SeverityWarning, Type: "move", Name: admin.ListSome(names[command]), State: "waiting",
+			Reason: fmt.Sprintf("the move is not finished, and no routectl has steered it for %v or more; to go on: %s", survey.SteeredFor, command),
+		})
+	}
+	return found
+}
+
+func (w *moveWatch) readTable(now time.Time) {
+	table := w.core.Table().Snapshot()
+	if w.steeredAt != nil && table.Revision() == w.revision {
+		return
+	}
+	w.revision = table.Revision()
+	w.begun = move.Begun(table)
+	steeredAt := map[site]time.Time{}
+	for _, a := range w.begun {
+		at := site{a.Name, a.To.Hop}
+		steeredAt[at] = now
+		if known, isKnown := w.steeredAt[at]; isKnown {
+			steeredAt[at] = known
+		}
+	}
+	w.steeredAt = steeredAt
+}
