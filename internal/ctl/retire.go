@@ -97,6 +97,7 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 	display := x.r.newMoveDisplay()
 	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) {
 		before := run.Status().Step
+		x.router.steering = run.Status().SteeringOfRetirement(x.router.command)
 		if err := display.show([]move.Status{run.Status()}, time.Now()); err != nil {
 			return false, false, err
 		}
