@@ -217,7 +217,7 @@ func TestTheHistoryShowsTheCommandThatEditsASource(t *testing.T) {
 	sources := core.Provider("source").(admin.Operator)
 	for _, c := range []struct{ operation, command, want string }{
 		{"ADD-SOURCE", "", "source add c amqp://127.0.0.1:1/q --to NAME --carry"},
-		{"DELETE-SOURCE", "move q amqp://a amqp://u:secret@b", "move q amqp://a amqp://***@b"},
+		{"DELETE-SOURCE", "move q amqp://a amqp://u:secret@b", "move q amqp://a amqp://***@b: source delete c"},
 		{"ADD-SOURCE", "move\nq", ""},
 	} {
 		arguments := admin.Arguments{"name": "c", "command": c.command}

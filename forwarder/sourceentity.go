@@ -136,7 +136,9 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	if err != nil {
 		return nil, err
 	}
-	command.Words = cmp.Or(words, command.Words)
+	if words != "" { // The audit log has these words too, so they must still say what is done.
+		command.Words = words + ": " + command.Words
+	}
 	change, err := e.x.n.core.Do(caller, command)
 	if err != nil {
 		return nil, err

@@ -111,7 +111,11 @@ func TestAnArtemisIsRetired(t *testing.T) {
 	eventually(t, "requests are answered at the new broker", func() bool { return replies() > goal })
 	app.wantNoneLost(t)
 	acceptNumbered(t, next.consume(t, "queue", "app.monthly"), 50)
-	acceptNumbered(t, next.consume(t, "queue", "DLQ"), 20)
+	for dead, n := next.consume(t, "queue", "DLQ"), 0; n < 20; {
+		if acceptNext(t, dead).GetData() != nil { // A request has no body. It may have died with its temporary queue.
+			n++
+		}
+	}
 	for _, m := range members {
 		m.wantNoProblem(t)
 	}

@@ -110,6 +110,9 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 		if isMade {
 			failure = change.Failure
 		}
+		if err == nil && run.Status().Step == move.Home { // Each moment costs requests whose replies have nowhere to go.
+			_, err = x.router.clients(ctx, plan.Old, run.Closing(time.Now()))
+		}
 		return !change.IsEmpty() || run.Status().Step != before, failure != nil || run.IsOver(), err
 	})
 	display.close()

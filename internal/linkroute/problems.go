@@ -33,7 +33,7 @@ func (r *Router) Problems() (all []admin.Problem) {
 			all = append(all, admin.Problem{Severity: admin.SeverityError, Type: "hop", Name: name, State: "unreachable", Reason: h.describeOutage()})
 		}
 	}
-	if r.split.count > 0 && time.Since(r.split.at) < shownFor {
+	if r.split.count > 0 && time.Since(r.split.at) < shownFor && !slices.ContainsFunc(r.split.brokers, r.isLeftSinceSplit) {
 		all = append(all, r.split.describe())
 	}
 	return slices.Concat(all, r.stuck.problems, r.exchanges.problems)
@@ -67,14 +67,15 @@ func (h *hopState) describeOutage() string {
 type splitTransactions struct {
 	count     uint64
 	at        time.Time
-	brokers   string
+	revision  uint64 // of the table then
+	brokers   []string
 	addresses []string
 }
 
 // spoilAsSplit spoils a transaction that is about to use a second broker.
 func (t *transaction) spoilAsSplit(second *broker) {
-	brokers := t.at.broker.Name + " and " + second.Name
-	t.spoil("it has used links at two brokers, " + brokers)
+	brokers := []string{t.at.broker.Name, second.Name}
+	t.spoil("it has used links at two brokers, " + strings.Join(brokers, " and "))
 	var addresses []string
 	for _, tally := range t.touched {
 		addresses = append(addresses, tally.Address())
@@ -82,14 +83,21 @@ func (t *transaction) spoilAsSplit(second *broker) {
 	r := second.c.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.split = splitTransactions{r.split.count + 1, time.Now(), brokers, addresses}
+	r.split = splitTransactions{r.split.count + 1, time.Now(), r.Table.Revision(), brokers, addresses}
+}
+
+// isLeftSinceSplit reports whether an edit has taken the last client from a hop, as retiring it does. No
+// transaction can span it then. The caller holds r.mu.
+func (r *Router) isLeftSinceSplit(hop string) bool {
+	h := r.hops[hop]
+	return h != nil && h.users == 0 && r.split.revision != r.Table.Revision()
 }
 
 func (s *splitTransactions) describe() admin.Problem {
 	return admin.Problem{
 		Severity: admin.SeverityError, Type: "transaction", Name: admin.ListSome(s.addresses), State: "split",
 		Reason: fmt.Sprintf("a transaction was rolled back %v ago because it spanned two brokers, %s (%d so far)",
-			time.Since(s.at).Round(time.Second), s.brokers, s.count),
+			time.Since(s.at).Round(time.Second), strings.Join(s.brokers, " and "), s.count),
 	}
 }
 

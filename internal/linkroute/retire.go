@@ -6,11 +6,15 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // ClientsAt returns the clients that have a connection to a hop, those of other protocols too, and closes
-// some of them. They come back at their present home. The caller holds no lock.
+// some of them. It closes none while a home would bring them back there. The caller holds no lock.
 func (r *Router) ClientsAt(hop string, closing survey.Closing, others *passthrough.Server) (all survey.Clients) {
+	if r.isAHome(hop) {
+		closing = survey.CloseNone
+	}
 	r.eachClient(func(c *Client) {
 		isThere := func(b *broker) bool { return b.Name == hop }
 		if !slices.ContainsFunc(c.brokers, isThere) {
@@ -38,6 +42,14 @@ func (r *Router) ClientsAt(hop string, closing survey.Closing, others *passthrou
 		}
 	}
 	return all
+}
+
+func (r *Router) isAHome(hop string) bool {
+	r.mu.Lock()
+	homes := slices.Clone(r.homes)
+	r.mu.Unlock()
+	isThere := func(p pick.Place) bool { return survey.HopName(p.Hop) == hop }
+	return slices.ContainsFunc(homes, func(home string) bool { return slices.ContainsFunc(r.view().LeadHome(home, "").Places, isThere) })
 }
 
 // whyBoundTo returns what the client has at a hop that no other broker can give it, or "".

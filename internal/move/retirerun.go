@@ -61,12 +61,13 @@ func (r *RetireRun) IsOver() bool { return r.isOver }
 // NeedsCounts reports whether the next look needs new answers from the old broker.
 func (r *RetireRun) NeedsCounts() bool { return r.status.Step == Carry }
 
-// Closing returns which of the old broker's clients the router is to close at a time.
+// Closing returns which of the old broker's clients the router is to close at a time. Each member
+// begins once it has the edit of the homes.
 func (r *RetireRun) Closing(at time.Time) survey.Closing {
 	switch {
-	case r.status.Step == Check, r.status.Step == Home:
+	case r.status.Step == Check:
 		return survey.CloseNone
-	case at.Sub(r.beganAt) < followFor:
+	case r.status.Step == Home, at.Sub(r.beganAt) < followFor:
 		return survey.CloseBound
 	}
 	return survey.CloseAll
@@ -157,8 +158,7 @@ func (x *Retirement) opsToDeleteOwn(mode routetable.Mode) (ops []routetable.Op) 
 	return ops
 }
 
-// leadHomesAway makes one edit, and waits until all members have it. A client that was closed earlier
-// would come back to the old broker.
+// leadHomesAway makes one edit, and waits until all members have it.
 func (r *RetireRun) leadHomesAway(x *Retirement, v view, c *Change, at time.Time) {
 	for _, home := range x.Homes {
 		c.Ops = append(c.Ops, x.opsToLeadAway(linkRoutesOf(x.Table, homePattern(home)))...)
