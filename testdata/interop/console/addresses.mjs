@@ -77,9 +77,10 @@ await withConsole(url, async (page) => {
   await row("invoices").getByText("unauthorized-access").waitFor();
   await turn("held up");
   await page.locator(".problems li").filter({ hasText: "invoices" }).getByText("move stuck").waitFor();
+  await page.locator(".problems li").getByText("to go on: routectl move 'shop.*'").waitFor();
   await turn("a problem");
   await inspect("stuck");
-  await page.getByRole("link", { name: markup }).click();
+  await row(markup).getByRole("link", { name: markup }).click();
   await heading(markup);
   await page.locator(".tags").getByText(markup).waitFor();
   await inspect("stuck-address");
