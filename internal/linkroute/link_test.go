@@ -398,3 +398,18 @@ func TestAnAnonymousSenderIsRoutedMessageByMessage(t *testing.T) {
 		fresh.closed()
 	})
 }
+
+func TestUnknownValuesOfATerminusPassBothWays(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		a := receiver("r", "orders")
+		a.Source = &wire.Source{Address: "orders", HasAddress: true, ExpiryPolicy: "LINK_DETACH", Durable: 7, DistributionMode: "MOVE"}
+		a.Target = &wire.Target{ExpiryPolicy: "SESSION_END", Durable: 3}
+		client.attach(0, a)
+		far := old.accept(0)
+		for _, got := range []*wire.Attach{far.asked, expect[*wire.Attach](client)} {
+			w.equal("the source", got.Source, a.Source)
+			w.equal("the target", got.Target, a.Target)
+		}
+	})
+}

@@ -1,6 +1,9 @@
 package wire
 
-import "math"
+import (
+	"cmp"
+	"math"
+)
 
 // Parse reads the performative that body begins with; rest is what follows it. It copies what it keeps.
 func (p *Open) Parse(body []byte) (rest []byte, err error) {
@@ -173,9 +176,9 @@ func (p *Source) Parse(body []byte) (rest []byte, err error) {
 }
 
 func (p *Source) read(r *reader) {
-	*p = Source{ExpiryPolicy: ExpireSessionEnd}
+	*p = Source{}
 	p.Address, p.HasAddress = r.string("address")
-	p.Durable = durability(r)
+	p.Durable, _ = r.uint32("durable")
 	p.ExpiryPolicy = expiry(r)
 	p.Timeout, _ = r.uint32("timeout")
 	p.Dynamic, _ = r.boolean("dynamic")
@@ -189,26 +192,10 @@ func (p *Source) read(r *reader) {
 	p.Capabilities = r.symbols("capabilities")
 }
 
-func durability(r *reader) uint32 {
-	at := r.i
-	v, _ := r.uint32("durable")
-	if v > 2 {
-		r.fail(at, "durable", "value is not defined")
-	}
-	return v
-}
-
+// expiry accepts any symbol, as brokers do. RabbitMQ's JavaScript client writes LINK_DETACH.
 func expiry(r *reader) Symbol {
-	at := r.i
-	v, ok := r.symbol("expiry-policy")
-	switch v {
-	case ExpireLinkDetach, ExpireSessionEnd, ExpireConnectionClose, ExpireNever:
-		return v
-	}
-	if ok {
-		r.fail(at, "expiry-policy", "value is not defined")
-	}
-	return ExpireSessionEnd
+	v, _ := r.symbol("expiry-policy")
+	return cmp.Or(v, ExpireSessionEnd)
 }
 
 // Append appends the source as a described list.
@@ -238,7 +225,7 @@ func (p *Target) Parse(body []byte) (rest []byte, err error) {
 func (p *Target) read(r *reader) {
 	*p = Target{}
 	p.Address, p.HasAddress = r.string("address")
-	p.Durable = durability(r)
+	p.Durable, _ = r.uint32("durable")
 	p.ExpiryPolicy = expiry(r)
 	p.Timeout, _ = r.uint32("timeout")
 	p.Dynamic, _ = r.boolean("dynamic")

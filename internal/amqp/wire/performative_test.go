@@ -193,8 +193,6 @@ func TestMalformedPerformativesNameTheField(t *testing.T) {
 		{"attach, settle mode 3", &wire.Attach{}, "00 53 12 c0 08 04 a1 01 4c 43 41 50 03", "snd-settle-mode: value is not defined"},
 		{"attach, source is a target", &wire.Attach{}, "00 53 12 c0 0c 06 a1 01 4c 43 41 40 40 00 53 29 45", "attach: source: wrong descriptor"},
 		{"attach, address is a symbol", &wire.Attach{}, "00 53 12 c0 11 06 a1 01 4c 43 41 40 40 00 53 28 c0 04 01 a3 01 71", "attach: source: address: not a string"},
-		{"attach, durable 3", &wire.Attach{}, "00 53 12 c0 11 06 a1 01 4c 43 41 40 40 00 53 28 c0 04 02 40 52 03", "source: durable: value is not defined"},
-		{"attach, expiry-policy unknown", &wire.Attach{}, "00 53 12 c0 12 06 a1 01 4c 43 41 40 40 00 53 28 c0 05 03 40 40 a3 00", "source: expiry-policy: value is not defined"},
 		{"attach, unsettled a list", &wire.Attach{}, "00 53 12 c0 0b 08 a1 01 4c 43 41 40 40 40 40 45", "unsettled: not a map"},
 		{"flow without a window", &wire.Flow{}, "00 53 13 c0 04 03 40 43 43", "flow: outgoing-window: mandatory"},
 		{"flow, null window", &wire.Flow{}, "00 53 13 c0 05 04 40 40 43 43", "flow: incoming-window: mandatory"},
