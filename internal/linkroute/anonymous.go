@@ -133,7 +133,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 		x.targets[t.address] = t
 	}
 	l.feed.target = t
-	if t.isOutdated() {
+	if t.isOutdated() || t.lead == (lead{}) && l.missesOwnTemporary(t.address) {
 		t.lead = l.leadOf(l.viewFor(string(address)), string(address), p.payload)
 		t.foundAt = time.Now()
 	}
@@ -269,7 +269,11 @@ func (l *link) viewFor(address string) *view {
 func (l *link) leadOf(v *view, address string, head []byte) lead {
 	c := l.c
 	s := l.subjectTo(address)
-	isTemporary := c.temporary[address] != nil || l.missesTemporary(&s)
+	isOwnTemporary := c.temporary[address] != nil
+	if isOwnTemporary && !l.missesOwnTemporary(address) {
+		return lead{} // RabbitMQ attaches no link to a volatile queue of the same session.
+	}
+	isTemporary := isOwnTemporary || l.missesTemporary(&s)
 	way, _ := v.WayOf(s.question(c.home.name))
 	isUnderstoodAtHome := s.kind == "" || l.far.isAtFirstHome()
 	takesOwnEnd := way == pick.ToHome && isUnderstoodAtHome || way == pick.ByMessageRoutes && l.far.isSelf()

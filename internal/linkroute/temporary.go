@@ -116,6 +116,12 @@ func (l *link) missesTemporary(s *subject) bool {
 	return t != nil && l.far != nil && l.far.key != t.key
 }
 
+// missesOwnTemporary reports whether the client has made an address on another connection than the link's.
+func (l *link) missesOwnTemporary(address string) bool {
+	maker := l.c.temporary[address]
+	return maker != nil && maker.broker != l.far.broker
+}
+
 // StrayTemporaries returns the temporary addresses of this router's clients that the other members
 // cannot find by the table, each with its hop. Only one goroutine may call it, without a lock.
 func (r *Router) StrayTemporaries() map[string]string {

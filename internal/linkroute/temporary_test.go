@@ -108,6 +108,25 @@ func TestAnAnonymousReplyGoesToTheBrokerOfItsTemporaryAddress(t *testing.T) {
 	})
 }
 
+func TestAReplyToTheClientsOwnTemporaryAddressTakesItsAnonymousLink(t *testing.T) {
+	scene(t, func(w *world) {
+		w.add("tmp*", w.new.url, asLink)
+		client, old := w.atHome()
+		makeTemporary(client, old, "", "tmp-1")
+		near, far := passed(client, old, 1, sender("s", ""))
+		passCredit(far, near, 10)
+		near.transfer(wire.Transfer{Settled: true}, message("tmp-1", "at home"))
+		far.hear("at home")
+
+		w.set("MAIN", w.new.url, asLink)
+		next := w.new.accept().acceptSender(0, "")
+		far.detached()
+		near.transfer(wire.Transfer{}, message("tmp-1", "away"))
+		old.acceptSender(1, "tmp-1").hear("away")
+		next.isQuiet()
+	})
+}
+
 func TestAnotherClientNeedsAnEntryForATemporaryAddress(t *testing.T) {
 	scene(t, func(w *world) {
 		requester, old := w.userAtHome("unlisted", artemis)
