@@ -355,7 +355,7 @@ func (c *Client) ClaimsMessage(head []byte, isWhole bool) bool {
 		}
 		s := c.Naming().subjectFor(string(address), true)
 		way, _ := c.view.WayOf(s.question(""))
-		isClaimed = way != pick.ByMessageRoutes || c.r.temporaries.find(&s) != nil
+		isClaimed = way != pick.ByMessageRoutes || c.r.temporaries.find(c.view, &s) != nil
 		c.claims[string(address)] = isClaimed
 	}
 	return isClaimed

@@ -86,7 +86,7 @@ func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 		d.address, d.tier, d.isHome = s.address, 0, false
 		return choice{all: []destination{d}}, nil
 	}
-	if t := c.r.temporaries.find(s); t != nil {
+	if t := c.r.temporaries.find(v, s); t != nil {
 		return c.choiceAt(t, v, h, s)
 	}
 	return c.routedChoiceFor(v, h, s)

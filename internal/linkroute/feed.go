@@ -25,6 +25,7 @@ type Survey interface {
 	NoteSubscription(*survey.Tally, survey.SubscriptionID, time.Time)
 	NoteUnsubscribe(survey.SubscriptionID, time.Time)
 	NoteOtherProtocol(hop string, at time.Time)
+	KindOf(name, exceptHop string) survey.Kind
 }
 
 // The survey reads the first messages of a usage, and then one in surveyEvery. That is a prime, so
@@ -78,6 +79,9 @@ func (l *link) surveyAnswer(a *wire.Attach) {
 		f.subject = l.c.Naming().subjectFor(a.Target.Address, true)
 	case !l.isSender:
 		f.subject = l.c.Naming().subjectFor(a.Source.Address, false)
+	}
+	if l.isDynamic && l.c.isTaken(f.subject.address) { // The survey would take the other address for temporary.
+		f.subject = subject{}
 	}
 	if l.isDurable() {
 		f.subscription = l.nameSubscription(cmp.Or(l.asked.Source, a.Source))
@@ -140,7 +144,7 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 		l.leaveUsages(func(u *usage) bool { return u.open == 0 })
 	}
 	traits.Kind = far.kindOf(s, traits.Kind)
-	if c.r.temporaries.find(s) != nil { // Its maker may be at another member.
+	if c.r.temporaries.find(c.view, s) != nil { // Its maker may be at another member.
 		traits.Kind = survey.Temporary
 	}
 	u := &usage{usageKey: key, kind: traits.Kind, tally: c.r.Survey.Join(survey.Link{

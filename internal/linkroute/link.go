@@ -64,7 +64,8 @@ func (v *view) claims(n Naming, a *wire.Attach) bool {
 
 // Claims reports whether a link is passed that a client asks for. It needs no lock.
 func (r *Router) Claims(n Naming, a *wire.Attach) bool {
-	return r.view().claims(n, a) || r.temporaries.find(new(n.subjectOf(a))) != nil
+	v := r.view()
+	return v.claims(n, a) || r.temporaries.find(v, new(n.subjectOf(a))) != nil
 }
 
 // ClaimsSender reports whether a table passes a sender's link to an address. It needs no lock.
@@ -175,7 +176,7 @@ func (l *link) handleAnswer(a *wire.Attach) {
 
 // noteCreated leads later links with a dynamic node's address to the broker that has it.
 func (l *link) noteCreated(address string) {
-	if address != "" {
+	if address != "" && !l.c.isTaken(address) {
 		l.created = address
 		l.c.temporary[address] = l.far
 		l.shareCreated()

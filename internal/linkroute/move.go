@@ -122,6 +122,7 @@ func (c *Client) follow() {
 	c.view = c.r.view()
 	c.isStale = false
 	c.claims = nil
+	c.dropSpelledTemporaries()
 	c.home = c.homeIn(c.view, c.order)
 	for _, s := range c.sessions.All {
 		s.isPinned = s.hasPinnedLink()

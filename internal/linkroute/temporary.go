@@ -1,19 +1,24 @@
 package linkroute
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // A temporary address exists only at the broker that has made it. Another broker would create a
 // queue of that name, which nobody reads. So the address leads to its broker for every client,
-// whatever the table says, until the link that has asked for it ends.
+// whatever wildcards and homes say, until the link that has asked for it ends.
+//
+// A broker chooses the name, and could capture the messages of another broker's queue with it. So a
+// temporary address yields to a route without wildcards, and to an address that was in use before.
 
 // temporary is a dynamic node that a broker has made for a client. It is immutable, but for away.
 type temporary struct {
@@ -43,14 +48,37 @@ type temporaries struct {
 	byAddress map[string]*temporary
 }
 
-// find returns the temporary node that a client's address names, or nil.
-func (x *temporaries) find(s *subject) *temporary {
+// find returns the temporary node that a client's address names by a table, or nil.
+func (x *temporaries) find(v *view, s *subject) *temporary {
 	x.mu.RLock()
-	defer x.mu.RUnlock()
-	if t := x.byAddress[s.address]; t != nil {
-		return t
+	t := cmp.Or(x.byAddress[s.address], x.byAddress[s.name])
+	x.mu.RUnlock()
+	if t == nil || v.spells(s) {
+		return nil
 	}
-	return x.byAddress[s.name]
+	return t
+}
+
+// spells reports whether a route without wildcards has the address, with or without its prefix.
+func (v *view) spells(s *subject) bool {
+	return slices.ContainsFunc([]string{s.address, s.name}, func(name string) bool {
+		pattern, ok := routetable.QuotePattern(name)
+		_, hasNone := v.RowsOf(pattern, 0)
+		return ok && !hasNone
+	})
+}
+
+// isTaken reports whether the address that a broker has given a dynamic node already stands for another.
+func (c *Client) isTaken(address string) bool {
+	s := c.Naming().subjectFor(address, true)
+	return c.view.spells(&s) || c.r.Survey.KindOf(clip(s.name), "") != ""
+}
+
+// dropSpelledTemporaries makes the client's own temporary addresses yield to the routes of a new table.
+func (c *Client) dropSpelledTemporaries() {
+	maps.DeleteFunc(c.temporary, func(address string, _ *farEnd) bool {
+		return c.view.spells(new(c.Naming().subjectFor(address, true)))
+	})
 }
 
 // put adds an address. The caller holds the lock.
@@ -112,7 +140,7 @@ func (c *Client) choiceAt(t *temporary, v *view, h *home, s *subject) (choice, *
 
 // missesTemporary reports whether an address is a temporary node of another broker than the link's.
 func (l *link) missesTemporary(s *subject) bool {
-	t := l.c.r.temporaries.find(s)
+	t := l.c.r.temporaries.find(l.c.view, s)
 	return t != nil && l.far != nil && l.far.key != t.key
 }
 
@@ -177,7 +205,7 @@ func (r *Router) LearnTemporaries(member string, changes map[string]string) {
 		if byHop[text] == nil {
 			byHop[text] = r.announcedAt(member, text)
 		}
-		if t := byHop[text]; t != nil && address != "" {
+		if t := byHop[text]; t != nil && address != "" && !r.isKnownElsewhere(address, t) {
 			added[address] = t
 		}
 	}
@@ -197,6 +225,13 @@ func (r *Router) LearnTemporaries(member string, changes map[string]string) {
 	if len(added) > 0 {
 		r.eachClient(func(c *Client) { c.followTemporaries(added) })
 	}
+}
+
+// isKnownElsewhere reports whether an announced address is of another kind at another broker. Mere use
+// shows nothing, because replies can come before the announcement.
+func (r *Router) isKnownElsewhere(address string, t *temporary) bool {
+	k := r.Survey.KindOf(clip(address), r.Node.Broker(t.hop).Name)
+	return k != "" && k != survey.Unknown
 }
 
 // announcedAt returns the entry of a member's addresses at a hop, or nil if that is no broker.

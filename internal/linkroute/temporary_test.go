@@ -150,6 +150,56 @@ func TestANameThatTheClientProposesCapturesNoOtherClient(t *testing.T) {
 	})
 }
 
+func TestATemporaryAddressYieldsToARouteWithoutWildcards(t *testing.T) {
+	for name, isRouteFirst := range map[string]bool{"an earlier route": true, "a later route": false} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				maker, old := w.atHome()
+				if isRouteFirst {
+					w.add("b.orders", w.new.url, asLink)
+				}
+				makeTemporary(maker, old, "", "b.orders")
+				if !isRouteFirst {
+					w.add("b.orders", w.new.url, asLink)
+				}
+				for _, client := range []*peer{w.dial(w.plain).begin(), maker} {
+					client.attach(1, sender("s", "b.orders"))
+					w.new.accept().acceptSender(0, "b.orders")
+				}
+				old.isQuiet()
+			})
+		})
+	}
+}
+
+func TestATemporaryAddressYieldsToOneThatTheSurveyKnows(t *testing.T) {
+	for name, isAtOtherMember := range map[string]bool{"at the same router": false, "at another member": true} {
+		t.Run(name, func(t *testing.T) {
+			scene(t, func(w *world) {
+				maker, old := w.atHome()
+				w.add("b.*", w.new.url, asLink)
+				teams, a := w, sender("first", "b.orders")
+				if isAtOtherMember {
+					teams = w.addMember()
+					teams.add("b.*", w.new.url, asLink)
+					a.Target.Capabilities = []wire.Symbol{"queue"}
+				}
+				team := w.dial(teams.plain).begin()
+				near := team.attach(0, a)
+				its := w.new.accept()
+				its.accept(0)
+				near.attached()
+
+				makeTemporary(maker, old, "", "b.orders")
+				pass(time.Second)
+				team.attach(1, sender("second", "b.orders"))
+				its.acceptSender(1, "b.orders")
+				w.old.isNotDialled()
+			})
+		})
+	}
+}
+
 // addMember returns a second node with the same brokers, which forms a cluster with the first.
 // Each has its own table, so that a test decides when an edit arrives.
 func (w *world) addMember() *world {

@@ -153,6 +153,21 @@ func (s *Survey) Leave(t *Tally) {
 	t.record.holders--
 }
 
+// KindOf returns the kind of an address that links have used at any hop but one. It is empty if there
+// were none. Temporary addresses are folded, so they have none.
+func (s *Survey) KindOf(name, exceptHop string) Kind {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if KindOfName(name) == Exchange {
+		name = WithoutRoutingKey(name)
+	}
+	r := s.records[name]
+	if r == nil || !slices.ContainsFunc(r.tallies, func(t *Tally) bool { return t.hop != exceptHop }) {
+		return ""
+	}
+	return r.Kind
+}
+
 func (s *Survey) noteTemporary(name string) {
 	if len(s.temporary) >= MaxAddresses/2 {
 		s.temporary, s.wasTemporary = map[string]bool{}, s.temporary
