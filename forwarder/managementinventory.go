@@ -82,6 +82,9 @@ type HopState struct {
 	// PassedLinks and PassedConnections are those that clients have to the hop by link routes. Links and
 	// Copies include them.
 	PassedLinks, PassedConnections int
+
+	// Received counts those of Copies that passed links have brought from the hop. Traffic leaves them out.
+	Received uint64
 }
 
 // connections returns the connections in the order of their ids.

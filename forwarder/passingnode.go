@@ -128,6 +128,7 @@ func (n *Node) withPassed(hops []HopState) []HopState {
 		}
 		h := &hops[i]
 		h.PassedLinks, h.PassedConnections = p.Links, p.Connections
+		h.Received = p.ToClients
 		h.Links, h.Copies, h.Reason = h.Links+p.Links, h.Copies+p.Messages, cmp.Or(h.Reason, p.Failure)
 		switch {
 		case h.State != "idle":

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -94,11 +95,11 @@ func hopsCommand(r *run) *cobra.Command {
 		columns: []viewColumn{
 			{"HOP", "name", false}, {"STATE", "state", false}, {"LINKS", "links", false},
 			{"PASSED-LINKS", "passedLinks", false}, {"PASSED-CONNECTIONS", "passedConnections", false},
-			{"WAITING", "waiting", false}, {"COPIES", "copies", false}, {"ACCEPTED", "outcomes.accepted", false}, {"FAILED", "outcomes", false},
-			{"BLOCKED", "blocked", false}, {"FAILING", "failing", false}, {"REASON", "reason", false},
+			{"WAITING", "waiting", false}, {"COPIES", "copies.sent", false}, {"ACCEPTED", "outcomes.accepted", false}, {"FAILED", "outcomes", false},
+			{"RECEIVED", "received", false}, {"BLOCKED", "blocked", false}, {"FAILING", "failing", false}, {"REASON", "reason", false},
 			{"NODE-ID", "nodeId", true}, {"LAST-ERROR", "lastError", true},
 		},
-		sparse: []string{"passedLinks", "passedConnections", "outcomes.accepted", "outcomes", "failing"},
+		sparse: []string{"passedLinks", "passedConnections", "outcomes.accepted", "outcomes", "received", "failing"},
 	})
 }
 
@@ -178,6 +179,10 @@ func attributeCell(e entity, attribute string) string {
 		if at, err := time.Parse(time.RFC3339, text); err == nil {
 			return at.Format("2006-01-02 15:04:05Z")
 		}
+	case "copies.sent": // The outcomes beside it are those of the copies that went to the hop.
+		copies, _ := strconv.ParseUint(e.text("copies"), 10, 64)
+		received, _ := strconv.ParseUint(e.text("received"), 10, 64)
+		return fmt.Sprint(copies - received)
 	case "outcomes.accepted":
 		return fmt.Sprint(readOutcomes(e["outcomes"]).Accepted)
 	case "outcomes":

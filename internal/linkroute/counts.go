@@ -69,6 +69,14 @@ func (far *farEnd) countUnaccepted(outcome wire.StateKind) {
 	}
 }
 
+func (h *hopState) countMessages(n uint64, isToBroker bool) {
+	if isToBroker {
+		h.toBroker.Add(n)
+	} else {
+		h.toClients.Add(n)
+	}
+}
+
 // countRefusal counts a connection or a link that a hop has not served. The hop is nil for the
 // router itself.
 func (h *hopState) countRefusal(why refusal) {

@@ -413,3 +413,18 @@ func TestUnknownValuesOfATerminusPassBothWays(t *testing.T) {
 		}
 	})
 }
+
+func TestAHopCountsWhatItHasSentApart(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, sender("s", "orders"))
+		passCredit(far, near, 10)
+		carry(near, far, "there")
+		near, far = passed(client, old, 1, receiver("r", "orders"))
+		passCredit(near, far, 10)
+		carry(far, near, "back")
+		carry(far, near, "back again")
+		h := w.node.Hops()[0]
+		w.equal("copies, received and accepted", []uint64{h.Copies, h.Received, h.Outcomes.Accepted}, []uint64{3, 2, 1})
+	})
+}

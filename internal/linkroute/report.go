@@ -122,6 +122,7 @@ type HopState struct {
 	Links       int
 	Connections int
 	Messages    uint64 // in both directions
+	ToClients   uint64 // those of Messages that the broker has sent
 	Failure     string // of the last dial, if that has failed or was refused
 	Counter     HopCounter
 }
@@ -131,7 +132,9 @@ func (r *Router) Hops() (all []HopState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, h := range r.hops {
-		x := HopState{Name: h.name, Links: int(h.links.Load()), Connections: int(h.connections.Load()), Messages: h.messages.Load(), Counter: h.counter}
+		x := HopState{Name: h.name, Links: int(h.links.Load()), Connections: int(h.connections.Load()), Counter: h.counter}
+		x.ToClients = h.toClients.Load()
+		x.Messages = x.ToClients + h.toBroker.Load()
 		x.Failure = h.refusal
 		if h.failure != nil {
 			x.Failure = h.failure.Error()
@@ -163,7 +166,7 @@ func (c *Client) flushTallies() {
 		far.tally.LastUsed = at
 		if far.counter != nil {
 			far.counter.Add(far.tally)
-			far.hop.messages.Add(far.tally.Copied)
+			far.hop.countMessages(far.tally.Copied, far.isSender)
 			far.counts().messages.Add(far.tally.Copied)
 			far.counts().accepted.Add(far.tally.Delivered)
 		}

@@ -155,7 +155,8 @@ type hopState struct {
 	counter     HopCounter
 	links       atomic.Int64 // far ends
 	connections atomic.Int64 // that are open
-	messages    atomic.Uint64
+	toBroker    atomic.Uint64 // messages
+	toClients   atomic.Uint64
 	series      *series
 
 	// These describe the present outage.
