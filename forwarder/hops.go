@@ -46,6 +46,10 @@ type Hop struct {
 
 	Proxy *url.URL // the HTTP proxy for all these addresses; nil is none
 
+	// ProxyProtocol begins each connection with a PROXY header of version 2. It has the client's address
+	// for a passed or relayed client, and otherwise the node's.
+	ProxyProtocol bool
+
 	VirtualHost string // the hostname of the open frame, verbatim; defaults to the dialled host
 
 	// ForceVirtualHost makes VirtualHost hold under ClientLogin too, where a client's own would override it.
@@ -122,7 +126,7 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 		o := amqp.DialOptions{
 			Address: addressOf(at), Connect: n.options.Network.Dial, User: h.User, Password: h.Password, PLAIN: h.HasPassword,
 			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
-			Destination: destination,
+			ProxyProtocol: h.ProxyProtocol, Destination: destination,
 		}
 		o.Engine.Hostname, o.Engine.IdleTimeout = cmp.Or(h.VirtualHost, at.Host), h.IdleTimeout
 		if at.Scheme == "ws" || at.Scheme == "wss" {

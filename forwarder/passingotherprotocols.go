@@ -59,7 +59,7 @@ func (n *Node) relayOther(nc net.Conn, first []byte, o *ListenOptions) error {
 	return n.others.Serve(passthrough.Client{
 		ID: n.nextID.Add(1), Conn: nc, First: first, Transport: amqp.TransportOf(nc),
 		Dial: func(ctx context.Context, host string) (net.Conn, string, error) {
-			return n.links.DialHome(ctx, o.Home, host)
+			return n.links.DialHome(ctx, nc, o.Home, host)
 		},
 	})
 }

@@ -30,6 +30,11 @@ type DialOptions struct {
 	Password  string
 	PLAIN     bool // log in with User and Password: by SCRAM where the peer has it, else by PLAIN
 
+	// ProxyProtocol begins the connection with a PROXY header: inside the tunnel of Proxy, and before TLS.
+	// The header has the addresses of Client, or the connection's own if that is nil.
+	ProxyProtocol bool
+	Client        Ends
+
 	// Tokens, if not nil, provides the password, which is sent as PLAIN or XOAUTH2. The token expires later than Replaces.
 	Tokens   TokenSource
 	Replaces Token
@@ -172,6 +177,12 @@ func (o *DialOptions) open(ctx context.Context) (net.Conn, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if o.ProxyProtocol {
+		if _, err := nc.Write(proxyHeader(o.Client, nc)); err != nil {
+			nc.Close()
+			return nil, fmt.Errorf("PROXY header to %s: %w", o.Address, err)
+		}
 	}
 	if o.TLS != nil {
 		t := tls.Client(nc, o.TLS)

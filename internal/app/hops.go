@@ -31,6 +31,9 @@ type Hop struct {
 	Proxy string `yaml:"proxy"`
 	// ProxyPassword is the password of the user in `proxy`.
 	ProxyPassword Secret `yaml:"proxyPassword"`
+	// ProxyProtocol begins each connection to the hop and its failovers with a PROXY header of version 2, before TLS.
+	// It has the client's address for a passed or relayed client, and otherwise the router's. The hop must expect it.
+	ProxyProtocol bool `yaml:"proxyProtocol"`
 	// User is the user to log in as, by SCRAM, or by `PLAIN` under TLS. It needs `password` or `oauth`.
 	// Default: none; with `oauth`, its `clientID`.
 	User string `yaml:"user"`
@@ -144,7 +147,7 @@ func (h *Hop) settings() (o *forwarder.Hop, key string, err error) {
 	o = &forwarder.Hop{
 		User: cmp.Or(h.User, h.OAuth.ClientID), SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, ClientLogin: h.Login == loginClient,
 		VirtualHost: h.VirtualHost, ForceVirtualHost: h.ForceVirtualHost, IdleTimeout: time.Duration(h.IdleTimeout), WholeOnly: isOff(h.Streaming),
-		Send: h.Send, Receive: h.Receive,
+		Send: h.Send, Receive: h.Receive, ProxyProtocol: h.ProxyProtocol,
 	}
 	addresses, _, _ := h.addresses()
 	o.Dial, o.Failover = addresses[0], addresses[1:]

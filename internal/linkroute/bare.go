@@ -16,15 +16,15 @@ import (
 
 var errUnreachable = errors.New("cannot be reached")
 
-// DialHome opens a socket to a broker of a home. key stands for the container id in a group that is
-// balanced by hash. The hop counts the socket among its connections until ctx ends.
-func (r *Router) DialHome(ctx context.Context, home, key string) (_ net.Conn, hop string, err error) {
+// DialHome opens a socket to a broker of a home for a client. key stands for the container id in a group
+// that is balanced by hash. The hop counts the socket among its connections until ctx ends.
+func (r *Router) DialHome(ctx context.Context, client amqp.Ends, home, key string) (_ net.Conn, hop string, err error) {
 	lead := r.view().LeadHome(home, "")
 	err = fmt.Errorf("the home %q has no link route, or only drained ones: add one with routectl add %[1]s amqp://BROKER --mode link", home)
 	ch := r.choiceAmong(&lead, r.cursorOf, nil)
 	for _, d := range r.order(ch, key) {
 		var nc net.Conn
-		nc, err = r.dialSocket(ctx, &d.broker, len(ch.all) > 1)
+		nc, err = r.dialSocket(ctx, client, &d.broker, len(ch.all) > 1)
 		if err == nil {
 			r.Survey.NoteOtherProtocol(d.broker.Name, time.Now())
 			return nc, d.broker.Name, nil
@@ -39,7 +39,7 @@ func (r *Router) DialHome(ctx context.Context, home, key string) (_ net.Conn, ho
 	return nil, "", err
 }
 
-func (r *Router) dialSocket(ctx context.Context, b *Broker, hasStandby bool) (nc net.Conn, err error) {
+func (r *Router) dialSocket(ctx context.Context, client amqp.Ends, b *Broker, hasStandby bool) (nc net.Conn, err error) {
 	addresses, err := socketAddresses(b)
 	if err != nil {
 		return nil, err
@@ -50,6 +50,7 @@ func (r *Router) dialSocket(ctx context.Context, b *Broker, hasStandby bool) (nc
 	}
 	hop := r.useHop(b.Name)
 	for _, o := range addresses {
+		o.Client = client
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		nc, err = amqp.DialSocket(attempt, o)
 		cancel()

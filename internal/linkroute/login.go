@@ -281,6 +281,7 @@ func (c *Client) onBehalf(b *Broker, addresses []amqp.DialOptions) []amqp.DialOp
 	for i := range addresses {
 		o := &addresses[i]
 		o.Lock = c.conn.Mutex()
+		o.Client = c.conn
 		o.Engine.ContainerID = theirs.ContainerID
 		o.Engine.OfferedCapabilities = theirs.OfferedCapabilities
 		o.Engine.DesiredCapabilities = theirs.DesiredCapabilities
