@@ -100,9 +100,28 @@ type hops struct {
 	changed chan struct{} // closed by SetHops, so that hops that are down are redialled at once
 
 	accounts map[string]*admin.Account // by HopKey
+
+	sessions tls.ClientSessionCache // ends with the certificates and CAs by which they were made
 }
 
-func newHops(h Hops) *hops { return &hops{h, make(chan struct{}), accountsOf(h)} }
+// maxTLSSessions bounds the sessions that are kept for resumption. An address needs up to two.
+const maxTLSSessions = 1024
+
+func newHops(h Hops) *hops {
+	return &hops{h, make(chan struct{}), accountsOf(h), tls.NewLRUClientSessionCache(maxTLSSessions)}
+}
+
+// tlsFor returns the TLS with which one of a hop's addresses is dialled. own may be nil.
+func (h *hops) tlsFor(own *tls.Config, hop, at *routetable.Hop) *tls.Config {
+	c := cmp.Or(own, &tls.Config{}).Clone()
+	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
+	c.ServerName = cmp.Or(c.ServerName, at.Host)
+	hasCallbacks := c.GetClientCertificate != nil || c.VerifyPeerCertificate != nil // A resumption would skip them.
+	if c.ClientSessionCache == nil && !hasCallbacks {
+		c.ClientSessionCache = amqp.SessionsOf(h.sessions, HopKey(hop)+" "+addressOf(at))
+	}
+	return c
+}
 
 // errTableCredentials fails the dial of a hop whose route has credentials that may not be used.
 var errTableCredentials = errors.New("the route's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")
@@ -133,14 +152,7 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 			o.WebSocket = "/" + at.Name
 		}
 		if at.Scheme == "amqps" || at.Scheme == "wss" {
-			o.TLS = &tls.Config{}
-			if h.TLS != nil {
-				o.TLS = h.TLS.Clone()
-			}
-			o.TLS.MinVersion = max(o.TLS.MinVersion, tls.VersionTLS12)
-			if o.TLS.ServerName == "" {
-				o.TLS.ServerName = at.Host
-			}
+			o.TLS = hops.tlsFor(h.TLS, e, at)
 		}
 		addresses = append(addresses, o)
 	}

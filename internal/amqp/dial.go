@@ -150,11 +150,12 @@ func DialTCP(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // DialSocket opens a connection on which somebody else will speak. It shows no client certificate, with
-// which that one could log in as us.
+// which that one could log in as us, and resumes no session that was made with one.
 func DialSocket(ctx context.Context, o DialOptions) (net.Conn, error) {
 	if o.TLS != nil {
 		o.TLS = o.TLS.Clone()
-		o.TLS.Certificates, o.TLS.GetClientCertificate, o.TLS.ClientSessionCache = nil, nil, nil
+		o.TLS.Certificates, o.TLS.GetClientCertificate = nil, nil
+		o.TLS.ClientSessionCache = SessionsOf(o.TLS.ClientSessionCache, "no certificate")
 	}
 	return o.open(ctx)
 }

@@ -1,0 +1,28 @@
+package amqp
+
+import (
+	"crypto/tls"
+	"strconv"
+)
+
+// SessionsOf returns a part of a cache of TLS sessions that no other scope sees. A resumed session has
+// the identity with which it was made, and crypto/tls tells sessions apart by the server's name alone.
+func SessionsOf(cache tls.ClientSessionCache, scope string) tls.ClientSessionCache {
+	if cache == nil {
+		return nil
+	}
+	return scopedSessions{cache, strconv.Quote(scope)}
+}
+
+type scopedSessions struct {
+	cache  tls.ClientSessionCache
+	prefix string
+}
+
+func (s scopedSessions) Get(key string) (*tls.ClientSessionState, bool) {
+	return s.cache.Get(s.prefix + key)
+}
+
+func (s scopedSessions) Put(key string, session *tls.ClientSessionState) {
+	s.cache.Put(s.prefix+key, session)
+}
