@@ -186,7 +186,7 @@ func (o *DialOptions) open(ctx context.Context) (net.Conn, error) {
 		}
 	}
 	if o.TLS != nil {
-		t := tls.Client(nc, o.TLS)
+		t := tls.Client(socket.BelowTLS(nc), o.TLS)
 		if err := t.HandshakeContext(ctx); err != nil {
 			nc.Close()
 			return nil, fmt.Errorf("TLS with %s: %w", o.Address, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // ListenOptions of a listener. The zero value takes everybody on plain TCP.
@@ -182,14 +183,14 @@ func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.C
 	l.run(c, socket, ended)
 }
 
-// acceptTLS returns the socket itself if secure is nil.
-func acceptTLS(socket net.Conn, secure *tls.Config) (net.Conn, error) {
+// acceptTLS returns nc itself if secure is nil.
+func acceptTLS(nc net.Conn, secure *tls.Config) (net.Conn, error) {
 	if secure == nil {
-		return socket, nil
+		return nc, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
 	defer cancel()
-	t := tls.Server(socket, secure)
+	t := tls.Server(socket.BelowTLS(nc), secure)
 	if err := t.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}

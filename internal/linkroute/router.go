@@ -153,8 +153,8 @@ const downFor = 5 * time.Second
 type hopState struct {
 	name        string
 	counter     HopCounter
-	links       atomic.Int64 // far ends
-	connections atomic.Int64 // that are open
+	links       atomic.Int64  // far ends
+	connections atomic.Int64  // that are open
 	toBroker    atomic.Uint64 // messages
 	toClients   atomic.Uint64
 	series      *series

@@ -7,7 +7,7 @@ import (
 )
 
 // nonblocking is false because Go's sockets on Windows use overlapped I/O. Reader and Writer go
-// through net.Conn there, as they do under TLS on every system.
+// through net.Conn there.
 const nonblocking = false
 
 // Errors of sockets as this system reports them, for errors.Is.

@@ -2,6 +2,7 @@ package socket
 
 import (
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 )
@@ -36,6 +37,7 @@ type Writer struct {
 
 	nc      net.Conn
 	raw     syscall.RawConn // nil where bytes do not go straight to a socket (TLS)
+	below   *belowTLS       // nil unless nc is TLS over BelowTLS
 	mu      *sync.Mutex
 	src     Source
 	trimmer Trimmer // the source, where it is one
@@ -47,6 +49,7 @@ type Writer struct {
 	spare   []byte // written out, to be filled again
 	out     []byte // being written
 	rest    []byte // of out: owned by the goroutine
+	sealed  int    // bytes of rest that below has kept in encrypted form
 	running bool   // the goroutine owns the socket's sending side
 	over    bool   // Stop was called
 	written int    // bytes, since Idle
@@ -58,6 +61,10 @@ func (w *Writer) Init(nc net.Conn, mu *sync.Mutex, src Source) {
 	w.nc, w.raw, w.mu, w.src = nc, Raw(nc), mu, src
 	w.trimmer, _ = src.(Trimmer)
 	w.writeFn = w.writeOnce
+	w.below = belowOf(nc)
+	if w.below != nil {
+		w.below.setNeverWaits(true)
+	}
 }
 
 // Flush writes what the source has, as far as the socket takes it. Called with the lock.
@@ -106,6 +113,9 @@ func (w *Writer) keep(b []byte) {
 
 // write tries a write that does not wait.
 func (w *Writer) write(b []byte) int {
+	if w.below != nil {
+		return w.writeTLS(b)
+	}
 	if w.raw == nil {
 		return 0
 	}
@@ -123,11 +133,47 @@ func (w *Writer) writeOnce(fd uintptr) bool {
 	return true
 }
 
+// writeTLS encrypts piece by piece until the socket is full. A piece counts as written only when the
+// kernel has all of it.
+func (w *Writer) writeTLS(b []byte) (written int) {
+	for written < len(b) {
+		n, err := w.nc.Write(b[written:min(len(b), written+tlsPiece)])
+		if err != nil {
+			break // The error stays, and the goroutine meets it.
+		}
+		if w.below.hasKept() {
+			w.sealed = n
+			break
+		}
+		written += n
+	}
+	return written
+}
+
+// writeRest waits until the socket has taken the rest. The goroutine calls it without the lock.
+func (w *Writer) writeRest() error {
+	if w.below == nil {
+		_, err := w.nc.Write(w.rest)
+		return err
+	}
+	rest := w.rest[w.sealed:]
+	w.sealed = 0
+	for piece := range slices.Chunk(rest, tlsPiece) {
+		if err := w.below.drain(); err != nil {
+			return err
+		}
+		if _, err := w.nc.Write(piece); err != nil {
+			return err
+		}
+	}
+	return w.below.drain()
+}
+
 // run is the goroutine. It is started by Flush alone and waited for by Wait.
 func (w *Writer) run() {
 	defer w.writers.Done()
 	for more := true; more; {
-		_, err := w.nc.Write(w.rest)
+		err := w.writeRest()
 		w.mu.Lock()
 		if err != nil {
 			w.src.Failed(err) // running stays true: nothing more is written
@@ -162,5 +208,11 @@ func (w *Writer) Idle() (idle bool) {
 // Stop has Flush write no more. What a goroutine is at goes on. Called with the lock.
 func (w *Writer) Stop() { w.over = true }
 
-// Wait waits for the goroutine, after Stop. A write deadline bounds it.
-func (w *Writer) Wait() { w.writers.Wait() }
+// Wait waits for the goroutine, after Stop. A write deadline bounds it. Writes to the connection
+// may wait again from then on, so that the last alert of TLS is not lost.
+func (w *Writer) Wait() {
+	w.writers.Wait()
+	if w.below != nil {
+		w.below.setNeverWaits(false)
+	}
+}

@@ -1,0 +1,159 @@
+package socket
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"syscall"
+)
+
+// BelowTLS returns a socket for tls.Client or tls.Server, through which a Writer can write TLS without a
+// goroutine. Until a Writer has it, it behaves as nc does. It is nc itself if that is no socket.
+func BelowTLS(nc net.Conn) net.Conn {
+	raw := Raw(nc)
+	if raw == nil {
+		return nc
+	}
+	b := &belowTLS{Conn: nc, raw: raw}
+	b.readFn, b.writeFn = b.readOnce, b.writeOnce
+	return b
+}
+
+// belowOf returns the result of BelowTLS that carries a TLS connection, or nil.
+func belowOf(nc net.Conn) *belowTLS {
+	t, ok := nc.(*tls.Conn)
+	if !ok {
+		return nil
+	}
+	b, _ := t.NetConn().(*belowTLS)
+	return b
+}
+
+// belowTLS keeps what the kernel does not take, because crypto/tls cannot continue a partial write.
+//
+// That holds for the reader's writes too, such as the answer to a key update. It would otherwise wait
+// with the lock that every write of the TLS connection needs. Its bytes leave with the Writer's next.
+type belowTLS struct {
+	net.Conn
+	raw             syscall.RawConn
+	readFn, writeFn func(uintptr) bool
+
+	in transferCall // crypto/tls reads under a lock of its own
+
+	mu         sync.Mutex // guards what follows; a leaf, and never held during a wait
+	out        transferCall
+	neverWaits bool   // a Writer has the connection
+	kept       []byte // follows what is being drained
+	isDraining bool
+	err        error // bytes were lost, so no more may follow
+}
+
+// transferCall holds the argument and the results of a read or a write, so that neither allocates.
+type transferCall struct {
+	p   []byte
+	n   int
+	err error
+}
+
+const (
+	// tlsPiece is how much a Writer encrypts at a time. One piece at most is kept.
+	tlsPiece = 64 << 10
+
+	// maxKept is reached only by a peer that demands key updates and does not read.
+	maxKept = 4 * tlsPiece
+)
+
+var errNotRead = errors.New("the peer does not read the answers to its TLS messages")
+
+func (b *belowTLS) Read(p []byte) (int, error) {
+	b.in.p = p
+	err := b.raw.Read(b.readFn)
+	b.in.p = nil
+	switch {
+	case err != nil:
+		return 0, err
+	case b.in.err != nil:
+		return 0, b.in.err
+	case b.in.n == 0 && len(p) > 0:
+		return 0, io.EOF
+	}
+	return b.in.n, nil
+}
+
+func (b *belowTLS) readOnce(fd uintptr) bool {
+	for {
+		b.in.n, b.in.err = read(int(fd), b.in.p)
+		if b.in.err != syscall.EINTR {
+			return b.in.err != syscall.EAGAIN
+		}
+	}
+}
+
+func (b *belowTLS) Write(p []byte) (int, error) {
+	mayWait, err := b.writeOrKeep(p)
+	if err == nil && mayWait {
+		err = b.drain()
+	}
+	if err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// writeOrKeep never waits. It keeps the bytes of a write that fails, and drain meets the error.
+func (b *belowTLS) writeOrKeep(p []byte) (mayWait bool, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.err == nil && len(b.kept) > maxKept {
+		b.err = errNotRead
+	}
+	if b.err != nil {
+		return false, b.err
+	}
+	if len(b.kept) == 0 && !b.isDraining {
+		b.out = transferCall{p: p}
+		b.raw.Write(b.writeFn)
+		p = p[max(b.out.n, 0):]
+		b.out.p = nil
+	}
+	b.kept = append(b.kept, p...)
+	return !b.neverWaits, nil
+}
+
+func (b *belowTLS) writeOnce(fd uintptr) bool {
+	b.out.n, b.out.err = write(int(fd), b.out.p)
+	return true
+}
+
+// drain waits until the kernel has what was kept. One goroutine calls it at a time.
+func (b *belowTLS) drain() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for len(b.kept) > 0 && b.err == nil {
+		p := b.kept
+		b.kept = nil
+		b.isDraining = true
+		b.mu.Unlock()
+		_, err := b.Conn.Write(p)
+		b.mu.Lock()
+		b.isDraining = false
+		if err != nil {
+			b.err = err
+		}
+	}
+	return b.err
+}
+
+func (b *belowTLS) hasKept() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.kept) > 0
+}
+
+func (b *belowTLS) setNeverWaits(never bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.neverWaits = never
+}
