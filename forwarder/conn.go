@@ -7,6 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
 )
@@ -175,6 +176,18 @@ func (c *conn) BeforeFlush() {
 	clear(c.needCredit)
 	c.needCredit = c.needCredit[:0]
 	c.releaseInquiry()
+}
+
+// Shrink frees what an idle connection has kept from its last burst.
+func (c *conn) Shrink() {
+	if c.passed != nil {
+		c.passed.Shrink()
+	}
+	c.c.Engine.Links(func(l *engine.Link) {
+		if r, ok := l.Context.(*receiver); ok && r.waiting.n == 0 {
+			r.waiting = ring{}
+		}
+	})
 }
 
 // Closed unregisters the connection. Its links were reported detached before.

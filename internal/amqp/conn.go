@@ -46,6 +46,12 @@ type Waiter interface {
 	AwaitRoom(quit <-chan struct{})
 }
 
+// Shrinker is an Owner that keeps memory for reuse.
+type Shrinker interface {
+	// Shrink is called under the lock while the connection is idle.
+	Shrink()
+}
+
 // Work is what is left to do once a connection's lock is released: mostly to tell other connections.
 type Work interface{ Run() }
 
@@ -316,8 +322,13 @@ func (c *Conn) need(p []byte) int {
 	return c.Engine.Need(p)
 }
 
-// longestTick lets an idle connection free its buffers, however long its idle time-outs are.
-const longestTick = 15 * time.Second
+const (
+	// longestTick lets an idle connection free its buffers, however long its idle time-outs are.
+	longestTick = 15 * time.Second
+
+	// busyTick follows a tick that has found the connection busy, so that the end of a burst is soon noticed.
+	busyTick = 2 * time.Second
+)
 
 // tick runs on the connection's timer: the handshake limit first, idle timeouts later.
 func (c *Conn) tick() {
@@ -333,7 +344,9 @@ func (c *Conn) tick() {
 	}
 	next, err := c.Engine.Tick(time.Now())
 	if c.w.Idle() {
-		c.Engine.Shrink()
+		c.shrink()
+	} else {
+		next = min(next, busyTick)
 	}
 	if err != nil {
 		c.flush()
@@ -343,6 +356,13 @@ func (c *Conn) tick() {
 	}
 	c.timer.Reset(min(next, longestTick))
 	c.Release()
+}
+
+func (c *Conn) shrink() {
+	c.Engine.Shrink()
+	if s, ok := c.owner.(Shrinker); ok {
+		s.Shrink()
+	}
 }
 
 // fail ends the connection from this side; the reader wakes and cleans up. One whose reader is done ends as it is. Called under the lock.

@@ -36,6 +36,9 @@ type delivery struct {
 // maxFree bounds the deliveries that a client keeps for reuse.
 const maxFree = 4096
 
+// Shrink frees what the client keeps for reuse. It is for a connection that is idle.
+func (c *Client) Shrink() { c.free, c.scratch = nil, nil }
+
 func (l *link) newDelivery(in *engine.InDelivery) (d *delivery) {
 	if n := len(l.c.free); n > 0 {
 		d, l.c.free = l.c.free[n-1], l.c.free[:n-1]

@@ -122,10 +122,16 @@ func (c *Conn) resume() {
 	c.resuming = false
 }
 
-// Shrink lets go of buffers, and of what points into the owner's. It is for a connection that is idle.
+// Shrink lets go of buffers, of the records and rings of the last burst, and of what points into the owner's.
+// It is for a connection that is idle.
 func (c *Conn) Shrink() {
 	c.transfer, c.flow = wire.Transfer{}, wire.Flow{}
 	if len(c.out.buf) == 0 {
 		c.out.buf = nil
+	}
+	c.freeIn = nil
+	for _, s := range c.byLocal.All {
+		s.unsettledIn.shrink()
+		s.unsettledOut.shrink()
 	}
 }

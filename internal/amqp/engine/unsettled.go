@@ -47,7 +47,7 @@ func (w *window[T]) add(id uint32, v *T, c *chain) {
 			w.base, w.n, span = id, 0, 1
 		}
 		if span > uint32(len(w.ring)) {
-			w.grow(span)
+			w.resize(span)
 		}
 	}
 	w.ring[id&w.mask()] = entry[T]{v: v, prev: c.last}
@@ -77,8 +77,22 @@ func (w *window[T]) retire() {
 	w.live, w.n = 0, 0
 }
 
-func (w *window[T]) grow(span uint32) {
-	size := max(uint32(len(w.ring)), 16)
+// smallRing is the least size of a ring that has been used.
+const smallRing = 16
+
+// shrink gives back the part of the ring that the unsettled deliveries do not span.
+func (w *window[T]) shrink() {
+	if uint32(len(w.ring)) > max(2*w.n, smallRing) {
+		w.resize(w.n)
+	}
+	if len(w.old) == 0 {
+		w.old = nil
+	}
+}
+
+// resize makes the ring the smallest that holds a span.
+func (w *window[T]) resize(span uint32) {
+	size := uint32(smallRing)
 	for size < span {
 		size *= 2
 	}

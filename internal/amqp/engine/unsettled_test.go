@@ -53,3 +53,23 @@ func TestWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestAWindowShrinksAndKeepsWhatIsUnsettled(t *testing.T) {
+	var w window[uint32]
+	var c chain
+	for id := range uint32(1000) {
+		w.add(id, &id, &c)
+	}
+	for id := range uint32(1000) {
+		if id != 990 && id != 995 {
+			w.remove(id, &c)
+		}
+	}
+	w.shrink()
+	w.add(1000, new(uint32(1000)), &c)
+	var got []uint32
+	w.of(&c, func(v *uint32) { got = append(got, *v) })
+	if !slices.Equal(got, []uint32{990, 995, 1000}) || len(w.ring) != smallRing {
+		t.Errorf("the window has %v, and a ring of %d", got, len(w.ring))
+	}
+}
