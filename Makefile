@@ -172,7 +172,7 @@ lint-python: edri-tools ## ruff on the Python clients of brokers, with the rules
 	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
 
 lint-console: console-tools ## the console's linter and type checker, and whether its libraries are those of the lock file
-	cd $(CONSOLE) && node_modules/.bin/biome ci --error-on-warnings static $(CURDIR)/testdata/interop/{console,reconnecting}/*.mjs
+	cd $(CONSOLE) && node_modules/.bin/biome ci --error-on-warnings static $(CURDIR)/testdata/interop/{console,rabbitmqjs,reconnecting}/*.mjs
 	$(CONSOLE)/node_modules/.bin/tsc -p $(CONSOLE)
 	@cd $(CONSOLE) && for lib in $(CONSOLE_LIBS); do \
 		cmp "node_modules/$${lib%=*}" "static/lib/$${lib#*=}" || { echo "run make console-libs" >&2; exit 1; }; \

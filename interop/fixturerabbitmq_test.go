@@ -5,6 +5,7 @@ package interop
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -103,13 +104,15 @@ func (b *rabbit) shutDown(t *testing.T) {
 	}
 }
 
-// ctl runs rabbitmqctl, which must succeed.
-func (b *rabbit) ctl(t *testing.T, args ...string) {
+// ctl runs rabbitmqctl, which must succeed, and returns its output.
+func (b *rabbit) ctl(t *testing.T, args ...string) string {
 	t.Helper()
 	command := b.setup.Ctl(args...)
-	if out, err := exec.CommandContext(within(t), command[0], command[1:]...).CombinedOutput(); err != nil {
+	out, err := exec.CommandContext(within(t), command[0], command[1:]...).CombinedOutput()
+	if err != nil {
 		t.Fatalf("rabbitmqctl %q: %v\n%s", args, err, out)
 	}
+	return string(out)
 }
 
 // shovel moves the messages of a queue to an address of a router until the test ends. It reads the
@@ -135,7 +138,14 @@ func (b *rabbit) shovel(t *testing.T, protocol string, from *rabbitQueue, r *rou
 }
 
 func (b *rabbit) dial(t *testing.T, vhost string) (*amqp.Conn, error) {
-	return amqp.Dial(within(t), "amqp://"+b.addr, &amqp.ConnOptions{
+	nc, err := net.Dial("tcp", b.addr)
+	if err != nil {
+		return nil, err
+	}
+	if b.setup.ProxyProtocol {
+		fmt.Fprint(nc, "PROXY TCP4 127.0.0.1 127.0.0.1 4000 5672\r\n")
+	}
+	return amqp.NewConn(within(t), nc, &amqp.ConnOptions{
 		SASLType: amqp.SASLTypePlain("carrot", rabbitPassword), HostName: "vhost:" + vhost,
 	})
 }

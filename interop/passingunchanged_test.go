@@ -40,6 +40,13 @@ func TestUnchangedRabbitMQPythonClient(t *testing.T) {
 	})
 }
 
+func TestUnchangedLinksOfRabbitMQsJavaScriptClient(t *testing.T) {
+	b := startRabbit(t)
+	runBothWays(t, "interop/rabbitmqjs/cases.txt", func(*testing.T) string { return b.addr }, func(addr string) []string {
+		return []string{"node", "rabbitmqjs/cases.mjs", addr, brokers.User, brokers.Password}
+	})
+}
+
 func TestUnchangedServiceBusSDK(t *testing.T) {
 	sdk := buildSDK(t)
 	runBothWays(t, "sdk/servicebus.txt", startServiceBus, func(addr string) []string {

@@ -26,6 +26,7 @@ type Rabbit struct {
 	Heartbeat int // the setting of that name, in seconds; 0 leaves the default
 
 	NewAddressesOnly bool // refuse the address forms of RabbitMQ 3, as 4.3 does by default
+	ProxyProtocol    bool // demand a PROXY header
 
 	install string // the conda environment; set by Prepare
 }
@@ -55,6 +56,9 @@ func (r *Rabbit) Prepare() (err error) {
 	}
 	if r.NewAddressesOnly {
 		files["rabbitmq.conf"] += "deprecated_features.permit.amqp_address_v1 = false\n"
+	}
+	if r.ProxyProtocol {
+		files["rabbitmq.conf"] += "proxy_protocol = true\n"
 	}
 	if r.TokenKey != "" {
 		files["plugins"], files["token-key.pem"] = "[rabbitmq_shovel, rabbitmq_auth_backend_oauth2].", r.TokenKey
