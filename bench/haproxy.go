@@ -71,6 +71,56 @@ func measurePassedClients(s settings) []figure {
 	}
 }
 
+// measureIdleAfterBurst has consumers take a burst each, one after another, and then leaves them idle.
+func measureIdleAfterBurst(s settings) []figure {
+	const burst, idle = 1000, 30 * time.Second
+	n := max(s.connections/20, 1)
+	broker := startPlainRouter(s)
+	defer broker.end()
+	turn := func(start func() *part) func() float64 {
+		return func() float64 {
+			via := start()
+			defer via.end()
+			defer connectReceiver(via.addr, "first").Close()
+			rss := via.rss()
+			for i := range n {
+				defer consumeBurst(via.addr, broker.addr, fmt.Sprint("burst/", via.cmd.Process.Pid, "/", i), burst).Close()
+			}
+			time.Sleep(idle)
+			return (via.rss() - rss) / float64(n)
+		}
+	}
+	r := interleave(s.memoryRounds(),
+		turn(func() *part { return startPassingRouter(s, broker.addr) }),
+		turn(func() *part { return startHAProxy(s, broker.addr, n+1) }))
+	what := fmt.Sprintf("%s consumers, %v after %s messages each: memory per client", thousands(n), idle, thousands(burst))
+	return []figure{compare(what, memory, r[0], "HAProxy", r[1])}
+}
+
+// consumeBurst connects a consumer that takes n messages from the broker, and only then accepts them.
+func consumeBurst(addr, broker, queue string, n int) *amqp.Conn {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	options := &amqp.ConnOptions{SASLType: amqp.SASLTypeAnonymous()}
+	consumer, producer := must(amqp.Dial(ctx, "amqp://"+addr, options)), must(amqp.Dial(ctx, "amqp://"+broker, options))
+	defer producer.Close()
+	receiver := must(must(consumer.NewSession(ctx, nil)).NewReceiver(ctx, queue, &amqp.ReceiverOptions{Credit: int32(n)}))
+	sender := must(must(producer.NewSession(ctx, nil)).NewSender(ctx, queue, nil))
+	var last amqp.SendReceipt
+	for range n {
+		last = must(sender.SendWithReceipt(ctx, amqp.NewMessage(make([]byte, 100)), nil))
+	}
+	taken := make([]*amqp.Message, n)
+	for i := range taken {
+		taken[i] = must(receiver.Receive(ctx, nil))
+	}
+	for _, m := range taken {
+		check(receiver.AcceptMessage(ctx, m))
+	}
+	must(last.Wait(ctx))
+	return consumer
+}
+
 // connectReceiver logs a client in, and attaches a receiver.
 func connectReceiver(addr, source string) *amqp.Conn {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -82,6 +132,11 @@ func connectReceiver(addr, source string) *amqp.Conn {
 
 // startHAProxy starts HAProxy with its default tuning, for a number of clients.
 func startHAProxy(s settings, broker string, clients int) *part {
+	return startHAProxyWith(s, clients, "", broker)
+}
+
+// startHAProxyWith is startHAProxy with the options of its bind line, and the rest of its server line.
+func startHAProxyWith(s settings, clients int, bind, server string) *part {
 	program, err := exec.LookPath("haproxy")
 	if err != nil {
 		program = "/usr/sbin/haproxy"
@@ -92,12 +147,12 @@ global
     maxconn %d
 listen amqp
     mode tcp
-    bind fd@3
+    bind fd@3 %s
     timeout connect 10s
     timeout client 10m
     timeout server 10m
     server broker %s
-`, clients+spare, broker))
+`, clients+spare, bind, server))
 	listener := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
 	defer listener.Close()
 	socket := must(listener.File())

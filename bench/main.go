@@ -52,6 +52,8 @@ var suites = []suite{
 	{"link-routes", measureLinkRoutes},
 	{"haproxy-messages", measurePassedMessages},
 	{"haproxy-connections", measurePassedClients},
+	{"haproxy-burst", measureIdleAfterBurst},
+	{"haproxy-tls", measurePassedTLS},
 	{"brokers", measureBrokers},
 	{"members", measureMembers},
 	{"clients", measureClients},

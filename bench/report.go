@@ -18,6 +18,7 @@ const (
 	memory    unit = "B"
 	allocs    unit = "allocs"
 	perSecond unit = "/s"
+	percent   unit = "%"
 )
 
 // scales lists the multiples in which a unit is printed.
@@ -29,6 +30,7 @@ var scales = map[unit]struct {
 	memory:    {1024, []string{" B", " KiB", " MiB"}},
 	allocs:    {1, []string{""}},
 	perSecond: {1000, []string{"/s", " k/s", " M/s"}},
+	percent:   {1, []string{" %"}},
 }
 
 // figure is one measured quantity and the yardsticks that were measured in the same rounds.

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// writeCertificate writes a self-signed certificate for 127.0.0.1 and its key to one PEM file. It
+// WriteCertificate writes a self-signed certificate for 127.0.0.1 and its key to one PEM file. It
 // returns the configuration of a client that trusts only that certificate.
-func writeCertificate(path string) (*tls.Config, error) {
+func WriteCertificate(path string) (*tls.Config, error) {
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		return nil, err

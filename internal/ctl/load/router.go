@@ -2,6 +2,7 @@ package load
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -91,7 +92,7 @@ func startRouterWith(program string, table func(io.Writer), withTLS bool, config
 	scheme, listener := "amqp", `url: "amqp://127.0.0.1:0"`
 	if withTLS {
 		pem := filepath.Join(r.dir, "tls.pem")
-		if r.tls, err = writeCertificate(pem); err != nil {
+		if r.tls, err = WriteCertificate(pem); err != nil {
 			return nil, err
 		}
 		scheme, listener = "amqps", fmt.Sprintf(`url: "amqps://127.0.0.1:0", tls: {cert: %q, key: %[1]q}`, pem)
@@ -146,7 +147,7 @@ func AcrossBoth(senders, receivers string, pid, nextPID int) *Router {
 
 // Turn returns a function that puts the load o on the router and measures it for d.
 func (r *Router) Turn(ctx context.Context, o Options, d time.Duration) func() (*Figures, error) {
-	o.Dial.Address, o.Dial.TLS, o.PID = r.Address, r.tls, r.PID
+	o.Dial.Address, o.Dial.TLS, o.PID = r.Address, cmp.Or(r.tls, o.Dial.TLS), r.PID
 	dial := direct(o.Dial)
 	if r.next != nil {
 		dial, o.nextPID = between(dial, direct(amqp.DialOptions{Address: r.next.Address})), r.next.PID
