@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -180,9 +179,7 @@ func attributeCell(e entity, attribute string) string {
 			return at.Format("2006-01-02 15:04:05Z")
 		}
 	case "copies.sent": // The outcomes beside it are those of the copies that went to the hop.
-		copies, _ := strconv.ParseUint(e.text("copies"), 10, 64)
-		received, _ := strconv.ParseUint(e.text("received"), 10, 64)
-		return fmt.Sprint(copies - received)
+		return fmt.Sprint(wholeOr(e["copies"], 0) - wholeOr(e["received"], 0))
 	case "outcomes.accepted":
 		return fmt.Sprint(readOutcomes(e["outcomes"]).Accepted)
 	case "outcomes":

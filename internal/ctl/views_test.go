@@ -215,3 +215,14 @@ func TestPeersForget(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCopiesOfAHopLeaveOutWhatItHasSent(t *testing.T) {
+	for want, e := range map[string]entity{
+		"14513": {"copies": uint64(29026), "received": uint64(14513)},
+		"29026": {"copies": uint64(29026)}, // of an older router
+	} {
+		if got := attributeCell(e, "copies.sent"); got != want {
+			t.Errorf("%v has %s copies, want %s", e, got, want)
+		}
+	}
+}
