@@ -5,6 +5,7 @@ package socket_test
 import (
 	"crypto/tls"
 	"io"
+	"net"
 	"testing"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 func tlsSource(t *testing.T, total, chunk int) (s *source, near, far *tls.Conn) {
 	t.Helper()
 	a, b := pair(t)
+	a.(*net.TCPConn).SetWriteBuffer(128 << 10) // Small buffers are soon full.
+	b.(*net.TCPConn).SetReadBuffer(128 << 10)
 	near = tls.Server(socket.BelowTLS(a), &tls.Config{Certificates: []tls.Certificate{certs.New(t).Pair(t, "localhost")}})
 	far = tls.Client(socket.BelowTLS(b), &tls.Config{InsecureSkipVerify: true})
 	far.SetDeadline(time.Now().Add(time.Minute))
@@ -44,7 +47,7 @@ func TestTheCallerWritesTLS(t *testing.T) {
 }
 
 func TestAStalledPeerOfTLSBlocksNobodyAndLosesNothing(t *testing.T) {
-	const total = 20 << 20
+	const total = 2 << 20
 	for _, chunk := range []int{1000, 1 << 20} {
 		s, near, far := tlsSource(t, total, chunk)
 		if wrote := s.flush(); wrote == total {
