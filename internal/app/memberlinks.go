@@ -16,7 +16,11 @@ func (a *App) linkMembers(name string) {
 		hasRembus := len(c.Mesh.Peers) > 0 || slices.ContainsFunc(c.listenerURLs(), isRembus)
 		protocols = append(protocols, memberlinks.Protocol{Name: "mesh", IsWanted: hasRembus, Serve: a.mesh.ServeMember, IsLinked: a.mesh.IsLinked})
 	}
-	a.links = memberlinks.New(memberlinks.Options{Self: name, Protocols: protocols, SetNodes: a.events.SetMembers})
+	setNodes := func(ids []string) {
+		a.events.SetMembers(ids)
+		a.mesh.SetMembers(ids)
+	}
+	a.links = memberlinks.New(memberlinks.Options{Self: name, Protocols: protocols, SetNodes: setNodes})
 	a.node.SetMemberStreams(a.links)
 }
 

@@ -34,6 +34,7 @@ var adminCommands = map[string]adminCommand{
 	"disable_debug":         {true, (*conn).handleDebug},
 	advertiseCommand:        {false, (*conn).handleAdvertisements},
 	subscriptionsCommand:    {false, (*conn).handleSubscriptions},
+	positionsCommand:        {false, (*conn).handlePositions},
 	handoverCommand:         {false, (*conn).handleHandover},
 }
 

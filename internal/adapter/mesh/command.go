@@ -28,6 +28,8 @@ type command struct {
 	Token          []byte                 `cbor:"amqp"`       // in setup: admits the sender's AMQP connection
 	Advertisements []encodedAdvertisement `cbor:"news"`
 	Handover       *handoverFrame         `cbor:"handover"`
+	Passed         int64                  `cbor:"passed"` // the sender has passed on all publishes up to this time
+	Starts         []replayStart          `cbor:"starts"`
 }
 
 // configTopic is the topic of commands that concern no topic.

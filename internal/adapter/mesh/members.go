@@ -19,8 +19,8 @@ import (
 //   - It carries all tenants, since each frame names its sender (membersender.go).
 //   - The member where a message enters applies the table. The others serve only their peers.
 //
-// memberroutes.go has what members tell each other of their components, and memberuplinks.go has
-// the links to routers outside the cluster.
+// memberroutes.go and memberpositions.go have what members tell each other of their components, and
+// memberuplinks.go has the links to routers outside the cluster.
 
 // memberPrefix begins the name of a member's session.
 const memberPrefix = "member:"

@@ -35,7 +35,7 @@ func (x *linkedCluster) add(name string) *router {
 	o.Name, o.LastingName, o.InCluster, o.RetentionDir = name, "cluster/test", true, x.t.TempDir()
 	o.AckTimeout = time.Minute
 	r := startRouterWith(x.t, routetable.New(), o, forwarder.Options{Name: name})
-	x.list.Add(x.t, r.node, memberlinks.Options{Self: name, SetNodes: func([]string) {}, Protocols: []memberlinks.Protocol{
+	x.list.Add(x.t, r.node, memberlinks.Options{Self: name, SetNodes: r.m.SetMembers, Protocols: []memberlinks.Protocol{
 		{Name: "mesh", IsWanted: true, Serve: r.m.ServeMember, IsLinked: r.m.IsLinked},
 	}})
 	r.until("the members are linked", x.list.IsLinked)

@@ -3,6 +3,7 @@ package mesh
 import (
 	"bytes"
 	"slices"
+	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
@@ -27,6 +28,7 @@ type memberConn struct {
 	name, node string
 	inlet      *forwarder.Inlet    // takes its publishes, which the member has routed
 	standIns   map[string]*session // belongs to the reader
+	passed     atomic.Int64        // is the time up to which the member has passed on all its publishes
 }
 
 // senderName returns the name under which the frames of a session cross. nil is another protocol.

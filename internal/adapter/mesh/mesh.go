@@ -39,7 +39,8 @@ type Mesh struct {
 	native    *nativePeers
 	takers    *handover.Takers
 
-	handoversDue chan struct{} // wakes runHandovers
+	handoversDue chan struct{}            // wakes runHandovers
+	memberNodes  atomic.Pointer[[]string] // has the node ids of the other members
 
 	seenCommands  *dedup.Window[floodKey]
 	seenPublishes *dedup.Window[wire.ID]
@@ -146,6 +147,9 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.running.Go(m.runHandovers)
 	m.running.Go(m.runClock)
 	m.running.Go(m.native.run)
+	if m.opts.InCluster && m.retained != nil {
+		m.running.Go(m.runPositions)
+	}
 	return m
 }
 

@@ -272,7 +272,12 @@ func (s *session) replayRecord(r *replay, line []byte) {
 		return
 	}
 	now := time.Time{}
-	covered := func(route *routetable.Route) bool { return stamp > r.live && !isForRouters || r.covers(route, stamp) }
+	covered := func(route *routetable.Route) bool {
+		if stamp < s.inCluster.subscribed[route.Pattern] {
+			return false
+		}
+		return stamp > r.live && !isForRouters || r.covers(route, stamp)
+	}
 	for _, k := range s.replayKeys(topic, covered) {
 		sub, e := &subscription{s, k}, envelope{id: f.ID.Bytes(), hasID: f.HasID, flags: f.Flags, data: f.Data}
 		e.sender = cmp.Or(from, foreignSender)

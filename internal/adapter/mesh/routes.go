@@ -118,7 +118,9 @@ func (m *Mesh) apply(from string, cmd admin.Command) (routetable.Change, bool) {
 }
 
 func (m *Mesh) subscribe(s *session, topic string, lookBack float64) bool {
-	_, ok := m.apply(s.name, admin.Assert{Route: topicRoute(s.name, topic, lookBack)})
+	r := topicRoute(s.name, topic, lookBack)
+	m.noteSubscribe(s, r)
+	_, ok := m.apply(s.name, admin.Assert{Route: r})
 	return ok
 }
 
@@ -134,7 +136,9 @@ func (m *Mesh) expose(s *session, topic string) bool {
 
 // unsubscribe and unexpose return false if there was no such route.
 func (m *Mesh) unsubscribe(s *session, topic string) bool {
-	return m.retract(s, topicRoute(s.name, topic, 0))
+	r := topicRoute(s.name, topic, 0)
+	s.noteUnsubscribe(r)
+	return m.retract(s, r)
 }
 
 func (m *Mesh) unexpose(s *session, topic string) bool {

@@ -52,11 +52,12 @@ type session struct {
 	heldUntil time.Time
 
 	deliveryState
-	log            ackLog                      // persists deliveryState
-	loggedPosition int64                       // is the position in log
-	replay         *replay                     // is nil unless the session is catching up
-	replayedUpTo   int64                       // is the stamp at which the last replay ended
-	unreplayed     []stampRange                // lists the stamps below that which no replay has read, while their publishes are in flight
+	log            ackLog       // persists deliveryState
+	loggedPosition int64        // is the position in log
+	replay         *replay      // is nil unless the session is catching up
+	replayedUpTo   int64        // is the stamp at which the last replay ended
+	unreplayed     []stampRange // lists the stamps below that which no replay has read, while their publishes are in flight
+	inCluster      clusterPosition
 	pending        map[wire.ID]*pendingRequest // is keyed by the id that the peer was sent
 	pendingBytes   int                         // is the size of the pending requests
 	meter          memory.Meter                // charges out and pending to the budget
@@ -306,6 +307,7 @@ func (s *session) detach(c *conn) bool {
 	}
 	s.conn, s.reactive, s.replay, s.announced = nil, false, nil, nil
 	s.out.resetRetries()
+	s.skipAcknowledged()
 	s.connected.Store(false)
 	return true
 }

@@ -1,0 +1,227 @@
+package mesh
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Each member stamps publishes by itself, so a subscriber's position means nothing to the others.
+// They are told a time instead, up to which the subscriber has acknowledged everything.
+//
+// A publish may be slow to reach the subscriber's member. So each member also tells each other one up
+// to what time it has passed it everything. The earliest of these times holds for a subscriber once
+// that has acknowledged all that its member had by then. Without a time from every member nothing is told.
+
+const (
+	positionsCommand = "fingerpost-positions"
+	positionsEvery   = time.Second
+
+	// replayMargin is how far before such a time a replay begins. It covers the difference of the members' clocks.
+	replayMargin = 5 * time.Second
+)
+
+// replayStart says from when a subscriber is replayed.
+type replayStart struct {
+	_       struct{} `cbor:",toarray"`
+	Name    string
+	Pattern string // of one subscription; empty for all
+	Stamp   int64
+}
+
+// clusterPosition is what the members know of a subscriber. session.mu guards it.
+type clusterPosition struct {
+	acknowledged int64            // no member needs to replay up to this stamp
+	subscribed   map[string]int64 // has the times of later subscriptions without a look-back, by pattern
+
+	// When the subscriber has acknowledged up to the stamp awaited, it has all publishes up to the time complete.
+	awaited, complete int64
+}
+
+// SetMembers tells the mesh the node ids of the other members of its cluster.
+func (m *Mesh) SetMembers(nodes []string) { m.memberNodes.Store(&nodes) }
+
+func (m *Mesh) runPositions() {
+	t := time.NewTicker(positionsEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-m.ctx.Done():
+			return
+		case <-t.C:
+			m.tellPositions()
+		}
+	}
+}
+
+// tellPositions sends each member the time of its link, and those of the subscribers here.
+func (m *Mesh) tellPositions() {
+	complete := m.receivedUpTo()
+	now := time.Now().UnixNano()
+	if delivered := m.retained.DeliveredUpTo(); delivered < m.retained.LastStamp() {
+		now = delivered
+	}
+	var starts []replayStart
+	for _, s := range m.allSessions() {
+		if complete > 0 && s.named && !s.isRouter.Load() && s.connected.Load() && m.hasOwnRoutes(s.name) {
+			starts = s.appendReplayStarts(starts, now, min(complete, now))
+		}
+	}
+	perFrame := min(max(1, m.opts.MaxMessage/(4*wire.MaxName)), 1000)
+
+	m.native.mu.Lock() // A link that is listed has begun its replay.
+	defer m.native.mu.Unlock()
+	for _, x := range m.linkedMembers() {
+		x.session.mu.Lock()
+		passed := x.session.acknowledgedUpTo(now)
+		x.session.mu.Unlock()
+		x.session.sendPositions("passed", passed)
+		for part := range slices.Chunk(starts, perFrame) {
+			x.session.sendPositions("starts", part)
+		}
+	}
+}
+
+func (s *session) sendPositions(key string, value any) {
+	data, _ := cbor.Marshal(map[string]any{"cmd": positionsCommand, key: value})
+	s.send(nil, newAdminFrame(configTopic, data))
+}
+
+func (m *Mesh) hasOwnRoutes(name string) bool {
+	return len(m.table.Snapshot().OfOrigin(originOf(name)+"c")) > 0
+}
+
+// receivedUpTo returns the time up to which this member has the publishes of all others, or 0.
+func (m *Mesh) receivedUpTo() int64 {
+	nodes := m.memberNodes.Load()
+	if nodes == nil {
+		return 0
+	}
+	passed := map[string]int64{}
+	for _, x := range m.linkedMembers() {
+		if c := x.session.currentConn(); c != nil {
+			passed[x.node] = c.member.passed.Load()
+		}
+	}
+	upTo := time.Now().UnixNano()
+	for _, node := range *nodes {
+		upTo = min(upTo, passed[node])
+	}
+	return upTo
+}
+
+// acknowledgedUpTo returns the stamp, at most now, up to which the peer has acknowledged everything.
+// It is 0 if that is in doubt. The caller holds s.mu.
+func (s *session) acknowledgedUpTo(now int64) int64 {
+	if !s.reactive || s.replay != nil || len(s.skipped) > 0 {
+		return 0
+	}
+	for i := range s.out.waiting {
+		if p := &s.out.waiting[i]; !p.isHandover {
+			now = min(now, max(p.stamp-1, 0))
+		}
+	}
+	return now
+}
+
+// appendReplayStarts appends what the other members are told of a subscriber. At the stamp now, this
+// member has all publishes up to the time complete.
+func (s *session) appendReplayStarts(list []replayStart, now, complete int64) []replayStart {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	x, upTo := &s.inCluster, s.acknowledgedUpTo(now)
+	if upTo == now {
+		x.awaited, x.complete = now, complete
+	}
+	if upTo >= x.awaited {
+		x.acknowledged = max(x.acknowledged, x.complete-int64(replayMargin))
+		x.awaited, x.complete = now, complete
+	}
+	if x.acknowledged == 0 {
+		return list
+	}
+	maps.DeleteFunc(x.subscribed, func(_ string, stamp int64) bool { return stamp <= x.acknowledged })
+	for pattern, stamp := range x.subscribed {
+		list = append(list, replayStart{Name: s.name, Pattern: pattern, Stamp: stamp})
+	}
+	return append(list, replayStart{Name: s.name, Stamp: x.acknowledged})
+}
+
+// handlePositions takes what tellPositions has sent.
+func (c *conn) handlePositions(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
+	if c.member == nil {
+		return wire.StatusUnknownCommand, nil
+	}
+	if cmd.Passed > 0 {
+		c.member.passed.Store(cmd.Passed)
+	}
+	for _, start := range cmd.Starts {
+		if c.m.retained == nil || !c.m.hasOwnRoutes(start.Name) {
+			continue
+		}
+		if s := c.m.loadSession(start.Name); s != nil && !s.placeholder.Load() {
+			s.takeReplayStart(start)
+		}
+	}
+	return wire.StatusOK, nil
+}
+
+func (s *session) takeReplayStart(start replayStart) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.conn != nil: // This member knows better.
+	case start.Pattern != "":
+		s.inCluster.noteSubscription(start.Pattern, start.Stamp)
+	default:
+		s.inCluster.acknowledged = max(s.inCluster.acknowledged, start.Stamp)
+		s.skipAcknowledged()
+	}
+}
+
+// skipAcknowledged moves the position of a subscriber that is not connected here. The caller holds s.mu.
+func (s *session) skipAcknowledged() {
+	x := &s.inCluster
+	if x.acknowledged == 0 {
+		return
+	}
+	maps.DeleteFunc(x.subscribed, func(_ string, stamp int64) bool { return stamp <= x.acknowledged })
+	if stamp := min(x.acknowledged, s.m.retained.LastStamp()); stamp > s.position {
+		s.position, s.skipped = stamp, nil
+		s.logPosition()
+		s.commitLog()
+	}
+}
+
+func (x *clusterPosition) noteSubscription(pattern string, stamp int64) {
+	if x.subscribed == nil {
+		x.subscribed = map[string]int64{}
+	}
+	x.subscribed[pattern] = stamp
+}
+
+// noteSubscribe records the time of a new subscription without a look-back, before its route is written.
+func (m *Mesh) noteSubscribe(s *session, r routetable.Route) {
+	if !m.opts.InCluster || !s.named || s.isRouter.Load() {
+		return
+	}
+	isNew := !m.hasRoute(r)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if lookBackOf(&r) > 0 {
+		delete(s.inCluster.subscribed, r.Pattern)
+	} else if isNew {
+		s.inCluster.noteSubscription(r.Pattern, time.Now().UnixNano())
+	}
+}
+
+func (s *session) noteUnsubscribe(r routetable.Route) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.inCluster.subscribed, r.Pattern)
+}
