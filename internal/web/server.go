@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
@@ -101,6 +102,24 @@ func refuseTooMany(h http.Handler) http.Handler {
 	})
 }
 
+// onceReady refuses requests until the router has been ready. An application that came earlier could
+// not be given the events that other members hold for it.
+func onceReady(isReady func() bool, h http.Handler) http.Handler {
+	if isReady == nil {
+		return h
+	}
+	var wasReady atomic.Bool
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !wasReady.Load() && !isReady() {
+			w.Header().Set("Retry-After", "1")
+			refuse(w, r, http.StatusServiceUnavailable, "the router is starting: connect again")
+			return
+		}
+		wasReady.Store(true)
+		h.ServeHTTP(w, r)
+	})
+}
+
 // apiMux is a ServeMux that leaves the unknown paths under /api/v1/ to the API, and not to the gateway.
 type apiMux struct{ *http.ServeMux }
 
@@ -133,7 +152,7 @@ func handler(o Options) http.Handler {
 		mux.Handle("/api/{domain}/relay/connect", o.Relay)
 	}
 	if o.Events != nil {
-		mux.Handle("/router/manager", o.Events)
+		mux.Handle("/router/manager", onceReady(o.Ready, o.Events))
 	}
 	if o.EventLinks != nil {
 		mux.Handle("/router/link", o.EventLinks)
