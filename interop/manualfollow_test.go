@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"testing"
 )
 
 // statedOutput matches a command whose comment is an outcome, or "prints" and a part of the output.
@@ -36,4 +37,22 @@ func (s *stage) follow(script string) string {
 		}
 	}
 	return out
+}
+
+var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
+
+// shellBlocks returns the sh blocks of a page in docs/, up to a heading if one is given.
+func shellBlocks(t *testing.T, page, until string) (blocks []string) {
+	t.Helper()
+	text := readManual(t, page)
+	if until != "" {
+		text, _, _ = strings.Cut(text, "\n"+until+"\n")
+	}
+	for _, m := range shellBlock.FindAllStringSubmatch(text, -1) {
+		blocks = append(blocks, m[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no sh block", page)
+	}
+	return blocks
 }

@@ -3,7 +3,6 @@
 package interop
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -16,7 +15,7 @@ var guides = []struct {
 	want   string         // what a background program must print
 }{
 	{page: "getting-started.md", want: "hello, A",
-		before: map[int]string{0: "export FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"}},
+		before: map[int]string{0: "export HOME=$PWD FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"}},
 	{page: "fronting-a-broker.md", want: "through the home", before: map[int]string{
 		0: "router --listen amqp://127.0.0.1:5682 &\n", // A second router stands in for the broker.
 		1: "routectl --url amqp://127.0.0.1:5672 recv orders --count 0 &\nsleep 1\n" +
@@ -54,22 +53,4 @@ func TestManualGuides(t *testing.T) {
 			}
 		})
 	}
-}
-
-var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
-
-// shellBlocks returns the sh blocks of a page in docs/, up to a heading if one is given.
-func shellBlocks(t *testing.T, page, until string) (blocks []string) {
-	t.Helper()
-	text := readManual(t, page)
-	if until != "" {
-		text, _, _ = strings.Cut(text, "\n"+until+"\n")
-	}
-	for _, m := range shellBlock.FindAllStringSubmatch(text, -1) {
-		blocks = append(blocks, m[1])
-	}
-	if len(blocks) == 0 {
-		t.Fatalf("%s has no sh block", page)
-	}
-	return blocks
 }

@@ -182,3 +182,40 @@ func TestManualRelay(t *testing.T) {
 		t.Error("no reply over AMQP")
 	}
 }
+
+// The README's commands run as they are written, but by programs that are built already.
+func TestTheCommandsOfTheReadme(t *testing.T) {
+	t.Parallel()
+	blocks := shellBlocks(t, "../README.md", "")
+	script := "export FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"
+	for line := range strings.Lines(blocks[0]) { // Each has a terminal of its own.
+		command, _, _ := strings.Cut(line, "#")
+		script += strings.TrimSpace(command) + " &\nsleep 1\n"
+	}
+	s := newStage(t)
+	s.follow(strings.ReplaceAll(script+strings.Join(blocks[1:], ""), "go run ./cmd/", ""))
+	for job, want := range map[string]string{"job.3": "one three", "job.5": "one two three"} {
+		out, _ := os.ReadFile(filepath.Join(s.dir, job))
+		if got := regexp.MustCompile(`\b(one|two|three)\b`).FindAllString(string(out), -1); strings.Join(got, " ") != want {
+			t.Errorf("a receiver has printed this, and not %s:\n%s", want, out)
+		}
+	}
+}
+
+func TestGettingStartedShowsItsTableFiles(t *testing.T) {
+	for _, m := range regexp.MustCompile("(?s)```yaml\n# (tables/\\S+)\n(.*?)```").FindAllStringSubmatch(readManual(t, "getting-started.md"), -1) {
+		if !strings.Contains(readManual(t, "../"+m[1]), m[2]) {
+			t.Errorf("%s does not have these lines:\n%s", m[1], m[2])
+		}
+	}
+}
+
+func TestManualEditByAMessage(t *testing.T) {
+	t.Parallel()
+	r := startRouter(t, "r", rows("COLOSSUS", "null"))
+	source := strings.ReplaceAll(block(t, "verbs.md", "## Edit the table by a message", "python"), "5672", portOf(r.addr))
+	start(t, "edit.py", pythonProgram, scratchFile(t, "edit.py", source)).wantLine("200 2")
+	if table := r.ctl(t, "save", "-"); !strings.Contains(table, "amqp://127.0.0.1:7001") || strings.Contains(table, "null") {
+		t.Errorf("the table is:\n%s", table)
+	}
+}

@@ -1,19 +1,20 @@
-// Package messenger sends and receives AMQP 1.0 messages by abstract addresses, which a route table of its own translates to hops.
+// Package messenger is an AMQP 1.0 client that sends to abstract names, in the style of Qpid Proton's
+// Messenger. A route table of its own says where each name is.
 //
-// A message put to COLOSSUS is looked up in the table at that moment, and a copy goes to every hop that the table picks. The
-// message keeps the address it was put to, so the node it reaches can translate again. One [Tracker] tells what became of the
-// copies, each and together. Messages come in by [Messenger.Subscribe], by [Messenger.Listen] and as replies, all to
-// [Messenger.Get], and stay unsettled until the application accepts, rejects, releases or modifies them.
+// A message to COLOSSUS is looked up when it is put, and a copy goes to every match. The message keeps
+// its address, so the node that it reaches can translate it again.
 //
-// Read [Messenger.Put] first.
+//	m, err := messenger.New(messenger.Options{})
+//	m.Routes().Add("COLOSSUS", "amqp://127.0.0.1:7001")
+//	m.Routes().Add("COLOSSUS", "amqp://127.0.0.1:7002")
+//	tracker, err := m.Put(ctx, &messenger.Message{Address: "COLOSSUS", Body: []byte("hello")})
+//	outcome, err := tracker.Wait(ctx)
 //
-// # Inside
+// Start from these names:
 //
-// Two structs keep connections: an endpoint dials and redials a peer; a Listener takes those who dial. Either way a conn is
-// the handler of the connection's engine, a line is the copies that wait for one sending link, and an inlink is a receiving
-// link.
-//
-// Locks: each connection has one, which those of one endpoint that follow each other share; callbacks of the engine run under
-// it. Messenger.mu, inbox.mu, Tracker.mu and Subscription.mu are leaves: they may be taken under it, and nothing is called
-// while they are held. The table is never written under a connection's lock: that is work for after its release.
+//   - [New] makes a [Messenger], which is safe for concurrent use and reconnects by itself.
+//   - [Messenger.Routes] is its table, which may be edited while messages flow.
+//   - [Messenger.Put] sends, and a [Tracker] tells what has become of the copies.
+//   - [Messenger.Subscribe] and [Messenger.Listen] bring messages in. [Messenger.Get] returns each as a
+//     [Delivery], which stays unsettled until the application accepts, rejects, releases or modifies it.
 package messenger

@@ -22,9 +22,10 @@ import (
 func storeCommand(r *run) *cobra.Command {
 	var all bool
 	c := &cobra.Command{
-		Use:   "store FILE",
-		Short: "write the table to a file",
-		Args:  arguments(cobra.ExactArgs(1)),
+		Use:     "store FILE",
+		Aliases: []string{"save"},
+		Short:   "write the table to a file",
+		Args:    arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {

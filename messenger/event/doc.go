@@ -1,4 +1,6 @@
-// Package event is for components that speak with an event router in Go: a Manager has handlers for types of events and sends events.
+// Package event is the Go client of the router's EDRI events. A component handles some types of event,
+// and sends events.
 //
-// Read first: (*Manager).Run, then (*Manager).session.
+// Make a [Manager] with [New], give it handlers with [Manager.Request] and [Manager.Response], and call
+// [Manager.Run]. [Manager.Put] sends an event.
 package event
