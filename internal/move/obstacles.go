@@ -122,6 +122,7 @@ func (p *Plan) Obstacles() []Obstacle {
 	for _, a := range fresh {
 		v.checkKind(a)
 		v.checkUses(a)
+		v.checkWildcards(a)
 		v.checkVirtualHosts(a)
 		v.checkBacklog(a)
 		v.checkConsumers(a)
@@ -210,6 +211,16 @@ func (v *review) checkUses(a *Address) {
 	}
 	if uses := lacking &^ vital; uses != 0 {
 		v.object(Lacks, describe(uses), "it would ignore them: change the applications, or choose another broker", a.Name)
+	}
+}
+
+// checkWildcards objects to a wildcard for any number of words that the new broker would read as a plain word.
+func (v *review) checkWildcards(a *Address) {
+	anyWords := map[survey.Product]string{survey.Artemis: "#", survey.Classic: ">"}
+	old, next := anyWords[v.Features[a.From.Hop].Product], anyWords[v.Features[a.To.Hop].Product]
+	if old != "" && next != "" && old != next && slices.Contains(strings.Split(a.To.Address, "."), old) {
+		v.object(Lacks, fmt.Sprintf("clients use the wildcard %q, which %s writes as %q", old, a.To.Hop, next),
+			"their receivers would get nothing: change the applications, or that broker's wildcards", a.Name)
 	}
 }
 

@@ -279,14 +279,20 @@ func (p *Plan) askBroker(a *Address) {
 		a.Kind = survey.Queue
 		a.capability = kind
 		a.From.Address = a.site.queue
-		if product := p.Features[a.To.Hop].Product; a.To.Address == q.Name && (product == survey.Artemis || product == "") {
-			a.leadTo(survey.WithoutPath(a.url), survey.Place{Hop: a.To.Hop, Address: a.site.queue})
-		}
 	case kind != "":
 		a.Kind = kind
 	case a.Kind == survey.Unknown && p.request.Kind != "":
 		a.Kind = p.request.Kind
 		a.hasGivenKind = true
+	}
+	p.keepAddressOfQueue(a)
+}
+
+// keepAddressOfQueue leads the queue q of the address a to a::q. Artemis drops what is sent to q alone.
+func (p *Plan) keepAddressOfQueue(a *Address) {
+	_, queue := survey.CutQueue(a.site.queue)
+	if product := p.Features[a.To.Hop].Product; a.To.Address == queue && (product == survey.Artemis || product == "") {
+		a.leadTo(survey.WithoutPath(a.url), survey.Place{Hop: a.To.Hop, Address: a.site.queue})
 	}
 }
 

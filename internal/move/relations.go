@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
@@ -105,7 +106,23 @@ func (x *users) readersOf(u *user) (readers []*user) {
 func (p *Plan) needsBindings(hop string, u *user) bool {
 	isNamed := u.hasReceivers || slices.ContainsFunc(p.usersAt(hop).readersOf(u), func(r *user) bool { return !r.isBound })
 	holdsNothing := u.kind == survey.Topic || u.kind == survey.Queue && p.listingAt(hop).lacksQueue(u.site)
-	return u.hasSenders && !isNamed && holdsNothing
+	return u.hasSenders && holdsNothing && (!isNamed || p.isVirtualTopic(hop, u))
+}
+
+// isVirtualTopic reports whether Classic copies a topic's messages to a queue that clients use or that moves.
+func (p *Plan) isVirtualTopic(hop string, u *user) bool {
+	if p.Features[hop].Product != survey.Classic {
+		return false
+	}
+	return slices.ContainsFunc(p.Addresses, func(a *Address) bool { return isConsumerQueue(a.Name, u.queue) }) ||
+		slices.ContainsFunc(p.seen.Addresses, func(a *survey.Address) bool { return isConsumerQueue(a.Address, u.queue) })
+}
+
+// isConsumerQueue reports whether a queue is named as those of Classic's virtual topic are by default.
+func isConsumerQueue(queue, topic string) bool {
+	rest, isConsumer := strings.CutPrefix(queue, "Consumer.")
+	_, fedBy, _ := strings.Cut(rest, ".")
+	return isConsumer && (fedBy == topic || strings.HasPrefix(topic, "VirtualTopic.") && survey.Matches(fedBy, topic))
 }
 
 // relate tells each address which others feed it, and finds those that only feed others.
@@ -122,7 +139,7 @@ func (p *Plan) relate() {
 		}
 		if a.stage == planned {
 			a.hasBindings = p.needsBindings(hop, u)
-			a.isSendersOnly = a.hasBindings || isRead && !u.hasReceivers
+			a.isSendersOnly = (a.hasBindings || isRead) && !u.hasReceivers
 		}
 	}
 }
@@ -153,6 +170,8 @@ func (p *Plan) whyCannotStay(a *Address) string {
 			return fmt.Sprintf("they share a transaction with %q", other.Name)
 		case other.NoCarrier != "":
 			return fmt.Sprintf("the queue %q has no carrier", other.Name)
+		case !other.IsCarried() && slices.Contains(other.feeders, a):
+			return fmt.Sprintf("the receivers of %q would leave them", other.Name)
 		}
 	}
 	return ""

@@ -45,6 +45,7 @@ func TestWhatAPlanDoes(t *testing.T) {
 		w.list("ev billing 1 topic")
 	}
 	virtual := func(w *world) { w.sendTo("VirtualTopic.v", topic); w.receiveFrom("Consumer.A.VirtualTopic.v", queue) }
+	subscribe := func(w *world, name string) { w.of(name).Receivers = w.of(name).Senders }
 	bound := func(w *world) { w.sendTo("a", queue); w.receiveFrom("q", queue); w.list("a q 1") }
 	inHosts := func(w *world, hosts ...string) {
 		a := w.use("/queues/q", queue)
@@ -67,6 +68,9 @@ func TestWhatAPlanDoes(t *testing.T) {
 		{"Artemis lists queues that no client has used", survey.Artemis, "app.*", func(w *world) {
 			w.list("app.DLQ app.DLQ 0", "app.busy app.busy 1", "app.tmp app.tmp 0 transient", "app.ev sub 0 topic", "other other 0")
 		}, "app.DLQ queue carried; app.busy left out"},
+		{"a listed name is no composite, and has no options", survey.Artemis, "*", func(w *world) {
+			w.list("a,b a,b 0", "c?d c?d 1")
+		}, "a,b queue carried; c?d left out"},
 		{"Artemis does not have a named queue", survey.Artemis, "monthly", func(w *world) { w.list() }, "obstacle (firm)"},
 		{"elsewhere a named queue is taken", survey.RabbitMQ, "/queues/monthly", func(*world) {}, "/queues/monthly queue carried"},
 		{"an unseen queue may belong to another protocol", survey.RabbitMQ, "/queues/monthly", func(w *world) {
@@ -91,6 +95,10 @@ func TestWhatAPlanDoes(t *testing.T) {
 		{"publishers leave a wildcard", survey.Artemis, "n.eu", wildcard, "n.eu topic; obstacle outsiders"},
 		{"a wildcard leaves its publishers", survey.Artemis, "n.#", wildcard, "n.# topic; obstacle outsiders"},
 		{"both move", survey.Artemis, "n.*", wildcard, "n.# topic; n.eu topic"},
+		{"the new broker has other wildcards", survey.Artemis, "n.*", func(w *world) {
+			wildcard(w)
+			w.Features[newHop] = survey.Features{Product: survey.Classic}
+		}, "n.# topic; n.eu topic; obstacle lacks"},
 		{"a topic takes its parts", survey.Artemis, "ev", qualified, "ev topic"},
 		{"a part takes its topic", survey.Artemis, "ev::billing", qualified, "ev topic"},
 		{"senders by another spelling are carried", survey.RabbitMQ, "/queues/q", func(w *world) {
@@ -117,6 +125,16 @@ func TestWhatAPlanDoes(t *testing.T) {
 			"Consumer.A.VirtualTopic.v queue carried; VirtualTopic.v topic"},
 		{"force does not", survey.Classic, "*", func(w *world) { virtual(w); w.Force = true },
 			"Consumer.A.VirtualTopic.v queue carried; VirtualTopic.v topic stays"},
+		{"nor does a subscriber of its own", survey.Classic, "*", func(w *world) { virtual(w); subscribe(w, "VirtualTopic.v") },
+			"Consumer.A.VirtualTopic.v queue carried; VirtualTopic.v topic stays"},
+		{"its queue may be outside the move", survey.Classic, "VirtualTopic.v", func(w *world) { virtual(w); subscribe(w, "VirtualTopic.v") },
+			"VirtualTopic.v topic stays"},
+		{"it cannot stay if a subscriber moves", survey.Classic, "*", func(w *world) { virtual(w); w.receiveFrom("VirtualTopic.>", topic) },
+			"Consumer.A.VirtualTopic.v queue carried; VirtualTopic.> topic; VirtualTopic.v topic; obstacle bindings"},
+		{"a queue keeps its address in a later move", survey.Artemis, "q", func(w *world) {
+			w.load("MAIN --> amqp://new ; mode=link\nq --> amqp://old/a::q ; mode=link")
+			bound(w)
+		}, "q queue carried as a::q"},
 		{"an address without a queue of its name stays", survey.Artemis, "*", bound, "a queue stays; q queue carried as a::q"},
 		{"the default virtual host is the hop's own", survey.RabbitMQ, "*", func(w *world) { inHosts(w, "vhost:/") }, "/queues/q queue carried"},
 		{"another virtual host", survey.RabbitMQ, "*", func(w *world) { inHosts(w, "vhost:a") }, "/queues/q queue; obstacle virtual-host"},

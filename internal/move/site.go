@@ -34,9 +34,8 @@ func (p *Plan) siteOf(at survey.Place) (s site) {
 		s.names = []string{s.queue}
 		return s
 	}
-	address, _, _ := strings.Cut(at.Address, "?")
 	listed := p.listingAt(at.Hop)
-	for part := range strings.SplitSeq(address, ",") {
+	for _, part := range listed.split(at.Address) {
 		parent, queue := survey.CutQueue(withoutPrefix(part))
 		if q, isQueue := listed.byName[parent]; isQueue && queue == "" && len(listed.byAddress[parent]) == 0 {
 			parent, queue = q.Address, q.Name
@@ -80,6 +79,17 @@ func (p *Plan) listingAt(hop string) *listing {
 	}
 	p.listed[hop] = l
 	return l
+}
+
+// split returns the names in an address. As at Classic, commas separate them and options follow a question
+// mark, unless the broker has listed the whole text.
+func (l *listing) split(address string) []string {
+	whole, _ := survey.CutQueue(address)
+	if l.byName[whole].Name != "" || len(l.byAddress[whole]) > 0 {
+		return []string{address}
+	}
+	address, _, _ = strings.Cut(address, "?")
+	return strings.Split(address, ",")
 }
 
 // queueOf returns the queue of a site, or the zero value.
