@@ -16,7 +16,8 @@ const carriedName = "moved"
 func (g *generator) carry() (reroute func()) {
 	node, old := g.node(), oneOf(g, g.brokers...)
 	next := g.add("broker", name(&g.brokers, "b"), g.appetite())[1]
-	route := g.add("route", node, carriedName, "amqp://"+next+"/q1", g.maybe("dead-letter", "DLQ2"))
+	g.add("route", node, "DLQ3", "amqp://"+old+"/dead")
+	route := g.add("route", node, carriedName, "amqp://"+next+"/q1", "dead-letter=DLQ3")
 	g.sources = append(g.sources, g.add("source", node, old, "in6", "to="+carriedName, "carry", oneOf(g, "", "declared")))
 	return func() {
 		g.add("answer", next, string(oneOf(g, release, modify, reject)), oneOf(g, "n=1", "n=4"))
@@ -25,7 +26,7 @@ func (g *generator) carry() (reroute func()) {
 		g.add("unroute", node, carriedName, route[3])
 		onward := "amqp://" + next + oneOf(g, "/q1", "/q2")
 		if address := oneOf(g, onward, onward, onward+" fallback", "amqp://"+old+"/in6", "null", ""); address != "" {
-			route = g.add("route", node, carriedName, address, g.maybe("dead-letter", "DLQ2"))
+			route = g.add("route", node, carriedName, address, "dead-letter=DLQ3")
 		}
 	}
 }
