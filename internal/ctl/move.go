@@ -122,7 +122,8 @@ func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failure *move.Che
 // tellHoldups says once how each connection can be closed.
 func (x *mover) tellHoldups(display *moveDisplay, holdups []move.Holdup) {
 	for _, h := range holdups {
-		command, where := h.CommandToClose(x.accessFlags...), ""
+		command := h.CommandToClose(x.accessFlags...)
+		where := ""
 		if x.router.member != "" && h.Member != x.router.member {
 			command = h.CommandToClose()
 			where = fmt.Sprintf(" at the member %q", h.Member)

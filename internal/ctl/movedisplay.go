@@ -120,7 +120,9 @@ func (d *moveDisplay) erasure() string {
 func (d *moveDisplay) table(most int) []byte {
 	isDone := func(s move.Status) bool { return s.Step == move.Done || s.Step == move.Stays }
 	unfinished := len(slices.DeleteFunc(slices.Clone(d.shown), isDone))
-	p, rows, spare := &printer{}, 0, most-unfinished
+	p := &printer{}
+	rows := 0
+	spare := most-unfinished
 	p.columns("ADDRESS", "STEP", "BACKLOG", "RATE", "WAITS FOR")
 	for i, s := range d.shown {
 		if isDone(s) {

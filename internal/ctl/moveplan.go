@@ -86,7 +86,8 @@ func (v *planView) draw(p *printer) {
 
 func drawObstacles(p *printer, obstacles []move.Obstacle) {
 	for _, o := range obstacles {
-		head, remedy := "obstacle: ", o.Remedy
+		head := "obstacle: "
+		remedy := o.Remedy
 		if o.AcceptedBy != "" {
 			head = "accepted by " + o.AcceptedBy + ": "
 		}

@@ -36,14 +36,17 @@ func findAwayExchanges(table *routetable.Snapshot, homes map[managedHome]bool) (
 		return found
 	}
 	type brokers struct{ home, away string }
-	links, names, isAway := pick.LinksOf(table), map[brokers][]string{}, map[string]bool{}
+	links := pick.LinksOf(table)
+	names := map[brokers][]string{}
+	isAway := map[string]bool{}
 	for r := range table.Routes() {
 		if r.Mode == routetable.ModeMessage || survey.KindOfName(r.Pattern) != survey.Exchange {
 			continue
 		}
 		for h := range homes {
 			if away := hopAwayFrom(links, h, r.Pattern); away != "" {
-				name, at := clip(survey.WithoutRoutingKey(r.Pattern)), brokers{h.hop, away}
+				name := clip(survey.WithoutRoutingKey(r.Pattern))
+				at := brokers{h.hop, away}
 				names[at] = append(names[at], name)
 				isAway[name] = true
 			}

@@ -83,7 +83,9 @@ func (s *subject) question(home string) pick.Link {
 func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 	if maker := c.temporary[s.address]; maker != nil {
 		d := maker.destination
-		d.address, d.tier, d.isHome = s.address, 0, false
+		d.address = s.address
+		d.tier = 0
+		d.isHome = false
 		return choice{all: []destination{d}}, nil
 	}
 	if t := c.r.temporaries.find(v, s); t != nil {
@@ -111,7 +113,9 @@ func (c *Client) routedChoiceFor(v *view, h *home, s *subject) (choice, *wire.Er
 		if v.Drains.CoversTarget(d.broker.Hop, s.name) {
 			continue
 		}
-		d.address, d.kind, d.tier = s.name, s.kind, i
+		d.address = s.name
+		d.kind = s.kind
+		d.tier = i
 		problem = c.checkRights(&d, s)
 		if problem == nil {
 			ch.all = append(ch.all, d)
@@ -196,7 +200,9 @@ func (r *Router) order(ch choice, key string) []destination {
 	in.Up = func(i int) bool { _, up := in.Busy(i); return up }
 	var ordered []destination
 	for i := ch.rule.Choose(&in); i >= 0; i = ch.rule.Choose(&in) {
-		ordered, in.Tried, in.DryRun = append(ordered, ch.all[i]), in.Tried.With(int32(i)), true
+		ordered = append(ordered, ch.all[i])
+		in.Tried = in.Tried.With(int32(i))
+		in.DryRun = true
 	}
 	for i, d := range ch.all { // Those that are down come last.
 		if !in.Tried.Has(i) {

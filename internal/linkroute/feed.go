@@ -72,7 +72,8 @@ func (l *link) surveyAnswer(a *wire.Attach) {
 		return
 	}
 	f := &l.feed
-	f.subject, f.traits = l.subject, survey.ReadLink(l.asked, a)
+	f.subject = l.subject
+	f.traits = survey.ReadLink(l.asked, a)
 	switch {
 	case !l.isDynamic: // To a link that names only a subscription, Artemis answers with its own queue.
 	case l.isSender && a.Target != nil:
@@ -94,7 +95,8 @@ func (l *link) nameSubscription(source *wire.Source) *survey.SubscriptionID {
 	has := func(c wire.Symbol) bool {
 		return slices.Contains(source.Capabilities, c) || slices.Contains(l.asked.DesiredCapabilities, c)
 	}
-	name, client := l.asked.Name, l.c.conn.Engine.Remote().ContainerID
+	name := l.asked.Name
+	client := l.c.conn.Engine.Remote().ContainerID
 	if has("shared") {
 		name, _, _ = strings.Cut(name, "|")
 	}
@@ -136,7 +138,8 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	if far.isSelf() || s.address == "" || s.isManagement() {
 		return nil
 	}
-	c, key := l.c, usageKey{far.key, s.address, far.address}
+	c := l.c
+	key := usageKey{far.key, s.address, far.address}
 	if u := l.feed.usages.Get(key); u != nil {
 		return u
 	}
@@ -241,7 +244,8 @@ func (c *Client) flushUsages(at time.Time) {
 
 // noteUsage adds the address that a far end is carrying to those of the transaction.
 func (t *transaction) noteUsage(far *farEnd) {
-	u, serial := far.usage, binary.BigEndian.Uint64(t.id[:])
+	u := far.usage
+	serial := binary.BigEndian.Uint64(t.id[:])
 	if u == nil || u.touchedBy == serial {
 		return
 	}
@@ -327,7 +331,8 @@ func (l *link) isUsing(u *usage) bool {
 	if !l.isAnonymous() {
 		return l.far.usage == u
 	}
-	c, x := l.c, &l.anonymous
+	c := l.c
+	x := &l.anonymous
 	mayLag := x.view != c.view || time.Since(x.problemAt) < patience
 	if t := x.targets[u.address]; mayLag && t != nil && t.usage == u {
 		return true

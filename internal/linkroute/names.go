@@ -105,7 +105,8 @@ func (far *farEnd) isAtFirstHome() bool {
 // translate returns the client's attach as the far end's broker needs it.
 func (far *farEnd) translate() *wire.Attach {
 	l := far.link
-	address, capabilities := far.address, capabilitiesOf(l.asked)
+	address := far.address
+	capabilities := capabilitiesOf(l.asked)
 	isOrdinary := address != "" && !far.isSelf() && !l.belongsToConnection() && l.c.temporary[address] == nil
 	hasRouteCapabilities := far.route != nil && far.route.Capabilities != ""
 	if len(capabilities) == 0 && hasRouteCapabilities && (l.isSender || isOrdinary) {

@@ -61,7 +61,8 @@ func (p *preview) MoveOf(w survey.Way, isSender bool, hop string) survey.Move {
 	if all := p.destinationsOf(p.before, l); len(all) > 0 {
 		from = placeAt(all, max(0, slices.IndexFunc(all, func(d destination) bool { return d.broker.Name == hop })))
 	}
-	to, all := from.destination, p.destinationsOf(p.after, l)
+	to := from.destination
+	all := p.destinationsOf(p.after, l)
 	if _, stays := from.within(all); !stays && len(all) > 0 {
 		to = all[0]
 	}

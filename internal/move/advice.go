@@ -107,7 +107,8 @@ func (p *Plan) Warnings() []string {
 	warnings := []string{}
 	warn := func(format string, a ...any) { warnings = append(warnings, fmt.Sprintf(format, a...)) }
 	for _, a := range p.moving() {
-		hop, listed := a.From.Hop, p.listingAt(a.From.Hop)
+		hop := a.From.Hop
+		listed := p.listingAt(a.From.Hop)
 		if warning := p.Features[a.To.Hop].Warning; warning != "" {
 			warn("%s", warning)
 		}

@@ -96,7 +96,8 @@ func (p *Plan) assignCarriers() {
 		return 1
 	}
 	slices.SortStableFunc(queues, func(a, b *Address) int { return rank(a) - rank(b) })
-	isCarried, stored := p.carriedPlaces(), countStored(p.Sources)
+	isCarried := p.carriedPlaces()
+	stored := countStored(p.Sources)
 	for _, a := range queues {
 		carriages := p.carriagesOf(a)
 		added := slices.DeleteFunc(slices.Clone(carriages), func(c carriage) bool { return isCarried[c.from] })

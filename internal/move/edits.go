@@ -49,7 +49,10 @@ func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode rout
 	// Messages from sources and other protocols take the senders' link route, with these columns.
 	if g, claim := table.LookupLink(a.sampleFor(pattern), true); claim == routetable.ClaimLink {
 		former := g.Matches[0].Route
-		r.Timeout, r.Retry, r.DeadLetter, r.Durability = former.Timeout, former.Retry, former.DeadLetter, former.Durability
+		r.Timeout = former.Timeout
+		r.Retry = former.Retry
+		r.DeadLetter = former.DeadLetter
+		r.Durability = former.Durability
 	}
 	return r
 }

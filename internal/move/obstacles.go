@@ -109,7 +109,8 @@ func Blocking(obstacles, shown []Obstacle) (blocking []Obstacle) {
 
 // Obstacles returns what stands in the way.
 func (p *Plan) Obstacles() []Obstacle {
-	v, fresh := p.newReview(), p.fresh()
+	v := p.newReview()
+	fresh := p.fresh()
 	for _, a := range p.moving() {
 		if p.Features[a.From.Hop].IsUnlisted {
 			v.refuse(fmt.Sprintf("a route's note says that it comes from %s, which no route leads to", a.From.Hop),
@@ -225,7 +226,8 @@ func (v *review) checkWildcards(a *Address) {
 }
 
 func (v *review) checkVirtualHosts(a *Address) {
-	hosts, to := v.seen.virtualHostsOf(a.Name, a.From.Hop, v.Features[a.From.Hop]), v.Features[a.To.Hop]
+	hosts := v.seen.virtualHostsOf(a.Name, a.From.Hop, v.Features[a.From.Hop])
+	to := v.Features[a.To.Hop]
 	keepsThemApart := to.KeepsVirtualHost && (to.Product == survey.RabbitMQ || to.Product == "")
 	switch {
 	case len(hosts) > 1 && !keepsThemApart:

@@ -125,7 +125,8 @@ func (o *order) before(u *unit) (earlier []*unit) {
 
 // numberTurns gives each unit its turn. Those in a cycle, and those after one, get none.
 func (o *order) numberTurns() {
-	awaited, followers := map[*unit]int{}, map[*unit][]*unit{}
+	awaited := map[*unit]int{}
+	followers := map[*unit][]*unit{}
 	var due []*unit
 	for _, u := range o.units {
 		for _, earlier := range o.before(u) {

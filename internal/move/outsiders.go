@@ -13,11 +13,14 @@ import (
 
 // compareConsumers describes how the broker's number of an address's consumers differs from the router's.
 func (p *Plan) compareConsumers(a *Address) (_ string, differs bool) {
-	hop, listed := a.From.Hop, p.listingAt(a.From.Hop)
+	hop := a.From.Hop
+	listed := p.listingAt(a.From.Hop)
 	if p.agreed[a.Name] || a.Kind == survey.Exchange || a.isInOtherVirtualHost || len(a.site.names) > 1 || !listed.countsConsumers(a.site) {
 		return "", false
 	}
-	name, theirs, ours := a.site.names[0], 0, 0
+	name := a.site.names[0]
+	theirs := 0
+	ours := 0
 	for _, q := range listed.byAddress[name] {
 		theirs += q.Consumers
 	}

@@ -213,7 +213,8 @@ func (v view) awaitSettled(a *Address) string {
 }
 
 func (v view) awaitEmpty(a *Address, s Status) string {
-	feeders, absent := v.awaitFeeders(a), v.seen.absentSubscribers(a)
+	feeders := v.awaitFeeders(a)
+	absent := v.seen.absentSubscribers(a)
 	switch {
 	case feeders != "":
 		return feeders

@@ -84,7 +84,8 @@ func (*Remains) Error() string { return "messages are left at the old broker" }
 // Advance takes a plan that was just made, at a revision of the router's table, with the clients that the
 // old broker has. It returns the next edit, or a *Remains.
 func (r *RetireRun) Advance(x *Retirement, revision uint64, clients survey.Clients, at time.Time) (*Change, error) {
-	c, v := &Change{stages: map[*Address]stage{}}, view{seen: x.seen, revision: revision}
+	c := &Change{stages: map[*Address]stage{}}
+	v := view{seen: x.seen, revision: revision}
 	r.status.WaitsFor = ""
 	switch r.status.Step {
 	case Check:
@@ -280,18 +281,21 @@ func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queue
 		s = &carrying{}
 		r.queues[a.From.Address] = s
 	}
-	carrier, answer := x.carriers()[a.From], x.BacklogOf(a)
+	carrier := x.carriers()[a.From]
+	answer := x.BacklogOf(a)
 	if carrier.Name != s.last.Name || carrier.Received != s.last.Received || carrier.Unsettled < s.last.Unsettled {
 		s.busySince = time.Time{}
 		s.changedAt = at
 	}
 	s.last = carrier
-	count, due := x.countOf(a), uint64(0)
+	count := x.countOf(a)
+	due := uint64(0)
 	if count != nil {
 		due = *count - min(*count, *cmp.Or(answer.Scheduled, new(uint64)))
 	}
 
-	state, trouble := isBeingCarried, "its carrier gets none of its messages"
+	state := isBeingCarried
+	trouble := "its carrier gets none of its messages"
 	_, isRouted := x.routeOf(a.Name)
 	switch {
 	case carrier.Name == "" && (!x.mayHaveMessages(a) || s.isDrained):
@@ -336,7 +340,8 @@ func (r *RetireRun) addCarriers(x *Retirement, c *Change, needy, spare []*Addres
 	if len(c.Ops) > 0 {
 		return
 	}
-	space, waiting := MaxSources-countStored(x.Sources), 0
+	space := MaxSources-countStored(x.Sources)
+	waiting := 0
 	for _, a := range needy {
 		switch carrier := x.carriers()[a.From]; {
 		case carrier.Name != "" && carrier.Member != x.Member: // Only this member can say how it does.

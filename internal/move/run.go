@@ -164,7 +164,8 @@ func (r *Run) Advance(look Look) (*Change, error) {
 
 // giveUpMembers returns the members that have been silent for long.
 func (r *Run) giveUpMembers(at time.Time) map[string]bool {
-	since, givenUp := map[string]time.Time{}, map[string]bool{}
+	since := map[string]time.Time{}
+	givenUp := map[string]bool{}
 	for _, name := range r.seen.Silent() {
 		since[name] = cmp.Or(r.silentSince[name], at)
 		givenUp[name] = at.Sub(since[name]) >= silentFor

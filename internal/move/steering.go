@@ -45,7 +45,8 @@ const maxSpelled = 100
 // the one that has steered them. After a restart it is the latest move in the history that selects them,
 // and otherwise one that spells them.
 func GroupByCommand(addresses []*Address, steerers survey.Steerers, history []routetable.Revision) map[string][]string {
-	names, byURL := map[string][]string{}, map[string][]*Address{}
+	names := map[string][]string{}
+	byURL := map[string][]*Address{}
 	past := readPastMoves(history)
 	for _, a := range addresses {
 		var words string

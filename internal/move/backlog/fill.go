@@ -40,7 +40,8 @@ func (b Brokers) Fill(addresses []*survey.Address) {
 func askHops(ctx context.Context, dialer Dialer, nodes map[string][]string) map[string]map[string]Count {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	all, slots := map[string]map[string]Count{}, make(chan struct{}, maxDialled)
+	all := map[string]map[string]Count{}
+	slots := make(chan struct{}, maxDialled)
 	var asking sync.WaitGroup
 	for hop, names := range nodes {
 		byNode := map[string]Count{}
@@ -70,7 +71,8 @@ func askHop(ctx context.Context, dialer Dialer, hop string, nodes []string) []Co
 // sumAt adds the counts of a site's nodes. An exchange beside a queue holds nothing, and is skipped.
 func sumAt(at survey.Site, counts map[string]Count) survey.HopBacklog {
 	var messages, scheduled uint64
-	hasQueue, hasScheduled := false, true
+	hasQueue := false
+	hasScheduled := true
 	for _, node := range at.Nodes {
 		c := counts[node]
 		if errors.Is(c.Err, errNoQueue) {

@@ -13,7 +13,8 @@ import (
 func (s *Survey) Forget(matches func(string) bool, retell func(isForgotten func(*Tally) bool)) []string {
 	s.forgetting.Lock()
 	defer s.forgetting.Unlock()
-	forgotten, all := map[string]*record{}, s.listRecords()
+	forgotten := map[string]*record{}
+	all := s.listRecords()
 	for _, r := range all {
 		s.mu.Lock()
 		if r.isMatchedBy(matches) {

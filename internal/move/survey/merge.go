@@ -11,7 +11,8 @@ import (
 // sorted, and none is nil.
 func Merge(parts ...*Report) *Report {
 	all := &Report{Members: []Member{}, Addresses: []*Address{}, OtherProtocols: map[string]Relayed{}}
-	byName, endedAt := map[string]*Address{}, map[SubscriptionID]time.Time{}
+	byName := map[string]*Address{}
+	endedAt := map[SubscriptionID]time.Time{}
 	for _, part := range parts {
 		for hop, x := range part.OtherProtocols {
 			all.OtherProtocols[hop] = x.plus(all.OtherProtocols[hop])

@@ -216,7 +216,8 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 			open[t]++
 		}
 	}
-	report, byName := &Report{Since: s.since, Homes: now.Homes}, map[string]*Address{}
+	report := &Report{Since: s.since, Homes: now.Homes}
+	byName := map[string]*Address{}
 	for _, r := range s.listRecords() { // The lock is taken for each, so that links need not wait.
 		s.mu.Lock()
 		if r.name > after && r.isMatchedBy(matches) {
@@ -229,7 +230,8 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 		x := transactionOf(touched)
 		for _, t := range touched {
 			if a := byName[t.record.name]; a != nil {
-				a.Uses, a.Transactions = a.Uses|Transactions, withTransaction(a.Transactions, x)
+				a.Uses = a.Uses|Transactions
+				a.Transactions = withTransaction(a.Transactions, x)
 			}
 		}
 	}

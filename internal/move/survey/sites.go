@@ -51,7 +51,8 @@ func (a *Address) Sites() (sites []Site) {
 		if len(sites) == 0 || sites[len(sites)-1].Hop != e.Hop {
 			sites = append(sites, Site{Hop: e.Hop})
 		}
-		at, node := &sites[len(sites)-1], cmp.Or(e.Node, a.Address)
+		at := &sites[len(sites)-1]
+		node := cmp.Or(e.Node, a.Address)
 		if !slices.Contains(at.Nodes, node) {
 			at.Nodes = append(at.Nodes, node)
 		}

@@ -113,7 +113,8 @@ func (t *Tally) lastUse() int64 { return max(t.last.Load(), t.joinedAt.UnixNano(
 func (s *Survey) Join(l Link, at time.Time) *Tally {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	name, kind := l.Name, l.Kind.or(KindOfName(l.Name))
+	name := l.Name
+	kind := l.Kind.or(KindOfName(l.Name))
 	switch {
 	case kind == Temporary || s.temporary[name] || s.wasTemporary[name]:
 		s.noteTemporary(name)

@@ -208,7 +208,8 @@ func ReadMessage(head []byte, isFromClient bool) (t Traits) {
 	}
 	if isFromClient { // A receiver's message may have been sent to another address first.
 		// These are the values of the AMQP JMS mapping.
-		kinds, i := [...]Kind{Queue, Topic, Temporary, Temporary}, digitOf(annotations, "x-opt-jms-dest")
+		kinds := [...]Kind{Queue, Topic, Temporary, Temporary}
+		i := digitOf(annotations, "x-opt-jms-dest")
 		if i >= 0 && i < len(kinds) {
 			t.Kind = kinds[i]
 		}
