@@ -1,5 +1,6 @@
-// Package component writes components: programs that take events of a broker of components over a gRPC stream, and answer them.
+// Package component writes KubeFox components: programs that take events from the router over a gRPC
+// stream, and answer them.
 //
-// Read Connect in component.go first. A component connects, and has a handler called with each request that a route of its own takes; in it, Call asks
-// other components. The values of events are JSON text on this wire (dialect D4).
+// Start from [Connect]. Its handler is called with each request that one of the component's routes
+// takes, and may use Call to ask other components. The values of events are JSON text.
 package component

@@ -19,5 +19,5 @@
 // The protocol has no failed response. A handler that returns an error answers with the head {"error":{"code":…,"message":…}}, or, where its head is gone,
 // ends the body with a last part of that form; Failure recognises one.
 //
-// Read [Client.Request] and [Client.Serve] first. Inside, one lock guards a client, its connection's output too, and its one reader is in conn.go.
+// Start from [Client.Request] and [Client.Serve].
 package relay
