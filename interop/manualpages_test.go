@@ -19,7 +19,7 @@ import (
 // readManual returns a page of the manual by its file name, or else the file at a path.
 func readManual(t *testing.T, page string) string {
 	t.Helper()
-	if found, _ := filepath.Glob(filepath.Join("..", "docs", "*", page)); len(found) == 1 {
+	if found, _ := filepath.Glob(filepath.Join("..", "docs", "*", page)); len(found) == 1 && filepath.Base(page) == page {
 		page = found[0]
 	}
 	text, err := os.ReadFile(page)
