@@ -90,8 +90,7 @@ func drawObstacles(p *printer, obstacles []move.Obstacle) {
 		remedy := o.Remedy
 		if o.AcceptedBy != "" {
 			head = "accepted by " + o.AcceptedBy + ": "
-		}
-		if o.Forceable {
+		} else if o.Forceable {
 			remedy += " (--accept " + o.Name + " accepts this obstacle)"
 		}
 		p.line(head + describeObstacle(o))

@@ -187,6 +187,8 @@ func TestTheObstaclesOfARetirement(t *testing.T) {
 		{"the new hop has no user", survey.Artemis, func(w *retiring) { w.list("q q 0"); w.fill("q", 1, 0); w.Features[newHop] = survey.Features{} }, NoCarrier},
 		{"a stream", survey.RabbitMQ, func(w *retiring) { w.asked.HasQueues = true; w.use("/queues/s", survey.Stream) }, NoCarrier},
 		{"delays without a count", survey.Classic, func(w *retiring) { w.asked.HasQueues = true; w.use("q", survey.Queue).Uses = survey.Delays }, NoCarrier},
+		{"a misspelt broker", survey.Artemis, func(w *retiring) { w.Features[oldHop] = survey.Features{IsUnlisted: true} }, firm},
+		{"an absent subscriber", survey.Artemis, func(w *retiring) { w.sendTo("ev", survey.Topic); w.list("ev billing.audit 0 topic") }, Topics},
 		{"a subscription", survey.Artemis, func(w *retiring) { w.list("ev billing.audit 0 topic") }, Topics},
 		{"an empty one of a moved topic", survey.Artemis, movedTopic, ""},
 		{"a full one of a moved topic", survey.Artemis, func(w *retiring) { movedTopic(w); w.fill("ev", 1, 0) }, Topics},
@@ -209,6 +211,17 @@ func TestTheObstaclesOfARetirement(t *testing.T) {
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %+v", c.name, w.plan().Obstacles())
+		}
+	}
+}
+
+func TestAnOldBrokerThatNothingNamesIsAskedOnlyIfItIsListed(t *testing.T) {
+	w := newRetiring(t, survey.Artemis)
+	for old, want := range map[string]bool{oldHop: false, "amqp://misspelt": true} {
+		w.asked.Old = old
+		clear(w.Features)
+		if got := w.plan().Questions().Features[0]; got.Hop != old || got.IsNoted != want {
+			t.Errorf("%s: the question is %+v", old, got)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -133,6 +134,11 @@ func (x *Retirement) findTopics() {
 			x.Topics = append(x.Topics, x.newAddress(name, name, survey.Topic))
 		}
 	}
+	if x.Listings[x.Old].IsComplete { // The broker has named the subscriptions, so they are no riddle of bindings.
+		for _, a := range x.Addresses {
+			a.hasBindings = a.hasBindings && !names[a.Name]
+		}
+	}
 }
 
 // Exchanges returns the exchanges, and the other addresses whose receivers only the old broker knows.
@@ -144,10 +150,10 @@ func (x *Retirement) Exchanges() []string {
 func (x *Retirement) Questions() (q Questions) {
 	for _, hop := range []string{x.Old, x.New} {
 		if _, isKnown := x.Features[hop]; !isKnown {
-			q.Features = append(q.Features, survey.Node{Hop: hop})
+			q.Features = append(q.Features, survey.Node{Hop: hop, IsNoted: hop == x.Old && !x.isOldInUse()})
 		}
 	}
-	if !q.IsEmpty() {
+	if !q.IsEmpty() || x.Features[x.Old].IsUnlisted {
 		return q
 	}
 	if _, isKnown := x.Listings[x.Old]; !isKnown {
@@ -166,6 +172,16 @@ func (x *Retirement) Questions() (q Questions) {
 	return q
 }
 
+// isOldInUse reports whether a route, a source or the survey names the old broker as the operator has.
+func (x *Retirement) isOldInUse() bool {
+	for r := range x.Table.Routes() {
+		if x.leadsToOld(r) {
+			return true
+		}
+	}
+	return len(x.Addresses) > 0 || slices.ContainsFunc(x.Sources, func(s Source) bool { return s.Place().Hop == x.Old })
+}
+
 // Recount is that of a Plan, for the queues. Clients of other protocols are consumers that the router cannot count.
 func (x *Retirement) Recount() (_ Facts, isNeeded bool) { return x.recount(x.comparedQueues()) }
 
@@ -179,6 +195,11 @@ func (x *Retirement) comparedQueues() []*Address {
 // Obstacles returns what stands in the way.
 func (x *Retirement) Obstacles() []Obstacle {
 	v := x.newReview()
+	if x.Features[x.Old].IsUnlisted {
+		v.refuse(fmt.Sprintf("the router knows no broker by the name %s, and may use it under another", x.Old),
+			"write it as routectl list does, or list it under hops in the configuration")
+		return v.result()
+	}
 	x.checkDependants(v)
 	v.checkMembers()
 	if len(x.Homes) > 0 { // Otherwise no client can come, and waiting would show nothing.
@@ -188,8 +209,11 @@ func (x *Retirement) Obstacles() []Obstacle {
 		v.refuse(f.Warning, "start it, or correct its URL")
 	}
 	if !x.Listings[x.Old].IsComplete && !x.asked.HasQueues {
-		v.object(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used", x.Old, x.whyNoList(x.Old)),
-			"give --queues FILE with their names, such as the output of rabbitmqctl list_queues name")
+		remedy := "give --queues FILE with their names, such as the output of rabbitmqctl list_queues name"
+		if x.Features[x.Old].IsUnreachable {
+			remedy = "start it, since it cannot be reached"
+		}
+		v.object(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used", x.Old, x.whyNoList(x.Old)), remedy)
 	}
 	for _, a := range x.Addresses {
 		v.checkUses(a)
@@ -200,10 +224,7 @@ func (x *Retirement) Obstacles() []Obstacle {
 			fmt.Sprintf("make sure that %s has the same bindings", x.New), names...)
 	}
 	for _, a := range x.Topics {
-		if x.hasSubscribersLeft(a) {
-			v.object(Topics, fmt.Sprintf("it has subscribers or subscriptions at %s, and these cannot be carried", x.Old),
-				"move it first with routectl move, and delete the subscriptions that nobody needs", a.Name)
-		}
+		x.checkTopic(v, a)
 	}
 	for _, a := range x.Queues {
 		x.checkQueue(v, a)
@@ -228,7 +249,7 @@ func (x *Retirement) checkDependants(v *review) {
 		switch file := x.Files[r.Pattern]; {
 		case !x.leadsToOld(r):
 		case !isHome:
-			v.refuse(fmt.Sprintf("its route leads to %s, and is no home", x.Old), "move the address, or replace or delete the route", r.Pattern)
+			v.refuse(fmt.Sprintf("a route that is not a home's leads to %s", x.Old), "move the address, or replace or delete the route", r.Pattern)
 		case file != "" && len(x.seen.Members) > 1:
 			v.refuse(fmt.Sprintf("the home's route is in the table file %s, which no edit of the cluster changes", file),
 				"remove it from the file, and add it with routectl", r.Pattern)
@@ -239,6 +260,28 @@ func (x *Retirement) checkDependants(v *review) {
 			v.refuse(fmt.Sprintf("the source %s pulls from %s", s.Name, x.Old), "delete it, or let it pull from the new broker")
 		}
 	}
+}
+
+func (x *Retirement) checkTopic(v *review, a *Address) {
+	if !x.hasSubscribersLeft(a) {
+		return
+	}
+	var names []string
+	for _, q := range x.listingAt(x.Old).byAddress[a.site.queue] {
+		if q.IsSubscription && !q.IsTransient {
+			names = append(names, strconv.Quote(qualify(q.Address, q.Name)))
+		}
+	}
+	problem := fmt.Sprintf("subscribers or subscriptions are at %s, and cannot be carried", x.Old)
+	remedy := "connect the subscribers through the router and run routectl move for the topic, or delete their subscriptions"
+	if _, isRouted := x.routeOf(a.Name); isRouted && x.seen.receiversOf(a).Links == 0 {
+		problem = fmt.Sprintf("the topic has moved, and messages wait in its subscriptions at %s", x.Old)
+		remedy = "let the subscribers fetch them from that broker directly, or delete their subscriptions there"
+	}
+	if len(names) > 0 {
+		remedy += ": " + strings.Join(names[:min(len(names), 5)], ", ")
+	}
+	v.object(Topics, problem, remedy, a.Name)
 }
 
 // hasSubscribersLeft reports whether a topic has more at the old broker than the empty subscriptions

@@ -235,6 +235,9 @@ func (r *RetireRun) carry(x *Retirement, c *Change, awaited string, at time.Time
 			awaited = cmp.Or(awaited, reason)
 		}
 	}
+	if awaited == x.awaitedQuiet() && backlog > 0 && len(scheduled) == 0 {
+		awaited = awaitedCarriers
+	}
 	r.status.Backlog = nil
 	if isCounted {
 		r.status.Backlog = &backlog
@@ -313,7 +316,7 @@ func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queue
 	case due > 0:
 	case at.Sub(s.changedAt) < x.request.Quiet:
 		s.busySince = time.Time{}
-		return isBeingCarried, fmt.Sprintf("the carriers to have no message for %v", x.request.Quiet)
+		return isBeingCarried, x.awaitedQuiet()
 	case count != nil && *count > 0:
 		return hasOnlyScheduled, "its messages are scheduled for later"
 	default:
@@ -324,7 +327,13 @@ func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queue
 	if at.Sub(s.busySince) >= stuckAfter {
 		return isStuck, trouble
 	}
-	return state, "the carriers to empty the old queues"
+	return state, awaitedCarriers
+}
+
+const awaitedCarriers = "the carriers to empty the old queues"
+
+func (x *Retirement) awaitedQuiet() string {
+	return fmt.Sprintf("the carriers to have no message for %v", x.request.Quiet)
 }
 
 // addCarriers gives queues their routes, or else their carriers. If there is no space for those, it
