@@ -83,16 +83,16 @@ func (x *mover) checkCarriers(ctx context.Context, plan *move.Plan, shown []move
 func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failure *move.CheckFailure, err error) {
 	display := x.r.newMoveDisplay()
 	defer display.close()
-	var unanswered *move.Change // The router may have made it.
+	var unanswered []*move.Change // The router may have made one of them, or may yet make it.
 	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) {
 		look, err := x.router.look(ctx, run.Counted())
 		if err != nil {
 			return false, false, err
 		}
 		run.Member = x.router.member
-		if unanswered != nil && run.IsIn(unanswered, look.Table) {
-			run.Commit(unanswered, look.Table)
-			failure = unanswered.Failure
+		if made := run.FindMade(unanswered, look.Table); made != nil {
+			run.Commit(made, look.Table)
+			failure = made.Failure
 			unanswered = nil
 			return true, failure != nil || run.IsOver(), nil
 		}
@@ -104,12 +104,14 @@ func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failure *move.Che
 		if err := display.show(run.Statuses(), look.At); err != nil || change.IsEmpty() {
 			return false, run.IsOver(), err
 		}
-		unanswered = change
 		isMade, err := x.router.edit(ctx, change)
 		if err != nil {
+			unanswered = append(unanswered, change)
 			return false, false, err
 		}
-		unanswered = nil
+		if isMade && len(change.Ops) > 0 { // The others were valid only at an earlier revision.
+			unanswered = nil
+		}
 		if isMade {
 			run.Commit(change, x.router.table)
 			failure = change.Failure

@@ -249,7 +249,7 @@ func (x *mover) repeat(ctx context.Context, step func() (hasChanged, isOver bool
 // isTransient reports whether the router is away, or cannot answer for the moment.
 func isTransient(err error) bool {
 	status, isStatus := errors.AsType[*statusError](err)
-	return statusOf(err) == exitUnreachable || isStatus && status.status == admin.StatusUnavailable
+	return statusOf(err) == exitUnreachable || isStatus && (status.status == admin.StatusUnavailable || status.status == admin.StatusUnknown)
 }
 
 // isForPeople reports whether standard output takes sentences.

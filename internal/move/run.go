@@ -195,8 +195,17 @@ func (r *Run) Commit(c *Change, after *routetable.Snapshot) {
 	}
 }
 
-// IsIn reports whether a table has the ops of a change whose answer was lost.
-func (r *Run) IsIn(c *Change, table *routetable.Snapshot) bool {
+// FindMade returns the largest of some changes whose answers were lost that a table has, or nil.
+func (r *Run) FindMade(unanswered []*Change, table *routetable.Snapshot) (made *Change) {
+	for _, c := range unanswered {
+		if r.isIn(c, table) && (made == nil || len(c.Ops) > len(made.Ops)) {
+			made = c
+		}
+	}
+	return made
+}
+
+func (r *Run) isIn(c *Change, table *routetable.Snapshot) bool {
 	after, err := r.Table.After(c.Ops...)
 	for a := range c.stages {
 		if err != nil || a.describeRoutes(table) != a.describeRoutes(after) {

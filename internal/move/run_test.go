@@ -317,3 +317,22 @@ func BenchmarkPlan10000(b *testing.B) {
 		p.Edits()
 	}
 }
+
+func TestAnEditWhoseAnswerWasLostIsFoundLater(t *testing.T) {
+	w := newWorld(t, "app.a", "app.b")
+	w.start()
+	both, first := &Change{stages: map[*Address]stage{}}, &Change{stages: map[*Address]stage{}}
+	w.run.addStandbys(both)
+	a := w.run.Addresses[0]
+	first.add(a, checking, a.opsFor(w.run.Table, routetable.ModeLinkStandby))
+	unanswered := []*Change{first, both, first}
+	if made := w.run.FindMade(unanswered, w.table.Snapshot()); made != nil {
+		t.Fatalf("before any edit: got %+v", made)
+	}
+	if _, err := w.table.Apply(both.Ops...); err != nil {
+		t.Fatal(err)
+	}
+	if made := w.run.FindMade(unanswered, w.table.Snapshot()); made != both {
+		t.Errorf("got %+v", made)
+	}
+}
