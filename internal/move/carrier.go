@@ -141,6 +141,8 @@ func (p *Plan) whyNoCarrier(a *Address, carriages []carriage) string {
 		return "it is used in another virtual host than the hop's own"
 	case !a.site.isPlain():
 		return "the address stands for several queues"
+	case strings.Contains(a.site.queue, "?"):
+		return "the broker would take the end of its name for a receiver's options"
 	case strings.HasPrefix(a.Name, "$") || strings.Contains(a.Name, "://") || strings.ContainsFunc(a.Name, unicode.IsControl):
 		return "a source cannot route by this name"
 	}

@@ -68,9 +68,9 @@ func TestWhatAPlanDoes(t *testing.T) {
 		{"Artemis lists queues that no client has used", survey.Artemis, "app.*", func(w *world) {
 			w.list("app.DLQ app.DLQ 0", "app.busy app.busy 1", "app.tmp app.tmp 0 transient", "app.ev sub 0 topic", "other other 0")
 		}, "app.DLQ queue carried; app.busy left out"},
-		{"a listed name is no composite, and has no options", survey.Artemis, "*", func(w *world) {
-			w.list("a,b a,b 0", "c?d c?d 1")
-		}, "a,b queue carried; c?d left out"},
+		{"a listed name is no composite, and no receiver can name one with options", survey.Artemis, "*", func(w *world) {
+			w.list("a,b a,b 0", "c?d c?d 0")
+		}, "a,b queue carried; c?d queue; obstacle no-count"},
 		{"Artemis does not have a named queue", survey.Artemis, "monthly", func(w *world) { w.list() }, "obstacle (firm)"},
 		{"elsewhere a named queue is taken", survey.RabbitMQ, "/queues/monthly", func(*world) {}, "/queues/monthly queue carried"},
 		{"an unseen queue may belong to another protocol", survey.RabbitMQ, "/queues/monthly", func(w *world) {
