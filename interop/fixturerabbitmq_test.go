@@ -219,9 +219,19 @@ func (q *rabbitQueue) manage(t *testing.T, method string, body any) map[string]a
 // request is manage for any path of the queue's virtual host.
 func (q *rabbitQueue) request(t *testing.T, method, path string, body any) map[string]any {
 	t.Helper()
-	conn, session := q.b.connect(t, q.vhost)
-	paired := map[string]any{"paired": true}
+	conn, _ := q.b.connect(t, q.vhost)
 	defer conn.Close() // Tests poll with it.
+	return requestOfRabbit(t, conn, method, path, body)
+}
+
+// requestOfRabbit sends a request to the management node, in a new session of a connection.
+func requestOfRabbit(t *testing.T, conn *amqp.Conn, method, path string, body any) map[string]any {
+	t.Helper()
+	session, err := conn.NewSession(within(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	paired := map[string]any{"paired": true}
 	requests, err := session.NewSender(within(t), "/management", &amqp.SenderOptions{
 		Name: "management", Properties: paired, SourceAddress: "/management", SettlementMode: amqp.SenderSettleModeSettled.Ptr(),
 		RequestedReceiverSettleMode: amqp.ReceiverSettleModeFirst.Ptr(),
@@ -240,7 +250,7 @@ func (q *rabbitQueue) request(t *testing.T, method, path string, body any) map[s
 		t.Fatal(err)
 	}
 	// The credit has to arrive before the request, and the round trip of another attach gives it time.
-	if _, err := session.NewSender(within(t), "/exchanges/amq.direct", nil); err != nil {
+	if _, err := session.NewSender(within(t), "", nil); err != nil {
 		t.Fatal(err)
 	}
 	request := &amqp.Message{Value: body, Properties: &amqp.MessageProperties{
@@ -251,7 +261,7 @@ func (q *rabbitQueue) request(t *testing.T, method, path string, body any) map[s
 		reply, err = replies.Receive(within(t), nil)
 	}
 	if err != nil && strings.Contains(err.Error(), "insufficient credit") { // go-amqp had not sent it yet.
-		return q.request(t, method, path, body)
+		return requestOfRabbit(t, conn, method, path, body)
 	}
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)

@@ -172,13 +172,9 @@ func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
 	if status != 1 || back == "" {
 		t.Fatalf("status %d:\n%s", status, out)
 	}
-	out = r.ctl(t, append([]string{"move"}, wordsOfMove(back)...)...)
-	_, fetch, _ := strings.Cut(out, "To fetch them: routectl ")
-	fetch, _, _ = strings.Cut(fetch, "\n")
-	r.ctl(t, strings.Fields(fetch)...)
+	r.ctl(t, append([]string{"move"}, wordsOfMove(back)...)...)
 	app.tell(t, "fast")
 	app.awaitMore(t, 50)
-	r.ctl(t, "source", "delete", strings.Fields(fetch)[2])
 
 	r.startMove(t, command...).finish(t)
 	app.wantEachOnce(t)
