@@ -3,15 +3,19 @@
 package interop
 
 import (
+	"bufio"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -25,12 +29,19 @@ import (
 // balancerIP is where HAProxy connects from. Members dial each other from 127.0.0.1, and send no header.
 const balancerIP = "127.0.0.9"
 
+// eventToken is the one entry of the members' events.tokens.
+const eventToken = "token-of-the-shop"
+
+// meshHop matches the line of a member's mesh link in routectl hops.
+var meshHop = regexp.MustCompile(`.*peer:member:.*`)
+
 // balancedCluster is three members that take tokens, behind the HAProxy of deploy/.
 type balancedCluster struct {
 	*testing.T
 	issuer      *issuer.Issuer
 	members     []*router // at their listeners for each other, where the test is a local admin
 	amqps, http string    // HAProxy's addresses
+	rembus      string
 	caFile      string
 	tls         *tls.Config
 }
@@ -39,36 +50,41 @@ type balancedCluster struct {
 func startBalancedCluster(t *testing.T, sendOption string) *balancedCluster {
 	ca := certs.New(t)
 	x := &balancedCluster{
-		T: t, issuer: issuer.New(t), amqps: ports.Reserve(t), http: ports.Reserve(t),
+		T: t, issuer: issuer.New(t), amqps: ports.Reserve(t), http: ports.Reserve(t), rembus: ports.Reserve(t),
 		caFile: scratchFile(t, "ca.pem", string(ca.PEM)), tls: &tls.Config{RootCAs: ca.Pool, ServerName: "localhost"},
 	}
 	cert, key := ca.Issue(t, "router")
-	balanced := fmt.Sprintf("tls: {cert: %q, key: %q}, proxyProtocol: {from: [%s/32]}, sasl: [PLAIN]",
+	balanced := fmt.Sprintf("tls: {cert: %q, key: %q}, proxyProtocol: {from: [%s/32]}",
 		scratchFile(t, "cert.pem", string(cert)), scratchFile(t, "key.pem", string(key)), balancerIP)
 	nats, natsToken := []string{ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)}, scratchFile(t, "token", "s3cret")
+	eventTokens := scratchFile(t, "tokens.yaml", "[{name: shop, token: "+eventToken+"}]")
 	moves := []string{
 		"10.0.0.9", balancerIP, "/etc/haproxy/fingerpost-ca.pem", x.caFile, "send-proxy-v2", sendOption,
-		"bind :5671", "bind " + x.amqps, "bind :8443", "bind " + x.http,
+		"bind :5671", "bind " + x.amqps, "bind :8443", "bind " + x.http, "bind :8338", "bind " + x.rembus,
 	}
 	for i, name := range []string{"a", "b", "c"} {
-		direct, amqps, web := ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)
+		direct, amqps, web, rembus := ports.Reserve(t), ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)
 		config := scratchFile(t, "router.yaml", fmt.Sprintf(`
 name: %s
 state: state
-listeners: [{url: 'amqp://%s'}, {url: 'amqps://%s', %s}]
-http: {listen: '%s', %[4]s}
+listeners: [{url: 'amqp://%s'}, {url: 'amqps://%s', %s, sasl: [PLAIN]}, {url: 'rembus+wss://%[10]s', %[4]s}]
+http: {listen: '%[5]s', %[4]s, sasl: [PLAIN]}
+events: {tokens: %[11]q}
 oauth: {issuer: %[6]q, audience: fingerpost}
 cluster: {name: east}
 nats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}
-`, name, direct, amqps, balanced, web, x.issuer.URL, nats[i], strings.Join(nats, "', 'nats://"), natsToken))
+`, name, direct, amqps, balanced, web, x.issuer.URL, nats[i], strings.Join(nats, "', 'nats://"), natsToken, rembus, eventTokens))
 		x.members = append(x.members, &router{process: start(t, "router "+name, routerProgram, "--config", config), addr: direct})
-		moves = append(moves, name+".example:5671 port 8443", amqps+" port "+portOf(web), name+".example:8443", web)
+		moves = append(moves, name+".example:5671 port 8443", amqps+" port "+portOf(web), name+".example:8443", web,
+			name+".example:8338 port 8443", rembus+" port "+portOf(web))
 	}
 	for _, m := range x.members {
 		m.line()
 	}
 	for _, m := range x.members {
-		eventually(t, "a member is connected to the others", func() bool { return strings.Count(m.ctl(t, "hops"), " connected ") == 2 })
+		eventually(t, "a member is connected to the others", func() bool {
+			return strings.Count(meshHop.ReplaceAllString(m.ctl(t, "hops"), ""), " connected ") == 2
+		})
 		eventually(t, "all members are ok", func() bool {
 			out, _, _ := m.tryCtl(t, "cluster", "status")
 			return strings.Count(out, " ok ") == 3
@@ -157,6 +173,52 @@ func TestHAProxyInFrontOfACluster(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// upgrade asks for a WebSocket at one of HAProxy's ports. It returns the connection and the status.
+func (x *balancedCluster) upgrade(address, path, token string) (net.Conn, int) {
+	x.Helper()
+	nc, err := (&tls.Dialer{Config: x.tls}).DialContext(within(x), "tcp", address)
+	if err != nil {
+		x.Fatal(err)
+	}
+	x.Cleanup(func() { nc.Close() })
+	nc.SetDeadline(time.Now().Add(patience))
+	fmt.Fprintf(nc, "GET %s HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"+
+		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: edri.v1\r\nAuthorization: Bearer %s\r\n\r\n", path, token)
+	response, err := http.ReadResponse(bufio.NewReader(nc), nil)
+	if err != nil {
+		x.Fatal(err)
+	}
+	return nc, response.StatusCode
+}
+
+// All members freeze, so that only HAProxy can end a connection.
+func TestHAProxyClosesTheSessionsOfFrozenMembers(t *testing.T) {
+	x := startBalancedCluster(t, "send-proxy-v2")
+	if _, status := x.upgrade(x.http, "/router/manager", "another-token"); status != http.StatusUnauthorized {
+		t.Errorf("an EDRI application with a wrong token gets %d", status)
+	}
+	rembus, rembusStatus := x.upgrade(x.rembus, "/", "")
+	edri, edriStatus := x.upgrade(x.http, "/router/manager", eventToken)
+	if rembusStatus != http.StatusSwitchingProtocols || edriStatus != http.StatusSwitchingProtocols {
+		t.Fatalf("Rembus gets %d, and EDRI %d", rembusStatus, edriStatus)
+	}
+	amqps, err := (&tls.Dialer{Config: x.tls}).DialContext(within(t), "tcp", x.amqps)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer amqps.Close()
+	for _, m := range x.members {
+		m.cmd.Process.Signal(syscall.SIGSTOP)
+		defer m.cmd.Process.Signal(syscall.SIGCONT)
+	}
+	for protocol, nc := range map[string]net.Conn{"AMQP": amqps, "Rembus": rembus, "EDRI": edri} {
+		nc.SetDeadline(time.Now().Add(patience))
+		if _, err := io.Copy(io.Discard, nc); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("the %s connection stays open", protocol)
+		}
 	}
 }
 

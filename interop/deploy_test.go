@@ -48,10 +48,15 @@ type pod struct {
 	env          []string // NAME=VALUE
 }
 
-// readPods returns the pods of deploy/kubernetes.
+// readPods returns the pods of deploy/kubernetes, with a scratch directory for their secret volume.
 func readPods(t *testing.T) []pod {
 	t.Helper()
-	return podsOf(t, func(kind string, into any) { readDeployed(t, "kubernetes/"+kind+".yaml", into) })
+	pods := podsOf(t, func(kind string, into any) { readDeployed(t, "kubernetes/"+kind+".yaml", into) })
+	secret := filepath.Dir(scratchFile(t, "tokens.yaml", "[{name: apps, token: a-long-secret}]"))
+	for i := range pods {
+		pods[i].config = strings.ReplaceAll(pods[i].config, "/etc/fingerpost-events", secret)
+	}
+	return pods
 }
 
 // podsOf does the part of Kubernetes: it names the pods, and fills in their environments.
@@ -135,14 +140,14 @@ func startPods(t *testing.T, extra string) (routers []*router, web []string) {
 	address := map[string]string{}
 	var names []string
 	for _, p := range pods {
-		for _, port := range []string{":5672", ":8080", ":6222"} {
+		for _, port := range []string{":5672", ":8080", ":6222", ":8338"} {
 			address[p.name+port] = ports.Reserve(t)
 			names = append(names, p.name+".fingerpost-members"+port, address[p.name+port])
 		}
 	}
 	for _, p := range pods {
 		own := []string{"/var/lib/fingerpost", t.TempDir()}
-		for _, port := range []string{":5672", ":8080", ":6222"} {
+		for _, port := range []string{":5672", ":8080", ":6222", ":8338"} {
 			own = append(own, "0.0.0.0"+port, address[p.name+port])
 		}
 		local := strings.NewReplacer(append(own, names...)...).Replace

@@ -96,14 +96,18 @@ func (k *apiServer) mountSecrets(root string) {
 	for _, volume := range strings.Fields(query("volumes[?(@.secret)].name")) {
 		dir := filepath.Join(root, query(fmt.Sprintf("containers[0].volumeMounts[?(@.name==%q)].mountPath", volume)))
 		var source struct {
-			Name string      `yaml:"secretName"`
-			Mode os.FileMode `yaml:"defaultMode"`
+			Name     string      `yaml:"secretName"`
+			Mode     os.FileMode `yaml:"defaultMode"`
+			Optional bool
 		}
 		if err := yaml.Unmarshal([]byte(query(fmt.Sprintf("volumes[?(@.name==%q)].secret", volume))), &source); err != nil {
 			k.t.Fatal(err)
 		}
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			k.t.Fatal(err)
+		}
+		if source.Optional && k.run("get", "secret", source.Name, "--ignore-not-found") == "" {
+			continue
 		}
 		var secret struct{ Data map[string]string }
 		k.get("secret", source.Name, &secret)
@@ -173,7 +177,7 @@ func securedPodsFrontABroker(t *testing.T, dir string, pods []pod, nameHome stri
 		scratchFile(t, "broker.routes", rows("orders", "null")), "amqps://"+broker)})
 	start(t, "broker", routerProgram, "--config", filepath.Join(dir, "broker.yaml")).line()
 
-	podPorts := []string{":5671", ":5673", ":8080", ":6222"}
+	podPorts := []string{":5671", ":5673", ":8080", ":6222", ":8338"}
 	free := map[string]string{} // by a pod's name and port
 	names := []string{"broker:5671", "localhost:" + portOf(broker), "/etc/fingerpost-", dir + "/etc/fingerpost-"}
 	for _, p := range pods {

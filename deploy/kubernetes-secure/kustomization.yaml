@@ -1,5 +1,5 @@
 # The cluster of ../kubernetes with TLS, users and a home; see docs/reference/containers.md.
-# Create the secrets fingerpost-nats, fingerpost-tls and fingerpost-users first.
+# Create the secrets fingerpost-nats, fingerpost-events, fingerpost-tls and fingerpost-users first.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

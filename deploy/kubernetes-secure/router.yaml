@@ -10,6 +10,13 @@ listeners:
   - url: "amqps://0.0.0.0:5673" # for the router's own users, and the other members
     tls: {cert: /etc/fingerpost-tls/tls.crt, key: /etc/fingerpost-tls/tls.key}
     sasl: [SCRAM-SHA-256, PLAIN]
+  - url: "rembus+wss://0.0.0.0:8338"
+    tls: {cert: /etc/fingerpost-tls/tls.crt, key: /etc/fingerpost-tls/tls.key}
+mesh:
+  authenticated: true
+  keys: /etc/fingerpost-rembus # the components' public keys
+events:
+  tokens: /etc/fingerpost-events/tokens.yaml
 http:
   listen: "0.0.0.0:8080"
   tls: {cert: /etc/fingerpost-tls/tls.crt, key: /etc/fingerpost-tls/tls.key}

@@ -24,8 +24,11 @@ spec:
           volumeMounts:
             - {name: tls, mountPath: /etc/fingerpost-tls, readOnly: true}
             - {name: users, mountPath: /etc/fingerpost-users, readOnly: true}
+            - {name: rembus, mountPath: /etc/fingerpost-rembus, readOnly: true}
       volumes: # The router reads them as a member of fsGroup.
         - name: tls
           secret: {secretName: fingerpost-tls, defaultMode: 0440}
         - name: users
           secret: {secretName: fingerpost-users, defaultMode: 0440}
+        - name: rembus # Without the secret, no Rembus component gets in.
+          secret: {secretName: fingerpost-rembus, defaultMode: 0440, optional: true}

@@ -8,8 +8,11 @@ data:
   router.yaml: |
     listeners:
       - url: "amqp://0.0.0.0:5672"
+      - url: "rembus+ws://0.0.0.0:8338"
     http:
       listen: "0.0.0.0:8080"
+    events:
+      tokens: /etc/fingerpost-events/tokens.yaml
     state: /var/lib/fingerpost/state
     log: {format: json}
     limits:

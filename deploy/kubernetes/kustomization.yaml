@@ -1,4 +1,5 @@
-# A cluster of three routers; see docs/reference/containers.md. Create the secret fingerpost-nats first.
+# A cluster of three routers; see docs/reference/containers.md.
+# Create the secrets fingerpost-nats and fingerpost-events first.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -9,7 +9,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: fingerpost}
 ---
-# Only members reach NATS. The routers ask for no login, so only this namespace reaches AMQP and HTTP.
+# Only members reach NATS. AMQP and Rembus clients need no login, so only this namespace reaches the other ports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -26,4 +26,4 @@ spec:
       ports: [{port: nats}]
     - from: # add the namespaces of other clients, and that of Prometheus
         - podSelector: {}
-      ports: [{port: amqp}, {port: http}]
+      ports: [{port: amqp}, {port: rembus}, {port: http}]

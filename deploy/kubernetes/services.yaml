@@ -8,6 +8,7 @@ spec:
   selector: {app.kubernetes.io/name: fingerpost}
   ports:
     - {name: amqp, port: 5672, targetPort: amqp}
+    - {name: rembus, port: 8338, targetPort: rembus}
     - {name: http, port: 8080, targetPort: http}
 ---
 # Gives each pod a DNS name. The members have to find each other before they are ready.

@@ -51,6 +51,7 @@ spec:
               valueFrom: {secretKeyRef: {name: fingerpost-nats, key: password}}
           ports:
             - {name: amqp, containerPort: 5672}
+            - {name: rembus, containerPort: 8338}
             - {name: http, containerPort: 8080}
             - {name: nats, containerPort: 6222}
           startupProbe: # a large table takes a while to load
@@ -76,11 +77,14 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: config, mountPath: /etc/fingerpost, readOnly: true}
+            - {name: events, mountPath: /etc/fingerpost-events, readOnly: true}
             - {name: state, mountPath: /var/lib/fingerpost}
             - {name: spool, mountPath: /tmp}
       volumes:
         - name: config
           configMap: {name: fingerpost}
+        - name: events # The router reads it as a member of fsGroup.
+          secret: {secretName: fingerpost-events, defaultMode: 0440}
         - name: spool
           emptyDir: {sizeLimit: 5Gi} # more than limits.spool
   volumeClaimTemplates:
