@@ -307,6 +307,43 @@ func TestRembusAndEDRIThroughHAProxyAndThreeMembers(t *testing.T) {
 	}
 }
 
+// A subscriber that comes to another member does not get again what it acknowledged long before.
+func TestRembusRepeatsNoOldPublishInARollingRestart(t *testing.T) {
+	const (
+		first, count = 1_000_000, 3000 // The light traffic has lower numbers.
+		burst        = 50
+		age          = 10 * time.Second
+	)
+	x := startLinkedCluster(t, routerProgram, false)
+	eventually(t, "no link is missing", func() bool { return !strings.Contains(x.status(0), "link to") })
+	a := x.startApplications()
+	a.awaitSubscribers()
+	for sent := 0; sent < count; sent += burst {
+		fmt.Fprintln(a.rembus.stdin, "burst", first+sent, burst)
+		eventually(t, "a burst is acknowledged", func() bool { n, _, _ := a.publishes.tally(); return n == sent+burst })
+		a.awaitArrival(a.publishes)
+	}
+	a.during("a rolling restart", func() {
+		time.Sleep(age)
+		for i, m := range x.members {
+			m.stop()
+			x.start(i, routerProgram)
+			x.awaitHealth()
+		}
+	})
+	a.publishes.mu.Lock()
+	defer a.publishes.mu.Unlock()
+	for subscriber, got := range a.publishes.got {
+		repeats := 0
+		for n := range count {
+			repeats += got[first+n] - 1
+		}
+		if repeats > 0 {
+			t.Errorf("the subscriber %q got %d repeats of the %d old publishes", subscriber, repeats, count)
+		}
+	}
+}
+
 // checkBrokerCopies holds that a route of the shared table gives a broker one copy.
 func (x *linkedCluster) checkBrokerCopies() {
 	t, broker := x.t, startRouter(x.t, "broker", "")

@@ -2,6 +2,7 @@
 
 Usage: balanced.py URL. REMBUS_DIR must name an empty directory. The line "go" starts the publishes and calls,
 and "pause" ends them. After "probe" the program reports when both subscribers can be reached.
+"burst FIRST COUNT" publishes that many numbers at once.
 """
 
 import asyncio
@@ -85,6 +86,9 @@ async def main() -> None:
             running.set()
         elif line == "pause":
             running.clear()
+        elif line.startswith("burst "):
+            first, count = map(int, line.split()[1:])
+            await asyncio.gather(*map(publish, range(first, first + count)))
         else:
             await probe()
             report("probed")
