@@ -32,7 +32,7 @@ RACEFLAGS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=268435456
 SUMMED = go build -o bin/testsum ./internal/dev/testutil/testsum && GORACE="$(RACEFLAGS) $${GORACE:-}" bin/testsum -- go test -json -race -vet=off -count=1
 
 # The packages that have a test file with the build tag heavy.
-HEAVY_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir={.tools,node_modules} '^//go:build heavy' .)))
+HEAVY_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir={.tools,.venv,.python,node_modules} '^//go:build heavy' .)))
 
 HARNESS = go run -C bench .
 
@@ -144,6 +144,7 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 lint: lint-console lint-clients lint-python lint-edri ## gofmt, go vet, staticcheck, lint-console, lint-clients, lint-python and lint-edri
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
+	for script in examples/common.sh examples/*/run; do bash -n $$script; done
 	go vet -tags heavy,soak,mutants ./...
 	go run $(STATICCHECK) -tags heavy,soak,mutants ./...
 	@# bench is a module of its own, which "./..." leaves out. Its tests check the report and measure nothing.
@@ -165,14 +166,16 @@ lint-clients: artemis jms vertx embedded-brokers ## the client programs and brok
 	go vet -C testdata/sdk ./...
 	go run -C testdata/sdk $(STATICCHECK) ./...
 
-PYTHON_CLIENTS = testdata/interop/pika testdata/interop/rabbitmq testdata/interop/reconnecting
+PYTHON_CLIENTS = examples testdata/interop/pika testdata/interop/rabbitmq testdata/interop/reconnecting
 
-lint-python: edri-tools ## ruff on the Python clients of brokers, with the rules of fingerpost-edri
+lint-python: edri-tools ## ruff on the Python clients of brokers and on examples/, and mypy on the latter, with the rules of fingerpost-edri
 	"$(EDRI_VENV)/bin/ruff" check --no-cache --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
 	"$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
+	@# rembus has no py.typed, and is not installed beside mypy.
+	"$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache" --config-file fingerpost-edri/pyproject.toml --ignore-missing-imports examples/*/*.py
 
 lint-console: console-tools ## the console's linter and type checker, and whether its libraries are those of the lock file
-	cd $(CONSOLE) && node_modules/.bin/biome ci --error-on-warnings static $(CURDIR)/testdata/interop/{console,rabbitmqjs,reconnecting}/*.mjs
+	cd $(CONSOLE) && node_modules/.bin/biome ci --error-on-warnings static $(CURDIR)/testdata/interop/{console,rabbitmqjs,reconnecting}/*.mjs $(CURDIR)/examples/*/*.mjs
 	$(CONSOLE)/node_modules/.bin/tsc -p $(CONSOLE)
 	@cd $(CONSOLE) && for lib in $(CONSOLE_LIBS); do \
 		cmp "node_modules/$${lib%=*}" "static/lib/$${lib#*=}" || { echo "run make console-libs" >&2; exit 1; }; \

@@ -228,30 +228,6 @@ func TestObjectsSurviveAKilledRouter(t *testing.T) {
 	}
 }
 
-// The manual's components answer as its comments say.
-func TestManualComponents(t *testing.T) {
-	script := block(t, "components.md", "## Serve a request and release a new version", "sh")
-	var want []string
-	for line := range strings.Lines(script) {
-		if command, comment, ok := strings.Cut(line, "# "); ok && strings.HasPrefix(command, "curl ") {
-			answer, _, _ := strings.Cut(strings.TrimSpace(comment), ": ")
-			want = append(want, answer)
-		}
-	}
-	var got []string
-	for line := range strings.Lines(newStage(t).play(script)) {
-		for _, answer := range want {
-			if strings.HasPrefix(line, answer) {
-				got = append(got, answer)
-				break
-			}
-		}
-	}
-	if len(want) < 5 || strings.Join(got, "; ") != strings.Join(want, "; ") {
-		t.Errorf("got %q, the manual says %q", got, want)
-	}
-}
-
 // The component in Node logs in by a certificate alone, and a request without a body has an empty content.
 func TestAComponentInNodeWithACertificate(t *testing.T) {
 	b := newBroker(t)

@@ -86,16 +86,6 @@ func TestRembusAcrossRouters(t *testing.T) {
 	}
 }
 
-// The manual's mesh of two routers carries a publish and a request.
-func TestManualMesh(t *testing.T) {
-	out := newStage(t).play(block(t, "mesh.md", "## Connect two routers", "sh"))
-	for _, want := range []string{"news/* ['news/today', 'hello', 42]\n", "3\n"} {
-		if !strings.Contains(out, want) {
-			t.Errorf("got %q, want %q", out, want)
-		}
-	}
-}
-
 // Components of Rembus and those who ask by HTTP.
 func TestRembusByHTTP(t *testing.T) {
 	t.Parallel()

@@ -46,7 +46,7 @@ func anchors(page string) (names []string) {
 
 // Links of the pages lead to files that are there, and to headings that these have.
 func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
-	pages := pagesAt(t, "*.md", "*/*.md", "docs/*/*.md")
+	pages := pagesAt(t, "*.md", "*/*.md", "docs/*/*.md", "examples/*/*.md")
 	anchorsOf := map[string][]string{}
 	for name, text := range pages {
 		anchorsOf[name] = anchors(text)
@@ -62,6 +62,25 @@ func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
 				t.Errorf("%s links to %s, which does not exist", name, m[1])
 			} else if anchor != "" && !slices.Contains(anchorsOf[target], anchor) {
 				t.Errorf("%s links to %s, but that page has no such heading", name, m[1])
+			}
+		}
+	}
+}
+
+// quotedProgram matches a link to a file of examples/, and a block of code after the same paragraph.
+var quotedProgram = regexp.MustCompile("\\[[\\w/]+\\.\\w+\\]\\(\\.\\./\\.\\./(examples/[^)]+)\\).*\n\n```(?:go|js|python)\n((?s).*?)```")
+
+func TestTheSystemsPagesQuoteTheExamples(t *testing.T) {
+	for name, text := range pagesAt(t, "docs/protocols/*.md") {
+		quotes := quotedProgram.FindAllStringSubmatch(text, -1)
+		blocks := strings.Count(text, "```go\n") + strings.Count(text, "```js\n") + strings.Count(text, "```python\n")
+		if len(quotes) == 0 || len(quotes) != blocks {
+			t.Errorf("%s has %d blocks of program code, and %d follow a link that names a file of examples/", name, blocks, len(quotes))
+		}
+		for _, quote := range quotes {
+			file, lines := quote[1], quote[2]
+			if !strings.Contains("\n"+pagesAt(t, file)[file], "\n"+lines) {
+				t.Errorf("%s quotes lines that %s does not have:\n%s", name, file, lines)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ type layers map[string]int
 // packagesByLayer orders the packages more finely than the floors of ARCHITECTURE.md.
 var packagesByLayer = [][]string{
 	11: {
-		"cmd/routectl", "cmd/router",
+		"cmd/routectl", "cmd/router", "examples",
 	},
 	10: {
 		"internal/app", "internal/ctl",

@@ -1,0 +1,104 @@
+//go:build heavy
+
+package interop
+
+import (
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
+)
+
+// exampleScripts are the folders of examples/.
+var exampleScripts = []struct {
+	name      string
+	want      []string // parts of the script's output, in order, with one space between words
+	installed string   // the directory that the script fills, and its page uses
+	page      func(*testing.T, *stage)
+}{
+	{name: "colossus", want: []string{
+		"east link:", "COLOSSUS route:east", "COLOSSUS route:west", "east: hello, sent to COLOSSUS", "west: hello, sent to COLOSSUS",
+		"HAL9000 sorry accepted", "east: before, sent to GUARDIAN", "west: after, sent to GUARDIAN", "west: again, sent to GUARDIAN",
+	}},
+	{name: "rembus", installed: ".venv", page: followRembusPage, want: []string{
+		"1 + 2 = 3", "subscriber: hello 42", "subscriber: b'by AMQP'", "topic:news peer:sub", "rpc:add peer:sub", "rpc:add peer:leaf",
+	}},
+	{name: "edri", installed: ".venv", page: followEDRIPage, want: []string{
+		`"cents": 300`, "event:req/Quote event-conn:stock", "accepted", `"cents":600`,
+	}},
+	{name: "thuum", want: []string{ // TestManualRelay follows its page.
+		"first: serve:ok active", "second: serve:ok standby", "relay:acme/shout relay-conn:", "HELLO WORLD", "second: role active", "STILL HERE",
+	}},
+	{name: "kubefox", installed: "bin", page: followKubeFoxPage, want: []string{
+		"Hello Universe!", "Hello World!", "web:", "/prod/next/page Hello Universe!",
+	}},
+}
+
+// The scripts run one after the other, so that only the first compiles the router.
+func TestExampleScripts(t *testing.T) {
+	for _, example := range exampleScripts {
+		t.Run(example.name, func(t *testing.T) {
+			dir, err := filepath.Abs(filepath.Join("..", "examples", example.name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			scratch := t.TempDir()
+			// Without bytecode, each start of a Rembus program would compile pandas again.
+			out := outputIn(t, scratch, "env", "PYTHONDONTWRITEBYTECODE=", "TMPDIR="+scratch,
+				"PYTHON="+findEDRI(t).python, filepath.Join(dir, "run"))
+			rest := strings.Join(strings.Fields(out), " ")
+			for _, want := range example.want {
+				var found bool
+				if _, rest, found = strings.Cut(rest, want); !found {
+					t.Fatalf("%q is missing, or out of order:\n%s", want, out)
+				}
+			}
+			if left, _ := filepath.Glob(filepath.Join(scratch, "tmp.*")); len(left) > 0 {
+				t.Errorf("the script has left %s", left)
+			}
+			if example.page != nil {
+				s := newStage(t)
+				s.addExample(example.name, example.installed, filepath.Join(dir, example.installed))
+				example.page(t, s)
+			}
+		})
+	}
+}
+
+func followRembusPage(t *testing.T, s *stage) {
+	s.follow("export REMBUS_DIR=$PWD/rembus\n" + block(t, "mesh.md", "## Connect two routers", "sh"))
+}
+
+func followEDRIPage(t *testing.T, s *stage) {
+	host, port, _ := net.SplitHostPort(ports.Reserve(t))
+	s.free["8080"] = port
+	// follow would send a second SIGTERM, which interrupts EDRI's shutdown.
+	out := s.play("export EDRI_HOST=" + host + " EDRI_PORT=" + port + "\n" + block(t, "edri.md", "## Run EDRI applications", "sh"))
+	wantParts(t, out, "event-conn:", `"cents": 300`, "accepted")
+}
+
+// followKubeFoxPage holds that the components answer as the page's comments say.
+func followKubeFoxPage(t *testing.T, s *stage) {
+	script := block(t, "components.md", "## Serve a request and release a new version", "sh")
+	var want []string
+	for line := range strings.Lines(script) {
+		if command, comment, ok := strings.Cut(line, "# "); ok && strings.HasPrefix(command, "curl ") {
+			answer, _, _ := strings.Cut(strings.TrimSpace(comment), ": ")
+			want = append(want, answer)
+		}
+	}
+	var got []string
+	for line := range strings.Lines(s.play(script)) {
+		for _, answer := range want {
+			if strings.HasPrefix(line, answer) {
+				got = append(got, answer)
+				break
+			}
+		}
+	}
+	if len(want) < 5 || strings.Join(got, "; ") != strings.Join(want, "; ") {
+		t.Errorf("got %q, the manual says %q", got, want)
+	}
+}
