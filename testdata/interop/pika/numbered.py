@@ -1,7 +1,7 @@
 """Publishes numbered messages to the queue jobs, and consumes them. Both connections reconnect.
 
-The arguments are HOST:PORT, a user and a password. It takes the commands declare, start, count, slow, fast and stop,
-and answers each with its counts.
+The arguments are HOST:PORT, a user and a password. It takes the commands declare, start, count, slow, fast
+and stop, and answers each with its counts.
 """
 
 import json
@@ -47,7 +47,8 @@ class Jobs:
     def publish(self, channel: BlockingChannel) -> None:
         channel.confirm_delivery()
         while not self.is_stopped:
-            channel.basic_publish("", "jobs", str(self.sent), pika.BasicProperties(delivery_mode=2), mandatory=True)
+            persistent = pika.BasicProperties(delivery_mode=2)
+            channel.basic_publish("", "jobs", str(self.sent), persistent, mandatory=True)
             self.sent += 1
             time.sleep(0.02)
 
