@@ -86,6 +86,15 @@ func TestHardMovesAtRabbitMQ(t *testing.T) {
 		r.move(t, moveOf(q.address(), green), green+"  0 ")
 		acceptNumbered(t, next.consume(t, "queue", q.address()), 93)
 	})
+	t.Run("the broker counts only the single active consumer", func(t *testing.T) {
+		arguments := map[string]any{"x-queue-type": "quorum", "x-single-active-consumer": true}
+		q, r := declare(t, map[string]any{"durable": true, "arguments": arguments}), front(t)
+		w := startWorkload(t, r.clients(), q.address())
+		w.read(t, r.clients().consume(t, "queue", q.address()))
+		r.move(t, moveOf(q.address(), green))
+		r.wantReceiversAt(t, q.address(), green)
+		w.wantAll(t)
+	})
 	t.Run("clients name their own virtual host", func(t *testing.T) {
 		q, r := declare(t, quorum), front(t)
 		w := startWorkload(t, clientsOf(r.front, "vhost:t1"), q.address())

@@ -28,6 +28,7 @@ func (p *Plan) compareConsumers(a *Address) (_ string, differs bool) {
 		ours += u.consumers
 	}
 	switch {
+	case theirs == 1 && ours > 1 && listed.queueOf(a.site).HasOneActive:
 	case theirs < ours:
 		return "fewer consumers than the router has there, so its count is of another queue", true
 	case theirs > ours && theirs > ours+p.countSourcesAt(hop, a.site):

@@ -86,6 +86,11 @@ func TestWhatAPlanDoes(t *testing.T) {
 			w.list("q q 2")
 			w.Sources = []Source{{URL: "amqp://old/q"}}
 		}, "q queue carried"},
+		{"RabbitMQ counts only the active consumer", survey.RabbitMQ, "*", func(w *world) {
+			w.use("/queues/q", queue).Receivers[0].Links = 2
+			w.list("/queues/q /queues/q 1")
+			w.Listings[oldHop].Queues[0].HasOneActive = true
+		}, "/queues/q queue carried"},
 		{"the count is of another node", survey.Artemis, "q", func(w *world) { w.use("q", queue); w.list() }, "q queue carried; obstacle outsiders"},
 		{"an exclusive queue keeps its exchange", survey.RabbitMQ, "*", func(w *world) {
 			w.receiveFrom("/queues/client.gen-1", queue)

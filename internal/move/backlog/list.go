@@ -75,9 +75,12 @@ func listRabbitMQ(ctx context.Context, c *client, addresses []string) (listing s
 				return fmt.Sprint(value)
 			}
 			consumers, _ := strconv.Atoi(field("consumer_count"))
+			value, _ := fields.Get("arguments")
+			arguments, _ := value.(wire.Map)
+			hasOneActive, _ := arguments.Get("x-single-active-consumer")
 			listing.Queues = append(listing.Queues, survey.ListedQueue{
 				Name: path, Address: path, Consumers: consumers, IsStream: field("type") == "stream",
-				IsTransient: field("exclusive") == "true" || field("auto_delete") == "true",
+				IsTransient: field("exclusive") == "true" || field("auto_delete") == "true", HasOneActive: hasOneActive == true,
 			})
 		}
 	}

@@ -105,6 +105,8 @@ type ListedQueue struct {
 	IsSubscription bool `json:"subscription,omitempty"`
 	IsStream       bool `json:"stream,omitempty"`
 	IsTransient    bool `json:"transient,omitempty"` // it ends with its clients, or is the broker's own
+
+	HasOneActive bool `json:"oneActive,omitempty"` // Consumers may leave out those that wait for their turn
 }
 
 // Trial is a link that the hop's own user tries at a node.
