@@ -122,7 +122,7 @@ func (d *moveDisplay) table(most int) []byte {
 	unfinished := len(slices.DeleteFunc(slices.Clone(d.shown), isDone))
 	p := &printer{}
 	rows := 0
-	spare := most-unfinished
+	spare := most - unfinished
 	p.columns("ADDRESS", "STEP", "BACKLOG", "RATE", "WAITS FOR")
 	for i, s := range d.shown {
 		if isDone(s) {

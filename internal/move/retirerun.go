@@ -349,7 +349,7 @@ func (r *RetireRun) addCarriers(x *Retirement, c *Change, needy, spare []*Addres
 	if len(c.Ops) > 0 {
 		return
 	}
-	space := MaxSources-countStored(x.Sources)
+	space := MaxSources - countStored(x.Sources)
 	waiting := 0
 	for _, a := range needy {
 		switch carrier := x.carriers()[a.From]; {
