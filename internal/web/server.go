@@ -104,20 +104,26 @@ func refuseTooMany(h http.Handler) http.Handler {
 
 // onceReady refuses requests until the router has been ready. An application that came earlier could
 // not be given the events that other members hold for it.
-func onceReady(isReady func() bool, h http.Handler) http.Handler {
-	if isReady == nil {
-		return h
+type onceReady struct {
+	next     http.Handler
+	isReady  func() bool // nil: always
+	wasReady atomic.Bool
+}
+
+func (h *onceReady) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h.isReady != nil && !h.wasReady.Load() && !h.isReady() {
+		w.Header().Set("Retry-After", "1")
+		refuse(w, r, http.StatusServiceUnavailable, "the router is starting: connect again")
+		return
 	}
-	var wasReady atomic.Bool
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !wasReady.Load() && !isReady() {
-			w.Header().Set("Retry-After", "1")
-			refuse(w, r, http.StatusServiceUnavailable, "the router is starting: connect again")
-			return
-		}
-		wasReady.Store(true)
-		h.ServeHTTP(w, r)
-	})
+	h.wasReady.Store(true)
+	h.next.ServeHTTP(w, r)
+}
+
+// Authenticates implements authenticator.
+func (h *onceReady) Authenticates(r *http.Request) bool {
+	a, ok := h.next.(authenticator)
+	return ok && a.Authenticates(r)
 }
 
 // apiMux is a ServeMux that leaves the unknown paths under /api/v1/ to the API, and not to the gateway.
@@ -152,7 +158,7 @@ func handler(o Options) http.Handler {
 		mux.Handle("/api/{domain}/relay/connect", o.Relay)
 	}
 	if o.Events != nil {
-		mux.Handle("/router/manager", onceReady(o.Ready, o.Events))
+		mux.Handle("/router/manager", &onceReady{next: o.Events, isReady: o.Ready})
 	}
 	if o.EventLinks != nil {
 		mux.Handle("/router/link", o.EventLinks)

@@ -8,7 +8,7 @@ import (
 
 func TestApplicationsAreRefusedOnlyUntilTheRouterIsFirstReady(t *testing.T) {
 	isReady := false
-	h := onceReady(func() bool { return isReady }, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	h := &onceReady{isReady: func() bool { return isReady }, next: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	for i, step := range []struct {
 		isReady bool
 		want    int
