@@ -89,6 +89,7 @@ hops:
     failover: ["amqps://b2.example"]   # dialled in order while the hop is unreachable
     virtualHost: ""               # for RabbitMQ: "vhost:NAME"
     forceVirtualHost: false       # with login: client, it also replaces a client's own virtual host
+    proxyProtocol: false          # begin each connection with a PROXY header that has the client's address
     serverName: ""                # the name that TLS verifies; default: the dialled host
     idleTimeout: 60s              # heartbeat interval
     streaming: true
