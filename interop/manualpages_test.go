@@ -233,7 +233,9 @@ func TestManualEditByAMessage(t *testing.T) {
 	t.Parallel()
 	r := startRouter(t, "r", rows("COLOSSUS", "null"))
 	source := strings.ReplaceAll(block(t, "verbs.md", "## Edit the table by a message", "python"), "5672", portOf(r.addr))
-	start(t, "edit.py", pythonProgram, scratchFile(t, "edit.py", source)).wantLine("200 2")
+	if got := start(t, "edit.py", pythonProgram, "-c", source).line(); got != "200 2" {
+		t.Errorf("the client has printed %q", got)
+	}
 	if table := r.ctl(t, "save", "-"); !strings.Contains(table, "amqp://127.0.0.1:7001") || strings.Contains(table, "null") {
 		t.Errorf("the table is:\n%s", table)
 	}
