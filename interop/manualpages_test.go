@@ -213,10 +213,15 @@ func TestTheCommandsOfTheReadme(t *testing.T) {
 	}
 	s := newStage(t)
 	s.follow(strings.ReplaceAll(script+strings.Join(blocks[1:], ""), "go run ./cmd/", ""))
-	for job, want := range map[string]string{"job.3": "one three", "job.5": "one two three"} {
-		out, _ := os.ReadFile(filepath.Join(s.dir, job))
-		if got := regexp.MustCompile(`\b(one|two|three)\b`).FindAllString(string(out), -1); strings.Join(got, " ") != want {
-			t.Errorf("a receiver has printed this, and not %s:\n%s", want, out)
+	var printed []string
+	jobs, _ := filepath.Glob(filepath.Join(s.dir, "job.*"))
+	for _, job := range jobs {
+		out, _ := os.ReadFile(job)
+		printed = append(printed, string(out))
+	}
+	for _, want := range []string{"attached to blue\none\nthree\n", "attached to green\none\ntwo\nthree\n"} {
+		if !slices.Contains(printed, want) {
+			t.Errorf("no receiver has printed %q", want)
 		}
 	}
 }
