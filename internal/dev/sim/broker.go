@@ -261,7 +261,9 @@ func (c *brokerConn) OutDropped(d *engine.OutDelivery, _ bool) {
 }
 
 func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
-	if !c.token.isDenied(c.rules) {
+	in := d.Link().Context.(*intake)
+	in.isDenied = in.isDenied && !d.First || c.token.isDenied(c.rules)
+	if !in.isDenied {
 		c.b.take(d, payload, last)
 	} else if last {
 		c.deny(d)

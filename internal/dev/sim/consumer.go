@@ -82,6 +82,8 @@ type intake struct {
 	partial []byte // of the copy that is arriving
 	since   time.Duration
 
+	isDenied bool // a broker has dropped a part of that copy
+
 	node     string        // at its other end
 	brokenAt time.Duration // when a broker has seen it end other than by a renewal, or never
 }
