@@ -7,11 +7,12 @@ import (
 	"testing"
 )
 
-// What the examples of the clients' documentation show. Others have a test of their own: simple_send and simple_recv
-// (TestEveryClientToEveryClient), client, server and rpc (TestRequestsAndReplies), direct_send and direct_recv (TestColossus), drain
-// (TestDrain), reconnect (TestReconnectStorm), tls and sasl (TestForeignClientsLogInOverTLS), websockets
-// (TestForeignClientsOverWebSocket). Left out: recurring_timer, which connects to nothing; Tracing, rabbitMQ, broker, db_* and *_tornado,
-// which are about other software; send_raw, whose bytes are those of TestEveryTypePasses.
+// What the examples of the clients' documentation show. Others have a test of their own: simple_send
+// and simple_recv (TestEveryClientToEveryClient), client, server and rpc (TestRequestsAndReplies),
+// direct_send and direct_recv (TestColossus), drain (TestDrain), reconnect (TestReconnectStorm), tls
+// and sasl (TestForeignClientsLogInOverTLS), websockets (TestForeignClientsOverWebSocket). Left out:
+// recurring_timer, which connects to nothing; Tracing, rabbitMQ, broker, db_* and *_tornado, which are
+// about other software; send_raw, whose bytes are those of TestEveryTypePasses.
 var examples = []struct {
 	client, name string
 	source       map[string]any // of the answer, where it counts

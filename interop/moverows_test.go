@@ -14,7 +14,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move"
 )
 
-// hardMoves is the brokers and the JMS program that the cases share. Each case has its own router and addresses.
+// hardMoves is the brokers and the JMS program that the cases share. Each case has its own router and
+// addresses.
 type hardMoves struct {
 	first, second      *artemis
 	old, next, classic carrierEnd

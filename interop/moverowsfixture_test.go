@@ -274,7 +274,8 @@ func (p jmsParties) wantAll(t *testing.T) {
 	eventually(t, fmt.Sprintf("all %d messages have arrived", sent), func() bool { return p.count(t, "arrived") == sent })
 }
 
-// startRestartable runs a router with some entries of hops, and without routes. restart runs it again with its state.
+// startRestartable runs a router with some entries of hops, and without routes. restart runs it again
+// with its state.
 func startRestartable(t *testing.T, hops ...string) (_ homeRouter, restart func()) {
 	t.Helper()
 	front, control, dir := ports.Reserve(t), ports.Reserve(t), t.TempDir()

@@ -31,8 +31,9 @@ type Hop struct {
 	Proxy string `yaml:"proxy"`
 	// ProxyPassword is the password of the user in `proxy`.
 	ProxyPassword Secret `yaml:"proxyPassword"`
-	// ProxyProtocol begins each connection to the hop and its failovers with a PROXY header of version 2, before TLS.
-	// It has the client's address for a passed or relayed client, and otherwise the router's. The hop must expect it.
+	// ProxyProtocol begins each connection to the hop and its failovers with a PROXY header of version
+	// 2, before TLS. It has the client's address for a passed or relayed client, and otherwise the
+	// router's. The hop must expect it.
 	ProxyProtocol bool `yaml:"proxyProtocol"`
 	// User is the user to log in as, by SCRAM, or by `PLAIN` under TLS. It needs `password` or `oauth`.
 	// Default: none; with `oauth`, its `clientID`.

@@ -34,7 +34,8 @@ type NATS struct {
 	// cluster of three or more routers, else 1; for the log of five or more members, 5.
 	Replicas int `yaml:"replicas"`
 	// ServerName identifies the embedded server in its cluster. Default: the router's name if it is a
-	// member of a [cluster](../concepts/cluster.md); else derived from the node id, or without `state` from `cluster`.
+	// member of a [cluster](../concepts/cluster.md); else derived from the node id, or without `state`
+	// from `cluster`.
 	ServerName string `yaml:"serverName"`
 	// User is the user to log in as. An embedded server requires this login of others.
 	User string `yaml:"user"`

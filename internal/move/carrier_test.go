@@ -18,7 +18,8 @@ func (w *world) withUsers(product survey.Product) *world {
 	return w
 }
 
-// list has the old broker list queues, each as "ADDRESS QUEUE CONSUMERS", and "topic" or "transient" after it.
+// list has the old broker list queues, each as "ADDRESS QUEUE CONSUMERS", and "topic" or "transient"
+// after it.
 func (w *world) list(queues ...string) {
 	l := survey.Listing{IsComplete: w.Features[oldHop].Product == survey.Artemis, Kinds: map[string]survey.Kind{}}
 	for _, text := range queues {
@@ -39,7 +40,8 @@ func (w *world) wantCarriers(want string) {
 	for _, s := range w.Sources {
 		got = append(got, strings.TrimSpace(fmt.Sprint(s.URL, " ", s.To, " ", s.Member)))
 	}
-	if slices.Sort(got); strings.Join(got, "; ") != want {
+	slices.Sort(got)
+	if strings.Join(got, "; ") != want {
 		w.t.Errorf("the carriers are %q, want %s", got, want)
 	}
 }

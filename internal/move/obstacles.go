@@ -215,7 +215,8 @@ func (v *review) checkUses(a *Address) {
 	}
 }
 
-// checkWildcards objects to a wildcard for any number of words that the new broker would read as a plain word.
+// checkWildcards objects to a wildcard for any number of words that the new broker would read as a
+// plain word.
 func (v *review) checkWildcards(a *Address) {
 	anyWords := map[survey.Product]string{survey.Artemis: "#", survey.Classic: ">"}
 	old, next := anyWords[v.Features[a.From.Hop].Product], anyWords[v.Features[a.To.Hop].Product]

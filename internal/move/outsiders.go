@@ -71,7 +71,8 @@ func (v *review) checkReaders(a *Address) {
 	}
 }
 
-// checkOutsiders looks for clients outside the move that could go on filling an old queue, or reading from it.
+// checkOutsiders looks for clients outside the move that could go on filling an old queue, or reading
+// from it.
 func (v *review) checkOutsiders(fresh []*Address) {
 	byHop := map[string][]*Address{}
 	for _, a := range fresh {
@@ -121,7 +122,8 @@ func namesOf(addresses []*Address, holds func(*Address) bool) (names []string) {
 	return names
 }
 
-// checkSenders refuses to move receivers away from the senders of a user, unless a carrier brings their messages.
+// checkSenders refuses to move receivers away from the senders of a user, unless a carrier brings
+// their messages.
 func (v *review) checkSenders(hop string, u *user, leaving []*Address) {
 	var fed []*Address
 	for _, r := range v.usersAt(hop).readersOf(u) {

@@ -144,7 +144,8 @@ func (p *Plan) relate() {
 	}
 }
 
-// letSendersStay keeps senders at the broker that knows their receivers, so that carriers bring their messages.
+// letSendersStay keeps senders at the broker that knows their receivers, so that carriers bring their
+// messages.
 func (p *Plan) letSendersStay() {
 	if slices.Contains(p.request.Accept, Bindings) {
 		return

@@ -134,7 +134,7 @@ func (x *Retirement) findTopics() {
 			x.Topics = append(x.Topics, x.newAddress(name, name, survey.Topic))
 		}
 	}
-	if x.Listings[x.Old].IsComplete { // The broker has named the subscriptions, so they are no riddle of bindings.
+	if x.Listings[x.Old].IsComplete { // The broker has listed the subscriptions, so the receivers are known.
 		for _, a := range x.Addresses {
 			a.hasBindings = a.hasBindings && !names[a.Name]
 		}
@@ -182,7 +182,8 @@ func (x *Retirement) isOldInUse() bool {
 	return len(x.Addresses) > 0 || slices.ContainsFunc(x.Sources, func(s Source) bool { return s.Place().Hop == x.Old })
 }
 
-// Recount is that of a Plan, for the queues. Clients of other protocols are consumers that the router cannot count.
+// Recount is that of a Plan, for the queues. Clients of other protocols are consumers that the router
+// cannot count.
 func (x *Retirement) Recount() (_ Facts, isNeeded bool) { return x.recount(x.comparedQueues()) }
 
 func (x *Retirement) comparedQueues() []*Address {

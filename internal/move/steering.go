@@ -41,9 +41,9 @@ func Begun(table *routetable.Snapshot) (all []*Address) {
 // maxSpelled bounds the addresses of a command that spells each. The rest follow in another.
 const maxSpelled = 100
 
-// GroupByCommand returns the names of some begun addresses by the command line that goes on with them. That is
-// the one that has steered them. After a restart it is the latest move in the history that selects them,
-// and otherwise one that spells them.
+// GroupByCommand returns the names of some begun addresses by the command line that goes on with them.
+// That is the one that has steered them. After a restart it is the latest move in the history that
+// selects them, and otherwise one that spells them.
 func GroupByCommand(addresses []*Address, steerers survey.Steerers, history []routetable.Revision) map[string][]string {
 	names := map[string][]string{}
 	byURL := map[string][]*Address{}

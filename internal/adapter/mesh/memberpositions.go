@@ -22,7 +22,8 @@ const (
 	positionsCommand = "fingerpost-positions"
 	positionsEvery   = time.Second
 
-	// replayMargin is how far before such a time a replay begins. It covers the difference of the members' clocks.
+	// replayMargin is how far before such a time a replay begins. It covers the difference of the
+	// members' clocks.
 	replayMargin = 5 * time.Second
 )
 
@@ -39,7 +40,8 @@ type clusterPosition struct {
 	acknowledged int64            // no member needs to replay up to this stamp
 	subscribed   map[string]int64 // has the times of later subscriptions without a look-back, by pattern
 
-	// When the subscriber has acknowledged up to the stamp awaited, it has all publishes up to the time complete.
+	// When the subscriber has acknowledged up to the stamp awaited, it has all publishes up to the
+	// time complete.
 	awaited, complete int64
 }
 

@@ -68,7 +68,8 @@ func cutOffCarriers(sources []admin.Entity) map[string][]admin.Entity {
 	return groups
 }
 
-// foldWithCarriers is foldOutages, with one problem of the hop in place of those of its carriers that are cut off.
+// foldWithCarriers is foldOutages, with one problem of the hop in place of those of its carriers that
+// are cut off.
 func foldWithCarriers(all []admin.Problem, sources []admin.Entity) []admin.Problem {
 	groups, isCutOff := cutOffCarriers(sources), map[string]bool{}
 	var outages []admin.Problem
