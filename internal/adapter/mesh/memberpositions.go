@@ -147,7 +147,7 @@ func (s *session) appendReplayStarts(list []replayStart, now, complete int64) []
 	if x.acknowledged == 0 {
 		return list
 	}
-	maps.DeleteFunc(x.subscribed, func(_ string, stamp int64) bool { return stamp <= x.acknowledged })
+	x.forgetOldSubscriptions()
 	for pattern, stamp := range x.subscribed {
 		list = append(list, replayStart{Name: s.name, Pattern: pattern, Stamp: stamp})
 	}
@@ -192,12 +192,17 @@ func (s *session) skipAcknowledged() {
 	if x.acknowledged == 0 {
 		return
 	}
-	maps.DeleteFunc(x.subscribed, func(_ string, stamp int64) bool { return stamp <= x.acknowledged })
+	x.forgetOldSubscriptions()
 	if stamp := min(x.acknowledged, s.m.retained.LastStamp()); stamp > s.position {
 		s.position, s.skipped = stamp, nil
 		s.logPosition()
 		s.commitLog()
 	}
+}
+
+// forgetOldSubscriptions drops the times that no replay goes back to.
+func (x *clusterPosition) forgetOldSubscriptions() {
+	maps.DeleteFunc(x.subscribed, func(_ string, stamp int64) bool { return stamp <= x.acknowledged })
 }
 
 func (x *clusterPosition) noteSubscription(pattern string, stamp int64) {
