@@ -16,7 +16,7 @@ import (
 )
 
 func moveBacklogBySource(t *testing.T) {
-	const page, backlog = "moving-a-backlog.md", 5000
+	const page, backlog = "queues.md", 5000
 	s := newStage(t)
 	var queues [2]*rabbitQueue
 	for i, port := range []string{"5672", "5682"} {
@@ -25,7 +25,12 @@ func moveBacklogBySource(t *testing.T) {
 		s.free[port] = portOf(queues[i].b.addr)
 	}
 	from, to := queues[0], queues[1]
-	config := strings.ReplaceAll(s.elsewhere(block(t, page, "## Before you begin", "yaml")), "user: fingerpost", "user: carrot")
+	_, config, _ := strings.Cut(shellBlocks(t, page, "")[0], "<<'END'\n")
+	config, commands, _ := strings.Cut(config, "END\n")
+	config += block(t, page, "## Move the queue with its backlog", "yaml")
+	config = strings.ReplaceAll(s.elsewhere(config), "user: fingerpost", "user: carrot")
+	_, route, _ := strings.Cut(s.elsewhere(commands), "routectl add ")
+	route, _, _ = strings.Cut(route, "\n")
 	writeTexts(t, s.dir, map[string]string{"router.yaml": config, "rabbit-password": rabbitPassword})
 
 	var r *router
@@ -42,23 +47,23 @@ func moveBacklogBySource(t *testing.T) {
 		}
 	}
 	restart()
-	follow("## Before you begin")
+	r.ctl(t, strings.Fields("add "+route)...)
 	sender := startNumbering(t, r.url(), "JOBS", backlog)
 	sender.awaitMore(t, backlog)
 
-	follow("## 1. Move the backlog")
+	follow("### 1. Move the backlog")
 	eventually(t, "messages are moving", func() bool { return r.source(t).Accepted > 0 })
 	t.Logf("the first kill comes with %d messages in the old queue", from.length(t))
 	restart()
 	sender.awaitMore(t, 100)
 	eventually(t, "the old queue is nearly empty", func() bool { return from.length(t) < 100 })
 
-	follow("## 2. Switch the senders")
+	follow("### 2. Switch the senders")
 	restart()
 	sender.awaitMore(t, 100)
 	eventually(t, "the old queue is empty", func() bool { return from.length(t) == 0 && r.source(t).InFlight == 0 })
 
-	follow("## 3. Retire the old broker")
+	follow("### 3. Stop the old broker")
 	if left := from.drain(t); len(left) > 0 {
 		t.Errorf("%d messages are left in the old queue", len(left))
 	}

@@ -25,7 +25,7 @@ type measuredCluster struct {
 	states                 []string
 }
 
-// TestClusterCapacity prints the constants of docs/reference/cluster-capacity.md.
+// TestClusterCapacity prints the constants of the formulas for a cluster in bench/README.md.
 func TestClusterCapacity(t *testing.T) {
 	program := buildWithoutRace(t)
 	t.Run("table", func(t *testing.T) {

@@ -114,7 +114,7 @@ func TestDeployedConfigurationsAreValid(t *testing.T) {
 // its arguments, the image tells that client what to do.
 func TestDeployedImageHasAConsole(t *testing.T) {
 	t.Parallel()
-	_, named, _ := strings.Cut(block(t, "containers.md", "## Docker", "sh"), "--config /etc/fingerpost/")
+	_, named, _ := strings.Cut(block(t, "installing.md", "## Docker", "sh"), "--config /etc/fingerpost/")
 	named, _, _ = strings.Cut(named, "\n")
 	for file, want := range map[string]string{named: `"added"`, "router.yaml": "set anonymousRole"} {
 		if !strings.Contains(outputIn(t, deployDir, "cat", "Dockerfile"), " deploy/docker/"+file) {

@@ -126,7 +126,7 @@ func (k *apiServer) mountSecrets(root string) {
 // The manual's commands apply every kustomization, and the secured pods then front a broker.
 func TestDeployedToKubernetes(t *testing.T) {
 	t.Parallel()
-	const page = "containers.md"
+	const page = "installing.md"
 	k, s := startAPIServer(t), newStage(t)
 	symlink(t, filepath.Join(clients, "..", "..", "deploy"), filepath.Join(s.dir, "deploy"))
 

@@ -13,7 +13,7 @@ func TestManualQueueBehindAName(t *testing.T) {
 	queue.declare(t, map[string]any{"x-queue-type": "quorum"})
 	s.free["5672"] = portOf(queue.b.addr)
 	writeTexts(t, s.dir, map[string]string{"rabbit-password": rabbitPassword})
-	s.follow(strings.ReplaceAll(strings.Join(shellBlocks(t, "queues.md", ""), ""), "user: fingerpost", "user: carrot"))
+	s.follow(strings.ReplaceAll(strings.Join(shellBlocks(t, "queues.md", "## Move the queue with its backlog"), ""), "user: fingerpost", "user: carrot"))
 	eventually(t, "the queue is empty", func() bool { return queue.length(t) == 0 })
 }
 

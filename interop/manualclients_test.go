@@ -160,7 +160,7 @@ func TestManualOldRabbitMQClients(t *testing.T) {
 	s.free["5682"], s.free["5692"] = portOf(b.addr), portOf(b.addr)
 	r := s.startGuideRouter("fronting-a-broker.md")
 	const atAdminListener = "export ROUTECTL_URL=amqp://127.0.0.1:5673\n"
-	s.follow(atAdminListener + shellBlocks(t, "old-rabbitmq-clients.md", "")[0])
+	s.follow(atAdminListener + block(t, "rabbitmq.md", "## Keep old clients working at RabbitMQ 4.3", "sh"))
 
 	declare := func(vhost, name string) *rabbitQueue {
 		q := &rabbitQueue{b: b, vhost: vhost, name: name}

@@ -12,24 +12,20 @@ var guides = []struct {
 	page   string
 	until  string         // a heading from which on the blocks are not run
 	before map[int]string // what the page assumes, by the index of the block that needs it
-	want   string         // what a background program must print
+	want   []string       // what background programs must print
 }{
-	{page: "getting-started.md", want: "hello, A",
+	{page: "getting-started.md", want: []string{"hello, A"},
 		before: map[int]string{0: "export HOME=$PWD FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"}},
-	{page: "fronting-a-broker.md", want: "through the home", before: map[int]string{
+	{page: "fronting-a-broker.md", want: []string{"through the home"}, before: map[int]string{
 		0: "router --listen amqp://127.0.0.1:5682 &\n", // A second router stands in for the broker.
 		1: "routectl --url amqp://127.0.0.1:5672 recv orders --count 0 &\nsleep 1\n" +
 			"routectl --url amqp://127.0.0.1:5682 send orders 'through the home'\n",
 	}},
-	{page: "canary.md", want: "hello"},
-	{page: "failover.md", want: "to the standby"},
-	{page: "mirroring.md"},
-	{page: "dead-letters.md", want: "saved"},
-	{page: "draining.md"},
-	{page: "table-in-git.md"},
-	{page: "security.md"},
-	{page: "three-routers.md", until: "## A secured member", want: "hello"},
-	{page: "backup.md"},
+	{page: "recipes.md", want: []string{"hello", "to the second hop", "saved"}},
+	{page: "table-files.md"},
+	{page: "security.md", until: "## Tokens"},
+	{page: "three-routers.md", until: "## A secured member", want: []string{"hello"}},
+	{page: "operating.md", until: "## Traces"},
 	{page: "monitoring.md"},
 	{page: "troubleshooting.md", before: map[int]string{
 		0: "router --listen $ROUTECTL_URL &\nsleep 1\nroutectl add orders null\nwhile routectl send orders x; do sleep 0.1; done &\n",
@@ -48,8 +44,11 @@ func TestManualGuides(t *testing.T) {
 			for i, commands := range shellBlocks(t, guide.page, guide.until) {
 				script += guide.before[i] + commands
 			}
-			if out := newStage(t).follow(script); !strings.Contains(out, guide.want) {
-				t.Errorf("nothing has printed %q", guide.want)
+			out := newStage(t).follow(script)
+			for _, want := range guide.want {
+				if !strings.Contains(out, want) {
+					t.Errorf("nothing has printed %q", want)
+				}
 			}
 		})
 	}

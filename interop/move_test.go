@@ -51,7 +51,7 @@ func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLengt
 	follow := func(command string) {
 		r.ctl(t, strings.Fields(strings.Replace(s.elsewhere(command), "/orders", "/"+newAddress, 1))[1:]...)
 	}
-	moveSenders, moveReceivers, _ := strings.Cut(block(t, "moving-by-hand.md", "## Moving by hand", "sh"), "\n")
+	moveSenders, moveReceivers, _ := strings.Cut(block(t, "survey.md", "## Moving by hand", "sh"), "\n")
 
 	url := s.elsewhere("amqp://127.0.0.1:5672")
 	app := numbers{startCommand(t, "Numbers", append(java, "Numbers", url, brokers.User, brokers.Password, "orders", mode))}

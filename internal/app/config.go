@@ -43,7 +43,7 @@ type Config struct {
 	Log Log `yaml:"log"`
 	// DeadLetter is the name that failed messages are sent to: those that have no route, expire, are
 	// rejected by a receiver, or run out of time or retries. The route column `dead-letter` overrides
-	// it. See [Dead letters](../guides/dead-letters.md).
+	// it. See [Dead letters](../guides/recipes.md#keep-dead-letters).
 	DeadLetter string `yaml:"deadLetter"`
 	// Limits are the bounds on the router's memory, queues, connections and waiting times.
 	Limits Limits `yaml:"limits"`
