@@ -134,7 +134,7 @@ type Listener struct {
 	// Home names a link route, which is looked up when a client connects (AMQP only). The client then
 	// sees that route's broker: every link that no configured route claims is passed there, including
 	// those to `$management`. Keep a listener without `home` for `routectl`. See
-	// [Link routes](../concepts/link-routes.md#the-home).
+	// [Link routes and homes](../concepts/link-routes.md#the-home).
 	Home string `yaml:"home"`
 	// OtherProtocols is `home` to relay connections that are not AMQP 1.0 to the home, byte for byte, such
 	// as those of AMQP 0-9-1, Core, OpenWire, STOMP and MQTT. The home's hop needs `login: client`. See

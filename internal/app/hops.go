@@ -43,7 +43,9 @@ type Hop struct {
 	// PasswordFile is short for `password: {file: PATH}`.
 	PasswordFile string `yaml:"passwordFile"`
 	// OAuth has the router fetch a token by the client credentials grant, and send it as the `PLAIN`
-	// password, or by `XOAUTH2` if the hop offers only that. At half of a token's life it changes to a new connection with a new token.
+	// password, or by `XOAUTH2` if the hop offers only that. At half of a token's life it fetches a new one.
+	// RabbitMQ and Fingerpost take that on the open connection; other brokers get a
+	// [new connection](brokers.md#when-a-token-expires).
 	OAuth HopOAuth `yaml:"oauth"`
 	// Login is `client` to log passed links in with their client's own credentials, so that the broker
 	// decides what the client may do. Message routes and sources still use `user`. Default: passed links

@@ -35,4 +35,11 @@
 // that hangs from the Client. Whoever releases it calls [Client.Flush] first. Flush takes the steps
 // that have become possible, and writes to all these connections. Router.mu and temporaries.mu are
 // leaves.
+//
+// # Order of frames
+//
+// Between a session and one broker, a transfer overtakes no flow and no other transfer. Flows and
+// dispositions may overtake a transfer that waits, so consumers can clear a broker's alarm. While a
+// broker's session window is closed, so is that of each client session that sends to it. The broker
+// judges a terminus, so an expiry policy or a durability that AMQP does not define passes unchanged.
 package linkroute

@@ -12,6 +12,9 @@
 //     from the send queue and sends it in that stream's dialect (streamwrite.go, dialect.go). A
 //     request is then pending until it is answered (pending.go).
 //
+// When the last broker that serves a component dies, the others answer its requests with 502 within
+// 2 s. Of two embedded NATS servers both must be up, and an election takes about 5 s.
+//
 // trace.go records HTTP requests for running traces.
 //
 // Package objects holds the configuration, package rules the rule language, and package auth the

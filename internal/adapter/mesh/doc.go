@@ -9,6 +9,15 @@
 // flooded commands (flood.go). Requests are in request.go and amqprequest.go, and exposers.go
 // says which routes they prefer. members.go introduces the links between the members of a cluster.
 //
+// A router is identified by its node id, or without a state directory by its name. The router that
+// dials a link also opens its AMQP connection, on the Rembus port. In the state directory, mesh/rest holds
+// the retained publishes, mesh/acks the unfinished exchanges, mesh/grants the grants, and mesh/routers
+// the routers that publishes wait for.
+//
+// Two rules serve particular clients. If names must be proven, a client that has not identified itself
+// after 500 ms gets the challenge unasked, as Rembus.jl expects. A publish over JSON carries its
+// arguments twice: in params, and in data for rembus.python.
+//
 // # The path of one publish
 //
 //  1. conn.read takes a message from the transport. Package wire parses it, but not its payload.
@@ -25,6 +34,10 @@
 // A subscriber that was offline or slow catches up from the retention log (replay.go), and so does
 // a native peer that was unreachable (outages.go). crossing.go adds the messages that routes lead to a topic.
 // The log forgets, so a publish that another router leads to a broker also waits in the node's outbox (handover.go).
+//
+// Each second, a member that is linked to all others tells them up to what time each named subscriber
+// has acknowledged everything. Another member replays from 5 s before that time, and for Now not from
+// before the subscription.
 //
 // # Locks
 //

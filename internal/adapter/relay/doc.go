@@ -18,7 +18,8 @@
 //
 // An op is answered, in order, when the destination's socket has taken it. What the socket does not
 // take at once is written frame by frame in the background, so that Conn.expire can still fail the
-// ops that are not begun as busy.
+// ops that are not begun as busy. Under TLS, up to 32 KiB count as taken before the socket has them.
+// With 16 MiB in flight to one connection, each sender may have only one message in flight to it.
 //
 // bridge.go is the forwarder's outlet for relay-conn: hops. It turns messages of other protocols
 // into requests, and sends the responses to their reply-to.

@@ -1,5 +1,9 @@
 // Package memory holds the messages of all protocols to one bound. Read [Budget] first.
 //
 // The package only counts and advises: each protocol decides what it does when the budget is tight.
+// Replay windows give way from 3/8 of the budget. The node gives less credit from 1/2, pauses
+// sessions from 3/4, and closes links that cannot finish a message from 13/16. The send queues of
+// the other protocols overflow from 7/8.
+//
 // Its locks are leaves.
 package memory

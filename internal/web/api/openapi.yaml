@@ -252,6 +252,14 @@ paths:
           description: >-
             Server-sent events: start, then up to four trace events a second. Each has messages, up to 100 records as
             routectl trace -o json prints them, and skipped, the number that were left out.
+
+            A record has the time of the message's arrival; its sender (a container id, "source NAME", "event:NAME" or an
+            adapter), user and remote address; the address that it was routed by, and its own to if that differs; preSettled;
+            the routes that matched; and its copies, each with the last hop, outcome, error, ms, optional, retries and
+            deadLetter. Its outcome is the sender's, or dropped for a pre-settled message that failed, or held if a source or
+            the outbox will try again. It also has error; ms, from the arrival to the outcome; deadLetter (name, reason,
+            accepted), if it failed before it had copies; and omitted, the number of routes and copies that are left out.
+            Members that would be empty or false are absent, except for routes and copies.
           content: *events
         default: *error
   /api/v1/hops:
@@ -526,10 +534,13 @@ components:
         messageMemory: {type: integer, description: Bytes that count against limits.memory.}
         processMemory: {type: integer, description: Bytes that the process holds of the system.}
     Survey:
+      description: It begins at since, when the router started, or the last member of its cluster.
       type: object
       required: [since, dropped, members, addresses]
       properties:
         at: *time
+        homes: {description: The homes of the listeners.}
+        drained: {description: The drained hops.}
         otherProtocols: {type: object, description: "By hop, the number of connections of other protocols, and when the last began."}
         since: *time
         dropped: {type: integer, description: How often an address was left out because the survey was full.}
@@ -585,23 +596,27 @@ components:
                   from: *text
                   to: *text
     SurveyedAddress:
+      description: >-
+        The address is the client's name for it, without queue:// or topic://. An exchange stands for all its routing keys, and
+        "(temporary at HOP)" for a hop's temporary addresses. It has up to 16 transactions of up to 200 addresses; further
+        ones are joined to the last.
       type: object
       required: [address, kind, uses, senders, receivers, subscriptions, transactions]
       properties:
         address: *text
         kind: {type: string, enum: [queue, topic, exchange, stream, temporary, unknown]}
-        uses: {type: array, items: {type: string, enum: [transactions, selectors, groups, delays]}}
+        uses: {type: array, items: {type: string, enum: [transactions, selectors, groups, delays, shared-subscriptions, amq-scheduled-delays]}}
         senders: &ends {type: array, items: {$ref: "#/components/schemas/SurveyedEnd"}}
         receivers: *ends
         subscriptions:
-          description: The durable ones.
+          description: The durable ones. A global shared one has no client.
           type: array
           items: {type: object, required: [name, client, hop, attached], properties: {name: *text, client: *text, hop: *text, attached: *flag}}
         transactions:
           type: array
           items: {type: object, required: [receives, sends], properties: {receives: *texts, sends: *texts}}
         keyless: {type: boolean, description: An exchange was also used without a routing key.}
-        backlog: {type: integer, nullable: true}
+        backlog: {type: integer, nullable: true, description: The messages that wait. It is null unless the brokers were asked and each gave a count.}
         backlogReason: {type: string, description: Why a broker that was asked has given no backlog.}
         backlogs:
           description: What each hop has said. The backlog is the sum, if all have given a count.
@@ -611,12 +626,20 @@ components:
             required: [hop]
             properties: {hop: *text, backlog: {type: integer, nullable: true}, scheduled: {type: integer, nullable: true}, reason: *text, missing: *flag}
     SurveyedEnd:
-      description: The senders or the receivers of an address at one hop.
+      description: >-
+        The senders or the receivers of an address at one hop and virtual host. The links, unsettled and openTransactions are
+        those of now, and messages, lastMessage and up to 20 clients those so far. An anonymous sender counts for each address
+        that it has used, and as a link at a hop while its next message to that address may go there.
       type: object
       required: [hop, links, messages, unsettled, openTransactions, clients]
       properties:
         hop: *text
+        virtualHost: *text
+        node: {type: string, description: The address at the broker.}
         links: *count
+        browsers: {type: integer, description: Those of the links that only browse.}
+        withoutCredit: {type: integer, description: Those of the links that have no credit.}
+        holders: {description: The clients that hold a move up.}
         messages: *count
         unsettled: *count
         openTransactions: *count

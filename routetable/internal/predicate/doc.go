@@ -6,4 +6,18 @@
 // list that hold without running them all.
 //
 // To add a test such as Method, add it to testsByName and testNames, and to test.eval.
+//
+// # The grammar of a selector
+//
+//	selector   = and { OR and }
+//	and        = not { AND not }
+//	not        = NOT not | comparison
+//	comparison = sum [ ( "=" | "<>" | "<" | "<=" | ">" | ">=" ) sum ]
+//	           | sum [ NOT ] BETWEEN sum AND sum
+//	           | name [ NOT ] IN "(" literal { "," literal } ")"
+//	           | name [ NOT ] LIKE string [ ESCAPE string ]
+//	           | name IS [ NOT ] NULL
+//	sum        = product { ( "+" | "-" ) product }
+//	product    = signed { ( "*" | "/" ) signed }
+//	signed     = ( "+" | "-" ) signed | name | literal | "(" selector ")"
 package predicate

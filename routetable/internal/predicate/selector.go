@@ -15,7 +15,7 @@ const (
 	maxSelectorDepth = 100
 )
 
-// selectorParser parses the language of JMS 2.0, 3.8.1.1; docs/reference/selectors.md has the grammar. A
+// selectorParser parses the language of JMS 2.0, 3.8.1.1; the package comment has the grammar. A
 // parenthesis may open a condition or arithmetic, so every rule returns an operand, and the rule that
 // uses the operand checks its type.
 type selectorParser struct {
