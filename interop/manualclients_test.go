@@ -44,7 +44,7 @@ func (s *stage) startGuideRouter(page string) *router {
 // sessionAtHome logs in at a guide's listener for applications, as the brokers' user.
 func (s *stage) sessionAtHome(t *testing.T, vhost string) *amqp.Session {
 	t.Helper()
-	return (&rabbit{addr: s.elsewhere("127.0.0.1:5672")}).session(t, vhost)
+	return (&rabbit{setup: new(brokers.Rabbit), addr: s.elsewhere("127.0.0.1:5672")}).session(t, vhost)
 }
 
 func TestManualClients(t *testing.T) {
