@@ -257,12 +257,10 @@ func TestAConnectionTooManyIsToldSo(t *testing.T) {
 		_, err = c.NewSession(within(t), nil)
 		return err == nil
 	})
-	if r.node.Counters()["connectionsRefused"] == 0 {
-		t.Error("nothing was counted")
-	}
-	if !log.Has("connection refused: too many connections") {
-		t.Errorf("the log does not tell: %s", log.String())
-	}
+	// A refusal is counted when its connection has ended, which may be after the client has read it.
+	r.until("the refusal is counted and logged", func() bool {
+		return r.counter("connectionsRefused") > 0 && log.Has("connection refused: too many connections")
+	})
 }
 
 // Who is there when the end begins is served on; nobody new comes in.
