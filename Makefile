@@ -22,7 +22,7 @@ VERTX       ?= $(CURDIR)/.tools/vertx
 export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX
 
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
-docs test interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
+docs test smoke interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
 
 # By default the race detector sleeps for a second at each exit. It also maps fresh memory for each allocation over 64 KiB,
 # whose page faults cost tests with large messages a third of their time.
@@ -48,8 +48,8 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx artemis embedded-brokers
-.PHONY: build cluster demo docs test interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx artemis rabbitmq embedded-brokers
+.PHONY: build cluster demo docs test smoke interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -71,6 +71,9 @@ docs: ## regenerate docs/reference/commands.md, docs/reference/configuration.md,
 test: parts ## every package, without the heavy cases
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
+
+smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration at Artemis and at RabbitMQ, and the examples
+	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestExampleScripts)' ./interop
 
 interop: parts broker edri-tools rembus-tools pika-tools rabbitmq-python-tools ## real brokers, the slow cases of every package, and full counts
 	@$(SUMMED) -timeout 75m -p 1 -tags heavy $(HEAVY_PACKAGES)
@@ -211,13 +214,8 @@ parts:
 	@node --version >/dev/null
 
 # What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS, HAProxy and a browser. They are installed and not started; the tests
-# start their own. RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists. NATS, HAProxy and the browser come from Debian.
-broker: artemis jms vertx embedded-brokers
-	@if [ ! -e "$(RABBITMQ)" ]; then \
-		command -v micromamba >/dev/null || { echo "RabbitMQ 4 is installed with micromamba, which is not on the PATH: install micromamba, or set RABBITMQ to a conda environment that has rabbitmq-server" >&2; exit 1; }; \
-		micromamba create -q -y -p "$(RABBITMQ)" --override-channels -c conda-forge 'rabbitmq-server>=4.2,<5'; \
-	fi
-	@test -x "$(RABBITMQ)/lib/rabbitmq/sbin/rabbitmq-server" || { echo "$(RABBITMQ) has no rabbitmq-server: set RABBITMQ to a conda environment that has it, or to a directory that does not exist yet" >&2; exit 1; }
+# start their own. NATS, HAProxy and the browser come from Debian.
+broker: rabbitmq artemis jms vertx embedded-brokers
 	@need=(); \
 	command -v nats-server >/dev/null || need+=(nats-server); \
 	PATH=$$PATH:/usr/sbin command -v haproxy >/dev/null || need+=(haproxy); \
@@ -228,6 +226,14 @@ broker: artemis jms vertx embedded-brokers
 	fi
 	@command -v nats-server >/dev/null
 	@command -v chromium >/dev/null
+
+# RabbitMQ 4 comes from conda-forge into $(RABBITMQ), unless that directory exists.
+rabbitmq:
+	@if [ ! -e "$(RABBITMQ)" ]; then \
+		command -v micromamba >/dev/null || { echo "RabbitMQ 4 is installed with micromamba, which is not on the PATH: install micromamba, or set RABBITMQ to a conda environment that has rabbitmq-server" >&2; exit 1; }; \
+		micromamba create -q -y -p "$(RABBITMQ)" --override-channels -c conda-forge 'rabbitmq-server>=4.2,<5'; \
+	fi
+	@test -x "$(RABBITMQ)/lib/rabbitmq/sbin/rabbitmq-server" || { echo "$(RABBITMQ) has no rabbitmq-server: set RABBITMQ to a conda environment that has it, or to a directory that does not exist yet" >&2; exit 1; }
 
 # ActiveMQ Artemis comes from Maven Central into $(ARTEMIS), unless that directory exists.
 artemis: java

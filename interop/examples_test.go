@@ -38,6 +38,7 @@ var exampleScripts = []struct {
 
 // The scripts run one after the other, so that only the first compiles the router.
 func TestExampleScripts(t *testing.T) {
+	t.Parallel()
 	for _, example := range exampleScripts {
 		t.Run(example.name, func(t *testing.T) {
 			dir, err := filepath.Abs(filepath.Join("..", "examples", example.name))

@@ -26,21 +26,6 @@ func startFromSource(t *testing.T, variable, jars string, fileAndArgs ...string)
 	return start(t, filepath.Base(fileAndArgs[0]), "java", append(options, fileAndArgs...)...)
 }
 
-// startGuideRouter starts the router whose configuration the first sh block of a page writes, and
-// runs the rest of that block. The router outlives the script.
-func (s *stage) startGuideRouter(page string) *router {
-	s.t.Helper()
-	configure, edit, found := strings.Cut(shellBlocks(s.t, page, "")[0], "router --config router.yaml &\n")
-	if !found {
-		s.t.Fatalf("%s starts no router", page)
-	}
-	s.follow(configure)
-	p := start(s.t, "router", routerProgram, "--config", filepath.Join(s.dir, "router.yaml"))
-	p.line()
-	s.follow(edit)
-	return &router{process: p, addr: s.elsewhere("127.0.0.1:5673")}
-}
-
 // sessionAtHome logs in at a guide's listener for applications, as the brokers' user.
 func (s *stage) sessionAtHome(t *testing.T, vhost string) *amqp.Session {
 	t.Helper()
@@ -121,19 +106,18 @@ func TestManualLeadingSlash(t *testing.T) {
 // Vert.x's client follows a crash of the active Artemis to the standby.
 func TestManualStandbyBroker(t *testing.T) {
 	t.Parallel()
-	const page = "standby-broker.md"
+	const page, heading = frontingGuide, "## A standby broker"
 	application := filepath.Join(filepath.Dir(clients), "vertx", "Reconnecting.java")
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	_, shown, _ := strings.Cut(outputIn(t, "../docs", "cat", page), "```java\n")
-	shown, _, _ = strings.Cut(shown, "```")
-	if shown == "" || !strings.Contains(words(outputIn(t, ".", "cat", application)), words(shown)) {
+	if shown := block(t, page, heading, "java"); !strings.Contains(words(outputIn(t, ".", "cat", application)), words(shown)) {
 		t.Fatalf("%s does not have the guide's method:\n%s", application, shown)
 	}
 
 	// As in a pair, only one of the brokers listens at a time.
 	s, active, standbyAddr := newStage(t), startArtemis(t), ports.Reserve(t)
 	s.free["5682"], s.free["5692"] = portOf(active.addr), portOf(standbyAddr)
-	r := s.startGuideRouter(page)
+	r := s.front()
+	r.follow(block(t, page, heading, "sh"))
 	client := startFromSource(t, "VERTX", "vertx", application, s.free["5672"], brokers.User, brokers.Password)
 	worksAt := func(broker string, connection int) {
 		t.Helper()
@@ -158,7 +142,7 @@ func TestManualOldRabbitMQClients(t *testing.T) {
 	t.Parallel()
 	s, b := newStage(t), startRabbit(t, func(r *brokers.Rabbit) { r.NewAddressesOnly = true })
 	s.free["5682"], s.free["5692"] = portOf(b.addr), portOf(b.addr)
-	r := s.startGuideRouter("fronting-a-broker.md")
+	r := s.front()
 	const atAdminListener = "export ROUTECTL_URL=amqp://127.0.0.1:5673\n"
 	s.follow(atAdminListener + block(t, "rabbitmq.md", "## Keep old clients working at RabbitMQ 4.3", "sh"))
 

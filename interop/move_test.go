@@ -37,12 +37,11 @@ func TestTransactionsAtTwoBrokers(t *testing.T) {
 // moveUnderClients moves the queue orders from an Artemis broker to an address of another broker,
 // while testdata/jms/Numbers.java uses it in the given mode.
 func moveUnderClients(t *testing.T, mode, newBroker, newAddress string, newLength func(*testing.T) int) {
-	const page, first = "moving-a-queue.md", "## 1. Put the router in front of the old broker"
 	const backlog = 80 // twice what the consumers prefetch
 	java, oldBroker, s := compileJMS(t), startArtemis(t), newStage(t)
 	old := oldBroker.queue(t, "orders")
 	s.free["5682"], s.free["5692"] = portOf(oldBroker.addr), portOf(newBroker)
-	r := startGuideRouter(t, s, block(t, page, first, "yaml"))
+	r := s.frontForMove("")
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("routectl links:\n%s", r.ctl(t, "links"))

@@ -114,13 +114,13 @@ func TestAQueueMovesFromClassicToArtemis(t *testing.T) {
 
 // The configuration and the command are those of the guide.
 func TestManualMoveBetweenVirtualHosts(t *testing.T) {
-	const page, heading = "moving-a-queue.md", "## RabbitMQ"
+	const heading = "## RabbitMQ"
 	sdk, b, s := buildSDK(t), startRabbit(t), newStage(t)
 	if got := startCommand(t, "declare", []string{sdk, "shop", b.addr, brokers.User, brokers.Password}).ask(t, "declare"); got != "declared twice" {
 		t.Fatal(got)
 	}
 	s.free["5682"] = portOf(b.addr)
-	r := startGuideRouter(t, s, block(t, page, heading, "yaml"))
+	r := s.frontForMove(strings.ReplaceAll(block(t, movingGuide, heading, "yaml"), "vhost:green", "vhost:t1"))
 	app := numbers{startCommand(t, "shop", []string{sdk, "shop", s.elsewhere("127.0.0.1:5672"), brokers.User, brokers.Password})}
 	app.tell(t, "start")
 	app.awaitMore(t, 50)
@@ -131,7 +131,8 @@ func TestManualMoveBetweenVirtualHosts(t *testing.T) {
 	old, fresh := &rabbitQueue{b, "/", "orders"}, &rabbitQueue{b, "t1", "orders"}
 	app.tell(t, "slow")
 	eventually(t, "there is a backlog", func() bool { return old.length(t) > 100 })
-	m := r.startMove(t, append(wordsOfMove(block(t, page, heading, "sh")), "--observed", "0s")...)
+	command := strings.Replace(block(t, movingGuide, heading, "sh"), "amqp://127.0.0.1:5692", "amqp://green", 1)
+	m := r.startMove(t, append(wordsOfMove(command), "--observed", "0s")...)
 	m.await(t, "/queues/orders", move.Empty)
 	eventually(t, "the new queue grows", func() bool { return fresh.length(t) > 50 })
 	app.tell(t, "fast")
@@ -148,10 +149,9 @@ func TestManualMoveBetweenVirtualHosts(t *testing.T) {
 
 // The guide's first move, after one that the new broker refuses and one that is taken back.
 func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
-	const page, heading = "moving-a-queue.md", "## 1. Put the router in front of the old broker"
 	java, first, second, s := compileJMS(t), startArtemis(t), startArtemis(t), newStage(t)
 	s.free["5682"], s.free["5692"] = portOf(first.addr), portOf(second.addr)
-	r := startGuideRouter(t, s, block(t, page, heading, "yaml"))
+	r := s.frontForMove("")
 	app := numbers{startCommand(t, "Numbers", append(java, "Numbers", s.elsewhere("amqp://127.0.0.1:5672"), brokers.User, brokers.Password, "app.orders", "plain"))}
 	app.awaitMore(t, 50)
 
@@ -166,7 +166,7 @@ func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
 
 	app.tell(t, "slow")
 	eventually(t, "there is a backlog", func() bool { return first.queue(t, "app.orders").length(t) > 500 })
-	command := append(wordsOfMove(s.elsewhere(block(t, page, "## 3. Move", "sh"))), "--observed", "0s")
+	command := append(wordsOfMove(s.elsewhere(block(t, movingGuide, "## 3. Move", "sh"))), "--observed", "0s")
 	out, _, status = r.tryCtl(t, slices.Concat([]string{"move"}, command, []string{"--timeout", "5s"})...)
 	_, back, _ := strings.Cut(out, "To go back: ")
 	if status != 1 || back == "" {
@@ -178,16 +178,6 @@ func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
 
 	r.startMove(t, command...).finish(t)
 	app.wantEachOnce(t)
-}
-
-// startGuideRouter runs a configuration of the guide, and leads its home to the first hop.
-func startGuideRouter(t *testing.T, s *stage, config string) *router {
-	t.Helper()
-	config = strings.NewReplacer("user: monitor", "user: "+brokers.User, "vhost:green", "vhost:t1").Replace(s.elsewhere(config))
-	writeTexts(t, s.dir, map[string]string{"router.yaml": config, "monitor.password": brokers.Password})
-	r := startRouterIn(t, s.dir, s.elsewhere("127.0.0.1:5673"))
-	r.ctl(t, "add", "MAIN", s.elsewhere("amqp://127.0.0.1:5682"), "--mode", "link")
-	return r
 }
 
 // wordsOfMove returns the arguments of a routectl move, none of which has a space.

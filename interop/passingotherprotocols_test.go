@@ -19,18 +19,26 @@ func TestUnchangedPika(t *testing.T) {
 }
 
 func TestUnchangedCoreAndOpenWire(t *testing.T) {
-	classes := t.TempDir()
-	path := classes + ":" + filepath.Join(installed(t, "ARTEMIS", "artemis", "broker"), "lib", "*")
-	compileIn(t, "core", "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "-d", classes, "CoreCases.java")
-	b := startArtemis(t, func(a *brokers.Artemis) { a.AllProtocols = true })
+	java, b := compileCoreCases(t), startArtemis(t, withAllProtocols)
 	for _, protocol := range []string{"core", "openwire"} {
 		t.Run(protocol, func(t *testing.T) {
 			runRelayed(t, "core/cases.txt", b.addr, func(addr string) []string {
-				return []string{"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1",
-					"-Dlog4j2.level=off", "-cp", path, "CoreCases", protocol, addr, brokers.User, brokers.Password}
+				return append(java, protocol, addr, brokers.User, brokers.Password)
 			})
 		})
 	}
+}
+
+func withAllProtocols(a *brokers.Artemis) { a.AllProtocols = true }
+
+// compileCoreCases returns the command that runs testdata/core/CoreCases.java, without its arguments.
+func compileCoreCases(t *testing.T) []string {
+	t.Helper()
+	classes := t.TempDir()
+	path := classes + ":" + filepath.Join(installed(t, "ARTEMIS", "artemis", "broker"), "lib", "*")
+	compileIn(t, "core", "javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "-d", classes, "CoreCases.java")
+	return []string{"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1",
+		"-Dlog4j2.level=off", "-cp", path, "CoreCases"}
 }
 
 // installed returns a directory of tools, which a target of the Makefile installs.

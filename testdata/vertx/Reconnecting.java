@@ -22,7 +22,7 @@ public class Reconnecting {
     new Reconnecting(options.setUsername(args[1]).setPassword(args[2])).connect();
   }
 
-  // docs/guides/standby-broker.md shows this method.
+  // docs/guides/fronting-a-broker.md shows this method.
   void connect() {
     client.connect()
         .onSuccess(this::createLinks)
