@@ -41,6 +41,7 @@ var suspects = [...]suspect{
 	{"\u00a0", ' ', false, NoBreakSpace},
 	{"*", 'x', true, `YAML takes an unquoted * for an alias: put the value in quotes, as in "*"`},
 	{"%", 'x', true, `YAML does not allow an unquoted % here: put the value in quotes, as in "%"`},
+	{"`", '#', false, "YAML does not allow a backtick here: delete the lines of a Markdown fence (```), or put the value in quotes"},
 	{CurlyQuotes, '"', true, `YAML does not take curly quotes for quotes: write straight ones (")`},
 }
 
