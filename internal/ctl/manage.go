@@ -41,6 +41,8 @@ type manager struct {
 	sender   messageSender
 	receiver *amqp.Receiver
 	next     uint64 // correlation id of the next call
+
+	maxRequest uint64 // the router's limit for a message, in bytes; 0 is none
 }
 
 const managementNode = "$management"
@@ -72,13 +74,16 @@ func openManager(ctx context.Context, at endpoint) (*manager, error) {
 	defer cancel()
 	m := &manager{at: at, conn: conn}
 	m.receiver, err = session.NewReceiver(ctx, "", &amqp.ReceiverOptions{DynamicAddress: true, Credit: 4, MaxMessageSize: maxReplyBytes})
+	var sender *amqp.Sender
 	if err == nil {
-		m.sender, err = session.NewSender(ctx, managementNode, nil)
+		sender, err = session.NewSender(ctx, managementNode, nil)
 	}
 	if err != nil {
 		conn.Close()
 		return nil, m.failed(err, callTimeout)
 	}
+	m.sender = sender
+	m.maxRequest = sender.MaxMessageSize()
 	return m, nil
 }
 
@@ -112,7 +117,7 @@ func (m *manager) failed(err error, within time.Duration) error {
 		case amqp.ErrCondNotFound:
 			return no("%s: has no %s: is it a Fingerpost router?", m.at.addr, managementNode)
 		case amqp.ErrCondMessageSizeExceeded:
-			return no("%s: the request is too large: %s (load takes tables of any size)", m.at.addr, describe(remote))
+			return no("%s: the request is too large: %s (see limits.maxMessage; routectl load sends a table in parts)", m.at.addr, describe(remote))
 		}
 		return unreachable("%s: %s", m.at.addr, describe(remote))
 	}

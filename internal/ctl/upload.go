@@ -71,13 +71,14 @@ func (t *remote) begin(ctx context.Context, o loadOptions) (session string, maxF
 // send sends what write writes as the text of a load, and calls sent after each chunk. After an
 // error or an interrupt it aborts the load.
 func (t *remote) send(ctx context.Context, session string, write func(io.Writer) error, sent func(chunk []byte)) error {
-	chunks := bufio.NewWriterSize(chunkWriter(func(chunk []byte) error {
+	size := t.chunkSize()
+	chunks := bufio.NewWriterSize(chunkWriter{size, func(chunk []byte) error {
 		_, err := t.ask(ctx, "LOAD-CHUNK", map[string]any{"session": session, "text": chunk})
 		if err == nil {
 			sent(chunk)
 		}
 		return err
-	}), chunkBytes)
+	}}, size)
 	err := write(chunks)
 	if err == nil {
 		err = cmp.Or(chunks.Flush(), ctx.Err())
@@ -88,12 +89,23 @@ func (t *remote) send(ctx context.Context, session string, write func(io.Writer)
 	return err
 }
 
-// chunkWriter is called with what is written to it, at most chunkBytes at a time.
-type chunkWriter func(chunk []byte) error
+// chunkSize returns how much text fits into a request that the router takes.
+func (t *remote) chunkSize() int {
+	if m, ok := t.caller.(*manager); ok && m.maxRequest > 0 {
+		return int(max(1, min(chunkBytes, m.maxRequest/2))) // The rest is for the request's other fields.
+	}
+	return chunkBytes
+}
+
+// chunkWriter calls send with what is written to it, at most size bytes at a time.
+type chunkWriter struct {
+	size int
+	send func(chunk []byte) error
+}
 
 func (w chunkWriter) Write(text []byte) (n int, err error) {
-	for chunk := range slices.Chunk(text, chunkBytes) {
-		if err := w(chunk); err != nil {
+	for chunk := range slices.Chunk(text, w.size) {
+		if err := w.send(chunk); err != nil {
 			return n, err
 		}
 		n += len(chunk)

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // largeTable returns a table of 300 routes that is larger than a chunk. Its last line is 601.
@@ -61,6 +63,24 @@ func TestALargeLoadIsAnsweredAlikeByOldAndNewRouters(t *testing.T) {
 		}
 		if log := strings.Join(released.log, " "); !strings.HasPrefix(log, "LOAD-BEGIN LOAD-ABORT") {
 			t.Errorf("%q: an old router got the requests %s", x.tail, log)
+		}
+	}
+}
+
+func TestALoadKeepsToTheRoutersLargestMessage(t *testing.T) {
+	t.Parallel()
+	large := largeTable()
+	for limit, table := range map[uint64]string{1 << 20: large, 4 << 10: large[:strings.Index(large, "# route 10\n")]} {
+		core := admin.New(routetable.New(), admin.Options{})
+		node := forwarder.New(core, forwarder.Options{MaxMessage: limit})
+		defer node.Stop(context.Background())
+		address, err := node.Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		out := runOn(nil, table, "--url", "amqp://"+address.String(), "load", "-")
+		if want := fmt.Sprint(strings.Count(table, "-->"), " added"); !strings.HasPrefix(out, want) {
+			t.Errorf("limit %d: got %q, want %q", limit, out, want)
 		}
 	}
 }
