@@ -2,6 +2,7 @@ package admin
 
 import (
 	"encoding/json"
+	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
@@ -28,7 +29,9 @@ func (c *Core) handleForgetSurvey(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	text, err := json.Marshal(survey.Forgetting{Forgotten: len(report.Forgotten), InUse: len(report.Addresses), Members: report.Members})
+	names := append([]string{}, report.Forgotten...)
+	slices.Sort(names)
+	text, err := json.Marshal(survey.Forgetting{Forgotten: len(names), Addresses: names, InUse: len(report.Addresses), Members: report.Members})
 	return answer{status: StatusOK, body: map[string]any{"report": string(text)}}, err
 }
 

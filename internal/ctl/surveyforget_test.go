@@ -31,6 +31,7 @@ func TestOnlyAnOperatorWithoutAnEditListForgets(t *testing.T) {
 	}{
 		{admin.Caller{Role: admin.RoleViewer}, []string{"orders"}, "operator"},
 		{admin.Caller{Role: admin.RoleOperator, Scope: scope}, []string{"orders"}, "without an edit list"},
+		{operator, []string{"ordrs"}, `no address matches "ordrs"`},
 		{operator, []string{""}, "one pattern"},
 		{operator, []string{"orders", "other"}, "one pattern"},
 		{operator, []string{"orders", "--backlog"}, "no --backlog"},
@@ -43,7 +44,7 @@ func TestOnlyAnOperatorWithoutAnEditListForgets(t *testing.T) {
 		}
 	}
 	stdout, stderr, status := forget("ord*")
-	if status != 0 || stdout != "forgot what was seen of 1 address\n" || admin.SurveyOf(m.core).Has("orders") {
+	if status != 0 || stdout != "forgot what was seen of 1 address: orders\n" || admin.SurveyOf(m.core).Has("orders") {
 		t.Errorf("status %d:\n%s%s", status, stdout, stderr)
 	}
 	wantParts(t, "the audit log", audit.String(), `event="edit refused" | event=edit user=ann | what="forget-survey ord*"`)

@@ -83,6 +83,7 @@ func (s *Survey) NoteLink(t *Tally, client string, shown Traits) {
 // Forgetting is what an operator is told after all members were asked to forget some addresses.
 type Forgetting struct {
 	Forgotten int      `json:"forgotten"` // counts the addresses
+	Addresses []string `json:"addresses"` // names them
 	InUse     int      `json:"inUse"`     // those of them that stay, because links are attached
 	Members   []Member `json:"members"`
 }
