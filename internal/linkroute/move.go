@@ -546,14 +546,16 @@ func (l *link) waitsFor() string {
 	m := &l.move
 	s := l.s
 	switch {
-	case !l.next.isReady():
+	case !l.isReady():
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
-	case slices.ContainsFunc(s.move.links, func(x *link) bool { return !x.next.isReady() }):
+	case slices.ContainsFunc(s.move.links, func(x *link) bool { return !x.isReady() }), s.awaitsLateLink():
 		return awaitsOtherLink
 	case s.transactions > 0:
 		return "waiting for the end of a transaction"
 	case l.unsettled() > 0:
 		return fmt.Sprintf("%s: %d", awaitsUnsettled, l.unsettled())
+	case slices.ContainsFunc(s.move.links, func(x *link) bool { return x.unsettled() > 0 }):
+		return awaitsOtherDeliveries
 	}
-	return awaitsOtherDeliveries
+	return "waiting for the old broker to stop delivering"
 }

@@ -56,6 +56,7 @@ func TestAReceiverTakesItsUnusedCreditAlong(t *testing.T) {
 		fresh := w.new.accept()
 		next := fresh.accept(0)
 		far.hasCredit(0)
+		w.equal("the reason", w.link("r").Reason, "waiting for the old broker to stop delivering")
 		crossed := far.say("crossed the flow")
 		far.flow(wire.Flow{})
 		id := near.hear("crossed the flow").DeliveryID

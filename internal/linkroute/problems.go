@@ -114,12 +114,14 @@ type stuckMoves struct {
 	problems []admin.Problem
 }
 
-// obstacle is what keeps links from moving. Those with the same one make one problem.
-type obstacle struct{ hop, reason string }
+// obstacle is what keeps links from moving. Those with the same one make one problem. The cause is a
+// reason without its details: a broker words one condition differently for senders and receivers.
+type obstacle struct{ hop, cause string }
 
 type heldLinks struct {
 	addresses []string // one for each link
 	longest   time.Duration
+	reason    string // the longest, which says most
 }
 
 // WatchMoves finds the links that have been moving for too long, and the exchanges that have left their
@@ -178,13 +180,17 @@ func (l *link) addStuck(held map[obstacle]*heldLinks, age time.Duration) {
 	if strings.HasPrefix(state.Reason, awaitsUnsettled) { // It goes on with the link's own number.
 		state.Reason = awaitsUnsettled
 	}
-	o := obstacle{state.MovingTo, state.Reason}
+	cause, _, _ := strings.Cut(state.Reason, ": ")
+	o := obstacle{state.MovingTo, cause}
 	if held[o] == nil {
 		held[o] = &heldLinks{}
 	}
 	h := held[o]
 	h.addresses = append(h.addresses, clip(cmp.Or(state.Address, "(anonymous sender)")))
 	h.longest = max(h.longest, age)
+	if cmp.Or(cmp.Compare(len(state.Reason), len(h.reason)), cmp.Compare(state.Reason, h.reason)) > 0 {
+		h.reason = state.Reason
+	}
 }
 
 // describeStuck leaves out the links that only wait for others, if those are stuck too.
@@ -197,9 +203,9 @@ func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
 		}
 		p := admin.Problem{
 			Severity: admin.SeverityWarning, Type: "move", Name: admin.ListSome(h.addresses), State: "stuck", Needs: o.hop,
-			Reason: fmt.Sprintf("%s been moving to %s for %v: %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), o.reason),
+			Reason: fmt.Sprintf("%s been moving to %s for %v: %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), h.reason),
 		}
-		if o.reason == awaitsOtherLink || o.reason == awaitsOtherDeliveries {
+		if o.cause == awaitsOtherLink || o.cause == awaitsOtherDeliveries {
 			followers = append(followers, p)
 		} else {
 			all = append(all, p)

@@ -132,6 +132,22 @@ func TestALinkThatMovesForThirtySecondsIsStuck(t *testing.T) {
 	})
 }
 
+func TestAQueueThatTheNewBrokerLacksIsOneProblem(t *testing.T) {
+	monitored(t, func(w *world) {
+		client, old := w.atHome()
+		passed(client, old, 0, receiver("r", "orders"))
+		other := w.dial(w.home)
+		othersOld := w.old.accept()
+		passed(other.begin(), othersOld, 0, sender("s", "orders"))
+		w.add("orders", w.new.url+"/ordrs", asLink)
+		for _, text := range []string{"no such source", "no such target"} {
+			w.new.accept().refuse(0, &wire.Error{Condition: wire.CondNotFound, Description: text})
+		}
+		pass(32 * time.Second)
+		w.contains("the reason", w.hasProblems("move orders stuck"), "amqp:not-found: no such target")
+	})
+}
+
 func TestATransactionAtTwoBrokersIsAProblemForFiveMinutes(t *testing.T) {
 	monitored(t, func(w *world) {
 		client, old := w.atHome()

@@ -438,7 +438,7 @@ func (x *standby) waitsFor() string {
 	case !x.isReady:
 		return x.describe()
 	case l.awaitsOldSubscription():
-		return "waiting until the old subscription has had credit and no message for a second"
+		return "waiting for the subscriber to empty its subscription at the old broker"
 	default:
 		return l.waitsFor()
 	}

@@ -101,7 +101,7 @@ func TestASubscriberSwitchesToItsStandbyWhenTheOldSubscriptionIsEmpty(t *testing
 				}
 				l := w.link(a.Name)
 				w.equal("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
-				w.contains("the reason", l.Reason, "old subscription")
+				w.contains("the reason", l.Reason, "empty its subscription")
 				x.next.isQuiet()
 
 				pass(time.Second)
