@@ -111,17 +111,14 @@ func (r *run) root() *cobra.Command {
 		Short:         "manage a running router, or edit a table file",
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args: func(_ *cobra.Command, argv []string) error {
-			if len(argv) > 0 {
-				return usage("unknown command %q: routectl --help lists them", argv[0])
-			}
-			return nil
-		},
-		RunE: func(*cobra.Command, []string) error {
+		Args:          arguments(cobra.NoArgs),
+		RunE: func(c *cobra.Command, _ []string) error {
 			if asksVersion {
 				return r.printVersion()
 			}
-			return usage("no command given: routectl --help lists them")
+			c.SetOut(r.env.Stderr)
+			c.HelpFunc()(c, nil)
+			return usage("no command given")
 		},
 		PersistentPreRunE: func(c *cobra.Command, argv []string) error {
 			r.showProgress(c, argv)
@@ -141,9 +138,13 @@ func (r *run) root() *cobra.Command {
 	f.StringVar(&r.secret, "password-file", "", "a `FILE` whose first line is the password, or a token (JWT), which needs no --user; - is standard input")
 	f.BoolVar(&r.showing, "allow-insecure-plain", false, "send the password unencrypted to a remote router that has neither TLS nor SCRAM")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if words := c.Flags().Args(); c.HasSubCommands() && len(words) > 0 { // The flag may be right for the command that was meant.
+			return unknownCommand(c, words[0])
+		}
 		return usage("%s: %s --help lists the flags", flagText(err), c.CommandPath())
 	})
 	root.SetUsageTemplate(withoutGlobalFlags(root.UsageTemplate()))
+	root.SetHelpTemplate("{{if .HasParent}}" + root.HelpTemplate() + "{{else}}" + rootHelp + "{{end}}")
 	edits := editCommands(r.edit)
 	for _, c := range edits {
 		completeColumns(c)
@@ -196,9 +197,9 @@ func helpCommand(root *cobra.Command) *cobra.Command {
 			return names, cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(_ *cobra.Command, argv []string) error {
-			of, rest, err := root.Find(argv)
-			if err != nil || len(rest) > 0 {
-				return usage("help: unknown command %q: routectl --help lists them", strings.Join(argv, " "))
+			of, rest, _ := root.Find(argv) // It fails only at a root without Args.
+			if len(rest) > 0 {
+				return usage("help: %v", unknownCommand(of, rest[0]))
 			}
 			of.InitDefaultHelpFlag()
 			return of.Help()
@@ -288,7 +289,7 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, argv []string) error {
 		if err := check(c, argv); err != nil {
 			if c.HasSubCommands() {
-				return usage("%s: unknown command %q: %s --help lists them", c.Name(), argv[0], c.CommandPath())
+				return unknownCommand(c, argv[0])
 			}
 			return usage("%s: %s: %s%s", c.Name(), countText(len(argv)), giveText(c), strayValue(c, argv))
 		}

@@ -45,3 +45,49 @@ func TestExamplesOfTheHelpAreValidCommandLines(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpBeginsWithTheCommands(t *testing.T) {
+	t.Parallel()
+	help, _, _ := routectl(t, "--help")
+	if before, _, _ := strings.Cut(help, "\n  add "); strings.Count(before, "\n") >= 9 {
+		t.Errorf("the first command is not within ten lines:\n%s", help)
+	}
+	groups := strings.Split(help, "\n\n")[2:]
+	for i, names := range []string{"add replace delete clear load store", "survey move retire"} {
+		for name := range strings.FieldsSeq(names) {
+			if !strings.Contains(groups[i], "\n  "+name+" ") {
+				t.Errorf("%s is not in this group:\n%s", name, groups[i])
+			}
+		}
+	}
+	wantParts(t, "the help", help, "backup | --url URL | Exit status: | Examples:")
+	if out, _, status := routectl(t, "help"); status != exitDone || !strings.HasPrefix(out, strings.Split(help, "Flags:")[0]) {
+		t.Errorf("routectl help: status %d:\n%s", status, out)
+	}
+	if out, errs, status := routectl(t); status != exitUsage || out != "" || errs != help+"routectl: no command given\n" {
+		t.Errorf("routectl: status %d:\n%s%s", status, out, errs)
+	}
+}
+
+func TestAnUnknownCommandGetsASuggestion(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"stauts":                       "status",
+		"STATUS":                       "status",
+		"routes":                       "list",
+		"rm":                           "delete",
+		"remove orders amqp://a":       "delete",
+		"undo":                         "rollback",
+		"rolback 3":                    "rollback",
+		"--url amqp://a stauts":        "status",
+		"-o json rm orders --dry-run":  "delete",
+		"help undo":                    "rollback",
+		"user rm alice --users u.yaml": "remove",
+		"cluster stauts":               "status",
+	} {
+		out, errs, status := routectl(t, strings.Fields(line)...)
+		if status != exitUsage || out != "" || !strings.Contains(errs, "did you mean "+want+"?") || strings.Count(errs, "\n") != 1 {
+			t.Errorf("%s: status %d, want %s in: %s%s", line, status, want, out, errs)
+		}
+	}
+}

@@ -7,15 +7,36 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// groupCommands has routectl --help list the commands by task, the everyday ones first. A command
-// that no group names is listed in the last.
+// rootHelp is the template of routectl --help. Unlike cobra's own, it has the commands first.
+const rootHelp = `routectl: {{.Short}}
+
+Usage:
+  routectl [flags] [command]
+{{range $group := .Groups}}
+{{.Title}}
+{{range $.Commands}}{{if and (eq .GroupID $group.ID) (not .Hidden)}}  {{rpad .Name .NamePadding}} {{.Short}}
+{{end}}{{end}}{{end}}
+Flags:
+{{.LocalFlags.FlagUsages}}
+{{.Long}}
+
+Examples:
+{{.Example}}
+
+Use "routectl COMMAND --help" for more information about a command.
+`
+
+// groupCommands has routectl --help list the commands by task. A command that no group names is
+// listed in the last.
 func groupCommands(root *cobra.Command) {
 	const other = "other"
 	groups := []struct{ id, title, commands string }{
-		{"everyday", "Everyday commands:", "add delete explain list move recv retire send set split status"},
-		{"edit", "More ways to change routes:", "apply clear delete-pattern insert replace replace-all"},
-		{"files", "Table files and history:", "diff history lint load rollback store test"},
-		{"observe", "Observe a router:", "connections hops links peers survey top trace unrouted watch"},
+		{"routes", "Routes:", "add clear delete explain list load replace store"},
+		{"move", "Move to another broker:", "move retire survey"},
+		{"observe", "Observe a router:", "connections hops links peers status top trace unrouted watch"},
+		{"messages", "Send and receive:", "recv send"},
+		{"edit", "More ways to change routes:", "apply delete-pattern insert replace-all set split"},
+		{"files", "History and checks:", "diff history lint rollback test"},
 		{"operate", "Operate a router:", "backup cluster drain log-level restore source state undrain user"},
 		{"protocols", "Other protocols:", "component relay rule"},
 		{other, "Other commands:", ""},

@@ -3,6 +3,8 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +21,9 @@ func moveCommand(r *run) *cobra.Command {
 		RunE: func(c *cobra.Command, argv []string) error {
 			q.Patterns = argv[:len(argv)-1]
 			q.URL = argv[len(argv)-1]
+			if slices.ContainsFunc(q.Patterns, isBrokerURL) && !strings.Contains(q.URL, "://") {
+				return usage("move: the new broker's URL comes last: %s", giveText(c))
+			}
 			q.Kind = survey.Kind(kind)
 			if q.Kind != "" && q.Kind != survey.Queue && q.Kind != survey.Topic {
 				return usage("--kind %q: give queue or topic", q.Kind)
@@ -34,6 +39,10 @@ func moveCommand(r *run) *cobra.Command {
 	c.Flags().BoolVar(&q.NoCarry, "no-carry", false, "add no carriers, and wait until each old queue is empty")
 	c.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions([]string{"queue", "topic"}, cobra.ShellCompDirectiveNoFileComp))
 	return c
+}
+
+func isBrokerURL(word string) bool {
+	return strings.HasPrefix(word, "amqp://") || strings.HasPrefix(word, "amqps://")
 }
 
 func (x *mover) move(ctx context.Context) error {

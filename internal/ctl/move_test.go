@@ -155,7 +155,7 @@ func TestMove(t *testing.T) {
 	inBubble(t, "a screen has the rate", func(t *testing.T, m *movingRouter) {
 		m.backlog, m.screen = 12, true
 		stdout, _, _ := m.move()
-		wantParts(t, "the screen", strings.Join(strings.Fields(stdout), " "), "orders empty 3 -1/s | orders done 0 | done: 1 address")
+		wantParts(t, "the screen", strings.Join(strings.Fields(stdout), " "), "orders emptying 3 -1/s | orders done - | done: 1 address")
 	})
 	inBubble(t, "a scoped operator asks only brokers that it may use", func(t *testing.T, m *movingRouter) {
 		runOn(m, "", "add", "theirs", "amqp://u:secret@old/theirs")
@@ -175,4 +175,12 @@ func TestMove(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAStepDoesNotContradictItsBacklog(t *testing.T) {
+	for step, want := range map[move.Step]string{move.Empty: "orders: emptying, backlog 340", move.Done: "orders: done"} {
+		if got := describeStatus(move.Status{Address: "orders", Step: step, Backlog: new(uint64(340))}); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

@@ -85,8 +85,19 @@ func isNews(s, before move.Status) bool {
 	return describeStatus(s) != describeStatus(before)
 }
 
+// stepName returns a step as people read it. Beside a backlog, "empty" would read as a state of the queue.
+func stepName(step move.Step) string {
+	if step == move.Empty {
+		return "emptying"
+	}
+	return string(step)
+}
+
 func describeStatus(s move.Status) string {
-	text := cell(s.Address) + ": " + string(s.Step)
+	text := cell(s.Address) + ": " + stepName(s.Step)
+	if s.Step == move.Done { // Its last count is out of date. The end of the move says what becomes of the rest.
+		return text
+	}
 	if s.Backlog != nil && (*s.Backlog > 0 || s.Step == move.Empty) {
 		text += fmt.Sprintf(", backlog %d", *s.Backlog)
 	}
@@ -135,7 +146,11 @@ func (d *moveDisplay) table(most int) []byte {
 		if perSecond := d.rates[i].perSecond; perSecond != 0 {
 			rate = fmt.Sprintf("%+.0f/s", perSecond)
 		}
-		p.columns(s.Address, string(s.Step), countCell(s.Backlog), rate, s.WaitsFor)
+		if s.Step == move.Done {
+			p.columns(s.Address, stepName(s.Step), "-", "", "")
+		} else {
+			p.columns(s.Address, stepName(s.Step), countCell(s.Backlog), rate, s.WaitsFor)
+		}
 		rows++
 	}
 	if rows < len(d.shown) {

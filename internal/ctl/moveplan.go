@@ -138,11 +138,9 @@ func drawEnd(p *printer, run *move.Run) {
 	drawUncarried(p, run.Addresses)
 	drawByReason(p, "left out: ", run.LeftOut)
 	p.line("done: " + countAddresses(moved) + " at " + cell(run.Addresses[0].To.Hop))
-	switch n := run.CountCarriers(); {
-	case n == 1:
-		p.line("1 carrier stands, and must go before the old broker is stopped: routectl retire sees to that.")
-	case n > 1:
-		p.line(fmt.Sprintf("%d carriers stand, and must go before the old broker is stopped: routectl retire sees to that.", n))
+	if n := run.CountCarriers(); n > 0 {
+		p.line("The router keeps forwarding whatever their old queues have or get, with " + plural(n, "carrier") + ".")
+		p.line("Run routectl retire before you stop the old broker.")
 	}
 }
 
@@ -165,7 +163,7 @@ func (v *planView) drawAddresses(p *printer) {
 	}
 	p.columns(heads...)
 	for _, a := range v.Addresses {
-		step := string(a.Step)
+		step := stepName(a.Step)
 		if a.IsUnseen && step == "" {
 			step = "(unseen: no client has used it)"
 		}
@@ -185,10 +183,10 @@ func (v *planView) drawSteps(p *printer) {
 		}
 	}
 	p.line("The steps of each address:")
-	p.columns("  check", "try its links at the new broker")
-	p.columns("  senders", "move its senders")
-	p.columns("  empty", "let its receivers empty the old queue; until then its consumers get nothing new")
-	p.columns("  receivers", "move its receivers; a carrier then sends on whatever the old queue has or gets")
+	p.columns("  check", "test whether the new broker accepts its senders and receivers")
+	p.columns("  senders", "move its senders to the new broker")
+	p.columns("  emptying", "let its receivers empty the old queue; until then its consumers get nothing new")
+	p.columns("  receivers", "move its receivers; the router then forwards whatever the old queue has or gets (a carrier)")
 	if slices.ContainsFunc(v.Addresses, func(a plannedAddress) bool { return a.Kind == survey.Exchange }) {
 		p.line("The senders of exchanges move before the receivers of any queue. Bindings must exist at the new broker, and are not checked.")
 	}

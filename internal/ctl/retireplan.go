@@ -56,6 +56,11 @@ func (v *retireView) draw(p *printer) {
 	for _, c := range v.Connections.Some {
 		p.line(fmt.Sprintf("  connection %d at %s, of %s: %s", c.Connection, cell(c.Member), cell(c.Client), c.Reason))
 	}
+	p.line("The steps:")
+	p.columns("  check", "test whether the new broker accepts the senders and receivers")
+	p.columns("  home", "make the new broker the home, to which the router connects clients")
+	p.columns("  reconnect", "let the clients leave the old broker, and close the connections that stay")
+	p.columns("  carry", "forward the messages of the old queues to the new broker")
 	drawByReason(p, "left out: ", v.LeftOut)
 	for _, warning := range v.Warnings {
 		p.line("warning: " + cell(warning))

@@ -16,7 +16,7 @@ var statusFirst = [...]string{"name", "nodeId", "version", "uptime", "revision",
 func statusCommand(r *run) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show the router's name, table revision, counters and problems",
+		Short: "show the router's problems, then its name, table revision and counters",
 		Args:  arguments(cobra.NoArgs),
 		RunE:  func(c *cobra.Command, _ []string) error { return r.status(c.Context()) },
 	}
@@ -44,6 +44,9 @@ func (r *run) status(ctx context.Context) error {
 		entity["health"], entity["currentProblems"] = admin.HealthOf(problems), problems
 	}
 	return r.print(entity, func(p *printer) {
+		if hasProblems {
+			drawProblems(p, problems)
+		}
 		shown := map[string]bool{"identity": true, "type": true, "started": true, "currentProblems": true}
 		var names []string
 		for _, name := range statusFirst {
@@ -69,10 +72,17 @@ func (r *run) status(ctx context.Context) error {
 		if zero > 0 {
 			p.line(fmt.Sprintf("and %s at 0, which -o wide shows", plural(zero, "counter")))
 		}
-		for _, x := range problems {
-			p.line(cell(fmt.Sprintf("%s: %s %s (%s): %s", x.Severity, x.Type, x.Name, x.State, x.Reason)))
-		}
 	})
+}
+
+func drawProblems(p *printer, problems []admin.Problem) {
+	if len(problems) == 0 {
+		p.line("no problems")
+	}
+	for _, x := range problems {
+		p.line(cell(fmt.Sprintf("%s: %s %s (%s): %s", x.Severity, x.Type, x.Name, x.State, x.Reason)))
+	}
+	p.line("")
 }
 
 // queryProblems returns what is wrong now. An older or an embedded router lists no problems.

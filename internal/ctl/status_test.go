@@ -36,6 +36,19 @@ func TestStatusShowsTheProblemsAndTheirWorst(t *testing.T) {
 	}
 }
 
+func TestStatusBeginsWithTheProblems(t *testing.T) {
+	for want, problems := range map[string][]admin.Problem{
+		"no problems\n\n":               nil,
+		"error: hop a (away): down\n\n": {{Severity: admin.SeverityError, Type: "hop", Name: "a", State: "away", Reason: "down"}},
+	} {
+		core := admin.New(routetable.New(), admin.Options{})
+		core.Register(admin.ProblemList(func() []admin.Problem { return problems }))
+		if out, errs, status := routectl(t, "--url", serveCore(t, core, forwarder.Access{}), "status"); status != exitDone || !strings.HasPrefix(out, want) {
+			t.Errorf("status %d, want %q first:\n%s%s", status, want, out, errs)
+		}
+	}
+}
+
 func TestOnlyALocalAdminManagesAtTheConnectionLimit(t *testing.T) {
 	for _, isLocal := range []bool{true, false} {
 		access := forwarder.Access{Limits: forwarder.Limits{Connections: 1}, DistrustLoopback: !isLocal, AnonymousRole: admin.RoleAdmin}

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -60,14 +59,5 @@ func TestADryRunOfADrainChangesNothing(t *testing.T) {
 	wantParts(t, "rollback", run("rollback", "0", "--dry-run"), "3 links would move | dry run: 2 removed")
 	if got := core.Table().Revision(); got != 1 {
 		t.Errorf("the table is at revision %d", got)
-	}
-}
-
-func TestHelpListsTheEverydayCommandsFirst(t *testing.T) {
-	t.Parallel()
-	_, commands, _ := strings.Cut(runOn(nil, "", "--help"), "\nEveryday commands:\n")
-	everyday, rest, _ := strings.Cut(commands, "\n\n")
-	if !strings.Contains(everyday, "  add ") || !strings.Contains(rest, "  backup ") || strings.Contains(rest, "Additional Commands") {
-		t.Errorf("got %s", commands)
 	}
 }

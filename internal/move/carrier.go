@@ -223,14 +223,15 @@ func (p *Plan) isOrphan(s Source) bool {
 	return s.Member != "" && s.Member != p.Member && !slices.ContainsFunc(p.seen.Members, isUp)
 }
 
-// CountCarriers returns how many carriers the router has, as far as the plan knows.
-func (p *Plan) CountCarriers() (n int) {
-	for _, s := range p.Sources {
-		if s.IsCarrier {
-			n++
+// CountCarriers returns how many carriers the plan's own addresses have.
+func (p *Plan) CountCarriers() int {
+	names := map[string]bool{}
+	for _, a := range p.Addresses {
+		for _, s := range p.carriersOf(a) {
+			names[s.Name] = true
 		}
 	}
-	return n
+	return len(names)
 }
 
 // noteSources notes that the router has added and deleted the sources of a change.

@@ -201,3 +201,11 @@ func TestForceDoesNotAcceptWhatOnlyTheCheckShows(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestAMoveCountsOnlyItsOwnCarriers(t *testing.T) {
+	p := &Plan{Addresses: []*Address{{Name: "app.a"}}}
+	p.Sources = []Source{{Name: "a", To: "app.a", IsCarrier: true, IsStored: true}, {Name: "b", To: "other", IsCarrier: true, IsStored: true}}
+	if got := p.CountCarriers(); got != 1 {
+		t.Errorf("got %d carriers", got)
+	}
+}

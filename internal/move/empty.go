@@ -55,7 +55,7 @@ func (r *Run) judgeEmpty(v view, a *Address, s *state, at time.Time) {
 	hasAbsentees := a.Kind == survey.Topic && (len(v.seen.absentSubscribers(a)) > 0 || len(r.unseenSubscribers(a)) > 0)
 	isUnread := !a.IsCarried() && r.request.accepts(NoReceiver) && !v.seen.hasReceivers(a, r.request.Quiet)
 	s.isAbandoned = hasBacklog && (isUnread || hasAbsentees && r.request.accepts(AbsentSubscriber))
-	awaitedQuiet := fmt.Sprintf("its receivers to have no message for %v", r.request.Quiet)
+	awaitedQuiet := fmt.Sprintf("the old queue to deliver no message for %v (--quiet)", r.request.Quiet)
 
 	switch {
 	case a.IsCarried() && r.skipsEmpty(v, a, s):
@@ -121,7 +121,7 @@ func (r *Run) goesWithoutCount(a *Address, s *state) bool {
 }
 
 func awaitCount(backlog survey.HopBacklog) string {
-	return "a count from the old broker: " + backlog.Reason
+	return "the old broker to count the queue's messages: " + backlog.Reason
 }
 
 // Holdup is a client's connection that has long kept an address waiting by its unsettled messages.

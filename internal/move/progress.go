@@ -51,7 +51,7 @@ func UnderWay(report *survey.Report, table *routetable.Snapshot) []Status {
 		}
 		s := v.statusOf(a, backlog)
 		if s.WaitsFor == "" {
-			s.WaitsFor = "routectl move to go on"
+			s.WaitsFor = "routectl move to take the next step"
 		}
 		all = append(all, s)
 	}
@@ -112,13 +112,19 @@ func (v view) awaitMembers(a *Address) string {
 		switch {
 		case isCovered && v.givenUp[m.Name]:
 		case !m.Answered:
-			return fmt.Sprintf("the member %q, which does not answer", m.Name)
+			return awaitAnswer(m.Name)
 		case m.Revision < v.revision:
-			return fmt.Sprintf("the member %q to have the edit", m.Name)
+			return fmt.Sprintf("the cluster member %q to get the changed routes", m.Name)
 		}
 	}
 	return ""
 }
+
+func awaitAnswer(member string) string {
+	return fmt.Sprintf("the cluster member %q, which does not answer", member)
+}
+
+func awaitSubscriber(name string) string { return "the durable subscriber " + name + " to connect" }
 
 // holdupOf sums the holdups of an address's links that are not at the new broker.
 func (v view) holdupOf(a *Address) (sum survey.Holdup) {
@@ -145,7 +151,7 @@ func (v view) awaitStandbys(a *Address) string {
 func (v view) awaitTurn(a *Address) string {
 	for _, e := range v.order.unitOf[end{a, true}].ends {
 		if !e.isSenders && !e.hasMoved() {
-			return fmt.Sprintf("%q to be empty, with which it shares a transaction", e.Name)
+			return fmt.Sprintf("%q to be empty, since a transaction uses both", e.Name)
 		}
 	}
 	return ""
@@ -162,7 +168,7 @@ func (v view) awaitDeparture(e end) string {
 	}
 	for _, other := range v.order.unitOf[e].ends {
 		if other.hasMoved() && v.awaitEnd(other) != "" {
-			return fmt.Sprintf("the links of %q, with which it shares a transaction", other.Name)
+			return fmt.Sprintf("the clients of %q to move, since a transaction uses both", other.Name)
 		}
 	}
 	return ""
@@ -198,7 +204,7 @@ func (v view) awaitEnd(e end) string {
 func (v view) awaitFeeders(a *Address) string {
 	for _, feeder := range v.order.feedersOf(a)[1:] {
 		if e := (end{feeder, true}); !e.hasMoved() || v.awaitEnd(e) != "" {
-			return fmt.Sprintf("the senders of the %s %q", feeder.Kind, feeder.Name)
+			return fmt.Sprintf("the senders of the %s %q to move, since they fill its old queue", feeder.Kind, feeder.Name)
 		}
 	}
 	return ""
@@ -225,7 +231,7 @@ func (v view) awaitEmpty(a *Address, s Status) string {
 	case v.seen.receiversOf(a).Consumers() == 0:
 		return "a receiver for the backlog"
 	case a.Kind == survey.Topic && len(absent) > 0:
-		return "the durable subscriber " + absent[0]
+		return awaitSubscriber(absent[0])
 	}
 	return "its receivers to take the backlog"
 }

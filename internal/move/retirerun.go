@@ -197,11 +197,11 @@ func (x *Retirement) opsToLeadAway(routes []*routetable.Route) (ops []routetable
 func awaitClients(clients survey.Clients) string {
 	switch {
 	case len(clients.Silent) > 0:
-		return fmt.Sprintf("the member %q, which does not answer", clients.Silent[0])
+		return awaitAnswer(clients.Silent[0])
 	case clients.Count == 1:
-		return "1 connection to leave"
+		return "1 client connection to leave the old broker"
 	case clients.Count > 1:
-		return fmt.Sprintf("%d connections to leave", clients.Count)
+		return fmt.Sprintf("%d client connections to leave the old broker", clients.Count)
 	}
 	return ""
 }
@@ -211,6 +211,7 @@ func (r *RetireRun) carry(x *Retirement, c *Change, awaited string, at time.Time
 	var backlog uint64
 	var stuck, scheduled []Omission
 	var needy, spare []*Address
+	has := map[queueState]bool{}
 	isCounted := true
 	for _, a := range x.Queues {
 		if !a.IsCarried() && x.request.accepts(NoCarrier) {
@@ -221,22 +222,25 @@ func (r *RetireRun) carry(x *Retirement, c *Change, awaited string, at time.Time
 		if count != nil {
 			backlog += *count
 		}
-		switch state, reason := r.judgeQueue(x, a, at); state {
+		state, trouble := r.judgeQueue(x, a, at)
+		has[state] = true
+		switch state {
 		case isEmptied:
 			spare = append(spare, a)
 		case isStuck:
-			stuck = append(stuck, Omission{a.Name, reason})
+			stuck = append(stuck, Omission{a.Name, trouble})
 		case hasOnlyScheduled:
-			scheduled = append(scheduled, Omission{a.Name, reason})
+			scheduled = append(scheduled, Omission{a.Name, trouble})
 		case lacksCarrier:
 			needy = append(needy, a)
-			fallthrough
-		default:
-			awaited = cmp.Or(awaited, reason)
 		}
 	}
-	if awaited == x.awaitedQuiet() && backlog > 0 && len(scheduled) == 0 {
-		awaited = awaitedCarriers
+	switch {
+	case awaited != "":
+	case has[lacksCarrier], has[isBeingCarried], has[isFallingQuiet] && backlog > 0 && !has[hasOnlyScheduled]:
+		awaited = "the old queues' messages to reach the new broker"
+	case has[isFallingQuiet]:
+		awaited = fmt.Sprintf("the old queues to deliver no message for %v (--quiet)", x.request.Quiet)
 	}
 	r.status.Backlog = nil
 	if isCounted {
@@ -272,13 +276,14 @@ type queueState int
 const (
 	lacksCarrier queueState = iota
 	isBeingCarried
+	isFallingQuiet // nothing is due, but its carrier has had a message lately
 	isStuck
 	hasOnlyScheduled
 	isEmptied
 )
 
-// judgeQueue returns the state of a queue, and what it waits for.
-func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queueState, reason string) {
+// judgeQueue returns the state of a queue, and why it cannot be emptied now, if that is so.
+func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queueState, trouble string) {
 	s := r.queues[a.From.Address]
 	if s == nil {
 		s = &carrying{}
@@ -298,7 +303,7 @@ func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queue
 	}
 
 	state := isBeingCarried
-	trouble := "its carrier gets none of its messages"
+	trouble = "its carrier gets none of its messages"
 	_, isRouted := x.routeOf(a.Name)
 	switch {
 	case carrier.Name == "" && (!x.mayHaveMessages(a) || s.isDrained):
@@ -316,7 +321,7 @@ func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queue
 	case due > 0:
 	case at.Sub(s.changedAt) < x.request.Quiet:
 		s.busySince = time.Time{}
-		return isBeingCarried, x.awaitedQuiet()
+		return isFallingQuiet, ""
 	case count != nil && *count > 0:
 		return hasOnlyScheduled, "its messages are scheduled for later"
 	default:
@@ -327,13 +332,7 @@ func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queue
 	if at.Sub(s.busySince) >= stuckAfter {
 		return isStuck, trouble
 	}
-	return state, awaitedCarriers
-}
-
-const awaitedCarriers = "the carriers to empty the old queues"
-
-func (x *Retirement) awaitedQuiet() string {
-	return fmt.Sprintf("the carriers to have no message for %v", x.request.Quiet)
+	return state, ""
 }
 
 // addCarriers gives queues their routes, or else their carriers. If there is no space for those, it

@@ -329,7 +329,7 @@ func (r *Run) areDue(v view, ends []end) bool {
 	}
 	for _, e := range ends {
 		if s := r.states[e.Address]; late != nil && late != e.Address && !e.isSenders && s.isEmpty {
-			s.status.WaitsFor = fmt.Sprintf("%q, with which it shares a transaction", late.Name)
+			s.status.WaitsFor = fmt.Sprintf("%q to be ready to move, since a transaction uses both", late.Name)
 		}
 	}
 	return late == nil
@@ -346,11 +346,11 @@ func (r *Run) awaitSubscribers(v view, e end) string {
 			continue
 		}
 		if absent := v.seen.absentSubscribers(a); len(absent) > 0 && !r.request.accepts(AbsentSubscriber) {
-			return "the durable subscriber " + absent[0]
+			return awaitSubscriber(absent[0])
 		}
 	}
 	if v.seen.age() < r.request.Observed && !r.request.accepts(Young) {
-		return fmt.Sprintf("the survey to be %v old, so that all subscribers have returned", r.request.Observed)
+		return fmt.Sprintf("subscribers to reconnect, until the router has watched its clients for %v (--observed)", r.request.Observed)
 	}
 	return ""
 }

@@ -125,7 +125,7 @@ func TestWhatKeepsTheReceiversAtTheOldBroker(t *testing.T) {
 		waitsFor string
 	}{
 		{"a member that does not answer", func(w *world) { w.Members = append(w.Members, survey.Member{Name: "c"}) }, Senders, `"c"`},
-		{"a member with an older table", func(w *world) { w.Members = append(w.Members, survey.Member{Name: "c", Answered: true}) }, Senders, `"c" to have the edit`},
+		{"a member with an older table", func(w *world) { w.Members = append(w.Members, survey.Member{Name: "c", Answered: true}) }, Senders, `"c" to get the changed routes`},
 		{"a sender", func(w *world) { w.stuck["senders of app.a"] = true }, Senders, "senders to leave"},
 		{"a sender's transaction", func(w *world) {
 			w.of("app.a").Senders = append(w.of("app.a").Senders, survey.End{Hop: oldHop, OpenTransactions: 1})
@@ -137,7 +137,7 @@ func TestWhatKeepsTheReceiversAtTheOldBroker(t *testing.T) {
 		{"a scheduled message", func(w *world) {
 			w.Facts.Backlogs["app.a"] = survey.HopBacklog{Backlog: new(uint64(1)), Scheduled: new(uint64(1))}
 		}, Empty, "scheduled"},
-		{"a broker that has ceased to count", func(w *world) { w.Facts.Backlogs["app.a"] = survey.HopBacklog{Reason: "down"} }, Empty, "a count from the old broker: down"},
+		{"a broker that has ceased to count", func(w *world) { w.Facts.Backlogs["app.a"] = survey.HopBacklog{Reason: "down"} }, Empty, "to count the queue's messages: down"},
 		{"a link that the new broker has come to refuse", func(w *world) {
 			w.of("app.a").Receivers[0].Holdup = survey.Holdup{Preparing: 1, Refusal: "no such user"}
 		}, Empty, "no such user"},
@@ -281,7 +281,7 @@ func TestPublishersWaitForSubscribersThatMayLackAStandby(t *testing.T) {
 		`subscriber "audit"`: func(w *world) {
 			w.of("app.news").Subscriptions = []survey.Subscription{{SubscriptionID: survey.SubscriptionID{Name: "audit", Hop: oldHop}}}
 		},
-		"the survey to be 1m0s old": func(w *world) { w.Since = w.At },
+		"has watched its clients for 1m0s": func(w *world) { w.Since = w.At },
 	} {
 		w := newWorld(t)
 		w.use("app.news", survey.Topic)

@@ -1,0 +1,68 @@
+package ctl
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// unknownCommand returns the error for a word that is no command below c.
+func unknownCommand(c *cobra.Command, word string) error {
+	prefix := ""
+	if c.HasParent() {
+		prefix = c.Name() + ": "
+	}
+	if names := suggestCommands(c, strings.ToLower(word)); len(names) > 0 {
+		return usage("%sunknown command %q: did you mean %s? %s --help lists all", prefix, word, strings.Join(names, " or "), c.CommandPath())
+	}
+	return usage("%sunknown command %q: %s --help lists them", prefix, word, c.CommandPath())
+}
+
+// suggestCommands returns the commands below c that a word may stand for. Its meaning counts before
+// its spelling: "remove" is closer to move than to delete.
+func suggestCommands(c *cobra.Command, word string) (names []string) {
+	letters := func(s string) string { return string(slices.Sorted(slices.Values([]byte(s)))) }
+	for _, sub := range c.Commands() {
+		isSynonym := slices.Contains(strings.Fields(synonymsOf(sub.Name())), word)
+		if sub.IsAvailableCommand() && (isSynonym || letters(sub.Name()) == letters(word)) {
+			names = append(names, sub.Name())
+		}
+	}
+	if len(names) > 0 || word == "" {
+		return names
+	}
+	c.SuggestionsMinimumDistance = min(2, len(word)/3) // Two edits make anything of a short word.
+	return c.SuggestionsFor(word)
+}
+
+// synonymsOf returns what other tools call a command.
+func synonymsOf(command string) string {
+	switch command {
+	case "add":
+		return "create new"
+	case "delete", "remove":
+		return "del delete remove rm"
+	case "list":
+		return "get ls route routes show table"
+	case "load":
+		return "import"
+	case "move":
+		return "migrate mv"
+	case "recv":
+		return "consume receive subscribe"
+	case "rollback":
+		return "revert undo"
+	case "send":
+		return "publish"
+	case "set":
+		return "edit update"
+	case "status":
+		return "health info problems"
+	case "store":
+		return "dump export save"
+	case "survey":
+		return "addresses queues"
+	}
+	return ""
+}
