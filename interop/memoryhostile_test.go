@@ -57,7 +57,7 @@ var hostiles = []hostile{
 	{"unsettled maps that are full", 4, eachTime(func(n int) []byte {
 		return join(bytesOf(0, 0, composite(attach, str(fmt.Sprint("bomb-", n)), uint32v(5), boolean(false), null, null, composite(source), composite(target, str("QUIET")), unsettledBomb, null, uint32v(0))),
 			bytesOf(0, 0, composite(detach, uint32v(5), boolean(true))))
-	}), 150},
+	}), 100},
 	{"giant symbols", 4, eachTime(func(int) []byte {
 		return bytesOf(0, 0, composite(attach, str("giant"), uint32v(5), boolean(false), null, null, composite(source, null, null, null, null, null, sym(string(make([]byte, 30_000)))), composite(target, str("QUIET")), null, null, uint32v(0), null, sym(string(make([]byte, 30_000)))))
 	}), 100},
@@ -237,18 +237,19 @@ func endless(ctx context.Context, addr string) {
 	}
 }
 
-// Whatever hostile clients do, another client is served as before, and the router stays small.
+// Whatever hostile clients do, another client is served as before, and the router stays small. Each case has its
+// own router, since the heap that one case leaves can hide the growth of the next, or add to it.
 func TestHostileClients(t *testing.T) {
 	measuresMemory(t)
-	place := listenRaw(t, nil)
-	place.forgets = true
-	r := startRouter(t, "sturdy", rows("QUIET", "null", "HELD", "null", "WITNESS", place.url("")))
-	w := startWitness(r.addr)
-	defer w.stop(t)
 	for _, h := range hostiles {
 		t.Run(h.name, func(t *testing.T) {
+			place := listenRaw(t, nil)
+			place.forgets = true
+			r := startRouter(t, "sturdy", rows("QUIET", "null", "HELD", "null", "WITNESS", place.url("")))
+			w := startWitness(r.addr)
+			defer w.stop(t)
+			eventually(t, "the witness is served", func() bool { return len(w.lap()) > 0 })
 			before := residentKiB(t, r.cmd.Process.Pid)
-			w.lap()
 			ctx, cancel := context.WithTimeout(context.Background(), hostility)
 			defer cancel()
 			var wg sync.WaitGroup
