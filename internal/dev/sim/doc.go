@@ -16,6 +16,7 @@
 //	publisher.go              an adapter whose messages are durable
 //	closedhop.go              a hop that takes only the messages of another protocol
 //	history.go                what they saw
+//	wiretap.go                what nodes have told each other
 //	model.go                  where the tables lead; it shares no code with the router
 //	gaps.go                   what a member may not know of another's receivers
 //	path.go                   the connections on a copy's way, and their faults
@@ -58,7 +59,8 @@
 //   - Failures have causes: a rejection has the error of a hop, or says what is true of the table or the time to
 //     live. Modified and released need a fault or an answer on the message's own path.
 //   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight. A hop
-//     gets one copy, and one more for each break on the way to it. Changes of order have a documented cause.
+//     gets one copy, and one more for each break on the way to it, or failed transfer to a router before it.
+//     Changes of order have a documented cause.
 //   - Queues are safe: a source takes only what its receivers can take, and ends its link only for a reason. A message
 //     leaves its queue only if it was accepted, or has expired. A carrier's message leaves it only for another broker,
 //     without a loop mark, and the carrier has no link while its name leads to none.
@@ -97,7 +99,7 @@
 // message in question. If it switches the check off, count that in the [Tally].
 //
 // A mutant in testdata/mutants is a fault as a text replacement in one file. "make sim-mutants" builds each with
-// "go test -overlay", and fails if the search does not find it within two minutes. The name of one
-// that only passed links can show begins with "link-". When you change the text that a mutant replaces,
-// put the same fault into the new code.
+// "go test -overlay", and fails if the search does not find it within two minutes or 1,200 scenarios,
+// whichever takes longer. The name of one that only passed links can show begins with "link-". When you change the
+// text that a mutant replaces, put the same fault into the new code.
 package sim

@@ -14,6 +14,10 @@ import (
 //   - A connection between two routers on its path broke, or its source's broker delivered it again. Each such
 //     event repeats the message once.
 //   - A router tries the message again after a failure, and cannot know which places behind the next one have it.
+//     Each transfer to that router which fails repeats the message once.
+
+// duplicateCheck is the key of checkRepeated in the tally.
+const duplicateCheck = "duplicates, of arrivals"
 
 // checkRepeated checks that a copy has a reason to follow the earlier ones of its message.
 func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
@@ -23,10 +27,11 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	if len(ways) == 0 { // checkRouted reports that.
 		return
 	}
-	isOff, passes := w.mayBeRetriedBlindly(x, f), w.countPasses(m, ways, since)
+	isOff, retries := w.mayBeRepeatedUnseen(x, f), w.countRetries(x, earlier, f)
+	passes := w.countPasses(m, ways, since) + retries
 	isInDoubt := func(e *arrival) bool { return e.place == x.place && w.isInDoubt(e) }
-	w.noteCheck("duplicates, of arrivals", m, isOff)
-	w.noteCheck("the second copy after a break or a redelivery, of arrivals", m, !isOff && (passes > 1 || slices.ContainsFunc(earlier, isInDoubt)))
+	w.noteCheck(duplicateCheck, m, isOff)
+	w.noteCheck("the second copy after a break, a retry or a redelivery, of arrivals", m, !isOff && (passes > 1 || slices.ContainsFunc(earlier, isInDoubt)))
 	if isOff || w.isInDoubt(x) && w.hasSilenceOn(ways, since) { // Behind a silence, the earlier copy may arrive last.
 		return
 	}
@@ -47,7 +52,7 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 		return
 	}
 	isRoutedOnce := !m.isPulled() && !(m.durable && (f.changed || w.hasStop(m.attempts[0].node, since)))
-	if isRoutedOnce && f.requires(x.place) && required > w.countPasses(m, f.paths, since)*f.copies[inAll] {
+	if isRoutedOnce && f.requires(x.place) && required > (w.countPasses(m, f.paths, since)+retries)*f.copies[inAll] {
 		w.violate(nothingMadeUp, "too many", m, "arrived at %d places, but the tables make %d copies", required, f.copies[inAll])
 	}
 }
@@ -69,27 +74,77 @@ func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 	return n
 }
 
-// mayBeRetriedBlindly reports whether a router may have sent a message again although a place had it. A router
-// remembers only which of its own required hops have accepted.
-func (w *world) mayBeRetriedBlindly(x *arrival, f fate) bool {
-	m, ways := x.m, f.paths.to(x.place)
+// mayBeRepeatedUnseen reports whether a source or an outbox may have sent a message to a place again after failures
+// that nobody can count, because they happen within its node.
+func (w *world) mayBeRepeatedUnseen(x *arrival, f fate) bool {
+	m := x.m
 	since := span{m.attempts[0].from, x.from}
+	switch {
+	case !m.isPulled() && !m.durable:
+		return false
+	case since.to-since.from >= fanOutTimeout && w.hasSilenceOn(f.paths.to(x.place), since): // It may have given up on the answer.
+		return true
+	}
+	return !f.requires(x.place) && (f.mayFail() || w.mayHaveFailed(x, f.paths)) // It remembers only required hops.
+}
+
+// countRetries returns how often a router may have sent a message to the next one again, although a place behind
+// that had it. Each retry needs a transfer between the two that has brought the place a copy and then failed, and
+// a cause for the failure.
+func (w *world) countRetries(x *arrival, earlier []*arrival, f fate) (n int) {
+	ways := f.paths.to(x.place)
+	if !ways.areRemote() || !w.mayFailBeside(x, f) {
+		return 0
+	}
+	for _, c := range w.net.crossingsOf(x.m) {
+		leadsThere := func(p path) bool {
+			if f.requires(x.place) { // It has no copy of what was released, and further routers try nothing else again.
+				return p.first().between == c.between && c.outcome != wire.Released
+			}
+			return p.dials(c.between)
+		}
+		mayHaveBrought := func(e *arrival) bool {
+			mayBeLate := c.outcome == wire.StateNone || w.hasSilenceOn(ways, span{c.from, x.from})
+			return e.place == x.place && (c.contains(e.from) || mayBeLate)
+		}
+		if c.mayHaveFailedBy(x.from) && slices.ContainsFunc(ways, leadsThere) && slices.ContainsFunc(earlier, mayHaveBrought) {
+			n++
+		}
+	}
+	return n + w.countAskedAgain(x, f)
+}
+
+// countAskedAgain returns how often a source or an outbox may have sent a message to a router that had accepted
+// it. That happens once for each hop, if the message has failed at another hop, and the table has changed.
+func (w *world) countAskedAgain(x *arrival, f fate) int {
+	if !f.changed || !x.m.isPulled() && !x.m.durable {
+		return 0
+	}
+	hops := map[*leg]bool{}
+	for _, way := range f.paths.to(x.place) {
+		others := slices.DeleteFunc(f.countingPaths(), func(p path) bool { return p.first() == way.first() })
+		if way.isRemote() && w.mayHaveFailed(x, others) {
+			hops[way.first()] = true
+		}
+	}
+	return len(hops)
+}
+
+// mayFailBeside reports whether another copy may have failed, so that a message is sent again to the router
+// before the place of an arrival.
+func (w *world) mayFailBeside(x *arrival, f fate) bool {
 	mayWaitInLoop := f.mayLoop && w.mayBeStuckInLoop(x, f)
 	switch {
-	case !m.isPulled() && !m.durable: // It is sent again only if no required receiver has it.
-		return ways.areRemote() && !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
-	case since.to-since.from >= fanOutTimeout && w.hasSilenceOn(ways, since): // The router may have given up on the answer.
-		return true
-	case !f.requires(x.place):
-		return f.mayFail() || w.mayHaveFailed(x, f.paths)
-	case !ways.areRemote():
+	case !x.m.isPulled() && !x.m.durable: // It is sent again only if no required receiver has it.
+		return !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
+	case !f.requires(x.place): // mayBeRepeatedUnseen has all such failures.
 		return false
 	case f.mayMissInPart, mayWaitInLoop:
 		return true
-	case f.changed: // A source asks a router again if its other hops have gone.
+	case f.changed:
 		return w.mayHaveFailed(x, f.countingPaths())
 	}
-	return w.mayHaveFailed(x, f.countingPaths().beside(ways))
+	return w.mayHaveFailed(x, f.countingPaths().beside(f.paths.to(x.place)))
 }
 
 // stuckAfter is how long a hop must have taken nothing before further messages for it are released at once.

@@ -12,26 +12,32 @@ import (
 	"time"
 )
 
-// findWithin is how long the search for one mutant may take, in real time.
-const findWithin = 2 * time.Minute
+// The search for one mutant ends when it has taken findWithin of real time, and has played findAmong scenarios.
+// An idle core needs about that time for so many, and a busy one must not give up sooner.
+const (
+	findWithin = 2 * time.Minute
+	findAmong  = 1200
+)
 
 // A mutant counts as found by a seed that fails twice with it, and never in three runs without it.
 func TestMutants(t *testing.T) {
 	for _, file := range must(filepath.Glob("testdata/mutants/*.txt")) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			mutant, original := newWorker(t, buildMutant(t, file)), newWorker(t, os.Args[0])
-			for seed, began := *firstSeed, time.Now(); time.Since(began) < findWithin; seed++ {
+			played := 0
+			for seed, began := *firstSeed, time.Now(); time.Since(began) < findWithin || played < findAmong; seed++ {
 				sc := Generate(seed)
 				if strings.HasPrefix(filepath.Base(file), "link-") && sc[0][0] != "store" {
 					continue // Only the scenarios of link routes pass links.
 				}
+				played++
 				fails := func(w *worker) bool { return len(w.run(sc).Violations) > 0 }
 				if r := mutant.run(sc); len(r.Violations) > 0 && fails(mutant) && !fails(original) && !fails(original) && !fails(original) {
 					t.Logf("seed %d finds it after %v: %.300v", seed, time.Since(began).Round(time.Second/10), r.Violations[0])
 					return
 				}
 			}
-			t.Errorf("no seed finds it within %v", findWithin)
+			t.Errorf("none of %d scenarios finds it", played)
 		})
 	}
 }

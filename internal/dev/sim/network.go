@@ -27,7 +27,16 @@ type network struct {
 	dialled   []*socket // the dialling end of each open connection
 	silent    map[*silence]bool
 	barriers  []*barrier
-	breaks    map[*socket]linkBreak // of the connections that nodes have dialled, by the dialling end
+	breaks    map[*socket]linkBreak  // of the connections that nodes have dialled, by the dialling end
+	nodes     map[string]bool        // their connections with each other have wiretaps
+	crossings map[string][]*crossing // by the id of the message
+}
+
+func newNetwork(now func() time.Duration) *network {
+	return &network{
+		activity: make(chan struct{}, 1), now: now, listeners: map[string]*listener{}, silent: map[*silence]bool{},
+		breaks: map[*socket]linkBreak{}, nodes: map[string]bool{}, crossings: map[string][]*crossing{},
+	}
 }
 
 // between selects the connections of a with b, or all connections of a if b is empty.
@@ -61,6 +70,7 @@ type socket struct {
 	fuse     *int       // the bytes that the connection still carries; negative for no limit
 	toHop    bool       // a node has dialled the connection
 	isNear   bool       // this end has dialled
+	tap      *wiretap   // reads what this end writes, or is nil
 	unread   *bytes.Buffer
 	closed   bool
 	deadline [2]time.Time // for reading and for writing
@@ -80,6 +90,9 @@ func (n *network) dial(from, to string, toHop bool) (*socket, error) {
 	if near.isNear = true; barred >= 0 {
 		far.closed = true
 		return near, nil
+	}
+	if n.nodes[from] && n.nodes[to] {
+		near.tap, far.tap = n.newWiretaps(from, to)
 	}
 	n.dialled, l.backlog = append(n.dialled, near), append(l.backlog, &far)
 	l.changed.Signal()
@@ -134,6 +147,23 @@ func (n *network) closings() []linkBreak {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Collect(maps.Values(n.breaks))
+}
+
+// addNode has the connections of a node with other nodes tapped.
+func (n *network) addNode(name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.nodes[name] = true
+}
+
+// crossingsOf returns the transfers of a message between nodes.
+func (n *network) crossingsOf(m *message) (all []crossing) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range n.crossings[m.id] {
+		all = append(all, *c)
+	}
+	return all
 }
 
 func (s *socket) isSilent() bool {
@@ -194,6 +224,9 @@ func (s *socket) write(p []byte) (int, error) {
 	if n > 0 {
 		s.other.unread.Write(p[:n])
 		s.notify()
+	}
+	if s.tap != nil {
+		s.tap.read(p[:n])
 	}
 	return n, nil
 }

@@ -70,6 +70,7 @@ func (w *world) newNode(s Step) *node {
 		DeliveryTimeout: timeout, RouteWait: cmp.Or(n.routeWait, -1), FanOutTimeout: fanOutTimeout,
 		Log: slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
+	w.net.addNode(n.name)
 	w.nodes, w.settings[n.name] = append(w.nodes, n), n.settings
 	return n
 }

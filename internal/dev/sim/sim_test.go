@@ -10,9 +10,18 @@ import (
 	"time"
 )
 
+const (
+	defaultSeeds = 36
+
+	// maxUncheckedPercent bounds the arrivals for which an excuse switches the check for duplicates off. It holds
+	// for the default seeds, and for any run of manySeeds. In a shorter run, one scenario can decide the share.
+	maxUncheckedPercent = 10
+	manySeeds           = 400
+)
+
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSeeds")
-	seeds     = flag.Uint64("seeds", 36, "how many seeds TestSeeds runs")
+	seeds     = flag.Uint64("seeds", defaultSeeds, "how many seeds TestSeeds runs")
 	stride    = flag.Uint64("stride", 1, "the distance between two seeds: 4 gives only clusters from seed 0, and only link routes from seed 2")
 	searchFor = flag.Duration("for", 0, "how long TestSeeds runs, in place of -seeds")
 	kept      = flag.String("scenarios", "testdata/*.sim", "the files that TestKeptScenarios plays")
@@ -63,6 +72,10 @@ func TestSeeds(t *testing.T) {
 	}
 	t.Logf("%d seeds from %d in %v", n, *firstSeed, time.Since(began).Round(time.Millisecond))
 	t.Logf("an excuse switched a check off for:\n%v", tally)
+	isDefault := *firstSeed == 1 && *stride == 1 && n == defaultSeeds
+	if c := tally[duplicateCheck]; (isDefault || n >= manySeeds) && 100*c.Off >= maxUncheckedPercent*c.All && c.Off > 0 {
+		t.Errorf("%d of %d arrivals were not checked for duplicates, want less than %d %%: narrow the excuses", c.Off, c.All, maxUncheckedPercent)
+	}
 }
 
 func TestMutantsAreUpToDate(t *testing.T) {

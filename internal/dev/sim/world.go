@@ -66,7 +66,7 @@ func Run(sc Scenario) Result {
 func play(sc Scenario) *world {
 	w := &world{began: time.Now(), actors: map[string]any{}, tally: Tally{}, goroutines: countGoroutines()}
 	w.settings, w.fates, w.legs = map[string]*settings{}, map[question]fate{}, map[leg]*leg{}
-	w.net = &network{activity: make(chan struct{}, 1), now: w.now, listeners: map[string]*listener{}, silent: map[*silence]bool{}, breaks: map[*socket]linkBreak{}}
+	w.net = newNetwork(w.now)
 	for _, s := range sc {
 		w.log("> %v", s)
 		verbs[s[0]].do(w, s)

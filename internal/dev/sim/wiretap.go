@@ -1,0 +1,158 @@
+package sim
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// No scripted peer sees what one node tells another. A wiretap reads it from their connection, so that the
+// checker knows how often a message has failed there, and need not assume any number.
+
+// crossing is one transfer of a message from a node to another.
+type crossing struct {
+	between // from a to b
+	span    // until its outcome, or until the sending node gave up; it ends with never without either
+	id      string
+	outcome wire.StateKind // a pre-settled transfer counts as accepted
+}
+
+// mayHaveFailedBy reports whether the sending node may have taken the transfer for failed by some time.
+func (c crossing) mayHaveFailedBy(t time.Duration) bool {
+	return c.outcome != wire.Accepted && c.from <= t && (c.to <= t || c.to == never)
+}
+
+// wiretap reads the frames that one node writes to another. The network's lock guards it.
+type wiretap struct {
+	net     *network
+	between          // from a to b
+	reverse *wiretap // reads the other direction
+	unread  []byte   // the start of a frame
+
+	peerChannels map[uint16]uint16 // of each session, by this direction's channel
+	crossings    map[numbered]*crossing
+	partial      map[numbered]*partialTransfer // by the link's handle
+}
+
+// numbered is a delivery-id or a handle, with the channel of its session.
+type numbered struct {
+	channel uint16
+	number  uint32
+}
+
+// partialTransfer is a transfer of which more frames follow.
+type partialTransfer struct {
+	*crossing
+	head []byte // its payload, until that shows the id
+}
+
+// newWiretaps returns the wiretaps for both directions of a connection.
+func (n *network) newWiretaps(a, b string) (fromA, fromB *wiretap) {
+	newTap := func(x between) *wiretap {
+		return &wiretap{
+			net: n, between: x, peerChannels: map[uint16]uint16{},
+			crossings: map[numbered]*crossing{}, partial: map[numbered]*partialTransfer{},
+		}
+	}
+	fromA, fromB = newTap(between{a, b}), newTap(between{b, a})
+	fromA.reverse, fromB.reverse = fromB, fromA
+	return fromA, fromB
+}
+
+// read takes the next bytes of the connection.
+func (t *wiretap) read(p []byte) {
+	t.unread = append(t.unread, p...)
+	rest := t.unread
+	for len(rest) >= wire.FrameHeaderSize {
+		if bytes.HasPrefix(rest, []byte("AMQP")) {
+			rest = rest[len(wire.ProtoAMQP):]
+			continue
+		}
+		h := must(wire.ParseFrameHeader(rest))
+		if len(rest) < int(h.Size) {
+			break
+		}
+		t.readFrame(h.Channel, rest[int(h.DataOffset)*4:h.Size])
+		rest = rest[h.Size:]
+	}
+	t.unread = t.unread[:copy(t.unread, rest)]
+}
+
+func (t *wiretap) readFrame(channel uint16, body []byte) {
+	code, _, _ := wire.PeekDescriptor(body) // A heartbeat has none.
+	switch code {
+	case wire.CodeBegin:
+		var b wire.Begin
+		must(b.Parse(body))
+		if b.HasRemoteChannel {
+			t.peerChannels[channel] = b.RemoteChannel
+			t.reverse.peerChannels[b.RemoteChannel] = channel
+		}
+	case wire.CodeAttach: // An earlier link with this handle may have ended within a transfer.
+		var a wire.Attach
+		must(a.Parse(body))
+		delete(t.partial, numbered{channel, a.Handle})
+	case wire.CodeTransfer:
+		var x wire.Transfer
+		payload := must(x.Parse(body))
+		t.readTransfer(channel, &x, payload)
+	case wire.CodeDisposition:
+		var d wire.Disposition
+		must(d.Parse(body))
+		t.readDisposition(channel, &d)
+	}
+}
+
+func (t *wiretap) readTransfer(channel uint16, x *wire.Transfer, payload []byte) {
+	link := numbered{channel, x.Handle}
+	p := t.partial[link]
+	if p == nil {
+		p = &partialTransfer{crossing: &crossing{between: t.between, span: span{t.net.now(), never}}}
+		t.partial[link] = p
+		t.crossings[numbered{channel, x.DeliveryID}] = p.crossing
+	}
+	if p.id == "" {
+		p.head = append(p.head, payload...)
+		p.id = messageID(p.head)
+		if p.id != "" {
+			t.net.crossings[p.id] = append(t.net.crossings[p.id], p.crossing)
+		}
+	}
+	if x.Settled && !x.Aborted {
+		p.outcome = wire.Accepted
+	}
+	if !x.More || x.Aborted {
+		delete(t.partial, link)
+	}
+}
+
+// messageID returns the id in the start of a message, or "" if its properties are not complete.
+func messageID(head []byte) string {
+	var sections wire.Sections
+	if wire.ScanHead(head, &sections) != nil || !sections.Properties.Present() {
+		return ""
+	}
+	id, _, _ := wire.StandardProperty(sections.Properties.Of(head), "message-id")
+	return id
+}
+
+func (t *wiretap) readDisposition(channel uint16, d *wire.Disposition) {
+	sender, isAnswer := t, d.Role == wire.RoleReceiver
+	if isAnswer {
+		sender, channel = t.reverse, t.peerChannels[channel]
+	}
+	for id := d.First; id <= d.Last; id++ {
+		c := sender.crossings[numbered{channel, id}]
+		if c == nil {
+			continue
+		}
+		c.to = t.net.now()
+		if isAnswer {
+			c.outcome = wire.PeekState(d.State)
+		} else { // It has not read an answer that may be on its way.
+			c.outcome = wire.StateNone
+			delete(sender.crossings, numbered{channel, id})
+		}
+	}
+}
