@@ -55,7 +55,11 @@ func buildMutant(t *testing.T, file string) string {
 	mutated := write("mutated.go", []byte(text))
 	overlay := write("overlay.json", must(json.Marshal(map[string]any{"Replace": map[string]string{source: mutated}})))
 	binary := filepath.Join(dir, "sim.test")
-	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", binary).CombinedOutput(); err != nil {
+	args := []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", binary}
+	for _, pkg := range []string{".", "../../../forwarder", "../../linkroute"} { // Optimizing these takes longer than most searches.
+		args = append(args, "-gcflags="+pkg+"=-N -l -dwarf=false")
+	}
+	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		t.Fatalf("%s does not compile: %v\n%s", file, err, out)
 	}
 	return binary
