@@ -48,6 +48,11 @@ await withConsole(url, async (page) => {
   await page.getByRole("heading", { level: 1 }).click(); // The search box loses the focus.
   await inspect("move");
   await turn("drawn");
+  await visit(page, "Topology");
+  await page.getByRole("button", { name: "Show more" }).click();
+  await page.locator(".node").filter({ hasText: "carry-shop-carts-created" }).waitFor();
+  const brokers = page.locator(".node").filter({ hasText: /^amqp:/ });
+  assert.equal(await brokers.count(), 2, "each broker is drawn once");
   await visit(page, "Overview");
   await page.getByText("27 of 40 addresses done").waitFor();
   await inspect("overview");
@@ -83,6 +88,7 @@ await withConsole(url, async (page) => {
   await row(markup).getByRole("link", { name: markup }).click();
   await heading(markup);
   await page.locator(".tags").getByText(markup).waitFor();
+  await page.locator(".board .client").getByText(markup).waitFor(); // A name of 28 characters is whole.
   await inspect("stuck-address");
   await turn("refused");
 

@@ -94,7 +94,7 @@ function Clients({ layout: { clients, height }, pointed, point, pick }) {
         <button type="button" key=${c.name} class="client ${isLit(c) ? "lit" : ""}" style=${{ top: `${c.y}px` }}
           title="${visible(c.name)}: sends to ${c.sends.length}, receives from ${c.receives.length}" onClick=${() => pick?.(c.name)}
           onPointerEnter=${() => point({ client: c.name })} onPointerLeave=${() => point({})}
-          onFocus=${() => point({ client: c.name })} onBlur=${() => point({})}>${shorten(c.name, 17) || '""'}</button>`,
+          onFocus=${() => point({ client: c.name })} onBlur=${() => point({})}>${shorten(c.name, 30) || '""'}</button>`,
     )}`;
 }
 

@@ -19,6 +19,9 @@ import { NAME } from "./lookup.js";
 const [SENDERS, NAMES, RECEIVERS] = [0, 1, 2];
 const MAX_UNROUTED = 10;
 
+/** Matches the name that the router gives to the link of a source. */
+const SOURCE_LINK = /\/source\/([^/]+)\/\d+$/;
+
 /** @param {Topology} t @returns {[string, number][]} the counters of the rates that buildGraph reads */
 export function countersOf(t) {
   /** @type {[string, number][]} */
@@ -67,7 +70,9 @@ class Builder {
 
   /** @param {GraphNode} from @param {GraphNode} to */
   connect(from, to, rate = 0, isFailing = false) {
-    this.edges.push({ from, to, rate, isResponse: from.address.startsWith("event:res/"), isFailing });
+    const edge = { from, to, rate, isResponse: from.address.startsWith("event:res/"), isFailing };
+    this.edges.push(edge);
+    return edge;
   }
 
   /** @param {Subscriber} subscriber @param {GraphNode} node */
@@ -109,7 +114,9 @@ class Builder {
         name.rate += rate;
         this.connect(name, node, rate, l.failing);
       } else if (l.address || l.messages) {
-        const node = this.node(SENDERS, `sender ${label}`, label, [l.address ? "sender" : "anonymous sender"], "ok");
+        const source = l.link.match(SOURCE_LINK)?.[1]; // Its container is the broker's.
+        const note = source ? "source" : l.address ? "sender" : "anonymous sender";
+        const node = this.node(SENDERS, `sender ${source ?? label}`, source ?? label, [note], "ok");
         node.rate += rate;
         if (l.address) this.connect(node, this.name(l.address), rate);
       }
@@ -117,7 +124,7 @@ class Builder {
   }
 
   /**
-   * Draws a passed link in the direction of its messages: between the client and its broker, through its address.
+   * Draws a passed link between its client and its address, and leads that to its broker.
    * @param {Topology["amqp"][number]} l @param {string} label @param {number} rate
    */
   addPassedLink(l, label, rate) {
@@ -128,13 +135,17 @@ class Builder {
     const name = this.name(l.address || "(no address)");
     client.rate += rate;
     this.connect(isSender ? client : name, isSender ? name : client, rate);
-    // The edge of a link route shows where the senders of its pattern lead.
-    const isDrawn = isSender && this.t.routes.some((r) => r.mode && r.mode !== "link-standby" && r.pattern === l.address && r.hop === hop);
-    if (!hop || isDrawn) return;
-    const broker = isSender ? this.destination({ address: hop, hop }) : this.node(SENDERS, hop, hop, ["broker"], "ok");
-    if (!isSender) broker.rate += rate; // A route counts what its hop gets.
-    name.rate += rate;
-    this.connect(isSender ? name : broker, isSender ? broker : name, rate);
+    if (isSender) name.rate += rate;
+    if (hop) this.brokerEdge(name, hop).rate += isSender ? rate : 0;
+  }
+
+  /**
+   * Returns the one edge from a name to a broker, which its passed links and its link routes share.
+   * @param {GraphNode} name @param {string} hop
+   */
+  brokerEdge(name, hop) {
+    const broker = this.destination({ address: hop, hop });
+    return this.edges.find((e) => e.from === name && e.to === broker) ?? this.connect(name, broker);
   }
 
   /** @param {number} column @param {Topology["peers"][number]} p */
@@ -161,6 +172,12 @@ class Builder {
     /** @type {Map<GraphNode, number>} the sum of the routes that share a name's messages */
     const shares = new Map();
     for (const r of this.t.routes.filter(({ address }) => address !== "replay:ring")) {
+      if (r.mode && r.hop) {
+        const edge = this.brokerEdge(this.name(r.pattern), r.hop);
+        edge.rate = Math.max(edge.rate, r.rate);
+        edge.to.rate += r.rate;
+        continue;
+      }
       const leadsOn = NAME.test(r.address);
       const from = leadsOn ? this.node(SENDERS, r.pattern, r.pattern, ["alias"]) : this.name(r.pattern);
       const to = leadsOn ? this.name(r.address.replace(/^route:/, "")) : this.destination(r);

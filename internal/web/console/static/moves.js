@@ -4,19 +4,19 @@ import { hopLink, html } from "./ui.js";
 
 /** @type {[step: Step, meaning: string][]} */
 export const STEPS = [
-  ["check", "links are tried at the new broker"],
+  ["check", "the new broker is tested"],
   ["senders", "senders leave the old broker"],
   ["empty", "receivers empty the old queue"],
   ["receivers", "receivers leave the old broker"],
-  ["done", "all links have followed"],
+  ["done", "all clients use the new broker"],
 ];
 
 /** @type {[step: string, meaning: string][]} */
 const RETIREMENT_STEPS = [
-  ["check", "links are tried at the new broker"],
-  ["home", "the homes are led there"],
+  ["check", "the new broker is tested"],
+  ["home", "new connections go to the new broker"],
   ["reconnect", "clients leave the old broker"],
-  ["carry", "stored messages follow"],
+  ["carry", "the old queues' messages are forwarded"],
   ["done", "the old broker can be stopped"],
 ];
 

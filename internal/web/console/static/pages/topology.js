@@ -95,7 +95,7 @@ function ClusterPicture({ members }) {
 /** @param {Graph} graph @param {Explanation} explanation @returns {Set<GraphNode>} the nodes of the routes that an address uses */
 function nodesOf(graph, explanation) {
   const matches = usedMatches(explanation);
-  const names = new Set(matches.flatMap((m) => [m.pattern, m.address, m.address.replace(/^route:/, "")]));
+  const names = new Set(matches.flatMap((m) => [m.pattern, m.address, m.mode ? peerOf(m.address) : m.address.replace(/^route:/, "")]));
   const attached = new Set(matches.filter((m) => ATTACHED.test(m.address)).map((m) => m.pattern));
   const receivers = graph.edges.filter((e) => attached.has(e.from.address) && e.to.address.startsWith("receiver ")).map((e) => e.to);
   return new Set([...graph.columns.flat().filter((node) => names.has(node.address)), ...receivers]);
