@@ -45,7 +45,7 @@ func TestATopicMovesWithItsSubscribers(t *testing.T) {
 		eventually(t, "the standbys collect", func() bool { return stored(fresh) > backlog })
 
 		edit("replace-all", "link") // The backlog is still there.
-		eventually(t, "the subscribers wait", func() bool { return strings.Contains(r.ctl(t, "links"), "old subscription") })
+		eventually(t, "the subscribers wait", func() bool { return strings.Contains(r.ctl(t, "links"), "empty its subscription") })
 		app.tell(t, "fast")
 		eventually(t, "no link is moving", func() bool { return !strings.Contains(r.ctl(t, "links"), "moving") })
 		app.awaitMore(t, 50)
