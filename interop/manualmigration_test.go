@@ -128,7 +128,7 @@ func TestManualMigrationAtRabbitMQ(t *testing.T) {
 				pika.tell(t, "start")
 			}
 			pika.awaitMore(t, 20)
-			sender := attachSender(t, (&rabbit{addr: front}).session(t, "/"), "/exchanges/amq.fanout")
+			sender := attachSender(t, (&rabbit{addr: front, setup: old.setup}).session(t, "/"), "/exchanges/amq.fanout")
 			for _, m := range numberedMessages(10) {
 				wantOutcome(t, sender, m, "accepted")
 				published++
