@@ -140,7 +140,7 @@ func drawEnd(p *printer, run *move.Run) {
 	p.line("done: " + countAddresses(moved) + " at " + cell(run.Addresses[0].To.Hop))
 	if n := run.CountCarriers(); n > 0 {
 		p.line("The router keeps forwarding whatever their old queues have or get, with " + plural(n, "carrier") + ".")
-		p.line("Run routectl retire before you stop the old broker.")
+		p.line("Carriers must go before the old broker is stopped: routectl retire deletes them.")
 	}
 }
 
