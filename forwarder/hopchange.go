@@ -14,6 +14,7 @@ import (
 // do not, one name leads to two places, so the operator is told which connections still have the old settings.
 
 // destination returns the hop's dial URL, proxy, virtual host and login as one string, for comparison.
+// The user has a second line.
 func (h *Hop) destination(endpoint *routetable.Hop) string {
 	at, path, proxy := cmp.Or(h.Dial, endpoint), "", ""
 	if at != endpoint {
@@ -22,7 +23,18 @@ func (h *Hop) destination(endpoint *routetable.Hop) string {
 	if h.Proxy != nil {
 		proxy = h.Proxy.Scheme + "://" + h.Proxy.Host
 	}
-	return fmt.Sprintf("%q %t %t", []string{HopKey(at), path, proxy, h.VirtualHost, h.User}, h.ClientLogin, h.ForceVirtualHost)
+	return fmt.Sprintf("%q %t %t\n%q", []string{HopKey(at), path, proxy, h.VirtualHost}, h.ClientLogin, h.ForceVirtualHost, h.User)
+}
+
+// hasDestination reports whether a connection would be dialled for the same destination again. A passed
+// client that logs in as itself does not depend on the hop's user.
+func (h *Hop) hasDestination(endpoint *routetable.Hop, destination string, isPassed bool) bool {
+	present := h.destination(endpoint)
+	if isPassed && h.ClientLogin {
+		present, _, _ = strings.Cut(present, "\n")
+		destination, _, _ = strings.Cut(destination, "\n")
+	}
+	return destination == present
 }
 
 // staleConnections returns, by hop, the ids of the connections that were dialled for another destination. For passed links
@@ -30,18 +42,18 @@ func (h *Hop) destination(endpoint *routetable.Hop) string {
 func (n *Node) staleConnections() map[string][]uint64 {
 	stale := map[string][]uint64{}
 	for _, c := range n.listedConnections() {
-		check := func(endpoint *routetable.Hop, destination string) {
-			if destination != "" && destination != n.settingsOf(endpoint).destination(endpoint) { // A mesh neighbour has none.
+		check := func(endpoint *routetable.Hop, destination string, isPassed bool) {
+			if destination != "" && !n.settingsOf(endpoint).hasDestination(endpoint, destination, isPassed) { // A mesh neighbour has none.
 				name := endpointText(endpoint)
 				stale[name] = append(stale[name], c.id)
 			}
 		}
 		if c.dialledBy != nil && c.dialled.member == nil { // A member dials again by itself.
-			check(&c.dialled.endpoint, c.dialledBy.Destination)
+			check(&c.dialled.endpoint, c.dialledBy.Destination, false)
 		}
 		if c.hasPassed.Load() {
 			c.c.Lock()
-			c.passed.EachBroker(check)
+			c.passed.EachBroker(func(hop *routetable.Hop, destination string) { check(hop, destination, true) })
 			c.c.Mutex().Unlock()
 		}
 	}
@@ -58,7 +70,7 @@ func describeStale(ids []uint64) string {
 	if len(ids) > mostListed {
 		list += fmt.Sprintf(" and %d more", len(ids)-mostListed)
 	}
-	return "open connections keep an earlier dial, proxy, virtualHost, user or login; to end them, which may repeat messages in flight, run routectl connections --close for each of: " + list
+	return "open connections keep an earlier dial, proxy, virtualHost, user or login; to end them, which may repeat messages in flight, run routectl connections --close with each of these ids: " + list
 }
 
 func (n *Node) warnOfStaleConnections() {

@@ -48,6 +48,7 @@ func (m migration) run(t *testing.T) {
 	wantService()
 	restart()
 	r.prepareMove("")
+	r.wantNoProblem(t)
 	awaitSurvey()
 	r.wantRefusal(t, append([]string{"move"}, wordsOfMove(s.elsewhere(m.move))...), "otherProtocols", "--accept outsiders")
 	r.follow(strings.TrimSpace(m.move) + " --accept outsiders\n")

@@ -139,7 +139,7 @@ func TestAReloadNamesTheConnectionsThatKeepOldHopSettings(t *testing.T) {
 	}
 	s.reload(fmt.Sprintf(config, "virtualHost: two"))
 	all := s.app.node.Connections()
-	if want := fmt.Sprintf("for each of: %d %d", all[0].ID, all[1].ID); !strings.HasSuffix(reason(), want) || !strings.Contains(here.log.String(), want) {
+	if want := fmt.Sprintf("with each of these ids: %d %d", all[0].ID, all[1].ID); !strings.HasSuffix(reason(), want) || !strings.Contains(here.log.String(), want) {
 		t.Errorf("got the reason %q, want %q there and in the log:\n%s", reason(), want, here.log)
 	}
 	for _, c := range all {
