@@ -148,10 +148,12 @@ type formKey struct {
 // pathKey returns the key of the literal segments of a form, if it has any.
 func pathKey(f *pattern.Form) (k formKey, ok bool) {
 	var path segments
-	if path.read(f); path.literals == 0 {
+	path.read(f)
+	if path.literals == 0 {
 		return k, false
 	}
-	if k.kind = kindPath; path.more {
+	k.kind = kindPath
+	if path.more {
 		k.cost = gramSizes[0]
 	}
 	k.outline, k.hash = path.outline()
