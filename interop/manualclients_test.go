@@ -115,7 +115,7 @@ func TestManualStandbyBroker(t *testing.T) {
 
 	// As in a pair, only one of the brokers listens at a time.
 	s, active, standbyAddr := newStage(t), startArtemis(t), ports.Reserve(t)
-	s.free["5682"], s.free["5692"] = portOf(active.addr), portOf(standbyAddr)
+	s.free["5682"], s.free["5683"] = portOf(active.addr), portOf(standbyAddr)
 	r := s.front()
 	r.follow(block(t, page, heading, "sh"))
 	client := startFromSource(t, "VERTX", "vertx", application, s.free["5672"], brokers.User, brokers.Password)

@@ -55,7 +55,7 @@ func (p *Plan) countSourcesAt(hop string, s site) (n int) {
 func (v *review) checkConsumers(a *Address) {
 	if difference, differs := v.compareConsumers(a); differs {
 		v.object(Outsiders, fmt.Sprintf("%s counts %s", a.From.Hop, difference),
-			"let all clients come through the router, and let the hop name one broker", a.Name)
+			"let all clients come through the router; if the hop is a cluster of brokers, write one broker's URL", a.Name)
 	}
 }
 
@@ -153,8 +153,8 @@ func (v *review) checkOtherProtocols(hop string, leaving []*Address) {
 		return
 	}
 	if v.hasOtherProtocols(hop) {
-		v.object(Outsiders, fmt.Sprintf("clients reach %s by otherProtocols, and will not follow", hop),
-			"make sure that they use none of these addresses; routectl connections --class other-protocol lists those that are connected, and others count for --observed")
+		v.object(Outsiders, fmt.Sprintf("clients reach %s by other protocols than AMQP 1.0 (otherProtocols), and will not follow", hop),
+			"make sure that they use none of these addresses; routectl connections --class other-protocol lists them, except those that have just left")
 	}
 	if unseen := namesOf(leaving, func(a *Address) bool { return a.IsUnseen }); len(unseen) > 0 {
 		v.object(Outsiders, "no client of AMQP 1.0 has used it, so it may belong to a client of otherProtocols, which will not follow",
