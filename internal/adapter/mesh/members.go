@@ -91,8 +91,8 @@ func (np *nativePeers) memberSession(router uint64) *session {
 // Either end gives a silent member up after 6 s.
 const lostInTransit = 15 * time.Second
 
-// updateMembers lists the linked members. One that has lost its link to a third may lack publishes
-// which this one has, and is replayed the recent ones. The caller holds np.mu.
+// updateMembers lists the linked members, and replays the recent publishes to those that may lack some.
+// The caller holds np.mu.
 func (np *nativePeers) updateMembers() {
 	var all []linkedMember
 	for router, hop := range np.nextHops {
@@ -104,16 +104,25 @@ func (np *nativePeers) updateMembers() {
 			all = append(all, linkedMember{s, router, c.member.node, np.db.LinksOf(router)})
 		}
 	}
-	for _, was := range np.m.linkedMembers() {
-		isLost := func(router uint64) bool {
-			return np.isOfCluster(router) && !slices.Contains(np.db.LinksOf(was.router), router)
-		}
-		if np.m.retained != nil && np.memberSession(was.router) != nil && slices.ContainsFunc(was.neighbours, isLost) {
-			r := was.session.replayToRouter(time.Now().Add(-lostInTransit).UnixNano(), was.router)
-			np.held = append(np.held, heldReplay{to: was.session, replay: r, hadAMQP: np.outages.since[was.node] == 0})
+	for _, x := range all {
+		if np.m.retained != nil && np.mayLackPublishes(x) {
+			r := x.session.replayToRouter(time.Now().Add(-lostInTransit).UnixNano(), x.router)
+			np.held = append(np.held, heldReplay{to: x.session, replay: r, hadAMQP: np.outages.since[x.node] == 0})
 		}
 	}
 	np.members.Store(&all)
+}
+
+// mayLackPublishes reports whether a member has lost its link to a third, or has just got its link to
+// this one. A third may have learnt of the new link first, and stopped passing this one's publishes on.
+func (np *nativePeers) mayLackPublishes(x linkedMember) bool {
+	former := np.m.linkedMembers()
+	i := slices.IndexFunc(former, func(was linkedMember) bool { return was.router == x.router })
+	if i < 0 {
+		return np.db.NodeName(x.router) != "" // Without retention it could not recognise those that it has.
+	}
+	isLost := func(router uint64) bool { return np.isOfCluster(router) && !slices.Contains(x.neighbours, router) }
+	return slices.ContainsFunc(former[i].neighbours, isLost)
 }
 
 // isOfCluster reports whether a router claims the name of this router's cluster. The caller holds np.mu.
