@@ -217,7 +217,8 @@ func TestTheCommandsOfTheReadme(t *testing.T) {
 	jobs, _ := filepath.Glob(filepath.Join(s.dir, "job.*"))
 	for _, job := range jobs {
 		out, _ := os.ReadFile(job)
-		printed = append(printed, string(out))
+		messages, _, _ := strings.Cut(string(out), "routectl: ") // The router may have been stopped first.
+		printed = append(printed, messages)
 	}
 	for _, want := range []string{"attached to blue\none\nthree\n", "attached to green\none\ntwo\nthree\n"} {
 		if !slices.Contains(printed, want) {
