@@ -85,6 +85,9 @@ func (s *rawSender) sendLong(to string, n int) (id uint32, digest [32]byte, err 
 func (r *rawReceiver) receiveLong(narrow uint32) (digest [32]byte, size int, err error) {
 	hash := sha256.New()
 	next, id := uint32(0), uint64(0)
+	ended := make(chan struct{})
+	defer close(ended)
+	go r.c.sendHeartbeats(ended) // On a busy machine the message outlasts the router's idle time-out.
 	for {
 		f, err := r.c.read(patience)
 		if err != nil {
