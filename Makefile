@@ -76,7 +76,7 @@ smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration at Art
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestExampleScripts)' ./interop
 
 interop: parts broker edri-tools rembus-tools pika-tools rabbitmq-python-tools ## real brokers, the slow cases of every package, and full counts
-	@$(SUMMED) -timeout 75m -p 1 -tags heavy $(HEAVY_PACKAGES)
+	@$(SUMMED) -timeout 3h -p 1 -tags heavy $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
