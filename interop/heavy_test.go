@@ -110,11 +110,8 @@ func TestAStormOfTenThousandConnections(t *testing.T) {
 	}
 	wait.Wait()
 	took := time.Since(began)
-	held, refused := scrape(t, metrics, "fingerpost_connections "), scrape(t, metrics, "fingerpost_connections_refused_total ")
-	t.Logf("%d connections in %v: %d held, %d refused, %d MiB resident", storm, took, held, refused, scrape(t, metrics, "process_resident_memory_bytes ")>>20)
-	if want := storm + 1 - limit; refused != want {
-		t.Errorf("%d were refused, want %d", refused, want)
-	}
+	held := scrape(t, metrics, "fingerpost_connections ")
+	t.Logf("%d connections in %v: %d held, %d MiB resident", storm, took, held, scrape(t, metrics, "process_resident_memory_bytes ")>>20)
 	for _, c := range conns {
 		if c != nil {
 			c.Close()
@@ -123,6 +120,10 @@ func TestAStormOfTenThousandConnections(t *testing.T) {
 	eventually(t, "they are gone", func() bool {
 		return sendOne(t, witness, amqp.NewMessage([]byte("x"))) == "accepted" && scrape(t, metrics, "fingerpost_connections ") == 1
 	})
+	// A refusal is counted when its connection has ended.
+	if refused, want := scrape(t, metrics, "fingerpost_connections_refused_total "), storm+1-limit; refused != want {
+		t.Errorf("%d were refused, want %d", refused, want)
+	}
 }
 
 // scrape gives one number of the metrics.
