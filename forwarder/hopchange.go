@@ -7,15 +7,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // SetHops leaves open connections alone, because the node cannot tell whether new settings lead to the same broker. If they
 // do not, one name leads to two places, so the operator is told which connections still have the old settings.
 
-// destination returns the hop's dial URL, proxy, virtual host and login as one string, for comparison.
-// The user has a second line.
-func (h *Hop) destination(endpoint *routetable.Hop) string {
+// destination returns the hop's dial URL, proxy, virtual host and login, for comparison.
+func (h *Hop) destination(endpoint *routetable.Hop) amqp.Destination {
 	at, path, proxy := cmp.Or(h.Dial, endpoint), "", ""
 	if at != endpoint {
 		path = at.Name
@@ -23,16 +23,16 @@ func (h *Hop) destination(endpoint *routetable.Hop) string {
 	if h.Proxy != nil {
 		proxy = h.Proxy.Scheme + "://" + h.Proxy.Host
 	}
-	return fmt.Sprintf("%q %t %t\n%q", []string{HopKey(at), path, proxy, h.VirtualHost}, h.ClientLogin, h.ForceVirtualHost, h.User)
+	place := fmt.Sprintf("%q %t %t", []string{HopKey(at), path, proxy, h.VirtualHost}, h.ClientLogin, h.ForceVirtualHost)
+	return amqp.Destination{Place: place, User: h.User}
 }
 
 // hasDestination reports whether a connection would be dialled for the same destination again. A passed
 // client that logs in as itself does not depend on the hop's user.
-func (h *Hop) hasDestination(endpoint *routetable.Hop, destination string, isPassed bool) bool {
+func (h *Hop) hasDestination(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) bool {
 	present := h.destination(endpoint)
 	if isPassed && h.ClientLogin {
-		present, _, _ = strings.Cut(present, "\n")
-		destination, _, _ = strings.Cut(destination, "\n")
+		return destination.Place == present.Place
 	}
 	return destination == present
 }
@@ -42,8 +42,8 @@ func (h *Hop) hasDestination(endpoint *routetable.Hop, destination string, isPas
 func (n *Node) staleConnections() map[string][]uint64 {
 	stale := map[string][]uint64{}
 	for _, c := range n.listedConnections() {
-		check := func(endpoint *routetable.Hop, destination string, isPassed bool) {
-			if destination != "" && !n.settingsOf(endpoint).hasDestination(endpoint, destination, isPassed) { // A mesh neighbour has none.
+		check := func(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) {
+			if destination.Place != "" && !n.settingsOf(endpoint).hasDestination(endpoint, destination, isPassed) { // A mesh neighbour has none.
 				name := endpointText(endpoint)
 				stale[name] = append(stale[name], c.id)
 			}
@@ -53,7 +53,7 @@ func (n *Node) staleConnections() map[string][]uint64 {
 		}
 		if c.hasPassed.Load() {
 			c.c.Lock()
-			c.passed.EachBroker(func(hop *routetable.Hop, destination string) { check(hop, destination, true) })
+			c.passed.EachBroker(func(hop *routetable.Hop, destination amqp.Destination) { check(hop, destination, true) })
 			c.c.Mutex().Unlock()
 		}
 	}

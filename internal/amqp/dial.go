@@ -53,7 +53,13 @@ type DialOptions struct {
 	Lock               *sync.Mutex // see NewConn; nil for the connection's own
 
 	// Destination lets the caller recognise the settings that these options were made from. Dial ignores it.
-	Destination string
+	Destination Destination
+}
+
+// Destination stands for the settings that decide where a connection leads. It is only compared.
+type Destination struct {
+	Place string // all but the user
+	User  string
 }
 
 func (o *DialOptions) hasCertificate() bool {

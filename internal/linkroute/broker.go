@@ -21,12 +21,12 @@ type broker struct {
 	c   *Client
 	hop *hopState // nil for the router itself
 
-	trying   *amqp.Conn // the latest attempt; the dialling goroutine sets it
-	settings string     // the amqp.DialOptions.Destination of that attempt
-	conn     *amqp.Conn // nil until the broker has opened
-	prefixes prefixes   // of its open
-	dialled  amqp.Latch // follows the setting of conn or failure
-	gone     amqp.Latch // set when the connection is over
+	trying   *amqp.Conn       // the latest attempt; the dialling goroutine sets it
+	settings amqp.Destination // of that attempt
+	conn     *amqp.Conn       // nil until the broker has opened
+	prefixes prefixes         // of its open
+	dialled  amqp.Latch       // follows the setting of conn or failure
+	gone     amqp.Latch       // set when the connection is over
 
 	ends         smallmap.Map[*farEnd, struct{}]
 	detaching    map[string]*farEnd // by name: those of ends whose detach has had no answer

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -68,9 +69,8 @@ func (c *Client) EngineLinks(f func(*engine.Link)) {
 	}
 }
 
-// EachBroker calls f for each open connection of the client to a hop, with its
-// amqp.DialOptions.Destination.
-func (c *Client) EachBroker(f func(hop *routetable.Hop, destination string)) {
+// EachBroker calls f for each open connection of the client to a hop, with what it was dialled for.
+func (c *Client) EachBroker(f func(*routetable.Hop, amqp.Destination)) {
 	for _, b := range c.brokers {
 		if b.conn != nil && !b.isClosing && b.Key != "" {
 			f(b.Hop, b.settings)
