@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -342,7 +343,7 @@ func (p *peer) opened(c *conn) {
 func (p *peer) use(c *conn, s *engine.Session) {
 	p.c, p.s, p.nodeID = c, s, c.peerID
 	p.isRouter.Store(c.peerID != "")
-	p.isArtemis = isArtemis(c.c.Engine)
+	p.isArtemis = survey.ReadOpen(c.c.Engine.Remote()).Product == survey.Artemis
 	p.failure = quarantine.Refusal{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
 		p.n.pruned.Add(1)

@@ -2,11 +2,9 @@ package forwarder
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 	"strings"
 
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -114,10 +112,4 @@ func (q *sendQueue) appendCarried(dst []byte, m *Message) []byte {
 		}
 	}
 	return appendWith(dst, annotations, wire.CodeMessageAnnotations, routingTypeKey, bytesOf(routingType))
-}
-
-// isArtemis reports whether a peer's open frame is that of Artemis.
-func isArtemis(c *engine.Conn) bool {
-	product, _ := c.Remote().Properties.Get("product")
-	return strings.Contains(strings.ToLower(fmt.Sprint(product)), "artemis")
 }
