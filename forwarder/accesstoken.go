@@ -122,7 +122,8 @@ func (c *conn) claimTokenLink(l *engine.Link) bool {
 			c.n.reportFailedLogin(c.c.RemoteAddr(), err)
 		}
 		c.c.Do(func() {
-			if t.isRenewing = false; err == nil {
+			t.isRenewing = false
+			if err == nil {
 				err = c.replaceToken(account)
 			}
 			answer(err)

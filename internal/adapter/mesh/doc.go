@@ -36,8 +36,8 @@
 // The log forgets, so a publish that another router leads to a broker also waits in the node's outbox (handover.go).
 //
 // Each second, a member that is linked to all others tells them up to what time each named subscriber
-// has acknowledged everything. Another member replays from 5 s before that time, and for Now not from
-// before the subscription.
+// has acknowledged everything. If the subscriber connects to another member, that one replays from 5 s
+// before that time. A subscription with Now is never replayed what was published before it was made.
 //
 // # Locks
 //

@@ -71,7 +71,8 @@ func cutOffCarriers(sources []admin.Entity) map[string][]admin.Entity {
 // foldWithCarriers is foldOutages, with one problem of the hop in place of those of its carriers that
 // are cut off.
 func foldWithCarriers(all []admin.Problem, sources []admin.Entity) []admin.Problem {
-	groups, isCutOff := cutOffCarriers(sources), map[string]bool{}
+	groups := cutOffCarriers(sources)
+	isCutOff := map[string]bool{}
 	var outages []admin.Problem
 	for _, hop := range slices.Sorted(maps.Keys(groups)) {
 		for _, e := range groups[hop] {
