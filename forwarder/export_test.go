@@ -37,6 +37,22 @@ func (n *Node) Peers() int {
 	return len(n.peers)
 }
 
+// CountReceivers includes those whose attach is not answered yet.
+func (n *Node) CountReceivers() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.receivers)
+}
+
+// HasWaitingReader reports whether AwaitRoom has blocked a connection's reader.
+func (n *Node) HasWaitingReader() bool {
+	return slices.ContainsFunc(n.connections(), func(c *conn) bool {
+		c.lock()
+		defer c.release()
+		return c.memory.wakeReader != nil && c.memory.mayWait.Load()
+	})
+}
+
 // Sockets is the number of clients' sockets that count against the limit.
 func (n *Node) Sockets() int64 { return n.sockets.Load() }
 

@@ -175,7 +175,8 @@ func (c *conn) isUnreadTooLong() bool {
 }
 
 // AwaitRoom blocks the reader while a closed window does not stop a sender that is too far ahead of a
-// stream's copies, or that sends into an exhausted budget.
+// stream's copies, or that sends into an exhausted budget. It also blocks while too many of the
+// connection's edits wait for the table.
 func (c *conn) AwaitRoom(quit <-chan struct{}) {
 	if c.hasPassed.Load() {
 		c.passed.AwaitRoom(quit)
@@ -186,7 +187,8 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 		if c.memory.overrunning != nil && c.memory.unreadAt == 0 {
 			c.memory.unreadAt = now()
 		}
-		wait := c.c.Engine.IsOpen() && (c.memory.overrunning != nil && !c.isUnreadTooLong() || c.isFarAhead())
+		isOverrunning := c.memory.overrunning != nil && !c.isUnreadTooLong()
+		wait := c.c.Engine.IsOpen() && (isOverrunning || c.isFarAhead() || c.hasTooManyEdits())
 		c.memory.mayWait.Store(wait)
 		if c.memory.wakeReader == nil {
 			c.memory.wakeReader = make(chan struct{}, 1)

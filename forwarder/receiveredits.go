@@ -11,6 +11,12 @@ import (
 // asked for. What depends on a connection's edit waits for it: its attach, detach, end and close frames,
 // and its later messages (see heldForEdit). Its outcomes and outgoing copies go on.
 
+// maxWaitingEdits is how far a connection may be ahead of the table before it is not read. A client can
+// attach and detach faster than routes are committed, and each edit keeps its link in memory.
+const maxWaitingEdits = 4096
+
+func (c *conn) hasTooManyEdits() bool { return c.editsBegun-c.editsDone > maxWaitingEdits }
+
 // editQueue has the edits that are yet to be committed. Its goroutine runs while there are any.
 type editQueue struct {
 	mu      sync.Mutex // guards what follows; a leaf
@@ -28,6 +34,9 @@ type tableEdit struct {
 // editTable has a command committed. The caller holds the lock.
 func (c *conn) editTable(command admin.Command, done func(err error)) {
 	c.editsBegun++
+	if c.hasTooManyEdits() {
+		c.memory.mayWait.Store(true)
+	}
 	x := &c.n.edits
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -118,6 +127,7 @@ func (n *Node) commitRun(edits []tableEdit) {
 			e.done(err)
 		}
 	}
+	signal(c.memory.wakeReader)
 	c.release()
 	n.scheduleRecheck()
 }

@@ -3,6 +3,7 @@ package forwarder_test
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -73,6 +74,30 @@ func TestMessagesBehindAnAttachSurviveTheCloseOfTheirConnection(t *testing.T) {
 			t.Errorf("message %d is %q", i, got)
 		}
 	}
+}
+
+func TestAClientThatIsFarAheadOfTheTableIsNotRead(t *testing.T) {
+	t.Parallel()
+	const asked = 5000 // An attach takes two edits, and the read that exceeds the bound is handled whole.
+	address := func(i int) string { return fmt.Sprintf("%0200d", i) }
+	r := start(t, forwarder.Options{})
+	r.accepting("other")
+	h, other := r.accepting("old"), r.send("other")
+	finish := sync.OnceFunc(r.occupyTable())
+	defer finish()
+	for i := range asked {
+		h.attachAnother(address(i))
+	}
+	r.until("the reader waits", r.node.HasWaitingReader)
+	read := r.node.CountReceivers()
+	for range 100 {
+		other.mustSend(body("", 1), "accepted")
+	}
+	if n := r.node.CountReceivers(); n != read || n >= asked {
+		t.Errorf("%d, and then %d of %d attaches were read while the table was busy", read, n, asked)
+	}
+	finish()
+	r.until("the last attach has its route", func() bool { return len(r.table.Lookup(address(asked-1))) == 1 })
 }
 
 // BenchmarkAttachDuringLoad reports the longest time that a message takes while 600,000 routes are
