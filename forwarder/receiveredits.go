@@ -11,8 +11,8 @@ import (
 // asked for. What depends on a connection's edit waits for it: its attach, detach, end and close frames,
 // and its later messages (see heldForEdit). Its outcomes and outgoing copies go on.
 
-// maxWaitingEdits is how far a connection may be ahead of the table before it is not read. A client can
-// attach and detach faster than routes are committed, and each edit keeps its link in memory.
+// maxWaitingEdits bounds the uncommitted edits of a connection. Above it, the node pauses reading. A client
+// can attach and detach faster than routes are committed, and each edit keeps its link in memory.
 const maxWaitingEdits = 4096
 
 func (c *conn) hasTooManyEdits() bool { return c.editsBegun-c.editsDone > maxWaitingEdits }

@@ -37,7 +37,7 @@
 //
 // Each second, a member that is linked to all others tells them up to what time each named subscriber
 // has acknowledged everything. If the subscriber connects to another member, that one replays from 5 s
-// before that time. A subscription with Now is never replayed what was published before it was made.
+// before that time. For a subscription with Now, the replay leaves out publishes that are older than it.
 //
 // # Locks
 //
