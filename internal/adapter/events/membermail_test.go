@@ -91,6 +91,24 @@ func TestUnconfirmedEventsAreRetainedAtEveryMember(t *testing.T) {
 	})
 }
 
+func TestAComponentFindsItsMailboxAtAnotherMember(t *testing.T) {
+	inTrio(t, func(x *trio) {
+		first, next := x.w[0], x.w[1]
+		window := next.r.o.Window
+		first.retaining("A", "mailbox", "subscribed req/T").cut()
+		first.join("S").say(request("1", "T"))
+		time.Sleep(2 * window)
+		if next.r.Stats().Evicted == 0 {
+			t.Error("the event is still in the window")
+		}
+		a := next.dial()
+		a.say(`{"op":"hello","name":"A","retain":"mailbox"}`)
+		time.Sleep(window - time.Second) // It has one window to subscribe again.
+		a.say(subscribe("req/T", `"restart"`))
+		a.wants("welcome", "subscribed req/T +1", "1 replay")
+	})
+}
+
 func TestAMailboxSurvivesARollingRestart(t *testing.T) {
 	for _, pause := range []time.Duration{time.Second, 2 * time.Minute} {
 		for at := range 3 {

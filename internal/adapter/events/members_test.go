@@ -5,7 +5,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/Azure/go-amqp"
 
@@ -21,15 +20,11 @@ type cluster struct {
 	t    *testing.T
 	list members.Cluster
 	all  [3]*node
-
-	window time.Duration
 }
 
-func startCluster(t *testing.T) *cluster { return startClusterWith(t, 0) }
-
-func startClusterWith(t *testing.T, window time.Duration) *cluster {
+func startCluster(t *testing.T) *cluster {
 	t.Parallel()
-	x := &cluster{t: t, window: window}
+	x := &cluster{t: t}
 	for i := range x.all {
 		x.start(i)
 	}
@@ -39,7 +34,7 @@ func startClusterWith(t *testing.T, window time.Duration) *cluster {
 func (x *cluster) start(i int) {
 	name := fmt.Sprint("m", i)
 	o := forwarder.Options{Name: name, ID: fmt.Sprintf("%016x", i+1)}
-	x.all[i] = startNodeAfter(x.t, o, events.Options{InCluster: true, Window: x.window}, func(n *node) {
+	x.all[i] = startNodeAfter(x.t, o, events.Options{InCluster: true}, func(n *node) {
 		x.list.Add(x.t, n.forwarder, memberlinks.Options{Self: name, SetNodes: n.events.SetMembers, Protocols: []memberlinks.Protocol{
 			{Name: "events", IsWanted: true, Serve: n.events.ServeMember, IsLinked: n.events.IsLinked},
 		}})
@@ -209,17 +204,4 @@ func TestARestartedMemberReplaysItsOwnEarlierEvents(t *testing.T) {
 	n.wantEvent(sub, 1)
 	x.all[1].component(`{"op":"hello","name":"pub"}`, numberedEvent(2))
 	n.wantEvent(sub, 2)
-}
-
-func TestAComponentFindsItsMailboxAtAnotherMember(t *testing.T) {
-	x := startClusterWith(t, 50*time.Millisecond)
-	const hello = `{"op":"hello","name":"sub","retain":"mailbox"}`
-	const subscribe = `{"op":"subscribe","type":"T","direction":"request","from_time":"restart"}`
-	first, next := x.all[0], x.all[1]
-	witness := next.component(`{"op":"hello","name":"witness"}`, subscribeToT)
-	first.component(hello, subscribe).End(websocket.Normal, "")
-	first.component(`{"op":"hello","name":"pub"}`, numberedEvent(1))
-	next.wantEvent(witness, 1)
-	next.until("the window is over", func() bool { return next.events.Stats().Evicted > 0 })
-	next.wantEvent(next.component(hello, subscribe), 1)
 }
