@@ -69,7 +69,8 @@ func TestExampleScripts(t *testing.T) {
 }
 
 func followRembusPage(t *testing.T, s *stage) {
-	s.follow("export REMBUS_DIR=$PWD/rembus\n" + block(t, "mesh.md", "## Connect two routers", "sh"))
+	// Without the wait, follow would send a second SIGTERM, which can hang the subscriber.
+	s.follow("export REMBUS_DIR=$PWD/rembus\n" + block(t, "mesh.md", "## Connect two routers", "sh") + "\nwait\n")
 }
 
 func followEDRIPage(t *testing.T, s *stage) {
