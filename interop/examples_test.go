@@ -69,14 +69,13 @@ func TestExampleScripts(t *testing.T) {
 }
 
 func followRembusPage(t *testing.T, s *stage) {
-	// Without the wait, follow would send a second SIGTERM, which can hang the subscriber.
-	s.follow("export REMBUS_DIR=$PWD/rembus\n" + block(t, "mesh.md", "## Connect two routers", "sh") + "\nwait\n")
+	s.follow("export REMBUS_DIR=$PWD/rembus\n" + block(t, "mesh.md", "## Connect two routers", "sh"))
 }
 
 func followEDRIPage(t *testing.T, s *stage) {
 	host, port, _ := net.SplitHostPort(ports.Reserve(t))
 	s.free["8080"] = port
-	// follow would send a second SIGTERM, which interrupts EDRI's shutdown.
+	// follow would keep the output of routectl send out of the result.
 	out := s.play("export EDRI_HOST=" + host + " EDRI_PORT=" + port + "\n" + block(t, "edri.md", "## Run EDRI applications", "sh"))
 	wantParts(t, out, "event-conn:", `"cents": 300`, "accepted")
 }

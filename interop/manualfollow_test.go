@@ -26,7 +26,13 @@ func (s *stage) follow(script string) string {
 		}
 		checked += line
 	}
-	out := s.play(checked + "trap - ERR\nkill $(jobs -p) 2>/dev/null\n")
+	// A script may end its own jobs. A second SIGTERM can interrupt or hang a client's shutdown.
+	const endJobs = "kill $(jobs -p)"
+	checked += "trap - ERR\n"
+	if !strings.HasSuffix(strings.TrimSpace(script), endJobs) {
+		checked += endJobs + " 2>/dev/null\n"
+	}
+	out := s.play(checked)
 	if failed, err := os.ReadFile(filepath.Join(s.dir, "failed")); err == nil {
 		s.t.Errorf("these commands have failed:\n%s", failed)
 	}
