@@ -25,7 +25,7 @@ func TestReleasedFlagsOfTheRouterAreStillThere(t *testing.T) {
 			got = append(got, strings.TrimSuffix(word, ","))
 		}
 	}
-	for _, release := range []string{"59a7cde", "bf1e2c25", "0ed0c8d6", "c6260695"} {
+	for _, release := range []string{"59a7cde", "bf1e2c25", "0ed0c8d6", "c6260695", "40a9f9e8"} {
 		released, err := os.ReadFile("../testdata/surface-" + release + "/router.txt")
 		if err != nil {
 			t.Fatal(err)

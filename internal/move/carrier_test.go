@@ -122,8 +122,8 @@ func TestAnUnfinishedMoveOfACarriedQueueGoesBackWithoutForce(t *testing.T) {
 	w.wantCarriers("amqp://new/app.a app.a")
 }
 
-// These notes are stored data of release c6260695.
-func TestAMoveThatTheLastReleaseBeganGoesOn(t *testing.T) {
+// These notes are stored data of the releases c6260695 and 40a9f9e8.
+func TestAMoveThatAReleaseBeganGoesOn(t *testing.T) {
 	w := newWorld(t, "app.a").withUsers(survey.Classic)
 	const note = `move {"from":"amqp://old","node":"a","kind":"queue","joined":[{"receives":["app.b"],"sends":["app.a"]}]}`
 	for _, mode := range []routetable.Mode{routetable.ModeLinkStandby, routetable.ModeLinkSenders} {

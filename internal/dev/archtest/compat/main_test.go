@@ -24,9 +24,10 @@ const (
 	second release = "bf1e2c25"
 	third  release = "0ed0c8d6"
 	fourth release = "c6260695"
+	fifth  release = "40a9f9e8"
 )
 
-var releases = []release{first, second, third, fourth}
+var releases = []release{first, second, third, fourth, fifth}
 
 // stored returns the path of something that the release stored.
 func (r release) stored(name string) string {
