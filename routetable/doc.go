@@ -6,6 +6,10 @@
 //	t.Add("COLOSSUS", "amqp://5.6.7.9:1234")
 //	for _, group := range t.Lookup("COLOSSUS") {
 //		for _, match := range group.Matches {
+//			if match.Hop == nil { // The route's address is not valid with these captures.
+//				fmt.Println(match.Problem)
+//				continue
+//			}
 //			fmt.Println(match.Hop.Text)
 //		}
 //	}

@@ -1,8 +1,10 @@
 package routetable_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable"
@@ -13,9 +15,13 @@ func Example() {
 	t.Add("COLOSSUS", "amqp://5.6.7.8:1234")
 	t.Add("COLOSSUS", "5.6.7.9:1234")
 	t.Add("sensors/%/*", "amqp://$1.example/$2")
-	for _, address := range []string{"COLOSSUS", "sensors/eu/temp"} {
+	for _, address := range []string{"COLOSSUS", "sensors/eu/temp", "sensors/x@y/temp"} {
 		for _, group := range t.Lookup(address) {
 			for _, match := range group.Matches {
+				if match.Hop == nil { // The route's address is not valid with these captures.
+					fmt.Println(address, "has no hop:", match.Problem)
+					continue
+				}
 				fmt.Println(address, "-->", match.Hop.Text)
 			}
 		}
@@ -24,6 +30,7 @@ func Example() {
 	// COLOSSUS --> amqp://5.6.7.8:1234
 	// COLOSSUS --> amqp://5.6.7.9:1234
 	// sensors/eu/temp --> amqp://eu.example/temp
+	// sensors/x@y/temp has no hop: captured text beside the host holds '@'
 }
 
 func ExampleLoad() {
@@ -41,6 +48,29 @@ func ExampleLoad() {
 	//   - {pattern: HAL9000, address: null}
 	//   - {pattern: "*", address: "amqp://broker/$1", fallback: true}
 	// line 1, column 13: address, column 3: the port is not a number
+}
+
+func ExampleOpen() {
+	dir, _ := os.MkdirTemp("", "state")
+	defer os.RemoveAll(dir)
+	t, err := routetable.Open(dir, nil)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_, err = routetable.Open(dir, nil)
+	fmt.Println("in use:", errors.Is(err, routetable.ErrInUse))
+
+	t.Add("orders", "amqp://eu.example")
+	t.Close()
+	os.WriteFile(filepath.Join(dir, "table.00000001.journal"), []byte(strings.Repeat("not a journal", 100)), 0o600)
+	_, err = routetable.Open(dir, nil)
+	if damage, ok := errors.AsType[*routetable.DamageError](err); ok {
+		fmt.Println("damaged:", damage.File)
+	}
+	// Output:
+	// in use: true
+	// damaged: table.00000001.journal
 }
 
 func ExampleTable_Apply() {

@@ -40,12 +40,23 @@ func (e *StateError) Error() string {
 // Unwrap is the error of the file system.
 func (e *StateError) Unwrap() error { return e.Err }
 
+// ErrInUse says that another table, usually of another process, has the directory open.
+var ErrInUse = journal.ErrInUse
+
+// DamageError says that committed data in a state directory cannot be read. Its fields Dir, File, Offset
+// and Problem say where and why. Nothing was changed; "routectl state repair" can mend the directory.
+type DamageError = journal.DamageError
+
+// VersionError says that a file in a state directory has a format that this release cannot read. Its
+// fields Dir, File, Kind and Version say which. Use the release that wrote the file.
+type VersionError = journal.VersionError
+
 // Open returns the table that a directory keeps, an empty one for a new directory, exactly as it was after the last change that was
 // acknowledged. From then on a change is done when it is on disk: Apply returns after the sync that it shares with all changes that wait
 // for it. log gets what recovery and the writing of snapshots have to say; nil is nobody.
 //
-// The directory is this process's alone until Close. Errors are those of the journal package: journal.ErrInUse, *journal.DamageError,
-// *journal.VersionError, and those of the file system.
+// The directory is this process's alone until Close. An error wraps [ErrInUse], a [*DamageError], a [*VersionError],
+// or an error of the file system.
 //
 // Cost: about a microsecond a route.
 func Open(dir string, log *slog.Logger, opts ...Option) (*Table, error) {
