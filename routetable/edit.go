@@ -26,6 +26,8 @@ type edit struct {
 	mirrored bool // the edit repeats a change of another table: see statemirror.go
 	packed   bool // the edit keeps no Routes: see editpacked.go
 
+	isDecoded bool // its ops come from ReadOps
+
 	nextPos    int64
 	appended   int64 // the last position given behind all others
 	ids        idSource
@@ -488,7 +490,7 @@ func (e *edit) finish() (*Snapshot, Change, error) {
 	// A mirror cannot refuse. If its own routes close a cycle, lookups stop at MaxDepth, and if they
 	// would fan a link out, the first route wins.
 	if !e.mirrored {
-		if err := s.checkCycles(c.Lists()); err != nil {
+		if err := e.checkCycles(c.Lists()); err != nil {
 			return nil, Change{}, err
 		}
 		if err := s.checkFanOut(c.Lists()); err != nil {

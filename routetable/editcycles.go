@@ -36,71 +36,103 @@ func (e *routeError) byOp(ops []Op) error {
 	return e.error
 }
 
-// checkCycles refuses names that lead back to themselves by literal routes alone. Only routes reachable from the given ones are looked at.
-func (s *Snapshot) checkCycles(changed ChangeLists) error {
-	const (
-		open = 1
-		done = 2
-	)
-	state := map[string]int{}
-	type step struct {
-		name string
-		next []string
-	}
-	// leadsOn reports whether a name may lead to further names. Most do not, and no cycle goes through them.
-	leadsOn := func(name string) bool {
-		if state[name] == 0 && s.index.Count(index.Exact, name) > 0 {
-			if len(s.namesBehind(name)) > 0 {
-				return true
-			}
-			state[name] = done
-		}
-		return false
-	}
+// checkCycles refuses names that lead back to themselves by literal routes alone. Each alternative of a
+// glob that has no wildcard is such a name. Only routes reachable from the changed ones are looked at.
+func (e *edit) checkCycles(changed ChangeLists) error {
+	search := cycleSearch{s: e.s, state: map[string]visit{}}
 	for _, routes := range [...]RouteList{changed.Added, changed.Updated} {
 		for i := routes.Len() - 1; i >= 0; i-- {
 			next, ok := routes.nextName(i)
-			if !ok || routes.isWild(i) && !routes.compiled(i).c.pattern.IsLiteral() || !leadsOn(next) {
+			if !ok {
+				continue
+			}
+			// Every release must give decoded ops the same result, and earlier ones began no search at a glob.
+			if e.isDecoded && routes.isWild(i) && !routes.compiled(i).c.pattern.IsLiteral() {
+				continue
+			}
+			if !search.leadsOn(next) {
 				continue
 			}
 			r := routes.compiled(i)
-			name := r.c.pattern.Literals[0]
-			if state[name] != 0 {
-				continue
-			}
-			state[name] = open
-			path := []step{{name, s.namesBehind(name)}}
-			for len(path) > 0 {
-				top := &path[len(path)-1]
-				if len(top.next) == 0 {
-					state[top.name] = done
-					path = path[:len(path)-1]
-					continue
-				}
-				name, top.next = top.next[0], top.next[1:]
-				switch state[name] {
-				case open:
-					var ring []string
-					for i := len(path) - 1; i >= 0; i-- {
-						ring = append([]string{arrowField(path[i].name)}, ring...)
-						if path[i].name == name {
-							break
-						}
-					}
-					ring = append(ring, arrowField(name))
-					if len(ring) > MaxDepth {
-						ring = append(ring[:MaxDepth/2], append([]string{"…"}, ring[len(ring)-MaxDepth/2:]...)...)
-					}
-					refused := &RefusedError{What: "the names form a loop: " + strings.Join(ring, " --> "), Where: "address"}
-					return &routeError{atLine(r, refused), r}
-				case 0:
-					state[name] = open
-					path = append(path, step{name, s.namesBehind(name)})
+			for _, name := range r.c.pattern.Literals {
+				if ring := search.findRing(name); ring != nil {
+					return &routeError{atLine(r, errRing(ring)), r}
 				}
 			}
 		}
 	}
 	return nil
+}
+
+// cycleSearch is a depth-first search among names, which visits each name once.
+type cycleSearch struct {
+	s     *Snapshot
+	state map[string]visit
+}
+
+type visit uint8
+
+const (
+	unvisited visit = iota
+	onPath
+	hasNoRing
+)
+
+// leadsOn reports whether a name may lead to further names. Most do not, and no cycle goes through them.
+func (c *cycleSearch) leadsOn(name string) bool {
+	if c.state[name] == unvisited && c.s.index.Count(index.Exact, name) > 0 {
+		if len(c.s.namesBehind(name)) > 0 {
+			return true
+		}
+		c.state[name] = hasNoRing
+	}
+	return false
+}
+
+// findRing returns the names of a cycle that start leads to, with the first one again at the end, or nil.
+func (c *cycleSearch) findRing(start string) (ring []string) {
+	type step struct {
+		name string
+		next []string
+	}
+	if c.state[start] != unvisited {
+		return nil
+	}
+	c.state[start] = onPath
+	path := []step{{start, c.s.namesBehind(start)}}
+	for len(path) > 0 {
+		top := &path[len(path)-1]
+		if len(top.next) == 0 {
+			c.state[top.name] = hasNoRing
+			path = path[:len(path)-1]
+			continue
+		}
+		name := top.next[0]
+		top.next = top.next[1:]
+		switch c.state[name] {
+		case onPath:
+			first := slices.IndexFunc(path, func(s step) bool { return s.name == name })
+			for _, s := range path[first:] {
+				ring = append(ring, s.name)
+			}
+			return append(ring, name)
+		case unvisited:
+			c.state[name] = onPath
+			path = append(path, step{name, c.s.namesBehind(name)})
+		}
+	}
+	return nil
+}
+
+func errRing(ring []string) *RefusedError {
+	var fields []string
+	for _, name := range ring {
+		fields = append(fields, arrowField(name))
+	}
+	if len(fields) > MaxDepth {
+		fields = slices.Replace(fields, MaxDepth/2, len(fields)-MaxDepth/2, "…")
+	}
+	return &RefusedError{What: "the names form a loop: " + strings.Join(fields, " --> "), Where: "address"}
 }
 
 // namesBehind lists the names that the literal routes of a name lead to.

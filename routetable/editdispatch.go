@@ -17,6 +17,7 @@ func (e *edit) do(op *Op) error {
 		}
 	}
 	e.packed = e.packed || op.Packed
+	e.isDecoded = e.isDecoded || op.isDecoded
 	switch op.Verb {
 	case VerbAdd:
 		return e.add(op, nil)

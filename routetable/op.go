@@ -110,7 +110,8 @@ type Op struct {
 	// clear or a rollback, then need not decode them. The load of a packed file implies it.
 	Packed bool
 
-	delta *delta // of Change.Mirror
+	delta     *delta // of Change.Mirror
+	isDecoded bool   // ReadOps made the op
 
 	IfRevision *uint64 // the revision that the caller saw; another one is a ConflictError
 }

@@ -96,6 +96,9 @@ func appendUncompiled(dst []byte, r *Route) ([]byte, error) {
 var errOps = errors.New("the ops are damaged, or use a verb or a column that this release does not know")
 
 // ReadOps reads what [AppendOps] wrote. The ops refer to data, which must not change afterwards.
+//
+// Every release gives such ops the same result. They are therefore not refused for a loop that a glob
+// of several names closes; the writer finds that with [Table.Rehearse].
 func ReadOps(data []byte) (ops []Op, err error) {
 	for r := (reader{b: data}); len(r.b) > 0; {
 		if ops = append(ops, r.op()); r.bad {
@@ -106,6 +109,7 @@ func ReadOps(data []byte) (ops []Op, err error) {
 }
 
 func (r *reader) op() (op Op) {
+	op.isDecoded = true
 	verb, flags := r.byte(), r.byte()
 	op.Verb, op.Mode, op.Match = Verb(verb), LoadMode(r.byte()), MatchMode(r.byte())
 	op.Before, op.SetMatch, op.Packed = flags&opBefore != 0, flags&opSetMatch != 0, flags&opPackedChange != 0

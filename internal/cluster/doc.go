@@ -32,6 +32,7 @@
 //	loss.go       what a reseed would drop; dispute.go stops edits while the log lacks something
 //	join.go       founding, joining and leaving; roster.go is the list of members
 //	format.go     keeps routes out of the log that a member of an older release cannot read
+//	loops.go      keeps loops through globs out of the log, which older releases do not refuse
 //	key.go        the private key of a member, whose public key is on the roster
 //	survey.go     questions to all members; entity.go offers them at the management endpoint
 //	addresses.go  the members' surveys of the addresses that passed links use

@@ -36,6 +36,9 @@ type proposal struct {
 	edit edit
 	log  string // the id of the log whose store has edit.Blob
 
+	// unchecked holds the edit's ops if they may close a loop that the log does not refuse (loops.go).
+	unchecked []routetable.Op
+
 	// refused is the error of fill or of the request's plan. It holds only if the entry is appended.
 	refused error
 
@@ -64,7 +67,7 @@ func (p *proposal) finish(err error) {
 // needsReplica reports whether the proposal may read the table or the roster. It then gets an entry of
 // its own, after all earlier ones are applied.
 func (p *proposal) needsReplica() bool {
-	return p.request == nil || p.request.ReadsTable || p.edit.Blob != nil
+	return p.request == nil || p.request.ReadsTable || p.edit.Blob != nil || p.unchecked != nil
 }
 
 // writer is what a member remembers between attempts to append.
@@ -134,6 +137,7 @@ func (m *Member) encode(p *proposal, beforeStore func() error) error {
 	if err := m.checkFormat(table.FormatOf(ops)); err != nil {
 		return err
 	}
+	p.unchecked = uncheckedOf(ops, data)
 	p.edit = edit{User: clip(x.Author.User), From: clip(x.Author.From), Command: clip(x.Author.Command), At: x.Author.At.UnixNano(), IfRevision: x.IfRevision}
 	if len(data) <= maxInlineBytes {
 		p.edit.Ops = data
@@ -391,6 +395,9 @@ func (m *Member) addTo(e *entry, p *proposal) error {
 		if err := m.encode(p, nil); err != nil {
 			return err
 		}
+	}
+	if err := m.checkLoops(p); err != nil {
+		return err
 	}
 	e.Edits = append(e.Edits, p.edit)
 	return nil
