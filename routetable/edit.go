@@ -24,6 +24,7 @@ type edit struct {
 	shared bool
 
 	mirrored bool // the edit repeats a change of another table: see statemirror.go
+	reloads  bool // the edit loads a watched file: see editwatched.go
 	packed   bool // the edit keeps no Routes: see editpacked.go
 
 	isDecoded bool // its ops come from ReadOps

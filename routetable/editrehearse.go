@@ -13,13 +13,13 @@ const rehearsalOwner persistent.Owner = 1 << 63
 // Rehearse returns what [Table.Apply] would do to a table that is at s, and changes nothing. The
 // Change has the revision and the generation of s. A rollback cannot be rehearsed.
 func (s *Snapshot) Rehearse(ops ...Op) (Change, error) {
-	_, c, err := s.rehearse(history{}, ops)
+	_, c, err := s.newRehearsal(history{}).rehearse(ops)
 	return c, err
 }
 
 // After returns the table that [Table.Apply] would make of s, and changes nothing. It reads every route.
 func (s *Snapshot) After(ops ...Op) (*Snapshot, error) {
-	after, _, err := s.rehearse(history{}, ops)
+	after, _, err := s.newRehearsal(history{}).rehearse(ops)
 	return after, err
 }
 
@@ -37,7 +37,10 @@ func (t *Table) Rehearse(plan func(*Snapshot) ([]Op, error)) (r Rehearsal, err e
 	if err != nil {
 		return r, err
 	}
-	if r.After, r.Change, err = r.Before.rehearse(past, ops); !r.Change.Changed() {
+	e := r.Before.newRehearsal(past)
+	e.t.watched.Store(t.watched.Load())
+	r.After, r.Change, err = e.rehearse(ops)
+	if !r.Change.Changed() {
 		r.After = r.Before
 	}
 	return r, err
@@ -52,9 +55,11 @@ func (t *Table) published() (*Snapshot, history) {
 	return t.snapshot.Load(), past
 }
 
-func (s *Snapshot) rehearse(past history, ops []Op) (*Snapshot, Change, error) {
-	after, c, err := s.newRehearsal(past).run(ops)
-	c.Revision, c.Generation = s.revision, s.generation
+// rehearse runs the ops of a rehearsal.
+func (e *edit) rehearse(ops []Op) (*Snapshot, Change, error) {
+	after, c, err := e.run(ops)
+	c.Revision = e.base.revision
+	c.Generation = e.base.generation
 	return after, c, err
 }
 

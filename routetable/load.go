@@ -30,6 +30,13 @@ func (e *edit) load(op *Op) error {
 	}
 	l := e.newLoading(routes, origin)
 	l.chunks = op.chunks
+	if origin != OriginOperator && op.Mode == LoadReplace {
+		l.noteFirstPlaces()
+	}
+	if op.TakeOver {
+		e.reloads = true
+		l.takeOver()
+	}
 	if op.Mode == LoadReplace {
 		return l.replace()
 	}

@@ -146,8 +146,8 @@ func (l *loading) ours(origin string) bool {
 // neighbours in the file. The routes of a table file's origin go where that origin's routes stood,
 // even if none of those is left.
 func (l *loading) replace() error {
-	e, origin := l.e, l.origin
-	l.keeps, l.first = make([]bool, len(l.old)), map[int]persistent.OrderKey{}
+	e := l.e
+	l.keeps = make([]bool, len(l.old))
 	inOrder := true
 	last := map[int]int64{} // by order, because positions count only within one order
 	keep := make([]bool, e.s.slots.Len())
@@ -163,14 +163,6 @@ func (l *loading) replace() error {
 			last[o.order()] = o.pos()
 		}
 	}
-	if origin != OriginOperator {
-		e.s.records(func(rec record) bool {
-			if _, known := l.first[rec.order()]; !known && l.ours(rec.origin()) {
-				l.first[rec.order()] = persistent.OrderKey{Pos: rec.pos(), Order: int32(rec.order()), Slot: rec.slot()}
-			}
-			return true
-		})
-	}
 	_, err := e.dropAll(func(rec record) bool { return l.ours(rec.origin()) && !keep[rec.slot()] })
 	if err == nil && !inOrder {
 		err = l.takeOut()
@@ -180,6 +172,16 @@ func (l *loading) replace() error {
 	}
 	l.place()
 	return l.write(l.changed())
+}
+
+// noteFirstPlaces fills l.first for the load of a table file's origin.
+func (l *loading) noteFirstPlaces() {
+	l.first = map[int]persistent.OrderKey{}
+	for rec := range l.e.s.records {
+		if _, known := l.first[rec.order()]; !known && l.ours(rec.origin()) {
+			l.first[rec.order()] = persistent.OrderKey{Pos: rec.pos(), Order: int32(rec.order()), Slot: rec.slot()}
+		}
+	}
 }
 
 // takeOut drops every route that the load answers for, so that each can get a new position.

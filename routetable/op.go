@@ -102,6 +102,10 @@ type Op struct {
 	Match    MatchMode   // match; load where SetMatch
 	SetMatch bool        // load: also set the match mode
 
+	// TakeOver makes a load with an Origin take over the operator's routes that it names: they get
+	// that origin, and the columns of the load. Otherwise they stay as they are, with a warning.
+	TakeOver bool
+
 	To uint64 // rollback: the revision whose routes come back
 
 	Object, Text string // object: its name, and the text that it is to have; an empty text takes it away

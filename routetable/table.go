@@ -17,6 +17,7 @@ import (
 type Table struct {
 	snapshot atomic.Pointer[Snapshot]
 	claimed  atomic.Bool
+	watched  atomic.Pointer[watchedFiles] // nil until SetWatchedFiles is called
 
 	queueMu sync.Mutex // guards queued; a leaf
 	queued  []*Request // the caller that finds it empty applies the requests (editcommit.go)
@@ -177,6 +178,7 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 			return nil, Change{}, err
 		}
 	}
+	e.giveRoutesToFiles()
 	s, c, err := e.finish()
 	if refused, ok := errors.AsType[*routeError](err); ok {
 		if err = refused.error; len(ops) > 1 {
