@@ -44,7 +44,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 			return answer{}, err
 		}
 	}
-	if err := c.checkSharedSplits(splits(cmd)); err != nil {
+	if err := c.checkFileRoutes(cmd); err != nil {
 		return answer{}, err
 	}
 	defer c.limitGarbage(cmd)()

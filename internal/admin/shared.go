@@ -1,10 +1,6 @@
 package admin
 
-import (
-	"strings"
-
-	"github.com/fingerpost/fingerpost/routetable"
-)
+import "github.com/fingerpost/fingerpost/routetable"
 
 // In a cluster the operator's routes and the objects belong to a shared table, which the router's
 // table mirrors. Core.commit sends their commands through the cluster's log. Commands about table
@@ -172,10 +168,10 @@ func (c *Core) proposalOf(caller Caller, cmd Command) Proposal {
 	case SetObject:
 		p.ReadsTable = x.Check != nil
 	}
-	if list := splits(cmd); len(list) > 0 && p.Err == nil {
-		p.ReadsTable, p.Err = true, c.checkSharedSplits(list)
+	if p.Err == nil {
+		p.Err = c.checkFileRoutes(cmd)
 	}
-	p.ReadsTable = p.ReadsTable || caller.Scope != nil
+	p.ReadsTable = p.ReadsTable || caller.Scope != nil || len(splits(cmd)) > 0
 	p.Plan = func(s *routetable.Snapshot) ([]routetable.Op, error) { return c.plan(caller, cmd, s) }
 	return p
 }
@@ -189,7 +185,7 @@ func (c *Core) localHint(cmd Command) string {
 	const most = 100 // A hint is not worth reading a pattern's many receivers.
 	rows, _ := c.table.Snapshot().RowsOf(x.Pattern, most)
 	for _, r := range rows {
-		if strings.HasPrefix(r.Origin, "file:") && addressKey(r.Address) == addressKey(x.Address) {
+		if fileOf(r) != "" && addressKey(r.Address) == addressKey(x.Address) {
 			return ": the route is from " + r.Origin + ", which is local to this router: edit that file"
 		}
 	}

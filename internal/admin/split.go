@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -270,20 +269,4 @@ func inherit(r, first *routetable.Route, kept []*routetable.Route) {
 		r.Mode, r.When, r.Selector, r.Timeout, r.Retry = o.Mode, o.When, o.Selector, o.Timeout, o.Retry
 		r.DeadLetter, r.Encode, r.Capabilities, r.Durability = o.DeadLetter, o.Encode, o.Capabilities, o.Durability
 	}
-}
-
-// checkSharedSplits refuses a split of the cluster's routes that a table file of this router would defeat.
-func (c *Core) checkSharedSplits(list []Split) error {
-	if c.log == nil {
-		return nil
-	}
-	for _, split := range list {
-		routes, _ := c.table.Snapshot().RowsOf(split.Pattern, maxPatternRoutes)
-		for _, r := range routes {
-			if name, ok := strings.CutPrefix(r.Origin, "file:"); ok && isRequired(r) {
-				return refuse(StatusConflict, "the pattern has a route from %s, which is local to this router: set the shares in that file", name)
-			}
-		}
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -21,5 +22,31 @@ func TestASplitReachesEveryMember(t *testing.T) {
 		if r := member.table.Snapshot().Find("pay", "amqp://y", routetable.OriginOperator); r == nil || r.Weight != 5 || r.Balance != routetable.Weighted {
 			t.Errorf("%s has the canary %+v", member.o.Name, r)
 		}
+	}
+}
+
+func TestAnEditThatAWatchedFileWouldDefeatIsRefused(t *testing.T) {
+	t.Parallel()
+	a := startMembers(t, newNATS(t), "a")[0]
+	a.add("other")
+	load := routetable.Op{Verb: routetable.VerbLoad, Origin: "file:a.routes", Routes: []routetable.Route{routetable.NewRoute("pay", "amqp://x")}}
+	if _, err := a.core.Do(admin.Caller{}, admin.LoadFiles{Ops: []routetable.Op{load}}); err != nil {
+		t.Fatal(err)
+	}
+	canary := routetable.NewRoute("pay", "amqp://y")
+	for _, cmd := range []admin.Command{
+		admin.Replace{Route: canary},
+		admin.ReplaceAll{Pattern: "pay", Addresses: []string{"amqp://y"}},
+		admin.Split{Pattern: "pay", Shares: []admin.Share{{Address: "amqp://x", Weight: 95}, {Address: "amqp://y", Weight: 5}}},
+		admin.Apply{Commands: []admin.Command{admin.Delete{Pattern: "pay", Address: "amqp://x"}, admin.Add{Route: canary}}},
+	} {
+		_, err := a.core.Do(operator, cmd)
+		_, dryErr := admin.DryRun(a.core, operator, cmd)
+		if err == nil || !strings.Contains(err.Error(), "a.routes") || dryErr == nil || dryErr.Error() != err.Error() {
+			t.Errorf("%T: got %v, and in a dry run %v", cmd, err, dryErr)
+		}
+	}
+	if _, err := a.core.Do(operator, admin.Add{Route: canary}); err != nil {
+		t.Errorf("a route beside the file's: %v", err)
 	}
 }
