@@ -201,6 +201,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_table_file_drifted_routes{job="fingerpost", instance="good", file="routes.yaml"}', values: 1x30 0x60}
+      - {series: 'fingerpost_table_file_drifted_routes{job="fingerpost", instance="bad", file="routes.yaml"}', values: 2x90}
+    alert_rule_test:
+      - alertname: FingerpostTableFileDrifted
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, file: routes.yaml, severity: warning}
+            exp_annotations:
+              summary: "bad has edits that the next change of routes.yaml would undo."
+              runbook: docs/guides/troubleshooting.md#a-table-file-has-drifted
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_users_refused_total{job="fingerpost", instance="good"}', values: 1x30}
       - {series: 'fingerpost_users_refused_total{job="fingerpost", instance="bad"}', values: 0x30}
       - {series: 'fingerpost_certificates_refused_total{job="fingerpost", instance="good"}', values: 0x30}

@@ -2,21 +2,30 @@ package app
 
 import (
 	"encoding/hex"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/web"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// fileEntity is the table files as entities: name, path, rows (in the table when it was loaded), loaded (when), error (why what the
-// file holds now is not in force; empty where it is), warning (the expect tests that the content in force fails) and
-// hash (SHA-256 of the content in force).
+// fileEntity lists the table files as entities, with these attributes:
+//
+//	path     as the configuration gives it
+//	rows     how many routes the file had in the table when it was loaded
+//	loaded   when that was
+//	error    why what the file holds now is not in force; empty if it is
+//	warning  the expect tests that the content in force fails
+//	drift    the routes of that content which edits have removed or changed since
+//	hash     the SHA-256 of that content
 type fileEntity struct{ files *tableFiles }
 
 func (fileEntity) Type() string { return "file" }
 
 func (fileEntity) Attributes() []string {
-	return []string{"path", "rows", "loaded", "error", "warning", "hash"}
+	return []string{"path", "rows", "loaded", "error", "warning", "drift", "hash"}
 }
 
 func (e fileEntity) List() []admin.Entity {
@@ -24,7 +33,7 @@ func (e fileEntity) List() []admin.Entity {
 	for _, f := range e.files.list() {
 		x := admin.Entity{
 			"name": f.name, "identity": "file/" + f.name, "path": f.path, "rows": uint64(f.rows),
-			"loaded": "", "error": "", "warning": "", "hash": hex.EncodeToString(f.hash),
+			"loaded": "", "error": "", "warning": "", "drift": e.files.describeDrift(&f), "hash": hex.EncodeToString(f.hash),
 		}
 		if !f.loaded.IsZero() {
 			x["loaded"] = f.loaded.UTC().Format(time.RFC3339)
@@ -40,11 +49,34 @@ func (e fileEntity) List() []admin.Entity {
 	return list
 }
 
+// describeDrift names the routes of a file that the table lacks or has changed, or returns "".
+func (t *tableFiles) describeDrift(f *tableFile) string {
+	const maxNamed = 5
+	first, total := t.table.Drift(f.origin(), maxNamed)
+	if total == 0 {
+		return ""
+	}
+	var parts []string
+	for _, d := range first {
+		state := "changed"
+		if d.After == nil {
+			state = "missing"
+		}
+		parts = append(parts, fmt.Sprintf("%.300s --> %.300s is %s", d.Before.Pattern, routetable.MaskUserinfo(d.Before.Address), state))
+	}
+	if more := total - len(first); more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return fmt.Sprintf("the table differs from %s: %s; make the same edit in the file, whose next change would undo it",
+		f.path, strings.Join(parts, ", "))
+}
+
 // metrics gives the files as the metrics page shows them.
 func (t *tableFiles) metrics() []web.File {
 	var list []web.File
 	for _, f := range t.list() {
-		list = append(list, web.File{Name: f.name, Good: f.err == nil, Refused: f.errors, Rows: f.rows, Loaded: f.loaded})
+		_, drifted := t.table.Drift(f.origin(), 0)
+		list = append(list, web.File{Name: f.name, Good: f.err == nil, Refused: f.errors, Rows: f.rows, Drifted: drifted, Loaded: f.loaded})
 	}
 	return list
 }

@@ -1,8 +1,6 @@
 package app
 
 import (
-	"bytes"
-
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -17,19 +15,6 @@ func failuresOf(file *routetable.File) string {
 		return "the expect tests could not be run: " + err.Error()
 	}
 	return admin.DescribeFailures(failures)
-}
-
-// failuresOfText is failuresOf for a file whose routes the state directory has already. It spares a file
-// without tests being parsed.
-func failuresOfText(text []byte) string {
-	if !bytes.Contains(text, []byte("expect")) && !bytes.Contains(text, []byte("x\x00p\x00e\x00c\x00t")) { // UTF-8, UTF-16
-		return ""
-	}
-	file, err := routetable.ScanTable("", bytes.NewReader(text), int64(len(text)))
-	if err != nil {
-		return "" // An earlier release took it, and its routes stay in force.
-	}
-	return failuresOf(file)
 }
 
 // noteFailures records and logs the failures of the content that is now in force.

@@ -45,10 +45,11 @@ type tableFile struct {
 	path string
 
 	// Of what is in force.
-	hash     []byte    // nil: nothing was loaded
-	loaded   time.Time // zero: before this process began
-	rows     int       // in the table when it was loaded
-	shadowed bool      // another configured origin had some of its rows, so it is loaded again with any other file
+	hash     []byte               // nil: nothing was loaded
+	loaded   time.Time            // zero: before this process began
+	rows     int                  // in the table when it was loaded
+	named    *routetable.Snapshot // has the routes that the content names; nil if the content is not known
+	shadowed bool                 // another file had some of its rows, so it is loaded again with any other file
 	match    *routetable.MatchMode
 	failures string // of its expect tests; empty if all pass
 
@@ -68,6 +69,16 @@ func (f *tableFile) origin() string { return fileOrigin + f.name }
 
 const fileOrigin = "file:"
 
+// loadOp returns the op that makes the routes of file those of f.
+func (f *tableFile) loadOp(file *routetable.File) routetable.Op {
+	op := file.Op(routetable.LoadReplace)
+	op.Origin = f.origin()
+	op.SetMatch = false
+	op.TakeOver = true
+	op.Packed = true
+	return op
+}
+
 func newTableFiles(core *admin.Core, log *slog.Logger) *tableFiles {
 	files := &tableFiles{core: core, table: core.Table(), log: log, timing: defaultTiming, renamed: make(chan struct{}, 1)}
 	files.files.Store(new([]tableFile))
@@ -76,6 +87,19 @@ func newTableFiles(core *admin.Core, log *slog.Logger) *tableFiles {
 
 // list gives the files as they are now; it is shared.
 func (t *tableFiles) list() []tableFile { return *t.files.Load() }
+
+// publish makes files the list, and tells the table what they name.
+func (t *tableFiles) publish(files []tableFile) {
+	named := map[string]*routetable.Snapshot{}
+	for _, f := range files {
+		named[f.origin()] = f.named
+		if f.named == nil {
+			named[f.origin()] = noRoutes()
+		}
+	}
+	t.table.SetWatchedFiles(named)
+	t.files.Store(&files)
+}
 
 // candidate is a file with content to load.
 type candidate struct {
@@ -92,20 +116,9 @@ func (t *tableFiles) use(paths []string) error {
 	t.loading.Lock()
 	defer t.loading.Unlock()
 	old := t.list()
-	next := make([]tableFile, 0, len(paths))
-	for i, path := range paths {
-		if strings.TrimSpace(path) == "" {
-			return &namedError{i, errors.New("the name of a table file is empty: name a file, or remove the entry")}
-		}
-		f := tableFile{name: filepath.Base(path)}
-		if slices.ContainsFunc(next, func(o tableFile) bool { return o.name == f.name }) {
-			return &namedError{i, fmt.Errorf("%s: two table files have this name", f.name)}
-		}
-		if i := slices.IndexFunc(old, func(o tableFile) bool { return o.name == f.name }); i >= 0 {
-			f = old[i]
-		}
-		f.path = path
-		next = append(next, f)
+	next, err := listFiles(paths, old)
+	if err != nil {
+		return err
 	}
 	load, _, err := t.read(next, func(*tableFile) bool { return true })
 	if err == nil {
@@ -116,16 +129,36 @@ func (t *tableFiles) use(paths []string) error {
 			next[c.at].seen = nil // it may be loaded without the others
 		}
 		if samePaths(old, next) {
-			t.files.Store(&next) // what is wrong with them
+			t.publish(next) // what is wrong with them
 		}
 		return err
 	}
-	t.files.Store(&next)
+	t.publish(next)
 	select {
 	case t.renamed <- struct{}{}:
 	default:
 	}
 	return nil
+}
+
+// listFiles returns a tableFile for each path, with what old knows of the file of that name.
+func listFiles(paths []string, old []tableFile) ([]tableFile, error) {
+	next := make([]tableFile, 0, len(paths))
+	for i, path := range paths {
+		if strings.TrimSpace(path) == "" {
+			return nil, &namedError{i, errors.New("the name of a table file is empty: name a file, or remove the entry")}
+		}
+		f := tableFile{name: filepath.Base(path)}
+		if slices.ContainsFunc(next, func(o tableFile) bool { return o.name == f.name }) {
+			return nil, &namedError{i, fmt.Errorf("%s: two table files have this name", f.name)}
+		}
+		if i := slices.IndexFunc(old, func(o tableFile) bool { return o.name == f.name }); i >= 0 {
+			f = old[i]
+		}
+		f.path = path
+		next = append(next, f)
+	}
+	return next, nil
 }
 
 // namedError is what is wrong with a file as the configuration names it, and not with what it says.
@@ -163,25 +196,28 @@ func (t *tableFiles) look(named func(*tableFile) bool) (unsettled bool) {
 	load, unsettled, _ := t.read(next, func(f *tableFile) bool {
 		return named(f) || f.looksChanged() || f.conflict && f.conflictAt != t.table.Revision()
 	})
-	defer t.files.Store(&next)
+	defer t.publish(next)
 	revision := t.table.Revision()
 	if len(load) == 0 && revision == t.lookedAt { // apply would read every route to find nothing to do.
 		return unsettled
 	}
 	t.lookedAt = revision
-	if err := t.apply(next, load); err != nil {
-		for i, c := range load {
-			if len(load) > 1 {
-				err = t.apply(next, load[i:i+1])
-			}
-			if err != nil {
-				f := &next[c.at]
-				t.refused(f, c.hash, err)
-				f.conflict, f.conflictAt = true, t.table.Revision()
-			}
+	if len(load) == 1 || t.apply(next, load) != nil {
+		for _, c := range load {
+			t.applyAlone(next, c)
 		}
 	}
 	return unsettled
+}
+
+// applyAlone loads one file. If the table refuses it, it is tried again when the table has changed.
+func (t *tableFiles) applyAlone(files []tableFile, c candidate) {
+	if err := t.apply(files, []candidate{c}); err != nil {
+		f := &files[c.at]
+		t.refused(f, c.hash, err)
+		f.conflict = true
+		f.conflictAt = t.table.Revision()
+	}
 }
 
 // racy is how long after its modification time a file may still change without another time. Two seconds is the step of the
@@ -241,20 +277,6 @@ func (t *tableFiles) read(files []tableFile, wanted func(*tableFile) bool) (load
 	return load, unsettled, first
 }
 
-// inForce reports whether the rows of this content are in the table, or were when the state was kept.
-func (t *tableFiles) inForce(f *tableFile, c content) bool {
-	if f.hash != nil {
-		return bytes.Equal(f.hash, c.hash)
-	}
-	if kept, ok := t.table.Snapshot().Mark(f.origin()); !ok || kept != hex.EncodeToString(c.hash) {
-		return false
-	}
-	f.hash = c.hash
-	t.noteFailures(f, failuresOfText(c.text))
-	f.rows = countRows(t.table.Snapshot())[f.origin()]
-	return true
-}
-
 // apply puts the rows of the candidates in place of those that their files gave before, and takes away the rows of files that are
 // not in the list: one change of the table.
 func (t *tableFiles) apply(files []tableFile, load []candidate) error {
@@ -271,10 +293,13 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 		}
 	}
 	slices.Sort(gone)
-	if len(load) == 0 && len(gone) == 0 {
+	oldMatch := rememberedMatch(t.table.Snapshot())
+	if len(load) > 0 || len(gone) > 0 {
+		load = t.withShadowed(files, load)
+	} else if decideMatch(files, nil) == oldMatch {
 		return nil
 	}
-	load = t.withShadowed(files, load)
+	match := decideMatch(files, load)
 
 	var ops []routetable.Op
 	for _, origin := range gone {
@@ -283,18 +308,18 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 	passes := min(len(load), 2) // a row that goes from one file to another is free for it in the second pass
 	for range passes {
 		for _, c := range load {
-			op := c.file.Op(routetable.LoadReplace)
-			op.Origin, op.SetMatch = files[c.at].origin(), false
-			ops = append(ops, op)
+			ops = append(ops, files[c.at].loadOp(c.file))
 		}
 	}
-	ops = append(ops, t.matchOp(files, load)...)
-	change, err := t.core.Do(loadCommand(files, load, gone, ops))
+	ops = append(ops, matchOps(oldMatch, match, files, load)...)
+	caller, cmd := loadCommand(files, load, gone, ops)
+	cmd.Marks[matchMark] = match.mark()
+	change, err := t.core.Do(caller, cmd)
 	if err != nil {
 		who := names(files, load)
 		switch len(load) {
 		case 0:
-			who = "withdraw " + strings.Join(gone, " ")
+			who = cmd.Text
 		case 1:
 			who = files[load[0].at].path
 		}
@@ -309,12 +334,17 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 	t.log.Info("table files loaded", "files", names(files, load), "added", changed.Added.Len(), "removed", changed.Removed.Len(),
 		"updated", changed.Updated.Len(), "withdrawn", strings.Join(gone, " "), "revision", change.Revision)
 
-	now := countRows(t.table.Snapshot())
+	after := t.table.Snapshot()
+	now := countRows(after)
 	for _, c := range load {
 		f := &files[c.at]
+		f.named = after
+		if after.Generation() != change.Generation { // It may have a later edit of the file's routes.
+			f.named = t.rehearseLoad(f, c.file)
+		}
 		f.hash, f.loaded, f.rows, f.match = c.hash, time.Now(), now[f.origin()], matchOf(c.file)
 		if f.shadowed = f.rows < c.file.Len(); f.shadowed {
-			t.log.Warn("duplicate routes in a table file ignored: another origin or another line already has them",
+			t.log.Warn("duplicate routes in a table file ignored: another file or another line already has them",
 				"file", f.path, "rows", c.file.Len(), "own", f.rows)
 		}
 		logNotices(t.log, f.path, c.file)
@@ -379,42 +409,15 @@ func (t *tableFiles) withShadowed(files []tableFile, load []candidate) []candida
 	return load
 }
 
-// matchOp sets the match mode to that of the last file that says one, where that file is loaded or another one decided before.
-// Where no file says one any more it is all.
-func (t *tableFiles) matchOp(files []tableFile, load []candidate) []routetable.Op {
-	after := slices.Clone(files)
-	for _, c := range load {
-		after[c.at].match = matchOf(c.file)
-	}
-	was, _ := decidesMatch(t.list())
-	is, mode := decidesMatch(after)
-	if is == was && !slices.ContainsFunc(load, func(c candidate) bool { return files[c.at].name == is }) {
-		return nil
-	}
-	return []routetable.Op{{Verb: routetable.VerbMatch, Match: mode}}
-}
-
-func decidesMatch(files []tableFile) (name string, mode routetable.MatchMode) {
-	for _, f := range files {
-		if f.match != nil {
-			name, mode = f.name, *f.match
-		}
-	}
-	return name, mode
-}
-
-func matchOf(f *routetable.File) *routetable.MatchMode {
-	if !f.HasMatch {
-		return nil
-	}
-	return &f.Match
-}
-
 // loadCommand wraps the ops with what the history records and with the checksum of each file.
-func loadCommand(files []tableFile, load []candidate, gone []string, ops []routetable.Op) (admin.Caller, admin.Command) {
+func loadCommand(files []tableFile, load []candidate, gone []string, ops []routetable.Op) (admin.Caller, admin.LoadFiles) {
 	cmd := admin.LoadFiles{Ops: ops, Marks: map[string]string{}}
 	for _, origin := range gone {
 		cmd.Marks[origin] = ""
+	}
+	if len(load) == 0 && len(gone) == 0 {
+		cmd.Text = "take the match mode from the table files"
+		return admin.Caller{}, cmd
 	}
 	if len(load) == 0 {
 		cmd.Text = "withdraw " + strings.Join(gone, " ")

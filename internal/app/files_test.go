@@ -559,9 +559,9 @@ func TestWhatCannotBeKeptIsNamed(t *testing.T) {
 
 func TestRowsThatAFileDoesNotGetAreLogged(t *testing.T) {
 	d := newDesk(t)
-	d.table.Add("A", "amqp://a")
+	d.write("first.routes", "A --> amqp://a\n")
 	d.write("a.routes", "A --> amqp://a ; note=theirs\nB --> amqp://b\n")
-	if err := d.use("a.routes"); err != nil {
+	if err := d.use("first.routes", "a.routes"); err != nil {
 		t.Fatal(err)
 	}
 	if want := "level=WARN"; !strings.Contains(d.log.String(), want) || !strings.Contains(d.log.String(), "rows=2 own=1") {

@@ -192,7 +192,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		a.closeState()
 		return nil, err
 	}
-	if err := a.files.use(c.Tables); err != nil {
+	if err := a.files.start(c.Tables); err != nil {
 		a.closeState()
 		var disk *routetable.StateError
 		if errors.As(err, &disk) {

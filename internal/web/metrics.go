@@ -65,6 +65,7 @@ type File struct {
 	Name    string
 	Good    bool      // what it holds is in force
 	Refused uint64    // contents that were refused
+	Drifted int       // how many of its routes edits have removed or changed
 	Rows    int       // when it was loaded
 	Loaded  time.Time // zero: before the process began
 }
@@ -103,6 +104,7 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 			put(fileOK, good, f.Name)
 			put(fileErrors, float64(f.Refused), f.Name)
 			put(fileRows, float64(f.Rows), f.Name)
+			put(fileDrifted, float64(f.Drifted), f.Name)
 			if !f.Loaded.IsZero() {
 				put(fileLoaded, float64(f.Loaded.UnixMilli())/1000, f.Name)
 			}
@@ -326,6 +328,7 @@ var (
 	fileOK          = metric{"table_file_ok", "1 if the content of the table file is loaded, 0 if it was refused or the file is missing.", prometheus.GaugeValue, []string{"file"}}
 	fileErrors      = metric{"table_file_errors_total", "Versions of the table file that were refused.", prometheus.CounterValue, []string{"file"}}
 	fileRows        = metric{"table_file_rows", "Routes in the table file when it was last loaded.", prometheus.GaugeValue, []string{"file"}}
+	fileDrifted     = metric{"table_file_drifted_routes", "Routes of the table file that edits have removed or changed since it was loaded.", prometheus.GaugeValue, []string{"file"}}
 	fileLoaded      = metric{"table_file_loaded_timestamp_seconds", "When the table file was last loaded.", prometheus.GaugeValue, []string{"file"}}
 
 	certificateExpiry = metric{"certificate_expiry_seconds", "When a certificate that the router serves or presents expires, as Unix time; of a chain, the earliest. The key is its place in the configuration.", prometheus.GaugeValue, []string{"key", "file"}}

@@ -80,8 +80,9 @@ func (f *Finder) find() []admin.Problem {
 	var asking sync.WaitGroup // The members and the sources each wait for a silent member.
 	asking.Go(func() { memberEntities = f.entities("member") })
 	sources := f.entities("source")
+	files := f.entities("file")
 	others := slices.Concat(
-		f.judge("file", judgeFile), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
+		judgeAll("file", files, judgeFile), judgeAll("file", files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll("source", sources, judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
 	asking.Wait()
 	members := foldMembers(judgeAll("member", memberEntities, judgeMember))

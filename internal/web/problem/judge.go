@@ -87,6 +87,13 @@ func judgeFile(e admin.Entity) admin.Problem {
 	return admin.Problem{}
 }
 
+func judgeDrift(e admin.Entity) admin.Problem {
+	if reason := attribute(e, "drift"); reason != "" {
+		return admin.Problem{Severity: admin.SeverityWarning, State: "drifted", Reason: reason}
+	}
+	return admin.Problem{}
+}
+
 // unroutedJudge leaves out the addresses whose messages are accepted: a topic may have no subscribers.
 func (f *Finder) unroutedJudge() func(admin.Entity) admin.Problem {
 	accepted := map[string]bool{}
