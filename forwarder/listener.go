@@ -298,6 +298,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	}
 	if o.Home != "" {
 		n.links.AddHome(o.Home)
+		admin.AddHome(n.core, o.Home)
 		n.someHome.Store(new(o.Home))
 	}
 	if o.OtherProtocols {

@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -130,7 +131,7 @@ func (s *Source) equals(o *Source) bool {
 }
 
 // sourceObjectPrefix begins the names of the table's objects that hold sources, as JSON.
-const sourceObjectPrefix = "source/"
+const sourceObjectPrefix = guard.SourcePrefix
 
 // objectText returns the source as the table stores it.
 func (s *Source) objectText() string {

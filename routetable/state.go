@@ -78,6 +78,9 @@ func Open(dir string, log *slog.Logger, opts ...Option) (*Table, error) {
 	return t, nil
 }
 
+// HasState reports whether the table is persisted in a state directory, as one from [Open] is.
+func (t *Table) HasState() bool { return t.state != nil }
+
 // Close waits for changes under way and gives the directory free. Later changes are refused.
 func (t *Table) Close() error {
 	t.editMu.Lock()

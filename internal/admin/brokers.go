@@ -21,6 +21,8 @@ func (c *Core) handleCaller(caller Caller, _ args) (answer, error) {
 	body := map[string]any{"role": caller.Role.String(), "scoped": caller.Scope != nil, "member": ""}
 	if c.log != nil {
 		body["member"] = c.o.Name
+	} else if !c.table.HasState() {
+		body["stateless"] = true
 	}
 	return answer{status: StatusOK, body: body}, nil
 }

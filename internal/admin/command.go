@@ -73,6 +73,7 @@ type Load struct {
 	File   *routetable.File
 	Mode   routetable.LoadMode
 	Source string // the name of the file, for the history; may be empty
+	Force  bool   // it may undo a move
 }
 
 // Apply makes several commands one change. IfRevision, where not nil, is the revision that the caller saw.
@@ -87,6 +88,7 @@ type Apply struct {
 type Rollback struct {
 	To         uint64
 	IfRevision *uint64
+	Force      bool // it may undo a move
 }
 
 // LoadFiles brings the routes of the router's own table files up to date. No client can send it.

@@ -140,17 +140,24 @@ func historyText(cmd Command) string {
 		return cmd.Text
 	case Rollback:
 		if cmd.IfRevision != nil {
-			return fmt.Sprintf("rollback %d --if-revision %d", cmd.To, *cmd.IfRevision)
+			return fmt.Sprintf("rollback %d --if-revision %d", cmd.To, *cmd.IfRevision) + forceText(cmd.Force)
 		}
-		return fmt.Sprintf("rollback %d", cmd.To)
+		return fmt.Sprintf("rollback %d", cmd.To) + forceText(cmd.Force)
 	case Load:
 		if cmd.Source == "" {
 			return ""
 		}
 		if cmd.Mode == routetable.LoadMerge {
-			return "load " + validText(cmd.Source) + " --merge"
+			return "load " + validText(cmd.Source) + " --merge" + forceText(cmd.Force)
 		}
-		return "load " + validText(cmd.Source)
+		return "load " + validText(cmd.Source) + forceText(cmd.Force)
+	}
+	return ""
+}
+
+func forceText(isForced bool) string {
+	if isForced {
+		return " --force"
 	}
 	return ""
 }

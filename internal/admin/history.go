@@ -87,7 +87,11 @@ func (c *Core) handleRollback(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return c.change(caller, Rollback{To: revision, IfRevision: ifRevision}, dryRun, fileWarnings{})
+	force, err := a.flag("force")
+	if err != nil {
+		return answer{}, err
+	}
+	return c.change(caller, Rollback{To: revision, IfRevision: ifRevision, Force: force}, dryRun, fileWarnings{})
 }
 
 // The bounds of the differences that are held for clients that page over them.

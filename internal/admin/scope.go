@@ -7,13 +7,21 @@ import (
 )
 
 // plan returns the ops by which a caller's command changes the table s. Edits, proposals to a cluster
-// and dry runs all get their ops here, so that none of them can leave the caller's scope.
+// and dry runs all get their ops here, so that none of them can leave the caller's scope or
+// undo a move.
 func (c *Core) plan(caller Caller, cmd Command, s *routetable.Snapshot) ([]routetable.Op, error) {
 	ops, err := unmask(cmd, caller.Scope, s).plan(s)
 	if err != nil || len(ops) == 0 {
 		return nil, err
 	}
-	return caller.Scope.Confine(c.tableOf(cmd), s, ops)
+	ops, err = caller.Scope.Confine(c.tableOf(cmd), s, ops)
+	if err == nil && isGuarded(cmd) {
+		err = c.checkMoves(cmd, s, ops)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ops, nil
 }
 
 // unmask gives a command's addresses the logins that are hidden from the scope, which may be nil. What the

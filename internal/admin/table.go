@@ -232,6 +232,10 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	force, err := a.flag("force")
+	if err != nil {
+		return answer{}, err
+	}
 	strict, err := a.flag("strict")
 	if err != nil {
 		return answer{}, err
@@ -257,7 +261,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if f.Listing() { // It cannot say a match mode, so the table keeps its own.
 		f.Match = c.table.Snapshot().Match()
 	}
-	cmd := Load{File: f, Source: x.source}
+	cmd := Load{File: f, Source: x.source, Force: force}
 	if x.mode == "merge" {
 		cmd.Mode = routetable.LoadMerge
 	}

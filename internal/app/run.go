@@ -187,6 +187,9 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		Choose:      func(x *routetable.Explanation) { a.node.Choose(x); explainHomes(x, listeners) },
 		RowCounters: func(r *routetable.Route) admin.RowCounters { return a.node.RowCounters(r) },
 	})
+	for _, l := range listeners { // The table files are loaded before the listeners start.
+		admin.AddHome(core, l.Home)
+	}
 	a.core, a.files = core, newTableFiles(core, log)
 	if err := a.openCluster(name, id); err != nil {
 		a.closeState()

@@ -70,6 +70,9 @@ func (r *run) run(ctx context.Context, argv []string) int {
 	if text := errorText(err); text != "" {
 		fmt.Fprintln(r.env.Stderr, "routectl: "+text)
 	}
+	if f, ok := errors.AsType[*fault](err); ok && len(f.details) > 0 {
+		fmt.Fprintln(r.env.Stderr, strings.Join(f.details, "\n"))
+	}
 	return statusOf(err)
 }
 

@@ -50,12 +50,14 @@ type applyOptions struct {
 	ifRevision *uint64 // where not nil, what the table must be at
 	command    string  // what the history shows in place of the edits
 	dryRun     bool    // say what would change, and change nothing
+	force      bool    // a rollback may undo a move
 }
 
 // loadOptions say how a load is done.
 type loadOptions struct {
 	merge      bool
 	strict     bool // refuse a file whose expect tests fail
+	force      bool // the load may undo a move
 	dryRun     bool
 	ifRevision *uint64           // nil is any
 	source     string            // the name of the file, for the history

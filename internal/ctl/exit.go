@@ -20,6 +20,8 @@ type fault struct {
 	status int
 	text   string
 	err    error
+
+	details []string // lines that are printed after text
 }
 
 func (f *fault) Error() string { return f.text }

@@ -140,7 +140,7 @@ func (t *local) history(context.Context, int) ([]revision, error) {
 }
 
 func rollbackCommand(r *run) *cobra.Command {
-	var dryRun bool
+	var dryRun, force bool
 	c := &cobra.Command{
 		Use:   "rollback REV",
 		Short: "restore an earlier revision of the table",
@@ -158,20 +158,21 @@ func rollbackCommand(r *run) *cobra.Command {
 				return err
 			}
 			defer ed.close()
-			x, err := ed.rollback(c.Context(), to, applyOptions{ifRevision: wantedRevision(c), dryRun: dryRun})
+			x, err := ed.rollback(c.Context(), to, applyOptions{ifRevision: wantedRevision(c), dryRun: dryRun, force: force})
 			if err != nil {
-				return err
+				return explainUndoneMove(c, err)
 			}
 			return r.printResult(x)
 		},
 	}
 	addIfRevision(c)
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
+	c.Flags().BoolVar(&force, "force", false, forceUsage)
 	return c
 }
 
 func (t *remote) rollback(ctx context.Context, to uint64, o applyOptions) (result, error) {
-	arguments := map[string]any{"revision": to}
+	arguments := map[string]any{"revision": to, "force": o.force}
 	if o.ifRevision != nil {
 		arguments["ifRevision"] = *o.ifRevision
 	}

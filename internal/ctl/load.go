@@ -21,12 +21,13 @@ func loadCommand(r *run) *cobra.Command {
 			if o.ifRevision = wantedRevision(c); o.ifRevision != nil && r.file != "" {
 				return errNoRevisions()
 			}
-			return r.load(c.Context(), argv[0], o)
+			return explainUndoneMove(c, r.load(c.Context(), argv[0], o))
 		},
 	}
 	c.Flags().BoolVar(&o.merge, "merge", false, "add to the existing routes instead of replacing them")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&o.strict, "strict", false, "refuse the file if one of its expect tests fails")
+	c.Flags().BoolVar(&o.force, "force", false, forceUsage)
 	addIfRevision(c)
 	return c
 }

@@ -33,6 +33,7 @@ func newMovingRouter(t *testing.T) *movingRouter {
 		tally := admin.SurveyOf(m.core).Join(survey.Link{Way: way, Traits: survey.Traits{Kind: survey.Queue}, IsSender: isSender, Hop: "amqp://old"}, time.Now())
 		tally.Add(1, time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC))
 	}
+	admin.AddHome(m.core, "MAIN")
 	admin.SetBrokers(m.core, m)
 	m.core.Register(admin.Listing("source", func() []admin.Entity { return nil }))
 	return m

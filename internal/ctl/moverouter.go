@@ -30,6 +30,8 @@ type moveRouter struct {
 	isScoped bool
 	member   string
 
+	isStateless bool // the router has no state directory
+
 	table    *routetable.Snapshot
 	revision uint64 // of the router's table when that was equal to table
 }
@@ -55,6 +57,7 @@ func (t *moveRouter) open(ctx context.Context) (err error) {
 	t.role = stringOf(who, "role")
 	t.isScoped = who["scoped"] == true
 	t.member = stringOf(who, "member")
+	t.isStateless = who["stateless"] == true
 	return nil
 }
 
@@ -77,6 +80,7 @@ func (t *moveRouter) readFacts(ctx context.Context, facts *move.Facts) error {
 	facts.Survey = look.Survey
 	facts.Member = t.member
 	facts.IsScoped = t.isScoped
+	facts.IsStateless = t.isStateless
 	facts.Sources, err = t.sources(ctx)
 	return err
 }

@@ -159,7 +159,7 @@ func (t *remote) commit(ctx context.Context, session string, o loadOptions) (res
 			o.say("interrupted, but the router already has the whole file: waiting for the result (a second interrupt does not wait)")
 		}
 	})
-	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{"session": session, "dryRun": o.dryRun, "strict": o.strict})
+	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{"session": session, "dryRun": o.dryRun, "strict": o.strict, "force": o.force})
 	if !unheard() {
 		<-told
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -132,9 +133,9 @@ type note struct {
 }
 
 const (
-	notePrefix     = "move "
-	finishedPrefix = "moved from "
-	retirePrefix   = "retiring "
+	notePrefix     = guard.MovingPrefix
+	finishedPrefix = guard.MovedPrefix
+	retirePrefix   = guard.RetiringPrefix
 )
 
 func (a *Address) note() string {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -30,7 +31,7 @@ func (r *Run) Leftovers() (all []Leftover) {
 		}
 		x := Leftover{Address: a, Count: *count, IsAccepted: !s.isStranded}
 		if a.Kind == survey.Queue {
-			x.Command = command("source", "add", sourceName(a.Name), a.From.Hop+"/"+a.From.Address, "--to", a.Name, "--capabilities", string(a.routeCapability()))
+			x.Command = guard.Command("source", "add", sourceName(a.Name), a.From.Hop+"/"+a.From.Address, "--to", a.Name, "--capabilities", string(a.routeCapability()))
 		}
 		all = append(all, x)
 	}
@@ -104,7 +105,7 @@ func (f *CheckFailure) noteCreated(a *Address, seen observation) {
 
 // Warnings returns what the operator should know, and what does not stop the move.
 func (p *Plan) Warnings() []string {
-	warnings := []string{}
+	warnings := p.warnOfState()
 	warn := func(format string, a ...any) { warnings = append(warnings, fmt.Sprintf(format, a...)) }
 	for _, a := range p.moving() {
 		hop := a.From.Hop
@@ -132,6 +133,15 @@ func (p *Plan) Warnings() []string {
 	return slices.Compact(warnings)
 }
 
+// warnOfState returns the first warnings of a move or a retirement. The result is not nil.
+func (p *Plan) warnOfState() []string {
+	if !p.IsStateless {
+		return []string{}
+	}
+	return []string{"the router has no state directory, so a restart leads the clients back to the old broker, " +
+		"and leaves their messages at the new one: set state in its configuration first"}
+}
+
 func describeLostRoutingKey(hop string) string {
 	return "a carried message loses its routing key, and has its queue's name instead: a queue at " + hop +
 		" that dead-letters needs x-dead-letter-routing-key"
@@ -154,24 +164,9 @@ func (p *Plan) Command() string { return strings.TrimPrefix(p.CommandToGoOn(), "
 
 // CommandToClose returns the command that closes a client's connection.
 func (h Holdup) CommandToClose(flags ...string) string {
-	return command(append([]string{"connections", "--close", strconv.FormatUint(h.Connection, 10)}, flags...)...)
+	return guard.Command(append([]string{"connections", "--close", strconv.FormatUint(h.Connection, 10)}, flags...)...)
 }
 
 func moveCommand(patterns []string, url string, flags ...string) string {
-	return command(slices.Concat([]string{"move"}, patterns, []string{routetable.MaskUserinfo(url)}, flags)...)
-}
-
-// command returns a routectl command that can be pasted into a POSIX shell.
-func command(words ...string) string {
-	isSpecial := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:@=,+", r)
-	}
-	line := "routectl"
-	for _, word := range words {
-		if word == "" || strings.ContainsFunc(word, isSpecial) {
-			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-		line += " " + word
-	}
-	return line
+	return guard.Command(slices.Concat([]string{"move"}, patterns, []string{routetable.MaskUserinfo(url)}, flags)...)
 }

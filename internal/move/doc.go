@@ -27,4 +27,6 @@
 //	steering.go     which command steers an address, or goes on with it
 //	advice.go       what an operator is told and offered
 //	retire*.go      [NewRetirement] moves all that is left, so that the old broker can be stopped
+//
+// The package guard reads the notes too, and keeps loads and rollbacks from undoing a move.
 package move

@@ -17,6 +17,8 @@ type Facts struct {
 	Member   string // of a cluster, that routectl has reached; empty for a single router
 	IsScoped bool   // the operator has an edit list, and may therefore not change sources
 
+	IsStateless bool // the router has no state directory
+
 	Features map[string]survey.Features   // by hop
 	Listings map[string]survey.Listing    // by hop
 	Backlogs map[string]survey.HopBacklog // at the old broker, by the address's name

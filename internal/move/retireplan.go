@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -304,7 +305,7 @@ func (x *Retirement) hasSubscribersLeft(a *Address) bool {
 
 // Warnings returns what the operator should know.
 func (x *Retirement) Warnings() []string {
-	warnings := []string{}
+	warnings := x.warnOfState()
 	if f := x.Features[x.New]; f.Warning != "" && !f.IsUnreachable {
 		warnings = append(warnings, f.Warning)
 	}
@@ -328,5 +329,5 @@ func (x *Retirement) Warnings() []string {
 
 // CommandToGoOn returns the command line of the request, with some flags added.
 func (x *Retirement) CommandToGoOn(flags ...string) string {
-	return command(slices.Concat([]string{"retire", routetable.MaskUserinfo(x.asked.Old), routetable.MaskUserinfo(x.asked.URL)}, flags)...)
+	return guard.Command(slices.Concat([]string{"retire", routetable.MaskUserinfo(x.asked.Old), routetable.MaskUserinfo(x.asked.URL)}, flags)...)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -176,6 +177,7 @@ func (r *RetireRun) leadHomesAway(x *Retirement, v view, c *Change, at time.Time
 }
 
 // opsToLeadAway writes the routes of a home anew, so that the new broker gets the old one's place in a group.
+// Its note keeps a load or a rollback from leading the home back.
 func (x *Retirement) opsToLeadAway(routes []*routetable.Route) (ops []routetable.Op) {
 	for _, r := range routes {
 		ops = append(ops, deletionOf(r))
@@ -185,6 +187,9 @@ func (x *Retirement) opsToLeadAway(routes []*routetable.Route) (ops []routetable
 		next := *r
 		if x.leadsToOld(r) {
 			next.Address = survey.WithoutPath(x.asked.URL)
+		}
+		if hopNameOf(next.Address) == x.New {
+			next.Note = guard.RetiredNote(r.Note, x.Old)
 		}
 		if key := next.Mode.String() + hopNameOf(next.Address); !isAdded[key] {
 			isAdded[key] = true

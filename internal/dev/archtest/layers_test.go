@@ -62,7 +62,7 @@ var packagesByLayer = [][]string{
 		"forwarder/internal/interest", "forwarder/internal/quarantine", "internal/admin", "internal/amqp",
 		"internal/cluster/nats",
 	},
-	3: {"internal/move/survey"},
+	3: {"internal/move/guard", "internal/move/survey"},
 	2: {"internal/pick"},
 	1: {
 		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",

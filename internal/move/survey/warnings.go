@@ -135,13 +135,13 @@ func (v *review) checkTopic(a *reviewed) {
 	for _, publisher := range a.senders {
 		for _, r := range a.receivers {
 			if r.Links > a.countAttached(r.Hop) && isParted(publisher.Move, r.Move) {
-				v.warn("publishers of the topic %q would be at %s and its subscribers at %s, which would miss messages: add a link-standby route first",
+				v.warn("publishers of the topic %q would be at %s and its subscribers at %s, which would miss messages: use routectl move, or add a link-standby route first",
 					a.Address.Address, publisher.To.Hop, r.To.Hop)
 			}
 			for _, x := range a.Subscriptions {
 				isCopied := !x.Attached && publisher.To.Hop != x.Hop && a.hasSubscription(SubscriptionID{x.Name, x.Client, publisher.To.Hop})
 				if !isCopied && isParted(publisher.Move, x.moveBy(r.Move, publisher.From)) {
-					v.warn("publishers of the topic %q would be at %s and the durable subscription %q at %s, which would miss messages: add a link-standby route first, while its subscriber is connected",
+					v.warn("publishers of the topic %q would be at %s and the durable subscription %q at %s, which would miss messages: use routectl move, or add a link-standby route first, while its subscriber is connected",
 						a.Address.Address, publisher.To.Hop, x.Name, x.Hop)
 				}
 			}
@@ -222,12 +222,12 @@ func (v *review) checkReceivers(a *reviewed) {
 			continue
 		}
 		if n, _ := v.backlogOf(a, at.Hop); n > 0 {
-			v.warn("receivers of %q would leave %s, where it has a backlog of %d: wait until it is empty", name, at.Hop, n)
+			v.warn("receivers of %q would leave %s, where it has a backlog of %d: use routectl move, or wait until it is empty", name, at.Hop, n)
 		}
 		if !r.isSeenAt(at) {
 			continue
 		}
-		const remedy = "move the senders first (mode link-senders), and wait until it is empty"
+		const remedy = "use routectl move, or move the senders first (mode link-senders) and wait until it is empty"
 		switch {
 		case a.hasSendersAt(at):
 			v.warn("receivers of %q would leave %s, where it has senders: %s", name, at.Hop, remedy)

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 )
 
 // Prefix begins the path of every endpoint.
@@ -220,5 +222,9 @@ func (c *call) fail(err error) {
 	if refusal.Status == http.StatusTooManyRequests {
 		c.w.Header().Set("Retry-After", "5")
 	}
-	c.reply(refusal.Status, map[string]any{"error": refusal.Text})
+	body := map[string]any{"error": refusal.Text}
+	if _, undoesMove := errors.AsType[*guard.Refusal](err); undoesMove {
+		body["undoesMove"] = true
+	}
+	c.reply(refusal.Status, body)
 }

@@ -196,3 +196,16 @@ func TestAMaskedPasswordIsNeverStored(t *testing.T) {
 	}
 	r.want(200, "GET routes", "").header("ETag", `"1"`).has("hunter2")
 }
+
+func TestOnlyForceUndoesAMove(t *testing.T) {
+	r := newRouter(t)
+	const moved = `orders --> amqp://127.0.0.1:1/orders ; mode=link ; note="moved from amqp://127.0.0.1:2"`
+	for target, body := range map[string]string{"PUT table?": "other --> null", "POST rollback?": `{"revision": 0}`} {
+		r.want(200, "PUT table", moved)
+		r.want(409, target, body).has(`"undoesMove":true`, "routectl move orders amqp://127.0.0.1:2")
+		r.want(409, target+"dryRun", body).has(`"undoesMove":true`)
+		r.want(200, target+"force=true", body).has(`"removed":1`)
+	}
+	r.want(200, "PUT table", moved)
+	r.want(200, "POST rollback", `{"revision": 0, "force": true}`).has(`"removed":1`)
+}

@@ -48,10 +48,10 @@ func endpoints() []endpoint {
 		{post, "apply", operator, "dryRun", editTable("APPLY")},
 		{get, "explain", viewer, "address target properties", (*call).explain},
 		{get, "table", viewer, "format", (*call).exportTable},
-		{put, "table", operator, "mode source strict dryRun", (*call).loadTable},
+		{put, "table", operator, "mode source strict force dryRun", (*call).loadTable},
 		{get, "history", viewer, "before limit", (*call).listHistory},
 		{get, "diff", viewer, "from to limit", (*call).diff},
-		{post, "rollback", operator, "revision dryRun", editTable("ROLLBACK")},
+		{post, "rollback", operator, "revision force dryRun", editTable("ROLLBACK")},
 		{get, "changes", viewer, "snapshot", (*call).streamChanges},
 
 		{post, "messages", operator, "", (*call).sendMessage},

@@ -153,6 +153,7 @@ paths:
         - {name: mode, in: query, schema: {type: string, enum: [replace, merge], default: replace}}
         - {name: source, in: query, schema: *text, description: "The file's name, for the history."}
         - {name: strict, in: query, schema: *flag, description: "Refuse the file if one of its expect tests fails. Otherwise each failure is a warning."}
+        - &force {name: force, in: query, schema: *flag, description: "Go on even if that undoes a move or a retirement."}
         - *dryRun
         - *ifMatch
       requestBody: {required: true, content: {<<: *table, text/csv: {schema: *text}}}
@@ -199,9 +200,10 @@ paths:
       x-role: operator
       parameters:
         - {name: revision, in: query, schema: *count, description: Instead of the member of the body.}
+        - *force
         - *dryRun
         - *ifMatch
-      requestBody: {content: {application/json: {schema: {type: object, properties: {revision: *count}}}}}
+      requestBody: {content: {application/json: {schema: {type: object, properties: {revision: *count, force: *flag}}}}}
       responses: *changed
   /api/v1/changes:
     get:
@@ -377,8 +379,8 @@ components:
     bearer: {type: http, scheme: bearer, bearerFormat: JWT}
   responses:
     Error:
-      description: The request was refused.
-      content: {application/json: {schema: {type: object, required: [error], properties: {error: *text}}}}
+      description: The request was refused. undoesMove is set if force would override that.
+      content: {application/json: {schema: {type: object, required: [error], properties: {error: *text, undoesMove: *flag}}}}
     Change:
       description: What the change did, or would do.
       headers: {ETag: {schema: *text, description: The revision after the change.}}

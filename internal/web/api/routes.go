@@ -108,7 +108,8 @@ func editTable(operation string) func(*call) error {
 			return err
 		}
 		for name := range c.arguments {
-			if !slices.Contains([]string{"ops", "revision", "ifRevision", "dryRun"}, name) {
+			isForce := name == "force" && operation == "ROLLBACK"
+			if !isForce && !slices.Contains([]string{"ops", "revision", "ifRevision", "dryRun"}, name) {
 				return admin.Refuse(http.StatusBadRequest, "the body has an unknown member, %.100q", name)
 			}
 		}

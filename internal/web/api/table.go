@@ -108,6 +108,10 @@ func (c *call) loadTable() error {
 	if err != nil {
 		return err
 	}
+	force, err := c.arguments.Flag("force")
+	if err != nil {
+		return err
+	}
 	if err := c.checkLength(admin.MaxLoadBytes); err != nil {
 		return err
 	}
@@ -122,7 +126,7 @@ func (c *call) loadTable() error {
 		c.manage("LOAD-ABORT", map[string]any{"session": load["session"]})
 		return err
 	}
-	return c.replyChange(c.manage("LOAD-COMMIT", map[string]any{"session": load["session"], "dryRun": dryRun, "strict": strict}))
+	return c.replyChange(c.manage("LOAD-COMMIT", map[string]any{"session": load["session"], "dryRun": dryRun, "strict": strict, "force": force}))
 }
 
 func (c *call) upload(session any) error {

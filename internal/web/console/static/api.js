@@ -5,10 +5,11 @@ import { useEffect, useState } from "preact/hooks";
 export const bus = new EventTarget();
 
 export class Refusal extends Error {
-  /** @param {number} status @param {string} text */
-  constructor(status, text) {
+  /** @param {number} status @param {string} text @param {boolean} [undoesMove] force would override it */
+  constructor(status, text, undoesMove = false) {
     super(text);
     this.status = status;
+    this.undoesMove = undoesMove;
   }
 }
 
@@ -38,7 +39,8 @@ async function send(method, target, { body, ifMatch, signal }) {
   if (response.ok) return response;
   if (response.status === 401 && target !== url("session")) bus.dispatchEvent(new Event("unauthorized"));
   const isJSON = response.headers.get("Content-Type") === "application/json";
-  throw new Refusal(response.status, isJSON ? (await response.json()).error : await response.text());
+  const { error, undoesMove } = isJSON ? await response.json() : { error: await response.text(), undoesMove: false };
+  throw new Refusal(response.status, error, undoesMove);
 }
 
 /**

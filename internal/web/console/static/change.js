@@ -81,19 +81,27 @@ function reroutedView({ seen, rerouted, reroutedTotal }) {
 /** @param {{ proposal: Proposal, onCancel: () => void, onDone: () => void }} props */
 export function Review({ proposal, onCancel, onDone }) {
   const { title, method, path, query, warnings = [] } = proposal;
-  const [preview, setPreview] = useState(/** @type {Change & { body: object } | undefined} */ (undefined));
+  const [preview, setPreview] = useState(/** @type {Change & { body: object, target: Record<string, Scalar> } | undefined} */ (undefined));
   const { busy, error, run } = useAction();
-  const rehearse = async () => {
+  const [undoneMove, setUndoneMove] = useState(""); // the router's refusal of a change that undoes a move
+  const rehearse = async (force = false) => {
     const body = typeof proposal.body === "function" ? await proposal.body() : proposal.body;
-    const { data } = await request(method, url(path, { ...query, dryRun: true }), { body });
-    setPreview({ ...data, body });
+    const target = { ...query, force: force || "" };
+    if (!force) setUndoneMove("");
+    try {
+      const { data } = await request(method, url(path, { ...target, dryRun: true }), { body });
+      setPreview({ ...data, body, target });
+    } catch (refusal) {
+      if (!(refusal instanceof Refusal && refusal.undoesMove)) throw refusal;
+      setUndoneMove(refusal.message);
+    }
   };
   const totals = preview && totalsOf(preview);
   useEffect(() => void run(rehearse), []);
 
   const apply = async () => {
     try {
-      const { data } = await request(method, url(path, query), { body: preview?.body, ifMatch: `"${preview?.revision}"` });
+      const { data } = await request(method, url(path, preview?.target), { body: preview?.body, ifMatch: `"${preview?.revision}"` });
       announce(`Applied. The table is at revision ${data.revision}.`);
       onDone();
     } catch (refusal) {
@@ -106,6 +114,7 @@ export function Review({ proposal, onCancel, onDone }) {
   return html`
     <${Dialog} title=${title} onClose=${onCancel}>
       ${failure(error)}
+      ${undoneMove && html`<pre class="notice error" role="alert">${undoneMove}</pre>`}
       ${
         preview
           ? html`
@@ -119,10 +128,11 @@ export function Review({ proposal, onCancel, onDone }) {
             ${sharesView(preview)}
             ${reroutedView(preview)}
             ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`
-          : !error && html`<p class="soft">Working out what would change…</p>`
+          : !error && !undoneMove && html`<p class="soft">Working out what would change…</p>`
       }
       <footer>
         <button type="button" onClick=${onCancel}>Back</button>
+        ${undoneMove && !preview && html`<button type="button" aria-disabled=${busy} onClick=${() => run(() => rehearse(true))}>Undo the move anyway</button>`}
         ${totals && html`<button type="button" class="primary" aria-disabled=${busy} onClick=${() => run(apply)}>Apply</button>`}
       </footer>
     <//>`;

@@ -50,7 +50,7 @@ export function History({ can, status }) {
   };
   const oldest = data?.length === PAGE_SIZE ? data[PAGE_SIZE - 1].revision : 0;
   return html`
-    <${Heading} title="History" about="Roll back restores the table as that revision left it. It makes a new revision, so you can undo it.">
+    <${Heading} title="History" about="Roll back restores the table as that revision left it. It makes a new revision, so you can undo it. To undo a move, use routectl move.">
       ${pages.length > 0 && html`<button type="button" onClick=${() => setPages(pages.slice(0, -1))}>Newer</button>`}
       ${oldest > 1 && html`<button type="button" onClick=${() => setPages([...pages, oldest])}>Older</button>`}
     <//>

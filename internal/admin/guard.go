@@ -1,0 +1,78 @@
+package admin
+
+import (
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/move/guard"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// AddHome notes the home of a listener, which leads the addresses that have no route of their own.
+func AddHome(c *Core, name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if name != "" && !slices.Contains(c.homes, name) {
+		c.homes = append(c.homes, name)
+	}
+}
+
+// isGuarded reports whether a command replaces routes without naming them, and so may not undo a move.
+// A table file that is only withdrawn is like a clear.
+func isGuarded(cmd Command) bool {
+	switch cmd := cmd.(type) {
+	case Apply:
+		return slices.ContainsFunc(cmd.Commands, isGuarded)
+	case Load:
+		return !cmd.Force
+	case Rollback:
+		return !cmd.Force
+	case LoadFiles:
+		return slices.ContainsFunc(cmd.Ops, func(op routetable.Op) bool { return op.Verb == routetable.VerbLoad })
+	}
+	return false
+}
+
+// checkMoves refuses the ops of a guarded command for the table s if they undo a move.
+func (c *Core) checkMoves(cmd Command, s *routetable.Snapshot, ops []routetable.Op) error {
+	before := s
+	if c.isShared(cmd) { // Links also meet the routes of this router's files.
+		before = c.table.Snapshot()
+	}
+	g := guard.Of(before)
+	if g == nil {
+		return nil
+	}
+	after, err := c.rehearse(cmd, s, ops)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	homes := c.homes
+	c.mu.Unlock()
+	if err := g.Check(after, homes); err != nil {
+		return &Error{Status: StatusConflict, Text: err.Error(), Err: err}
+	}
+	return nil
+}
+
+// rehearse returns this router's table as it would be after the ops of a command for the table s.
+func (c *Core) rehearse(cmd Command, s *routetable.Snapshot, ops []routetable.Op) (after *routetable.Snapshot, err error) {
+	if _, needsHistory := cmd.(Rollback); needsHistory { // The table plans it again if s is not yet published.
+		var r routetable.Rehearsal
+		r, err = c.tableOf(cmd).Rehearse(func(*routetable.Snapshot) ([]routetable.Op, error) { return ops, nil })
+		after = r.After
+	} else {
+		after, err = s.After(ops...)
+	}
+	if err != nil || !c.isShared(cmd) {
+		return after, err
+	}
+	return c.table.Snapshot().After(after.Mirror())
+}
+
+// guardProposal lets the guard of a shared command see the moves that other members have made. Only a
+// table that has some is read at the command's place in the log, since that holds up other edits.
+func (c *Core) guardProposal(p *Proposal) {
+	p.Err = c.Sync()
+	p.ReadsTable = p.ReadsTable || guard.Of(c.table.Snapshot()) != nil
+}

@@ -1,0 +1,7 @@
+// Package guard finds out whether a change of the table undoes a move or a retirement. It is pure.
+// Read [Of] first, then [Guard.Check].
+//
+// The notes on the routes say which addresses and homes are guarded (notes.go). They do not say where
+// those are, since a note survives a replace, and names only the latest of several moves. So each is
+// looked up in the table before and after the change (guard.go). refusal.go says what to do instead.
+package guard

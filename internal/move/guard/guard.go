@@ -1,0 +1,228 @@
+package guard
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Guard is what a table records of moves and retirements.
+type Guard struct {
+	table *routetable.Snapshot
+	marks []mark // one for each pattern, sorted
+}
+
+// Of returns the guard of a table, or nil if that has nothing to guard. It decodes few routes, however
+// large the table is.
+func Of(table *routetable.Snapshot) *Guard {
+	if !table.HasLinkRoutes() && !table.HasStandbyRoutes() {
+		return nil
+	}
+	var marks []mark
+	for _, word := range []string{"move", "retir"} { // Each note has one of these.
+		routes, _ := table.Search(routetable.Search{Text: word}, 0, math.MaxInt)
+		for _, r := range routes {
+			if m, ok := readMark(r); ok {
+				marks = append(marks, m)
+			}
+		}
+	}
+	if len(marks) == 0 {
+		return nil
+	}
+	// What is under way counts before what is finished, and moved senders before their standby.
+	slices.SortStableFunc(marks, func(a, b mark) int {
+		return cmp.Or(cmp.Compare(a.route.Pattern, b.route.Pattern), cmp.Compare(a.state, b.state),
+			cmp.Compare(rankOfMode[a.route.Mode], rankOfMode[b.route.Mode]))
+	})
+	return &Guard{table, slices.CompactFunc(marks, func(a, b mark) bool { return a.route.Pattern == b.route.Pattern })}
+}
+
+var rankOfMode = map[routetable.Mode]int{routetable.ModeLinkSenders: 0, routetable.ModeLinkStandby: 1, routetable.ModeLink: 2}
+
+// finding is a mark that a change undoes.
+type finding struct {
+	mark
+	now, then lead     // both are empty if the address stays where it is
+	carriers  []string // the names of those that are deleted
+}
+
+// Check returns a *Refusal if after, the table that a change would make, undoes a move or a
+// retirement. homes are those of the router's listeners.
+func (g *Guard) Check(after *routetable.Snapshot, homes []string) error {
+	var found []finding
+	deleted := g.deletedCarriers(after)
+	for _, m := range g.marks {
+		f := finding{mark: m, carriers: deleted.of(m)}
+		f.now, f.then = g.compareLeads(m, after, homes)
+		isEdited := m.state.isUnderWay() && !slices.Equal(linesUnderWay(g.table, m), linesUnderWay(after, m))
+		if isEdited || len(f.now.places)+len(f.carriers) > 0 {
+			found = append(found, f)
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return g.refuse(found, after)
+}
+
+// compareLeads returns the first leads of a mark's address that differ in their brokers. Links that
+// lead nowhere now have nothing to lose. That is how a router starts whose home is in a table file.
+func (g *Guard) compareLeads(m mark, after *routetable.Snapshot, homes []string) (now, then lead) {
+	for _, home := range append(slices.Clip(homes), "") {
+		for _, isSender := range []bool{false, true} {
+			now = leadOf(g.table, m, home, isSender)
+			then = leadOf(after, m, home, isSender)
+			// A listener without a home may be meant for other addresses, or for management alone.
+			isExcused := home == "" && len(homes) > 0 && then.pattern == ""
+			if len(now.places) > 0 && !isExcused && !slices.Equal(now.brokers(), then.brokers()) {
+				return now, then
+			}
+		}
+	}
+	return lead{}, lead{}
+}
+
+// place is an address at a broker.
+type place struct {
+	broker string // a URL without a path, whose login is masked
+	node   string // if the broker has another name for the address
+}
+
+// placeOf returns where a hop has a mark's address.
+func placeOf(hop *routetable.Hop, node string, m mark) place {
+	p := place{brokerOf(hop.Text), strings.TrimSuffix(node, m.wildcard)}
+	if p.node == m.name {
+		p.node = ""
+	}
+	return p
+}
+
+// endpointOf returns the broker of a URL, whatever its login and its path.
+func endpointOf(url string) string {
+	at, _ := pick.ParseDrained(url)
+	return cmp.Or(at.Endpoint, url)
+}
+
+// lead is where a table leads some links.
+type lead struct {
+	pattern string  // of the routes that decide; empty if there are none
+	places  []place // the preferred one first
+}
+
+func (l lead) brokers() (all []string) {
+	for _, p := range l.places {
+		if broker := endpointOf(p.broker); !slices.Contains(all, broker) {
+			all = append(all, broker)
+		}
+	}
+	return all
+}
+
+// leadOf looks a mark's address up. It ignores drains, so that a drain can be rolled back.
+func leadOf(table *routetable.Snapshot, m mark, home string, isSender bool) lead {
+	links := pick.Links{Snapshot: table}
+	found := links.Lead(pick.Link{Address: m.sample(), Name: m.sample(), Home: home, IsSender: isSender})
+	if m.state == retired {
+		found = links.LeadHome(m.name, "")
+	}
+	if _, claim := table.LookupLink(m.sample(), isSender); claim == routetable.ClaimMessages && m.state != retired {
+		return leadOfMessages(table, m)
+	}
+	l := lead{pattern: found.Group.Pattern}
+	for _, p := range found.Places {
+		l.places = append(l.places, placeOf(p.Hop, p.Address, m))
+	}
+	if len(found.Places) > 1 && found.Places[0].Route.Pick != routetable.PickFirst {
+		slices.SortFunc(l.places, func(a, b place) int { return cmp.Compare(endpointOf(a.broker), endpointOf(b.broker)) })
+	}
+	return l
+}
+
+// leadOfMessages returns the brokers to which message routes send a mark's address.
+func leadOfMessages(table *routetable.Snapshot, m mark) (l lead) {
+	for _, group := range table.LookupUncached(nil, m.sample(), nil) {
+		for _, x := range group.Matches {
+			if x.Hop == nil || x.Route.Optional || !routetable.Configured(x.Route.Origin) {
+				continue
+			}
+			l.pattern = group.Pattern
+			if _, isBroker := pick.DrainedOf(x.Hop); isBroker {
+				l.places = append(l.places, placeOf(x.Hop, x.Hop.Name, m))
+			}
+		}
+	}
+	return l
+}
+
+// linesUnderWay returns the routes of a mark's pattern that a running move or retirement has made, sorted.
+func linesUnderWay(table *routetable.Snapshot, m mark) []string {
+	lines := linesOf(table, m.route.Pattern, func(r *routetable.Route) bool {
+		other, ok := readMark(r)
+		return ok && other.state.isUnderWay()
+	})
+	return slices.Compact(slices.Sorted(slices.Values(lines)))
+}
+
+// linesOf returns some configured routes of a pattern as a table file has them, with masked logins.
+func linesOf(table *routetable.Snapshot, pattern string, takes func(*routetable.Route) bool) []string {
+	var f routetable.File
+	routes, _ := table.RowsOf(pattern, math.MaxInt)
+	for _, r := range routes {
+		if routetable.Configured(r.Origin) && takes(r) {
+			f.Routes = append(f.Routes, *r)
+		}
+	}
+	f.Mask()
+	var text strings.Builder
+	f.WriteRows(&text) // A Builder does not fail.
+	return slices.Collect(strings.Lines(text.String()))
+}
+
+// carriers has the names of some carriers.
+type carriers struct {
+	byAddress map[string][]string
+	byBroker  map[string][]string // that they read from
+}
+
+// SourcePrefix precedes the name of a source in the name of its object in the table.
+const SourcePrefix = "source/"
+
+func (g *Guard) deletedCarriers(after *routetable.Snapshot) carriers {
+	deleted := carriers{map[string][]string{}, map[string][]string{}}
+	objects := g.table.Objects()
+	for _, object := range slices.Sorted(maps.Keys(objects)) {
+		name, isSource := strings.CutPrefix(object, SourcePrefix)
+		if !isSource || after.Objects()[object] != "" {
+			continue
+		}
+		var source struct {
+			URL, To string
+			Carry   bool
+		}
+		if json.Unmarshal([]byte(objects[object]), &source) != nil || !source.Carry {
+			continue
+		}
+		broker := endpointOf(source.URL)
+		deleted.byBroker[broker] = append(deleted.byBroker[broker], name)
+		deleted.byAddress[source.To] = append(deleted.byAddress[source.To], name)
+		if whole, _, isPart := strings.Cut(source.To, "::"); isPart {
+			deleted.byAddress[whole] = append(deleted.byAddress[whole], name)
+		}
+	}
+	return deleted
+}
+
+// of returns the carriers of an address, or those that empty the old broker of a home.
+func (c carriers) of(m mark) []string {
+	if m.state == retired {
+		return c.byBroker[endpointOf(m.from.broker)]
+	}
+	return c.byAddress[m.name]
+}

@@ -1,0 +1,90 @@
+package guard
+
+import (
+	"encoding/json"
+	"regexp"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// These begin the notes that moves and retirements leave on routes.
+const (
+	MovingPrefix   = "move "       // before JSON, while the move is under way
+	MovedPrefix    = "moved from " // before the old broker
+	RetiringPrefix = "retiring "   // before the old broker, on a route that the retirement deletes again
+)
+
+var (
+	brokerPattern  = regexp.MustCompile(`^amqps?://\S+$`)
+	retiredPattern = regexp.MustCompile(`(?:^|; )retired (amqps?://\S+)$`)
+)
+
+// RetiredNote returns the note of a home that has left a broker: its own, and then that of its
+// latest retirement.
+func RetiredNote(own, broker string) string {
+	own = retiredPattern.ReplaceAllString(own, "")
+	if own == "" {
+		return "retired " + broker
+	}
+	return own + "; retired " + broker
+}
+
+// state is what a note says of its route.
+type state int
+
+const (
+	moving state = iota
+	retiring
+	moved
+	retired // a home
+)
+
+func (s state) isUnderWay() bool { return s == moving || s == retiring }
+
+// mark is a route with the note of a move or a retirement.
+type mark struct {
+	route *routetable.Route
+	state state
+
+	name     string // the address or the home
+	wildcard string // what follows name in the pattern: all routing keys, all parts, or nothing
+	from     place  // by the note
+	isTopic  bool
+}
+
+// sample returns an address that the route's pattern matches.
+func (m mark) sample() string { return m.name + m.wildcard }
+
+// readMark reports false for any other route.
+func readMark(r *routetable.Route) (m mark, ok bool) {
+	m.route = r
+	switch home := retiredPattern.FindStringSubmatch(r.Note); {
+	case r.Mode == routetable.ModeMessage:
+	case home != nil:
+		m.state = retired
+		m.from.broker = home[1]
+	case strings.HasPrefix(r.Note, MovedPrefix):
+		m.state = moved
+		m.from.broker = r.Note[len(MovedPrefix):]
+	case strings.HasPrefix(r.Note, RetiringPrefix):
+		m.state = retiring
+		m.from.broker = r.Note[len(RetiringPrefix):]
+	case strings.HasPrefix(r.Note, MovingPrefix):
+		var note struct{ From, Node, Kind string }
+		json.Unmarshal([]byte(r.Note[len(MovingPrefix):]), &note) // An operator's own words name no broker.
+		m.state = moving
+		m.from = place{note.From, note.Node}
+		m.isTopic = note.Kind == "topic"
+	}
+	if !brokerPattern.MatchString(m.from.broker) {
+		return m, false
+	}
+	for _, m.wildcard = range []string{"", "/*", "::*"} {
+		m.name, ok = routetable.LiteralOf(strings.TrimSuffix(r.Pattern, m.wildcard))
+		if ok {
+			break
+		}
+	}
+	return m, ok
+}
