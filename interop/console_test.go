@@ -175,3 +175,10 @@ func BenchmarkOpenConsole(b *testing.B) {
 	page.resume("")
 	page.reach("done")
 }
+
+func TestTheConsoleAsksTwiceBeforeItUndoesAMove(t *testing.T) {
+	r := &fortress{dir: t.TempDir()}
+	url := startConsole(t, r, routerProgram, "old/* --> null\n", "http: {listen: '127.0.0.1:0'}\n")
+	r.ctl(t, "add", "orders", "amqp://127.0.0.1:1/orders", "--mode", "link", "--note", "moved from amqp://127.0.0.1:2")
+	browser{start(t, "chromium", nodeProgram, "console/undomove.mjs", url)}.reach("done")
+}

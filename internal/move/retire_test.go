@@ -103,6 +103,9 @@ func TestARetirementLeavesOnlyTheNewHome(t *testing.T) {
 	}
 	w.wantRoutes("MAIN amqp://new link\n")
 	w.wantCarriers("")
+	if note := w.table.Snapshot().Find("MAIN", "amqp://new", "").Note; note != "retired amqp://old" {
+		t.Errorf("the home has the note %q", note)
+	}
 }
 
 func TestTheNewBrokerTakesTheOldOnesPlaceInAGroupOfHomes(t *testing.T) {

@@ -77,7 +77,7 @@ func TestWhatIsRefused(t *testing.T) {
 		{"a message route takes the senders", newHome + movedRoute, newHome + "orders --> amqp://old/orders", back},
 		{"the old broker has another name", movedRoute, "orders --> amqp://old/a$$b ; mode=link", "move orders 'amqp://old/a$$b'\n"},
 		{"an exchange", oldHome + `/exchanges/x/* --> amqp://new//exchanges/x/$1 ; mode=link ; note="moved from amqp://old"`, oldHome, "move /exchanges/x amqp://old\n"},
-		{"the check is taken away", oldHome + standby, oldHome, "the routes of that move would change | " + standby + " | " + back},
+		{"the check is taken away", oldHome + standby, oldHome, "would not keep the routes of that move | " + standby + " | " + back},
 		{"the move is finished by a file", oldHome + halfMoved, oldHome + byHand, "mode=link-senders | move orders amqp://old --accept no-receiver\n"},
 		{"the home changes under a move", oldHome + halfMoved, newHome + halfMoved, "  " + oldHome},
 		{"a topic has to arrive first", oldHome + topic, oldHome, "move orders amqp://new/orders\n" + back},

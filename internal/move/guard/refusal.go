@@ -94,7 +94,7 @@ func (f finding) reason() string {
 		parts = append(parts, "would lose its carrier")
 	}
 	if now == "" && len(f.carriers) == 0 {
-		parts = append(parts, "the routes of that move would change")
+		parts = append(parts, "would not keep the routes of that move")
 	}
 	return fmt.Sprintf("%q %s.", f.name, strings.Join(parts, "; it "))
 }
