@@ -46,6 +46,7 @@ type File struct {
 
 	live     []Route // routes of live connections, written as comments
 	comments comments
+	owners   map[routeKey]string // the origins in the marks of lines; nil unless read or kept: see filelearned.go
 
 	text string     // of ParseFile: what was read, decoded
 	yaml bool       // in the YAML form
@@ -220,7 +221,10 @@ func inFile(name string, err error) error {
 }
 
 func newFile(text string, verbatim bool) *File {
-	return &File{text: text, verbatim: verbatim, comments: comments{before: map[routeKey][]string{}, after: map[routeKey]string{}}}
+	return &File{
+		text: text, verbatim: verbatim, owners: map[routeKey]string{},
+		comments: comments{before: map[routeKey][]string{}, after: map[routeKey]string{}},
+	}
 }
 
 // fileRoute is a route while it is read, with the place of its parts.
@@ -395,6 +399,7 @@ func (e *edit) namesOf(f *File) (names []Route, compiled []*compiled, err error)
 func (f *File) Keep(old *File) {
 	f.Expect = old.Expect
 	f.comments = old.comments
+	f.keepOwners(old)
 	if f.old = old.old; f.old == nil {
 		f.old = old
 	}
@@ -409,20 +414,18 @@ func (f *File) InYAML(otherwise bool) bool {
 }
 
 // File is the table as a file: what a store writes. It holds the configured routes and the named learned ones; routes bound to a live
-// connection only with all, and then as comments.
+// connection only with all, and then as comments. It lacks the routes that other routers advertise, and a learned route that equals a
+// configured one.
 func (s *Snapshot) File(all bool) *File {
 	f := &File{Match: s.match, HasMatch: true}
-	s.records(func(rec record) bool {
-		origin := rec.origin()
-		switch {
-		case origin == OriginSystem:
-		case !Live(origin):
+	known := newFinder(s)
+	for rec := range s.records {
+		if known.stores(rec) {
 			f.Routes = append(f.Routes, plain(rec))
-		case all:
+		} else if all && Live(rec.origin()) {
 			f.live = append(f.live, plain(rec))
 		}
-		return true
-	})
+	}
 	return f
 }
 
@@ -439,13 +442,14 @@ const fromPrefix = "# from "
 
 // trailing is the comment behind a route.
 func (f *File) trailing(r *Route) string {
-	if r.Origin != "" && r.Origin != OriginOperator {
-		return clean(fromPrefix + r.Origin)
+	comment := ""
+	if len(f.comments.after) > 0 {
+		comment = f.comments.after[keyOf(r)]
 	}
-	if len(f.comments.after) == 0 {
-		return ""
+	if origin := f.Owner(r); origin != "" {
+		return strings.TrimLeft(comment+"  "+clean(fromPrefix+origin), " ")
 	}
-	return f.comments.after[keyOf(r)]
+	return comment
 }
 
 // leading is the comment lines before a route.

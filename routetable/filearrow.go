@@ -138,14 +138,14 @@ func lastBlank(lines []string) int {
 
 // keepComments gives the last route its comments.
 func (f *File) keepComments(before []string, after string) {
-	if len(before) == 0 && (after == "" || strings.HasPrefix(after, fromPrefix)) {
+	if after = f.readMark(after); len(before) == 0 && after == "" {
 		return
 	}
 	k := keyOf(&f.Routes[len(f.Routes)-1])
 	if len(before) > 0 {
 		f.comments.before[k] = append(f.comments.before[k], before...)
 	}
-	if after != "" && !strings.HasPrefix(after, fromPrefix) {
+	if after != "" {
 		f.comments.after[k] = after
 	}
 }

@@ -66,7 +66,7 @@ func (f *File) editedExcerpt(yaml bool) (parts []string, ok bool) {
 	}
 	// The arrow keeps the comment from counting as one about the next route.
 	x := &excerpt{old: f.old, table: newFinder(f.snapshot), marker: "# " + arrow + " " + rand.Text()}
-	x.findUnchanged()
+	x.findUnchanged(f)
 	x.showChanges(f.records)
 	small := *f
 	var err error
@@ -102,8 +102,8 @@ func (x *excerpt) shows(routes []Route) bool {
 }
 
 // findUnchanged finds the routes of the old file that the table has as they are written, and shows
-// the others.
-func (x *excerpt) findUnchanged() {
+// the others. f has the marks that they are to have.
+func (x *excerpt) findUnchanged(f *File) {
 	records := x.old.records
 	x.slots, x.shown, x.indexes = make([]uint32, len(records)), make([]bool, len(records)), make([]int32, x.table.s.slots.Len())
 	var a, b Route
@@ -113,7 +113,7 @@ func (x *excerpt) findUnchanged() {
 		case now != nil && x.indexes[now.slot()] != 0: // The file has the route twice.
 			x.show(int(x.indexes[now.slot()]) - 1)
 			x.show(i)
-		case now == nil || !rec.decode(&a) || !now.decode(&b) || !sameRoute(&a, &b):
+		case now == nil || !rec.decode(&a) || !now.decode(&b) || !sameRoute(&a, &b) || f.markDiffers(x.old, &a):
 			x.show(i)
 		default:
 			x.slots[i], x.indexes[now.slot()] = now.slot(), int32(i+1)

@@ -92,12 +92,14 @@ func hopList(hops []string) string {
 
 // Test returns the file's expect tests that fail. They are checked against the routes of the file or,
 // if onto is not nil, against the configured routes of onto with the file merged into them. Learned
-// routes never count, so the result does not depend on who is attached. Neither f nor onto changes.
+// routes never count, nor do lines that are marked as learned, so the result does not depend on who is
+// attached. Neither f nor onto changes.
 func (f *File) Test(onto *Snapshot) ([]ExpectFailure, error) {
 	if len(f.Expect) == 0 {
 		return nil, nil
 	}
-	t, load := New(), f.Op(LoadMerge)
+	t := New()
+	load := t.Snapshot().ConfiguredPart(f, OriginOperator).Op(LoadMerge)
 	load.chunks = nil // The table that loads the file in earnest takes over its memory.
 	if onto != nil {
 		base := Op{Verb: VerbLoad, records: []record{}, Match: onto.match, SetMatch: true}

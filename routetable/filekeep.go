@@ -16,7 +16,7 @@ func (f *File) edited(yaml bool) (text string, ok bool) {
 		return "", false
 	}
 	for i := range f.Routes {
-		if o := f.Routes[i].Origin; o != "" && o != OriginOperator {
+		if Learned(f.Routes[i].Origin) {
 			return "", false // a comment says whose it is
 		}
 	}
@@ -38,11 +38,22 @@ func (f *File) edited(yaml bool) (text string, ok bool) {
 	}
 	text = old.text[:len(old.text)-len(body)] + text
 	back, err := ParseFile("", []byte(text))
+	if err == nil && !f.sameMarks(back) {
+		text = f.correctMarks(text, back)
+		if back, err = ParseFile("", []byte(text)); err == nil && !f.sameMarks(back) {
+			return "", false
+		}
+	}
 	if err != nil || back.verbatim || back.yaml != old.yaml && len(back.Routes)+len(back.Expect) > 0 && len(old.Routes)+len(old.Expect) > 0 ||
 		back.Match != f.Match || !sameExpects(back.Expect, f.Expect) || !sameTables(back.Routes, f.Routes) {
 		return "", false
 	}
 	return text, true
+}
+
+// sameMarks reports whether all routes of another file, which is not packed, have the marks that f gives them.
+func (f *File) sameMarks(other *File) bool {
+	return !slices.ContainsFunc(other.Routes, func(r Route) bool { return f.markDiffers(other, &r) })
 }
 
 func sameExpects(a, b []Expect) bool {

@@ -38,10 +38,11 @@ func ScanTable(name string, r io.Reader, size int64) (*File, error) {
 // PackedFile is [Snapshot.File] without a copy of the routes. See [ScanFile] for packed files.
 func (s *Snapshot) PackedFile(all bool) *File {
 	f := &File{Match: s.match, HasMatch: true, records: make([]record, 0, s.Len()), snapshot: s}
+	known := newFinder(s)
 	for rec := range s.records {
-		if origin := rec.origin(); durable(origin) {
+		if known.stores(rec) {
 			f.records = append(f.records, rec)
-		} else if all && Live(origin) {
+		} else if all && Live(rec.origin()) {
 			f.live = append(f.live, plain(rec))
 		}
 	}

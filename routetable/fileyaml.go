@@ -194,6 +194,12 @@ func (f *File) yamlRoute(n *yaml.Node) error {
 	if lines := commentLines(after); len(lines) > 0 {
 		after = lines[0]
 	}
+	for _, part := range n.Content { // The mark may be on any line of the route.
+		f.readMark(part.LineComment)
+	}
+	if listed {
+		f.readMark(fromPrefix + origin)
+	}
 	f.keepComments(before, after)
 	f.comments.tail = append(f.comments.tail, commentLines(n.FootComment)...)
 	return nil

@@ -98,7 +98,7 @@ func (sc *Scope) Unmask(f *File, s *Snapshot) *File {
 			hidden[seen{r.Pattern, masked}] = append(hidden[seen{r.Pattern, masked}], r.Address)
 		}
 	}
-	whole := &File{Match: f.Match, HasMatch: f.HasMatch}
+	whole := &File{Match: f.Match, HasMatch: f.HasMatch, owners: f.owners}
 	for r := range f.All() {
 		route, key := *r, seen{r.Pattern, MaskUserinfo(r.Address)}
 		switch addresses := hidden[key]; {

@@ -93,6 +93,9 @@ func Load(r io.Reader, opts ...Option) (*Table, error) {
 // Store writes the match mode and the configured routes as YAML that [Load] reads. If they exceed
 // [MaxYAMLRows] or [MaxYAMLBytes], it writes nothing and returns an error; [File.WriteArrow] can
 // write such a table.
+//
+// Store leaves all learned routes out. The command routectl store writes those of named components,
+// marked with their origins, as [Snapshot.File] does.
 func (t *Table) Store(w io.Writer) error {
 	f := t.Snapshot().PackedFile(false)
 	f.records = slices.DeleteFunc(f.records, func(rec record) bool { return !Configured(rec.origin()) })

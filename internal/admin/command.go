@@ -74,6 +74,9 @@ type Load struct {
 	Mode   routetable.LoadMode
 	Source string // the name of the file, for the history; may be empty
 	Force  bool   // it may undo a move
+
+	// Verbatim loads the lines that are marked as learned like any other, into a table that stands for a file.
+	Verbatim bool
 }
 
 // Apply makes several commands one change. IfRevision, where not nil, is the revision that the caller saw.
@@ -229,13 +232,17 @@ func (c Clear) plan(*routetable.Snapshot) ([]routetable.Op, error) {
 	return []routetable.Op{{Verb: routetable.VerbClear, Origin: c.Origin, Packed: routetable.Configured(c.Origin)}}, nil
 }
 
-func (c Load) plan(*routetable.Snapshot) ([]routetable.Op, error) {
+func (c Load) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	if r := c.File.FirstMasked(); r != nil {
 		return nil, checkUnmasked(r.Pattern, r.Address)
 	}
-	op := c.File.Op(c.Mode)
+	f, restored := c.File, []routetable.Op(nil)
+	if !c.Verbatim {
+		f, restored = s.ConfiguredPart(f, routetable.OriginOperator), s.RestoreOps(f)
+	}
+	op := f.Op(c.Mode)
 	op.Packed = true // A small file may replace a large table.
-	return []routetable.Op{op}, nil
+	return append([]routetable.Op{op}, restored...), nil
 }
 
 func (c Apply) plan(s *routetable.Snapshot) ([]routetable.Op, error) {

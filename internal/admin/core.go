@@ -38,6 +38,8 @@ type Core struct {
 	traces     Traces
 	audit      atomic.Pointer[slog.Logger]
 
+	privateTopics atomic.Pointer[func() []string]
+
 	mu        sync.Mutex // guards what follows; a leaf
 	providers []Provider
 	homes     []string // of the listeners; only appended to

@@ -19,11 +19,17 @@ type heldSnapshot struct {
 	s       *routetable.Snapshot
 	touched time.Time
 
-	text map[storeForm]string
+	text map[storeForm]storedTable
+}
+
+// storedTable is the answer to STORE, before it is cut into pages.
+type storedTable struct {
+	text  string
+	files []string // the origins of the watched files that it leaves out
 }
 
 // storeForm is what STORE makes of a snapshot.
-type storeForm struct{ all, masked bool }
+type storeForm struct{ all, withFiles, masked bool }
 
 func (h *heldSnapshot) token() uint64 { return h.s.Generation() }
 
@@ -81,15 +87,18 @@ func (c *Core) Sweep() {
 }
 
 // storeText gives the snapshot's arrow text.
-func (c *Core) storeText(h *heldSnapshot, form storeForm) (string, error) {
+func (c *Core) storeText(h *heldSnapshot, form storeForm) (storedTable, error) {
 	c.mu.Lock()
-	text, ok := h.text[form]
+	stored, ok := h.text[form]
 	c.mu.Unlock()
 	if ok {
-		return text, nil
+		return stored, nil
 	}
 	defer collectOftenIf(isLarge(h.s))()
 	f := h.s.PackedFile(form.all)
+	if !form.withFiles {
+		stored.files = f.DropWatched()
+	}
 	if form.masked {
 		f.Mask()
 	}
@@ -97,19 +106,19 @@ func (c *Core) storeText(h *heldSnapshot, form storeForm) (string, error) {
 	var b strings.Builder
 	b.Grow(f.Len() * usualLine) // Growing step by step leaves four times the text as garbage.
 	if err := f.WriteArrow(&b); err != nil {
-		return "", err
+		return stored, err
 	}
-	text = b.String()
+	stored.text = b.String()
 	if form.masked { // Offsets count the text as it is shown.
-		text = routetable.MaskReplies(text)
+		stored.text = routetable.MaskReplies(stored.text)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h.text == nil {
-		h.text = map[storeForm]string{}
+		h.text = map[storeForm]storedTable{}
 	}
-	h.text[form] = text
-	return text, nil
+	h.text[form] = stored
+	return stored, nil
 }
 
 // dropText gives the memory of a snapshot's arrow text back: its last page is out.

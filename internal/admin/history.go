@@ -103,7 +103,17 @@ type heldDiff struct {
 	user     string
 	from, to any // a revision, or the name of a file
 	d        *routetable.PackedDiff
+	watched  []routetable.Difference // in a cluster, those to the routes of watched files; they follow d
 	touched  time.Time
+}
+
+func (h *heldDiff) len() int { return h.d.Len() + len(h.watched) }
+
+func (h *heldDiff) at(i int) routetable.Difference {
+	if i < h.d.Len() {
+		return h.d.At(i)
+	}
+	return h.watched[i-h.d.Len()]
 }
 
 // handleDiff answers what leads from one table to another: from, to, match (a list of two) where that differs, and rows, each with change
@@ -127,26 +137,26 @@ func (c *Core) handleDiff(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	if offset > uint64(h.d.Len()) {
-		return answer{}, refuse(StatusBadRequest, "offset: %d is past the last of %d routes", offset, h.d.Len())
+	if offset > uint64(h.len()) {
+		return answer{}, refuse(StatusBadRequest, "offset: %d is past the last of %d routes", offset, h.len())
 	}
 	rows := []any{}
 	room := maxPageBytes
 	next := int(offset)
-	for ; next < h.d.Len() && len(rows) < maxPageRows && room > 0; next++ {
-		row, size := c.differenceMap(caller, new(h.d.At(next)))
+	for ; next < h.len() && len(rows) < maxPageRows && room > 0; next++ {
+		row, size := c.differenceMap(caller, new(h.at(next)))
 		rows = append(rows, row)
 		room -= size
 	}
 	collectAfterPage(len(rows))
-	body := map[string]any{"from": h.from, "to": h.to, "rows": rows, "total": uint64(h.d.Len())}
+	body := map[string]any{"from": h.from, "to": h.to, "rows": rows, "total": uint64(h.len())}
 	if h.d.MatchDiffer {
 		body["match"] = []any{h.d.Match[0].String(), h.d.Match[1].String()}
 	}
 	if len(h.d.Objects) > 0 {
 		body["objects"] = ObjectMaps(h.d.Objects)
 	}
-	if next < h.d.Len() {
+	if next < h.len() {
 		c.keepDiff(h)
 		body["diff"], body["next"] = h.token, uint64(next)
 	} else {
@@ -199,14 +209,17 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	if err != nil {
 		return err
 	}
-	s := c.shared.Snapshot()
+	s, own := c.shared.Snapshot(), c.table.Snapshot()
 	h.from, h.to = s.Revision(), firstOf(x.source, "-")
 	if caller.masksLogins() {
-		f = new(routetable.Scope).Unmask(f, s) // The empty scope knows no login.
+		f = new(routetable.Scope).Unmask(f, own) // The empty scope knows no login.
 	}
-	if h.d, err = s.PackedDiffFile(f); err != nil {
+	part := own.ConfiguredPart(f, routetable.OriginOperator)
+	if h.d, err = s.PackedDiffFile(part); err != nil {
 		return err
 	}
+	h.watched = c.watchedDifferences(f, part)
+	h.d.MatchDiffer = h.d.MatchDiffer && f.Match != own.Match() // A member's watched file may have set it.
 	narrowDiff(h.d, caller.Scope)
 	return nil
 }
@@ -227,8 +240,9 @@ func ObjectMaps(changes []routetable.ObjectChange) []any {
 	return list
 }
 
-// differenceMap is a row of a difference, and about how many bytes it is.
+// differenceMap is a row of a difference, and about how many bytes it is. Its logins are masked.
 func (c *Core) differenceMap(caller Caller, d *routetable.Difference) (m map[string]any, size int) {
+	caller = caller.asViewer()
 	m = map[string]any{"change": "changed"}
 	switch {
 	case d.Before == nil:

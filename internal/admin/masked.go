@@ -31,6 +31,13 @@ func (c Caller) ShownAddress(address string) string {
 	return address
 }
 
+// asViewer returns the caller for the addresses in differences and dry runs. Those end up in the logs
+// of CI, so they have no logins, whoever asks.
+func (c Caller) asViewer() Caller {
+	c.Role = min(c.Role, RoleViewer)
+	return c
+}
+
 // disguiseKey is new for each process.
 var disguiseKey = rand.Text()
 

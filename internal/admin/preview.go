@@ -63,7 +63,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 		}
 		change.Warnings = routetable.JoinWarnings(change.Warnings, local.Change.Warnings)
 	}
-	a := warnings.answer(caller, change)
+	a := warnings.answer(caller.asViewer(), change)
 	body := a.body.(map[string]any)
 	body["diff"] = c.differences(caller, r.Change.Lists())
 	if before, after := r.Before.Match(), r.After.Match(); before != after {

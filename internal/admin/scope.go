@@ -61,7 +61,7 @@ func unmask(cmd Command, scope *routetable.Scope, s *routetable.Snapshot) Comman
 		}
 		return c
 	case Load:
-		c.File = scope.Unmask(c.File, s)
+		c.File = s.ConfiguredPart(scope.Unmask(c.File, s), routetable.OriginOperator) // It may not speak for a component.
 		return c
 	case Apply:
 		c.Commands = slices.Clone(c.Commands)

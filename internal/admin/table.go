@@ -269,7 +269,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	if warnings.failures, err = c.testLoad(caller, cmd, strict); err != nil {
 		return answer{}, err
 	}
-	return c.change(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, dryRun, warnings)
+	return c.changeByLoad(caller, Apply{Commands: []Command{cmd}, IfRevision: x.ifRev}, dryRun, warnings)
 }
 
 func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
@@ -287,7 +287,8 @@ func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
 const storePageBytes = 1 << 20
 
 // handleStore answers one page of the table's arrow text: text, the snapshot and offset that it is of, and next, the
-// offset of the page behind it, where there is one. Pages end at line ends.
+// offset of the page behind it, where there is one. Pages end at line ends. The first page has omitted, a sentence for
+// each kind of thing that the text lacks. In a cluster it has the routes of watched files only with withFiles.
 func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 	all, err := a.flag("all")
 	if err != nil {
@@ -301,15 +302,23 @@ func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	form := storeForm{all: all, masked: caller.masksLogins()}
-	text, err := c.storeText(h, form)
+	withFiles, err := a.flag("withFiles")
 	if err != nil {
 		return answer{}, err
 	}
+	form := storeForm{all: all, withFiles: withFiles, masked: caller.masksLogins()}
+	stored, err := c.storeText(h, form)
+	if err != nil {
+		return answer{}, err
+	}
+	text := stored.text
 	if offset > uint64(len(text)) {
 		return answer{}, refuse(StatusBadRequest, "offset: %d is past the end of the table's text (%d bytes)", offset, len(text))
 	}
 	body := map[string]any{"snapshot": h.token(), "offset": offset, "revision": h.s.Revision(), "size": uint64(len(text))}
+	if omitted := c.omissions(caller, h.s, stored.files); offset == 0 && len(omitted) > 0 {
+		body["omitted"] = listOf(omitted)
+	}
 	page := text[offset:]
 	if len(page) > storePageBytes {
 		page = page[:storePageBytes]

@@ -299,6 +299,7 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 	} else if decideMatch(files, nil) == oldMatch {
 		return nil
 	}
+	load, restored := t.withoutLearned(files, load)
 	match := decideMatch(files, load)
 
 	var ops []routetable.Op
@@ -311,6 +312,7 @@ func (t *tableFiles) apply(files []tableFile, load []candidate) error {
 			ops = append(ops, files[c.at].loadOp(c.file))
 		}
 	}
+	ops = append(ops, restored...)
 	ops = append(ops, matchOps(oldMatch, match, files, load)...)
 	caller, cmd := loadCommand(files, load, gone, ops)
 	cmd.Marks[matchMark] = match.mark()

@@ -149,7 +149,7 @@ func checkExpectations(name string) error {
 		return err
 	}
 	t := routetable.New()
-	if _, err := t.LoadFile(f, routetable.LoadReplace); err != nil {
+	if _, err := t.LoadFile(t.Snapshot().ConfiguredPart(f, routetable.OriginOperator), routetable.LoadReplace); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	var all faults

@@ -15,7 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// difference is what leads from one table to another. Where it comes from a router, viewers see addresses masked.
+// difference is what leads from one table to another. Its addresses have their logins masked.
 type difference struct {
 	From  any             `json:"from"` // a revision, or the name of a file
 	To    any             `json:"to"`
@@ -35,6 +35,33 @@ type differenceRow struct {
 	Change string            `json:"change"` // added, removed, changed or moved
 	Before *routetable.Route `json:"before,omitempty"`
 	After  *routetable.Route `json:"after,omitempty"`
+}
+
+// masked returns the row without the logins in its addresses.
+func (x differenceRow) masked() differenceRow {
+	for _, r := range []*routetable.Route{x.Before, x.After} {
+		if r != nil {
+			r.Address = routetable.MaskUserinfo(r.Address)
+		}
+	}
+	return x
+}
+
+// changedLogins returns the patterns of the routes that look the same before and after because only their logins differ.
+func (x difference) changedLogins() (patterns []string) {
+	type shown struct{ pattern, address string }
+	removed := map[shown]bool{}
+	for _, r := range x.Rows {
+		if r.Change == "removed" && routetable.IsMasked(r.Before.Address) {
+			removed[shown{r.Before.Pattern, r.Before.Address}] = true
+		}
+	}
+	for _, r := range x.Rows {
+		if r.Change == "added" && removed[shown{r.After.Pattern, r.After.Address}] {
+			patterns = append(patterns, r.After.Pattern)
+		}
+	}
+	return patterns
 }
 
 func diffCommand(r *run) *cobra.Command {
@@ -127,6 +154,9 @@ func (x difference) text() string {
 	}
 	var b bytes.Buffer
 	d.WriteText(&b, false)
+	for _, pattern := range x.changedLogins() {
+		b.WriteString("the user or the password of " + patternCell(pattern) + " differs\n")
+	}
 	return b.String()
 }
 
@@ -186,7 +216,7 @@ func readDifferenceRows(rows []differenceRow, list any) (_ []differenceRow, err 
 		if err != nil {
 			return nil, err
 		}
-		rows = append(rows, row)
+		rows = append(rows, row.masked()) // An older router shows logins to operators.
 	}
 	return rows, nil
 }
@@ -223,8 +253,14 @@ func (t *local) diff(context.Context, []uint64) (difference, error) {
 }
 
 func (t *local) diffFile(_ context.Context, name string, f *routetable.File) (difference, error) {
-	s := t.table.Snapshot()
-	d, err := s.DiffFile(f)
+	s, empty := t.table.Snapshot(), routetable.New().Snapshot()
+	if part := empty.ConfiguredPart(t.file, routetable.OriginOperator); part != t.file { // Its marked lines are to be learned routes.
+		var err error
+		if s, err = empty.After(append([]routetable.Op{part.Op(routetable.LoadReplace)}, empty.RestoreOps(t.file)...)...); err != nil {
+			return difference{}, usage("%s: %v", t.name, err)
+		}
+	}
+	d, err := s.DiffFile(s.ConfiguredPart(f, routetable.OriginOperator))
 	if err != nil {
 		return difference{}, usage("%s: %v", inputName(name), err)
 	}
@@ -242,7 +278,7 @@ func (t *local) diffFile(_ context.Context, name string, f *routetable.File) (di
 		case r.Moved:
 			row.Change = "moved"
 		}
-		x.Rows = append(x.Rows, row)
+		x.Rows = append(x.Rows, row.masked())
 	}
 	return x, nil
 }

@@ -104,6 +104,7 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 	if err != nil {
 		return err
 	}
+	x.hasRevision = false // A drain has no --if-revision.
 	if x.DryRun = true; len(x.Objects) > 0 {
 		x.Note = cell(stringOf(a.body, "hop")) + " would be " + verbOf(operation) + "ed"
 	}

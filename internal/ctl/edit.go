@@ -275,12 +275,23 @@ func (r *run) printResult(x result) error {
 	if x.Warnings == nil {
 		x.Warnings = []string{}
 	}
-	return r.print(x, func(p *printer) {
+	var value any = x
+	isPlan := x.DryRun && x.hasRevision
+	if isPlan {
+		value = struct {
+			Revision uint64 `json:"revision"` // also if it is 0
+			result
+		}{x.Revision, x}
+	}
+	return r.print(value, func(p *printer) {
 		for _, w := range x.Warnings {
 			p.line("warning: " + w)
 		}
 		if x.preview != nil {
 			x.preview.draw(p, x.Added+x.Updated+x.Removed)
+		}
+		if isPlan {
+			p.line(fmt.Sprintf("to make just this change, give --if-revision %d", x.Revision))
 		}
 		p.line(x.summary())
 	})

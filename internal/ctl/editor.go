@@ -79,5 +79,7 @@ type result struct {
 	Objects []objectDifference `json:"objects,omitempty"`
 	DryRun  bool               `json:"dry-run,omitempty"`
 
+	hasRevision bool // Revision is one that --if-revision takes, even if it is 0
+
 	*preview // of a router's dry run
 }

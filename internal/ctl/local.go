@@ -141,7 +141,7 @@ func (t *local) save() error {
 		}
 		write = writerOf(t.read.Encode(text.Bytes()))
 	}
-	if err := writeFileAtomic(t.name, write); err != nil {
+	if err := replaceFile(t.name, modeOfTable(t.name, f), write); err != nil {
 		return no("%v", err)
 	}
 	t.file = f
@@ -149,7 +149,7 @@ func (t *local) save() error {
 }
 
 func (t *local) load(_ context.Context, f *routetable.File, o loadOptions) (result, error) {
-	cmd := admin.Load{File: f}
+	cmd := admin.Load{File: f, Verbatim: true}
 	if o.merge {
 		cmd.Mode = routetable.LoadMerge
 	}
@@ -159,6 +159,8 @@ func (t *local) load(_ context.Context, f *routetable.File, o loadOptions) (resu
 	}
 	if !o.dryRun && !o.merge {
 		t.file = t.loaded(f)
+	} else if !o.dryRun {
+		t.file = keeping(f, t.file) // The new lines bring their marks.
 	}
 	x, err := t.do(cmd, o.dryRun)
 	x.Warnings = append(failures, x.Warnings...)
@@ -181,12 +183,11 @@ func (t *local) loaded(f *routetable.File) *routetable.File {
 	if t.file.Len()+len(t.file.Expect) == 0 {
 		return f
 	}
-	kept := *f
-	kept.Keep(t.file)
+	kept := keeping(f, t.file)
 	if len(f.Expect) > 0 {
 		kept.Expect = f.Expect
 	}
-	return &kept
+	return kept
 }
 
 // readTable reads a table file, or standard input for "-". What is wrong in it is a *routetable.FileError.

@@ -182,7 +182,7 @@ func (t *moveRouter) refresh(ctx context.Context) error {
 	if t.table != nil && revision == t.revision {
 		return nil
 	}
-	f, err := t.store(ctx, false)
+	f, err := t.readStore(ctx, map[string]any{"withFiles": true})
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"path/filepath"
 	"regexp"
@@ -22,6 +23,8 @@ type remote struct {
 	caller caller
 
 	testsExpect bool // the router runs the expect tests of a load; known once a load has begun
+
+	omitted []string // what the router has said that the last store lacks
 }
 
 // pageRows is how many rows a query asks for at once.
@@ -98,6 +101,7 @@ func readResult(a reply) (result, error) {
 	}
 	var x result
 	x.Revision = uint64(wholeOr(a.properties["revision"], wholeOr(m["revision"], 0)))
+	x.hasRevision = true
 	x.Added = int(wholeOr(m["added"], 0))
 	x.Removed = int(wholeOr(m["removed"], 0))
 	x.Updated = int(wholeOr(m["updated"], 0))
@@ -275,17 +279,24 @@ func stringOf(body any, name string) string {
 	return s
 }
 
-// store reads the pages of STORE, all of one snapshot.
 func (t *remote) store(ctx context.Context, all bool) (*routetable.File, error) {
+	return t.readStore(ctx, map[string]any{"all": all})
+}
+
+// readStore reads the pages of STORE, all of one snapshot.
+func (t *remote) readStore(ctx context.Context, arguments map[string]any) (*routetable.File, error) {
 	var text net.Buffers
 	size := 0
-	arguments := map[string]any{"all": all}
+	t.omitted = nil
 	for {
 		a, err := t.ask(ctx, "STORE", arguments)
 		if err != nil {
 			return nil, err
 		}
 		m, _ := a.body.(map[string]any)
+		for _, sentence := range plainList(m["omitted"]) {
+			t.omitted = append(t.omitted, fmt.Sprint(plain(sentence)))
+		}
 		page, ok := m["text"].([]byte)
 		if !ok {
 			page = []byte(stringOf(m, "text"))
@@ -296,7 +307,9 @@ func (t *remote) store(ctx context.Context, all bool) (*routetable.File, error) 
 		if !more || next == nil {
 			break
 		}
-		arguments = map[string]any{"all": all, "snapshot": m["snapshot"], "offset": next}
+		arguments = maps.Clone(arguments)
+		arguments["snapshot"] = m["snapshot"]
+		arguments["offset"] = next
 	}
 	f, err := routetable.ScanTable("the router's table", &text, int64(size))
 	if err != nil {

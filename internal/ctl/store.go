@@ -3,6 +3,7 @@ package ctl
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -26,40 +27,63 @@ func storeCommand(r *run) *cobra.Command {
 		Aliases: []string{"save"},
 		Short:   "write the table to a file",
 		Args:    arguments(cobra.ExactArgs(1)),
-		RunE: func(c *cobra.Command, argv []string) error {
-			ed, err := r.editor(c.Context(), true)
-			if err != nil {
-				return err
-			}
-			defer ed.close()
-			f, err := ed.store(c.Context(), all)
-			if err != nil {
-				return err
-			}
-			r.progress.set("writing " + plural(f.Len(), "route"))
-			write := f.WriteArrow
-			if argv[0] == "-" || isYAML(argv[0]) {
-				var text bytes.Buffer
-				if err := writeForm(&text, f, true); err != nil {
-					return no("store: %v", err)
-				}
-				write = writerOf(text.Bytes())
-			}
-			if argv[0] == "-" {
-				if err := write(r.env.Stdout); err != nil {
-					return no("store: %v", err)
-				}
-				return nil
-			}
-			if err := writeFileAtomic(argv[0], write); err != nil {
-				return no("store: %v", err)
-			}
-			x := stored{File: argv[0], Rows: f.Len()}
-			return r.print(x, func(p *printer) { p.line("stored " + plural(x.Rows, "route") + " in " + x.File) })
-		},
+		RunE:    func(c *cobra.Command, argv []string) error { return r.store(c.Context(), argv[0], all) },
 	}
 	c.Flags().BoolVar(&all, "all", false, "also write the routes of live connections, as comments")
 	return c
+}
+
+func (r *run) store(ctx context.Context, name string, all bool) error {
+	ed, err := r.editor(ctx, true)
+	if err != nil {
+		return err
+	}
+	defer ed.close()
+	f, err := ed.store(ctx, all)
+	if err != nil {
+		return err
+	}
+	if t, ok := ed.(*remote); ok {
+		if err := t.checkNotWatched(ctx, name); err != nil {
+			return err
+		}
+		for _, sentence := range t.omitted {
+			fmt.Fprintln(r.env.Stderr, "warning: "+cell(sentence))
+		}
+	}
+	r.progress.set("writing " + plural(f.Len(), "route"))
+	if err := r.writeTable(name, f, all); err != nil || name == "-" {
+		return err
+	}
+	x := stored{File: name, Rows: f.Len()}
+	return r.print(x, func(p *printer) { p.line("stored " + plural(x.Rows, "route") + " in " + x.File) })
+}
+
+// writeTable writes a table to a file, or to standard output for "-". It updates a table file that is
+// there, unless replaces is set.
+func (r *run) writeTable(name string, f *routetable.File, replaces bool) (err error) {
+	if name != "-" && !replaces {
+		if old := updatable(name); old != nil {
+			return r.updateFile(name, old, f)
+		}
+	}
+	write := f.WriteArrow
+	if name == "-" || isYAML(name) {
+		var text bytes.Buffer
+		if err := writeForm(&text, f, true); err != nil {
+			return no("store: %v", err)
+		}
+		write = writerOf(text.Bytes())
+	}
+	if name == "-" {
+		err = write(r.env.Stdout)
+	} else {
+		err = replaceFile(name, modeOfTable(name, f), write)
+	}
+	if err != nil {
+		return no("store: %v", err)
+	}
+	return nil
 }
 
 type stored struct {
@@ -81,7 +105,9 @@ func isJSON(name string) bool { return strings.EqualFold(filepath.Ext(name), ".j
 func writeListing(w *bytes.Buffer, f *routetable.File) error {
 	rows := make([]row, 0, f.Len())
 	for r := range f.All() {
-		rows = append(rows, row{Route: new(*r)})
+		listed := *r
+		listed.Origin = f.Owner(r)
+		rows = append(rows, row{Route: &listed})
 	}
 	if err := writeJSON(w, rows, "  "); err != nil {
 		return err

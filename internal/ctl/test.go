@@ -105,7 +105,7 @@ func (r *run) openTable(name string) (*routetable.File, *routetable.Table, error
 		return nil, nil, err
 	}
 	t := routetable.New()
-	if _, err := t.LoadFile(f, routetable.LoadReplace); err != nil {
+	if _, err := t.LoadFile(t.Snapshot().ConfiguredPart(f, routetable.OriginOperator), routetable.LoadReplace); err != nil {
 		return nil, nil, usage("%s: %v", inputName(name), err)
 	}
 	return f, t, nil

@@ -79,6 +79,17 @@ func (m *Mesh) privateTopics() []byte {
 	return wire.AppendLists(nil, lists)
 }
 
+// privateTopicNames lists the private topics.
+func (m *Mesh) privateTopicNames() (topics []string) {
+	for r := range m.opts.Grants.Snapshot().Routes() {
+		if topic, ok := unquoted(strings.TrimPrefix(r.Pattern, "@")); ok {
+			topics = append(topics, topic)
+		}
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
+}
+
 func (m *Mesh) mayUse(s *session, topic string) bool {
 	return !m.hasPrivateTopics.Load() || s.isMember.Load() || s.isOfMember() || m.allowed(s.name, topic)
 }

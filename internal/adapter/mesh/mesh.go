@@ -110,6 +110,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.account = &admin.Account{Name: "mesh", Send: schemes}
 	m.grants = admin.New(m.opts.Grants, admin.Options{})
 	admin.SetAuditLog(m.grants, m.opts.Log.With("table", "private topics"))
+	admin.SetPrivateTopics(core, m.privateTopicNames)
 	m.keys = auth.NewKeyring(m.opts.Keys)
 	if m.opts.Retention > 0 {
 		salt, _ := strconv.ParseUint(node.ID(), 16, 64)

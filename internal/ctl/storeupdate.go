@@ -1,0 +1,96 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// updatable returns the table file that a store updates, or nil if the store replaces whatever has that name.
+func updatable(name string) *routetable.File {
+	old, err := routetable.ScanFile(name)
+	if err != nil || old.InCSV() || old.Listing() {
+		return nil
+	}
+	return old
+}
+
+// updateFile gives the file old the routes of f, as an edit with --file does. It warns of the tests that then fail.
+func (r *run) updateFile(name string, old, f *routetable.File) error {
+	t := &local{name: name, read: old, yaml: old.InYAML(isYAML(name)), table: routetable.New()}
+	if _, err := t.table.LoadFile(f, routetable.LoadReplace); err != nil {
+		return no("store: %v", err)
+	}
+	t.file = keeping(f, old)
+	if len(old.Expect) == 0 {
+		t.file.Expect = f.Expect
+	}
+	if err := t.save(); err != nil {
+		return err
+	}
+	if len(t.file.Expect) == 0 {
+		return nil
+	}
+	written, err := routetable.ScanFile(name) // The tests may be on other lines now.
+	if err != nil {
+		return no("store: read the file again: %v", err)
+	}
+	failures, err := written.Test(nil)
+	if err != nil {
+		return no("store: run the tests of %s: %v", name, err)
+	}
+	for _, x := range failures {
+		fmt.Fprintf(r.env.Stderr, "warning: %s: %s\n", name, x)
+	}
+	return nil
+}
+
+// keeping returns the routes of f with the text, the comments and the tests of old.
+func keeping(f, old *routetable.File) *routetable.File {
+	kept := *f
+	kept.Keep(old)
+	return &kept
+}
+
+// modeOfTable returns 0600 for a table with a login that is to be written to a new file. Otherwise it
+// returns 0, which leaves the mode to replaceFile.
+func modeOfTable(name string, f *routetable.File) fs.FileMode {
+	if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+		return 0
+	}
+	for r := range f.All() {
+		if routetable.MaskUserinfo(r.Address) != r.Address {
+			return 0o600
+		}
+	}
+	return 0
+}
+
+// checkNotWatched refuses to store a cluster's table in a file that the member watches. The file would
+// lose its routes, since they are left out, and get twins of the shared ones.
+func (t *remote) checkNotWatched(ctx context.Context, name string) error {
+	target, err := os.Stat(name)
+	if err != nil {
+		return nil // The router does not watch a file that is not there.
+	}
+	if a, err := t.ask(ctx, "CALLER", map[string]any{}); err != nil || stringOf(a.body, "member") == "" {
+		return nil
+	}
+	a, _ := t.do(ctx, call{ // A router without table files may refuse this.
+		operation: "QUERY", name: "self", kind: "org.amqp.management", properties: map[string]any{"entityType": "file"},
+		body: map[string]any{"attributeNames": []any{"path"}},
+	})
+	m, _ := a.body.(map[string]any)
+	for _, values := range plainList(m["results"]) {
+		for _, path := range plainList(values) {
+			if watched, err := os.Stat(fmt.Sprint(path)); err == nil && os.SameFile(target, watched) {
+				return no("store: this member of a cluster watches %s, which would lose its routes: store the table in another file", name)
+			}
+		}
+	}
+	return nil
+}
