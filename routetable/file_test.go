@@ -150,7 +150,7 @@ func TestStoredRoutes(t *testing.T) {
 	if err := table.Snapshot().File(false).WriteArrow(&b); err != nil {
 		t.Fatal(err)
 	}
-	if want := "match: all\nA       --> h  # from file:a\ntopic:x --> peer:B  # from peer:B/3/s1\n"; b.String() != want {
+	if want := "match: all\nA       --> h\ntopic:x --> peer:B  # from peer:B/3/s1\n"; b.String() != want {
 		t.Errorf("got\n%s", b.String())
 	}
 	b.Reset()

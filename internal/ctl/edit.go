@@ -287,11 +287,11 @@ func (r *run) printResult(x result) error {
 		for _, w := range x.Warnings {
 			p.line("warning: " + w)
 		}
-		if x.preview != nil {
-			x.preview.draw(p, x.Added+x.Updated+x.Removed)
-		}
 		if isPlan {
 			p.line(fmt.Sprintf("to make just this change, give --if-revision %d", x.Revision))
+		}
+		if x.preview != nil {
+			x.preview.draw(p, x.Added+x.Updated+x.Removed)
 		}
 		p.line(x.summary())
 	})

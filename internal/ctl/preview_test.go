@@ -22,7 +22,7 @@ func TestADryRunPrintsTheDiffAndTheReroutedAddresses(t *testing.T) {
 	runOn(router, table, "load", "-")
 	for _, c := range []struct{ name, verb, input, want string }{
 		{"a change behind a name moves one address of a wildcard", "apply", "add out/2 amqp://u:pw@b",
-			"+ out/2 --> amqp://u:pw@b | 1 of 6 | eu/2 amqp://a/2 amqp://***@b, amqp://a/2 dry run: 1 added"},
+			"+ out/2 --> amqp://***@b | 1 of 6 | eu/2 amqp://a/2 amqp://***@b, amqp://a/2 dry run: 1 added"},
 		{"an unrouted address gets a route", "load", table + "new --> null", "1 of 6 | new unrouted null dry"},
 		{"a message leaves its link's target", "apply", "add own amqp://c", "1 of 6 | own null amqp://c dry"},
 		{"a target carries its messages along", "apply", "delete-pattern same", "2 of 6 | own null unrouted same null unrouted dry"},
@@ -56,7 +56,7 @@ func TestADryRunOfAVerbSaysHowManyLinksWouldMove(t *testing.T) {
 		return 2, []string{"a backlog stays behind"}
 	})
 	got := runOn(router, "", "add", "q", "amqp://b", "--mode", "link", "--dry-run")
-	if want := "warning: a backlog stays behind\n+ q --> amqp://b ; mode=link\n2 links would move\ndry run: 1 added\n"; !strings.Contains(got, want) {
+	if want := "warning: a backlog stays behind\nto make just this change, give --if-revision 0\n+ q --> amqp://b ; mode=link\n2 links would move\ndry run: 1 added\n"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := runOn(router, "", "add", "q", "amqp://b", "--dry-run"); strings.Contains(got, "would move") || !strings.Contains(got, "dry run: 1 added") {
