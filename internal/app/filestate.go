@@ -93,6 +93,7 @@ func (t *tableFiles) inForce(f *tableFile, c content) bool {
 
 // rehearseLoad returns a table that has the routes of a file as a load would leave them.
 func (t *tableFiles) rehearseLoad(f *tableFile, file *routetable.File) *routetable.Snapshot {
+	file = t.table.Snapshot().ConfiguredPart(file, f.origin())
 	// The router's table comes first, because the result then shares its memory.
 	for _, base := range []*routetable.Snapshot{t.table.Snapshot(), noRoutes()} {
 		if after, err := base.After(f.loadOp(file)); err == nil {

@@ -203,7 +203,7 @@ func TestAWatchedFileDoesNotBringAnEndedSubscriptionBack(t *testing.T) {
 	t.Parallel()
 	const stored = "node:hr --> peer:hr ; pick=first  # from peer:hr/n\ntopic:news --> peer:hr  # from peer:hr/c\n"
 	d := newDesk(t)
-	config := withRembus + fmt.Sprintf("tables: [%q]\n", d.write("t.routes", stored))
+	config := withRembus + fmt.Sprintf("state: %q\ntables: [%q]\n", d.path("state"), d.write("t.routes", stored))
 	s := d.open(config)
 	s.wantOrigins("topic:news", "peer:hr/c")
 	s.connectComponent("hr").command("unsubscribe", "news")
@@ -211,6 +211,13 @@ func TestAWatchedFileDoesNotBringAnEndedSubscriptionBack(t *testing.T) {
 	s.reload(config)
 	s.wantOrigins("orders", "file:t.routes")
 	s.wantOrigins("topic:news", "")
+
+	s.app.Stop()
+	s = d.open(config)
+	s.wantOrigins("topic:news", "")
+	if status := s.routectl(0, "status"); strings.Contains(status, "t.routes") {
+		t.Errorf("the marked lines count as drift:\n%s", status)
+	}
 }
 
 func TestAClusterStoresNoRouteOfAWatchedFile(t *testing.T) {
