@@ -1,39 +1,87 @@
-package app
+package app_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/app"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/ctl"
 )
 
 const withRembus = "listeners: [{url: 'amqp://127.0.0.1:0'}, {url: 'rembus+tcp://127.0.0.1:0'}]\n"
 
-// routectl runs a command at the site, checks its exit status, and returns all that it printed.
-func (s *site) routectl(status int, argv ...string) string {
+// storeSite is a router and a directory for its files.
+type storeSite struct {
+	*testing.T
+	dir string
+	app *app.App
+	at  map[string]string // host:port by scheme
+}
+
+func newStoreSite(t *testing.T) *storeSite { return &storeSite{T: t, dir: t.TempDir()} }
+
+func (s *storeSite) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *storeSite) write(name, text string) string {
 	s.Helper()
+	if err := os.WriteFile(s.path(name), []byte(text), 0o600); err != nil {
+		s.Fatal(err)
+	}
+	return s.path(name)
+}
+
+func (s *storeSite) open(config string) *storeSite {
+	s.Helper()
+	file := s.write("router.yaml", config)
+	var ready bytes.Buffer
+	var err error
+	if s.app, err = app.Start(func() (app.Config, error) { return app.ReadConfig(file) }, slog.New(slog.DiscardHandler), &ready); err != nil {
+		s.Fatal(err)
+	}
+	s.Cleanup(s.app.Stop)
+	s.at = map[string]string{}
+	for word := range strings.FieldsSeq(ready.String()) {
+		if scheme, address, ok := strings.Cut(word, "://"); ok {
+			s.at[scheme] = address
+		}
+	}
+	return s
+}
+
+// routectl runs a command at the site, checks its exit status, and returns all that it printed.
+func (s *storeSite) routectl(status int, argv ...string) string {
+	s.Helper()
+	got, out := s.run(argv...)
+	if got != status {
+		s.Fatalf("routectl %q exits with %d, want %d:\n%s", argv, got, status, out)
+	}
+	return out
+}
+
+func (s *storeSite) run(argv ...string) (status int, printed string) {
 	var out bytes.Buffer
 	if argv[0] != "--file" {
 		argv = append([]string{"--url", "amqp://" + s.at["amqp"]}, argv...)
 	}
 	env := ctl.Env{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}
-	if got := ctl.Run(s.Context(), argv, env); got != status {
-		s.Fatalf("routectl %q exits with %d, want %d:\n%s", argv, got, status, &out)
-	}
-	return out.String()
+	status = ctl.Run(s.Context(), argv, env)
+	return status, out.String()
 }
 
 // storeAndRead stores the table, checks that diff then finds nothing, and returns the file and what store printed.
-func (s *site) storeAndRead(name string) (text, printed string) {
+func (s *storeSite) storeAndRead(name string) (text, printed string) {
 	s.Helper()
 	printed = s.routectl(0, "store", s.path(name))
 	s.routectl(0, "diff", s.path(name))
@@ -44,10 +92,13 @@ func (s *site) storeAndRead(name string) (text, printed string) {
 	return string(data), printed
 }
 
-func (s *site) wantOrigins(pattern, want string) {
+func (s *storeSite) wantOrigins(pattern, want string) {
 	s.Helper()
 	var origins []string
-	routes, _ := s.app.table.Snapshot().RowsOf(pattern, 10)
+	var routes []struct{ Origin string }
+	if err := json.Unmarshal([]byte(s.routectl(0, "list", "-o", "json", "--pattern", pattern)), &routes); err != nil {
+		s.Fatal(err)
+	}
 	for _, r := range routes {
 		origins = append(origins, r.Origin)
 	}
@@ -56,7 +107,7 @@ func (s *site) wantOrigins(pattern, want string) {
 	}
 }
 
-func (s *site) wantParts(text string, parts ...string) {
+func (s *storeSite) wantParts(text string, parts ...string) {
 	s.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
@@ -71,7 +122,7 @@ type rembusComponent struct {
 	conn net.Conn
 }
 
-func (s *site) connectComponent(name string) rembusComponent {
+func (s *storeSite) connectComponent(name string) rembusComponent {
 	s.Helper()
 	conn, err := net.Dial("tcp", s.at["rembus+tcp"])
 	if err != nil {
@@ -143,7 +194,7 @@ func TestAStoredSubscriptionStaysTheComponents(t *testing.T) {
 		"packed": {"t.routes", "# Ours.\n" + manyRoutes()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSite(t, withRembus)
+			s := newStoreSite(t).open(withRembus)
 			file := s.write(x.file, x.text)
 			s.routectl(0, "load", file)
 			hr := s.connectComponent("hr")
@@ -165,7 +216,7 @@ func TestAStoredSubscriptionStaysTheComponents(t *testing.T) {
 			s.routectl(0, "diff", file)
 			s.wantOrigins("topic:news", "")
 
-			fresh := newDesk(t).open(withRembus)
+			fresh := newStoreSite(t).open(withRembus)
 			fresh.routectl(0, "load", file)
 			fresh.wantOrigins("rpc:price", "peer:hr/c")
 			fresh.connectComponent("hr").command("unexpose", "price")
@@ -179,7 +230,7 @@ func TestAStoredSubscriptionStaysTheComponents(t *testing.T) {
 }
 
 func TestStoreCorrectsTheMarksOfLinesThatStay(t *testing.T) {
-	s := newSite(t, withRembus)
+	s := newStoreSite(t).open(withRembus)
 	hr := s.connectComponent("hr")
 	hr.command("subscribe", "news")
 	hr.command("subscribe", "sport")
@@ -193,7 +244,7 @@ func TestStoreCorrectsTheMarksOfLinesThatStay(t *testing.T) {
 	s.routectl(0, "--file", s.path("t.routes"), "store", s.path("t.yaml"))
 	s.routectl(0, "--file", s.path("t.routes"), "diff", s.path("t.yaml"))
 	for _, file := range []string{s.path("t.yaml"), s.write("list.json", s.routectl(0, "list", "-o", "json", "--pattern", "topic:news"))} {
-		fresh := newDesk(t).open(withRembus)
+		fresh := newStoreSite(t).open(withRembus)
 		fresh.routectl(0, "load", file)
 		fresh.wantOrigins("topic:news", "peer:hr/c")
 	}
@@ -202,13 +253,17 @@ func TestStoreCorrectsTheMarksOfLinesThatStay(t *testing.T) {
 func TestAWatchedFileDoesNotBringAnEndedSubscriptionBack(t *testing.T) {
 	t.Parallel()
 	const stored = "node:hr --> peer:hr ; pick=first  # from peer:hr/n\ntopic:news --> peer:hr  # from peer:hr/c\n"
-	d := newDesk(t)
+	d := newStoreSite(t)
 	config := withRembus + fmt.Sprintf("state: %q\ntables: [%q]\n", d.path("state"), d.write("t.routes", stored))
 	s := d.open(config)
 	s.wantOrigins("topic:news", "peer:hr/c")
 	s.connectComponent("hr").command("unsubscribe", "news")
-	s.replace("t.routes", stored+"orders --> null\n")
-	s.reload(config)
+	if err := os.Rename(s.write("next", stored+"orders --> null\n"), s.path("t.routes")); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.app.Reload(); err != nil {
+		t.Fatal(err)
+	}
 	s.wantOrigins("orders", "file:t.routes")
 	s.wantOrigins("topic:news", "")
 
@@ -222,11 +277,18 @@ func TestAWatchedFileDoesNotBringAnEndedSubscriptionBack(t *testing.T) {
 
 func TestAClusterStoresNoRouteOfAWatchedFile(t *testing.T) {
 	t.Parallel()
-	d := newDesk(t)
+	d := newStoreSite(t)
 	watched := d.write("own.routes", "match: first\npay --> amqp://a.invalid\n")
 	s := d.open(withRembus + fmt.Sprintf("state: %q\ntables: [%q]\n", d.path("state"), watched) +
 		"nats: 'embedded://127.0.0.1:0'\ncluster: {name: east, advertise: 'amqp://127.0.0.1:1'}\n")
-	s.eventually("the member takes edits", func() bool { return s.app.core.Sync() == nil })
+	for until := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+		status, out := s.run("delete", "none", "null") // It has nothing to do, but needs the cluster's log.
+		if status == 0 {
+			break
+		} else if time.Now().After(until) {
+			t.Fatal(out)
+		}
+	}
 	s.routectl(0, "diff", watched)
 	s.wantParts(s.routectl(1, "store", watched), "would lose its routes")
 
@@ -250,7 +312,7 @@ func TestAClusterStoresNoRouteOfAWatchedFile(t *testing.T) {
 }
 
 func TestStoreWarnsOfWhatTheFileDoesNotSay(t *testing.T) {
-	s := newSite(t, withRembus)
+	s := newStoreSite(t).open(withRembus)
 	s.routectl(0, "add", "orders", "amqp://b.invalid")
 	s.routectl(0, "drain", "amqp://b.invalid", "--no-wait")
 	s.connectComponent("boss").command("private_topic", "wages")
@@ -268,7 +330,7 @@ func TestStoreWarnsOfWhatTheFileDoesNotSay(t *testing.T) {
 }
 
 func TestDifferencesAndDryRunsShowNoPassword(t *testing.T) {
-	s := newSite(t, withRembus+withHTTP)
+	s := newStoreSite(t).open(withRembus + "http: {listen: '127.0.0.1:0'}\n")
 	s.wantParts(s.routectl(0, "add", "a", "null", "--dry-run"), "--if-revision 0")
 	s.wantParts(s.routectl(0, "add", "a", "null", "--dry-run", "-o", "json"), `"revision": 0`)
 	s.routectl(0, "add", "pay", "amqp://u:hunter1@a.invalid")
@@ -286,23 +348,28 @@ func TestDifferencesAndDryRunsShowNoPassword(t *testing.T) {
 		all += s.routectl(0, "load", changed, "--dry-run", "-o", form) + s.routectl(0, "rollback", "0", "--dry-run", "-o", form)
 		all += s.routectl(0, "split", "pay", "amqp://u:hunter1@a.invalid=9", "amqp://u:hunter2@b.invalid=1", "--dry-run", "-o", form)
 	}
-	all += s.want(200, "/api/v1/diff?from=0")
-	response := s.postEmpty("/api/v1/rollback?dryRun=true&revision=0")
+	all += s.fetch("GET", "/api/v1/diff?from=0")
+	response := s.fetch("POST", "/api/v1/rollback?dryRun=true&revision=0")
 	s.wantParts(response, "***@a.invalid")
 	if all += response; strings.Contains(all, "hunter") {
 		t.Errorf("a password is shown:\n%s", all)
 	}
 }
 
-// postEmpty returns the body of the response to a POST without a body.
-func (s *site) postEmpty(target string) string {
+// fetch returns the body of the response to an HTTP request without a body.
+func (s *storeSite) fetch(method, target string) string {
 	s.Helper()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := client.Post("http://"+s.at["http"]+target, "application/json", nil)
+	request, _ := http.NewRequest(method, "http://"+s.at["http"]+target, nil)
+	request.Header.Set("Content-Type", "application/json")
+	response, err := client.Do(request)
 	if err != nil {
 		s.Fatal(err)
 	}
 	defer response.Body.Close()
 	body, _ := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK {
+		s.Fatalf("%s %s: %s: %s", method, target, response.Status, body)
+	}
 	return string(body)
 }
