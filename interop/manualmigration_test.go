@@ -122,7 +122,7 @@ func TestManualMigrationAtRabbitMQ(t *testing.T) {
 	var pika numbers
 	migration{
 		old: old.addr, next: next.addr, queue: "/queues/orders",
-		move: commands[0][1], retire: rabbitmqctl + commands[1][1],
+		move: commands[0][1], retire: rabbitmqctl + strings.TrimSpace(commands[1][1]) + " --accept altered\n", // pika sets no headers here.
 		useOtherClients: func(front string) {
 			if pika.process == nil { // It reconnects by itself.
 				pika.process = startCommand(t, "pika", []string{python, "pika/numbered.py", front, brokers.User, brokers.Password})

@@ -202,7 +202,7 @@ func TestAPlanForTenThousandAddresses(t *testing.T) {
 	}
 	command := []string{"move", "app.*", startRouter(t, "new", "* --> null").url(), "--kind", "queue", "--force", "--quiet", "1s"}
 	began := time.Now()
-	if plan := r.ctl(t, append(command, "--dry-run")...); strings.Count(plan, " queue ") < addresses {
+	if plan := r.ctl(t, append(command, "--dry-run")...); !strings.HasPrefix(plan, fmt.Sprint(addresses, " queues")) || strings.Count(plan, "\n") > 100 {
 		t.Fatalf("the plan has %d lines", strings.Count(plan, "\n"))
 	}
 	t.Logf("the plan: %v", time.Since(began))

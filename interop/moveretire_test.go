@@ -52,7 +52,7 @@ func (r *router) retire(t *testing.T, arguments []string) {
 	out := r.ctl(t, arguments...)
 	t.Log(out)
 	left := r.ctl(t, "source", "list") + r.ctl(t, "list", "-o", "json")
-	if !strings.Contains(out, "can be stopped") || strings.Contains(left, arguments[1]+"/") || strings.Contains(left, "retiring") {
+	if !strings.Contains(out, "has no client of the router") || strings.Contains(left, arguments[1]+"/") || strings.Contains(left, "retiring") {
 		t.Fatalf("this is left:\n%s", left)
 	}
 }
@@ -180,8 +180,10 @@ func TestARabbitMQIsRetired(t *testing.T) {
 		t.Fatal(err)
 	}
 	retire := []string{"retire", "amqp://" + first.addr, "amqp://" + second.addr, "--observed", "0s", "--quiet", "2s"}
-	r.wantRefusal(t, retire, "--accept unlisted", "--accept bindings", "another protocol", "a management link", "routing key")
+	r.wantRefusal(t, retire, "--accept unlisted", "--accept bindings", "another protocol", "a management link")
 	retire = append(retire, "--queues", scratchFile(t, "queues", string(names)), "--accept", "bindings")
+	r.wantRefusal(t, retire, "--accept altered", "table and list headers")
+	retire = append(retire, "--accept", "altered") // These applications set no headers.
 	r.wantRefusal(t, retire, "left out: /queues/client.gen-", "has no such queue")
 
 	for _, app := range startApps(second.addr) {

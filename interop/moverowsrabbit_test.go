@@ -62,7 +62,7 @@ func TestHardMovesAtRabbitMQ(t *testing.T) {
 		retry := b.queueWith(t, map[string]any{"x-message-ttl": int64(3000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": q.name})
 		w := startWorkload(t, r.clients(), q.address())
 		w.feed(t, r.clients(), "queue", retry.address())
-		r.move(t, moveOf(q.address(), green), "x-dead-letter-routing-key")
+		r.move(t, moveOf(q.address(), green))
 		r.wantReceiversAt(t, q.address(), green)
 		w.wantAll(t)
 	})

@@ -18,7 +18,7 @@ func SetFeatureSource(c *Core, find func(survey.Node) survey.Features) { c.featu
 
 // handleCaller tells the caller what it may do, and which member of a cluster it has reached.
 func (c *Core) handleCaller(caller Caller, _ args) (answer, error) {
-	body := map[string]any{"role": caller.Role.String(), "scoped": caller.Scope != nil, "member": ""}
+	body := map[string]any{"role": caller.Role.String(), "scoped": caller.Scope != nil, "member": "", "describesQueues": true}
 	if c.log != nil {
 		body["member"] = c.o.Name
 	} else if !c.table.HasState() {
@@ -51,6 +51,7 @@ func (c *Core) handleQueues(caller Caller, a args) (answer, error) {
 			return !caller.Scope.Covers(pattern) && !slices.Contains(addresses, address)
 		}
 		listing.Queues = slices.DeleteFunc(listing.Queues, func(q survey.ListedQueue) bool { return isHidden(q.Address) })
+		listing.Diverts = slices.DeleteFunc(listing.Diverts, func(d survey.Divert) bool { return isHidden(d.Address) })
 		maps.DeleteFunc(listing.Kinds, func(address string, _ survey.Kind) bool { return isHidden(address) })
 	}
 	return answerWithJSON([]survey.Listing{listing})
@@ -116,6 +117,9 @@ func (c *Core) handleFeatures(caller Caller, a args) (answer, error) {
 	if find := c.features.Load(); find != nil {
 		for i, n := range nodes {
 			features[i] = (*find)(n)
+			if !caller.masksLogins() { // Others may not know what the configuration dials.
+				features[i].Server, features[i].Neighbours = c.findNeighbours(n.Hop)
+			}
 		}
 	}
 	return answerWithJSON(features)

@@ -33,6 +33,7 @@ type Core struct {
 	census     atomic.Pointer[func() *survey.Census]
 	passed     atomic.Pointer[PassedLinks]
 	backlogs   brokerSource
+	dialled    atomic.Pointer[map[string]*routetable.Hop] // see SetDialled
 	features   atomic.Pointer[func(survey.Node) survey.Features]
 	clients    atomic.Pointer[func(string, survey.Closing) survey.Clients]
 	traces     Traces

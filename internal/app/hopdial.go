@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -81,4 +82,17 @@ func (h *Hop) proxy() (u *url.URL, key string, err error) {
 		return nil, ".proxyPassword", errors.New("it needs a proxy with a user and no password: write http://USER@HOST:PORT there")
 	}
 	return u, "", nil
+}
+
+// dialled returns what each hop of a checked configuration dials first, by the hop's name.
+func (c *Config) dialled() map[string]*routetable.Hop {
+	all := map[string]*routetable.Hop{}
+	for i := range c.Hops {
+		own, _ := parsePeer(c.Hops[i].URL)
+		addresses, _, err := c.Hops[i].addresses()
+		if err == nil {
+			all[survey.HopName(own)] = addresses[0]
+		}
+	}
+	return all
 }

@@ -218,6 +218,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	})
 	a.problems = problem.Register(core, a.node)
 	a.useAddresses(&c)
+	admin.SetDialled(a.core, c.dialled())
 	a.settings.Store(new(c.commonSettings()))
 	a.relay = relay.New(core, relay.Options{
 		Busy: time.Duration(c.Relay.Busy), MaxData: int(c.Relay.MaxData), MaxMessage: int(c.Relay.MaxMessage), Connections: c.Limits.Connections,
@@ -424,6 +425,7 @@ func (a *App) Reload() error {
 	}
 	a.useLog(&c)
 	a.useAddresses(&c)
+	admin.SetDialled(a.core, c.dialled())
 	if keys := needRestart(&a.config, &wanted); len(keys) > 0 {
 		a.log.Warn("configuration changes need a restart", "keys", strings.Join(keys, " "))
 	}

@@ -54,6 +54,7 @@ func (x *mover) move(ctx context.Context) error {
 	if isOver, err := x.showPlan(view, view.draw, view.Obstacles, view.Warnings); isOver {
 		return err
 	}
+	x.display.begin(totalBacklog(view.Addresses))
 	plan, err = x.checkCarriers(ctx, plan, view.Obstacles)
 	if err != nil {
 		return x.explainEarlyEnd(ctx, err)
@@ -65,7 +66,7 @@ func (x *mover) move(ctx context.Context) error {
 	if err != nil && hasEnded(ctx) {
 		err = no("%s; the move is not finished", x.whyEnded(ctx))
 	}
-	return x.conclude(run, failure, err)
+	return x.conclude(ctx, run, failure, err)
 }
 
 func (x *mover) planMove(ctx context.Context) (*move.Plan, error) {
@@ -73,24 +74,25 @@ func (x *mover) planMove(ctx context.Context) (*move.Plan, error) {
 }
 
 // checkCarriers has the hops' users try their links, and plans anew without the carriers that cannot work.
-func (x *mover) checkCarriers(ctx context.Context, plan *move.Plan, shown []move.Obstacle) (_ *move.Plan, err error) {
+func (x *mover) checkCarriers(ctx context.Context, plan *move.Plan, shown []move.Obstacle) (*move.Plan, error) {
 	facts := plan.Facts
-	facts.Refusals, err = x.router.try(ctx, plan.Trials())
-	if err != nil || len(facts.Refusals) == 0 {
-		return plan, err
+	if err := x.router.checkCarriers(ctx, plan.Trials(), &facts); err != nil {
+		return nil, err
 	}
 	checked, err := move.NewPlan(x.request, facts)
 	if err != nil {
 		return nil, err
 	}
 	p := &printer{}
-	drawUncarried(p, checked.Addresses)
+	if len(facts.Refusals) > 0 {
+		drawUncarried(p, checked.Addresses)
+	}
 	return checked, x.showCheck(p, move.Blocking(checked.Obstacles(), shown))
 }
 
 // takeSteps edits the table until the run is over, or its check has failed.
 func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failure *move.CheckFailure, err error) {
-	display := x.r.newMoveDisplay()
+	display := x.display
 	defer display.close()
 	var unanswered []*move.Change // The router may have made one of them, or may yet make it.
 	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) {
@@ -145,7 +147,7 @@ func (x *mover) tellHoldups(display *moveDisplay, holdups []move.Holdup) {
 }
 
 // conclude says how a run has ended, and what the operator can do now.
-func (x *mover) conclude(run *move.Run, failure *move.CheckFailure, err error) error {
+func (x *mover) conclude(ctx context.Context, run *move.Run, failure *move.CheckFailure, err error) error {
 	p := &printer{}
 	stranded := drawLeftovers(p, run.Leftovers())
 	switch {
@@ -159,9 +161,37 @@ func (x *mover) conclude(run *move.Run, failure *move.CheckFailure, err error) e
 		err = no("move: messages are left at the old broker for %s", countAddresses(stranded))
 	default:
 		drawEnd(p, run)
+		x.drawCarriers(ctx, p, run.CarriedQueues())
 	}
 	if failed := x.tell(p); err == nil {
 		return failed
 	}
 	return err
+}
+
+// drawCarriers says what the carriers of a finished move still have to bring from their queues.
+func (x *mover) drawCarriers(ctx context.Context, p *printer, queues []survey.Node) {
+	if len(queues) == 0 {
+		return
+	}
+	backlogs, _ := x.router.backlogs(ctx, queues) // The move is done, so a failure only leaves the counts unknown.
+	var total uint64
+	uncounted := 0
+	for _, q := range queues {
+		if b := backlogs[q.Name]; b.Backlog != nil {
+			total += *b.Backlog
+		} else if !b.IsMissing {
+			uncounted++
+		}
+	}
+	p.line("The router keeps forwarding whatever their old queues have or get, with " + plural(len(queues), "carrier") + ".")
+	switch uncounted {
+	case 0:
+		p.line("The carriers still have to bring " + plural(int(total), "message") + ".")
+	case len(queues):
+		p.line("The old broker does not count the messages that the carriers still have to bring.")
+	default:
+		p.line("The carriers still have to bring " + plural(int(total), "message") + ", and those of " + plural(uncounted, "queue") + " without a count.")
+	}
+	p.line("Carriers must go before the old broker is stopped: routectl retire deletes them.")
 }

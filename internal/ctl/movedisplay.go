@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/move"
@@ -14,22 +15,73 @@ import (
 type moveDisplay struct {
 	r        *run
 	isScreen bool
+
+	told map[string]bool // the sentences of tellOnce
+
+	closed  chan struct{}
+	ticking sync.WaitGroup // waits for the goroutine that prints the progress
+
+	mu       sync.Mutex // guards the fields below, and the output
 	shown    []move.Status
 	rates    []backlogRate // beside shown
 	lines    int           // that the screen has, and the next drawing replaces
-	told     map[string]bool
+	progress runProgress
+	footer   string // the latest line of progress on a screen
 }
 
 func (r *run) newMoveDisplay() *moveDisplay {
-	return &moveDisplay{r: r, isScreen: r.env.Screen && r.isForPeople(), told: map[string]bool{}}
+	return &moveDisplay{r: r, isScreen: r.env.Screen && r.isForPeople(), told: map[string]bool{}, closed: make(chan struct{})}
 }
 
-// tellOnce prints a sentence above the table, unless it has been printed.
+// begin prints lines of progress for people, until close. backlog is the plan's count, or nil.
+func (d *moveDisplay) begin(backlog *uint64) {
+	if !d.r.isForPeople() {
+		return
+	}
+	began := time.Now()
+	d.progress.latest = countSample{backlog, began}
+	d.ticking.Go(func() {
+		tick := time.NewTicker(progressEvery)
+		defer tick.Stop()
+		for {
+			select {
+			case <-d.closed:
+				return
+			case <-tick.C:
+				d.showProgress(time.Since(began))
+			}
+		}
+	})
+}
+
+// showProgress ignores a failed write, which the next status meets too.
+func (d *moveDisplay) showProgress(lasted time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.progress.measure()
+	text := d.progress.describe(lasted) + "\n"
+	if d.isScreen {
+		d.footer = text
+		_ = d.draw()
+		return
+	}
+	fmt.Fprint(d.r.env.Stdout, text)
+}
+
+// tell prints sentences above the table.
+func (d *moveDisplay) tell(text []byte) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, err := fmt.Fprintf(d.r.sentences(), "%s%s", d.erasure(), text)
+	d.lines = 0
+	return printFailed(err)
+}
+
+// tellOnce prints a sentence, unless it has been printed. Only the run's goroutine calls it.
 func (d *moveDisplay) tellOnce(text string) {
 	if !d.told[text] {
-		fmt.Fprintln(d.r.sentences(), d.erasure()+text)
 		d.told[text] = true
-		d.lines = 0
+		_ = d.tell([]byte(text + "\n"))
 	}
 }
 
@@ -54,6 +106,9 @@ func (x *backlogRate) add(count uint64, at time.Time) {
 }
 
 func (d *moveDisplay) show(statuses []move.Status, at time.Time) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.progress.note(statuses, at)
 	if len(d.shown) != len(statuses) {
 		d.shown = make([]move.Status, len(statuses))
 		d.rates = make([]backlogRate, len(statuses))
@@ -72,15 +127,15 @@ func (d *moveDisplay) show(statuses []move.Status, at time.Time) error {
 		}
 	}
 	if d.isScreen {
-		return d.draw(d.r.env.screenHeight() - 3)
+		return d.draw()
 	}
 	return nil
 }
 
 // isNews reports whether a status is worth a line. The end of a wait is not, since the next step follows.
 func isNews(s, before move.Status) bool {
-	if s.WaitsFor == "" {
-		before.WaitsFor = ""
+	if s.WaitsFor.IsZero() {
+		before.WaitsFor = move.Wait{}
 	}
 	return describeStatus(s) != describeStatus(before)
 }
@@ -104,8 +159,8 @@ func describeStatus(s move.Status) string {
 	if s.Scheduled > 0 {
 		text += fmt.Sprintf(" (%d scheduled)", s.Scheduled)
 	}
-	if s.WaitsFor != "" {
-		text += ", waits for " + cell(s.WaitsFor)
+	if !s.WaitsFor.IsZero() {
+		text += ", waits for " + cell(s.WaitsFor.String())
 	}
 	return text
 }
@@ -113,9 +168,10 @@ func describeStatus(s move.Status) string {
 // These are the terminal's commands to go up and erase what follows, and to cut or to wrap long lines.
 const eraseLines, cutLines, wrapLines = "\x1b[%dF\x1b[J", "\x1b[?7l", "\x1b[?7h"
 
-// draw replaces the last drawing by one of at most a number of addresses. Those that are done give way first.
-func (d *moveDisplay) draw(most int) error {
-	text := d.table(max(1, most))
+// draw replaces the last drawing by one that fits the screen. Addresses that are done give way first.
+func (d *moveDisplay) draw() error {
+	const otherLines = 4 // the heads, the count of the rest, the progress and the cursor
+	text := append(d.table(max(1, d.r.env.screenHeight()-otherLines)), d.footer...)
 	_, err := fmt.Fprintf(d.r.env.Stdout, "%s%s%s%s", d.erasure(), cutLines, text, wrapLines)
 	d.lines = bytes.Count(text, []byte("\n"))
 	return printFailed(err)
@@ -149,7 +205,7 @@ func (d *moveDisplay) table(most int) []byte {
 		if s.Step == move.Done {
 			p.columns(s.Address, stepName(s.Step), "-", "", "")
 		} else {
-			p.columns(s.Address, stepName(s.Step), countCell(s.Backlog), rate, s.WaitsFor)
+			p.columns(s.Address, stepName(s.Step), countCell(s.Backlog), rate, s.WaitsFor.String())
 		}
 		rows++
 	}
@@ -159,9 +215,16 @@ func (d *moveDisplay) table(most int) []byte {
 	return p.bytes()
 }
 
-// close leaves every address on the screen, with its whole line.
+// close ends the progress, and leaves every address on the screen with its whole line. It may be repeated.
 func (d *moveDisplay) close() {
+	select {
+	case <-d.closed:
+	default:
+		close(d.closed)
+	}
+	d.ticking.Wait()
 	if d.lines > 0 {
 		fmt.Fprintf(d.r.env.Stdout, "%s%s", d.erasure(), d.table(len(d.shown)))
+		d.lines = 0
 	}
 }

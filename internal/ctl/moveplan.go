@@ -32,10 +32,14 @@ type plannedAddress struct {
 	IsUnseen  bool        `json:"unseen,omitempty"`
 	IsCarried bool        `json:"carrier"`
 	NoCarrier string      `json:"noCarrier,omitempty"` // the reason
+
+	Left move.Leaving `json:"left,omitempty"`
 }
 
 func (a plannedAddress) carrierCell() string {
 	switch {
+	case a.Left != "":
+		return string(a.Left)
 	case a.IsCarried:
 		return "yes"
 	case a.NoCarrier != "":
@@ -60,7 +64,7 @@ func newPlanView(plan *move.Plan) *planView {
 		x := plannedAddress{
 			Address: a.Name, Kind: a.Kind, From: urlOf(a.From, a.Name), To: urlOf(a.To, a.Name),
 			Backlog: s.Backlog, Scheduled: plan.Backlogs[a.Name].Scheduled,
-			IsUnseen: a.IsUnseen, IsCarried: a.IsCarried(), NoCarrier: a.NoCarrier,
+			IsUnseen: a.IsUnseen, IsCarried: a.IsCarried(), NoCarrier: a.NoCarrier, Left: a.Left,
 		}
 		if a.HasBegun() || a.Stays() {
 			x.Step = s.Step
@@ -112,7 +116,9 @@ func drawByReason(p *printer, head string, all []move.Omission) {
 func drawUncarried(p *printer, addresses []*move.Address) {
 	var uncarried []move.Omission
 	for _, a := range addresses {
-		if a.NoCarrier != "" {
+		if a.Left == move.Delay {
+			uncarried = append(uncarried, move.Omission{Address: a.Name, Reason: "it is a delay queue, which empties itself into other queues of the old broker"})
+		} else if a.NoCarrier != "" {
 			uncarried = append(uncarried, move.Omission{Address: a.Name, Reason: a.NoCarrier})
 		}
 	}
@@ -138,10 +144,6 @@ func drawEnd(p *printer, run *move.Run) {
 	drawUncarried(p, run.Addresses)
 	drawByReason(p, "left out: ", run.LeftOut)
 	p.line("done: " + countAddresses(moved) + " at " + cell(run.Addresses[0].To.Hop))
-	if n := run.CountCarriers(); n > 0 {
-		p.line("The router keeps forwarding whatever their old queues have or get, with " + plural(n, "carrier") + ".")
-		p.line("Carriers must go before the old broker is stopped: routectl retire deletes them.")
-	}
 }
 
 // describeObstacle returns the problem, after the addresses unless it begins with the only one.
@@ -161,14 +163,17 @@ func (v *planView) drawAddresses(p *printer) {
 	if slices.ContainsFunc(v.Addresses, func(a plannedAddress) bool { return a.Step != "" || a.IsUnseen }) {
 		heads = append(heads, "STEP")
 	}
+	p.line(describeTotals(v.Addresses))
 	p.columns(heads...)
-	for _, a := range v.Addresses {
+	shown, more := mostPressing(v.Addresses, v.Obstacles)
+	for _, a := range shown {
 		step := stepName(a.Step)
 		if a.IsUnseen && step == "" {
 			step = "(unseen: no client has used it)"
 		}
 		p.columns(a.Address, string(a.Kind), a.From, a.To, countCell(a.Backlog), countCell(a.Scheduled), a.carrierCell(), step)
 	}
+	drawMore(p, more)
 	p.line("")
 }
 
@@ -224,14 +229,7 @@ func countAddresses(n int) string {
 }
 
 // listNames returns some names, and the number of the rest.
-func listNames(names []string) string {
-	const most = 50
-	list := cell(strings.Join(names[:min(len(names), most)], ", "))
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", list, len(names)-most)
-	}
-	return list
-}
+func listNames(names []string) string { return cell(move.ListNames(names)) }
 
 func drawCheckFailure(p *printer, f *move.CheckFailure) {
 	const most = 10 // A broker's words may name each queue.
@@ -261,11 +259,7 @@ func drawLeftovers(p *printer, leftovers []move.Leftover) (stranded int) {
 			stranded++
 		}
 		p.line(fmt.Sprintf("%s%q still has %s at %s", head, x.Name, plural(int(x.Count), "message"), cell(x.From.Hop)))
-		if x.Command == "" {
-			p.line("  They are in its subscriptions: read or delete those at that broker.")
-		} else {
-			p.line("  To fetch them: " + cell(x.Command))
-		}
+		p.line("  " + cell(x.Advice))
 	}
 	return stranded
 }

@@ -41,6 +41,7 @@ func (o *moveOptions) addFlags(c *cobra.Command, q *move.Request, obstacles []st
 	f := c.Flags()
 	f.BoolVar(&o.isDryRun, "dry-run", false, "show the plan and its obstacles, and change nothing")
 	f.StringSliceVar(&q.Accept, "accept", nil, "accept the obstacle with this `NAME`, which the plan prints; may be repeated")
+	f.StringArrayVar(&q.Leave, "leave", nil, "give the queues that match this `PATTERN` no carrier, and wait until they are empty; may be repeated")
 	f.BoolVar(&q.Force, "force", false, "accept all obstacles that the plan prints with a name; messages may then be lost or left behind")
 	f.DurationVar(&q.Observed, "observed", time.Minute, "refuse unless the router has watched the clients for this `DURATION`")
 	f.DurationVar(&q.Quiet, "quiet", 5*time.Second, "an old queue has no more to give when no message has come from it for this `DURATION`")
@@ -55,6 +56,7 @@ type mover struct {
 	verb    string
 	router  *moveRouter
 	request move.Request
+	display *moveDisplay
 
 	flags       []string // that a command to go on or back needs too
 	accessFlags []string // those of flags that say how to reach the router
@@ -85,6 +87,8 @@ func (r *run) withMover(c *cobra.Command, q move.Request, o moveOptions, work fu
 		return x.explainEarlyEnd(ctx, err)
 	}
 	defer x.router.close()
+	x.display = r.newMoveDisplay()
+	defer x.display.close()
 	return work(x, ctx)
 }
 
@@ -138,7 +142,10 @@ type planner interface {
 // consumers are counted up to three times.
 func completePlan[P planner](ctx context.Context, t *moveRouter, newPlan func(move.Facts) (P, error)) (plan P, err error) {
 	const counts, pause = 3, time.Second
-	facts := move.Facts{Features: map[string]survey.Features{}, Listings: map[string]survey.Listing{}, Backlogs: map[string]survey.HopBacklog{}}
+	facts := move.Facts{
+		Features: map[string]survey.Features{}, Backlogs: map[string]survey.HopBacklog{},
+		Listings: map[string]survey.Listing{}, Targets: map[string]survey.Listing{},
+	}
 	for count := 1; ; count++ {
 		plan, err = answerPlan(ctx, t, facts, newPlan)
 		if err != nil {
@@ -206,10 +213,7 @@ func (x *mover) showCheck(p *printer, blocking []move.Obstacle) error {
 }
 
 // tell prints sentences where they do not disturb a script.
-func (x *mover) tell(p *printer) error {
-	_, err := x.r.sentences().Write(p.bytes())
-	return printFailed(err)
-}
+func (x *mover) tell(p *printer) error { return x.display.tell(p.bytes()) }
 
 // repeat calls step until that is over or fails. It connects anew if the router goes away for a while.
 func (x *mover) repeat(ctx context.Context, step func() (hasChanged, isOver bool, err error)) error {

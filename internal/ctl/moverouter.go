@@ -46,14 +46,16 @@ func (t *moveRouter) open(ctx context.Context) (err error) {
 		return err
 	}
 	a, err := t.ask(ctx, "CALLER", nil)
-	if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusNotImplemented {
+	who, _ := a.body.(map[string]any)
+	status, isStatus := errors.AsType[*statusError](err)
+	// The lists of an older router do not show which queues a carrier would alter.
+	if (isStatus && status.status == admin.StatusNotImplemented) || (err == nil && who["describesQueues"] != true) {
 		err = no("the router is older than this routectl: upgrade it, or use the routectl of its version")
 	}
 	if err != nil {
 		t.close()
 		return err
 	}
-	who, _ := a.body.(map[string]any)
 	t.role = stringOf(who, "role")
 	t.isScoped = who["scoped"] == true
 	t.member = stringOf(who, "member")
@@ -91,7 +93,7 @@ func (t *moveRouter) sources(ctx context.Context) (all []move.Source, err error)
 		all = append(all, move.Source{
 			Name: e.text("name"), URL: e.text("url"), To: e.text("to"), Member: e.text("member"), Capabilities: e.text("capabilities"),
 			IsCarrier: e["carry"] == true, IsStored: e.text("origin") == routetable.OriginOperator,
-			State: e.text("state"), Trouble: cmp.Or(e.text("waitingFor"), e.text("lastError")),
+			State: move.SourceState(e.text("state")), Trouble: cmp.Or(e.text("waitingFor"), e.text("lastError")),
 			Received: uint64(e.number("received")), Unsettled: uint64(e.number("inFlight") + e.number("held")),
 		})
 	}
@@ -117,12 +119,29 @@ func (t *moveRouter) answer(ctx context.Context, q move.Questions, facts *move.F
 		}
 		facts.Listings[nodes[0].Hop] = listings[0]
 	}
+	for _, hop := range q.Targets {
+		listings, err := askBrokers[survey.Listing](ctx, &t.remote, "QUEUES", []survey.Node{{Hop: hop}}, 1)
+		if err != nil {
+			return err
+		}
+		facts.Targets[hop] = listings[0]
+	}
 	backlogs, err := t.backlogs(ctx, q.Backlogs)
 	maps.Copy(facts.Backlogs, backlogs)
 	if err == nil && q.Files {
 		facts.Files, err = t.filesOfLinkRoutes(ctx)
 	}
 	return err
+}
+
+// checkCarriers has the hops' users try the carriers' links, and adds the answers to the facts. It then
+// lists the new brokers again, since a trial may have created a queue by the settings of its address.
+func (t *moveRouter) checkCarriers(ctx context.Context, trials []survey.Trial, facts *move.Facts) (err error) {
+	facts.Refusals, err = t.try(ctx, trials)
+	if err != nil || len(trials) == 0 {
+		return err
+	}
+	return t.answer(ctx, move.Questions{Targets: slices.Sorted(maps.Keys(facts.Targets))}, facts)
 }
 
 // trialBatch is how many links a busy broker attaches within the time that the router waits for it.

@@ -29,9 +29,8 @@ func retireCommand(r *run) *cobra.Command {
 			if err := q.Check(); err != nil {
 				return usage("retire: %v", err)
 			}
-			q.HasQueues = c.Flags().Changed("queues")
-			if q.HasQueues {
-				q.Queues, err = r.readQueues(queues)
+			if c.Flags().Changed("queues") {
+				q.List, err = r.readQueues(queues)
 			}
 			if err != nil {
 				return err
@@ -44,7 +43,7 @@ func retireCommand(r *run) *cobra.Command {
 	return c
 }
 
-func (r *run) readQueues(file string) (_ []string, err error) {
+func (r *run) readQueues(file string) (_ *move.QueueList, err error) {
 	var data []byte
 	if file == "-" {
 		data, err = io.ReadAll(r.env.Stdin)
@@ -58,10 +57,11 @@ func (r *run) readQueues(file string) (_ []string, err error) {
 	if err != nil {
 		return nil, usage("--queues: %v", err)
 	}
-	if file == "-" && strings.TrimSpace(text) == "" { // The command before the pipe may have failed.
-		return nil, usage("--queues -: standard input is empty: list the old broker's queues, or give --accept unlisted if it has none")
+	list, err := move.ReadQueueList(text)
+	if err != nil {
+		return nil, usage("--queues: %s: %v", inputName(file), err)
 	}
-	return move.ReadQueueList(text), nil
+	return list, nil
 }
 
 func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
@@ -81,9 +81,9 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 	if isOver, err := x.showPlan(view, view.draw, view.Obstacles, view.Warnings); isOver {
 		return err
 	}
+	x.display.begin(totalBacklog(view.Queues))
 	facts := plan.Facts
-	facts.Refusals, err = x.router.try(ctx, plan.Trials())
-	if err != nil {
+	if err := x.router.checkCarriers(ctx, plan.Trials(), &facts); err != nil {
 		return x.explainEarlyEnd(ctx, err)
 	}
 	plan = move.NewRetirement(q, facts)
@@ -94,7 +94,7 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 	x.router.command = strings.TrimPrefix(plan.CommandToGoOn(), "routectl ")
 	run := plan.Start()
 	var failure *move.CheckFailure
-	display := x.r.newMoveDisplay()
+	display := x.display
 	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) {
 		before := run.Status().Step
 		x.router.steering = run.Status().SteeringOfRetirement(x.router.command)
@@ -126,18 +126,20 @@ func (x *mover) advanceRetirement(ctx context.Context, run *move.RetireRun, last
 	if err != nil {
 		return nil, nil, err
 	}
-	facts := last.Facts
-	if run.NeedsCounts() {
-		facts.Listings = map[string]survey.Listing{}
-		facts.Backlogs = map[string]survey.HopBacklog{}
-	}
-	plan, err := answerPlan(ctx, x.router, facts, newPlan)
+	plan, err := answerPlan(ctx, x.router, run.NextFacts(last.Facts), newPlan)
 	if err != nil {
 		return nil, nil, err
 	}
 	change, err := run.Advance(plan, x.router.revision, clients, time.Now())
 	if _, isRemains := errors.AsType[*move.Remains](err); err != nil && !isRemains {
 		err = no("%v; retire has stopped", err)
+	}
+	if err != nil || len(change.Probes) == 0 {
+		return plan, change, err
+	}
+	refusals, err := x.router.try(ctx, change.Probes)
+	if err == nil {
+		run.NoteProbes(change.Probes, refusals)
 	}
 	return plan, change, err
 }
@@ -151,8 +153,13 @@ func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, f
 		drawCheckFailure(p, failure)
 		err = no("retire: the check has failed: %s", cell(failure.Refusals[0].Problem))
 	case hasRemains:
-		drawByReason(p, "not empty: ", remains.Queues)
-		p.line("The carriers stay. Keep the old broker running, and finish later: " + cell(plan.CommandToGoOn(x.flags...)))
+		if remains.IsUncertain {
+			drawByReason(p, "may not be empty: ", remains.Queues)
+		} else {
+			drawByReason(p, "not empty: ", remains.Queues)
+			p.line("The carriers stay.")
+		}
+		p.line("Keep the old broker running, and finish later: " + cell(plan.CommandToGoOn(x.flags...)))
 		names := make([]string, len(remains.Queues))
 		for i, q := range remains.Queues {
 			names[i] = q.Address
@@ -165,7 +172,7 @@ func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, f
 		}
 	default:
 		drawUncarried(p, slices.DeleteFunc(slices.Clone(plan.Queues), func(a *move.Address) bool { return !plan.IsToBeCarried(a) }))
-		p.line("done: " + cell(plan.Old) + " has no client of the router, and can be stopped")
+		drawRetired(p, plan)
 	}
 	if failed := x.tell(p); err == nil {
 		return failed

@@ -29,7 +29,7 @@ func newRetireView(plan *move.Retirement, clients survey.Clients) *retireView {
 			backlog := plan.BacklogOf(a)
 			all = append(all, plannedAddress{
 				Address: a.Name, Kind: a.Kind, From: plan.Old, To: plan.New, Backlog: backlog.Backlog, Scheduled: backlog.Scheduled,
-				IsCarried: a.IsCarried() && plan.IsToBeCarried(a), NoCarrier: a.NoCarrier,
+				IsCarried: a.IsCarried() && plan.IsToBeCarried(a), NoCarrier: a.NoCarrier, Left: a.Left,
 			})
 		}
 		return all
@@ -42,6 +42,7 @@ func newRetireView(plan *move.Retirement, clients survey.Clients) *retireView {
 }
 
 func (v *retireView) draw(p *printer) {
+	p.line(describeTotals(v.Queues))
 	if len(v.Queues)+len(v.Topics)+len(v.Exchanges) > 0 {
 		v.drawAddresses(p)
 	}
@@ -70,15 +71,31 @@ func (v *retireView) draw(p *printer) {
 
 func (v *retireView) drawAddresses(p *printer) {
 	p.columns("ADDRESS", "KIND", "BACKLOG", "SCHEDULED", "CARRIER")
-	for _, a := range slices.Concat(v.Queues, v.Topics) {
+	shown, more := mostPressing(slices.Concat(v.Queues, v.Topics), v.Obstacles)
+	for _, a := range shown {
 		p.columns(a.Address, string(a.Kind), countCell(a.Backlog), countCell(a.Scheduled), a.carrierCell())
 	}
-	for _, name := range v.Exchanges {
+	for _, name := range v.Exchanges[:min(len(v.Exchanges), maxPlanned)] {
 		kind := "bindings"
 		if survey.KindOfName(name) == survey.Exchange {
 			kind = string(survey.Exchange)
 		}
 		p.columns(name, kind, "-", "-", "-")
 	}
+	drawMore(p, more+max(0, len(v.Exchanges)-maxPlanned))
 	p.line("")
+}
+
+// drawRetired says whether the old broker of a finished retirement can be stopped.
+func drawRetired(p *printer, plan *move.Retirement) {
+	uses := plan.OtherUses()
+	if len(uses) == 0 {
+		p.line("done: " + cell(plan.Old) + " has no client of the router, and can be stopped")
+		return
+	}
+	p.line("done: " + cell(plan.Old) + " has no client of the router, but only this virtual host is empty")
+	for _, reason := range uses {
+		p.line("  " + cell(reason))
+	}
+	p.line("Stop the broker only when its other virtual hosts are empty too.")
 }

@@ -30,7 +30,8 @@ type Address struct {
 	From, To survey.Place
 
 	IsUnseen  bool   // no client has used it
-	NoCarrier string // why a queue has none
+	NoCarrier string // why a queue has none; empty for a delay queue, which needs none
+	Left      Leaving
 
 	url          string               // the address of a route to To
 	capability   survey.Kind          // of its routes, if that is not Kind
@@ -41,7 +42,9 @@ type Address struct {
 	site         site       // From, as the broker reads it
 	feeders      []*Address // the others whose senders reach its receivers
 	carriages    []carriage
+	harm         string // what a new carrier would do to its messages; empty if it is left for another reason
 
+	lacksSpace           bool // it has no carrier because MaxSources are stored
 	hasGivenKind         bool // only the operator has told Kind
 	hasBindings          bool // only the broker knows who gets its messages
 	isSendersOnly        bool // its messages wait at other addresses

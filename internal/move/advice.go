@@ -18,7 +18,7 @@ type Leftover struct {
 	*Address
 	Count      uint64
 	IsAccepted bool   // by the operator
-	Command    string // that fetches it; empty for a topic, whose subscriptions a source cannot tell apart
+	Advice     string // says how the messages can be fetched
 }
 
 // Leftovers returns the backlogs that the run has left at old brokers.
@@ -26,16 +26,24 @@ func (r *Run) Leftovers() (all []Leftover) {
 	for _, a := range r.Addresses {
 		s := r.states[a]
 		count := s.status.Backlog
-		if count == nil || *count == 0 || a.From == a.To || a.IsCarried() || !s.isStranded && a.stage != finished {
+		if count == nil || *count == 0 || a.From == a.To || a.IsCarried() || a.Left == Delay || (!s.isStranded && a.stage != finished) {
 			continue
 		}
-		x := Leftover{Address: a, Count: *count, IsAccepted: !s.isStranded}
-		if a.Kind == survey.Queue {
-			x.Command = guard.Command("source", "add", sourceName(a.Name), a.From.Hop+"/"+a.From.Address, "--to", a.Name, "--capabilities", string(a.routeCapability()))
-		}
-		all = append(all, x)
+		all = append(all, Leftover{Address: a, Count: *count, IsAccepted: !s.isStranded, Advice: a.adviceToFetch()})
 	}
 	return all
+}
+
+func (a *Address) adviceToFetch() string {
+	switch {
+	case a.Kind != survey.Queue: // A source cannot tell a topic's subscriptions apart.
+		return "They are in its subscriptions: read or delete those at that broker."
+	case a.Left != "":
+		return "The queue is left: let a consumer at that broker take them, or transfer them with the broker's own tools."
+	case a.lacksSpace:
+		return "routectl retire carries them."
+	}
+	return "To fetch them: " + guard.Command("source", "add", sourceName(a.Name), a.From.Hop+"/"+a.From.Address, "--to", a.Name, "--capabilities", string(a.routeCapability()))
 }
 
 // sourceName returns a name for the source that fetches the rest of a queue.
@@ -71,6 +79,11 @@ func (r *Run) CommandsToGoBack(flags ...string) (commands []string) {
 	if slices.ContainsFunc(r.Addresses, needsForce) && !slices.Contains(flags, "--force") {
 		flags = append(slices.Clip(flags), "--force")
 	}
+	for _, a := range r.Addresses {
+		if a.Left == Left && a.harm != "" { // Otherwise --force would carry it back.
+			flags = append(slices.Clip(flags), "--leave", a.patterns[0])
+		}
+	}
 	patterns := map[string][]string{} // by URL
 	for _, a := range r.Addresses {
 		if isUntouched(a) || !a.HasBegun() {
@@ -105,7 +118,8 @@ func (f *CheckFailure) noteCreated(a *Address, seen observation) {
 
 // Warnings returns what the operator should know, and what does not stop the move.
 func (p *Plan) Warnings() []string {
-	warnings := p.warnOfState()
+	warnings := append(p.warnOfState(), p.unmatchedLeaves(p.Addresses)...)
+	names := map[string][]string{} // by a warning that names its queues
 	warn := func(format string, a ...any) { warnings = append(warnings, fmt.Sprintf(format, a...)) }
 	for _, a := range p.moving() {
 		hop := a.From.Hop
@@ -116,8 +130,9 @@ func (p *Plan) Warnings() []string {
 		if file := p.Files[a.patterns[0]]; file != "" {
 			warn("the move replaces link routes of the table file %s: remove them there afterwards", file)
 		}
-		if a.IsCarried() && p.Features[a.To.Hop].Product == survey.RabbitMQ {
-			warn("%s", describeLostRoutingKey(a.To.Hop))
+		warnings = append(warnings, p.warnOfDiverts(listed.divertsOf(a.site.queue), hop, a.To.Hop)...)
+		for _, text := range p.warningsOfCarrier(a) {
+			names[text] = append(names[text], a.Name)
 		}
 		if a.stage != planned {
 			continue
@@ -128,6 +143,9 @@ func (p *Plan) Warnings() []string {
 		if a.HoldsMessages() && !listed.countsConsumers(a.site) {
 			warn("%s", describeUncountedConsumers(hop))
 		}
+	}
+	for text, queues := range names {
+		warn("%s: %s", ListNames(queues), text)
 	}
 	slices.Sort(warnings)
 	return slices.Compact(warnings)
@@ -142,9 +160,29 @@ func (p *Plan) warnOfState() []string {
 		"and leaves their messages at the new one: set state in its configuration first"}
 }
 
-func describeLostRoutingKey(hop string) string {
-	return "a carried message loses its routing key, and has its queue's name instead: a queue at " + hop +
-		" that dead-letters needs x-dead-letter-routing-key"
+// warningsOfCarrier returns what a move's carrier changes about a queue's messages.
+func (p *Plan) warningsOfCarrier(a *Address) (warnings []string) {
+	count := p.seen.countOf(a, p.Backlogs[a.Name])
+	if !a.IsCarried() || !p.hasMessagesOrConsumers(a, count) {
+		return nil
+	}
+	for _, loss := range p.lossesAtRabbitMQ(a) {
+		warnings = append(warnings, loss+"; --leave gives a queue no carrier")
+	}
+	if a.stage == planned && !a.hasReceiversAhead && !p.seen.hasReceivers(a, p.request.Quiet) {
+		warnings = append(warnings, "order is not kept, since no receiver empties the old queue: its carrier brings the old messages after newer ones")
+	}
+	return warnings
+}
+
+// ListNames returns the first of some names, and the number of the rest.
+func ListNames(names []string) string {
+	const most = 50
+	list := strings.Join(names[:min(len(names), most)], ", ")
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", list, len(names)-most)
+	}
+	return list
 }
 
 func describeUncountedConsumers(hop string) string {

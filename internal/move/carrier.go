@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -88,7 +89,7 @@ func (p *Plan) carriedPlaces() map[survey.Place]bool {
 
 // assignCarriers decides which queues get a carrier. Those with a backlog come first.
 func (p *Plan) assignCarriers() {
-	queues := slices.DeleteFunc(p.moving(), func(a *Address) bool { return a.Kind != survey.Queue || a.isSendersOnly })
+	queues := slices.DeleteFunc(p.moving(), func(a *Address) bool { return a.Kind != survey.Queue || a.isSendersOnly || a.Left == Delay })
 	rank := func(a *Address) int {
 		if count := p.Backlogs[a.Name].Backlog; count != nil && *count > 0 {
 			return 0
@@ -102,8 +103,12 @@ func (p *Plan) assignCarriers() {
 		carriages := p.carriagesOf(a)
 		added := slices.DeleteFunc(slices.Clone(carriages), func(c carriage) bool { return isCarried[c.from] })
 		a.NoCarrier = p.whyNoCarrier(a, carriages)
+		if a.NoCarrier == "" {
+			p.judgeHarm(a, added)
+		}
 		if a.NoCarrier == "" && len(added) > 0 && stored+len(added) > MaxSources {
-			a.NoCarrier = fmt.Sprintf("%d sources are stored already", MaxSources)
+			a.NoCarrier = fmt.Sprintf("%d sources are stored already, and each carrier has a connection to the old broker; routectl retire carries these in turns", MaxSources)
+			a.lacksSpace = true
 		}
 		if a.NoCarrier != "" {
 			continue
@@ -115,6 +120,23 @@ func (p *Plan) assignCarriers() {
 		}
 	}
 }
+
+// judgeHarm leaves a queue that new carriers would alter, unless the operator has accepted that.
+func (p *Plan) judgeHarm(a *Address, added []carriage) {
+	for _, c := range added {
+		a.harm = cmp.Or(a.harm, p.whyAltered(c))
+	}
+	if a.harm != "" && !p.request.accepts(Altered) {
+		a.leaveAsAltered()
+	}
+}
+
+func (a *Address) leaveAsAltered() {
+	a.Left = Left
+	a.NoCarrier = "carrying would alter it"
+}
+
+func (p *Plan) hasCarrier(c carriage) bool { return p.carriers()[c.from].Name != "" }
 
 func countStored(sources []Source) (n int) {
 	for _, s := range sources {
@@ -129,6 +151,8 @@ func countStored(sources []Source) (n int) {
 func (p *Plan) whyNoCarrier(a *Address, carriages []carriage) string {
 	lacksUser := func(hop string) string { return fmt.Sprintf("the hop %s has no user", hop) }
 	switch {
+	case a.Left == Left:
+		return leftByName
 	case p.request.NoCarry:
 		return "--no-carry"
 	case p.IsScoped:
@@ -153,17 +177,25 @@ func (p *Plan) whyNoCarrier(a *Address, carriages []carriage) string {
 			case refusal.IsMissing:
 				return fmt.Sprintf("%s has no such queue", t.Hop)
 			case t.IsSender:
-				return fmt.Sprintf("the user of the hop %s may not send there (%s)", t.Hop, conditionIn(refusal.Reason))
+				return fmt.Sprintf("the user of the hop %s may not send there (%s)", t.Hop, p.describeRefusal(t))
 			default:
-				return fmt.Sprintf("the user of the hop %s may not read there (%s)", t.Hop, conditionIn(refusal.Reason))
+				return fmt.Sprintf("the user of the hop %s may not read there (%s)", t.Hop, p.describeRefusal(t))
 			}
 		}
 	}
 	return ""
 }
 
-// conditionIn returns the AMQP condition of a refusal, or else all of it. A broker's own words name the
-// queue, and would give each of thousands its own line.
+// describeRefusal returns the broker's words for the first trial that it has refused in the same way.
+// They name the queue, and would otherwise give each of thousands its own line.
+func (p *Plan) describeRefusal(t survey.Trial) string {
+	reason := p.Refusals[t].Reason
+	kind := fmt.Sprint(t.Hop, t.IsSender, conditionIn(reason))
+	p.samples[kind] = cmp.Or(p.samples[kind], reason)
+	return p.samples[kind]
+}
+
+// conditionIn returns the AMQP condition of a refusal, or else all of it.
 func conditionIn(reason string) string {
 	for word := range strings.FieldsSeq(reason) {
 		if strings.HasPrefix(word, "amqp:") && !strings.HasPrefix(word, "amqp://") {
@@ -217,21 +249,46 @@ func (r *Run) tendCarriers(a *Address, isCarried map[survey.Place]bool, c *Chang
 	}
 }
 
+// dropUnwantedCarriers deletes the carriers of the queues that --leave names.
+func (r *Run) dropUnwantedCarriers(c *Change) {
+	if r.IsScoped || len(r.leaves) == 0 {
+		return
+	}
+	for _, a := range r.Addresses {
+		if a.Left == "" || a.harm != "" {
+			continue
+		}
+		for _, s := range r.carriersOf(a) {
+			// The carrier of a move that is taken back goes last, as always.
+			if s.Place().Hop != a.To.Hop {
+				c.Delete = append(c.Delete, s.Name)
+			}
+		}
+	}
+}
+
 // isOrphan reports whether the member that should run a source is down or gone.
 func (p *Plan) isOrphan(s Source) bool {
 	isUp := func(m survey.Member) bool { return m.Name == s.Member && m.Answered }
 	return s.Member != "" && s.Member != p.Member && !slices.ContainsFunc(p.seen.Members, isUp)
 }
 
-// CountCarriers returns how many carriers the plan's own addresses have.
-func (p *Plan) CountCarriers() int {
-	names := map[string]bool{}
+// CarriedQueues returns the old queue of each carrier that the plan's own addresses have.
+func (p *Plan) CarriedQueues() (queues []survey.Node) {
+	isListed := map[string]bool{}
 	for _, a := range p.Addresses {
 		for _, s := range p.carriersOf(a) {
-			names[s.Name] = true
+			at := s.Place()
+			if _, queue := survey.CutQueue(at.Address); queue == "" && p.Features[at.Hop].Product == survey.Artemis {
+				at.Address += survey.Qualifier + at.Address // Artemis would count all queues of the address.
+			}
+			if !isListed[s.Name] {
+				isListed[s.Name] = true
+				queues = append(queues, survey.Node{Name: s.To, Hop: at.Hop, Address: at.Address})
+			}
 		}
 	}
-	return len(names)
+	return queues
 }
 
 // noteSources notes that the router has added and deleted the sources of a change.

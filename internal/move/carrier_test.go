@@ -176,7 +176,7 @@ func TestWhyAQueueHasNoCarrier(t *testing.T) {
 			w.Sources = slices.Repeat([]Source{{IsStored: true}}, MaxSources-1)
 			w.count("app.b", 1)
 		},
-		"may not read there (amqp:unauthorized-access)": func(w *world) {
+		"may not read there (link detached: amqp:unauthorized-access: app.a)": func(w *world) {
 			w.Refusals = map[survey.Trial]survey.Refusal{w.plan().Trials()[0]: {Reason: "link detached: amqp:unauthorized-access: app.a"}}
 		},
 	} {
@@ -205,7 +205,7 @@ func TestForceDoesNotAcceptWhatOnlyTheCheckShows(t *testing.T) {
 func TestAMoveCountsOnlyItsOwnCarriers(t *testing.T) {
 	p := &Plan{Addresses: []*Address{{Name: "app.a"}}}
 	p.Sources = []Source{{Name: "a", To: "app.a", IsCarrier: true, IsStored: true}, {Name: "b", To: "other", IsCarrier: true, IsStored: true}}
-	if got := p.CountCarriers(); got != 1 {
+	if got := len(p.CarriedQueues()); got != 1 {
 		t.Errorf("got %d carriers", got)
 	}
 }

@@ -18,11 +18,12 @@
 //	facts.go        what a plan is made of, and what it has yet to ask; observation.go reads the survey
 //	plan.go         which addresses move; locate.go finds from where
 //	site.go         the queue behind an address; relations.go has the addresses that reach one another
-//	carrier.go      which queues get a carrier
+//	carrier.go      which queues get a carrier; left.go and altered.go have those that are left alone
 //	order.go        which ends move together, and what each waits for
 //	obstacles.go    what stands in the way; outsiders.go has the clients that would not follow
 //	edits.go        the edits of the table
 //	progress.go     what an address waits for; [UnderWay] and [Finished] give that to observers
+//	wait.go         the reasons to wait
 //	run.go          the steps, one look at a time; empty.go decides when the receivers may leave
 //	steering.go     which command steers an address, or goes on with it
 //	advice.go       what an operator is told and offered

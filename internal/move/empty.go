@@ -1,7 +1,6 @@
 package move
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -44,7 +43,7 @@ type emptying struct {
 
 // judgeEmpty decides whether the receivers of an address may leave, and otherwise what they wait for.
 func (r *Run) judgeEmpty(v view, a *Address, s *state, at time.Time) {
-	if feeders := v.awaitFeeders(a); feeders != "" {
+	if feeders := v.awaitFeeders(a); !feeders.IsZero() {
 		s.emptying = emptying{}
 		s.receivers.idle = 0
 		s.status.WaitsFor = feeders
@@ -55,19 +54,19 @@ func (r *Run) judgeEmpty(v view, a *Address, s *state, at time.Time) {
 	hasAbsentees := a.Kind == survey.Topic && (len(v.seen.absentSubscribers(a)) > 0 || len(r.unseenSubscribers(a)) > 0)
 	isUnread := !a.IsCarried() && r.request.accepts(NoReceiver) && !v.seen.hasReceivers(a, r.request.Quiet)
 	s.isAbandoned = hasBacklog && (isUnread || hasAbsentees && r.request.accepts(AbsentSubscriber))
-	awaitedQuiet := fmt.Sprintf("the old queue to deliver no message for %v (--quiet)", r.request.Quiet)
+	awaitedQuiet := wait(forQuiet, r.request.Quiet.String())
 
 	switch {
-	case a.IsCarried() && r.skipsEmpty(v, a, s):
+	case a.Left == Delay, a.IsCarried() && r.skipsEmpty(v, a, s):
 		s.isEmpty = true
 		s.status.Step = Senders
-		s.status.WaitsFor = ""
-	case a.IsCarried() && (count == nil || hasBacklog || s.status.WaitsFor != ""):
+		s.status.WaitsFor = Wait{}
+	case a.IsCarried() && (count == nil || hasBacklog || !s.status.WaitsFor.IsZero()):
 		s.emptySince = time.Time{}
 		s.isEmpty = s.hasTakenBacklog() || s.receivers.idle >= r.request.Quiet && v.seen.hasReceivers(a, r.request.Quiet)
 		s.status.WaitsFor = awaitedQuiet
 		if hasBacklog && s.status.Scheduled < *count {
-			s.status.WaitsFor = "its receivers to take the backlog"
+			s.status.WaitsFor = wait(forBacklog)
 		}
 	case s.isAbandoned, !a.IsCarried() && r.goesWithoutCount(a, s):
 		s.status.WaitsFor = v.awaitSettled(a)
@@ -75,15 +74,15 @@ func (r *Run) judgeEmpty(v view, a *Address, s *state, at time.Time) {
 		s.isEmpty = s.isEmpty && at.Sub(s.receivers.changedAt) >= r.request.Quiet
 	case count == nil:
 		s.emptySince = time.Time{}
-		s.status.WaitsFor = awaitCount(s.backlog)
+		s.status.WaitsFor = wait(forCount, s.backlog.Reason)
 	default:
-		s.waitUnchanged(at, emptyFor, "the old queue to stay empty for a second")
+		s.waitUnchanged(at, emptyFor, wait(forStayingEmpty))
 	}
 }
 
 // waitUnchanged makes the address empty once it has waited for nothing else for a period.
-func (s *state) waitUnchanged(at time.Time, period time.Duration, awaited string) {
-	if s.status.WaitsFor != "" {
+func (s *state) waitUnchanged(at time.Time, period time.Duration, awaited Wait) {
+	if !s.status.WaitsFor.IsZero() {
 		s.emptySince = time.Time{}
 		return
 	}
@@ -118,10 +117,6 @@ func (r *Run) skipsEmpty(v view, a *Address, s *state) bool {
 // that has counted before is waited for.
 func (r *Run) goesWithoutCount(a *Address, s *state) bool {
 	return !s.hasCounted && (r.request.accepts(NoCount) || a.isInOtherVirtualHost && r.request.accepts(VirtualHost))
-}
-
-func awaitCount(backlog survey.HopBacklog) string {
-	return "the old broker to count the queue's messages: " + backlog.Reason
 }
 
 // Holdup is a client's connection that has long kept an address waiting by its unsettled messages.

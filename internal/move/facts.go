@@ -21,12 +21,14 @@ type Facts struct {
 
 	Features map[string]survey.Features   // by hop
 	Listings map[string]survey.Listing    // by hop
+	Targets  map[string]survey.Listing    // likewise, for the brokers to which messages would be carried
 	Backlogs map[string]survey.HopBacklog // at the old broker, by the address's name
 	Files    map[string]string            // the table file of each pattern that has a link route there; nil until it is asked
 
 	Refusals map[survey.Trial]survey.Refusal // of [Plan.Trials], once the check has begun
 
-	agreed map[string]bool // the addresses whose consumers the router and the broker have once counted alike
+	verdicts map[string]verdict // of a retirement that has begun, by the queue's address
+	agreed   map[string]bool    // the addresses whose consumers the router and the broker have once counted alike
 }
 
 // Source is a source of the router.
@@ -36,9 +38,16 @@ type Source struct {
 	IsCarrier bool
 	IsStored  bool // an operator has added it, and may delete it
 
-	State, Trouble      string // Trouble says why it does not run
+	State               SourceState
+	Trouble             string // why it does not run
 	Received, Unsettled uint64
 }
+
+// SourceState is the state of a source, as the router's entity has it.
+type SourceState string
+
+// SourceRunning is the state of a source that is attached to its queue, and takes messages.
+const SourceRunning SourceState = "running"
 
 // Place returns the queue that the source reads.
 func (s Source) Place() survey.Place {
@@ -53,13 +62,14 @@ func (s Source) Place() survey.Place {
 type Questions struct {
 	Features []survey.Node   // one for each hop
 	Listings [][]survey.Node // each of one hop
+	Targets  []string        // hops
 	Backlogs []survey.Node
 	Files    bool
 }
 
 // IsEmpty reports whether the plan is complete.
 func (q Questions) IsEmpty() bool {
-	return len(q.Features)+len(q.Listings)+len(q.Backlogs) == 0 && !q.Files
+	return len(q.Features)+len(q.Listings)+len(q.Targets)+len(q.Backlogs) == 0 && !q.Files
 }
 
 // Questions returns what the facts of the plan lack.
@@ -94,6 +104,7 @@ func (p *Plan) Questions() (q Questions) {
 	if !q.IsEmpty() {
 		return q
 	}
+	q = p.questionsOfTargets(p.Addresses)
 	for _, a := range p.moving() {
 		if _, isKnown := p.Backlogs[a.Name]; !isKnown && a.HoldsMessages() && !p.Features[a.From.Hop].IsUnlisted {
 			q.Backlogs = append(q.Backlogs, a.Old())

@@ -2,6 +2,7 @@ package move
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,11 +24,13 @@ const (
 	VirtualHost      = "virtual-host"
 	Merged           = "merged"
 	WrongKind        = "kind"
+	Altered          = "altered"
+	Unlisted         = "unlisted"
 )
 
 // ObstacleNames returns those of a move.
 func ObstacleNames() []string {
-	return []string{Young, Full, AbsentSubscriber, NoCount, NoReceiver, Lacks, Outsiders, Bindings, VirtualHost, Merged, WrongKind}
+	return []string{Young, Full, AbsentSubscriber, NoCount, NoReceiver, Lacks, Outsiders, Bindings, VirtualHost, Merged, WrongKind, Altered, Unlisted}
 }
 
 // Obstacle is a reason not to move.
@@ -129,13 +132,17 @@ func (p *Plan) Obstacles() []Obstacle {
 		v.checkConsumers(a)
 		v.checkReaders(a)
 		v.checkNewQueues(a)
+		v.checkMixedAddress(a)
+		v.checkAltered(a)
 	}
 	if len(fresh) > 0 || len(p.Addresses) == 0 {
 		v.checkMembers()
 		v.checkAge()
 	}
+	v.checkListings()
+	v.checkTargets()
 	v.checkTransactions()
-	v.checkOutsiders(fresh)
+	v.checkOutsiders(slices.DeleteFunc(slices.Clone(fresh), func(a *Address) bool { return a.Left == Delay }))
 	v.checkNames()
 	v.checkRoutes(fresh)
 	return v.result()
@@ -166,7 +173,7 @@ func (v *review) checkKind(a *Address) {
 			"give --kind queue or --kind topic, with a pattern for each kind", a.Name)
 	case survey.Stream:
 		v.refuse("a stream keeps its messages, and its readers' offsets mean nothing at another broker",
-			"leave it out of the move", a.Name)
+			"leave it out of the move; when its readers go to the new broker, reset their stored offsets, or they skip messages", a.Name)
 	case survey.Queue:
 		if a.hasGivenKind && len(v.seen.of(a.Name).Subscriptions) > 0 {
 			v.object(WrongKind, "it has durable subscribers, which would compete for the messages of a queue", "give --kind topic", a.Name)
@@ -242,7 +249,7 @@ func (v *review) checkVirtualHosts(a *Address) {
 
 // checkBacklog concerns what has no carrier. Such a move depends on the count.
 func (v *review) checkBacklog(a *Address) {
-	if !a.HoldsMessages() || a.IsCarried() || a.isInOtherVirtualHost {
+	if !a.HoldsMessages() || a.IsCarried() || a.Left == Delay || a.isInOtherVirtualHost {
 		return
 	}
 	backlog := v.Backlogs[a.Name]
@@ -257,8 +264,11 @@ func (v *review) checkBacklog(a *Address) {
 		}
 		v.object(NoCount, fmt.Sprintf("%s gives no count: %s", a.From.Hop, backlog.Reason), remedy, a.Name)
 	case *count > 0 && !v.seen.hasReceivers(a, v.request.Quiet):
-		v.object(NoReceiver, fmt.Sprintf("a backlog waits at %s, and no receiver is there", a.From.Hop),
-			"start a receiver, or fetch the messages with a source after the move", a.Name)
+		remedy := "start a receiver, or fetch the messages with a source after the move"
+		if a.Left != "" || a.lacksSpace {
+			remedy = "start a receiver"
+		}
+		v.object(NoReceiver, fmt.Sprintf("a backlog waits at %s, and no receiver is there", a.From.Hop), remedy, a.Name)
 	}
 }
 
@@ -268,8 +278,29 @@ func (v *review) checkNewQueues(a *Address) {
 		return
 	}
 	for _, c := range v.carriagesOf(a) {
+		v.checkNewAddress(a, c.to)
 		if refusal := v.Refusals[c.trials()[1]]; refusal.IsMissing {
 			v.refuse(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, conditionIn(refusal.Reason)), "create the queue there, or leave it out of the move", a.Name)
+		}
+	}
+}
+
+// checkMixedAddress refuses an address of Artemis that is a queue and a topic at once. The broker counts
+// the two together, and a route asks the new broker for one kind.
+func (v *review) checkMixedAddress(a *Address) {
+	queues := v.listingAt(a.From.Hop).byAddress[a.site.queue]
+	isSubscription := func(q survey.ListedQueue) bool { return q.IsSubscription }
+	if !a.IsUnseen && slices.ContainsFunc(queues, isLastingQueue) && slices.ContainsFunc(queues, isSubscription) {
+		v.refuse(fmt.Sprintf("it has both an anycast queue and a subscription at %s, so its move could not end", a.From.Hop),
+			"leave it out of the move, and let routectl retire move it; or remove one of the two", a.Name)
+	}
+}
+
+// checkListings objects to an Artemis that should have listed its queues, and has not.
+func (v *review) checkListings() {
+	for _, hop := range slices.Sorted(maps.Keys(v.Listings)) {
+		if f := v.Features[hop]; f.Product == survey.Artemis && f.HasUser && v.Listings[hop].Reason != "" {
+			v.object(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so one could be missed, or be carried though that alters it", hop, v.whyNoList(hop)), remedyForList)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 func (p *Plan) compareConsumers(a *Address) (_ string, differs bool) {
 	hop := a.From.Hop
 	listed := p.listingAt(a.From.Hop)
-	if p.agreed[a.Name] || a.Kind == survey.Exchange || a.isInOtherVirtualHost || len(a.site.names) > 1 || !listed.countsConsumers(a.site) {
+	if p.agreed[a.Name] || a.Left != "" || a.Kind == survey.Exchange || a.isInOtherVirtualHost || len(a.site.names) > 1 || !listed.countsConsumers(a.site) {
 		return "", false
 	}
 	name := a.site.names[0]
@@ -27,11 +27,16 @@ func (p *Plan) compareConsumers(a *Address) (_ string, differs bool) {
 	for _, u := range p.usersAt(hop).byName[name] {
 		ours += u.consumers
 	}
+	// While a move is taken back, its receivers have their standbys at the broker that they will not reach.
+	standbys := 0
+	if a.hasReceiversAhead {
+		standbys = survey.EndAt(p.seen.of(a.Name).Receivers, a.To.Hop).Consumers()
+	}
 	switch {
 	case theirs == 1 && ours > 1 && listed.queueOf(a.site).HasOneActive:
 	case theirs < ours:
 		return "fewer consumers than the router has there, so its count is of another queue", true
-	case theirs > ours && theirs > ours+p.countSourcesAt(hop, a.site):
+	case theirs > ours && theirs > ours+standbys+p.countSourcesAt(hop, a.site):
 		return "more consumers than the router has there, so some bypass the router", true
 	}
 	return "", false

@@ -19,6 +19,7 @@ type Request struct {
 	URL      string      // a route's address, which may have captures
 	Kind     survey.Kind // of the addresses whose kind nobody has told; may be empty
 	NoCarry  bool
+	Leave    []string // patterns of the queues that get no carrier
 
 	Accept []string // the names of obstacles
 	Force  bool     // accepts the obstacles that the plan has
@@ -29,6 +30,9 @@ type Request struct {
 
 // Check returns an error if a pattern or the URL is malformed.
 func (q Request) Check() error {
+	if _, err := q.compileLeave(); err != nil {
+		return err
+	}
 	_, err := q.compile()
 	return err
 }
@@ -68,6 +72,9 @@ type Plan struct {
 	links   pick.Links // Table, with the router's drains
 	seen    observation
 	listed  map[string]*listing     // by hop
+	targets map[string]*listing     // by hop
+	leaves  []func(string) bool     // a test for each pattern of request.Leave
+	samples map[string]string       // see describeRefusal
 	users   map[string]*users       // by hop
 	byQueue map[survey.Place]Source // see carriers
 	order   order
@@ -83,7 +90,9 @@ type Omission struct {
 }
 
 func newPlan(q Request, facts Facts) *Plan {
+	leaves, _ := q.compileLeave() // The request has passed its Check.
 	return &Plan{
+		leaves: leaves, targets: map[string]*listing{}, samples: map[string]string{},
 		Facts: facts, request: q, seen: observe(facts.Survey, facts.Table), listed: map[string]*listing{}, users: map[string]*users{},
 		links: pick.Links{Snapshot: facts.Table, Drains: pick.ParseDrains(facts.Survey.Drained)},
 	}
@@ -121,6 +130,9 @@ func NewPlan(q Request, facts Facts) (*Plan, error) {
 		p.refuse("every address that matches is left out", "give other patterns, or move the home with routectl retire")
 	}
 	p.relate()
+	for _, a := range p.Addresses {
+		a.Left = p.whyLeft(a)
+	}
 	p.assignCarriers()
 	p.letSendersStay()
 	p.order = newOrder(slices.DeleteFunc(slices.Clone(p.Addresses), (*Address).Stays))

@@ -2,7 +2,6 @@ package move
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -29,7 +28,7 @@ type Status struct {
 	Step      Step        `json:"step"`
 	Backlog   *uint64     `json:"backlog"`             // at the old broker; nil if it is not known
 	Scheduled uint64      `json:"scheduled,omitempty"` // those of Backlog that are not due yet
-	WaitsFor  string      `json:"waitsFor,omitempty"`
+	WaitsFor  Wait        `json:"waitsFor,omitzero"`
 	Kind      survey.Kind `json:"kind"`
 	From      string      `json:"from"`
 	To        string      `json:"to"`
@@ -50,8 +49,8 @@ func UnderWay(report *survey.Report, table *routetable.Snapshot) []Status {
 			}
 		}
 		s := v.statusOf(a, backlog)
-		if s.WaitsFor == "" {
-			s.WaitsFor = "routectl move to take the next step"
+		if s.WaitsFor.IsZero() {
+			s.WaitsFor = wait(forRoutectl)
 		}
 		all = append(all, s)
 	}
@@ -84,15 +83,15 @@ func (v view) statusOf(a *Address, backlog survey.HopBacklog) Status {
 	case sendersMoved:
 		s.Step = Senders
 		s.WaitsFor = v.awaitDeparture(end{a, true})
-		if s.WaitsFor == "" && a.HoldsMessages() {
+		if s.WaitsFor.IsZero() && a.HoldsMessages() {
 			s.Step = Empty
 			s.WaitsFor = v.awaitEmpty(a, s)
 		}
 	case receiversMoved:
 		s.Step = Receivers
 		s.WaitsFor = v.awaitSwitch(a)
-		if s.WaitsFor == "" && !a.IsCarried() && s.Backlog != nil && *s.Backlog > 0 {
-			s.WaitsFor = "somebody to fetch the messages that are left at the old broker"
+		if s.WaitsFor.IsZero() && !a.IsCarried() && a.Left != Delay && s.Backlog != nil && *s.Backlog > 0 {
+			s.WaitsFor = wait(forFetch)
 		}
 	case staying:
 		s.Step = Stays
@@ -102,29 +101,23 @@ func (v view) statusOf(a *Address, backlog survey.HopBacklog) Status {
 	return s
 }
 
-// The functions whose names begin with await return what is awaited, or "" if nothing is.
+// The functions whose names begin with await return what is awaited, or the zero Wait if nothing is.
 
 // awaitMembers does without a member that has long been silent, if carriers would bring what its clients
 // still send to an address. a is nil for the check, which moves nothing.
-func (v view) awaitMembers(a *Address) string {
+func (v view) awaitMembers(a *Address) Wait {
 	isCovered := a == nil || a.IsCarried() || v.isAllCarried && a.Kind != survey.Topic
 	for _, m := range v.seen.Members {
 		switch {
 		case isCovered && v.givenUp[m.Name]:
 		case !m.Answered:
-			return awaitAnswer(m.Name)
+			return wait(forMemberAnswer, m.Name)
 		case m.Revision < v.revision:
-			return fmt.Sprintf("the cluster member %q to get the changed routes", m.Name)
+			return wait(forMemberRoutes, m.Name)
 		}
 	}
-	return ""
+	return Wait{}
 }
-
-func awaitAnswer(member string) string {
-	return fmt.Sprintf("the cluster member %q, which does not answer", member)
-}
-
-func awaitSubscriber(name string) string { return "the durable subscriber " + name + " to connect" }
 
 // holdupOf sums the holdups of an address's links that are not at the new broker.
 func (v view) holdupOf(a *Address) (sum survey.Holdup) {
@@ -137,49 +130,49 @@ func (v view) holdupOf(a *Address) (sum survey.Holdup) {
 	return sum
 }
 
-func (v view) awaitStandbys(a *Address) string {
+func (v view) awaitStandbys(a *Address) Wait {
 	switch h := v.holdupOf(a); {
 	case h.Refusal != "":
-		return "the new broker, which refuses a link: " + h.Refusal
+		return wait(forRefusedLink, h.Refusal)
 	case h.Preparing > 0:
-		return "the new broker to attach its links"
+		return wait(forStandbys)
 	}
-	return ""
+	return Wait{}
 }
 
 // awaitTurn names the receivers that move in one edit with the address's senders.
-func (v view) awaitTurn(a *Address) string {
+func (v view) awaitTurn(a *Address) Wait {
 	for _, e := range v.order.unitOf[end{a, true}].ends {
 		if !e.isSenders && !e.hasMoved() {
-			return fmt.Sprintf("%q to be empty, since a transaction uses both", e.Name)
+			return wait(forJoinedToEmpty, e.Name)
 		}
 	}
-	return ""
+	return Wait{}
 }
 
 // awaitDeparture waits until an end has left all other brokers, with those that moved in its edit. A
 // transacted session attaches new links at the old broker until all its links have switched.
-func (v view) awaitDeparture(e end) string {
-	if member := v.awaitMembers(e.Address); member != "" {
+func (v view) awaitDeparture(e end) Wait {
+	if member := v.awaitMembers(e.Address); !member.IsZero() {
 		return member
 	}
-	if own := v.awaitEnd(e); own != "" {
+	if own := v.awaitEnd(e); !own.IsZero() {
 		return own
 	}
 	for _, other := range v.order.unitOf[e].ends {
-		if other.hasMoved() && v.awaitEnd(other) != "" {
-			return fmt.Sprintf("the clients of %q to move, since a transaction uses both", other.Name)
+		if other.hasMoved() && !v.awaitEnd(other).IsZero() {
+			return wait(forJoinedClients, other.Name)
 		}
 	}
-	return ""
+	return Wait{}
 }
 
 // awaitSwitch waits until the address has no link at another broker.
-func (v view) awaitSwitch(a *Address) string {
+func (v view) awaitSwitch(a *Address) Wait {
 	return cmp.Or(v.awaitDeparture(end{a, true}), v.awaitDeparture(end{a, false}))
 }
 
-func (v view) awaitEnd(e end) string {
+func (v view) awaitEnd(e end) Wait {
 	ends, who := v.seen.of(e.Name).Receivers, "receivers"
 	if e.isSenders {
 		ends, who = v.seen.of(e.Name).Senders, "senders"
@@ -188,50 +181,50 @@ func (v view) awaitEnd(e end) string {
 		switch {
 		case at.Hop == e.To.Hop:
 		case at.OpenTransactions > 0:
-			return fmt.Sprintf("an open transaction of its %s at %s", who, at.Hop)
+			return wait(forTransaction, who, at.Hop)
 		case at.Links > 0 && at.Moving != "":
-			return fmt.Sprintf("its %s to leave %s (%s)", who, at.Hop, at.Moving)
+			return wait(forHeldLinks, who, at.Hop, at.Moving)
 		case at.Links > 0:
-			return fmt.Sprintf("its %s to leave %s", who, at.Hop)
+			return wait(forLinks, who, at.Hop)
 		case at.Unsettled > 0:
-			return fmt.Sprintf("unsettled messages of its %s at %s", who, at.Hop)
+			return wait(forUnsettled, who, at.Hop)
 		}
 	}
-	return ""
+	return Wait{}
 }
 
 // awaitFeeders waits until the other addresses that feed an old queue have no senders there.
-func (v view) awaitFeeders(a *Address) string {
+func (v view) awaitFeeders(a *Address) Wait {
 	for _, feeder := range v.order.feedersOf(a)[1:] {
-		if e := (end{feeder, true}); !e.hasMoved() || v.awaitEnd(e) != "" {
-			return fmt.Sprintf("the senders of the %s %q to move, since they fill its old queue", feeder.Kind, feeder.Name)
+		if e := (end{feeder, true}); !e.hasMoved() || !v.awaitEnd(e).IsZero() {
+			return wait(forFeeder, string(feeder.Kind), feeder.Name)
 		}
 	}
-	return ""
+	return Wait{}
 }
 
 // awaitSettled waits until the old broker's receivers have nothing in their hands.
-func (v view) awaitSettled(a *Address) string {
+func (v view) awaitSettled(a *Address) Wait {
 	if e := v.seen.receiversOf(a); e.Unsettled+e.OpenTransactions > 0 {
-		return "its receivers to settle their messages"
+		return wait(forSettlement)
 	}
-	return ""
+	return Wait{}
 }
 
-func (v view) awaitEmpty(a *Address, s Status) string {
+func (v view) awaitEmpty(a *Address, s Status) Wait {
 	feeders := v.awaitFeeders(a)
 	absent := v.seen.absentSubscribers(a)
 	switch {
-	case feeders != "":
+	case !feeders.IsZero():
 		return feeders
 	case s.Backlog == nil || *s.Backlog == 0:
 		return v.awaitSettled(a)
 	case s.Scheduled == *s.Backlog:
-		return "scheduled messages to become due"
+		return wait(forScheduled)
 	case v.seen.receiversOf(a).Consumers() == 0:
-		return "a receiver for the backlog"
+		return wait(forReceiver)
 	case a.Kind == survey.Topic && len(absent) > 0:
-		return awaitSubscriber(absent[0])
+		return wait(forSubscriber, absent[0])
 	}
-	return "its receivers to take the backlog"
+	return wait(forBacklog)
 }

@@ -42,6 +42,7 @@ MAIN    --> amqp://new ; mode=link
 monthly --> amqp://new/monthly ; mode=link ; capabilities=queue ; note="retiring amqp://old"`)
 	w.Sources = []Source{{Name: "carry-monthly", URL: "amqp://old/monthly", To: "monthly", IsCarrier: true, IsStored: true}}
 	w.list("monthly monthly 1")
+	w.onLook = func() { w.listed().Consumers = len(w.Sources) }
 	w.fill("monthly", 3, 0)
 	w.expectToGoOn()
 	if left := *w.counts["monthly"].Backlog; left > 0 {

@@ -22,6 +22,9 @@ type retiring struct {
 	stalled bool // the carriers take nothing
 	steps   []Step
 	most    int // carriers at once
+
+	onLook       func() // is called before each look; may be nil
+	probeRefusal string // is the answer to each probe
 }
 
 func newRetiring(t *testing.T, product survey.Product) *retiring {
@@ -46,6 +49,14 @@ func (w *retiring) plan() *Retirement {
 	return NewRetirement(w.asked, w.Facts)
 }
 
+// name gives the request a list of queues.
+func (w *retiring) name(queues ...string) {
+	w.asked.List = &QueueList{}
+	for _, name := range queues {
+		w.asked.List.Queues = append(w.asked.List.Queues, NamedQueue{Name: name})
+	}
+}
+
 func (w *retiring) fill(address string, count, scheduled uint64) {
 	w.counts[address] = survey.HopBacklog{Backlog: &count, Scheduled: &scheduled}
 }
@@ -54,8 +65,18 @@ func (w *retiring) fill(address string, count, scheduled uint64) {
 func (w *retiring) retire() error {
 	w.t.Helper()
 	run := w.plan().Start()
+	w.verdicts = run.NextFacts(w.Facts).verdicts
+	defer func() { w.verdicts = nil }()
 	for range 200 {
+		if w.onLook != nil {
+			w.onLook()
+		}
 		w.follow()
+		for i, q := range w.Listings[oldHop].Queues {
+			if receivers := w.of(q.Name).Receivers; len(receivers) > 0 {
+				w.Listings[oldHop].Queues[i].Consumers = survey.EndAt(receivers, oldHop).Links
+			}
+		}
 		w.At = w.At.Add(time.Second)
 		if closing := run.Closing(w.At); closing == survey.CloseAll {
 			w.clients.Count = 0
@@ -67,6 +88,9 @@ func (w *retiring) retire() error {
 		}
 		if _, err := w.table.Apply(c.Ops...); err != nil && len(c.Ops) > 0 {
 			w.t.Fatal(err)
+		}
+		if len(c.Probes) > 0 {
+			run.NoteProbes(c.Probes, map[survey.Trial]survey.Refusal{c.Probes[0]: {Reason: w.probeRefusal}})
 		}
 		if c.Failure != nil {
 			return errors.New(c.Failure.Refusals[0].Problem)
@@ -81,7 +105,7 @@ func (w *retiring) retire() error {
 func (w *retiring) carry() {
 	for i := range w.Sources {
 		s := &w.Sources[i]
-		s.State = "running"
+		s.State = SourceRunning
 		if b := w.counts[s.Place().Address]; !w.stalled && b.Backlog != nil && *b.Backlog > *b.Scheduled {
 			*b.Backlog--
 			s.Received++
@@ -144,7 +168,7 @@ func TestARetirementStopsAtMessagesThatItCannotCarryNow(t *testing.T) {
 func TestCarriersOfEmptyQueuesMakeWayForOthers(t *testing.T) {
 	w := newRetiring(t, survey.Classic)
 	w.Sources = slices.Repeat([]Source{{IsStored: true}}, MaxSources-2)
-	w.asked.Queues = strings.Fields("a b c d e")
+	w.name("a", "b", "c", "d", "e")
 	if err := w.retire(); err != nil || w.most != MaxSources {
 		t.Errorf("got %v, with %d sources", err, w.most)
 	}
@@ -188,16 +212,16 @@ func TestTheObstaclesOfARetirement(t *testing.T) {
 		{"another route", survey.Artemis, func(w *retiring) { w.table.Add("jobs/*", "amqp://u:p@old/$1") }, firm},
 		{"another source", survey.Artemis, func(w *retiring) { w.Sources = []Source{{Name: "s", URL: "amqp://old/q", IsStored: true}} }, firm},
 		{"the new hop has no user", survey.Artemis, func(w *retiring) { w.list("q q 0"); w.fill("q", 1, 0); w.Features[newHop] = survey.Features{} }, NoCarrier},
-		{"a stream", survey.RabbitMQ, func(w *retiring) { w.asked.HasQueues = true; w.use("/queues/s", survey.Stream) }, NoCarrier},
-		{"delays without a count", survey.Classic, func(w *retiring) { w.asked.HasQueues = true; w.use("q", survey.Queue).Uses = survey.Delays }, NoCarrier},
+		{"a stream", survey.RabbitMQ, func(w *retiring) { w.name(); w.use("/queues/s", survey.Stream) }, NoCarrier},
+		{"delays without a count", survey.Classic, func(w *retiring) { w.name(); w.use("q", survey.Queue).Uses = survey.Delays }, NoCarrier},
 		{"a misspelt broker", survey.Artemis, func(w *retiring) { w.Features[oldHop] = survey.Features{IsUnlisted: true} }, firm},
 		{"an absent subscriber", survey.Artemis, func(w *retiring) { w.sendTo("ev", survey.Topic); w.list("ev billing.audit 0 topic") }, Topics},
 		{"a subscription", survey.Artemis, func(w *retiring) { w.list("ev billing.audit 0 topic") }, Topics},
 		{"an empty one of a moved topic", survey.Artemis, movedTopic, ""},
 		{"a full one of a moved topic", survey.Artemis, func(w *retiring) { movedTopic(w); w.fill("ev", 1, 0) }, Topics},
 		{"no list", survey.RabbitMQ, func(*retiring) {}, Unlisted},
-		{"an exchange", survey.RabbitMQ, func(w *retiring) { w.asked.HasQueues = true; w.use("/exchanges/x", survey.Exchange) }, Bindings},
-		{"a virtual topic", survey.Classic, func(w *retiring) { w.asked.HasQueues = true; w.sendTo("VirtualTopic.v", survey.Topic) }, Bindings},
+		{"an exchange", survey.RabbitMQ, func(w *retiring) { w.name(); w.use("/exchanges/x", survey.Exchange) }, Bindings},
+		{"a virtual topic", survey.Classic, func(w *retiring) { w.name(); w.sendTo("VirtualTopic.v", survey.Topic) }, Bindings},
 		{"a young survey", survey.Artemis, func(w *retiring) { w.Since = noon }, Young},
 		{"a consumer that bypasses the router", survey.Artemis, func(w *retiring) { w.list("q q 1") }, Outsiders},
 		{"a consumer of another protocol", survey.Artemis, otherProtocols, ""},
@@ -225,18 +249,6 @@ func TestAnOldBrokerThatNothingNamesIsAskedOnlyIfItIsListed(t *testing.T) {
 		clear(w.Features)
 		if got := w.plan().Questions().Features[0]; got.Hop != old || got.IsNoted != want {
 			t.Errorf("%s: the question is %+v", old, got)
-		}
-	}
-}
-
-func TestTheListOfQueues(t *testing.T) {
-	for _, text := range []string{
-		"orders\nmy queue\n",
-		"Timeout: 60.0 seconds ...\nListing queues for vhost / ...\nname\norders\nmy queue\n",
-		"name\tmessages\r\norders\t3\r\n\r\nmy queue\t0",
-	} {
-		if got := ReadQueueList(text); !slices.Equal(got, []string{"orders", "my queue"}) {
-			t.Errorf("%q: got %q", text, got)
 		}
 	}
 }

@@ -15,19 +15,18 @@ import (
 
 // A retirement moves all that is left at a broker at once, by leading the homes away, and then carries
 // the stored messages after it. Like a move it stores nothing but routes and sources, so each look plans
-// anew: retireplan.go has what depends on the old broker, retirequeues.go its queues, and retirerun.go
-// the steps.
+// anew: retireplan.go has what depends on the old broker, retirequeues.go its queues, retirelist.go
+// the operator's list of them, and retirerun.go the steps.
 
 // The names of the obstacles that only a retirement has.
 const (
 	NoCarrier = "no-carrier"
 	Topics    = "topics"
-	Unlisted  = "unlisted"
 )
 
 // RetireObstacleNames returns the names of the obstacles of a retirement that can be accepted.
 func RetireObstacleNames() []string {
-	return []string{NoCarrier, Topics, Unlisted, Bindings, Young, Full, Lacks, Outsiders, VirtualHost}
+	return []string{NoCarrier, Topics, Unlisted, Bindings, Young, Full, Lacks, Outsiders, VirtualHost, Altered}
 }
 
 // RetireRequest is what the operator has asked for. Request.URL is the new broker, and it has no patterns.
@@ -35,8 +34,7 @@ type RetireRequest struct {
 	Request
 	Old string
 
-	Queues    []string // that the operator has listed
-	HasQueues bool
+	List *QueueList // nil if the operator has given none
 }
 
 // Check returns an error unless the URLs name two brokers.
@@ -55,7 +53,8 @@ func (q RetireRequest) Check() error {
 	if names[0] == names[1] {
 		return fmt.Errorf("both URLs name %s: give the old broker, and then the new one", names[0])
 	}
-	return nil
+	_, err := q.compileLeave()
+	return err
 }
 
 // Retirement is the plan to leave a broker. Its Addresses are those that clients still use there.
@@ -164,6 +163,7 @@ func (x *Retirement) Questions() (q Questions) {
 		}
 		return Questions{Listings: [][]survey.Node{nodes}}
 	}
+	q = x.questionsOfTargets(x.Queues)
 	for _, a := range slices.Concat(x.Queues, x.Topics) {
 		if node := x.countedNode(a); x.Backlogs[node.Name].Hop == "" {
 			q.Backlogs = append(q.Backlogs, node)
@@ -210,13 +210,13 @@ func (x *Retirement) Obstacles() []Obstacle {
 	if f := x.Features[x.New]; f.IsUnreachable {
 		v.refuse(f.Warning, "start it, or correct its URL")
 	}
-	if !x.Listings[x.Old].IsComplete && !x.asked.HasQueues {
-		remedy := "give --queues FILE with their names, such as the output of rabbitmqctl list_queues name"
-		if x.Features[x.Old].IsUnreachable {
-			remedy = "start it, since it cannot be reached"
-		}
-		v.object(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used", x.Old, x.whyNoList(x.Old)), remedy)
+	if !x.Listings[x.Old].IsComplete && x.asked.List == nil {
+		v.object(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used", x.Old, x.whyNoList(x.Old)), x.remedyForNoList())
 	}
+	if x.asked.List != nil {
+		x.checkList(v, x.asked.List)
+	}
+	v.checkTargets()
 	for _, a := range x.Addresses {
 		v.checkUses(a)
 		v.checkVirtualHosts(a)
@@ -239,6 +239,18 @@ func (x *Retirement) Obstacles() []Obstacle {
 			"give those applications the new virtual host")
 	}
 	return v.result()
+}
+
+func (x *Retirement) remedyForNoList() string {
+	switch f := x.Features[x.Old]; {
+	case f.IsUnreachable:
+		return "start it, since it cannot be reached"
+	case f.Product == survey.RabbitMQ:
+		return "give --queues FILE with the output of " + guard.ShellWords("rabbitmqctl", "list_queues", "-p", f.VirtualHostName(), "name")
+	case f.Product == survey.Artemis && f.HasUser:
+		return remedyForList
+	}
+	return "give --queues FILE with their names, one on each line"
 }
 
 // checkDependants refuses what a retirement neither leads away nor deletes.
@@ -268,6 +280,7 @@ func (x *Retirement) checkTopic(v *review, a *Address) {
 	if !x.hasSubscribersLeft(a) {
 		return
 	}
+	const saveMessages = "save their messages with the broker's own tools, such as artemis transfer or artemis data exp"
 	var names []string
 	for _, q := range x.listingAt(x.Old).byAddress[a.site.queue] {
 		if q.IsSubscription && !q.IsTransient {
@@ -276,9 +289,12 @@ func (x *Retirement) checkTopic(v *review, a *Address) {
 	}
 	problem := fmt.Sprintf("subscribers or subscriptions are at %s, and cannot be carried", x.Old)
 	remedy := "connect the subscribers through the router and run routectl move for the topic, or delete their subscriptions"
+	if count := x.countOf(a); count != nil && *count > 0 {
+		remedy = saveMessages + ", since they may be dead letters; or " + remedy
+	}
 	if _, isRouted := x.routeOf(a.Name); isRouted && x.seen.receiversOf(a).Links == 0 {
 		problem = fmt.Sprintf("the topic has moved, and messages wait in its subscriptions at %s", x.Old)
-		remedy = "let the subscribers fetch them from that broker directly, or delete their subscriptions there"
+		remedy = "let the subscribers fetch them from that broker directly; or " + saveMessages + ", and then delete the subscriptions there"
 	}
 	if len(names) > 0 {
 		remedy += ": " + strings.Join(names[:min(len(names), 5)], ", ")
@@ -305,7 +321,11 @@ func (x *Retirement) hasSubscribersLeft(a *Address) bool {
 
 // Warnings returns what the operator should know.
 func (x *Retirement) Warnings() []string {
-	warnings := x.warnOfState()
+	warnings := append(x.warnOfState(), x.unmatchedLeaves(x.Queues)...)
+	warnings = append(warnings, x.warnOfDiverts(x.Listings[x.Old].Diverts, x.Old, x.New)...)
+	for _, reason := range x.OtherUses() {
+		warnings = append(warnings, "retire empties only this virtual host, and "+reason)
+	}
 	if f := x.Features[x.New]; f.Warning != "" && !f.IsUnreachable {
 		warnings = append(warnings, f.Warning)
 	}
@@ -317,9 +337,9 @@ func (x *Retirement) Warnings() []string {
 	if len(x.Queues) == 0 {
 		return warnings
 	}
-	warnings = append(warnings, "order is not kept in a queue that is carried: its old messages arrive after newer ones; routectl move keeps the order")
-	if x.Features[x.New].Product == survey.RabbitMQ {
-		warnings = append(warnings, describeLostRoutingKey(x.New))
+	if slices.ContainsFunc(x.Queues, (*Address).IsCarried) {
+		warnings = append(warnings, "order is not kept in a queue that is carried: its old messages arrive after newer ones; "+
+			"routectl move keeps the order if the queue's receivers run until it is empty")
 	}
 	if !x.listingAt(x.Old).countsConsumers(x.Queues[0].site) {
 		warnings = append(warnings, describeUncountedConsumers(x.Old))

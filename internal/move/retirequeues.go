@@ -3,6 +3,7 @@ package move
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,27 +11,16 @@ import (
 	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
-// ReadQueueList returns the names in a text that has one on each line, or is the output of
-// rabbitmqctl list_queues. Further columns are left out.
-func ReadQueueList(text string) (names []string) {
-	isHead := true
-	for line := range strings.Lines(text) {
-		name, _, _ := strings.Cut(line, "\t")
-		name = strings.TrimSpace(name)
-		switch {
-		case name == "":
-		case isHead && (strings.HasPrefix(name, "Timeout: ") || strings.HasPrefix(name, "Listing queues")):
-		case isHead && name == "name":
-			isHead = false
-		default:
-			isHead = false
-			names = append(names, name)
-		}
-	}
-	return names
+// verdict is what a retirement has decided about a queue before it closed any client. Without its
+// consumers a work queue may look like a delay queue, and without its carrier it may not be found.
+type verdict struct {
+	name      string // by which its messages are routed
+	left      Leaving
+	noCarrier string
 }
 
-// findQueues finds the queues of the carriers, of the survey, of the broker's list and of the operator's.
+// findQueues finds the queues of the carriers, of the run's first plan, of the survey, of the broker's
+// list and of the operator's.
 // The first of those gives a queue the name by which its messages are routed.
 func (x *Retirement) findQueues() {
 	isFound := map[string]bool{}
@@ -52,6 +42,9 @@ func (x *Retirement) findQueues() {
 			add(s.To, at.Address, false)
 		}
 	}
+	for _, node := range slices.Sorted(maps.Keys(x.verdicts)) {
+		add(x.verdicts[node].name, node, false)
+	}
 	for _, seen := range x.seen.Addresses {
 		if name, node := x.surveyedQueue(seen); node != "" {
 			add(name, node, false)
@@ -62,12 +55,11 @@ func (x *Retirement) findQueues() {
 			add(x.nameOfListed(q), address, false)
 		}
 	}
-	for _, name := range x.asked.Queues {
-		name = withoutPrefix(name)
-		if x.Features[x.Old].Product == survey.RabbitMQ && !strings.HasPrefix(name, "/queues/") {
-			name = survey.RabbitMQAddress(name)
+	if x.asked.List != nil {
+		for _, q := range x.asked.List.Queues {
+			address := x.addressOfNamed(q.Name)
+			add(address, address, true)
 		}
-		add(name, name, true)
 	}
 	slices.SortFunc(x.Queues, func(a, b *Address) int { return cmp.Compare(a.Name, b.Name) })
 	for _, a := range x.Queues {
@@ -140,14 +132,50 @@ func (x *Retirement) planCarriage(a *Address) {
 		c.fromKind = survey.Topic
 	}
 	a.isInOtherVirtualHost = false // The queue is the one of the hop's own virtual host.
-	a.NoCarrier = x.whyNoCarrier(a, []carriage{c})
+	decided, isDecided := x.verdicts[a.From.Address]
+	if decided.left != "" {
+		a.Left = decided.left
+		a.NoCarrier = decided.noCarrier
+		return
+	}
+	if !isDecided {
+		a.Left = x.whyLeft(a)
+	}
 	switch {
-	case q.IsStream || x.seen.of(a.Name).Kind == survey.Stream:
+	case a.Left == Delay:
+		return
+	case x.isStream(a):
 		a.NoCarrier = "it is a stream"
-	case a.patterns == nil:
+	case a.patterns == nil && a.Left == "":
 		a.NoCarrier = "no pattern can spell its name"
-	case a.NoCarrier == "":
+	default:
+		a.NoCarrier = x.whyNoCarrier(a, []carriage{c})
+	}
+	if a.NoCarrier == "" && !isDecided && !x.hasCarrier(c) {
+		x.judgeHarmOfQueue(a, c)
+	}
+	if a.NoCarrier == "" {
 		a.carriages = []carriage{c}
+	}
+}
+
+// judgeHarmOfQueue leaves a queue that a new carrier would alter, unless the operator has accepted that.
+// The plan objects only to a queue that has work, so --force accepts only such a one.
+func (x *Retirement) judgeHarmOfQueue(a *Address, c carriage) {
+	harm := x.whyAltered(c)
+	hasWork := x.hasMessagesOrConsumers(a, x.countOf(a)) || (harm != "" && x.IsToBeCarried(a))
+	if harm == "" {
+		harm = strings.Join(x.lossesAtRabbitMQ(a), "; and ")
+	}
+	if harm == "" {
+		return
+	}
+	if hasWork {
+		a.harm = harm
+	}
+	isForced := x.request.Force && hasWork && x.verdicts == nil
+	if !isForced && !slices.Contains(x.request.Accept, Altered) {
+		a.leaveAsAltered()
 	}
 }
 
@@ -195,8 +223,20 @@ func (x *Retirement) Trials() (trials []survey.Trial) {
 }
 
 func (x *Retirement) checkQueue(v *review, a *Address) {
+	v.checkAltered(a)
+	if x.IsToBeCarried(a) && a.IsCarried() {
+		v.checkNewAddress(a, a.carriages[0].to)
+	}
 	switch {
 	case !x.IsToBeCarried(a):
+	case a.Left != "":
+		if x.countOf(a) == nil && a.harm == "" {
+			v.object(NoCarrier, fmt.Sprintf("it is left, and %s gives no count, so the router cannot tell when it is empty", x.Old),
+				"let it be carried, or make sure by the broker's own means that it is empty", a.Name)
+		}
+	case x.isStream(a):
+		v.object(NoCarrier, "it cannot be carried: "+a.NoCarrier,
+			"let its readers finish it, and reset their stored offsets, or they skip messages at the new broker", a.Name)
 	case a.NoCarrier != "":
 		v.object(NoCarrier, "it cannot be carried: "+a.NoCarrier,
 			"give both hops a user that may read and send there, and create the queue at the new broker; or empty it in another way", a.Name)

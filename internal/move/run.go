@@ -26,7 +26,7 @@ type Look struct {
 	At       time.Time                    // by any clock
 }
 
-// Run takes the steps of a plan. What it remembers only makes it wait longer if it is lost.
+// Run takes the steps of a plan. Its state need not survive: a new Run only repeats some waits.
 type Run struct {
 	*Plan
 	states map[*Address]*state
@@ -98,6 +98,9 @@ type Change struct {
 	Add    []Source
 	Delete []string
 
+	// Probes are links to try at the old broker, whose answers [RetireRun.NoteProbes] takes.
+	Probes []survey.Trial
+
 	// Failure is set if the edit takes a failed check back. The run is then over.
 	Failure *CheckFailure
 
@@ -106,7 +109,7 @@ type Change struct {
 
 // IsEmpty reports whether there is nothing to do but to wait.
 func (c *Change) IsEmpty() bool {
-	return len(c.Ops)+len(c.Add)+len(c.Delete)+len(c.stages) == 0 && c.Failure == nil
+	return len(c.Ops)+len(c.Add)+len(c.Delete)+len(c.Probes)+len(c.stages) == 0 && c.Failure == nil
 }
 
 func (c *Change) add(a *Address, to stage, ops []routetable.Op) {
@@ -145,7 +148,10 @@ func (r *Run) Advance(look Look) (*Change, error) {
 		r.update(v, a, look)
 	}
 	c := &Change{stages: map[*Address]stage{}}
-	r.tendAllCarriers(v, c)
+	r.dropUnwantedCarriers(c)
+	if c.IsEmpty() {
+		r.tendAllCarriers(v, c)
+	}
 	if !c.IsEmpty() {
 		return c, nil
 	}
@@ -188,7 +194,7 @@ func (r *Run) Commit(c *Change, after *routetable.Snapshot) {
 		a.stage = to
 		s.routes = a.describeRoutes(after)
 		s.status.Step = steps[to]
-		s.status.WaitsFor = ""
+		s.status.WaitsFor = Wait{}
 		if to == checking {
 			r.added = append(r.added, a)
 		}
@@ -226,7 +232,7 @@ func (r *Run) update(v view, a *Address, look Look) {
 	}
 	s.status = v.statusOf(a, s.backlog)
 	s.hasCounted = s.hasCounted || s.status.Backlog != nil
-	s.isEmpty = s.status.Step == Senders && s.status.WaitsFor == "" // It holds nothing.
+	s.isEmpty = s.status.Step == Senders && s.status.WaitsFor.IsZero() // It holds nothing.
 	if s.status.Step == Check || s.status.Step == Senders {
 		s.receivers = activity{}
 		s.emptying = emptying{}
@@ -246,7 +252,7 @@ func (r *Run) update(v view, a *Address, look Look) {
 func (r *Run) tendAllCarriers(v view, c *Change) {
 	isCarried := r.carriedPlaces()
 	for _, a := range r.Addresses {
-		if a.stage == finished && !r.isTended || a.stage == receiversMoved && v.awaitSwitch(a) == "" {
+		if a.stage == finished && !r.isTended || a.stage == receiversMoved && v.awaitSwitch(a).IsZero() {
 			r.tendCarriers(a, isCarried, c)
 		}
 	}
@@ -268,7 +274,7 @@ func (r *Run) addStandbys(c *Change) {
 // judgeCheck ends the check once every link is ready, or one is refused.
 func (r *Run) judgeCheck(v view, c *Change) {
 	refusals := &review{index: map[string]int{}}
-	isReady := v.awaitMembers(nil) == ""
+	isReady := v.awaitMembers(nil).IsZero()
 	hasMoved := false
 	for _, a := range r.Addresses {
 		hasMoved = hasMoved || a.stage == sendersMoved || a.stage == receiversMoved
@@ -300,7 +306,11 @@ func (r *Run) judgeCheck(v view, c *Change) {
 func (r *Run) moveUnits(v view, c *Change) {
 	for _, u := range r.order.units {
 		ends := slices.DeleteFunc(slices.Clone(u.ends), end.hasMoved)
-		if len(c.Ops) >= maxBatch || !r.areDue(v, ends) {
+		if len(c.Ops) >= maxBatch {
+			return
+		}
+		if !r.areDue(v, ends) {
+			r.noteWaits(v, ends)
 			continue
 		}
 		for _, e := range ends {
@@ -313,62 +323,70 @@ func (r *Run) moveUnits(v view, c *Change) {
 	}
 }
 
-// areDue reports whether some ends may move now. If not, it tells those that are due what they wait for.
+// areDue reports whether some ends may move now.
 func (r *Run) areDue(v view, ends []end) bool {
+	return !slices.ContainsFunc(ends, func(e end) bool { return r.isEmptying(e) || !r.awaitReadiness(v, e).IsZero() })
+}
+
+// isEmptying reports whether an end is receivers that may not leave their old queue yet.
+func (r *Run) isEmptying(e end) bool { return !e.isSenders && !r.states[e.Address].isEmpty }
+
+func (r *Run) awaitReadiness(v view, e end) Wait {
+	return cmp.Or(v.awaitMembers(e.Address), v.awaitStandbys(e.Address), r.awaitSubscribers(v, e))
+}
+
+// noteWaits puts into the statuses of some ends, which are not due, what each waits for.
+func (r *Run) noteWaits(v view, ends []end) {
 	var late *Address
 	for _, e := range ends {
-		s := r.states[e.Address]
-		if !e.isSenders && !s.isEmpty {
+		if r.isEmptying(e) {
 			late = e.Address
-			continue
-		}
-		if awaited := cmp.Or(v.awaitMembers(e.Address), v.awaitStandbys(e.Address), r.awaitSubscribers(v, e)); awaited != "" {
+		} else if awaited := r.awaitReadiness(v, e); !awaited.IsZero() {
 			late = e.Address
-			s.status.WaitsFor = awaited
+			r.states[e.Address].status.WaitsFor = awaited
 		}
 	}
 	for _, e := range ends {
-		if s := r.states[e.Address]; late != nil && late != e.Address && !e.isSenders && s.isEmpty {
-			s.status.WaitsFor = fmt.Sprintf("%q to be ready to move, since a transaction uses both", late.Name)
+		if s := r.states[e.Address]; late != e.Address && !e.isSenders && s.isEmpty {
+			s.status.WaitsFor = wait(forJoinedToBeReady, late.Name)
 		}
 	}
-	return late == nil
 }
 
 // awaitSubscribers keeps a topic's publishers while a subscriber may lack its standby, and would miss
 // messages: it has left since the plan, or has not had the time to return after the router's restart.
-func (r *Run) awaitSubscribers(v view, e end) string {
+func (r *Run) awaitSubscribers(v view, e end) Wait {
 	if !e.isSenders || e.Kind != survey.Topic {
-		return ""
+		return Wait{}
 	}
 	for _, a := range r.Addresses {
 		if a != e.Address && !slices.Contains(a.feeders, e.Address) {
 			continue
 		}
 		if absent := v.seen.absentSubscribers(a); len(absent) > 0 && !r.request.accepts(AbsentSubscriber) {
-			return awaitSubscriber(absent[0])
+			return wait(forSubscriber, absent[0])
 		}
 	}
 	if v.seen.age() < r.request.Observed && !r.request.accepts(Young) {
-		return fmt.Sprintf("subscribers to reconnect, until the router has watched its clients for %v (--observed)", r.request.Observed)
+		return wait(forSubscribersToReturn, r.request.Observed.String())
 	}
-	return ""
+	return Wait{}
 }
 
 // finish ends the move of each address whose links have all switched.
 func (r *Run) finish(v view, c *Change) {
 	for _, a := range r.Addresses {
 		s := r.states[a]
-		if a.stage != receiversMoved || s.isStranded || len(c.Ops) >= maxBatch || v.awaitSwitch(a) != "" {
+		if a.stage != receiversMoved || s.isStranded || len(c.Ops) >= maxBatch || !v.awaitSwitch(a).IsZero() {
 			continue
 		}
 		// The queue of receivers that are ahead had none to empty it, and the plan has said so.
 		isAccepted := s.isAbandoned || r.request.accepts(NoReceiver) && a.hasReceiversAhead
 		switch count := s.status.Backlog; {
-		case a.IsCarried():
+		case a.IsCarried(), a.Left == Delay:
 			c.add(a, finished, a.opsToFinish(r.Table))
 		case count == nil && a.HoldsMessages() && !r.goesWithoutCount(a, s):
-			s.status.WaitsFor = awaitCount(s.backlog)
+			s.status.WaitsFor = wait(forCount, s.backlog.Reason)
 		case count != nil && *count > 0 && !isAccepted:
 			s.isStranded = true
 		default:

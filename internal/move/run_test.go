@@ -210,7 +210,7 @@ func TestAMessageThatArrivesLateIsReported(t *testing.T) {
 	for range 2 { // The second run finds it too.
 		w.settle()
 		got := w.run.Leftovers()
-		if !w.run.IsOver() || len(got) != 1 || got[0].IsAccepted || got[0].Command != "routectl source add rest-app-a amqp://old/app.a --to app.a --capabilities queue" {
+		if !w.run.IsOver() || len(got) != 1 || got[0].IsAccepted || got[0].Advice != "To fetch them: routectl source add rest-app-a amqp://old/app.a --to app.a --capabilities queue" {
 			t.Fatalf("got %+v", got)
 		}
 		w.start()
@@ -259,7 +259,7 @@ func TestAnUnfinishedMoveGoesBack(t *testing.T) {
 	w.start()
 	w.settle()
 	w.wantRoutes(home + "app.in amqp://old/app.in link queue\napp.done amqp://old/app.done link queue\n")
-	if got := w.run.Leftovers(); len(got) != 1 || !strings.Contains(got[0].Command, "amqp://new/app.in") {
+	if got := w.run.Leftovers(); len(got) != 1 || !strings.Contains(got[0].Advice, "amqp://new/app.in") {
 		t.Errorf("got %+v", got)
 	}
 }

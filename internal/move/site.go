@@ -69,7 +69,20 @@ func (p *Plan) listingAt(hop string) *listing {
 	if l := p.listed[hop]; l != nil {
 		return l
 	}
-	l := &listing{p.Listings[hop], map[string]survey.ListedQueue{}, map[string][]survey.ListedQueue{}, map[string]bool{}}
+	p.listed[hop] = newListing(p.Listings[hop])
+	return p.listed[hop]
+}
+
+// targetAt is listingAt for a broker to which messages are carried.
+func (p *Plan) targetAt(hop string) *listing {
+	if p.targets[hop] == nil {
+		p.targets[hop] = newListing(p.Targets[hop])
+	}
+	return p.targets[hop]
+}
+
+func newListing(answer survey.Listing) *listing {
+	l := &listing{answer, map[string]survey.ListedQueue{}, map[string][]survey.ListedQueue{}, map[string]bool{}}
 	for _, q := range l.Queues {
 		l.byName[q.Name] = q
 		l.byAddress[q.Address] = append(l.byAddress[q.Address], q)
@@ -77,7 +90,6 @@ func (p *Plan) listingAt(hop string) *listing {
 	for _, address := range l.Missing {
 		l.isMissing[address] = true
 	}
-	p.listed[hop] = l
 	return l
 }
 
@@ -93,12 +105,22 @@ func (l *listing) split(address string) []string {
 }
 
 // queueOf returns the queue of a site, or the zero value.
-func (l *listing) queueOf(s site) survey.ListedQueue {
-	parent, name := survey.CutQueue(s.queue)
+func (l *listing) queueOf(s site) survey.ListedQueue { return l.queueAt(s.queue) }
+
+// queueAt is queueOf for the spelling that site.queue has.
+func (l *listing) queueAt(address string) survey.ListedQueue {
+	parent, name := survey.CutQueue(address)
 	if q := l.byName[cmp.Or(name, parent)]; q.Address == parent {
 		return q
 	}
 	return survey.ListedQueue{}
+}
+
+// divertsOf returns the diverts that act on what is sent to an address. None acts on ADDRESS::QUEUE.
+func (l *listing) divertsOf(address string) []survey.Divert {
+	return slices.DeleteFunc(slices.Clone(l.Diverts), func(d survey.Divert) bool {
+		return strings.Contains(address, survey.Qualifier) || !survey.Matches(d.Address, address)
+	})
 }
 
 // lacksQueue reports whether a site is an address of Artemis that has no queue of its own name.

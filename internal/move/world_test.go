@@ -166,7 +166,7 @@ func (w *world) wantStatus(name string, step Step, waitsFor string) {
 	w.t.Helper()
 	all := w.run.Statuses()
 	s := all[slices.IndexFunc(all, func(s Status) bool { return s.Address == name })]
-	if s.Step != step || !strings.Contains(s.WaitsFor, waitsFor) {
+	if s.Step != step || !strings.Contains(s.WaitsFor.String(), waitsFor) {
 		w.t.Errorf("%s is in the step %s and waits for %q, want %s and %q", name, s.Step, s.WaitsFor, step, waitsFor)
 	}
 }

@@ -2,10 +2,8 @@ package backlog
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -78,76 +76,16 @@ func listRabbitMQ(ctx context.Context, c *client, addresses []string) (listing s
 			value, _ := fields.Get("arguments")
 			arguments, _ := value.(wire.Map)
 			hasOneActive, _ := arguments.Get("x-single-active-consumer")
+			hasArgument := func(name string) bool {
+				_, has := arguments.Get(name)
+				return has
+			}
 			listing.Queues = append(listing.Queues, survey.ListedQueue{
-				Name: path, Address: path, Consumers: consumers, IsStream: field("type") == "stream",
+				Name: path, Address: path, Consumers: consumers, IsStream: field("type") == "stream", IsQuorum: field("type") == "quorum",
 				IsTransient: field("exclusive") == "true" || field("auto_delete") == "true", HasOneActive: hasOneActive == true,
+				HasTTL: hasArgument("x-message-ttl"), DeadLettersByOwnKey: hasArgument("x-dead-letter-exchange") && !hasArgument("x-dead-letter-routing-key"),
 			})
 		}
 	}
 	return listing, failure
-}
-
-func listArtemis(ctx context.Context, c *client) (listing survey.Listing, err error) {
-	if err := attachArtemis(ctx, c); err != nil {
-		return listing, err
-	}
-	queues, err := listRows(ctx, c, "listQueues")
-	if err != nil {
-		return listing, err
-	}
-	addresses, err := listRows(ctx, c, "listAddresses")
-	if err != nil {
-		return listing, err
-	}
-	listing = survey.Listing{IsComplete: true, Kinds: map[string]survey.Kind{}}
-	for _, q := range queues {
-		name := q.text("name")
-		consumers, _ := strconv.Atoi(q.text("consumerCount"))
-		isSubscription := q.text("routingType") == "MULTICAST"
-		isInternal := q.text("internalQueue") == "true" || strings.HasPrefix(name, "$") || strings.HasPrefix(name, "activemq.")
-		listing.Queues = append(listing.Queues, survey.ListedQueue{
-			Name: name, Address: q.text("address"), Consumers: consumers, IsSubscription: isSubscription,
-			IsTransient: isInternal || q.text("temporary") == "true" || isSubscription && q.text("durable") != "true",
-		})
-	}
-	for _, a := range addresses {
-		types := a.text("routingTypes")
-		switch isAnycast, isMulticast := strings.Contains(types, "ANYCAST"), strings.Contains(types, "MULTICAST"); {
-		case isAnycast && !isMulticast:
-			listing.Kinds[a.text("name")] = survey.Queue
-		case isMulticast && !isAnycast:
-			listing.Kinds[a.text("name")] = survey.Topic
-		}
-	}
-	return listing, nil
-}
-
-// row is an entry of one of Artemis's lists. Some versions write numbers and booleans as texts.
-type row map[string]any
-
-func (r row) text(key string) string { return fmt.Sprint(r[key]) }
-
-// pageRows keeps a page of a list well below maxReply.
-const pageRows = 1000
-
-// listRows reads all pages of a list.
-func listRows(ctx context.Context, c *client, operation string) (rows []row, err error) {
-	const noFilter = `{"field":"","operation":"","value":""}`
-	for number := 1; ; number++ {
-		arguments, _ := json.Marshal([]any{noFilter, number, pageRows})
-		x := c.artemisCall("broker", "_AMQ_OperationName", operation, string(arguments))
-		c.callAll(ctx, []*call{x})
-		answer := attributeIn[string](x)
-		var page struct{ Data []row }
-		if answer.err != nil {
-			return nil, answer.err
-		}
-		if json.Unmarshal([]byte(answer.value), &page) != nil {
-			return nil, fmt.Errorf("the broker answers: %.300s", answer.value)
-		}
-		rows = append(rows, page.Data...)
-		if len(page.Data) < pageRows {
-			return rows, nil
-		}
-	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
+var errNotTried = errors.New("it was not tried, since the broker has not answered an earlier link in time")
+
 // Try attaches a link without credit for each trial at a hop, and detaches it again.
 func (b Brokers) Try(hop string, trials []survey.Trial) []survey.Refusal {
 	refusals := make([]survey.Refusal, len(trials))
@@ -18,7 +20,11 @@ func (b Brokers) Try(hop string, trials []survey.Trial) []survey.Refusal {
 		defer done()
 	}
 	for i, t := range trials {
-		if c != nil {
+		switch {
+		case c == nil:
+		case ctx.Err() != nil:
+			err = errNotTried
+		default:
 			err = c.try(ctx, t)
 		}
 		refusals[i] = refusalOf(t, err)
@@ -52,7 +58,7 @@ func refusalOf(t survey.Trial, err error) survey.Refusal {
 	} else if e, ok := errors.AsType[*engine.SessionError](err); ok {
 		condition = e.Condition
 	}
-	isBusy := isOfLink && !t.IsSender && condition != wire.CondUnauthorizedAccess && condition != wire.CondNotFound
+	isBusy := isOfLink && !t.IsSender && !t.MustAttach && condition != wire.CondUnauthorizedAccess && condition != wire.CondNotFound
 	if err == nil || isBusy {
 		return survey.Refusal{}
 	}

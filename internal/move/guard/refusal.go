@@ -214,16 +214,19 @@ func (x *moves) commands() (all []string) {
 }
 
 // Command returns a routectl command that can be pasted into a POSIX shell.
-func Command(words ...string) string {
+func Command(words ...string) string { return ShellWords(append([]string{"routectl"}, words...)...) }
+
+// ShellWords returns a line that a POSIX shell reads as these words.
+func ShellWords(words ...string) string {
 	isSpecial := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:@=,+", r)
 	}
-	line := "routectl"
+	var quoted []string
 	for _, word := range words {
 		if word == "" || strings.ContainsFunc(word, isSpecial) {
 			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
-		line += " " + word
+		quoted = append(quoted, word)
 	}
-	return line
+	return strings.Join(quoted, " ")
 }

@@ -31,6 +31,9 @@ type Features struct {
 	VirtualHost      string `json:"virtualHost,omitempty"`      // the hop's own
 	KeepsVirtualHost bool   `json:"keepsVirtualHost,omitempty"` // a client's own overrides that
 
+	Server     string   `json:"server,omitempty"`     // the host and port that the hop dials
+	Neighbours []string `json:"neighbours,omitempty"` // the other hops that dial Server
+
 	IsUnlisted    bool   `json:"unlisted,omitempty"`    // nothing was asked: see Node.IsNoted
 	IsUnreachable bool   `json:"unreachable,omitempty"` // Warning says why
 	Warning       string `json:"warning,omitempty"`     // about the settings of its hop
@@ -84,10 +87,20 @@ func (f Features) IsOwnVirtualHost(name string) bool {
 	return name == "" || name == cmp.Or(f.VirtualHost, defaultVirtualHost)
 }
 
+// VirtualHostName returns RabbitMQ's name for the virtual host in which the hop's own user works.
+func (f Features) VirtualHostName() string {
+	if name, isNamed := strings.CutPrefix(f.VirtualHost, "vhost:"); isNamed {
+		return name
+	}
+	return "/"
+}
+
 // Listing is what a broker says of its queues.
 type Listing struct {
 	Queues []ListedQueue   `json:"queues"`
 	Kinds  map[string]Kind `json:"kinds,omitempty"` // of the addresses that have only one
+
+	Diverts []Divert `json:"diverts,omitempty"`
 
 	// IsComplete means that the broker has listed all its queues. Otherwise Queues has those that were
 	// asked for by name and exist, and Missing those that do not.
@@ -107,6 +120,24 @@ type ListedQueue struct {
 	IsTransient    bool `json:"transient,omitempty"` // it ends with its clients, or is the broker's own
 
 	HasOneActive bool `json:"oneActive,omitempty"` // Consumers may leave out those that wait for their turn
+
+	// Artemis says these.
+	IsLastValue bool   `json:"lastValue,omitempty"`
+	IsRing      bool   `json:"ring,omitempty"`
+	Filter      string `json:"filter,omitempty"`
+
+	// RabbitMQ says these, unless a policy has set them.
+	IsQuorum            bool `json:"quorum,omitempty"`
+	HasTTL              bool `json:"ttl,omitempty"`
+	DeadLettersByOwnKey bool `json:"deadLettersByOwnKey,omitempty"` // it has a dead-letter exchange, and no key for that
+}
+
+// Divert is a rule of Artemis that sends the messages of an address to another.
+type Divert struct {
+	Name        string `json:"name"`
+	Address     string `json:"address"` // may have wildcards
+	Forwarding  string `json:"forwarding"`
+	IsExclusive bool   `json:"exclusive,omitempty"` // otherwise it sends a copy
 }
 
 // Trial is a link that the hop's own user tries at a node.
@@ -114,6 +145,9 @@ type Trial struct {
 	Node
 	IsSender   bool `json:"sender,omitempty"`
 	Capability Kind `json:"capability"`
+
+	// MustAttach makes each failure a refusal, also that of a receiver at a queue that may only be busy.
+	MustAttach bool `json:"mustAttach,omitempty"`
 }
 
 // Refusal says why a broker has not taken a trial. It is zero if the broker has.

@@ -1,0 +1,86 @@
+package move
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Leaving says why a queue is left alone: it gets no carrier, and is to become empty in another way.
+// The zero value is for all other addresses.
+type Leaving string
+
+// The reasons to leave a queue, as the plan marks them.
+const (
+	Left  Leaving = "left"  // --leave names it, or carrying would alter it
+	Delay Leaving = "delay" // it empties itself into other queues
+)
+
+const leftByName = "--leave"
+
+// compileLeave returns a test for each pattern of Leave.
+func (q Request) compileLeave() (tests []func(string) bool, err error) {
+	for _, pattern := range q.Leave {
+		matches, err := routetable.CompilePattern(pattern)
+		if err != nil {
+			return nil, fmt.Errorf("--leave %q: %w", pattern, err)
+		}
+		tests = append(tests, matches)
+	}
+	return tests, nil
+}
+
+// whyLeft returns why a queue is left whatever its carrier would do, or "". A stream never empties.
+func (p *Plan) whyLeft(a *Address) Leaving {
+	switch {
+	case a.Kind != survey.Queue, p.isStream(a):
+		return ""
+	case p.isDelayQueue(a):
+		return Delay
+	case slices.ContainsFunc(p.leaves, a.isNamedBy):
+		return Left
+	}
+	return ""
+}
+
+func (p *Plan) isStream(a *Address) bool {
+	return p.listingAt(a.From.Hop).queueOf(a.site).IsStream || p.seen.of(a.Name).Kind == survey.Stream
+}
+
+// isNamedBy reports whether a pattern matches the address's name, or the bare name of its queue at RabbitMQ.
+func (a *Address) isNamedBy(matches func(string) bool) bool {
+	escaped, isOfRabbitMQ := strings.CutPrefix(cmp.Or(a.site.queue, a.Name), "/queues/")
+	bare, err := url.PathUnescape(escaped)
+	return matches(a.Name) || (isOfRabbitMQ && err == nil && matches(bare))
+}
+
+// isDelayQueue reports whether a queue of RabbitMQ only holds messages until they expire, and then sends
+// them on by their own routing keys. A carrier would replace those keys.
+func (p *Plan) isDelayQueue(a *Address) bool {
+	q := p.listingAt(a.From.Hop).queueOf(a.site)
+	if !q.HasTTL || !q.DeadLettersByOwnKey || q.Consumers > 0 || a.isInOtherVirtualHost {
+		return false
+	}
+	hasCarrier := p.carriers()[survey.Place{Hop: a.From.Hop, Address: a.site.queue}].Name != ""
+	isReceiverOfQueue := func(seen *survey.Address) bool {
+		e := survey.EndAt(seen.Receivers, a.From.Hop)
+		return e.Hop != "" && p.siteOf(survey.Place{Hop: e.Hop, Address: cmp.Or(e.Node, seen.Address)}).queue == a.site.queue
+	}
+	return !hasCarrier && len(p.seen.of(a.Name).Receivers) == 0 && !slices.ContainsFunc(p.seen.Addresses, isReceiverOfQueue)
+}
+
+// unmatchedLeaves returns a warning for each pattern of --leave that names none of the queues.
+func (p *Plan) unmatchedLeaves(addresses []*Address) (warnings []string) {
+	for i, matches := range p.leaves {
+		isMatch := func(a *Address) bool { return a.Left != "" && a.isNamedBy(matches) }
+		if !slices.ContainsFunc(addresses, isMatch) {
+			warnings = append(warnings, fmt.Sprintf("--leave %q matches no queue that can be left", p.request.Leave[i]))
+		}
+	}
+	return warnings
+}

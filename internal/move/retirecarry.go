@@ -1,0 +1,236 @@
+package move
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// This file has the step Carry of a retirement, until all queues look empty. retireconfirm.go ends it.
+
+const (
+	// stuckAfter is how long a carrier may have work and do none, and how long left queues may not shrink.
+	stuckAfter = 30 * time.Second
+
+	// maxAdded is how many carriers one look adds. Each takes a request, and the counts must stay fresh.
+	maxAdded = 200
+)
+
+// carrying is what a run remembers of a queue.
+type carrying struct {
+	last      Source    // its carrier
+	changedAt time.Time // when that last had a message, or began to run
+	busySince time.Time // since when it has had work and done none; zero otherwise
+	isDrained bool      // the broker gives no count, and its carrier was deleted after a quiet time
+
+	count *uint64 // the latest count of a left queue; nil if it has had none
+}
+
+func (r *RetireRun) memoryOf(a *Address) *carrying {
+	if r.queues[a.From.Address] == nil {
+		r.queues[a.From.Address] = &carrying{}
+	}
+	return r.queues[a.From.Address]
+}
+
+// queueState says how far a queue has come in the step Carry.
+type queueState int
+
+const (
+	withoutCarrier queueState = iota
+	beingCarried
+	fallingQuiet // nothing is due, but its carrier has had a message lately
+	stuck
+	onlyScheduled
+	leftWithMessages
+	emptied
+)
+
+// awaitedQueues returns the queues that must become empty. The operator may have accepted that those
+// without a carrier do not, but a left queue is awaited wherever the broker counts it.
+func (r *RetireRun) awaitedQueues(x *Retirement) []*Address {
+	return slices.DeleteFunc(slices.Clone(x.Queues), func(a *Address) bool {
+		isCountedLeft := a.Left != "" && (x.countOf(a) != nil || r.memoryOf(a).count != nil)
+		return !a.IsCarried() && !isCountedLeft && x.request.accepts(NoCarrier)
+	})
+}
+
+// carry gives carriers to the queues that need one, and finds out whether all are empty.
+func (r *RetireRun) carry(x *Retirement, c *Change, awaited Wait, at time.Time) error {
+	queues := r.awaitedQueues(x)
+	byState := map[queueState][]*Address{}
+	troubles := map[queueState][]Omission{}
+	for _, a := range queues {
+		judge := r.judgeQueue
+		if a.Left != "" {
+			judge = r.judgeLeftQueue
+		}
+		state, trouble := judge(x, a, at)
+		byState[state] = append(byState[state], a)
+		troubles[state] = append(troubles[state], Omission{a.Name, trouble})
+	}
+	has := func(state queueState) bool { return len(byState[state]) > 0 }
+	r.status.Backlog = x.totalOf(queues)
+	isMoving := slices.ContainsFunc(byState[fallingQuiet], x.mayHaveMessages) && r.status.Backlog != nil && !has(onlyScheduled)
+	switch listing := x.Listings[x.Old]; {
+	case !awaited.IsZero():
+	case has(withoutCarrier), has(beingCarried), isMoving:
+		awaited = wait(forCarriers)
+	case has(fallingQuiet):
+		awaited = wait(forAllQuiet, x.request.Quiet.String())
+	case has(leftWithMessages) && at.Sub(r.leftShrankAt) < stuckAfter:
+		awaited = wait(forLeftQueues)
+	case r.isListed && listing.Reason != "":
+		awaited = wait(forListing, listing.Reason)
+	}
+	r.addCarriers(x, c, byState[withoutCarrier], byState[emptied])
+
+	switch {
+	case has(stuck):
+		return &Remains{Queues: troubles[stuck]}
+	case !awaited.IsZero():
+		r.confirmation = confirmation{}
+		r.status.WaitsFor = awaited
+		return nil
+	case has(leftWithMessages), has(onlyScheduled):
+		return &Remains{IsScheduled: !has(leftWithMessages), Queues: slices.Concat(troubles[leftWithMessages], troubles[onlyScheduled])}
+	}
+	return r.confirmEmpty(x, c, queues, at)
+}
+
+// totalOf returns the number of messages in some queues, or nil if one has no count.
+func (x *Retirement) totalOf(queues []*Address) *uint64 {
+	var total uint64
+	for _, a := range queues {
+		count := x.countOf(a)
+		if count == nil {
+			return nil
+		}
+		total += *count
+	}
+	return &total
+}
+
+// judgeLeftQueue is judgeQueue for a queue that is left.
+func (r *RetireRun) judgeLeftQueue(x *Retirement, a *Address, at time.Time) (_ queueState, trouble string) {
+	s := r.memoryOf(a)
+	count := x.countOf(a)
+	if count == nil {
+		return leftWithMessages, "it is left, and the old broker gives no count: " + x.BacklogOf(a).Reason
+	}
+	if s.count != nil && *count < *s.count {
+		r.leftShrankAt = at
+	}
+	s.count = new(*count)
+	switch {
+	case *count == 0:
+		return emptied, ""
+	case a.Left == Delay:
+		return leftWithMessages, "it is a delay queue, whose messages are not due yet"
+	}
+	return leftWithMessages, fmt.Sprintf("it is left (%s), and its count has not fallen for %v", a.NoCarrier, stuckAfter)
+}
+
+// judgeQueue returns the state of a queue, and why it cannot be emptied now, if that is so.
+func (r *RetireRun) judgeQueue(x *Retirement, a *Address, at time.Time) (_ queueState, trouble string) {
+	s := r.memoryOf(a)
+	carrier := x.carriers()[a.From]
+	answer := x.BacklogOf(a)
+	if carrier.Name != s.last.Name || carrier.Received != s.last.Received || carrier.Unsettled < s.last.Unsettled {
+		s.busySince = time.Time{}
+		s.changedAt = at
+	}
+	s.last = carrier
+	count := x.countOf(a)
+	due := uint64(0)
+	if count != nil {
+		due = *count - min(*count, *cmp.Or(answer.Scheduled, new(uint64)))
+	}
+
+	state := beingCarried
+	trouble = "its carrier gets none of its messages"
+	_, isRouted := x.routeOf(a.Name)
+	switch {
+	case carrier.Name == "" && (!x.mayHaveMessages(a) || s.isDrained):
+		return emptied, ""
+	case carrier.Name == "", carrier.Member != x.Member, !isRouted:
+		state = withoutCarrier
+		trouble = cmp.Or(a.NoCarrier, "it gets no carrier, or no route: too many sources are stored, or a message route has its name")
+	case carrier.State != SourceRunning:
+		s.changedAt = at
+		trouble = fmt.Sprintf("the carrier %s is %s: %s", carrier.Name, carrier.State, carrier.Trouble)
+	case carrier.Unsettled > 0:
+		trouble = "the new broker does not settle its messages"
+	case answer.IsLate:
+		trouble = "the old broker does not count it in time"
+	case due > 0:
+	case at.Sub(s.changedAt) < x.request.Quiet:
+		s.busySince = time.Time{}
+		return fallingQuiet, ""
+	case count != nil && *count > 0:
+		return onlyScheduled, "its messages are scheduled for later"
+	default:
+		s.busySince = time.Time{}
+		return emptied, ""
+	}
+	s.busySince = cmp.Or(s.busySince, at)
+	if at.Sub(s.busySince) >= stuckAfter {
+		return stuck, trouble
+	}
+	return state, ""
+}
+
+// addCarriers gives queues their routes, or else their carriers. If there is no space for those, it
+// deletes the carriers of queues that are empty.
+func (r *RetireRun) addCarriers(x *Retirement, c *Change, needy, spare []*Address) {
+	needy = slices.DeleteFunc(needy, func(a *Address) bool { return !a.IsCarried() })
+	for _, a := range needy {
+		_, isRouted := x.routeOf(a.Name)
+		if !isRouted && len(linkRoutesOf(x.Table, a.patterns[0])) == 0 && len(c.Ops) < maxBatch {
+			c.Ops = append(c.Ops, routetable.Op{Verb: routetable.VerbAdd, Route: a.newRoute(x.Table, a.patterns[0], routetable.ModeLink)})
+		}
+	}
+	lacksSpace := len(c.Ops) == 0 && !x.addSources(c, needy)
+	if lacksSpace {
+		r.deleteCarriers(x, c, spare)
+	}
+	// A queue is not stuck while it waits for its turn.
+	if !c.IsEmpty() || (lacksSpace && len(x.carriers()) > 0) {
+		for _, a := range needy {
+			r.memoryOf(a).busySince = time.Time{}
+		}
+	}
+}
+
+// addSources adds the next carriers to a change, and reports whether there is space for all.
+func (x *Retirement) addSources(c *Change, needy []*Address) (hasSpace bool) {
+	space := MaxSources - countStored(x.Sources)
+	for _, a := range needy {
+		switch carrier := x.carriers()[a.From]; {
+		case len(c.Add) == maxAdded:
+		case carrier.Name != "" && carrier.Member != x.Member: // Only this member can say how it does.
+			c.Add = append(c.Add, carrier.runBy(x.Member))
+			c.Delete = append(c.Delete, carrier.Name)
+		case carrier.Name != "":
+		case space > 0:
+			c.Add = append(c.Add, a.carriages[0].carrierAt(x.Member))
+			space--
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// deleteCarriers deletes the carriers of some queues that are empty.
+func (r *RetireRun) deleteCarriers(x *Retirement, c *Change, queues []*Address) {
+	for _, a := range queues {
+		if carrier := x.carriers()[a.From]; carrier.Name != "" {
+			c.Delete = append(c.Delete, carrier.Name)
+			r.memoryOf(a).isDrained = x.countOf(a) == nil
+		}
+	}
+}
