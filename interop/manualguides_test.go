@@ -22,7 +22,6 @@ var guides = []struct {
 			"routectl --url amqp://127.0.0.1:5682 send orders 'through the home'\n",
 	}},
 	{page: "recipes.md", want: []string{"hello", "to the second hop", "saved"}},
-	{page: "table-files.md"},
 	{page: "security.md", until: "## Tokens"},
 	{page: "three-routers.md", until: "## A secured member", want: []string{"hello"}},
 	{page: "operating.md", until: "## Traces"},

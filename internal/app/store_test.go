@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -25,9 +26,10 @@ const withRembus = "listeners: [{url: 'amqp://127.0.0.1:0'}, {url: 'rembus+tcp:/
 // storeSite is a router and a directory for its files.
 type storeSite struct {
 	*testing.T
-	dir string
-	app *app.App
-	at  map[string]string // host:port by scheme
+	dir  string
+	app  *app.App
+	stop func()
+	at   map[string]string // host:port by scheme
 }
 
 func newStoreSite(t *testing.T) *storeSite { return &storeSite{T: t, dir: t.TempDir()} }
@@ -50,7 +52,8 @@ func (s *storeSite) open(config string) *storeSite {
 	if s.app, err = app.Start(func() (app.Config, error) { return app.ReadConfig(file) }, slog.New(slog.DiscardHandler), &ready); err != nil {
 		s.Fatal(err)
 	}
-	s.Cleanup(s.app.Stop)
+	s.stop = sync.OnceFunc(s.app.Stop)
+	s.Cleanup(s.stop)
 	s.at = map[string]string{}
 	for word := range strings.FieldsSeq(ready.String()) {
 		if scheme, address, ok := strings.Cut(word, "://"); ok {
