@@ -164,6 +164,14 @@ spec:
             summary: "{{ $labels.instance }} has refused {{ $labels.file }}, and routes by its earlier content."
             runbook: docs/guides/troubleshooting.md#a-change-has-no-effect
 
+        - alert: FingerpostTableFileDrifted
+          expr: fingerpost_table_file_drifted_routes > 0
+          for: 1h
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has edits that the next change of {{ $labels.file }} would undo."
+            runbook: docs/guides/troubleshooting.md#a-table-file-has-drifted
+
         - alert: FingerpostSecretFileRefused
           expr: |
             increase(fingerpost_users_refused_total[15m]) > 0

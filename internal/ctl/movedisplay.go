@@ -41,7 +41,7 @@ func (d *moveDisplay) begin(backlog *uint64) {
 	began := time.Now()
 	d.progress.latest = countSample{backlog, began}
 	d.ticking.Go(func() {
-		tick := time.NewTicker(progressEvery)
+		tick := time.NewTicker(progressLineEvery)
 		defer tick.Stop()
 		for {
 			select {

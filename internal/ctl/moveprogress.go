@@ -7,8 +7,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move"
 )
 
-// progressEvery is the time between two lines of progress. A step may take minutes without any news.
-const progressEvery = 5 * time.Second
+// progressLineEvery is the time between two lines of progress. A step may take minutes without any news.
+const progressLineEvery = 5 * time.Second
 
 // runProgress says how many messages are left at the old broker, and how fast that number falls.
 type runProgress struct {
