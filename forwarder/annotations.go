@@ -94,7 +94,8 @@ func (m *Message) appendUnmarked(dst []byte, x *marks) (_ []byte, n int) {
 	var entries wire.Entries
 	entries.Reset(m.scan.MessageAnnotations.Of(m.Payload))
 	for entries.Next() {
-		if !x.take(entries.Key(), entries.Value()) {
+		isDropped := string(entries.Key()) == ccKey && m.isCarried()
+		if !isDropped && !x.take(entries.Key(), entries.Value()) {
 			dst, n = append(dst, entries.Entry()...), n+1
 		}
 	}

@@ -2,10 +2,12 @@ package forwarder
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // A carrier is a source that takes a queue's messages to the broker that its name has moved to. It has
@@ -82,11 +84,56 @@ func (s *source) checkCarrier(at int64) {
 	}
 }
 
-// hasSpentTTL reports whether a carried message is one that RabbitMQ has dead-lettered. RabbitMQ ignores
-// its ttl from then on, but leaves it in the header, where the next queue would apply it again.
-func (m *Message) hasSpentTTL() bool {
-	return m.isCarried() && hasAnnotation(m.scan.MessageAnnotations.Of(m.Payload), "x-first-death-reason")
+// hasSpentTTL reports whether a carried message has a ttl that RabbitMQ no longer applies.
+func (m *Message) hasSpentTTL() bool { return m.extras().attempt.hasSpentTTL }
+
+// isTTLSpent reports whether RabbitMQ has dead-lettered a message with the ttl that it has now. RabbitMQ
+// ignores that ttl from then on, but leaves it in the header, where the next queue would apply it again.
+// If the message last died in the carried queue, a consumer has published it there anew, and its ttl runs.
+func (s *source) isTTLSpent(m *Message) bool {
+	deaths := m.deaths()
+	if len(deaths) == 0 {
+		return false
+	}
+	var header wire.Header
+	if _, err := header.Parse(m.scan.Header.Of(m.Payload)); err != nil || !header.HasTTL {
+		return false
+	}
+	carried, _ := survey.RabbitMQQueue(s.peer.endpoint.Name)
+	if queue, _ := fieldOf(deaths[0], "queue").(string); survey.RabbitMQAddress(queue) == carried {
+		return false
+	}
+	return slices.ContainsFunc(deaths, func(death any) bool { return fieldOf(death, "ttl") == header.TTL })
 }
+
+// deaths returns RabbitMQ's records of where the message was dead-lettered, the newest first.
+func (m *Message) deaths() []any {
+	annotations := m.scan.MessageAnnotations.Of(m.Payload)
+	if !hasAnnotation(annotations, deathsKey) {
+		return nil
+	}
+	raw, _, _ := wire.LookupAnnotation(annotations, deathsKey)
+	value, _, _ := wire.ParseValue(raw, nil)
+	if array, ok := value.(wire.Array); ok {
+		return array.Elems
+	}
+	list, _ := value.(wire.List) // A client that publishes the message again may encode them so.
+	return list
+}
+
+func fieldOf(death any, key string) any {
+	fields, _ := death.(wire.Map)
+	value, _ := fields.Get(key)
+	return value
+}
+
+// These are message annotations of RabbitMQ.
+const (
+	deathsKey = "x-opt-deaths"
+
+	// ccKey has further routing keys. A carrier drops it, since the old broker has made those copies.
+	ccKey = "x-cc"
+)
 
 // routingTypeKey is the message annotation by which Artemis chooses among the queues of an address. Without
 // it, Artemis goes by where JMS first sent the message, and drops one that finds no queue of that type.
@@ -102,6 +149,9 @@ const (
 func (q *sendQueue) appendCarried(dst []byte, m *Message) []byte {
 	dst = m.appendDeliveryAnnotations(dst, onward{}, "", false)
 	annotations := m.scan.MessageAnnotations.Of(m.Payload)
+	if hasAnnotation(annotations, ccKey) {
+		annotations = appendWith(nil, annotations, wire.CodeMessageAnnotations, ccKey, nil)
+	}
 	if !q.peer.isArtemis {
 		return append(dst, annotations...)
 	}

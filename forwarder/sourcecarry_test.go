@@ -147,14 +147,28 @@ func TestWhatACarrierChangesInAMessage(t *testing.T) {
 	const artemis = "apache-activemq-artemis"
 	annotation := func(key string, value any) wire.Map { return wire.Map{{Key: wire.Symbol(key), Value: value}} }
 	routingType := func(n int8) wire.Map { return annotation("x-opt-routing-type", n) }
-	death := annotation("x-first-death-reason", "expired")
+	death := func(queue string, ttl uint32) any {
+		return append(annotation("ttl", ttl), annotation("queue", queue)...)
+	}
+	deaths := func(newestFirst ...any) wire.Map {
+		return annotation("x-opt-deaths", wire.Array{Code: 0xd1, Elems: newestFirst})
+	}
+	dead, deadTwice := deaths(death("retry", 1)), deaths(death("work", 7), death("q", 1))
+	retried, renewed := deaths(death("q", 1), death("work", 1)), deaths(death("retry", 7))
+	oldHeader, cc := annotation("x-first-death-reason", "expired"), annotation("x-cc", wire.List{"audit"})
 	for name, c := range map[string]struct {
 		product, columns string
 		sent, want       wire.Map
 		wantTTL          uint32
 	}{
 		"nothing, although it has expired":        {wantTTL: 1},
-		"the ttl of a dead letter of RabbitMQ":    {sent: death, want: death},
+		"the ttl of a dead letter of RabbitMQ":    {sent: dead, want: dead},
+		"the ttl of an earlier death":             {sent: deadTwice, want: deadTwice},
+		"not the ttl of a retry":                  {sent: retried, want: retried, wantTTL: 1},
+		"not a new ttl":                           {sent: renewed, want: renewed, wantTTL: 1},
+		"not the ttl of a retry by AMQP 0-9-1":    {sent: oldHeader, want: oldHeader, wantTTL: 1},
+		"the keys of further copies":              {sent: append(cc, oldHeader...), want: oldHeader, wantTTL: 1},
+		"those keys toward Artemis":               {product: artemis, sent: cc, want: routingType(1), wantTTL: 1},
 		"no routing type toward another broker":   {sent: routingType(0), want: routingType(0), wantTTL: 1},
 		"the routing type toward Artemis":         {product: artemis, want: routingType(1), wantTTL: 1},
 		"a routing type that it has":              {product: artemis, columns: "; capabilities=queue", sent: routingType(0), want: routingType(1), wantTTL: 1},
@@ -172,6 +186,22 @@ func TestWhatACarrierChangesInAMessage(t *testing.T) {
 			got := next.messages()[0]
 			if !reflect.DeepEqual(got.MessageAnnotations, c.want) || got.Header.TTL != c.wantTTL || !got.Header.Durable || !reflect.DeepEqual(got.Properties, m.Properties) {
 				t.Errorf("got the header %+v, the annotations %v and the properties %+v", got.Header, got.MessageAnnotations, got.Properties)
+			}
+		})
+	}
+}
+
+func TestOnlyACarrierDropsTheKeysOfCopiesTowardARouter(t *testing.T) {
+	for _, isCarrier := range []bool{true, false} {
+		runSimulated(t, fmt.Sprint("carrier ", isCarrier), func(t *testing.T) {
+			m := text("", "x")
+			m.MessageAnnotations = wire.Map{{Key: wire.Symbol("x-cc"), Value: wire.List{"audit"}}}
+			old := startQueueBroker(t, m)
+			r, next := chainOf(t, 2, patient, "NAME")
+			h := next.accepting("NAME")
+			r.pull(forwarder.Source{URL: old.url, To: "NAME", Carry: isCarrier})
+			if _, has := h.message(0).message.MessageAnnotations.Get("x-cc"); has == isCarrier {
+				t.Errorf("got the annotations %v", h.message(0).message.MessageAnnotations)
 			}
 		})
 	}

@@ -39,6 +39,8 @@ type pullAttempt struct {
 	barred     []Outlet // of the history
 	pullMark   string   // see source.pullMark
 	isCarried  bool     // the source is a carrier
+
+	hasSpentTTL bool // see source.isTTLSpent
 }
 
 // owedMessages outlives the link, and with it the histories, so that the source knows a message that is
@@ -83,6 +85,7 @@ func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
 	x.attempt = pullAttempt{beganAt: d.conn.clock(), generation: s.n.table.Snapshot().Generation(), inFlight: d.link.credit.inFlight - len(s.held()), pullMark: s.pullMark()}
 	x.attempt.isCarried = s.config.Carry
+	x.attempt.hasSpentTTL = s.config.Carry && s.isTTLSpent(&d.Message)
 	if x.pulled != nil {
 		x.attempt.barred = x.pulled.barred
 	}
