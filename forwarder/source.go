@@ -64,6 +64,9 @@ type source struct {
 	pause  *sourcePause // nil unless the source is paused
 	losses int          // how often the link ended with unsettled messages since one was last accepted
 
+	firstCredit firstCreditOfLink
+	earlyEnds   int // how many links in a row the broker has ended early: see noteEnd
+
 	loops        uint64 // messages that went to the dead letter because of a loop
 	loopWarnedAt int64  // when the log last said so
 	redelivered  uint32 // the highest delivery count that the log has warned of
@@ -103,6 +106,7 @@ func (s *source) run() {
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
 		s.hangUp, s.linkErr = hangUp, nil
+		s.firstCredit = firstCreditOfLink{}
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
 		id := s.n.containerIDs.acquire(s.n.name + "/source/" + s.config.Name)
@@ -111,7 +115,7 @@ func (s *source) run() {
 		if hangUp(); s.ctx.Err() != nil {
 			return false
 		}
-		if served := s.noteDisconnect(err, accepted); served || time.Since(started) > stableAfter {
+		if isPrompt := s.noteDisconnect(err, accepted); isPrompt || time.Since(started) > stableAfter {
 			retry.Reset()
 		}
 		return true
@@ -121,25 +125,29 @@ func (s *source) run() {
 // errReattach ends a link that the node replaces on purpose.
 var errReattach = errors.New("reattached, so that the broker redelivers a large message")
 
-// noteDisconnect records why an attempt ended. An outage gets one warning. It reports whether more
-// messages have been accepted than before the attempt.
-func (s *source) noteDisconnect(err error, acceptedBefore uint64) (served bool) {
+// noteDisconnect records why an attempt ended. An outage gets one warning. It reports whether the next
+// attempt should follow promptly: if this one has had a message accepted, or if its link has ended early.
+// A broker that restarts is then found down, and is not taken for one that fails at a message.
+func (s *source) noteDisconnect(err error, acceptedBefore uint64) (isPrompt bool) {
 	defer s.lock()()
-	served = s.report.Accepted > acceptedBefore
+	if s.firstCredit.at == 0 {
+		s.earlyEnds = 0
+	}
+	isPrompt = s.report.Accepted > acceptedBefore || s.earlyEnds > 0
 	err, s.idleLink = cmp.Or(s.linkErr, err), nil
 	s.report.State = sourceReconnecting
 	if quarantine.RefusalOf(err).MayRefuseLink() {
 		s.report.State = sourceRefused
 	}
 	if err == errReattach || err == errPrimaryBack {
-		return served
+		return isPrompt
 	}
 	s.noteError(reasonOf(err))
 	if !s.warned {
 		s.warned = true
 		s.n.log.Warn("source unavailable; retrying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
 	}
-	return served
+	return isPrompt
 }
 
 func (s *source) noteError(text string) {
@@ -161,6 +169,7 @@ func (s *source) attach(c *conn) {
 	}
 	s.idleLink = nil
 	s.strandedAt.Store(0)
+	s.firstCredit = firstCreditOfLink{}
 	l, err := s.peer.s.Attach(engine.AttachOptions{
 		Name: fmt.Sprintf("%s/source/%s/%d", s.n.name, s.config.Name, s.n.nextID.Add(1)), Role: engine.RoleReceiver,
 		Source: s.terminus(), Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
@@ -218,6 +227,7 @@ func (s *source) handleDetached(err error) {
 	if s.ctx.Err() == nil && !isIdle {
 		s.noteLoss(quarantine.RefusalOf(err), l.credit.inFlight+s.abandoned)
 	}
+	s.noteEnd(quarantine.RefusalOf(err))
 	if l.gone.Store(true); l.credit.inFlight > len(s.held()) {
 		s.n.runOnClock(s.n.withdrawCopies)
 	}

@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -103,6 +104,43 @@ func (s *source) noteLoss(why quarantine.Refusal, unsettled int) {
 		reason := fmt.Sprintf("the link has ended %d times in a row with no message accepted, and the broker counts each redelivery: the source waits for %v", s.losses, delay)
 		s.pauseFor(nil, reason).retryAt = now() + int64(delay)
 	}
+}
+
+// A broker that cannot send a message may end the link as soon as that has credit, as RabbitMQ does at a
+// decimal header. No message arrives, but each attempt counts as a delivery of that one and its neighbours.
+const (
+	// earlyEndWithin is how soon after its first credit the end of a link suggests such a message.
+	earlyEndWithin = 2 * time.Second
+
+	// maxEarlyEnds is how many such ends in a row are no accident.
+	maxEarlyEnds = 3
+)
+
+// firstCreditOfLink is zero until the source's latest link has had credit.
+type firstCreditOfLink struct {
+	at       int64
+	accepted uint64 // the source's count at that time
+}
+
+// noteEnd counts the links that the broker ends early, and pauses the source at the last that it allows.
+// The caller holds the lock.
+func (s *source) noteEnd(why quarantine.Refusal) {
+	first := s.firstCredit
+	isEarly := first.at != 0 && now()-first.at <= int64(earlyEndWithin) && s.report.Accepted == first.accepted
+	isOurs := s.ctx.Err() != nil || s.idleLink != nil || s.linkErr != nil || s.peer.isRenewing
+	if !isEarly || isOurs || why.IsShutdown() {
+		s.earlyEnds = 0
+		return
+	}
+	s.earlyEnds++
+	if s.earlyEnds < maxEarlyEnds || (s.pause != nil && s.pause.manual && !s.pause.ending) {
+		return
+	}
+	reason := fmt.Sprintf("the broker has ended the link %d times in a row as soon as it was asked for messages, and may be unable to send one: "+
+		"take that out of the queue with the broker's tools, and run routectl source resume (%s)",
+		s.earlyEnds, cmp.Or(why.Reason, "the broker gave no reason"))
+	s.pause = nil
+	s.pauseFor(nil, reason).manual = true
 }
 
 // checkPause ends the pause if its cause may be gone. The caller holds the lock.

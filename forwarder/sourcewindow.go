@@ -40,6 +40,14 @@ type demand struct{ total, spare int }
 
 // limitCredit returns the credit that the broker should have. It may be less than it has.
 func (s *source) limitCredit(have, free int) int {
+	credit := s.chooseCredit(have, free)
+	if credit > 0 && s.firstCredit.at == 0 {
+		s.firstCredit = firstCreditOfLink{at: now(), accepted: s.report.Accepted}
+	}
+	return credit
+}
+
+func (s *source) chooseCredit(have, free int) int {
 	l := s.link
 	if !s.attached || s.peer.isRenewing || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
 		s.window.pace, s.window.fullSince = pace{}, 0

@@ -43,15 +43,15 @@ func IsSilence(err error) bool {
 	return ok && e.Silent
 }
 
-// isShutdown reports whether an operator or a restart closed the connection. RabbitMQ says so only
+// IsShutdown reports whether an operator or a restart closed the connection. RabbitMQ says so only
 // in the text of an amqp:internal-error.
-func (r Refusal) isShutdown() bool {
+func (r Refusal) IsShutdown() bool {
 	return r.Condition == wire.CondConnectionForced || strings.HasPrefix(r.Text, "Connection forced")
 }
 
 // MayBeMessage reports whether one of the messages in flight may have caused the error.
 func (r Refusal) MayBeMessage() bool {
-	return r.ByFrame && !r.isShutdown() && r.Condition != wire.CondResourceDeleted
+	return r.ByFrame && !r.IsShutdown() && r.Condition != wire.CondResourceDeleted
 }
 
 // mayBlame reports whether a message may be rejected for the error. These conditions describe the

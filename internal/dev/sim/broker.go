@@ -22,12 +22,14 @@ type broker struct {
 	outlets  []*outlet
 	refusals int
 	deaths   int
+	poisons  []Step                // those that last
 	tokens   map[string]tokenRules // by node
 }
 
 // outlet is a link on which a broker delivers from a queue or a subscription.
 type outlet struct {
 	*pull
+	conn     *conn
 	link     *engine.Link
 	ready    *[]*message // its queue, or the backlog of its subscription
 	returned []*message  // what went with the link
@@ -100,6 +102,11 @@ func (b *broker) store(x *arrival) {
 
 func (b *broker) deliver() {
 	for _, o := range b.outlets {
+		if i := slices.IndexFunc(b.poisons, func(s Step) bool { return s[2] == o.queue }); i >= 0 {
+			hangsUp := b.poisons[i].has("hangup")
+			b.world.after(0, func() { o.failToSend(hangsUp) })
+			continue
+		}
 		for len(*o.ready) > 0 && !o.link.Gone() {
 			a := &attempt{m: (*o.ready)[0], link: b.owner + "/" + o.queue, node: o.node, target: o.source.To, pull: o.pull}
 			if !b.world.transfer(o.link, a) {
@@ -155,6 +162,9 @@ func (b *broker) markForced() {
 // kill takes the broker down. Its queues survive.
 func (b *broker) kill(s Step) {
 	b.markForced()
+	for _, o := range b.outlets {
+		o.isOutage = s.duration("for", never) >= noticedOutage
+	}
 	b.deaths++
 	b.listener.Close()
 	for _, c := range b.conns {
@@ -204,8 +214,8 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		return
 	}
 	c.checkNotDeleted(source.Name)
-	o := &outlet{link: l, ready: b.ready(queue), pull: &pull{
-		span: span{w.now(), never}, broker: b.owner, queue: queue, node: c.node, source: source,
+	o := &outlet{conn: c.conn, link: l, ready: b.ready(queue), pull: &pull{
+		span: span{w.now(), never}, creditedAt: never, broker: b.owner, queue: queue, node: c.node, source: source,
 		mayFollow: c.rules.reconnect() && slices.Contains(source.Capabilities, "queue"),
 	}}
 	l.Context, b.outlets, w.pulls = o, append(b.outlets, o), append(w.pulls, o.pull)
@@ -239,7 +249,11 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 
 // Flow delivers at once for a drain, whose answer says that nothing is left.
 func (c *brokerConn) Flow(l *engine.Link) {
-	if _, ok := l.Context.(*outlet); ok && l.Draining() {
+	o, isOutlet := l.Context.(*outlet)
+	if isOutlet && l.Credit() > 0 {
+		o.creditedAt = min(o.creditedAt, c.b.world.now())
+	}
+	if isOutlet && l.Draining() {
 		c.b.deliver()
 	}
 	c.b.world.after(0, c.b.deliver)

@@ -13,6 +13,7 @@
 //	tokens.go                 logins that expire, so that connections are renewed
 //	topic.go                  sources that read a subscription
 //	carriers.go               sources that carry a queue to another broker
+//	poison.go                 brokers that end a source's link in place of sending a message
 //	publisher.go              an adapter whose messages are durable
 //	closedhop.go              a hop that takes only the messages of another protocol
 //	history.go                what they saw
@@ -63,7 +64,8 @@
 //     Changes of order have a documented cause.
 //   - Queues are safe: a source takes only what its receivers can take, and ends its link only for a reason. A message
 //     leaves its queue only if it was accepted, or has expired. A carrier's message leaves it only for another broker,
-//     without a loop mark, and the carrier has no link while its name leads to none.
+//     without a loop mark, and the carrier has no link while its name leads to none. A source stops asking a broker
+//     that has ended three links in a row at their first credit. Restarts of the broker do not stop it.
 //   - Tokens are renewed: a broker that takes a new token gets it in time. At others, hops and sources on declared
 //     queues change connections when nothing is unsettled, unless they have keepConnections. Other sources stay.
 //     No sender sees the rejections of a broker that keeps a connection beyond its token.

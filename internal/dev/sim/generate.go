@@ -28,7 +28,7 @@ type generator struct {
 // Generate returns the scenario of a seed. Every fourth is that of a cluster, every fourth one of
 // link routes, and every sixteenth a comparison with and without optional routes.
 // Another eighth has publishes, a sixteenth a source that reads a topic, a sixteenth a carrier, and
-// a sixteenth failovers.
+// a sixteenth failovers. Most of one eighth end with a queue whose broker cannot send a message.
 func Generate(seed uint64) Scenario {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}, targets: map[string]string{}}
 	g.share = oneOf(g, 0.15, 0.3, 0.5, 0.7)
@@ -80,6 +80,8 @@ func Generate(seed uint64) Scenario {
 	}
 	if g.IntN(4) == 0 {
 		g.lateReceiver()
+	} else if seed%8 == 1 {
+		g.poison()
 	}
 	return g.steps
 }

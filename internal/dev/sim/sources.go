@@ -78,6 +78,7 @@ func (w *world) checkSources(n *node) {
 		if source.Carry {
 			leadsOn, isKnown = w.carrierLeadsOn(n.name, broker)
 		}
+		w.checkPoisoned(pulls)
 		switch {
 		case w.actors[broker] == nil:
 		case isKnown && !leadsOn:
@@ -88,6 +89,8 @@ func (w *world) checkSources(n *node) {
 			w.tally.note(emptiedQueue, true)
 		case !isAttached:
 			w.violate(noTrace, "source link", nil, "the source %s at %s has no link", source.Name, n.name)
+		case w.mayAwaitResume(pulls):
+			w.tally.note(emptiedQueue, true)
 		default:
 			w.checkNewReceivers(pulls[len(pulls)-1])
 			w.checkEmptied(pulls)

@@ -60,6 +60,7 @@ func init() {
 		"pause":   {"CONSUMER", "for", on(consuming.pause)},
 		"answer":  {"CONSUMER HOW", "n for", on(consuming.misbehave)},
 		"refuse":  {"BROKER", "for", on((*broker).refuse)},
+		"poison":  {"BROKER QUEUE", "hangup for", on((*broker).poison)},
 		"detach":  {"PEER", "", on(detacher.detach)},
 		"kill":    {"ANYBODY", "for", on(mortal.kill)},
 		"stop":    {"NODE", "grace for", on((*node).stop)},
