@@ -294,6 +294,9 @@ func TestTheStatusOfCarriersThatCannotRun(t *testing.T) {
 	if status, _, _ := a.tryCtl(t, "status"); strings.Contains(status, "carry-") {
 		t.Errorf("while their member is up, another says:\n%s", status)
 	}
+	if list := strings.Fields(a.ctl(t, "source", "list")); !slices.Contains(list, "elsewhere") || !slices.Contains(list, "c") {
+		t.Errorf("another member does not say where they run: %q", list)
+	}
 	c.kill()
 	awaitOneLine(a, "the member c is down", "routectl move")
 	awaitOneLine(b, "the member c is down", "routectl move")

@@ -68,13 +68,14 @@ func sourceListCommand(r *run) *cobra.Command {
 		verb: "list", kind: "source", short: "list the sources, with state, counts and last error",
 		columns: []viewColumn{
 			{"NAME", "name", false}, {"STATE", "state", false}, {"URL", "url", false}, {"TO", "to", false},
-			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"MEMBER", "member", true}, {"ORIGIN", "origin", true},
+			{"SELECTOR", "selector", true}, {"CAPABILITIES", "capabilities", true}, {"MEMBER", "member", false}, {"ORIGIN", "origin", true},
 			{"PREFETCH", "prefetch", true}, {"DETACH-WHEN-IDLE", "detachWhenIdle", true}, {"CARRY", "carry", true},
 			{"RECEIVED", "received", false}, {"ACCEPTED", "accepted", false}, {"HELD", "held", false},
 			{"IN-FLIGHT", "inFlight", true}, {"RETRIES", "retries", true}, {"DEAD-LETTERED", "deadLettered", true}, {"EXPIRED", "expired", true},
 			{"WAITING-FOR", "waitingFor", false}, {"LAST-ERROR-AT", "lastErrorAt", true}, {"LAST-ERROR", "lastError", false},
 			{"WARNING", "warning", false},
 		},
+		sparse: []string{"member"},
 	})
 }
 
