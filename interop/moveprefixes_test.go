@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // ActiveMQ Classic tells JMS clients to call a queue queue://NAME, and Artemis does not. Clients that
@@ -61,6 +62,49 @@ func TestJMSMovesFromClassicToArtemis(t *testing.T) {
 				t.Errorf("Artemis has an address with a prefix: %q", addresses)
 			}
 		})
+	}
+}
+
+// Qpid JMS keeps Classic's prefixes when it reconnects to a broker that announces none.
+func TestJMSKeepsItsQueuesAfterClassicIsRetired(t *testing.T) {
+	java, addr, b := compileJMS(t), ports.Reserve(t), startArtemis(t)
+	classic, from, to := runEmbedded(t, brokers.Classic, addr), "amqp://"+addr, "amqp://"+b.addr
+	r, restart := startRestartable(t, countedHop(t, addr), countedHop(t, b.addr))
+	r.ctl(t, "add", "MAIN", from, "--mode", "link")
+	app := destinations{startCommand(t, "Destinations", append(java, "Destinations", brokers.User, brokers.Password, "orders", "news"))}
+	app.do(t, "connect", "early", "failover:(amqp://"+r.front+")?failover.maxReconnectDelay=500")
+	app.do(t, "listen", "early")
+	app.do(t, "send", "early")
+
+	r.retire(t, []string{"retire", from, to, "--observed", "0s", "--quiet", "1s", "--accept", "topics", "--queues", scratchFile(t, "queues", "orders\n")})
+	classic.kill()
+	app.do(t, "connect", "direct", to)
+
+	var connections []struct{ Name, Container string }
+	r.ctlJSON(t, &connections, "connections")
+	closed := 0
+	for _, c := range connections {
+		if strings.HasPrefix(c.Container, "ID:") { // Qpid JMS names itself so.
+			r.ctl(t, "connections", "--close", c.Name)
+			closed++
+		}
+	}
+	if closed != 1 {
+		t.Fatalf("the router has the connections %+v", connections)
+	}
+	app.exchange(t, "early", "direct")
+
+	stored := r.ctl(t, "store", "-")
+	r.ctl(t, "delete", "MAIN", to)
+	r.ctl(t, "load", scratchFile(t, "stored.routes", stored))
+	r.kill()
+	restart()
+	app.do(t, "connect", "late", "amqp://"+r.front)
+	app.exchange(t, "early", "late", "direct")
+
+	addresses := artemisAttribute[[]string](t, b.queue(t, "orders"), "broker", "addressNames")
+	if slices.ContainsFunc(addresses, func(address string) bool { return strings.Contains(address, "://") }) {
+		t.Errorf("Artemis has an address with a prefix: %q", addresses)
 	}
 }
 

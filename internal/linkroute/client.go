@@ -55,7 +55,7 @@ type Client struct {
 	view    *view // the table that its links follow
 	isStale bool  // they have to look at it again
 	home    home
-	told    prefixes // by the open that it has had
+	told    prefixes // by the open that it has had, or else by its home's note
 	login   login
 	claims  map[string]bool // see ClaimsMessage; valid for view
 

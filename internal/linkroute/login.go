@@ -146,7 +146,7 @@ func (c *Client) Answer(ours *engine.Answer) error {
 		}
 		if c.awaitVerdict(b, i < len(order)-1) {
 			c.phase = open
-			c.told = b.prefixes
+			c.told = cmp.Or(b.prefixes, c.recordedPrefixes())
 			imitate(ours, b.conn.Engine.Remote())
 			return nil
 		}

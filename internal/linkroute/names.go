@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -56,6 +57,16 @@ func prefixesIn(open *wire.Open) prefixes {
 		return s
 	}
 	return prefixes{text("queue-prefix"), text("topic-prefix")}
+}
+
+// recordedPrefixes returns those that the client may have learned from a retired broker of its home. They
+// are not announced, since a new client would put them into each reply-to, which no route translates.
+func (c *Client) recordedPrefixes() prefixes {
+	home, _ := c.view.LookupLink(c.home.name, false)
+	if slices.ContainsFunc(home.Matches, func(m routetable.Match) bool { return guard.HasPrefixes(m.Route.Note) }) {
+		return prefixes{guard.QueuePrefix, guard.TopicPrefix}
+	}
+	return prefixes{}
 }
 
 func (p prefixes) of(k kind) string {

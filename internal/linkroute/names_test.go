@@ -107,6 +107,28 @@ func TestAChangeOfTheHomeMakesNoSecondQueue(t *testing.T) {
 	})
 }
 
+func TestAHomesNoteKeepsThePrefixesOfARetiredBroker(t *testing.T) {
+	const recorded = "ours; prefixes queue:// topic://; retired amqp://classic"
+	for _, c := range []struct {
+		note, address string
+		want          [2]string
+	}{
+		{recorded, "queue://orders", [2]string{"orders", "queue"}},
+		{recorded, "topic://news", [2]string{"news", "topic"}},
+		{recorded, "orders", [2]string{"orders", ""}},
+		{"retired amqp://artemis", "queue://orders", [2]string{"queue://orders", ""}},
+	} {
+		scene(t, func(w *world) {
+			w.add("MAIN", w.old.url, asLink, routetable.WithNote(c.note))
+			client := w.dial(w.home)
+			home := w.old.accept(artemis)
+			near, far := passed(client.begin(), home, 0, receiver("r", c.address))
+			w.equal("the terminus at the home", terminusOf(far.asked, wire.RoleReceiver), c.want)
+			w.equal("the client's address", terminusOf(near.asked, wire.RoleReceiver)[0], c.address)
+		})
+	}
+}
+
 func TestAMessageRouteClaimsANameWithoutItsPrefix(t *testing.T) {
 	scene(t, func(w *world) {
 		client, _ := w.atHomeWith(classic)

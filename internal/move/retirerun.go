@@ -209,7 +209,7 @@ func (x *Retirement) opsToLeadAway(routes []*routetable.Route) (ops []routetable
 			next.Address = survey.WithoutPath(x.asked.URL)
 		}
 		if hopNameOf(next.Address) == x.New {
-			next.Note = guard.RetiredNote(r.Note, x.Old)
+			next.Note = guard.RetiredNote(x.keepPrefixes(r.Note, routes), x.Old)
 		}
 		if key := next.Mode.String() + hopNameOf(next.Address); !isAdded[key] {
 			isAdded[key] = true

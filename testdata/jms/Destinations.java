@@ -20,8 +20,8 @@ import org.apache.qpid.jms.JmsQueue;
 import org.apache.qpid.jms.JmsTopic;
 
 /**
- * Clients that exchange numbered messages through one queue and one topic, on connections that do
- * not reconnect. Usage: Destinations USER PASSWORD QUEUE TOPIC.
+ * Clients that exchange numbered messages through one queue and one topic. They reconnect only with
+ * a failover URL. Usage: Destinations USER PASSWORD QUEUE TOPIC.
  *
  * <p>Each line of the input is a command, which is answered with "ok" or with what went wrong:
  *

@@ -4,4 +4,5 @@
 // The notes on the routes say which addresses and homes are guarded (notes.go). They do not say where
 // those are, since a note survives a replace, and names only the latest of several moves. So each is
 // looked up in the table before and after the change (guard.go). refusal.go says what to do instead.
+// prefixes.go has a further part of a home's note, which says how its clients spell addresses.
 package guard
