@@ -15,7 +15,9 @@ channel.confirm_delivery()
 
 
 def publish(queue: str, body: str, **properties: object) -> None:
-    channel.basic_publish("", queue, body, pika.BasicProperties(delivery_mode=2, **properties), mandatory=True)
+    channel.basic_publish(
+        "", queue, body, pika.BasicProperties(delivery_mode=2, **properties), mandatory=True
+    )
 
 
 def retry(count: int, waiting: str, work: str) -> None:
