@@ -188,17 +188,20 @@ func TestWhatAMoveSaysOfArtemis(t *testing.T) {
 }
 
 func TestTheWayBackCountsTheStandbysOfItsReceivers(t *testing.T) {
-	w := newWorld(t, "app.a").withUsers(survey.Artemis)
-	w.list("app.a app.a 1")
-	w.count("app.a", 5)
-	w.of("app.a").Receivers[0].WithoutCredit = 1
-	w.start()
-	w.settle()
-	w.wantStatus("app.a", Empty, "")
-	w.URL = oldHop
-	w.Listings[newHop] = w.Listings[oldHop]
-	if got := w.plan().Obstacles(); len(got) > 0 {
-		t.Errorf("got %+v", got)
+	for step, withoutCredit := range map[Step]int{Empty: 1, Receivers: 0} {
+		w := newWorld(t, "app.a").withUsers(survey.Artemis)
+		w.list("app.a app.a 1")
+		w.count("app.a", 5)
+		w.of("app.a").Receivers[0].WithoutCredit = withoutCredit
+		w.stuck["receivers of app.a"] = true
+		w.start()
+		w.settle()
+		w.wantStatus("app.a", step, "")
+		w.URL = oldHop
+		w.Listings[newHop] = w.Listings[oldHop]
+		if got := w.plan().Obstacles(); len(got) > 0 {
+			t.Errorf("in the step %s: got %+v", step, got)
+		}
 	}
 }
 
@@ -321,8 +324,9 @@ func TestARetirementEndsOnlyIfNobodyMayHoldMessages(t *testing.T) {
 }
 
 func TestQueuesThatWaitForACarrierAreNotStuck(t *testing.T) {
-	const queues = 1500
+	const queues = 2 * maxAdded
 	w := newRetiring(t, survey.Artemis)
+	w.Sources = slices.Repeat([]Source{{IsStored: true}}, MaxSources-maxAdded-10)
 	var list []string
 	for i := range queues {
 		name := fmt.Sprint("q", i)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // This file has the obstacles of clients that use the old broker's messages, and would not follow.
@@ -27,9 +28,9 @@ func (p *Plan) compareConsumers(a *Address) (_ string, differs bool) {
 	for _, u := range p.usersAt(hop).byName[name] {
 		ours += u.consumers
 	}
-	// While a move is taken back, its receivers have their standbys at the broker that they will not reach.
+	// When a move is taken back, each receiver that has not switched yet has a standby at this broker.
 	standbys := 0
-	if a.hasReceiversAhead {
+	if p.hasBegunToward(a, hop) {
 		standbys = survey.EndAt(p.seen.of(a.Name).Receivers, a.To.Hop).Consumers()
 	}
 	switch {
@@ -40,6 +41,14 @@ func (p *Plan) compareConsumers(a *Address) (_ string, differs bool) {
 		return "more consumers than the router has there, so some bypass the router", true
 	}
 	return "", false
+}
+
+// hasBegunToward reports whether an unfinished move leads an address to a hop.
+func (p *Plan) hasBegunToward(a *Address, hop string) bool {
+	return len(a.patterns) > 0 && slices.ContainsFunc(linkRoutesOf(p.Table, a.patterns[0]), func(r *routetable.Route) bool {
+		begun := readRoute(p.Table, r)
+		return begun != nil && begun.To.Hop == hop
+	})
 }
 
 // countSourcesAt returns how many consumers the router's own sources may be at a site's address.
