@@ -153,6 +153,8 @@ func TestARestartWithAFullSocket(t *testing.T) {
 	first := n.dial("shop")
 	r := n.follow(first, "orders", false)
 	first.gate.mu.Lock()
+	open := sync.OnceFunc(first.gate.mu.Unlock)
+	defer open() // A failure would otherwise hang the cleanup.
 	c := n.component(`{"op":"hello","name":"C"}`)
 	const total = 100
 	for i := range total {
@@ -168,7 +170,7 @@ func TestARestartWithAFullSocket(t *testing.T) {
 			t.Fatalf("got %s, want %d", e.ID, i)
 		}
 	}
-	first.gate.mu.Unlock()
+	open()
 	last := -1
 	for {
 		m, err := r.Receive(t.Context(), nil)
