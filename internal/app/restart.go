@@ -1,0 +1,96 @@
+package app
+
+import (
+	"slices"
+
+	"gopkg.in/yaml.v3"
+)
+
+// needRestart names the keys in which a new configuration differs from the one that runs, and that do not change without a restart.
+func needRestart(old, now *Config) (keys []string) {
+	add := func(key string, a, b any) {
+		if !saySame(a, b) {
+			keys = append(keys, key)
+		}
+	}
+	add("name", old.Name, now.Name)
+	add("state", old.State, now.State)
+	add("listeners", withoutFiles(old.Listeners), withoutFiles(now.Listeners))
+	add("http", fixedHTTP(old.HTTP), fixedHTTP(now.HTTP))
+	before, after := old.Relay, now.Relay
+	before.Keys, after.Keys = "", "" // changes at once
+	add("relay", before, after)
+	mesh, wanted := old.Mesh, now.Mesh
+	mesh.Admins, mesh.Tenants, wanted.Admins, wanted.Tenants = nil, nil, nil, nil // change at once
+	add("mesh", mesh, wanted)
+	add("events", old.Events, now.Events)
+	x, y := old.Components, now.Components
+	for _, z := range []*Components{&x, &y} { // read again
+		z.File, z.TLS, z.GenesisTLS = "", withoutCertificate(HTTP{TLS: z.TLS}).TLS, withoutCertificate(HTTP{TLS: z.GenesisTLS}).TLS
+		z.JWKS, z.TokenReview = JWKS{}, TokenReview{}
+	}
+	add("components", x, y)
+	add("components.file", old.Components.File == "", now.Components.File == "") // It turns the broker on.
+	add("cluster", old.Cluster, now.Cluster)
+	add("nats", old.NATS, now.NATS)
+	a, b := old.Limits, now.Limits
+	for _, l := range []*Limits{&a, &b} { // those that change at once
+		l.Connections, l.ConnectionsPerHost, l.Sessions, l.Links = 0, 0, 0, 0
+	}
+	add("limits.spool", a.spool(), b.spool())
+	a.Spool, b.Spool = nil, nil // to write out the default is no change
+	add("limits", a, b)
+	return keys
+}
+
+// saySame tells whether two parts of a configuration are the same when written as YAML: pointers are followed, and an empty list is as none.
+func saySame(a, b any) bool {
+	x, errX := yaml.Marshal(a)
+	y, errY := yaml.Marshal(b)
+	return errX == nil && errY == nil && slices.Equal(x, y)
+}
+
+// keepListeners gives the listeners that are open, with the files that a new configuration names for them.
+// Of those with the same URL, which have port 0, the first is the first.
+func keepListeners(open, wanted []Listener) []Listener {
+	open, wanted = slices.Clone(open), slices.Clone(wanted)
+	for i := range open {
+		at := slices.IndexFunc(wanted, func(w Listener) bool { return w.URL == open[i].URL })
+		if at >= 0 && open[i].secure() {
+			open[i].TLS = wanted[at].TLS
+			wanted = slices.Delete(wanted, at, at+1)
+		}
+	}
+	return open
+}
+
+// keepHTTP returns the wanted HTTP settings, except those that the open listener cannot change.
+func keepHTTP(open, wanted HTTP) HTTP {
+	if open.Listen != wanted.Listen || (open.TLS == TLS{}) != (wanted.TLS == TLS{}) {
+		wanted.Listen, wanted.TLS = open.Listen, open.TLS
+	}
+	wanted.Origins, wanted.ProxyProtocol = open.Origins, open.ProxyProtocol
+	return wanted
+}
+
+// fixedHTTP returns the HTTP settings that change only with a restart.
+func fixedHTTP(h HTTP) HTTP {
+	return withoutCertificate(HTTP{Listen: h.Listen, TLS: h.TLS, Origins: h.Origins, ProxyProtocol: h.ProxyProtocol})
+}
+
+// withoutCertificate leaves out what changes without a restart: with TLS, the files.
+func withoutCertificate(h HTTP) HTTP {
+	if h.TLS != (TLS{}) {
+		h.TLS = TLS{Cert: "one", Key: "one"}
+	}
+	return h
+}
+
+// withoutFiles leaves out what of listeners changes without a restart.
+func withoutFiles(list []Listener) []Listener {
+	list = slices.Clone(list)
+	for i := range list {
+		list[i].TLS = TLS{}
+	}
+	return list
+}
