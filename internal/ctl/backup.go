@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/admin/backup"
+	"github.com/fingerpost/fingerpost/internal/base/owner"
 )
 
 func backupCommand(r *run) *cobra.Command {
@@ -148,7 +149,11 @@ func (r *run) restore(name, dir string, keepID bool) error {
 	if keepID {
 		which = "the original's"
 	}
-	x, err := backup.Restore(file, dir, keepID)
+	var x *backup.Restored
+	err := owner.Within(dir, func() (err error) {
+		x, err = backup.Restore(file, dir, keepID)
+		return err
+	})
 	if err != nil {
 		return no("restore %s: %v", name, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/owner"
 	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 )
 
@@ -32,10 +33,19 @@ func stateCommand(r *run) *cobra.Command {
 			Use:   "repair DIR",
 			Short: "make a damaged state directory usable",
 			Args:  arguments(cobra.ExactArgs(1)),
-			RunE:  func(_ *cobra.Command, argv []string) error { return r.state(argv[0], journal.Repair) },
+			RunE:  func(_ *cobra.Command, argv []string) error { return r.state(argv[0], repairState) },
 		},
 	)
 	return c
+}
+
+// repairState repairs a directory, and leaves its files to the user whose they are.
+func repairState(dir string, v journal.Values) (report *journal.Report, err error) {
+	err = owner.Within(dir, func() (err error) {
+		report, err = journal.Repair(dir, v)
+		return err
+	})
+	return report, err
 }
 
 // stateView is a report on a state directory, as it is printed.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fingerpost/fingerpost/internal/base/owner"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -145,8 +146,8 @@ func writerOf(content []byte) func(io.Writer) error {
 }
 
 // writeFileAtomic replaces a file by what write writes, or leaves it as it was: temporary file beside it, fsync,
-// rename, fsync of the directory. A symbolic link stays one, the file that it leads to is replaced; the mode of the
-// file stays. The error names the file.
+// rename, fsync of the directory. A symbolic link stays one, the file that it leads to is replaced; the owner, the
+// group and the mode of the file stay. The error names the file.
 func writeFileAtomic(name string, write func(io.Writer) error) error {
 	return replaceFile(name, 0, write)
 }
@@ -165,21 +166,18 @@ func replaceFile(name string, mode fs.FileMode, write func(io.Writer) error) err
 	if err != nil {
 		return fail(err)
 	}
-	setMode := mode != 0
-	if info, err := os.Stat(file); err == nil {
-		if !info.Mode().IsRegular() {
-			return fail(errors.New("not a regular file"))
-		}
-		mode, setMode = cmp.Or(mode, info.Mode().Perm()), true
+	old, _ := os.Stat(file)
+	if old != nil && !old.Mode().IsRegular() {
+		return fail(errors.New("not a regular file"))
 	}
 	dir := filepath.Dir(file)
-	tmp, err := createBeside(file, setMode)
+	tmp, err := createBeside(file, mode != 0 || old != nil)
 	if err != nil {
 		return fail(err)
 	}
-	err = write(tmp)
-	if err == nil && setMode {
-		err = tmp.Chmod(mode)
+	err = setAccess(tmp, old, mode)
+	if err == nil {
+		err = write(tmp)
 	}
 	if err == nil {
 		err = tmp.Sync()
@@ -205,6 +203,20 @@ func replaceFile(name string, mode fs.FileMode, write func(io.Writer) error) err
 		}
 	}
 	return nil
+}
+
+// setAccess gives a file the owner, the group and the mode of the old one, which may be nil. Unless mode
+// is 0, the file gets that mode.
+func setAccess(f *os.File, old fs.FileInfo, mode fs.FileMode) error {
+	switch {
+	case old == nil && mode == 0:
+		return nil
+	case old == nil:
+		return f.Chmod(mode)
+	case mode == 0:
+		return owner.Keep(f, old)
+	}
+	return cmp.Or(owner.Give(f, old), f.Chmod(mode))
 }
 
 // followLinks is the file that a name leads to, also where it is not there yet.

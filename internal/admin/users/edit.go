@@ -17,6 +17,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/owner"
 )
 
 // ErrNoSuchUser tells that a file has no such user.
@@ -159,7 +160,8 @@ func edit(path string, change func(top *yaml.Node) error) error {
 	return replace(path, out.Bytes())
 }
 
-// replace writes a file that only its user can read, and puts it in the place of another, whole or not at all.
+// replace puts a file in the place of another, whole or not at all. It keeps the owner, the group and
+// the mode. Only its owner can read a new file.
 func replace(path string, text []byte) (err error) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
@@ -175,6 +177,14 @@ func replace(path string, text []byte) (err error) {
 			os.Remove(f.Name())
 		}
 	}()
+	if old, statErr := os.Stat(path); statErr == nil {
+		err = owner.Keep(f, old)
+	} else {
+		err = owner.Inherit(f)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
 	if _, err := f.Write(text); err != nil {
 		return err
 	}
