@@ -49,7 +49,8 @@ FINGERPOST_LOG_LEVEL for --log-level. Separate the values of a list by commas. F
 environment, which overrides the configuration file.
 
 The exit status is 0 after a shutdown, 1 after a failure at run time, and 2 for a mistake in the
-command line, the configuration or a table file.`
+command line, the configuration or a table file. A crash also exits with 2. For a service manager,
+FINGERPOST_NO_RESTART_STATUS names another status for such a mistake and for a port that is taken.`
 
 // installedName is the program's name in the packages, where "router" would be too general.
 const installedName = "fingerpost-router"
@@ -63,7 +64,7 @@ func main() {
 		for _, e := range app.Each(err) {
 			fmt.Fprintln(os.Stderr, name+": "+e.Error())
 		}
-		status = cmp.Or(status, exitUsage)
+		status = statusForManager(cmp.Or(status, exitUsage), err)
 	}
 	os.Exit(status)
 }

@@ -1,9 +1,15 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"log/slog"
+	"os"
+	"strconv"
 
 	"github.com/coreos/go-systemd/v22/daemon"
+
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // supervisor reports the router's state to the service manager that listens at $NOTIFY_SOCKET, as
@@ -26,4 +32,23 @@ func (s supervisor) notify(state string) {
 	if _, err := daemon.SdNotify(false, state+"\n"); err != nil {
 		s.log.Warn("failed to notify the service manager at NOTIFY_SOCKET", "error", err)
 	}
+}
+
+// noRestartVariable names the exit status after which the service manager does not start the router again.
+const noRestartVariable = "FINGERPOST_NO_RESTART_STATUS"
+
+// statusForManager returns the exit status for an error. The usual ones do not tell a manager whether
+// to restart: a crash of Go shares 2 with a bad configuration, and a taken port shares 1 with failures that pass.
+func statusForManager(usual int, err error) int {
+	text := os.Getenv(noRestartVariable)
+	needsOperator := usual == exitUsage || errors.Is(err, socket.ErrAddressInUse)
+	if text == "" || !needsOperator {
+		return usual
+	}
+	status, _ := strconv.Atoi(text)
+	if status < 1 || status > 255 {
+		fmt.Fprintf(os.Stderr, "%s=%q is ignored: write a number from 1 to 255\n", noRestartVariable, text)
+		return usual
+	}
+	return status
 }

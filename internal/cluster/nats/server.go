@@ -25,6 +25,8 @@ type embedded struct {
 
 	writeError, routeError incident // of the current server; see serverLog
 
+	fatal atomic.Pointer[error] // why the current server cannot start, if it has said so
+
 	mu        sync.Mutex  // guards what follows
 	options   Options     // in force; Dir is never empty
 	compactor *time.Timer // see compactLog
@@ -67,10 +69,14 @@ func (e *embedded) start() error {
 		e.gate.server.Store(srv)
 	}
 	srv.SetLoggerV2(&serverLog{e.options.Log, e}, false, false, false)
+	e.fatal.Store(nil)
 	srv.Start()
 	e.current.Store(srv)
 	if !srv.ReadyForConnections(10 * time.Second) {
 		e.stop()
+		if cause := e.fatal.Load(); cause != nil {
+			return *cause
+		}
 		return errors.New("the server is not ready after 10 s")
 	}
 	return nil
@@ -240,5 +246,10 @@ func (l *serverLog) Errorf(format string, v ...any) {
 	l.log.Error("nats: " + text)
 }
 func (l *serverLog) Fatalf(format string, v ...any) {
+	for _, argument := range v {
+		if err, ok := argument.(error); ok {
+			l.of.fatal.Store(&err)
+		}
+	}
 	l.log.Error("nats: " + fmt.Sprintf(format, v...))
 }
