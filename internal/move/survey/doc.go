@@ -11,8 +11,9 @@
 //	report.go    what operators see; merge.go joins the reports of a cluster's members
 //	backlog.go   the backlogs that brokers have reported; sites.go says where to ask, and sums the answers
 //	broker.go    what a broker offers, lacks and lists; names.go says how brokers read an address
+//	totals.go    the messages by address for the metrics, which are never forgotten
 //	clients.go   the connections that use a broker
 //	warnings.go  what an edit would break; near.go finds the address that a pattern has missed
 //
-// Survey.mu is a leaf lock. A message takes it only if it is sampled and shows something new.
+// Survey.mu is a leaf lock. A message takes it only if it is a tally's first, or is sampled and shows something new.
 package survey

@@ -64,6 +64,7 @@ func (s *Survey) dropUnused(records map[string]*record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, r := range records {
+		s.totals.update(r.tallies...)
 		r.tallies = slices.DeleteFunc(r.tallies, func(t *Tally) bool { return len(t.clients) == 0 })
 		if len(r.tallies) == 0 && s.records[name] == r {
 			delete(s.records, name)

@@ -35,6 +35,7 @@ type Survey struct {
 	backlogs      map[location]KnownBacklog
 	relayedAt     map[string]time.Time // by hop: the latest connection of another protocol
 	steerings     []Steering           // the latest is last
+	totals        totals
 
 	// temporary and wasTemporary have the latest names that were folded. A client that replies to
 	// one may show nothing of its kind.
@@ -46,6 +47,7 @@ func New(since time.Time) *Survey {
 	return &Survey{
 		since: since, records: map[string]*record{}, subscriptions: map[SubscriptionID]subscription{},
 		backlogs: map[location]KnownBacklog{}, relayedAt: map[string]time.Time{}, temporary: map[string]bool{},
+		totals: newTotals(),
 	}
 }
 
@@ -87,6 +89,7 @@ type Tally struct {
 	messages atomic.Uint64
 	last     atomic.Int64 // of the last message, in nanoseconds since 1970
 
+	survey      *Survey
 	record      *record
 	hop         string
 	virtualHost string
@@ -95,11 +98,14 @@ type Tally struct {
 	node        string // likewise
 	joinedAt    time.Time
 	clients     []string
+	totalled    uint64 // how many of messages the survey's totals have
 }
 
-// Add counts messages. It takes no lock.
+// Add counts messages. Only the first ones take a lock, to give the address its place among the totals.
 func (t *Tally) Add(messages uint64, at time.Time) {
-	t.messages.Add(messages)
+	if t.messages.Add(messages) == messages {
+		t.survey.updateTotals(t)
+	}
 	t.last.Store(at.UnixNano())
 }
 
@@ -118,7 +124,7 @@ func (s *Survey) Join(l Link, at time.Time) *Tally {
 	switch {
 	case kind == Temporary || s.temporary[name] || s.wasTemporary[name]:
 		s.noteTemporary(name)
-		name = "(temporary at " + l.Hop + ")"
+		name = temporaryAt(l.Hop)
 		kind = Temporary
 		l.Way = Way{}
 		l.Node = ""
@@ -133,13 +139,16 @@ func (s *Survey) Join(l Link, at time.Time) *Tally {
 	r.Uses |= l.Uses
 	r.isKeyless = r.isKeyless || kind == Exchange && name == l.Name
 	r.holders++
-	t := r.ensureTally(l)
+	t := s.ensureTally(r, l)
 	t.way = l.Way
 	t.node = l.Node
 	t.joinedAt = at
 	t.addClient(l.Client)
 	return t
 }
+
+// temporaryAt returns the name under which the temporary addresses of a hop are folded.
+func temporaryAt(hop string) string { return "(temporary at " + hop + ")" }
 
 func (t *Tally) addClient(client string) {
 	if !slices.Contains(t.clients, client) {
@@ -186,6 +195,7 @@ func (s *Survey) addRecord(name string) *record {
 		if unused == nil {
 			return r
 		}
+		s.totals.update(unused.tallies...)
 		delete(s.records, unused.name)
 	}
 	s.records[name] = r
@@ -211,7 +221,7 @@ func (r *record) lastUse() int64 { return slices.MaxFunc(r.tallies, byLastUse).l
 
 func byLastUse(a, b *Tally) int { return cmp.Compare(a.lastUse(), b.lastUse()) }
 
-func (r *record) ensureTally(l Link) *Tally {
+func (s *Survey) ensureTally(r *record, l Link) *Tally {
 	for _, t := range r.tallies {
 		if t.hop == l.Hop && t.virtualHost == l.VirtualHost && t.isSender == l.IsSender {
 			return t
@@ -219,9 +229,10 @@ func (r *record) ensureTally(l Link) *Tally {
 	}
 	if len(r.tallies) == maxTallies {
 		i := slices.Index(r.tallies, slices.MinFunc(r.tallies, byLastUse))
+		s.totals.update(r.tallies[i])
 		r.tallies = slices.Delete(r.tallies, i, i+1)
 	}
-	t := &Tally{record: r, hop: l.Hop, virtualHost: l.VirtualHost, isSender: l.IsSender}
+	t := &Tally{survey: s, record: r, hop: l.Hop, virtualHost: l.VirtualHost, isSender: l.IsSender}
 	r.tallies = append(r.tallies, t)
 	return t
 }
