@@ -22,6 +22,14 @@ spec:
             summary: "{{ $labels.instance }} has restarted more than twice in 15 minutes."
             runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
+        - alert: FingerpostLastingError
+          expr: fingerpost_problems{severity="error"} > 0
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has had an error of the type {{ $labels.type }} for 15 minutes. routectl status says what to do."
+            runbook: docs/guides/troubleshooting.md#status-lists-an-error
+
         - alert: FingerpostMessagesFailing
           expr: |
             sum without (outcome) (rate(fingerpost_outcomes_total{outcome!="accepted"}[5m]))

@@ -428,3 +428,19 @@ tests:
             exp_annotations:
               summary: "Addresses whose senders and receivers are at different brokers, as bad sees it: 2."
               runbook: docs/guides/troubleshooting.md#an-address-is-split
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_problems{job="fingerpost", instance="good", type="hop", severity="error"}', values: 1x9 0 1x20}
+      - {series: 'fingerpost_problems{job="fingerpost", instance="good", type="hop", severity="warning"}', values: 1x30}
+      - {series: 'fingerpost_problems{job="fingerpost", instance="bad", type="credentials", severity="error"}', values: 0x4 1x25}
+    alert_rule_test:
+      - alertname: FingerpostLastingError
+        eval_time: 19m
+      - alertname: FingerpostLastingError
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, type: credentials, severity: warning}
+            exp_annotations:
+              summary: "bad has had an error of the type credentials for 15 minutes. routectl status says what to do."
+              runbook: docs/guides/troubleshooting.md#status-lists-an-error

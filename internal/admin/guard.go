@@ -7,15 +7,6 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// AddHome notes the home of a listener, which leads the addresses that have no route of their own.
-func AddHome(c *Core, name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if name != "" && !slices.Contains(c.homes, name) {
-		c.homes = append(c.homes, name)
-	}
-}
-
 // isGuarded reports whether a command replaces routes without naming them, and so may not undo a move.
 // A table file that is only withdrawn is like a clear.
 func isGuarded(cmd Command) bool {
@@ -46,10 +37,7 @@ func (c *Core) checkMoves(cmd Command, s *routetable.Snapshot, ops []routetable.
 	if err != nil {
 		return err
 	}
-	c.mu.Lock()
-	homes := c.homes
-	c.mu.Unlock()
-	if err := g.Check(after, homes); err != nil {
+	if err := g.Check(after, c.homeNames()); err != nil {
 		return &Error{Status: StatusConflict, Text: err.Error(), Err: err}
 	}
 	return nil

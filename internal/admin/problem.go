@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -22,6 +23,31 @@ const (
 	SeverityError   = "error"   // messages or changes do not get through
 	SeverityWarning = "warning" // they are held up, or a few are lost
 )
+
+// These are the types of the problems that say that something was asked for and is not in force.
+const (
+	TypeConfiguration = "configuration" // a refused reload, or a key that needs a restart
+	TypeCredentials   = "credentials"   // a file of users, certificates, keys or passwords
+	TypeHome          = "home"
+)
+
+var (
+	loginInReason = regexp.MustCompile(`://[^\s"]*@`) // A password that was refused may have a slash.
+	quotation     = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\B'[^']*'|` + "`[^`]*`")
+)
+
+// hideQuotations masks what the reason of a problem quotes from the configuration and its files, where
+// a secret may stand in the wrong place. An admin sees all but the logins of URLs.
+func (c Caller) hideQuotations(problem Entity) {
+	p := ProblemOf(problem)
+	if p.Type != TypeConfiguration && p.Type != TypeCredentials {
+		return
+	}
+	if c.Role < RoleAdmin {
+		p.Reason = quotation.ReplaceAllLiteralString(p.Reason, `"***"`)
+	}
+	problem["reason"] = loginInReason.ReplaceAllLiteralString(p.Reason, "://***@")
+}
 
 // ListSome names the first few of some addresses, for the name of a problem.
 func ListSome(addresses []string) string {

@@ -97,6 +97,9 @@ func (l listed) list(caller Caller) []Entity {
 		if e["name"] == nil {
 			e["name"] = ""
 		}
+		if l.p.Type() == "problem" {
+			caller.hideQuotations(e)
+		}
 		if caller.masksLogins() {
 			maskEntity(e)
 			caller.hideReplies(map[string]any(e))

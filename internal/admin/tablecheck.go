@@ -12,14 +12,25 @@ type TableCheck func(*routetable.Snapshot) []string
 // SetTableCheck has edits and their dry runs answer with the warnings that they bring about.
 func SetTableCheck(c *Core, check TableCheck) { c.tableCheck.Store(&check) }
 
-// addNewWarnings adds to an answer the warnings of the TableCheck that hold after a change, and did not before.
+// checkTable returns the warnings about the homes, and those of the TableCheck.
+func (c *Core) checkTable(table *routetable.Snapshot) (warnings []string) {
+	for _, p := range HomeProblems(c, table) {
+		warnings = append(warnings, p.Reason)
+	}
+	if check := c.tableCheck.Load(); check != nil {
+		warnings = append(warnings, (*check)(table)...)
+	}
+	return warnings
+}
+
+// addNewWarnings adds to an answer the warnings of checkTable that hold after a change, and did not before.
 func (c *Core) addNewWarnings(a answer, before, after *routetable.Snapshot) {
-	check := c.tableCheck.Load()
-	if check == nil || before == after {
+	if before == after {
 		return
 	}
-	body, old := a.body.(map[string]any), (*check)(before)
-	for _, text := range (*check)(after) {
+	body := a.body.(map[string]any)
+	old := c.checkTable(before)
+	for _, text := range c.checkTable(after) {
 		if !slices.Contains(old, text) {
 			all, _ := body["warnings"].([]any)
 			body["warnings"] = append(all, validText(text))

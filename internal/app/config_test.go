@@ -154,14 +154,20 @@ func TestARestartIsNeededByWhatAConfigurationSays(t *testing.T) {
 		want     string
 	}{
 		"two pointers to the same": {Config{Events: Events{Topology: &yes}}, Config{Events: Events{Topology: &yesToo}}, ""},
-		"unset and false":          {Config{}, Config{Events: Events{Topology: &no}}, "events"},
+		"unset and false":          {Config{}, Config{Events: Events{Topology: &no}}, "events.topology"},
 		"no list and an empty one": {Config{}, Config{HTTP: HTTP{Origins: []string{}}}, ""},
 		"a first components file":  {Config{}, Config{Components: Components{File: "a.yaml"}}, "components.file"},
 		"another components file":  {Config{Components: Components{File: "a.yaml"}}, Config{Components: Components{File: "b.yaml"}}, ""},
 		"two arguments and one": {
 			Config{Events: Events{Restart: []EventRestart{{Command: []string{"a", "b"}}}}},
-			Config{Events: Events{Restart: []EventRestart{{Command: []string{"a b"}}}}}, "events",
+			Config{Events: Events{Restart: []EventRestart{{Command: []string{"a b"}}}}}, "events.restart[0].command",
 		},
+		"one key of a listener": {
+			Config{Listeners: []Listener{{URL: "a"}, {URL: "b"}}}, Config{Listeners: []Listener{{URL: "a"}, {URL: "b", Home: "MAIN"}}}, "listeners[1].home",
+		},
+		"one more listener":          {Config{}, Config{Listeners: []Listener{{URL: "a"}}}, "listeners"},
+		"a first certificate":        {Config{}, Config{HTTP: HTTP{TLS: TLS{Cert: "a", Key: "b"}}}, "http.tls"},
+		"a secret and its older key": {Config{}, Config{NATS: NATS{Password: "a", PasswordFile: "a"}}, "nats.password"},
 	} {
 		if got := strings.Join(needRestart(&c.old, &c.now), " "); got != c.want {
 			t.Errorf("%s: %q needs a restart, want %q", name, got, c.want)

@@ -226,7 +226,7 @@ const racy = 2 * time.Second
 
 // looksChanged compares a file with the one that was read last, without reading it.
 func (f *tableFile) looksChanged() bool {
-	now, err := os.Stat(f.path)
+	now, err := statReadable(f.path)
 	if err != nil || f.seen == nil {
 		return f.seen != nil || f.err == nil || !errors.Is(err, fs.ErrNotExist)
 	}

@@ -27,12 +27,19 @@ func TestThePagesShowALinkThatGoesHome(t *testing.T) {
 	}
 	defer conn.Close()
 	session, err := conn.NewSession(t.Context(), nil)
+	var sender *amqp.Sender
 	if err == nil {
-		_, err = session.NewSender(t.Context(), "orders", nil)
+		sender, err = session.NewSender(t.Context(), "orders", nil)
+	}
+	if err == nil {
+		err = sender.Send(t.Context(), amqp.NewMessage([]byte("one")), &amqp.SendOptions{Settled: true})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.eventually("the message is counted by its address", func() bool {
+		return strings.Contains(s.want(200, "/metrics"), `fingerpost_passed_address_messages_total{address="orders",direction="to_broker",hop="`+broker+`"} 1`+"\n")
+	})
 	for target, want := range map[string]string{
 		"/metrics":                       `fingerpost_passed_links{state="attached"} 1`,
 		"/topology":                      `"state":"attached","hop":"` + broker + `","remote":"orders"`,

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"unicode"
 
@@ -300,12 +299,13 @@ func (a *App) rereadNATS() (use func() error, err error) {
 // followNATS has the files of NATS read again when they change.
 func (a *App) followNATS() {
 	n := &a.config.NATS
-	paths := slices.DeleteFunc([]string{n.PasswordFile, n.TokenFile, n.TLS.CA, n.TLS.Cert, n.TLS.Key}, func(p string) bool { return p == "" })
-	a.secret.nats = &secretGroup{what: "password and certificates of NATS", paths: paths, refused: &a.secret.refusedCertificates, read: func() error {
+	paths := []string{n.PasswordFile, n.TokenFile, n.Credentials, n.NKey, n.TLS.CA, n.TLS.Cert, n.TLS.Key}
+	group := &secretGroup{what: "password and certificates of NATS", key: "nats", paths: paths, refused: &a.secret.refusedCertificates, read: func() error {
 		use, err := a.rereadNATS()
 		if err != nil {
 			return err
 		}
 		return use()
 	}}
+	a.secret.fixed = append(a.secret.fixed, group)
 }

@@ -165,7 +165,7 @@ func (k configKey) zeroDefault() string {
 }
 
 // reloadColumn changes each key that holds a value, asks needRestart about the change, and returns
-// "yes", "no" or "partly" by key. needRestart answers by section, so one call serves a key of each.
+// "yes", "no" or "partly" by key. One call serves a key of each section.
 func reloadColumn() map[string]string {
 	all := configKeys(reflect.TypeFor[Config](), configKey{})
 	section := func(path string) string { return path[:strings.IndexAny(path+".", ".[")] }

@@ -1,7 +1,10 @@
 package app
 
 import (
+	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 
 	"gopkg.in/yaml.v3"
 )
@@ -9,9 +12,7 @@ import (
 // needRestart names the keys in which a new configuration differs from the one that runs, and that do not change without a restart.
 func needRestart(old, now *Config) (keys []string) {
 	add := func(key string, a, b any) {
-		if !saySame(a, b) {
-			keys = append(keys, key)
-		}
+		keys = appendChanged(keys, key, reflect.ValueOf(a), reflect.ValueOf(b))
 	}
 	add("name", old.Name, now.Name)
 	add("state", old.State, now.State)
@@ -40,6 +41,26 @@ func needRestart(old, now *Config) (keys []string) {
 	add("limits.spool", a.spool(), b.spool())
 	a.Spool, b.Spool = nil, nil // to write out the default is no change
 	add("limits", a, b)
+	return keys
+}
+
+// appendChanged appends the innermost keys at a path in which two parts of a configuration differ.
+func appendChanged(keys []string, path string, a, b reflect.Value) []string {
+	switch t := a.Type(); {
+	case saySame(a.Interface(), b.Interface()):
+	case t.Kind() == reflect.Struct && t != reflect.TypeFor[TLS](): // Of TLS, only its presence needs a restart.
+		for i := range t.NumField() {
+			if key := t.Field(i).Tag.Get("yaml"); key != "" {
+				keys = appendChanged(keys, path+"."+key, a.Field(i), b.Field(i))
+			}
+		}
+	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct && a.Len() == b.Len():
+		for i := range a.Len() {
+			keys = appendChanged(keys, fmt.Sprintf("%s[%d]", path, i), a.Index(i), b.Index(i))
+		}
+	case !slices.Contains(keys, strings.TrimSuffix(path, "File")): // See mergeSecretKeys.
+		keys = append(keys, path)
+	}
 	return keys
 }
 

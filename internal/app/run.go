@@ -64,6 +64,7 @@ type App struct {
 	problems   *problem.Finder
 
 	settings atomic.Pointer[map[string][]byte] // Config.commonSettings of the configuration in force
+	reloaded atomic.Pointer[reloadState]       // not nil
 
 	ready    atomic.Bool        // tables are loaded, listeners are open, and the end has not begun
 	hasLinks atomic.Bool        // a member has its links to the others, or has waited for them
@@ -171,6 +172,8 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		return nil, &ConfigError{err}
 	}
 	a := &App{config: c, load: load, log: log, secret: newSecrets(log), shutdown: make(chan struct{})}
+	a.reloaded.Store(&reloadState{})
+	a.secret.followStartFiles(&c)
 	a.useLog(&c)
 	secured.access.Limits = boundByDescriptors(log, secured.access.Limits, c.Listeners)
 	id, err := a.openTable()
@@ -216,7 +219,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		RouteWait: c.Limits.routeWait(), ForgetAfter: c.Cluster.forgetAfter(),
 		DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
-	a.problems = problem.Register(core, a.node)
+	a.problems = problem.Register(core, a.node, a.configProblems, a.secret.problems)
 	a.useAddresses(&c)
 	admin.SetDialled(a.core, c.dialled())
 	a.settings.Store(new(c.commonSettings()))
@@ -376,6 +379,7 @@ func (a *App) listen() (lines []string, err error) {
 				Version: Version, Table: a.table, Counters: a.counters, Files: a.files.metrics, Node: a.node.Stats, Relay: a.relay.Stats, Events: a.events.Stats,
 				Memory: a.Budget(), Cluster: a.clusterMetrics(), Sources: a.node.Sources, Certificates: a.certificates,
 				Passed: admin.PassedLinksOf(a.core).Counts, SplitAddresses: a.problems.SplitAddresses, WaitingAddresses: a.problems.WaitingAddresses,
+				Problems: a.problems.Counts, PassedByAddress: admin.SurveyOf(a.core).Totals,
 			},
 		})
 		if err != nil {
@@ -394,8 +398,16 @@ func (a *App) listen() (lines []string, err error) {
 
 // Reload reads the configuration and the table files again. Tables, users, hops, certificates, the access
 // policy and the limits of connections, sessions and links change at once, all or nothing; what else changed needs a restart, and the
-// log names it. A bad file changes nothing, and a table file that has not changed is not loaded again.
+// problems name it. A bad file changes nothing, and a table file that has not changed is not loaded again.
 func (a *App) Reload() error {
+	state := *a.reloaded.Load()
+	state.refusal = a.reload(&state)
+	a.reloaded.Store(&state)
+	return state.refusal
+}
+
+// reload notes the keys that need a restart in state, unless it refuses the configuration.
+func (a *App) reload(state *reloadState) error {
 	c, err := a.load()
 	if err != nil {
 		return err
@@ -426,8 +438,9 @@ func (a *App) Reload() error {
 	a.useLog(&c)
 	a.useAddresses(&c)
 	admin.SetDialled(a.core, c.dialled())
-	if keys := needRestart(&a.config, &wanted); len(keys) > 0 {
-		a.log.Warn("configuration changes need a restart", "keys", strings.Join(keys, " "))
+	state.needRestart = needRestart(&a.config, &wanted)
+	if len(state.needRestart) > 0 {
+		a.log.Warn("configuration changes need a restart", "keys", strings.Join(state.needRestart, " "))
 	}
 	secured.access.Limits = boundByDescriptors(a.log, secured.access.Limits, c.Listeners)
 	secured.access.Tokens = a.secret.useOAuth(c.OAuth)

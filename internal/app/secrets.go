@@ -1,9 +1,12 @@
 package app
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"slices"
@@ -18,12 +21,12 @@ import (
 
 // secrets are the users, the certificates and the passwords that the router uses, which are files. They are looked at now and then; what
 // changed is read again and takes effect for whoever connects from then on. What is bad leaves what was before in force, and the log
-// says so, once for each content.
+// says so, once for each content. It is a problem until it is mended.
 type secrets struct {
 	// Set at construction, never changed.
 	node  *forwarder.Node
 	relay *relay.Broker
-	nats  *secretGroup // nil: there is no NATS
+	fixed []*secretGroup // of the parts whose configuration a reload does not change
 	log   *slog.Logger
 
 	refusedUsers, refusedCertificates, refusedHops, refusedKeys atomic.Uint64
@@ -42,21 +45,22 @@ type secrets struct {
 // secretGroup is what is read in one go.
 type secretGroup struct {
 	what    string // for the log
+	key     string // of the configuration; it names the problem
 	paths   []string
-	read    func() error // reads the files, and puts what they hold in force
-	refused *atomic.Uint64
+	read    func() error   // reads the files, and puts what they hold in force
+	refused *atomic.Uint64 // nil: no metric counts them
 
 	seen map[string]glimpse
-	bad  bool   // the last reading was no good: it is not in force
-	soon bool   // and is tried once more before the log is told: files that belong together do not change at once
-	told string // what the log was last told
+	bad  bool  // the last reading was no good: it is not in force
+	soon bool  // and is tried once more before the log is told: files that belong together do not change at once
+	told error // what the log was last told; nil if the files are in force
 }
 
 // glimpse is what was seen of a file.
 type glimpse struct {
-	info os.FileInfo // nil: it was not there
+	info os.FileInfo // nil: it could not be opened
 	at   time.Time
-	sum  [sha256.Size]byte
+	sum  [sha256.Size]byte // of its content, or of the reason why it has none
 }
 
 // secretsEvery is how often files are looked at.
@@ -96,18 +100,21 @@ func (s *secrets) use(c Config, now *secured) {
 	}
 	s.groups = s.groupsOf(&s.config)
 	for _, g := range s.groups {
-		g.paths = slices.DeleteFunc(g.paths, isVariable)
-		g.look()
-		for _, seen := range g.seen { // it may have changed when it was just read
+		g.paths = slices.DeleteFunc(g.paths, isNoFile)
+		changed := g.look()
+		g.soon = g.soon || changed || g.bad // A fixed group has an earlier state.
+		for _, seen := range g.seen {       // it may have changed when it was just read
 			g.soon = g.soon || seen.info == nil || !seen.info.ModTime().Before(now.began)
 		}
 	}
 }
 
+func isNoFile(path string) bool { return path == "" || isVariable(path) }
+
 // relayGroups are the files of the relay.
 func (s *secrets) relayGroups(c *Config) (groups []*secretGroup) {
 	if c.Relay.Keys != "" {
-		groups = append(groups, &secretGroup{what: "relay keys", paths: []string{c.Relay.Keys}, refused: &s.refusedKeys, read: func() error {
+		groups = append(groups, &secretGroup{what: "relay keys", key: "relay.keys", paths: []string{c.Relay.Keys}, refused: &s.refusedKeys, read: func() error {
 			k, err := c.relayKeys()
 			if err == nil {
 				s.relay.SetKeys(k)
@@ -120,12 +127,15 @@ func (s *secrets) relayGroups(c *Config) (groups []*secretGroup) {
 
 // groupsOf names the files of a configuration.
 func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
-	groups = s.relayGroups(c)
-	if s.nats != nil {
-		groups = append(groups, s.nats)
+	groups = slices.Concat(s.relayGroups(c), s.fixed)
+	if token := c.Components.TokenReview.TokenFile; token != "" { // Each review reads it.
+		groups = append(groups, &secretGroup{what: "token for reviews", key: "components.tokenReview.token", paths: []string{token}, read: func() error {
+			_, err := readSecret(token)
+			return err
+		}})
 	}
 	if c.Users != "" {
-		groups = append(groups, &secretGroup{what: "users", paths: []string{c.Users}, refused: &s.refusedUsers, read: func() error {
+		groups = append(groups, &secretGroup{what: "users", key: "users", paths: []string{c.Users}, refused: &s.refusedUsers, read: func() error {
 			u, err := c.users()
 			if err == nil {
 				s.access.Users = u
@@ -143,7 +153,7 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 		if l.TLS.ClientCA != "" {
 			paths = append(paths, l.TLS.ClientCA)
 		}
-		groups = append(groups, &secretGroup{what: "certificate of " + l.URL, paths: paths, refused: &s.refusedCertificates, read: func() error {
+		groups = append(groups, &secretGroup{what: "certificate of " + l.URL, key: path, paths: paths, refused: &s.refusedCertificates, read: func() error {
 			t, _, err := l.tlsConfig()
 			if err == nil {
 				at.Store(t)
@@ -160,7 +170,7 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 		}
 	}
 	if len(paths) > 0 {
-		groups = append(groups, &secretGroup{what: "passwords and certificates of hops", paths: paths, refused: &s.refusedHops, read: func() error {
+		groups = append(groups, &secretGroup{what: "passwords and certificates of hops", key: "hops", paths: paths, refused: &s.refusedHops, read: func() error {
 			h, err := c.hops()
 			if err == nil {
 				s.hops = h
@@ -170,6 +180,35 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 		}})
 	}
 	return groups
+}
+
+// errNeedsRestart is the refusal of a file that is read only at the start.
+var errNeedsRestart = errors.New("it has changed, and is read only when the router starts")
+
+// followStartFiles has a change of the files that only a start reads refused, so that it does not pass for one in force.
+func (s *secrets) followStartFiles(c *Config) {
+	follow := func(key, path string) {
+		if isNoFile(path) {
+			return
+		}
+		inForce, _ := readSecret(path) // The start reads it too, and reports an error.
+		s.fixed = append(s.fixed, &secretGroup{what: key, key: key, paths: []string{path}, read: func() error {
+			text, err := readSecret(path)
+			if err == nil && !bytes.Equal(text, inForce) {
+				return fmt.Errorf("%s: %w", path, errNeedsRestart)
+			}
+			return err
+		}})
+	}
+	follow("events.tokens", c.Events.Tokens)
+	for i, l := range c.Events.Links {
+		follow(fmt.Sprintf("events.links[%d].token", i), l.TokenFile)
+	}
+	for i, p := range c.Mesh.Peers {
+		follow(fmt.Sprintf("mesh.peers[%d].keyFile", i), p.KeyFile)
+		follow(fmt.Sprintf("mesh.peers[%d].secret", i), p.SecretFile)
+		follow(fmt.Sprintf("mesh.peers[%d].ca", i), p.CA)
+	}
 }
 
 // metricsNeedLogin reports whether the current configuration closes /metrics.
@@ -238,15 +277,19 @@ func (s *secrets) check() {
 		err := g.read()
 		switch {
 		case err == nil:
-			g.bad, g.soon, g.told = false, false, ""
+			g.bad = false
+			g.soon = false
+			g.told = nil
 			s.log.Info("files reloaded", "what", g.what)
 		case !g.bad:
 			g.bad, g.soon = true, true
 		default:
 			g.soon = false
-			if g.told != err.Error() {
-				g.told = err.Error()
-				g.refused.Add(1)
+			if g.told == nil || g.told.Error() != err.Error() {
+				g.told = err
+				if g.refused != nil {
+					g.refused.Add(1)
+				}
 				s.log.Error("reload failed: keeping the previous version", "what", g.what, "error", err)
 			}
 		}
@@ -261,15 +304,15 @@ func (g *secretGroup) look() (changed bool) {
 	for _, p := range g.paths {
 		was, known := g.seen[p]
 		now := glimpse{at: time.Now()}
-		now.info, _ = os.Stat(p)
+		now.info, _ = statReadable(p)
 		if known && was.sameFile(now) {
 			continue
 		}
-		if now.info != nil && now.info.Size() <= maxSecret {
-			if text, err := readSecret(p); err == nil {
-				now.sum = sha256.Sum256(text)
-			}
+		text, err := readSecret(p)
+		if err != nil {
+			text = []byte(err.Error())
 		}
+		now.sum = sha256.Sum256(text)
 		g.seen[p] = now
 		changed = changed || known && was.sum != now.sum
 	}
@@ -279,7 +322,7 @@ func (g *secretGroup) look() (changed bool) {
 // sameFile tells whether a file need not be read to know that it is as it was.
 func (g glimpse) sameFile(now glimpse) bool {
 	if g.info == nil || now.info == nil {
-		return g.info == nil && now.info == nil
+		return false
 	}
 	return os.SameFile(g.info, now.info) && g.info.Size() == now.info.Size() && g.info.ModTime().Equal(now.info.ModTime()) &&
 		g.at.Sub(g.info.ModTime()).Abs() >= racy

@@ -218,7 +218,7 @@ func TestReloadChangesWhatItCanAndNamesTheRest(t *testing.T) {
 	if _, err := login(url, "bob", "two", nil); err != nil {
 		t.Errorf("bob: %v", err)
 	}
-	if !strings.Contains(d.log.String(), `need a restart" keys="name limits"`) {
+	if !strings.Contains(d.log.String(), `need a restart" keys="name limits.linkCredit"`) {
 		t.Errorf("the log does not name what needs a restart:\n%s", d.log)
 	}
 	for _, bad := range []string{

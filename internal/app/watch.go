@@ -149,6 +149,20 @@ func (w *fileWatch) follow() {
 	}
 }
 
+// statReadable is os.Stat, which also fails for a file that cannot be opened. A chown or a chmod, of the
+// file or of a directory, changes neither its size nor its time.
+func statReadable(path string) (os.FileInfo, error) {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() { // To open a pipe may take for ever.
+		return info, err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	return info, f.Close()
+}
+
 // maxLinks is how many symbolic links are followed, as in Linux.
 const maxLinks = 40
 

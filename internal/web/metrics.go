@@ -20,6 +20,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/version"
 	"github.com/fingerpost/fingerpost/internal/cluster"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/web/problem"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -37,10 +39,12 @@ type Metrics struct {
 	Cluster  func() Cluster
 
 	Certificates func() []Certificate
+	Problems     func() map[problem.Kind]int
 
 	sourceSeries *sourceSeries // set by handler
 
 	Passed           func() admin.PassedCounts
+	PassedByAddress  func() map[survey.Flow]uint64
 	SplitAddresses   func() int
 	WaitingAddresses func() int
 }
@@ -121,6 +125,17 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	if m.Passed != nil {
 		collectPassed(m.Passed(), put)
+	}
+	if m.PassedByAddress != nil {
+		direction := map[bool]string{true: "to_broker", false: "to_client"}
+		for flow, n := range m.PassedByAddress() {
+			put(passedAddressMessages, float64(n), flow.Address, flow.Hop, direction[flow.IsToBroker])
+		}
+	}
+	if m.Problems != nil {
+		for kind, n := range m.Problems() {
+			put(currentProblems, float64(n), kind.Type, kind.Severity)
+		}
 	}
 	if m.SplitAddresses != nil {
 		put(passedSplitAddresses, float64(m.SplitAddresses()))
@@ -310,6 +325,7 @@ var (
 
 var (
 	passedMessages          = metric{"passed_messages_total", "Messages of passed links, by direction: to_broker, to_client. The other message counters leave them out, except those of routes and fingerpost_hop_outcomes_total.", prometheus.CounterValue, []string{"hop", "direction"}}
+	passedAddressMessages   = metric{"passed_address_messages_total", "Messages of passed links by address, as this router surveys them. The first 100 addresses with a message get their own series; the rest share the empty address. Temporary ones share (temporary at HOP).", prometheus.CounterValue, []string{"address", "hop", "direction"}}
 	passedOutcomes          = metric{"passed_outcomes_total", "Those messages by outcome: accepted (pre-settled too), rejected, released, modified, none (the link ended first).", prometheus.CounterValue, []string{"hop", "direction", "outcome"}}
 	passedRefusals          = metric{"passed_refusals_total", "Connections and links that clients did not get, by reason: the broker was unreachable, or refused the login, connection or link.", prometheus.CounterValue, []string{"hop", "reason"}}
 	passedUnreachable       = metric{"passed_hop_unreachable", "1 while clients wait for the broker or are turned away, until it answers or 5 minutes after the last, else 0.", prometheus.GaugeValue, []string{"hop"}}
@@ -322,6 +338,7 @@ var (
 
 var (
 	buildInfo       = metric{"build_info", "The running build; always 1.", prometheus.GaugeValue, []string{"version", "revision", "goversion"}}
+	currentProblems = metric{"problems", "Problems that routectl status lists, at most 20 of a type, by severity: error, warning. Those of a cluster's members can be some seconds old.", prometheus.GaugeValue, []string{"type", "severity"}}
 	tableRows       = metric{"table_rows", "Routes in the table, configured and learned.", prometheus.GaugeValue, nil}
 	tableRevision   = metric{"table_revision", "Revision of the table, which counts the changes of configured routes.", prometheus.GaugeValue, nil}
 	tableGeneration = metric{"table_generation", "Generation of the table, which counts all changes.", prometheus.GaugeValue, nil}

@@ -46,7 +46,7 @@ var metricSections = []struct{ title, pattern string }{
 	{"Sources", `^source_`},
 	{"Connections and access", `^(connections|open_|links?_|logins|handshakes|unauthorized|too_large|users|certificate|hops_)`},
 	{"Cluster", `^cluster_`},
-	{"Process", `^(build|memory|spool)_`},
+	{"Process", `^(build_|memory_|spool_|problems$)`},
 	{"Events", `^(events?_|receivers_behind|messages_replayed)`},
 	{"Relay", `^relay_`},
 	{"Rembus mesh", `^mesh_`},

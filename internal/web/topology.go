@@ -431,8 +431,9 @@ func (t *Topology) problems() []admin.Problem {
 		return nil
 	}
 	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
+	private := []string{"file", "source", admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
 	for i, p := range all {
-		if p.Type == "file" || p.Type == "source" || p.Type == "member" && p.State != "unreachable" {
+		if slices.Contains(private, p.Type) || (p.Type == "member" && p.State != "unreachable") {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"
 		}
 	}

@@ -107,6 +107,7 @@ func (c *call) showStatus() error {
 	}
 	status, budget := routers[0], c.node.Budget()
 	status["revision"] = c.revision()
+	status["homes"] = admin.Homes(c.core, c.core.Table().Snapshot())
 	status["memory"] = map[string]any{"used": budget.Used(), "limit": budget.Limit(), "byProtocol": budget.ByProtocol()}
 	c.setETag(status["revision"])
 	return c.reply(http.StatusOK, status)

@@ -516,6 +516,10 @@ components:
         uptime: {type: integer, description: In seconds.}
         revision: *count
         rows: {type: integer, description: The number of routes.}
+        homes:
+          description: The homes of the listeners. The pattern is that of a home's link routes, and empty if it has none.
+          type: array
+          items: {type: object, required: [name, pattern], properties: {name: *text, pattern: *text}}
         memory: {type: object, description: In bytes., properties: {used: *count, limit: *count, byProtocol: {type: object}}}
     Sample:
       type: object

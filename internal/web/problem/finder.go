@@ -15,12 +15,17 @@ import (
 
 const maxOfType = 20
 
+// membersEvery is how often the members are asked how they are, for Counts.
+const membersEvery = 5 * time.Second
+
 // Finder lists the problems of one router.
 type Finder struct {
 	core   *admin.Core
 	node   *forwarder.Node
 	passed admin.PassedLinks
+	more   []func() []admin.Problem
 
+	members atomic.Pointer[[]admin.Entity]  // their latest answers; not nil
 	split   atomic.Pointer[[]admin.Problem] // the addresses that are split; not nil
 	waiting atomic.Pointer[waitingMoves]    // not nil
 
@@ -30,20 +35,25 @@ type Finder struct {
 }
 
 // Register makes a node's problems entities of its core. Those that take time to show need Watch.
-func Register(core *admin.Core, node *forwarder.Node) *Finder {
-	f := &Finder{core: core, node: node, passed: admin.PassedLinksOf(core)}
+// more lists the problems that the node does not know of.
+func Register(core *admin.Core, node *forwarder.Node, more ...func() []admin.Problem) *Finder {
+	f := &Finder{core: core, node: node, passed: admin.PassedLinksOf(core), more: more}
+	f.members.Store(new([]admin.Entity))
 	f.split.Store(new([]admin.Problem))
 	f.waiting.Store(new(waitingMoves))
 	core.Register(admin.ProblemList(f.list))
 	return f
 }
 
-// Watch looks for stuck and waiting moves, and for split addresses until ctx ends.
+// Watch looks for stuck and waiting moves, for split addresses and at the members until ctx ends.
 func (f *Finder) Watch(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { f.watchAddresses(ctx) }) // It may wait for a silent member.
 	running.Go(func() { f.watchWaitingMoves(ctx) })
+	if f.core.Provider("member") != nil {
+		running.Go(func() { f.watchMembers(ctx) })
+	}
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -54,6 +64,44 @@ func (f *Finder) Watch(ctx context.Context) {
 			f.passed.WatchMoves()
 		}
 	}
+}
+
+func (f *Finder) watchMembers(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(membersEvery):
+			f.askMembers()
+		}
+	}
+}
+
+// askMembers waits for a silent member.
+func (f *Finder) askMembers() []admin.Entity {
+	members := f.entities("member")
+	f.members.Store(&members)
+	return members
+}
+
+// Kind is what problems are counted by.
+type Kind struct{ Type, Severity string }
+
+// Counts counts the problems, with what the members have last said: it waits for none. The types that
+// have no problem are counted too, so that their series exist.
+func (f *Finder) Counts() map[Kind]int {
+	counts := map[Kind]int{}
+	for _, name := range []string{
+		admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome, "address", "exchange", "file", "hop", "member", "memory", "move",
+		"receiver", "route", "source", "transaction", "unrouted",
+	} {
+		counts[Kind{name, admin.SeverityError}] = 0
+		counts[Kind{name, admin.SeverityWarning}] = 0
+	}
+	for _, p := range f.find(*f.members.Load()) {
+		counts[Kind{p.Type, p.Severity}]++
+	}
+	return counts
 }
 
 // SplitAddresses counts the addresses whose senders and receivers have long been at different brokers.
@@ -69,25 +117,27 @@ func (f *Finder) list() []admin.Problem {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.foundAt.After(askedAt) {
-		f.latest = f.find()
+		f.latest = f.find(f.askMembers())
 		f.foundAt = time.Now()
 	}
 	return f.latest
 }
 
-func (f *Finder) find() []admin.Problem {
-	var memberEntities []admin.Entity
-	var asking sync.WaitGroup // The members and the sources each wait for a silent member.
-	asking.Go(func() { memberEntities = f.entities("member") })
+// find returns the problems of this router, and those that the members have reported.
+func (f *Finder) find(memberEntities []admin.Entity) []admin.Problem {
+	var notInForce []admin.Problem
+	for _, list := range f.more {
+		notInForce = append(notInForce, list()...)
+	}
 	sources := f.entities("source")
 	files := f.entities("file")
 	others := slices.Concat(
 		judgeAll("file", files, judgeFile), judgeAll("file", files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll("source", sources, judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
-	asking.Wait()
 	members := foldMembers(judgeAll("member", memberEntities, judgeMember))
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
-	all := slices.Concat(f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)
+	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
+		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)
 	slices.SortStableFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	ofType := map[string]int{}
 	return slices.DeleteFunc(all, func(p admin.Problem) bool {

@@ -7,6 +7,8 @@ export const addressesOf = ({ name }) => name.split(/, | and \d+ more$/);
 
 /** @param {Problem} problem @returns {string} the page that says more */
 function placeOf({ type, name }) {
+  if (type === "configuration" || type === "credentials") return "#/health";
+  if (type === "home") return `#/routes?${new URLSearchParams({ search: name })}`;
   if (type === "unrouted") return `#/explain?${new URLSearchParams({ address: name })}`;
   if (type === "hop" || type === "address") return `#/${type}?${new URLSearchParams({ name })}`;
   if (["move", "transaction", "exchange"].includes(type)) return `#/addresses?${new URLSearchParams({ search: addressesOf({ name })[0] })}`;

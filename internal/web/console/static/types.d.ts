@@ -11,6 +11,7 @@ interface Status {
   name: string; version: string; uptime: number; started: string; revision: number; rows: number; connections: number;
   messagesIn: number; messagesOut: number; received: number; copies: number; accepted: number; rejected: number; released: number; modified: number; unrouted: number;
   memory: { used: number; limit: number; byProtocol: Record<string, number> };
+  homes: { name: string; pattern: string }[];
 }
 
 interface Outcomes { accepted: number; rejected: number; released: number; modified: number }

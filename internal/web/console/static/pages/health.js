@@ -1,4 +1,4 @@
-import { usePoll } from "../api.js";
+import { url, usePoll } from "../api.js";
 import { ago, backlog, count, plural, toneOf } from "../format.js";
 import { Problems } from "../problems.js";
 import { Card, chip, code, failure, Heading, html, soft, table } from "../ui.js";
@@ -24,12 +24,14 @@ function remarks(s) {
   return lines.filter(Boolean).map((line) => html`<div>${line}</div>`);
 }
 
-export function Health() {
+/** @param {PageProps} props */
+export function Health({ can }) {
   /** @type {import("../api.js").Polled<Health>} */
   const { data, error } = usePoll("/health");
+  const withReasons = usePoll(can("viewer") ? url("problems") : null); // /health may be public, and leaves some reasons out.
   return html`
     <${Heading} title="Health" about="The worst of the problems, and of the hops and components below.">${data && chip(data.health)}<//>
-    ${data && html`<${Problems} problems=${data.problems} />`}
+    ${data && html`<${Problems} problems=${withReasons.data ?? data.problems} />`}
     <${Card} title="Hops and components">
       ${failure(error)}
       ${table(data?.data.statuses, (s) => `${s.class} ${s.name}`, "No hop is down or failing, and no component has connected.", [

@@ -31,6 +31,12 @@ const details = (route, fault) => html`
   ${route.note && html`<div class="note">${visible(route.note)}</div>`}
   ${lastError(route)}`;
 
+/** Marks the link routes of a home, whose pattern looks unused. @param {Route} route @param {Status | undefined} status */
+function homeChip(route, status) {
+  const isHome = route.mode === "link" && status?.homes.some((home) => home.pattern === route.pattern);
+  return isHome && html` <span title="A listener passes every link that no route claims to this broker.">${chip("home")}</span>`;
+}
+
 const ORDERS = new Map([
   ["", "Table order"],
   ["rate", "Rate"],
@@ -45,7 +51,7 @@ const orders = (sort, setSort) => html`
   </span>`;
 
 /** @param {PageProps} props */
-export function Routes({ can, query }) {
+export function Routes({ can, status, query }) {
   const [sort, setSort] = useState([...ORDERS.keys()].find((key) => key === query.get("sort")) ?? "");
   /** @type {ReturnType<typeof useListing<Route>>} */
   const list = useListing("routes", query.get("search") ?? "", sort);
@@ -86,7 +92,7 @@ export function Routes({ can, query }) {
     <//>
     <${Listing} list=${list} what="routes" tools=${orders(sort, setSort)}>
       ${table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", [
-        ["Pattern", (r) => code(r.pattern), "wide"],
+        ["Pattern", (r) => [code(r.pattern), homeChip(r, status)], "wide"],
         ["Address", (r) => details(r, faultOf(r.address)), "wide"],
         ["Origin", (r) => soft(r.origin)],
         ["Rate", (r) => rate(r.rate), "number"],

@@ -1,0 +1,54 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/internal/move/guard"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// AddHome notes the home of a listener, which leads the addresses that have no route of their own.
+func AddHome(c *Core, name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if name != "" && !slices.Contains(c.homes, name) {
+		c.homes = append(c.homes, name)
+	}
+}
+
+func (c *Core) homeNames() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.homes
+}
+
+// Home is the home of one or more listeners.
+type Home struct {
+	Name    string `json:"name"`
+	Pattern string `json:"pattern"` // of its link routes; empty if it has none
+}
+
+// Homes returns the homes of the listeners, as a table leads them. The result is not nil.
+func Homes(c *Core, table *routetable.Snapshot) []Home {
+	all := []Home{}
+	for _, name := range c.homeNames() {
+		g, _ := table.LookupLink(name, false)
+		all = append(all, Home{name, g.Pattern})
+	}
+	return all
+}
+
+// HomeProblems returns a problem for each home that has no link route in a table.
+func HomeProblems(c *Core, table *routetable.Snapshot) (all []Problem) {
+	for _, h := range Homes(c, table) {
+		if h.Pattern != "" {
+			continue
+		}
+		pattern, _ := routetable.QuotePattern(h.Name)
+		reason := fmt.Sprintf("with no link route for the home %s, its listener refuses every new client: add one with %s",
+			h.Name, guard.Command("add", pattern, "amqp://BROKER", "--mode", "link"))
+		all = append(all, Problem{Severity: SeverityError, Type: TypeHome, Name: h.Name, State: "unrouted", Reason: reason})
+	}
+	return all
+}

@@ -1,0 +1,73 @@
+package app
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// reloadState is what the reloads have left undone.
+type reloadState struct {
+	refusal     error    // of the latest
+	needRestart []string // the keys that the latest good one could not change
+}
+
+// configProblems lists a refused configuration, and the keys that wait for a restart.
+func (a *App) configProblems() (all []admin.Problem) {
+	add := func(name, state, reason string) {
+		all = append(all, admin.Problem{Severity: admin.SeverityError, Type: admin.TypeConfiguration, Name: name, State: state, Reason: reason})
+	}
+	last := a.reloaded.Load()
+	if last.refusal != nil {
+		name := "(flags)"
+		if a.config.file != "" {
+			name = filepath.Base(a.config.file)
+		}
+		add(name, "refused", oneLine(last.refusal)+"; the previous configuration is in force: correct this, and reload again")
+	}
+	for _, key := range last.needRestart {
+		add(key, "needs-restart", "a reload cannot change "+key+": restart the router, or undo the change and reload again")
+	}
+	return all
+}
+
+// problems lists the files that are not in force.
+func (s *secrets) problems() (all []admin.Problem) {
+	add := func(key, state, reason string) {
+		all = append(all, admin.Problem{Severity: admin.SeverityError, Type: admin.TypeCredentials, Name: key, State: state, Reason: reason})
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, g := range s.groups {
+		if g.told != nil {
+			state, remedy := judgeRefusal(g.told)
+			add(g.key, state, oneLine(g.told)+"; the previous content is in force: "+remedy)
+		}
+	}
+	if v := s.tokens.Load(); v != nil && v.IsFailing() {
+		from := cmp.Or(v.Options().JWKS, v.Options().Issuer)
+		add("oauth.jwks", "unreadable", fmt.Sprintf("the keys of %s cannot be loaded, so tokens with an unknown key are refused: the log says what to correct", from))
+	}
+	return all
+}
+
+// judgeRefusal returns the state of a file that is not in force, and what to do about it.
+func judgeRefusal(err error) (state, remedy string) {
+	if errors.Is(err, errNeedsRestart) {
+		return "needs-restart", "restart the router, or undo the change"
+	}
+	if _, ok := errors.AsType[*fs.PathError](err); ok {
+		return "unreadable", "put the file back, or let the router's user read it (chown, chmod); no reload is needed"
+	}
+	return "refused", "correct the file; no reload is needed"
+}
+
+// oneLine returns the text of an error, which may consist of several.
+func oneLine(err error) string {
+	return strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\n", "; "), "?")
+}
