@@ -18,6 +18,18 @@ import (
 // allowsAnonymous reports whether a sasl setting admits clients that do not log in.
 func allowsAnonymous(sasl []string) bool { return len(sasl) == 0 || slices.Contains(sasl, "ANONYMOUS") }
 
+// mayDelegateLogins reports whether a home's broker may judge logins. Which hop is a home is up to the
+// table, so any hop with login: client counts.
+func (c *Config) mayDelegateLogins() bool {
+	return slices.ContainsFunc(c.Hops, func(h Hop) bool { return h.Login == loginClient })
+}
+
+// admitsAnybody reports whether an AMQP listener lets clients in whom neither the router nor a broker has checked.
+func (c *Config) admitsAnybody(l Listener) bool {
+	isDelegated := l.Home != "" && c.mayDelegateLogins()
+	return !isRembus(l.URL) && allowsAnonymous(l.SASL) && !isDelegated
+}
+
 // hasAnonymousListener reports whether an AMQP listener allows ANONYMOUS.
 func (c *Config) hasAnonymousListener() bool {
 	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return !isRembus(l.URL) && allowsAnonymous(l.SASL) })
@@ -62,7 +74,7 @@ func (c *Config) checkHTTPAccess() (key string, err error) {
 // plainIsSafe reports whether the listener may offer PLAIN even without TLS.
 // With hasHome, a broker may check PLAIN, which then needs no users.
 func (c *Config) checkSASL(sasl []string, t TLS, plainIsSafe, hasHome bool) (key string, err error) {
-	mayDelegate := hasHome && slices.ContainsFunc(c.Hops, func(h Hop) bool { return h.Login == loginClient })
+	mayDelegate := hasHome && c.mayDelegateLogins()
 	for i, m := range sasl {
 		at := fmt.Sprintf(".sasl[%d]", i)
 		switch {

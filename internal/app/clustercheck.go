@@ -24,7 +24,7 @@ func (c *Config) clusterMistakes() []mistake {
 
 func (c *Config) advertiseMistakes() (all []mistake) {
 	advertised := cmp.Or(c.Cluster.Advertise, firstAMQP(c.listenerURLs()))
-	serving := slices.DeleteFunc(slices.Clone(c.Listeners), func(l Listener) bool { return !serves(l.URL, advertised) })
+	serving := slices.DeleteFunc(slices.Clone(c.Listeners), func(l Listener) bool { return !c.serves(l.URL, advertised) })
 	if len(serving) == 0 {
 		all = append(all, mistake{
 			"nothing listens at the advertised address " + advertised + ": the other members cannot reach this router's receivers",
@@ -43,7 +43,7 @@ func (c *Config) advertiseMistakes() (all []mistake) {
 			"advertise a listener without proxyProtocol, or list only the load balancers",
 		})
 	}
-	if c.hasLogins() && slices.ContainsFunc(serving, func(l Listener) bool { return allowsAnonymous(l.SASL) }) {
+	if c.hasLogins() && slices.ContainsFunc(serving, c.admitsAnybody) {
 		all = append(all, mistake{
 			c.loginKey() + " is set, but the advertised address " + advertised + " takes anonymous clients: they can send to and receive from the whole cluster",
 			"list it under listeners with a sasl list without ANONYMOUS; members need no user",
@@ -54,9 +54,14 @@ func (c *Config) advertiseMistakes() (all []mistake) {
 
 func isRemote(address string) bool { return !isLoopbackAddress(address) }
 
+func isRemoteIP(address string) bool {
+	_, err := netip.ParseAddrPort(address)
+	return err == nil && isRemote(address)
+}
+
 // serves reports whether a listener can be the one that is reached at a URL. A host name may stand
-// for any address, but only localhost for one on loopback.
-func serves(listener, advertised string) bool {
+// for any address, even for one on loopback, unless nats.routes shows that members are on other hosts.
+func (c *Config) serves(listener, advertised string) bool {
 	listenerScheme, _, _ := strings.Cut(listener, "://")
 	scheme, _, _ := strings.Cut(advertised, "://")
 	bound, _ := listenAddress(listener)
@@ -73,6 +78,8 @@ func serves(listener, advertised string) bool {
 		return !boundIP.Is4() || !ip.Unmap().Is6() // 0.0.0.0 takes no IPv6.
 	case boundIP.IsValid() && ip.IsValid():
 		return boundIP.Unmap() == ip.Unmap()
+	case !ip.IsValid() && isRemote(wanted):
+		return isRemote(bound) || !slices.ContainsFunc(c.NATS.routeAddresses(), isRemoteIP)
 	}
 	return isLoopbackAddress(bound) == isLoopbackAddress(wanted)
 }

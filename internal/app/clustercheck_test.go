@@ -45,6 +45,7 @@ func TestTheMistakesOfAMemberAreNamed(t *testing.T) {
 		{"a listener on all addresses", "amqp://a.example", listens("amqp://0.0.0.0:5672"), ""},
 		{"a listener on all of IPv6 takes IPv4", at, listens("amqp://[::]"), ""},
 		{"a name may stand for the listener's address", "amqp://a.example", listens(at), ""},
+		{"a name may stand for loopback on one host", "amqp://a.example", "nats: {cluster: '127.0.0.2:6222', routes: ['nats://b.example']}\nlisteners: [{url: 'amqp://127.0.0.2'}]", ""},
 		{"localhost is loopback", "amqp://localhost", externalNATS + "listeners: [{url: 'amqp://127.0.0.1'}]", ""},
 		{"amqps has no default listener", "amqps://a.example:5671", joinsNATS, deaf},
 		{"another scheme", "amqps://10.0.0.1:5672", listens(at), deaf},
@@ -58,6 +59,8 @@ func TestTheMistakesOfAMemberAreNamed(t *testing.T) {
 
 		{"users alone", at, joinsNATS + "users: u", anonymous},
 		{"ANONYMOUS is listed", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', sasl: [SCRAM-SHA-256, ANONYMOUS]}]", anonymous},
+		{"a home's broker checks the logins", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', home: MAIN}]\nhops: [{url: 'amqps://b', login: client}]", ""},
+		{"no broker checks them", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://0.0.0.0', home: MAIN}]", anonymous},
 		{"only another port is open", at, joinsNATS + "users: u\nlisteners: [{url: 'amqp://127.0.0.1'}, {url: '" + at + "', sasl: [SCRAM-SHA-256]}]", ""},
 
 		{"no nats", at, "", alone},

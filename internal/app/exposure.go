@@ -52,7 +52,7 @@ func (c *Config) exposures() (all []exposure) {
 				continue
 			}
 			e.allows, e.remedy = "publish, subscribe, and call and expose methods over Rembus", "set mesh.authenticated"
-		case allowsAnonymous(l.SASL):
+		case c.admitsAnybody(l):
 			e.allows, e.remedy, e.chosen = c.anonymousRights(l.Direct), requireLogins, true
 		default:
 			continue

@@ -27,7 +27,7 @@ func (c *Config) checkOtherProtocols(l *Listener) error {
 		return fmt.Errorf("%s: otherProtocols is for amqp:// and amqps:// listeners", l.URL)
 	case l.Home == "":
 		return errors.New("otherProtocols relays connections to the listener's home: set home too, such as home: MAIN")
-	case !slices.ContainsFunc(c.Hops, func(h Hop) bool { return h.Login == loginClient }):
+	case !c.mayDelegateLogins():
 		return errors.New("otherProtocols needs login: client on the home's hop, since only the broker can check these clients: set that in its entry in hops")
 	}
 	return nil
