@@ -46,6 +46,9 @@ func (l *inboundLink) grantCredit() {
 	if l.l == nil || l.l.Gone() || l.c.n.draining.Load() && l.kind != memberLink { // A member needs its answers.
 		return
 	}
+	if l.c.passed != nil && l.c.passed.IsLeaving() {
+		return
+	}
 	credit := &l.credit
 	window := l.maxInFlight()
 	if int32(window) != credit.window.Load() {

@@ -47,10 +47,15 @@ func (c *conn) isOpenClient() bool {
 	return c.client.accepted && c.member == nil && c.client.front == nil && c.c.Engine.IsOpen()
 }
 
-func (c *conn) dismiss(why string) {
-	isBusy := c.memory.inFlight > 0 || c.n.management.Busy() > 0 || c.passed != nil && c.passed.InFlight() > 0 ||
-		slices.ContainsFunc(c.memory.sessions, func(s *inboundSession) bool { return s.partialBytes > 0 })
-	var idle []*engine.Link
+// IsBusy reports whether the links that are not passed have messages in flight.
+func (c *conn) IsBusy() bool {
+	isBusy, _ := c.inspectLinks()
+	return isBusy
+}
+
+// inspectLinks returns IsBusy, and the receivers that members share and that have nothing in flight.
+func (c *conn) inspectLinks() (isBusy bool, idle []*engine.Link) {
+	isBusy = c.memory.inFlight > 0 || slices.ContainsFunc(c.memory.sessions, func(s *inboundSession) bool { return s.partialBytes > 0 })
 	c.c.Engine.Links(func(l *engine.Link) {
 		switch r, ok := l.Context.(*receiver); {
 		case !ok:
@@ -60,6 +65,12 @@ func (c *conn) dismiss(why string) {
 			idle = append(idle, l)
 		}
 	})
+	return isBusy, idle
+}
+
+func (c *conn) dismiss(why string) {
+	isBusy, idle := c.inspectLinks()
+	isBusy = isBusy || c.n.management.Busy() > 0 || (c.passed != nil && c.passed.InFlight() > 0)
 	if !isBusy { // Client libraries fail over after a close, and not after a detach.
 		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: why})
 		return

@@ -227,8 +227,15 @@ func (n *Node) StopListening() {
 	}
 }
 
+// DismissPassed closes the passed and the relayed clients in turns, evenly over spread, while all else
+// works. A passed client has grace from its turn to settle its messages. DismissPassed returns after
+// the last turn, or when ctx ends. Call it between StopListening and Stop.
+func (n *Node) DismissPassed(ctx context.Context, spread, grace time.Duration) {
+	n.links.Dismiss(ctx, spread, grace, n.others.Server)
+}
+
 // Stop closes the listeners, waits until the messages in flight are settled or ctx ends, and then
-// closes all connections.
+// closes all connections. A passed client is closed as soon as it has nothing in flight.
 func (n *Node) Stop(ctx context.Context) {
 	n.mu.Lock()
 	n.stopping = true

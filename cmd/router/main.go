@@ -263,7 +263,7 @@ func untilEnd(signals <-chan os.Signal, a *app.App, log *slog.Logger) {
 			s = syscall.SIGTERM
 		}
 		if s != syscall.SIGHUP {
-			log.Info("shutting down: waiting for messages in flight", "signal", s.String(), "grace", a.Grace())
+			log.Info("shutting down: waiting for messages in flight", "signal", s.String(), "grace", a.Grace(), "spread", a.Spread())
 			return
 		}
 		manager.reloading()

@@ -288,7 +288,7 @@ func (a *App) listenComponents() (lines []string, err error) {
 // serve runs a listener until it is closed.
 func (a *App) serve(what string, f func() error) {
 	a.running.Go(func() {
-		if err := f(); err != nil {
+		if err := f(); err != nil && !errors.Is(err, net.ErrClosed) {
 			a.log.Error("listener failed", "listener", what, "error", err)
 		}
 	})
@@ -311,6 +311,16 @@ func (a *App) reloadComponents(c *Config) (use func() error, err error) {
 		a.warnOfIgnoredKeys(o.Verifiers)
 		return nil
 	}, nil
+}
+
+// stopListening closes the broker's ports, and leaves their connections open.
+func (b *broker) stopListening() {
+	if b.genesis != nil {
+		b.genesis.StopListening()
+	}
+	if b.grpc != nil {
+		b.grpc.StopListening()
+	}
 }
 
 // stopComponents lets requests be answered, and ends the broker.

@@ -200,6 +200,9 @@ func (c *Config) validateLimits() error {
 	if c.ShutdownGrace < 0 {
 		all.add(c.at("shutdownGrace", errors.New("it cannot be negative")))
 	}
+	if c.ShutdownSpread < 0 {
+		all.add(c.at("shutdownSpread", errors.New("it cannot be negative")))
+	}
 	return all.err()
 }
 

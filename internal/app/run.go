@@ -450,6 +450,7 @@ func (a *App) reload(state *reloadState) error {
 	a.settings.Store(new(c.commonSettings()))
 	a.mesh.SetAdmins(c.Mesh.Admins, c.Mesh.Tenants)
 	a.config.Tables, a.config.ShutdownGrace, a.config.Listeners, a.config.HTTP = c.Tables, c.ShutdownGrace, c.Listeners, c.HTTP
+	a.config.ShutdownSpread = c.ShutdownSpread
 	return a.node.SetSources(c.sources())
 }
 
@@ -486,16 +487,35 @@ func (a *App) Grace() time.Duration {
 	return cmp.Or(time.Duration(a.config.ShutdownGrace), 10*time.Second)
 }
 
-// Stop lets what is in flight settle and ends everything.
+// Spread is the time over which Stop closes the passed and the relayed clients.
+func (a *App) Spread() time.Duration { return time.Duration(a.config.ShutdownSpread) }
+
+// stopTakingClients leaves the open connections working, and the probes, the console and the API.
+func (a *App) stopTakingClients() {
+	a.node.StopListening()
+	if a.http != nil {
+		a.http.StopWebSockets()
+	}
+	if a.components != nil {
+		a.components.stopListening()
+	}
+	if a.mesh != nil {
+		a.mesh.StopListening()
+	}
+}
+
+// Stop gives the passed and the relayed clients their turns, lets what is in flight settle, and ends
+// everything.
 func (a *App) Stop() {
 	a.ready.Store(false)
+	a.stopTakingClients()
+	a.node.DismissPassed(context.Background(), a.Spread(), a.Grace())
 	ctx, cancel := context.WithTimeout(context.Background(), a.Grace())
 	defer cancel()
 	if a.cancel != nil {
 		a.cancel()
 	}
-	// All at once: one that needs the whole grace leaves it to the others, too, and nobody new comes in meanwhile.
-	a.node.StopListening()
+	// All at once: one that needs the whole grace leaves it to the others, too.
 	a.secret.useOAuth(OAuth{})
 	var protocols sync.WaitGroup
 	protocols.Go(func() { a.stopComponents(ctx) })

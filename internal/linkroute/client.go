@@ -27,6 +27,9 @@ type Host interface {
 	// DialSelf returns a connection to the node's message routes, on which the client has its own
 	// rights.
 	DialSelf() (net.Conn, error)
+
+	// IsBusy reports whether the links that the node serves itself have messages in flight.
+	IsBusy() bool
 }
 
 type clientPhase uint8
@@ -44,13 +47,14 @@ type Client struct {
 	conn *amqp.Conn
 	host Host
 
-	phase    clientPhase
-	closeBy  time.Time               // the deadline of farewell
-	giveUpAt time.Time               // of closing: see limitWait
-	farewell *engine.ConnectionError // closes the connection once what the brokers have sent is passed on
-	deferred []func()                // see Defer
-	ctx      context.Context         // of its dials
-	cancel   context.CancelFunc
+	phase     clientPhase
+	closeBy   time.Time               // the deadline of farewell
+	giveUpAt  time.Time               // of closing: see limitWait
+	farewell  *engine.ConnectionError // closes the connection once what the brokers have sent is passed on
+	departure departure               // see shutdown.go
+	deferred  []func()                // see Defer
+	ctx       context.Context         // of its dials
+	cancel    context.CancelFunc
 
 	view    *view // the table that its links follow
 	isStale bool  // they have to look at it again
@@ -162,6 +166,9 @@ func (c *Client) advance() {
 	case open:
 		c.attachAwaitingNames()
 		c.closeUnusedBrokers()
+		if c.IsLeaving() && c.farewell == nil {
+			c.closeIfDone()
+		}
 		if c.farewell != nil {
 			c.closeWhenSent()
 		}
@@ -323,7 +330,7 @@ func (c *Client) closeBrokers() {
 	}
 }
 
-// closeFor has the client's connection closed because a broker's has ended.
+// closeFor has the client's connection closed with an error, behind what the brokers have sent.
 func (c *Client) closeFor(e *wire.Error) {
 	if c.farewell == nil && c.phase != closing {
 		c.farewell = connectionError(e)

@@ -27,6 +27,7 @@
 //	counts.go       the counters of the metrics; problems.go has outages, stuck moves and split transactions
 //	features.go     what a broker is known to lack
 //	retire.go       the clients of a broker that is to be stopped
+//	shutdown.go     the turns in which clients are closed when the router stops
 //	feed.go         what the survey of addresses is told
 //
 // # Locks

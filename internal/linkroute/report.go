@@ -85,11 +85,14 @@ func (l *link) inFlight() int {
 	return l.unsettled()
 }
 
-// InFlight returns the number of the client's deliveries that are not settled, and of its
-// transactions that a broker knows.
+// InFlight returns the number of the client's deliveries that are not settled, of its transactions
+// that a broker knows, and of the drains that its close waits for.
 func (c *Client) InFlight() (n int) {
 	for l := range c.allLinks() {
 		n += l.inFlight()
+		if l.awaitsDrain() {
+			n++
+		}
 	}
 	for _, b := range c.brokers {
 		n += b.transactions

@@ -104,10 +104,14 @@ func New(o Options) *Router {
 	return r
 }
 
-// Stop gives passed links no more credit, and ends the dials. The clients' connections stay open.
+// Stop ends the dials, and gives their turn to the passed clients that have had none.
 func (r *Router) Stop() {
 	r.stop()
-	r.eachLink((*link).updateCredit)
+	r.eachClient(func(c *Client) {
+		if c.isPassed() {
+			c.beginLeaving(time.Time{})
+		}
+	})
 }
 
 // Follow moves the links that the table now leads elsewhere. The caller holds no lock.

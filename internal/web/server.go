@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -22,8 +23,9 @@ import (
 
 // Server is the router's HTTP listener.
 type Server struct {
-	ln  net.Listener
-	srv *http.Server
+	ln         net.Listener
+	srv        *http.Server
+	isStopping atomic.Bool
 }
 
 // Options configure a Server. A handler that is nil is not served.
@@ -82,7 +84,22 @@ func Listen(address string, o Options) (*Server, error) {
 		srv.RegisterOnShutdown(o.API.EndStreams)
 	}
 	listen.CloseUnused(srv)
-	return &Server{ln: ln, srv: srv}, nil
+	s := &Server{ln: ln, srv: srv}
+	srv.Handler = s.refuseLateClients(srv.Handler)
+	return s, nil
+}
+
+// StopWebSockets refuses new WebSockets. The open ones stay, and other requests are served until Close.
+func (s *Server) StopWebSockets() { s.isStopping.Store(true) }
+
+func (s *Server) refuseLateClients(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.isStopping.Load() && strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
+			refuse(w, r, http.StatusServiceUnavailable, "the router is shutting down: connect again")
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
 }
 
 // tooMany is the context key of a bool: the connection exceeds the limit.

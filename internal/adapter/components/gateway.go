@@ -72,6 +72,9 @@ func (g *Gateway) Serve() error {
 	return nil
 }
 
+// StopListening closes the port, and leaves its connections open. Serve then returns net.ErrClosed.
+func (g *Gateway) StopListening() { g.ln.Close() }
+
 // Close closes the port. Requests in progress have until ctx ends.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.closing.Store(true)

@@ -89,6 +89,9 @@ func (s *Server) Serve() error {
 	return nil
 }
 
+// StopListening closes the port, and leaves its connections open. Serve then returns net.ErrClosed.
+func (s *Server) StopListening() { s.ln.Close() }
+
 // Close closes the port and its connections. Call [Broker.Close] first, which ends the streams.
 func (s *Server) Close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, closeGrace)

@@ -232,7 +232,7 @@ func (c *conn) handleDebug(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 
 // shutdown closes the listeners and all connections except by, which closes after its response.
 func (m *Mesh) shutdown(by *conn) {
-	m.stopListening()
+	m.StopListening()
 	m.mu.Lock()
 	m.stopping = true
 	for c := range m.conns {

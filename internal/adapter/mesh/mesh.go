@@ -300,7 +300,7 @@ func (m *Mesh) stopTicking(s *session) {
 
 // Stop closes the listeners and all connections, and waits for them.
 func (m *Mesh) Stop(ctx context.Context) {
-	m.stopListening()
+	m.StopListening()
 	m.native.reportUnstored() // Closing the links begins an outage for every router.
 	m.mu.Lock()
 	m.stopping = true
@@ -344,8 +344,8 @@ func (m *Mesh) closeSessions() {
 	}
 }
 
-// stopListening closes the listeners and leaves the connections open.
-func (m *Mesh) stopListening() {
+// StopListening closes the listeners and leaves the connections open.
+func (m *Mesh) StopListening() {
 	m.mu.Lock()
 	listeners := slices.Clone(m.listeners)
 	m.mu.Unlock()

@@ -33,6 +33,7 @@
 //	linkstandby.go                    which far ends are standbys, and what they promise
 //	linkpath.go                       which faults lie on a link's path
 //	linkoutage.go                     what waits for a broker that is down, and for how long
+//	linkshutdown.go                   clients that are closed in turn
 //	linkcheck.go, linktransactions.go, linktokens.go    the promises
 //
 // A seed fixes the scenario, but not the interleaving of the nodes' goroutines.
@@ -92,6 +93,7 @@
 //     after the last fault, brokers have no unused connection.
 //   - A subscription's standby has no credit, and stays while its route does. Its subscriber switches to it only after
 //     it has had the old subscription's backlog.
+//   - A client that a shutdown closes within its grace has the outcome of each message that has reached a broker.
 //   - Only sessions of senders and declared queues follow a fresh token. No client sees a broker refuse an expired one.
 //
 // # Adding a feature

@@ -30,7 +30,7 @@ func (g *generator) links() {
 		}
 	}
 	if g.IntN(2) == 0 { // The other half must lose nothing, and see no error.
-		for _, action := range []func(){x.deny, x.claim, x.expel, x.expel, x.kill, x.cut, x.outage} {
+		for _, action := range []func(){x.deny, x.claim, x.expel, x.expel, x.kill, x.cut, x.outage, x.dismiss} {
 			if g.Float64() < g.share+0.2 {
 				actions = append(actions, action)
 			}

@@ -188,6 +188,8 @@ func (w *linkWorld) checkClose(v *visit, e *wire.Error) {
 	switch {
 	case isGivingUp(e):
 		w.checkGivingUp(v)
+	case v.graceEnds > 0 && isForced && e.Description == shuttingDown:
+		w.checkDismissed(v)
 	case e == nil && v.isCut():
 	case slices.Contains(v.expulsions, describeError(e)):
 	case v.hasLostBroker() && (isForced || e == nil && v.isSilent(life)):

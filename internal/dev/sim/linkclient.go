@@ -41,6 +41,8 @@ type visit struct {
 	expulsions, refusals, vetoes []string     // the brokers' errors
 
 	isLost bool // it has ended without the answer to a close of its client
+
+	graceEnds time.Duration // the earliest end of its grace in a shutdown; 0 if none has begun
 }
 
 type appSession struct {

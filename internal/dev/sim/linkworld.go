@@ -56,6 +56,7 @@ func linkVerbs() map[string]verb {
 		"rollback": {"NODE", "back", on((*node).rollBack)},
 
 		// What clients and brokers end, and faults.
+		"dismiss": {"NODE", "spread grace", inLinks((*linkWorld).dismiss)},
 		"quit":    {"TASK WHAT", "", on(func(t *task, s Step) { t.quit(s[2]) })},
 		"suspend": {"TASK", "", on((*task).suspend)},
 		"halt":    {"TASK", "for", on((*task).halt)},

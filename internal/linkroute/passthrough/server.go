@@ -95,6 +95,13 @@ func (s *Server) Len() int {
 	return len(s.conns)
 }
 
+// Has reports whether a connection is being relayed.
+func (s *Server) Has(id uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.conns[id] != nil
+}
+
 // CloseConnection closes a connection on both sides, and reports whether it existed.
 func (s *Server) CloseConnection(id uint64) bool {
 	s.mu.Lock()
