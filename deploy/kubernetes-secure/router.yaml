@@ -28,6 +28,7 @@ hops:
   - {url: "amqps://fingerpost-1.fingerpost-members:5673", ca: /etc/fingerpost-tls/ca.crt}
   - {url: "amqps://fingerpost-2.fingerpost-members:5673", ca: /etc/fingerpost-tls/ca.crt}
 state: /var/lib/fingerpost/state
+shutdownSpread: 10s # see terminationGracePeriodSeconds in the StatefulSet
 log: {format: json}
 limits:
   memory: 256MiB # for messages; see GOMEMLIMIT in the StatefulSet

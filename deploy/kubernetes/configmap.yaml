@@ -14,6 +14,7 @@ data:
     events:
       tokens: /etc/fingerpost-events/tokens.yaml
     state: /var/lib/fingerpost/state
+    shutdownSpread: 10s # see terminationGracePeriodSeconds in the StatefulSet
     log: {format: json}
     limits:
       memory: 256MiB # for messages; see GOMEMLIMIT in the StatefulSet

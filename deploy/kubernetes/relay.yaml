@@ -18,7 +18,15 @@ data:
       timeout client 3m
       timeout server 3m
       option forwardfor
-      option httpchk GET /readyz
+      # A member is down if /healthz fails. If only /readyz fails, it gets no new domains and keeps its own.
+      option httpchk
+      http-check disable-on-404
+      http-check connect default
+      http-check send meth GET uri /healthz
+      http-check expect status 200
+      http-check connect default
+      http-check send meth GET uri /readyz
+      http-check expect error-status L7OKC status 200
       http-request deny unless { path_reg ^/api/[^/]+/relay/connect$ }
       http-request set-var(txn.path) path
       balance uri path-only

@@ -19,7 +19,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with FINGERPOST_, like the router's own
-      terminationGracePeriodSeconds: 30 # more than preStop and shutdownGrace together
+      terminationGracePeriodSeconds: 45 # more than preStop, shutdownSpread and shutdownGrace together
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
