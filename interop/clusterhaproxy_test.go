@@ -91,17 +91,22 @@ nats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}
 		})
 	}
 
-	program, err := exec.LookPath("haproxy")
-	if err != nil {
-		program = "/usr/sbin/haproxy"
-	}
-	config := strings.NewReplacer(moves...).Replace(outputIn(t, deployDir, "cat", filepath.Join("haproxy", "haproxy.cfg")))
-	start(t, "haproxy", program, "-db", "-f", scratchFile(t, "haproxy.cfg", "global\n    maxconn 100\n"+config))
+	startShippedHAProxy(t, moves)
 	eventually(t, "HAProxy passes a request", func() bool {
 		status, _ := x.get("127.0.0.1", "/readyz", "")
 		return status == http.StatusOK
 	})
 	return x
+}
+
+// startShippedHAProxy runs the haproxy.cfg of deploy/, in which it replaces the texts in pairs.
+func startShippedHAProxy(t *testing.T, pairs []string) *process {
+	program, err := exec.LookPath("haproxy")
+	if err != nil {
+		program = "/usr/sbin/haproxy"
+	}
+	config := strings.NewReplacer(pairs...).Replace(outputIn(t, deployDir, "cat", filepath.Join("haproxy", "haproxy.cfg")))
+	return start(t, "haproxy", program, "-db", "-f", scratchFile(t, "haproxy.cfg", "global\n    maxconn 1000\n"+config))
 }
 
 func (x *balancedCluster) token(subject string, scopes ...string) string {
