@@ -43,7 +43,7 @@ func (n *Node) connectionEntities() (list []Entity) {
 		list = append(list, admin.Connection{
 			Name: strconv.FormatUint(c.ID, 10), Class: c.Class, Container: c.Container,
 			Remote: c.Remote, Transport: c.Transport, User: c.User, Mechanism: c.Mechanism, Role: c.Role,
-			NodeID: c.NodeID, Since: c.Since, Links: c.Links, PassedLinks: c.PassedLinks, Received: c.Received, Sent: c.Sent, Hop: c.Hop,
+			NodeID: c.NodeID, Since: c.Since, Links: c.Links, PassedLinks: c.PassedLinks, Received: c.Received, Sent: c.Sent, Hop: c.Hop, PassedTo: c.PassedTo,
 		}.Entity())
 	}
 	return list

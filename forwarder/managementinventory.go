@@ -32,7 +32,8 @@ type Connection struct {
 	Received  uint64 // messages; bytes of another protocol
 	Sent      uint64 // copies; bytes of another protocol
 
-	PassedLinks int // those of Links that link routes have passed
+	PassedLinks int    // those of Links that link routes have passed
+	PassedTo    string // the brokers to which the client is connected through the router, separated by spaces
 }
 
 // Link describes a link for operators.
@@ -121,6 +122,7 @@ func (n *Node) Connections() []Connection {
 				x.User = name + " (at the broker)"
 			}
 			c.passed.EngineLinks(func(*engine.Link) { x.PassedLinks++ })
+			x.PassedTo = c.passed.BrokerNames()
 		}
 		c.c.Engine.Links(func(*engine.Link) { x.Links++ })
 		c.c.Mutex().Unlock()

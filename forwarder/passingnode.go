@@ -46,6 +46,7 @@ type (
 )
 
 func (r passedRoute) AddFailure(s *wire.State)    { r.all.addFailures(r.route, passedFailure(s)) }
+func (r passedRoute) AddReceived(n uint64)        { r.route.received.Add(uint32(n)) }
 func (h passedHop) AddFailure(s *wire.State)      { h.addFailures(passedFailure(s)) }
 func (h passedHop) AddAccepted(n uint64)          { h.add(0, uint32(n)) }
 func (h passedHop) AddSettleTime(t time.Duration) { h.observe(t) }

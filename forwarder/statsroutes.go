@@ -30,6 +30,7 @@ type routeCount struct {
 	followed atomic.Uint64 // messages for which a group picked it, if it leads to a name
 	isPicked atomic.Bool   // its group picks one route, so only some of the matched messages take it
 	place    int32         // its position in activeRoutes.all, from 1, or 0
+	received atomic.Uint32 // those of matched that passed receivers got; it wraps
 	failures failureLog
 	cursor   pick.Cursor // of the group that begins with this route
 	id       uint64      // Route.ID

@@ -77,7 +77,7 @@ func (r *routeCount) read(at int64) (reading, failures) {
 	f, delivered := r.failures.read(), r.delivered.Load()
 	return reading{
 		at: at, matched: uint32(r.matched.Load()), picked: uint32(max(r.copied.Load(), delivered) + r.followed.Load()),
-		accepted: uint32(delivered), failed: uint32(f.total()), refused: uint32(f.refused),
+		accepted: uint32(delivered), failed: uint32(f.total()), refused: uint32(f.refused), received: r.received.Load(),
 	}, f
 }
 
@@ -89,7 +89,10 @@ func (r *activeRoute) report(at int64) admin.ActiveRoute {
 		used = latest.picked - old.picked
 	}
 	_, _, isFailing := r.judge(latest, f.at)
-	return admin.ActiveRoute{ID: r.id, Rate: r.perSecond(used, at), FailureRate: r.perSecond(latest.failed-old.failed, at), Failed: f.total(), Failing: isFailing}
+	return admin.ActiveRoute{
+		ID: r.id, Rate: r.perSecond(used, at), ReceiveRate: r.perSecond(latest.received-old.received, at),
+		FailureRate: r.perSecond(latest.failed-old.failed, at), Failed: f.total(), Failing: isFailing,
+	}
 }
 
 // addFailures adds to the failures of a route.
@@ -167,6 +170,7 @@ func (n *Node) RouteTraffic(id uint64) Traffic {
 	if r.place > 0 {
 		x := c.active.all[r.place-1].report(now())
 		t.Rate, t.FailureRate, t.Failing = x.Rate, x.FailureRate, x.Failing
+		t.ReceiveRate = x.ReceiveRate
 	}
 	return t
 }

@@ -31,6 +31,7 @@ const (
 type reading struct {
 	at                        int64
 	matched, picked           uint32 // of a route: see routeCount.isPicked
+	received                  uint32 // of a link route
 	accepted, failed, refused uint32
 }
 

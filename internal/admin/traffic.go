@@ -30,6 +30,10 @@ type Traffic struct {
 	Failing     bool      `json:"failing"`             // most of its recent copies were sent and not accepted
 	LastError   string    `json:"lastError,omitempty"` // the outcome of the latest copy that failed, with its error
 	LastErrorAt time.Time `json:"lastErrorAt,omitzero"`
+
+	// ReceiveRate is the part of a link route's Rate that brokers have sent to receivers. It is not
+	// among the TrafficAttributes.
+	ReceiveRate float64 `json:"receiveRate,omitempty"`
 }
 
 // TrafficAttributes returns the names under which an entity has the fields of Traffic.
@@ -64,6 +68,7 @@ type ActiveRoute struct {
 	Rate, FailureRate float64
 	Failed            uint64
 	Failing           bool
+	ReceiveRate       float64 // as in Traffic
 }
 
 // TrafficSource is the node that counts for the routes.

@@ -78,6 +78,19 @@ func (c *Client) EachBroker(f func(*routetable.Hop, amqp.Destination)) {
 	}
 }
 
+// BrokerNames returns the hops to which the client has an open connection, sorted and separated by
+// spaces.
+func (c *Client) BrokerNames() string {
+	var names []string
+	for _, b := range c.brokers {
+		if b.conn != nil && !b.isClosing && b.hop != nil {
+			names = append(names, b.hop.name)
+		}
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), " ")
+}
+
 func (l *link) inFlight() int {
 	if l.isSender {
 		return l.unsettled() + l.queue.deliveries
@@ -169,6 +182,9 @@ func (c *Client) flushTallies() {
 		far.tally.LastUsed = at
 		if far.counter != nil {
 			far.counter.Add(far.tally)
+			if !far.isSender {
+				far.counter.AddReceived(far.tally.Matched)
+			}
 			far.hop.countMessages(far.tally.Copied, far.isSender)
 			far.counts().messages.Add(far.tally.Copied)
 			far.counts().accepted.Add(far.tally.Delivered)

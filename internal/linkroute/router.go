@@ -46,6 +46,7 @@ type Broker struct {
 // Counter counts the messages of a route.
 type Counter interface {
 	Add(admin.RowCounters)
+	AddReceived(n uint64) // those of the added messages that a broker has sent to a receiver
 	AddFailure(outcome *wire.State)
 	Cursor() *pick.Cursor
 }

@@ -154,6 +154,8 @@ type routeView struct {
 	Copied  uint64  `json:"copied"`
 	Rate    float64 `json:"rate"`
 	Failing bool    `json:"failing"`
+
+	ReceiveRate float64 `json:"receiveRate,omitempty"` // the part of Rate that passed receivers got
 }
 
 // Bounds of what one answer lists.
@@ -302,7 +304,7 @@ func (v *view) readRoutes(s *routetable.Snapshot, n *forwarder.Node) {
 		count := n.RowCounters(r)
 		v.Routes = append(v.Routes, routeView{
 			r.Pattern, routetable.MaskUserinfo(r.Address), r.Pick.String(), r.Origin, forwarder.HopName(r.Address),
-			r.Selector, r.Mode, r.Capabilities, r.Durability, count.Matched, count.Copied, traffic.Rate, traffic.Failing,
+			r.Selector, r.Mode, r.Capabilities, r.Durability, count.Matched, count.Copied, traffic.Rate, traffic.Failing, traffic.ReceiveRate,
 		})
 	}
 }

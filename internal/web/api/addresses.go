@@ -17,6 +17,10 @@ func (c *call) showAddresses() error {
 	if err != nil {
 		return err
 	}
+	countsAll, err := c.arguments.Flag("backlog")
+	if err != nil {
+		return err
+	}
 	table := c.core.Table().Snapshot() // Before the survey, which then has links that have followed it.
 	report, err := admin.Survey(c.core, c.caller, survey.Query{})
 	if err != nil {
@@ -37,12 +41,13 @@ func (c *call) showAddresses() error {
 	total := len(m.Addresses)
 	end := min(offset+limit, total)
 	m.Addresses = m.Addresses[min(offset, total):end]
-	c.addBacklogs(m.Addresses, report, table)
+	c.addBacklogs(m.Addresses, report, table, countsAll)
 	return c.replyPage(m, end, total)
 }
 
 // addBacklogs asks the brokers about the addresses of a page that move, or that were asked for by name.
-func (c *call) addBacklogs(page []*addressmap.Address, report *survey.Report, table *routetable.Snapshot) {
+// With countsAll, it asks about the whole page.
+func (c *call) addBacklogs(page []*addressmap.Address, report *survey.Report, table *routetable.Snapshot, countsAll bool) {
 	var counted []*survey.Address
 	moving := map[string]*addressmap.Address{}
 	for _, a := range page {
@@ -50,7 +55,7 @@ func (c *call) addBacklogs(page []*addressmap.Address, report *survey.Report, ta
 		if a.Move != nil && a.Move.Step != move.Done {
 			moving[name] = a
 		}
-		if moving[name] != nil || name == c.text("address") {
+		if countsAll || moving[name] != nil || name == c.text("address") {
 			counted = append(counted, a.Address)
 		}
 	}

@@ -41,7 +41,7 @@ func endpoints() []endpoint {
 		{get, "samples", viewer, "since", (*call).listSamples},
 		{get, "problems", viewer, "", (*call).listProblems},
 
-		{get, "routes", viewer, paging + " pattern origin space sort", (*call).listRoutes},
+		{get, "routes", viewer, paging + " pattern origin space sort receiveRate", (*call).listRoutes},
 		{post, "routes", operator, "dryRun", editRoutes("ADD")},
 		{patch, "routes", operator, "dryRun", editRoutes("SET")},
 		{remove, "routes", operator, "pattern address origin mode dryRun", (*call).deleteRoutes},
@@ -68,7 +68,7 @@ func endpoints() []endpoint {
 		{remove, "connections/{name}", admin.RoleAdmin, "", (*call).closeConnection},
 		{get, "links", viewer, paging, list("link")},
 		{get, "survey", viewer, "pattern backlog", (*call).showSurvey},
-		{get, "addresses", viewer, paging + " address hop step", (*call).showAddresses},
+		{get, "addresses", viewer, paging + " address hop step backlog", (*call).showAddresses},
 		{get, "peers", viewer, paging, list("peer")},
 		{post, "peers/{name}/forget", operator, "", operate("peer", "FORGET")},
 		{get, "unrouted", viewer, paging, list("unrouted")},

@@ -57,7 +57,7 @@ type listedRoute admin.CountedRoute
 
 // counterNames returns the members of a listedRoute that are not columns.
 func counterNames() []string {
-	return append([]string{"matched", "copied", "delivered", "released", "dropped", "lastUsed"}, admin.TrafficAttributes()...)
+	return append([]string{"matched", "copied", "delivered", "released", "dropped", "lastUsed", "receiveRate"}, admin.TrafficAttributes()...)
 }
 
 func (r listedRoute) MarshalJSON() ([]byte, error) {

@@ -72,6 +72,7 @@ paths:
         - {name: origin, in: query, schema: *text, description: "Only this origin and those below it: file includes file:NAME."}
         - {name: space, in: query, schema: *text, description: "Only this name space: a scheme such as topic, or plain."}
         - {name: sort, in: query, schema: {type: string, enum: [rate, failures]}, description: "Begin with the busiest routes, or with those that have failed within the hour. The others follow in table order, which is the default."}
+        - {name: receiveRate, in: query, schema: &flag {type: boolean}, description: "Give each link route its receiveRate. Such a listing cannot be loaded as a table file."}
       responses:
         "200":
           description: One page of routes, with their counters.
@@ -84,7 +85,7 @@ paths:
       summary: Add a route, or a list of routes as one change
       x-role: operator
       parameters:
-        - &dryRun {name: dryRun, in: query, schema: &flag {type: boolean}, description: "Say what would change, and change nothing."}
+        - &dryRun {name: dryRun, in: query, schema: *flag, description: "Say what would change, and change nothing."}
         - &ifMatch {name: If-Match, in: header, schema: *text, description: The ETag that the table must have.}
       requestBody: &routeBody {required: true, content: {application/json: {schema: {oneOf: [*route, *routes]}}}}
       responses:
@@ -141,6 +142,7 @@ paths:
       responses:
         "200":
           description: A table file.
+          headers: {X-Omitted: {schema: *text, description: "A percent-encoded sentence for each kind of thing that the file lacks, such as sources."}}
           content: &table
             text/vnd.fingerpost.routes: {schema: *text}
             application/yaml: {schema: *text}
@@ -326,7 +328,7 @@ paths:
       requestBody: {content: {application/json: {schema: {type: object}}}}
       responses: *operated
   /api/v1/connections:
-    get: {<<: *list, summary: List the connections of all protocols}
+    get: {<<: *list, summary: List the connections of all protocols, description: "passedTo has the brokers to which a client is connected through the router, separated by spaces."}
   /api/v1/connections/{name}:
     delete:
       summary: Close a connection
@@ -357,6 +359,7 @@ paths:
         - {name: address, in: query, schema: *text, description: "Only this address, and then those that share its transactions."}
         - {name: hop, in: query, schema: *text, description: "Only the addresses that were used at this hop, or move to it."}
         - {name: step, in: query, schema: *text, description: Only the addresses at this step of a move.}
+        - {name: backlog, in: query, schema: *flag, description: Ask the brokers for the backlogs of all addresses of the page.}
       responses:
         "200": {description: The sums cover all addresses., headers: *paging, content: {application/json: {schema: {$ref: "#/components/schemas/AddressMap"}}}}
         default: *error
@@ -421,6 +424,7 @@ components:
         lastUsed: &time {type: string, format: date-time}
         outcomes: {type: object, description: Its copies by outcome., properties: {accepted: *count, rejected: *count, released: *count, modified: *count}}
         rate: {type: number, description: Messages per second that took the route in the last 5 to 10 seconds.}
+        receiveRate: {type: number, description: "The part of a link route's rate that brokers have sent to receivers. It is listed on request, unless it is 0."}
         failureRate: {type: number, description: Copies per second that were not accepted.}
         failing: {type: boolean, description: Most of its recent copies were refused.}
         lastError: *text

@@ -32,7 +32,7 @@ func (c *call) readQuery(parameters string) error {
 			return admin.Refuse(http.StatusBadRequest, "there is no parameter %.100q: this endpoint takes %s", written, cmp.Or(strings.Join(known, ", "), "none"))
 		case len(values) > 1 || c.arguments[name] != nil:
 			return admin.Refuse(http.StatusBadRequest, "%s is given twice", name)
-		case values[0] == "" && slices.Contains([]string{"dryRun", "strict", "snapshot", "backlog"}, name):
+		case values[0] == "" && slices.Contains([]string{"dryRun", "strict", "snapshot", "backlog", "receiveRate"}, name):
 			c.arguments[name] = true
 		default:
 			c.arguments[name] = values[0]

@@ -24,6 +24,10 @@ func (c *call) listRoutes() (err error) {
 	if q.Offset, q.Limit, err = c.page(); err != nil {
 		return err
 	}
+	hasReceiveRate, err := c.arguments.Flag("receiveRate")
+	if err != nil {
+		return err
+	}
 	// The revision is read first. If a change comes between, If-Match with this ETag fails.
 	c.setETag(c.revision())
 	page, total, err := admin.Routes(c.core, c.caller, q)
@@ -33,6 +37,9 @@ func (c *call) listRoutes() (err error) {
 	routes := make([]listedRoute, len(page))
 	for i := range page {
 		routes[i] = listedRoute(page[i])
+		if !hasReceiveRate { // A listing can be loaded as a table file, which does not know this member.
+			routes[i].Traffic.ReceiveRate = 0
+		}
 	}
 	return c.replyPage(routes, q.Offset+len(page), total)
 }

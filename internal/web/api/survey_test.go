@@ -53,6 +53,8 @@ func TestAddressesHaveTheirMovesAndOnlyTheseAreCounted(t *testing.T) {
 		has(`{"hop":"amqp://***@new","backlog":12`, `"steps":{"done":1,"empty":1}`, `"step":"empty","backlog":12,"waitsFor":"a receiver for the backlog"`).lacks("secret")
 	r.want(200, "GET addresses?search=other", "").has(`"surveyed":3`, `"backlog":null`).lacks(`"backlog":12`)
 	r.want(200, "GET addresses?address=other", "").has(`"backlog":12`)
+	r.want(200, "GET addresses?search=other&backlog", "").has(`"backlog":12`)
+	r.want(400, "GET addresses?backlog=soon", "")
 }
 
 func TestAddressesHaveTheRetirementsThatAreRunning(t *testing.T) {

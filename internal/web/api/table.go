@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -33,7 +35,7 @@ func (c *call) exportTable() error {
 		return err
 	}
 	c.setETag(c.revision())
-	text, err := c.storeTable()
+	text, omitted, err := c.storeTable()
 	if err != nil {
 		return err
 	}
@@ -45,23 +47,28 @@ func (c *call) exportTable() error {
 	}
 	c.w.Header().Set("Content-Type", kind)
 	c.w.Header().Set("Vary", "Accept")
+	for _, sentence := range omitted {
+		c.w.Header().Add("X-Omitted", url.PathEscape(fmt.Sprint(sentence)))
+	}
 	for len(text) > 0 && c.write(text[:min(len(text), chunkBytes)]) {
 		text = text[min(len(text), chunkBytes):]
 	}
 	return nil
 }
 
-// storeTable returns the table in the arrow form. It reads all pages before the response begins,
-// because a table that is cut short would look complete.
-func (c *call) storeTable() (text []byte, err error) {
+// storeTable returns the table in the arrow form, and sentences about what that lacks. It reads all
+// pages before the response begins, because a table that is cut short would look complete.
+func (c *call) storeTable() (text []byte, omitted []any, err error) {
 	for arguments := map[string]any{}; ; {
 		page, err := c.manage("STORE", arguments)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
+		sentences, _ := page["omitted"].([]any)
+		omitted = append(omitted, sentences...)
 		part, _ := page["text"].(string)
 		if text = append(text, part...); page["next"] == nil {
-			return text, nil
+			return text, omitted, nil
 		}
 		arguments = map[string]any{"snapshot": page["snapshot"], "offset": page["next"]}
 	}

@@ -41,6 +41,22 @@ func TestSortedRoutesBeginWithTheActiveOnes(t *testing.T) {
 	r.want(400, "GET routes?sort=name", "").has("give rate or failures")
 }
 
+// receivingTraffic gives every route the same rates.
+type receivingTraffic struct{ *forwarder.Node }
+
+func (receivingTraffic) RouteTraffic(uint64) admin.Traffic {
+	return admin.Traffic{Rate: 9, ReceiveRate: 4}
+}
+
+func TestRoutesHaveTheirReceiveRateOnlyOnRequest(t *testing.T) {
+	r := newRouter(t)
+	r.want(201, "POST routes", `{"pattern": "a", "address": "null", "receiveRate": 4}`)
+	admin.SetTraffic(r.api.core, receivingTraffic{r.node})
+	r.want(200, "GET routes?pattern=a", "").has(`"rate":9`).lacks("receiveRate")
+	r.want(200, "GET routes?pattern=a&receiveRate", "").has(`"rate":9`, `"receiveRate":4`)
+	r.want(400, "GET routes?receiveRate=soon", "")
+}
+
 func TestSamplesEndWithThePresent(t *testing.T) {
 	r := newRouter(t)
 	r.want(200, "POST messages", `{"address": "nowhere"}`)
