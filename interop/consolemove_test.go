@@ -4,6 +4,7 @@ package interop
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -21,6 +22,27 @@ func (b browser) pass(steps ...string) {
 		b.reach(step)
 		b.resume("")
 	}
+}
+
+// Every page knows of passed traffic, and a move is one entry of the history. Routers stand in for the brokers.
+func TestTheConsoleShowsPassedTraffic(t *testing.T) {
+	old, fresh := startRouter(t, "old", ""), startRouter(t, "new", "")
+	front, control, web, dir := ports.Reserve(t), ports.Reserve(t), ports.Reserve(t), t.TempDir()
+	writeTexts(t, dir, map[string]string{"router.yaml": fmt.Sprintf(`
+listeners: [{url: "amqp://%s", home: MAIN}, {url: "amqp://%s"}]
+http: {listen: "%s"}`, front, control, web)})
+	r := startRouterIn(t, dir, control)
+	r.ctl(t, "add", "MAIN", old.url(), "--mode", "link")
+	_, port, _ := net.SplitHostPort(front)
+
+	b := browser{start(t, "chromium", nodeProgram, "console/passed.mjs", "http://"+web, port, old.url(), fresh.url(), os.Getenv("SCREENSHOTS"))}
+	b.pass("addresses shown", "traffic shown")
+	b.reach("previewed")
+	r.ctl(t, "move", "shop.*", fresh.url(), "--observed", "0s", "--kind", "queue", "--quiet", "1s", "--accept", "no-count")
+	r.ctl(t, "add", "late", fresh.url(), "--mode", "link-standby", "--note", fmt.Sprintf(`move {"from":%q,"kind":"queue"}`, old.url()))
+	r.ctl(t, "drain", "amqp://"+ports.Reserve(t), "--no-wait")
+	b.resume("")
+	b.reach("done")
 }
 
 // The page of addresses shows a move of 40 queues between two brokers, then one that is refused, and then

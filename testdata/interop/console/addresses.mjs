@@ -28,6 +28,10 @@ await withConsole(url, async (page) => {
   await hasRows(40);
   assert.equal(await page.locator(".board .joined").count(), 5);
   await row("shop.carts.created").getByText(/\/s$/).first().waitFor();
+  await row("shop.billing.invoices")
+    .locator('[data-head="Backlog"]')
+    .getByText(/^[\d,]+$/)
+    .waitFor();
   await inspect("rest");
   await page.getByRole("button", { name: "mailer" }).click();
   await hasRows(4);

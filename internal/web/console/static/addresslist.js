@@ -8,6 +8,9 @@ import { html, Listing } from "./ui.js";
 /** A move is watched for minutes, and may cost the router more than other pages do. */
 const PAUSE_FACTOR = 50;
 
+/** Each count costs every broker a connection. */
+const BACKLOG_PAUSE_MS = 10_000;
+
 /** @param {Record<string, Scalar>} query @returns {import("./api.js").Polled<AddressMap>} */
 export const useAddressMap = (query) => usePoll(url("addresses", query), PAUSE_FACTOR);
 
@@ -19,11 +22,16 @@ export function useAddressList(initialSearch, filter) {
   const [place, setPlace] = useState({ key, offset: 0 });
   const offset = place.key === key ? place.offset : 0;
   const setOffset = (/** @type {number} */ to) => setPlace({ key, offset: to });
-  const polled = useAddressMap({ ...query, offset, limit: PAGE_SIZE });
+  const page = { ...query, offset, limit: PAGE_SIZE };
+  const polled = useAddressMap(page);
+  // The backlogs have a request of their own, so that a slow broker does not hold up the page. Those of a move come with the page.
+  const needsBacklogs = polled.data?.addresses.length && !polled.data.addresses.some((a) => a.move);
+  /** @type {import("./api.js").Polled<AddressMap>} */
+  const counted = usePoll(needsBacklogs ? url("addresses", { ...page, backlog: true }) : null, PAUSE_FACTOR, BACKLOG_PAUSE_MS);
   useEffect(() => {
     if (offset > 0 && offset >= polled.total) setOffset(0);
   }, [polled.at]);
-  return { ...polled, search, setSearch, offset, setOffset };
+  return { ...polled, counted: counted.data?.addresses ?? [], search, setSearch, offset, setOffset };
 }
 
 /** @returns {Problem[]} */
@@ -34,7 +42,7 @@ export const AddressList = ({ list, problems, title, empty }) => html`
   <${Listing} list=${list} what="addresses and clients" title=${title} tools=${boardLegend}>
     ${
       list.data?.addresses.length
-        ? html`<${Board} map=${list.data} at=${list.at} problems=${problems} pick=${list.setSearch} />`
+        ? html`<${Board} map=${list.data} counted=${list.counted} at=${list.at} problems=${problems} pick=${list.setSearch} />`
         : html`<p class="empty">${list.data ? empty : "Loading…"}</p>`
     }
   <//>`;

@@ -54,6 +54,18 @@ export async function request(method, target, options = {}) {
   return { data, headers: response.headers };
 }
 
+/**
+ * Saves the table in a file.
+ * @param {string} name @returns {Promise<string[]>} a sentence for each kind of thing that the file lacks
+ */
+export async function storeTable(name) {
+  const response = await send("GET", url("table", { format: "arrow" }), {});
+  const href = URL.createObjectURL(new Blob([await response.blob()], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  URL.revokeObjectURL(href);
+  return response.headers.get("X-Omitted")?.split(/, */).map(decodeURIComponent) ?? [];
+}
+
 /** @param {unknown} error */
 export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
 
@@ -69,16 +81,16 @@ const PAUSE_FACTOR = 300;
 /**
  * Fetches a URL again and again while the page is visible, and at once after a write.
  * The data of the previous URL stays until that of a new one has arrived.
- * @template T @param {string | null} target @param {number} [pauseFactor] @returns {Polled<T>}
+ * @template T @param {string | null} target @param {number} [pauseFactor] @param {number} [leastPause] in ms @returns {Polled<T>}
  */
-export function usePoll(target, pauseFactor = PAUSE_FACTOR) {
+export function usePoll(target, pauseFactor = PAUSE_FACTOR, leastPause = POLL_MS) {
   const [state, setState] = useState(/** @type {Polled<T>} */ ({ total: 0, at: 0 }));
   useEffect(() => {
     if (target === null) return;
     let controller = new AbortController();
     let timer = 0;
     let cost = target.includes("search=") ? Number.POSITIVE_INFINITY : 0; // Only a search is expected to be slow.
-    let pause = POLL_MS;
+    let pause = leastPause;
     const stop = () => {
       controller.abort();
       clearTimeout(timer);
@@ -92,7 +104,7 @@ export function usePoll(target, pauseFactor = PAUSE_FACTOR) {
         const previous = cost;
         cost = Number(headers.get("Server-Timing")?.split("dur=")[1] ?? 0);
         // One slow response may be chance, so the faster of two counts.
-        pause = Math.min(Math.max(POLL_MS, Math.min(cost, previous) * pauseFactor), SLOWEST_POLL_MS);
+        pause = Math.min(Math.max(leastPause, Math.min(cost, previous) * pauseFactor), SLOWEST_POLL_MS);
         setState({ data, total: Number(headers.get("X-Total-Count")), at: Date.now() / 1000 });
       } catch (error) {
         if (signal.aborted) return;

@@ -148,8 +148,20 @@ function backlogCell(row, side, largest) {
   return html`<span class=${backlog ? "" : "soft"}>${count(backlog)}</span><i class="bar" style=${{ width: `${width}%` }}></i>`;
 }
 
-/** @param {{ map: AddressMap, at: number, problems: Problem[], pick?: (client: string) => void }} props */
-export function Board({ map, at, problems, pick }) {
+/** Draws the backlog of an address that does not move. @param {DrawnAddress | undefined} row */
+function restingBacklogCell(row) {
+  if (!row || row.kind === "exchange" || row.kind === "temporary") return null;
+  if (row.backlog !== null) return html`<span class=${row.backlog ? "" : "soft"}>${count(row.backlog)}</span>`;
+  return row.backlogReason && html`<span class="soft" title="There is no count: ${visible(row.backlogReason)}.">?</span>`;
+}
+
+const ABOUT_COLUMNS = html`<p class="padded note">
+  <b>Backlog</b> is what waits at the brokers; where they give no count, the address's page says why.${" "}
+  <b>Uses</b> lists the features that its clients use and that not every broker has, such as transactions, selectors, groups and delays.
+</p>`;
+
+/** @param {{ map: AddressMap, counted?: DrawnAddress[], at: number, problems: Problem[], pick?: (client: string) => void }} props counted has the backlogs */
+export function Board({ map, counted = map.addresses, at, problems, pick }) {
   const rows = map.addresses;
   const [pointed, point] = useState(/** @type {Pointed} */ ({}));
   const rates = useRates(at, () =>
@@ -193,12 +205,13 @@ export function Board({ map, at, problems, pick }) {
               <td class="number backlog" data-head="New backlog">${backlogCell(a, "new", largest)}</td>`
             : html`
               <td class="number" data-head="In">${rate(rates.get(`in ${a.address}`)) || null}</td>
-              <td class="number" data-head="Out">${rate(rates.get(`out ${a.address}`)) || null}</td>`
+              <td class="number" data-head="Out">${rate(rates.get(`out ${a.address}`)) || null}</td>
+              <td class="number" data-head="Backlog">${restingBacklogCell(counted.find((x) => x.address === a.address))}</td>`
         }
         ${
           hasWaits
             ? html`<td class="wide waits" data-head="Waits for" title=${waitsFor}>${waitsFor ? html`<div>${waitsFor}${pace && ` (${pace})`}</div>` : null}</td>`
-            : html`<td class="wide waits" data-head="Uses">${a.uses.length ? html`<div>${a.uses.join(", ")}</div>` : null}</td>`
+            : html`<td class="wide waits" data-head="Uses"><div>${a.uses.join(", ") || "nothing special"}</div></td>`
         }
       </tr>`;
   };
@@ -216,13 +229,14 @@ export function Board({ map, at, problems, pick }) {
             hasMoves
               ? html`<th scope="col" class="progress">Step</th>
                 <th scope="col" class="number">Old backlog</th><th scope="col" class="number">New backlog</th>`
-              : html`<th scope="col" class="number">In</th><th scope="col" class="number">Out</th>`
+              : html`<th scope="col" class="number">In</th><th scope="col" class="number">Out</th><th scope="col" class="number">Backlog</th>`
           }
           <th scope="col" class="waits">${hasWaits ? "Waits for" : "Uses"}</th>
         </tr></thead>
         <tbody>${rows.map(rowView)}</tbody>
       </table>
-    </div></div>`;
+    </div></div>
+    ${!hasWaits && ABOUT_COLUMNS}`;
 }
 
 export const boardLegend = html`

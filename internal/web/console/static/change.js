@@ -1,7 +1,7 @@
 // Every change of the table is shown as a dry run first, and then applied to the revision that was shown.
 import { useEffect, useState } from "preact/hooks";
-import { Refusal, request, url } from "./api.js";
-import { ago, count, plural, settings, visible } from "./format.js";
+import { Refusal, request, url, usePoll } from "./api.js";
+import { ago, count, noteOf, plural, settings } from "./format.js";
 import { useAction } from "./hooks.js";
 import { announce, code, Dialog, failure, html, soft, table } from "./ui.js";
 
@@ -11,7 +11,7 @@ const line = (sign, kind, content) =>
 
 /** @param {Route} route */
 function routeText(route) {
-  const columns = [...settings(route), ...(route.note ? [visible(`note=${route.note}`)] : [])];
+  const columns = [...settings(route), ...(route.note ? [`note=${noteOf(route)}`] : [])];
   return html`${code(route.pattern)} → ${code(route.address)} ${soft(columns.join("  "))}`;
 }
 
@@ -60,15 +60,23 @@ function sharesView({ shares }) {
     ])}</div>`;
 }
 
+/** Says what becomes of passed links, whose addresses are not among the seen ones. @param {{ change: Change }} props */
+function PassedLinks({ change: { movingLinks, seen } }) {
+  /** @type {import("./api.js").Polled<Hop[]>} */
+  const { data: hops } = usePoll(url("hops", { limit: 1000 }));
+  if (movingLinks) return html`<p>${plural(movingLinks, "link")} would move.</p>`;
+  if (hops?.some((h) => h.passedLinks)) return html`<p class="soft">No passed link would move.</p>`;
+  return hops && !seen ? html`<p class="soft">The router has routed no message recently, and passes no link.</p>` : null;
+}
+
 /** @param {Change} change */
 function reroutedView({ seen, rerouted, reroutedTotal }) {
-  if (!reroutedTotal) {
-    return html`<p class="soft">${seen ? "No recently seen address would go elsewhere." : "The router has seen no address recently."}</p>`;
-  }
+  if (!seen) return null;
+  if (!reroutedTotal) return html`<p class="soft">No recently routed address would go elsewhere.</p>`;
   const hops = (/** @type {string[]} */ list) =>
     list.length ? list.map((hop) => html`<div>${code(hop)}</div>`) : html`<span class="chip warning">unrouted</span>`;
   return html`
-    <p>${count(reroutedTotal)} of ${plural(seen, "recently seen address", "recently seen addresses")} would go elsewhere.</p>
+    <p>${count(reroutedTotal)} of ${plural(seen, "recently routed address", "recently routed addresses")} would go elsewhere.</p>
     <div class="framed">${table(rerouted, (x) => x.address, "", [
       ["Address", (x) => code(x.address), "wide"],
       ["Now", (x) => hops(x.before), "wide"],
@@ -124,7 +132,7 @@ export function Review({ proposal, onCancel, onDone }) {
             ${diffView({ ...preview, rows: preview.diff, total: preview.added + preview.removed + preview.updated })}
             ${preview.note && html`<p class="soft">${preview.note}</p>`}
             <h3>Traffic</h3>
-            ${preview.movingLinks && html`<p>${plural(preview.movingLinks, "link")} would move.</p>`}
+            <${PassedLinks} change=${preview} />
             ${sharesView(preview)}
             ${reroutedView(preview)}
             ${preview.seenBy && html`<p class="soft">This covers only the member ${preview.seenBy}, and not the rest of the cluster.</p>`}`

@@ -12,6 +12,12 @@ export const compact = (n) => short.format(n < 10 ? Math.round(n * 10) / 10 : Ma
 /** @param {number | undefined} perSecond */
 export const rate = (perSecond) => (perSecond ? `${compact(Math.max(perSecond, 0.1))}/s` : "");
 
+/**
+ * Returns how fast messages are sent to a route. Its rate also counts them on their way back, from a broker to passed receivers.
+ * @param {{ rate: number, receiveRate?: number }} route
+ */
+export const sendRateOf = (route) => Math.max(0, route.rate - (route.receiveRate ?? 0));
+
 /** @param {number} n @param {string} one @param {string} [many] */
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 
@@ -52,7 +58,7 @@ export const visible = (text) =>
 /** The members of a listed route that are no optional columns. */
 const NOT_SETTINGS = [
   ...["pattern", "address", "origin", "note", "matched", "copied", "delivered", "released", "dropped", "lastUsed"],
-  ...["outcomes", "rate", "failureRate", "failing", "lastError", "lastErrorAt"],
+  ...["outcomes", "rate", "receiveRate", "failureRate", "failing", "lastError", "lastErrorAt"],
 ];
 
 /**
@@ -64,6 +70,12 @@ export function settings(route) {
   return Object.keys(route)
     .filter((name) => !NOT_SETTINGS.includes(name) && !isDefault(name) && !(name === "pick" && route.pick === "all"))
     .map((name) => (route[name] === true ? name : visible(`${name}=${route[name]}`)));
+}
+
+/** Returns a route's note. That of a move is JSON, and is put into words. @param {Route} route */
+export function noteOf({ note = "", mode }) {
+  const from = mode && note.match(/^move \{"from":"([^"]+)".*\}$/)?.[1];
+  return visible(from ? `moving from ${from}` : note);
 }
 
 /** @param {Outbound} queue @returns {string[]} what is remarkable about it */

@@ -1,5 +1,5 @@
 // Turns the answer of /topology into a graph with three columns: senders, names and receivers.
-import { backlog, count, stateOfHop, toneOf } from "./format.js";
+import { backlog, count, sendRateOf, stateOfHop, toneOf } from "./format.js";
 import { NAME } from "./lookup.js";
 
 /**
@@ -174,8 +174,8 @@ class Builder {
     for (const r of this.t.routes.filter(({ address }) => address !== "replay:ring")) {
       if (r.mode && r.hop) {
         const edge = this.brokerEdge(this.name(r.pattern), r.hop);
-        edge.rate = Math.max(edge.rate, r.rate);
-        edge.to.rate += r.rate;
+        edge.rate = Math.max(edge.rate, sendRateOf(r));
+        edge.to.rate += sendRateOf(r);
         continue;
       }
       const leadsOn = NAME.test(r.address);

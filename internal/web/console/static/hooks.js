@@ -62,15 +62,16 @@ export const PAGE_SIZE = 50;
 /**
  * Polls one page of a list that can be searched.
  * @template T @param {string} path @param {string} [initialSearch] @param {string} [sort] the order, if the list has several
+ * @param {Record<string, Scalar>} [query] further parameters
  */
-export function useListing(path, initialSearch = "", sort = "") {
+export function useListing(path, initialSearch = "", sort = "", query = {}) {
   const [search, setSearch] = useState(initialSearch);
   const settled = useSettled(search.trim());
   const [place, setPlace] = useState({ search: settled, sort, offset: 0 });
   const offset = place.search === settled && place.sort === sort ? place.offset : 0;
   const setOffset = (/** @type {number} */ to) => setPlace({ search: settled, sort, offset: to });
   /** @type {import("./api.js").Polled<T[]>} */
-  const polled = usePoll(url(path, { search: settled, sort, offset, limit: PAGE_SIZE }));
+  const polled = usePoll(url(path, { ...query, search: settled, sort, offset, limit: PAGE_SIZE }));
   useEffect(() => {
     if (offset > 0 && offset >= polled.total) setOffset(Math.max(0, Math.ceil(polled.total / PAGE_SIZE) - 1) * PAGE_SIZE);
   }, [polled.at]);

@@ -14,7 +14,7 @@ const MAIN = [
   {
     name: "mode",
     label: "Mode",
-    hint: "Empty forwards messages; the others are for links",
+    hint: "The default forwards messages; the others pass links to a broker",
     options: ["", "link", "link-senders", "link-standby"],
   },
   { name: "note", label: "Note" },

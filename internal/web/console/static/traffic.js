@@ -1,6 +1,21 @@
 // The cells that say how the copies of a route or a hop fare.
-import { ago, count, rate, visible } from "./format.js";
+import { ago, count, rate, sendRateOf, visible } from "./format.js";
+import { useRates } from "./hooks.js";
 import { html } from "./ui.js";
+
+/** @param {number} sent @param {number | undefined} received by passed receivers; both are per second */
+const rateCell = (sent, received) => [rate(sent), received ? html`<div class="note">${rate(received)} to receivers</div>` : null];
+
+/** @param {Route} route */
+export const routeRate = (route) => rateCell(sendRateOf(route), route.receiveRate);
+
+/** Returns the cell for the rate of a hop. @param {{ data?: Hop[], at: number }} hops */
+export function useHopRate({ data = [], at }) {
+  const sent = useRates(at, () => data.map((h) => [h.identity, h.copies - (h.received ?? 0)]));
+  const received = useRates(at, () => data.map((h) => [h.identity, h.received ?? 0]));
+  // The hop's own rate counts outcomes, which a passed message may not have.
+  return (/** @type {Hop} */ h) => rateCell((h.passedLinks && sent.get(h.identity)) || h.rate, received.get(h.identity));
+}
 
 /** Shows how many copies were not accepted, by outcome, and how fast that grows. @param {Traffic} traffic */
 export function failures({ outcomes: { rejected, released, modified }, failureRate }) {

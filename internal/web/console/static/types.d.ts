@@ -28,7 +28,7 @@ interface Problem { severity: "error" | "warning"; type: string; name: string; s
 
 interface Route extends Traffic {
   pattern: string; address: string; pick: string; origin: string; note?: string;
-  matched: number; delivered: number; released: number; dropped: number; lastUsed?: string;
+  matched: number; delivered: number; released: number; dropped: number; lastUsed?: string; receiveRate?: number;
   [column: string]: Scalar | Outcomes | undefined;
 }
 
@@ -85,7 +85,7 @@ interface Source extends Entity {
 }
 interface Connection extends Entity {
   class: string; container: string; remote: string; transport: string; user: string; since: string; links: number; received: number; sent: number;
-  hop: string;
+  hop: string; passedTo: string;
 }
 /** Where a passed link leads. Other links have none of this. */
 interface Passage { hop?: string; virtualHost?: string; remote?: string; state?: string; movingTo?: string; reason?: string; standby?: string }
@@ -120,7 +120,7 @@ interface Outbound { depth: number; slow: boolean; sent: number; stalledSeconds?
 interface Missed { hop: string; count: number; last: string }
 interface Subscriber { requests: string[]; responses: string[]; outbound: Outbound }
 
-interface DrawnRoute { pattern: string; address: string; pick: string; mode?: string; hop?: string; rate: number; failing: boolean }
+interface DrawnRoute { pattern: string; address: string; pick: string; mode?: string; hop?: string; rate: number; receiveRate?: number; failing: boolean }
 
 interface Topology {
   router: { name: string; rows: number };

@@ -6,7 +6,8 @@ import { moveCards } from "../moves.js";
 import { Problems } from "../problems.js";
 import { Heading, html } from "../ui.js";
 
-const NONE_YET = html`No link has been passed to a broker yet. An address appears when a client uses it by a link route, or at a listener with a home.`;
+const NONE_YET = html`No link has been passed to a broker yet. An address appears here when a client uses it by a link route, or at a listener with a home.
+  ${" "}The messages that the router routes itself are in <a href="#/routes?sort=rate">Routes</a> and <a href="#/topology">Topology</a>.`;
 
 /** Says what the survey lacks. @param {AddressMap} map */
 export function gapsOf({ members, dropped }) {
@@ -20,6 +21,7 @@ export function gapsOf({ members, dropped }) {
 
 /** @param {AddressMap} map */
 function about({ surveyed, members, since }) {
+  if (surveyed === 0) return "The queues and topics that clients use at a broker, through the router.";
   const where = members.length > 1 ? ` at ${members.length} members` : "";
   return `${plural(surveyed, "address", "addresses")} of passed links${where}. The survey began ${ago(since)}.`;
 }

@@ -11,19 +11,26 @@ export function passageView({ hop, virtualHost, remote, state, movingTo, reason,
     ${reason && soft(reason)} ${standby && html`<div>${soft(`standby: ${standby}`)}</div>`}`;
 }
 
+/** @param {Connection} c @returns {string[]} the hop that was dialled, or the brokers of a passed client */
+const hopsOf = (c) => [c.hop, ...c.passedTo.split(" ")].filter(Boolean);
+
+/** @param {Connection} c */
+const hopsView = (c) => hopsOf(c).length > 0 && hopsOf(c).map((hop) => html`<div>${code(hop)}</div>`);
+
 /** @param {PageProps} props */
 export function Connections({ can }) {
   /** @type {ReturnType<typeof useListing<Connection>>} */
   const connections = useListing("connections");
   /** @type {ReturnType<typeof useListing<Link>>} */
   const links = useListing("links");
-  const rates = useRates(connections.at, () => connections.data?.map((c) => [c.identity, c.received + c.sent]) ?? []);
+  const inRates = useRates(connections.at, () => connections.data?.map((c) => [c.identity, c.received]) ?? []);
+  const outRates = useRates(connections.at, () => connections.data?.map((c) => [c.identity, c.sent]) ?? []);
   const linkRates = useRates(links.at, () => links.data?.map((l) => [l.identity, l.messages]) ?? []);
   const { ask, dialog } = useQuestion();
   /** @type {import("../ui.js").Column<Link>[]} */
   const passedTo = links.data?.some((l) => l.state) ? [["Passed to", passageView, "wide"]] : [];
   /** @type {import("../ui.js").Column<Connection>[]} */
-  const hop = connections.data?.some((c) => c.hop) ? [["Hop", (c) => c.hop && code(c.hop), "wide"]] : [];
+  const hop = connections.data?.some(hopsView) ? [["Hop", hopsView, "wide"]] : [];
   const close = (/** @type {Connection} */ c) =>
     ask({
       title: `Close connection ${c.name}?`,
@@ -40,7 +47,8 @@ export function Connections({ can }) {
         ["Remote", (c) => code(c.remote)],
         ...hop,
         ["User", (c) => c.user],
-        ["Rate", (c) => rate(rates.get(c.identity)), "number"],
+        ["In", (c) => rate(inRates.get(c.identity)), "number"],
+        ["Out", (c) => rate(outRates.get(c.identity)), "number"],
         ["Received", (c) => count(c.received), "number"],
         ["Sent", (c) => count(c.sent), "number"],
         ["Opened", (c) => soft(ago(c.since)), "number"],

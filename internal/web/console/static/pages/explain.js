@@ -24,7 +24,7 @@ function readProperties(text) {
   return { properties, unread: text.replace(pair, "").replaceAll(",", " ").trim() };
 }
 
-/** @param {Match} match @param {Explanation} explanation @param {Hop[]} hops */
+/** @param {{ hop?: string, optional?: boolean }} match @param {Explanation} explanation @param {Hop[]} hops */
 function hopView({ hop = "", optional }, explanation, hops) {
   const dialled = hops.find((h) => hop === h.name || hop.startsWith(`${h.name}/`));
   const kind = hop === "null" ? "discards" : hop.startsWith("link:") ? "receiver" : "hop";
@@ -34,6 +34,12 @@ function hopView({ hop = "", optional }, explanation, hops) {
       <div>${soft(optional ? `${kind}, optional` : kind)}${code(hop)}${state && chip(state)}</div>
       ${dialled?.reason && html`<p class="soft">${dialled.reason}</p>`}
     </div>`;
+}
+
+/** Says what may have been meant, if no route matches. @param {Explanation} explanation */
+function hintsOf({ emptied, near = [] }) {
+  const hints = [...(emptied ? [`${emptied.pattern} had routes until revision ${emptied.revision}.`] : []), ...near];
+  return hints.map((hint) => html`<p class="soft">${hint}</p>`);
 }
 
 /** @param {Explanation} explanation @param {Hop[]} hops @returns {Markup} */
@@ -51,8 +57,7 @@ function branches(explanation, hops) {
         ${m.inner ? branches(m.inner, hops) : isLit && !NAME.test(m.hop ?? "") && html`<ul class="tree"><li class="lit">${hopView(m, explanation, hops)}</li></ul>`}
       </li>`;
   };
-  const { emptied, near = [], matches, address } = explanation;
-  const hints = [...(emptied ? [`${emptied.pattern} had routes until revision ${emptied.revision}.`] : []), ...near];
+  const { matches, address } = explanation;
   return html`
     <ul class="tree">
       ${matches.map(branch)}
@@ -60,9 +65,31 @@ function branches(explanation, hops) {
         matches.length === 0 &&
         html`<li><div class="step">
           <div>${chip("unrouted", "warning")} No route matches ${code(address)}</div>
-          ${hints.map((hint) => html`<p class="soft">${hint}</p>`)}
+          ${hintsOf(explanation)}
         </div></li>`
       }
+    </ul>`;
+}
+
+/** Leads an address that no route matches to the listeners' homes. @param {Explanation} explanation @param {Hop[]} hops */
+function homeBranches(explanation, hops) {
+  const homes = explanation.links?.homes?.filter((home) => home.hops.length > 0) ?? [];
+  if (explanation.matches.length > 0 || homes.length === 0) return null;
+  const branch = (/** @type {(typeof homes)[number]} */ home) => html`
+    <li class="lit">
+      <div class="step lit">
+        <div>${soft("home")}${code(home.name)}</div>
+        <p class="soft">for the clients of ${code(home.listener)}</p>
+      </div>
+      <ul class="tree">${home.hops.map((hop) => html`<li class="lit">${hopView({ hop }, explanation, hops)}</li>`)}</ul>
+    </li>`;
+  return html`
+    <ul class="tree">
+      ${homes.map(branch)}
+      <li><div class="step">
+        <div>${soft("other senders")}No route takes their messages, or a test message.</div>
+        ${hintsOf(explanation)}
+      </div></li>
     </ul>`;
 }
 
@@ -140,7 +167,7 @@ export function Explain({ can, status, query }) {
         explanation &&
         html`<div class="padded path">
           <div class="step lit"><div>${soft("message for")}${code(explanation.address)}</div></div>
-          ${branches(explanation, hops.data ?? [])}
+          ${homeBranches(explanation, hops.data ?? []) ?? branches(explanation, hops.data ?? [])}
         </div>`
       }
     <//>

@@ -1,9 +1,15 @@
 import { useEffect, useState } from "preact/hooks";
 import { request, url, usePoll } from "../api.js";
 import { diffView, Review } from "../change.js";
-import { ago, count } from "../format.js";
-import { PAGE_SIZE, useAction } from "../hooks.js";
+import { ago, count, plural } from "../format.js";
+import { useAction } from "../hooks.js";
+import { groupMoves, StepSummary } from "../movehistory.js";
 import { Card, chip, code, Dialog, failure, Heading, html, rowButton, soft, table } from "../ui.js";
+
+/** A page asks for more revisions than it has rows, since a move may have hundreds. */
+const ASKED_REVISIONS = 500;
+
+/** @typedef {Revision & { steps?: Revision[], isStep?: boolean }} Row a row with steps stands for a whole move */
 
 /** @param {{ entry: Revision, onClose: () => void }} props */
 function RevisionDiff({ entry, onClose }) {
@@ -30,7 +36,7 @@ function sizeOf({ added, removed, updated, objects = 0 }) {
 export function History({ can, status }) {
   const [pages, setPages] = useState(/** @type {number[]} */ ([])); // where each older page begins
   /** @type {import("../api.js").Polled<Revision[]>} */
-  const { data, error } = usePoll(url("history", { limit: PAGE_SIZE, before: pages.at(-1) ?? "" }));
+  const { data, error } = usePoll(url("history", { limit: ASKED_REVISIONS, before: pages.at(-1) ?? "" }));
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
   const close = () => setDialog(null);
   const current = Math.max(status?.revision ?? 0, data?.[0]?.revision ?? 0);
@@ -38,7 +44,26 @@ export function History({ can, status }) {
     const proposal = { title: `Roll back to revision ${revision}?`, method: "POST", path: "rollback", body: { revision } };
     setDialog(html`<${Review} proposal=${proposal} onCancel=${close} onDone=${close} />`);
   };
-  const buttons = (/** @type {Revision} */ entry) => {
+  const { groups, oldest } = groupMoves(data ?? []);
+  const [opened, setOpened] = useState(/** @type {number[]} */ ([])); // the first revision of each move that is open
+  const firstOf = (/** @type {Revision[]} */ steps) => steps[steps.length - 1].revision;
+  /** @type {Row[]} */
+  const rows = groups.flatMap((steps) => {
+    if (steps.length === 1) return steps;
+    return [{ ...steps[0], steps }, ...(opened.includes(firstOf(steps)) ? steps.map((step) => ({ ...step, isStep: true })) : [])];
+  });
+  const opener = (/** @type {Revision[]} */ steps) => {
+    const first = firstOf(steps);
+    const isOpen = opened.includes(first);
+    const toggle = () => setOpened(isOpen ? opened.filter((revision) => revision !== first) : [...opened, first]);
+    return html`<button type="button" class="small" aria-expanded=${isOpen} onClick=${toggle}>${isOpen ? "Hide" : "Show"} ${plural(steps.length, "step")}</button>`;
+  };
+  const revisionCell = (/** @type {Row} */ { revision, steps, isStep }) =>
+    isStep
+      ? html`<span class="substep">${revision}</span>`
+      : html`<b>${steps && `${firstOf(steps)}–`}${revision}</b> ${revision === current && chip("current", "ok")}`;
+  const buttons = (/** @type {Row} */ entry) => {
+    if (entry.steps) return opener(entry.steps);
     const subject = `revision ${entry.revision}`;
     if (entry.gone) return soft("too old to restore");
     const isCurrent = entry.revision === current;
@@ -48,18 +73,18 @@ export function History({ can, status }) {
       can("operator") && !isCurrent && rowButton("Roll back", `to ${subject}`, () => rollBack(entry.revision)),
     ];
   };
-  const oldest = data?.length === PAGE_SIZE ? data[PAGE_SIZE - 1].revision : 0;
+  const hasOlder = data && (data.length === ASKED_REVISIONS || oldest > (data.at(-1)?.revision ?? 0));
   return html`
     <${Heading} title="History" about="Roll back restores the table as that revision left it. It makes a new revision, so you can undo it. To undo a move, use routectl move.">
       ${pages.length > 0 && html`<button type="button" onClick=${() => setPages(pages.slice(0, -1))}>Newer</button>`}
-      ${oldest > 1 && html`<button type="button" onClick=${() => setPages([...pages, oldest])}>Older</button>`}
+      ${hasOlder && oldest > 1 && html`<button type="button" onClick=${() => setPages([...pages, oldest])}>Older</button>`}
     <//>
     <${Card}>
       ${failure(error)}
-      ${table(data, (x) => x.revision, "The table has not changed yet.", [
-        ["Revision", (x) => html`<b>${x.revision}</b> ${x.revision === current && chip("current", "ok")}`],
-        ["Command", (x) => code(x.command), "wide"],
-        ["Change", sizeOf, "number"],
+      ${table(data && rows, (x) => (x.steps ? `move ${firstOf(x.steps)}` : x.revision), "The table has not changed yet.", [
+        ["Revision", revisionCell],
+        ["Command", (x) => (x.isStep ? html`<${StepSummary} step=${x} />` : code(x.command)), "wide"],
+        ["Change", (x) => !x.steps && sizeOf(x), "number"],
         ["By", (x) => html`${x.user} ${soft(x.from)}`],
         ["When", (x) => html`<time datetime=${x.at} title=${new Date(x.at).toLocaleString()}>${ago(x.at)}</time>`, "number"],
         ["", buttons, "actions"],

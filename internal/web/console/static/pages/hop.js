@@ -1,20 +1,20 @@
 import { AddressList, useAddressList, useProblems } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
-import { count, plural, rate, stateOfHop, visible } from "../format.js";
+import { count, plural, stateOfHop, visible } from "../format.js";
 import { latestRate, ratesCard, useReadings } from "../livechart.js";
 import { Problems } from "../problems.js";
-import { failures, lastError } from "../traffic.js";
+import { failures, lastError, useHopRate } from "../traffic.js";
 import { Card, chip, figure, Heading, html, table } from "../ui.js";
 import { gapsOf } from "./addresses.js";
 
-/** @param {Hop[] | undefined} entries one for each login with which the hop is dialled */
-const ownCard = (entries) => html`
+/** @param {Hop[] | undefined} entries one for each login with which the hop is dialled @param {(hop: Hop) => Markup} hopRate */
+const ownCard = (entries, hopRate) => html`
   <${Card} title="At this router" aside="message routes and passed links">
     ${table(entries, (h) => h.identity, "This router has not dialled the hop.", [
       ["State", (h) => html`${chip(stateOfHop(h))}${h.reason ? html`<div class="note">${visible(h.reason)}</div>` : lastError(h)}`, "wide"],
       ["Passed connections", (h) => count(h.passedConnections ?? 0), "number"],
       ["Links", (h) => count(h.links), "number"],
-      ["Rate", (h) => rate(h.rate), "number"],
+      ["Rate", hopRate, "number"],
       ["Accepted", (h) => count(h.outcomes.accepted), "number"],
       ["Failed", failures, "number"],
       ["Waiting", (h) => count(h.waiting), "number"],
@@ -27,6 +27,7 @@ export function HopDetails({ query }) {
   const list = useAddressList("", { hop: name });
   /** @type {import("../api.js").Polled<Hop[]>} */
   const hops = usePoll(url("hops", { search: name }));
+  const hopRate = useHopRate(hops);
   const problems = useProblems();
   const ours = problems.filter((p) => p.name === name);
   const use = list.data?.hops.find((h) => h.hop === name);
@@ -53,6 +54,6 @@ export function HopDetails({ query }) {
         </dl>
         ${ratesCard(readings)}`
     }
-    ${ownCard(entries)}
+    ${ownCard(entries, hopRate)}
     <${AddressList} list=${list} problems=${problems} title="Addresses" empty=${use ? "No address matches." : "No link has been passed to this hop."} />`;
 }

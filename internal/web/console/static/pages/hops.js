@@ -1,7 +1,7 @@
 import { request, url } from "../api.js";
-import { ago, count, rate, reasonText, stateOfHop } from "../format.js";
-import { useListing, useRates } from "../hooks.js";
-import { failures, lastError } from "../traffic.js";
+import { ago, count, reasonText, stateOfHop } from "../format.js";
+import { useListing } from "../hooks.js";
+import { failures, lastError, useHopRate } from "../traffic.js";
 import { actions, announce, chip, code, Field, Heading, hopLink, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {"drain" | "undrain"} verb @param {string} hop */
@@ -18,8 +18,7 @@ export function Hops({ can }) {
   const hops = useListing("hops");
   /** @type {ReturnType<typeof useListing<Unrouted>>} */
   const unrouted = useListing("unrouted");
-  // The rate of a hop leaves out what its passed links receive.
-  const rates = useRates(hops.at, () => hops.data?.map((h) => [h.name, h.copies]) ?? []);
+  const hopRate = useHopRate(hops);
   const { ask, dialog } = useQuestion();
   const drain = (/** @type {string} */ name) =>
     ask({
@@ -50,7 +49,7 @@ export function Hops({ can }) {
           "wide",
         ],
         ["State", (h) => chip(stateOfHop(h))],
-        ["Rate", (h) => rate((h.passedLinks && rates.get(h.name)) || h.rate), "number"],
+        ["Rate", hopRate, "number"],
         ["Copies", (h) => count(h.copies - (h.received ?? 0)), "number"],
         ["Accepted", (h) => count(h.outcomes.accepted), "number"],
         ["Failed", failures, "number"],

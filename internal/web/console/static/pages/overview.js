@@ -2,10 +2,11 @@ import { useMemo } from "preact/hooks";
 import { useAddressMap } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { Chart } from "../chart.js";
-import { bytes, compact, count, duration, rate } from "../format.js";
+import { bytes, compact, count, duration, sendRateOf } from "../format.js";
 import { moveCards } from "../moves.js";
 import { Problems } from "../problems.js";
 import { secondsOf, useSamples } from "../samples.js";
+import { routeRate } from "../traffic.js";
 import { Card, code, failure, figure, Heading, html, table } from "../ui.js";
 import { faultChip, routeKey } from "./routes.js";
 
@@ -26,17 +27,19 @@ const SHOWN_ROUTES = 6;
 
 function BusiestRoutes() {
   /** @type {import("../api.js").Polled<Route[]>} */
-  const { data, total, error } = usePoll(url("routes", { sort: "rate", limit: ASKED_ROUTES }));
+  const { data, total, error } = usePoll(url("routes", { sort: "rate", limit: ASKED_ROUTES, receiveRate: true }));
   const isOwn = (/** @type {Route} */ route) => route.origin === "system" || route.pattern.startsWith("$");
   const isWhole = total <= ASKED_ROUTES; // Only then can idle routes be ranked, by their past messages.
-  const busiest = data?.filter((r) => !isOwn(r) && (r.rate > 0 || isWhole)).sort((a, b) => b.rate - a.rate || b.matched - a.matched);
+  const busiest = data
+    ?.filter((r) => !isOwn(r) && (r.rate > 0 || isWhole))
+    .sort((a, b) => sendRateOf(b) - sendRateOf(a) || b.rate - a.rate || b.matched - a.matched);
   return html`
     <${Card} title="Busiest routes" aside=${html`<a href="#/routes?sort=rate">All routes</a>`}>
       ${failure(error)}
       ${table(busiest?.slice(0, SHOWN_ROUTES), routeKey, isWhole ? "The table is empty." : "No route carries messages now.", [
         ["Pattern", (r) => code(r.pattern), "wide"],
         ["Address", (r) => html`${code(r.address)} ${faultChip(r, undefined)}`, "wide"],
-        ["Rate", (r) => rate(r.rate), "number"],
+        ["Rate", routeRate, "number"],
       ])}
     <//>`;
 }

@@ -1,13 +1,13 @@
 import { useRef, useState } from "preact/hooks";
-import { url, usePoll } from "../api.js";
+import { storeTable, url, usePoll } from "../api.js";
 import { Review } from "../change.js";
-import { ago, count, rate, settings, visible } from "../format.js";
-import { useInputsInURL, useListing } from "../hooks.js";
+import { ago, count, noteOf, settings, visible } from "../format.js";
+import { useAction, useInputsInURL, useListing } from "../hooks.js";
 import { useHopFaults } from "../hopfaults.js";
 import { NAME } from "../lookup.js";
 import { RouteForm } from "../routeform.js";
-import { failures, lastError } from "../traffic.js";
-import { actions, chip, code, Heading, html, Listing, rowButton, soft, table } from "../ui.js";
+import { failures, lastError, routeRate } from "../traffic.js";
+import { actions, chip, code, failure, Heading, html, Listing, rowButton, soft, table } from "../ui.js";
 
 /** @param {Route} route */
 export const routeKey = (route) => `${route.pattern}\n${route.address}\n${route.origin}`;
@@ -28,7 +28,7 @@ export function faultChip(route, fault) {
 const details = (route, fault) => html`
   <div class="address">${code(route.address)} ${faultChip(route, fault)}</div>
   ${settings(route).length > 0 && html`<div class="tags">${settings(route).map((text) => html`<span>${text}</span>`)}</div>`}
-  ${route.note && html`<div class="note">${visible(route.note)}</div>`}
+  ${route.note && html`<div class="note">${noteOf(route)}</div>`}
   ${lastError(route)}`;
 
 /** Marks the link routes of a home, whose pattern looks unused. @param {Route} route @param {Status | undefined} status */
@@ -54,7 +54,7 @@ const orders = (sort, setSort) => html`
 export function Routes({ can, status, query }) {
   const [sort, setSort] = useState([...ORDERS.keys()].find((key) => key === query.get("sort")) ?? "");
   /** @type {ReturnType<typeof useListing<Route>>} */
-  const list = useListing("routes", query.get("search") ?? "", sort);
+  const list = useListing("routes", query.get("search") ?? "", sort, { receiveRate: true });
   useInputsInURL("routes", { search: list.search, sort });
   const faultOf = useHopFaults();
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));
@@ -73,6 +73,9 @@ export function Routes({ can, status, query }) {
     }
     currentTarget.value = "";
   };
+  const [omitted, setOmitted] = useState(/** @type {string[]} */ ([]));
+  const storing = useAction();
+  const store = () => storing.run(async () => setOmitted(await storeTable("table.routes")));
   // In a cluster, commands edit the shared table, which does not have the routes of a member's files.
   const members = usePoll(can("operator") && list.data?.some(isFromFile) ? url("cluster", { limit: 1 }) : null);
   const buttons = (/** @type {Route} */ r) => {
@@ -81,7 +84,7 @@ export function Routes({ can, status, query }) {
   };
   return html`
     <${Heading} title="Routes" about="Counters run since a route was added, or the router started.">
-      <a class="button" href=${url("table")} download="table.routes">Export</a>
+      <button type="button" aria-disabled=${storing.busy} onClick=${store}>Store</button>
       ${
         can("operator") &&
         html`
@@ -90,12 +93,14 @@ export function Routes({ can, status, query }) {
           <button type="button" class="primary" onClick=${() => edit(undefined)}>Add route</button>`
       }
     <//>
+    ${failure(storing.error)}
+    ${omitted.map((sentence) => html`<p class="notice warning" role="status">Stored, but ${visible(sentence)}.</p>`)}
     <${Listing} list=${list} what="routes" tools=${orders(sort, setSort)}>
       ${table(list.data, routeKey, list.search ? "No route contains this text." : "The table is empty.", [
         ["Pattern", (r) => [code(r.pattern), homeChip(r, status)], "wide"],
         ["Address", (r) => details(r, faultOf(r.address)), "wide"],
         ["Origin", (r) => soft(r.origin)],
-        ["Rate", (r) => rate(r.rate), "number"],
+        ["Rate", routeRate, "number"],
         ["Matched", (r) => count(r.matched), "number"],
         ["Accepted", (r) => !NAME.test(r.address) && count(r.outcomes.accepted), "number"],
         ["Failed", failures, "number"],

@@ -109,7 +109,7 @@ function useFurtherRoutes(topology, explanation) {
   const same = (/** @type {Match} */ m) => (/** @type {DrawnRoute} */ r) => r.pattern === m.pattern && r.address === m.address;
   const missing = usedMatches(explanation).filter((m) => !ATTACHED.test(m.address) && !topology?.routes.some(same(m)));
   /** @type {import("../api.js").Polled<Route[]>} */
-  const { data: counted } = usePoll(topology && missing.length ? url("routes", { pattern: missing[0].pattern }) : null);
+  const { data: counted } = usePoll(topology && missing.length ? url("routes", { pattern: missing[0].pattern, receiveRate: true }) : null);
   return missing.map((m) => ({ rate: 0, failing: false, ...m, ...counted?.find(same(m)), hop: peerOf(m.address) }));
 }
 
