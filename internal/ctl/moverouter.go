@@ -269,10 +269,16 @@ func (t *moveRouter) editSources(ctx context.Context, change *move.Change) error
 }
 
 func editOf(op routetable.Op) edit {
-	operations := map[routetable.Verb]string{routetable.VerbAdd: "ADD", routetable.VerbSet: "SET", routetable.VerbDelete: "DELETE-ROUTE"}
+	operations := map[routetable.Verb]string{
+		routetable.VerbAdd: "ADD", routetable.VerbInsert: "INSERT", routetable.VerbSet: "SET", routetable.VerbDelete: "DELETE-ROUTE",
+	}
 	e := edit{operation: operations[op.Verb], arguments: rowArguments([]string{op.Route.Pattern, op.Route.Address}, nil)}
 	for _, column := range routetable.FormatColumns(&op.Route) {
 		e.arguments[admin.AttributeName(column.Key)] = text(column.Value)
+	}
+	if op.Verb == routetable.VerbInsert { // A move inserts only before a route.
+		e.arguments["before"] = text(op.Anchor)
+		e.arguments["anchorAddress"] = text(op.AnchorAddress)
 	}
 	return e
 }

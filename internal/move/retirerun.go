@@ -196,27 +196,30 @@ func (r *RetireRun) leadHomesAway(x *Retirement, v view, c *Change, at time.Time
 	}
 }
 
-// opsToLeadAway writes the routes of a home anew, so that the new broker gets the old one's place in a group.
-// Its note keeps a load or a rollback from leading the home back.
-func (x *Retirement) opsToLeadAway(routes []*routetable.Route) (ops []routetable.Op) {
-	for _, r := range routes {
-		ops = append(ops, deletionOf(r))
-	}
-	isAdded := map[string]bool{}
+// opsToLeadAway gives the new broker the old one's place among the routes of a home, and in the table.
+// The note keeps a load or a rollback from leading the home back.
+func (x *Retirement) opsToLeadAway(routes []*routetable.Route) []routetable.Op {
+	var deletions, edits []routetable.Op // The deletions come first, since one may free the new address.
+	isKept := map[string]bool{}
 	for _, r := range routes {
 		next := *r
 		if x.leadsToOld(r) {
 			next.Address = survey.WithoutPath(x.asked.URL)
 		}
-		if hopNameOf(next.Address) == x.New {
-			next.Note = guard.RetiredNote(x.keepPrefixes(r.Note, routes), x.Old)
+		next.Note = guard.RetiredNote(x.keepPrefixes(r.Note, routes), x.Old)
+		key := next.Mode.String() + hopNameOf(next.Address)
+		switch {
+		case isKept[key]:
+			deletions = append(deletions, deletionOf(r))
+		case x.leadsToOld(r):
+			insertion := routetable.Op{Verb: routetable.VerbInsert, Route: next, Before: true, Anchor: r.Pattern, AnchorAddress: r.Address}
+			edits = append(edits, insertion, deletionOf(r))
+		case hopNameOf(r.Address) == x.New:
+			edits = append(edits, routetable.Op{Verb: routetable.VerbSet, Route: next})
 		}
-		if key := next.Mode.String() + hopNameOf(next.Address); !isAdded[key] {
-			isAdded[key] = true
-			ops = append(ops, routetable.Op{Verb: routetable.VerbAdd, Route: next})
-		}
+		isKept[key] = true
 	}
-	return ops
+	return append(deletions, edits...)
 }
 
 func awaitClients(clients survey.Clients) Wait {
