@@ -160,7 +160,7 @@ func TestQueuesThatCarryingWouldAlterAtArtemis(t *testing.T) {
 		out, _ := r.runLong(t, 5*time.Second, moveOf("held", next.url())...)
 		_, back, _ := strings.Cut(out, "To go back: ")
 		back, _, _ = strings.Cut(back, "\n")
-		r.move(t, append([]string{"move"}, wordsOfMove(back)...), "The carriers still have to bring")
+		r.move(t, append([]string{"move"}, wordsOfMove(back)...), "carriers still have to bring")
 		w.wantAll(t)
 	})
 	t.Run("temporary queues come and go", func(t *testing.T) {

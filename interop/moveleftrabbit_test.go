@@ -108,9 +108,10 @@ func TestManualCeleryIsRetired(t *testing.T) {
 	eventually(t, "delayed tasks have run", func() bool { return publisher.tell(t, "count").FirstMissing > 10 })
 	definitions := filepath.Join(t.TempDir(), "definitions.json")
 	old.ctl(t, "export_definitions", definitions)
+	bindings := strings.Count(old.ctl(t, "list_bindings"), "\n")
 	next.ctl(t, "import_definitions", definitions)
 	eventually(t, "the new broker has the definitions", func() bool {
-		return next.ctl(t, "list_bindings", "-s", "source_name") == old.ctl(t, "list_bindings", "-s", "source_name")
+		return strings.Count(next.ctl(t, "list_bindings"), "\n") >= bindings
 	})
 
 	list := scratchFile(t, "queues", old.ctl(t, "list_queues", "-p", "/", "name"))

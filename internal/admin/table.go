@@ -316,8 +316,10 @@ func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 		return answer{}, refuse(StatusBadRequest, "offset: %d is past the end of the table's text (%d bytes)", offset, len(text))
 	}
 	body := map[string]any{"snapshot": h.token(), "offset": offset, "revision": h.s.Revision(), "size": uint64(len(text))}
-	if omitted := c.omissions(caller, h.s, stored.files); offset == 0 && len(omitted) > 0 {
-		body["omitted"] = listOf(omitted)
+	if offset == 0 {
+		if omitted := c.omissions(caller, h.s, stored.files); len(omitted) > 0 {
+			body["omitted"] = listOf(omitted)
+		}
 	}
 	page := text[offset:]
 	if len(page) > storePageBytes {

@@ -332,6 +332,14 @@ func TestStoreWarnsOfWhatTheFileDoesNotSay(t *testing.T) {
 	}
 }
 
+func TestStoreWarnsOfAMoveUnderWayAndOfAFileThatItCannotRead(t *testing.T) {
+	s := newStoreSite(t).open("listeners: [{url: 'amqp://127.0.0.1:0'}]")
+	s.routectl(0, "add", "orders", "amqp://new.invalid/orders", "--mode", "link", "--note", "retiring amqp://old.invalid")
+	s.write("shop.routes", "# The shop.\nship -- null\n")
+	_, printed := s.storeAndRead("shop.routes")
+	s.wantParts(printed, "a retirement is under way", "the file is no table, so it is replaced", "line 2")
+}
+
 func TestDifferencesAndDryRunsShowNoPassword(t *testing.T) {
 	s := newStoreSite(t).open(withRembus + "http: {listen: '127.0.0.1:0'}\n")
 	s.wantParts(s.routectl(0, "add", "a", "null", "--dry-run"), "--if-revision 0")

@@ -185,10 +185,12 @@ func (x *mover) drawCarriers(ctx context.Context, p *printer, queues []survey.No
 		}
 	}
 	p.line("The router keeps forwarding whatever their old queues have or get, with " + plural(len(queues), "carrier") + ".")
-	switch uncounted {
-	case 0:
+	switch {
+	case uncounted == 0 && total == 0:
+		p.line("The old queues are empty now: the carriers still have to bring 0 messages.")
+	case uncounted == 0:
 		p.line("The carriers still have to bring " + plural(int(total), "message") + ".")
-	case len(queues):
+	case uncounted == len(queues):
 		p.line("The old broker does not count the messages that the carriers still have to bring.")
 	default:
 		p.line("The carriers still have to bring " + plural(int(total), "message") + ", and those of " + plural(uncounted, "queue") + " without a count.")

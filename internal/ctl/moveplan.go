@@ -191,7 +191,7 @@ func (v *planView) drawSteps(p *printer) {
 	p.columns("  check", "test whether the new broker accepts its senders and receivers")
 	p.columns("  senders", "move its senders to the new broker")
 	p.columns("  emptying", "let its receivers empty the old queue; until then its consumers get nothing new")
-	p.columns("  receivers", "move its receivers; the router then forwards whatever the old queue has or gets (a carrier)")
+	p.columns("  receivers", "move its receivers; the router then forwards whatever the old queue has or gets, if that gets a carrier")
 	if slices.ContainsFunc(v.Addresses, func(a plannedAddress) bool { return a.Kind == survey.Exchange }) {
 		p.line("The senders of exchanges move before the receivers of any queue. Bindings must exist at the new broker, and are not checked.")
 	}

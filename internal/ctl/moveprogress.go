@@ -25,7 +25,9 @@ type countSample struct {
 func (p *runProgress) note(statuses []move.Status, at time.Time) {
 	var total *uint64
 	for _, s := range statuses {
-		total = addCount(total, s.Backlog)
+		if s.Step != move.Done { // Its last count is out of date.
+			total = addCount(total, s.Backlog)
+		}
 	}
 	if total == nil {
 		return

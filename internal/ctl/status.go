@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sort"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -80,7 +81,14 @@ func drawProblems(p *printer, problems []admin.Problem) {
 		p.line("no problems")
 	}
 	for _, x := range problems {
-		p.line(cell(fmt.Sprintf("%s: %s %s (%s): %s", x.Severity, x.Type, x.Name, x.State, x.Reason)))
+		lines := []string{x.Reason}
+		if x.Type == "file" { // Its refusal may have routes and commands to paste.
+			lines = strings.Split(x.Reason, "\n")
+		}
+		p.line(cell(fmt.Sprintf("%s: %s %s (%s): %s", x.Severity, x.Type, x.Name, x.State, lines[0])))
+		for _, line := range lines[1:] {
+			p.line("  " + cell(line))
+		}
 	}
 	p.line("")
 }

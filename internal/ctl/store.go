@@ -64,7 +64,7 @@ func (r *run) store(ctx context.Context, name string, all bool) error {
 // there, unless replaces is set.
 func (r *run) writeTable(name string, f *routetable.File, replaces bool) (err error) {
 	if name != "-" && !replaces {
-		if old := updatable(name); old != nil {
+		if old := r.updatable(name); old != nil {
 			return r.updateFile(name, old, f)
 		}
 	}

@@ -11,8 +11,12 @@ import (
 )
 
 // updatable returns the table file that a store updates, or nil if the store replaces whatever has that name.
-func updatable(name string) *routetable.File {
+// It warns of a file that cannot be read as a table, which may be one with a typing mistake.
+func (r *run) updatable(name string) *routetable.File {
 	old, err := routetable.ScanFile(name)
+	if _, isMalformed := errors.AsType[*routetable.FileError](err); isMalformed {
+		fmt.Fprintln(r.env.Stderr, "warning: the file is no table, so it is replaced, with any comments and tests: "+cell(err.Error()))
+	}
 	if err != nil || old.InCSV() || old.Listing() {
 		return nil
 	}

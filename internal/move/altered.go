@@ -70,9 +70,9 @@ func (p *Plan) hasMessagesOrConsumers(a *Address, count *uint64) bool {
 }
 
 // checkAltered objects to a queue whose carrier would do harm.
-func (v *review) checkAltered(a *Address) {
+func (v *review) checkAltered(a *Address, remedy string) {
 	if a.harm != "" {
-		v.object(Altered, "carrying would alter it: "+a.harm, "name it with --leave, and let its consumers empty it; or accept that, and it is carried", a.Name)
+		v.object(Altered, "carrying would alter it: "+a.harm, remedy+"; or accept that, and it is carried", a.Name)
 	}
 }
 

@@ -21,7 +21,7 @@ const (
 	Delay Leaving = "delay" // it empties itself into other queues
 )
 
-const leftByName = "--leave"
+const leftByName = "--leave names it"
 
 // compileLeave returns a test for each pattern of Leave.
 func (q Request) compileLeave() (tests []func(string) bool, err error) {

@@ -133,7 +133,7 @@ func (p *Plan) Obstacles() []Obstacle {
 		v.checkReaders(a)
 		v.checkNewQueues(a)
 		v.checkMixedAddress(a)
-		v.checkAltered(a)
+		v.checkAltered(a, "name it with --leave, and let its consumers empty it")
 	}
 	if len(fresh) > 0 || len(p.Addresses) == 0 {
 		v.checkMembers()

@@ -141,6 +141,25 @@ func TestTheNewBrokerTakesTheOldOnesPlaceInAGroupOfHomes(t *testing.T) {
 	w.wantRoutes("MAIN amqp://new link\nMAIN amqp://spare link\n")
 }
 
+func TestTheHomeKeepsItsPlaceInTheTable(t *testing.T) {
+	w := newRetiring(t, survey.Artemis)
+	w.load("match: first\nMAIN --> amqp://old ; mode=link\nM* --> amqp://other/$0 ; mode=link")
+	if err := w.retire(); err != nil {
+		t.Fatal(err)
+	}
+	w.wantRoutes("MAIN amqp://new link\nM* amqp://other/$0 link\n")
+}
+
+func TestARetirementWarnsThatALeftQueueLosesItsConsumers(t *testing.T) {
+	w := newRetiring(t, survey.Artemis)
+	w.use("prices", survey.Queue)
+	w.list("prices prices 1")
+	w.asked.Leave = []string{"prices"}
+	if got := strings.Join(w.plan().Warnings(), "\n"); !strings.Contains(got, "prices: its consumers follow the home") || strings.Contains(got, "order") {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestARetirementStopsAtMessagesThatItCannotCarryNow(t *testing.T) {
 	for name, isScheduled := range map[string]bool{"scheduled": true, "stuck": false} {
 		w := newRetiring(t, survey.Artemis)

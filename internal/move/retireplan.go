@@ -337,7 +337,12 @@ func (x *Retirement) Warnings() []string {
 	if len(x.Queues) == 0 {
 		return warnings
 	}
-	if slices.ContainsFunc(x.Queues, (*Address).IsCarried) {
+	losesConsumers := func(a *Address) bool { return a.Left == Left && x.seen.receiversOf(a).Consumers() > 0 }
+	if names := namesOf(x.Queues, losesConsumers); len(names) > 0 {
+		warnings = append(warnings, ListNames(names)+": its consumers follow the home at once, and will not empty the left queue: "+
+			"to let them, move it first with routectl move --leave")
+	}
+	if slices.ContainsFunc(x.Queues, func(a *Address) bool { return a.IsCarried() && x.IsToBeCarried(a) }) {
 		warnings = append(warnings, "order is not kept in a queue that is carried: its old messages arrive after newer ones; "+
 			"routectl move keeps the order if the queue's receivers run until it is empty")
 	}

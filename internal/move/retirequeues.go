@@ -223,7 +223,7 @@ func (x *Retirement) Trials() (trials []survey.Trial) {
 }
 
 func (x *Retirement) checkQueue(v *review, a *Address) {
-	v.checkAltered(a)
+	v.checkAltered(a, "move it first with routectl move --leave, while its consumers run; or name it with --leave here, and empty it with the broker's own tools")
 	if x.IsToBeCarried(a) && a.IsCarried() {
 		v.checkNewAddress(a, a.carriages[0].to)
 	}

@@ -46,6 +46,11 @@ func Of(table *routetable.Snapshot) *Guard {
 
 var rankOfMode = map[routetable.Mode]int{routetable.ModeLinkSenders: 0, routetable.ModeLinkStandby: 1, routetable.ModeLink: 2}
 
+// IsUnderWay reports whether a move or a retirement has routes that it will change again. g may be nil.
+func (g *Guard) IsUnderWay() bool {
+	return g != nil && slices.ContainsFunc(g.marks, func(m mark) bool { return m.state.isUnderWay() })
+}
+
 // finding is a mark that a change undoes.
 type finding struct {
 	mark

@@ -15,6 +15,9 @@ function placeOf({ type, name }) {
   return { source: "#/sources", member: "#/cluster", file: "#/routes", route: "#/routes?sort=failures" }[type] ?? "#/connections";
 }
 
+/** The refusal of a table file may have routes and commands to paste. @param {Problem} problem */
+const linesOf = ({ type, reason }) => (type === "file" ? reason.split("\n") : [reason]);
+
 /** @param {{ problems?: Problem[], error?: string }} props */
 export function Problems({ problems: latest, error }) {
   const problems = error ? undefined : latest;
@@ -27,7 +30,7 @@ export function Problems({ problems: latest, error }) {
           (p) => html`
             <li>
               <div><a href=${placeOf(p)}>${code(p.name)}</a>${chip(p.type === p.state ? p.state : `${p.type} ${p.state}`, p.severity)}</div>
-              <p class="soft">${visible(reasonText(p.reason))}</p>
+              ${linesOf(p).map((line) => html`<p class="soft">${visible(reasonText(line))}</p>`)}
             </li>`,
         )}
       </ul>
