@@ -1,8 +1,8 @@
 """A Celery application on the quorum queue jobs, with delayed tasks, retries and a time limit.
 
-The arguments are the role, HOST:PORT, a user, a password, and a file to which the worker adds a line for each
-task that has run. The role is worker or publisher. The publisher takes the commands start, count and stop, and
-answers each with its counts. A task counts only if it has run with its time limit.
+The arguments are the role, HOST:PORT, a user, a password, and a file to which the worker adds a line for
+each task that has run. The role is worker or publisher. The publisher takes the commands start, count and
+stop, and answers each with its counts. A task counts only if it has run with its time limit.
 """
 
 import json
@@ -11,7 +11,7 @@ import threading
 import time
 from pathlib import Path
 
-from celery import Celery
+from celery import Celery, Task
 from kombu import Exchange, Queue
 from kombu.exceptions import OperationalError
 
@@ -20,7 +20,9 @@ TIME_LIMIT = 77
 
 app = Celery("tasks", broker=f"amqp://{USER}:{PASSWORD}@{ADDRESS}//")
 app.conf.update(
-    task_queues=[Queue("jobs", Exchange("tasks", "topic"), "jobs", queue_arguments={"x-queue-type": "quorum"})],
+    task_queues=[
+        Queue("jobs", Exchange("tasks", "topic"), "jobs", queue_arguments={"x-queue-type": "quorum"})
+    ],
     task_default_queue="jobs",
     task_default_queue_type="quorum",
     task_default_exchange="tasks",
@@ -33,7 +35,7 @@ app.conf.update(
 
 
 @app.task(name="work", bind=True)
-def work(self, number):
+def work(self: Task, number: int) -> None:
     if number % 3 == 2 and self.request.retries == 0:
         raise self.retry(countdown=5)
     if TIME_LIMIT in (self.request.timelimit or ()):
@@ -42,28 +44,29 @@ def work(self, number):
 
 
 class Publisher(threading.Thread):
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__(daemon=True)
         self.sent = 0
         self.is_stopped = False
 
-    def run(self):
+    def run(self) -> None:
         while not self.is_stopped:
             try:
-                work.apply_async([self.sent], countdown=7 if self.sent % 3 == 1 else None, time_limit=TIME_LIMIT)
+                delay = 7 if self.sent % 3 == 1 else None
+                work.apply_async([self.sent], countdown=delay, time_limit=TIME_LIMIT)
                 self.sent += 1
             except (OperationalError, OSError) as error:
                 print(repr(error), file=sys.stderr)
             time.sleep(0.1)
 
-    def counts(self):
+    def counts(self) -> str:
         sent = self.sent
         done = set(map(int, Path(RESULTS).read_text().split()))
         first_missing = next((n for n in range(sent) if n not in done), sent)
         return json.dumps({"sent": sent, "received": len(done), "firstMissing": first_missing})
 
 
-def publish():
+def publish() -> None:
     publisher = Publisher()
     for command in map(str.strip, sys.stdin):
         if command == "start":
@@ -75,6 +78,7 @@ def publish():
 
 
 if ROLE == "worker":
-    app.worker_main(["--quiet", "worker", "--pool=solo", "--without-gossip", "--without-mingle", "--without-heartbeat"])
+    alone = ["--without-gossip", "--without-mingle", "--without-heartbeat"]
+    app.worker_main(["--quiet", "worker", "--pool=solo", *alone])
 else:
     publish()
