@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -256,6 +257,9 @@ func (a *App) startNATS() error {
 		o.Dir = filepath.Join(a.config.State, "nats")
 	}
 	o.Member = a.config.inCluster()
+	if advertised, err := url.Parse(a.config.Cluster.Advertise); err == nil {
+		o.Cluster.Host = advertised.Hostname()
+	}
 	if a.nats, err = nats.Open(o); err == nil {
 		a.followNATS()
 	}

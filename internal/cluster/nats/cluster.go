@@ -15,6 +15,7 @@ type Cluster struct {
 	Listen string   // HOST:PORT for other servers; empty: no cluster
 	Routes []string // nats://HOST:PORT of the members; this server's own may be among them
 	Name   string   // empty is "fingerpost"
+	Host   string   // the name that this server may have in Routes; empty if it is not known
 }
 
 // ofRoutes returns the login that the servers of a cluster ask of each other. NATS has no tokens

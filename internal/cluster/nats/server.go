@@ -134,6 +134,11 @@ func (o *Options) server() (so *server.Options, err error) {
 		if user != "" && (u.User == nil || o.Login.Token != "") {
 			u.User = url.UserPassword(user, password)
 		}
+		// Otherwise the servers pass this one on by its IP address, and dial that beside the route. A
+		// certificate that has only names then fails each of those handshakes.
+		if strings.EqualFold(u.Hostname(), c.Host) && u.Port() == strconv.Itoa(so.Cluster.Port) {
+			so.Cluster.Advertise = u.Host
+		}
 		so.Routes = append(so.Routes, u)
 	}
 	return so, nil
