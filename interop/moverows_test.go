@@ -423,8 +423,8 @@ func (h hardMoves) testThousands(t *testing.T) {
 	}
 	h.old.send(t, "queue", "many.999", numberedMessages(1)...)
 	r := h.front(t)
-	plan := r.ctl(t, moveOf("many.*", h.next.url(), "--dry-run")...)
-	if listed, carried := strings.Count(plan, "(unseen"), strings.Count(plan, " yes "); listed != queues || carried != move.MaxSources {
+	plan := r.ctl(t, moveOf("many.*", h.next.url(), "--dry-run", "-o", "json")...)
+	if listed, carried := strings.Count(plan, `"unseen": true`), strings.Count(plan, `"carrier": true`); listed != queues || carried != move.MaxSources {
 		t.Errorf("the plan has %d queues and %d carriers:\n%s", listed, carried, plan[max(0, len(plan)-3000):])
 	}
 	_, errs, status := r.tryCtl(t, moveOf("many.*", h.next.url()+"/missing.$1", "-o", "json")...)
