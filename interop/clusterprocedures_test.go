@@ -208,8 +208,9 @@ func TestClusterFromAReleasedRouter(t *testing.T) {
 	b.run()
 	c.run()
 	a.run().awaitMembers("a=ok b=ok c=ok")
-	if got := a.ctl(t, "store", "-"); got != routes {
-		t.Errorf("the first member has\n%s\nand had\n%s", got, routes)
+	// A member's store leaves the routes of its watched files out, and diff counts them as present.
+	if got, _, status := a.tryCtl(t, "diff", scratchFile(t, "before.yaml", routes)); status != 0 {
+		t.Errorf("the first member differs from what it had:\n%s", got)
 	}
 	if got := c.ctl(t, "history", "-o", "json"); got != history {
 		t.Errorf("a member has the history\n%s\nwant\n%s", got, history)
