@@ -84,6 +84,8 @@ func (f *Finder) askMembers() []admin.Entity {
 	return members
 }
 
+func (f *Finder) lastMembers() []admin.Entity { return *f.members.Load() }
+
 // Kind is what problems are counted by.
 type Kind struct{ Type, Severity string }
 
@@ -98,7 +100,7 @@ func (f *Finder) Counts() map[Kind]int {
 		counts[Kind{name, admin.SeverityError}] = 0
 		counts[Kind{name, admin.SeverityWarning}] = 0
 	}
-	for _, p := range f.find(*f.members.Load()) {
+	for _, p := range f.find(f.lastMembers) {
 		counts[Kind{p.Type, p.Severity}]++
 	}
 	return counts
@@ -117,14 +119,17 @@ func (f *Finder) list() []admin.Problem {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.foundAt.After(askedAt) {
-		f.latest = f.find(f.askMembers())
+		f.latest = f.find(f.askMembers)
 		f.foundAt = time.Now()
 	}
 	return f.latest
 }
 
 // find returns the problems of this router, and those that the members have reported.
-func (f *Finder) find(memberEntities []admin.Entity) []admin.Problem {
+func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
+	var memberEntities []admin.Entity
+	var asking sync.WaitGroup // The members and the sources each wait for a silent member.
+	asking.Go(func() { memberEntities = listMembers() })
 	var notInForce []admin.Problem
 	for _, list := range f.more {
 		notInForce = append(notInForce, list()...)
@@ -134,6 +139,7 @@ func (f *Finder) find(memberEntities []admin.Entity) []admin.Problem {
 	others := slices.Concat(
 		judgeAll("file", files, judgeFile), judgeAll("file", files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll("source", sources, judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
+	asking.Wait()
 	members := foldMembers(judgeAll("member", memberEntities, judgeMember))
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
