@@ -24,7 +24,8 @@ func (b browser) pass(steps ...string) {
 	}
 }
 
-// Every page knows of passed traffic, and a move is one entry of the history. Routers stand in for the brokers.
+// Every page knows of passed traffic, and a move is one entry of the history. Routers stand in for
+// the brokers.
 func TestTheConsoleShowsPassedTraffic(t *testing.T) {
 	old, fresh := startRouter(t, "old", ""), startRouter(t, "new", "")
 	front, control, web, dir := ports.Reserve(t), ports.Reserve(t), ports.Reserve(t), t.TempDir()

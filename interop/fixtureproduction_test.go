@@ -202,7 +202,7 @@ type fleet struct {
 
 	mu         sync.Mutex  // guards what follows
 	reconnects []time.Time // when a client had its links again
-	failures   []error     // of attempts to connect, and ends that are no orderly close by a router
+	failures   []error     // failed connects, and disconnects other than a router's orderly close
 }
 
 func (x *production) newFleet() *fleet {

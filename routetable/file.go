@@ -414,8 +414,8 @@ func (f *File) InYAML(otherwise bool) bool {
 }
 
 // File is the table as a file: what a store writes. It holds the configured routes and the named learned ones; routes bound to a live
-// connection only with all, and then as comments. It lacks the routes that other routers advertise, and a learned route that equals a
-// configured one.
+// connection only with all, and then as comments. It lacks the routes that other routers advertise,
+// and a learned route that equals a configured one.
 func (s *Snapshot) File(all bool) *File {
 	f := &File{Match: s.match, HasMatch: true}
 	known := newFinder(s)

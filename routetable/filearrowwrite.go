@@ -64,8 +64,9 @@ func needsQuotes(s string) bool {
 	return strings.ContainsFunc(s, func(c rune) bool { return !unicode.IsPrint(c) || c == 0xfeff })
 }
 
-// WriteRows writes what a load takes of f, in the arrow form: the match mode, where f says one, and each route on a line of its own, with its mark if it is learned. Comments and
-// expectations are not written, so the line of a route tells which it is (see [File.RowAt]).
+// WriteRows writes what a load takes of f, in the arrow form: the match mode, where f says one, and
+// each route on a line of its own, with its mark if it is learned. Comments and expectations are
+// not written, so the line of a route tells which it is (see [File.RowAt]).
 func (f *File) WriteRows(w io.Writer) error {
 	b := bufio.NewWriter(w)
 	if f.HasMatch {

@@ -51,7 +51,8 @@ func (f *File) edited(yaml bool) (text string, ok bool) {
 	return text, true
 }
 
-// sameMarks reports whether all routes of another file, which is not packed, have the marks that f gives them.
+// sameMarks reports whether all routes of another file, which is not packed, have the marks that f
+// gives them.
 func (f *File) sameMarks(other *File) bool {
 	return !slices.ContainsFunc(other.Routes, func(r Route) bool { return f.markDiffers(other, &r) })
 }

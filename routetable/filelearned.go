@@ -130,7 +130,8 @@ func (f *File) keepOwners(old *File) {
 	f.owners = owners
 }
 
-// markDiffers reports whether a route of another file has a mark there that f would not give it, or lacks one.
+// markDiffers reports whether a route of another file has a mark there that f would not give it, or
+// lacks one.
 func (f *File) markDiffers(other *File, r *Route) bool {
 	return len(f.owners)+len(other.owners) > 0 && other.owners[keyOf(r)] != f.Owner(r)
 }
@@ -240,7 +241,8 @@ func (s *Snapshot) RestoreOps(f *File) (ops []Op) {
 	return ops
 }
 
-// knowsComponent reports whether the component of an origin has a route here, or is connected to another member.
+// knowsComponent reports whether the component of an origin has a route here, or is connected to
+// another member.
 func (s *Snapshot) knowsComponent(origin string) bool {
 	name, prefix := componentOf(origin)
 	pattern, _ := QuotePattern("node:" + name)

@@ -64,8 +64,9 @@ func (t *Table) Withdraw(origin string) (Change, error) {
 // with WithOrigin the routes get that origin, and only its routes are dropped. LoadMerge keeps what is there; a route that exists takes the
 // file's columns.
 //
-// LoadFile takes the file as it is. With LoadReplace an empty file removes all routes, whereas routectl load refuses one: see [File.Empty].
-// Lines that are marked as learned become configured routes, whereas a router loads the [Snapshot.ConfiguredPart].
+// LoadFile takes the file as it is. With LoadReplace an empty file removes all routes, whereas
+// routectl load refuses one: see [File.Empty]. Lines that are marked as learned become configured
+// routes, whereas a router loads the [Snapshot.ConfiguredPart].
 func (t *Table) LoadFile(f *File, mode LoadMode, cols ...Column) (Change, error) {
 	return t.one([]Op{f.Op(mode)}, cols)
 }

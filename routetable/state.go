@@ -55,8 +55,8 @@ type VersionError = journal.VersionError
 // acknowledged. From then on a change is done when it is on disk: Apply returns after the sync that it shares with all changes that wait
 // for it. log gets what recovery and the writing of snapshots have to say; nil is nobody.
 //
-// The directory is this process's alone until Close. An error wraps [ErrInUse], a [*DamageError], a [*VersionError],
-// or an error of the file system.
+// The directory is this process's alone until Close. An error wraps [ErrInUse], a [*DamageError], a
+// [*VersionError], or an error of the file system.
 //
 // Cost: about a microsecond a route.
 func Open(dir string, log *slog.Logger, opts ...Option) (*Table, error) {

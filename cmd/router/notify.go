@@ -38,7 +38,8 @@ func (s supervisor) notify(state string) {
 const noRestartVariable = "FINGERPOST_NO_RESTART_STATUS"
 
 // statusForManager returns the exit status for an error. The usual ones do not tell a manager whether
-// to restart: a crash of Go shares 2 with a bad configuration, and a taken port shares 1 with failures that pass.
+// to restart: a panic and a bad configuration both exit 2, and a taken port and a temporary failure
+// both exit 1.
 func statusForManager(usual int, err error) int {
 	text := os.Getenv(noRestartVariable)
 	needsOperator := usual == exitUsage || errors.Is(err, socket.ErrAddressInUse)

@@ -73,9 +73,9 @@ type Load struct {
 	File   *routetable.File
 	Mode   routetable.LoadMode
 	Source string // the name of the file, for the history; may be empty
-	Force  bool   // it may undo a move
+	Force  bool   // apply the edit even if it undoes a move
 
-	// Verbatim loads the lines that are marked as learned like any other, into a table that stands for a file.
+	// Verbatim loads lines marked as learned like any other line. It is for editing a file without a router.
 	Verbatim bool
 }
 
@@ -91,7 +91,7 @@ type Apply struct {
 type Rollback struct {
 	To         uint64
 	IfRevision *uint64
-	Force      bool // it may undo a move
+	Force      bool // apply the edit even if it undoes a move
 }
 
 // LoadFiles brings the routes of the router's own table files up to date. No client can send it.

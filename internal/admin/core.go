@@ -43,7 +43,7 @@ type Core struct {
 
 	mu        sync.Mutex // guards what follows; a leaf
 	providers []Provider
-	homes     []string // of the listeners; only appended to
+	homes     []string // the names of the listeners' homes; only appended to
 	loads     loads
 	held      []*heldSnapshot
 	diffs     []*heldDiff

@@ -26,7 +26,7 @@ func (c *Core) homeNames() []string {
 // Home is the home of one or more listeners.
 type Home struct {
 	Name    string `json:"name"`
-	Pattern string `json:"pattern"` // of its link routes; empty if it has none
+	Pattern string `json:"pattern"` // the pattern of the home's link routes; empty if it has none
 }
 
 // Homes returns the homes of the listeners, as a table leads them. The result is not nil.

@@ -287,8 +287,9 @@ func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
 const storePageBytes = 1 << 20
 
 // handleStore answers one page of the table's arrow text: text, the snapshot and offset that it is of, and next, the
-// offset of the page behind it, where there is one. Pages end at line ends. The first page has omitted, a sentence for
-// each kind of thing that the text lacks. In a cluster it has the routes of watched files only with withFiles.
+// offset of the page behind it, where there is one. Pages end at line ends. On the first page, the
+// field omitted has a sentence for each kind of thing that the text lacks. In a cluster it has the
+// routes of watched files only with withFiles.
 func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 	all, err := a.flag("all")
 	if err != nil {

@@ -24,7 +24,7 @@ func (c *Config) mayDelegateLogins() bool {
 	return slices.ContainsFunc(c.Hops, func(h Hop) bool { return h.Login == loginClient })
 }
 
-// admitsAnybody reports whether an AMQP listener lets clients in whom neither the router nor a broker has checked.
+// admitsAnybody reports whether an AMQP listener admits clients without a login at the router or a broker.
 func (c *Config) admitsAnybody(l Listener) bool {
 	isDelegated := l.Home != "" && c.mayDelegateLogins()
 	return !isRembus(l.URL) && allowsAnonymous(l.SASL) && !isDelegated

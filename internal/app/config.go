@@ -50,8 +50,9 @@ type Config struct {
 	// ShutdownGrace is how long the router waits after SIGTERM for messages in flight to settle. With
 	// `shutdownSpread` it counts from each passed client's turn, and for all else from the last turn.
 	ShutdownGrace Duration `yaml:"shutdownGrace"`
-	// ShutdownSpread is the time over which the router [closes its passed and relayed clients](operating.md#shutdown)
-	// after SIGTERM, so that they do not all log in elsewhere at once. Default: `0s`.
+	// ShutdownSpread is the time over which the router [closes its passed and relayed
+	// clients](operating.md#shutdown) after SIGTERM, so that they do not all log in elsewhere at once.
+	// Default: `0s`.
 	ShutdownSpread Duration `yaml:"shutdownSpread"`
 	// Users is the users file, as `routectl user add` writes it. It is read again when it changes.
 	Users string `yaml:"users"`

@@ -13,8 +13,8 @@ import (
 
 // reloadState is what the reloads have left undone.
 type reloadState struct {
-	refusal     error    // of the latest
-	needRestart []string // the keys that the latest good one could not change
+	refusal     error    // why the latest reload was refused; nil if it was not
+	needRestart []string // the keys that the latest accepted reload could not change
 }
 
 // configProblems lists a refused configuration, and the keys that wait for a restart.

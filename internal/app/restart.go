@@ -9,7 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// needRestart names the keys in which a new configuration differs from the one that runs, and that do not change without a restart.
+// needRestart returns the changed configuration keys that take effect only after a restart.
 func needRestart(old, now *Config) (keys []string) {
 	add := func(key string, a, b any) {
 		keys = appendChanged(keys, key, reflect.ValueOf(a), reflect.ValueOf(b))
@@ -64,7 +64,8 @@ func appendChanged(keys []string, path string, a, b reflect.Value) []string {
 	return keys
 }
 
-// saySame tells whether two parts of a configuration are the same when written as YAML: pointers are followed, and an empty list is as none.
+// saySame tells whether two parts of a configuration are the same when written as YAML: pointers
+// are followed, and an empty list equals a missing one.
 func saySame(a, b any) bool {
 	x, errX := yaml.Marshal(a)
 	y, errY := yaml.Marshal(b)

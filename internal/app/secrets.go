@@ -26,7 +26,7 @@ type secrets struct {
 	// Set at construction, never changed.
 	node  *forwarder.Node
 	relay *relay.Broker
-	fixed []*secretGroup // of the parts whose configuration a reload does not change
+	fixed []*secretGroup // the files whose paths a reload cannot change
 	log   *slog.Logger
 
 	refusedUsers, refusedCertificates, refusedHops, refusedKeys atomic.Uint64
@@ -45,7 +45,7 @@ type secrets struct {
 // secretGroup is what is read in one go.
 type secretGroup struct {
 	what    string // for the log
-	key     string // of the configuration; it names the problem
+	key     string // the configuration key, which status names in a problem
 	paths   []string
 	read    func() error   // reads the files, and puts what they hold in force
 	refused *atomic.Uint64 // nil: no metric counts them
@@ -60,7 +60,7 @@ type secretGroup struct {
 type glimpse struct {
 	info os.FileInfo // nil: it could not be opened
 	at   time.Time
-	sum  [sha256.Size]byte // of its content, or of the reason why it has none
+	sum  [sha256.Size]byte // a hash of the content, or of the read error
 }
 
 // secretsEvery is how often files are looked at.
@@ -103,7 +103,7 @@ func (s *secrets) use(c Config, now *secured) {
 		g.paths = slices.DeleteFunc(g.paths, isNoFile)
 		changed := g.look()
 		g.soon = g.soon || changed || g.bad // A fixed group has an earlier state.
-		for _, seen := range g.seen {       // it may have changed when it was just read
+		for _, seen := range g.seen {       // a file may have changed while it was being read
 			g.soon = g.soon || seen.info == nil || !seen.info.ModTime().Before(now.began)
 		}
 	}
@@ -185,7 +185,8 @@ func (s *secrets) groupsOf(c *Config) (groups []*secretGroup) {
 // errNeedsRestart is the refusal of a file that is read only at the start.
 var errNeedsRestart = errors.New("it has changed, and is read only when the router starts")
 
-// followStartFiles has a change of the files that only a start reads refused, so that it does not pass for one in force.
+// followStartFiles watches the files that are read only at start-up. A change to one is reported as
+// not in force.
 func (s *secrets) followStartFiles(c *Config) {
 	follow := func(key, path string) {
 		if isNoFile(path) {

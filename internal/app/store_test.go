@@ -83,7 +83,8 @@ func (s *storeSite) run(argv ...string) (status int, printed string) {
 	return status, out.String()
 }
 
-// storeAndRead stores the table, checks that diff then finds nothing, and returns the file and what store printed.
+// storeAndRead stores the table, checks that diff then finds nothing, and returns the file and what
+// store printed.
 func (s *storeSite) storeAndRead(name string) (text, printed string) {
 	s.Helper()
 	printed = s.routectl(0, "store", s.path(name))

@@ -47,7 +47,8 @@ func (x differenceRow) masked() differenceRow {
 	return x
 }
 
-// changedLogins returns the patterns of the routes that look the same before and after because only their logins differ.
+// changedLogins returns the patterns of the routes that look the same before and after because only
+// their logins differ.
 func (x difference) changedLogins() (patterns []string) {
 	type shown struct{ pattern, address string }
 	removed := map[shown]bool{}

@@ -146,8 +146,8 @@ func writerOf(content []byte) func(io.Writer) error {
 }
 
 // writeFileAtomic replaces a file by what write writes, or leaves it as it was: temporary file beside it, fsync,
-// rename, fsync of the directory. A symbolic link stays one, the file that it leads to is replaced; the owner, the
-// group and the mode of the file stay. The error names the file.
+// rename, fsync of the directory. A symbolic link stays one, the file that it leads to is replaced;
+// the owner, the group and the mode of the file stay. The error names the file.
 func writeFileAtomic(name string, write func(io.Writer) error) error {
 	return replaceFile(name, 0, write)
 }

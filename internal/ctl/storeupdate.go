@@ -23,7 +23,8 @@ func (r *run) updatable(name string) *routetable.File {
 	return old
 }
 
-// updateFile gives the file old the routes of f, as an edit with --file does. It warns of the tests that then fail.
+// updateFile gives the file old the routes of f, as an edit with --file does. It warns of the tests
+// that then fail.
 func (r *run) updateFile(name string, old, f *routetable.File) error {
 	t := &local{name: name, read: old, yaml: old.InYAML(isYAML(name)), table: routetable.New()}
 	if _, err := t.table.LoadFile(f, routetable.LoadReplace); err != nil {

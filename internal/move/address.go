@@ -44,7 +44,7 @@ type Address struct {
 	carriages    []carriage
 	harm         string // what a new carrier would do to its messages; empty if it is left for another reason
 
-	lacksSpace           bool // it has no carrier because MaxSources are stored
+	lacksSpace           bool // the address gets no carrier, because the table already holds MaxSources
 	hasGivenKind         bool // only the operator has told Kind
 	hasBindings          bool // only the broker knows who gets its messages
 	isSendersOnly        bool // its messages wait at other addresses

@@ -27,7 +27,7 @@ type Facts struct {
 
 	Refusals map[survey.Trial]survey.Refusal // of [Plan.Trials], once the check has begun
 
-	verdicts map[string]verdict // of a retirement that has begun, by the queue's address
+	verdicts map[string]verdict // the verdict on each queue, by address, once a retirement has begun
 	agreed   map[string]bool    // the addresses whose consumers the router and the broker have once counted alike
 }
 

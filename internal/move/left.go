@@ -18,7 +18,7 @@ type Leaving string
 // The reasons to leave a queue, as the plan marks them.
 const (
 	Left  Leaving = "left"  // --leave names it, or carrying would alter it
-	Delay Leaving = "delay" // it empties itself into other queues
+	Delay Leaving = "delay" // a delay queue, whose messages expire into other queues
 )
 
 const leftByName = "--leave names it"

@@ -16,7 +16,7 @@ import (
 // QueueList is the operator's list of the old broker's queues.
 type QueueList struct {
 	Queues       []NamedQueue
-	VirtualHosts []string // that the titles of rabbitmqctl name
+	VirtualHosts []string // the virtual hosts named in the headings of rabbitmqctl's output
 }
 
 // NamedQueue is a line of a QueueList.

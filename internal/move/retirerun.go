@@ -22,7 +22,8 @@ const (
 // followFor is how long connections may take to leave the old broker by themselves.
 const followFor = 10 * time.Second
 
-// RetireRun takes the steps of a retirement. Its state need not survive: a new RetireRun only repeats some waits.
+// RetireRun takes the steps of a retirement. Its state need not survive: a new RetireRun only
+// repeats some waits.
 type RetireRun struct {
 	status Status
 

@@ -49,7 +49,7 @@ const (
 	forAllStayingEmpty
 	forConsumers
 
-	forAsWritten // it was read from JSON, which has only the sentence
+	forAsWritten // a Wait decoded from JSON, which holds only the sentence
 )
 
 // sentences complete the words "waits for".

@@ -65,8 +65,9 @@
 //     Changes of order have a documented cause.
 //   - Queues are safe: a source takes only what its receivers can take, and ends its link only for a reason. A message
 //     leaves its queue only if it was accepted, or has expired. A carrier's message leaves it only for another broker,
-//     without a loop mark, and the carrier has no link while its name leads to none. A source stops asking a broker
-//     that has ended three links in a row at their first credit. Restarts of the broker do not stop it.
+//     without a loop mark, and the carrier has no link while its name leads to none.
+//     A source stops asking a broker that has ended three links in a row at their first credit.
+//     Restarts of the broker do not stop it.
 //   - Tokens are renewed: a broker that takes a new token gets it in time. At others, hops and sources on declared
 //     queues change connections when nothing is unsettled, unless they have keepConnections. Other sources stay.
 //     No sender sees the rejections of a broker that keeps a connection beyond its token.
@@ -93,7 +94,8 @@
 //     after the last fault, brokers have no unused connection.
 //   - A subscription's standby has no credit, and stays while its route does. Its subscriber switches to it only after
 //     it has had the old subscription's backlog.
-//   - A client that a shutdown closes within its grace has the outcome of each message that has reached a broker.
+//   - A client that a shutdown closes within its grace has the outcome of each message that has
+//     reached a broker.
 //   - Only sessions of senders and declared queues follow a fresh token. No client sees a broker refuse an expired one.
 //
 // # Adding a feature

@@ -113,8 +113,8 @@ type pull struct {
 	mayFollow           bool // a renewal may move it to a new connection
 	isRenewed           bool // the node has detached it while it had a new connection
 	isForced            bool // the broker has ended it
-	isPoisoned          bool // it has done so because it could not send a message
-	isOutage            bool // it has done so by going down for long enough that the node must notice
+	isPoisoned          bool // the broker ended it because it could not send a message
+	isOutage            bool // the broker ended it by going down for long enough that the node must notice
 
 	creditedAt time.Duration // when it first had credit, or never
 }

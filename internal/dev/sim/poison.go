@@ -9,7 +9,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// The manual's rule: a source pauses when earlyEnds links in a row end within earlyWithin of their first credit.
+// The manual's rule: a source pauses when earlyEnds links in a row end within earlyWithin of their
+// first credit.
 const (
 	earlyEnds   = 3
 	earlyWithin = 2 * time.Second
@@ -18,8 +19,8 @@ const (
 // noticedOutage is how long a broker has to be down for a source to find it so.
 const noticedOutage = time.Second
 
-// poison makes the broker unable to send the messages of a queue. It ends each link that asks for one, or with
-// "hangup" the connection.
+// poison makes the broker unable to send the messages of a queue. It ends each link that asks for
+// one, or with "hangup" the connection.
 func (b *broker) poison(s Step) {
 	b.poisons = append(b.poisons, s)
 	b.world.undoLater(s, func() {
@@ -54,8 +55,8 @@ func (g *generator) poison() {
 	g.add("wait 7s")
 }
 
-// checkPoisoned checks that a source stops asking for a message that its broker cannot send. Each attempt brings
-// that message and its neighbours closer to the queue's delivery limit.
+// checkPoisoned checks that a source stops asking for a message that its broker cannot send. Each
+// attempt brings that message and its neighbours closer to the queue's delivery limit.
 func (w *world) checkPoisoned(pulls []*pull) {
 	run := 0
 	for i, p := range pulls {

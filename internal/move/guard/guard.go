@@ -117,7 +117,7 @@ func endpointOf(url string) string {
 
 // lead is where a table leads some links.
 type lead struct {
-	pattern string  // of the routes that decide; empty if there are none
+	pattern string  // the pattern of the matching link routes; empty if none match
 	places  []place // the preferred one first
 }
 
@@ -193,7 +193,7 @@ func linesOf(table *routetable.Snapshot, pattern string, takes func(*routetable.
 // carriers has the names of some carriers.
 type carriers struct {
 	byAddress map[string][]string
-	byBroker  map[string][]string // that they read from
+	byBroker  map[string][]string // keyed by the broker that the carriers read from
 }
 
 // SourcePrefix precedes the name of a source in the name of its object in the table.

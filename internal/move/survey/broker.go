@@ -129,7 +129,7 @@ type ListedQueue struct {
 	// RabbitMQ says these, unless a policy has set them.
 	IsQuorum            bool `json:"quorum,omitempty"`
 	HasTTL              bool `json:"ttl,omitempty"`
-	DeadLettersByOwnKey bool `json:"deadLettersByOwnKey,omitempty"` // it has a dead-letter exchange, and no key for that
+	DeadLettersByOwnKey bool `json:"deadLettersByOwnKey,omitempty"` // a dead-letter exchange without a routing key
 }
 
 // Divert is a rule of Artemis that sends the messages of an address to another.

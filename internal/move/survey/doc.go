@@ -15,5 +15,6 @@
 //	clients.go   the connections that use a broker
 //	warnings.go  what an edit would break; near.go finds the address that a pattern has missed
 //
-// Survey.mu is a leaf lock. A message takes it only if it is a tally's first, or is sampled and shows something new.
+// Survey.mu is a leaf lock. A message takes it only if it is a tally's first, or is sampled and
+// shows something new.
 package survey

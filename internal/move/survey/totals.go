@@ -9,7 +9,8 @@ import (
 // maxTotalled bounds the addresses, and the hops, that have totals of their own.
 const maxTotalled = 100
 
-// The further addresses share otherAddresses, which no address can be called. The further hops share otherHops.
+// The further addresses share otherAddresses, which no address can be called. The further hops
+// share otherHops.
 const (
 	otherAddresses = ""
 	otherHops      = "other"
