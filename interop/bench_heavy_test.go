@@ -9,6 +9,7 @@ import (
 )
 
 func TestBenchThroughARouter(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "benched", "")
 	pid := strconv.Itoa(r.cmd.Process.Pid)
 	for _, args := range [][]string{
@@ -30,6 +31,7 @@ func TestBenchThroughARouter(t *testing.T) {
 }
 
 func TestBenchStartsARouterAndCtrlCEndsBoth(t *testing.T) {
+	t.Parallel()
 	p := start(t, "bench", routectlProgram, "bench", "--self", "--duration", "1h", "--warmup", "1ms", "-o", "json", "--rows", "1000")
 	var router string
 	eventually(t, "a router is started", func() bool {

@@ -13,6 +13,7 @@ import (
 
 // A workload fails unless its messages arrive where they should. Its limit is not looked at here.
 func TestTheRoutingWorkloadsDeliverTheirMessages(t *testing.T) {
+	t.Parallel()
 	run := exec.Command(routectlProgram, "bench", "--workload", "predicates,wildcards,transports,hops,connections",
 		"--count", "1", "--duration", "50ms", "--rows", "10000", "-o", "json")
 	var stderr strings.Builder
@@ -30,6 +31,7 @@ func TestTheRoutingWorkloadsDeliverTheirMessages(t *testing.T) {
 }
 
 func TestAnInterruptedWorkloadLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	p := start(t, "bench", "env", "TMPDIR="+dir, routectlProgram, "bench", "--workload", "capture", "--duration", "1h")
 	var router string

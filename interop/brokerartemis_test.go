@@ -15,6 +15,7 @@ import (
 
 // Message routes and sources do with ActiveMQ Artemis what docs/reference/brokers.md says.
 func TestArtemis(t *testing.T) {
+	t.Parallel()
 	b := startArtemis(t)
 	run := func(name string, test func(*testing.T, *artemis)) {
 		t.Run(name, func(t *testing.T) { test(t, b) })

@@ -19,6 +19,7 @@ import (
 // TestRabbitMQ4 runs the router in front of one real broker. Each subtest has its own router and
 // queues, so it can be run alone.
 func TestRabbitMQ4(t *testing.T) {
+	t.Parallel()
 	b := startRabbit(t)
 	run := func(name string, test func(*testing.T, *rabbit)) {
 		t.Run(name, func(t *testing.T) { test(t, b) })

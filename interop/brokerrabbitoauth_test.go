@@ -24,6 +24,7 @@ var rabbitScopes = []string{"rabbitmq.read:*/*", "rabbitmq.write:*/*"}
 
 // TestRabbitMQOAuth logs in to RabbitMQ's OAuth 2 plugin, which closes a connection when its token expires.
 func TestRabbitMQOAuth(t *testing.T) {
+	t.Parallel()
 	tokens := issuer.New(t)
 	tokens.SetClient("router", issuer.Client{Secret: rabbitPassword, Audience: "rabbitmq", Lifetime: tokenLife})
 	b := startRabbit(t, func(r *brokers.Rabbit) { r.TokenKey, r.TokenKeyID = tokens.PublicKey() })

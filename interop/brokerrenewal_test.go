@@ -89,6 +89,7 @@ var renewalCases = []renewalCase{
 }
 
 func TestRenewalsAtClassicAndBrokerJ(t *testing.T) {
+	t.Parallel()
 	for kind, topic := range map[brokers.Embedded]string{brokers.Classic: "topic://news", brokers.BrokerJ: "news"} {
 		t.Run(string(kind), func(t *testing.T) {
 			addr, cases := startEmbedded(t, kind), together{t: t}
@@ -152,6 +153,7 @@ func (c renewalCase) stream(t *testing.T, broker, way, address string) {
 }
 
 func TestClientIDsAtBrokerJ(t *testing.T) {
+	t.Parallel()
 	java, addr := compileJMS(t), startEmbedded(t, brokers.BrokerJ)
 	modes := together{t: t}
 	defer modes.wait()

@@ -269,6 +269,7 @@ func (x *copyTraffic) beginPromise() {
 }
 
 func TestWhichMessagesAReceiverIsOwed(t *testing.T) {
+	t.Parallel()
 	here, there, unknown := &site{}, &site{}, &site{}
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	a := &attachment{site: here, address: selectedAddress, known: map[*site]time.Time{there: at(10)}, ended: at(20)}

@@ -76,6 +76,7 @@ func (r *faultRun) pause(s *site) (resume func()) {
 // on meanwhile. The edits are linearizable, and nothing that was acknowledged or accepted is lost.
 // A receiver of copies gets every accepted message, or is told of the gap.
 func TestClusterUnderFaults(t *testing.T) {
+	t.Parallel()
 	eachNATS(t, func(r *faultRun) {
 		for _, i := range r.random.Perm(len(siteFaults)) {
 			r.suffer(siteFaults[i], r.anySite())
@@ -85,6 +86,7 @@ func TestClusterUnderFaults(t *testing.T) {
 
 // The manual's procedure for an upgrade: restart one member, wait until all are well, and go on.
 func TestClusterIsRestartedOneByOneUnderLoad(t *testing.T) {
+	t.Parallel()
 	runFaults(t, siteOptions{}, func(r *faultRun) {
 		for _, s := range r.sites {
 			r.suffer(restart, s)

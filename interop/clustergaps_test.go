@@ -14,6 +14,7 @@ import (
 
 // A member with a full disk accepts a message without a paused member's receiver, and crashes before the two meet.
 func TestClusterReportsAGapThatAFullDiskCouldNotRecord(t *testing.T) {
+	t.Parallel()
 	all := embeddedMembers(t, "a", "b", "c")
 	all[2].mounts = mountSmall(t, 32<<10)
 	for _, m := range all {
@@ -47,6 +48,7 @@ func TestClusterReportsAGapThatAFullDiskCouldNotRecord(t *testing.T) {
 }
 
 func TestClusterMemberThatIsRemovedWhileItRunsAcceptsNothing(t *testing.T) {
+	t.Parallel()
 	all := startThreeMembers(t, "a", "b", "c")
 	a, c := all[0], all[2]
 	stays, leaves := subscribeAt(t, a, "topic:news"), subscribeAt(t, c, "topic:news")

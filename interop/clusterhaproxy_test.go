@@ -201,6 +201,7 @@ func (x *balancedCluster) upgrade(address, path, token string) (net.Conn, int) {
 
 // All members freeze, so that only HAProxy can end a connection.
 func TestHAProxyClosesTheSessionsOfFrozenMembers(t *testing.T) {
+	t.Parallel()
 	x := startBalancedCluster(t, "send-proxy-v2")
 	if _, status := x.upgrade(x.http, "/router/manager", "another-token"); status != http.StatusUnauthorized {
 		t.Errorf("an EDRI application with a wrong token gets %d", status)

@@ -15,6 +15,7 @@ import (
 // and while a member is replaced. They see each public key, and no private one. A login needs the
 // private key; the forwarder's tests show that a recorded login is of no use.
 func TestNoMembersPrivateKeyCrossesTheNetwork(t *testing.T) {
+	t.Parallel()
 	for name, external := range map[string]bool{"embedded": false, "external": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

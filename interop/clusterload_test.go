@@ -266,6 +266,7 @@ func (l *clusterLoad) checkEdits(first, last uint64, table map[string]string) {
 }
 
 func TestTheModelOfEditsRefusesWhatNoOrderExplains(t *testing.T) {
+	t.Parallel()
 	edit := func(status int, revision uint64, ifRevision *uint64) *recordedEdit {
 		return &recordedEdit{id: "x", ifRevision: ifRevision, reply: reply{status: status, revision: revision}}
 	}

@@ -72,6 +72,7 @@ func (x *addressSpace) awaitRoutes(i, n int) {
 }
 
 func TestForeignClientsShareOneAddressSpace(t *testing.T) {
+	t.Parallel()
 	x := startAddressSpace(t)
 	a := x.routers[0]
 	news := batchOf{to: "news", id: "n", count: 6, sizes: []int{0, 100, 70_000, 3 << 20}}
@@ -98,6 +99,7 @@ func TestForeignClientsShareOneAddressSpace(t *testing.T) {
 }
 
 func TestAPausedMemberIsForgottenAndFoundAgain(t *testing.T) {
+	t.Parallel()
 	x := startAddressSpace(t)
 	waitReady(client(t, proton, "recv", "--url", x.urls[1], "--address", "at-b", "--quiet"))
 	waitReady(client(t, rhea, "recv", "--url", x.urls[2], "--address", "at-c", "--quiet"))
@@ -136,6 +138,7 @@ func keepConnected(ctx context.Context, url string, work func(*amqp.Session)) {
 }
 
 func TestNoAcceptedMessageIsLostWhileMembersRestart(t *testing.T) {
+	t.Parallel()
 	x := startAddressSpace(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	var clients sync.WaitGroup

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
@@ -42,7 +42,6 @@ func newClusterMember(t *testing.T, name, nats string) *clusterMember {
 
 // embeddedMembers returns routers whose embedded servers have routes to the first three.
 func embeddedMembers(t *testing.T, names ...string) (all []*clusterMember) {
-	t.Setenv("NATS_PASSWORD", "secret")
 	var listen []string
 	for range max(len(names), 3) {
 		listen = append(listen, ports.Reserve(t))
@@ -58,7 +57,7 @@ func embeddedMembers(t *testing.T, names ...string) (all []*clusterMember) {
 // routeTo sets nats.routes for the next start.
 func (m *clusterMember) routeTo(listen ...string) *clusterMember {
 	routes := `["nats://` + strings.Join(listen, `", "nats://`) + `"]`
-	m.nats = fmt.Sprintf("{cluster: %q, routes: %s, user: u, passwordEnv: NATS_PASSWORD}", m.listen, routes)
+	m.nats = fmt.Sprintf("{cluster: %q, routes: %s, user: u, passwordEnv: INTEROP_PASSWORD}", m.listen, routes)
 	return m
 }
 
@@ -193,6 +192,7 @@ func (m *clusterMember) removeState(path string) {
 }
 
 func TestClusterFromAReleasedRouter(t *testing.T) {
+	t.Parallel()
 	all := embeddedMembers(t, "a", "b", "c")
 	a, b, c := all[0], all[1], all[2]
 	if out, err := exec.Command("cp", "-r", "../testdata/release-59a7cde/.", a.dir).CombinedOutput(); err != nil {
@@ -225,6 +225,7 @@ func TestClusterFromAReleasedRouter(t *testing.T) {
 }
 
 func TestClusterMembersComeAndGo(t *testing.T) {
+	t.Parallel()
 	all := embeddedMembers(t, "a", "b", "c", "d")
 	a, b, c, d := all[0].run(), all[1].run(), all[2].run(), all[3]
 	a.awaitMembers("a=ok b=ok c=ok")
@@ -289,6 +290,7 @@ func startThreeMembers(t *testing.T, names ...string) []*clusterMember {
 }
 
 func TestClusterRefusesARunningMembersName(t *testing.T) {
+	t.Parallel()
 	all := startThreeMembers(t, "a", "b", "c", "c")
 	a, b, c, second := all[0], all[1], all[2], all[3].run()
 	a.awaitMembers("a=ok b=ok c=ok c=refused")
@@ -308,6 +310,7 @@ func TestClusterRefusesARunningMembersName(t *testing.T) {
 }
 
 func TestClusterMemberRecoversFromAFullDisk(t *testing.T) {
+	t.Parallel()
 	all := embeddedMembers(t, "a", "b", "c")
 	all[2].mounts = mountSmall(t, 32<<10)
 	a, b, c := all[0].run(), all[1].run(), all[2].run()
@@ -327,21 +330,25 @@ func TestClusterMemberRecoversFromAFullDisk(t *testing.T) {
 	c.load()
 }
 
-func TestClusterTakesARemovedMemberBack(t *testing.T) {
+// TestSoakClusterTakesARemovedMemberBack goes on until NATS has admitted the member.
+func TestClusterSaysWhenItTakesARemovedMemberBack(t *testing.T) {
+	t.Parallel()
 	all := startThreeMembers(t, "a", "b", "c")
-	a, b, c := all[0], all[1], all[2]
-	a.ctl(t, "cluster", "remove", "c")
-	c.awaitText("this router was removed")
-	c.ctl(t, "cluster", "join")
-	a.awaitText("the log has 2 of 3 replicas")
-	a.awaitText("and admits c by")
-	time.Sleep(5*time.Minute - patience/2) // NATS has no setting for that time.
-	a.awaitRedundancy(3)
-	b.kill()
-	c.load()
+	removeAndRejoin(all[0], all[2])
+}
+
+// removeAndRejoin removes a running member of three, which then asks to join again.
+func removeAndRejoin(staying, removed *clusterMember) {
+	t := staying.t
+	staying.ctl(t, "cluster", "remove", removed.name)
+	removed.awaitText("this router was removed")
+	removed.ctl(t, "cluster", "join")
+	staying.awaitText("the log has 2 of 3 replicas")
+	staying.awaitText("and admits " + removed.name + " by")
 }
 
 func TestClusterGrowsToFiveAndShrinksToThree(t *testing.T) {
+	t.Parallel()
 	all := startThreeMembers(t, "a", "b", "c", "d", "e")
 	a, b, c, d, e := all[0], all[1], all[2], all[3].run(), all[4].run()
 	a.awaitMembers("a=ok b=ok c=ok d=ok e=ok")
@@ -363,6 +370,7 @@ func TestClusterGrowsToFiveAndShrinksToThree(t *testing.T) {
 }
 
 func TestClusterIsRebuiltFromItsLastMember(t *testing.T) {
+	t.Parallel()
 	for _, names := range [][]string{{"b", "c"}, {"d", "e"}} {
 		t.Run("with "+strings.Join(names, " and "), func(t *testing.T) {
 			all := startThreeMembers(t, "a", "b", "c", names[0], names[1])
@@ -395,7 +403,7 @@ func TestClusterIsRebuiltFromItsLastMember(t *testing.T) {
 }
 
 func TestClusterPassesOnWhyNATSRefuses(t *testing.T) {
-	t.Setenv("NATS_PASSWORD", "secret")
+	t.Parallel()
 	address, dir := ports.Reserve(t), t.TempDir()
 	file := filepath.Join(dir, "nats.conf")
 	configure := func(password, limits string) {
@@ -407,12 +415,12 @@ func TestClusterPassesOnWhyNATSRefuses(t *testing.T) {
 	configure("other", "")
 	server := start(t, "nats-server", currentNATS(t), "-c", file)
 	reload := func(limits string) {
-		configure("secret", limits)
+		configure(brokers.Password, limits)
 		if err := server.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}
 	}
-	a := newClusterMember(t, "a", fmt.Sprintf("{url: %q, user: u, passwordEnv: NATS_PASSWORD}", "nats://"+address)).run()
+	a := newClusterMember(t, "a", fmt.Sprintf("{url: %q, user: u, passwordEnv: INTEROP_PASSWORD}", "nats://"+address)).run()
 	a.awaitText("Authorization Violation")
 	a.expectFailure("nothing was changed: NATS refuses this router's login", "add", "refused", "null")
 
@@ -432,6 +440,7 @@ func TestClusterPassesOnWhyNATSRefuses(t *testing.T) {
 }
 
 func TestClusterIsReseededAfterJetStreamIsLost(t *testing.T) {
+	t.Parallel()
 	t.Run("embedded", func(t *testing.T) {
 		all := embeddedMembers(t, "a", "b", "c")
 		loseJetStream(t, all, func() {
@@ -489,6 +498,7 @@ func loseJetStream(t *testing.T, all []*clusterMember, lose func()) {
 
 // The relay makes a current server pass for an old one.
 func TestAMemberWarnsOfAServerThatCannotSync(t *testing.T) {
+	t.Parallel()
 	address := ports.Reserve(t)
 	host, port, _ := strings.Cut(address, ":")
 	start(t, "nats-server", currentNATS(t), "-js", "-sd", t.TempDir(), "-a", host, "-p", port)
@@ -506,6 +516,7 @@ func TestAMemberWarnsOfAServerThatCannotSync(t *testing.T) {
 }
 
 func TestClusterMembersAcceptEachOthersETags(t *testing.T) {
+	t.Parallel()
 	all := embeddedMembers(t, "a", "b", "c")
 	for _, m := range all {
 		m.run()

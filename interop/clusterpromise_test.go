@@ -56,6 +56,7 @@ var silences = []silence{
 // Members give up their connections to a silent one, and keep its routes. Nobody misses an accepted
 // message, and nobody is told of a gap.
 func TestReceiversMissNothingWhileAMemberIsSilent(t *testing.T) {
+	t.Parallel()
 	r := startPromiseRun(t, forgetLate)
 	for _, x := range silences {
 		pairs, end := r.beginSilence(x)
@@ -80,6 +81,7 @@ func TestReceiversMissNothingWhileAMemberIsSilent(t *testing.T) {
 // Members forget a silent one, and accept messages without its receivers. These are told when the members
 // meet again.
 func TestReceiversAreToldOfTheGapWhenAMemberWasForgotten(t *testing.T) {
+	t.Parallel()
 	r := startPromiseRun(t, forgetSoon)
 	for _, x := range silences {
 		r.sufferGap(x)
@@ -106,6 +108,7 @@ func (r *faultRun) sufferGap(x silence) {
 
 // No member is forgotten by time here, so the others go on only if they know that it is gone.
 func TestReceiversMissNothingWhileMembersComeAndGo(t *testing.T) {
+	t.Parallel()
 	r := startPromiseRun(t, forgetLate)
 	for _, s := range r.sites {
 		r.note("a restart", s)
@@ -224,6 +227,7 @@ func (r *faultRun) replaceInIsolation(s *site) {
 // The manual's procedure for an upgrade, from release 0.1.1. Messages and edits pass between mixed
 // versions, and the promise holds once all members are upgraded.
 func TestClusterIsUpgradedFromTheReleaseUnderLoad(t *testing.T) {
+	t.Parallel()
 	released := siteOptions{program: buildReleasedRouter(t, "0.1.1")}
 	runFaults(t, released, func(r *faultRun) {
 		for _, s := range r.sites {

@@ -13,6 +13,7 @@ import (
 
 // The manual's commands and configuration run as they are written, but for hosts and ports.
 func TestManualSecuredMember(t *testing.T) {
+	t.Parallel()
 	const page, heading = "three-routers.md", "## A secured member"
 	s, names := newStage(t), []string{"a", "b", "c"}
 	s.play("set -e\n" + strings.ReplaceAll(block(t, page, heading, "sh"), "$m.example", "localhost"))

@@ -24,6 +24,7 @@ type memberHealth struct {
 }
 
 func TestTheStatusShowsWhatAMemberLacks(t *testing.T) {
+	t.Parallel()
 	const a, b, c = 0, 1, 2
 	x, web := startAddressSpace(t), ports.Reserve(t)
 	original := [3]string{readText(t, x.configs[a]), readText(t, x.configs[b]), readText(t, x.configs[c])}

@@ -40,12 +40,14 @@ func connectFrontend(t *testing.T, b *brokerRouter) {
 }
 
 func TestAClusterOfTwoWithOneListOfRoutes(t *testing.T) {
+	t.Parallel()
 	list := startCluster(t, 2, "")
 	connectFrontend(t, list[1])
 	list[0].until("/hello/a", "200 ok")
 }
 
 func TestAClusterWithoutStateSurvivesRollingRestarts(t *testing.T) {
+	t.Parallel()
 	list := startCluster(t, 3, "")
 	connectFrontend(t, list[2])
 	list[0].until("/hello/first", "200 ok")
@@ -75,6 +77,7 @@ func stateHolds(list []*brokerRouter, text string) (found bool) {
 
 // The stream and its Raft log both have a copy of each request.
 func TestRequestsLeaveTheDisksOfACluster(t *testing.T) {
+	t.Parallel()
 	list := startCluster(t, 3, "state: state")
 	connectFrontend(t, list[2])
 	list[0].until("/hello/first", "200 ok")

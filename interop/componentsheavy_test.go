@@ -65,6 +65,7 @@ func (b *brokerRouter) load(t *testing.T, n int, ttl time.Duration, handled *syn
 
 // Of three routers whose servers of NATS are one, one is killed under load: the others go on.
 func TestComponentsOfAClusterLoseARouter(t *testing.T) {
+	t.Parallel()
 	const ttl = 4 * time.Second
 	var at []string
 	for range 3 {
@@ -72,8 +73,7 @@ func TestComponentsOfAClusterLoseARouter(t *testing.T) {
 	}
 	var list []*brokerRouter
 	for i := range 3 {
-		nats := fmt.Sprintf("nats: {cluster: %q, routes: [\"nats://%s\", \"nats://%s\", \"nats://%s\"], user: r, passwordEnv: NATS_PASSWORD}\nstate: state", at[i], at[0], at[1], at[2])
-		t.Setenv("NATS_PASSWORD", "s3cret")
+		nats := fmt.Sprintf("nats: {cluster: %q, routes: [\"nats://%s\", \"nats://%s\", \"nats://%s\"], user: r, passwordEnv: INTEROP_PASSWORD}\nstate: state", at[i], at[0], at[1], at[2])
 		list = append(list, startBroker(t, fmt.Sprint("r", i), "D4 D3", brokerKeys("4s")+nats))
 	}
 	var handled sync.Map
@@ -172,6 +172,7 @@ func (s *natsServer) registered(t *testing.T, key string) {
 
 // Routers over a NATS of others: one is killed under load, NATS is started anew, the router comes back. With today's subjects NATS keeps nothing.
 func TestComponentsOverDebiansNATS(t *testing.T) {
+	t.Parallel()
 	const ttl = 4 * time.Second
 	for _, x := range []struct {
 		n       int
@@ -221,6 +222,7 @@ func TestComponentsOverDebiansNATS(t *testing.T) {
 }
 
 func TestTheOnlyRouterOfAGroupIsKilledOverDebiansNATS(t *testing.T) {
+	t.Parallel()
 	eachSubjects(t, func(t *testing.T, keys string) {
 		server := newNATSServer(t)
 		server.run(t)

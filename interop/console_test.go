@@ -37,6 +37,7 @@ func startConsole(t testing.TB, f *fortress, program, table, config string) stri
 // A route that is added in the page carries a message, a rollback undoes it, a pattern with markup stays
 // text, and a viewer cannot edit.
 func TestTheConsoleOperatesARouter(t *testing.T) {
+	t.Parallel()
 	r := &fortress{dir: t.TempDir()}
 	r.userAdd(t, "secret", "ada", "--role", "admin")
 	r.userAdd(t, "secret", "vic", "--role", "viewer")
@@ -97,6 +98,7 @@ func TestTheConsoleOperatesARouter(t *testing.T) {
 }
 
 func TestTheConsoleCopesWithFaultsAndALargeTable(t *testing.T) {
+	t.Parallel()
 	down, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -128,6 +130,7 @@ func TestTheConsoleCopesWithFaultsAndALargeTable(t *testing.T) {
 }
 
 func TestTheConsoleFindsAFailingCanaryAmongManyRoutes(t *testing.T) {
+	t.Parallel()
 	var table strings.Builder
 	for i := range 100_000 {
 		fmt.Fprintf(&table, "tenant/%d/orders --> route:shard/%d\n", i, i%64)
@@ -177,6 +180,7 @@ func BenchmarkOpenConsole(b *testing.B) {
 }
 
 func TestTheConsoleAsksTwiceBeforeItUndoesAMove(t *testing.T) {
+	t.Parallel()
 	r := &fortress{dir: t.TempDir()}
 	url := startConsole(t, r, routerProgram, "old/* --> null\n", "http: {listen: '127.0.0.1:0'}\n")
 	r.ctl(t, "add", "orders", "amqp://127.0.0.1:1/orders", "--mode", "link", "--note", "moved from amqp://127.0.0.1:2")

@@ -48,6 +48,7 @@ type sent struct {
 // Two linked routers, a component on each, and a sender. Connections are cut and routers killed; nothing that was accepted is missing, but where the failure
 // matrix says so: what a router that died had not passed on.
 func TestEventsChaos(t *testing.T) {
+	t.Parallel()
 	first, second, link := tube.Lay(t), tube.Lay(t), tube.Lay(t)
 	dir := t.TempDir()
 	config := filepath.Join(dir, "first.yaml")

@@ -12,6 +12,7 @@ import (
 
 // The near router is killed while its link is down, after it has acknowledged events for a broker behind the far one.
 func TestAcknowledgedEventsSurviveARestartWhileTheLinkIsDown(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ name, config, crosses string }{
 		{"an event link", "events: {links: [{url: 'ws://%s/router/link'}]}", eventTemp},
 		{"the mesh", "mesh: {peers: [{url: 'ws://%s'}]}", topicTemp},

@@ -101,6 +101,7 @@ func killGroup(p *process) {
 }
 
 func TestEDRIBridgeUnitTests(t *testing.T) {
+	t.Parallel()
 	e := findEDRI(t)
 	e.run(t, "env", "PYTHONPATH="+filepath.Join(e.source, "src"), e.python, "-m", "unittest", "discover", "-s", filepath.Join(e.source, "tests"))
 }
@@ -160,6 +161,7 @@ func wantParts(t *testing.T, text string, parts ...string) {
 // The shop runs with the package from a wheel, and the stock with the one from a git URL. The steps
 // depend on each other.
 func TestEDRIApplications(t *testing.T) {
+	t.Parallel()
 	e := findEDRI(t)
 	fromWheel, fromGit := e.installWheel(t), e.installFromGit(t)
 	s, web := &edriScene{api: ports.Reserve(t)}, ports.Reserve(t)
@@ -247,6 +249,7 @@ func TestEDRIApplications(t *testing.T) {
 
 // The window is short, so what the packer gets after an absence comes from its mailbox or the shop.
 func TestEDRIApplicationMissesNothingWhileBehindOrAbsent(t *testing.T) {
+	t.Parallel()
 	e := findEDRI(t)
 	s, web := &edriScene{api: ports.Reserve(t)}, ports.Reserve(t)
 	host, port, _ := net.SplitHostPort(s.api)

@@ -17,14 +17,14 @@ import (
 type artemis struct {
 	*process // the JVM
 
-	owner    *testing.T // the broker outlives a subtest that restarts it
+	owner    testing.TB // the broker outlives a subtest that restarts it
 	addr     string
 	password string // of brokers.User
 	command  []string
 }
 
 // startArtemis starts the broker that $ARTEMIS names, by default the one that make broker installs.
-func startArtemis(t *testing.T, options ...func(*brokers.Artemis)) *artemis {
+func startArtemis(t testing.TB, options ...func(*brokers.Artemis)) *artemis {
 	t.Helper()
 	b := &artemis{owner: t, addr: ports.Reserve(t), password: brokers.Password}
 	settings := brokers.Artemis{Dir: t.TempDir(), Addr: b.addr}
@@ -40,7 +40,7 @@ func startArtemis(t *testing.T, options ...func(*brokers.Artemis)) *artemis {
 }
 
 // run starts the JVM and waits until a client can log in.
-func (b *artemis) run(t *testing.T) {
+func (b *artemis) run(t testing.TB) {
 	t.Helper()
 	b.process = startCommand(b.owner, "artemis", b.command)
 	tick := time.NewTicker(200 * time.Millisecond)
@@ -57,7 +57,7 @@ func (b *artemis) run(t *testing.T) {
 	}
 }
 
-func (b *artemis) dial(t *testing.T) (*amqp.Conn, error) {
+func (b *artemis) dial(t testing.TB) (*amqp.Conn, error) {
 	return amqp.Dial(within(t), "amqp://"+b.addr, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(brokers.User, b.password)})
 }
 

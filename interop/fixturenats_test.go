@@ -11,7 +11,7 @@ import (
 )
 
 var buildNATS = sync.OnceValues(func() (string, error) {
-	program := filepath.Join(filepath.Dir(routerProgram), "nats-server")
+	program := filepath.Join(suiteDir, "nats-server")
 	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", program, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build nats-server: %w\n%s", err, out)
 	}

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -32,14 +33,14 @@ const (
 type rabbit struct {
 	*process // the Erlang VM
 
-	owner  *testing.T // the broker outlives a subtest that restarts it
+	owner  testing.TB // the broker outlives a subtest that restarts it
 	setup  *brokers.Rabbit
 	addr   string
-	queues int // how many were declared
+	queues atomic.Int32 // how many were declared
 }
 
 // startRabbit starts the broker that $RABBITMQ names, by default the one that make broker installs.
-func startRabbit(t *testing.T, settings ...func(*brokers.Rabbit)) *rabbit {
+func startRabbit(t testing.TB, settings ...func(*brokers.Rabbit)) *rabbit {
 	t.Helper()
 	freePort := func() string { return portOf(ports.Reserve(t)) }
 	b := &rabbit{owner: t, addr: ports.Reserve(t)}
@@ -50,18 +51,23 @@ func startRabbit(t *testing.T, settings ...func(*brokers.Rabbit)) *rabbit {
 	if err := b.setup.Prepare(); err != nil {
 		t.Fatal(err)
 	}
+	b.logOnFailure(t)
+	startCommand(t, "epmd", b.setup.Mapper())
+	b.run(t)
+	return b
+}
+
+// logOnFailure shows the end of the broker's log if the test fails.
+func (b *rabbit) logOnFailure(t testing.TB) {
 	t.Cleanup(func() {
 		if t.Failed() {
 			log, _ := os.ReadFile(b.setup.Log())
 			t.Logf("log of RabbitMQ:\n%s", log[max(0, len(log)-8<<10):])
 		}
 	})
-	startCommand(t, "epmd", b.setup.Mapper())
-	b.run(t)
-	return b
 }
 
-func startCommand(t *testing.T, name string, command []string) *process {
+func startCommand(t testing.TB, name string, command []string) *process {
 	t.Helper()
 	return start(t, name, command[0], command[1:]...)
 }
@@ -76,7 +82,7 @@ func writeTexts(t *testing.T, dir string, files map[string]string) {
 }
 
 // run starts the VM and waits until a client can log in.
-func (b *rabbit) run(t *testing.T) {
+func (b *rabbit) run(t testing.TB) {
 	t.Helper()
 	b.process = startCommand(b.owner, "rabbitmq", b.setup.Server())
 	tick := time.NewTicker(200 * time.Millisecond)
@@ -137,7 +143,7 @@ func (b *rabbit) shovel(t *testing.T, protocol string, from *rabbitQueue, r *rou
 	t.Cleanup(func() { b.ctl(t, "clear_parameter", "shovel", from.name) })
 }
 
-func (b *rabbit) dial(t *testing.T, vhost string) (*amqp.Conn, error) {
+func (b *rabbit) dial(t testing.TB, vhost string) (*amqp.Conn, error) {
 	nc, err := net.Dial("tcp", b.addr)
 	if err != nil {
 		return nil, err
@@ -187,8 +193,7 @@ func (b *rabbit) queue(t *testing.T, kind string) *rabbitQueue {
 
 // newName names a queue that does not exist yet.
 func (b *rabbit) newName(vhost string) *rabbitQueue {
-	b.queues++
-	return &rabbitQueue{b: b, vhost: vhost, name: fmt.Sprint("q", b.queues)}
+	return &rabbitQueue{b: b, vhost: vhost, name: fmt.Sprint("q", b.queues.Add(1))}
 }
 
 func (q *rabbitQueue) address() string { return "/queues/" + q.name }

@@ -41,6 +41,7 @@ func faultCases(*rand.Rand) []fault { return allFaults() }
 
 // A peer that connects and does not go on is cut off after about 10 s.
 func TestAStalledHandshakeIsCutOff(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "patient", "")
 	for name, said := range map[string][]byte{
 		"nothing is said":      nil,
@@ -149,6 +150,7 @@ func scrape(t *testing.T, url, name string) int {
 
 // So is one that is slow to become a WebSocket, or to speak AMQP on it.
 func TestAStalledWebSocketIsCutOff(t *testing.T) {
+	t.Parallel()
 	r := startRouter(t, "patient", "", "--listen", "ws://127.0.0.1:0", "--http", "127.0.0.1:0")
 	listener := strings.TrimPrefix(r.line(), "ready ws://")
 	page := strings.TrimPrefix(r.line(), "ready http://")

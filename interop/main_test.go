@@ -5,8 +5,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"sync"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
 )
 
@@ -15,7 +18,33 @@ var (
 	routerProgram, routectlProgram string
 	nodeProgram, pythonProgram     string
 	clients                        string // testdata/interop
+	suiteDir                       string // a temporary directory that lasts until all tests have ended
 )
+
+// afterAll holds the clean-up of what several tests share.
+var afterAll cleanups
+
+type cleanups struct {
+	mu    sync.Mutex
+	steps []func()
+}
+
+func (c *cleanups) add(step func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.steps = append(c.steps, step)
+}
+
+// suite runs the tests and then afterAll, so that the search for leaked goroutines follows both.
+type suite struct{ *testing.M }
+
+func (s suite) Run() int {
+	status := s.M.Run()
+	for _, step := range slices.Backward(afterAll.steps) {
+		step()
+	}
+	return status
+}
 
 // raceFlags have a race end the program that has it.
 const raceFlags = "halt_on_error=1 exitcode=66 atexit_sleep_ms=0"
@@ -40,7 +69,7 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, "interop:", err)
 			return 1
 		}
-		return leaks.Run(m)
+		return leaks.Run(suite{m})
 	}())
 }
 
@@ -62,12 +91,14 @@ func prepare(dir string) (err error) {
 		return fmt.Errorf("%s: a module is missing: %w: %s: make parts installs it", pythonProgram, err, out)
 	}
 	os.Setenv("PYTHONDONTWRITEBYTECODE", "1")
+	os.Setenv("INTEROP_PASSWORD", brokers.Password) // Tests that run side by side cannot set variables of their own.
 	os.Setenv("GORACE", raceFlags+shadowFlag)
 	build := exec.Command("go", "build", "-race", "-pgo=off", "-ldflags=-s -w", "-o", dir+"/", "./cmd/router", "./cmd/routectl")
 	build.Dir = ".."
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the programs: %w\n%s", err, out)
 	}
+	suiteDir = dir
 	routerProgram, routectlProgram = filepath.Join(dir, "router"), filepath.Join(dir, "routectl")
 	return nil
 }

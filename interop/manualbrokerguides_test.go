@@ -9,7 +9,8 @@ import (
 
 // The guide to a queue behind a name stores a message in RabbitMQ, and pulls it out again.
 func TestManualQueueBehindAName(t *testing.T) {
-	s, queue := newStage(t), &rabbitQueue{b: startRabbit(t), vhost: "/", name: "jobs"}
+	t.Parallel()
+	s, queue := newStage(t), &rabbitQueue{b: sharedRabbit(t), vhost: "/", name: "jobs"}
 	queue.declare(t, map[string]any{"x-queue-type": "quorum"})
 	s.free["5672"] = portOf(queue.b.addr)
 	writeTexts(t, s.dir, map[string]string{"rabbit-password": rabbitPassword})
@@ -19,6 +20,7 @@ func TestManualQueueBehindAName(t *testing.T) {
 
 // The guide to a load balancer sends a message through HAProxy.
 func TestManualLoadBalancer(t *testing.T) {
+	t.Parallel()
 	script := "PATH=$PATH:/usr/sbin\n" + strings.Join(shellBlocks(t, "load-balancer.md", ""), "")
 	if out := newStage(t).follow(script); !strings.Contains(out, "accepted") {
 		t.Error("no message was accepted")

@@ -79,6 +79,7 @@ func (b *orderBook) wantService(t *testing.T) (accepted, repeated int) {
 }
 
 func TestManualProductionSetup(t *testing.T) {
+	t.Parallel()
 	const queue, clients = "app.orders", 12
 	x := startProduction(t, routerProgram, true, "")
 	apps, book := x.newFleet(), &orderBook{received: map[int64]int{}}

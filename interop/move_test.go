@@ -13,13 +13,14 @@ import (
 
 // The configurations and commands of the two guides run as they are written, on other ports.
 func TestManualMoveAQueue(t *testing.T) {
+	t.Parallel()
 	t.Run("between two Artemis brokers under transacted Spring listeners", func(t *testing.T) {
 		b := startArtemis(t)
 		q := b.queue(t, "orders")
 		moveUnderClients(t, "spring", b.addr, "orders", q.length)
 	})
 	t.Run("from Artemis to RabbitMQ under JMS clients", func(t *testing.T) {
-		q := &rabbitQueue{b: startRabbit(t), vhost: "/", name: "orders"}
+		q := &rabbitQueue{b: sharedRabbit(t), vhost: "/", name: "orders"}
 		q.declare(t, map[string]any{"x-queue-type": "quorum"})
 		moveUnderClients(t, "plain", q.b.addr, q.address(), q.length)
 	})
@@ -28,6 +29,7 @@ func TestManualMoveAQueue(t *testing.T) {
 
 // A transaction may use a queue that has moved, but not together with one that has not.
 func TestTransactionsAtTwoBrokers(t *testing.T) {
+	t.Parallel()
 	java, home, away := compileJMS(t), startArtemis(t), startArtemis(t)
 	r := startHomeRouter(t, home.addr, away.addr)
 	r.ctl(t, "add", "away.*", away.url("$0"), "--mode", "link")

@@ -18,6 +18,7 @@ import (
 )
 
 func TestBacklogAtArtemis(t *testing.T) {
+	t.Parallel()
 	b := startArtemis(t)
 	r, session := startAskingRouter(t, b.addr)
 	r.ctl(t, "add", "alias", b.url("orders"), "--mode", "link")
@@ -54,7 +55,8 @@ func TestBacklogAtArtemis(t *testing.T) {
 }
 
 func TestBacklogAtRabbitMQ(t *testing.T) {
-	b := startRabbit(t)
+	t.Parallel()
+	b := sharedRabbit(t)
 	r, session := startAskingRouter(t, b.addr)
 	want := map[string]string{"/exchanges/amq.direct": "none: only the messages of queues"}
 	attachSender(t, session, "/exchanges/amq.direct/key")

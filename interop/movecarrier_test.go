@@ -144,6 +144,7 @@ func carrierLetsGo(t *testing.T, old carrierEnd, queue string) {
 }
 
 func TestCarriersAtArtemisAndClassic(t *testing.T) {
+	t.Parallel()
 	const n = 10
 	classicAddr, b := startEmbedded(t, brokers.Classic), startArtemis(t)
 	classic := carrierEnd{addr: classicAddr, session: func(t *testing.T) *amqp.Session { return dialGo(t, "amqp://"+classicAddr) }}
@@ -221,8 +222,9 @@ func TestCarriersAtArtemisAndClassic(t *testing.T) {
 }
 
 func TestCarriersAtRabbitMQ(t *testing.T) {
+	t.Parallel()
 	const n = 10
-	b := startRabbit(t)
+	b := sharedRabbit(t)
 	at := func(vhost string) carrierEnd {
 		return carrierEnd{b.addr, "vhost:" + vhost, func(t *testing.T) *amqp.Session { return b.session(t, vhost) }}
 	}
@@ -276,6 +278,7 @@ func TestCarriersAtRabbitMQ(t *testing.T) {
 }
 
 func TestTheStatusOfCarriersThatCannotRun(t *testing.T) {
+	t.Parallel()
 	all := embeddedMembers(t, "a", "b", "c")
 	a, b, c := all[0].run(), all[1].run(), all[2].run()
 	a.awaitMembers("a=ok b=ok c=ok")

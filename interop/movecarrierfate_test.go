@@ -15,8 +15,9 @@ import (
 
 // The old broker is the virtual host /, and the new one is t1.
 func TestCarryingKeepsAMessagesFateAtRabbitMQ(t *testing.T) {
+	t.Parallel()
 	python := filepath.Join(installed(t, "PIKA_VENV", "pika", "pika-tools"), "bin", "python")
-	b := startRabbit(t)
+	b := sharedRabbit(t)
 	old, next := clientsOf(b.addr, "vhost:/"), clientsOf(b.addr, "vhost:t1")
 	pika := func(t *testing.T, command string, n int, queues ...string) string {
 		t.Helper()

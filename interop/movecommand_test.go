@@ -19,6 +19,7 @@ import (
 
 // testdata/jms/Estate.java runs through three members while its addresses move four times.
 func TestAnEstateMovesByOneCommand(t *testing.T) {
+	t.Parallel()
 	const addresses = 47
 	java, first, second := compileJMS(t), startArtemis(t), startArtemis(t)
 	members := startHomeCluster(t, first.addr, second.addr)
@@ -92,6 +93,7 @@ func TestAnEstateMovesByOneCommand(t *testing.T) {
 
 // Classic gives no count, and tells JMS clients to write prefixes.
 func TestAQueueMovesFromClassicToArtemis(t *testing.T) {
+	t.Parallel()
 	java, classic, b := compileJMS(t), startEmbedded(t, brokers.Classic), startArtemis(t)
 	r := startHomeRouter(t, classic, b.addr)
 	app := numbers{startCommand(t, "Numbers", append(java, "Numbers", "amqp://"+r.front, brokers.User, brokers.Password, "orders", "spring"))}
@@ -114,6 +116,7 @@ func TestAQueueMovesFromClassicToArtemis(t *testing.T) {
 
 // The configuration and the command are those of the guide.
 func TestManualMoveBetweenVirtualHosts(t *testing.T) {
+	t.Parallel()
 	const heading = "## RabbitMQ"
 	sdk, b, s := buildSDK(t), startRabbit(t), newStage(t)
 	if got := startCommand(t, "declare", []string{sdk, "shop", b.addr, brokers.User, brokers.Password}).ask(t, "declare"); got != "declared twice" {
@@ -149,6 +152,7 @@ func TestManualMoveBetweenVirtualHosts(t *testing.T) {
 
 // The guide's first move, after one that the new broker refuses and one that is taken back.
 func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
+	t.Parallel()
 	java, first, second, s := compileJMS(t), startArtemis(t), startArtemis(t), newStage(t)
 	s.free["5682"], s.free["5692"] = portOf(first.addr), portOf(second.addr)
 	r := s.frontForMove("")
@@ -184,6 +188,7 @@ func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
 func wordsOfMove(line string) []string { return strings.Fields(strings.ReplaceAll(line, "'", ""))[2:] }
 
 func TestAPlanForTenThousandAddresses(t *testing.T) {
+	t.Parallel()
 	const addresses = 10_000
 	b := startRouter(t, "broker", "* --> null")
 	front, control, dir := ports.Reserve(t), ports.Reserve(t), t.TempDir()

@@ -89,6 +89,7 @@ func retireOf(old, next string, flags ...string) []string {
 }
 
 func TestQueuesThatCarryingWouldAlterAtArtemis(t *testing.T) {
+	t.Parallel()
 	first, second := startArtemis(t), startArtemis(t)
 	both := []*artemis{first, second}
 	old, next := clientsOf(first.addr, ""), clientsOf(second.addr, "")
@@ -201,6 +202,7 @@ func TestQueuesThatCarryingWouldAlterAtArtemis(t *testing.T) {
 }
 
 func TestTheListOfQueuesAtClassic(t *testing.T) {
+	t.Parallel()
 	addr, next := ports.Reserve(t), startArtemis(t)
 	runEmbedded(t, brokers.Classic, addr)
 	clientsOf(addr, "").send(t, "queue", "orders", numberedMessages(5)...)
@@ -236,6 +238,7 @@ func delay(t *testing.T, to string, by time.Duration) string {
 }
 
 func TestALargeEstateIsRetiredFromAfar(t *testing.T) {
+	t.Parallel()
 	const queues = 1500
 	first, second := startArtemis(t), startArtemis(t)
 	session := first.session(t)

@@ -13,6 +13,7 @@ import (
 
 // The old broker is the virtual host /, and the new one is t1.
 func TestQueuesThatAreLeftAtRabbitMQ(t *testing.T) {
+	t.Parallel()
 	const blue, green = "amqp://blue", "amqp://green"
 	b := startRabbit(t)
 	old, next := clientsOf(b.addr, "vhost:/"), clientsOf(b.addr, "vhost:t1")
@@ -92,6 +93,7 @@ func TestQueuesThatAreLeftAtRabbitMQ(t *testing.T) {
 
 // The commands are those of the guide's section for AMQP 0-9-1.
 func TestManualCeleryIsRetired(t *testing.T) {
+	t.Parallel()
 	python := filepath.Join(installed(t, "CELERY_VENV", "celery", "celery-tools"), "bin", "python")
 	old, next, s := startRabbit(t), startRabbit(t), newStage(t)
 	s.free["5682"], s.free["5692"] = portOf(old.addr), portOf(next.addr)

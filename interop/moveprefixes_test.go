@@ -14,7 +14,8 @@ import (
 // ActiveMQ Classic tells JMS clients to call a queue queue://NAME, and Artemis does not. Clients that
 // were told either must go on sharing one queue and one topic with the clients of Artemis itself.
 func TestJMSMovesFromClassicToArtemis(t *testing.T) {
-	java, classic, b := compileJMS(t), startEmbedded(t, brokers.Classic), startArtemis(t)
+	t.Parallel()
+	java, classic, b := compileJMS(t), startEmbedded(t, brokers.Classic), sharedArtemis(t, 0)
 	startApp := func(t *testing.T, queue, topic string) destinations {
 		return destinations{startCommand(t, "Destinations", append(java, "Destinations", brokers.User, brokers.Password, queue, topic))}
 	}
@@ -67,6 +68,7 @@ func TestJMSMovesFromClassicToArtemis(t *testing.T) {
 
 // Qpid JMS keeps Classic's prefixes when it reconnects to a broker that announces none.
 func TestJMSKeepsItsQueuesAfterClassicIsRetired(t *testing.T) {
+	t.Parallel()
 	java, addr, b := compileJMS(t), ports.Reserve(t), startArtemis(t)
 	classic, from, to := runEmbedded(t, brokers.Classic, addr), "amqp://"+addr, "amqp://"+b.addr
 	r, restart := startRestartable(t, countedHop(t, addr), countedHop(t, b.addr))

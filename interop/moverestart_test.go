@@ -13,6 +13,7 @@ import (
 // rhea and Proton retry connections, not links. While a moved queue's broker is down, the home lets
 // them in at once, so a refusal of their links would end them for good.
 func TestClientsOutliveARestartOfAMovedQueuesBroker(t *testing.T) {
+	t.Parallel()
 	// After amqp:connection:forced, Proton reconnects only when its heartbeats fail. The home sets their interval.
 	home := startArtemis(t, func(a *brokers.Artemis) { a.IdleLimit = 20 * time.Second })
 	away := startArtemis(t)

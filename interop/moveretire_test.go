@@ -82,6 +82,7 @@ func (r *router) wantNoProblem(t *testing.T) {
 }
 
 func TestAnArtemisIsRetired(t *testing.T) {
+	t.Parallel()
 	java, first, second := compileJMS(t), startArtemis(t), startArtemis(t)
 	old, next := carrierEnd{session: first.session}, carrierEnd{session: second.session}
 	old.send(t, "queue", "app.monthly", numberedMessages(50)...)
@@ -122,6 +123,7 @@ func TestAnArtemisIsRetired(t *testing.T) {
 }
 
 func TestARetirementWaitsForAScheduledMessage(t *testing.T) {
+	t.Parallel()
 	first, second := startArtemis(t), startArtemis(t)
 	r, later := startFronting(t, first.addr, second.addr), numberedMessages(1)
 	later[0].Annotations = amqp.Annotations{"x-opt-delivery-delay": int64(20_000)}
@@ -135,6 +137,7 @@ func TestARetirementWaitsForAScheduledMessage(t *testing.T) {
 }
 
 func TestAClassicIsRetired(t *testing.T) {
+	t.Parallel()
 	java, addr, b := compileJMS(t), ports.Reserve(t), startArtemis(t)
 	classic := runEmbedded(t, brokers.Classic, addr)
 	r, to := startFronting(t, addr, b.addr), "amqp://"+b.addr
@@ -154,6 +157,7 @@ func TestAClassicIsRetired(t *testing.T) {
 }
 
 func TestARabbitMQIsRetired(t *testing.T) {
+	t.Parallel()
 	sdk, first, second := buildSDK(t), startRabbit(t), startRabbit(t)
 	python := filepath.Join(installed(t, "PIKA_VENV", "pika", "pika-tools"), "bin", "python")
 	startApps := func(addr string) []numbers {

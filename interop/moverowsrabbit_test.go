@@ -11,6 +11,7 @@ import (
 
 // The old broker is the virtual host /, and the new one is t1.
 func TestHardMovesAtRabbitMQ(t *testing.T) {
+	t.Parallel()
 	const blue, green = "amqp://blue", "amqp://green"
 	b := startRabbit(t)
 	old, next := clientsOf(b.addr, "vhost:/"), clientsOf(b.addr, "vhost:t1")

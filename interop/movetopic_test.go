@@ -11,9 +11,10 @@ import (
 
 // A topic moves by the three modes, and then back, while testdata/jms/Subscribers.java uses it.
 func TestATopicMovesWithItsSubscribers(t *testing.T) {
+	t.Parallel()
 	const links, subscriptions = 7, 4 // a publisher and six consumers
 	const backlog = 150               // more than all consumers prefetch
-	java, first, second := compileJMS(t), startArtemis(t), startArtemis(t)
+	java, first, second := compileJMS(t), sharedArtemis(t, 0), sharedArtemis(t, 1)
 	r := startHomeRouter(t, first.addr, second.addr)
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -18,11 +18,13 @@ import (
 )
 
 func TestConnectingToArtemisAsAHome(t *testing.T) {
+	t.Parallel()
 	b := startArtemis(t, func(a *brokers.Artemis) { a.IdleLimit = 4 * time.Second })
 	wantSameSilence(t, b.addr, startHomeRouter(t, b.addr).front, "")
 }
 
 func TestConnectingToRabbitMQAsAHome(t *testing.T) {
+	t.Parallel()
 	tokens := issuer.New(t)
 	b := startRabbit(t, func(r *brokers.Rabbit) {
 		r.TokenKey, r.TokenKeyID = tokens.PublicKey()

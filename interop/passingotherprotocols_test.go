@@ -12,13 +12,15 @@ import (
 )
 
 func TestUnchangedPika(t *testing.T) {
+	t.Parallel()
 	python := filepath.Join(installed(t, "PIKA_VENV", "pika", "pika-tools"), "bin", "python")
-	runRelayed(t, "interop/pika/cases.txt", startRabbit(t).addr, func(addr string) []string {
+	runRelayed(t, "interop/pika/cases.txt", sharedRabbit(t).addr, func(addr string) []string {
 		return []string{python, "pika/cases.py", addr, brokers.User, brokers.Password}
 	})
 }
 
 func TestUnchangedCoreAndOpenWire(t *testing.T) {
+	t.Parallel()
 	java, b := compileCoreCases(t), startArtemis(t, withAllProtocols)
 	for _, protocol := range []string{"core", "openwire"} {
 		t.Run(protocol, func(t *testing.T) {

@@ -17,13 +17,13 @@ import (
 )
 
 func TestRabbitMQListsTheClientsAddressFromThePROXYHeader(t *testing.T) {
+	t.Parallel()
 	b := startRabbit(t, func(r *brokers.Rabbit) { r.ProxyProtocol = true })
 	q := b.queue(t, "classic")
-	t.Setenv("BROKER_PASSWORD", brokers.Password)
 	front, control, dir := ports.Reserve(t), ports.Reserve(t), t.TempDir()
 	writeTexts(t, dir, map[string]string{"router.yaml": fmt.Sprintf(`
 listeners: [{url: "amqp://%s", home: MAIN, otherProtocols: home}, {url: "amqp://%s"}]
-hops: [{url: "amqp://%s", proxyProtocol: true, login: client, user: %s, password: {env: BROKER_PASSWORD}}]`,
+hops: [{url: "amqp://%s", proxyProtocol: true, login: client, user: %s, password: {env: INTEROP_PASSWORD}}]`,
 		front, control, b.addr, brokers.User)})
 	r := startRouterIn(t, dir, control)
 	r.ctl(t, "add", "MAIN", "amqp://"+b.addr, "--mode", "link")

@@ -13,7 +13,8 @@ import (
 
 // The requester is at the first member. One responder is there too, and one at the second.
 func TestRequestAndReplySurviveAChangeOfTheHome(t *testing.T) {
-	java, oldBroker, newBroker := compileJMS(t), startArtemis(t), startArtemis(t)
+	t.Parallel()
+	java, oldBroker, newBroker := compileJMS(t), sharedArtemis(t, 0), sharedArtemis(t, 1)
 	members := startHomeCluster(t, oldBroker.addr, newBroker.addr)
 	a, b := "amqp://"+members[0].front, "amqp://"+members[1].front
 	app := startCommand(t, "Replies", append(java, "Replies", brokers.User, brokers.Password, a, a, b))
@@ -45,8 +46,7 @@ func TestRequestAndReplySurviveAChangeOfTheHome(t *testing.T) {
 
 // countedHop returns an entry of hops that passes clients' logins, and has a user that may read counts.
 func countedHop(t *testing.T, addr string) string {
-	t.Setenv("BROKER_PASSWORD", brokers.Password)
-	return fmt.Sprintf(`{url: "amqp://%s", login: client, user: %s, password: {env: BROKER_PASSWORD}}`, addr, brokers.User)
+	return fmt.Sprintf(`{url: "amqp://%s", login: client, user: %s, password: {env: INTEROP_PASSWORD}}`, addr, brokers.User)
 }
 
 // startHomeCluster is startHomeRouter for a cluster of three.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 // the cases of a client program, and requires the same recorded answers directly and through the router.
 
 func TestUnchangedQpidJMS(t *testing.T) {
+	t.Parallel()
 	java := compileJMS(t)
 	runBothWays(t, "jms/cases.txt", func(t *testing.T) string { return startArtemis(t).addr }, func(addr string) []string {
 		return append(java, "Cases", "amqp://"+addr, brokers.User, brokers.Password)
@@ -26,28 +28,32 @@ func TestUnchangedQpidJMS(t *testing.T) {
 }
 
 func TestUnchangedRabbitMQClient(t *testing.T) {
-	sdk, b := buildSDK(t), startRabbit(t)
+	t.Parallel()
+	sdk, b := buildSDK(t), sharedRabbit(t)
 	runBothWays(t, "sdk/rabbitmq.txt", func(*testing.T) string { return b.addr }, func(addr string) []string {
 		return []string{sdk, "rabbitmq", addr, brokers.User, brokers.Password}
 	})
 }
 
 func TestUnchangedRabbitMQPythonClient(t *testing.T) {
+	t.Parallel()
 	python := filepath.Join(installed(t, "AMQP_CLIENT_VENV", "rabbitmq-python", "rabbitmq-python-tools"), "bin", "python")
-	b := startRabbit(t)
+	b := sharedRabbit(t)
 	runBothWays(t, "interop/rabbitmq/cases.txt", func(*testing.T) string { return b.addr }, func(addr string) []string {
 		return []string{python, "rabbitmq/cases.py", addr, brokers.User, brokers.Password}
 	})
 }
 
 func TestUnchangedLinksOfRabbitMQsJavaScriptClient(t *testing.T) {
-	b := startRabbit(t)
+	t.Parallel()
+	b := sharedRabbit(t)
 	runBothWays(t, "interop/rabbitmqjs/cases.txt", func(*testing.T) string { return b.addr }, func(addr string) []string {
 		return []string{"node", "rabbitmqjs/cases.mjs", addr, brokers.User, brokers.Password}
 	})
 }
 
 func TestUnchangedServiceBusSDK(t *testing.T) {
+	t.Parallel()
 	sdk := buildSDK(t)
 	runBothWays(t, "sdk/servicebus.txt", startServiceBus, func(addr string) []string {
 		return []string{sdk, "servicebus", addr, "policy", brokers.Password}
@@ -56,6 +62,7 @@ func TestUnchangedServiceBusSDK(t *testing.T) {
 
 // These SDKs read the fields of a frame by position, and need all of them.
 func TestUnchangedAzurePythonSDKs(t *testing.T) {
+	t.Parallel()
 	python := filepath.Join(installed(t, "AZURE_VENV", "azure", "azure-tools"), "bin", "python")
 	runBothWays(t, "interop/azure/cases.txt", startServiceBus, func(addr string) []string {
 		return []string{python, "azure/cases.py", addr, "policy", brokers.Password}
@@ -64,7 +71,8 @@ func TestUnchangedAzurePythonSDKs(t *testing.T) {
 
 // Erlang's client ends a session with an error that has no condition.
 func TestUnchangedErlangClient(t *testing.T) {
-	b := startRabbit(t)
+	t.Parallel()
+	b := sharedRabbit(t)
 	q := b.queue(t, "classic")
 	rabbitmq := installed(t, "RABBITMQ", "rabbitmq", "rabbitmq")
 	client := func(addr string, login ...string) []string {
@@ -155,9 +163,19 @@ func (p *process) ask(t *testing.T, request string) string {
 	return ""
 }
 
-// compileJMS compiles the programs of testdata/jms with the jars in $JMS. It returns a command that
-// lacks only the class and its arguments.
+var (
+	jmsCommand shared[[]string]
+	sdkProgram shared[string]
+)
+
+// compileJMS compiles the programs of testdata/jms with the jars in $JMS, once for all tests. It returns a
+// command that lacks only the class and its arguments.
 func compileJMS(t *testing.T) []string {
+	t.Helper()
+	return slices.Clip(jmsCommand.get(t, compileJMSFor))
+}
+
+func compileJMSFor(t testing.TB) []string {
 	t.Helper()
 	jars, err := brokers.Installed("JMS", "jms")
 	if err == nil {
@@ -176,13 +194,15 @@ func compileJMS(t *testing.T) []string {
 // buildSDK builds testdata/sdk and returns the program's path.
 func buildSDK(t *testing.T) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), "sdk")
-	compileIn(t, "sdk", "go", "build", "-o", program, ".")
-	return program
+	return sdkProgram.get(t, func(owner testing.TB) string {
+		program := filepath.Join(owner.TempDir(), "sdk")
+		compileIn(owner, "sdk", "go", "build", "-o", program, ".")
+		return program
+	})
 }
 
 // compileIn runs a compiler in a directory of testdata.
-func compileIn(t *testing.T, dir, compiler string, args ...string) {
+func compileIn(t testing.TB, dir, compiler string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), compiler, args...)
 	cmd.Dir = filepath.Join("..", "testdata", dir)

@@ -79,6 +79,7 @@ func rejectAll(*rawDelivery) []byte {
 }
 
 func TestAcknowledgedMessagesThatABrokerRejectsAreDeadLetters(t *testing.T) {
+	t.Parallel()
 	forPublishesAndEvents(t, func(t *testing.T, address string) {
 		dead := listenRaw(t, nil)
 		b := startBridge(t, listenRaw(t, rejectAll).url("q"), "deadLetter: DLQ")
@@ -93,6 +94,7 @@ func TestAcknowledgedMessagesThatABrokerRejectsAreDeadLetters(t *testing.T) {
 }
 
 func TestTheSenderOfAnEventLearnsOfARejection(t *testing.T) {
+	t.Parallel()
 	var accepts atomic.Bool
 	hop := listenRaw(t, func(d *rawDelivery) []byte {
 		if accepts.Load() {
@@ -109,6 +111,7 @@ func TestTheSenderOfAnEventLearnsOfARejection(t *testing.T) {
 }
 
 func TestAcknowledgedMessagesSurviveARestartWhileTheBrokerIsDown(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(*process){"SIGTERM": (*process).stop, "SIGKILL": (*process).kill} {
 		t.Run(name, func(t *testing.T) {
 			forPublishesAndEvents(t, func(t *testing.T, address string) {
@@ -126,6 +129,7 @@ func TestAcknowledgedMessagesSurviveARestartWhileTheBrokerIsDown(t *testing.T) {
 
 // Without a state directory the answers wait for the broker, and the other subscribers do not.
 func TestASlowBrokerDelaysOnlyTheAnswers(t *testing.T) {
+	t.Parallel()
 	forPublishesAndEvents(t, func(t *testing.T, address string) {
 		const count = 600
 		gate := make(chan struct{})
@@ -178,6 +182,7 @@ func rabbitTakesAcknowledgedMessages(t *testing.T, b *rabbit) {
 }
 
 func TestAcknowledgedMessagesStayDurableThroughTheOtherProtocolsNames(t *testing.T) {
+	t.Parallel()
 	forPublishesAndEvents(t, func(t *testing.T, address string) {
 		other := map[string]string{topicTemp: "event:req/other", eventTemp: "topic:other"}[address]
 		broker, state := ports.Reserve(t), "state: "+t.TempDir()

@@ -160,6 +160,7 @@ func (x *relayCluster) checkRestarts(haproxy *process, address string) {
 }
 
 func TestTheRelayThroughTheHAProxyOfTheManual(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../docs/guides/load-balancer.md")
 	if err != nil {
 		t.Fatal(err)
@@ -170,6 +171,7 @@ func TestTheRelayThroughTheHAProxyOfTheManual(t *testing.T) {
 }
 
 func TestTheRelayThroughTheHAProxyOfTheManifests(t *testing.T) {
+	t.Parallel()
 	var configMap struct{ Data map[string]string }
 	readDeployed(t, "kubernetes/relay.yaml", &configMap)
 	x := startRelayCluster(t)
@@ -181,6 +183,7 @@ func TestTheRelayThroughTheHAProxyOfTheManifests(t *testing.T) {
 }
 
 func TestARelayDomainAtTwoMembersIsReported(t *testing.T) {
+	t.Parallel()
 	x := startRelayCluster(t)
 	_, address := x.startHAProxy("listen all\n bind :8080\n mode tcp\n balance roundrobin\n server a A\n server b B\n",
 		" A\n", " "+x.web[0]+"\n", " B\n", " "+x.web[1]+"\n")

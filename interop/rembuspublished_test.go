@@ -11,6 +11,7 @@ import (
 )
 
 func TestThePublishedPythonClientOfRembus(t *testing.T) {
+	t.Parallel()
 	python := filepath.Join(cmp.Or(os.Getenv("REMBUS_VENV"), filepath.Join(clients, "..", "..", ".tools", "rembus")), "bin", "python")
 	if _, err := os.Stat(python); err != nil {
 		t.Fatalf("%v: make rembus-tools installs it", err)

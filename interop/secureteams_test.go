@@ -84,7 +84,8 @@ func takeFrom(t *testing.T, s *amqp.Session, address string, o *amqp.ReceiverOpt
 }
 
 func TestTeamsStayApartAtArtemis(t *testing.T) {
-	b := startArtemis(t)
+	t.Parallel()
+	b := sharedArtemis(t, 0)
 	r := startTeamsRouter(t, b.addr, brokers.User, brokers.Password)
 	fill := func(queue string) *artemisQueue {
 		s, err := b.session(t).NewSender(within(t), queue, &amqp.SenderOptions{TargetCapabilities: []string{"queue"}})
@@ -133,12 +134,14 @@ func TestTeamsStayApartAtArtemis(t *testing.T) {
 
 // The lists of the user "jms" have each name of the cases, but not every name, so all its links and messages are checked.
 func TestTeamsStayApartAndJMSWorks(t *testing.T) {
+	t.Parallel()
 	java := compileJMS(t)
 	r := startTeamsRouter(t, startArtemis(t).addr, brokers.User, brokers.Password)
 	runCases(t, "jms/cases.txt", append(java, "Cases", "amqp://"+r.front, "jms", "s3cret"))
 }
 
 func TestTeamsStayApartAtClassic(t *testing.T) {
+	t.Parallel()
 	addr := startEmbedded(t, brokers.Classic)
 	r := startTeamsRouter(t, addr, brokers.User, brokers.Password)
 	for source, queue := range map[string]string{"a.empty,b.1": "b.1", "b.2?.public": "b.2", "c.>.public": "c.3", "a.>": "a"} {
@@ -171,7 +174,8 @@ func TestTeamsStayApartAtClassic(t *testing.T) {
 }
 
 func TestTeamsStayApartAtRabbitMQ(t *testing.T) {
-	b := startRabbit(t)
+	t.Parallel()
+	b := sharedRabbit(t)
 	r := startTeamsRouter(t, b.addr, "carrot", rabbitPassword)
 	queues := map[string]*rabbitQueue{}
 	for _, name := range []string{"a", "a2", "b"} {

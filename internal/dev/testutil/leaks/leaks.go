@@ -18,7 +18,7 @@ const patience = 20 * time.Second
 func Main(m *testing.M, ignore ...goleak.Option) { os.Exit(Run(m, ignore...)) }
 
 // Run is like Main, but returns the exit status, for callers that must clean up before they exit.
-func Run(m *testing.M, ignore ...goleak.Option) int {
+func Run(m goleak.TestingM, ignore ...goleak.Option) int {
 	status := m.Run()
 	if status != 0 {
 		return status
