@@ -1,4 +1,5 @@
-# The commands of this project. "make test" is the whole suite; it installs what it needs (as root, on Debian).
+# The commands of this project. "make help" lists them. "make check" needs only Go.
+# "make test" is the whole suite; it installs what it needs (as root, on Debian).
 SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := build
@@ -11,6 +12,8 @@ SOAKRUN     ?= ^TestSoak
 FUZZTIME    ?= 60s
 BENCH       ?= .
 RELEASE     ?= 40a9f9e8
+PARALLEL    ?= 4
+GOVULNCHECK ?= golang.org/x/vuln/cmd/govulncheck@v1.10.0
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
 ARTEMIS     ?= $(CURDIR)/.tools/artemis
@@ -22,7 +25,7 @@ VERTX       ?= $(CURDIR)/.tools/vertx
 export PYTHON RABBITMQ ARTEMIS JMS BROKER_JARS OIDC_JARS VERTX
 
 # With their profile, the programs' dependencies are compiled once more for them alone. Checks do without.
-docs test smoke interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
+docs check test smoke interop soak fuzz lint vet-platforms: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
 
 # By default the race detector sleeps for a second at each exit. It also maps fresh memory for each allocation over 64 KiB,
 # whose page faults cost tests with large messages a third of their time.
@@ -33,6 +36,25 @@ SUMMED = go build -o bin/testsum ./internal/dev/testutil/testsum && GORACE="$(RA
 
 # The packages that have a test file with the build tag heavy.
 HEAVY_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir={.tools,.venv,.python,node_modules} '^//go:build heavy' .)))
+
+# Installs the Debian packages that the shell array "need" names, and starts none of their services.
+APT_INSTALL = if [ $${\#need[@]} -gt 0 ]; then \
+		[ "$$(id -u)" = 0 ] || { echo "Debian packages are missing. Install them as root, and try again: apt-get install $${need[*]}" >&2; exit 1; }; \
+		echo "installing with apt-get: $${need[*]}"; \
+		apt-get update -qq; \
+		DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
+	fi
+
+# Installs the packages of the lock file in the current directory, unless that has been done.
+NPM_INSTALL = if ! cmp -s package-lock.json node_modules/.installed; then \
+		echo "installing with npm: the packages of $$PWD/package-lock.json, into node_modules there"; \
+		npm ci --silent; \
+		cp package-lock.json node_modules/.installed; \
+	fi
+
+# Fails if gofmt would change a file.
+CHECK_FORMAT = bad=$$(find . \( -name '.?*' -o -name node_modules \) -prune -o -name '*.go' -exec "$$(go env GOROOT)/bin/gofmt" -l {} +); \
+	if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
 
 HARNESS = go run -C bench .
 
@@ -48,8 +70,15 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	htm/dist/htm.mjs=htm.js htm/LICENSE=htm.LICENSE \
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
-.PHONY: vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx artemis rabbitmq embedded-brokers
+.PHONY: help check vulncheck vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx artemis rabbitmq embedded-brokers
 .PHONY: build cluster demo docs test smoke interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+
+##@ Build and try
+
+help: ## this list
+	@awk '/^##@ / { group = substr($$0, 5); if (!(group in text)) { order[++groups] = group; text[group] = "" } } \
+		/^[a-z][a-z -]*:.* ## / { name = $$0; sub(/:.*/, "", name); sub(/^[^#]*## /, ""); text[group] = text[group] sprintf("  %-16s %s\n", name, $$0) } \
+		END { for (i = 1; i <= groups; i++) printf "%s\n%s\n", order[i], text[order[i]] }' $(MAKEFILE_LIST)
 
 build: ## bin/router and bin/routectl
 	go build -o bin/ ./cmd/router ./cmd/routectl
@@ -66,17 +95,29 @@ docs: ## regenerate docs/reference/commands.md, docs/reference/configuration.md,
 	go test -vet=off -count=1 -run ReferencePage ./cmd/router ./internal/app ./internal/web -update-docs
 	go test -vet=off -count=1 -run PrometheusRule ./internal/dev/archtest -update-docs
 
+##@ Tests
+
+# The race detector needs a C compiler, and the package interop needs clients in Python and JavaScript.
+check: ## gofmt, go vet, and the tests that need only Go; installs nothing
+	@$(CHECK_FORMAT)
+	CGO_ENABLED=0 go vet ./...
+	@export CGO_ENABLED=0; $(SUMMED) -race=false -timeout 14m -p 4 $$(go list ./... | grep -v '/interop$$')
+	@echo 'Left out: the race detector, and the tests in interop/, which run the programs against outside clients ("make test");'
+	@echo 'the other linters ("make lint"); real brokers and the slow cases ("make interop").'
+
 # Many tests wait for a timer or a process, so four packages run at a time, the longest first. interop builds the programs
 # itself, and would compile their packages a second time if they were not in the build cache yet.
-test: parts ## every package, without the heavy cases
+test: parts ## every package, without the heavy cases; installs gcc, Node.js and AMQP clients if they are missing
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
 smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestExampleScripts)' ./interop
 
+# Most tests of interop wait for brokers and timers, so PARALLEL of them run at a time.
 interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-python-tools azure-tools ## real brokers, the slow cases of every package, and full counts
-	@$(SUMMED) -timeout 3h -p 1 -tags heavy $(HEAVY_PACKAGES)
+	@heavy=$$(go run ./internal/dev/testutil/heavytests $(HEAVY_PACKAGES)); \
+		$(SUMMED) -timeout 2h -p 1 -parallel $(PARALLEL) -tags heavy -run "$$heavy" $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
@@ -95,6 +136,17 @@ endif
 
 sim-mutants: ## whether the simulator finds each fault of internal/dev/sim/testdata/mutants: all, or MUTANT=regexp
 	@$(SIMULATE) -tags mutants -run 'TestMutants/($(MUTANT))'
+
+fuzz: ## every fuzz target in turn, FUZZTIME=60s each
+	@for p in $$(go list ./...); do \
+		targets=$$(go test -list '^Fuzz' $$p); \
+		for f in $$(grep '^Fuzz' <<<"$$targets" || true); do \
+			echo "fuzz $$p $$f"; \
+			go test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x $$p; \
+		done; \
+	done
+
+##@ Benchmarks
 
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
@@ -128,25 +180,20 @@ pgo: ## write default.pgo of both programs, the router's CPU profile by which th
 bench-links: broker ## link routes: passed messages and clients beside HAProxy, and the throughput of Artemis and RabbitMQ beside a TCP relay
 	@$(HARNESS) -only 'link-routes|haproxy|brokers' $(BENCHFLAGS)
 
-bench-relay bench-events bench-components: ## one adapter
+bench-relay: ## the Thuum relay
+bench-events: ## the EDRI event router
+bench-components: ## the KubeFox component broker
+bench-relay bench-events bench-components:
 	@$(HARNESS) -only $(@:bench-%=%) $(BENCHFLAGS)
 
 bench-mesh: ## the Rembus mesh, and the number of frames in a flood
 	@$(HARNESS) -only mesh $(BENCHFLAGS)
 	@go test -count=1 -tags heavy -run 'FloodOnFiftyRouters' -v ./internal/adapter/mesh/linkstate | grep 'links,'
 
-fuzz: ## every fuzz target in turn, FUZZTIME=60s each
-	@for p in $$(go list ./...); do \
-		targets=$$(go test -list '^Fuzz' $$p); \
-		for f in $$(grep '^Fuzz' <<<"$$targets" || true); do \
-			echo "fuzz $$p $$f"; \
-			go test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x $$p; \
-		done; \
-	done
+##@ Linters
 
 lint: lint-console lint-clients lint-python lint-edri ## gofmt, go vet, staticcheck, lint-console, lint-clients, lint-python and lint-edri
-	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
-		if [ -n "$$bad" ]; then echo "not formatted: $$bad"; exit 1; fi
+	@$(CHECK_FORMAT)
 	for script in examples/common.sh examples/*/run; do bash -n $$script; done
 	go vet -tags heavy,soak,mutants ./...
 	go run $(STATICCHECK) -tags heavy,soak,mutants ./...
@@ -154,6 +201,9 @@ lint: lint-console lint-clients lint-python lint-edri ## gofmt, go vet, staticch
 	go vet -C bench ./...
 	go test -C bench -vet=off ./...
 	go run -C bench $(STATICCHECK) ./...
+
+vulncheck: ## known vulnerabilities in the Go code that the programs call; it needs the internet
+	go run $(GOVULNCHECK) ./...
 
 # Without optimisation and debug information the dependencies compile much faster.
 vet-platforms: ## before a release: go vet of the programs for Windows and macOS
@@ -190,8 +240,10 @@ console-libs: console-tools ## copy the libraries of the console's lock file to 
 	done
 
 console-tools:
-	@command -v npm >/dev/null || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nodejs npm; }
-	@cd $(CONSOLE) && { cmp -s package-lock.json node_modules/.installed || { npm ci --silent && cp package-lock.json node_modules/.installed; }; }
+	@need=(); \
+	command -v npm >/dev/null || need+=(nodejs npm); \
+	$(APT_INSTALL)
+	@cd $(CONSOLE); $(NPM_INSTALL)
 
 # What the tests need beside Go. A part that cannot be had is an error: no test is left out for want of it.
 parts:
@@ -202,14 +254,9 @@ parts:
 	command -v npm >/dev/null || need+=(npm); \
 	$(PYTHON) -c 'import proton' 2>/dev/null || need+=(python3-qpid-proton libsasl2-modules); \
 	$(PYTHON) -c 'import cbor2, websockets, cryptography' 2>/dev/null || need+=(python3-cbor2 python3-websockets python3-cryptography); \
-	if [ $${#need[@]} -gt 0 ]; then \
-		apt-get update -qq; \
-		DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
-	fi
-	@for d in interop relay; do \
-		cd $(CURDIR)/testdata/$$d; \
-		cmp -s package-lock.json node_modules/.installed || { npm ci --silent && cp package-lock.json node_modules/.installed; }; \
-	done
+	$(APT_INSTALL)
+	@cd testdata/interop; $(NPM_INSTALL)
+	@cd testdata/relay; $(NPM_INSTALL)
 	@$(PYTHON) -c 'import proton, cbor2, websockets, cryptography'
 	@node --version >/dev/null
 
@@ -220,10 +267,7 @@ broker: rabbitmq artemis jms vertx embedded-brokers
 	command -v nats-server >/dev/null || need+=(nats-server); \
 	PATH=$$PATH:/usr/sbin command -v haproxy >/dev/null || need+=(haproxy); \
 	command -v chromium >/dev/null || need+=(chromium); \
-	if [ $${#need[@]} -gt 0 ]; then \
-		apt-get update -qq; \
-		DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
-	fi
+	$(APT_INSTALL)
 	@command -v nats-server >/dev/null
 	@command -v chromium >/dev/null
 
@@ -270,8 +314,9 @@ embedded-brokers: java
 	$(call INSTALL_JARS,testdata/artemis/pom.xml,$(OIDC_JARS))
 
 java:
-	@{ command -v javac && command -v mvn; } >/dev/null || \
-		{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends default-jdk-headless maven; }
+	@need=(); \
+	{ command -v javac && command -v mvn; } >/dev/null || need+=(default-jdk-headless maven); \
+	$(APT_INSTALL)
 
 include deploy/packaging/packages.mk
 include fingerpost-edri/tools.mk

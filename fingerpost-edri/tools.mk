@@ -6,6 +6,8 @@ export EDRI_VENV
 
 .PHONY: edri-tools lint-edri
 
+##@ Linters
+
 lint-edri: edri-tools ## ruff on fingerpost-edri and its tests, and mypy on its source
 	cd fingerpost-edri && "$(EDRI_VENV)/bin/ruff" check --no-cache && "$(EDRI_VENV)/bin/ruff" format --no-cache --diff --quiet
 	cd fingerpost-edri && "$(EDRI_VENV)/bin/mypy" --cache-dir "$(EDRI_VENV)/mypy-cache"
