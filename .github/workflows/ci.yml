@@ -1,0 +1,46 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 5 * * 1" # Mondays: vulnerabilities become known without a change to the code.
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    # The Makefile installs the tests' tools with apt-get, as root on Debian.
+    container: golang:1.26-bookworm
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # Some targets build earlier releases from the history.
+      - name: Trust the checkout, which belongs to the runner's user
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - name: Install the tool that unpacks micromamba
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends bzip2
+      - uses: mamba-org/setup-micromamba@v2 # RabbitMQ and Python 3.12 come from conda-forge.
+        with:
+          init-shell: none
+      - run: .ci/run
+
+  vulnerabilities:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: make vulncheck
