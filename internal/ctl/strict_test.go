@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -59,5 +60,15 @@ func TestADryRunOfADrainChangesNothing(t *testing.T) {
 	wantParts(t, "rollback", run("rollback", "0", "--dry-run"), "3 links would move | dry run: 2 removed")
 	if got := core.Table().Revision(); got != 1 {
 		t.Errorf("the table is at revision %d", got)
+	}
+}
+
+func TestAFailedExpectationShowsNoPassword(t *testing.T) {
+	const file = "pay --> amqp://ann:secret@a/q\nexpect: pay --> amqp://ann:secret@b/q\n"
+	for _, output := range []string{"table", "json"} {
+		got := runOn(nil, file, "test", "-", "-o", output)
+		if strings.Contains(got, "secret") || !strings.Contains(got, "amqp://***@b/q") {
+			t.Errorf("-o %s: got %s", output, got)
+		}
 	}
 }

@@ -36,7 +36,7 @@ func testCommand(r *run) *cobra.Command {
 			v := tested{File: name, Expectations: len(f.Expect), Failures: []testFailure{}}
 			for _, x := range routetable.CheckExpect(t.Snapshot(), f.Expect) {
 				v.Failures = append(v.Failures, testFailure{
-					Line: x.Expect.Line, Address: x.Expect.Address, Expected: filled(x.Expect.Hops), Got: filled(x.Got), What: x.Msg,
+					Line: x.Expect.Line, Address: x.Expect.Address, Expected: maskLogins(x.Expect.Hops), Got: maskLogins(x.Got), What: x.Msg,
 				})
 			}
 			if err := r.print(v, func(p *printer) { drawTested(p, v) }); err != nil {
@@ -65,11 +65,14 @@ type testFailure struct {
 	What     string   `json:"what,omitempty"`
 }
 
-func filled(list []string) []string {
-	if list == nil {
-		return []string{}
+// maskLogins returns the hops without their logins, because the output of a test ends up in the logs
+// of CI. The result is not nil.
+func maskLogins(hops []string) []string {
+	masked := make([]string, len(hops))
+	for i, hop := range hops {
+		masked[i] = routetable.MaskUserinfo(hop)
 	}
-	return list
+	return masked
 }
 
 func drawTested(p *printer, v tested) {
