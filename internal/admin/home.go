@@ -39,6 +39,18 @@ func Homes(c *Core, table *routetable.Snapshot) []Home {
 	return all
 }
 
+// warnOfLostPrefixes returns a warning for each home whose note records the prefixes of ActiveMQ
+// Classic before a change, and not after it. A file that was edited by hand easily lacks the note.
+func (c *Core) warnOfLostPrefixes(before, after *routetable.Snapshot) (warnings []string) {
+	for _, name := range c.homeNames() {
+		if guard.HomeHasPrefixes(before, name) && !guard.HomeHasPrefixes(after, name) {
+			warnings = append(warnings, fmt.Sprintf("the home %s loses the note %q: JMS clients that have run since ActiveMQ Classic "+
+				"was retired will use queues named queue://NAME, so keep the note until they have restarted", name, guard.PrefixesClause))
+		}
+	}
+	return warnings
+}
+
 // HomeProblems returns a problem for each home that has no link route in a table.
 func HomeProblems(c *Core, table *routetable.Snapshot) (all []Problem) {
 	for _, h := range Homes(c, table) {

@@ -23,14 +23,14 @@ func (c *Core) checkTable(table *routetable.Snapshot) (warnings []string) {
 	return warnings
 }
 
-// addNewWarnings adds to an answer the warnings of checkTable that hold after a change, and did not before.
+// addNewWarnings adds to an answer the warnings that hold after a change, and did not before.
 func (c *Core) addNewWarnings(a answer, before, after *routetable.Snapshot) {
 	if before == after {
 		return
 	}
 	body := a.body.(map[string]any)
 	old := c.checkTable(before)
-	for _, text := range c.checkTable(after) {
+	for _, text := range append(c.checkTable(after), c.warnOfLostPrefixes(before, after)...) {
 		if !slices.Contains(old, text) {
 			all, _ := body["warnings"].([]any)
 			body["warnings"] = append(all, validText(text))

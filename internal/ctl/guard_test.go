@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -71,4 +72,27 @@ func TestOnlyAMoveUndoesAMove(t *testing.T) {
 		stdout, stderr, _ := m.move("--dry-run")
 		wantParts(t, "the plan", stdout+stderr, "warning: the router has no state directory")
 	})
+}
+
+func TestALoadWarnsWhenAHomeLosesThePrefixesOfClassic(t *testing.T) {
+	const home, note = "MAIN --> amqp://new ; mode=link", ` ; note="prefixes queue:// topic://; retired amqp://old"`
+	const warning = `warning: the home MAIN loses the note "prefixes queue:// topic://"`
+	router := newCoreCaller(t, admin.RoleOperator)
+	admin.AddHome(router.core, "MAIN")
+	for _, step := range []struct {
+		file  string
+		flags []string
+		warns bool
+	}{
+		{home + note, nil, false},
+		{home + ` ; note="prefixes queue:// topic://"`, nil, false},
+		{home, []string{"--dry-run"}, true},
+		{home, nil, true},
+		{home + ` ; note=ours`, nil, false},
+	} {
+		got := runOn(router, step.file, append([]string{"load", "-"}, step.flags...)...)
+		if strings.Contains(got, warning) != step.warns || strings.Contains(got, "routectl:") {
+			t.Errorf("load %v of %s: got %s", step.flags, step.file, got)
+		}
+	}
 }

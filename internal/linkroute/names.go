@@ -64,8 +64,7 @@ func prefixesIn(open *wire.Open) prefixes {
 // its home. They are not announced, because a new client would put them into each reply-to, which
 // no route translates.
 func (c *Client) recordedPrefixes() prefixes {
-	home, _ := c.view.LookupLink(c.home.name, false)
-	if slices.ContainsFunc(home.Matches, func(m routetable.Match) bool { return guard.HasPrefixes(m.Route.Note) }) {
+	if guard.HomeHasPrefixes(c.view.Snapshot, c.home.name) {
 		return prefixes{guard.QueuePrefix, guard.TopicPrefix}
 	}
 	return prefixes{}

@@ -336,6 +336,10 @@ func (x *Retirement) Warnings() []string {
 	if f := x.Features[x.New]; f.Warning != "" && !f.IsUnreachable {
 		warnings = append(warnings, f.Warning)
 	}
+	if len(x.Homes) > 0 && x.Features[x.Old].Product == survey.Classic {
+		warnings = append(warnings, fmt.Sprintf("JMS clients keep Classic's prefixes, so the home gets the note %q: "+
+			"a table file needs that note too, or their messages go to queues named queue://NAME", guard.PrefixesClause))
+	}
 	for _, home := range x.Homes {
 		if file := x.Files[homePattern(home)]; file != "" {
 			warnings = append(warnings, fmt.Sprintf("the home %s is in the table file %s: change it there afterwards", home, file))

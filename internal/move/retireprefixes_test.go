@@ -43,3 +43,12 @@ func TestARetiredHomeRecordsThePrefixesOfClassic(t *testing.T) {
 		})
 	}
 }
+
+func TestARetirementOfClassicWarnsThatFilesNeedTheNote(t *testing.T) {
+	for product, warns := range map[survey.Product]bool{survey.Classic: true, survey.Artemis: false} {
+		got := strings.Join(newRetiring(t, product).plan().Warnings(), "\n")
+		if strings.Contains(got, `the note "prefixes queue:// topic://"`) != warns {
+			t.Errorf("%s: got %s", product, got)
+		}
+	}
+}

@@ -3,6 +3,8 @@ package guard
 import (
 	"slices"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // These are the prefixes that ActiveMQ Classic announces. Qpid JMS keeps them when it reconnects to a
@@ -11,11 +13,18 @@ const (
 	QueuePrefix = "queue://"
 	TopicPrefix = "topic://"
 
-	prefixesClause = "prefixes " + QueuePrefix + " " + TopicPrefix
+	// PrefixesClause is the part of the note that records them.
+	PrefixesClause = "prefixes " + QueuePrefix + " " + TopicPrefix
 )
 
 // HasPrefixes reports whether the note of a home's route records the prefixes.
-func HasPrefixes(note string) bool { return slices.Contains(strings.Split(note, "; "), prefixesClause) }
+func HasPrefixes(note string) bool { return slices.Contains(strings.Split(note, "; "), PrefixesClause) }
+
+// HomeHasPrefixes reports whether one of a home's link routes records the prefixes.
+func HomeHasPrefixes(table *routetable.Snapshot, home string) bool {
+	routes, _ := table.LookupLink(home, false)
+	return slices.ContainsFunc(routes.Matches, func(m routetable.Match) bool { return HasPrefixes(m.Route.Note) })
+}
 
 // WithPrefixes returns a note that records the prefixes, for [RetiredNote] to complete.
 func WithPrefixes(note string) string {
@@ -24,7 +33,7 @@ func WithPrefixes(note string) string {
 	case HasPrefixes(own):
 		return own
 	case own == "":
-		return prefixesClause
+		return PrefixesClause
 	}
-	return own + "; " + prefixesClause
+	return own + "; " + PrefixesClause
 }
