@@ -129,11 +129,6 @@ func (f *Finder) list() []admin.Problem {
 
 // find returns the problems of this router and the problems that the members have reported.
 func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
-	var memberEntities []admin.Entity
-	// Listing the members and listing the sources may each wait for an unresponsive member, so they
-	// run in parallel.
-	var asking sync.WaitGroup
-	asking.Go(func() { memberEntities = listMembers() })
 	var notInForce []admin.Problem
 	for _, list := range f.more {
 		notInForce = append(notInForce, list()...)
@@ -143,7 +138,7 @@ func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
 	others := slices.Concat(
 		judgeAll("file", files, judgeFile), judgeAll("file", files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
 		judgeAll("source", sources, judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
-	asking.Wait()
+	memberEntities := listMembers()
 	members := foldMembers(judgeAll("member", memberEntities, judgeMember))
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
