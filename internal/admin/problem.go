@@ -51,13 +51,15 @@ func (c Caller) hideQuotations(problem Entity) {
 }
 
 // ListSome names the first few of some addresses, for the name of a problem.
-func ListSome(addresses []string) string {
-	const most = 3
-	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
-	if len(addresses) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(addresses[:most], ", "), len(addresses)-most)
+func ListSome(addresses []string) string { return listFirst(addresses, 3) }
+
+// listFirst lists up to most of the names in sorted order, and counts the rest.
+func listFirst(names []string, most int) string {
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 	}
-	return strings.Join(addresses, ", ")
+	return strings.Join(names, ", ")
 }
 
 // ProblemList returns the Provider of problems.

@@ -42,24 +42,13 @@ func (c *Core) omissions(caller Caller, s *routetable.Snapshot, files []string) 
 		if len(byKind[kind]) == 0 {
 			continue
 		}
-		which := firstNames(byKind[kind])
+		which := clip(listFirst(byKind[kind], 10))
 		if caller.masksLogins() { // Not everybody may know the name of a private topic.
 			which = fmt.Sprint(len(byKind[kind]))
 		}
 		sentences = append(sentences, fmt.Sprintf("a table file cannot hold the router's %s (%s): routectl backup has them", kind, which))
 	}
 	return sentences
-}
-
-// firstNames sorts names, and lists the first few.
-func firstNames(names []string) string {
-	const most = 10
-	slices.Sort(names)
-	text := clip(strings.Join(names[:min(len(names), most)], ", "))
-	if len(names) > most {
-		text += fmt.Sprintf(" and %d more", len(names)-most)
-	}
-	return text
 }
 
 // restore adds the learned routes of a stored file to the router's own table.
