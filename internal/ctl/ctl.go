@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -297,7 +298,7 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 			if c.HasSubCommands() {
 				return unknownCommand(c, argv[0])
 			}
-			return usage("%s: %s: %s%s", c.Name(), countText(len(argv)), giveText(c), strayValue(c, argv))
+			return usage("%s: %s: %s%s", c.Name(), countText(len(argv)), giveText(c), cmp.Or(strayValue(c, argv), siblingText(c, len(argv))))
 		}
 		return nil
 	}

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -267,12 +268,31 @@ func (r *run) edit(ctx context.Context, e edit) error {
 	if err != nil {
 		return err
 	}
+	note := inheritedNote(ctx, ed, e)
 	x, err := ed.apply(ctx, []edit{e}, applyOptions{dryRun: e.dryRun, ifRevision: e.ifRevision})
 	if err != nil {
 		return err
 	}
+	if note != "" && x.Updated > 0 {
+		fmt.Fprintf(r.env.Stderr, "the route keeps its note %q: --note gives it another\n", note)
+	}
 	x.Warnings = append(x.Warnings, e.pasted().Warnings()...)
 	return r.printResult(x)
+}
+
+// inheritedNote returns the note that a replace would hand on to another address, of which it may
+// not be true. It returns "" if there is none, or if the table cannot be read.
+func inheritedNote(ctx context.Context, ed editor, e edit) string {
+	pattern, isText := e.arguments["pattern"].(string)
+	if e.operation != "REPLACE" || e.arguments["note"] != nil || !isText {
+		return ""
+	}
+	rows, _ := ed.rows(ctx, filter{RouteFilter: admin.RouteFilter{Pattern: pattern, OfPattern: true}})
+	first := slices.IndexFunc(rows, func(x row) bool { return routetable.Configured(originOf(x.Route)) })
+	if first < 0 || e.arguments["address"] == rows[first].Address {
+		return ""
+	}
+	return rows[first].Note
 }
 
 func (r *run) printResult(x result) error {

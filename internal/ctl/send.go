@@ -119,14 +119,16 @@ func (r *run) send(ctx context.Context, o sendOptions) error {
 		return linkFailed(at, "send to "+o.address, err)
 	}
 	notTaken := 0
+	released := false
 	p := r.stream()
-	stop := r.tellOfWaiting(&o)
+	stop := r.tellOfWaiting(ctx, &o, func(ctx context.Context) []string { return askWhyWaiting(ctx, at, &o) })
 	defer stop()
 	report := func(x outcome) error {
 		stop()
 		if !x.taken() {
 			notTaken++
 		}
+		released = released || x.Outcome == "released"
 		return p.item(x, x.String())
 	}
 	if err := sendAll(ctx, sender, o, report); err != nil {
@@ -135,24 +137,13 @@ func (r *run) send(ctx context.Context, o sendOptions) error {
 		}
 		return linkFailed(at, "send to "+o.address, err)
 	}
+	if released {
+		fmt.Fprintln(r.env.Stderr, "released means that no receiver or hop took the message, so it may be sent again")
+	}
 	if notTaken > 0 {
 		return silentNo
 	}
 	return nil
-}
-
-// quietWait is how long send waits for an outcome before it prints a hint.
-const quietWait = 3 * time.Second
-
-// tellOfWaiting prints one hint on a terminal if no outcome has arrived after quietWait. A script
-// sees nothing.
-func (r *run) tellOfWaiting(o *sendOptions) (stop func() bool) {
-	if !r.env.Terminal {
-		return func() bool { return false }
-	}
-	return time.AfterFunc(quietWait, func() {
-		fmt.Fprintf(r.env.Stderr, "waiting for an outcome, up to %v: routectl explain %q says where the message goes, routectl hops which hops are unreachable\n", o.timeout, o.address)
-	}).Stop
 }
 
 // messageSender is the part of *amqp.Sender that sendAll needs.

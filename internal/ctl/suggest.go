@@ -67,3 +67,16 @@ func synonymsOf(command string) string {
 	}
 	return ""
 }
+
+// siblingText returns a hint for an editing command that was given the n arguments of a related one.
+func siblingText(c *cobra.Command, n int) string {
+	switch name := c.Name(); {
+	case (c.Use == "delete PATTERN ADDRESS" || name == "clear") && n == 1:
+		return " (delete-pattern PATTERN deletes all routes of a pattern)"
+	case name == "delete-pattern" && n == 2:
+		return " (delete PATTERN ADDRESS deletes one route)"
+	case name == "replace" && n > 2:
+		return " (replace-all takes several addresses)"
+	}
+	return ""
+}
