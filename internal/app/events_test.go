@@ -133,7 +133,7 @@ func TestTokensOfComponents(t *testing.T) {
 
 func TestAConsoleThatIsTurnedOffIsLogged(t *testing.T) {
 	s := newSite(t, withUsers+"\nevents: {topology: false}\n")
-	if log := s.log.String(); !strings.Contains(log, "the console and /topology are turned off") {
+	if log := s.log.String(); !strings.Contains(log, "the console and /topology are turned off") || !strings.Contains(log, "ENVIRONMENT") {
 		t.Errorf("the log has %s", log)
 	}
 }

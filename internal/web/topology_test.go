@@ -88,6 +88,16 @@ func TestE37TheTopologyCanBeHidden(t *testing.T) {
 	}
 }
 
+func TestAConsoleThatIsTurnedOffSaysWhy(t *testing.T) {
+	h, _ := watched(t, true)
+	for _, accept := range []string{"", "text/html"} {
+		got := ask(h, "/", accept).Body.String()
+		if !strings.Contains(got, "events.topology") || !strings.Contains(got, "ENVIRONMENT") {
+			t.Errorf("Accept %q: got %q", accept, got)
+		}
+	}
+}
+
 func TestE38OneURLForBrowsersAndPrograms(t *testing.T) {
 	h, _ := watched(t, false)
 	for _, path := range []string{"/topology", "/edri/topology", "/health", "/edri/health", "/edri/health-check-status"} {
