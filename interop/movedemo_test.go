@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -37,6 +38,9 @@ func TestMakeDemo(t *testing.T) {
 		t.Fatalf("the move has printed:\n%s", moved)
 	}
 	t.Logf("%s", moved)
+	if words := strings.Fields(string(moved)); slices.Contains(words, "orders") || slices.Contains(words, "secret.plans") {
+		t.Error("the demo's brokers have queues of the tests")
+	}
 
 	var sent, received, waiting, lost, repeated int
 	readCounts := func() {

@@ -88,7 +88,7 @@ func run(ctx context.Context, programs string) error {
 	defer s.fail(nil)
 	fmt.Println("Starting two ActiveMQ Artemis brokers and a router.")
 	for name, address := range map[string]string{"old": old, "new": fresh} {
-		command, err := brokers.Artemis{Dir: filepath.Join(dir, name), Addr: address}.Prepare()
+		command, err := brokers.Artemis{Dir: filepath.Join(dir, name), Addr: address, NoTestQueues: true}.Prepare()
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"time"
 )
 
@@ -27,6 +28,9 @@ type Artemis struct {
 
 	// IdleLimit, if not 0, is how long a client may be silent.
 	IdleLimit time.Duration
+
+	// NoTestQueues leaves out the queues that only tests use, "orders" and "secret.plans".
+	NoTestQueues bool
 }
 
 // Prepare writes the broker's files, and returns the command that runs the distribution in $ARTEMIS.
@@ -48,6 +52,11 @@ func (a Artemis) Prepare() (command []string, err error) {
 	if err := os.CopyFS(etc, files); err != nil {
 		return nil, err
 	}
+	if a.NoTestQueues {
+		if err := removeTestQueues(filepath.Join(etc, "broker.xml")); err != nil {
+			return nil, err
+		}
+	}
 	command = []string{"java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:-UsePerfData"}
 	if !a.Optimize {
 		command = append(command, "-XX:TieredStopAtLevel=1")
@@ -62,4 +71,15 @@ func (a Artemis) Prepare() (command []string, err error) {
 		"-Dacceptor="+a.Addr, "-Dartemis.home="+home, "-Dartemis.instance="+a.Dir, "-Djava.io.tmpdir="+a.Dir,
 		"-Djava.security.auth.login.config="+filepath.Join(etc, "login.config"),
 		"-cp", boot, "org.apache.activemq.artemis.boot.Artemis", "run"), nil
+}
+
+// testQueues matches the part of broker.xml that declares the queues of the tests.
+var testQueues = regexp.MustCompile(`(?s)<!-- The tests' queues\. -->.*<!-- End of the tests' queues\. -->`)
+
+func removeTestQueues(file string) error {
+	settings, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, testQueues.ReplaceAll(settings, nil), 0o600)
 }

@@ -54,15 +54,17 @@
     </address-settings>
 
     <addresses>
-      <address name="secret.plans">
-        <anycast><queue name="secret.plans"/></anycast>
-      </address>
       <address name="DLQ">
         <anycast><queue name="DLQ"/></anycast>
+      </address>
+      <!-- The tests' queues. -->
+      <address name="secret.plans">
+        <anycast><queue name="secret.plans"/></anycast>
       </address>
       <address name="orders">
         <anycast><queue name="orders"/></anycast>
       </address>
+      <!-- End of the tests' queues. -->
     </addresses>
   </core>
 </configuration>
