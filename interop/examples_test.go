@@ -18,7 +18,7 @@ var exampleScripts = []struct {
 	installed string   // the directory that the script fills, and its page uses
 	page      func(*testing.T, *stage)
 }{
-	{name: "colossus", want: []string{
+	{name: "colossus", installed: "bin", page: missTheRouter, want: []string{
 		"east link:", "COLOSSUS route:east", "COLOSSUS route:west", "east: hello, sent to COLOSSUS", "west: hello, sent to COLOSSUS",
 		"HAL9000 sorry accepted", "east: before, sent to GUARDIAN", "west: after, sent to GUARDIAN", "west: again, sent to GUARDIAN",
 	}},
@@ -65,6 +65,18 @@ func TestExampleScripts(t *testing.T) {
 				example.page(t, s)
 			}
 		})
+	}
+}
+
+// missTheRouter gives both programs of the COLOSSUS example a port on which nothing listens.
+func missTheRouter(t *testing.T, s *stage) {
+	bin := filepath.Join(s.dir, "examples", "colossus", "bin")
+	url := "amqp://" + ports.Reserve(t)
+	for _, p := range []*process{
+		start(t, "receiver", filepath.Join(bin, "receiver"), url, "east"),
+		start(t, "sender", filepath.Join(bin, "sender"), url, "COLOSSUS", "hello"),
+	} {
+		eventually(t, "the "+p.name+" says why it waits", func() bool { return strings.Contains(p.log.String(), "connection refused") })
 	}
 }
 

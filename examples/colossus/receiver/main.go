@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
 	"os"
 
 	"github.com/fingerpost/fingerpost/messenger"
@@ -18,7 +19,8 @@ func main() {
 }
 
 func receive(ctx context.Context, router, name string) error {
-	m, err := messenger.New(messenger.Options{Name: name})
+	// The messenger dials again and again while the router is unreachable, and logs why.
+	m, err := messenger.New(messenger.Options{Name: name, Log: slog.Default()})
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
 	"os"
 	"time"
 
@@ -23,7 +24,8 @@ func main() {
 func send(router, name, text string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	m, err := messenger.New(messenger.Options{})
+	// The messenger dials again and again while the router is unreachable, and logs why.
+	m, err := messenger.New(messenger.Options{Log: slog.Default()})
 	if err != nil {
 		return err
 	}
