@@ -89,6 +89,8 @@ func checkInstallation(t *testing.T, prefix, version string) {
 		t.Errorf("the completion of --conf is %q", got)
 	}
 
+	outputIn(t, prefix, "test", "-f", "share/doc/fingerpost/CHANGELOG.md")
+
 	s := &stage{t: t, dir: prefix, free: map[string]string{}}
 	tables, _ := filepath.Glob(filepath.Join(prefix, "share/doc/fingerpost/tables/*"))
 	for _, table := range tables {

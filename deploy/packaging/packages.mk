@@ -22,7 +22,7 @@ stage_share = \
 	docs="$$stage/share/doc/fingerpost"; mkdir -p "$(DIST)" "$$docs"; \
 	go test $(release_flags) -vet=off -count=1 -run ManPagesAndCompletions ./cmd/router -share "$$stage/share"; \
 	gzip -9n "$$stage"/share/man/man1/*; \
-	cp -R README.md ARCHITECTURE.md SECURITY.md router.example.yaml docs tables deploy "$$docs"; \
+	cp -R README.md CHANGELOG.md ARCHITECTURE.md SECURITY.md router.example.yaml docs tables deploy "$$docs"; \
 	rm -r "$$docs/deploy/packaging"; \
 	sh deploy/packaging/unlink.sh "$$docs"; \
 	sh deploy/packaging/rename.sh "$$docs"; \

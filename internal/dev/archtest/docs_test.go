@@ -94,3 +94,35 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 		}
 	}
 }
+
+// The changelog lists the releases of the guide to upgrading, and the newest is the version of all
+// that is shipped.
+func TestTheVersionsAgree(t *testing.T) {
+	versionsIn := func(file, pattern string) (versions []string) {
+		for _, m := range regexp.MustCompile("(?m)"+pattern).FindAllStringSubmatch(pagesAt(t, file)[file], -1) {
+			versions = append(versions, m[1])
+		}
+		return versions
+	}
+	releases := versionsIn("CHANGELOG.md", `^## (.+)$`)
+	if listed := versionsIn("docs/guides/upgrading.md", `^\| ([\d.]+) \|`); len(releases) == 0 || !slices.Equal(listed, releases) {
+		t.Fatalf("CHANGELOG.md has %q, and upgrading.md has %q", releases, listed)
+	}
+	for file, pattern := range map[string]string{
+		"internal/base/version/version.go":     `^const lastRelease = "(.+)"`,
+		"deploy/kubernetes/kustomization.yaml": `newTag: (\S+)`,
+		"fingerpost-edri/pyproject.toml":       `^version = "(.+)"`,
+	} {
+		if got := versionsIn(file, pattern); !slices.Equal(got, releases[:1]) {
+			t.Errorf("%s has the version %q, and CHANGELOG.md begins with %s", file, got, releases[0])
+		}
+	}
+}
+
+func TestTheKubeFoxExampleSaysThatAnEditNeedsAReload(t *testing.T) {
+	for name, text := range pagesAt(t, "examples/kubefox/README.md", "examples/kubefox/components.yaml", "docs/protocols/components.md") {
+		if !strings.Contains(text, "HUP") {
+			t.Errorf("%s does not name the signal that reloads components.yaml", name)
+		}
+	}
+}
