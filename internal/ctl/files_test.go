@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,6 +61,31 @@ func TestSinceWhenRowsAreInForce(t *testing.T) {
 	} {
 		if got := inForce(c.loaded, now); got != c.want {
 			t.Errorf("%q: got %s, want %s", c.loaded, got, c.want)
+		}
+	}
+}
+
+func TestStoreWarnsWhenAWatchedFileGetsTheRoutesOfOthers(t *testing.T) {
+	dir := t.TempDir()
+	own := filepath.Join(dir, "own.routes")
+	copied := filepath.Join(dir, "copy.routes")
+	for name, c := range map[string]struct {
+		files  fakeFiles
+		target string
+		warns  bool
+	}{
+		"the only watched file":      {fakeFiles{{"path": own}}, own, false},
+		"one of two":                 {fakeFiles{{"path": own}, {"path": "other.routes"}}, own, true},
+		"a file that is not watched": {fakeFiles{{"path": own}, {"path": "other.routes"}}, copied, false},
+	} {
+		if err := os.WriteFile(c.target, []byte("a --> null\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		router := newCoreCaller(t, admin.RoleOperator)
+		router.core.Register(c.files)
+		got := runOn(router, "", "store", c.target)
+		if strings.Contains(got, "other watched files") != c.warns || !strings.Contains(got, "stored 0 routes") {
+			t.Errorf("%s: got %s", name, got)
 		}
 	}
 }

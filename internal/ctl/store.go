@@ -45,10 +45,11 @@ func (r *run) store(ctx context.Context, name string, all bool) error {
 		return err
 	}
 	if t, ok := ed.(*remote); ok {
-		if err := t.checkNotWatched(ctx, name); err != nil {
+		warnings, err := t.checkWatched(ctx, name)
+		if err != nil {
 			return err
 		}
-		for _, sentence := range t.omitted {
+		for _, sentence := range append(warnings, t.omitted...) {
 			fmt.Fprintln(r.env.Stderr, "warning: "+cell(sentence))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -76,16 +77,34 @@ func modeOfTable(name string, f *routetable.File) fs.FileMode {
 	return 0
 }
 
-// checkNotWatched refuses to store a cluster's table in a file that the member watches. The file
-// would lose its own routes, since they are left out, and get duplicates of the shared ones.
-func (t *remote) checkNotWatched(ctx context.Context, name string) error {
+// checkWatched judges a store in a file that the router watches. In a cluster it refuses that,
+// because the file would lose its own routes, which are left out, and get duplicates of the shared
+// ones. Elsewhere it returns a warning if the file would get the routes of other watched files.
+func (t *remote) checkWatched(ctx context.Context, name string) (warnings []string, err error) {
 	target, err := os.Stat(name)
 	if err != nil {
-		return nil // The router does not watch a file that is not there.
+		return nil, nil // The router does not watch a file that is not there.
 	}
-	if a, err := t.ask(ctx, "CALLER", map[string]any{}); err != nil || stringOf(a.body, "member") == "" {
-		return nil
+	paths := t.watchedPaths(ctx)
+	isTarget := func(path string) bool {
+		watched, err := os.Stat(path)
+		return err == nil && os.SameFile(target, watched)
 	}
+	if !slices.ContainsFunc(paths, isTarget) {
+		return nil, nil
+	}
+	if a, err := t.ask(ctx, "CALLER", map[string]any{}); err == nil && stringOf(a.body, "member") != "" {
+		return nil, no("store: this member of a cluster watches %s, which would lose its routes: store the table in another file", name)
+	}
+	if len(paths) > 1 {
+		warnings = append(warnings, name+" also gets the routes of the router's other watched files: "+
+			"remove them from it, or they stay in force when those files change")
+	}
+	return warnings, nil
+}
+
+// watchedPaths returns the paths of the router's table files, or nil if it does not list them.
+func (t *remote) watchedPaths(ctx context.Context) (paths []string) {
 	a, _ := t.do(ctx, call{ // A router without table files may refuse this.
 		operation: "QUERY", name: "self", kind: "org.amqp.management", properties: map[string]any{"entityType": "file"},
 		body: map[string]any{"attributeNames": []any{"path"}},
@@ -93,10 +112,8 @@ func (t *remote) checkNotWatched(ctx context.Context, name string) error {
 	m, _ := a.body.(map[string]any)
 	for _, values := range plainList(m["results"]) {
 		for _, path := range plainList(values) {
-			if watched, err := os.Stat(fmt.Sprint(path)); err == nil && os.SameFile(target, watched) {
-				return no("store: this member of a cluster watches %s, which would lose its routes: store the table in another file", name)
-			}
+			paths = append(paths, fmt.Sprint(path))
 		}
 	}
-	return nil
+	return paths
 }
