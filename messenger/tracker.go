@@ -119,7 +119,7 @@ func (t *Tracker) Done() <-chan struct{} { return t.done }
 //
 // The outcomes of several copies are combined, ignoring optional copies. The message is rejected if
 // any copy is rejected. It is accepted, released or settled if all copies are. Any other mixture is
-// modified.
+// modified. A mixture of accepted and settled copies has no error, since none of them has failed.
 func (t *Tracker) Wait(ctx context.Context) (Outcome, error) {
 	select {
 	case <-t.done:
