@@ -9,28 +9,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/Azure/go-amqp"
 )
-
-// plainRouter starts a router that was built without the race detector, whose memory is what users see.
-func plainRouter(t *testing.T, name, table string) *router {
-	t.Helper()
-	program := filepath.Join(t.TempDir(), "router")
-	build := exec.Command("go", "build", "-pgo=off", "-ldflags=-s -w", "-o", program, "./cmd/router")
-	build.Dir = ".."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the router: %v\n%s", err, out)
-	}
-	raced := routerProgram
-	routerProgram = program
-	defer func() { routerProgram = raced }()
-	return startRouter(t, name, table)
-}
 
 // peakMiB is the most memory that a process ever had resident.
 func peakMiB(t *testing.T, p *process) (mib int) {
@@ -117,7 +100,9 @@ func (r *rawReceiver) receiveLong(narrow uint32) (digest [32]byte, size int, err
 // A message that is much larger than the router's memory crosses it to three receivers, one of which takes it slowly. Its sender writes on
 // while its session's window is narrowed.
 func TestALargeMessageNeedsLittleMemory(t *testing.T) {
-	r := plainRouter(t, "narrow", "")
+	t.Parallel()
+	p := start(t, "router", buildWithoutRace(t), "--listen", "amqp://127.0.0.1:0", "--table", scratchFile(t, "empty.routes", ""))
+	r := &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
 	var waits []func() error
 	digests := make([][32]byte, 3)
 	for i, narrow := range []uint32{0, 0, 2} {

@@ -4,6 +4,8 @@ package interop
 
 import (
 	"os"
+	"os/exec"
+	"path/filepath"
 	"sync"
 	"testing"
 )
@@ -16,7 +18,7 @@ type shared[T any] struct {
 }
 
 // get returns the value. The processes and files that create gives to its owner last until all tests have ended.
-func (s *shared[T]) get(t *testing.T, create func(owner testing.TB) T) T {
+func (s *shared[T]) get(t testing.TB, create func(owner testing.TB) T) T {
 	t.Helper()
 	s.once.Do(func() {
 		s.value = create(lastingOwner{t})
@@ -63,4 +65,18 @@ func sharedRabbit(t *testing.T) *rabbit {
 func sharedArtemis(t *testing.T, index int) *artemis {
 	t.Helper()
 	return commonArtemis[index].get(t, func(owner testing.TB) *artemis { return startArtemis(owner) })
+}
+
+var routerWithoutRace shared[string]
+
+// buildWithoutRace builds a router without the race detector, which multiplies resident memory.
+func buildWithoutRace(t testing.TB) string {
+	t.Helper()
+	return routerWithoutRace.get(t, func(owner testing.TB) string {
+		program := filepath.Join(owner.TempDir(), "router")
+		if out, err := exec.Command("go", "build", "-pgo=off", "-o", program, "../cmd/router").CombinedOutput(); err != nil {
+			owner.Fatalf("build the router: %v\n%s", err, out)
+		}
+		return program
+	})
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -35,15 +34,6 @@ type boundedRouter struct {
 	at    map[string]string // HOST:PORT by scheme
 	shift int               // messages are smaller by this power of two
 	stops []func()          // end the load's connections
-}
-
-// buildWithoutRace builds a router without the race detector, which multiplies resident memory.
-func buildWithoutRace(t testing.TB) (program string) {
-	program = filepath.Join(t.TempDir(), "router")
-	if out, err := exec.Command("go", "build", "-pgo=off", "-o", program, "../cmd/router").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return program
 }
 
 // Each protocol is flooded while one client makes small round trips.
