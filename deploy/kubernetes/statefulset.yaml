@@ -7,7 +7,9 @@ spec:
   serviceName: fingerpost-members
   replicas: 3 # nats.routes in the ConfigMap lists as many
   podManagementPolicy: Parallel # the log needs a majority, so no pod waits for another to start
-  minReadySeconds: 20 # in a rolling update, time for a member to catch up before the next one stops
+  # In a rolling update, a member gets this long to catch up before the next one stops.
+  # That needs Kubernetes 1.34 or later: older versions ignore it with Parallel.
+  minReadySeconds: 20
   selector:
     matchLabels: {app.kubernetes.io/name: fingerpost}
   template:
