@@ -26,18 +26,8 @@ stage_share = \
 	rm -r "$$docs/deploy/packaging"; \
 	sh deploy/packaging/unlink.sh "$$docs"; \
 	sh deploy/packaging/rename.sh "$$docs"; \
-	{ cat LICENSE; $(library_licences); } >"$$docs/copyright"; \
+	sh deploy/packaging/copyright.sh >"$$docs/copyright"; \
 	chmod -R u=rwX,go=rX "$$stage/share"
-
-# Prints the licences of Go, of the modules that are linked into the programs, and of the console's libraries.
-library_licences = \
-	{ echo "Go $$(go env GOROOT)"; go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/... | sort -u; } | \
-	while read -r module dir; do \
-		for file in "$$dir"/{LICEN[CS]E,COPYING,NOTICE}*; do \
-			if [ -f "$$file" ]; then printf '\n\n==== %s ====\n\n' "$$module"; cat "$$file"; fi; \
-		done; \
-	done; \
-	for file in $(CONSOLE)/static/lib/*.LICENSE; do printf '\n\n==== %s ====\n\n' "$$(basename "$$file" .LICENSE)"; cat "$$file"; done
 
 # $(call build_programs,OS,ARCH,DIR)
 build_programs = \
@@ -46,7 +36,9 @@ build_programs = \
 
 write_checksums = cd "$(DIST)"; sha256sum fingerpost_* >SHA256SUMS
 
-.PHONY: dist deb monitoring kubernetes-tools
+.PHONY: dist deb test-packages package-tools monitoring kubernetes-tools
+
+##@ Packages
 
 # An archive is copied to /usr/local, where zsh reads site-functions. Only Debian's /usr has vendor-completions.
 dist: ## an archive for each of PLATFORMS, and SHA256SUMS, in dist/
@@ -72,17 +64,45 @@ deb: ## the Debian package for DEB_ARCH, in dist/
 		go run $(NFPM) package --config deploy/packaging/debian/nfpm.yaml --packager deb --target "$(DIST)"; \
 	$(write_checksums)
 
+DEBIAN_ROOT   ?= $(CURDIR)/.tools/debian
+DEBIAN_MIRROR ?=
+
+# The tests only start other programs, so the race detector would find nothing.
+test-packages: export GOFLAGS := $(shell go env GOFLAGS) -pgo=off
+test-packages: package-tools ## as root: the archive, the Debian package under systemd, and the image; installs their tools with apt-get
+	@export DEBIAN_ROOT="$(abspath $(DEBIAN_ROOT))" RELEASE=$(RELEASE); \
+	$(SUMMED) -race=false -timeout 1h -tags packages ./internal/dev/packagetest
+
+# A minimal Debian with systemd comes from DEBIAN_MIRROR, or from debootstrap's default, into $(DEBIAN_ROOT), unless that directory exists.
+package-tools:
+	@[ "$$(id -u)" = 0 ] || { echo "make test-packages needs root: it installs debootstrap, systemd-container and buildah, and boots a container" >&2; exit 1; }
+	@need=(); \
+	command -v debootstrap >/dev/null || need+=(debootstrap); \
+	command -v systemd-nspawn >/dev/null || need+=(systemd-container); \
+	command -v buildah >/dev/null || need+=(buildah); \
+	command -v ip >/dev/null || need+=(iproute2); \
+	command -v pgrep >/dev/null || need+=(procps); \
+	if [ $${#need[@]} -gt 0 ]; then \
+		echo "installing $${need[*]} with apt-get"; \
+		apt-get update -qq; \
+		DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
+	fi
+	@if [ ! -e "$(DEBIAN_ROOT)" ]; then \
+		echo "installing Debian into $(DEBIAN_ROOT), which takes some minutes"; \
+		mkdir -p "$(dir $(DEBIAN_ROOT))"; download=$$(mktemp -d "$(DEBIAN_ROOT).XXXXXX"); trap 'rm -rf --one-file-system "$$download"' EXIT; \
+		umask 022; \
+		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,procps,ca-certificates bookworm "$$download/root" $(DEBIAN_MIRROR) \
+			>"$$download/log" || { tail "$$download/log" >&2; exit 1; }; \
+		rm "$$download"/root/var/cache/apt/archives/*.deb; \
+		mv -T "$$download/root" "$(DEBIAN_ROOT)"; \
+	fi
+	@test -x "$(DEBIAN_ROOT)/lib/systemd/systemd" || { echo "$(DEBIAN_ROOT) has no systemd: set DEBIAN_ROOT to a directory that does not exist yet" >&2; exit 1; }
+
 # What the tests of deploy/ need. Prometheus is installed and not started; the tests start their own.
 interop: monitoring
 monitoring:
-	@need=(); \
-	{ command -v prometheus && command -v promtool; } >/dev/null || need+=(prometheus); \
-	command -v systemd-analyze >/dev/null || need+=(systemd); \
-	[ -x /bin/kill ] || need+=(procps); \
-	if [ $${#need[@]} -gt 0 ]; then \
-		apt-get update -qq; \
-		DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
-	fi
+	@{ command -v prometheus && command -v promtool; } >/dev/null || \
+		{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends prometheus; }
 	@command -v promtool >/dev/null
 
 KUBERNETES          ?= $(CURDIR)/.tools/kubernetes
