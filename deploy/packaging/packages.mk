@@ -82,11 +82,7 @@ package-tools:
 	command -v buildah >/dev/null || need+=(buildah); \
 	command -v ip >/dev/null || need+=(iproute2); \
 	command -v pgrep >/dev/null || need+=(procps); \
-	if [ $${#need[@]} -gt 0 ]; then \
-		echo "installing $${need[*]} with apt-get"; \
-		apt-get update -qq; \
-		DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$${need[@]}"; \
-	fi
+	$(APT_INSTALL)
 	@if [ ! -e "$(DEBIAN_ROOT)" ]; then \
 		echo "installing Debian into $(DEBIAN_ROOT), which takes some minutes"; \
 		mkdir -p "$(dir $(DEBIAN_ROOT))"; download=$$(mktemp -d "$(DEBIAN_ROOT).XXXXXX"); trap 'rm -rf --one-file-system "$$download"' EXIT; \
@@ -101,8 +97,9 @@ package-tools:
 # What the tests of deploy/ need. Prometheus is installed and not started; the tests start their own.
 interop: monitoring
 monitoring:
-	@{ command -v prometheus && command -v promtool; } >/dev/null || \
-		{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends prometheus; }
+	@need=(); \
+	{ command -v prometheus && command -v promtool; } >/dev/null || need+=(prometheus); \
+	$(APT_INSTALL)
 	@command -v promtool >/dev/null
 
 KUBERNETES          ?= $(CURDIR)/.tools/kubernetes
