@@ -221,6 +221,7 @@ func stateOf(p *process) event {
 // Clients that come back by themselves do so, all of them, however often their router restarts or the network is cut; what was accepted was
 // received, and the router does not grow.
 func TestReconnectStorm(t *testing.T) {
+	measuresMemory(t)
 	const restarts, cuts, ofRhea, ofProton, ofGo = 4, 10, 80, 60, 60
 	dir, addr := t.TempDir(), ports.Reserve(t)
 	config := filepath.Join(dir, "router.yaml")

@@ -31,9 +31,6 @@ const (
 	crashRounds       = 8
 )
 
-// shadowFlag is empty, since many heavy tests measure resident memory.
-const shadowFlag = ""
-
 var perMillisecond = 0 // messages; 0: as many as go
 
 // faultCases: all there are.
@@ -70,6 +67,7 @@ func TestAStalledHandshakeIsCutOff(t *testing.T) {
 // Ten thousand clients and more come at once: those that there is room for are let in, the others are told that there is none, and a
 // client that was there before notices nothing.
 func TestAStormOfTenThousandConnections(t *testing.T) {
+	measuresMemory(t)
 	const limit, storm, atOnce = 10_000, 10_050, 500
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil || files.Cur < storm+200 {

@@ -16,9 +16,6 @@ const (
 	crashRounds       = 4
 )
 
-// shadowFlag saves the programs the page faults of large allocations, as in the Makefile's RACEFLAGS.
-const shadowFlag = " clear_shadow_mmap_threshold=268435456"
-
 var perMillisecond = 2 // messages; 0: as many as go
 
 // faultCases: of each side and stage two cases, and a few deaths.

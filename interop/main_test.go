@@ -49,6 +49,9 @@ func (s suite) Run() int {
 // raceFlags have a race end the program that has it.
 const raceFlags = "halt_on_error=1 exitcode=66 atexit_sleep_ms=0"
 
+// shadowFlag saves the programs the page faults of large allocations, as in the Makefile's RACEFLAGS.
+const shadowFlag = " clear_shadow_mmap_threshold=268435456"
+
 // measuresMemory is for a test that measures the resident memory of its programs, which shadowFlag would raise.
 func measuresMemory(t *testing.T) { t.Setenv("GORACE", raceFlags) }
 

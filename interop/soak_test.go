@@ -12,6 +12,7 @@ import (
 // One router lives through round after round of messages, changes of the table, cut connections and clients that come and
 // go, for the time that SOAK says. It loses nothing, and does not grow.
 func TestSoak(t *testing.T) {
+	measuresMemory(t)
 	span, err := time.ParseDuration(os.Getenv("SOAK"))
 	if err != nil {
 		t.Fatalf("SOAK: %v: make soak SOAK=10m", err)

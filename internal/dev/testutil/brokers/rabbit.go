@@ -86,14 +86,15 @@ func (r *Rabbit) Ctl(args ...string) []string { return append(r.command("rabbitm
 func (r *Rabbit) Log() string { return r.path("rabbit.log") }
 
 func (r *Rabbit) command(program string) []string {
+	const noBusyWaiting = "+sbwt none +sbwtdcpu none +sbwtdio none" // for the broker and for rabbitmqctl
 	return []string{
 		"/usr/bin/env",
 		"PATH=" + filepath.Join(r.install, "bin") + ":" + os.Getenv("PATH"),
 		"HOME=" + r.Dir,
 		"ERL_EPMD_PORT=" + r.MapperPort,
-		"ERL_FLAGS=-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
+		"ERL_FLAGS=" + noBusyWaiting + " -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
 		"RUNNING_UNDER_SYSTEMD=true", // The start script then becomes the VM, so signals reach it.
-		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none", // no busy waiting
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=" + noBusyWaiting,
 		"RABBITMQ_NODENAME=fingerpost@localhost",
 		"RABBITMQ_DIST_PORT=" + r.NodePort,
 		"RABBITMQ_CTL_DIST_PORT_MIN=" + r.CtlPort,
