@@ -114,10 +114,10 @@ test: parts ## every package, without the heavy cases; installs gcc, Node.js and
 smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestExampleScripts)' ./interop
 
-# Most tests of interop wait for brokers and timers, so PARALLEL of them run at a time.
+# Most tests of interop wait for brokers and timers, so PARALLEL of them run at a time. The other packages run in turn beside it.
 interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-python-tools azure-tools ## real brokers, the slow cases of every package, and full counts
 	@heavy=$$(go run ./internal/dev/testutil/heavytests $(HEAVY_PACKAGES)); \
-		$(SUMMED) -timeout 2h -p 1 -parallel $(PARALLEL) -tags heavy -run "$$heavy" $(HEAVY_PACKAGES)
+		$(SUMMED) -timeout 2h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy" ./interop $(HEAVY_PACKAGES)
 
 soak: parts broker ## long runs, for SOAK=10m each: all, or SOAKRUN=regexp (TestSoakChaos)
 	@SOAK=$(SOAK) $(SUMMED) -timeout 0 -tags heavy,soak -run '$(SOAKRUN)' ./interop
