@@ -23,7 +23,8 @@ type watchedFiles map[string]*Snapshot
 //
 // From then on, a route that an edit adds for the operator gets a file's origin in two cases: the
 // file contains the route, or the same edit removes or alters a route of the file with that
-// pattern. An edit that removes or alters a file's route gets a warning that names the file.
+// pattern. An edit that removes or alters a file's route gets a warning that names the file, unless
+// the table has all of the file's routes again afterwards.
 func (t *Table) SetWatchedFiles(files map[string]*Snapshot) {
 	t.watched.Store(new(watchedFiles(maps.Clone(files))))
 }
@@ -40,11 +41,7 @@ func (t *Table) watchedFiles() watchedFiles {
 // is the route as the file has it, and After is nil if the route is missing. Drift takes about 10
 // ns for each route of the table.
 func (t *Table) Drift(origin string, limit int) (first []Difference, total int) {
-	var named, found Route
-	for was, now := range t.watchedFiles().changedRoutes(origin, newFinder(t.Snapshot())) {
-		if now != nil && was.decode(&named) && now.decode(&found) && sameColumns(&named, &found) {
-			continue
-		}
+	for was, now := range t.watchedFiles().driftedRoutes(origin, newFinder(t.Snapshot())) {
 		total++
 		if len(first) == limit {
 			continue
@@ -56,6 +53,28 @@ func (t *Table) Drift(origin string, limit int) (first []Difference, total int) 
 		first = append(first, d)
 	}
 	return first, total
+}
+
+// driftedRoutes is like changedRoutes, but leaves out the routes that have the file's columns again.
+func (files watchedFiles) driftedRoutes(origin string, f *finder) iter.Seq2[record, record] {
+	return func(yield func(was, now record) bool) {
+		var named, found Route
+		for was, now := range files.changedRoutes(origin, f) {
+			if now != nil && was.decode(&named) && now.decode(&found) && sameColumns(&named, &found) {
+				continue
+			}
+			if !yield(was, now) {
+				return
+			}
+		}
+	}
+}
+
+func (files watchedFiles) hasDrifted(origin string, f *finder) bool {
+	for range files.driftedRoutes(origin, f) {
+		return true
+	}
+	return false
 }
 
 // changedRoutes yields each route of a file whose record in f's table has changed since the file
@@ -192,14 +211,18 @@ func (e *edit) editedFileRoutes(files watchedFiles) iter.Seq[record] {
 	}
 }
 
-// warnOfFileEdits warns once for each watched file whose routes the edit removes or alters.
+// warnOfFileEdits warns once for each watched file whose routes the edit removes or alters. An edit
+// that brings the table back to what the file says gets no warning.
 func (e *edit) warnOfFileEdits(files watchedFiles) {
-	var warned []string
+	var seen []string
 	for was := range e.editedFileRoutes(files) {
-		if slices.Contains(warned, was.origin()) {
+		if slices.Contains(seen, was.origin()) {
 			continue
 		}
-		warned = append(warned, was.origin())
+		seen = append(seen, was.origin())
+		if !files.hasDrifted(was.origin(), &e.finder) {
+			continue
+		}
 		name := strings.TrimPrefix(was.origin(), "file:")
 		what := fmt.Sprintf("the route belongs to the watched file %s, so this edit lasts only until that file changes", name)
 		e.warn = append(e.warn, warning(decodeRecord(was, 0), what))

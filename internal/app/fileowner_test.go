@@ -98,6 +98,22 @@ func TestAnEditOfAFilesRouteLastsUntilTheFileChanges(t *testing.T) {
 	}
 }
 
+func TestAnEditThatRestoresAFilesRouteIsNotWarnedOf(t *testing.T) {
+	for name, restore := range map[string]admin.Command{
+		"rollback": admin.Rollback{To: 1},
+		"replace":  admin.Replace{Route: routetable.NewRoute("pay", "a")},
+		"load":     loadOf(t, "pay --> a\n"),
+	} {
+		d := newDesk(t)
+		d.write("a.routes", "pay --> a\n")
+		d.mustRestart("a.routes")
+		d.do(admin.Replace{Route: routetable.NewRoute("pay", "b")})
+		if warnings := d.do(restore).Warnings; len(warnings) > 0 || d.drift() != "" {
+			t.Errorf("%s: warnings %v, drift %q", name, warnings, d.drift())
+		}
+	}
+}
+
 func TestARouteBesideAFilesStaysTheOperators(t *testing.T) {
 	for _, edit := range []admin.Command{add("pay", "b"), admin.ReplaceAll{Pattern: "pay", Addresses: []string{"a", "b"}}} {
 		d := newDesk(t)
