@@ -115,7 +115,7 @@ smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration at Art
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestExampleScripts)' ./interop
 
 # Most tests of interop wait for brokers and timers, so PARALLEL of them run at a time. The other packages run in turn beside it.
-interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-python-tools azure-tools ## real brokers, the slow cases of every package, and full counts
+interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-python-tools azure-tools ## real brokers, the slow cases of every package, and the other tests with larger counts
 	@heavy=$$(go run ./internal/dev/testutil/heavytests $(HEAVY_PACKAGES)); \
 		$(SUMMED) -timeout 2h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy" ./interop $(HEAVY_PACKAGES)
 
@@ -151,7 +151,7 @@ fuzz: ## every fuzz target in turn, FUZZTIME=60s each
 bench: ## benchmarks, all or BENCH=regexp
 	go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
-bench-all: ## the suites of bench/ except bulk and brokers; BENCHFLAGS='-update RESULTS.md' refreshes bench/RESULTS.md
+bench-all: ## the suites of bench/ except bulk, brokers and haproxy-*; BENCHFLAGS='-update RESULTS.md' refreshes bench/RESULTS.md
 	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" $(BENCHFLAGS)
 
 bench-release: ## the CPU per copy of this tree's router and of commit RELEASE, in alternating turns
