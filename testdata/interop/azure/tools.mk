@@ -9,5 +9,5 @@ export AZURE_VENV
 azure-tools: edri-tools
 	@test -e "$(AZURE_VENV)/bin/pip" || "$(EDRI_VENV)/bin/python" -m venv "$(AZURE_VENV)"
 	@cmp -s testdata/interop/azure/requirements.txt "$(AZURE_VENV)/.installed" || { \
-		"$(AZURE_VENV)/bin/pip" install -q --disable-pip-version-check --no-compile -r testdata/interop/azure/requirements.txt && \
+		"$(AZURE_VENV)/bin/pip" install -q --disable-pip-version-check -r testdata/interop/azure/requirements.txt && \
 		cp testdata/interop/azure/requirements.txt "$(AZURE_VENV)/.installed"; }

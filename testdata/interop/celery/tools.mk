@@ -9,5 +9,5 @@ export CELERY_VENV
 celery-tools: edri-tools
 	@test -e "$(CELERY_VENV)/bin/pip" || "$(EDRI_VENV)/bin/python" -m venv "$(CELERY_VENV)"
 	@cmp -s testdata/interop/celery/requirements.txt "$(CELERY_VENV)/.installed" || { \
-		"$(CELERY_VENV)/bin/pip" install -q --disable-pip-version-check --no-compile -r testdata/interop/celery/requirements.txt && \
+		"$(CELERY_VENV)/bin/pip" install -q --disable-pip-version-check -r testdata/interop/celery/requirements.txt && \
 		cp testdata/interop/celery/requirements.txt "$(CELERY_VENV)/.installed"; }

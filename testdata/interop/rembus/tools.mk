@@ -9,5 +9,5 @@ export REMBUS_VENV
 rembus-tools: edri-tools
 	@test -e "$(REMBUS_VENV)/bin/pip" || "$(EDRI_VENV)/bin/python" -m venv "$(REMBUS_VENV)"
 	@cmp -s testdata/interop/rembus/requirements.txt "$(REMBUS_VENV)/.installed" || { \
-		"$(REMBUS_VENV)/bin/pip" install -q --disable-pip-version-check --no-compile -r testdata/interop/rembus/requirements.txt && \
+		"$(REMBUS_VENV)/bin/pip" install -q --disable-pip-version-check -r testdata/interop/rembus/requirements.txt && \
 		cp testdata/interop/rembus/requirements.txt "$(REMBUS_VENV)/.installed"; }
