@@ -188,7 +188,6 @@ func TestManualMoveBetweenArtemisBrokers(t *testing.T) {
 func wordsOfMove(line string) []string { return strings.Fields(strings.ReplaceAll(line, "'", ""))[2:] }
 
 func TestAPlanForTenThousandAddresses(t *testing.T) {
-	t.Parallel()
 	const addresses = 10_000
 	b := startRouter(t, "broker", "* --> null")
 	front, control, dir := ports.Reserve(t), ports.Reserve(t), t.TempDir()
