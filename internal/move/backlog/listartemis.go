@@ -47,7 +47,7 @@ func listArtemis(ctx context.Context, c *client) (listing survey.Listing, err er
 // askAgain repeats a question that fails while the connection works. Artemis's lists fail now and then
 // while temporary queues come and go.
 func askAgain[T any](ctx context.Context, c *client, ask func() (T, error)) (T, error) {
-	const tries, pause = 5, 200 * time.Millisecond
+	const tries, pause = 20, 100 * time.Millisecond
 	for try := 1; ; try++ {
 		answer, err := ask()
 		if err == nil || try == tries || c.hasFailed() {
