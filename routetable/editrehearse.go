@@ -74,7 +74,7 @@ func (s *Snapshot) newRehearsal(past history) *edit {
 	fork.caches = newCaches()
 	fork.emptied = &emptied{}
 	fork.index = s.index.Fork()
-	fork.recent.list = slices.Clip(s.recent.list) // The real table appends in the spare capacity.
+	fork.recent.list = slices.Clip(s.recent.list) // A rehearsal must not append into the live table's list.
 	t := &Table{owner: rehearsalOwner, history: past}
 	for _, c := range s.chunks {
 		t.arena.lastID = max(t.arena.lastID, c.id)

@@ -87,10 +87,10 @@ package-tools:
 		echo "installing Debian into $(DEBIAN_ROOT), which takes some minutes"; \
 		mkdir -p "$(dir $(DEBIAN_ROOT))"; download=$$(mktemp -d "$(DEBIAN_ROOT).XXXXXX"); trap 'rm -rf --one-file-system "$$download"' EXIT; \
 		umask 022; \
-		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,procps,ca-certificates bookworm "$$download/root" $(DEBIAN_MIRROR) \
+		debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,procps,ca-certificates bookworm "$$download/debian" $(DEBIAN_MIRROR) \
 			>"$$download/log" || { tail "$$download/log" >&2; exit 1; }; \
-		rm "$$download"/root/var/cache/apt/archives/*.deb; \
-		mv -T "$$download/root" "$(DEBIAN_ROOT)"; \
+		rm "$$download"/debian/var/cache/apt/archives/*.deb; \
+		mv -T "$$download/debian" "$(DEBIAN_ROOT)"; \
 	fi
 	@test -x "$(DEBIAN_ROOT)/lib/systemd/systemd" || { echo "$(DEBIAN_ROOT) has no systemd: set DEBIAN_ROOT to a directory that does not exist yet" >&2; exit 1; }
 
