@@ -24,5 +24,5 @@ edri-tools:
 		"$(PYTHON312)/bin/python3" -m venv "$(EDRI_VENV)"; \
 	fi
 	@cmp -s fingerpost-edri/requirements-dev.txt "$(EDRI_VENV)/.installed" || { \
-		"$(EDRI_VENV)/bin/pip" install -q --disable-pip-version-check --no-compile -r fingerpost-edri/requirements-dev.txt && \
+		"$(EDRI_VENV)/bin/pip" install -q --disable-pip-version-check -r fingerpost-edri/requirements-dev.txt && \
 		cp fingerpost-edri/requirements-dev.txt "$(EDRI_VENV)/.installed"; }

@@ -9,5 +9,5 @@ export PIKA_VENV
 pika-tools: edri-tools
 	@test -e "$(PIKA_VENV)/bin/pip" || "$(EDRI_VENV)/bin/python" -m venv "$(PIKA_VENV)"
 	@cmp -s testdata/interop/pika/requirements.txt "$(PIKA_VENV)/.installed" || { \
-		"$(PIKA_VENV)/bin/pip" install -q --disable-pip-version-check --no-compile -r testdata/interop/pika/requirements.txt && \
+		"$(PIKA_VENV)/bin/pip" install -q --disable-pip-version-check -r testdata/interop/pika/requirements.txt && \
 		cp testdata/interop/pika/requirements.txt "$(PIKA_VENV)/.installed"; }

@@ -10,5 +10,5 @@ export AMQP_CLIENT_VENV
 rabbitmq-python-tools: edri-tools parts
 	@test -e "$(AMQP_CLIENT_VENV)/bin/pip" || "$(EDRI_VENV)/bin/python" -m venv "$(AMQP_CLIENT_VENV)"
 	@cmp -s testdata/interop/rabbitmq/requirements.txt "$(AMQP_CLIENT_VENV)/.installed" || { \
-		"$(AMQP_CLIENT_VENV)/bin/pip" install -q --disable-pip-version-check --no-compile -r testdata/interop/rabbitmq/requirements.txt && \
+		"$(AMQP_CLIENT_VENV)/bin/pip" install -q --disable-pip-version-check -r testdata/interop/rabbitmq/requirements.txt && \
 		cp testdata/interop/rabbitmq/requirements.txt "$(AMQP_CLIENT_VENV)/.installed"; }
