@@ -12,7 +12,7 @@ SOAKRUN     ?= ^TestSoak
 FUZZTIME    ?= 60s
 BENCH       ?= .
 RELEASE     ?= 40a9f9e8
-PARALLEL    ?= 3
+PARALLEL    ?= 4
 GOVULNCHECK ?= golang.org/x/vuln/cmd/govulncheck@v1.10.0
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 RABBITMQ    ?= $(CURDIR)/.tools/rabbitmq
@@ -114,7 +114,7 @@ test: parts ## every package, without the heavy cases; installs gcc, Node.js and
 smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration at Artemis and at RabbitMQ, and the examples
 	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestExampleScripts)' ./interop
 
-# Most tests of interop wait for brokers and timers, so PARALLEL of them run at a time. The other packages run in turn beside it.
+# PARALLEL tests of interop run at a time, which keeps two cores busy. The other packages run in turn beside it.
 interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-python-tools azure-tools ## real brokers, the slow cases of every package, and the other tests with larger counts
 	@heavy=$$(go run ./internal/dev/testutil/heavytests $(HEAVY_PACKAGES)); \
 		$(SUMMED) -timeout 2h -p 2 -parallel $(PARALLEL) -tags heavy -run "$$heavy" ./interop $(HEAVY_PACKAGES)

@@ -4,9 +4,9 @@ package interop
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"os"
 	"strings"
@@ -30,7 +30,7 @@ func peakMiB(t *testing.T, p *process) (mib int) {
 }
 
 // sendLong writes one delivery with a body of n bytes. Like a simple client it listens only while it may not send.
-func (s *rawSender) sendLong(to string, n int) (id uint32, digest [32]byte, err error) {
+func (s *rawSender) sendLong(to string, n int) (id uint32, digest uint32, err error) {
 	if err := s.pumpUntil("credit", func() bool { return s.credit > 0 }); err != nil {
 		return 0, digest, err
 	}
@@ -38,7 +38,7 @@ func (s *rawSender) sendLong(to string, n int) (id uint32, digest [32]byte, err 
 	s.next++
 	s.credit--
 	s.count++
-	hash := sha256.New()
+	hash := crc32.NewIEEE()
 	part := join(composite(propertiesSection, null, null, str(to)), []byte{0, 0x53, dataSection, 0xb0}, binary.BigEndian.AppendUint32(nil, uint32(n)))
 	buf := make([]byte, int(s.c.maxFrame)-64)
 	rand.NewChaCha8([32]byte{1}).Read(buf)
@@ -54,8 +54,7 @@ func (s *rawSender) sendLong(to string, n int) (id uint32, digest [32]byte, err 
 		s.window--
 		s.sent++
 		if n == 0 {
-			hash.Sum(digest[:0])
-			return id, digest, nil
+			return id, hash.Sum32(), nil
 		}
 		binary.BigEndian.PutUint64(buf, uint64(n)) // no two parts are equal
 		part = buf[:min(n, len(buf))]
@@ -65,8 +64,8 @@ func (s *rawSender) sendLong(to string, n int) (id uint32, digest [32]byte, err 
 }
 
 // receiveLong reads one delivery and gives its digest. Where narrow is not 0, the receiver's session takes that many frames at a time.
-func (r *rawReceiver) receiveLong(narrow uint32) (digest [32]byte, size int, err error) {
-	hash := sha256.New()
+func (r *rawReceiver) receiveLong(narrow uint32) (digest uint32, size int, err error) {
+	hash := crc32.NewIEEE()
 	next, id := uint32(0), uint64(0)
 	ended := make(chan struct{})
 	defer close(ended)
@@ -91,8 +90,7 @@ func (r *rawReceiver) receiveLong(narrow uint32) (digest [32]byte, size int, err
 			return digest, size, fmt.Errorf("it was aborted after %d bytes", size)
 		}
 		if !f.flag(5) {
-			hash.Sum(digest[:0])
-			return digest, size, r.c.write(0, composite(disposition, boolean(true), uint32v(uint32(id)), uint32v(uint32(id)), boolean(true), composite(accepted)))
+			return hash.Sum32(), size, r.c.write(0, composite(disposition, boolean(true), uint32v(uint32(id)), uint32v(uint32(id)), boolean(true), composite(accepted)))
 		}
 	}
 }
@@ -101,10 +99,10 @@ func (r *rawReceiver) receiveLong(narrow uint32) (digest [32]byte, size int, err
 // while its session's window is narrowed.
 func TestALargeMessageNeedsLittleMemory(t *testing.T) {
 	t.Parallel()
-	p := start(t, "router", buildWithoutRace(t), "--listen", "amqp://127.0.0.1:0", "--table", scratchFile(t, "empty.routes", ""))
+	p := start(t, "router", buildWithoutRace(t, "../cmd/router"), "--listen", "amqp://127.0.0.1:0", "--table", scratchFile(t, "empty.routes", ""))
 	r := &router{process: p, addr: strings.TrimPrefix(p.line(), "ready amqp://")}
 	var waits []func() error
-	digests := make([][32]byte, 3)
+	digests := make([]uint32, 3)
 	for i, narrow := range []uint32{0, 0, 2} {
 		rcv := newRawReceiver(t, r.addr, "films", 10)
 		if narrow > 0 {

@@ -27,7 +27,7 @@ type measuredCluster struct {
 
 // TestClusterCapacity prints the constants of the formulas for a cluster in bench/README.md.
 func TestClusterCapacity(t *testing.T) {
-	program := buildWithoutRace(t)
+	program := buildWithoutRace(t, "../cmd/router")
 	t.Run("table", func(t *testing.T) {
 		c := newMeasuredCluster(t, program)
 		c.grow(3)

@@ -14,10 +14,7 @@ import (
 // The commands that "make cluster" prints work, and an interrupt leaves neither a process nor a file.
 func TestMakeCluster(t *testing.T) {
 	t.Parallel()
-	program := filepath.Join(t.TempDir(), "trycluster")
-	if out, err := exec.Command("go", "build", "-o", program, "../internal/dev/trycluster").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	program := buildWithoutRace(t, "../internal/dev/trycluster")
 	temp := t.TempDir()
 	p := start(t, "trycluster", "env", "TMPDIR="+temp, program, filepath.Dir(routerProgram))
 	var pids []string

@@ -155,7 +155,7 @@ func BenchmarkOpenConsole(b *testing.B) {
 	for i := range 1_000_000 {
 		fmt.Fprintf(&table, "tenant/%d/orders --> route:shard/%d\n", i, i%64)
 	}
-	program := buildWithoutRace(b)
+	program := buildWithoutRace(b, "../cmd/router")
 	startLoaded := func() (url, pid string) {
 		r := &fortress{dir: b.TempDir()}
 		url = startConsole(b, r, program, "first --> null\n", "http: {listen: '127.0.0.1:0'}\n")

@@ -250,14 +250,14 @@ func (r *router) tryCtl(t testing.TB, args ...string) (stdout, stderr string, st
 // eventually waits until a condition holds, asking again and again; the condition itself does some input and output.
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(patience); !holds(); {
-		select {
-		case <-tick.C:
-		case <-deadline:
+	began := time.Now()
+	for !holds() {
+		waited := time.Since(began)
+		if waited > patience {
 			t.Fatalf("not within %v: %s", patience, what)
 		}
+		// Many conditions run a program, which would keep a core busy during a long wait.
+		time.Sleep(min(20*time.Millisecond+waited/4, time.Second))
 	}
 }
 

@@ -67,15 +67,18 @@ func sharedArtemis(t *testing.T, index int) *artemis {
 	return commonArtemis[index].get(t, func(owner testing.TB) *artemis { return startArtemis(owner) })
 }
 
-var routerWithoutRace shared[string]
+// plainPrograms maps the path of a main package to a *shared[string], the path of its program.
+var plainPrograms sync.Map
 
-// buildWithoutRace builds a router without the race detector, which multiplies resident memory.
-func buildWithoutRace(t testing.TB) string {
+// buildWithoutRace builds a main package once, without the race detector, and returns its program.
+// The detector multiplies a program's resident memory and its CPU time.
+func buildWithoutRace(t testing.TB, mainPackage string) string {
 	t.Helper()
-	return routerWithoutRace.get(t, func(owner testing.TB) string {
-		program := filepath.Join(owner.TempDir(), "router")
-		if out, err := exec.Command("go", "build", "-pgo=off", "-o", program, "../cmd/router").CombinedOutput(); err != nil {
-			owner.Fatalf("build the router: %v\n%s", err, out)
+	built, _ := plainPrograms.LoadOrStore(mainPackage, new(shared[string]))
+	return built.(*shared[string]).get(t, func(owner testing.TB) string {
+		program := filepath.Join(owner.TempDir(), filepath.Base(mainPackage))
+		if out, err := exec.Command("go", "build", "-pgo=off", "-ldflags=-w", "-o", program, mainPackage).CombinedOutput(); err != nil {
+			owner.Fatalf("build %s: %v\n%s", mainPackage, err, out)
 		}
 		return program
 	})

@@ -141,7 +141,7 @@ func mostInASecond(times []time.Time) (most int) {
 // The member's oldest client holds a message for the whole spread. Each other client has a queue of its own.
 func TestAStoppingMemberSpreadsItsClients(t *testing.T) {
 	const clients, spread = 500, 10 * time.Second
-	x := startProduction(t, buildWithoutRace(t), false, "shutdownGrace: 45s\n") // The detector would slow the logins down.
+	x := startProduction(t, buildWithoutRace(t, "../cmd/router"), false, "shutdownGrace: 45s\n") // The detector would slow the logins down.
 	a := x.members[0]
 	slow, err := x.connect(within(t), a.front, "app.slow")
 	if err != nil {

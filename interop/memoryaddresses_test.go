@@ -3,13 +3,14 @@
 package interop
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/ctl/load"
 )
 
@@ -20,11 +21,12 @@ func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 		warmUp       = 500_000
 		maxGrowthMiB = 32 // A cache entry for each address would take more than 100 MiB for a million.
 	)
-	program := buildWithoutRace(t)
+	program := buildWithoutRace(t, "../cmd/router")
+	scatter := buildWithoutRace(t, "../internal/dev/testutil/scatter")
 	for _, c := range []struct {
 		name, table, source string
 		routed              bool
-		addresses           uint64 // With the race detector, the client needs some 15 s for a million.
+		addresses           uint64
 	}{
 		{"to one name", "dev/%/t --> route:out", "out", true, 2_000_000},
 		{"to a name for each address", "dev/%/t --> route:out/$1", "out/*", true, 10_000_000},
@@ -37,18 +39,14 @@ func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 			}
 			r := &boundedRouter{t: t}
 			r.process = start(t, "router", program, "--listen", "amqp://127.0.0.1:0", "--table", table)
-			o := load.Options{
-				Dial: amqp.DialOptions{Address: strings.TrimPrefix(r.line(), "ready amqp://")}, Anonymous: true,
-				Routed:   &load.Routed{To: "dev/" + load.Number + "/t", Next: load.Scatter(100_000_000), Source: c.source},
-				Duration: 10 * time.Minute, Patience: time.Minute,
-			}
+			addr := strings.TrimPrefix(r.line(), "ready amqp://")
 			peakAfter := func(n uint64) int {
-				o.Messages = n
-				x, err := load.Run(t.Context(), o)
-				if err != nil {
-					t.Fatal(err)
+				out, err := exec.CommandContext(t.Context(), scatter, "-to", addr, "-source", c.source, "-messages", fmt.Sprint(n)).CombinedOutput()
+				var f load.Figures
+				if err != nil || json.Unmarshal(out, &f) != nil {
+					t.Fatalf("scatter: %v\n%s", err, out)
 				}
-				f, right := x.Peer, x.Peer.Rejected // the messages with the right outcome
+				right := f.Rejected // the messages with the right outcome
 				if c.routed {
 					right = f.Accepted
 				}

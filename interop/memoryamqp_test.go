@@ -24,7 +24,7 @@ type amqpLoad struct {
 }
 
 func TestAMQPStaysWithinTheMemoryBound(t *testing.T) {
-	program := buildWithoutRace(t)
+	program := buildWithoutRace(t, "../cmd/router")
 	for name, load := range map[string]amqpLoad{
 		"a connection each":          {scale: 1, ping: 300 << 10},
 		"one session":                {scale: 1, oneSession: true},

@@ -38,7 +38,7 @@ type boundedRouter struct {
 
 // Each protocol is flooded while one client makes small round trips.
 func TestOtherProtocolsStayWithinTheMemoryBound(t *testing.T) {
-	program := buildWithoutRace(t)
+	program := buildWithoutRace(t, "../cmd/router")
 	for _, c := range []struct {
 		name, account string
 		prepare       func(*boundedRouter) flooder

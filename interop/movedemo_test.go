@@ -16,10 +16,7 @@ import (
 // The commands that "make demo" prints move its applications without loss, and an interrupt leaves no file.
 func TestMakeDemo(t *testing.T) {
 	t.Parallel()
-	program := filepath.Join(t.TempDir(), "demo")
-	if out, err := exec.Command("go", "build", "-o", program, "../internal/dev/demo").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	program := buildWithoutRace(t, "../internal/dev/demo")
 	temp, artemis := t.TempDir(), installed(t, "ARTEMIS", "artemis", "artemis")
 	p := start(t, "demo", "env", "TMPDIR="+temp, "ARTEMIS="+artemis, program, filepath.Dir(routerProgram))
 	var moved []byte

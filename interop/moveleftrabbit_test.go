@@ -101,10 +101,10 @@ func TestManualCeleryIsRetired(t *testing.T) {
 	startCelery := func(role string) *process {
 		return startCommand(t, role, []string{python, "celery/tasks.py", role, s.elsewhere("127.0.0.1:5672"), brokers.User, brokers.Password, results})
 	}
-	startCelery("worker")
-	eventually(t, "the worker has declared its delay queues", func() bool {
-		return strings.Contains(old.ctl(t, "list_bindings", "source_name", "destination_name"), "celery_delayed_delivery\ttasks")
-	})
+	startCelery("worker").line() // It is ready when it has declared its delay queues.
+	if listed := old.ctl(t, "list_bindings", "source_name", "destination_name"); !strings.Contains(listed, "celery_delayed_delivery\ttasks") {
+		t.Fatalf("the worker has not bound its delay queues:\n%s", listed)
+	}
 	publisher := numbers{startCelery("publisher")}
 	publisher.tell(t, "start")
 	eventually(t, "delayed tasks have run", func() bool { return publisher.tell(t, "count").FirstMissing > 10 })

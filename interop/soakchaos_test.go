@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -117,12 +116,7 @@ func newChaos(t *testing.T, rnd *rand.Rand) *chaos {
 	x := &chaos{t: t, rnd: rnd, dir: t.TempDir(), ca: certs.New(t), paths: map[string]*path{}, mischief: map[string]int{}, enough: make(chan struct{})}
 	x.ctx, x.leave = context.WithCancel(context.Background())
 	t.Cleanup(x.leave)
-	program := filepath.Join(x.dir, "router")
-	build := exec.Command("go", "build", "-o", program, "./cmd/router") // without the race detector: it is measured
-	build.Dir = ".."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the router: %v\n%s", err, out)
-	}
+	program := buildWithoutRace(t, "../cmd/router") // Its memory is measured.
 	// End, middle and edge, each of which leads to the one before by a cable.
 	x.end = startDaemon(t, routerProgram, "end", x.write("end.routes", ""))
 	x.middle = startDaemon(t, routerProgram, "middle", x.write("middle.routes", rows("chain", "amqp://"+x.lay(x.end.addr)+"/chain", "fan", "amqp://"+x.lay(x.end.addr)+"/fan")))

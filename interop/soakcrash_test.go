@@ -5,8 +5,6 @@ package interop
 import (
 	"math/rand/v2"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 )
@@ -18,13 +16,7 @@ func TestSoakCrash(t *testing.T) {
 	if err != nil {
 		t.Fatalf("SOAK: %v: make soak SOAK=10m", err)
 	}
-	dir := t.TempDir()
-	build := exec.Command("go", "build", "-o", dir+"/", "./cmd/router", "./cmd/routectl")
-	build.Dir = ".."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the programs: %v\n%s", err, out)
-	}
-	c := newCrash(t, rand.Uint64(), filepath.Join(dir, "router"), filepath.Join(dir, "routectl"))
+	c := newCrash(t, rand.Uint64(), buildWithoutRace(t, "../cmd/router"), buildWithoutRace(t, "../cmd/routectl"))
 	c.ahead, c.long = 64, 24
 	for began := time.Now(); c.kills < 300 && time.Since(began) < span; {
 		c.round()

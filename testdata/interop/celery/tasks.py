@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 from celery import Celery, Task
+from celery.signals import worker_ready
 from kombu import Exchange, Queue
 from kombu.exceptions import OperationalError
 
@@ -41,6 +42,11 @@ def work(self: Task, number: int) -> None:
     if TIME_LIMIT in (self.request.timelimit or ()):
         with Path(RESULTS).open("a") as results:
             results.write(f"{number}\n")
+
+
+@worker_ready.connect
+def say_ready(**_: object) -> None:
+    print("ready", file=sys.__stdout__, flush=True)  # Celery has redirected sys.stdout.
 
 
 class Publisher(threading.Thread):
