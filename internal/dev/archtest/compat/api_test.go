@@ -1,15 +1,18 @@
 package compat
 
 import (
+	"fmt"
 	"os/exec"
 	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/race"
 )
 
-// Each listing is Go source, written by internal/dev/archtest/recordapi. It is built with -race because the
-// suite has then compiled its imports already.
+// Each listing is Go source, written by internal/dev/archtest/recordapi. It is built with the test's own
+// setting of -race, because its imports are then compiled already.
 func TestReleasedGoAPIIsStillThere(t *testing.T) {
 	t.Parallel()
-	args := []string{"build", "-race", "-gcflags=-e"}
+	args := []string{"build", fmt.Sprint("-race=", race.Enabled), "-gcflags=-e"}
 	for _, r := range releases {
 		args = append(args, r.surface("api"))
 	}
