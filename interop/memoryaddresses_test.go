@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -40,10 +39,10 @@ func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 			r := &boundedRouter{t: t}
 			r.process = start(t, "router", program, "--listen", "amqp://127.0.0.1:0", "--table", table)
 			addr := strings.TrimPrefix(r.line(), "ready amqp://")
-			peakAfter := func(n uint64) int {
-				out, err := exec.CommandContext(t.Context(), scatter, "-to", addr, "-source", c.source, "-messages", fmt.Sprint(n)).CombinedOutput()
+			peakAfter := func(skip, n uint64) int {
+				out := outputIn(t, ".", scatter, "-to", addr, "-source", c.source, "-skip", fmt.Sprint(skip), "-messages", fmt.Sprint(n))
 				var f load.Figures
-				if err != nil || json.Unmarshal(out, &f) != nil {
+				if err := json.Unmarshal([]byte(out), &f); err != nil {
 					t.Fatalf("scatter: %v\n%s", err, out)
 				}
 				right := f.Rejected // the messages with the right outcome
@@ -55,8 +54,8 @@ func TestMemoryStaysFlatOverTenMillionAddresses(t *testing.T) {
 				}
 				return r.peakMiB()
 			}
-			before := peakAfter(warmUp)
-			after := peakAfter(c.addresses)
+			before := peakAfter(0, warmUp)
+			after := peakAfter(warmUp, c.addresses)
 			t.Logf("peak of resident memory: %d MiB, and then %d MiB", before, after)
 			if after > before+maxGrowthMiB {
 				t.Errorf("it grew by more than %d MiB", maxGrowthMiB)

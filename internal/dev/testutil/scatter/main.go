@@ -2,7 +2,8 @@
 //
 //	scatter -to 127.0.0.1:5672 -source 'out/*' -messages 1000000
 //
-// It is a program so that a test can run it without the race detector, which makes it ten times slower.
+// Every run uses the same sequence of addresses. It is a separate program so that a test can run it
+// without the race detector, under which it is many times slower.
 package main
 
 import (
@@ -27,7 +28,11 @@ func main() {
 	flag.StringVar(&o.Dial.Address, "to", "", "HOST:PORT of the router")
 	flag.StringVar(&o.Routed.Source, "source", "", "the address to receive from")
 	flag.Uint64Var(&o.Messages, "messages", 0, "how many messages to send")
+	skip := flag.Uint64("skip", 0, "how many addresses to leave out, because an earlier run has used them")
 	flag.Parse()
+	for range *skip {
+		o.Routed.Next()
+	}
 	result, err := load.Run(context.Background(), o)
 	if err != nil {
 		log.Fatal(err)
