@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Problem is something that is wrong now.
@@ -16,6 +17,18 @@ type Problem struct {
 	Reason   string `json:"reason"`
 
 	Needs string `json:"-"` // the hop whose outage would explain it, if any
+
+	Silent time.Duration `json:"-"` // how long the peer has been silent, if that is the problem
+}
+
+// SilentProblem returns the problem of a peer that was last heard at since, and whose connection is
+// still open. consequence says what becomes of its work.
+func SilentProblem(kind, name string, since time.Time, consequence string) Problem {
+	silent := time.Since(since)
+	return Problem{
+		Severity: SeverityError, Type: kind, Name: name, State: "silent", Silent: silent,
+		Reason: fmt.Sprintf("it has been silent for %v; %s", silent.Round(time.Second), consequence),
+	}
 }
 
 // These are the severities of problems. The worse one sorts first.

@@ -67,7 +67,7 @@ var packagesByLayer = [][]string{
 	1: {
 		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
 		"internal/amqp/engine", "internal/codec/convert", "internal/linkroute/passthrough",
-		"internal/net/balancer", "internal/net/websocket", "routetable",
+		"internal/net/balancer", "internal/net/silence", "internal/net/websocket", "routetable",
 	},
 	0: {
 		"forwarder/internal/health", "internal/amqp/brokername", "internal/amqp/wire", "internal/base/dedup",

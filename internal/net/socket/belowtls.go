@@ -71,6 +71,9 @@ const (
 
 var errNotRead = errors.New("the peer does not read the answers to its TLS messages")
 
+// NetConn returns the socket, for Lowest.
+func (b *belowTLS) NetConn() net.Conn { return b.Conn }
+
 func (b *belowTLS) Read(p []byte) (int, error) {
 	b.in.p = p
 	err := b.raw.Read(b.readFn)

@@ -3,6 +3,7 @@ package socket
 import (
 	"io"
 	"net"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -21,6 +22,8 @@ type Reader struct {
 	one        [1]byte // the first byte after a pause
 	n          int
 	err        error
+
+	edges atomic.Uint32 // counts each start and each end of Fill, so it is odd during one
 }
 
 // Init makes r read from nc, with buffers of at least size bytes.
@@ -100,7 +103,9 @@ func (r *Reader) Room(need int) {
 // io.EOF at the end. If there are no unread bytes, it waits without a buffer. Otherwise the caller
 // must first ensure capacity with Room.
 func (r *Reader) Fill() (int, error) {
+	r.edges.Add(1)
 	n, err := r.fill()
+	r.edges.Add(1)
 	switch {
 	case n > 0:
 		r.end += n
@@ -109,6 +114,13 @@ func (r *Reader) Fill() (int, error) {
 		err = io.EOF
 	}
 	return 0, err
+}
+
+// Waiting reports whether Fill is waiting for bytes, and a number that is new for each call of Fill.
+// Any goroutine may call it.
+func (r *Reader) Waiting() (read uint32, isWaiting bool) {
+	edges := r.edges.Load()
+	return edges, edges%2 == 1
 }
 
 // FillFor is Fill for a long message of need bytes. It reads little beyond that message's end, so

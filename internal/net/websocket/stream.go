@@ -333,3 +333,6 @@ func unexpected(err error) error {
 	}
 	return err
 }
+
+// NetConn returns the connection that carries the WebSocket.
+func (s *Stream) NetConn() net.Conn { return s.Conn }
