@@ -63,11 +63,11 @@ var packagesByLayer = [][]string{
 		"internal/cluster/nats",
 	},
 	3: {"internal/move/guard", "internal/move/survey"},
-	2: {"internal/pick"},
+	2: {"internal/net/websocket", "internal/pick"},
 	1: {
 		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
 		"internal/amqp/engine", "internal/codec/convert", "internal/linkroute/passthrough",
-		"internal/net/balancer", "internal/net/silence", "internal/net/websocket", "routetable",
+		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
 	0: {
 		"forwarder/internal/health", "internal/amqp/brokername", "internal/amqp/wire", "internal/base/dedup",

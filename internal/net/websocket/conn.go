@@ -88,9 +88,8 @@ type Conn struct {
 	skip    func(head []byte, text bool) bool // see SetSkip
 	skipped int64                             // bytes of the fragments of a message that is being discarded
 
-	heard   atomic.Bool // bytes have arrived since the last tick
-	probe   atomic.Pointer[probe]
-	waiting atomic.Bool // the reader waits for the peer
+	heard atomic.Bool // bytes have arrived since the last tick
+	probe atomic.Pointer[probe]
 
 	// Guarded by mu.
 	w       socket.Writer
@@ -99,6 +98,7 @@ type Conn struct {
 	writing int          // the size of the former pending buffer that is being written
 	meter   memory.Meter // counts pending and writing
 	control control
+	judging *judging
 	cause   error // why this end is closing the connection
 	timer   *time.Timer
 	over    bool
@@ -300,7 +300,6 @@ func (c *Conn) another() bool {
 func (c *Conn) fill(need int) error {
 	c.in.Room(need)
 	c.count()
-	c.waiting.Store(true)
 	var n int
 	var err error
 	if need > memory.Light {
@@ -308,7 +307,6 @@ func (c *Conn) fill(need int) error {
 	} else {
 		n, err = c.in.Fill()
 	}
-	c.waiting.Store(false)
 	switch {
 	case n > 0:
 		c.heard.Store(true)
@@ -363,7 +361,7 @@ func (c *Conn) handleControl(op ws.OpCode, p []byte) error {
 // tick runs on the timer. It sends a ping after one silent period, and aborts the connection after
 // a second.
 func (c *Conn) tick() {
-	waited := c.waiting.Load()
+	_, waited := c.Waiting()
 	c.mu.Lock()
 	if c.over {
 		c.mu.Unlock()
