@@ -261,11 +261,13 @@ parts:
 	@node --version >/dev/null
 
 # What "make interop" needs beside that: RabbitMQ, Artemis, JMS clients, NATS, HAProxy and a browser. They are installed and not started; the tests
-# start their own. NATS, HAProxy and the browser come from Debian.
+# start their own. NATS, HAProxy and the browser come from Debian, as do the tools for network namespaces.
 broker: rabbitmq artemis jms vertx embedded-brokers
 	@need=(); \
 	command -v nats-server >/dev/null || need+=(nats-server); \
 	PATH=$$PATH:/usr/sbin command -v haproxy >/dev/null || need+=(haproxy); \
+	PATH=$$PATH:/usr/sbin command -v tc >/dev/null || need+=(iproute2); \
+	PATH=$$PATH:/usr/sbin command -v nft >/dev/null || need+=(nftables); \
 	command -v chromium >/dev/null || need+=(chromium); \
 	$(APT_INSTALL)
 	@command -v nats-server >/dev/null

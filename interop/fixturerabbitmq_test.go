@@ -43,11 +43,12 @@ type rabbit struct {
 func startRabbit(t testing.TB, settings ...func(*brokers.Rabbit)) *rabbit {
 	t.Helper()
 	freePort := func() string { return portOf(ports.Reserve(t)) }
-	b := &rabbit{owner: t, addr: ports.Reserve(t)}
-	b.setup = &brokers.Rabbit{Dir: t.TempDir(), Addr: b.addr, MapperPort: freePort(), NodePort: freePort(), CtlPort: freePort()}
+	b := &rabbit{owner: t}
+	b.setup = &brokers.Rabbit{Dir: t.TempDir(), Addr: ports.Reserve(t), MapperPort: freePort(), NodePort: freePort(), CtlPort: freePort()}
 	for _, set := range settings {
 		set(b.setup)
 	}
+	b.addr = b.setup.Addr
 	if err := b.setup.Prepare(); err != nil {
 		t.Fatal(err)
 	}

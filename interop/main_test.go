@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,6 +21,10 @@ var (
 	clients                        string // testdata/interop
 	suiteDir                       string // a temporary directory that lasts until all tests have ended
 )
+
+// parentSuiteVariable is set for a copy of the test program that runs one case in namespaces. It
+// names the suiteDir of the original, which has built the programs.
+const parentSuiteVariable = "INTEROP_PARENT_SUITE"
 
 // afterAll holds the clean-up of what several tests share.
 var afterAll cleanups
@@ -90,6 +95,13 @@ func prepare(dir string) (err error) {
 	if pythonProgram = os.Getenv("PYTHON"); pythonProgram == "" {
 		pythonProgram = "/usr/bin/python3"
 	}
+	suiteDir = dir
+	parentSuite := os.Getenv(parentSuiteVariable)
+	routerProgram = filepath.Join(cmp.Or(parentSuite, dir), "router")
+	routectlProgram = filepath.Join(cmp.Or(parentSuite, dir), "routectl")
+	if parentSuite != "" {
+		return nil
+	}
 	if out, err := exec.Command(pythonProgram, "-c", "import proton, cbor2, websockets, cryptography").CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: a module is missing: %w: %s: make parts installs it", pythonProgram, err, out)
 	}
@@ -101,7 +113,5 @@ func prepare(dir string) (err error) {
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the programs: %w\n%s", err, out)
 	}
-	suiteDir = dir
-	routerProgram, routectlProgram = filepath.Join(dir, "router"), filepath.Join(dir, "routectl")
 	return nil
 }
