@@ -8,7 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// The notes in this file are stored data of release 0.4.0. Do not change them.
+// The notes in this file are stored data of releases 0.4.0 and 0.5.0. Do not change them.
 
 func TestEveryKeyOfAReleasedNoteIsRead(t *testing.T) {
 	const note = `move {"from":"amqp://old","node":"a","kind":"topic","joined":[{"receives":["b"],"sends":["app.a"]}],"bindings":true,"sendersOnly":true}`
@@ -34,11 +34,20 @@ orders --> amqp://new/orders ; mode=link-standby ; capabilities=queue ; note="re
 	w.expectToGoOn()
 }
 
-// That release wrote no note on the home.
 func TestARetirementThatAReleaseLeftCarryingGoesOn(t *testing.T) {
+	for name, homeNote := range map[string]string{
+		"0.4.0":               "",
+		"0.5.0":               ` ; note="retired amqp://old"`,
+		"0.5.0 with prefixes": ` ; note="prefixes queue:// topic://; retired amqp://old"`,
+	} {
+		t.Run(name, func(t *testing.T) { expectCarryingToGoOn(t, homeNote) })
+	}
+}
+
+func expectCarryingToGoOn(t *testing.T, homeNote string) {
 	w := newRetiring(t, survey.Artemis)
 	w.load(`
-MAIN    --> amqp://new ; mode=link
+MAIN    --> amqp://new ; mode=link` + homeNote + `
 monthly --> amqp://new/monthly ; mode=link ; capabilities=queue ; note="retiring amqp://old"`)
 	w.Sources = []Source{{Name: "carry-monthly", URL: "amqp://old/monthly", To: "monthly", IsCarrier: true, IsStored: true}}
 	w.list("monthly monthly 1")

@@ -25,9 +25,10 @@ const (
 	third  release = "0.2.0"
 	fourth release = "0.3.0"
 	fifth  release = "0.4.0"
+	sixth  release = "0.5.0"
 )
 
-var releases = []release{first, second, third, fourth, fifth}
+var releases = []release{first, second, third, fourth, fifth, sixth}
 
 // commits has the commit of each release, which names its folders in testdata.
 var commits = map[release]string{
@@ -36,6 +37,7 @@ var commits = map[release]string{
 	third:  "0ed0c8d6",
 	fourth: "c6260695",
 	fifth:  "40a9f9e8",
+	sixth:  "8c6f0b75",
 }
 
 // stored returns the path of something that the release stored.
