@@ -57,7 +57,7 @@ func (q *sendQueue) updateHealth(at int64) (demote []copyRef) {
 		q.facts.StuckAt = at
 		is |= health.Dormant
 	}
-	q.setState(^health.Blocked, is)
+	q.setState(^(health.Blocked | health.OfSilence), is)
 	switch {
 	case was.Is(health.Slow):
 	case is.Is(health.Slow):

@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -68,6 +69,7 @@ type peer struct {
 	recovery    peerRecovery
 	replies     peerReplies
 	intake      hopIntake
+	silence     peerSilence
 	lastUse     int64
 	answeredAt  int64 // the latest tick before which one of its links settled a copy
 
@@ -189,7 +191,7 @@ func (p *peer) retire(q *sendQueue) {
 	p.retireMerged(q)
 	q.refused.Store(false)
 	q.facts.HeldUpSince = 0
-	q.setState(health.Blocked, 0)
+	q.setState(health.Blocked|health.OfSilence, 0)
 	if q.l != nil {
 		q.l.Detach(nil)
 	}
@@ -289,6 +291,7 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	p.recovery.redial = false
 	if !p.isNeeded() {
 		p.running = false
+		p.silence.verdict = silence.Verdict{}
 		p.down.Store(false) // The next copy triggers a new dial.
 		return false
 	}
@@ -332,7 +335,9 @@ func reasonOf(err error) string {
 // when the connection or ctx has ended, and reports whether one was opened.
 func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) {
 	addresses, err := p.n.dialOptions(&p.endpoint)
-	for i := 0; i < len(addresses) && !opened && ctx.Err() == nil; i++ {
+	first := p.takeNextAddress()
+	for tried := 0; tried < len(addresses) && !opened && ctx.Err() == nil; tried++ {
+		i := (first + tried) % len(addresses)
 		addresses[i] = p.n.withContainerID(addresses[i], id)
 		opened, err = p.connectBy(ctx, addresses, i)
 	}
@@ -354,6 +359,7 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.isRouter.Store(c.peerID != "")
 	p.isArtemis = survey.ReadOpen(c.c.Engine.Remote()).Product == survey.Artemis
 	p.failure = quarantine.Refusal{}
+	p.silence.verdict = silence.Verdict{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
 		p.n.pruned.Add(1)
 	}
@@ -400,15 +406,19 @@ func (p *peer) forgetConnection() {
 	}
 }
 
+// isHop reports whether the peer is neither a mesh neighbour nor a member of the cluster.
+func (p *peer) isHop() bool { return p.neighbour == nil && p.member == nil }
+
 // tick retries refused links, retires idle queues, detects blocked links, closes an idle
 // connection, and removes the peer once it is unused.
 func (p *peer) tick(at int64) {
 	p.mu.Lock()
 	queues := p.allQueues()
 	p.tickQueues(queues, at)
-	isHop := p.neighbour == nil && p.member == nil // Neighbours and members stay until they leave.
+	isHop := p.isHop() // Neighbours and members stay until they leave.
 	var blocked []*sendQueue
 	if isHop {
+		p.checkSilence(at)
 		blocked = p.checkBlocked(queues, at)
 	}
 	c := p.c

@@ -71,8 +71,8 @@ type Hop struct {
 	ForceVirtualHost bool
 
 	// IdleTimeout is announced to the hop, which counts as down after twice that time without a
-	// frame. If it is set, copies that a silent hop has not settled go to a standby route. Zero
-	// means 60 seconds.
+	// frame. Copies that it has not settled then go to a standby route. If it is zero, the hop may
+	// be silent for two minutes, but is given up within seconds if a replacement answers.
 	IdleTimeout time.Duration
 
 	// WholeOnly keeps a large message in the spool until all of it has arrived.
@@ -174,12 +174,15 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	destination := cmp.Or(hops.By[HopKey(e)], &Hop{}).destination(e) // A login in the table is part of the peer's key.
 	for _, at := range append([]*routetable.Hop{cmp.Or(h.Dial, e)}, h.Failover...) {
 		o := amqp.DialOptions{
-			Address: addressOf(at), Connect: n.options.Network.Dial, User: h.User, Password: h.Password, PLAIN: h.HasPassword,
+			Address: addressOf(at), User: h.User, Password: h.Password, PLAIN: h.HasPassword,
 			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
 			ProxyProtocol: h.ProxyProtocol, Destination: destination,
 		}
 		o.Engine.Hostname = cmp.Or(h.VirtualHost, at.Host)
-		o.Engine.IdleTimeout = h.IdleTimeout
+		o.SetIdleTimeout(h.IdleTimeout)
+		if _, isTCP := n.options.Network.(tcpNetwork); !isTCP {
+			o.Connect = n.options.Network.Dial
+		}
 		if at.Scheme == "ws" || at.Scheme == "wss" {
 			o.WebSocket = "/" + at.Name
 		}
@@ -216,10 +219,13 @@ func dialTimeout(o *amqp.DialOptions) time.Duration {
 
 // dial opens a connection to the peer. The peer uses it at once, unless isSuccessor is set.
 func (p *peer) dial(ctx context.Context, o amqp.DialOptions, isSuccessor bool) (*amqp.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout(&o))
-	defer cancel()
 	by := o
 	by.Replaces = amqp.Token{}
+	if _, err := o.LookUp(ctx); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout(&o))
+	defer cancel()
 	o.Lock = &p.mu
 	return amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {
 		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p, dialledBy: &by, isSuccessor: isSuccessor}

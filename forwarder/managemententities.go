@@ -94,7 +94,7 @@ func (n *Node) hopEntities() (list []Entity) {
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
 			"blocked": h.Blocked, "passedLinks": uint64(max(h.PassedLinks, 0)), "passedConnections": uint64(max(h.PassedConnections, 0)),
-			"received": h.Received, "health": string(admin.HopState(h.State).Health(h.Blocked, h.Failing)),
+			"received": h.Received, "health": string(admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)),
 		}
 		for _, name := range admin.TrafficAttributes() {
 			e[name] = h.Attribute(name)

@@ -239,6 +239,7 @@ func (c *conn) listLinks(most int) []Link {
 			x.InFlight = own.Busy()
 			x.Messages = own.sent
 			x.Backlog = own.describeBacklog()
+			x.Silent = c.c.SilentFor()
 			x.Origin = own.origin()
 		case *sendQueue:
 			x.Class = linkHop.String()
@@ -277,6 +278,10 @@ type Backlog struct {
 	// Unanswered is how long the hop has had unsettled copies without settling any. It is zero
 	// until that time reaches the delivery timeout.
 	Unanswered time.Duration
+
+	// Silent is how long a connected peer has been silent, as after a power loss or a freeze. It is
+	// zero until the node has noticed that.
+	Silent time.Duration
 }
 
 // describeBacklog returns the queue's Backlog. The caller holds the lock.
@@ -335,6 +340,12 @@ func (n *Node) Hops() []HopState {
 		all = append(all, x)
 	}
 	all = n.withDrains(n.withStale(n.withPassed(all)))
+	for i, h := range all {
+		if h.Silent > 0 {
+			all[i].Reason = admin.DescribeSilence(h.Silent, "its work waits unless a replacement answers")
+			all[i].Condition = ""
+		}
+	}
 	slices.SortFunc(all, func(a, b HopState) int { return cmp.Compare(a.Hop, b.Hop) })
 	return all
 }
@@ -349,6 +360,7 @@ func (p *peer) state() HopState {
 	switch {
 	case p.c != nil:
 		x.State = string(admin.HopConnected)
+		x.Silent = p.c.c.SilentFor()
 		x.Blocked = p.intake.blockedAt != 0
 		if qu := p.quarantine; qu != nil && qu.last.ByFrame {
 			x.Reason = "messages in doubt are sent one at a time: " + qu.last.Reason

@@ -80,7 +80,7 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 	o := addresses[0]
 	o.SASL = all.Dial(m.name)
 	o.Lock = &x.peer.mu
-	o.Engine.IdleTimeout = memberIdleTimeout
+	o.SetIdleTimeout(memberIdleTimeout)
 	o.Engine.MaxMessageSize = 0
 	timeout := dialTimeout(&o)
 	if m.forgetAt != 0 {

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 )
 
 // loop is the node's clock. It handles timeouts, alarms, tasks, and the links that wait for a route.
@@ -60,6 +62,7 @@ func (n *Node) tick(at int64) {
 	for _, p := range peers {
 		p.tick(at)
 	}
+	n.links.WatchBrokers(n.start)
 	n.routeCounts.sweep(n.table)
 	n.core.Sweep()
 	n.logMissed(at)
@@ -113,7 +116,7 @@ func (n *Node) activate(q *sendQueue) {
 // deactivate clears active if the queue has no copies, and reports whether it did. A copy that
 // arrives meanwhile is either seen here or finds active cleared. The caller holds Node.mu.
 func (q *sendQueue) deactivate() bool {
-	if q.busy.Load() > 0 {
+	if q.busy.Load() > 0 || q.is(health.Watched) {
 		return false
 	}
 	q.active.Store(false)

@@ -143,6 +143,7 @@ func (n *Node) withPassed(hops []HopState) []HopState {
 		h.PassedLinks = p.Links
 		h.PassedConnections = p.Connections
 		h.Received = p.ToClients
+		h.Silent = max(h.Silent, p.Silent)
 		h.Links += p.Links
 		h.Copies += p.Messages
 		h.Reason = cmp.Or(h.Reason, p.Failure)

@@ -382,31 +382,41 @@ func (d *delivery) waitAgain(c *Copy) bool {
 
 // hasAlternative reports whether another route of an enclosing group could take the copy now.
 func (c *Copy) hasAlternative() bool {
+	for t := range c.alternatives {
+		if t.present() {
+			return true
+		}
+	}
+	return false
+}
+
+// alternatives yields the hops of the untried routes of the enclosing groups, present or not.
+func (c *Copy) alternatives(yield func(*planTarget) bool) {
 	for gi, tried := range c.enclosingGroups() {
 		g := &c.in.plan.groups[gi]
 		if g.rule.All() {
 			continue
 		}
 		for i := range g.targets {
-			if !tried.Has(i) && c.in.plan.reaches(&g.targets[i]) {
-				return true
+			if !tried.Has(i) && !c.in.plan.eachHop(&g.targets[i], yield) {
+				return
 			}
 		}
 	}
-	return false
 }
 
-// reaches reports whether a target is a hop that is present, or a name that leads to one.
-func (p *plan) reaches(t *planTarget) bool {
+// eachHop yields a target that is a hop, or the hops that a name leads to. It returns false as soon
+// as yield does.
+func (p *plan) eachHop(t *planTarget, yield func(*planTarget) bool) bool {
 	if t.outlet != nil || t.onlyTaps {
-		return t.present()
+		return yield(t)
 	}
 	for _, gi := range t.inner {
 		for i := range p.groups[gi].targets {
-			if p.reaches(&p.groups[gi].targets[i]) {
-				return true
+			if !p.eachHop(&p.groups[gi].targets[i], yield) {
+				return false
 			}
 		}
 	}
-	return false
+	return true
 }

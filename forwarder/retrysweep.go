@@ -17,6 +17,7 @@ func (q *sendQueue) check(at int64) {
 	var over []*Copy
 	q.delayed, over = q.expire(q.delayed, at, 0, over)
 	over = q.checkSuspects(at, over)
+	verdict, needsStandby := q.judge(at)
 	q.observeProgress(at)
 	demote := q.updateHealth(at)
 	over = q.sweepWaiting(at, over)
@@ -37,6 +38,9 @@ func (q *sendQueue) check(at int64) {
 	})
 	if refused {
 		q.failOver(false)
+	}
+	if needsStandby {
+		q.avoid(verdict)
 	}
 }
 

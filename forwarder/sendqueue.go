@@ -74,13 +74,14 @@ type backlog struct {
 	answers    answers
 	shares     map[*inboundLink]int // the waiting copies by their inbound link; nil unless the hop is stuck
 
-	alarm alarm
+	alarm   alarm
+	silence queueSilence
 }
 
 // Present reports whether the hop can be expected to take copies.
 func (q *sendQueue) Present() bool {
 	switch p := q.peer; {
-	case q.gone.Load():
+	case q.gone.Load(), q.is(health.Replaced):
 		return false
 	case p == nil:
 		return true
@@ -142,6 +143,9 @@ func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 		}
 		q.attach()
 		q.peer.ensureConnected()
+	}
+	if q.competes && !q.is(health.Watched) {
+		q.watchConsumer()
 	}
 	q.arriving += int32(len(copies))
 	for _, cp := range copies {

@@ -45,6 +45,8 @@ type SourceState struct {
 	InFlight int
 	// Held is the number of messages that wait for a route, a retry or an operator.
 	Held int
+	// Silent is how long the connected broker has been silent. It is zero until the node has noticed.
+	Silent time.Duration
 }
 
 // describe returns the source's state. The caller holds sourceSet.mu.
@@ -55,6 +57,9 @@ func (s *source) describe() SourceState {
 	x.Origin = s.origin
 	x.Held = len(s.held())
 	x.Warning = s.warning()
+	if c := s.peer.c; c != nil {
+		x.Silent = c.c.SilentFor()
+	}
 	l := s.link
 	switch {
 	case s.idleLink == nil:
@@ -99,7 +104,7 @@ func (sourceEntity) Operations() []string { return []string{addSource, deleteSou
 func (sourceEntity) Attributes() []string {
 	return []string{
 		"url", "to", "selector", "capabilities", "member", "origin", "state", "waitingFor", "lastError", "lastErrorAt",
-		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning", "carry",
+		"received", "accepted", "deadLettered", "expired", "retries", "inFlight", "held", "prefetch", "detachWhenIdle", "warning", "carry", "silentSeconds",
 	}
 }
 
@@ -115,6 +120,7 @@ func (e sourceEntity) List() (list []Entity) {
 			"lastError": s.LastError, "lastErrorAt": at, "received": s.Received, "accepted": s.Accepted, "expired": s.Expired,
 			"deadLettered": s.DeadLettered, "retries": s.Retries, "inFlight": uint64(max(s.InFlight, 0)), "held": uint64(s.Held),
 			"prefetch": uint64(max(s.Prefetch, 0)), "detachWhenIdle": s.DetachWhenIdle, "warning": s.Warning, "carry": s.Carry,
+			"silentSeconds": uint64(s.Silent.Seconds()),
 		})
 	}
 	return list

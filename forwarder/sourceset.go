@@ -171,6 +171,7 @@ func (x *sourceSet) recheck(at int64) int {
 	all := x.all()
 	for _, s := range all {
 		release := s.lock()
+		s.peer.checkSilence(at)
 		s.checkPause(at)
 		s.checkLink(at)
 		release()

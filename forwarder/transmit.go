@@ -66,6 +66,9 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	if l == nil || !l.CanSend() || (q.peer != nil && q.peer.isRenewing) {
 		return false
 	}
+	if q.is(health.Doubted) && cp.hasAlternative() {
+		return false
+	}
 	m := &cp.in.Message
 	id, isRemote := q.remoteNode()
 	if m.annotated && isRemote && q.wouldLoop(m) {

@@ -27,8 +27,13 @@ func SilentProblem(kind, name string, since time.Time, consequence string) Probl
 	silent := time.Since(since)
 	return Problem{
 		Severity: SeverityError, Type: kind, Name: name, State: "silent", Silent: silent,
-		Reason: fmt.Sprintf("it has been silent for %v; %s", silent.Round(time.Second), consequence),
+		Reason: DescribeSilence(silent, consequence),
 	}
+}
+
+// DescribeSilence returns the reason of a SilentProblem.
+func DescribeSilence(silent time.Duration, consequence string) string {
+	return fmt.Sprintf("it has been silent for %v; %s", silent.Round(time.Second), consequence)
 }
 
 // These are the severities of problems. The worse one sorts first.

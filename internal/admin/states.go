@@ -19,17 +19,20 @@ const (
 	// HopUnreachable appears only in problems: passed links or carriers cannot connect to the hop.
 	HopUnreachable HopState = "unreachable"
 
-	// Only Health returns these two.
+	// Only Health returns these.
+	HopSilent  HopState = "silent"  // the connection is open, but the hop is not heard
 	HopBlocked HopState = "blocked" // the hop accepts no copies
 	HopFailing HopState = "failing" // the hop fails most copies
 )
 
 // Health combines a hop's state with the fate of its copies. An outage or a drain takes precedence.
 // The problems, the health page and the console all show this verdict.
-func (s HopState) Health(isBlocked, isFailing bool) HopState {
+func (s HopState) Health(isSilent, isBlocked, isFailing bool) HopState {
 	switch {
 	case s != HopConnected && s != HopIdle:
 		return s
+	case isSilent:
+		return HopSilent
 	case isBlocked:
 		return HopBlocked
 	case isFailing:
@@ -42,7 +45,10 @@ func (s HopState) Health(isBlocked, isFailing bool) HopState {
 func (s HopState) IsDown() bool { return s == HopAway || s == HopRefused || s == HopFailed }
 
 // IsError reports whether the hop does not deliver, although no operator has drained it.
-func (s HopState) IsError() bool { return s.IsDown() || s == HopBlocked || s == HopFailing }
+func (s HopState) IsError() bool {
+	isUnwell := s == HopSilent || s == HopBlocked || s == HopFailing
+	return s.IsDown() || isUnwell
+}
 
 // SourceState is the state of a source.
 type SourceState string

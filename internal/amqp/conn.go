@@ -5,9 +5,11 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
@@ -71,6 +73,9 @@ type Conn struct {
 	quit   chan struct{} // closed by fail
 	owner  Owner
 	waiter Waiter // the owner, if it is a Waiter
+
+	dialled *dialledPeer                  // nil unless Dial made the connection
+	watch   atomic.Pointer[silence.Watch] // nil until the first Judge
 
 	ready Latch // set when the peer has opened
 	done  Latch // set when the connection has ended
@@ -374,6 +379,16 @@ func (c *Conn) tick() {
 	}
 	c.timer.Reset(min(next, longestTick))
 	c.Release()
+}
+
+// RestartHandshakeTimeout excuses the time for which the owner has kept a client's handshake waiting.
+// It takes the lock.
+func (c *Conn) RestartHandshakeTimeout() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.opened && !c.over {
+		c.timer.Reset(HandshakeTimeout)
+	}
 }
 
 func (c *Conn) shrink() {

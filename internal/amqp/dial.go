@@ -60,6 +60,8 @@ type DialOptions struct {
 
 	// Destination lets the caller recognise the settings that these options were made from. Dial ignores it.
 	Destination Destination
+
+	resolved []string // the IP addresses, with their port, that LookUp has found
 }
 
 // Destination identifies the settings that decide where a connection leads. It is only compared.
@@ -136,6 +138,7 @@ func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*
 		cfg.SASL = login
 	}
 	c := NewConn(nc, cfg, o.Lock, newOwner)
+	c.dialled = o.peer()
 	go c.Serve()
 	select {
 	case <-c.Ready():
@@ -195,16 +198,12 @@ func (o *DialOptions) open(ctx context.Context) (nc net.Conn, err error) {
 
 // openSocket connects to the address, and secures the connection unless config is nil.
 func (o *DialOptions) openSocket(ctx context.Context, config *tls.Config) (net.Conn, error) {
-	connect := o.Connect
-	if connect == nil {
-		connect = DialTCP
-	}
 	var nc net.Conn
 	var err error
 	if o.Proxy != nil {
-		nc, err = httpproxy.Dial(ctx, connect, o.Proxy, o.Address)
+		nc, err = httpproxy.Dial(ctx, o.connect, o.Proxy, o.Address)
 	} else {
-		nc, err = connect(ctx, o.Address)
+		nc, err = o.connect(ctx, o.Address)
 	}
 	if err != nil {
 		return nil, err

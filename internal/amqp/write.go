@@ -6,6 +6,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // Release writes the engine's output, unlocks, and runs the owner's work.
@@ -128,6 +129,9 @@ func (c *Conn) lingerClose() {
 	wait := closeWait
 	if e, ok := c.cause.(*engine.ConnectionError); ok && e.Silent {
 		wait = closeWait / 10 // a standby is waiting to take over
+		if tcp, _ := socket.StateOf(c.nc); tcp.Repeats > 0 {
+			socket.DiscardOnClose(c.nc)
+		}
 	}
 	c.mu.Unlock()
 	c.nc.SetWriteDeadline(time.Now().Add(wait))

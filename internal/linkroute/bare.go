@@ -51,8 +51,11 @@ func (r *Router) dialSocket(ctx context.Context, client amqp.Ends, b *Broker, ha
 		timeout = hurriedDial
 	}
 	hop := r.useHop(b.Name)
-	for _, o := range addresses {
+	for _, o := range r.inDialOrder(hop, addresses) {
 		o.Client = client
+		if _, err = o.LookUp(ctx); err != nil {
+			continue
+		}
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		nc, err = amqp.DialSocket(attempt, o)
 		cancel()

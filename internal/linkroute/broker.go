@@ -24,6 +24,7 @@ type broker struct {
 	trying   *amqp.Conn       // the latest connection attempt; set by the dialling goroutine
 	settings amqp.Destination // the settings of the latest attempt
 	conn     *amqp.Conn       // nil until the broker has opened
+	server   *server          // nil until the broker has opened, and for the router itself
 	prefixes prefixes         // the address prefixes in the broker's open frame
 	dialled  amqp.Latch       // set after conn or failure has been set
 	gone     amqp.Latch       // set when the connection has ended
@@ -134,6 +135,9 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 
 // dialAt tries one address. The caller holds no lock.
 func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
+	if b.hop != nil && !b.c.r.asksForHeartbeats(b.hop) {
+		o.SpareHeartbeats()
+	}
 	_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
 		b.trying = conn
 		b.settings = o.Destination
@@ -149,7 +153,7 @@ func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 }
 
 // hurriedDial is the dial timeout if there is another address to try. RabbitMQ takes 3 s to refuse
-// a login.
+// a login. The time begins after the look-up of the name.
 const hurriedDial = 4 * time.Second
 
 // dialEach calls dial for each address until a broker has answered. hop may be nil. The caller
@@ -160,10 +164,17 @@ func (c *Client) dialEach(hop *hopState, addresses []amqp.DialOptions, hasStandb
 		timeout = hurriedDial
 	}
 	var failure error
-	for _, o := range addresses {
-		ctx, cancel := context.WithTimeout(c.ctx, timeout)
-		err = dial(ctx, o)
-		cancel()
+	for _, o := range c.r.inDialOrder(hop, addresses) {
+		var isName bool
+		isName, err = o.LookUp(c.ctx)
+		if isName {
+			c.conn.RestartHandshakeTimeout()
+		}
+		if err == nil {
+			ctx, cancel := context.WithTimeout(c.ctx, timeout)
+			err = dial(ctx, o)
+			cancel()
+		}
 		failure = err
 		if err == nil || refusalOf(err) != nil || errors.Is(err, engine.ErrProtocolHeader) {
 			failure = nil
@@ -244,6 +255,7 @@ func (b *broker) Opened() {
 	b.dialled.Set()
 	if b.hop != nil {
 		b.hop.connections.Add(1)
+		b.c.r.addToServer(b)
 		b.hop.noteOpen(b.conn.Engine.Remote())
 	}
 	b.scheduleRenewal()
@@ -271,6 +283,7 @@ func (b *broker) Closed(err error) {
 	}
 	if b.hop != nil {
 		b.hop.connections.Add(-1)
+		b.c.r.removeFromServer(b)
 	}
 	if b.renewal.timer != nil {
 		b.renewal.timer.Stop()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -69,14 +68,13 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		}
 		hasStandby := len(c.home.order) > 1
 		c.conn.Pause()
-		nc, failure := c.logInAt(d.broker.Name, addresses, hasStandby)
+		early, failure := c.logInAt(d.broker.Name, addresses, hasStandby)
 		c.conn.Lock()
 		tried = d.broker.Name
 		err = failure
 		switch {
 		case err == nil:
-			addresses[0].LoggedIn = nc
-			c.login.early = addresses[:1]
+			c.login.early = []amqp.DialOptions{early}
 			c.login.earlyKey = d.key
 			c.home.settleAt(d.key)
 			return nil
@@ -105,15 +103,17 @@ func (r *Router) countLogin(who amqp.Credentials, by int) int {
 	return n
 }
 
-// logInAt connects to a hop and logs in. The caller holds no lock.
-func (c *Client) logInAt(name string, addresses []amqp.DialOptions, hasStandby bool) (nc net.Conn, err error) {
+// logInAt connects to a hop and logs in. It returns the address that has answered, with LoggedIn
+// set. The caller holds no lock.
+func (c *Client) logInAt(name string, addresses []amqp.DialOptions, hasStandby bool) (at amqp.DialOptions, err error) {
 	hop := c.r.useHop(name)
 	defer c.r.releaseHop(hop)
 	err = c.dialEach(hop, addresses, hasStandby, func(ctx context.Context, o amqp.DialOptions) (err error) {
-		nc, err = amqp.DialLogin(ctx, o)
+		at = o
+		at.LoggedIn, err = amqp.DialLogin(ctx, o)
 		return err
 	})
-	return nc, err
+	return at, err
 }
 
 // isLoginRefused reports whether err means that a broker was reached and rejected the login.

@@ -205,7 +205,7 @@ func TestLinksThatBelongToTheirBrokerStay(t *testing.T) {
 
 		w.set("MAIN", w.new.url, asLink)
 		passed(client, old, 3, receiver("replies", "tmp-1"))
-		pass(time.Minute)
+		w.stall(time.Minute)
 		w.new.isNotDialled()
 		old.isQuiet()
 		w.contains("the reason", w.link("durable").Reason, "belongs to this broker")

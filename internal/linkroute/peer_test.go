@@ -308,7 +308,7 @@ func (w *world) stall(d time.Duration) {
 		for _, x := range w.peers {
 			go io.WriteString(x.nc, "\x00\x00\x00\x08\x02\x00\x00\x00")
 		}
-		pass(10 * time.Second)
+		pass(min(d, 10*time.Second))
 	}
 }
 

@@ -74,7 +74,7 @@ func TestAnUnreachableBrokerIsOneProblem(t *testing.T) {
 		passed(client, old, 0, receiver("r", "orders"))
 		w.new.port.Close()
 		w.add("orders", w.new.url, asLink)
-		pass(32 * time.Second)
+		w.stall(32 * time.Second)
 		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "move orders is stuck")
 		w.equal("whether a client misses it", w.countsAt(w.new).IsUnreachable, false)
 
@@ -82,7 +82,7 @@ func TestAnUnreachableBrokerIsOneProblem(t *testing.T) {
 		second.attach(0, sender("s", "orders"))
 		pass(time.Second)
 		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "clients wait")
-		pass(30 * time.Second)
+		w.stall(30 * time.Second)
 		second.closed()
 		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "turned away (1 so far)")
 		h := w.countsAt(w.new)
@@ -120,7 +120,7 @@ func TestALinkThatMovesForThirtySecondsIsStuck(t *testing.T) {
 		passed(client, old, 0, receiver("r", "orders"))
 		w.add("orders", w.new.url, asLink)
 		w.new.accept()
-		pass(29 * time.Second)
+		w.stall(29 * time.Second)
 		w.hasProblems()
 		pass(3 * time.Second)
 		w.contains("the reason", w.hasProblems("move orders stuck"), "waiting for the new broker to attach")
@@ -143,7 +143,7 @@ func TestAQueueThatTheNewBrokerLacksIsOneProblem(t *testing.T) {
 		for _, text := range []string{"no such source", "no such target"} {
 			w.new.accept().refuse(0, &wire.Error{Condition: wire.CondNotFound, Description: text})
 		}
-		pass(32 * time.Second)
+		w.stall(32 * time.Second)
 		w.contains("the reason", w.hasProblems("move orders stuck"), "amqp:not-found: no such target")
 	})
 }
@@ -182,7 +182,7 @@ func TestAnAddressIsSplitAfterFiveMinutes(t *testing.T) {
 			w.hasProblems()
 			carry(out, target, "stranded")
 			old.nc.Write([]byte{0, 0, 0, 8, 2, 0, 0, 0}) // A heartbeat.
-			pass(32 * time.Second)
+			w.stall(32 * time.Second)
 		}
 		w.contains("the reason", w.hasProblems("address orders split"), "sent to "+w.new.url+", while all its receivers are at "+w.old.url)
 	})
@@ -197,14 +197,14 @@ func TestAnExchangeIsSplitWhileAClientDeclaresBindingsAtItsHome(t *testing.T) {
 		w.hasProblems()
 
 		out, target := passed(client, old, 0, sender("m", "/management"))
-		pass(11 * time.Second)
+		w.stall(11 * time.Second)
 		w.contains("the reason", w.hasProblems("exchange /exchanges/shop split"), "routectl retire "+w.old.url+" "+w.new.url)
 		w.equal("the count", admin.PassedLinksOf(w.core).Counts().SplitExchanges, 1)
 
 		client.send(&wire.Detach{Handle: out.handle, Closed: true})
 		target.detached()
 		expect[*wire.Detach](client)
-		pass(11 * time.Second)
+		w.stall(11 * time.Second)
 		w.hasProblems()
 	})
 }

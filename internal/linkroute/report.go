@@ -152,6 +152,7 @@ type HopState struct {
 	Messages    uint64 // messages passed in both directions
 	ToClients   uint64 // the part of Messages that the broker sent
 	Failure     string // why the last dial failed or was refused, if it did
+	Silent      time.Duration
 	Counter     HopCounter
 }
 
@@ -163,6 +164,7 @@ func (r *Router) Hops() (all []HopState) {
 		x := HopState{Name: h.name, Links: int(h.links.Load()), Connections: int(h.connections.Load()), Counter: h.counter}
 		x.ToClients = h.toClients.Load()
 		x.Messages = x.ToClients + h.toBroker.Load()
+		x.Silent, _ = h.silentFor()
 		x.Failure = h.refusal
 		if h.failure != nil {
 			x.Failure = h.failure.Error()

@@ -184,6 +184,10 @@ type hopState struct {
 	failedAt  time.Time
 	dialledAt uint64 // the table's revision at the last dial
 	refusal   string // why the broker refused a connection; cleared when it serves one
+
+	servers        map[serverKey]*server
+	preferred      string // the address that has replaced a silent one
+	preferredUntil time.Time
 }
 
 // maxUnusedHops is the number of hops above which a hop is forgotten when its last connection ends.
@@ -197,7 +201,7 @@ func (r *Router) useHop(name string) *hopState {
 	defer r.mu.Unlock()
 	h := r.hops[name]
 	if h == nil {
-		h = &hopState{name: name, counter: counter, series: r.ensureSeries(name)}
+		h = &hopState{name: name, counter: counter, series: r.ensureSeries(name), servers: map[serverKey]*server{}}
 		r.hops[name] = h
 	}
 	h.users++
@@ -244,5 +248,7 @@ func (r *Router) loadOf(name string) (load int, up bool) {
 	if h == nil {
 		return 0, true
 	}
-	return int(h.links.Load()) + h.users, h.failure == nil || time.Since(h.failedAt) > downFor
+	_, isSilent := h.silentFor()
+	hasFailed := h.failure != nil && time.Since(h.failedAt) <= downFor
+	return int(h.links.Load()) + h.users, !isSilent && !hasFailed
 }

@@ -41,7 +41,7 @@ type Metrics struct {
 	Cluster  func() Cluster
 
 	Certificates func() []Certificate
-	Problems     func() map[problem.Kind]int
+	Problems     func() (map[problem.Kind]int, map[problem.Peer]time.Duration)
 
 	sourceSeries *sourceSeries // set by handler
 
@@ -136,7 +136,11 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	if m.Problems != nil {
-		for kind, n := range m.Problems() {
+		counts, silent := m.Problems()
+		for peer, since := range silent {
+			put(peerSilent, since.Seconds(), peer.Type, peer.Name)
+		}
+		for kind, n := range counts {
 			put(currentProblems, float64(n), kind.Type, kind.Severity)
 		}
 	}
@@ -343,6 +347,7 @@ var (
 var (
 	buildInfo       = metric{"build_info", "The running build; always 1.", prometheus.GaugeValue, []string{"version", "revision", "goversion"}}
 	currentProblems = metric{"problems", "Problems that routectl status lists, at most 20 of a type, by severity: error, warning. Those of a cluster's members can be some seconds old.", prometheus.GaugeValue, []string{"type", "severity"}}
+	peerSilent      = metric{"peer_silent_seconds", "How long a peer has been silent while its connection is open. Only the silent peers that routectl status lists have a series.", prometheus.GaugeValue, []string{"type", "peer"}}
 	tableRows       = metric{"table_rows", "Routes in the table, configured and learned.", prometheus.GaugeValue, nil}
 	tableRevision   = metric{"table_revision", "Revision of the table, which counts the changes of configured routes.", prometheus.GaugeValue, nil}
 	tableGeneration = metric{"table_generation", "Generation of the table, which counts all changes.", prometheus.GaugeValue, nil}

@@ -251,7 +251,7 @@ func (v *view) readNode(t *Topology) {
 	}
 	for _, h := range n.Hops() {
 		o := t.outbound(h.Backlog, h.Copies)
-		health := admin.HopState(h.State).Health(h.Blocked, h.Failing)
+		health := admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
 		// A failed hop is not reported, because no route needs it any more.
 		o.Failed = health.IsDown() && health != admin.HopFailed
 		v.Hops = append(v.Hops, hopView{h.Hop, h.State, string(health), h.Reason, h.Blocked, h.Failing, h.Waiting, h.Copies, o})
@@ -491,7 +491,7 @@ func (t *Topology) addDownHops(v *healthView) {
 		o := t.outbound(h.Backlog, h.Copies)
 		state := admin.HopState(h.State)
 		isStalled := state == admin.HopConnected && !h.Failing && o.StalledSeconds != nil // This page has its own limit for a stall.
-		health := state.Health(h.Blocked || isStalled, h.Failing)
+		health := state.Health(h.Silent > 0, h.Blocked || isStalled, h.Failing)
 		// A blocked hop is always listed, because it also holds up a drain.
 		if !health.IsError() && !h.Blocked {
 			continue

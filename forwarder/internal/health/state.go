@@ -60,6 +60,19 @@ const (
 
 	// Blocked means that a dialled hop has held the link up for BlockedAfter. Its route counts as down.
 	Blocked
+
+	// Watched means that the clock judges whether a receiver is silent, even if it has no copies.
+	Watched
+
+	// Doubted means that the hop is silent, and another route may answer. Copies that have another
+	// route are not sent.
+	Doubted
+
+	// Replaced means that the hop is silent, and another route answers. Its route counts as down.
+	Replaced
+
+	// OfSilence holds the flags that the send queue sets itself. Of never returns them.
+	OfSilence = Watched | Doubted | Replaced
 )
 
 // Is reports whether the state has any of the given flags.

@@ -22,6 +22,8 @@ type Config struct {
 	// IdleTimeout is announced to the peer, and silence for twice as long closes the connection. 0
 	// means 60 s, and a negative value disables it.
 	IdleTimeout time.Duration
+	// MaxSilence, if not 0, is the silence that closes the connection, whatever is announced.
+	MaxSilence time.Duration
 
 	// AllFields writes every performative with all its fields; see [wire.PadFrame].
 	AllFields bool

@@ -61,8 +61,7 @@ type Conn struct {
 	flow      wire.Flow
 	tag       [4]byte
 
-	heard, spoke bool          // whether there was input, and output, since the last Tick
-	maxSilence   time.Duration // see Answer
+	heard, spoke bool // whether there was input, and output, since the last Tick
 	lastHeard    time.Time
 	lastSpoke    time.Time
 	terminated   bool
@@ -79,7 +78,7 @@ func NewConn(cfg Config, h Handler) *Conn {
 // Start begins a client's handshake: the protocol header, and with no SASL layer the open as well.
 func (c *Conn) Start() {
 	if c.cfg.SASL != nil {
-		c.out.append(headerSASL)
+		c.out.append(HeaderSASL)
 		return
 	}
 	c.out.append(headerAMQP)
@@ -107,9 +106,10 @@ func (c *Conn) IsOpen() bool { return c.phase == phaseOpened }
 // Client reports whether this end dialled.
 func (c *Conn) Client() bool { return c.cfg.Client }
 
+// These are the protocol headers (AMQP 1.0 part 2, 2.2; part 5, 5.3.1).
 const (
 	headerAMQP = "AMQP\x00\x01\x00\x00"
-	headerSASL = "AMQP\x03\x01\x00\x00"
+	HeaderSASL = "AMQP\x03\x01\x00\x00"
 )
 
 // Input handles every whole frame in the bytes that the peer sent, and returns how many bytes it
@@ -216,8 +216,8 @@ func (c *Conn) handleHeader(got string) error {
 		return c.handleHeaderClient(got)
 	}
 	switch {
-	case got == headerSASL && c.phase == phaseHeader && len(c.cfg.Mechanisms) > 0:
-		c.out.append(headerSASL)
+	case got == HeaderSASL && c.phase == phaseHeader && len(c.cfg.Mechanisms) > 0:
+		c.out.append(HeaderSASL)
 		c.phase = phaseSASL
 		m := wire.SASLMechanisms{}
 		for _, mech := range c.cfg.Mechanisms {
@@ -231,8 +231,8 @@ func (c *Conn) handleHeader(got string) error {
 		return nil
 	}
 	// Answer an unsupported header with the header that we would have accepted.
-	if c.phase == phaseHeader && (c.cfg.RequireSASL || got == headerSASL || len(c.cfg.Mechanisms) > 0) && len(c.cfg.Mechanisms) > 0 {
-		c.out.append(headerSASL)
+	if c.phase == phaseHeader && (c.cfg.RequireSASL || got == HeaderSASL || len(c.cfg.Mechanisms) > 0) && len(c.cfg.Mechanisms) > 0 {
+		c.out.append(HeaderSASL)
 	} else {
 		c.out.append(headerAMQP)
 	}
@@ -245,16 +245,16 @@ func (c *Conn) handleHeader(got string) error {
 func (c *Conn) handleHeaderClient(got string) error {
 	want := headerAMQP
 	if c.cfg.SASL != nil && c.phase == phaseHeader {
-		want = headerSASL
+		want = HeaderSASL
 	}
 	switch {
-	case got == want && want == headerSASL:
+	case got == want && want == HeaderSASL:
 		c.phase = phaseSASL
 		return nil
 	case got == want:
 		c.phase = phaseOpen
 		return nil
-	case got == headerSASL:
+	case got == HeaderSASL:
 		return ErrSASLRequired
 	}
 	return ErrProtocolHeader
@@ -368,7 +368,7 @@ func (c *Conn) awaitAnswer() error {
 	cfg.DesiredCapabilities = ours.DesiredCapabilities
 	cfg.Properties = ours.Properties
 	cfg.IdleTimeout = time.Duration(ours.IdleTimeout) * time.Millisecond
-	c.maxSilence = ours.MaxSilence
+	cfg.MaxSilence = ours.MaxSilence
 	if e, ok := err.(*ConnectionError); ok {
 		c.sendClose(&wire.Error{Condition: e.Condition, Description: e.Text, Info: e.Info})
 		c.phase = phaseClosed
@@ -496,11 +496,14 @@ func (c *Conn) Tick(now time.Time) (time.Duration, error) {
 	}
 	next := time.Duration(1 << 62)
 	if c.cfg.IdleTimeout > 0 {
-		limit := cmp.Or(c.maxSilence, 2*c.cfg.IdleTimeout)
+		limit := cmp.Or(c.cfg.MaxSilence, 2*c.cfg.IdleTimeout)
 		if now.Sub(c.lastHeard) >= limit {
 			return 0, c.fail(&ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: fmt.Sprintf("no frame for %v", limit), Silent: true})
 		}
 		next = c.cfg.IdleTimeout / 4
+		if c.cfg.Client { // It may ask for far more heartbeats than its limit needs.
+			next = limit / 8
+		}
 	}
 	if c.phase == phaseOpened && c.remote.IdleTimeout > 0 {
 		every := max(time.Duration(c.remote.IdleTimeout)*time.Millisecond/4, time.Millisecond)

@@ -36,10 +36,10 @@ func (c *Conn) Guesses(p []byte) bool {
 		return false
 	}
 	if c.phase == phaseHeader {
-		if len(p) < len(headerSASL) || string(p[:len(headerSASL)]) != headerSASL {
+		if len(p) < len(HeaderSASL) || string(p[:len(HeaderSASL)]) != HeaderSASL {
 			return false
 		}
-		p = p[len(headerSASL):]
+		p = p[len(HeaderSASL):]
 	}
 	if len(p) < wire.FrameHeaderSize {
 		return false

@@ -116,7 +116,9 @@ func (w *Watch) Judge(now time.Time, owes bool) Verdict {
 	read, isWaiting := w.reader.Waiting()
 	wasHeard := read != w.read || tcp.Received != w.tcp.Received
 	hasExcuse := !owes || !isWaiting || w.verdict.State == Dead
-	if wasHeard || hasExcuse {
+	// On a slow line, the ping or the request may still wait behind our other bytes.
+	isBehind := tcp.HasUnsent && tcp.Acknowledged != w.tcp.Acknowledged
+	if wasHeard || hasExcuse || isBehind {
 		w.owedSince = now
 	}
 	w.read = read

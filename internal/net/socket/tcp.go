@@ -10,6 +10,9 @@ type TCPState struct {
 	Quiet    time.Duration // the time since the last data or acknowledgement arrived
 	Repeats  int           // the retransmissions and keep-alives that have not been acknowledged
 	Received uint64        // the bytes that have arrived, whether they were read or not
+
+	Acknowledged uint64 // the bytes that the other end has acknowledged
+	HasUnsent    bool   // bytes wait for the line, or for the other end to read
 }
 
 // Lowest returns the connection that carries nc, below TLS and WebSocket.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -91,21 +92,29 @@ func (f *Finder) lastMembers() []admin.Entity { return *f.members.Load() }
 // Kind is the key by which problems are counted.
 type Kind struct{ Type, Severity string }
 
+// Peer names a silent peer by the type and the name of its problem.
+type Peer struct{ Type, Name string }
+
 // Counts counts the problems by kind. It uses the members' latest answers and does not wait for new
-// ones. Types without a problem get a count of zero, so that their series exist.
-func (f *Finder) Counts() map[Kind]int {
-	counts := map[Kind]int{}
+// ones. Types without a problem get a count of zero, so that their series exist. It also says how
+// long each silent peer has been silent.
+func (f *Finder) Counts() (counts map[Kind]int, silent map[Peer]time.Duration) {
+	counts = map[Kind]int{}
+	silent = map[Peer]time.Duration{}
 	for _, name := range []string{
 		admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome, "address", "exchange", "file", "hop", "member", "memory", "move",
-		"receiver", "route", "source", "transaction", "unrouted",
+		"peer", "receiver", "route", "source", "transaction", "unrouted",
 	} {
 		counts[Kind{name, admin.SeverityError}] = 0
 		counts[Kind{name, admin.SeverityWarning}] = 0
 	}
 	for _, p := range f.find(f.lastMembers) {
 		counts[Kind{p.Type, p.Severity}]++
+		if p.Silent > 0 {
+			silent[Peer{p.Type, strings.ToValidUTF8(p.Name, "?")}] = p.Silent
+		}
 	}
-	return counts
+	return counts, silent
 }
 
 // SplitAddresses counts the addresses whose senders and receivers have long been at different brokers.

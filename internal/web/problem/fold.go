@@ -32,6 +32,10 @@ func foldOutages(all []admin.Problem) (folded []admin.Problem) {
 		}
 	}
 	for _, p := range all {
+		if outage, isDown := outages[p.Name]; isDown && p.Type == "hop" && p.Silent > outage.Silent {
+			p.Reason += "; " + outage.Reason // The silence is the cause of the failed dials.
+			outages[p.Name] = p
+		}
 		if _, isDown := outages[p.Needs]; isDown {
 			consequences[p.Needs] = append(consequences[p.Needs], fmt.Sprintf("%s %s is %s", p.Type, p.Name, p.State))
 		}

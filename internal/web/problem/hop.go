@@ -18,8 +18,8 @@ func (f *Finder) unwellHops() (all []admin.Problem) {
 
 // describeHop returns the problem of a hop. The severity is empty if the hop is healthy.
 func describeHop(h *forwarder.HopState) admin.Problem {
-	health := admin.HopState(h.State).Health(h.Blocked, h.Failing)
-	p := admin.Problem{Type: "hop", Name: h.Hop, State: string(health), Reason: h.Reason}
+	health := admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
+	p := admin.Problem{Type: "hop", Name: h.Hop, State: string(health), Reason: h.Reason, Silent: h.Silent}
 	switch {
 	case health.IsDown():
 		p.Severity = admin.SeverityError

@@ -35,6 +35,8 @@ func (f *Finder) stalled() (all []admin.Problem) {
 		switch {
 		case len(all) == maxOfType:
 			return all
+		case l.Silent > 0:
+			p = admin.SilentProblem("receiver", "", time.Now().Add(-l.Silent), "its copies wait unless a competing consumer answers")
 		case l.Stalled >= stalledAfter:
 			p.Severity = admin.SeverityError
 			p.Reason = fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
@@ -78,6 +80,10 @@ func judgeMember(e admin.Entity) admin.Problem {
 }
 
 func judgeSource(e admin.Entity) admin.Problem {
+	if seconds, _ := e["silentSeconds"].(uint64); seconds > 0 {
+		since := time.Now().Add(-time.Duration(seconds) * time.Second)
+		return admin.SilentProblem("source", "", since, "it gets no messages from "+forwarder.HopName(attribute(e, "url")))
+	}
 	state := sourceState(e)
 	switch state {
 	case admin.SourceRunning, admin.SourceConnecting:

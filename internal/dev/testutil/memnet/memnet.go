@@ -13,6 +13,7 @@ type Network struct {
 	mu       sync.Mutex // guards what follows
 	open     map[uint16]*listener
 	lastPort uint16
+	outages  map[string]*outage // keyed by address
 }
 
 // firstPort leaves the low ports to tests that want a closed one.
@@ -53,6 +54,13 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o := n.outageOf(address); o != nil && o.isDead {
+		select {
+		case <-o.ended:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 	n.mu.Lock()
 	l := n.open[at.Port()]
 	own := n.newAddress(0)
@@ -62,27 +70,32 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	near, nearWire := net.Pipe()
 	far, farWire := net.Pipe()
+	line := &line{network: n, ends: []string{own.String(), l.address.String()}}
 	select {
-	case l.arriving <- socket{far, l.address, own}:
+	case l.arriving <- socket{far, line, l.address, own}:
 	case <-l.closed:
 		return nil, syscall.ECONNREFUSED
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	go carry(nearWire, farWire)
-	go carry(farWire, nearWire)
-	return socket{near, own, l.address}, nil
+	go line.carry(nearWire, farWire)
+	go line.carry(farWire, nearWire)
+	return socket{near, line, own, l.address}, nil
 }
 
 // carry copies bytes through a buffer, like a socket's, until either end is closed.
-func carry(from, to net.Conn) {
+func (l *line) carry(from, to net.Conn) {
 	const chunkSize, chunks = 16 << 10, 64
 	buffer := make(chan []byte, chunks)
 	free := make(chan []byte, chunks+2) // Large chunks are used again, since allocating and copying them is slow under the race detector.
 	go func() {
 		defer to.Close()
+		defer l.await()
 		for chunk := range buffer {
-			to.Write(chunk) // After an error the rest is discarded.
+			l.await()
+			if !l.isDiscarded.Load() {
+				to.Write(chunk) // After an error the rest is discarded.
+			}
 			if cap(chunk) == chunkSize {
 				free <- chunk[:chunkSize]
 			}
@@ -109,6 +122,7 @@ func carry(from, to net.Conn) {
 
 type socket struct {
 	net.Conn
+	*line
 	local, remote net.Addr
 }
 

@@ -92,7 +92,7 @@ const TONES = [
   ["ok", ["ok", "connected", "running", "accepted", "attached"]],
   ["warning", ["warning", "draining", "drained", "waiting", "released", "modified", "unknown", "held", "not wired", "nobody reads"]],
   ["warning", ["joining", "removed", "attaching", "moving"]],
-  ["error", ["unreachable", "no-quorum", "diverged", "stalled", "blocked", "failing"]],
+  ["error", ["unreachable", "no-quorum", "diverged", "stalled", "silent", "blocked", "failing"]],
   ["error", ["error", "away", "refused", "failed", "paused", "reconnecting", "unused", "rejected", "dropped", "handler gone"]],
 ];
 

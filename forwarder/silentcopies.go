@@ -1,0 +1,286 @@
+package forwarder
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
+	"github.com/fingerpost/fingerpost/internal/pick"
+)
+
+// A silent peer may only be pausing, so a copy leaves it only for a hop that answers now. A sent
+// copy stays until the connection ends. It then waits in the queue again, and leaves like the others.
+
+// strandedCopy is a copy whose peer is silent, with the hops that could take it.
+type strandedCopy struct {
+	copyRef
+	alternatives []*planTarget // the other routes of its groups
+	routeChange
+
+	hasStandby bool        // one of the alternatives answers
+	successor  *planTarget // the first of the added routes that answers, or nil
+	moveTo     *sendQueue  // the successor's queue, if the copy can go straight there
+}
+
+// routeChange says how the table has changed for a copy since its message was looked up.
+type routeChange struct {
+	isRemoved bool          // the table no longer leads to the copy's hop
+	added     []*planTarget // the hops that have replaced that hop, or joined its group
+}
+
+// avoid finds other ways for the copies of a peer that does not answer. Only the clock calls it,
+// without a lock.
+func (q *sendQueue) avoid(v silence.Verdict) {
+	q.mu.Lock()
+	refs, stranded := q.strandedCopies()
+	previous := q.silence.standby
+	q.mu.Unlock()
+	findRouteChanges(refs, stranded)
+
+	search := standbySearch{answers: map[Outlet]bool{}}
+	for _, x := range stranded {
+		x.hasStandby = search.first(x.alternatives) != nil
+		x.successor = search.first(x.added)
+	}
+	if previous != nil { // A queue that groups avoid gets no copies that would show its standby.
+		search.first([]*planTarget{previous})
+	}
+	if !v.IsSilent() {
+		return
+	}
+	eachLive(refs, func(d *delivery, c *Copy) { stranded[c].prepareToLeave(q) })
+
+	q.mu.Lock()
+	returned, redirected := q.takeLeaving(stranded)
+	q.noteSearch(&search, len(refs) > 0)
+	q.unlock()
+	q.n.settle(returned)
+	for _, cp := range redirected {
+		cp.queue = stranded[cp].moveTo
+		q.n.deliverAgain(cp)
+	}
+	if q.peer == nil && search.standby != nil {
+		q.closeDeadReceiver(v, search.verdict)
+	}
+}
+
+// strandedCopies lists the unsettled and the waiting copies. The caller holds the lock.
+func (q *sendQueue) strandedCopies() (refs []copyRef, stranded map[*Copy]*strandedCopy) {
+	type position struct {
+		target *planTarget
+		tried  pick.Tried
+	}
+	known := map[position][]*planTarget{} // Most copies have the same alternatives.
+	stranded = map[*Copy]*strandedCopy{}
+	add := func(c *Copy) {
+		at := position{c.plannedTarget(), c.extras().tried}
+		if known[at] == nil {
+			known[at] = slices.Collect(c.alternatives)
+		}
+		refs = append(refs, refTo(c))
+		stranded[c] = &strandedCopy{copyRef: refTo(c), alternatives: known[at]}
+	}
+	if q.l != nil {
+		q.l.Unsettled(func(d *engine.OutDelivery) {
+			if c, ok := d.Context.(*Copy); ok {
+				add(c)
+			}
+		})
+	}
+	for i := range q.waiting.n {
+		add(q.waiting.at(i))
+	}
+	return refs, stranded
+}
+
+// findRouteChanges looks the messages of stranded copies up again. The caller holds no lock.
+func findRouteChanges(refs []copyRef, stranded map[*Copy]*strandedCopy) {
+	type change struct {
+		from *planTarget
+		to   *plan
+	}
+	known := map[change]routeChange{}
+	eachLive(refs, func(d *delivery, c *Copy) {
+		if c.ended || !c.counts() || !d.followsTable() {
+			return
+		}
+		p := d.conn.n.findPlan(d.link, &d.Message)
+		if p == d.plan || p.refuses || !d.conn.mayUse(d.link, d, p) {
+			return
+		}
+		key := change{c.plannedTarget(), p}
+		if _, ok := known[key]; !ok {
+			known[key] = p.changeSince(d.plan, key.from)
+		}
+		stranded[c].routeChange = known[key]
+	})
+}
+
+// followsTable reports whether an ordinary lookup alone has decided where the message goes.
+func (d *delivery) followsTable() bool {
+	if d.link == nil || d.link.kind == memberLink {
+		return false
+	}
+	hasOwnPlan := d.extras().durable.plan != nil || d.plan.hidden != nil
+	return !hasOwnPlan && !d.isCarried()
+}
+
+// changeSince compares the plan with an older plan of the same message, for one of its targets.
+func (p *plan) changeSince(old *plan, own *planTarget) routeChange {
+	wasThere := map[string]bool{}
+	for _, t := range old.targets {
+		if t.outlet != nil {
+			wasThere[t.hop.Key] = true
+		}
+	}
+	var ownGroup *planGroup
+	for g, t := range p.targets {
+		if t.outlet != nil && t.hop.Key == own.hop.Key {
+			ownGroup = g
+		}
+	}
+	change := routeChange{isRemoved: ownGroup == nil}
+	for g, t := range p.targets {
+		isNew := t.queue != nil && !t.optional && !wasThere[t.hop.Key]
+		standsIn := change.isRemoved || (g == ownGroup && !g.rule.All())
+		if isNew && standsIn {
+			change.added = append(change.added, t)
+		}
+	}
+	return change
+}
+
+// prepareToLeave returns the sender's credit if later messages have another way, and finds the
+// queue of the copy's successor. The caller holds the lock of the sender's connection.
+func (x *strandedCopy) prepareToLeave(from *sendQueue) {
+	d := x.d
+	hasOtherWay := x.hasStandby || x.isRemoved || x.successor != nil
+	holdsCredit := x.copy.counts() && d.link != nil && d.link.rules().hasCredit
+	if hasOtherWay && holdsCredit {
+		d.releaseCredit()
+	}
+	if x.successor == nil || d.stream != nil {
+		return
+	}
+	// The copy keeps its plan, which has prepared the message only for the same kind of hop.
+	if to := x.successor.queue; from.peer != nil && to.peer != nil && to.peer.isHop() {
+		x.moveTo = d.queueFor(x.successor)
+	}
+}
+
+// takeLeaving removes the waiting copies that go to another route of their group, and those that go
+// to the target of an edit. The caller holds the lock.
+func (q *sendQueue) takeLeaving(stranded map[*Copy]*strandedCopy) (returned, redirected []*Copy) {
+	q.removeIf(nil, func(c *Copy) bool {
+		switch x := stranded[c]; {
+		case x == nil || c.in.serial.Load() != x.serial:
+			return false
+		case x.hasStandby && c.hasAlternative():
+			c.end(cause.Returned, nil)
+			returned = append(returned, c)
+		case x.moveTo != nil:
+			redirected = append(redirected, c)
+		default:
+			return false
+		}
+		return true
+	})
+	return returned, redirected
+}
+
+// noteSearch decides what becomes of new copies until the next tick. The caller holds the lock.
+func (q *sendQueue) noteSearch(search *standbySearch, hadCopies bool) {
+	q.silence.standby = search.standby
+	switch {
+	case search.standby != nil && q.c != nil:
+		q.setAvoidance(health.Doubted | health.Replaced)
+		if q.peer != nil {
+			q.peer.silence.hasStandby = true
+		}
+	case search.isPending || !hadCopies:
+		q.setAvoidance(health.Doubted)
+	default:
+		q.setAvoidance(0)
+	}
+}
+
+// setAvoidance publishes Doubted and Replaced, and sends the copies that are no longer held back.
+// The caller holds the lock.
+func (q *sendQueue) setAvoidance(to health.State) {
+	wasDoubted := q.is(health.Doubted)
+	q.setState(health.Doubted|health.Replaced, to)
+	if wasDoubted && q.l != nil {
+		q.sendWaiting()
+	}
+}
+
+// standbySearch asks hops whether they answer now, each at most once.
+type standbySearch struct {
+	answers   map[Outlet]bool
+	standby   *planTarget     // the first hop that has answered, or nil
+	verdict   silence.Verdict // the verdict on that hop
+	isPending bool            // a hop may answer soon, for example because it is being dialled
+}
+
+// first returns the first of the targets that answers, or nil. The caller holds no lock.
+func (s *standbySearch) first(targets []*planTarget) *planTarget {
+	for _, t := range targets {
+		answers, isKnown := s.answers[t.outlet]
+		if !isKnown {
+			v := t.probe()
+			answers = v.State == silence.Answering
+			s.answers[t.outlet] = answers
+			s.isPending = s.isPending || v.State == silence.Late
+			if answers && s.standby == nil {
+				s.standby = t
+				s.verdict = v
+			}
+		}
+		if answers {
+			return t
+		}
+	}
+	return nil
+}
+
+// probe returns the verdict on a hop, and dials it if necessary. A hop that is down counts as dead,
+// and one that is being dialled as late. The caller holds no lock.
+func (t *planTarget) probe() silence.Verdict {
+	q := t.queue
+	if q == nil {
+		if !t.present() {
+			return silence.Verdict{State: silence.Dead}
+		}
+		return silence.Verdict{State: silence.Answering}
+	}
+	isHop := q.peer != nil && q.peer.isHop()
+	if isHop { // The plan's queue may have been retired, since a standby is idle.
+		q = q.n.queueFor(q.hop, q.queueKey)
+	}
+	q.mu.Lock()
+	defer q.unlock()
+	c := q.c
+	if q.peer != nil {
+		c = q.peer.c
+	}
+	if isHop && !q.isDrained() {
+		q.used = true
+		q.peer.lastUse = now()
+		q.attach()
+		q.peer.ensureConnected()
+	}
+	if !q.Present() {
+		return silence.Verdict{State: silence.Dead}
+	}
+	if c == nil {
+		return silence.Verdict{State: silence.Late}
+	}
+	v := c.c.Judge()
+	if isHop && (q.attachment.askedIn != nil || q.peer.held) {
+		v.State = cmp.Or(v.State, silence.Late)
+	}
+	return v
+}

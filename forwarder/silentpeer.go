@@ -1,0 +1,148 @@
+package forwarder
+
+import (
+	"time"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/health"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
+)
+
+// The clock judges every dialled hop and source, and the receivers that have work, by the rule of
+// package silence. This file notices a silent peer and closes it. silentcopies.go finds other ways
+// for its copies.
+
+// peerSilence is the clock's latest judgement of a dialled peer. The peer's lock guards it.
+type peerSilence struct {
+	// verdict stays silent after the connection has ended, until another one opens.
+	verdict  silence.Verdict
+	judgedAt int64
+
+	hasStandby  bool // another route has answered since the latest judgement
+	isReplacing bool // a goroutine runs peer.replace
+	nextAddress int  // the address with which the next dial begins
+}
+
+// checkSilence judges a hop or the broker of a source. The caller holds the lock.
+func (p *peer) checkSilence(at int64) {
+	x := &p.silence
+	if p.c == nil || (at-x.judgedAt < int64(silence.Every) && !x.hasStandby) {
+		return
+	}
+	c := p.c.c
+	v := c.Judge()
+	switch {
+	case v.IsSilent() && !x.verdict.IsSilent():
+		p.n.log.Warn("hop silent", "hop", endpointText(&p.endpoint), "for", time.Since(v.Since).Round(time.Second))
+	case x.verdict.IsSilent() && !v.IsSilent():
+		p.n.log.Info("hop no longer silent", "hop", endpointText(&p.endpoint), "after", time.Since(x.verdict.Since).Round(time.Second))
+	}
+	hasStandby := x.hasStandby
+	x.hasStandby = false
+	x.verdict = v
+	x.judgedAt = at
+	if v.IsSilent() && !x.isReplacing && c.MayCloseEarly(v, p.isBroker()) {
+		x.isReplacing = p.n.start(func() { p.replace(c, v, hasStandby) })
+	}
+}
+
+// isBroker reports whether the connected peer is known to be a broker or a router. The caller holds
+// the lock.
+func (p *peer) isBroker() bool {
+	isKnownProduct := survey.ReadOpen(p.c.c.Engine.Remote()).Product != ""
+	return p.nodeID != "" || isKnownProduct || p.n.links.HasPassedTo(endpointText(&p.endpoint))
+}
+
+// replace closes the connection to a silent peer, if another route or another of the peer's
+// addresses answers.
+func (p *peer) replace(c *amqp.Conn, v silence.Verdict, hasStandby bool) {
+	next := 0
+	if !hasStandby {
+		addresses, _ := p.n.dialOptions(&p.endpoint) // After an error there is none to try.
+		next = c.FindReplacement(p.n.ctx, addresses)
+	}
+	isReplaced := next >= 0 && c.ConfirmSilence(p.n.ctx, v)
+	p.mu.Lock()
+	p.silence.isReplacing = false
+	if isReplaced {
+		p.silence.nextAddress = next
+	}
+	p.mu.Unlock()
+	if isReplaced {
+		c.AbortSilent(v)
+	}
+}
+
+// takeNextAddress returns the index of the address to dial first. The caller holds no lock.
+func (p *peer) takeNextAddress() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	next := p.silence.nextAddress
+	p.silence.nextAddress = 0
+	return next
+}
+
+// watchAfterWork is how long a competing consumer is watched after its last copy. A pre-settled copy
+// leaves no other trace, and a dead host is late by then.
+const watchAfterWork = 4 * time.Second
+
+// queueSilence is what a send queue remembers between ticks. The queue's lock guards it.
+type queueSilence struct {
+	standby  *planTarget // the route that has answered in place of the silent peer, or nil
+	workedAt int64       // the latest tick at which a receiver had work
+}
+
+// judge returns the verdict on the queue's peer at a tick, and whether its copies should look for
+// other ways. The caller holds the lock.
+func (q *sendQueue) judge(at int64) (v silence.Verdict, needsStandby bool) {
+	if q.peer != nil {
+		v = q.peer.silence.verdict
+		needsStandby = v.IsSilent()
+	} else {
+		v = q.judgeReceiver(at)
+		// The standby must be watched before TCP's next try: see Verdict.IsStillDeadBeside.
+		needsStandby = v.State != silence.Answering
+	}
+	if !v.IsSilent() || q.c == nil {
+		q.silence.standby = nil
+		q.setAvoidance(0)
+	}
+	return v, needsStandby
+}
+
+// judgeReceiver judges a client's receiver if that has work, and keeps its queue on the clock for
+// as long as there is doubt.
+func (q *sendQueue) judgeReceiver(at int64) (v silence.Verdict) {
+	isClient := !q.gone.Load() && q.c.client.accepted && q.c.member == nil
+	isWaitedFor := q.Busy() > 0 && q.is(health.SlowToSettle|health.Stuck)
+	if isWaitedFor || (q.competes && q.sent != q.sentAtTick) {
+		q.silence.workedAt = at
+	}
+	if !isClient || at-q.silence.workedAt > int64(watchAfterWork) {
+		q.setState(health.Watched, 0)
+		return v
+	}
+	q.setState(health.Watched, health.Watched)
+	v = q.c.c.Judge()
+	if v.State != silence.Answering {
+		q.silence.workedAt = at
+	}
+	return v
+}
+
+// watchConsumer puts a competing consumer that gets a copy on the clock. The caller holds the lock.
+func (q *sendQueue) watchConsumer() {
+	q.setState(health.Watched, health.Watched)
+	q.n.activate(q)
+}
+
+// closeDeadReceiver closes the connection of a receiver whose standby answers, unless its listener
+// has an idle timeout of its own. The caller holds no lock.
+func (q *sendQueue) closeDeadReceiver(v, standby silence.Verdict) {
+	listener := q.c.client.listener
+	if v.IsStillDeadBeside(standby) && (listener == nil || listener.IdleTimeout == 0) {
+		q.n.log.Warn("receiver disconnected", "from", q.c.c.RemoteAddr().String(), "reason", amqp.SilenceError(v))
+		q.c.c.AbortSilent(v)
+	}
+}
