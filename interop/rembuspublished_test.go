@@ -10,12 +10,18 @@ import (
 	"testing"
 )
 
-func TestThePublishedPythonClientOfRembus(t *testing.T) {
-	t.Parallel()
+// rembusPython returns the Python that has the rembus package.
+func rembusPython(t *testing.T) string {
 	python := filepath.Join(cmp.Or(os.Getenv("REMBUS_VENV"), filepath.Join(clients, "..", "..", ".tools", "rembus")), "bin", "python")
 	if _, err := os.Stat(python); err != nil {
 		t.Fatalf("%v: make rembus-tools installs it", err)
 	}
+	return python
+}
+
+func TestThePublishedPythonClientOfRembus(t *testing.T) {
+	t.Parallel()
+	python := rembusPython(t)
 	state, anyPort, hop := "state: "+t.TempDir()+"\n", listener("rembus+ws", ""), listenRaw(t, nil)
 	r, urls := startRembus(t, "hub", state+"mesh: {tenants: {'.': '11223344'}, overwrite: true}", anyPort, listener("amqp", ""))
 	r.ctl(t, "add", topicTemp, hop.url("q"))

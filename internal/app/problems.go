@@ -71,3 +71,8 @@ func judgeRefusal(err error) (state, remedy string) {
 func oneLine(err error) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\n", "; "), "?")
 }
+
+// adapterProblems returns the peers of other protocols that are silent or down.
+func (a *App) adapterProblems() []admin.Problem {
+	return a.mesh.Problems()
+}

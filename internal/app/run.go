@@ -221,7 +221,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		RouteWait: routeWaitOption(c.Limits.RouteWait), ForgetAfter: c.Cluster.forgetAfter(),
 		DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
-	a.problems = problem.Register(core, a.node, a.configProblems, a.secret.problems)
+	a.problems = problem.Register(core, a.node, a.configProblems, a.secret.problems, a.adapterProblems)
 	a.useAddresses(&c)
 	admin.SetDialled(a.core, c.dialled())
 	a.settings.Store(new(c.commonSettings()))

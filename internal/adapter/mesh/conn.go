@@ -44,6 +44,7 @@ type conn struct {
 	openBatches    atomic.Int32  // counts the JSON-RPC batches that wait for responses
 
 	auto autoReactive
+	watching
 
 	// The reader owns these fields.
 	frame        wire.Frame // the message being handled
@@ -73,6 +74,8 @@ type source struct {
 
 func (m *Mesh) newConn(t transport, arrival trust.Peer, from string) *conn {
 	c := &conn{m: m, transport: t, arrival: arrival, from: from, since: time.Now()}
+	c.socket, _ = t.(socketTransport)
+	c.heartbeatAt = c.since
 	c.source.conn = c
 	c.noticeSource.conn = c
 	c.inlet = m.newInlet(&c.source, false)

@@ -8,6 +8,7 @@
 // (native.go) and carry AMQP messages over AMQP (neighbour.go). Other Rembus routers are sent
 // flooded commands (flood.go). Requests are in request.go and amqprequest.go, and exposers.go
 // says which routes they prefer. members.go introduces the links between the members of a cluster.
+// silent.go notices a peer that has fallen silent, and replacement.go decides whether to close it.
 //
 // A router is identified by its node id, or by its name if it has no state directory. The router
 // that dials a link also opens the link's AMQP connection, on the Rembus port. In the state

@@ -11,7 +11,7 @@ import (
 // A named component keeps the routes of its methods when it disconnects, but it may reconnect
 // without one of them. Such a route is called retained until the component exposes the method
 // again. A call uses a retained route only if no other route can serve it. A router advertises when
-// all its routes for a method are retained.
+// all its routes for a method are retained. The routes to a silent peer count as retained too.
 
 // retainedOrder is added to the order of a learned route if its router has only retained routes for
 // the method.
@@ -38,7 +38,7 @@ func (m *Mesh) reviewExposed(s *session) {
 
 func (s *session) exposes(method string) bool {
 	_, ok := s.exposed.Load(method)
-	return ok && s.connected.Load()
+	return ok && s.connected.Load() && !s.isSilent()
 }
 
 // isRetained reports whether a route of a method remains from an earlier connection of its exposer.
@@ -73,16 +73,42 @@ func (s *session) isOrActsFor(o *session) bool { return s == o || s.actsFor == o
 func (sub *subscription) yields(caller *session) bool {
 	s := sub.session
 	m := sub.session.m
+	if s.isSilent() {
+		return sub.hasStandby(caller)
+	}
 	if sub.kind != toMethod || s.exposes(sub.name) || s.nativeID.Load() != 0 {
 		return false // Learned routes are in the right order already.
 	}
 	isOwn := func(match routetable.Match) bool { return match.Route.Origin == originOf(s.name)+"c" }
 	isBetter := func(match routetable.Match) bool {
 		other := m.exposerOf(match, caller)
-		return other != nil && other != s && !m.isRetained(match, sub.name)
+		return other != nil && other != s && !other.isSilent() && !m.isRetained(match, sub.name)
 	}
 	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, "rpc:"+sub.name, nil), func(g routetable.Group) bool {
 		return slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isBetter)
+	})
+}
+
+// hasStandby reports whether a group that chooses this subscription's peer could choose one that is
+// not silent.
+func (sub *subscription) hasStandby(caller *session) bool {
+	m := sub.session.m
+	address := "rpc:" + sub.name
+	if sub.kind == toComponent {
+		address = "node:" + sub.name
+	}
+	isOwn := func(match routetable.Match) bool {
+		return match.Route.Pick != routetable.PickAll && m.exposerOf(match, nil) == sub.session
+	}
+	isStandby := func(match routetable.Match) bool {
+		other := m.exposerOf(match, caller)
+		if other == nil || other.isSilent() {
+			return false
+		}
+		return sub.kind == toComponent || !m.isRetained(match, sub.name)
+	}
+	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, address, nil), func(g routetable.Group) bool {
+		return slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isStandby)
 	})
 }
 

@@ -141,6 +141,7 @@ func (m *Mesh) bindName(c *conn, meta []byte) (reason string) {
 	if !m.names.hold(c.login.Name, m.isAdmin(c.login.Name)) {
 		return tooManyNames
 	}
+	c.claimName()
 	s, old, reason := m.swapSession(c, isRouterMeta(meta))
 	if reason != "" {
 		m.names.release(c.login.Name)
@@ -184,6 +185,9 @@ func (m *Mesh) swapSession(c *conn, router bool) (s, old *session, reason string
 	old.detach(c)
 	s.attach(c, router)
 	c.setSession(s)
+	if router {
+		c.watch()
+	}
 	return s, old, ""
 }
 

@@ -91,6 +91,7 @@ func (p *peer) awaitTurn() bool {
 		if isDue || !retry.Wait(p.m.ctx) {
 			return isDue
 		}
+		p.failure.Store(nil) // The link is up at another member.
 	}
 }
 

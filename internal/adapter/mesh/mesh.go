@@ -20,6 +20,7 @@ import (
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -47,6 +48,8 @@ type Mesh struct {
 
 	// admitting is held from finding capacity for a publish with QoS until its copies are queued.
 	admitting sync.Mutex
+
+	watched sync.Map // has each *conn that the clock judges as a key (silent.go)
 
 	patterns  patternIndex
 	takeovers takeovers
@@ -82,6 +85,7 @@ type directory struct {
 	timed        map[*session]struct{} // the sessions with running timers, which runClock ticks
 	conns        map[*conn]struct{}
 	listeners    []*listener
+	configured   []*peer
 	dialledNames map[string]bool                    // sessions of the routers that this one dials
 	tokens       map[amqpToken]*forwarder.Neighbour // expected AMQP connections
 	stopping     bool
@@ -250,15 +254,22 @@ func (m *Mesh) loadSession(name string) *session {
 	return s
 }
 
-// runClock drives retransmission, request timeouts, replays and the expiry of retained publishes.
+// runClock drives retransmission, request timeouts, replays, the expiry of retained publishes, and
+// the search for silent peers.
 func (m *Mesh) runClock() {
 	every := max(min(m.opts.AckTimeout, m.opts.RequestTimeout)/8, time.Millisecond)
 	t := time.NewTicker(min(every, 250*time.Millisecond))
 	defer t.Stop()
+	judge := time.Tick(silence.Every)
+	sweep := time.Tick(sweepEvery)
 	for {
 		select {
 		case <-m.ctx.Done():
 			return
+		case <-judge:
+			m.judgeConns(time.Now())
+		case <-sweep:
+			m.sweepConns()
 		case now := <-t.C:
 			if m.retained != nil {
 				m.retained.Expire(now)

@@ -327,7 +327,7 @@ func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 			former[origin] = p
 			delete(np.nextHops, origin)
 			if !ok || !np.isAdjacent(p.name) {
-				np.outages.begin(np.db.NodeName(origin))
+				np.outages.begin(np.db.NodeName(origin), p.name)
 			}
 			if !ok && np.m.ctx.Err() == nil && (np.m.retained == nil || np.db.NodeName(origin) == "") {
 				np.outages.reportGap(p.name, "this router or that one has no retention")

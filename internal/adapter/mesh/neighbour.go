@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -85,9 +86,9 @@ func (m *Mesh) neighbourByToken(key amqpToken) *forwarder.Neighbour {
 // openNeighbour dials the AMQP neighbour of the peer's session, unless the session has one.
 func (p *peer) openNeighbour(s *session) {
 	if s.neighbour.Load() == nil {
-		url := p.url
+		to := p.endpoint
 		key := p.token
-		s.neighbour.Store(p.m.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, url, key) }))
+		s.neighbour.Store(p.m.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, to, key) }))
 	}
 }
 
@@ -97,6 +98,7 @@ func (p *peer) openNeighbour(s *session) {
 func (m *Mesh) unlink(s *session) {
 	m.native.removeNeighbour(s)
 	m.closeNeighbour(s)
+	s.silent.Store(nil) // The outages that have just begun needed it.
 }
 
 // detachAndUnlink detaches a connection from its session, and ends the session's link to a native
@@ -122,7 +124,7 @@ func (m *Mesh) closeNeighbour(s *session) {
 	nb.Leave()
 }
 
-func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Conn, error) {
+func (p *peer) dialAMQP(ctx context.Context, to endpoint, key amqpToken) (net.Conn, error) {
 	if p.dialMember != nil {
 		nc, err := p.dialMember(ctx)
 		if err != nil {
@@ -130,11 +132,11 @@ func (p *peer) dialAMQP(ctx context.Context, text string, key amqpToken) (net.Co
 		}
 		return sendToken(ctx, nc, key)
 	}
-	scheme, address, err := peerAddress(text)
+	scheme, address, err := peerAddress(to.url)
 	if err != nil {
 		return nil, err
 	}
-	nc, err := p.dialPlain(ctx, scheme, address)
+	nc, err := p.dialPlain(ctx, scheme, address, to.address)
 	if err != nil {
 		return nil, err
 	}
@@ -187,9 +189,14 @@ func awaitTokenAccepted(nc io.Reader) error {
 
 var errAMQPRefused = errors.New("AMQP is not accepted on this connection")
 
-// dialPlain opens a TCP connection, with TLS if the scheme requires it.
-func (p *peer) dialPlain(ctx context.Context, scheme, address string) (net.Conn, error) {
-	nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return (&net.Dialer{}).DialContext(ctx, "tcp", address)
+}
+
+// dialPlain opens a TCP connection, with TLS if the scheme requires it. Unless resolved is empty,
+// it is dialled in place of address.
+func (p *peer) dialPlain(ctx context.Context, scheme, address, resolved string) (net.Conn, error) {
+	nc, err := dialTCP(ctx, cmp.Or(resolved, address))
 	if err != nil || (scheme != "tls" && scheme != "wss") {
 		return nc, err
 	}

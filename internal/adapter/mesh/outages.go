@@ -38,8 +38,9 @@ func (m *Mesh) nodeName() string {
 	return m.node.ID()
 }
 
-// maxTransitTime is how long publishes may have been lost before a dead connection is noticed.
-func (m *Mesh) maxTransitTime() int64 { return int64(2 * m.opts.PingEvery) }
+// maxTransitTime is how long publishes may have been lost before a dead connection ends. Its
+// pings end a WebSocket after up to three periods.
+func (m *Mesh) maxTransitTime() int64 { return int64(4 * m.opts.PingEvery) }
 
 // loadOutages reads the outages file. A router that was still reachable at shutdown may have missed
 // the last publishes in the log, so it gets an outage too.
@@ -91,10 +92,17 @@ func (x *outages) report(err error) {
 	}
 }
 
-// begin records that a router is unreachable, or that its previous path has broken.
-func (x *outages) begin(node string) {
+// begin records that a router is unreachable, or that its previous path has broken. That path began
+// at the session via, which may have been mute for any time.
+func (x *outages) begin(node, via string) {
+	since := time.Now().UnixNano() - x.m.maxTransitTime()
+	if s := x.m.findSession(via); s != nil {
+		if v := s.verdict(); v.IsSilent() {
+			since = min(since, v.Since.Add(-x.m.opts.PingEvery).UnixNano())
+		}
+	}
 	if x.m.retained != nil && node != "" && x.since[node] == 0 {
-		x.since[node] = max(time.Now().UnixNano()-x.m.maxTransitTime(), x.metAt[node], 1)
+		x.since[node] = max(since, x.metAt[node], 1)
 		x.changed = true
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
@@ -40,7 +41,9 @@ type peer struct {
 	name    string // names its session on this router
 	wasLost bool   // a connection has failed or ended before
 
-	url string // the URL last dialled
+	endpoint    endpoint                 // the one last dialled
+	replacement atomic.Pointer[endpoint] // the one to dial next, after a silent router was left
+	failure     atomic.Pointer[string]   // says why the link is down; nil if it is not
 
 	dialMember func(context.Context) (net.Conn, error) // set if the router is another member of the cluster
 
@@ -48,6 +51,7 @@ type peer struct {
 
 	// The connection's reader owns these fields.
 	token        amqpToken
+	refusal      error  // says why the login or the setup has failed
 	proven       []byte // the challenge last answered
 	identifiedOK bool   // the router has accepted the name
 	waiting      map[wire.ID]func(c *conn, f *wire.Frame)
@@ -105,6 +109,7 @@ func (m *Mesh) Connect(o PeerOptions) error {
 	}
 	m.dialledNames[p.name] = true
 	m.dialledNames[rid] = true
+	m.configured = append(m.configured, p)
 	m.running.Go(p.run)
 	return nil
 }
@@ -144,72 +149,80 @@ func peerAddress(text string) (scheme, address string, err error) {
 	return u.Scheme, net.JoinHostPort(u.Hostname(), port), nil
 }
 
-// run is the reconnection loop. It tries the primary URL and then each failover.
+func (p *peer) urls() []string { return append([]string{p.opts.URL}, p.opts.Failovers...) }
+
+// run is the reconnection loop. It tries the primary URL and then each failover. The replacement of
+// a silent router is tried out of turn, and at once.
 func (p *peer) run() {
 	p.m.names.hold(p.name, true)
+	defer p.failure.Store(nil)
 	told := false
 	retry := backoff.Backoff{First: p.opts.Period, Max: p.opts.Period}
-	for first := true; ; {
-		for i, u := range append([]string{p.opts.URL}, p.opts.Failovers...) {
-			if !first && !retry.Wait(p.m.ctx) {
-				return
+	urls := p.urls()
+	p.endpoint = endpoint{url: urls[0]}
+	for i := 0; p.awaitTurn(); {
+		u := urls[i]
+		t, err := p.dial(p.m.ctx, p.endpoint)
+		if err == nil && p.m.opts.InCluster && p.m.listensAt(t.remote()) { // The members share one configuration.
+			p.m.opts.Log.Info("a peer that is this member itself is ignored", "url", u)
+			t.end()
+			return
+		}
+		if err == nil {
+			if p.firstReached.IsZero() {
+				p.firstReached = time.Now()
 			}
-			first = false
-			if !p.awaitTurn() {
-				return
+			p.m.opts.Log.Info("connected to a router", "url", u, "as", p.opts.As)
+			if i == 0 && p.wasLost && len(p.opts.Failovers) > 0 {
+				p.m.disconnectClients()
 			}
-			t, err := p.dial(u)
-			if err == nil && p.m.opts.InCluster && p.m.listensAt(t.remote()) { // The members share one configuration.
-				p.m.opts.Log.Info("a peer that is this member itself is ignored", "url", u)
-				t.end()
-				return
-			}
-			if err == nil {
-				if p.firstReached.IsZero() {
-					p.firstReached = time.Now()
-				}
-				p.m.opts.Log.Info("connected to a router", "url", u, "as", p.opts.As)
-				if i == 0 && p.wasLost && len(p.opts.Failovers) > 0 {
-					p.m.disconnectClients()
-				}
-				err = p.m.serve(t, p)
-				told = false
-				p.setBroker(nil)
-			}
-			p.wasLost = true
-			if p.m.ctx.Err() != nil {
-				return
-			}
-			if !told { // log once per outage
-				p.m.opts.Log.Warn("peer router unreachable", "url", u, "error", err)
-				told = true
-			}
-			if i > 0 && err == nil {
-				break
-			}
+			p.refusal = nil
+			err = p.m.serve(t, p)
+			err = cmp.Or(p.refusal, err)
+			told = false
+			p.setBroker(nil)
+		}
+		p.wasLost = true
+		if p.m.ctx.Err() != nil {
+			return
+		}
+		p.failure.Store(new(fmt.Sprintf("the mesh link to %s is down: %v", u, err)))
+		if !told { // log once per outage
+			p.m.opts.Log.Warn("peer router unreachable", "url", u, "error", err)
+			told = true
+		}
+		to := p.replacement.Swap(nil)
+		if to != nil {
+			i = slices.Index(urls, to.url)
+			p.endpoint = *to
+			continue
+		}
+		i = (i + 1) % len(urls)
+		p.endpoint = endpoint{url: urls[i]}
+		if !retry.Wait(p.m.ctx) {
+			return
 		}
 	}
 }
 
 const dialWait = 10 * time.Second
 
-func (p *peer) dial(text string) (transport, error) {
-	scheme, address, err := peerAddress(text)
+func (p *peer) dial(ctx context.Context, to endpoint) (transport, error) {
+	scheme, address, err := peerAddress(to.url)
 	if err != nil {
 		return nil, err
 	}
-	p.url = text
-	ctx, cancel := context.WithTimeout(p.m.ctx, dialWait)
+	ctx, cancel := context.WithTimeout(ctx, dialWait)
 	defer cancel()
 	o := &p.m.opts
 	if scheme[0] == 'w' {
-		c, err := websocket.Dial(ctx, scheme+"://"+address+"/", websocket.DialOptions{TLS: p.opts.TLS, Conn: o.webSocket()})
+		c, err := websocket.Dial(ctx, scheme+"://"+address+"/", websocket.DialOptions{Address: to.address, TLS: p.opts.TLS, Conn: o.webSocket()})
 		if err != nil {
 			return nil, err
 		}
 		return webTransport{c}, nil
 	}
-	nc, err := p.dialPlain(ctx, scheme, address)
+	nc, err := p.dialPlain(ctx, scheme, address, to.address)
 	if err != nil {
 		return nil, err
 	}
@@ -322,6 +335,7 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		proof, err2 := auth.Prove(challenge, p.opts.As, p.opts.Key, p.opts.Secret)
 		if err = cmp.Or(err, err2); err != nil {
 			p.m.opts.Log.Error("peer router requires authentication", "url", p.opts.URL, "as", p.opts.As, "error", err)
+			p.refusal = fmt.Errorf("the peer requires authentication: %w", err)
 			c.ending = true
 			return
 		}
@@ -332,6 +346,7 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		p.requestWithID(id, c, &wire.Frame{Type: wire.Attestation, Name: []byte(p.opts.As), Key: proof, Data: p.m.ports()}, p.handleLoginResponse)
 	default:
 		p.m.opts.Log.Error("peer router refused this router's name", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
+		p.refusal = fmt.Errorf("the peer refuses the name %s: %s", p.opts.As, short(f.Data))
 		c.ending = true
 	}
 }
@@ -362,9 +377,12 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	s := c.session.Load()
 	if f.Status != wire.StatusOK {
 		p.m.opts.Log.Error("peer router refused this router's topics", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status))
+		p.refusal = fmt.Errorf("the peer refuses this router's topics: %s", short(f.Data))
 		c.ending = true
 		return
 	}
+	p.failure.Store(nil)
+	c.isSetUp.Store(true)
 	if id, hasAMQP := parseSetupResponse(f.Data); id != 0 {
 		if hasAMQP {
 			p.openNeighbour(s)

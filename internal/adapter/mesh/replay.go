@@ -14,6 +14,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -181,6 +183,20 @@ func (s *session) markSkipped(stamp int64) {
 }
 
 func (s *session) advancePosition(stamp int64) { s.position = max(s.position, stamp) }
+
+// rewindIfDead lets a replay send what was written to a dead connection, which the session is about
+// to lose. If the send queue has held publishes back, the position stays, because a replay would
+// repeat them. The caller holds s.mu.
+func (s *session) rewindIfDead() {
+	v := s.verdict()
+	if s.conn == nil || v.State != silence.Dead {
+		return
+	}
+	socket.DiscardOnClose(s.conn.socket.NetConn())
+	if len(s.out.waiting) == 0 && s.nativeID.Load() == 0 {
+		s.position = min(s.position, v.Since.UnixNano())
+	}
+}
 
 // logPosition adds the position to the ack log if it has changed. The caller holds s.mu.
 func (s *session) logPosition() {

@@ -45,7 +45,9 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 	}
 	s := c.source.session
 	topic := string(f.Name)
-	c.m.count.requests.Add(1)
+	if f.ID.Bare() != heartbeatID.Bare() {
+		c.m.count.requests.Add(1)
+	}
 	if reason := c.m.checkTopic(s, topic); reason != "" {
 		c.refuse(f.ID, wire.StatusError, reason)
 		return nil
@@ -248,6 +250,7 @@ func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bo
 	}
 	s.needsClock = s.needsClock || len(s.pending) == 0
 	s.addPending(id, q)
+	s.conn.watch()
 	sent := *f
 	sent.ID = id
 	if !s.isRouter.Load() { // rembus.python would forward a target that is not exactly its own name

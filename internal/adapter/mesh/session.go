@@ -11,6 +11,7 @@ import (
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
 
 // session is the state of a remote component or router, which Rembus calls a twin. A named session
@@ -33,6 +34,7 @@ type session struct {
 	nativeID     atomic.Uint64                       // the router id of a native peer, or 0
 	pendingCount atomic.Int64                        // len(pending)
 	neighbour    atomic.Pointer[forwarder.Neighbour] // carries AMQP to a native peer; it may be nil
+	silent       atomic.Pointer[silence.Verdict]     // nil unless the peer is silent
 
 	exposed sync.Map // maps each method exposed on this connection to its pattern
 
@@ -250,7 +252,9 @@ func (s *session) tick(now time.Time) (waits bool) {
 	var expired []*pendingRequest
 	if s.conn != nil {
 		var again *queuedPublish
-		again, lost = s.out.due(now, s.m.retries())
+		if !s.awaitsDeadPeer() {
+			again, lost = s.out.due(now, s.m.retries())
+		}
 		if again != nil {
 			s.transmit(again)
 		}
@@ -285,6 +289,12 @@ func (s *session) tick(now time.Time) (waits bool) {
 	return waits
 }
 
+// awaitsDeadPeer reports whether the publish in flight is kept, as for a peer that is offline. A
+// sender that waits for the outcome still gets it in time. The caller holds s.mu.
+func (s *session) awaitsDeadPeer() bool {
+	return s.verdict().State == silence.Dead && s.out.tries > 0 && s.out.waiting[0].copy == nil
+}
+
 // inDoubt is the outcome of a publish that was sent but never acknowledged.
 var inDoubt = forwarder.Outcome{Kind: amqpwire.Modified, State: &amqpwire.State{Kind: amqpwire.Modified, DeliveryFailed: true}}
 
@@ -301,6 +311,7 @@ func (s *session) hasTimersLocked() bool {
 // attach gives the session a connection. A router is reactive from the start.
 func (s *session) attach(c *conn, router bool) {
 	s.mu.Lock()
+	s.rewindIfDead()
 	s.conn = c
 	s.reactive = router
 	s.replay = nil
@@ -324,6 +335,7 @@ func (s *session) detach(c *conn) bool {
 	if s.conn != c {
 		return false
 	}
+	s.rewindIfDead()
 	s.conn = nil
 	s.reactive = false
 	s.replay = nil

@@ -113,9 +113,13 @@ func (sub *subscription) current() *subscription {
 func (sub *subscription) hasLostLink() bool { return sub.isLearned && sub.session.nativeID.Load() == 0 }
 
 // Present reports whether the peer is connected. A named session also accepts publishes while
-// offline.
+// offline. Publishes avoid a silent peer; for requests, yields decides, because it knows the caller.
 func (sub *subscription) Present() bool {
-	return sub.current().session.connected.Load() || (sub.session.named && sub.kind < toMethod)
+	s := sub.current().session
+	if sub.IsAsked() {
+		return s.connected.Load()
+	}
+	return (s.connected.Load() || s.named) && !s.isSilent()
 }
 
 // Busy returns the number of unanswered requests.

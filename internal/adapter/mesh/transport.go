@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
@@ -49,7 +50,8 @@ const tcpReadSize = 32 << 10
 
 // tcpTransport is a TCP or TLS connection that carries CBOR messages with length headers.
 type tcpTransport struct {
-	nc net.Conn
+	nc    net.Conn
+	watch *silence.Watch // belongs to the clock; nil until the peer is judged
 
 	// The reader owns these fields.
 	limit  int
@@ -79,6 +81,10 @@ func newTCPTransport(nc net.Conn, o *Options) *tcpTransport {
 }
 
 func (t *tcpTransport) remote() net.Addr { return t.nc.RemoteAddr() }
+
+func (t *tcpTransport) NetConn() net.Conn { return t.nc }
+
+func (t *tcpTransport) Waiting() (read uint32, isWaiting bool) { return t.in.Waiting() }
 
 func (t *tcpTransport) SetMaxMessage(bytes int) { t.limit = bytes }
 

@@ -20,6 +20,7 @@ import (
 
 // DialOptions configures the client end. The zero value is usable.
 type DialOptions struct {
+	Address   string      // the host:port to connect to; empty means that of the URL
 	TLS       *tls.Config // used for wss; nil means the system's roots
 	Header    http.Header // extra headers for the request
 	Protocols []string    // the subprotocols to offer; if there are any, the server must choose one
@@ -52,7 +53,7 @@ func Dial(ctx context.Context, address string, o DialOptions) (*Conn, error) {
 	if u.Port() != "" {
 		port = u.Port()
 	}
-	nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), port))
+	nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", cmp.Or(o.Address, net.JoinHostPort(u.Hostname(), port)))
 	if err != nil {
 		return nil, err
 	}

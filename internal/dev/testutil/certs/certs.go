@@ -18,6 +18,7 @@ import (
 type Authority struct {
 	PEM  []byte // the authority's certificate
 	Pool *x509.CertPool
+	IPs  []net.IP // further addresses for which its certificates are valid
 
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -68,6 +69,7 @@ func (a *Authority) make(t testing.TB, name string) (*x509.Certificate, *ecdsa.P
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
+	form.IPAddresses = append(form.IPAddresses, a.IPs...)
 	parent := a.cert
 	signer := a.key
 	if parent == nil {

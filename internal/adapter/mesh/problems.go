@@ -1,0 +1,29 @@
+package mesh
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// Problems returns the configured peers that are down, and the peers that are silent.
+func (m *Mesh) Problems() (all []admin.Problem) {
+	for key := range m.watched.Range {
+		c := key.(*conn)
+		s := c.session.Load()
+		if v := s.verdict(); v.IsSilent() && s.currentConn() == c {
+			all = append(all, admin.SilentProblem("peer", s.name, v.Since, "calls go to other exposers, if there are any; its address is "+c.from))
+		}
+	}
+	slices.SortFunc(all, func(a, b admin.Problem) int { return strings.Compare(a.Name, b.Name) })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var down []admin.Problem
+	for _, p := range m.configured {
+		if reason := p.failure.Load(); reason != nil {
+			down = append(down, admin.Problem{Severity: admin.SeverityError, Type: "peer", Name: p.name, State: "unreachable", Reason: *reason})
+		}
+	}
+	return append(down, all...)
+}
