@@ -104,7 +104,7 @@ type outlet struct {
 	busy atomic.Int64
 }
 
-func (o *outlet) Present() bool { return !o.c.gone.Load() }
+func (o *outlet) Present() bool { return !o.c.gone.Load() && !o.c.isAvoided.Load() }
 func (o *outlet) Busy() int     { return int(o.busy.Load()) }
 
 // Deliver queues messages for the connection.

@@ -66,14 +66,15 @@ func (o Options) withDefaults() Options {
 // state.
 type Broker struct {
 	// Set at construction, never changed.
-	core   *admin.Core
-	table  *routetable.Table
-	o      Options
-	log    *slog.Logger
-	mint   *mint
-	prefix string // random prefix of connection names, so that they differ between processes
-	roles  *roles
-	cancel context.CancelFunc
+	core    *admin.Core
+	table   *routetable.Table
+	o       Options
+	log     *slog.Logger
+	mint    *mint
+	prefix  string // random prefix of connection names, so that they differ between processes
+	roles   *roles
+	silence *serverWatch
+	cancel  context.CancelFunc
 
 	keys   atomic.Pointer[Keys]   // nil if no keys are configured
 	bridge atomic.Pointer[bridge] // nil until Bridge is called
@@ -104,11 +105,14 @@ func New(core *admin.Core, o Options) *Broker {
 	b.prefix = hex.EncodeToString(tag[:]) + "-"
 	b.now.Store(time.Now().UnixNano())
 	b.roles = newRoles(b)
+	b.silence = &serverWatch{broker: b}
+	b.silence.problems.Store(new([]admin.Problem))
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
 	unwatch := b.table.OnPackedChange(b.roles.note)
 	b.running.Go(func() { defer unwatch(); b.roles.run(ctx) })
 	b.running.Go(func() { b.clock(ctx) })
+	b.running.Go(func() { b.silence.run(ctx) })
 	return b
 }
 

@@ -39,11 +39,12 @@ type Conn struct {
 	room    chan struct{} // wakes a reader that waits for capacity
 
 	// Owned by the reader.
-	plans   map[string]*plan
-	returns map[string]returnPath
-	pinned  pinned
-	crowded bool // the peer has sent to a crowded send queue; see crowdedLine
-	stall   *time.Timer
+	plans      map[string]*plan
+	returns    map[string]returnPath
+	pinned     pinned
+	unfinished unfinished
+	crowded    bool // the peer has sent to a crowded send queue; see crowdedLine
+	stall      *time.Timer
 
 	receivedOps  atomic.Uint64
 	pending      atomic.Int32 // the connection's ops in flight
@@ -52,6 +53,7 @@ type Conn struct {
 	stopped      atomic.Bool // the router has begun to close it, so input is ignored
 	failed       atomic.Bool // the socket has failed, so the reader must not wait
 	gone         atomic.Bool // the connection has ended, and lookups no longer find it
+	isAvoided    atomic.Bool // it is a silent server, so requests take other routes if there are any
 
 	mu             sync.Mutex // guards the fields below, and the writing side of ws; a leaf lock
 	sendQueue      sendQueue
@@ -318,6 +320,7 @@ func (c *Conn) end(err error) {
 	b.free()
 	c.plans = nil
 	c.returns = nil
+	c.unfinished = nil
 	c.b.dropFrom(c)
 	for _, t := range topics {
 		c.b.roles.left(t)

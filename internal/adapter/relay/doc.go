@@ -5,7 +5,8 @@
 // Only the route table knows who serves a topic. A serve op subscribes the route
 // relay:<domain>/<topic> → relay-conn:C, with pick first and the origin relay:C. An unserve op
 // unsubscribes it, and the end of the connection withdraws the origin. roles.go follows the table
-// and tells each server whether it is the active one.
+// and tells each server whether it is the active one. silence.go passes over a server that has
+// fallen silent.
 //
 // Read Conn.do in op.go first. This is the path of an op:
 //

@@ -211,10 +211,14 @@ func (p *testPeer) frame() (opcode byte, payload []byte, err error) {
 	return head[0] & 15, payload, err
 }
 
-// next reads a text message.
+// next reads a text message, and answers the pings before it.
 func (p *testPeer) next() []byte {
 	p.h.Helper()
 	opcode, payload, err := p.frame()
+	for err == nil && opcode == 9 {
+		p.nc.Write(maskedFrame(0x8a, string(payload)))
+		opcode, payload, err = p.frame()
+	}
 	if err != nil || opcode != 1 {
 		p.h.Fatalf("no message: %d %q %v", opcode, payload, err)
 	}

@@ -233,8 +233,18 @@ func (c *Conn) later(w *work, o *op, reason code) {
 // passActive passes an op to the active server, and leaves p.to nil if there is none. If the
 // server's role may have changed since the lookup, the lookup is repeated.
 func (c *Conn) passActive(w *work, o *op, p *plan) {
-	for p.look(c, w, o); p.to != nil && !c.pass(w, o, p, p.to); p.look(c, w, o) {
+	generation := c.b.silence.generation.Load()
+	former := c.formerServer(w, p, o, generation)
+	p.isFormer = former != nil
+	if p.isFormer {
+		p.to = former
+		p.reusable = false
+		c.pass(w, o, p, former)
+	} else {
+		for p.look(c, w, o); p.to != nil && !c.pass(w, o, p, p.to); p.look(c, w, o) {
+		}
 	}
+	c.noteProgress(p, o, generation)
 }
 
 // pass queues an op for a connection, which may be c itself. It does nothing and returns false if
@@ -293,8 +303,8 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 	case q.bytes+len(o.data) > maxLine, !c.b.o.Memory.Fits(q.bytes + len(o.data)):
 		return 0, busy, false, false
 	}
-	if !response && p.told != c.toldGeneration {
-		if p.looked && p.generation != c.b.table.Snapshot().Generation() {
+	if !response && !p.isFormer && p.told != c.toldGeneration {
+		if p.looked && p.generation != c.b.generationOf(c.b.table.Snapshot()) {
 			return 0, codeStale, false, false
 		}
 		told = c.tellActive(p)
@@ -314,6 +324,8 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 	return n, codeNone, told, q.bytes >= crowdedLine || (q.bytes > memory.Light && c.b.o.Memory.Tight())
 }
 
+func (o *op) isDone() bool { return o.done != nil && o.done[0] == 't' }
+
 // appendPushed appends the frame of an op as its receiver gets it. A request op carries "from", and
 // a response op carries neither "from" nor "to".
 func appendPushed(b []byte, o *op, p *plan) []byte {
@@ -325,7 +337,7 @@ func appendPushed(b []byte, o *op, p *plan) []byte {
 	}
 	n := len(begin) + len(o.id) + len(from) + end
 	hasData := o.data != nil
-	isDone := o.done != nil && o.done[0] == 't'
+	isDone := o.isDone()
 	if hasData {
 		n += data + len(o.data)
 	}

@@ -26,8 +26,9 @@ type plan struct {
 
 	looked     bool
 	reusable   bool   // The next request goes to the same server, unless the table changes.
-	generation uint64 // the table generation of the last lookup
+	generation uint64 // the result of generationOf at the last lookup
 	to         *Conn  // the server of the last op, or nil
+	isFormer   bool   // That server only finishes a request, and may no longer be active.
 	discards   bool   // A null route matched the last op.
 	// told is the value of to.toldGeneration when that server last knew that it is active, or 0.
 	told uint64
@@ -88,12 +89,12 @@ func (p *plan) grants(c *Conn) {
 // under the name message-id, or JMSMessageID in a selector.
 func (p *plan) look(c *Conn, w *work, o *op) {
 	s := c.b.table.Snapshot()
-	if p.reusable && p.generation == s.Generation() && (p.to == nil || !p.to.gone.Load()) {
+	if p.reusable && p.generation == c.b.generationOf(s) && (p.to == nil || !p.to.gone.Load()) {
 		return
 	}
 	p.looked = true
 	p.reusable = true
-	p.generation = s.Generation()
+	p.generation = c.b.generationOf(s)
 	p.told = 0
 	raw := o.id[1 : len(o.id)-1]
 	r := c.b.resolver(s, c.domain)
@@ -128,6 +129,11 @@ func (p *plan) look(c *Conn, w *work, o *op) {
 		p.to = servers[0]
 		p.discards = servers[0] == nil
 	}
+}
+
+// generationOf returns a number that rises whenever a lookup may find another server.
+func (b *Broker) generationOf(s *routetable.Snapshot) uint64 {
+	return s.Generation() + b.silence.generation.Load()
 }
 
 // noProperties reads a message that has no properties, and the default JMS headers.
@@ -170,6 +176,9 @@ func (b *Broker) resolver(s *routetable.Snapshot, domain string) *pick.Resolver 
 			return pick.Hop{Status: pick.Up}
 		case hop.Scheme == "relay-conn":
 			if c := b.named(hop.Name); c != nil && c.domain == domain {
+				if c.isAvoided.Load() {
+					return pick.Hop{Status: pick.Down}
+				}
 				return pick.Hop{Status: pick.Up, Busy: c.queuedBytes}
 			}
 		case hop.Scheme == "relay" && strings.HasPrefix(hop.Name, domain+"/"):

@@ -265,6 +265,7 @@ func (c *Conn) setTold(address string, now told) {
 		}
 	}
 	c.toldGeneration++
+	c.b.silence.isStale.Store(true)
 	if now == (told{}) {
 		delete(c.told, address)
 		return
