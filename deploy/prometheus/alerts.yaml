@@ -36,6 +36,13 @@ groups:
           summary: "{{ $labels.instance }} does not accept {{ $value | humanizePercentage }} of its messages."
           runbook: docs/guides/troubleshooting.md#messages-are-not-accepted
 
+      - alert: FingerpostEventGap
+        expr: increase(fingerpost_event_gaps_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A router that is linked to {{ $labels.instance }} may have missed events."
+          runbook: docs/guides/troubleshooting.md#messages-are-missing-or-arrive-twice
+
       - alert: FingerpostMessagesDropped
         expr: rate(fingerpost_dropped_total[5m]) > 0
         for: 10m

@@ -45,6 +45,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_event_gaps_total{job="fingerpost", instance="good"}', values: 7x30}
+      - {series: 'fingerpost_event_gaps_total{job="fingerpost", instance="bad"}', values: 0x20 1x10}
+    alert_rule_test:
+      - alertname: FingerpostEventGap
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "A router that is linked to bad may have missed events."
+              runbook: docs/guides/troubleshooting.md#messages-are-missing-or-arrive-twice
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_dropped_total{job="fingerpost", instance="good", reason="busy"}', values: 7x30}
       - {series: 'fingerpost_dropped_total{job="fingerpost", instance="bad", reason="busy"}', values: 0+1x30}
     alert_rule_test:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -74,5 +75,5 @@ func oneLine(err error) string {
 
 // adapterProblems returns the peers of other protocols that are silent or down.
 func (a *App) adapterProblems() []admin.Problem {
-	return a.mesh.Problems()
+	return slices.Concat(a.mesh.Problems(), a.relay.Problems(), a.events.Problems())
 }

@@ -287,6 +287,7 @@ func collectEvents(s events.Stats, put func(d metric, v float64, labels ...strin
 	put(eventBytes, float64(s.KeptBytes))
 	put(eventsForgotten, float64(s.Evicted), "window")
 	put(eventsForgotten, float64(s.Dropped), "memory")
+	put(eventGaps, float64(s.Gaps))
 }
 
 // collectRelay emits the series of the relay.
@@ -401,6 +402,7 @@ var (
 	eventDisconnects = metric{"event_disconnects_total", "Components and linked routers disconnected because their send queue reached events.hard.", prometheus.CounterValue, nil}
 	eventsKept       = metric{"events_kept", "Events retained for replay.", prometheus.GaugeValue, nil}
 	eventBytes       = metric{"events_kept_bytes", "Memory of the events retained for replay.", prometheus.GaugeValue, nil}
+	eventGaps        = metric{"event_gaps_total", "Outages of a linked router that the replay window has not covered, so that it may have missed events.", prometheus.CounterValue, nil}
 	eventsForgotten  = metric{"events_forgotten_total", "Retained events removed, by reason: window (the replay window ended), memory (removed early to free memory).", prometheus.CounterValue, []string{"reason"}}
 
 	connections = metric{"connections", "Open client connections.", prometheus.GaugeValue, nil}

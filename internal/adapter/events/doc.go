@@ -38,7 +38,7 @@
 // and becomes a route to event-conn:@ROUTER. A demand carries the path of routers that it came
 // through, so that a cycle of links cannot keep it alive. An event carries its origin, which is the
 // first router that it reached, and its sequence number there. seen.go uses both to drop
-// duplicates.
+// duplicates. linkgaps.go reports a router that returns too late for a replay.
 //
 // members.go covers how the links between the members of a cluster differ.
 //

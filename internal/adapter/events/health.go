@@ -238,6 +238,7 @@ func (r *Router) sweep(now int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.countAll()
+	r.sweepDemanders(now)
 	r.ring.evict(now)
 	r.sweepMail(now)
 	r.restartPoints.forget(now)

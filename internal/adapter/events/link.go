@@ -43,7 +43,10 @@ type linkPart struct {
 	marked  bool   // the router's markers have arrived, so it is sent events
 	told    []byte // the last demands frame sent on the link
 	linked  bool   // the connection is in Router.conns
+	read    uint32 // the read that the last sweep saw
 	dialled bool
+
+	configured *configuredLink // nil unless Dial has made the connection
 
 	// isMember is set if the link leads to another cluster member. It is set before the link is
 	// served.
@@ -113,10 +116,14 @@ func (c *conn) linkOptions() websocket.Options {
 }
 
 // Dial maintains a link to another router until this router closes.
-func (r *Router) Dial(l Link) {
+func (r *Router) Dial(link Link) {
 	if !r.start() {
 		return
 	}
+	l := &configuredLink{Link: link}
+	r.mu.Lock()
+	r.configured = append(r.configured, l)
+	r.mu.Unlock()
 	go func() {
 		defer r.running.Done()
 		ctx, cancel := context.WithCancel(context.Background())
@@ -131,6 +138,9 @@ func (r *Router) Dial(l Link) {
 		retry := backoff.Backoff{First: 100 * time.Millisecond, Max: redialMost}
 		for ctx.Err() == nil {
 			linked, err := r.dial(ctx, l)
+			r.mu.Lock()
+			l.failure = err
+			r.mu.Unlock()
 			if r.o.InCluster && errors.Is(err, errSelf) { // The members share one configuration.
 				r.log.Info("a link to this member itself is ignored", "url", l.URL)
 				return
@@ -145,9 +155,9 @@ func (r *Router) Dial(l Link) {
 
 // dial makes one connection and serves it until it ends. It reports whether the link was
 // established.
-func (r *Router) dial(ctx context.Context, l Link) (linked bool, err error) {
+func (r *Router) dial(ctx context.Context, l *configuredLink) (linked bool, err error) {
 	c := r.newConn(&Account{}, nil)
-	c.link = &linkPart{dialled: true}
+	c.link = &linkPart{dialled: true, configured: l}
 	c.remote = l.URL
 	o := websocket.DialOptions{Conn: c.linkOptions()}
 	if l.Token != "" {
@@ -270,6 +280,11 @@ func (c *conn) joinLink() error {
 	case c.f.protocol != nil && string(c.f.protocol) != "1":
 		return errors.New("protocol: only version 1 is supported")
 	}
+	if l := c.link.configured; l != nil {
+		r.mu.Lock()
+		l.router = id
+		r.mu.Unlock()
+	}
 	if !c.claim(id, linkPrefix+keyOf(id), "router") {
 		c.ws.Abort(&websocket.CloseError{Code: websocket.BadPolicy, Text: "the routers are already linked"})
 		return nil
@@ -316,6 +331,9 @@ func (c *conn) unlink(why error) {
 	c.over = true
 	c.mu.Unlock()
 	r.mu.Lock()
+	if closed, ok := errors.AsType[*websocket.CloseError](why); ok && closed.Remote {
+		r.noteHeard(c, r.now())
+	}
 	c.yield()
 	r.links.Add(-1)
 	r.updateMemberLinks()
@@ -438,12 +456,14 @@ func (c *conn) handleDemands() error {
 	for id := range paths {
 		behind = behind || (id != c.link.router && c.link.paths[id] == nil)
 	}
+	r.noteHeard(c, r.now())
 	c.link.demands = demands{wanted, full}
 	c.link.paths = paths
 	if c.link.marked {
 		if err := r.linkRows(c); err != nil {
 			return err
 		}
+		r.renewDemanders(c)
 		// Replay for the new router. An intermediate router that was down learns of the routers
 		// behind it only after this link has opened.
 		if behind && !c.isMember() {
@@ -531,6 +551,7 @@ func (c *conn) handleMarkers() error {
 	}
 	c.link.marked = true
 	c.link.markers = markers
+	r.renewDemanders(c)
 	if c.isMember() {
 		r.updateMemberLinks()
 		c.tellShareable(slices.Collect(maps.Keys(r.shareable)), &c.dirty)

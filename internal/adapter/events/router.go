@@ -162,9 +162,11 @@ type Router struct {
 	ownSeq       uint64  // the sequence number of the last event that originated here
 	firstSeq     uint64  // sequence numbers up to this one belong to earlier runs
 	members      members
-	takers       *handover.Takers  // nil until Attach
-	offers       map[string]*offer // the offers last passed to takers, by key
-	hasStoredFor map[string]bool   // the keys of the takers that an earlier run has left events for
+	configured   []*configuredLink
+	demanders    map[string]*demander // by router id
+	takers       *handover.Takers     // nil until Attach
+	offers       map[string]*offer    // the offers last passed to takers, by key
+	hasStoredFor map[string]bool      // the keys of the takers that an earlier run has left events for
 	// unsafe holds the events from links that are neither stored nor delivered to their hops yet.
 	// The value is the path of a handover that waits for its answer, or nil.
 	unsafe      map[eventID][]string
@@ -191,6 +193,7 @@ func New(core *admin.Core, o Options) *Router {
 		o: o, log: o.Log, core: core, table: core.Table(), began: time.Now(), stop: make(chan struct{}),
 		open: map[*conn]struct{}{}, conns: map[string]*conn{}, records: map[string]*record{}, shareable: map[string]bool{},
 		kinds: [2]map[string]*kind{{}, {}}, leading: map[*kind]struct{}{}, full: map[typeKey][]byte{},
+		demanders:     map[string]*demander{},
 		hasStoredFor:  map[string]bool{},
 		unsafe:        map[eventID][]string{},
 		ring:          ring{window: int64(o.Window), max: o.WindowBytes},
@@ -204,7 +207,7 @@ func New(core *admin.Core, o Options) *Router {
 	r.hasNewTypes.Store(true)
 	r.unwatch = r.table.OnPackedChange(r.noteChange)
 	r.ring.forget = r.forgetKind
-	r.ring.leaving = r.saveMail
+	r.ring.leaving = r.noteLeaving
 	r.mail.init(o)
 	r.ring.meter.Account = o.Memory
 	r.pinned.Account = o.Memory

@@ -52,11 +52,20 @@ func (s *seen) has(n uint64) bool {
 	return i < len(s.ranges) && s.ranges[i].first <= n
 }
 
-// forget drops what is older than a time.
+// highest returns the highest number seen, or 0.
+func (s *seen) highest() uint64 {
+	if len(s.ranges) == 0 {
+		return 0
+	}
+	return s.ranges[len(s.ranges)-1].last
+}
+
+// forget drops what is older than a time. The highest range stays, because a linked router finds a
+// gap by it.
 func (s *seen) forget(before int64) {
 	kept := s.ranges[:0]
 	for _, r := range s.ranges {
-		if r.at >= before {
+		if r.at >= before || r.last == s.highest() {
 			kept = append(kept, r)
 		}
 	}

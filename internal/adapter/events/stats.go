@@ -13,6 +13,7 @@ type counters struct {
 	slow        atomic.Uint64 // times that a connection reached its soft limit
 	disconnects atomic.Uint64 // times that a connection reached its hard limit
 	connects    atomic.Uint64 // components and routers that have connected
+	gaps        atomic.Uint64
 }
 
 // Stats holds the router's gauges and counters.
@@ -32,12 +33,13 @@ type Stats struct {
 	Connects    uint64
 	Evicted     uint64 // events that expired from the ring
 	Dropped     uint64 // events dropped from the ring for lack of memory
+	Gaps        uint64 // times that a linked router returned after events for it had left the ring
 }
 
 // Stats returns the current gauges and counters.
 func (r *Router) Stats() Stats {
 	n := &r.counters
-	s := Stats{Slowed: n.slow.Load(), Disconnects: n.disconnects.Load(), Connects: n.connects.Load()}
+	s := Stats{Slowed: n.slow.Load(), Disconnects: n.disconnects.Load(), Connects: n.connects.Load(), Gaps: n.gaps.Load()}
 	r.mu.Lock()
 	s.Events = r.taken
 	s.Unrouted = r.nowhere
@@ -72,7 +74,7 @@ func (r *Router) Counters() map[string]uint64 {
 	return map[string]uint64{
 		"components": uint64(s.Components), "eventLinks": uint64(s.Links), "events": s.Events, "eventsUnrouted": s.Unrouted, "eventCopies": s.Copies,
 		"componentsSlowed": s.Slowed, "componentsDisconnected": s.Disconnects, "eventsKept": uint64(s.Kept), "eventBytesKept": uint64(s.KeptBytes),
-		"eventsEvicted": s.Evicted, "eventsForgotten": s.Dropped,
+		"eventsEvicted": s.Evicted, "eventsForgotten": s.Dropped, "eventGaps": s.Gaps,
 	}
 }
 

@@ -1,0 +1,74 @@
+package events
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAGapIsReportedOnlyIfADemandedEventHasLeftTheWindow(t *testing.T) {
+	for _, c := range []struct {
+		name, typ string
+		outage    time.Duration
+		hasHub    bool
+		gaps      uint64
+	}{
+		{"a short outage", "T", 10 * time.Second, false, 0},
+		{"the event is too old, but still in the ring", "T", 35 * time.Second, false, 1},
+		{"the event has left the ring", "T", 5 * time.Minute, false, 1},
+		{"nobody wants the event", "U", 5 * time.Minute, false, 0},
+		{"a short outage behind a hub", "T", 10 * time.Second, true, 0},
+		{"a long outage behind a hub", "T", 5 * time.Minute, true, 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inRouters(t, 3, func(x *routers) {
+				neighbour := 1
+				if c.hasHub {
+					neighbour = 3
+					x.link(1, 3)
+				}
+				wire := x.link(2, neighbour)
+				a, b := x.w[0].shares("A", `"T","U"`), x.w[1].shares("B", `"T"`, "req/T")
+				a.say(request("before", "T"))
+				b.wants("before")
+				time.Sleep(time.Second)
+				wire.cut()
+				a.say(request("meanwhile", c.typ))
+				time.Sleep(c.outage / 2)
+				a.say(request("unwanted", "U"))
+				time.Sleep(c.outage / 2)
+				wire.mend()
+				wire.cut() // The next outage must not report the gap again.
+				wire.mend()
+				for i, want := range []uint64{c.gaps, 0, 0} {
+					logged := uint64(strings.Count(x.w[i].log.String(), "a gap"))
+					if got := x.w[i].r.Stats().Gaps; got != want || logged != want {
+						t.Errorf("router %d has counted %d gaps and logged %d, want %d", i+1, got, logged, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAConfiguredLinkIsAProblemWhileNeitherSideHasIt(t *testing.T) {
+	inRouters(t, 2, func(x *routers) {
+		wantProblems := func(want int) {
+			t.Helper()
+			for _, w := range x.w {
+				if got := w.r.Problems(); len(got) != want {
+					t.Errorf("%s has the problems %+v, want %d", w.r.o.ID, got, want)
+				}
+			}
+		}
+		forth, back := x.link(1, 2), x.link(2, 1)
+		time.Sleep(time.Minute)
+		wantProblems(0)
+		back.cut()
+		forth.cut()
+		time.Sleep(10 * time.Second)
+		wantProblems(1)
+		back.mend()
+		wantProblems(0)
+	})
+}

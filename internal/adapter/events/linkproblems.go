@@ -1,0 +1,35 @@
+package events
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// configuredLink is the state of a link that this router dials. Router.mu guards router and failure.
+type configuredLink struct {
+	Link
+	router  string // the id of the router that last answered there
+	failure error  // why the last connection failed or ended; nil during the first
+}
+
+// Problems returns the configured links that are down. A link is up whichever side has dialled it.
+func (r *Router) Problems() (all []admin.Problem) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, l := range r.configured {
+		isIgnored := r.o.InCluster && errors.Is(l.failure, errSelf)
+		if l.failure == nil || isIgnored || r.conns[linkPrefix+keyOf(l.router)] != nil {
+			continue
+		}
+		name, _, _ := strings.Cut(routetable.MaskUserinfo(l.URL), "?") // The query may have a token.
+		all = append(all, admin.Problem{
+			Severity: admin.SeverityError, Type: "event-link", Name: name, State: "down",
+			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(l.failure), r.o.Window),
+		})
+	}
+	return all
+}
