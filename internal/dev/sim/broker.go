@@ -22,6 +22,7 @@ type broker struct {
 	queues   map[string]*[]*message // the ready messages of each queue, oldest first
 	outlets  []*outlet
 	refusals int
+	isKnown  bool
 	deaths   int
 	poisons  []Step                // the poison steps that are in effect
 	tokens   map[string]tokenRules // keyed by node
@@ -37,10 +38,11 @@ type outlet struct {
 }
 
 // addBroker starts a broker. "credit" and "delay" are as for a receiver. "limit" is the delivery
-// limit of its queues, and with "relay" it accepts anonymous links.
+// limit of its queues, and with "relay" it accepts anonymous links. With "known" it names a product
+// that nodes know as a broker.
 func (w *world) addBroker(s Step) {
 	b := &broker{
-		consumer: newConsumer(w, s), relay: s.has("relay"), limit: s.number("limit", 20),
+		consumer: newConsumer(w, s), relay: s.has("relay"), isKnown: s.has("known"), limit: s.number("limit", 20),
 		queues: map[string]*[]*message{}, tokens: map[string]tokenRules{},
 	}
 	if w.enrol(b.owner, b) {
@@ -56,6 +58,9 @@ func (b *broker) accept() {
 		config := engine.Config{Mechanisms: anyLogin(), OfferedCapabilities: c.rules.offers(), Claimer: c}
 		if b.relay {
 			config.OfferedCapabilities = append(config.OfferedCapabilities, "ANONYMOUS-RELAY")
+		}
+		if b.isKnown {
+			config.Properties = wire.Map{{Key: wire.Symbol("product"), Value: "ActiveMQ"}}
 		}
 		c.conn = b.world.newConn(s, config, c)
 		if c.rules.isSingle && slices.ContainsFunc(b.conns, func(x *brokerConn) bool { return x.conn.IsOpen() }) {

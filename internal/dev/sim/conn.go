@@ -19,6 +19,9 @@ type conn struct {
 	watch   func(frames []byte) // if not nil, it is called with the frames that the engine has read
 }
 
+// beatEvery gives a node the heartbeat that it asks for every 10 s. A tick after output sends none.
+const beatEvery = 4 * time.Second
+
 func (w *world) newConn(s *socket, config engine.Config, h engine.Handler) *conn {
 	config.ContainerID = cmp.Or(config.ContainerID, s.owner)
 	config.IdleTimeout = -1
@@ -28,7 +31,7 @@ func (w *world) newConn(s *socket, config engine.Config, h engine.Handler) *conn
 	beat = func() {
 		if !c.ended {
 			c.Tick(time.Now())
-			w.after(10*time.Second, beat)
+			w.after(beatEvery, beat)
 		}
 	}
 	beat()

@@ -7,6 +7,7 @@
 //	scenario.go, steps.go     a scenario, its text form and its verbs
 //	generate.go, shrink.go    a seed becomes a scenario, and a failing one becomes small
 //	world.go, network.go      the clock and the connections
+//	silence.go                dead and mute peers
 //	node.go                   a router and its operator
 //	cluster.go, generatecluster.go    members, their faults, and their scenarios
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers

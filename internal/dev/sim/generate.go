@@ -55,7 +55,7 @@ func Generate(seed uint64) Scenario {
 		actions = append(actions, g.feedBrokers()...)
 	}
 	if seed%16 == 15 {
-		actions = append(actions, g.failover, g.failover)
+		actions = append(actions, g.failover, g.failover, g.takeover, g.takeover)
 	}
 	if seed%16 == 7 {
 		publish := g.subscribe()
@@ -409,5 +409,5 @@ func (g *generator) cut() {
 }
 
 func (g *generator) silence() {
-	g.add("silence", g.anybody(), g.maybe("with", g.nodes...), g.lasting())
+	g.add("silence", g.anybody(), g.maybe("with", g.nodes...), g.maybe("dead"), g.lasting())
 }

@@ -436,8 +436,10 @@ func (g *linkGenerator) holdUp() {
 
 func (g *linkGenerator) peer() string { return g.one(slices.Concat(g.brokers, g.apps, g.nodes)...) }
 
-func (g *linkGenerator) silence() { g.add("silence", g.peer(), g.lasting()) }
-func (g *linkGenerator) deny()    { g.add("deny", g.one(g.brokers...), g.lasting()) }
+func (g *linkGenerator) silence() {
+	g.add("silence", g.peer(), g.one(g.lasting(), g.lasting(), "dead for=9s", "for=24s"))
+}
+func (g *linkGenerator) deny() { g.add("deny", g.one(g.brokers...), g.lasting()) }
 
 func (g *linkGenerator) expel() {
 	g.add("expel", g.one(g.brokers...), g.one("link", "link", "session", "connection"), fmt.Sprint("nth=", g.IntN(6)))

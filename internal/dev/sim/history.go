@@ -41,6 +41,7 @@ func (s span) overlaps(x span) bool          { return s.from <= x.to && x.from <
 type silence struct {
 	between
 	isOneWay bool // only the connections that a dials are silent
+	isDead   bool // TCP acknowledges nothing
 	span
 }
 

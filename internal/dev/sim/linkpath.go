@@ -157,6 +157,9 @@ func (v *visit) hasLostNode() bool {
 	w := v.app.w
 	node := v.app.gateway
 	return slices.ContainsFunc(w.gateways, func(g *gateway) bool {
+		if w.net.hasAbandoned(between{node.name, g.name}, v.life) {
+			return true
+		}
 		return g != node && slices.ContainsFunc(w.faults, func(f *fault) bool {
 			return f.overlaps(v.life) && f.covers(node.name, g.name)
 		})

@@ -27,6 +27,7 @@ type network struct {
 	dialled   []*socket // the dialling end of each open connection
 	silent    map[*silence]bool
 	barriers  []*barrier
+	abandoned []linkBreak // see socket.SetLinger
 	// breaks of the connections that nodes have dialled, keyed by the dialling end
 	breaks    map[*socket]linkBreak
 	nodes     map[string]bool        // node names; connections between two nodes get wiretaps
@@ -136,6 +137,9 @@ func (n *network) disarm() {
 func (n *network) setSilent(x *silence, on bool) {
 	n.mu.Lock()
 	n.silent[x] = on
+	if !on {
+		x.to = n.now()
+	}
 	n.mu.Unlock()
 	n.eachConnection(func(*socket) {})
 }
@@ -174,9 +178,7 @@ func (n *network) crossingsOf(m *message) (all []crossing) {
 }
 
 func (s *socket) isSilent() bool {
-	if !s.isNear {
-		s = s.other
-	}
+	s = s.diallingEnd()
 	return s.net.isSilent(s.owner, s.other.owner)
 }
 
@@ -281,11 +283,8 @@ func (s *socket) Close() error {
 
 // noteBreak records that one end of a connection is closed. The caller holds the lock.
 func (s *socket) noteBreak() {
-	near := s
+	near := s.diallingEnd()
 	now := s.net.now()
-	if !s.isNear {
-		near = s.other
-	}
 	b, isKnown := s.net.breaks[near]
 	if !isKnown {
 		b = linkBreak{between{near.owner, near.other.owner}, span{now, now}}
@@ -380,7 +379,7 @@ func (h host) Listen(string) (net.Listener, error) { return h.listener, nil }
 
 func (h host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	name, _, _ := net.SplitHostPort(address)
-	for h.isMember && h.isCutOff(name) { // A refusal would tell a member that the other is gone.
+	for h.isCutOff(name) {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -400,5 +399,9 @@ func (h host) Dial(ctx context.Context, address string) (net.Conn, error) {
 func (h host) isCutOff(from string) bool {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	return h.net.isSilent(h.owner, from)
+	if h.isMember { // A refusal would tell a member that the other is gone.
+		return h.net.isSilent(h.owner, from)
+	}
+	_, dead := h.net.silentFor(h.owner, from)
+	return dead > 0
 }

@@ -32,10 +32,12 @@ func init() {
 		// and taps.
 		"compare": {"", "", func(*world, Step) {}},
 
+		"accepted": {"", "", (*world).expectAccepted},
+
 		// Who takes part.
 		"node":     {"NODE", "credit queue memory frame timeout routeWait deadLetter", (*world).addNode},
 		"member":   {"NODE", "credit queue memory frame timeout routeWait deadLetter forgetAfter", (*world).addMember},
-		"broker":   {"BROKER", "credit delay limit relay", (*world).addBroker},
+		"broker":   {"BROKER", "credit delay limit relay known", (*world).addBroker},
 		"sender":   {"CLIENT NODE", "target", (*world).addSender},
 		"receiver": {"CLIENT NODE ADDRESS", "share tap selector credit delay default-released", (*world).addReceiver},
 
@@ -66,7 +68,7 @@ func init() {
 		"kill":    {"ANYBODY", "for", on(mortal.kill)},
 		"stop":    {"NODE", "grace for", on((*node).stop)},
 		"cut":     {"ANYBODY", "with after", (*world).cut},
-		"silence": {"ANYBODY", "with dialled for", (*world).silence},
+		"silence": {"ANYBODY", "with dialled dead for", (*world).silence},
 		"block":   {"NODE", "with hangup for", on((*node).block)},
 		"replace": {"NODE", "unlisted for", on((*node).replace)},
 		"remove":  {"NODE", "for", on((*node).remove)},
@@ -111,13 +113,11 @@ func (w *world) cut(s Step) {
 }
 
 // silence holds back all bytes from and to an actor, or only the bytes exchanged "with" another
-// actor. With "dialled" it spares the connections that others have opened.
+// actor. With "dialled" it spares the connections that others have opened. With "dead" it is a power
+// loss, and otherwise a freeze.
 func (w *world) silence(s Step) {
-	x := &silence{between{s[1], s.text("with")}, s.has("dialled"), span{w.now(), never}}
+	x := &silence{between{s[1], s.text("with")}, s.has("dialled"), s.has("dead"), span{w.now(), never}}
 	w.silences = append(w.silences, x)
 	w.net.setSilent(x, true)
-	w.undoLater(s, func() {
-		x.to = w.now()
-		w.net.setSilent(x, false)
-	})
+	w.undoLater(s, func() { w.net.setSilent(x, false) })
 }
