@@ -225,7 +225,7 @@ func startWithStandby(t *testing.T, b *rabbit) (r *router, c *cable, first, stan
 	return r, c, first, standby
 }
 
-// Without idleTimeout the message would wait for the silent hop until its delivery timeout.
+// Without idleTimeout the message would wait for 20 s, until the hop counts as mute.
 func rabbitSilentHop(t *testing.T, b *rabbit) {
 	r, c, first, standby := startWithStandby(t, b)
 	sender := senderTo(t, r, "JOBS")

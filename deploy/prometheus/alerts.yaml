@@ -74,6 +74,13 @@ groups:
           summary: "{{ $labels.instance }} has messages for {{ $labels.hop }} and no connection to it."
           runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
 
+      - alert: FingerpostPeerSilent
+        expr: fingerpost_peer_silent_seconds > 60
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not heard {{ $labels.peer }} for a minute."
+          runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
+
       - alert: FingerpostHopFailing
         expr: |
           sum without (outcome) (rate(fingerpost_hop_outcomes_total{outcome!="accepted"}[5m]))

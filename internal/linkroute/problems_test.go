@@ -181,7 +181,6 @@ func TestAnAddressIsSplitAfterFiveMinutes(t *testing.T) {
 		for range 10 {
 			w.hasProblems()
 			carry(out, target, "stranded")
-			old.nc.Write([]byte{0, 0, 0, 8, 2, 0, 0, 0}) // A heartbeat.
 			w.stall(32 * time.Second)
 		}
 		w.contains("the reason", w.hasProblems("address orders split"), "sent to "+w.new.url+", while all its receivers are at "+w.old.url)
