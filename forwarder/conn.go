@@ -49,6 +49,7 @@ type conn struct {
 
 	reassembly  connReassembly
 	memory      connMemory
+	output      outputProgress
 	replies     connReplies
 	counters    connCounters
 	deadLetters connDeadLetters

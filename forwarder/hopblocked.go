@@ -67,7 +67,8 @@ func (q *sendQueue) observeIntake(at int64) {
 	obstacle := q.obstacle()
 	unsettled := q.Busy() - q.waiting.n - len(q.delayed)
 	isSlow := obstacle == engine.NoCredit && unsettled < x.unsettled && !q.linkIsBlocked(at)
-	took := q.sent != x.sent || isSlow
+	q.observeOutput(at)
+	took := q.sent != x.sent || isSlow || q.outputMovedSince(at)
 	x.sent = q.sent
 	x.unsettled = unsettled
 	if took {

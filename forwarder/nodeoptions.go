@@ -52,8 +52,8 @@ type Options struct {
 	// FanOutTimeout is how long each of a message's several receivers may take to settle its copy.
 	// The default is 5 minutes.
 	FanOutTimeout time.Duration
-	// StalledAfter is how long a receiver may make no progress on a large message. The default is 5
-	// seconds.
+	// StalledAfter is how long a receiver may make no progress on a large message while other
+	// receivers wait for the rest. Otherwise it has at least DeliveryTimeout. The default is 5 seconds.
 	StalledAfter time.Duration
 	// ReturnEvery is how often a hop that has failed over retries its primary address. The default
 	// is 15 seconds.

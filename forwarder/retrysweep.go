@@ -18,6 +18,7 @@ func (q *sendQueue) check(at int64) {
 	q.delayed, over = q.expire(q.delayed, at, 0, over)
 	over = q.checkSuspects(at, over)
 	verdict, needsStandby := q.judge(at)
+	q.observeOutput(at)
 	q.observeProgress(at)
 	demote := q.updateHealth(at)
 	over = q.sweepWaiting(at, over)

@@ -17,7 +17,7 @@ import (
 // A stream's lead is the number of bytes by which its sender is ahead of the slowest required copy.
 // The session window limits the lead to streamWindow. If bytes already in transit increase it
 // further, the node pauses reading the connection. An optional copy that lags by more is aborted,
-// and so is any copy that makes no progress for Options.StalledAfter. streamoverflow.go keeps the
+// and so is any copy that makes no progress: see streamprogress.go. streamoverflow.go keeps the
 // window open for the session's other links.
 const (
 	streamThreshold = 1 << 20
@@ -72,6 +72,9 @@ type stream struct {
 	charged     int   // the bytes of chunks and overflow that the budget counts
 	forgotten   bool  // the node's clock no longer checks it
 	notifyDue   bool  // a call of notifyCopies is scheduled
+
+	frames int // how many frames have arrived, counting the first part as one
+	input  inputProgress
 }
 
 type chunk [chunkSize]byte
@@ -95,6 +98,7 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 		putBig(l.reassembly.parts)
 	}
 	s := &stream{c: c, l: l, session: l.l.Session(), first: first, base: len(first), end: len(first), frame: l.reassembly.frame, lastPartAt: c.clock()}
+	s.frames = 1
 	l.setParts(nil)
 	l.reassembly.stream = s
 	c.reassembly.streams = append(c.reassembly.streams, s)
@@ -142,6 +146,7 @@ func (s *stream) add(p []byte, last bool, at int64) (notify bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastPartAt = at
+	s.frames++
 	if s.outcomeOwed {
 		s.outcomeOwed = !last
 		return false
@@ -381,6 +386,7 @@ func (s *stream) check(at int64) (over bool) {
 	var stalled []*streamReader
 	s.mu.Lock()
 	s.freeChunks() // The budget may have become full, or the spool may have space again.
+	s.observeInput(at)
 	waitedFor := false
 	for _, t := range s.readers {
 		waitedFor = waitedFor || (t.begun && at-t.begunAt >= int64(s.c.n.options.StalledAfter))
@@ -403,7 +409,7 @@ func (s *stream) check(at int64) (over bool) {
 	for _, t := range stalled {
 		if dead {
 			t.drop(cause.Aborted)
-		} else {
+		} else if !t.isOnSlowLine(at) {
 			t.drop(cause.Stalled)
 		}
 	}

@@ -33,11 +33,15 @@ type overflow struct {
 // bytes by which the stream's sender is ahead of its copies (see lead), and ofSession is the sum of
 // that number for the session's streams. Links of the same session would wait for the session
 // window, and other links of the connection would wait for the reader. A router that sends to us on
-// several links would abort the message rather than let it occupy one of those links. The caller
+// several links would abort the message rather than let it occupy one of those links. Any router
+// would abort it behind a window that stays closed, however steadily our copies move. The caller
 // holds the lock of c.
 func (s *stream) holdsUpOthers(own, ofSession, capacity int) bool {
 	fromBusyRouter := s.c.peerID != "" && s.c.member == nil && len(s.c.memory.sessions) > 1
-	if s.session.Receivers() > 1 || fromBusyRouter || s.deferred.Load() {
+	full := s.fullAt.Load()
+	stallsRouter := s.c.peerID != "" && full != 0 && s.c.clock()-full >= int64(s.c.n.options.StalledAfter/2)
+	routerMayAbort := fromBusyRouter || stallsRouter
+	if s.session.Receivers() > 1 || routerMayAbort || s.deferred.Load() {
 		return ofSession >= capacity*3/4 || s.l.reassembly.overflows.Load() > 0
 	}
 	return own > maxStreamLead && s.c.links > 1

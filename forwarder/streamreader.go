@@ -142,12 +142,6 @@ func (t *streamReader) mayBegin() bool {
 	return !t.begun && !t.lagging && !t.s.dead
 }
 
-// isStalled reports whether the copy has left available bytes untaken for too long. The caller holds
-// the stream's mutex.
-func (t *streamReader) isStalled(at int64) bool {
-	return t.begun && !t.done && (t.at < t.s.end || t.s.whole) && at-t.movedAt >= int64(t.s.c.n.options.StalledAfter)
-}
-
 // remove takes the reader off the stream, and reports whether the sender's window should be reopened.
 func (t *streamReader) remove() (reopen bool) {
 	s := t.s

@@ -98,6 +98,12 @@ func (c *Conn) flush() {
 	c.flushing = false
 }
 
+// TCPState returns what the kernel knows of the connection, or the zero value. It needs no lock.
+func (c *Conn) TCPState() socket.TCPState {
+	state, _ := socket.StateOf(c.nc)
+	return state
+}
+
 // source adapts the connection to socket.Source.
 type source struct{ c *Conn }
 

@@ -17,6 +17,10 @@ type Source interface {
 	Append(dst []byte, k int) []byte
 }
 
+// maxStreamedFrame bounds the frames of a stream, whatever the peer allows. On a slow line, both
+// ends would see no progress during a larger frame, and other links would wait for it.
+const maxStreamedFrame = 64 << 10
+
 // SendStream is like Send for a message that has not fully arrived. rest supplies the bytes after
 // head. The caller calls Continue when more bytes are available.
 func (l *Link) SendStream(d *OutDelivery, settled bool, format uint32, head []byte, rest Source) SendResult {
@@ -53,8 +57,12 @@ func (l *Link) pushFrames(d *OutDelivery, first bool) (whole bool) {
 	c := l.s.c
 	r := &l.run.left
 	l.isDry = false
+	capacity := c.frameRoom()
+	if r.rest != nil {
+		capacity = min(capacity, maxStreamedFrame-frameOverhead)
+	}
 	for s.remoteWindow > 0 && c.hasRoom() {
-		fromParts, fromRest, more := r.next(c.frameRoom() - r.held)
+		fromParts, fromRest, more := r.next(capacity - r.held)
 		if more && fromParts+fromRest == 0 {
 			l.isDry = true
 			return false

@@ -243,3 +243,24 @@ func TestWhatWasSentOfAStreamIsNeverAValidMessage(t *testing.T) {
 		t.Errorf("got %q", p.server.got)
 	}
 }
+
+// gauge is a source that records the most bytes that one frame has taken.
+type gauge struct {
+	trickle
+	most int
+}
+
+func (g *gauge) Append(dst []byte, k int) []byte {
+	g.most = max(g.most, k)
+	return g.trickle.Append(dst, k)
+}
+
+func TestAStreamHasSmallFramesWhateverThePeerAllows(t *testing.T) {
+	p := newPair(t, engine.Config{}, engine.Config{MaxFrameSize: 1 << 20})
+	source := &gauge{trickle: trickle{b: make([]byte, 1<<20), come: 1 << 20}}
+	p.sender(t, 1).SendStream(&engine.OutDelivery{}, true, 0, nil, source)
+	p.mustRun(t)
+	if len(p.server.got) != 1 || source.most > 64<<10 {
+		t.Errorf("%d messages came, in frames of up to %d bytes", len(p.server.got), source.most)
+	}
+}

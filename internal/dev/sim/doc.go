@@ -62,6 +62,7 @@
 //   - Released is true: no required receiver has kept it, or may have.
 //   - Failures have causes: a rejection has the error of a hop, or says what is true of the table or the time to
 //     live. Modified and released need a fault or an answer on the message's own path.
+//     The only copy of a streamed message outlasts a silence that is shorter than the delivery timeout.
 //   - Nothing is made up: the bare message is unchanged, and goes only where a table led during its flight. A hop
 //     gets one copy, and one more for each break on the way to it, or failed transfer to a router before it.
 //     Changes of order have a documented cause.

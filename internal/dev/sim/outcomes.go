@@ -129,6 +129,13 @@ func (w *world) checkModified(a *attempt) {
 	if !isInDoubt && !m.isStreamed() && !(mayBeMixed && w.mayBeReleased(a, f, open)) {
 		w.violate(failuresHaveCauses, "modified", m, "was modified, but no copy has failed or is in doubt")
 	}
+	isOnlyCopy := len(ways) == 1 && !ways.areRemote() && !mayBeMixed
+	hasEnded := len(m.arrivals) > 0 || slices.ContainsFunc(ways, hasLeft) || len(w.breaksOn(ways, a.span)) > 0
+	isEarly := a.pull == nil && a.to-a.from < w.settings[a.node].timeout
+	isImpatient := isOnlyCopy && !hasEnded && isEarly
+	if m.isStreamed() && isImpatient {
+		w.violate(failuresHaveCauses, "stalled", m, "was given up before the delivery timeout, although it held up no other copy")
+	}
 }
 
 func (m *message) countAcceptedAt(place string) (n int) {

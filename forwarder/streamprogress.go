@@ -1,0 +1,106 @@
+package forwarder
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+)
+
+// A slow line must not look like a receiver that has stopped. Frames are a poor measure of its
+// progress: a full socket takes no more until a third of its buffer is free, which may be a
+// megabyte. So the bytes that TCP has carried count as progress too, where the system reports them.
+
+// outputProgress is the clock's latest observation of a connection whose output is full.
+type outputProgress struct {
+	observedAt int64
+	acked      uint64 // the bytes that the peer's host had acknowledged
+	movedAt    int64  // the latest tick at which acked had grown
+}
+
+// waitsForSocket reports whether only a full output keeps the queue from sending. The caller holds
+// the lock.
+func (q *sendQueue) waitsForSocket() bool {
+	if q.l == nil || q.l.Obstacle() != engine.OutputFull {
+		return false
+	}
+	return !q.l.Session().IsStalled() && (q.l.IsSending() || q.l.Credit() > 0)
+}
+
+// observeOutput updates the connection's outputProgress, once in a tick. The caller holds the lock.
+func (q *sendQueue) observeOutput(at int64) {
+	if !q.waitsForSocket() || q.c.output.observedAt == at {
+		return
+	}
+	output := &q.c.output
+	output.observedAt = at
+	if acked := q.c.c.TCPState().Acknowledged; acked != output.acked {
+		output.acked = acked
+		output.movedAt = at
+	}
+}
+
+// outputMovedSince reports whether the queue waits for a socket that has carried bytes at or after
+// the given time. The caller holds the lock.
+func (q *sendQueue) outputMovedSince(since int64) bool {
+	return q.waitsForSocket() && q.c.output.movedAt >= since
+}
+
+// patience returns how long a copy that has begun may make no progress. The caller holds the
+// stream's mutex.
+func (t *streamReader) patience() time.Duration {
+	s := t.s
+	options := &s.c.n.options
+	waitsForBytes := func(other *streamReader) bool { return other != t && !other.tap && other.starved }
+	holdsUpSender := t.setsPace() && !s.whole && s.fullAt.Load() != 0
+	if holdsUpSender && slices.ContainsFunc(s.readers, waitsForBytes) {
+		return options.StalledAfter
+	}
+	return max(options.DeliveryTimeout, options.StalledAfter)
+}
+
+// isStalled reports whether the copy has left available bytes untaken for too long. The caller holds
+// the stream's mutex.
+func (t *streamReader) isStalled(at int64) bool {
+	hasBytes := t.at < t.s.end || t.s.whole
+	return t.begun && !t.done && hasBytes && at-t.movedAt >= int64(t.patience())
+}
+
+// isOnSlowLine reports whether a copy that takes no bytes waits for a socket that keeps moving. The
+// caller holds no lock.
+func (t *streamReader) isOnSlowLine(at int64) bool {
+	t.s.mu.Lock()
+	q := t.queue
+	patience := t.patience()
+	t.s.mu.Unlock()
+	if q == nil {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.outputMovedSince(at - int64(patience))
+}
+
+// inputProgress is the clock's latest observation of a stream's next frame.
+type inputProgress struct {
+	frames   int    // stream.frames
+	received uint64 // the bytes that the connection had received when that count was first seen
+	steps    uint64 // how many times chunkSize has been received since
+}
+
+// observeInput counts each chunkSize of a larger frame as progress of the sender. The bytes may
+// belong to other links, so no more than one frame's worth counts. The caller holds s.mu.
+func (s *stream) observeInput(at int64) {
+	maxSteps := uint64(s.c.n.options.MaxFrame / chunkSize)
+	if maxSteps <= 1 || s.whole {
+		return
+	}
+	received := s.c.c.TCPState().Received
+	if s.input.frames != s.frames {
+		s.input = inputProgress{frames: s.frames, received: received}
+	}
+	if steps := min((received-s.input.received)/chunkSize, maxSteps); steps > s.input.steps {
+		s.input.steps = steps
+		s.lastPartAt = at
+	}
+}
