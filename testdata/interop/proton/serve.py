@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""serve.py is a receiver that listens: it takes any link and prints each message. Its flags are those of rhea/serve.js."""
+"""serve.py is a receiver that listens: it takes any link and prints each message. Its flags are those of rhea/serve.js, and --host."""
 
 import socket
 import sys
@@ -17,7 +17,7 @@ class Serve(Client):
         self.f = f
 
     def on_start(self, event):
-        self.acceptor = event.container.listen(f"amqp://127.0.0.1:{self.f.port}")
+        self.acceptor = event.container.listen(f"amqp://{self.f.host}:{self.f.port}")
         emit("listening", port=self.f.port)
 
     def on_connection_opened(self, event):
@@ -57,7 +57,7 @@ def free_port():
     return port
 
 
-f = flags("listen", port=0, window=100, outcome="accept", echo=False, quiet=False)
+f = flags("listen", host="127.0.0.1", port=0, window=100, outcome="accept", echo=False, quiet=False)
 f.port = f.port or free_port()
 Container(Serve(f)).run()
 sys.exit(0)
