@@ -35,19 +35,19 @@ func (x *lanTrial) wantWithin(limit time.Duration, what string, holds func() boo
 }
 
 // wantMessagesMoved checks that the standby takes over in time, with the messages that the failed
-// peer had not settled, and that the sender notices nothing.
-func (x *lanTrial) wantMessagesMoved(f hostFailure, active, standby lanPeer) {
+// peer had not settled, and that all are accepted or have one of the other outcomes.
+func (x *lanTrial) wantMessagesMoved(f hostFailure, active, standby lanPeer, others ...string) {
 	s := x.send(trialAddr, "q", 100)
 	x.awaitWork(active)
 	f.strike(active.lanHost)
 	before, _ := s.results()
 	affected := len(before) + 4 // Even a group that shares the work gives the failed peer one of these.
-	x.wantWithin(f.limit, "the standby has the failed peer's messages", func() bool {
+	x.wantWithin(f.limit, "the failed peer's messages have outcomes", func() bool {
 		outcomes, _ := s.results()
 		return len(outcomes) >= affected && !slices.Contains(outcomes[:affected], "")
 	})
 	tally, _ := x.finish(s, active, standby)
-	x.wantOnly(tally)
+	x.wantOnly(tally, others...)
 }
 
 // wantClientMoved checks that a passed sender reaches the standby in time. It may have to reconnect.
@@ -158,7 +158,8 @@ func TestAStandbyReplacesASilentAMQPPeer(t *testing.T) {
 
 func replaceDeadConsumer(x *lanTrial) {
 	x.route("")
-	x.wantMessagesMoved(hostLosesPower, x.addConsumer(), x.addConsumer())
+	// Unlike those of a hop, the unsettled copies of a receiver that is lost go back to their sender.
+	x.wantMessagesMoved(hostLosesPower, x.addConsumer(), x.addConsumer(), "modified")
 }
 
 func TestASilentAMQPPeerIsReported(t *testing.T) {
@@ -166,33 +167,33 @@ func TestASilentAMQPPeerIsReported(t *testing.T) {
 		"a dead hop": amqpCase(func(x *lanTrial) {
 			p := x.addBroker()
 			x.route("", "q --> "+p.target())
-			x.wantReport(trialAddr, p, p.cut, p.restore)
+			x.wantReport(trialAddr, p, p.ip, p.cut, p.restore)
 		}),
 		"a mute home": amqpCase(func(x *lanTrial) {
 			p := x.addBroker()
 			x.route("", groupOf("MAIN", "mode=link", p.url()))
-			x.wantReport(trialHomeAddr, p, p.freeze, p.thaw)
+			x.wantReport(trialHomeAddr, p, p.ip, p.freeze, p.thaw)
 		}),
 		"a dead consumer": amqpCase(func(x *lanTrial) {
 			x.route("")
 			p := x.addConsumer()
-			x.wantReport(trialAddr, p, p.cut, p.restore)
+			x.wantReport(trialAddr, p, "q, on connection", p.cut, p.restore)
 		}),
 	})
 }
 
 // wantReport checks that status and the metrics name a peer while it is silent, and no longer.
-func (x *lanTrial) wantReport(addr string, p lanPeer, fail, mend func()) {
+func (x *lanTrial) wantReport(addr string, p lanPeer, name string, fail, mend func()) {
 	t := x.t
-	ip := regexp.QuoteMeta(p.ip)
-	metric := regexp.MustCompile(`fingerpost_peer_silent_seconds\{.*` + ip + `.*\} [1-9]`)
+	peer := regexp.QuoteMeta(name)
+	metric := regexp.MustCompile(`fingerpost_peer_silent_seconds\{.*` + peer + `.*\} [1-9]`)
 	isInMetrics := func() bool { return metric.MatchString(httpGet(t, "http://"+trialHTTP+"/metrics")) }
 	s := x.send(addr, "q", 100)
 	x.awaitWork(p)
 	fail()
 	eventually(t, "the metrics name the peer", isInMetrics)
 	status := x.router.ctl(t, "status")
-	if !regexp.MustCompile(ip + `.*it has been silent for \d+s`).MatchString(status) {
+	if !regexp.MustCompile(peer + `.*it has been silent for \d+s`).MatchString(status) {
 		t.Errorf("status does not name the peer:\n%s", status)
 	}
 	mend()
