@@ -2,12 +2,12 @@ package forwarder
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/hex"
 	"slices"
 	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -16,15 +16,9 @@ import (
 // returning under new addresses. Two message annotations, added to copies for dialled hops, record
 // its path. A pass through any member of a cluster counts as a pass through the others.
 const (
-	// viaKey holds a list of node ids, one for each pass.
-	viaKey = "x-opt-via"
-
-	// passesKey holds a string with 16 hexadecimal digits for each pass: a hash of node id and
-	// address. It is a string because some other types break RabbitMQ's AMQP 0-9-1 consumers.
-	passesKey = "x-opt-fingerpost-passes"
-
-	// maxPasses is the most times that one router forwards the same message.
-	maxPasses = 4
+	viaKey    = loopmark.ViaKey
+	passesKey = loopmark.PassesKey
+	markSize  = loopmark.Size
 )
 
 // annotation returns the encoded value of viaKey or passesKey, or nil.
@@ -40,21 +34,13 @@ func (m *Message) annotation(key string) []byte {
 	return raw
 }
 
-// marker makes the entries of passesKey for one node. An entry is the 64-bit FNV-1a hash of the node's id and the
-// address that it routes a message by.
+// marker makes the entries of passesKey for one node.
 type marker struct {
 	id   string
-	hash uint64 // the hash of id
+	hash loopmark.Hash // the hash of id
 }
 
-func markerOf(node string) marker { return marker{node, hashOn(14695981039346656037, node)} }
-
-func hashOn(h uint64, text string) uint64 {
-	for i := range len(text) {
-		h = (h ^ uint64(text[i])) * 1099511628211
-	}
-	return h
-}
+func markerOf(node string) marker { return marker{node, loopmark.Of(node)} }
 
 // append appends the mark for a message from the link l, which may be nil. If a source has pulled
 // the message, the hash also covers the source's URL. Such a message may have entered the broker's
@@ -62,11 +48,9 @@ func hashOn(h uint64, text string) uint64 {
 func (x *marker) append(dst []byte, l *inboundLink, address string) []byte {
 	h := x.hash
 	if s := l.source(); s != nil {
-		h = hashOn(hashOn(h, s.peer.endpoint.Text), " ")
+		h = h.With(s.peer.endpoint.Text).With(" ")
 	}
-	var sum [8]byte
-	binary.BigEndian.PutUint64(sum[:], hashOn(h, address))
-	return hex.AppendEncode(dst, sum[:])
+	return h.With(address).Append(dst)
 }
 
 func appendPassMark(dst []byte, node, address string) []byte {
@@ -155,7 +139,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	if l.kind == neighbourLink {
 		d.readStamp()
 	}
-	if passes >= maxPasses || (l.kind == neighbourLink && d.passedInMesh(c.n.id)) {
+	if passes >= loopmark.MaxPasses || (l.kind == neighbourLink && d.passedInMesh(c.n.id)) {
 		d.reject(cause.Loop, cause.CondLoop, "routing loop: the message keeps returning to this router")
 		return false
 	}

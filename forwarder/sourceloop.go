@@ -18,7 +18,6 @@ import (
 const (
 	markNodeEnd     = 8
 	markRevisionEnd = 12
-	markSize        = 16
 )
 
 // sourceMarks caches the texts that a source's messages are marked with, which saves allocations.

@@ -1,6 +1,9 @@
 package cause
 
-import "github.com/fingerpost/fingerpost/internal/amqp/wire"
+import (
+	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
 
 // Cause is why a message or a copy has ended.
 type Cause uint8
@@ -71,7 +74,7 @@ type Rule struct {
 
 // These are the error conditions that Fingerpost adds to AMQP's.
 const (
-	CondLoop    = wire.Symbol("fingerpost:loop")
+	CondLoop    = wire.Symbol(loopmark.Condition)
 	CondExpired = wire.Symbol("fingerpost:expired")
 	// CondRejected is used when a receiver's error has no condition.
 	CondRejected      = wire.Symbol("fingerpost:rejected")

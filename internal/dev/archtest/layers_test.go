@@ -70,7 +70,8 @@ var packagesByLayer = [][]string{
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
 	0: {
-		"forwarder/internal/health", "internal/amqp/brokername", "internal/amqp/wire", "internal/base/dedup",
+		"forwarder/internal/health", "internal/amqp/brokername", "internal/amqp/loopmark",
+		"internal/amqp/wire", "internal/base/dedup",
 		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch",
 		"internal/base/smallfile", "internal/base/smallmap", "internal/base/store/journal",
 		"internal/base/store/spool", "internal/base/store/statefile", "internal/base/trust",
