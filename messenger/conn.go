@@ -21,11 +21,11 @@ type conn struct {
 	by *Listener // nil unless a listener accepted the connection
 
 	// Guarded by the connection's lock.
-	s     *engine.Session    // the session for links that we attach; begun when first needed
-	reply *inlink            // the link to the dynamic source that replaces reply-to "~"
-	lines map[*line]struct{} // send queues of the peer's receivers at our dynamic addresses
-	retry []*line            // send queues to pump again before the next flush
-	work  work
+	s      *engine.Session         // the session for links that we attach; begun when first needed
+	reply  *inlink                 // the link to the dynamic source that replaces reply-to "~"
+	queues map[*sendQueue]struct{} // send queues of the peer's receivers at our dynamic addresses
+	retry  []*sendQueue            // send queues to pump again before the next flush
+	work   work
 
 	// Owned by the reader goroutine.
 	arrived []*Delivery // deliveries of the current read
@@ -60,15 +60,15 @@ func (c *conn) BeforeFlush() {
 	for len(c.retry) > 0 {
 		again := c.retry
 		c.retry = nil
-		for _, ln := range again {
-			ln.pump()
+		for _, q := range again {
+			q.pump()
 		}
 	}
 }
 
-// again schedules ln to be pumped before the next flush. Pumping it inside a callback is unsafe,
+// again schedules q to be pumped before the next flush. Pumping it inside a callback is unsafe,
 // because the engine may be ending the session.
-func (c *conn) again(ln *line) { c.retry = append(c.retry, ln) }
+func (c *conn) again(q *sendQueue) { c.retry = append(c.retry, q) }
 
 // attach attaches a new link. It first begins a session if there is none or the last session has
 // ended.
@@ -104,18 +104,18 @@ func (c *conn) Closed(err error) {
 }
 
 // sending iterates over the send queues that use this connection.
-func (c *conn) sending() iter.Seq[*line] {
-	return func(yield func(*line) bool) {
-		for ln := range c.lines {
-			if !yield(ln) {
+func (c *conn) sending() iter.Seq[*sendQueue] {
+	return func(yield func(*sendQueue) bool) {
+		for q := range c.queues {
+			if !yield(q) {
 				return
 			}
 		}
 		if c.ep == nil || c.ep.c != c {
 			return
 		}
-		for _, ln := range c.ep.lines {
-			if !yield(ln) {
+		for _, q := range c.ep.queues {
+			if !yield(q) {
 				return
 			}
 		}
@@ -126,7 +126,7 @@ func (c *conn) sending() iter.Seq[*line] {
 // attaches.
 func (c *conn) Attached(l *engine.Link) {
 	switch x := l.Context.(type) {
-	case *line:
+	case *sendQueue:
 		x.attached()
 	case *inlink:
 		x.attached(l)
@@ -142,10 +142,10 @@ func (c *conn) Attached(l *engine.Link) {
 // Detached is called when a link has ended.
 func (c *conn) Detached(l *engine.Link, err error) {
 	switch x := l.Context.(type) {
-	case *line:
+	case *sendQueue:
 		x.detached(err)
 		if x.ep == nil {
-			delete(c.lines, x)
+			delete(c.queues, x)
 			c.after(func() { c.m.dropLink(x) })
 		}
 	case *inlink:
@@ -155,27 +155,27 @@ func (c *conn) Detached(l *engine.Link, err error) {
 
 // Flow resumes sending on a link whose flow state has changed.
 func (c *conn) Flow(l *engine.Link) {
-	if ln, ok := l.Context.(*line); ok {
-		ln.pump()
+	if q, ok := l.Context.(*sendQueue); ok {
+		q.pump()
 	}
 }
 
 // Sent is called when the last frame of a multi-frame message has been sent.
 func (c *conn) Sent(d *engine.OutDelivery) {
 	cp := d.Context.(*outCopy)
-	cp.line.wholeSent(cp)
+	cp.sendQueue.wholeSent(cp)
 }
 
 // Settled records the outcome of a copy.
 func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	cp := d.Context.(*outCopy)
-	cp.line.finish(cp, outcomeOf(kind, state))
+	cp.sendQueue.finish(cp, outcomeOf(kind, state))
 }
 
 // OutDropped is called for each copy that was in flight on a link that has ended.
 func (c *conn) OutDropped(d *engine.OutDelivery, begun bool) {
 	cp := d.Context.(*outCopy)
-	cp.line.drop(cp)
+	cp.sendQueue.drop(cp)
 }
 
 // Transfer collects one frame of an incoming message.

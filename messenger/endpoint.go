@@ -31,7 +31,7 @@ type endpoint struct {
 	down atomic.Bool // the last dial failed, or the connection broke
 
 	mu      sync.Mutex // shared with the endpoint's connections; guards the fields below
-	lines   map[lineKey]*line
+	queues  map[queueKey]*sendQueue
 	subs    map[*subLink]struct{}
 	c       *conn // nil while disconnected
 	lastErr error // the error of the last connection attempt
@@ -39,8 +39,8 @@ type endpoint struct {
 	closed  bool
 }
 
-// lineKey is the target of a sending link. Routes that differ in any part of it get separate links.
-type lineKey struct {
+// queueKey is the target of a sending link. Routes that differ in any part of it get separate links.
+type queueKey struct {
 	target       string
 	noName       bool   // the target is the anonymous terminus
 	capabilities string // the route's capabilities; see routetable.Route
@@ -48,7 +48,7 @@ type lineKey struct {
 }
 
 // wireTarget returns the target for the link's attach frame.
-func (k lineKey) wireTarget() *wire.Target {
+func (k queueKey) wireTarget() *wire.Target {
 	t := &wire.Target{Address: k.target, HasAddress: !k.noName, Durable: uint32(k.durability)}
 	if k.capabilities != "" {
 		for name := range strings.SplitSeq(k.capabilities, ",") {
@@ -58,8 +58,8 @@ func (k lineKey) wireTarget() *wire.Target {
 	return t
 }
 
-// maxLines is the number of send queues at which an endpoint drops its idle ones.
-const maxLines = 1000
+// maxQueues is the number of send queues at which an endpoint drops its idle ones.
+const maxQueues = 1000
 
 // endpoint returns the endpoint of a hop, and creates it if necessary.
 func (m *Messenger) endpoint(hop *routetable.Hop) (*endpoint, error) {
@@ -71,7 +71,7 @@ func (m *Messenger) endpoint(hop *routetable.Hop) (*endpoint, error) {
 	}
 	ep := m.endpoints[key]
 	if ep == nil {
-		ep = &endpoint{m: m, hop: *hop, lines: map[lineKey]*line{}, subs: map[*subLink]struct{}{}}
+		ep = &endpoint{m: m, hop: *hop, queues: map[queueKey]*sendQueue{}, subs: map[*subLink]struct{}{}}
 		ep.text = hop.Scheme + "://" + ep.address()
 		m.endpoints[key] = ep
 	}
@@ -90,33 +90,33 @@ func (ep *endpoint) address() string {
 	return net.JoinHostPort(ep.hop.Host, strconv.Itoa(int(ep.hop.Port)))
 }
 
-// line returns the send queue for a target, and creates it if necessary.
-func (ep *endpoint) line(k lineKey) *line {
+// sendQueue returns the send queue for a target, and creates it if necessary.
+func (ep *endpoint) sendQueue(k queueKey) *sendQueue {
 	ep.mu.Lock()
-	ln := ep.lines[k]
-	if ln != nil {
+	q := ep.queues[k]
+	if q != nil {
 		ep.mu.Unlock()
-		return ln
+		return q
 	}
-	if len(ep.lines) >= maxLines {
+	if len(ep.queues) >= maxQueues {
 		ep.dropIdle()
 	}
-	ln = &line{m: ep.m, ep: ep, lineKey: k, mu: &ep.mu, c: ep.c, gone: ep.closed}
-	ep.lines[k] = ln
+	q = &sendQueue{m: ep.m, ep: ep, queueKey: k, mu: &ep.mu, c: ep.c, gone: ep.closed}
+	ep.queues[k] = q
 	ep.unlock()
-	return ln
+	return q
 }
 
 // dropIdle removes the send queues that have no queued or in-flight copies, and detaches their
 // links.
 func (ep *endpoint) dropIdle() {
-	for k, ln := range ep.lines {
-		if ln.queue.len() > 0 || ln.inFlight > 0 {
+	for k, q := range ep.queues {
+		if q.waiting.len() > 0 || q.inFlight > 0 {
 			continue
 		}
-		delete(ep.lines, k)
-		ln.retired = true
-		if l := ln.l; l != nil {
+		delete(ep.queues, k)
+		q.retired = true
+		if l := q.l; l != nil {
 			l.Detach(nil)
 		}
 	}
@@ -144,8 +144,8 @@ func (ep *endpoint) wanted() bool {
 	if len(ep.subs) > 0 {
 		return true
 	}
-	for _, ln := range ep.lines {
-		if ln.queue.len() > 0 {
+	for _, q := range ep.queues {
+		if q.waiting.len() > 0 {
 			return true
 		}
 	}
@@ -188,8 +188,8 @@ func isFinal(err error) bool {
 // refused fails all queued copies and all subscriptions with err. The caller holds the lock.
 func (ep *endpoint) refused(err error) {
 	err = public(err)
-	for _, ln := range ep.lines {
-		ln.giveUpAll(Outcome{State: Released, Err: err})
+	for _, q := range ep.queues {
+		q.giveUpAll(Outcome{State: Released, Err: err})
 	}
 	for s := range ep.subs {
 		s.fail(err)
@@ -261,9 +261,9 @@ func (ep *endpoint) opened(c *conn) {
 	ep.c = c
 	ep.lastErr = nil
 	ep.down.Store(false)
-	for _, ln := range ep.lines {
-		ln.c = c
-		ln.pump()
+	for _, q := range ep.queues {
+		q.c = c
+		q.pump()
 	}
 	for s := range ep.subs {
 		s.attach(c)
@@ -278,8 +278,8 @@ func (ep *endpoint) lost(c *conn) {
 	}
 	ep.c = nil
 	ep.down.Store(true)
-	for _, ln := range ep.lines {
-		ln.c = nil
+	for _, q := range ep.queues {
+		q.c = nil
 	}
 }
 
@@ -288,8 +288,8 @@ func (ep *endpoint) end() {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
 	ep.closed = true
-	for _, ln := range ep.lines {
-		ln.end(Outcome{State: Released, Err: ErrClosed})
+	for _, q := range ep.queues {
+		q.end(Outcome{State: Released, Err: ErrClosed})
 	}
 	for s := range ep.subs {
 		s.fail(ErrClosed)

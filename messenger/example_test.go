@@ -52,7 +52,7 @@ func ExampleMessenger_Put() {
 	// accepted <nil>
 }
 
-// Two rows for one name: a copy goes to each, and the tracker tells of both.
+// Two routes for one name: a copy goes to each, and the tracker tells of both.
 func ExampleTracker_Copies() {
 	ctx := context.Background()
 	sender, _ := messenger.New(messenger.Options{})
@@ -182,7 +182,7 @@ func ExampleDelivery_Raw() {
 	// accepted
 }
 
-// A name in no row, and one that is discarded.
+// A name in no route, and one that is discarded.
 func ExampleMessenger_Routes() {
 	ctx := context.Background()
 	m, _ := messenger.New(messenger.Options{})
@@ -249,10 +249,10 @@ func ExampleDelivery_Reply_routers() {
 	// what is 6 times 7? 42, a reply: true
 }
 
-// startRouter runs a router with a row, "" for none.
-func startRouter(row string) (n *forwarder.Node, addr string) {
+// startRouter runs a router with a route, "" for none.
+func startRouter(route string) (n *forwarder.Node, addr string) {
 	table := routetable.New()
-	if pattern, address, ok := strings.Cut(row, " --> "); ok {
+	if pattern, address, ok := strings.Cut(route, " --> "); ok {
 		if _, err := table.Add(pattern, address); err != nil {
 			log.Fatal(err)
 		}

@@ -85,7 +85,7 @@ type Messenger struct {
 	mu        sync.Mutex // guards the fields below; a leaf lock
 	stopped   bool       // no more goroutines may start
 	endpoints map[string]*endpoint
-	links     map[string]*line // send queues of "link:" hops, keyed by hop name
+	links     map[string]*sendQueue // send queues of "link:" hops, keyed by hop name
 	listeners map[*Listener]struct{}
 	cursors   map[uint64]*pick.Cursor // keyed by the id of a group's first route
 }
@@ -122,7 +122,7 @@ func New(o Options) (*Messenger, error) {
 		o: o, routes: o.Routes, log: o.Log,
 		id:    random(),
 		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}), over: make(chan struct{}),
-		endpoints: map[string]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*line{}, listeners: map[*Listener]struct{}{},
+		endpoints: map[string]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
 	}
 	if m.routes == nil {
 		m.routes = routetable.New(routetable.DynamicHosts())

@@ -172,7 +172,7 @@ func TestOptionalCopiesDoNotCount(t *testing.T) {
 	}
 }
 
-func TestAddressesWithoutARow(t *testing.T) {
+func TestAddressesWithoutARoute(t *testing.T) {
 	alice := newMessenger(t, messenger.Options{})
 	bob := newMessenger(t, messenger.Options{})
 	url := listen(t, bob)

@@ -34,8 +34,8 @@ func (ep *endpoint) unsettled() int {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
 	n := 0
-	for _, ln := range ep.lines {
-		n += ln.queue.len() + ln.inFlight
+	for _, q := range ep.queues {
+		n += q.waiting.len() + q.inFlight
 	}
 	return n
 }

@@ -41,7 +41,7 @@ func (m *Messenger) Put(ctx context.Context, msg *Message) (*Tracker, error) {
 
 // put implements Put. If otherwise is not nil, it is the destination of a message that no route
 // matches.
-func (m *Messenger) put(ctx context.Context, msg *Message, otherwise *way) (*Tracker, error) {
+func (m *Messenger) put(ctx context.Context, msg *Message, otherwise *destination) (*Tracker, error) {
 	now := time.Now()
 	e, err := msg.encode(now)
 	if err != nil {
@@ -50,18 +50,18 @@ func (m *Messenger) put(ctx context.Context, msg *Message, otherwise *way) (*Tra
 	if err := m.takeSlot(ctx); err != nil {
 		return nil, err
 	}
-	ways, err := m.route(msg.Address, e.property, otherwise == nil)
+	destinations, err := m.route(msg.Address, e.property, otherwise == nil)
 	if err != nil && otherwise != nil {
-		ways = append(ways, *otherwise)
+		destinations = append(destinations, *otherwise)
 		err = nil
 	}
 	counted := 0
-	for i := range ways {
-		if !ways[i].optional {
+	for i := range destinations {
+		if !destinations[i].optional {
 			counted++
 		}
 	}
-	t := &Tracker{m: m, done: make(chan struct{}), left: len(ways), counted: counted}
+	t := &Tracker{m: m, done: make(chan struct{}), left: len(destinations), counted: counted}
 	if counted == 0 {
 		if err == nil {
 			t.outcome = Outcome{State: Accepted} // discarded
@@ -70,20 +70,20 @@ func (m *Messenger) put(ctx context.Context, msg *Message, otherwise *way) (*Tra
 		}
 		close(t.done)
 	}
-	if len(ways) == 0 {
+	if len(destinations) == 0 {
 		m.releaseSlot()
 		if err != nil {
 			return nil, err
 		}
 		return t, nil
 	}
-	t.copies = make([]outCopy, len(ways))
-	for i := range ways {
-		w := &ways[i]
-		t.copies[i] = outCopy{t: t, e: e, hop: w.text, optional: w.optional, expires: e.expires(now, w.timeout, m.o.DeliveryTimeout)}
+	t.copies = make([]outCopy, len(destinations))
+	for i := range destinations {
+		to := &destinations[i]
+		t.copies[i] = outCopy{t: t, e: e, hop: to.text, optional: to.optional, expires: e.expires(now, to.timeout, m.o.DeliveryTimeout)}
 	}
-	for i := range ways {
-		m.give(&t.copies[i], &ways[i], msg.Address)
+	for i := range destinations {
+		m.give(&t.copies[i], &destinations[i], msg.Address)
 	}
 	if err != nil {
 		return nil, err
@@ -108,29 +108,29 @@ func (m *Messenger) takeSlot(ctx context.Context) error {
 	case m.slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%d messages are in flight: %w", cap(m.slots), ctx.Err())
+		return fmt.Errorf("%d messages are in flight: %to", cap(m.slots), ctx.Err())
 	case <-m.ctx.Done():
 		return ErrClosed
 	}
 }
 
-// expires returns the time until which a copy may wait. row is the route's delivery timeout, or 0
+// expires returns the time until which a copy may wait. route is the route's delivery timeout, or 0
 // if it has none. all is the default timeout.
-func (e *encoded) expires(now time.Time, row, all time.Duration) time.Time {
-	if row == 0 {
-		row = all
+func (e *encoded) expires(now time.Time, route, all time.Duration) time.Time {
+	if route == 0 {
+		route = all
 	}
-	at := now.Add(row)
+	at := now.Add(route)
 	if !e.deadline.IsZero() && e.deadline.Before(at) {
 		return e.deadline
 	}
 	return at
 }
 
-// way is the destination of one copy.
-type way struct {
+// destination is the destination of one copy.
+type destination struct {
 	hop      *routetable.Hop   // nil if err is set
-	row      *routetable.Route // the route that names the hop; nil if the address itself is the hop
+	route    *routetable.Route // the route that names the hop; nil if the address itself is the hop
 	text     string
 	optional bool
 	timeout  time.Duration // zero means Options.DeliveryTimeout
@@ -141,7 +141,7 @@ type way struct {
 // error that is or wraps ErrNoRoute, together with any optional destinations. No destinations and
 // no error means that the message is discarded. If itself is true, an address that no route matches
 // may be used as a hop.
-func (m *Messenger) route(address string, property func(string) (string, bool), itself bool) ([]way, error) {
+func (m *Messenger) route(address string, property func(string) (string, bool), itself bool) ([]destination, error) {
 	s := m.routes.Snapshot()
 	var groupRoom [4]routetable.Group
 	groups := s.LookupInto(groupRoom[:0], address, property)
@@ -149,42 +149,42 @@ func (m *Messenger) route(address string, property func(string) (string, bool), 
 	var room [4]routetable.Candidate
 	discarded := false
 	counted := 0
-	var ways []way
+	var destinations []destination
 	for _, c := range resolver.Resolve(room[:0], groups) {
-		w := way{hop: c.Hop, row: c.Route, optional: c.Optional, timeout: c.Timeout}
+		to := destination{hop: c.Hop, route: c.Route, optional: c.Optional, timeout: c.Timeout}
 		switch c.End {
 		case routetable.EndProblem:
 			continue // Treat the route as absent.
 		case routetable.EndTooDeep:
-			w.text = c.Name
-			w.err = fmt.Errorf("%w: names are nested too deeply", ErrNoRoute)
+			to.text = c.Name
+			to.err = fmt.Errorf("%to: names are nested too deeply", ErrNoRoute)
 		case routetable.EndEmpty:
-			w.text = c.Name
-			w.err = ErrNoRoute
+			to.text = c.Name
+			to.err = ErrNoRoute
 		default:
-			w.text = c.Hop.Text
+			to.text = c.Hop.Text
 			if c.Hop.Scheme == routetable.NullAddress {
 				discarded = discarded || !c.Optional
 				continue
 			}
 		}
-		addWay(&ways, w)
+		addDestination(&destinations, to)
 	}
-	for i := range ways {
-		if !ways[i].optional {
+	for i := range destinations {
+		if !destinations[i].optional {
 			counted++
 		}
 	}
 	if counted > 0 || discarded {
-		return ways, nil
+		return destinations, nil
 	}
 	if !itself {
-		return ways, ErrNoRoute
+		return destinations, ErrNoRoute
 	}
 	hop, err := routetable.ParseHop(address)
 	if err == nil && isEndpoint(address, hop) {
-		addWay(&ways, way{hop: hop, text: hop.Text})
-		return ways, nil
+		addDestination(&destinations, destination{hop: hop, text: hop.Text})
+		return destinations, nil
 	}
 	shown := routetable.MaskUserinfo(address)
 	if err != nil && authorityStart(address) > 0 {
@@ -193,56 +193,56 @@ func (m *Messenger) route(address string, property func(string) (string, bool), 
 		if errors.As(err, &refused) {
 			what = refused.What
 		}
-		return ways, fmt.Errorf("%w: %w", ErrNoRoute, &AddressError{Address: shown, What: what})
+		return destinations, fmt.Errorf("%to: %to", ErrNoRoute, &AddressError{Address: shown, What: what})
 	}
-	return ways, fmt.Errorf("%w: %q", ErrNoRoute, shown)
+	return destinations, fmt.Errorf("%to: %q", ErrNoRoute, shown)
 }
 
-// addWay appends w, unless its hop is already listed. A hop that is listed twice is required if
+// addDestination appends to, unless its hop is already listed. A hop that is listed twice is required if
 // either entry is.
-func addWay(ways *[]way, w way) {
-	for i := range *ways {
-		o := &(*ways)[i]
-		if (w.hop != nil && o.hop != nil && o.hop.Key == w.hop.Key) || (w.hop == nil && o.hop == nil && o.text == w.text) {
-			o.optional = o.optional && w.optional
+func addDestination(destinations *[]destination, to destination) {
+	for i := range *destinations {
+		o := &(*destinations)[i]
+		if (to.hop != nil && o.hop != nil && o.hop.Key == to.hop.Key) || (to.hop == nil && o.hop == nil && o.text == to.text) {
+			o.optional = o.optional && to.optional
 			return
 		}
 	}
-	*ways = append(*ways, w)
+	*destinations = append(*destinations, to)
 }
 
 // give adds a copy to the send queue of its destination, or fails the copy.
-func (m *Messenger) give(c *outCopy, w *way, address string) {
-	if w.err != nil {
-		c.settle(Outcome{State: Released, Err: w.err})
+func (m *Messenger) give(c *outCopy, to *destination, address string) {
+	if to.err != nil {
+		c.settle(Outcome{State: Released, Err: to.err})
 		return
 	}
 	for {
-		ln, err := m.lineOf(w, c.e, address)
+		q, err := m.queueOf(to, c.e, address)
 		if err != nil {
 			c.settle(Outcome{State: Released, Err: err})
 			return
 		}
-		if ln.put(c) {
+		if q.put(c) {
 			return
 		}
 	}
 }
 
-// lineOf returns the send queue for a hop. A hop without a name uses an anonymous link, on which
+// queueOf returns the send queue for a hop. A hop without a name uses an anonymous link, on which
 // the peer routes by the message's "to" property. If the encoded message has no "to", the link's
 // target is the address given to Put.
-func (m *Messenger) lineOf(w *way, e *encoded, address string) (*line, error) {
-	switch hop := w.hop; hop.Scheme {
+func (m *Messenger) queueOf(to *destination, e *encoded, address string) (*sendQueue, error) {
+	switch hop := to.hop; hop.Scheme {
 	case "amqp", "amqps":
 		ep, err := m.endpoint(hop)
 		if err != nil {
 			return nil, err
 		}
-		k := lineKey{target: hop.Name}
-		if w.row != nil {
-			k.capabilities = w.row.Capabilities
-			k.durability = w.row.Durability
+		k := queueKey{target: hop.Name}
+		if to.route != nil {
+			k.capabilities = to.route.Capabilities
+			k.durability = to.route.Durability
 		}
 		if !hop.HasName {
 			k.noName = e.sections.HasTo
@@ -252,15 +252,15 @@ func (m *Messenger) lineOf(w *way, e *encoded, address string) (*line, error) {
 				}
 			}
 		}
-		return ep.line(k), nil
+		return ep.sendQueue(k), nil
 	case "link":
 		m.mu.Lock()
-		ln := m.links[hop.Name]
+		q := m.links[hop.Name]
 		m.mu.Unlock()
-		if ln == nil {
-			return nil, fmt.Errorf("%w: the receiver has detached", ErrNoRoute)
+		if q == nil {
+			return nil, fmt.Errorf("%to: the receiver has detached", ErrNoRoute)
 		}
-		return ln, nil
+		return q, nil
 	}
-	return nil, fmt.Errorf("%w: a messenger does not reach %s: hops", ErrNoRoute, w.hop.Scheme)
+	return nil, fmt.Errorf("%to: a messenger does not reach %s: hops", ErrNoRoute, to.hop.Scheme)
 }

@@ -35,14 +35,14 @@ func (d *Delivery) Reply(ctx context.Context, msg *Message) (*Tracker, error) {
 	if reply.CorrelationID == nil {
 		reply.CorrelationID = d.correlation
 	}
-	var back *way
+	var back *destination
 	if ep := d.link.c.ep; ep != nil {
 		hop := ep.hop
 		hop.Name = ""
 		hop.HasName = false
 		hop.Text = ep.text
 		hop.Key = ep.text
-		back = &way{hop: &hop, text: ep.text}
+		back = &destination{hop: &hop, text: ep.text}
 	}
 	return d.link.c.m.put(ctx, &reply, back)
 }
@@ -76,8 +76,8 @@ func (l *inlink) replyGranted(address string) {
 		return
 	}
 	l.address = address
-	for ln := range l.c.sending() {
-		ln.pump()
+	for q := range l.c.sending() {
+		q.pump()
 	}
 }
 
@@ -90,18 +90,18 @@ func (c *conn) replyGone(l *inlink, err error) {
 	if l.address != "" || !c.c.Engine.IsOpen() {
 		return
 	}
-	for ln := range c.sending() {
-		ln.noReplies(public(err))
-		c.again(ln)
+	for q := range c.sending() {
+		q.noReplies(public(err))
+		c.again(q)
 	}
 }
 
 // noReplies fails the copies at the front of the queue that need a reply address.
-func (ln *line) noReplies(err error) {
-	for ln.queue.len() > 0 && ln.queue.front().e.replies {
-		c := ln.queue.front()
-		ln.queue.pop()
-		ln.giveUp(c, Outcome{State: Released, Err: causedBy(errNoReplies, err)})
+func (q *sendQueue) noReplies(err error) {
+	for q.waiting.len() > 0 && q.waiting.front().e.replies {
+		c := q.waiting.front()
+		q.waiting.pop()
+		q.giveUp(c, Outcome{State: Released, Err: causedBy(errNoReplies, err)})
 	}
 }
 
@@ -121,7 +121,7 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	case hasSelector(source):
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotImplemented, Text: "a messenger's dynamic source takes no selector"})
 		return
-	case len(c.lines) >= maxDynamic:
+	case len(c.queues) >= maxDynamic:
 		l.Refuse(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "too many dynamic sources on one connection"})
 		return
 	}
@@ -129,43 +129,43 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	answer.Filter = nil // No filter is applied.
 	answer.Address = "$reply/" + c.m.id + "/" + random()
 	answer.HasAddress = true
-	ln := &line{m: c.m, lineKey: lineKey{target: answer.Address}, mu: c.c.Mutex(), c: c, l: l}
-	l.Context = ln
-	if c.lines == nil {
-		c.lines = map[*line]struct{}{}
+	q := &sendQueue{m: c.m, queueKey: queueKey{target: answer.Address}, mu: c.c.Mutex(), c: c, l: l}
+	l.Context = q
+	if c.queues == nil {
+		c.queues = map[*sendQueue]struct{}{}
 	}
-	c.lines[ln] = struct{}{}
+	c.queues[q] = struct{}{}
 	target := l.Remote().Target
 	c.after(func() {
 		// Add the route before answering, so that the address works as soon as the peer knows it.
-		c.m.addLink(ln)
+		c.m.addLink(q)
 		c.c.Do(func() { l.Accept(&answer, target, 0, engine.AttachOptions{}) })
 	})
 }
 
 // addLink adds the route for a dynamic address. The caller must not hold the connection's lock.
-func (m *Messenger) addLink(ln *line) {
+func (m *Messenger) addLink(q *sendQueue) {
 	name := m.id + "." + strconv.FormatUint(m.nextID.Add(1), 10)
-	ln.mu.Lock()
-	gone := ln.gone
-	ln.name = name
-	ln.mu.Unlock()
+	q.mu.Lock()
+	gone := q.gone
+	q.name = name
+	q.mu.Unlock()
 	if gone {
 		return
 	}
 	m.mu.Lock()
-	m.links[name] = ln
+	m.links[name] = q
 	m.mu.Unlock()
-	if _, err := m.routes.Add(ln.target, "link:"+name, routetable.WithOrigin("link:"+name)); err != nil {
-		m.log.Error("failed to add the route of a dynamic address", "address", ln.target, "error", err)
+	if _, err := m.routes.Add(q.target, "link:"+name, routetable.WithOrigin("link:"+name)); err != nil {
+		m.log.Error("failed to add the route of a dynamic address", "address", q.target, "error", err)
 	}
 }
 
 // dropLink removes the route for a dynamic address.
-func (m *Messenger) dropLink(ln *line) {
-	ln.mu.Lock()
-	name := ln.name
-	ln.mu.Unlock()
+func (m *Messenger) dropLink(q *sendQueue) {
+	q.mu.Lock()
+	name := q.name
+	q.mu.Unlock()
 	if name == "" {
 		return
 	}
@@ -173,6 +173,6 @@ func (m *Messenger) dropLink(ln *line) {
 	delete(m.links, name)
 	m.mu.Unlock()
 	if _, err := m.routes.Withdraw("link:" + name); err != nil {
-		m.log.Error("failed to remove the route of a dynamic address", "address", ln.target, "error", err)
+		m.log.Error("failed to remove the route of a dynamic address", "address", q.target, "error", err)
 	}
 }

@@ -75,9 +75,9 @@ func TestAReplyToOneWhoHasGone(t *testing.T) {
 	add(t, alice, "COLOSSUS", listen(t, bob))
 	put(t, alice, &messenger.Message{Address: "COLOSSUS", ReplyTo: "~"})
 	d := get(t, bob)
-	rows := bob.Routes().Snapshot().Len()
-	if rows != 1 {
-		t.Errorf("%d rows, want that of the reply address", rows)
+	routes := bob.Routes().Snapshot().Len()
+	if routes != 1 {
+		t.Errorf("%d routes, want that of the reply address", routes)
 	}
 	gone := make(chan struct{}, 16)
 	bob.Routes().OnChange(func(routetable.Change) { gone <- struct{}{} })
@@ -85,7 +85,7 @@ func TestAReplyToOneWhoHasGone(t *testing.T) {
 	select {
 	case <-gone:
 	case <-within(t).Done():
-		t.Fatal("the row of the reply address stayed")
+		t.Fatal("the route of the reply address stayed")
 	}
 	if _, err := bob.Put(within(t), &messenger.Message{Address: d.Message.ReplyTo}); !errors.Is(err, messenger.ErrNoRoute) {
 		t.Errorf("put: %v, want ErrNoRoute", err)

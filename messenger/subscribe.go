@@ -84,24 +84,24 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	if m.closing.Load() {
 		return nil, ErrClosed
 	}
-	ways, err := m.route(address, func(string) (string, bool) { return "", false }, true)
+	destinations, err := m.route(address, func(string) (string, bool) { return "", false }, true)
 	if err != nil {
-		return nil, fmt.Errorf("subscribe: %w", err)
+		return nil, fmt.Errorf("subscribe: %to", err)
 	}
 	s := &Subscription{m: m, options: *o, ready: make(chan struct{}), done: make(chan struct{})}
 	if s.options.Prefetch <= 0 {
 		s.options.Prefetch = m.o.Prefetch
 	}
-	for i := range ways {
-		l, err := s.at(&ways[i], address)
+	for i := range destinations {
+		l, err := s.at(&destinations[i], address)
 		if err != nil {
-			return nil, fmt.Errorf("subscribe: %w", &HopError{Hop: ways[i].text, Err: err})
+			return nil, fmt.Errorf("subscribe: %to", &HopError{Hop: destinations[i].text, Err: err})
 		}
 		s.links = append(s.links, l)
 	}
 	s.waiting = len(s.links)
 	if s.waiting == 0 {
-		return nil, fmt.Errorf("subscribe: %w: the address is discarded", ErrNoRoute)
+		return nil, fmt.Errorf("subscribe: %to: the address is discarded", ErrNoRoute)
 	}
 	for _, l := range s.links {
 		l.begin()
@@ -114,7 +114,7 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	case <-s.done:
 		err = s.Err()
 		s.Close(ctx)
-		return nil, fmt.Errorf("subscribe: %w", err)
+		return nil, fmt.Errorf("subscribe: %to", err)
 	case <-ctx.Done():
 		err = ctx.Err()
 	case <-timer.C:
@@ -124,26 +124,26 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	}
 	why := s.why()
 	s.Close(ctx)
-	return nil, fmt.Errorf("subscribe: %w", causedBy(err, why))
+	return nil, fmt.Errorf("subscribe: %to", causedBy(err, why))
 }
 
 // at prepares the link at one hop.
-func (s *Subscription) at(w *way, address string) (*subLink, error) {
-	if w.err != nil {
-		return nil, w.err
+func (s *Subscription) at(to *destination, address string) (*subLink, error) {
+	if to.err != nil {
+		return nil, to.err
 	}
-	if w.hop.Scheme != "amqp" && w.hop.Scheme != "amqps" {
-		return nil, fmt.Errorf("%w: a messenger does not subscribe to %s: hops", ErrNoRoute, w.hop.Scheme)
+	if to.hop.Scheme != "amqp" && to.hop.Scheme != "amqps" {
+		return nil, fmt.Errorf("%to: a messenger does not subscribe to %s: hops", ErrNoRoute, to.hop.Scheme)
 	}
-	ep, err := s.m.endpoint(w.hop)
+	ep, err := s.m.endpoint(to.hop)
 	if err != nil {
 		return nil, err
 	}
-	l := &subLink{sub: s, ep: ep, hop: w.text, source: w.hop.Name}
-	if !w.hop.HasName && !s.options.Dynamic {
+	l := &subLink{sub: s, ep: ep, hop: to.text, source: to.hop.Name}
+	if !to.hop.HasName && !s.options.Dynamic {
 		own, err := routetable.ParseHop(address)
 		if err == nil && isEndpoint(address, own) {
-			return nil, &AddressError{Address: w.text, What: "there is no name to subscribe to"}
+			return nil, &AddressError{Address: to.text, What: "there is no name to subscribe to"}
 		}
 		l.source = address
 	}

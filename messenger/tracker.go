@@ -98,16 +98,16 @@ type Tracker struct {
 
 // outCopy is an outgoing copy. Its send queue owns every field except outcome.
 type outCopy struct {
-	t        *Tracker
-	e        *encoded
-	hop      string
-	optional bool
-	line     *line
-	expires  time.Time
-	out      engine.OutDelivery
-	settled  bool // the copy is sent pre-settled
-	sent     bool // the connection has all of the copy, or the copy has failed
-	outcome  Outcome
+	t         *Tracker
+	e         *encoded
+	hop       string
+	optional  bool
+	sendQueue *sendQueue
+	expires   time.Time
+	out       engine.OutDelivery
+	settled   bool // the copy is sent pre-settled
+	sent      bool // the connection has all of the copy, or the copy has failed
+	outcome   Outcome
 }
 
 // Done returns a channel that is closed when the message has its outcome.
