@@ -42,9 +42,9 @@ func (x *lanTrial) wantMessagesMoved(f hostFailure, active, standby lanPeer, oth
 	f.strike(active.lanHost)
 	before, _ := s.results()
 	affected := len(before) + 4 // Even a group that shares the work gives the failed peer one of these.
-	x.wantWithin(f.limit, "the failed peer's messages have outcomes", func() bool {
+	x.wantWithin(f.limit, "the standby has work, and the failed peer's messages have outcomes", func() bool {
 		outcomes, _ := s.results()
-		return len(outcomes) >= affected && !slices.Contains(outcomes[:affected], "")
+		return standby.hasWork() && len(outcomes) >= affected && !slices.Contains(outcomes[:affected], "")
 	})
 	tally, _ := x.finish(s, active, standby)
 	x.wantOnly(tally, others...)
