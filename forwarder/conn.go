@@ -123,6 +123,7 @@ func (c *conn) Opened() {
 		}
 	}
 	c.n.join(c)
+	c.countAtAddress(1)
 	if c.dialled != nil {
 		if !c.isSuccessor {
 			c.dialled.opened(c)
@@ -206,6 +207,9 @@ func (c *conn) Closed(err error) {
 		c.expiry.Stop()
 	}
 	c.n.leave(c)
+	if c.since != 0 {
+		c.countAtAddress(-1)
+	}
 	c.n.core.Disconnected(c.caller)
 	if c.dialled != nil {
 		c.dialled.closed(c, err)

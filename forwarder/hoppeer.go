@@ -276,7 +276,7 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	var opened bool
 	var err error
 	if p.neighbour != nil {
-		opened, err = p.connectBy(p.n.ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0)
+		opened, err = p.connectBy(p.n.ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0, func(error) {})
 	} else {
 		opened, err = p.connect(p.n.ctx, p.ownContainerID())
 	}
@@ -331,15 +331,16 @@ func reasonOf(err error) string {
 	return quarantine.RefusalOf(err).Reason
 }
 
-// connect dials the hop's own address, then its failover addresses, with a container id. It returns
+// connect dials the hop's addresses in turn, with a container id. It returns
 // when the connection or ctx has ended, and reports whether one was opened.
 func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) {
 	addresses, err := p.n.dialOptions(&p.endpoint)
-	first := p.takeNextAddress()
-	for tried := 0; tried < len(addresses) && !opened && ctx.Err() == nil; tried++ {
-		i := (first + tried) % len(addresses)
+	for i, report := range p.n.addresses.Attempts(p.n.failoverHop(&p.endpoint), addresses) {
 		addresses[i] = p.n.withContainerID(addresses[i], id)
-		opened, err = p.connectBy(ctx, addresses, i)
+		opened, err = p.connectBy(ctx, addresses, i, report)
+		if opened || ctx.Err() != nil {
+			break
+		}
 	}
 	return opened, err
 }

@@ -54,6 +54,9 @@ type Hop struct {
 	// Failover lists the addresses to dial, in order, while the first address is unreachable. They
 	// have the same form as Dial.
 	Failover []*routetable.Hop
+	// Spread gives each new connection the address, among the hop's own and Failover, that has the
+	// fewest. It suits a cluster whose nodes all serve every queue.
+	Spread bool
 
 	// Proxy is the HTTP proxy for all these addresses, or nil for none.
 	Proxy *url.URL
@@ -233,10 +236,13 @@ func (p *peer) dial(ctx context.Context, o amqp.DialOptions, isSuccessor bool) (
 }
 
 // connectBy dials addresses[i] and returns when the connection has ended. It reports whether the peer
-// accepted the connection.
-func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i int) (opened bool, err error) {
+// accepted the connection. report gets the result of the dial.
+func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i int, report func(error)) (opened bool, err error) {
 	o := addresses[i]
 	c, err := p.dial(ctx, o, false)
+	if ctx.Err() == nil {
+		report(err)
+	}
 	if err != nil {
 		if i > 0 || len(addresses) > 1 {
 			err = fmt.Errorf("%s: %w", o.Address, err)
@@ -244,7 +250,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		return false, err
 	}
 	var checkPrimary <-chan time.Time
-	if i > 0 {
+	if i > 0 && !p.settings().Spread {
 		t := time.NewTicker(p.n.options.ReturnEvery)
 		defer t.Stop()
 		checkPrimary = t.C
@@ -257,6 +263,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 			return p.wasServed(), c.Err()
 		case <-checkPrimary:
 			if p.owner.isQuiet() && reachable(ctx, p.n.asProbe(addresses[0]), c.Done()) && p.owner.isQuiet() {
+				p.n.addresses.Note(endpointText(&p.endpoint), addresses[0].Address, nil)
 				c.Close(nil)
 				<-c.Done()
 				return true, errPrimaryBack

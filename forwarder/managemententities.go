@@ -34,7 +34,7 @@ func (n *Node) registerEntities() {
 		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited",
 		"state", "hop", "remote", "movingTo", "reason", "virtualHost", "standby"))
 	n.core.Register(admin.Listing("hop", n.hopEntities, append([]string{
-		"state", "health", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections", "received",
+		"state", "health", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections", "received", "addresses",
 	}, admin.TrafficAttributes()...)...))
 }
 
@@ -89,12 +89,14 @@ func (n *Node) linkEntities() (list []Entity) {
 }
 
 func (n *Node) hopEntities() (list []Entity) {
+	addresses := n.addresses.Report()
 	for _, h := range n.Hops() {
 		e := Entity{
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,
 			"blocked": h.Blocked, "passedLinks": uint64(max(h.PassedLinks, 0)), "passedConnections": uint64(max(h.PassedConnections, 0)),
 			"received": h.Received, "health": string(admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)),
+			"addresses": addressEntities(addresses[h.Hop]),
 		}
 		for _, name := range admin.TrafficAttributes() {
 			e[name] = h.Attribute(name)

@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
@@ -64,14 +65,15 @@ type Node struct {
 	deadLetter    atomic.Pointer[string] // Options.DeadLetter as it is now
 	unsentLetters atomic.Int64           // counts the batches of dead letters that the clock has yet to deliver
 
-	edits   editQueue
-	spool   spool.Store
-	replies replyRoutes
-	sources sourceSet
-	outbox  *outbox
-	cluster cluster
-	links   *linkroute.Router
-	others  otherProtocols
+	edits     editQueue
+	spool     spool.Store
+	replies   replyRoutes
+	sources   sourceSet
+	outbox    *outbox
+	cluster   cluster
+	links     *linkroute.Router
+	addresses *failover.Tracker
+	others    otherProtocols
 
 	someHome atomic.Pointer[string] // the home of any one listener; nil if none has one
 
@@ -154,9 +156,10 @@ func New(core *Core, o Options) *Node {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.self = &conn{n: n}
 	n.outbox = newOutbox(n)
+	n.addresses = n.newAddressTracker()
 	n.links = linkroute.New(linkroute.Options{
 		Name: n.options.Name, ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log,
-		Survey: admin.SurveyOf(core), DeliveryTimeout: n.options.DeliveryTimeout,
+		Survey: admin.SurveyOf(core), DeliveryTimeout: n.options.DeliveryTimeout, Addresses: n.addresses,
 	})
 	n.others.Server = passthrough.NewServer()
 	n.management = newManagementEndpoint(n)

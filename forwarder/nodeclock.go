@@ -63,6 +63,7 @@ func (n *Node) tick(at int64) {
 		p.tick(at)
 	}
 	n.links.WatchBrokers(n.start)
+	n.addresses.Tick(n.ctx, n.start)
 	n.routeCounts.sweep(n.table)
 	n.core.Sweep()
 	n.logMissed(at)

@@ -21,7 +21,6 @@ type peerSilence struct {
 
 	hasStandby  bool // another route has answered since the latest judgement
 	isReplacing bool // a goroutine runs peer.replace
-	nextAddress int  // the address with which the next dial begins
 }
 
 // checkSilence judges a hop or the broker of a source. The caller holds the lock.
@@ -38,12 +37,16 @@ func (p *peer) checkSilence(at int64) {
 	case x.verdict.IsSilent() && !v.IsSilent():
 		p.n.log.Info("hop no longer silent", "hop", endpointText(&p.endpoint), "after", time.Since(x.verdict.Since).Round(time.Second))
 	}
+	address := p.c.dialledBy.Address
+	if v.IsSilent() != x.verdict.IsSilent() {
+		p.n.addresses.SetSilent(endpointText(&p.endpoint), address, v.IsSilent())
+	}
 	hasStandby := x.hasStandby
 	x.hasStandby = false
 	x.verdict = v
 	x.judgedAt = at
 	if v.IsSilent() && !x.isReplacing && c.MayCloseEarly(v, p.isBroker()) {
-		x.isReplacing = p.n.start(func() { p.replace(c, v, hasStandby) })
+		x.isReplacing = p.n.start(func() { p.replace(c, address, v, hasStandby) })
 	}
 }
 
@@ -56,31 +59,23 @@ func (p *peer) isBroker() bool {
 
 // replace closes the connection to a silent peer, if another route or another of the peer's
 // addresses answers.
-func (p *peer) replace(c *amqp.Conn, v silence.Verdict, hasStandby bool) {
-	next := 0
+func (p *peer) replace(c *amqp.Conn, address string, v silence.Verdict, hasStandby bool) {
+	var addresses []amqp.DialOptions
 	if !hasStandby {
-		addresses, _ := p.n.dialOptions(&p.endpoint) // After an error there is none to try.
-		next = c.FindReplacement(p.n.ctx, addresses)
+		addresses, _ = p.n.dialOptions(&p.endpoint) // After an error there is none to try.
 	}
-	isReplaced := next >= 0 && c.ConfirmSilence(p.n.ctx, v)
-	p.mu.Lock()
-	p.silence.isReplacing = false
-	if isReplaced {
-		p.silence.nextAddress = next
-	}
-	p.mu.Unlock()
-	if isReplaced {
+	next := c.FindReplacement(p.n.ctx, addresses)
+	if (hasStandby || next >= 0) && c.ConfirmSilence(p.n.ctx, v) {
+		hop := endpointText(&p.endpoint)
+		p.n.addresses.Note(hop, address, amqp.SilenceError(v))
+		if next >= 0 {
+			p.n.addresses.Note(hop, addresses[next].Address, nil)
+		}
 		c.AbortSilent(v)
 	}
-}
-
-// takeNextAddress returns the index of the address to dial first. The caller holds no lock.
-func (p *peer) takeNextAddress() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := p.silence.nextAddress
-	p.silence.nextAddress = 0
-	return next
+	p.silence.isReplacing = false
 }
 
 // watchAfterWork is how long a competing consumer is watched after its last copy. A pre-settled copy

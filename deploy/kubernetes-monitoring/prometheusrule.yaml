@@ -78,6 +78,14 @@ spec:
             summary: "{{ $labels.instance }} has messages for {{ $labels.hop }} and no connection to it."
             runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
 
+        - alert: FingerpostHopAddressDown
+          expr: fingerpost_hop_address_up{role="active"} == 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} cannot reach {{ $labels.hop }} at {{ $labels.address }}."
+            runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
+
         - alert: FingerpostPeerSilent
           expr: fingerpost_peer_silent_seconds > 60
           labels: {severity: warning}

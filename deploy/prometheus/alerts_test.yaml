@@ -112,6 +112,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'fingerpost_hop_address_up{job="fingerpost", instance="good", hop="b1", address="n2", role="standby"}', values: 0x30}
+      - {series: 'fingerpost_hop_address_up{job="fingerpost", instance="bad", hop="b1", address="n1", role="active"}', values: 0x30}
+    alert_rule_test:
+      - alertname: FingerpostHopAddressDown
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, hop: b1, address: n1, role: active, severity: warning}
+            exp_annotations:
+              summary: "bad cannot reach b1 at n1."
+              runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
+
+  - interval: 1m
+    input_series:
       - {series: 'fingerpost_peer_silent_seconds{job="fingerpost", instance="good", type="hop", peer="b1"}', values: _x25 30}
       - {series: 'fingerpost_peer_silent_seconds{job="fingerpost", instance="bad", type="hop", peer="b1"}', values: _x24 30 90}
     alert_rule_test:

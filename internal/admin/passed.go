@@ -28,6 +28,16 @@ type PassedCounts struct {
 	SplitTransactions uint64 // transactions rolled back because they spanned two brokers
 	StuckLinks        int    // links that have been moving for too long
 	SplitExchanges    int    // exchanges routed away from a home at which clients declare bindings
+
+	Addresses []HopAddress
+}
+
+// HopAddress is one address of a hop that has several.
+type HopAddress struct {
+	Hop, Address string
+	IsDown       bool
+	IsExpected   bool // it is a problem while the address is down
+	Connections  int  // includes the connections of message routes and sources
 }
 
 // PassedHop holds the counters of one broker, or of all brokers that have no series of their own.

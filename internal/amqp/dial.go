@@ -120,6 +120,18 @@ func wantsSASL(err error) bool {
 // IsHangUp reports whether the other end closed or reset the socket without an AMQP close.
 func IsHangUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, socket.ErrReset) }
 
+// IsUnreachable reports whether a dial has failed because no server has answered, and not because of
+// the login or a refusal.
+func IsUnreachable(err error) bool {
+	if e, ok := errors.AsType[*engine.ConnectionError](err); ok {
+		return e.Silent
+	}
+	_, lacksToken := errors.AsType[tokenError](err)
+	isLogin := refusesLogin(err) || errors.Is(err, engine.ErrAuthentication) || errors.Is(err, engine.ErrNoMechanism)
+	hasAnswered := isLogin || errors.Is(err, engine.ErrProtocolHeader)
+	return err != nil && !lacksToken && !hasAnswered
+}
+
 func dialOnce(ctx context.Context, o DialOptions, withSASL bool, newOwner func(*Conn) Owner) (*Conn, error) {
 	open := o.Open
 	if open == nil {

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -102,7 +103,7 @@ func (c *Conn) FindReplacement(ctx context.Context, addresses []DialOptions) int
 	results := make([]chan bool, len(addresses))
 	for i, o := range addresses {
 		results[i] = make(chan bool, 1)
-		probes.Go(func() { results[i] <- c.leadElsewhere(ctx, &o) && Answers(ctx, o) })
+		probes.Go(func() { results[i] <- c.leadElsewhere(ctx, &o) && Probe(ctx, o) == nil })
 	}
 	return slices.IndexFunc(results, func(answered chan bool) bool { return <-answered })
 }
@@ -126,24 +127,26 @@ func (c *Conn) leadElsewhere(ctx context.Context, o *DialOptions) bool {
 	return len(o.resolved) > 0 && c.Judge().State == silence.Dead
 }
 
-// Answers reports whether an AMQP server runs at an address. It waits for the server's protocol
+// Probe returns an error unless an AMQP server runs at an address. It waits for the server's protocol
 // header, since a frozen host still accepts connections. It does not log in.
-func Answers(ctx context.Context, o DialOptions) bool {
+func Probe(ctx context.Context, o DialOptions) error {
 	ctx, cancel := context.WithTimeout(ctx, silence.TryFor)
 	defer cancel()
 	nc, err := o.open(ctx)
 	if err != nil {
-		return false
+		return err
 	}
 	defer nc.Close()
 	stop := context.AfterFunc(ctx, func() { socket.Lowest(nc).Close() })
 	defer stop()
 	header := []byte(engine.HeaderSASL)
-	if _, err := nc.Write(header); err != nil {
-		return false
+	if _, err = nc.Write(header); err == nil {
+		_, err = io.ReadFull(nc, header)
 	}
-	_, err = io.ReadFull(nc, header)
-	return err == nil && strings.HasPrefix(string(header), "AMQP")
+	if err != nil || !strings.HasPrefix(string(header), "AMQP") {
+		return errors.New("it accepts connections, but does not answer in AMQP")
+	}
+	return nil
 }
 
 // resumeWithin is how long a mute peer gets after a replacement has answered. One pause may have

@@ -98,8 +98,16 @@ func (o *DialOptions) useToken(ctx context.Context) (Token, error) {
 	token, err := o.Tokens.Token(ctx, o.Replaces.Expiry)
 	o.Password = token.Password
 	o.PLAIN = true
-	return token, err
+	if err != nil {
+		return token, tokenError{err}
+	}
+	return token, nil
 }
+
+// tokenError marks the error of a TokenSource, which says nothing about the peer.
+type tokenError struct{ error }
+
+func (e tokenError) Unwrap() error { return e.error }
 
 // refusesLogin reports whether a dial has failed in a way that another token might fix.
 func refusesLogin(err error) bool {

@@ -68,8 +68,11 @@ type Hop struct {
 	// SASL lists the login mechanisms to use. Default: the strongest that the hop offers.
 	SASL []string `yaml:"sasl"`
 	// Failover lists URLs to dial, in this order, while the hop is unreachable. They have the same
-	// format as `dial`.
+	// format as `dial`. An address that has failed is tried last until it answers again.
 	Failover []string `yaml:"failover"`
+	// Spread gives each new connection the address, among the hop's own and its `failover`, that has
+	// the fewest. Use it only for a cluster whose nodes all serve every queue, as RabbitMQ's do.
+	Spread bool `yaml:"spread"`
 	// InsecureSkipVerify accepts any certificate from the hop.
 	InsecureSkipVerify bool `yaml:"insecureSkipVerify"`
 	// AllowInsecurePlain allows `PLAIN` without TLS to a hop that is not on loopback, or through a
@@ -161,6 +164,7 @@ func (h *Hop) settings() (o *forwarder.Hop, key string, err error) {
 	addresses, _, _ := h.addresses()
 	o.Dial = addresses[0]
 	o.Failover = addresses[1:]
+	o.Spread = h.Spread
 	o.HasPassword = h.PasswordFile != ""
 	if o.HasPassword {
 		if o.Password, err = readPassword(h.PasswordFile); err != nil {
@@ -268,6 +272,8 @@ func (h *Hop) check() (key string, err error) {
 		return ".virtualHost", fmt.Errorf("%d bytes are too many: up to %d", len(h.VirtualHost), maxVirtualHost)
 	case h.ForceVirtualHost && h.VirtualHost == "":
 		return ".forceVirtualHost", errors.New(`there is no virtual host to force: set virtualHost too, such as "vhost:NAME"`)
+	case h.Spread && len(h.Failover) == 0:
+		return ".spread", errors.New("there is only one address: list the other nodes of the cluster in failover")
 	case checkIdleTimeout(h.IdleTimeout) != nil:
 		return ".idleTimeout", checkIdleTimeout(h.IdleTimeout)
 	case h.Login != "" && h.Login != loginClient:

@@ -28,7 +28,8 @@ func (e entity) number(name string) float64 { return float64(wholeOr(e[name], 0)
 type view struct {
 	verb, kind, short string
 	columns           []viewColumn
-	sparse            []string // attributes whose columns are left out while no entity has a value for them
+	sparse            []string                 // attributes whose columns are left out while no entity has a value for them
+	below             func(*printer, []entity) // draws what follows the table; may be nil
 	keeps             func(e entity) bool
 	limit             int // 0 means no limit
 }
@@ -99,6 +100,7 @@ func hopsCommand(r *run) *cobra.Command {
 			{"NODE-ID", "nodeId", true}, {"LAST-ERROR", "lastError", true},
 		},
 		sparse: []string{"passedLinks", "passedConnections", "outcomes.accepted", "outcomes", "received", "failing"},
+		below:  drawHopAddresses,
 	})
 }
 
@@ -167,6 +169,25 @@ func (v *view) draw(p *printer, list []entity) {
 			cells = append(cells, attributeCell(e, c.attribute))
 		}
 		p.columns(cells...)
+	}
+	if v.below != nil {
+		v.below(p, list)
+	}
+}
+
+// drawHopAddresses lists the addresses of the hops that have several.
+func drawHopAddresses(p *printer, hops []entity) {
+	hops = slices.DeleteFunc(slices.Clone(hops), func(hop entity) bool { return len(plainList(hop["addresses"])) < 2 })
+	if len(hops) > 0 {
+		p.line("")
+		p.columns("ADDRESS", "STATE", "CONNECTIONS", "HOP", "REASON")
+	}
+	for _, hop := range hops {
+		for _, item := range plainList(hop["addresses"]) {
+			var a entity
+			a, _ = item.(map[string]any)
+			p.columns(a.text("address"), a.text("state"), a.text("connections"), hop.text("name"), a.text("reason"))
+		}
 	}
 }
 

@@ -28,6 +28,7 @@ func (r *Router) DialHome(ctx context.Context, client amqp.Ends, home, key strin
 		var nc net.Conn
 		nc, err = r.dialSocket(ctx, client, &d.broker, len(ch.all) > 1)
 		if err == nil {
+			r.noteServed(ch.all, &d)
 			r.Survey.NoteOtherProtocol(d.broker.Name, time.Now())
 			return nc, d.broker.Name, nil
 		}
@@ -46,26 +47,16 @@ func (r *Router) dialSocket(ctx context.Context, client amqp.Ends, b *Broker, ha
 	if err != nil {
 		return nil, err
 	}
-	timeout := amqp.HandshakeTimeout
-	if hasStandby || len(addresses) > 1 {
-		timeout = hurriedDial
-	}
 	hop := r.useHop(b.Name)
-	for _, o := range r.inDialOrder(hop, addresses) {
+	err = r.dialEach(ctx, dialling{b, hop, addresses, hasStandby, nil}, func(attempt context.Context, o amqp.DialOptions) (err error) {
 		o.Client = client
-		if _, err = o.LookUp(ctx); err != nil {
-			continue
-		}
-		attempt, cancel := context.WithTimeout(ctx, timeout)
 		nc, err = amqp.DialSocket(attempt, o)
-		cancel()
 		if err == nil {
-			break
+			r.Addresses.Count(b.Name, o.Address, 1)
+			context.AfterFunc(ctx, func() { r.Addresses.Count(b.Name, o.Address, -1) })
 		}
-	}
-	if ctx.Err() == nil {
-		r.noteDial(hop, err)
-	}
+		return err
+	})
 	if err != nil {
 		r.releaseHop(hop)
 		return nil, fmt.Errorf("%s %w: %w", b.Name, errUnreachable, err)

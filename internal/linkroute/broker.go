@@ -110,9 +110,8 @@ func (c *Client) addressesOf(b *Broker) ([]amqp.DialOptions, *wire.Error) {
 		config := engine.Config{ContainerID: c.conn.Engine.Remote().ContainerID, IdleTimeout: -1}
 		return []amqp.DialOptions{{LoggedIn: nc, Lock: c.conn.Mutex(), Engine: config}}, nil
 	}
-	if early := c.login.early; early != nil && c.login.earlyKey == b.Key {
-		c.login.early = nil
-		return c.onBehalf(b, early), nil
+	if c.login.early != nil && c.login.earlyKey == b.Key {
+		return c.onBehalf(b, c.login.takeEarly()), nil
 	}
 	return c.dialOptions(b)
 }
@@ -127,7 +126,7 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 	if b.renewal.replaces != nil { // The broker is not down while it serves the client.
 		hop = nil
 	}
-	err := b.c.dialEach(hop, addresses, hasStandby, b.dialAt)
+	err := b.c.r.dialEach(b.c.ctx, dialling{&b.Broker, hop, addresses, hasStandby, b.c.conn}, b.dialAt)
 	if err != nil {
 		b.c.conn.Do(func() { b.failDial(err) })
 	}
@@ -150,41 +149,6 @@ func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
 	default:
 		return err
 	}
-}
-
-// hurriedDial is the dial timeout if there is another address to try. RabbitMQ takes 3 s to refuse
-// a login. The time begins after the look-up of the name.
-const hurriedDial = 4 * time.Second
-
-// dialEach calls dial for each address until a broker has answered. hop may be nil. The caller
-// holds no lock.
-func (c *Client) dialEach(hop *hopState, addresses []amqp.DialOptions, hasStandby bool, dial func(context.Context, amqp.DialOptions) error) (err error) {
-	timeout := amqp.HandshakeTimeout
-	if hasStandby || len(addresses) > 1 {
-		timeout = hurriedDial
-	}
-	var failure error
-	for _, o := range c.r.inDialOrder(hop, addresses) {
-		var isName bool
-		isName, err = o.LookUp(c.ctx)
-		if isName {
-			c.conn.RestartHandshakeTimeout()
-		}
-		if err == nil {
-			ctx, cancel := context.WithTimeout(c.ctx, timeout)
-			err = dial(ctx, o)
-			cancel()
-		}
-		failure = err
-		if err == nil || refusalOf(err) != nil || errors.Is(err, engine.ErrProtocolHeader) {
-			failure = nil
-			break
-		}
-	}
-	if hop != nil && c.ctx.Err() == nil {
-		c.r.noteDial(hop, failure)
-	}
-	return err
 }
 
 // refusalOf returns the error for the client if err means that a broker refused the connection.

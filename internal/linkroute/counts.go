@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -137,15 +138,17 @@ func (m *messageCounts) read() admin.PassedMessages {
 
 // Counts returns the counters of passed links. It takes no connection's lock.
 func (r *Router) Counts() admin.PassedCounts {
+	addresses := r.addressCounts()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isUnreachable := map[*series]bool{}
 	for _, h := range r.hops {
-		if r.isMissed(h) {
+		if h.isMissed() {
 			isUnreachable[h.series] = true
 		}
 	}
 	all := admin.PassedCounts{SplitTransactions: r.split.count, StuckLinks: r.stuck.links, SplitExchanges: r.exchanges.count}
+	all.Addresses = addresses
 	add := func(name string, s *series) {
 		h := admin.PassedHop{Hop: name, ToBroker: s.toBroker.read(), ToClient: s.toClient.read(), Refusals: map[string]uint64{}, IsUnreachable: isUnreachable[s]}
 		for i, reason := range refusalNames {
@@ -157,5 +160,19 @@ func (r *Router) Counts() admin.PassedCounts {
 		add(name, s)
 	}
 	add("other", &r.otherSeries)
+	return all
+}
+
+// addressCounts describes the addresses of the hops that have several. Only the configuration can
+// give a hop several, which bounds their number.
+func (r *Router) addressCounts() (all []admin.HopAddress) {
+	for hop, addresses := range r.Addresses.Report() {
+		for _, a := range addresses {
+			if len(addresses) > 1 {
+				isDown := a.State == failover.Down || a.State == failover.Silent
+				all = append(all, admin.HopAddress{Hop: hop, Address: a.Address, IsDown: isDown, IsExpected: a.IsExpected, Connections: a.Connections})
+			}
+		}
+	}
 	return all
 }

@@ -23,12 +23,20 @@ type login struct {
 	// opened until the client's open arrives.
 	early    []amqp.DialOptions // a single element, with LoggedIn set
 	earlyKey string
+	uncount  func() // removes early from the connections of its address
+}
+
+// takeEarly hands the early connection over to the caller.
+func (l *login) takeEarly() []amqp.DialOptions {
+	early := l.early
+	l.early = nil
+	l.uncount()
+	return early
 }
 
 func (l *login) closeEarly() {
 	if l.early != nil {
-		l.early[0].LoggedIn.Close()
-		l.early = nil
+		l.takeEarly()[0].LoggedIn.Close()
 	}
 }
 
@@ -68,7 +76,7 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		}
 		hasStandby := len(c.home.order) > 1
 		c.conn.Pause()
-		early, failure := c.logInAt(d.broker.Name, addresses, hasStandby)
+		early, failure := c.logInAt(&d.broker, addresses, hasStandby)
 		c.conn.Lock()
 		tried = d.broker.Name
 		err = failure
@@ -76,6 +84,7 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		case err == nil:
 			c.login.early = []amqp.DialOptions{early}
 			c.login.earlyKey = d.key
+			c.login.uncount = func() { c.r.Addresses.Count(d.broker.Name, early.Address, -1) }
 			c.home.settleAt(d.key)
 			return nil
 		case errors.Is(err, amqp.ErrInsecurePlain), who.IsAnonymous() && errors.Is(err, engine.ErrProtocolHeader):
@@ -104,13 +113,16 @@ func (r *Router) countLogin(who amqp.Credentials, by int) int {
 }
 
 // logInAt connects to a hop and logs in. It returns the address that has answered, with LoggedIn
-// set. The caller holds no lock.
-func (c *Client) logInAt(name string, addresses []amqp.DialOptions, hasStandby bool) (at amqp.DialOptions, err error) {
-	hop := c.r.useHop(name)
+// set. The caller holds no lock, and later removes the connection from the count of that address.
+func (c *Client) logInAt(b *Broker, addresses []amqp.DialOptions, hasStandby bool) (at amqp.DialOptions, err error) {
+	hop := c.r.useHop(b.Name)
 	defer c.r.releaseHop(hop)
-	err = c.dialEach(hop, addresses, hasStandby, func(ctx context.Context, o amqp.DialOptions) (err error) {
+	err = c.r.dialEach(c.ctx, dialling{b, hop, addresses, hasStandby, c.conn}, func(ctx context.Context, o amqp.DialOptions) (err error) {
 		at = o
 		at.LoggedIn, err = amqp.DialLogin(ctx, o)
+		if err == nil {
+			c.r.Addresses.Count(b.Name, o.Address, 1)
+		}
 		return err
 	})
 	return at, err
@@ -147,6 +159,7 @@ func (c *Client) Answer(ours *engine.Answer) error {
 		}
 		if c.awaitVerdict(b, i < len(order)-1) {
 			c.phase = open
+			c.r.noteServed(order, &d)
 			c.told = cmp.Or(b.prefixes, c.recordedPrefixes())
 			imitate(ours, b.conn.Engine.Remote())
 			return nil

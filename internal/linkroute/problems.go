@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 )
 
 const (
@@ -24,13 +25,15 @@ const (
 	maxExplained = 1000
 )
 
-// Problems returns the unreachable brokers that clients need, the stuck moves, the exchanges that
+// Problems returns the addresses that are down,
+// the unreachable brokers that clients need, the stuck moves, the exchanges that
 // are routed away from their bindings, and the latest transaction that spanned two brokers.
 func (r *Router) Problems() (all []admin.Problem) {
+	all = r.degradedHops()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(r.hops)) {
-		if h := r.hops[name]; r.isMissed(h) {
+		if h := r.hops[name]; h.isMissed() {
 			all = append(all, admin.Problem{Severity: admin.SeverityError, Type: "hop", Name: name, State: string(admin.HopUnreachable), Reason: h.describeOutage()})
 		}
 	}
@@ -41,17 +44,27 @@ func (r *Router) Problems() (all []admin.Problem) {
 }
 
 // isMissed reports whether clients have recently waited for an unreachable hop, or were refused
-// because of it. The caller holds r.mu.
-func (r *Router) isMissed(h *hopState) bool {
+// because of it.
+func (h *hopState) isMissed() bool {
 	at := h.missedAt.Load()
-	return at != nil && time.Since(*at) < shownFor && !r.isAbandoned(h)
+	return at != nil && time.Since(*at) < shownFor
 }
 
-// isAbandoned reports whether a hop is unused and has not been dialled since the last edit, which
-// has probably routed its clients elsewhere. Its last failure is then out of date. The caller holds
-// r.mu.
-func (r *Router) isAbandoned(h *hopState) bool {
-	return h.users == 0 && h.dialledAt != r.Table.Revision() && time.Since(h.failedAt) > downFor
+// degradedHops returns a warning for each hop that works without an address that should be up.
+func (r *Router) degradedHops() (all []admin.Problem) {
+	hops := r.Addresses.Report()
+	for _, name := range slices.Sorted(maps.Keys(hops)) {
+		var reasons []string
+		for _, a := range hops[name] {
+			if a.IsExpected && a.State == failover.Down {
+				reasons = append(reasons, fmt.Sprintf("its address %s is down: %s", a.Address, clip(a.Reason)))
+			}
+		}
+		if len(reasons) > 0 && len(hops[name]) > 1 {
+			all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: "hop", Name: name, State: "degraded", Reason: strings.Join(reasons, "; ")})
+		}
+	}
+	return all
 }
 
 // describeOutage says what an outage does to clients. The caller holds Router.mu.

@@ -8,6 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/web/problem"
+	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // monitored is a scene whose problems are watched.
@@ -204,6 +205,61 @@ func TestAnExchangeIsSplitWhileAClientDeclaresBindingsAtItsHome(t *testing.T) {
 		target.detached()
 		expect[*wire.Detach](client)
 		w.stall(11 * time.Second)
+		w.hasProblems()
+	})
+}
+
+func TestAHopIsDegradedWhileAnAddressThatShouldServeIsDown(t *testing.T) {
+	for name, c := range map[string]struct{ isFirstDown, spreads, isProblem bool }{
+		"the first address":   {isFirstDown: true, isProblem: true},
+		"a passive backup":    {},
+		"a node of a cluster": {spreads: true, isProblem: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			monitored(t, func(w *world) {
+				hop := &forwarder.Hop{Spread: c.spreads, Failover: []*routetable.Hop{must(routetable.ParseHop(w.new.url))}}
+				w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: hop}})
+				w.add("MAIN", w.old.url, asLink)
+				up, down := w.old, w.new
+				if c.isFirstDown {
+					up, down = down, up
+				}
+				down.port.Close()
+				client := w.dial(w.home)
+				up.accept()
+				client.begin()
+				w.stall(6 * time.Second)
+				if c.isProblem {
+					w.contains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), down.port.Addr().String()+" is down")
+				} else {
+					w.hasProblems()
+				}
+				addresses := admin.PassedLinksOf(w.core).Counts().Addresses
+				w.equal("the number of addresses", len(addresses), 2)
+				for _, a := range addresses {
+					isUp := a.Address == up.port.Addr().String()
+					w.equal("the metrics of "+a.Address, []bool{!a.IsDown, a.Connections == 1}, []bool{isUp, isUp})
+				}
+			})
+		})
+	}
+}
+
+func TestClientsAreNotTurnedAwayOnceTheHomeHasServedOne(t *testing.T) {
+	monitored(t, func(w *world) {
+		for _, b := range []*broker{w.old, w.new} {
+			w.add("MAIN", b.url, asLink, routetable.WithPick(routetable.PickFirst))
+			b.port.Close()
+		}
+		w.dial(w.home)
+		pass(time.Second)
+		w.equal("whether clients miss the backup", w.countsAt(w.new).IsUnreachable, true)
+
+		back := w.brokerAt(w.old.port.Addr().String())
+		client := w.dial(w.home)
+		back.accept()
+		pass(time.Second)
+		client.begin()
 		w.hasProblems()
 	})
 }

@@ -2,7 +2,6 @@ package linkroute
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -12,9 +11,6 @@ import (
 // If a replacement for a silent broker answers, the connections that can use it are closed. Their
 // clients reconnect, as after any loss of a broker.
 
-// preferFor is how long the address that has replaced a silent one is tried first.
-const preferFor = 30 * time.Second
-
 // searchEvery is the pause between two searches for a replacement, each of which visits the clients.
 const searchEvery = time.Second
 
@@ -22,15 +18,18 @@ const searchEvery = time.Second
 func (r *Router) replace(s *server, v silence.Verdict, witness *amqp.Conn) {
 	hops, usersOf := r.replacementsOf(s)
 	var replaced []*broker
-	var ownAnswer string // the address of the same hop that answers, if any
-	for key, address := range r.askAll(hops, witness) {
+	answers := r.askAll(hops, witness)
+	for key := range answers {
 		replaced = append(replaced, usersOf[key]...)
-		if hops[key].Name == s.hop.name {
-			ownAnswer = address
-		}
 	}
 	if len(replaced) > 0 && witness.ConfirmSilence(r.stopped, v) {
-		r.steerAway(s, v, ownAnswer)
+		r.Addresses.Note(s.hop.name, s.address, amqp.SilenceError(v))
+		for key, address := range answers {
+			r.Addresses.Note(hops[key].Name, address, nil)
+		}
+		if r.Addresses.IsDown(s.hop.name) {
+			r.noteDial(s.hop, amqp.SilenceError(v))
+		}
 		for _, b := range replaced {
 			b.conn.AbortSilent(v)
 		}
@@ -124,37 +123,4 @@ func (r *Router) askAll(hops map[string]Broker, witness *amqp.Conn) map[string]s
 		}
 	}
 	return found
-}
-
-// steerAway makes the clients of a silent server reconnect elsewhere. ownAnswer is the address of
-// the same hop that answers, or empty.
-func (r *Router) steerAway(s *server, v silence.Verdict, ownAnswer string) {
-	if ownAnswer == "" {
-		r.noteDial(s.hop, amqp.SilenceError(v))
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s.hop.preferred = ownAnswer
-	s.hop.preferredUntil = time.Now().Add(preferFor)
-}
-
-// inDialOrder returns a hop's addresses in the order in which to try them. An address that has just
-// replaced a silent one comes first, and silent ones come last.
-func (r *Router) inDialOrder(h *hopState, addresses []amqp.DialOptions) []amqp.DialOptions {
-	if h == nil || len(addresses) < 2 {
-		return addresses
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	rank := map[string]int{}
-	for _, s := range h.servers {
-		if s.verdict.IsSilent() {
-			rank[s.address] = 1
-		}
-	}
-	if !isPast(h.preferredUntil) && rank[h.preferred] == 0 {
-		rank[h.preferred] = -1
-	}
-	return slices.SortedStableFunc(slices.Values(addresses), func(x, y amqp.DialOptions) int { return rank[x.Address] - rank[y.Address] })
 }

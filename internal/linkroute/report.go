@@ -164,13 +164,10 @@ func (r *Router) Hops() (all []HopState) {
 		x := HopState{Name: h.name, Links: int(h.links.Load()), Connections: int(h.connections.Load()), Counter: h.counter}
 		x.ToClients = h.toClients.Load()
 		x.Messages = x.ToClients + h.toBroker.Load()
-		x.Silent, _ = h.silentFor()
+		x.Silent = h.silentFor()
 		x.Failure = h.refusal
-		if h.failure != nil {
+		if h.failure != nil && !h.isPassive {
 			x.Failure = h.failure.Error()
-		}
-		if r.isAbandoned(h) {
-			x.Failure = ""
 		}
 		all = append(all, x)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -36,6 +37,7 @@ type Broker struct {
 	ClientLogin bool   // the broker receives the client's credentials
 	HasUser     bool   // the hop has a login of its own
 	IsListed    bool   // the hop is listed in the configuration
+	Spreads     bool   // see failover.Hop
 
 	VirtualHost       string // the hop's virtual host, or empty
 	ForcesVirtualHost bool   // a client's virtual host does not override the hop's
@@ -69,6 +71,8 @@ type Options struct {
 	Survey Survey
 	Memory *memory.Account
 	Log    *slog.Logger
+
+	Addresses *failover.Tracker
 
 	DeliveryTimeout time.Duration // how long a message waits for a broker
 }
@@ -155,7 +159,8 @@ func (r *Router) view() *view {
 	return v
 }
 
-// downFor is how long a hop is tried last after a dial has failed.
+// downFor is how long a hop is tried last after a dial has failed, even if one of its addresses is
+// up, as when no token can be had.
 const downFor = 5 * time.Second
 
 // hopState is the state of one broker that all clients share.
@@ -182,12 +187,10 @@ type hopState struct {
 	users     int // number of connections, including any being dialled
 	failure   error
 	failedAt  time.Time
-	dialledAt uint64 // the table's revision at the last dial
+	isPassive bool   // the hop is down, but is only the standby of a broker that serves
 	refusal   string // why the broker refused a connection; cleared when it serves one
 
-	servers        map[serverKey]*server
-	preferred      string // the address that has replaced a silent one
-	preferredUntil time.Time
+	servers map[serverKey]*server
 }
 
 // maxUnusedHops is the number of hops above which a hop is forgotten when its last connection ends.
@@ -223,15 +226,43 @@ func (r *Router) noteDial(h *hopState, failure error) {
 	wasDown := h.failure != nil
 	h.failure = failure
 	h.failedAt = time.Now()
-	h.dialledAt = r.Table.Revision()
+	h.isPassive = false
 	r.mu.Unlock()
 	if failure == nil {
-		h.missedAt.Store(nil)
-		h.turnedAway.Store(0)
+		h.forgetMissed()
 	}
 	if failure != nil && !wasDown {
 		r.Log.Warn("links cannot be passed: the hop is unreachable", "hop", h.name, "reason", failure)
 	}
+}
+
+// EndOutage forgets that a hop was unreachable, because it answers again or has left the table.
+func (r *Router) EndOutage(hop string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if h := r.hops[hop]; h != nil {
+		h.failure = nil
+		h.refusal = ""
+		h.forgetMissed()
+	}
+}
+
+// noteServed records that one broker of a home has served a client, so none of them turns clients
+// away any more.
+func (r *Router) noteServed(home []destination, by *destination) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, d := range home {
+		if h := r.hops[d.broker.Name]; h != nil {
+			h.isPassive = d.tier > by.tier
+			h.forgetMissed()
+		}
+	}
+}
+
+func (h *hopState) forgetMissed() {
+	h.missedAt.Store(nil)
+	h.turnedAway.Store(0)
 }
 
 func (r *Router) setRefusal(h *hopState, reason string) {
@@ -242,13 +273,13 @@ func (r *Router) setRefusal(h *hopState, reason string) {
 
 // loadOf returns how many links and connections a hop has, and whether it is worth dialling.
 func (r *Router) loadOf(name string) (load int, up bool) {
+	isDown := r.Addresses.IsDown(name)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.hops[name]
 	if h == nil {
-		return 0, true
+		return 0, !isDown
 	}
-	_, isSilent := h.silentFor()
 	hasFailed := h.failure != nil && time.Since(h.failedAt) <= downFor
-	return int(h.links.Load()) + h.users, !isSilent && !hasFailed
+	return int(h.links.Load()) + h.users, !isDown && !hasFailed
 }

@@ -44,6 +44,7 @@ func (r *Router) asksForHeartbeats(h *hopState) bool {
 // addToServer registers a connection that has opened.
 func (r *Router) addToServer(b *broker) {
 	key := serverKey{b.renewal.address, b.conn.RemoteAddr().String()}
+	r.Addresses.Count(b.Name, key.address, 1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if b.hop.servers[key] == nil {
@@ -56,6 +57,7 @@ func (r *Router) addToServer(b *broker) {
 
 // removeFromServer forgets a connection that has ended.
 func (r *Router) removeFromServer(b *broker) {
+	r.Addresses.Count(b.Name, b.server.address, -1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := b.server
@@ -129,6 +131,9 @@ func (r *Router) WatchBrokers(start func(func()) bool) {
 		isDue := v.IsSilent() && !s.isReplacing && witness.MayCloseEarly(v, true)
 		s.isReplacing = s.isReplacing || isDue
 		r.mu.Unlock()
+		if v.IsSilent() != wasSilent {
+			r.Addresses.SetSilent(s.hop.name, s.address, v.IsSilent())
+		}
 		if v.IsSilent() && !wasSilent {
 			r.Log.Warn("hop silent", "hop", s.hop.name, "at", s.remote, "for", time.Since(v.Since).Round(time.Second))
 		}
@@ -138,18 +143,14 @@ func (r *Router) WatchBrokers(start func(func()) bool) {
 	}
 }
 
-// silentFor returns the longest silence among the hop's servers, and whether there are only silent
-// ones. The caller holds Router.mu.
-func (h *hopState) silentFor() (longest time.Duration, areAll bool) {
-	areAll = len(h.servers) > 0
+// silentFor returns the longest silence among the hop's servers. The caller holds Router.mu.
+func (h *hopState) silentFor() (longest time.Duration) {
 	for _, s := range h.servers {
 		if s.verdict.IsSilent() {
 			longest = max(longest, time.Since(s.verdict.Since))
-		} else {
-			areAll = false
 		}
 	}
-	return longest, areAll
+	return longest
 }
 
 // HasPassedTo reports whether links have been passed to a hop, which shows that it is a broker.

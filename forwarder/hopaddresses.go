@@ -1,0 +1,97 @@
+package forwarder
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Message routes, sources and passed links share one failover.Tracker, so what one of them learns
+// of an address serves the others.
+
+func (n *Node) newAddressTracker() *failover.Tracker {
+	routed := routedHops{table: n.table}
+	return failover.NewTracker(failover.Options{
+		Log: n.log, Wanted: routed.among, Recovered: n.noteRecovery,
+		Forgotten: func(hop string) { n.links.EndOutage(hop) },
+	})
+}
+
+func (n *Node) failoverHop(endpoint *routetable.Hop) failover.Hop {
+	return failover.Hop{
+		Name: endpointText(endpoint), Spread: n.settingsOf(endpoint).Spread,
+		Addresses: func() ([]amqp.DialOptions, error) { return n.dialOptions(endpoint) },
+	}
+}
+
+// noteRecovery ends the problem of a hop that answers again, although nothing needs it now.
+func (n *Node) noteRecovery(hop string) {
+	n.links.EndOutage(hop)
+	n.mu.Lock()
+	peers := slices.Collect(maps.Values(n.peers))
+	n.mu.Unlock()
+	for _, p := range peers {
+		p.mu.Lock()
+		if !p.running && endpointText(&p.endpoint) == hop {
+			p.failure = quarantine.Refusal{}
+		}
+		p.mu.Unlock()
+	}
+}
+
+// countAtAddress adds a dialled connection to its address, or removes it.
+func (c *conn) countAtAddress(connections int) {
+	if c.dialledBy != nil {
+		c.n.addresses.Count(endpointText(&c.dialled.endpoint), c.dialledBy.Address, connections)
+	}
+}
+
+// routedHops finds out which hops the table names. It remembers a route for each, which saves a walk
+// over the whole table for as long as that route stays.
+type routedHops struct {
+	table   *routetable.Table
+	routeOf map[string]uint64
+}
+
+func (x *routedHops) among(hops []string) (isRouted map[string]bool) {
+	table := x.table.Snapshot()
+	routeOf := map[string]uint64{}
+	isRouted = map[string]bool{}
+	for _, hop := range hops {
+		r := table.Row(x.routeOf[hop])
+		isRouted[hop] = r != nil && HopName(survey.WithoutPath(r.Address)) == hop
+		if isRouted[hop] {
+			routeOf[hop] = r.ID
+		}
+	}
+	seen := map[string]bool{}
+	for r := range table.Routes() {
+		if len(routeOf) == len(hops) {
+			break
+		}
+		host := survey.WithoutPath(r.Address)
+		if !seen[host] {
+			seen[host] = true
+			hop := HopName(host)
+			if _, isAsked := isRouted[hop]; isAsked {
+				isRouted[hop] = true
+				routeOf[hop] = r.ID
+			}
+		}
+	}
+	x.routeOf = routeOf
+	return isRouted
+}
+
+func addressEntities(addresses []failover.Address) []any {
+	list := []any{}
+	for _, a := range addresses {
+		list = append(list, map[string]any{"address": a.Address, "state": string(a.State), "reason": a.Reason, "connections": uint64(a.Connections)})
+	}
+	return list
+}

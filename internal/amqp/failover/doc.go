@@ -1,0 +1,7 @@
+// Package failover keeps the health of each address of a hop, and chooses the address to dial.
+//
+// An address whose dial has failed is tried last. It is dialled in the background until it answers,
+// so no later client waits for it.
+//
+// Read first: (*Tracker).Attempts in tracker.go. The tracker's lock is a leaf.
+package failover

@@ -1,0 +1,48 @@
+package failover
+
+// State says whether an address answers.
+type State string
+
+// These are the states of an address.
+const (
+	Untried State = "untried"
+	Up      State = "up"
+	Silent  State = "silent"
+	Down    State = "down"
+)
+
+// Address describes one address of a hop for operators.
+type Address struct {
+	Address     string
+	State       State
+	Reason      string // why it is down
+	Connections int
+
+	// IsExpected is false for a failover address of a hop that is not spread. That may be the
+	// passive backup of a pair, which does not listen.
+	IsExpected bool
+}
+
+// Report returns the addresses of each hop, in the order of its settings.
+func (t *Tracker) Report() map[string][]Address {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := map[string][]Address{}
+	for name, h := range t.hops {
+		for i, at := range h.listed {
+			a := h.at(at)
+			x := Address{Address: at, State: Untried, Connections: a.connections, IsExpected: i == 0 || h.Spread}
+			switch {
+			case a.isSilent:
+				x.State = Silent
+			case a.failure != nil:
+				x.State = Down
+				x.Reason = a.failure.Error()
+			case a.isKnown:
+				x.State = Up
+			}
+			all[name] = append(all[name], x)
+		}
+	}
+	return all
+}

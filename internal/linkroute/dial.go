@@ -1,0 +1,70 @@
+package linkroute
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
+)
+
+// hurriedDial is the dial timeout if there is another address to try. RabbitMQ takes 3 s to refuse
+// a login. The time begins after the look-up of the name.
+const hurriedDial = 4 * time.Second
+
+// dialling is one attempt to reach a broker, at any of its addresses.
+type dialling struct {
+	broker     *Broker
+	hop        *hopState // nil if the result says nothing about the hop
+	addresses  []amqp.DialOptions
+	hasStandby bool
+	client     *amqp.Conn // nil for a client of another protocol
+}
+
+// dialEach calls dial for each address until a broker has answered. The caller holds no lock.
+func (r *Router) dialEach(ctx context.Context, d dialling, dial func(context.Context, amqp.DialOptions) error) (err error) {
+	hasAnswered := func() bool { return err == nil || refusalOf(err) != nil || errors.Is(err, engine.ErrProtocolHeader) }
+	if d.hop == nil {
+		for _, o := range d.addresses {
+			err = d.try(ctx, o, dial)
+			if hasAnswered() {
+				break
+			}
+		}
+		return err
+	}
+	hop := failover.Hop{Name: d.broker.Name, Spread: d.broker.Spreads, Addresses: d.broker.Dial}
+	for i, report := range r.Addresses.Attempts(hop, d.addresses) {
+		err = d.try(ctx, d.addresses[i], dial)
+		if ctx.Err() != nil {
+			return err
+		}
+		report(err)
+		if hasAnswered() {
+			r.noteDial(d.hop, nil)
+			return err
+		}
+	}
+	r.noteDial(d.hop, err)
+	return err
+}
+
+// try calls dial for one address, with its time limit.
+func (d *dialling) try(ctx context.Context, o amqp.DialOptions, dial func(context.Context, amqp.DialOptions) error) error {
+	isName, err := o.LookUp(ctx)
+	if isName && d.client != nil {
+		d.client.RestartHandshakeTimeout()
+	}
+	if err != nil {
+		return err
+	}
+	timeout := amqp.HandshakeTimeout
+	if d.hasStandby || len(d.addresses) > 1 {
+		timeout = hurriedDial
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return dial(ctx, o)
+}
