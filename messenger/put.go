@@ -108,7 +108,7 @@ func (m *Messenger) takeSlot(ctx context.Context) error {
 	case m.slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%d messages are in flight: %to", cap(m.slots), ctx.Err())
+		return fmt.Errorf("%d messages are in flight: %w", cap(m.slots), ctx.Err())
 	case <-m.ctx.Done():
 		return ErrClosed
 	}
@@ -157,7 +157,7 @@ func (m *Messenger) route(address string, property func(string) (string, bool), 
 			continue // Treat the route as absent.
 		case routetable.EndTooDeep:
 			to.text = c.Name
-			to.err = fmt.Errorf("%to: names are nested too deeply", ErrNoRoute)
+			to.err = fmt.Errorf("%w: names are nested too deeply", ErrNoRoute)
 		case routetable.EndEmpty:
 			to.text = c.Name
 			to.err = ErrNoRoute
@@ -193,9 +193,9 @@ func (m *Messenger) route(address string, property func(string) (string, bool), 
 		if errors.As(err, &refused) {
 			what = refused.What
 		}
-		return destinations, fmt.Errorf("%to: %to", ErrNoRoute, &AddressError{Address: shown, What: what})
+		return destinations, fmt.Errorf("%w: %w", ErrNoRoute, &AddressError{Address: shown, What: what})
 	}
-	return destinations, fmt.Errorf("%to: %q", ErrNoRoute, shown)
+	return destinations, fmt.Errorf("%w: %q", ErrNoRoute, shown)
 }
 
 // addDestination appends to, unless its hop is already listed. A hop that is listed twice is required if
@@ -258,9 +258,9 @@ func (m *Messenger) queueOf(to *destination, e *encoded, address string) (*sendQ
 		q := m.links[hop.Name]
 		m.mu.Unlock()
 		if q == nil {
-			return nil, fmt.Errorf("%to: the receiver has detached", ErrNoRoute)
+			return nil, fmt.Errorf("%w: the receiver has detached", ErrNoRoute)
 		}
 		return q, nil
 	}
-	return nil, fmt.Errorf("%to: a messenger does not reach %s: hops", ErrNoRoute, to.hop.Scheme)
+	return nil, fmt.Errorf("%w: a messenger does not reach %s: hops", ErrNoRoute, to.hop.Scheme)
 }

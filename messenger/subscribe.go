@@ -86,7 +86,7 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	}
 	destinations, err := m.route(address, func(string) (string, bool) { return "", false }, true)
 	if err != nil {
-		return nil, fmt.Errorf("subscribe: %to", err)
+		return nil, fmt.Errorf("subscribe: %w", err)
 	}
 	s := &Subscription{m: m, options: *o, ready: make(chan struct{}), done: make(chan struct{})}
 	if s.options.Prefetch <= 0 {
@@ -95,13 +95,13 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	for i := range destinations {
 		l, err := s.at(&destinations[i], address)
 		if err != nil {
-			return nil, fmt.Errorf("subscribe: %to", &HopError{Hop: destinations[i].text, Err: err})
+			return nil, fmt.Errorf("subscribe: %w", &HopError{Hop: destinations[i].text, Err: err})
 		}
 		s.links = append(s.links, l)
 	}
 	s.waiting = len(s.links)
 	if s.waiting == 0 {
-		return nil, fmt.Errorf("subscribe: %to: the address is discarded", ErrNoRoute)
+		return nil, fmt.Errorf("subscribe: %w: the address is discarded", ErrNoRoute)
 	}
 	for _, l := range s.links {
 		l.begin()
@@ -114,7 +114,7 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	case <-s.done:
 		err = s.Err()
 		s.Close(ctx)
-		return nil, fmt.Errorf("subscribe: %to", err)
+		return nil, fmt.Errorf("subscribe: %w", err)
 	case <-ctx.Done():
 		err = ctx.Err()
 	case <-timer.C:
@@ -124,7 +124,7 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	}
 	why := s.why()
 	s.Close(ctx)
-	return nil, fmt.Errorf("subscribe: %to", causedBy(err, why))
+	return nil, fmt.Errorf("subscribe: %w", causedBy(err, why))
 }
 
 // at prepares the link at one hop.
@@ -133,7 +133,7 @@ func (s *Subscription) at(to *destination, address string) (*subLink, error) {
 		return nil, to.err
 	}
 	if to.hop.Scheme != "amqp" && to.hop.Scheme != "amqps" {
-		return nil, fmt.Errorf("%to: a messenger does not subscribe to %s: hops", ErrNoRoute, to.hop.Scheme)
+		return nil, fmt.Errorf("%w: a messenger does not subscribe to %s: hops", ErrNoRoute, to.hop.Scheme)
 	}
 	ep, err := s.m.endpoint(to.hop)
 	if err != nil {
