@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -42,6 +43,11 @@ func (c *Core) handleClients(caller Caller, a args) (answer, error) {
 	if !slices.Contains([]survey.Closing{survey.CloseNone, survey.CloseBound, survey.CloseAll}, closing) {
 		return answer{}, refuse(StatusBadRequest, "close %.50q: give bound or all, or leave it out", text)
 	}
+	if closing != survey.CloseNone {
+		if err := caller.May(RoleAdmin, "CLIENTS with close"); err != nil {
+			return answer{}, err
+		}
+	}
 	all := survey.Clients{Some: []survey.BoundClient{}}
 	if log, ok := c.log.(ClientsLog); ok {
 		others := log.Clients(hop, closing)
@@ -50,7 +56,11 @@ func (c *Core) handleClients(caller Caller, a args) (answer, error) {
 	}
 	all.Add(LocalClients(c, hop, closing))
 	if (closing == survey.CloseAll && all.Count > 0) || (closing == survey.CloseBound && all.Bound > 0) {
-		what := fmt.Sprintf("retire: close %s clients of %s", closing, routetable.MaskUserinfo(hop))
+		command := "retire"
+		if _, isDrained := c.table.Snapshot().Objects()[pick.DrainPrefix+hop]; isDrained {
+			command = "drain"
+		}
+		what := fmt.Sprintf("%s: close %s clients of %s", command, closing, routetable.MaskUserinfo(hop))
 		c.writeAudit(slog.LevelInfo, auditClosed, caller, what, c.table.Revision())
 	}
 	return answerWithJSON([]survey.Clients{all})

@@ -51,7 +51,7 @@ var tableOperations = map[string]tableOperation{
 	"SURVEY":        {RoleViewer, false, false, (*Core).handleSurvey},
 	"FORGET-SURVEY": {RoleOperator, true, false, (*Core).handleForgetSurvey},
 	"CALLER":        {RoleViewer, false, false, (*Core).handleCaller},
-	"CLIENTS":       {RoleAdmin, false, false, (*Core).handleClients},
+	"CLIENTS":       {RoleOperator, false, false, (*Core).handleClients},
 	"QUEUES":        {RoleViewer, false, false, (*Core).handleQueues},
 	"TRY":           {RoleOperator, false, false, (*Core).handleTry},
 	"BACKLOG":       {RoleViewer, false, false, (*Core).handleBacklog},

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // drainPoll is how often drain asks the router whether copies are still in flight.
@@ -24,40 +25,55 @@ type drainResult struct {
 	Changed    bool     `json:"changed"`
 	Revision   int64    `json:"revision"`
 	Warnings   []string `json:"warnings"`
+
+	Bound   []survey.BoundClient `json:"bound,omitempty"`   // the clients that could not follow when the drain began
+	Relayed int                  `json:"relayed,omitempty"` // the clients of other protocols that remain
+	holding int                  // the bound clients that hold the drain up
+}
+
+// drainOptions are the flags of drain.
+type drainOptions struct {
+	noWait, closes bool
+	timeout        time.Duration // 0 means no limit
 }
 
 func drainCommand(r *run) *cobra.Command {
-	var noWait, dryRun bool
-	var timeout time.Duration
+	var dryRun bool
+	var o drainOptions
 	c := &cobra.Command{
 		Use:   "drain HOP",
 		Short: "send no new copies to a hop, and wait for those in flight",
 		Args:  arguments(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, argv []string) error {
 			switch {
-			case timeout < 0:
-				return usage("--timeout %v: it cannot be negative", timeout)
-			case timeout > 0 && noWait:
+			case o.timeout < 0:
+				return usage("--timeout %v: it cannot be negative", o.timeout)
+			case o.timeout > 0 && o.noWait:
 				return usage("--no-wait and --timeout: give one of them")
 			}
 			if dryRun {
 				return r.previewDrain(c.Context(), "DRAIN", argv[0])
 			}
-			x, err := r.setDrain(c.Context(), "DRAIN", argv[0], func(m caller, x *drainResult) error {
-				return r.awaitDrain(c.Context(), m, x, noWait, timeout)
+			x, err := r.setDrain(c.Context(), "DRAIN", argv[0], o.closes, func(m caller, x *drainResult) error {
+				return r.awaitDrain(c.Context(), m, x, o)
 			})
-			if err == nil && x.WaitingFor != "" && !noWait {
-				return no("%s is not drained at %s after %v; the drain stays active", cell(x.Hop), oneLine(x.WaitingFor), timeout)
+			if err == nil && x.WaitingFor != "" && !o.noWait {
+				return no("%s is not drained at %s after %v; the drain stays active", cell(x.Hop), oneLine(x.WaitingFor), o.timeout)
 			}
-			if err == nil && x.InFlight > 0 && !noWait {
-				return no("%s still has copies in flight after %v; it stays drained", cell(x.Hop), timeout)
+			isUnfinished := err == nil && x.InFlight > 0 && !o.noWait
+			if isUnfinished && x.holding > 0 && !o.closes {
+				return no("%s still has clients that cannot follow after %v: close them with drain --close; it stays drained", cell(x.Hop), o.timeout)
+			}
+			if isUnfinished {
+				return no("%s still has copies in flight after %v; it stays drained", cell(x.Hop), o.timeout)
 			}
 			return err
 		},
 	}
+	c.Flags().BoolVar(&o.closes, "close", false, "close the clients that cannot follow, so that they reconnect elsewhere")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
-	c.Flags().BoolVar(&noWait, "no-wait", false, "return at once, although copies may be in flight")
-	c.Flags().DurationVar(&timeout, "timeout", 0, "exit with 1 if copies are still in flight after this `DURATION` (default: no limit)")
+	c.Flags().BoolVar(&o.noWait, "no-wait", false, "return at once, although copies may be in flight")
+	c.Flags().DurationVar(&o.timeout, "timeout", 0, "exit with 1 if copies are still in flight after this `DURATION` (default: no limit)")
 	return c
 }
 
@@ -71,7 +87,7 @@ func undrainCommand(r *run) *cobra.Command {
 			if dryRun {
 				return r.previewDrain(c.Context(), "UNDRAIN", argv[0])
 			}
-			_, err := r.setDrain(c.Context(), "UNDRAIN", argv[0], func(_ caller, x *drainResult) error {
+			_, err := r.setDrain(c.Context(), "UNDRAIN", argv[0], false, func(_ caller, x *drainResult) error {
 				x.State = "undrained"
 				return nil
 			})
@@ -113,7 +129,7 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 }
 
 // setDrain runs DRAIN or UNDRAIN, has finish fill in the state, and prints the result.
-func (r *run) setDrain(ctx context.Context, operation, hop string, finish func(caller, *drainResult) error) (x drainResult, err error) {
+func (r *run) setDrain(ctx context.Context, operation, hop string, closes bool, finish func(caller, *drainResult) error) (x drainResult, err error) {
 	if r.file != "" {
 		return x, usage("a table file has no drains: give --url")
 	}
@@ -122,6 +138,11 @@ func (r *run) setDrain(ctx context.Context, operation, hop string, finish func(c
 		return x, err
 	}
 	defer m.close()
+	if closes {
+		if err := needRoleToClose(ctx, m); err != nil {
+			return x, err
+		}
+	}
 	a, err := callForEntity(ctx, m, call{operation: operation, kind: "drain", body: map[string]any{"hop": hop}})
 	if err != nil {
 		return x, err
@@ -136,9 +157,15 @@ func (r *run) setDrain(ctx context.Context, operation, hop string, finish func(c
 	return x, r.print(x, x.draw)
 }
 
-// awaitDrain updates x until no copy is in flight, or the timeout has passed. A timeout of 0 means
-// no limit.
-func (r *run) awaitDrain(ctx context.Context, m caller, x *drainResult, noWait bool, timeout time.Duration) error {
+// awaitDrain updates x until no copy is in flight, or the timeout has passed.
+func (r *run) awaitDrain(ctx context.Context, m caller, x *drainResult, o drainOptions) error {
+	clients, err := x.askClients(ctx, m, o.closes)
+	if err != nil {
+		return err
+	}
+	x.Bound = clients.Some
+	r.announceBound(clients, o.closes)
+	askedAt := time.Now()
 	for began, told := time.Now(), false; ; told = true {
 		drains, err := queryEntities(ctx, m, "drain")
 		if err != nil {
@@ -151,8 +178,16 @@ func (r *run) awaitDrain(ctx context.Context, m caller, x *drainResult, noWait b
 		x.State = drains[i].text("state")
 		x.InFlight = wholeOr(drains[i]["inFlight"], 0)
 		x.WaitingFor = drains[i].text("waitingFor")
-		if (x.InFlight == 0 && x.WaitingFor == "") || noWait || (timeout > 0 && time.Since(began) >= timeout) {
-			return nil
+		isDrained := x.InFlight == 0 && x.WaitingFor == ""
+		isLate := o.timeout > 0 && time.Since(began) >= o.timeout
+		isOver := isDrained || isLate || o.noWait
+		// A member of a cluster closes no client before it has the drain.
+		if clients.Bound > 0 && (isOver || time.Since(askedAt) >= time.Second) {
+			clients, err = x.askClients(ctx, m, o.closes)
+			askedAt = time.Now()
+		}
+		if isOver || err != nil {
+			return err
 		}
 		if !told && r.env.Terminal {
 			fmt.Fprintf(r.env.Stderr, "waiting for the copies in flight: %d%s\n", x.InFlight, x.members())
@@ -174,6 +209,14 @@ func (x drainResult) draw(p *printer) {
 		text += fmt.Sprintf(": %d in flight", x.InFlight)
 	} else if x.State == "undrained" && !x.Changed {
 		text = "nothing changed: there is no drain of " + cell(x.Hop)
+	}
+	if x.holding > 0 && x.InFlight > 0 {
+		text += ", with the links of clients that cannot follow"
+	}
+	if x.Relayed == 1 {
+		text += "; 1 relayed client remains"
+	} else if x.Relayed > 1 {
+		text += fmt.Sprintf("; %d relayed clients remain", x.Relayed)
 	}
 	p.line(fmt.Sprintf("%s (revision %d)", text+x.members(), x.Revision))
 }

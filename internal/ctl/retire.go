@@ -183,7 +183,7 @@ func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, f
 }
 
 // clients returns the connections that use a hop at any member, and closes some.
-func (t *moveRouter) clients(ctx context.Context, hop string, closing survey.Closing) (survey.Clients, error) {
+func (t *remote) clients(ctx context.Context, hop string, closing survey.Closing) (survey.Clients, error) {
 	a, err := t.ask(ctx, "CLIENTS", map[string]any{"hop": hop, "close": string(closing)})
 	if err != nil {
 		return survey.Clients{}, err

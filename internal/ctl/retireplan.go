@@ -54,9 +54,7 @@ func (v *retireView) draw(p *printer) {
 	if c := v.Connections; c.Count > 0 {
 		p.line(fmt.Sprintf("Connections there: %d. Of those, %d will be closed at once. Any other is closed if it has not followed the home after 10 s.", c.Count, c.Bound))
 	}
-	for _, c := range v.Connections.Some {
-		p.line(fmt.Sprintf("  connection %d at %s, of %s: %s", c.Connection, cell(c.Member), cell(c.Client), c.Reason))
-	}
+	drawBound(p, v.Connections.Some)
 	p.line("The steps:")
 	p.columns("  check", "test whether the new broker accepts the senders and receivers")
 	p.columns("  home", "make the new broker the home, to which the router connects clients")

@@ -27,6 +27,7 @@ type link struct {
 	created      string   // the address of the dynamic node that the link created
 	filters      []string // the keys of the filters that the first broker applied
 	isTransacted bool     // the link has been used in a transaction
+	readsStream  bool
 
 	far      *farEnd   // the current far end; nil until a broker has answered
 	next     *farEnd   // the far end that is about to become current, or nil
@@ -188,6 +189,10 @@ func (l *link) noteCreated(address string) {
 		l.shareCreated()
 	}
 }
+
+// staysAtBroker reports whether the link does not follow the table. A stream's reader would begin
+// again at the offset of its attach, since only the client knows how far it has come.
+func (l *link) staysAtBroker() bool { return l.belongsToBroker() || l.readsStream }
 
 // belongsToBroker reports whether the link refers to something that exists only at its current
 // broker.

@@ -158,7 +158,7 @@ func (l *link) follow() {
 		m.view = c.view
 		return
 	}
-	if l.belongsToBroker() {
+	if l.staysAtBroker() {
 		m.view = c.view // The move must not keep an old table in memory.
 		m.isRenewal = l.needsRenewal()
 		if m.isRenewal {

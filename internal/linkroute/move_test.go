@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -441,5 +443,26 @@ func TestLinksAtTheRouterGoOnServingEachOtherWhileTheNewBrokerIsDown(t *testing.
 		w.stall(time.Minute)
 		carry(out, in, "later")
 		w.equal("the states", []string{w.link("s").State, w.link("r").State}, []string{"moving", "moving"})
+	})
+}
+
+func TestTheReaderOfAStreamStaysUntilADrainClosesIt(t *testing.T) {
+	monitored(t, func(w *world) {
+		for _, b := range []*broker{w.old, w.new} {
+			w.add("MAIN", b.url, asLink, routetable.WithPick(routetable.PickFirst))
+		}
+		client := w.dial(w.home)
+		old := w.old.accept()
+		pass(time.Second)
+		near := client.begin().attach(0, receiver("reader", "/queues/log"))
+		far := old.accept(0, func(a *wire.Attach) { a.Source.DistributionMode = "copy" })
+		passCredit(near.attached(), far, 10)
+
+		must(w.core.Do(admin.Caller{Role: admin.RoleAdmin}, admin.SetObject{Name: "drain/" + w.old.url, Text: "drained"}))
+		w.stall(time.Minute)
+		w.new.isNotDialled()
+		carry(far, near, "goes on")
+		w.equal("the reason", admin.LocalClients(w.core, w.old.url, survey.CloseBound).Some[0].Reason, "a stream")
+		w.contains("the close", client.closed().Description, "drained")
 	})
 }

@@ -59,16 +59,18 @@ type preview struct {
 func (p *preview) MoveOf(w survey.Way, isSender bool, hop string) survey.Move {
 	l := w.Link(isSender)
 	from := placement{destination: destination{place: place{address: w.Name}, broker: Broker{Name: hop}}}
-	if all := p.destinationsOf(p.before, l); len(all) > 0 {
-		from = placeAt(all, max(0, slices.IndexFunc(all, func(d destination) bool { return d.broker.Name == hop })))
+	group := p.destinationsOf(p.before, l)
+	if len(group) > 0 {
+		from = placeAt(group, max(0, slices.IndexFunc(group, func(d destination) bool { return d.broker.Name == hop })))
 	}
 	to := from.destination
 	all := p.destinationsOf(p.after, l)
 	if _, stays := from.within(all); !stays && len(all) > 0 {
 		to = all[0]
 	}
+	isDrained := from.broker.Hop != nil && p.after.Drains.CoversTarget(from.broker.Hop, from.address)
 	return survey.Move{
-		From: from.surveyed(), To: to.surveyed(),
+		From: from.surveyed(), To: to.surveyed(), IsDrainInGroup: isDrained && indexOf(group, to.place) >= 0,
 		StandbyBefore: standbyOf(p.before, l), StandbyAfter: standbyOf(p.after, l),
 	}
 }
@@ -221,7 +223,7 @@ func (l *link) destinationIn(v *view, h *home) prospect {
 	if p, isDue := l.standbyIn(v, h); isDue {
 		return prospect{destination: &p.destination}
 	}
-	if l.belongsToBroker() {
+	if l.staysAtBroker() {
 		return prospect{destination: &l.far.destination}
 	}
 	ch, err := l.c.choiceFor(v, h, &l.subject)
@@ -234,7 +236,7 @@ func (l *link) destinationIn(v *view, h *home) prospect {
 // isLeftBehind reports whether the link must stay at its broker although the table v routes its
 // address elsewhere.
 func (l *link) isLeftBehind(v *view, h *home) bool {
-	if _, isDue := l.standbyIn(v, h); isDue || !l.belongsToBroker() {
+	if _, isDue := l.standbyIn(v, h); isDue || !l.staysAtBroker() {
 		return false
 	}
 	ch, err := l.c.choiceFor(v, h, &l.subject)

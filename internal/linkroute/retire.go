@@ -2,6 +2,7 @@ package linkroute
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
@@ -11,17 +12,32 @@ import (
 
 // ClientsAt returns the clients that have a connection to a hop, including clients of other
 // protocols. It closes the clients that closing selects, but none while the hop is a home, because
-// they would reconnect there. The caller holds no lock.
+// they would reconnect there. hop may also name a drain. The caller holds no lock.
 func (r *Router) ClientsAt(hop string, closing survey.Closing, others *passthrough.Server) (all survey.Clients) {
 	if r.isAHome(hop) {
 		closing = survey.CloseNone
 	}
+	drain, _ := pick.ParseDrained(hop)
+	isDrained := r.view().Drains[drain]
+	isHop := func(name string) bool {
+		if name == hop || !isDrained {
+			return name == hop
+		}
+		at, _ := pick.ParseDrained(name)
+		return at.Endpoint == drain.Endpoint
+	}
+	farewell := "the broker is being retired: connect again"
+	if isDrained {
+		farewell = "the broker is being drained: connect again"
+	}
 	r.eachClient(func(c *Client) {
-		isThere := func(b *broker) bool { return b.Name == hop }
+		isThere := func(b *broker) bool { return isHop(b.Name) }
 		if !slices.ContainsFunc(c.brokers, isThere) {
 			return
 		}
-		reason := c.whyBoundTo(hop)
+		reason := c.whyBound(isDrained, func(far *farEnd) bool {
+			return isHop(far.destination.broker.Name) && (drain.Target == "" || drain.Target == far.address)
+		})
 		if reason == "" {
 			all.Count++
 		} else {
@@ -30,14 +46,15 @@ func (r *Router) ClientsAt(hop string, closing survey.Closing, others *passthrou
 		}
 		isInUse := func(b *broker) bool { return isThere(b) && !b.isClosing }
 		if slices.ContainsFunc(c.brokers, isInUse) && (closing == survey.CloseAll || (closing == survey.CloseBound && reason != "")) {
-			c.closeFor(newError(wire.CondConnectionForced, "the broker is being retired: connect again"))
+			c.closeFor(newError(wire.CondConnectionForced, "%s", farewell))
 		}
 	})
 	for _, c := range others.Connections() {
-		if c.Hop != hop {
+		if !isHop(c.Hop) || drain.Target != "" {
 			continue
 		}
 		all.AddBound(survey.BoundClient{Holder: survey.Holder{Member: r.Name, Connection: c.ID}, Client: c.Remote, Reason: "another protocol"})
+		all.Relayed++
 		if closing != survey.CloseNone {
 			others.CloseConnection(c.ID)
 		}
@@ -53,17 +70,26 @@ func (r *Router) isAHome(hop string) bool {
 	return slices.ContainsFunc(homes, func(home string) bool { return slices.ContainsFunc(r.view().LeadHome(home, "").Places, isThere) })
 }
 
-// whyBoundTo describes what the client uses at a hop that no other broker can provide. It returns
-// "" if there is nothing.
-func (c *Client) whyBoundTo(hop string) string {
+// whyBound describes what keeps the client's links at the far ends that isThere selects. It returns
+// "" if there is nothing. A retirement gives subscriptions a standby, but a drain does not.
+func (c *Client) whyBound(isDrained bool, isThere func(*farEnd) bool) string {
+	var reasons []string
 	for l := range c.allLinks() {
 		switch {
-		case l.far == nil || l.far.destination.broker.Name != hop || !l.belongsToConnection():
+		case l.far == nil || !l.staysAtBroker() || !isThere(l.far):
+		case l.readsStream:
+			reasons = append(reasons, "a stream")
 		case l.isDynamic || c.temporary[l.address] != nil:
-			return "a temporary queue"
+			reasons = append(reasons, "a temporary queue")
+		case l.belongsToConnection():
+			reasons = append(reasons, "a management link")
+		case !isDrained || l.hasDueStandby():
+		case l.isDurable():
+			reasons = append(reasons, "a durable subscription")
 		default:
-			return "a management link"
+			reasons = append(reasons, "a temporary queue")
 		}
 	}
-	return ""
+	slices.Sort(reasons)
+	return strings.Join(slices.Compact(reasons), ", ")
 }

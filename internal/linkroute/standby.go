@@ -80,7 +80,7 @@ func (l *link) mayStandBy() bool {
 
 // subscribesBy reports whether the link would be a subscription if it used the given route.
 func (l *link) subscribesBy(route *routetable.Route) bool {
-	if l.isSender {
+	if l.isSender || l.readsStream {
 		return false
 	}
 	k := cmp.Or(kindOfParent(route), l.kind, kindIn(capabilitiesOf(l.asked)), kindOfRoute(route), kindOfRoute(l.far.route))

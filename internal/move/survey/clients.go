@@ -16,6 +16,8 @@ type Clients struct {
 	Bound  int           `json:"bound"`            // how many of Count cannot follow a home
 	Some   []BoundClient `json:"some"`             // up to maxBoundListed of the bound connections
 	Silent []string      `json:"silent,omitempty"` // the members that have not answered
+
+	Relayed int `json:"relayed,omitempty"` // how many of Bound use another protocol
 }
 
 // BoundClient is a connection that cannot follow a home.
@@ -35,5 +37,6 @@ func (c *Clients) AddBound(b BoundClient) { c.Add(Clients{Count: 1, Bound: 1, So
 func (c *Clients) Add(other Clients) {
 	c.Count += other.Count
 	c.Bound += other.Bound
+	c.Relayed += other.Relayed
 	c.Some = append(c.Some, other.Some[:min(len(other.Some), maxBoundListed-len(c.Some))]...)
 }

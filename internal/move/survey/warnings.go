@@ -17,6 +17,9 @@ type Place struct{ Hop, Address string }
 type Move struct {
 	From, To Place
 
+	// IsDrainInGroup says that From is drained, and that To is another route of its group.
+	IsDrainInGroup bool
+
 	// These are the places of a standby route, at which a subscription collects messages too.
 	StandbyBefore, StandbyAfter Place
 }
@@ -102,6 +105,16 @@ func (v *review) warn(format string, a ...any) {
 		v.warnings = append(v.warnings, text)
 	}
 	v.found[text] = true
+}
+
+// warnOfQueue warns of messages that a move leaves behind. The brokers of a group are often nodes of
+// one cluster, where none are left.
+func (v *review) warnOfQueue(m Move, format string, a ...any) {
+	if m.IsDrainInGroup {
+		v.warn("unless %s shares its queues with %s, as the nodes of a cluster do, the messages there wait until it has receivers again", m.From.Hop, m.To.Hop)
+	} else {
+		v.warn(format, a...)
+	}
 }
 
 func (v *review) add(a *Address) *reviewed {
@@ -224,7 +237,7 @@ func (v *review) checkReceivers(a *reviewed) {
 			continue
 		}
 		if n, _ := v.backlogOf(a, at.Hop); n > 0 {
-			v.warn("receivers of %q would leave %s, where it has a backlog of %d: use routectl move, or wait until it is empty", name, at.Hop, n)
+			v.warnOfQueue(r.Move, "receivers of %q would leave %s, where it has a backlog of %d: use routectl move, or wait until it is empty", name, at.Hop, n)
 		}
 		if !r.isSeenAt(at) {
 			continue
@@ -232,13 +245,13 @@ func (v *review) checkReceivers(a *reviewed) {
 		const remedy = "use routectl move, or move the senders first (mode link-senders) and wait until it is empty"
 		switch {
 		case a.hasSendersAt(at):
-			v.warn("receivers of %q would leave %s, where it has senders: %s", name, at.Hop, remedy)
+			v.warnOfQueue(r.Move, "receivers of %q would leave %s, where it has senders: %s", name, at.Hop, remedy)
 		case a.isAheadAt(at):
-			v.warn("receivers of %q would leave %s, where they have had fewer messages than were sent: %s", name, at.Hop, remedy)
+			v.warnOfQueue(r.Move, "receivers of %q would leave %s, where they have had fewer messages than were sent: %s", name, at.Hop, remedy)
 		}
 		for _, x := range v.exchanges {
 			if at.Hop != r.To.Hop && x.keepsSendersAt(at.Hop) {
-				v.warn("receivers of %q would leave %s, where the exchange %q has senders: if the queue is bound to it, move those first", name, at.Hop, x.Address.Address)
+				v.warnOfQueue(r.Move, "receivers of %q would leave %s, where the exchange %q has senders: if the queue is bound to it, move those first", name, at.Hop, x.Address.Address)
 				break
 			}
 		}
@@ -276,7 +289,7 @@ func (v *review) checkSenders(a *reviewed) {
 		n, countedAt := v.backlogOf(a, at.Hop)
 		isCountCurrent := s.LastMessage == nil || countedAt.After(*s.LastMessage)
 		if n > 0 || (!isCountCurrent && s.Messages > a.consumedAt(at.Hop)) {
-			v.warn("the messages that were sent to %q at %s would stay there without a receiver: fetch them with a source", a.Address.Address, at.Hop)
+			v.warnOfQueue(s.Move, "the messages that were sent to %q at %s would stay there without a receiver: fetch them with a source", a.Address.Address, at.Hop)
 		}
 	}
 }
