@@ -1,9 +1,6 @@
 package forwarder
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
@@ -16,10 +13,7 @@ import (
 
 func (n *Node) newAddressTracker() *failover.Tracker {
 	routed := routedHops{table: n.table}
-	return failover.NewTracker(failover.Options{
-		Log: n.log, Wanted: routed.among, Recovered: n.noteRecovery,
-		Forgotten: func(hop string) { n.links.EndOutage(hop) },
-	})
+	return failover.NewTracker(failover.Options{Log: n.log, Wanted: routed.among, Cleared: func(hop string) { n.links.EndOutage(hop) }})
 }
 
 func (n *Node) failoverHop(endpoint *routetable.Hop) failover.Hop {
@@ -29,19 +23,19 @@ func (n *Node) failoverHop(endpoint *routetable.Hop) failover.Hop {
 	}
 }
 
-// noteRecovery ends the problem of a hop that answers again, although nothing needs it now.
-func (n *Node) noteRecovery(hop string) {
-	n.links.EndOutage(hop)
-	n.mu.Lock()
-	peers := slices.Collect(maps.Values(n.peers))
-	n.mu.Unlock()
-	for _, p := range peers {
-		p.mu.Lock()
-		if !p.running && endpointText(&p.endpoint) == hop {
-			p.failure = quarantine.Refusal{}
-		}
-		p.mu.Unlock()
+// followAddresses keeps a hop that is not being dialled down for as long as its addresses are. No
+// copy then has to wait for a dial that fails again. The caller holds the lock.
+func (p *peer) followAddresses() {
+	err := p.n.addresses.Failure(endpointText(&p.endpoint))
+	wasDown := p.down.Swap(err != nil)
+	if wasDown != (err != nil) {
+		p.failure = quarantine.RefusalOf(err)
 	}
+}
+
+// isUnreachable reports whether the hop is down because its dials have failed.
+func (p *peer) isUnreachable() bool {
+	return p.down.Load() && p.n.addresses.Failure(endpointText(&p.endpoint)) != nil
 }
 
 // countAtAddress adds a dialled connection to its address, or removes it.

@@ -146,6 +146,7 @@ func (n *Node) peerFor(hop *routetable.Hop) *peer {
 	if p == nil {
 		p = &peer{n: n, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: n.hopCountFor(endpointText(hop))}
 		p.owner = p
+		p.followAddresses()
 		n.peers[key] = p
 	}
 	return p
@@ -292,7 +293,8 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	if !p.isNeeded() {
 		p.running = false
 		p.silence.verdict = silence.Verdict{}
-		p.down.Store(false) // The next copy triggers a new dial.
+		// After a refusal, the next copy triggers a new dial.
+		p.down.Store(p.isUnreachable())
 		return false
 	}
 	level := slog.LevelDebug // An outage gets only one warning.
@@ -430,6 +432,7 @@ func (p *peer) tick(at int64) {
 		c.release()
 	} else {
 		if isHop && !p.running {
+			p.followAddresses()
 			p.removeIfUnused()
 		}
 		p.mu.Unlock()

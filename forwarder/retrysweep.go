@@ -29,6 +29,8 @@ func (q *sendQueue) check(at int64) {
 	if refused {
 		q.retryRefused(at)
 	}
+	// A name counts as present, so copies still come to a hop behind it that is down.
+	awaitsDownHop := q.waiting.n > 0 && q.peer != nil && q.peer.isUnreachable()
 	q.unlock()
 	q.n.settle(over)
 	q.n.demoteQueued(demote, q, at)
@@ -37,7 +39,7 @@ func (q *sendQueue) check(at int64) {
 			d.releaseCredit()
 		}
 	})
-	if refused {
+	if refused || awaitsDownHop {
 		q.failOver(false)
 	}
 	if needsStandby {

@@ -45,6 +45,8 @@ func startWithBrokers(t *testing.T, script brokerScript, o forwarder.Options, ro
 
 var firstOfTwo = []string{"q --> $A/q ; pick=first", "q --> $B/q ; pick=first"}
 
+var firstOfTwoNames = []string{"q --> route:a ; pick=first", "q --> route:b ; pick=first", "a --> $A/q", "b --> $B/q"}
+
 // putFor sends a message each second, and returns those that had credit.
 func (h *hand) putFor(d time.Duration, settled bool) (sent []*dispatch) {
 	for i := range int(d / time.Second) {
@@ -72,7 +74,7 @@ func TestAReplacementTakesOverFromASilentBroker(t *testing.T) {
 		"the next of a first group":   {routes: firstOfTwo},
 		"another of an any group":     {routes: []string{"q --> $A/q ; pick=any", "q --> $B/q ; pick=any ; order=1"}},
 		"anonymous links":             {routes: []string{"q --> $A ; pick=first", "q --> $B ; pick=first"}},
-		"behind names":                {routes: []string{"q --> route:a ; pick=first", "q --> route:b ; pick=first", "a --> $A/q", "b --> $B/q"}},
+		"behind names":                {routes: firstOfTwoNames},
 		"past a standby that is down": {routes: []string{firstOfTwo[0], "q --> amqp://127.0.0.1:1/q ; pick=first", firstOfTwo[1]}},
 		"a failover address":          {[]string{"q --> $A/q"}, func(r *router, a, b *broker) { r.setHop(a.url, forwarder.Hop{}, b.url) }},
 		"the target of an edit":       {[]string{"q --> $A/q"}, func(r *router, _, b *broker) { r.edited(r.table.Replace("q", b.url+"/q")) }},
@@ -255,6 +257,36 @@ func TestPassedClientsLeaveASilentBrokerOnlyForAReplacement(t *testing.T) {
 				s.wantAccepted(s.put(text("q", "again"), false))
 				if got := b.bodies(); len(got) != 1 || time.Since(began) > 0 {
 					t.Errorf("the replacement has %q after %v, want one message at once", got, time.Since(began))
+				}
+			})
+		}
+	}
+}
+
+func TestNoMessageWaitsForAHopThatStaysSilent(t *testing.T) {
+	for name, routes := range map[string][]string{"in a group": firstOfTwo, "behind names": firstOfTwoNames} {
+		for _, o := range []outage{powerLoss, freeze} {
+			runSimulated(t, name+", "+o.name, func(t *testing.T) {
+				r, a, b := startWithBrokers(t, likeRabbitMQ, forwarder.Options{}, routes...)
+				s := r.send("q")
+				s.wantAccepted(s.put(text("q", "before"), false))
+				end := o.hit(t, a.url)
+				s.putFor(o.limit, false)
+				for second := range 200 {
+					before := len(b.bodies())
+					s.putFor(time.Second, false)
+					if len(b.bodies()) != before+1 {
+						t.Fatalf("%d s after the failover, a message has waited for a second", second)
+					}
+				}
+				if h := r.hopAt(a); h.Reason == "" {
+					t.Errorf("the hop is %+v, want it down", h)
+				}
+				end()
+				pass(15 * time.Second)
+				s.wantAcceptedAtOnce(s.put(text("q", "after"), false))
+				if got := a.bodies(); !slices.Equal(got, []string{"before", "after"}) {
+					t.Errorf("after its return the first broker has %q", got)
 				}
 			})
 		}

@@ -137,7 +137,7 @@ func (q *sendQueue) watchConsumer() {
 func (q *sendQueue) closeDeadReceiver(v, standby silence.Verdict) {
 	listener := q.c.client.listener
 	if v.IsStillDeadBeside(standby) && (listener == nil || listener.IdleTimeout == 0) {
-		q.n.log.Warn("receiver disconnected", "from", q.c.c.RemoteAddr().String(), "reason", amqp.SilenceError(v))
+		q.n.log.Warn("receiver disconnected", "connection", q.c.id, "from", q.c.c.RemoteAddr().String(), "reason", amqp.SilenceError(v))
 		q.c.c.AbortSilent(v)
 	}
 }

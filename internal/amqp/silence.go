@@ -185,7 +185,7 @@ func (c *Conn) AbortSilent(v silence.Verdict) {
 // SilenceError returns the cause with which AbortSilent ends a connection.
 func SilenceError(v silence.Verdict) error {
 	return &engine.ConnectionError{
-		Condition: wire.CondResourceLimitExceeded, Silent: true,
+		Condition: wire.CondConnectionForced, Silent: true,
 		Text: fmt.Sprintf("silent for %v, and a replacement answers", time.Since(v.Since).Round(time.Second)),
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
 )
 
 // entity is one managed object of a router, as a map of its attributes.
@@ -206,6 +208,10 @@ func attributeCell(e entity, attribute string) string {
 		return fmt.Sprint(readOutcomes(e["outcomes"]).Accepted)
 	case "outcomes":
 		return failuresCell(readOutcomes(e[attribute]))
+	case "state":
+		if e.text("health") == string(admin.HopSilent) {
+			return string(admin.HopSilent)
+		}
 	case "reason":
 		return reasonCell(text)
 	case "limited", "failing":

@@ -137,6 +137,9 @@ func (r *Router) WatchBrokers(start func(func()) bool) {
 		if v.IsSilent() && !wasSilent {
 			r.Log.Warn("hop silent", "hop", s.hop.name, "at", s.remote, "for", time.Since(v.Since).Round(time.Second))
 		}
+		if wasSilent && !v.IsSilent() {
+			r.Log.Info("hop no longer silent", "hop", s.hop.name, "at", s.remote)
+		}
 		if isDue {
 			start(func() { r.replace(s, v, witness) })
 		}

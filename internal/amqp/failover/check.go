@@ -53,7 +53,7 @@ func (t *Tracker) check(ctx context.Context) {
 				err = try(ctx, o)
 			}
 			if ctx.Err() == nil && t.setFailure(hop.Name, o.Address, err) {
-				t.options.Recovered(hop.Name)
+				t.options.Cleared(hop.Name)
 			}
 		}
 		for _, o := range failed {
@@ -130,6 +130,6 @@ func (t *Tracker) forgetUnwanted() {
 	}
 	t.mu.Unlock()
 	for _, name := range names {
-		t.options.Forgotten(name)
+		t.options.Cleared(name)
 	}
 }

@@ -27,10 +27,8 @@ type Options struct {
 	// Wanted says which of some unused hops may be needed again. The others are forgotten. Its
 	// calls do not overlap.
 	Wanted func(hops []string) map[string]bool
-	// Recovered reports that an address of a hop answers again.
-	Recovered func(hop string)
-	// Forgotten reports that a hop is no longer watched.
-	Forgotten func(hop string)
+	// Cleared reports that an address of a hop answers again, or that the hop is forgotten.
+	Cleared func(hop string)
 }
 
 // Tracker knows the addresses of the hops that have been dialled.
@@ -194,4 +192,20 @@ func (t *Tracker) IsDown(hop string) bool {
 	defer t.mu.Unlock()
 	h := t.hops[hop]
 	return h != nil && !slices.ContainsFunc(h.listed, func(at string) bool { return !h.at(at).isDown() })
+}
+
+// Failure returns the error of a hop's first address if the dials of all its addresses have failed,
+// and otherwise nil.
+func (t *Tracker) Failure(hop string) (first error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if h := t.hops[hop]; h != nil {
+		for _, at := range h.listed {
+			if h.at(at).failure == nil {
+				return nil
+			}
+			first = cmp.Or(first, h.at(at).failure)
+		}
+	}
+	return first
 }
