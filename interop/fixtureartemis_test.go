@@ -31,6 +31,7 @@ func startArtemis(t testing.TB, options ...func(*brokers.Artemis)) *artemis {
 	for _, option := range options {
 		option(&settings)
 	}
+	b.addr = settings.Addr
 	var err error
 	if b.command, err = settings.Prepare(); err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -58,6 +59,39 @@ func startRabbit(t testing.TB, settings ...func(*brokers.Rabbit)) *rabbit {
 	return b
 }
 
+// startRabbitCluster starts the nodes of a cluster. A classic queue lives at the node that declares it.
+func startRabbitCluster(t *testing.T, size int) (nodes []*rabbit) {
+	t.Helper()
+	freePort := func() string { return portOf(ports.Reserve(t)) }
+	shared := brokers.Rabbit{MapperPort: freePort(), Cookie: rand.Text()}
+	for range size {
+		shared.Cluster = append(shared.Cluster, freePort())
+	}
+	for i, nodePort := range shared.Cluster {
+		setup := shared
+		setup.Dir = t.TempDir()
+		setup.Addr = ports.Reserve(t)
+		setup.NodePort = nodePort
+		setup.CtlPort = freePort()
+		if err := setup.Prepare(); err != nil {
+			t.Fatal(err)
+		}
+		if i == 0 {
+			startCommand(t, "epmd", setup.Mapper())
+		}
+		b := &rabbit{owner: t, setup: &setup, addr: setup.Addr}
+		b.queues.Store(int32(1000 * i)) // The nodes share their queues' names.
+		b.logOnFailure(t)
+		b.process = startCommand(t, "rabbitmq", setup.Server())
+		nodes = append(nodes, b)
+	}
+	for _, b := range nodes {
+		b.awaitLogin(t)
+	}
+	nodes[0].ctl(t, "await_online_nodes", fmt.Sprint(size))
+	return nodes
+}
+
 // logOnFailure shows the end of the broker's log if the test fails.
 func (b *rabbit) logOnFailure(t testing.TB) {
 	t.Cleanup(func() {
@@ -86,6 +120,11 @@ func writeTexts(t *testing.T, dir string, files map[string]string) {
 func (b *rabbit) run(t testing.TB) {
 	t.Helper()
 	b.process = startCommand(b.owner, "rabbitmq", b.setup.Server())
+	b.awaitLogin(t)
+}
+
+func (b *rabbit) awaitLogin(t testing.TB) {
+	t.Helper()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(rabbitPatience); ; <-tick.C {

@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"bytes"
 	"embed"
 	"fmt"
 	"io/fs"
@@ -31,6 +32,9 @@ type Artemis struct {
 
 	// NoTestQueues leaves out the queues that only tests use, "orders" and "secret.plans".
 	NoTestQueues bool
+
+	// Settings has further elements for the core of broker.xml.
+	Settings string
 }
 
 // Prepare writes the broker's files, and returns the command that runs the distribution in $ARTEMIS.
@@ -52,10 +56,8 @@ func (a Artemis) Prepare() (command []string, err error) {
 	if err := os.CopyFS(etc, files); err != nil {
 		return nil, err
 	}
-	if a.NoTestQueues {
-		if err := removeTestQueues(filepath.Join(etc, "broker.xml")); err != nil {
-			return nil, err
-		}
+	if err := a.editSettings(filepath.Join(etc, "broker.xml")); err != nil {
+		return nil, err
 	}
 	command = []string{"java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:-UsePerfData"}
 	if !a.Optimize {
@@ -76,10 +78,14 @@ func (a Artemis) Prepare() (command []string, err error) {
 // testQueues matches the part of broker.xml that declares the queues of the tests.
 var testQueues = regexp.MustCompile(`(?s)<!-- The tests' queues\. -->.*<!-- End of the tests' queues\. -->`)
 
-func removeTestQueues(file string) error {
+func (a Artemis) editSettings(file string) error {
 	settings, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(file, testQueues.ReplaceAll(settings, nil), 0o600)
+	if a.NoTestQueues {
+		settings = testQueues.ReplaceAll(settings, nil)
+	}
+	settings = bytes.Replace(settings, []byte("</core>"), []byte(a.Settings+"</core>"), 1)
+	return os.WriteFile(file, settings, 0o600)
 }

@@ -19,6 +19,11 @@ type Rabbit struct {
 
 	MapperPort, NodePort, CtlPort string // free ports for Erlang's distribution
 
+	// Cluster has the NodePort of each node of the broker's cluster, or is empty. The nodes share
+	// one port mapper, and Erlang's secret Cookie.
+	Cluster []string
+	Cookie  string
+
 	// TokenKey, if not empty, is the public key as PEM that signs tokens for the OAuth 2 plugin, and TokenKeyID
 	// its kid. The tokens need the audience "rabbitmq". The users above can still log in.
 	TokenKey, TokenKeyID string
@@ -50,6 +55,13 @@ func (r *Rabbit) Prepare() (err error) {
 			"distribution.listener.interface = 127.0.0.1\n" +
 			"load_definitions = " + r.path("definitions.json") + "\n" +
 			"log.console = false\nlog.file = " + r.Log() + "\nlog.file.level = warning\n",
+	}
+	if len(r.Cluster) > 0 {
+		files[".erlang.cookie"] = r.Cookie
+		files["rabbitmq.conf"] += "cluster_formation.peer_discovery_backend = classic_config\n"
+	}
+	for i, port := range r.Cluster {
+		files["rabbitmq.conf"] += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = %s\n", i+1, nodeName(port))
 	}
 	if r.Heartbeat != 0 {
 		files["rabbitmq.conf"] += fmt.Sprintf("heartbeat = %d\n", r.Heartbeat)
@@ -95,7 +107,7 @@ func (r *Rabbit) command(program string) []string {
 		"ERL_FLAGS=" + noBusyWaiting + " -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
 		"RUNNING_UNDER_SYSTEMD=true", // The start script then becomes the VM, so signals reach it.
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=" + noBusyWaiting,
-		"RABBITMQ_NODENAME=fingerpost@localhost",
+		"RABBITMQ_NODENAME=" + nodeName(r.NodePort),
 		"RABBITMQ_DIST_PORT=" + r.NodePort,
 		"RABBITMQ_CTL_DIST_PORT_MIN=" + r.CtlPort,
 		"RABBITMQ_CTL_DIST_PORT_MAX=" + r.CtlPort,
@@ -109,6 +121,9 @@ func (r *Rabbit) command(program string) []string {
 		r.program(program),
 	}
 }
+
+// nodeName differs for each broker, as it would on different hosts.
+func nodeName(nodePort string) string { return "fingerpost" + nodePort + "@localhost" }
 
 func (r *Rabbit) path(name string) string { return filepath.Join(r.Dir, name) }
 
