@@ -85,7 +85,9 @@ func (x *routedHops) among(hops []string) (isRouted map[string]bool) {
 func addressEntities(addresses []failover.Address) []any {
 	list := []any{}
 	for _, a := range addresses {
-		list = append(list, map[string]any{"address": a.Address, "state": string(a.State), "reason": a.Reason, "connections": uint64(a.Connections)})
+		list = append(list, map[string]any{
+			"address": a.Address, "state": string(a.State), "reason": a.Reason, "connections": uint64(a.Connections), "expected": a.IsExpected,
+		})
 	}
 	return list
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/move"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/internal/web/addressmap"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -62,22 +63,24 @@ func (c *call) addBacklogs(page []*addressmap.Address, report *survey.Report, ta
 		}
 	}
 	ahead := unseenAtNewBroker(moving, table)
+	if countsAll {
+		ahead = append(ahead, carriedToNewBroker(page, table)...)
+	}
 	askedAt := time.Now()
 	// If too many requests are asking for backlogs, the page has no counts.
 	if len(counted) == 0 || admin.FillBacklogs(c.core, slices.Concat(counted, ahead)) != nil {
 		return
 	}
 	c.began = c.began.Add(time.Since(askedAt))
-	if len(moving) == 0 {
-		return
-	}
-	for _, s := range move.UnderWay(report, table) {
-		if a := moving[s.Address]; a != nil {
-			a.Move = &s
+	if len(moving) > 0 {
+		for _, s := range move.UnderWay(report, table) {
+			if a := moving[s.Address]; a != nil {
+				a.Move = &s
+			}
 		}
 	}
 	for _, x := range ahead {
-		a := moving[x.Address]
+		a := page[slices.IndexFunc(page, func(a *addressmap.Address) bool { return a.Address.Address == x.Address })]
 		a.Backlogs = append(a.Backlogs, x.Backlogs...)
 	}
 }
@@ -93,6 +96,24 @@ func unseenAtNewBroker(moving map[string]*addressmap.Address, table *routetable.
 		isNew := func(at survey.Site) bool { return at.Hop == begun.To.Hop }
 		if a != nil && a.Move.Step != move.Check && begun.HoldsMessages() && !slices.ContainsFunc(a.Sites(), isNew) {
 			all = append(all, &survey.Address{Address: begun.Name, Kind: begun.Kind, Senders: []survey.End{{Hop: begun.To.Hop, Node: begun.To.Address}}})
+		}
+	}
+	return all
+}
+
+// carriedToNewBroker returns the queues whose move is done, and which only their carriers have used
+// at the new broker. The survey does not see carriers.
+func carriedToNewBroker(page []*addressmap.Address, table *routetable.Snapshot) (all []*survey.Address) {
+	links := pick.LinksOf(table)
+	for _, a := range page {
+		if a.Move == nil || a.Move.Step != move.Done || a.Move.Kind != survey.Queue {
+			continue
+		}
+		name := a.Address.Address
+		places := links.Lead(pick.Link{Address: name, Name: name}).Places
+		isNew := func(at survey.Site) bool { return at.Hop == a.Move.To }
+		if len(places) > 0 && !slices.ContainsFunc(a.Sites(), isNew) {
+			all = append(all, &survey.Address{Address: name, Kind: survey.Queue, Senders: []survey.End{{Hop: a.Move.To, Node: places[0].Address}}})
 		}
 	}
 	return all

@@ -48,10 +48,13 @@ await withConsole(url, async (page) => {
   await invoices.getByText("emptying").waitFor();
   await row("shop.approvals.ok").getByText('"shop.approvals.in" to be empty').waitFor();
   await page.getByText("27 of 40 addresses done").waitFor();
-  await invoices.getByText(/\/s\)$/).waitFor();
+  await invoices.getByText(/ left at .*\/s\)$/).waitFor();
+  await row("shop.carts.created").locator('[data-head="New backlog"]').getByText(/^\d+$/).waitFor();
   await page.getByRole("heading", { level: 1 }).click(); // The search box loses the focus.
   await inspect("move");
   await turn("drawn");
+  await visit(page, "History");
+  await page.getByRole("row").filter({ hasText: "move 'shop.*'" }).waitFor(); // This fails if carriers have rows of their own.
   await visit(page, "Topology");
   await page.getByRole("button", { name: "Show more" }).click();
   await page.locator(".node").filter({ hasText: "carry-shop-carts-created" }).waitFor();

@@ -44,7 +44,10 @@ await withConsole(url, async (page) => {
   await shoot("topology");
   await visit(page, "Connections");
   await row("shop").locator('[data-head="Hop"]').getByText(old).waitFor();
-  await row("shop").locator('[data-head="In"]').getByText(RATE).waitFor();
+  await row("shop")
+    .locator('[data-head="In"]')
+    .getByText(/^[123]\d msg\/s/)
+    .waitFor();
   await shoot("connections");
   await visit(page, "Explain");
   await field("Address").fill("shop.a");

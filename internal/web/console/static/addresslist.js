@@ -25,7 +25,7 @@ export function useAddressList(initialSearch, filter) {
   const page = { ...query, offset, limit: PAGE_SIZE };
   const polled = useAddressMap(page);
   // Backlogs are requested separately, so that a slow broker does not delay the page. The backlogs of a move arrive with the page.
-  const needsBacklogs = polled.data?.addresses.length && !polled.data.addresses.some((a) => a.move);
+  const needsBacklogs = polled.data?.addresses.some((a) => !a.move || a.move.step === "done");
   /** @type {import("./api.js").Polled<AddressMap>} */
   const counted = usePoll(needsBacklogs ? url("addresses", { ...page, backlog: true }) : null, PAUSE_FACTOR, BACKLOG_PAUSE_MS);
   useEffect(() => {

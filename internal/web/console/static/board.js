@@ -1,6 +1,7 @@
 // Draws addresses as rows, with their clients on the left and a lane (a column) for each broker.
 import { useState } from "preact/hooks";
-import { compact, count, plural, rate, visible } from "./format.js";
+import { useClientOrigins } from "./clientorigins.js";
+import { compact, count, duration, plural, rate, visible } from "./format.js";
 import { useRates } from "./hooks.js";
 import { newBacklogOf, stepTrack } from "./moves.js";
 import { addressLink, hopLink, html } from "./ui.js";
@@ -12,6 +13,8 @@ const CLIENTS_WIDTH = 184;
 
 const MAX_LANES = 4;
 const MAX_CLIENTS = 60;
+/** This many clients fit on a screen, however few the rows are. */
+const SCREEN_OF_CLIENTS = 18;
 const MAX_EDGES = 400;
 
 /** An edge that crosses more rows than this is faint until it is pointed at. */
@@ -51,7 +54,7 @@ function placeClients(rows) {
   let edges = 0;
   const clients = [...byName.values()]
     .sort((a, b) => rowsOf(b).length - rowsOf(a).length)
-    .slice(0, Math.min(MAX_CLIENTS, Math.max(rows.length, 6)))
+    .slice(0, Math.min(MAX_CLIENTS, Math.max(rows.length, SCREEN_OF_CLIENTS)))
     .filter((c) => {
       edges += rowsOf(c).length;
       return edges <= MAX_EDGES;
@@ -76,6 +79,7 @@ function shorten(text, most) {
 
 /** @param {{ layout: ReturnType<typeof placeClients>, pointed: Pointed, point: (p: Pointed) => void, pick?: (name: string) => void }} props */
 function Clients({ layout: { clients, height }, pointed, point, pick }) {
+  const { labelOf, titleOf } = useClientOrigins();
   const middle = (CLIENT_WIDTH + CLIENTS_WIDTH) / 2;
   const edge = (/** @type {Client} */ c, /** @type {"sends" | "receives"} */ role, /** @type {number} */ row) => {
     const offset = role === "sends" ? -3 : 3;
@@ -92,9 +96,9 @@ function Clients({ layout: { clients, height }, pointed, point, pick }) {
     ${clients.map(
       (c) => html`
         <button type="button" key=${c.name} class="client ${isLit(c) ? "lit" : ""}" style=${{ top: `${c.y}px` }}
-          title="${visible(c.name)}: sends to ${c.sends.length}, receives from ${c.receives.length}" onClick=${() => pick?.(c.name)}
+          title="${visible(titleOf(c.name))}: sends to ${c.sends.length}, receives from ${c.receives.length}" onClick=${() => pick?.(c.name)}
           onPointerEnter=${() => point({ client: c.name })} onPointerLeave=${() => point({})}
-          onFocus=${() => point({ client: c.name })} onBlur=${() => point({})}>${shorten(c.name, 30) || '""'}</button>`,
+          onFocus=${() => point({ client: c.name })} onBlur=${() => point({})}>${shorten(labelOf(c.name), 30) || '""'}</button>`,
     )}`;
 }
 
@@ -138,10 +142,14 @@ function jointOf(rows, i) {
   return `joined ${rows[i - 1]?.joined === joined ? "above" : ""} ${rows[i + 1]?.joined === joined ? "below" : ""}`;
 }
 
-/** @param {DrawnAddress} row @param {"old" | "new"} side @param {number} largest */
-function backlogCell(row, side, largest) {
+/**
+ * @param {DrawnAddress} row @param {"old" | "new"} side @param {number} largest
+ * @param {number | null | undefined} resting the count on that side, if the address does not move now
+ */
+function backlogCell(row, side, largest, resting) {
   const { move } = row;
-  if (!move || move.step === "done" || move.kind === "exchange" || (side === "new" && move.step === "check")) return null;
+  if (!move || move.step === "done") return typeof resting === "number" ? count(resting) : null;
+  if (move.kind === "exchange" || (side === "new" && move.step === "check")) return null;
   const backlog = side === "old" ? move.backlog : newBacklogOf(row);
   if (backlog === null) return html`<span class="soft" title="The ${side} broker gives no count.">?</span>`;
   const width = backlog && Math.max(2, (100 * backlog) / largest);
@@ -154,6 +162,9 @@ function restingBacklogCell(row) {
   if (row.backlog !== null) return html`<span class=${row.backlog ? "" : "soft"}>${count(row.backlog)}</span>`;
   return row.backlogReason && html`<span class="soft" title="There is no count: ${visible(row.backlogReason)}.">?</span>`;
 }
+
+/** Says how fast the old queue empties, and the time left. @param {number | null} backlog @param {number | undefined} perSecond */
+const paceOf = (backlog, perSecond) => (backlog && perSecond ? `${duration(backlog / perSecond)} left at ${rate(perSecond)}` : "");
 
 const ABOUT_COLUMNS = html`<p class="padded note">
   <b>Backlog</b> is what waits at the brokers; where they give no count, the address's page says why.${" "}
@@ -187,7 +198,9 @@ export function Board({ map, counted = map.addresses, at, problems, pick }) {
   };
   const rowView = (/** @type {DrawnAddress} */ a, /** @type {number} */ i) => {
     const waitsFor = visible(a.move?.waitsFor ?? a.holdup?.replace(/^waiting for /, "") ?? "");
-    const pace = a.move?.step === "empty" && a.move.backlog ? rate(rates.get(`out ${a.address}`)) : "";
+    const pace = a.move?.step === "empty" ? paceOf(a.move.backlog, rates.get(`out ${a.address}`)) : "";
+    const restingAt = (/** @type {"from" | "to"} */ side) =>
+      counted.find((x) => x.address === a.address)?.backlogs?.find((b) => b.hop === (a.move ?? map.moves[0])?.[side])?.backlog;
     const clients = clientsOf([...a.senders, ...a.receivers]).map(visible);
     return html`
       <tr key=${a.address} class="${litRows.includes(i) ? "lit" : ""} ${a.refused ? "refused" : ""}"
@@ -201,8 +214,8 @@ export function Board({ map, counted = map.addresses, at, problems, pick }) {
           hasMoves
             ? html`
               <td class="progress" data-head="Step">${a.move ? stepTrack(a.move.step) : null}</td>
-              <td class="number backlog" data-head="Old backlog">${backlogCell(a, "old", largest)}</td>
-              <td class="number backlog" data-head="New backlog">${backlogCell(a, "new", largest)}</td>`
+              <td class="number backlog" data-head="Old backlog">${backlogCell(a, "old", largest, restingAt("from"))}</td>
+              <td class="number backlog" data-head="New backlog">${backlogCell(a, "new", largest, restingAt("to"))}</td>`
             : html`
               <td class="number" data-head="In">${rate(rates.get(`in ${a.address}`)) || null}</td>
               <td class="number" data-head="Out">${rate(rates.get(`out ${a.address}`)) || null}</td>

@@ -89,7 +89,7 @@ export function backlog(queue) {
 
 /** @type {[Tone, string[]][]} */
 const TONES = [
-  ["ok", ["ok", "connected", "running", "accepted", "attached"]],
+  ["ok", ["ok", "up", "connected", "running", "accepted", "attached"]],
   ["warning", ["warning", "draining", "drained", "waiting", "released", "modified", "unknown", "held", "not wired", "nobody reads"]],
   ["warning", ["joining", "removed", "attaching", "moving"]],
   ["error", ["unreachable", "no-quorum", "diverged", "stalled", "silent", "blocked", "failing"]],

@@ -5,6 +5,9 @@ import { count, visible } from "./format.js";
 import { PAGE_SIZE } from "./hooks.js";
 import { failure, html } from "./ui.js";
 
+/** Returns a revision's command without the suffix that the edit of a carrier has. @param {Revision} entry */
+export const moveCommandOf = ({ command }) => command.replace(/^((?:move|retire) .*?): source (?:add|delete) .*$/s, "$1");
+
 /**
  * Returns one page of entries, newest first, and the oldest revision in them. The revisions of a move have the same command, and
  * form one entry even if other edits lie between them. A repeated command counts as a separate move if an edit in between may
@@ -18,9 +21,10 @@ export function groupMoves(revisions) {
   const moves = new Map();
   let oldest = 0;
   for (const entry of revisions) {
-    const subject = entry.command.match(/^((?:move|retire) .*) \S+$/)?.[1] ?? "";
+    const command = moveCommandOf(entry);
+    const subject = command.match(/^((?:move|retire) .*) \S+$/)?.[1] ?? "";
     const move = moves.get(subject);
-    if (move?.[0].command === entry.command) {
+    if (move && moveCommandOf(move[0]) === command) {
       move.push(entry);
     } else if (groups.length === PAGE_SIZE) {
       break;

@@ -78,7 +78,8 @@ interface Traced {
 }
 
 interface Entity { name: string; identity: string }
-interface Hop extends Entity, Traffic { state: string; health: string; blocked: boolean; reason: string; links: number; passedLinks?: number; passedConnections?: number; waiting: number; copies: number; received?: number }
+interface HopAddress { address: string; state: string; reason: string; connections: number; expected: boolean }
+interface Hop extends Entity, Traffic { addresses?: HopAddress[]; state: string; health: string; blocked: boolean; reason: string; links: number; passedLinks?: number; passedConnections?: number; waiting: number; copies: number; received?: number }
 interface Source extends Entity {
   url: string; to: string; origin: string; state: string; waitingFor: string; lastError: string; warning: string;
   received: number; inFlight: number; held: number; carry: boolean;

@@ -1,5 +1,5 @@
 import { request, url } from "../api.js";
-import { ago, count, rate } from "../format.js";
+import { ago, bytes, count, rate } from "../format.js";
 import { useListing, useRates } from "../hooks.js";
 import { actions, chip, code, Heading, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
@@ -17,6 +17,15 @@ const hopsOf = (c) => [c.hop, ...c.passedTo.split(" ")].filter(Boolean);
 /** @param {Connection} c */
 const hopsView = (c) => hopsOf(c).length > 0 && hopsOf(c).map((hop) => html`<div>${code(hop)}</div>`);
 
+/** The router counts the bytes of a relayed client, and the messages of any other. @param {Connection} c @param {number} n */
+const amountOf = (c, n) => (c.class === "other-protocol" ? bytes(n) : `${count(n)} msg`);
+
+/** @param {Connection} c @param {number | undefined} perSecond */
+function rateOf(c, perSecond) {
+  if (!perSecond) return "";
+  return c.class === "other-protocol" ? `${bytes(perSecond)}/s` : rate(perSecond).replace("/s", " msg/s");
+}
+
 /** @param {PageProps} props */
 export function Connections({ can }) {
   /** @type {ReturnType<typeof useListing<Connection>>} */
@@ -30,7 +39,7 @@ export function Connections({ can }) {
   /** @type {import("../ui.js").Column<Link>[]} */
   const passedTo = links.data?.some((l) => l.state) ? [["Passed to", passageView, "wide"]] : [];
   /** @type {import("../ui.js").Column<Connection>[]} */
-  const hop = connections.data?.some(hopsView) ? [["Hop", hopsView, "wide"]] : [];
+  const hop = connections.data?.some(hopsView) ? [["Hop", hopsView]] : [];
   const close = (/** @type {Connection} */ c) =>
     ask({
       title: `Close connection ${c.name}?`,
@@ -47,10 +56,10 @@ export function Connections({ can }) {
         ["Remote", (c) => code(c.remote)],
         ...hop,
         ["User", (c) => c.user],
-        ["In", (c) => rate(inRates.get(c.identity)), "number"],
-        ["Out", (c) => rate(outRates.get(c.identity)), "number"],
-        ["Received", (c) => count(c.received), "number"],
-        ["Sent", (c) => count(c.sent), "number"],
+        ["In", (c) => rateOf(c, inRates.get(c.identity)), "number"],
+        ["Out", (c) => rateOf(c, outRates.get(c.identity)), "number"],
+        ["Received", (c) => amountOf(c, c.received), "number"],
+        ["Sent", (c) => amountOf(c, c.sent), "number"],
         ["Opened", (c) => soft(ago(c.since)), "number"],
         ...actions(can("admin"), (/** @type {Connection} */ c) => rowButton("Close", `connection ${c.name}`, () => close(c))),
       ])}

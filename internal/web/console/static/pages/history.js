@@ -3,7 +3,7 @@ import { request, url, usePoll } from "../api.js";
 import { diffView, Review } from "../change.js";
 import { ago, count, plural } from "../format.js";
 import { useAction } from "../hooks.js";
-import { groupMoves, StepSummary } from "../movehistory.js";
+import { groupMoves, moveCommandOf, StepSummary } from "../movehistory.js";
 import { Card, chip, code, Dialog, failure, Heading, html, rowButton, soft, table } from "../ui.js";
 
 /** A page asks for more revisions than it has rows, since a move may have hundreds. */
@@ -50,7 +50,10 @@ export function History({ can, status }) {
   /** @type {Row[]} */
   const rows = groups.flatMap((steps) => {
     if (steps.length === 1) return steps;
-    return [{ ...steps[0], steps }, ...(opened.includes(firstOf(steps)) ? steps.map((step) => ({ ...step, isStep: true })) : [])];
+    return [
+      { ...steps[0], command: moveCommandOf(steps[0]), steps },
+      ...(opened.includes(firstOf(steps)) ? steps.map((step) => ({ ...step, isStep: true })) : []),
+    ];
   });
   const opener = (/** @type {Revision[]} */ steps) => {
     const first = firstOf(steps);

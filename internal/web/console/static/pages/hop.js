@@ -1,17 +1,22 @@
 import { AddressList, useAddressList, useProblems } from "../addresslist.js";
 import { url, usePoll } from "../api.js";
 import { count, plural, visible } from "../format.js";
+import { addressesView, healthChip } from "../hopaddresses.js";
 import { latestRate, ratesCard, useReadings } from "../livechart.js";
 import { Problems } from "../problems.js";
 import { failures, lastError, useHopRate } from "../traffic.js";
-import { Card, chip, figure, Heading, html, table } from "../ui.js";
+import { Card, figure, Heading, html, table } from "../ui.js";
 import { gapsOf } from "./addresses.js";
 
 /** @param {Hop[] | undefined} entries one for each login with which the hop is dialled @param {(hop: Hop) => Markup} hopRate */
 const ownCard = (entries, hopRate) => html`
   <${Card} title="At this router" aside="message routes and passed links">
     ${table(entries, (h) => h.identity, "This router has not dialled the hop.", [
-      ["State", (h) => html`${chip(h.health)}${h.reason ? html`<div class="note">${visible(h.reason)}</div>` : lastError(h)}`, "wide"],
+      [
+        "State",
+        (h) => html`${healthChip(h)}${h.reason ? html`<div class="note">${visible(h.reason)}</div>` : lastError(h)}${addressesView(h)}`,
+        "wide",
+      ],
       ["Passed connections", (h) => count(h.passedConnections ?? 0), "number"],
       ["Links", (h) => count(h.links), "number"],
       ["Rate", hopRate, "number"],
@@ -39,7 +44,7 @@ export function HopDetails({ query }) {
       .reduce((sum, { steps }) => sum + Object.values(steps).reduce((a, b) => a + b) - (steps.done ?? 0), 0) ?? 0;
   return html`
     <${Heading} title=${visible(name)} about="A broker or a router that is dialled.">
-      ${entries?.length ? chip(entries[0].health) : null}<a class="button" href="#/hops">All hops</a>
+      ${entries?.length ? healthChip(entries[0]) : null}<a class="button" href="#/hops">All hops</a>
     <//>
     ${list.data && gapsOf(list.data)}
     ${ours.length > 0 && html`<${Problems} problems=${ours} />`}

@@ -1,8 +1,9 @@
 import { request, url } from "../api.js";
 import { ago, count, reasonText } from "../format.js";
 import { useListing } from "../hooks.js";
+import { addressesView, connectionsOf, healthChip } from "../hopaddresses.js";
 import { failures, lastError, useHopRate } from "../traffic.js";
-import { actions, announce, chip, code, Field, Heading, hopLink, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
+import { actions, announce, code, Field, Heading, hopLink, html, Listing, rowButton, soft, table, useQuestion } from "../ui.js";
 
 /** @param {"drain" | "undrain"} verb @param {string} hop */
 async function operate(verb, hop) {
@@ -45,16 +46,18 @@ export function Hops({ can }) {
       ${table(hops.data, (h) => h.identity, "No hop is listed.", [
         [
           "Hop",
-          (h) => html`<div class="address">${hopLink(h.name)}</div>${h.reason ? html`<div class="note">${h.reason}</div>` : lastError(h)}`,
+          (h) =>
+            html`<div class="address">${hopLink(h.name)}</div>${h.reason ? html`<div class="note">${h.reason}</div>` : lastError(h)}${addressesView(h)}`,
           "wide",
         ],
-        ["State", (h) => chip(h.health)],
+        ["State", healthChip],
         ["Rate", hopRate, "number"],
         ["Copies", (h) => count(h.copies - (h.received ?? 0)), "number"],
         ["Accepted", (h) => count(h.outcomes.accepted), "number"],
         ["Failed", failures, "number"],
         ["Received", (h) => count(h.received ?? 0), "number"],
         ["Waiting", (h) => count(h.waiting), "number"],
+        ["Connections", connectionsOf, "number"],
         ["Links", (h) => html`${count(h.links)} ${h.passedLinks ? soft(`(${count(h.passedLinks)} passed)`) : ""}`, "number"],
         ...actions(can("operator"), button),
       ])}

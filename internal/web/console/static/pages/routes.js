@@ -18,6 +18,9 @@ const isFromFile = (route) => route.origin.startsWith("file:");
 /** @param {Route} route @returns {boolean} false for a route that a connection or the router itself has made */
 const isConfigured = (route) => /^(operator$|cluster$|file:)/.test(route.origin);
 
+/** Each client that expects replies has such a route, routectl too. Only a search lists them. @param {Route} route */
+const isReply = (route) => route.pattern.startsWith("$reply/") && !isConfigured(route);
+
 /** @param {Route} route @param {Problem | undefined} fault the problem of the route's hop */
 export function faultChip(route, fault) {
   if (fault) return html`<a href="#/hops" title=${fault.reason}>${chip(fault.state, fault.severity)}</a>`;
@@ -54,7 +57,10 @@ const orders = (sort, setSort) => html`
 export function Routes({ can, status, query }) {
   const [sort, setSort] = useState([...ORDERS.keys()].find((key) => key === query.get("sort")) ?? "");
   /** @type {ReturnType<typeof useListing<Route>>} */
-  const list = useListing("routes", query.get("search") ?? "", sort, { receiveRate: true });
+  const listed = useListing("routes", query.get("search") ?? "", sort, { receiveRate: true });
+  const shown = listed.data?.filter((route) => listed.search || !isReply(route));
+  const isOnePage = listed.total === listed.data?.length;
+  const list = { ...listed, data: shown, total: shown && isOnePage ? shown.length : listed.total };
   useInputsInURL("routes", { search: list.search, sort });
   const faultOf = useHopFaults();
   const [dialog, setDialog] = useState(/** @type {Markup} */ (null));

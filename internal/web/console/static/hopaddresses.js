@@ -1,0 +1,24 @@
+// Shows the addresses of a hop, and its state and connections over all of them.
+import { count, plural, visible } from "./format.js";
+import { chip, code, html, soft } from "./ui.js";
+
+/** @param {HopAddress} a @returns {boolean} false also for the passive backup of a pair */
+const isMissed = (a) => a.expected && (a.state === "down" || a.state === "silent");
+
+/** @param {Hop} hop */
+export function healthChip({ health, addresses = [] }) {
+  const works = health === "connected" || health === "idle";
+  return works && addresses.length > 1 && addresses.some(isMissed) ? chip("degraded", "warning") : chip(health);
+}
+
+/** @param {Hop} hop */
+export const connectionsOf = ({ addresses = [] }) => count(addresses.reduce((sum, a) => sum + a.connections, 0));
+
+/** @param {HopAddress} a */
+const addressView = (a) => html`
+  <div class="note" title=${visible(a.reason)}>
+    ${code(a.address)} ${isMissed(a) ? chip(a.state, "error") : chip(a.state)} ${soft(plural(a.connections, "connection"))}
+  </div>`;
+
+/** @param {Hop} hop */
+export const addressesView = ({ addresses = [] }) => addresses.length > 1 && addresses.map(addressView);
