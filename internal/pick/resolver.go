@@ -48,6 +48,15 @@ type Resolver struct {
 	// Cursor is not used then.
 	WholeTier bool
 
+	// Every follows all routes of every group.
+	Every bool
+
+	// Keeps, if not nil, reports whether the caller has chosen a route's hop before. A group then
+	// picks the member that leads there, provided that it could pick it now. With KeepsStandby it
+	// does so in any case.
+	Keeps        func(*routetable.Match) bool
+	KeepsStandby bool
+
 	// Resolve lists in Picked the routes that any and first groups have chosen. It sets Balanced if
 	// a group had several routes to choose from, so that the next message may go elsewhere.
 	Picked   []*routetable.Route
@@ -72,6 +81,9 @@ func hasRequired(g routetable.Group) bool {
 
 // Choose returns the matches of one group that the message takes.
 func (r *Resolver) Choose(g *routetable.Group) []routetable.Match {
+	if r.Every {
+		return r.existing(g)
+	}
 	if r.Single && slices.ContainsFunc(g.Matches, isOptional) && slices.ContainsFunc(r.roots, hasRequired) {
 		required := *g
 		required.Matches = slices.DeleteFunc(slices.Clone(g.Matches), isOptional)
@@ -81,7 +93,8 @@ func (r *Resolver) Choose(g *routetable.Group) []routetable.Match {
 		g = &routetable.Group{Pick: routetable.PickFirst, Matches: g.Matches}
 	}
 	var chosen []routetable.Match
-	if g.Pick == routetable.PickFirst && len(g.Matches) > 0 && g.Matches[0].Hop != nil && r.Hop(&g.Matches[0]).Status == Up {
+	prefersFirst := g.Pick == routetable.PickFirst && len(g.Matches) > 0 && !r.KeepsStandby
+	if prefersFirst && g.Matches[0].Hop != nil && r.Hop(&g.Matches[0]).Status == Up {
 		chosen = g.Matches[:1] // This saves a look at every standby.
 	} else if chosen = r.existing(g); !All(g) && len(chosen) > 0 {
 		chosen = r.chooseOne(g, chosen)
@@ -133,8 +146,8 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	rule := New(g, members, r.Cursor(g.Matches[0].Route))
 	rule.PreferFirst = preferFirst
 	r.Balanced = r.Balanced || (rule.Competing() && len(members) > 1)
-	i := -1
-	if rule.Competing() {
+	i := r.keptMember(&rule, members, up)
+	if i < 0 && rule.Competing() {
 		copied := r.copied(!hasRequired(*g))
 		i = slices.IndexFunc(members, func(m routetable.Match) bool { return copied[m.Hop.Key] })
 	}
@@ -149,15 +162,38 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	return members[i : i+1]
 }
 
-// statusOfName returns Missing for a name that leads to no hop, Down for a name that leads to
-// optional routes alone, and otherwise Up, even if its hops are down: the copy then waits for them.
-func (r *Resolver) statusOfName(name []routetable.Match) Status {
-	status := Missing
-	for _, end := range r.Table.Resolve(nil, []routetable.Group{{Matches: name}}, r.existing, r.Property) {
-		if end.End != routetable.EndHop {
+// keptMember returns the member that Keeps asks for, or -1.
+func (r *Resolver) keptMember(rule *Group, members []routetable.Match, up func(int) bool) int {
+	if r.Keeps == nil {
+		return -1
+	}
+	lo, hi := rule.ActiveTier(up)
+	for i := range members {
+		isAllowed := lo <= i && i < hi && up(i)
+		if !isAllowed && !r.KeepsStandby {
 			continue
 		}
-		if end.Optional == name[0].Route.Optional {
+		for _, end := range r.hopsOf(members[i : i+1]) {
+			if r.Keeps(&routetable.Match{Route: end.Route, Hop: end.Hop}) && end.Optional == members[i].Route.Optional {
+				return i
+			}
+		}
+	}
+	return -1
+}
+
+// hopsOf returns all the hops that routes may lead to.
+func (r *Resolver) hopsOf(matches []routetable.Match) []routetable.Candidate {
+	ends := r.Table.Resolve(nil, []routetable.Group{{Matches: matches}}, r.existing, r.Property)
+	return slices.DeleteFunc(ends, func(end routetable.Candidate) bool { return end.End != routetable.EndHop })
+}
+
+// statusOfName returns Missing for a name that leads to no hop, Up if one of its hops is up, and
+// otherwise Down. The hops of optional routes do not make a required name up.
+func (r *Resolver) statusOfName(name []routetable.Match) Status {
+	status := Missing
+	for _, end := range r.hopsOf(name) {
+		if end.Optional == name[0].Route.Optional && r.Hop(&routetable.Match{Route: end.Route, Hop: end.Hop}).Status != Down {
 			return Up
 		}
 		status = Down

@@ -66,13 +66,18 @@ func (w *world) hops(name string, yes bool) (all []string) {
 		case r.status == pick.Missing || len(hops) == 0:
 		case r.pick == routetable.PickAll:
 			all = append(all, hops...)
-		case r.status != pick.Down:
+		case slices.ContainsFunc(hops, w.isUp):
 			return hops
 		case waiting == nil:
 			waiting = hops
 		}
 	}
 	return append(all, waiting...)
+}
+
+func (w *world) isUp(address string) bool {
+	name := address[len("amqp://") : len(address)-1]
+	return slices.ContainsFunc(w.routes[name], func(r route) bool { return r.address == address && r.status == pick.Up })
 }
 
 func (w *world) describe(m *routetable.Match) pick.Hop {
