@@ -29,6 +29,10 @@ type broker struct {
 	dynamic int
 	conns   map[*brokerConn]struct{}
 	crossed bool // a message went from one connection to another
+
+	releases    int       // how many more messages are released
+	fatalSource string    // a receiver of this source has its session ended
+	stored      logBuffer // all messages that were accepted
 }
 
 type brokerQueue struct {
@@ -52,19 +56,29 @@ func newBroker(t testing.TB, address, password string) *broker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &broker{t: t, l: l, queues: map[string]*brokerQueue{}, refuse: map[string]*engine.LinkError{}, conns: map[*brokerConn]struct{}{}}
 	cfg := engine.Config{ContainerID: "broker"}
 	if password != "" {
 		cfg.RequireSASL = true
 		cfg.Mechanisms = []engine.Mechanism{amqp.Plain(func(user, p string) bool { return p == password })}
 	}
+	b := stoppedBroker(t)
+	b.serve(l, cfg)
+	return b
+}
+
+func stoppedBroker(t testing.TB) *broker {
+	b := &broker{t: t, queues: map[string]*brokerQueue{}, refuse: map[string]*engine.LinkError{}, conns: map[*brokerConn]struct{}{}}
+	t.Cleanup(b.stop)
+	return b
+}
+
+func (b *broker) serve(l *amqp.Listener, cfg engine.Config) {
+	b.l = l
 	b.over.Go(func() {
 		l.Serve(func(nc net.Conn) *amqp.Conn {
 			return amqp.NewConn(nc, cfg, &b.mu, func(c *amqp.Conn) amqp.Owner { return &brokerConn{b: b, c: c} })
 		}, nil)
 	})
-	t.Cleanup(b.stop)
-	return b
 }
 
 func (b *broker) stop() {
@@ -120,6 +134,10 @@ func (c *brokerConn) Attached(l *engine.Link) {
 	r := l.Remote()
 	if l.IsSender() {
 		source := *r.Source
+		if source.HasAddress && source.Address == c.b.fatalSource {
+			l.Session().End(&engine.SessionError{Condition: wire.CondUnauthorizedAccess})
+			return
+		}
 		if err := c.b.refuse[source.Address]; err != nil {
 			l.Refuse(err)
 			return
@@ -167,6 +185,13 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	}
 	raw := c.parts
 	c.parts = nil
+	if c.b.releases > 0 {
+		c.b.releases--
+		d.Link().Grant(100)
+		d.SettleAs(wire.Released)
+		return
+	}
+	c.b.stored.Write(raw)
 	name := d.Link().Context.(string)
 	if name == "-" {
 		var s wire.Sections

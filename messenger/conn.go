@@ -1,14 +1,14 @@
 package messenger
 
 import (
-	"errors"
 	"iter"
 	"slices"
-	"strconv"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // conn is our side of one connection, dialled or accepted. It handles the callbacks of the
@@ -21,11 +21,17 @@ type conn struct {
 	by *Listener // nil unless a listener accepted the connection
 
 	// Guarded by the connection's lock.
-	s      *engine.Session         // the session for links that we attach; begun when first needed
 	reply  *inlink                 // the link to the dynamic source that replaces reply-to "~"
 	queues map[*sendQueue]struct{} // send queues of the peer's receivers at our dynamic addresses
 	retry  []*sendQueue            // send queues to pump again before the next flush
 	work   work
+
+	// The links that we attach, under the same lock; see session.go.
+	sessions     []*session     // those that have links
+	emptied      []*session     // those to end before the next flush
+	requests     []*linkRequest // the links that wait for a session
+	unanswered   int
+	endsSessions bool // the peer is known to end a session for one link's fault
 
 	// Owned by the reader goroutine.
 	arrived []*Delivery // deliveries of the current read
@@ -55,14 +61,16 @@ func (c *conn) TakeWork() amqp.Work {
 	return w
 }
 
-// BeforeFlush pumps the send queues in c.retry, which reattaches their lost links.
+// BeforeFlush pumps the send queues in c.retry, and attaches the links that were asked for.
 func (c *conn) BeforeFlush() {
+	c.serveRequests()
 	for len(c.retry) > 0 {
 		again := c.retry
 		c.retry = nil
 		for _, q := range again {
 			q.pump()
 		}
+		c.serveRequests()
 	}
 }
 
@@ -70,27 +78,9 @@ func (c *conn) BeforeFlush() {
 // because the engine may be ending the session.
 func (c *conn) again(q *sendQueue) { c.retry = append(c.retry, q) }
 
-// attach attaches a new link. It first begins a session if there is none or the last session has
-// ended.
-func (c *conn) attach(o engine.AttachOptions) (*engine.Link, error) {
-	o.Name = c.m.o.Name + "/" + strconv.FormatUint(c.m.nextID.Add(1), 10)
-	if c.s != nil {
-		l, err := c.s.Attach(o)
-		var le *engine.LinkError
-		if !errors.As(err, &le) || le.Condition != wire.CondIllegalState {
-			return l, err
-		}
-	}
-	s, err := c.c.Engine.Begin()
-	if err != nil {
-		return nil, err
-	}
-	c.s = s
-	return s.Attach(o)
-}
-
 // Opened is called when the peer has opened the connection.
 func (c *conn) Opened() {
+	c.endsSessions = survey.ReadOpen(c.c.Engine.Remote()).Product == survey.RabbitMQ
 	if c.ep != nil {
 		c.ep.opened(c)
 	}
@@ -98,6 +88,10 @@ func (c *conn) Opened() {
 
 // Closed is called when the connection has ended.
 func (c *conn) Closed(err error) {
+	for _, r := range c.requests {
+		r.user.detached(err, false)
+	}
+	c.requests = nil
 	if c.ep != nil {
 		c.ep.lost(c)
 	}
@@ -126,10 +120,8 @@ func (c *conn) sending() iter.Seq[*sendQueue] {
 // attaches.
 func (c *conn) Attached(l *engine.Link) {
 	switch x := l.Context.(type) {
-	case *sendQueue:
-		x.attached()
-	case *inlink:
-		x.attached(l)
+	case *linkRequest:
+		c.handleAcceptance(x, l)
 	default:
 		if l.IsSender() {
 			c.attachReceiver(l)
@@ -141,15 +133,18 @@ func (c *conn) Attached(l *engine.Link) {
 
 // Detached is called when a link has ended.
 func (c *conn) Detached(l *engine.Link, err error) {
+	isBystander := c.leaveSession(l)
 	switch x := l.Context.(type) {
+	case *linkRequest:
+		c.handleRefusal(x, err, isBystander)
 	case *sendQueue:
-		x.detached(err)
+		x.detached(err, isBystander)
 		if x.ep == nil {
 			delete(c.queues, x)
 			c.after(func() { c.m.dropLink(x) })
 		}
 	case *inlink:
-		x.detached(err)
+		x.detached(err, isBystander)
 	}
 }
 
@@ -163,19 +158,19 @@ func (c *conn) Flow(l *engine.Link) {
 // Sent is called when the last frame of a multi-frame message has been sent.
 func (c *conn) Sent(d *engine.OutDelivery) {
 	cp := d.Context.(*outCopy)
-	cp.sendQueue.wholeSent(cp)
+	cp.queue.wholeSent(cp)
 }
 
 // Settled records the outcome of a copy.
 func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	cp := d.Context.(*outCopy)
-	cp.sendQueue.finish(cp, outcomeOf(kind, state))
+	cp.queue.finish(cp, outcomeOf(kind, state))
 }
 
 // OutDropped is called for each copy that was in flight on a link that has ended.
 func (c *conn) OutDropped(d *engine.OutDelivery, begun bool) {
 	cp := d.Context.(*outCopy)
-	cp.sendQueue.drop(cp)
+	cp.queue.drop(cp)
 }
 
 // Transfer collects one frame of an incoming message.
@@ -207,12 +202,17 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, raw []byte) {
 		in.Context = d
 	}
 	l.held++
+	l.received++
 	c.arrived = append(c.arrived, d)
 }
 
 // AfterInput moves the deliveries of one read to the inbox.
 func (c *conn) AfterInput(more bool) {
 	if len(c.arrived) > 0 {
+		now := time.Now()
+		for _, d := range c.arrived {
+			d.receivedAt = now
+		}
 		c.m.in.push(c.arrived)
 		clear(c.arrived)
 		c.arrived = c.arrived[:0]

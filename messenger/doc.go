@@ -18,4 +18,5 @@
 //   - [Messenger.Subscribe] and [Messenger.Listen] receive messages. [Messenger.Get] returns each
 //     as a [Delivery], which stays unsettled until the application accepts, rejects, releases or
 //     modifies it.
+//   - [Messenger.Forward] sends a received message on by the table, as a router does.
 package messenger

@@ -2,11 +2,8 @@ package messenger
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,24 +16,36 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// endpoint is a remote peer, identified by scheme, host, port and credentials. It is dialled when a
-// queued copy or a subscription needs it, and redialled with back-off while that need lasts. An
-// idle connection stays open.
+// endpoint is a remote peer, identified by scheme, host, port and credentials. It is dialled while
+// a queued copy, a subscription or a lookup needs it; see also redialOrForget.
 type endpoint struct {
 	// Set at construction, never changed.
-	m *Messenger
-	// hop is taken from the first route that named the endpoint. Its Name is ignored.
-	hop  routetable.Hop
-	text string      // the URL without name and credentials
-	down atomic.Bool // the last dial failed, or the connection broke
+	m      *Messenger
+	key    endpointKey
+	text   string          // the URL without name and credentials
+	ctx    context.Context // cancelled when the connection must close
+	cancel context.CancelFunc
 
-	mu      sync.Mutex // shared with the endpoint's connections; guards the fields below
-	queues  map[queueKey]*sendQueue
-	subs    map[*subLink]struct{}
-	c       *conn // nil while disconnected
-	lastErr error // the error of the last connection attempt
-	running bool  // the run goroutine is active
-	closed  bool
+	// Lookups use these fields without the lock.
+	down         atomic.Bool  // the last dial failed, the connection broke, or the peer is silent
+	isAsked      atomic.Bool  // a lookup has asked for the endpoint since the last tick
+	copies       atomic.Int64 // the copies that are queued or await an outcome
+	refusedNames sync.Map     // the targets whose links were refused since the last tick
+
+	mu       sync.Mutex // shared with the endpoint's connections; guards the fields below
+	queues   map[queueKey]*sendQueue
+	subs     map[*subLink]struct{}
+	c        *conn // nil while disconnected
+	lastErr  error // the error of the last connection attempt
+	running  bool  // the run goroutine is active
+	closed   bool
+	pauses   backoff.Backoff
+	nextDial time.Time
+	askedAt  time.Time
+	upSince  time.Time
+
+	standbys    []endpointKey // see addStandbys
+	isReplacing bool          // the replace goroutine is active
 }
 
 // queueKey is the target of a sending link. Routes that differ in any part of it get separate links.
@@ -49,21 +58,28 @@ type queueKey struct {
 
 // wireTarget returns the target for the link's attach frame.
 func (k queueKey) wireTarget() *wire.Target {
-	t := &wire.Target{Address: k.target, HasAddress: !k.noName, Durable: uint32(k.durability)}
-	if k.capabilities != "" {
-		for name := range strings.SplitSeq(k.capabilities, ",") {
-			t.Capabilities = append(t.Capabilities, wire.Symbol(name))
+	return &wire.Target{Address: k.target, HasAddress: !k.noName, Durable: uint32(k.durability), Capabilities: capabilitiesOf(k.capabilities)}
+}
+
+// capabilitiesOf parses a route's column of that name.
+func capabilitiesOf(column string) (names []wire.Symbol) {
+	if column != "" {
+		for name := range strings.SplitSeq(column, ",") {
+			names = append(names, wire.Symbol(name))
 		}
 	}
-	return t
+	return names
 }
+
+// maxRedialPause bounds the time from one dial to the next; see steadyAfter.
+const maxRedialPause = 4 * time.Second
 
 // maxQueues is the number of send queues at which an endpoint drops its idle ones.
 const maxQueues = 1000
 
-// endpoint returns the endpoint of a hop, and creates it if necessary.
-func (m *Messenger) endpoint(hop *routetable.Hop) (*endpoint, error) {
-	key := fmt.Sprintf("%s|%q|%q|%t%t|%s|%d", hop.Scheme, hop.User, hop.Password, hop.HasUser, hop.HasPass, hop.Host, hop.Port)
+// endpoint returns an endpoint, and creates it if necessary. isNamed says that the program has
+// chosen it, and not a peer.
+func (m *Messenger) endpoint(key endpointKey, isNamed bool) (*endpoint, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped {
@@ -71,24 +87,49 @@ func (m *Messenger) endpoint(hop *routetable.Hop) (*endpoint, error) {
 	}
 	ep := m.endpoints[key]
 	if ep == nil {
-		ep = &endpoint{m: m, hop: *hop, queues: map[queueKey]*sendQueue{}, subs: map[*subLink]struct{}{}}
-		ep.text = hop.Scheme + "://" + ep.address()
+		ep = &endpoint{
+			m: m, key: key, text: key.scheme + "://" + key.address(),
+			queues: map[queueKey]*sendQueue{}, subs: map[*subLink]struct{}{},
+			pauses: backoff.Backoff{First: 50 * time.Millisecond, Max: maxRedialPause},
+		}
+		ep.ctx, ep.cancel = context.WithCancel(m.ctx)
 		m.endpoints[key] = ep
+		m.clockOnce.Do(func() { m.running.Go(m.runClock) })
 	}
+	if isNamed {
+		m.namedHosts[key.hostKey] = true
+	}
+	ep.isAsked.Store(true)
 	return ep, nil
 }
 
-// known returns the endpoint of a hop, or nil if none exists yet.
-func (m *Messenger) known(hop *routetable.Hop) *endpoint {
-	key := fmt.Sprintf("%s|%q|%q|%t%t|%s|%d", hop.Scheme, hop.User, hop.Password, hop.HasUser, hop.HasPass, hop.Host, hop.Port)
+// known returns an endpoint, or nil if none exists.
+func (m *Messenger) known(key endpointKey) *endpoint {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.endpoints[key]
 }
 
-func (ep *endpoint) address() string {
-	return net.JoinHostPort(ep.hop.Host, strconv.Itoa(int(ep.hop.Port)))
+// prepare has the clock dial an endpoint that may soon get work, and returns how long it has been up.
+func (m *Messenger) prepare(key endpointKey) time.Duration {
+	ep, err := m.endpoint(key, false)
+	if err != nil {
+		return 0
+	}
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+	return ep.upFor()
 }
+
+// upFor returns how long the endpoint has been up, or 0. The caller holds the lock.
+func (ep *endpoint) upFor() time.Duration {
+	if ep.c == nil || ep.down.Load() {
+		return 0
+	}
+	return time.Since(ep.upSince)
+}
+
+func (ep *endpoint) unsettled() int { return int(ep.copies.Load()) }
 
 // sendQueue returns the send queue for a target, and creates it if necessary.
 func (ep *endpoint) sendQueue(k queueKey) *sendQueue {
@@ -101,7 +142,7 @@ func (ep *endpoint) sendQueue(k queueKey) *sendQueue {
 	if len(ep.queues) >= maxQueues {
 		ep.dropIdle()
 	}
-	q = &sendQueue{m: ep.m, ep: ep, queueKey: k, mu: &ep.mu, c: ep.c, gone: ep.closed}
+	q = &sendQueue{m: ep.m, ep: ep, queueKey: k, mu: &ep.mu, c: ep.c, retired: ep.closed}
 	ep.queues[k] = q
 	ep.unlock()
 	return q
@@ -111,7 +152,7 @@ func (ep *endpoint) sendQueue(k queueKey) *sendQueue {
 // links.
 func (ep *endpoint) dropIdle() {
 	for k, q := range ep.queues {
-		if q.waiting.len() > 0 || q.inFlight > 0 {
+		if q.length() > 0 {
 			continue
 		}
 		delete(ep.queues, k)
@@ -139,44 +180,32 @@ func (ep *endpoint) want() {
 	go ep.run()
 }
 
-// wanted reports whether a subscription or a queued copy needs a connection.
-func (ep *endpoint) wanted() bool {
-	if len(ep.subs) > 0 {
-		return true
-	}
-	for _, q := range ep.queues {
-		if q.waiting.len() > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// run keeps the endpoint connected for as long as a connection is wanted. It is started by want.
+// run keeps the endpoint connected while a copy or a subscription needs it. It is started by want.
 func (ep *endpoint) run() {
 	defer ep.m.running.Done()
-	retry := backoff.Backoff{First: 50 * time.Millisecond, Max: 5 * time.Second}
 	for {
+		began := time.Now()
 		connected, err := ep.connect()
 		ep.mu.Lock()
-		ep.down.Store(true)
-		ep.lastErr = public(err)
-		if ep.m.ctx.Err() == nil && err != nil {
-			ep.m.log.Warn("hop unreachable", "hop", ep.text, "error", err)
+		if connected {
+			ep.pauses.Reset()
+			began = time.Now()
 		}
-		if isFinal(err) {
-			ep.refused(err)
+		ep.nextDial = began.Add(ep.pauses.Next())
+		pause := time.Until(ep.nextDial)
+		if ep.ctx.Err() == nil {
+			ep.recordFailure(public(err))
 		}
-		if ep.m.ctx.Err() != nil || !ep.wanted() {
+		if ep.ctx.Err() != nil || !ep.isInUse() {
 			ep.running = false
 			ep.mu.Unlock()
 			return
 		}
 		ep.mu.Unlock()
-		if connected {
-			retry.Reset()
+		select {
+		case <-time.After(pause):
+		case <-ep.ctx.Done():
 		}
-		retry.Wait(ep.m.ctx)
 	}
 }
 
@@ -185,38 +214,59 @@ func isFinal(err error) bool {
 	return errors.Is(err, ErrInsecurePlain) || errors.Is(err, engine.ErrAuthentication) || errors.Is(err, engine.ErrNoMechanism)
 }
 
-// refused fails all queued copies and all subscriptions with err. The caller holds the lock.
-func (ep *endpoint) refused(err error) {
-	err = public(err)
+// recordFailure handles a failed dial or the end of a connection. The caller holds the lock.
+func (ep *endpoint) recordFailure(err error) {
+	isNews := ep.lastErr == nil || ep.lastErr.Error() != err.Error()
+	if isNews && err != errEnded {
+		ep.m.log.Warn("hop unreachable", "hop", ep.text, "error", err)
+	}
+	ep.lastErr = err
+	ep.setDown()
+	if !isFinal(err) {
+		return
+	}
+	if ep.key.isUntrusted {
+		err = fmt.Errorf("%w (a peer chose this host, so it got no login: name it in a route)", err)
+	}
 	for _, q := range ep.queues {
-		q.giveUpAll(Outcome{State: Released, Err: err})
+		q.refuse(err)
 	}
 	for s := range ep.subs {
 		s.fail(err)
 	}
 }
 
+// setDown makes lookups avoid the endpoint. The caller holds the lock.
+func (ep *endpoint) setDown() {
+	ep.m.mayMove.Store(true) // The lookups of waiting copies keep their standbys dialled.
+	wasDown := ep.down.Swap(true)
+	if !wasDown {
+		ep.m.reviewSoon()
+	}
+}
+
+// setUp records that the peer answers. The caller holds the lock.
+func (ep *endpoint) setUp() {
+	ep.upSince = time.Now()
+	ep.standbys = nil
+	wasDown := ep.down.Swap(false)
+	if wasDown {
+		ep.m.log.Info("hop reachable again", "hop", ep.text)
+		ep.m.reviewSoon()
+	}
+}
+
 // connect dials the endpoint and blocks until the connection ends.
 func (ep *endpoint) connect() (connected bool, err error) {
-	h := &ep.hop
-	o := amqp.DialOptions{
-		Address: ep.address(),
-		User:    h.User, Password: h.Password, PLAIN: h.HasUser && h.HasPass,
-		Engine: ep.m.engineConfig(), Lock: &ep.mu, AllowInsecurePlain: ep.m.o.AllowInsecurePlain,
-	}
-	if !h.HasUser && ep.m.o.User != "" {
-		o.User = ep.m.o.User
-		o.Password = ep.m.o.Password
-		o.PLAIN = true
-	}
-	o.Engine.Hostname = h.Host
-	switch {
-	case h.Scheme == "amqps":
-		o.TLS = ep.m.tlsConfig(h.Host)
-	case o.PLAIN && !ep.m.o.AllowInsecurePlain && !isLoopback(h.Host):
+	o := ep.m.dialOptions(ep.key)
+	o.Lock = &ep.mu
+	if o.PLAIN && !o.AllowsPlain() {
 		return false, ErrInsecurePlain
 	}
-	ctx, cancel := context.WithTimeout(ep.m.ctx, amqp.HandshakeTimeout)
+	if _, err := o.LookUp(ep.ctx); err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(ep.ctx, amqp.HandshakeTimeout)
 	defer cancel()
 	ac, err := amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner { return &conn{m: ep.m, c: ac, ep: ep} })
 	if err != nil {
@@ -224,7 +274,7 @@ func (ep *endpoint) connect() (connected bool, err error) {
 	}
 	select {
 	case <-ac.Done():
-	case <-ep.m.ctx.Done():
+	case <-ep.ctx.Done():
 		ac.Close(nil)
 		select {
 		case <-ac.Done():
@@ -236,31 +286,11 @@ func (ep *endpoint) connect() (connected bool, err error) {
 	return true, ac.Err()
 }
 
-func (m *Messenger) tlsConfig(host string) *tls.Config {
-	c := &tls.Config{MinVersion: tls.VersionTLS12}
-	if m.o.TLS != nil {
-		c = m.o.TLS.Clone()
-	}
-	if c.ServerName == "" {
-		c.ServerName = host
-	}
-	return c
-}
-
-// isLoopback reports whether host is "localhost" or a loopback IP address. It does no DNS lookup.
-func isLoopback(host string) bool {
-	if strings.EqualFold(host, "localhost") {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
-}
-
 // opened starts the send queues and subscriptions on a new connection. The caller holds the lock.
 func (ep *endpoint) opened(c *conn) {
 	ep.c = c
 	ep.lastErr = nil
-	ep.down.Store(false)
+	ep.setUp()
 	for _, q := range ep.queues {
 		q.c = c
 		q.pump()
@@ -277,21 +307,18 @@ func (ep *endpoint) lost(c *conn) {
 		return
 	}
 	ep.c = nil
-	ep.down.Store(true)
+	ep.setDown()
 	for _, q := range ep.queues {
 		q.c = nil
 	}
 }
 
-// end closes the endpoint permanently, and fails all queued copies and all subscriptions.
+// end closes the endpoint permanently, and fails all queued copies.
 func (ep *endpoint) end() {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
 	ep.closed = true
 	for _, q := range ep.queues {
-		q.end(Outcome{State: Released, Err: ErrClosed})
-	}
-	for s := range ep.subs {
-		s.fail(ErrClosed)
+		q.end(ErrClosed)
 	}
 }

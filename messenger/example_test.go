@@ -128,8 +128,8 @@ func ExampleDelivery_Reply() {
 	// Output: true q1 fine, thank you
 }
 
-// A router passes messages on byte for byte, and answers when it has an answer.
-func ExampleDelivery_Raw() {
+// A forwarding node passes a message on, and its sender gets the last receiver's outcome.
+func ExampleMessenger_Forward() {
 	ctx := context.Background()
 	last, _ := messenger.New(messenger.Options{})
 	defer last.Close(ctx)
@@ -150,16 +150,9 @@ func ExampleDelivery_Raw() {
 		if err != nil {
 			return
 		}
-		tracker, err := router.Put(ctx, &messenger.Message{Address: d.Message.Address, Raw: d.Raw()})
-		if err != nil {
-			d.Reject(err)
-			return
+		if err := router.Forward(ctx, d); err != nil {
+			log.Print(err)
 		}
-		if _, err := tracker.Wait(ctx); err != nil {
-			d.Reject(err)
-			return
-		}
-		d.Accept()
 	}()
 
 	sender, _ := messenger.New(messenger.Options{})

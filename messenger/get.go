@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -13,29 +14,35 @@ import (
 // prefetch credits until Accept, Reject, Release or Modify settles it.
 //
 // These four methods may be called from any goroutine. They return [ErrSettled] if the delivery
-// already has an outcome, and [ErrLost] if its link has closed. If the sender pre-settled the
-// message, they do nothing and return nil.
+// already has an outcome or was forwarded, and [ErrLost] if its link has closed. If the sender
+// pre-settled the message, they do nothing and return nil.
 type Delivery struct {
 	// Message is the decoded message. The application may change it.
 	Message *Message
 
 	// Set at construction, never changed.
-	raw      []byte
-	link     *inlink
-	sub      *Subscription
-	listener *Listener
-	target   string
-	isReply  bool
+	raw        []byte
+	link       *inlink
+	sub        *Subscription
+	listener   *Listener
+	target     string
+	isReply    bool
+	receivedAt time.Time
 
 	// Get copies these from the message for Reply, because the application may change Message.
 	replyTo     string
 	correlation any
 
+	isMixed bool // set by Get: a peer sent it on a link that is not for its address alone
+
 	// Guarded by the lock of the link's connection.
 	in      *engine.InDelivery // nil once there is nothing to settle
 	settled bool               // the sender wants no outcome
 	lost    bool               // the link has closed
-	done    bool               // the credit has been returned
+	done    bool               // the application has finished with it
+
+	isForwarded       bool // only Forward may settle it
+	hasReturnedCredit bool
 }
 
 // Subscription returns the subscription that delivered the message. It returns nil for a reply, and
@@ -76,7 +83,9 @@ func (d *Delivery) Release() error { return d.settle(&wire.State{Kind: wire.Rele
 //
 // If reason is or wraps an [*Error], the sender gets that error unchanged. For any other error, the
 // sender gets its text with the condition amqp:precondition-failed. A nil reason sends no error.
-func (d *Delivery) Reject(reason error) error {
+func (d *Delivery) Reject(reason error) error { return d.settle(rejection(reason)) }
+
+func rejection(reason error) *wire.State {
 	s := &wire.State{Kind: wire.Rejected}
 	var e *Error
 	switch {
@@ -88,7 +97,7 @@ func (d *Delivery) Reject(reason error) error {
 	case reason != nil:
 		s.Error = &wire.Error{Condition: wire.CondPreconditionFailed, Description: reason.Error()}
 	}
-	return d.settle(s)
+	return s
 }
 
 // Modification holds the fields of AMQP's modified outcome, for [Delivery.Modify].
@@ -103,18 +112,27 @@ type Modification struct {
 
 // Modify settles the delivery as modified. It returns the message to the sender with the changes in
 // x.
-func (d *Delivery) Modify(x Modification) error {
+func (d *Delivery) Modify(x Modification) error { return d.settle(x.state()) }
+
+func (x Modification) state() *wire.State {
 	s := &wire.State{Kind: wire.Modified, DeliveryFailed: x.DeliveryFailed, UndeliverableHere: x.UndeliverableHere}
 	if len(x.Annotations) > 0 {
 		s.Annotations = mapOf(x.Annotations, func(k string) any { return wire.Symbol(k) })
 	}
-	return d.settle(s)
+	return s
 }
 
 func (d *Delivery) settle(s *wire.State) error {
 	c := d.link.c.c
 	c.Lock()
 	defer c.Release()
+	if d.isForwarded && !d.settled {
+		return ErrSettled
+	}
+	return d.settleLocked(s)
+}
+
+func (d *Delivery) settleLocked(s *wire.State) error {
 	switch {
 	case d.done && !d.settled:
 		return ErrSettled
@@ -136,10 +154,19 @@ func (d *Delivery) settle(s *wire.State) error {
 	return nil
 }
 
-// finish returns the delivery's credit to its link, at most once. The caller holds the lock.
+// finish records that the delivery needs no more work, at most once. The caller holds the lock.
 func (d *Delivery) finish() {
 	if !d.done {
 		d.done = true
+		d.link.finished++
+		d.returnCredit()
+	}
+}
+
+// returnCredit returns the delivery's credit to its link, at most once. The caller holds the lock.
+func (d *Delivery) returnCredit() {
+	if !d.hasReturnedCredit {
+		d.hasReturnedCredit = true
 		d.link.held--
 		d.link.grant()
 	}
@@ -179,6 +206,7 @@ func (m *Messenger) Get(ctx context.Context) (*Delivery, error) {
 			continue
 		}
 		d.Message.Settled = d.Settled()
+		d.isMixed = d.listener != nil && d.Message.Address != "" && d.Message.Address != d.target
 		d.replyTo = d.Message.ReplyTo
 		d.correlation = d.Message.CorrelationID
 		if d.correlation == nil {
@@ -199,10 +227,12 @@ type inlink struct {
 	isReply  bool
 
 	// Guarded by the connection's lock.
-	l       *engine.Link
-	address string // the reply address, once the peer has granted it
-	held    int    // number of unsettled deliveries
-	parts   []byte // the frames of a multi-frame message received so far
+	l        *engine.Link
+	address  string // the source address, once the peer has granted it
+	held     int    // the deliveries that hold a credit
+	received uint64
+	finished uint64 // received - finished deliveries are unsettled
+	parts    []byte // the frames of a multi-frame message received so far
 }
 
 // grant tops up the link's credit. It waits until a quarter of the prefetch can be granted or the
@@ -219,28 +249,24 @@ func (l *inlink) grant() {
 }
 
 // attached handles the peer's acceptance of a link that we attached.
+// Credit is granted only now, because RabbitMQ ends the session for credit on a link that it refuses.
 func (l *inlink) attached(el *engine.Link) {
-	address := ""
-	if s := el.Remote().Source; s != nil {
-		address = s.Address
+	l.l = el
+	l.address = el.Remote().Source.Address
+	if l.sub != nil {
+		l.sub.attached(l)
+	} else {
+		l.replyGranted()
 	}
-	switch {
-	case l.sub != nil && l.sub.lacksSelector(el.Remote().Source):
-		l.sub.fail(ErrNoSelector)
-		el.Detach(nil)
-	case l.sub != nil:
-		l.sub.attached(address)
-	case l.isReply:
-		l.replyGranted(address)
-	}
+	l.grant()
 }
 
 // detached handles the end of the link. Its deliveries have already been reported as dropped.
-func (l *inlink) detached(err error) {
+func (l *inlink) detached(err error, isBystander bool) {
 	l.parts = nil
 	switch {
 	case l.sub != nil:
-		l.sub.detached(l.c, err)
+		l.sub.detached(l.c, err, isBystander)
 	case l.isReply:
 		l.c.replyGone(l, err)
 	}

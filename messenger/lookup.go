@@ -1,24 +1,158 @@
 package messenger
 
 import (
+	"errors"
+	"fmt"
 	"maps"
+	"slices"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// describe reports the state of a route's hop as this messenger knows it. An endpoint is up unless
-// the last attempt to connect to it failed.
-func (m *Messenger) describe(match *routetable.Match) pick.Hop {
+// lookup is the question that a message or a subscription asks the table. It can be asked again.
+type lookup struct {
+	messenger     *Messenger
+	address       string
+	message       *encoded // nil for a subscription
+	isPeersChoice bool     // see login.go
+	isByTarget    bool     // address is that of the link on which a forwarded message came
+}
+
+// destination is where a copy goes, or where a subscription has a link.
+type destination struct {
+	hop      *routetable.Hop // nil if err is set
+	endpoint endpointKey     // meaningful only if the hop is dialled
+	text     string
+	err      error
+
+	route    *routetable.Route // the route that names the hop; nil if the table has not chosen it
+	outer    *routetable.Route // the first of the routes that lead there
+	group    int               // the number of outer's group
+	optional bool
+	timeout  time.Duration // zero means Options.DeliveryTimeout
+	retry    int           // negative if no route sets it
+}
+
+func (to destination) isRequired() bool { return !to.optional }
+
+func (to destination) isNull() bool { return to.hop != nil && to.hop.Scheme == routetable.NullAddress }
+
+// isPicked reports whether an any or first group has chosen the destination.
+func (to destination) isPicked() bool {
+	return to.route != nil && (to.route.Pick != routetable.PickAll || to.outer.Pick != routetable.PickAll)
+}
+
+func (to destination) hasHopOf(other destination) bool {
+	if to.hop == nil || other.hop == nil {
+		return to.hop == other.hop && to.text == other.text
+	}
+	return to.hop.Key == other.hop.Key
+}
+
+// comesFrom reports whether a match leads to the destination's hop, from the same group.
+func (to destination) comesFrom(match *routetable.Match) bool {
+	isSameGroup := to.route != nil && to.route.Pattern == match.Route.Pattern && to.route.Optional == match.Route.Optional
+	return isSameGroup && to.hop != nil && to.hop.Key == match.Hop.Key
+}
+
+func isDialled(hop *routetable.Hop) bool { return hop.Scheme == "amqp" || hop.Scheme == "amqps" }
+
+var errTooDeep = fmt.Errorf("%w: names are nested too deeply", ErrNoRoute)
+
+func (x *lookup) property(name string) (string, bool) {
+	if x.message == nil {
+		return "", false
+	}
+	return x.message.property(name)
+}
+
+// resolve returns the destinations that the table picks now. A hop may be listed more than once.
+// The caller sets the resolver's Table and Hop, and any of its options.
+func (x *lookup) resolve(resolver pick.Resolver) []destination {
+	resolver.Property = x.property
+	resolver.Cursor = x.messenger.cursor
+	if resolver.Table.HasStandbyRoutes() {
+		x.messenger.logIgnored("mode=link-standby")
+	}
+	var groups [4]routetable.Group
+	var candidates [4]routetable.Candidate
+	var found []destination
+	for _, c := range resolver.Resolve(candidates[:0], resolver.Table.LookupInto(groups[:0], x.address, resolver.Property)) {
+		to := destination{
+			hop: c.Hop, text: c.Name, route: c.Route, outer: c.Outer, group: c.Group,
+			optional: c.Optional, timeout: c.Timeout, retry: c.Retry,
+		}
+		switch c.End {
+		case routetable.EndProblem:
+			continue // Treat the route as absent.
+		case routetable.EndTooDeep:
+			to.err = errTooDeep
+		case routetable.EndEmpty:
+			to.err = ErrNoRoute
+		default:
+			to.text = c.Hop.Text
+			to.endpoint = x.endpointFor(c.Hop, c.Route)
+		}
+		found = append(found, to)
+	}
+	return found
+}
+
+// itself returns the destination of an address without a route, or an error that wraps ErrNoRoute.
+func (x *lookup) itself() (destination, error) {
+	hop, err := routetable.ParseHop(x.address)
+	if err == nil && isEndpoint(x.address, hop) {
+		return destination{hop: hop, endpoint: x.endpointFor(hop, nil), text: hop.Text, retry: -1}, nil
+	}
+	shown := routetable.MaskUserinfo(x.address)
+	if err != nil && authorityStart(x.address) > 0 {
+		var refused *routetable.RefusedError
+		what := err.Error()
+		if errors.As(err, &refused) {
+			what = refused.What
+		}
+		return destination{}, fmt.Errorf("%w: %w", ErrNoRoute, &AddressError{Address: shown, What: what})
+	}
+	return destination{}, fmt.Errorf("%w: %q", ErrNoRoute, shown)
+}
+
+// distinct removes repeated hops in place. Such a hop is required if any of its entries is.
+func distinct(destinations []destination) []destination {
+	kept := destinations[:0]
+	for _, to := range destinations {
+		if i := slices.IndexFunc(kept, to.hasHopOf); i < 0 {
+			kept = append(kept, to)
+		} else if kept[i].optional && !to.optional {
+			kept[i].optional = false
+			kept[i].retry = to.retry
+		}
+	}
+	return kept
+}
+
+// describe reports the state of a route's hop, and notes that a lookup has asked for it. A hop that
+// has not been dialled counts as up. It takes no connection's lock.
+func (x *lookup) describe(match *routetable.Match) pick.Hop {
+	m := x.messenger
+	if match.Route.DeadLetter != "" {
+		m.logIgnored("dead-letter")
+	}
 	switch hop := match.Hop; {
 	case hop.IsName():
 		return pick.Hop{Status: pick.Name}
-	case hop.Scheme == "amqp" || hop.Scheme == "amqps":
-		if ep := m.known(hop); ep != nil && ep.down.Load() {
-			return pick.Hop{Status: pick.Down}
-		} else if ep != nil {
-			return pick.Hop{Status: pick.Up, Busy: ep.unsettled}
+	case isDialled(hop):
+		ep := m.known(x.endpointFor(hop, match.Route))
+		if ep == nil {
+			break
 		}
+		ep.isAsked.Store(true)
+		_, isRefused := ep.refusedNames.Load(hop.Name)
+		if ep.down.Load() || (isRefused && x.message != nil) {
+			return pick.Hop{Status: pick.Down}
+		}
+		return pick.Hop{Status: pick.Up, Busy: ep.unsettled}
 	case hop.Scheme == "link":
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -29,15 +163,33 @@ func (m *Messenger) describe(match *routetable.Match) pick.Hop {
 	return pick.Hop{Status: pick.Up}
 }
 
-// unsettled returns the number of copies that are queued for the endpoint or await an outcome.
-func (ep *endpoint) unsettled() int {
-	ep.mu.Lock()
-	defer ep.mu.Unlock()
-	n := 0
-	for _, q := range ep.queues {
-		n += q.waiting.len() + q.inFlight
+// isUp reports whether a destination that the table has chosen can take a copy.
+func (x *lookup) isUp(to destination) bool {
+	return to.hop != nil && x.describe(&routetable.Match{Route: to.route, Hop: to.hop}).Status == pick.Up
+}
+
+// logIgnored says once that a column has no effect.
+func (m *Messenger) logIgnored(column string) {
+	_, wasLogged := m.ignoredColumns.LoadOrStore(column, true)
+	if !wasLogged {
+		m.log.Warn("a messenger ignores this column of its routes", "column", column)
 	}
-	return n
+}
+
+// tableForReceivers returns the table as subscriptions see it. Skipping a route for senders after
+// the lookup would not do, since it hides the routes that it outranks.
+func (m *Messenger) tableForReceivers() (*routetable.Snapshot, error) {
+	whole := m.routes.Snapshot()
+	if !whole.HasLinkRoutes() {
+		return whole, nil
+	}
+	var deletions []routetable.Op
+	for route := range whole.Routes() {
+		if route.Mode == routetable.ModeLinkSenders {
+			deletions = append(deletions, routetable.Op{Verb: routetable.VerbDelete, Route: *route})
+		}
+	}
+	return whole.After(deletions...)
 }
 
 // cursor returns the cursor of the group that begins with a route.

@@ -2,7 +2,6 @@ package messenger
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -11,7 +10,8 @@ import (
 
 // These are the AMQP types that have no Go equivalent. They can be values of properties,
 // annotations and bodies. A value may also be nil, bool, int, int8 to int64, uint8 to uint64,
-// float32, float64, string, []byte, time.Time or map[string]any.
+// float32, float64, string, []byte or time.Time. Slices and maps of such values are
+// sent as lists and maps, nested up to 32 deep.
 type (
 	// Symbol is a string type for an AMQP symbol: ASCII text from a constrained set of names.
 	Symbol = wire.Symbol
@@ -99,7 +99,8 @@ type Message struct {
 
 	// Raw is a complete encoded message, such as the result of [Delivery.Raw]. If it is not nil,
 	// Put sends these bytes unchanged and ignores every other field except Address and Settled. The
-	// message is routed by Address, not by the address inside Raw.
+	// message is routed by Address, not by the address inside Raw. If the two are equal, the address
+	// counts as chosen by a peer: see [Options.User].
 	Raw []byte
 }
 
@@ -198,16 +199,19 @@ func millis(d time.Duration) uint32 {
 // parts returns the bytes of a copy that is sent at now, in two pieces. replyTo is the address that
 // replaces "~".
 func (e *encoded) parts(now time.Time, replyTo string) (head, body []byte) {
-	if e.props == nil {
+	if e.props == nil && e.header == nil {
 		return nil, e.payload
 	}
 	s := &e.sections
 	if e.header != nil {
 		h := *e.header
-		if h.HasTTL {
+		if h.TTL > 0 && !e.deadline.IsZero() {
 			h.TTL = millis(e.deadline.Sub(now))
 		}
 		head = h.Append(head)
+	}
+	if e.props == nil {
+		return head, e.payload[s.Header.End:]
 	}
 	head = append(head, s.MessageAnnotations.Of(e.payload)...)
 	p := *e.props
@@ -224,47 +228,27 @@ func (e *encoded) property(name string) (string, bool) {
 	return r.Get(name)
 }
 
-// mapOf converts m to an AMQP map, sorted by key.
-func mapOf(m map[string]any, key func(string) any) wire.Map {
-	out := make(wire.Map, 0, len(m))
-	for _, k := range slices.Sorted(maps.Keys(m)) {
-		out = append(out, wire.KV{Key: key(k), Value: toWire(m[k])})
+// readHeader returns the header that the message is sent with.
+func (e *encoded) readHeader() (h wire.Header) {
+	if e.header != nil {
+		return *e.header
 	}
-	return out
+	if _, err := h.Parse(e.sections.Header.Of(e.payload)); err != nil {
+		return wire.Header{}
+	}
+	return h
 }
 
-func toWire(v any) any {
-	switch v := v.(type) {
-	case time.Time:
-		return wire.TimestampOf(v)
-	case map[string]any:
-		return mapOf(v, func(k string) any { return k })
+// redelivered returns the message as it is sent again. hasFailed raises its delivery count.
+func (e *encoded) redelivered(hasFailed bool) *encoded {
+	h := e.readHeader()
+	h.FirstAcquirer = false
+	if hasFailed {
+		h.DeliveryCount++
 	}
-	return v
-}
-
-// fromMap returns the entries of an AMQP map that have string or symbol keys. If a key is repeated,
-// its first entry wins.
-func fromMap(m wire.Map) map[string]any {
-	if len(m) == 0 {
-		return nil
-	}
-	out := make(map[string]any, len(m))
-	for _, kv := range m {
-		var key string
-		switch k := kv.Key.(type) {
-		case string:
-			key = k
-		case wire.Symbol:
-			key = string(k)
-		default:
-			continue
-		}
-		if _, twice := out[key]; !twice {
-			out[key] = kv.Value
-		}
-	}
-	return out
+	again := *e
+	again.header = &h
+	return &again
 }
 
 // decode parses an encoded message. The result's Body may alias raw.

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -27,8 +29,8 @@ type Options struct {
 	// message.
 	Routes *routetable.Table
 
-	// MaxOutgoing limits the messages that have been put and still have a copy without an outcome.
-	// Put blocks at the limit. Zero means 10000.
+	// MaxOutgoing limits the messages that have been put and still have a required copy without an
+	// outcome. Put blocks at the limit. Zero means 10000.
 	MaxOutgoing int
 
 	// DeliveryTimeout is how long a copy may wait to be sent, unless its route sets a timeout. It
@@ -51,13 +53,18 @@ type Options struct {
 	// User and Password are used to log in at every hop whose address has no user, so the table
 	// should name only hosts that you trust with them. The login uses SCRAM, which does not reveal
 	// the password, if the peer offers it, and PLAIN otherwise.
+	//
+	// A peer has chosen the address of a Forward, of a Reply, and of a Put whose Address is the one
+	// inside its Raw. For these, the login and the client certificate go only to a host and port
+	// that the program has named: literally in a route, as TLS.ServerName, by Subscribe, or by
+	// another Put. Any other host is dialled without them.
 	User, Password string
 
 	// AllowInsecurePlain allows sending passwords without TLS to hosts other than loopback.
 	AllowInsecurePlain bool
 
-	// Log receives reports of failed connections and undecodable messages. If it is nil, nothing is
-	// logged.
+	// Log receives reports of hops that fail and return, subscriptions that end, rejected messages
+	// and ignored columns. If it is nil, nothing is logged.
 	Log *slog.Logger
 }
 
@@ -67,13 +74,14 @@ type Messenger struct {
 	o       Options
 	routes  *routetable.Table
 	log     *slog.Logger
-	id      string             // random; part of every dynamic address created here
+	id      string             // random; the node id in loop marks and in dynamic addresses
 	ctx     context.Context    // cancelled when connections must close
 	cancel  context.CancelFunc // cancels ctx
 	abort   chan struct{}      // closed when connections must be aborted
 	slots   chan struct{}      // a semaphore that holds one token per outgoing message
 	drained chan struct{}      // closed once Close has begun and no copy is unsent
 	over    chan struct{}      // closed when Close has finished
+	dial    silence.Dial       // nil dials TCP
 
 	in       inbox
 	nextID   atomic.Uint64
@@ -81,13 +89,27 @@ type Messenger struct {
 	unsent   atomic.Int64 // copies that are queued or partly sent
 	drainOne sync.Once
 	running  sync.WaitGroup
+	closeErr atomic.Pointer[HopError] // the first required copy that Close could not send
 
-	mu        sync.Mutex // guards the fields below; a leaf lock
-	stopped   bool       // no more goroutines may start
-	endpoints map[string]*endpoint
-	links     map[string]*sendQueue // send queues of "link:" hops, keyed by hop name
-	listeners map[*Listener]struct{}
-	cursors   map[uint64]*pick.Cursor // keyed by the id of a group's first route
+	// See review.go.
+	worker             worker
+	clockOnce          sync.Once
+	subscriptions      sync.Map // the set of active subscriptions
+	isReviewDue        atomic.Bool
+	mayMove            atomic.Bool // a copy that waits for a hop may have an alternative
+	reviewedGeneration uint64      // owned by the worker
+
+	// These fields are derived from the table.
+	literals       atomic.Pointer[literalHops]
+	ignoredColumns sync.Map // the set of those that were logged
+
+	mu         sync.Mutex // guards the fields below; a leaf lock
+	stopped    bool       // no more goroutines may start
+	endpoints  map[endpointKey]*endpoint
+	namedHosts map[hostKey]bool      // the hosts that Put and Subscribe have used
+	links      map[string]*sendQueue // send queues of "link:" hops, keyed by hop name
+	listeners  map[*Listener]struct{}
+	cursors    map[uint64]*pick.Cursor // keyed by the id of a group's first route
 }
 
 const (
@@ -120,9 +142,9 @@ func New(o Options) (*Messenger, error) {
 	}
 	m := &Messenger{
 		o: o, routes: o.Routes, log: o.Log,
-		id:    random(),
+		id: random(), namedHosts: map[hostKey]bool{},
 		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}), over: make(chan struct{}),
-		endpoints: map[string]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
+		endpoints: map[endpointKey]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
 	}
 	if m.routes == nil {
 		m.routes = routetable.New(routetable.DynamicHosts())
@@ -146,7 +168,7 @@ func random() string {
 func (m *Messenger) Name() string { return m.o.Name }
 
 // Routes returns the table in which addresses are looked up. It may be edited at any time, and the
-// next Put sees the change.
+// next Put sees the change. Subscriptions follow it too.
 func (m *Messenger) Routes() *routetable.Table { return m.routes }
 
 func (m *Messenger) engineConfig() engine.Config {
@@ -178,7 +200,8 @@ func (m *Messenger) releaseSlot() { <-m.slots }
 
 // Close shuts the messenger down. It refuses further puts, waits until every queued copy has been
 // sent or has failed, and closes all connections. If ctx ends first, Close stops waiting and
-// returns ctx.Err().
+// returns ctx.Err(). Otherwise, if a queued required copy could not be sent, it returns an error
+// that wraps the first such copy's [*HopError]. Optional copies for a hop that is down are dropped.
 //
 // Close does not wait for outcomes, so wait for the trackers first if outcomes matter. A copy that
 // was not sent is released with [ErrClosed]. A copy that was sent and has no outcome is modified
@@ -195,12 +218,14 @@ func (m *Messenger) Close(ctx context.Context) error {
 	if m.unsent.Load() == 0 {
 		m.drainOne.Do(func() { close(m.drained) })
 	}
+	m.reviewSoon()
 	var err error
 	select {
 	case <-m.drained:
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
+	m.worker.wait() // Forwarded deliveries get the outcomes that are known.
 	m.mu.Lock()
 	m.stopped = true
 	listeners := make([]*Listener, 0, len(m.listeners))
@@ -215,14 +240,17 @@ func (m *Messenger) Close(ctx context.Context) error {
 		ln.Close(ctx)
 	}
 	m.running.Wait()
-	m.mu.Lock()
-	endpoints := m.endpoints
-	m.endpoints = map[string]*endpoint{}
-	m.mu.Unlock()
-	for _, ep := range endpoints {
+	for _, ep := range m.allEndpoints() {
 		ep.end()
+	}
+	m.worker.wait()
+	for s := range m.subscriptions.Range {
+		s.(*Subscription).finish(ErrClosed)
 	}
 	m.in.close()
 	close(m.over)
+	if unsent := m.closeErr.Load(); unsent != nil && err == nil {
+		return fmt.Errorf("close: a queued message was not sent: %w", unsent)
+	}
 	return err
 }

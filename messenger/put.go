@@ -1,13 +1,13 @@
 package messenger
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/pick"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // Put looks up the message's address and sends a copy to every hop that the table picks. It returns
@@ -26,9 +26,12 @@ import (
 //
 // Copies for the same target are sent in the order of the puts. A copy waits for a connection, a
 // link and credit until its TTL or its delivery timeout expires. The timeout comes from its route,
-// or else from [Options.DeliveryTimeout]. The copy fails at once if the peer refuses the link or
-// the credentials. A copy that the peer returns is not resent: the tracker reports it, and the
-// application may put the message again.
+// or else from [Options.DeliveryTimeout]. If its hop is down, it goes to another that the table
+// offers. So it does if the peer refuses the link or the credentials, or else it fails at once. A
+// copy that is released or in doubt is sent again only if its route sets retry. Otherwise the
+// tracker reports it, and the application may put the message again.
+//
+// Optional copies never block Put. They are dropped if too many wait for one target.
 //
 // A ReplyTo that is "~" or begins with "~/" is replaced in each copy by a dynamic address that the
 // copy's peer grants. [Messenger.Get] returns the replies.
@@ -39,9 +42,8 @@ func (m *Messenger) Put(ctx context.Context, msg *Message) (*Tracker, error) {
 	return m.put(ctx, msg, nil)
 }
 
-// put implements Put. If otherwise is not nil, it is the destination of a message that no route
-// matches.
-func (m *Messenger) put(ctx context.Context, msg *Message, otherwise *destination) (*Tracker, error) {
+// put implements Put, and Reply if request is not nil.
+func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery) (*Tracker, error) {
 	now := time.Now()
 	e, err := msg.encode(now)
 	if err != nil {
@@ -50,45 +52,50 @@ func (m *Messenger) put(ctx context.Context, msg *Message, otherwise *destinatio
 	if err := m.takeSlot(ctx); err != nil {
 		return nil, err
 	}
-	destinations, err := m.route(msg.Address, e.property, otherwise == nil)
-	if err != nil && otherwise != nil {
-		destinations = append(destinations, *otherwise)
-		err = nil
-	}
-	counted := 0
-	for i := range destinations {
-		if !destinations[i].optional {
-			counted++
-		}
-	}
-	t := &Tracker{m: m, done: make(chan struct{}), left: len(destinations), counted: counted}
-	if counted == 0 {
-		if err == nil {
-			t.outcome = Outcome{State: Accepted} // discarded
+	isPassedOn := msg.Raw != nil && string(e.sections.ToText(e.payload)) == msg.Address
+	t := m.newTracker(lookup{address: msg.Address, message: e, isPeersChoice: isPassedOn || request != nil})
+	destinations := t.lookup.resolve(pick.Resolver{Table: m.routes.Snapshot(), Hop: t.lookup.describe})
+	if !slices.ContainsFunc(destinations, destination.isRequired) {
+		var to destination
+		if request != nil && request.link.c.ep != nil {
+			to = request.link.c.ep.anonymousDestination()
 		} else {
-			t.outcome = Outcome{State: Released, Err: err}
+			to, err = t.lookup.itself()
 		}
-		close(t.done)
-	}
-	if len(destinations) == 0 {
-		m.releaseSlot()
-		if err != nil {
-			return nil, err
+		if err == nil {
+			destinations = append(destinations, to)
 		}
-		return t, nil
 	}
-	t.copies = make([]outCopy, len(destinations))
-	for i := range destinations {
-		to := &destinations[i]
-		t.copies[i] = outCopy{t: t, e: e, hop: to.text, optional: to.optional, expires: e.expires(now, to.timeout, m.o.DeliveryTimeout)}
-	}
-	for i := range destinations {
-		m.give(&t.copies[i], &destinations[i], msg.Address)
-	}
+	t.send(destinations, now)
 	if err != nil {
 		return nil, err
 	}
 	return t, nil
+}
+
+// newTracker returns the tracker of a message that has taken a slot.
+func (m *Messenger) newTracker(x lookup) *Tracker {
+	x.messenger = m
+	return &Tracker{m: m, lookup: x, done: make(chan struct{})}
+}
+
+// send queues a copy for each hop. A message without required copies counts as accepted.
+func (t *Tracker) send(destinations []destination, now time.Time) {
+	for _, to := range distinct(slices.DeleteFunc(destinations, destination.isNull)) {
+		c := &outCopy{t: t, e: t.lookup.message, to: to}
+		c.expires = c.expiry(now)
+		c.markUnsent()
+		t.copies = append(t.copies, c)
+		if !to.optional {
+			t.counted++
+		}
+	}
+	if t.counted == 0 {
+		t.finish()
+	}
+	for _, c := range t.copies {
+		t.m.give(c)
+	}
 }
 
 // takeSlot waits until fewer than MaxOutgoing messages are in flight, and counts one more.
@@ -114,128 +121,42 @@ func (m *Messenger) takeSlot(ctx context.Context) error {
 	}
 }
 
-// expires returns the time until which a copy may wait. route is the route's delivery timeout, or 0
-// if it has none. all is the default timeout.
-func (e *encoded) expires(now time.Time, route, all time.Duration) time.Time {
-	if route == 0 {
-		route = all
-	}
-	at := now.Add(route)
-	if !e.deadline.IsZero() && e.deadline.Before(at) {
-		return e.deadline
+// expiry returns the time until which a copy that is queued now may wait.
+func (c *outCopy) expiry(now time.Time) time.Time {
+	at := now.Add(cmp.Or(c.to.timeout, c.t.m.o.DeliveryTimeout))
+	if !c.e.deadline.IsZero() && c.e.deadline.Before(at) {
+		return c.e.deadline
 	}
 	return at
 }
 
-// destination is the destination of one copy.
-type destination struct {
-	hop      *routetable.Hop   // nil if err is set
-	route    *routetable.Route // the route that names the hop; nil if the address itself is the hop
-	text     string
-	optional bool
-	timeout  time.Duration // zero means Options.DeliveryTimeout
-	err      error
-}
-
-// route returns the destinations of a message, one per hop. If none is required, it returns an
-// error that is or wraps ErrNoRoute, together with any optional destinations. No destinations and
-// no error means that the message is discarded. If itself is true, an address that no route matches
-// may be used as a hop.
-func (m *Messenger) route(address string, property func(string) (string, bool), itself bool) ([]destination, error) {
-	s := m.routes.Snapshot()
-	var groupRoom [4]routetable.Group
-	groups := s.LookupInto(groupRoom[:0], address, property)
-	resolver := pick.Resolver{Table: s, Property: property, Hop: m.describe, Cursor: m.cursor}
-	var room [4]routetable.Candidate
-	discarded := false
-	counted := 0
-	var destinations []destination
-	for _, c := range resolver.Resolve(room[:0], groups) {
-		to := destination{hop: c.Hop, route: c.Route, optional: c.Optional, timeout: c.Timeout}
-		switch c.End {
-		case routetable.EndProblem:
-			continue // Treat the route as absent.
-		case routetable.EndTooDeep:
-			to.text = c.Name
-			to.err = fmt.Errorf("%w: names are nested too deeply", ErrNoRoute)
-		case routetable.EndEmpty:
-			to.text = c.Name
-			to.err = ErrNoRoute
-		default:
-			to.text = c.Hop.Text
-			if c.Hop.Scheme == routetable.NullAddress {
-				discarded = discarded || !c.Optional
-				continue
-			}
-		}
-		addDestination(&destinations, to)
-	}
-	for i := range destinations {
-		if !destinations[i].optional {
-			counted++
-		}
-	}
-	if counted > 0 || discarded {
-		return destinations, nil
-	}
-	if !itself {
-		return destinations, ErrNoRoute
-	}
-	hop, err := routetable.ParseHop(address)
-	if err == nil && isEndpoint(address, hop) {
-		addDestination(&destinations, destination{hop: hop, text: hop.Text})
-		return destinations, nil
-	}
-	shown := routetable.MaskUserinfo(address)
-	if err != nil && authorityStart(address) > 0 {
-		var refused *routetable.RefusedError
-		what := err.Error()
-		if errors.As(err, &refused) {
-			what = refused.What
-		}
-		return destinations, fmt.Errorf("%w: %w", ErrNoRoute, &AddressError{Address: shown, What: what})
-	}
-	return destinations, fmt.Errorf("%w: %q", ErrNoRoute, shown)
-}
-
-// addDestination appends to, unless its hop is already listed. A hop that is listed twice is required if
-// either entry is.
-func addDestination(destinations *[]destination, to destination) {
-	for i := range *destinations {
-		o := &(*destinations)[i]
-		if (to.hop != nil && o.hop != nil && o.hop.Key == to.hop.Key) || (to.hop == nil && o.hop == nil && o.text == to.text) {
-			o.optional = o.optional && to.optional
-			return
-		}
-	}
-	*destinations = append(*destinations, to)
-}
-
-// give adds a copy to the send queue of its destination, or fails the copy.
-func (m *Messenger) give(c *outCopy, to *destination, address string) {
-	if to.err != nil {
-		c.settle(Outcome{State: Released, Err: to.err})
+// give adds a copy to the send queue of its destination, or ends the copy. The caller holds no lock.
+func (m *Messenger) give(c *outCopy) {
+	if c.to.isNull() {
+		c.settle(Outcome{State: Accepted})
+		c.markSent()
 		return
 	}
-	for {
-		q, err := m.queueOf(to, c.e, address)
+	for isQueued := false; !isQueued; {
+		q, err := m.queueOf(&c.to, &c.t.lookup)
 		if err != nil {
-			c.settle(Outcome{State: Released, Err: err})
+			c.giveUp(Outcome{State: Released, Err: err})
 			return
 		}
-		if q.put(c) {
-			return
-		}
+		isQueued = q.put(c)
 	}
 }
 
 // queueOf returns the send queue for a hop. A hop without a name uses an anonymous link, on which
-// the peer routes by the message's "to" property. If the encoded message has no "to", the link's
-// target is the address given to Put.
-func (m *Messenger) queueOf(to *destination, e *encoded, address string) (*sendQueue, error) {
+// the peer routes by the message's "to" property. If the encoded message has no "to", or is
+// forwarded by its link's target, the new link's target is the address that was looked up.
+func (m *Messenger) queueOf(to *destination, x *lookup) (*sendQueue, error) {
+	if to.err != nil {
+		return nil, to.err
+	}
 	switch hop := to.hop; hop.Scheme {
 	case "amqp", "amqps":
-		ep, err := m.endpoint(hop)
+		ep, err := m.endpoint(to.endpoint, !x.isPeersChoice)
 		if err != nil {
 			return nil, err
 		}
@@ -245,9 +166,9 @@ func (m *Messenger) queueOf(to *destination, e *encoded, address string) (*sendQ
 			k.durability = to.route.Durability
 		}
 		if !hop.HasName {
-			k.noName = e.sections.HasTo
+			k.noName = x.message.sections.HasTo && !x.isByTarget
 			if !k.noName {
-				if k.target, err = stripUserinfo(address); err != nil {
+				if k.target, err = stripUserinfo(x.address); err != nil {
 					return nil, err
 				}
 			}

@@ -35,47 +35,37 @@ func (d *Delivery) Reply(ctx context.Context, msg *Message) (*Tracker, error) {
 	if reply.CorrelationID == nil {
 		reply.CorrelationID = d.correlation
 	}
-	var back *destination
-	if ep := d.link.c.ep; ep != nil {
-		hop := ep.hop
-		hop.Name = ""
-		hop.HasName = false
-		hop.Text = ep.text
-		hop.Key = ep.text
-		back = &destination{hop: &hop, text: ep.text}
-	}
-	return d.link.c.m.put(ctx, &reply, back)
+	return d.link.c.m.put(ctx, &reply, d)
+}
+
+// anonymousDestination returns the endpoint as a hop without a name.
+func (ep *endpoint) anonymousDestination() destination {
+	hop := &routetable.Hop{Scheme: ep.key.scheme, Text: ep.text, Key: ep.text}
+	return destination{hop: hop, endpoint: ep.key, text: ep.text, retry: -1}
+}
+
+// dynamicSource returns the request for a temporary queue, in the form that RabbitMQ insists on.
+func dynamicSource() *wire.Source {
+	return &wire.Source{Dynamic: true, ExpiryPolicy: wire.ExpireLinkDetach, Capabilities: []wire.Symbol{"temporary-queue"}}
 }
 
 // replyAddress returns the address that replaces "~" on this connection, and asks the peer for it
-// on first use. ok is false until the peer answers, and the send queues are pumped again then. The
+// on first use. It is empty until the peer answers, and the send queues are pumped again then. The
 // caller holds the lock.
-func (c *conn) replyAddress() (address string, ok bool, err error) {
+func (c *conn) replyAddress() string {
 	if c.reply == nil {
-		l := &inlink{c: c, prefetch: c.m.o.Prefetch, isReply: true}
-		el, err := c.attach(engine.AttachOptions{
-			Role:       engine.RoleReceiver,
-			Source:     &wire.Source{Dynamic: true, ExpiryPolicy: wire.ExpireLinkDetach},
-			Target:     &wire.Target{},
-			SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
-			Credit: uint32(l.prefetch), Context: l,
-		})
-		if err != nil {
-			return "", false, public(err)
-		}
-		l.l = el
-		c.reply = l
+		c.reply = &inlink{c: c, prefetch: c.m.o.Prefetch, isReply: true}
+		c.attach(engine.AttachOptions{Role: engine.RoleReceiver, Source: dynamicSource(), Target: &wire.Target{}}, c.reply)
 	}
-	return c.reply.address, c.reply.address != "", nil
+	return c.reply.address
 }
 
-// replyGranted records the reply address that the peer has granted, and resumes sending.
-func (l *inlink) replyGranted(address string) {
-	if address == "" {
+// replyGranted resumes sending when the peer has granted a reply address.
+func (l *inlink) replyGranted() {
+	if l.address == "" {
 		l.l.Detach(&engine.LinkError{Condition: wire.CondInvalidField, Text: errNoReply.Error()})
 		return
 	}
-	l.address = address
 	for q := range l.c.sending() {
 		q.pump()
 	}
@@ -91,17 +81,8 @@ func (c *conn) replyGone(l *inlink, err error) {
 		return
 	}
 	for q := range c.sending() {
-		q.noReplies(public(err))
+		q.giveUpIf(func(waiting *outCopy) bool { return waiting.e.replies }, causedBy(errNoReplies, public(err)))
 		c.again(q)
-	}
-}
-
-// noReplies fails the copies at the front of the queue that need a reply address.
-func (q *sendQueue) noReplies(err error) {
-	for q.waiting.len() > 0 && q.waiting.front().e.replies {
-		c := q.waiting.front()
-		q.waiting.pop()
-		q.giveUp(c, Outcome{State: Released, Err: causedBy(errNoReplies, err)})
 	}
 }
 

@@ -3,6 +3,7 @@ package messenger
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,9 +11,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// sendQueue holds the copies that wait for one sending link, in order, and that link. A send queue
-// to a target at an endpoint outlives the endpoint's connections. A send queue to a receiver that
-// attached here has a nil ep, and ends with its link.
+// sendQueue holds the copies that wait for one sending link, in order, and that link. A queue for a
+// target at an endpoint outlives the endpoint's connections. A queue for a receiver that attached
+// here has a nil ep, and ends with its link.
 type sendQueue struct {
 	// Set at construction, never changed.
 	m  *Messenger
@@ -20,20 +21,31 @@ type sendQueue struct {
 	queueKey
 	mu *sync.Mutex // the connection's lock; guards the fields below
 
-	c       *conn // nil while disconnected
-	l       *engine.Link
-	since   time.Time // when the peer accepted the link; zero until then
-	used    bool      // a copy has been sent on the current link
-	gone    bool      // the send queue accepts no more copies
-	retired bool      // the send queue was idle, and its endpoint has dropped it
-	name    string    // the name of the send queue's "link:" hop; set by addLink, only if ep is nil
+	c           *conn // nil while disconnected
+	l           *engine.Link
+	isAttaching bool
+	since       time.Time // when the peer accepted the link; zero until then
+	used        bool      // a copy has been sent on the current link
+	gone        bool      // the send queue accepts no more copies
+	retired     bool      // the send queue was idle, and its endpoint has dropped it
+	name        string    // the name of the send queue's "link:" hop; set by addLink, only if ep is nil
 
 	waiting  fifo
-	inFlight int // copies sent or partly sent that have no outcome yet
+	inFlight []*outCopy // copies sent or partly sent that have no outcome yet
 	dropped  []*outCopy
 	timer    *time.Timer // fires at the earliest expiry of a copy; nil until first needed
 	earliest time.Time   // when timer fires; zero if it is not set
+
+	optionalCopies int // those that wait or are in flight
+	optionalBytes  int
 }
+
+// A queue drops further optional copies at the router's default limits, or at MaxOutgoing copies if
+// that is more.
+const (
+	maxOptionalCopies = 5000
+	maxOptionalBytes  = 64 << 20
+)
 
 // fifo is a FIFO queue of copies.
 type fifo struct {
@@ -60,6 +72,40 @@ func (q *fifo) pop() {
 	}
 }
 
+// removeIf calls take for each copy in order, and removes those for which it returns true.
+func (q *fifo) removeIf(take func(*outCopy) bool) {
+	q.items = q.items[:q.first+len(slices.DeleteFunc(q.rest(), take))]
+}
+
+func (q *sendQueue) length() int { return q.waiting.len() + len(q.inFlight) }
+
+// count records that a copy has come (1) or gone (-1).
+func (q *sendQueue) count(c *outCopy, change int) {
+	if q.ep != nil {
+		q.ep.copies.Add(int64(change))
+	}
+	if c.to.optional {
+		q.optionalCopies += change
+		q.optionalBytes += change * len(c.e.payload)
+	}
+}
+
+// admit returns the reason why the queue does not take a copy, or nil.
+func (q *sendQueue) admit(c *outCopy) error {
+	hasTooManyOptional := q.optionalCopies >= max(maxOptionalCopies, q.m.o.MaxOutgoing) || q.optionalBytes >= maxOptionalBytes
+	// Forwarded messages for one dead hop must leave slots for those of other hops.
+	mayHoldUpOthers := c.t.forwarded != nil && c.t.forwarded.isMixed && q.isDown()
+	switch {
+	case q.gone:
+		return ErrClosed
+	case c.to.optional && hasTooManyOptional, mayHoldUpOthers && q.length() > q.m.o.MaxOutgoing/4:
+		return causedBy(ErrNotSent, errors.New("too many copies wait for the hop"))
+	}
+	return nil
+}
+
+func (q *sendQueue) isDown() bool { return q.ep != nil && q.ep.down.Load() }
+
 // put queues a copy, and sends it at once if possible. It returns false if the send queue is retired, and
 // the caller must then get a new send queue.
 func (q *sendQueue) put(c *outCopy) bool {
@@ -68,13 +114,16 @@ func (q *sendQueue) put(c *outCopy) bool {
 		q.mu.Unlock()
 		return false
 	}
-	if q.gone {
+	if err := q.admit(c); err != nil {
 		q.mu.Unlock()
-		c.settle(Outcome{State: Released, Err: ErrClosed})
+		c.giveUp(Outcome{State: Released, Err: err})
 		return true
 	}
-	c.sendQueue = q
-	q.m.unsent.Add(1)
+	if q.isDown() {
+		q.m.mayMove.Store(true) // The hop may have gone down since the lookup.
+	}
+	c.queue = q
+	q.count(c, 1)
 	q.waiting.push(c)
 	q.watch(c.expires)
 	if q.ep != nil {
@@ -117,15 +166,10 @@ func (q *sendQueue) pump() {
 		}
 		replyTo := ""
 		if c.e.replies {
-			address, ok, err := q.c.replyAddress()
-			if err != nil {
-				q.noReplies(err)
-				continue
+			replyTo = q.c.replyAddress()
+			if replyTo == "" {
+				return // replyGranted pumps the queues when the address arrives.
 			}
-			if !ok {
-				return // replyGranted pumps the send queues when the address arrives.
-			}
-			replyTo = address
 		}
 		if !q.send(c, now, replyTo) {
 			return
@@ -156,7 +200,8 @@ func (q *sendQueue) send(c *outCopy, now time.Time, replyTo string) bool {
 		return false
 	}
 	q.waiting.pop()
-	q.inFlight++
+	c.position = len(q.inFlight)
+	q.inFlight = append(q.inFlight, c)
 	q.used = true
 	c.settled = settled
 	if result == engine.Complete {
@@ -167,7 +212,7 @@ func (q *sendQueue) send(c *outCopy, now time.Time, replyTo string) bool {
 
 // wholeSent is called when the last byte of a copy has been encoded.
 func (q *sendQueue) wholeSent(c *outCopy) {
-	c.isSent()
+	c.markSent()
 	if c.settled {
 		q.finish(c, Outcome{State: Settled})
 	}
@@ -175,33 +220,49 @@ func (q *sendQueue) wholeSent(c *outCopy) {
 
 // finish records the outcome of a copy that was in flight.
 func (q *sendQueue) finish(c *outCopy, o Outcome) {
-	q.inFlight--
-	c.isSent() // The copy may have been settled or dropped before it was fully sent.
+	q.removeInFlight(c)
+	if o.State == Released {
+		isRetried := q.retryReleased(c)
+		if isRetried {
+			return
+		}
+	}
+	q.count(c, -1)
+	if c.isUnsent.Load() && o.Err != nil {
+		c.giveUp(o) // Only a part of it was sent.
+		return
+	}
+	c.markSent()
 	c.settle(o)
 }
 
-// giveUp records the outcome of a copy that was never sent.
+func (q *sendQueue) removeInFlight(c *outCopy) {
+	end := len(q.inFlight) - 1
+	last := q.inFlight[end]
+	last.position = c.position
+	q.inFlight[c.position] = last
+	q.inFlight[end] = nil
+	q.inFlight = q.inFlight[:end]
+}
+
+// giveUp records the outcome of a queued copy that cannot be sent.
 func (q *sendQueue) giveUp(c *outCopy, o Outcome) {
-	c.isSent()
-	c.settle(o)
+	q.count(c, -1)
+	c.giveUp(o)
 }
 
-// isSent removes the copy from the messenger's count of unsent copies, at most once.
-func (c *outCopy) isSent() {
-	if !c.sent {
-		c.sent = true
-		c.t.m.sent()
-	}
+// giveUpIf releases the queued copies that pass a test, with the reason err.
+func (q *sendQueue) giveUpIf(test func(*outCopy) bool, err error) {
+	q.waiting.removeIf(func(c *outCopy) bool {
+		passes := test(c)
+		if passes {
+			q.giveUp(c, Outcome{State: Released, Err: err})
+		}
+		return passes
+	})
 }
 
-// giveUpAll settles every queued copy with the outcome o.
-func (q *sendQueue) giveUpAll(o Outcome) {
-	for q.waiting.len() > 0 {
-		c := q.waiting.front()
-		q.waiting.pop()
-		q.giveUp(c, o)
-	}
-}
+func everyCopy(*outCopy) bool { return true }
 
 // why returns the best known reason why the send queue cannot send.
 func (q *sendQueue) why() error {
@@ -210,6 +271,8 @@ func (q *sendQueue) why() error {
 		return q.ep.lastErr
 	case q.c == nil:
 		return errors.New("not connected")
+	case q.isDown():
+		return errors.New("the peer is silent")
 	case q.l == nil || q.since.IsZero():
 		return errors.New("the peer has not answered")
 	}
@@ -238,46 +301,33 @@ func (q *sendQueue) expire() {
 	q.mu.Lock()
 	now := time.Now()
 	q.earliest = time.Time{}
-	next := time.Time{}
-	kept := q.waiting.rest()[:0]
+	q.giveUpIf(func(c *outCopy) bool { return !now.Before(c.expires) }, causedBy(ErrNotSent, q.why()))
 	for _, c := range q.waiting.rest() {
-		if !now.Before(c.expires) {
-			q.giveUp(c, Outcome{State: Released, Err: causedBy(ErrNotSent, q.why())})
-			continue
-		}
-		kept = append(kept, c)
-		if next.IsZero() || c.expires.Before(next) {
-			next = c.expires
-		}
-	}
-	clear(q.waiting.items[q.waiting.first+len(kept):])
-	q.waiting.items = q.waiting.items[:q.waiting.first+len(kept)]
-	if !next.IsZero() {
-		q.watch(next)
+		q.watch(c.expires)
 	}
 	q.unlock()
 }
 
 // attach attaches the send queue's link. The caller holds the lock, and q.c is not nil.
 func (q *sendQueue) attach() {
-	l, err := q.c.attach(engine.AttachOptions{
-		Role:       engine.RoleSender,
-		Source:     &wire.Source{Address: q.target, HasAddress: !q.noName},
-		Target:     q.wireTarget(),
-		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
-		Context: q,
-	})
-	if err != nil {
-		q.giveUpAll(Outcome{State: Released, Err: public(err)})
+	if q.isAttaching {
 		return
 	}
-	q.l = l
+	source := &wire.Source{Address: q.target, HasAddress: !q.noName}
+	q.c.attach(engine.AttachOptions{Role: engine.RoleSender, Source: source, Target: q.wireTarget()}, q)
+	q.isAttaching = true
 	q.since = time.Time{}
 	q.used = false
 }
 
 // attached handles the peer's acceptance of the link.
-func (q *sendQueue) attached() {
+func (q *sendQueue) attached(l *engine.Link) {
+	if q.retired {
+		l.Detach(nil)
+		return
+	}
+	q.l = l
+	q.isAttaching = false
 	q.since = time.Now()
 	q.pump()
 }
@@ -289,30 +339,30 @@ func (q *sendQueue) drop(c *outCopy) { q.dropped = append(q.dropped, c) }
 // detached handles the end of the link, and possibly of its connection. Copies in flight become in
 // doubt. Queued copies wait for the next link, unless the peer refused this link or the send queue served
 // a receiver that attached here.
-func (q *sendQueue) detached(err error) {
+func (q *sendQueue) detached(err error, isBystander bool) {
 	connected := q.c != nil && q.c.c.Engine.IsOpen()
 	// Accepting a link and closing it at once also counts as a refusal.
-	refused := connected && (q.since.IsZero() || (!q.used && time.Since(q.since) < time.Second))
+	wasNeverUsable := q.since.IsZero() || (!q.used && time.Since(q.since) < time.Second)
+	refused := connected && !isBystander && wasNeverUsable
 	q.l = nil
-	for _, c := range q.dropped {
-		q.finish(c, Outcome{State: Modified, DeliveryFailed: true, Err: causedBy(ErrInDoubt, public(err))})
-	}
-	clear(q.dropped)
-	q.dropped = q.dropped[:0]
+	q.isAttaching = false
+	q.retryDropped(public(err))
 	switch {
 	case q.ep == nil:
-		q.end(Outcome{State: Released, Err: causedBy(ErrClosed, errors.New("the receiver has detached"))})
+		q.end(causedBy(ErrClosed, errors.New("the receiver has detached")))
+	case q.retired:
 	case refused:
-		q.giveUpAll(Outcome{State: Released, Err: public(err)})
+		q.ep.refusedNames.Store(q.target, true)
+		q.refuse(public(err))
 	case connected:
 		q.c.again(q)
 	}
 }
 
-// end settles every queued copy with the outcome o, and closes the send queue. The caller holds the lock.
-func (q *sendQueue) end(o Outcome) {
+// end releases every queued copy with err, and closes the send queue. The caller holds the lock.
+func (q *sendQueue) end(err error) {
 	q.gone = true
-	q.giveUpAll(o)
+	q.giveUpIf(everyCopy, err)
 	if q.timer != nil {
 		q.timer.Stop()
 	}

@@ -2,14 +2,10 @@ package messenger
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // SubscribeOptions configures a subscription. Nil and the zero value are usable.
@@ -28,52 +24,55 @@ type SubscribeOptions struct {
 	Move, Browse bool
 
 	// Capabilities lists the capabilities to request for the source, such as "queue" or "topic".
+	// If it is empty, those of the route are used.
 	Capabilities []string
 
 	// Selector is a JMS selector, such as "amount > 1000". The peer then sends only the messages that
 	// match. The subscription fails with [ErrNoSelector] if the peer does not confirm it.
 	Selector string
+
+	// EveryHop receives at all hops of an any or first group, instead of one. Use it for queues at
+	// independent brokers, any of which may hold messages.
+	EveryHop bool
 }
 
-// Subscription receives messages from an address, with one link for each hop that the address was
-// routed to. It outlives connections: a link is reattached when its peer is reachable again.
+// Subscription receives messages from an address, with one link for each hop that the table picks.
+// It outlives connections, and follows the table:
 //
-// A subscription ends when it is closed, or when a peer closes a link or refuses to reattach it.
-// Done is then closed, and Err returns the reason. Call Close to detach the links that remain at
-// other hops.
+//   - It leaves a hop that is down at once, if the table offers another.
+//   - It leaves a living hop only when the new hop has been up for 6 seconds, its deliveries are
+//     settled, and the old hop has sent nothing for 2 seconds. So it empties the old queue first.
+//   - It stays if its any group still allows its hop, if it is dynamic, if it was made without a
+//     route, or if it has no route any more.
+//
+// A subscription ends when it is closed, or when all hops of a required group have closed or refused
+// its link. Done is then closed, and Err returns the reason. Call Close to detach the links that
+// remain at other hops.
 type Subscription struct {
 	// Set at construction, never changed.
-	m       *Messenger
-	options SubscribeOptions
-	links   []*subLink
-	ready   chan struct{} // closed when every link has been attached once
-	done    chan struct{}
+	m        *Messenger
+	options  SubscribeOptions
+	lookup   lookup
+	answered chan struct{} // closed when Subscribe may succeed
+	began    time.Time
+	done     chan struct{}
 
-	mu       sync.Mutex // guards the fields below; a leaf lock
-	waiting  int        // number of links that have never been attached
-	err      error
-	finished bool
+	following sync.Mutex    // guards the fields below; taken before an endpoint's lock
+	wanted    []destination // the table's latest usable choice; never empty
+	links     []*subLink
+	refusals  map[string]refusal // keyed by Hop.Key
+
+	mu      sync.Mutex // guards the fields below; a leaf lock
+	address string
+	err     error
 }
 
-// subLink is a subscription's link at one hop.
-type subLink struct {
-	// Set at construction, never changed.
-	sub    *Subscription
-	ep     *endpoint
-	hop    string
-	source string
-
-	// Guarded by the endpoint's lock.
-	l       *engine.Link // nil while detached
-	known   bool         // the link has been attached at least once
-	address string       // the source address that the peer granted
-}
-
-// Subscribe starts receiving from an address. The address is routed as in [Messenger.Put], and a
-// link is attached at every hop that the table picks. [Messenger.Get] returns the messages.
+// Subscribe starts receiving from an address. The address is routed as in [Messenger.Put], except
+// that routes for senders only are ignored. A link is attached at every hop that the table picks.
+// [Messenger.Get] returns the messages.
 //
-// Subscribe waits until every peer has answered. It fails if ctx ends first, and fails with
-// [ErrNotSent] after [Options.DeliveryTimeout].
+// Subscribe succeeds if each required group has a hop that answers. It fails if ctx ends first, and
+// fails with [ErrNotSent] after [Options.DeliveryTimeout].
 //
 // The link's source is the name in the hop (QUEUE in amqp://host/QUEUE). If the route's hop has no
 // name, the source is the address itself. The name "#" asks for a dynamic source.
@@ -84,32 +83,27 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	if m.closing.Load() {
 		return nil, ErrClosed
 	}
-	destinations, err := m.route(address, func(string) (string, bool) { return "", false }, true)
-	if err != nil {
-		return nil, fmt.Errorf("subscribe: %w", err)
+	s := &Subscription{
+		m: m, options: *o, lookup: lookup{messenger: m, address: address}, refusals: map[string]refusal{},
+		answered: make(chan struct{}), began: time.Now(), done: make(chan struct{}),
 	}
-	s := &Subscription{m: m, options: *o, ready: make(chan struct{}), done: make(chan struct{})}
 	if s.options.Prefetch <= 0 {
 		s.options.Prefetch = m.o.Prefetch
 	}
-	for i := range destinations {
-		l, err := s.at(&destinations[i], address)
-		if err != nil {
-			return nil, fmt.Errorf("subscribe: %w", &HopError{Hop: destinations[i].text, Err: err})
-		}
-		s.links = append(s.links, l)
+	var err error
+	s.wanted, err = s.choose(o.EveryHop)
+	if s.wanted == nil && err == nil {
+		s.wanted, err = s.chooseItself()
 	}
-	s.waiting = len(s.links)
-	if s.waiting == 0 {
-		return nil, fmt.Errorf("subscribe: %w: the address is discarded", ErrNoRoute)
+	if err != nil {
+		return nil, fmt.Errorf("subscribe: %w", err)
 	}
-	for _, l := range s.links {
-		l.begin()
-	}
+	m.subscriptions.Store(s, true)
+	m.worker.do(s.follow)
 	timer := time.NewTimer(m.o.DeliveryTimeout)
 	defer timer.Stop()
 	select {
-	case <-s.ready:
+	case <-s.answered:
 		return s, nil
 	case <-s.done:
 		err = s.Err()
@@ -127,157 +121,75 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	return nil, fmt.Errorf("subscribe: %w", causedBy(err, why))
 }
 
-// at prepares the link at one hop.
-func (s *Subscription) at(to *destination, address string) (*subLink, error) {
-	if to.err != nil {
-		return nil, to.err
-	}
-	if to.hop.Scheme != "amqp" && to.hop.Scheme != "amqps" {
-		return nil, fmt.Errorf("%w: a messenger does not subscribe to %s: hops", ErrNoRoute, to.hop.Scheme)
-	}
-	ep, err := s.m.endpoint(to.hop)
+// chooseItself returns the hop of an address without a route.
+func (s *Subscription) chooseItself() ([]destination, error) {
+	to, err := s.lookup.itself()
 	if err != nil {
 		return nil, err
 	}
-	l := &subLink{sub: s, ep: ep, hop: to.text, source: to.hop.Name}
-	if !to.hop.HasName && !s.options.Dynamic {
-		own, err := routetable.ParseHop(address)
-		if err == nil && isEndpoint(address, own) {
-			return nil, &AddressError{Address: to.text, What: "there is no name to subscribe to"}
-		}
-		l.source = address
-	}
-	return l, nil
+	return []destination{to}, s.check(to)
 }
 
-// begin registers the link with its endpoint, which attaches it now or when it connects.
-func (l *subLink) begin() {
-	ep := l.ep
-	ep.mu.Lock()
-	if ep.closed {
-		l.fail(ErrClosed)
-		ep.unlock()
-		return
-	}
-	ep.subs[l] = struct{}{}
-	if ep.c != nil && ep.c.c.Engine.IsOpen() {
-		l.attach(ep.c)
-	}
-	ep.want()
-	ep.unlock()
-}
-
-// attach attaches the link on c. The caller holds the endpoint's lock.
-func (l *subLink) attach(c *conn) {
-	o := &l.sub.options
-	source := &wire.Source{Address: l.source, HasAddress: true}
-	target := &wire.Target{Address: l.source, HasAddress: true}
-	if o.Dynamic || l.source == "#" {
-		source = &wire.Source{Dynamic: true}
-		target = &wire.Target{}
-	}
+// check returns the reason why the subscription cannot have a link at a destination, or nil.
+func (s *Subscription) check(to destination) error {
 	switch {
-	case o.Move:
-		source.DistributionMode = "move"
-	case o.Browse:
-		source.DistributionMode = "copy"
-	}
-	for _, name := range o.Capabilities {
-		source.Capabilities = append(source.Capabilities, wire.Symbol(name))
-	}
-	if o.Selector != "" {
-		source.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: o.Selector}}}
-	}
-	in := &inlink{c: c, prefetch: o.Prefetch, sub: l}
-	el, err := c.attach(engine.AttachOptions{
-		Role: engine.RoleReceiver, Source: source, Target: target,
-		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
-		Credit: uint32(o.Prefetch), Context: in,
-	})
-	if err != nil {
-		l.fail(public(err))
-		return
-	}
-	in.l = el
-	l.l = el
-}
-
-// lacksSelector reports whether the peer's source does not confirm the subscription's selector.
-func (l *subLink) lacksSelector(granted *wire.Source) bool {
-	return l.sub.options.Selector != "" && granted != nil && !hasSelector(granted)
-}
-
-func hasSelector(source *wire.Source) bool {
-	return slices.ContainsFunc(source.Filter, func(entry wire.KV) bool {
-		_, ok := wire.SelectorValue(entry)
-		return ok
-	})
-}
-
-// attached handles the peer's acceptance of the link. The caller holds the endpoint's lock.
-func (l *subLink) attached(address string) {
-	l.address = address
-	if l.known {
-		return
-	}
-	l.known = true
-	s := l.sub
-	s.mu.Lock()
-	s.waiting--
-	if s.waiting == 0 && !s.finished {
-		close(s.ready)
-	}
-	s.mu.Unlock()
-}
-
-// detached handles the end of the link. If the connection was lost, the link is reattached on the
-// next connection. If the connection is still open, the peer closed the link on purpose, and the
-// subscription fails.
-func (l *subLink) detached(c *conn, err error) {
-	l.l = nil
-	if c.c.Engine.IsOpen() {
-		l.fail(public(err))
-	}
-}
-
-// fail ends the subscription with an error from this hop. The caller holds the endpoint's lock.
-func (l *subLink) fail(err error) {
-	delete(l.ep.subs, l)
-	l.sub.finish(&HopError{Hop: l.hop, Err: err})
-}
-
-// finish closes Done, once.
-func (s *Subscription) finish(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.finished {
-		s.finished = true
-		s.err = err
-		close(s.done)
-	}
-}
-
-// why returns the connection error of a link that has never been attached, or nil.
-func (s *Subscription) why() error {
-	for _, l := range s.links {
-		l.ep.mu.Lock()
-		err := l.ep.lastErr
-		there := l.known
-		l.ep.mu.Unlock()
-		if !there && err != nil {
-			return &HopError{Hop: l.hop, Err: err}
+	case to.err != nil:
+		return &HopError{Hop: to.text, Err: to.err}
+	case to.isNull():
+		return fmt.Errorf("%w: the address is discarded", ErrNoRoute)
+	case !isDialled(to.hop):
+		return &HopError{Hop: to.text, Err: fmt.Errorf("%w: a messenger does not subscribe to %s: hops", ErrNoRoute, to.hop.Scheme)}
+	case !to.hop.HasName && !s.options.Dynamic:
+		if _, err := s.lookup.itself(); err == nil {
+			return &HopError{Hop: to.text, Err: &AddressError{Address: to.text, What: "there is no name to subscribe to"}}
 		}
 	}
 	return nil
 }
 
+func (s *Subscription) isDynamic(to destination) bool {
+	return s.options.Dynamic || s.sourceAt(to) == "#"
+}
+
+func (s *Subscription) sourceAt(to destination) string {
+	if to.hop.HasName {
+		return to.hop.Name
+	}
+	return s.lookup.address
+}
+
+// finish closes Done, once.
+func (s *Subscription) finish(err error) {
+	s.m.subscriptions.Delete(s)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err == nil {
+		s.err = err
+		close(s.done)
+	}
+}
+
+// why returns the errors of the hops that are down, or nil.
+func (s *Subscription) why() error {
+	s.following.Lock()
+	defer s.following.Unlock()
+	var errs []error
+	for _, l := range s.links {
+		l.ep.mu.Lock()
+		if err := l.ep.lastErr; err != nil {
+			errs = append(errs, &HopError{Hop: l.to.text, Err: err})
+		}
+		l.ep.mu.Unlock()
+	}
+	return errors.Join(errs...)
+}
+
 // Address returns the source address that the peer most recently granted. With several hops, it
 // returns the first hop's. For a dynamic source, this is the address that senders use at that peer.
 func (s *Subscription) Address() string {
-	l := s.links[0]
-	l.ep.mu.Lock()
-	defer l.ep.mu.Unlock()
-	return l.address
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.address
 }
 
 // Done returns a channel that is closed when the subscription ends.
@@ -294,15 +206,11 @@ func (s *Subscription) Err() error {
 // Close ends the subscription, and its unsettled deliveries go back to their senders. It does not
 // wait for the peers, and returns ctx.Err().
 func (s *Subscription) Close(ctx context.Context) error {
+	s.following.Lock()
+	defer s.following.Unlock()
 	s.finish(ErrClosed)
 	for _, l := range s.links {
-		l.ep.mu.Lock()
-		delete(l.ep.subs, l)
-		if el := l.l; el != nil {
-			l.l = nil
-			el.Detach(nil)
-		}
-		l.ep.unlock()
+		l.leave(nil)
 	}
 	return ctx.Err()
 }

@@ -3,7 +3,9 @@ package messenger
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -86,28 +88,39 @@ type Copy struct {
 // Tracker reports the outcome of a message that was put. It is safe for concurrent use. An
 // application that does not need the outcome may discard it.
 type Tracker struct {
-	m      *Messenger
-	copies []outCopy // set before any copy is queued
-	done   chan struct{}
+	m         *Messenger
+	lookup    lookup
+	forwarded *Delivery // gets the outcome; nil unless Forward made the tracker
+	done      chan struct{}
 
 	mu      sync.Mutex // guards the fields below, and the outcomes of the copies
-	left    int        // copies without an outcome
+	copies  []*outCopy // replaced, and never changed, once a copy is queued
 	counted int        // required copies without an outcome
 	outcome Outcome
 }
 
-// outCopy is an outgoing copy. Its send queue owns every field except outcome.
+// outCopy is an outgoing copy for one hop. If it moves to another hop, a new outCopy replaces it.
 type outCopy struct {
-	t         *Tracker
-	e         *encoded
-	hop       string
-	optional  bool
-	sendQueue *sendQueue
-	expires   time.Time
-	out       engine.OutDelivery
-	settled   bool // the copy is sent pre-settled
-	sent      bool // the connection has all of the copy, or the copy has failed
-	outcome   Outcome
+	t        *Tracker
+	to       destination
+	isUnsent atomic.Bool // the copy counts in Messenger.unsent
+	outcome  Outcome
+
+	// Owned by the send queue.
+	attempts
+	e        *encoded
+	queue    *sendQueue
+	position int // the index in queue.inFlight
+	expires  time.Time
+	out      engine.OutDelivery
+	settled  bool // the copy is sent pre-settled
+}
+
+// attempts is the history of a copy, which it takes along to another hop.
+type attempts struct {
+	retries int
+	tried   []string // the keys of the hops that have released or refused it
+	doubt   error    // not nil if a hop may have it already
 }
 
 // Done returns a channel that is closed when the message has its outcome.
@@ -149,36 +162,67 @@ func (t *Tracker) Copies() []Copy {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := make([]Copy, len(t.copies))
-	for i := range t.copies {
-		c := &t.copies[i]
-		out[i] = Copy{Hop: c.hop, Optional: c.optional, Outcome: c.outcome}
+	for i, c := range t.copies {
+		out[i] = Copy{Hop: c.to.text, Optional: c.to.optional, Outcome: c.outcome}
 	}
 	return out
 }
 
+// markUnsent makes Close wait for the copy.
+func (c *outCopy) markUnsent() {
+	if c.isUnsent.CompareAndSwap(false, true) {
+		c.t.m.unsent.Add(1)
+	}
+}
+
+// markSent records that a connection has all of the copy, or that the copy has ended.
+func (c *outCopy) markSent() {
+	if c.isUnsent.CompareAndSwap(true, false) {
+		c.t.m.sent()
+	}
+}
+
+// giveUp records the outcome of a copy that cannot be sent.
+func (c *outCopy) giveUp(o Outcome) {
+	if m := c.t.m; m.closing.Load() && !c.to.optional {
+		m.closeErr.CompareAndSwap(nil, &HopError{Hop: c.to.text, Err: o.Err})
+	}
+	c.settle(o)
+	c.markSent()
+}
+
 // settle records the first outcome of a copy. It may be called under a connection's lock.
 func (c *outCopy) settle(o Outcome) {
+	if o.State == Released && c.doubt != nil {
+		o = Outcome{State: Modified, DeliveryFailed: true, Err: c.doubt}
+	}
 	if o.Err != nil {
-		o.Err = &HopError{Hop: c.hop, Err: o.Err}
+		o.Err = &HopError{Hop: c.to.text, Err: o.Err}
 	}
 	t := c.t
 	t.mu.Lock()
-	if c.outcome.State != Pending {
-		t.mu.Unlock()
+	defer t.mu.Unlock()
+	if c.outcome.State == Pending {
+		c.outcome = o
+		t.recount(c, -1)
+	}
+}
+
+// replace puts the successors of a copy in its place. The caller holds mu.
+func (t *Tracker) replace(c *outCopy, successors []*outCopy) {
+	i := slices.Index(t.copies, c)
+	t.copies = slices.Concat(t.copies[:i], successors, t.copies[i+1:])
+	t.recount(c, len(successors)-1)
+}
+
+// recount changes the number of awaited copies, unless c is optional. The caller holds mu.
+func (t *Tracker) recount(c *outCopy, change int) {
+	if c.to.optional {
 		return
 	}
-	c.outcome = o
-	t.left--
-	if !c.optional {
-		t.counted--
-		if t.counted == 0 {
-			t.finish()
-		}
-	}
-	last := t.left == 0
-	t.mu.Unlock()
-	if last {
-		t.m.releaseSlot()
+	t.counted += change
+	if t.counted == 0 {
+		t.finish()
 	}
 }
 
@@ -188,9 +232,8 @@ func (t *Tracker) finish() {
 	n := 0
 	var errs []error
 	var o Outcome
-	for i := range t.copies {
-		c := &t.copies[i]
-		if c.optional {
+	for _, c := range t.copies {
+		if c.to.optional {
 			continue
 		}
 		n++
@@ -205,7 +248,12 @@ func (t *Tracker) finish() {
 		o.DeliveryFailed = o.State == Modified
 	}
 	t.outcome = o
+	t.m.releaseSlot()
 	close(t.done)
+	if t.forwarded != nil {
+		state := t.onwardState()
+		t.m.worker.do(func() { t.forwarded.settleForwarded(state) })
+	}
 }
 
 // sum returns the combined state of n copies. seen counts the copies in each state.

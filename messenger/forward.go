@@ -1,0 +1,203 @@
+package messenger
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/pick"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// Forward sends a received message on by the table, and settles the delivery with the outcome that
+// a router would give. It does not wait for that outcome, and blocks only as [Messenger.Put] does.
+//
+// The message is routed by its own address, or else by the target or source of its link. Changes to
+// d.Message have no effect: the bare message is sent as it arrived. Only the table is used, so an
+// address without a route is rejected with amqp:not-found even if it names a host. A message in a
+// loop is rejected with fingerpost:loop. One whose hop stays down is released.
+//
+// None of these outcomes is an error of Forward. It returns [ErrSettled] if the delivery was settled
+// or forwarded before, and [ErrLost] if its link has closed. If ctx ends or the messenger is closed,
+// it releases the delivery and returns that error.
+func (m *Messenger) Forward(ctx context.Context, d *Delivery) error {
+	if err := d.claim(); err != nil {
+		return err
+	}
+	if err := m.takeSlot(ctx); err != nil {
+		d.settleForwarded(&wire.State{Kind: wire.Released})
+		return err
+	}
+	t := m.newTracker(lookup{isPeersChoice: true})
+	destinations, refusal := t.lookup.routeOnward(d)
+	if refusal == nil {
+		t.forwarded = d
+	} else {
+		m.log.Warn("message rejected", "error", refusal)
+		d.settleForwarded(rejection(refusal))
+	}
+	t.send(destinations, time.Now())
+	return nil
+}
+
+// claim reserves the settlement of the delivery for Forward.
+func (d *Delivery) claim() error {
+	d.link.c.c.Lock()
+	defer d.link.c.c.Release()
+	switch {
+	case d.isForwarded, d.done && !d.settled:
+		return ErrSettled
+	case d.lost:
+		return ErrLost
+	}
+	d.isForwarded = true
+	if d.isMixed {
+		d.returnCredit() // Otherwise one stalled hop would hold up the link's messages for all others.
+	}
+	return nil
+}
+
+// settleForwarded settles a claimed delivery. If its link has closed, the sender has it back already.
+func (d *Delivery) settleForwarded(s *wire.State) {
+	d.link.c.c.Do(func() { _ = d.settleLocked(s) })
+}
+
+var (
+	errLoop    = &Error{Condition: loopmark.Condition, Description: "routing loop: the message has passed this node before"}
+	errExpired = &Error{Condition: "fingerpost:expired", Description: "the message has expired"}
+)
+
+// routeOnward fills in the lookup for a received message, and returns its destinations. With a
+// refusal, it returns only optional ones.
+func (x *lookup) routeOnward(d *Delivery) (_ []destination, refusal *Error) {
+	e := &encoded{payload: d.raw, settled: d.Settled()}
+	if err := wire.ScanMessage(e.payload, &e.sections); err != nil {
+		return nil, &Error{Condition: wire.CondDecodeError, Description: err.Error()}
+	}
+	x.message = e
+	e.readDeadline(d.receivedAt)
+	if e.isExpired() {
+		return nil, errExpired
+	}
+	node := x.messenger.id
+	passes := bytes.Count(e.annotation(loopmark.ViaKey), []byte(node))
+	table := x.messenger.routes.Snapshot()
+	x.address = d.onwardAddress(table, e)
+	x.isByTarget = x.address == d.target && x.address != string(e.sections.ToText(e.payload))
+	mark := loopmark.Of(node).With(x.address).Append(nil)
+	if passes >= loopmark.MaxPasses || bytes.Contains(e.annotation(loopmark.PassesKey), mark) {
+		return nil, errLoop
+	}
+	if err := e.addPass(node, mark); err != nil {
+		return nil, &Error{Condition: wire.CondDecodeError, Description: err.Error()}
+	}
+	var found []destination
+	if x.address != "" {
+		found = x.resolve(pick.Resolver{Table: table, Hop: x.describe})
+	}
+	found = slices.DeleteFunc(found, func(to destination) bool { return to.err == ErrNoRoute })
+	if !slices.ContainsFunc(found, destination.isRequired) {
+		return found, &Error{Condition: wire.CondNotFound, Description: fmt.Sprintf("no route matches %.200q", routetable.MaskUserinfo(x.address))}
+	}
+	return found, nil
+}
+
+// onwardAddress returns the address that a router would route the message by.
+func (d *Delivery) onwardAddress(table *routetable.Snapshot, e *encoded) string {
+	target := d.target
+	if d.link.sub != nil {
+		target = d.link.sub.source
+	}
+	to := string(e.sections.ToText(e.payload))
+	_, routed, _ := table.Route(nil, to, e.sections.HasTo, target, target != "", e.property)
+	return cmp.Or(routed, to, target)
+}
+
+// annotation returns the encoded value of a message annotation, or nil.
+func (e *encoded) annotation(key string) []byte {
+	value, _, _ := wire.LookupAnnotation(e.sections.MessageAnnotations.Of(e.payload), key)
+	return value
+}
+
+// addPass replaces the payload by one that records a pass through a node.
+func (e *encoded) addPass(node string, mark []byte) error {
+	value, _, _ := wire.ParseValue(e.annotation(loopmark.PassesKey), nil)
+	earlier, _ := value.(string) // Like a router, discard a value that is no text.
+	passes := wire.AppendString(nil, append([]byte(earlier), mark...))
+	via := wire.AppendListWithString(nil, e.annotation(loopmark.ViaKey), node)
+	s := &e.sections
+	annotations, err := wire.AppendMapWithEntry(nil, s.MessageAnnotations.Of(e.payload), wire.CodeMessageAnnotations, loopmark.PassesKey, passes)
+	if err == nil {
+		annotations, err = wire.AppendMapWithEntry(nil, annotations, wire.CodeMessageAnnotations, loopmark.ViaKey, via)
+	}
+	if err != nil {
+		return err
+	}
+	e.payload = slices.Concat(s.Header.Of(e.payload), s.DeliveryAnnotations.Of(e.payload), annotations, e.payload[s.Bare:])
+	return wire.ScanMessage(e.payload, s)
+}
+
+// readDeadline applies the ttl and the absolute expiry time of a received message.
+func (e *encoded) readDeadline(receivedAt time.Time) {
+	if h := e.readHeader(); h.TTL > 0 {
+		e.header = &h
+		e.deadline = receivedAt.Add(time.Duration(h.TTL) * time.Millisecond)
+	}
+	raw, _, _ := wire.LookupProperty(e.sections.Properties.Of(e.payload), "absolute-expiry-time")
+	value, _, _ := wire.ParseValue(raw, nil)
+	if at, _ := value.(wire.Timestamp); at != 0 && (e.deadline.IsZero() || at.Time().Before(e.deadline)) {
+		e.deadline = at.Time()
+	}
+}
+
+func (e *encoded) isExpired() bool { return !e.deadline.IsZero() && !time.Now().Before(e.deadline) }
+
+// onwardState combines the outcomes of the required copies as a router does. A copy in a loop
+// counts only if all are. The caller holds the tracker's lock.
+func (t *Tracker) onwardState() *wire.State {
+	var combined, loop *wire.State
+	for _, c := range t.copies {
+		if c.to.optional {
+			continue
+		}
+		switch s := c.onwardState(); {
+		case s.Error != nil && s.Error.Condition == loopmark.Condition:
+			loop = s
+		case s.Kind == wire.Rejected:
+			return s
+		case combined == nil:
+			combined = s
+		case combined.Kind != s.Kind || s.Kind == wire.Modified:
+			combined = &wire.State{Kind: wire.Modified, DeliveryFailed: true}
+		}
+	}
+	return cmp.Or(combined, loop, &wire.State{Kind: wire.Accepted})
+}
+
+func (c *outCopy) onwardState() *wire.State {
+	o := c.outcome
+	reason, hasReason := errors.AsType[*Error](o.Err)
+	switch {
+	case o.Err == nil:
+		return &wire.State{Kind: wire.Accepted}
+	case o.State == Modified:
+		return Modification{o.DeliveryFailed, o.UndeliverableHere, o.Annotations}.state()
+	case o.State == Rejected && reason.Condition == "":
+		return rejection(nil)
+	case errors.Is(o.Err, errTooDeep):
+		return rejection(&Error{Condition: loopmark.Condition, Description: errTooDeep.Error()})
+	case errors.Is(o.Err, ErrNotSent):
+		if c.e.isExpired() {
+			return rejection(errExpired)
+		}
+	case o.State == Rejected, hasReason && reason.Condition == wire.CondInvalidField:
+		return rejection(reason) // A target that the hop cannot parse is no outage.
+	}
+	return &wire.State{Kind: wire.Released}
+}

@@ -1,0 +1,5 @@
+//go:build heavy
+
+package messenger_test
+
+const restartSeeds = 40

@@ -1,0 +1,107 @@
+package messenger
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/net/silence"
+)
+
+// A review compares what the messenger does with what the table and the states of the hops now ask
+// for. It runs on the worker at each tick, and at once when a hop goes up or down.
+
+// forgetAfter is how long an endpoint is dialled and remembered after the last lookup that asked
+// for it.
+const forgetAfter = 30 * time.Second
+
+// runClock ticks until the messenger closes. It is started with the first endpoint.
+func (m *Messenger) runClock() {
+	ticker := time.NewTicker(silence.Every)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			m.worker.do(m.tick)
+			m.worker.wait()
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+func (m *Messenger) tick() {
+	for _, ep := range m.allEndpoints() {
+		ep.mu.Lock()
+		ep.refusedNames.Clear()
+		ep.checkSilence()
+		ep.redialOrForget()
+		ep.unlock()
+	}
+	m.review()
+}
+
+// reviewSoon schedules a review. It may be called under any lock.
+func (m *Messenger) reviewSoon() {
+	m.mayMove.Store(true)
+	if m.isReviewDue.CompareAndSwap(false, true) {
+		m.worker.do(m.review)
+	}
+}
+
+func (m *Messenger) review() {
+	m.isReviewDue.Store(false)
+	if m.ctx.Err() != nil {
+		return
+	}
+	generation := m.routes.Generation()
+	mayMove := m.mayMove.Swap(false)
+	if mayMove || generation != m.reviewedGeneration {
+		m.reviewedGeneration = generation
+		for _, ep := range m.allEndpoints() {
+			ep.moveWaiting()
+		}
+	}
+	for s := range m.subscriptions.Range {
+		s.(*Subscription).follow()
+	}
+}
+
+func (m *Messenger) allEndpoints() []*endpoint {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.endpoints))
+}
+
+// redialOrForget dials an endpoint that is down while lookups ask for it, and closes one that
+// nothing needs. A forgotten hop counts as up, so the next message tries it. The caller holds the
+// lock.
+func (ep *endpoint) redialOrForget() {
+	now := time.Now()
+	wasAsked := ep.isAsked.Swap(false)
+	if wasAsked || ep.isInUse() {
+		ep.askedAt = now
+	}
+	if now.Sub(ep.askedAt) < forgetAfter {
+		// A refused login is repeated only for a new lookup, since it may lock the account.
+		if !now.Before(ep.nextDial) && (wasAsked || !isFinal(ep.lastErr)) {
+			ep.want()
+		}
+		return
+	}
+	if ep.c != nil && ep.m.literalHops().endpoints[ep.key] {
+		return
+	}
+	ep.m.mu.Lock()
+	delete(ep.m.endpoints, ep.key)
+	ep.m.mu.Unlock()
+	ep.closed = true
+	ep.dropIdle()
+	ep.cancel()
+}
+
+// isInUse reports whether a copy, a subscription or a reply address needs the endpoint.
+func (ep *endpoint) isInUse() bool {
+	hasReplyAddress := ep.c != nil && (ep.c.reply != nil || len(ep.c.queues) > 0)
+	return hasReplyAddress || len(ep.subs) > 0 || ep.unsettled() > 0
+}

@@ -1,0 +1,81 @@
+package messenger
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/net/silence"
+)
+
+// checkSilence applies the rule of package silence. A silent hop counts as down, and is closed if
+// a replacement answers. The caller holds the lock.
+func (ep *endpoint) checkSilence() {
+	if ep.c == nil || !ep.c.c.Engine.IsOpen() {
+		return
+	}
+	c := ep.c.c
+	verdict := c.Judge()
+	if !verdict.IsSilent() {
+		if ep.down.Load() && !ep.isReplacing {
+			ep.setUp()
+		}
+		return
+	}
+	if !ep.down.Load() {
+		ep.m.log.Warn("hop silent", "hop", ep.text, "for", time.Since(verdict.Since).Round(time.Second))
+		ep.setDown()
+	}
+	if ep.isReplacing || !c.MayCloseEarly(verdict, isBroker(c.Engine.Remote())) {
+		return
+	}
+	for _, q := range ep.queues {
+		for _, sent := range q.inFlight {
+			sent.t.mu.Lock()
+			found, _ := sent.alternatives(true)
+			sent.t.mu.Unlock()
+			ep.addStandbys(found)
+		}
+	}
+	standbys := ep.standbys
+	ep.standbys = nil
+	ep.isReplacing = ep.m.start()
+	if ep.isReplacing {
+		go ep.replace(c, verdict, standbys)
+	}
+}
+
+// isBroker reports whether a peer is known to be a broker or a router, and not an application.
+func isBroker(open *wire.Open) bool {
+	product, _ := open.Properties.Get("product")
+	return product == "fingerpost" || survey.ReadOpen(open).Product != ""
+}
+
+// addStandbys notes hops that would take over work of a silent endpoint. The caller holds the lock.
+func (ep *endpoint) addStandbys(destinations []destination) {
+	for _, to := range destinations {
+		if isDialled(to.hop) && !slices.Contains(ep.standbys, to.endpoint) {
+			ep.standbys = append(ep.standbys, to.endpoint)
+		}
+	}
+}
+
+// replace closes the connection to a silent peer if a standby, or another address of the peer's
+// name, answers.
+func (ep *endpoint) replace(c *amqp.Conn, verdict silence.Verdict, standbys []endpointKey) {
+	defer ep.m.running.Done()
+	var addresses []amqp.DialOptions
+	for _, key := range append(standbys, ep.key) {
+		ep.m.prepare(key) // If this standby is down too, the next lookup passes it over.
+		addresses = append(addresses, ep.m.dialOptions(key))
+	}
+	if c.FindReplacement(ep.ctx, addresses) >= 0 && c.ConfirmSilence(ep.ctx, verdict) {
+		c.AbortSilent(verdict)
+		<-c.Done()
+	}
+	ep.mu.Lock()
+	ep.isReplacing = false
+	ep.mu.Unlock()
+}

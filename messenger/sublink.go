@@ -1,0 +1,156 @@
+package messenger
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// subLink is a subscription's link at one hop. It is attached again on each new connection.
+type subLink struct {
+	// Set at construction, never changed.
+	sub    *Subscription
+	ep     *endpoint
+	to     destination
+	source string
+
+	// Guarded by the endpoint's lock.
+	receiver *inlink // nil unless the link is attached
+	err      error   // why the link has ended for good
+
+	// Guarded by Subscription.following.
+	seen       linkState
+	quietSince time.Time // when the link was last seen busy or wanted
+}
+
+// linkState is the state of a subLink at one moment.
+type linkState struct {
+	isAttached, isDown bool
+	upFor              time.Duration
+	address            string // the source address that the peer granted
+	finished           uint64 // see inlink
+	err                error
+}
+
+// addLink registers a link with its endpoint, which attaches it now or when it connects.
+func (s *Subscription) addLink(to destination) {
+	ep, err := s.m.endpoint(to.endpoint, true)
+	if err != nil {
+		return // The messenger has closed.
+	}
+	l := &subLink{sub: s, ep: ep, to: to, source: s.sourceAt(to), quietSince: time.Now()}
+	s.links = append(s.links, l)
+	ep.mu.Lock()
+	defer ep.unlock()
+	ep.subs[l] = struct{}{}
+	l.seen.isDown = ep.down.Load()
+	if ep.c != nil && ep.c.c.Engine.IsOpen() {
+		l.attach(ep.c)
+	}
+	ep.want()
+}
+
+// observe updates seen and quietSince. It takes the endpoint's lock.
+func (l *subLink) observe() {
+	l.ep.mu.Lock()
+	defer l.ep.mu.Unlock()
+	state := linkState{isDown: l.ep.down.Load(), upFor: l.ep.upFor(), err: l.err}
+	if in := l.receiver; in != nil {
+		state.isAttached = true
+		state.address = in.address
+		state.finished = in.finished
+		isBusy := in.received != l.seen.finished || in.parts != nil
+		if isBusy || !l.seen.isAttached {
+			l.quietSince = time.Now()
+		}
+	}
+	l.seen = state
+}
+
+func (l *subLink) isWanted() bool { return slices.ContainsFunc(l.sub.wanted, l.to.hasHopOf) }
+
+func (l *subLink) isEmpty() bool { return time.Since(l.quietSince) >= emptyAfter }
+
+// leave ends the link, in favour of any successors. It takes the endpoint's lock.
+func (l *subLink) leave(successors []destination) {
+	l.ep.mu.Lock()
+	defer l.ep.unlock()
+	l.fail(ErrClosed)
+	if l.ep.down.Load() {
+		l.ep.addStandbys(successors)
+	}
+	if l.receiver != nil {
+		l.receiver.l.Detach(nil)
+	}
+}
+
+// attach attaches the link on c. The caller holds the endpoint's lock, as for the methods below.
+func (l *subLink) attach(c *conn) {
+	o := &l.sub.options
+	source := &wire.Source{Address: l.source, HasAddress: true}
+	target := &wire.Target{Address: l.source, HasAddress: true}
+	if l.sub.isDynamic(l.to) {
+		source = dynamicSource()
+		target = &wire.Target{}
+	} else if l.to.route != nil {
+		source.Capabilities = capabilitiesOf(l.to.route.Capabilities)
+	}
+	if len(o.Capabilities) > 0 {
+		source.Capabilities = nil
+	}
+	for _, name := range o.Capabilities {
+		source.Capabilities = append(source.Capabilities, wire.Symbol(name))
+	}
+	switch {
+	case o.Move:
+		source.DistributionMode = "move"
+	case o.Browse:
+		source.DistributionMode = "copy"
+	}
+	if o.Selector != "" {
+		source.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: o.Selector}}}
+	}
+	c.attach(engine.AttachOptions{Role: engine.RoleReceiver, Source: source, Target: target}, &inlink{c: c, prefetch: o.Prefetch, sub: l})
+}
+
+func hasSelector(source *wire.Source) bool {
+	return slices.ContainsFunc(source.Filter, func(entry wire.KV) bool {
+		_, ok := wire.SelectorValue(entry)
+		return ok
+	})
+}
+
+// attached handles the peer's acceptance of the link.
+func (l *subLink) attached(in *inlink) {
+	if l.sub.options.Selector != "" && !hasSelector(in.l.Remote().Source) {
+		l.fail(ErrNoSelector)
+	}
+	if l.err != nil {
+		in.l.Detach(nil)
+		return
+	}
+	l.receiver = in
+	l.sub.m.worker.do(l.sub.follow)
+}
+
+// detached handles the end of the link. Unless it has ended with its connection or with a shared
+// session, the peer has closed it on purpose.
+func (l *subLink) detached(c *conn, err error, isBystander bool) {
+	l.receiver = nil
+	switch {
+	case l.err != nil || !c.c.Engine.IsOpen():
+	case isBystander:
+		l.attach(c)
+	default:
+		l.fail(public(err))
+	}
+}
+
+// fail records that the link has ended for good.
+func (l *subLink) fail(err error) {
+	delete(l.ep.subs, l)
+	l.err = err
+	l.sub.m.worker.do(l.sub.follow)
+}

@@ -1,0 +1,95 @@
+package messenger
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// maxNesting ends the conversion of a value that contains itself. The encoder refuses the result.
+const maxNesting = 1000
+
+// mapOf converts m to an AMQP map, sorted by key.
+func mapOf(m map[string]any, key func(string) any) wire.Map {
+	out := make(wire.Map, 0, len(m))
+	for _, k := range slices.Sorted(maps.Keys(m)) {
+		out = append(out, wire.KV{Key: key(k), Value: toWire(m[k])})
+	}
+	return out
+}
+
+// toWire converts Go's times, slices and maps to AMQP's timestamps, lists and maps, at any depth.
+// It leaves other values for the encoder to take or refuse.
+func toWire(v any) any { return new(converter).convert(v, 0) }
+
+type converter struct{ isTooDeep bool }
+
+func (c *converter) convert(v any, depth int) any {
+	c.isTooDeep = c.isTooDeep || depth > maxNesting
+	if c.isTooDeep {
+		return v
+	}
+	switch v := v.(type) {
+	case []byte, []Symbol:
+		return v
+	case time.Time:
+		return wire.TimestampOf(v)
+	case Described:
+		v.Value = c.convert(v.Value, depth+1)
+		return v
+	case Map:
+		out := make(Map, len(v))
+		for i, entry := range v {
+			out[i] = KV{Key: c.convert(entry.Key, depth+1), Value: c.convert(entry.Value, depth+1)}
+		}
+		return out
+	}
+	switch value := reflect.ValueOf(v); value.Kind() {
+	case reflect.Slice:
+		if value.Type().Elem().Kind() == reflect.Uint8 {
+			return value.Bytes()
+		}
+		out := make(List, value.Len())
+		for i := range out {
+			out[i] = c.convert(value.Index(i).Interface(), depth+1)
+		}
+		return out
+	case reflect.Map:
+		entries := make(Map, 0, value.Len())
+		for key, element := range value.Seq2() {
+			entries = append(entries, KV{Key: key.Interface(), Value: element.Interface()})
+		}
+		slices.SortFunc(entries, func(a, b KV) int { return strings.Compare(fmt.Sprint(a.Key), fmt.Sprint(b.Key)) })
+		return c.convert(entries, depth)
+	}
+	return v
+}
+
+// fromMap returns the entries of an AMQP map that have string or symbol keys. If a key is repeated,
+// its first entry wins.
+func fromMap(m wire.Map) map[string]any {
+	if len(m) == 0 {
+		return nil
+	}
+	out := make(map[string]any, len(m))
+	for _, kv := range m {
+		var key string
+		switch k := kv.Key.(type) {
+		case string:
+			key = k
+		case wire.Symbol:
+			key = string(k)
+		default:
+			continue
+		}
+		if _, twice := out[key]; !twice {
+			out[key] = kv.Value
+		}
+	}
+	return out
+}
