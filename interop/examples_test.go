@@ -22,6 +22,10 @@ var exampleScripts = []struct {
 		"east link:", "COLOSSUS route:east", "COLOSSUS route:west", "east: hello, sent to COLOSSUS", "west: hello, sent to COLOSSUS",
 		"HAL9000 sorry accepted", "east: before, sent to GUARDIAN", "west: after, sent to GUARDIAN", "west: again, sent to GUARDIAN",
 	}},
+	{name: "messengers", want: []string{
+		"east: hello, sent to COLOSSUS", "west: hello, sent to COLOSSUS", "HAL9000 sorry accepted", "east: before, sent to GUARDIAN",
+		"west: after, sent to GUARDIAN", "'fork second' accepted", "west: again, sent to GUARDIAN", "released by the peer",
+	}},
 	{name: "rembus", installed: ".venv", page: followRembusPage, want: []string{
 		"1 + 2 = 3", "subscriber: hello 42", "subscriber: b'by AMQP'", "topic:news peer:sub", "rpc:add peer:sub", "rpc:add peer:leaf",
 	}},
