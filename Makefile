@@ -111,8 +111,8 @@ test: parts ## every package, without the heavy cases; installs gcc, Node.js and
 	@go build -race ./internal/app ./internal/ctl
 	@$(SUMMED) -timeout 14m -p 4 ./interop ./forwarder ./routetable ./...
 
-smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration at Artemis and at RabbitMQ, and the examples
-	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestExampleScripts)' ./interop
+smoke: parts artemis jms rabbitmq pika-tools ## the guides to a migration and the package messenger at Artemis and at RabbitMQ, and the examples
+	@$(SUMMED) -timeout 30m -parallel 3 -tags heavy -run '^(TestManualMigration|TestMessengerAtBrokers|TestExampleScripts)' ./interop
 
 # PARALLEL tests of interop run at a time, which keeps two cores busy. The other packages run in turn beside it.
 interop: parts broker edri-tools rembus-tools pika-tools celery-tools rabbitmq-python-tools azure-tools ## real brokers, the slow cases of every package, and the other tests with larger counts

@@ -1,0 +1,170 @@
+//go:build heavy
+
+package interop
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
+	"github.com/fingerpost/fingerpost/messenger"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+// goClient is a messenger that is logged in at a broker.
+type goClient struct {
+	*messenger.Messenger
+	t   *testing.T
+	ctx context.Context
+}
+
+func newGoClient(t *testing.T, user, routes string) goClient {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	t.Cleanup(cancel)
+	c := goClient{t: t, ctx: ctx}
+	table, err := routetable.Load(strings.NewReader(routes))
+	c.must(err)
+	c.Messenger, err = messenger.New(messenger.Options{
+		Routes: table, User: user, Password: brokers.Password, AllowInsecurePlain: true,
+		Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
+	})
+	c.must(err)
+	t.Cleanup(func() { c.must(c.Close(ctx)) })
+	return c
+}
+
+func (c goClient) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c goClient) subscribe(address string) *messenger.Subscription {
+	c.t.Helper()
+	s, err := c.Subscribe(c.ctx, address, nil)
+	c.must(err)
+	return s
+}
+
+func (c goClient) put(m messenger.Message) *messenger.Tracker {
+	c.t.Helper()
+	tracker, err := c.Put(c.ctx, &m)
+	c.must(err)
+	return tracker
+}
+
+func (c goClient) wantAccepted(trackers ...*messenger.Tracker) {
+	c.t.Helper()
+	for _, tracker := range trackers {
+		_, err := tracker.Wait(c.ctx)
+		c.must(err)
+	}
+}
+
+func (c goClient) get() *messenger.Delivery {
+	c.t.Helper()
+	d, err := c.Get(c.ctx)
+	c.must(err)
+	return d
+}
+
+func TestMessengerAtBrokers(t *testing.T) {
+	t.Parallel()
+	rabbit := startRabbit(t)
+	artemis := startArtemis(t)
+	atArtemis := func(queue string) string {
+		return "q --> amqp://" + artemis.addr + "/" + queue + " ; capabilities=queue"
+	}
+	t.Run("a request at RabbitMQ", func(t *testing.T) { messengerRequests(t, "q --> "+rabbit.queue(t, "classic").url()) })
+	t.Run("a request at Artemis", func(t *testing.T) { messengerRequests(t, atArtemis("service")) })
+	t.Run("dynamic subscriptions", func(t *testing.T) {
+		for _, host := range []string{rabbit.addr, artemis.addr} {
+			c := newGoClient(t, brokers.User, "* --> amqp://"+host+"/$1")
+			c.wantAccepted(c.put(messenger.Message{Address: c.subscribe("#").Address()}))
+			c.must(c.get().Accept())
+		}
+	})
+	t.Run("many links at RabbitMQ", func(t *testing.T) { messengerHasManyLinks(t, rabbit) })
+	t.Run("two workers at Artemis share the jobs", func(t *testing.T) {
+		c := newGoClient(t, brokers.User, atArtemis("jobs"))
+		c.must(c.subscribe("q").Close(c.ctx))
+		c.subscribe("q")
+		c.subscribe("q")
+		for i := range uint64(20) {
+			c.wantAccepted(c.put(messenger.Message{Address: "q", MessageID: i}))
+			if got := c.get().Message.MessageID; got != i {
+				t.Fatalf("got job %v, want %d", got, i)
+			}
+		}
+	})
+	t.Run("producer and consumer fail over together", func(t *testing.T) {
+		const columns = " ; pick=first ; retry=3\n"
+		c := newGoClient(t, brokers.User, atArtemis("failover")+columns+"q --> "+rabbit.queue(t, "classic").url()+columns)
+		c.subscribe("q")
+		c.wantAccepted(c.put(messenger.Message{Address: "q"}))
+		c.must(c.get().Accept())
+		artemis.kill()
+		c.wantAccepted(c.put(messenger.Message{Address: "q"}))
+		c.must(c.get().Accept())
+	})
+}
+
+func messengerRequests(t *testing.T, routes string) {
+	service := newGoClient(t, brokers.User, routes)
+	service.subscribe("q")
+	client := newGoClient(t, brokers.User, routes)
+	client.wantAccepted(client.put(messenger.Message{Address: "q", ReplyTo: "~", Value: []map[string][]string{{"k": {"v"}}}}))
+	request := service.get()
+	tracker, err := request.Reply(service.ctx, &messenger.Message{Value: request.Message.Value})
+	service.must(err)
+	service.wantAccepted(tracker)
+	if reply := client.get(); !reply.IsReply() || fmt.Sprint(reply.Message.Value) != "[[{k [v]}]]" {
+		t.Errorf("got %+v", reply.Message)
+	}
+}
+
+// messengerHasManyLinks has links refused while 600 others send, and 100 hold unsettled deliveries.
+func messengerHasManyLinks(t *testing.T, b *rabbit) {
+	q := b.queue(t, "classic")
+	q.bind(t, "amq.topic", "#")
+	routes := "q --> " + q.url() + "\nkey/* --> amqp://" + b.addr + "//exchanges/amq.topic/$1"
+	writer := newGoClient(t, brokers.User, routes)
+	reader := newGoClient(t, "reader", routes)
+	var subscriptions []*messenger.Subscription
+	for range 100 {
+		subscriptions = append(subscriptions, reader.subscribe("q"))
+	}
+	var good, bad []*messenger.Tracker
+	for i := range 600 {
+		good = append(good, writer.put(messenger.Message{Address: fmt.Sprint("key/", i)}))
+		if i%100 == 0 {
+			bad = append(bad, writer.put(messenger.Message{Address: fmt.Sprint("key/no/such/", i)}))
+		}
+	}
+	writer.wantAccepted(good...)
+	var held []*messenger.Delivery
+	for range good {
+		held = append(held, reader.get())
+	}
+	for _, tracker := range append(bad, reader.put(messenger.Message{Address: "key/forbidden"})) {
+		if o, _ := tracker.Wait(reader.ctx); o.State != messenger.Released || errors.Is(o.Err, messenger.ErrNotSent) {
+			t.Errorf("got %v, want a refusal", o)
+		}
+	}
+	if _, err := reader.Subscribe(reader.ctx, q.url()+"-missing", nil); !strings.Contains(fmt.Sprint(err), "not-found") {
+		t.Errorf("a missing queue: %v", err)
+	}
+	for _, d := range held {
+		reader.must(d.Accept())
+	}
+	b.ctl(t, "delete_queue", q.name)
+	for _, s := range subscriptions {
+		eventually(t, "the subscription ends with its queue", func() bool { return s.Err() != nil })
+	}
+}
