@@ -82,7 +82,7 @@ func TestTheRouterChangesItsTableOnlyByCommit(t *testing.T) {
 	found := map[string]token.Position{}
 	for _, p := range packages(t) {
 		top, _, _ := strings.Cut(p.path(), "/")
-		isClient := top == "messenger" || under(p.path(), "internal/ctl")
+		isClient := top == "messenger" || under(p.path(), "internal/ctl") || under(p.path(), "examples/messengers")
 		usesTable := slices.Contains(p.Imports, module+"/routetable") || slices.Contains(p.Imports, module+"/internal/admin")
 		if usesTable && !isClient && top != "routetable" && !isSupport(p.path()) {
 			maps.Copy(found, writersIn(t, p, load, methods))
