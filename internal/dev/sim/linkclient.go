@@ -194,7 +194,7 @@ func (w *linkWorld) addProducer(s Step) { w.addTask(s, &task{sends: true}) }
 // them with "drain", and takes "delay" for each. With "hoard" it settles nothing until it holds
 // that many messages or hoardFor has passed. It releases or modifies every message whose serial is
 // a multiple of "release", and rejects every multiple of "reject". "settled" and "second" select
-// the settle modes. "declared", "durable" and "dynamic" select the kind of source.
+// the settle modes. "declared", "durable", "dynamic" and "stream" select the kind of source.
 func (w *linkWorld) addConsumer(s Step) { w.addTask(s, &task{from: s[3]}) }
 
 // addBridge attaches a consumer that answers each message to a "target", without a transaction. It settles a
@@ -342,6 +342,8 @@ func (t *task) attach() {
 			a.Source = declaredSource(t.from)
 		} else if s.has("dynamic") {
 			a.Source = &wire.Source{Dynamic: true}
+		} else if s.has("stream") {
+			a.Source.Capabilities = []wire.Symbol{"stream"}
 		} else if s.has("durable") {
 			a.Source.Durable = 2
 			a.Source.ExpiryPolicy = wire.ExpireNever

@@ -133,7 +133,8 @@ func (s *appSession) wasHeldBack(during span) bool {
 
 // belongsToBroker reports whether the link is tied to its broker and does not follow the table.
 func (l *appLink) belongsToBroker() bool {
-	return l.isDurable || (!l.link.IsSender() && l.address == "")
+	readsStream := slices.Contains(l.asked.Source.Capabilities, "stream")
+	return l.isDurable || readsStream || (!l.link.IsSender() && l.address == "")
 }
 
 func (l *appLink) isAnonymous() bool { return l.link.IsSender() && l.address == "" }

@@ -43,7 +43,7 @@ func linkVerbs() map[string]verb {
 		"store":   {"BROKER", "credit delay gap frame window lag no-transactions no-echo", inLinks((*linkWorld).addStore)},
 		"app":     {"APP NODE", "frame window lag", inLinks((*linkWorld).addApp)},
 		"produce": {"TASK APP", "session target", inLinks((*linkWorld).addProducer)},
-		"consume": {"TASK APP ADDRESS", consumerOptions + " session settled second hoard release reject durable dynamic", inLinks((*linkWorld).addConsumer)},
+		"consume": {"TASK APP ADDRESS", consumerOptions + " session settled second hoard release reject durable dynamic stream", inLinks((*linkWorld).addConsumer)},
 		"bridge":  {"TASK APP ADDRESS", consumerOptions + " session target", inLinks((*linkWorld).addBridge)},
 		"listen":  {"TASK APP", consumerOptions + " from target to batch linger rollback lazy pipelined answer-first late", inLinks((*linkWorld).addListener)},
 
