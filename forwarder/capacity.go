@@ -80,7 +80,7 @@ func (p *plan) measure(groups []int32, ofHop func(*planTarget) int) int {
 		hi := len(g.targets)
 		sum := 0
 		if !g.rule.All() {
-			lo, hi = g.rule.ActiveTier(func(i int) bool { return g.targets[i].present() })
+			lo, hi = g.rule.ActiveTier(func(i int) bool { return p.isUp(&g.targets[i]) })
 		}
 		for i := lo; i < hi; i++ {
 			switch t := &g.targets[i]; {
@@ -88,7 +88,7 @@ func (p *plan) measure(groups []int32, ofHop func(*planTarget) int) int {
 				sum = unlimited
 			case g.rule.All():
 				least = min(least, p.measureTarget(t, ofHop))
-			case hi-lo == 1 || t.present():
+			case hi-lo == 1 || p.isUp(t):
 				sum = min(sum+p.measureTarget(t, ofHop), unlimited)
 			}
 		}

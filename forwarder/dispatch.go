@@ -223,10 +223,10 @@ func (d *delivery) countCopy(t *planTarget) {
 // the lock of d.conn.
 func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 	i := g.rule.Choose(&pick.Input{
-		Up: func(i int) bool { return g.targets[i].present() },
+		Up: func(i int) bool { return d.plan.isUp(&g.targets[i]) },
 		Busy: func(i int) (int, bool) {
 			switch t := &g.targets[i]; {
-			case !t.present():
+			case !d.plan.isUp(t):
 				return 0, false
 			case g.byCredit:
 				return t.loadInCluster(b), true

@@ -202,6 +202,23 @@ func (t *planTarget) present() bool {
 	return t.outlet.Present()
 }
 
+// isUp reports whether a group may pick the target. A name is down if all its hops are, not counting
+// the hops of optional routes.
+func (p *plan) isUp(t *planTarget) bool {
+	if t.outlet != nil || t.onlyTaps {
+		return t.present()
+	}
+	isUp := true // The name may lead to null alone.
+	p.eachHop(t, func(hop *planTarget) bool {
+		if hop.optional != t.optional {
+			return true
+		}
+		isUp = hop.present()
+		return !isUp
+	})
+	return isUp
+}
+
 func (t *planTarget) busy() int {
 	if t.outlet == nil {
 		return 0

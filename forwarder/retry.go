@@ -398,7 +398,9 @@ func (c *Copy) alternatives(yield func(*planTarget) bool) {
 			continue
 		}
 		for i := range g.targets {
-			if !tried.Has(i) && !c.in.plan.eachHop(&g.targets[i], yield) {
+			t := &g.targets[i]
+			skipOptional := func(hop *planTarget) bool { return hop.optional != t.optional || yield(hop) }
+			if !tried.Has(i) && !c.in.plan.eachHop(t, skipOptional) {
 				return
 			}
 		}

@@ -50,3 +50,15 @@ func TestALargeMessageFailsOverToEveryHopOfAName(t *testing.T) {
 		t.Errorf("the message is %s; x had it %d times, and y %d times", got, x.arrived(), y.arrived())
 	}
 }
+
+func TestAGroupPassesOverANameWhoseHopsAreAllDown(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := startWithTable(t, forwarder.Options{}, "A --> route:BOTH ; pick=first", "A --> route:standby ; pick=first",
+			"BOTH --> amqp://127.0.0.1:1/q", "BOTH --> amqp://127.0.0.1:2/q")
+		r.answering("standby", isAccepted)
+		s := r.send("A")
+		s.put(text("", "finds them down"), false)
+		pass(time.Second)
+		s.wantAcceptedAtOnce(s.put(text("", "takes the standby"), false))
+	})
+}

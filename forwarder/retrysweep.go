@@ -29,7 +29,7 @@ func (q *sendQueue) check(at int64) {
 	if refused {
 		q.retryRefused(at)
 	}
-	// A name counts as present, so copies still come to a hop behind it that is down.
+	// Another route may have come up, and the next dial of this hop may take long to fail.
 	awaitsDownHop := q.waiting.n > 0 && q.peer != nil && q.peer.isUnreachable()
 	q.unlock()
 	q.n.settle(over)
