@@ -118,7 +118,9 @@ func (c *Core) handleFeatures(caller Caller, a args) (answer, error) {
 	if find := c.features.Load(); find != nil {
 		for i, n := range nodes {
 			features[i] = (*find)(n)
-			if !caller.masksLogins() { // Other callers may not see the configured addresses.
+			if caller.masksLogins() { // Such a caller may not see the configured addresses.
+				features[i].DownAddresses = nil
+			} else {
 				features[i].Server, features[i].Neighbours = c.findNeighbours(n.Hop)
 			}
 		}

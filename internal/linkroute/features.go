@@ -7,11 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -55,12 +56,14 @@ func (r *Router) FeaturesAt(n survey.Node) survey.Features {
 	}
 	f, isKnown := r.knownFeatures(survey.Place{Hop: n.Hop, Address: n.Address})
 	warning := b.VirtualHostWarning()
-	if err := r.checkReachable(&b); err != nil {
+	up, down, err := r.checkAddresses(&b)
+	if len(up) == 0 && err != nil {
 		warning = clip(fmt.Sprintf("%s cannot be reached: %v", b.Name, err))
 		f.IsUnreachable = true
 	} else if !isKnown {
-		f = r.probeFeatures(&b, planProbeTimeout)
+		f = r.probeAddresses(up, planProbeTimeout)
 	}
+	f.DownAddresses = down
 	f.Warning = warning
 	f.HasUser = b.HasUser
 	f.VirtualHost = b.VirtualHost
@@ -79,26 +82,61 @@ func (r *Router) DialOwn(name string) ([]amqp.DialOptions, error) {
 	if !b.HasUser && (b.ClientLogin || hop.HasUser) {
 		return nil, errors.New("the hop has no user of its own to ask with: give it one in hops: of the configuration")
 	}
-	return b.Dial()
+	return r.addressesByHealth(&b)
 }
 
-// checkReachable opens a socket to a broker, unless clients are connected to it.
-func (r *Router) checkReachable(b *Broker) error {
+// addressesByHealth returns a broker's addresses, with those that are known to be down last.
+func (r *Router) addressesByHealth(b *Broker) ([]amqp.DialOptions, error) {
+	rank := map[string]int{}
+	for _, a := range r.Addresses.Report()[b.Name] {
+		if a.State == failover.Down || a.State == failover.Silent {
+			rank[a.Address] = 1
+		}
+	}
+	addresses, err := b.Dial()
+	byRank := func(x, y amqp.DialOptions) int { return rank[x.Address] - rank[y.Address] }
+	return slices.SortedStableFunc(slices.Values(addresses), byRank), err
+}
+
+// checkAddresses tries all addresses of a broker at once. err is one of the failures.
+func (r *Router) checkAddresses(b *Broker) (up []amqp.DialOptions, down []string, err error) {
+	addresses, err := b.Dial()
+	failures := make([]error, len(addresses))
+	var checks sync.WaitGroup
+	for i, o := range addresses {
+		checks.Go(func() {
+			if len(addresses) == 1 {
+				failures[i] = r.checkSocket(b, o)
+			} else { // The other nodes would hide one that is frozen, and only accepts connections.
+				failures[i] = amqp.Probe(r.stopped, o)
+			}
+		})
+	}
+	checks.Wait()
+	for i, o := range addresses {
+		if failures[i] == nil {
+			up = append(up, o)
+		} else {
+			down = append(down, o.Address)
+			err = failures[i]
+		}
+	}
+	return up, down, err
+}
+
+// checkSocket opens a socket to a broker, unless clients are connected to it.
+func (r *Router) checkSocket(b *Broker, o amqp.DialOptions) error {
 	isInUse := func(h HopState) bool { return h.Name == b.Name && h.Connections > 0 }
 	if slices.ContainsFunc(r.Hops(), isInUse) {
 		return nil
 	}
-	addresses, err := b.Dial()
-	for _, o := range addresses {
-		ctx, cancel := context.WithTimeout(r.stopped, probeTimeout)
-		var nc net.Conn
-		nc, err = amqp.DialSocket(ctx, o)
-		cancel()
-		if err == nil {
-			return nc.Close()
-		}
+	ctx, cancel := context.WithTimeout(r.stopped, probeTimeout)
+	defer cancel()
+	nc, err := amqp.DialSocket(ctx, o)
+	if err != nil {
+		return err
 	}
-	return err
+	return nc.Close()
 }
 
 // An edit of the table waits up to probeTimeout for each answer from a broker. Planning a move can
@@ -112,15 +150,19 @@ const (
 // probeFeatures connects to a broker and returns the features that it shows. The caller holds no
 // lock.
 func (r *Router) probeFeatures(b *Broker, timeout time.Duration) survey.Features {
-	addresses, err := b.Dial()
-	if err != nil || len(addresses) == 0 {
-		return survey.Features{}
-	}
-	if open := r.fetchOpen(addresses[0], timeout); open != nil {
-		return survey.ReadOpen(open)
-	}
-	if r.greetsAsRabbitMQ(addresses[0]) {
-		return survey.FeaturesOfRabbitMQ()
+	addresses, _ := r.addressesByHealth(b) // After an error there is none to try.
+	return r.probeAddresses(addresses, timeout)
+}
+
+// probeAddresses returns the features of the first address that shows any.
+func (r *Router) probeAddresses(addresses []amqp.DialOptions, timeout time.Duration) survey.Features {
+	for _, o := range addresses {
+		if open := r.fetchOpen(o, timeout); open != nil {
+			return survey.ReadOpen(open)
+		}
+		if r.greetsAsRabbitMQ(o) {
+			return survey.FeaturesOfRabbitMQ()
+		}
 	}
 	return survey.Features{}
 }

@@ -2,7 +2,6 @@ package backlog
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
@@ -48,28 +47,6 @@ func Ask(ctx context.Context, ways []amqp.DialOptions, addresses []string) []Cou
 }
 
 var errOtherProduct = errors.New("only Artemis and RabbitMQ can be asked")
-
-// dial tries each way for an equal share of the time that is left.
-func dial(ctx context.Context, ways []amqp.DialOptions) (*client, error) {
-	err := errors.New("the hop has no address")
-	deadline, _ := ctx.Deadline()
-	for i, o := range ways {
-		// Brokers may allow a container id only once, and the router's other connections use its
-		// id.
-		o.Engine.ContainerID += "/backlog-" + rand.Text()
-		attempt, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(ways)-i))
-		var c *client
-		c, err = connect(attempt, o)
-		cancel()
-		if err == nil {
-			return c, nil
-		}
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, errLate
-	}
-	return nil, fmt.Errorf("connect with the hop's own user: %w", err)
-}
 
 func failAll(addresses []string, err error) []Count {
 	counts := make([]Count, len(addresses))

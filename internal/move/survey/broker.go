@@ -35,6 +35,9 @@ type Features struct {
 	Server     string   `json:"server,omitempty"`     // the host and port that the hop dials
 	Neighbours []string `json:"neighbours,omitempty"` // the other hops that dial Server
 
+	// DownAddresses has the host and port of each address of the hop that does not answer.
+	DownAddresses []string `json:"downAddresses,omitempty"`
+
 	IsUnlisted    bool   `json:"unlisted,omitempty"`    // nothing was asked: see Node.IsNoted
 	IsUnreachable bool   `json:"unreachable,omitempty"` // Warning says why
 	Warning       string `json:"warning,omitempty"`     // a warning about the hop's settings
@@ -109,6 +112,15 @@ type Listing struct {
 	IsComplete bool     `json:"complete,omitempty"`
 	Missing    []string `json:"missing,omitempty"`
 	Reason     string   `json:"reason,omitempty"` // why the broker has said nothing, or less than it can
+
+	// Undescribed has the queues that RabbitMQ has failed to describe, for a reason other than their
+	// absence or the user's rights.
+	Undescribed []string `json:"undescribed,omitempty"`
+
+	// ClusterNodes has the ids of the nodes of an Artemis cluster, including the one that has
+	// answered. It is empty for a broker that knows no other node.
+	ClusterNodes []string `json:"clusterNodes,omitempty"`
+	HasMirror    bool     `json:"mirror,omitempty"` // Artemis copies its messages to another broker
 }
 
 // ListedQueue is a queue, or a subscription of a topic.
@@ -129,6 +141,11 @@ type ListedQueue struct {
 	IsLastValue bool   `json:"lastValue,omitempty"`
 	IsRing      bool   `json:"ring,omitempty"`
 	Filter      string `json:"filter,omitempty"`
+	IsOutgoing  bool   `json:"outgoing,omitempty"` // holds messages for another node of the cluster
+
+	// These say where RabbitMQ has the queue. Every node of a cluster gives the same answer.
+	Leader      string `json:"leader,omitempty"`
+	VirtualHost string `json:"virtualHost,omitempty"`
 
 	// Only RabbitMQ reports these, and not if a policy has set them.
 	IsQuorum            bool `json:"quorum,omitempty"`
