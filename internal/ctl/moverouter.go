@@ -123,7 +123,7 @@ func (t *moveRouter) answer(ctx context.Context, q move.Questions, facts *move.F
 		facts.Listings[nodes[0].Hop] = listings[0]
 	}
 	for _, hop := range q.Targets {
-		listings, err := askBrokers[survey.Listing](ctx, &t.remote, "QUEUES", []survey.Node{{Hop: hop}}, 1)
+		listings, err := askBrokers[survey.Listing](ctx, &t.remote, "QUEUES", append(q.TargetQueues[hop], survey.Node{Hop: hop}), 1)
 		if err != nil {
 			return err
 		}
@@ -145,7 +145,9 @@ func (t *moveRouter) checkCarriers(ctx context.Context, trials []survey.Trial, f
 	if err != nil || len(trials) == 0 {
 		return err
 	}
-	return t.answer(ctx, move.Questions{Targets: slices.Sorted(maps.Keys(facts.Targets))}, facts)
+	createsNone := func(hop string) bool { return facts.Features[hop].Product == survey.RabbitMQ }
+	hops := slices.DeleteFunc(slices.Sorted(maps.Keys(facts.Targets)), createsNone)
+	return t.answer(ctx, move.Questions{Targets: hops}, facts)
 }
 
 // trialBatch is how many links one request tests. Even a busy broker attaches that many before the

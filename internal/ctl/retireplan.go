@@ -86,6 +86,10 @@ func (v *retireView) drawAddresses(p *printer) {
 
 // drawRetired says whether the old broker of a finished retirement can be stopped.
 func drawRetired(p *printer, plan *move.Retirement) {
+	if others := plan.OtherNodes(); others != "" {
+		p.line("done: " + cell(plan.Old) + " has no client of the router, but " + others)
+		return
+	}
 	uses := plan.OtherUses()
 	if len(uses) == 0 {
 		p.line("done: " + cell(plan.Old) + " has no client of the router, and can be stopped")

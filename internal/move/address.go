@@ -45,6 +45,8 @@ type Address struct {
 	// harm says how a new carrier would alter the messages. It is empty if the queue is left for
 	// another reason.
 	harm string
+	// circle says why the new broker would hand carried messages back, or is empty.
+	circle string
 
 	lacksSpace   bool // the address gets no carrier, because the table already holds MaxSources
 	hasGivenKind bool // Kind comes only from the operator's --kind

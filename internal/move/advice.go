@@ -43,7 +43,11 @@ func (a *Address) adviceToFetch() string {
 	case a.lacksSpace:
 		return "routectl retire carries them."
 	}
-	return "To fetch them: " + guard.Command("source", "add", sourceName(a.Name), a.From.Hop+"/"+a.From.Address, "--to", a.Name, "--capabilities", string(a.routeCapability()))
+	fetch := "To fetch them: " + guard.Command("source", "add", sourceName(a.Name), a.From.Hop+"/"+a.From.Address, "--to", a.Name, "--capabilities", string(a.routeCapability()))
+	if a.NoCarrier == noCarryReason {
+		return "If the new broker hands messages back, as a mirror does, pause the senders and add no source. " + fetch
+	}
+	return fetch
 }
 
 // sourceName returns a name for the source that fetches the rest of a queue.
@@ -81,7 +85,7 @@ func (r *Run) CommandsToGoBack(flags ...string) (commands []string) {
 	}
 	for _, a := range r.Addresses {
 		// Otherwise --force would give the queue a carrier on the way back.
-		if a.Left == Left && a.harm != "" {
+		if a.Left == Left && (a.harm != "" || a.circle != "") {
 			flags = append(slices.Clip(flags), "--leave", a.patterns[0])
 		}
 	}

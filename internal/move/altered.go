@@ -77,13 +77,21 @@ func (v *review) checkAltered(a *Address, remedy string) {
 	}
 }
 
-// questionsOfTargets returns what to ask the brokers to which new carriers would send. Only Artemis
-// is asked for its queues, because only there can a target queue alter messages.
+// questionsOfTargets returns what to ask the new brokers. Artemis is asked for its queues if new
+// carriers would send there, or if it may be of the old broker's cluster. RabbitMQ is asked for the
+// queues that it may share with the old broker.
 func (p *Plan) questionsOfTargets(addresses []*Address) (q Questions) {
 	targets := map[string]bool{}
+	q.TargetQueues = map[string][]survey.Node{}
 	for _, a := range addresses {
+		if p.isClustered(a.From.Hop) && p.Features[a.To.Hop].HasUser && !p.IsScoped {
+			targets[a.To.Hop] = true
+		}
 		for _, c := range a.carrierSpecs {
 			targets[c.to.Hop] = targets[c.to.Hop] || !p.hasCarrier(c)
+			if p.mayBeOneQueue(c) {
+				q.TargetQueues[c.to.Hop] = append(q.TargetQueues[c.to.Hop], survey.Node{Name: c.name, Hop: c.to.Hop, Address: c.to.Address})
+			}
 		}
 	}
 	for _, hop := range slices.Sorted(maps.Keys(targets)) {
@@ -93,17 +101,18 @@ func (p *Plan) questionsOfTargets(addresses []*Address) (q Questions) {
 		case !targets[hop]:
 		case !hasFeatures:
 			q.Features = append(q.Features, survey.Node{Hop: hop})
-		case features.Product == survey.Artemis && !isListed:
+		case isListed:
+		case features.Product == survey.Artemis, len(q.TargetQueues[hop]) > 0:
 			q.Targets = append(q.Targets, hop)
 		}
 	}
 	return q
 }
 
-// checkTargets reports an obstacle for each new broker that has not listed its queues.
+// checkTargets reports an obstacle for each new Artemis that has not listed its queues.
 func (v *review) checkTargets() {
 	for _, hop := range slices.Sorted(maps.Keys(v.Targets)) {
-		if l := v.Targets[hop]; !l.IsComplete && !v.Features[hop].IsUnreachable {
+		if l, f := v.Targets[hop], v.Features[hop]; f.Product == survey.Artemis && !l.IsComplete && !f.IsUnreachable {
 			v.object(Unlisted, fmt.Sprintf("%s cannot list its queues (%s), so the router cannot tell whether carrying would alter one", hop, l.Reason), remedyForList)
 		}
 	}

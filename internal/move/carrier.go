@@ -121,20 +121,28 @@ func (p *Plan) assignCarriers() {
 	}
 }
 
-// judgeHarm marks a queue as left if new carriers would alter its messages, unless the operator has
-// accepted that.
+// judgeHarm marks a queue as left if new carriers would alter its messages or get them back, unless
+// the operator has accepted that. A queue that cannot be judged is left in any case.
 func (p *Plan) judgeHarm(a *Address, added []carrierSpec) {
 	for _, c := range added {
 		a.harm = cmp.Or(a.harm, p.whyAltered(c))
+		a.circle = cmp.Or(a.circle, p.whyCircle(c))
 	}
-	if a.harm != "" && !p.request.accepts(Altered) {
-		a.leaveAsAltered()
+	switch {
+	case len(added) > 0 && p.isUndescribed(a):
+		a.leave(undescribedReason)
+	case a.circle != "" && !p.request.accepts(Circle):
+		a.leave(circleReason)
+	case a.harm != "" && !p.request.accepts(Altered):
+		a.leave(alteredReason)
 	}
 }
 
-func (a *Address) leaveAsAltered() {
+const alteredReason = "carrying would alter it"
+
+func (a *Address) leave(reason string) {
 	a.Left = Left
-	a.NoCarrier = "carrying would alter it"
+	a.NoCarrier = reason
 }
 
 func (p *Plan) hasCarrier(c carrierSpec) bool { return p.carriers()[c.from].Name != "" }
@@ -148,6 +156,8 @@ func countStored(sources []Source) (n int) {
 	return n
 }
 
+const noCarryReason = "--no-carry"
+
 // whyNoCarrier returns why a queue cannot be carried, or "".
 func (p *Plan) whyNoCarrier(a *Address, carrierSpecs []carrierSpec) string {
 	lacksUser := func(hop string) string { return fmt.Sprintf("the hop %s has no user", hop) }
@@ -155,7 +165,7 @@ func (p *Plan) whyNoCarrier(a *Address, carrierSpecs []carrierSpec) string {
 	case a.Left == Left:
 		return leftByName
 	case p.request.NoCarry:
-		return "--no-carry"
+		return noCarryReason
 	case p.IsScoped:
 		return "an operator with an edit list may not add sources"
 	case !p.Features[a.From.Hop].HasUser:

@@ -29,7 +29,8 @@
 //	node.go         the queue behind an address; relations.go has the addresses that reach one another
 //	carrier.go      which queues get a carrier; left.go and altered.go find the left queues
 //	order.go        which ends move together, and what each waits for
-//	obstacles.go    the reasons not to move; outsiders.go has the clients that would not follow
+//	obstacles.go    the reasons not to move; outsiders.go has the clients that would not follow,
+//	                and brokercluster.go the brokers with several nodes
 //	edits.go        the edits of the table
 //	progress.go     what an address waits for; [UnderWay] and [Finished] give that to observers
 //	wait.go         the reasons to wait

@@ -124,7 +124,9 @@ func (r *Run) skipsEmpty(v view, a *Address, s *state) bool {
 // goesWithoutCount reports whether the move continues without a message count, because the operator
 // has accepted that. If the broker has given a count before, the move waits for the next count.
 func (r *Run) goesWithoutCount(a *Address, s *state) bool {
-	return !s.hasCounted && (r.request.accepts(NoCount) || (a.isInOtherVirtualHost && r.request.accepts(VirtualHost)))
+	isElsewhere := a.isInOtherVirtualHost && r.request.accepts(VirtualHost)
+	isDown := r.isUndescribed(a) && r.request.accepts(NodeDown)
+	return !s.hasCounted && (r.request.accepts(NoCount) || isElsewhere || isDown)
 }
 
 // Holdup is a client's connection whose unsettled messages have long delayed the move of an

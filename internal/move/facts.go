@@ -65,6 +65,9 @@ type Questions struct {
 	Targets  []string        // hops
 	Backlogs []survey.Node
 	Files    bool
+
+	// TargetQueues has the queues to ask for, at each of Targets that cannot list its own.
+	TargetQueues map[string][]survey.Node
 }
 
 // IsEmpty reports whether the plan is complete.

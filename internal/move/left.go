@@ -17,7 +17,7 @@ type Leaving string
 
 // The reasons to leave a queue, as the plan marks them.
 const (
-	Left  Leaving = "left"  // --leave names it, or carrying would alter it
+	Left  Leaving = "left"  // --leave names it, or a carrier could do harm
 	Delay Leaving = "delay" // a delay queue, whose messages expire into other queues
 )
 

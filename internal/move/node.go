@@ -60,9 +60,10 @@ func qualify(address, queue string) string {
 // listing is what a broker has listed, with indexes.
 type listing struct {
 	survey.Listing
-	byName    map[string]survey.ListedQueue
-	byAddress map[string][]survey.ListedQueue
-	isMissing map[string]bool
+	byName        map[string]survey.ListedQueue
+	byAddress     map[string][]survey.ListedQueue
+	isMissing     map[string]bool
+	isUndescribed map[string]bool
 }
 
 // listingAt returns the indexed listing of a broker. The listing is empty if the broker has not
@@ -84,13 +85,16 @@ func (p *Plan) targetAt(hop string) *listing {
 }
 
 func newListing(answer survey.Listing) *listing {
-	l := &listing{answer, map[string]survey.ListedQueue{}, map[string][]survey.ListedQueue{}, map[string]bool{}}
+	l := &listing{answer, map[string]survey.ListedQueue{}, map[string][]survey.ListedQueue{}, map[string]bool{}, map[string]bool{}}
 	for _, q := range l.Queues {
 		l.byName[q.Name] = q
 		l.byAddress[q.Address] = append(l.byAddress[q.Address], q)
 	}
 	for _, address := range l.Missing {
 		l.isMissing[address] = true
+	}
+	for _, address := range l.Undescribed {
+		l.isUndescribed[address] = true
 	}
 	return l
 }

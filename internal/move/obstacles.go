@@ -26,11 +26,17 @@ const (
 	WrongKind        = "kind"
 	Altered          = "altered"
 	Unlisted         = "unlisted"
+	NodeDown         = "node-down"
+	Circle           = "circle"
+	Clustered        = "clustered"
 )
 
 // ObstacleNames returns the names of the obstacles of a move that can be accepted.
 func ObstacleNames() []string {
-	return []string{Young, Full, AbsentSubscriber, NoCount, NoReceiver, Lacks, Outsiders, Bindings, VirtualHost, Merged, WrongKind, Altered, Unlisted}
+	return []string{
+		Young, Full, AbsentSubscriber, NoCount, NoReceiver, Lacks, Outsiders, Bindings, VirtualHost, Merged, WrongKind, Altered, Unlisted,
+		NodeDown, Circle, Clustered,
+	}
 }
 
 // Obstacle is a reason not to move.
@@ -134,6 +140,9 @@ func (p *Plan) Obstacles() []Obstacle {
 		v.checkNewQueues(a)
 		v.checkMixedAddress(a)
 		v.checkAltered(a, "name it with --leave, and let its consumers empty it")
+		v.checkDescribed(a)
+		v.checkCircle(a, "give --no-carry, or name it with --leave, and pause its senders if the old queue does not stay empty")
+		v.checkClustered(a.From.Hop, a.To.Hop)
 	}
 	if len(fresh) > 0 || len(p.Addresses) == 0 {
 		v.checkMembers()
@@ -257,6 +266,7 @@ func (v *review) checkBacklog(a *Address) {
 	backlog := v.Backlogs[a.Name]
 	count := v.seen.countOf(a, backlog)
 	switch {
+	case v.isUndescribed(a): // That is the obstacle NodeDown.
 	case count == nil:
 		remedy := "give its hop a user that may read counts, or go by --quiet"
 		if backlog.IsLate {

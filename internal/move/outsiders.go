@@ -71,7 +71,7 @@ func (p *Plan) countSourcesAt(hop string, s brokerNode) (n int) {
 func (v *review) checkConsumers(a *Address) {
 	if difference, differs := v.compareConsumers(a); differs {
 		v.object(Outsiders, fmt.Sprintf("%s counts %s", a.From.Hop, difference),
-			"let all clients come through the router; if the hop is a cluster of brokers, write one broker's URL", a.Name)
+			"let all clients come through the router; if the broker is a cluster whose nodes share all queues, make them one hop", a.Name)
 	}
 }
 

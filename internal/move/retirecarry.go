@@ -59,7 +59,11 @@ const (
 func (r *RetireRun) awaitedQueues(x *Retirement) []*Address {
 	return slices.DeleteFunc(slices.Clone(x.Queues), func(a *Address) bool {
 		isCountedLeft := a.Left != "" && (x.countOf(a) != nil || r.memoryOf(a).count != nil)
-		return !a.IsCarried() && !isCountedLeft && x.request.accepts(NoCarrier)
+		obstacle := NoCarrier
+		if a.NoCarrier == undescribedReason {
+			obstacle = NodeDown
+		}
+		return !a.IsCarried() && !isCountedLeft && x.request.accepts(obstacle)
 	})
 }
 

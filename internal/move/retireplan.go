@@ -27,7 +27,7 @@ const (
 
 // RetireObstacleNames returns the names of the obstacles of a retirement that can be accepted.
 func RetireObstacleNames() []string {
-	return []string{NoCarrier, Topics, Unlisted, Bindings, Young, Full, Lacks, Outsiders, VirtualHost, Altered}
+	return []string{NoCarrier, Topics, Unlisted, Bindings, Young, Full, Lacks, Outsiders, VirtualHost, Altered, NodeDown, Circle, Clustered}
 }
 
 // RetireRequest is what the operator has asked for. Request.URL is the new broker, and
@@ -208,6 +208,11 @@ func (x *Retirement) Obstacles() []Obstacle {
 		return v.result()
 	}
 	x.checkDependants(v)
+	if x.checkThirdBrokers(v) { // The other checks would take a part of a broker for the whole.
+		return v.result()
+	}
+	x.checkNodes(v)
+	v.checkClustered(x.Old, x.New)
 	v.checkMembers()
 	if len(x.Homes) > 0 { // Otherwise no client can come, and waiting would show nothing.
 		v.checkAge()

@@ -52,7 +52,7 @@ func (x *Retirement) findQueues() {
 		}
 	}
 	for _, q := range x.Listings[x.Old].Queues {
-		if address := qualify(q.Address, q.Name); !q.IsSubscription && !q.IsTransient {
+		if address := qualify(q.Address, q.Name); isLastingQueue(q) || q.IsOutgoing {
 			add(x.nameOfListed(q), address, false)
 		}
 	}
@@ -97,7 +97,7 @@ func (x *Retirement) whyNoQueue(a *Address) string {
 	q := listed.queueOf(a.brokerNode)
 	_, isOfRabbitMQ := survey.RabbitMQQueue(a.brokerNode.queue)
 	switch {
-	case q.IsTransient:
+	case q.IsTransient && !q.IsOutgoing:
 		return transientReason
 	case q.IsSubscription && x.carriers()[a.From].Name == "":
 		return "it is a subscription of a topic"
@@ -137,7 +137,7 @@ func (x *Retirement) planCarrier(a *Address) {
 	// A retirement handles only the queue in the hop's own virtual host.
 	a.isInOtherVirtualHost = false
 	decided, isDecided := x.verdicts[a.From.Address]
-	if decided.left != "" {
+	if decided.left != "" || (decided.noCarrier != "" && x.isUndescribed(a)) {
 		a.Left = decided.left
 		a.NoCarrier = decided.noCarrier
 		return
@@ -148,8 +148,12 @@ func (x *Retirement) planCarrier(a *Address) {
 	switch {
 	case a.Left == Delay:
 		return
+	case q.IsOutgoing:
+		a.leave("its messages are on their way to another node of the cluster")
 	case x.isStream(a):
 		a.NoCarrier = "it is a stream"
+	case !isDecided && x.isUndescribed(a):
+		a.leave(undescribedReason)
 	case a.patterns == nil && a.Left == "":
 		a.NoCarrier = "no pattern can spell its name"
 	default:
@@ -157,6 +161,7 @@ func (x *Retirement) planCarrier(a *Address) {
 	}
 	if a.NoCarrier == "" && !isDecided && !x.hasCarrier(c) {
 		x.judgeHarmOfQueue(a, c)
+		x.judgeCircle(a, c)
 	}
 	if a.NoCarrier == "" {
 		a.carrierSpecs = []carrierSpec{c}
@@ -178,10 +183,31 @@ func (x *Retirement) judgeHarmOfQueue(a *Address, c carrierSpec) {
 	if hasWork {
 		a.harm = harm
 	}
-	isForced := x.request.Force && hasWork && x.verdicts == nil
-	if !isForced && !slices.Contains(x.request.Accept, Altered) {
-		a.leaveAsAltered()
+	if !x.acceptsForQueue(Altered, hasWork) {
+		a.leave(alteredReason)
 	}
+}
+
+// judgeCircle is like judgeHarmOfQueue, for a carrier whose messages would come back.
+func (x *Retirement) judgeCircle(a *Address, c carrierSpec) {
+	circle := x.whyCircle(c)
+	if circle == "" {
+		return
+	}
+	hasWork := x.hasMessagesOrConsumers(a, x.countOf(a)) || x.IsToBeCarried(a)
+	if hasWork {
+		a.circle = circle
+	}
+	if !x.acceptsForQueue(Circle, hasWork) {
+		a.leave(circleReason)
+	}
+}
+
+// acceptsForQueue reports whether an obstacle is accepted by its name, or by --force in a first plan
+// that shows it.
+func (x *Retirement) acceptsForQueue(obstacle string, isShown bool) bool {
+	isForced := x.request.Force && isShown && x.verdicts == nil
+	return isForced || slices.Contains(x.request.Accept, obstacle)
 }
 
 // countedNode returns the node to ask for the count of a queue or a topic. Artemis counts all
@@ -229,13 +255,15 @@ func (x *Retirement) Trials() (trials []survey.Trial) {
 
 func (x *Retirement) checkQueue(v *review, a *Address) {
 	v.checkAltered(a, "move it first with routectl move --leave, while its consumers run; or name it with --leave here, and empty it with the broker's own tools")
+	v.checkDescribed(a)
+	v.checkCircle(a, "name it with --leave, after routectl move --no-carry has let its consumers empty it")
 	if x.IsToBeCarried(a) && a.IsCarried() {
 		v.checkNewAddress(a, a.carrierSpecs[0].to)
 	}
 	switch {
 	case !x.IsToBeCarried(a):
 	case a.Left != "":
-		if x.countOf(a) == nil && a.harm == "" {
+		if x.countOf(a) == nil && a.harm == "" && !x.isUndescribed(a) {
 			v.object(NoCarrier, fmt.Sprintf("it is left, and %s gives no count, so the router cannot tell when it is empty", x.Old),
 				"let it be carried, or make sure by the broker's own means that it is empty", a.Name)
 		}

@@ -1,7 +1,9 @@
 package backlog_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -181,4 +183,32 @@ func TestAnotherProductGetsNoLink(t *testing.T) {
 	got, _ := b.ask(t, "a")
 	wantParts(t, got, `product is "ActiveMQ"`)
 	wantParts(t, b.targets)
+}
+
+func TestAnAddressThatDropsPacketsCostsASecond(t *testing.T) {
+	drop := func(ctx context.Context, _ string) (net.Conn, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	rabbitMQ(func(string) (uint64, bool) { return 3, true }).serve(t, func(t *testing.T, ways []amqp.DialOptions) {
+		ways[0].Connect = drop
+		began := time.Now()
+		if got := backlog.Ask(t.Context(), ways, []string{"a"})[0]; got.Messages != 3 || time.Since(began) != time.Second {
+			t.Errorf("got %+v after %v", got, time.Since(began))
+		}
+	})
+}
+
+func TestAQueueIsUndescribedUnlessItIsAbsentOrForbidden(t *testing.T) {
+	b := &broker{product: "RabbitMQ", answer: func(request *wire.Message) *wire.Message {
+		status := strings.TrimPrefix(request.Properties.To, "/queues/")
+		if status == "silent" {
+			return nil
+		}
+		return &wire.Message{Properties: &wire.Properties{Subject: status}, Value: "no"}
+	}}
+	b.serve(t, func(t *testing.T, ways []amqp.DialOptions) {
+		brokers := backlog.Brokers{Context: t.Context(), Dial: func(string) ([]amqp.DialOptions, error) { return ways, nil }}
+		wantParts(t, brokers.List("hop", []string{"400", "403", "404", "silent"}).Undescribed, "400", "silent")
+	})
 }

@@ -27,6 +27,7 @@ type client struct {
 	// These are from the broker's open.
 	product              survey.Product
 	productName, version string
+	containerID          string
 
 	// The connection's lock guards these.
 	session           *engine.Session
@@ -193,6 +194,7 @@ func (c *client) signal() {
 // Opened reads the broker's product and version, each a string or a symbol.
 func (c *client) Opened() {
 	c.product = survey.ReadOpen(c.conn.Engine.Remote()).Product
+	c.containerID = c.conn.Engine.Remote().ContainerID
 	properties := c.conn.Engine.Remote().Properties
 	if product, ok := properties.Get("product"); ok {
 		c.productName = fmt.Sprint(product)

@@ -1,6 +1,7 @@
 package backlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -65,12 +66,18 @@ func listRabbitMQ(ctx context.Context, c *client, addresses []string) (listing s
 		case !isQueue:
 		case count.IsMissing:
 			listing.Missing = append(listing.Missing, path)
+		case isDenied(x):
+			failure = cmp.Or(failure, count.Err)
 		case count.Err != nil:
 			failure = count.Err
+			listing.Undescribed = append(listing.Undescribed, path)
 		default:
 			fields := x.reply.Value.(wire.Map) // It has the count.
 			field := func(name string) string {
 				value, _ := fields.Get(name)
+				if value == nil {
+					return ""
+				}
 				return fmt.Sprint(value)
 			}
 			consumers, _ := strconv.Atoi(field("consumer_count"))
@@ -85,6 +92,7 @@ func listRabbitMQ(ctx context.Context, c *client, addresses []string) (listing s
 				Name: path, Address: path, Consumers: consumers, IsStream: field("type") == "stream", IsQuorum: field("type") == "quorum",
 				IsTransient: field("exclusive") == "true" || field("auto_delete") == "true", HasOneActive: hasOneActive == true,
 				HasTTL: hasArgument("x-message-ttl"), DeadLettersByOwnKey: hasArgument("x-dead-letter-exchange") && !hasArgument("x-dead-letter-routing-key"),
+				Leader: field("leader"), VirtualHost: field("vhost"),
 			})
 		}
 	}

@@ -12,6 +12,12 @@ import (
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
+// These begin the names of the queues in which Artemis keeps messages for other brokers.
+const (
+	outgoingPrefix = "$.artemis.internal.sf." // then CLUSTER.ID, with the other node's container id
+	mirrorPrefix   = "$ACTIVEMQ_ARTEMIS_MIRROR_"
+)
+
 func listArtemis(ctx context.Context, c *client) (listing survey.Listing, err error) {
 	if err := attachArtemis(ctx, c); err != nil {
 		return listing, err
@@ -29,8 +35,16 @@ func listArtemis(ctx context.Context, c *client) (listing survey.Listing, err er
 		return listing, err
 	}
 	listing = survey.Listing{IsComplete: true, Kinds: map[string]survey.Kind{}, Diverts: diverts}
-	for _, q := range queues {
-		listing.Queues = append(listing.Queues, q.queue())
+	for _, r := range queues {
+		q := r.queue()
+		listing.Queues = append(listing.Queues, q)
+		listing.HasMirror = listing.HasMirror || strings.HasPrefix(q.Name, mirrorPrefix)
+		if q.IsOutgoing {
+			listing.ClusterNodes = append(listing.ClusterNodes, q.Name[strings.LastIndex(q.Name, ".")+1:])
+		}
+	}
+	if len(listing.ClusterNodes) > 0 {
+		listing.ClusterNodes = append(listing.ClusterNodes, c.containerID)
 	}
 	for _, a := range addresses {
 		types := a.text("routingTypes")
@@ -79,6 +93,9 @@ func (r row) text(key string) string {
 // queue reads a row of listQueues.
 func (r row) queue() survey.ListedQueue {
 	name := r.text("name")
+	if strings.HasPrefix(name, outgoingPrefix) { // Its consumer is the broker's own bridge.
+		return survey.ListedQueue{Name: name, Address: r.text("address"), IsTransient: true, IsOutgoing: true}
+	}
 	consumers, _ := strconv.Atoi(r.text("consumerCount"))
 	ringSize, _ := strconv.ParseInt(r.text("ringSize"), 10, 64)
 	isSubscription := r.text("routingType") == "MULTICAST"

@@ -14,6 +14,8 @@ import (
 
 var errNoQueue = errors.New("RabbitMQ counts only the messages of queues, and this address names none")
 
+var errOldRabbitMQ = errors.New("RabbitMQ can be asked from version 4 on")
+
 // askRabbitMQ returns counts that leave unacknowledged messages out.
 func askRabbitMQ(ctx context.Context, c *client, addresses []string) (counts []Count) {
 	for _, x := range getQueues(ctx, c, addresses) {
@@ -52,7 +54,7 @@ func getQueues(ctx context.Context, c *client, addresses []string) (calls []*cal
 func attachRabbitMQ(ctx context.Context, c *client) error {
 	// RabbitMQ 3 has no /management, and might take that for the name of a queue.
 	if strings.HasPrefix(c.version, "3.") {
-		return errors.New("RabbitMQ can be asked from version 4 on")
+		return errOldRabbitMQ
 	}
 	pair := engine.AttachOptions{
 		Name: "management", SenderMode: engine.SenderSettled, Properties: wire.Map{{Key: wire.Symbol("paired"), Value: true}},
@@ -74,4 +76,13 @@ func queueCountIn(x *call) Count {
 		return Count{Err: fmt.Errorf("the broker answers: %.10s %.300s", status, text), IsMissing: status == "404"}
 	}
 	return Count{Messages: n}
+}
+
+// isDenied reports whether a request has failed for the user's rights or the broker's version, which
+// says nothing of the queue.
+func isDenied(x *call) bool {
+	if x.err == nil {
+		return x.reply.Properties.Subject == "401" || x.reply.Properties.Subject == "403"
+	}
+	return errors.Is(x.err, errOldRabbitMQ) || conditionOf(x.err) == wire.CondUnauthorizedAccess
 }

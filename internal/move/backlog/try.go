@@ -52,16 +52,22 @@ func (c *client) try(ctx context.Context, t survey.Trial) error {
 // because the queue has all the consumers that it allows. A carrier attaches after those consumers
 // have left.
 func refusalOf(t survey.Trial, err error) survey.Refusal {
-	var condition wire.Symbol
-	linkError, isOfLink := errors.AsType[*engine.LinkError](err)
-	if isOfLink {
-		condition = linkError.Condition
-	} else if e, ok := errors.AsType[*engine.SessionError](err); ok {
-		condition = e.Condition
-	}
+	condition := conditionOf(err)
+	_, isOfLink := errors.AsType[*engine.LinkError](err)
 	isBusy := isOfLink && !t.IsSender && !t.MustAttach && condition != wire.CondUnauthorizedAccess && condition != wire.CondNotFound
 	if err == nil || isBusy {
 		return survey.Refusal{}
 	}
 	return survey.Refusal{Reason: err.Error(), IsMissing: condition == wire.CondNotFound}
+}
+
+// conditionOf returns the condition with which a broker has ended a link or its session, or "".
+func conditionOf(err error) wire.Symbol {
+	if e, ok := errors.AsType[*engine.LinkError](err); ok {
+		return e.Condition
+	}
+	if e, ok := errors.AsType[*engine.SessionError](err); ok {
+		return e.Condition
+	}
+	return ""
 }
