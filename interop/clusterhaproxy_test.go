@@ -101,11 +101,14 @@ nats: {cluster: %q, routes: ['nats://%s'], tokenFile: %q}
 
 // startShippedHAProxy runs the haproxy.cfg of deploy/, in which it replaces the texts in pairs.
 func startShippedHAProxy(t *testing.T, pairs []string) *process {
+	return startHAProxy(t, strings.NewReplacer(pairs...).Replace(outputIn(t, deployDir, "cat", filepath.Join("haproxy", "haproxy.cfg"))))
+}
+
+func startHAProxy(t *testing.T, config string) *process {
 	program, err := exec.LookPath("haproxy")
 	if err != nil {
 		program = "/usr/sbin/haproxy"
 	}
-	config := strings.NewReplacer(pairs...).Replace(outputIn(t, deployDir, "cat", filepath.Join("haproxy", "haproxy.cfg")))
 	return start(t, "haproxy", program, "-db", "-f", scratchFile(t, "haproxy.cfg", "global\n    maxconn 1000\n"+config))
 }
 

@@ -106,7 +106,7 @@ func TestManualLeadingSlash(t *testing.T) {
 // Vert.x's client follows a crash of the active Artemis to the standby.
 func TestManualStandbyBroker(t *testing.T) {
 	t.Parallel()
-	const page, heading = frontingGuide, "## A standby broker"
+	const page, heading = frontingGuide, "## A pair"
 	application := filepath.Join(filepath.Dir(clients), "vertx", "Reconnecting.java")
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	if shown := block(t, page, heading, "java"); !strings.Contains(words(outputIn(t, ".", "cat", application)), words(shown)) {
@@ -122,11 +122,14 @@ func TestManualStandbyBroker(t *testing.T) {
 	worksAt := func(broker string, connection int) {
 		t.Helper()
 		client.wantLine(fmt.Sprint("connection ", connection))
-		if links := r.ctl(t, "links"); strings.Count(links, broker) != 2 {
-			t.Fatalf("the client's two links are not at %s:\n%s", broker, links)
+		r.awaitAddress(t, broker, "up", "1")
+		if links := r.ctl(t, "links"); strings.Count(links, active.addr) != 2 {
+			t.Fatalf("the client's two links are not at the pair's hop:\n%s", links)
 		}
 	}
 	worksAt(active.addr, 1)
+	r.awaitAddress(t, standbyAddr, "down", "0")
+	r.wantNoProblem(t)
 
 	active.kill()
 	standby := &artemis{owner: t, addr: standbyAddr, password: brokers.Password}

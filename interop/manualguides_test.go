@@ -16,7 +16,7 @@ var guides = []struct {
 }{
 	{page: "getting-started.md", want: []string{"hello, A"},
 		before: map[int]string{0: "export HOME=$PWD FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"}},
-	{page: "fronting-a-broker.md", until: "## A standby broker", want: []string{"through the home"}, before: map[int]string{
+	{page: "fronting-a-broker.md", until: "## A cluster", want: []string{"through the home"}, before: map[int]string{
 		0: "router --listen amqp://127.0.0.1:5682 &\n", // A second router stands in for the broker.
 		1: "routectl --url amqp://127.0.0.1:5672 recv orders --count 0 &\nsleep 1\n" +
 			"routectl --url amqp://127.0.0.1:5682 send orders 'through the home'\n",

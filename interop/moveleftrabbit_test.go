@@ -108,6 +108,8 @@ func TestManualCeleryIsRetired(t *testing.T) {
 	publisher := numbers{startCelery("publisher")}
 	publisher.tell(t, "start")
 	eventually(t, "delayed tasks have run", func() bool { return publisher.tell(t, "count").FirstMissing > 10 })
+	stream := old.queue(t, "stream") // It never counts 0.
+	stream.put(t, messageWithID("event"))
 	definitions := filepath.Join(t.TempDir(), "definitions.json")
 	old.ctl(t, "export_definitions", definitions)
 	bindings := strings.Count(old.ctl(t, "list_bindings"), "\n")
@@ -118,7 +120,7 @@ func TestManualCeleryIsRetired(t *testing.T) {
 
 	list := scratchFile(t, "queues", old.ctl(t, "list_queues", "-p", "/", "name"))
 	r.wantRefusal(t, retireOf("amqp://"+old.addr, "amqp://"+next.addr, "--queues", list), "/queues/jobs: carrying would alter it", "table and list headers", " delay")
-	prelude := fmt.Sprintf("rabbitmqctl() { '%s' \"$@\"; }\nroutectl() { command routectl \"$@\" --observed 0s; }\nMONITOR_PASSWORD=%s\n",
+	prelude := fmt.Sprintf("rabbitmqctl() { '%s' \"$@\"; }\nroutectl() { command routectl \"$@\" --observed 0s --accept no-carrier; }\nMONITOR_PASSWORD=%s\n",
 		strings.Join(old.setup.Ctl(), "' '"), brokers.Password)
 	steps := strings.ReplaceAll(block(t, movingGuide, "### Applications that speak AMQP 0-9-1", "sh"), "monitor:", brokers.User+":")
 	function, steps, _ := strings.Cut(steps, "\n")

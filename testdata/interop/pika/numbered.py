@@ -1,7 +1,7 @@
 """Publishes numbered messages to the queue jobs, and consumes them. Both connections reconnect.
 
 The arguments are HOST:PORT, a user and a password. It takes the commands declare, start, count, slow, fast
-and stop, and answers each with its counts.
+and stop, and answers each with its counts. A fourth argument gives the queue's type.
 """
 
 import json
@@ -14,12 +14,13 @@ import pika
 from pika.adapters.blocking_connection import BlockingChannel
 from pika.exceptions import AMQPError
 
-ADDRESS, USER, PASSWORD = sys.argv[1:]
+ADDRESS, USER, PASSWORD = sys.argv[1:4]
+QUEUE_ARGUMENTS = {"x-queue-type": sys.argv[4]} if len(sys.argv) > 4 else None
 
 
 def connect() -> BlockingChannel:
     channel = pika.BlockingConnection(pika.URLParameters(f"amqp://{USER}:{PASSWORD}@{ADDRESS}/%2F")).channel()
-    channel.queue_declare("jobs", durable=True)
+    channel.queue_declare("jobs", durable=True, arguments=QUEUE_ARGUMENTS)
     return channel
 
 
