@@ -29,9 +29,7 @@ type broker struct {
 	dialled  amqp.Latch       // set after conn or failure has been set
 	gone     amqp.Latch       // set when the connection has ended
 
-	ends smallmap.Map[*farEnd, struct{}]
-	// detaching holds the far ends whose detach is unanswered, keyed by link name.
-	detaching    map[string]*farEnd
+	ends         smallmap.Map[*farEnd, struct{}]
 	transactions int // number of transactions bound to this connection
 	// hasServed is set once the connection has answered the client's open or served one of its
 	// links.
@@ -92,7 +90,6 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 // addBroker adds a connection that has not been dialled yet, and returns it.
 func (c *Client) addBroker(to Broker) *broker {
 	b := &broker{Broker: to, c: c}
-	b.detaching = map[string]*farEnd{}
 	if b.Key != "" {
 		b.hop = c.r.useHop(b.Name)
 	}

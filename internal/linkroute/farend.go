@@ -168,15 +168,39 @@ func (far *farEnd) isReady() bool {
 	return far != nil && far.isAttached
 }
 
-// isNameTaken reports whether an attach would steal an existing link. Link names are scoped to the
-// container, so the names on the client's other connections to the broker count too (AMQP 1.0 part
-// 2, 2.6.1). A durable subscription must keep its name, so only its own connection is checked.
+// isNameTaken reports whether the router's own doing would make an attach collide with another
+// link. If the client itself uses a name in several sessions, the broker is to see that.
+//
+// Some brokers scope names to the container, so the session's other connections to the broker count
+// too (AMQP 1.0 part 2, 2.6.1). A durable subscription must keep its name, so only its own
+// connection is checked.
 func (far *farEnd) isNameTaken(a *wire.Attach) bool {
 	l := far.link
-	return (l.isAnswered && far.broker.detaching[a.Name] != nil) || slices.ContainsFunc(l.c.brokers, func(b *broker) bool {
-		sharesNames := b == far.broker || (b.Key == far.broker.Key && b.conn != nil && !l.isDurable())
-		return sharesNames && b.conn.Engine.HasLink(a.Name, a.Role)
-	})
+	if bs := l.s.far.Get(far.broker); bs != nil && l.isAnswered && bs.detaching.Get(a.Name) != nil {
+		return true
+	}
+	for b, bs := range l.s.far.All {
+		sharesNames := b == far.broker || (b.Key == far.broker.Key && !l.isDurable())
+		if sharesNames && bs.engine.HasLink(a.Name, a.Role) {
+			return true
+		}
+	}
+	return l.isDurable() && far.broker.hasLeavingReceiver(a.Name)
+}
+
+// hasLeavingReceiver reports whether a receiver with the name is still attached, although its client
+// has given it up. An attach in another session must not overtake its end.
+func (b *broker) hasLeavingReceiver(name string) bool {
+	if !b.conn.Engine.HasLink(name, wire.RoleReceiver) {
+		return false
+	}
+	for far := range b.ends.All {
+		hasName := !far.isSender && far.engine != nil && far.engine.Name() == name
+		if hasName && (far.link == nil || far.link.isClosing()) {
+			return true
+		}
+	}
+	return false
 }
 
 // stemOf returns the prefix for an alternative link name. For a shared subscription, the part of
@@ -326,8 +350,8 @@ func (far *farEnd) handleBrokerGone(cause error) {
 func (far *farEnd) leaveBroker() {
 	if b := far.broker; b != nil {
 		b.ends.Delete(far)
-		if far.engine != nil && b.detaching[far.engine.Name()] == far {
-			delete(b.detaching, far.engine.Name())
+		if far.engine != nil && far.session.detaching.Get(far.engine.Name()) == far {
+			far.session.detaching.Delete(far.engine.Name())
 		}
 		far.broker = nil
 		if b.hop != nil {
@@ -375,7 +399,7 @@ func (far *farEnd) detach(closed bool, e *wire.Error) {
 	far.isDetaching = true
 	if far.engine != nil && !far.engine.Gone() {
 		if far.broker != nil {
-			far.broker.detaching[far.engine.Name()] = far
+			far.session.detaching.Put(far.engine.Name(), far)
 		}
 		far.engine.SendDetach(closed, e)
 	} else if far.engine == nil || far.broker == nil {

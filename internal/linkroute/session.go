@@ -39,6 +39,8 @@ type brokerSession struct {
 	toBroker, toClient order
 	coordinator        *brokerCoordinator
 	endError           *wire.Error // the error with which the broker ended the session
+	// detaching holds the far ends whose detach is unanswered, keyed by link name.
+	detaching smallmap.Map[string, *farEnd]
 }
 
 func (c *Client) sessionOf(es *engine.Session) *session {

@@ -44,9 +44,6 @@ type Conn struct {
 	byLocal  smallmap.Map[uint16, *Session]
 	last     *Session
 
-	// The links, by our role, keyed by name.
-	senders, receivers smallmap.Map[string, *Link]
-
 	out      output
 	stalled  []*Link    // links that wait for session window or output capacity
 	spoiled  []*Link    // see Spoiled

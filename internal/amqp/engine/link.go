@@ -111,16 +111,16 @@ func (s *Session) newLink(name string, role wire.Role) *Link {
 	if role == RoleReceiver {
 		s.receivers++
 	}
-	s.c.namesOf(role).Put(name, l)
+	s.namesOf(role).Put(name, l)
 	return l
 }
 
 // namesOf returns the links of one role, keyed by name.
-func (c *Conn) namesOf(role wire.Role) *smallmap.Map[string, *Link] {
+func (s *Session) namesOf(role wire.Role) *smallmap.Map[string, *Link] {
 	if role == RoleSender {
-		return &c.senders
+		return &s.senderNames
 	}
-	return &c.receivers
+	return &s.receiverNames
 }
 
 // AttachOptions describe a link of ours.
@@ -165,7 +165,7 @@ func (s *Session) attach(a *wire.Attach) (*Link, error) {
 	if s.ended || s.c.phase != phaseOpened {
 		return nil, &LinkError{Condition: wire.CondIllegalState, Text: "attach on a session that has ended"}
 	}
-	if s.c.HasLink(a.Name, a.Role) {
+	if s.HasLink(a.Name, a.Role) {
 		return nil, linkErr(wire.CondNotAllowed, "a link named %q is attached already", a.Name)
 	}
 	if s.hasRemote && uint32(s.held) > s.remoteHandleMax {
@@ -205,8 +205,8 @@ func (c *Conn) handleAttach(ch uint16, body []byte) error {
 		return sessionErr(wire.CondFrameSizeTooSmall, "the answer to this attach is larger than max-frame-size %d", c.peerMaxFrame)
 	}
 	role := !a.Role // ours
-	old := c.namesOf(role).Get(a.Name)
-	if old != nil && old.isLocal && !old.hasRemote && old.s == s {
+	old := s.namesOf(role).Get(a.Name)
+	if old != nil && old.isLocal && !old.hasRemote {
 		return c.attachAnswered(s, old, a)
 	}
 	if old != nil {
@@ -442,7 +442,7 @@ func (l *Link) freeHandle() {
 }
 
 func (l *Link) forgetName() {
-	if names := l.s.c.namesOf(l.role); names.Get(l.name) == l {
+	if names := l.s.namesOf(l.role); names.Get(l.name) == l {
 		names.Delete(l.name)
 	}
 }

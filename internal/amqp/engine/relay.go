@@ -74,7 +74,17 @@ func (s *Session) AttachRelayed(a *wire.Attach, r Relay) (*Link, error) {
 }
 
 // HasLink reports whether a link of our role has the name.
-func (c *Conn) HasLink(name string, role wire.Role) bool { return c.namesOf(role).Get(name) != nil }
+func (s *Session) HasLink(name string, role wire.Role) bool { return s.namesOf(role).Get(name) != nil }
+
+// HasLink reports whether a link of our role has the name in any session.
+func (c *Conn) HasLink(name string, role wire.Role) bool {
+	for _, s := range c.byLocal.All {
+		if s.HasLink(name, role) {
+			return true
+		}
+	}
+	return false
+}
 
 // AnswerRelayed answers the peer's attach with a, whose name, handle, role and delivery count it sets.
 // It returns false, and sends nothing, if a is too large for the peer's frames.

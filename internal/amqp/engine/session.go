@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 )
 
 // Session is one end of an AMQP session (AMQP 1.0 part 2, 2.5).
@@ -38,6 +39,10 @@ type Session struct {
 	receivers       int     // the number of links on which we receive
 	freeHandles     []uint32
 	byHandle        handles // links, keyed by the peer's handle
+
+	// The links, by our role, keyed by name. AMQP 1.0 part 2, 2.6.1 makes a name unique between two
+	// containers, but brokers require that only within a session, and clients rely on it.
+	senderNames, receiverNames smallmap.Map[string, *Link]
 
 	isDirty   bool
 	wantFlow  bool
