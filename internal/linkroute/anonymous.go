@@ -193,7 +193,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 	if former == nil {
 		return nil
 	}
-	wouldSpoilTransaction := former.isSelf() && l.s.transactions > 0
+	wouldSpoilTransaction := former.isSelf() && l.s.unit.transactions > 0
 	isSamePlace := former.place == wanted.place && t.refusal == nil
 	if wouldSpoilTransaction || isSamePlace {
 		return nil
@@ -207,7 +207,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 		x.problem = describe(refusal)
 	case !wanted.isAttached && isPast(answerBy):
 		x.problem = "waiting for the new broker to attach the link"
-	case !wanted.isAttached, l.s.transactions == 0, x.problemAt.Before(t.foundAt.Add(-patience)):
+	case !wanted.isAttached, l.s.unit.transactions == 0, x.problemAt.Before(t.foundAt.Add(-patience)):
 		return nil
 	}
 	if c.checkRights(&former.destination, new(l.subjectTo(address))) != nil || (former.link == nil && !former.isAttached) {
@@ -237,7 +237,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 func (l *link) forgetTargets() {
 	switch x := &l.anonymous; {
 	case x.view == l.c.view:
-	case l.s.transactions == 0 && len(l.s.move.links) == 0 && !l.c.isStale:
+	case l.s.unit.transactions == 0 && len(l.s.unit.move.links) == 0 && !l.c.isStale:
 		x.view = l.c.view
 		x.outdate(func(*target) bool { return true })
 	case x.pruned != l.c.view:
@@ -326,7 +326,7 @@ func (l *link) detachIdleEnds() {
 		if !l.isOther(far) || far.isDetaching {
 			continue
 		}
-		mayBeNeeded := !l.queue.isEmpty() || l.s.transactions > 0
+		mayBeNeeded := !l.queue.isEmpty() || l.s.unit.transactions > 0
 		isBusy := far.open > 0 || (mayBeNeeded && !isCrowded)
 		linger := idleEnd
 		// If the current table still led to this far end, the next message would choose it again.

@@ -68,9 +68,10 @@ type Client struct {
 	claims map[string]bool // see ClaimsMessage; valid for view
 
 	sessions      smallmap.Map[*engine.Session, *session]
-	changing      []*session // sessions that are ending or have moving links
-	stalled       []*session // sessions for which a broker has closed its window
-	orders        []*order   // orders in which frames are waiting
+	ending        []*session  // sessions that have ended at the client
+	moving        []*moveUnit // units that have moving links
+	stalled       []*session  // sessions for which a broker has closed its window
+	orders        []*order    // orders in which frames are waiting
 	brokers       []*broker
 	standbys      []*standby // standbys that are being checked or are due for a check
 	awaitingNames []*farEnd  // see attachAwaitingNames
@@ -159,7 +160,7 @@ func (c *Client) advance() {
 	}
 	c.advanceTransactions()
 	c.advanceStandbys()
-	if len(c.changing) > 0 {
+	if len(c.moving) > 0 || len(c.ending) > 0 {
 		c.advanceSessions()
 		c.advanceTransactions()
 	}
@@ -261,7 +262,7 @@ func (c *Client) owesBrokers() bool {
 	if c.phase == closing {
 		return len(c.brokers) > 0
 	}
-	return slices.ContainsFunc(c.changing, (*session).isEnding)
+	return len(c.ending) > 0
 }
 
 // Closed must be called when the client's connection has ended.

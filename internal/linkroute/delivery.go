@@ -174,7 +174,7 @@ func (d *delivery) finishIfOver() {
 	if far := d.far; far != nil {
 		far.open--
 		d.endUsage()
-		l.s.move.progress++
+		l.s.unit.move.progress++
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:
 			tally.Delivered++

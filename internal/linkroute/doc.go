@@ -22,7 +22,8 @@
 //	anonymous.go    a sender whose messages each have their own address
 //	coordinator.go  the two kinds of coordinator link; transaction.go binds a transaction to a broker
 //	move.go         moves links after a table change; hidden.go has the message routes that serve a sender meanwhile
-//	earlier.go      the old table that a session keeps, so that an edit does not split a transaction
+//	moveunit.go     the sessions that move together, because they have shared a transaction
+//	earlier.go      the old table that such a unit keeps, so that an edit does not split a transaction
 //	standby.go      attaches a link also at its future broker, so that its subscription collects messages there
 //	renewal.go      a connection whose token will expire
 //	bare.go         a plain socket to the home, for a client that does not speak AMQP 1.0

@@ -2,59 +2,60 @@ package linkroute
 
 import "slices"
 
-// A table edit must not split a transaction. So a session keeps its earlier table while it has an
+// A table edit must not split a transaction. So a moveUnit keeps its earlier table while it has an
 // open transaction or moving links. If the earlier table routes a new link to the broker of the
-// session's transactions, the link is still attached there, and later moves with the session.
+// unit's transactions, the link is still attached there, and later moves with the unit.
 
-// earlierTable is the table that a session has not switched away from yet, and the client's home
+// earlierTable is the table that a unit has not switched away from yet, and the client's home
 // according to that table.
 type earlierTable struct {
-	view *view // nil if the session has none
+	view *view // nil if the unit has none
 	home *home
 }
 
-// needsEarlierTable reports whether the session has open transactions or moving links.
-func (s *session) needsEarlierTable() bool { return s.transactions > 0 || len(s.move.links) > 0 }
+// needsEarlierTable reports whether the unit has open transactions or moving links.
+func (u *moveUnit) needsEarlierTable() bool { return u.transactions > 0 || len(u.move.links) > 0 }
 
-// keepTable saves the client's present table as the session's earlier table, unless the session
+// keepTable saves the client's present table as the unit's earlier table, unless the unit
 // already has one. It is called before the client follows a new table.
-func (s *session) keepTable() {
-	if s.earlier.view == nil {
-		s.earlier = earlierTable{s.c.view, new(s.c.home)}
+func (u *moveUnit) keepTable() {
+	if u.earlier.view == nil {
+		u.earlier = earlierTable{u.c.view, new(u.c.home)}
 	}
 }
 
-// releaseTable drops the earlier table once the session has switched.
-func (s *session) releaseTable() {
-	if !s.needsEarlierTable() || (s.earlier.view == s.c.view && len(s.move.links) == 0) {
-		s.earlier = earlierTable{}
+// releaseTable drops the earlier table once the unit has switched.
+func (u *moveUnit) releaseTable() {
+	if !u.needsEarlierTable() || (u.earlier.view == u.c.view && len(u.move.links) == 0) {
+		u.earlier = earlierTable{}
 	}
 }
 
-// transactsAt reports whether the session has an open transaction at a broker, or a transacted receiver
+// transactsAt reports whether the unit has an open transaction at a broker, or a transacted receiver
 // that waits to leave it.
-func (s *session) transactsAt(key string) bool {
-	for _, t := range s.c.transactions {
-		if t.at != nil && t.at.broker.Key == key && slices.Contains(t.sessions, s) {
+func (u *moveUnit) transactsAt(key string) bool {
+	isMember := func(s *session) bool { return s.unit == u }
+	for _, t := range u.c.transactions {
+		if t.at != nil && t.at.broker.Key == key && slices.ContainsFunc(t.sessions, isMember) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(s.move.links, func(l *link) bool {
+	return slices.ContainsFunc(u.move.links, func(l *link) bool {
 		isTransactedReceiver := !l.isSender && l.needsTransactions()
 		return isTransactedReceiver && !l.move.isRenewal && !l.far.isSelf() && l.far.key == key
 	})
 }
 
-// earlierChoice returns a new link's destination according to the session's earlier table, if the
-// current table would separate the link from the session's transactions. Otherwise the choice is
+// earlierChoice returns a new link's destination according to the unit's earlier table, if the
+// current table would separate the link from the unit's transactions. Otherwise the choice is
 // empty.
 func (l *link) earlierChoice(present choice) choice {
-	s := l.s
-	isTransacting := func(d destination) bool { return s.transactsAt(d.key) }
-	if s.earlier.view == nil || slices.ContainsFunc(present.all, isTransacting) {
+	u := l.s.unit
+	isTransacting := func(d destination) bool { return u.transactsAt(d.key) }
+	if u.earlier.view == nil || slices.ContainsFunc(present.all, isTransacting) {
 		return choice{}
 	}
-	earlier, _ := l.c.choiceFor(s.earlier.view, s.earlier.home, &l.subject)
+	earlier, _ := l.c.choiceFor(u.earlier.view, u.earlier.home, &l.subject)
 	if i := slices.IndexFunc(earlier.all, isTransacting); i >= 0 {
 		return choice{all: earlier.all[i : i+1]}
 	}
@@ -62,10 +63,10 @@ func (l *link) earlierChoice(present choice) choice {
 }
 
 // awaitsLateLink reports whether a link is being attached according to an earlier table. The
-// session's move waits for that link, because its first message may belong to a transaction.
-func (s *session) awaitsLateLink() bool {
-	for l := range s.links.All {
-		if !l.isAnswered && l.next != nil && l.move.view != s.c.view && s.transactsAt(l.next.key) {
+// unit's move waits for that link, because its first message may belong to a transaction.
+func (u *moveUnit) awaitsLateLink() bool {
+	for l := range u.allLinks() {
+		if !l.isAnswered && l.next != nil && l.move.view != u.c.view && u.transactsAt(l.next.key) {
 			return true
 		}
 	}
@@ -77,11 +78,11 @@ func (s *session) awaitsLateLink() bool {
 // address.
 func (l *link) heldBackFrom() *destination {
 	c := l.c
-	if l.s.transactions == 0 || l.anonymous.view == c.view {
+	if l.s.unit.transactions == 0 || l.anonymous.view == c.view {
 		return nil
 	}
 	for address, t := range l.anonymous.targets {
-		if t.served == nil || !l.s.transactsAt(t.served.key) {
+		if t.served == nil || !l.s.unit.transactsAt(t.served.key) {
 			continue
 		}
 		ch, err := c.choiceFor(c.view, &c.home, new(c.Naming().subjectFor(address, true)))

@@ -430,7 +430,7 @@ func (far *farEnd) noteLeaving() {
 // mayOvertake reports whether a message on far could overtake a message that an earlier far end has
 // carried.
 func (l *link) mayOvertake(far *farEnd) bool {
-	return !l.s.move.sendersRetireBy.IsZero() || slices.ContainsFunc(l.left, func(x *farEnd) bool {
+	return !l.s.unit.move.sendersRetireBy.IsZero() || slices.ContainsFunc(l.left, func(x *farEnd) bool {
 		return x.key == far.key && (x.address == far.address || x.address == "" || far.address == "")
 	})
 }

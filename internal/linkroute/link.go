@@ -99,7 +99,7 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 	c.follow()
 	l := &link{c: c, s: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
 	s.links.Put(l, struct{}{})
-	l.anonymous.view = cmp.Or(s.earlier.view, c.view)
+	l.anonymous.view = cmp.Or(s.unit.earlier.view, c.view)
 	l.anonymous.attachedAt = attachedAt
 	el.SetRelay(l)
 	l.connectFirst()
@@ -335,6 +335,7 @@ func (l *link) advanceDetach() {
 func (l *link) forget() {
 	l.clearQueue()
 	l.cancelMove()
+	l.s.unit.move.removeRetiring(l)
 	for _, far := range slices.Clone(l.ends) {
 		far.disown()
 		if far.engine == nil {

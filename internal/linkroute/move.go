@@ -10,7 +10,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// When the table routes links of a session elsewhere, they move together, in four steps:
+// When the table routes links of a moveUnit elsewhere, they move together, in four steps:
 //
 //  1. Each link is attached at its new broker, and keeps working at the old one until all are.
 //  2. Between two transactions, the receivers' credit at the old brokers is revoked. The senders
@@ -23,7 +23,7 @@ import (
 // links therefore work as before for a while, and try again.
 //
 // A sender that the router's message routes serve has no transaction to protect, so it does not
-// wait for its session.
+// wait for its unit.
 
 const (
 	// patience is how long a move may make no progress, and also the pause before the next try.
@@ -47,7 +47,7 @@ type moveStep uint8
 
 const (
 	staying  moveStep = iota // no move is wanted
-	working                  // the link is in sessionMove.links, and still uses its old broker
+	working                  // the link is in unitMove.links, and still uses its old broker
 	stopping                 // a receiver's credit at the old broker is being revoked
 	stopped                  // the old broker has confirmed that it has no credit
 	holding                  // a sender's new messages wait
@@ -84,8 +84,8 @@ func (m *linkMove) reset() {
 	m.problem = ""
 }
 
-// sessionMove is the state of a session's moving links.
-type sessionMove struct {
+// unitMove is the state of a unit's moving links.
+type unitMove struct {
 	links    []*link // links that need to move
 	retiring []*link // moved links whose old broker has not answered the detach
 
@@ -100,7 +100,27 @@ type sessionMove struct {
 	sendersRetireBy time.Time
 }
 
-func (m *sessionMove) noteTransfer(l *link) {
+// merge adds the links of another move. That counts as progress.
+func (m *unitMove) merge(other *unitMove) {
+	m.links = append(m.links, other.links...)
+	m.retiring = append(m.retiring, other.retiring...)
+	m.isStopping = m.isStopping || other.isStopping
+	m.progress++
+	if other.sendersRetireBy.After(m.sendersRetireBy) {
+		m.sendersRetireBy = other.sendersRetireBy
+	}
+}
+
+// liveLinks returns the links that need to move, without those whose session is ending.
+func (m *unitMove) liveLinks() []*link {
+	return slices.DeleteFunc(slices.Clone(m.links), func(l *link) bool { return l.s.isEnding() })
+}
+
+func (m *unitMove) removeRetiring(l *link) {
+	m.retiring = slices.DeleteFunc(m.retiring, func(x *link) bool { return x == l })
+}
+
+func (m *unitMove) noteTransfer(l *link) {
 	if l.move.step == stopping {
 		l.move.quietAt = time.Now().Add(quietAfter)
 	}
@@ -124,7 +144,7 @@ func (c *Client) follow() {
 		return
 	}
 	for _, s := range c.sessions.All {
-		s.keepTable()
+		s.unit.keepTable()
 	}
 	c.view = c.r.view()
 	c.isStale = false
@@ -132,7 +152,7 @@ func (c *Client) follow() {
 	c.dropSpelledTemporaries()
 	c.home = c.homeIn(c.view, c.order)
 	for _, s := range c.sessions.All {
-		s.isPinned = s.hasPinnedLink()
+		s.unit.isPinned = s.unit.hasPinnedLink()
 		for l := range s.links.All {
 			l.follow()
 		}
@@ -142,7 +162,7 @@ func (c *Client) follow() {
 		l.pump()
 	}
 	for _, s := range c.sessions.All {
-		s.releaseTable()
+		s.unit.releaseTable()
 	}
 }
 
@@ -210,15 +230,15 @@ func (l *link) follow() {
 	l.next.connect()
 }
 
-// wantMove adds the link to its session's move.
+// wantMove adds the link to its unit's move.
 func (l *link) wantMove() {
 	if m := &l.move; !m.isWanted() {
 		m.step = working
 		m.retryAfter = 0
-		l.s.move.links = append(l.s.move.links, l)
-		l.s.markChanging()
+		l.s.unit.move.links = append(l.s.unit.move.links, l)
+		l.s.unit.markMoving()
 	}
-	if l.next != nil && l.next.isOutdated() && !l.s.isPinned {
+	if l.next != nil && l.next.isOutdated() && !l.s.unit.isPinned {
 		l.dropNext()
 	}
 }
@@ -244,7 +264,7 @@ func (l *link) cancelMove() {
 	if l.move.isWanted() {
 		l.dropNext()
 		l.move.reset()
-		l.s.move.links = slices.DeleteFunc(l.s.move.links, func(x *link) bool { return x == l })
+		l.s.unit.move.links = slices.DeleteFunc(l.s.unit.move.links, func(x *link) bool { return x == l })
 	}
 }
 
@@ -349,14 +369,14 @@ func (l *link) unsettled() (n int) {
 }
 
 // advanceMove performs the steps of a move that are possible now. It reports whether any are left.
-func (s *session) advanceMove() bool {
-	m := &s.move
+func (u *moveUnit) advanceMove() bool {
+	m := &u.move
 	for _, l := range slices.Clone(m.retiring) {
 		// A broker would not requeue pre-settled messages, so keep waiting.
 		if l.retiring.presettles {
 			continue
 		}
-		s.c.wakeAt(l.move.retireBy)
+		u.c.wakeAt(l.move.retireBy)
 		if isPast(l.move.retireBy) {
 			l.retiring.abandon()
 			l.endRetiring()
@@ -364,36 +384,40 @@ func (s *session) advanceMove() bool {
 		}
 	}
 	for _, l := range slices.Clone(m.links) {
-		if l.leavesMessageRoutes() && (l.unsettled() == 0 || (s.isEnding() && !l.far.engine.IsSending())) {
+		if l.leavesMessageRoutes() && (l.unsettled() == 0 || (l.s.isEnding() && !l.far.engine.IsSending())) {
 			l.switchOver()
 			l.pump()
 		}
 	}
-	areReady := len(m.links) > 0 && len(m.retiring) == 0 && !s.isEnding()
+	areReady := len(m.links) > 0 && len(m.retiring) == 0
 	for _, l := range slices.Clone(m.links) {
-		if !s.isEnding() || l.awaitsBroker() {
+		if !l.s.isEnding() || l.awaitsBroker() {
 			l.advanceAttach()
+		}
+		if l.s.isEnding() {
+			l.resume()
+			continue
 		}
 		// A message listener may attach a new sender for each message. Its receivers stay stopped
 		// while that sender is being attached.
 		hasJoinedLate := m.isStopping && l.isSender && l.next != nil
 		areReady = areReady && (l.isReady() || hasJoinedLate)
 	}
-	if areReady && len(m.links) > 0 {
-		s.advanceStop()
+	if areReady && len(m.liveLinks()) > 0 {
+		u.advanceStop()
 	} else {
-		s.resumeLinks()
+		u.resumeLinks()
 	}
 	if len(m.links) == 0 {
-		s.releaseTable()
-		for l := range s.links.All {
+		u.releaseTable()
+		for l := range u.allLinks() {
 			l.forgetTargets()
 		}
 	}
-	s.c.wakeAt(m.sendersRetireBy)
+	u.c.wakeAt(m.sendersRetireBy)
 	if isOverdue(m.sendersRetireBy) {
 		m.sendersRetireBy = time.Time{}
-		for l := range s.links.All {
+		for l := range u.allLinks() {
 			l.pump()
 		}
 	}
@@ -402,14 +426,20 @@ func (s *session) advanceMove() bool {
 
 // mayStop reports whether step 2 may begin. After a try without progress, step 2 waits until the
 // client is idle or the pause has ended.
-func (s *session) mayStop() bool {
-	isBusy := func(l *link) bool { return l.unsettled() > 0 }
-	return s.transactions == 0 && (!slices.ContainsFunc(s.move.links, isBusy) || isPast(s.move.notBefore))
+func (u *moveUnit) mayStop() bool {
+	m := &u.move
+	if !isPast(m.notBefore) {
+		isBusy := func(l *link) bool { return l.unsettled() > 0 }
+		return u.transactions == 0 && !slices.ContainsFunc(m.links, isBusy)
+	}
+	// Workers that share a sender may never all be between two transactions while they get messages.
+	isBetweenTransactions := func(l *link) bool { return !l.isSender && l.s.transactions == 0 }
+	return u.transactions == 0 || slices.ContainsFunc(m.links, isBetweenTransactions)
 }
 
 // stopReceivers performs step 2. It asks the old brokers to confirm that they have no credit.
-func (s *session) stopReceivers() {
-	for _, l := range slices.Clone(s.move.links) {
+func (u *moveUnit) stopReceivers() {
+	for _, l := range u.move.liveLinks() {
 		if !l.isSender && l.move.step == working {
 			l.move.step = stopping
 			l.move.quietAt = time.Now().Add(quietAfter)
@@ -420,9 +450,9 @@ func (s *session) stopReceivers() {
 }
 
 // resumeLinks undoes steps 2 and 3.
-func (s *session) resumeLinks() {
-	s.move.isStopping = false
-	for _, l := range slices.Clone(s.move.links) {
+func (u *moveUnit) resumeLinks() {
+	u.move.isStopping = false
+	for _, l := range slices.Clone(u.move.links) {
 		l.resume()
 	}
 }
@@ -444,30 +474,30 @@ func (l *link) hold() {
 }
 
 // advanceStop performs steps 2 to 4.
-func (s *session) advanceStop() {
-	m := &s.move
+func (u *moveUnit) advanceStop() {
+	m := &u.move
 	if !m.isStopping {
-		s.c.wakeAt(m.notBefore)
-		if !s.mayStop() {
+		u.c.wakeAt(m.notBefore)
+		if !u.mayStop() {
 			return
 		}
 		m.isStopping = true
 		m.seen = m.progress
 		m.seenAt = time.Now()
 	}
-	s.stopReceivers()
-	links := slices.Clone(m.links)
-	mayHold := s.transactions == 0
+	u.stopReceivers()
+	links := m.liveLinks()
+	mayHold := u.transactions == 0
 	for _, l := range links {
 		if l.move.step == stopping {
-			s.c.wakeAt(l.move.quietAt)
+			u.c.wakeAt(l.move.quietAt)
 		}
 		if !l.isSender {
 			l.pump() // The link may be able to finish a drain now.
 			mayHold = mayHold && l.move.isQuiet() && l.unsettled() == 0
 		}
 	}
-	maySwitch := mayHold && !s.awaitsLateLink()
+	maySwitch := mayHold && !u.awaitsLateLink()
 	for _, l := range links {
 		if l.isSender && mayHold {
 			l.hold()
@@ -492,15 +522,15 @@ func (s *session) advanceStop() {
 		m.seenAt = time.Now()
 	}
 	wait := patience
-	if s.transactions > 0 {
+	if u.transactions > 0 {
 		wait = patienceInTransaction
 	}
 	giveUpAt := m.seenAt.Add(wait)
-	s.c.wakeAt(giveUpAt)
+	u.c.wakeAt(giveUpAt)
 	if isPast(giveUpAt) {
 		m.notBefore = time.Now().Add(patience)
-		s.c.wakeAt(m.notBefore)
-		s.resumeLinks()
+		u.c.wakeAt(m.notBefore)
+		u.resumeLinks()
 	}
 }
 
@@ -525,13 +555,13 @@ func (l *link) switchOver() {
 	if l.isSender {
 		old.abandon()
 		if len(l.left) > 0 {
-			l.s.move.sendersRetireBy = time.Now().Add(retireTimeout)
+			l.s.unit.move.sendersRetireBy = time.Now().Add(retireTimeout)
 		}
 		return
 	}
 	l.retiring = old
 	l.move.retireBy = time.Now().Add(retireTimeout)
-	l.s.move.retiring = append(l.s.move.retiring, l)
+	l.s.unit.move.retiring = append(l.s.unit.move.retiring, l)
 	l.c.wakeAt(l.move.retireBy)
 	old.detach(!wasDurable, nil)
 }
@@ -541,7 +571,7 @@ func (l *link) switchOver() {
 func (l *link) endRetiring() {
 	old := l.retiring
 	l.retiring = nil
-	l.s.move.retiring = slices.DeleteFunc(l.s.move.retiring, func(x *link) bool { return x == l })
+	l.s.unit.move.removeRetiring(l)
 	if d := old.arriving; d != nil {
 		old.arriving = nil
 		l.queue.push(&part{d: d, transfer: wire.Transfer{Aborted: true}}, &old.session.backlog)
@@ -558,17 +588,17 @@ const (
 // waitsFor says what a moving link waits for.
 func (l *link) waitsFor() string {
 	m := &l.move
-	s := l.s
+	u := l.s.unit
 	switch {
 	case !l.isReady():
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")
-	case slices.ContainsFunc(s.move.links, func(x *link) bool { return !x.isReady() }), s.awaitsLateLink():
+	case slices.ContainsFunc(u.move.links, func(x *link) bool { return !x.isReady() }), u.awaitsLateLink():
 		return awaitsOtherLink
-	case s.transactions > 0:
+	case u.transactions > 0:
 		return "waiting for the end of a transaction"
 	case l.unsettled() > 0:
 		return fmt.Sprintf("%s: %d", awaitsUnsettled, l.unsettled())
-	case slices.ContainsFunc(s.move.links, func(x *link) bool { return x.unsettled() > 0 }):
+	case slices.ContainsFunc(u.move.links, func(x *link) bool { return x.unsettled() > 0 }):
 		return awaitsOtherDeliveries
 	}
 	return "waiting for the old broker to stop delivering"

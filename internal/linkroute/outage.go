@@ -32,7 +32,7 @@ func (l *link) connectFirst() {
 	if earlier := l.earlierChoice(ch); earlier.all != nil {
 		ch = earlier
 		err = nil
-		l.move.view = l.s.earlier.view
+		l.move.view = l.s.unit.earlier.view
 	}
 	if err != nil {
 		l.handleRefusal(err)

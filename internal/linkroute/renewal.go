@@ -15,7 +15,7 @@ import (
 //   - New sessions use a successor, which is a second connection with a fresh token. It has the same
 //     container id, because that is a part of a durable subscription's name.
 //   - A session that has only senders and receivers of declared queues moves there (move.go).
-//   - Every other session stays, with its new links.
+//   - Every other session stays, with its new links. So do the other sessions of its moveUnit.
 //
 // If no successor can be opened, the old connection serves all sessions until the next try.
 
@@ -138,20 +138,20 @@ func (b *broker) replaceIfOutdated() {
 func (b *broker) isLeft() bool { return b.renewal.isOutdated && !b.conn.Token().KeepsLinks() }
 
 // noteChange is called after a link has been added or removed. It makes the client check again
-// whether the session must stay on its connection.
+// whether the unit must stay on its connection.
 func (l *link) noteChange() {
-	if l.s.isPinned != l.s.hasPinnedLink() || l.needsRenewal() {
+	if l.s.unit.isPinned != l.s.unit.hasPinnedLink() || l.needsRenewal() {
 		l.c.isStale = true
 	}
 }
 
-// hasPinnedLink reports whether the session has a link on a connection that is being vacated, and
+// hasPinnedLink reports whether the unit has a link on a connection that is being vacated, and
 // that link could not continue on another connection.
-func (s *session) hasPinnedLink() bool {
-	if !slices.ContainsFunc(s.c.brokers, (*broker).isLeft) {
+func (u *moveUnit) hasPinnedLink() bool {
+	if !slices.ContainsFunc(u.c.brokers, (*broker).isLeft) {
 		return false
 	}
-	for l := range s.links.All {
+	for l := range u.allLinks() {
 		if far := l.main(); far != nil && far.isOutdated() && !l.canReconnect(far) {
 			return true
 		}
@@ -175,7 +175,7 @@ func (far *farEnd) isOutdated() bool {
 // needsRenewal reports whether the link has to leave an outdated connection.
 func (l *link) needsRenewal() bool {
 	mustLeave := func(far *farEnd) bool { return far != l.next && !far.isStandby() && far.isOutdated() }
-	return !l.s.isPinned && slices.ContainsFunc(l.ends, mustLeave)
+	return !l.s.unit.isPinned && slices.ContainsFunc(l.ends, mustLeave)
 }
 
 // moveInPlace attaches the link again at the same destination. An anonymous sender does this even
@@ -196,7 +196,7 @@ func (l *link) moveInPlace() {
 // leaveOutdated detaches the other far ends of an anonymous sender that has moved from old.
 func (l *link) leaveOutdated(old *farEnd) {
 	for _, far := range slices.Clone(l.ends) {
-		mayLeave := far.open == 0 && !l.s.isPinned
+		mayLeave := far.open == 0 && !l.s.unit.isPinned
 		if far != old && l.isOther(far) && far.isOutdated() && mayLeave {
 			far.abandon()
 		}
@@ -204,7 +204,7 @@ func (l *link) leaveOutdated(old *farEnd) {
 }
 
 // keptBroker returns the connection on which a new far end must be attached. It returns nil if the
-// far end should use the same connection as a new session would. A session uses only one connection
+// far end should use the same connection as a new session would. A unit uses only one connection
 // to a broker, because a transaction cannot span two.
 func (far *farEnd) keptBroker() *broker {
 	l := far.link
@@ -212,29 +212,31 @@ func (far *farEnd) keptBroker() *broker {
 		return maker.broker
 	}
 	for _, b := range slices.Backward(l.c.brokers) {
-		isLeaving := far.isMove() && b.isLeft() && !l.s.isPinned
-		if b.Key == far.key && !b.isClosing && !isLeaving && l.s.uses(b) {
+		isLeaving := far.isMove() && b.isLeft() && !l.s.unit.isPinned
+		if b.Key == far.key && !b.isClosing && !isLeaving && l.s.unit.uses(b) {
 			return b
 		}
 	}
-	for _, x := range l.s.move.links { // The session is about to use the connection that its links move to.
+	for _, x := range l.s.unit.move.links { // The unit is about to use the connection that its links move to.
 		next := x.next
 		if next == nil || next.broker == nil || next.broker.Key != far.key || next.broker.isEnding() {
 			continue
 		}
-		if !next.isOutdated() || l.s.isPinned {
+		if !next.isOutdated() || l.s.unit.isPinned {
 			return next.broker
 		}
 	}
 	return nil
 }
 
-// uses reports whether the session has an open transaction or a working link on the connection b.
-func (s *session) uses(b *broker) bool {
-	if bs := s.far.Get(b); bs != nil && bs.coordinator != nil && len(bs.coordinator.transactions) > 0 {
-		return true
+// uses reports whether the unit has an open transaction or a working link on the connection b.
+func (u *moveUnit) uses(b *broker) bool {
+	for _, s := range u.sessions {
+		if bs := s.far.Get(b); bs != nil && bs.coordinator != nil && len(bs.coordinator.transactions) > 0 {
+			return true
+		}
 	}
-	for l := range s.links.All {
+	for l := range u.allLinks() {
 		worksThere := func(far *farEnd) bool { return far.broker == b && (far.isWorking() || far == l.transactedStandby()) }
 		if slices.ContainsFunc(l.ends, worksThere) {
 			return true

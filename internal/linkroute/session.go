@@ -19,11 +19,7 @@ type session struct {
 
 	coordinators int // counts the client's coordinator links
 	transactions int // counts the open transactions that have touched its links
-	move         sessionMove
-	earlier      earlierTable
-	// isPinned is set if Client.follow has found a link that keeps the session on an outdated
-	// connection.
-	isPinned bool
+	unit         *moveUnit
 
 	endedAt  time.Time // not zero once the session has ended at the client
 	giveUpAt time.Time // see Client.limitWait
@@ -47,6 +43,7 @@ func (c *Client) sessionOf(es *engine.Session) *session {
 	s := c.sessions.Get(es)
 	if s == nil {
 		s = &session{c: c, engine: es}
+		s.unit = &moveUnit{c: c, sessions: []*session{s}}
 		s.backlog = backlog{session: es, direction: &c.toBrokers}
 		c.sessions.Put(es, s)
 		es.OnEnd = s.handleEnd
@@ -77,7 +74,7 @@ func (s *session) handleEnd(e *wire.Error) {
 	if !s.isEnding() {
 		s.endedAt = time.Now()
 		s.endError = e
-		s.markChanging()
+		s.c.ending = append(s.c.ending, s)
 	}
 }
 
@@ -132,23 +129,14 @@ func (s *session) sendsBy(bs *brokerSession) bool {
 	return false
 }
 
-func (s *session) markChanging() {
-	if !slices.Contains(s.c.changing, s) {
-		s.c.changing = append(s.c.changing, s)
-	}
-}
-
 func (c *Client) advanceSessions() {
-	for i := 0; i < len(c.changing); {
-		s := c.changing[i]
-		hasStepsLeft := s.advanceMove()
-		if s.isEnding() {
-			hasStepsLeft = !s.advanceEnd()
-		}
-		if hasStepsLeft {
-			i++
+	c.advanceMoves()
+	for i := 0; i < len(c.ending); { // A step may add to the list.
+		isOver := c.ending[i].advanceEnd()
+		if isOver {
+			c.ending = slices.Delete(c.ending, i, i+1)
 		} else {
-			c.changing = slices.Delete(c.changing, i, i+1)
+			i++
 		}
 	}
 }
@@ -184,6 +172,7 @@ func (s *session) advanceEnd() bool {
 	isOver = isOver || isLate
 	if isOver {
 		c.sessions.Delete(s.engine)
+		s.leaveUnitIfOver()
 	}
 	return isOver
 }

@@ -79,8 +79,7 @@ func (t *transaction) touch(far *farEnd) bool {
 	if l := far.link; l != nil {
 		l.isTransacted = true
 		if !slices.Contains(t.sessions, l.s) {
-			t.sessions = append(t.sessions, l.s)
-			l.s.transactions++
+			t.addSession(l.s)
 		}
 	}
 	switch {
@@ -95,6 +94,17 @@ func (t *transaction) touch(far *farEnd) bool {
 		t.spoilAsSplit(far.broker)
 	}
 	return t.failure == nil && t.brokerID != nil
+}
+
+// addSession notes that a link of s uses the transaction. A step of a move may be the caller, so
+// the units are merged later, by advanceTransactions.
+func (t *transaction) addSession(s *session) {
+	t.sessions = append(t.sessions, s)
+	s.transactions++
+	s.unit.transactions++
+	if s.unit != t.sessions[0].unit {
+		s.c.noteProgress(t)
+	}
 }
 
 func (t *transaction) declareAt(b *broker) {
@@ -143,6 +153,9 @@ func (c *Client) advanceTransactions() {
 		c.progressed = slices.Delete(c.progressed, 0, 1)
 		t.passWaiting()
 		for _, s := range t.sessions {
+			if !t.isOver {
+				t.sessions[0].unit.merge(s.unit)
+			}
 			for l := range s.links.All {
 				l.passAcquiring()
 				if !l.queue.isEmpty() || l.isClosing() {
@@ -213,12 +226,14 @@ func (t *transaction) finish(state []byte) {
 	}
 	for _, s := range t.sessions {
 		s.transactions--
-		s.move.progress++
-		s.releaseTable()
+		s.unit.transactions--
+		s.unit.move.progress++
+		s.unit.releaseTable()
 		// Do this now, since a consuming client begins its next transaction before it sends again.
-		for l := range s.links.All {
+		for l := range s.unit.allLinks() {
 			l.forgetTargets()
 		}
+		s.leaveUnitIfOver()
 	}
 	if t.at != nil {
 		delete(t.at.transactions, t)

@@ -35,7 +35,7 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 	// delivery would be lost, so it is passed on.
 	if in.First && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
 		l.c.sent++
-		l.s.move.noteTransfer(l)
+		l.s.unit.move.noteTransfer(l)
 		far.arriving = l.newDelivery(in)
 		far.surveyMessage(l, payload)
 		far.arriving.setEnd(far)

@@ -90,7 +90,7 @@
 //   - Each message and each acknowledgement arrives once, also across a move, unless a break on its own path may
 //     have swallowed it. Only its client's closing detach deletes a durable subscription.
 //   - A committed transaction is whole at one broker, and any other leaves nothing. An edit rolls none back,
-//     even if a link joins it afterwards.
+//     even if a link joins it afterwards, or if it spans sessions that have shared one before.
 //   - Each error that a client sees has a cause at a broker on its path, or in the table. A broker that is down
 //     refuses nothing: new links and anonymous messages wait, and their client is closed after the delivery timeout.
 //   - A session that is idle and has a clear path follows the present table, and so do its later messages. A minute

@@ -23,7 +23,7 @@ func (g *generator) links() {
 	var actions []func()
 	for _, action := range []func(){
 		x.task, x.edit, x.edit, x.moveHome, x.moveHome, x.threeCommands, x.rollBack, x.drain, x.quit,
-		x.flood, x.slowMove, x.subscribe, x.standBy, x.moveTopic, x.joinLate, x.veto, x.suspend, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
+		x.flood, x.slowMove, x.subscribe, x.standBy, x.moveTopic, x.joinLate, x.workApart, x.veto, x.suspend, x.halt, x.decline, x.holdUp, x.holdUp, x.silence,
 	} {
 		if g.Float64() < g.share+0.1 {
 			actions = append(actions, action)
@@ -309,6 +309,25 @@ func (g *linkGenerator) joinLate() {
 	g.add("wait", g.one("10ms", "300ms"))
 	g.add("edit n1 replace", address, "amqp://"+to+"/"+address, "mode=link")
 	g.add("wait", g.one("10ms", "1100ms"))
+}
+
+// workApart moves the queue of listeners that have a session for each link, while they hold
+// prefetched messages. A renewal could part those sessions before their first transaction.
+func (g *linkGenerator) workApart() {
+	if g.has("renewal") {
+		return
+	}
+	address := g.one(linkAddresses...)
+	g.add("edit n1 replace", address, "amqp://b1/"+address, "mode=link")
+	g.add("wait 10ms")
+	for range 1 + g.IntN(2) {
+		g.add("listen", name(&g.tasks, "l"), g.one(g.apps...), "from="+address, g.one("target=", g.when("anonymous", "to=", "target="))+address,
+			"apart delay=300ms", g.maybe("batch", "2"), g.maybe("lazy"), g.maybe("pipelined"), g.one("", "answer-first"))
+	}
+	g.add("stock b1", address, "n=12")
+	g.add("wait", g.one("1100ms", "3s"))
+	g.add("edit n1 replace", address, "amqp://b2/"+address, "mode=link")
+	g.add("wait", g.one("10ms", "3s"))
 }
 
 // veto has the brokers refuse a declare or a commit, and gives the listeners work.

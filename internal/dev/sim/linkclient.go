@@ -46,13 +46,17 @@ type visit struct {
 	graceEnds time.Duration // the earliest end of its grace in a shutdown; 0 if none has begun
 }
 
+// appSession is a session of a client, or all sessions of a listener that has one for each link.
+// The promises treat those as one, once they have shared a transaction.
 type appSession struct {
 	*engine.Session
-	visit   *visit
-	links   []*appLink
-	begunAt time.Duration
-	leftAt  time.Duration // when the client has ended it, or its connection
-	isLost  bool          // the router has ended it
+	others   []*engine.Session
+	sharedAt time.Duration // when a transaction over all of them first committed, or never
+	visit    *visit
+	links    []*appLink
+	begunAt  time.Duration
+	leftAt   time.Duration // when the client has ended it, or its connection
+	isLost   bool          // the router has ended it
 
 	// tables that ended before this time no longer apply to its links: see linkfollow.go
 	since      time.Duration
@@ -111,7 +115,7 @@ func (v *visit) session(name string) *appSession {
 		return s
 	}
 	w := v.app.w
-	s := &appSession{Session: must(v.Begin()), visit: v, begunAt: w.now(), since: w.now(), leftAt: never}
+	s := &appSession{Session: must(v.Begin()), visit: v, begunAt: w.now(), since: w.now(), leftAt: never, sharedAt: never}
 	w.sessions = append(w.sessions, s)
 	v.sessions[name] = s
 	s.OnEnd = func(e *wire.Error) {
@@ -127,6 +131,17 @@ func (v *visit) session(name string) *appSession {
 func (s *appSession) end(now time.Duration) {
 	s.leftAt = min(s.leftAt, now)
 	s.EndWith(nil)
+	for _, other := range s.others {
+		other.EndWith(nil)
+	}
+}
+
+// beginOther begins a session for one more link.
+func (s *appSession) beginOther() *engine.Session {
+	other := must(s.visit.Begin())
+	other.OnEnd = s.OnEnd
+	s.others = append(s.others, other)
+	return other
 }
 
 // close closes the connection permanently, after everything that the client has written.
@@ -485,7 +500,12 @@ func (t *task) newLink(address string, a *wire.Attach) *appLink {
 	if l.isDurable {
 		a.Name = t.name
 	}
-	l.link = must(t.session.AttachRelayed(a, l))
+	session := t.session.Session
+	if t.options.has("apart") && !a.Coordinator {
+		session = t.session.beginOther()
+		a.Name = t.app.name // All such links have one name.
+	}
+	l.link = must(session.AttachRelayed(a, l))
 	w.appLinks = append(w.appLinks, l)
 	t.session.links = append(t.session.links, l)
 	return l

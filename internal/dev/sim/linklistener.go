@@ -16,7 +16,8 @@ import (
 // transaction whose number is a multiple of "rollback" is rolled back. With "lazy" it declares only
 // when it has work, and with "pipelined" it does not wait for outcomes before it discharges. With
 // "answer-first" it settles a message only when its answer has an outcome, as JMS does. With "late"
-// it attaches its sender only at the end of its first transaction.
+// it attaches its sender only at the end of its first transaction. With "apart" each of its links
+// has a session of its own, as in .NET clients.
 func (w *linkWorld) addListener(s Step) {
 	sends := (s.has("target") || s.has("to")) && !s.has("late")
 	w.addTask(s, &task{sessionName: s[1], from: s.text("from"), sends: sends, isTransacted: true})
@@ -143,6 +144,9 @@ func (x *appTxn) handleAnswer(state []byte) {
 	x.life.to = t.w.now()
 	t.txn = nil
 	t.w.checkDischarge(x, &s)
+	if session := x.coordinator.session; x.isCommitted() && len(x.parcels) > 0 && len(x.settled) > 0 {
+		session.sharedAt = min(session.sharedAt, t.w.now())
+	}
 	if !x.isCommitted() {
 		t.retry.begin(t.w, t.w.slowness(50*time.Millisecond))
 	}

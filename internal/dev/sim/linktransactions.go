@@ -93,6 +93,10 @@ func (x *appTxn) maySpanBrokers() bool {
 	if slices.ContainsFunc(x.links, func(l *appLink) bool { return slices.ContainsFunc(edits, l.attached.contains) }) {
 		return true
 	}
+	// Sessions move alone until they have shared a transaction.
+	if s := x.coordinator.session; len(s.others) > 0 && len(edits) > 0 && slices.Min(edits) <= s.sharedAt {
+		return true
+	}
 	// Each node moves links by its own table, so a link may be routed by an old table of the first
 	// node and a new table of the second.
 	isBehindNode := slices.ContainsFunc(x.leads(span{x.since, w.now()}).places, func(p linkPlace) bool { return p.via != "" })

@@ -45,7 +45,7 @@ func linkVerbs() map[string]verb {
 		"produce": {"TASK APP", "session target", inLinks((*linkWorld).addProducer)},
 		"consume": {"TASK APP ADDRESS", consumerOptions + " session settled second hoard release reject durable dynamic stream", inLinks((*linkWorld).addConsumer)},
 		"bridge":  {"TASK APP ADDRESS", consumerOptions + " session target", inLinks((*linkWorld).addBridge)},
-		"listen":  {"TASK APP", consumerOptions + " from target to batch linger rollback lazy pipelined answer-first late", inLinks((*linkWorld).addListener)},
+		"listen":  {"TASK APP", consumerOptions + " from target to batch linger rollback lazy pipelined answer-first late apart", inLinks((*linkWorld).addListener)},
 
 		// Messages.
 		"publish": {"TASK", "n to size settled every gap abort then", on((*task).publish)},
