@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
@@ -341,6 +342,9 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected, Divert: n.divert(&o),
 		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, &o) },
 		Failing: func(err error) {
+			if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+				n.count.descriptorShortages.Add(1)
+			}
 			n.log.Error("failed to accept a connection; retrying", "listener", o.Address, "error", err)
 		},
 	})

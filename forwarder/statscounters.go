@@ -29,12 +29,13 @@ type counters struct {
 	problems atomic.Uint64 // matched routes whose address cannot be reached
 	plans    atomic.Uint64 // plans that were made
 
-	connectionsRefused atomic.Uint64 // connections beyond the limit
-	handshakesFailed   atomic.Uint64 // TLS handshakes
-	othersRefused      atomic.Uint64 // connections of other protocols that could not be relayed
-	loginsFailed       atomic.Uint64
-	linksRefused       atomic.Uint64 // links beyond a connection's limit
-	tooLarge           atomic.Uint64 // links that were ended by an oversized message
+	connectionsRefused  atomic.Uint64 // connections beyond the limit
+	descriptorShortages atomic.Uint64 // times that a listener ran out of file descriptors
+	handshakesFailed    atomic.Uint64 // TLS handshakes
+	othersRefused       atomic.Uint64 // connections of other protocols that could not be relayed
+	loginsFailed        atomic.Uint64
+	linksRefused        atomic.Uint64 // links beyond a connection's limit
+	tooLarge            atomic.Uint64 // links that were ended by an oversized message
 
 	replayed atomic.Uint64 // events that were replayed to receivers
 
@@ -114,8 +115,8 @@ func (n *Node) Counters() map[string]uint64 {
 		"discarded": c.discarded.Load(), "unrouted": c.unrouted.Load(), "loops": c.byCause[cause.Loop].Load(), "repeats": c.repeats.Load(), "problems": c.problems.Load(),
 		"droppedBusy": c.dropped[cause.DropBusy].Load(), "droppedGone": c.dropped[cause.DropGone].Load(),
 		"connectionsRefused": c.connectionsRefused.Load(), "handshakesFailed": c.handshakesFailed.Load(), "loginsFailed": c.loginsFailed.Load(),
-		"otherProtocolsRefused": c.othersRefused.Load(),
-		"unauthorized":          c.byCause[cause.Unauthorized].Load(), "linksRefused": c.linksRefused.Load(), "tooLarge": c.tooLarge.Load(),
+		"otherProtocolsRefused": c.othersRefused.Load(), "descriptorShortages": c.descriptorShortages.Load(),
+		"unauthorized": c.byCause[cause.Unauthorized].Load(), "linksRefused": c.linksRefused.Load(), "tooLarge": c.tooLarge.Load(),
 		"droppedLate": c.dropped[cause.DropLate].Load(), "droppedRefused": c.dropped[cause.DropRefused].Load(),
 		"handlerGone": c.handlerGone.Load(), "notWired": c.notWired.Load(), "unselected": c.unselected.Load(),
 		"management": c.management.Load(), "managementAnswers": c.managementAnswers.Load(), "managementUnanswered": c.managementUnanswered.Load(),

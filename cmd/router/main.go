@@ -2,6 +2,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,6 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fingerpost/fingerpost/internal/app"
+	"github.com/fingerpost/fingerpost/internal/base/logqueue"
 )
 
 // Exit statuses.
@@ -62,9 +64,11 @@ func main() {
 		name = installedName
 	}
 	if err := command(name, &status).Execute(); err != nil {
+		var text []byte
 		for _, e := range app.Each(err) {
-			fmt.Fprintln(os.Stderr, name+": "+e.Error())
+			text = fmt.Appendln(text, name+": "+e.Error())
 		}
+		printBounded(os.Stderr, text)
 		status = statusForManager(cmp.Or(status, exitUsage), err)
 	}
 	os.Exit(status)
@@ -212,27 +216,38 @@ func (f *flags) defaults(c *app.Config) {
 	}
 }
 
-func run(f *flags) (int, error) {
+func check(f *flags) (int, error) {
+	c, err := f.load()
+	if err == nil {
+		err = app.Check(c)
+	}
+	if err != nil {
+		return exitUsage, err
+	}
 	h := app.NewLogHandler(os.Stderr)
+	h.Use(c.Log)
 	folded := app.Fold(h)
 	defer folded.Flush()
-	log := slog.New(folded)
+	app.Warn(c, slog.New(folded))
+	fmt.Println("good: " + f.read(c))
+	return 0, nil
+}
+
+func run(f *flags) (int, error) {
 	if f.check {
-		c, err := f.load()
-		if err == nil {
-			err = app.Check(c)
-		}
-		if err != nil {
-			return exitUsage, err
-		}
-		h.Use(c.Log)
-		app.Warn(c, log)
-		fmt.Println("good: " + f.read(c))
-		return 0, nil
+		return check(f)
 	}
+	surviveClosedPipes()
+	queue := logqueue.New(os.Stderr)
+	defer queue.Flush(outputWait)
+	folded := app.Fold(app.NewQueuedLogHandler(queue))
+	defer folded.Flush()
+	log := slog.New(folded)
+	slog.SetDefault(log) // Libraries that use the package log must not block either.
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
-	a, err := app.Start(f.load, log, os.Stdout)
+	var ready bytes.Buffer
+	a, err := app.Start(f.load, log, &ready)
 	if err != nil {
 		var ce *app.ConfigError
 		if errors.As(err, &ce) {
@@ -240,6 +255,8 @@ func run(f *flags) (int, error) {
 		}
 		return exitFailure, err
 	}
+	queue.Flush(outputWait) // The log of the start comes before the lines that say "ready".
+	printBounded(os.Stdout, ready.Bytes())
 	ctx, cancel := context.WithCancel(context.Background())
 	var governor sync.WaitGroup
 	governor.Go(func() { a.Budget().Govern(ctx) })

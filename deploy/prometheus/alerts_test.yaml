@@ -483,3 +483,30 @@ tests:
             exp_annotations:
               summary: "bad has had an error of the type credentials for 15 minutes. routectl status says what to do."
               runbook: docs/guides/troubleshooting.md#status-lists-an-error
+
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="fingerpost", instance="bad"}', values: 1x10 stale}
+    alert_rule_test:
+      - alertname: FingerpostAbsent
+        eval_time: 9m
+      - alertname: FingerpostAbsent
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, severity: critical}
+            exp_annotations:
+              summary: "Prometheus knows no router in the job fingerpost."
+              runbook: docs/guides/troubleshooting.md#prometheus-finds-no-router
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_log_lines_dropped_total{instance="good"}', values: 3x30}
+      - {series: 'fingerpost_log_lines_dropped_total{instance="bad"}', values: 0+1x30}
+    alert_rule_test:
+      - alertname: FingerpostLogLinesDropped
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad drops lines of its log."
+              runbook: docs/guides/troubleshooting.md#log-lines-are-missing

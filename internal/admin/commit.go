@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -46,6 +47,7 @@ func (c *Core) commit(caller Caller, commands []Command, done func(i int, ch rou
 		}
 		b.prepare(c, caller, commands[first:end])
 		c.table.PlanAll(b.requests)
+		c.reportDiskError(b.edits)
 		for i := range b.edits {
 			e := &b.edits[i]
 			if e.empty && e.Err == nil {
@@ -56,6 +58,19 @@ func (c *Core) commit(caller Caller, commands []Command, done func(i int, ch rou
 		clear(b.edits)
 	}
 	c.batches.Put(b)
+}
+
+// OnDiskError sets a function that is called when the state directory has refused an edit.
+func OnDiskError(c *Core, report func(cause error)) { c.diskError.Store(&report) }
+
+func (c *Core) reportDiskError(edits []edit) {
+	report := c.diskError.Load()
+	for i := range edits {
+		if e, ok := errors.AsType[*routetable.StateError](edits[i].Err); ok && report != nil {
+			(*report)(e.Err)
+			return
+		}
+	}
 }
 
 // nothingToDo is the note of a command that needs no op.

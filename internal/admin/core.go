@@ -39,6 +39,7 @@ type Core struct {
 	clients    atomic.Pointer[func(string, survey.Closing) survey.Clients]
 	traces     Traces
 	audit      atomic.Pointer[slog.Logger]
+	diskError  atomic.Pointer[func(error)] // see OnDiskError
 
 	privateTopics atomic.Pointer[func() []string]
 

@@ -4,9 +4,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/web"
 )
 
@@ -17,8 +19,8 @@ func (a *App) certificates() (all []web.Certificate) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	add := func(key, file string, t *tls.Config) {
-		if expires, ok := firstExpiry(t); ok {
-			all = append(all, web.Certificate{Key: key, File: file, Expires: expires})
+		if t != nil && len(t.Certificates) > 0 {
+			all = append(all, describeChain(key, file, t.Certificates[0]))
 		}
 	}
 	for key, l := range s.config.withTLS() {
@@ -37,16 +39,67 @@ func (a *App) certificates() (all []web.Certificate) {
 	return all
 }
 
-// firstExpiry returns when the first certificate of a chain expires, if t has one.
-func firstExpiry(t *tls.Config) (first time.Time, ok bool) {
-	if t == nil || len(t.Certificates) == 0 {
-		return first, false
-	}
-	for _, der := range t.Certificates[0].Certificate {
-		if c, err := x509.ParseCertificate(der); err == nil && (!ok || c.NotAfter.Before(first)) {
-			first = c.NotAfter
-			ok = true
+// certificates lists the certificates that a router with this configuration would use.
+func (c *Config) certificates() (all []web.Certificate) {
+	add := func(key, certFile, keyFile string) {
+		if chain, _, err := keyPair(certFile, keyFile); err == nil {
+			all = append(all, describeChain(key, certFile, chain))
 		}
 	}
-	return first, ok
+	for key, l := range c.withTLS() {
+		add(key, l.TLS.Cert, l.TLS.Key)
+	}
+	for i, h := range c.Hops {
+		add(fmt.Sprintf("hops[%d]", i), h.Cert, h.Key)
+	}
+	add("nats.tls", c.NATS.TLS.Cert, c.NATS.TLS.Key)
+	return all
+}
+
+// describeChain finds the period in which all certificates of a chain are valid.
+func describeChain(key, file string, chain tls.Certificate) web.Certificate {
+	whole := web.Certificate{Key: key, File: file}
+	for _, der := range chain.Certificate {
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			continue
+		}
+		if c.NotBefore.After(whole.Begins) {
+			whole.Begins = c.NotBefore
+		}
+		if whole.Expires.IsZero() || c.NotAfter.Before(whole.Expires) {
+			whole.Expires = c.NotAfter
+		}
+	}
+	return whole
+}
+
+// expiryNotice is how long before its expiry a certificate gets a warning, as in the alert.
+const expiryNotice = 14 * 24 * time.Hour
+
+func certificateProblems(certificates []web.Certificate, now time.Time) (all []admin.Problem) {
+	for _, c := range certificates {
+		add := func(severity, state, format string, date time.Time) {
+			reason := fmt.Sprintf(format, c.File, date.Format(time.RFC3339))
+			all = append(all, admin.Problem{Severity: severity, Type: "certificate", Name: c.Key, State: state, Reason: reason})
+		}
+		switch {
+		case now.After(c.Expires):
+			add(admin.SeverityError, "expired", "%s expired at %s, so peers refuse it: replace it with a renewed certificate", c.Expires)
+		case now.Before(c.Begins):
+			add(admin.SeverityError, "not-yet-valid", "%s is not yet valid, so peers refuse it until %s: check this host's clock, or replace the certificate", c.Begins)
+		case c.Expires.Sub(now) < expiryNotice:
+			add(admin.SeverityWarning, "expiring", "%s expires at %s: replace it with a renewed certificate", c.Expires)
+		}
+	}
+	return all
+}
+
+// warnOfCertificates logs the certificates that peers refuse now.
+func warnOfCertificates(log *slog.Logger, problems []admin.Problem) {
+	for _, p := range problems {
+		if p.Severity == admin.SeverityError {
+			log.Warn("a certificate is not valid", "key", p.Name, "reason", p.Reason)
+		}
+	}
 }

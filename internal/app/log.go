@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/logqueue"
 )
 
 // Log configures the log, which goes to standard error.
@@ -56,14 +57,50 @@ func parseLevel(name string) (slog.Level, error) {
 // LogHandler writes a log whose level and format can change at any time. A router follows its
 // configuration and `routectl log-level` if its logger is Fold of a LogHandler.
 type LogHandler struct {
-	text, json slog.Handler
-	level      *slog.LevelVar // shared with the handlers that WithAttrs and WithGroup make
-	useJSON    *atomic.Bool   // shared like level
+	ordinary, audit logFormats
+	level           *slog.LevelVar // shared with the handlers that WithAttrs and WithGroup make
+	useJSON         *atomic.Bool   // shared like level
+
+	ordinaryQueue, auditQueue *logqueue.Writer // nil if lines are written at once
+}
+
+type logFormats struct{ text, json slog.Handler }
+
+func newLogFormats(w io.Writer) logFormats {
+	return logFormats{slog.NewTextHandler(w, nil), slog.NewJSONHandler(w, nil)}
 }
 
 // NewLogHandler returns a handler that writes text to w, from the level info on.
 func NewLogHandler(w io.Writer) *LogHandler {
-	return &LogHandler{slog.NewTextHandler(w, nil), slog.NewJSONHandler(w, nil), new(slog.LevelVar), new(atomic.Bool)}
+	formats := newLogFormats(w)
+	return &LogHandler{ordinary: formats, audit: formats, level: new(slog.LevelVar), useJSON: new(atomic.Bool)}
+}
+
+// These are the bytes that may wait for the log's reader. Audit lines are never folded, so they
+// come in larger bursts.
+const (
+	logCapacity   = 1 << 20
+	auditCapacity = 4 << 20
+)
+
+// NewQueuedLogHandler is like NewLogHandler, but its handler never blocks.
+func NewQueuedLogHandler(queue *logqueue.Queue) *LogHandler {
+	ordinary := queue.NewWriter(logCapacity)
+	h := NewLogHandler(ordinary)
+	h.ordinaryQueue = ordinary
+	h.auditQueue = queue.NewWriter(auditCapacity)
+	h.audit = newLogFormats(h.auditQueue)
+	return h
+}
+
+// logCounters returns the counts of dropped lines.
+func (a *App) logCounters() map[string]uint64 {
+	var ordinary, audit uint64
+	if e := logEntityOf(a.log); e != nil && e.out.ordinaryQueue != nil {
+		ordinary = e.out.ordinaryQueue.Dropped()
+		audit = e.out.auditQueue.Dropped()
+	}
+	return map[string]uint64{"logLinesDropped": ordinary + audit, "auditLinesDropped": audit}
 }
 
 // Use applies settings that were validated.
@@ -78,20 +115,31 @@ func (h *LogHandler) Enabled(_ context.Context, l slog.Level) bool { return l >=
 
 // Handle implements slog.Handler.
 func (h *LogHandler) Handle(ctx context.Context, r slog.Record) error {
-	if h.useJSON.Load() {
-		return h.json.Handle(ctx, r)
+	formats := h.ordinary
+	if admin.IsAudit(ctx) {
+		formats = h.audit
 	}
-	return h.text.Handle(ctx, r)
+	if h.useJSON.Load() {
+		return formats.json.Handle(ctx, r)
+	}
+	return formats.text.Handle(ctx, r)
 }
 
 // WithAttrs implements slog.Handler.
 func (h *LogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &LogHandler{h.text.WithAttrs(attrs), h.json.WithAttrs(attrs), h.level, h.useJSON}
+	return h.derive(func(x slog.Handler) slog.Handler { return x.WithAttrs(attrs) })
 }
 
 // WithGroup implements slog.Handler.
 func (h *LogHandler) WithGroup(name string) slog.Handler {
-	return &LogHandler{h.text.WithGroup(name), h.json.WithGroup(name), h.level, h.useJSON}
+	return h.derive(func(x slog.Handler) slog.Handler { return x.WithGroup(name) })
+}
+
+func (h *LogHandler) derive(change func(slog.Handler) slog.Handler) *LogHandler {
+	derived := *h
+	derived.ordinary = logFormats{change(h.ordinary.text), change(h.ordinary.json)}
+	derived.audit = logFormats{change(h.audit.text), change(h.audit.json)}
+	return &derived
 }
 
 // logEntity is the entity type log of the management endpoint. Its operation SET-LEVEL takes the

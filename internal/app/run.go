@@ -62,6 +62,10 @@ type App struct {
 	backups    *backup.Service
 	secret     *secrets
 	problems   *problem.Finder
+	recent     problem.Recent
+	disk       *stateDisk
+
+	descriptorShortages atomic.Uint64 // how often watchHost has found no free descriptor
 
 	settings atomic.Pointer[map[string][]byte] // Config.commonSettings of the configuration in force
 	reloaded atomic.Pointer[reloadState]       // not nil
@@ -96,6 +100,7 @@ func Check(c Config) error {
 // in its tables.
 func Warn(c Config, log *slog.Logger) {
 	c.warnOfMistakes(log)
+	warnOfCertificates(log, certificateProblems(c.certificates(), time.Now()))
 	warnOfTables(c, log)
 	c.warnOfHomesInFiles(log)
 }
@@ -195,6 +200,8 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		admin.AddHome(core, l.Home)
 	}
 	a.core = core
+	a.disk = &stateDisk{dir: c.State, table: a.table}
+	admin.OnDiskError(core, a.disk.noteRefusal)
 	a.files = newTableFiles(core, log)
 	if err := a.openCluster(name, id); err != nil {
 		a.closeState()
@@ -221,7 +228,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 		RouteWait: routeWaitOption(c.Limits.RouteWait), ForgetAfter: c.Cluster.forgetAfter(),
 		DeadLetter: c.DeadLetter, Access: secured.access, Hops: secured.hops, Version: Version, Log: log,
 	})
-	a.problems = problem.Register(core, a.node, a.configProblems, a.secret.problems, a.adapterProblems)
+	a.problems = problem.Register(core, a.node, a.configProblems, a.secret.problems, a.hostProblems, a.adapterProblems)
 	a.useAddresses(&c)
 	admin.SetDialled(a.core, c.dialled())
 	a.settings.Store(new(c.commonSettings()))
@@ -291,6 +298,7 @@ func Start(load func() (Config, error), log *slog.Logger, ready io.Writer) (*App
 	a.running.Go(func() { a.files.watch(ctx) })
 	a.running.Go(func() { a.secret.watch(ctx) })
 	a.running.Go(func() { a.problems.Watch(ctx) })
+	a.running.Go(func() { a.watchHost(ctx) })
 	if a.member != nil {
 		a.running.Go(func() { a.awaitMemberLinks(ctx) })
 	}
@@ -464,10 +472,19 @@ func (a *App) reload(state *reloadState) error {
 	return a.node.SetSources(c.sources())
 }
 
+// baseCounters returns the node's counters, completed by those of the log and of other listeners.
+func (a *App) baseCounters() map[string]uint64 {
+	all := a.node.Counters()
+	maps.Copy(all, a.logCounters())
+	all["connectionsRefused"] += a.mesh.ConnectionsRefused()
+	all["descriptorShortages"] += a.descriptorShortages.Load()
+	return all
+}
+
 // status returns the counters of the router entity, which come from the node, events and passed
 // links.
 func (a *App) status() map[string]uint64 {
-	all := a.node.Counters()
+	all := a.baseCounters()
 	maps.Copy(all, a.events.Counters())
 	passed := admin.PassedLinksOf(a.core).Counts().Totals()
 	maps.Copy(all, map[string]uint64{
@@ -482,7 +499,7 @@ func (a *App) status() map[string]uint64 {
 // counters returns the counters of the node, of refused files, of the mesh and of the component
 // broker.
 func (a *App) counters() map[string]uint64 {
-	all := a.node.Counters()
+	all := a.baseCounters()
 	maps.Copy(all, a.secret.counters())
 	maps.Copy(all, a.mesh.Counters())
 	if a.components != nil {

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/relay"
 	"github.com/fingerpost/fingerpost/internal/admin/users"
+	"github.com/fingerpost/fingerpost/internal/base/keyfile"
 )
 
 // TLS names the certificate files of a listener.
@@ -244,7 +246,10 @@ func keyPair(cert, key string) (pair tls.Certificate, at string, err error) {
 		return pair, ".key", err
 	}
 	if pair, err = tls.X509KeyPair(public, private); err != nil {
-		return pair, ".cert", fmt.Errorf("%s and %s: %w", cert, key, err)
+		if err := keyfile.CheckFormat(key, private); err != nil {
+			return pair, ".key", err
+		}
+		return pair, ".cert", cmp.Or(keyfile.CheckFormat(cert, public), fmt.Errorf("%s and %s: %w", cert, key, err))
 	}
 	return pair, "", nil
 }
@@ -280,7 +285,7 @@ func readAuthorities(file string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s: no certificate in it", file)
+		return nil, cmp.Or(keyfile.CheckFormat(file, text), fmt.Errorf("%s: no certificate in it", file))
 	}
 	return pool, nil
 }

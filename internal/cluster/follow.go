@@ -70,7 +70,7 @@ func (m *Member) checkServer() {
 	warning := ""
 	if !canSync {
 		warning = fmt.Sprintf("nats-server %s cannot sync each write, so a power failure can lose acknowledged edits: "+
-			"use 2.10 or later, with sync_interval: always", version)
+			"use 2.10.23 or later, with sync_interval: always", version)
 	}
 	m.setWarning(warningSync, warning)
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -18,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	transport "github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/base/keyfile"
 	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
@@ -152,17 +154,23 @@ func (f tlsFiles) config(host string) (*tls.Config, error) {
 		}
 		c.RootCAs = x509.NewCertPool()
 		if !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, usage("--ca: %s holds no certificate", f.ca)
+			return nil, usage("--ca: %v", cmp.Or(keyfile.CheckFormat(f.ca, pem), fmt.Errorf("%s holds no certificate", f.ca)))
 		}
 	}
 	if f.cert != "" || f.key != "" {
 		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
 		if err != nil {
-			return nil, usage("--cert and --key: %v", err)
+			return nil, usage("--cert and --key: %v", cmp.Or(checkKeyFormat(f.key), checkKeyFormat(f.cert), err))
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
 	return c, nil
+}
+
+// checkKeyFormat returns an error if a file can be read, and has to be converted.
+func checkKeyFormat(file string) error {
+	content, _ := os.ReadFile(file)
+	return keyfile.CheckFormat(file, content)
 }
 
 // dial connects, authenticates and opens one session.

@@ -55,6 +55,7 @@ type Metrics struct {
 type Certificate struct {
 	Key     string // the configuration key that names the certificate
 	File    string
+	Begins  time.Time
 	Expires time.Time
 }
 
@@ -428,7 +429,7 @@ var (
 		"received":              {"messages_received_total", "Messages received.", prometheus.CounterValue, nil},
 		"copies":                {"copies_total", "Copies handed to a hop.", prometheus.CounterValue, nil},
 		"discarded":             {"messages_discarded_total", "Messages discarded because their route is null.", prometheus.CounterValue, nil},
-		"unrouted":              {"messages_unrouted_total", "Messages without a route.", prometheus.CounterValue, nil},
+		"unrouted":              {"messages_unrouted_total", "Messages that found no route or receiver at first. One that waits for its route is counted, even if it is delivered later.", prometheus.CounterValue, nil},
 		"unselected":            {"messages_unselected_total", "Unrouted messages whose address has routes, but none whose selector or when holds.", prometheus.CounterValue, nil},
 		"deadLettersFailed":     {"dead_letters_failed_total", "Dead letters that had no route, were not accepted, or did not fit into limits.memory. The sender got the original outcome.", prometheus.CounterValue, nil},
 		"deadLettersImpossible": {"dead_letters_impossible_total", "Failures that had no dead letter because the message was streamed, or not of AMQP's format.", prometheus.CounterValue, nil},
@@ -476,6 +477,9 @@ var (
 		"eventsMissed":          {"events_missed_total", "Copies of events lost because the hop of their route was too slow or unreachable.", prometheus.CounterValue, nil},
 		"replayed":              {"messages_replayed_total", "Events replayed to AMQP receivers.", prometheus.CounterValue, nil},
 		"connectionsRefused":    {"connections_refused_total", "Client connections refused at limits.connections or limits.connectionsPerHost.", prometheus.CounterValue, nil},
+		"descriptorShortages":   {"descriptor_shortages_total", "Times that no file descriptor was free for a new connection. It rises each second while that lasts.", prometheus.CounterValue, nil},
+		"logLinesDropped":       {"log_lines_dropped_total", "Log lines that were dropped because standard error was full or closed, including audit lines.", prometheus.CounterValue, nil},
+		"auditLinesDropped":     {"audit_lines_dropped_total", "Audit lines that were dropped because standard error was full or closed.", prometheus.CounterValue, nil},
 		"otherProtocolsRefused": {"other_protocols_refused_total", "Connections of other protocols that could not be relayed to the home. The log has the reason.", prometheus.CounterValue, nil},
 		"handshakesFailed":      {"handshakes_failed_total", "Connections that failed in the TLS handshake.", prometheus.CounterValue, nil},
 		"loginsFailed":          {"logins_failed_total", "Logins refused: a wrong password, an unknown user, or too many failed attempts.", prometheus.CounterValue, nil},

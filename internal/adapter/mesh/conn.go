@@ -143,7 +143,11 @@ func (m *Mesh) addConn(c *conn) bool {
 	s := newSession(m, wire.NewAnonymousName())
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.stopping || (len(m.conns) >= m.opts.Connections && c.member == nil) {
+	if m.stopping {
+		return false
+	}
+	if len(m.conns) >= m.opts.Connections && c.member == nil {
+		m.count.connectionsRefused.Add(1)
 		return false
 	}
 	m.conns[c] = struct{}{}
@@ -152,6 +156,9 @@ func (m *Mesh) addConn(c *conn) bool {
 	c.setSession(s)
 	return true
 }
+
+// ConnectionsRefused counts the connections that were closed at Options.Connections.
+func (m *Mesh) ConnectionsRefused() uint64 { return m.count.connectionsRefused.Load() }
 
 func (c *conn) setSession(s *session) {
 	c.session.Store(s)

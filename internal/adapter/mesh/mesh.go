@@ -93,6 +93,8 @@ type directory struct {
 
 type counters struct {
 	published, requests, refused, badFrames, gaveUp, dropped, flooded, floodedTwice, replayed, behind, gaps atomic.Uint64
+
+	connectionsRefused atomic.Uint64
 }
 
 // New returns a mesh that handles the node's peer: hops until Stop is called.

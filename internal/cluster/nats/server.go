@@ -75,11 +75,19 @@ func (e *embedded) start() error {
 	if !srv.ReadyForConnections(10 * time.Second) {
 		e.stop()
 		if cause := e.fatal.Load(); cause != nil {
-			return *cause
+			return e.withRemedy(*cause)
 		}
 		return errors.New("the server is not ready after 10 s")
 	}
 	return nil
+}
+
+// withRemedy adds what to do about a damaged snapshot. The server does not export that error.
+func (e *embedded) withRemedy(cause error) error {
+	if !strings.Contains(cause.Error(), "snapshot corrupt") {
+		return cause
+	}
+	return fmt.Errorf("%w: delete the directory %s of this member only, and start it again; the other members restore it", cause, e.options.Dir)
 }
 
 func (e *embedded) running() *server.Server { return e.current.Load() }

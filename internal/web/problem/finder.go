@@ -104,6 +104,7 @@ func (f *Finder) Counts() (counts map[Kind]int, silent map[Peer]time.Duration) {
 	for _, name := range []string{
 		admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome, "address", "exchange", "file", "hop", "member", "memory", "move",
 		"event-link", "peer", "receiver", "relay-server", "route", "source", "transaction", "unrouted",
+		"certificate", "clients", "disk", "log", "messages",
 	} {
 		counts[Kind{name, admin.SeverityError}] = 0
 		counts[Kind{name, admin.SeverityWarning}] = 0

@@ -13,6 +13,7 @@ import (
 const (
 	stalledAfter = 5 * time.Second
 	unroutedFor  = time.Minute // how long after its last message an address is a problem
+	toleratedLag = 1000        // entries of the cluster's log, as in the alert
 )
 
 func (f *Finder) failingRoutes() (all []admin.Problem) {
@@ -75,6 +76,10 @@ func judgeMember(e admin.Entity) admin.Problem {
 	}
 	if warning := attribute(e, "warning"); warning != "" {
 		return admin.Problem{Severity: admin.SeverityWarning, State: string(memberWarning), Reason: warning}
+	}
+	if lag, _ := e["lag"].(uint64); lag > toleratedLag {
+		reason := fmt.Sprintf("it is %d entries behind the log, and routes by an older table: if that lasts, check its disk and its network", lag)
+		return admin.Problem{Severity: admin.SeverityWarning, State: string(memberWarning), Reason: reason}
 	}
 	return admin.Problem{}
 }

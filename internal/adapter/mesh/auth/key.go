@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/fingerpost/fingerpost/internal/base/keyfile"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 )
 
@@ -82,6 +83,9 @@ func (k *Key) verify(challenge []byte, name string, proof []byte) bool {
 
 // ParseKey reads an RSA or ECDSA private key from the text of a PEM file.
 func ParseKey(file string, text []byte) (crypto.Signer, error) {
+	if err := keyfile.CheckFormat(file, text); err != nil {
+		return nil, err
+	}
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return nil, fmt.Errorf("%s: no private key in PEM", file)

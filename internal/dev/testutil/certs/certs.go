@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Authority signs certificates for 127.0.0.1 and localhost that are valid for an hour.
+// Authority signs certificates for 127.0.0.1 and localhost that are valid for a year.
 type Authority struct {
 	PEM  []byte // the authority's certificate
 	Pool *x509.CertPool
@@ -65,7 +65,7 @@ func (a *Authority) make(t testing.TB, name string) (*x509.Certificate, *ecdsa.P
 		t.Fatal(err)
 	}
 	form := &x509.Certificate{
-		SerialNumber: serial, Subject: pkix.Name{CommonName: name}, NotBefore: time.Unix(0, 0), NotAfter: time.Now().Add(time.Hour),
+		SerialNumber: serial, Subject: pkix.Name{CommonName: name}, NotBefore: time.Unix(0, 0), NotAfter: time.Now().AddDate(1, 0, 0),
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}

@@ -7,7 +7,8 @@ export const addressesOf = ({ name }) => name.split(/, | and \d+ more$/);
 
 /** @param {Problem} problem @returns {string} the page with the details */
 function placeOf({ type, name }) {
-  if (type === "configuration" || type === "credentials") return "#/health";
+  if (["configuration", "credentials", "certificate", "disk", "log"].includes(type)) return "#/health";
+  if (type === "messages") return "#/routes?sort=failures";
   if (type === "home") return `#/routes?${new URLSearchParams({ search: name })}`;
   if (type === "unrouted") return `#/explain?${new URLSearchParams({ address: name })}`;
   if (type === "hop" || type === "address") return `#/${type}?${new URLSearchParams({ name })}`;

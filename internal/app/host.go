@@ -1,0 +1,58 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/web/problem"
+)
+
+// watchHost looks for the changes that no event announces, until ctx ends.
+func (a *App) watchHost(ctx context.Context) {
+	tick := time.NewTicker(problem.SampleEvery)
+	defer tick.Stop()
+	var logged []admin.Problem
+	for {
+		if found := certificateProblems(a.certificates(), time.Now()); !slices.Equal(found, logged) {
+			warnOfCertificates(a.log, found)
+			logged = found
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if isOutOfDescriptors() {
+			a.descriptorShortages.Add(1)
+		}
+		a.recent.Sample(a.watchedCounters())
+		a.disk.checkRecovery()
+	}
+}
+
+// isOutOfDescriptors reports whether no listener could accept a client now. Only AMQP listeners
+// report that themselves, and only when it begins.
+func isOutOfDescriptors() bool {
+	f, err := os.Open(os.DevNull)
+	if err == nil {
+		f.Close()
+	}
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+func (a *App) watchedCounters() map[string]uint64 {
+	all := a.counters()
+	maps.Copy(all, a.events.Counters())
+	return all
+}
+
+// hostProblems lists the problems of certificates, of the disk, and of the last minute.
+func (a *App) hostProblems() []admin.Problem {
+	return slices.Concat(certificateProblems(a.certificates(), time.Now()), a.disk.problems(), a.recent.Problems(a.watchedCounters()))
+}

@@ -1,0 +1,101 @@
+package problem
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
+
+// SampleEvery is how often Recent.Sample must be called.
+const SampleEvery = time.Second
+
+const samplesInMinute = int(time.Minute / SampleEvery)
+
+// The alerts in deploy/prometheus have the same thresholds.
+const (
+	toleratedLogins = 6    // failed logins in a minute
+	toleratedShare  = 0.05 // the share of messages that are not accepted
+)
+
+// counterRules are the counters whose rise within a minute is a problem.
+var counterRules = []struct {
+	counter           string
+	tolerated         uint64
+	kind, name, state string
+	what, remedy      string
+}{
+	{"connectionsRefused", 0, "clients", "limits.connections", "refused", "connections refused",
+		"look for a leak with routectl connections, or raise limits.connections, limits.connectionsPerHost, or the limit of file descriptors (ulimit -n), which also bounds them"},
+	{"descriptorShortages", 0, "clients", "descriptors", "refused", "times that no file descriptor was free for a new connection",
+		"raise the open file limit (ulimit -n, or LimitNOFILE under systemd)"},
+	{"loginsFailed", toleratedLogins, "clients", "logins", "failing", "failed logins", "the audit log names the users and their addresses"},
+	{"logLinesDropped", 0, "log", "stderr", "dropping", "log lines dropped", logRemedy},
+	{"auditLinesDropped", 0, "log", "audit", "dropping", "audit lines dropped", logRemedy},
+	{"loops", 0, "messages", "loops", "refused", "messages refused in a routing loop", "follow the circle with routectl explain"},
+	{"deadLettersFailed", 0, "messages", "deadLetter", "failing", "dead letters not delivered", "run routectl explain on the dead letter's name"},
+	{"eventGaps", 0, "messages", "events", "missed", "linked routers that returned too late for a replay", "they may have missed events; a longer events.window covers longer outages"},
+}
+
+const logRemedy = "repair the program that reads the router's standard error, or free the disk that it goes to"
+
+type counters = map[string]uint64
+
+// Recent finds the problems that show only in how the router's counters have risen in the last
+// minute. The zero value is ready for use.
+type Recent struct {
+	mu      sync.Mutex                // a leaf
+	samples [samplesInMinute]counters // oldest first; nil for a time before the start
+}
+
+// Sample records the present counters, and keeps the map.
+func (r *Recent) Sample(now map[string]uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	copy(r.samples[:], r.samples[1:])
+	r.samples[samplesInMinute-1] = now
+}
+
+// Problems compares the present counters with the samples.
+func (r *Recent) Problems(now map[string]uint64) (all []admin.Problem) {
+	r.mu.Lock()
+	first := r.samples[0]
+	middle := r.samples[samplesInMinute/2]
+	r.mu.Unlock()
+	warn := func(kind, name, state, what string, n uint64, remedy string) {
+		reason := fmt.Sprintf("%s in the last minute: %d; %s", what, n, remedy)
+		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: kind, Name: name, State: state, Reason: reason})
+	}
+	for _, x := range counterRules {
+		if n := now[x.counter] - first[x.counter]; n > x.tolerated {
+			warn(x.kind, x.name, x.state, x.what, n, x.remedy)
+		}
+	}
+	// Single failures and drops are ordinary, so these must show in both halves of the minute.
+	if isFailing(first, middle) && isFailing(middle, now) {
+		warn("messages", "outcomes", "failing", "messages not accepted", failures(now)-failures(first), "routectl trace shows why")
+	}
+	if drops(first) < drops(middle) && drops(middle) < drops(now) {
+		warn("messages", "copies", "dropping", "pre-settled or optional copies dropped", drops(now)-drops(first), "the log says why; send unsettled, or speed the receiver up")
+	}
+	return all
+}
+
+func failures(c counters) uint64 { return c["rejected"] + c["released"] + c["modified"] }
+
+func isFailing(before, after counters) bool {
+	failed := failures(after) - failures(before)
+	accepted := after["accepted"] - before["accepted"]
+	return float64(failed) > toleratedShare*float64(failed+accepted)
+}
+
+func drops(c counters) (sum uint64) {
+	for name, n := range c {
+		if strings.HasPrefix(name, "dropped") {
+			sum += n
+		}
+	}
+	return sum
+}
