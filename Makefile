@@ -1,7 +1,7 @@
 # The commands of this project. "make help" lists them. "make check" needs only Go.
 # "make test" is the whole suite; it installs what it needs (as root, on Debian).
-SHELL       := /bin/bash
-.SHELLFLAGS := -eu -o pipefail -c
+# The flags are in SHELL because make 3.81, which macOS has, ignores .SHELLFLAGS.
+SHELL       := /bin/bash -eu -o pipefail
 .DEFAULT_GOAL := build
 MAKEFLAGS   += --no-print-directory
 
@@ -219,7 +219,7 @@ lint-clients: artemis jms vertx embedded-brokers ## the client programs and brok
 	go vet -C testdata/sdk ./...
 	go run -C testdata/sdk $(STATICCHECK) ./...
 
-PYTHON_CLIENTS = examples testdata/interop/azure testdata/interop/celery testdata/interop/pika testdata/interop/rabbitmq testdata/interop/reconnecting testdata/interop/rembus/silent.py
+PYTHON_CLIENTS = examples testdata/interop/azure testdata/interop/celery testdata/interop/pika testdata/interop/proton/sessions.py testdata/interop/rabbitmq testdata/interop/reconnecting testdata/interop/rembus/silent.py
 
 lint-python: edri-tools ## ruff on the Python clients of brokers and on examples/, and mypy on the latter, with the rules of fingerpost-edri
 	"$(EDRI_VENV)/bin/ruff" check --no-cache --config fingerpost-edri/pyproject.toml $(PYTHON_CLIENTS)
