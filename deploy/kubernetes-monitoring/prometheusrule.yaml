@@ -15,6 +15,21 @@ spec:
             summary: "Prometheus cannot scrape {{ $labels.instance }}."
             runbook: docs/guides/troubleshooting.md#the-router-does-not-start
 
+        - alert: FingerpostAbsent
+          expr: absent(up{job="fingerpost"})
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: "Prometheus knows no router in the job fingerpost."
+            runbook: docs/guides/troubleshooting.md#prometheus-finds-no-router
+
+        - alert: FingerpostLogLinesDropped
+          expr: increase(fingerpost_log_lines_dropped_total[5m]) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} drops lines of its log."
+            runbook: docs/guides/troubleshooting.md#log-lines-are-missing
+
         - alert: FingerpostRestarting
           expr: changes(process_start_time_seconds{job="fingerpost"}[15m]) > 2
           labels: {severity: warning}
@@ -171,7 +186,7 @@ spec:
             runbook: docs/guides/troubleshooting.md#memory-is-high
 
         - alert: FingerpostConnectionsRefused
-          expr: increase(fingerpost_connections_refused_total[5m]) > 0
+          expr: increase(fingerpost_connections_refused_total[5m]) > 0 or increase(fingerpost_descriptor_shortages_total[5m]) > 0
           for: 5m
           labels: {severity: warning}
           annotations:

@@ -58,7 +58,7 @@ func TestADiskThatRefusesEditsIsAProblemUntilItRecovers(t *testing.T) {
 		}
 	}
 	rename("state", "away")
-	if _, err := s.app.core.Do(admin.Caller{Role: admin.RoleAdmin}, admin.Add{Pattern: "a", Address: "null"}); err == nil {
+	if _, err := s.app.core.Do(admin.Caller{Role: admin.RoleAdmin}, admin.Add{Route: routetable.Route{Pattern: "a", Address: "null"}}); err == nil {
 		t.Fatal("the edit was taken")
 	}
 	s.app.disk.checkRecovery()
