@@ -216,33 +216,28 @@ func (f *flags) defaults(c *app.Config) {
 	}
 }
 
-func check(f *flags) (int, error) {
-	c, err := f.load()
-	if err == nil {
-		err = app.Check(c)
-	}
-	if err != nil {
-		return exitUsage, err
-	}
-	h := app.NewLogHandler(os.Stderr)
-	h.Use(c.Log)
-	folded := app.Fold(h)
-	defer folded.Flush()
-	app.Warn(c, slog.New(folded))
-	fmt.Println("good: " + f.read(c))
-	return 0, nil
-}
-
 func run(f *flags) (int, error) {
-	if f.check {
-		return check(f)
-	}
 	surviveClosedPipes()
 	queue := logqueue.New(os.Stderr)
 	defer queue.Flush(outputWait)
-	folded := app.Fold(app.NewQueuedLogHandler(queue))
+	h := app.NewQueuedLogHandler(queue)
+	folded := app.Fold(h)
 	defer folded.Flush()
 	log := slog.New(folded)
+	if f.check {
+		c, err := f.load()
+		if err == nil {
+			err = app.Check(c)
+		}
+		if err != nil {
+			return exitUsage, err
+		}
+		h.Use(c.Log)
+		app.Warn(c, log)
+		queue.Flush(outputWait)
+		fmt.Println("good: " + f.read(c))
+		return 0, nil
+	}
 	slog.SetDefault(log) // Libraries that use the package log must not block either.
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)

@@ -38,8 +38,8 @@ type ListenOptions struct {
 	// handshake failed.
 	Over func(nc net.Conn, err error)
 
-	// Failing, if not nil, is called when connections cannot be accepted. It is not called again
-	// until one has been accepted.
+	// Failing, if not nil, is called for each failed attempt to accept a connection. The attempts
+	// slow down to about one a second.
 	Failing func(error)
 }
 
@@ -105,7 +105,7 @@ func (l *Listener) Serve(newConn func(net.Conn) *Conn, ended func(*Conn, error))
 			if errors.Is(err, net.ErrClosed) {
 				return nil
 			}
-			if !retry.Failing() && l.o.Failing != nil {
+			if l.o.Failing != nil {
 				l.o.Failing(err)
 			}
 			// The process is probably out of file descriptors, so wait for some to be freed.

@@ -2,11 +2,8 @@ package app
 
 import (
 	"context"
-	"errors"
 	"maps"
-	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -28,22 +25,9 @@ func (a *App) watchHost(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if isOutOfDescriptors() {
-			a.descriptorShortages.Add(1)
-		}
 		a.recent.Sample(a.watchedCounters())
 		a.disk.checkRecovery()
 	}
-}
-
-// isOutOfDescriptors reports whether no listener could accept a client now. Only AMQP listeners
-// report that themselves, and only when it begins.
-func isOutOfDescriptors() bool {
-	f, err := os.Open(os.DevNull)
-	if err == nil {
-		f.Close()
-	}
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
 func (a *App) watchedCounters() map[string]uint64 {

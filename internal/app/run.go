@@ -65,8 +65,6 @@ type App struct {
 	recent     problem.Recent
 	disk       *stateDisk
 
-	descriptorShortages atomic.Uint64 // how often watchHost has found no free descriptor
-
 	settings atomic.Pointer[map[string][]byte] // Config.commonSettings of the configuration in force
 	reloaded atomic.Pointer[reloadState]       // not nil
 
@@ -477,7 +475,6 @@ func (a *App) baseCounters() map[string]uint64 {
 	all := a.node.Counters()
 	maps.Copy(all, a.logCounters())
 	all["connectionsRefused"] += a.mesh.ConnectionsRefused()
-	all["descriptorShortages"] += a.descriptorShortages.Load()
 	return all
 }
 

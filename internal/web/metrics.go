@@ -477,7 +477,7 @@ var (
 		"eventsMissed":          {"events_missed_total", "Copies of events lost because the hop of their route was too slow or unreachable.", prometheus.CounterValue, nil},
 		"replayed":              {"messages_replayed_total", "Events replayed to AMQP receivers.", prometheus.CounterValue, nil},
 		"connectionsRefused":    {"connections_refused_total", "Client connections refused at limits.connections or limits.connectionsPerHost.", prometheus.CounterValue, nil},
-		"descriptorShortages":   {"descriptor_shortages_total", "Times that no file descriptor was free for a new connection. It rises each second while that lasts.", prometheus.CounterValue, nil},
+		"descriptorShortages":   {"descriptor_shortages_total", "Times that no file descriptor was free for a new AMQP connection over TCP.", prometheus.CounterValue, nil},
 		"logLinesDropped":       {"log_lines_dropped_total", "Log lines that were dropped because standard error was full or closed, including audit lines.", prometheus.CounterValue, nil},
 		"auditLinesDropped":     {"audit_lines_dropped_total", "Audit lines that were dropped because standard error was full or closed.", prometheus.CounterValue, nil},
 		"otherProtocolsRefused": {"other_protocols_refused_total", "Connections of other protocols that could not be relayed to the home. The log has the reason.", prometheus.CounterValue, nil},

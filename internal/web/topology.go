@@ -453,7 +453,7 @@ func (t *Topology) problems() []admin.Problem {
 		return nil
 	}
 	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
-	private := []string{"file", "source", admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
+	private := []string{"certificate", "disk", "file", "source", admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
 	for i, p := range all {
 		if slices.Contains(private, p.Type) || (p.Type == "member" && cluster.State(p.State) != cluster.StateUnreachable) {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"

@@ -1,15 +1,12 @@
 package logqueue
 
 import (
+	"bytes"
 	"io"
 	"sync"
 	"sync/atomic"
 	"time"
 )
-
-// maxWrite is what Linux writes to a pipe in one piece. Lines are joined only up to this size, so
-// that another writer of the pipe cannot cut into one.
-const maxWrite = 4096
 
 // Queue holds the lines that wait for one output, in the order of their arrival.
 type Queue struct {
@@ -21,7 +18,7 @@ type Queue struct {
 }
 
 type line struct {
-	text string
+	text []byte
 	from *Writer
 }
 
@@ -50,7 +47,7 @@ func (w *Writer) Write(text []byte) (int, error) {
 		return len(text), nil
 	}
 	w.queued += len(text)
-	q.lines = append(q.lines, line{string(text), w})
+	q.lines = append(q.lines, line{bytes.Clone(text), w})
 	if q.done == nil {
 		q.done = make(chan struct{})
 		go q.writeAll()
@@ -61,43 +58,23 @@ func (w *Writer) Write(text []byte) (int, error) {
 // Dropped counts the lines that did not fit, or that the output has refused.
 func (w *Writer) Dropped() uint64 { return w.dropped.Load() }
 
+// writeAll writes each line by itself, so that another writer of a pipe cannot cut into one.
 func (q *Queue) writeAll() {
-	var buf []byte
-	for lines := q.take(); lines != nil; lines = q.take() {
-		buf = buf[:0]
-		for _, l := range lines {
-			buf = append(buf, l.text...)
-		}
-		written, _ := q.out.Write(buf) // The count says which lines an error has cost.
-		for _, l := range lines {
-			written -= len(l.text)
-			if written < 0 {
-				l.from.dropped.Add(1)
-			}
-		}
-	}
-}
-
-// take removes the lines for one write. If it returns nil, the writing goroutine must end.
-func (q *Queue) take() (taken []line) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	size := 0
-	for _, l := range q.lines {
-		size += len(l.text)
-		if size > maxWrite && taken != nil {
-			break
+	for len(q.lines) > 0 {
+		next := q.lines[0]
+		q.lines = q.lines[1:]
+		next.from.queued -= len(next.text)
+		q.mu.Unlock()
+		if _, err := q.out.Write(next.text); err != nil {
+			next.from.dropped.Add(1)
 		}
-		l.from.queued -= len(l.text)
-		taken = append(taken, l)
+		q.mu.Lock()
 	}
-	q.lines = q.lines[len(taken):]
-	if taken == nil {
-		q.lines = nil
-		close(q.done)
-		q.done = nil
-	}
-	return taken
+	q.lines = nil
+	close(q.done)
+	q.done = nil
 }
 
 // Flush waits until all lines are written, but no longer than limit.
