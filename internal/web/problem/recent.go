@@ -32,14 +32,12 @@ var counterRules = []struct {
 	{"descriptorShortages", 0, "clients", "descriptors", "refused", "times that no file descriptor was free for a new connection",
 		"raise the open file limit (ulimit -n, or LimitNOFILE under systemd)"},
 	{"loginsFailed", toleratedLogins, "clients", "logins", "failing", "failed logins", "the audit log names the users and their addresses"},
-	{"logLinesDropped", 0, "log", "stderr", "dropping", "log lines dropped", logRemedy},
-	{"auditLinesDropped", 0, "log", "audit", "dropping", "audit lines dropped", logRemedy},
+	{"logLinesDropped", 0, "log", "stderr", "dropping", "log lines dropped",
+		"repair the program that reads the router's standard error, or free the disk that it goes to"},
 	{"loops", 0, "messages", "loops", "refused", "messages refused in a routing loop", "follow the circle with routectl explain"},
 	{"deadLettersFailed", 0, "messages", "deadLetter", "failing", "dead letters not delivered", "run routectl explain on the dead letter's name"},
 	{"eventGaps", 0, "messages", "events", "missed", "linked routers that returned too late for a replay", "they may have missed events; a longer events.window covers longer outages"},
 }
-
-const logRemedy = "repair the program that reads the router's standard error, or free the disk that it goes to"
 
 type counters = map[string]uint64
 
