@@ -73,7 +73,12 @@ func (c *Conn) Judge() silence.Verdict {
 	if c.watch.Load() == nil {
 		c.watch.CompareAndSwap(nil, silence.NewWatch(c.nc, &c.in))
 	}
-	return c.watch.Load().Judge(time.Now(), c.OwesHeartbeats())
+	select {
+	case <-c.quit: // The read has ended because of the abort, which would look like an answer.
+		return c.watch.Load().Verdict(time.Now())
+	default:
+		return c.watch.Load().Judge(time.Now(), c.OwesHeartbeats())
+	}
 }
 
 // SilentFor returns how long the peer has been silent according to the latest Judge, or 0.
