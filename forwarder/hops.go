@@ -14,6 +14,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -145,16 +146,15 @@ func newHops(h Hops) *hops {
 	}
 }
 
-// tlsFor returns the TLS configuration for dialling a hop at the address at. own may be nil.
-func (h *hops) tlsFor(own *tls.Config, hop, at *routetable.Hop) *tls.Config {
-	c := cmp.Or(own, &tls.Config{}).Clone()
+// completeTLS sets the oldest version and the resumption for dialling one address of a hop.
+func (h *hops) completeTLS(o *amqp.DialOptions, hop *routetable.Hop) {
+	o.Resumption = &h.resumption
+	c := o.TLS
 	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
-	c.ServerName = cmp.Or(c.ServerName, at.Host)
 	hasCallbacks := c.GetClientCertificate != nil || c.VerifyPeerCertificate != nil // A resumption would skip them.
 	if c.ClientSessionCache == nil && !hasCallbacks {
-		c.ClientSessionCache = amqp.SessionsOf(h.sessions, HopKey(hop)+" "+addressOf(at))
+		c.ClientSessionCache = amqp.SessionsOf(h.sessions, HopKey(hop)+" "+o.Address)
 	}
-	return c
 }
 
 // errTableCredentials fails the dial of a hop whose route has credentials that may not be used.
@@ -175,23 +175,21 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	}
 	var addresses []amqp.DialOptions
 	destination := cmp.Or(hops.By[HopKey(e)], &Hop{}).destination(e) // A login in the table is part of the peer's key.
-	for _, at := range append([]*routetable.Hop{cmp.Or(h.Dial, e)}, h.Failover...) {
-		o := amqp.DialOptions{
-			Address: addressOf(at), User: h.User, Password: h.Password, PLAIN: h.HasPassword,
+	settings := failover.Settings{
+		TLS: h.TLS, VirtualHost: h.VirtualHost, IdleTimeout: h.IdleTimeout,
+		Common: amqp.DialOptions{
+			User: h.User, Password: h.Password, PLAIN: h.HasPassword,
 			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
 			ProxyProtocol: h.ProxyProtocol, Destination: destination,
-		}
-		o.Engine.Hostname = cmp.Or(h.VirtualHost, at.Host)
-		o.SetIdleTimeout(h.IdleTimeout)
-		if _, isTCP := n.options.Network.(tcpNetwork); !isTCP {
-			o.Connect = n.options.Network.Dial
-		}
-		if at.Scheme == "ws" || at.Scheme == "wss" {
-			o.WebSocket = "/" + at.Name
-		}
-		if at.Scheme == "amqps" || at.Scheme == "wss" {
-			o.TLS = hops.tlsFor(h.TLS, e, at)
-			o.Resumption = &hops.resumption
+		},
+	}
+	if _, isTCP := n.options.Network.(tcpNetwork); !isTCP {
+		settings.Common.Connect = n.options.Network.Dial
+	}
+	for _, at := range append([]*routetable.Hop{cmp.Or(h.Dial, e)}, h.Failover...) {
+		o := settings.At(failover.URL{Scheme: at.Scheme, Host: at.Host, Port: at.Port, Path: at.Name})
+		if o.TLS != nil {
+			hops.completeTLS(&o, e)
 		}
 		addresses = append(addresses, o)
 	}
@@ -208,18 +206,6 @@ func (n *Node) settingsOf(endpoint *routetable.Hop) *Hop {
 	return &Hop{}
 }
 
-// minDialTimeout leaves time to learn of a refused login, since RabbitMQ delays that answer by 3 s.
-const minDialTimeout = 4 * time.Second
-
-// dialTimeout returns how long a hop may take to open a connection. The hop gets no longer than it
-// may stay silent on an open connection, but at least minDialTimeout.
-func dialTimeout(o *amqp.DialOptions) time.Duration {
-	if idle := o.Engine.IdleTimeout; idle > 0 {
-		return min(amqp.HandshakeTimeout, max(2*idle, minDialTimeout))
-	}
-	return amqp.HandshakeTimeout
-}
-
 // dial opens a connection to the peer. The peer uses it at once, unless isSuccessor is set.
 func (p *peer) dial(ctx context.Context, o amqp.DialOptions, isSuccessor bool) (*amqp.Conn, error) {
 	by := o
@@ -227,7 +213,7 @@ func (p *peer) dial(ctx context.Context, o amqp.DialOptions, isSuccessor bool) (
 	if _, err := o.LookUp(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout(&o))
+	ctx, cancel := context.WithTimeout(ctx, failover.DialTimeout(&o))
 	defer cancel()
 	o.Lock = &p.mu
 	return amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {

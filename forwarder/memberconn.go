@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -82,7 +83,7 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 	o.Lock = &x.peer.mu
 	o.SetIdleTimeout(memberIdleTimeout)
 	o.Engine.MaxMessageSize = 0
-	timeout := dialTimeout(&o)
+	timeout := failover.DialTimeout(&o)
 	if m.forgetAt != 0 {
 		timeout = min(timeout, time.Duration(m.forgetAt-now()))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/memberlogin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 )
 
@@ -83,7 +84,7 @@ func (n *Node) dialStream(ctx context.Context, all *membership, member, protocol
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout(&addresses[0]))
+	ctx, cancel := context.WithTimeout(ctx, failover.DialTimeout(&addresses[0]))
 	defer cancel()
 	nc, err := amqp.DialTransport(ctx, addresses[0])
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -111,7 +112,7 @@ func (w *prober) send(pr *probe) (r probeResult) {
 		w.hangUp()
 	}
 	if w.conn == nil {
-		ctx, cancel := context.WithTimeout(n.ctx, dialTimeout(&pr.dial))
+		ctx, cancel := context.WithTimeout(n.ctx, failover.DialTimeout(&pr.dial))
 		defer cancel()
 		var pc *probeConn
 		_, err := amqp.Dial(ctx, n.asProbe(pr.dial), func(c *amqp.Conn) amqp.Owner {

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"strconv"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -51,21 +51,12 @@ func parseDialURL(text string) (*routetable.Hop, error) {
 	if !hasScheme || scheme == "amqp" || scheme == "amqps" {
 		return parsePeer(text)
 	}
-	defaultPort := map[string]string{"ws": "80", "wss": "443"}[scheme]
-	u, err := url.Parse(text)
-	if err != nil || defaultPort == "" || u.Hostname() == "" || u.Fragment != "" {
-		return nil, errors.New("write amqp://HOST:PORT, amqps://HOST:PORT, ws://HOST:PORT/PATH or wss://HOST:PORT/PATH")
+	at, err := failover.ParseURL(text)
+	if err != nil {
+		return nil, err
 	}
-	if u.User != nil {
-		return nil, errors.New("the URL has a login: write that in user and password")
-	}
-	port, err := strconv.ParseUint(cmp.Or(u.Port(), defaultPort), 10, 16)
-	if err != nil || port == 0 {
-		return nil, fmt.Errorf("port %q is out of range", u.Port())
-	}
-	return &routetable.Hop{
-		Scheme: scheme, Host: strings.ToLower(u.Hostname()), Port: uint16(port), Name: u.RequestURI()[1:], Text: scheme + "://" + u.Host,
-	}, nil
+	written, _ := url.Parse(text) // ParseURL has checked it.
+	return &routetable.Hop{Scheme: scheme, Host: at.Host, Port: at.Port, Name: at.Path, Text: scheme + "://" + written.Host}, nil
 }
 
 // proxy returns the URL of the hop's proxy, or nil.
