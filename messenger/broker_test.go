@@ -30,14 +30,18 @@ type broker struct {
 	conns   map[*brokerConn]struct{}
 	crossed bool // a message went from one connection to another
 
-	releases    int       // how many more messages are released
-	fatalSource string    // a receiver of this source has its session ended
-	stored      logBuffer // all messages that were accepted
+	presettles  bool        // it sends pre-settled
+	outcomes    logBuffer   // a word for each outcome that a receiver has given
+	source      wire.Source // of the latest receiver
+	releases    int         // how many more messages are released
+	fatalSource string      // a receiver of this source has its session ended
+	stored      logBuffer   // all messages that were accepted
 }
 
 type brokerQueue struct {
 	waiting [][]byte
 	links   []*engine.Link
+	broker  *broker
 }
 
 type brokerConn struct {
@@ -107,7 +111,7 @@ func (b *broker) addr() string { return b.l.Addr().String() }
 func (b *broker) queue(name string) *brokerQueue {
 	q := b.queues[name]
 	if q == nil {
-		q = &brokerQueue{}
+		q = &brokerQueue{broker: b}
 		b.queues[name] = q
 	}
 	return q
@@ -116,7 +120,7 @@ func (b *broker) queue(name string) *brokerQueue {
 func (q *brokerQueue) pump() {
 	for _, l := range q.links {
 		for len(q.waiting) > 0 && l.CanSend() {
-			if l.Send(&engine.OutDelivery{}, false, 0, nil, q.waiting[0]) == engine.Refused {
+			if l.Send(&engine.OutDelivery{}, q.broker.presettles, 0, nil, q.waiting[0]) == engine.Refused {
 				break
 			}
 			q.waiting = q.waiting[1:]
@@ -134,6 +138,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 	r := l.Remote()
 	if l.IsSender() {
 		source := *r.Source
+		c.b.source = source
 		if source.HasAddress && source.Address == c.b.fatalSource {
 			l.Session().End(&engine.SessionError{Condition: wire.CondUnauthorizedAccess})
 			return
@@ -210,15 +215,18 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	}
 }
 
-func (c *brokerConn) Flow(l *engine.Link)                                 { c.b.queue(l.Context.(string)).pump() }
-func (c *brokerConn) Aborted(*engine.InDelivery)                          {}
-func (c *brokerConn) RemoteSettled(*engine.InDelivery, []byte)            {}
-func (c *brokerConn) Sent(*engine.OutDelivery)                            {}
-func (c *brokerConn) Settled(*engine.OutDelivery, wire.StateKind, []byte) {}
-func (c *brokerConn) InDropped(*engine.InDelivery)                        {}
-func (c *brokerConn) OutDropped(*engine.OutDelivery, bool)                {}
-func (c *brokerConn) AfterInput(bool)                                     {}
-func (c *brokerConn) BeforeFlush()                                        {}
+func (c *brokerConn) Flow(l *engine.Link)                      { c.b.queue(l.Context.(string)).pump() }
+func (c *brokerConn) Aborted(*engine.InDelivery)               {}
+func (c *brokerConn) RemoteSettled(*engine.InDelivery, []byte) {}
+func (c *brokerConn) Sent(*engine.OutDelivery)                 {}
+func (c *brokerConn) InDropped(*engine.InDelivery)             {}
+func (c *brokerConn) OutDropped(*engine.OutDelivery, bool)     {}
+func (c *brokerConn) AfterInput(bool)                          {}
+func (c *brokerConn) BeforeFlush()                             {}
+
+func (c *brokerConn) Settled(_ *engine.OutDelivery, kind wire.StateKind, _ []byte) {
+	fmt.Fprintln(&c.b.outcomes, map[wire.StateKind]string{wire.Accepted: "accepted", wire.Released: "released", wire.Rejected: "rejected", wire.Modified: "modified"}[kind])
+}
 
 // TakeWork has what was sent by other connections written.
 func (c *brokerConn) TakeWork() amqp.Work {

@@ -15,16 +15,17 @@ import (
 // connection's protocol engine.
 type conn struct {
 	// Set at construction, never changed.
-	m  *Messenger
-	c  *amqp.Conn
-	ep *endpoint // nil unless we dialled the connection
-	by *Listener // nil unless a listener accepted the connection
+	m       *Messenger
+	c       *amqp.Conn
+	ep      *endpoint // nil unless we dialled the connection
+	by      *Listener // nil unless a listener accepted the connection
+	address string    // the host and port that we dialled
 
 	// Guarded by the connection's lock.
-	reply  *inlink                 // the link to the dynamic source that replaces reply-to "~"
-	queues map[*sendQueue]struct{} // send queues of the peer's receivers at our dynamic addresses
-	retry  []*sendQueue            // send queues to pump again before the next flush
-	work   work
+	replyLinks map[replyKind]*inlink   // the links to the dynamic sources that replace reply-to "~"
+	queues     map[*sendQueue]struct{} // send queues of the peer's receivers at our dynamic addresses
+	retry      []*sendQueue            // send queues to pump again before the next flush
+	work       work
 
 	// The links that we attach, under the same lock; see session.go.
 	sessions     []*session     // those that have links
@@ -32,9 +33,7 @@ type conn struct {
 	requests     []*linkRequest // the links that wait for a session
 	unanswered   int
 	endsSessions bool // the peer is known to end a session for one link's fault
-
-	// Owned by the reader goroutine.
-	arrived []*Delivery // deliveries of the current read
+	hadLink      bool // the peer has accepted a link
 }
 
 var _ amqp.Owner = (*conn)(nil)
@@ -80,6 +79,7 @@ func (c *conn) again(q *sendQueue) { c.retry = append(c.retry, q) }
 
 // Opened is called when the peer has opened the connection.
 func (c *conn) Opened() {
+	c.replyLinks = map[replyKind]*inlink{}
 	c.endsSessions = survey.ReadOpen(c.c.Engine.Remote()).Product == survey.RabbitMQ
 	if c.ep != nil {
 		c.ep.opened(c)
@@ -93,7 +93,7 @@ func (c *conn) Closed(err error) {
 	}
 	c.requests = nil
 	if c.ep != nil {
-		c.ep.lost(c)
+		c.ep.lost(c, err)
 	}
 }
 
@@ -148,10 +148,13 @@ func (c *conn) Detached(l *engine.Link, err error) {
 	}
 }
 
-// Flow resumes sending on a link whose flow state has changed.
+// Flow resumes sending on a link whose flow state has changed, or reports the end of a drain.
 func (c *conn) Flow(l *engine.Link) {
-	if q, ok := l.Context.(*sendQueue); ok {
-		q.pump()
+	switch x := l.Context.(type) {
+	case *sendQueue:
+		x.pump()
+	case *inlink:
+		x.reportProgress()
 	}
 }
 
@@ -191,9 +194,9 @@ func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	}
 }
 
-// message adds a complete incoming message to c.arrived.
+// message passes a complete incoming message to its reader.
 func (c *conn) message(l *inlink, in *engine.InDelivery, raw []byte) {
-	d := &Delivery{raw: raw, link: l, settled: in.Settled, listener: l.by, target: l.target, isReply: l.isReply}
+	d := &Delivery{raw: raw, link: l, settled: in.Settled, listener: l.by, target: l.target, receivedAt: time.Now()}
 	if l.sub != nil {
 		d.sub = l.sub.sub
 	}
@@ -203,21 +206,25 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, raw []byte) {
 	}
 	l.held++
 	l.received++
-	c.arrived = append(c.arrived, d)
-}
-
-// AfterInput moves the deliveries of one read to the inbox.
-func (c *conn) AfterInput(more bool) {
-	if len(c.arrived) > 0 {
-		now := time.Now()
-		for _, d := range c.arrived {
-			d.receivedAt = now
+	l.reportProgress()
+	if c.ep != nil {
+		c.ep.status.Received++
+	}
+	switch {
+	case l.replies == repliesForRequest:
+		c.m.requests.answer(d)
+	case d.sub != nil:
+		if d.sub.stream != nil {
+			d.sub.stream.advance(raw)
 		}
-		c.m.in.push(c.arrived)
-		clear(c.arrived)
-		c.arrived = c.arrived[:0]
+		d.sub.inbox.push(d)
+	default:
+		c.m.in.push(d)
 	}
 }
+
+// AfterInput has nothing to do, since each message is passed on as it arrives.
+func (c *conn) AfterInput(bool) {}
 
 // Aborted discards a partly received message that its sender has aborted.
 func (c *conn) Aborted(d *engine.InDelivery) {
@@ -239,5 +246,8 @@ func (c *conn) InDropped(in *engine.InDelivery) {
 	if d, ok := in.Context.(*Delivery); ok {
 		d.in = nil
 		d.lost = true
+		if d.sub != nil && d.sub.stream != nil {
+			d.sub.stream.rewind(d.raw)
+		}
 	}
 }

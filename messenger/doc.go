@@ -18,5 +18,7 @@
 //   - [Messenger.Subscribe] and [Messenger.Listen] receive messages. [Messenger.Get] returns each
 //     as a [Delivery], which stays unsettled until the application accepts, rejects, releases or
 //     modifies it.
+//   - [Messenger.Consume] runs a handler for each message, and [Messenger.Request] awaits a reply.
+//   - [Options.Hops] says how each broker is dialled, and [Messenger.Hops] reports its health.
 //   - [Messenger.Forward] sends a received message on by the table, as a router does.
 package messenger

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -20,11 +20,12 @@ import (
 // a queued copy, a subscription or a lookup needs it; see also redialOrForget.
 type endpoint struct {
 	// Set at construction, never changed.
-	m      *Messenger
-	key    endpointKey
-	text   string          // the URL without name and credentials
-	ctx    context.Context // cancelled when the connection must close
-	cancel context.CancelFunc
+	m         *Messenger
+	key       endpointKey
+	text      string          // the URL without name and credentials
+	ctx       context.Context // cancelled when the connection must close
+	cancel    context.CancelFunc
+	addresses *failover.Tracker
 
 	// Lookups use these fields without the lock.
 	down         atomic.Bool  // the last dial failed, the connection broke, or the peer is silent
@@ -43,6 +44,7 @@ type endpoint struct {
 	nextDial time.Time
 	askedAt  time.Time
 	upSince  time.Time
+	status   HopStatus // the totals and the last error; see currentStatus
 
 	standbys    []endpointKey // see addStandbys
 	isReplacing bool          // the replace goroutine is active
@@ -88,11 +90,16 @@ func (m *Messenger) endpoint(key endpointKey, isNamed bool) (*endpoint, error) {
 	ep := m.endpoints[key]
 	if ep == nil {
 		ep = &endpoint{
-			m: m, key: key, text: key.scheme + "://" + key.address(),
+			m: m, key: key, text: key.text(),
 			queues: map[queueKey]*sendQueue{}, subs: map[*subLink]struct{}{},
 			pauses: backoff.Backoff{First: 50 * time.Millisecond, Max: maxRedialPause},
 		}
 		ep.ctx, ep.cancel = context.WithCancel(m.ctx)
+		ep.addresses = ep.newAddressTracker()
+		ep.status = m.idleHops[key]
+		ep.status.Hop = ep.text
+		ep.status.State = HopIdle
+		delete(m.idleHops, key)
 		m.endpoints[key] = ep
 		m.clockOnce.Do(func() { m.running.Go(m.runClock) })
 	}
@@ -173,16 +180,13 @@ func (ep *endpoint) unlock() {
 
 // want starts the goroutine that connects, unless it is running. The caller holds the lock.
 func (ep *endpoint) want() {
-	if ep.running || ep.closed || !ep.m.start() {
-		return
+	if !ep.running && !ep.closed {
+		ep.running = ep.m.spawn(ep.run)
 	}
-	ep.running = true
-	go ep.run()
 }
 
 // run keeps the endpoint connected while a copy or a subscription needs it. It is started by want.
 func (ep *endpoint) run() {
-	defer ep.m.running.Done()
 	for {
 		began := time.Now()
 		connected, err := ep.connect()
@@ -194,7 +198,7 @@ func (ep *endpoint) run() {
 		ep.nextDial = began.Add(ep.pauses.Next())
 		pause := time.Until(ep.nextDial)
 		if ep.ctx.Err() == nil {
-			ep.recordFailure(public(err))
+			ep.recordFailure(err)
 		}
 		if ep.ctx.Err() != nil || !ep.isInUse() {
 			ep.running = false
@@ -210,8 +214,9 @@ func (ep *endpoint) run() {
 }
 
 // isFinal reports whether err needs a change of configuration, so that retrying is useless.
-func isFinal(err error) bool {
-	return errors.Is(err, ErrInsecurePlain) || errors.Is(err, engine.ErrAuthentication) || errors.Is(err, engine.ErrNoMechanism)
+func (ep *endpoint) isFinal(err error) bool {
+	isWrongPassword := errors.Is(err, engine.ErrAuthentication) && ep.m.loginAt(ep.key).Tokens == nil
+	return isWrongPassword || errors.Is(err, ErrInsecurePlain) || errors.Is(err, engine.ErrNoMechanism)
 }
 
 // recordFailure handles a failed dial or the end of a connection. The caller holds the lock.
@@ -221,8 +226,9 @@ func (ep *endpoint) recordFailure(err error) {
 		ep.m.log.Warn("hop unreachable", "hop", ep.text, "error", err)
 	}
 	ep.lastErr = err
+	ep.status.LastError = err
 	ep.setDown()
-	if !isFinal(err) {
+	if !ep.isFinal(err) {
 		return
 	}
 	if ep.key.isUntrusted {
@@ -256,40 +262,11 @@ func (ep *endpoint) setUp() {
 	}
 }
 
-// connect dials the endpoint and blocks until the connection ends.
-func (ep *endpoint) connect() (connected bool, err error) {
-	o := ep.m.dialOptions(ep.key)
-	o.Lock = &ep.mu
-	if o.PLAIN && !o.AllowsPlain() {
-		return false, ErrInsecurePlain
-	}
-	if _, err := o.LookUp(ep.ctx); err != nil {
-		return false, err
-	}
-	ctx, cancel := context.WithTimeout(ep.ctx, amqp.HandshakeTimeout)
-	defer cancel()
-	ac, err := amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner { return &conn{m: ep.m, c: ac, ep: ep} })
-	if err != nil {
-		return false, err
-	}
-	select {
-	case <-ac.Done():
-	case <-ep.ctx.Done():
-		ac.Close(nil)
-		select {
-		case <-ac.Done():
-		case <-ep.m.abort:
-			ac.Abort(ErrClosed)
-			<-ac.Done()
-		}
-	}
-	return true, ac.Err()
-}
-
 // opened starts the send queues and subscriptions on a new connection. The caller holds the lock.
 func (ep *endpoint) opened(c *conn) {
 	ep.c = c
 	ep.lastErr = nil
+	ep.status.Connects++
 	ep.setUp()
 	for _, q := range ep.queues {
 		q.c = c
@@ -302,11 +279,12 @@ func (ep *endpoint) opened(c *conn) {
 
 // lost records that the connection has ended. Its links have already been reported as detached. The
 // caller holds the lock.
-func (ep *endpoint) lost(c *conn) {
+func (ep *endpoint) lost(c *conn, err error) {
 	if ep.c != c {
 		return
 	}
 	ep.c = nil
+	ep.status.LastError = public(err)
 	ep.setDown()
 	for _, q := range ep.queues {
 		q.c = nil

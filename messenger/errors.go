@@ -44,6 +44,10 @@ var (
 	// would send every message.
 	ErrNoSelector = errors.New("the peer does not apply the selector")
 
+	// ErrReplyLost means that a request was sent, and its reply address has then ended, usually with
+	// its connection. The service may have handled the request.
+	ErrReplyLost = errors.New("the reply address is lost")
+
 	// ErrSettled means that the delivery has already been given an outcome.
 	ErrSettled = errors.New("the delivery is already settled")
 
@@ -109,18 +113,23 @@ func causedBy(sentinel, cause error) error {
 	return fmt.Errorf("%w: %w", sentinel, cause)
 }
 
+var errDiscarded = fmt.Errorf("%w: the address is discarded", ErrNoRoute)
+
 // errEnded is the reason reported when a peer ends a link or connection without an error.
 var errEnded = errors.New("ended by the peer")
 
 // public converts an engine error that carries an AMQP condition to an *Error, and nil to errEnded.
 func public(err error) error {
 	var le *engine.LinkError
+	var se *engine.SessionError
 	var ce *engine.ConnectionError
 	switch {
 	case err == nil:
 		return errEnded
 	case errors.As(err, &le):
 		return &Error{Condition: string(le.Condition), Description: le.Text}
+	case errors.As(err, &se):
+		return &Error{Condition: string(se.Condition), Description: se.Text}
 	case errors.As(err, &ce) && ce.Condition != "":
 		return &Error{Condition: string(ce.Condition), Description: ce.Text}
 	}

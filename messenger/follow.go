@@ -2,9 +2,11 @@ package messenger
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -34,7 +36,7 @@ type refusal struct {
 func (s *Subscription) follow() {
 	s.following.Lock()
 	defer s.following.Unlock()
-	if s.Err() != nil || s.m.ctx.Err() != nil {
+	if s.Err() != nil || s.m.ctx.Err() != nil || s.isDraining.Load() {
 		return
 	}
 	s.observeLinks()
@@ -55,7 +57,7 @@ func (s *Subscription) follow() {
 
 func (s *Subscription) followsTable() bool {
 	hasDynamicAddress := isClosed(s.answered) && slices.ContainsFunc(s.wanted, s.isDynamic)
-	return s.wanted[0].route != nil && !hasDynamicAddress
+	return s.wanted[0].route != nil && !hasDynamicAddress && !s.isPinned()
 }
 
 // choose returns the hops that the table picks for the subscription, or nil if it has no required
@@ -229,8 +231,18 @@ func (s *Subscription) endIfRefused(allowed []destination) {
 		return
 	}
 	err := s.refusals[refused.hop.Key].err
+	if s.isPinned() && isClosed(s.answered) && mayPass(err) {
+		return
+	}
 	s.m.log.Error("subscription ended", "address", routetable.MaskUserinfo(s.lookup.address), "error", err)
 	s.finish(err)
+}
+
+// mayPass reports whether a refusal may be temporary. A broker that has not noticed a lost connection
+// still has a consumer at a durable subscription, and a stream needs a moment after a restart.
+func mayPass(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && slices.Contains([]string{wire.CondInternalError, wire.CondIllegalState, wire.CondResourceLocked}, e.Condition)
 }
 
 func isClosed(signal <-chan struct{}) bool {

@@ -3,7 +3,7 @@ package messenger
 import (
 	"context"
 	"errors"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -26,14 +26,14 @@ type Delivery struct {
 	sub        *Subscription
 	listener   *Listener
 	target     string
-	isReply    bool
 	receivedAt time.Time
 
 	// Get copies these from the message for Reply, because the application may change Message.
 	replyTo     string
 	correlation any
 
-	isMixed bool // set by Get: a peer sent it on a link that is not for its address alone
+	userID  string // set by Get
+	isMixed bool   // set by Get: a peer sent it on a link that is not for its address alone
 
 	// Guarded by the lock of the link's connection.
 	in      *engine.InDelivery // nil once there is nothing to settle
@@ -54,7 +54,10 @@ func (d *Delivery) Subscription() *Subscription { return d.sub }
 func (d *Delivery) Listener() *Listener { return d.listener }
 
 // IsReply reports whether the message answers a request that was sent with ReplyTo "~".
-func (d *Delivery) IsReply() bool { return d.isReply }
+func (d *Delivery) IsReply() bool { return d.link.replies != noReplies }
+
+// UserID returns the message's user-id, or "". See [Message.UserID].
+func (d *Delivery) UserID() string { return d.userID }
 
 // LinkTarget returns the target address of the link that the peer attached to send the message. It
 // is empty for an anonymous link, a subscription and a reply.
@@ -69,6 +72,13 @@ func (d *Delivery) Settled() bool {
 	d.link.c.c.Lock()
 	defer d.link.c.c.Mutex().Unlock()
 	return d.settled
+}
+
+// needsOutcome reports whether the delivery is neither settled nor forwarded.
+func (d *Delivery) needsOutcome() bool {
+	d.link.c.c.Lock()
+	defer d.link.c.c.Mutex().Unlock()
+	return d.in != nil && !d.isForwarded
 }
 
 // Accept settles the delivery as accepted: the application has taken responsibility for the
@@ -159,6 +169,7 @@ func (d *Delivery) finish() {
 	if !d.done {
 		d.done = true
 		d.link.finished++
+		d.link.reportProgress()
 		d.returnCredit()
 	}
 }
@@ -172,49 +183,59 @@ func (d *Delivery) returnCredit() {
 	}
 }
 
-// taken reports whether Get may return the delivery. It returns false if the link has closed,
+// take records that the delivery has left its inbox. It returns ErrLost if the link has closed,
 // because the sender will then redeliver the message.
-func (d *Delivery) taken() bool {
+func (d *Delivery) take() (isSettled bool, err error) {
 	c := d.link.c.c
 	c.Lock()
 	defer c.Release()
 	if d.lost {
-		return false
+		return false, ErrLost
 	}
 	if d.settled {
 		d.finish() // The application need not settle it, so return its credit now.
 	}
-	return true
+	return d.settled, nil
+}
+
+// open readies the delivery for the application. After an error it needs no more work.
+func (d *Delivery) open() error {
+	isSettled, err := d.take()
+	if err != nil {
+		return err
+	}
+	if err := d.decode(); err != nil {
+		d.Reject(err)
+		return err
+	}
+	d.Message.Settled = isSettled
+	d.isMixed = d.listener != nil && d.Message.Address != "" && d.Message.Address != d.target
+	d.replyTo = d.Message.ReplyTo
+	d.correlation = d.Message.CorrelationID
+	if d.correlation == nil {
+		d.correlation = d.Message.MessageID
+	}
+	return nil
+}
+
+// decode sets Message, or logs and returns the reason for rejecting the delivery.
+func (d *Delivery) decode() error {
+	message, err := decode(d.raw)
+	if err != nil {
+		d.link.c.m.log.Warn("message rejected", "error", err)
+		return &Error{Condition: wire.CondDecodeError, Description: err.Error()}
+	}
+	d.userID = message.UserID
+	message.UserID = ""
+	d.Message = message
+	return nil
 }
 
 // Get waits for the next message from a subscription, a listener or a reply address. It returns
 // ctx.Err() if ctx ends first, and [ErrClosed] if the messenger is closed.
 //
 // Get skips a message that cannot be decoded, and rejects it with amqp:decode-error.
-func (m *Messenger) Get(ctx context.Context) (*Delivery, error) {
-	for {
-		d, err := m.in.pop(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if !d.taken() {
-			continue
-		}
-		if d.Message, err = decode(d.raw); err != nil {
-			m.log.Warn("message rejected", "error", err)
-			d.Reject(&Error{Condition: wire.CondDecodeError, Description: err.Error()})
-			continue
-		}
-		d.Message.Settled = d.Settled()
-		d.isMixed = d.listener != nil && d.Message.Address != "" && d.Message.Address != d.target
-		d.replyTo = d.Message.ReplyTo
-		d.correlation = d.Message.CorrelationID
-		if d.correlation == nil {
-			d.correlation = d.Message.MessageID
-		}
-		return d, nil
-	}
-}
+func (m *Messenger) Get(ctx context.Context) (*Delivery, error) { return m.in.get(ctx) }
 
 // inlink is a link on which the messenger receives messages.
 type inlink struct {
@@ -224,7 +245,9 @@ type inlink struct {
 	sub      *subLink  // nil unless the link belongs to a subscription
 	by       *Listener // nil unless a peer attached the link at a listener
 	target   string    // the target address that the peer attached with
-	isReply  bool
+	replies  replyKind
+
+	hasEnded atomic.Bool // set only on a link for replies
 
 	// Guarded by the connection's lock.
 	l        *engine.Link
@@ -238,7 +261,7 @@ type inlink struct {
 // grant tops up the link's credit. It waits until a quarter of the prefetch can be granted or the
 // credit is used up, so that one flow frame serves many messages.
 func (l *inlink) grant() {
-	if l.l == nil || l.l.Gone() {
+	if l.l == nil || l.l.Gone() || l.isDraining() {
 		return
 	}
 	free := l.prefetch - l.held
@@ -267,83 +290,9 @@ func (l *inlink) detached(err error, isBystander bool) {
 	switch {
 	case l.sub != nil:
 		l.sub.detached(l.c, err, isBystander)
-	case l.isReply:
+	case l.replies != noReplies:
 		l.c.replyGone(l, err)
 	}
 	l.l = nil
-}
-
-// inbox queues the deliveries that Get has not yet returned. The credit of the links bounds its
-// length.
-type inbox struct {
-	wake chan struct{} // signalled when a delivery is available or the inbox closes
-
-	mu     sync.Mutex // guards the fields below; a leaf lock
-	items  []*Delivery
-	first  int
-	closed bool
-}
-
-func (b *inbox) push(ds []*Delivery) {
-	b.mu.Lock()
-	if !b.closed {
-		b.items = append(b.items, ds...)
-	}
-	b.mu.Unlock()
-	b.signal()
-}
-
-func (b *inbox) signal() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
-
-func (b *inbox) pop(ctx context.Context) (*Delivery, error) {
-	for {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		b.mu.Lock()
-		if b.closed {
-			b.mu.Unlock()
-			b.signal() // Wake the next waiter too.
-			return nil, ErrClosed
-		}
-		if b.first < len(b.items) {
-			d := b.items[b.first]
-			b.items[b.first] = nil
-			b.first++
-			more := b.first < len(b.items)
-			if !more {
-				b.items = b.items[:0]
-				b.first = 0
-			} else if b.first > 1024 && b.first > len(b.items)/2 {
-				n := copy(b.items, b.items[b.first:])
-				clear(b.items[n:])
-				b.items = b.items[:n]
-				b.first = 0
-			}
-			b.mu.Unlock()
-			if more {
-				b.signal()
-			}
-			return d, nil
-		}
-		b.mu.Unlock()
-		select {
-		case <-b.wake:
-		case <-ctx.Done():
-		}
-	}
-}
-
-func (b *inbox) close() {
-	b.mu.Lock()
-	b.closed = true
-	b.items = nil
-	b.first = 0
-	b.mu.Unlock()
-	b.signal()
+	l.reportProgress()
 }

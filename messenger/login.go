@@ -1,12 +1,11 @@
 package messenger
 
 import (
-	"crypto/tls"
-	"net"
-	"strconv"
+	"cmp"
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -19,7 +18,11 @@ type hostKey struct {
 	port         uint16
 }
 
-func (k hostKey) address() string { return net.JoinHostPort(k.host, strconv.Itoa(int(k.port))) }
+func (k hostKey) url() failover.URL {
+	return failover.URL{Scheme: k.scheme, Host: k.host, Port: k.port}
+}
+
+func (k hostKey) text() string { return k.scheme + "://" + k.url().Address() }
 
 // endpointKey identifies a server and the login there.
 type endpointKey struct {
@@ -56,7 +59,13 @@ func (m *Messenger) isNamed(key hostKey) bool {
 	wasUsed := m.namedHosts[key]
 	m.mu.Unlock()
 	isInOptions := key.scheme == "amqps" && m.o.TLS != nil && strings.EqualFold(m.o.TLS.ServerName, key.host)
-	return wasUsed || isInOptions || m.literalHops().endpoints[endpointKey{hostKey: key}]
+	return wasUsed || isInOptions || m.isListed(key)
+}
+
+// isListed reports whether Options.Hops or a route names a host. It takes no lock.
+func (m *Messenger) isListed(key hostKey) bool {
+	_, hasSettings := m.hops[key]
+	return hasSettings || m.literalHops().endpoints[endpointKey{hostKey: key}]
 }
 
 // literalHops holds what the routes of one table name without the help of captures.
@@ -90,38 +99,38 @@ func withoutName(address string) string {
 	return address[:start+len(authority)]
 }
 
-// dialOptions says how to connect to an endpoint and log in.
-func (m *Messenger) dialOptions(key endpointKey) amqp.DialOptions {
-	o := amqp.DialOptions{
-		Address: key.address(), Connect: m.dial,
-		User: key.user, Password: key.password, PLAIN: key.hasUser && key.hasPassword,
-		Engine: m.engineConfig(), AllowInsecurePlain: m.o.AllowInsecurePlain,
+// dialOptions says how to connect and log in at each address of an endpoint.
+func (m *Messenger) dialOptions(key endpointKey) (addresses []amqp.DialOptions) {
+	hop, hasSettings := m.hops[key.hostKey]
+	if !hasSettings {
+		hop.addresses = []failover.URL{key.url()}
 	}
-	o.SetIdleTimeout(0)
-	o.Engine.Hostname = key.host
-	if !key.hasUser && !key.isUntrusted && m.o.User != "" {
-		o.User = m.o.User
-		o.Password = m.o.Password
-		o.PLAIN = true
+	common := m.loginAt(key)
+	common.Connect = m.dial
+	common.Proxy = hop.Proxy
+	common.Engine = m.engineConfig()
+	common.AllowInsecurePlain = m.o.AllowInsecurePlain || hop.AllowInsecurePlain
+	settings := failover.Settings{Common: common, TLS: cmp.Or(hop.TLS, m.o.TLS), VirtualHost: hop.VirtualHost, IdleTimeout: hop.IdleTimeout}
+	for _, at := range hop.addresses {
+		o := settings.At(at)
+		if o.TLS != nil && key.isUntrusted {
+			o.TLS.Certificates = nil
+			o.TLS.GetClientCertificate = nil
+			o.TLS.ClientSessionCache = nil // A resumed session would carry the certificate's identity.
+		}
+		addresses = append(addresses, o)
 	}
-	if key.scheme == "amqps" {
-		o.TLS = m.tlsConfig(key)
-	}
-	return o
+	return addresses
 }
 
-func (m *Messenger) tlsConfig(key endpointKey) *tls.Config {
-	c := &tls.Config{MinVersion: tls.VersionTLS12}
-	if m.o.TLS != nil {
-		c = m.o.TLS.Clone()
+// loginAt returns the login of the address, or else of the hop, or else of the messenger.
+func (m *Messenger) loginAt(key endpointKey) amqp.DialOptions {
+	switch hop := m.hops[key.hostKey]; {
+	case key.hasUser || key.isUntrusted:
+		return amqp.DialOptions{User: key.user, Password: key.password, PLAIN: key.hasUser && key.hasPassword}
+	case hop.User != "" || hop.Tokens != nil:
+		// PLAIN needs a user, even where the token alone says who logs in.
+		return amqp.DialOptions{User: cmp.Or(hop.User, m.o.User, m.o.Name), Password: hop.Password, Tokens: hop.Tokens, PLAIN: true}
 	}
-	if c.ServerName == "" {
-		c.ServerName = key.host
-	}
-	if key.isUntrusted {
-		c.Certificates = nil
-		c.GetClientCertificate = nil
-		c.ClientSessionCache = nil // A resumed session would carry the certificate's identity.
-	}
-	return c
+	return amqp.DialOptions{User: m.o.User, Password: m.o.Password, PLAIN: m.o.User != ""}
 }

@@ -3,6 +3,7 @@ package messenger
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -58,6 +59,16 @@ type Message struct {
 	Subject string
 	// GroupID names the group that the message belongs to. It is empty if absent.
 	GroupID string
+	// GroupSequence is the message's position in its group.
+	GroupSequence uint32
+	// HasGroupSequence sends GroupSequence even if it is 0. A received message sets it only for 0.
+	HasGroupSequence bool
+	// ReplyToGroupID names the group that replies should belong to. It is empty if absent.
+	ReplyToGroupID string
+
+	// UserID names the user who sends the message. It is always empty in a received message, since
+	// RabbitMQ refuses a message with another user's id. [Delivery.UserID] returns the received one.
+	UserID string
 
 	// MessageID identifies the message. It is a uint64, [UUID], []byte or string, or nil if absent.
 	MessageID any
@@ -67,6 +78,8 @@ type Message struct {
 
 	// ContentType is the MIME type of Body. It is empty if absent.
 	ContentType string
+	// ContentEncoding says how Body is encoded, such as "gzip". It is empty if absent.
+	ContentEncoding string
 	// Properties holds the application properties, whose values must be scalars.
 	Properties map[string]any
 	// Annotations holds the message annotations.
@@ -82,10 +95,14 @@ type Message struct {
 
 	// Durable asks brokers to persist the message.
 	Durable bool
-	// Priority ranges from 1 to 9. Zero sends no priority, which AMQP reads as 4.
+	// Priority ranges from 0 to 9. Without HasPriority, zero sends none, which AMQP reads as 4.
 	Priority uint8
+	// HasPriority sends Priority even if it is 0. A received message sets it only for 0.
+	HasPriority bool
 	// TTL is the message's time to live, with millisecond precision. Zero means no expiry.
 	TTL time.Duration
+	// AbsoluteExpiry is when brokers may discard the message. It is the zero time if absent.
+	AbsoluteExpiry time.Time
 
 	// Created is the creation time. It is the zero time if absent.
 	Created time.Time
@@ -115,7 +132,7 @@ type encoded struct {
 	header   *wire.Header
 	props    *wire.Properties
 	deadline time.Time // when the TTL expires; zero without a TTL
-	replies  bool      // reply-to must be filled in for each copy
+	replies  replyKind // unless it is noReplies, reply-to must be filled in for each copy
 }
 
 // encode converts the message to its wire format.
@@ -131,26 +148,21 @@ func (m *Message) encode(now time.Time) (*encoded, error) {
 	if m.Body != nil && m.Value != nil {
 		return nil, fmt.Errorf("message with both a Body and a Value")
 	}
-	e.replies = m.ReplyTo == "~" || (len(m.ReplyTo) > 1 && m.ReplyTo[:2] == "~/")
+	if m.ReplyTo == "~" || strings.HasPrefix(m.ReplyTo, "~/") {
+		e.replies = repliesForGet
+	}
 	to, err := stripUserinfo(m.Address)
 	if err != nil {
 		return nil, err
 	}
 	replyTo := ""
-	if !e.replies {
+	if e.replies == noReplies {
 		if replyTo, err = stripUserinfo(m.ReplyTo); err != nil {
 			return nil, err
 		}
 	}
-	p := &wire.Properties{
-		MessageID: m.MessageID, CorrelationID: m.CorrelationID, To: to, ReplyTo: replyTo, Subject: m.Subject,
-		GroupID: m.GroupID, ContentType: wire.Symbol(m.ContentType),
-	}
-	if !m.Created.IsZero() {
-		p.CreationTime = wire.TimestampOf(m.Created)
-		p.HasCreationTime = true
-	}
-	w := wire.Message{Properties: p, Header: m.header()}
+	p := m.properties(to, replyTo)
+	w := wire.Message{Properties: &p, Header: m.header()}
 	if m.TTL > 0 {
 		e.deadline = now.Add(m.TTL)
 	}
@@ -172,18 +184,39 @@ func (m *Message) encode(now time.Time) (*encoded, error) {
 	if err := wire.ScanMessage(e.payload, &e.sections); err != nil {
 		return nil, fmt.Errorf("message: %w", err)
 	}
-	if e.replies || m.TTL > 0 {
+	if e.replies != noReplies || m.TTL > 0 {
 		e.header = w.Header
-		e.props = p
+		e.props = new(p)
 	}
 	return e, nil
 }
 
+func (m *Message) properties(to, replyTo string) wire.Properties {
+	p := wire.Properties{
+		MessageID: m.MessageID, CorrelationID: m.CorrelationID, To: to, ReplyTo: replyTo, Subject: m.Subject,
+		GroupID: m.GroupID, GroupSequence: m.GroupSequence, HasGroupSequence: m.HasGroupSequence, ReplyToGroupID: m.ReplyToGroupID,
+		ContentType: wire.Symbol(m.ContentType), ContentEncoding: wire.Symbol(m.ContentEncoding),
+	}
+	if m.UserID != "" {
+		p.UserID = []byte(m.UserID)
+	}
+	if !m.Created.IsZero() {
+		p.CreationTime = wire.TimestampOf(m.Created)
+		p.HasCreationTime = true
+	}
+	if !m.AbsoluteExpiry.IsZero() {
+		p.AbsoluteExpiryTime = wire.TimestampOf(m.AbsoluteExpiry)
+		p.HasAbsoluteExpiryTime = true
+	}
+	return p
+}
+
 func (m *Message) header() *wire.Header {
-	if !m.Durable && m.Priority == 0 && m.TTL <= 0 {
+	hasPriority := m.HasPriority || m.Priority != 0
+	if !m.Durable && !hasPriority && m.TTL <= 0 {
 		return nil
 	}
-	h := &wire.Header{Durable: m.Durable, Priority: m.Priority, HasPriority: m.Priority != 0}
+	h := &wire.Header{Durable: m.Durable, Priority: m.Priority, HasPriority: hasPriority}
 	if m.TTL > 0 {
 		h.TTL = millis(m.TTL)
 		h.HasTTL = true
@@ -215,7 +248,7 @@ func (e *encoded) parts(now time.Time, replyTo string) (head, body []byte) {
 	}
 	head = append(head, s.MessageAnnotations.Of(e.payload)...)
 	p := *e.props
-	if e.replies {
+	if e.replies != noReplies {
 		p.ReplyTo = replyTo
 	}
 	return p.Append(head), e.payload[s.Properties.End:]
@@ -261,17 +294,26 @@ func decode(raw []byte) (*Message, error) {
 	if h := w.Header; h != nil {
 		m.Durable = h.Durable
 		m.Priority = h.Priority
+		m.HasPriority = h.Priority == 0
 		m.DeliveryCount = h.DeliveryCount
 		m.TTL = time.Duration(h.TTL) * time.Millisecond
 	}
 	if p := w.Properties; p != nil {
 		m.Address = p.To
 		m.ReplyTo = p.ReplyTo
+		m.UserID = string(p.UserID)
 		m.Subject = p.Subject
 		m.GroupID = p.GroupID
 		m.MessageID = p.MessageID
 		m.CorrelationID = p.CorrelationID
 		m.ContentType = string(p.ContentType)
+		m.ContentEncoding = string(p.ContentEncoding)
+		m.GroupSequence = p.GroupSequence
+		m.HasGroupSequence = p.HasGroupSequence && p.GroupSequence == 0
+		m.ReplyToGroupID = p.ReplyToGroupID
+		if p.AbsoluteExpiryTime != 0 { // Some clients send 0 for none.
+			m.AbsoluteExpiry = p.AbsoluteExpiryTime.Time()
+		}
 		if p.HasCreationTime {
 			m.Created = p.CreationTime.Time()
 		}

@@ -21,7 +21,8 @@ import (
 
 // Options configures a [Messenger]. The zero value is usable.
 type Options struct {
-	// Name is the container id that peers see. If it is empty, a random id is used.
+	// Name is the container id that peers see. If it is empty, a random id is used. A durable
+	// subscription needs a name that stays the same.
 	Name string
 
 	// Routes is the route table, which several messengers may share. If it is nil, New creates an
@@ -56,12 +57,16 @@ type Options struct {
 	//
 	// A peer has chosen the address of a Forward, of a Reply, and of a Put whose Address is the one
 	// inside its Raw. For these, the login and the client certificate go only to a host and port
-	// that the program has named: literally in a route, as TLS.ServerName, by Subscribe, or by
-	// another Put. Any other host is dialled without them.
+	// that the program has named: literally in a route, in Hops, as TLS.ServerName, by Subscribe, or
+	// by another Put. Any other host is dialled without them.
 	User, Password string
 
 	// AllowInsecurePlain allows sending passwords without TLS to hosts other than loopback.
 	AllowInsecurePlain bool
+
+	// Hops gives single hops their own login, TLS, virtual host and addresses. It may be nil. New
+	// copies it, so later changes have no effect.
+	Hops *Hops
 
 	// Log receives reports of hops that fail and return, subscriptions that end, rejected messages
 	// and ignored columns. If it is nil, nothing is logged.
@@ -82,8 +87,11 @@ type Messenger struct {
 	drained chan struct{}      // closed once Close has begun and no copy is unsent
 	over    chan struct{}      // closed when Close has finished
 	dial    silence.Dial       // nil dials TCP
+	hops    map[hostKey]hopSettings
+	hasName bool // the program has set Options.Name
 
-	in       inbox
+	in       *inbox
+	requests pendingRequests
 	nextID   atomic.Uint64
 	closing  atomic.Bool
 	unsent   atomic.Int64 // copies that are queued or partly sent
@@ -106,8 +114,9 @@ type Messenger struct {
 	mu         sync.Mutex // guards the fields below; a leaf lock
 	stopped    bool       // no more goroutines may start
 	endpoints  map[endpointKey]*endpoint
-	namedHosts map[hostKey]bool      // the hosts that Put and Subscribe have used
-	links      map[string]*sendQueue // send queues of "link:" hops, keyed by hop name
+	idleHops   map[endpointKey]HopStatus // the counts of listed hops whose endpoints are forgotten
+	namedHosts map[hostKey]bool          // the hosts that Put and Subscribe have used
+	links      map[string]*sendQueue     // send queues of "link:" hops, keyed by hop name
 	listeners  map[*Listener]struct{}
 	cursors    map[uint64]*pick.Cursor // keyed by the id of a group's first route
 }
@@ -120,12 +129,17 @@ const (
 )
 
 // New creates a messenger. It opens no connection until a message is put or a subscription is made.
-// It returns an error if MaxOutgoing, Prefetch or DeliveryTimeout is negative.
+// It returns an error if MaxOutgoing, Prefetch or DeliveryTimeout is negative, or Hops is invalid.
 func New(o Options) (*Messenger, error) {
 	if o.MaxOutgoing < 0 || o.Prefetch < 0 || o.DeliveryTimeout < 0 {
 		return nil, errors.New("messenger options: MaxOutgoing, Prefetch and DeliveryTimeout may not be negative")
 	}
-	if o.Name == "" {
+	hops, err := o.Hops.parse()
+	if err != nil {
+		return nil, err
+	}
+	hasName := o.Name != ""
+	if !hasName {
 		o.Name = random()
 	}
 	if o.MaxOutgoing == 0 {
@@ -141,7 +155,8 @@ func New(o Options) (*Messenger, error) {
 		o.MaxMessageSize = defaultMaxMessageSize
 	}
 	m := &Messenger{
-		o: o, routes: o.Routes, log: o.Log,
+		o: o, routes: o.Routes, log: o.Log, hops: hops, hasName: hasName,
+		in: newInbox(), requests: pendingRequests{byID: map[string][]*request{}}, idleHops: map[endpointKey]HopStatus{},
 		id: random(), namedHosts: map[hostKey]bool{},
 		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}), over: make(chan struct{}),
 		endpoints: map[endpointKey]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
@@ -152,7 +167,6 @@ func New(o Options) (*Messenger, error) {
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
 	}
-	m.in.wake = make(chan struct{}, 1)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m, nil
 }
@@ -187,6 +201,18 @@ func (m *Messenger) start() bool {
 	}
 	m.running.Add(1)
 	return true
+}
+
+// spawn runs f in a goroutine that Close waits for. It returns false if the messenger has stopped.
+func (m *Messenger) spawn(f func()) bool {
+	mayRun := m.start()
+	if mayRun {
+		go func() {
+			defer m.running.Done()
+			f()
+		}()
+	}
+	return mayRun
 }
 
 // sent records that a copy has been sent or has failed.

@@ -39,15 +39,18 @@ import (
 // If Put returns an error, nothing was sent. The exception is [ErrNoRoute], after which optional
 // routes may still get copies.
 func (m *Messenger) Put(ctx context.Context, msg *Message) (*Tracker, error) {
-	return m.put(ctx, msg, nil)
+	return m.put(ctx, msg, nil, repliesForGet)
 }
 
-// put implements Put, and Reply if request is not nil.
-func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery) (*Tracker, error) {
+// put implements Put, and Reply if request is not nil. kind says who gets replies to "~".
+func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery, kind replyKind) (*Tracker, error) {
 	now := time.Now()
 	e, err := msg.encode(now)
 	if err != nil {
 		return nil, err
+	}
+	if e.replies != noReplies {
+		e.replies = kind
 	}
 	if err := m.takeSlot(ctx); err != nil {
 		return nil, err

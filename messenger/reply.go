@@ -16,6 +16,16 @@ import (
 // dynamic source gets the address $reply/<this messenger>/<random>. The table has a route for that
 // address while the link is attached, so Put reaches the link like any other hop.
 
+// replyKind says who gets the replies to a message. Each kind has its own dynamic source, so that a
+// late reply to a Request cannot reach Get.
+type replyKind uint8
+
+const (
+	noReplies replyKind = iota
+	repliesForGet
+	repliesForRequest
+)
+
 // errNoReply reports that the peer granted a dynamic source without an address.
 var errNoReply = errors.New("the peer granted a dynamic source without an address")
 
@@ -35,7 +45,7 @@ func (d *Delivery) Reply(ctx context.Context, msg *Message) (*Tracker, error) {
 	if reply.CorrelationID == nil {
 		reply.CorrelationID = d.correlation
 	}
-	return d.link.c.m.put(ctx, &reply, d)
+	return d.link.c.m.put(ctx, &reply, d, repliesForGet)
 }
 
 // anonymousDestination returns the endpoint as a hop without a name.
@@ -52,12 +62,14 @@ func dynamicSource() *wire.Source {
 // replyAddress returns the address that replaces "~" on this connection, and asks the peer for it
 // on first use. It is empty until the peer answers, and the send queues are pumped again then. The
 // caller holds the lock.
-func (c *conn) replyAddress() string {
-	if c.reply == nil {
-		c.reply = &inlink{c: c, prefetch: c.m.o.Prefetch, isReply: true}
-		c.attach(engine.AttachOptions{Role: engine.RoleReceiver, Source: dynamicSource(), Target: &wire.Target{}}, c.reply)
+func (c *conn) replyAddress(kind replyKind) string {
+	l := c.replyLinks[kind]
+	if l == nil {
+		l = &inlink{c: c, prefetch: c.m.o.Prefetch, replies: kind}
+		c.replyLinks[kind] = l
+		c.attach(engine.AttachOptions{Role: engine.RoleReceiver, Source: dynamicSource(), Target: &wire.Target{}}, l)
 	}
-	return c.reply.address
+	return l.address
 }
 
 // replyGranted resumes sending when the peer has granted a reply address.
@@ -74,14 +86,14 @@ func (l *inlink) replyGranted() {
 // replyGone handles the end of the reply link. If the peer never granted an address, the copies
 // that wait for the address fail.
 func (c *conn) replyGone(l *inlink, err error) {
-	if c.reply == l {
-		c.reply = nil
-	}
+	delete(c.replyLinks, l.replies)
+	l.hasEnded.Store(true)
+	c.m.requests.reportLostLink()
 	if l.address != "" || !c.c.Engine.IsOpen() {
 		return
 	}
 	for q := range c.sending() {
-		q.giveUpIf(func(waiting *outCopy) bool { return waiting.e.replies }, causedBy(errNoReplies, public(err)))
+		q.giveUpIf(func(waiting *outCopy) bool { return waiting.e.replies == l.replies }, causedBy(errNoReplies, public(err)))
 		c.again(q)
 	}
 }

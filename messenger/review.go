@@ -37,7 +37,9 @@ func (m *Messenger) tick() {
 		ep.checkSilence()
 		ep.redialOrForget()
 		ep.unlock()
+		ep.checkAddresses()
 	}
+	m.forgetUnlistedHops()
 	m.review()
 }
 
@@ -84,7 +86,7 @@ func (ep *endpoint) redialOrForget() {
 	}
 	if now.Sub(ep.askedAt) < forgetAfter {
 		// A refused login is repeated only for a new lookup, since it may lock the account.
-		if !now.Before(ep.nextDial) && (wasAsked || !isFinal(ep.lastErr)) {
+		if !now.Before(ep.nextDial) && (wasAsked || !ep.isFinal(ep.lastErr)) {
 			ep.want()
 		}
 		return
@@ -94,6 +96,9 @@ func (ep *endpoint) redialOrForget() {
 	}
 	ep.m.mu.Lock()
 	delete(ep.m.endpoints, ep.key)
+	if !ep.key.hasUser || ep.m.literalHops().endpoints[ep.key] { // Peers can make up any number of logins.
+		ep.m.idleHops[ep.key] = ep.status
+	}
 	ep.m.mu.Unlock()
 	ep.closed = true
 	ep.dropIdle()
@@ -102,6 +107,6 @@ func (ep *endpoint) redialOrForget() {
 
 // isInUse reports whether a copy, a subscription or a reply address needs the endpoint.
 func (ep *endpoint) isInUse() bool {
-	hasReplyAddress := ep.c != nil && (ep.c.reply != nil || len(ep.c.queues) > 0)
+	hasReplyAddress := ep.c != nil && (len(ep.c.replyLinks) > 0 || len(ep.c.queues) > 0)
 	return hasReplyAddress || len(ep.subs) > 0 || ep.unsettled() > 0
 }

@@ -115,8 +115,10 @@ func (q *sendQueue) put(c *outCopy) bool {
 		return false
 	}
 	if err := q.admit(c); err != nil {
+		refusal := Outcome{State: Released, Err: err}
+		q.countOutcome(refusal)
 		q.mu.Unlock()
-		c.giveUp(Outcome{State: Released, Err: err})
+		c.giveUp(refusal)
 		return true
 	}
 	if q.isDown() {
@@ -165,8 +167,8 @@ func (q *sendQueue) pump() {
 			continue
 		}
 		replyTo := ""
-		if c.e.replies {
-			replyTo = q.c.replyAddress()
+		if c.e.replies != noReplies {
+			replyTo = q.c.replyAddress(c.e.replies)
 			if replyTo == "" {
 				return // replyGranted pumps the queues when the address arrives.
 			}
@@ -202,6 +204,12 @@ func (q *sendQueue) send(c *outCopy, now time.Time, replyTo string) bool {
 	q.waiting.pop()
 	c.position = len(q.inFlight)
 	q.inFlight = append(q.inFlight, c)
+	if c.e.replies == repliesForRequest {
+		c.replyLink.Store(q.c.replyLinks[repliesForRequest])
+	}
+	if q.ep != nil {
+		q.ep.status.Sent++
+	}
 	q.used = true
 	c.settled = settled
 	if result == engine.Complete {
@@ -228,6 +236,7 @@ func (q *sendQueue) finish(c *outCopy, o Outcome) {
 		}
 	}
 	q.count(c, -1)
+	q.countOutcome(o)
 	if c.isUnsent.Load() && o.Err != nil {
 		c.giveUp(o) // Only a part of it was sent.
 		return
@@ -248,6 +257,7 @@ func (q *sendQueue) removeInFlight(c *outCopy) {
 // giveUp records the outcome of a queued copy that cannot be sent.
 func (q *sendQueue) giveUp(c *outCopy, o Outcome) {
 	q.count(c, -1)
+	q.countOutcome(o)
 	c.giveUp(o)
 }
 
@@ -272,7 +282,7 @@ func (q *sendQueue) why() error {
 	case q.c == nil:
 		return errors.New("not connected")
 	case q.isDown():
-		return errors.New("the peer is silent")
+		return errSilent
 	case q.l == nil || q.since.IsZero():
 		return errors.New("the peer has not answered")
 	}

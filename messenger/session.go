@@ -86,7 +86,8 @@ func (c *conn) place(r *linkRequest) (mustWait bool, err error) {
 		// Any message may end an anonymous link, and a dynamic address cannot be attached again.
 		mustShare = len(c.sessions) >= limit*3/4
 	}
-	r.isOnTrial = mustShare && c.endsSessions
+	// A durable subscription has no trial, whose end would delete it.
+	r.isOnTrial = mustShare && c.endsSessions && r.options.Name == ""
 	if r.isOnTrial && c.unanswered >= maxTrials {
 		return true, nil
 	}
@@ -149,9 +150,12 @@ func (c *conn) join(r *linkRequest, suits func(*session) bool) bool {
 }
 
 func (c *conn) attachOn(s *session, r *linkRequest) error {
-	r.options.Name = c.m.o.Name + "/" + strconv.FormatUint(c.m.nextID.Add(1), 10)
-	r.options.Context = r
-	_, err := s.Attach(r.options)
+	o := r.options
+	if o.Name == "" {
+		o.Name = c.m.o.Name + "/" + strconv.FormatUint(c.m.nextID.Add(1), 10)
+	}
+	o.Context = r
+	_, err := s.Attach(o)
 	if err == nil {
 		s.links++
 		c.unanswered++
@@ -161,6 +165,7 @@ func (c *conn) attachOn(s *session, r *linkRequest) error {
 
 // handleAcceptance gives a link to its user, or moves it from its trial to a shared session.
 func (c *conn) handleAcceptance(r *linkRequest, l *engine.Link) {
+	c.hadLink = true
 	c.unanswered--
 	r.endTrial()
 	if r.isOnTrial {

@@ -1,10 +1,12 @@
 package messenger
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
@@ -26,6 +28,7 @@ func (ep *endpoint) checkSilence() {
 	}
 	if !ep.down.Load() {
 		ep.m.log.Warn("hop silent", "hop", ep.text, "for", time.Since(verdict.Since).Round(time.Second))
+		ep.status.LastError = errSilent
 		ep.setDown()
 	}
 	if ep.isReplacing || !c.MayCloseEarly(verdict, isBroker(c.Engine.Remote())) {
@@ -41,10 +44,15 @@ func (ep *endpoint) checkSilence() {
 	}
 	standbys := ep.standbys
 	ep.standbys = nil
-	ep.isReplacing = ep.m.start()
-	if ep.isReplacing {
-		go ep.replace(c, verdict, standbys)
-	}
+	ep.isReplacing = ep.m.spawn(func() { ep.replace(c, verdict, standbys) })
+}
+
+var errSilent = errors.New("the peer is silent")
+
+// isSilence reports whether a connection has ended because its peer was silent.
+func isSilence(err error) bool {
+	e, ok := errors.AsType[*engine.ConnectionError](err)
+	return ok && e.Silent
 }
 
 // isBroker reports whether a peer is known to be a broker or a router, and not an application.
@@ -62,14 +70,13 @@ func (ep *endpoint) addStandbys(destinations []destination) {
 	}
 }
 
-// replace closes the connection to a silent peer if a standby, or another address of the peer's
-// name, answers.
+// replace closes the connection to a silent peer if a standby, or another address of the peer,
+// answers.
 func (ep *endpoint) replace(c *amqp.Conn, verdict silence.Verdict, standbys []endpointKey) {
-	defer ep.m.running.Done()
 	var addresses []amqp.DialOptions
 	for _, key := range append(standbys, ep.key) {
 		ep.m.prepare(key) // If this standby is down too, the next lookup passes it over.
-		addresses = append(addresses, ep.m.dialOptions(key))
+		addresses = append(addresses, ep.m.dialOptions(key)...)
 	}
 	if c.FindReplacement(ep.ctx, addresses) >= 0 && c.ConfirmSilence(ep.ctx, verdict) {
 		c.AbortSilent(verdict)

@@ -82,8 +82,16 @@ func (l *subLink) leave(successors []destination) {
 		l.ep.addStandbys(successors)
 	}
 	if l.receiver != nil {
-		l.receiver.l.Detach(nil)
+		l.detach(l.receiver)
 	}
+}
+
+// detach ends an attached link, but not a durable subscription. The caller holds the endpoint's lock.
+func (l *subLink) detach(in *inlink) {
+	if l.sub.options.Durable != "" {
+		in.l.SendDetach(false, nil) // Detach then sends nothing more.
+	}
+	in.l.Detach(nil)
 }
 
 // attach attaches the link on c. The caller holds the endpoint's lock, as for the methods below.
@@ -112,7 +120,31 @@ func (l *subLink) attach(c *conn) {
 	if o.Selector != "" {
 		source.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: o.Selector}}}
 	}
-	c.attach(engine.AttachOptions{Role: engine.RoleReceiver, Source: source, Target: target}, &inlink{c: c, prefetch: o.Prefetch, sub: l})
+	if l.sub.stream != nil {
+		source.Filter = append(source.Filter, l.sub.stream.filter())
+	}
+	if o.Durable != "" {
+		makeDurable(source)
+	}
+	attach := engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}
+	if l.sub.isDeletion {
+		l.attachDeletion(c, attach)
+	} else {
+		c.attach(attach, &inlink{c: c, prefetch: o.Prefetch, sub: l})
+	}
+}
+
+// checkGranted returns an error if the peer has ignored a part of the source that was asked for.
+func (s *Subscription) checkGranted(source *wire.Source) error {
+	switch _, hasOffset := source.Filter.Get(string(offsetFilter)); {
+	case s.options.Selector != "" && !hasSelector(source):
+		return ErrNoSelector
+	case s.options.Durable != "" && source.Durable == 0:
+		return errNotDurable
+	case s.stream != nil && !hasOffset:
+		return errNoStream
+	}
+	return nil
 }
 
 func hasSelector(source *wire.Source) bool {
@@ -124,12 +156,15 @@ func hasSelector(source *wire.Source) bool {
 
 // attached handles the peer's acceptance of the link.
 func (l *subLink) attached(in *inlink) {
-	if l.sub.options.Selector != "" && !hasSelector(in.l.Remote().Source) {
-		l.fail(ErrNoSelector)
+	if err := l.sub.checkGranted(in.l.Remote().Source); err != nil {
+		l.fail(err)
 	}
 	if l.err != nil {
-		in.l.Detach(nil)
+		l.detach(in)
 		return
+	}
+	if l.sub.stream != nil {
+		l.sub.stream.fixStart()
 	}
 	l.receiver = in
 	l.sub.m.worker.do(l.sub.follow)

@@ -1,10 +1,12 @@
 package messenger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -34,6 +36,15 @@ type SubscribeOptions struct {
 	// EveryHop receives at all hops of an any or first group, instead of one. Use it for queues at
 	// independent brokers, any of which may hold messages.
 	EveryHop bool
+
+	// Durable names a durable subscription to a topic. The broker collects its messages also after
+	// Close, until [Messenger.DeleteSubscription]. It needs [Options.Name].
+	Durable string
+
+	// StreamOffset says where to begin in a stream of RabbitMQ: "first", "last", "next", an integer
+	// or a [time.Time]. Each message has its offset in the annotation "x-stream-offset". After a
+	// reconnect the stream goes on at its first unsettled message, or else after the last that came.
+	StreamOffset any
 }
 
 // Subscription receives messages from an address, with one link for each hop that the table picks.
@@ -44,18 +55,26 @@ type SubscribeOptions struct {
 //     settled, and the old hop has sent nothing for 2 seconds. So it empties the old queue first.
 //   - It stays if its any group still allows its hop, if it is dynamic, if it was made without a
 //     route, or if it has no route any more.
+//   - With Durable or StreamOffset, its address must lead to one hop, and it stays there.
 //
 // A subscription ends when it is closed, or when all hops of a required group have closed or refused
 // its link. Done is then closed, and Err returns the reason. Call Close to detach the links that
 // remain at other hops.
 type Subscription struct {
 	// Set at construction, never changed.
-	m        *Messenger
-	options  SubscribeOptions
-	lookup   lookup
-	answered chan struct{} // closed when Subscribe may succeed
-	began    time.Time
-	done     chan struct{}
+	m          *Messenger
+	options    SubscribeOptions
+	lookup     lookup
+	answered   chan struct{} // closed when Subscribe may succeed
+	began      time.Time
+	done       chan struct{}
+	inbox      *inbox
+	stream     *streamPosition // nil without StreamOffset
+	isDeletion bool            // see DeleteSubscription
+
+	// See consume.go.
+	isDraining atomic.Bool // its links get no more credit
+	progress   chan struct{}
 
 	following sync.Mutex    // guards the fields below; taken before an endpoint's lock
 	wanted    []destination // the table's latest usable choice; never empty
@@ -77,38 +96,77 @@ type Subscription struct {
 // The link's source is the name in the hop (QUEUE in amqp://host/QUEUE). If the route's hop has no
 // name, the source is the address itself. The name "#" asks for a dynamic source.
 func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeOptions) (*Subscription, error) {
-	if o == nil {
-		o = &SubscribeOptions{}
-	}
 	if m.closing.Load() {
 		return nil, ErrClosed
 	}
-	s := &Subscription{
-		m: m, options: *o, lookup: lookup{messenger: m, address: address}, refusals: map[string]refusal{},
-		answered: make(chan struct{}), began: time.Now(), done: make(chan struct{}),
-	}
-	if s.options.Prefetch <= 0 {
-		s.options.Prefetch = m.o.Prefetch
-	}
-	var err error
-	s.wanted, err = s.choose(o.EveryHop)
-	if s.wanted == nil && err == nil {
-		s.wanted, err = s.chooseItself()
+	s, err := m.newSubscription(address, *cmp.Or(o, &SubscribeOptions{}))
+	if err == nil {
+		err = s.start(ctx)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
+	return s, nil
+}
+
+// newSubscription checks the options, and chooses the first hops.
+func (m *Messenger) newSubscription(address string, o SubscribeOptions) (*Subscription, error) {
+	if m.closing.Load() {
+		return nil, ErrClosed
+	}
+	stream, err := newStreamPosition(o.StreamOffset)
+	if err != nil {
+		return nil, err
+	}
+	s := &Subscription{
+		m: m, options: o, lookup: lookup{messenger: m, address: address}, refusals: map[string]refusal{},
+		answered: make(chan struct{}), began: time.Now(), done: make(chan struct{}),
+		inbox: m.in, stream: stream, progress: make(chan struct{}, 1),
+	}
+	if s.options.Prefetch <= 0 {
+		s.options.Prefetch = m.o.Prefetch
+	}
+	s.wanted, err = s.choose(o.EveryHop || s.isPinned())
+	if s.wanted == nil && err == nil {
+		s.wanted, err = s.chooseItself()
+	}
+	if err == nil && s.isPinned() {
+		s.wanted = distinct(s.wanted)
+		err = s.checkPinned()
+	}
+	return s, err
+}
+
+// isPinned reports whether the subscription has a state that only one broker knows.
+func (s *Subscription) isPinned() bool { return s.options.Durable != "" || s.stream != nil }
+
+func (s *Subscription) checkPinned() error {
+	switch isDurable := s.options.Durable != ""; {
+	case isDurable && !s.m.hasName:
+		return errors.New("a durable subscription needs Options.Name, by which the broker recognises it")
+	case isDurable && s.stream != nil, s.isDynamic(s.wanted[0]):
+		return errors.New("use only one of Durable, StreamOffset and a dynamic source")
+	case len(s.wanted) > 1:
+		return fmt.Errorf("a durable subscription or a stream needs one hop, but the address leads to %s and %s: "+
+			"subscribe to one, and list the nodes of a cluster in Hop.Failover", s.wanted[0].text, s.wanted[1].text)
+	}
+	return nil
+}
+
+// start attaches the links, and waits for the peers. After an error the subscription is closed.
+func (s *Subscription) start(ctx context.Context) (err error) {
+	m := s.m
 	m.subscriptions.Store(s, true)
 	m.worker.do(s.follow)
 	timer := time.NewTimer(m.o.DeliveryTimeout)
 	defer timer.Stop()
 	select {
 	case <-s.answered:
-		return s, nil
+		return nil
 	case <-s.done:
 		err = s.Err()
 		s.Close(ctx)
-		return nil, fmt.Errorf("subscribe: %w", err)
+		return err
 	case <-ctx.Done():
 		err = ctx.Err()
 	case <-timer.C:
@@ -118,7 +176,7 @@ func (m *Messenger) Subscribe(ctx context.Context, address string, o *SubscribeO
 	}
 	why := s.why()
 	s.Close(ctx)
-	return nil, fmt.Errorf("subscribe: %w", causedBy(err, why))
+	return causedBy(err, why)
 }
 
 // chooseItself returns the hop of an address without a route.
@@ -136,7 +194,7 @@ func (s *Subscription) check(to destination) error {
 	case to.err != nil:
 		return &HopError{Hop: to.text, Err: to.err}
 	case to.isNull():
-		return fmt.Errorf("%w: the address is discarded", ErrNoRoute)
+		return errDiscarded
 	case !isDialled(to.hop):
 		return &HopError{Hop: to.text, Err: fmt.Errorf("%w: a messenger does not subscribe to %s: hops", ErrNoRoute, to.hop.Scheme)}
 	case !to.hop.HasName && !s.options.Dynamic:
@@ -204,7 +262,7 @@ func (s *Subscription) Err() error {
 }
 
 // Close ends the subscription, and its unsettled deliveries go back to their senders. It does not
-// wait for the peers, and returns ctx.Err().
+// wait for the peers, and returns ctx.Err(). A durable subscription stays at its broker.
 func (s *Subscription) Close(ctx context.Context) error {
 	s.following.Lock()
 	defer s.following.Unlock()

@@ -106,6 +106,8 @@ type outCopy struct {
 	isUnsent atomic.Bool // the copy counts in Messenger.unsent
 	outcome  Outcome
 
+	replyLink atomic.Pointer[inlink] // where a Request that was sent gets its reply
+
 	// Owned by the send queue.
 	attempts
 	e        *encoded

@@ -106,7 +106,13 @@ func (w *world) load(table *routetable.Table, routes string) {
 }
 
 func (w *world) messenger(routes string) *messenger.Messenger {
-	m := newMessenger(w.t, messenger.Options{DeliveryTimeout: 15 * time.Second, Log: slog.New(slog.NewTextHandler(&w.log, nil))})
+	return w.messengerWith(messenger.Options{}, routes)
+}
+
+func (w *world) messengerWith(o messenger.Options, routes string) *messenger.Messenger {
+	o.DeliveryTimeout = 15 * time.Second
+	o.Log = slog.New(slog.NewTextHandler(&w.log, nil))
+	m := newMessenger(w.t, o)
 	m.SetDial(w.network.Dial)
 	w.load(m.Routes(), routes)
 	return m

@@ -154,7 +154,7 @@ var entrances = map[string]string{
 }
 
 // testDependencies may be used by every test, and by nothing else; so may Azure/go-amqp, the independent client.
-var testDependencies = []string{"google.golang.org/grpc", "golang.org/x/net/http2", "github.com/Azure/go-amqp", "go.uber.org/goleak", "pgregory.net/rapid"}
+var testDependencies = []string{"golang.org/x/oauth2", "google.golang.org/grpc", "golang.org/x/net/http2", "github.com/Azure/go-amqp", "go.uber.org/goleak", "pgregory.net/rapid"}
 
 // pkg is a package as go list tells of it.
 type pkg struct {
