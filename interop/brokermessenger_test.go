@@ -24,15 +24,20 @@ type goClient struct {
 }
 
 func newGoClient(t *testing.T, user, routes string) goClient {
+	return goClientWith(t, messenger.Options{User: user}, routes)
+}
+
+func goClientWith(t *testing.T, o messenger.Options, routes string) goClient {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)
 	c := goClient{t: t, ctx: ctx}
 	table, err := routetable.Load(strings.NewReader(routes))
 	c.must(err)
-	c.Messenger, err = messenger.New(messenger.Options{
-		Routes: table, User: user, Password: brokers.Password, AllowInsecurePlain: true,
-		Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
-	})
+	o.Routes = table
+	o.Password = brokers.Password
+	o.AllowInsecurePlain = true
+	o.Log = slog.New(slog.NewTextHandler(t.Output(), nil))
+	c.Messenger, err = messenger.New(o)
 	c.must(err)
 	t.Cleanup(func() { c.must(c.Close(ctx)) })
 	return c
