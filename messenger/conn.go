@@ -3,6 +3,7 @@ package messenger
 import (
 	"iter"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
@@ -27,6 +28,10 @@ type conn struct {
 	retry      []*sendQueue            // send queues to pump again before the next flush
 	work       work
 
+	// See sharedwrite.go.
+	openedAt time.Time
+	lastCall atomic.Int64 // in nanoseconds since openedAt
+
 	// The links that we attach, under the same lock; see session.go.
 	sessions     []*session     // those that have links
 	emptied      []*session     // those to end before the next flush
@@ -34,6 +39,9 @@ type conn struct {
 	unanswered   int
 	endsSessions bool // the peer is known to end a session for one link's fault
 	hadLink      bool // the peer has accepted a link
+
+	// Owned by the reader goroutine.
+	readAt time.Time // when the first message of the current read came, or zero
 }
 
 var _ amqp.Owner = (*conn)(nil)
@@ -79,6 +87,7 @@ func (c *conn) again(q *sendQueue) { c.retry = append(c.retry, q) }
 
 // Opened is called when the peer has opened the connection.
 func (c *conn) Opened() {
+	c.openedAt = time.Now()
 	c.replyLinks = map[replyKind]*inlink{}
 	c.endsSessions = survey.ReadOpen(c.c.Engine.Remote()).Product == survey.RabbitMQ
 	if c.ep != nil {
@@ -196,7 +205,10 @@ func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 
 // message passes a complete incoming message to its reader.
 func (c *conn) message(l *inlink, in *engine.InDelivery, raw []byte) {
-	d := &Delivery{raw: raw, link: l, settled: in.Settled, listener: l.by, target: l.target, receivedAt: time.Now()}
+	if c.readAt.IsZero() {
+		c.readAt = time.Now()
+	}
+	d := &Delivery{raw: raw, link: l, settled: in.Settled, listener: l.by, target: l.target, receivedAt: c.readAt}
 	if l.sub != nil {
 		d.sub = l.sub.sub
 	}
@@ -223,8 +235,8 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, raw []byte) {
 	}
 }
 
-// AfterInput has nothing to do, since each message is passed on as it arrives.
-func (c *conn) AfterInput(bool) {}
+// AfterInput is called when the frames of a read have been handled.
+func (c *conn) AfterInput(bool) { c.readAt = time.Time{} }
 
 // Aborted discards a partly received message that its sender has aborted.
 func (c *conn) Aborted(d *engine.InDelivery) {

@@ -132,6 +132,16 @@ func TestPinnedSubscriptions(t *testing.T) {
 			w.want("A=1", consumers)
 		})
 	}
+	inWorld(t, "a peer that ignores the option is refused", func(t *testing.T, w *world) {
+		m := w.messengerWith(messenger.Options{Name: "billing"}, "")
+		for route := range w.router("").Routes().Snapshot().Routes() {
+			add(t, m, "q", route.Address)
+		}
+		for want, o := range map[string]messenger.SubscribeOptions{"does not keep": {Durable: "audit"}, "does not apply": {StreamOffset: 0}} {
+			_, err := m.Subscribe(within(t), "q", &o)
+			wantErrorText(t, err, want)
+		}
+	})
 	inWorld(t, "bad options are refused", func(t *testing.T, w *world) {
 		for want, o := range map[string]messenger.SubscribeOptions{
 			"Options.Name": {Durable: "audit"}, "is -1": {StreamOffset: -1}, "is []byte": {StreamOffset: []byte{}}, "only one": {StreamOffset: 0, Dynamic: true},

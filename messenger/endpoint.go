@@ -26,6 +26,7 @@ type endpoint struct {
 	ctx       context.Context // cancelled when the connection must close
 	cancel    context.CancelFunc
 	addresses *failover.Tracker
+	busy      func() int // the method unsettled, which each lookup would otherwise allocate
 
 	// Lookups use these fields without the lock.
 	down         atomic.Bool  // the last dial failed, the connection broke, or the peer is silent
@@ -95,6 +96,7 @@ func (m *Messenger) endpoint(key endpointKey, isNamed bool) (*endpoint, error) {
 			pauses: backoff.Backoff{First: 50 * time.Millisecond, Max: maxRedialPause},
 		}
 		ep.ctx, ep.cancel = context.WithCancel(m.ctx)
+		ep.busy = ep.unsettled
 		ep.addresses = ep.newAddressTracker()
 		ep.status = m.idleHops[key]
 		ep.status.Hop = ep.text

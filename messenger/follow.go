@@ -67,7 +67,7 @@ func (s *Subscription) choose(everyHop bool) (usable []destination, err error) {
 	if err != nil {
 		return nil, err
 	}
-	found := s.lookup.resolve(pick.Resolver{
+	found, _ := s.lookup.resolve(pick.Resolver{
 		Table: table, Every: everyHop, DryRun: s.wanted != nil,
 		Hop: func(match *routetable.Match) pick.Hop {
 			if s.isRefusedBy(match.Hop) {

@@ -42,7 +42,7 @@ func (m *Messenger) Forward(ctx context.Context, d *Delivery) error {
 		m.log.Warn("message rejected", "error", refusal)
 		d.settleForwarded(rejection(refusal))
 	}
-	t.send(destinations, time.Now())
+	t.send(forCopies(destinations), time.Now())
 	return nil
 }
 
@@ -65,7 +65,9 @@ func (d *Delivery) claim() error {
 
 // settleForwarded settles a claimed delivery. If its link has closed, the sender has it back already.
 func (d *Delivery) settleForwarded(s *wire.State) {
-	d.link.c.c.Do(func() { _ = d.settleLocked(s) })
+	d.link.c.c.Lock()
+	defer d.link.release()
+	_ = d.settleLocked(s)
 }
 
 var (
@@ -99,7 +101,7 @@ func (x *lookup) routeOnward(d *Delivery) (_ []destination, refusal *Error) {
 	}
 	var found []destination
 	if x.address != "" {
-		found = x.resolve(pick.Resolver{Table: table, Hop: x.describe})
+		found, _ = x.resolve(pick.Resolver{Table: table})
 	}
 	found = slices.DeleteFunc(found, func(to destination) bool { return to.err == ErrNoRoute })
 	if !slices.ContainsFunc(found, destination.isRequired) {

@@ -16,9 +16,13 @@ import (
 // These four methods may be called from any goroutine. They return [ErrSettled] if the delivery
 // already has an outcome or was forwarded, and [ErrLost] if its link has closed. If the sender
 // pre-settled the message, they do nothing and return nil.
+//
+// A lone outcome is written before its method returns. Those of a burst share a write, which follows
+// at once, so close the messenger before the program exits.
 type Delivery struct {
 	// Message is the decoded message. The application may change it.
 	Message *Message
+	decoded Message // shares the allocation of the delivery
 
 	// Set at construction, never changed.
 	raw        []byte
@@ -133,9 +137,8 @@ func (x Modification) state() *wire.State {
 }
 
 func (d *Delivery) settle(s *wire.State) error {
-	c := d.link.c.c
-	c.Lock()
-	defer c.Release()
+	d.link.c.c.Lock()
+	defer d.link.release()
 	if d.isForwarded && !d.settled {
 		return ErrSettled
 	}
@@ -188,14 +191,16 @@ func (d *Delivery) returnCredit() {
 func (d *Delivery) take() (isSettled bool, err error) {
 	c := d.link.c.c
 	c.Lock()
-	defer c.Release()
+	if d.settled && !d.lost {
+		d.finish() // The application need not settle it, so return its credit now.
+		c.Release()
+		return true, nil
+	}
+	defer c.Mutex().Unlock()
 	if d.lost {
 		return false, ErrLost
 	}
-	if d.settled {
-		d.finish() // The application need not settle it, so return its credit now.
-	}
-	return d.settled, nil
+	return false, nil
 }
 
 // open readies the delivery for the application. After an error it needs no more work.
@@ -227,7 +232,8 @@ func (d *Delivery) decode() error {
 	}
 	d.userID = message.UserID
 	message.UserID = ""
-	d.Message = message
+	d.decoded = message
+	d.Message = &d.decoded
 	return nil
 }
 
@@ -257,6 +263,9 @@ type inlink struct {
 	finished uint64 // received - finished deliveries are unsettled
 	parts    []byte // the frames of a multi-frame message received so far
 }
+
+// release unlocks the connection after a delivery has been settled.
+func (l *inlink) release() { l.c.release(!l.isSettled()) }
 
 // grant tops up the link's credit. It waits until a quarter of the prefetch can be granted or the
 // credit is used up, so that one flow frame serves many messages.

@@ -33,6 +33,8 @@ type destination struct {
 	optional bool
 	timeout  time.Duration // zero means Options.DeliveryTimeout
 	retry    int           // negative if no route sets it
+
+	queue *sendQueue // set only in a plan; it may have retired since
 }
 
 func (to destination) isRequired() bool { return !to.optional }
@@ -68,18 +70,54 @@ func (x *lookup) property(name string) (string, bool) {
 	return x.message.property(name)
 }
 
+// workspace is the memory of one lookup, which later ones use again. Even a method value allocates,
+// so those of the resolver are made once.
+type workspace struct {
+	lookup         lookup
+	resolver       pick.Resolver
+	groups         [4]routetable.Group
+	candidates     [4]routetable.Candidate
+	hasReadMessage bool
+
+	property func(string) (string, bool)
+	describe func(*routetable.Match) pick.Hop
+	cursor   func(*routetable.Route) *pick.Cursor
+}
+
+func (m *Messenger) newWorkspace() any {
+	w := &workspace{cursor: m.cursor}
+	w.property = func(name string) (string, bool) {
+		w.hasReadMessage = true
+		return w.lookup.property(name)
+	}
+	w.describe = w.lookup.describe
+	return w
+}
+
+// resolve returns the candidates of a lookup, which are valid until the next one.
+func (w *workspace) resolve(x *lookup, resolver pick.Resolver) []routetable.Candidate {
+	resolver.Property = w.property
+	resolver.Cursor = w.cursor
+	resolver.Picked = w.resolver.Picked[:0]
+	if resolver.Hop == nil {
+		resolver.Hop = w.describe
+	}
+	w.lookup = *x
+	w.hasReadMessage = false
+	w.resolver = resolver
+	return w.resolver.Resolve(w.candidates[:0], resolver.Table.LookupInto(w.groups[:0], x.address, w.property))
+}
+
 // resolve returns the destinations that the table picks now. A hop may be listed more than once.
-// The caller sets the resolver's Table and Hop, and any of its options.
-func (x *lookup) resolve(resolver pick.Resolver) []destination {
-	resolver.Property = x.property
-	resolver.Cursor = x.messenger.cursor
+// The caller sets the resolver's Table, and any of its options. Its Hop defaults to describe.
+// mayVary says that the next message to the address may go elsewhere, even if nothing changes.
+func (x *lookup) resolve(resolver pick.Resolver) (found []destination, mayVary bool) {
 	if resolver.Table.HasStandbyRoutes() {
 		x.messenger.logIgnored("mode=link-standby")
 	}
-	var groups [4]routetable.Group
-	var candidates [4]routetable.Candidate
-	var found []destination
-	for _, c := range resolver.Resolve(candidates[:0], resolver.Table.LookupInto(groups[:0], x.address, resolver.Property)) {
+	w := x.messenger.workspaces.Get().(*workspace)
+	defer x.messenger.workspaces.Put(w)
+	for _, c := range w.resolve(x, resolver) {
 		to := destination{
 			hop: c.Hop, text: c.Name, route: c.Route, outer: c.Outer, group: c.Group,
 			optional: c.Optional, timeout: c.Timeout, retry: c.Retry,
@@ -97,7 +135,7 @@ func (x *lookup) resolve(resolver pick.Resolver) []destination {
 		}
 		found = append(found, to)
 	}
-	return found
+	return found, w.hasReadMessage || w.resolver.Balanced
 }
 
 // itself returns the destination of an address without a route, or an error that wraps ErrNoRoute.
@@ -152,7 +190,7 @@ func (x *lookup) describe(match *routetable.Match) pick.Hop {
 		if ep.down.Load() || (isRefused && x.message != nil) {
 			return pick.Hop{Status: pick.Down}
 		}
-		return pick.Hop{Status: pick.Up, Busy: ep.unsettled}
+		return pick.Hop{Status: pick.Up, Busy: ep.busy}
 	case hop.Scheme == "link":
 		m.mu.Lock()
 		defer m.mu.Unlock()

@@ -136,59 +136,85 @@ type encoded struct {
 }
 
 // encode converts the message to its wire format.
-func (m *Message) encode(now time.Time) (*encoded, error) {
-	e := &encoded{settled: m.Settled}
+func (m *Message) encode(now time.Time) (encoded, error) {
+	e := encoded{settled: m.Settled}
 	if m.Raw != nil {
 		e.payload = slices.Clone(m.Raw)
 		if err := wire.ScanMessage(e.payload, &e.sections); err != nil {
-			return nil, fmt.Errorf("raw message: %w", err)
+			return e, fmt.Errorf("raw message: %w", err)
 		}
 		return e, nil
 	}
 	if m.Body != nil && m.Value != nil {
-		return nil, fmt.Errorf("message with both a Body and a Value")
+		return e, fmt.Errorf("message with both a Body and a Value")
 	}
 	if m.ReplyTo == "~" || strings.HasPrefix(m.ReplyTo, "~/") {
 		e.replies = repliesForGet
 	}
 	to, err := stripUserinfo(m.Address)
 	if err != nil {
-		return nil, err
+		return e, err
 	}
 	replyTo := ""
 	if e.replies == noReplies {
 		if replyTo, err = stripUserinfo(m.ReplyTo); err != nil {
-			return nil, err
+			return e, err
 		}
 	}
-	p := m.properties(to, replyTo)
-	w := wire.Message{Properties: &p, Header: m.header()}
+	header := m.header()
+	properties := m.properties(to, replyTo)
 	if m.TTL > 0 {
 		e.deadline = now.Add(m.TTL)
 	}
-	if len(m.Annotations) > 0 {
-		w.MessageAnnotations = mapOf(m.Annotations, func(k string) any { return wire.Symbol(k) })
-	}
-	if len(m.Properties) > 0 {
-		w.ApplicationProperties = mapOf(m.Properties, func(k string) any { return k })
-	}
-	if m.Value != nil {
-		w.Value = toWire(m.Value)
-		w.HasValue = true
-	} else {
-		w.Data = [][]byte{m.Body}
-	}
-	if e.payload, err = w.Append(make([]byte, 0, len(m.Body)+256)); err != nil {
-		return nil, fmt.Errorf("message: %w", err)
+	if e.payload, err = m.encodeSections(header, &properties); err != nil {
+		return e, fmt.Errorf("message: %w", err)
 	}
 	if err := wire.ScanMessage(e.payload, &e.sections); err != nil {
-		return nil, fmt.Errorf("message: %w", err)
+		return e, fmt.Errorf("message: %w", err)
 	}
 	if e.replies != noReplies || m.TTL > 0 {
-		e.header = w.Header
-		e.props = new(p)
+		e.header = header
+		e.props = new(properties)
 	}
 	return e, nil
+}
+
+// encodeSections returns the bytes of the message. As in decode, the sections before and after the
+// properties are handled apart, since a wire.Message would move these to the heap.
+func (m *Message) encodeSections(header *wire.Header, p *wire.Properties) ([]byte, error) {
+	if !isID(p.MessageID) || !isID(p.CorrelationID) {
+		return nil, fmt.Errorf("properties: message-id %T or correlation-id %T is not an id", p.MessageID, p.CorrelationID)
+	}
+	before := wire.Message{Header: header}
+	if len(m.Annotations) > 0 {
+		before.MessageAnnotations = mapOf(m.Annotations, func(k string) any { return wire.Symbol(k) })
+	}
+	var after wire.Message
+	if len(m.Properties) > 0 {
+		after.ApplicationProperties = mapOf(m.Properties, func(k string) any { return k })
+	}
+	if m.Value != nil {
+		after.Value = toWire(m.Value)
+		after.HasValue = true
+	} else {
+		after.Data = [][]byte{m.Body}
+	}
+	// These are the usual bytes of the remaining fields, and of one property or annotation.
+	const fields, entry = 80, 32
+	estimate := len(m.Body) + len(p.To) + len(p.Subject) + fields + entry*(len(m.Properties)+len(m.Annotations))
+	payload, err := before.Append(make([]byte, 0, estimate))
+	if err != nil {
+		return nil, err
+	}
+	return after.Append(p.Append(payload))
+}
+
+func isID(id any) bool {
+	switch id.(type) {
+	case nil, uint64, UUID, []byte, string:
+		return true
+	}
+	return false
 }
 
 func (m *Message) properties(to, replyTo string) wire.Properties {
@@ -285,39 +311,62 @@ func (e *encoded) redelivered(hasFailed bool) *encoded {
 }
 
 // decode parses an encoded message. The result's Body may alias raw.
-func decode(raw []byte) (*Message, error) {
-	var w wire.Message
-	if err := w.Parse(raw); err != nil {
-		return nil, err
+func decode(raw []byte) (Message, error) {
+	var sections wire.Sections
+	if err := wire.ScanMessage(raw, &sections); err != nil {
+		return Message{}, err
 	}
-	m := &Message{Priority: 4, Annotations: fromMap(w.MessageAnnotations), Properties: fromMap(w.ApplicationProperties)}
-	if h := w.Header; h != nil {
+	var before, after wire.Message
+	var p wire.Properties
+	var err error
+	rest := raw[sections.Bare:]
+	if sections.Properties.Present() {
+		rest, err = p.Parse(rest)
+	}
+	if err == nil && sections.Bare > 0 {
+		err = before.Parse(raw[:sections.Bare])
+	}
+	if err == nil && len(rest) > 0 {
+		err = after.Parse(rest)
+	}
+	if err != nil {
+		return Message{}, err
+	}
+	m := Message{Priority: 4, Annotations: fromMap(before.MessageAnnotations), Properties: fromMap(after.ApplicationProperties)}
+	if h := before.Header; h != nil {
 		m.Durable = h.Durable
 		m.Priority = h.Priority
 		m.HasPriority = h.Priority == 0
 		m.DeliveryCount = h.DeliveryCount
 		m.TTL = time.Duration(h.TTL) * time.Millisecond
 	}
-	if p := w.Properties; p != nil {
-		m.Address = p.To
-		m.ReplyTo = p.ReplyTo
-		m.UserID = string(p.UserID)
-		m.Subject = p.Subject
-		m.GroupID = p.GroupID
-		m.MessageID = p.MessageID
-		m.CorrelationID = p.CorrelationID
-		m.ContentType = string(p.ContentType)
-		m.ContentEncoding = string(p.ContentEncoding)
-		m.GroupSequence = p.GroupSequence
-		m.HasGroupSequence = p.HasGroupSequence && p.GroupSequence == 0
-		m.ReplyToGroupID = p.ReplyToGroupID
-		if p.AbsoluteExpiryTime != 0 { // Some clients send 0 for none.
-			m.AbsoluteExpiry = p.AbsoluteExpiryTime.Time()
-		}
-		if p.HasCreationTime {
-			m.Created = p.CreationTime.Time()
-		}
+	m.setProperties(&p)
+	m.setBody(&after)
+	return m, nil
+}
+
+func (m *Message) setProperties(p *wire.Properties) {
+	m.Address = p.To
+	m.ReplyTo = p.ReplyTo
+	m.UserID = string(p.UserID)
+	m.Subject = p.Subject
+	m.GroupID = p.GroupID
+	m.MessageID = p.MessageID
+	m.CorrelationID = p.CorrelationID
+	m.ContentType = string(p.ContentType)
+	m.ContentEncoding = string(p.ContentEncoding)
+	m.GroupSequence = p.GroupSequence
+	m.HasGroupSequence = p.HasGroupSequence && p.GroupSequence == 0
+	m.ReplyToGroupID = p.ReplyToGroupID
+	if p.AbsoluteExpiryTime != 0 { // Some clients send 0 for none.
+		m.AbsoluteExpiry = p.AbsoluteExpiryTime.Time()
 	}
+	if p.HasCreationTime {
+		m.Created = p.CreationTime.Time()
+	}
+}
+
+func (m *Message) setBody(w *wire.Message) {
 	switch {
 	case len(w.Data) == 1:
 		m.Body = w.Data[0]
@@ -328,5 +377,4 @@ func decode(raw []byte) (*Message, error) {
 	case len(w.Sequence) > 0:
 		m.Value = slices.Concat(w.Sequence...)
 	}
-	return m, nil
 }

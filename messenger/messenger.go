@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -90,14 +91,16 @@ type Messenger struct {
 	hops    map[hostKey]hopSettings
 	hasName bool // the program has set Options.Name
 
-	in       *inbox
-	requests pendingRequests
-	nextID   atomic.Uint64
-	closing  atomic.Bool
-	unsent   atomic.Int64 // copies that are queued or partly sent
-	drainOne sync.Once
-	running  sync.WaitGroup
-	closeErr atomic.Pointer[HopError] // the first required copy that Close could not send
+	in         *inbox
+	requests   pendingRequests
+	nextID     atomic.Uint64
+	closing    atomic.Bool
+	unsent     atomic.Int64 // copies that are queued or partly sent
+	drainOne   sync.Once
+	running    sync.WaitGroup
+	closeErr   atomic.Pointer[HopError] // the first required copy that Close could not send
+	workspaces sync.Pool                // see lookup.go
+	plans      planCache
 
 	// See review.go.
 	worker             worker
@@ -167,6 +170,8 @@ func New(o Options) (*Messenger, error) {
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
 	}
+	m.plans.seed = maphash.MakeSeed()
+	m.workspaces.New = m.newWorkspace
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m, nil
 }
@@ -231,7 +236,8 @@ func (m *Messenger) releaseSlot() { <-m.slots }
 //
 // Close does not wait for outcomes, so wait for the trackers first if outcomes matter. A copy that
 // was not sent is released with [ErrClosed]. A copy that was sent and has no outcome is modified
-// with [ErrInDoubt]. Unsettled deliveries go back to their senders.
+// with [ErrInDoubt]. Outcomes that the application has given are written, and unsettled deliveries
+// go back to their senders.
 func (m *Messenger) Close(ctx context.Context) error {
 	if m.closing.Swap(true) {
 		select {

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
-
-	"github.com/fingerpost/fingerpost/internal/pick"
 )
 
 // Put looks up the message's address and sends a copy to every hop that the table picks. It returns
@@ -56,19 +53,10 @@ func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery, ki
 		return nil, err
 	}
 	isPassedOn := msg.Raw != nil && string(e.sections.ToText(e.payload)) == msg.Address
-	t := m.newTracker(lookup{address: msg.Address, message: e, isPeersChoice: isPassedOn || request != nil})
-	destinations := t.lookup.resolve(pick.Resolver{Table: m.routes.Snapshot(), Hop: t.lookup.describe})
-	if !slices.ContainsFunc(destinations, destination.isRequired) {
-		var to destination
-		if request != nil && request.link.c.ep != nil {
-			to = request.link.c.ep.anonymousDestination()
-		} else {
-			to, err = t.lookup.itself()
-		}
-		if err == nil {
-			destinations = append(destinations, to)
-		}
-	}
+	t := m.newTracker(lookup{address: msg.Address, isPeersChoice: isPassedOn || request != nil})
+	t.message = e
+	t.lookup.message = &t.message
+	destinations, err := t.lookup.plan(request)
 	t.send(destinations, now)
 	if err != nil {
 		return nil, err
@@ -79,17 +67,24 @@ func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery, ki
 // newTracker returns the tracker of a message that has taken a slot.
 func (m *Messenger) newTracker(x lookup) *Tracker {
 	x.messenger = m
-	return &Tracker{m: m, lookup: x, done: make(chan struct{})}
+	return &Tracker{m: m, lookup: x}
 }
 
 // send queues a copy for each hop. A message without required copies counts as accepted.
 func (t *Tracker) send(destinations []destination, now time.Time) {
-	for _, to := range distinct(slices.DeleteFunc(destinations, destination.isNull)) {
-		c := &outCopy{t: t, e: t.lookup.message, to: to}
+	t.copies = t.oneCopy[:0]
+	for i := range destinations {
+		c := &t.firstCopy
+		if i > 0 {
+			c = new(outCopy)
+		}
+		c.t = t
+		c.e = t.lookup.message
+		c.to = &destinations[i]
 		c.expires = c.expiry(now)
 		c.markUnsent()
 		t.copies = append(t.copies, c)
-		if !to.optional {
+		if !c.to.optional {
 			t.counted++
 		}
 	}
@@ -140,8 +135,12 @@ func (m *Messenger) give(c *outCopy) {
 		c.markSent()
 		return
 	}
-	for isQueued := false; !isQueued; {
-		q, err := m.queueOf(&c.to, &c.t.lookup)
+	isQueued := false
+	if c.to.queue != nil {
+		isQueued = c.to.queue.put(c)
+	}
+	for !isQueued {
+		q, err := m.queueOf(c.to, &c.t.lookup)
 		if err != nil {
 			c.giveUp(Outcome{State: Released, Err: err})
 			return

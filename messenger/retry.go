@@ -28,7 +28,7 @@ func (c *outCopy) alternatives(isDryRun bool) (found []destination, ok bool) {
 	x := &c.t.lookup
 	others := slices.DeleteFunc(slices.Clone(c.t.copies), func(other *outCopy) bool { return other == c })
 	hasRoute := false
-	found = x.resolve(pick.Resolver{
+	found, _ = x.resolve(pick.Resolver{
 		Table: x.messenger.routes.Snapshot(), DryRun: isDryRun, KeepsStandby: true,
 		Hop: func(match *routetable.Match) pick.Hop {
 			hasRoute = hasRoute || c.to.comesFrom(match)
@@ -58,7 +58,7 @@ func (c *outCopy) alternatives(isDryRun bool) (found []destination, ok bool) {
 
 // movesWith reports whether the copy waits for a hop that is down, behind the same name as another.
 func (c *outCopy) movesWith(other *outCopy) bool {
-	return c.to.outer == other.to.outer && c.isUnsent.Load() && !c.t.lookup.isUp(c.to)
+	return c.to.outer == other.to.outer && c.isUnsent.Load() && !c.t.lookup.isUp(*c.to)
 }
 
 // move hands a copy over to its alternatives, and reports whether it has any. If so, the caller
@@ -73,7 +73,7 @@ func (q *sendQueue) move(c *outCopy) bool {
 	}
 	var successors []*outCopy
 	for _, to := range found {
-		next := &outCopy{t: t, e: c.e, to: to, expires: c.expires, attempts: c.attempts}
+		next := &outCopy{t: t, e: c.e, to: &to, expires: c.expires, attempts: c.attempts}
 		next.markUnsent()
 		successors = append(successors, next)
 		q.m.worker.do(func() { q.m.give(next) })

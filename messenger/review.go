@@ -39,12 +39,14 @@ func (m *Messenger) tick() {
 		ep.unlock()
 		ep.checkAddresses()
 	}
+	m.plans.outdate()
 	m.forgetUnlistedHops()
 	m.review()
 }
 
 // reviewSoon schedules a review. It may be called under any lock.
 func (m *Messenger) reviewSoon() {
+	m.plans.outdate()
 	m.mayMove.Store(true)
 	if m.isReviewDue.CompareAndSwap(false, true) {
 		m.worker.do(m.review)

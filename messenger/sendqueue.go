@@ -131,8 +131,13 @@ func (q *sendQueue) put(c *outCopy) bool {
 	if q.ep != nil {
 		q.ep.want()
 	}
+	hasMore := q.length() > 1 || c.e.settled // Only the pace shows a burst of pre-settled messages.
 	q.pump()
-	q.unlock()
+	if q.c == nil {
+		q.mu.Unlock()
+	} else {
+		q.c.release(hasMore)
+	}
 	return true
 }
 
@@ -363,6 +368,7 @@ func (q *sendQueue) detached(err error, isBystander bool) {
 	case q.retired:
 	case refused:
 		q.ep.refusedNames.Store(q.target, true)
+		q.m.plans.outdate()
 		q.refuse(public(err))
 	case connected:
 		q.c.again(q)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -91,18 +92,23 @@ type Tracker struct {
 	m         *Messenger
 	lookup    lookup
 	forwarded *Delivery // gets the outcome; nil unless Forward made the tracker
-	done      chan struct{}
+	done      amqp.Latch
 
 	mu      sync.Mutex // guards the fields below, and the outcomes of the copies
 	copies  []*outCopy // replaced, and never changed, once a copy is queued
 	counted int        // required copies without an outcome
 	outcome Outcome
+
+	// A message with one copy needs no allocation for these.
+	message   encoded
+	firstCopy outCopy
+	oneCopy   [1]*outCopy
 }
 
 // outCopy is an outgoing copy for one hop. If it moves to another hop, a new outCopy replaces it.
 type outCopy struct {
 	t        *Tracker
-	to       destination
+	to       *destination
 	isUnsent atomic.Bool // the copy counts in Messenger.unsent
 	outcome  Outcome
 
@@ -126,7 +132,7 @@ type attempts struct {
 }
 
 // Done returns a channel that is closed when the message has its outcome.
-func (t *Tracker) Done() <-chan struct{} { return t.done }
+func (t *Tracker) Done() <-chan struct{} { return t.done.Wait() }
 
 // Wait waits for the message's outcome, and returns it with its [Outcome.Err]. The error is nil if
 // the message was accepted, or was sent pre-settled. If ctx ends first, Wait returns the state
@@ -136,18 +142,17 @@ func (t *Tracker) Done() <-chan struct{} { return t.done }
 // any copy is rejected. It is accepted, released or settled if all copies are. Any other mixture is
 // modified. A mixture of accepted and settled copies has no error, since none of them has failed.
 func (t *Tracker) Wait(ctx context.Context) (Outcome, error) {
-	select {
-	case <-t.done:
-	case <-ctx.Done():
-		select {
-		case <-t.done: // If both are ready, prefer the outcome.
-		default:
-			return Outcome{}, ctx.Err()
-		}
+	if o := t.Outcome(); o.State != Pending {
+		return o, o.Err
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.outcome, t.outcome.Err
+	select {
+	case <-t.Done():
+	case <-ctx.Done():
+	}
+	if o := t.Outcome(); o.State != Pending {
+		return o, o.Err
+	}
+	return Outcome{}, ctx.Err()
 }
 
 // Outcome returns the message's outcome without waiting. Its state is [Pending] until Done is
@@ -251,7 +256,7 @@ func (t *Tracker) finish() {
 	}
 	t.outcome = o
 	t.m.releaseSlot()
-	close(t.done)
+	t.done.Set()
 	if t.forwarded != nil {
 		state := t.onwardState()
 		t.m.worker.do(func() { t.forwarded.settleForwarded(state) })
