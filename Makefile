@@ -71,7 +71,7 @@ CONSOLE_LIBS = preact/dist/preact.mjs=preact.js preact/hooks/dist/hooks.mjs=prea
 	uplot/dist/uPlot.esm.js=uplot.js uplot/dist/uPlot.min.css=uplot.css uplot/LICENSE=uplot.LICENSE
 
 .PHONY: help check vulncheck vet-platforms console-tools console-libs lint-console lint-clients lint-python java jms vertx artemis rabbitmq embedded-brokers
-.PHONY: build cluster demo docs test smoke interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
+.PHONY: build cluster demo docs test smoke interop sim sim-mutants soak bench bench-all bench-release bench-bulk bench-table bench-router bench-goals pgo bench-links bench-clients bench-relay bench-events bench-components bench-mesh fuzz lint parts broker
 
 ##@ Build and try
 
@@ -179,6 +179,9 @@ pgo: ## write default.pgo of both programs, the router's CPU profile by which th
 
 bench-links: broker ## link routes: passed messages and clients beside HAProxy, and the throughput of Artemis and RabbitMQ beside a TCP relay
 	@$(HARNESS) -only 'link-routes|haproxy|brokers' $(BENCHFLAGS)
+
+bench-clients: artemis ## the package messenger beside go-amqp, through a router and at Artemis
+	@$(HARNESS) -only clients -count 7 $(BENCHFLAGS)
 
 bench-relay: ## the Thuum relay
 bench-events: ## the EDRI event router

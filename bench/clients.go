@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"sync"
+	"time"
 
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/ctl/load"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/brokers"
 	"github.com/fingerpost/fingerpost/messenger"
 )
 
@@ -23,21 +26,84 @@ type library struct {
 	close   func()
 }
 
-// measureClients compares the CPU time of two client libraries, which run in this process.
+// measureClients compares two client libraries, which run in this process.
 func measureClients(s settings) []figure {
 	router := must(load.StartRouter(s.router(), 0))
 	stop := sync.OnceFunc(router.Stop)
 	atExit(stop)
 	defer stop()
-	turn := func(open func(url string) library) func() float64 {
-		return func() float64 {
-			l := open("amqp://" + router.Address)
+	url := "amqp://" + router.Address
+	busy := compareClients(s.count, s.turn, url, library.exchange)
+	lone := compareClients(s.count, s.turn, url, library.exchangeOne)
+	figures := []figure{
+		busy("`messenger` sends and receives 100 B, unsettled: client CPU per message", ns, func(c clientCost) float64 { return c.cpu }),
+		busy("The same: allocations per message", allocs, func(c clientCost) float64 { return c.allocations }),
+		lone("One message at a time: client CPU per message", ns, func(c clientCost) float64 { return c.cpu }),
+		lone("One message at a time: time until its outcome", ns, func(c clientCost) float64 { return c.elapsed }),
+	}
+	if !hasArtemis() {
+		fmt.Fprintln(os.Stderr, `clients: the row at Artemis is left out: run "make artemis"`)
+		return figures
+	}
+	broker := startArtemis(s)
+	defer broker.end()
+	url = "amqp://" + brokers.User + ":" + brokers.Password + "@" + broker.addr
+	compareClients(1, brokerWarmup/2, url, library.exchange)
+	atArtemis := compareClients(s.count, brokerTurns*s.turn, url, library.exchange)
+	return append(figures, atArtemis("At Artemis, 1,000 in flight: throughput", perSecond, func(c clientCost) float64 { return 1e9 / c.elapsed }))
+}
+
+func hasArtemis() bool {
+	home, err := brokers.Installed("ARTEMIS", "artemis")
+	if err == nil {
+		_, err = os.Stat(home)
+	}
+	return err == nil
+}
+
+// clientCost is the cost of one message. Times are in ns.
+type clientCost struct{ cpu, elapsed, allocations float64 }
+
+// compareClients runs a step with both libraries in turn. Its result makes a figure of one cost.
+func compareClients(count int, d time.Duration, url string, step func(library) int) func(string, unit, func(clientCost) float64) figure {
+	turn := func(open func(url string) library) func() clientCost {
+		return func() clientCost {
+			l := open(url)
 			defer l.close()
-			return cpuPerUnit(thisProcess(), s.turn, l.exchange)
+			return l.measure(d, step)
 		}
 	}
-	took := interleave(s.count, turn(openMessenger), turn(openGoAMQP))
-	return []figure{compare("`messenger` sends and receives 100 B, unsettled: client CPU per message", ns, took[0], "go-amqp", took[1])}
+	costs := interleave(count, turn(openMessenger), turn(openGoAMQP))
+	return func(what string, u unit, cost func(clientCost) float64) figure {
+		return compare(what, u, load.Column(costs[0], cost), "go-amqp", load.Column(costs[1], cost))
+	}
+}
+
+func (l library) measure(d time.Duration, step func(library) int) clientCost {
+	step(l) // The first message opens a connection.
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	began := time.Now()
+	var messages float64
+	cpu := cpuPerUnit(thisProcess(), d, func() int {
+		n := step(l)
+		messages += float64(n)
+		return n
+	})
+	elapsed := time.Since(began)
+	runtime.ReadMemStats(&after)
+	return clientCost{cpu, float64(elapsed) / messages, float64(after.Mallocs-before.Mallocs) / messages}
+}
+
+// exchangeOne sends a message, receives it and waits for its outcome.
+func (l library) exchangeOne() int {
+	body := make([]byte, 100)
+	accepted := l.send(body)
+	got := l.receive()
+	if len(got) != len(body) || !accepted() {
+		check(fmt.Errorf("a message of %d bytes arrived with %d, or was not accepted", len(body), len(got)))
+	}
+	return 1
 }
 
 // exchange sends a window of messages, receives them and waits for their outcomes.
