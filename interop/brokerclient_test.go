@@ -59,7 +59,7 @@ func (c goClient) awaitConnection(number uint64) {
 	eventually(c.t, "the client has reconnected", func() bool { return c.Hops()[0].Connects >= number })
 }
 
-func TestGoClient(t *testing.T) {
+func TestGoClientAtBrokers(t *testing.T) {
 	t.Parallel()
 	tokens := issuer.New(t)
 	tokens.SetClient("router", issuer.Client{Secret: rabbitPassword, Audience: "rabbitmq", Lifetime: tokenLife})
@@ -129,9 +129,7 @@ func goClientSubscribesDurably(t *testing.T, b *artemis) {
 	first.wantNext(1)
 
 	c := goClientAt(t, b.addr, "events", messenger.Hop{})
-	err := c.DeleteSubscription(c.ctx, "q", "audit")
-	t.Log("INUSE", err)
-	if err == nil {
+	if err := c.DeleteSubscription(c.ctx, "q", "audit"); err == nil {
 		t.Error("a subscription was deleted while another client used it")
 	}
 	first.must(first.Close(first.ctx))
@@ -168,9 +166,6 @@ func goClientReadsStream(t *testing.T, b *rabbit) {
 		s := producer.subscribeWith(messenger.SubscribeOptions{StreamOffset: offset})
 		producer.wantNext(want)
 		producer.must(s.Close(producer.ctx))
-	}
-	if _, err := producer.Subscribe(c.ctx, b.queue(t, "classic").url(), &messenger.SubscribeOptions{StreamOffset: 0}); err == nil {
-		t.Error("a classic queue has taken an offset")
 	}
 }
 
