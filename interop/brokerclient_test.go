@@ -65,6 +65,9 @@ func TestGoClientAtBrokers(t *testing.T) {
 	tokens.SetClient("router", issuer.Client{Secret: rabbitPassword, Audience: "rabbitmq", Lifetime: tokenLife})
 	rabbit := startRabbit(t, func(r *brokers.Rabbit) { r.TokenKey, r.TokenKeyID = tokens.PublicKey() })
 	artemis := startArtemis(t)
+	// These are declared early, since RabbitMQ may not recover a queue that is made just before a kill.
+	programs := startPagePrograms(t, rabbit, artemis)
+	stream := rabbit.queue(t, "stream")
 	t.Run("a virtual host and a user-id", func(t *testing.T) {
 		q := rabbit.newName("t1")
 		q.declare(t, map[string]any{})
@@ -96,7 +99,7 @@ func TestGoClientAtBrokers(t *testing.T) {
 			t.Errorf("got %+v, want one connection", hop)
 		}
 	})
-	t.Run("the programs of the manual", func(t *testing.T) { runGoClientPage(t, rabbit, artemis) })
+	killEachBroker(t, programs, stream, artemis)
 }
 
 func hopWithTokens(t *testing.T, url string, scopes ...string) messenger.Hop {
@@ -238,11 +241,11 @@ func startPagePrograms(t *testing.T, rabbit *rabbit, artemis *artemis) (byTable 
 	return byTable
 }
 
-// runGoClientPage kills each broker in turn. A stream and a durable subscription go through that too.
-func runGoClientPage(t *testing.T, rabbit *rabbit, artemis *artemis) {
-	all := startPagePrograms(t, rabbit, artemis)
+// killEachBroker takes the page's programs, a stream and a durable subscription through the kills.
+func killEachBroker(t *testing.T, all []pagePrograms, q *rabbitQueue, artemis *artemis) {
+	rabbit := q.b
 	atRabbit, atArtemis, atBoth := all[0], all[1], all[2]
-	stream := goClientAt(t, rabbit.addr, rabbit.queue(t, "stream").address(), messenger.Hop{})
+	stream := goClientAt(t, rabbit.addr, q.address(), messenger.Hop{})
 	stream.subscribeWith(messenger.SubscribeOptions{StreamOffset: "first"})
 	stream.send(1)
 	stream.wantNext(1)
