@@ -11,7 +11,7 @@ import (
 
 const (
 	offsetFilter     wire.Symbol = "rabbitmq:stream-offset-spec"
-	offsetAnnotation             = "x-stream-offset"
+	offsetAnnotation string      = "x-stream-offset"
 )
 
 var errNoStream = errors.New("the peer does not apply the stream offset: it needs a stream at RabbitMQ")
