@@ -126,7 +126,11 @@ func goClientSubscribesDurably(t *testing.T, b *artemis) {
 	audit := messenger.SubscribeOptions{Durable: "audit"}
 	producer := newGoClient(t, brokers.User, "q --> amqp://"+b.addr+"/events ; capabilities=topic")
 	first := goClientAt(t, b.addr, "events", messenger.Hop{})
-	first.must(first.subscribeWith(audit).Close(first.ctx))
+	for range 50 { // Each call follows the previous link's end at once.
+		first.subscribeWith(audit)
+		first.must(first.DeleteSubscription(first.ctx, "q", "audit"))
+		first.must(first.subscribeWith(audit).Close(first.ctx))
+	}
 	producer.send(1)
 	first.subscribeWith(audit)
 	first.wantNext(1)

@@ -33,8 +33,9 @@ type conn struct {
 	lastCall atomic.Int64 // in nanoseconds since openedAt
 
 	// The links that we attach, under the same lock; see session.go.
-	sessions     []*session     // those that have links
-	emptied      []*session     // those to end before the next flush
+	sessions     []*session // those that have links
+	emptied      []*session // those to end before the next flush
+	lastEnded    *session
 	requests     []*linkRequest // the links that wait for a session
 	unanswered   int
 	endsSessions bool // the peer is known to end a session for one link's fault

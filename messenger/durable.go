@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -46,6 +45,7 @@ func (m *Messenger) DeleteSubscription(ctx context.Context, address, name string
 		}
 	}
 	s.isDeletion = true
+	s.options.Prefetch = 0 // Its link takes no messages.
 	if err := s.start(ctx); !errors.Is(err, errDeleted) {
 		return fmt.Errorf("delete subscription %q: %w", name, err)
 	}
@@ -55,55 +55,22 @@ func (m *Messenger) DeleteSubscription(ctx context.Context, address, name string
 // errDeleted ends the subscription that DeleteSubscription has made, if all went well.
 var errDeleted = errors.New("deleted")
 
-// deletion is a link that is closed as soon as it is attached. It is an engine.Relay, because only
-// a relay hears the answer to its detach. The endpoint's lock guards it.
+// deletion awaits the answer to the closing detach of a link. It is an engine.Relay, because only a
+// relay hears that answer. It is called under the endpoint's lock.
 type deletion struct {
 	amqp.IdleRelay
-	owner     *subLink
-	conn      *conn
-	link      *engine.Link
-	isGranted bool
+	link *inlink
 }
 
-// attachDeletion deletes the link's subscription. The caller holds the endpoint's lock.
-func (l *subLink) attachDeletion(c *conn, o engine.AttachOptions) {
-	d := &deletion{owner: l, conn: c}
-	begun, err := c.c.Engine.Begin()
-	if err != nil {
-		d.finish(err)
-		return
-	}
-	d.link, err = begun.AttachRelayed(&wire.Attach{Name: o.Name, Role: o.Role, Source: o.Source, Target: o.Target}, d)
-	if err != nil {
-		begun.End(nil)
-		d.finish(err)
-	}
-}
-
-func (d *deletion) HandleAttach(answer *wire.Attach) {
-	d.isGranted = answer.Source != nil
-	if d.isGranted {
-		d.link.SendDetach(true, nil)
-	}
-}
-
-func (d *deletion) HandleDetach(answer *wire.Detach) {
+func (d deletion) HandleDetach(answer *wire.Detach) {
 	if answer.Error != nil {
-		d.finish(fromWire(answer.Error))
-	} else if d.isGranted {
-		d.finish(errDeleted)
-	}
-	d.link.SendDetach(answer.Closed, nil)
-}
-
-// Dropped fails the deletion, unless it has a result or the next connection will repeat it.
-func (d *deletion) Dropped(err error) {
-	if d.conn.c.Engine.IsOpen() {
-		d.conn.emptied = append(d.conn.emptied, &session{Session: d.link.Session()})
-		d.finish(err)
+		d.link.sub.fail(fromWire(answer.Error))
+	} else {
+		d.link.sub.sub.finish(errDeleted)
 	}
 }
 
-func (d *deletion) finish(err error) {
-	d.owner.sub.finish(&HopError{Hop: d.owner.to.text, Err: public(err)})
+func (d deletion) Dropped(err error) {
+	isBystander := d.link.c.leaveSession(d.link.l)
+	d.link.detached(err, isBystander)
 }

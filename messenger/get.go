@@ -196,7 +196,7 @@ func (d *Delivery) take() (isSettled bool, err error) {
 		c.Release()
 		return true, nil
 	}
-	defer c.Mutex().Unlock()
+	defer c.Mutex().Unlock() // Release would write the outcomes of a burst one by one.
 	if d.lost {
 		return false, ErrLost
 	}

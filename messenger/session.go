@@ -63,6 +63,7 @@ func (c *conn) serveRequests() {
 	}
 	for _, s := range c.emptied {
 		s.End(nil)
+		c.lastEnded = s
 	}
 	c.emptied = nil
 	for len(c.requests) > 0 {
@@ -80,6 +81,10 @@ func (c *conn) serveRequests() {
 
 // place chooses a session for a link, and attaches it there.
 func (c *conn) place(r *linkRequest) (mustWait bool, err error) {
+	isSessionEnding := c.lastEnded != nil && !c.lastEnded.IsOver()
+	if r.options.Name != "" && isSessionEnding {
+		return true, nil // Artemis refuses a durable subscription until its previous link is gone.
+	}
 	limit := min(int(c.c.Engine.Remote().ChannelMax)+1, maxSessions)
 	mustShare := len(c.sessions) >= limit/2
 	if !r.options.Source.HasAddress {

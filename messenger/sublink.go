@@ -126,12 +126,7 @@ func (l *subLink) attach(c *conn) {
 	if o.Durable != "" {
 		makeDurable(source)
 	}
-	attach := engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}
-	if l.sub.isDeletion {
-		l.attachDeletion(c, attach)
-	} else {
-		c.attach(attach, &inlink{c: c, prefetch: o.Prefetch, sub: l})
-	}
+	c.attach(engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}, &inlink{c: c, prefetch: o.Prefetch, sub: l})
 }
 
 // checkGranted returns an error if the peer has ignored a part of the source that was asked for.
@@ -156,6 +151,11 @@ func hasSelector(source *wire.Source) bool {
 
 // attached handles the peer's acceptance of the link.
 func (l *subLink) attached(in *inlink) {
+	if l.sub.isDeletion && l.err == nil {
+		in.l.SetRelay(deletion{link: in})
+		in.l.SendDetach(true, nil)
+		return
+	}
 	if err := l.sub.checkGranted(in.l.Remote().Source); err != nil {
 		l.fail(err)
 	}
