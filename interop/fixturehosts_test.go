@@ -203,12 +203,6 @@ func (h *lanHost) do(work func()) {
 // addr returns HOST:PORT.
 func (h *lanHost) addr(port int) string { return fmt.Sprint(h.ip, ":", port) }
 
-// dial connects from the host to IP:PORT.
-func (h *lanHost) dial(addr string) (conn net.Conn, err error) {
-	h.do(func() { conn, err = net.DialTimeout("tcp", addr, patience) })
-	return conn, err
-}
-
 // adopt makes a program that was started in do subject to freeze and losePower. The program is
 // killed when the test ends, because it may be frozen then, or wait for a peer that is cut off.
 func (h *lanHost) adopt(p *process) {
