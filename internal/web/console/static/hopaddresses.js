@@ -1,5 +1,5 @@
 // Shows the addresses of a hop, and its state and connections over all of them.
-import { count, plural, visible } from "./format.js";
+import { plural, visible } from "./format.js";
 import { chip, code, html, soft } from "./ui.js";
 
 /** @param {HopAddress} a @returns {boolean} false also for the passive backup of a pair */
@@ -12,7 +12,11 @@ export function healthChip({ health, addresses = [] }) {
 }
 
 /** @param {Hop} hop */
-export const connectionsOf = ({ addresses = [] }) => count(addresses.reduce((sum, a) => sum + a.connections, 0));
+export const connectionsOf = ({ addresses = [] }) =>
+  plural(
+    addresses.reduce((sum, a) => sum + a.connections, 0),
+    "connection",
+  );
 
 /** @param {HopAddress} a */
 const addressView = (a) => html`

@@ -26,6 +26,9 @@ function rateOf(c, perSecond) {
   return c.class === "other-protocol" ? `${bytes(perSecond)}/s` : rate(perSecond).replace("/s", " msg/s");
 }
 
+/** @param {Connection} c @param {number | undefined} perSecond @param {number} total */
+const trafficView = (c, perSecond, total) => html`<div>${rateOf(c, perSecond)}</div><div class="note">${amountOf(c, total)}</div>`;
+
 /** @param {PageProps} props */
 export function Connections({ can }) {
   /** @type {ReturnType<typeof useListing<Connection>>} */
@@ -52,14 +55,12 @@ export function Connections({ can }) {
     <${Listing} list=${connections} what="connections">
       ${table(connections.data, (c) => c.identity, "No connection is listed.", [
         ["Client", (c) => html`${c.container} ${soft(`#${c.name}`)}`, "wide"],
-        ["Class", (c) => html`${c.class} ${soft(c.transport)}`],
+        ["Class", (c) => html`${c.class}<div class="note">${c.transport}</div>`],
         ["Remote", (c) => code(c.remote)],
         ...hop,
-        ["User", (c) => c.user],
-        ["In", (c) => rateOf(c, inRates.get(c.identity)), "number"],
-        ["Out", (c) => rateOf(c, outRates.get(c.identity)), "number"],
-        ["Received", (c) => amountOf(c, c.received), "number"],
-        ["Sent", (c) => amountOf(c, c.sent), "number"],
+        ["User", (c) => c.user.split(/ (?=\(at the broker\)$)/).map((part) => html`<div>${part}</div>`)],
+        ["In", (c) => trafficView(c, inRates.get(c.identity), c.received), "number"],
+        ["Out", (c) => trafficView(c, outRates.get(c.identity), c.sent), "number"],
         ["Opened", (c) => soft(ago(c.since)), "number"],
         ...actions(can("admin"), (/** @type {Connection} */ c) => rowButton("Close", `connection ${c.name}`, () => close(c))),
       ])}
