@@ -11,7 +11,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // farEnd is the broker-side link that is paired with a link of the client. It implements
@@ -247,18 +246,6 @@ func (l *link) isRefusal(a *wire.Attach) bool {
 	return a.Source == nil
 }
 
-// isAtStream reports whether the broker's answer shows a receiver of a stream. RabbitMQ answers with
-// the distribution mode copy only there, whatever form the address has.
-func (far *farEnd) isAtStream(answer *wire.Attach) bool {
-	if far.isSender || far.isSelf() {
-		return false
-	}
-	if survey.ReadLink(far.link.asked, answer).Kind == survey.Stream {
-		return true
-	}
-	return amqp.ReadsInPlace(answer.Source) && survey.ReadOpen(far.broker.conn.Engine.Remote()).Product == survey.RabbitMQ
-}
-
 // HandleAttach handles the broker's answer to the attach.
 func (far *farEnd) HandleAttach(a *wire.Attach) {
 	l := far.link
@@ -285,7 +272,6 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 		l.standby.handleAnswer(a)
 	case far != l.next:
 	case l.far == nil:
-		l.readsStream = far.isAtStream(a)
 		l.handleAnswer(a)
 		if !l.isRefusal(a) && !l.isClosing() {
 			l.beginStandby()

@@ -77,6 +77,7 @@ func (l *link) surveyAnswer(a *wire.Attach) {
 	f := &l.feed
 	f.subject = l.subject
 	f.traits = survey.ReadLink(l.asked, a)
+	l.readsStream = !l.isSender && !l.far.isSelf() && f.traits.Kind == survey.Stream
 	switch {
 	case !l.isDynamic: // Artemis answers a subscription-only link with its own queue name.
 	case l.isSender && a.Target != nil:
@@ -209,6 +210,12 @@ func (far *farEnd) surveyMessage(l *link, head []byte) {
 	if shown := survey.ReadMessage(head, l.isSender); shown != u.sampled {
 		u.sampled = shown
 		l.c.r.Survey.NoteMessage(u.tally, shown)
+	}
+	// RabbitMQ's answer does not show a stream to a reader without a filter. Every message of a
+	// stream has an offset, so the first one decides.
+	if u.messages == 0 && u.sampled.Kind == survey.Stream && !l.readsStream {
+		l.readsStream = true
+		l.c.isStale = true // This cancels a move that has begun.
 	}
 }
 

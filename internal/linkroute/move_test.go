@@ -466,3 +466,19 @@ func TestTheReaderOfAStreamStaysUntilADrainClosesIt(t *testing.T) {
 		w.contains("the close", client.closed().Description, "drained")
 	})
 }
+
+func TestAnOffsetInTheFirstMessageKeepsAReaderAtItsBroker(t *testing.T) {
+	scene(t, func(w *world) {
+		client, old := w.atHome()
+		near, far := passed(client, old, 0, receiver("reader", "/queues/log"))
+		passCredit(near, far, 10)
+		const annotations = "\x00\x53\x72\xc1\x14\x02\xa3\x0fx-stream-offset\x55\x07"
+		far.transfer(wire.Transfer{Settled: true}, append([]byte(annotations), message("", "seventh")...))
+		near.receive()
+
+		w.set("MAIN", w.new.url, asLink)
+		w.stall(time.Minute)
+		w.new.isNotDialled()
+		carry(far, near, "goes on")
+	})
+}
