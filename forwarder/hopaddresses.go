@@ -18,7 +18,7 @@ func (n *Node) newAddressTracker() *failover.Tracker {
 
 func (n *Node) failoverHop(endpoint *routetable.Hop) failover.Hop {
 	return failover.Hop{
-		Name: endpointText(endpoint), Spread: n.settingsOf(endpoint).Spread,
+		Name: endpointText(endpoint), Spreads: func() bool { return n.settingsOf(endpoint).Spread },
 		Addresses: func() ([]amqp.DialOptions, error) { return n.dialOptions(endpoint) },
 	}
 }

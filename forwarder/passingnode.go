@@ -24,7 +24,7 @@ func (x linkNode) Broker(hop *routetable.Hop) linkroute.Broker {
 	return linkroute.Broker{
 		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: h.ClientLogin,
 		HasUser: h.User != "" || h.Tokens != nil || hasCertificate, IsListed: x.n.hops.Load().By[HopKey(hop)] != nil,
-		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost, Spreads: h.Spread,
+		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost, Spreads: func() bool { return x.n.settingsOf(hop).Spread },
 		Dial: func() ([]amqp.DialOptions, error) { return x.n.dialOptions(hop) },
 	}
 }

@@ -37,6 +37,7 @@ func TestDrainNamesAndClosesTheClientsThatCannotFollow(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	wantDrainOutput(t, r.ctl(t, "drain", first.url(), "--dry-run"), "of asker: a temporary queue", "would be drained")
 	wantDrainOutput(t, r.ctl(t, "drain", first.url(), "--no-wait"), "of asker: a temporary queue", "drain --close", "is draining")
 	wantDrainOutput(t, r.ctl(t, "drain", first.url(), "--close"), "of asker: a temporary queue", "is drained")
 	if _, err := replies.Receive(within(t), nil); err == nil || !strings.Contains(err.Error(), "being drained") {

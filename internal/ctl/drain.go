@@ -120,6 +120,10 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 	if err != nil {
 		return err
 	}
+	if operation == "DRAIN" {
+		clients, _ := t.clients(ctx, stringOf(a.body, "hop"), survey.CloseNone) // An older router does not tell.
+		r.announceBound(clients, false)
+	}
 	x.hasRevision = false // A drain has no --if-revision.
 	x.DryRun = true
 	if len(x.Objects) > 0 {

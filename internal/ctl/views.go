@@ -177,6 +177,15 @@ func (v *view) draw(p *printer, list []entity) {
 	}
 }
 
+// isDegraded reports whether one of a hop's several addresses is down, although it should serve.
+func isDegraded(hop entity) bool {
+	addresses := plainList(hop["addresses"])
+	return len(addresses) > 1 && slices.ContainsFunc(addresses, func(item any) bool {
+		address, _ := item.(map[string]any)
+		return address["expected"] == true && address["state"] == "down"
+	})
+}
+
 // drawHopAddresses lists the addresses of the hops that have several.
 func drawHopAddresses(p *printer, hops []entity) {
 	hops = slices.DeleteFunc(slices.Clone(hops), func(hop entity) bool { return len(plainList(hop["addresses"])) < 2 })
@@ -211,6 +220,9 @@ func attributeCell(e entity, attribute string) string {
 	case "state":
 		if e.text("health") == string(admin.HopSilent) {
 			return string(admin.HopSilent)
+		}
+		if text == string(admin.HopConnected) && isDegraded(e) {
+			return "degraded"
 		}
 	case "reason":
 		return reasonCell(text)

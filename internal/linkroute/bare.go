@@ -52,8 +52,8 @@ func (r *Router) dialSocket(ctx context.Context, client amqp.Ends, b *Broker, ha
 		o.Client = client
 		nc, err = amqp.DialSocket(attempt, o)
 		if err == nil {
-			r.Addresses.Count(b.Name, o.Address, 1)
-			context.AfterFunc(ctx, func() { r.Addresses.Count(b.Name, o.Address, -1) })
+			r.Addresses.CountRelayed(b.Name, o.Address, 1)
+			context.AfterFunc(ctx, func() { r.Addresses.CountRelayed(b.Name, o.Address, -1) })
 		}
 		return err
 	})

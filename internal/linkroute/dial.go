@@ -35,7 +35,7 @@ func (r *Router) dialEach(ctx context.Context, d dialling, dial func(context.Con
 		}
 		return err
 	}
-	hop := failover.Hop{Name: d.broker.Name, Spread: d.broker.Spreads, Addresses: d.broker.Dial}
+	hop := failover.Hop{Name: d.broker.Name, Spreads: d.broker.Spreads, Addresses: d.broker.Dial}
 	for i, report := range r.Addresses.Attempts(hop, d.addresses) {
 		err = d.try(ctx, d.addresses[i], dial)
 		if ctx.Err() != nil {

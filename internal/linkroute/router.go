@@ -32,12 +32,12 @@ type Node interface {
 // Broker describes a hop that links are passed to.
 type Broker struct {
 	Hop         *routetable.Hop
-	Key         string // equal for hops that share a connection; it may hold a password
-	Name        string // the name shown to operators
-	ClientLogin bool   // the broker receives the client's credentials
-	HasUser     bool   // the hop has a login of its own
-	IsListed    bool   // the hop is listed in the configuration
-	Spreads     bool   // see failover.Hop
+	Key         string      // equal for hops that share a connection; it may hold a password
+	Name        string      // the name shown to operators
+	ClientLogin bool        // the broker receives the client's credentials
+	HasUser     bool        // the hop has a login of its own
+	IsListed    bool        // the hop is listed in the configuration
+	Spreads     func() bool // see failover.Hop
 
 	VirtualHost       string // the hop's virtual host, or empty
 	ForcesVirtualHost bool   // a client's virtual host does not override the hop's

@@ -96,7 +96,7 @@ func (t *Tracker) toCheck(hop string, addresses []amqp.DialOptions) (failed, unu
 		case a.dials > 0 || time.Since(a.dialledAt) < checkEvery:
 		case a.failure != nil:
 			failed = append(failed, o)
-		case a.connections == 0 && len(addresses) > 1:
+		case a.connections == a.relayed && len(addresses) > 1:
 			unused = append(unused, o)
 		}
 	}

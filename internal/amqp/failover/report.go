@@ -31,7 +31,7 @@ func (t *Tracker) Report() map[string][]Address {
 	for name, h := range t.hops {
 		for i, at := range h.listed {
 			a := h.at(at)
-			x := Address{Address: at, State: Untried, Connections: a.connections, IsExpected: i == 0 || h.Spread}
+			x := Address{Address: at, State: Untried, Connections: a.connections, IsExpected: i == 0 || h.isSpread()}
 			switch {
 			case a.isSilent:
 				x.State = Silent

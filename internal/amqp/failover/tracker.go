@@ -13,12 +13,17 @@ import (
 
 // Hop is one broker or router, which may have several addresses.
 type Hop struct {
-	Name   string
-	Spread bool // a dial prefers the address with the fewest connections, instead of the first
+	Name string
+
+	// Spreads, if not nil, says whether a dial now prefers the address with the fewest connections to
+	// the first. It is called under the lock.
+	Spreads func() bool
 
 	// Addresses returns the present settings: the hop's own address, then its failover addresses.
 	Addresses func() ([]amqp.DialOptions, error)
 }
+
+func (h *Hop) isSpread() bool { return h.Spreads != nil && h.Spreads() }
 
 // Options configures a Tracker. All fields are required. The functions are called without a lock.
 type Options struct {
@@ -54,6 +59,7 @@ type address struct {
 	isKnown     bool      // a dial or a check has ended
 	isSilent    bool
 	connections int
+	relayed     int // how many of the connections are relayed, so that nobody judges them
 	dials       int // the dials that are under way
 }
 
@@ -122,7 +128,7 @@ func (t *Tracker) beginDial(hop Hop, addresses []amqp.DialOptions, left []int) i
 			return 1
 		case b.isDown() && !a.isDown():
 			return -1
-		case hop.Spread: // Clients that come one after another take turns.
+		case hop.isSpread(): // Clients that come one after another take turns.
 			return cmp.Or(cmp.Compare(a.load(), b.load()), a.dialledAt.Compare(b.dialledAt))
 		}
 		return 0
@@ -175,14 +181,22 @@ func (t *Tracker) setFailure(hop, at string, err error) (hasRecovered bool) {
 // SetSilent records whether the connections to an address are silent. That ends with the last of
 // them, or when a dial has a newer result.
 func (t *Tracker) SetSilent(hop, at string, isSilent bool) {
-	t.update(hop, at, func(a *address) { a.isSilent = isSilent && a.connections > 0 })
+	t.update(hop, at, func(a *address) { a.isSilent = isSilent && a.connections > a.relayed })
 }
 
 // Count adds to the open connections of an address.
 func (t *Tracker) Count(hop, at string, connections int) {
 	t.update(hop, at, func(a *address) {
 		a.connections += connections
-		a.isSilent = a.isSilent && a.connections > 0
+		a.isSilent = a.isSilent && a.connections > a.relayed
+	})
+}
+
+// CountRelayed is Count for the connections of other protocols.
+func (t *Tracker) CountRelayed(hop, at string, connections int) {
+	t.update(hop, at, func(a *address) {
+		a.connections += connections
+		a.relayed += connections
 	})
 }
 
