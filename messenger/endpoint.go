@@ -48,6 +48,7 @@ type endpoint struct {
 	status   HopStatus // the totals and the last error; see currentStatus
 
 	standbys    []endpointKey // see addStandbys
+	hasHungUp   bool          // the peer answered until its connection ended, and no dial has failed since
 	isReplacing bool          // the replace goroutine is active
 }
 
@@ -196,6 +197,8 @@ func (ep *endpoint) run() {
 		if connected {
 			ep.pauses.Reset()
 			began = time.Now()
+		} else {
+			ep.hasHungUp = false
 		}
 		ep.nextDial = began.Add(ep.pauses.Next())
 		pause := time.Until(ep.nextDial)
@@ -223,6 +226,9 @@ func (ep *endpoint) isFinal(err error) bool {
 
 // recordFailure handles a failed dial or the end of a connection. The caller holds the lock.
 func (ep *endpoint) recordFailure(err error) {
+	if ep.key.isUntrusted && ep.isFinal(err) {
+		err = fmt.Errorf("%w (a peer chose this host, so it got no login: name it in a route)", err)
+	}
 	isNews := ep.lastErr == nil || ep.lastErr.Error() != err.Error()
 	if isNews && err != errEnded {
 		ep.m.log.Warn("hop unreachable", "hop", ep.text, "error", err)
@@ -232,9 +238,6 @@ func (ep *endpoint) recordFailure(err error) {
 	ep.setDown()
 	if !ep.isFinal(err) {
 		return
-	}
-	if ep.key.isUntrusted {
-		err = fmt.Errorf("%w (a peer chose this host, so it got no login: name it in a route)", err)
 	}
 	for _, q := range ep.queues {
 		q.refuse(err)
@@ -286,6 +289,7 @@ func (ep *endpoint) lost(c *conn, err error) {
 		return
 	}
 	ep.c = nil
+	ep.hasHungUp = !ep.down.Load() && !isSilence(err)
 	ep.status.LastError = public(err)
 	ep.setDown()
 	for _, q := range ep.queues {

@@ -118,6 +118,12 @@ var errDiscarded = fmt.Errorf("%w: the address is discarded", ErrNoRoute)
 // errEnded is the reason reported when a peer ends a link or connection without an error.
 var errEnded = errors.New("ended by the peer")
 
+// isCleanEnd reports whether the peer has ended a link or its connection without an error.
+func isCleanEnd(err error) bool {
+	closed, ok := errors.AsType[*engine.ConnectionError](err)
+	return err == nil || (ok && closed.Remote && closed.Condition == "")
+}
+
 // public converts an engine error that carries an AMQP condition to an *Error, and nil to errEnded.
 func public(err error) error {
 	var le *engine.LinkError

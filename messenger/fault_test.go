@@ -246,12 +246,16 @@ func TestAListenerCloses(t *testing.T) {
 	tr := put(t, alice, &messenger.Message{Address: ln.Addr().String()})
 	d := get(t, bob)
 	must(t, ln.Close(within(t)))
+	if err := bob.Forward(within(t), d); !errors.Is(err, messenger.ErrLost) {
+		t.Errorf("forward: %v, want ErrLost", err)
+	}
 	if err := d.Accept(); !errors.Is(err, messenger.ErrLost) {
 		t.Errorf("accept: %v, want ErrLost", err)
 	}
 	if o, err := wait(t, tr); !errors.Is(err, messenger.ErrInDoubt) {
 		t.Errorf("outcome %v %v", o.State, err)
 	}
+	wantErrorText(t, tr.Outcome().Err, "the messenger has stopped listening")
 	if _, err := net.DialTimeout("tcp", ln.Addr().String(), time.Second); err == nil {
 		t.Error("the port is still open")
 	}

@@ -24,8 +24,8 @@ import (
 // loop is rejected with fingerpost:loop. One whose hop stays down is released.
 //
 // None of these outcomes is an error of Forward. It returns [ErrSettled] if the delivery was settled
-// or forwarded before, and [ErrLost] if its link has closed. If ctx ends or the messenger is closed,
-// it releases the delivery and returns that error.
+// or forwarded before, and [ErrLost] if Get would now skip it. If ctx ends or the messenger is
+// closed, it releases the delivery and returns that error.
 func (m *Messenger) Forward(ctx context.Context, d *Delivery) error {
 	if err := d.claim(); err != nil {
 		return err
@@ -50,6 +50,7 @@ func (m *Messenger) Forward(ctx context.Context, d *Delivery) error {
 func (d *Delivery) claim() error {
 	d.link.c.c.Lock()
 	defer d.link.c.c.Release()
+	d.keepIfAbandoned()
 	switch {
 	case d.isForwarded, d.done && !d.settled:
 		return ErrSettled

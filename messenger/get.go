@@ -186,11 +186,21 @@ func (d *Delivery) returnCredit() {
 	}
 }
 
+// keepIfAbandoned treats a lost delivery as pre-settled if its sender has left without waiting for
+// the outcome, because nobody may send it again. The caller holds the lock.
+func (d *Delivery) keepIfAbandoned() {
+	if d.lost && d.link.isAbandoned {
+		d.lost = false
+		d.settled = true
+	}
+}
+
 // take records that the delivery has left its inbox. It returns ErrLost if the link has closed,
 // because the sender will then redeliver the message.
 func (d *Delivery) take() (isSettled bool, err error) {
 	c := d.link.c.c
 	c.Lock()
+	d.keepIfAbandoned()
 	if d.settled && !d.lost {
 		d.finish() // The application need not settle it, so return its credit now.
 		c.Release()
@@ -240,7 +250,9 @@ func (d *Delivery) decode() error {
 // Get waits for the next message from a subscription, a listener or a reply address. It returns
 // ctx.Err() if ctx ends first, and [ErrClosed] if the messenger is closed.
 //
-// Get skips a message that cannot be decoded, and rejects it with amqp:decode-error.
+// Get skips a message that cannot be decoded, and rejects it with amqp:decode-error. It also skips
+// an unsettled message whose link has ended, and leaves it to the sender. But if a listener's peer
+// has closed without an error, Get returns its messages as pre-settled.
 func (m *Messenger) Get(ctx context.Context) (*Delivery, error) { return m.in.get(ctx) }
 
 // inlink is a link on which the messenger receives messages.
@@ -262,6 +274,8 @@ type inlink struct {
 	received uint64
 	finished uint64 // received - finished deliveries are unsettled
 	parts    []byte // the frames of a multi-frame message received so far
+
+	isAbandoned bool // a listener's peer has ended the link without an error
 }
 
 // release unlocks the connection after a delivery has been settled.
@@ -296,6 +310,7 @@ func (l *inlink) attached(el *engine.Link) {
 // detached handles the end of the link. Its deliveries have already been reported as dropped.
 func (l *inlink) detached(err error, isBystander bool) {
 	l.parts = nil
+	l.isAbandoned = l.by != nil && !l.by.closing.Load() && isCleanEnd(err)
 	switch {
 	case l.sub != nil:
 		l.sub.detached(l.c, err, isBystander)

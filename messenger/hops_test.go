@@ -129,6 +129,18 @@ func TestHops(t *testing.T) {
 		m := w.messengerWith(withHop("@A", messenger.Hop{Tokens: messenger.OAuth2(&countedTokens{})}), "q --> @A/q")
 		wantState(t, putTo(t, m, "q"), messenger.Accepted)
 	})
+	inWorld(t, "the log says why a login was withheld", func(t *testing.T, w *world) {
+		m := w.messenger("")
+		subscribe(t, m, "@A/q", nil)
+		putTo(t, w.messenger("* --> @A/q"), "@B/q")
+		w.stop("B")
+		w.startAs("B", engine.Config{RequireSASL: true, Mechanisms: []engine.Mechanism{amqp.Plain(func(_, _ string) bool { return true })}})
+		d := get(t, m)
+		wantState(t, put(t, m, &messenger.Message{Address: d.Message.Address, Raw: d.Raw()}), messenger.Released)
+		if n := w.log.count("name it in a route"); n != 1 {
+			t.Errorf("the hint was logged %d times", n)
+		}
+	})
 	inWorld(t, "Hops follows an outage", func(t *testing.T, w *world) {
 		m := w.filled(0)
 		want := func(want string) {
@@ -144,12 +156,8 @@ func TestHops(t *testing.T) {
 		w.stop("A")
 		putTo(t, m, "q")
 		want("down true 1 1 1 1 0")
-		for range 5 {
-			w.pass(20)
-			want("down true 1 0 1 1 1")
-		}
 		w.pass(60)
-		want("idle true 1 0 1 1 1")
+		want("down true 1 0 1 1 1")
 		w.start("A")
 		wantState(t, putTo(t, m, "q"), messenger.Accepted)
 		want("up true 2 0 2 2 1")

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
@@ -31,6 +32,7 @@ type Listener struct {
 	options ListenOptions
 	secure  bool
 	over    sync.WaitGroup
+	closing atomic.Bool // a peer's close may now be only the answer to ours
 }
 
 // Listen opens a port for peers. [Messenger.Get] returns the messages that they send.
@@ -52,7 +54,7 @@ func (m *Messenger) Listen(ctx context.Context, address string, o *ListenOptions
 	if secure && o.TLS == nil {
 		return nil, &AddressError{Address: address, What: "an amqps listener needs ListenOptions.TLS"}
 	}
-	l, err := amqp.Listen(hostPort)
+	l, err := amqp.ListenWith(hostPort, amqp.ListenOptions{CloseText: "the messenger has stopped listening"})
 	if err != nil {
 		return nil, fmt.Errorf("listen: %w", err)
 	}
@@ -135,6 +137,7 @@ func (ln *Listener) Addr() net.Addr { return ln.l.Addr() }
 // Close stops listening and closes the accepted connections. Connections that are still open when
 // ctx ends are aborted. Close returns ctx.Err().
 func (ln *Listener) Close(ctx context.Context) error {
+	ln.closing.Store(true)
 	ln.l.Close(ctx)
 	ln.over.Wait()
 	ln.m.mu.Lock()

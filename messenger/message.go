@@ -11,8 +11,9 @@ import (
 
 // These are the AMQP types that have no Go equivalent. They can be values of properties,
 // annotations and bodies. A value may also be nil, bool, int, int8 to int64, uint8 to uint64,
-// float32, float64, string, []byte or time.Time. Slices and maps of such values are
-// sent as lists and maps, nested up to 32 deep.
+// float32, float64, string, []byte or time.Time. Slices, arrays and maps of such values are
+// sent as lists and maps, nested up to 32 deep. A named type is sent as its underlying type, and
+// a json.Number as a number.
 type (
 	// Symbol is a string type for an AMQP symbol: ASCII text from a constrained set of names.
 	Symbol = wire.Symbol

@@ -85,22 +85,22 @@ type Messenger struct {
 	cancel  context.CancelFunc // cancels ctx
 	abort   chan struct{}      // closed when connections must be aborted
 	slots   chan struct{}      // a semaphore that holds one token per outgoing message
-	drained chan struct{}      // closed once Close has begun and no copy is unsent
+	drained chan struct{}      // signalled when Close has begun and no copy is unsent
 	over    chan struct{}      // closed when Close has finished
 	dial    silence.Dial       // nil dials TCP
 	hops    map[hostKey]hopSettings
 	hasName bool // the program has set Options.Name
 
-	in         *inbox
-	requests   pendingRequests
-	nextID     atomic.Uint64
-	closing    atomic.Bool
-	unsent     atomic.Int64 // copies that are queued or partly sent
-	drainOne   sync.Once
-	running    sync.WaitGroup
-	closeErr   atomic.Pointer[HopError] // the first required copy that Close could not send
-	workspaces sync.Pool                // see lookup.go
-	plans      planCache
+	in             *inbox
+	requests       pendingRequests
+	nextID         atomic.Uint64
+	closing        atomic.Bool
+	unsent         atomic.Int64 // copies that are queued or partly sent
+	unsentOptional atomic.Int64 // the optional ones among them
+	running        sync.WaitGroup
+	closeErr       atomic.Pointer[HopError] // the first required copy that Close could not send
+	workspaces     sync.Pool                // see lookup.go
+	plans          planCache
 
 	// See review.go.
 	worker             worker
@@ -161,7 +161,7 @@ func New(o Options) (*Messenger, error) {
 		o: o, routes: o.Routes, log: o.Log, hops: hops, hasName: hasName,
 		in: newInbox(), requests: pendingRequests{byID: map[string][]*request{}}, idleHops: map[endpointKey]HopStatus{},
 		id: random(), namedHosts: map[hostKey]bool{},
-		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}), over: make(chan struct{}),
+		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}, 1), over: make(chan struct{}),
 		endpoints: map[endpointKey]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
 	}
 	if m.routes == nil {
@@ -220,11 +220,23 @@ func (m *Messenger) spawn(f func()) bool {
 	return mayRun
 }
 
-// sent records that a copy has been sent or has failed.
-func (m *Messenger) sent() {
-	if m.unsent.Add(-1) == 0 && m.closing.Load() {
-		m.drainOne.Do(func() { close(m.drained) })
+// optionalWait is how long Close waits for optional copies that do not move. It allows for a dial.
+const optionalWait = 2 * time.Second
+
+// drain waits until all copies are sent, or only optional ones are left and none of them moves.
+func (m *Messenger) drain(ctx context.Context) error {
+	for left := m.unsent.Load(); left > 0; left = m.unsent.Load() {
+		select {
+		case <-m.drained:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(optionalWait):
+			if m.unsent.Load() == left && m.unsentOptional.Load() == left {
+				return nil
+			}
+		}
 	}
+	return nil
 }
 
 func (m *Messenger) releaseSlot() { <-m.slots }
@@ -232,7 +244,8 @@ func (m *Messenger) releaseSlot() { <-m.slots }
 // Close shuts the messenger down. It refuses further puts, waits until every queued copy has been
 // sent or has failed, and closes all connections. If ctx ends first, Close stops waiting and
 // returns ctx.Err(). Otherwise, if a queued required copy could not be sent, it returns an error
-// that wraps the first such copy's [*HopError]. Optional copies for a hop that is down are dropped.
+// that wraps the first such copy's [*HopError]. Optional copies are dropped if their hop is down,
+// or once none of them has been sent for two seconds.
 //
 // Close does not wait for outcomes, so wait for the trackers first if outcomes matter. A copy that
 // was not sent is released with [ErrClosed]. A copy that was sent and has no outcome is modified
@@ -247,16 +260,8 @@ func (m *Messenger) Close(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	if m.unsent.Load() == 0 {
-		m.drainOne.Do(func() { close(m.drained) })
-	}
 	m.reviewSoon()
-	var err error
-	select {
-	case <-m.drained:
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
+	err := m.drain(ctx)
 	m.worker.wait() // Forwarded deliveries get the outcomes that are known.
 	m.mu.Lock()
 	m.stopped = true

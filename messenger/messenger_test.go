@@ -464,13 +464,18 @@ func TestCloseSendsWhatWaits(t *testing.T) {
 	must(t, err)
 	bob := newMessenger(t, messenger.Options{Prefetch: 1000})
 	add(t, alice, "Q", listen(t, bob))
-	for range 500 {
-		put(t, alice, &messenger.Message{Address: "Q", Settled: true, Body: make([]byte, 1000)})
+	for i := range 500 {
+		put(t, alice, &messenger.Message{Address: "Q", Settled: i%2 == 1, Body: make([]byte, 1000)})
 	}
+	first := get(t, bob)
 	must(t, alice.Close(within(t)))
-	for range 500 {
-		get(t, bob)
+	for range 499 {
+		must(t, get(t, bob).Accept())
 	}
+	carol := newMessenger(t, messenger.Options{})
+	add(t, bob, "Q", listen(t, carol))
+	must(t, bob.Forward(within(t), first))
+	get(t, carol)
 }
 
 func ignoreLost(err error) error {

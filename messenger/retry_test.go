@@ -113,6 +113,42 @@ func TestSending(t *testing.T) {
 		w.playStep(m, "start A")
 		w.want("A=5000", takeMessages)
 	})
+	inWorld(t, "an idle hop stays down until it answers", func(t *testing.T, w *world) {
+		m := w.messenger(pairOf("pick=first ; timeout=5s"))
+		restore := w.network.Cut(brokerAddresses["A"])
+		putTo(t, m, "q")
+		for range 3 {
+			w.pass(45)
+			wantState(t, putTo(t, m, "q"), messenger.Accepted)
+		}
+		w.pass(90)
+		restore()
+		w.pass(90)
+		w.want("B=1", connections)
+		putTo(t, m, "q")
+		w.pass(45)
+		w.tally(takeMessages)
+		w.playStep(m, "accepted A=12")
+	})
+	inWorld(t, "a hop that restarts while it is idle gets the next message", func(t *testing.T, w *world) {
+		m := w.messenger(pairOf("pick=first"))
+		w.playStep(m, "accepted A=12")
+		w.pass(45)
+		w.stop("A")
+		w.playStep(m, "start A")
+		w.playStep(m, "accepted A=12")
+	})
+	inWorld(t, "Close drops optional copies that do not move", func(t *testing.T, w *world) {
+		m := w.messenger("q --> @A/q\nq --> @B/q ; optional=true\nq --> @C/q ; optional=true")
+		defer w.network.Freeze(brokerAddresses["C"])()
+		putTo(t, m, "q")
+		began := time.Now()
+		must(t, m.Close(within(t)))
+		if took := time.Since(began); took > 4*time.Second {
+			t.Errorf("Close took %v", took)
+		}
+		w.want("A=1 B=1", takeMessages)
+	})
 	inWorld(t, "Close reports a lost copy", func(t *testing.T, w *world) {
 		m := w.messenger("q --> @A/q")
 		w.stop("A")

@@ -11,8 +11,7 @@ import (
 // A review compares what the messenger does with what the table and the states of the hops now ask
 // for. It runs on the worker at each tick, and at once when a hop goes up or down.
 
-// forgetAfter is how long an endpoint is dialled and remembered after the last lookup that asked
-// for it.
+// forgetAfter is how long an endpoint is dialled after the last lookup that asked for it.
 const forgetAfter = 30 * time.Second
 
 // runClock ticks until the messenger closes. It is started with the first endpoint.
@@ -36,8 +35,11 @@ func (m *Messenger) tick() {
 		ep.refusedNames.Clear()
 		ep.checkSilence()
 		ep.redialOrForget()
+		isWanted := ep.c != nil || time.Since(ep.askedAt) < forgetAfter
 		ep.unlock()
-		ep.checkAddresses()
+		if isWanted {
+			ep.checkAddresses()
+		}
 	}
 	m.plans.outdate()
 	m.forgetUnlistedHops()
@@ -78,8 +80,8 @@ func (m *Messenger) allEndpoints() []*endpoint {
 }
 
 // redialOrForget dials an endpoint that is down while lookups ask for it, and closes one that
-// nothing needs. A forgotten hop counts as up, so the next message tries it. The caller holds the
-// lock.
+// nothing needs. A forgotten hop counts as up, so one that the table names is kept, unless it has
+// only hung up. The caller holds the lock.
 func (ep *endpoint) redialOrForget() {
 	now := time.Now()
 	wasAsked := ep.isAsked.Swap(false)
@@ -93,7 +95,7 @@ func (ep *endpoint) redialOrForget() {
 		}
 		return
 	}
-	if ep.c != nil && ep.m.literalHops().endpoints[ep.key] {
+	if (ep.c != nil || !ep.hasHungUp) && ep.m.literalHops().endpoints[ep.key] {
 		return
 	}
 	ep.m.mu.Lock()

@@ -178,14 +178,25 @@ func (t *Tracker) Copies() []Copy {
 // markUnsent makes Close wait for the copy.
 func (c *outCopy) markUnsent() {
 	if c.isUnsent.CompareAndSwap(false, true) {
-		c.t.m.unsent.Add(1)
+		c.countUnsent(1)
 	}
 }
 
 // markSent records that a connection has all of the copy, or that the copy has ended.
 func (c *outCopy) markSent() {
 	if c.isUnsent.CompareAndSwap(true, false) {
-		c.t.m.sent()
+		c.countUnsent(-1)
+	}
+}
+
+func (c *outCopy) countUnsent(change int64) {
+	m := c.t.m
+	if c.to.optional {
+		m.unsentOptional.Add(change)
+	}
+	left := m.unsent.Add(change)
+	if left == 0 && m.closing.Load() {
+		notify(m.drained)
 	}
 }
 

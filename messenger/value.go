@@ -1,10 +1,12 @@
 package messenger
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +26,7 @@ func mapOf(m map[string]any, key func(string) any) wire.Map {
 }
 
 // toWire converts Go's times, slices and maps to AMQP's timestamps, lists and maps, at any depth.
+// An array counts as a slice, and a named type as its underlying type.
 // It leaves other values for the encoder to take or refuse.
 func toWire(v any) any { return new(converter).convert(v, 0) }
 
@@ -35,8 +38,10 @@ func (c *converter) convert(v any, depth int) any {
 		return v
 	}
 	switch v := v.(type) {
-	case []byte, []Symbol:
+	case string, []byte, Symbol, []Symbol, Timestamp, wire.Char, wire.UUID, wire.Decimal32, wire.Decimal64, wire.Decimal128:
 		return v
+	case json.Number:
+		return numberOf(v)
 	case time.Time:
 		return wire.TimestampOf(v)
 	case Described:
@@ -49,7 +54,12 @@ func (c *converter) convert(v any, depth int) any {
 		}
 		return out
 	}
-	switch value := reflect.ValueOf(v); value.Kind() {
+	value := reflect.ValueOf(v)
+	switch value.Kind() {
+	case reflect.Array:
+		slice := reflect.MakeSlice(reflect.SliceOf(value.Type().Elem()), value.Len(), value.Len())
+		reflect.Copy(slice, value)
+		return c.convert(slice.Interface(), depth)
 	case reflect.Slice:
 		if value.Type().Elem().Kind() == reflect.Uint8 {
 			return value.Bytes()
@@ -66,8 +76,35 @@ func (c *converter) convert(v any, depth int) any {
 		}
 		slices.SortFunc(entries, func(a, b KV) int { return strings.Compare(fmt.Sprint(a.Key), fmt.Sprint(b.Key)) })
 		return c.convert(entries, depth)
+	case reflect.Uint:
+		return value.Uint()
+	}
+	for _, scalar := range scalars {
+		if basic := reflect.TypeOf(scalar); basic.Kind() == value.Kind() && basic != value.Type() {
+			return value.Convert(basic).Interface()
+		}
 	}
 	return v
+}
+
+// scalars has a value of each basic type that the encoder takes.
+var scalars = [...]any{
+	"", false, 0, int8(0), int16(0), int32(0), int64(0),
+	uint8(0), uint16(0), uint32(0), uint64(0), float32(0), float64(0),
+}
+
+// numberOf returns n as a long, a ulong or a double. If none fits, the encoder refuses the result.
+func numberOf(n json.Number) any {
+	if long, err := n.Int64(); err == nil {
+		return long
+	}
+	if ulong, err := strconv.ParseUint(string(n), 10, 64); err == nil {
+		return ulong
+	}
+	if double, err := n.Float64(); err == nil {
+		return double
+	}
+	return n
 }
 
 // fromMap returns the entries of an AMQP map that have string or symbol keys. If a key is repeated,

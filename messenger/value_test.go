@@ -10,13 +10,19 @@ import (
 )
 
 func TestSlicesAndMapsAreSent(t *testing.T) {
+	type name string
+	type level int16
 	alice, bob := pair(t)
 	put(t, alice, &messenger.Message{Address: "COLOSSUS", Value: []any{
 		[]string{"a"}, map[string][]time.Time{"at": {time.UnixMilli(5)}}, map[int]any{1: 2}, json.RawMessage("{}"), nil,
+		[]json.Number{"1", "9223372036854775808", "1.5"}, []name{"a"}, [2]level{1, 2}, [1]byte{1}, uint(1),
+		messenger.Symbol("s"), messenger.UUID{1},
 	}})
 	want := messenger.List{
 		messenger.List{"a"}, messenger.Map{{Key: "at", Value: messenger.List{messenger.Timestamp(5)}}},
 		messenger.Map{{Key: int64(1), Value: int64(2)}}, []byte("{}"), nil,
+		messenger.List{int64(1), uint64(1 << 63), 1.5}, messenger.List{"a"}, messenger.List{int16(1), int16(2)}, []byte{1}, uint64(1),
+		messenger.Symbol("s"), messenger.UUID{1},
 	}
 	if got := get(t, bob).Message.Value; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %#v", got)

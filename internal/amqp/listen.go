@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -41,6 +42,9 @@ type ListenOptions struct {
 	// Failing, if not nil, is called for each failed attempt to accept a connection. The attempts
 	// slow down to about one a second.
 	Failing func(error)
+
+	// CloseText tells the peers why Close ends their connections. The default speaks of a router.
+	CloseText string
 }
 
 // Listener accepts connections from peers.
@@ -243,8 +247,9 @@ func (l *Listener) Stop() {
 
 // goingAway is the close that connections get when their listener closes. Clients that reconnect by
 // themselves do so after this condition; rhea and qpid-proton do so after no other.
-func goingAway() *engine.ConnectionError {
-	return &engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "the router is shutting down"}
+func (l *Listener) goingAway() *engine.ConnectionError {
+	text := cmp.Or(l.o.CloseText, "the router is shutting down")
+	return &engine.ConnectionError{Condition: wire.CondConnectionForced, Text: text}
 }
 
 // Close stops, closes every connection in order, and waits for them until ctx ends.
@@ -261,7 +266,7 @@ func (l *Listener) Close(ctx context.Context) {
 	}
 	l.mu.Unlock()
 	for _, c := range conns {
-		c.Close(goingAway())
+		c.Close(l.goingAway())
 	}
 	over := make(chan struct{})
 	go func() { l.served.Wait(); close(over) }()
