@@ -261,7 +261,7 @@ func (h *Hop) check() (key string, err error) {
 	}
 	switch {
 	case (h.Cert == "") != (h.Key == ""):
-		return ".cert", errors.New("cert and key must be set together")
+		return ".cert", errors.New("cert and key must be set together, as PEM files: convert a PKCS#12 file with openssl pkcs12 -nodes")
 	case !slices.ContainsFunc(addresses, hasTLS) && (h.CA != "" || h.Cert != "" || h.InsecureSkipVerify):
 		return atKey, fmt.Errorf("%s has no TLS: ca, cert, key and insecureSkipVerify are for amqps and wss", at.Text)
 	case !slices.ContainsFunc(addresses, hasTLS) && h.ServerName != "":
