@@ -85,6 +85,13 @@ func TestGoClientAtBrokers(t *testing.T) {
 		c.wantNext(1)
 	})
 	t.Run("a durable subscription", func(t *testing.T) { goClientSubscribesDurably(t, artemis) })
+	t.Run("no durable subscription at RabbitMQ", func(t *testing.T) {
+		c := goClientAt(t, rabbit.addr, "/exchange/amq.topic/news", messenger.Hop{})
+		_, err := c.Subscribe(c.ctx, "q", &messenger.SubscribeOptions{Durable: "audit"})
+		if err == nil || !strings.Contains(err.Error(), "bind a queue") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	})
 	t.Run("a stream", func(t *testing.T) { goClientReadsStream(t, rabbit) })
 	t.Run("Consume at RabbitMQ", func(t *testing.T) { goClientConsumes(t, rabbit.addr, rabbit.queue(t, "quorum").address()) })
 	t.Run("Consume at Artemis", func(t *testing.T) { goClientConsumes(t, artemis.addr, "work ; capabilities=queue") })

@@ -90,10 +90,14 @@ func (c *conn) again(q *sendQueue) { c.retry = append(c.retry, q) }
 func (c *conn) Opened() {
 	c.openedAt = time.Now()
 	c.replyLinks = map[replyKind]*inlink{}
-	c.endsSessions = survey.ReadOpen(c.c.Engine.Remote()).Product == survey.RabbitMQ
+	c.endsSessions = c.isAtRabbitMQ()
 	if c.ep != nil {
 		c.ep.opened(c)
 	}
+}
+
+func (c *conn) isAtRabbitMQ() bool {
+	return survey.ReadOpen(c.c.Engine.Remote()).Product == survey.RabbitMQ
 }
 
 // Closed is called when the connection has ended.

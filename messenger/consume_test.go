@@ -118,6 +118,10 @@ func TestConsume(t *testing.T) {
 func TestPinnedSubscriptions(t *testing.T) {
 	for name, o := range map[string]messenger.SubscribeOptions{"durable": {Durable: "audit"}, "stream": {StreamOffset: 5}} {
 		inWorld(t, name+" needs one hop, and stays there", func(t *testing.T, w *world) {
+			if o.Durable != "" {
+				w.stop("A")
+				w.startAs("A", engine.Config{})
+			}
 			m := w.messengerWith(messenger.Options{Name: "billing"}, pairOf("pick=first"))
 			_, err := m.Subscribe(within(t), "q", &o)
 			wantErrorText(t, err, "needs one hop")
@@ -141,6 +145,13 @@ func TestPinnedSubscriptions(t *testing.T) {
 			_, err := m.Subscribe(within(t), "q", &o)
 			wantErrorText(t, err, want)
 		}
+	})
+	inWorld(t, "a durable subscription at RabbitMQ is refused", func(t *testing.T, w *world) {
+		m := w.messengerWith(messenger.Options{Name: "billing"}, "q --> @A/q")
+		_, err := m.Subscribe(within(t), "q", &messenger.SubscribeOptions{Durable: "audit"})
+		wantErrorText(t, err, "bind a queue")
+		wantErrorText(t, m.DeleteSubscription(within(t), "q", "audit"), "no durable subscriptions")
+		w.want("", consumers)
 	})
 	inWorld(t, "bad options are refused", func(t *testing.T, w *world) {
 		for want, o := range map[string]messenger.SubscribeOptions{

@@ -97,6 +97,10 @@ func (l *subLink) detach(in *inlink) {
 // attach attaches the link on c. The caller holds the endpoint's lock, as for the methods below.
 func (l *subLink) attach(c *conn) {
 	o := &l.sub.options
+	if o.Durable != "" && c.isAtRabbitMQ() {
+		l.fail(errDurableAtRabbitMQ)
+		return
+	}
 	source := &wire.Source{Address: l.source, HasAddress: true}
 	target := &wire.Target{Address: l.source, HasAddress: true}
 	if l.sub.isDynamic(l.to) {
