@@ -377,9 +377,20 @@ func TestLinksComeAndGoUnderLoad(t *testing.T) {
 // mostPerLink is what an idle receiver may cost in memory, with its route. It costs 730 bytes on amd64.
 const mostPerLink = 800
 
-// The links attach in small rounds. The connection's write buffer and the table's batch keep the
-// size of the largest burst, which depends on the scheduler and is no cost of a link.
 func TestAnIdleLinkIsCheap(t *testing.T) {
+	per := bytesPerIdleLink(t)
+	if per <= 0 { // The memory of an earlier test was freed meanwhile.
+		per = bytesPerIdleLink(t)
+	}
+	if per <= 0 || per > mostPerLink {
+		t.Fatalf("an idle link takes %.0f bytes, want 1 to %d", per, mostPerLink)
+	}
+	t.Logf("%.0f bytes a link", per)
+}
+
+// bytesPerIdleLink attaches links in small rounds. The connection's write buffer and the table's batch
+// keep the size of the largest burst, which depends on the scheduler and is no cost of a link.
+func bytesPerIdleLink(t *testing.T) float64 {
 	const n, round = 20_000, 100
 	r := start(t, forwarder.Options{})
 	c := dialRaw(t, r)
@@ -392,11 +403,7 @@ func TestAnIdleLinkIsCheap(t *testing.T) {
 		}
 	}
 	c.buf = nil
-	if per := float64(heapBytes()-before) / n; per > mostPerLink {
-		t.Errorf("an idle link takes %.0f bytes, more than %d", per, mostPerLink)
-	} else {
-		t.Logf("%.0f bytes a link", per)
-	}
+	return (float64(heapBytes()) - float64(before)) / n
 }
 
 func BenchmarkAttach(b *testing.B) {
