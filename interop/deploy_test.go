@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"gopkg.in/yaml.v3"
@@ -212,9 +213,10 @@ func TestDeployedClusterIsMonitored(t *testing.T) {
 	t.Parallel()
 	broker := startRouter(t, "broker", rows("sink", "null"))
 	cert, key := certs.New(t).Issue(t, "router")
-	routers, web := startPods(t, fmt.Sprintf("tables: [%q]\nsources: [{name: in, url: %q, to: sink}]\nhops: [{url: %q, cert: %q, key: %q}]\n",
+	routers, web := startPods(t, fmt.Sprintf("tables: [%q]\nsources: [{name: in, url: %q, to: sink}]\nhops: [{url: %q, cert: %q, key: %q}, {url: %q, failover: [%q]}]\n",
 		scratchFile(t, "local.routes", rows("blackhole", "null")), broker.url()+"/queue",
-		"amqps://"+ports.Reserve(t), scratchFile(t, "cert.pem", string(cert)), scratchFile(t, "key.pem", string(key))))
+		"amqps://"+ports.Reserve(t), scratchFile(t, "cert.pem", string(cert)), scratchFile(t, "key.pem", string(key)),
+		broker.url(), "amqp://"+ports.Reserve(t)))
 	p := startPrometheus(t, web)
 	p.awaitSeries(t, `sum(fingerpost_cluster_state{state="ok"}) == 3 and min(fingerpost_cluster_members) == 3`)
 	routers[1].ctl(t, "add", "sink", broker.url())
@@ -263,7 +265,13 @@ func TestDeployedClusterIsMonitored(t *testing.T) {
 	if len(queries) < 40 {
 		t.Errorf("only %d queries were found", len(queries))
 	}
+	const silence = "fingerpost_peer_silent_seconds" // It has a series only while a peer is silent.
 	for _, query := range append(queries, selectors...) {
-		p.awaitSeries(t, query)
+		if query != silence {
+			p.awaitSeries(t, query)
+		}
 	}
+	broker.cmd.Process.Signal(syscall.SIGSTOP)
+	defer broker.cmd.Process.Signal(syscall.SIGCONT)
+	p.awaitSeries(t, silence)
 }
