@@ -30,9 +30,9 @@ type broker struct {
 	conns   map[*brokerConn]struct{}
 	crossed bool // a message went from one connection to another
 
-	presettles  bool        // it sends pre-settled
+	presettles  bool        // the broker sends pre-settled
 	outcomes    logBuffer   // a word for each outcome that a receiver has given
-	source      wire.Source // of the latest receiver
+	source      wire.Source // the source that the latest receiver asked for
 	releases    int         // how many more messages are released
 	fatalSource string      // a receiver of this source has its session ended
 	stored      logBuffer   // all messages that were accepted

@@ -36,7 +36,7 @@ type session struct {
 	role      wire.Role
 	isShared  bool // later links of the same role may join
 	links     int
-	hadOthers bool // it has ended with more than one link
+	hadOthers bool // the session had more than one link when it ended
 }
 
 // linkRequest is a link that the peer has not yet answered.

@@ -36,7 +36,7 @@ type PassedCounts struct {
 type HopAddress struct {
 	Hop, Address string
 	IsDown       bool
-	IsExpected   bool // it is a problem while the address is down
+	IsExpected   bool // status reports a problem while this address is down
 	Connections  int  // includes the connections of message routes and sources
 }
 

@@ -53,7 +53,7 @@ type Conn struct {
 	stopped      atomic.Bool // the router has begun to close it, so input is ignored
 	failed       atomic.Bool // the socket has failed, so the reader must not wait
 	gone         atomic.Bool // the connection has ended, and lookups no longer find it
-	isAvoided    atomic.Bool // it is a silent server, so requests take other routes if there are any
+	isAvoided    atomic.Bool // the peer is a silent server, so requests take other routes if there are any
 
 	mu             sync.Mutex // guards the fields below, and the writing side of ws; a leaf lock
 	sendQueue      sendQueue

@@ -36,7 +36,7 @@ type watchedServer struct {
 	sent        uint64 // Conn.sent at workedAt
 	workedAt    time.Time
 	verdict     silence.Verdict
-	wasActive   bool // it has been active during its present silence
+	wasActive   bool // the server has been active during its present silence
 }
 
 func (w *serverWatch) run(ctx context.Context) {

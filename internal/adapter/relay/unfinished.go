@@ -14,7 +14,7 @@ type requestKey struct {
 // begun says where and when the head of a request was sent.
 type begun struct {
 	server     uint64 // the serial number
-	generation uint64 // of the serverWatch
+	generation uint64 // a copy of serverWatch.generation
 }
 
 func keyOfRequest(p *plan, o *op) requestKey {
