@@ -102,7 +102,7 @@ func (p *probe) reach(name string) {
 // router's engine, because a client library would take longer for that than the routers do.
 type crowd struct {
 	engine.NoHandler
-	c        *transport.Conn
+	conn     *transport.Conn
 	left     int // receivers whose attach is not answered yet
 	attached chan struct{}
 }
@@ -111,17 +111,17 @@ type crowd struct {
 func attachMany(at amqpRouter, n int) *transport.Conn {
 	x := &crowd{left: n, attached: make(chan struct{})}
 	o := transport.DialOptions{Address: at.address, Engine: engine.Config{ContainerID: "crowd"}}
-	must(transport.Dial(context.Background(), o, func(c *transport.Conn) transport.Owner { x.c = c; return x }))
+	must(transport.Dial(context.Background(), o, func(c *transport.Conn) transport.Owner { x.conn = c; return x }))
 	select {
 	case <-x.attached:
-	case <-x.c.Done():
-		check(fmt.Errorf("attach %d receivers: %w", n, x.c.Err()))
+	case <-x.conn.Done():
+		check(fmt.Errorf("attach %d receivers: %w", n, x.conn.Err()))
 	}
-	return x.c
+	return x.conn
 }
 
 func (x *crowd) Opened() {
-	s := must(x.c.Engine.Begin())
+	s := must(x.conn.Engine.Begin())
 	for i := range x.left {
 		name := fmt.Sprint("many/", i)
 		must(s.Attach(engine.AttachOptions{Name: name, Role: engine.RoleReceiver, Source: &wire.Source{Address: name}, Target: &wire.Target{}}))

@@ -20,14 +20,14 @@ func tooManyConnections() *engine.ConnectionError {
 // up the connections. The admin role alone is not enough, since every local application without a
 // login has that role.
 func (c *conn) answerSurplus(*engine.Answer) error {
-	if c.c.Engine.Mechanism() == memberlogin.Mechanism {
+	if c.transport.Engine.Mechanism() == memberlogin.Mechanism {
 		return nil
 	}
-	_, manages := c.c.Engine.Remote().Properties.Get(admin.ManagerProperty)
-	account, err := c.n.access.Load().accountOf(c.c.Engine.User(), &c.client)
+	_, manages := c.transport.Engine.Remote().Properties.Get(admin.ManagerProperty)
+	account, err := c.node.access.Load().accountOf(c.transport.Engine.User(), &c.client)
 	if !manages || err != nil || account.Role < admin.RoleAdmin {
 		return tooManyConnections()
 	}
-	c.n.hosts.removeClient(c.c)
+	c.node.hosts.removeClient(c.transport)
 	return nil
 }

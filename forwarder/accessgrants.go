@@ -26,7 +26,7 @@ func (c *conn) mayUse(l *inboundLink, d *delivery, p *plan) bool {
 	if !c.account.Send.Allow(p.askedFor(l, d)) || (p.hops.onward && c.isOutsider() && !c.mayUseOnward(p, &d.Message)) {
 		return false
 	}
-	if c.isOutsider() && !c.mayUseLinkRoute(cmp.Or(p.hidden, c.n.table.Snapshot()), p.askedFor(l, d)) {
+	if c.isOutsider() && !c.mayUseLinkRoute(cmp.Or(p.hidden, c.node.table.Snapshot()), p.askedFor(l, d)) {
 		return false
 	}
 	if !p.anyName {
@@ -98,7 +98,7 @@ func (p *plan) askedFor(l *inboundLink, d *delivery) string {
 func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 	switch {
 	case in.target == managementAddress && c.caller.Role == admin.RoleNone:
-		admin.AuditNoRole(c.n.core, c.caller)
+		admin.AuditNoRole(c.node.core, c.caller)
 		return unauthorized("this client has no role at $management: log in as a user who has one, or with a token that has the scope fingerpost.role:ROLE (ANONYMOUS has one only from loopback, without a proxy, while trustLoopback is on)")
 	case in.hasTarget && in.target != managementAddress && !(c.account.Send.Allow(in.target) && c.mayPass(in, in.target)):
 		return unauthorized("this client may not send to this address")
@@ -110,7 +110,7 @@ func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 // name that it chose for management replies.
 func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	switch {
-	case !r.isPattern && c.n.isDynamicTarget(r.address):
+	case !r.isPattern && c.node.isDynamicTarget(r.address):
 		return nil
 	case strings.HasPrefix(r.address, replyPrefix) && (isSource || !r.private):
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are reserved, and this is not the dynamic target of an attached sender"}
@@ -163,11 +163,11 @@ func (c *conn) hasAllLinks() bool {
 	if c.passed != nil {
 		links += c.passed.Links()
 	}
-	return c.member == nil && (c.client.accepted || (c.dialled != nil && c.dialled.neighbour != nil)) && links >= c.n.access.Load().Limits.Links
+	return c.member == nil && (c.client.accepted || (c.dialled != nil && c.dialled.neighbour != nil)) && links >= c.node.access.Load().Limits.Links
 }
 
 // tooManyLinks counts and returns the refusal of a link beyond the limit.
 func (c *conn) tooManyLinks() *engine.LinkError {
-	c.n.count.linksRefused.Add(1)
+	c.node.count.linksRefused.Add(1)
 	return &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "too many links on this connection (limits.links)"}
 }

@@ -9,8 +9,8 @@ import (
 // rights than any client. If scoped operators exist, the same holds for every peer without an entry
 // in Hops, since a scoped operator may have written its route.
 func (p *peer) grants() *admin.Account {
-	a := p.n.access.Load()
-	listed := p.n.hops.Load().accounts[HopKey(&p.endpoint)]
+	a := p.node.access.Load()
+	listed := p.node.hops.Load().accounts[HopKey(&p.endpoint)]
 	switch {
 	case p.account != nil:
 		return p.account
@@ -56,7 +56,7 @@ func grantsOfHop(patterns []string) *admin.Grants {
 func (n *Node) updateHopAccounts() {
 	for _, c := range n.connections() {
 		if c.dialled != nil && c.dialled.account == nil {
-			c.c.Do(func() { c.account = c.dialled.grants() })
+			c.transport.Do(func() { c.account = c.dialled.grants() })
 		}
 	}
 }

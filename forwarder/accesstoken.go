@@ -64,9 +64,9 @@ func (c *conn) plain(a *access) engine.Mechanism {
 	}
 	return amqp.PlainWithTokens(logins, func(token string) (user string, err error) {
 		// Release the lock, since Verify may have to contact the token's issuer.
-		c.c.Pause()
-		account, err := a.Tokens.Verify(c.n.ctx, token)
-		c.c.Lock()
+		c.transport.Pause()
+		account, err := a.Tokens.Verify(c.node.ctx, token)
+		c.transport.Lock()
 		if err != nil {
 			return "", fmt.Errorf("%w: %w", engine.ErrAuthentication, err)
 		}
@@ -81,8 +81,8 @@ func (c *conn) plain(a *access) engine.Mechanism {
 func (c *conn) closeAtExpiry() {
 	if t := c.client.token; t != nil && c.client.front == nil { // A connection of DialSelf ends with its client.
 		c.expiry = time.AfterFunc(time.Until(t.account.Load().Expires), func() {
-			c.c.Do(func() {
-				if c.c.Engine.IsOpen() {
+			c.transport.Do(func() {
+				if c.transport.Engine.IsOpen() {
 					c.revoke(errTokenExpired)
 				}
 			})
@@ -124,13 +124,13 @@ func (c *conn) claimTokenLink(l *engine.Link) bool {
 		answer(errors.New("this connection has not logged in with a token, or is renewing it already"))
 		return true
 	}
-	t.isRenewing = c.n.start(func() {
+	t.isRenewing = c.node.start(func() {
 		// Verify may have to contact the token's issuer.
-		account, err := t.verifier.Verify(c.n.ctx, token)
+		account, err := t.verifier.Verify(c.node.ctx, token)
 		if err != nil {
-			c.n.reportFailedLogin(c.c.RemoteAddr(), err)
+			c.node.reportFailedLogin(c.transport.RemoteAddr(), err)
 		}
-		c.c.Do(func() {
+		c.transport.Do(func() {
 			t.isRenewing = false
 			if err == nil {
 				err = c.replaceToken(account)
@@ -151,7 +151,7 @@ func (c *conn) replaceToken(account *admin.Account) error {
 	if account.Name != old.Name || !sendAlike(old, account) || account.Receive != old.Receive || !reflect.DeepEqual(account.Edits, old.Edits) {
 		return errors.New("the new token has another subject or other scopes: connect again with it")
 	}
-	if !c.c.Engine.IsOpen() || !c.expiry.Stop() {
+	if !c.transport.Engine.IsOpen() || !c.expiry.Stop() {
 		return errTokenExpired
 	}
 	c.client.token.account.Store(account)

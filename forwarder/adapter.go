@@ -31,13 +31,13 @@ func (m *Message) Stamp() [16]byte { return m.extras().stamp }
 
 // Keep makes the message's payload outlive the call of Deliver. An outlet that queues a copy calls
 // it.
-func (c *Copy) Keep() { c.in.copyPayload() }
+func (c *Copy) Keep() { c.delivery.copyPayload() }
 
 // Expires returns the time at which the outlet must give up a copy that it has not sent. If life is
 // true, the message's time to live ends then, and the outlet settles the copy with [Expired].
 // Otherwise it releases the copy.
 func (c *Copy) Expires() (at time.Time, life bool) {
-	return time.Now().Add(time.Duration(c.expires - now())), c.in.isExpired(c.expires)
+	return time.Now().Add(time.Duration(c.expires - now())), c.delivery.isExpired(c.expires)
 }
 
 // Expired returns the outcome of a copy whose time to live ended before it was sent.
@@ -97,7 +97,7 @@ func SettleAll(copies []*Copy, o Outcome) {
 	for _, c := range copies {
 		c.endByOutlet(o)
 	}
-	copies[0].in.conn.n.settle(copies)
+	copies[0].delivery.conn.node.settle(copies)
 }
 
 // Serial returns a number that all copies of one message share and other messages do not. An outlet
@@ -106,7 +106,7 @@ func (c *Copy) Serial() uint64 {
 	return maphash.Comparable(planSeed, struct {
 		link      *inboundLink
 		seq, born uint64
-	}{c.in.link, c.in.seq, uint64(c.in.receivedAt)})
+	}{c.delivery.link, c.delivery.seq, uint64(c.delivery.receivedAt)})
 }
 
 // Some hops accept messages from only one adapter, and reject all others. The table cannot tell who

@@ -65,8 +65,8 @@ type Inlet struct {
 	// inlet's account.
 	Sender Sender
 
-	c    *conn
-	l    *inboundLink
+	conn *conn
+	link *inboundLink
 	most int // the largest message in bytes
 
 	given []directResult // scratch for SendStraight
@@ -100,10 +100,10 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 			o.MaxMessage = maxWhole // An ordered stream must not have gaps.
 		}
 	}
-	c := &conn{n: n, account: o.Account}
-	l := &inboundLink{c: c, kind: inletLink, inlet: inletTraits{quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own, filter: o.Filter}}
+	c := &conn{node: n, account: o.Account}
+	l := &inboundLink{conn: c, kind: inletLink, inlet: inletTraits{quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own, filter: o.Filter}}
 	l.credit.window.Store(int32(o.Window))
-	return &Inlet{c: c, l: l, most: min(o.MaxMessage, maxWhole)}
+	return &Inlet{conn: c, link: l, most: min(o.MaxMessage, maxWhole)}
 }
 
 // MaxMessage returns the size in bytes of the largest message that the inlet accepts.
@@ -139,8 +139,8 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 	if len(payload) > in.most {
 		return ErrTooLarge
 	}
-	c := in.c
-	l := in.l
+	c := in.conn
+	l := in.link
 	c.mu.Lock() // Unlike release, Unlock keeps the cached time and the counts until Flush.
 	defer c.mu.Unlock()
 	d := newDelivery(c, l, nil)
@@ -163,7 +163,7 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 	}
 	d.copyIfUnsettled()
 	l.take(d)
-	if s := &in.Sender; s.Name != "" && c.n.traces.Any() {
+	if s := &in.Sender; s.Name != "" && c.node.traces.Any() {
 		l.beginTrace(d)
 		if d.traced {
 			x.trace.Sender = peerText(s.Name)
@@ -177,9 +177,9 @@ func (in *Inlet) send(address string, payload []byte, onOutcome func(Outcome), r
 
 // Flush hands the copies of the messages sent so far to their outlets.
 func (in *Inlet) Flush() {
-	in.c.lock()
-	in.c.release()
-	in.c.AfterInput(false)
+	in.conn.lock()
+	in.conn.release()
+	in.conn.AfterInput(false)
 }
 
 // Send sends an encoded AMQP message from the node itself to an address, and reports whether any
@@ -189,7 +189,7 @@ func (n *Node) Send(to string, payload []byte) bool { return n.sendOwn(to, paylo
 // sendOwn is Send with a callback for the outcome, which may be nil. The callback runs under a
 // lock, so it should only queue the result.
 func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool {
-	l := &inboundLink{c: n.self, target: to, hasTarget: true}
+	l := &inboundLink{conn: n.self, target: to, hasTarget: true}
 	var scan wire.Sections
 	if wire.ScanHead(payload, &scan) != nil {
 		return false

@@ -61,7 +61,7 @@ func (n *Node) missed(cp *Copy) {
 		return // The receiver learns of it by the detach.
 	}
 	n.count.eventsMissed.Add(1)
-	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), wallTime(cp.in.conn.clock()))
+	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), wallTime(cp.delivery.conn.clock()))
 }
 
 // logMissed warns of what each hop has missed since its last warning. The node's clock calls it.

@@ -58,9 +58,9 @@ func (n *Node) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, hasTo b
 // route and "to" has none.
 func (l *inboundLink) targetOutranks(x *inquiry, to string) bool {
 	hasRoute := func(name string) bool {
-		_, _, ok := x.s.Route(nil, "", false, name, true, nil)
+		_, _, ok := x.snapshot.Route(nil, "", false, name, true, nil)
 		return ok || x.askFirst(l, name, true).Selective != 0
 	}
-	outlet, _ := l.c.n.owned(l.target, l.inlet.inside)
+	outlet, _ := l.conn.node.owned(l.target, l.inlet.inside)
 	return !hasRoute(to) && (outlet != nil || hasRoute(l.target))
 }

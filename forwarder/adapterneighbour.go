@@ -23,7 +23,7 @@ import (
 // Each link carries the messages for one address, which is the link's target, and the other end
 // routes by that address. The other end accepts and drops a message that has already reached it for
 // the same address.
-type Neighbour struct{ p *peer }
+type Neighbour struct{ peer *peer }
 
 // NeighbourOptions configures a Neighbour. Name is required.
 type NeighbourOptions struct {
@@ -51,7 +51,7 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 	scheme, carried := routetable.NeighbourSchemes()
 	hop := routetable.Hop{Scheme: scheme, Name: o.Name, Text: scheme + ":" + o.Name}
 	p := &peer{
-		n: n, endpoint: hop, neighbour: &o, key: fmt.Sprintf("neighbour %d", n.nextID.Add(1)), queues: map[queueKey]*sendQueue{},
+		node: n, endpoint: hop, neighbour: &o, key: fmt.Sprintf("neighbour %d", n.nextID.Add(1)), queues: map[queueKey]*sendQueue{},
 		account: &admin.Account{Name: o.Name, Send: admin.GrantsOfSchemes(carried...), Receive: nobody()},
 	}
 	n.mu.Lock()
@@ -67,7 +67,7 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 
 // queueFor returns the send queue for a name, or nil if the neighbour has left.
 func (b *Neighbour) queueFor(hop *routetable.Hop, name string) *sendQueue {
-	return b.p.queueFor(&routetable.Hop{Scheme: hop.Scheme, Name: name, HasName: true, Text: hop.Text, Key: hop.Key}, queueKey{target: name})
+	return b.peer.queueFor(&routetable.Hop{Scheme: hop.Scheme, Name: name, HasName: true, Text: hop.Text, Key: hop.Key}, queueKey{target: name})
 }
 
 // Take serves, in the background, a connection that the other end has opened. It closes nc if the
@@ -82,9 +82,9 @@ func (b *Neighbour) Serve(nc net.Conn) {
 }
 
 func (b *Neighbour) take(nc net.Conn, ended func()) {
-	p := b.p
+	p := b.peer
 	p.mu.Lock()
-	free := !p.taken && p.leaving == 0 && p.n.start(func() { p.serve(nc); ended() })
+	free := !p.taken && p.leaving == 0 && p.node.start(func() { p.serve(nc); ended() })
 	p.taken = p.taken || free
 	p.mu.Unlock()
 	if !free {
@@ -94,15 +94,15 @@ func (b *Neighbour) take(nc net.Conn, ended func()) {
 }
 
 func (p *peer) serve(nc net.Conn) {
-	cfg := p.n.engineConfig()
+	cfg := p.node.engineConfig()
 	cfg.Mechanisms = []engine.Mechanism{amqp.Anonymous()}
 	c := amqp.NewConn(nc, cfg, &p.mu, func(ac *amqp.Conn) amqp.Owner {
-		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p}
+		return &conn{node: p.node, transport: ac, id: p.node.nextID.Add(1), dialled: p}
 	})
-	stop := context.AfterFunc(p.n.ctx, func() { c.Close(nil) })
+	stop := context.AfterFunc(p.node.ctx, func() { c.Close(nil) })
 	err := c.Serve()
 	stop()
-	p.n.log.Debug("neighbour router disconnected", "hop", p.endpoint.Text, "reason", reasonOf(err))
+	p.node.log.Debug("neighbour router disconnected", "hop", p.endpoint.Text, "reason", reasonOf(err))
 	p.mu.Lock()
 	p.taken = false
 	p.mu.Unlock()
@@ -111,12 +111,12 @@ func (p *peer) serve(nc net.Conn) {
 
 // Leave removes a neighbour. Unsent copies are released. Copies already sent have the delivery
 // timeout to get their outcomes.
-func (b *Neighbour) Leave() { b.p.beginLeaving() }
+func (b *Neighbour) Leave() { b.peer.beginLeaving() }
 
 func (p *peer) beginLeaving() {
 	p.mu.Lock()
 	if p.leaving == 0 {
-		p.leaving = now() + int64(p.n.options.DeliveryTimeout)
+		p.leaving = now() + int64(p.node.options.DeliveryTimeout)
 	}
 	p.mu.Unlock()
 	p.leave(now())
@@ -131,15 +131,15 @@ func (p *peer) leave(at int64) {
 		busy = q.leave() || busy
 	}
 	p.mu.Lock()
-	switch c := p.c; {
+	switch c := p.conn; {
 	case c == nil:
 		for _, q := range queues {
 			p.retire(q)
 		}
 		p.removeIfUnused()
 	case !busy || at > p.leaving:
-		c.c.Release()
-		c.c.Close(nil)
+		c.transport.Release()
+		c.transport.Close(nil)
 		return
 	}
 	p.mu.Unlock()
@@ -152,7 +152,7 @@ func (q *sendQueue) leave() (busy bool) {
 	q.gone.Store(true)
 	var over []*Copy
 	if q.backlog != nil {
-		over = q.removeIf(q.takeDelayed(), func(cp *Copy) bool { return q.c == nil || !cp.inDoubt })
+		over = q.removeIf(q.takeDelayed(), func(cp *Copy) bool { return q.conn == nil || !cp.inDoubt })
 	}
 	for _, cp := range over {
 		if t := cp.plannedTarget().member; t != nil && t.first.GetsCopies() {
@@ -165,7 +165,7 @@ func (q *sendQueue) leave() (busy bool) {
 	}
 	busy = q.busy.Load() > 0
 	q.unlock()
-	q.n.settle(over)
+	q.node.settle(over)
 	return busy
 }
 
@@ -210,7 +210,7 @@ func (s *stamp) append(dst []byte) []byte { return append(append(dst, 0xa0, byte
 // stampForNeighbours gives a message its mesh-wide id, unless it already has one.
 func (d *delivery) stampForNeighbours() {
 	if x := d.ensureExtras(); x.stamp == (stamp{}) {
-		x.stamp = d.conn.n.newStamp()
+		x.stamp = d.conn.node.newStamp()
 	}
 	d.markForNeighbours(d.plan.addressOf(&d.Message))
 }
@@ -228,7 +228,7 @@ const maxRepeats = 1 << 16
 // It checks messages from neighbours, and messages that the stamping node itself has sent by an
 // amqp: hop. A resent message is not a duplicate, since the first transfer may have been lost.
 func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
-	if l.kind != neighbourLink && (l.kind != senderLink || c.peerID == "" || c.peerID == c.n.id || !d.annotated) {
+	if l.kind != neighbourLink && (l.kind != senderLink || c.peerID == "" || c.peerID == c.node.id || !d.annotated) {
 		return false
 	}
 	d.readStamp()
@@ -244,8 +244,8 @@ func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
 	} else if to, ok := d.ownAddress(); ok {
 		w.name = maphash.Bytes(planSeed, to)
 	}
-	if !d.resent && !c.n.repeats.Add(w) {
-		c.n.count.repeats.Add(1)
+	if !d.resent && !c.node.repeats.Add(w) {
+		c.node.count.repeats.Add(1)
 		return true
 	}
 	d.ensureExtras().arrival = w

@@ -11,11 +11,11 @@ import "github.com/fingerpost/fingerpost/forwarder/internal/cause"
 // [Outlet.Deliver], and the messages that it accepts count as delivered. Counters advance as with
 // Send. The cost is one lookup for all n messages, and no allocation in steady state.
 func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken int, err error)) bool {
-	c := in.c
-	l := in.l
+	c := in.conn
+	l := in.link
 	// The plan is only read from the cache here. An earlier call of Send must have created it.
-	p := c.n.shared.get(c.n, c.n.table.Snapshot(), l.inlet.own, address)
-	if p == nil || !p.straight || c.n.traces.Any() || (p.allowed.Load() != c.account && !c.account.Send.Allow(p.address)) {
+	p := c.node.shared.get(c.node, c.node.table.Snapshot(), l.inlet.own, address)
+	if p == nil || !p.straight || c.node.traces.Any() || (p.allowed.Load() != c.account && !c.account.Send.Allow(p.address)) {
 		return false
 	}
 	in.given = in.given[:0]
@@ -23,9 +23,9 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 		taken, err := give(t.outlet)
 		in.given = append(in.given, directResult{t.route, taken, err})
 		if err == ErrBusy {
-			c.n.count.dropped[cause.DropBusy].Add(uint64(n - taken))
+			c.node.count.dropped[cause.DropBusy].Add(uint64(n - taken))
 		} else if err != nil {
-			c.n.count.dropped[cause.DropGone].Add(uint64(n - taken))
+			c.node.count.dropped[cause.DropGone].Add(uint64(n - taken))
 		}
 	}
 	c.lock()

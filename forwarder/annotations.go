@@ -240,7 +240,7 @@ func (q *sendQueue) remoteNode() (id string, ok bool) {
 	if !q.toRouter && !q.toSource {
 		return "", false
 	}
-	return q.c.peerID, true
+	return q.conn.peerID, true
 }
 
 // property returns a copy of a property as text: an application property, else a standard one by its

@@ -106,7 +106,7 @@ func (b *batch) deliverToQueues(n *Node, p *bucket[*sync.Mutex], more bool) {
 			wake = append(wake, w...)
 		}
 		if c == nil {
-			c = q.c
+			c = q.conn
 		}
 		rest = rest[k:]
 	}
@@ -124,7 +124,7 @@ func (b *batch) deliverToQueues(n *Node, p *bucket[*sync.Mutex], more bool) {
 	case more || b.messages >= manyMessages:
 		b.held.hold(c)
 	default:
-		c.c.Release()
+		c.transport.Release()
 	}
 	if wake != nil {
 		n.wake(wake)
@@ -140,7 +140,7 @@ func prefetchLinks(copies []*Copy) {
 		return
 	}
 	for _, cp := range copies {
-		prefetch.Start(cp.queue.l)
+		prefetch.Start(cp.queue.link)
 	}
 }
 
@@ -168,7 +168,7 @@ const manyMessages = 16
 
 // hold unlocks a connection without flushing it. The release method flushes it later.
 func (h *heldConns) hold(c *conn) {
-	if c.c.Hold(h) {
+	if c.transport.Hold(h) {
 		*h = append(*h, c)
 	}
 }
@@ -179,18 +179,18 @@ func (h *heldConns) release() {
 	all := *h
 	waits := 0
 	for _, c := range all {
-		if c.c.Waits() {
+		if c.transport.Waits() {
 			all[waits] = c
 			waits++
 		} else {
-			c.c.ReleaseHeld()
+			c.transport.ReleaseHeld()
 		}
 	}
 	if waits > 0 {
 		runtime.Gosched()
 	}
 	for _, c := range all[:waits] {
-		c.c.ReleaseHeld()
+		c.transport.ReleaseHeld()
 	}
 	clear(all)
 	*h = all[:0]

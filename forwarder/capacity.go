@@ -65,7 +65,7 @@ func (l *inboundLink) capacityOf(p *plan) int {
 		if t.queue == nil || (pastSlow && t.queue.is(health.Slow)) {
 			return unlimited
 		}
-		return t.queue.level.capacity(&t.queue.n.options, l.credit.meanSize)
+		return t.queue.level.capacity(&t.queue.node.options, l.credit.meanSize)
 	})
 }
 
@@ -119,7 +119,7 @@ func (v *queueLevel) block(l *inboundLink) {
 
 // takeBlocked returns the blocked links, if the queue has drained enough. The caller holds the lock.
 func (q *sendQueue) takeBlocked() []*inboundLink {
-	if !q.level.hasBlocked.Load() || (!q.gone.Load() && !q.level.hasCapacity(&q.n.options)) {
+	if !q.level.hasBlocked.Load() || (!q.gone.Load() && !q.level.hasCapacity(&q.node.options)) {
 		return nil
 	}
 	q.level.mu.Lock()
@@ -133,11 +133,11 @@ func (q *sendQueue) takeBlocked() []*inboundLink {
 // publishCapacity publishes the queue's level if that has changed. It returns the links to wake if
 // the queue has no connection that could wake them. The caller holds the lock.
 func (q *sendQueue) publishCapacity() (wake []*inboundLink) {
-	if q.waiting.n == int(q.published) {
+	if q.waiting.count == int(q.published) {
 		return nil
 	}
 	wake = q.publish()
-	if wake == nil || q.c == nil {
+	if wake == nil || q.conn == nil {
 		return wake
 	}
 	q.deferWake(wake)
@@ -146,9 +146,9 @@ func (q *sendQueue) publishCapacity() (wake []*inboundLink) {
 
 // publish updates q.level and q.facts, and returns the links to wake. The caller holds the lock.
 func (q *sendQueue) publish() (wake []*inboundLink) {
-	o := &q.n.options
+	o := &q.node.options
 	if p := q.peer; p != nil {
-		copies := q.waiting.n - int(q.published)
+		copies := q.waiting.count - int(q.published)
 		bytes := q.bytes - int(q.level.bytes.Load())
 		p.queued += copies
 		p.queuedBytes += bytes
@@ -157,22 +157,22 @@ func (q *sendQueue) publish() (wake []*inboundLink) {
 			p.inShardsBytes += bytes
 		}
 	}
-	q.published = int32(q.waiting.n)
-	q.level.copies.Store(int32(q.waiting.n))
+	q.published = int32(q.waiting.count)
+	q.level.copies.Store(int32(q.waiting.count))
 	q.level.bytes.Store(int64(q.bytes))
 	switch f := &q.facts; {
-	case q.waiting.n >= o.SoftQueue || q.bytes >= o.SoftQueueBytes:
+	case q.waiting.count >= o.SoftQueue || q.bytes >= o.SoftQueueBytes:
 		if f.FullSince == 0 {
 			f.FullSince = now()
 			q.setAlarm(f.FullSince + int64(health.SlowAfter))
 		}
-	case q.waiting.n == 0: // The clock may not look at this queue again.
+	case q.waiting.count == 0: // The clock may not look at this queue again.
 		f.FullSince = 0
 		f.WaitingSince = 0
 		if !q.state().KeepsUp() {
 			q.updateHealth(now())
 		}
-	case q.waiting.n <= o.SoftQueue/2 && q.bytes <= o.SoftQueueBytes/2 && !q.is(health.Slow):
+	case q.waiting.count <= o.SoftQueue/2 && q.bytes <= o.SoftQueueBytes/2 && !q.is(health.Slow):
 		f.FullSince = 0
 	}
 	return q.takeBlocked()
@@ -183,12 +183,12 @@ func (q *sendQueue) publish() (wake []*inboundLink) {
 // Every flow frame publishes it, and so do new copies if tracksCredit is set. The caller holds the
 // lock.
 func (q *sendQueue) publishCredit() {
-	if q.l == nil {
+	if q.link == nil {
 		return
 	}
-	spare := int32(min(q.l.Credit(), unlimited/2))
-	if q.waiting.n > 0 || (q.l.Draining() && (q.backlog == nil || q.drainUntil == 0)) {
-		spare = int32(-q.waiting.n)
+	spare := int32(min(q.link.Credit(), unlimited/2))
+	if q.waiting.count > 0 || (q.link.Draining() && (q.backlog == nil || q.drainUntil == 0)) {
+		spare = int32(-q.waiting.count)
 	}
 	if q.backlog != nil {
 		spare -= int32(len(q.delayed))
@@ -204,7 +204,7 @@ func (q *sendQueue) publishCredit() {
 // deferWake schedules links to be woken after the queue's lock is released.
 func (q *sendQueue) deferWake(wake []*inboundLink) {
 	if wake != nil {
-		w := q.c.deferred()
+		w := q.conn.deferred()
 		w.wake = append(w.wake, wake...)
 	}
 }

@@ -17,7 +17,7 @@ func TestCreditForLargerMessagesComesBack(t *testing.T) {
 			r := start(t, forwarder.Options{LinkCredit: 100})
 			rcv := r.recv("q")
 			got := 0
-			rcv.auto = func(a *arrival) { got++; a.d.SettleAs(wire.Accepted) }
+			rcv.auto = func(a *arrival) { got++; a.incoming.SettleAs(wire.Accepted) }
 			rcv.credit(1000)
 			s := r.send("q")
 			payload, _ := body("", c.size).Append(nil)

@@ -75,8 +75,8 @@ func (r *router) quick(address string, adjust ...func(*engine.AttachOptions)) *a
 	h.conn.Do(func() {
 		h.auto = func(a *arrival) {
 			h.came = h.came[:0]
-			if a.d != nil {
-				a.d.Settle(isAccepted)
+			if a.incoming != nil {
+				a.incoming.Settle(isAccepted)
 			}
 			if used++; used == 100 {
 				used = 0
@@ -369,7 +369,7 @@ func TestLargeMessagesGoOn(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			r := start(t, forwarder.Options{SoftQueueBytes: 1 << 20, LinkCredit: 10})
 			in := r.recv("large")
-			in.auto = func(a *arrival) { a.d.SettleAs(wire.Accepted) }
+			in.auto = func(a *arrival) { a.incoming.SettleAs(wire.Accepted) }
 			in.credit(1000)
 			out := r.send("large")
 			for range 30 {

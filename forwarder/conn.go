@@ -16,15 +16,15 @@ import (
 // the connection's engine (connhandlers.go). An inlet has a conn too, without a socket.
 type conn struct {
 	// These never change.
-	n         *Node
-	c         *amqp.Conn // nil for an inlet
+	node      *Node
+	transport *amqp.Conn // nil for an inlet
 	id        uint64
 	client    clientOrigin
 	dialledBy *amqp.DialOptions // nil unless the node dialled
 
 	isSuccessor bool // dialled to replace another connection: see hoprenewal.go
 
-	mu sync.Mutex // the connection's lock if c is nil
+	mu sync.Mutex // the connection's lock if transport is nil
 
 	// The connection's lock guards these.
 	dialled   *peer       // the hop at the other end, or nil for a client
@@ -96,15 +96,15 @@ type connReader struct {
 }
 
 func (c *conn) lock() {
-	if c.c == nil {
+	if c.transport == nil {
 		c.mu.Lock()
 		return
 	}
-	c.c.Lock()
+	c.transport.Lock()
 }
 
 func (c *conn) release() {
-	if c.c == nil {
+	if c.transport == nil {
 		c.flushCounters()
 		c.releaseFreeList()
 		c.releaseInquiry()
@@ -112,17 +112,17 @@ func (c *conn) release() {
 		c.mu.Unlock()
 		return
 	}
-	c.c.Release()
+	c.transport.Release()
 }
 
 // Opened identifies the other end.
 func (c *conn) Opened() {
-	if id, ok := c.c.Engine.Remote().Properties.Get(nodeIDProperty); ok {
+	if id, ok := c.transport.Engine.Remote().Properties.Get(nodeIDProperty); ok {
 		if text, _ := id.(string); isNodeID(text) {
 			c.peerID = text
 		}
 	}
-	c.n.join(c)
+	c.node.join(c)
 	c.countAtAddress(1)
 	if c.dialled != nil {
 		if !c.isSuccessor {
@@ -130,7 +130,7 @@ func (c *conn) Opened() {
 		}
 		return
 	}
-	c.n.admit(c)
+	c.node.admit(c)
 }
 
 // AfterInput delivers the copies from one part of a read. Adapters get their copies only after the
@@ -140,9 +140,9 @@ func (c *conn) AfterInput(more bool) {
 		return
 	}
 	if more {
-		c.c.ExpectCopies(c.reader.batch.fanOut)
+		c.transport.ExpectCopies(c.reader.batch.fanOut)
 	}
-	c.reader.batch.deliver(c.n, more)
+	c.reader.batch.deliver(c.node, more)
 	if more {
 		return
 	}
@@ -150,7 +150,7 @@ func (c *conn) AfterInput(more bool) {
 		c.reader.delivering.Store(false)
 		if c.reader.recheckWanted.Load() {
 			c.reader.recheckWanted.Store(false)
-			c.n.scheduleRecheck()
+			c.node.scheduleRecheck()
 		}
 	}
 }
@@ -167,10 +167,10 @@ func (c *conn) clock() int64 {
 // counters and granting credit.
 func (c *conn) BeforeFlush() {
 	c.copyBorrowed()
-	if len(c.c.Engine.Spoiled()) > 0 {
+	if len(c.transport.Engine.Spoiled()) > 0 {
 		c.detachSpoiled()
 	}
-	if p := c.dialled; p != nil && p.recovery.attachDue && (p.c == c || p.c == nil) {
+	if p := c.dialled; p != nil && p.recovery.attachDue && (p.conn == c || p.conn == nil) {
 		p.attachLost(c)
 	}
 	c.flushCounters()
@@ -190,8 +190,8 @@ func (c *conn) Shrink() {
 	if c.passed != nil {
 		c.passed.Shrink()
 	}
-	c.c.Engine.Links(func(l *engine.Link) {
-		if r, ok := l.Context.(*receiver); ok && r.waiting.n == 0 {
+	c.transport.Engine.Links(func(l *engine.Link) {
+		if r, ok := l.Context.(*receiver); ok && r.waiting.count == 0 {
 			r.waiting = ring{}
 		}
 	})
@@ -206,15 +206,15 @@ func (c *conn) Closed(err error) {
 	if c.expiry != nil {
 		c.expiry.Stop()
 	}
-	c.n.leave(c)
+	c.node.leave(c)
 	if c.since != 0 {
 		c.countAtAddress(-1)
 	}
-	c.n.core.Disconnected(c.caller)
+	c.node.core.Disconnected(c.caller)
 	if c.dialled != nil {
 		c.dialled.closed(c, err)
 	}
 	if c.replies.container != nil {
-		c.n.replies.releaseContainer(c)
+		c.node.replies.releaseContainer(c)
 	}
 }

@@ -34,7 +34,7 @@ func (c *conn) Attached(l *engine.Link) {
 	}
 	l.Refuse(refusal)
 	if refusal.Condition == wire.CondUnauthorizedAccess {
-		c.n.count.byCause[cause.Unauthorized].Add(1)
+		c.node.count.byCause[cause.Unauthorized].Add(1)
 	}
 }
 
@@ -55,7 +55,7 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 
 // Detached cleans up after a link.
 func (c *conn) Detached(l *engine.Link, err error) {
-	c.n.count.linkEnded(err)
+	c.node.count.linkEnded(err)
 	switch x := l.Context.(type) {
 	case *inboundLink:
 		if x.owner != nil {
@@ -64,11 +64,11 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		x.close()
 		if x.kind != replyLink { // The reply link is not counted.
 			c.links--
-			c.n.count.by.links[x.class()].Add(-1)
+			c.node.count.by.links[x.class()].Add(-1)
 		}
 	case *receiver:
 		c.links--
-		c.n.count.by.links[linkReceiver].Add(-1)
+		c.node.count.by.links[linkReceiver].Add(-1)
 		x.close()
 	case *sendQueue:
 		x.handleDetached(err)
@@ -76,8 +76,8 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		c.links--
 		signal(x)
 	case *memberConn:
-		if c.c.Engine.IsOpen() {
-			c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "the link for announcements has ended"})
+		if c.transport.Engine.IsOpen() {
+			c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "the link for announcements has ended"})
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (c *conn) InDropped(in *engine.InDelivery) { detachDelivery(in) }
 func detachDelivery(in *engine.InDelivery) {
 	switch x := in.Context.(type) {
 	case *delivery:
-		x.in = nil
+		x.incoming = nil
 	case *inboundLink: // The delivery was answered, and kept its credit until the sender settled it.
 		x.returnCredit()
 	}
@@ -170,7 +170,7 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 		return
 	}
 	if f := cp.queue.cursor; f != nil && d.Link() == nil {
-		f.checkpoint(cp.in.Tag())
+		f.checkpoint(cp.delivery.Tag())
 	}
 	t := cp.extras().reader
 	if t != nil && cp.queue.sending == t {
@@ -178,16 +178,16 @@ func (c *conn) Sent(d *engine.OutDelivery) {
 		cp.queue.streamEndedAt = c.clock()
 	}
 	if t != nil && cp.timed { // The receiver's time to answer begins now.
-		cp.answerBy = (c.clock() + int64(c.n.options.FanOutTimeout)) &^ isSampled
+		cp.answerBy = (c.clock() + int64(c.node.options.FanOutTimeout)) &^ isSampled
 	}
-	if d.Link() == nil || (cp.in.wantsNoOutcome() && cp.queue.settlesEarly(cp)) {
+	if d.Link() == nil || (cp.delivery.wantsNoOutcome() && cp.queue.settlesEarly(cp)) {
 		cp.queue.finish(cp, cause.Accepted, nil)
 	}
 }
 
 // Received forwards a receiver's progress to the sender, if the copy is the only required one.
 func (c *conn) Received(out *engine.OutDelivery, state []byte) {
-	if cp, ok := out.Context.(*Copy); ok && (!cp.timed || cp.in.isPulled()) {
+	if cp, ok := out.Context.(*Copy); ok && (!cp.timed || cp.delivery.isPulled()) {
 		w := c.deferred()
 		w.progress = append(w.progress, progress{refTo(cp), append([]byte(nil), state...)})
 	}
@@ -235,7 +235,7 @@ func (c *conn) OutDropped(d *engine.OutDelivery, begun bool) {
 	switch x := d.Context.(type) {
 	case *Copy:
 		if f := x.queue.cursor; f != nil {
-			f.noteLost(x.in.Tag())
+			f.noteLost(x.delivery.Tag())
 		}
 		x.queue.handleLostCopy(x)
 	case *replayed:

@@ -65,7 +65,7 @@ func isWaypoint(a *wire.Attach) bool {
 // refuseWaypoint returns the error for a waypoint link. It also logs the refusal, since Artemis
 // does not.
 func (c *conn) refuseWaypoint() *engine.LinkError {
-	c.n.log.Warn("link refused: waypoints ("+capWaypoint+") are not supported; use a route and a source instead", "container", c.container())
+	c.node.log.Warn("link refused: waypoints ("+capWaypoint+") are not supported; use a route and a source instead", "container", c.container())
 	return &engine.LinkError{Condition: wire.CondNotImplemented, Text: "the capability " + capWaypoint + " is not supported: " +
 		"messages would circle between the router and the broker. Give the address a route to the broker's queue, and read that queue with a source"}
 }
@@ -89,7 +89,7 @@ func (r *receiver) warnIfDurable(src *wire.Source) {
 	}
 	scheme, _ := routetable.ReservedScheme(r.address)
 	if slices.Contains(src.Capabilities, capTopic) || routetable.IsPubSub(scheme) || src.ExpiryPolicy == wire.ExpireNever {
-		r.n.log.Warn("a durable subscription is granted, but is not durable: the subscriber misses what is published while it is detached; subscribe at a broker to keep that",
-			"address", fmt.Sprintf("%.200s", masked(r.address)), "link", fmt.Sprintf("%.200s", r.l.Remote().Name), "origin", r.origin(), "from", r.c.caller.Remote)
+		r.node.log.Warn("a durable subscription is granted, but is not durable: the subscriber misses what is published while it is detached; subscribe at a broker to keep that",
+			"address", fmt.Sprintf("%.200s", masked(r.address)), "link", fmt.Sprintf("%.200s", r.link.Remote().Name), "origin", r.origin(), "from", r.conn.caller.Remote)
 	}
 }

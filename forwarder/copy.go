@@ -17,19 +17,19 @@ type Copy struct {
 	//
 	// The outlet owns the field out. That field comes first, because the engine prefetches from its
 	// address.
-	out   engine.OutDelivery
-	in    *delivery  // the message
-	queue *sendQueue // nil for an adapter's outlet
+	out      engine.OutDelivery
+	delivery *delivery  // the message
+	queue    *sendQueue // nil for an adapter's outlet
 
 	// The node sets these before an outlet gets the copy. They do not change while the outlet has it.
-	group, target int32 // the target's position in in.plan
+	group, target int32 // the target's position in delivery.plan
 	route         *routeCount
 	expires       int64 // when it times out if still unsent
 	droppable     bool  // no credit covers it, so a hop at its hard limit drops it
 	timed         bool  // the receiver must settle it within Options.FanOutTimeout
 	isShared      bool  // another required route may rely on it: see mayMoveTo
 
-	// The lock of in.conn guards these.
+	// The lock of delivery.conn guards these.
 	role  copyRole
 	ended bool // the copy has its outcome
 
@@ -142,13 +142,13 @@ func (c *Copy) isDialled() bool {
 }
 
 // Message returns the message, which all its copies share.
-func (c *Copy) Message() *Message { return &c.in.Message }
+func (c *Copy) Message() *Message { return &c.delivery.Message }
 
 // Hop returns the copy's destination.
 func (c *Copy) Hop() *routetable.Hop { return c.plannedTarget().hop }
 
 // plannedTarget returns the target that the copy goes to.
-func (c *Copy) plannedTarget() *planTarget { return c.in.plan.at(c.group, c.target) }
+func (c *Copy) plannedTarget() *planTarget { return c.delivery.plan.at(c.group, c.target) }
 
 func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 
@@ -156,7 +156,7 @@ func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 // connection's lock.
 func (c *Copy) Settle(o Outcome) {
 	c.endByOutlet(o)
-	c.in.conn.n.settle([]*Copy{c})
+	c.delivery.conn.node.settle([]*Copy{c})
 }
 
 // end sets the copy's outcome to state or, if that is nil, to the default for the cause. No other
@@ -192,7 +192,7 @@ func causeOfRefusal(err error) cause.Cause {
 // timeOut ends a copy that was not sent in time. A copy that is in doubt is not rejected as
 // expired, since its hop may have it.
 func (c *Copy) timeOut(at int64) {
-	if c.in.isExpired(at) && !c.inDoubt {
+	if c.delivery.isExpired(at) && !c.inDoubt {
 		c.end(cause.Expired, nil)
 	} else {
 		c.end(cause.Late, nil)
@@ -200,12 +200,12 @@ func (c *Copy) timeOut(at int64) {
 }
 
 // copyRef points to a copy whose delivery may be recycled before the reference is used. The
-// reference is valid, under the lock of conn, while d.serial equals serial.
+// reference is valid, under the lock of conn, while delivery.serial equals serial.
 type copyRef struct {
-	d      *delivery
-	serial uint32
-	conn   *conn
-	copy   *Copy
+	delivery *delivery
+	serial   uint32
+	conn     *conn
+	copy     *Copy
 }
 
 // isReferenced is the lowest bit of delivery.serial. It is set while a copyRef to the delivery may exist.
@@ -214,7 +214,7 @@ const isReferenced = 1
 // reference returns the serial for a copyRef.
 func (d *delivery) reference() uint32 { return d.serial.Or(isReferenced) | isReferenced }
 
-func refTo(c *Copy) copyRef { return copyRef{c.in, c.in.reference(), c.in.conn, c} }
+func refTo(c *Copy) copyRef { return copyRef{c.delivery, c.delivery.reference(), c.delivery.conn, c} }
 
 // eachLive calls f for the copies whose deliveries are still in use, under the lock of their senders. The
 // caller holds no lock.
@@ -223,8 +223,8 @@ func eachLive(refs []copyRef, f func(*delivery, *Copy)) {
 		c := refs[0].conn
 		c.lock()
 		for ; len(refs) > 0 && refs[0].conn == c; refs = refs[1:] {
-			if r := refs[0]; r.d.serial.Load() == r.serial {
-				f(r.d, r.copy)
+			if r := refs[0]; r.delivery.serial.Load() == r.serial {
+				f(r.delivery, r.copy)
 			}
 		}
 		c.release()

@@ -44,10 +44,10 @@ func (c *linkCredit) isWorthFlow(have, want int) bool {
 // window and, on a link with a target, no more than that target's send queues can accept.
 // BeforeFlush calls it for the links that scheduleCredit has listed.
 func (l *inboundLink) grantCredit() {
-	if l.l == nil || l.l.Gone() || (l.c.n.draining.Load() && l.kind != memberLink) { // A member needs its answers.
+	if l.link == nil || l.link.Gone() || (l.conn.node.draining.Load() && l.kind != memberLink) { // A member needs its answers.
 		return
 	}
-	if l.c.passed != nil && l.c.passed.IsLeaving() {
+	if l.conn.passed != nil && l.conn.passed.IsLeaving() {
 		return
 	}
 	credit := &l.credit
@@ -55,11 +55,11 @@ func (l *inboundLink) grantCredit() {
 	if int32(window) != credit.window.Load() {
 		credit.window.Store(int32(window))
 	}
-	have := int(l.l.Credit())
+	have := int(l.link.Credit())
 	want := window - credit.inFlight + credit.uncredited
-	if want <= 0 && l.c.memory.throttled {
+	if want <= 0 && l.conn.memory.throttled {
 		// The link's share of memory may grow even if none of its messages is settled.
-		l.c.n.blockLink(l)
+		l.conn.node.blockLink(l)
 	}
 	if l.owner != nil {
 		want = l.owner.limitCredit(have, want)
@@ -67,7 +67,7 @@ func (l *inboundLink) grantCredit() {
 		want = l.creditForSender(have, want)
 	}
 	if want != have {
-		l.l.Grant(uint32(want))
+		l.link.Grant(uint32(want))
 	}
 }
 
@@ -93,7 +93,7 @@ const firstCreditBytes = 128 * (streamThreshold + chunkSize)
 
 // maxInFlight returns how many messages the link may have in flight.
 func (l *inboundLink) maxInFlight() int {
-	n := l.c.n
+	n := l.conn.node
 	o := &n.options
 	switch {
 	case l.credit.limited, l.credit.meanSize == 0 && n.budget.Tight():
@@ -109,7 +109,7 @@ func (l *inboundLink) maxInFlight() int {
 // and gets none, it is registered with the full queues, which wake it when they drain. The caller
 // holds the lock.
 func (l *inboundLink) limitToCapacity(free, have int) int {
-	n := l.c.n
+	n := l.conn.node
 	p := l.plans.latest(n)
 	if p == nil {
 		p = l.targetPlan()
@@ -117,7 +117,7 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 			return free
 		}
 	}
-	if p.selective && l.recent.areSeveral(l.c.clock()) { // The next message may go to another hop.
+	if p.selective && l.recent.areSeveral(l.conn.clock()) { // The next message may go to another hop.
 		return free
 	}
 	capacity := l.capacityOf(p)
@@ -145,7 +145,7 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 // caller holds the lock.
 func (l *inboundLink) targetPlan() *plan {
 	var empty Message
-	p := l.c.n.findPlan(l, &empty)
+	p := l.conn.node.findPlan(l, &empty)
 	if !l.isRouted(p) {
 		// plans.last is left unchanged, so that it still names the hops that last served the link.
 		return nil
@@ -157,7 +157,7 @@ func (l *inboundLink) targetPlan() *plan {
 // returnCredit frees the credit of a message that has ended.
 func (l *inboundLink) returnCredit() {
 	l.credit.inFlight--
-	if l.l == nil {
+	if l.link == nil {
 		l.leaveShard()
 	}
 	l.scheduleCredit()
@@ -165,9 +165,9 @@ func (l *inboundLink) returnCredit() {
 
 // scheduleCredit schedules a call of grantCredit before the next flush.
 func (l *inboundLink) scheduleCredit() {
-	if !l.credit.scheduled && l.l != nil {
+	if !l.credit.scheduled && l.link != nil {
 		l.credit.scheduled = true
-		l.c.needCredit = append(l.c.needCredit, l)
+		l.conn.needCredit = append(l.conn.needCredit, l)
 	}
 }
 
@@ -201,10 +201,10 @@ func (n *Node) blockLink(l *inboundLink) {
 // wake schedules the credit of links. The caller holds no lock.
 func (n *Node) wake(links []*inboundLink) {
 	for _, l := range links {
-		l.c.lock()
+		l.conn.lock()
 		l.credit.blocked = false
 		l.scheduleCredit()
-		l.c.release()
+		l.conn.release()
 	}
 }
 

@@ -97,14 +97,14 @@ func (c *Copy) isDeadLettered() bool {
 // before it returns. The caller and done hold the lock of d.conn.
 func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 	c := d.conn
-	count := &d.conn.n.count
+	count := &d.conn.node.count
 	// A streamed message's bytes are gone, and a message of another format cannot be annotated.
 	if d.stream != nil || d.Format != 0 {
 		count.deadLettersImpossible.Add(1)
 		done()
 		return
 	}
-	if b := c.n.budget; b.Used()+c.memory.uncounted+int64(len(d.Payload)) > exhaustedFrom(b) { // A fan-out may have many letters.
+	if b := c.node.budget; b.Used()+c.memory.uncounted+int64(len(d.Payload)) > exhaustedFrom(b) { // A fan-out may have many letters.
 		count.deadLettersFailed.Add(1)
 		done()
 		return
@@ -157,8 +157,8 @@ func (d *delivery) newLetter(x *deadLetter) *delivery {
 func (c *conn) routeLetter(letter *delivery, name string) {
 	l := c.deadLetterLookup(name)
 	l.routeBy(letter, name)
-	p := c.n.findPlan(l, &letter.Message)
-	if c.n.traces.Any() {
+	p := c.node.findPlan(l, &letter.Message)
+	if c.node.traces.Any() {
 		letter.startRecord([]string{name})
 		if letter.traced {
 			letter.traceRoutes(p)
@@ -167,12 +167,12 @@ func (c *conn) routeLetter(letter *delivery, name string) {
 	switch {
 	case !p.hasReceiver() || p.refuses:
 		c.countLookup(p)
-		c.n.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
+		c.node.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
 		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
 	case p.discarded:
 		c.countLookup(p)
 		letter.accept()
-	case c.n.makeCopies(letter, p, c.deadLetterBatch()) == 0:
+	case c.node.makeCopies(letter, p, c.deadLetterBatch()) == 0:
 		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
 	}
 }
@@ -189,7 +189,7 @@ func (c *conn) deadLetterLookup(name string) *inboundLink {
 		if x.lookups == nil || len(x.lookups) >= maxDeadLetterNames {
 			x.lookups = map[string]*inboundLink{}
 		}
-		l = &inboundLink{c: c, target: name, hasTarget: true}
+		l = &inboundLink{conn: c, target: name, hasTarget: true}
 		x.lookups[name] = l
 	}
 	return l
@@ -200,8 +200,8 @@ func (c *conn) deadLetterLookup(name string) *inboundLink {
 func (c *conn) deadLetterBatch() *batch {
 	if c.deadLetters.unsent == nil {
 		c.deadLetters.unsent = &batch{}
-		c.n.unsentLetters.Add(1)
-		c.n.runOnClock(c.deliverDeadLetters)
+		c.node.unsentLetters.Add(1)
+		c.node.runOnClock(c.deliverDeadLetters)
 	}
 	return c.deadLetters.unsent
 }
@@ -211,8 +211,8 @@ func (c *conn) deliverDeadLetters() {
 	b := c.deadLetters.unsent
 	c.deadLetters.unsent = nil
 	c.release()
-	b.deliver(c.n, false)
-	c.n.unsentLetters.Add(-1)
+	b.deliver(c.node, false)
+	c.node.unsentLetters.Add(-1)
 }
 
 // deadLetterName returns a route's dead-letter name or, if that is empty, the node's.

@@ -29,9 +29,9 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 		if l.kind == sourceLink && l.hasTarget {
 			l.routeBy(d, l.target)
 		}
-		p = c.n.findPlan(l, &d.Message)
+		p = c.node.findPlan(l, &d.Message)
 	}
-	name := c.n.deadLetterName(p.deadLetter)
+	name := c.node.deadLetterName(p.deadLetter)
 	if name == "" || (len(d.copies) == 0 && !c.mayUse(l, d, p)) || d.hasUncheckedNames() {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 	l := d.link
 	name := t.deadLetter
 	if !t.optional || c.counts() { // An optional copy gets a letter only if its route names one.
-		name = d.conn.n.deadLetterName(name)
+		name = d.conn.node.deadLetterName(name)
 	}
 	switch {
 	case name == "", l == nil, !l.rules().isTraffic, l.inlet.quiet, !l.rules().hasLetters && !d.Settled && !c.isAttempt():
@@ -72,7 +72,7 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 	case c.cause == cause.LoopAhead: // The whole message gets a letter if all its copies loop.
 		return nil
 	// The shutdown has cut the copy's retries short.
-	case c.cause == cause.Released && d.conn.n.draining.Load():
+	case c.cause == cause.Released && d.conn.node.draining.Load():
 		return nil
 	}
 	problem := cmp.Or(errorText(c.outcome), rule.LetterText)

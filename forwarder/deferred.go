@@ -11,7 +11,7 @@ import (
 // deferredWork is work on other connections. It is collected under one connection's lock and run
 // after the release, since no goroutine may hold two such locks.
 type deferredWork struct {
-	n      *Node
+	node   *Node
 	copies []*Copy
 	// busy has an entry for each accepted copy: the queue whose busy count still includes the copy.
 	busy []*sendQueue
@@ -35,7 +35,7 @@ var deferredWorkPool = sync.Pool{New: func() any { return &deferredWork{} }}
 func (c *conn) deferred() *deferredWork {
 	if c.work == nil {
 		c.work = deferredWorkPool.Get().(*deferredWork)
-		c.work.n = c.n
+		c.work.node = c.node
 	}
 	return c.work
 }
@@ -61,10 +61,10 @@ func (w *deferredWork) Run() {
 		w.forwardUpdates()
 	}
 	w.flushBusy()
-	w.n.settle(w.copies)
+	w.node.settle(w.copies)
 	w.copies = w.copies[:0]
 	if w.wake != nil {
-		w.n.wake(w.wake)
+		w.node.wake(w.wake)
 		w.wake = nil
 	}
 	for _, s := range w.streams {
@@ -92,11 +92,11 @@ func (w *deferredWork) flushBusy() {
 func (w *deferredWork) forwardUpdates() {
 	for _, p := range w.progress {
 		p.conn.lock()
-		if p.d.serial.Load() == p.serial && !p.copy.ended && p.d.in != nil {
-			if s := p.d.link.source(); s != nil {
-				s.noteTaken(p.d)
+		if p.delivery.serial.Load() == p.serial && !p.copy.ended && p.delivery.incoming != nil {
+			if s := p.delivery.link.source(); s != nil {
+				s.noteTaken(p.delivery)
 			} else {
-				p.d.in.Progress(p.state)
+				p.delivery.incoming.Progress(p.state)
 			}
 		}
 		p.conn.release()
@@ -104,7 +104,7 @@ func (w *deferredWork) forwardUpdates() {
 	for q, copies := range w.settled {
 		q.noteSenderSettled(copies)
 	}
-	w.n.demoteQueued(w.demoted, nil, 0)
+	w.node.demoteQueued(w.demoted, nil, 0)
 	w.progress = nil
 	w.settled = nil
 	w.demoted = nil
@@ -120,7 +120,7 @@ func (c *conn) deferSettle(cp *Copy) {
 // only prefetches the queue and the delivery, and leaves the rest to Run.
 func (c *conn) deferAccepted(cp *Copy) {
 	prefetch.Start(&cp.queue.busy)
-	prefetch.Start(cp.in)
+	prefetch.Start(cp.delivery)
 	cp.end(cause.Accepted, nil)
 	c.deferSettle(cp)
 	c.work.busy = append(c.work.busy, cp.queue)

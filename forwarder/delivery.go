@@ -16,11 +16,11 @@ import (
 // then come first. The struct fills exactly six cache lines. With one more field, the allocator
 // would no longer align it to a cache line.
 type delivery struct {
-	conn   *conn
-	link   *inboundLink
-	in     *engine.InDelivery // nil if the sender wants no outcome or is gone
-	plan   *plan
-	copies []Copy
+	conn     *conn
+	link     *inboundLink
+	incoming *engine.InDelivery // nil if the sender wants no outcome or is gone
+	plan     *plan
+	copies   []Copy
 
 	// pending counts the copies without an outcome. counting counts the pending copies that the
 	// sender waits for. Invariant: counting <= pending, and the delivery is answered once counting
@@ -59,7 +59,7 @@ func newDelivery(c *conn, l *inboundLink, in *engine.InDelivery) *delivery {
 	prefetch.Whole(c.free)
 	d.conn = c
 	d.link = l
-	d.in = in
+	d.incoming = in
 	d.seq = 0
 	return d
 }
@@ -107,7 +107,7 @@ func (d *delivery) recycle() {
 	d.Message.reset()
 	d.conn = nil
 	d.link = nil
-	d.in = nil
+	d.incoming = nil
 	d.plan = nil
 	d.answered = false
 	d.uncredited = false

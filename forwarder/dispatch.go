@@ -202,7 +202,7 @@ func (d *delivery) makeCopy(t *planTarget, group, target int32, at int64) {
 	n := len(d.copies)
 	d.copies = d.copies[:n+1] // makeCopies reserved the element, and recycle zeroed it.
 	c := &d.copies[n]
-	c.in = d
+	c.delivery = d
 	c.group = group
 	c.target = target
 	c.role = roleOf(t)
@@ -235,7 +235,7 @@ func (d *delivery) choose(g *planGroup, b *batch, tried pick.Tried) int {
 			}
 		},
 		Property: func(name string) (string, bool) {
-			return d.conn.inquire(d.conn.n.table.Snapshot(), &d.Message).readProperty(name)
+			return d.conn.inquire(d.conn.node.table.Snapshot(), &d.Message).readProperty(name)
 		},
 		Tried: tried,
 	})

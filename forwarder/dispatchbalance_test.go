@@ -24,7 +24,7 @@ func (r *router) share(balance routetable.Balance, names []string, columns func(
 		h := r.recv(name)
 		h.conn.Do(func() {
 			h.auto = func(a *arrival) {
-				a.d.Settle(isAccepted)
+				a.incoming.Settle(isAccepted)
 				x.got <- name
 			}
 			h.link.Grant(10_000)
@@ -116,7 +116,7 @@ func TestLeastBusy(t *testing.T) {
 		a.accept(a.message(i))
 	}
 	r.until("the first has none left", func() bool { return r.counter("accepted") == 5 })
-	a.conn.Do(func() { a.auto = func(x *arrival) { x.d.Settle(isAccepted) } })
+	a.conn.Do(func() { a.auto = func(x *arrival) { x.incoming.Settle(isAccepted) } })
 	for i := range 20 { // one at a time: never to the one with five
 		if got := s.outcome(s.put(body("", 1), false)); got != "accepted" {
 			t.Fatalf("message %d: %s", i, got)

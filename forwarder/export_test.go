@@ -69,7 +69,7 @@ func (n *Node) Plans() uint64 { return n.count.plans.Load() }
 func (n *Node) CountedRoutes() int {
 	n.routeCounts.mu.Lock()
 	defer n.routeCounts.mu.Unlock()
-	return len(n.routeCounts.of)
+	return len(n.routeCounts.byID)
 }
 
 // JudgeChangesBy puts f in the place of routetable.Snapshot.ChangedSince. Before any message comes.
@@ -111,11 +111,11 @@ func (n *Node) ConsistencyCheck() error {
 	underway := 0
 	n.routeCounts.mu.Lock()
 	defer n.routeCounts.mu.Unlock()
-	if len(n.routeCounts.of) > s.Len() {
-		return fmt.Errorf("%d rows have counters, the table has %d", len(n.routeCounts.of), s.Len())
+	if len(n.routeCounts.byID) > s.Len() {
+		return fmt.Errorf("%d rows have counters, the table has %d", len(n.routeCounts.byID), s.Len())
 	}
 	for r := range s.Routes() {
-		c := n.routeCounts.of[r.ID]
+		c := n.routeCounts.byID[r.ID]
 		if c == nil || r.Address == routetable.NullAddress {
 			continue
 		}
@@ -138,11 +138,11 @@ func (n *Node) CutPeers() {
 	n.mu.Unlock()
 	for _, p := range peers {
 		p.mu.Lock()
-		c := p.c
+		c := p.conn
 		p.mu.Unlock()
 		if c != nil {
-			c.c.Abort(errors.New("cut"))
-			<-c.c.Done()
+			c.transport.Abort(errors.New("cut"))
+			<-c.transport.Done()
 		}
 	}
 }

@@ -47,8 +47,8 @@ type brokerScript struct {
 
 // grant is a link that a broker has taken.
 type grant struct {
-	c *amqp.Conn
-	l *engine.Link
+	conn *amqp.Conn
+	link *engine.Link
 }
 
 // steer calls f for each of the broker's links, and sends what follows from that.
@@ -56,7 +56,7 @@ func (b *broker) steer(f func(*engine.Link)) {
 	var links []grant
 	b.do(func() { links = slices.Clone(b.links) })
 	for _, x := range links {
-		x.c.Do(func() { f(x.l) })
+		x.conn.Do(func() { f(x.link) })
 	}
 }
 
@@ -168,7 +168,7 @@ type brokerConn struct {
 }
 
 type brokerLink struct {
-	c      *brokerConn
+	conn   *brokerConn
 	target string
 	parts  []byte
 }
@@ -189,7 +189,7 @@ func (c *brokerConn) Attached(l *engine.Link) {
 		}
 		return
 	}
-	l.Context = &brokerLink{c: c, target: target.Address}
+	l.Context = &brokerLink{conn: c, target: target.Address}
 	c.b.links = append(c.b.links, grant{c.c, l})
 	credit := uint32(1 << 20)
 	if target.HasAddress && target.Address == c.b.script.starves {

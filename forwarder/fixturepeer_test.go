@@ -14,11 +14,11 @@ import (
 
 // hand is a client with one link that does what a test says and nothing by itself: no credit, no outcome.
 type hand struct {
-	t    testing.TB
-	conn *amqp.Conn
-	link *engine.Link
-	o    engine.AttachOptions
-	lax  bool // takes what is no message
+	t       testing.TB
+	conn    *amqp.Conn
+	link    *engine.Link
+	options engine.AttachOptions
+	lax     bool // takes what is no message
 
 	// Under the connection's lock.
 	changed  chan struct{}
@@ -38,12 +38,12 @@ type hand struct {
 
 // arrival is a message that came to a hand.
 type arrival struct {
-	d       *engine.InDelivery
-	message wire.Message
-	size    int
-	raw     string // where the hand is lax
-	format  uint32
-	settled bool
+	incoming *engine.InDelivery
+	message  wire.Message
+	size     int
+	raw      string // where the hand is lax
+	format   uint32
+	settled  bool
 }
 
 // dispatch is a message that a hand sent.
@@ -61,7 +61,7 @@ func (h *hand) Opened() {
 	if err != nil {
 		panic(err)
 	}
-	h.link, err = s.Attach(h.o)
+	h.link, err = s.Attach(h.options)
 	if err != nil {
 		panic(err)
 	}
@@ -105,7 +105,7 @@ func (h *hand) Transfer(d *engine.InDelivery, p []byte, last bool) {
 		h.note()
 		return
 	}
-	a := &arrival{d: d, settled: d.Settled, size: len(h.parts), format: d.Format}
+	a := &arrival{incoming: d, settled: d.Settled, size: len(h.parts), format: d.Format}
 	if h.lax {
 		a.raw = string(h.parts)
 	}
@@ -115,7 +115,7 @@ func (h *hand) Transfer(d *engine.InDelivery, p []byte, last bool) {
 	h.parts = nil
 	d.Context = a
 	if d.Settled {
-		a.d = nil
+		a.incoming = nil
 	}
 	h.came = append(h.came, a)
 	if h.auto != nil {
@@ -125,7 +125,7 @@ func (h *hand) Transfer(d *engine.InDelivery, p []byte, last bool) {
 }
 func (h *hand) Aborted(*engine.InDelivery) { h.parts = nil; h.aborted++; h.note() }
 func (h *hand) RemoteSettled(d *engine.InDelivery, _ []byte) {
-	d.Context.(*arrival).d = nil
+	d.Context.(*arrival).incoming = nil
 	h.settled++
 	h.note()
 }
@@ -166,7 +166,7 @@ func (r *router) connect(o engine.AttachOptions, cfg engine.Config) *hand {
 		o.Name = "hand"
 	}
 	cfg.ContainerID = "hand"
-	h := &hand{t: r.t, o: o, changed: make(chan struct{})}
+	h := &hand{t: r.t, options: o, changed: make(chan struct{})}
 	_, err := amqp.Dial(within(r.t), amqp.DialOptions{Address: r.hop, Connect: networkOf(r.t).Dial, Engine: cfg}, func(c *amqp.Conn) amqp.Owner {
 		h.conn = c
 		return h
@@ -241,7 +241,7 @@ func (h *hand) message(n int) *arrival {
 
 func (h *hand) arrived() (n int) { h.conn.Do(func() { n = len(h.came) }); return n }
 
-func (h *hand) answer(a *arrival, s *wire.State) { h.conn.Do(func() { a.d.Settle(s) }) }
+func (h *hand) answer(a *arrival, s *wire.State) { h.conn.Do(func() { a.incoming.Settle(s) }) }
 func (h *hand) accept(a *arrival)                { h.answer(a, &wire.State{Kind: wire.Accepted}) }
 
 // try sends a message if there is credit for it now.

@@ -56,7 +56,7 @@ func startQueueBroker(t *testing.T, messages ...*wire.Message) *queueBroker {
 	serving.Go(func() {
 		ln.Serve(func(nc net.Conn) *amqp.Conn {
 			config := engine.Config{Properties: wire.Map{{Key: wire.Symbol("product"), Value: b.state().product}}}
-			return amqp.NewConn(nc, config, &b.mu, func(c *amqp.Conn) amqp.Owner { return &queueConn{b: b, c: c} })
+			return amqp.NewConn(nc, config, &b.mu, func(c *amqp.Conn) amqp.Owner { return &queueConn{b: b, conn: c} })
 		}, func(*amqp.Conn, error) { b.change(func() {}) }) // Its messages may go to another consumer.
 	})
 	t.Cleanup(func() { ln.Close(context.Background()); serving.Wait() })
@@ -71,7 +71,7 @@ func (b *queueBroker) change(f func()) {
 	consumers := slices.Clone(b.consumers)
 	b.mu.Unlock()
 	for _, c := range consumers {
-		c.c.Do(c.pump)
+		c.conn.Do(c.pump)
 	}
 }
 
@@ -116,15 +116,15 @@ func (b *queueBroker) disconnect() {
 	consumers := slices.Clone(b.consumers)
 	b.mu.Unlock()
 	for _, c := range consumers {
-		c.c.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "restart"})
-		<-c.c.Done()
+		c.conn.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "restart"})
+		<-c.conn.Done()
 	}
 }
 
 type queueConn struct {
 	engine.NoHandler
 	b        *queueBroker
-	c        *amqp.Conn
+	conn     *amqp.Conn
 	link     *engine.Link // of a consumer
 	returned int          // how many messages of link went back to the queue
 }
@@ -161,7 +161,7 @@ func (c *queueConn) Transfer(d *engine.InDelivery, payload []byte, _ bool) {
 	}
 	c.b.ready = append(c.b.ready, &queued{payload: slices.Clone(payload)})
 	if c.b.confirmsLater {
-		c.b.unconfirmed, c.b.producer = append(c.b.unconfirmed, d), c.c
+		c.b.unconfirmed, c.b.producer = append(c.b.unconfirmed, d), c.conn
 	} else {
 		d.SettleAs(wire.Accepted)
 	}

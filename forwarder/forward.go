@@ -21,7 +21,7 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 		c.prefetchBuffer(len(d.Payload))
 	}
 	if c.editsDone != c.editsBegun {
-		l.hold(heldMessage{d: d, why: heldForEdit, due: c.editsBegun})
+		l.hold(heldMessage{delivery: d, why: heldForEdit, due: c.editsBegun})
 		return
 	}
 	l.route(d, &c.reader.batch)
@@ -30,14 +30,14 @@ func (c *conn) forward(l *inboundLink, d *delivery) {
 // route decides what becomes of a message that is new or was held: it gets copies, is held, or
 // fails. It reports whether it added copies to b. The caller holds the lock.
 func (l *inboundLink) route(d *delivery, b *batch) bool {
-	c := l.c
+	c := l.conn
 	if l.owner != nil && !l.owner.admit(d) {
 		return false
 	}
 	isExpired := d.expiresAt != 0 && d.isExpired(c.clock())
 	switch {
 	case l.held.blocks && !isExpired && l.mayHold(d): // This saves the lookup.
-		l.hold(heldMessage{d: d})
+		l.hold(heldMessage{delivery: d})
 		return false
 	case l.kind == managementLink:
 		return c.handleRequest(d, b)
@@ -46,7 +46,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	}
 	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
 	if p == nil {
-		p = c.n.findPlan(l, &d.Message)
+		p = c.node.findPlan(l, &d.Message)
 	}
 	if p.hasOptional && l.skipsOptional(d, p) {
 		p = l.requiredPlan(d, p)
@@ -55,17 +55,17 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	switch {
 	case isExpired:
 		if !p.found && l.owner == nil {
-			c.n.countNotFound(l, d, p, false) // The message expired because it had no route.
+			c.node.countNotFound(l, d, p, false) // The message expired because it had no route.
 		}
 		d.fail(cause.Expired, nil)
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
-		l.hold(heldMessage{d: d})
+		l.hold(heldMessage{delivery: d})
 	// A receiver of the plan has detached, and its route is about to be removed.
 	case l.held.watched && d.extras().orphanedAt != 0 && p.hasLostReceiver():
-		l.hold(heldMessage{d: d, why: heldForRoute})
+		l.hold(heldMessage{delivery: d, why: heldForRoute})
 	case !c.mayUse(l, d, p):
 		d.fail(cause.Unauthorized, c.refusalOf(d, p))
-	case !c.n.cluster.hasFastPath(c) && l.awaitsMembers(d, p):
+	case !c.node.cluster.hasFastPath(c) && l.awaitsMembers(d, p):
 	case l.owner != nil && l.owner.holds(d, p):
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)
@@ -87,14 +87,14 @@ func (l *inboundLink) screen(d *delivery) bool {
 	if l.kind == memberLink {
 		return d.annotated || l.screenFromMember(d) // A deferred stream comes here twice.
 	}
-	if l.c.n.traces.Any() {
+	if l.conn.node.traces.Any() {
 		l.beginTrace(d)
 	}
 	hasFields := d.hasScreenedFields()
 	if !hasFields && !d.hasAnnotations() && !l.rules().screensAll {
 		return true
 	}
-	c := l.c
+	c := l.conn
 	// The message was screened when its first part arrived, and was then deferred.
 	if d.stream != nil && d.stream.arrived {
 		return true
@@ -135,8 +135,8 @@ func (l *inboundLink) screenMarks(d *delivery) (isStamped, ok bool) {
 		d.onlyAnnotated = true
 		return false, true
 	}
-	c := l.c
-	members := c.n.cluster.membership.Load()
+	c := l.conn
+	members := c.node.cluster.membership.Load()
 	via, isStamped := d.readMarks()
 	if d.annotated && d.scan.DeliveryAnnotations.Present() {
 		l.readGivenName(d)
@@ -178,7 +178,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.stream.deferUntilWhole()
 	case p.refuses:
 		c.countLookup(p)
-		c.n.noteUnrouted(l, d, p.problem.text)
+		c.node.noteUnrouted(l, d, p.problem.text)
 		d.reject(cause.Unroutable, p.problem.condition, p.problem.text)
 	case p.discarded:
 		c.countDiscarded(l, d, p)
@@ -195,7 +195,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		if b == &c.reader.batch && !c.reader.delivering.Load() {
 			c.reader.delivering.Store(true)
 		}
-		if c.n.makeCopies(d, p, b) > 0 {
+		if c.node.makeCopies(d, p, b) > 0 {
 			return true
 		}
 		if h := d.extras().pulled; (h != nil && h.complete) || d.extras().mesh.isRepeat {
@@ -230,7 +230,7 @@ func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch
 		d.traceRoutes(p)
 	}
 	accepted := l.needsNoReceiver(d)
-	c.n.countNotFound(l, d, p, accepted)
+	c.node.countNotFound(l, d, p, accepted)
 	switch {
 	case accepted:
 		d.accept()

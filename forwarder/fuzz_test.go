@@ -87,10 +87,10 @@ func (m *inMemory) hand(t testing.TB, role wire.Role, address string) *hand {
 	if role == engine.RoleSender {
 		o.Source, o.Target = &none, &wire.Target{Address: address, HasAddress: true}
 	}
-	h := &hand{t: t, o: o, lax: true, changed: make(chan struct{})}
+	h := &hand{t: t, options: o, lax: true, changed: make(chan struct{})}
 	h.auto = func(a *arrival) {
-		if a.d != nil {
-			a.d.SettleAs(wire.Accepted)
+		if a.incoming != nil {
+			a.incoming.SettleAs(wire.Accepted)
 		}
 	}
 	h.conn = amqp.NewConn(m.dial(), engine.Config{ContainerID: "hand", Client: true}, nil, func(c *amqp.Conn) amqp.Owner {

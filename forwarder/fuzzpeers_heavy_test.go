@@ -43,7 +43,7 @@ func meetWhims(t *testing.T, seed uint64) {
 	hops.Go(func() {
 		dice := rand.New(rand.NewPCG(seed, 0))
 		for c, err := hop.Accept(); err == nil; c, err = hop.Accept() {
-			(&whim{Rand: dice, r: r, c: c}).talk()
+			(&whim{Rand: dice, router: r, conn: c}).talk()
 		}
 	})
 	for i := range uint64(3) {
@@ -55,7 +55,7 @@ func meetWhims(t *testing.T, seed uint64) {
 					t.Error(err)
 					return
 				}
-				(&whim{Rand: dice, r: r, c: c}).talk()
+				(&whim{Rand: dice, router: r, conn: c}).talk()
 			}
 		})
 	}
@@ -74,12 +74,12 @@ func meetWhims(t *testing.T, seed uint64) {
 }
 
 func (w *whim) talk() {
-	defer w.c.Close()
-	w.c.SetDeadline(time.Now().Add(30 * time.Second))
-	w.in, w.theirs = bufio.NewReader(w.c), map[uint16]*whimSession{}
-	w.node = oneOf(w, "", "", "", aNode, aNode, anotherNode, w.r.node.ID())
+	defer w.conn.Close()
+	w.conn.SetDeadline(time.Now().Add(30 * time.Second))
+	w.in, w.theirs = bufio.NewReader(w.conn), map[uint16]*whimSession{}
+	w.node = oneOf(w, "", "", "", aNode, aNode, anotherNode, w.router.node.ID())
 	w.addresses = []string{"q", "far", "all", "any", "first", "topic:t", "event:req/E", "event:req/E", "amqp://whim/r", "$reply/" + aNode + "/x", "$reply/" + anotherNode + "/x"}
-	io.WriteString(w.c, "AMQP\x00\x01\x00\x00")
+	io.WriteString(w.conn, "AMQP\x00\x01\x00\x00")
 	w.in.Discard(8)
 	w.say(0, &wire.Open{ContainerID: "whim", ChannelMax: 999, MaxFrameSize: oneOf[uint32](w, 512, 1<<16), Properties: wire.Map{{Key: wire.Symbol("fingerpost-node-id"), Value: w.node}}})
 	w.begin(wire.Begin{})
@@ -88,23 +88,23 @@ func (w *whim) talk() {
 			w.act()
 		}
 		if w.oneIn(10) {
-			w.r.node.Tick()
-			w.r.node.SetHops(forwarder.Hops{}) // the hop is dialled again at once
-			w.r.node.SetAccess(forwarder.Access{})
-			w.r.node.Links()
+			w.router.node.Tick()
+			w.router.node.SetHops(forwarder.Hops{}) // the hop is dialled again at once
+			w.router.node.SetAccess(forwarder.Access{})
+			w.router.node.Links()
 		}
 	}
 	if w.oneIn(2) {
 		w.say(0, &wire.Close{})
 	}
-	w.c.Write(w.out)
+	w.conn.Write(w.out)
 }
 
 // catchUp sends what was said and hears the node up to an echo; false when the connection is over.
 func (w *whim) catchUp() bool {
-	w.c.SetDeadline(time.Now().Add(30 * time.Second))
+	w.conn.SetDeadline(time.Now().Add(30 * time.Second))
 	w.say(0, &wire.Flow{Echo: true})
-	_, err := w.c.Write(w.out)
+	_, err := w.conn.Write(w.out)
 	w.out = w.out[:0]
 	for err == nil {
 		var head [8]byte
@@ -122,7 +122,7 @@ func (w *whim) catchUp() bool {
 		w.hear(channel, code, body)
 	}
 	if os.IsTimeout(err) {
-		w.r.t.Error("the node does not answer")
+		w.router.t.Error("the node does not answer")
 	}
 	return false
 }

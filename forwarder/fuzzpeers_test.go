@@ -47,10 +47,10 @@ func startForWhims(t *testing.T, hop string, soon time.Duration) *router {
 // whim is one end of a connection. It says a few things at once, then hears all that the node has to say to them.
 type whim struct {
 	*rand.Rand
-	r   *router
-	c   net.Conn
-	in  *bufio.Reader
-	out []byte
+	router *router
+	conn   net.Conn
+	in     *bufio.Reader
+	out    []byte
 
 	node      string
 	addresses []string
@@ -87,7 +87,7 @@ func (w *whim) hear(channel uint16, code byte, body []byte) {
 	s := w.theirs[channel]
 	link := func(handle uint32) *whimLink {
 		if s.theirs[handle] == nil {
-			w.r.t.Errorf("the node names a link that it has not attached: %q", body)
+			w.router.t.Errorf("the node names a link that it has not attached: %q", body)
 			return &whimLink{}
 		}
 		return s.theirs[handle]
@@ -310,7 +310,7 @@ func TestAReleasedCopyGoesOnToEventsWhileEventsGoOut(t *testing.T) {
 		job := jobs.put(event, false)
 		a := worker.message(i)
 		worker.conn.Do(func() {
-			a.d.Settle(isReleased)
+			a.incoming.Settle(isReleased)
 			for range 400 { // a read in several parts
 				l, _ := worker.link.Session().Attach(engine.AttachOptions{Name: fmt.Sprintf("%200d", rand.Int()), Role: engine.RoleSender})
 				l.Detach(nil)

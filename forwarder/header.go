@@ -105,7 +105,7 @@ func expiryNanos(ms wire.Timestamp) int64 {
 
 // appendHead appends what precedes the bare message of a copy at this queue's hop. The caller holds the lock.
 func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
-	d := c.in
+	d := c.delivery
 	if c.needsNewHeader(at) || (d.scan.Header.Present() && d.hasSpentTTL()) {
 		dst = d.appendHeader(dst, c, at)
 	} else if d.scan.Header.Present() {
@@ -126,7 +126,7 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 
 // needsNewHeader reports whether the copy's header differs from the one that arrived.
 func (c *Copy) needsNewHeader(at int64) bool {
-	m := &c.in.Message
+	m := &c.delivery.Message
 	return m.Format == 0 && (c.extras().attempts > 0 || (c.extras().acquired && m.isFirstAcquirer()) || (m.ttl > 0 && at-m.receivedAt >= 1e6))
 }
 

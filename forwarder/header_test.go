@@ -45,7 +45,7 @@ func TestExpiredMessages(t *testing.T) {
 		runSimulated(t, c.name, func(t *testing.T) {
 			r := start(t, forwarder.Options{}, "AWAY --> amqp://127.0.0.1:1", "B --> route:A", "B --> amqp://127.0.0.1:1")
 			h := r.recv("A")
-			h.auto = func(a *arrival) { a.d.Settle(isReleased) }
+			h.auto = func(a *arrival) { a.incoming.Settle(isReleased) }
 			h.credit(c.credit)
 			s := r.send(c.target)
 			if got := s.outcome(s.put(c.m, false)); got != "rejected fingerpost:expired" {
@@ -126,7 +126,7 @@ func TestAMessageThatBreaksItsHop(t *testing.T) {
 			go r.node.CutPeers()
 			return
 		}
-		a.d.SettleAs(wire.Accepted)
+		a.incoming.SettleAs(wire.Accepted)
 	}
 	h.credit(1000)
 	s := r.send("")
@@ -155,7 +155,7 @@ func TestProgressIsPassedOn(t *testing.T) {
 	x := s.put(body("A", 10), false)
 	a := h.message(0)
 	h.conn.Do(func() {
-		a.d.Progress((&wire.State{Kind: wire.Received, SectionNumber: 2, SectionOffset: 7}).Append(nil))
+		a.incoming.Progress((&wire.State{Kind: wire.Received, SectionNumber: 2, SectionOffset: 7}).Append(nil))
 	})
 	s.until("progress", func() bool { return len(x.progress) == 1 })
 	s.conn.Do(func() {
@@ -173,7 +173,7 @@ func TestProgressIsPassedOn(t *testing.T) {
 	y := s.put(body("A", 10), false)
 	a, b := h.message(1), other.message(0)
 	h.conn.Do(func() {
-		a.d.Progress((&wire.State{Kind: wire.Received, SectionNumber: 2, SectionOffset: 7}).Append(nil))
+		a.incoming.Progress((&wire.State{Kind: wire.Received, SectionNumber: 2, SectionOffset: 7}).Append(nil))
 	})
 	h.accept(a)
 	other.accept(b)
@@ -205,7 +205,7 @@ func TestASenderThatSettlesWhatStillWaits(t *testing.T) {
 		r := start(t, patient, "mark --> null")
 		mixed, unsettled := r.recv("A"), r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderUnsettled })
 		s := r.send("")
-		x := s.begin(body("A", size), false, 3*mib).d
+		x := s.begin(body("A", size), false, 3*mib).dispatch
 		s.until("it has left", func() bool { return s.link.Whole(&x.out) })
 		s.conn.Do(func() { x.out.Settle() })
 		s.outcome(s.put(body("mark", 1), false))

@@ -26,7 +26,7 @@ func (n *Node) failoverHop(endpoint *routetable.Hop) failover.Hop {
 // followAddresses keeps a hop that is not being dialled down for as long as its addresses are. No
 // copy then has to wait for a dial that fails again. The caller holds the lock.
 func (p *peer) followAddresses() {
-	err := p.n.addresses.Failure(endpointText(&p.endpoint))
+	err := p.node.addresses.Failure(endpointText(&p.endpoint))
 	wasDown := p.down.Swap(err != nil)
 	if wasDown != (err != nil) {
 		p.failure = quarantine.RefusalOf(err)
@@ -35,13 +35,13 @@ func (p *peer) followAddresses() {
 
 // isUnreachable reports whether the hop is down because its dials have failed.
 func (p *peer) isUnreachable() bool {
-	return p.down.Load() && p.n.addresses.Failure(endpointText(&p.endpoint)) != nil
+	return p.down.Load() && p.node.addresses.Failure(endpointText(&p.endpoint)) != nil
 }
 
 // countAtAddress adds a dialled connection to its address, or removes it.
 func (c *conn) countAtAddress(connections int) {
 	if c.dialledBy != nil {
-		c.n.addresses.Count(endpointText(&c.dialled.endpoint), c.dialledBy.Address, connections)
+		c.node.addresses.Count(endpointText(&c.dialled.endpoint), c.dialledBy.Address, connections)
 	}
 }
 

@@ -38,10 +38,10 @@ type hopIntake struct {
 // lost connection are separate states, not obstacles.
 func (q *sendQueue) obstacle() engine.Obstacle {
 	switch p := q.peer; {
-	case p.c == nil || q.refused.Load() || q.merged != nil || q.retired:
+	case p.conn == nil || q.refused.Load() || q.merged != nil || q.retired:
 		return engine.NoObstacle
-	case q.l != nil:
-		return q.l.Obstacle()
+	case q.link != nil:
+		return q.link.Obstacle()
 	case p.held:
 		return engine.WindowClosed
 	}
@@ -50,10 +50,10 @@ func (q *sendQueue) obstacle() engine.Obstacle {
 
 // sharedObstacle returns what keeps any link of the peer from sending, even a new one.
 func (p *peer) sharedObstacle() engine.Obstacle {
-	if p.c == nil {
+	if p.conn == nil {
 		return engine.NoObstacle
 	}
-	o := p.s.Obstacle()
+	o := p.session.Obstacle()
 	if o == engine.WindowClosed && (p.sessionPerLink || p.nodeID != "") {
 		return engine.NoObstacle
 	}
@@ -65,7 +65,7 @@ func (p *peer) sharedObstacle() engine.Obstacle {
 func (q *sendQueue) observeIntake(at int64) {
 	x := &q.intake
 	obstacle := q.obstacle()
-	unsettled := q.Busy() - q.waiting.n - len(q.delayed)
+	unsettled := q.Busy() - q.waiting.count - len(q.delayed)
 	isSlow := obstacle == engine.NoCredit && unsettled < x.unsettled && !q.linkIsBlocked(at)
 	q.observeOutput(at)
 	took := q.sent != x.sent || isSlow || q.outputMovedSince(at)
@@ -78,7 +78,7 @@ func (q *sendQueue) observeIntake(at int64) {
 	switch {
 	case obstacle == engine.NoObstacle:
 		q.facts.HeldUpSince = 0
-	case q.facts.HeldUpSince == 0 && (q.waiting.n > 0 || (q.l != nil && q.l.IsSending())):
+	case q.facts.HeldUpSince == 0 && (q.waiting.count > 0 || (q.link != nil && q.link.IsSending())):
 		q.facts.HeldUpSince = at
 	}
 }
@@ -101,9 +101,9 @@ func (p *peer) checkBlocked(queues []*sendQueue, at int64) (blocked []*sendQueue
 	switch {
 	case isBlocked && !wasBlocked:
 		x.blockedAt = at
-		p.n.log.Warn("hop blocked", "hop", endpointText(&p.endpoint), "reason", queues[first].describeBlockage(at))
+		p.node.log.Warn("hop blocked", "hop", endpointText(&p.endpoint), "reason", queues[first].describeBlockage(at))
 	case wasBlocked && !isBlocked:
-		p.n.log.Info("hop no longer blocked", "hop", endpointText(&p.endpoint), "after", roundedSince(x.blockedAt, at))
+		p.node.log.Info("hop no longer blocked", "hop", endpointText(&p.endpoint), "after", roundedSince(x.blockedAt, at))
 		x.blockedAt = 0
 	}
 	shut := isBlocked && p.sharedObstacle() != engine.NoObstacle
@@ -118,7 +118,7 @@ func (p *peer) checkBlocked(queues []*sendQueue, at int64) (blocked []*sendQueue
 			q.logBlockage(is, at)
 		}
 		q.setState(health.Blocked, state)
-		if is && q.waiting.n > 0 {
+		if is && q.waiting.count > 0 {
 			blocked = append(blocked, q)
 		}
 	}
@@ -128,9 +128,9 @@ func (p *peer) checkBlocked(queues []*sendQueue, at int64) (blocked []*sendQueue
 // logBlockage logs that a link has become blocked or unblocked while its hop accepts other copies.
 func (q *sendQueue) logBlockage(begins bool, at int64) {
 	if begins {
-		q.n.log.Warn("link to hop blocked", "hop", q.name(), "reason", q.describeBlockage(at))
+		q.node.log.Warn("link to hop blocked", "hop", q.name(), "reason", q.describeBlockage(at))
 	} else {
-		q.n.log.Info("link to hop no longer blocked", "hop", q.name(), "link", q.describe())
+		q.node.log.Info("link to hop no longer blocked", "hop", q.name(), "link", q.describe())
 	}
 }
 

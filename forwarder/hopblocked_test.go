@@ -229,7 +229,7 @@ func TestAHopThatStillGivesOutcomesIsNotBlocked(t *testing.T) {
 			t.Fatalf("got %+v", p.hopAt(p.first))
 		}
 		p.first.steer(func(l *engine.Link) {
-			c := l.Context.(*brokerLink).c
+			c := l.Context.(*brokerLink).conn
 			c.unconfirmed[0].Settle(isAccepted)
 			c.unconfirmed = c.unconfirmed[1:]
 		})

@@ -57,9 +57,9 @@ func (n *Node) staleConnections() map[string][]uint64 {
 			check(&c.dialled.endpoint, c.dialledBy.Destination, false)
 		}
 		if c.hasPassed.Load() {
-			c.c.Lock()
+			c.transport.Lock()
 			c.passed.EachBroker(func(hop *routetable.Hop, destination amqp.Destination) { check(hop, destination, true) })
-			c.c.Mutex().Unlock()
+			c.transport.Mutex().Unlock()
 		}
 	}
 	for name, ids := range stale { // A client has two connections to a hop during a renewal.

@@ -82,7 +82,7 @@ func (p *peer) ownContainerID() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.containerID == "" {
-		p.containerID = p.n.containerIDs.acquire(p.n.name)
+		p.containerID = p.node.containerIDs.acquire(p.node.name)
 	}
 	return p.containerID
 }

@@ -113,7 +113,7 @@ func (q *sendQueue) sendHeld() {
 func (q *sendQueue) countDrained() (held, inFlight int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for i := range q.waiting.n {
+	for i := range q.waiting.count {
 		if q.holds(q.waiting.at(i)) {
 			held++
 		}

@@ -82,7 +82,7 @@ func (n *Node) explainDrains(x *routetable.Explanation) {
 
 // drainEntity is the entity type drain of the management endpoint. Its operations DRAIN and UNDRAIN
 // take the arguments hop and dryRun.
-type drainEntity struct{ n *Node }
+type drainEntity struct{ node *Node }
 
 // OnlyReads implements admin.Reader.
 func (drainEntity) OnlyReads(a admin.Arguments) bool {
@@ -101,7 +101,7 @@ func (e drainEntity) List() []Entity {
 	if len(drains) == 0 {
 		return nil
 	}
-	members := admin.Gather(e.n.core, e.Type())
+	members := admin.Gather(e.node.core, e.Type())
 	if members == nil {
 		return drains
 	}
@@ -130,7 +130,7 @@ func (e drainEntity) List() []Entity {
 }
 
 func (e drainEntity) ListLocal() (list []Entity) {
-	for _, d := range e.n.drainStates() {
+	for _, d := range e.node.drainStates() {
 		list = append(list, Entity{
 			"name": d.hop.String(), "identity": pick.DrainPrefix + d.hop.String(),
 			"state": d.state(), "inFlight": uint64(max(d.inFlight, 0)), "held": uint64(d.held),
@@ -160,13 +160,13 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 	} else if dryRun {
 		return e.dryRun(caller, command, hop)
 	}
-	before := e.n.table.Snapshot()
-	change, err := e.n.core.Do(caller, command)
+	before := e.node.table.Snapshot()
+	change, err := e.node.core.Do(caller, command)
 	if err != nil {
 		return nil, err
 	}
-	warnings := append([]any{}, admin.LinkWarnings(e.n.core, before, change)...)
-	for _, w := range e.n.warnOfDrain(hop, operation == "DRAIN") {
+	warnings := append([]any{}, admin.LinkWarnings(e.node.core, before, change)...)
+	for _, w := range e.node.warnOfDrain(hop, operation == "DRAIN") {
 		warnings = append(warnings, w)
 	}
 	return map[string]any{"hop": hop.String(), "changed": len(change.Objects) > 0, "revision": change.Revision, "warnings": warnings}, nil
@@ -174,12 +174,12 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 
 // dryRun returns the result of an edit's dry run, with the attributes hop and changed added.
 func (e drainEntity) dryRun(caller admin.Caller, command admin.SetObject, hop pick.Drained) (map[string]any, error) {
-	body, err := admin.DryRun(e.n.core, caller, command)
+	body, err := admin.DryRun(e.node.core, caller, command)
 	if err != nil {
 		return nil, err
 	}
 	warnings, _ := body["warnings"].([]any)
-	for _, w := range e.n.warnOfDrain(hop, command.Text != "") {
+	for _, w := range e.node.warnOfDrain(hop, command.Text != "") {
 		warnings = append(warnings, w)
 	}
 	body["hop"] = hop.String()

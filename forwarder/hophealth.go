@@ -24,7 +24,7 @@ func (q *sendQueue) setState(part, to health.State) {
 // factsNow returns the stored facts, completed by the queue's counts. The caller holds the lock.
 func (q *sendQueue) factsNow() health.Facts {
 	f := q.facts
-	f.Queued = q.waiting.n
+	f.Queued = q.waiting.count
 	if q.sent != q.sentAtTick {
 		f.WaitingSince = 0
 	}
@@ -37,7 +37,7 @@ func (q *sendQueue) factsNow() health.Facts {
 // observeProgress records at a tick whether copies have waited while none was sent. The clock does
 // this so that sending a copy need not read the time.
 func (q *sendQueue) observeProgress(at int64) {
-	if q.sent != q.sentAtTick || q.waiting.n == 0 {
+	if q.sent != q.sentAtTick || q.waiting.count == 0 {
 		q.sentAtTick = q.sent
 		q.facts.WaitingSince = 0
 	} else if q.facts.WaitingSince == 0 {
@@ -62,7 +62,7 @@ func (q *sendQueue) updateHealth(at int64) (demote []copyRef) {
 	case was.Is(health.Slow):
 	case is.Is(health.Slow):
 		return q.becomeSlow()
-	case q.facts.FullSince != 0 && q.waiting.n > 0:
+	case q.facts.FullSince != 0 && q.waiting.count > 0:
 		q.setAlarm(q.facts.FullSince + int64(health.SlowAfter))
 	}
 	return nil

@@ -15,27 +15,27 @@ import (
 
 // offersRelay reports whether the peer has offered an anonymous terminus. The caller holds the lock.
 func (p *peer) offersRelay() bool {
-	return slices.Contains(p.c.c.Engine.Remote().OfferedCapabilities, capAnonymous)
+	return slices.Contains(p.conn.transport.Engine.Remote().OfferedCapabilities, capAnonymous)
 }
 
 // lacksRelay reports whether the end of an unused link shows that the peer has no anonymous terminus.
 // The caller holds the lock.
 func (q *sendQueue) lacksRelay(err error, unanswered bool) bool {
 	p := q.peer
-	if !q.anonymous || !p.s.Begun() || p.relayed || p.offersRelay() || isLimit(err) {
+	if !q.anonymous || !p.session.Begun() || p.relayed || p.offersRelay() || isLimit(err) {
 		return false
 	}
-	if slices.ContainsFunc(p.shards(), func(x *sendQueue) bool { return x.l != nil && x.l.Credit() > 0 }) {
+	if slices.ContainsFunc(p.shards(), func(x *sendQueue) bool { return x.link != nil && x.link.Credit() > 0 }) {
 		return false
 	}
-	return quarantine.RefusalOf(err).MayBeMessage() || (err == nil && unanswered && p.c.c.Engine.IsOpen())
+	return quarantine.RefusalOf(err).MayBeMessage() || (err == nil && unanswered && p.conn.transport.Engine.IsOpen())
 }
 
 // giveUpRelay switches the peer to one link for each address. The caller holds the lock.
 func (p *peer) giveUpRelay() {
 	if !p.noRelay.Swap(true) {
-		p.n.log.Info("hop does not support anonymous links: using one link per address", "hop", p.endpoint.Text)
-		p.n.pruned.Add(1)
+		p.node.log.Info("hop does not support anonymous links: using one link per address", "hop", p.endpoint.Text)
+		p.node.pruned.Add(1)
 	}
 	p.recovery.rerouteDue = true
 	p.recovery.attachDue = true
@@ -56,11 +56,11 @@ func (p *peer) rerouteShards(c *conn) {
 // takeByAddress moves each copy to the queue for its own address, after any copies that the shard
 // still has. It appends the copies that end to over. The caller holds the lock.
 func (q *sendQueue) takeByAddress(copies, over []*Copy) []*Copy {
-	if q.waiting.n > 0 {
+	if q.waiting.count > 0 {
 		copies = append(q.takeAll(), copies...)
 	}
 	for _, cp := range copies {
-		key := queueKey{target: cp.in.ownTarget(), terminus: q.terminus}
+		key := queueKey{target: cp.delivery.ownTarget(), terminus: q.terminus}
 		over = q.peer.queueFor(cp.Hop(), key).adopt([]*Copy{cp}, over) // The shard keeps the peer from being removed.
 	}
 	return over

@@ -38,22 +38,22 @@ const maxNeighbourSessions = 2048
 // until the broker ends it. A single link may have been the cause (RabbitMQ refuses a link that
 // way), so from then on each queue has its own session there too.
 func (p *peer) sessionFor(q *sendQueue) (s *engine.Session, err error) {
-	if p.s.Ended() {
-		if s, err = p.c.c.Engine.Begin(); err != nil {
+	if p.session.Ended() {
+		if s, err = p.conn.transport.Engine.Begin(); err != nil {
 			return nil, err
 		}
-		p.s = s
+		p.session = s
 		p.sessionPerLink = true
 	}
 	if !p.sessionPerLink && p.nodeID == "" {
-		return p.s, nil
+		return p.session, nil
 	}
 	if q.session == nil || q.session.Ended() {
-		if p.neighbour != nil && p.c.c.Engine.Sessions() >= maxNeighbourSessions {
-			return p.s, nil
+		if p.neighbour != nil && p.conn.transport.Engine.Sessions() >= maxNeighbourSessions {
+			return p.session, nil
 		}
-		if s, err = p.c.c.Engine.Begin(); err != nil {
-			return p.s, nil
+		if s, err = p.conn.transport.Engine.Begin(); err != nil {
+			return p.session, nil
 		}
 		q.session = s
 	}
@@ -63,8 +63,8 @@ func (p *peer) sessionFor(q *sendQueue) (s *engine.Session, err error) {
 // attach attaches the queue's link, if the peer is connected and the link is missing. The caller
 // holds the lock.
 func (q *sendQueue) attach() {
-	c := q.peer.c
-	if c == nil || q.l != nil || q.merged != nil || !c.c.Engine.IsOpen() {
+	c := q.peer.conn
+	if c == nil || q.link != nil || q.merged != nil || !c.transport.Engine.IsOpen() {
 		return
 	}
 	if at := now(); q.attachment.retryAt > at {
@@ -85,19 +85,19 @@ func (q *sendQueue) attach() {
 		q.peer.held = true
 		return
 	}
-	q.c = c
+	q.conn = c
 	q.attachment.sentBefore = q.sent
 	q.attachment.malformed = false
 	l, err := s.Attach(q.attachOptions())
 	q.attachment.overLimit = isLimit(err)
 	if q.attachment.overLimit { // This session has no handle left.
-		if s, err = c.c.Engine.Begin(); err == nil {
-			q.peer.s = s
+		if s, err = c.transport.Engine.Begin(); err == nil {
+			q.peer.session = s
 			l, err = s.Attach(q.attachOptions())
 		}
 	}
 	if err != nil {
-		q.n.log.Warn("link to hop cannot be attached", "hop", fmt.Sprintf("%.200s", q.hop.Text), "error", err)
+		q.node.log.Warn("link to hop cannot be attached", "hop", fmt.Sprintf("%.200s", q.hop.Text), "error", err)
 		q.refused.Store(true)
 		q.attachment.refusal = quarantine.RefusalOf(err)
 		q.attachment.retryAt = now() + int64(reattachAfter)
@@ -106,7 +106,7 @@ func (q *sendQueue) attach() {
 	if c.peerID == "" { // Only Fingerpost routers are known to honour the aborted flag.
 		l.NeverAbort()
 	}
-	q.l = l
+	q.link = l
 	q.attachment.askedIn = s
 }
 
@@ -120,7 +120,7 @@ func (q *sendQueue) attachOptions() engine.AttachOptions {
 		target.Capabilities = append(target.Capabilities, wire.Symbol(name))
 	}
 	return engine.AttachOptions{
-		Name: fmt.Sprintf("%s/%d", q.n.name, q.n.nextID.Add(1)), Role: engine.RoleSender,
+		Name: fmt.Sprintf("%s/%d", q.node.name, q.node.nextID.Add(1)), Role: engine.RoleSender,
 		Source: &wire.Source{Address: address, HasAddress: !q.anonymous}, Target: target,
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
 		Context: q,
@@ -130,7 +130,7 @@ func (q *sendQueue) attachOptions() engine.AttachOptions {
 // attachHeld attaches the queues that waited for the peer to begin its session. The caller holds the
 // lock.
 func (p *peer) attachHeld() {
-	if !p.held || !p.s.Begun() {
+	if !p.held || !p.session.Begun() {
 		return
 	}
 	p.held = false
@@ -165,7 +165,7 @@ func (q *sendQueue) handleAttached(l *engine.Link) {
 // resent with a higher delivery-count.
 func (q *sendQueue) resendLater(cp *Copy) {
 	switch {
-	case cp.in.Settled:
+	case cp.delivery.Settled:
 		q.finish(cp, cause.Gone, nil)
 		return
 	case !cp.hasAttemptLeft(), cp.inDoubt && cp.expires <= now():
@@ -175,7 +175,7 @@ func (q *sendQueue) resendLater(cp *Copy) {
 	}
 	cp.ensureExtras().attempts++
 	if !cp.inDoubt { // A message that breaks its hop each time must not be sent for ever.
-		cp.expires = cp.in.expiry(now(), cp.plannedTarget())
+		cp.expires = cp.delivery.expiry(now(), cp.plannedTarget())
 	}
 	cp.inDoubt = true
 	cp.ensureExtras().acquired = true
@@ -207,12 +207,12 @@ func (q *sendQueue) handleDetached(err error) {
 	at := now()
 	carried := q.sent != q.attachment.sentBefore
 	spoiled := q.attachment.spoiledAt != 0 && err == nil
-	session := q.l.Session()
+	session := q.link.Session()
 	unanswered := q.attachment.askedIn != nil
 	if !session.Ended() {
 		q.attachment.askedIn = nil
 	}
-	q.l = nil
+	q.link = nil
 	q.attachment.spoiledAt = 0
 	q.attachment.overLimit = isLimit(err) && !carried
 	p.relayed = p.relayed || (q.anonymous && carried)
@@ -229,7 +229,7 @@ func (q *sendQueue) handleDetached(err error) {
 	q.resend = q.resend[:0]
 
 	q.attachment.retryAt = at + int64(reattachAfter)
-	open := q.c.c.Engine.IsOpen()
+	open := q.conn.transport.Engine.IsOpen()
 	switch why := quarantine.RefusalOf(err); {
 	case q.retired:
 	// Our frames crossed the peer's detach.
@@ -259,7 +259,7 @@ func (q *sendQueue) handleDetached(err error) {
 // isFirstSharedSession reports whether s is the session that all links to a broker have shared so
 // far, and has now ended. See sessionFor. The caller holds the lock.
 func (p *peer) isFirstSharedSession(s *engine.Session) bool {
-	return s == p.s && s.Ended() && !p.sessionPerLink
+	return s == p.session && s.Ended() && !p.sessionPerLink
 }
 
 // endedForLink reports whether the peer ended a session to refuse a link. The caller holds the lock.
@@ -274,13 +274,13 @@ func (q *sendQueue) noteBreak(why quarantine.Refusal, at int64) {
 	again := at-q.attachment.brokeAt < int64(reattachAfter)
 	q.attachment.brokeAt = at
 	switch {
-	case !q.c.c.Engine.IsOpen():
+	case !q.conn.transport.Engine.IsOpen():
 		q.peer.recovery.redial = true
 	case again:
 		q.markRefused(why)
 		q.attachment.retryAt = at + int64(reattachAfter/2)
 	default:
-		q.n.log.Warn("link to hop closed", "hop", q.hop.Text, "error", why.Reason)
+		q.node.log.Warn("link to hop closed", "hop", q.hop.Text, "error", why.Reason)
 		q.attachment.retryAt = 0
 		q.peer.recovery.attachDue = true
 	}
@@ -295,7 +295,7 @@ func (q *sendQueue) markRefused(why quarantine.Refusal) {
 	q.attachment.refusal = why
 	q.refused.Store(true)
 	q.noteRefusal()
-	q.n.log.Warn("link to hop refused or closed", "hop", q.hop.Text, "error", why.Reason)
+	q.node.log.Warn("link to hop refused or closed", "hop", q.hop.Text, "error", why.Reason)
 }
 
 // describe names the link for an operator.
@@ -316,10 +316,10 @@ const awaitBeforeDetach = 2 * time.Second
 // dialled connection, so this runs again when the wait for earlier outcomes is over. The caller
 // holds the lock.
 func (c *conn) detachSpoiled() {
-	if !c.c.Engine.IsOpen() {
+	if !c.transport.Engine.IsOpen() {
 		return
 	}
-	for _, l := range c.c.Engine.Spoiled() {
+	for _, l := range c.transport.Engine.Spoiled() {
 		q, dialled := l.Context.(*sendQueue)
 		if !dialled {
 			l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: "a large message could not be delivered completely: attach again"})
@@ -386,5 +386,5 @@ func (q *sendQueue) failOver(inDoubtToo bool) {
 		return true
 	})
 	q.unlock()
-	q.n.settle(moved)
+	q.node.settle(moved)
 }

@@ -26,7 +26,7 @@ import (
 // peer is a dialled hop: one endpoint with its credentials, and a send queue for each target on it.
 // It is dialled when a copy needs it, redialled with back-off, and closed when idle.
 type peer struct {
-	n        *Node
+	node     *Node
 	endpoint routetable.Hop // endpoint.Name is not used
 	key      string
 	count    *hopCount
@@ -49,8 +49,8 @@ type peer struct {
 	removed  bool // the peer is no longer in Node.peers
 
 	mu             sync.Mutex // shared by its connections and queues; guards the fields below
-	c              *conn      // nil while not connected
-	s              *engine.Session
+	conn           *conn      // nil while not connected
+	session        *engine.Session
 	isRenewing     bool // no message is sent or pulled: see hoprenewal.go
 	held           bool // queues wait for the peer to begin its session
 	sessionPerLink bool // each queue has its own session
@@ -144,7 +144,7 @@ func (n *Node) peerFor(hop *routetable.Hop) *peer {
 	defer n.mu.Unlock()
 	p := n.peers[key]
 	if p == nil {
-		p = &peer{n: n, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: n.hopCountFor(endpointText(hop))}
+		p = &peer{node: n, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: n.hopCountFor(endpointText(hop))}
 		p.owner = p
 		p.followAddresses()
 		n.peers[key] = p
@@ -167,12 +167,12 @@ func (p *peer) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	defer p.queuesMu.Unlock()
 	q := p.queues[k]
 	if q == nil && !p.removed {
-		q = &sendQueue{n: p.n, peer: p, mu: &p.mu, backlog: &backlog{}, outboundLink: &outboundLink{hop: hop, queueKey: k}}
+		q = &sendQueue{node: p.node, peer: p, mu: &p.mu, backlog: &backlog{}, outboundLink: &outboundLink{hop: hop, queueKey: k}}
 		if p.intake.shut.Load() {
 			q.health.Store(uint32(health.Blocked))
 		}
 		p.queues[k] = q
-		p.n.addQueue(q)
+		p.node.addQueue(q)
 	}
 	return q.mergedInto()
 }
@@ -184,17 +184,17 @@ func (p *peer) retire(q *sendQueue) {
 	delete(p.queues, q.queueKey)
 	if q.merged != nil {
 		q.merged = nil
-		p.n.pruned.Add(1)
+		p.node.pruned.Add(1)
 	}
 	p.queuesMu.Unlock()
-	p.n.removeQueue(q)
+	p.node.removeQueue(q)
 	q.retired = true
 	p.retireMerged(q)
 	q.refused.Store(false)
 	q.facts.HeldUpSince = 0
 	q.setState(health.Blocked|health.OfSilence, 0)
-	if q.l != nil {
-		q.l.Detach(nil)
+	if q.link != nil {
+		q.link.Detach(nil)
 	}
 	if q.session != nil {
 		q.session.End(nil)
@@ -222,9 +222,9 @@ func (p *peer) reinstate(q *sendQueue) *sendQueue {
 			q.retired = false
 			q.attachment.retryAt = 0
 			p.queues[q.queueKey] = q
-			p.n.addQueue(q)
+			p.node.addQueue(q)
 		case listed != q:
-			p.n.pruned.Add(1) // A plan reads the capacity of the wrong queue.
+			p.node.pruned.Add(1) // A plan reads the capacity of the wrong queue.
 			q = listed
 		case q.merged != nil:
 			q = q.merged
@@ -243,12 +243,12 @@ func (p *peer) removeIfUnused() {
 		return
 	}
 	p.removed = true
-	p.n.containerIDs.release(p.containerID)
+	p.node.containerIDs.release(p.containerID)
 	p.containerID = ""
-	p.n.mu.Lock()
-	delete(p.n.peers, p.key)
-	p.n.mu.Unlock()
-	p.n.pruned.Add(1)
+	p.node.mu.Lock()
+	delete(p.node.peers, p.key)
+	p.node.mu.Unlock()
+	p.node.pruned.Add(1)
 }
 
 func (p *peer) allQueues() []*sendQueue {
@@ -266,7 +266,7 @@ func (p *peer) allQueues() []*sendQueue {
 func (p *peer) ensureConnected() {
 	if !p.running && (p.neighbour == nil || (p.neighbour.Dial != nil && p.leaving == 0)) {
 		p.lastUse = now()
-		p.running = p.n.start(func() { p.n.redial(p.n.ctx, 5*time.Second, nil, p.serveOnce) })
+		p.running = p.node.start(func() { p.node.redial(p.node.ctx, 5*time.Second, nil, p.serveOnce) })
 	}
 }
 
@@ -277,9 +277,9 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	var opened bool
 	var err error
 	if p.neighbour != nil {
-		opened, err = p.connectBy(p.n.ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.n.engineConfig()}}, 0, func(error) {})
+		opened, err = p.connectBy(p.node.ctx, []amqp.DialOptions{{Open: p.neighbour.Dial, Engine: p.node.engineConfig()}}, 0, func(error) {})
 	} else {
-		opened, err = p.connect(p.n.ctx, p.ownContainerID())
+		opened, err = p.connect(p.node.ctx, p.ownContainerID())
 	}
 	wasDown := p.markDown(quarantine.IsSilence(err) && p.settings().IdleTimeout > 0)
 
@@ -301,7 +301,7 @@ func (p *peer) serveOnce(retry *backoff.Backoff) (again bool) {
 	if (opened && !retry.Failing()) || !wasDown {
 		level = slog.LevelWarn
 	}
-	p.n.log.Log(p.n.ctx, level, "hop unreachable", "hop", p.endpoint.Text, "reason", reasonOf(err))
+	p.node.log.Log(p.node.ctx, level, "hop unreachable", "hop", p.endpoint.Text, "reason", reasonOf(err))
 	return true
 }
 
@@ -317,8 +317,8 @@ func (p *peer) markDown(inDoubtToo bool) (wasDown bool) {
 
 // isNeeded reports whether the peer is to be dialled again. The caller holds the lock.
 func (p *peer) isNeeded() bool {
-	isWanted := p.neighbour != nil || now()-p.lastUse < int64(p.n.options.DeliveryTimeout)
-	return p.n.ctx.Err() == nil && ((isWanted && p.leaving == 0) || !p.isQuiet())
+	isWanted := p.neighbour != nil || now()-p.lastUse < int64(p.node.options.DeliveryTimeout)
+	return p.node.ctx.Err() == nil && ((isWanted && p.leaving == 0) || !p.isQuiet())
 }
 
 // isQuiet reports whether no copy is queued or unsettled. The caller may hold the lock.
@@ -336,9 +336,9 @@ func reasonOf(err error) string {
 // connect dials the hop's addresses in turn, with a container id. It returns
 // when the connection or ctx has ended, and reports whether one was opened.
 func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) {
-	addresses, err := p.n.dialOptions(&p.endpoint)
-	for i, report := range p.n.addresses.Attempts(p.n.failoverHop(&p.endpoint), addresses) {
-		addresses[i] = p.n.withContainerID(addresses[i], id)
+	addresses, err := p.node.dialOptions(&p.endpoint)
+	for i, report := range p.node.addresses.Attempts(p.node.failoverHop(&p.endpoint), addresses) {
+		addresses[i] = p.node.withContainerID(addresses[i], id)
 		opened, err = p.connectBy(ctx, addresses, i, report)
 		if opened || ctx.Err() != nil {
 			break
@@ -349,22 +349,22 @@ func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) 
 
 // opened begins a session and attaches the peer's links. The caller holds the lock.
 func (p *peer) opened(c *conn) {
-	if s, err := c.c.Engine.Begin(); err == nil {
+	if s, err := c.transport.Engine.Begin(); err == nil {
 		p.use(c, s)
 	}
 }
 
 // use attaches the peer's links in a session. The caller holds the lock.
 func (p *peer) use(c *conn, s *engine.Session) {
-	p.c = c
-	p.s = s
+	p.conn = c
+	p.session = s
 	p.nodeID = c.peerID
 	p.isRouter.Store(c.peerID != "")
-	p.isArtemis = survey.ReadOpen(c.c.Engine.Remote()).Product == survey.Artemis
+	p.isArtemis = survey.ReadOpen(c.transport.Engine.Remote()).Product == survey.Artemis
 	p.failure = quarantine.Refusal{}
 	p.silence.verdict = silence.Verdict{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
-		p.n.pruned.Add(1)
+		p.node.pruned.Add(1)
 	}
 	p.up.Store(true)
 	c.account = p.grants()
@@ -375,7 +375,7 @@ func (p *peer) use(c *conn, s *engine.Session) {
 // attach attaches the reply link and the links of the send queues.
 func (p *peer) attach(c *conn) {
 	if o := c.dialledBy; o != nil {
-		p.n.log.Info("hop connected", "hop", p.endpoint.Text, "at", cmp.Or(o.Address, c.c.RemoteAddr().String()))
+		p.node.log.Info("hop connected", "hop", p.endpoint.Text, "at", cmp.Or(o.Address, c.transport.RemoteAddr().String()))
 	}
 	p.replies.retryAt = 0
 	p.attachReplyLink(now()) // The reply link must precede the first request.
@@ -386,10 +386,10 @@ func (p *peer) attach(c *conn) {
 
 // closed forgets a connection whose links were reported detached. The caller holds the lock.
 func (p *peer) closed(c *conn, err error) {
-	if p.c != c {
+	if p.conn != c {
 		return
 	}
-	p.served = p.sessionPerLink || p.s.Begun() || c.counters.sent > 0
+	p.served = p.sessionPerLink || p.session.Begun() || c.counters.sent > 0
 	p.up.Store(false)
 	p.forgetConnection()
 }
@@ -397,12 +397,12 @@ func (p *peer) closed(c *conn, err error) {
 // forgetConnection resets the peer and its queues for another connection. The caller holds the
 // lock.
 func (p *peer) forgetConnection() {
-	p.c = nil
-	p.s = nil
+	p.conn = nil
+	p.session = nil
 	p.held = false
 	p.sessionPerLink = false
 	for _, q := range p.allQueues() {
-		q.c = nil
+		q.conn = nil
 		q.session = nil
 		q.attachment.retryAt = 0
 		q.refused.Store(false)
@@ -424,7 +424,7 @@ func (p *peer) tick(at int64) {
 		p.checkSilence(at)
 		blocked = p.checkBlocked(queues, at)
 	}
-	c := p.c
+	c := p.conn
 	isLeaving := p.leaving != 0
 	isIdle := isHop && at-p.lastUse > int64(idlePeer)
 	if c != nil {
@@ -443,7 +443,7 @@ func (p *peer) tick(at int64) {
 	if isLeaving {
 		p.leave(at)
 	} else if isIdle && c != nil {
-		c.c.Close(nil)
+		c.transport.Close(nil)
 	}
 }
 
@@ -461,7 +461,7 @@ func excessOf(queues []*sendQueue) int {
 	kept := maxQueueWeight
 	for _, q := range queues {
 		weight += q.weight()
-		if q.attachment.overLimit && q.l == nil && q.busy.Load() > 0 {
+		if q.attachment.overLimit && q.link == nil && q.busy.Load() > 0 {
 			kept = 0
 		}
 	}
@@ -496,7 +496,7 @@ func (p *peer) tickQueues(queues []*sendQueue, at int64) {
 			q.usedAt = at
 		}
 	}
-	if used && p.c != nil {
+	if used && p.conn != nil {
 		p.lastUse = at
 	}
 }
@@ -506,7 +506,7 @@ func (p *peer) tickQueues(queues []*sendQueue, at int64) {
 // again.
 func (q *sendQueue) idleLimit() time.Duration {
 	if q.facts.HeldUpSince != 0 {
-		return max(q.n.options.IdleLink, idlePeer)
+		return max(q.node.options.IdleLink, idlePeer)
 	}
-	return q.n.options.IdleLink
+	return q.node.options.IdleLink
 }

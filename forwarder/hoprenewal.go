@@ -73,17 +73,17 @@ func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*am
 		c, err = p.reconnect(ctx, old, i, id)
 	}
 	if err == nil {
-		p.n.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text, "reconnected", c != old)
+		p.node.log.Info("hop connection renewed with a new token", "hop", p.endpoint.Text, "reconnected", c != old)
 		return c, renewalTimer(c)
 	}
 	var isOpen bool
 	old.Do(func() { isOpen = old.Engine.IsOpen() })
 	if isOpen && ctx.Err() == nil {
-		p.n.log.Warn("failed to renew a hop connection; retrying", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
+		p.node.log.Warn("failed to renew a hop connection; retrying", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
 	}
 	delay := old.Token().RetryDelay()
 	if err == errUnsettled {
-		delay = max(delay, p.n.longestPause())
+		delay = max(delay, p.node.longestPause())
 	}
 	return old, time.After(delay)
 }
@@ -109,14 +109,14 @@ func (n *Node) longestPause() time.Duration { return n.options.DeliveryTimeout /
 // dialSuccessor opens a connection with the current settings. Successive connections alternate
 // between two container ids, since a broker may allow only one connection per id.
 func (p *peer) dialSuccessor(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, error) {
-	addresses, err := p.n.dialOptions(&p.endpoint)
+	addresses, err := p.node.dialOptions(&p.endpoint)
 	if err != nil {
 		return nil, err
 	}
 	if old.Owner().(*conn).dialledBy.Engine.ContainerID == id {
 		id += "/renewed"
 	}
-	o := p.n.withContainerID(addresses[min(i, len(addresses)-1)], id)
+	o := p.node.withContainerID(addresses[min(i, len(addresses)-1)], id)
 	o.Replaces = old.Token()
 	return p.dial(ctx, o, true)
 }
@@ -126,7 +126,7 @@ func (p *peer) dialSuccessor(ctx context.Context, old *amqp.Conn, i int, id stri
 func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error {
 	owner := p.owner.(renewer)
 	began := time.Now()
-	limit := p.n.longestPause()
+	limit := p.node.longestPause()
 	var session *engine.Session
 	var err error
 	next.Do(func() { session, err = next.Engine.Begin() })
@@ -213,7 +213,7 @@ func (p *peer) setPaused(isPaused bool) {
 	p.mu.Lock()
 	p.isRenewing = isPaused
 	p.owner.(renewer).followPause()
-	if c := p.c; c != nil {
+	if c := p.conn; c != nil {
 		c.release()
 	} else {
 		p.mu.Unlock()
@@ -237,7 +237,7 @@ func (p *peer) mayReconnect() bool { return true }
 // unsettled returns at most 1, so that a hop's pause is never extended while copies wait behind it.
 func (p *peer) unsettled(time.Duration) int {
 	for _, q := range p.allQueues() {
-		if q.l != nil && (q.l.HasUnsettled() || q.l.IsSending() || len(q.released) > 0) {
+		if q.link != nil && (q.link.HasUnsettled() || q.link.IsSending() || len(q.released) > 0) {
 			return 1
 		}
 	}
@@ -247,21 +247,21 @@ func (p *peer) unsettled(time.Duration) int {
 func (p *peer) detachForRenewal() (sessions []*engine.Session) {
 	p.held = false
 	for _, q := range p.allQueues() {
-		if q.l == nil {
+		if q.link == nil {
 			continue
 		}
-		if s := q.l.Session(); p.replies.link == nil || s != p.replies.link.l.Session() {
+		if s := q.link.Session(); p.replies.link == nil || s != p.replies.link.link.Session() {
 			sessions = append(sessions, s)
 		}
 		q.attachment.spoiledAt = now() // This marks the detach as deliberate.
-		q.l.Detach(nil)
+		q.link.Detach(nil)
 	}
 	return sessions
 }
 
 func (p *peer) followPause() {
 	for _, q := range p.allQueues() {
-		if q.l != nil {
+		if q.link != nil {
 			q.sendWaiting()
 		}
 	}
@@ -283,9 +283,9 @@ func (s *source) unsettled(waited time.Duration) int {
 func (s *source) detachForRenewal() []*engine.Session {
 	if l := s.link; l != nil {
 		s.idleLink = l // This detach must not close the connection.
-		l.l.Detach(nil)
+		l.link.Detach(nil)
 	}
-	return []*engine.Session{s.peer.s}
+	return []*engine.Session{s.peer.session}
 }
 
 func (s *source) followPause() {

@@ -197,7 +197,7 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 }
 
 // settings returns the entry of Hops.By for the peer, or the defaults.
-func (p *peer) settings() *Hop { return p.n.settingsOf(&p.endpoint) }
+func (p *peer) settings() *Hop { return p.node.settingsOf(&p.endpoint) }
 
 func (n *Node) settingsOf(endpoint *routetable.Hop) *Hop {
 	if h := n.hops.Load().By[HopKey(endpoint)]; h != nil {
@@ -217,7 +217,7 @@ func (p *peer) dial(ctx context.Context, o amqp.DialOptions, isSuccessor bool) (
 	defer cancel()
 	o.Lock = &p.mu
 	return amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {
-		return &conn{n: p.n, c: ac, id: p.n.nextID.Add(1), dialled: p, dialledBy: &by, isSuccessor: isSuccessor}
+		return &conn{node: p.node, transport: ac, id: p.node.nextID.Add(1), dialled: p, dialledBy: &by, isSuccessor: isSuccessor}
 	})
 }
 
@@ -237,7 +237,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 	}
 	var checkPrimary <-chan time.Time
 	if i > 0 && !p.settings().Spread {
-		t := time.NewTicker(p.n.options.ReturnEvery)
+		t := time.NewTicker(p.node.options.ReturnEvery)
 		defer t.Stop()
 		checkPrimary = t.C
 	}
@@ -248,8 +248,8 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		case <-c.Done():
 			return p.wasServed(), c.Err()
 		case <-checkPrimary:
-			if p.owner.isQuiet() && reachable(ctx, p.n.asProbe(addresses[0]), c.Done()) && p.owner.isQuiet() {
-				p.n.addresses.Note(endpointText(&p.endpoint), addresses[0].Address, nil)
+			if p.owner.isQuiet() && reachable(ctx, p.node.asProbe(addresses[0]), c.Done()) && p.owner.isQuiet() {
+				p.node.addresses.Note(endpointText(&p.endpoint), addresses[0].Address, nil)
 				c.Close(nil)
 				<-c.Done()
 				return true, errPrimaryBack

@@ -25,7 +25,7 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 		return queueKey{target: hop.Name}
 	case !hasTo:
 		return queueKey{target: p.address}
-	case l.c.n.peerFor(hop).noRelay.Load():
+	case l.conn.node.peerFor(hop).noRelay.Load():
 		return queueKey{target: targetFor(p.name, p.address)}
 	}
 	return l.shardKey()
@@ -33,15 +33,15 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 
 // shardKey returns the key of the link's shard. The caller holds the lock.
 func (l *inboundLink) shardKey() queueKey {
-	if l.l != nil && l.shard == 0 { // Inlets and detached links acquire no shard.
-		l.shard = l.c.n.shards.acquire(l.target)
+	if l.link != nil && l.shard == 0 { // Inlets and detached links acquire no shard.
+		l.shard = l.conn.node.shards.acquire(l.target)
 	}
 	return queueKey{anonymous: true, shard: l.shard}
 }
 
 // memberShardKey is shardKey for a member, where every target has its own shard.
 func (l *inboundLink) memberShardKey() queueKey {
-	if l.l != nil && l.hasTarget {
+	if l.link != nil && l.hasTarget {
 		return queueKey{anonymous: true, shard: 1, target: l.target}
 	}
 	return l.shardKey()
@@ -59,7 +59,7 @@ func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 	if l == nil || (l.hasTarget && (t.member != nil || l.shard == t.queue.shard)) {
 		return t.queue
 	}
-	n := l.c.n
+	n := l.conn.node
 	if pruned := n.pruned.Load(); l.shardQueues == nil || l.shardQueues.pruned != pruned {
 		l.shardQueues = &shardCache{map[*sendQueue]*sendQueue{}, pruned}
 	}
@@ -121,7 +121,7 @@ func (l *inboundLink) leaveShard() {
 	if l.shard == 0 || l.credit.inFlight != 0 {
 		return
 	}
-	x := &l.c.n.shards
+	x := &l.conn.node.shards
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if s := x.byTarget[l.target]; s.links > 1 {
@@ -161,7 +161,7 @@ func (q *sendQueue) noteRefusal() {
 	if !q.isShard() || q.retired {
 		return
 	}
-	if q.sent != q.attachment.sentBefore || !slices.ContainsFunc(q.peer.shards(), func(x *sendQueue) bool { return x.l != nil }) {
+	if q.sent != q.attachment.sentBefore || !slices.ContainsFunc(q.peer.shards(), func(x *sendQueue) bool { return x.link != nil }) {
 		q.peer.refusedShard.Store(q)
 	}
 }
@@ -170,12 +170,12 @@ func (q *sendQueue) noteRefusal() {
 // allow only a few links. A shard that had a link and lost it stays separate, as one of its
 // messages may be the cause. Copies that end are appended to over. The caller holds the lock.
 func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
-	if !q.isShard() || !q.refused.Load() || q.l != nil || q.sent != q.attachment.sentBefore || q.suspects != nil {
+	if !q.isShard() || !q.refused.Load() || q.link != nil || q.sent != q.attachment.sentBefore || q.suspects != nil {
 		return over
 	}
 	p := q.peer
 	others := slices.DeleteFunc(p.shards(), func(x *sendQueue) bool {
-		return x.l == nil || x.terminus != q.terminus || (x.l.Credit() == 0 && x.sent == x.attachment.sentBefore)
+		return x.link == nil || x.terminus != q.terminus || (x.link.Credit() == 0 && x.sent == x.attachment.sentBefore)
 	})
 	if len(others) == 0 {
 		p.refusedShard.Store(q)
@@ -186,7 +186,7 @@ func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
 	q.merged = other
 	p.queuesMu.Unlock()
 	q.refused.Store(false)
-	p.n.pruned.Add(1)
+	p.node.pruned.Add(1)
 	return other.adopt(q.takeAll(), over)
 }
 

@@ -64,10 +64,10 @@ func (r *recentHops) hasFaster(q *sendQueue, at int64) bool {
 // becomeSlow returns the queued copies that may be demoted, now that their hop is slow.
 func (q *sendQueue) becomeSlow() (refs []copyRef) {
 	if q.waiting.front().isOrdered() {
-		q.n.log.Warn("slow event consumer: its send queue is growing", "hop", q.name(), "events", q.waiting.n, "bytes", q.bytes)
+		q.node.log.Warn("slow event consumer: its send queue is growing", "hop", q.name(), "events", q.waiting.count, "bytes", q.bytes)
 	}
-	for i := range q.waiting.n {
-		if cp := q.waiting.at(i); cp.in.Settled && !cp.droppable {
+	for i := range q.waiting.count {
+		if cp := q.waiting.at(i); cp.delivery.Settled && !cp.droppable {
 			refs = append(refs, refTo(cp))
 		}
 	}
@@ -139,7 +139,7 @@ func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 // shares counts the queued copies per link. A link that sends other messages to other hops may
 // spend a quarter of its credit there. Events are exempt, since they hold no such credit.
 func (c *Copy) isOverShare(shares map[*inboundLink]int) bool {
-	l := c.in.link
+	l := c.delivery.link
 	if shares == nil || l == nil || !l.sendsByMessage() || l.inlet.inside != "" || c.inDoubt || c.isAttempt() {
 		return false
 	}

@@ -11,8 +11,8 @@ import (
 // inboundLink is a link on which messages arrive. The lock of its connection guards it, except for
 // the atomics.
 type inboundLink struct {
-	c         *conn
-	l         *engine.Link // nil for an inlet, and after the detach
+	conn      *conn
+	link      *engine.Link // nil for an inlet, and after the detach
 	kind      linkKind
 	hasTarget bool // false for an anonymous link, where each message has its own address
 	isDynamic bool // the node generated the target
@@ -54,12 +54,12 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	}
 	answer := &wire.Target{Address: t.Address, HasAddress: t.HasAddress, ExpiryPolicy: wire.ExpireLinkDetach}
 	if t.Dynamic {
-		answer.Address = c.n.newReplyAddress()
+		answer.Address = c.node.newReplyAddress()
 		answer.HasAddress = true
 		answer.Dynamic = true
 		answer.DynamicNodeProperties = deleteOnClose()
 	}
-	in := &inboundLink{c: c, l: l, kind: c.kindOfSender(answer.Address), target: answer.Address, hasTarget: answer.HasAddress && answer.Address != ""}
+	in := &inboundLink{conn: c, link: l, kind: c.kindOfSender(answer.Address), target: answer.Address, hasTarget: answer.HasAddress && answer.Address != ""}
 	if in.kind == neighbourLink {
 		in.inlet.filter = c.dialled.neighbour.Filter
 	}
@@ -69,16 +69,16 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	l.Context = in
 	if in.kind == senderLink && !t.Dynamic {
 		in.asked = c.rememberAttach(l)
-		in.attachedAt = c.n.table.Snapshot().Revision()
+		in.attachedAt = c.node.table.Snapshot().Revision()
 	}
 	in.joinSession()
 	if t.Dynamic {
 		answer.Capabilities = temporaryCapability(t.Capabilities)
-		c.n.addDynamicTarget(in, answer.Capabilities)
+		c.node.addDynamicTarget(in, answer.Capabilities)
 	}
 	in.credit.limited = in.hasTarget && in.rules().isTraffic && !in.targetHasRoute()
 	l.Accept(l.Remote().Source, answer, 0, engine.AttachOptions{})
-	c.n.count.by.links[in.class()].Add(1)
+	c.node.count.by.links[in.class()].Add(1)
 	if in.credit.limited {
 		in.watch()
 	}
@@ -95,7 +95,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 	d := newDelivery(c, l, in)
 	if s != nil {
 		d.stream = s
-		s.d = d
+		s.delivery = d
 	}
 	d.Payload = payload
 	d.owned = owned
@@ -105,7 +105,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		d.buf = payload[:0]
 	}
 	if in.Settled {
-		d.in = nil
+		d.incoming = nil
 	} else {
 		in.Context = d
 	}
@@ -114,7 +114,7 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 	l.take(d)
 
 	if c.memory.overrunning == l.session && c.isUnreadTooLong() {
-		c.n.log.Warn("messages released: limits.memory is exhausted, and they arrived after their session window was closed", "from", c.caller.Remote)
+		c.node.log.Warn("messages released: limits.memory is exhausted, and they arrived after their session window was closed", "from", c.caller.Remote)
 		d.fail(cause.NoMemory, nil)
 		return
 	}
@@ -146,9 +146,9 @@ func (l *inboundLink) take(d *delivery) {
 	l.credit.preSettled = d.Settled
 	l.seq++
 	d.seq = l.seq
-	d.receivedAt = l.c.clock()
+	d.receivedAt = l.conn.clock()
 	l.countMessages(1)
-	if l.c.memory.throttled {
+	if l.conn.memory.throttled {
 		l.noteComplete()
 	}
 	d.charge(deliveryBytes + d.bufferBytes())
@@ -163,8 +163,8 @@ func (l *inboundLink) close() {
 // leave releases what the link needs only for future messages.
 func (l *inboundLink) leave() {
 	l.dropPlans()
-	l.c.n.removeDynamicTarget(l)
-	l.l = nil
+	l.conn.node.removeDynamicTarget(l)
+	l.link = nil
 	l.gone.Store(true)
 	l.leaveShard()
 	l.dropParts()

@@ -82,7 +82,7 @@ type linkOwner interface {
 	admit(*delivery) bool
 	holds(*delivery, *plan) bool
 
-	// handleOutcome may withhold an outcome from the other end, by clearing delivery.in.
+	// handleOutcome may withhold an outcome from the other end, by clearing delivery.incoming.
 	handleOutcome(*delivery, Outcome)
 }
 

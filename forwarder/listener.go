@@ -394,20 +394,20 @@ func (n *Node) memberSlots() int {
 // Seats counts the sockets of a listener that the node does not own, such as the HTTP listener,
 // against [Limits.Connections]. It accepts a few more, so that they can be sent an error.
 type Seats struct {
-	n     *Node
+	node  *Node
 	taken atomic.Int64
 }
 
 // Seats returns a new [Seats] for one such listener.
-func (n *Node) Seats() *Seats { return &Seats{n: n} }
+func (n *Node) Seats() *Seats { return &Seats{node: n} }
 
 // Take reports whether a new socket is accepted. If it is, call [Seats.Leave] when the socket
 // closes.
 func (s *Seats) Take(nc net.Conn) bool {
-	most := s.n.access.Load().Limits.Connections
+	most := s.node.access.Load().Limits.Connections
 	taken := s.taken.Add(1)
 	if taken > int64(most) {
-		s.n.tooMany(nc.RemoteAddr())
+		s.node.tooMany(nc.RemoteAddr())
 	}
 	if taken > int64(most+refusalSlots(most)) {
 		s.taken.Add(-1)
@@ -420,7 +420,7 @@ func (s *Seats) Take(nc net.Conn) bool {
 func (s *Seats) Leave(net.Conn) { s.taken.Add(-1) }
 
 // Full reports whether more sockets are open than the limit allows.
-func (s *Seats) Full() bool { return s.taken.Load() > int64(s.n.access.Load().Limits.Connections) }
+func (s *Seats) Full() bool { return s.taken.Load() > int64(s.node.access.Load().Limits.Connections) }
 
 // tooMany counts and logs a refused connection.
 func (n *Node) tooMany(from net.Addr) {
@@ -443,7 +443,7 @@ func (n *Node) disconnected(nc net.Conn, err error) {
 func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	a := n.access.Load()
 	o := a.options(listener)
-	owner := &conn{n: n, id: n.nextID.Add(1), client: clientOrigin{
+	owner := &conn{node: n, id: n.nextID.Add(1), client: clientOrigin{
 		accepted: true, from: amqp.PeerOf(nc), listener: listener,
 		direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly,
 	}}
@@ -472,7 +472,7 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 		cfg.Refuse = tooManyConnections()
 	}
 	ac := amqp.NewConn(nc, cfg, nil, func(ac *amqp.Conn) amqp.Owner {
-		owner.c = ac
+		owner.transport = ac
 		return owner
 	})
 	ac.SetGuard(n.guard)
@@ -551,10 +551,10 @@ func (n *Node) reportFailedLogin(from net.Addr, reason error) {
 
 // admit sets who a client is and what it may do. The caller holds the lock.
 func (n *Node) admit(c *conn) {
-	c.caller.Remote = c.c.RemoteAddr().String()
+	c.caller.Remote = c.transport.RemoteAddr().String()
 	c.caller.User = c.userName()
-	if c.c.Engine.Mechanism() == memberlogin.Mechanism {
-		n.hosts.removeClient(c.c)
+	if c.transport.Engine.Mechanism() == memberlogin.Mechanism {
+		n.hosts.removeClient(c.transport)
 		c.admitMember()
 		return
 	}
@@ -584,7 +584,7 @@ func (c *conn) updateAccount(a *access) {
 func (c *conn) revoke(reason error) {
 	c.account = &admin.Account{Name: c.caller.User, Send: nobody(), Receive: nobody()}
 	c.caller.Role = admin.RoleNone
-	c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: reason.Error()})
+	c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: reason.Error()})
 }
 
 // arrival describes the other end of a connection, whichever side dialled.
@@ -592,7 +592,7 @@ func (c *conn) arrival() trust.Peer {
 	if c.client.accepted {
 		return c.client.from
 	}
-	return trust.SocketPeer(c.c.RemoteAddr())
+	return trust.SocketPeer(c.transport.RemoteAddr())
 }
 
 // nobody returns grants that allow no address.
@@ -608,8 +608,8 @@ func (n *Node) SetAccess(a Access) {
 	now := newAccess(a)
 	n.access.Store(now)
 	for _, c := range n.connections() {
-		c.c.Do(func() {
-			if c.client.accepted && c.member == nil && c.c.Engine.IsOpen() {
+		c.transport.Do(func() {
+			if c.client.accepted && c.member == nil && c.transport.Engine.IsOpen() {
 				c.updateAccount(now)
 			}
 		})
@@ -624,11 +624,11 @@ func (n *Node) detachForbidden() {
 	receivers := map[*conn][]*receiver{}
 	n.mu.Lock()
 	for _, r := range n.receivers {
-		receivers[r.c] = append(receivers[r.c], r)
+		receivers[r.conn] = append(receivers[r.conn], r)
 	}
 	n.mu.Unlock()
 	for c, list := range receivers {
-		c.c.Do(func() {
+		c.transport.Do(func() {
 			for _, r := range list {
 				r.checkGrant()
 			}
@@ -638,8 +638,8 @@ func (n *Node) detachForbidden() {
 
 // checkGrant detaches the receiver if it is no longer allowed. The caller holds the lock.
 func (r *receiver) checkGrant() {
-	if r.l != nil && r.c.c.Engine.IsOpen() && !r.c.isGranted(r) {
-		r.l.Refuse(unauthorized("this client may not receive from this address any more"))
+	if r.link != nil && r.conn.transport.Engine.IsOpen() && !r.conn.isGranted(r) {
+		r.link.Refuse(unauthorized("this client may not receive from this address any more"))
 	}
 }
 

@@ -60,7 +60,7 @@ func appendPassMark(dst []byte, node, address string) []byte {
 // wasRouted reports whether this node has already routed the message by the given address. A pass
 // through another member counts too, if the cluster shares the address.
 func (l *inboundLink) wasRouted(m *Message, address string) bool {
-	n := l.c.n
+	n := l.conn.node
 	passes := m.annotation(passesKey)
 	routedAt := func(node string) bool {
 		return bytes.Contains(passes, new(markerOf(node)).append(make([]byte, 0, markSize), l, address))
@@ -73,8 +73,8 @@ func (l *inboundLink) wasRouted(m *Message, address string) bool {
 // left the cluster. It also returns nil for replies and mesh traffic, which are addressed to one
 // router and may pass several members on the way.
 func (l *inboundLink) otherMembers() []string {
-	m := l.c.n.cluster.membership.Load()
-	if m == nil || !l.rules().entersCluster || slices.Contains(m.nodeIDs, l.c.peerID) {
+	m := l.conn.node.cluster.membership.Load()
+	if m == nil || !l.rules().entersCluster || slices.Contains(m.nodeIDs, l.conn.peerID) {
 		return nil
 	}
 	return m.nodeIDs
@@ -116,7 +116,7 @@ func (q *sendQueue) wouldLoop(m *Message) bool {
 		return false
 	}
 	s := m.extras().stamp
-	return !s.isOf(q.n.id) && m.passedInMesh(p.nodeID)
+	return !s.isOf(q.node.id) && m.passedInMesh(p.nodeID)
 }
 
 // checkReturn records whether a message has been here before, and rejects it after too many passes.
@@ -129,7 +129,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 		return true
 	}
 	// Ids are random and have a fixed length, so a byte search is as good as parsing the list.
-	passes := bytes.Count(via, bytesOf(c.n.id))
+	passes := bytes.Count(via, bytesOf(c.node.id))
 	for _, id := range l.otherMembers() {
 		passes += bytes.Count(via, bytesOf(id))
 	}
@@ -139,7 +139,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	if l.kind == neighbourLink {
 		d.readStamp()
 	}
-	if passes >= loopmark.MaxPasses || (l.kind == neighbourLink && d.passedInMesh(c.n.id)) {
+	if passes >= loopmark.MaxPasses || (l.kind == neighbourLink && d.passedInMesh(c.node.id)) {
 		d.reject(cause.Loop, cause.CondLoop, "routing loop: the message keeps returning to this router")
 		return false
 	}
@@ -170,7 +170,7 @@ func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 	if l.targetHasRoute() {
 		return true
 	}
-	p := c.n.findPlan(l, &d.Message)
+	p := c.node.findPlan(l, &d.Message)
 	return !p.found || (c.peerID == "" && l.wasRouted(&d.Message, p.addressOf(&d.Message)))
 }
 

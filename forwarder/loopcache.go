@@ -30,22 +30,22 @@ func (c *conn) ensureMarks() *markCache {
 func (q *sendQueue) appendOnwardAnnotations(dst []byte, d *delivery, o onward) []byte {
 	address := d.plan.addressOf(&d.Message)
 	dependsOnlyOnAddress := !d.hasAnnotations() && d.extra == nil && o == (onward{}) && !d.plan.hops.replyLink && d.link.source() == nil
-	if !dependsOnlyOnAddress || q.c == nil || len(address) > maxCachedMarks {
-		return d.appendAnnotations(dst, &q.n.marker, o)
+	if !dependsOnlyOnAddress || q.conn == nil || len(address) > maxCachedMarks {
+		return d.appendAnnotations(dst, &q.node.marker, o)
 	}
-	x := q.c.ensureMarks()
+	x := q.conn.ensureMarks()
 	if x.written == nil || string(x.address) != address {
 		x.address = append(x.address[:0], address...)
-		x.written = d.appendAnnotations(x.written[:0], &q.n.marker, o)
+		x.written = d.appendAnnotations(x.written[:0], &q.node.marker, o)
 	}
 	return append(dst, x.written...)
 }
 
 // hasKnownMarks reports whether a message has the annotations that rememberMarks last saw.
 func (l *inboundLink) hasKnownMarks(d *delivery) bool {
-	x := l.c.marks
+	x := l.conn.marks
 	return x != nil && l.kind == senderLink && len(x.read) > 0 && bytes.Equal(x.read, d.annotationSections()) &&
-		x.members == l.c.n.cluster.membership.Load()
+		x.members == l.conn.node.cluster.membership.Load()
 }
 
 // rememberMarks notes the annotations of a message that screenMarks has let pass, if they are
@@ -56,7 +56,7 @@ func (l *inboundLink) rememberMarks(d *delivery, members *membership) {
 	if l.kind != senderLink || !d.onlyAnnotated || d.extra != nil || d.scan.DeliveryAnnotations.Present() || len(sections) > maxCachedMarks {
 		return
 	}
-	x := l.c.ensureMarks()
+	x := l.conn.ensureMarks()
 	x.read = append(x.read[:0], sections...)
 	x.members = members
 }

@@ -17,7 +17,7 @@ const managementAddress = "$management"
 // in order, and consecutive edits share one fsync. A large request delays neither the data path nor
 // other connections.
 type managementEndpoint struct {
-	n     *Node
+	node  *Node
 	queue chan *conn // the connections that have requests, each once
 
 	mu      sync.Mutex // guards the fields below; a leaf lock
@@ -39,7 +39,7 @@ const (
 )
 
 func newManagementEndpoint(n *Node) *managementEndpoint {
-	return &managementEndpoint{n: n, queue: make(chan *conn, maxRequests), waiting: map[*conn][]managementRequest{}}
+	return &managementEndpoint{node: n, queue: make(chan *conn, maxRequests), waiting: map[*conn][]managementRequest{}}
 }
 
 func (d *managementEndpoint) Present() bool { return true }
@@ -60,10 +60,10 @@ func (d *managementEndpoint) Deliver(batch []*Copy) (int, error) {
 		if d.count >= maxRequests {
 			return i, ErrBusy
 		}
-		c.in.copyPayload()
-		from := c.in.conn
+		c.delivery.copyPayload()
+		from := c.delivery.conn
 		list, isWaiting := d.waiting[from]
-		due := !d.n.draining.Load()
+		due := !d.node.draining.Load()
 		d.waiting[from] = append(list, managementRequest{c, due})
 		d.count++
 		if due {
@@ -84,7 +84,7 @@ func (d *managementEndpoint) work() {
 			list := d.first(from)
 			d.answer(from, list)
 			d.next(from, len(list))
-		case <-d.n.ctx.Done():
+		case <-d.node.ctx.Done():
 			return
 		}
 	}
@@ -127,23 +127,23 @@ func (d *managementEndpoint) next(from *conn, n int) {
 func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 	messages := make([][]byte, len(list))
 	for i, c := range list {
-		messages[i] = c.in.Payload
+		messages[i] = c.delivery.Payload
 	}
 	caller := from.currentCaller()
-	d.n.core.AnswerAll(caller, messages, func(r admin.Reply) {
+	d.node.core.AnswerAll(caller, messages, func(r admin.Reply) {
 		c := list[0]
 		list = list[1:]
 		c.Settle(Outcome{Kind: wire.Accepted})
 		if r.Message != nil && r.To != "" {
-			d.n.sendOwn(r.To, r.Message, nil)
+			d.node.sendOwn(r.To, r.Message, nil)
 		}
 		if r.Watch != nil {
 			from.watchesAs(caller.Role)
-			d.watch(r.Watch, from.c.Done())
+			d.watch(r.Watch, from.transport.Done())
 		}
 		if r.Trace != nil {
 			from.traces(admin.TracedPattern(r.Trace))
-			d.watch(r.Trace, from.c.Done())
+			d.watch(r.Trace, from.transport.Done())
 		}
 	})
 }
@@ -156,7 +156,7 @@ func (c *conn) handleRequest(d *delivery, b *batch) (sent bool) {
 	case d.Format != 0:
 		d.reject(cause.Refused, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
 	case to == "", c.account.Send.Allow(to), c.account.Receive.Allow(to), c.replies.container != nil && c.replies.container.of[to] != nil:
-		return c.n.makeCopies(d, c.n.managementPlan, b) > 0
+		return c.node.makeCopies(d, c.node.managementPlan, b) > 0
 	default:
 		d.reject(cause.Unauthorized, wire.CondUnauthorizedAccess, "reply-to is on none of this user's lists: give the address of a dynamic source")
 	}

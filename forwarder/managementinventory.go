@@ -165,10 +165,10 @@ func (n *Node) listedConnections() []*conn {
 func (n *Node) Connections() []Connection {
 	all := n.otherConnections()
 	for _, c := range n.listedConnections() {
-		c.c.Lock()
+		c.transport.Lock()
 		x := Connection{
-			ID: c.id, Class: c.class.String(), Container: c.container(), Remote: c.c.RemoteAddr().String(), Transport: c.c.Transport(),
-			User: c.c.Engine.User(), Mechanism: string(c.c.Engine.Mechanism()), Role: c.caller.Role.String(), NodeID: c.peerID,
+			ID: c.id, Class: c.class.String(), Container: c.container(), Remote: c.transport.RemoteAddr().String(), Transport: c.transport.Transport(),
+			User: c.transport.Engine.User(), Mechanism: string(c.transport.Engine.Mechanism()), Role: c.caller.Role.String(), NodeID: c.peerID,
 			Since: wallTime(c.since), Received: c.counters.received, Sent: c.counters.sent,
 		}
 		if c.dialled != nil {
@@ -185,8 +185,8 @@ func (n *Node) Connections() []Connection {
 			c.passed.EngineLinks(func(*engine.Link) { x.PassedLinks++ })
 			x.PassedTo = c.passed.BrokerNames()
 		}
-		c.c.Engine.Links(func(*engine.Link) { x.Links++ })
-		c.c.Mutex().Unlock()
+		c.transport.Engine.Links(func(*engine.Link) { x.Links++ })
+		c.transport.Mutex().Unlock()
 		all = append(all, x)
 	}
 	slices.SortFunc(all, func(a, b Connection) int { return cmp.Compare(a.ID, b.ID) })
@@ -194,7 +194,7 @@ func (n *Node) Connections() []Connection {
 }
 
 func (c *conn) container() string {
-	open := c.c.Engine.Remote()
+	open := c.transport.Engine.Remote()
 	id := open.ContainerID
 	if c.peerID != "" {
 		id = routerName(open)
@@ -218,9 +218,9 @@ func (n *Node) Links() []Link {
 
 func (c *conn) listLinks(most int) []Link {
 	var links []Link
-	c.c.Lock()
-	defer c.c.Mutex().Unlock()
-	c.c.Engine.Links(func(l *engine.Link) {
+	c.transport.Lock()
+	defer c.transport.Mutex().Unlock()
+	c.transport.Engine.Links(func(l *engine.Link) {
 		if len(links) >= most {
 			return
 		}
@@ -239,7 +239,7 @@ func (c *conn) listLinks(most int) []Link {
 			x.InFlight = own.Busy()
 			x.Messages = own.sent
 			x.Backlog = own.describeBacklog()
-			x.Silent = c.c.SilentFor()
+			x.Silent = c.transport.SilentFor()
 			x.Origin = own.origin()
 		case *sendQueue:
 			x.Class = linkHop.String()
@@ -289,7 +289,7 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 	if q.backlog == nil {
 		return b
 	}
-	b = Backlog{Depth: q.waiting.n + len(q.delayed), Bytes: q.bytes, Slow: q.is(health.Slow), Unanswered: q.unansweredFor(now())}
+	b = Backlog{Depth: q.waiting.count + len(q.delayed), Bytes: q.bytes, Slow: q.is(health.Slow), Unanswered: q.unansweredFor(now())}
 	if since := q.factsNow().WaitingSince; since != 0 {
 		b.Stalled = time.Duration(now() - since)
 	}
@@ -310,8 +310,8 @@ func (q *sendQueue) name() string {
 	switch {
 	case q.peer != nil:
 		return endpointText(&q.peer.endpoint)
-	case q.l != nil:
-		if r, ok := q.l.Context.(*receiver); ok {
+	case q.link != nil:
+		if r, ok := q.link.Context.(*receiver); ok {
 			return r.origin() + ", of " + label(r.address)
 		}
 	}
@@ -358,9 +358,9 @@ func (p *peer) state() HopState {
 	x.Reason = p.failure.Reason
 	x.Condition = string(p.failure.Condition)
 	switch {
-	case p.c != nil:
+	case p.conn != nil:
 		x.State = string(admin.HopConnected)
-		x.Silent = p.c.c.SilentFor()
+		x.Silent = p.conn.transport.SilentFor()
 		x.Blocked = p.intake.blockedAt != 0
 		if qu := p.quarantine; qu != nil && qu.last.ByFrame {
 			x.Reason = "messages in doubt are sent one at a time: " + qu.last.Reason
@@ -382,11 +382,11 @@ func (p *peer) state() HopState {
 		x.add(q.describeBacklog())
 		switch {
 		case !q.refused.Load():
-			hasLink = hasLink || (q.l != nil && q.attachment.askedIn == nil)
+			hasLink = hasLink || (q.link != nil && q.attachment.askedIn == nil)
 		case refused == nil || q.target < refused.target:
 			refused = q
 		}
-		if p.c != nil && q.linkIsBlocked(at) && (blocked == nil || q.target < blocked.target) {
+		if p.conn != nil && q.linkIsBlocked(at) && (blocked == nil || q.target < blocked.target) {
 			blocked = q
 		}
 	}
@@ -421,6 +421,6 @@ func (n *Node) CloseConnection(id string) bool {
 	if c == nil {
 		return n.others.CloseConnection(number)
 	}
-	c.c.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: fmt.Sprintf("connection %d was closed by an operator", number)})
+	c.transport.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: fmt.Sprintf("connection %d was closed by an operator", number)})
 	return true
 }

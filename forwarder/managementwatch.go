@@ -22,8 +22,8 @@ const watchPause = time.Second
 // watch starts a goroutine that sends the messages of a watch or a trace. The goroutine ends no
 // later than when the channel over is closed.
 func (d *managementEndpoint) watch(w admin.Feed, over <-chan struct{}) {
-	x := &watcher{n: d.n, w: w, mark: w.Mark(), outcomes: make(chan watchOutcome, maxWatchMessages)}
-	if !d.n.start(func() { defer w.Close(); x.run(over) }) {
+	x := &watcher{node: d.node, feed: w, mark: w.Mark(), outcomes: make(chan watchOutcome, maxWatchMessages)}
+	if !d.node.start(func() { defer w.Close(); x.run(over) }) {
 		w.Close()
 	}
 }
@@ -50,15 +50,15 @@ func (c *conn) traces(pattern string) {
 // that the client learns that the watch has ended. The caller holds the lock.
 func (c *conn) checkWatchRole() {
 	if c.caller.Role < c.watchRole || slices.ContainsFunc(c.traced, func(p string) bool { return !c.account.Scope().Covers(p) }) {
-		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the rights that it began a watch or a trace with"})
+		c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the rights that it began a watch or a trace with"})
 	}
 }
 
 // watcher sends a feed to one client, no faster than the client accepts it. The rest waits in w,
 // which is bounded.
 type watcher struct {
-	n        *Node
-	w        admin.Feed
+	node     *Node
+	feed     admin.Feed
 	outcomes chan watchOutcome // has a slot for each message in flight
 
 	inFlight int
@@ -77,12 +77,12 @@ type watchOutcome struct {
 // run returns when the reply-to link is gone or rejects a message, over is closed, or the node stops.
 func (x *watcher) run(over <-chan struct{}) {
 	var pause <-chan time.Time
-	for !x.n.draining.Load() {
+	for !x.node.draining.Load() {
 		if pause == nil && !x.send() {
 			return
 		}
 		select {
-		case <-x.w.Ready():
+		case <-x.feed.Ready():
 		case <-pause:
 			pause = nil
 		case o := <-x.outcomes:
@@ -93,17 +93,17 @@ func (x *watcher) run(over <-chan struct{}) {
 				if o.number > x.valid {
 					x.mark = o.mark
 				}
-			case o.kind == wire.Rejected || !x.n.leadsToLink(x.w.ReplyTo()):
+			case o.kind == wire.Rejected || !x.node.leadsToLink(x.feed.ReplyTo()):
 				return
 			// The client did not accept the message in time, so it is lost.
 			case o.number > x.valid:
-				x.w.Missed(x.mark)
+				x.feed.Missed(x.mark)
 				x.valid = x.last
 				pause = time.After(watchPause)
 			}
 		case <-over:
 			return
-		case <-x.n.ctx.Done():
+		case <-x.node.ctx.Done():
 			return
 		}
 	}
@@ -112,13 +112,13 @@ func (x *watcher) run(over <-chan struct{}) {
 // send sends what is ready, within the bounds. It returns false if reply-to leads nowhere.
 func (x *watcher) send() bool {
 	for x.inFlight < maxWatchMessages && x.bytes < maxWatchBytes {
-		m, mark := x.w.Next()
+		m, mark := x.feed.Next()
 		if m == nil {
 			return true
 		}
 		x.last++
 		o := watchOutcome{number: x.last, mark: mark, size: len(m)}
-		ok := x.n.sendOwn(x.w.ReplyTo(), m, func(got Outcome) {
+		ok := x.node.sendOwn(x.feed.ReplyTo(), m, func(got Outcome) {
 			o.kind = got.Kind
 			x.outcomes <- o
 		})

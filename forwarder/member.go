@@ -34,7 +34,7 @@ func memberOrigin(name string) string { return routetable.OriginMember + url.Que
 
 // member is another router of the cluster. Its goroutine keeps a connection to it.
 type member struct {
-	n    *Node
+	node *Node
 	name string
 	// changed signals that the membership has changed, the member has dialled us, or forgetAt has
 	// passed.
@@ -60,7 +60,7 @@ type member struct {
 // run dials the member until it leaves the list or the node stops.
 func (m *member) run() {
 	defer m.forget()
-	m.n.redial(m.n.ctx, 2*time.Second, m.changed, func(retry *backoff.Backoff) bool {
+	m.node.redial(m.node.ctx, 2*time.Second, m.changed, func(retry *backoff.Backoff) bool {
 		all := m.membership()
 		if all == nil {
 			return false
@@ -71,13 +71,13 @@ func (m *member) run() {
 			m.forget()
 			wasUp, err = m.connect(all)
 		}
-		if m.n.ctx.Err() != nil {
+		if m.node.ctx.Err() != nil {
 			return false
 		}
 		if wasUp {
 			retry.Reset()
-			m.forgetAt = now() + int64(m.n.options.ForgetAfter)
-			time.AfterFunc(m.n.options.ForgetAfter, func() { signal(m.changed) })
+			m.forgetAt = now() + int64(m.node.options.ForgetAfter)
+			time.AfterFunc(m.node.options.ForgetAfter, func() { signal(m.changed) })
 		}
 		m.noteDisconnected(all, wasUp, err)
 		return true
@@ -86,7 +86,7 @@ func (m *member) run() {
 
 // noteDisconnected records why an attempt has ended, and forgets a member that is gone.
 func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
-	x := &m.n.cluster
+	x := &m.node.cluster
 	level := slog.LevelDebug
 	reason := reasonOfMember(err)
 	isGone := m.isGone(wasUp, err) || !x.membership.Load().keeps(all, m.name)
@@ -103,10 +103,10 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	m.noteLogin(errors.Is(err, memberlogin.ErrUnlisted))
 	x.updateFastPath()
 	x.mu.Unlock()
-	m.n.log.Log(m.n.ctx, level, "no AMQP connection to a member: its receivers are unreachable", "member", m.name, "url", all.hops[m.name].Text, "reason", reason)
+	m.node.log.Log(m.node.ctx, level, "no AMQP connection to a member: its receivers are unreachable", "member", m.name, "url", all.hops[m.name].Text, "reason", reason)
 	if isGone {
 		m.forget()
-		m.n.scheduleRecheck()
+		m.node.scheduleRecheck()
 	}
 	m.forgetIfDue()
 }
@@ -128,13 +128,13 @@ func (m *member) forgetIfDue() {
 	if m.routes == nil || m.forgetAt == 0 || now() < m.forgetAt {
 		return
 	}
-	m.n.log.Warn("member timed out: messages are accepted without its receivers", "member", m.name)
+	m.node.log.Warn("member timed out: messages are accepted without its receivers", "member", m.name)
 	m.forget()
 }
 
 // forget removes the member's routes, and releases the copies that wait for it.
 func (m *member) forget() {
-	if r, x := m.routes, &m.n.cluster; r != nil {
+	if r, x := m.routes, &m.node.cluster; r != nil {
 		x.mu.Lock()
 		if x.members[m.name] == m {
 			x.beginAbsence(m.name)
@@ -163,7 +163,7 @@ func reasonOfMember(err error) string {
 // membership returns the current membership if it lists the member. Otherwise it drops the member
 // and returns nil.
 func (m *member) membership() *membership {
-	x := &m.n.cluster
+	x := &m.node.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	all := x.membership.Load()
@@ -179,7 +179,7 @@ func (m *member) membership() *membership {
 
 // noteConnected records that the node has learned the member's receivers.
 func (m *member) noteConnected() {
-	x := &m.n.cluster
+	x := &m.node.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	m.connected = true
@@ -190,13 +190,13 @@ func (m *member) noteConnected() {
 	}
 	m.noteLogin(false)
 	x.updateFastPath()
-	m.n.scheduleRecheck()
+	m.node.scheduleRecheck()
 }
 
 // mustRedial returns why a connection that was dialled under an earlier membership has to end, or
 // nil.
 func (m *member) mustRedial(dialledBy *membership) error {
-	x := &m.n.cluster
+	x := &m.node.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch all := x.membership.Load(); {

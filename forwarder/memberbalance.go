@@ -59,13 +59,13 @@ const maxRivalRoutes = 1024
 // hasRivalElsewhere reports whether another member may have a consumer with credit that competes
 // with this queue's consumer. The caller holds the lock.
 func (q *sendQueue) hasRivalElsewhere() bool {
-	if !q.competes || q.l == nil || q.n.cluster.membership.Load() == nil {
+	if !q.competes || q.link == nil || q.node.cluster.membership.Load() == nil {
 		return false
 	}
-	routes, ok := q.n.table.Snapshot().RowsOf(q.l.Context.(*receiver).pattern(), maxRivalRoutes)
+	routes, ok := q.node.table.Snapshot().RowsOf(q.link.Context.(*receiver).pattern(), maxRivalRoutes)
 	for _, r := range routes {
 		if name, isRemote := strings.CutPrefix(r.Origin, routetable.OriginMember); isRemote {
-			if in := q.n.cluster.remoteInterest(name); in != nil && in.hasCredit.Load() {
+			if in := q.node.cluster.remoteInterest(name); in != nil && in.hasCredit.Load() {
 				return true
 			}
 		}
@@ -75,4 +75,4 @@ func (q *sendQueue) hasRivalElsewhere() bool {
 
 // mayHandBack reports whether the copy came from a member that has other consumers for it, and that
 // awaits its outcome.
-func (c *Copy) mayHandBack() bool { return c.in.plan.hasRivals && !c.in.wantsNoOutcome() }
+func (c *Copy) mayHandBack() bool { return c.delivery.plan.hasRivals && !c.delivery.wantsNoOutcome() }

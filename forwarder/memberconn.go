@@ -26,7 +26,7 @@ import (
 const processProperty = "fingerpost-process"
 
 func processOf(c *conn) string {
-	value, _ := c.c.Engine.Remote().Properties.Get(processProperty)
+	value, _ := c.transport.Engine.Remote().Properties.Get(processProperty)
 	text, _ := value.(string)
 	return text
 }
@@ -69,7 +69,7 @@ type remoteInterest struct {
 // connect dials the member, and tracks its receivers until the connection ends. It reports whether
 // it learned them.
 func (m *member) connect(all *membership) (wasUp bool, err error) {
-	n := m.n
+	n := m.node
 	addresses, err := n.dialOptions(all.hops[m.name])
 	if err != nil {
 		return false, err
@@ -90,7 +90,9 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 	ctx, cancel := context.WithTimeout(n.ctx, timeout)
 	defer cancel()
 	x.received = make(chan []byte, 1)
-	x.conn, err = amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner { return &conn{n: n, c: ac, id: n.nextID.Add(1), dialled: x.peer} })
+	x.conn, err = amqp.Dial(ctx, o, func(ac *amqp.Conn) amqp.Owner {
+		return &conn{node: n, transport: ac, id: n.nextID.Add(1), dialled: x.peer}
+	})
 	if err == nil {
 		wasUp, err = x.follow(all)
 		x.conn.Close(nil)
@@ -110,7 +112,7 @@ func (m *member) connect(all *membership) (wasUp bool, err error) {
 // announcements list all of the member's interests, so they also show which known interests have
 // ended.
 func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
-	n := x.n
+	n := x.node
 	unconfirmed := maps.Clone(x.interests)
 	lasting, cancel := context.WithCancel(n.ctx)
 	defer cancel()
@@ -163,7 +165,7 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 func (m *member) newConn() *memberConn {
 	x := &memberConn{member: m, interests: map[uint64]*remoteInterest{}}
 	x.peer = &peer{
-		n: m.n, owner: x, member: x, key: fmt.Sprintf("member %d", m.n.nextID.Add(1)), queues: map[queueKey]*sendQueue{}, running: true,
+		node: m.node, owner: x, member: x, key: fmt.Sprintf("member %d", m.node.nextID.Add(1)), queues: map[queueKey]*sendQueue{}, running: true,
 		endpoint: routetable.Hop{Scheme: "link", Name: m.name, Text: memberOrigin(m.name)},
 		account:  &admin.Account{Name: memberOrigin(m.name), Send: nobody(), Receive: nobody()},
 	}
@@ -174,12 +176,12 @@ func (x *memberConn) isQuiet() bool { return x.peer.isQuiet() }
 
 // attach registers the peer with the node, and asks for announcements. The caller holds the lock.
 func (x *memberConn) attach(c *conn) {
-	n := x.n
+	n := x.node
 	p := x.peer
 	x.isOver = x.hasOpened && (x.process == "" || x.process != processOf(c))
 	if x.isOver {
 		p.down.Store(true)
-		c.c.CloseLocked(nil)
+		c.transport.CloseLocked(nil)
 		return
 	}
 	if !x.hasOpened {
@@ -192,10 +194,10 @@ func (x *memberConn) attach(c *conn) {
 	x.process = processOf(c)
 	x.parts = nil
 	p.attach(c)
-	p.sessionPerLink = true      // A closed session window then holds up only the senders of one link.
-	s, err := c.c.Engine.Begin() // The window of the reply link's session may close.
+	p.sessionPerLink = true              // A closed session window then holds up only the senders of one link.
+	s, err := c.transport.Engine.Begin() // The window of the reply link's session may close.
 	if err != nil {
-		s = p.s
+		s = p.session
 	}
 	x.link, err = s.Attach(engine.AttachOptions{
 		Name: n.name + "/receivers", Role: engine.RoleReceiver, SenderMode: engine.SenderSettled,
@@ -203,7 +205,7 @@ func (x *memberConn) attach(c *conn) {
 		Credit: 1, Context: x,
 	})
 	if err != nil {
-		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "no link for announcements: " + err.Error()})
+		c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "no link for announcements: " + err.Error()})
 	}
 }
 
@@ -223,7 +225,7 @@ func (x *memberConn) handleTransfer(payload []byte, last bool) {
 // apply changes the routes to the member's receivers. An interest is in cluster.remote for at least as
 // long as its route is in the table.
 func (x *memberConn) apply(a *interest.Announcement) {
-	n := x.n
+	n := x.node
 	var commands []admin.Command
 	var removed []*remoteInterest
 	n.cluster.mu.Lock()
@@ -265,7 +267,7 @@ func (x *memberConn) setCredit(ids []uint64, has bool) {
 
 // commit applies the commands to the table, and then forgets the removed interests.
 func (x *memberConn) commit(commands []admin.Command, removed []*remoteInterest) {
-	n := x.n
+	n := x.node
 	for _, in := range removed {
 		in.gone.Store(true)
 	}
@@ -286,7 +288,7 @@ func (x *memberConn) commit(commands []admin.Command, removed []*remoteInterest)
 func (x *memberConn) close() {
 	p := x.peer
 	p.down.Store(true)
-	x.n.links.ForgetTemporaries(x.name)
+	x.node.links.ForgetTemporaries(x.name)
 	if len(x.interests) > 0 {
 		x.commit([]admin.Command{admin.Withdraw{Origin: memberOrigin(x.name) + "/"}}, slices.Collect(maps.Values(x.interests)))
 	}

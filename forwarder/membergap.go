@@ -73,7 +73,7 @@ type meetings struct {
 // readMissed loads the gaps that earlier processes have recorded. The caller holds x.mu.
 func (x *cluster) readMissed() {
 	var stored storedMissed
-	data, err := x.n.table.ReadValue(missedValue)
+	data, err := x.node.table.ReadValue(missedValue)
 	if err == nil && len(data) == 0 {
 		err = errors.New("it is empty, since the disk was full")
 	} else if err == nil {
@@ -82,7 +82,7 @@ func (x *cluster) readMissed() {
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		x.n.log.Warn("failed to read the list of members whose receivers missed messages: a gap will be reported to all", "error", err)
+		x.node.log.Warn("failed to read the list of members whose receivers missed messages: a gap will be reported to all", "error", err)
 		x.hasRouted = true
 	}
 	for _, name := range stored.Members {
@@ -96,7 +96,7 @@ const storeRetry = time.Second
 // keepStored calls storeMissed when the list has changed, so that no connection waits for the disk.
 func (x *cluster) keepStored() {
 	var failure error
-	for x.n.ctx.Err() == nil || len(x.storeWanted) > 0 {
+	for x.node.ctx.Err() == nil || len(x.storeWanted) > 0 {
 		var retry <-chan time.Time
 		if failure != nil {
 			retry = time.After(storeRetry)
@@ -104,12 +104,12 @@ func (x *cluster) keepStored() {
 		select {
 		case <-x.storeWanted:
 		case <-retry:
-		case <-x.n.ctx.Done():
+		case <-x.node.ctx.Done():
 			continue
 		}
 		err := x.storeMissed()
 		if err != nil && (failure == nil || err.Error() != failure.Error()) {
-			x.n.log.Error("failed to persist the list of members whose receivers missed messages", "error", err)
+			x.node.log.Error("failed to persist the list of members whose receivers missed messages", "error", err)
 		}
 		failure = err
 	}
@@ -147,7 +147,7 @@ func (x *cluster) storeMissed() error {
 	}
 	x.cannotStore = !isStored
 	if isStored {
-		x.n.scheduleRecheck()
+		x.node.scheduleRecheck()
 	}
 	return err
 }
@@ -203,23 +203,23 @@ type gapReport chan struct{}
 func (x *memberConn) reportGap() gapReport {
 	// A message may have been looked up before the routes arrived. It is recorded before its
 	// connection's lock is released, so wait for each lock once.
-	for _, c := range x.n.connections() {
+	for _, c := range x.node.connections() {
 		c.lock()
 		c.release()
 	}
-	x.n.cluster.mu.Lock()
-	a := x.n.cluster.absent[x.name]
+	x.node.cluster.mu.Lock()
+	a := x.node.cluster.absent[x.name]
 	if a == nil || !a.isGap() || x.process == "" { // Release 0.1.1 names no process, and has no $gap.
-		x.n.cluster.endAbsence(x.name)
-		x.n.cluster.mu.Unlock()
+		x.node.cluster.endAbsence(x.name)
+		x.node.cluster.mu.Unlock()
 		return nil
 	}
 	told := make(gapReport, 1)
 	isEarlier := !a.missed
-	x.n.cluster.mu.Unlock()
+	x.node.cluster.mu.Unlock()
 	x.conn.Do(func() {
 		_, err := x.link.Session().Attach(engine.AttachOptions{
-			Name: x.n.name + "/gap", Role: engine.RoleReceiver, Properties: wire.Map{{Key: wire.Symbol(earlierProperty), Value: isEarlier}},
+			Name: x.node.name + "/gap", Role: engine.RoleReceiver, Properties: wire.Map{{Key: wire.Symbol(earlierProperty), Value: isEarlier}},
 			Source: &wire.Source{Address: gapAddress, HasAddress: true}, Target: &wire.Target{}, Context: told,
 		})
 		if err != nil { // The next connection reports it.
@@ -239,16 +239,16 @@ const (
 
 // handleGapAttach handles a member's report of a gap. The caller holds the lock.
 func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
-	x := &c.n.cluster
+	x := &c.node.cluster
 	name := c.member.name
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch isEarlier, _ := l.Remote().Properties.Get(earlierProperty); {
 	case x.met[name].count > 1: // The member knew this node's receivers on an earlier connection.
-		c.n.tellGap(name, now())
+		c.node.tellGap(name, now())
 	// A gap from before the member's restart would concern only receivers that it knew then.
 	case isEarlier != true:
-		c.n.tellGap(name, max(now()-int64(meetingTakes), x.listedAt-int64(listingTakes)))
+		c.node.tellGap(name, max(now()-int64(meetingTakes), x.listedAt-int64(listingTakes)))
 	}
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
@@ -259,14 +259,14 @@ func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 // report it: the member runs release 0.1.1, or a router with another state directory has taken its
 // name. The caller holds the lock.
 func (c *conn) noteMeeting() {
-	x := &c.n.cluster
+	x := &c.node.cluster
 	name := c.member.name
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	before := x.met[name]
 	key := string(c.client.members.Others[name])
 	if before.count > 0 && (processOf(c) == "" || before.nodeID != c.peerID || before.key != key) {
-		c.n.tellGap(name, now())
+		c.node.tellGap(name, now())
 	}
 	x.met[name] = meetings{before.count + 1, c.peerID, key}
 }
@@ -280,7 +280,7 @@ func (x *cluster) assumeGapsOfFormer(list *membership) {
 		}
 		delete(x.met, name)
 		if x.standingAt(now()) != removed { // A removed router gives its own reason.
-			x.n.tellGap(name, now())
+			x.node.tellGap(name, now())
 		}
 	}
 }
@@ -305,7 +305,7 @@ func (n *Node) connsOfCopies(openBy int64) map[*conn]bool {
 	n.cluster.local.with(func(s *interestSet) {
 		for _, in := range s.Groups {
 			for _, r := range in.Receivers {
-				if c := r.receiver.c; in.GetsCopies() && c.since <= openBy {
+				if c := r.receiver.conn; in.GetsCopies() && c.since <= openBy {
 					conns[c] = true
 				}
 			}
@@ -316,6 +316,6 @@ func (n *Node) connsOfCopies(openBy int64) map[*conn]bool {
 
 func closeForGap(conns map[*conn]bool, why string) {
 	for c := range conns {
-		c.c.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "fingerpost:gap: " + why})
+		c.transport.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "fingerpost:gap: " + why})
 	}
 }

@@ -131,7 +131,7 @@ type announcer chan struct{}
 // handleAnnouncerAttach answers a member that asks for this router's receivers. The caller holds the lock.
 func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
 	wake := make(announcer, 1)
-	if !c.n.start(func() { c.announce(l, wake) }) {
+	if !c.node.start(func() { c.announce(l, wake) }) {
 		return &engine.LinkError{Condition: wire.CondDetachForced, Text: "this router is shutting down"}
 	}
 	l.Context = wake
@@ -142,14 +142,14 @@ func (c *conn) handleAnnouncerAttach(l *engine.Link) *engine.LinkError {
 
 // announce sends announcements until the link is gone.
 func (c *conn) announce(l *engine.Link, wake announcer) {
-	x := &c.n.cluster.local
+	x := &c.node.cluster.local
 	var feed *interest.Feed[interested]
 	x.with(func(s *interestSet) { feed = s.Subscribe(func() { signal(wake) }) })
 	defer x.with(func(s *interestSet) { s.Unsubscribe(feed) })
 	var unsent *interest.Announcement
-	for c.n.ctx.Err() == nil {
+	for c.node.ctx.Err() == nil {
 		var isGone, hasCredit bool
-		c.c.Do(func() {
+		c.transport.Do(func() {
 			isGone = l.Gone()
 			hasCredit = l.Credit() > 0
 		})
@@ -161,7 +161,7 @@ func (c *conn) announce(l *engine.Link, wake announcer) {
 		}
 		if hasCredit && unsent != nil {
 			payload := unsent.Encode()
-			c.c.Do(func() {
+			c.transport.Do(func() {
 				if !l.Gone() && l.Send(&engine.OutDelivery{}, true, 0, nil, payload) != engine.Refused {
 					unsent = nil
 				}
@@ -169,7 +169,7 @@ func (c *conn) announce(l *engine.Link, wake announcer) {
 		}
 		select {
 		case <-wake:
-		case <-c.n.ctx.Done():
+		case <-c.node.ctx.Done():
 		}
 	}
 }

@@ -58,10 +58,10 @@ func (n *Node) AwaitMembers() {
 
 // begin makes the node a member, unless it already is. The caller holds x.mu.
 func (x *cluster) begin(n *Node) {
-	if x.n != nil {
+	if x.node != nil {
 		return
 	}
-	x.n = n
+	x.node = n
 	x.beatAt = now()
 	x.storeWanted = make(chan struct{}, 1)
 	x.writeValue = n.table.WriteValue
@@ -78,7 +78,7 @@ func (x *cluster) begin(n *Node) {
 // waiting. The caller holds x.mu.
 func (x *cluster) beginJoining(at int64) (until int64) {
 	x.holdUntil = at + int64(maxJoinWait)
-	return at + int64(max(x.n.options.ForgetAfter, maxJoinWait))
+	return at + int64(max(x.node.options.ForgetAfter, maxJoinWait))
 }
 
 // Joined reports whether the node knows the receivers of each other member, or has given up on that member.
@@ -105,7 +105,7 @@ func (x *cluster) beat() {
 	defer t.Stop()
 	for {
 		select {
-		case <-x.n.ctx.Done():
+		case <-x.node.ctx.Done():
 			return
 		case <-t.C:
 			x.mu.Lock()
@@ -121,7 +121,7 @@ func (x *cluster) beat() {
 // x.mu.
 func (x *cluster) noteRunning(at int64) {
 	if pause := time.Duration(at - x.beatAt); pause > shortestPause {
-		x.n.log.Warn("this router was paused, and asks the other members for their receivers again", "pause", pause.Round(time.Second))
+		x.node.log.Warn("this router was paused, and asks the other members for their receivers again", "pause", pause.Round(time.Second))
 		for _, m := range x.members {
 			if x.absent[m.name] == nil || m.connected {
 				m.awaitedUntil = x.beginJoining(at)
@@ -160,7 +160,7 @@ func (x *cluster) hasFastPath(c *conn) bool {
 // waits until the node has joined, and until any gap that it causes is on disk. The caller holds
 // the lock.
 func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
-	n := l.c.n
+	n := l.conn.node
 	at := now()
 	x := &n.cluster
 	isUnread := p.quiet || p.hasFallback || p.declined != 0 || (!p.hasReceiver() && l.needsNoReceiver(d))
@@ -186,7 +186,7 @@ func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 	case isBarred, isUnstored && cannotStore && !d.Settled:
 		l.holdWithinTimeout(d, heldForMembers)
 	case waits && holdsAll, isUnstored && !cannotStore && mayHold:
-		l.hold(heldMessage{d: d, why: heldForMembers})
+		l.hold(heldMessage{delivery: d, why: heldForMembers})
 	case waits:
 		l.holdWithinTimeout(d, heldForReceiver)
 	case isUnstored && !d.Settled: // A source's stream cannot be held, so its connection has to wait.
@@ -200,8 +200,8 @@ func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 
 // holdWithinTimeout holds a message, or returns it to its sender if it cannot wait any longer.
 func (l *inboundLink) holdWithinTimeout(d *delivery, why holdReason) {
-	if l.mayHold(d) && now()-d.receivedAt < int64(l.c.n.options.DeliveryTimeout) {
-		l.hold(heldMessage{d: d, why: why})
+	if l.mayHold(d) && now()-d.receivedAt < int64(l.conn.node.options.DeliveryTimeout) {
+		l.hold(heldMessage{delivery: d, why: why})
 	} else {
 		d.fail(cause.Returned, nil)
 	}

@@ -39,7 +39,7 @@ func (n *Node) dismissClients() {
 		return
 	}
 	for _, c := range n.connections() {
-		c.c.Do(func() {
+		c.transport.Do(func() {
 			if c.isOpenClient() {
 				c.dismiss(shuttingDown)
 			}
@@ -48,7 +48,7 @@ func (n *Node) dismissClients() {
 }
 
 func (c *conn) isOpenClient() bool {
-	return c.client.accepted && c.member == nil && c.client.front == nil && c.c.Engine.IsOpen()
+	return c.client.accepted && c.member == nil && c.client.front == nil && c.transport.Engine.IsOpen()
 }
 
 // IsBusy reports whether the links that are not passed have messages in flight.
@@ -61,12 +61,12 @@ func (c *conn) IsBusy() bool {
 // to the cluster's address space and have nothing in flight.
 func (c *conn) inspectLinks() (isBusy bool, idle []*engine.Link) {
 	isBusy = c.memory.inFlight > 0 || slices.ContainsFunc(c.memory.sessions, func(s *inboundSession) bool { return s.partialBytes > 0 })
-	c.c.Engine.Links(func(l *engine.Link) {
+	c.transport.Engine.Links(func(l *engine.Link) {
 		switch r, ok := l.Context.(*receiver); {
 		case !ok:
 		case l.HasUnsettled() || (r.Busy() > 0 && !r.is(health.Stuck)):
 			isBusy = true
-		case c.n.cluster.isShared(r.pattern()):
+		case c.node.cluster.isShared(r.pattern()):
 			idle = append(idle, l)
 		}
 	})
@@ -75,9 +75,9 @@ func (c *conn) inspectLinks() (isBusy bool, idle []*engine.Link) {
 
 func (c *conn) dismiss(why string) {
 	isBusy, idle := c.inspectLinks()
-	isBusy = isBusy || c.n.management.Busy() > 0 || (c.passed != nil && c.passed.InFlight() > 0)
+	isBusy = isBusy || c.node.management.Busy() > 0 || (c.passed != nil && c.passed.InFlight() > 0)
 	if !isBusy { // Client libraries fail over after a close, and not after a detach.
-		c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: why})
+		c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: why})
 		return
 	}
 	for _, l := range idle {
@@ -88,9 +88,9 @@ func (c *conn) dismiss(why string) {
 // dismissMembers closes the connections that the other members have opened.
 func (n *Node) dismissMembers() {
 	for _, c := range n.connections() {
-		c.c.Do(func() {
-			if c.member != nil && c.c.Engine.IsOpen() {
-				c.c.CloseLocked(&engine.ConnectionError{Condition: condLeaving, Text: "this router is shutting down"})
+		c.transport.Do(func() {
+			if c.member != nil && c.transport.Engine.IsOpen() {
+				c.transport.CloseLocked(&engine.ConnectionError{Condition: condLeaving, Text: "this router is shutting down"})
 			}
 		})
 	}

@@ -43,10 +43,10 @@ func (p *memberPlan) isCurrent() bool {
 
 // routeFromMember replaces the lookup in route, for a message from a member.
 func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
-	c := l.c
+	c := l.conn
 	receivers, _ := d.receivers()
 	p := c.planFromMember(l, receivers[1:])
-	if p != nil && c.n.traces.Any() && !d.traced {
+	if p != nil && c.node.traces.Any() && !d.traced {
 		d.traceFromMember(p)
 	}
 	switch {
@@ -54,10 +54,10 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
 	case !p.found:
 		d.fail(cause.NoReceiver, nil)
-	case !c.n.awaitsDetach(p):
+	case !c.node.awaitsDetach(p):
 		return c.dispatch(l, d, p, b)
 	case p.hasTimeLeft(time.Duration(c.clock() - d.receivedAt)):
-		l.hold(heldMessage{d: d, why: heldForMembers})
+		l.hold(heldMessage{delivery: d, why: heldForMembers})
 	default:
 		d.fail(cause.Late, nil)
 	}
@@ -89,7 +89,7 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 		d.fail(cause.Expired, nil)
 		return false
 	}
-	l.c.learnReplyRoute(d)
+	l.conn.learnReplyRoute(d)
 
 	flags := receivers[0]
 	if flags&flagPulled != 0 {
@@ -107,7 +107,7 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 	}
 	// The sender's credit at the member covers an unsettled message. If the message held this
 	// link's credit too, a slow receiver would stop the other senders that share the link.
-	if !d.Settled && !l.c.memory.throttled {
+	if !d.Settled && !l.conn.memory.throttled {
 		d.uncredited = true
 		l.credit.uncredited++
 		l.scheduleCredit()
@@ -157,7 +157,7 @@ func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
 	if x.plans == nil || len(x.plans) >= maxPlans {
 		x.plans = map[string]*memberPlan{}
 	}
-	p := c.n.makeMemberPlan(l, entries)
+	p := c.node.makeMemberPlan(l, entries)
 	x.plans[string(encoded)] = p
 	return p.plan
 }
@@ -167,7 +167,7 @@ func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
 func (n *Node) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberPlan {
 	n.count.plans.Add(1)
 	p := &memberPlan{plan: &plan{}}
-	b := planner{n: n, p: p.plan, from: l, all: map[Outlet]*planTarget{}}
+	b := planner{node: n, plan: p.plan, from: l, all: map[Outlet]*planTarget{}}
 	for _, e := range entries {
 		in, version, receivers := n.cluster.local.find(e.id)
 		if in == nil {

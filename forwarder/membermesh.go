@@ -83,7 +83,7 @@ func appendClusterMark(dst []byte, node string, s stamp, address string) []byte 
 
 // markForNeighbours gives a stamped message this member's mark.
 func (d *delivery) markForNeighbours(address string) {
-	if n, x := d.conn.n, d.extra; n.cluster.membership.Load() != nil {
+	if n, x := d.conn.node, d.extra; n.cluster.membership.Load() != nil {
 		x.mesh.mark = appendClusterMark(x.mesh.mark[:0], n.id, x.stamp, address)
 	}
 }
@@ -103,7 +103,7 @@ func (d *delivery) wasInCluster(m *membership) bool {
 // dropRepeatedCopies removes the new copies for receivers in the cluster that get the message by
 // another path. The caller holds the lock.
 func (d *delivery) dropRepeatedCopies() {
-	n := d.conn.n
+	n := d.conn.node
 	x := d.extra
 	m := n.cluster.membership.Load()
 	if m == nil {
@@ -142,7 +142,7 @@ func (d *delivery) dropRepeatedCopies() {
 func (d *delivery) serve(interest uint64) bool {
 	x := d.extra
 	key := arrivalKey{x.meshID(), interest}
-	if d.conn.n.served.Add(key) {
+	if d.conn.node.served.Add(key) {
 		x.mesh.served = append(x.mesh.served, key)
 		return true
 	}
@@ -152,7 +152,7 @@ func (d *delivery) serve(interest uint64) bool {
 // forgetServed lets a message that was not accepted be sent again.
 func (d *delivery) forgetServed() {
 	for _, key := range d.extras().mesh.served {
-		d.conn.n.served.Remove(key)
+		d.conn.node.served.Remove(key)
 	}
 }
 

@@ -78,15 +78,15 @@ func (m *member) noteLogin(isUnlisted bool) {
 func (x *cluster) dismissIfRemoved() {
 	isRemoved := x.standingAt(now()) == removed
 	if x.isRemoved.Swap(isRemoved) != isRemoved {
-		x.n.runOnClock(x.n.sources.sync)
+		x.node.runOnClock(x.node.sources.sync)
 		if isRemoved {
-			x.n.log.Error("this router is not on its cluster's list of members: it accepts no messages, stops its sources, and disconnects senders and receivers")
+			x.node.log.Error("this router is not on its cluster's list of members: it accepts no messages, stops its sources, and disconnects senders and receivers")
 		} else {
-			x.n.log.Info("this router no longer counts as removed from its cluster")
+			x.node.log.Info("this router no longer counts as removed from its cluster")
 		}
 	}
 	if isRemoved {
-		x.n.runOnClock(x.n.dismissForRemoval)
+		x.node.runOnClock(x.node.dismissForRemoval)
 	}
 }
 
@@ -94,7 +94,7 @@ func (n *Node) dismissForRemoval() {
 	why := fmt.Sprintf("the member %s is not on its cluster's list, and takes no messages: connect to another member", n.cluster.membership.Load().Self)
 	closeForGap(n.connsOfCopies(now()), why)
 	for _, c := range n.connections() {
-		c.c.Do(func() {
+		c.transport.Do(func() {
 			if c.isOpenClient() && c.usesAddressSpace() {
 				c.dismiss(why)
 			}
@@ -105,10 +105,10 @@ func (n *Node) dismissForRemoval() {
 // usesAddressSpace reports whether a connection has a sender, or a receiver that belongs to the
 // cluster's address space. The caller holds the lock.
 func (c *conn) usesAddressSpace() (uses bool) {
-	c.c.Engine.Links(func(l *engine.Link) {
+	c.transport.Engine.Links(func(l *engine.Link) {
 		switch x := l.Context.(type) {
 		case *receiver:
-			uses = uses || c.n.cluster.isShared(x.pattern())
+			uses = uses || c.node.cluster.isShared(x.pattern())
 		case *inboundLink:
 			uses = uses || x.kind == senderLink
 		}

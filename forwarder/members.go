@@ -92,7 +92,7 @@ type cluster struct {
 	mu      sync.Mutex                 // guards the fields below; Node.mu may be taken under it
 	members map[string]*member         // keyed by name; each has a goroutine
 	remote  map[string]*remoteInterest // keyed by hop name
-	n       *Node                      // nil outside a cluster
+	node    *Node                      // nil outside a cluster
 	joining
 	gaps
 }
@@ -166,7 +166,7 @@ func (n *Node) applyMembership(m *membership) (shrunk bool) {
 	x.assumeGapsOfFormer(m)
 	for name := range m.Others {
 		if x.members[name] == nil {
-			x.members[name] = &member{n: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
+			x.members[name] = &member{node: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
 			// The new member's receivers may have been attached while earlier messages were routed.
 			x.beginAbsence(name).missed = x.hasRouted
 			if x.hasRouted {
@@ -212,25 +212,25 @@ func (c *conn) admitMember() {
 	c.caller.User = memberOrigin(c.member.name)
 	c.account = &admin.Account{Name: c.caller.User, Send: nobody()}
 	if c.checkMembership() {
-		c.n.cluster.wakeMember(c.member.name) // The member may have just started.
+		c.node.cluster.wakeMember(c.member.name) // The member may have just started.
 	}
 }
 
 // checkMembership reports whether the connection's member is still listed with the key that it
 // logged in with. If not, it closes the connection. The caller holds the lock.
 func (c *conn) checkMembership() bool {
-	if c.n.cluster.membership.Load().keeps(c.client.members, c.member.name) {
+	if c.node.cluster.membership.Load().keeps(c.client.members, c.member.name) {
 		return true
 	}
-	c.c.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: fmt.Sprintf("%.100q is not on this router's list of members", c.member.name)})
+	c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: fmt.Sprintf("%.100q is not on this router's list of members", c.member.name)})
 	return false
 }
 
 // closeFormerMembers closes the connections that were opened by routers which are no longer members.
 func (n *Node) closeFormerMembers() {
 	for _, c := range n.connections() {
-		c.c.Do(func() {
-			if c.member != nil && c.c.Engine.IsOpen() {
+		c.transport.Do(func() {
+			if c.member != nil && c.transport.Engine.IsOpen() {
 				c.checkMembership()
 			}
 		})

@@ -98,8 +98,8 @@ func selecting(selector string) attachOption {
 func (h *hand) accepts() *hand {
 	h.conn.Do(func() {
 		h.auto = func(a *arrival) {
-			if a.d != nil {
-				a.d.Settle(isAccepted)
+			if a.incoming != nil {
+				a.incoming.Settle(isAccepted)
 			}
 		}
 	})
@@ -237,7 +237,7 @@ func TestWorkThatAMemberCannotDeliverGoesToAnother(t *testing.T) {
 		"the consumer leaves":        (*hand).close,
 		"the consumer has no credit": func(*hand) {},
 		"the consumer releases it": func(h *hand) {
-			h.conn.Do(func() { h.auto = func(a *arrival) { a.d.Settle(isReleased) } })
+			h.conn.Do(func() { h.auto = func(a *arrival) { a.incoming.Settle(isReleased) } })
 			h.credit(1000)
 		},
 	} {
@@ -354,7 +354,7 @@ func TestLargeAndOpaqueMessagesCrossMembers(t *testing.T) {
 	one.has(mib)
 	c[0].send("").mustSend(body("small", 1), "accepted")
 	x.rest()
-	if got := s.outcome(x.d); got != "accepted" || sum(&one.message(0).message) != sum(m) || sum(&two.message(0).message) != sum(m) {
+	if got := s.outcome(x.dispatch); got != "accepted" || sum(&one.message(0).message) != sum(m) || sum(&two.message(0).message) != sum(m) {
 		t.Errorf("got %s, or another body", got)
 	}
 	m.Properties.To = "whole"

@@ -65,7 +65,7 @@ func (n *Node) SetMemberStreams(x MemberStreams) { n.cluster.streams = x }
 
 // offerStreams reports the connection to the node's MemberStreams. ctx ends with the connection.
 func (x *memberConn) offerStreams(ctx context.Context, all *membership) {
-	n := x.n
+	n := x.node
 	if n.cluster.streams == nil {
 		return
 	}

@@ -87,7 +87,7 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 		return false
 	}
 	if t.timeout == 0 {
-		t.timeout = b.n.options.DeliveryTimeout
+		t.timeout = b.node.options.DeliveryTimeout
 	}
 	e := receiversEntry{id: in.id, optional: t.optional, timeout: t.timeout, retry: t.retry}
 	if t.inPickOneGroup { // A released copy comes back at once, for the group's next route.
@@ -100,9 +100,9 @@ func (b *planner) memberTarget(t *planTarget, in *remoteInterest, r *routetable.
 	t.queue = q
 	t.isShard = true
 	t.member = &memberTarget{first: in, entries: map[*remoteInterest]receiversEntry{in: e}}
-	b.p.hops.member = true
+	b.plan.hops.member = true
 	// A route of another origin outlives the remote receiver.
-	b.p.deps.volatile = b.p.deps.volatile || !strings.HasPrefix(r.Origin, routetable.OriginMember)
+	b.plan.deps.volatile = b.plan.deps.volatile || !strings.HasPrefix(r.Origin, routetable.OriginMember)
 	b.tally(t)
 	return true
 }
@@ -124,7 +124,7 @@ func (t *planTarget) join(other *planTarget) {
 
 // concludeMembers encodes the entries of the plan's targets at members.
 func (b *planner) concludeMembers() {
-	for g, t := range b.p.targets {
+	for g, t := range b.plan.targets {
 		if t.member == nil {
 			continue
 		}
@@ -144,7 +144,7 @@ func (b *planner) concludeMembers() {
 			t.member.entries[in] = e
 		}
 	}
-	for _, t := range b.p.targets {
+	for _, t := range b.plan.targets {
 		if m := t.member; m != nil {
 			for _, e := range slices.SortedFunc(maps.Values(m.entries), func(a, b receiversEntry) int { return cmp.Compare(a.id, b.id) }) {
 				m.encoded = e.append(m.encoded)
@@ -202,10 +202,10 @@ func (q *sendQueue) leadsToMember() bool { return q.peer != nil && q.peer.member
 // appendForMember appends the annotations of a copy for a member, which name its receivers there.
 func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 	const vbin8, vbin32 = 0xa0, 0xb0
-	m := &cp.in.Message
+	m := &cp.delivery.Message
 	entries := cp.plannedTarget().member.encoded
 	var flags byte
-	if l := cp.in.link; l != nil && l.sendsByMessage() && l.recent.areSeveral(at) {
+	if l := cp.delivery.link; l != nil && l.sendsByMessage() && l.recent.areSeveral(at) {
 		flags = flagSeveralHops
 	}
 	if m.isPulled() {
@@ -240,7 +240,7 @@ func (q *sendQueue) appendForMember(dst []byte, cp *Copy, at int64) []byte {
 func (d *delivery) handleMemberOutcome(c *Copy) {
 	c.addRemoteBusy(-1)
 	t := c.plannedTarget()
-	if t.member == nil || c.cause.Rule().Member == "" || c.outcome.Kind != wire.Released || c.in.Settled {
+	if t.member == nil || c.cause.Rule().Member == "" || c.outcome.Kind != wire.Released || c.delivery.Settled {
 		return
 	}
 	c.state = copyQueued

@@ -108,7 +108,7 @@ func (d *delivery) relieveSender() {
 // holds the lock.
 func (c *conn) countMemory() {
 	if c.memory.uncounted != 0 {
-		c.n.account.Add(c.memory.uncounted)
+		c.node.account.Add(c.memory.uncounted)
 		c.memory.uncounted = 0
 	}
 }
@@ -123,6 +123,6 @@ func (s *stream) countMemory() {
 	if s.forgotten {
 		bytes = 0
 	}
-	s.c.n.account.Add(int64(bytes - s.charged))
+	s.conn.node.account.Add(int64(bytes - s.charged))
 	s.charged = bytes
 }

@@ -45,7 +45,7 @@ func TestManySendersStayWithinTheBudget(t *testing.T) {
 			if used := r.node.Budget().Used(); used > limit*5/4 {
 				t.Errorf("%d bytes are used of %d", used, limit)
 			}
-			to.conn.Do(func() { to.auto = func(a *arrival) { a.d.Settle(isAccepted); a.message.Data = nil } })
+			to.conn.Do(func() { to.auto = func(a *arrival) { a.incoming.Settle(isAccepted); a.message.Data = nil } })
 			to.credit(senders * each)
 			to.message(senders*each - 1)
 			r.until("no memory is counted", func() bool { return r.node.Budget().Used() == 0 })
@@ -82,7 +82,7 @@ func TestPartialMessagesFinishInAFullBudget(t *testing.T) {
 		x := s.begin(body("", size), false, 100_000)
 		r.until("it has begun", func() bool { return r.node.Kept()["memory"] > 0 })
 		x.rest()
-		if got := s.outcome(x.d); got != "accepted" {
+		if got := s.outcome(x.dispatch); got != "accepted" {
 			t.Errorf("%d bytes: got %s", size, got)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // budget. A hop that does not keep up gets Node.fairShare, and any other hop gets at most
 // 1/largestShare of the budget.
 func (q *sendQueue) hardLimit() health.Allowance {
-	n := q.n
+	n := q.node
 	limit := health.Allowance{Copies: n.options.HardQueue, Bytes: n.options.HardQueueBytes}
 	switch level := pressureOf(n.budget); {
 	case level >= tight && q.isLagging():
@@ -28,7 +28,7 @@ func (q *sendQueue) hardLimit() health.Allowance {
 }
 
 // isLagging reports whether the queue's receiver does not keep up.
-func (q *sendQueue) isLagging() bool { return q.l == nil || !q.state().KeepsUp() }
+func (q *sendQueue) isLagging() bool { return q.link == nil || !q.state().KeepsUp() }
 
 // peerQueues is the limit for all queues of a peer together, as a multiple of the hard limit.
 const peerQueues = 4
@@ -37,7 +37,7 @@ const peerQueues = 4
 // a queue that is not known to keep up also counts the copies in the peer's other queues. The
 // caller holds the lock.
 func (q *sendQueue) isFull() bool {
-	copies := q.waiting.n + len(q.delayed)
+	copies := q.waiting.count + len(q.delayed)
 	bytes := q.bytes
 	if p := q.peer; p != nil {
 		if q.anonymous && q.isLagging() && copies > 0 {
@@ -67,4 +67,6 @@ func (d *delivery) senderIsGone() bool { return d.link != nil && d.link.gone.Loa
 
 // isUncovered reports whether no sender's credit covers the copy, and the copy may be dropped
 // without notifying its hop.
-func (c *Copy) isUncovered() bool { return (c.droppable || c.in.senderIsGone()) && !c.mayNotMiss() }
+func (c *Copy) isUncovered() bool {
+	return (c.droppable || c.delivery.senderIsGone()) && !c.mayNotMiss()
+}

@@ -51,7 +51,7 @@ type inboundSession struct {
 
 // joinSession adds the link to its session. The caller holds the lock.
 func (l *inboundLink) joinSession() {
-	s := l.l.Session()
+	s := l.link.Session()
 	f, _ := s.Context.(*inboundSession)
 	if f == nil {
 		f = &inboundSession{engine: s}
@@ -59,14 +59,14 @@ func (l *inboundLink) joinSession() {
 	}
 	f.links++
 	if f.links == 1 {
-		l.c.memory.sessions = append(l.c.memory.sessions, f)
+		l.conn.memory.sessions = append(l.conn.memory.sessions, f)
 	}
 	l.session = f
 }
 
 // leaveSession undoes joinSession. The link's remaining messages still count against the session.
 func (l *inboundLink) leaveSession() {
-	c := l.c
+	c := l.conn
 	f := l.session
 	f.links--
 	if f.links == 0 {
@@ -77,7 +77,7 @@ func (l *inboundLink) leaveSession() {
 
 // isOverdrawn reports whether the link holds much more than its share and may still send more.
 func (l *inboundLink) isOverdrawn() bool {
-	return l.l != nil && l.rules().isTraffic && l.l.Credit() > 0 && l.credit.inFlight > 2 && int64(l.credit.inFlight)*int64(l.credit.meanSize) > 2*l.c.n.fairShare()
+	return l.link != nil && l.rules().isTraffic && l.link.Credit() > 0 && l.credit.inFlight > 2 && int64(l.credit.inFlight)*int64(l.credit.meanSize) > 2*l.conn.node.fairShare()
 }
 
 // noteComplete notes that a whole message has arrived, or the first part of a stream, before it is
@@ -86,7 +86,7 @@ func (l *inboundLink) noteComplete() {
 	f := l.session
 	f.finishBy = 0
 	if f.held == 0 { // The outcome of its only message may arrive on this very connection.
-		l.c.memory.overrunning = nil
+		l.conn.memory.overrunning = nil
 	}
 	if l.isOverdrawn() {
 		f.overdrawn = l
@@ -96,13 +96,13 @@ func (l *inboundLink) noteComplete() {
 // throttle opens and closes the windows of the connection's sessions before a flush. The caller holds
 // the lock.
 func (c *conn) throttle() {
-	level := pressureOf(c.n.budget)
+	level := pressureOf(c.node.budget)
 	if level == relaxed && !c.memory.throttled {
 		return
 	}
 	c.memory.throttled = level != relaxed
-	if c.memory.throttled && !c.n.wasShort.Load() {
-		c.n.wasShort.Store(true)
+	if c.memory.throttled && !c.node.wasShort.Load() {
+		c.node.wasShort.Store(true)
 	}
 	for _, f := range c.memory.sessions {
 		f.update(level)
@@ -142,11 +142,11 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 func (c *conn) holdsTooMuch(f *inboundSession) bool {
 	held := f.held
 	for _, s := range c.reassembly.streams {
-		if s.session == f.engine && s.d != nil {
-			held -= int64(s.d.charged)
+		if s.session == f.engine && s.delivery != nil {
+			held -= int64(s.delivery.charged)
 		}
 	}
-	return held > c.n.fairShare()
+	return held > c.node.fairShare()
 }
 
 func (c *conn) setPaused(f *inboundSession, paused bool) {
@@ -184,7 +184,7 @@ func (c *conn) noteTransfer(l *inboundLink, last bool) {
 // unread input may include the outcomes that would free its memory. The connection is then read
 // again, and the messages that overran the window are released.
 func (c *conn) isUnreadTooLong() bool {
-	return c.memory.unreadAt != 0 && now()-c.memory.unreadAt >= int64(c.n.options.DeliveryTimeout)
+	return c.memory.unreadAt != 0 && now()-c.memory.unreadAt >= int64(c.node.options.DeliveryTimeout)
 }
 
 // AwaitRoom blocks the reader when closing the window has not stopped a sender that is too far
@@ -201,12 +201,12 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 			c.memory.unreadAt = now()
 		}
 		isOverrunning := c.memory.overrunning != nil && !c.isUnreadTooLong()
-		wait := c.c.Engine.IsOpen() && (isOverrunning || c.isFarAhead() || c.hasTooManyEdits())
+		wait := c.transport.Engine.IsOpen() && (isOverrunning || c.isFarAhead() || c.hasTooManyEdits())
 		c.memory.mayWait.Store(wait)
 		if c.memory.wakeReader == nil {
 			c.memory.wakeReader = make(chan struct{}, 1)
 		}
-		c.c.Engine.Heard()
+		c.transport.Engine.Heard()
 		c.release()
 		if !wait {
 			return
@@ -221,10 +221,10 @@ func (c *conn) AwaitRoom(quit <-chan struct{}) {
 
 // pausedPart is a session that waits only for the memory to finish a partial message.
 type pausedPart struct {
-	c      *conn
-	f      *inboundSession
-	since  int64
-	queues bool // the message would wait behind others
+	conn    *conn
+	session *inboundSession
+	since   int64
+	queues  bool // the message would wait behind others
 }
 
 // finishBytes is what one partial message may still need, with its buffer's slack. Beyond
@@ -280,9 +280,9 @@ func (n *Node) throttleAll(at int64) {
 			continue
 		}
 		finishing++
-		w.c.lock()
-		w.f.finishBy = at + int64(n.options.DeliveryTimeout)
-		w.c.release()
+		w.conn.lock()
+		w.session.finishBy = at + int64(n.options.DeliveryTimeout)
+		w.conn.release()
 	}
 }
 
@@ -298,7 +298,7 @@ func (l *inboundLink) wouldQueue() bool {
 // missed its deadline. The caller holds the lock.
 func (c *conn) endUnfinished(f *inboundSession) {
 	f.finishBy = 0
-	c.c.Engine.Links(func(l *engine.Link) {
+	c.transport.Engine.Links(func(l *engine.Link) {
 		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.reassembly.parts != nil && in.rules().isTraffic {
 			l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "a message stalled while the router is low on memory"})
 		}

@@ -27,7 +27,7 @@ func TestAMessageOfAnotherFormatIsOpaque(t *testing.T) {
 		c := chain(t, nodes)
 		h := c[len(c)-1].recv("NAME")
 		h.conn.Do(func() { h.lax = true })
-		h.auto = func(a *arrival) { a.d.Settle(isAccepted) }
+		h.auto = func(a *arrival) { a.incoming.Settle(isAccepted) }
 		h.credit(100)
 		s := c[0].send("NAME")
 		for i, m := range opaques {

@@ -135,7 +135,7 @@ func New(core *Core, o Options) *Node {
 		receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{}, peers: map[string]*peer{}, queues: map[*sendQueue]struct{}{},
 		watched: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
 		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
-		routeCounts: routeCounts{of: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince,
+		routeCounts: routeCounts{byID: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince,
 	}
 	n.missedEvents.of = map[string]Missed{}
 	n.missedEvents.logged = map[string]missedWarning{}
@@ -154,7 +154,7 @@ func New(core *Core, o Options) *Node {
 	n.hops.Store(newHops(o.Hops))
 	n.deadLetter.Store(&o.DeadLetter)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.self = &conn{n: n}
+	n.self = &conn{node: n}
 	n.outbox = newOutbox(n)
 	n.addresses = n.newAddressTracker()
 	n.links = linkroute.New(linkroute.Options{

@@ -14,7 +14,7 @@ import (
 // them. Its goroutine writes them to disk, answers their senders, and reroutes the messages that
 // have failed.
 type outbox struct {
-	n     *Node
+	node  *Node
 	wake  chan struct{}
 	bytes atomic.Int64 // total size of all messages
 
@@ -53,7 +53,7 @@ const holdWarningEvery = 5 * time.Second
 
 func newOutbox(n *Node) *outbox {
 	return &outbox{
-		n: n, wake: make(chan struct{}, 1),
+		node: n, wake: make(chan struct{}, 1),
 		inlets: map[string]*Inlet{}, all: map[uint64]*Receipt{}, backlog: map[string]int64{}, credit: map[string]int{},
 		depositors: map[string]func(string, []byte, *Receipt){},
 	}
@@ -76,7 +76,7 @@ func (n *Node) MayHaveToWait() bool {
 
 // hopLimit returns the bytes that may wait for one hop.
 func (o *outbox) hopLimit() int64 {
-	return min(int64(o.n.options.HardQueueBytes), o.n.budget.Limit()/16)
+	return min(int64(o.node.options.HardQueueBytes), o.node.budget.Limit()/16)
 }
 
 // isFull reports whether further messages for a target have to wait at their senders.
@@ -85,7 +85,7 @@ func (o *outbox) isFull(t *planTarget) bool { return t.isDurable() && o.isHopFul
 func (o *outbox) isHopFull(hop string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.backlog[hop] >= o.hopLimit() || o.bytes.Load() >= o.n.budget.Limit()/4
+	return o.backlog[hop] >= o.hopLimit() || o.bytes.Load() >= o.node.budget.Limit()/4
 }
 
 // len returns the number of messages.
@@ -101,7 +101,7 @@ func (o *outbox) add(address string, payload []byte, retry Retry, mayStore bool)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.lastID++
-	r := &Receipt{o: o, id: o.lastID, address: address, payload: payload, receivedAt: now(), retry: retry, open: 1}
+	r := &Receipt{outbox: o, id: o.lastID, address: address, payload: payload, receivedAt: now(), retry: retry, open: 1}
 	if mayStore && o.store != nil && retry >= RetryOutages {
 		r.isStored = true
 		r.retry = RetryAll
@@ -116,13 +116,13 @@ func (o *outbox) add(address string, payload []byte, retry Retry, mayStore bool)
 func (o *outbox) insert(r *Receipt) {
 	o.all[r.id] = r
 	o.bytes.Add(r.size())
-	o.n.account.Add(r.size())
+	o.node.account.Add(r.size())
 }
 
 func (o *outbox) remove(r *Receipt) {
 	delete(o.all, r.id)
 	o.bytes.Add(-r.size())
-	o.n.account.Add(-r.size())
+	o.node.account.Add(-r.size())
 	for _, hop := range r.charged {
 		o.addBacklog(hop, -r.size())
 	}
@@ -147,7 +147,7 @@ func (o *outbox) record(kind byte, r *Receipt, hop string) {
 func (o *outbox) hold(r *Receipt, outcome Outcome) {
 	if at := now(); o.warnedAt == 0 || at-o.warnedAt >= int64(holdWarningEvery) {
 		o.warnedAt = at
-		o.n.log.Warn("a publish or an event has not reached its hop, and is retried", "address", peerText(r.address),
+		o.node.log.Warn("a publish or an event has not reached its hop, and is retried", "address", peerText(r.address),
 			"hop", r.failedAt, "outcome", outcome.Kind.String(), "error", peerText(errorText(outcome)), "waiting", len(o.all))
 	}
 	if !r.isHeld {
@@ -188,7 +188,7 @@ func (o *outbox) run() {
 	var round <-chan time.Time // nil while nothing is held
 	for {
 		select {
-		case <-o.n.ctx.Done():
+		case <-o.node.ctx.Done():
 			o.closeStore()
 			return
 		case <-round:
@@ -212,16 +212,16 @@ func (o *outbox) run() {
 
 // takeDue removes the messages for one round from o.held, and returns them oldest first.
 func (o *outbox) takeDue(at int64) (due []*Receipt) {
-	if o.n.draining.Load() {
+	if o.node.draining.Load() {
 		return nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	table := o.n.table.Snapshot()
+	table := o.node.table.Snapshot()
 	slices.SortFunc(o.held, byArrival)
 	o.held = slices.DeleteFunc(o.held, func(r *Receipt) bool {
 		isLast := r.giveUpAt != 0 && r.giveUpAt <= at
-		if !isLast && (o.credit[r.failedAt] <= -resendProbes || (r.due > at && r.plan.hasSameRoutes(o.n, table))) {
+		if !isLast && (o.credit[r.failedAt] <= -resendProbes || (r.due > at && r.plan.hasSameRoutes(o.node, table))) {
 			return false
 		}
 		o.credit[r.failedAt]--
@@ -259,7 +259,7 @@ func (o *outbox) resend(due []*Receipt) {
 func (o *outbox) inletFor(address string) *Inlet {
 	scheme, _ := routetable.ReservedScheme(address)
 	if o.inlets[scheme] == nil {
-		o.inlets[scheme] = o.n.NewInlet(InletOptions{})
+		o.inlets[scheme] = o.node.NewInlet(InletOptions{})
 	}
 	return o.inlets[scheme]
 }

@@ -71,14 +71,14 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepe
 	p, table := in.planOf(address, payload)
 	role := durableRole{isResend: isRepeat}
 	if p != nil {
-		if names := in.l.retainedNames(address, p); len(names) > 0 {
+		if names := in.link.retainedNames(address, p); len(names) > 0 {
 			id, deposits = in.logForMesh(names, payload, retry, table)
 			role.plan = p
 		}
 	}
 	hasAttempts := p != nil && p.hasTarget((*planTarget).isDurable)
 	if hasAttempts || len(deposits) > 0 {
-		r = in.c.n.outbox.add(address, withDurableHeader(payload), retry, p.hasTarget((*planTarget).isBroker))
+		r = in.conn.node.outbox.add(address, withDurableHeader(payload), retry, p.hasTarget((*planTarget).isBroker))
 		r.await(deposits)
 	}
 	if hasAttempts {
@@ -98,35 +98,35 @@ func (in *Inlet) sendDurable(address string, payload []byte, retry Retry, isRepe
 // the case if the outbox is full for one of the message's hops, or if the message is for a cluster
 // that has removed this router. It is true only while the cheaper [Node.MayHaveToWait] is true.
 func (in *Inlet) MustWait(address string, payload []byte) bool {
-	if x := &in.c.n.cluster; x.isRemoved.Load() && x.isShared(address) {
+	if x := &in.conn.node.cluster; x.isRemoved.Load() && x.isShared(address) {
 		return true
 	}
 	p, _ := in.planOf(address, payload)
-	return p != nil && in.l.isOutboxFull(address, p)
+	return p != nil && in.link.isOutboxFull(address, p)
 }
 
 // isOutboxFull reports whether the outbox is full for a hop of a plan, or for an unreachable router
 // for which the message would be stored.
 func (l *inboundLink) isOutboxFull(address string, p *plan) bool {
-	o := l.c.n.outbox
+	o := l.conn.node.outbox
 	return p.hasTarget(o.isFull) || slices.ContainsFunc(l.retainedNames(address, p), func(name string) bool { return o.retainer.IsFull(name) })
 }
 
 // planOf is planAndTable for a payload. The plan is nil if the payload is malformed or too large.
 func (in *Inlet) planOf(address string, payload []byte) (*plan, *routetable.Snapshot) {
-	c := in.c
+	c := in.conn
 	c.lock()
 	defer c.release()
-	d := newDelivery(c, in.l, nil)
+	d := newDelivery(c, in.link, nil)
 	defer d.recycle()
 	x := d.ensureExtras()
 	d.Payload = payload
-	x.source = in.l.inlet.source
+	x.source = in.link.inlet.source
 	x.lookupAs = address
 	if len(payload) > in.most || wire.ScanHead(payload, &d.scan) != nil {
 		return nil, nil
 	}
-	return in.l.planAndTable(&d.Message)
+	return in.link.planAndTable(&d.Message)
 }
 
 // withDurableHeader returns a copy of a well-formed message whose header says durable.
@@ -179,7 +179,7 @@ func (p *plan) leadsTo(t *planTarget, f func(*planTarget) bool) bool {
 // mayGoTo reports whether f holds for the copy's target, or for any target that could be picked in
 // its place.
 func (c *Copy) mayGoTo(f func(*planTarget) bool) bool {
-	p := c.in.plan
+	p := c.delivery.plan
 	for gi := range c.enclosingGroups() {
 		g := &p.groups[gi]
 		for i := 0; !g.rule.All() && i < len(g.targets); i++ {
@@ -249,7 +249,7 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 	}
 	a.copies = append(a.copies, *c)
 	c = &a.copies[0]
-	c.in = a
+	c.delivery = a
 	a.awaitCopy(c.role)
 	if p.hops.member {
 		a.noteMemberCopies(a.conn.clock())
@@ -269,7 +269,7 @@ func (d *delivery) beginAttempt(c *Copy) *Copy {
 
 // newDelivery returns a delivery of the message that shares its payload. The caller holds the lock of l.
 func (r *Receipt) newDelivery(l *inboundLink) *delivery {
-	d := newDelivery(l.c, l, nil)
+	d := newDelivery(l.conn, l, nil)
 	d.receivedAt = r.receivedAt
 	d.setPayload(r.payload)
 	d.readHeader()
@@ -292,8 +292,8 @@ func (m *Message) setPayload(payload []byte) {
 
 // resend routes a durable message again, for the hops that lack it. The copies leave with Flush.
 func (in *Inlet) resend(r *Receipt) {
-	c := in.c
-	l := in.l
+	c := in.conn
+	l := in.link
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	d := r.newDelivery(l)
@@ -301,19 +301,19 @@ func (in *Inlet) resend(r *Receipt) {
 	d.seq = l.seq
 	d.Settled = true
 	d.extra.durable.isResend = true
-	p := c.n.findPlan(l, &d.Message)
+	p := c.node.findPlan(l, &d.Message)
 	switch {
 	case p.hasTarget(r.mayNeed) && !p.refuses && c.mayUse(l, d, p):
-		if c.n.traces.Any() {
+		if c.node.traces.Any() {
 			l.beginTrace(d)
 			if d.traced {
 				d.traceRoutes(p)
 			}
 		}
-		c.n.makeCopies(d, p, &c.reader.batch)
+		c.node.makeCopies(d, p, &c.reader.batch)
 		return
 	case len(p.lookup.nulls) > 0:
-		c.n.count.discarded.Add(1)
+		c.node.count.discarded.Add(1)
 		r.endRouting(false)
 	default:
 		r.awaitRoute(p)
@@ -322,12 +322,12 @@ func (in *Inlet) resend(r *Receipt) {
 }
 
 // isAttempt reports whether the copy is the unsettled copy of a durable message.
-func (c *Copy) isAttempt() bool { return c.in.extras().durable.isAttempt }
+func (c *Copy) isAttempt() bool { return c.delivery.extras().durable.isAttempt }
 
 // isRetriedByOutbox reports whether the outbox handles the copy's failure, so that the copy gets no
 // dead letter. A rejection by the next router for lack of a route does get a dead letter.
 func (c *Copy) isRetriedByOutbox() bool {
-	role := &c.in.extras().durable
+	role := &c.delivery.extras().durable
 	return role.isAttempt && (c.cause == cause.BackPressure ||
 		(!role.isHandover && role.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected))
 }
@@ -336,16 +336,16 @@ func (c *Copy) isRetriedByOutbox() bool {
 // timeout would only make the outbox send the copy to the same hop again, behind later messages.
 // The caller holds the lock of the copy's queue.
 func (c *Copy) extendWait(at int64) bool {
-	if !c.isAttempt() || c.in.extra.durable.receipt.retry < RetryOutages || c.in.isExpired(at) || c.hasAlternative() {
+	if !c.isAttempt() || c.delivery.extra.durable.receipt.retry < RetryOutages || c.delivery.isExpired(at) || c.hasAlternative() {
 		return false
 	}
-	n := c.queue.n
+	n := c.queue.node
 	t := c.plannedTarget()
-	if s := n.table.Snapshot(); !c.in.plan.hasSameRoutes(n, s) { // A subscriber may have come or gone.
+	if s := n.table.Snapshot(); !c.delivery.plan.hasSameRoutes(n, s) { // A subscriber may have come or gone.
 		if r := s.Row(t.route.id); r == nil || r.Address != t.hop.Text {
 			return false
 		}
 	}
-	c.expires = c.in.expiry(at, t)
+	c.expires = c.delivery.expiry(at, t)
 	return true
 }

@@ -77,7 +77,7 @@ func (b *broker) wantBodies(want ...string) {
 }
 
 func (h *hand) answerWith(s *wire.State) {
-	h.conn.Do(func() { h.auto = func(a *arrival) { a.d.Settle(s) } })
+	h.conn.Do(func() { h.auto = func(a *arrival) { a.incoming.Settle(s) } })
 }
 
 var isFullQueue = &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondResourceLimitExceeded}}

@@ -54,11 +54,11 @@ func withHandoverKey(payload, value []byte) []byte {
 // credit until the receipt has an answer. While the outbox is full the message is not persisted, so
 // the answer is late and the missing credit slows the neighbour. The caller holds the lock.
 func (l *inboundLink) storeForNeighbour(d *delivery) {
-	if d.in == nil || d.stream != nil || d.Format != 0 || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
+	if d.incoming == nil || d.stream != nil || d.Format != 0 || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
 		return
 	}
-	c := l.c
-	o := l.c.n.outbox
+	c := l.conn
+	o := l.conn.node.outbox
 	d.setPayload(withHandoverKey(d.Payload, nil))
 	p, table := l.planAndTable(&d.Message)
 	isAllowed := c.mayUse(l, d, p)
@@ -68,15 +68,15 @@ func (l *inboundLink) storeForNeighbour(d *delivery) {
 		if isFull {
 			retry = RetryBackPressure
 		}
-		deposits, _ = c.n.logForMesh(l.retainedNames(l.target, p), id, &d.Message, retry, table)
+		deposits, _ = c.node.logForMesh(l.retainedNames(l.target, p), id, &d.Message, retry, table)
 		d.extra.durable.plan = p
 	}
 	r := o.add(l.target, d.Payload, RetryAll, isAllowed && p.hasTarget((*planTarget).isBroker) && !isFull)
 	r.await(deposits)
 
-	waiting := newDelivery(c, l, d.in)
-	waiting.in.Context = waiting
-	d.in = nil
+	waiting := newDelivery(c, l, d.incoming)
+	waiting.incoming.Context = waiting
+	d.incoming = nil
 	d.Settled = true
 	l.credit.inFlight++
 	d.extra.durable.receipt = r
@@ -120,18 +120,18 @@ func (r *Receipt) Settle(o Outcome) { r.endUnrouted(o) }
 // await keeps the receipt open until each deposit is answered. The caller must not have released the receipt yet.
 func (r *Receipt) await(deposits []*Receipt) {
 	for _, deposit := range deposits {
-		r.o.mu.Lock()
+		r.outbox.mu.Lock()
 		r.open++
-		r.o.mu.Unlock()
+		r.outbox.mu.Unlock()
 		deposit.thenLater(r.endUnrouted)
 	}
 }
 
 func (r *Receipt) charge(hop string) {
-	r.o.mu.Lock()
-	defer r.o.mu.Unlock()
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
 	r.charged = append(r.charged, hop)
-	r.o.addBacklog(hop, r.size())
+	r.outbox.addBacklog(hop, r.size())
 }
 
 // returnDeposit reports whether a restored message is a deposit, and if so gives it back to its
@@ -150,7 +150,7 @@ func (o *outbox) returnDeposit(r *Receipt) bool {
 	case isName:
 		return false
 	default:
-		o.n.log.Warn("a stored message stays in the outbox: no adapter takes its address", "address", peerText(r.address))
+		o.node.log.Warn("a stored message stays in the outbox: no adapter takes its address", "address", peerText(r.address))
 	}
 	return true
 }

@@ -11,7 +11,7 @@ import (
 // Receipt tracks a message of [Inlet.SendDurable] or [Node.Deposit] until all its hops have it.
 type Receipt struct {
 	// These fields do not change.
-	o          *outbox
+	outbox     *outbox
 	id         uint64 // rises in the order of arrival
 	address    string
 	payload    []byte
@@ -52,12 +52,12 @@ func (r *Receipt) size() int64 { return int64(len(r.payload) + len(r.address) + 
 // or when its hops have answered. f runs without a lock, possibly before Then returns, and must not
 // block. It is not called after [Node.Stop].
 func (r *Receipt) Then(f func(Outcome)) {
-	r.o.mu.Lock()
+	r.outbox.mu.Lock()
 	answer := r.answer
 	if answer.Kind == wire.StateNone {
 		r.then = f
 	}
-	r.o.mu.Unlock()
+	r.outbox.mu.Unlock()
 	if answer.Kind != wire.StateNone {
 		f(answer)
 	}
@@ -65,22 +65,22 @@ func (r *Receipt) Then(f func(Outcome)) {
 
 // thenLater is Then for a caller that holds a lock: f runs on the outbox's goroutine.
 func (r *Receipt) thenLater(f func(Outcome)) {
-	r.o.mu.Lock()
-	defer r.o.mu.Unlock()
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
 	answer := r.answer
 	r.then = f
 	r.answer = Outcome{}
 	if answer.Kind != wire.StateNone {
-		r.o.answer(r, answer)
+		r.outbox.answer(r, answer)
 	}
 }
 
 // IsStored reports whether the sender is answered as soon as the message is on disk, without
 // waiting for a broker.
 func (r *Receipt) IsStored() bool {
-	r.o.mu.Lock()
-	defer r.o.mu.Unlock()
-	return r.o.store != nil && r.retry >= RetryOutages
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
+	return r.outbox.store != nil && r.retry >= RetryOutages
 }
 
 // mayNeed reports whether the message may still have to be sent to the target, so that it is worth
@@ -92,13 +92,13 @@ func (r *Receipt) mayNeed(t *planTarget) bool {
 // hasGoneTo reports whether a message that is being retried has already been delivered to the
 // target's hop, or is on its way there.
 func (r *Receipt) hasGoneTo(t *planTarget) bool {
-	r.o.mu.Lock()
-	defer r.o.mu.Unlock()
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
 	return r.failures > 0 && (slices.Contains(r.served, t.hopName()) || slices.Contains(r.active, t.hopName()))
 }
 
 func (r *Receipt) beginAttempt(hop string) {
-	o := r.o
+	o := r.outbox
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	r.open++
@@ -113,7 +113,7 @@ func (r *Receipt) beginAttempt(hop string) {
 // attempt went to an adapter or a neighbour, and not straight to a broker. It reports whether the
 // message is held for another attempt.
 func (r *Receipt) endAttempt(t *planTarget, p *plan, isHandover bool, why cause.Cause, outcome Outcome) (isHeld bool) {
-	o := r.o
+	o := r.outbox
 	hop := t.hopName()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -185,22 +185,22 @@ func (r *Receipt) hold(hop string, p *plan, why cause.Cause, outcome Outcome) {
 	r.failedAt = hop
 	r.plan = p
 	r.due = now() + int64(delay)
-	r.o.hold(r, outcome)
+	r.outbox.hold(r, outcome)
 }
 
 // endRouting records that routing has started all attempts for now. hasOthers is set if other
 // subscribers get the message too.
 func (r *Receipt) endRouting(hasOthers bool) {
-	r.o.mu.Lock()
-	defer r.o.mu.Unlock()
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
 	r.isTaken = r.isTaken || hasOthers
 	r.release()
 }
 
 // endUnrouted handles the outcome of a message that ended before it had copies.
 func (r *Receipt) endUnrouted(o Outcome) {
-	r.o.mu.Lock()
-	defer r.o.mu.Unlock()
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
 	if o.Kind != wire.Accepted {
 		r.fail(o)
 	}
@@ -210,8 +210,8 @@ func (r *Receipt) endUnrouted(o Outcome) {
 // awaitRoute ends a resend that found no amqp: hop. The route may be missing only briefly, between
 // a delete and an add.
 func (r *Receipt) awaitRoute(p *plan) {
-	r.o.mu.Lock()
-	defer r.o.mu.Unlock()
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
 	if r.retry == RetryBackPressure {
 		r.fail(outcomeOf(cause.Gone, nil))
 	} else {
@@ -234,6 +234,6 @@ func (r *Receipt) release() {
 	case outcome.Kind == wire.Released && r.isTaken:
 		outcome = outcomeOf(cause.Modified, nil)
 	}
-	r.o.remove(r)
-	r.o.answer(r, outcome)
+	r.outbox.remove(r)
+	r.outbox.answer(r, outcome)
 }

@@ -47,15 +47,15 @@ func (n *Node) SetRetainer(scheme string, x Retainer) { n.outbox.retainer = reta
 // retainer's scheme. A name that a group may pick counts only if it has no routes, and the message
 // would reach nothing else.
 func (b *planner) noteRetained(t *planTarget, varies bool) {
-	if t.optional || t.hop.Scheme != b.n.outbox.retainer.scheme {
+	if t.optional || t.hop.Scheme != b.node.outbox.retainer.scheme {
 		return
 	}
 	if varies {
 		b.depends.bind()
 	}
 	switch name := t.hop.LookupName(); {
-	case !t.inPickOneGroup && !slices.Contains(b.p.retained, name):
-		b.p.retained = append(b.p.retained, name)
+	case !t.inPickOneGroup && !slices.Contains(b.plan.retained, name):
+		b.plan.retained = append(b.plan.retained, name)
 	case t.inPickOneGroup && t.onlyTaps && b.lastResort == "":
 		b.lastResort = name
 	}
@@ -63,7 +63,7 @@ func (b *planner) noteRetained(t *planTarget, varies bool) {
 
 // retainedNames returns the names that a durable message of a link is retained for.
 func (l *inboundLink) retainedNames(address string, p *plan) []string {
-	x := &l.c.n.outbox.retainer
+	x := &l.conn.node.outbox.retainer
 	scheme, _ := routetable.ReservedScheme(address)
 	switch {
 	// The member that routed the message has retained it.
@@ -78,7 +78,7 @@ func (l *inboundLink) retainedNames(address string, p *plan) []string {
 // planAndTable returns the plan of a message, and a snapshot of the table that has the plan's
 // routes. The snapshot is nil if the routes keep changing. The caller holds the lock.
 func (l *inboundLink) planAndTable(m *Message) (p *plan, table *routetable.Snapshot) {
-	n := l.c.n
+	n := l.conn.node
 	for range maxPlanAttempts {
 		p = n.findPlan(l, m)
 		table = n.table.Snapshot()
@@ -101,11 +101,11 @@ func (n *Node) logForMesh(names []string, id stamp, m *Message, retry Retry, tab
 
 // logForMesh is Node.logForMesh for a message of SendDurable. It returns the message's stamp, or zero if it needs none.
 func (in *Inlet) logForMesh(names []string, payload []byte, retry Retry, table *routetable.Snapshot) (stamp, []*Receipt) {
-	n := in.c.n
+	n := in.conn.node
 	id := n.newStamp()
 	m := &Message{}
 	m.setPayload(payload)
-	m.ensureExtras().source = in.l.inlet.source
+	m.ensureExtras().source = in.link.inlet.source
 	deposits, isStored := n.logForMesh(names, id, m, retry, table)
 	if !isStored {
 		return stamp{}, nil
@@ -116,7 +116,7 @@ func (in *Inlet) logForMesh(names []string, payload []byte, retry Retry, table *
 // logForMeshAgain updates the plan of a retained message if its routes have changed while it was held. It deposits the
 // message for the routers that the new plan misses. The caller holds the lock.
 func (l *inboundLink) logForMeshAgain(d *delivery) {
-	n := l.c.n
+	n := l.conn.node
 	x := d.extras()
 	if x.durable.plan == nil || x.durable.plan.isValid(n, n.table.Snapshot()) {
 		return
@@ -124,7 +124,7 @@ func (l *inboundLink) logForMeshAgain(d *delivery) {
 	p, table := l.planAndTable(&d.Message)
 	x.durable.plan = p
 	r := x.durable.receipt
-	if r == nil || !l.c.mayUse(l, d, p) {
+	if r == nil || !l.conn.mayUse(l, d, p) {
 		return
 	}
 	if x.stamp == (stamp{}) {
@@ -143,10 +143,10 @@ func (l *inboundLink) logForMeshAgain(d *delivery) {
 // breaks. It reports whether it has made any deposit.
 func (a *delivery) rescue(t *planTarget, o Outcome) bool {
 	r := a.extra.durable.receipt
-	if r.o.retainer.Retainer == nil || !t.isNeighbour() || o.Kind == wire.Accepted || o.Kind == wire.Rejected {
+	if r.outbox.retainer.Retainer == nil || !t.isNeighbour() || o.Kind == wire.Accepted || o.Kind == wire.Rejected {
 		return false
 	}
-	deposits := r.o.retainer.Rescue(t.queue.target, a.extra.stamp, &a.Message, r.retry, nil)
+	deposits := r.outbox.retainer.Rescue(t.queue.target, a.extra.stamp, &a.Message, r.retry, nil)
 	r.await(deposits)
 	return len(deposits) > 0
 }

@@ -76,7 +76,7 @@ func (n *Node) OpenOutbox(dir string) error {
 	o.store = s
 	restored := slices.SortedFunc(maps.Values(found), byArrival)
 	for _, r := range restored {
-		r.o = o
+		r.outbox = o
 		r.receivedAt = now()
 		r.retry = RetryAll
 		r.isStored = true
@@ -186,7 +186,7 @@ func (o *outbox) commit() {
 	}
 	err := o.write(s, records)
 	if err != nil && !s.isFailing {
-		o.n.log.Error("the outbox cannot be written: publishes and events are acknowledged when their hops have them", "dir", s.dir, "error", err)
+		o.node.log.Error("the outbox cannot be written: publishes and events are acknowledged when their hops have them", "dir", s.dir, "error", err)
 	}
 	s.isFailing = err != nil
 	if s.isFailing {
@@ -201,7 +201,7 @@ func (o *outbox) commit() {
 	o.mu.Unlock()
 	if s.journal.Size() > max(compactOutboxAbove, 2*o.bytes.Load()) {
 		if err := o.compact(s); err != nil {
-			o.n.log.Warn("the outbox cannot be compacted", "dir", s.dir, "error", err)
+			o.node.log.Warn("the outbox cannot be compacted", "dir", s.dir, "error", err)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func (o *outbox) commit() {
 func (o *outbox) write(s *outboxStore, records []outboxRecord) (err error) {
 	switch {
 	case s.journal == nil:
-		err = s.open(o.n, map[uint64]*Receipt{})
+		err = s.open(o.node, map[uint64]*Receipt{})
 	case s.journal.Broken() != nil:
 		err = o.compact(s)
 	}
@@ -262,12 +262,12 @@ func (o *outbox) closeStore() {
 	}
 	o.mu.Unlock()
 	if stored > 0 {
-		o.n.log.Warn("publishes and events remain in the outbox: the next start sends them, unless it is of release 0.1.1 or earlier",
+		o.node.log.Warn("publishes and events remain in the outbox: the next start sends them, unless it is of release 0.1.1 or earlier",
 			"dir", s.dir, "messages", stored)
 	}
 	if s != nil && s.journal != nil {
 		if err := s.journal.Close(); err != nil {
-			o.n.log.Error("the outbox cannot be closed", "dir", s.dir, "error", err)
+			o.node.log.Error("the outbox cannot be closed", "dir", s.dir, "error", err)
 		}
 	}
 }

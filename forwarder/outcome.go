@@ -67,7 +67,7 @@ func (d *delivery) isAcceptedByAll() bool {
 // A copy that was rejected as a loop counts only if all copies were. The previous router ignores a
 // loop, so that outcome must not hide another failure.
 func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
-	isRead := d.in != nil || d.extras().onOutcome != nil || d.extras().pulled != nil // If not, the details would only cost allocations.
+	isRead := d.incoming != nil || d.extras().onOutcome != nil || d.extras().pulled != nil // If not, the details would only cost allocations.
 	switch p := d.plan; {
 	case p.declined != 0:
 		return d.declinedOutcome(p)
@@ -107,7 +107,7 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 // outcome.
 func (c *Copy) severity() int {
 	switch o := c.outcome; {
-	case o.Kind == wire.Rejected && c.in.isPulled() && !c.cause.Rule().Outage: // A retry would repeat it.
+	case o.Kind == wire.Rejected && c.delivery.isPulled() && !c.cause.Rule().Outage: // A retry would repeat it.
 		return 5
 	case o.Kind == wire.Rejected && o.State.Error != nil:
 		return 4
@@ -195,10 +195,10 @@ func (q *sendQueue) peerKind() cause.Peer {
 	switch {
 	case q.leadsToMember():
 		return cause.Member
-	case q.c.peerID != "":
+	case q.conn.peerID != "":
 		return cause.Router
 	case q.peer != nil:
-		return brokerKind(q.c.c.Engine)
+		return brokerKind(q.conn.transport.Engine)
 	}
 	return cause.Other
 }
@@ -207,7 +207,7 @@ func (q *sendQueue) peerKind() cause.Peer {
 // cause's default if that is nil, unless a dead letter is accepted in the message's place. The
 // caller holds the lock of d.conn.
 func (d *delivery) fail(why cause.Cause, state *wire.State) {
-	d.conn.n.count.byCause[why].Add(1)
+	d.conn.node.count.byCause[why].Add(1)
 	if o := outcomeOf(why, state); !d.deadLetterMessage(why, o) {
 		d.giveUp(why, o)
 	}
@@ -223,7 +223,7 @@ func (d *delivery) reject(why cause.Cause, condition wire.Symbol, text string) {
 func (d *delivery) giveUp(why cause.Cause, o Outcome) {
 	hadCopies := len(d.copies) > 0 && !d.plan.tapsOnly
 	if d.Settled && !hadCopies && !d.extras().isLetter { // The failed message is counted for its letter.
-		d.conn.n.count.dropped[why.Rule().Drop].Add(1)
+		d.conn.node.count.dropped[why.Rule().Drop].Add(1)
 	}
 	if !d.Settled || d.extra != nil { // The queue of a demoted copy may be reading that pointer.
 		d.ensureExtras().cause = cmp.Or(d.extras().cause, why) // A stream may fail again while its outcome waits.

@@ -47,7 +47,7 @@ type Scheme interface {
 }
 
 // discard is the outlet of null routes.
-type discard struct{ n *Node }
+type discard struct{ node *Node }
 
 func (discard) Present() bool { return true }
 
@@ -55,10 +55,10 @@ func (discard) Busy() int { return 0 }
 
 // Deliver accepts everything.
 func (o discard) Deliver(batch []*Copy) (int, error) {
-	o.n.count.discarded.Add(uint64(len(batch)))
+	o.node.count.discarded.Add(uint64(len(batch)))
 	for _, c := range batch {
 		c.end(cause.Accepted, nil)
 	}
-	o.n.settle(append([]*Copy(nil), batch...))
+	o.node.settle(append([]*Copy(nil), batch...))
 	return len(batch), nil
 }

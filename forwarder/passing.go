@@ -23,7 +23,7 @@ import (
 // setHome prepares the connection of a listener that has a home, before it is served.
 func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
 	o := c.client.listener
-	c.passed = c.n.links.NewClient(o.Home, c)
+	c.passed = c.node.links.NewClient(o.Home, c)
 	cfg.Answer = c.answerFromHome
 	cfg.AllFields = true // Azure's Python SDKs crash if a frame lacks its trailing fields.
 	if !c.passed.DelegatesLogin() {
@@ -40,16 +40,16 @@ func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
 }
 
 func (c *conn) answerFromHome(ours *engine.Answer) error {
-	if c.c.Engine.Mechanism() == memberlogin.Mechanism {
+	if c.transport.Engine.Mechanism() == memberlogin.Mechanism {
 		return nil
 	}
 	var err error
-	c.account, err = c.n.access.Load().accountOf(c.c.Engine.User(), &c.client)
+	c.account, err = c.node.access.Load().accountOf(c.transport.Engine.User(), &c.client)
 	if err != nil {
 		return &engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: err.Error()}
 	}
 	problem := c.passed.Answer(ours)
-	if c.takesNewTokens(c.n.access.Load()) && !slices.Contains(ours.OfferedCapabilities, amqp.TokenRenewal) {
+	if c.takesNewTokens(c.node.access.Load()) && !slices.Contains(ours.OfferedCapabilities, amqp.TokenRenewal) {
 		ours.OfferedCapabilities = append(slices.Clip(ours.OfferedCapabilities), amqp.TokenRenewal)
 	}
 	return problem
@@ -72,15 +72,15 @@ func (c *conn) naming() linkroute.Naming {
 // mayPassLinks reports whether any link of the connection could be passed. This check is the only
 // cost per message while there is neither a home nor a link route.
 func (c *conn) mayPassLinks() bool {
-	return (c.passed != nil || c.n.table.Snapshot().HasLinkRoutes()) && c.member == nil
+	return (c.passed != nil || c.node.table.Snapshot().HasLinkRoutes()) && c.member == nil
 }
 
 // passing returns the connection's linkroute.Client. At a listener without a home, it is created on
 // first use.
 func (c *conn) passing() *linkroute.Client {
 	if c.passed == nil {
-		c.passed = c.n.links.NewClient("", c)
-		c.passed.Bind(c.c)
+		c.passed = c.node.links.NewClient("", c)
+		c.passed.Bind(c.transport)
 		c.hasPassed.Store(true)
 	}
 	return c.passed
@@ -91,7 +91,7 @@ func (c *conn) ClaimLink(l *engine.Link) bool {
 	if c.claimTokenLink(l) {
 		return true
 	}
-	if !c.mayPassLinks() || !c.n.links.Claims(c.naming(), l.Remote()) {
+	if !c.mayPassLinks() || !c.node.links.Claims(c.naming(), l.Remote()) {
 		return false
 	}
 	if c.hasAllLinks() {
@@ -112,10 +112,10 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 	if !ok || in.asked == (askedAttach{}) {
 		return
 	}
-	revision := c.n.table.Snapshot().Revision()
+	revision := c.node.table.Snapshot().Revision()
 	switch {
 	case c.passed != nil && wire.PeekState(t.State) == wire.Transactional,
-		in.hasTarget && in.unclaimedAt != revision+1 && c.n.links.Claims(c.naming(), recallAttach(l)),
+		in.hasTarget && in.unclaimedAt != revision+1 && c.node.links.Claims(c.naming(), recallAttach(l)),
 		// Messages from another router are not claimed, since it may have given them another
 		// address to route by.
 		!in.hasTarget && c.peerID == "" && c.passing().ClaimsMessage(payload, !t.More):
@@ -176,10 +176,10 @@ func recallAttach(l *engine.Link) *wire.Attach {
 // passToBroker gives the link to linkroute. The messages that have arrived are routed and answered
 // as before.
 func (l *inboundLink) passToBroker() {
-	c := l.c
-	el := l.l
+	c := l.conn
+	el := l.link
 	c.links--
-	c.n.count.by.links[l.class()].Add(-1)
+	c.node.count.by.links[l.class()].Add(-1)
 	l.leave()
 	l.unwatchIfIdle()
 	c.passing().Adopt(el, recallAttach(el), l.attachedAt)
@@ -187,10 +187,10 @@ func (l *inboundLink) passToBroker() {
 
 // passToBroker hands the link of a receiver that has no copies to linkroute.
 func (r *receiver) passToBroker() {
-	c := r.c
-	el := r.l
+	c := r.conn
+	el := r.link
 	c.links--
-	c.n.count.by.links[linkReceiver].Add(-1)
+	c.node.count.by.links[linkReceiver].Add(-1)
 	r.close()
 	c.passing().Adopt(el, recallAttach(el), 0)
 }
@@ -198,7 +198,7 @@ func (r *receiver) passToBroker() {
 // eachClaimed calls f for each link that the node serves itself, but that should be passed
 // according to the function claims. The caller holds the lock.
 func (c *conn) eachClaimed(claims func(linkroute.Naming, *wire.Attach) bool, f func(*engine.Link)) {
-	c.c.Engine.Links(func(l *engine.Link) {
+	c.transport.Engine.Links(func(l *engine.Link) {
 		if a := recallAttach(l); a != nil && claims(c.naming(), a) {
 			f(l)
 		}
@@ -208,10 +208,10 @@ func (c *conn) eachClaimed(claims func(linkroute.Naming, *wire.Attach) bool, f f
 // passClaimedLinks passes the links that a link route now claims. It reports whether any link must
 // first wait for its deliveries. The caller holds the lock.
 func (c *conn) passClaimedLinks() (isWaiting bool) {
-	if !c.mayPassLinks() || !c.c.Engine.IsOpen() {
+	if !c.mayPassLinks() || !c.transport.Engine.IsOpen() {
 		return false
 	}
-	c.eachClaimed(c.n.links.Claims, func(l *engine.Link) {
+	c.eachClaimed(c.node.links.Claims, func(l *engine.Link) {
 		switch r, isReceiver := l.Context.(*receiver); {
 		case l.IsReceiving(), isReceiver && (r.Busy() > 0 || l.HasUnsettled() || l.IsSending()):
 			isWaiting = true
@@ -221,15 +221,15 @@ func (c *conn) passClaimedLinks() (isWaiting bool) {
 			l.Context.(*inboundLink).passToBroker()
 		}
 	})
-	return isWaiting || c.c.Engine.OwesAnswers()
+	return isWaiting || c.transport.Engine.OwesAnswers()
 }
 
 // hiddenPlan returns the plan for a message on a link that a link route now claims, but that has
 // not been handed over. The plan uses the message routes that the link route hides. It is nil if
 // there are none, and for any other link. The caller holds the lock.
 func (l *inboundLink) hiddenPlan(d *delivery) *plan {
-	c := l.c
-	table := l.c.n.table.Snapshot()
+	c := l.conn
+	table := l.conn.node.table.Snapshot()
 	if !table.HasLinkRoutes() || l.unclaimedAt == table.Revision()+1 || !c.client.accepted || l.kind != senderLink {
 		return nil
 	}
@@ -238,7 +238,7 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 	if !l.hasTarget && c.peerID == "" {
 		address = string(to)
 	}
-	if !c.n.links.ClaimsSender(table, c.naming(), address) {
+	if !c.node.links.ClaimsSender(table, c.naming(), address) {
 		// ClaimTransfer sets unclaimedAt for all other links.
 		if c.client.front != nil && l.hasTarget {
 			l.unclaimedAt = table.Revision() + 1
@@ -246,7 +246,7 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 		return nil
 	}
 	hidden := table.WithoutLinkRoutesFor(address)
-	p, _ := c.n.makePlan(c.inquire(hidden, &d.Message), l, string(to), hasTo)
+	p, _ := c.node.makePlan(c.inquire(hidden, &d.Message), l, string(to), hasTo)
 	if !p.hasReceiver() {
 		return nil
 	}
@@ -264,13 +264,13 @@ func (c *conn) mayUseLinkRoute(table *routetable.Snapshot, address string) bool 
 	g, _ := table.LookupLink(address, true)
 	_, isLocal := c.Account()
 	return !slices.ContainsFunc(g.Matches, func(m routetable.Match) bool {
-		return (!isLocal && !c.account.Send.Lists(address)) || (m.Hop != nil && c.n.settingsOf(m.Hop).ClientLogin)
+		return (!isLocal && !c.account.Send.Lists(address)) || (m.Hop != nil && c.node.settingsOf(m.Hop).ClientLogin)
 	})
 }
 
 // Account returns what the client may do, and whether it is a local ANONYMOUS client.
 func (c *conn) Account() (_ *admin.Account, isLocal bool) {
-	return c.account, c.userName() == "" && !c.client.isDelegated && c.n.access.Load().trust.Local(c.client.from)
+	return c.account, c.userName() == "" && !c.client.isDelegated && c.node.access.Load().trust.Local(c.client.from)
 }
 
 // ID returns the number by which operators know the connection.
@@ -281,7 +281,7 @@ func (c *conn) userName() string {
 	if c.client.front != nil {
 		return c.client.front.user
 	}
-	return c.c.Engine.User()
+	return c.transport.Engine.User()
 }
 
 // frontConn makes a connection of DialSelf appear as the client that it serves.
@@ -297,12 +297,12 @@ func (f *frontConn) RemoteAddr() net.Addr { return f.remote }
 // DialSelf returns an in-memory connection on which the node serves the same client again.
 func (c *conn) DialSelf() (net.Conn, error) {
 	ours, theirs := net.Pipe()
-	inner := &conn{n: c.n, id: c.n.nextID.Add(1), client: c.client}
-	inner.client.front = &frontConn{Conn: ours, user: c.userName(), local: c.c.LocalAddr(), remote: c.c.RemoteAddr()}
-	cfg := c.n.engineConfig()
+	inner := &conn{node: c.node, id: c.node.nextID.Add(1), client: c.client}
+	inner.client.front = &frontConn{Conn: ours, user: c.userName(), local: c.transport.LocalAddr(), remote: c.transport.RemoteAddr()}
+	cfg := c.node.engineConfig()
 	cfg.IdleTimeout = -1
-	inner.c = amqp.NewConn(inner.client.front, cfg, nil, func(*amqp.Conn) amqp.Owner { return inner })
-	if !c.n.start(func() { inner.c.Serve() }) {
+	inner.transport = amqp.NewConn(inner.client.front, cfg, nil, func(*amqp.Conn) amqp.Owner { return inner })
+	if !c.node.start(func() { inner.transport.Serve() }) {
 		return nil, errors.New("the router is shutting down")
 	}
 	return theirs, nil

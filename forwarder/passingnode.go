@@ -16,27 +16,27 @@ import (
 )
 
 // linkNode is the node as linkroute sees it.
-type linkNode struct{ n *Node }
+type linkNode struct{ node *Node }
 
 func (x linkNode) Broker(hop *routetable.Hop) linkroute.Broker {
-	h := x.n.settingsOf(hop)
+	h := x.node.settingsOf(hop)
 	hasCertificate := h.TLS != nil && (len(h.TLS.Certificates) > 0 || h.TLS.GetClientCertificate != nil)
 	return linkroute.Broker{
 		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: h.ClientLogin,
-		HasUser: h.User != "" || h.Tokens != nil || hasCertificate, IsListed: x.n.hops.Load().By[HopKey(hop)] != nil,
-		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost, Spreads: func() bool { return x.n.settingsOf(hop).Spread },
-		Dial: func() ([]amqp.DialOptions, error) { return x.n.dialOptions(hop) },
+		HasUser: h.User != "" || h.Tokens != nil || hasCertificate, IsListed: x.node.hops.Load().By[HopKey(hop)] != nil,
+		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost, Spreads: func() bool { return x.node.settingsOf(hop).Spread },
+		Dial: func() ([]amqp.DialOptions, error) { return x.node.dialOptions(hop) },
 	}
 }
 
 func (x linkNode) Counter(route *routetable.Route) linkroute.Counter {
-	return passedRoute{x.n.CounterOf(route)}
+	return passedRoute{x.node.CounterOf(route)}
 }
 
 func (x linkNode) HopCounter(name string) linkroute.HopCounter {
-	x.n.mu.Lock()
-	defer x.n.mu.Unlock()
-	return passedHop{x.n.hopCountFor(name)}
+	x.node.mu.Lock()
+	defer x.node.mu.Unlock()
+	return passedHop{x.node.hopCountFor(name)}
 }
 
 // passedRoute and passedHop count the messages of passed links.
@@ -78,7 +78,7 @@ func (n *Node) followLinks(f *linkFollower) {
 	n.warnOfOtherProtocols()
 	for _, c := range n.connections() {
 		if c.client.accepted && (c.home() != "" || table.HasLinkRoutes()) {
-			c.c.Do(func() { f.isWaiting = c.passClaimedLinks() || f.isWaiting })
+			c.transport.Do(func() { f.isWaiting = c.passClaimedLinks() || f.isWaiting })
 		}
 	}
 }
@@ -89,7 +89,7 @@ func (n *Node) previewLinks(edit admin.LinkEdit) (links int, warnings []string) 
 	claims := n.links.ClaimsOf(edit.After)
 	for _, c := range n.connections() {
 		if c.client.accepted && (c.home() != "" || edit.After.HasLinkRoutes()) {
-			c.c.Do(func() { c.eachClaimed(claims, func(*engine.Link) { p.Links++ }) })
+			c.transport.Do(func() { c.eachClaimed(claims, func(*engine.Link) { p.Links++ }) })
 		}
 	}
 	return p.Links, p.Warnings

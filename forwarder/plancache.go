@@ -55,8 +55,8 @@ func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 		l.handleTableChange(s)
 	}
 	to, hasTo := m.lookupName()
-	shares := hasTo && !l.hasTarget && !l.c.client.direct && l.inlet.sharesPlans()
-	if p := l.c.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(n, s) {
+	shares := hasTo && !l.hasTarget && !l.conn.client.direct && l.inlet.sharesPlans()
+	if p := l.conn.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(n, s) {
 		return p
 	}
 	last := l.plans.last
@@ -69,7 +69,7 @@ func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
 	} else if hasTo && l.plans.repeatsLast(to) && last.isValid(n, s) {
 		return last
 	}
-	x := l.c.inquire(s, m)
+	x := l.conn.inquire(s, m)
 	if p := n.findByAnswers(x, l, view(to), hasTo); p != nil {
 		return p
 	}
@@ -106,7 +106,7 @@ func (d *delivery) planOfAddress() *plan {
 	}
 	c := d.conn
 	to, hasTo := d.lookupName()
-	p, _ := c.n.makePlan(c.inquire(c.n.table.Snapshot(), &d.Message), d.link, string(to), hasTo)
+	p, _ := c.node.makePlan(c.inquire(c.node.table.Snapshot(), &d.Message), d.link, string(to), hasTo)
 	p.generation.Store(d.extras().attempt.generation)
 	return p
 }
@@ -144,7 +144,7 @@ func (n *Node) findByAddress(s *routetable.Snapshot, l *inboundLink, to []byte, 
 func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
 	l.plans.generation = s.Generation()
 	l.plans.current = false
-	if at := l.c.clock(); at-l.plans.sweptAt > int64(planSweepInterval) {
+	if at := l.conn.clock(); at-l.plans.sweptAt > int64(planSweepInterval) {
 		l.plans.sweptAt = at
 		l.sweepPlans(s)
 	}
@@ -190,7 +190,7 @@ func (c *planCache) latest(n *Node) *plan {
 func (l *inboundLink) cachePlan(p *plan) {
 	x := &l.plans
 	defer l.countPlans(len(x.byTo))
-	if x.byTo == nil || len(x.byTo) >= maxPlans || (len(x.byTo) >= fewPlans && l.c.n.cachedPlans.Load() >= allPlans) {
+	if x.byTo == nil || len(x.byTo) >= maxPlans || (len(x.byTo) >= fewPlans && l.conn.node.cachedPlans.Load() >= allPlans) {
 		x.byTo = map[string]*plan{}
 	}
 	x.byTo[p.name] = p
@@ -200,8 +200,8 @@ func (l *inboundLink) cachePlan(p *plan) {
 func (l *inboundLink) sweepPlans(s *routetable.Snapshot) {
 	x := &l.plans
 	defer l.countPlans(len(x.byTo))
-	maps.DeleteFunc(x.byTo, func(_ string, p *plan) bool { return !p.isValid(l.c.n, s) })
-	if x.noTo != nil && !x.noTo.isValid(l.c.n, s) {
+	maps.DeleteFunc(x.byTo, func(_ string, p *plan) bool { return !p.isValid(l.conn.node, s) })
+	if x.noTo != nil && !x.noTo.isValid(l.conn.node, s) {
 		x.noTo = nil
 	}
 }
@@ -214,8 +214,8 @@ func (l *inboundLink) dropPlans() {
 
 // countPlans updates Node.cachedPlans. Inlets are not counted, since nothing reports their end.
 func (l *inboundLink) countPlans(before int) {
-	if l.l != nil {
-		l.c.n.cachedPlans.Add(int64(len(l.plans.byTo) - before))
+	if l.link != nil {
+		l.conn.node.cachedPlans.Add(int64(len(l.plans.byTo) - before))
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 // pattern of the plan matches one of these names, so the plan becomes invalid when any of its
 // groups changes.
 type dependence struct {
-	x *inquiry
-	p *plan
+	inquiry *inquiry
+	plan    *plan
 
 	questions []question
 	varying   []string // the names that were derived from this message's address
@@ -33,13 +33,13 @@ type askedName struct {
 // returns that name. If no name matched, or only fallback routes did, the plan depends on all the
 // names.
 func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []routetable.Group, found bool) askedName {
-	p := d.p
+	p := d.plan
 	if !hasTo && !l.hasTarget {
 		return askedName{}
 	}
 	stops := found && !slices.ContainsFunc(groups, func(g routetable.Group) bool { return g.Fallback })
-	m := d.x.askFirst(l, to, hasTo)
-	own := askedName{text: d.x.names[0], varies: hasTo && !m.Plain && !l.c.n.isSpecial(to), selective: m.Selective}
+	m := d.inquiry.askFirst(l, to, hasTo)
+	own := askedName{text: d.inquiry.names[0], varies: hasTo && !m.Plain && !l.conn.node.isSpecial(to), selective: m.Selective}
 	p.tested = m.Tested
 	p.anyName = own.varies
 	isOwn := len(groups) > 0 && p.address == own.text
@@ -78,11 +78,11 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 // inner records the lookup of the name that a route leads to. under is the name that the route
 // matched.
 func (d *dependence) inner(r *routetable.Route, name string, under askedName) askedName {
-	if !under.varies || !r.HasCaptures() || !d.p.anyName {
+	if !under.varies || !r.HasCaptures() || !d.plan.anyName {
 		return d.fixed(name)
 	}
-	m := d.x.matcher.Match(d.x.s, name, d.x.property)
-	d.p.tested = d.p.tested || m.Tested
+	m := d.inquiry.matcher.Match(d.inquiry.snapshot, name, d.inquiry.property)
+	d.plan.tested = d.plan.tested || m.Tested
 	d.questions = append(d.questions, question{kind: askCaptured, route: r, of: under.question})
 	return d.note(askedName{name, !m.Plain, len(d.questions), m.Selective})
 }
@@ -90,9 +90,9 @@ func (d *dependence) inner(r *routetable.Route, name string, under askedName) as
 // fixed records the lookup of a name that every message of the plan has.
 func (d *dependence) fixed(name string) askedName {
 	a := askedName{text: name}
-	if d.x.s.HasWhen() {
-		if m := d.x.matcher.Match(d.x.s, name, d.x.property); m.Tested {
-			d.p.tested = true
+	if d.inquiry.snapshot.HasWhen() {
+		if m := d.inquiry.matcher.Match(d.inquiry.snapshot, name, d.inquiry.property); m.Tested {
+			d.plan.tested = true
 			a.selective = m.Selective
 			d.questions = append(d.questions, question{kind: askName, name: name})
 		}
@@ -104,7 +104,7 @@ func (d *dependence) note(a askedName) askedName {
 	if a.varies {
 		d.varying = append(d.varying, a.text)
 	}
-	d.p.deps.add(a.text)
+	d.plan.deps.add(a.text)
 	return a
 }
 
@@ -123,17 +123,17 @@ func (d *dependence) expand(r *routetable.Route, under askedName) {
 // bind restricts the plan to its own address, because the plan contains text from that address or
 // was shaped by it.
 func (d *dependence) bind() {
-	if !d.p.anyName {
+	if !d.plan.anyName {
 		return
 	}
-	d.p.anyName = false
-	d.p.byOwnName = false
+	d.plan.anyName = false
+	d.plan.byOwnName = false
 	d.questions = append(d.questions, question{kind: askAddress})
 }
 
 // conclude removes the address from a plan that serves any address with the same answers.
 func (d *dependence) conclude() {
-	p := d.p
+	p := d.plan
 	if h := p.hops; h.foreign || h.neighbour || h.replyLink || p.problem.text != "" || slices.Contains(d.varying, p.problem.unmatchedName) {
 		d.bind()
 	}

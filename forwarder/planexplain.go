@@ -119,7 +119,7 @@ func (p *peer) describe(hop *routetable.Hop) pick.Hop {
 			h.Status = pick.Down
 		}
 	}
-	if p.down.Load() || p.n.isDrained(hop.Text) {
+	if p.down.Load() || p.node.isDrained(hop.Text) {
 		h.Status = pick.Down
 	}
 	return h

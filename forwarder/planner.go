@@ -21,11 +21,11 @@ func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*pla
 func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOptional bool) (*plan, dependence) {
 	n.count.plans.Add(1)
 	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: n.pruned.Load()}}
-	p.generation.Store(x.s.Generation())
+	p.generation.Store(x.snapshot.Generation())
 	if n.ownedPlan(x, p, l, to, hasTo) {
-		return p, dependence{p: p}
+		return p, dependence{plan: p}
 	}
-	groups, address, found := x.s.Route(x.groups[:0], to, hasTo, l.target, l.hasTarget, x.property)
+	groups, address, found := x.snapshot.Route(x.groups[:0], to, hasTo, l.target, l.hasTarget, x.property)
 	var direct *routetable.Hop
 	if !found && areOptional(groups) {
 		direct = l.directHop(to, hasTo)
@@ -36,7 +36,7 @@ func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOpt
 		}
 	}
 	p.address = address
-	b := planner{n: n, p: p, from: l, hasTo: hasTo, skipsOptional: skipsOptional, all: map[Outlet]*planTarget{}, depends: dependence{x: x, p: p}}
+	b := planner{node: n, plan: p, from: l, hasTo: hasTo, skipsOptional: skipsOptional, all: map[Outlet]*planTarget{}, depends: dependence{inquiry: x, plan: p}}
 	b.under = b.depends.first(l, to, hasTo, groups, found)
 	if len(groups) > 0 { // Optional routes yield groups even if found is false.
 		p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)
@@ -62,7 +62,7 @@ func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOpt
 // directHop returns the hop of an address that is an amqp URL, if the client's listener dials such
 // addresses.
 func (l *inboundLink) directHop(to string, hasTo bool) *routetable.Hop {
-	if !l.c.client.direct {
+	if !l.conn.client.direct {
 		return nil
 	}
 	address := to
@@ -98,8 +98,8 @@ func (n *Node) direct(p *plan, l *inboundLink, hop *routetable.Hop, to string, h
 
 // planner is the state of one call of makePlan.
 type planner struct {
-	n     *Node
-	p     *plan
+	node  *Node
+	plan  *plan
 	from  *inboundLink
 	hasTo bool
 
@@ -129,14 +129,14 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 	var at []int32
 	for i := range groups {
 		g := &groups[i]
-		place := int32(len(b.p.groups))
-		b.p.groups = append(b.p.groups, planGroup{})
+		place := int32(len(b.plan.groups))
+		b.plan.groups = append(b.plan.groups, planGroup{})
 		var targets []planTarget
 		members := make([]routetable.Match, 0, 8) // the matches of the targets, if the group picks one
 		if pick.All(g) {
 			targets = make([]planTarget, 0, len(g.Matches)) // b.all points into it, so it must not grow.
 		}
-		routes := b.n.routeCounts.find(g.Matches)
+		routes := b.node.routeCounts.find(g.Matches)
 		certain := pick.All(g) && !outer.inPickOneGroup
 		for j := range g.Matches {
 			isOptional := g.Matches[j].Route.Optional
@@ -146,18 +146,18 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 			if !b.follows(&g.Matches[j]) || b.givesWay(&g.Matches[j], groups) {
 				continue
 			}
-			b.p.hasOptional = b.p.hasOptional || isOptional
+			b.plan.hasOptional = b.plan.hasOptional || isOptional
 			b.depends.expand(g.Matches[j].Route, b.under)
-			if r := g.Matches[j].Route; b.p.deadLetter == "" && !r.Optional && !outer.optional {
-				b.p.deadLetter = r.DeadLetter
+			if r := g.Matches[j].Route; b.plan.deadLetter == "" && !r.Optional && !outer.optional {
+				b.plan.deadLetter = r.DeadLetter
 			}
 			if g.Matches[j].Hop == nil {
-				b.p.unreachable++
+				b.plan.unreachable++
 				b.problem = g.Matches[j].Problem
 				continue
 			}
 			used.routes = append(used.routes, routes[j])
-			b.p.hasFallback = b.p.hasFallback || g.Fallback
+			b.plan.hasFallback = b.plan.hasFallback || g.Fallback
 			t, ok := b.target(&g.Matches[j], used, outer, depth, !pick.All(g))
 			t.route = routes[j]
 			t.route.isPicked.Store(!pick.All(g))
@@ -181,8 +181,8 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		}
 		rule := pick.New(g, members, &routes[0].cursor)
 		rule.PreferFirst = !slices.ContainsFunc(targets, func(t planTarget) bool { return !prefersFirst(t.outlet) })
-		b.p.groups[place].targets = targets
-		b.p.groups[place].rule = rule
+		b.plan.groups[place].targets = targets
+		b.plan.groups[place].rule = rule
 		at = append(at, place)
 	}
 	return at
@@ -210,7 +210,7 @@ func (b *planner) nest(t *planTarget, at targetRef) {
 	if len(t.inner) != 1 {
 		return
 	}
-	g := &b.p.groups[t.inner[0]]
+	g := &b.plan.groups[t.inner[0]]
 	g.outer = at
 	g.isOnly = !g.rule.All() || len(g.targets) == 1
 }
@@ -256,7 +256,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	}
 	switch scheme := m.Hop.Scheme; {
 	case scheme == "null":
-		t.outlet = discard{b.n}
+		t.outlet = discard{b.node}
 		t.isNull = true
 		if !t.optional {
 			b.nulls++
@@ -265,30 +265,30 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		}
 		return t, picksOne
 	case scheme == "link":
-		if r := b.n.receiver(m.Hop.Name); r != nil {
+		if r := b.node.receiver(m.Hop.Name); r != nil {
 			t.outlet = &r.sendQueue
 			t.interest = r.hashInterest()
 			if r.competes {
 				t.consumer = r
 			}
 			if r.toRouter {
-				b.p.hops.dialled = true
-				b.p.hops.replyLink = true
+				b.plan.hops.dialled = true
+				b.plan.hops.replyLink = true
 			} else if r.toSource {
-				b.p.hops.dialled = true
+				b.plan.hops.dialled = true
 			} else {
-				b.p.hops.receiver = true
+				b.plan.hops.receiver = true
 			}
 			if m.Route.Origin != "link:"+m.Hop.Name { // Otherwise the route is removed with the receiver.
-				b.p.deps.queues = append(b.p.deps.queues, &r.sendQueue)
+				b.plan.deps.queues = append(b.plan.deps.queues, &r.sendQueue)
 			}
-		} else if in := b.n.cluster.remoteInterest(m.Hop.Name); in != nil && b.memberTarget(&t, in, m.Route) {
+		} else if in := b.node.cluster.remoteInterest(m.Hop.Name); in != nil && b.memberTarget(&t, in, m.Route) {
 			return t, true
 		}
 	case scheme == "amqp" || scheme == "amqps":
-		if capturesPeer(m.Route.Address) && !b.n.mayChoose(m.Hop) {
-			b.p.unreachable++
-			b.p.temporary = true
+		if capturesPeer(m.Route.Address) && !b.node.mayChoose(m.Hop) {
+			b.plan.unreachable++
+			b.plan.temporary = true
 			break
 		}
 		q := b.dialled(m)
@@ -296,26 +296,26 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 		if !m.Route.DynamicHost {
 			q.peer.named.Store(true)
 		}
-		b.p.hops.dialled = true
-		b.p.hops.onward = true
-		b.p.noteNames(m.Hop, m.Route, q.peer.isRouter.Load())
+		b.plan.hops.dialled = true
+		b.plan.hops.onward = true
+		b.plan.noteNames(m.Hop, m.Route, q.peer.isRouter.Load())
 		// Otherwise the outer route has already checked this target.
 		if outer.hop == nil || m.Hop.Name != outer.hop.Text {
-			b.p.noteTarget(m.Hop.Name, m.Route.Address)
+			b.plan.noteTarget(m.Hop.Name, m.Route.Address)
 		}
 	case m.Hop.IsName():
-		t.outlet, _ = b.n.owned(m.Hop.Text, b.from.inlet.inside)
+		t.outlet, _ = b.node.owned(m.Hop.Text, b.from.inlet.inside)
 		if t.outlet == nil {
 			b.through = append(b.through[:depth-1], m.Route.ID)
 			t, ok := b.name(m.Route, t, used, depth)
 			b.through = b.through[:depth-1]
 			return t, ok
 		}
-		b.p.hops.foreign = true
-		b.p.hops.onward = true
+		b.plan.hops.foreign = true
+		b.plan.hops.onward = true
 	default:
-		if s := b.n.schemes[m.Hop.Scheme]; s != nil {
-			name := b.p.address
+		if s := b.node.schemes[m.Hop.Scheme]; s != nil {
+			name := b.plan.address
 			if outer.hop != nil {
 				name = outer.hop.LookupName()
 			}
@@ -324,21 +324,21 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 				break
 			}
 			t.outlet = s.Outlet(m.Hop, m.Route, name)
-			b.p.hops.foreign = true
+			b.plan.hops.foreign = true
 		} else {
-			b.p.unreachable++
+			b.plan.unreachable++
 			b.problem = "this router has no adapter enabled for the scheme " + m.Hop.Scheme + ":"
 		}
 	}
 	if t.outlet == nil {
 		// Nothing signals when the hop appears, so the plan must not outlive this generation of the
 		// table.
-		b.p.deps.volatile = true
-		b.p.problem.absentHop = m.Hop.Text
+		b.plan.deps.volatile = true
+		b.plan.problem.absentHop = m.Hop.Text
 		return t, false
 	}
 	if t.timeout == 0 {
-		t.timeout = b.n.options.DeliveryTimeout
+		t.timeout = b.node.options.DeliveryTimeout
 	}
 	t.setOutlet(t.outlet)
 	b.tally(&t)
@@ -354,8 +354,8 @@ type hopTarget struct {
 // dialled returns the send queue of a route to an amqp: hop. If several routes lead to one target,
 // the first sets the terminus, so that the target gets only one copy.
 func (b *planner) dialled(m *routetable.Match) *sendQueue {
-	key := b.from.queueKeyFor(m.Hop, b.p, b.hasTo)
-	target := hopTarget{b.n.peerFor(m.Hop), key}
+	key := b.from.queueKeyFor(m.Hop, b.plan, b.hasTo)
+	target := hopTarget{b.node.peerFor(m.Hop), key}
 	if !m.Hop.HasName && !key.anonymous { // The address is the target.
 		b.depends.bind()
 	}
@@ -371,7 +371,7 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 		}
 		b.termini[target] = key.terminus
 	}
-	return b.n.queueFor(m.Hop, key)
+	return b.node.queueFor(m.Hop, key)
 }
 
 // neighbour returns the send queue to a hop that is a neighbour, or nil. Messages from the hop's own
@@ -387,9 +387,9 @@ func (b *planner) neighbour(s Scheme, hop *routetable.Hop, name string) *sendQue
 	}
 	q := nb.queueFor(hop, lookedUp)
 	if q != nil {
-		b.p.hops.dialled = true
-		b.p.hops.neighbour = true
-		b.p.deps.queues = append(b.p.deps.queues, q)
+		b.plan.hops.dialled = true
+		b.plan.hops.neighbour = true
+		b.plan.deps.queues = append(b.plan.deps.queues, q)
 	}
 	return q
 }
@@ -414,12 +414,12 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 		return t, false
 	}
 	under := b.under
-	x := b.depends.x
+	x := b.depends.inquiry
 	b.under = b.depends.inner(r, t.hop.LookupName(), under)
-	groups := x.s.Inner(nil, t.hop, x.property)
-	b.p.selective = b.p.selective || (!t.optional && b.under.selective != 0)
+	groups := x.snapshot.Inner(nil, t.hop, x.property)
+	b.plan.selective = b.plan.selective || (!t.optional && b.under.selective != 0)
 	if !t.optional && !slices.ContainsFunc(groups, b.counts) {
-		b.p.declined |= b.under.selective
+		b.plan.declined |= b.under.selective
 	}
 	used := outer
 	if t.inPickOneGroup {
@@ -439,8 +439,8 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 		case routetable.AllowsNoSubscriber(t.hop.Scheme) && t.optional:
 		case routetable.AllowsNoSubscriber(t.hop.Scheme):
 			b.quiet++
-		case b.p.problem.unmatchedName == "":
-			b.p.problem.unmatchedName = t.hop.LookupName()
+		case b.plan.problem.unmatchedName == "":
+			b.plan.problem.unmatchedName = t.hop.LookupName()
 		}
 		return t, false
 	}
@@ -449,7 +449,7 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 
 // conclude sets the plan's result from the targets that were counted.
 func (b *planner) conclude() {
-	p := b.p
+	p := b.plan
 	if b.lookups > 0 {
 		p.lookup.dedupe()
 	}

@@ -15,10 +15,10 @@ import (
 // pendingLookup is a message whose lookup was deferred. Its plan is cached either by address, or
 // "by answers" in the decision tree that planquestions.go describes.
 type pendingLookup struct {
-	d      *delivery
-	bucket *planBucket // nil for a lookup by answers, until the first question is asked
-	tag    uint8
-	guess  *plan // the plan with that tag; may be nil or, rarely, have another key
+	delivery *delivery
+	bucket   *planBucket // nil for a lookup by answers, until the first question is asked
+	tag      uint8
+	guess    *plan // the plan with that tag; may be nil or, rarely, have another key
 
 	// These are set for a lookup by answers.
 	table *routetable.Snapshot
@@ -54,7 +54,7 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 		if !l.plans.changed || !last.tested || !last.needsOneQuestion() || l.kind != senderLink {
 			return false
 		}
-		x := c.inquire(c.n.table.Snapshot(), &d.Message)
+		x := c.inquire(c.node.table.Snapshot(), &d.Message)
 		if !x.matcher.Prefetch(x.noteProperty) {
 			return false
 		}
@@ -63,7 +63,7 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 		return false
 	default:
 		to, _ := d.To()
-		bucket, tag = c.n.shared.bucket(to)
+		bucket, tag = c.node.shared.bucket(to)
 		if bucket == nil {
 			return false
 		}
@@ -72,8 +72,8 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 	if !d.Settled {
 		prefetch.Bytes(unsafe.SliceData(d.buf), uintptr(min(len(d.Payload), 256)))
 	}
-	c.c.Engine.AfterTransfers(c)
-	c.reader.pending = append(c.reader.pending, pendingLookup{d: d, bucket: bucket, tag: tag, read: read})
+	c.transport.Engine.AfterTransfers(c)
+	c.reader.pending = append(c.reader.pending, pendingLookup{delivery: d, bucket: bucket, tag: tag, read: read})
 	if len(c.reader.pending) == maxPendingLookups {
 		c.forwardPending()
 	}
@@ -111,7 +111,7 @@ func (c *conn) forwardPending() {
 		}
 	}
 	for i := range all {
-		all[i].d.copyIfUnsettled()
+		all[i].delivery.copyIfUnsettled()
 		if p := all[i].guess; p != nil {
 			prefetch.ToRead(unsafe.StringData(p.key), 1)
 			if q := p.target.queue; q != nil {
@@ -122,11 +122,11 @@ func (c *conn) forwardPending() {
 	}
 	for i := range all {
 		g := &all[i]
-		if l := g.d.link; g.table == nil && g.guess != nil && g.guess.scheme == l.inlet.own {
+		if l := g.delivery.link; g.table == nil && g.guess != nil && g.guess.scheme == l.inlet.own {
 			l.plans.last = g.guess // findPlan tries this plan first.
 		}
 		c.reader.ahead = g
-		c.forward(g.d.link, g.d)
+		c.forward(g.delivery.link, g.delivery)
 	}
 	clear(all)
 	c.reader.pending = all[:0]
@@ -135,17 +135,17 @@ func (c *conn) forwardPending() {
 
 // askPending asks the first question for each lookup by answers, and prefetches its bucket.
 func (c *conn) askPending(all []pendingLookup) {
-	s := c.n.table.Snapshot()
+	s := c.node.table.Snapshot()
 	keys := c.reader.keys[:0]
 	for i := range all {
 		g := &all[i]
 		if g.bucket != nil {
 			continue
 		}
-		to, hasTo := g.d.lookupName()
-		x := c.inquire(s, &g.d.Message)
+		to, hasTo := g.delivery.lookupName()
+		x := c.inquire(s, &g.delivery.Message)
 		x.read = g.read
-		x.askFirst(g.d.link, view(to), hasTo)
+		x.askFirst(g.delivery.link, view(to), hasTo)
 		if len(x.key) > maxPendingKey {
 			continue
 		}
@@ -154,7 +154,7 @@ func (c *conn) askPending(all []pendingLookup) {
 		g.name = to
 		g.hasTo = hasTo
 		g.key = keys[len(keys)-len(x.key):]
-		g.bucket, g.tag = c.n.byAnswers.bucket(x.key)
+		g.bucket, g.tag = c.node.byAnswers.bucket(x.key)
 		prefetch.ToRead(g.bucket, 1)
 	}
 	c.reader.keys = keys
@@ -163,7 +163,7 @@ func (c *conn) askPending(all []pendingLookup) {
 // planFor returns the plan that the first question has led to, if the message is still looked up by the
 // same name in the same table. g may be nil.
 func (g *pendingLookup) planFor(s *routetable.Snapshot, m *Message, name []byte, hasTo bool) *plan {
-	if g == nil || g.table != s || m != &g.d.Message || g.guess == nil || g.guess.branch != nil ||
+	if g == nil || g.table != s || m != &g.delivery.Message || g.guess == nil || g.guess.branch != nil ||
 		g.guess.key != string(g.key) || hasTo != g.hasTo || string(name) != string(g.name) {
 		return nil
 	}

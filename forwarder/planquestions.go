@@ -58,9 +58,9 @@ type branch struct {
 
 // inquiry is the state of one message on its way through the decision tree. Its buffers are reused.
 type inquiry struct {
-	s       *routetable.Snapshot
-	message *Message
-	from    *conn // the connection that the message arrived on
+	snapshot *routetable.Snapshot
+	message  *Message
+	from     *conn // the connection that the message arrived on
 
 	matcher    routetable.Matcher
 	properties wire.PropertyReader
@@ -98,7 +98,7 @@ func (c *conn) inquire(s *routetable.Snapshot, m *Message) *inquiry {
 		c.inquiry = inquiries.Get().(*inquiry)
 	}
 	x := c.inquiry
-	x.s = s
+	x.snapshot = s
 	x.message = m
 	x.from = c
 	x.read.name = ""
@@ -115,7 +115,7 @@ func (c *conn) inquire(s *routetable.Snapshot, m *Message) *inquiry {
 func (c *conn) releaseInquiry() {
 	if x := c.inquiry; x != nil {
 		c.inquiry = nil
-		x.s = nil
+		x.snapshot = nil
 		x.message = nil
 		x.from = nil
 		x.read = readAhead{}
@@ -154,11 +154,11 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 	switch {
 	case !hasTo:
 		name = l.target
-	case l.c.n.isSpecial(to):
+	case l.conn.node.isSpecial(to):
 		written = to
 	}
 	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != ""
-	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.c.client.direct)<<2 | bit(hasMore)<<3 | bit(l.inlet.filter != nil)<<4 | bit(l.isCarrier())<<5
+	flags := bit(hasTo) | bit(l.hasTarget)<<1 | bit(l.conn.client.direct)<<2 | bit(hasMore)<<3 | bit(l.inlet.filter != nil)<<4 | bit(l.isCarrier())<<5
 	x.key = appendText(append(x.key[:0], firstQuestion, flags), l.target)
 	if hasMore {
 		x.key = appendText(appendText(appendText(x.key, l.inlet.own), l.inlet.inside), written)
@@ -204,7 +204,7 @@ func (x *inquiry) ask(b *branch) {
 
 // match looks a name up, and appends the answer to the key.
 func (x *inquiry) match(name string) *routetable.Matched {
-	m := x.matcher.Match(x.s, name, x.property)
+	m := x.matcher.Match(x.snapshot, name, x.property)
 	x.names = append(x.names, name)
 	x.key = append(x.key, m.Mode, byte(m.Selective)<<1|bit(m.Tested))
 	for _, key := range m.Keys {
@@ -220,7 +220,7 @@ func (n *Node) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) 
 		if !hasTo {
 			name = l.target
 		}
-		if x.matcher.Repeats(x.s, name, x.property) && a.plan.isValid(n, x.s) {
+		if x.matcher.Repeats(x.snapshot, name, x.property) && a.plan.isValid(n, x.snapshot) {
 			return a.plan
 		}
 	}
@@ -229,13 +229,13 @@ func (n *Node) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) 
 	}
 	x.askFirst(l, to, hasTo)
 	for last := l.plans.last; ; {
-		if last != nil && last.isByAnswers() && last.key == string(x.key) && last.isValid(n, x.s) {
+		if last != nil && last.isByAnswers() && last.key == string(x.key) && last.isValid(n, x.snapshot) {
 			if last.tested && last.needsOneQuestion() {
 				x.answered = firstAnswer{l, hasTo, last}
 			}
 			return last
 		}
-		p := n.byAnswers.get(n, x.s, "", x.key)
+		p := n.byAnswers.get(n, x.snapshot, "", x.key)
 		if p == nil || p.branch == nil {
 			return p
 		}
@@ -248,10 +248,10 @@ func (n *Node) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) 
 func (n *Node) keepByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool, questions []question, p *plan) {
 	x.askFirst(l, to, hasTo)
 	for _, q := range questions {
-		node := n.byAnswers.get(n, x.s, "", x.key)
+		node := n.byAnswers.get(n, x.snapshot, "", x.key)
 		if node == nil || node.branch == nil || !node.branch.equals(q) {
 			node = &plan{branch: &branch{n.branches.Add(1), q}}
-			node.generation.Store(x.s.Generation())
+			node.generation.Store(x.snapshot.Generation())
 			n.byAnswers.put("", string(x.key), node)
 		}
 		x.ask(node.branch)

@@ -24,7 +24,7 @@ func planningNode(t testing.TB) (*Node, *routetable.Table) {
 	}
 	n.mu.Lock()
 	for id := range uint64(3) {
-		n.receivers[id+1] = &receiver{id: id + 1, sendQueue: sendQueue{n: n}}
+		n.receivers[id+1] = &receiver{id: id + 1, sendQueue: sendQueue{node: n}}
 	}
 	n.mu.Unlock()
 	t.Cleanup(func() {
@@ -102,7 +102,7 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 		for range 6 {
 			edit()
 		}
-		links := []*inboundLink{{c: n.self}, {c: n.self}, {c: n.self, hasTarget: true, target: "t"}, {c: n.self, hasTarget: true, target: "a/2"}}
+		links := []*inboundLink{{conn: n.self}, {conn: n.self}, {conn: n.self, hasTarget: true, target: "t"}, {conn: n.self, hasTarget: true, target: "a/2"}}
 		for i := range 400 {
 			if i%50 == 49 {
 				edit()
@@ -143,7 +143,7 @@ func TestAPlanIsNotSharedWithAnAddressThatALinkRouteTakes(t *testing.T) {
 	n, table := planningNode(t)
 	table.Add("*", "link:1")
 	table.Add("a/*", "amqp://u$1@"+hop.Addr().String(), routetable.WithMode(routetable.ModeLink))
-	l := &inboundLink{c: n.self}
+	l := &inboundLink{conn: n.self}
 	n.self.lock()
 	defer n.self.release()
 	for _, name := range []string{"a/no/user", "a/no/user", "a/1"} {
@@ -175,7 +175,7 @@ func TestPredicatesAndWildcardsNeedNoPlanAndNoMemoryPerMessage(t *testing.T) {
 			n, table := planningNode(t)
 			table.Add("out/%", "link:1")
 			c.fill(table)
-			l := &inboundLink{c: n.self, target: c.target, hasTarget: c.target != ""}
+			l := &inboundLink{conn: n.self, target: c.target, hasTarget: c.target != ""}
 			var messages []*Message
 			for i := range 500 {
 				messages = append(messages, scanned(t, strings.Replace(c.to, "%d", strconv.Itoa(i), 1), map[string]any{"k": strconv.Itoa(i % 4)}))

@@ -25,7 +25,7 @@ const maxProbers = 4
 
 // peerQuarantine is a peer's copies in doubt. It exists while there are any.
 type peerQuarantine struct {
-	p       *peer
+	peer    *peer
 	dial    amqp.DialOptions
 	groups  []*suspects // kept in round-robin order
 	targets map[string]*quarantine.Target
@@ -53,35 +53,35 @@ func (c *conn) leadsToBroker() bool { return c.peerID == "" && c.dialledBy != ni
 // an error while the connection stays open, or if a copy is lost for the second time.
 func (q *sendQueue) suspectsMessage(session *engine.Session, err error) bool {
 	p := q.peer
-	c := q.c
-	if len(q.resend)+len(q.released) == 0 || !c.leadsToBroker() || p.n.draining.Load() {
+	c := q.conn
+	if len(q.resend)+len(q.released) == 0 || !c.leadsToBroker() || p.node.draining.Load() {
 		return false
 	}
 	lostTwice := slices.ContainsFunc(q.resend, func(cp *Copy) bool { return cp.extras().attempts > 1 })
 	why := quarantine.RefusalOf(err)
-	wordless := err == nil && c.c.Engine.IsOpen()
+	wordless := err == nil && c.transport.Engine.IsOpen()
 	return lostTwice || wordless || (why.MayBeMessage() && !p.endedForLink(session, why))
 }
 
 // isolate takes the copies of a link that has ended into quarantine.
 func (q *sendQueue) isolate(copies []*Copy, why quarantine.Refusal) {
 	p := q.peer
-	c := q.c
+	c := q.conn
 	if len(copies) == 0 {
 		return
 	}
 	if p.quarantine == nil {
-		p.quarantine = &peerQuarantine{p: p, targets: map[string]*quarantine.Target{}}
+		p.quarantine = &peerQuarantine{peer: p, targets: map[string]*quarantine.Target{}}
 	}
 	qu := p.quarantine
 	qu.dial = *c.dialledBy
 	qu.last = why
 	for _, cp := range copies {
 		cp.noteQuarantined()
-		s := qu.groupOf(q, cp.in.link)
+		s := qu.groupOf(q, cp.delivery.link)
 		s.List = append(s.List, &suspect{Copy: cp})
 	}
-	for qu.probers < min(len(qu.groups), maxProbers) && p.n.start((&prober{q: qu}).run) {
+	for qu.probers < min(len(qu.groups), maxProbers) && p.node.start((&prober{quarantine: qu}).run) {
 		qu.probers++
 	}
 }
@@ -145,7 +145,7 @@ func (s *suspects) holdsBack(cp *Copy) bool { return !cp.droppable && s.keepsOrd
 
 // park holds a later copy until the suspects are resolved.
 func (s *suspects) park(cp *Copy) {
-	cp.in.copyPayload()
+	cp.delivery.copyPayload()
 	s.parked = append(s.parked, cp)
 }
 
@@ -182,7 +182,7 @@ func (qu *peerQuarantine) next(at int64) *suspects {
 
 // judge handles the result of a probe, and returns the copies that now have their outcome.
 func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*Copy) {
-	p := qu.p
+	p := qu.peer
 	q := s.queue
 	x := s.Probing
 	defer s.tidy()
@@ -191,7 +191,7 @@ func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*C
 	}
 	verdict := s.Judge(quarantine.Probe{
 		Sent: r.sent, Outcome: r.outcome.Kind, Refusal: r.refusal,
-		OtherUser:   x.Copy.in.claimsOtherUser(qu.dial.User),
+		OtherUser:   x.Copy.delivery.claimsOtherUser(qu.dial.User),
 		LastAttempt: !x.Copy.hasAttemptLeft(),
 		Alone:       len(qu.groups) == 1 && len(s.List) == 1 && q.Busy() <= 1,
 	}, &p.recovery.unexplained, at)
@@ -205,7 +205,7 @@ func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*C
 		}
 		return s.end(x, r.cause, r.outcome.State)
 	case quarantine.Guilty:
-		p.n.log.Warn("poison message rejected: it makes its hop close the link", "hop", q.hop.Text, "error", r.refusal.Reason)
+		p.node.log.Warn("poison message rejected: it makes its hop close the link", "hop", q.hop.Text, "error", r.refusal.Reason)
 		return s.end(x, cause.Rejected, cause.Rejection(r.refusal.Condition, r.refusal.Text))
 	case quarantine.GiveUp:
 		return s.end(x, cause.InDoubt, nil)
@@ -213,7 +213,7 @@ func (qu *peerQuarantine) judge(s *suspects, r probeResult, at int64) (over []*C
 		x.Copy.ensureExtras().attempts++
 	case quarantine.Unsent, quarantine.Unreachable:
 		q.attach()
-		if verdict == quarantine.Unreachable && q.l != nil && q.l.Credit() > 0 {
+		if verdict == quarantine.Unreachable && q.link != nil && q.link.Credit() > 0 {
 			s.useUsualLink()
 		}
 	}

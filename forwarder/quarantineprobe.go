@@ -23,8 +23,8 @@ const (
 // prober is a goroutine that sends the copies of a quarantine one at a time. sendQueue.isolate starts
 // it, and Node.Stop waits for it.
 type prober struct {
-	q    *peerQuarantine
-	conn *probeConn // nil if none is open
+	quarantine *peerQuarantine
+	conn       *probeConn // nil if none is open
 }
 
 // probe is one copy, prepared for sending under the peer's lock.
@@ -45,10 +45,10 @@ type probeResult struct {
 }
 
 func (w *prober) run() {
-	qu := w.q
-	p := w.q.p
+	qu := w.quarantine
+	p := w.quarantine.peer
 	defer w.hangUp()
-	for p.n.ctx.Err() == nil {
+	for p.node.ctx.Err() == nil {
 		p.mu.Lock()
 		if len(qu.groups) < qu.probers {
 			qu.probers--
@@ -72,7 +72,7 @@ func (w *prober) run() {
 		p.mu.Lock()
 		over := qu.judge(s, result, now())
 		s.queue.unlock()
-		p.n.settle(over)
+		p.node.settle(over)
 	}
 }
 
@@ -85,7 +85,7 @@ func (w *prober) rest() {
 	}
 	select {
 	case <-w.conn.renewal:
-		w.conn.renew(w.q.p.n.ctx)
+		w.conn.renew(w.quarantine.peer.node.ctx)
 	default:
 	}
 	if w.conn.isOutdated {
@@ -96,7 +96,7 @@ func (w *prober) rest() {
 // prepare encodes the copy that a group probes next. The caller holds the peer's lock.
 func (qu *peerQuarantine) prepare(s *suspects) probe {
 	cp := s.Probing.Copy
-	m := &cp.in.Message
+	m := &cp.delivery.Message
 	pr := probe{dial: qu.dial, link: s.queue.attachOptions(), format: m.Format, body: cp.bareMessage(), timeout: cp.plannedTarget().timeout}
 	if m.Format == 0 {
 		pr.head = s.queue.appendHead(nil, cp, now())
@@ -107,7 +107,7 @@ func (qu *peerQuarantine) prepare(s *suspects) probe {
 // send sends a probe and waits for its result. If the probe is released or gets no outcome, the
 // connection is closed, so that a late error is not blamed on the next probe.
 func (w *prober) send(pr *probe) (r probeResult) {
-	n := w.q.p.n
+	n := w.quarantine.peer.node
 	if w.conn != nil && !w.conn.isUsable() {
 		w.hangUp()
 	}
@@ -116,7 +116,7 @@ func (w *prober) send(pr *probe) (r probeResult) {
 		defer cancel()
 		var pc *probeConn
 		_, err := amqp.Dial(ctx, n.asProbe(pr.dial), func(c *amqp.Conn) amqp.Owner {
-			pc = &probeConn{c: c, changed: make(chan struct{}, 1)}
+			pc = &probeConn{conn: c, changed: make(chan struct{}, 1)}
 			return pc
 		})
 		if err != nil {
@@ -135,8 +135,8 @@ func (w *prober) send(pr *probe) (r probeResult) {
 // hangUp closes the connection. The next probe does not wait for the hop to answer the close.
 func (w *prober) hangUp() {
 	if pc := w.conn; pc != nil {
-		pc.c.Close(nil)
-		w.q.p.n.running.Go(func() { <-pc.c.Done() })
+		pc.conn.Close(nil)
+		w.quarantine.peer.node.running.Go(func() { <-pc.conn.Done() })
 		w.conn = nil
 	}
 }
@@ -144,7 +144,7 @@ func (w *prober) hangUp() {
 // probeConn is a prober's connection, with at most one link and one delivery.
 type probeConn struct {
 	amqp.IdleOwner
-	c       *amqp.Conn
+	conn    *amqp.Conn
 	changed chan struct{}
 
 	// Only the prober uses these.
@@ -163,31 +163,31 @@ type probeConn struct {
 // scheduleRenewal starts the timer for renewing the connection's token. If the renewal is already
 // due, the token is used for a while longer, because its issuer may be down.
 func (pc *probeConn) scheduleRenewal() {
-	if t := pc.c.Token(); !t.RenewAt.IsZero() {
+	if t := pc.conn.Token(); !t.RenewAt.IsZero() {
 		pc.renewal = time.After(max(time.Until(t.RenewAt), t.RetryDelay()))
 	}
 }
 
 // renew gives the connection a new token, or else makes it outdated.
 func (pc *probeConn) renew(ctx context.Context) {
-	if !pc.c.TakesNewToken() {
+	if !pc.conn.TakesNewToken() {
 		pc.isOutdated = true
 		return
 	}
-	err := pc.c.RenewToken(ctx)
+	err := pc.conn.RenewToken(ctx)
 	pc.isOutdated = err != nil
 	pc.scheduleRenewal()
 }
 
 // isUsable reports whether the connection, its token and its link have lasted since the last probe.
 func (pc *probeConn) isUsable() (ok bool) {
-	pc.c.Do(func() { ok = !pc.link.Gone() })
+	pc.conn.Do(func() { ok = !pc.link.Gone() })
 	return ok && !pc.isOutdated
 }
 
 func (pc *probeConn) send(ctx context.Context, pr *probe) (r probeResult) {
 	var err error
-	pc.c.Do(func() { err = pc.attach(pr.link) })
+	pc.conn.Do(func() { err = pc.attach(pr.link) })
 	if err != nil {
 		return r
 	}
@@ -205,7 +205,7 @@ func (pc *probeConn) send(ctx context.Context, pr *probe) (r probeResult) {
 	if r.sent {
 		pc.await(ctx, pr.timeout, func() bool { return pc.outcome.Kind != wire.StateNone })
 		pc.await(ctx, releaseGrace, func() bool { return pc.outcome.Kind != wire.Released }) // An error may follow.
-		pc.c.Do(func() {
+		pc.conn.Do(func() {
 			r.cause = pc.cause
 			r.outcome = pc.outcome
 			r.refusal = quarantine.RefusalOf(pc.ended)
@@ -222,7 +222,7 @@ func (pc *probeConn) attach(o engine.AttachOptions) (err error) {
 	}
 	if pc.link != nil {
 		pc.link.Detach(nil)
-	} else if pc.session, err = pc.c.Engine.Begin(); err != nil {
+	} else if pc.session, err = pc.conn.Engine.Begin(); err != nil {
 		return err
 	}
 	if pc.link, err = pc.session.Attach(o); err == nil {
@@ -237,7 +237,7 @@ func (pc *probeConn) await(ctx context.Context, timeout time.Duration, done func
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for over := false; waiting.Err() == nil; {
-		pc.c.Do(func() { over = pc.link.Gone() || done() })
+		pc.conn.Do(func() { over = pc.link.Gone() || done() })
 		if over {
 			return
 		}
@@ -259,7 +259,7 @@ func (pc *probeConn) Attached(l *engine.Link) {
 func (pc *probeConn) Flow(*engine.Link) { signal(pc.changed) }
 
 func (pc *probeConn) Settled(_ *engine.OutDelivery, kind wire.StateKind, state []byte) {
-	why, said := readOutcome(kind, state, brokerKind(pc.c.Engine))
+	why, said := readOutcome(kind, state, brokerKind(pc.conn.Engine))
 	pc.cause = why
 	pc.outcome = outcomeOf(why, said)
 	signal(pc.changed)

@@ -26,22 +26,22 @@ const (
 
 // releasedCopy is a copy whose release has not taken effect. It still makes its queue busy.
 type releasedCopy struct {
-	cp  *Copy
-	due int64 // the end of its grace period
+	copy *Copy
+	due  int64 // the end of its grace period
 }
 
 // holdReleased starts the grace period of a copy that its hop has released. It returns false if the
 // copy could not be probed anyway.
 func (q *sendQueue) holdReleased(cp *Copy) bool {
-	if q.peer == nil || !q.c.leadsToBroker() || cp.in.wantsNoOutcome() || !cp.hasAttemptLeft() {
+	if q.peer == nil || !q.conn.leadsToBroker() || cp.delivery.wantsNoOutcome() || !cp.hasAttemptLeft() {
 		return false
 	}
 	if t := cp.extras().reader; t != nil && t.sending() {
 		return false
 	}
-	due := q.c.clock() + int64(releaseGrace)
+	due := q.conn.clock() + int64(releaseGrace)
 	if cp.hasAlternative() {
-		due = q.c.clock() + int64(briefReleaseGrace)
+		due = q.conn.clock() + int64(briefReleaseGrace)
 	}
 	q.released = append(q.released, releasedCopy{cp, due})
 	q.setAlarm(due)
@@ -55,7 +55,7 @@ func (q *sendQueue) passReleased(at int64) {
 			q.setAlarm(r.due)
 			return false
 		}
-		q.finish(r.cp, cause.Released, nil)
+		q.finish(r.copy, cause.Released, nil)
 		return true
 	})
 }
@@ -63,7 +63,7 @@ func (q *sendQueue) passReleased(at int64) {
 // forgetReleased ends the grace period of a copy that the caller finishes.
 func (q *sendQueue) forgetReleased(cp *Copy) {
 	if q.peer != nil {
-		q.released = slices.DeleteFunc(q.released, func(r releasedCopy) bool { return r.cp == cp })
+		q.released = slices.DeleteFunc(q.released, func(r releasedCopy) bool { return r.copy == cp })
 	}
 }
 
@@ -71,14 +71,14 @@ func (q *sendQueue) forgetReleased(cp *Copy) {
 // it returns the copies that can be sent again. The other copies are released.
 func (q *sendQueue) takeReleased(suspected bool) (copies []*Copy) {
 	for _, r := range q.released {
-		cp := r.cp
+		cp := r.copy
 		if t := cp.extras().reader; !suspected || (t != nil && !q.rewind(t)) {
 			q.finish(cp, cause.Released, nil)
 			continue
 		}
 		x := cp.ensureExtras()
 		if x.attempts == 0 && x.releases == 0 {
-			cp.expires = cp.in.expiry(now(), cp.plannedTarget())
+			cp.expires = cp.delivery.expiry(now(), cp.plannedTarget())
 		}
 		x.attempts++
 		cp.ensureExtras().acquired = true

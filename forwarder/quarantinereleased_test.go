@@ -66,7 +66,7 @@ func TestAMessageThatIsReleasedBeforeAnErrorBreaksTheSharedLinkOnce(t *testing.T
 			}
 			b.do(func() {
 				shared := slices.DeleteFunc(slices.Clone(b.links), func(x grant) bool {
-					return x.c.Engine.Remote().ContainerID != "r" || x.l.Context.(*brokerLink).target != "q"
+					return x.conn.Engine.Remote().ContainerID != "r" || x.link.Context.(*brokerLink).target != "q"
 				})
 				if len(shared) > 2 {
 					t.Errorf("the shared link was attached %d times", len(shared))

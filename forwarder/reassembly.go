@@ -88,8 +88,8 @@ func (c *conn) copyBorrowed() {
 
 // dropParts discards an unfinished message. The caller holds the lock.
 func (l *inboundLink) dropParts() {
-	if l.c.reassembly.borrowing == l {
-		l.c.reassembly.borrowing = nil
+	if l.conn.reassembly.borrowing == l {
+		l.conn.reassembly.borrowing = nil
 	}
 	l.reassembly.borrowed = nil
 	l.setParts(nil)
@@ -113,8 +113,8 @@ const maxPartialBytes = 1 << 30
 // setParts replaces the parts and charges the difference. The caller holds the lock.
 func (l *inboundLink) setParts(parts []byte) {
 	grown := cap(parts) - cap(l.reassembly.parts)
-	l.c.reassembly.bytes += grown
-	l.c.memory.uncounted += int64(grown)
+	l.conn.reassembly.bytes += grown
+	l.conn.memory.uncounted += int64(grown)
 	if l.rules().isTraffic {
 		l.session.partialBytes += int64(grown)
 		if grown > 0 {
@@ -127,11 +127,11 @@ func (l *inboundLink) setParts(parts []byte) {
 // detachIfOverLimit detaches the link if its connection's unfinished messages use too much memory,
 // and reports whether it did. The caller holds the lock.
 func (l *inboundLink) detachIfOverLimit() bool {
-	if int64(l.c.reassembly.bytes+len(l.c.reassembly.streams)*streamThreshold) <= min(maxPartialBytes, l.c.n.budget.Limit()) {
+	if int64(l.conn.reassembly.bytes+len(l.conn.reassembly.streams)*streamThreshold) <= min(maxPartialBytes, l.conn.node.budget.Limit()) {
 		return false
 	}
-	l.c.forwardPending() // Pending messages need their link to be attached.
-	l.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "the unfinished messages of this connection take too much memory"})
+	l.conn.forwardPending() // Pending messages need their link to be attached.
+	l.link.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "the unfinished messages of this connection take too much memory"})
 	return true
 }
 
@@ -152,7 +152,7 @@ func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte,
 		c.handleMessage(l, in, parts, true, nil)
 	case l.detachIfOverLimit(), c.startStream(l, in):
 	case len(l.reassembly.parts) > max(maxWhole, l.streamFrom()):
-		l.l.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
+		l.link.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
 	}
 }
 

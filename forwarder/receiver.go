@@ -55,7 +55,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	address := src.Address
 	switch {
 	case src.Dynamic:
-		address = c.n.newReplyAddress()
+		address = c.node.newReplyAddress()
 	case address == managementAddress && l.Remote().Target != nil && l.Remote().Target.Address != "":
 		address = l.Remote().Target.Address // Management requests name it in reply-to.
 	case address == "":
@@ -73,7 +73,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
 	isSource := address == src.Address
 	r.isTap = isSource && slices.Contains(src.Capabilities, capTap)
-	if err := cmp.Or(checkNotRabbitManagement(l, address), c.n.checkNotBrowser(src, r.isTap)); err != nil {
+	if err := cmp.Or(checkNotRabbitManagement(l, address), c.node.checkNotBrowser(src, r.isTap)); err != nil {
 		return err
 	}
 	var mode wire.Symbol
@@ -87,7 +87,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	if err := c.mayReceive(r, isSource); err != nil {
 		return err
 	}
-	if err := c.n.checkReceivable(r); err != nil {
+	if err := c.node.checkReceivable(r); err != nil {
 		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()}
 	}
 	filters, refusal := readFilters(src.Filter, c.noLocalSelector(address))
@@ -99,10 +99,10 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		l.NeverAbort()
 	}
 	r.defaultState = defaultOutcome(src)
-	r.id = c.n.nextID.Add(1)
-	r.sendQueue = sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l, toSource: c.peerID != "", competes: r.pick != routetable.PickAll}
+	r.id = c.node.nextID.Add(1)
+	r.sendQueue = sendQueue{node: c.node, mu: c.transport.Mutex(), conn: c, link: l, toSource: c.peerID != "", competes: r.pick != routetable.PickAll}
 	var begins *pendingReplay
-	if scheme, name := c.n.replayer(address); scheme != nil {
+	if scheme, name := c.node.replayer(address); scheme != nil {
 		if err := checkOrdered(address, scheme, name); err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	if isSource && !r.private {
 		r.asked = c.rememberAttach(l)
 	}
-	c.n.count.by.links[linkReceiver].Add(1)
+	c.node.count.by.links[linkReceiver].Add(1)
 	answer := answerTo(src, address, filters.applied)
 	if r.isPattern {
 		answer.Capabilities = append(answer.Capabilities, capPattern)
@@ -129,14 +129,14 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	var options engine.AttachOptions
 	if r.isTap {
 		answer.Capabilities = append(answer.Capabilities, capTap)
-		options.Properties = c.n.tapProperties(r)
+		options.Properties = c.node.tapProperties(r)
 	}
 	target := l.Remote().Target
 	accept := func() { l.Accept(answer, target, 0, options) }
 	if begins != nil {
-		begins.r = r
+		begins.receiver = r
 		begins.accept = accept
-		c.n.runOnClock(begins.begin)
+		c.node.runOnClock(begins.begin)
 		return nil
 	}
 	r.addRoute(r.subscription())
@@ -180,8 +180,8 @@ func defaultOutcome(src *wire.Source) *wire.State {
 // outcome. It is nil unless the receiver's source names a default (AMQP 1.0 part 3, 3.5.3). The
 // caller holds the lock.
 func (q *sendQueue) defaultOutcome() *wire.State {
-	if q.l != nil {
-		if r, ok := q.l.Context.(*receiver); ok {
+	if q.link != nil {
+		if r, ok := q.link.Context.(*receiver); ok {
 			return r.defaultState
 		}
 	}
@@ -230,19 +230,19 @@ func (r *receiver) subscription() admin.Subscribe {
 // sent only after the route is added: see conn.Defer. The caller holds the lock.
 func (r *receiver) addRoute(command admin.Subscribe) {
 	r.hasRoute = true
-	r.n.mu.Lock()
-	r.n.receivers[r.id] = r
-	r.n.mu.Unlock()
-	r.c.editTable(command, func(err error) {
-		if err != nil && r.l != nil {
-			r.l.Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
+	r.node.mu.Lock()
+	r.node.receivers[r.id] = r
+	r.node.mu.Unlock()
+	r.conn.editTable(command, func(err error) {
+		if err != nil && r.link != nil {
+			r.link.Detach(&engine.LinkError{Condition: wire.CondNotAllowed, Text: err.Error()})
 		}
 	})
 }
 
 // newReceiver makes the outlet of a link for replies. The caller holds the lock, and adds the route.
 func (c *conn) newReceiver(l *engine.Link, address string) *receiver {
-	return &receiver{id: c.n.nextID.Add(1), address: address, private: true, sendQueue: sendQueue{n: c.n, mu: c.c.Mutex(), c: c, l: l}}
+	return &receiver{id: c.node.nextID.Add(1), address: address, private: true, sendQueue: sendQueue{node: c.node, mu: c.transport.Mutex(), conn: c, link: l}}
 }
 
 // pickOf returns how a receiver shares its address: it gets every message unless it asks for a queue.
@@ -261,14 +261,14 @@ func (r *receiver) close() {
 	r.sendQueue.close()
 	switch {
 	case r.toRouter:
-		r.n.replies.release(r)
+		r.node.replies.release(r)
 	case r.isContainerReply:
-		r.c.containerLinkEnded(r)
+		r.conn.containerLinkEnded(r)
 	}
 	// Unregister the receiver only after its route is gone, so that no route lacks its receiver.
-	r.c.editTable(admin.Withdraw{Origin: r.origin()}, func(error) {
-		r.n.mu.Lock()
-		delete(r.n.receivers, r.id)
-		r.n.mu.Unlock()
+	r.conn.editTable(admin.Withdraw{Origin: r.origin()}, func(error) {
+		r.node.mu.Lock()
+		delete(r.node.receivers, r.id)
+		r.node.mu.Unlock()
 	})
 }

@@ -12,7 +12,7 @@ import (
 // there when it attaches again. A receiver is recognised by its user, container, link name and
 // address.
 type cursor struct {
-	r        *receiver
+	receiver *receiver
 	scheme   Replayer
 	key      string
 	previous *cursor // the cursor that had the same key when this one began
@@ -42,18 +42,18 @@ const maxCursorKey = 1024
 
 // startCursor gives the receiver a cursor. The caller holds the lock.
 func (r *receiver) startCursor(scheme Replayer, l *engine.Link) {
-	c := r.c
-	f := &cursor{r: r, scheme: scheme, next: scheme.Now()}
+	c := r.conn
+	f := &cursor{receiver: r, scheme: scheme, next: scheme.Now()}
 	r.cursor = f
-	container := c.c.Engine.Remote().ContainerID
+	container := c.transport.Engine.Remote().ContainerID
 	if r.pick != routetable.PickAll || len(container)+len(l.Name())+len(r.address) > maxCursorKey {
 		return
 	}
 	f.key = c.caller.Identity() + "\x00" + container + "\x00" + l.Name() + "\x00" + r.address
-	c.n.mu.Lock()
-	f.previous = c.n.cursors[f.key]
-	c.n.cursors[f.key] = f
-	c.n.mu.Unlock()
+	c.node.mu.Lock()
+	f.previous = c.node.cursors[f.key]
+	c.node.cursors[f.key] = f
+	c.node.mu.Unlock()
 }
 
 // noteSent records that a message, or a part of it, was sent.
@@ -69,7 +69,7 @@ func (f *cursor) noteSent(tag int64, settled bool, r engine.SendResult) {
 
 // checkpoint records that a pre-settled message is completely encoded.
 func (f *cursor) checkpoint(tag int64) {
-	e := f.r.c.c.Engine
+	e := f.receiver.conn.transport.Engine
 	end := e.Encoded()
 	written := e.Written()
 	n := 0
@@ -95,7 +95,7 @@ func (f *cursor) noteLost(tag int64) {
 // resumePoint returns the first position that the receiver was not given. The caller holds the lock.
 func (f *cursor) resumePoint() int64 {
 	from := f.next
-	written := f.r.c.c.Engine.Written()
+	written := f.receiver.conn.transport.Engine.Written()
 	if f.missed != 0 {
 		from = min(from, f.missed)
 	}
@@ -111,13 +111,13 @@ func (f *cursor) resumePoint() int64 {
 // that the receiver has left. If not, b begins later, when the scheme has been notified. end runs
 // on the node's clock.
 func (f *cursor) end(b *pendingReplay) bool {
-	c := f.r.c
+	c := f.receiver.conn
 	c.lock()
-	if l := f.r.l; l != nil {
+	if l := f.receiver.link; l != nil {
 		l.Refuse(&engine.LinkError{Condition: wire.CondStolen, Text: "the receiver was reattached on another link"})
 	}
 	c.release()
-	n := f.r.n
+	n := f.receiver.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !f.gone {
@@ -130,14 +130,14 @@ func (f *cursor) end(b *pendingReplay) bool {
 // should resume. The caller holds the lock.
 func (f *cursor) leave() {
 	from := int64(0)
-	if f.r.hasRoute && f.key != "" {
+	if f.receiver.hasRoute && f.key != "" {
 		from = f.resumePoint()
 	}
-	f.r.n.runOnClock(func() { f.left(from) })
+	f.receiver.node.runOnClock(func() { f.left(from) })
 }
 
 func (f *cursor) left(from int64) {
-	n := f.r.n
+	n := f.receiver.node
 	if from != 0 {
 		f.scheme.Left(f.key, from)
 	}

@@ -46,14 +46,14 @@ func (n *Node) SetAddressRules(rules []AddressRule) {
 // compete.
 func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
 	switch {
-	case c.n.isOnTemporary(src, capTemporaryQueue):
+	case c.node.isOnTemporary(src, capTemporaryQueue):
 		return modeMove
 	case src.DistributionMode != "" || slices.Contains(src.Capabilities, capQueue) || slices.Contains(src.Capabilities, capTopic):
 		return ""
-	case c.n.isOnTemporary(src, capTemporaryTopic):
+	case c.node.isOnTemporary(src, capTemporaryTopic):
 		return modeCopy
 	}
-	if rules := c.n.addressRules.Load(); rules != nil {
+	if rules := c.node.addressRules.Load(); rules != nil {
 		for _, rule := range *rules {
 			if rule.addresses != nil && rule.addresses.Cover(src.Address) {
 				return rule.mode

@@ -26,7 +26,7 @@ type editQueue struct {
 }
 
 type tableEdit struct {
-	c       *conn
+	conn    *conn
 	caller  admin.Caller
 	command admin.Command   // nil for an edit that only waits for the earlier edits
 	done    func(err error) // called under the lock of c; may be nil
@@ -38,13 +38,13 @@ func (c *conn) editTable(command admin.Command, done func(err error)) {
 	if c.hasTooManyEdits() {
 		c.memory.mayWait.Store(true)
 	}
-	x := &c.n.edits
+	x := &c.node.edits
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.waiting = append(x.waiting, tableEdit{c, c.caller.WithoutRights(), command, done})
 	if !x.running {
 		x.running = true
-		go c.n.commitEdits()
+		go c.node.commitEdits()
 	}
 }
 
@@ -96,7 +96,7 @@ func (n *Node) commitEdits() {
 		}
 		for len(all) > 0 {
 			k := 1
-			for k < len(all) && all[k].c == all[0].c {
+			for k < len(all) && all[k].conn == all[0].conn {
 				k++
 			}
 			n.commitRun(all[:k])
@@ -119,7 +119,7 @@ func (n *Node) commitRun(edits []tableEdit) {
 			n.log.Error("failed to update the route of a link", "from", edits[0].caller.Remote, "error", err)
 		}
 	})
-	c := edits[0].c
+	c := edits[0].conn
 	c.lock()
 	for _, e := range edits {
 		var err error

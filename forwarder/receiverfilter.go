@@ -114,7 +114,7 @@ func (f *filters) logIgnored(r *receiver) {
 		}
 		names = append(names, name)
 	}
-	r.n.log.Warn("unknown filter of a receiver ignored", "address", fmt.Sprintf("%.200s", r.address),
+	r.node.log.Warn("unknown filter of a receiver ignored", "address", fmt.Sprintf("%.200s", r.address),
 		"origin", r.origin(), "count", len(f.ignored), "filters", strings.Join(names, ", "))
 }
 
@@ -135,10 +135,10 @@ const encodedTrue = "\x41"
 // noLocalSelector returns the selector for a receiver of the connection. It returns "" for an address
 // whose adapter passes messages on as its own, so that their connection is not known.
 func (c *conn) noLocalSelector(address string) string {
-	if outlet, _ := c.n.owned(address, ""); outlet != nil {
+	if outlet, _ := c.node.owned(address, ""); outlet != nil {
 		return ""
 	}
-	return `"` + sentOnPrefix + c.n.id + "/" + strconv.FormatUint(c.id, 10) + `" IS NULL`
+	return `"` + sentOnPrefix + c.node.id + "/" + strconv.FormatUint(c.id, 10) + `" IS NULL`
 }
 
 // readSentOn returns the encoded value of a sent-on property for a message of the connection. The
@@ -146,7 +146,7 @@ func (c *conn) noLocalSelector(address string) string {
 func (c *conn) readSentOn(name string) string {
 	var digits [20]byte
 	node, id, _ := strings.Cut(name[len(wire.TypedPrefix+sentOnPrefix):], "/")
-	if node == c.n.id && id == string(strconv.AppendUint(digits[:0], c.id, 10)) {
+	if node == c.node.id && id == string(strconv.AppendUint(digits[:0], c.id, 10)) {
 		return encodedTrue
 	}
 	return wire.EncodedNull

@@ -11,13 +11,13 @@ import (
 // canYield reports whether a waiting copy can move to an idle competing consumer. If elsewhere is
 // set, that consumer may be at another member.
 func (c *Copy) canYield(elsewhere bool) bool {
-	return c.in.stream == nil && !c.isOrdered() && (c.idleRival() != c.target || (elsewhere && c.mayHandBack()))
+	return c.delivery.stream == nil && !c.isOrdered() && (c.idleRival() != c.target || (elsewhere && c.mayHandBack()))
 }
 
 // idleRival returns an idle target that competes by load with the copy's target, and has not
 // released the copy. If there is none, it returns the copy's own target.
 func (c *Copy) idleRival() int32 {
-	g := &c.in.plan.groups[c.group]
+	g := &c.delivery.plan.groups[c.group]
 	if !g.rule.ByLoad() {
 		return c.target
 	}
@@ -49,6 +49,6 @@ func (d *delivery) moveToRival(c *Copy) {
 // holdsSharedCredit reports whether a sent copy has been unanswered for StuckAfter, and its link needs
 // the credit for other hops.
 func (c *Copy) holdsSharedCredit(at int64) bool {
-	l := c.in.link
-	return at-c.in.receivedAt >= int64(health.StuckAfter) && l != nil && l.sendsByMessage() && l.kind != inletLink && l.recent.areSeveral(at)
+	l := c.delivery.link
+	return at-c.delivery.receivedAt >= int64(health.StuckAfter) && l != nil && l.sendsByMessage() && l.kind != inletLink && l.recent.areSeveral(at)
 }

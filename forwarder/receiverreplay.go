@@ -84,7 +84,7 @@ func checkOrdered(address string, scheme Replayer, name string) *engine.LinkErro
 // pendingReplay is a receiver that has asked for a replay, and whose route the Replayer has not
 // added yet.
 type pendingReplay struct {
-	r          *receiver
+	receiver   *receiver
 	name, from string
 	accept     func() // answers its attach
 }
@@ -145,19 +145,19 @@ func timeText(v any) (string, error) {
 
 // begin asks the scheme to add the receiver's route. It runs on the node's clock.
 func (b *pendingReplay) begin() {
-	r := b.r
-	f := b.r.cursor
+	r := b.receiver
+	f := b.receiver.cursor
 	if b.from == Restart && f.previous != nil && !f.previous.end(b) {
 		return
 	}
 	f.previous = nil
 	f.scheme.Replay(b.name, f.key, b.from, func(p Replay) {
-		c := r.c
-		defer c.n.awaitEdits() // The scheme forwards nothing until the route is there.
+		c := r.conn
+		defer c.node.awaitEdits() // The scheme forwards nothing until the route is there.
 		c.lock()
 		defer c.release()
 		r.checkGrant()
-		if r.l == nil { // The receiver was detached meanwhile.
+		if r.link == nil { // The receiver was detached meanwhile.
 			return
 		}
 		if p != nil {
@@ -181,7 +181,7 @@ type replayed struct {
 // sendReplay sends as much of the replay as the link accepts, and reports whether the replay is
 // finished. The caller holds the lock.
 func (q *sendQueue) sendReplay() (done bool) {
-	for q.l != nil && q.l.CanSend() {
+	for q.link != nil && q.link.CanSend() {
 		b := q.replay.Append(q.scratch[:0])
 		q.scratch = b
 		if len(b) == 0 {
@@ -189,13 +189,13 @@ func (q *sendQueue) sendReplay() (done bool) {
 			q.lastReplayed = nil
 			return true
 		}
-		if limit := q.l.MaxMessage(); limit == 0 || uint64(len(b)) <= limit {
+		if limit := q.link.MaxMessage(); limit == 0 || uint64(len(b)) <= limit {
 			if !q.sendReplayed(b) {
 				return false
 			}
 			q.sent++
-			q.c.counters.sent++
-			q.n.count.replayed.Add(1)
+			q.conn.counters.sent++
+			q.node.count.replayed.Add(1)
 		}
 		q.replay.Next()
 	}
@@ -203,7 +203,7 @@ func (q *sendQueue) sendReplay() (done bool) {
 }
 
 func (q *sendQueue) sendReplayed(b []byte) bool {
-	settled := q.l.SenderMode() != engine.SenderUnsettled
+	settled := q.link.SenderMode() != engine.SenderUnsettled
 	x := q.lastReplayed
 	if x == nil || !settled {
 		x = &replayed{to: q.cursor}
@@ -211,17 +211,17 @@ func (q *sendQueue) sendReplayed(b []byte) bool {
 	}
 	x.out.Context = x
 	x.tag = q.replay.Tag()
-	if !q.l.Fits(len(b)) {
+	if !q.link.Fits(len(b)) {
 		b = bytes.Clone(b)
 	}
-	sent := q.l.Send(&x.out, settled, 0, nil, b)
+	sent := q.link.Send(&x.out, settled, 0, nil, b)
 	q.cursor.noteSent(x.tag, settled, sent)
 	return sent != engine.Refused
 }
 
 // isOrdered reports whether the copy has a position in a Replayer's order.
 func (c *Copy) isOrdered() bool {
-	return c.in.link != nil && c.in.link.inlet.inside != "" && !c.in.extras().isLetter && !c.isAttempt()
+	return c.delivery.link != nil && c.delivery.link.inlet.inside != "" && !c.delivery.extras().isLetter && !c.isAttempt()
 }
 
 // mayNotMiss reports whether the hop must be notified if it misses the copy.
@@ -234,15 +234,15 @@ func (q *sendQueue) isClientReceiver() bool { return q.peer == nil && !q.toRoute
 // orderedDeadline returns when an ordered copy expires. Without a time to live it waits for as long
 // as the queue has capacity.
 func (c *Copy) orderedDeadline() int64 {
-	if c.in.expiresAt != 0 {
-		return c.in.expiresAt
+	if c.delivery.expiresAt != 0 {
+		return c.delivery.expiresAt
 	}
 	return math.MaxInt64
 }
 
 // mustWait reports whether a copy has to be queued rather than offered to the link at once.
 func (q *sendQueue) mustWait(cp *Copy) bool {
-	return q.waiting.n > 0 || cp.extras().due != 0 || (q.cursor != nil && q.replay != nil) || q.behind
+	return q.waiting.count > 0 || cp.extras().due != 0 || (q.cursor != nil && q.replay != nil) || q.behind
 }
 
 // fallBehind records that the queue refused an ordered copy. The queue then sends no more ordered
@@ -257,15 +257,15 @@ func (q *sendQueue) fallBehind() {
 
 // detachBehind detaches a link that has fallen behind. The caller holds the lock.
 func (q *sendQueue) detachBehind() {
-	r, ok := q.l.Context.(*receiver)
+	r, ok := q.link.Context.(*receiver)
 	if !ok {
 		return
 	}
-	q.n.count.behind.Add(1)
-	q.n.log.Warn("slow receiver detached: too many events are queued for it", "address", r.address, "origin", r.origin(), "events", q.waiting.n, "bytes", q.bytes)
+	q.node.count.behind.Add(1)
+	q.node.log.Warn("slow receiver detached: too many events are queued for it", "address", r.address, "origin", r.origin(), "events", q.waiting.count, "bytes", q.bytes)
 	text := "too many events are queued: attach again, with " + fromTime + ` "restart", or the time of the last event that came`
 	if q.cursor == nil {
 		text = "too many events are queued: attach again; the missed events are at event:req/TYPE, with " + fromTime + ", the time of the last event that came"
 	}
-	q.l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: text})
+	q.link.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: text})
 }

@@ -20,15 +20,15 @@ import (
 // optional route may be the reason.
 func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 	isUnfit := p.hops.foreign && (d.stream != nil || d.Format != 0)
-	return d.extras().hasOptionalCopies || isUnfit || p.refuses || (p.hops.onward && !l.c.mayUse(l, d, p))
+	return d.extras().hasOptionalCopies || isUnfit || p.refuses || (p.hops.onward && !l.conn.mayUse(l, d, p))
 }
 
 // requiredPlan returns the plan that a message would have in place of p if no route were optional. It
 // is not cached. The caller holds the lock.
 func (l *inboundLink) requiredPlan(d *delivery, p *plan) *plan {
-	c := l.c
+	c := l.conn
 	to, hasTo := d.lookupName()
-	required, _ := c.n.planRoutes(c.inquire(cmp.Or(p.hidden, c.n.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
+	required, _ := c.node.planRoutes(c.inquire(cmp.Or(p.hidden, c.node.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
 	// Clearing tested keeps the link's next message from finding this plan in the decision tree.
 	required.hidden = p.hidden
 	required.tested = false
@@ -60,9 +60,9 @@ func (d *delivery) isOnlyRequired(c *Copy) bool {
 // new delivery. The optional copies keep d, which ends with the last of them. The caller holds the
 // lock.
 func (d *delivery) leaveOptionalCopies() *delivery {
-	next := newDelivery(d.conn, d.link, d.in)
-	d.in.Context = next
-	d.in = nil
+	next := newDelivery(d.conn, d.link, d.incoming)
+	d.incoming.Context = next
+	d.incoming = nil
 	d.answered = true
 	next.seq = d.seq
 	next.uncredited = d.uncredited
@@ -74,7 +74,7 @@ func (d *delivery) leaveOptionalCopies() *delivery {
 	d.extra.isSuperseded = true
 	d.traced = false
 	if d.stream != nil {
-		d.stream.d = next
+		d.stream.delivery = next
 	}
 	if d.pending == 0 {
 		d.recycle()
@@ -126,8 +126,8 @@ func (c *Copy) isGivenUp() bool {
 // standsInFor returns the required copy that c stands in for, or nil. That happens when a required
 // copy fails over to the hop of the optional copy c, whose outcome then counts for both.
 func (c *Copy) standsInFor() *Copy {
-	for i := 0; c.role == roleSharedAfterFailover && i < len(c.in.copies); i++ {
-		if other := &c.in.copies[i]; other.role == roleMerged && other.extras().standIn == c {
+	for i := 0; c.role == roleSharedAfterFailover && i < len(c.delivery.copies); i++ {
+		if other := &c.delivery.copies[i]; other.role == roleMerged && other.extras().standIn == c {
 			return other
 		}
 	}
@@ -138,7 +138,7 @@ func (c *Copy) standsInFor() *Copy {
 // required copy, and repeats that copy's failover. The hop of c is tried again, unless it has
 // released the message.
 func (c *Copy) failOverAs(required *Copy, more *[]*Copy) retryStep {
-	d := c.in
+	d := c.delivery
 	hop := c.outlet()
 	x := c.ensureExtras()
 	from := required.extras()

@@ -94,7 +94,7 @@ func TestAnOptionalRouteToAHopOfAGroupChangesNoOutcome(t *testing.T) {
 			r := start(t, forwarder.Options{DeadLetter: "DLQ"})
 			main, standby := r.recv("main"), r.recv("standby")
 			hands := map[string]*hand{"main": main, "standby": standby, "reserve": r.answering("reserve", isAccepted), "DLQ": r.answering("DLQ", isAccepted)}
-			standby.auto = func(a *arrival) { a.d.Settle(c.standby) }
+			standby.auto = func(a *arrival) { a.incoming.Settle(c.standby) }
 			main.credit(1)
 			r.mergeLines("A --> "+r.link("main")+" ; pick=any", "A --> "+r.link("standby")+" ; pick=any ; order=1",
 				"A --> "+r.link("reserve")+" ; pick=any ; order=2", "A* --> "+r.link("standby")+" ; optional "+c.columns)
@@ -105,7 +105,7 @@ func TestAnOptionalRouteToAHopOfAGroupChangesNoOutcome(t *testing.T) {
 			if pass(c.mainReleases); c.mainReleases > 0 {
 				answer = isReleased
 			}
-			main.conn.Do(func() { a.d.Settle(answer) })
+			main.conn.Do(func() { a.incoming.Settle(answer) })
 			if got := s.outcome(x); got != "accepted" || hands[c.keeper].arrived() != 1 {
 				t.Errorf("the message is %s, and %s had it %d times", got, c.keeper, hands[c.keeper].arrived())
 			}

@@ -143,31 +143,31 @@ func (x *replyRoutes) key(peer string) string {
 // attachReplyLink attaches the receiver for this node's replies, if the peer is a router. The caller
 // holds the lock.
 func (p *peer) attachReplyLink(at int64) {
-	c := p.c
-	if c == nil || c.peerID == "" || c.peerID == p.n.id || p.replies.link != nil || at < p.replies.retryAt || !c.c.Engine.IsOpen() {
+	c := p.conn
+	if c == nil || c.peerID == "" || c.peerID == p.node.id || p.replies.link != nil || at < p.replies.retryAt || !c.transport.Engine.IsOpen() {
 		return
 	}
 	// A member's replies use its member connection.
 	if p.neighbour != nil && p.neighbour.Filter != nil {
 		return
 	}
-	if p.s.Ended() {
-		s, err := c.c.Engine.Begin()
+	if p.session.Ended() {
+		s, err := c.transport.Engine.Begin()
 		if err != nil {
 			return
 		}
-		p.s = s
+		p.session = s
 	}
-	address := replyPattern(p.n.id)
-	in := &inboundLink{c: c, kind: replyLink, owner: &p.replies}
+	address := replyPattern(p.node.id)
+	in := &inboundLink{conn: c, kind: replyLink, owner: &p.replies}
 	if p.member != nil {
 		in.inlet.own = fromMemberScheme
 	}
-	l, err := p.s.Attach(engine.AttachOptions{
-		Name: fmt.Sprintf("%s/replies/%d", p.n.name, p.n.nextID.Add(1)), Role: engine.RoleReceiver,
+	l, err := p.session.Attach(engine.AttachOptions{
+		Name: fmt.Sprintf("%s/replies/%d", p.node.name, p.node.nextID.Add(1)), Role: engine.RoleReceiver,
 		Source:     &wire.Source{Address: address, HasAddress: true, Capabilities: []wire.Symbol{capPattern}},
 		Target:     &wire.Target{Address: address, HasAddress: true},
-		Properties: wire.Map{{Key: keyProperty, Value: p.n.replies.key(c.peerID)}},
+		Properties: wire.Map{{Key: keyProperty, Value: p.node.replies.key(c.peerID)}},
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst,
 		Credit: uint32(in.maxInFlight()), Context: in,
 	})
@@ -175,7 +175,7 @@ func (p *peer) attachReplyLink(at int64) {
 		p.replies.retryAt = at + int64(time.Second)
 		return
 	}
-	in.l = l
+	in.link = l
 	p.replies.link = in
 	in.joinSession()
 }
@@ -185,19 +185,19 @@ const capPattern = wire.Symbol("fingerpost:pattern")
 
 func (x *peerReplies) handleAttached(*engine.Link) {
 	x.warned = false
-	x.link.c.dialled.attachHeld()
+	x.link.conn.dialled.attachHeld()
 	x.link.scheduleCredit()
 }
 
 // handleDetached schedules a new attach.
 func (x *peerReplies) handleDetached(err error) {
-	c := x.link.c
+	c := x.link.conn
 	x.link = nil
 	x.retryAt = now() + int64(time.Second)
-	if err != nil && c.c.Engine.IsOpen() {
+	if err != nil && c.transport.Engine.IsOpen() {
 		x.retryAt += int64(4 * time.Second)
 		if !x.warned {
-			c.n.log.Warn("hop refused the reply link: no replies will arrive from it", "hop", c.dialled.endpoint.Text, "error", err)
+			c.node.log.Warn("hop refused the reply link: no replies will arrive from it", "hop", c.dialled.endpoint.Text, "error", err)
 		}
 		x.warned = true
 	}
@@ -228,7 +228,7 @@ func (c *conn) checkReply(d *delivery) bool {
 			return true
 		}
 	}
-	c.n.count.unrouted.Add(1)
+	c.node.count.unrouted.Add(1)
 	d.reject(cause.Unroutable, wire.CondNotFound, "not a reply address")
 	return false
 }
@@ -284,10 +284,10 @@ func (c *conn) learnPath(id []byte) {
 		p.usedAt.Store(at)
 		return
 	}
-	if string(id) == c.peerID || string(id) == c.n.id {
+	if string(id) == c.peerID || string(id) == c.node.id {
 		return // The peer's id has the reply link's own route, and our id is local.
 	}
-	x := &c.n.replies
+	x := &c.node.replies
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	h := x.nodes[string(id)]
@@ -300,7 +300,7 @@ func (c *conn) learnPath(id []byte) {
 // addPath routes the replies for a node to a link, replacing any earlier path. The caller holds x.mu
 // and the lock of the link's connection.
 func (x *replyRoutes) addPath(id string, r *receiver, usedAt int64) {
-	c := r.c
+	c := r.conn
 	p := &replyPath{id: id, to: r, movedAt: usedAt}
 	p.usedAt.Store(usedAt)
 	if r.paths.Len() >= maxPathsOfConn {
@@ -393,12 +393,12 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 	r := c.newReceiver(l, replyPattern(c.peerID))
 	r.toRouter = true
 	r.paths = list.New()
-	if err := c.n.replies.claim(r, text); err != nil {
+	if err := c.node.replies.claim(r, text); err != nil {
 		return err
 	}
 	l.Context = r
 	c.replies.link = r
-	c.n.count.by.links[linkReceiver].Add(1)
+	c.node.count.by.links[linkReceiver].Add(1)
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
 }
@@ -406,27 +406,27 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 // isRouter reports whether a peer that claims a node id is treated as a router. If the node has
 // logins, the peer must be logged in, a neighbour, or local.
 func (c *conn) isRouter() bool {
-	a := c.n.access.Load()
-	return c.peerID != "" && c.peerID != c.n.id && ((c.dialled != nil && c.dialled.neighbour != nil) || c.caller.User != "" || !a.hasLogins() || a.trust.Local(c.arrival()))
+	a := c.node.access.Load()
+	return c.peerID != "" && c.peerID != c.node.id && ((c.dialled != nil && c.dialled.neighbour != nil) || c.caller.User != "" || !a.hasLogins() || a.trust.Local(c.arrival()))
 }
 
 // claim routes a node's replies to the link r, and moves the paths of its older links there too.
 func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	h := x.nodes[r.c.peerID]
+	h := x.nodes[r.conn.peerID]
 	if h != nil && len(h.own) > 0 && h.key != key {
-		if r.c.member == nil {
+		if r.conn.member == nil {
 			return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "the replies of this router go to another connection, which has a different key"}
 		}
 		for old := range h.own { // A member has proven its id.
-			r.c.withdraw(old.origin())
+			r.conn.withdraw(old.origin())
 		}
 		clear(h.own)
 		h.key = key
 	}
 	if h != nil {
-		x.drop(r.c, h.path)
+		x.drop(r.conn, h.path)
 	}
 	if h == nil || h.path != nil {
 		h = &replyHolder{key: key, own: map[*receiver]struct{}{}}
@@ -440,7 +440,7 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	}
 	h.own[r] = struct{}{}
 	h.order--
-	x.nodes[r.c.peerID] = h
+	x.nodes[r.conn.peerID] = h
 	return nil
 }
 
@@ -448,18 +448,18 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 func (x *replyRoutes) release(r *receiver) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if h := x.nodes[r.c.peerID]; h != nil {
+	if h := x.nodes[r.conn.peerID]; h != nil {
 		delete(h.own, r)
 		if len(h.own) == 0 && h.path == nil {
-			delete(x.nodes, r.c.peerID)
+			delete(x.nodes, r.conn.peerID)
 		}
 	}
 	for e := r.paths.Front(); e != nil; e = r.paths.Front() {
 		x.forget(e.Value.(*replyPath))
 	}
-	if r.c.replies.link == r {
-		r.c.replies.link = nil
-		r.c.replies.paths = nil
+	if r.conn.replies.link == r {
+		r.conn.replies.link = nil
+		r.conn.replies.paths = nil
 	}
-	r.c.withdraw(r.origin() + "/")
+	r.conn.withdraw(r.origin() + "/")
 }

@@ -45,18 +45,18 @@ func (c *conn) learnContainerRoute(to []byte) {
 	}
 	address := string(to)
 	container, name, hasName := strings.Cut(address[len(scheme):], "/")
-	if container != c.c.Engine.Remote().ContainerID || !isPlainContainer(container) {
+	if container != c.transport.Engine.Remote().ContainerID || !isPlainContainer(container) {
 		return
 	}
 	if !allowsNameIn(c.account.Receive, address) {
-		c.n.log.Warn("replies denied: the client has no permission to receive from its reply-to", "user", c.account.Name, "address", fmt.Sprintf("%.200s", address))
+		c.node.log.Warn("replies denied: the client has no permission to receive from its reply-to", "user", c.account.Name, "address", fmt.Sprintf("%.200s", address))
 		return
 	}
-	if !c.n.replies.claimContainer(c, container) {
+	if !c.node.replies.claimContainer(c, container) {
 		return
 	}
 	if err := c.attachContainerLink(address, name, hasName); err != nil {
-		c.n.log.Debug("failed to add a reply route", "address", address, "error", err)
+		c.node.log.Debug("failed to add a reply route", "address", address, "error", err)
 	}
 }
 
@@ -69,7 +69,7 @@ func isPlainContainer(id string) bool {
 // attachContainerLink attaches a sender at the client and adds its route.
 func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	x := c.replies.container
-	s := c.n.table.Snapshot()
+	s := c.node.table.Snapshot()
 	if pick.Conditional(s, address) || slices.ContainsFunc(s.LookupInto(nil, address, nil), func(g routetable.Group) bool { return !g.Fallback }) {
 		return fmt.Errorf("the table has a route for it")
 	}
@@ -78,22 +78,22 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 		if !oldest.isAnswered {
 			return fmt.Errorf("the client does not accept links")
 		}
-		oldest.l.Detach(nil)
+		oldest.link.Detach(nil)
 	}
 	if x.session == nil || x.session.Ended() {
-		s, err := c.c.Engine.Begin()
+		s, err := c.transport.Engine.Begin()
 		if err != nil {
 			return err
 		}
 		x.session = s
 	}
-	if c.n.replies.containerRoutes.Load() >= maxContainerRoutes {
+	if c.node.replies.containerRoutes.Load() >= maxContainerRoutes {
 		return fmt.Errorf("there are too many")
 	}
 	r := c.newReceiver(nil, address)
 	r.isContainerReply = true
 	l, err := x.session.Attach(engine.AttachOptions{
-		Name: fmt.Sprintf("%s/%d", c.n.name, r.id), Role: engine.RoleSender,
+		Name: fmt.Sprintf("%s/%d", c.node.name, r.id), Role: engine.RoleSender,
 		Source:     &wire.Source{Address: name, HasAddress: hasName},
 		Target:     &wire.Target{Address: name, HasAddress: hasName},
 		SenderMode: engine.SenderMixed, ReceiverMode: engine.ReceiverFirst, Context: r,
@@ -101,10 +101,10 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	if err != nil {
 		return err
 	}
-	r.l = l
+	r.link = l
 	c.links++
-	c.n.replies.containerRoutes.Add(1)
-	c.n.count.by.links[linkReceiver].Add(1)
+	c.node.replies.containerRoutes.Add(1)
+	c.node.count.by.links[linkReceiver].Add(1)
 	x.of[address] = x.recent.PushFront(r)
 	r.addRoute(r.subscription())
 	return nil
@@ -116,7 +116,7 @@ func (c *conn) containerLinkEnded(r *receiver) {
 		c.replies.container.recent.Remove(e)
 		delete(c.replies.container.of, r.address)
 	}
-	c.n.replies.containerRoutes.Add(-1)
+	c.node.replies.containerRoutes.Add(-1)
 }
 
 // claimContainer reports whether the connection holds a container id. The first connection to claim
@@ -134,7 +134,7 @@ func (x *replyRoutes) claimContainer(c *conn, container string) bool {
 		c.replies.container = &containerReplies{of: map[string]*list.Element{}}
 	case holder != c:
 		if !c.replies.warned {
-			c.n.log.Warn("duplicate container id: replies go to the client that connected first", "container", container, "from", c.caller.Remote)
+			c.node.log.Warn("duplicate container id: replies go to the client that connected first", "container", container, "from", c.caller.Remote)
 		}
 		c.replies.warned = true
 	}
@@ -145,7 +145,7 @@ func (x *replyRoutes) claimContainer(c *conn, container string) bool {
 func (x *replyRoutes) releaseContainer(c *conn) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if id := c.c.Engine.Remote().ContainerID; x.containers[id] == c {
+	if id := c.transport.Engine.Remote().ContainerID; x.containers[id] == c {
 		delete(x.containers, id)
 	}
 }

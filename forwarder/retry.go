@@ -103,7 +103,7 @@ func (c *Copy) findsReceiverGone() bool {
 // whose route is a name that leads only to this copy.
 func (c *Copy) enclosingGroups() iter.Seq2[int32, pick.Tried] {
 	return func(yield func(int32, pick.Tried) bool) {
-		groups := c.in.plan.groups
+		groups := c.delivery.plan.groups
 		gi := c.group
 		tried := c.extras().tried.With(c.target)
 		for yield(gi, c.withBarred(gi, tried)) && groups[gi].isOnly {
@@ -123,7 +123,7 @@ func (c *Copy) mayMoveTo(next *planTarget) bool {
 
 // othersAll reports whether a condition holds for every other group that may rely on the copy.
 func (c *Copy) othersAll(holds func(*planGroup) bool) bool {
-	groups := c.in.plan.groups
+	groups := c.delivery.plan.groups
 	for gi := 0; c.isShared && gi < len(groups); gi++ {
 		if g := &groups[gi]; int32(gi) != c.group && g.requires(c.outlet()) && !holds(g) {
 			return false
@@ -139,7 +139,7 @@ func (g *planGroup) requires(o Outlet) bool {
 
 // withBarred adds to tried the targets of a group that the copy may not move to.
 func (c *Copy) withBarred(gi int32, tried pick.Tried) pick.Tried {
-	targets := c.in.plan.groups[gi].targets
+	targets := c.delivery.plan.groups[gi].targets
 	for i := 0; c.isShared && i < len(targets); i++ {
 		if !c.mayMoveTo(&targets[i]) {
 			tried = tried.With(int32(i))
@@ -330,7 +330,7 @@ func (d *delivery) retry(c *Copy) bool {
 	if x.releases == 0 {
 		c.expires = d.expiry(at, t)
 	}
-	if (t.retry >= 0 && int(x.releases) >= t.retry) || d.conn.n.draining.Load() {
+	if (t.retry >= 0 && int(x.releases) >= t.retry) || d.conn.node.draining.Load() {
 		return false
 	}
 	x.due = at + int64(min(firstBackOff<<min(x.releases, 10), lastBackOff))
@@ -360,7 +360,7 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	if q == nil || (q.peer != nil && q.peer.member == nil) { // Any other hop might be found gone again and again.
 		return false
 	}
-	isAwaited := c.counts() && d.in != nil && !d.answered && l.l != nil && !l.l.Gone()
+	isAwaited := c.counts() && d.incoming != nil && !d.answered && l.link != nil && !l.link.Gone()
 	if !isAwaited || !d.isOnlyRequired(c) || c.inDoubt || !l.rules().waitsAgain || (!l.hasTarget && !l.isForTemporaryQueue(d)) {
 		return false
 	}
@@ -376,7 +376,7 @@ func (d *delivery) waitAgain(c *Copy) bool {
 	clear(d.copies)
 	d.copies = d.copies[:0]
 	d.ensureExtras().orphanedAt = now()
-	l.hold(heldMessage{d: d})
+	l.hold(heldMessage{delivery: d})
 	return true
 }
 
@@ -393,14 +393,14 @@ func (c *Copy) hasAlternative() bool {
 // alternatives yields the hops of the untried routes of the enclosing groups, present or not.
 func (c *Copy) alternatives(yield func(*planTarget) bool) {
 	for gi, tried := range c.enclosingGroups() {
-		g := &c.in.plan.groups[gi]
+		g := &c.delivery.plan.groups[gi]
 		if g.rule.All() {
 			continue
 		}
 		for i := range g.targets {
 			t := &g.targets[i]
 			skipOptional := func(hop *planTarget) bool { return hop.optional != t.optional || yield(hop) }
-			if !tried.Has(i) && !c.in.plan.eachHop(t, skipOptional) {
+			if !tried.Has(i) && !c.delivery.plan.eachHop(t, skipOptional) {
 				return
 			}
 		}

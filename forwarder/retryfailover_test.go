@@ -24,7 +24,7 @@ func TestAFailoverToANameNeedsEveryRequiredHopOfIt(t *testing.T) {
 			r.answering("main", isReleased)
 			r.answering("y", isAccepted)
 			x := r.recv("x")
-			x.auto = func(a *arrival) { a.d.Settle(isReleased) }
+			x.auto = func(a *arrival) { a.incoming.Settle(isReleased) }
 			lines := append([]string{"A --> route:main ; pick=first", "A --> route:BOTH ; pick=first"}, c.lines...)
 			if c.want != "accepted" {
 				lines = append(lines, "BOTH --> route:x")

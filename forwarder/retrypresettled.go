@@ -40,20 +40,20 @@ func (q *sendQueue) noteSenderSettled(copies int) {
 		return
 	}
 	q.toSettle += copies
-	if q.toSettle > (q.Busy()-q.waiting.n)/walkPerCopy {
+	if q.toSettle > (q.Busy()-q.waiting.count)/walkPerCopy {
 		q.passSettled()
 	}
 }
 
 // passSettled settles the sent copies whose senders have settled. The caller holds the lock.
 func (q *sendQueue) passSettled() {
-	if q.l == nil || q.toSettle == 0 {
+	if q.link == nil || q.toSettle == 0 {
 		return
 	}
 	q.toSettle = 0
 	var settled []*Copy
-	q.l.Unsettled(func(d *engine.OutDelivery) {
-		if cp, ok := d.Context.(*Copy); ok && cp.in.settledLate.Load() && q.l.Whole(d) {
+	q.link.Unsettled(func(d *engine.OutDelivery) {
+		if cp, ok := d.Context.(*Copy); ok && cp.delivery.settledLate.Load() && q.link.Whole(d) {
 			settled = append(settled, cp)
 		}
 	})
@@ -67,13 +67,13 @@ func (q *sendQueue) passSettled() {
 // It lets the receiver settle a pre-settled message, unless that receiver holds a quarter of a
 // fan-out's credit and would slow the other receivers. The caller holds the lock.
 func (q *sendQueue) settlesEarly(cp *Copy) bool {
-	if from := cp.in.link; cp.in.Settled {
+	if from := cp.delivery.link; cp.delivery.Settled {
 		if !cp.timed || from == nil || !from.rules().hasCredit || q.busy.Load()+q.arriving <= from.credit.window.Load()/4 {
 			return false
 		}
-		if q.l.ReceiverMode() == engine.ReceiverSecond { // The receiver must answer first. The hard limit bounds what it holds.
+		if q.link.ReceiverMode() == engine.ReceiverSecond { // The receiver must answer first. The hard limit bounds what it holds.
 			cp.droppable = true
-			w := q.c.deferred()
+			w := q.conn.deferred()
 			w.demoted = append(w.demoted, refTo(cp))
 			return false
 		}

@@ -30,10 +30,10 @@ func (q *sendQueue) check(at int64) {
 		q.retryRefused(at)
 	}
 	// Another route may have come up, and the next dial of this hop may take long to fail.
-	awaitsDownHop := q.waiting.n > 0 && q.peer != nil && q.peer.isUnreachable()
+	awaitsDownHop := q.waiting.count > 0 && q.peer != nil && q.peer.isUnreachable()
 	q.unlock()
-	q.n.settle(over)
-	q.n.demoteQueued(demote, q, at)
+	q.node.settle(over)
+	q.node.demoteQueued(demote, q, at)
 	eachLive(unanswered, func(d *delivery, c *Copy) {
 		if c.counts() {
 			d.releaseCredit()
@@ -53,8 +53,8 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 	drained := q.isDrained()
 	left := q.hardLimit()
 	stuck := state.Is(health.Stuck)
-	overLimit := q.isLagging() && (q.waiting.n > left.Copies || q.bytes > left.Bytes)
-	if q.waiting.n == 0 || (at < q.earliest && !stuck && !overLimit && !drained) {
+	overLimit := q.isLagging() && (q.waiting.count > left.Copies || q.bytes > left.Bytes)
+	if q.waiting.count == 0 || (at < q.earliest && !stuck && !overLimit && !drained) {
 		return over
 	}
 	// shares is counted once, when the hop becomes stuck. After that, admits enforces it.
@@ -66,7 +66,7 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 	toYield := 0
 	elsewhere := false
 	if stuck && q.isClientReceiver() {
-		toYield = (q.waiting.n + 1) / 2
+		toYield = (q.waiting.count + 1) / 2
 		elsewhere = q.hasRivalElsewhere()
 	}
 	freeSince := q.streamEndedAt // A copy's timeout begins when the large message before it has left.
@@ -75,11 +75,11 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 	}
 	return q.removeIf(over, func(cp *Copy) bool {
 		switch health.Judge(state, health.Copy{
-			Size:      len(cp.in.Payload),
+			Size:      len(cp.delivery.Payload),
 			Late:      cp.isLate(at, freeSince) && !cp.extendWait(at),
 			OverShare: cp.isOverShare(shares),
 			Uncovered: overLimit && cp.isUncovered(),
-			Entrusted: !cp.droppable && cp.in.wantsNoOutcome(),
+			Entrusted: !cp.droppable && cp.delivery.wantsNoOutcome(),
 			HasRival:  toYield > 0 && cp.canYield(elsewhere),
 			CanLeave:  drained && cp.hasAlternative(),
 			Held:      q.holds(cp),
@@ -87,7 +87,7 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 		}, &left) {
 		case health.Stay:
 			if shares != nil {
-				shares[cp.in.link]++
+				shares[cp.delivery.link]++
 			}
 			return false
 		case health.TimeOut:
@@ -112,19 +112,19 @@ func (q *sendQueue) sweepSent(at int64) (unanswered []copyRef) {
 	left := q.hardLimit()
 	oldest := at
 	unsettled := 0
-	if q.l != nil {
-		q.l.Unsettled(func(d *engine.OutDelivery) {
+	if q.link != nil {
+		q.link.Unsettled(func(d *engine.OutDelivery) {
 			cp, ok := d.Context.(*Copy)
 			if !ok {
 				return
 			}
 			unsettled++
-			if (cp.isUncovered() && q.l.Whole(d) && !left.Take(len(cp.in.Payload))) || cp.isOverdue(at) {
+			if (cp.isUncovered() && q.link.Whole(d) && !left.Take(len(cp.delivery.Payload))) || cp.isOverdue(at) {
 				abandoned = append(abandoned, cp)
 				return
 			}
 			q.reportTaken(cp)
-			oldest = min(oldest, cp.in.receivedAt)
+			oldest = min(oldest, cp.delivery.receivedAt)
 			if cp.holdsSharedCredit(at) {
 				unanswered = append(unanswered, refTo(cp))
 			}

@@ -10,7 +10,7 @@ import (
 // isLate reports whether an unsent copy has timed out. Its timeout begins no earlier than since,
 // but its time to live runs regardless.
 func (c *Copy) isLate(at, since int64) bool {
-	return c.expires <= at && (c.in.isExpired(at) || at-since >= int64(c.plannedTarget().timeout))
+	return c.expires <= at && (c.delivery.isExpired(at) || at-since >= int64(c.plannedTarget().timeout))
 }
 
 // isOverdue reports whether a copy with a deadline for its outcome (Copy.timed) has been sent
@@ -68,7 +68,7 @@ func (q *sendQueue) setAlarm(at int64) {
 	}
 	a.at = at
 	if wait := time.Duration(at - now()); a.timer == nil {
-		a.timer = time.AfterFunc(wait, func() { q.n.runOnClock(q.handleAlarm) })
+		a.timer = time.AfterFunc(wait, func() { q.node.runOnClock(q.handleAlarm) })
 	} else {
 		a.timer.Reset(wait)
 	}
@@ -80,7 +80,7 @@ func (q *sendQueue) handleAlarm() {
 	q.mu.Lock()
 	at := now()
 	q.alarm.at = 0
-	if q.behind && q.l != nil {
+	if q.behind && q.link != nil {
 		q.detachBehind()
 	}
 	i := 0
@@ -99,13 +99,13 @@ func (q *sendQueue) handleAlarm() {
 		over = q.endMalformed(nil)
 	}
 	refs := q.updateHealth(at)
-	if q.l != nil {
+	if q.link != nil {
 		q.sendWaiting()
 	}
 	if q.drainUntil != 0 {
 		q.resume()
 	}
 	q.unlock()
-	q.n.settle(over)
-	q.n.demoteQueued(refs, q, at)
+	q.node.settle(over)
+	q.node.demoteQueued(refs, q, at)
 }

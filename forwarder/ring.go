@@ -2,7 +2,7 @@ package forwarder
 
 // ring is a double-ended queue of copies.
 type ring struct {
-	n     int
+	count int
 	first int
 	buf   []*Copy // len(buf) is a power of two
 }
@@ -14,15 +14,15 @@ func (r *ring) at(i int) *Copy { return r.buf[(r.first+i)&(len(r.buf)-1)] }
 
 func (r *ring) push(c *Copy) {
 	r.growIfFull()
-	r.buf[(r.first+r.n)&(len(r.buf)-1)] = c
-	r.n++
+	r.buf[(r.first+r.count)&(len(r.buf)-1)] = c
+	r.count++
 }
 
 // pushByPriority inserts a copy behind the last copy that it does not overtake. It overtakes no
 // more than most copies, which bounds its cost.
 func (r *ring) pushByPriority(c *Copy, most int) {
 	r.push(c)
-	for i, mask := r.n-1, len(r.buf)-1; i > 0 && c.overtakes(r.at(i-1)) && r.n-i <= most; i-- {
+	for i, mask := r.count-1, len(r.buf)-1; i > 0 && c.overtakes(r.at(i-1)) && r.count-i <= most; i-- {
 		r.buf[(r.first+i)&mask] = r.at(i - 1)
 		r.buf[(r.first+i-1)&mask] = c
 	}
@@ -32,22 +32,22 @@ func (r *ring) pushByPriority(c *Copy, most int) {
 // their order, and so do events. Large messages do too, because two that were ordered differently
 // in two queues would wait for each other.
 func (c *Copy) overtakes(other *Copy) bool {
-	return c.in.priority > other.in.priority && c.in.link != other.in.link && !c.isOrdered() && c.in.stream == nil
+	return c.delivery.priority > other.delivery.priority && c.delivery.link != other.delivery.link && !c.isOrdered() && c.delivery.stream == nil
 }
 
 func (r *ring) pushFront(c *Copy) {
 	r.growIfFull()
 	r.first = (r.first - 1) & (len(r.buf) - 1)
 	r.buf[r.first] = c
-	r.n++
+	r.count++
 }
 
 func (r *ring) growIfFull() {
-	if r.n < len(r.buf) {
+	if r.count < len(r.buf) {
 		return
 	}
 	buf := make([]*Copy, max(2*len(r.buf), 8))
-	for i := range r.n {
+	for i := range r.count {
 		buf[i] = r.buf[(r.first+i)&(len(r.buf)-1)]
 	}
 	r.buf = buf
@@ -58,8 +58,8 @@ func (r *ring) pop() *Copy {
 	c := r.buf[r.first]
 	r.buf[r.first] = nil
 	r.first = (r.first + 1) & (len(r.buf) - 1)
-	r.n--
-	if r.n == 0 && len(r.buf) > 1024 {
+	r.count--
+	if r.count == 0 && len(r.buf) > 1024 {
 		// A large buffer is freed once it is empty.
 		r.buf = nil
 		r.first = 0

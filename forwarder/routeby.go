@@ -31,7 +31,7 @@ func (l *inboundLink) giveName(d *delivery, name string) {
 // readGivenName applies the name that the router at the other end has given a message, if any.
 func (l *inboundLink) readGivenName(d *delivery) {
 	section := d.scan.DeliveryAnnotations.Of(d.Payload)
-	if len(section) == 0 || l.c.peerID == "" || !l.rules().takesNames || d.extras().givenName != "" {
+	if len(section) == 0 || l.conn.peerID == "" || !l.rules().takesNames || d.extras().givenName != "" {
 		return
 	}
 	raw, ok, err := wire.LookupAnnotation(section, routeByKey)
@@ -67,7 +67,7 @@ func (d *delivery) queueFor(t *planTarget) *sendQueue {
 		return t.queue
 	}
 	if d.extras().givenName != "" && t.member == nil {
-		return d.conn.n.queueFor(t.hop, queueKey{target: d.ownTarget(), terminus: t.queue.terminus})
+		return d.conn.node.queueFor(t.hop, queueKey{target: d.ownTarget(), terminus: t.queue.terminus})
 	}
 	return d.link.shardQueueFor(t)
 }

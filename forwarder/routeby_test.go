@@ -30,8 +30,8 @@ func (r *router) answering(address string, s *wire.State) *hand {
 	h := r.recv(address)
 	h.conn.Do(func() {
 		h.auto = func(a *arrival) {
-			if a.d != nil {
-				a.d.Settle(s)
+			if a.incoming != nil {
+				a.incoming.Settle(s)
 			}
 		}
 	})

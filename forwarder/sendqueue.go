@@ -21,8 +21,8 @@ type sendQueue struct {
 
 	// mu is the lock of the connection or of the peer. It guards all fields that are not atomic.
 	mu       *sync.Mutex
-	c        *conn        // nil while the peer is not connected
-	l        *engine.Link // nil while there is no link
+	conn     *conn        // nil while the peer is not connected
+	link     *engine.Link // nil while there is no link
 	*backlog              // nil until the first copy, since most receivers are idle
 
 	cursor   *cursor // the position of a receiver of events: see Replayer
@@ -49,7 +49,7 @@ type sendQueue struct {
 	sent      uint64 // counts copies and parts of streams
 	waiting   ring
 
-	n     *Node
+	node  *Node
 	level queueLevel
 }
 
@@ -108,11 +108,11 @@ func (q *sendQueue) Deliver(copies []*Copy) (taken int, err error) {
 	case err == errMoved && (q.peer.neighbour != nil || q.peer.member != nil):
 		return 0, ErrGone
 	case err == errMoved:
-		return q.n.queueFor(q.hop, q.queueKey).Deliver(copies)
+		return q.node.queueFor(q.hop, q.queueKey).Deliver(copies)
 	case err != nil:
 		return 0, err
 	case back != nil:
-		q.n.settle(back)
+		q.node.settle(back)
 	}
 	return len(copies), nil
 }
@@ -164,7 +164,7 @@ func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 // commitAdded adds to busy the copies that the method add has queued or sent. An atomic write waits
 // for all earlier writes, so a caller with many queues does this last.
 func (q *sendQueue) commitAdded() {
-	if q.competes || q.isPulledFor.Load() || (q.waiting.n > 0 && q.peer == nil) {
+	if q.competes || q.isPulledFor.Load() || (q.waiting.count > 0 && q.peer == nil) {
 		q.publishCredit()
 	}
 	if q.arriving == 0 {
@@ -173,7 +173,7 @@ func (q *sendQueue) commitAdded() {
 	q.addBusy(q.arriving)
 	q.arriving = 0
 	if q.peer == nil && !q.active.Load() {
-		q.n.activate(q)
+		q.node.activate(q)
 	}
 }
 
@@ -197,13 +197,13 @@ func (q *sendQueue) decBusy() {
 // unlock publishes the queue's level, releases the lock, and flushes the connection.
 func (q *sendQueue) unlock() {
 	wake := q.publishCapacity()
-	if q.c != nil {
-		q.c.c.Release()
+	if q.conn != nil {
+		q.conn.transport.Release()
 		return
 	}
 	q.mu.Unlock()
 	if wake != nil {
-		q.n.wake(wake)
+		q.node.wake(wake)
 	}
 }
 
@@ -216,7 +216,7 @@ func (q *sendQueue) enqueue(cp *Copy, back []*Copy) []*Copy {
 		}
 		return q.refuseBusy(cp, back)
 	}
-	cp.in.copyPayload()
+	cp.delivery.copyPayload()
 	if cp.extras().due != 0 {
 		q.delay(cp)
 	} else {
@@ -241,34 +241,34 @@ func (q *sendQueue) push(cp *Copy) {
 		cp.ensureExtras().heldBy = q.drain.Load()
 		q.waiting.push(cp)
 	} else {
-		q.waiting.pushByPriority(cp, q.n.options.HardQueue)
+		q.waiting.pushByPriority(cp, q.node.options.HardQueue)
 	}
 	q.noteAdded(cp)
 }
 
 // noteAdded updates the counts for a copy that was added to waiting.
 func (q *sendQueue) noteAdded(cp *Copy) {
-	q.bytes += len(cp.in.Payload)
-	if q.waiting.n == 1 || cp.expires < q.earliest {
+	q.bytes += len(cp.delivery.Payload)
+	if q.waiting.count == 1 || cp.expires < q.earliest {
 		q.earliest = cp.expires
 	}
 	if q.shares != nil {
-		q.shares[cp.in.link]++
+		q.shares[cp.delivery.link]++
 	}
 }
 
 // noteRemoved updates the counts for a copy that was removed from waiting.
 func (q *sendQueue) noteRemoved(cp *Copy) {
-	q.bytes -= len(cp.in.Payload)
+	q.bytes -= len(cp.delivery.Payload)
 	if q.shares != nil {
-		q.shares[cp.in.link]--
+		q.shares[cp.delivery.link]--
 	}
 }
 
 // removeIf moves the waiting copies for which f is true to out. The caller holds the lock.
 func (q *sendQueue) removeIf(out []*Copy, f func(*Copy) bool) []*Copy {
 	q.earliest = 1<<63 - 1
-	for range q.waiting.n {
+	for range q.waiting.count {
 		cp := q.waiting.pop()
 		if f(cp) {
 			q.noteRemoved(cp)
@@ -285,12 +285,12 @@ func (q *sendQueue) removeIf(out []*Copy, f func(*Copy) bool) []*Copy {
 // close ends a receiver's queue and releases its waiting copies. The caller holds the lock.
 func (q *sendQueue) close() {
 	q.gone.Store(true)
-	q.l = nil
+	q.link = nil
 	if q.backlog == nil {
 		q.deferWake(q.takeBlocked())
 		return
 	}
-	for q.waiting.n > 0 {
+	for q.waiting.count > 0 {
 		q.finish(q.waiting.pop(), cause.Gone, nil)
 	}
 	for _, cp := range q.delayed {

@@ -23,7 +23,7 @@ func (n *Node) settle(copies []*Copy) {
 		x.settleAt(src, copies, many, &again)
 	} else {
 		for _, cp := range copies {
-			x.from.add(cp.in.conn, hashOf(cp.in.conn), cp)
+			x.from.add(cp.delivery.conn, hashOf(cp.delivery.conn), cp)
 		}
 		for _, p := range x.from.all {
 			x.settleAt(p.key, p.copies, many, &again)
@@ -65,9 +65,9 @@ var settleScratches = sync.Pool{New: func() any { return new(settleScratch) }}
 
 // soleSource returns the connection that all the copies arrived on, or nil if there are several.
 func soleSource(copies []*Copy) *conn {
-	src := copies[0].in.conn
+	src := copies[0].delivery.conn
 	for _, cp := range copies[1:] {
-		if cp.in.conn != src {
+		if cp.delivery.conn != src {
 			return nil
 		}
 	}
@@ -87,12 +87,12 @@ func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]
 	for i, cp := range copies {
 		for ; asked < min(i+settleAhead, len(copies)); asked++ {
 			next := copies[asked]
-			prefetch.Bytes(next.in, unsafe.Offsetof(next.in.scan))
-			prefetch.Whole(next.in.in)
+			prefetch.Bytes(next.delivery, unsafe.Offsetof(next.delivery.scan))
+			prefetch.Whole(next.delivery.incoming)
 		}
-		cp.in.handleCopyOutcome(cp, again)
+		cp.delivery.handleCopyOutcome(cp, again)
 	}
-	if many && src.c != nil {
+	if many && src.transport != nil {
 		x.held.hold(src)
 	} else {
 		src.release()
@@ -151,7 +151,7 @@ func (d *delivery) endCopy(c *Copy) {
 		c.ensureExtras().endedAt = now()
 	}
 	if t := c.extras().reader; t != nil && t.remove() {
-		d.conn.updateWindow(t.s.session)
+		d.conn.updateWindow(t.stream.session)
 	}
 	d.releaseCopy(c.role)
 	switch {
@@ -168,7 +168,7 @@ func (d *delivery) settle(o Outcome) {
 	if d.stream != nil && d.stream.delayOutcome(o) {
 		return
 	}
-	if d.in != nil && d.link.owner != nil {
+	if d.incoming != nil && d.link.owner != nil {
 		d.link.owner.handleOutcome(d, o)
 	}
 	if d.traced {
@@ -177,13 +177,13 @@ func (d *delivery) settle(o Outcome) {
 	d.answered = true
 	d.relieveSender()
 	held := false
-	if d.in != nil {
+	if d.incoming != nil {
 		d.conn.countOutcome(d.link, o.Kind)
 		held = d.sendDisposition(o)
 		if w := d.extras().arrival; o.Kind != wire.Accepted && w != (arrivalKey{}) {
-			d.conn.n.repeats.Remove(w)
+			d.conn.node.repeats.Remove(w)
 		}
-		d.in = nil
+		d.incoming = nil
 	}
 	if o.Kind != wire.Accepted && !d.Settled {
 		d.forgetServed()
@@ -206,24 +206,24 @@ func (d *delivery) settle(o Outcome) {
 // sendDisposition sends the outcome. It returns true if the delivery keeps its credit until the
 // sender settles it (receiver settle mode second).
 func (d *delivery) sendDisposition(o Outcome) (held bool) {
-	d.in.Context = nil
-	if d.in.Link().ReceiverMode() == engine.ReceiverSecond {
-		d.in.Context = d.link
+	d.incoming.Context = nil
+	if d.incoming.Link().ReceiverMode() == engine.ReceiverSecond {
+		d.incoming.Context = d.link
 		held = true
 	}
 	switch {
 	case o.Kind == wire.Accepted:
-		d.in.SettleAs(o.Kind)
+		d.incoming.SettleAs(o.Kind)
 	case o.Kind == wire.Released && d.link.kind == memberLink && d.unseenCondition() != "":
-		d.in.Settle(cause.Rejection(d.unseenCondition(), ""))
+		d.incoming.Settle(cause.Rejection(d.unseenCondition(), ""))
 	case o.Kind != wire.Rejected && d.conn.rejectsFailures():
-		d.in.Settle(d.asRejection(o))
+		d.incoming.Settle(d.asRejection(o))
 	case o.Kind == wire.Released:
-		d.in.SettleAs(o.Kind)
+		d.incoming.SettleAs(o.Kind)
 	case d.conn.peerID != "":
-		d.in.Settle(d.extra.cause.Tell(o.State))
+		d.incoming.Settle(d.extra.cause.Tell(o.State))
 	default:
-		d.in.Settle(o.State)
+		d.incoming.Settle(o.State)
 	}
 	return held
 }

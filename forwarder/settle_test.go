@@ -79,7 +79,7 @@ func TestATapThatIsAwayDelaysNobody(t *testing.T) {
 	}
 	r := start(t, forwarder.Options{HardQueue: 20})
 	h := r.recv("H")
-	h.auto = func(a *arrival) { a.d.Settle(isAccepted) }
+	h.auto = func(a *arrival) { a.incoming.Settle(isAccepted) }
 	h.credit(10000)
 	silent := r.recv("SILENT")
 	r.rows(row{"A", "route:H", nil}, row{"A", "amqp://127.0.0.1:1", optional}, row{"A", "route:SILENT", optional})
@@ -120,7 +120,7 @@ func TestReleasedCopiesAreTriedAgain(t *testing.T) {
 	runSimulated(t, "as often as the row says", func(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		h := r.recv("H")
-		h.auto = func(a *arrival) { a.d.Settle(isReleased) }
+		h.auto = func(a *arrival) { a.incoming.Settle(isReleased) }
 		h.credit(100)
 		r.rows(row{"A", "route:H", []routetable.Column{routetable.WithRetry(2)}})
 		s := r.send("")
@@ -131,7 +131,7 @@ func TestReleasedCopiesAreTriedAgain(t *testing.T) {
 	runSimulated(t, "until the row's timeout", func(t *testing.T) {
 		r := start(t, forwarder.Options{})
 		h := r.recv("H")
-		h.auto = func(a *arrival) { a.d.Settle(isReleased) }
+		h.auto = func(a *arrival) { a.incoming.Settle(isReleased) }
 		h.credit(100)
 		r.rows(row{"A", "route:H", []routetable.Column{routetable.WithTimeout(2 * time.Second)}})
 		s := r.send("")
@@ -166,7 +166,7 @@ func TestReleasedCopiesGoToTheNextRow(t *testing.T) {
 			for i := range 3 {
 				name := fmt.Sprintf("H%d", i)
 				h := r.recv(name)
-				h.auto = func(a *arrival) { a.d.Settle(isReleased) }
+				h.auto = func(a *arrival) { a.incoming.Settle(isReleased) }
 				h.credit(10)
 				r.rows(row{"A", r.link(name), pick(p)})
 				seen = append(seen, h)
@@ -216,7 +216,7 @@ func TestACopyGoesOnToANameAsTheNextRow(t *testing.T) {
 				first := c.first
 				if first == "" {
 					h := r.recv("H")
-					h.auto = func(a *arrival) { a.d.Settle(isReleased) }
+					h.auto = func(a *arrival) { a.incoming.Settle(isReleased) }
 					h.credit(10)
 					first = r.link("H")
 				}
@@ -258,8 +258,8 @@ func TestACopyGoesOnFromAName(t *testing.T) {
 				r := start(t, forwarder.Options{})
 				h, b := r.recv("REL"), r.recv("B")
 				want := "accepted"
-				h.auto = func(a *arrival) { a.d.Settle(isReleased) }
-				b.auto = func(a *arrival) { a.d.Settle(isAccepted) }
+				h.auto = func(a *arrival) { a.incoming.Settle(isReleased) }
+				b.auto = func(a *arrival) { a.incoming.Settle(isAccepted) }
 				rows := []row{{"A", "route:REL", pick(p)}, {"A", "route:B", pick(p)}}
 				switch name {
 				case "the hop cannot be reached":
@@ -322,7 +322,7 @@ func TestReceiverLost(t *testing.T) {
 		}
 		r.until("they wait", func() bool { return r.node.Counters()["received"] == 10 })
 		a.cut()
-		b.auto = func(a *arrival) { a.d.Settle(isAccepted) }
+		b.auto = func(a *arrival) { a.incoming.Settle(isAccepted) }
 		b.credit(100)
 		for i, x := range xs {
 			if got := s.outcome(x); got != "accepted" {
@@ -425,7 +425,7 @@ func TestModeSecond(t *testing.T) {
 	r := start(t, forwarder.Options{LinkCredit: 8})
 	h := r.recv("A", modeSecond)
 	h.credit(1000)
-	h.auto = func(a *arrival) { a.d.Settle(isAccepted) }
+	h.auto = func(a *arrival) { a.incoming.Settle(isAccepted) }
 	s := r.send("A", modeSecond)
 	for range 100 { // more than there is credit without being settled
 		s.put(body("", 1), false)

@@ -57,10 +57,10 @@ func (q *sendQueue) avoid(v silence.Verdict) {
 	returned, redirected := q.takeLeaving(stranded)
 	q.noteSearch(&search, len(refs) > 0)
 	q.unlock()
-	q.n.settle(returned)
+	q.node.settle(returned)
 	for _, cp := range redirected {
 		cp.queue = stranded[cp].moveTo
-		q.n.deliverAgain(cp)
+		q.node.deliverAgain(cp)
 	}
 	if q.peer == nil && search.standby != nil {
 		q.closeDeadReceiver(v, search.verdict)
@@ -83,14 +83,14 @@ func (q *sendQueue) strandedCopies() (refs []copyRef, stranded map[*Copy]*strand
 		refs = append(refs, refTo(c))
 		stranded[c] = &strandedCopy{copyRef: refTo(c), alternatives: known[at]}
 	}
-	if q.l != nil {
-		q.l.Unsettled(func(d *engine.OutDelivery) {
+	if q.link != nil {
+		q.link.Unsettled(func(d *engine.OutDelivery) {
 			if c, ok := d.Context.(*Copy); ok {
 				add(c)
 			}
 		})
 	}
-	for i := range q.waiting.n {
+	for i := range q.waiting.count {
 		add(q.waiting.at(i))
 	}
 	return refs, stranded
@@ -107,7 +107,7 @@ func findRouteChanges(refs []copyRef, stranded map[*Copy]*strandedCopy) {
 		if c.ended || !c.counts() || !d.followsTable() {
 			return
 		}
-		p := d.conn.n.findPlan(d.link, &d.Message)
+		p := d.conn.node.findPlan(d.link, &d.Message)
 		if p == d.plan || p.refuses || !d.conn.mayUse(d.link, d, p) {
 			return
 		}
@@ -156,7 +156,7 @@ func (p *plan) changeSince(old *plan, own *planTarget) routeChange {
 // prepareToLeave returns the sender's credit if later messages have another way, and finds the
 // queue of the copy's successor. The caller holds the lock of the sender's connection.
 func (x *strandedCopy) prepareToLeave(from *sendQueue) {
-	d := x.d
+	d := x.delivery
 	hasOtherWay := x.hasStandby || x.isRemoved || x.successor != nil
 	holdsCredit := x.copy.counts() && d.link != nil && d.link.rules().hasCredit
 	if hasOtherWay && holdsCredit {
@@ -176,7 +176,7 @@ func (x *strandedCopy) prepareToLeave(from *sendQueue) {
 func (q *sendQueue) takeLeaving(stranded map[*Copy]*strandedCopy) (returned, redirected []*Copy) {
 	q.removeIf(nil, func(c *Copy) bool {
 		switch x := stranded[c]; {
-		case x == nil || c.in.serial.Load() != x.serial:
+		case x == nil || c.delivery.serial.Load() != x.serial:
 			return false
 		case x.hasStandby && c.hasAlternative():
 			c.end(cause.Returned, nil)
@@ -195,7 +195,7 @@ func (q *sendQueue) takeLeaving(stranded map[*Copy]*strandedCopy) (returned, red
 func (q *sendQueue) noteSearch(search *standbySearch, hadCopies bool) {
 	q.silence.standby = search.standby
 	switch {
-	case search.standby != nil && q.c != nil:
+	case search.standby != nil && q.conn != nil:
 		q.setAvoidance(health.Doubted | health.Replaced)
 		if q.peer != nil {
 			q.peer.silence.hasStandby = true
@@ -212,7 +212,7 @@ func (q *sendQueue) noteSearch(search *standbySearch, hadCopies bool) {
 func (q *sendQueue) setAvoidance(to health.State) {
 	wasDoubted := q.is(health.Doubted)
 	q.setState(health.Doubted|health.Replaced, to)
-	if wasDoubted && q.l != nil {
+	if wasDoubted && q.link != nil {
 		q.sendWaiting()
 	}
 }
@@ -258,13 +258,13 @@ func (t *planTarget) probe() silence.Verdict {
 	}
 	isHop := q.peer != nil && q.peer.isHop()
 	if isHop { // The plan's queue may have been retired, since a standby is idle.
-		q = q.n.queueFor(q.hop, q.queueKey)
+		q = q.node.queueFor(q.hop, q.queueKey)
 	}
 	q.mu.Lock()
 	defer q.unlock()
-	c := q.c
+	c := q.conn
 	if q.peer != nil {
-		c = q.peer.c
+		c = q.peer.conn
 	}
 	if isHop && !q.isDrained() {
 		q.used = true
@@ -278,7 +278,7 @@ func (t *planTarget) probe() silence.Verdict {
 	if c == nil {
 		return silence.Verdict{State: silence.Late}
 	}
-	v := c.c.Judge()
+	v := c.transport.Judge()
 	if isHop && (q.attachment.askedIn != nil || q.peer.held) {
 		v.State = cmp.Or(v.State, silence.Late)
 	}

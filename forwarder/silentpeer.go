@@ -26,35 +26,35 @@ type peerSilence struct {
 // checkSilence judges a hop or the broker of a source. The caller holds the lock.
 func (p *peer) checkSilence(at int64) {
 	x := &p.silence
-	if p.c == nil || (at-x.judgedAt < int64(silence.Every) && !x.hasStandby) {
+	if p.conn == nil || (at-x.judgedAt < int64(silence.Every) && !x.hasStandby) {
 		return
 	}
-	c := p.c.c
+	c := p.conn.transport
 	v := c.Judge()
 	switch {
 	case v.IsSilent() && !x.verdict.IsSilent():
-		p.n.log.Warn("hop silent", "hop", endpointText(&p.endpoint), "for", time.Since(v.Since).Round(time.Second))
+		p.node.log.Warn("hop silent", "hop", endpointText(&p.endpoint), "for", time.Since(v.Since).Round(time.Second))
 	case x.verdict.IsSilent() && !v.IsSilent():
-		p.n.log.Info("hop no longer silent", "hop", endpointText(&p.endpoint), "after", time.Since(x.verdict.Since).Round(time.Second))
+		p.node.log.Info("hop no longer silent", "hop", endpointText(&p.endpoint), "after", time.Since(x.verdict.Since).Round(time.Second))
 	}
-	address := p.c.dialledBy.Address
+	address := p.conn.dialledBy.Address
 	if v.IsSilent() != x.verdict.IsSilent() {
-		p.n.addresses.SetSilent(endpointText(&p.endpoint), address, v.IsSilent())
+		p.node.addresses.SetSilent(endpointText(&p.endpoint), address, v.IsSilent())
 	}
 	hasStandby := x.hasStandby
 	x.hasStandby = false
 	x.verdict = v
 	x.judgedAt = at
 	if v.IsSilent() && !x.isReplacing && c.MayCloseEarly(v, p.isBroker()) {
-		x.isReplacing = p.n.start(func() { p.replace(c, address, v, hasStandby) })
+		x.isReplacing = p.node.start(func() { p.replace(c, address, v, hasStandby) })
 	}
 }
 
 // isBroker reports whether the connected peer is known to be a broker or a router. The caller holds
 // the lock.
 func (p *peer) isBroker() bool {
-	isKnownProduct := survey.ReadOpen(p.c.c.Engine.Remote()).Product != ""
-	return p.nodeID != "" || isKnownProduct || p.n.links.HasPassedTo(endpointText(&p.endpoint))
+	isKnownProduct := survey.ReadOpen(p.conn.transport.Engine.Remote()).Product != ""
+	return p.nodeID != "" || isKnownProduct || p.node.links.HasPassedTo(endpointText(&p.endpoint))
 }
 
 // replace closes the connection to a silent peer, if another route or another of the peer's
@@ -62,14 +62,14 @@ func (p *peer) isBroker() bool {
 func (p *peer) replace(c *amqp.Conn, address string, v silence.Verdict, hasStandby bool) {
 	var addresses []amqp.DialOptions
 	if !hasStandby {
-		addresses, _ = p.n.dialOptions(&p.endpoint) // After an error there is none to try.
+		addresses, _ = p.node.dialOptions(&p.endpoint) // After an error there is none to try.
 	}
-	next := c.FindReplacement(p.n.ctx, addresses)
-	if (hasStandby || next >= 0) && c.ConfirmSilence(p.n.ctx, v) {
+	next := c.FindReplacement(p.node.ctx, addresses)
+	if (hasStandby || next >= 0) && c.ConfirmSilence(p.node.ctx, v) {
 		hop := endpointText(&p.endpoint)
-		p.n.addresses.Note(hop, address, amqp.SilenceError(v))
+		p.node.addresses.Note(hop, address, amqp.SilenceError(v))
 		if next >= 0 {
-			p.n.addresses.Note(hop, addresses[next].Address, nil)
+			p.node.addresses.Note(hop, addresses[next].Address, nil)
 		}
 		c.AbortSilent(v)
 	}
@@ -99,7 +99,7 @@ func (q *sendQueue) judge(at int64) (v silence.Verdict, needsStandby bool) {
 		// The standby must be watched before TCP's next try: see Verdict.IsStillDeadBeside.
 		needsStandby = v.State != silence.Answering
 	}
-	if !v.IsSilent() || q.c == nil {
+	if !v.IsSilent() || q.conn == nil {
 		q.silence.standby = nil
 		q.setAvoidance(0)
 	}
@@ -109,7 +109,7 @@ func (q *sendQueue) judge(at int64) (v silence.Verdict, needsStandby bool) {
 // judgeReceiver judges a client's receiver if that has work, and keeps its queue on the clock for
 // as long as there is doubt.
 func (q *sendQueue) judgeReceiver(at int64) (v silence.Verdict) {
-	isClient := !q.gone.Load() && q.c.client.accepted && q.c.member == nil
+	isClient := !q.gone.Load() && q.conn.client.accepted && q.conn.member == nil
 	isWaitedFor := q.Busy() > 0 && q.is(health.SlowToSettle|health.Stuck)
 	if isWaitedFor || (q.competes && q.sent != q.sentAtTick) {
 		q.silence.workedAt = at
@@ -119,7 +119,7 @@ func (q *sendQueue) judgeReceiver(at int64) (v silence.Verdict) {
 		return v
 	}
 	q.setState(health.Watched, health.Watched)
-	v = q.c.c.Judge()
+	v = q.conn.transport.Judge()
 	if v.State != silence.Answering {
 		q.silence.workedAt = at
 	}
@@ -129,15 +129,15 @@ func (q *sendQueue) judgeReceiver(at int64) (v silence.Verdict) {
 // watchConsumer puts a competing consumer that gets a copy on the clock. The caller holds the lock.
 func (q *sendQueue) watchConsumer() {
 	q.setState(health.Watched, health.Watched)
-	q.n.activate(q)
+	q.node.activate(q)
 }
 
 // closeDeadReceiver closes the connection of a receiver whose standby answers, unless its listener
 // has an idle timeout of its own. The caller holds no lock.
 func (q *sendQueue) closeDeadReceiver(v, standby silence.Verdict) {
-	listener := q.c.client.listener
+	listener := q.conn.client.listener
 	if v.IsStillDeadBeside(standby) && (listener == nil || listener.IdleTimeout == 0) {
-		q.n.log.Warn("receiver disconnected", "connection", q.c.id, "from", q.c.c.RemoteAddr().String(), "reason", amqp.SilenceError(v))
-		q.c.c.AbortSilent(v)
+		q.node.log.Warn("receiver disconnected", "connection", q.conn.id, "from", q.conn.transport.RemoteAddr().String(), "reason", amqp.SilenceError(v))
+		q.conn.transport.AbortSilent(v)
 	}
 }

@@ -34,7 +34,7 @@ import (
 // connection ends, and it may end or block a connection because of what the node sends on it.
 type source struct {
 	// These never change.
-	n        *Node
+	node     *Node
 	config   Source
 	peer     *peer            // not in Node.peers, and without send queues
 	selector *routetable.When // nil if there is none
@@ -82,7 +82,7 @@ type source struct {
 
 // newSource makes a source of a valid configuration.
 func newSource(n *Node, config Source) *source {
-	s := &source{n: n, config: config, report: SourceState{State: string(admin.SourceConnecting)}}
+	s := &source{node: n, config: config, report: SourceState{State: string(admin.SourceConnecting)}}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
 	if strings.TrimSpace(config.Selector) != "" {
 		s.selector, _ = routetable.CompileSelector(config.Selector)
@@ -92,14 +92,14 @@ func newSource(n *Node, config Source) *source {
 		account.Send = admin.GrantsOfSchemes(scheme) // An operator has chosen the name.
 	}
 	hop, _ := config.hop()
-	s.peer = &peer{n: n, endpoint: *hop, owner: s, account: account, count: &n.otherHops}
+	s.peer = &peer{node: n, endpoint: *hop, owner: s, account: account, count: &n.otherHops}
 	return s
 }
 
 // lock takes the source's lock, and returns a function that releases it and flushes the connection.
 func (s *source) lock() (release func()) {
 	s.peer.mu.Lock()
-	if c := s.peer.c; c != nil {
+	if c := s.peer.conn; c != nil {
 		return c.release
 	}
 	return s.peer.mu.Unlock
@@ -108,7 +108,7 @@ func (s *source) lock() (release func()) {
 // run keeps the source connected until its context ends. When the link ends, the connection is
 // closed too, so the next attempt uses the current login and tries the failover addresses.
 func (s *source) run() {
-	s.n.redial(s.ctx, 5*time.Second, nil, func(retry *backoff.Backoff) bool {
+	s.node.redial(s.ctx, 5*time.Second, nil, func(retry *backoff.Backoff) bool {
 		started := time.Now()
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
@@ -117,9 +117,9 @@ func (s *source) run() {
 		s.firstCredit = firstCreditOfLink{}
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
-		id := s.n.containerIDs.acquire(s.n.name + "/source/" + s.config.Name)
+		id := s.node.containerIDs.acquire(s.node.name + "/source/" + s.config.Name)
 		_, err := s.peer.connect(ctx, id)
-		s.n.containerIDs.release(id)
+		s.node.containerIDs.release(id)
 		hangUp()
 		if s.ctx.Err() != nil {
 			return false
@@ -156,7 +156,7 @@ func (s *source) noteDisconnect(err error, acceptedBefore uint64) (isPrompt bool
 	s.noteError(reasonOf(err))
 	if !s.warned {
 		s.warned = true
-		s.n.log.Warn("source unavailable; retrying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
+		s.node.log.Warn("source unavailable; retrying", "source", s.config.Name, "url", s.config.URL, "error", s.report.LastError)
 	}
 	return isPrompt
 }
@@ -173,7 +173,7 @@ func (s *source) attach(c *conn) {
 		s.cancel()
 		return
 	}
-	in := &inboundLink{c: c, kind: sourceLink, owner: s, target: s.config.To, hasTarget: s.config.To != ""}
+	in := &inboundLink{conn: c, kind: sourceLink, owner: s, target: s.config.To, hasTarget: s.config.To != ""}
 	s.idleLink = in
 	// Do not attach even briefly: an attach may create the queue, and a detach may delete it.
 	if s.missingForLink() != "" {
@@ -183,20 +183,20 @@ func (s *source) attach(c *conn) {
 	s.idleLink = nil
 	s.strandedAt.Store(0)
 	s.firstCredit = firstCreditOfLink{}
-	l, err := s.peer.s.Attach(engine.AttachOptions{
-		Name: fmt.Sprintf("%s/source/%s/%d", s.n.name, s.config.Name, s.n.nextID.Add(1)), Role: engine.RoleReceiver,
+	l, err := s.peer.session.Attach(engine.AttachOptions{
+		Name: fmt.Sprintf("%s/source/%s/%d", s.node.name, s.config.Name, s.node.nextID.Add(1)), Role: engine.RoleReceiver,
 		Source: s.terminus(), Target: &wire.Target{}, SenderMode: engine.SenderUnsettled, ReceiverMode: engine.ReceiverFirst, Context: in,
 	})
 	if err != nil {
 		s.disconnect(err)
 		return
 	}
-	in.l = l
+	in.link = l
 	s.link = in
 	s.askedAt = now()
 	in.joinSession()
 	c.links++
-	s.n.count.by.links[in.class()].Add(1)
+	s.node.count.by.links[in.class()].Add(1)
 }
 
 func (s *source) terminus() *wire.Source {
@@ -228,10 +228,10 @@ func (s *source) handleAttached(l *engine.Link) {
 		return ok
 	})
 	// The queue is a RabbitMQ stream.
-	if answer.DistributionMode == modeCopy && brokerKind(s.link.c.c.Engine) == cause.RabbitMQ {
+	if answer.DistributionMode == modeCopy && brokerKind(s.link.conn.transport.Engine) == cause.RabbitMQ {
 		s.noteLog()
 	}
-	s.n.log.Info("source attached", "source", s.config.Name, "url", s.config.URL)
+	s.node.log.Info("source attached", "source", s.config.Name, "url", s.config.URL)
 	s.link.scheduleCredit()
 }
 
@@ -248,7 +248,7 @@ func (s *source) handleDetached(err error) {
 	s.noteEnd(quarantine.RefusalOf(err))
 	l.gone.Store(true)
 	if l.credit.inFlight > len(s.held()) {
-		s.n.runOnClock(s.n.withdrawCopies)
+		s.node.runOnClock(s.node.withdrawCopies)
 	}
 	s.report.Received += l.messages
 	s.link = nil
@@ -256,7 +256,7 @@ func (s *source) handleDetached(err error) {
 	s.window = pullWindow{}
 	s.abandoned = 0
 	s.missingAtHops = nil
-	if l.c.c.Engine.IsOpen() && !isIdle {
+	if l.conn.transport.Engine.IsOpen() && !isIdle {
 		s.disconnect(cmp.Or(err, errors.New("the broker has closed the link")))
 	}
 }
@@ -265,9 +265,9 @@ func (s *source) handleDetached(err error) {
 func (s *source) retire() {
 	defer s.lock()()
 	s.retiredAt.Store(now())
-	s.n.runOnClock(s.n.withdrawCopies)
+	s.node.runOnClock(s.node.withdrawCopies)
 	s.checkLink(now())
-	s.n.log.Info("source removed", "source", s.config.Name)
+	s.node.log.Info("source removed", "source", s.config.Name)
 }
 
 // isRetired reports whether the source was deleted or replaced. Any goroutine may call it.
@@ -312,5 +312,5 @@ func (l *inboundLink) streamFrom() int {
 	if l.kind != sourceLink {
 		return streamThreshold
 	}
-	return int(max(min(maxWhole, l.c.n.budget.Limit()/16), streamThreshold))
+	return int(max(min(maxWhole, l.conn.node.budget.Limit()/16), streamThreshold))
 }

@@ -58,7 +58,7 @@ func (s *source) missingForLink() string {
 	if !s.config.Carry {
 		return ""
 	}
-	return s.missingForCarrier(s.n.findPlan(cmp.Or(s.link, s.idleLink), &s.blank))
+	return s.missingForCarrier(s.node.findPlan(cmp.Or(s.link, s.idleLink), &s.blank))
 }
 
 // checkCarrier attaches or detaches a carrier's link, as the table demands. The detach waits for the
@@ -70,7 +70,7 @@ func (s *source) checkCarrier(at int64) {
 	missing := s.missingForLink()
 	if s.idleLink != nil {
 		if missing == "" && !s.peer.isRenewing {
-			s.attach(s.idleLink.c)
+			s.attach(s.idleLink.conn)
 		}
 		return
 	}
@@ -79,12 +79,12 @@ func (s *source) checkCarrier(at int64) {
 		return
 	}
 	if s.strandedAt.CompareAndSwap(0, at) {
-		s.n.runOnClock(s.n.withdrawCopies)
+		s.node.runOnClock(s.node.withdrawCopies)
 	}
 	if l := s.link; l.credit.inFlight == len(s.held()) || at-s.strandedAt.Load() > int64(retireGrace) {
-		s.n.log.Info("carrier detached", "source", s.config.Name, "waitingFor", missing)
+		s.node.log.Info("carrier detached", "source", s.config.Name, "waitingFor", missing)
 		s.idleLink = l
-		l.l.Detach(nil)
+		l.link.Detach(nil)
 	}
 }
 

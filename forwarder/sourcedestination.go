@@ -57,10 +57,10 @@ func (w *pullWindow) noteDestination(p *plan, at int64) {
 // caller holds the lock.
 func (s *source) checkWindow(at int64) {
 	w := &s.window
-	table := s.n.table.Snapshot()
-	if i := slices.IndexFunc(w.destinations, func(x destination) bool { return !x.isStale && !x.plan.isValid(s.n, table) }); i >= 0 {
+	table := s.node.table.Snapshot()
+	if i := slices.IndexFunc(w.destinations, func(x destination) bool { return !x.isStale && !x.plan.isValid(s.node, table) }); i >= 0 {
 		w.destinations[i].isStale = true
-		s.n.runOnClock(s.n.withdrawCopies)
+		s.node.runOnClock(s.node.withdrawCopies)
 	}
 	if len(w.destinations) > 1 {
 		latest := w.destinations[len(w.destinations)-1]
@@ -81,7 +81,7 @@ const maxRoutesAround = 1000
 // hasRouteBeside reports whether a later message may match a route that none of the destinations
 // uses.
 func (s *source) hasRouteBeside(destinations []destination) bool {
-	table := s.n.table.Snapshot()
+	table := s.node.table.Snapshot()
 	read := 0
 	routes := table.Routes()
 	if pattern, ok := routetable.QuotePattern(s.config.To); ok && s.config.To != "" {
@@ -92,7 +92,7 @@ func (s *source) hasRouteBeside(destinations []destination) bool {
 		uses := func(x destination) bool {
 			return slices.ContainsFunc(x.plan.lookup.routes, func(used *routeCount) bool { return used.id == r.ID })
 		}
-		isForMessages := !r.Optional && !isReplyPattern(r.Pattern) && r.Pattern != s.n.deadLetterName("")
+		isForMessages := !r.Optional && !isReplyPattern(r.Pattern) && r.Pattern != s.node.deadLetterName("")
 		read++
 		if read > maxRoutesAround || (isForMessages && !slices.ContainsFunc(destinations, uses)) {
 			return true

@@ -57,8 +57,8 @@ func (s *source) describe() SourceState {
 	x.Origin = s.origin
 	x.Held = len(s.held())
 	x.Warning = s.warning()
-	if c := s.peer.c; c != nil {
-		x.Silent = c.c.SilentFor()
+	if c := s.peer.conn; c != nil {
+		x.Silent = c.transport.SilentFor()
 	}
 	l := s.link
 	switch {
@@ -86,7 +86,7 @@ func (s *source) describe() SourceState {
 }
 
 // sourceEntity serves the sources at the management endpoint.
-type sourceEntity struct{ x *sourceSet }
+type sourceEntity struct{ set *sourceSet }
 
 const (
 	addSource    = "ADD-SOURCE"
@@ -109,7 +109,7 @@ func (sourceEntity) Attributes() []string {
 }
 
 func (e sourceEntity) List() (list []Entity) {
-	for _, s := range e.x.n.Sources() {
+	for _, s := range e.set.node.Sources() {
 		at := ""
 		if !s.LastErrorAt.IsZero() {
 			at = s.LastErrorAt.UTC().Format(time.RFC3339)
@@ -142,11 +142,11 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	var command admin.SetObject
 	switch operation {
 	case addSource:
-		command, err = e.x.addCommand(s)
+		command, err = e.set.addCommand(s)
 	case deleteSource:
-		command = e.x.deleteCommand(s.Name)
+		command = e.set.deleteCommand(s.Name)
 	default:
-		return e.x.resume(s.Name)
+		return e.set.resume(s.Name)
 	}
 	if err != nil {
 		return nil, err
@@ -154,12 +154,12 @@ func (e sourceEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 	if words != "" { // The audit log records these words, so keep the command in them.
 		command.Words = words + ": " + command.Words
 	}
-	change, err := e.x.n.core.Do(caller, command)
+	change, err := e.set.node.core.Do(caller, command)
 	if err != nil {
 		return nil, err
 	}
-	e.x.sync()
-	return map[string]any{"revision": e.x.n.table.Revision(), "objects": admin.ObjectMaps(change.Objects), "note": change.Note}, nil
+	e.set.sync()
+	return map[string]any{"revision": e.set.node.table.Revision(), "objects": admin.ObjectMaps(change.Objects), "note": change.Note}, nil
 }
 
 // readSource reads the source that the arguments of an operation describe. Only ADD-SOURCE has more than its name.
@@ -196,7 +196,7 @@ func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
 	if key, err := s.Check(); err != nil {
 		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "%s: %v", key, err)
 	}
-	if m := x.n.cluster.membership.Load(); !x.runsHere(s) && (m == nil || m.Others[s.Member] == nil) {
+	if m := x.node.cluster.membership.Load(); !x.runsHere(s) && (m == nil || m.Others[s.Member] == nil) {
 		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "member: the cluster has no member %.200q: routectl cluster status lists them", s.Member)
 	}
 	x.mu.Lock()

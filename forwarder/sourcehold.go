@@ -102,14 +102,14 @@ func (s *source) admit(d *delivery) bool {
 	if d.extras().pulled != nil && !c.scanHead(d) {
 		return false
 	}
-	if s.selects && !s.selector.Match(c.inquire(s.n.table.Snapshot(), &d.Message).property) {
+	if s.selects && !s.selector.Match(c.inquire(s.node.table.Snapshot(), &d.Message).property) {
 		s.pauseFor(nil, "the broker does not apply the selector, and has sent a message that does not match: use a source without a selector")
-		s.hold(heldMessage{d: d, why: heldRefused})
+		s.hold(heldMessage{delivery: d, why: heldRefused})
 		return false
 	}
 	// The broker gets the message back when the link ends.
-	if s.isRetired() || (s.n.draining.Load() && d.extras().pulled != nil) {
-		s.hold(heldMessage{d: d, why: heldRefused})
+	if s.isRetired() || (s.node.draining.Load() && d.extras().pulled != nil) {
+		s.hold(heldMessage{delivery: d, why: heldRefused})
 		return false
 	}
 	if l.hasTarget {
@@ -131,7 +131,7 @@ func (s *source) admit(d *delivery) bool {
 // holds puts a message that has no receiver in the held list, and reports whether it did.
 func (s *source) holds(d *delivery, p *plan) bool {
 	if s.config.Carry && s.missingForCarrier(p) != "" {
-		s.hold(heldMessage{d: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
+		s.hold(heldMessage{delivery: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
 		return true
 	}
 	if p.hasReceiver() && !p.discarded && !p.refuses {
@@ -141,12 +141,12 @@ func (s *source) holds(d *delivery, p *plan) bool {
 		return false
 	}
 	if d.countUnrouted() {
-		s.n.countNotFound(d.link, d, p, false)
+		s.node.countNotFound(d.link, d, p, false)
 	}
 	if p.tested || p.declined != 0 || (s.config.To == "" && s.hasRouteBeside(nil)) { // Other messages may still flow.
 		s.setAside(d)
 	}
-	s.hold(heldMessage{d: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
+	s.hold(heldMessage{delivery: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
 	return true
 }
 
@@ -155,22 +155,22 @@ func (s *source) holds(d *delivery, p *plan) bool {
 // there is one.
 func (s *source) holdsDeclined(d *delivery, p *plan) bool {
 	why, _ := d.declinedOutcome(p)
-	return why == cause.Unselected && (p.declined&routetable.SelectiveCompeting == 0 || s.n.deadLetterName(p.deadLetter) == "")
+	return why == cause.Unselected && (p.declined&routetable.SelectiveCompeting == 0 || s.node.deadLetterName(p.deadLetter) == "")
 }
 
 // hold adds a message to the held list. A streamed message cannot be held, and only the broker can
 // send it again.
 func (s *source) hold(h heldMessage) {
-	if l := h.d.link; l.mayHold(h.d) {
+	if l := h.delivery.link; l.mayHold(h.delivery) {
 		l.hold(h)
 		l.scheduleCredit()
 	} else {
 		// handleOutcome does not pass this outcome to the broker.
-		h.d.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
+		h.delivery.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
 	}
 }
 
-// handleOutcome decides whether the broker gets the outcome of a message. If it does not, d.in is nil
+// handleOutcome decides whether the broker gets the outcome of a message. If it does not, d.incoming is nil
 // afterwards. The caller holds the lock.
 func (s *source) handleOutcome(d *delivery, o Outcome) {
 	if d.extras().isTaken {
@@ -192,16 +192,16 @@ func (s *source) handleOutcome(d *delivery, o Outcome) {
 	s.report.Retries++
 	history := s.noteFailure(d)
 	if d.stream != nil {
-		d.in.Context = nil
-		d.in = nil
+		d.incoming.Context = nil
+		d.incoming = nil
 		s.abandoned++
 		s.pauseForStream(d, o)
 		return
 	}
 	s.noteMissingAtHop(d)
-	h := heldMessage{d: d.cloneForRetry(o, history), plan: d.plan}
+	h := heldMessage{delivery: d.cloneForRetry(o, history), plan: d.plan}
 	if why == cause.Modified || why == cause.Released {
-		s.setAside(h.d)
+		s.setAside(h.delivery)
 	} else if _, isAside := s.window.aside[d.seq]; !isAside {
 		s.window.pace = pace{}
 	}
@@ -243,16 +243,16 @@ func (s *source) noteAccepted(d *delivery) {
 		s.window.pace.noteAccepted(time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
 	}
 	if len(s.held()) > 0 && s.held()[0].why == heldForCapacity {
-		s.n.scheduleRecheck()
+		s.node.scheduleRecheck()
 	}
 }
 
 // cloneForRetry moves a message that has failed to a new delivery, since optional copies may still
 // use d. The caller holds the lock.
 func (d *delivery) cloneForRetry(o Outcome, history *pullHistory) *delivery {
-	next := newDelivery(d.conn, d.link, d.in)
-	d.in.Context = next
-	d.in = nil
+	next := newDelivery(d.conn, d.link, d.incoming)
+	d.incoming.Context = next
+	d.incoming = nil
 	next.buf = next.buf[:0]
 	rest := d.Payload
 	if o.Kind == wire.Modified && d.Format == 0 { // A receiver may have seen it.

@@ -30,10 +30,10 @@ type sourceMarks struct {
 // pullMark returns the mark of the messages that the source routes now. The caller holds the lock.
 func (s *source) pullMark() string {
 	x := &s.marks
-	if revision, changes := s.n.table.Revision(), s.n.sources.changes.Load(); x.pull == "" || x.revision != revision || x.changes != changes {
+	if revision, changes := s.node.table.Revision(), s.node.sources.changes.Load(); x.pull == "" || x.revision != revision || x.changes != changes {
 		x.revision = revision
 		x.changes = changes
-		x.pull = fmt.Sprintf("%s%04x%04x", appendPassMark(nil, s.n.id, "")[:markNodeEnd], uint16(revision), uint16(changes))
+		x.pull = fmt.Sprintf("%s%04x%04x", appendPassMark(nil, s.node.id, "")[:markNodeEnd], uint16(revision), uint16(changes))
 	}
 	return x.pull
 }

@@ -47,9 +47,9 @@ var receivedState = (&wire.State{Kind: wire.Received}).Append(nil)
 
 // reportTaken tells an earlier router's source, once, that a receiver has the copy. The caller holds the lock.
 func (q *sendQueue) reportTaken(cp *Copy) {
-	if cp.in.isPulled() && q.isClientReceiver() && !cp.droppable && cp.in.link.source() == nil && !cp.extras().isReported {
+	if cp.delivery.isPulled() && q.isClientReceiver() && !cp.droppable && cp.delivery.link.source() == nil && !cp.extras().isReported {
 		cp.ensureExtras().isReported = true
-		w := q.c.deferred()
+		w := q.conn.deferred()
 		w.progress = append(w.progress, progress{refTo(cp), receivedState})
 	}
 }
@@ -73,12 +73,12 @@ func (q *sendQueue) awaitPulled() {
 	if !q.isPulledFor.Load() || q.backlog == nil {
 		return
 	}
-	at := q.c.clock()
+	at := q.conn.clock()
 	q.drainUntil = cmp.Or(q.drainUntil, at+int64(drainWait))
-	if q.l.Draining() && q.l.Credit() > 0 && at < q.drainUntil {
+	if q.link.Draining() && q.link.Credit() > 0 && at < q.drainUntil {
 		q.setAlarm(q.drainUntil)
 	} else {
 		q.drainUntil = 0
 	}
-	q.l.HoldDrain(q.drainUntil != 0)
+	q.link.HoldDrain(q.drainUntil != 0)
 }

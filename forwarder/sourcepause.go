@@ -37,10 +37,10 @@ type sourcePause struct {
 func (s *source) pauseFor(d *delivery, reason string) *sourcePause {
 	p := s.pause
 	if p == nil || (p.ending && p.reason != reason) {
-		s.n.log.Warn("source paused", "source", s.config.Name, "reason", reason)
+		s.node.log.Warn("source paused", "source", s.config.Name, "reason", reason)
 	}
 	if p == nil || p.ending {
-		p = &sourcePause{reason: reason, revision: s.n.table.Revision(), deadLetter: s.n.deadLetterName("")}
+		p = &sourcePause{reason: reason, revision: s.node.table.Revision(), deadLetter: s.node.deadLetterName("")}
 		s.pause = p
 		s.noteError(reason)
 	}
@@ -67,7 +67,7 @@ func (p *sourcePause) watchPlans(d *delivery) {
 	watch(d.planOfAddress())
 	for _, x := range d.failedLetters() {
 		if d.stream == nil {
-			watch(c.n.findPlan(c.deadLetterLookup(x.name), &s.blank))
+			watch(c.node.findPlan(c.deadLetterLookup(x.name), &s.blank))
 			p.retryAt = now() + int64(retryDeadLetterAfter)
 		}
 	}
@@ -152,28 +152,30 @@ func (s *source) noteEnd(why quarantine.Refusal) {
 // checkPause ends the pause if its cause may be gone. The caller holds the lock.
 func (s *source) checkPause(at int64) {
 	p := s.pause
-	table := s.n.table.Snapshot()
+	table := s.node.table.Snapshot()
 	switch {
 	case p == nil:
 	case p.ending:
-		p.trial = slices.DeleteFunc(p.trial, func(r copyRef) bool { return r.d.serial.Load() != r.serial || r.d.answered || s.awaitsRoute(r.d) })
+		p.trial = slices.DeleteFunc(p.trial, func(r copyRef) bool {
+			return r.delivery.serial.Load() != r.serial || r.delivery.answered || s.awaitsRoute(r.delivery)
+		})
 		if len(p.trial)+s.abandoned == 0 {
 			s.pause = nil
-			s.n.log.Info("source resumed", "source", s.config.Name)
+			s.node.log.Info("source resumed", "source", s.config.Name)
 		}
 	case p.manual, at < p.notBefore:
 	case table.Revision() != p.revision:
 		s.endPause(true)
-	case p.retryAt != 0 && at >= p.retryAt, p.deadLetter != s.n.deadLetterName(""),
-		slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.why == heldRefused && h.d.isExpired(at) }),
-		slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.hasSameRoutes(s.n, table) }):
+	case p.retryAt != 0 && at >= p.retryAt, p.deadLetter != s.node.deadLetterName(""),
+		slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.why == heldRefused && h.delivery.isExpired(at) }),
+		slices.ContainsFunc(p.plans, func(x *plan) bool { return !x.hasSameRoutes(s.node, table) }):
 		s.endPause(false)
 	}
 }
 
 // awaitsRoute reports whether a message is held for a route.
 func (s *source) awaitsRoute(d *delivery) bool {
-	return slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.d == d && h.why == heldForReceiver })
+	return slices.ContainsFunc(s.held(), func(h heldMessage) bool { return h.delivery == d && h.why == heldForReceiver })
 }
 
 // resumeByOperator ends the pause, and reports whether there was one. The caller holds no lock.
@@ -194,7 +196,7 @@ func (s *source) endPause(mended bool) {
 	p := s.pause
 	p.ending = true
 	p.plans = nil
-	s.n.scheduleRecheck()
+	s.node.scheduleRecheck()
 	if s.abandoned > 0 {
 		s.disconnect(errReattach)
 		return
@@ -206,9 +208,9 @@ func (s *source) endPause(mended bool) {
 		}
 		h.why = heldInOrder
 		s.link.held.blocks = true
-		p.trial = append(p.trial, copyRef{d: h.d, serial: h.d.reference()})
+		p.trial = append(p.trial, copyRef{delivery: h.delivery, serial: h.delivery.reference()})
 		if mended {
-			h.d.forgetObstacles()
+			h.delivery.forgetObstacles()
 		}
 	}
 }
@@ -246,7 +248,7 @@ func (s *source) checkIdle(at int64) {
 	}
 	if s.pause != nil || !s.lacksReceiver() {
 		if l := s.idleLink; l != nil {
-			s.attach(l.c)
+			s.attach(l.conn)
 		}
 		s.idleSince = 0
 		return
@@ -256,8 +258,8 @@ func (s *source) checkIdle(at int64) {
 	}
 	idle := time.Duration(at - s.idleSince)
 	if l := s.link; l != nil && l.credit.inFlight == len(s.held()) && (idle >= detachHoldingAfter || (idle >= detachAfter && len(s.held()) == 0)) {
-		s.n.log.Info("source detached until it has a receiver", "source", s.config.Name, "held", len(s.held()))
+		s.node.log.Info("source detached until it has a receiver", "source", s.config.Name, "held", len(s.held()))
 		s.idleLink = l
-		l.l.Detach(nil)
+		l.link.Detach(nil)
 	}
 }

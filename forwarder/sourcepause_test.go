@@ -30,11 +30,11 @@ func (b *queueBroker) endAfterCredit(delay time.Duration, end func(*queueConn)) 
 }
 
 func endLink(c *queueConn) {
-	c.c.Do(func() { c.link.Detach(&engine.LinkError{Condition: wire.CondInternalError, Text: "cannot encode"}) })
+	c.conn.Do(func() { c.link.Detach(&engine.LinkError{Condition: wire.CondInternalError, Text: "cannot encode"}) })
 }
 
 func endConnection(c *queueConn) {
-	c.c.Close(&engine.ConnectionError{Condition: wire.CondInternalError, Text: "cannot encode"})
+	c.conn.Close(&engine.ConnectionError{Condition: wire.CondInternalError, Text: "cannot encode"})
 }
 
 func TestEarlyEndsPauseASourceUntilItIsResumed(t *testing.T) {

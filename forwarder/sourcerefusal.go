@@ -49,7 +49,7 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 		}
 	}
 	// If the routes have changed, the next attempt may find a new receiver, so do not reject.
-	if source == nil || d.planOfAddress().isValid(d.conn.n, d.conn.n.table.Snapshot()) {
+	if source == nil || d.planOfAddress().isValid(d.conn.node, d.conn.node.table.Snapshot()) {
 		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, "its receiver has answered modified with undeliverable-here"))
 	}
 	return retryEnded
@@ -58,18 +58,18 @@ func (d *delivery) deliverElsewhere(c *Copy, more *[]*Copy) retryStep {
 // isBarred reports whether the copy's hop answered an earlier attempt with undeliverable-here. Any holder
 // of the copy may call it.
 func (c *Copy) isBarred() bool {
-	barred := c.in.extras().attempt.barred
+	barred := c.delivery.extras().attempt.barred
 	return len(barred) > 0 && slices.Contains(barred, c.outlet())
 }
 
 // isWithdrawn reports whether the broker has taken the copy's message back, or is about to. Sending
 // the copy would then deliver the message twice. Any holder of the copy may call it.
 func (c *Copy) isWithdrawn() bool {
-	s := c.in.link.source()
-	if s == nil || c.droppable || c.in.wantsNoOutcome() {
+	s := c.delivery.link.source()
+	if s == nil || c.droppable || c.delivery.wantsNoOutcome() {
 		return false
 	}
-	return c.in.link.gone.Load() || s.isRetired() || s.strandedAt.Load() != 0
+	return c.delivery.link.gone.Load() || s.isRetired() || s.strandedAt.Load() != 0
 }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.
@@ -93,7 +93,7 @@ func (n *Node) withdrawCopies() {
 	for _, q := range n.busyQueues() {
 		q.mu.Lock()
 		over := q.removeIf(nil, func(cp *Copy) bool {
-			isStale := q.competes && cp.in.link.source() != nil && cp.in.isPulled() && cp.in.stream == nil && !cp.in.plan.isValid(n, table)
+			isStale := q.competes && cp.delivery.link.source() != nil && cp.delivery.isPulled() && cp.delivery.stream == nil && !cp.delivery.plan.isValid(n, table)
 			if !isStale && !cp.isWithdrawn() {
 				return false
 			}

@@ -21,8 +21,8 @@ func (s *source) waitingFor() string {
 		return missing
 	}
 	if i := slices.IndexFunc(s.held(), func(h heldMessage) bool { return h.why == heldForReceiver }); i >= 0 {
-		d := s.held()[i].d
-		if s.n.findPlan(s.link, &d.Message).declined != 0 {
+		d := s.held()[i].delivery
+		if s.node.findPlan(s.link, &d.Message).declined != 0 {
 			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
 		}
 		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(d))
@@ -81,7 +81,7 @@ func (s *source) noteWarnings(d *delivery) {
 	}
 	if count := d.deliveryCount(); count > max(warnAtDeliveryCount, s.redelivered) {
 		s.redelivered = count
-		s.n.log.Warn("a source's message has a high delivery count: the broker may soon discard it", "source", s.config.Name, "deliveryCount", count)
+		s.node.log.Warn("a source's message has a high delivery count: the broker may soon discard it", "source", s.config.Name, "deliveryCount", count)
 	}
 }
 
@@ -89,7 +89,7 @@ func (s *source) noteWarnings(d *delivery) {
 func (s *source) noteLog() {
 	if !s.readsLog {
 		s.readsLog = true
-		s.n.log.Warn("a source cannot deliver every message: "+logWarning, "source", s.config.Name, "url", s.config.URL)
+		s.node.log.Warn("a source cannot deliver every message: "+logWarning, "source", s.config.Name, "url", s.config.URL)
 	}
 }
 
@@ -127,7 +127,7 @@ func (s *source) noteDeadLetter(x *deadLetter) {
 	s.loops++
 	if at := now(); at-s.loopWarnedAt >= int64(loopWarnEvery) {
 		s.loopWarnedAt = at
-		s.n.log.Warn("routing loop: a source's messages return to it", "source", s.config.Name, "total", s.loops, "error", s.report.LastError)
+		s.node.log.Warn("routing loop: a source's messages return to it", "source", s.config.Name, "total", s.loops, "error", s.report.LastError)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // sourceSet keeps the running sources in step with the configuration and the table's objects. It
 // follows the table and not the commands, because a rollback or a restart changes sources too.
 type sourceSet struct {
-	n *Node
+	node *Node
 
 	stale   atomic.Bool   // the table's objects have changed since the last sync
 	changes atomic.Uint32 // incremented for each source that is started; begins at a random value
@@ -31,7 +31,7 @@ type sourceSet struct {
 }
 
 func (x *sourceSet) init(n *Node) {
-	x.n = n
+	x.node = n
 	x.changes.Store(rand.Uint32())
 }
 
@@ -98,7 +98,7 @@ func (x *sourceSet) sync() {
 func (x *sourceSet) wanted() (all []SourceState) {
 	x.unused = nil
 	add := func(w SourceState) {
-		if x.runsHere(w.Source) && !x.n.cluster.isRemoved.Load() {
+		if x.runsHere(w.Source) && !x.node.cluster.isRemoved.Load() {
 			all = append(all, w)
 		} else {
 			w.State = string(admin.SourceElsewhere)
@@ -108,7 +108,7 @@ func (x *sourceSet) wanted() (all []SourceState) {
 	for _, s := range x.configured {
 		add(SourceState{Source: s, Origin: originConfig})
 	}
-	for object, text := range x.n.table.Snapshot().Objects() {
+	for object, text := range x.node.table.Snapshot().Objects() {
 		name, ok := strings.CutPrefix(object, sourceObjectPrefix)
 		if !ok {
 			continue
@@ -132,7 +132,7 @@ func (x *sourceSet) wanted() (all []SourceState) {
 
 // runsHere reports whether a source runs on this node, because it names no member or names this
 // one.
-func (x *sourceSet) runsHere(s Source) bool { return s.Member == "" || s.Member == x.n.options.Name }
+func (x *sourceSet) runsHere(s Source) bool { return s.Member == "" || s.Member == x.node.options.Name }
 
 // isConfigured reports whether the configuration has a source of a name. The caller holds x.mu.
 func (x *sourceSet) isConfigured(name string) bool {
@@ -141,9 +141,9 @@ func (x *sourceSet) isConfigured(name string) bool {
 
 // start makes a source and starts its goroutine, unless the node is stopping. The caller holds x.mu.
 func (x *sourceSet) start(config Source) *source {
-	s := newSource(x.n, config)
+	s := newSource(x.node, config)
 	x.changes.Add(1)
-	if x.n.start(func() { s.run(); x.forget(s) }) {
+	if x.node.start(func() { s.run(); x.forget(s) }) {
 		x.running.Store(new(append(slices.Clone(x.all()), s)))
 	}
 	return s

@@ -138,7 +138,7 @@ func (s *source) onlyPlan() *plan {
 	if s.config.To == "" {
 		return nil
 	}
-	if p := s.n.findPlan(cmp.Or(s.link, s.idleLink), &s.blank); !p.tested && p.declined == 0 {
+	if p := s.node.findPlan(cmp.Or(s.link, s.idleLink), &s.blank); !p.tested && p.declined == 0 {
 		return p
 	}
 	return nil
@@ -186,7 +186,7 @@ func (s *source) awaitsHop() bool {
 	}
 	for _, t := range p.targets {
 		if isDialling(t) && t.present() && !t.optional {
-			s.n.runOnClock(t.queue.connect)
+			s.node.runOnClock(t.queue.connect)
 			break
 		}
 	}
@@ -224,7 +224,7 @@ func (s *source) awaitCredit() {
 // setAside stops counting a message against the source's window, because no receiver wants it now.
 // The caller holds the lock.
 func (s *source) setAside(d *delivery) {
-	if d.in == nil { // The message is a dead letter, or its link is gone.
+	if d.incoming == nil { // The message is a dead letter, or its link is gone.
 		return
 	}
 	if s.window.aside == nil {

@@ -339,7 +339,7 @@ func TestASourceTakesLittleWhileNothingCanFlow(t *testing.T) {
 		"a hop that is down": {"NAME", 0, func(r *router) { r.addRoute("NAME", "amqp://127.0.0.1:1/x") }},
 		"a receiver that releases": {"NAME", 10, func(r *router) {
 			h := r.recv("NAME")
-			h.conn.Do(func() { h.auto = func(a *arrival) { a.d.Settle(isReleased); h.link.Grant(1) } })
+			h.conn.Do(func() { h.auto = func(a *arrival) { a.incoming.Settle(isReleased); h.link.Grant(1) } })
 			h.credit(1)
 		}},
 	} {

@@ -115,7 +115,7 @@ func (c *routeCounts) stats() []RouteStats {
 		x.Outcomes.Add(f.report(r.delivered.Load()).Outcomes)
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.series)) {
-		if r := c.of[id]; r != nil {
+		if r := c.byID[id]; r != nil {
 			add(c.series[id], r)
 		}
 	}
@@ -154,9 +154,9 @@ func (n *Node) countPassedLinks() map[string]int64 {
 	counts := map[string]int64{"attaching": 0, "attached": 0, "moving": 0}
 	for _, c := range n.connections() {
 		if c.hasPassed.Load() {
-			c.c.Lock()
+			c.transport.Lock()
 			c.passed.EngineLinks(func(l *engine.Link) { counts[linkroute.StateOf(l).State]++ })
-			c.c.Mutex().Unlock()
+			c.transport.Mutex().Unlock()
 		}
 	}
 	return counts

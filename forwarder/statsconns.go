@@ -113,22 +113,22 @@ func addTo(to *atomic.Uint64, n uint32) {
 // countMessages counts messages that have arrived. The caller holds the lock.
 func (l *inboundLink) countMessages(n int) {
 	l.messages += uint64(n)
-	l.c.counters.received += uint64(n)
-	l.c.counters.pending.received[l.class()] += uint32(n)
+	l.conn.counters.received += uint64(n)
+	l.conn.counters.pending.received[l.class()] += uint32(n)
 	if !l.rules().isTraffic {
-		l.c.n.count.management.Add(uint64(n))
+		l.conn.node.count.management.Add(uint64(n))
 	}
 }
 
 // countCopy counts a copy that was handed to the link. The caller holds the lock.
 func (q *sendQueue) countCopy(cp *Copy) {
 	q.sent++
-	q.c.counters.sent++
-	if cp.in.conn == q.c.n.self { // q.n is in a cache line that a copy does not otherwise touch.
-		q.n.count.managementAnswers.Add(1)
+	q.conn.counters.sent++
+	if cp.delivery.conn == q.conn.node.self { // q.node is in a cache line that a copy does not otherwise touch.
+		q.node.count.managementAnswers.Add(1)
 		return
 	}
-	q.c.counters.pending.copies[q.class()]++
+	q.conn.counters.pending.copies[q.class()]++
 }
 
 // join registers a connection that has opened. The caller holds its lock.
@@ -139,7 +139,7 @@ func (n *Node) join(c *conn) {
 		c.class = connHop
 	case c.peerID != "":
 		c.class = connRouter
-	case c.c.Transport()[0] == 'w':
+	case c.transport.Transport()[0] == 'w':
 		c.class = connWebSocket
 	}
 	c.since = now()

@@ -161,7 +161,7 @@ func (c *conn) countHopFailure(cp *Copy) {
 func (c *conn) flushRouteFailures() {
 	if x := c.counters.failures; x.route != nil {
 		x.ofRoute.at = c.clock()
-		c.n.routeCounts.addFailures(x.route, &x.ofRoute)
+		c.node.routeCounts.addFailures(x.route, &x.ofRoute)
 		x.route = nil
 		x.ofRoute = failures{}
 	}
@@ -208,11 +208,11 @@ func (q *sendQueue) observeAnswers(at int64, unsettled, abandoned int) {
 // unansweredFor returns how long the link has had unsettled copies and settled none, or 0 if that is less
 // than the delivery timeout. The caller holds the lock.
 func (q *sendQueue) unansweredFor(at int64) time.Duration {
-	if q.backlog == nil || q.l == nil || q.answers.noneSince == 0 || at-q.answers.noneSince < int64(q.n.options.DeliveryTimeout) {
+	if q.backlog == nil || q.link == nil || q.answers.noneSince == 0 || at-q.answers.noneSince < int64(q.node.options.DeliveryTimeout) {
 		return 0
 	}
 	var unsettled uint64 // The clock does not visit a receiver that has become idle, so count again.
-	q.l.Unsettled(func(d *engine.OutDelivery) {
+	q.link.Unsettled(func(d *engine.OutDelivery) {
 		if _, ok := d.Context.(*Copy); ok {
 			unsettled++
 		}
@@ -236,5 +236,5 @@ func (p *peer) describeUnanswered(at int64) (reason string, isFailing bool) {
 			reason = fmt.Sprintf("%s: it has taken copies, and settled none for %v", q.describe(), d.Round(time.Second))
 		}
 	}
-	return reason, longest > 0 && at-p.answeredAt >= int64(p.n.options.DeliveryTimeout)
+	return reason, longest > 0 && at-p.answeredAt >= int64(p.node.options.DeliveryTimeout)
 }

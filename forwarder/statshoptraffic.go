@@ -165,13 +165,13 @@ func (c *conn) sampleCopy(cp *Copy) {
 	if s.taken >= samplesInFull {
 		s.skip = sampleEvery - 1
 	}
-	cp.answerBy = (at + int64(c.n.options.FanOutTimeout)) | isSampled
+	cp.answerBy = (at + int64(c.node.options.FanOutTimeout)) | isSampled
 }
 
 // observeSettled records the time that a sampled copy has taken. The caller holds the lock.
 func (c *conn) observeSettled(cp *Copy) {
 	cp.answerBy &^= isSampled
-	c.dialled.count.observe(time.Duration(c.clock()-cp.answerBy) + c.n.options.FanOutTimeout)
+	c.dialled.count.observe(time.Duration(c.clock()-cp.answerBy) + c.node.options.FanOutTimeout)
 }
 
 func (h *hopCount) observe(took time.Duration) {

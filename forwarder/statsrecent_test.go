@@ -12,7 +12,7 @@ func TestRecentAddressesAreSampledWithinAFixedMemory(t *testing.T) {
 	n, table := planningNode(t)
 	table.Add("dev/*", "null")
 	in := n.NewInlet(InletOptions{})
-	in.c.at = now() // The clock stands still until Flush.
+	in.conn.at = now() // The clock stands still until Flush.
 	send := func(address string) {
 		if err := in.Send(scanned(t, address, nil).Payload, nil); err != nil {
 			t.Fatal(err)
@@ -36,7 +36,7 @@ func TestRecentAddressesAreSampledWithinAFixedMemory(t *testing.T) {
 	if send("dev/late"); has("dev/late") {
 		t.Error("a link has noted more than its burst")
 	}
-	in.c.at += 2 * noteEvery
+	in.conn.at += 2 * noteEvery
 	if send("dev/later"); !has("dev/later") {
 		t.Error("a link has noted nothing after its pause")
 	}

@@ -40,8 +40,8 @@ type routeCount struct {
 
 // routeCounts maps routes to their counters.
 type routeCounts struct {
-	mu sync.Mutex             // a leaf
-	of map[uint64]*routeCount // keyed by Route.ID
+	mu   sync.Mutex             // a leaf
+	byID map[uint64]*routeCount // keyed by Route.ID
 
 	series map[uint64]routeName // the routes that have their own metric series
 	other  routeCount           // the sum of all other routes
@@ -62,11 +62,11 @@ func (c *routeCounts) find(matches []routetable.Match) []*routeCount {
 
 // one returns the counters of a route. The caller holds mu.
 func (c *routeCounts) one(route *routetable.Route) *routeCount {
-	r := c.of[route.ID]
+	r := c.byID[route.ID]
 	if r == nil {
 		r = c.newCount(route)
 		r.id = route.ID
-		c.of[route.ID] = r
+		c.byID[route.ID] = r
 	}
 	return r
 }
@@ -110,7 +110,7 @@ func (c *routeCounts) forget(removed routetable.RouteList) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for r := range removed.All() {
-		delete(c.of, r.ID)
+		delete(c.byID, r.ID)
 		delete(c.series, r.ID)
 	}
 }
@@ -123,16 +123,16 @@ func (c *routeCounts) sweep(t *routetable.Table) {
 	defer c.mu.Unlock()
 	// Taken under the lock, the snapshot is at least as new as any plan that has counters here.
 	s := t.Snapshot()
-	if len(c.of) <= s.Len() {
+	if len(c.byID) <= s.Len() {
 		return
 	}
 	kept := make(map[uint64]*routeCount, s.Len())
 	for r := range s.Routes() {
-		if count := c.of[r.ID]; count != nil {
+		if count := c.byID[r.ID]; count != nil {
 			kept[r.ID] = count
 		}
 	}
-	c.of = kept
+	c.byID = kept
 	maps.DeleteFunc(c.series, func(id uint64, _ routeName) bool { return kept[id] == nil })
 }
 
@@ -153,7 +153,7 @@ func (c *routeCounts) rename(updated routetable.RouteList) {
 // RowCounters returns the counters of a route.
 func (n *Node) RowCounters(r *routetable.Route) RowCounters {
 	n.routeCounts.mu.Lock()
-	c := n.routeCounts.of[r.ID]
+	c := n.routeCounts.byID[r.ID]
 	n.routeCounts.mu.Unlock()
 	if c == nil {
 		return admin.RowCounters{}
@@ -213,14 +213,14 @@ func (c *conn) countFollowed(name *planTarget) {
 // countLookup counts a message that got no copies from its plan. The caller holds the lock.
 func (c *conn) countLookup(p *plan) {
 	c.countMatches(&p.lookup, 1)
-	addTo(&c.n.count.problems, uint32(p.unreachable))
+	addTo(&c.node.count.problems, uint32(p.unreachable))
 }
 
 // planRun is a run of consecutive messages with one plan. Their lookup and fixed copies are tallied
 // once.
 type planRun struct {
-	plan *plan
-	n    uint32
+	plan  *plan
+	count uint32
 }
 
 // countPlanUse counts a message that gets its copies from a plan. The caller holds the lock.
@@ -229,12 +229,12 @@ func (c *conn) countPlanUse(p *plan) {
 		c.endRun()
 		c.counters.run.plan = p
 	}
-	c.counters.run.n++
+	c.counters.run.count++
 }
 
 func (c *conn) endRun() {
 	p := c.counters.run.plan
-	n := c.counters.run.n
+	n := c.counters.run.count
 	if p == nil {
 		return
 	}
@@ -252,7 +252,7 @@ func (c *conn) endRun() {
 			c.tally(x.to.route).copied += n
 		}
 	}
-	addTo(&c.n.count.problems, n*uint32(p.unreachable))
+	addTo(&c.node.count.problems, n*uint32(p.unreachable))
 }
 
 // tally returns the tally of a route, which may be nil. The caller holds the lock.
@@ -285,12 +285,12 @@ func (c *conn) countEnded(cp *Copy) {
 		t.delivered++
 		return
 	}
-	c.n.count.ended(cp)
+	c.node.count.ended(cp)
 	c.countFailedCopy(cp)
 	if cp.isOrdered() {
-		c.n.missed(cp)
+		c.node.missed(cp)
 	}
-	if (cp.cause.Rule().GivenBack && !cp.in.Settled) || (cp.cause == cause.Late && cp.extras().releases > 0) {
+	if (cp.cause.Rule().GivenBack && !cp.delivery.Settled) || (cp.cause == cause.Late && cp.extras().releases > 0) {
 		t.released++
 	} else {
 		t.dropped++
@@ -308,12 +308,12 @@ func (c *conn) flushCounters() {
 		c.flushRouteFailures()
 		c.flushHopFailures()
 	}
-	c.counters.addTo(&c.n.count)
+	c.counters.addTo(&c.node.count)
 	c.countMemory()
 	c.endRun()
 	if x := c.counters.tallies; x != nil && x.used > 0 {
 		c.flushTallies()
-		x.other.addTo(&c.n.routeCounts.other)
+		x.other.addTo(&c.node.routeCounts.other)
 		x.other = routeTally{}
 	}
 }
@@ -323,7 +323,7 @@ func (c *conn) flushTallies() {
 	x := c.counters.tallies
 	at := c.clock()
 	for i := range x.used {
-		x.slots[i].add(at, &c.n.routeCounts.active, &x.other)
+		x.slots[i].add(at, &c.node.routeCounts.active, &x.other)
 	}
 	clear(x.slots[:x.used])
 	x.used = 0

@@ -168,7 +168,7 @@ func (n *Node) FailingRoutes() (all []FailingRoute) {
 func (n *Node) RouteTraffic(id uint64) Traffic {
 	c := &n.routeCounts
 	c.mu.Lock()
-	r := c.of[id]
+	r := c.byID[id]
 	c.mu.Unlock()
 	if r == nil {
 		return Traffic{}

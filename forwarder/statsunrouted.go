@@ -136,7 +136,7 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 	isFirst = !x.wasUnrouted
 	if isFirst {
 		x.wasUnrouted = true
-		d.conn.n.count.unrouted.Add(1)
+		d.conn.node.count.unrouted.Add(1)
 	}
 	return isFirst
 }
@@ -144,7 +144,7 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 // countNotFound tallies an address that nothing matches. The caller holds the lock.
 func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) {
 	reason := l.whyNotFound(d, p)
-	n.lost.add(l.addressOf(d), reason, wallTime(l.c.clock()), accepted)
+	n.lost.add(l.addressOf(d), reason, wallTime(l.conn.clock()), accepted)
 	if reason == reasonHandlerGone {
 		n.count.handlerGone.Add(1)
 	} else {
@@ -156,7 +156,7 @@ func (l *inboundLink) whyNotFound(d *delivery, p *plan) string {
 	if p.problem.absentHop != "" {
 		return reasonNobodyReads
 	}
-	if _, ok := l.c.n.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {
+	if _, ok := l.conn.node.table.Snapshot().Emptied(string(l.wholeAddress(d))); ok {
 		return reasonHandlerGone
 	}
 	return reasonNotWired
@@ -164,7 +164,7 @@ func (l *inboundLink) whyNotFound(d *delivery, p *plan) string {
 
 // noteUnrouted tallies an address whose message goes nowhere, and why. The caller holds the lock.
 func (n *Node) noteUnrouted(l *inboundLink, d *delivery, reason string) {
-	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], wallTime(l.c.clock()), false)
+	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], wallTime(l.conn.clock()), false)
 }
 
 // AddUnrouted tallies an address for which an adapter's own lookup found no route. It takes no
@@ -185,21 +185,21 @@ func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
 		c.countDeclined(l, d)
 		return
 	}
-	c.n.count.unrouted.Add(1)
+	c.node.count.unrouted.Add(1)
 	reason := "only optional routes match"
 	if p.problem.absentHop != "" || p.problem.unmatchedName != "" {
 		reason = l.whyNotFound(d, p)
 	}
-	c.n.noteUnrouted(l, d, reason)
+	c.node.noteUnrouted(l, d, reason)
 }
 
 // countDiscarded counts a message that only null routes or topics without subscribers match.
 func (c *conn) countDiscarded(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
 	if p.quiet {
-		c.n.count.unrouted.Add(1)
-		c.n.lost.add(l.addressOf(d), reasonNobodyReads, wallTime(c.clock()), true)
+		c.node.count.unrouted.Add(1)
+		c.node.lost.add(l.addressOf(d), reasonNobodyReads, wallTime(c.clock()), true)
 	} else {
-		c.n.count.discarded.Add(1)
+		c.node.count.discarded.Add(1)
 	}
 }

@@ -37,22 +37,22 @@ const (
 // stream is a large message that is still arriving, or whose copies are still being sent.
 type stream struct {
 	// These never change.
-	c       *conn
-	l       *inboundLink
+	conn    *conn
+	link    *inboundLink
 	session *engine.Session
 
-	// The lock of c guards these.
-	d       *delivery // nil once the sender has its outcome
-	frame   int       // the size of the largest frame so far
-	verdict *Outcome  // the outcome, held back until the last frame
-	arrived bool      // the same as whole, for holders of this lock
+	// The lock of conn guards these.
+	delivery *delivery // nil once the sender has its outcome
+	frame    int       // the size of the largest frame so far
+	verdict  *Outcome  // the outcome, held back until the last frame
+	arrived  bool      // the same as whole, for holders of this lock
 
 	// fullAt is when the rest of the message began to wait at the sender or in overflow, or 0.
 	fullAt   atomic.Int64
 	deferred atomic.Bool // nothing is sent before the last frame: see streamwhole.go
 	warned   atomic.Bool // the spool has refused some of the message
 
-	overflow *overflow // may be nil; set once, under both the lock of c and mu
+	overflow *overflow // may be nil; set once, under both the lock of conn and mu
 
 	mu         sync.Mutex // guards the fields below; a leaf lock
 	first      []byte     // Message.Payload
@@ -93,17 +93,17 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 		return false
 	}
 	first := l.reassembly.parts
-	if c.n.budget.Tight() { // Half of the buffer may be unused.
+	if c.node.budget.Tight() { // Half of the buffer may be unused.
 		first = slices.Clone(first)
 		putBig(l.reassembly.parts)
 	}
-	s := &stream{c: c, l: l, session: l.l.Session(), first: first, base: len(first), end: len(first), frame: l.reassembly.frame, lastPartAt: c.clock()}
+	s := &stream{conn: c, link: l, session: l.link.Session(), first: first, base: len(first), end: len(first), frame: l.reassembly.frame, lastPartAt: c.clock()}
 	s.frames = 1
 	l.setParts(nil)
 	l.reassembly.stream = s
 	c.reassembly.streams = append(c.reassembly.streams, s)
-	c.n.addStream(s)
-	c.n.count.streamed.Add(1)
+	c.node.addStream(s)
+	c.node.count.streamed.Add(1)
 	c.handleMessage(l, in, first, true, s)
 	c.updateWindow(s.session)
 	return true
@@ -112,31 +112,31 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 // handlePart adds a frame's payload to the stream. The caller holds the lock of c.
 func (s *stream) handlePart(in *engine.InDelivery, payload []byte, last bool) {
 	if last {
-		s.l.reassembly.stream = nil
+		s.link.reassembly.stream = nil
 	}
-	d := s.d
+	d := s.delivery
 	if d == nil {
 		return // The message has ended, so the rest is discarded.
 	}
-	notify := s.add(payload, last, s.c.clock())
+	notify := s.add(payload, last, s.conn.clock())
 	if last {
 		s.arrived = true
 		s.unlist()
 		if in.Settled && !d.Settled {
-			d.in = nil
+			d.incoming = nil
 			d.handleSenderSettled()
 		}
 	} else {
-		s.c.updateWindow(s.session)
+		s.conn.updateWindow(s.session)
 	}
 	if notify {
-		s.deferNotify(s.c)
+		s.deferNotify(s.conn)
 	}
 	if last && s.verdict != nil {
 		d.settle(*s.verdict)
 	} else if last && s.deferred.Swap(false) {
-		s.c.forwardPending()
-		s.c.forward(s.l, d)
+		s.conn.forwardPending()
+		s.conn.forward(s.link, d)
 	}
 }
 
@@ -226,10 +226,10 @@ func (s *stream) freeChunks() (reopen bool) {
 
 // unlist removes the stream from the connection's arriving streams. The caller holds the lock of c.
 func (s *stream) unlist() {
-	for i, x := range s.c.reassembly.streams {
+	for i, x := range s.conn.reassembly.streams {
 		if x == s {
-			s.c.reassembly.streams = append(s.c.reassembly.streams[:i], s.c.reassembly.streams[i+1:]...)
-			s.c.updateWindow(s.session)
+			s.conn.reassembly.streams = append(s.conn.reassembly.streams[:i], s.conn.reassembly.streams[i+1:]...)
+			s.conn.updateWindow(s.session)
 			return
 		}
 	}
@@ -251,7 +251,7 @@ func (s *stream) deferNotify(c *conn) {
 // lag or whose message was aborted, and reopens the sender's window. The caller holds no lock.
 func (s *stream) notifyCopies() {
 	type found struct {
-		t          *streamReader
+		reader     *streamReader
 		cut, large bool
 	}
 	var few [8]found
@@ -273,13 +273,13 @@ func (s *stream) notifyCopies() {
 	for _, x := range all {
 		switch {
 		case dead:
-			x.t.drop(cause.Aborted)
+			x.reader.drop(cause.Aborted)
 		case x.cut:
-			x.t.drop(cause.Busy)
+			x.reader.drop(cause.Busy)
 		case x.large:
-			x.t.drop(cause.TooLarge)
+			x.reader.drop(cause.TooLarge)
 		default:
-			x.t.feed()
+			x.reader.feed()
 		}
 	}
 	if reopen {
@@ -306,7 +306,7 @@ func (s *stream) appendRange(dst []byte, from, to int) []byte {
 // an outcome only after their last frame, so they would miss an earlier outcome and wait for ever.
 // Any outcome except accepted also stops the remaining copies. The caller holds the lock of c.
 func (s *stream) delayOutcome(o Outcome) bool {
-	if s.arrived || s.d == nil {
+	if s.arrived || s.delivery == nil {
 		return false
 	}
 	dead := s.isDead()
@@ -315,7 +315,7 @@ func (s *stream) delayOutcome(o Outcome) bool {
 	}
 	s.verdict = &o
 	if o.Kind != wire.Accepted || dead {
-		s.d.relieveSender() // The sender has to send the rest to get the outcome.
+		s.delivery.relieveSender() // The sender has to send the rest to get the outcome.
 		s.stop(true)
 		return true
 	}
@@ -335,7 +335,7 @@ func (s *stream) isDead() bool {
 // cancel stops the stream and detaches it from its delivery, so that it gives the sender no outcome.
 // The caller holds the lock of c.
 func (s *stream) cancel() {
-	s.d = nil
+	s.delivery = nil
 	s.stop(false)
 }
 
@@ -347,7 +347,7 @@ func (s *stream) stop(owed bool) {
 	s.mu.Unlock()
 	s.deferred.Store(false)
 	s.unlist()
-	s.deferNotify(s.c)
+	s.deferNotify(s.conn)
 }
 
 // discard frees what is left of a stream whose delivery has ended. The caller holds the lock of c.
@@ -365,14 +365,14 @@ func (s *stream) discard() {
 // abort ends a stream whose sender has aborted it or is gone. Copies that have begun are aborted, and
 // the others are removed. The caller holds the lock of c.
 func (s *stream) abort() {
-	d := s.d
-	l := s.l
+	d := s.delivery
+	l := s.link
 	l.reassembly.stream = nil
 	if d == nil {
 		return
 	}
-	s.c.n.count.aborted.Add(1)
-	d.in = nil
+	s.conn.node.count.aborted.Add(1)
+	d.incoming = nil
 	s.cancel()
 	l.unhold(d)
 	if d.counting == 0 && !d.answered {
@@ -389,10 +389,10 @@ func (s *stream) check(at int64) (over bool) {
 	s.observeInput(at)
 	waitedFor := false
 	for _, t := range s.readers {
-		waitedFor = waitedFor || (t.begun && at-t.begunAt >= int64(s.c.n.options.StalledAfter))
+		waitedFor = waitedFor || (t.begun && at-t.begunAt >= int64(s.conn.node.options.StalledAfter))
 	}
 	full := s.fullAt.Load()
-	waitedFor = waitedFor && full != 0 && at-full >= int64(s.c.n.options.StalledAfter) // Unstarted copies hold up the others.
+	waitedFor = waitedFor && full != 0 && at-full >= int64(s.conn.node.options.StalledAfter) // Unstarted copies hold up the others.
 	for _, t := range s.readers {
 		if s.dead || t.isStalled(at) || (waitedFor && !t.begun && !t.tap) {
 			stalled = append(stalled, t)
@@ -402,9 +402,9 @@ func (s *stream) check(at int64) (over bool) {
 	over = (dead || (s.whole && s.dispatched)) && !s.outcomeOwed && len(s.readers) == 0
 	s.forgotten = over
 	s.countMemory()
-	silent := !dead && !s.whole && (full == 0 || s.deferred.Load()) && at-s.lastPartAt >= int64(s.c.n.options.DeliveryTimeout)
+	silent := !dead && !s.whole && (full == 0 || s.deferred.Load()) && at-s.lastPartAt >= int64(s.conn.node.options.DeliveryTimeout)
 	windowClosed := !dead && !s.whole && full != 0 && s.overflow == nil
-	late := s.outcomeOwed && at-s.lastPartAt >= int64(s.c.n.options.StalledAfter)
+	late := s.outcomeOwed && at-s.lastPartAt >= int64(s.conn.node.options.StalledAfter)
 	s.mu.Unlock()
 	for _, t := range stalled {
 		if dead {
@@ -417,18 +417,18 @@ func (s *stream) check(at int64) (over bool) {
 		s.reopenWindow() // The spool may have space now.
 	}
 	if s.deferred.Load() && s.warned.Load() {
-		s.c.lock()
+		s.conn.lock()
 		s.refuseUnspooled()
-		s.c.release()
+		s.conn.release()
 	}
 	if silent || late {
-		s.c.lock()
+		s.conn.lock()
 		if late && isPaused(s.session) { // The sender cannot send the rest.
 			s.resetSilence()
 		} else {
 			s.giveUp()
 		}
-		s.c.release()
+		s.conn.release()
 	}
 	return over
 }
@@ -442,15 +442,15 @@ func (s *stream) resetSilence() {
 
 // giveUp settles a message that will not be completed. The caller holds the lock of c.
 func (s *stream) giveUp() {
-	d := s.d
+	d := s.delivery
 	o := s.verdict
 	if d == nil || s.arrived {
 		return
 	}
-	s.l.unhold(d)
+	s.link.unhold(d)
 	s.cancel()
 	if o == nil || o.Kind == wire.Accepted {
-		s.c.n.count.aborted.Add(1)
+		s.conn.node.count.aborted.Add(1)
 		d.fail(cause.Incomplete, cause.Lost.Rule().State)
 	} else {
 		d.settle(*o) // The message had already failed.

@@ -21,7 +21,7 @@ func TestWhatBecomesOfLargeMessagesWithoutReceivers(t *testing.T) {
 		for range 3 {
 			x := s.begin(large(c.to, 6*mib), false, 2*mib)
 			x.rest()
-			if got := s.outcome(x.d); got != c.want {
+			if got := s.outcome(x.dispatch); got != c.want {
 				t.Errorf("to %s: got %s, want %s", c.to, got, c.want)
 			}
 			s.begin(large(c.to, 6*mib), true, 6*mib+100)

@@ -15,8 +15,8 @@ import (
 
 // tale is a message that is sent as a test says: only what was told so far is there.
 type tale struct {
-	h        *hand
-	d        *dispatch
+	client   *hand
+	dispatch *dispatch
 	payload  []byte
 	at, told int
 	settled  bool
@@ -47,16 +47,16 @@ func large(to string, size int) *wire.Message {
 func (h *hand) tryBegin(kind byte, settled bool) *tale {
 	m := &wire.Message{Data: [][]byte{bytes.Repeat([]byte{kind}, int(kind)<<18)}}
 	payload, _ := m.Append(nil)
-	x := &tale{h: h, d: &dispatch{}, payload: payload, told: 3 << 16, settled: settled}
-	x.d.out.Context = x.d
+	x := &tale{client: h, dispatch: &dispatch{}, payload: payload, told: 3 << 16, settled: settled}
+	x.dispatch.out.Context = x.dispatch
 	began := false
 	h.conn.Do(func() {
-		began = !h.link.Gone() && h.link.SendStream(&x.d.out, settled, 0, nil, x) != engine.Refused
+		began = !h.link.Gone() && h.link.SendStream(&x.dispatch.out, settled, 0, nil, x) != engine.Refused
 	})
 	if !began {
 		return nil
 	}
-	h.sent = append(h.sent, x.d)
+	h.sent = append(h.sent, x.dispatch)
 	return x
 }
 
@@ -67,23 +67,23 @@ func (h *hand) begin(m *wire.Message, settled bool, n int) *tale {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	x := &tale{h: h, d: &dispatch{}, payload: payload, told: min(n, len(payload))}
-	x.d.out.Context = x.d
-	h.until("credit", func() bool { return h.link.SendStream(&x.d.out, settled, 0, nil, x) != engine.Refused })
+	x := &tale{client: h, dispatch: &dispatch{}, payload: payload, told: min(n, len(payload))}
+	x.dispatch.out.Context = x.dispatch
+	h.until("credit", func() bool { return h.link.SendStream(&x.dispatch.out, settled, 0, nil, x) != engine.Refused })
 	return x
 }
 
 // tell sends up to n bytes more.
 func (x *tale) tell(n int) {
-	x.h.conn.Do(func() {
+	x.client.conn.Do(func() {
 		x.told = min(x.told+n, len(x.payload))
-		x.h.link.Continue(&x.d.out)
+		x.client.link.Continue(&x.dispatch.out)
 	})
 }
 
 func (x *tale) rest() { x.tell(len(x.payload)) }
 
-func (x *tale) abort() { x.h.conn.Do(func() { x.d.out.Abort() }) }
+func (x *tale) abort() { x.client.conn.Do(func() { x.dispatch.out.Abort() }) }
 
 // has waits until a receiver has n bytes of a message that is still coming.
 func (h *hand) has(n int) {
@@ -103,8 +103,8 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 			a, b := r.recv("q"), r.recv("q")
 			for _, h := range []*hand{a, b} {
 				h.auto = func(a *arrival) {
-					if a.d != nil {
-						a.d.SettleAs(wire.Accepted)
+					if a.incoming != nil {
+						a.incoming.SettleAs(wire.Accepted)
 					}
 				}
 				h.credit(10)
@@ -116,7 +116,7 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 			b.has(2*mib - 64)
 			x.tell(mib)
 			a.has(3*mib - 64)
-			if x.d.answers > 0 {
+			if x.dispatch.answers > 0 {
 				t.Fatal("answered before it was whole")
 			}
 			x.rest()
@@ -126,8 +126,8 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 				}
 			}
 			if settled {
-				s.until("the rest is sent", func() bool { return x.d.out.Link() == nil })
-			} else if got := s.outcome(x.d); got != "accepted" {
+				s.until("the rest is sent", func() bool { return x.dispatch.out.Link() == nil })
+			} else if got := s.outcome(x.dispatch); got != "accepted" {
 				t.Errorf("got %s", got)
 			}
 			if got := r.node.Counters()["streamed"]; got != 1 {
@@ -145,7 +145,7 @@ func TestALargeMessageIsTheSameForAll(t *testing.T) {
 	for i, cfg := range []engine.Config{{MaxFrameSize: 512, Window: 50}, {MaxFrameSize: 1 << 20}, {Window: 3}} {
 		h := r.connect(engine.AttachOptions{Name: fmt.Sprint(i), Role: engine.RoleReceiver, SenderMode: engine.SenderMixed,
 			Source: &wire.Source{Address: "q", HasAddress: true}, Target: &wire.Target{}}, cfg)
-		h.auto = func(a *arrival) { a.d.SettleAs(wire.Accepted) }
+		h.auto = func(a *arrival) { a.incoming.SettleAs(wire.Accepted) }
 		h.credit(100)
 		hands = append(hands, h)
 	}
@@ -154,11 +154,11 @@ func TestALargeMessageIsTheSameForAll(t *testing.T) {
 	var sent []*dispatch
 	for _, n := range sizes {
 		x := s.begin(large("", n), false, 1)
-		sent = append(sent, x.d)
+		sent = append(sent, x.dispatch)
 		for x.told < len(x.payload) {
 			x.tell(1 + rand.IntN(300_000))
 		}
-		s.until("it is sent", func() bool { return s.link.Whole(&x.d.out) })
+		s.until("it is sent", func() bool { return s.link.Whole(&x.dispatch.out) })
 	}
 	for i, x := range sent {
 		if got := s.outcome(x); got != "accepted" {
@@ -197,7 +197,7 @@ func TestAnAbortReachesEveryCopy(t *testing.T) {
 	if got := s.outcome(y); got != "accepted" {
 		t.Errorf("the next one: %s", got)
 	}
-	if x.d.answers > 0 {
+	if x.dispatch.answers > 0 {
 		t.Error("the aborted one was answered")
 	}
 }
@@ -221,7 +221,7 @@ func TestASenderThatIsLostAbortsItsCopies(t *testing.T) {
 			case "the link":
 				s.conn.Do(func() { s.link.Detach(nil) })
 			default:
-				if got := s.outcome(x.d); got != "modified failed" {
+				if got := s.outcome(x.dispatch); got != "modified failed" {
 					t.Errorf("got %s", got)
 				}
 			}
@@ -246,17 +246,17 @@ func TestAReceiverThatIsLostGetsOneAttempt(t *testing.T) {
 	a.cut()
 	x.rest()
 	b.accept(b.message(0))
-	if got := s.outcome(x.d); got != "modified failed" {
+	if got := s.outcome(x.dispatch); got != "modified failed" {
 		t.Errorf("got %s", got)
 	}
-	if got := fmt.Sprint(x.d.copies()); got != "[modified accepted]" && got != "[accepted modified]" {
+	if got := fmt.Sprint(x.dispatch.copies()); got != "[modified accepted]" && got != "[accepted modified]" {
 		t.Errorf("copies %s", got)
 	}
 	y := s.begin(m, false, 2*mib)
 	b.has(mib)
 	b.cut()
 	y.rest()
-	if got := s.outcome(y.d); got != "modified failed" {
+	if got := s.outcome(y.dispatch); got != "modified failed" {
 		t.Errorf("the only copy: %s", got)
 	}
 }
@@ -278,7 +278,7 @@ func TestACopyOfWhichNothingHasLeftGoesToAnotherRow(t *testing.T) {
 		t.Error("another message came")
 	}
 	b.accept(got)
-	if got := s.outcome(x.d); got != "accepted" {
+	if got := s.outcome(x.dispatch); got != "accepted" {
 		t.Errorf("got %s", got)
 	}
 }
@@ -317,15 +317,15 @@ func TestAStalledCopyIsAborted(t *testing.T) {
 		t.Errorf("the quick one got %d bytes", got.size)
 	}
 	quick.accept(got)
-	if got := s.outcome(x.d); got != "modified failed" {
+	if got := s.outcome(x.dispatch); got != "modified failed" {
 		t.Errorf("got %s", got)
 	}
 	want := map[string]int{"accepted": 1, "modified": 1, "released": 1}
-	for _, o := range x.d.copies() {
+	for _, o := range x.dispatch.copies() {
 		want[o]--
 	}
 	if want["accepted"] != 0 || want["modified"] != 0 || want["released"] != 0 {
-		t.Errorf("copies %v", x.d.copies())
+		t.Errorf("copies %v", x.dispatch.copies())
 	}
 	if n := r.node.Counters()["stalled"]; n != 2 {
 		t.Errorf("%d copies stalled, want 2: one takes nothing, and one has no credit", n)
@@ -358,7 +358,7 @@ func TestAnOptionalCopyThatLagsIsAborted(t *testing.T) {
 	tap.conn.Do(func() { tap.link.Session().SetWindow(0) })
 	x.rest()
 	quick.accept(quick.message(0))
-	if got := s.outcome(x.d); got != "accepted" {
+	if got := s.outcome(x.dispatch); got != "accepted" {
 		t.Errorf("got %s", got)
 	}
 	tap.conn.Do(func() { tap.link.Session().SetWindow(1000) })
@@ -388,7 +388,7 @@ func TestALargeMessageIsAnsweredBeforeItIsWhole(t *testing.T) {
 					}
 				})
 				x := s.begin(large("", 8*mib), false, 2*mib)
-				if got := s.outcome(x.d); got != c.want {
+				if got := s.outcome(x.dispatch); got != c.want {
 					t.Errorf("got %s, want %s", got, c.want)
 				}
 				a.conn.Do(func() { a.early = nil })
@@ -417,12 +417,12 @@ func TestTheOutcomeComesBehindTheLastOfALargeMessage(t *testing.T) {
 			r.until("it is unrouted", func() bool { return r.counter("unrouted") == 1 })
 		}
 		s.conn.Do(func() {
-			if x.d.answers > 0 {
+			if x.dispatch.answers > 0 {
 				t.Errorf("%s: told before all of it had come", to)
 			}
 		})
 		x.rest()
-		if got := s.outcome(x.d); got != want {
+		if got := s.outcome(x.dispatch); got != want {
 			t.Errorf("%s: got %s, want %s", to, got, want)
 		}
 	}
@@ -441,7 +441,7 @@ func TestALargeMessageWaitsForARow(t *testing.T) {
 		t.Error("another message came")
 	}
 	a.accept(got)
-	if got := s.outcome(x.d); got != "accepted" {
+	if got := s.outcome(x.dispatch); got != "accepted" {
 		t.Errorf("got %s", got)
 	}
 }
@@ -463,7 +463,7 @@ func TestALargeMessageCrossesNodes(t *testing.T) {
 		t.Errorf("another message came, ttl %d", got.message.Header.TTL)
 	}
 	rcv.accept(got)
-	if got := s.outcome(x.d); got != "accepted" {
+	if got := s.outcome(x.dispatch); got != "accepted" {
 		t.Errorf("got %s", got)
 	}
 	y := s.begin(m, false, 2*mib)
@@ -474,7 +474,7 @@ func TestALargeMessageCrossesNodes(t *testing.T) {
 	rcv.has(mib)
 	a.node.CutPeers()
 	z.rest()
-	if got := s.outcome(z.d); got != "modified failed" {
+	if got := s.outcome(z.dispatch); got != "modified failed" {
 		t.Errorf("over a connection that broke: %s", got)
 	}
 }
@@ -489,7 +489,7 @@ func TestALargeMessageGrowsTooLargeForAReceiver(t *testing.T) {
 	x := s.begin(large("", 8*mib), false, 2*mib)
 	a.has(mib)
 	x.rest()
-	if got := s.outcome(x.d); got != "rejected amqp:link:message-size-exceeded" {
+	if got := s.outcome(x.dispatch); got != "rejected amqp:link:message-size-exceeded" {
 		t.Errorf("got %s", got)
 	}
 	a.until("the abort", func() bool { return a.aborted == 1 })
@@ -535,8 +535,8 @@ func (w *witness) watch(settle func(n int) *wire.State) {
 			w.t.Errorf("%d bytes of kind %d came", len(data), kind)
 		}
 		w.whole[kind]++
-		if a.d != nil {
-			a.d.Settle(settle(len(w.came)))
+		if a.incoming != nil {
+			a.incoming.Settle(settle(len(w.came)))
 		}
 	}
 }

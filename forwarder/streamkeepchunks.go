@@ -11,8 +11,8 @@ const maxKeptChunks = 16 << 20
 // firstNeeded returns the offset of the first byte that the copy may still send. The caller holds the
 // stream's mutex.
 func (t *streamReader) firstNeeded() int {
-	s := t.s
-	if t.keepsChunks && s.hasAllChunks() && !s.c.n.budget.Full() {
+	s := t.stream
+	if t.keepsChunks && s.hasAllChunks() && !s.conn.node.budget.Full() {
 		return 0
 	}
 	return t.at
@@ -24,19 +24,19 @@ func (s *stream) hasAllChunks() bool { return s.base == len(s.first) && s.end <=
 // setsPace reports whether the sender has to wait for the copy. It does not wait for a copy in
 // quarantine, which is sent only when the whole message has arrived. The caller holds the stream's
 // mutex.
-func (t *streamReader) setsPace() bool { return !t.tap && !(t.quarantined && t.s.hasAllChunks()) }
+func (t *streamReader) setsPace() bool { return !t.tap && !(t.quarantined && t.stream.hasAllChunks()) }
 
 // rewind prepares a copy whose link was lost to be sent from its beginning, and reports whether that
 // is possible. The caller holds the queue's lock.
 func (q *sendQueue) rewind(t *streamReader) bool {
-	s := t.s
+	s := t.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !t.keepsChunks || s.dead || t.lagging {
 		return false
 	}
 	if !s.hasAllChunks() {
-		q.n.log.Warn("large message in doubt and not retried: it is over 16 MiB, or limits.memory was exhausted", "hop", q.hop.Text, "bytes", s.end)
+		q.node.log.Warn("large message in doubt and not retried: it is over 16 MiB, or limits.memory was exhausted", "hop", q.hop.Text, "bytes", s.end)
 		return false
 	}
 	t.at = 0
@@ -46,7 +46,7 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 	t.tooLarge = false
 	if q.sending == t {
 		q.sending = nil
-		q.streamEndedAt = q.c.clock()
+		q.streamEndedAt = q.conn.clock()
 	}
 	return true
 }
@@ -55,9 +55,9 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 // not being sent.
 func (c *Copy) noteQuarantined() {
 	if t := c.extras().reader; t != nil {
-		t.s.mu.Lock()
+		t.stream.mu.Lock()
 		t.quarantined = true
-		t.s.mu.Unlock()
+		t.stream.mu.Unlock()
 	}
 }
 
@@ -69,7 +69,7 @@ func (c *Copy) probeState() (ready, lost bool) {
 	if lost || t == nil {
 		return !lost, lost
 	}
-	s := t.s
+	s := t.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lost = s.dead || t.lagging || !s.hasAllChunks()
@@ -78,7 +78,7 @@ func (c *Copy) probeState() (ready, lost bool) {
 
 // bareMessage returns the bare message of a quarantined copy that is ready.
 func (c *Copy) bareMessage() []byte {
-	m := &c.in.Message
+	m := &c.delivery.Message
 	s := m.stream
 	if s == nil {
 		return m.Payload[m.scan.Bare:]

@@ -74,7 +74,7 @@ func TestALargeMessageThatIsStillArrivingSurvivesABrokenLink(t *testing.T) {
 			r.awaitPart(b)(endsLink(wire.CondInternalError))
 			r.until("the copy is in quarantine", r.node.HasQuarantine)
 			x.rest()
-			if got := s.outcome(x.d); got != c.want {
+			if got := s.outcome(x.dispatch); got != c.want {
 				t.Errorf("got %s", got)
 			}
 			b.do(func() {
@@ -116,7 +116,7 @@ func TestALargeMessageIsSentAgainAfterALostSocket(t *testing.T) {
 	r.awaitPart(b)
 	r.node.CutPeers()
 	x.rest()
-	if got := s.outcome(x.d); got != "accepted" {
+	if got := s.outcome(x.dispatch); got != "accepted" {
 		t.Errorf("got %s", got)
 	}
 	b.do(func() {

@@ -14,8 +14,8 @@ const overflowAhead = 1 << 20 // the bytes that refill keeps ready ahead of the 
 // overflow holds the bytes beyond stream.end, in this order: queue, piece, arrived. Its own
 // goroutine moves them, so that no other goroutine waits for the disk.
 type overflow struct {
-	s    *stream
-	wake chan struct{}
+	stream *stream
+	wake   chan struct{}
 
 	// The stream's mutex guards these.
 	arrived  [][]byte // each is a prefix of a chunk
@@ -37,19 +37,19 @@ type overflow struct {
 // would abort it behind a window that stays closed, however steadily our copies move. The caller
 // holds the lock of c.
 func (s *stream) holdsUpOthers(own, ofSession, capacity int) bool {
-	fromBusyRouter := s.c.peerID != "" && s.c.member == nil && len(s.c.memory.sessions) > 1
+	fromBusyRouter := s.conn.peerID != "" && s.conn.member == nil && len(s.conn.memory.sessions) > 1
 	full := s.fullAt.Load()
-	stallsRouter := s.c.peerID != "" && full != 0 && s.c.clock()-full >= int64(s.c.n.options.StalledAfter/2)
+	stallsRouter := s.conn.peerID != "" && full != 0 && s.conn.clock()-full >= int64(s.conn.node.options.StalledAfter/2)
 	routerMayAbort := fromBusyRouter || stallsRouter
 	if s.session.Receivers() > 1 || routerMayAbort || s.deferred.Load() {
-		return ofSession >= capacity*3/4 || s.l.reassembly.overflows.Load() > 0
+		return ofSession >= capacity*3/4 || s.link.reassembly.overflows.Load() > 0
 	}
-	return own > maxStreamLead && s.c.links > 1
+	return own > maxStreamLead && s.conn.links > 1
 }
 
 // beginOverflow makes the stream overflow, if the spool has space. The caller holds the lock of c.
 func (s *stream) beginOverflow() {
-	n := s.c.n
+	n := s.conn.node
 	queue, err := n.spool.Open()
 	if err != nil {
 		s.warnOfSpool(err)
@@ -57,9 +57,9 @@ func (s *stream) beginOverflow() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if o := (&overflow{s: s, wake: make(chan struct{}, 1), queue: queue}); n.start(o.run) {
+	if o := (&overflow{stream: s, wake: make(chan struct{}, 1), queue: queue}); n.start(o.run) {
 		s.overflow = o
-		s.l.reassembly.overflows.Add(1)
+		s.link.reassembly.overflows.Add(1)
 	} else {
 		queue.Close()
 	}
@@ -67,23 +67,23 @@ func (s *stream) beginOverflow() {
 
 // warnOfSpool logs once that the spool refuses the stream.
 func (s *stream) warnOfSpool(err error) {
-	if !s.warned.Swap(true) && s.c.n.spool.Limit >= spool.FileSize && !s.deferred.Load() { // A smaller limit turns the spool off.
-		s.c.n.log.Warn("a large message blocks its sender's session: check limits.spool and TMPDIR", "error", err)
+	if !s.warned.Swap(true) && s.conn.node.spool.Limit >= spool.FileSize && !s.deferred.Load() { // A smaller limit turns the spool off.
+		s.conn.node.log.Warn("a large message blocks its sender's session: check limits.spool and TMPDIR", "error", err)
 	}
 }
 
 // add stores the payload of one transfer frame. The caller holds the stream's mutex.
 func (o *overflow) add(p []byte, last bool, at int64) {
 	defer o.wakeUp()
-	defer o.s.countMemory()
+	defer o.stream.countMemory()
 	o.last = last
-	if o.s.unwanted() {
-		o.s.whole = last
+	if o.stream.unwanted() {
+		o.stream.whole = last
 		return
 	}
 	o.inMemory += len(p)
 	o.bytes += len(p)
-	o.s.fullAt.CompareAndSwap(0, at)
+	o.stream.fullAt.CompareAndSwap(0, at)
 	for len(p) > 0 {
 		if n := len(o.arrived); n == 0 || len(o.arrived[n-1]) == chunkSize {
 			o.arrived = append(o.arrived, chunks.Get().(*chunk)[:0])
@@ -103,10 +103,10 @@ func (o *overflow) wakeUp() {
 
 // run moves bytes until the stream has them all, or no copy wants them.
 func (o *overflow) run() {
-	s := o.s
-	n := o.s.c.n
+	s := o.stream
+	n := o.stream.conn.node
 	defer o.queue.Close()
-	defer s.l.reassembly.overflows.Add(-1)
+	defer s.link.reassembly.overflows.Add(-1)
 	buf := chunks.Get().(*chunk)
 	defer chunks.Put(buf)
 	for over := false; !over; {
@@ -117,10 +117,10 @@ func (o *overflow) run() {
 		}
 		if err := o.refill(buf); err != nil {
 			n.log.Error("large message aborted: failed to read the spool", "error", err)
-			s.c.lock()
+			s.conn.lock()
 			s.giveUp()
 			s.stop(false)
-			s.c.release()
+			s.conn.release()
 		}
 		o.store()
 		over = o.ends()
@@ -131,7 +131,7 @@ func (o *overflow) run() {
 
 // refill gives the stream the bytes that its copies need next.
 func (o *overflow) refill(buf *chunk) error {
-	s := o.s
+	s := o.stream
 	for s.runsLow() {
 		p, err := o.queue.Next(buf[:])
 		if err != nil {
@@ -161,7 +161,7 @@ func (o *overflow) store() {
 		n, err := o.queue.Write(o.next())
 		o.used(n)
 		if err != nil {
-			o.s.warnOfSpool(err)
+			o.stream.warnOfSpool(err)
 		}
 		if n == 0 || err != nil {
 			return
@@ -172,8 +172,8 @@ func (o *overflow) store() {
 
 // next returns the oldest bytes in memory, if any. They are valid until the next call.
 func (o *overflow) next() []byte {
-	o.s.mu.Lock()
-	defer o.s.mu.Unlock()
+	o.stream.mu.Lock()
+	defer o.stream.mu.Unlock()
 	if len(o.piece) == 0 && len(o.arrived) > 0 {
 		if o.taken != nil {
 			chunks.Put(o.taken)
@@ -187,16 +187,16 @@ func (o *overflow) next() []byte {
 
 // used consumes n of the bytes that next returned.
 func (o *overflow) used(n int) {
-	o.s.mu.Lock()
+	o.stream.mu.Lock()
 	o.piece = o.piece[n:]
 	o.inMemory -= n
-	o.s.countMemory()
-	o.s.mu.Unlock()
+	o.stream.countMemory()
+	o.stream.mu.Unlock()
 }
 
 // ends reports whether run is done, and if so leaves the stream in its final state.
 func (o *overflow) ends() bool {
-	s := o.s
+	s := o.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {

@@ -57,13 +57,13 @@ func TestAStreamLosesNothingWhereTheSpoolFails(t *testing.T) {
 func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
 	for name, end := range map[string]func(x *tale, slow *hand){
 		"aborted":       func(x *tale, _ *hand) { x.abort() },
-		"sender lost":   func(x *tale, _ *hand) { x.h.cut() },
+		"sender lost":   func(x *tale, _ *hand) { x.client.cut() },
 		"receiver lost": func(_ *tale, slow *hand) { slow.cut() },
 		"receiver lost when all has come": func(x *tale, slow *hand) {
 			x.rest()
-			x.h.until("all has left", func() bool { return x.at == len(x.payload) })
+			x.client.until("all has left", func() bool { return x.at == len(x.payload) })
 			slow.cut()
-			if got := x.h.outcome(x.d); got != "modified failed" {
+			if got := x.client.outcome(x.dispatch); got != "modified failed" {
 				slow.t.Errorf("the sender is told %s", got)
 			}
 		},

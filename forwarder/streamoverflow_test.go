@@ -43,7 +43,7 @@ func (h *hand) passes(l *engine.Link) {
 func (r *router) sentUpTo(x *tale, n int) {
 	r.t.Helper()
 	r.until("the sender has got rid of it", func() (ok bool) {
-		x.h.conn.Do(func() { ok = x.at >= n })
+		x.client.conn.Do(func() { ok = x.at >= n })
 		return ok
 	})
 }
@@ -62,7 +62,7 @@ func (x *tale) crosses(to *hand, m *wire.Message) {
 		to.t.Error("other bytes came")
 	}
 	to.accept(got)
-	if got := x.h.outcome(x.d); got != "accepted" {
+	if got := x.client.outcome(x.dispatch); got != "accepted" {
 		to.t.Errorf("the sender is told %s", got)
 	}
 }
@@ -79,7 +79,7 @@ func TestACopyIsNotLateForTheTimeInTheSpool(t *testing.T) {
 	r.sentUpTo(x, len(x.payload))
 	s.passes(free)
 	pass(time.Second)
-	quick.conn.Do(func() { quick.auto = func(a *arrival) { a.d.SettleAs(wire.Accepted) } })
+	quick.conn.Do(func() { quick.auto = func(a *arrival) { a.incoming.SettleAs(wire.Accepted) } })
 	quick.credit(1)
 	quick.has(mib)
 	pass(patient.StalledAfter - tick)

@@ -21,20 +21,20 @@ type outputProgress struct {
 // waitsForSocket reports whether only a full output keeps the queue from sending. The caller holds
 // the lock.
 func (q *sendQueue) waitsForSocket() bool {
-	if q.l == nil || q.l.Obstacle() != engine.OutputFull {
+	if q.link == nil || q.link.Obstacle() != engine.OutputFull {
 		return false
 	}
-	return !q.l.Session().IsStalled() && (q.l.IsSending() || q.l.Credit() > 0)
+	return !q.link.Session().IsStalled() && (q.link.IsSending() || q.link.Credit() > 0)
 }
 
 // observeOutput updates the connection's outputProgress, once in a tick. The caller holds the lock.
 func (q *sendQueue) observeOutput(at int64) {
-	if !q.waitsForSocket() || q.c.output.observedAt == at {
+	if !q.waitsForSocket() || q.conn.output.observedAt == at {
 		return
 	}
-	output := &q.c.output
+	output := &q.conn.output
 	output.observedAt = at
-	if acked := q.c.c.TCPState().Acknowledged; acked != output.acked {
+	if acked := q.conn.transport.TCPState().Acknowledged; acked != output.acked {
 		output.acked = acked
 		output.movedAt = at
 	}
@@ -43,14 +43,14 @@ func (q *sendQueue) observeOutput(at int64) {
 // outputMovedSince reports whether the queue waits for a socket that has carried bytes at or after
 // the given time. The caller holds the lock.
 func (q *sendQueue) outputMovedSince(since int64) bool {
-	return q.waitsForSocket() && q.c.output.movedAt >= since
+	return q.waitsForSocket() && q.conn.output.movedAt >= since
 }
 
 // patience returns how long a copy that has begun may make no progress. The caller holds the
 // stream's mutex.
 func (t *streamReader) patience() time.Duration {
-	s := t.s
-	options := &s.c.n.options
+	s := t.stream
+	options := &s.conn.node.options
 	waitsForBytes := func(other *streamReader) bool { return other != t && !other.tap && other.starved }
 	holdsUpSender := t.setsPace() && !s.whole && s.fullAt.Load() != 0
 	if holdsUpSender && slices.ContainsFunc(s.readers, waitsForBytes) {
@@ -62,17 +62,17 @@ func (t *streamReader) patience() time.Duration {
 // isStalled reports whether the copy has left available bytes untaken for too long. The caller holds
 // the stream's mutex.
 func (t *streamReader) isStalled(at int64) bool {
-	hasBytes := t.at < t.s.end || t.s.whole
+	hasBytes := t.at < t.stream.end || t.stream.whole
 	return t.begun && !t.done && hasBytes && at-t.movedAt >= int64(t.patience())
 }
 
 // isOnSlowLine reports whether a copy that takes no bytes waits for a socket that keeps moving. The
 // caller holds no lock.
 func (t *streamReader) isOnSlowLine(at int64) bool {
-	t.s.mu.Lock()
+	t.stream.mu.Lock()
 	q := t.queue
 	patience := t.patience()
-	t.s.mu.Unlock()
+	t.stream.mu.Unlock()
 	if q == nil {
 		return false
 	}
@@ -91,11 +91,11 @@ type inputProgress struct {
 // observeInput counts each chunkSize of a larger frame as progress of the sender. The bytes may
 // belong to other links, so no more than one frame's worth counts. The caller holds s.mu.
 func (s *stream) observeInput(at int64) {
-	maxSteps := uint64(s.c.n.options.MaxFrame / chunkSize)
+	maxSteps := uint64(s.conn.node.options.MaxFrame / chunkSize)
 	if maxSteps <= 1 || s.whole {
 		return
 	}
-	received := s.c.c.TCPState().Received
+	received := s.conn.transport.TCPState().Received
 	if s.input.frames != s.frames {
 		s.input = inputProgress{frames: s.frames, received: received}
 	}

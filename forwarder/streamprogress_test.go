@@ -24,12 +24,12 @@ func TestACopyThatHoldsUpNoOtherHasTheDeliveryTimeout(t *testing.T) {
 		runSimulated(t, want, func(t *testing.T) {
 			r := start(t, forwarder.Options{})
 			to := r.recv("q")
-			to.auto = func(a *arrival) { a.d.SettleAs(wire.Accepted) }
+			to.auto = func(a *arrival) { a.incoming.SettleAs(wire.Accepted) }
 			from := r.send("q")
 			x := pauseMidway(from, to)
 			pass(pause)
 			to.conn.Do(func() { to.link.Session().SetWindow(1000) })
-			if got := from.outcome(x.d); got != want {
+			if got := from.outcome(x.dispatch); got != want {
 				t.Errorf("after a pause of %v: got %s", pause, got)
 			}
 		})
@@ -43,12 +43,12 @@ func TestOnlyTheLastRouterJudgesAReceiversProgress(t *testing.T) {
 	last := start(t, forwarder.Options{DeliveryTimeout: time.Minute})
 	first := start(t, forwarder.Options{}, "q --> amqp://"+last.hop+"/q")
 	to := last.recv("q")
-	to.auto = func(a *arrival) { a.d.SettleAs(wire.Accepted) }
+	to.auto = func(a *arrival) { a.incoming.SettleAs(wire.Accepted) }
 	from := first.send("q")
 	x := pauseMidway(from, to)
 	pass(45 * time.Second)
 	to.conn.Do(func() { to.link.Session().SetWindow(1000) })
-	if got := from.outcome(x.d); got != "accepted" {
+	if got := from.outcome(x.dispatch); got != "accepted" {
 		t.Errorf("got %s", got)
 	}
 }

@@ -10,9 +10,9 @@ import (
 // streamReader is the position of one copy in a stream. The stream's mutex guards it. Times are the
 // node's time: see now.
 type streamReader struct {
-	s     *stream
-	cp    *Copy      // nil once the copy has ended
-	queue *sendQueue // where the copy waits or is sent
+	stream *stream
+	owner  *Copy      // nil once the copy has ended
+	queue  *sendQueue // where the copy waits or is sent
 	// tap is set if the sender does not wait for the copy.
 	tap bool
 	// at is the offset of the next byte to send.
@@ -43,7 +43,7 @@ func (s *stream) makeReaders(d *delivery) {
 
 // makeReader lets a copy read from the first byte. The caller holds the stream's mutex.
 func (s *stream) makeReader(c *Copy) {
-	t := &streamReader{s: s, cp: c, tap: !c.counts()}
+	t := &streamReader{stream: s, owner: c, tap: !c.counts()}
 	c.ensureExtras().reader = t
 	s.readers = append(s.readers, t)
 }
@@ -61,7 +61,7 @@ func (s *stream) addReader(c *Copy) {
 func (s *stream) forgetReader(t *streamReader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t.cp = nil
+	t.owner = nil
 	s.readers = slices.DeleteFunc(s.readers, func(x *streamReader) bool { return x == t })
 	s.dispatched = false
 	s.pace = 0
@@ -69,7 +69,7 @@ func (s *stream) forgetReader(t *streamReader) {
 
 // Ready returns how many of the next n bytes are available, and whether more follow them.
 func (t *streamReader) Ready(n int) (k int, more bool) {
-	s := t.s
+	s := t.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k = min(n, s.end-t.at)
@@ -81,73 +81,73 @@ func (t *streamReader) Ready(n int) (k int, more bool) {
 
 // Append appends the next k bytes and advances the reader.
 func (t *streamReader) Append(dst []byte, k int) []byte {
-	s := t.s
+	s := t.stream
 	s.mu.Lock()
 	dst = s.appendRange(dst, t.at, t.at+k)
 	t.at += k
 	t.queue.sent++
-	t.movedAt = t.queue.c.clock()
+	t.movedAt = t.queue.conn.clock()
 	reopen := s.freeChunks()
 	s.mu.Unlock()
 	if reopen {
-		s.deferNotify(t.queue.c)
+		s.deferNotify(t.queue.conn)
 	}
 	return dst
 }
 
 func (t *streamReader) setQueue(q *sendQueue) {
-	t.s.mu.Lock()
+	t.stream.mu.Lock()
 	t.queue = q
-	t.s.mu.Unlock()
+	t.stream.mu.Unlock()
 }
 
 // begin notes that the copy is about to be sent from an offset. It returns false if the stream is
 // dead or the copy lags.
 func (t *streamReader) begin(q *sendQueue, from int) bool {
-	t.s.mu.Lock()
-	defer t.s.mu.Unlock()
-	if t.s.dead || t.lagging {
+	t.stream.mu.Lock()
+	defer t.stream.mu.Unlock()
+	if t.stream.dead || t.lagging {
 		return false
 	}
 	t.queue = q
 	t.begun = true
 	t.at = from
-	t.movedAt = q.c.clock()
-	t.limit = q.l.MaxMessage()
+	t.movedAt = q.conn.clock()
+	t.limit = q.link.MaxMessage()
 	t.begunAt = t.movedAt
-	t.keepsChunks = q.peer != nil && q.c.peerID == "" && !t.cp.in.wantsNoOutcome()
+	t.keepsChunks = q.peer != nil && q.conn.peerID == "" && !t.owner.delivery.wantsNoOutcome()
 	t.quarantined = false
 	return true
 }
 
 // cancelBegin undoes begin.
 func (t *streamReader) cancelBegin() {
-	t.s.mu.Lock()
+	t.stream.mu.Lock()
 	t.begun = false
 	t.at = 0
-	t.s.mu.Unlock()
+	t.stream.mu.Unlock()
 }
 
 // sending reports whether some of the copy is still to be sent.
 func (t *streamReader) sending() bool {
-	t.s.mu.Lock()
-	defer t.s.mu.Unlock()
+	t.stream.mu.Lock()
+	defer t.stream.mu.Unlock()
 	return !t.done
 }
 
 // mayBegin reports whether the copy can still go to any hop.
 func (t *streamReader) mayBegin() bool {
-	t.s.mu.Lock()
-	defer t.s.mu.Unlock()
-	return !t.begun && !t.lagging && !t.s.dead
+	t.stream.mu.Lock()
+	defer t.stream.mu.Unlock()
+	return !t.begun && !t.lagging && !t.stream.dead
 }
 
 // remove takes the reader off the stream, and reports whether the sender's window should be reopened.
 func (t *streamReader) remove() (reopen bool) {
-	s := t.s
+	s := t.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t.cp = nil
+	t.owner = nil
 	for i, x := range s.readers {
 		if x == t {
 			s.readers = append(s.readers[:i], s.readers[i+1:]...)
@@ -160,49 +160,49 @@ func (t *streamReader) remove() (reopen bool) {
 // finish removes the reader of a copy that was begun, and reports whether its receiver lacks a part. The
 // caller holds the queue's lock.
 func (t *streamReader) finish(c *conn) (isPartial bool) {
-	t.s.mu.Lock()
+	t.stream.mu.Lock()
 	begun := t.begun
 	done := t.done
-	t.s.mu.Unlock()
+	t.stream.mu.Unlock()
 	if begun && t.remove() {
-		t.s.deferNotify(c)
+		t.stream.deferNotify(c)
 	}
 	return begun && !done
 }
 
 // feed continues sending a copy that had run out of bytes.
 func (t *streamReader) feed() {
-	t.s.mu.Lock()
+	t.stream.mu.Lock()
 	q := t.queue
-	t.s.mu.Unlock()
+	t.stream.mu.Unlock()
 	q.mu.Lock()
-	if cp := t.copy(); cp != nil && q.l != nil && q.sending == t {
-		q.l.Continue(&cp.out)
+	if cp := t.copy(); cp != nil && q.link != nil && q.sending == t {
+		q.link.Continue(&cp.out)
 	}
 	q.unlock()
 }
 
 // copy returns the reader's copy, or nil if that has ended.
 func (t *streamReader) copy() *Copy {
-	t.s.mu.Lock()
-	defer t.s.mu.Unlock()
-	return t.cp
+	t.stream.mu.Lock()
+	defer t.stream.mu.Unlock()
+	return t.owner
 }
 
 // drop ends a copy without waiting for its receiver. It aborts a copy that has begun, and removes any
 // other from its queue.
 func (t *streamReader) drop(why cause.Cause) {
-	t.s.mu.Lock()
+	t.stream.mu.Lock()
 	q := t.queue
-	t.s.mu.Unlock()
+	t.stream.mu.Unlock()
 	if q == nil {
 		return // The copy is on its way to a queue, which will notice.
 	}
 	q.mu.Lock()
-	t.s.mu.Lock()
-	cp := t.cp
+	t.stream.mu.Lock()
+	cp := t.owner
 	begun := t.begun && t.queue == q
-	t.s.mu.Unlock()
+	t.stream.mu.Unlock()
 	var out []*Copy
 	switch {
 	case cp == nil:
@@ -225,5 +225,5 @@ func (t *streamReader) drop(why cause.Cause) {
 		})
 	}
 	q.unlock()
-	q.n.settle(out)
+	q.node.settle(out)
 }

@@ -21,7 +21,7 @@ func (q *sendQueue) wantsWhole() bool {
 	if q.peer != nil {
 		return q.peer.settings().WholeOnly
 	}
-	return q.c.client.wholeOnly
+	return q.conn.client.wholeOnly
 }
 
 // deferUntilWhole puts off dispatching until the last frame. The caller holds the lock of c.
@@ -29,7 +29,7 @@ func (s *stream) deferUntilWhole() {
 	s.resetSilence() // The stream may have waited for a route with its window closed.
 	s.warned.Store(false)
 	s.deferred.Store(true)
-	s.c.updateWindow(s.session)
+	s.conn.updateWindow(s.session)
 }
 
 // size returns the bytes that have arrived.
@@ -49,8 +49,8 @@ func (s *stream) refuseUnspooled() {
 	if !s.deferred.Load() || s.fullAt.Load() == 0 {
 		return
 	}
-	n := s.c.n
-	d := s.d
+	n := s.conn.node
+	d := s.delivery
 	n.log.Warn("a large message for a hop with streaming: false does not fit into the spool: check limits.spool and TMPDIR", "bytes", s.size())
 	switch {
 	case int64(s.size()) >= n.spool.Limit/spool.FileSize*spool.FileSize:

@@ -72,7 +72,7 @@ func deliversOnlyWholeMessages(t *testing.T, listen func(*router) *router) {
 	x.rest()
 	whole := to.message(1)
 	to.accept(whole)
-	if got := s.outcome(x.d); got != "accepted" || sum(&whole.message) != sum(m) {
+	if got := s.outcome(x.dispatch); got != "accepted" || sum(&whole.message) != sum(m) {
 		t.Errorf("got %s", got)
 	}
 	r.spools(false)
@@ -109,7 +109,7 @@ func TestAMessageThatCannotBeSpooledWholeIsRejected(t *testing.T) {
 	x := s.begin(large("", 6*mib), false, 5*mib)
 	r.until("it is given up", func() bool { return r.counter("streamed") == 1 && r.node.StreamBytes() == 0 })
 	x.rest()
-	if got := s.outcome(x.d); got != "rejected amqp:link:message-size-exceeded" {
+	if got := s.outcome(x.dispatch); got != "rejected amqp:link:message-size-exceeded" {
 		t.Errorf("got %s", got)
 	}
 }

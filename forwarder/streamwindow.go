@@ -12,7 +12,7 @@ func (c *conn) updateWindow(session *engine.Session) {
 	held := 0
 	frame := 512
 	streams := 0
-	capacity := c.n.streamWindow()
+	capacity := c.node.streamWindow()
 	for _, s := range c.reassembly.streams {
 		if s.session == session {
 			streams++
@@ -84,15 +84,15 @@ func (s *stream) noteWindow(may bool, at int64) {
 
 // reopenWindow updates the sender's window. The caller holds no lock.
 func (s *stream) reopenWindow() {
-	s.c.lock()
-	s.c.updateWindow(s.session)
-	s.c.release()
+	s.conn.lock()
+	s.conn.updateWindow(s.session)
+	s.conn.release()
 }
 
 // isFarAhead reports whether reading has to pause for a stream's copies. The caller holds the lock.
 func (c *conn) isFarAhead() bool {
 	most := maxStreamLead
-	if pressureOf(c.n.budget) == exhausted {
+	if pressureOf(c.node.budget) == exhausted {
 		most = minStreamLead
 	}
 	return slices.ContainsFunc(c.reassembly.streams, func(s *stream) bool { return s.lead() > most })

@@ -56,7 +56,7 @@ func (l *inboundLink) beginTrace(d *delivery) {
 
 // startRecord gives a message a record if a trace selects one of its addresses.
 func (d *delivery) startRecord(addresses []string) {
-	traces := d.conn.n.traces.Select(addresses...)
+	traces := d.conn.node.traces.Select(addresses...)
 	if traces == nil {
 		return
 	}
@@ -84,7 +84,7 @@ func (d *delivery) senderName() string {
 	case l.kind == inletLink:
 		return cmp.Or(c.account.Name, "adapter")
 	default:
-		return c.c.Engine.Remote().ContainerID
+		return c.transport.Engine.Remote().ContainerID
 	}
 }
 
@@ -92,7 +92,7 @@ func (d *delivery) senderName() string {
 // route may be gone by the time of the outcome.
 func (d *delivery) traceRoutes(p *plan) {
 	x := d.extra.trace
-	table := d.conn.n.table.Snapshot()
+	table := d.conn.node.table.Snapshot()
 	if p.found {
 		x.Address = peerText(masked(p.addressOf(&d.Message)))
 	}
@@ -128,7 +128,7 @@ func (d *delivery) traceOutcome(o Outcome) {
 	case o.Kind == wire.Accepted:
 	case d.Settled:
 		x.Outcome = "dropped"
-	case d.link.source() != nil && d.in == nil && !d.extra.isLetter:
+	case d.link.source() != nil && d.incoming == nil && !d.extra.isLetter:
 		x.Outcome = "held"
 	}
 }
@@ -168,7 +168,7 @@ func (c *Copy) traced() admin.TracedCopy {
 	}
 	return admin.TracedCopy{
 		Hop: peerText(masked(c.Hop().Text)), Outcome: o.Kind.String(), Error: peerText(cmp.Or(errorText(o), why.Rule().Text)),
-		Millis: c.in.millisUntil(x.endedAt), Optional: !c.counts(), Retries: int(x.releases + x.attempts), DeadLetter: x.deadLetter.traced(),
+		Millis: c.delivery.millisUntil(x.endedAt), Optional: !c.counts(), Retries: int(x.releases + x.attempts), DeadLetter: x.deadLetter.traced(),
 	}
 }
 

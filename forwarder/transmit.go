@@ -15,10 +15,10 @@ func (q *sendQueue) sendWaiting() {
 	if q.backlog == nil || (q.replay != nil && !q.sendReplay()) {
 		return
 	}
-	for q.waiting.n > 0 {
+	for q.waiting.count > 0 {
 		q.prefetchWaiting()
 		cp := q.waiting.front()
-		size := len(cp.in.Payload)
+		size := len(cp.delivery.Payload)
 		if q.holds(cp) || !q.trySend(cp) {
 			break
 		}
@@ -36,53 +36,53 @@ func (q *sendQueue) sendWaiting() {
 // prefetchWaiting prefetches the next copies, which another processor may have queued. Each step
 // follows a pointer that an earlier call has prefetched.
 func (q *sendQueue) prefetchWaiting() {
-	if q.waiting.n > 6 {
+	if q.waiting.count > 6 {
 		prefetch.Start(q.waiting.at(6))
-		prefetch.Whole(q.waiting.at(4).in)
-		prefetch.ToRead(unsafe.SliceData(q.waiting.at(2).in.Payload), 192)
+		prefetch.Whole(q.waiting.at(4).delivery)
+		prefetch.ToRead(unsafe.SliceData(q.waiting.at(2).delivery.Payload), 192)
 	}
 }
 
 // resume continues with the queue, and with a pending drain, after a stream has ended early. The
 // caller holds the lock.
 func (q *sendQueue) resume() {
-	if q.l != nil {
-		q.l.Resume()
+	if q.link != nil {
+		q.link.Resume()
 	}
 }
 
 // trySend sends a copy, or ends it if it cannot be sent. It returns false if the copy has to wait.
 func (q *sendQueue) trySend(cp *Copy) bool {
-	if cp.in.needsReceiver() && q.c != nil && q.stopPulledCopy(cp) {
+	if cp.delivery.needsReceiver() && q.conn != nil && q.stopPulledCopy(cp) {
 		return true
 	}
 	if q.outboundLink != nil && q.suspects != nil {
-		if s := q.suspects[cp.in.link]; s != nil && s.holdsBack(cp) {
+		if s := q.suspects[cp.delivery.link]; s != nil && s.holdsBack(cp) {
 			s.park(cp)
 			return true
 		}
 	}
-	l := q.l
+	l := q.link
 	if l == nil || !l.CanSend() || (q.peer != nil && q.peer.isRenewing) {
 		return false
 	}
 	if q.is(health.Doubted) && cp.hasAlternative() {
 		return false
 	}
-	m := &cp.in.Message
+	m := &cp.delivery.Message
 	id, isRemote := q.remoteNode()
 	if m.annotated && isRemote && q.wouldLoop(m) {
 		q.finish(cp, cause.LoopAhead, nil)
 		return true
 	}
-	if m.expiresAt != 0 && m.isExpired(q.c.clock()) {
+	if m.expiresAt != 0 && m.isExpired(q.conn.clock()) {
 		q.finish(cp, cause.Expired, nil)
 		return true
 	}
 	head := []byte(nil)
 	body := m.Payload
 	mayChangeHeader := m.expiresAt != 0 || cp.extras().acquired
-	if isRemote || m.annotated || (mayChangeHeader && cp.needsNewHeader(q.c.clock())) {
+	if isRemote || m.annotated || (mayChangeHeader && cp.needsNewHeader(q.conn.clock())) {
 		body = m.Payload[m.scan.Bare:]
 		// The head is added to a message of another format only if the peer is a router, since no
 		// other peer could tell where the head ends.
@@ -96,7 +96,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	}
 	// If our token has expired, the copy is sent unsettled. Only an outcome would show that the
 	// broker refuses it, and Artemis silently drops pre-settled messages in that case.
-	settled := m.wantsNoOutcome() && !(q.peer != nil && q.c.c.Token().HasExpired())
+	settled := m.wantsNoOutcome() && !(q.peer != nil && q.conn.transport.Token().HasExpired())
 	switch l.SenderMode() {
 	case engine.SenderSettled:
 		settled = true
@@ -126,13 +126,13 @@ func (q *sendQueue) trySendStream(cp *Copy, settled bool, head []byte, from int)
 		q.finish(cp, cause.Aborted, nil)
 		return true
 	}
-	if limit := q.l.MaxMessage(); limit > 0 && uint64(len(head)+t.s.size()-from) > limit {
+	if limit := q.link.MaxMessage(); limit > 0 && uint64(len(head)+t.stream.size()-from) > limit {
 		t.cancelBegin()
 		q.finish(cp, cause.TooLarge, nil)
 		return true
 	}
 	cp.out.Context = cp
-	r := q.l.SendStream(&cp.out, settled, cp.in.Format, head, t)
+	r := q.link.SendStream(&cp.out, settled, cp.delivery.Format, head, t)
 	switch r {
 	case engine.Refused:
 		t.cancelBegin()
@@ -148,10 +148,10 @@ func (q *sendQueue) noteResult(cp *Copy, settled bool, r engine.SendResult) bool
 		return false
 	}
 	if q.cursor != nil {
-		q.cursor.noteSent(cp.in.Tag(), settled, r)
+		q.cursor.noteSent(cp.delivery.Tag(), settled, r)
 	}
 	q.noteSent(cp, settled)
-	if r == engine.Complete && (settled || (cp.in.wantsNoOutcome() && q.settlesEarly(cp))) {
+	if r == engine.Complete && (settled || (cp.delivery.wantsNoOutcome() && q.settlesEarly(cp))) {
 		q.finish(cp, cause.Accepted, nil)
 	}
 	return true
@@ -165,9 +165,9 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 		return
 	}
 	if cp.timed {
-		cp.answerBy = (q.c.clock() + int64(q.n.options.FanOutTimeout)) &^ isSampled
+		cp.answerBy = (q.conn.clock() + int64(q.node.options.FanOutTimeout)) &^ isSampled
 	}
-	if c := q.c; q.peer != nil {
+	if c := q.conn; q.peer != nil {
 		c.counters.sampler.skip--
 		if c.counters.sampler.skip < 0 {
 			c.sampleCopy(cp)
@@ -178,9 +178,9 @@ func (q *sendQueue) noteSent(cp *Copy, settled bool) {
 // makeHead returns the head of a copy that the link can send now. The buffer is reused, unless the
 // head may not fit in the first frame.
 func (q *sendQueue) makeHead(cp *Copy) []byte {
-	c := q.c
+	c := q.conn
 	c.head = q.appendHead(c.head[:0], cp, c.clock())
-	if !q.l.Fits(len(c.head)) || cap(c.head) > maxKeptHead {
+	if !q.link.Fits(len(c.head)) || cap(c.head) > maxKeptHead {
 		head := c.head
 		c.head = nil
 		return head
@@ -195,24 +195,24 @@ const maxKeptHead = 4 << 10
 func (q *sendQueue) finish(cp *Copy, why cause.Cause, state *wire.State) {
 	q.decBusy()
 	if cp.state == copyQueued {
-		cp.in.copyPayload() // The message may become a dead letter after the reader's buffer is reused.
+		cp.delivery.copyPayload() // The message may become a dead letter after the reader's buffer is reused.
 	}
 	if t := cp.extras().reader; t != nil {
 		if q.sending == t {
 			q.sending = nil
-			q.streamEndedAt = q.c.clock()
+			q.streamEndedAt = q.conn.clock()
 		}
 		// A receiver cannot have accepted a message that was only partly sent.
-		if isPartial := t.finish(q.c); isPartial && why == cause.Accepted {
+		if isPartial := t.finish(q.conn); isPartial && why == cause.Accepted {
 			why = cause.Lost
 			state = nil
 		}
 	}
 	if why == cause.Accepted && q.peer != nil {
-		q.c.counters.accepted++
+		q.conn.counters.accepted++
 	}
 	cp.end(why, state)
-	q.c.deferSettle(cp)
+	q.conn.deferSettle(cp)
 }
 
 // handleLostCopy handles a copy that was in flight when its link ended. A dialled hop gets it again
@@ -223,10 +223,10 @@ func (q *sendQueue) handleLostCopy(cp *Copy) {
 		return
 	}
 	switch said := q.defaultOutcome(); {
-	case cp.in.Settled:
+	case cp.delivery.Settled:
 		q.finish(cp, cause.Gone, nil)
 	// If the connection has ended, the copy may never have left the router.
-	case said == nil, cp.extras().reader != nil, said.Kind == wire.Accepted && q.c.c.Engine.Done():
+	case said == nil, cp.extras().reader != nil, said.Kind == wire.Accepted && q.conn.transport.Engine.Done():
 		q.finish(cp, cause.Lost, nil)
 	case said.Kind == wire.Modified:
 		q.finish(cp, cause.Lost, said)

@@ -21,9 +21,9 @@ type heldList struct {
 }
 
 type heldMessage struct {
-	d   *delivery
-	why holdReason
-	due int64 // when it is routed again; for heldForEdit, the value of conn.editsDone
+	delivery *delivery
+	why      holdReason
+	due      int64 // when it is routed again; for heldForEdit, the value of conn.editsDone
 
 	// plan is the plan of a failed attempt, or nil. The message becomes due early when that plan is
 	// invalid or, if it is nil, when the table changes.
@@ -48,11 +48,11 @@ const (
 // hold adds a message to the held list.
 func (l *inboundLink) hold(h heldMessage) {
 	x := &l.held
-	h.d.copyPayload()
-	i, _ := slices.BinarySearchFunc(x.messages, h.d.seq, func(y heldMessage, seq uint64) int { return cmp.Compare(y.d.seq, seq) })
+	h.delivery.copyPayload()
+	i, _ := slices.BinarySearchFunc(x.messages, h.delivery.seq, func(y heldMessage, seq uint64) int { return cmp.Compare(y.delivery.seq, seq) })
 	x.messages = slices.Insert(x.messages, i, h)
 	if h.why == heldInOrder && (!x.blocks || i == 0) {
-		l.c.n.scheduleRecheck()
+		l.conn.node.scheduleRecheck()
 	}
 	x.blocks = x.blocks || h.why <= heldForRoute
 	l.watch()
@@ -60,14 +60,14 @@ func (l *inboundLink) hold(h heldMessage) {
 
 // unhold removes a message, if it is held.
 func (l *inboundLink) unhold(d *delivery) {
-	l.held.messages = slices.DeleteFunc(l.held.messages, func(h heldMessage) bool { return h.d == d })
+	l.held.messages = slices.DeleteFunc(l.held.messages, func(h heldMessage) bool { return h.delivery == d })
 }
 
 // wouldOvertake reports whether a message that was just looked up has to wait behind held messages.
 // These may be in a batch other than b, or may have been looked up in an older table.
 func (l *inboundLink) wouldOvertake(b *batch) bool {
 	x := &l.held
-	areInOtherBatch := x.resuming && b == &l.c.reader.batch
+	areInOtherBatch := x.resuming && b == &l.conn.reader.batch
 	areOfOlderTable := len(x.messages) > 0 && l.plans.generation != x.generation
 	return x.blocks || areInOtherBatch || areOfOlderTable
 }
@@ -85,15 +85,15 @@ func (l *inboundLink) dropHeld() {
 			l.held.messages = append(l.held.messages, h)
 			continue
 		}
-		h.d.in = nil
-		h.d.fail(cause.SenderGone, nil)
+		h.delivery.incoming = nil
+		h.delivery.fail(cause.SenderGone, nil)
 	}
 	l.unwatchIfIdle() // Otherwise links that come and go would accumulate.
 }
 
 // recheck routes the held messages that are due. The clock calls it without a lock.
 func (l *inboundLink) recheck(at int64) {
-	c := l.c
+	c := l.conn
 	var b batch
 	for {
 		c.lock()
@@ -112,14 +112,14 @@ func (l *inboundLink) recheck(at int64) {
 		if !sent {
 			return
 		}
-		b.deliver(c.n, false)
+		b.deliver(c.node, false)
 	}
 }
 
 // routeHeld adds the copies of the held messages that are due to b, and reports whether there were any.
 func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 	x := &l.held
-	table := l.c.n.table.Snapshot()
+	table := l.conn.node.table.Snapshot()
 	s := l.source()
 	all := x.messages
 	tableChanged := table.Generation() != x.generation
@@ -127,12 +127,12 @@ func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 	x.generation = table.Generation()
 	x.blocks = false
 	for i, h := range all {
-		isDue := h.d.isExpired(at) || (tableChanged && (h.plan == nil || !h.plan.isValid(l.c.n, table)))
+		isDue := h.delivery.isExpired(at) || (tableChanged && (h.plan == nil || !h.plan.isValid(l.conn.node, table)))
 		switch h.why {
 		case heldRefused:
 			isDue = false
 		case heldForEdit:
-			isDue = h.due <= l.c.editsDone
+			isDue = h.due <= l.conn.editsDone
 		case heldForCapacity:
 			isDue = isDue || s.mayRetry(at, l.credit.inFlight-len(x.messages)-len(all[i:]))
 		default:
@@ -142,15 +142,15 @@ func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 			l.hold(h)
 			continue
 		}
-		l.logForMeshAgain(h.d)
-		sent = l.route(h.d, b) || sent
+		l.logForMeshAgain(h.delivery)
+		sent = l.route(h.delivery, b) || sent
 	}
 	return sent
 }
 
 // watch makes the clock recheck the link at each tick, and when the table changes.
 func (l *inboundLink) watch() {
-	if n := l.c.n; !l.held.watched {
+	if n := l.conn.node; !l.held.watched {
 		l.held.watched = true
 		n.mu.Lock()
 		n.watched[l] = struct{}{}
@@ -160,9 +160,9 @@ func (l *inboundLink) watch() {
 
 // unwatchIfIdle undoes watch if the link waits for nothing.
 func (l *inboundLink) unwatchIfIdle() {
-	n := l.c.n
+	n := l.conn.node
 	x := &l.held
-	awaitsCredit := l.credit.limited && l.l != nil
+	awaitsCredit := l.credit.limited && l.link != nil
 	if x.watched && len(x.messages) == 0 && !x.resuming && !awaitsCredit {
 		x.watched = false
 		x.blocks = false

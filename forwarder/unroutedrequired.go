@@ -29,7 +29,7 @@ func (m *Message) needsReceiver() bool { return m.extras().need >= needReceiver 
 // readNeed applies the need that the router at the other end has given a message, if any.
 func (l *inboundLink) readNeed(d *delivery) {
 	section := d.scan.DeliveryAnnotations.Of(d.Payload)
-	if len(section) == 0 || l.c.peerID == "" || !l.rules().takesNeeds {
+	if len(section) == 0 || l.conn.peerID == "" || !l.rules().takesNeeds {
 		return
 	}
 	if raw, ok, err := wire.LookupAnnotation(section, needKey); ok && err == nil {
@@ -49,7 +49,7 @@ func (c *Copy) hasFailedBefore() bool {
 
 // onwardOf returns the delivery annotations that a dialled router gets with a copy.
 func onwardOf(c *Copy) onward {
-	x := c.in.extras()
+	x := c.delivery.extras()
 	if x.need >= needReceiver && c.hasFailedBefore() {
 		return onward{x.onwardName, needDelivery}
 	}

@@ -26,13 +26,13 @@ type routeWait struct {
 // whether it did. Another router's dead letter may not wait, since the sender of the original
 // message is waiting for its outcome.
 func (l *inboundLink) waitsForReceiver(d *delivery, p *plan) bool {
-	n := l.c.n
-	switch until := d.unroutedSince() + int64(l.c.routeWait()); {
-	case l.l == nil, l.c.clock() >= until, d.isRoutedAsDeadLetter(), d.isUnreadableFor(p):
+	n := l.conn.node
+	switch until := d.unroutedSince() + int64(l.conn.routeWait()); {
+	case l.link == nil, l.conn.clock() >= until, d.isRoutedAsDeadLetter(), d.isUnreadableFor(p):
 		return false
 	case l.isForTemporaryQueue(d):
 		d.releaseCredit()
-		l.hold(heldMessage{d: d, why: heldForReceiver})
+		l.hold(heldMessage{delivery: d, why: heldForReceiver})
 	case !l.hasTarget, d.Settled, l.isRouted(p), p.declined != 0, l.needsNoReceiver(d), n.isDead(l.addressOf(d)):
 		return false
 	case l.wait.timedOut && l.isOrphaned(d):
@@ -40,7 +40,7 @@ func (l *inboundLink) waitsForReceiver(d *delivery, p *plan) bool {
 	default:
 		d.countUnrouted()
 		l.limitCredit()
-		l.hold(heldMessage{d: d, why: heldForRoute})
+		l.hold(heldMessage{delivery: d, why: heldForRoute})
 	}
 	return true
 }
@@ -54,30 +54,30 @@ func (c *conn) routeWait() time.Duration {
 	if o := c.client.listener; o != nil && o.RouteWait != 0 {
 		return o.RouteWait
 	}
-	return c.n.options.RouteWait
+	return c.node.options.RouteWait
 }
 
 // awaitsRouteFor returns Link.AwaitsRoute. The caller holds the lock.
 func (l *inboundLink) awaitsRouteFor(at int64) time.Duration {
 	i := slices.IndexFunc(l.held.messages, func(h heldMessage) bool { return h.why == heldForRoute })
-	if i < 0 || l.c.routeWait() <= l.c.n.options.DeliveryTimeout {
+	if i < 0 || l.conn.routeWait() <= l.conn.node.options.DeliveryTimeout {
 		return 0
 	}
-	waited := time.Duration(at - l.held.messages[i].d.unroutedSince())
-	if waited <= l.c.n.options.DeliveryTimeout {
+	waited := time.Duration(at - l.held.messages[i].delivery.unroutedSince())
+	if waited <= l.conn.node.options.DeliveryTimeout {
 		return 0
 	}
 	return waited
 }
 
 func (l *inboundLink) isForTemporaryQueue(d *delivery) bool {
-	n := l.c.n
+	n := l.conn.node
 	return n.isTemporary(view(l.wholeAddress(d)), capTemporaryQueue) || n.isTemporary(l.target, capTemporaryQueue)
 }
 
 // recheckTarget gives a link its full window again once its target has a route.
 func (l *inboundLink) recheckTarget() {
-	if l.l != nil && len(l.held.messages) == 0 && l.credit.limited && l.targetHasRoute() {
+	if l.link != nil && len(l.held.messages) == 0 && l.credit.limited && l.targetHasRoute() {
 		// The target's route may lead to a name that has no route.
 		unserved := l.targetPlan() == nil && l.wait.timedOut
 		l.restoreCredit()
@@ -92,7 +92,7 @@ func (l *inboundLink) isOrphaned(d *delivery) bool {
 		return true
 	}
 	p := l.plans.last
-	if !l.hasTarget || p == nil || !p.hasLostReceiver() || l.c.n.isDead(l.addressOf(d)) {
+	if !l.hasTarget || p == nil || !p.hasLostReceiver() || l.conn.node.isDead(l.addressOf(d)) {
 		return false
 	}
 	to, _ := d.routedTo()
@@ -113,16 +113,16 @@ func (p *plan) hasLostReceiver() bool {
 // queue counts as having a route, since its messages wait without holding each other up. The caller
 // holds the lock.
 func (l *inboundLink) targetHasRoute() bool {
-	if o, _ := l.c.n.owned(l.target, l.inlet.inside); o != nil || l.c.n.isTemporary(l.target, capTemporaryQueue) {
+	if o, _ := l.conn.node.owned(l.target, l.inlet.inside); o != nil || l.conn.node.isTemporary(l.target, capTemporaryQueue) {
 		return true
 	}
-	s := l.c.n.table.Snapshot()
-	if !l.c.n.changedSince(s, l.wait.unmatched, l.target) {
+	s := l.conn.node.table.Snapshot()
+	if !l.conn.node.changedSince(s, l.wait.unmatched, l.target) {
 		return false
 	}
 	_, _, ok := s.Route(nil, "", false, l.target, true, nil)
 	if !ok && s.HasWhen() {
-		ok = l.c.inquire(s, &Message{}).askFirst(l, "", false).Selective != 0
+		ok = l.conn.inquire(s, &Message{}).askFirst(l, "", false).Selective != 0
 	}
 	if !ok {
 		l.wait.unmatched = s.Generation()

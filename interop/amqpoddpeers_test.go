@@ -126,7 +126,7 @@ func pipelined(t *testing.T, o *oddity) {
 				}
 			}
 		}
-		works(t, &rawSender{c: c, window: 100, outcomes: map[uint32]outcome{}})
+		works(t, &rawSender{rawConn: c, window: 100, outcomes: map[uint32]outcome{}})
 	}
 }
 
@@ -223,7 +223,7 @@ func wrapping(t *testing.T, o *oddity) {
 	c.must(t, begin)
 	c.write(0, composite(attach, str("wrap"), uint32v(0), boolean(false), null, null, composite(source), composite(target, str("COLOSSUS")), null, null, uint32v(almost)))
 	c.must(t, attach)
-	s := &rawSender{c: c, next: almost, sent: almost, count: almost, window: 100, outcomes: map[uint32]outcome{}}
+	s := &rawSender{rawConn: c, next: almost, sent: almost, count: almost, window: 100, outcomes: map[uint32]outcome{}}
 	for i := range 8 {
 		if got := s.deliver(t, said("COLOSSUS", fmt.Sprint("wrap", i), 100)); got.state != "accepted" {
 			t.Errorf("delivery %d: %v", i, got)
@@ -369,7 +369,7 @@ func stolenName(t *testing.T, o *oddity) {
 	}
 	f := c.must(t, attach)
 	c.write(0, composite(detach, uint32v(0), boolean(true)))
-	works(t, &rawSender{c: c, handle: 1, theirs: f.number(1), window: 100, outcomes: map[uint32]outcome{}})
+	works(t, &rawSender{rawConn: c, handle: 1, theirs: f.number(1), window: 100, outcomes: map[uint32]outcome{}})
 }
 
 // The router answers such a detach in kind. It keeps nothing of the link, so the same name attaches
@@ -476,7 +476,7 @@ func restrictedOutcomes(t *testing.T, o *oddity) {
 	if tgt := (&frame{fields: fields}); tgt.text(0) != "HAL9000" || tgt.number(1) != 0 || tgt.number(3) != 0 {
 		t.Errorf("the answer's target is %v", tgt.fields)
 	}
-	works(t, &rawSender{c: c, theirs: f.number(1), window: 100, outcomes: map[uint32]outcome{}})
+	works(t, &rawSender{rawConn: c, theirs: f.number(1), window: 100, outcomes: map[uint32]outcome{}})
 }
 
 func lifetimes(t *testing.T, o *oddity) {
@@ -514,7 +514,7 @@ func everyCut(t *testing.T, o *oddity) {
 	message := said("COLOSSUS", "cut", 60)
 	had := len(o.hop.all())
 	for size := range len(message) {
-		s.c.maxFrame = uint32(size + 1 + 64)
+		s.rawConn.maxFrame = uint32(size + 1 + 64)
 		if got := s.deliver(t, message); got.state != "accepted" {
 			t.Fatalf("parts of %d bytes: %v", size+1, got)
 		}
@@ -532,7 +532,7 @@ func talkativeTransfers(t *testing.T, o *oddity) {
 		t.Fatal(err)
 	}
 	full := func(id uint32, tag string, settled, more bool, payload []byte) {
-		s.c.write(0, composite(transfer, uint32v(0), uint32v(id), binaryv([]byte(tag)), uint32v(7), boolean(settled), boolean(more), ubyte(0), composite(received, uint32v(0), ulong(3)), boolean(false), boolean(false), boolean(true)), payload)
+		s.rawConn.write(0, composite(transfer, uint32v(0), uint32v(id), binaryv([]byte(tag)), uint32v(7), boolean(settled), boolean(more), ubyte(0), composite(received, uint32v(0), ulong(3)), boolean(false), boolean(false), boolean(true)), payload)
 	}
 	whole := strings.Repeat("t", 32)
 	full(0, whole, false, false, message)
@@ -572,10 +572,10 @@ func abortedDeliveries(t *testing.T, o *oddity) {
 			first = composite(transfer, uint32v(0), uint32v(s.next), binaryv([]byte("a")), uint32v(0), settled, null, null, null, null, boolean(true))
 			last = nil
 		}
-		s.c.write(0, first, part)
+		s.rawConn.write(0, first, part)
 		s.sent, s.window = s.sent+1, s.window-1
 		if last != nil {
-			s.c.write(0, last, part)
+			s.rawConn.write(0, last, part)
 			s.sent, s.window = s.sent+1, s.window-1
 		}
 		s.next, s.count, s.credit = s.next+1, s.count+1, s.credit-1

@@ -40,7 +40,7 @@ func (s *rawSender) sendLong(to string, n int) (id uint32, digest uint32, err er
 	s.count++
 	hash := crc32.NewIEEE()
 	part := join(composite(propertiesSection, null, null, str(to)), []byte{0, 0x53, dataSection, 0xb0}, binary.BigEndian.AppendUint32(nil, uint32(n)))
-	buf := make([]byte, int(s.c.maxFrame)-64)
+	buf := make([]byte, int(s.rawConn.maxFrame)-64)
 	rand.NewChaCha8([32]byte{1}).Read(buf)
 	fields := [][]byte{uint32v(s.handle), uint32v(id), binaryv(binary.BigEndian.AppendUint32(nil, id)), uint32v(0), boolean(false), boolean(true)}
 	for {
@@ -48,7 +48,7 @@ func (s *rawSender) sendLong(to string, n int) (id uint32, digest uint32, err er
 			return 0, digest, err
 		}
 		hash.Write(part)
-		if err := s.c.write(s.channel, composite(transfer, fields...), part); err != nil {
+		if err := s.rawConn.write(s.channel, composite(transfer, fields...), part); err != nil {
 			return 0, digest, err
 		}
 		s.window--
@@ -69,9 +69,9 @@ func (r *rawReceiver) receiveLong(narrow uint32) (digest uint32, size int, err e
 	next, id := uint32(0), uint64(0)
 	ended := make(chan struct{})
 	defer close(ended)
-	go r.c.sendHeartbeats(ended) // On a busy machine the message outlasts the router's idle time-out.
+	go r.rawConn.sendHeartbeats(ended) // On a busy machine the message outlasts the router's idle time-out.
 	for {
-		f, err := r.c.read(patience)
+		f, err := r.rawConn.read(patience)
 		if err != nil {
 			return digest, size, err
 		}
@@ -79,7 +79,7 @@ func (r *rawReceiver) receiveLong(narrow uint32) (digest uint32, size int, err e
 			continue
 		}
 		if next++; narrow > 0 && next%narrow == 0 {
-			r.c.write(0, composite(flow, uint32v(next), uint32v(narrow), uint32v(0), uint32v(1<<31-1)))
+			r.rawConn.write(0, composite(flow, uint32v(next), uint32v(narrow), uint32v(0), uint32v(1<<31-1)))
 		}
 		if f.at(1) != nil {
 			id = f.number(1)
@@ -90,7 +90,7 @@ func (r *rawReceiver) receiveLong(narrow uint32) (digest uint32, size int, err e
 			return digest, size, fmt.Errorf("it was aborted after %d bytes", size)
 		}
 		if !f.flag(5) {
-			return hash.Sum32(), size, r.c.write(0, composite(disposition, boolean(true), uint32v(uint32(id)), uint32v(uint32(id)), boolean(true), composite(accepted)))
+			return hash.Sum32(), size, r.rawConn.write(0, composite(disposition, boolean(true), uint32v(uint32(id)), uint32v(uint32(id)), boolean(true), composite(accepted)))
 		}
 	}
 }
@@ -106,7 +106,7 @@ func TestALargeMessageNeedsLittleMemory(t *testing.T) {
 	for i, narrow := range []uint32{0, 0, 2} {
 		rcv := newRawReceiver(t, r.addr, "films", 10)
 		if narrow > 0 {
-			rcv.c.write(0, composite(flow, uint32v(0), uint32v(narrow), uint32v(0), uint32v(1<<31-1)))
+			rcv.rawConn.write(0, composite(flow, uint32v(0), uint32v(narrow), uint32v(0), uint32v(1<<31-1)))
 		}
 		done := make(chan error, 1)
 		go func() {

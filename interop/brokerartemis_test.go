@@ -176,7 +176,7 @@ func artemisSenderDies(t *testing.T, b *artemis) {
 	dying := newRawSender(t, r.addr, []byte("JOBS"))
 	dying.sendPart(t, message[:boundary], false)
 	eventually(t, "the message is being forwarded", parts.sprung.Load)
-	dying.c.Close()
+	dying.rawConn.Close()
 	wantOutcome(t, senderTo(t, r, "JOBS"), messageWithID("next"), "accepted")
 	b.wantHeld(t, "cut", "next")
 }

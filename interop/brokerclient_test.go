@@ -254,7 +254,7 @@ func startPagePrograms(t *testing.T, rabbit *rabbit, artemis *artemis) (byTable 
 
 // killEachBroker takes the page's programs, a stream and a durable subscription through the kills.
 func killEachBroker(t *testing.T, all []pagePrograms, q *rabbitQueue, artemis *artemis) {
-	rabbit := q.b
+	rabbit := q.rabbit
 	atRabbit, atArtemis, atBoth := all[0], all[1], all[2]
 	stream := goClientAt(t, rabbit.addr, q.address(), messenger.Hop{})
 	stream.subscribeWith(messenger.SubscribeOptions{StreamOffset: "first"})

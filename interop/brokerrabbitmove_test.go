@@ -20,9 +20,9 @@ func moveBacklogBySource(t *testing.T) {
 	s := newStage(t)
 	var queues [2]*rabbitQueue
 	for i, port := range []string{"5672", "5682"} {
-		queues[i] = &rabbitQueue{b: startRabbit(t), vhost: "/", name: "jobs"}
+		queues[i] = &rabbitQueue{rabbit: startRabbit(t), vhost: "/", name: "jobs"}
 		queues[i].declare(t, map[string]any{"x-queue-type": "quorum"})
-		s.free[port] = portOf(queues[i].b.addr)
+		s.free[port] = portOf(queues[i].rabbit.addr)
 	}
 	from, to := queues[0], queues[1]
 	_, config, _ := strings.Cut(shellBlocks(t, page, "")[0], "<<'END'\n")
@@ -67,7 +67,7 @@ func moveBacklogBySource(t *testing.T) {
 	if left := from.drain(t); len(left) > 0 {
 		t.Errorf("%d messages are left in the old queue", len(left))
 	}
-	from.b.shutDown(t)
+	from.rabbit.shutDown(t)
 	sender.awaitMore(t, 100)
 
 	accepted, copies := sender.stop(), to.copies(t)

@@ -36,9 +36,9 @@ func (s *rawSender) sendPart(t *testing.T, part []byte, last bool) {
 		if err := s.pumpUntil("credit and window", func() bool { return s.credit > 0 && s.window > 0 }); err != nil {
 			t.Fatal(err)
 		}
-		n := min(len(part), int(s.c.maxFrame)-64)
+		n := min(len(part), int(s.rawConn.maxFrame)-64)
 		performative := composite(transfer, uint32v(s.handle), uint32v(0), binaryv([]byte{0}), uint32v(0), boolean(false), boolean(n < len(part) || !last))
-		if err := s.c.write(s.channel, performative, part[:n]); err != nil {
+		if err := s.rawConn.write(s.channel, performative, part[:n]); err != nil {
 			t.Fatal(err)
 		}
 		part = part[n:]
@@ -74,10 +74,10 @@ func rabbitSenderDies(t *testing.T, b *rabbit, q *rabbitQueue, part []byte) {
 	dying := newRawSender(t, r.addr, []byte("JOBS"))
 	dying.sendPart(t, part, false)
 	eventually(t, "the message is being forwarded", parts.sprung.Load)
-	if err := dying.c.session(1); err != nil { // The reply shows that the router has read the part.
+	if err := dying.rawConn.session(1); err != nil { // The reply shows that the router has read the part.
 		t.Fatal(err)
 	}
-	dying.c.Close()
+	dying.rawConn.Close()
 	other.awaitAccepted(t)
 	if rest := other.wantAllStored(t, q, 2); len(rest) > 0 {
 		t.Errorf("the queue also holds %v", rest)
@@ -100,7 +100,7 @@ func rabbitWithoutStreaming(t *testing.T, b *rabbit, q *rabbitQueue) {
 	if parts.sprung.Load() {
 		t.Error("a part of an unfinished message was sent to the broker")
 	}
-	dying.c.Close()
+	dying.rawConn.Close()
 	slow.sendPart(t, whole[boundary:], true)
 	if o, err := slow.outcome(0); err != nil || o.state != "accepted" {
 		t.Fatalf("the whole message: got %v, %v, want accepted", o, err)

@@ -347,11 +347,11 @@ func (x *scene) account() (problems []string) {
 	had := [2]map[int]int{{}, {}}
 	for i, list := range [2][]taken{shaky, steady} {
 		for _, m := range list {
-			if had[i][m.n]++; had[i][m.n] > 1 && !m.again {
-				wrong("message %d came again to place %d, and does not say so", m.n, i)
+			if had[i][m.count]++; had[i][m.count] > 1 && !m.again {
+				wrong("message %d came again to place %d, and does not say so", m.count, i)
 			}
-			if i == 1 && had[i][m.n] > 1 && x.f.side != atSender && x.f.harm != routerDies {
-				wrong("message %d came twice to the place where nothing happened", m.n)
+			if i == 1 && had[i][m.count] > 1 && x.f.side != atSender && x.f.harm != routerDies {
+				wrong("message %d came twice to the place where nothing happened", m.count)
 			}
 		}
 	}
@@ -395,7 +395,7 @@ func (x *scene) disorder(had [2]map[int]int, lost, other int) (problems []string
 		return problems
 	}
 	for n := range had[0] {
-		if had[1][n] > 0 && !slices.ContainsFunc(append(x.attached.orNone(), takenBy(x.steady)...), func(m taken) bool { return m.n == n && m.again }) {
+		if had[1][n] > 0 && !slices.ContainsFunc(append(x.attached.orNone(), takenBy(x.steady)...), func(m taken) bool { return m.count == n && m.again }) {
 			problems = append(problems, fmt.Sprintf("message %d is at both places, and neither says that it may be", n))
 		}
 	}

@@ -167,7 +167,7 @@ type span struct{ from, to time.Time }
 
 // taken is one message at a receiver.
 type taken struct {
-	n       int
+	count   int
 	again   bool // its header says that it may have been sent before
 	settled bool
 	at      time.Time
@@ -210,7 +210,7 @@ func (x *taker) takeBy(ctx context.Context, c *rawConn, times int) error {
 	}
 	x.attached()
 	defer x.gone()
-	r := &rawReceiver{c: c}
+	r := &rawReceiver{rawConn: c}
 	transfers, count := uint32(0), uint32(0)
 	grant := func() {
 		c.write(0, composite(flow, uint32v(transfers), uint32v(1<<31-1), uint32v(0), uint32v(1<<31-1), uint32v(0), uint32v(count), uint32v(x.credit)))
@@ -288,7 +288,7 @@ func (x *taker) all() []taken {
 }
 
 func takenOf(d *rawDelivery) taken {
-	return taken{n: numberOf(d), again: mayBeAgain(d.payload), settled: d.settled, at: d.at}
+	return taken{count: numberOf(d), again: mayBeAgain(d.payload), settled: d.settled, at: d.at}
 }
 
 // mayBeAgain tells whether a message says that it may have been sent before: by its delivery-count, or as one that it is not the first to get.

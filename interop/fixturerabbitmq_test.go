@@ -219,7 +219,7 @@ func (b *rabbit) connect(t *testing.T, vhost string) (*amqp.Conn, *amqp.Session)
 
 // rabbitQueue is a queue of the broker.
 type rabbitQueue struct {
-	b           *rabbit
+	rabbit      *rabbit
 	vhost, name string
 }
 
@@ -233,7 +233,7 @@ func (b *rabbit) queue(t *testing.T, kind string) *rabbitQueue {
 
 // newName names a queue that does not exist yet.
 func (b *rabbit) newName(vhost string) *rabbitQueue {
-	return &rabbitQueue{b: b, vhost: vhost, name: fmt.Sprint("q", b.queues.Add(1))}
+	return &rabbitQueue{rabbit: b, vhost: vhost, name: fmt.Sprint("q", b.queues.Add(1))}
 }
 
 func (q *rabbitQueue) address() string { return "/queues/" + q.name }
@@ -241,7 +241,7 @@ func (q *rabbitQueue) address() string { return "/queues/" + q.name }
 // via returns the queue's address for a route that dials host: the broker, or a cable to it.
 func (q *rabbitQueue) via(host string) string { return "amqp://" + host + "/" + q.address() }
 
-func (q *rabbitQueue) url() string { return q.via(q.b.addr) }
+func (q *rabbitQueue) url() string { return q.via(q.rabbit.addr) }
 
 func (q *rabbitQueue) declare(t *testing.T, arguments map[string]any) {
 	t.Helper()
@@ -264,7 +264,7 @@ func (q *rabbitQueue) manage(t *testing.T, method string, body any) map[string]a
 // request is manage for any path of the queue's virtual host.
 func (q *rabbitQueue) request(t *testing.T, method, path string, body any) map[string]any {
 	t.Helper()
-	conn, _ := q.b.connect(t, q.vhost)
+	conn, _ := q.rabbit.connect(t, q.vhost)
 	defer conn.Close() // Tests poll with it.
 	return requestOfRabbit(t, conn, method, path, body)
 }
@@ -321,7 +321,7 @@ func requestOfRabbit(t *testing.T, conn *amqp.Conn, method, path string, body an
 // put sends a message straight to the queue.
 func (q *rabbitQueue) put(t *testing.T, m *amqp.Message) {
 	t.Helper()
-	wantOutcome(t, attachSender(t, q.b.session(t, q.vhost), q.address()), m, "accepted")
+	wantOutcome(t, attachSender(t, q.rabbit.session(t, q.vhost), q.address()), m, "accepted")
 }
 
 // drain empties the queue and returns what it held. A last message marks the end, so nothing waits
@@ -330,7 +330,7 @@ func (q *rabbitQueue) drain(t *testing.T) (held []*amqp.Message) {
 	t.Helper()
 	const last = "end of the queue"
 	q.put(t, messageWithID(last))
-	receiver := attachReceiver(t, q.b.session(t, q.vhost), q.address())
+	receiver := attachReceiver(t, q.rabbit.session(t, q.vhost), q.address())
 	for {
 		m, err := receiver.Receive(within(t), nil)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 
 // rawSender is a sending link of bare frames, used from one goroutine. It honours credit and window.
 type rawSender struct {
-	c        *rawConn
+	rawConn  *rawConn
 	channel  uint16
 	handle   uint32
 	theirs   uint64 // the peer's handle of the link
@@ -73,7 +73,7 @@ func attachRaw(t testing.TB, c *rawConn, channel uint16, handle uint32, to []byt
 
 // tryAttach attaches a sending link with a receiver mode: 0 is first, 1 is second.
 func tryAttach(c *rawConn, channel uint16, handle uint32, to []byte, mode byte) (*rawSender, error) {
-	s := &rawSender{c: c, channel: channel, handle: handle, window: 100, outcomes: map[uint32]outcome{}}
+	s := &rawSender{rawConn: c, channel: channel, handle: handle, window: 100, outcomes: map[uint32]outcome{}}
 	tgt := composite(target)
 	if to != nil {
 		tgt = composite(target, str(string(to)))
@@ -94,7 +94,7 @@ func tryAttach(c *rawConn, channel uint16, handle uint32, to []byte, mode byte) 
 
 // pump takes one frame in.
 func (s *rawSender) pump(wait time.Duration) error {
-	f, err := s.c.read(wait)
+	f, err := s.rawConn.read(wait)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (s *rawSender) send(message []byte, settled bool) (id uint32, err error) {
 	s.credit--
 	s.count++
 	tag := binary.BigEndian.AppendUint32(nil, id)
-	room := int(s.c.maxFrame) - 64
+	room := int(s.rawConn.maxFrame) - 64
 	for first := true; first || len(message) > 0; first = false {
 		if err := s.pumpUntil("window", func() bool { return s.window > 0 }); err != nil {
 			return 0, err
@@ -168,7 +168,7 @@ func (s *rawSender) send(message []byte, settled bool) (id uint32, err error) {
 		if first {
 			fields = [][]byte{uint32v(s.handle), uint32v(id), binaryv(tag), uint32v(0), boolean(settled), more}
 		}
-		if err := s.c.write(s.channel, composite(transfer, fields...), part); err != nil {
+		if err := s.rawConn.write(s.channel, composite(transfer, fields...), part); err != nil {
 			return 0, err
 		}
 		s.window--
@@ -199,10 +199,10 @@ func (s *rawSender) deliver(t testing.TB, message []byte) outcome {
 
 // rawReceiver is a receiving link of bare frames; it accepts what it gets.
 type rawReceiver struct {
-	c     *rawConn
-	name  string // its address, as the peer granted it
-	parts []byte
-	first *frame
+	rawConn *rawConn
+	name    string // its address, as the peer granted it
+	parts   []byte
+	first   *frame
 }
 
 // rawDelivery is one message as it came.
@@ -242,7 +242,7 @@ func newRawReceiver(t testing.TB, addr, from string, credit uint32, capabilities
 		t.Fatalf("receiver on %s was refused: %v %v", from, f, err)
 	}
 	c.write(0, composite(flow, uint32v(0), uint32v(1<<31-1), uint32v(0), uint32v(1<<31-1), uint32v(0), uint32v(0), uint32v(credit)))
-	return &rawReceiver{c: c, name: name}
+	return &rawReceiver{rawConn: c, name: name}
 }
 
 // collect takes a transfer, and gives the message where it is whole.
@@ -267,7 +267,7 @@ func (r *rawReceiver) collect(f *frame) *rawDelivery {
 func (r *rawReceiver) receive(wait time.Duration) (*rawDelivery, error) {
 	deadline := time.Now().Add(wait)
 	for {
-		f, err := r.c.read(time.Until(deadline))
+		f, err := r.rawConn.read(time.Until(deadline))
 		if err != nil {
 			return nil, err
 		}
@@ -278,7 +278,7 @@ func (r *rawReceiver) receive(wait time.Duration) (*rawDelivery, error) {
 				continue
 			}
 			if !d.settled {
-				r.c.write(0, composite(disposition, boolean(true), uint32v(uint32(d.id)), uint32v(uint32(d.id)), boolean(true), composite(accepted)))
+				r.rawConn.write(0, composite(disposition, boolean(true), uint32v(uint32(d.id)), uint32v(uint32(d.id)), boolean(true), composite(accepted)))
 			}
 			return d, nil
 		case detach, end, closing:

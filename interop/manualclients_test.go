@@ -150,7 +150,7 @@ func TestManualOldRabbitMQClients(t *testing.T) {
 	s.follow(atAdminListener + block(t, "rabbitmq.md", "## Keep old clients working at RabbitMQ 4.3", "sh"))
 
 	declare := func(vhost, name string) *rabbitQueue {
-		q := &rabbitQueue{b: b, vhost: vhost, name: name}
+		q := &rabbitQueue{rabbit: b, vhost: vhost, name: name}
 		q.declare(t, map[string]any{"x-queue-type": "classic"})
 		return q
 	}

@@ -20,9 +20,9 @@ func TestManualMoveAQueue(t *testing.T) {
 		moveUnderClients(t, "spring", b.addr, "orders", q.length)
 	})
 	t.Run("from Artemis to RabbitMQ under JMS clients", func(t *testing.T) {
-		q := &rabbitQueue{b: sharedRabbit(t), vhost: "/", name: "orders"}
+		q := &rabbitQueue{rabbit: sharedRabbit(t), vhost: "/", name: "orders"}
 		q.declare(t, map[string]any{"x-queue-type": "quorum"})
-		moveUnderClients(t, "plain", q.b.addr, q.address(), q.length)
+		moveUnderClients(t, "plain", q.rabbit.addr, q.address(), q.length)
 	})
 	t.Run("with its backlog by a source", moveBacklogBySource)
 }

@@ -232,7 +232,7 @@ func TestCarriersAtRabbitMQ(t *testing.T) {
 	// queues declares a queue of one name in both virtual hosts.
 	queues := func(t *testing.T, kind string) (from, to *rabbitQueue) {
 		from = b.queue(t, kind)
-		to = &rabbitQueue{b: b, vhost: "t1", name: from.name}
+		to = &rabbitQueue{rabbit: b, vhost: "t1", name: from.name}
 		to.declare(t, map[string]any{"x-queue-type": kind})
 		return from, to
 	}

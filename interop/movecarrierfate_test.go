@@ -30,7 +30,7 @@ func TestCarryingKeepsAMessagesFateAtRabbitMQ(t *testing.T) {
 	}
 	declare := func(t *testing.T, arguments map[string]any) (from, to *rabbitQueue) {
 		from = b.queueWith(t, arguments)
-		to = &rabbitQueue{b: b, vhost: "t1", name: from.name}
+		to = &rabbitQueue{rabbit: b, vhost: "t1", name: from.name}
 		to.declare(t, arguments)
 		return from, to
 	}

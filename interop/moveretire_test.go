@@ -193,7 +193,7 @@ func TestARabbitMQIsRetired(t *testing.T) {
 	for _, app := range startApps(second.addr) {
 		app.ask(t, "declare")
 	}
-	monthly.b = second
+	monthly.rabbit = second
 	monthly.declare(t, nil)
 	r.retire(t, retire)
 	first.shutDown(t)

@@ -44,7 +44,7 @@ hops:
 	t.Run("an unknown virtual host", func(t *testing.T) { wantSameSilence(t, b.addr, front, "vhost:missing") })
 	t.Run("a token without a name moves to a forced virtual host", func(t *testing.T) {
 		blue := b.queue(t, "classic")
-		green := &rabbitQueue{b: b, vhost: "t1", name: blue.name}
+		green := &rabbitQueue{rabbit: b, vhost: "t1", name: blue.name}
 		green.declare(t, map[string]any{})
 		token := tokens.Token("client", "rabbitmq", time.Hour, rabbitScopes...)
 		conn, err := amqp.Dial(within(t), "amqp://"+front, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("", token), HostName: "vhost:/"})

@@ -179,7 +179,7 @@ func TestTeamsStayApartAtRabbitMQ(t *testing.T) {
 	r := startTeamsRouter(t, b.addr, "carrot", rabbitPassword)
 	queues := map[string]*rabbitQueue{}
 	for _, name := range []string{"a", "a2", "b"} {
-		queues[name] = &rabbitQueue{b: b, vhost: "/", name: name}
+		queues[name] = &rabbitQueue{rabbit: b, vhost: "/", name: name}
 		queues[name].declare(t, map[string]any{})
 	}
 	for _, target := range []string{"/queues/a", "via//queues/a", ""} {

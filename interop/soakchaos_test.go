@@ -443,21 +443,21 @@ func (x *chaos) account(name string, p *path) {
 		had[i] = map[int]int{}
 		first := map[int]taken{} // of those that do not say that they come again
 		for _, m := range r.all() {
-			if had[i][m.n]++; had[i][m.n] > 1 {
+			if had[i][m.count]++; had[i][m.count] > 1 {
 				counts["again"]++
 			}
-			switch f, ok := first[m.n]; {
+			switch f, ok := first[m.count]; {
 			case m.again:
 			case ok:
-				fail("message %d came to %s at %v and again at %v, and does not say so", m.n, r.name, f.at, m.at)
+				fail("message %d came to %s at %v and again at %v, and does not say so", m.count, r.name, f.at, m.at)
 			default:
-				first[m.n] = m
-				if had[i][m.n] > 1 { // it was behind a large one on a connection that broke, and is read when it was sent again by another
+				first[m.count] = m
+				if had[i][m.count] > 1 { // it was behind a large one on a connection that broke, and is read when it was sent again by another
 					counts["overtaken"]++
 				}
 			}
-			if m.n >= len(p.ship.attempts) {
-				fail("message %d was never sent, and is at %s", m.n, r.name)
+			if m.count >= len(p.ship.attempts) {
+				fail("message %d was never sent, and is at %s", m.count, r.name)
 			}
 		}
 	}

@@ -46,7 +46,7 @@ type brokerQueue struct {
 
 type brokerConn struct {
 	b     *broker
-	c     *amqp.Conn
+	conn  *amqp.Conn
 	parts []byte
 }
 
@@ -80,7 +80,7 @@ func (b *broker) serve(l *amqp.Listener, cfg engine.Config) {
 	b.l = l
 	b.over.Go(func() {
 		l.Serve(func(nc net.Conn) *amqp.Conn {
-			return amqp.NewConn(nc, cfg, &b.mu, func(c *amqp.Conn) amqp.Owner { return &brokerConn{b: b, c: c} })
+			return amqp.NewConn(nc, cfg, &b.mu, func(c *amqp.Conn) amqp.Owner { return &brokerConn{b: b, conn: c} })
 		}, nil)
 	})
 }
@@ -101,8 +101,8 @@ func (b *broker) cut() {
 	}
 	b.mu.Unlock()
 	for _, c := range conns {
-		c.c.Abort(fmt.Errorf("cut"))
-		<-c.c.Done()
+		c.conn.Abort(fmt.Errorf("cut"))
+		<-c.conn.Done()
 	}
 }
 
@@ -130,7 +130,7 @@ func (q *brokerQueue) pump() {
 
 func (c *brokerConn) Opened() {
 	c.b.conns[c] = struct{}{}
-	c.b.users = append(c.b.users, c.c.Engine.User())
+	c.b.users = append(c.b.users, c.conn.Engine.User())
 }
 func (c *brokerConn) Closed(error) { delete(c.b.conns, c) }
 
@@ -236,7 +236,7 @@ func (c *brokerConn) TakeWork() amqp.Work {
 	c.b.crossed = false
 	var w flush
 	for o := range c.b.conns {
-		w = append(w, o.c)
+		w = append(w, o.conn)
 	}
 	return w
 }

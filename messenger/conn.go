@@ -16,11 +16,11 @@ import (
 // connection's protocol engine.
 type conn struct {
 	// Set at construction, never changed.
-	m       *Messenger
-	c       *amqp.Conn
-	ep      *endpoint // nil unless we dialled the connection
-	by      *Listener // nil unless a listener accepted the connection
-	address string    // the host and port that we dialled
+	messenger *Messenger
+	transport *amqp.Conn
+	endpoint  *endpoint // nil unless we dialled the connection
+	by        *Listener // nil unless a listener accepted the connection
+	address   string    // the host and port that we dialled
 
 	// Guarded by the connection's lock.
 	replyLinks map[replyKind]*inlink   // the links to the dynamic sources that replace reply-to "~"
@@ -91,13 +91,13 @@ func (c *conn) Opened() {
 	c.openedAt = time.Now()
 	c.replyLinks = map[replyKind]*inlink{}
 	c.endsSessions = c.isAtRabbitMQ()
-	if c.ep != nil {
-		c.ep.opened(c)
+	if c.endpoint != nil {
+		c.endpoint.opened(c)
 	}
 }
 
 func (c *conn) isAtRabbitMQ() bool {
-	return survey.ReadOpen(c.c.Engine.Remote()).Product == survey.RabbitMQ
+	return survey.ReadOpen(c.transport.Engine.Remote()).Product == survey.RabbitMQ
 }
 
 // Closed is called when the connection has ended.
@@ -106,8 +106,8 @@ func (c *conn) Closed(err error) {
 		r.user.detached(err, false)
 	}
 	c.requests = nil
-	if c.ep != nil {
-		c.ep.lost(c, err)
+	if c.endpoint != nil {
+		c.endpoint.lost(c, err)
 	}
 }
 
@@ -119,10 +119,10 @@ func (c *conn) sending() iter.Seq[*sendQueue] {
 				return
 			}
 		}
-		if c.ep == nil || c.ep.c != c {
+		if c.endpoint == nil || c.endpoint.conn != c {
 			return
 		}
-		for _, q := range c.ep.queues {
+		for _, q := range c.endpoint.queues {
 			if !yield(q) {
 				return
 			}
@@ -153,9 +153,9 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		c.handleRefusal(x, err, isBystander)
 	case *sendQueue:
 		x.detached(err, isBystander)
-		if x.ep == nil {
+		if x.endpoint == nil {
 			delete(c.queues, x)
-			c.after(func() { c.m.dropLink(x) })
+			c.after(func() { c.messenger.dropLink(x) })
 		}
 	case *inlink:
 		x.detached(err, isBystander)
@@ -218,25 +218,25 @@ func (c *conn) message(l *inlink, in *engine.InDelivery, raw []byte) {
 		d.sub = l.sub.sub
 	}
 	if !in.Settled {
-		d.in = in
+		d.incoming = in
 		in.Context = d
 	}
 	l.held++
 	l.received++
 	l.reportProgress()
-	if c.ep != nil {
-		c.ep.status.Received++
+	if c.endpoint != nil {
+		c.endpoint.status.Received++
 	}
 	switch {
 	case l.replies == repliesForRequest:
-		c.m.requests.answer(d)
+		c.messenger.requests.answer(d)
 	case d.sub != nil:
 		if d.sub.stream != nil {
 			d.sub.stream.advance(raw)
 		}
 		d.sub.inbox.push(d)
 	default:
-		c.m.in.push(d)
+		c.messenger.inbox.push(d)
 	}
 }
 
@@ -253,7 +253,7 @@ func (c *conn) Aborted(d *engine.InDelivery) {
 // RemoteSettled records that the sender has settled a delivery and wants no outcome.
 func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
 	if d, ok := in.Context.(*Delivery); ok {
-		d.in = nil
+		d.incoming = nil
 		d.settled = true
 	}
 }
@@ -261,7 +261,7 @@ func (c *conn) RemoteSettled(in *engine.InDelivery, _ []byte) {
 // InDropped records that a delivery can no longer be settled, because its link has ended.
 func (c *conn) InDropped(in *engine.InDelivery) {
 	if d, ok := in.Context.(*Delivery); ok {
-		d.in = nil
+		d.incoming = nil
 		d.lost = true
 		if d.sub != nil && d.sub.stream != nil {
 			d.sub.stream.rewind(d.raw)

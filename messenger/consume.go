@@ -47,7 +47,7 @@ func (m *Messenger) Consume(ctx context.Context, address string, o *ConsumeOptio
 		return errors.New("consume: Workers may not be negative, and the handler may not be nil")
 	}
 	if options.Prefetch <= 0 {
-		options.Prefetch = max(m.o.Prefetch, options.Workers)
+		options.Prefetch = max(m.options.Prefetch, options.Workers)
 	}
 	s, err := m.newSubscription(address, options.SubscribeOptions)
 	if err != nil {
@@ -99,7 +99,7 @@ func (c *consumer) run(ctx context.Context) (err error) {
 	c.releasePrefetched()
 	workers.Wait()
 	c.releasePrefetched()
-	s.await(links, (*inlink).isSettled, s.m.o.DeliveryTimeout)
+	s.await(links, (*inlink).isSettled, s.messenger.options.DeliveryTimeout)
 	return err
 }
 
@@ -128,7 +128,7 @@ func (c *consumer) work(ctx context.Context) {
 func (c *consumer) handle(d *Delivery) error {
 	err := c.handler(c.handlerContext, d)
 	if err != nil {
-		c.sub.m.log.Warn("handler failed", "address", routetable.MaskUserinfo(c.sub.lookup.address), "error", err)
+		c.sub.messenger.log.Warn("handler failed", "address", routetable.MaskUserinfo(c.sub.lookup.address), "error", err)
 	}
 	return err
 }
@@ -170,11 +170,11 @@ func (s *Subscription) drain() []*subLink {
 	defer s.following.Unlock()
 	s.isDraining.Store(true)
 	for _, l := range s.links {
-		l.ep.mu.Lock()
-		if in := l.receiver; in != nil && in.l.Credit() > 0 {
-			in.l.Drain()
+		l.endpoint.mu.Lock()
+		if in := l.receiver; in != nil && in.link.Credit() > 0 {
+			in.link.Drain()
 		}
-		l.ep.unlock()
+		l.endpoint.unlock()
 	}
 	return s.links
 }
@@ -182,8 +182,8 @@ func (s *Subscription) drain() []*subLink {
 // await returns when each link of a draining subscription passes a test or has ended, or after limit.
 func (s *Subscription) await(links []*subLink, passes func(*inlink) bool, limit time.Duration) {
 	isAwaited := func(l *subLink) bool {
-		l.ep.mu.Lock()
-		defer l.ep.mu.Unlock()
+		l.endpoint.mu.Lock()
+		defer l.endpoint.mu.Unlock()
 		return l.receiver != nil && !passes(l.receiver)
 	}
 	timeout := time.After(limit)
@@ -197,7 +197,7 @@ func (s *Subscription) await(links []*subLink, passes func(*inlink) bool, limit 
 }
 
 func (l *inlink) isDraining() bool { return l.sub != nil && l.sub.sub.isDraining.Load() }
-func (l *inlink) isDrained() bool  { return l.l.Credit() == 0 && l.parts == nil }
+func (l *inlink) isDrained() bool  { return l.link.Credit() == 0 && l.parts == nil }
 func (l *inlink) isSettled() bool  { return l.received == l.finished }
 
 // reportProgress makes await test the link again.

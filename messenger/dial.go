@@ -12,7 +12,7 @@ import (
 // newAddressTracker returns the tracker of the endpoint's addresses, which ends with the endpoint.
 func (ep *endpoint) newAddressTracker() *failover.Tracker {
 	return failover.NewTracker(failover.Options{
-		Log:     ep.m.log,
+		Log:     ep.messenger.log,
 		Wanted:  func([]string) map[string]bool { return map[string]bool{ep.text: true} },
 		Cleared: func(string) {},
 	})
@@ -20,14 +20,14 @@ func (ep *endpoint) newAddressTracker() *failover.Tracker {
 
 // checkAddresses keeps the health of failover addresses up to date. The caller holds no lock.
 func (ep *endpoint) checkAddresses() {
-	if len(ep.m.hops[ep.key.hostKey].addresses) > 1 {
-		ep.addresses.Tick(ep.ctx, ep.m.spawn)
+	if len(ep.messenger.hops[ep.key.hostKey].addresses) > 1 {
+		ep.addresses.Tick(ep.ctx, ep.messenger.spawn)
 	}
 }
 
 // connect dials the endpoint's addresses in turn, and blocks until the connection ends.
 func (ep *endpoint) connect() (wasServed bool, failures error) {
-	addresses := ep.m.dialOptions(ep.key)
+	addresses := ep.messenger.dialOptions(ep.key)
 	hop := failover.Hop{Name: ep.text, Addresses: func() ([]amqp.DialOptions, error) { return addresses, nil }}
 	for i, report := range ep.addresses.Attempts(hop, addresses) {
 		c, err := ep.dial(addresses[i])
@@ -61,7 +61,9 @@ func (ep *endpoint) dial(o amqp.DialOptions) (*amqp.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ep.ctx, failover.DialTimeout(&o))
 	defer cancel()
-	return amqp.Dial(ctx, o, func(c *amqp.Conn) amqp.Owner { return &conn{m: ep.m, c: c, ep: ep, address: o.Address} })
+	return amqp.Dial(ctx, o, func(c *amqp.Conn) amqp.Owner {
+		return &conn{messenger: ep.messenger, transport: c, endpoint: ep, address: o.Address}
+	})
 }
 
 // refusedWithin is how soon a connection must end, without having had a link, to count as refused.
@@ -77,7 +79,7 @@ func (ep *endpoint) serve(c *amqp.Conn) bool {
 	ctx, cancel := context.WithCancel(ep.ctx)
 	defer cancel()
 	if c.TakesNewToken() {
-		ep.m.spawn(func() { ep.renewTokens(ctx, c) })
+		ep.messenger.spawn(func() { ep.renewTokens(ctx, c) })
 	}
 	select {
 	case <-c.Done():
@@ -85,7 +87,7 @@ func (ep *endpoint) serve(c *amqp.Conn) bool {
 		c.Close(nil)
 		select {
 		case <-c.Done():
-		case <-ep.m.abort:
+		case <-ep.messenger.abort:
 			c.Abort(ErrClosed)
 			<-c.Done()
 		}

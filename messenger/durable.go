@@ -74,6 +74,6 @@ func (d deletion) HandleDetach(answer *wire.Detach) {
 }
 
 func (d deletion) Dropped(err error) {
-	isBystander := d.link.c.leaveSession(d.link.l)
+	isBystander := d.link.conn.leaveSession(d.link.link)
 	d.link.detached(err, isBystander)
 }

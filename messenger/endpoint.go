@@ -20,7 +20,7 @@ import (
 // a queued copy, a subscription or a lookup needs it; see also redialOrForget.
 type endpoint struct {
 	// Set at construction, never changed.
-	m         *Messenger
+	messenger *Messenger
 	key       endpointKey
 	text      string          // the URL without name and credentials
 	ctx       context.Context // cancelled when the connection must close
@@ -37,7 +37,7 @@ type endpoint struct {
 	mu       sync.Mutex // shared with the endpoint's connections; guards the fields below
 	queues   map[queueKey]*sendQueue
 	subs     map[*subLink]struct{}
-	c        *conn // nil while disconnected
+	conn     *conn // nil while disconnected
 	lastErr  error // the error of the last connection attempt
 	running  bool  // the run goroutine is active
 	closed   bool
@@ -92,7 +92,7 @@ func (m *Messenger) endpoint(key endpointKey, isNamed bool) (*endpoint, error) {
 	ep := m.endpoints[key]
 	if ep == nil {
 		ep = &endpoint{
-			m: m, key: key, text: key.text(),
+			messenger: m, key: key, text: key.text(),
 			queues: map[queueKey]*sendQueue{}, subs: map[*subLink]struct{}{},
 			pauses: backoff.Backoff{First: 50 * time.Millisecond, Max: maxRedialPause},
 		}
@@ -133,7 +133,7 @@ func (m *Messenger) prepare(key endpointKey) time.Duration {
 
 // upFor returns how long the endpoint has been up, or 0. The caller holds the lock.
 func (ep *endpoint) upFor() time.Duration {
-	if ep.c == nil || ep.down.Load() {
+	if ep.conn == nil || ep.down.Load() {
 		return 0
 	}
 	return time.Since(ep.upSince)
@@ -152,7 +152,7 @@ func (ep *endpoint) sendQueue(k queueKey) *sendQueue {
 	if len(ep.queues) >= maxQueues {
 		ep.dropIdle()
 	}
-	q = &sendQueue{m: ep.m, ep: ep, queueKey: k, mu: &ep.mu, c: ep.c, retired: ep.closed}
+	q = &sendQueue{messenger: ep.messenger, endpoint: ep, queueKey: k, mu: &ep.mu, conn: ep.conn, retired: ep.closed}
 	ep.queues[k] = q
 	ep.unlock()
 	return q
@@ -167,15 +167,15 @@ func (ep *endpoint) dropIdle() {
 		}
 		delete(ep.queues, k)
 		q.retired = true
-		if l := q.l; l != nil {
+		if l := q.link; l != nil {
 			l.Detach(nil)
 		}
 	}
 }
 
 func (ep *endpoint) unlock() {
-	if ep.c != nil {
-		ep.c.c.Release()
+	if ep.conn != nil {
+		ep.conn.transport.Release()
 		return
 	}
 	ep.mu.Unlock()
@@ -184,7 +184,7 @@ func (ep *endpoint) unlock() {
 // want starts the goroutine that connects, unless it is running. The caller holds the lock.
 func (ep *endpoint) want() {
 	if !ep.running && !ep.closed {
-		ep.running = ep.m.spawn(ep.run)
+		ep.running = ep.messenger.spawn(ep.run)
 	}
 }
 
@@ -220,7 +220,7 @@ func (ep *endpoint) run() {
 
 // isFinal reports whether err needs a change of configuration, so that retrying is useless.
 func (ep *endpoint) isFinal(err error) bool {
-	isWrongPassword := errors.Is(err, engine.ErrAuthentication) && ep.m.loginAt(ep.key).Tokens == nil
+	isWrongPassword := errors.Is(err, engine.ErrAuthentication) && ep.messenger.loginAt(ep.key).Tokens == nil
 	return isWrongPassword || errors.Is(err, ErrInsecurePlain) || errors.Is(err, engine.ErrNoMechanism)
 }
 
@@ -231,7 +231,7 @@ func (ep *endpoint) recordFailure(err error) {
 	}
 	isNews := ep.lastErr == nil || ep.lastErr.Error() != err.Error()
 	if isNews && err != errEnded {
-		ep.m.log.Warn("hop unreachable", "hop", ep.text, "error", err)
+		ep.messenger.log.Warn("hop unreachable", "hop", ep.text, "error", err)
 	}
 	ep.lastErr = err
 	ep.status.LastError = err
@@ -249,10 +249,10 @@ func (ep *endpoint) recordFailure(err error) {
 
 // setDown makes lookups avoid the endpoint. The caller holds the lock.
 func (ep *endpoint) setDown() {
-	ep.m.mayMove.Store(true) // The lookups of waiting copies keep their standbys dialled.
+	ep.messenger.mayMove.Store(true) // The lookups of waiting copies keep their standbys dialled.
 	wasDown := ep.down.Swap(true)
 	if !wasDown {
-		ep.m.reviewSoon()
+		ep.messenger.reviewSoon()
 	}
 }
 
@@ -262,19 +262,19 @@ func (ep *endpoint) setUp() {
 	ep.standbys = nil
 	wasDown := ep.down.Swap(false)
 	if wasDown {
-		ep.m.log.Info("hop reachable again", "hop", ep.text)
-		ep.m.reviewSoon()
+		ep.messenger.log.Info("hop reachable again", "hop", ep.text)
+		ep.messenger.reviewSoon()
 	}
 }
 
 // opened starts the send queues and subscriptions on a new connection. The caller holds the lock.
 func (ep *endpoint) opened(c *conn) {
-	ep.c = c
+	ep.conn = c
 	ep.lastErr = nil
 	ep.status.Connects++
 	ep.setUp()
 	for _, q := range ep.queues {
-		q.c = c
+		q.conn = c
 		q.pump()
 	}
 	for s := range ep.subs {
@@ -285,15 +285,15 @@ func (ep *endpoint) opened(c *conn) {
 // lost records that the connection has ended. Its links have already been reported as detached. The
 // caller holds the lock.
 func (ep *endpoint) lost(c *conn, err error) {
-	if ep.c != c {
+	if ep.conn != c {
 		return
 	}
-	ep.c = nil
+	ep.conn = nil
 	ep.hasHungUp = !ep.down.Load() && !isSilence(err)
 	ep.status.LastError = public(err)
 	ep.setDown()
 	for _, q := range ep.queues {
-		q.c = nil
+		q.conn = nil
 	}
 }
 

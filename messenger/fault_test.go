@@ -74,7 +74,7 @@ func TestAPeerEndsTheSession(t *testing.T) {
 	b.mu.Lock()
 	c := anyConn(b)
 	b.queues["other"].links[0].Session().End(&engine.SessionError{Condition: "amqp:internal-error"})
-	c.c.Release()
+	c.conn.Release()
 	select {
 	case <-sub.Done():
 	case <-within(t).Done():

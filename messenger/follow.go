@@ -36,7 +36,7 @@ type refusal struct {
 func (s *Subscription) follow() {
 	s.following.Lock()
 	defer s.following.Unlock()
-	if s.Err() != nil || s.m.ctx.Err() != nil || s.isDraining.Load() {
+	if s.Err() != nil || s.messenger.ctx.Err() != nil || s.isDraining.Load() {
 		return
 	}
 	s.observeLinks()
@@ -63,7 +63,7 @@ func (s *Subscription) followsTable() bool {
 // choose returns the hops that the table picks for the subscription, or nil if it has no required
 // one. err says why a required route is of no use.
 func (s *Subscription) choose(everyHop bool) (usable []destination, err error) {
-	table, err := s.m.tableForReceivers()
+	table, err := s.messenger.tableForReceivers()
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (s *Subscription) observeLinks() {
 			continue
 		}
 		if s.refusals[key].err == nil {
-			s.m.log.Warn("subscription's link refused or closed", "hop", l.to.text, "error", l.seen.err)
+			s.messenger.log.Warn("subscription's link refused or closed", "hop", l.to.text, "error", l.seen.err)
 		}
 		s.refusals[key] = refusal{&HopError{Hop: l.to.text, Err: l.seen.err}, time.Now()}
 	}
@@ -162,7 +162,7 @@ func (s *Subscription) addLinks() {
 		if s.linkAt(to) != nil || s.isRefusedBy(to.hop) {
 			continue
 		}
-		upFor := s.m.prepare(to.endpoint)
+		upFor := s.messenger.prepare(to.endpoint)
 		mustWait := isLeaving && !hasLostHop && !to.optional
 		if !mustWait || (hasEmptied && upFor >= steadyAfter) {
 			s.addLink(to)
@@ -234,7 +234,7 @@ func (s *Subscription) endIfRefused(allowed []destination) {
 	if s.isPinned() && isClosed(s.answered) && mayPass(err) {
 		return
 	}
-	s.m.log.Error("subscription ended", "address", routetable.MaskUserinfo(s.lookup.address), "error", err)
+	s.messenger.log.Error("subscription ended", "address", routetable.MaskUserinfo(s.lookup.address), "error", err)
 	s.finish(err)
 }
 

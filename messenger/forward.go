@@ -48,8 +48,8 @@ func (m *Messenger) Forward(ctx context.Context, d *Delivery) error {
 
 // claim reserves the settlement of the delivery for Forward.
 func (d *Delivery) claim() error {
-	d.link.c.c.Lock()
-	defer d.link.c.c.Release()
+	d.link.conn.transport.Lock()
+	defer d.link.conn.transport.Release()
 	d.keepIfAbandoned()
 	switch {
 	case d.isForwarded, d.done && !d.settled:
@@ -66,7 +66,7 @@ func (d *Delivery) claim() error {
 
 // settleForwarded settles a claimed delivery. If its link has closed, the sender has it back already.
 func (d *Delivery) settleForwarded(s *wire.State) {
-	d.link.c.c.Lock()
+	d.link.conn.transport.Lock()
 	defer d.link.release()
 	_ = d.settleLocked(s)
 }
@@ -196,7 +196,7 @@ func (c *outCopy) onwardState() *wire.State {
 	case errors.Is(o.Err, errTooDeep):
 		return rejection(&Error{Condition: loopmark.Condition, Description: errTooDeep.Error()})
 	case errors.Is(o.Err, ErrNotSent):
-		if c.e.isExpired() {
+		if c.encoded.isExpired() {
 			return rejection(errExpired)
 		}
 	case o.State == Rejected, hasReason && reason.Condition == wire.CondInvalidField:

@@ -40,10 +40,10 @@ type Delivery struct {
 	isMixed bool   // set by Get: a peer sent it on a link that is not for its address alone
 
 	// Guarded by the lock of the link's connection.
-	in      *engine.InDelivery // nil once there is nothing to settle
-	settled bool               // the sender wants no outcome
-	lost    bool               // the link has closed
-	done    bool               // the application has finished with it
+	incoming *engine.InDelivery // nil once there is nothing to settle
+	settled  bool               // the sender wants no outcome
+	lost     bool               // the link has closed
+	done     bool               // the application has finished with it
 
 	isForwarded       bool // only Forward may settle it
 	hasReturnedCredit bool
@@ -73,16 +73,16 @@ func (d *Delivery) Raw() []byte { return d.raw }
 
 // Settled reports whether the sender has settled the message, and so wants no outcome.
 func (d *Delivery) Settled() bool {
-	d.link.c.c.Lock()
-	defer d.link.c.c.Mutex().Unlock()
+	d.link.conn.transport.Lock()
+	defer d.link.conn.transport.Mutex().Unlock()
 	return d.settled
 }
 
 // needsOutcome reports whether the delivery is neither settled nor forwarded.
 func (d *Delivery) needsOutcome() bool {
-	d.link.c.c.Lock()
-	defer d.link.c.c.Mutex().Unlock()
-	return d.in != nil && !d.isForwarded
+	d.link.conn.transport.Lock()
+	defer d.link.conn.transport.Mutex().Unlock()
+	return d.incoming != nil && !d.isForwarded
 }
 
 // Accept settles the delivery as accepted: the application has taken responsibility for the
@@ -137,7 +137,7 @@ func (x Modification) state() *wire.State {
 }
 
 func (d *Delivery) settle(s *wire.State) error {
-	d.link.c.c.Lock()
+	d.link.conn.transport.Lock()
 	defer d.link.release()
 	if d.isForwarded && !d.settled {
 		return ErrSettled
@@ -155,8 +155,8 @@ func (d *Delivery) settleLocked(s *wire.State) error {
 	case d.lost:
 		return ErrLost
 	}
-	in := d.in
-	d.in = nil
+	in := d.incoming
+	d.incoming = nil
 	in.Context = nil
 	if s.Kind == wire.Accepted || s.Kind == wire.Released {
 		in.SettleAs(s.Kind)
@@ -198,7 +198,7 @@ func (d *Delivery) keepIfAbandoned() {
 // take records that the delivery has left its inbox. It returns ErrLost if the link has closed,
 // because the sender will then redeliver the message.
 func (d *Delivery) take() (isSettled bool, err error) {
-	c := d.link.c.c
+	c := d.link.conn.transport
 	c.Lock()
 	d.keepIfAbandoned()
 	if d.settled && !d.lost {
@@ -237,7 +237,7 @@ func (d *Delivery) open() error {
 func (d *Delivery) decode() error {
 	message, err := decode(d.raw)
 	if err != nil {
-		d.link.c.m.log.Warn("message rejected", "error", err)
+		d.link.conn.messenger.log.Warn("message rejected", "error", err)
 		return &Error{Condition: wire.CondDecodeError, Description: err.Error()}
 	}
 	d.userID = message.UserID
@@ -253,12 +253,12 @@ func (d *Delivery) decode() error {
 // Get skips a message that cannot be decoded, and rejects it with amqp:decode-error. It also skips
 // an unsettled message whose link has ended, and leaves it to the sender. But if a listener's peer
 // has closed without an error, Get returns its messages as pre-settled.
-func (m *Messenger) Get(ctx context.Context) (*Delivery, error) { return m.in.get(ctx) }
+func (m *Messenger) Get(ctx context.Context) (*Delivery, error) { return m.inbox.get(ctx) }
 
 // inlink is a link on which the messenger receives messages.
 type inlink struct {
 	// Set at construction, never changed.
-	c        *conn
+	conn     *conn
 	prefetch int
 	sub      *subLink  // nil unless the link belongs to a subscription
 	by       *Listener // nil unless a peer attached the link at a listener
@@ -268,7 +268,7 @@ type inlink struct {
 	hasEnded atomic.Bool // set only on a link for replies
 
 	// Guarded by the connection's lock.
-	l        *engine.Link
+	link     *engine.Link
 	address  string // the source address, once the peer has granted it
 	held     int    // the deliveries that hold a credit
 	received uint64
@@ -279,25 +279,25 @@ type inlink struct {
 }
 
 // release unlocks the connection after a delivery has been settled.
-func (l *inlink) release() { l.c.release(!l.isSettled()) }
+func (l *inlink) release() { l.conn.release(!l.isSettled()) }
 
 // grant tops up the link's credit. It waits until a quarter of the prefetch can be granted or the
 // credit is used up, so that one flow frame serves many messages.
 func (l *inlink) grant() {
-	if l.l == nil || l.l.Gone() || l.isDraining() {
+	if l.link == nil || l.link.Gone() || l.isDraining() {
 		return
 	}
 	free := l.prefetch - l.held
-	have := int(l.l.Credit())
+	have := int(l.link.Credit())
 	if free > have && (have == 0 || free-have >= (l.prefetch+3)/4) {
-		l.l.Grant(uint32(free))
+		l.link.Grant(uint32(free))
 	}
 }
 
 // attached handles the peer's acceptance of a link that we attached.
 // Credit is granted only now, because RabbitMQ ends the session for credit on a link that it refuses.
 func (l *inlink) attached(el *engine.Link) {
-	l.l = el
+	l.link = el
 	l.address = el.Remote().Source.Address
 	if l.sub != nil {
 		l.sub.attached(l)
@@ -313,10 +313,10 @@ func (l *inlink) detached(err error, isBystander bool) {
 	l.isAbandoned = l.by != nil && !l.by.closing.Load() && isCleanEnd(err)
 	switch {
 	case l.sub != nil:
-		l.sub.detached(l.c, err, isBystander)
+		l.sub.detached(l.conn, err, isBystander)
 	case l.replies != noReplies:
-		l.c.replyGone(l, err)
+		l.conn.replyGone(l, err)
 	}
-	l.l = nil
+	l.link = nil
 	l.reportProgress()
 }

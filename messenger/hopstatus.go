@@ -89,13 +89,13 @@ func (ep *endpoint) currentStatus() HopStatus {
 	switch {
 	case ep.down.Load():
 		status.State = HopDown
-	case ep.c != nil:
+	case ep.conn != nil:
 		status.State = HopUp
 	case ep.running:
 		status.State = HopConnecting
 	}
-	if ep.c != nil {
-		status.Address = ep.c.address
+	if ep.conn != nil {
+		status.Address = ep.conn.address
 	}
 	for _, q := range ep.queues {
 		status.Queued += q.waiting.len()
@@ -112,11 +112,11 @@ func (ep *endpoint) currentStatus() HopStatus {
 // countOutcome counts a copy that has ended. The caller holds the lock.
 func (q *sendQueue) countOutcome(o Outcome) {
 	switch {
-	case q.ep == nil:
+	case q.endpoint == nil:
 	case o.State == Accepted:
-		q.ep.status.Accepted++
+		q.endpoint.status.Accepted++
 	case o.Err != nil:
-		q.ep.status.Failed++
+		q.endpoint.status.Failed++
 	}
 }
 

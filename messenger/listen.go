@@ -27,12 +27,12 @@ type ListenOptions struct {
 // Listener accepts connections from peers. A peer may send to any target, but may receive only from
 // a dynamic source.
 type Listener struct {
-	m       *Messenger
-	l       *amqp.Listener
-	options ListenOptions
-	secure  bool
-	over    sync.WaitGroup
-	closing atomic.Bool // a peer's close may now be only the answer to ours
+	messenger *Messenger
+	listener  *amqp.Listener
+	options   ListenOptions
+	secure    bool
+	over      sync.WaitGroup
+	closing   atomic.Bool // a peer's close may now be only the answer to ours
 }
 
 // Listen opens a port for peers. [Messenger.Get] returns the messages that they send.
@@ -58,7 +58,7 @@ func (m *Messenger) Listen(ctx context.Context, address string, o *ListenOptions
 	if err != nil {
 		return nil, fmt.Errorf("listen: %w", err)
 	}
-	ln := &Listener{m: m, l: l, options: *o, secure: secure}
+	ln := &Listener{messenger: m, listener: l, options: *o, secure: secure}
 	m.mu.Lock()
 	if m.stopped || m.closing.Load() {
 		m.mu.Unlock()
@@ -122,27 +122,27 @@ func (ln *Listener) accept(nc net.Conn) *amqp.Conn {
 	if ln.secure {
 		nc = tls.Server(nc, ln.options.TLS)
 	}
-	cfg := ln.m.engineConfig()
+	cfg := ln.messenger.engineConfig()
 	cfg.Mechanisms = []engine.Mechanism{amqp.Anonymous()}
 	if f := ln.options.Authenticate; f != nil {
 		cfg.Mechanisms = []engine.Mechanism{amqp.Plain(f)}
 		cfg.RequireSASL = true
 	}
-	return amqp.NewConn(nc, cfg, nil, func(ac *amqp.Conn) amqp.Owner { return &conn{m: ln.m, c: ac, by: ln} })
+	return amqp.NewConn(nc, cfg, nil, func(ac *amqp.Conn) amqp.Owner { return &conn{messenger: ln.messenger, transport: ac, by: ln} })
 }
 
 // Addr returns the address that the listener is bound to.
-func (ln *Listener) Addr() net.Addr { return ln.l.Addr() }
+func (ln *Listener) Addr() net.Addr { return ln.listener.Addr() }
 
 // Close stops listening and closes the accepted connections. Connections that are still open when
 // ctx ends are aborted. Close returns ctx.Err().
 func (ln *Listener) Close(ctx context.Context) error {
 	ln.closing.Store(true)
-	ln.l.Close(ctx)
+	ln.listener.Close(ctx)
 	ln.over.Wait()
-	ln.m.mu.Lock()
-	delete(ln.m.listeners, ln)
-	ln.m.mu.Unlock()
+	ln.messenger.mu.Lock()
+	delete(ln.messenger.listeners, ln)
+	ln.messenger.mu.Unlock()
 	return ctx.Err()
 }
 
@@ -158,7 +158,7 @@ func (c *conn) attachSender(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "only listeners accept sending links"})
 		return
 	}
-	in := &inlink{c: c, prefetch: c.m.o.Prefetch, by: c.by, target: t.Address, l: l}
+	in := &inlink{conn: c, prefetch: c.messenger.options.Prefetch, by: c.by, target: t.Address, link: l}
 	l.Context = in
 	answer := *t
 	l.Accept(l.Remote().Source, &answer, 0, engine.AttachOptions{})

@@ -58,7 +58,7 @@ func (m *Messenger) isNamed(key hostKey) bool {
 	m.mu.Lock()
 	wasUsed := m.namedHosts[key]
 	m.mu.Unlock()
-	isInOptions := key.scheme == "amqps" && m.o.TLS != nil && strings.EqualFold(m.o.TLS.ServerName, key.host)
+	isInOptions := key.scheme == "amqps" && m.options.TLS != nil && strings.EqualFold(m.options.TLS.ServerName, key.host)
 	return wasUsed || isInOptions || m.isListed(key)
 }
 
@@ -109,8 +109,8 @@ func (m *Messenger) dialOptions(key endpointKey) (addresses []amqp.DialOptions) 
 	common.Connect = m.dial
 	common.Proxy = hop.Proxy
 	common.Engine = m.engineConfig()
-	common.AllowInsecurePlain = m.o.AllowInsecurePlain || hop.AllowInsecurePlain
-	settings := failover.Settings{Common: common, TLS: cmp.Or(hop.TLS, m.o.TLS), VirtualHost: hop.VirtualHost, IdleTimeout: hop.IdleTimeout}
+	common.AllowInsecurePlain = m.options.AllowInsecurePlain || hop.AllowInsecurePlain
+	settings := failover.Settings{Common: common, TLS: cmp.Or(hop.TLS, m.options.TLS), VirtualHost: hop.VirtualHost, IdleTimeout: hop.IdleTimeout}
 	for _, at := range hop.addresses {
 		o := settings.At(at)
 		if o.TLS != nil && key.isUntrusted {
@@ -130,7 +130,7 @@ func (m *Messenger) loginAt(key endpointKey) amqp.DialOptions {
 		return amqp.DialOptions{User: key.user, Password: key.password, PLAIN: key.hasUser && key.hasPassword}
 	case hop.User != "" || hop.Tokens != nil:
 		// PLAIN needs a user, even where the token alone says who logs in.
-		return amqp.DialOptions{User: cmp.Or(hop.User, m.o.User, m.o.Name), Password: hop.Password, Tokens: hop.Tokens, PLAIN: true}
+		return amqp.DialOptions{User: cmp.Or(hop.User, m.options.User, m.options.Name), Password: hop.Password, Tokens: hop.Tokens, PLAIN: true}
 	}
-	return amqp.DialOptions{User: m.o.User, Password: m.o.Password, PLAIN: m.o.User != ""}
+	return amqp.DialOptions{User: m.options.User, Password: m.options.Password, PLAIN: m.options.User != ""}
 }

@@ -77,7 +77,7 @@ type Options struct {
 // Messenger sends and receives messages by address. It is safe for concurrent use. Close it to end its goroutines.
 type Messenger struct {
 	// Set at construction, never changed.
-	o       Options
+	options Options
 	routes  *routetable.Table
 	log     *slog.Logger
 	id      string             // random; the node id in loop marks and in dynamic addresses
@@ -91,7 +91,7 @@ type Messenger struct {
 	hops    map[hostKey]hopSettings
 	hasName bool // the program has set Options.Name
 
-	in             *inbox
+	inbox          *inbox
 	requests       pendingRequests
 	nextID         atomic.Uint64
 	closing        atomic.Bool
@@ -158,8 +158,8 @@ func New(o Options) (*Messenger, error) {
 		o.MaxMessageSize = defaultMaxMessageSize
 	}
 	m := &Messenger{
-		o: o, routes: o.Routes, log: o.Log, hops: hops, hasName: hasName,
-		in: newInbox(), requests: pendingRequests{byID: map[string][]*request{}}, idleHops: map[endpointKey]HopStatus{},
+		options: o, routes: o.Routes, log: o.Log, hops: hops, hasName: hasName,
+		inbox: newInbox(), requests: pendingRequests{byID: map[string][]*request{}}, idleHops: map[endpointKey]HopStatus{},
 		id: random(), namedHosts: map[hostKey]bool{},
 		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}, 1), over: make(chan struct{}),
 		endpoints: map[endpointKey]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
@@ -184,7 +184,7 @@ func random() string {
 }
 
 // Name returns the messenger's container id.
-func (m *Messenger) Name() string { return m.o.Name }
+func (m *Messenger) Name() string { return m.options.Name }
 
 // Routes returns the table in which addresses are looked up. It may be edited at any time, and the
 // next Put sees the change. Subscriptions follow it too.
@@ -192,7 +192,7 @@ func (m *Messenger) Routes() *routetable.Table { return m.routes }
 
 func (m *Messenger) engineConfig() engine.Config {
 	return engine.Config{
-		ContainerID: m.o.Name, MaxMessageSize: uint64(max(m.o.MaxMessageSize, 0)),
+		ContainerID: m.options.Name, MaxMessageSize: uint64(max(m.options.MaxMessageSize, 0)),
 		Properties: wire.Map{{Key: wire.Symbol("product"), Value: "fingerpost messenger"}},
 	}
 }
@@ -284,7 +284,7 @@ func (m *Messenger) Close(ctx context.Context) error {
 	for s := range m.subscriptions.Range {
 		s.(*Subscription).finish(ErrClosed)
 	}
-	m.in.close()
+	m.inbox.close()
 	close(m.over)
 	if unsent := m.closeErr.Load(); unsent != nil && err == nil {
 		return fmt.Errorf("close: a queued message was not sent: %w", unsent)

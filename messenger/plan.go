@@ -64,8 +64,8 @@ func (p *plan) isFor(address string, generation, epoch uint64) bool {
 
 // withoutRoute returns the destination of a message that no required route matches.
 func (x *lookup) withoutRoute(request *Delivery) (destination, error) {
-	if request != nil && request.link.c.ep != nil {
-		return request.link.c.ep.anonymousDestination(), nil
+	if request != nil && request.link.conn.endpoint != nil {
+		return request.link.conn.endpoint.anonymousDestination(), nil
 	}
 	return x.itself()
 }

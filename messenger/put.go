@@ -67,7 +67,7 @@ func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery, ki
 // newTracker returns the tracker of a message that has taken a slot.
 func (m *Messenger) newTracker(x lookup) *Tracker {
 	x.messenger = m
-	return &Tracker{m: m, lookup: x}
+	return &Tracker{messenger: m, lookup: x}
 }
 
 // send queues a copy for each hop. A message without required copies counts as accepted.
@@ -78,8 +78,8 @@ func (t *Tracker) send(destinations []destination, now time.Time) {
 		if i > 0 {
 			c = new(outCopy)
 		}
-		c.t = t
-		c.e = t.lookup.message
+		c.tracker = t
+		c.encoded = t.lookup.message
 		c.to = &destinations[i]
 		c.expires = c.expiry(now)
 		c.markUnsent()
@@ -92,7 +92,7 @@ func (t *Tracker) send(destinations []destination, now time.Time) {
 		t.finish()
 	}
 	for _, c := range t.copies {
-		t.m.give(c)
+		t.messenger.give(c)
 	}
 }
 
@@ -121,9 +121,9 @@ func (m *Messenger) takeSlot(ctx context.Context) error {
 
 // expiry returns the time until which a copy that is queued now may wait.
 func (c *outCopy) expiry(now time.Time) time.Time {
-	at := now.Add(cmp.Or(c.to.timeout, c.t.m.o.DeliveryTimeout))
-	if !c.e.deadline.IsZero() && c.e.deadline.Before(at) {
-		return c.e.deadline
+	at := now.Add(cmp.Or(c.to.timeout, c.tracker.messenger.options.DeliveryTimeout))
+	if !c.encoded.deadline.IsZero() && c.encoded.deadline.Before(at) {
+		return c.encoded.deadline
 	}
 	return at
 }
@@ -140,7 +140,7 @@ func (m *Messenger) give(c *outCopy) {
 		isQueued = c.to.queue.put(c)
 	}
 	for !isQueued {
-		q, err := m.queueOf(c.to, &c.t.lookup)
+		q, err := m.queueOf(c.to, &c.tracker.lookup)
 		if err != nil {
 			c.giveUp(Outcome{State: Released, Err: err})
 			return

@@ -45,7 +45,7 @@ func (d *Delivery) Reply(ctx context.Context, msg *Message) (*Tracker, error) {
 	if reply.CorrelationID == nil {
 		reply.CorrelationID = d.correlation
 	}
-	return d.link.c.m.put(ctx, &reply, d, repliesForGet)
+	return d.link.conn.messenger.put(ctx, &reply, d, repliesForGet)
 }
 
 // anonymousDestination returns the endpoint as a hop without a name.
@@ -65,7 +65,7 @@ func dynamicSource() *wire.Source {
 func (c *conn) replyAddress(kind replyKind) string {
 	l := c.replyLinks[kind]
 	if l == nil {
-		l = &inlink{c: c, prefetch: c.m.o.Prefetch, replies: kind}
+		l = &inlink{conn: c, prefetch: c.messenger.options.Prefetch, replies: kind}
 		c.replyLinks[kind] = l
 		c.attach(engine.AttachOptions{Role: engine.RoleReceiver, Source: dynamicSource(), Target: &wire.Target{}}, l)
 	}
@@ -75,10 +75,10 @@ func (c *conn) replyAddress(kind replyKind) string {
 // replyGranted resumes sending when the peer has granted a reply address.
 func (l *inlink) replyGranted() {
 	if l.address == "" {
-		l.l.Detach(&engine.LinkError{Condition: wire.CondInvalidField, Text: errNoReply.Error()})
+		l.link.Detach(&engine.LinkError{Condition: wire.CondInvalidField, Text: errNoReply.Error()})
 		return
 	}
-	for q := range l.c.sending() {
+	for q := range l.conn.sending() {
 		q.pump()
 	}
 }
@@ -88,12 +88,12 @@ func (l *inlink) replyGranted() {
 func (c *conn) replyGone(l *inlink, err error) {
 	delete(c.replyLinks, l.replies)
 	l.hasEnded.Store(true)
-	c.m.requests.reportLostLink()
-	if l.address != "" || !c.c.Engine.IsOpen() {
+	c.messenger.requests.reportLostLink()
+	if l.address != "" || !c.transport.Engine.IsOpen() {
 		return
 	}
 	for q := range c.sending() {
-		q.giveUpIf(func(waiting *outCopy) bool { return waiting.e.replies == l.replies }, causedBy(errNoReplies, public(err)))
+		q.giveUpIf(func(waiting *outCopy) bool { return waiting.encoded.replies == l.replies }, causedBy(errNoReplies, public(err)))
 		c.again(q)
 	}
 }
@@ -120,9 +120,9 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	}
 	answer := *source
 	answer.Filter = nil // No filter is applied.
-	answer.Address = "$reply/" + c.m.id + "/" + random()
+	answer.Address = "$reply/" + c.messenger.id + "/" + random()
 	answer.HasAddress = true
-	q := &sendQueue{m: c.m, queueKey: queueKey{target: answer.Address}, mu: c.c.Mutex(), c: c, l: l}
+	q := &sendQueue{messenger: c.messenger, queueKey: queueKey{target: answer.Address}, mu: c.transport.Mutex(), conn: c, link: l}
 	l.Context = q
 	if c.queues == nil {
 		c.queues = map[*sendQueue]struct{}{}
@@ -131,8 +131,8 @@ func (c *conn) attachReceiver(l *engine.Link) {
 	target := l.Remote().Target
 	c.after(func() {
 		// Add the route before answering, so that the address works as soon as the peer knows it.
-		c.m.addLink(q)
-		c.c.Do(func() { l.Accept(&answer, target, 0, engine.AttachOptions{}) })
+		c.messenger.addLink(q)
+		c.transport.Do(func() { l.Accept(&answer, target, 0, engine.AttachOptions{}) })
 	})
 }
 

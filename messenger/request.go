@@ -78,7 +78,7 @@ func (r *request) await(ctx context.Context, t *Tracker) (*Message, error) {
 	if len(r.reply) > 0 {
 		return <-r.reply, nil
 	}
-	if t.m.ctx.Err() != nil {
+	if t.messenger.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
 	return nil, err
@@ -109,7 +109,7 @@ func (t *Tracker) withdraw(reason error) {
 	copies := t.copies
 	t.mu.Unlock()
 	for _, c := range copies {
-		if ep := t.m.known(c.to.endpoint); ep != nil {
+		if ep := t.messenger.known(c.to.endpoint); ep != nil {
 			ep.mu.Lock()
 			for _, q := range ep.queues {
 				q.giveUpIf(func(waiting *outCopy) bool { return waiting == c }, reason)

@@ -25,8 +25,8 @@ func (c *outCopy) alternatives(isDryRun bool) (found []destination, ok bool) {
 	if c.to.route == nil {
 		return nil, false
 	}
-	x := &c.t.lookup
-	others := slices.DeleteFunc(slices.Clone(c.t.copies), func(other *outCopy) bool { return other == c })
+	x := &c.tracker.lookup
+	others := slices.DeleteFunc(slices.Clone(c.tracker.copies), func(other *outCopy) bool { return other == c })
 	hasRoute := false
 	found, _ = x.resolve(pick.Resolver{
 		Table: x.messenger.routes.Snapshot(), DryRun: isDryRun, KeepsStandby: true,
@@ -58,13 +58,13 @@ func (c *outCopy) alternatives(isDryRun bool) (found []destination, ok bool) {
 
 // movesWith reports whether the copy waits for a hop that is down, behind the same name as another.
 func (c *outCopy) movesWith(other *outCopy) bool {
-	return c.to.outer == other.to.outer && c.isUnsent.Load() && !c.t.lookup.isUp(*c.to)
+	return c.to.outer == other.to.outer && c.isUnsent.Load() && !c.tracker.lookup.isUp(*c.to)
 }
 
 // move hands a copy over to its alternatives, and reports whether it has any. If so, the caller
 // must remove the copy from the queue.
 func (q *sendQueue) move(c *outCopy) bool {
-	t := c.t
+	t := c.tracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	found, ok := c.alternatives(false)
@@ -73,10 +73,10 @@ func (q *sendQueue) move(c *outCopy) bool {
 	}
 	var successors []*outCopy
 	for _, to := range found {
-		next := &outCopy{t: t, e: c.e, to: &to, expires: c.expires, attempts: c.attempts}
+		next := &outCopy{tracker: t, encoded: c.encoded, to: &to, expires: c.expires, attempts: c.attempts}
 		next.markUnsent()
 		successors = append(successors, next)
-		q.m.worker.do(func() { q.m.give(next) })
+		q.messenger.worker.do(func() { q.messenger.give(next) })
 	}
 	t.replace(c, successors)
 	q.count(c, -1)
@@ -99,7 +99,7 @@ func (ep *endpoint) moveWaiting() {
 	}
 	for _, q := range ep.queues {
 		q.waiting.removeIf(q.move)
-		if ep.m.closing.Load() {
+		if ep.messenger.closing.Load() {
 			q.giveUpIf(func(c *outCopy) bool { return c.to.optional }, ErrClosed)
 		}
 	}
@@ -113,7 +113,9 @@ func (q *sendQueue) refuse(err error) {
 }
 
 // mayRetry reports whether a copy that was sent falls under its route's retry.
-func (c *outCopy) mayRetry() bool { return c.to.retry >= 0 && !c.settled && c.t.m.ctx.Err() == nil }
+func (c *outCopy) mayRetry() bool {
+	return c.to.retry >= 0 && !c.settled && c.tracker.messenger.ctx.Err() == nil
+}
 
 // prepareRetry readies a copy that was sent for another attempt. The delivery timeout of all
 // retries begins with the first.
@@ -121,7 +123,7 @@ func (c *outCopy) prepareRetry(hasFailed bool) {
 	if c.retries == 0 {
 		c.expires = c.expiry(time.Now())
 	}
-	c.e = c.e.redelivered(hasFailed)
+	c.encoded = c.encoded.redelivered(hasFailed)
 }
 
 // retryReleased sends a released copy to the next route of its group, or without such a group to
@@ -141,7 +143,7 @@ func (q *sendQueue) retryReleased(c *outCopy) bool {
 	c.retries++
 	c.markUnsent()
 	q.count(c, -1)
-	time.AfterFunc(pause, func() { q.m.give(c) })
+	time.AfterFunc(pause, func() { q.messenger.give(c) })
 	return true
 }
 

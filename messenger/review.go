@@ -35,7 +35,7 @@ func (m *Messenger) tick() {
 		ep.refusedNames.Clear()
 		ep.checkSilence()
 		ep.redialOrForget()
-		isWanted := ep.c != nil || time.Since(ep.askedAt) < forgetAfter
+		isWanted := ep.conn != nil || time.Since(ep.askedAt) < forgetAfter
 		ep.unlock()
 		if isWanted {
 			ep.checkAddresses()
@@ -95,15 +95,15 @@ func (ep *endpoint) redialOrForget() {
 		}
 		return
 	}
-	if (ep.c != nil || !ep.hasHungUp) && ep.m.literalHops().endpoints[ep.key] {
+	if (ep.conn != nil || !ep.hasHungUp) && ep.messenger.literalHops().endpoints[ep.key] {
 		return
 	}
-	ep.m.mu.Lock()
-	delete(ep.m.endpoints, ep.key)
-	if !ep.key.hasUser || ep.m.literalHops().endpoints[ep.key] { // Peers can make up any number of logins.
-		ep.m.idleHops[ep.key] = ep.status
+	ep.messenger.mu.Lock()
+	delete(ep.messenger.endpoints, ep.key)
+	if !ep.key.hasUser || ep.messenger.literalHops().endpoints[ep.key] { // Peers can make up any number of logins.
+		ep.messenger.idleHops[ep.key] = ep.status
 	}
-	ep.m.mu.Unlock()
+	ep.messenger.mu.Unlock()
 	ep.closed = true
 	ep.dropIdle()
 	ep.cancel()
@@ -111,6 +111,6 @@ func (ep *endpoint) redialOrForget() {
 
 // isInUse reports whether a copy, a subscription or a reply address needs the endpoint.
 func (ep *endpoint) isInUse() bool {
-	hasReplyAddress := ep.c != nil && (len(ep.c.replyLinks) > 0 || len(ep.c.queues) > 0)
+	hasReplyAddress := ep.conn != nil && (len(ep.conn.replyLinks) > 0 || len(ep.conn.queues) > 0)
 	return hasReplyAddress || len(ep.subs) > 0 || ep.unsettled() > 0
 }

@@ -16,19 +16,19 @@ import (
 // here has a nil ep, and ends with its link.
 type sendQueue struct {
 	// Set at construction, never changed.
-	m  *Messenger
-	ep *endpoint
+	messenger *Messenger
+	endpoint  *endpoint
 	queueKey
 	mu *sync.Mutex // the connection's lock; guards the fields below
 
-	c           *conn // nil while disconnected
-	l           *engine.Link
+	conn        *conn // nil while disconnected
+	link        *engine.Link
 	isAttaching bool
 	since       time.Time // when the peer accepted the link; zero until then
 	used        bool      // a copy has been sent on the current link
 	gone        bool      // the send queue accepts no more copies
 	retired     bool      // the send queue was idle, and its endpoint has dropped it
-	name        string    // the name of the send queue's "link:" hop; set by addLink, only if ep is nil
+	name        string    // the name of the send queue's "link:" hop; set by addLink, only if endpoint is nil
 
 	waiting  fifo
 	inFlight []*outCopy // copies sent or partly sent that have no outcome yet
@@ -81,30 +81,30 @@ func (q *sendQueue) length() int { return q.waiting.len() + len(q.inFlight) }
 
 // count records that a copy has come (1) or gone (-1).
 func (q *sendQueue) count(c *outCopy, change int) {
-	if q.ep != nil {
-		q.ep.copies.Add(int64(change))
+	if q.endpoint != nil {
+		q.endpoint.copies.Add(int64(change))
 	}
 	if c.to.optional {
 		q.optionalCopies += change
-		q.optionalBytes += change * len(c.e.payload)
+		q.optionalBytes += change * len(c.encoded.payload)
 	}
 }
 
 // admit returns the reason why the queue does not take a copy, or nil.
 func (q *sendQueue) admit(c *outCopy) error {
-	hasTooManyOptional := q.optionalCopies >= max(maxOptionalCopies, q.m.o.MaxOutgoing) || q.optionalBytes >= maxOptionalBytes
+	hasTooManyOptional := q.optionalCopies >= max(maxOptionalCopies, q.messenger.options.MaxOutgoing) || q.optionalBytes >= maxOptionalBytes
 	// Forwarded messages for one dead hop must leave slots for those of other hops.
-	mayHoldUpOthers := c.t.forwarded != nil && c.t.forwarded.isMixed && q.isDown()
+	mayHoldUpOthers := c.tracker.forwarded != nil && c.tracker.forwarded.isMixed && q.isDown()
 	switch {
 	case q.gone:
 		return ErrClosed
-	case c.to.optional && hasTooManyOptional, mayHoldUpOthers && q.length() > q.m.o.MaxOutgoing/4:
+	case c.to.optional && hasTooManyOptional, mayHoldUpOthers && q.length() > q.messenger.options.MaxOutgoing/4:
 		return causedBy(ErrNotSent, errors.New("too many copies wait for the hop"))
 	}
 	return nil
 }
 
-func (q *sendQueue) isDown() bool { return q.ep != nil && q.ep.down.Load() }
+func (q *sendQueue) isDown() bool { return q.endpoint != nil && q.endpoint.down.Load() }
 
 // put queues a copy, and sends it at once if possible. It returns false if the send queue is retired, and
 // the caller must then get a new send queue.
@@ -122,21 +122,21 @@ func (q *sendQueue) put(c *outCopy) bool {
 		return true
 	}
 	if q.isDown() {
-		q.m.mayMove.Store(true) // The hop may have gone down since the lookup.
+		q.messenger.mayMove.Store(true) // The hop may have gone down since the lookup.
 	}
 	c.queue = q
 	q.count(c, 1)
 	q.waiting.push(c)
 	q.watch(c.expires)
-	if q.ep != nil {
-		q.ep.want()
+	if q.endpoint != nil {
+		q.endpoint.want()
 	}
-	hasMore := q.length() > 1 || c.e.settled // Only the pace shows a burst of pre-settled messages.
+	hasMore := q.length() > 1 || c.encoded.settled // Only the pace shows a burst of pre-settled messages.
 	q.pump()
-	if q.c == nil {
+	if q.conn == nil {
 		q.mu.Unlock()
 	} else {
-		q.c.release(hasMore)
+		q.conn.release(hasMore)
 	}
 	return true
 }
@@ -144,8 +144,8 @@ func (q *sendQueue) put(c *outCopy) bool {
 // unlock releases the lock. If there is a connection, it does so through the connection, which then
 // writes the pending frames.
 func (q *sendQueue) unlock() {
-	if q.c != nil {
-		q.c.c.Release()
+	if q.conn != nil {
+		q.conn.transport.Release()
 		return
 	}
 	q.mu.Unlock()
@@ -153,15 +153,15 @@ func (q *sendQueue) unlock() {
 
 // pump sends as many queued copies as the link allows. The caller holds the lock.
 func (q *sendQueue) pump() {
-	if q.c == nil || q.waiting.len() == 0 || !q.c.c.Engine.IsOpen() {
+	if q.conn == nil || q.waiting.len() == 0 || !q.conn.transport.Engine.IsOpen() {
 		return
 	}
-	if q.l == nil {
+	if q.link == nil {
 		q.attach()
 		return
 	}
 	now := time.Time{}
-	for q.waiting.len() > 0 && q.l != nil && q.l.CanSend() {
+	for q.waiting.len() > 0 && q.link != nil && q.link.CanSend() {
 		c := q.waiting.front()
 		if now.IsZero() {
 			now = time.Now()
@@ -172,8 +172,8 @@ func (q *sendQueue) pump() {
 			continue
 		}
 		replyTo := ""
-		if c.e.replies != noReplies {
-			replyTo = q.c.replyAddress(c.e.replies)
+		if c.encoded.replies != noReplies {
+			replyTo = q.conn.replyAddress(c.encoded.replies)
 			if replyTo == "" {
 				return // replyGranted pumps the queues when the address arrives.
 			}
@@ -186,34 +186,34 @@ func (q *sendQueue) pump() {
 
 // send passes c, the first queued copy, to the link. It returns false if c stays in the queue.
 func (q *sendQueue) send(c *outCopy, now time.Time, replyTo string) bool {
-	head, body := c.e.parts(now, replyTo)
-	if most := q.l.MaxMessage(); most > 0 && uint64(len(head)+len(body)) > most {
+	head, body := c.encoded.parts(now, replyTo)
+	if most := q.link.MaxMessage(); most > 0 && uint64(len(head)+len(body)) > most {
 		q.waiting.pop()
 		q.giveUp(c, Outcome{State: Rejected, Err: &Error{
 			Condition: wire.CondMessageSizeExceeded, Description: fmt.Sprintf("the link takes messages of up to %d bytes", most),
 		}})
 		return true
 	}
-	settled := c.e.settled
-	switch q.l.SenderMode() {
+	settled := c.encoded.settled
+	switch q.link.SenderMode() {
 	case engine.SenderSettled:
 		settled = true
 	case engine.SenderUnsettled:
 		settled = false
 	}
 	c.out.Context = c
-	result := q.l.Send(&c.out, settled, 0, head, body)
+	result := q.link.Send(&c.out, settled, 0, head, body)
 	if result == engine.Refused {
 		return false
 	}
 	q.waiting.pop()
 	c.position = len(q.inFlight)
 	q.inFlight = append(q.inFlight, c)
-	if c.e.replies == repliesForRequest {
-		c.replyLink.Store(q.c.replyLinks[repliesForRequest])
+	if c.encoded.replies == repliesForRequest {
+		c.replyLink.Store(q.conn.replyLinks[repliesForRequest])
 	}
-	if q.ep != nil {
-		q.ep.status.Sent++
+	if q.endpoint != nil {
+		q.endpoint.status.Sent++
 	}
 	q.used = true
 	c.settled = settled
@@ -282,13 +282,13 @@ func everyCopy(*outCopy) bool { return true }
 // why returns the best known reason why the send queue cannot send.
 func (q *sendQueue) why() error {
 	switch {
-	case q.ep != nil && q.c == nil && q.ep.lastErr != nil:
-		return q.ep.lastErr
-	case q.c == nil:
+	case q.endpoint != nil && q.conn == nil && q.endpoint.lastErr != nil:
+		return q.endpoint.lastErr
+	case q.conn == nil:
 		return errors.New("not connected")
 	case q.isDown():
 		return errSilent
-	case q.l == nil || q.since.IsZero():
+	case q.link == nil || q.since.IsZero():
 		return errors.New("the peer has not answered")
 	}
 	return errors.New("the peer gives no credit")
@@ -309,10 +309,10 @@ func (q *sendQueue) watch(at time.Time) {
 
 // expire fails the queued copies that have expired. It runs on the send queue's timer.
 func (q *sendQueue) expire() {
-	if !q.m.start() {
+	if !q.messenger.start() {
 		return
 	}
-	defer q.m.running.Done()
+	defer q.messenger.running.Done()
 	q.mu.Lock()
 	now := time.Now()
 	q.earliest = time.Time{}
@@ -329,7 +329,7 @@ func (q *sendQueue) attach() {
 		return
 	}
 	source := &wire.Source{Address: q.target, HasAddress: !q.noName}
-	q.c.attach(engine.AttachOptions{Role: engine.RoleSender, Source: source, Target: q.wireTarget()}, q)
+	q.conn.attach(engine.AttachOptions{Role: engine.RoleSender, Source: source, Target: q.wireTarget()}, q)
 	q.isAttaching = true
 	q.since = time.Time{}
 	q.used = false
@@ -341,7 +341,7 @@ func (q *sendQueue) attached(l *engine.Link) {
 		l.Detach(nil)
 		return
 	}
-	q.l = l
+	q.link = l
 	q.isAttaching = false
 	q.since = time.Now()
 	q.pump()
@@ -355,23 +355,23 @@ func (q *sendQueue) drop(c *outCopy) { q.dropped = append(q.dropped, c) }
 // doubt. Queued copies wait for the next link, unless the peer refused this link or the send queue served
 // a receiver that attached here.
 func (q *sendQueue) detached(err error, isBystander bool) {
-	connected := q.c != nil && q.c.c.Engine.IsOpen()
+	connected := q.conn != nil && q.conn.transport.Engine.IsOpen()
 	// Accepting a link and closing it at once also counts as a refusal.
 	wasNeverUsable := q.since.IsZero() || (!q.used && time.Since(q.since) < time.Second)
 	refused := connected && !isBystander && wasNeverUsable
-	q.l = nil
+	q.link = nil
 	q.isAttaching = false
 	q.retryDropped(public(err))
 	switch {
-	case q.ep == nil:
+	case q.endpoint == nil:
 		q.end(causedBy(ErrClosed, errors.New("the receiver has detached")))
 	case q.retired:
 	case refused:
-		q.ep.refusedNames.Store(q.target, true)
-		q.m.plans.outdate()
+		q.endpoint.refusedNames.Store(q.target, true)
+		q.messenger.plans.outdate()
 		q.refuse(public(err))
 	case connected:
-		q.c.again(q)
+		q.conn.again(q)
 	}
 }
 

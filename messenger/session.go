@@ -58,7 +58,7 @@ func (c *conn) attach(o engine.AttachOptions, user linkUser) {
 
 // serveRequests ends the sessions without links, and attaches the links that need not wait.
 func (c *conn) serveRequests() {
-	if !c.c.Engine.IsOpen() {
+	if !c.transport.Engine.IsOpen() {
 		return
 	}
 	for _, s := range c.emptied {
@@ -85,7 +85,7 @@ func (c *conn) place(r *linkRequest) (mustWait bool, err error) {
 	if r.options.Name != "" && isSessionEnding {
 		return true, nil // Artemis refuses a durable subscription until its previous link is gone.
 	}
-	limit := min(int(c.c.Engine.Remote().ChannelMax)+1, maxSessions)
+	limit := min(int(c.transport.Engine.Remote().ChannelMax)+1, maxSessions)
 	mustShare := len(c.sessions) >= limit/2
 	if !r.options.Source.HasAddress {
 		// Any message may end an anonymous link, and a dynamic address cannot be attached again.
@@ -106,7 +106,7 @@ func (c *conn) place(r *linkRequest) (mustWait bool, err error) {
 			return false, nil
 		}
 	}
-	begun, err := c.c.Engine.Begin()
+	begun, err := c.transport.Engine.Begin()
 	if err != nil {
 		return c.placeWithoutChannel(r, err)
 	}
@@ -127,7 +127,7 @@ func (c *conn) place(r *linkRequest) (mustWait bool, err error) {
 // placeWithoutChannel waits for a channel that may become free, or else uses any session. The link
 // is then the only unanswered one, so the end of the session counts as its refusal.
 func (c *conn) placeWithoutChannel(r *linkRequest, cause error) (mustWait bool, err error) {
-	if c.unanswered > 0 || c.c.Engine.Sessions() > len(c.sessions) {
+	if c.unanswered > 0 || c.transport.Engine.Sessions() > len(c.sessions) {
 		return true, nil
 	}
 	r.isOnTrial = false
@@ -157,7 +157,7 @@ func (c *conn) join(r *linkRequest, suits func(*session) bool) bool {
 func (c *conn) attachOn(s *session, r *linkRequest) error {
 	o := r.options
 	if o.Name == "" {
-		o.Name = c.m.o.Name + "/" + strconv.FormatUint(c.m.nextID.Add(1), 10)
+		o.Name = c.messenger.options.Name + "/" + strconv.FormatUint(c.messenger.nextID.Add(1), 10)
 	}
 	o.Context = r
 	_, err := s.Attach(o)
@@ -190,7 +190,7 @@ func (c *conn) handleAcceptance(r *linkRequest, l *engine.Link) {
 // handleRefusal handles the end of a link that the peer has not accepted.
 func (c *conn) handleRefusal(r *linkRequest, err error, isBystander bool) {
 	c.unanswered--
-	if c.c.Engine.IsOpen() {
+	if c.transport.Engine.IsOpen() {
 		r.endTrial()
 	}
 	if isBystander && r.interruptions < maxInterruptions {
@@ -219,5 +219,5 @@ func (c *conn) leaveSession(l *engine.Link) (isBystander bool) {
 		c.sessions = slices.DeleteFunc(c.sessions, func(other *session) bool { return other == s })
 		c.emptied = append(c.emptied, s)
 	}
-	return s.hadOthers && c.c.Engine.IsOpen()
+	return s.hadOthers && c.transport.Engine.IsOpen()
 }

@@ -14,22 +14,22 @@ const burstGap = 50 * time.Microsecond
 // is part of a burst. hasMore says that the link has other messages under way.
 func (c *conn) release(hasMore bool) {
 	if !hasMore {
-		c.c.Release()
+		c.transport.Release()
 		return
 	}
 	now := time.Since(c.openedAt)
 	previous := time.Duration(c.lastCall.Swap(int64(now)))
 	if now-previous > burstGap {
-		c.c.Release()
+		c.transport.Release()
 		c.lastCall.Store(int64(time.Since(c.openedAt))) // The write is no part of the gap.
 		return
 	}
-	mustStart := c.c.Hold(c)
+	mustStart := c.transport.Hold(c)
 	if !mustStart {
 		return
 	}
-	hasStarted := c.m.spawn(c.c.ReleaseHeld)
+	hasStarted := c.messenger.spawn(c.transport.ReleaseHeld)
 	if !hasStarted {
-		c.c.ReleaseHeld()
+		c.transport.ReleaseHeld()
 	}
 }

@@ -15,10 +15,10 @@ import (
 // checkSilence applies the rule of package silence. A silent hop counts as down, and is closed if
 // a replacement answers. The caller holds the lock.
 func (ep *endpoint) checkSilence() {
-	if ep.c == nil || !ep.c.c.Engine.IsOpen() {
+	if ep.conn == nil || !ep.conn.transport.Engine.IsOpen() {
 		return
 	}
-	c := ep.c.c
+	c := ep.conn.transport
 	verdict := c.Judge()
 	if !verdict.IsSilent() {
 		if ep.down.Load() && !ep.isReplacing {
@@ -27,7 +27,7 @@ func (ep *endpoint) checkSilence() {
 		return
 	}
 	if !ep.down.Load() {
-		ep.m.log.Warn("hop silent", "hop", ep.text, "for", time.Since(verdict.Since).Round(time.Second))
+		ep.messenger.log.Warn("hop silent", "hop", ep.text, "for", time.Since(verdict.Since).Round(time.Second))
 		ep.status.LastError = errSilent
 		ep.setDown()
 	}
@@ -36,15 +36,15 @@ func (ep *endpoint) checkSilence() {
 	}
 	for _, q := range ep.queues {
 		for _, sent := range q.inFlight {
-			sent.t.mu.Lock()
+			sent.tracker.mu.Lock()
 			found, _ := sent.alternatives(true)
-			sent.t.mu.Unlock()
+			sent.tracker.mu.Unlock()
 			ep.addStandbys(found)
 		}
 	}
 	standbys := ep.standbys
 	ep.standbys = nil
-	ep.isReplacing = ep.m.spawn(func() { ep.replace(c, verdict, standbys) })
+	ep.isReplacing = ep.messenger.spawn(func() { ep.replace(c, verdict, standbys) })
 }
 
 var errSilent = errors.New("the peer is silent")
@@ -75,8 +75,8 @@ func (ep *endpoint) addStandbys(destinations []destination) {
 func (ep *endpoint) replace(c *amqp.Conn, verdict silence.Verdict, standbys []endpointKey) {
 	var addresses []amqp.DialOptions
 	for _, key := range append(standbys, ep.key) {
-		ep.m.prepare(key) // If this standby is down too, the next lookup passes it over.
-		addresses = append(addresses, ep.m.dialOptions(key)...)
+		ep.messenger.prepare(key) // If this standby is down too, the next lookup passes it over.
+		addresses = append(addresses, ep.messenger.dialOptions(key)...)
 	}
 	if c.FindReplacement(ep.ctx, addresses) >= 0 && c.ConfirmSilence(ep.ctx, verdict) {
 		c.AbortSilent(verdict)

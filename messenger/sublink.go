@@ -11,10 +11,10 @@ import (
 // subLink is a subscription's link at one hop. It is attached again on each new connection.
 type subLink struct {
 	// Set at construction, never changed.
-	sub    *Subscription
-	ep     *endpoint
-	to     destination
-	source string
+	sub      *Subscription
+	endpoint *endpoint
+	to       destination
+	source   string
 
 	// Guarded by the endpoint's lock.
 	receiver *inlink // nil unless the link is attached
@@ -36,27 +36,27 @@ type linkState struct {
 
 // addLink registers a link with its endpoint, which attaches it now or when it connects.
 func (s *Subscription) addLink(to destination) {
-	ep, err := s.m.endpoint(to.endpoint, true)
+	ep, err := s.messenger.endpoint(to.endpoint, true)
 	if err != nil {
 		return // The messenger has closed.
 	}
-	l := &subLink{sub: s, ep: ep, to: to, source: s.sourceAt(to), quietSince: time.Now()}
+	l := &subLink{sub: s, endpoint: ep, to: to, source: s.sourceAt(to), quietSince: time.Now()}
 	s.links = append(s.links, l)
 	ep.mu.Lock()
 	defer ep.unlock()
 	ep.subs[l] = struct{}{}
 	l.seen.isDown = ep.down.Load()
-	if ep.c != nil && ep.c.c.Engine.IsOpen() {
-		l.attach(ep.c)
+	if ep.conn != nil && ep.conn.transport.Engine.IsOpen() {
+		l.attach(ep.conn)
 	}
 	ep.want()
 }
 
 // observe updates seen and quietSince. It takes the endpoint's lock.
 func (l *subLink) observe() {
-	l.ep.mu.Lock()
-	defer l.ep.mu.Unlock()
-	state := linkState{isDown: l.ep.down.Load(), upFor: l.ep.upFor(), err: l.err}
+	l.endpoint.mu.Lock()
+	defer l.endpoint.mu.Unlock()
+	state := linkState{isDown: l.endpoint.down.Load(), upFor: l.endpoint.upFor(), err: l.err}
 	if in := l.receiver; in != nil {
 		state.isAttached = true
 		state.address = in.address
@@ -75,11 +75,11 @@ func (l *subLink) isEmpty() bool { return time.Since(l.quietSince) >= emptyAfter
 
 // leave ends the link, in favour of any successors. It takes the endpoint's lock.
 func (l *subLink) leave(successors []destination) {
-	l.ep.mu.Lock()
-	defer l.ep.unlock()
+	l.endpoint.mu.Lock()
+	defer l.endpoint.unlock()
 	l.fail(ErrClosed)
-	if l.ep.down.Load() {
-		l.ep.addStandbys(successors)
+	if l.endpoint.down.Load() {
+		l.endpoint.addStandbys(successors)
 	}
 	if l.receiver != nil {
 		l.detach(l.receiver)
@@ -89,9 +89,9 @@ func (l *subLink) leave(successors []destination) {
 // detach ends an attached link, but not a durable subscription. The caller holds the endpoint's lock.
 func (l *subLink) detach(in *inlink) {
 	if l.sub.options.Durable != "" {
-		in.l.SendDetach(false, nil) // Detach then sends nothing more.
+		in.link.SendDetach(false, nil) // Detach then sends nothing more.
 	}
-	in.l.Detach(nil)
+	in.link.Detach(nil)
 }
 
 // attach attaches the link on c. The caller holds the endpoint's lock, as for the methods below.
@@ -130,7 +130,7 @@ func (l *subLink) attach(c *conn) {
 	if o.Durable != "" {
 		makeDurable(source)
 	}
-	c.attach(engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}, &inlink{c: c, prefetch: o.Prefetch, sub: l})
+	c.attach(engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}, &inlink{conn: c, prefetch: o.Prefetch, sub: l})
 }
 
 // checkGranted returns an error if the peer has ignored a part of the source that was asked for.
@@ -156,11 +156,11 @@ func hasSelector(source *wire.Source) bool {
 // attached handles the peer's acceptance of the link.
 func (l *subLink) attached(in *inlink) {
 	if l.sub.isDeletion && l.err == nil {
-		in.l.SetRelay(deletion{link: in})
-		in.l.SendDetach(true, nil)
+		in.link.SetRelay(deletion{link: in})
+		in.link.SendDetach(true, nil)
 		return
 	}
-	if err := l.sub.checkGranted(in.l.Remote().Source); err != nil {
+	if err := l.sub.checkGranted(in.link.Remote().Source); err != nil {
 		l.fail(err)
 	}
 	if l.err != nil {
@@ -171,7 +171,7 @@ func (l *subLink) attached(in *inlink) {
 		l.sub.stream.fixStart()
 	}
 	l.receiver = in
-	l.sub.m.worker.do(l.sub.follow)
+	l.sub.messenger.worker.do(l.sub.follow)
 }
 
 // detached handles the end of the link. Unless it has ended with its connection or with a shared
@@ -179,7 +179,7 @@ func (l *subLink) attached(in *inlink) {
 func (l *subLink) detached(c *conn, err error, isBystander bool) {
 	l.receiver = nil
 	switch {
-	case l.err != nil || !c.c.Engine.IsOpen():
+	case l.err != nil || !c.transport.Engine.IsOpen():
 	case isBystander:
 		l.attach(c)
 	default:
@@ -189,7 +189,7 @@ func (l *subLink) detached(c *conn, err error, isBystander bool) {
 
 // fail records that the link has ended for good.
 func (l *subLink) fail(err error) {
-	delete(l.ep.subs, l)
+	delete(l.endpoint.subs, l)
 	l.err = err
-	l.sub.m.worker.do(l.sub.follow)
+	l.sub.messenger.worker.do(l.sub.follow)
 }

@@ -62,7 +62,7 @@ type SubscribeOptions struct {
 // remain at other hops.
 type Subscription struct {
 	// Set at construction, never changed.
-	m          *Messenger
+	messenger  *Messenger
 	options    SubscribeOptions
 	lookup     lookup
 	answered   chan struct{} // closed when Subscribe may succeed
@@ -119,12 +119,12 @@ func (m *Messenger) newSubscription(address string, o SubscribeOptions) (*Subscr
 		return nil, err
 	}
 	s := &Subscription{
-		m: m, options: o, lookup: lookup{messenger: m, address: address}, refusals: map[string]refusal{},
+		messenger: m, options: o, lookup: lookup{messenger: m, address: address}, refusals: map[string]refusal{},
 		answered: make(chan struct{}), began: time.Now(), done: make(chan struct{}),
-		inbox: m.in, stream: stream, progress: make(chan struct{}, 1),
+		inbox: m.inbox, stream: stream, progress: make(chan struct{}, 1),
 	}
 	if s.options.Prefetch <= 0 {
-		s.options.Prefetch = m.o.Prefetch
+		s.options.Prefetch = m.options.Prefetch
 	}
 	s.wanted, err = s.choose(o.EveryHop || s.isPinned())
 	if s.wanted == nil && err == nil {
@@ -142,7 +142,7 @@ func (s *Subscription) isPinned() bool { return s.options.Durable != "" || s.str
 
 func (s *Subscription) checkPinned() error {
 	switch isDurable := s.options.Durable != ""; {
-	case isDurable && !s.m.hasName:
+	case isDurable && !s.messenger.hasName:
 		return errors.New("a durable subscription needs Options.Name, by which the broker recognises it")
 	case isDurable && s.stream != nil, s.isDynamic(s.wanted[0]):
 		return errors.New("use only one of Durable, StreamOffset and a dynamic source")
@@ -155,10 +155,10 @@ func (s *Subscription) checkPinned() error {
 
 // start attaches the links, and waits for the peers. After an error the subscription is closed.
 func (s *Subscription) start(ctx context.Context) (err error) {
-	m := s.m
+	m := s.messenger
 	m.subscriptions.Store(s, true)
 	m.worker.do(s.follow)
-	timer := time.NewTimer(m.o.DeliveryTimeout)
+	timer := time.NewTimer(m.options.DeliveryTimeout)
 	defer timer.Stop()
 	select {
 	case <-s.answered:
@@ -218,7 +218,7 @@ func (s *Subscription) sourceAt(to destination) string {
 
 // finish closes Done, once.
 func (s *Subscription) finish(err error) {
-	s.m.subscriptions.Delete(s)
+	s.messenger.subscriptions.Delete(s)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err == nil {
@@ -233,11 +233,11 @@ func (s *Subscription) why() error {
 	defer s.following.Unlock()
 	var errs []error
 	for _, l := range s.links {
-		l.ep.mu.Lock()
-		if err := l.ep.lastErr; err != nil {
+		l.endpoint.mu.Lock()
+		if err := l.endpoint.lastErr; err != nil {
 			errs = append(errs, &HopError{Hop: l.to.text, Err: err})
 		}
-		l.ep.mu.Unlock()
+		l.endpoint.mu.Unlock()
 	}
 	return errors.Join(errs...)
 }

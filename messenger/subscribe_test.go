@@ -139,7 +139,7 @@ func TestAPeerEndsASubscription(t *testing.T) {
 	b.mu.Lock()
 	c := anyConn(b)
 	b.queues["q"].links[0].Detach(&engine.LinkError{Condition: "amqp:resource-deleted"})
-	c.c.Release()
+	c.conn.Release()
 	select {
 	case <-sub.Done():
 	case <-within(t).Done():

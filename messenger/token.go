@@ -122,7 +122,7 @@ func (ep *endpoint) renewTokens(ctx context.Context, c *amqp.Conn) {
 		}
 		err = c.RenewToken(ctx)
 		if err != nil && err != errNoNewerToken && ctx.Err() == nil {
-			ep.m.log.Warn("failed to renew a token; retrying", "hop", ep.text, "tokenExpiry", token.Expiry, "error", err)
+			ep.messenger.log.Warn("failed to renew a token; retrying", "hop", ep.text, "tokenExpiry", token.Expiry, "error", err)
 			c.Do(func() { ep.status.LastError = err })
 		}
 	}

@@ -89,7 +89,7 @@ type Copy struct {
 // Tracker reports the outcome of a message that was put. It is safe for concurrent use. An
 // application that does not need the outcome may discard it.
 type Tracker struct {
-	m         *Messenger
+	messenger *Messenger
 	lookup    lookup
 	forwarded *Delivery // gets the outcome; nil unless Forward made the tracker
 	done      amqp.Latch
@@ -107,7 +107,7 @@ type Tracker struct {
 
 // outCopy is an outgoing copy for one hop. If it moves to another hop, a new outCopy replaces it.
 type outCopy struct {
-	t        *Tracker
+	tracker  *Tracker
 	to       *destination
 	isUnsent atomic.Bool // the copy counts in Messenger.unsent
 	outcome  Outcome
@@ -116,7 +116,7 @@ type outCopy struct {
 
 	// Owned by the send queue.
 	attempts
-	e        *encoded
+	encoded  *encoded
 	queue    *sendQueue
 	position int // the index in queue.inFlight
 	expires  time.Time
@@ -190,7 +190,7 @@ func (c *outCopy) markSent() {
 }
 
 func (c *outCopy) countUnsent(change int64) {
-	m := c.t.m
+	m := c.tracker.messenger
 	if c.to.optional {
 		m.unsentOptional.Add(change)
 	}
@@ -202,7 +202,7 @@ func (c *outCopy) countUnsent(change int64) {
 
 // giveUp records the outcome of a copy that cannot be sent.
 func (c *outCopy) giveUp(o Outcome) {
-	if m := c.t.m; m.closing.Load() && !c.to.optional {
+	if m := c.tracker.messenger; m.closing.Load() && !c.to.optional {
 		m.closeErr.CompareAndSwap(nil, &HopError{Hop: c.to.text, Err: o.Err})
 	}
 	c.settle(o)
@@ -217,7 +217,7 @@ func (c *outCopy) settle(o Outcome) {
 	if o.Err != nil {
 		o.Err = &HopError{Hop: c.to.text, Err: o.Err}
 	}
-	t := c.t
+	t := c.tracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if c.outcome.State == Pending {
@@ -266,11 +266,11 @@ func (t *Tracker) finish() {
 		o.DeliveryFailed = o.State == Modified
 	}
 	t.outcome = o
-	t.m.releaseSlot()
+	t.messenger.releaseSlot()
 	t.done.Set()
 	if t.forwarded != nil {
 		state := t.onwardState()
-		t.m.worker.do(func() { t.forwarded.settleForwarded(state) })
+		t.messenger.worker.do(func() { t.forwarded.settleForwarded(state) })
 	}
 }
 

@@ -89,11 +89,11 @@ func (s *Snapshot) cachedRoute(slot uint32, ref uint64) *Route {
 // decodedRoute holds a route and what it points to, so that decoding costs one allocation.
 type decodedRoute struct {
 	Route
-	group   Group
-	c       compiled
-	pattern pattern.Pattern
-	literal pattern.PlainStorage
-	texts   [160]byte // holds the copy of a record of the usual size
+	group    Group
+	compiled compiled
+	pattern  pattern.Pattern
+	literal  pattern.PlainStorage
+	texts    [160]byte // holds the copy of a record of the usual size
 }
 
 // decodedWildRoute is a route whose pattern has wildcards.
@@ -143,7 +143,7 @@ func (w *decodedRoute) read(rec record) (ok bool) {
 // pattern; ok is false if that compilation or the decoding failed.
 func (w *decodedRoute) finish(key uint64, ok bool) *Route {
 	r := &w.Route
-	c := &w.c
+	c := &w.compiled
 	if !ok {
 		w.pattern.Text = r.Pattern
 	}
@@ -153,7 +153,7 @@ func (w *decodedRoute) finish(key uint64, ok bool) *Route {
 		c.template = &literalTemplate
 		c.when = nil
 	}
-	r.c = c
+	r.compiled = c
 	r.key = key
 	c.match[0].Route = r
 	w.group = Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: 1, Matches: c.match[:]}

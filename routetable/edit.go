@@ -16,7 +16,7 @@ import (
 // edit applies a list of ops to a base snapshot and builds the next snapshot. Readers see none of
 // it until that snapshot is published.
 type edit struct {
-	t      *Table
+	table  *Table
 	base   *Snapshot
 	finder // searches s, the snapshot under construction
 	owner  persistent.Owner
@@ -103,7 +103,7 @@ func newEdit(t *Table, base *Snapshot) *edit {
 	}
 	*s = *base
 	*e = edit{
-		t: t, base: base, finder: finder{s, t.indexes}, nextPos: t.nextPos, ids: t.ids, buffer: e.buffer[:0],
+		table: t, base: base, finder: finder{s, t.indexes}, nextPos: t.nextPos, ids: t.ids, buffer: e.buffer[:0],
 		touched: e.touched[:0], versions: e.versions[:0], fresh: e.fresh[:0], written: e.written[:0], dropped: e.dropped[:0],
 	}
 	if t.batch.snapshot == base {
@@ -120,18 +120,18 @@ func newEdit(t *Table, base *Snapshot) *edit {
 // snapshot that no reader can have seen: the base, if it was never published and has been
 // superseded, or else the edit's abandoned snapshot. The results of finish stay valid.
 func (e *edit) forget() {
-	t := e.t
+	t := e.table
 	if cap(e.touched) > maxSpareRequests || cap(e.buffer) > MaxTextBytes {
 		return
 	}
-	if e.shared && t.head == e.s {
+	if e.shared && t.head == e.snapshot {
 		t.scratch = e.base
 	} else if t.head == e.base {
-		t.scratch = e.s
+		t.scratch = e.snapshot
 	}
 	clear(e.versions)
 	e.base = nil
-	e.s = nil
+	e.snapshot = nil
 	t.spareEdit = e
 }
 
@@ -143,7 +143,7 @@ func (e *edit) touch(id uint64, was, now *Route) {
 		e.versions[at].now = now
 	} else if !known {
 		slot := uint32(id)
-		e.appendTouch(touch{id, *e.s.slots.At(int(slot))}, versions{was, now})
+		e.appendTouch(touch{id, *e.snapshot.slots.At(int(slot))}, versions{was, now})
 		e.places.set(slot, int32(len(e.touched)), e.base.slots.Len())
 	}
 }
@@ -164,7 +164,7 @@ func (e *edit) appendTouch(x touch, v versions) {
 
 // freshIndex returns the index in fresh of an id. ok is false if the id is older than the edit.
 func (e *edit) freshIndex(id uint64) (i uint32, ok bool) {
-	i = uint32(id>>32) - e.t.ids.serial - 1
+	i = uint32(id>>32) - e.table.ids.serial - 1
 	return i, i < uint32(len(e.fresh))
 }
 
@@ -177,7 +177,7 @@ func (e *edit) placeOf(id uint64) (at int32, known bool) {
 	return at, at >= 0
 }
 
-// compile checks the texts and columns of r and fills r.c.
+// compile checks the texts and columns of r and fills r.compiled.
 func (e *edit) compile(r *Route, p *pattern.Pattern) error {
 	return e.compileInto(new(compiled), r, p)
 }
@@ -190,7 +190,7 @@ func (e *edit) compileInto(c *compiled, r *Route, p *pattern.Pattern) error {
 	if err := c.compile(r, p); err != nil {
 		return err
 	}
-	r.c = c
+	r.compiled = c
 	return nil
 }
 
@@ -290,10 +290,10 @@ func (e *edit) put(r *Route) {
 // insertRoute adds r, whose id is set, to the snapshot under construction.
 func (e *edit) insertRoute(r *Route) {
 	e.write(r)
-	e.s.order.Add(r.orderKey(), e.owner)
-	e.s.index.Add(r.entry(), e.owner)
-	if r.c.when != nil {
-		e.s.whens++
+	e.snapshot.order.Add(r.orderKey(), e.owner)
+	e.snapshot.index.Add(r.entry(), e.owner)
+	if r.compiled.when != nil {
+		e.snapshot.whens++
 	}
 }
 
@@ -305,21 +305,21 @@ func (e *edit) write(r *Route) {
 
 // writeRecord copies a record into the arena, and points its slot at the copy.
 func (e *edit) writeRecord(rec record) {
-	ref := e.t.arena.put(rec)
+	ref := e.table.arena.put(rec)
 	e.written = append(e.written, ref)
-	e.s.chunks = e.t.arena.chunks
+	e.snapshot.chunks = e.table.arena.chunks
 	e.setSlot(rec.slot(), ref)
 }
 
 // setSlot points a slot at another record, or empties the slot if ref is 0.
 func (e *edit) setSlot(slot uint32, ref uint64) {
-	at := e.s.slots.Edit(int(slot), e.owner)
+	at := e.snapshot.slots.Edit(int(slot), e.owner)
 	old := *at
 	*at = ref
 	if old != 0 {
 		e.dropped = append(e.dropped, old)
 	}
-	e.s.links.replace(e.recordOf(old), e.recordOf(ref))
+	e.snapshot.links.replace(e.recordOf(old), e.recordOf(ref))
 	if len(e.indexes) > 0 {
 		e.finder.replace(e.recordOf(old), e.recordOf(ref))
 	}
@@ -330,7 +330,7 @@ func (e *edit) recordOf(ref uint64) record {
 	if ref == 0 {
 		return nil
 	}
-	return recordAt(e.s.chunks, ref)
+	return recordAt(e.snapshot.chunks, ref)
 }
 
 // change replaces old with r, which inherits the id. Both routes must have the same pattern.
@@ -339,22 +339,22 @@ func (e *edit) change(old, r *Route) {
 	if r.Order != old.Order {
 		e.makePlace(r)
 	}
-	r.c = r.c.of(r)
+	r.compiled = r.compiled.of(r)
 	e.touch(r.ID, old, r)
 	e.write(r)
 	if r.orderKey() != old.orderKey() {
-		e.s.order.Remove(old.orderKey(), e.owner)
-		e.s.order.Add(r.orderKey(), e.owner)
+		e.snapshot.order.Remove(old.orderKey(), e.owner)
+		e.snapshot.order.Add(r.orderKey(), e.owner)
 	}
 	if r.Origin != old.Origin && (Learned(r.Origin) || Learned(old.Origin)) {
-		e.s.index.Remove(old.entry(), e.owner)
-		e.s.index.Add(r.entry(), e.owner)
+		e.snapshot.index.Remove(old.entry(), e.owner)
+		e.snapshot.index.Add(r.entry(), e.owner)
 	}
-	if old.c.when != nil {
-		e.s.whens--
+	if old.compiled.when != nil {
+		e.snapshot.whens--
 	}
-	if r.c.when != nil {
-		e.s.whens++
+	if r.compiled.when != nil {
+		e.snapshot.whens++
 	}
 }
 
@@ -368,10 +368,10 @@ func (e *edit) restore(r *Route) {
 func (e *edit) drop(r *Route) {
 	e.touch(r.ID, r, nil)
 	e.setSlot(uint32(r.ID), 0)
-	e.s.order.Remove(r.orderKey(), e.owner)
-	e.s.index.Remove(r.entry(), e.owner)
-	if r.c.when != nil {
-		e.s.whens--
+	e.snapshot.order.Remove(r.orderKey(), e.owner)
+	e.snapshot.index.Remove(r.entry(), e.owner)
+	if r.compiled.when != nil {
+		e.snapshot.whens--
 	}
 }
 
@@ -390,7 +390,7 @@ func (e *edit) posBeside(anchor *Route, before bool) int64 {
 	e.appended = math.MinInt64
 	for {
 		k := anchor.orderKey()
-		prev, next, hasPrev, hasNext := e.s.order.Around(k)
+		prev, next, hasPrev, hasNext := e.snapshot.order.Around(k)
 		lo := k.Pos - 2*gap
 		hi := k.Pos + 2*gap
 		if hasPrev && prev.Order == k.Order {
@@ -410,7 +410,7 @@ func (e *edit) posBeside(anchor *Route, before bool) int64 {
 			return pos
 		}
 		e.spread(k)
-		anchor = e.s.Row(anchor.ID)
+		anchor = e.snapshot.Row(anchor.ID)
 	}
 }
 
@@ -419,9 +419,9 @@ func (e *edit) posBeside(anchor *Route, before bool) int64 {
 func (e *edit) makePlace(r *Route) {
 	k := r.orderKey()
 	k.Slot = 0
-	e.s.order.Each(e.s.order.Rank(k), func(o persistent.OrderKey) bool {
+	e.snapshot.order.Each(e.snapshot.order.Rank(k), func(o persistent.OrderKey) bool {
 		if o.Order == k.Order && o.Pos == k.Pos && (r.ID == 0 || o.Slot != uint32(r.ID)) {
-			r.pos = e.posBeside(e.s.routeOf(o.Slot), false)
+			r.pos = e.posBeside(e.snapshot.routeOf(o.Slot), false)
 		}
 		return false
 	})
@@ -431,11 +431,11 @@ func (e *edit) makePlace(r *Route) {
 // there is enough space between them.
 func (e *edit) spread(k persistent.OrderKey) {
 	const room = 1 << 10
-	at := e.s.order.Rank(k)
+	at := e.snapshot.order.Rank(k)
 	for width := 32; ; width *= 2 {
 		var keys []persistent.OrderKey
 		from := max(at-width, 0)
-		e.s.order.Each(from, func(o persistent.OrderKey) bool {
+		e.snapshot.order.Each(from, func(o persistent.OrderKey) bool {
 			if o.Order == k.Order {
 				keys = append(keys, o)
 			}
@@ -443,10 +443,10 @@ func (e *edit) spread(k persistent.OrderKey) {
 		})
 		lo := keys[0].Pos - gap
 		hi := keys[len(keys)-1].Pos + gap
-		if prev, _, has, _ := e.s.order.Around(keys[0]); has && prev.Order == k.Order {
+		if prev, _, has, _ := e.snapshot.order.Around(keys[0]); has && prev.Order == k.Order {
 			lo = prev.Pos
 		}
-		if _, next, _, has := e.s.order.Around(keys[len(keys)-1]); has && next.Order == k.Order {
+		if _, next, _, has := e.snapshot.order.Around(keys[len(keys)-1]); has && next.Order == k.Order {
 			hi = next.Pos
 		}
 		step := (hi - lo) / int64(len(keys)+1)
@@ -459,7 +459,7 @@ func (e *edit) spread(k persistent.OrderKey) {
 		}
 		routes := make([]*Route, len(keys))
 		for i, o := range keys {
-			routes[i] = e.s.routeOf(o.Slot)
+			routes[i] = e.snapshot.routeOf(o.Slot)
 		}
 		for i, old := range routes {
 			r := *old
@@ -488,19 +488,19 @@ func (e *edit) note(format string, args ...any) {
 // mark sets the given marks. An empty value deletes a mark.
 func (e *edit) mark(marks map[string]string) {
 	for name, value := range marks {
-		if e.s.marks[name] == value {
+		if e.snapshot.marks[name] == value {
 			continue
 		}
 		if !e.marked {
-			e.s.marks = maps.Clone(e.s.marks)
+			e.snapshot.marks = maps.Clone(e.snapshot.marks)
 			e.marked = true
-			if e.s.marks == nil {
-				e.s.marks = map[string]string{}
+			if e.snapshot.marks == nil {
+				e.snapshot.marks = map[string]string{}
 			}
 		}
-		e.s.marks[name] = value
+		e.snapshot.marks[name] = value
 		if value == "" {
-			delete(e.s.marks, name)
+			delete(e.snapshot.marks, name)
 		}
 	}
 }
@@ -508,15 +508,15 @@ func (e *edit) mark(marks map[string]string) {
 // finish returns the next snapshot and the change that leads to it. If nothing changed, it returns
 // base.
 func (e *edit) finish() (*Snapshot, Change, error) {
-	e.s.index.Settle(e.owner)
-	c := Change{Note: strings.Join(e.notes, "; "), Warnings: e.warn, MatchSet: e.s.match != e.base.match, Objects: e.objectChanges()}
+	e.snapshot.index.Settle(e.owner)
+	c := Change{Note: strings.Join(e.notes, "; "), Warnings: e.warn, MatchSet: e.snapshot.match != e.base.match, Objects: e.objectChanges()}
 	configured := e.listTouched(&c) || c.MatchSet || len(c.Objects) > 0
 	if !c.Changed() && len(c.moved) == 0 && !e.marked {
 		c.Revision = e.base.revision
 		c.Generation = e.base.generation
 		return e.base, c, nil
 	}
-	s := e.s
+	s := e.snapshot
 	// A table that mirrors another table cannot refuse a change. If its own routes then complete a
 	// cycle, lookups stop at MaxDepth. If they would send a link to several hops, the first route
 	// wins.
@@ -558,8 +558,8 @@ func (e *edit) listTouched(c *Change) (configured bool) {
 			c.Added = append(c.Added, now)
 		case now == nil:
 			c.Removed = append(c.Removed, was)
-		case was.c.key == now.c.key && was.Address == now.Address && was.Origin == now.Origin && !e.isMoved(was.ID) && sameColumns(was, now):
-			e.noteStayed(c, e.recordOf(e.touched[i].ref), e.s.record(uint32(now.ID)))
+		case was.compiled.key == now.compiled.key && was.Address == now.Address && was.Origin == now.Origin && !e.isMoved(was.ID) && sameColumns(was, now):
+			e.noteStayed(c, e.recordOf(e.touched[i].ref), e.snapshot.record(uint32(now.ID)))
 			continue
 		default:
 			c.Updated = append(c.Updated, now)
@@ -594,7 +594,7 @@ func (e *edit) patterns(c *Change) []*pattern.Pattern {
 	for _, routes := range [...][]*Route{c.Added, c.Removed, c.Updated} {
 		for _, r := range routes {
 			if !slices.ContainsFunc(list, func(p *pattern.Pattern) bool { return p.Text == r.Pattern }) {
-				list = append(list, r.c.pattern)
+				list = append(list, r.compiled.pattern)
 			}
 		}
 	}
@@ -603,11 +603,11 @@ func (e *edit) patterns(c *Change) []*pattern.Pattern {
 
 // commit makes the edit's use of the table's ids, positions and arena final. It must follow finish.
 func (e *edit) commit() {
-	t := e.t
+	t := e.table
 	t.nextPos = e.nextPos
 	t.ids = e.ids
 	for i := range e.touched {
-		if slot := uint32(e.touched[i].id); e.s.record(slot) == nil {
+		if slot := uint32(e.touched[i].id); e.snapshot.record(slot) == nil {
 			t.ids.free = append(t.ids.free, slot)
 		}
 	}
@@ -621,14 +621,14 @@ func (e *edit) commit() {
 // to the size of the edit. A large edit first empties all chunks that have few live records.
 func (e *edit) tidy() {
 	if len(e.dropped) > bulk {
-		for i := range e.t.arena.use {
-			if e.t.arena.isSparse(i) {
+		for i := range e.table.arena.use {
+			if e.table.arena.isSparse(i) {
 				e.emptyChunk(i)
 			}
 		}
 	}
 	for moved := 0; moved <= len(e.dropped); {
-		worst := e.t.arena.worst()
+		worst := e.table.arena.worst()
 		if worst < 0 {
 			return
 		}
@@ -639,20 +639,20 @@ func (e *edit) tidy() {
 // emptyChunk copies the live records of a chunk elsewhere and releases the chunk. It returns the
 // number of records that it copied.
 func (e *edit) emptyChunk(worst int) (moved int) {
-	a := &e.t.arena
-	b := record(a.chunks[worst].b[:a.use[worst].end])
+	a := &e.table.arena
+	b := record(a.chunks[worst].data[:a.use[worst].end])
 	for at, hasLive := 0, a.use[worst].dead < len(b); hasLive && at < len(b); {
 		rec := b[at:]
 		rec = rec[:rec.size()]
 		ref := (uint64(worst)<<offsetBits | uint64(at)) + 1
-		if slot := int(rec.slot()); slot < e.s.slots.Len() && *e.s.slots.At(slot) == ref {
-			*e.s.slots.Edit(slot, e.owner) = a.put(rec)
+		if slot := int(rec.slot()); slot < e.snapshot.slots.Len() && *e.snapshot.slots.At(slot) == ref {
+			*e.snapshot.slots.Edit(slot, e.owner) = a.put(rec)
 			moved++
 		}
 		at += len(rec)
 	}
 	a.release(worst)
-	e.s.chunks = a.chunks
+	e.snapshot.chunks = a.chunks
 	return moved
 }
 
@@ -661,7 +661,7 @@ func (e *edit) emptyChunk(worst int) (moved int) {
 func (e *edit) abandon() *Snapshot {
 	if !e.shared || len(e.touched) == 0 {
 		for _, ref := range e.written {
-			e.t.arena.drop(ref)
+			e.table.arena.drop(ref)
 		}
 		if len(e.touched) > 0 {
 			clear(e.indexes)
@@ -671,7 +671,7 @@ func (e *edit) abandon() *Snapshot {
 	// The edit changed the pages of base in place, so those changes must be reverted.
 	touched := e.touched
 	for _, x := range touched {
-		if r := e.s.Row(x.id); r != nil {
+		if r := e.snapshot.Row(x.id); r != nil {
 			e.drop(r)
 		}
 	}
@@ -681,9 +681,9 @@ func (e *edit) abandon() *Snapshot {
 		}
 	}
 	for _, ref := range e.dropped {
-		e.t.arena.drop(ref)
+		e.table.arena.drop(ref)
 	}
-	s := e.s
+	s := e.snapshot
 	s.index.Settle(e.owner)
 	s.match = e.base.match
 	s.generation = e.base.generation

@@ -10,7 +10,7 @@ import (
 func (e *edit) add(op *Op, place func(*Route)) error {
 	w := &struct {
 		Route
-		c compiled
+		compiled compiled
 	}{}
 	r := &w.Route
 	named := r.fill(op)
@@ -21,10 +21,10 @@ func (e *edit) add(op *Op, place func(*Route)) error {
 	if err != nil {
 		return err
 	}
-	if err := e.compileInto(&w.c, r, p); err != nil {
+	if err := e.compileInto(&w.compiled, r, p); err != nil {
 		return err
 	}
-	if old := e.find(r.Pattern, r.c.key, r.Origin); old != nil {
+	if old := e.find(r.Pattern, r.compiled.key, r.Origin); old != nil {
 		if c := differingColumn(old, r, named); c != "" {
 			return &ConflictError{
 				What:     fmt.Sprintf("%s --> %s already exists with another %s", arrowField(old.Pattern), arrowField(MaskUserinfo(old.Address)), c),

@@ -41,7 +41,7 @@ func (b *bunch) clear() {
 func (b *bunch) addRoute(r *Route) {
 	at := len(b.records)
 	b.records = appendRecord(b.records, r)
-	b.file(b.records[at:], r.c.pattern)
+	b.file(b.records[at:], r.compiled.pattern)
 }
 
 // file adds the index keys of a route. Its record is the last in b.records, unless the table has it
@@ -98,14 +98,14 @@ func inBunches(next func(*bunch) bool, work func(*bunch), put func(*bunch) error
 func (e *edit) putBunch(b *bunch) error {
 	for rest := b.records; len(rest) > 0; {
 		rec := record(rest[:record(rest).size()])
-		if e.s.record(rec.slot()) != nil {
+		if e.snapshot.record(rec.slot()) != nil {
 			return errChange
 		}
 		e.writeRecord(rec)
 		rest = rest[len(rec):]
 	}
-	e.s.index.AddBatch(&b.keys, indexedRoutes{e.s}, e.owner)
-	e.s.whens += b.whens
+	e.snapshot.index.AddBatch(&b.keys, indexedRoutes{e.snapshot}, e.owner)
+	e.snapshot.whens += b.whens
 	return nil
 }
 
@@ -115,12 +115,12 @@ func (e *edit) putAll(routes []*Route) error {
 	ids := e.ids
 	many := e.isMany(len(routes))
 	if many {
-		keys := make([]persistent.OrderKey, len(routes), len(routes)+e.s.Len())
+		keys := make([]persistent.OrderKey, len(routes), len(routes)+e.snapshot.Len())
 		for i, r := range routes {
 			r.ID = e.ids.next()
 			keys[i] = r.orderKey()
 		}
-		all, many = e.s.order.Merge(keys)
+		all, many = e.snapshot.order.Merge(keys)
 	}
 	if !many { // The routes are few, or a position is taken and its route has to move.
 		e.ids = ids
@@ -132,7 +132,7 @@ func (e *edit) putAll(routes []*Route) error {
 	words := len(routes)
 	for _, r := range routes {
 		e.touchNew(r.ID, r)
-		words += len(r.c.pattern.Forms)
+		words += len(r.compiled.pattern.Forms)
 	}
 	return e.fileAll(len(routes), words, all, func(b *bunch) {
 		for _, r := range routes[b.from:b.to] {
@@ -142,13 +142,13 @@ func (e *edit) putAll(routes []*Route) error {
 }
 
 // isMany reports whether n new routes are enough to justify rebuilding the table's order.
-func (e *edit) isMany(n int) bool { return n >= bulk && n >= e.s.Len()/16 }
+func (e *edit) isMany(n int) bool { return n >= bulk && n >= e.snapshot.Len()/16 }
 
 // fileAll adds and indexes n new routes, which fill puts into bunches. words estimates the number
 // of index entries that they need. order is the table's order including the new routes.
 func (e *edit) fileAll(n, words int, order []persistent.OrderKey, fill func(*bunch)) error {
-	e.s.index.Reserve(words, e.owner)
-	e.s.order.Fill(order, e.owner)
+	e.snapshot.index.Reserve(words, e.owner)
+	e.snapshot.order.Fill(order, e.owner)
 	at := 0
 	return inBunches(func(b *bunch) bool {
 		b.from = at
@@ -161,10 +161,10 @@ func (e *edit) fileAll(n, words int, order []persistent.OrderKey, fill func(*bun
 // dropRoutes drops the routes with these ids. If they are a large part of the table, it rebuilds
 // the index from the remaining routes, which is much cheaper than removing each route.
 func (e *edit) dropRoutes(ids []uint64) error {
-	left := e.s.Len() - len(ids)
+	left := e.snapshot.Len() - len(ids)
 	if len(ids) < bulk || left > 4*len(ids) {
 		for _, id := range ids {
-			e.drop(e.s.peekRoute(uint32(id)))
+			e.drop(e.snapshot.peekRoute(uint32(id)))
 		}
 		return nil
 	}
@@ -185,8 +185,8 @@ func (e *edit) dropRoutes(ids []uint64) error {
 	keys := make([]persistent.OrderKey, 0, left)
 	slots := make([]uint32, 0, left)
 	wild := 0
-	e.s.order.Each(0, func(k persistent.OrderKey) bool {
-		if rec := e.s.record(k.Slot); rec != nil {
+	e.snapshot.order.Each(0, func(k persistent.OrderKey) bool {
+		if rec := e.snapshot.record(k.Slot); rec != nil {
 			keys = append(keys, k)
 			slots = append(slots, k.Slot)
 			if rec.isWild() {
@@ -195,8 +195,8 @@ func (e *edit) dropRoutes(ids []uint64) error {
 		}
 		return true
 	})
-	e.s.index = index.Index{}
-	e.s.whens = 0
+	e.snapshot.index = index.Index{}
+	e.snapshot.whens = 0
 	return e.fileSlots(slots, wild, keys)
 }
 
@@ -207,7 +207,7 @@ func (e *edit) fileSlots(slots []uint32, wild int, order []persistent.OrderKey) 
 	return e.fileAll(len(slots), len(slots)+wild, order, func(b *bunch) {
 		var scratch routeScratch
 		for _, slot := range slots[b.from:b.to] {
-			rec := e.s.record(slot)
+			rec := e.snapshot.record(slot)
 			if b.err = scratch.recompilePattern(rec); b.err != nil {
 				return
 			}
@@ -218,8 +218,8 @@ func (e *edit) fileSlots(slots []uint32, wild int, order []persistent.OrderKey) 
 
 // reserveWild prepares the index for more routes with wildcards.
 func (e *edit) reserveWild(more int) {
-	e.s.index.Settle(e.owner)
-	e.s.index.ReserveWild(indexedRoutes{e.s}, more)
+	e.snapshot.index.Settle(e.owner)
+	e.snapshot.index.ReserveWild(indexedRoutes{e.snapshot}, more)
 }
 
 // inParts calls f for ranges that cover 0 to n, on all processors if n is large.

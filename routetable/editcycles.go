@@ -22,7 +22,7 @@ func (e *routeError) byOp(ops []Op) error {
 	for i, op := range slices.Backward(ops) {
 		switch op.Verb {
 		case VerbAdd, VerbInsert, VerbReplace, VerbReplaceAll:
-			if op.Route.Pattern != e.route.Pattern || (op.Verb != VerbReplaceAll && keyFor(op.Route.Mode, key(op.Route.Address)) != e.route.c.key) {
+			if op.Route.Pattern != e.route.Pattern || (op.Verb != VerbReplaceAll && keyFor(op.Route.Mode, key(op.Route.Address)) != e.route.compiled.key) {
 				continue
 			}
 		case VerbLoad:
@@ -41,7 +41,7 @@ func (e *routeError) byOp(ops []Op) error {
 // alternative of a glob that has no wildcard counts as a literal name. The search visits only the
 // routes that are reachable from the changed routes.
 func (e *edit) checkCycles(changed ChangeLists) error {
-	search := cycleSearch{s: e.s, state: map[string]visit{}}
+	search := cycleSearch{snapshot: e.snapshot, state: map[string]visit{}}
 	for _, routes := range [...]RouteList{changed.Added, changed.Updated} {
 		for i := routes.Len() - 1; i >= 0; i-- {
 			next, ok := routes.nextName(i)
@@ -50,14 +50,14 @@ func (e *edit) checkCycles(changed ChangeLists) error {
 			}
 			// Decoded ops must have the same result in every release, and earlier releases did not
 			// start a search at a glob.
-			if e.isDecoded && routes.isWild(i) && !routes.compiled(i).c.pattern.IsLiteral() {
+			if e.isDecoded && routes.isWild(i) && !routes.compiled(i).compiled.pattern.IsLiteral() {
 				continue
 			}
 			if !search.leadsOn(next) {
 				continue
 			}
 			r := routes.compiled(i)
-			for _, name := range r.c.pattern.Literals {
+			for _, name := range r.compiled.pattern.Literals {
 				if ring := search.findRing(name); ring != nil {
 					return &routeError{atLine(r, errRing(ring)), r}
 				}
@@ -69,8 +69,8 @@ func (e *edit) checkCycles(changed ChangeLists) error {
 
 // cycleSearch is a depth-first search among names, which visits each name once.
 type cycleSearch struct {
-	s     *Snapshot
-	state map[string]visit
+	snapshot *Snapshot
+	state    map[string]visit
 }
 
 type visit uint8
@@ -84,8 +84,8 @@ const (
 // leadsOn reports whether a name may lead to further names. Most names do not, and so cannot be
 // part of a cycle.
 func (c *cycleSearch) leadsOn(name string) bool {
-	if c.state[name] == unvisited && c.s.index.Count(index.Exact, name) > 0 {
-		if len(c.s.namesBehind(name)) > 0 {
+	if c.state[name] == unvisited && c.snapshot.index.Count(index.Exact, name) > 0 {
+		if len(c.snapshot.namesBehind(name)) > 0 {
 			return true
 		}
 		c.state[name] = hasNoRing
@@ -104,7 +104,7 @@ func (c *cycleSearch) findRing(start string) (ring []string) {
 		return nil
 	}
 	c.state[start] = onPath
-	path := []step{{start, c.s.namesBehind(start)}}
+	path := []step{{start, c.snapshot.namesBehind(start)}}
 	for len(path) > 0 {
 		top := &path[len(path)-1]
 		if len(top.next) == 0 {
@@ -123,7 +123,7 @@ func (c *cycleSearch) findRing(start string) (ring []string) {
 			return append(ring, name)
 		case unvisited:
 			c.state[name] = onPath
-			path = append(path, step{name, c.s.namesBehind(name)})
+			path = append(path, step{name, c.snapshot.namesBehind(name)})
 		}
 	}
 	return nil
@@ -145,7 +145,7 @@ func (s *Snapshot) namesBehind(name string) []string {
 	var names []string
 	for _, w := range s.index.Slots(index.Exact, name) {
 		r := s.routeOf(uint32(w))
-		if next, ok := nextName(r); ok && slices.Contains(r.c.pattern.Literals, name) {
+		if next, ok := nextName(r); ok && slices.Contains(r.compiled.pattern.Literals, name) {
 			names = append(names, next)
 		}
 	}
@@ -155,7 +155,7 @@ func (s *Snapshot) namesBehind(name string) []string {
 // nextName returns the name that a route with a literal address leads to, and false if it leads to
 // no name.
 func nextName(r *Route) (string, bool) {
-	h := r.c.match[0].Hop
+	h := r.compiled.match[0].Hop
 	if h == nil || !h.IsName() {
 		return "", false
 	}

@@ -63,7 +63,7 @@ func hasLoop(s *Snapshot) bool {
 		var next []string
 		for r := range s.Routes() {
 			target, isName := strings.CutPrefix(r.Address, "route:")
-			if isName && slices.ContainsFunc(names, func(name string) bool { return slices.Contains(r.c.pattern.Literals, name) }) {
+			if isName && slices.ContainsFunc(names, func(name string) bool { return slices.Contains(r.compiled.pattern.Literals, name) }) {
 				next = append(next, target)
 			}
 		}

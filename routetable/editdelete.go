@@ -58,12 +58,12 @@ func (e *edit) deletePattern(op *Op) error {
 // reads all records.
 func (e *edit) dropAll(is func(record) bool) (int, error) {
 	var gone []uint64
-	for rec := range e.s.records {
+	for rec := range e.snapshot.records {
 		if !is(rec) {
 			continue
 		}
 		if len(gone) == bulk { // Growing step by step would leave five times the garbage.
-			gone = slices.Grow(gone, e.s.Len()-bulk)
+			gone = slices.Grow(gone, e.snapshot.Len()-bulk)
 		}
 		gone = append(gone, rec.id())
 	}
@@ -108,13 +108,13 @@ func (e *edit) dropOrigin(origin string) (int, error) {
 		return e.dropAll(is)
 	}
 	var gone []uint32
-	for _, w := range e.s.index.Slots(index.Origin, origin) {
-		if rec := e.s.record(uint32(w)); rec != nil && is(rec) {
+	for _, w := range e.snapshot.index.Slots(index.Origin, origin) {
+		if rec := e.snapshot.record(uint32(w)); rec != nil && is(rec) {
 			gone = append(gone, rec.slot())
 		}
 	}
 	for _, slot := range gone {
-		e.drop(e.s.peekRoute(slot))
+		e.drop(e.snapshot.peekRoute(slot))
 	}
 	return len(gone), nil
 }

@@ -43,11 +43,11 @@ func (e *edit) do(op *Op) error {
 		if op.Match > MatchFirst {
 			return &RefusedError{What: "unknown match mode", Where: "match", Hint: "use all or first"}
 		}
-		if op.Match == e.s.match {
+		if op.Match == e.snapshot.match {
 			e.note("match is %s already", op.Match)
 		}
-		e.s.match = op.Match
-		if e.s.follows {
+		e.snapshot.match = op.Match
+		if e.snapshot.follows {
 			e.setMatchOf(ownMatchMark, op.Match)
 		}
 		return nil

@@ -118,8 +118,8 @@ const maxOverlapWarnings = 3
 
 // overlapFinder warns where a link route shares addresses with another configured route.
 type overlapFinder struct {
-	s     *Snapshot
-	reads int // how many records it may still read
+	snapshot *Snapshot
+	reads    int // how many records it may still read
 }
 
 // warnOverlaps appends the warnings about the routes that a small change adds or updates.
@@ -141,7 +141,7 @@ func (f *overlapFinder) warn(dst []Warning, r *Route) []Warning {
 	}
 	n := 0
 	f.overlapping(r, func(o *Route, addr string) {
-		if what := f.s.describeOverlap(r, o, addr); what != "" {
+		if what := f.snapshot.describeOverlap(r, o, addr); what != "" {
 			n++
 			if n <= maxOverlapWarnings {
 				dst = append(dst, warning(r, what))
@@ -158,8 +158,8 @@ func (f *overlapFinder) warn(dst []Warning, r *Route) []Warning {
 // wildcard pattern is compared with the whole table until the budget f.reads is spent. After that,
 // only one sample address is looked up.
 func (f *overlapFinder) overlapping(r *Route, found func(o *Route, addr string)) {
-	s := f.s
-	p := r.c.pattern
+	s := f.snapshot
+	p := r.compiled.pattern
 	sample, ok := p.Sample()
 	if !ok {
 		return
@@ -176,7 +176,7 @@ func (f *overlapFinder) overlapping(r *Route, found func(o *Route, addr string))
 			continue
 		}
 		o := s.peekRoute(rec.slot())
-		if addr, ok := sharedAddress(p, sample, o.c.pattern); ok {
+		if addr, ok := sharedAddress(p, sample, o.compiled.pattern); ok {
 			found(o, addr)
 		}
 	}

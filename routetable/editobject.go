@@ -38,10 +38,10 @@ func (e *edit) object(op *Op) error {
 		return &RefusedError{What: "its name is empty or longer than 1 KiB", Where: "object"}
 	case len(op.Text) > maxObjectText:
 		return &RefusedError{What: "its text is longer than 1 MiB", Where: op.Object}
-	case e.s.objects[op.Object] == op.Text && op.Text == "":
+	case e.snapshot.objects[op.Object] == op.Text && op.Text == "":
 		e.note("there is no %s", op.Object)
 		return nil
-	case e.s.objects[op.Object] == op.Text:
+	case e.snapshot.objects[op.Object] == op.Text:
 		e.note("%s is unchanged", op.Object)
 		return nil
 	}
@@ -65,22 +65,22 @@ func (s *Snapshot) checkObjects() error {
 func (e *edit) setObject(name, text string) {
 	if e.objects == nil {
 		e.objects = map[string]bool{}
-		e.s.objects = maps.Clone(e.s.objects)
-		if e.s.objects == nil {
-			e.s.objects = map[string]string{}
+		e.snapshot.objects = maps.Clone(e.snapshot.objects)
+		if e.snapshot.objects == nil {
+			e.snapshot.objects = map[string]string{}
 		}
 	}
 	e.objects[name] = true
-	e.s.objects[name] = text
+	e.snapshot.objects[name] = text
 	if text == "" {
-		delete(e.s.objects, name)
+		delete(e.snapshot.objects, name)
 	}
 }
 
 // objectChanges returns the objects that the edit changed, sorted by name.
 func (e *edit) objectChanges() (list []ObjectChange) {
 	for _, name := range slices.Sorted(maps.Keys(e.objects)) {
-		if was, now := e.base.objects[name], e.s.objects[name]; was != now {
+		if was, now := e.base.objects[name], e.snapshot.objects[name]; was != now {
 			list = append(list, ObjectChange{name, was, now})
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func (e *edit) listPacked(c *Change) (configured bool) {
 	gone := 0
 	for _, x := range e.touched {
-		if x.ref != 0 && *e.s.slots.At(int(uint32(x.id))) == 0 {
+		if x.ref != 0 && *e.snapshot.slots.At(int(uint32(x.id))) == 0 {
 			gone++
 		}
 	}
@@ -25,7 +25,7 @@ func (e *edit) listPacked(c *Change) (configured bool) {
 	var a, b Route
 	for _, x := range e.touched {
 		was := e.recordOf(x.ref)
-		now := e.s.record(uint32(x.id))
+		now := e.snapshot.record(uint32(x.id))
 		switch {
 		case was == nil && now == nil:
 			continue
@@ -60,7 +60,7 @@ type arrival struct {
 // record to the slot of the given id. putRecords does nothing and reports false if a position is
 // taken.
 func (e *edit) putRecords(n int, at func(i int) arrival, write func(i int, id uint64)) (done bool, err error) {
-	keys := make([]persistent.OrderKey, n, n+e.s.Len())
+	keys := make([]persistent.OrderKey, n, n+e.snapshot.Len())
 	ids := e.ids
 	fresh := 0
 	for i := range keys {
@@ -71,7 +71,7 @@ func (e *edit) putRecords(n int, at func(i int) arrival, write func(i int, id ui
 		}
 		keys[i] = persistent.OrderKey{Pos: x.pos, Order: int32(x.order), Slot: uint32(x.id)}
 	}
-	order, ok := e.s.order.Merge(keys)
+	order, ok := e.snapshot.order.Merge(keys)
 	if !ok {
 		return false, nil
 	}
@@ -88,7 +88,7 @@ func (e *edit) putRecords(n int, at func(i int) arrival, write func(i int, id ui
 		}
 		write(i, id)
 		slots[i] = uint32(id)
-		if e.s.record(slots[i]).isWild() {
+		if e.snapshot.record(slots[i]).isWild() {
 			wild++
 		}
 	}
@@ -104,7 +104,7 @@ func (e *edit) writeCopy(rec record, id uint64, pos int64) {
 
 // putPacked is putRecords for the routes of a packed load that have the given indexes.
 func (l *loading) putPacked(routes []int32) (done bool, err error) {
-	e := l.e
+	e := l.edit
 	return e.putRecords(len(routes), func(n int) arrival {
 		i := int(routes[n])
 		x := arrival{spot: spot{l.routes.order(i), l.pos[i]}}
@@ -125,7 +125,7 @@ func (l *loading) putPacked(routes []int32) (done bool, err error) {
 
 // changePacked is edit.change for route i of a packed load, whose record in the table is old.
 func (l *loading) changePacked(i int, old record) {
-	e := l.e
+	e := l.edit
 	address := l.routes.records[i].address()
 	if l.merging {
 		address = old.address()
@@ -140,18 +140,18 @@ func (l *loading) changePacked(i int, old record) {
 	}
 	e.touch(old.id(), nil, nil)
 	l.writeRoute(i, old.id(), old.origin(), address)
-	rec := e.s.record(old.slot())
+	rec := e.snapshot.record(old.slot())
 	if rec.orderKey() != old.orderKey() {
-		e.s.order.Remove(old.orderKey(), e.owner)
-		e.s.order.Add(rec.orderKey(), e.owner)
+		e.snapshot.order.Remove(old.orderKey(), e.owner)
+		e.snapshot.order.Add(rec.orderKey(), e.owner)
 	}
-	e.s.whens += rec.predicates() - old.predicates()
+	e.snapshot.whens += rec.predicates() - old.predicates()
 }
 
 // writeRoute writes the record of route i to the slot of id, with the route's new position and the
 // given origin and address.
 func (l *loading) writeRoute(i int, id uint64, origin, address string) {
-	e := l.e
+	e := l.edit
 	rec := l.routes.records[i]
 	switch {
 	case origin != rec.origin() || address != rec.address():
@@ -183,10 +183,10 @@ func (l *loading) adopt(n int) {
 	if l.chunks == nil || l.chunks.list == nil || l.origin != OriginOperator || 4*n < len(l.old) {
 		return
 	}
-	e := l.e
+	e := l.edit
 	records := l.routes.records
 	l.adopted = make([]uint64, 0, len(records))
-	for c, first := range e.t.arena.adopt(l.chunks.list) {
+	for c, first := range e.table.arena.adopt(l.chunks.list) {
 		b := l.chunks.list[c]
 		for at := 0; at < len(b) && len(records) > 0; {
 			if rec := records[0]; &rec[0] == &b[at] {
@@ -198,16 +198,16 @@ func (l *loading) adopt(n int) {
 			}
 		}
 	}
-	e.s.chunks = e.t.arena.chunks
+	e.snapshot.chunks = e.table.arena.chunks
 	l.chunks.list = nil
 	e.written = slices.Grow(e.written, len(l.old))
 }
 
 // useAdopted points the slot of route i at its record in the adopted memory.
 func (l *loading) useAdopted(i int) {
-	e := l.e
+	e := l.edit
 	ref := l.adopted[i]
-	e.t.arena.revive(ref)
+	e.table.arena.revive(ref)
 	e.written = append(e.written, ref)
 	e.setSlot(l.routes.records[i].slot(), ref)
 }
@@ -217,9 +217,9 @@ func (l *loading) useAdopted(i int) {
 // be half dead, and compacting them would need a third copy.
 func (l *loading) moveUnchanged() {
 	for i := range l.adopted {
-		old := l.e.recordOf(l.old[i])
+		old := l.edit.recordOf(l.old[i])
 		twin := l.routes.records[i]
-		if len(old) == len(twin) && *l.e.s.slots.At(int(old.slot())) == l.old[i] && old.address() == twin.address() && old.origin() == twin.origin() {
+		if len(old) == len(twin) && *l.edit.snapshot.slots.At(int(old.slot())) == l.old[i] && old.address() == twin.address() && old.origin() == twin.origin() {
 			copy(twin, old)
 			l.useAdopted(i)
 		}

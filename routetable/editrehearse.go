@@ -43,7 +43,7 @@ func (t *Table) Rehearse(plan func(*Snapshot) ([]Op, error)) (r Rehearsal, err e
 		return r, err
 	}
 	e := r.Before.newRehearsal(past)
-	e.t.watched.Store(t.watched.Load())
+	e.table.watched.Store(t.watched.Load())
 	r.After, r.Change, err = e.rehearse(ops)
 	if !r.Change.Changed() {
 		r.After = r.Before

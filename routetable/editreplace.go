@@ -31,7 +31,7 @@ func (e *edit) set(op *Op) error {
 	if r.Retry < 0 {
 		r.Retry = -1
 	}
-	if err := e.compile(&r, old.c.pattern); err != nil {
+	if err := e.compile(&r, old.compiled.pattern); err != nil {
 		return err
 	}
 	if r.Pick != old.Pick || r.Fallback != old.Fallback {
@@ -63,16 +63,16 @@ func (e *edit) replace(op *Op) error {
 	if named&ColName == 0 {
 		r.Name = first.Name
 	}
-	if err := e.compile(r, first.c.pattern); err != nil {
+	if err := e.compile(r, first.compiled.pattern); err != nil {
 		return err
 	}
-	if equal := e.find(r.Pattern, r.c.key, first.Origin); equal != nil && equal.ID != first.ID {
+	if equal := e.find(r.Pattern, r.compiled.key, first.Origin); equal != nil && equal.ID != first.ID {
 		e.drop(equal)
 		e.note("a later duplicate of the route is removed")
 	}
-	if r.c.key == first.c.key {
+	if r.compiled.key == first.compiled.key {
 		// The address is kept as it was written.
-		r.Address, r.c = first.Address, r.c.withAddress(first.c, r)
+		r.Address, r.compiled = first.Address, r.compiled.withAddress(first.compiled, r)
 		if sameColumns(first, r) {
 			e.note("already there")
 			return nil
@@ -122,26 +122,26 @@ func (e *edit) replaceAll(op *Op) error {
 	var routes []*Route
 	exists := map[string]*Route{}
 	for _, r := range old {
-		exists[r.c.key] = r
+		exists[r.compiled.key] = r
 	}
 	seen := map[string]bool{}
 	for _, a := range op.Addresses {
 		with := *op
 		with.Route.Address = a
 		r, named := routeOf(&with)
-		if err := e.compile(r, old[0].c.pattern); err != nil {
+		if err := e.compile(r, old[0].compiled.pattern); err != nil {
 			return err
 		}
-		if seen[r.c.key] {
+		if seen[r.compiled.key] {
 			e.note("%s is given twice", arrowField(MaskUserinfo(a)))
 			continue
 		}
-		seen[r.c.key] = true
-		if o := exists[r.c.key]; o != nil {
+		seen[r.compiled.key] = true
+		if o := exists[r.compiled.key]; o != nil {
 			r.ID = o.ID
 			r.Origin = o.Origin
 			r.Address = o.Address
-			r.c = r.c.withAddress(o.c, r)
+			r.compiled = r.compiled.withAddress(o.compiled, r)
 			if named&ColNote == 0 {
 				r.Note = o.Note
 			}
@@ -172,7 +172,7 @@ func (e *edit) replaceAll(op *Op) error {
 		}
 		r.pos = old[0].pos
 		if i > 0 {
-			r.pos = e.posBeside(e.s.Row(last), false)
+			r.pos = e.posBeside(e.snapshot.Row(last), false)
 		}
 		if r.ID == 0 {
 			e.put(r)

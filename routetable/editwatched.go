@@ -88,7 +88,7 @@ func (files watchedFiles) changedRoutes(origin string, f *finder) iter.Seq2[reco
 		}
 		for slot := range uint32(loaded.slots.Len()) {
 			was := loaded.record(slot)
-			if was == nil || bytes.Equal(was, f.s.record(slot)) || was.origin() != origin {
+			if was == nil || bytes.Equal(was, f.snapshot.record(slot)) || was.origin() != origin {
 				continue
 			}
 			if !yield(was, f.findNormal(was.pattern(), was.key(), origin)) {
@@ -101,23 +101,23 @@ func (files watchedFiles) changedRoutes(origin string, f *finder) iter.Seq2[reco
 // takeOver transfers routes from the operator to the load's origin. It transfers each route that
 // the file contains now, or contained when it was last loaded.
 func (l *loading) takeOver() {
-	e := l.e
+	e := l.edit
 	var slots []uint32
-	for _, now := range e.t.watchedFiles().changedRoutes(l.origin, &e.finder) {
+	for _, now := range e.table.watchedFiles().changedRoutes(l.origin, &e.finder) {
 		if now != nil && Shared(now.origin()) {
 			slots = append(slots, now.slot())
 		}
 	}
 	for _, slot := range slots {
-		e.setOrigin(e.s.peekRoute(slot), l.origin)
+		e.setOrigin(e.snapshot.peekRoute(slot), l.origin)
 	}
 	for i, ref := range l.old {
 		old := e.recordOf(ref)
 		if old == nil || !Shared(old.origin()) {
 			continue
 		}
-		e.setOrigin(e.s.peekRoute(old.slot()), l.origin)
-		l.old[i] = *e.s.slots.At(int(old.slot()))
+		e.setOrigin(e.snapshot.peekRoute(old.slot()), l.origin)
+		l.old[i] = *e.snapshot.slots.At(int(old.slot()))
 	}
 }
 
@@ -129,20 +129,20 @@ func (e *edit) setOrigin(old *Route, origin string) {
 
 // giveRoutesToFiles applies the rules of SetWatchedFiles to an edit whose ops are done.
 func (e *edit) giveRoutesToFiles() {
-	files := e.t.watchedFiles()
+	files := e.table.watchedFiles()
 	if len(files) == 0 || e.mirrored || e.reloads {
 		return
 	}
 	var added []int // indexes of touched
 	for i, x := range e.touched {
-		if addsOperatorRoute(e.recordOf(x.ref), e.s.record(uint32(x.id))) {
+		if addsOperatorRoute(e.recordOf(x.ref), e.snapshot.record(uint32(x.id))) {
 			added = append(added, i)
 		}
 	}
 	if len(added) > 0 {
 		ownerOf := e.newOwnerLookup(files)
 		for _, i := range added {
-			if origin := ownerOf(e.s.record(uint32(e.touched[i].id))); origin != "" {
+			if origin := ownerOf(e.snapshot.record(uint32(e.touched[i].id))); origin != "" {
 				e.setOrigin(e.touchedRoute(i), origin)
 			}
 		}
@@ -162,7 +162,7 @@ func addsOperatorRoute(was, now record) bool {
 // Route still has its line number in the file.
 func (e *edit) touchedRoute(i int) *Route {
 	if e.packed {
-		return e.s.peekRoute(uint32(e.touched[i].id))
+		return e.snapshot.peekRoute(uint32(e.touched[i].id))
 	}
 	return e.versions[i].now
 }
@@ -200,7 +200,7 @@ func (e *edit) editedFileRoutes(files watchedFiles) iter.Seq[record] {
 			if was == nil || files[was.origin()] == nil {
 				continue
 			}
-			now := e.s.record(uint32(x.id))
+			now := e.snapshot.record(uint32(x.id))
 			if now != nil && was.decode(&before) && now.decode(&after) && sameRoute(&before, &after) {
 				continue
 			}

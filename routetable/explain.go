@@ -261,7 +261,7 @@ func nowhere(candidates []Candidate, optional bool) string {
 // whyNot says why a route whose pattern fits is not used. winner is the first used route that is
 // not optional, or nil. first is the description of winner.
 func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, property func(string) (string, bool)) string {
-	if w := r.c.when; w != nil && (property == nil || !w.Match(property)) {
+	if w := r.compiled.when; w != nil && (property == nil || !w.Match(property)) {
 		return whyDeclined(r, property)
 	}
 	switch {
@@ -276,7 +276,7 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 			return "senders take another link route: " + first
 		}
 		return "a link route outranks it: " + first
-	case winner.c.pattern.Match(addr) && !r.c.pattern.Match(addr):
+	case winner.compiled.pattern.Match(addr) && !r.compiled.pattern.Match(addr):
 		return "the address is not treated as a plain name, since a route of the topic was found: " + first
 	case r.Fallback && !winner.Fallback:
 		return "fallback: another route was found: " + first
@@ -284,7 +284,7 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 		return "optional: the search ended before it, at " + first
 	}
 	mode := s.mode(addr)
-	if !r.c.pattern.Match(addr) {
+	if !r.compiled.pattern.Match(addr) {
 		mode = s.mode("") // The route fits the address as a plain name.
 	}
 	switch mode {
@@ -363,7 +363,7 @@ func (s *Snapshot) unguarded(addr string) []*pattern.Pattern {
 		if len(found) == maxNear || rec == nil || rec.flags()&recWild == 0 {
 			continue
 		}
-		p := s.routeOf(slot).c.pattern
+		p := s.routeOf(slot).compiled.pattern
 		fits := slices.ContainsFunc(p.Forms, func(f pattern.Form) bool { return f.Matches(addr) })
 		if fits && !p.Fits(addr) && !slices.ContainsFunc(found, func(o *pattern.Pattern) bool { return o.Text == p.Text }) {
 			found = append(found, p)

@@ -291,8 +291,8 @@ func (f *File) addRoute(r *fileRoute, at place) error {
 		f.pending = append(f.pending, ZeroWeightWarning)
 	}
 	if k := f.packer; k != nil {
-		k.c = compiled{}
-		if err := r.compile(&k.c, k.compilePattern, at); err != nil {
+		k.compiled = compiled{}
+		if err := r.compile(&k.compiled, k.compilePattern, at); err != nil {
 			return err
 		}
 		k.add(route)
@@ -371,7 +371,7 @@ func (f *File) check() error {
 	var r Route
 	for i := range f.Routes {
 		r = f.Routes[i]
-		r.c = f.compiled[i]
+		r.compiled = f.compiled[i]
 		f.Warnings = s.warnRoute(f.Warnings, &r)
 		if unindexed > manyUnindexed {
 			f.Warnings = warnUnindexed(f.Warnings, &r)

@@ -112,7 +112,7 @@ func (x *excerpt) findUnchanged(f *File) {
 	records := x.old.records
 	x.slots = make([]uint32, len(records))
 	x.shown = make([]bool, len(records))
-	x.indexes = make([]int32, x.table.s.slots.Len())
+	x.indexes = make([]int32, x.table.snapshot.slots.Len())
 	var a, b Route
 	for i, rec := range records {
 		now := x.table.findRecord(rec.pattern(), rec.address(), rec.keyHash(), OriginOperator)
@@ -234,7 +234,7 @@ func (x *excerpt) restore(text string) (parts []string, ok bool) {
 		line += strings.Count(before, "\n") + 1
 		followUpTo(line - 1)
 		for _, slot := range x.slots[run.from:run.to] {
-			follow(x.table.s.record(slot))
+			follow(x.table.snapshot.record(slot))
 		}
 		parts = append(parts, before, run.text)
 		text = after

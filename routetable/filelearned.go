@@ -50,7 +50,7 @@ func (f *finder) stores(rec record) bool {
 	if Configured(origin) {
 		return true
 	}
-	return f.s.isStored(origin) && f.findRecord(rec.pattern(), rec.address(), rec.keyHash(), OriginOperator) == nil
+	return f.snapshot.isStored(origin) && f.findRecord(rec.pattern(), rec.address(), rec.keyHash(), OriginOperator) == nil
 }
 
 // DropWatched removes the routes and the match mode that come from a mirror's own table files. f

@@ -94,11 +94,11 @@ func (f *File) DropText() {
 
 // routeScratch is reusable memory for compiling one route at a time.
 type routeScratch struct {
-	route   Route
-	c       compiled
-	pattern pattern.Pattern
-	literal pattern.PlainStorage
-	wild    pattern.Scratch
+	route    Route
+	compiled compiled
+	pattern  pattern.Pattern
+	literal  pattern.PlainStorage
+	wild     pattern.Scratch
 }
 
 // recompilePattern compiles the pattern of a record that was checked before.
@@ -146,11 +146,11 @@ func (k *packer) compilePattern(text string) (*pattern.Pattern, error) {
 	return &k.pattern, nil
 }
 
-// add packs a route that is compiled into k.c.
+// add packs a route that is compiled into k.compiled.
 func (k *packer) add(route *Route) {
 	r := &k.route
 	*r = *route
-	r.c = &k.c
+	r.compiled = &k.compiled
 	k.buffer = appendRecord(k.buffer[:0], r)
 	last := len(k.chunks) - 1
 	if last < 0 || len(k.buffer) > cap(k.chunks[last])-len(k.chunks[last]) {
@@ -169,15 +169,15 @@ func (k *packer) add(route *Route) {
 		k.warnings = slices.Grow(k.warnings, max(0, cap(k.records)-len(k.warnings)))
 	}
 	k.warnings = k.empty.warnRoute(k.warnings, r)
-	if p := k.c.pattern; !p.IsPlain() && index.IsUnindexed(p) {
+	if p := k.compiled.pattern; !p.IsPlain() && index.IsUnindexed(p) {
 		k.unindexed = append(k.unindexed, len(k.records))
 	}
-	if name, ok := nextName(r); ok && len(k.c.pattern.Literals) > 0 {
+	if name, ok := nextName(r); ok && len(k.compiled.pattern.Literals) > 0 {
 		k.names = append(k.names, len(k.records))
 		k.targets[index.Hash(name)] = struct{}{}
 	}
 	k.records = append(k.records, rec)
-	k.hashes = append(k.hashes, routeHash(r.Pattern, k.c.key))
+	k.hashes = append(k.hashes, routeHash(r.Pattern, k.compiled.key))
 }
 
 // checkPacked is the part of check that is specific to a packed file. It finds duplicate routes. It

@@ -110,7 +110,7 @@ func (t *Table) History(before uint64, limit int) []Revision {
 // newEntry returns the history entry for a finished edit, or nil if there is nothing to record.
 func newEntry(a Author, ops []Op, e *edit, c *Change) *historyEntry {
 	listed := c.Revision != e.base.revision
-	if e.s.follows || (!listed && !slices.ContainsFunc(e.stayed, func(r stayed) bool { return r.was != r.now })) {
+	if e.snapshot.follows || (!listed && !slices.ContainsFunc(e.stayed, func(r stayed) bool { return r.was != r.now })) {
 		return nil
 	}
 	if a.At.IsZero() {
@@ -274,7 +274,7 @@ func (x *historyEntry) appendHead(dst []byte) []byte {
 
 // readEntry decodes what appendTo wrote. It accepts arbitrary bytes, and does not retain b.
 func readEntry(b []byte) (*historyEntry, error) {
-	r := reader{b: b}
+	r := reader{data: b}
 	flags := r.byte()
 	x := &historyEntry{unlisted: flags&entryUnlisted != 0}
 	x.Revision.Revision = r.number()
@@ -292,11 +292,11 @@ func readEntry(b []byte) (*historyEntry, error) {
 		return nil, errEntry
 	}
 	if flags&entryHasUndo != 0 {
-		x.undo = slices.Clone(undo(r.b))
+		x.undo = slices.Clone(undo(r.data))
 		if !x.undo.valid() {
 			return nil, errEntry
 		}
-	} else if len(r.b) > 0 {
+	} else if len(r.data) > 0 {
 		return nil, errEntry
 	}
 	return x, nil

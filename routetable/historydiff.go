@@ -106,7 +106,7 @@ func (d *PackedDiff) Len() int { return len(d.pairs) }
 // At returns difference i, which is Rows[i] of the equivalent [Diff].
 func (d *PackedDiff) At(i int) Difference {
 	p := d.pairs[i]
-	x := Difference{Before: p.before.decode(p.a), After: p.after.decode(p.b), Moved: p.isSame}
+	x := Difference{Before: p.before.decode(p.first), After: p.after.decode(p.second), Moved: p.isSame}
 	if d.isLoad && x.After != nil {
 		x.After.Origin = OriginOperator
 		if x.Before != nil {
@@ -219,7 +219,7 @@ func (e *edit) distinctRoutes(routes []Route) (RouteList, error) {
 		if err := e.loadRoute(r, &routes[i], OriginOperator, nil); err != nil {
 			return RouteList{}, err
 		}
-		if k := (routeKey{r.Pattern, r.c.key}); !seen[k] {
+		if k := (routeKey{r.Pattern, r.compiled.key}); !seen[k] {
 			seen[k] = true
 			distinct = append(distinct, appendRecord(nil, r))
 		}
@@ -308,7 +308,7 @@ func (ref recordRef) decode(at spot) *Route {
 // the type is kept small.
 type pair struct {
 	before, after recordRef
-	a, b          spot
+	first, second spot
 	index         int // lets a caller of longestRun identify the pair
 
 	kept   int32 // the number of unmoved routes that come before this route
@@ -332,11 +332,11 @@ func (c *comparison) add(before, after placed) {
 	var p pair
 	if before.rec != nil {
 		p.before = recordRef{&before.rec[0]}
-		p.a = spot{before.rec.order(), before.pos}
+		p.first = spot{before.rec.order(), before.pos}
 	}
 	if after.rec != nil {
 		p.after = recordRef{&after.rec[0]}
-		p.b = spot{after.rec.order(), after.pos}
+		p.second = spot{after.rec.order(), after.pos}
 	}
 	if before.rec != nil && after.rec != nil {
 		before.rec.decode(&c.before)
@@ -359,7 +359,7 @@ func (c *comparison) diff() *PackedDiff {
 			same = append(same, p)
 		}
 	}
-	slices.SortFunc(same, func(x, y *pair) int { return x.a.compare(y.a) })
+	slices.SortFunc(same, func(x, y *pair) int { return x.first.compare(y.first) })
 	stay := longestRun(same)
 	for _, p := range stay {
 		p.stay = true
@@ -373,9 +373,9 @@ func (c *comparison) diff() *PackedDiff {
 		// The spots of the unmoved routes ascend in both tables.
 		p.kept = int32(sort.Search(len(stay), func(i int) bool {
 			if p.isGone() {
-				return stay[i].a.compare(p.a) > 0
+				return stay[i].first.compare(p.first) > 0
 			}
-			return stay[i].b.compare(p.b) > 0
+			return stay[i].second.compare(p.second) > 0
 		}))
 		differing = append(differing, p)
 	}
@@ -393,16 +393,16 @@ func (c *comparison) order(x, y *pair) int {
 	yGone := y.isGone()
 	if xGone == yGone {
 		if xGone {
-			return x.a.compare(y.a)
+			return x.first.compare(y.first)
 		}
-		return x.b.compare(y.b)
+		return x.second.compare(y.second)
 	}
 	if c.oneNumbering {
 		at := func(p *pair, gone bool) spot {
 			if gone {
-				return p.a
+				return p.first
 			}
-			return p.b
+			return p.second
 		}
 		if o := at(x, xGone).compare(at(y, yGone)); o != 0 {
 			return o
@@ -416,11 +416,11 @@ func (c *comparison) order(x, y *pair) int {
 
 // longestRun returns the longest subsequence of pairs in which the spots b ascend.
 func longestRun(pairs []*pair) []*pair {
-	// ends[n] is the index of the pair with the lowest spot b that ends a run of length n+1.
+	// ends[n] is the index of the pair with the lowest second spot that ends a run of length n+1.
 	ends := make([]int, 0, len(pairs))
 	back := make([]int, len(pairs))
 	for i, p := range pairs {
-		n := sort.Search(len(ends), func(n int) bool { return pairs[ends[n]].b.compare(p.b) >= 0 })
+		n := sort.Search(len(ends), func(n int) bool { return pairs[ends[n]].second.compare(p.second) >= 0 })
 		back[i] = -1
 		if n > 0 {
 			back[i] = ends[n-1]

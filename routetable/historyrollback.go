@@ -26,7 +26,7 @@ type goal struct {
 // rollback restores the revision op.To. It must be the only op of its edit.
 func (e *edit) rollback(op *Op) error {
 	s := e.base
-	entries, err := e.t.history.since(s, op.To)
+	entries, err := e.table.history.since(s, op.To)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (e *edit) rollback(op *Op) error {
 			goals = e.goalsAnew(p, d)
 		}
 	}
-	e.s.match = p.match
+	e.snapshot.match = p.match
 	for name, text := range p.objects {
 		e.setObject(name, text)
 	}
@@ -203,13 +203,13 @@ func (s *Snapshot) differing(p *past) []goal {
 // goalsAnew returns goals that renumber all routes of the table. Learned routes keep their relative
 // order. Each stays after the nearest preceding configured route that does not move.
 func (e *edit) goalsAnew(p *past, d *PackedDiff) []goal {
-	present := slices.AppendSeq(make([]record, 0, e.s.Len()), e.s.records)
+	present := slices.AppendSeq(make([]record, 0, e.snapshot.Len()), e.snapshot.records)
 	slices.SortFunc(present, func(a, b record) int { return cmp.Compare(a.pos(), b.pos()) })
 	goals := p.configuredGoals(present, d)
 	var both []*pair // the routes in both revisions; index is the slot
 	for _, g := range goals {
 		if g.now != nil && g.then != nil {
-			both = append(both, &pair{b: spot{pos: g.pos}, index: int(g.now.slot())})
+			both = append(both, &pair{second: spot{pos: g.pos}, index: int(g.now.slot())})
 		}
 	}
 	stay := longestRun(both)

@@ -142,10 +142,10 @@ type undoItem struct {
 // read decodes the undo, and calls the functions for its parts in order. It reports whether the
 // bytes are well formed.
 func (u undo) read(match func(MatchMode), shifts func([]shift), item func(undoItem)) bool {
-	r := reader{b: u}
+	r := reader{data: u}
 	mode := MatchMode(r.byte())
 	count := r.number()
-	if r.bad || mode > MatchFirst || count > uint64(len(r.b)) {
+	if r.bad || mode > MatchFirst || count > uint64(len(r.data)) {
 		return false
 	}
 	match(mode)
@@ -159,7 +159,7 @@ func (u undo) read(match func(MatchMode), shifts func([]shift), item func(undoIt
 		}
 		shifts(list)
 	}
-	for len(r.b) > 0 && !r.bad {
+	for len(r.data) > 0 && !r.bad {
 		switch r.byte() {
 		case itemAbsent:
 			it := undoItem{pattern: r.text(), key: r.text()}
@@ -168,11 +168,11 @@ func (u undo) read(match func(MatchMode), shifts func([]shift), item func(undoIt
 			}
 			item(it)
 		case itemRoute:
-			rec, rest, ok := readRecord(r.b)
+			rec, rest, ok := readRecord(r.data)
 			if !ok {
 				return false
 			}
-			r.b = rest
+			r.data = rest
 			item(undoItem{pattern: rec.pattern(), route: rec})
 		case itemObject:
 			it := undoItem{object: r.text(), text: r.text()}
@@ -286,37 +286,37 @@ func appendText(dst []byte, s string) []byte {
 // reader decodes untrusted bytes. After the first error, bad is set and every method returns a zero
 // value.
 type reader struct {
-	b   []byte
-	bad bool
+	data []byte
+	bad  bool
 }
 
 func (r *reader) skip(n int) {
 	if n <= 0 {
-		r.b = nil
+		r.data = nil
 		r.bad = true
 		return
 	}
-	r.b = r.b[n:]
+	r.data = r.data[n:]
 }
 
 func (r *reader) byte() byte {
-	if len(r.b) == 0 {
+	if len(r.data) == 0 {
 		r.bad = true
 		return 0
 	}
-	c := r.b[0]
-	r.b = r.b[1:]
+	c := r.data[0]
+	r.data = r.data[1:]
 	return c
 }
 
 func (r *reader) number() uint64 {
-	n, used := binary.Uvarint(r.b)
+	n, used := binary.Uvarint(r.data)
 	r.skip(used)
 	return n
 }
 
 func (r *reader) signed() int64 {
-	n, used := binary.Varint(r.b)
+	n, used := binary.Varint(r.data)
 	r.skip(used)
 	return n
 }
@@ -330,12 +330,12 @@ func (r *reader) count() int {
 // text reads a length and a string. The result shares the reader's bytes.
 func (r *reader) text() string {
 	n := r.number()
-	if n > uint64(len(r.b)) {
-		r.b = nil
+	if n > uint64(len(r.data)) {
+		r.data = nil
 		r.bad = true
 		return ""
 	}
-	s := record(r.b).text(0, int(n))
-	r.b = r.b[n:]
+	s := record(r.data).text(0, int(n))
+	r.data = r.data[n:]
 	return s
 }

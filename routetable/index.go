@@ -14,16 +14,16 @@ func entryOf(slot uint32, p *pattern.Pattern, origin string) index.Entry {
 }
 
 // entry is entryOf for a compiled route that has its slot.
-func (r *Route) entry() index.Entry { return entryOf(uint32(r.ID), r.c.pattern, r.Origin) }
+func (r *Route) entry() index.Entry { return entryOf(uint32(r.ID), r.compiled.pattern, r.Origin) }
 
 // indexedRoutes gives the index access to the routes of a snapshot.
-type indexedRoutes struct{ s *Snapshot }
+type indexedRoutes struct{ snapshot *Snapshot }
 
-func (x indexedRoutes) Entry(slot uint32) index.Entry { return x.s.peekRoute(slot).entry() }
+func (x indexedRoutes) Entry(slot uint32) index.Entry { return x.snapshot.peekRoute(slot).entry() }
 
 func (x indexedRoutes) EachWild(f func(slot uint32, p *pattern.Pattern)) {
 	var scratch routeScratch
-	for rec := range x.s.records {
+	for rec := range x.snapshot.records {
 		if rec.isWild() && scratch.recompilePattern(rec) == nil {
 			f(rec.slot(), &scratch.pattern)
 		}

@@ -79,10 +79,10 @@ func (c *compact) build(s *Snapshot) {
 			c.wild = nil
 			return
 		}
-		for _, lit := range r.c.pattern.Literals {
+		for _, lit := range r.compiled.pattern.Literals {
 			literals = append(literals, exactRoute{index.Hash(lit), r})
 		}
-		if len(r.c.pattern.Forms) == 0 {
+		if len(r.compiled.pattern.Forms) == 0 {
 			continue
 		}
 		if len(c.wild) == 64 {
@@ -90,7 +90,7 @@ func (c *compact) build(s *Snapshot) {
 			return
 		}
 		c.wild = append(c.wild, r)
-		patterns = append(patterns, r.c.pattern)
+		patterns = append(patterns, r.compiled.pattern)
 	}
 	c.sieve = index.NewSieve(patterns)
 	c.exact = make([]exactRoute, 1<<bits.Len(uint(2*len(literals))))
@@ -110,7 +110,7 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 		if e.route == nil {
 			break
 		}
-		if e.hash == hash && ((e.route.plain && e.route.group.Pattern == addr) || (!e.route.plain && e.route.c.pattern.Fits(addr))) {
+		if e.hash == hash && ((e.route.plain && e.route.group.Pattern == addr) || (!e.route.plain && e.route.compiled.pattern.Fits(addr))) {
 			dst = append(dst, e.route)
 		}
 	}
@@ -123,7 +123,7 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 	}
 	for ; set != 0; set &= set - 1 {
 		r := c.wild[bits.TrailingZeros64(set)]
-		if r.c.pattern.Fits(addr) {
+		if r.compiled.pattern.Fits(addr) {
 			dst = append(dst, r)
 		}
 	}

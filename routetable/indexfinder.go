@@ -14,8 +14,8 @@ import (
 //
 // The table keeps its indexes from edit to edit, and edit.setSlot updates them.
 type finder struct {
-	s       *Snapshot
-	indexes map[string]*patternIndex // keyed by pattern
+	snapshot *Snapshot
+	indexes  map[string]*patternIndex // keyed by pattern
 }
 
 func newFinder(s *Snapshot) *finder { return &finder{s, map[string]*patternIndex{}} }
@@ -87,11 +87,11 @@ func (f *finder) replace(old, rec record) {
 
 // indexOf returns the index of a pattern, or nil if the pattern has few routes.
 func (f *finder) indexOf(text string, kind index.Kind) *patternIndex {
-	if c := f.indexes[text]; c != nil || f.s.index.Count(kind, text) <= manyRoutes {
+	if c := f.indexes[text]; c != nil || f.snapshot.index.Count(kind, text) <= manyRoutes {
 		return c
 	}
 	c := &patternIndex{}
-	f.s.recordsOfKind(kind, text, func(rec record) bool { c.add(rec); return true })
+	f.snapshot.recordsOfKind(kind, text, func(rec record) bool { c.add(rec); return true })
 	if c.byKey.Len() > 0 {
 		f.indexes[strings.Clone(text)] = c
 	}
@@ -102,11 +102,11 @@ func (f *finder) indexOf(text string, kind index.Kind) *patternIndex {
 func (f *finder) withHash(text string, kind index.Kind, hash uint32, yield func(record) bool) {
 	c := f.indexOf(text, kind)
 	if c == nil {
-		f.s.recordsOfKind(kind, text, func(rec record) bool { return rec.keyHash() != hash || yield(rec) })
+		f.snapshot.recordsOfKind(kind, text, func(rec record) bool { return rec.keyHash() != hash || yield(rec) })
 		return
 	}
 	for _, w := range c.byKey.Get(spreadKey(hash)) {
-		if rec := f.s.record(uint32(w)); rec.keyHash() == hash && !yield(rec) {
+		if rec := f.snapshot.record(uint32(w)); rec.keyHash() == hash && !yield(rec) {
 			return
 		}
 	}
@@ -121,11 +121,11 @@ func (s *Snapshot) reaches(origin, other string) bool {
 
 // find is like Snapshot.find, but uses the index of a pattern with many routes.
 func (f *finder) find(text, normal, origin string) *Route {
-	if Learned(origin) && f.s.index.Count(index.Origin, origin) <= manyRoutes {
-		return f.s.find(text, normal, origin)
+	if Learned(origin) && f.snapshot.index.Count(index.Origin, origin) <= manyRoutes {
+		return f.snapshot.find(text, normal, origin)
 	}
 	if rec := f.findNormal(text, normal, origin); rec != nil {
-		return f.s.routeOf(rec.slot())
+		return f.snapshot.routeOf(rec.slot())
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (f *finder) find(text, normal, origin string) *Route {
 // findNormal returns the record of the route that find would.
 func (f *finder) findNormal(text, normal, origin string) (found record) {
 	f.withHash(text, textKind(text), keyHash32(normal), func(rec record) bool {
-		if f.s.reaches(origin, rec.origin()) && rec.key() == normal {
+		if f.snapshot.reaches(origin, rec.origin()) && rec.key() == normal {
 			found = rec
 		}
 		return found == nil
@@ -144,7 +144,7 @@ func (f *finder) findNormal(text, normal, origin string) (found record) {
 // findRecord is find for an address as it was written, whose key has the given hash.
 func (f *finder) findRecord(text, address string, hash uint32, origin string) (found record) {
 	f.withHash(text, textKind(text), hash, func(rec record) bool {
-		if f.s.reaches(origin, rec.origin()) && sameAddress(rec.address(), address) {
+		if f.snapshot.reaches(origin, rec.origin()) && sameAddress(rec.address(), address) {
 			found = rec
 		}
 		return found == nil
@@ -167,19 +167,19 @@ func (f *finder) edge(text, normal string, configured, last bool) *Route {
 	if normal != "" {
 		f.withHash(text, kind, keyHash32(normal), take)
 	} else if c := f.indexOf(text, kind); c == nil {
-		f.s.recordsOfKind(kind, text, take)
+		f.snapshot.recordsOfKind(kind, text, take)
 	} else {
 		routes := c.ofKind(configured)
 		at := 0
 		if last {
 			at = max(0, routes.Len()-1)
 		}
-		routes.Each(at, func(k persistent.OrderKey) bool { best = f.s.record(k.Slot); return false })
+		routes.Each(at, func(k persistent.OrderKey) bool { best = f.snapshot.record(k.Slot); return false })
 	}
 	if best == nil {
 		return nil
 	}
-	return f.s.routeOf(best.slot())
+	return f.snapshot.routeOf(best.slot())
 }
 
 // groupFirst returns the first route, other than r, of the "pick any" group that r is in or would
@@ -187,13 +187,13 @@ func (f *finder) edge(text, normal string, configured, last bool) *Route {
 func (f *finder) groupFirst(r *Route) (first *Route) {
 	c := f.indexOf(r.Pattern, textKind(r.Pattern))
 	if c == nil {
-		return f.s.firstOf(r.Pattern, func(o record) bool {
+		return f.snapshot.firstOf(r.Pattern, func(o record) bool {
 			return o.pick() == PickAny && o.fallback() == r.Fallback && o.id() != r.ID
 		})
 	}
 	c.group(r.Fallback).Each(0, func(k persistent.OrderKey) bool {
-		if f.s.record(k.Slot).id() != r.ID {
-			first = f.s.routeOf(k.Slot)
+		if f.snapshot.record(k.Slot).id() != r.ID {
+			first = f.snapshot.routeOf(k.Slot)
 		}
 		return first == nil
 	})
@@ -204,12 +204,12 @@ func (f *finder) groupFirst(r *Route) (first *Route) {
 func (f *finder) routesOf(text string, configured bool) (routes []*Route) {
 	if c := f.indexOf(text, textKind(text)); c != nil {
 		c.ofKind(configured).Each(0, func(k persistent.OrderKey) bool {
-			routes = append(routes, f.s.peekRoute(k.Slot))
+			routes = append(routes, f.snapshot.peekRoute(k.Slot))
 			return true
 		})
 		return routes
 	}
-	for _, r := range f.s.routesOf(text) {
+	for _, r := range f.snapshot.routesOf(text) {
 		if Configured(r.Origin) == configured {
 			routes = append(routes, r)
 		}

@@ -93,7 +93,7 @@ var crowdWorks = []crowdWork{
 		if err := r.snapshot(&state, int64(state.Len())); err != nil {
 			t.Fatal(err)
 		}
-		if r.finish(); len(r.t.Snapshot().routesOf(routes[0].Pattern)) != len(routes) {
+		if r.finish(); len(r.table.Snapshot().routesOf(routes[0].Pattern)) != len(routes) {
 			t.Error("routes are missing")
 		}
 	}},

@@ -37,7 +37,7 @@ func (s *Snapshot) Warnings() iter.Seq[Warning] {
 
 // check appends the warnings about a route. It is called for the routes in table order.
 func (l *linter) check(dst []Warning, r *Route) []Warning {
-	s := l.s
+	s := l.snapshot
 	same := l.routesOf(r.Pattern)
 	dst = warnSpaces(dst, r)
 	dst = s.warnRoute(dst, r)
@@ -61,7 +61,7 @@ func (l *linter) check(dst []Warning, r *Route) []Warning {
 
 // linter holds the state of one lint run. It caches the routes that each route is compared with.
 type linter struct {
-	s        *Snapshot
+	snapshot *Snapshot
 	overlaps overlapFinder
 	stars    map[uint64]starRoutes // keyed by the hash of the prefix
 	sizes    []int                 // the distinct lengths of the prefixes in stars, ascending
@@ -93,7 +93,7 @@ func newLinter(table *Snapshot) *linter {
 	// Reading every route would fill the table's caches, and evict the entries that messages need.
 	s.caches = newCaches()
 	l := &linter{
-		s: s, overlaps: overlapFinder{s, lintOverlapReads}, stars: map[uint64]starRoutes{},
+		snapshot: s, overlaps: overlapFinder{s, lintOverlapReads}, stars: map[uint64]starRoutes{},
 		last: &patternRoutes{}, many: map[string]*patternRoutes{}, names: map[string]string{},
 	}
 	for rec := range s.records {
@@ -106,7 +106,7 @@ func newLinter(table *Snapshot) *linter {
 
 // noteStar adds a route to stars if it belongs there.
 func (l *linter) noteStar(r *Route) {
-	prefix, ok := r.c.pattern.StarPrefix()
+	prefix, ok := r.compiled.pattern.StarPrefix()
 	if !ok || !r.alwaysCounts() {
 		return
 	}
@@ -119,7 +119,7 @@ func (l *linter) noteStar(r *Route) {
 	switch {
 	case two[0] == 0:
 		two[0] = uint32(r.ID) + 1
-	case two[1] == 0 && l.s.record(two[0]-1).pattern() != r.Pattern:
+	case two[1] == 0 && l.snapshot.record(two[0]-1).pattern() != r.Pattern:
 		two[1] = uint32(r.ID) + 1
 	}
 	l.stars[key] = stars
@@ -134,7 +134,7 @@ func (l *linter) routesOf(pattern string) *patternRoutes {
 	}
 	k := l.many[pattern]
 	if k == nil {
-		k = &patternRoutes{pattern: pattern, routes: l.s.routesOf(pattern)}
+		k = &patternRoutes{pattern: pattern, routes: l.snapshot.routesOf(pattern)}
 		if len(k.routes) > 1 {
 			k.groups = groupRoutes(nil, k.routes, func(*Route) bool { return true })
 		}
@@ -149,7 +149,7 @@ func (l *linter) routesOf(pattern string) *patternRoutes {
 // alwaysCounts reports whether the route is a required, usable destination for every message that
 // its pattern matches.
 func (r *Route) alwaysCounts() bool {
-	return !r.Optional && r.c.when == nil && r.c.match[0].Problem == "" && !r.isLastResort() && !r.isStandby()
+	return !r.Optional && r.compiled.when == nil && r.compiled.match[0].Problem == "" && !r.isLastResort() && !r.isStandby()
 }
 
 func warning(r *Route, what string) Warning {
@@ -159,8 +159,8 @@ func warning(r *Route, what string) Warning {
 // warnRoute appends the warnings about a route's own columns.
 func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 	say := func(what string) { dst = append(dst, warning(r, what)) }
-	t := r.c.template
-	p := r.c.pattern
+	t := r.compiled.template
+	p := r.compiled.pattern
 	if r.Pattern == "" {
 		say("the pattern is empty: it matches only messages without an address")
 	}
@@ -234,7 +234,7 @@ const manyUnindexed = 64
 
 // warnUnindexed warns if the index has only the catch-all key for the route's pattern.
 func warnUnindexed(dst []Warning, r *Route) []Warning {
-	if !index.IsUnindexed(r.c.pattern) {
+	if !index.IsUnindexed(r.compiled.pattern) {
 		return dst
 	}
 	return append(dst, warning(r, "the pattern is tested against every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
@@ -253,15 +253,15 @@ func (s *Snapshot) warnManyUnindexed(dst []Warning, routes []*Route) []Warning {
 
 // warnLiteral appends the warnings about a literal address.
 func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
-	value := r.c.template.of(r.Address)
-	h := &r.c.hop
-	if problem := r.c.match[0].Problem; problem != "" {
+	value := r.compiled.template.of(r.Address)
+	h := &r.compiled.hop
+	if problem := r.compiled.match[0].Problem; problem != "" {
 		dst = append(dst, warning(r, problem+": the router ignores this route"))
 	}
-	if r.c.warning != "" {
-		dst = append(dst, warning(r, r.c.warning))
+	if r.compiled.warning != "" {
+		dst = append(dst, warning(r, r.compiled.warning))
 	}
-	if h.Port == 0 && r.c.match[0].Problem == "" && (h.Scheme == "amqp" || h.Scheme == "amqps") {
+	if h.Port == 0 && r.compiled.match[0].Problem == "" && (h.Scheme == "amqp" || h.Scheme == "amqps") {
 		dst = append(dst, warning(r, "no listener has port 0"))
 	}
 	if bare(value) && value != NullAddress && s.hasPattern(value) {
@@ -324,7 +324,7 @@ func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 			return append(dst, warning(r, "never used: "+arrowField(o.Pattern)+" matches all that this fallback does"))
 		}
 	}
-	mode := l.s.mode(r.Pattern)
+	mode := l.snapshot.mode(r.Pattern)
 	if mode == address.AllRoutes || (r.Optional && mode != address.FirstPattern) {
 		return dst
 	}
@@ -344,7 +344,7 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 			first = o
 		}
 	}
-	p := r.c.pattern
+	p := r.compiled.pattern
 	for _, o := range l.rivals(p) {
 		look(o)
 	}
@@ -360,7 +360,7 @@ func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
 			if slot == 0 {
 				continue
 			}
-			if o := l.s.routeOf(slot - 1); o.c.pattern.Covers(p) {
+			if o := l.snapshot.routeOf(slot - 1); o.compiled.pattern.Covers(p) {
 				look(o)
 			}
 		}
@@ -378,7 +378,7 @@ func (l *linter) rivals(p *pattern.Pattern) []*Route {
 	}
 	routes := k.routes
 	if p.IsLiteral() {
-		routes = withoutPlainRoutes(l.s.routesFor(p.Literals[0]), p.Literals[0])
+		routes = withoutPlainRoutes(l.snapshot.routesFor(p.Literals[0]), p.Literals[0])
 	}
 	k.rivals = []*Route{}
 	for _, r := range routes {
@@ -395,19 +395,19 @@ func (l *linter) rivals(p *pattern.Pattern) []*Route {
 // warnNames warns if the route leads to a name that is nested too deeply or loops, or to a literal
 // name that no route matches.
 func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
-	if !r.c.template.literal {
-		return l.s.warnCapturedName(dst, r)
+	if !r.compiled.template.literal {
+		return l.snapshot.warnCapturedName(dst, r)
 	}
 	if _, ok := nextName(r); !ok {
 		return dst
 	}
-	hop := r.c.match[0].Hop
+	hop := r.compiled.match[0].Hop
 	what, known := l.names[hop.Text]
 	if !known {
 		if len(l.names) == maxLintNames {
 			clear(l.names)
 		}
-		what = l.s.checkName(hop)
+		what = l.snapshot.checkName(hop)
 		l.names[strings.Clone(hop.Text)] = what
 	}
 	if what == "" {
@@ -437,11 +437,11 @@ func (s *Snapshot) warnCapturedName(dst []Warning, r *Route) []Warning {
 	if strings.HasPrefix(r.Address, "amqp") {
 		return dst
 	}
-	sample, ok := r.c.pattern.Sample()
+	sample, ok := r.compiled.pattern.Sample()
 	if !ok {
 		return dst
 	}
-	draft := draftGroup{pattern: r.c.pattern, matches: r.c.match[:], template: true}
+	draft := draftGroup{pattern: r.compiled.pattern, matches: r.compiled.match[:], template: true}
 	none := func(string) (string, bool) { return "", false }
 	for _, c := range s.Resolve(nil, []Group{s.expandDraft(&draft, sample, 1)}, nil, none) {
 		if c.End == EndTooDeep {

@@ -95,7 +95,7 @@ func TestAYAMLTableNamesStarsAndTabs(t *testing.T) {
 }
 
 func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {
-	p := r.c.pattern
+	p := r.compiled.pattern
 	routes := slices.Collect(s.Routes())
 	if p.IsLiteral() {
 		routes = s.routesFor(p.Literals[0])
@@ -104,8 +104,8 @@ func scanCovering(s *Snapshot, r *Route, is func(*Route) bool) *Route {
 		if !o.alwaysCounts() || !is(o) {
 			continue
 		}
-		_, star := o.c.pattern.StarPrefix()
-		if p.IsLiteral() || o.Pattern == r.Pattern || star && o.c.pattern.Covers(p) {
+		_, star := o.compiled.pattern.StarPrefix()
+		if p.IsLiteral() || o.Pattern == r.Pattern || star && o.compiled.pattern.Covers(p) {
 			return o
 		}
 	}

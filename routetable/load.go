@@ -20,8 +20,8 @@ func (e *edit) load(op *Op) error {
 	if op.Match > MatchFirst {
 		return &RefusedError{What: "unknown match mode", Where: "match", Hint: "use all or first"}
 	}
-	if op.SetMatch && op.Match != e.s.match {
-		e.s.match = op.Match
+	if op.SetMatch && op.Match != e.snapshot.match {
+		e.snapshot.match = op.Match
 		e.note("match is %s now", op.Match)
 	}
 	routes, err := e.loadList(op)
@@ -82,7 +82,7 @@ func (e *edit) compileList(op *Op) ([]*Route, error) {
 	seen := newSeen(len(routes))
 	n := 0
 	for i, r := range routes {
-		if o := seen.putRoute(op.Routes, list, i, routeHash(r.Pattern, r.c.key)); o >= 0 {
+		if o := seen.putRoute(op.Routes, list, i, routeHash(r.Pattern, r.compiled.key)); o >= 0 {
 			if err := e.twice(&op.Routes[o], r); err != nil {
 				return nil, err
 			}
@@ -114,7 +114,7 @@ func (e *edit) loadRoutes(op *Op, routes []*Route, list []*compiled, from, to in
 		if err := e.loadRoute(routes[i], &op.Routes[i], origin, c); err != nil {
 			return err
 		}
-		list[i] = routes[i].c
+		list[i] = routes[i].compiled
 	}
 	return nil
 }
@@ -133,11 +133,11 @@ func (e *edit) loadRoute(r, from *Route, origin string, c *compiled) error {
 	r.Origin = origin
 	r.ID = 0
 	r.pos = 0
-	r.c = nil
+	r.compiled = nil
 	r.key = 0
 	err := checkColumns(r)
 	if err == nil && c != nil && c.holds(r) {
-		r.c = c // shared with the file
+		r.compiled = c // shared with the file
 		return nil
 	}
 	var p *pattern.Pattern

@@ -9,7 +9,7 @@ import (
 // loading holds the state of a load in progress. routes holds the routes of the file. old, pos,
 // keeps and adopted are parallel to it.
 type loading struct {
-	e       *edit
+	edit    *edit
 	origin  string
 	routes  RouteList
 	chunks  *fileChunks // the memory of packed routes, or nil
@@ -26,13 +26,13 @@ type loading struct {
 
 // newLoading finds the routes of the file that the table has already.
 func (e *edit) newLoading(routes RouteList, origin string) *loading {
-	l := &loading{e: e, origin: origin, routes: routes, old: make([]uint64, routes.Len()), pos: make([]int64, routes.Len())}
-	if e.s.Len() < min(bulk, routes.Len()) && !e.s.hasReached(origin) { // Even a new router has system routes.
+	l := &loading{edit: e, origin: origin, routes: routes, old: make([]uint64, routes.Len()), pos: make([]int64, routes.Len())}
+	if e.snapshot.Len() < min(bulk, routes.Len()) && !e.snapshot.hasReached(origin) { // Even a new router has system routes.
 		return l
 	}
 	for i := range l.old {
 		if rec := routes.findIn(&e.finder, i, origin); rec != nil {
-			l.old[i] = *e.s.slots.At(int(rec.slot()))
+			l.old[i] = *e.snapshot.slots.At(int(rec.slot()))
 		}
 	}
 	return l
@@ -67,8 +67,8 @@ func (l *loading) merge() error {
 	l.merging = true
 	var changed []int32
 	for i, ref := range l.old {
-		if rec := l.e.recordOf(ref); rec == nil {
-			l.pos[i] = l.e.lastPos()
+		if rec := l.edit.recordOf(ref); rec == nil {
+			l.pos[i] = l.edit.lastPos()
 		} else if l.differs(i, rec) {
 			changed = append(changed, int32(i))
 		}
@@ -80,7 +80,7 @@ func (l *loading) merge() error {
 // table: new routes, and routes that were taken out in order to move them. All routes must have
 // their positions.
 func (l *loading) write(changed []int32) error {
-	e := l.e
+	e := l.edit
 	absent := make([]int32, 0, len(l.old)-len(changed))
 	for i := range l.old {
 		if l.current(i) == nil {
@@ -116,8 +116,8 @@ func (l *loading) write(changed []int32) error {
 
 // current returns the record that the table has now for route i, or nil.
 func (l *loading) current(i int) record {
-	if was := l.e.recordOf(l.old[i]); was != nil {
-		return l.e.s.record(was.slot())
+	if was := l.edit.recordOf(l.old[i]); was != nil {
+		return l.edit.snapshot.record(was.slot())
 	}
 	return nil
 }
@@ -132,19 +132,19 @@ func (l *loading) change(i int) {
 		l.changePacked(i, now)
 		return
 	}
-	old := l.e.s.peekRoute(now.slot())
+	old := l.edit.snapshot.peekRoute(now.slot())
 	r := l.route(i)
 	r.Origin = old.Origin
 	if l.merging {
 		r.Address = old.Address
 	}
-	l.e.change(old, r)
+	l.edit.change(old, r)
 }
 
 // ours reports whether the load may replace the routes of an origin.
 func (l *loading) ours(origin string) bool {
 	if l.origin == OriginOperator {
-		return l.e.s.reaches(l.origin, origin) && origin != OriginCluster
+		return l.edit.snapshot.reaches(l.origin, origin) && origin != OriginCluster
 	}
 	return origin == l.origin
 }
@@ -154,11 +154,11 @@ func (l *loading) ours(origin string) bool {
 // A new route goes between its neighbours in the file. The routes of a table file's origin go where
 // that origin's routes were, even if all of the old routes are removed.
 func (l *loading) replace() error {
-	e := l.e
+	e := l.edit
 	l.keeps = make([]bool, len(l.old))
 	inOrder := true
 	last := map[int]int64{} // keyed by order; positions count only within one order
-	keep := make([]bool, e.s.slots.Len())
+	keep := make([]bool, e.snapshot.slots.Len())
 	for i, ref := range l.old {
 		o := e.recordOf(ref)
 		if o == nil {
@@ -186,7 +186,7 @@ func (l *loading) replace() error {
 // noteFirstPlaces fills l.first for the load of a table file's origin.
 func (l *loading) noteFirstPlaces() {
 	l.first = map[int]persistent.OrderKey{}
-	for rec := range l.e.s.records {
+	for rec := range l.edit.snapshot.records {
 		if _, known := l.first[rec.order()]; !known && l.ours(rec.origin()) {
 			l.first[rec.order()] = persistent.OrderKey{Pos: rec.pos(), Order: int32(rec.order()), Slot: rec.slot()}
 		}
@@ -198,11 +198,11 @@ func (l *loading) takeOut() error {
 	clear(l.keeps)
 	ids := make([]uint64, 0, len(l.old))
 	for _, ref := range l.old {
-		if o := l.e.recordOf(ref); o != nil && l.ours(o.origin()) {
+		if o := l.edit.recordOf(ref); o != nil && l.ours(o.origin()) {
 			ids = append(ids, o.id())
 		}
 	}
-	return l.e.dropRoutes(ids)
+	return l.edit.dropRoutes(ids)
 }
 
 // changed returns the indexes of the routes that the table has with a different address text,
@@ -215,7 +215,7 @@ func (l *loading) changed() (list []int32) {
 			continue
 		}
 		if _, address := l.routes.texts(i); !l.ours(now.origin()) {
-			l.e.warn = append(l.e.warn, warning(l.routes.at(i, &l.scratch[1]), "the route already exists, with the origin "+now.origin()))
+			l.edit.warn = append(l.edit.warn, warning(l.routes.at(i, &l.scratch[1]), "the route already exists, with the origin "+now.origin()))
 		} else if address != now.address() || l.pos[i] != now.pos() || l.differs(i, now) {
 			list = append(list, int32(i))
 		}

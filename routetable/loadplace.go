@@ -24,8 +24,8 @@ func (l *loading) tryPlace(last bool) (done bool) {
 	byOrder := map[int][]int32{}
 	usual := make([]int32, 0, len(l.old))
 	for i, ref := range l.old {
-		if o := l.e.recordOf(ref); l.keeps[i] {
-			l.pos[i] = l.e.s.record(o.slot()).pos() // A spread may have moved it.
+		if o := l.edit.recordOf(ref); l.keeps[i] {
+			l.pos[i] = l.edit.snapshot.record(o.slot()).pos() // A spread may have moved it.
 		} else if o != nil && !l.ours(o.origin()) {
 			continue // The route stays with its other origin.
 		}
@@ -55,7 +55,7 @@ func (l *loading) tryPlace(last bool) (done bool) {
 	}
 	for i, pos := range l.pos { // in the order of the file, whatever the routes' orders
 		if pos == atEnd {
-			l.pos[i] = l.e.lastPos()
+			l.pos[i] = l.edit.lastPos()
 		}
 	}
 	return true
@@ -65,7 +65,7 @@ func (l *loading) tryPlace(last bool) (done bool) {
 // positions. It returns false if it had to renumber routes first. If last is true, it appends the
 // routes instead of renumbering.
 func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (done bool) {
-	e := l.e
+	e := l.edit
 	n := int64(to - from)
 	span := gap * (n + 1)
 	var lo, hi int64
@@ -74,7 +74,7 @@ func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (do
 	switch {
 	case to < len(list): // before the route that follows
 		k = persistent.OrderKey{Pos: l.pos[list[to]], Order: int32(order)}
-		prev, _, has, _ := e.s.order.Around(k)
+		prev, _, has, _ := e.snapshot.order.Around(k)
 		lo = k.Pos - span
 		hi = k.Pos
 		if has && prev.Order == k.Order {
@@ -86,7 +86,7 @@ func (l *loading) placeRun(order int, list []int32, from, to int, last bool) (do
 		if from > 0 {
 			k = persistent.OrderKey{Pos: l.pos[list[from-1]], Order: int32(order), Slot: math.MaxUint32}
 		}
-		prev, next, hasPrev, hasNext := e.s.order.Around(k)
+		prev, next, hasPrev, hasNext := e.snapshot.order.Around(k)
 		lo = k.Pos - gap
 		hi = k.Pos + span
 		if from > 0 {

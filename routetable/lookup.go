@@ -229,7 +229,7 @@ func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) 
 		}
 		if i < 0 {
 			i = len(drafts)
-			drafts = append(drafts, draftGroup{pattern: r.c.pattern, matches: r.c.match[:], template: !r.c.template.literal})
+			drafts = append(drafts, draftGroup{pattern: r.compiled.pattern, matches: r.compiled.match[:], template: !r.compiled.template.literal})
 			if at == nil && i-base == manyRoutes {
 				at = map[groupKey]int{}
 			}
@@ -242,8 +242,8 @@ func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) 
 		if n := len(c.matches); n == cap(c.matches) {
 			c.matches = append(make([]Match, 0, min(2*n, len(routes))), c.matches...)
 		}
-		c.matches = append(c.matches, r.c.match[0])
-		c.template = c.template || !r.c.template.literal
+		c.matches = append(c.matches, r.compiled.match[0])
+		c.template = c.template || !r.compiled.template.literal
 	}
 	return drafts
 }
@@ -376,7 +376,7 @@ func (s *Snapshot) expandAll(c *draftGroup, addr string) []Match {
 	out := append(make([]Match, 0, len(c.matches)), c.matches...)
 	for i := range out {
 		m := &out[i]
-		t := m.Route.c.template
+		t := m.Route.compiled.template
 		if t.literal {
 			continue
 		}

@@ -182,7 +182,7 @@ func (s *Snapshot) claimsMessages(addr string, routes []*Route, selective bool, 
 		if r.Mode != ModeMessage || r.Fallback || r.Optional || !Configured(r.Origin) {
 			return false
 		}
-		d := draftGroup{pattern: r.c.pattern, matches: r.c.match[:], template: !r.c.template.literal}
+		d := draftGroup{pattern: r.compiled.pattern, matches: r.compiled.match[:], template: !r.compiled.template.literal}
 		return s.expandDraft(&d, addr, 1).Matches[0].isUsable()
 	}
 	if slices.ContainsFunc(routes, claims) {

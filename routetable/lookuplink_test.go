@@ -52,7 +52,7 @@ func TestWhatClaimsALink(t *testing.T) {
 
 // naiveLink is LookupLink by a scan of all routes, whose addresses are literal.
 func naiveLink(s *Snapshot, addr string, isSender bool) ([]uint64, Claim) {
-	fitting := slices.DeleteFunc(slices.Collect(s.Routes()), func(r *Route) bool { return !r.c.pattern.Fits(addr) })
+	fitting := slices.DeleteFunc(slices.Collect(s.Routes()), func(r *Route) bool { return !r.compiled.pattern.Fits(addr) })
 	winners := func(fallback bool) (ids []uint64) {
 		links := slices.DeleteFunc(slices.Clone(fitting), func(r *Route) bool {
 			return r.Fallback != fallback || !r.Mode.Passes(isSender)

@@ -198,7 +198,7 @@ func (m *Matcher) findFitting(s *Snapshot, addr string, hash uint64) {
 
 // noteRoute notes a route whose pattern fits.
 func (m *Matcher) noteRoute(r *Route) {
-	if r.c.when != nil {
+	if r.compiled.when != nil {
 		m.fitting.routes = append(m.fitting.routes, r)
 		m.matched.Tested = true
 		m.matched.Selective |= r.selective()
@@ -215,7 +215,7 @@ func (m *Matcher) testPredicates(property func(string) (string, bool)) {
 		m.always = m.always[:0]
 	}
 	for _, r := range m.fitting.routes {
-		if property != nil && r.c.when.Match(property) {
+		if property != nil && r.compiled.when.Match(property) {
 			m.takeRoute(r)
 		}
 	}
@@ -252,7 +252,7 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string) {
 		if r == nil && refs[i] != 0 && !m.tryRecord(recordAt(s.chunks, refs[i]), recordKey(s.chunks, refs[i]), addr) {
 			r = s.loadRoute(slot, refs[i])
 		}
-		if r != nil && ((r.plain && r.group.Pattern == addr) || (!r.plain && r.c.pattern.Fits(addr))) {
+		if r != nil && ((r.plain && r.group.Pattern == addr) || (!r.plain && r.compiled.pattern.Fits(addr))) {
 			m.noteRoute(r)
 		}
 	}
@@ -263,7 +263,7 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string) {
 // processor predicts the branches, so the later loads need not wait for the size.
 func prefetchRecord(chunks []chunk, ref uint64) (sum uint32) {
 	ref--
-	b := chunks[ref>>offsetBits].b[uint32(ref):]
+	b := chunks[ref>>offsetBits].data[uint32(ref):]
 	size := record(b).size()
 	if size > 64 {
 		sum += uint32(b[64])
@@ -301,7 +301,7 @@ func (m *Matcher) tryRecord(rec record, key uint64, addr string) (decided bool) 
 // takeRoute records a hit for a route that applies.
 func (m *Matcher) takeRoute(r *Route) {
 	m.hits = append(m.hits, hit{key: r.key, route: r})
-	m.matched.Plain = m.matched.Plain || r.plain || r.c.pattern.IsLiteral()
+	m.matched.Plain = m.matched.Plain || r.plain || r.compiled.pattern.IsLiteral()
 }
 
 // takeFamily records the routes of a family that apply. The family's pattern must fit.

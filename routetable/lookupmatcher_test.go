@@ -102,7 +102,7 @@ func (o *observer) check(s *Snapshot, routes []*Route, name string, property fun
 	var want Matched
 	var applying strings.Builder
 	for _, r := range routes {
-		if !r.c.pattern.Match(name) {
+		if !r.compiled.pattern.Match(name) {
 			continue
 		}
 		if when := r.Predicate(); when != nil {
@@ -112,7 +112,7 @@ func (o *observer) check(s *Snapshot, routes []*Route, name string, property fun
 				continue
 			}
 		}
-		want.Plain = want.Plain || r.c.pattern.IsLiteral()
+		want.Plain = want.Plain || r.compiled.pattern.IsLiteral()
 		fmt.Fprintln(&applying, r.ID, r.Pattern, r.Address, r.When, r.Pick, r.Order, r.Fallback, r.Optional)
 	}
 	if len(o.meaning)%2 == 0 { // The matcher may remember the name from a message without properties.

@@ -49,7 +49,7 @@ func (s *Snapshot) lookupForMessage(dst []Group, addr string, property func(stri
 // plain name. A link route that is not a fallback always does, because it outranks the routes of
 // both readings.
 func (r *Route) takesAsTopic(addr string) bool {
-	return (r.Mode != ModeMessage && !r.Fallback) || r.c.pattern.Match(addr)
+	return (r.Mode != ModeMessage && !r.Fallback) || r.compiled.pattern.Match(addr)
 }
 
 // withoutPlainRoutes removes the routes that fit an address only as a plain name.

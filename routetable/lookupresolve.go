@@ -74,7 +74,7 @@ func (s *Snapshot) Inner(dst []Group, h *Hop, property func(string) (string, boo
 // optional, and its timeout and retry apply if it sets them. A name is not followed twice with the
 // same overrides. A fallback route is not used again for the names that it leads to.
 func (s *Snapshot) Resolve(dst []Candidate, groups []Group, choose func(*Group) []Match, property func(string) (string, bool)) []Candidate {
-	r := resolver{s: s, choose: choose, property: property, dst: dst, limit: len(dst) + maxCandidates}
+	r := resolver{snapshot: s, choose: choose, property: property, dst: dst, limit: len(dst) + maxCandidates}
 	for i := range groups {
 		r.index = i
 		r.group(&groups[i], nil, "", 0)
@@ -83,7 +83,7 @@ func (s *Snapshot) Resolve(dst []Candidate, groups []Group, choose func(*Group) 
 }
 
 type resolver struct {
-	s        *Snapshot
+	snapshot *Snapshot
 	choose   func(*Group) []Match
 	property func(string) (string, bool)
 	dst      []Candidate
@@ -175,7 +175,7 @@ func (r *resolver) follow(c *Candidate, depth int) {
 	}
 	r.seen[key] = depth
 	r.lookups++
-	groups := r.s.Inner(nil, h, r.property)
+	groups := r.snapshot.Inner(nil, h, r.property)
 	r.by[depth] = c.Route.ID
 	if !slices.ContainsFunc(groups, func(g Group) bool { return r.hasUnspent(&g, depth+1) }) {
 		c.End = EndEmpty

@@ -104,7 +104,7 @@ var errOps = errors.New("the ops are damaged, or use a verb or a column that thi
 // glob pattern with several literal names completes a loop, which earlier releases did not detect.
 // The writer of the ops can find such a loop with [Table.Rehearse].
 func ReadOps(data []byte) (ops []Op, err error) {
-	for r := (reader{b: data}); len(r.b) > 0; {
+	for r := (reader{data: data}); len(r.data) > 0; {
 		ops = append(ops, r.op())
 		if r.bad {
 			return nil, errOps
@@ -140,7 +140,7 @@ func (r *reader) op() (op Op) {
 		op.Addresses = append(op.Addresses, r.text())
 	}
 	n := r.count()
-	r.bad = r.bad || n > len(r.b)/recordHeader
+	r.bad = r.bad || n > len(r.data)/recordHeader
 	if r.bad {
 		return op
 	}
@@ -161,13 +161,13 @@ func (r *reader) op() (op Op) {
 
 // route reads a record into route.
 func (r *reader) route(route *Route) record {
-	rec, rest, ok := readRecord(r.b)
+	rec, rest, ok := readRecord(r.data)
 	if !ok || !rec.decode(route) {
-		r.b = nil
+		r.data = nil
 		r.bad = true
 		return nil
 	}
-	r.b = rest
+	r.data = rest
 	route.ID = 0
 	route.pos = 0
 	return rec

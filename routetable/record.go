@@ -148,7 +148,7 @@ func keyHash32(key string) uint32 {
 
 // appendRecord appends the record of a compiled route.
 func appendRecord(dst []byte, r *Route) []byte {
-	return appendHashedRecord(dst, r, keyHash32(r.c.key), !r.c.pattern.IsPlain())
+	return appendHashedRecord(dst, r, keyHash32(r.compiled.key), !r.compiled.pattern.IsPlain())
 }
 
 // appendHashedRecord is appendRecord for a route that need not be compiled.

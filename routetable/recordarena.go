@@ -19,8 +19,8 @@ type arena struct {
 
 // chunk is memory for records. Its id is never reused, so the id and an offset identify a record.
 type chunk struct {
-	id uint64
-	b  []byte
+	id   uint64
+	data []byte
 }
 
 type chunkUse struct {
@@ -36,7 +36,7 @@ const (
 // recordAt returns the record of a ref.
 func recordAt(chunks []chunk, ref uint64) record {
 	ref--
-	rec := record(chunks[ref>>offsetBits].b[uint32(ref):])
+	rec := record(chunks[ref>>offsetBits].data[uint32(ref):])
 	n := rec.size()
 	return rec[:n:n]
 }
@@ -49,12 +49,12 @@ func recordKey(chunks []chunk, ref uint64) uint64 {
 
 // put appends a record and returns its ref.
 func (a *arena) put(rec []byte) uint64 {
-	if len(a.chunks) == 0 || a.use[a.head].end+len(rec) > len(a.chunks[a.head].b) {
+	if len(a.chunks) == 0 || a.use[a.head].end+len(rec) > len(a.chunks[a.head].data) {
 		a.open(max(chunkBytes, len(rec)))
 	}
 	u := &a.use[a.head]
 	at := u.end
-	copy(a.chunks[a.head].b[at:], rec)
+	copy(a.chunks[a.head].data[at:], rec)
 	u.end += len(rec)
 	a.live += len(rec)
 	return (uint64(a.head)<<offsetBits | uint64(at)) + 1
@@ -173,7 +173,7 @@ func (a *arena) reset(s *Snapshot) {
 		u := &a.use[i]
 		u.dead += u.end
 		a.dead += u.dead
-		if a.chunks[i].b == nil || u.end == u.dead {
+		if a.chunks[i].data == nil || u.end == u.dead {
 			a.chunks[i] = chunk{}
 			*u = chunkUse{}
 			a.free = append(a.free, i)

@@ -35,7 +35,7 @@ func TestChurnReusesMemory(t *testing.T) {
 	}
 	chunks := 0
 	for _, c := range s.chunks {
-		chunks += len(c.b)
+		chunks += len(c.data)
 	}
 	if most := 2*table.arena.live + slack + 4*chunkBytes; chunks > most {
 		t.Errorf("%d bytes of chunks, at most %d expected", chunks, most)

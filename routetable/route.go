@@ -116,9 +116,9 @@ type Route struct {
 	line, column int
 
 	// Set by the table.
-	pos int64     // the position; table order is (Order, pos)
-	c   *compiled // the compiled form of the texts above
-	key uint64    // the key of the record that the route was decoded from, or 0
+	pos      int64     // the position; table order is (Order, pos)
+	compiled *compiled // the compiled form of the texts above
+	key      uint64    // the key of the record that the route was decoded from, or 0
 
 	// Most lookups read only these fields and the group, which follows them in memory (decodedRoute).
 	group *Group // a group that holds only this route
@@ -223,8 +223,8 @@ func (r *Route) hasPredicate() bool { return r.When != "" || r.Selector != "" }
 // Predicate returns the route's When and Selector, compiled into one. It is nil if the route has
 // neither, or is not from a table.
 func (r *Route) Predicate() *When {
-	if r.c == nil {
+	if r.compiled == nil {
 		return nil
 	}
-	return r.c.when
+	return r.compiled.when
 }

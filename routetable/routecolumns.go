@@ -386,7 +386,7 @@ func namedColumns(op *Op) ColumnSet {
 	// Most routes have no column at all, which one comparison shows.
 	r := &op.Route
 	bare := Route{Pattern: r.Pattern, Address: r.Address, Origin: r.Origin, Retry: min(r.Retry, 0),
-		ID: r.ID, line: r.line, column: r.column, c: r.c}
+		ID: r.ID, line: r.line, column: r.column, compiled: r.compiled}
 	if *r == bare {
 		return set
 	}

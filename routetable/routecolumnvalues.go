@@ -94,8 +94,8 @@ func checkTarget(r *Route) error {
 
 // warnTarget appends a warning if a route that dials no AMQP link has capabilities or a durability.
 func warnTarget(dst []Warning, r *Route) []Warning {
-	t := r.c.template
-	scheme := r.c.hop.Scheme
+	t := r.compiled.template
+	scheme := r.compiled.hop.Scheme
 	if (t.literal && (scheme == "amqp" || scheme == "amqps")) || (!t.literal && !t.name) {
 		return dst
 	}

@@ -287,7 +287,7 @@ func forbidden(s string) int {
 
 // HasCaptures reports whether the route's address depends on the address that was looked up. It is
 // false for a Route that is not in a table.
-func (r *Route) HasCaptures() bool { return r.c != nil && !r.c.template.literal }
+func (r *Route) HasCaptures() bool { return r.compiled != nil && !r.compiled.template.literal }
 
 // AppendName expands a route whose address is a "route:…" template, and appends the resulting name,
 // which is the LookupName of the hop. address must fit the route's pattern. For any other route, or
@@ -299,9 +299,9 @@ func (r *Route) AppendName(dst []byte, address string) ([]byte, bool) {
 		return dst, false
 	}
 	var room [32]int
-	ends := r.c.pattern.Capture(room[:0], address)
+	ends := r.compiled.pattern.Capture(room[:0], address)
 	out := dst
-	for i, p := range r.c.template.parts {
+	for i, p := range r.compiled.template.parts {
 		text := p.lit
 		e := EncodeNone
 		if i == 0 {

@@ -91,7 +91,7 @@ func (l RouteList) order(i int) int {
 // text.
 func (l RouteList) isWild(i int) bool {
 	if l.records == nil {
-		return !l.routes[i].c.pattern.IsPlain()
+		return !l.routes[i].compiled.pattern.IsPlain()
 	}
 	return l.records[i].flags()&recWild != 0
 }
@@ -107,12 +107,12 @@ func (l RouteList) texts(i int) (pattern, address string) {
 // findIn returns the record in f's table that has the pattern and address of route i, and that an
 // op with this origin applies to. It returns nil if there is none.
 func (l RouteList) findIn(f *finder, i int, origin string) record {
-	if f.s.Len() == 0 {
+	if f.snapshot.Len() == 0 {
 		return nil
 	}
 	text, address := l.texts(i)
 	if l.records == nil {
-		return f.findRecord(text, address, keyHash32(l.routes[i].c.key), origin)
+		return f.findRecord(text, address, keyHash32(l.routes[i].compiled.key), origin)
 	}
 	return f.findRecord(text, address, l.records[i].keyHash(), origin)
 }
@@ -151,8 +151,8 @@ func (l RouteList) unpack() []*Route {
 
 // normalAddress returns the key that distinguishes the routes of a pattern. r need not be compiled.
 func (r *Route) normalAddress() string {
-	if r.c != nil {
-		return r.c.key
+	if r.compiled != nil {
+		return r.compiled.key
 	}
 	return keyOf(r).key
 }

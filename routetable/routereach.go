@@ -41,12 +41,12 @@ var barrierTexts = [...]string{
 
 // findBarrier returns the barrier of a compiled route.
 func (r *Route) findBarrier() barrier {
-	from, _ := ReservedScheme(r.c.pattern.Prefix())
+	from, _ := ReservedScheme(r.compiled.pattern.Prefix())
 	to, name := r.destination()
 	switch {
 	case to == NullAddress:
 	case from == "relay":
-		if to != "relay-conn" && (to != "relay" || areOtherDomains(r.c.pattern.Prefix()[len("relay:"):], name)) {
+		if to != "relay-conn" && (to != "relay" || areOtherDomains(r.compiled.pattern.Prefix()[len("relay:"):], name)) {
 			return fromRelay
 		}
 	case from == "web":
@@ -76,7 +76,7 @@ func isComponentScheme(scheme string) bool {
 // destination returns the scheme of a route's address, and its name up to any captured text. Captured
 // text never gives the scheme.
 func (r *Route) destination() (scheme, name string) {
-	if h := r.c.match[0].Hop; h != nil && r.c.template.literal {
+	if h := r.compiled.match[0].Hop; h != nil && r.compiled.template.literal {
 		return h.Scheme, h.Name
 	}
 	scheme, _ = ReservedScheme(r.Address)

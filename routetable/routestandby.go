@@ -31,7 +31,7 @@ func (r *Route) isStandby() bool { return r.Mode == ModeLinkStandby }
 func (e *edit) findMeant(op *Op) *Route {
 	normal := key(op.Route.Address)
 	other := e.find(op.Route.Pattern, normal, op.Origin)
-	if !e.s.HasStandbyRoutes() && !op.Route.isStandby() {
+	if !e.snapshot.HasStandbyRoutes() && !op.Route.isStandby() {
 		return other
 	}
 	standby := e.find(op.Route.Pattern, keyFor(ModeLinkStandby, normal), op.Origin)

@@ -82,7 +82,7 @@ func (sc *Scope) checkChange(c Change) error {
 func (sc *Scope) rehearseOp(e *edit, op *Op) (ops []Op, err error) {
 	switch op.Verb {
 	case VerbClear:
-		ops = sc.deletions(e.s, func(rec record) bool { return isCleared(rec.origin(), op.Origin) })
+		ops = sc.deletions(e.snapshot, func(rec record) bool { return isCleared(rec.origin(), op.Origin) })
 	case VerbLoad:
 		if ops, err = sc.narrowLoad(e, op); err != nil {
 			return nil, err

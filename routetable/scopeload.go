@@ -34,14 +34,14 @@ func (sc *Scope) narrowLoad(e *edit, op *Op) ([]Op, error) {
 	if op.Mode == LoadMerge {
 		return []Op{merge}, nil
 	}
-	keep := make([]bool, e.s.slots.Len())
+	keep := make([]bool, e.snapshot.slots.Len())
 	insertions := []Op(nil)
 	for _, a := range sc.arrangements(l, own) {
 		a.choosePlaces()
 		a.markKept(keep)
 		insertions = append(insertions, a.insertions(keep)...)
 	}
-	ops := sc.deletions(e.s, func(rec record) bool { return l.ours(rec.origin()) && !keep[rec.slot()] })
+	ops := sc.deletions(e.snapshot, func(rec record) bool { return l.ours(rec.origin()) && !keep[rec.slot()] })
 	return append(append(ops, insertions...), merge), nil
 }
 
@@ -52,7 +52,7 @@ func (sc *Scope) ownRoutes(l *loading, mode LoadMode) (own []int, err error) {
 	lastOther := map[int]int64{} // keyed by order: the position of the last route outside the scope
 	for i, ref := range l.old {
 		r := l.routes.at(i, &scratch)
-		old := l.e.recordOf(ref)
+		old := l.edit.recordOf(ref)
 		if old == nil || l.differs(i, old) {
 			if err := sc.checkRoute(r); err != nil {
 				return nil, err
@@ -75,7 +75,7 @@ func (sc *Scope) ownRoutes(l *loading, mode LoadMode) (own []int, err error) {
 // arrangement places those routes of a load that have the same value in the order column. Positions
 // are comparable only among such routes.
 type arrangement struct {
-	l       *loading
+	loading *loading
 	table   []record // the table's routes that the load may replace, in table order
 	isOwn   []bool   // isOwn[i] is true if table[i] is within the scope
 	entries []entry  // ordered as in the file
@@ -94,7 +94,7 @@ func (sc *Scope) arrangements(l *loading, own []int) (list []*arrangement) {
 	byOrder := map[int]*arrangement{}
 	for i, ref := range l.old {
 		_, isOwn := slices.BinarySearch(own, i)
-		old := l.e.recordOf(ref)
+		old := l.edit.recordOf(ref)
 		order := l.routes.order(i)
 		if old != nil && !l.ours(old.origin()) {
 			continue
@@ -105,11 +105,11 @@ func (sc *Scope) arrangements(l *loading, own []int) (list []*arrangement) {
 			x.stays = !isOwn || old.address() == address
 		}
 		if byOrder[order] == nil {
-			byOrder[order] = &arrangement{l: l}
+			byOrder[order] = &arrangement{loading: l}
 		}
 		byOrder[order].entries = append(byOrder[order].entries, x)
 	}
-	for rec := range l.e.s.records {
+	for rec := range l.edit.snapshot.records {
 		if a := byOrder[rec.order()]; a != nil && l.ours(rec.origin()) {
 			a.table = append(a.table, rec)
 			a.isOwn = append(a.isOwn, sc.Covers(rec.pattern()))
@@ -137,7 +137,7 @@ func (a *arrangement) inheritPlaces() {
 	}
 	for i := range a.entries {
 		x := &a.entries[i]
-		if pattern, _ := a.l.routes.texts(x.index); x.placeOf == nil && len(leaving[pattern]) > 0 {
+		if pattern, _ := a.loading.routes.texts(x.index); x.placeOf == nil && len(leaving[pattern]) > 0 {
 			x.placeOf = leaving[pattern][0]
 			leaving[pattern] = leaving[pattern][1:]
 		}
@@ -152,7 +152,7 @@ func (a *arrangement) choosePlaces() {
 	keepsPlace := make([]bool, len(a.entries))
 	after := int64(math.MinInt64)
 	chooseBefore := func(before int64) {
-		for _, p := range longestRun(slices.DeleteFunc(present, func(p *pair) bool { return p.b.pos < after || p.b.pos > before })) {
+		for _, p := range longestRun(slices.DeleteFunc(present, func(p *pair) bool { return p.second.pos < after || p.second.pos > before })) {
 			keepsPlace[p.index] = true
 		}
 		present = nil
@@ -163,7 +163,7 @@ func (a *arrangement) choosePlaces() {
 		if !x.isOwn {
 			chooseBefore(x.placeOf.pos())
 		} else if x.placeOf != nil {
-			present = append(present, &pair{b: spot{x.placeOf.order(), x.placeOf.pos()}, index: i})
+			present = append(present, &pair{second: spot{x.placeOf.order(), x.placeOf.pos()}, index: i})
 		}
 	}
 	chooseBefore(math.MaxInt64)
@@ -226,12 +226,12 @@ func (a *arrangement) insertions(keep []bool) (ops []Op) {
 			skipTo(x.placeOf.pos())
 		}
 		op := next
-		op.Route = NewRoute(a.l.routes.texts(x.index))
+		op.Route = NewRoute(a.loading.routes.texts(x.index))
 		// The merge needs the mode to find a standby.
-		if a.l.routes.at(x.index, new(Route)).isStandby() {
+		if a.loading.routes.at(x.index, new(Route)).isStandby() {
 			op.Route.Mode = ModeLinkStandby
 		}
-		if old := a.l.e.recordOf(a.l.old[x.index]); old != nil { // A load keeps a route's origin.
+		if old := a.loading.edit.recordOf(a.loading.old[x.index]); old != nil { // A load keeps a route's origin.
 			op.Route.Origin = old.origin()
 		}
 		ops = append(ops, op)

@@ -266,7 +266,7 @@ func (s *Snapshot) find(text, key, origin string) *Route {
 		if !s.reaches(origin, rec.origin()) {
 			return true
 		}
-		if r := s.routeOf(rec.slot()); r.c.key == key {
+		if r := s.routeOf(rec.slot()); r.compiled.key == key {
 			found = r
 		}
 		return found == nil
@@ -288,7 +288,7 @@ func (s *Snapshot) fitting(addr string) iter.Seq[*Route] {
 			if rec := s.record(slot); rec == nil || !mayFit(rec, addr) {
 				continue
 			}
-			if r := s.routeOf(slot); r.c.pattern.Fits(addr) && !yield(r) {
+			if r := s.routeOf(slot); r.compiled.pattern.Fits(addr) && !yield(r) {
 				return
 			}
 		}

@@ -38,7 +38,7 @@ type emptied struct {
 
 type wildEmptied struct {
 	Emptied
-	p *pattern.Pattern
+	pattern *pattern.Pattern
 }
 
 // Emptied reports whether addr, which matches no route, used to match some. It returns the most
@@ -54,7 +54,7 @@ func (s *Snapshot) Emptied(addr string) (e Emptied, ok bool) {
 	e, ok = m.names[addr]
 	for i := len(m.wild) - 1; i >= 0; i-- {
 		w := &m.wild[i]
-		if (!ok || w.At.After(e.At)) && pattern.MayMatch(w.Pattern, addr) && w.p.Match(addr) {
+		if (!ok || w.At.After(e.At)) && pattern.MayMatch(w.Pattern, addr) && w.pattern.Match(addr) {
 			return w.Emptied, true
 		}
 	}
@@ -88,7 +88,7 @@ func (m *emptied) note(s *Snapshot, c *Change) {
 // not. Neither does a catch-all, which also fits unintended addresses. The router's own names, such
 // as reply addresses, are ignored because they come and go all the time.
 func wasHandler(r *Route) bool {
-	return !strings.HasPrefix(r.Pattern, "$") && !r.Optional && (r.c.pattern.IsLiteral() || !isCatchAll(r.Pattern))
+	return !strings.HasPrefix(r.Pattern, "$") && !r.Optional && (r.compiled.pattern.IsLiteral() || !isCatchAll(r.Pattern))
 }
 
 // isCatchAll reports whether a wildcard pattern names nothing but a scheme: "*", "%/*", "event:req/*".
@@ -118,7 +118,7 @@ func (m *emptied) forget(r *Route) {
 
 func (m *emptied) add(r *Route, e Emptied) {
 	e.Pattern = strings.Clone(e.Pattern) // The clone avoids retaining the record's chunk.
-	if !r.c.pattern.IsPlain() {
+	if !r.compiled.pattern.IsPlain() {
 		p, err := pattern.Recompile(e.Pattern)
 		if err != nil {
 			return

@@ -92,7 +92,7 @@ func (t *Table) Import(data []byte, marks map[string]string) error {
 	if err != nil {
 		return err
 	}
-	r.e.s.marks = maps.Clone(marks)
+	r.edit.snapshot.marks = maps.Clone(marks)
 	return t.become(r)
 }
 
@@ -107,14 +107,14 @@ func readExport(data []byte) (*replay, error) {
 
 // become finishes a replay, and replaces the table's whole content with the result.
 func (t *Table) become(r *replay) error {
-	n := r.t
+	n := r.table
 	t.editMu.Lock()
 	defer t.editMu.Unlock()
 	if t.closed {
 		return errClosed
 	}
-	r.e.s.generation = t.head.generation + 1
-	r.e.s.dynamicHosts = t.head.dynamicHosts
+	r.edit.snapshot.generation = t.head.generation + 1
+	r.edit.snapshot.dynamicHosts = t.head.dynamicHosts
 	r.finish()
 	if t.state != nil {
 		if err := t.state.replace(n); err != nil {
@@ -199,13 +199,13 @@ func (t *Table) Restore(backup, source []byte) error {
 	}
 	if source != nil {
 		r.finish()
-		mirror := r.t.Snapshot()
+		mirror := r.table.Snapshot()
 		if r, err = readExport(source); err != nil {
 			return err
 		}
 		r.finish()
-		r = newReplay(r.t)
-		r.e.takeOwnPart(mirror)
+		r = newReplay(r.table)
+		r.edit.takeOwnPart(mirror)
 	}
 	return t.become(r)
 }
@@ -215,10 +215,10 @@ func (t *Table) Restore(backup, source []byte) error {
 // address.
 func (e *edit) takeOwnPart(mirror *Snapshot) {
 	if mirror.marks[ownMatchMark] != "" {
-		e.s.match = MatchFirst
+		e.snapshot.match = MatchFirst
 	}
-	e.s.marks = maps.Clone(mirror.marks)
-	maps.DeleteFunc(e.s.marks, func(name, _ string) bool { return strings.HasPrefix(name, "mirror.") })
+	e.snapshot.marks = maps.Clone(mirror.marks)
+	maps.DeleteFunc(e.snapshot.marks, func(name, _ string) bool { return strings.HasPrefix(name, "mirror.") })
 
 	var waiting []placement
 	putBefore := func(next record) {

@@ -78,7 +78,7 @@ func (c Change) Mirror() Op { return Op{Verb: verbMirror, delta: c.delta} }
 
 // deltaOf describes a change that the edit has finished.
 func (e *edit) deltaOf(c *Change) *delta {
-	s := e.s
+	s := e.snapshot
 	l := c.Lists()
 	if e.isMany(l.Len()) {
 		return s.Mirror().delta
@@ -123,15 +123,15 @@ var errNotMirror = errors.New("the table is not a mirror of the one that the cha
 
 // mirror applies a delta.
 func (e *edit) mirror(d *delta) error {
-	if d == nil || !e.s.follows || (d.whole == nil && d.revision != e.base.revision+1) {
+	if d == nil || !e.snapshot.follows || (d.whole == nil && d.revision != e.base.revision+1) {
 		return errNotMirror
 	}
 	e.mirrored = true
-	if _, before := e.s.marks[revisionMark]; !before && e.s.hasFileMarks() {
+	if _, before := e.snapshot.marks[revisionMark]; !before && e.snapshot.hasFileMarks() {
 		// Preserve the mode, since a table file may have set it and is not loaded again.
-		e.setMatchOf(ownMatchMark, e.s.match)
+		e.setMatchOf(ownMatchMark, e.snapshot.match)
 	}
-	e.s.revision = d.revision
+	e.snapshot.revision = d.revision
 	e.mark(map[string]string{revisionMark: strconv.FormatUint(d.revision, 10)})
 	e.setMatchOf(sourceMatchMark, d.match)
 	for name, text := range d.objects {
@@ -157,9 +157,9 @@ func (e *edit) setMatchOf(mark string, mode MatchMode) {
 		value = mode.String()
 	}
 	e.mark(map[string]string{mark: value})
-	e.s.match = MatchAll
-	if e.s.marks[ownMatchMark] != "" || e.s.marks[sourceMatchMark] != "" {
-		e.s.match = MatchFirst
+	e.snapshot.match = MatchAll
+	if e.snapshot.marks[ownMatchMark] != "" || e.snapshot.marks[sourceMatchMark] != "" {
+		e.snapshot.match = MatchFirst
 	}
 }
 

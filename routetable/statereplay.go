@@ -22,19 +22,19 @@ var (
 // replay rebuilds a table from a stored snapshot and the changes that follow it. It is a single
 // edit, which is invisible until it is finished.
 type replay struct {
-	t       *Table
-	e       *edit
+	table   *Table
+	edit    *edit
 	scratch routeScratch
 }
 
 func newReplay(t *Table) *replay {
-	return &replay{t: t, e: newEdit(t, t.snapshot.Load())}
+	return &replay{table: t, edit: newEdit(t, t.snapshot.Load())}
 }
 
 // snapshot reads what writeState wrote.
 func (r *replay) snapshot(from io.Reader, size int64) error {
 	b := bufio.NewReaderSize(from, 1<<18)
-	s := r.e.s
+	s := r.edit.snapshot
 	flags, err := b.ReadByte()
 	if err == nil {
 		err = r.head(flags, b, size)
@@ -59,10 +59,10 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 	s.match = MatchMode(flags & flagMatchFirst)
 	s.generation = numbers[0]
 	s.revision = numbers[1]
-	r.e.ids.serial = uint32(numbers[2])
-	r.e.nextPos = pos
+	r.edit.ids.serial = uint32(numbers[2])
+	r.edit.nextPos = pos
 	s.index.ReserveWild(indexedRoutes{s}, int(numbers[3]))
-	s.index.Reserve(int(routes+numbers[3]), r.e.owner)
+	s.index.Reserve(int(routes+numbers[3]), r.edit.owner)
 	if err := r.routes(b, size, int(routes)); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 		if _, err := io.ReadFull(b, entry); err != nil {
 			return errSnapshot
 		}
-		if err := r.t.restoreHistory(entry); err != nil {
+		if err := r.table.restoreHistory(entry); err != nil {
 			return err
 		}
 	}
@@ -108,7 +108,7 @@ func (r *replay) routes(b *bufio.Reader, size int64, routes int) error {
 		}
 	}, func(u *bunch) error {
 		keys = append(keys, u.order...)
-		return r.e.putBunch(u)
+		return r.edit.putBunch(u)
 	})
 	if failed != nil {
 		return failed
@@ -116,14 +116,14 @@ func (r *replay) routes(b *bufio.Reader, size int64, routes int) error {
 	if err != nil {
 		return err
 	}
-	all, ok := r.e.s.order.Merge(keys)
+	all, ok := r.edit.snapshot.order.Merge(keys)
 	if !ok { // An older version let routes of one order share a position.
 		for _, k := range keys {
-			r.e.s.order.Add(k, r.e.owner)
+			r.edit.snapshot.order.Add(k, r.edit.owner)
 		}
 		return nil
 	}
-	r.e.s.order.Fill(all, r.e.owner)
+	r.edit.snapshot.order.Fill(all, r.edit.owner)
 	return nil
 }
 
@@ -172,14 +172,14 @@ func (r *replay) head(flags byte, b byteReader, size int64) error {
 		if err != nil {
 			return err
 		}
-		r.e.s.marks = marks
+		r.edit.snapshot.marks = marks
 	}
 	if flags&flagObjects == 0 {
 		return nil
 	}
 	objects, err := readTexts(b, size)
 	for name, text := range objects {
-		r.e.setObject(name, text)
+		r.edit.setObject(name, text)
 	}
 	return err
 }
@@ -220,26 +220,26 @@ func readTexts(b byteReader, size int64) (map[string]string, error) {
 
 // change reads what appendChange wrote.
 func (r *replay) change(generation uint64, payload []byte) error {
-	b := reader{b: payload}
-	s := r.e.s
+	b := reader{data: payload}
+	s := r.edit.snapshot
 	flags := b.byte()
 	if flags&(flagMarks|flagObjects) != 0 {
-		rest := bytes.NewReader(b.b)
-		if err := r.head(flags, rest, int64(len(b.b))); err != nil {
+		rest := bytes.NewReader(b.data)
+		if err := r.head(flags, rest, int64(len(b.data))); err != nil {
 			return err
 		}
-		b.b = b.b[len(b.b)-rest.Len():]
+		b.data = b.data[len(b.data)-rest.Len():]
 	}
 	revision := b.number()
 	serial := b.number()
 	pos := b.signed()
 	gone := b.number()
-	if b.bad || flags&^stateFlags != 0 || serial > 1<<32-1 || gone > uint64(len(b.b))/8 {
+	if b.bad || flags&^stateFlags != 0 || serial > 1<<32-1 || gone > uint64(len(b.data))/8 {
 		return errChange
 	}
 	for range gone {
-		id := binary.LittleEndian.Uint64(b.b)
-		b.b = b.b[8:]
+		id := binary.LittleEndian.Uint64(b.data)
+		b.data = b.data[8:]
 		old := s.Row(id)
 		if old == nil {
 			return errChange
@@ -247,29 +247,29 @@ func (r *replay) change(generation uint64, payload []byte) error {
 		r.remove(old)
 	}
 	routes := b.number()
-	if b.bad || routes > uint64(len(b.b))/recordHeader {
+	if b.bad || routes > uint64(len(b.data))/recordHeader {
 		return errChange
 	}
 	for range routes {
-		rec, rest, ok := readRecord(b.b)
+		rec, rest, ok := readRecord(b.data)
 		if !ok {
 			return errChange
 		}
-		b.b = rest
+		b.data = rest
 		if err := r.put(rec); err != nil {
 			return err
 		}
 	}
-	if len(b.b) > 0 {
-		if err := r.t.restoreHistory(b.b); err != nil {
+	if len(b.data) > 0 {
+		if err := r.table.restoreHistory(b.data); err != nil {
 			return err
 		}
 	}
 	s.match = MatchMode(flags & flagMatchFirst)
 	s.generation = generation
 	s.revision = revision
-	r.e.ids.serial = uint32(serial)
-	r.e.nextPos = pos
+	r.edit.ids.serial = uint32(serial)
+	r.edit.nextPos = pos
 	return nil
 }
 
@@ -284,47 +284,47 @@ func (r *replay) put(b []byte) error {
 	if !ok || len(rest) > 0 || !validRecord(rec, &route) {
 		return errChange
 	}
-	e := r.e
-	if old := e.s.record(rec.slot()); old != nil {
-		r.remove(e.s.routeOf(rec.slot()))
+	e := r.edit
+	if old := e.snapshot.record(rec.slot()); old != nil {
+		r.remove(e.snapshot.routeOf(rec.slot()))
 	}
-	at := e.s.slots.Edit(int(rec.slot()), e.owner)
-	*at = e.t.arena.put(rec)
-	e.s.chunks = e.t.arena.chunks
-	e.s.order.Add(route.orderKey(), e.owner)
-	e.s.links.replace(nil, rec)
+	at := e.snapshot.slots.Edit(int(rec.slot()), e.owner)
+	*at = e.table.arena.put(rec)
+	e.snapshot.chunks = e.table.arena.chunks
+	e.snapshot.order.Add(route.orderKey(), e.owner)
+	e.snapshot.links.replace(nil, rec)
 	if route.hasPredicate() {
-		e.s.whens++
+		e.snapshot.whens++
 	}
 	if err := r.scratch.recompilePattern(rec); err != nil {
 		return fmt.Errorf("%w: %w", errChange, err)
 	}
-	e.s.index.Add(entryOf(rec.slot(), &r.scratch.pattern, route.Origin), e.owner)
+	e.snapshot.index.Add(entryOf(rec.slot(), &r.scratch.pattern, route.Origin), e.owner)
 	return nil
 }
 
 func (r *replay) remove(old *Route) {
-	e := r.e
-	at := e.s.slots.Edit(int(uint32(old.ID)), e.owner)
-	e.s.links.replace(e.recordOf(*at), nil)
-	e.t.arena.drop(*at)
+	e := r.edit
+	at := e.snapshot.slots.Edit(int(uint32(old.ID)), e.owner)
+	e.snapshot.links.replace(e.recordOf(*at), nil)
+	e.table.arena.drop(*at)
 	*at = 0
-	e.s.order.Remove(old.orderKey(), e.owner)
-	e.s.index.Remove(old.entry(), e.owner)
+	e.snapshot.order.Remove(old.orderKey(), e.owner)
+	e.snapshot.index.Remove(old.entry(), e.owner)
 	if old.hasPredicate() {
-		e.s.whens--
+		e.snapshot.whens--
 	}
 }
 
 // finish publishes the replayed state as the table's snapshot.
 func (r *replay) finish() {
-	s := r.e.s
-	s.index.Refresh(indexedRoutes{s}, r.e.owner)
+	s := r.edit.snapshot
+	s.index.Refresh(indexedRoutes{s}, r.edit.owner)
 	s.recent = recentChanges{start: s.generation}
-	serial := r.e.ids.serial
-	pos := r.e.nextPos
-	r.t.resume(s)
-	r.t.ids.serial = max(serial, r.t.ids.serial)
-	r.t.nextPos = max(pos, r.t.nextPos)
-	r.t.head = r.t.snapshot.Load()
+	serial := r.edit.ids.serial
+	pos := r.edit.nextPos
+	r.table.resume(s)
+	r.table.ids.serial = max(serial, r.table.ids.serial)
+	r.table.nextPos = max(pos, r.table.nextPos)
+	r.table.head = r.table.snapshot.Load()
 }

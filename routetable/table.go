@@ -51,8 +51,8 @@ type Table struct {
 }
 
 type watcher struct {
-	f      func(Change)
-	packed bool // f reads a change through Change.Lists
+	callback func(Change)
+	packed   bool // callback reads a change through Change.Lists
 }
 
 // Option sets up a table.
@@ -212,12 +212,12 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 
 // OnChange calls f with every later change, in order. f runs on a writer's goroutine, before the
 // Apply that made the change returns. It should only queue the change, and must not edit the table.
-func (t *Table) OnChange(f func(Change)) (cancel func()) { return t.watch(&watcher{f: f}) }
+func (t *Table) OnChange(f func(Change)) (cancel func()) { return t.watch(&watcher{callback: f}) }
 
 // OnPackedChange is OnChange for a function that reads the routes by [Change.Lists]. A table with no
 // other watchers never has to unpack the change of a large load.
 func (t *Table) OnPackedChange(f func(Change)) (cancel func()) {
-	return t.watch(&watcher{f: f, packed: true})
+	return t.watch(&watcher{callback: f, packed: true})
 }
 
 func (t *Table) watch(w *watcher) (cancel func()) {
@@ -253,7 +253,7 @@ func (t *Table) notifyWatchers() {
 			if !w.packed {
 				c = c.Unpack()
 			}
-			w.f(c)
+			w.callback(c)
 		}
 	}
 	clear(t.unannounced)

@@ -453,14 +453,14 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 			t.Errorf("id %x or its slot is listed twice", r.ID)
 		}
 		ids[r.ID], slots[uint32(r.ID)] = true, true
-		if o := s.Row(r.ID); o == nil || o.Pattern != r.Pattern || o.c.key != r.c.key {
+		if o := s.Row(r.ID); o == nil || o.Pattern != r.Pattern || o.compiled.key != r.compiled.key {
 			t.Errorf("row %x is not found by its id", r.ID)
 		}
 		byPattern[r.Pattern] = append(byPattern[r.Pattern], r)
-		if r.c.match[0].Route != r {
+		if r.compiled.match[0].Route != r {
 			t.Errorf("the match of row %x is of another row", r.ID)
 		}
-		if r.c.when != nil {
+		if r.compiled.when != nil {
 			whens++
 		}
 		if r.isStandby() {
@@ -494,7 +494,7 @@ func checkTable(t interface{ Errorf(string, ...any) }, s *Snapshot) {
 			t.Errorf("the routes of %q are not found", text)
 		}
 		for _, r := range routes {
-			if got := s.find(text, r.c.key, r.Origin); got == nil || got.Pattern != text || got.c.key != r.c.key || got.Origin != r.Origin && !(Configured(got.Origin) && Configured(r.Origin)) {
+			if got := s.find(text, r.compiled.key, r.Origin); got == nil || got.Pattern != text || got.compiled.key != r.compiled.key || got.Origin != r.Origin && !(Configured(got.Origin) && Configured(r.Origin)) {
 				t.Errorf("the row %q --> %q of %s is not found", text, r.Address, r.Origin)
 			}
 		}
@@ -518,7 +518,7 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 	var applying []*Route
 	carried := false
 	for r := range all {
-		if r.c.pattern.Match(addr) && (r.c.when == nil || property != nil && r.c.when.Match(property)) {
+		if r.compiled.pattern.Match(addr) && (r.compiled.when == nil || property != nil && r.compiled.when.Match(property)) {
 			applying, carried = append(applying, r), carried || !r.Optional && !r.isLastResort()
 		}
 	}
@@ -559,11 +559,11 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 				groups = append(groups, nil)
 			}
 			groups[i] = append(groups[i], r)
-			problem := r.c.match[0].Problem
-			if !r.c.template.literal {
-				ends := r.c.pattern.Capture(nil, addr)
-				result, ok := r.c.template.expand(addr, ends, r.Encode)
-				_, problem = r.c.template.judge(result, ok, addr, ends, r.DynamicHost)
+			problem := r.compiled.match[0].Problem
+			if !r.compiled.template.literal {
+				ends := r.compiled.pattern.Capture(nil, addr)
+				result, ok := r.compiled.template.expand(addr, ends, r.Encode)
+				_, problem = r.compiled.template.judge(result, ok, addr, ends, r.DynamicHost)
 			}
 			found = found || !r.Optional && problem == ""
 		}

@@ -37,7 +37,7 @@ func (c *Core) fillBacklogs(addresses []*survey.Address) error {
 	for _, a := range addresses {
 		for _, b := range a.Backlogs {
 			if b.Backlog != nil {
-				c.survey.NoteBacklog(a, b.Hop, *b.Backlog, c.o.Now())
+				c.survey.NoteBacklog(a, b.Hop, *b.Backlog, c.options.Now())
 			}
 		}
 	}

@@ -21,7 +21,7 @@ func SetFeatureSource(c *Core, find func(survey.Node) survey.Features) { c.featu
 func (c *Core) handleCaller(caller Caller, _ args) (answer, error) {
 	body := map[string]any{"role": caller.Role.String(), "scoped": caller.Scope != nil, "member": "", "describesQueues": true}
 	if c.log != nil {
-		body["member"] = c.o.Name
+		body["member"] = c.options.Name
 	} else if !c.table.HasState() {
 		body["stateless"] = true
 	}

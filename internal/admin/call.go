@@ -90,8 +90,8 @@ func Routes(c *Core, caller Caller, q RouteQuery) (page []CountedRoute, total in
 			page[i].Pattern = caller.ShownText(r.Pattern)
 			page[i].Address = caller.ShownAddress(r.Address)
 		}
-		if c.o.RowCounters != nil {
-			page[i].Counters = c.o.RowCounters(r)
+		if c.options.RowCounters != nil {
+			page[i].Counters = c.options.RowCounters(r)
 		}
 		if c.traffic != nil {
 			page[i].Traffic = c.traffic.RouteTraffic(r.ID)

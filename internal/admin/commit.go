@@ -97,7 +97,7 @@ type singleOp interface {
 
 // prepare makes a request of each command that the caller may send.
 func (b *batch) prepare(c *Core, caller Caller, commands []Command) {
-	now := c.o.Now()
+	now := c.options.Now()
 	b.edits = slices.Grow(b.edits[:0], len(commands))[:len(commands)]
 	b.requests = b.requests[:0]
 	for i, cmd := range commands {

@@ -16,7 +16,7 @@ type Core struct {
 	traffic TrafficSource // nil without a node
 
 	table   *routetable.Table
-	o       Options
+	options Options
 	unwatch func()
 
 	// shared is the table that holds the operator's routes. It is the same as table, except in a
@@ -82,11 +82,11 @@ func New(t *routetable.Table, o Options) *Core {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	c := &Core{table: t, shared: t, o: o, survey: survey.New(o.Now())}
+	c := &Core{table: t, shared: t, options: o, survey: survey.New(o.Now())}
 	c.batches.New = func() any { return new(batch) }
 	c.born.base = t.Revision()
 	c.unwatch = t.OnPackedChange(c.noteChange)
-	c.providers = []Provider{&tableEntity{c}, &routerEntity{c: c, started: o.Now()}}
+	c.providers = []Provider{&tableEntity{c}, &routerEntity{core: c, started: o.Now()}}
 	return c
 }
 

@@ -24,8 +24,8 @@ func (c *Core) handleExplain(caller Caller, a args) (answer, error) {
 	}
 	properties, _ := a["properties"].(map[string]any)
 	x := c.table.Snapshot().Explain(address, target, routetable.PropertiesOf(properties))
-	if c.o.Choose != nil {
-		c.o.Choose(x)
+	if c.options.Choose != nil {
+		c.options.Choose(x)
 	}
 	return answer{status: StatusOK, body: explanationMap(x, caller.masksLogins())}, nil
 }

@@ -17,8 +17,8 @@ const (
 // heldSnapshot is a table that a client pages through. Its token is the table's generation, which
 // identifies it exactly.
 type heldSnapshot struct {
-	s       *routetable.Snapshot
-	touched time.Time
+	snapshot *routetable.Snapshot
+	touched  time.Time
 
 	text map[storeForm]storedTable
 }
@@ -32,7 +32,7 @@ type storedTable struct {
 // storeForm holds the options with which STORE writes a snapshot.
 type storeForm struct{ all, withFiles, masked bool }
 
-func (h *heldSnapshot) token() uint64 { return h.s.Generation() }
+func (h *heldSnapshot) token() uint64 { return h.snapshot.Generation() }
 
 // hold returns the snapshot that the argument snapshot names, or the current one if there is no
 // such argument. It retains the snapshot for the next page.
@@ -41,7 +41,7 @@ func (c *Core) hold(a args) (*heldSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := c.o.Now()
+	now := c.options.Now()
 	current := c.table.Snapshot()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +67,7 @@ func (c *Core) hold(a args) (*heldSnapshot, error) {
 		}
 		c.held = append(c.held[:oldest], c.held[oldest+1:]...)
 	}
-	h := &heldSnapshot{s: current, touched: now}
+	h := &heldSnapshot{snapshot: current, touched: now}
 	c.held = append(c.held, h)
 	return h, nil
 }
@@ -82,7 +82,7 @@ func (c *Core) expireHeld(now time.Time) {
 // Sweep releases what clients have abandoned: unfinished loads, and the tables that they were paging
 // over. The owner of the Core calls it from time to time.
 func (c *Core) Sweep() {
-	now := c.o.Now()
+	now := c.options.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.loads.expire(now)
@@ -97,8 +97,8 @@ func (c *Core) storeText(h *heldSnapshot, form storeForm) (storedTable, error) {
 	if ok {
 		return stored, nil
 	}
-	defer collectOftenIf(isLarge(h.s))()
-	f := h.s.PackedFile(form.all)
+	defer collectOftenIf(isLarge(h.snapshot))()
+	f := h.snapshot.PackedFile(form.all)
 	if !form.withFiles {
 		stored.files = f.DropWatched()
 	}

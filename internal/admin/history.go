@@ -104,18 +104,18 @@ type heldDiff struct {
 	token    string
 	user     string
 	from, to any // a revision, or the name of a file
-	d        *routetable.PackedDiff
-	watched  []routetable.Difference // a cluster's differences from watched files; listed after d
+	diff     *routetable.PackedDiff
+	watched  []routetable.Difference // a cluster's differences from watched files; listed after diff
 	touched  time.Time
 }
 
-func (h *heldDiff) len() int { return h.d.Len() + len(h.watched) }
+func (h *heldDiff) len() int { return h.diff.Len() + len(h.watched) }
 
 func (h *heldDiff) at(i int) routetable.Difference {
-	if i < h.d.Len() {
-		return h.d.At(i)
+	if i < h.diff.Len() {
+		return h.diff.At(i)
 	}
-	return h.watched[i-h.d.Len()]
+	return h.watched[i-h.diff.Len()]
 }
 
 // handleDiff answers with the differences between two tables. It compares the revisions a and b, or
@@ -158,11 +158,11 @@ func (c *Core) handleDiff(caller Caller, a args) (answer, error) {
 	}
 	collectAfterPage(len(rows))
 	body := map[string]any{"from": h.from, "to": h.to, "rows": rows, "total": uint64(h.len())}
-	if h.d.MatchDiffer {
-		body["match"] = []any{h.d.Match[0].String(), h.d.Match[1].String()}
+	if h.diff.MatchDiffer {
+		body["match"] = []any{h.diff.Match[0].String(), h.diff.Match[1].String()}
 	}
-	if len(h.d.Objects) > 0 {
-		body["objects"] = ObjectMaps(h.d.Objects)
+	if len(h.diff.Objects) > 0 {
+		body["objects"] = ObjectMaps(h.diff.Objects)
 	}
 	if next < h.len() {
 		c.keepDiff(h)
@@ -200,7 +200,7 @@ func (c *Core) makeDiff(caller Caller, a args) (*heldDiff, error) {
 	h.from = from
 	h.to = to
 	defer collectOftenIf(isLarge(c.table.Snapshot()))()
-	if h.d, err = c.shared.PackedDiff(from, to); err != nil {
+	if h.diff, err = c.shared.PackedDiff(from, to); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -209,7 +209,7 @@ func (c *Core) makeDiff(caller Caller, a args) (*heldDiff, error) {
 // diffFile compares the table with the text that a load has uploaded, and ends the load.
 func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 	c.mu.Lock()
-	x, err := c.loads.take(c.o.Now(), caller.Identity(), session)
+	x, err := c.loads.take(c.options.Now(), caller.Identity(), session)
 	c.mu.Unlock()
 	if err != nil {
 		return err
@@ -227,12 +227,12 @@ func (c *Core) diffFile(caller Caller, session string, h *heldDiff) error {
 		f = new(routetable.Scope).Unmask(f, own) // The empty scope knows no login.
 	}
 	part := own.ConfiguredPart(f, routetable.OriginOperator)
-	if h.d, err = s.PackedDiffFile(part); err != nil {
+	if h.diff, err = s.PackedDiffFile(part); err != nil {
 		return err
 	}
 	h.watched = c.watchedDifferences(f, part)
-	h.d.MatchDiffer = h.d.MatchDiffer && f.Match != own.Match() // A member's watched file may have set it.
-	narrowDiff(h.d, caller.Scope)
+	h.diff.MatchDiffer = h.diff.MatchDiffer && f.Match != own.Match() // A member's watched file may have set it.
+	narrowDiff(h.diff, caller.Scope)
 	return nil
 }
 
@@ -295,7 +295,7 @@ func rowSize(r *routetable.Route) int {
 }
 
 func (c *Core) findDiff(caller Caller, token string) (*heldDiff, error) {
-	now := c.o.Now()
+	now := c.options.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expireHeld(now)
@@ -313,7 +313,7 @@ func (c *Core) findDiff(caller Caller, token string) (*heldDiff, error) {
 func (c *Core) keepDiff(h *heldDiff) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h.touched = c.o.Now()
+	h.touched = c.options.Now()
 	if h.token != "" {
 		return
 	}

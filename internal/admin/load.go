@@ -109,20 +109,20 @@ func collectOftenIf(large bool) (stop func()) {
 func (c *Core) Disconnected(caller Caller) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, x := range c.loads.m {
+	for _, x := range c.loads.byID {
 		x.orphan = x.orphan || x.remote == caller.Remote
 	}
 }
 
 // loads holds the loads in progress, by id.
 type loads struct {
-	m     map[string]*load
+	byID  map[string]*load
 	bytes int // the total size of their texts
 }
 
 // expire drops the loads that have been idle for too long.
 func (l *loads) expire(now time.Time) {
-	for id, x := range l.m {
+	for id, x := range l.byID {
 		if idle := now.Sub(x.touched); idle > maxLoadIdle || (x.orphan && idle > spareLoadIdle) {
 			l.drop(id)
 		}
@@ -133,8 +133,8 @@ func (l *loads) expire(now time.Time) {
 // load that has been idle the longest.
 func (l *loads) spare(now time.Time) {
 	idlest := ""
-	for id, x := range l.m {
-		if (x.orphan || now.Sub(x.touched) > spareLoadIdle) && (idlest == "" || x.touched.Before(l.m[idlest].touched)) {
+	for id, x := range l.byID {
+		if (x.orphan || now.Sub(x.touched) > spareLoadIdle) && (idlest == "" || x.touched.Before(l.byID[idlest].touched)) {
 			idlest = id
 		}
 	}
@@ -142,33 +142,33 @@ func (l *loads) spare(now time.Time) {
 }
 
 func (l *loads) drop(id string) {
-	if x := l.m[id]; x != nil {
+	if x := l.byID[id]; x != nil {
 		l.bytes -= x.size
-		delete(l.m, id)
+		delete(l.byID, id)
 	}
 }
 
 func (l *loads) begin(now time.Time, caller Caller, mode, source string, ifRev *uint64) (id string, err error) {
 	l.expire(now)
-	if len(l.m) >= maxLoads {
+	if len(l.byID) >= maxLoads {
 		l.spare(now)
 	}
-	if len(l.m) >= maxLoads {
-		return "", refuse(StatusTooLarge, "LOAD-BEGIN: too many loads in progress (%d): try again later", len(l.m))
+	if len(l.byID) >= maxLoads {
+		return "", refuse(StatusTooLarge, "LOAD-BEGIN: too many loads in progress (%d): try again later", len(l.byID))
 	}
 	var b [16]byte
 	rand.Read(b[:])
 	id = hex.EncodeToString(b[:])
-	if l.m == nil {
-		l.m = map[string]*load{}
+	if l.byID == nil {
+		l.byID = map[string]*load{}
 	}
-	l.m[id] = &load{user: caller.Identity(), remote: caller.Remote, mode: mode, source: source, ifRev: ifRev, touched: now}
+	l.byID[id] = &load{user: caller.Identity(), remote: caller.Remote, mode: mode, source: source, ifRev: ifRev, touched: now}
 	return id, nil
 }
 
 func (l *loads) find(now time.Time, user, id string) (*load, error) {
 	l.expire(now)
-	x := l.m[id]
+	x := l.byID[id]
 	if x == nil || x.user != user {
 		return nil, refuse(StatusNotFound, "session: no load %q is in progress: it ended, or was idle for %v; start again", id, maxLoadIdle)
 	}

@@ -30,8 +30,8 @@ func TestLoadsAreBounded(t *testing.T) {
 	if _, err := l.chunk(now, Caller{User: "u"}, id, []byte("#")); err == nil || err.Error() != "LOAD-CHUNK: the table is over 256 MiB: the load is dropped" {
 		t.Errorf("a load that is too large: got %v", err)
 	}
-	if l.bytes != 0 || len(l.m) != 0 {
-		t.Errorf("got %d bytes in %d loads after the drop", l.bytes, len(l.m))
+	if l.bytes != 0 || len(l.byID) != 0 {
+		t.Errorf("got %d bytes in %d loads after the drop", l.bytes, len(l.byID))
 	}
 }
 
@@ -97,12 +97,12 @@ func TestALoadOfAClosedConnectionIsReleased(t *testing.T) {
 		t.Fatalf("going on over another connection: %v", err)
 	}
 	now = now.Add(spareLoadIdle + time.Second)
-	if c.Sweep(); len(c.loads.m) != 2 || c.loads.m[ids[0]] != nil {
-		t.Errorf("got %d loads, want the two whose connections are open", len(c.loads.m))
+	if c.Sweep(); len(c.loads.byID) != 2 || c.loads.byID[ids[0]] != nil {
+		t.Errorf("got %d loads, want the two whose connections are open", len(c.loads.byID))
 	}
 	now = now.Add(maxLoadIdle)
-	if c.Sweep(); len(c.loads.m) != 0 || c.loads.bytes != 0 || c.table.Revision() != 0 {
-		t.Errorf("got %d bytes in %d loads, at revision %d", c.loads.bytes, len(c.loads.m), c.table.Revision())
+	if c.Sweep(); len(c.loads.byID) != 0 || c.loads.bytes != 0 || c.table.Revision() != 0 {
+		t.Errorf("got %d bytes in %d loads, at revision %d", c.loads.bytes, len(c.loads.byID), c.table.Revision())
 	}
 }
 

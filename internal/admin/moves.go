@@ -23,7 +23,7 @@ func SetLinkPreview(c *Core, preview LinkPreview) { c.moves.Store(&preview) }
 
 // linkReview finds what consecutive changes do to passed links. It asks for the survey at most once.
 type linkReview struct {
-	c      *Core
+	core   *Core
 	before *routetable.Snapshot
 	survey func() (*survey.Report, error)
 }
@@ -34,7 +34,7 @@ func (c *Core) newLinkReview(before *routetable.Snapshot) *linkReview {
 
 // warn adds the warnings of a change that has been made to its answer.
 func (r *linkReview) warn(a answer, ch routetable.Change) {
-	after := r.c.table.Snapshot()
+	after := r.core.table.Snapshot()
 	if r.concerns(ch, after) {
 		_, warnings := r.preview(ch, after, true)
 		addWarnings(a.body.(map[string]any), warnings...)
@@ -60,7 +60,7 @@ func LinkWarnings(c *Core, before *routetable.Snapshot, ch routetable.Change) []
 }
 
 func (r *linkReview) preview(ch routetable.Change, after *routetable.Snapshot, needsSurvey bool) (links int, warnings []string) {
-	preview := r.c.moves.Load()
+	preview := r.core.moves.Load()
 	if preview == nil {
 		return 0, nil
 	}
@@ -93,7 +93,7 @@ func (r *linkReview) concerns(ch routetable.Change, after *routetable.Snapshot) 
 	}
 	for _, list := range [...]routetable.RouteList{lists.Added, lists.Removed, lists.Updated, lists.Before} {
 		for route := range list.All() {
-			if route.Mode != routetable.ModeMessage || r.c.isSurveyed(route.Pattern) {
+			if route.Mode != routetable.ModeMessage || r.core.isSurveyed(route.Pattern) {
 				return true
 			}
 		}

@@ -73,7 +73,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 		body["match"] = []any{before.String(), after.String()}
 	}
 	if c.log != nil {
-		body["seenBy"] = c.o.Name
+		body["seenBy"] = c.options.Name
 	}
 	before := c.viewOf(local.Before)
 	after := c.viewOf(local.After)
@@ -207,7 +207,7 @@ func shorten(list, other []string) []string {
 // destinationsOf returns the hops that a message may reach, sorted. A hop that gets only some messages
 // has its share and its conditions in parentheses. The properties of the message are not known.
 func destinationsOf(s tableView, seen SeenAddress) []string {
-	w := destinationWalk{s: s, followed: map[string]bool{}}
+	w := destinationWalk{view: s, followed: map[string]bool{}}
 	w.follow(seen.Address, seen.Target, reach{share: 1})
 	slices.Sort(w.found)
 	return slices.Compact(w.found)
@@ -215,7 +215,7 @@ func destinationsOf(s tableView, seen SeenAddress) []string {
 
 // destinationWalk follows the routes of an address through the names that they lead to.
 type destinationWalk struct {
-	s        tableView
+	view     tableView
 	followed map[string]bool // the names already followed, so that each is looked up once
 	found    []string
 }
@@ -229,7 +229,7 @@ type reach struct {
 
 func (w *destinationWalk) follow(name, target string, outer reach) {
 	groups := map[int][]routetable.Explained{}
-	for _, m := range w.s.Explain(name, target, nil).Matches {
+	for _, m := range w.view.Explain(name, target, nil).Matches {
 		if m.Problem == "" && (m.Used || m.Route.When != "" || m.Selector != "") {
 			groups[m.Group] = append(groups[m.Group], m)
 		}
@@ -242,7 +242,7 @@ func (w *destinationWalk) follow(name, target string, outer reach) {
 func (w *destinationWalk) followGroup(matches []routetable.Explained, outer reach) {
 	group := make([]member, len(matches))
 	for i, m := range matches {
-		group[i] = member{m.Route, w.s.isDrained(m.Hop)}
+		group[i] = member{m.Route, w.view.isDrained(m.Hop)}
 	}
 	for i, share := range sharesOf(group) {
 		m := matches[i]

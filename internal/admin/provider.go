@@ -53,14 +53,14 @@ var entityAttributes = []string{"name", "identity", "type"}
 
 // listed is the kind of a Provider, whose entities are few enough to be listed at once.
 type listed struct {
-	p Provider
+	provider Provider
 }
 
-func (l listed) typeName() string { return l.p.Type() }
+func (l listed) typeName() string { return l.provider.Type() }
 
 func (l listed) attributes() []string {
 	names := slices.Clone(entityAttributes)
-	for _, a := range l.p.Attributes() {
+	for _, a := range l.provider.Attributes() {
 		if !slices.Contains(names, a) {
 			names = append(names, a)
 		}
@@ -70,13 +70,13 @@ func (l listed) attributes() []string {
 
 func (l listed) operations() []string {
 	ops := []string{"READ"}
-	if _, ok := l.p.(Updater); ok {
+	if _, ok := l.provider.(Updater); ok {
 		ops = append(ops, "UPDATE")
 	}
-	if _, ok := l.p.(Deleter); ok {
+	if _, ok := l.provider.(Deleter); ok {
 		ops = append(ops, "DELETE")
 	}
-	if more, ok := l.p.(interface{ Operations() []string }); ok {
+	if more, ok := l.provider.(interface{ Operations() []string }); ok {
 		ops = append(ops, more.Operations()...)
 	}
 	return ops
@@ -84,23 +84,23 @@ func (l listed) operations() []string {
 
 // list returns the entities as the caller may see them, with name, identity and type filled in.
 func (l listed) list(caller Caller) []Entity {
-	list := l.p.List()
+	list := l.provider.List()
 	for i, e := range list {
 		if e == nil {
 			e = Entity{}
 			list[i] = e
 		}
-		e["type"] = l.p.Type()
+		e["type"] = l.provider.Type()
 		if e["identity"] == nil {
 			e["identity"] = e["name"]
 		}
 		if e["identity"] == nil {
-			e["identity"] = fmt.Sprintf("%s/%d", l.p.Type(), i)
+			e["identity"] = fmt.Sprintf("%s/%d", l.provider.Type(), i)
 		}
 		if e["name"] == nil {
 			e["name"] = ""
 		}
-		if l.p.Type() == "problem" {
+		if l.provider.Type() == "problem" {
 			caller.hideQuotations(e)
 		}
 		if caller.masksLogins() {
@@ -117,17 +117,17 @@ func (l listed) read(caller Caller, name, identity string) (Entity, error) {
 			return e, nil
 		}
 	}
-	return nil, notFound(l.p.Type(), name, identity)
+	return nil, notFound(l.provider.Type(), name, identity)
 }
 
 func (l listed) create(Caller, string, args) (answer, error) {
-	return answer{}, unsupported("CREATE", l.p.Type())
+	return answer{}, unsupported("CREATE", l.provider.Type())
 }
 
 func (l listed) update(caller Caller, name, identity string, changes args) (answer, error) {
-	u, ok := l.p.(Updater)
+	u, ok := l.provider.(Updater)
 	if !ok {
-		return answer{}, unsupported("UPDATE", l.p.Type())
+		return answer{}, unsupported("UPDATE", l.provider.Type())
 	}
 	e, err := l.read(caller, name, identity)
 	if err != nil {
@@ -142,9 +142,9 @@ func (l listed) update(caller Caller, name, identity string, changes args) (answ
 }
 
 func (l listed) remove(caller Caller, name, identity string) (answer, error) {
-	d, ok := l.p.(Deleter)
+	d, ok := l.provider.(Deleter)
 	if !ok {
-		return answer{}, unsupported("DELETE", l.p.Type())
+		return answer{}, unsupported("DELETE", l.provider.Type())
 	}
 	e, err := l.read(caller, name, identity)
 	if err != nil {
@@ -155,7 +155,7 @@ func (l listed) remove(caller Caller, name, identity string) (answer, error) {
 		return answer{}, err
 	}
 	a := answer{status: StatusNoContent, body: map[string]any{}}
-	if _, ok := l.p.(connections); ok {
+	if _, ok := l.provider.(connections); ok {
 		a.closed = fmt.Sprintf("close connection %v of user %q at %v", e["name"], e["user"], e["remote"])
 	}
 	return a, nil

@@ -70,7 +70,7 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	routes, err := routesAsked(h.s, q.properties)
+	routes, err := routesAsked(h.snapshot, q.properties)
 	if err != nil {
 		return answer{}, err
 	}
@@ -82,9 +82,9 @@ func (c *Core) handleQuery(caller Caller, q request) (answer, error) {
 
 // asked holds the routes that a QUERY selects, in table order.
 type asked struct {
-	s    *routetable.Snapshot
-	n    int
-	from func(i int) iter.Seq[*routetable.Route]
+	snapshot *routetable.Snapshot
+	count    int
+	from     func(i int) iter.Seq[*routetable.Route]
 }
 
 // routesAsked returns the routes that match the request's pattern, origin and space, or all routes
@@ -186,7 +186,7 @@ func (c *Core) page(caller Caller, kinds []kind, routes asked, names []string, o
 	for _, k := range kinds {
 		switch k := k.(type) {
 		case routeKind:
-			all := total + routes.n
+			all := total + routes.count
 			if all <= offset {
 				total = all
 				continue
@@ -197,7 +197,7 @@ func (c *Core) page(caller Caller, kinds []kind, routes asked, names []string, o
 				if len(results) >= count || room < 0 {
 					break
 				}
-				put(k.reader(caller, r, func() int { return routes.s.Position(r) + 1 }))
+				put(k.reader(caller, r, func() int { return routes.snapshot.Position(r) + 1 }))
 			}
 			total = all
 		case listed:

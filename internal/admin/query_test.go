@@ -48,17 +48,17 @@ func TestQueryOfSomeRows(t *testing.T) {
 		{"no such space", args{"space": "web"}, 0, ""},
 	} {
 		got, err := routesAsked(table.Snapshot(), c.properties)
-		if err != nil || got.n != c.want {
-			t.Errorf("%s: got %d routes, %v, want %d", c.name, got.n, err, c.want)
+		if err != nil || got.count != c.want {
+			t.Errorf("%s: got %d routes, %v, want %d", c.name, got.count, err, c.want)
 			continue
 		}
 		n, first := 0, ""
-		for r := range got.from(min(1, max(got.n-1, 0))) {
+		for r := range got.from(min(1, max(got.count-1, 0))) {
 			if n++; n == 1 {
 				first = r.Address
 			}
 		}
-		if first != c.first || got.n > 1 && n != got.n-1 {
+		if first != c.first || got.count > 1 && n != got.count-1 {
 			t.Errorf("%s: after the first come %d rows, %q first, want %q", c.name, n, first, c.first)
 		}
 	}

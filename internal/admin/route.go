@@ -18,7 +18,7 @@ const routeType = "route"
 var rowAttributes = []string{"position", "revision", "matched", "copied", "delivered", "released", "dropped", "lastUsed"}
 
 // routeKind presents the routes of the table as entities.
-type routeKind struct{ c *Core }
+type routeKind struct{ core *Core }
 
 func (routeKind) typeName() string { return routeType }
 
@@ -58,11 +58,11 @@ func addressKey(address string) string {
 func (k routeKind) reader(caller Caller, r *routetable.Route, position func() int) func(name string) any {
 	var counters *RowCounters
 	count := func(value func(*RowCounters) any) any {
-		if k.c.o.RowCounters == nil {
+		if k.core.options.RowCounters == nil {
 			return nil // The node has no counters.
 		}
 		if counters == nil {
-			x := k.c.o.RowCounters(r)
+			x := k.core.options.RowCounters(r)
 			counters = &x
 		}
 		return value(counters)
@@ -127,7 +127,7 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 		case "position":
 			return int64(position())
 		case "revision":
-			return k.c.rowRevision(r)
+			return k.core.rowRevision(r)
 		case "matched":
 			return count(func(c *RowCounters) any { return c.Matched })
 		case "copied":
@@ -146,11 +146,11 @@ func (k routeKind) reader(caller Caller, r *routetable.Route, position func() in
 				return c.LastUsed.UTC().Format(time.RFC3339Nano)
 			})
 		}
-		if k.c.traffic == nil || k.c.o.RowCounters == nil {
+		if k.core.traffic == nil || k.core.options.RowCounters == nil {
 			return nil
 		}
 		if traffic == nil {
-			traffic = new(k.c.traffic.RouteTraffic(r.ID))
+			traffic = new(k.core.traffic.RouteTraffic(r.ID))
 		}
 		return traffic.Attribute(name)
 	}
@@ -193,7 +193,7 @@ func (k routeKind) find(s *routetable.Snapshot, name, identity string) (*routeta
 }
 
 func (k routeKind) read(caller Caller, name, identity string) (Entity, error) {
-	s := k.c.table.Snapshot()
+	s := k.core.table.Snapshot()
 	r, err := k.find(s, name, identity)
 	if err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func (k routeKind) read(caller Caller, name, identity string) (Entity, error) {
 // create adds a route. If an equal route exists, it answers with 200 and leaves that route
 // unchanged.
 func (k routeKind) create(caller Caller, name string, attributes args) (answer, error) {
-	a := answer{}.with("revision", k.c.table.Revision())
+	a := answer{}.with("revision", k.core.table.Revision())
 	if err := attributes.settable(nil); err != nil {
 		return a, err
 	}
@@ -218,19 +218,19 @@ func (k routeKind) create(caller Caller, name string, attributes args) (answer, 
 		}
 	}
 	if name != "" {
-		r, err := k.find(k.c.table.Snapshot(), name, "")
+		r, err := k.find(k.core.table.Snapshot(), name, "")
 		if err == nil && (r.Pattern != op.Route.Pattern || caller.ShownAddress(r.Address) != caller.ShownAddress(op.Route.Address)) {
 			return a, refuse(StatusConflict, "name %q is already used by %s", name, rowIdentity(r))
 		}
 		op.Route.Name = name
 		op.Columns |= routetable.ColName
 	}
-	ch, err := k.c.Do(caller, Add{Route: op.Route, Columns: op.Columns})
+	ch, err := k.core.Do(caller, Add{Route: op.Route, Columns: op.Columns})
 	a = a.with("revision", k.revisionAfter(ch, err))
 	if err != nil {
 		return a, err
 	}
-	s := k.c.table.Snapshot()
+	s := k.core.table.Snapshot()
 	if len(ch.Added) > 0 {
 		a.status = StatusCreated
 		a.body = map[string]any(k.entity(caller, s, ch.Added[0]))
@@ -248,15 +248,15 @@ func (k routeKind) create(caller Caller, name string, attributes args) (answer, 
 // revisionAfter returns the revision for the answer to a change.
 func (k routeKind) revisionAfter(ch routetable.Change, err error) uint64 {
 	if err != nil {
-		return k.c.table.Revision()
+		return k.core.table.Revision()
 	}
 	return ch.Revision
 }
 
 // update sets columns of a route.
 func (k routeKind) update(caller Caller, name, identity string, changes args) (answer, error) {
-	a := answer{}.with("revision", k.c.table.Revision())
-	s := k.c.table.Snapshot()
+	a := answer{}.with("revision", k.core.table.Revision())
+	s := k.core.table.Snapshot()
 	r, err := k.find(s, name, identity)
 	if err != nil {
 		return a, err
@@ -279,13 +279,13 @@ func (k routeKind) update(caller Caller, name, identity string, changes args) (a
 		if r.Mode == routetable.ModeLinkStandby && op.Columns&routetable.ColMode == 0 {
 			op.Route.Mode = r.Mode // Another route may have the same address.
 		}
-		ch, err := k.c.Do(caller, Set{Route: op.Route, Columns: op.Columns, Origin: learnedOrigin(r)})
+		ch, err := k.core.Do(caller, Set{Route: op.Route, Columns: op.Columns, Origin: learnedOrigin(r)})
 		a = a.with("revision", k.revisionAfter(ch, err))
 		if err != nil {
 			return a, err
 		}
 	}
-	s = k.c.table.Snapshot()
+	s = k.core.table.Snapshot()
 	after := s.Row(r.ID)
 	if after == nil {
 		return a, notFound(routeType, name, identity)
@@ -306,12 +306,12 @@ func learnedOrigin(r *routetable.Route) string {
 
 // remove deletes a route.
 func (k routeKind) remove(caller Caller, name, identity string) (answer, error) {
-	a := answer{}.with("revision", k.c.table.Revision())
-	r, err := k.find(k.c.table.Snapshot(), name, identity)
+	a := answer{}.with("revision", k.core.table.Revision())
+	r, err := k.find(k.core.table.Snapshot(), name, identity)
 	if err != nil {
 		return a, err
 	}
-	ch, err := k.c.Do(caller, Delete{Pattern: r.Pattern, Address: r.Address, Origin: learnedOrigin(r), Mode: r.Mode})
+	ch, err := k.core.Do(caller, Delete{Pattern: r.Pattern, Address: r.Address, Origin: learnedOrigin(r), Mode: r.Mode})
 	a = a.with("revision", k.revisionAfter(ch, err))
 	if err != nil {
 		return a, err

@@ -44,8 +44,8 @@ func LocalSurvey(c *Core, q survey.Query) (*survey.Report, error) {
 	part := c.survey.Report(now, q.After, matches)
 	part.Forgotten = forgotten
 	part.HasForgotten = q.Forgets
-	part.Steerings = c.survey.Steerings(c.o.Now())
-	part.Members = []survey.Member{{Name: c.o.Name, Answered: true, Revision: revision}}
+	part.Steerings = c.survey.Steerings(c.options.Now())
+	part.Members = []survey.Member{{Name: c.options.Name, Answered: true, Revision: revision}}
 	return part, nil
 }
 
@@ -61,7 +61,7 @@ func Survey(c *Core, caller Caller, q survey.Query) (*survey.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	report.At = c.o.Now().UTC().Truncate(time.Millisecond)
+	report.At = c.options.Now().UTC().Truncate(time.Millisecond)
 	report.Drained = pick.ListDrains(c.table.Snapshot())
 	report.Mask(caller.ShownText)
 	return report, nil
@@ -135,7 +135,7 @@ func (c *Core) noteSteering(caller Caller, a args) error {
 			return err
 		}
 	}
-	c.survey.NoteSteering(x, c.o.Now())
+	c.survey.NoteSteering(x, c.options.Now())
 	return nil
 }
 

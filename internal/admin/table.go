@@ -194,7 +194,7 @@ func (c *Core) handleLoadBegin(caller Caller, a args) (answer, error) {
 		return answer{}, refuse(StatusBadRequest, "source: %d bytes: at most %d", len(source), maxSource)
 	}
 	c.mu.Lock()
-	id, err := c.loads.begin(c.o.Now(), caller, mode, source, ifRevision)
+	id, err := c.loads.begin(c.options.Now(), caller, mode, source, ifRevision)
 	c.mu.Unlock()
 	if err != nil {
 		return answer{}, err
@@ -219,7 +219,7 @@ func (c *Core) handleLoadChunk(caller Caller, a args) (answer, error) {
 		text = []byte(s)
 	}
 	c.mu.Lock()
-	total, err := c.loads.chunk(c.o.Now(), caller, id, text)
+	total, err := c.loads.chunk(c.options.Now(), caller, id, text)
 	c.mu.Unlock()
 	if err != nil {
 		return answer{}, err
@@ -250,7 +250,7 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 		return answer{}, err
 	}
 	c.mu.Lock()
-	x, err := c.loads.take(c.o.Now(), caller.Identity(), id)
+	x, err := c.loads.take(c.options.Now(), caller.Identity(), id)
 	c.mu.Unlock()
 	if err != nil {
 		return answer{}, err
@@ -287,7 +287,7 @@ func (c *Core) handleLoadAbort(caller Caller, a args) (answer, error) {
 		return answer{}, err
 	}
 	c.mu.Lock()
-	_, err = c.loads.take(c.o.Now(), caller.Identity(), id)
+	_, err = c.loads.take(c.options.Now(), caller.Identity(), id)
 	c.mu.Unlock()
 	return answer{status: StatusOK}, err
 }
@@ -325,9 +325,9 @@ func (c *Core) handleStore(caller Caller, a args) (answer, error) {
 	if offset > uint64(len(text)) {
 		return answer{}, refuse(StatusBadRequest, "offset: %d is past the end of the table's text (%d bytes)", offset, len(text))
 	}
-	body := map[string]any{"snapshot": h.token(), "offset": offset, "revision": h.s.Revision(), "size": uint64(len(text))}
+	body := map[string]any{"snapshot": h.token(), "offset": offset, "revision": h.snapshot.Revision(), "size": uint64(len(text))}
 	if offset == 0 {
-		if omitted := c.omissions(caller, h.s, stored.files); len(omitted) > 0 {
+		if omitted := c.omissions(caller, h.snapshot, stored.files); len(omitted) > 0 {
 			body["omitted"] = listOf(omitted)
 		}
 	}
@@ -436,7 +436,7 @@ func readExpect(m args) (routetable.Expect, error) {
 func sortedNames(a args) []string { return slices.Sorted(maps.Keys(a)) }
 
 // tableEntity is the table as an entity.
-type tableEntity struct{ c *Core }
+type tableEntity struct{ core *Core }
 
 func (*tableEntity) Type() string { return tableType }
 
@@ -455,7 +455,7 @@ func (*tableEntity) Operations() []string {
 }
 
 func (t *tableEntity) List() []Entity {
-	s := t.c.table.Snapshot()
+	s := t.core.table.Snapshot()
 	return []Entity{{
 		"name": tableName, "identity": tableIdentity, "match": s.Match().String(),
 		"rows": uint64(s.Len()), "revision": s.Revision(), "generation": s.Generation(),

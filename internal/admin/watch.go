@@ -27,7 +27,7 @@ const (
 // not arrive, and finally calls Close.
 type Watch struct {
 	// Set at construction, never changed.
-	c       *Core
+	core    *Core
 	caller  Caller
 	replyTo string
 	id      any // correlation id
@@ -56,9 +56,9 @@ type Watch struct {
 }
 
 type waitingChange struct {
-	ch    routetable.Change
-	match routetable.MatchMode
-	size  int
+	change routetable.Change
+	match  routetable.MatchMode
+	size   int
 }
 
 // handleWatch begins a watch. The answer has the starting generation, and every later change is
@@ -82,7 +82,7 @@ func (c *Core) handleWatch(caller Caller, q request) (answer, error) {
 	}
 	c.watches++
 	c.mu.Unlock()
-	w := &Watch{c: c, caller: caller, replyTo: q.replyTo, id: q.id, ready: make(chan struct{}, 1)}
+	w := &Watch{core: c, caller: caller, replyTo: q.replyTo, id: q.id, ready: make(chan struct{}, 1)}
 	w.stop = c.table.OnPackedChange(w.note)
 	s := c.table.Snapshot() // Taken after subscribing, so that no change is missed.
 	w.start = s.Generation()
@@ -121,9 +121,9 @@ func (w *Watch) Close() {
 	}
 	w.stop()
 	w.dropPages()
-	w.c.mu.Lock()
-	w.c.watches--
-	w.c.mu.Unlock()
+	w.core.mu.Lock()
+	w.core.watches--
+	w.core.mu.Unlock()
 }
 
 // note queues a change. It runs on the goroutine of the table's writer.
@@ -138,7 +138,7 @@ func (w *Watch) note(ch routetable.Change) {
 		w.fallBehind(w.told)
 		return
 	}
-	w.waiting = append(w.waiting, waitingChange{ch.Unpack(), w.c.table.Snapshot().Match(), size})
+	w.waiting = append(w.waiting, waitingChange{ch.Unpack(), w.core.table.Snapshot().Match(), size})
 	w.bytes += size
 	w.wake()
 }
@@ -194,7 +194,7 @@ func (w *Watch) Next() (message []byte, mark uint64) {
 		from := w.from
 		w.behind = false
 		w.mu.Unlock()
-		w.begin(w.c.table.Snapshot(), true)
+		w.begin(w.core.table.Snapshot(), true)
 		return w.encode("missed", map[string]any{"generation": from}), from
 	}
 	if w.pages != nil {
@@ -209,10 +209,10 @@ func (w *Watch) Next() (message []byte, mark uint64) {
 	w.waiting[0] = waitingChange{}
 	w.waiting = w.waiting[1:]
 	w.bytes -= x.size
-	w.since = x.ch.Generation
-	w.told = x.ch.Generation
+	w.since = x.change.Generation
+	w.told = x.change.Generation
 	w.mu.Unlock()
-	return w.change(x), x.ch.Generation
+	return w.change(x), x.change.Generation
 }
 
 // begin restarts the watch from a snapshot, and drops the queued changes that the snapshot
@@ -232,7 +232,7 @@ func (w *Watch) begin(s *routetable.Snapshot, tell bool) {
 	if !tell {
 		w.told = w.since
 	}
-	for len(w.waiting) > 0 && w.waiting[0].ch.Generation <= w.since {
+	for len(w.waiting) > 0 && w.waiting[0].change.Generation <= w.since {
 		w.bytes -= w.waiting[0].size
 		w.waiting = w.waiting[1:]
 	}
@@ -256,7 +256,7 @@ func (w *Watch) page() (message []byte, mark uint64) {
 	room := watchPageBytes
 	take := func(r *routetable.Route) {
 		room -= rowSize(r)
-		rows = append(rows, w.c.rowMap(w.caller, r))
+		rows = append(rows, w.core.rowMap(w.caller, r))
 	}
 	if w.held != nil {
 		take(w.held)
@@ -296,17 +296,17 @@ func (w *Watch) page() (message []byte, mark uint64) {
 
 // change returns the message for one change.
 func (w *Watch) change(x waitingChange) []byte {
-	ch := x.ch
+	ch := x.change
 	maps := func(list []*routetable.Route) []any {
 		out := make([]any, len(list))
 		for i, r := range list {
-			out[i] = w.c.rowMap(w.caller, r)
+			out[i] = w.core.rowMap(w.caller, r)
 		}
 		return out
 	}
 	updated := make([]any, len(ch.Updated))
 	for i, r := range ch.Updated {
-		updated[i] = map[string]any{"before": w.c.rowMap(w.caller, ch.Before[i]), "after": w.c.rowMap(w.caller, r)}
+		updated[i] = map[string]any{"before": w.core.rowMap(w.caller, ch.Before[i]), "after": w.core.rowMap(w.caller, r)}
 	}
 	body := map[string]any{
 		"revision": ch.Revision, "generation": ch.Generation,
@@ -320,7 +320,7 @@ func (w *Watch) change(x waitingChange) []byte {
 	}
 	// If the revision is unchanged, only learned routes changed, and the history has no entry.
 	if ch.Revision != w.revision {
-		if h := w.c.shared.History(ch.Revision+1, 1); len(h) == 1 && h[0].Revision == ch.Revision {
+		if h := w.core.shared.History(ch.Revision+1, 1); len(h) == 1 && h[0].Revision == ch.Revision {
 			body["author"] = map[string]any{
 				"user": h[0].User, "from": h[0].From, "command": h[0].Command, "at": wire.Timestamp(h[0].At.UnixMilli()),
 			}

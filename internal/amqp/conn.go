@@ -67,12 +67,12 @@ type Conn struct {
 	Engine *engine.Conn
 
 	// Set at construction, never changed.
-	nc     net.Conn
-	tokens TokenSource   // the source of the login's tokens, or nil
-	guard  *Guard        // slows logins after many failures; server ends only; may be nil
-	quit   chan struct{} // closed by fail
-	owner  Owner
-	waiter Waiter // the owner, if it is a Waiter
+	netConn net.Conn
+	tokens  TokenSource   // the source of the login's tokens, or nil
+	guard   *Guard        // slows logins after many failures; server ends only; may be nil
+	quit    chan struct{} // closed by fail
+	owner   Owner
+	waiter  Waiter // the owner, if it is a Waiter
 
 	dialled *dialledPeer                  // nil unless Dial made the connection
 	watch   atomic.Pointer[silence.Watch] // nil until the first Judge
@@ -81,13 +81,13 @@ type Conn struct {
 	done  Latch // set when the connection has ended
 
 	// Owned by the reader.
-	in      socket.Reader
+	reader  socket.Reader
 	part    int  // the approximate size of one part of a read, in bytes
 	hasRead bool // a byte has arrived
 
 	mu       *sync.Mutex // guards what follows, and Engine
 	token    Token
-	w        socket.Writer
+	writer   socket.Writer
 	flushing bool
 	midRead  bool // the reader is between two parts of a read: it flushes after the last
 	// holder identifies the sender that delays the flush so that other senders can share the write.
@@ -111,9 +111,9 @@ func NewConn(nc net.Conn, cfg engine.Config, mu *sync.Mutex, newOwner func(*Conn
 	if mu == nil {
 		mu = &sync.Mutex{}
 	}
-	c := &Conn{nc: nc, mu: mu, part: largestPart, quit: make(chan struct{})}
-	c.in.Init(nc, max(leastBuffer, 2*int(cfg.MaxFrameSize)))
-	c.w.Init(nc, mu, source{c})
+	c := &Conn{netConn: nc, mu: mu, part: largestPart, quit: make(chan struct{})}
+	c.reader.Init(nc, max(leastBuffer, 2*int(cfg.MaxFrameSize)))
+	c.writer.Init(nc, mu, source{c})
 	c.owner = newOwner(c)
 	c.waiter, _ = c.owner.(Waiter)
 	c.Engine = engine.NewConn(cfg, handler{c.owner, c})
@@ -127,15 +127,15 @@ const leastBuffer = 128 << 10
 // handler passes the engine's callbacks to the owner and keeps the connection's own state in step.
 type handler struct {
 	Owner
-	c *Conn
+	conn *Conn
 }
 
 func (h handler) Opened() {
-	h.c.opened = true
-	h.c.ready.Set()
+	h.conn.opened = true
+	h.conn.ready.Set()
 	h.Owner.Opened()
-	next, _ := h.c.Engine.Tick(time.Now()) // The peer's idle time-out is known now, and it has just been heard.
-	h.c.timer.Reset(min(next, longestTick))
+	next, _ := h.conn.Engine.Tick(time.Now()) // The peer's idle time-out is known now, and it has just been heard.
+	h.conn.timer.Reset(min(next, longestTick))
 }
 
 // Received forwards the event to the owner, if that implements engine.Progress.
@@ -173,8 +173,8 @@ func (c *Conn) Err() error { return c.cause }
 func (c *Conn) WasProbe() bool { return !c.hasRead && IsHangUp(c.cause) }
 
 // RemoteAddr is the peer's address, LocalAddr ours.
-func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
-func (c *Conn) LocalAddr() net.Addr  { return c.nc.LocalAddr() }
+func (c *Conn) RemoteAddr() net.Addr { return c.netConn.RemoteAddr() }
+func (c *Conn) LocalAddr() net.Addr  { return c.netConn.LocalAddr() }
 
 // Mutex returns the connection's lock. After Lock, unlock it with Release.
 func (c *Conn) Mutex() *sync.Mutex { return c.mu }
@@ -211,27 +211,27 @@ func (c *Conn) finish(err error) error {
 	c.mute = false
 	c.flush() // sends the close, or the header of the protocol that we speak
 	c.over = true
-	c.w.Stop() // starts no new writer goroutine; a running one is awaited below
+	c.writer.Stop() // starts no new writer goroutine; a running one is awaited below
 	c.mu.Unlock()
 	c.lingerClose()
 	c.timer.Stop()
-	c.nc.Close()
-	c.w.Wait()
+	c.netConn.Close()
+	c.writer.Wait()
 
 	c.mu.Lock()
 	c.cause = err
 	c.Engine.Terminate(err)
 	c.awaitOwner()
 	c.Pause()
-	c.in.Free()
+	c.reader.Free()
 	c.done.Set()
 	return err
 }
 
 func (c *Conn) readLoop() error {
-	for hasInput := len(c.in.Bytes()) > 0; ; hasInput = false { // ListenOptions.Divert may have read some.
+	for hasInput := len(c.reader.Bytes()) > 0; ; hasInput = false { // ListenOptions.Divert may have read some.
 		if !hasInput {
-			if n, err := c.in.Fill(); n == 0 {
+			if n, err := c.reader.Fill(); n == 0 {
 				return c.readError(err)
 			}
 		}
@@ -239,11 +239,11 @@ func (c *Conn) readLoop() error {
 		if err := c.guarded(); err != nil {
 			return err
 		}
-		used, err := c.input(c.in.Bytes())
+		used, err := c.input(c.reader.Bytes())
 		if c.waiter != nil {
 			c.waiter.AwaitRoom(c.quit)
 		}
-		c.in.Use(used)
+		c.reader.Use(used)
 		if err != nil {
 			var ce *engine.ConnectionError
 			if errors.As(err, &ce) && ce.Remote && ce.Condition == "" {
@@ -251,8 +251,8 @@ func (c *Conn) readLoop() error {
 			}
 			return err
 		}
-		if rest := c.in.Bytes(); len(rest) > 0 {
-			c.in.Room(c.need(rest))
+		if rest := c.reader.Bytes(); len(rest) > 0 {
+			c.reader.Room(c.need(rest))
 		}
 	}
 }
@@ -284,7 +284,7 @@ func (c *Conn) input(p []byte) (used int, err error) {
 			continue
 		}
 		if c.guard != nil && errors.Is(err, engine.ErrAuthentication) {
-			c.guard.Failed(c.nc.RemoteAddr(), time.Now())
+			c.guard.Failed(c.netConn.RemoteAddr(), time.Now())
 		}
 		if err != nil && !c.Engine.Client() {
 			c.Engine.DropSessions()
@@ -307,7 +307,7 @@ func (c *Conn) guarded() error {
 	if c.guard == nil || !c.guesses() {
 		return nil
 	}
-	err := c.guard.Wait(c.nc.RemoteAddr(), c.quit)
+	err := c.guard.Wait(c.netConn.RemoteAddr(), c.quit)
 	if err == io.EOF {
 		return c.readError(err)
 	}
@@ -318,7 +318,7 @@ func (c *Conn) guarded() error {
 func (c *Conn) guesses() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.opened && c.Engine.Guesses(c.in.Bytes())
+	return !c.opened && c.Engine.Guesses(c.reader.Bytes())
 }
 
 // SetGuard makes a server end consult g before it checks a login. Call it before Serve.
@@ -366,7 +366,7 @@ func (c *Conn) tick() {
 		return
 	}
 	next, err := c.Engine.Tick(time.Now())
-	if c.w.Idle() {
+	if c.writer.Idle() {
 		c.shrink()
 	} else {
 		next = min(next, busyTick)
@@ -408,7 +408,7 @@ func (c *Conn) fail(err error) {
 		c.cause = err
 		close(c.quit)
 	}
-	c.nc.SetReadDeadline(time.Unix(1, 0))
+	c.netConn.SetReadDeadline(time.Unix(1, 0))
 }
 
 // Abort ends the connection at once, with err as the cause.
@@ -437,6 +437,6 @@ func (c *Conn) CloseLocked(e *engine.ConnectionError) {
 	if !c.closing {
 		c.closing = true
 		c.Engine.Close(closeError(e))
-		c.nc.SetReadDeadline(time.Now().Add(closeWait))
+		c.netConn.SetReadDeadline(time.Now().Add(closeWait))
 	}
 }

@@ -31,7 +31,7 @@ func Login(ctx context.Context, nc net.Conn, o DialOptions) error {
 		nc.SetDeadline(deadline)
 	}
 	stop := context.AfterFunc(ctx, func() { nc.SetDeadline(time.Unix(1, 0)) })
-	err := (&handover{nc: nc, login: newClientSASL(&o), hostname: o.Engine.Hostname}).run()
+	err := (&handover{netConn: nc, login: newClientSASL(&o), hostname: o.Engine.Hostname}).run()
 	if !stop() || ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -54,18 +54,18 @@ func DialLogin(ctx context.Context, o DialOptions) (net.Conn, error) {
 
 // handover is the state of one call of Login.
 type handover struct {
-	nc       net.Conn
+	netConn  net.Conn
 	login    *clientSASL
 	hostname string
 	out      []byte
 }
 
 func (h *handover) run() error {
-	if _, err := io.WriteString(h.nc, saslHeader); err != nil {
+	if _, err := io.WriteString(h.netConn, saslHeader); err != nil {
 		return err
 	}
 	var header [len(saslHeader)]byte
-	if _, err := io.ReadFull(h.nc, header[:]); err != nil {
+	if _, err := io.ReadFull(h.netConn, header[:]); err != nil {
 		return err
 	}
 	if string(header[:]) != saslHeader {
@@ -86,7 +86,7 @@ func (h *handover) run() error {
 // frame reads exactly one frame, because the bytes after the exchange belong to the other client.
 func (h *handover) frame() ([]byte, error) {
 	var head [wire.FrameHeaderSize]byte
-	if _, err := io.ReadFull(h.nc, head[:]); err != nil {
+	if _, err := io.ReadFull(h.netConn, head[:]); err != nil {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(head[:])
@@ -95,7 +95,7 @@ func (h *handover) frame() ([]byte, error) {
 	}
 	p := make([]byte, size)
 	copy(p, head[:])
-	if _, err := io.ReadFull(h.nc, p[len(head):]); err != nil {
+	if _, err := io.ReadFull(h.netConn, p[len(head):]); err != nil {
 		return nil, err
 	}
 	f, err := wire.ParseFrameHeader(p)
@@ -163,6 +163,6 @@ func (h *handover) choose(body []byte) error {
 func (h *handover) send(appendTo func([]byte) []byte) error {
 	buf, start := wire.BeginFrame(h.out[:0], wire.FrameSASL, 0)
 	h.out = wire.EndFrame(appendTo(buf), start)
-	_, err := h.nc.Write(h.out)
+	_, err := h.netConn.Write(h.out)
 	return err
 }

@@ -49,8 +49,8 @@ type ListenOptions struct {
 
 // Listener accepts connections from peers.
 type Listener struct {
-	ln net.Listener // nil if connections come only through an http.Handler
-	o  ListenOptions
+	listener net.Listener // nil if connections come only through an http.Handler
+	options  ListenOptions
 
 	mu      sync.Mutex // guards what follows
 	conns   map[*Conn]struct{}
@@ -84,47 +84,47 @@ func ListenWith(address string, o ListenOptions) (*Listener, error) {
 // ListenOn makes a listener of an open port, which it then owns.
 func ListenOn(ln net.Listener, o ListenOptions) *Listener {
 	l := NewListener(o)
-	l.ln = ln
+	l.listener = ln
 	return l
 }
 
 // NewListener makes a listener without a port: its connections come by WebSocket.
 func NewListener(o ListenOptions) *Listener {
-	return &Listener{o: o, conns: map[*Conn]struct{}{}, shaking: map[net.Conn]struct{}{}}
+	return &Listener{options: o, conns: map[*Conn]struct{}{}, shaking: map[net.Conn]struct{}{}}
 }
 
 // Addr is the address that was bound.
-func (l *Listener) Addr() net.Addr { return l.ln.Addr() }
+func (l *Listener) Addr() net.Addr { return l.listener.Addr() }
 
 // Serve accepts connections until Close. newConn returns the Conn for a socket, or nil to refuse
 // it. ended, which may be nil, is called when a connection has ended.
 func (l *Listener) Serve(newConn func(net.Conn) *Conn, ended func(*Conn, error)) error {
-	if l.o.WebSocket != nil {
+	if l.options.WebSocket != nil {
 		return l.serveWeb(newConn, ended)
 	}
 	retry := backoff.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	for {
-		nc, err := l.ln.Accept()
+		nc, err := l.listener.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
 				return nil
 			}
-			if l.o.Failing != nil {
-				l.o.Failing(err)
+			if l.options.Failing != nil {
+				l.options.Failing(err)
 			}
 			// The process is probably out of file descriptors, so wait for some to be freed.
 			time.Sleep(retry.Next())
 			continue
 		}
 		retry.Reset()
-		l.serve(nc, l.o.TLS, newConn, ended)
+		l.serve(nc, l.options.TLS, newConn, ended)
 	}
 }
 
 // serve starts serving one socket, with a TLS handshake unless secure is nil. Close waits until the
 // socket is released.
 func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn) *Conn, ended func(*Conn, error)) {
-	if l.o.Accept != nil && !l.limitsSockets() && !l.o.Accept(nc) {
+	if l.options.Accept != nil && !l.limitsSockets() && !l.options.Accept(nc) {
 		nc.Close()
 		return
 	}
@@ -136,7 +136,7 @@ func (l *Listener) serve(nc net.Conn, secure *tls.Config, newConn func(net.Conn)
 		return
 	}
 	l.served.Add(1)
-	if secure != nil || l.o.Divert != nil {
+	if secure != nil || l.options.Divert != nil {
 		l.shaking[nc] = struct{}{}
 		go l.shake(nc, secure, newConn, ended)
 		return
@@ -152,7 +152,7 @@ func (l *Listener) release(socket net.Conn, err error) {
 
 // limitsSockets reports whether the connection limit is applied by listen.Limit. A WebSocket port
 // counts its sockets from the start, before they are AMQP connections.
-func (l *Listener) limitsSockets() bool { return l.ln != nil && l.o.WebSocket != nil }
+func (l *Listener) limitsSockets() bool { return l.listener != nil && l.options.WebSocket != nil }
 
 // gone calls Over, unless listen.Limit does that for the socket.
 func (l *Listener) gone(nc net.Conn, err error) {
@@ -162,8 +162,8 @@ func (l *Listener) gone(nc net.Conn, err error) {
 }
 
 func (l *Listener) over(nc net.Conn, err error) {
-	if l.o.Over != nil {
-		l.o.Over(nc, err)
+	if l.options.Over != nil {
+		l.options.Over(nc, err)
 	}
 }
 
@@ -173,8 +173,8 @@ func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.C
 	nc, err := acceptTLS(socket, secure)
 	var first []byte
 	var isServed bool
-	if err == nil && l.o.Divert != nil {
-		first, isServed = l.o.Divert(nc)
+	if err == nil && l.options.Divert != nil {
+		first, isServed = l.options.Divert(nc)
 	}
 	l.mu.Lock()
 	delete(l.shaking, socket)
@@ -187,7 +187,7 @@ func (l *Listener) shake(socket net.Conn, secure *tls.Config, newConn func(net.C
 	c := l.add(nc, newConn)
 	l.mu.Unlock()
 	if c != nil {
-		c.in.Push(first)
+		c.reader.Push(first)
 	} else {
 		nc.Close() // Sends TLS's close_notify.
 	}
@@ -236,8 +236,8 @@ func (l *Listener) run(c *Conn, socket net.Conn, ended func(*Conn, error)) {
 
 // Stop stops accepting connections. Existing connections continue.
 func (l *Listener) Stop() {
-	if l.ln != nil {
-		l.ln.Close()
+	if l.listener != nil {
+		l.listener.Close()
 		return
 	}
 	l.mu.Lock()
@@ -248,7 +248,7 @@ func (l *Listener) Stop() {
 // goingAway is the close that connections get when their listener closes. Clients that reconnect by
 // themselves do so after this condition; rhea and qpid-proton do so after no other.
 func (l *Listener) goingAway() *engine.ConnectionError {
-	text := cmp.Or(l.o.CloseText, "the router is shutting down")
+	text := cmp.Or(l.options.CloseText, "the router is shutting down")
 	return &engine.ConnectionError{Condition: wire.CondConnectionForced, Text: text}
 }
 

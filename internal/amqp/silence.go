@@ -64,14 +64,14 @@ func (c *Conn) OwesHeartbeats() bool { return c.dialled != nil && c.dialled.owes
 
 // IsReading reports whether the connection waits for bytes, and so would hear its peer.
 func (c *Conn) IsReading() bool {
-	_, isWaiting := c.in.Waiting()
+	_, isWaiting := c.reader.Waiting()
 	return isWaiting
 }
 
 // Judge says whether the peer is silent: see [silence.Watch.Judge].
 func (c *Conn) Judge() silence.Verdict {
 	if c.watch.Load() == nil {
-		c.watch.CompareAndSwap(nil, silence.NewWatch(c.nc, &c.in))
+		c.watch.CompareAndSwap(nil, silence.NewWatch(c.netConn, &c.reader))
 	}
 	select {
 	case <-c.quit: // The read has ended because of the abort, which would look like an answer.
@@ -182,9 +182,9 @@ func (c *Conn) isStillDead(ctx context.Context) bool {
 // AbortSilent ends the connection to a peer that has a replacement, and discards what the peer has
 // not acknowledged. The caller must not hold the lock.
 func (c *Conn) AbortSilent(v silence.Verdict) {
-	socket.DiscardOnClose(c.nc)
+	socket.DiscardOnClose(c.netConn)
 	c.Abort(SilenceError(v))
-	socket.Lowest(c.nc).Close() // TLS would wait to send its closing alert.
+	socket.Lowest(c.netConn).Close() // TLS would wait to send its closing alert.
 }
 
 // SilenceError returns the cause with which AbortSilent ends a connection.

@@ -9,7 +9,7 @@ import (
 )
 
 // Transport names what carries the connection: tcp, tls, websocket, or websocket+tls.
-func (c *Conn) Transport() string { return TransportOf(c.nc) }
+func (c *Conn) Transport() string { return TransportOf(c.netConn) }
 
 // TransportOf is Conn.Transport for a socket.
 func TransportOf(nc net.Conn) string {

@@ -30,7 +30,7 @@ type WebSocketOptions struct {
 func (l *Listener) WebSocket(o WebSocketOptions, newConn func(net.Conn) *Conn, ended func(*Conn, error)) http.Handler {
 	gate := websocket.Gate{Origins: o.Origins, Protocol: wsProtocol, Alias: wsProtocolAzure, Speaks: "AMQP 1.0"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if check := l.o.CheckUpgrade; check != nil {
+		if check := l.options.CheckUpgrade; check != nil {
 			if err := check(r); err != nil {
 				http.Error(w, err.Error(), http.StatusForbidden)
 				return
@@ -50,19 +50,19 @@ const maxUpgradeHeader = 16 << 10
 // serveWeb is Serve of a listener for WebSockets.
 func (l *Listener) serveWeb(newConn func(net.Conn) *Conn, ended func(*Conn, error)) error {
 	srv := &http.Server{
-		Handler:           l.WebSocket(*l.o.WebSocket, newConn, ended),
+		Handler:           l.WebSocket(*l.options.WebSocket, newConn, ended),
 		BaseContext:       trust.BaseContext,
 		ReadHeaderTimeout: HandshakeTimeout, IdleTimeout: HandshakeTimeout, MaxHeaderBytes: maxUpgradeHeader,
 		ErrorLog: log.New(io.Discard, "", 0), // bad requests are answered, but not logged
 	}
-	ln := l.ln
-	accept := l.o.Accept
+	ln := l.listener
+	accept := l.options.Accept
 	if accept == nil {
 		accept = func(net.Conn) bool { return true }
 	}
 	ln = listen.Limit(ln, accept, func(nc net.Conn) { l.over(nc, nil) })
-	if l.o.TLS != nil {
-		ln = tls.NewListener(ln, l.o.TLS)
+	if l.options.TLS != nil {
+		ln = tls.NewListener(ln, l.options.TLS)
 	}
 	err := srv.Serve(ln)
 	srv.Close() // closes the connections that have not upgraded

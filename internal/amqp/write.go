@@ -94,32 +94,32 @@ func (c *Conn) flush() {
 	c.holder = nil
 	c.owner.BeforeFlush()
 	c.flushing = true
-	c.w.Flush()
+	c.writer.Flush()
 	c.flushing = false
 }
 
 // TCPState returns what the kernel knows of the connection, or the zero value. It needs no lock.
 func (c *Conn) TCPState() socket.TCPState {
-	state, _ := socket.StateOf(c.nc)
+	state, _ := socket.StateOf(c.netConn)
 	return state
 }
 
 // source adapts the connection to socket.Source.
-type source struct{ c *Conn }
+type source struct{ conn *Conn }
 
 func (s source) Output(spare []byte) []byte {
-	if s.c.mute {
+	if s.conn.mute {
 		return nil
 	}
-	if !s.c.flushing { // called by the writer goroutine
-		s.c.owner.BeforeFlush()
+	if !s.conn.flushing { // called by the writer goroutine
+		s.conn.owner.BeforeFlush()
 	}
-	return s.c.Engine.Output(spare)
+	return s.conn.Engine.Output(spare)
 }
 
-func (s source) Wrote(n int)      { s.c.Engine.Wrote(n) } // may let stalled links continue
-func (s source) Failed(err error) { s.c.fail(err) }
-func (s source) Release()         { s.c.Release() }
+func (s source) Wrote(n int)      { s.conn.Engine.Wrote(n) } // may let stalled links continue
+func (s source) Failed(err error) { s.conn.fail(err) }
+func (s source) Release()         { s.conn.Release() }
 
 // halfCloser is a TCP or TLS connection whose sending side can be closed separately.
 type halfCloser interface {
@@ -135,14 +135,14 @@ func (c *Conn) lingerClose() {
 	wait := closeWait
 	if e, ok := c.cause.(*engine.ConnectionError); ok && e.Silent {
 		wait = closeWait / 10 // a standby is waiting to take over
-		if tcp, _ := socket.StateOf(c.nc); tcp.Repeats > 0 {
-			socket.DiscardOnClose(c.nc)
+		if tcp, _ := socket.StateOf(c.netConn); tcp.Repeats > 0 {
+			socket.DiscardOnClose(c.netConn)
 		}
 	}
 	c.mu.Unlock()
-	c.nc.SetWriteDeadline(time.Now().Add(wait))
-	c.w.Wait() // bounded by the deadline
-	if half, ok := c.nc.(halfCloser); ok && told {
+	c.netConn.SetWriteDeadline(time.Now().Add(wait))
+	c.writer.Wait() // bounded by the deadline
+	if half, ok := c.netConn.(halfCloser); ok && told {
 		half.CloseWrite()
 		half.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
 		var scrap [4096]byte

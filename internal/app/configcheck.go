@@ -172,15 +172,15 @@ func (c *Config) validateLimits() error {
 	var all faults
 	l := &c.Limits
 	for _, n := range []struct {
-		name string
-		v    int
-		most int
+		name  string
+		value int
+		most  int
 	}{
 		{"linkCredit", l.LinkCredit, 1 << 24}, {"softQueue", l.SoftQueue, 1 << 24}, {"hardQueue", l.HardQueue, 1 << 24}, {"connections", l.Connections, 1 << 24},
 		{"connectionsPerHost", l.ConnectionsPerHost, 1 << 24}, {"sessions", l.Sessions, 1 << 16}, {"links", l.Links, 1 << 24},
 	} {
-		if n.v < 0 || n.v > n.most {
-			all.add(c.at("limits."+n.name, fmt.Errorf("%d is out of range: up to %d", n.v, n.most)))
+		if n.value < 0 || n.value > n.most {
+			all.add(c.at("limits."+n.name, fmt.Errorf("%d is out of range: up to %d", n.value, n.most)))
 		}
 	}
 	if l.MaxFrame != 0 && (l.MaxFrame < 512 || l.MaxFrame > 16<<20) {

@@ -84,37 +84,37 @@ func (t *tableFiles) watch(ctx context.Context) {
 
 // fileWatch watches the directories of some files.
 type fileWatch struct {
-	what   string // describes the files, for the log
-	log    *slog.Logger
-	every  time.Duration     // the polling interval
-	paths  func() []string   // returns the paths of the files
-	w      *fsnotify.Watcher // nil if only polling is available
-	events chan fsnotify.Event
-	errors chan error
-	dirs   map[string]os.FileInfo // the directories that are being watched
-	failed string                 // the last failure that was logged
+	what    string // describes the files, for the log
+	log     *slog.Logger
+	every   time.Duration     // the polling interval
+	paths   func() []string   // returns the paths of the files
+	watcher *fsnotify.Watcher // nil if only polling is available
+	events  chan fsnotify.Event
+	errors  chan error
+	dirs    map[string]os.FileInfo // the directories that are being watched
+	failed  string                 // the last failure that was logged
 }
 
 func (w *fileWatch) open() {
 	var err error
-	if w.w, err = fsnotify.NewWatcher(); err != nil {
-		w.w = nil
+	if w.watcher, err = fsnotify.NewWatcher(); err != nil {
+		w.watcher = nil
 		w.log.Warn(w.what+" cannot be watched: polling instead", "every", w.every, "error", err)
 		return
 	}
-	w.events = w.w.Events
-	w.errors = w.w.Errors
+	w.events = w.watcher.Events
+	w.errors = w.watcher.Errors
 }
 
 func (w *fileWatch) close() {
-	if w.w != nil {
-		w.w.Close()
+	if w.watcher != nil {
+		w.watcher.Close()
 	}
 }
 
 // follow watches the directories that the files are in now, and no others.
 func (w *fileWatch) follow() {
-	if w.w == nil {
+	if w.watcher == nil {
 		return
 	}
 	wanted := map[string]os.FileInfo{}
@@ -129,10 +129,10 @@ func (w *fileWatch) follow() {
 			}
 		}
 	}
-	alive := w.w.WatchList()
+	alive := w.watcher.WatchList()
 	for dir, was := range w.dirs {
 		if now := wanted[dir]; now == nil || !os.SameFile(was, now) || !slices.Contains(alive, dir) {
-			w.w.Remove(dir) // An error means that it is gone already.
+			w.watcher.Remove(dir) // An error means that it is gone already.
 			delete(w.dirs, dir)
 		}
 	}
@@ -140,7 +140,7 @@ func (w *fileWatch) follow() {
 		if w.dirs[dir] != nil {
 			continue
 		}
-		if err := w.w.Add(dir); err != nil {
+		if err := w.watcher.Add(dir); err != nil {
 			if told := dir + err.Error(); told != w.failed {
 				w.failed = told
 				w.log.Warn("a directory of "+w.what+" cannot be watched: polling instead",

@@ -51,13 +51,13 @@ func TestOneOfSeveralConditionalEditsWins(t *testing.T) {
 	var wg sync.WaitGroup
 	for _, r := range all {
 		wg.Go(func() {
-			_, err := r.edit(admin.Apply{Commands: []admin.Command{adding(r.o.Name)}, IfRevision: new(uint64(0))})
+			_, err := r.edit(admin.Apply{Commands: []admin.Command{adding(r.options.Name)}, IfRevision: new(uint64(0))})
 			if _, conflict := errors.AsType[*routetable.ConflictError](err); err == nil {
 				byRevision.Add(1)
 			} else if !conflict {
 				t.Error(err)
 			}
-			_, err = r.edit(admin.SetObject{Name: "o", Text: r.o.Name, Check: func(s *routetable.Snapshot) error {
+			_, err = r.edit(admin.SetObject{Name: "o", Text: r.options.Name, Check: func(s *routetable.Snapshot) error {
 				if s.Objects()["o"] != "" {
 					return os.ErrExist
 				}
@@ -102,7 +102,7 @@ func TestSnapshotsBoundTheLogAndBringOthersUpToDate(t *testing.T) {
 	t.Parallel()
 	conn := newNATS(t)
 	a := newRouter(t, conn, "a")
-	a.o.SnapshotEvery = 10
+	a.options.SnapshotEvery = 10
 	a.start().await(StateOK)
 	behind := startMembers(t, conn, "behind")[0]
 	a.add("first")
@@ -154,7 +154,7 @@ func TestAShorterOrDifferentLogIsNoticed(t *testing.T) {
 
 func expectSaved(t *testing.T, r *router, pattern string) {
 	t.Helper()
-	names, _ := filepath.Glob(filepath.Join(r.o.State, "replaced-*.routes"))
+	names, _ := filepath.Glob(filepath.Join(r.options.State, "replaced-*.routes"))
 	if len(names) != 1 {
 		t.Fatalf("saved tables: %q", names)
 	}
@@ -192,7 +192,7 @@ func TestAMemberWithADifferentTableIsRefused(t *testing.T) {
 
 	// So is a member that was edited outside the cluster.
 	b.stop()
-	check(t, Leave(b.o.State, slog.New(slog.DiscardHandler)))
+	check(t, Leave(b.options.State, slog.New(slog.DiscardHandler)))
 	b.editAlone("alone").start().await(StateRefused).expect("theirs alone")
 }
 
@@ -202,7 +202,7 @@ func TestAMemberThatHasLostItsKeyEnrolsWithANewOne(t *testing.T) {
 	a, b := all[0], all[1]
 	old := a.self
 	a.stop()
-	names, _ := filepath.Glob(filepath.Join(Directory(a.o.State), "*"+keyValue))
+	names, _ := filepath.Glob(filepath.Join(Directory(a.options.State), "*"+keyValue))
 	if len(names) != 1 {
 		t.Fatalf("files of the key: %q", names)
 	}
@@ -221,8 +221,8 @@ func TestFormatVersion1IsStillRead(t *testing.T) {
 	const fixture, checksum = "testdata/version1", "909247bc5cb7265567620b95adb24faf"
 	conn, ctx := newNATS(t), context.Background()
 	a := newRouter(t, conn, "a")
-	a.o.NodeID, a.conn = "a", newNATS(t)
-	check(t, os.CopyFS(a.o.State, os.DirFS(fixture+"/state")))
+	a.options.NodeID, a.conn = "a", newNATS(t)
+	check(t, os.CopyFS(a.options.State, os.DirFS(fixture+"/state")))
 	if a.start().expectPeers("a"); a.table.Snapshot().Checksum() != checksum {
 		t.Fatalf("the stored table has %q, with the checksum %s", a.patterns(), a.table.Snapshot().Checksum())
 	}

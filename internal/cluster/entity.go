@@ -3,7 +3,7 @@ package cluster
 import "github.com/fingerpost/fingerpost/internal/admin"
 
 // memberEntity is the entity type member of the management endpoint.
-type memberEntity struct{ m *Member }
+type memberEntity struct{ member *Member }
 
 func (memberEntity) Type() string { return "member" }
 
@@ -15,10 +15,10 @@ func (memberEntity) Attributes() []string {
 func (memberEntity) Operations() []string { return []string{"RESEED", "JOIN", "REMOVE"} }
 
 func (e memberEntity) List() (list []admin.Entity) {
-	for _, r := range e.m.Reports() {
+	for _, r := range e.member.Reports() {
 		member := admin.Entity{
 			"name": r.Name, "identity": "member/" + r.NodeID, "state": string(r.State), "revision": r.Revision, "checksum": r.Checksum,
-			"reason": r.Reason, "warning": r.Warning, "advertise": r.Advertise, "nodeId": r.NodeID, "self": r.Instance == e.m.instance,
+			"reason": r.Reason, "warning": r.Warning, "advertise": r.Advertise, "nodeId": r.NodeID, "self": r.Instance == e.member.instance,
 			"applied": r.Applied, "lag": r.Lag, "replicas": uint64(max(r.Replicas, 0)),
 		}
 		if r.HasSurvival {
@@ -42,17 +42,17 @@ func (e memberEntity) Operate(caller admin.Caller, operation string, arguments a
 	if err != nil {
 		return nil, err
 	}
-	name := e.m.self.Name
+	name := e.member.self.Name
 	warning := ""
 	switch operation {
 	case "RESEED":
-		err = e.m.Reseed(caller, force)
+		err = e.member.Reseed(caller, force)
 	case "JOIN":
-		err = e.m.Join(force)
+		err = e.member.Join(force)
 	default:
 		if name, err = arguments.Text("member"); err == nil {
-			warning, err = e.m.Remove(name)
+			warning, err = e.member.Remove(name)
 		}
 	}
-	return map[string]any{"cluster": e.m.o.Cluster, "member": name, "warning": warning, "revision": e.m.shared.Revision()}, err
+	return map[string]any{"cluster": e.member.options.Cluster, "member": name, "warning": warning, "revision": e.member.shared.Revision()}, err
 }

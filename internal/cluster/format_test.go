@@ -22,7 +22,7 @@ func (r *router) downgradeTo(version uint32) (stop func()) {
 	report := r.report(question{})
 	report.FormatVersion = version
 	r.stop()
-	s, err := r.conn.Log(r.o.Cluster).Listen(topicReport, func([]byte) []byte { return marshal(report) })
+	s, err := r.conn.Log(r.options.Cluster).Listen(topicReport, func([]byte) []byte { return marshal(report) })
 	check(r.t, err)
 	return s.Stop
 }
@@ -100,7 +100,7 @@ func TestATableWithANewColumnDoesNotReplaceThatOfOlderMembers(t *testing.T) {
 	conn := newNATS(t)
 	defer startMembers(t, conn, "old")[0].downgrade()()
 	r := newRouter(t, conn, "new")
-	table, err := routetable.Open(r.o.State, nil)
+	table, err := routetable.Open(r.options.State, nil)
 	check(t, err)
 	_, err = table.Add("*", "amqp://h/$1", routetable.WithEncode(routetable.EncodePercent))
 	check(t, err)

@@ -100,7 +100,7 @@ func (m *Member) join(state nats.LogState, discard bool) error {
 			return m.seed(theirs.position, theirs.roster, []Report{{Revision: s.Revision(), EditedAt: editedAt(theirs.table, s.Revision())}}, routetable.Author{Command: "cluster join"})
 		case same || own.IsBlank():
 		case !discard:
-			return m.reject(errOwnTable(m.o.Cluster, own, s))
+			return m.reject(errOwnTable(m.options.Cluster, own, s))
 		default:
 			if err := m.saveTable(); err != nil {
 				return err

@@ -19,16 +19,16 @@ func (m *Member) loadKey() (ed25519.PrivateKey, error) {
 	case err == nil && len(seed) == ed25519.SeedSize:
 		return ed25519.NewKeyFromSeed(seed), nil
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("read the member's key in %s: %w", Directory(m.o.State), err)
+		return nil, fmt.Errorf("read the member's key in %s: %w", Directory(m.options.State), err)
 	case m.replica.hasJoined():
-		m.o.Log.Warn("cluster: this router's key is missing or damaged; the other members accept its new key once the log has it")
+		m.options.Log.Warn("cluster: this router's key is missing or damaged; the other members accept its new key once the log has it")
 	}
 	_, key, err := ed25519.GenerateKey(nil)
 	if err == nil {
 		err = m.shared.WriteValue(keyValue, key.Seed())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("store the member's key in %s: %w", Directory(m.o.State), err)
+		return nil, fmt.Errorf("store the member's key in %s: %w", Directory(m.options.State), err)
 	}
 	return key, nil
 }

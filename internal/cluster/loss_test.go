@@ -19,13 +19,13 @@ func (r *router) expectNoReseed(loss, advice string) {
 	text := fmt.Sprint(err)
 	if statusOf(err) != admin.StatusConflict || !strings.Contains(text, loss) || !strings.Contains(text, advice) ||
 		strings.Contains(text, "reseed there") == strings.Contains(text, "of their own") {
-		r.t.Fatalf("a reseed at %s: %v; want %q and %q", r.o.Name, err, loss, advice)
+		r.t.Fatalf("a reseed at %s: %v; want %q and %q", r.options.Name, err, loss, advice)
 	}
 }
 
 func (r *router) expectStatus(want string) {
 	r.t.Helper()
-	eventually(r.t, r.o.Name+" lists "+want, func() bool {
+	eventually(r.t, r.options.Name+" lists "+want, func() bool {
 		var states []string
 		for _, report := range r.Reports() {
 			states = append(states, report.Name+"="+string(report.State))
@@ -151,7 +151,7 @@ func TestAReseedSucceedsWhileOthersEdit(t *testing.T) {
 	for i, r := range all {
 		wg.Go(func() {
 			for ; editing.Err() == nil; acknowledged[i]++ {
-				if _, err := r.edit(adding(fmt.Sprint(r.o.Name, acknowledged[i]))); err != nil {
+				if _, err := r.edit(adding(fmt.Sprint(r.options.Name, acknowledged[i]))); err != nil {
 					t.Error(err)
 					return
 				}

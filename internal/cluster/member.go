@@ -40,7 +40,7 @@ func Directory(state string) string { return filepath.Join(state, "cluster") }
 // Member is this router's part in a cluster. Its methods are safe for concurrent use.
 type Member struct {
 	// Set by Open and Start, and never changed.
-	o          Options
+	options    Options
 	self       Peer
 	key        ed25519.PrivateKey
 	core       *admin.Core
@@ -120,7 +120,7 @@ func Open(core *admin.Core, o Options) (*Member, error) {
 		return nil, err
 	}
 	m := &Member{
-		o: o, core: core, shared: shared, instance: rand.Text(), replica: replica{table: shared},
+		options: o, core: core, shared: shared, instance: rand.Text(), replica: replica{table: shared},
 		appended: make(chan []byte, maxEntriesAtOnce), wake: make(chan struct{}, 1), tasks: make(chan func()), started: make(chan struct{}),
 		status: Status{State: StateJoining, Reason: "this router has not reached the cluster's log yet", HasSurvival: true},
 		barred: map[string]time.Time{}, claims: map[string]*claim{}, revisions: map[string]uint64{}, disputes: map[string]dispute{}, pollNow: make(chan struct{}, 1),
@@ -146,9 +146,9 @@ func (m *Member) Start(conn *nats.Conn, advertise string, setMembers func(key ed
 		return failed
 	}
 	m.conn = conn
-	m.log = conn.Log(m.o.Cluster)
+	m.log = conn.Log(m.options.Cluster)
 	m.setMembers = setMembers
-	m.self = Peer{Name: m.o.Name, Advertise: advertise, NodeID: m.o.NodeID, Server: conn.ServerName()}
+	m.self = Peer{Name: m.options.Name, Advertise: advertise, NodeID: m.options.NodeID, Server: conn.ServerName()}
 	copy(m.self.Key[:], m.key.Public().(ed25519.PublicKey))
 	m.publishRoster()
 	keep := func(s *nats.Subscription, err error) {
@@ -279,17 +279,17 @@ func (m *Member) setState(err error) {
 	case state == StateOK:
 		m.signal()
 		if before != state {
-			m.o.Log.Info("cluster: in sync with the log; accepting edits", "cluster", m.o.Cluster, "revision", m.shared.Revision())
+			m.options.Log.Info("cluster: in sync with the log; accepting edits", "cluster", m.options.Cluster, "revision", m.shared.Revision())
 		}
 	case reason == said:
 	case state == StateRemoved || isOutside:
-		m.o.Log.Error("cluster: edits and messages are refused", "state", state, "reason", reason)
+		m.options.Log.Error("cluster: edits and messages are refused", "state", state, "reason", reason)
 	case state == before:
-		m.o.Log.Debug("cluster: edits are still refused", "state", state, "reason", reason)
+		m.options.Log.Debug("cluster: edits are still refused", "state", state, "reason", reason)
 	case state.isTransient():
-		m.o.Log.Warn("cluster: edits are refused; routing continues", "state", state, "reason", reason)
+		m.options.Log.Warn("cluster: edits are refused; routing continues", "state", state, "reason", reason)
 	default:
-		m.o.Log.Error("cluster: edits are refused; routing continues", "state", state, "reason", reason)
+		m.options.Log.Error("cluster: edits are refused; routing continues", "state", state, "reason", reason)
 	}
 }
 

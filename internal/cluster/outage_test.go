@@ -74,7 +74,7 @@ func TestASilentMembersRevisionIsShownAndNotUsedAgain(t *testing.T) {
 	if r := b.Reports()[0]; r.State != StateUnreachable || r.Revision != 2 {
 		t.Errorf("%+v", r)
 	}
-	b.noteRevision(a.o.NodeID, 5) // As if the log had lost a's last edits.
+	b.noteRevision(a.options.NodeID, 5) // As if the log had lost a's last edits.
 	check(t, b.Reseed(operator, false))
 	b.expectNoRevisionUpTo(5)
 }

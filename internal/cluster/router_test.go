@@ -53,11 +53,11 @@ func newNATS(t *testing.T) *nats.Conn {
 // router is a member with its table, and without a node.
 type router struct {
 	*Member
-	t     *testing.T
-	conn  *nats.Conn
-	o     Options
-	table *routetable.Table
-	core  *admin.Core
+	t       *testing.T
+	conn    *nats.Conn
+	options Options
+	table   *routetable.Table
+	core    *admin.Core
 
 	mu    sync.Mutex // guards what the member last passed to setMembers
 	key   ed25519.PrivateKey
@@ -65,7 +65,7 @@ type router struct {
 }
 
 func newRouter(t *testing.T, conn *nats.Conn, name string) *router {
-	r := &router{t: t, conn: conn, o: Options{Cluster: "test", Name: name, NodeID: rand.Text(), State: t.TempDir()}}
+	r := &router{t: t, conn: conn, options: Options{Cluster: "test", Name: name, NodeID: rand.Text(), State: t.TempDir()}}
 	t.Cleanup(r.stop)
 	return r
 }
@@ -84,10 +84,10 @@ func startMembers(t *testing.T, conn *nats.Conn, names ...string) (all []*router
 func (r *router) start() *router {
 	r.t.Helper()
 	var err error
-	r.table, err = routetable.Open(r.o.State, nil)
+	r.table, err = routetable.Open(r.options.State, nil)
 	check(r.t, err)
 	r.core = admin.New(r.table, admin.Options{})
-	r.Member, err = Open(r.core, r.o)
+	r.Member, err = Open(r.core, r.options)
 	check(r.t, err)
 	check(r.t, r.Start(r.conn, "amqp://127.0.0.1:1", func(key ed25519.PrivateKey, peers []Peer) {
 		r.mu.Lock()
@@ -107,7 +107,7 @@ func (r *router) stop() {
 // editAlone adds routes to the state directory as a router in no cluster would.
 func (r *router) editAlone(patterns ...string) *router {
 	r.t.Helper()
-	table, err := routetable.Open(r.o.State, nil)
+	table, err := routetable.Open(r.options.State, nil)
 	check(r.t, err)
 	for _, pattern := range patterns {
 		_, err := table.Add(pattern, "null")
@@ -121,10 +121,10 @@ func (r *router) await(state State) *router {
 	r.t.Helper()
 	defer func() {
 		if r.t.Failed() {
-			r.t.Logf("%s: %+v", r.o.Name, r.Status())
+			r.t.Logf("%s: %+v", r.options.Name, r.Status())
 		}
 	}()
-	eventually(r.t, r.o.Name+" is "+string(state), func() bool { return r.Status().State == state })
+	eventually(r.t, r.options.Name+" is "+string(state), func() bool { return r.Status().State == state })
 	return r
 }
 
@@ -162,12 +162,12 @@ func (r *router) patterns() string {
 // expect waits until the table that routes messages has exactly these patterns.
 func (r *router) expect(patterns string) {
 	r.t.Helper()
-	eventually(r.t, fmt.Sprintf("%s has %q", r.o.Name, patterns), func() bool { return r.patterns() == patterns })
+	eventually(r.t, fmt.Sprintf("%s has %q", r.options.Name, patterns), func() bool { return r.patterns() == patterns })
 }
 
 func (r *router) expectPeers(names ...string) {
 	r.t.Helper()
-	eventually(r.t, fmt.Sprintf("%s knows %q", r.o.Name, names), func() bool {
+	eventually(r.t, fmt.Sprintf("%s knows %q", r.options.Name, names), func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return slices.EqualFunc(r.peers, names, func(p Peer, name string) bool { return p.Name == name })
@@ -180,7 +180,7 @@ func (r *router) expectRefusal(reason string) {
 	before := r.patterns()
 	_, err := r.core.Do(operator, adding("refused"))
 	if statusOf(err) != admin.StatusUnavailable || !strings.Contains(err.Error(), reason) || r.patterns() != before || r.Status().Refused == 0 {
-		r.t.Fatalf("%s: %v; want a refusal with %q", r.o.Name, err, reason)
+		r.t.Fatalf("%s: %v; want a refusal with %q", r.options.Name, err, reason)
 	}
 }
 

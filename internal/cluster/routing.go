@@ -48,10 +48,10 @@ func (x *Routing) members(connected bool) []any {
 // reportRouting adds the router's Routing to its report. The router words the warnings itself, so
 // that a member of an older release shows them too.
 func (m *Member) reportRouting(r *Report) {
-	if m.o.Routing == nil {
+	if m.options.Routing == nil {
 		return
 	}
-	r.Routing = new(m.o.Routing())
+	r.Routing = new(m.options.Routing())
 	for _, l := range slices.Backward(r.Routing.MissingLinks) {
 		r.warn(fmt.Sprintf("its %s link to %s is missing, so their clients of that protocol do not reach each other (%.300s)",
 			l.Protocol, l.Member, strings.ToValidUTF8(l.Reason, "?")))

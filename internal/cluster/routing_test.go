@@ -15,8 +15,8 @@ func TestTheStatusShowsTheConnectionsOfEachMember(t *testing.T) {
 			return Routing{Connections: append([]Connection{}, connections...), Settings: map[string][]byte{"deadLetter": []byte(deadLetter)}}
 		}
 	}
-	a.o.Routing = reports("x", Connection{"b", true, ""}, Connection{"c", true, ""})
-	b.o.Routing = reports("y", Connection{"a", false, "it said \xff"}, Connection{"c", true, ""})
+	a.options.Routing = reports("x", Connection{"b", true, ""}, Connection{"c", true, ""})
+	b.options.Routing = reports("y", Connection{"a", false, "it said \xff"}, Connection{"c", true, ""})
 	for _, r := range []*router{a, b, older} {
 		r.start().await(StateOK)
 	}

@@ -103,7 +103,7 @@ func (m *Member) Reseed(caller admin.Caller, force bool) error {
 		if err := m.reseed(reports, force, by); err != nil {
 			return admin.Refuse(admin.StatusUnavailable, "the log is not reseeded: %v: try again", err)
 		}
-		m.o.Log.Warn("cluster: the log is reseeded from this router", "revision", m.shared.Revision())
+		m.options.Log.Warn("cluster: the log is reseeded from this router", "revision", m.shared.Revision())
 		m.poll()
 		return nil
 	})

@@ -15,7 +15,7 @@ func (r *router) expectNoRevisionUpTo(last uint64) {
 	for stale := range last + 1 {
 		_, err := r.edit(admin.Apply{Commands: []admin.Command{adding("stale")}, IfRevision: &stale})
 		if _, conflict := errors.AsType[*routetable.ConflictError](err); !conflict || r.table.Revision() <= last {
-			r.t.Fatalf("%s is at revision %d, and answers an edit at %d with %v", r.o.Name, r.table.Revision(), stale, err)
+			r.t.Fatalf("%s is at revision %d, and answers an edit at %d with %v", r.options.Name, r.table.Revision(), stale, err)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func (m *Member) watchServer() {
 		fault := m.conn.JetStreamFault()
 		state := m.Status().State
 		if stateOf(err) == StateRefused && fault == nil {
-			m.o.Log.Warn("cluster: another NATS server has this one's name: stopping JetStream here", "server", m.self.Server)
+			m.options.Log.Warn("cluster: another NATS server has this one's name: stopping JetStream here", "server", m.self.Server)
 			m.conn.StopJetStream()
 		}
 		if fault == nil || err != nil || state == StateRemoved || state == StateRefused {
@@ -25,7 +25,7 @@ func (m *Member) watchServer() {
 		}
 		if time.Since(restarted) >= repairInterval {
 			if restarted, notRestarted = time.Now(), m.conn.RestartServer(); notRestarted == nil {
-				m.o.Log.Info("cluster: embedded NATS server restarted", "cause", fault)
+				m.options.Log.Info("cluster: embedded NATS server restarted", "cause", fault)
 				return
 			}
 		}

@@ -31,7 +31,7 @@ func (e *entry) weight() int64 {
 	return weight
 }
 
-func (m *Member) snapshotEvery() int64 { return int64(cmp.Or(m.o.SnapshotEvery, 1000)) }
+func (m *Member) snapshotEvery() int64 { return int64(cmp.Or(m.options.SnapshotEvery, 1000)) }
 
 // snapshotIfDue begins a snapshot if this member's entry made the log outweigh the table. If that
 // snapshot fails, the next is due when the log has grown as much again.
@@ -44,7 +44,7 @@ func (m *Member) snapshotIfDue(before position, e *entry) {
 	export := m.shared.Export()
 	m.running.Go(func() {
 		if err := m.writeSnapshot(s, export); err != nil && m.ctx.Err() == nil {
-			m.o.Log.Warn("cluster: failed to store a snapshot; the log keeps growing", "error", err)
+			m.options.Log.Warn("cluster: failed to store a snapshot; the log keeps growing", "error", err)
 		}
 	})
 }
@@ -165,7 +165,7 @@ func (m *Member) replace(e *entry, table []byte) error {
 		return err
 	}
 	m.follower.retry = time.Time{}
-	m.o.Log.Info("cluster: snapshot installed", "writer", e.Writer, "revision", m.shared.Revision(), "routes", m.shared.Snapshot().Len())
+	m.options.Log.Info("cluster: snapshot installed", "writer", e.Writer, "revision", m.shared.Revision(), "routes", m.shared.Snapshot().Len())
 	return m.mirrorAll()
 }
 
@@ -173,7 +173,7 @@ func (m *Member) replace(e *entry, table []byte) error {
 // perhaps no other router has.
 func (m *Member) saveTable() error {
 	s := m.shared.Snapshot()
-	f, err := os.CreateTemp(m.o.State, fmt.Sprintf("replaced-%d-*.routes", s.Revision()))
+	f, err := os.CreateTemp(m.options.State, fmt.Sprintf("replaced-%d-*.routes", s.Revision()))
 	if err != nil {
 		return fmt.Errorf("save the table that the cluster's replaces: %w", err)
 	}
@@ -186,6 +186,6 @@ func (m *Member) saveTable() error {
 		os.Remove(f.Name())
 		return fmt.Errorf("save the table that the cluster's replaces: %w", err)
 	}
-	m.o.Log.Warn("cluster: this router's table may have edits that the cluster's lacks; it is saved, and replaced", "file", f.Name(), "revision", s.Revision())
+	m.options.Log.Warn("cluster: this router's table may have edits that the cluster's lacks; it is saved, and replaced", "file", f.Name(), "revision", s.Revision())
 	return nil
 }

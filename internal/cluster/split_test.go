@@ -20,7 +20,7 @@ func TestASplitReachesEveryMember(t *testing.T) {
 	for _, member := range all {
 		member.expect("pay pay")
 		if r := member.table.Snapshot().Find("pay", "amqp://y", routetable.OriginOperator); r == nil || r.Weight != 5 || r.Balance != routetable.Weighted {
-			t.Errorf("%s has the canary %+v", member.o.Name, r)
+			t.Errorf("%s has the canary %+v", member.options.Name, r)
 		}
 	}
 }

@@ -27,6 +27,6 @@ func (m *Member) setWarning(kind warningKind, text string) {
 	}
 	m.mu.Unlock()
 	if isNew && text != "" && m.ctx.Err() == nil {
-		m.o.Log.Warn("cluster: " + text)
+		m.options.Log.Warn("cluster: " + text)
 	}
 }

@@ -45,7 +45,7 @@ func applyCommand(r *run) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p := &pasteReader{r: r}
+			p := &pasteReader{run: r}
 			defer p.close()
 			var warnings []string
 			for i, e := range edits {

@@ -259,7 +259,7 @@ func (e edit) wrong(err error) error {
 
 // edit applies one edit and prints what it did.
 func (r *run) edit(ctx context.Context, e edit) error {
-	p := &pasteReader{r: r}
+	p := &pasteReader{run: r}
 	defer p.close()
 	if err := p.read(ctx, e); err != nil {
 		return err
@@ -325,11 +325,11 @@ func (r *run) printResult(x result) error {
 func (x result) summary() string {
 	var parts []string
 	for _, n := range []struct {
-		n    int
-		what string
+		count int
+		what  string
 	}{{x.Added, "added"}, {x.Updated, "changed"}, {x.Removed, "removed"}} {
-		if n.n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", n.n, n.what))
+		if n.count > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", n.count, n.what))
 		}
 	}
 	if len(x.Objects) > 0 {

@@ -13,7 +13,7 @@ import (
 // moveDisplay shows the progress of a move. A terminal gets one line for each address, redrawn in
 // place. Any other output gets each change once.
 type moveDisplay struct {
-	r        *run
+	run      *run
 	isScreen bool
 
 	told map[string]bool // the sentences that tellOnce has printed
@@ -30,12 +30,12 @@ type moveDisplay struct {
 }
 
 func (r *run) newMoveDisplay() *moveDisplay {
-	return &moveDisplay{r: r, isScreen: r.env.Screen && r.isForPeople(), told: map[string]bool{}, closed: make(chan struct{})}
+	return &moveDisplay{run: r, isScreen: r.env.Screen && r.isForPeople(), told: map[string]bool{}, closed: make(chan struct{})}
 }
 
 // begin prints lines of progress for people, until close. backlog is the plan's count, or nil.
 func (d *moveDisplay) begin(backlog *uint64) {
-	if !d.r.isForPeople() {
+	if !d.run.isForPeople() {
 		return
 	}
 	began := time.Now()
@@ -65,14 +65,14 @@ func (d *moveDisplay) showProgress(lasted time.Duration) {
 		_ = d.draw()
 		return
 	}
-	fmt.Fprint(d.r.env.Stdout, text)
+	fmt.Fprint(d.run.env.Stdout, text)
 }
 
 // tell prints sentences above the table.
 func (d *moveDisplay) tell(text []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	_, err := fmt.Fprintf(d.r.sentences(), "%s%s", d.erasure(), text)
+	_, err := fmt.Fprintf(d.run.sentences(), "%s%s", d.erasure(), text)
 	d.lines = 0
 	return printFailed(err)
 }
@@ -122,7 +122,7 @@ func (d *moveDisplay) show(statuses []move.Status, at time.Time) error {
 		if d.isScreen || !isNews(s, before[i]) {
 			continue
 		}
-		if err := d.r.stream().item(s, describeStatus(s)); err != nil {
+		if err := d.run.stream().item(s, describeStatus(s)); err != nil {
 			return err
 		}
 	}
@@ -174,8 +174,8 @@ const eraseLines, cutLines, wrapLines = "\x1b[%dF\x1b[J", "\x1b[?7l", "\x1b[?7h"
 // first.
 func (d *moveDisplay) draw() error {
 	const otherLines = 4 // the heading, the count of omitted addresses, the progress and the cursor
-	text := append(d.table(max(1, d.r.env.screenHeight()-otherLines)), d.footer...)
-	_, err := fmt.Fprintf(d.r.env.Stdout, "%s%s%s%s", d.erasure(), cutLines, text, wrapLines)
+	text := append(d.table(max(1, d.run.env.screenHeight()-otherLines)), d.footer...)
+	_, err := fmt.Fprintf(d.run.env.Stdout, "%s%s%s%s", d.erasure(), cutLines, text, wrapLines)
 	d.lines = bytes.Count(text, []byte("\n"))
 	return printFailed(err)
 }
@@ -228,7 +228,7 @@ func (d *moveDisplay) close() {
 	}
 	d.ticking.Wait()
 	if d.lines > 0 {
-		fmt.Fprintf(d.r.env.Stdout, "%s%s", d.erasure(), d.table(len(d.shown)))
+		fmt.Fprintf(d.run.env.Stdout, "%s%s", d.erasure(), d.table(len(d.shown)))
 		d.lines = 0
 	}
 }

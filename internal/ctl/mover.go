@@ -52,7 +52,7 @@ func (o *moveOptions) addFlags(c *cobra.Command, q *move.Request, obstacles []st
 // mover is one run of routectl move or retire.
 type mover struct {
 	moveOptions
-	r       *run
+	run     *run
 	verb    string
 	router  *moveRouter
 	request move.Request
@@ -79,7 +79,7 @@ func (r *run) withMover(c *cobra.Command, q move.Request, o moveOptions, work fu
 		ctx, cancel = context.WithTimeout(ctx, o.timeout)
 		defer cancel()
 	}
-	x := &mover{moveOptions: o, r: r, verb: c.Name(), router: &moveRouter{connect: r.caller}, request: q}
+	x := &mover{moveOptions: o, run: r, verb: c.Name(), router: &moveRouter{connect: r.caller}, request: q}
 	x.flags = repeatedFlags(c, func(string) bool { return true })
 	x.accessFlags = repeatedFlags(c, func(name string) bool { return c.InheritedFlags().Lookup(name) != nil })
 	x.ownFlags = repeatedFlags(c, func(name string) bool { return c.InheritedFlags().Lookup(name) == nil })
@@ -188,13 +188,13 @@ func pauseFor(ctx context.Context, pause time.Duration) error {
 // showPlan prints a plan, and reports whether the command ends with that.
 func (x *mover) showPlan(view any, draw func(*printer), obstacles []move.Obstacle, warnings []string) (isOver bool, err error) {
 	blocking := len(move.Blocking(obstacles, obstacles))
-	if x.isDryRun || blocking > 0 || x.r.isForPeople() {
-		if err := x.r.print(view, draw); err != nil {
+	if x.isDryRun || blocking > 0 || x.run.isForPeople() {
+		if err := x.run.print(view, draw); err != nil {
 			return true, err
 		}
 	} else {
 		for _, warning := range warnings {
-			fmt.Fprintln(x.r.env.Stderr, "warning: "+cell(warning))
+			fmt.Fprintln(x.run.env.Stderr, "warning: "+cell(warning))
 		}
 	}
 	if blocking > 0 {
@@ -236,7 +236,7 @@ func (x *mover) repeat(ctx context.Context, step func() (hasChanged, isOver bool
 			return err
 		case lostAt.IsZero():
 			lostAt = time.Now()
-			fmt.Fprintf(x.r.env.Stderr, "warning: %s; trying again for %v\n", cell(err.Error()), reconnectFor)
+			fmt.Fprintf(x.run.env.Stderr, "warning: %s; trying again for %v\n", cell(err.Error()), reconnectFor)
 			fallthrough
 		default:
 			x.router.close()

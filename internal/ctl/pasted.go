@@ -13,22 +13,22 @@ import (
 
 // pasteReader reads edits as an admin.PastedEdit, against the table that the flags name.
 type pasteReader struct {
-	r  *run
-	ed editor // nil until open
+	run    *run
+	editor editor // nil until open
 }
 
 // open returns the editor. It is opened only when needed, so that an invalid word is refused
 // without a router.
 func (p *pasteReader) open(ctx context.Context) (ed editor, err error) {
-	if p.ed == nil {
-		p.ed, err = p.r.editor(ctx, false)
+	if p.editor == nil {
+		p.editor, err = p.run.editor(ctx, false)
 	}
-	return p.ed, err
+	return p.editor, err
 }
 
 func (p *pasteReader) close() {
-	if p.ed != nil {
-		p.ed.close()
+	if p.editor != nil {
+		p.editor.close()
 	}
 }
 

@@ -112,23 +112,23 @@ func (p *printer) bytes() []byte {
 
 // stream returns a writer of items as they arrive. Each item is a line of text, a line of JSON, or
 // a YAML document.
-func (r *run) stream() *stream { return &stream{form: r.output, w: r.env.Stdout} }
+func (r *run) stream() *stream { return &stream{form: r.output, writer: r.env.Stdout} }
 
 type stream struct {
-	form string
-	w    io.Writer
+	form   string
+	writer io.Writer
 }
 
 func (s *stream) item(value any, text string) (err error) {
 	switch s.form {
 	case "json":
-		err = writeJSON(s.w, value, "")
+		err = writeJSON(s.writer, value, "")
 	case "yaml":
-		if _, err = io.WriteString(s.w, "---\n"); err == nil {
-			err = writeYAML(s.w, value)
+		if _, err = io.WriteString(s.writer, "---\n"); err == nil {
+			err = writeYAML(s.writer, value)
 		}
 	default:
-		_, err = fmt.Fprintln(s.w, text)
+		_, err = fmt.Fprintln(s.writer, text)
 	}
 	return printFailed(err)
 }

@@ -110,18 +110,18 @@ func (p *progress) erase() {
 
 // besideProgress is an output that may share the terminal with the progress line.
 type besideProgress struct {
-	p      *progress
-	w      io.Writer
-	result bool // w is standard output, which a pager may be showing
+	progress *progress
+	writer   io.Writer
+	result   bool // writer is standard output, which a pager may be showing
 }
 
 func (b besideProgress) Write(text []byte) (int, error) {
-	b.p.mu.Lock()
-	defer b.p.mu.Unlock()
+	b.progress.mu.Lock()
+	defer b.progress.mu.Unlock()
 	if len(text) > 0 {
-		b.p.erase()
-		b.p.over = b.p.over || b.result
-		b.p.paused = text[len(text)-1] != '\n'
+		b.progress.erase()
+		b.progress.over = b.progress.over || b.result
+		b.progress.paused = text[len(text)-1] != '\n'
 	}
-	return b.w.Write(text)
+	return b.writer.Write(text)
 }

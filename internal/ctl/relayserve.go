@@ -205,12 +205,12 @@ func exitError(exit, send error) error {
 }
 
 // lockedWriter is the standard error that commands share.
-type lockedWriter struct{ s *relayServer }
+type lockedWriter struct{ server *relayServer }
 
 func (w lockedWriter) Write(p []byte) (int, error) {
-	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
-	return w.s.stderr.Write(p)
+	w.server.mu.Lock()
+	defer w.server.mu.Unlock()
+	return w.server.stderr.Write(p)
 }
 
 // compact returns JSON on one line.

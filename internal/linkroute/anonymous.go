@@ -112,14 +112,14 @@ func (l *link) isAborted(p *part) bool {
 // endForMessage returns the far end for the message that p begins. It returns nil if the message
 // has to wait or has been rejected.
 func (l *link) endForMessage(p *part) *farEnd {
-	c := l.c
+	c := l.client
 	x := &l.anonymous
 	address, ok := l.addressOf(p)
 	if !ok {
 		return nil
 	}
 	if len(address) == 0 && l.isAborted(p) { // The message was aborted before its address arrived.
-		p.d.discard(nil)
+		p.delivery.discard(nil)
 		return nil
 	}
 	c.followSoon()
@@ -140,8 +140,8 @@ func (l *link) endForMessage(p *part) *farEnd {
 		t.lead = l.leadOf(l.viewFor(string(address)), string(address), p.payload)
 		t.foundAt = time.Now()
 	}
-	if c.r.Traces.Any() {
-		p.d.to = string(address)
+	if c.router.Traces.Any() {
+		p.delivery.to = string(address)
 	}
 	far := cmp.Or(t.far, l.far)
 	refusal := t.refusal
@@ -168,7 +168,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 		return nil
 	}
 	if refusal != nil {
-		p.d.reject(refusal)
+		p.delivery.reject(refusal)
 		return nil
 	}
 	if far.isAttached {
@@ -182,7 +182,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 // broker refuses or is slow to answer, and until a transaction that began in the meantime has
 // ended.
 func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire.Error) *farEnd {
-	c := l.c
+	c := l.client
 	x := &l.anonymous
 	former := t.served
 	isUnavailable := refusal != nil || !wanted.isAttached
@@ -193,7 +193,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 	if former == nil {
 		return nil
 	}
-	wouldSpoilTransaction := former.isSelf() && l.s.unit.transactions > 0
+	wouldSpoilTransaction := former.isSelf() && l.session.unit.transactions > 0
 	isSamePlace := former.place == wanted.place && t.refusal == nil
 	if wouldSpoilTransaction || isSamePlace {
 		return nil
@@ -207,7 +207,7 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 		x.problem = describe(refusal)
 	case !wanted.isAttached && isPast(answerBy):
 		x.problem = "waiting for the new broker to attach the link"
-	case !wanted.isAttached, l.s.unit.transactions == 0, x.problemAt.Before(t.foundAt.Add(-patience)):
+	case !wanted.isAttached, l.session.unit.transactions == 0, x.problemAt.Before(t.foundAt.Add(-patience)):
 		return nil
 	}
 	if c.checkRights(&former.destination, new(l.subjectTo(address))) != nil || (former.link == nil && !former.isAttached) {
@@ -236,12 +236,12 @@ func (l *link) fallBack(t *target, address string, wanted *farEnd, refusal *wire
 // because the old message routes and the reasons for old refusals are gone.
 func (l *link) forgetTargets() {
 	switch x := &l.anonymous; {
-	case x.view == l.c.view:
-	case l.s.unit.transactions == 0 && len(l.s.unit.move.links) == 0 && !l.c.isStale:
-		x.view = l.c.view
+	case x.view == l.client.view:
+	case l.session.unit.transactions == 0 && len(l.session.unit.move.links) == 0 && !l.client.isStale:
+		x.view = l.client.view
 		x.outdate(func(*target) bool { return true })
-	case x.pruned != l.c.view:
-		x.pruned = l.c.view
+	case x.pruned != l.client.view:
+		x.pruned = l.client.view
 		x.outdate(func(t *target) bool { return t.refusal != nil || cmp.Or(t.far, l.far).isSelf() })
 	}
 }
@@ -258,7 +258,7 @@ func (x *anonymousRoutes) outdate(which func(*target) bool) {
 // the link's session has not switched yet, the session's older table is used, provided that it
 // routes the address to a broker at which the client has links.
 func (l *link) viewFor(address string) *view {
-	c := l.c
+	c := l.client
 	v := l.anonymous.view
 	if v == c.view {
 		return v
@@ -274,7 +274,7 @@ func (l *link) viewFor(address string) *view {
 
 // leadOf looks up an address in the table v. head is the first frame of a message to that address.
 func (l *link) leadOf(v *view, address string, head []byte) lead {
-	c := l.c
+	c := l.client
 	s := l.subjectTo(address)
 	isOwnTemporary := c.temporary[address] != nil
 	if isOwnTemporary && !l.missesOwnTemporary(address) {
@@ -326,21 +326,21 @@ func (l *link) detachIdleEnds() {
 		if !l.isOther(far) || far.isDetaching {
 			continue
 		}
-		mayBeNeeded := !l.queue.isEmpty() || l.s.unit.transactions > 0
+		mayBeNeeded := !l.queue.isEmpty() || l.session.unit.transactions > 0
 		isBusy := far.open > 0 || (mayBeNeeded && !isCrowded)
 		linger := idleEnd
 		// If the current table still led to this far end, the next message would choose it again.
-		if far.chosenBy != l.c.view {
+		if far.chosenBy != l.client.view {
 			linger = retryTarget
 		}
 		switch {
-		case isBusy, l.anonymous.view != l.c.view && !isCrowded:
-			l.c.wakeAt(time.Now().Add(retryTarget))
+		case isBusy, l.anonymous.view != l.client.view && !isCrowded:
+			l.client.wakeAt(time.Now().Add(retryTarget))
 		case isCrowded:
 			far.detach(true, nil)
 		default:
 			idleAt := far.usedAt.Add(linger)
-			l.c.wakeAt(idleAt)
+			l.client.wakeAt(idleAt)
 			if isPast(idleAt) {
 				far.detach(true, nil)
 			}
@@ -364,7 +364,7 @@ func (c *Client) ClaimsMessage(head []byte, isWhole bool) bool {
 		}
 		s := c.Naming().subjectFor(string(address), true)
 		way, _ := c.view.WayOf(s.question(""))
-		isClaimed = way != pick.ByMessageRoutes || c.r.temporaries.find(c.view, &s) != nil
+		isClaimed = way != pick.ByMessageRoutes || c.router.temporaries.find(c.view, &s) != nil
 		c.claims[string(address)] = isClaimed
 	}
 	return isClaimed

@@ -20,7 +20,7 @@ type managedHome struct{ home, hop string }
 
 func (l *link) addManagedHome(homes map[managedHome]bool) {
 	if l.address == "/management" && l.far != nil && l.far.destination.isHome {
-		homes[managedHome{l.c.home.name, l.far.destination.broker.Name}] = true
+		homes[managedHome{l.client.home.name, l.far.destination.broker.Name}] = true
 	}
 }
 

@@ -18,8 +18,8 @@ import (
 type broker struct {
 	engine.NoHandler
 	Broker
-	c   *Client
-	hop *hopState // nil for the router itself
+	client *Client
+	hop    *hopState // nil for the router itself
 
 	trying   *amqp.Conn       // the latest connection attempt; set by the dialling goroutine
 	settings amqp.Destination // the settings of the latest attempt
@@ -89,9 +89,9 @@ func (c *Client) brokerFor(d *destination, hasStandby bool) (*broker, *wire.Erro
 
 // addBroker adds a connection that has not been dialled yet, and returns it.
 func (c *Client) addBroker(to Broker) *broker {
-	b := &broker{Broker: to, c: c}
+	b := &broker{Broker: to, client: c}
 	if b.Key != "" {
-		b.hop = c.r.useHop(b.Name)
+		b.hop = c.router.useHop(b.Name)
 	}
 	c.brokers = append(c.brokers, b)
 	return b
@@ -123,15 +123,15 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 	if b.renewal.replaces != nil { // The broker is not down while it serves the client.
 		hop = nil
 	}
-	err := b.c.r.dialEach(b.c.ctx, dialling{&b.Broker, hop, addresses, hasStandby, b.c.conn}, b.dialAt)
+	err := b.client.router.dialEach(b.client.ctx, dialling{&b.Broker, hop, addresses, hasStandby, b.client.conn}, b.dialAt)
 	if err != nil {
-		b.c.conn.Do(func() { b.failDial(err) })
+		b.client.conn.Do(func() { b.failDial(err) })
 	}
 }
 
 // dialAt tries one address. The caller holds no lock.
 func (b *broker) dialAt(ctx context.Context, o amqp.DialOptions) error {
-	if b.hop != nil && !b.c.r.asksForHeartbeats(b.hop) {
+	if b.hop != nil && !b.client.router.asksForHeartbeats(b.hop) {
 		o.SpareHeartbeats()
 	}
 	_, err := amqp.Dial(ctx, o, func(conn *amqp.Conn) amqp.Owner {
@@ -188,13 +188,13 @@ func (b *broker) noteRefusal(err error) {
 		port, _ := e.Info.Get("port")
 		reason = fmt.Sprintf("it redirects clients to %v:%v, and the router follows no redirect: route to that broker", host, port)
 	}
-	b.c.r.setRefusal(b.hop, clip(reason))
+	b.client.router.setRefusal(b.hop, clip(reason))
 }
 
 // noteAnswer records that the broker has answered an attach, which clears the hop's refusal.
 func (b *broker) noteAnswer() {
 	if !b.hasAnswered && b.hop != nil {
-		b.c.r.setRefusal(b.hop, "")
+		b.client.router.setRefusal(b.hop, "")
 	}
 	b.hasAnswered = true
 }
@@ -210,13 +210,13 @@ func (b *broker) mayBeSkipped() bool {
 // Opened attaches the links that have waited for the connection.
 func (b *broker) Opened() {
 	b.conn = b.trying
-	b.hasServed = b.c.phase == opening || b.hasPredecessor()
+	b.hasServed = b.client.phase == opening || b.hasPredecessor()
 	b.openedAt = time.Now()
 	b.prefixes = prefixesIn(b.conn.Engine.Remote())
 	b.dialled.Set()
 	if b.hop != nil {
 		b.hop.connections.Add(1)
-		b.c.r.addToServer(b)
+		b.client.router.addToServer(b)
 		b.hop.noteOpen(b.conn.Engine.Remote())
 	}
 	b.scheduleRenewal()
@@ -230,8 +230,8 @@ func (b *broker) Opened() {
 // The broker usually reconnects for ever, so each hop gets one warning.
 func (b *broker) Attached(l *engine.Link) {
 	if b.hop != nil && !b.hop.hasAttachedLink.Swap(true) {
-		b.c.r.Log.Warn("link refused: a broker cannot attach links toward a client through the router; connect federated brokers directly",
-			"hop", b.Name, "client", b.c.conn.RemoteAddr().String(), "link", clip(l.Remote().Name))
+		b.client.router.Log.Warn("link refused: a broker cannot attach links toward a client through the router; connect federated brokers directly",
+			"hop", b.Name, "client", b.client.conn.RemoteAddr().String(), "link", clip(l.Remote().Name))
 	}
 	l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "this connection does not accept links: the router passes only links that the client attaches"})
 }
@@ -244,7 +244,7 @@ func (b *broker) Closed(err error) {
 	}
 	if b.hop != nil {
 		b.hop.connections.Add(-1)
-		b.c.r.removeFromServer(b)
+		b.client.router.removeFromServer(b)
 	}
 	if b.renewal.timer != nil {
 		b.renewal.timer.Stop()
@@ -256,8 +256,8 @@ func (b *broker) Closed(err error) {
 	}
 	hasLostLogin := errors.Is(err, engine.ErrLoginExpired) && !b.servesOnlyStandbys()
 	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || hasLostLogin) {
-		b.c.closeFor(b.failure)
-		b.c.r.Log.Info("client disconnected: its connection to a broker has ended", "hop", b.Name, "from", b.c.conn.RemoteAddr().String(), "reason", err)
+		b.client.closeFor(b.failure)
+		b.client.router.Log.Info("client disconnected: its connection to a broker has ended", "hop", b.Name, "from", b.client.conn.RemoteAddr().String(), "reason", err)
 	}
 	b.remove(err)
 }
@@ -284,24 +284,24 @@ func (b *broker) isVital() bool {
 			return true
 		}
 	}
-	return (b.isHome() && b.c.phase != opening) || b.transactions > 0 // Answer may yet choose another home.
+	return (b.isHome() && b.client.phase != opening) || b.transactions > 0 // Answer may yet choose another home.
 }
 
 // isHome reports whether the connection is the one that the client keeps to its home.
 func (b *broker) isHome() bool {
-	isAtHome := b.c.home.name != "" && b.Key != "" && b.Key == b.c.home.at.key
+	isAtHome := b.client.home.name != "" && b.Key != "" && b.Key == b.client.home.at.key
 	return b.hasServed && isAtHome && !b.isSuperseded()
 }
 
 // remove forgets a connection that has ended or that never opened.
 func (b *broker) remove(cause error) {
-	c := b.c
+	c := b.client
 	c.brokers = slices.DeleteFunc(c.brokers, func(x *broker) bool { return x == b })
 	for _, s := range c.sessions.All {
 		s.far.Delete(b)
 	}
 	if b.hop != nil {
-		c.r.releaseHop(b.hop)
+		c.router.releaseHop(b.hop)
 	}
 	b.gone.Set()
 	if b.hasPredecessor() && !b.isClosing { // Some brokers refuse a connection only after their open.
@@ -348,7 +348,7 @@ func (b *broker) close(e *wire.Error) {
 	}
 	b.isClosing = true
 	b.conn.Engine.Close(e)
-	if !b.hasServed || b.c.r.stopped.Err() != nil {
+	if !b.hasServed || b.client.router.stopped.Err() != nil {
 		b.conn.CloseLocked(nil)
 	}
 }
@@ -360,7 +360,7 @@ func (b *broker) abort(cause error) {
 		return
 	}
 	b.isClosing = true
-	if e := b.conn.Engine; (!e.HasOutput() && e.OutputPending() == 0) || b.c.r.stopped.Err() != nil {
+	if e := b.conn.Engine; (!e.HasOutput() && e.OutputPending() == 0) || b.client.router.stopped.Err() != nil {
 		b.conn.AbortLocked(errors.Join(errors.New("the client's connection is lost"), cause))
 	}
 }
@@ -371,7 +371,7 @@ func (b *broker) BeforeFlush()    {}
 
 // TakeWork delegates to the owner of the client's connection, whose lock is being released. That
 // owner calls Client.Flush.
-func (b *broker) TakeWork() amqp.Work { return b.c.conn.Owner().TakeWork() }
+func (b *broker) TakeWork() amqp.Work { return b.client.conn.Owner().TakeWork() }
 
 // AwaitRoom keeps the broker's connection from being read while the client is too far behind.
-func (b *broker) AwaitRoom(quit <-chan struct{}) { b.c.toClient.await(b.trying, quit) }
+func (b *broker) AwaitRoom(quit <-chan struct{}) { b.client.toClient.await(b.trying, quit) }

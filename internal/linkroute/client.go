@@ -43,9 +43,9 @@ const (
 // Client holds the passed-link state of one client connection. Its methods are called under the
 // connection's lock, unless they say otherwise.
 type Client struct {
-	r    *Router
-	conn *amqp.Conn
-	host Host
+	router *Router
+	conn   *amqp.Conn
+	host   Host
 
 	phase    clientPhase
 	closeBy  time.Time // the deadline for sending farewell
@@ -101,7 +101,7 @@ type Client struct {
 // home, the connection must already be open.
 func (r *Router) NewClient(home string, host Host) *Client {
 	c := &Client{
-		r: r, host: host, view: r.view(), meter: memory.Meter{Account: r.Memory},
+		router: r, host: host, view: r.view(), meter: memory.Meter{Account: r.Memory},
 		temporary: map[string]*farEnd{}, transactions: map[uint64]*transaction{},
 	}
 	c.home.name = home
@@ -115,9 +115,9 @@ func (r *Router) NewClient(home string, host Host) *Client {
 // Bind sets the client's connection. The caller must call Closed later.
 func (c *Client) Bind(conn *amqp.Conn) {
 	c.conn = conn
-	c.r.mu.Lock()
-	defer c.r.mu.Unlock()
-	c.r.clients[c] = struct{}{}
+	c.router.mu.Lock()
+	defer c.router.mu.Unlock()
+	c.router.clients[c] = struct{}{}
 }
 
 // Links returns the number of the client's links that are passed.
@@ -275,9 +275,9 @@ func (c *Client) Closed() {
 }
 
 func (c *Client) unlist() {
-	c.r.mu.Lock()
-	defer c.r.mu.Unlock()
-	delete(c.r.clients, c)
+	c.router.mu.Lock()
+	defer c.router.mu.Unlock()
+	delete(c.router.clients, c)
 }
 
 // windDown is the timeout for closing steps that cannot wait for the peer indefinitely.
@@ -287,7 +287,7 @@ const windDown = 5 * time.Second
 // shutting down. Otherwise the step waits as long as the broker's connection lasts, as bytes in a
 // socket would.
 func (c *Client) limitWait(deadline *time.Time) {
-	if c.r.stopped.Err() == nil {
+	if c.router.stopped.Err() == nil {
 		return
 	}
 	if deadline.IsZero() {

@@ -31,7 +31,7 @@ func (noEvents) OutDropped(*engine.OutDelivery)                            {}
 // answers it.
 type coordinator struct {
 	noEvents
-	s       *session
+	session *session
 	engine  *engine.Link
 	message []byte // the bytes received so far of the current message
 }
@@ -40,7 +40,7 @@ var errXA = newError(wire.CondNotImplemented, "distributed transactions (XA) are
 
 func (s *session) attachCoordinator(el *engine.Link, a *wire.Attach) {
 	s.coordinators++
-	el.SetRelay(&coordinator{s: s, engine: el})
+	el.SetRelay(&coordinator{session: s, engine: el})
 	asks := func(c wire.Symbol) bool { return slices.Contains(a.CoordinatorCapabilities, c) }
 	switch {
 	case a.Role != wire.RoleSender:
@@ -91,7 +91,7 @@ func (co *coordinator) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, p
 }
 
 func (co *coordinator) handleDeclare(in *engine.InDelivery, control *wire.TxnControl) *wire.Error {
-	c := co.s.c
+	c := co.session.client
 	switch {
 	case control.IsGlobal:
 		return errXA
@@ -107,7 +107,7 @@ func (co *coordinator) handleDeclare(in *engine.InDelivery, control *wire.TxnCon
 }
 
 func (co *coordinator) handleDischarge(in *engine.InDelivery, control *wire.TxnControl) *wire.Error {
-	t := co.s.c.findTransaction(control.TxnID)
+	t := co.session.client.findTransaction(control.TxnID)
 	if t.isOver {
 		return t.failure
 	}
@@ -140,9 +140,9 @@ func (co *coordinator) HandleDetach(d *wire.Detach) { co.engine.SendDetach(d.Clo
 
 // Dropped rolls back the transactions that the client has not discharged (AMQP 1.0 part 4, 4.2).
 func (co *coordinator) Dropped(error) {
-	c := co.s.c
+	c := co.session.client
 	c.links--
-	co.s.coordinators--
+	co.session.coordinators--
 	for _, t := range c.transactions {
 		if t.owner == co && !t.isDischarged {
 			t.isDischarged = true
@@ -185,7 +185,7 @@ func (s *session) coordinatorAt(b *broker) *brokerCoordinator {
 	}
 	co := &brokerCoordinator{broker: b, session: bs, transactions: map[*transaction]struct{}{}}
 	a := &wire.Attach{
-		Name: s.c.freeName(b, "fingerpost-coordinator", wire.RoleSender), SndSettleMode: wire.SenderUnsettled,
+		Name: s.client.freeName(b, "fingerpost-coordinator", wire.RoleSender), SndSettleMode: wire.SenderUnsettled,
 		Source:      &wire.Source{Outcomes: []wire.Symbol{"amqp:accepted:list", "amqp:rejected:list"}},
 		Coordinator: true, CoordinatorCapabilities: []wire.Symbol{wire.LocalTransactions},
 	}
@@ -199,7 +199,7 @@ func (s *session) coordinatorAt(b *broker) *brokerCoordinator {
 }
 
 func (co *brokerCoordinator) ask(t *transaction, control *wire.TxnControl) {
-	c := co.broker.c
+	c := co.broker.client
 	c.serial++
 	r := &request{txn: t, tag: binary.BigEndian.AppendUint64(nil, c.serial), payload: control.Append(nil)}
 	r.out.Context = r
@@ -254,16 +254,16 @@ func (co *brokerCoordinator) Dropped(err error) {
 		b := co.broker
 		isInDoubt := t.isAsking && t.brokerID != nil
 		if !b.conn.Engine.IsOpen() && !b.isClosing {
-			b.c.closeFor(b.lossOf(b.conn.Engine.CloseError()))
+			b.client.closeFor(b.lossOf(b.conn.Engine.CloseError()))
 		}
 		if isInDoubt {
 			t.discharge = nil
-			if co.broker.c.farewell == nil {
+			if co.broker.client.farewell == nil {
 				t.owner.engine.SendDetach(true, co.failure)
 			}
 		}
 		t.isAsking = false
 		t.spoil("the broker has ended it: " + describe(co.failure))
-		co.broker.c.noteProgress(t)
+		co.broker.client.noteProgress(t)
 	}
 }

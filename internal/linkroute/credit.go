@@ -40,7 +40,7 @@ func (l *link) updateCredit() {
 	if from == nil || to == nil || l.move.step == holding || l.awaitsDeclare() {
 		return
 	}
-	isStopped := l.move.withholdsCredit() || l.c.IsLeaving() || l.c.r.stopped.Err() != nil
+	isStopped := l.move.withholdsCredit() || l.client.IsLeaving() || l.client.router.stopped.Err() != nil
 	if to.Draining() && l.drainIsComplete(from, to, isStopped) {
 		to.FinishDrain(l.owedFlow)
 		l.owedFlow = nil

@@ -12,11 +12,11 @@ import (
 // and the struct is reused, when all its frames have been passed on and neither side holds it
 // unsettled.
 type delivery struct {
-	link *link
-	far  *farEnd            // nil until a sender's delivery has begun to leave
-	in   *engine.InDelivery // nil once it is settled or dropped on the sender's side
-	out  engine.OutDelivery
-	txn  *transaction // the latest transaction that included the delivery
+	link     *link
+	far      *farEnd            // nil until a sender's delivery has begun to leave
+	incoming *engine.InDelivery // nil once it is settled or dropped on the sender's side
+	out      engine.OutDelivery
+	txn      *transaction // the latest transaction that included the delivery
 
 	usage *usage // nil unless the survey counts it
 
@@ -44,14 +44,14 @@ func (c *Client) Shrink() {
 }
 
 func (l *link) newDelivery(in *engine.InDelivery) (d *delivery) {
-	if n := len(l.c.free); n > 0 {
-		d = l.c.free[n-1]
-		l.c.free = l.c.free[:n-1]
+	if n := len(l.client.free); n > 0 {
+		d = l.client.free[n-1]
+		l.client.free = l.client.free[:n-1]
 	} else {
 		d = &delivery{}
 	}
 	d.link = l
-	d.in = in
+	d.incoming = in
 	d.isWaiting = true
 	d.out.Context = d
 	in.Context = d
@@ -77,11 +77,11 @@ func (d *delivery) begin(far *farEnd) {
 
 // setEnd counts the delivery for the far end that carries it.
 func (d *delivery) setEnd(far *farEnd) {
-	c := d.link.c
+	c := d.link.client
 	d.far = far
 	far.open++
 	d.beginUsage()
-	far.presettles = far.presettles || d.in == nil || d.in.Settled
+	far.presettles = far.presettles || d.incoming == nil || d.incoming.Settled
 	tally := c.tallyOf(far)
 	tally.Matched++
 	tally.Copied++
@@ -89,7 +89,7 @@ func (d *delivery) setEnd(far *farEnd) {
 		d.sentAt = time.Since(started)
 	}
 	far.sent++
-	if c.r.Traces.Any() && !far.isSelf() {
+	if c.router.Traces.Any() && !far.isSelf() {
 		d.beginTrace()
 	}
 }
@@ -112,8 +112,8 @@ func (d *delivery) discard(state []byte) {
 // reject discards a message that has no far end.
 func (d *delivery) reject(e *wire.Error) {
 	state := (&wire.State{Kind: wire.Rejected, Error: e}).Append(nil)
-	if d.in == nil {
-		d.link.c.warnOfDrop(describe(e))
+	if d.incoming == nil {
+		d.link.client.warnOfDrop(describe(e))
 	}
 	if d.txn != nil {
 		d.txn.spoil("one of its messages was refused: " + describe(e))
@@ -123,7 +123,7 @@ func (d *delivery) reject(e *wire.Error) {
 }
 
 func (c *Client) warnOfDrop(reason string) {
-	c.r.Log.Warn("pre-settled message dropped: it cannot be passed to a broker", "from", c.conn.RemoteAddr().String(), "reason", reason)
+	c.router.Log.Warn("pre-settled message dropped: it cannot be passed to a broker", "from", c.conn.RemoteAddr().String(), "reason", reason)
 }
 
 // lose finishes a delivery whose link is ending. Its sender gets no outcome.
@@ -151,7 +151,7 @@ func (d *delivery) complete(isCut bool) {
 	if d.isSettled {
 		d.out.SendState(nil, true)
 	}
-	if d.in == nil && d.outcome == wire.StateNone && !isCut {
+	if d.incoming == nil && d.outcome == wire.StateNone && !isCut {
 		d.outcome = wire.Accepted
 	}
 	txn := d.txn
@@ -160,21 +160,21 @@ func (d *delivery) complete(isCut bool) {
 	if txn != nil && isSender {
 		txn.unsent--
 		if txn.isDischarged {
-			txn.owner.s.c.noteProgress(txn)
+			txn.owner.session.client.noteProgress(txn)
 		}
 	}
 }
 
 func (d *delivery) finishIfOver() {
-	if !d.isComplete || d.in != nil || d.out.Link() != nil || d.held != nil {
+	if !d.isComplete || d.incoming != nil || d.out.Link() != nil || d.held != nil {
 		return
 	}
 	l := d.link
-	c := d.link.c
+	c := d.link.client
 	if far := d.far; far != nil {
 		far.open--
 		d.endUsage()
-		l.s.unit.move.progress++
+		l.session.unit.move.progress++
 		switch tally := c.tallyOf(far); d.outcome {
 		case wire.Accepted:
 			tally.Delivered++
@@ -207,9 +207,9 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 		d.outcome = wire.Accepted
 	}
 	switch {
-	case d.in == nil && isTransactional && !d.link.isSender:
-		d.link.c.findTransaction(id).spoil("it has acknowledged a message whose link at the broker has ended")
-	case d.in == nil:
+	case d.incoming == nil && isTransactional && !d.link.isSender:
+		d.link.client.findTransaction(id).spoil("it has acknowledged a message whose link at the broker has ended")
+	case d.incoming == nil:
 	case !d.link.isSender && (isTransactional || d.held != nil):
 		d.acknowledgeInTransaction(id, state, settled)
 	case isTransactional && d.txn != nil:
@@ -233,10 +233,10 @@ func (d *delivery) noteOutcome(state []byte) {
 }
 
 func (d *delivery) tellSender(state []byte, settled bool) {
-	if d.in != nil {
-		d.in.SendState(state, settled)
+	if d.incoming != nil {
+		d.incoming.SendState(state, settled)
 		if settled {
-			d.in = nil
+			d.incoming = nil
 		}
 	}
 }
@@ -251,7 +251,7 @@ func (d *delivery) handleSenderState(state []byte, settled bool) {
 		}
 	}
 	if settled {
-		d.in = nil
+		d.incoming = nil
 		d.isSettled = true
 	}
 	d.out.SendState(state, settled)
@@ -263,7 +263,7 @@ type deliveryEvents struct{}
 
 // deliveryOf returns the delivery that refers to in, or nil.
 func deliveryOf(in *engine.InDelivery) *delivery {
-	if d, ok := in.Context.(*delivery); ok && d.in == in {
+	if d, ok := in.Context.(*delivery); ok && d.incoming == in {
 		return d
 	}
 	return nil
@@ -281,7 +281,7 @@ func (deliveryEvents) HandleReceiverState(out *engine.OutDelivery, state []byte,
 
 func (deliveryEvents) InDropped(in *engine.InDelivery) {
 	if d := deliveryOf(in); d != nil {
-		d.in = nil
+		d.incoming = nil
 		d.finishIfOver()
 	}
 }

@@ -93,7 +93,7 @@ func (c *Client) choiceFor(v *view, h *home, s *subject) (choice, *wire.Error) {
 		d.isHome = false
 		return choice{all: []destination{d}}, nil
 	}
-	if t := c.r.temporaries.find(v, s); t != nil {
+	if t := c.router.temporaries.find(v, s); t != nil {
 		return c.choiceAt(t, v, h, s)
 	}
 	return c.routedChoiceFor(v, h, s)
@@ -142,7 +142,7 @@ func (c *Client) choiceOf(lead *pick.Lead, s *subject) (ch choice, problem *wire
 	default:
 		return ch, newError(wire.CondNotFound, "the link route of this address leads nowhere: %s", lead.Problem)
 	}
-	ch = c.r.choiceAmong(lead, c.r.cursorOf, func(d *destination) bool {
+	ch = c.router.choiceAmong(lead, c.router.cursorOf, func(d *destination) bool {
 		if s != nil {
 			d.kind = s.kind
 		}
@@ -191,7 +191,7 @@ func (r *Router) cursorOf(route *routetable.Route) *pick.Cursor {
 // order returns the destinations in the order in which to try them. It advances the group's
 // round-robin cursor.
 func (c *Client) order(ch choice) []destination {
-	return c.r.order(ch, c.conn.Engine.Remote().ContainerID)
+	return c.router.order(ch, c.conn.Engine.Remote().ContainerID)
 }
 
 // order implements Client.order. key identifies the client if the group is balanced by hash.

@@ -20,13 +20,13 @@ func (u *moveUnit) needsEarlierTable() bool { return u.transactions > 0 || len(u
 // already has one. It is called before the client follows a new table.
 func (u *moveUnit) keepTable() {
 	if u.earlier.view == nil {
-		u.earlier = earlierTable{u.c.view, new(u.c.home)}
+		u.earlier = earlierTable{u.client.view, new(u.client.home)}
 	}
 }
 
 // releaseTable drops the earlier table once the unit has switched.
 func (u *moveUnit) releaseTable() {
-	if !u.needsEarlierTable() || (u.earlier.view == u.c.view && len(u.move.links) == 0) {
+	if !u.needsEarlierTable() || (u.earlier.view == u.client.view && len(u.move.links) == 0) {
 		u.earlier = earlierTable{}
 	}
 }
@@ -35,7 +35,7 @@ func (u *moveUnit) releaseTable() {
 // that waits to leave it.
 func (u *moveUnit) transactsAt(key string) bool {
 	isMember := func(s *session) bool { return s.unit == u }
-	for _, t := range u.c.transactions {
+	for _, t := range u.client.transactions {
 		if t.at != nil && t.at.broker.Key == key && slices.ContainsFunc(t.sessions, isMember) {
 			return true
 		}
@@ -50,12 +50,12 @@ func (u *moveUnit) transactsAt(key string) bool {
 // current table would separate the link from the unit's transactions. Otherwise the choice is
 // empty.
 func (l *link) earlierChoice(present choice) choice {
-	u := l.s.unit
+	u := l.session.unit
 	isTransacting := func(d destination) bool { return u.transactsAt(d.key) }
 	if u.earlier.view == nil || slices.ContainsFunc(present.all, isTransacting) {
 		return choice{}
 	}
-	earlier, _ := l.c.choiceFor(u.earlier.view, u.earlier.home, &l.subject)
+	earlier, _ := l.client.choiceFor(u.earlier.view, u.earlier.home, &l.subject)
 	if i := slices.IndexFunc(earlier.all, isTransacting); i >= 0 {
 		return choice{all: earlier.all[i : i+1]}
 	}
@@ -66,7 +66,7 @@ func (l *link) earlierChoice(present choice) choice {
 // unit's move waits for that link, because its first message may belong to a transaction.
 func (u *moveUnit) awaitsLateLink() bool {
 	for l := range u.allLinks() {
-		if !l.isAnswered && l.next != nil && l.move.view != u.c.view && u.transactsAt(l.next.key) {
+		if !l.isAnswered && l.next != nil && l.move.view != u.client.view && u.transactsAt(l.next.key) {
 			return true
 		}
 	}
@@ -77,12 +77,12 @@ func (u *moveUnit) awaitsLateLink() bool {
 // broker. It returns that address's destination in the current table, or nil if there is no such
 // address.
 func (l *link) heldBackFrom() *destination {
-	c := l.c
-	if l.s.unit.transactions == 0 || l.anonymous.view == c.view {
+	c := l.client
+	if l.session.unit.transactions == 0 || l.anonymous.view == c.view {
 		return nil
 	}
 	for address, t := range l.anonymous.targets {
-		if t.served == nil || !l.s.unit.transactsAt(t.served.key) {
+		if t.served == nil || !l.session.unit.transactsAt(t.served.key) {
 			continue
 		}
 		ch, err := c.choiceFor(c.view, &c.home, new(c.Naming().subjectFor(address, true)))

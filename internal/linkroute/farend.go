@@ -65,15 +65,15 @@ type farEnd struct {
 
 // newFarEnd returns a far end that is not connected yet.
 func (l *link) newFarEnd(candidates []destination) *farEnd {
-	l.c.serial++
-	far := &farEnd{link: l, serial: l.c.serial, isSender: l.isSender, candidates: candidates, usedAt: time.Now()}
+	l.client.serial++
+	far := &farEnd{link: l, serial: l.client.serial, isSender: l.isSender, candidates: candidates, usedAt: time.Now()}
 	l.ends = append(l.ends, far)
 	return far
 }
 
 // connect attaches the far end at its next candidate.
 func (far *farEnd) connect() {
-	c := far.link.c
+	c := far.link.client
 	far.session = nil
 	far.engine = nil
 	far.setPlacement(placeAt(far.candidates, far.tried))
@@ -100,12 +100,12 @@ func (far *farEnd) connect() {
 }
 
 func (far *farEnd) setPlacement(p placement) {
-	c := far.link.c
+	c := far.link.client
 	c.flushTallies()
 	far.placement = p
 	far.counter = nil
 	if p.route != nil {
-		far.counter = c.r.Node.Counter(p.route)
+		far.counter = c.router.Node.Counter(p.route)
 	}
 }
 
@@ -124,13 +124,13 @@ func (far *farEnd) attach() {
 	}
 	if far.isNameTaken(a) {
 		if l.isDurable() { // A different name would create a different subscription.
-			l.c.awaitingNames = append(l.c.awaitingNames, far)
+			l.client.awaitingNames = append(l.client.awaitingNames, far)
 			return
 		}
-		a.Name = l.c.freeName(far.broker, stemOf(a), a.Role)
+		a.Name = l.client.freeName(far.broker, stemOf(a), a.Role)
 	}
 	var refusal *wire.Error
-	far.session, refusal = l.s.at(far.broker)
+	far.session, refusal = l.session.at(far.broker)
 	if refusal != nil {
 		far.finish(refusal)
 		return
@@ -175,10 +175,10 @@ func (far *farEnd) isReady() bool {
 // connection is checked.
 func (far *farEnd) isNameTaken(a *wire.Attach) bool {
 	l := far.link
-	if bs := l.s.far.Get(far.broker); bs != nil && l.isAnswered && bs.detaching.Get(a.Name) != nil {
+	if bs := l.session.far.Get(far.broker); bs != nil && l.isAnswered && bs.detaching.Get(a.Name) != nil {
 		return true
 	}
-	for b, bs := range l.s.far.All {
+	for b, bs := range l.session.far.All {
 		sharesNames := b == far.broker || (b.Key == far.broker.Key && !l.isDurable())
 		if sharesNames && bs.engine.HasLink(a.Name, a.Role) {
 			return true
@@ -263,9 +263,9 @@ func (far *farEnd) HandleAttach(a *wire.Attach) {
 	far.readsQueue = far.readsQueue && !amqp.ReadsInPlace(a.Source)
 	far.setChecks()
 	// Earlier candidates were unreachable or refused.
-	if far.isHome && far.key != l.c.home.at.key && far.tried > 1 {
-		l.c.home.settleAt(far.key)
-		l.c.isStale = true
+	if far.isHome && far.key != l.client.home.at.key && far.tried > 1 {
+		l.client.home.settleAt(far.key)
+		l.client.isStale = true
 	}
 	switch {
 	case far.isStandby():
@@ -416,7 +416,7 @@ func (far *farEnd) noteLeaving() {
 // mayOvertake reports whether a message on far could overtake a message that an earlier far end has
 // carried.
 func (l *link) mayOvertake(far *farEnd) bool {
-	return !l.s.unit.move.sendersRetireBy.IsZero() || slices.ContainsFunc(l.left, func(x *farEnd) bool {
+	return !l.session.unit.move.sendersRetireBy.IsZero() || slices.ContainsFunc(l.left, func(x *farEnd) bool {
 		return x.key == far.key && (x.address == far.address || x.address == "" || far.address == "")
 	})
 }

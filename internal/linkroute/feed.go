@@ -81,12 +81,12 @@ func (l *link) surveyAnswer(a *wire.Attach) {
 	switch {
 	case !l.isDynamic: // Artemis answers a subscription-only link with its own queue name.
 	case l.isSender && a.Target != nil:
-		f.subject = l.c.Naming().subjectFor(a.Target.Address, true)
+		f.subject = l.client.Naming().subjectFor(a.Target.Address, true)
 	case !l.isSender:
-		f.subject = l.c.Naming().subjectFor(a.Source.Address, false)
+		f.subject = l.client.Naming().subjectFor(a.Source.Address, false)
 	}
 	// The survey would mark the existing address as temporary.
-	if l.isDynamic && l.c.isTaken(f.subject.address) {
+	if l.isDynamic && l.client.isTaken(f.subject.address) {
 		f.subject = subject{}
 	}
 	if l.isDurable() {
@@ -102,7 +102,7 @@ func (l *link) nameSubscription(source *wire.Source) *survey.SubscriptionID {
 		return slices.Contains(source.Capabilities, c) || slices.Contains(l.asked.DesiredCapabilities, c)
 	}
 	name := l.asked.Name
-	client := l.c.conn.Engine.Remote().ContainerID
+	client := l.client.conn.Engine.Remote().ContainerID
 	if has("shared") {
 		name, _, _ = strings.Cut(name, "|")
 	}
@@ -116,7 +116,7 @@ func (l *link) nameSubscription(source *wire.Source) *survey.SubscriptionID {
 func (l *link) surveyArrival() {
 	l.far.usage = l.ensureUsage(l.far, &l.feed.subject, l.feed.traits)
 	if l.far.usage != nil && l.feed.subscription != nil {
-		l.c.r.Survey.NoteSubscription(l.far.usage.tally, l.subscriptionAt(l.far), time.Now())
+		l.client.router.Survey.NoteSubscription(l.far.usage.tally, l.subscriptionAt(l.far), time.Now())
 	}
 }
 
@@ -128,9 +128,9 @@ func (far *farEnd) surveyDetach(closed bool) {
 	switch {
 	case !hasServed || l.feed.subscription == nil:
 	case closed:
-		l.c.r.Survey.NoteUnsubscribe(l.subscriptionAt(far), time.Now())
+		l.client.router.Survey.NoteUnsubscribe(l.subscriptionAt(far), time.Now())
 	case far.usage != nil:
-		l.c.r.Survey.NoteSubscription(far.usage.tally, l.subscriptionAt(far), time.Now())
+		l.client.router.Survey.NoteSubscription(far.usage.tally, l.subscriptionAt(far), time.Now())
 	}
 }
 
@@ -145,7 +145,7 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	if far.isSelf() || s.address == "" || s.isManagement() {
 		return nil
 	}
-	c := l.c
+	c := l.client
 	key := usageKey{far.key, s.address, far.address}
 	if u := l.feed.usages.Get(key); u != nil {
 		return u
@@ -155,10 +155,10 @@ func (l *link) ensureUsage(far *farEnd, s *subject, traits survey.Traits) *usage
 	}
 	traits.Kind = far.kindOf(s, traits.Kind)
 	// The address may have been created through another member.
-	if c.r.temporaries.find(c.view, s) != nil {
+	if c.router.temporaries.find(c.view, s) != nil {
 		traits.Kind = survey.Temporary
 	}
-	u := &usage{usageKey: key, kind: traits.Kind, tally: c.r.Survey.Join(survey.Link{
+	u := &usage{usageKey: key, kind: traits.Kind, tally: c.router.Survey.Join(survey.Link{
 		Way: survey.Way{Home: c.home.name, Address: clip(s.address), Name: clip(s.name)}, Traits: traits,
 		IsSender: l.isSender, Hop: far.destination.broker.Name, Client: clip(c.conn.Engine.Remote().ContainerID),
 		Node: clip(cmp.Or(far.address, s.name)), VirtualHost: clip(far.broker.virtualHost()),
@@ -184,7 +184,7 @@ func (l *link) leaveUsages(which func(*usage) bool) {
 	for key, u := range l.feed.usages.All {
 		if which(u) {
 			u.hasLeft = true
-			l.c.r.Survey.Leave(u.tally)
+			l.client.router.Survey.Leave(u.tally)
 			l.feed.usages.Delete(key)
 		}
 	}
@@ -209,13 +209,13 @@ func (far *farEnd) surveyMessage(l *link, head []byte) {
 	}
 	if shown := survey.ReadMessage(head, l.isSender); shown != u.sampled {
 		u.sampled = shown
-		l.c.r.Survey.NoteMessage(u.tally, shown)
+		l.client.router.Survey.NoteMessage(u.tally, shown)
 	}
 	// RabbitMQ's answer does not show a stream to a reader without a filter. Every message of a
 	// stream has an offset, so the first one decides.
 	if u.messages == 0 && u.sampled.Kind == survey.Stream && !l.readsStream {
 		l.readsStream = true
-		l.c.isStale = true // This cancels a move that has begun.
+		l.client.isStale = true // This cancels a move that has begun.
 	}
 }
 
@@ -223,7 +223,7 @@ func (l *link) usageOfMessage(far *farEnd, address string, head []byte) *usage {
 	if far.isSelf() {
 		return nil
 	}
-	s := l.c.Naming().subjectFor(address, true)
+	s := l.client.Naming().subjectFor(address, true)
 	return l.ensureUsage(far, &s, survey.ReadMessage(head, true))
 }
 
@@ -234,7 +234,7 @@ func (d *delivery) beginUsage() {
 		return
 	}
 	if u.unflushed == 0 {
-		d.link.c.counted = append(d.link.c.counted, u)
+		d.link.client.counted = append(d.link.client.counted, u)
 	}
 	d.usage = u
 	u.messages++
@@ -328,7 +328,7 @@ func (l *link) demand(u *usage) (d survey.Demand) {
 		d = survey.Demand{WithoutCredit: 1, Polls: l.feed.drains}
 	}
 	if !l.isSender && u.open > 0 {
-		d.Holders = []survey.Holder{{Member: l.c.r.Name, Connection: l.c.host.ID()}}
+		d.Holders = []survey.Holder{{Member: l.client.router.Name, Connection: l.client.host.ID()}}
 	}
 	return d
 }
@@ -347,7 +347,7 @@ func (l *link) isUsing(u *usage) bool {
 	if !l.isAnonymous() {
 		return l.far.usage == u
 	}
-	c := l.c
+	c := l.client
 	x := &l.anonymous
 	mayLag := x.view != c.view || time.Since(x.problemAt) < patience
 	if t := x.targets[u.address]; mayLag && t != nil && t.usage == u {

@@ -32,7 +32,7 @@ func (v *view) hidesRoutes(address string) bool {
 // matches its address.
 func (l *link) lacksRoutes() bool {
 	isToLeave := l.move.isWanted() || l.move.view == nil // After a failed adoption, the move has yet to begin.
-	return isToLeave && l.far.isSelf() && !l.isAnonymous() && !l.c.view.hidesRoutes(l.far.address)
+	return isToLeave && l.far.isSelf() && !l.isAnonymous() && !l.client.view.hidesRoutes(l.far.address)
 }
 
 // awaitsBroker reports whether a sender has queued messages that only its new broker can accept.
@@ -41,15 +41,15 @@ func (l *link) awaitsBroker() bool { return !l.queue.isEmpty() && l.toClient == 
 
 // awaitBroker lets the message that p begins wait, and releases it after the delivery timeout.
 func (l *link) awaitBroker(p *part) {
-	deadline := cmp.Or(p.queuedAt, time.Now()).Add(l.c.r.DeliveryTimeout)
-	l.c.wakeAt(deadline)
+	deadline := cmp.Or(p.queuedAt, time.Now()).Add(l.client.router.DeliveryTimeout)
+	l.client.wakeAt(deadline)
 	if !isPast(deadline) {
 		return
 	}
-	if p.d.in == nil {
-		l.c.warnOfDrop("its new broker has not attached the link")
+	if p.delivery.incoming == nil {
+		l.client.warnOfDrop("its new broker has not attached the link")
 	}
-	p.d.discard((&wire.State{Kind: wire.Released}).Append(nil))
+	p.delivery.discard((&wire.State{Kind: wire.Released}).Append(nil))
 }
 
 // NoteChange records which routes became link routes in a table change. It may be called under any
@@ -91,8 +91,8 @@ type claimTimes struct {
 // predatesClaim reports whether the node served an anonymous sender before link routes claimed an
 // address.
 func (l *link) predatesClaim(address string) bool {
-	g, _ := l.c.view.LookupLink(address, true)
-	x := &l.c.r.claimed
+	g, _ := l.client.view.LookupLink(address, true)
+	x := &l.client.router.claimed
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	isOlder := func(m routetable.Match) bool { return x.at[m.Route.ID] <= l.anonymous.attachedAt }

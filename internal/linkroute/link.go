@@ -16,10 +16,10 @@ import (
 // link is a client link that is passed through to a broker. It implements engine.Relay.
 type link struct {
 	deliveryEvents
-	c      *Client
-	s      *session
-	engine *engine.Link
-	asked  *wire.Attach // the client's attach
+	client  *Client
+	session *session
+	engine  *engine.Link
+	asked   *wire.Attach // the client's attach
 	subject
 
 	askedAt      time.Time
@@ -97,7 +97,7 @@ func (c *Client) take(el *engine.Link, a *wire.Attach, isAnswered bool, attached
 		return
 	}
 	c.follow()
-	l := &link{c: c, s: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
+	l := &link{client: c, session: s, engine: el, asked: a, subject: c.Naming().subjectOf(a), isAnswered: isAnswered, askedAt: time.Now()}
 	s.links.Put(l, struct{}{})
 	l.anonymous.view = cmp.Or(s.unit.earlier.view, c.view)
 	l.anonymous.attachedAt = attachedAt
@@ -118,11 +118,11 @@ const AdoptionWait = time.Second
 func (l *link) checkAdoption() {
 	next := l.next
 	awaitsFirstBroker := l.isAnswered && l.far == nil && next != nil && !next.isSelf()
-	if !awaitsFirstBroker || l.s.coordinators > 0 || l.belongsToBroker() {
+	if !awaitsFirstBroker || l.session.coordinators > 0 || l.belongsToBroker() {
 		return
 	}
 	answerBy := next.usedAt.Add(AdoptionWait)
-	l.c.wakeAt(answerBy)
+	l.client.wakeAt(answerBy)
 	if isPast(answerBy) {
 		l.next = nil
 		next.abandon()
@@ -153,7 +153,7 @@ func (l *link) handleAnswer(a *wire.Attach) {
 	l.far = l.next
 	l.next = nil
 	l.down = nil
-	l.c.isStale = l.c.isStale || l.move.view != l.c.view
+	l.client.isStale = l.client.isStale || l.move.view != l.client.view
 	l.noteChange()
 	l.surveyAnswer(a)
 	if l.isAnswered {
@@ -183,9 +183,9 @@ func (l *link) handleAnswer(a *wire.Attach) {
 // noteCreated records a dynamic node's address, so that later links to it are routed to the broker
 // that created it.
 func (l *link) noteCreated(address string) {
-	if address != "" && !l.c.isTaken(address) {
+	if address != "" && !l.client.isTaken(address) {
 		l.created = address
-		l.c.temporary[address] = l.far
+		l.client.temporary[address] = l.far
 		l.shareCreated()
 	}
 }
@@ -203,7 +203,7 @@ func (l *link) belongsToBroker() bool {
 // belongsToConnection reports whether the link refers to something that ends with its connection to
 // the broker.
 func (l *link) belongsToConnection() bool {
-	return l.c.temporary[l.address] != nil || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management")
+	return l.client.temporary[l.address] != nil || l.isDynamic || l.isManagement() || strings.HasSuffix(l.address, "/$management")
 }
 
 // namesTemporary reports whether the link's terminus is temporary, regardless of which client
@@ -240,8 +240,8 @@ func (l *link) HandleDetach(d *wire.Detach) {
 // Dropped is called when the client's link is gone. If the session is ending, the far ends end with
 // the session.
 func (l *link) Dropped(err error) {
-	l.c.links--
-	if l.toBroker == nil && !l.s.isEnding() {
+	l.client.links--
+	if l.toBroker == nil && !l.session.isEnding() {
 		l.toBroker = &wire.Detach{Closed: !l.belongsToBroker(), Error: errorOf(err)}
 	}
 	l.pump()
@@ -283,7 +283,9 @@ func (l *link) fail(e *wire.Error) {
 	l.pump()
 }
 
-func (l *link) isClosing() bool { return l.toBroker != nil || l.toClient != nil || l.s.isEnding() }
+func (l *link) isClosing() bool {
+	return l.toBroker != nil || l.toClient != nil || l.session.isEnding()
+}
 
 // hasNoReceiver reports whether the link's messages have nowhere to go any more.
 func (l *link) hasNoReceiver() bool {
@@ -300,12 +302,12 @@ func (l *link) hasNoReceiver() bool {
 // messages that its broker has sent in the meantime. That is the case if the client is another
 // router, which detaches a link to move it while its own client stays attached.
 func (l *link) takesLateMessages() bool {
-	return l.toBroker != nil && !l.isSender && len(pathOf(l.c.conn.Engine.Remote())) > 0
+	return l.toBroker != nil && !l.isSender && len(pathOf(l.client.conn.Engine.Remote())) > 0
 }
 
 // advanceDetach forwards a detach after the frames that preceded it.
 func (l *link) advanceDetach() {
-	if !l.queue.isEmpty() || l.heldStates > 0 || l.s.isEnding() || l.c.farewell != nil {
+	if !l.queue.isEmpty() || l.heldStates > 0 || l.session.isEnding() || l.client.farewell != nil {
 		return
 	}
 	l.cancelMove()
@@ -335,16 +337,16 @@ func (l *link) advanceDetach() {
 func (l *link) forget() {
 	l.clearQueue()
 	l.cancelMove()
-	l.s.unit.move.removeRetiring(l)
+	l.session.unit.move.removeRetiring(l)
 	for _, far := range slices.Clone(l.ends) {
 		far.disown()
 		if far.engine == nil {
 			far.leaveBroker()
 		}
 	}
-	delete(l.c.temporary, l.created)
+	delete(l.client.temporary, l.created)
 	l.unshareCreated()
-	l.s.links.Delete(l)
+	l.session.links.Delete(l)
 	l.surveyEnd()
 	l.noteChange()
 }

@@ -46,7 +46,7 @@ func (l *login) closeEarly() {
 func (c *Client) DelegatesLogin() bool {
 	g, _ := c.view.LookupLink(c.home.name, false)
 	c.login.isBrokers = len(g.Matches) == 0 ||
-		slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return m.Hop != nil && c.r.Node.Broker(m.Hop).ClientLogin })
+		slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return m.Hop != nil && c.router.Node.Broker(m.Hop).ClientLogin })
 	return c.login.isBrokers
 }
 
@@ -62,8 +62,8 @@ const maxSameLogins = 16
 // is suitable as the result of an engine.Exchange.
 func (c *Client) Verify(who amqp.Credentials) error {
 	c.login.credentials = who
-	defer c.r.countLogin(who, -1)
-	if c.r.countLogin(who, 1) > maxSameLogins {
+	defer c.router.countLogin(who, -1)
+	if c.router.countLogin(who, 1) > maxSameLogins {
 		return nil
 	}
 	c.follow()
@@ -84,20 +84,20 @@ func (c *Client) Verify(who amqp.Credentials) error {
 		case err == nil:
 			c.login.early = []amqp.DialOptions{early}
 			c.login.earlyKey = d.key
-			c.login.uncount = func() { c.r.Addresses.Count(d.broker.Name, early.Address, -1) }
+			c.login.uncount = func() { c.router.Addresses.Count(d.broker.Name, early.Address, -1) }
 			c.home.settleAt(d.key)
 			return nil
 		case errors.Is(err, amqp.ErrInsecurePlain), who.IsAnonymous() && errors.Is(err, engine.ErrProtocolHeader):
 			return nil // Answer refuses the first case, and skips SASL in the second.
 		case isLoginRefused(err):
-			c.r.countRefusalAt(d.broker.Name, refusedLogin)
+			c.router.countRefusalAt(d.broker.Name, refusedLogin)
 			return amqp.LoginFailure(who.User, fmt.Sprintf("at %s: %v", d.broker.Name, err))
 		}
 	}
 	if err == nil || who.IsAnonymous() {
 		return nil // Answer finds out why there is no home.
 	}
-	c.r.countRefusalAt(tried, refusedUnreachable)
+	c.router.countRefusalAt(tried, refusedUnreachable)
 	return fmt.Errorf("%w: no broker of the home could verify the login: %v", engine.ErrUnanswered, err)
 }
 
@@ -115,13 +115,13 @@ func (r *Router) countLogin(who amqp.Credentials, by int) int {
 // logInAt connects to a hop and logs in. It returns the address that has answered, with LoggedIn
 // set. The caller holds no lock, and later removes the connection from the count of that address.
 func (c *Client) logInAt(b *Broker, addresses []amqp.DialOptions, hasStandby bool) (at amqp.DialOptions, err error) {
-	hop := c.r.useHop(b.Name)
-	defer c.r.releaseHop(hop)
-	err = c.r.dialEach(c.ctx, dialling{b, hop, addresses, hasStandby, c.conn}, func(ctx context.Context, o amqp.DialOptions) (err error) {
+	hop := c.router.useHop(b.Name)
+	defer c.router.releaseHop(hop)
+	err = c.router.dialEach(c.ctx, dialling{b, hop, addresses, hasStandby, c.conn}, func(ctx context.Context, o amqp.DialOptions) (err error) {
 		at = o
 		at.LoggedIn, err = amqp.DialLogin(ctx, o)
 		if err == nil {
-			c.r.Addresses.Count(b.Name, o.Address, 1)
+			c.router.Addresses.Count(b.Name, o.Address, 1)
 		}
 		return err
 	})
@@ -159,7 +159,7 @@ func (c *Client) Answer(ours *engine.Answer) error {
 		}
 		if c.awaitVerdict(b, i < len(order)-1) {
 			c.phase = open
-			c.r.noteServed(order, &d)
+			c.router.noteServed(order, &d)
 			c.told = cmp.Or(b.prefixes, c.recordedPrefixes())
 			imitate(ours, b.conn.Engine.Remote())
 			return nil
@@ -301,7 +301,7 @@ func (c *Client) onBehalf(b *Broker, addresses []amqp.DialOptions) []amqp.DialOp
 		o.Engine.ContainerID = theirs.ContainerID
 		o.Engine.OfferedCapabilities = theirs.OfferedCapabilities
 		o.Engine.DesiredCapabilities = theirs.DesiredCapabilities
-		o.Engine.Properties = append(without(theirs.Properties, nodeIDProperty, pathProperty), wire.KV{Key: wire.Symbol(pathProperty), Value: append(pathOf(theirs), c.r.ID)})
+		o.Engine.Properties = append(without(theirs.Properties, nodeIDProperty, pathProperty), wire.KV{Key: wire.Symbol(pathProperty), Value: append(pathOf(theirs), c.router.ID)})
 		if !b.ClientLogin {
 			o.Engine.ContainerID = c.containerAt(b)
 			continue

@@ -49,17 +49,17 @@ func (w *world) logInBy(address string, mechanism wire.Symbol, response []byte) 
 }
 
 func (p *peer) loggedIn(ours ...*wire.Open) *peer {
-	p.w.Helper()
-	p.w.equal("the SASL outcome", expect[*wire.SASLOutcome](p).Code, uint8(wire.SASLOK))
+	p.world.Helper()
+	p.world.equal("the SASL outcome", expect[*wire.SASLOutcome](p).Code, uint8(wire.SASLOK))
 	p.sendOpen(ours...)
 	return p
 }
 
 // judge takes a connection with SASL, and answers its login with a code.
 func (b *broker) judge(code uint8) (*peer, *wire.SASLInit) {
-	b.w.Helper()
+	b.world.Helper()
 	p := b.socket()
-	b.w.equal("the header", expect[string](p), wire.ProtoSASL)
+	b.world.equal("the header", expect[string](p), wire.ProtoSASL)
 	io.WriteString(p.nc, wire.ProtoSASL)
 	p.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"EXTERNAL", "PLAIN", "ANONYMOUS", "XOAUTH2", "MSSBCBS"}}, nil)
 	init := expect[*wire.SASLInit](p)

@@ -113,7 +113,7 @@ func (m *unitMove) merge(other *unitMove) {
 
 // liveLinks returns the links that need to move, without those whose session is ending.
 func (m *unitMove) liveLinks() []*link {
-	return slices.DeleteFunc(slices.Clone(m.links), func(l *link) bool { return l.s.isEnding() })
+	return slices.DeleteFunc(slices.Clone(m.links), func(l *link) bool { return l.session.isEnding() })
 }
 
 func (m *unitMove) removeRetiring(l *link) {
@@ -132,7 +132,7 @@ func (m *unitMove) noteTransfer(l *link) {
 // followSoon marks the client as stale if the table has changed, so that its links follow the new
 // table before the lock is released.
 func (c *Client) followSoon() {
-	if c.view.Revision() != c.r.Table.Snapshot().Revision() {
+	if c.view.Revision() != c.router.Table.Snapshot().Revision() {
 		c.isStale = true
 	}
 }
@@ -146,7 +146,7 @@ func (c *Client) follow() {
 	for _, s := range c.sessions.All {
 		s.unit.keepTable()
 	}
-	c.view = c.r.view()
+	c.view = c.router.view()
 	c.isStale = false
 	c.claims = nil
 	c.dropSpelledTemporaries()
@@ -167,7 +167,7 @@ func (c *Client) follow() {
 }
 
 func (l *link) follow() {
-	c := l.c
+	c := l.client
 	m := &l.move
 	if l.far == nil || (l.isClosing() && !l.awaitsBroker()) {
 		l.checkOutage()
@@ -235,10 +235,10 @@ func (l *link) wantMove() {
 	if m := &l.move; !m.isWanted() {
 		m.step = working
 		m.retryAfter = 0
-		l.s.unit.move.links = append(l.s.unit.move.links, l)
-		l.s.unit.markMoving()
+		l.session.unit.move.links = append(l.session.unit.move.links, l)
+		l.session.unit.markMoving()
 	}
-	if l.next != nil && l.next.isOutdated() && !l.s.unit.isPinned {
+	if l.next != nil && l.next.isOutdated() && !l.session.unit.isPinned {
 		l.dropNext()
 	}
 }
@@ -264,7 +264,7 @@ func (l *link) cancelMove() {
 	if l.move.isWanted() {
 		l.dropNext()
 		l.move.reset()
-		l.s.unit.move.links = slices.DeleteFunc(l.s.unit.move.links, func(x *link) bool { return x == l })
+		l.session.unit.move.links = slices.DeleteFunc(l.session.unit.move.links, func(x *link) bool { return x == l })
 	}
 }
 
@@ -294,7 +294,7 @@ func (l *link) coordinatorFor(far *farEnd) *brokerCoordinator {
 	if !l.needsTransactions() || l.far.isSelf() || far.isSelf() || far.key == l.far.key {
 		return nil
 	}
-	return l.s.coordinatorAt(far.broker)
+	return l.session.coordinatorAt(far.broker)
 }
 
 // refusal returns why no link can move to a broker whose coordinator has failed.
@@ -302,7 +302,7 @@ func (co *brokerCoordinator) refusal() *wire.Error {
 	return newError(co.failure.Condition, "the new broker has no transactions: %s", co.failure.Description)
 }
 
-func (l *link) needsTransactions() bool { return l.isTransacted || l.s.coordinators > 0 }
+func (l *link) needsTransactions() bool { return l.isTransacted || l.session.coordinators > 0 }
 
 func (l *link) refuseNext(e *wire.Error) {
 	l.dropNext()
@@ -323,7 +323,7 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 	m := &l.move
 	problem := describeFailure(e, detail)
 	if m.problem == "" {
-		l.c.r.Log.Warn("link cannot move: it stays at its current broker", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
+		l.client.router.Log.Warn("link cannot move: it stays at its current broker", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
 	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
 	m.problem = problem
@@ -350,13 +350,13 @@ func (l *link) isReady() bool {
 
 // retryMove tries the new broker again when that is due.
 func (l *link) retryMove() {
-	l.c.wakeAt(l.move.retryAt)
+	l.client.wakeAt(l.move.retryAt)
 	if !isPast(l.move.retryAt) {
 		return
 	}
 	l.follow()
 	if l.next == nil {
-		l.c.wakeAt(l.move.retryAt)
+		l.client.wakeAt(l.move.retryAt)
 	}
 }
 
@@ -376,7 +376,7 @@ func (u *moveUnit) advanceMove() bool {
 		if l.retiring.presettles {
 			continue
 		}
-		u.c.wakeAt(l.move.retireBy)
+		u.client.wakeAt(l.move.retireBy)
 		if isPast(l.move.retireBy) {
 			l.retiring.abandon()
 			l.endRetiring()
@@ -384,17 +384,17 @@ func (u *moveUnit) advanceMove() bool {
 		}
 	}
 	for _, l := range slices.Clone(m.links) {
-		if l.leavesMessageRoutes() && (l.unsettled() == 0 || (l.s.isEnding() && !l.far.engine.IsSending())) {
+		if l.leavesMessageRoutes() && (l.unsettled() == 0 || (l.session.isEnding() && !l.far.engine.IsSending())) {
 			l.switchOver()
 			l.pump()
 		}
 	}
 	areReady := len(m.links) > 0 && len(m.retiring) == 0
 	for _, l := range slices.Clone(m.links) {
-		if !l.s.isEnding() || l.awaitsBroker() {
+		if !l.session.isEnding() || l.awaitsBroker() {
 			l.advanceAttach()
 		}
-		if l.s.isEnding() {
+		if l.session.isEnding() {
 			l.resume()
 			continue
 		}
@@ -414,7 +414,7 @@ func (u *moveUnit) advanceMove() bool {
 			l.forgetTargets()
 		}
 	}
-	u.c.wakeAt(m.sendersRetireBy)
+	u.client.wakeAt(m.sendersRetireBy)
 	if isOverdue(m.sendersRetireBy) {
 		m.sendersRetireBy = time.Time{}
 		for l := range u.allLinks() {
@@ -433,7 +433,7 @@ func (u *moveUnit) mayStop() bool {
 		return u.transactions == 0 && !slices.ContainsFunc(m.links, isBusy)
 	}
 	// Workers that share a sender may never all be between two transactions while they get messages.
-	isBetweenTransactions := func(l *link) bool { return !l.isSender && l.s.transactions == 0 }
+	isBetweenTransactions := func(l *link) bool { return !l.isSender && l.session.transactions == 0 }
 	return u.transactions == 0 || slices.ContainsFunc(m.links, isBetweenTransactions)
 }
 
@@ -477,7 +477,7 @@ func (l *link) hold() {
 func (u *moveUnit) advanceStop() {
 	m := &u.move
 	if !m.isStopping {
-		u.c.wakeAt(m.notBefore)
+		u.client.wakeAt(m.notBefore)
 		if !u.mayStop() {
 			return
 		}
@@ -490,7 +490,7 @@ func (u *moveUnit) advanceStop() {
 	mayHold := u.transactions == 0
 	for _, l := range links {
 		if l.move.step == stopping {
-			u.c.wakeAt(l.move.quietAt)
+			u.client.wakeAt(l.move.quietAt)
 		}
 		if !l.isSender {
 			l.pump() // The link may be able to finish a drain now.
@@ -526,10 +526,10 @@ func (u *moveUnit) advanceStop() {
 		wait = patienceInTransaction
 	}
 	giveUpAt := m.seenAt.Add(wait)
-	u.c.wakeAt(giveUpAt)
+	u.client.wakeAt(giveUpAt)
 	if isPast(giveUpAt) {
 		m.notBefore = time.Now().Add(patience)
-		u.c.wakeAt(m.notBefore)
+		u.client.wakeAt(m.notBefore)
 		u.resumeLinks()
 	}
 }
@@ -542,27 +542,27 @@ func (l *link) switchOver() {
 	level := slog.LevelInfo
 	if l.move.isRenewal {
 		level = slog.LevelDebug
-		l.c.isStale = true // The table may lead it elsewhere too.
+		l.client.isStale = true // The table may lead it elsewhere too.
 	}
 	l.cancelMove()
 	wasDurable := l.finishStandby()
 	l.anonymous.outdate(func(*target) bool { return true })
 	l.leaveOutdated(old)
 	l.surveyArrival()
-	l.c.r.Log.Log(l.c.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
+	l.client.router.Log.Log(l.client.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
 	l.owedFlow = nil
 	l.move.coordinator = nil
 	if l.isSender {
 		old.abandon()
 		if len(l.left) > 0 {
-			l.s.unit.move.sendersRetireBy = time.Now().Add(retireTimeout)
+			l.session.unit.move.sendersRetireBy = time.Now().Add(retireTimeout)
 		}
 		return
 	}
 	l.retiring = old
 	l.move.retireBy = time.Now().Add(retireTimeout)
-	l.s.unit.move.retiring = append(l.s.unit.move.retiring, l)
-	l.c.wakeAt(l.move.retireBy)
+	l.session.unit.move.retiring = append(l.session.unit.move.retiring, l)
+	l.client.wakeAt(l.move.retireBy)
 	old.detach(!wasDurable, nil)
 }
 
@@ -571,10 +571,10 @@ func (l *link) switchOver() {
 func (l *link) endRetiring() {
 	old := l.retiring
 	l.retiring = nil
-	l.s.unit.move.removeRetiring(l)
+	l.session.unit.move.removeRetiring(l)
 	if d := old.arriving; d != nil {
 		old.arriving = nil
-		l.queue.push(&part{d: d, transfer: wire.Transfer{Aborted: true}}, &old.session.backlog)
+		l.queue.push(&part{delivery: d, transfer: wire.Transfer{Aborted: true}}, &old.session.backlog)
 	}
 }
 
@@ -588,7 +588,7 @@ const (
 // waitsFor says what a moving link waits for.
 func (l *link) waitsFor() string {
 	m := &l.move
-	u := l.s.unit
+	u := l.session.unit
 	switch {
 	case !l.isReady():
 		return cmp.Or(m.problem, "waiting for the new broker to attach the link")

@@ -13,8 +13,8 @@ import (
 
 // isStopped waits for the flow that takes a broker's credit back, and answers it.
 func (e *end) isStopped() {
-	e.w.Helper()
-	e.w.equal("echo", e.hasCredit(0).Echo, true)
+	e.world.Helper()
+	e.world.equal("echo", e.hasCredit(0).Echo, true)
 	e.flow(wire.Flow{})
 }
 

@@ -12,7 +12,7 @@ import (
 //
 // A coordinator link merges nothing: some clients have one for all workers of a connection.
 type moveUnit struct {
-	c        *Client
+	client   *Client
 	sessions []*session
 
 	transactions int // the sum of session.transactions
@@ -46,23 +46,23 @@ func (u *moveUnit) merge(other *moveUnit) {
 	u.sessions = append(u.sessions, other.sessions...)
 	u.transactions += other.transactions
 	u.earlier = cmp.Or(u.earlier, other.earlier)
-	u.c.isStale = u.c.isStale || u.isPinned != other.isPinned
+	u.client.isStale = u.client.isStale || u.isPinned != other.isPinned
 	u.move.merge(&other.move)
-	u.c.moving = slices.DeleteFunc(u.c.moving, func(x *moveUnit) bool { return x == other })
+	u.client.moving = slices.DeleteFunc(u.client.moving, func(x *moveUnit) bool { return x == other })
 	u.markMoving()
 }
 
 // leaveUnitIfOver removes a session that has ended from its unit, once its transactions have ended
 // too. A client may begin a session for each message.
 func (s *session) leaveUnitIfOver() {
-	if s.transactions == 0 && s.c.sessions.Get(s.engine) == nil {
+	if s.transactions == 0 && s.client.sessions.Get(s.engine) == nil {
 		s.unit.sessions = slices.DeleteFunc(s.unit.sessions, func(x *session) bool { return x == s })
 	}
 }
 
 func (u *moveUnit) markMoving() {
-	if !slices.Contains(u.c.moving, u) {
-		u.c.moving = append(u.c.moving, u)
+	if !slices.Contains(u.client.moving, u) {
+		u.client.moving = append(u.client.moving, u)
 	}
 }
 

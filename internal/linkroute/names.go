@@ -113,7 +113,7 @@ func (n Naming) subjectFor(address string, isSender bool) subject {
 // isAtFirstHome reports whether the far end is at a home broker whose prefixes are the ones
 // announced to the client. The client's own spelling of an address is then valid there.
 func (far *farEnd) isAtFirstHome() bool {
-	return far.isHome && far.broker != nil && far.broker.prefixes == far.link.c.told
+	return far.isHome && far.broker != nil && far.broker.prefixes == far.link.client.told
 }
 
 // translate returns the client's attach as the far end's broker needs it.
@@ -121,7 +121,7 @@ func (far *farEnd) translate() *wire.Attach {
 	l := far.link
 	address := far.address
 	capabilities := capabilitiesOf(l.asked)
-	isOrdinary := address != "" && !far.isSelf() && !l.belongsToConnection() && l.c.temporary[address] == nil
+	isOrdinary := address != "" && !far.isSelf() && !l.belongsToConnection() && l.client.temporary[address] == nil
 	hasRouteCapabilities := far.route != nil && far.route.Capabilities != ""
 	if len(capabilities) == 0 && hasRouteCapabilities && (l.isSender || isOrdinary) {
 		for name := range strings.SplitSeq(far.route.Capabilities, ",") {

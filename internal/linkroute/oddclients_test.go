@@ -20,12 +20,12 @@ func rejection(e *wire.Error) []byte { return (&wire.State{Kind: wire.Rejected, 
 
 // expectWhole is expect for a frame that must have all its fields.
 func expectWhole[T any](p *peer) T {
-	p.w.Helper()
+	p.world.Helper()
 	x, f := expectFrame[T](p)
 	buf, start := wire.BeginFrame(nil, wire.FrameAMQP, 0)
 	performative := f.encoded[:len(f.encoded)-len(f.payload)]
 	if padded := wire.PadFrame(append(buf, performative...), start); !bytes.Equal(padded[len(buf):], performative) {
-		p.w.Fatalf("%s lacks fields: %x", f, performative)
+		p.world.Fatalf("%s lacks fields: %x", f, performative)
 	}
 	return x
 }

@@ -12,9 +12,9 @@ import (
 
 // getsNoOpen fails unless the router hangs up after its protocol header.
 func (p *peer) getsNoOpen() {
-	p.w.Helper()
+	p.world.Helper()
 	expect[string](p)
-	p.w.equal("what follows the header", expect[error](p), io.EOF)
+	p.world.equal("what follows the header", expect[error](p), io.EOF)
 }
 
 func TestTheOpenIsTheHomesWithinTheRoutersLimits(t *testing.T) {

@@ -32,7 +32,7 @@ func (o *order) add(l *link, number uint64) {
 	o.turns = append(o.turns, turn{l, number})
 	if !o.isListed {
 		o.isListed = true
-		l.c.orders = append(l.c.orders, o)
+		l.client.orders = append(l.client.orders, o)
 	}
 }
 
@@ -90,7 +90,7 @@ func (l *link) holdTurnWhileOpening(far *farEnd) {
 		l.holdTurn(far)
 	case far.sent == 0:
 		creditBy := far.usedAt.Add(firstCreditWait)
-		l.c.wakeAt(creditBy)
+		l.client.wakeAt(creditBy)
 		if !isPast(creditBy) {
 			l.holdTurn(far)
 		}

@@ -26,13 +26,13 @@ func (far *farEnd) awaitsConnection() bool {
 
 // connectFirst routes a link that has no far end yet, and connects it to its broker.
 func (l *link) connectFirst() {
-	c := l.c
+	c := l.client
 	ch, err := c.choiceFor(c.view, &c.home, &l.subject)
 	l.move.view = c.view
 	if earlier := l.earlierChoice(ch); earlier.all != nil {
 		ch = earlier
 		err = nil
-		l.move.view = l.s.unit.earlier.view
+		l.move.view = l.session.unit.earlier.view
 	}
 	if err != nil {
 		l.handleRefusal(err)
@@ -46,7 +46,7 @@ func (l *link) connectFirst() {
 // awaitRedial leaves a new link unanswered when all its brokers are down, and schedules a retry.
 // All of a client's waiting links retry together.
 func (l *link) awaitRedial(down *farEnd) {
-	c := l.c
+	c := l.client
 	l.next = nil
 	l.down = down
 	down.hop.noteMissed()
@@ -59,12 +59,12 @@ func (l *link) awaitRedial(down *farEnd) {
 // checkOutage retries the brokers of a link that is waiting for one, or gives up after the delivery
 // timeout.
 func (l *link) checkOutage() {
-	c := l.c
+	c := l.client
 	isWaiting := (l.next == nil && l.down != nil) || (l.next != nil && l.next.awaitsConnection())
 	if l.isAnswered || l.isClosing() || c.farewell != nil || !isWaiting {
 		return
 	}
-	deadline := l.askedAt.Add(c.r.DeliveryTimeout)
+	deadline := l.askedAt.Add(c.router.DeliveryTimeout)
 	c.wakeAt(deadline)
 	switch {
 	case isPast(deadline):
@@ -87,33 +87,33 @@ func (l *link) waitedFor() *farEnd { return cmp.Or(l.main(), l.down) }
 // awaitConnection makes the message that p begins wait for the far end's broker, and gives up after
 // the delivery timeout.
 func (l *link) awaitConnection(p *part, far *farEnd) {
-	c := l.c
+	c := l.client
 	x := &l.anonymous
 	x.waitsSince = cmp.Or(x.waitsSince, time.Now())
 	if far.link == nil {
 		far.hop.noteMissed()
 	}
-	deadline := x.waitsSince.Add(c.r.DeliveryTimeout)
+	deadline := x.waitsSince.Add(c.router.DeliveryTimeout)
 	c.wakeAt(deadline)
 	if !isPast(deadline) {
 		c.wakeAt(time.Now().Add(retryTarget))
 		return
 	}
 	c.giveUpOn(far)
-	if p.d.in == nil {
+	if p.delivery.incoming == nil {
 		c.warnOfDrop("the broker cannot be reached")
 	}
-	if p.d.txn != nil {
-		p.d.txn.spoil("the broker cannot be reached")
+	if p.delivery.txn != nil {
+		p.delivery.txn.spoil("the broker cannot be reached")
 	}
-	p.d.discard(nil)
+	p.delivery.discard(nil)
 }
 
 // giveUpOn closes the client's connection, because a far end's broker has stayed down.
 func (c *Client) giveUpOn(far *farEnd) {
 	if c.farewell == nil && c.phase == open {
 		far.hop.countRefusal(refusedUnreachable)
-		c.r.Log.Info("client disconnected: a broker that it needs is unreachable", "hop", far.destination.broker.Name, "from", c.conn.RemoteAddr().String())
+		c.router.Log.Info("client disconnected: a broker that it needs is unreachable", "hop", far.destination.broker.Name, "from", c.conn.RemoteAddr().String())
 	}
-	c.closeFor(newError(wire.CondConnectionForced, "a broker has been unreachable for %v: connect again", c.r.DeliveryTimeout))
+	c.closeFor(newError(wire.CondConnectionForced, "a broker has been unreachable for %v: connect again", c.router.DeliveryTimeout))
 }

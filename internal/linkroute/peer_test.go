@@ -120,7 +120,7 @@ func (w *world) link(name string) forwarder.Link {
 
 // broker is a port at which the test accepts the router's connections.
 type broker struct {
-	w       *world
+	world   *world
 	url     string
 	port    net.Listener
 	arrived chan net.Conn
@@ -129,7 +129,7 @@ type broker struct {
 func (w *world) broker() *broker { return w.brokerAt("127.0.0.1:0") }
 
 func (w *world) brokerAt(address string) *broker {
-	b := &broker{w: w, port: must(w.net.Listen(address)), arrived: make(chan net.Conn, 100)}
+	b := &broker{world: w, port: must(w.net.Listen(address)), arrived: make(chan net.Conn, 100)}
 	b.url = "amqp://" + b.port.Addr().String()
 	go func() {
 		for {
@@ -150,35 +150,35 @@ func (w *world) brokerAt(address string) *broker {
 }
 
 func (b *broker) socket() *peer {
-	b.w.Helper()
+	b.world.Helper()
 	select {
 	case nc := <-b.arrived:
-		return b.w.peer(nc)
+		return b.world.peer(nc)
 	case <-time.After(time.Minute):
-		b.w.Fatal("the router does not connect")
+		b.world.Fatal("the router does not connect")
 		return nil
 	}
 }
 
 // accept takes a connection without SASL, and answers its open with ours.
 func (b *broker) accept(ours ...*wire.Open) *peer {
-	b.w.Helper()
+	b.world.Helper()
 	p := b.socket()
 	p.answerOpen(append(ours, &wire.Open{ContainerID: "broker", ChannelMax: 100})[0])
 	return p
 }
 
 func (b *broker) isNotDialled() {
-	b.w.Helper()
+	b.world.Helper()
 	synctest.Wait()
 	if len(b.arrived) > 0 {
-		b.w.Fatal("the router has connected")
+		b.world.Fatal("the router has connected")
 	}
 }
 
 // peer is one end of a connection. It uses one session, and answers begin by itself.
 type peer struct {
-	w      *world
+	world  *world
 	nc     net.Conn
 	frames chan frame
 
@@ -198,7 +198,7 @@ type frame struct {
 }
 
 func (w *world) peer(nc net.Conn) *peer {
-	p := &peer{w: w, nc: nc, frames: make(chan frame, 1<<16), window: 1 << 20}
+	p := &peer{world: w, nc: nc, frames: make(chan frame, 1<<16), window: 1 << 20}
 	w.peers = append(w.peers, p)
 	w.Cleanup(func() { nc.Close() })
 	go func() {
@@ -277,17 +277,17 @@ func (p *peer) next(within time.Duration) (frame, bool) {
 }
 
 func expectFrame[T any](p *peer) (T, frame) {
-	p.w.Helper()
+	p.world.Helper()
 	f, _ := p.next(30 * time.Second)
 	x, ok := f.body.(T)
 	if !ok {
-		p.w.Fatalf("got %s, want a %T", f, x)
+		p.world.Fatalf("got %s, want a %T", f, x)
 	}
 	return x, f
 }
 
 func expect[T any](p *peer) T {
-	p.w.Helper()
+	p.world.Helper()
 	x, _ := expectFrame[T](p)
 	return x
 }
@@ -314,15 +314,15 @@ func (w *world) stall(d time.Duration) {
 
 // isQuiet fails if a frame has come.
 func (p *peer) isQuiet() {
-	p.w.Helper()
+	p.world.Helper()
 	if f, ok := p.next(0); ok {
-		p.w.Fatalf("got %s, want nothing", f)
+		p.world.Fatalf("got %s, want nothing", f)
 	}
 }
 
 func (p *peer) answerOpen(ours *wire.Open) {
-	p.w.Helper()
-	p.w.equal("the header", expect[string](p), wire.ProtoAMQP)
+	p.world.Helper()
+	p.world.equal("the header", expect[string](p), wire.ProtoAMQP)
 	io.WriteString(p.nc, wire.ProtoAMQP)
 	p.theirs = expect[*wire.Open](p)
 	p.send(ours)
@@ -342,7 +342,7 @@ func (p *peer) sendOpen(ours ...*wire.Open) {
 
 // begin waits for the router's open, and begins the session.
 func (p *peer) begin() *peer {
-	p.w.Helper()
+	p.world.Helper()
 	expect[string](p)
 	p.theirs = expect[*wire.Open](p)
 	p.send(&wire.Begin{IncomingWindow: p.window, OutgoingWindow: 1 << 20, HandleMax: 1000})
@@ -383,14 +383,14 @@ func (p *peer) attach(handle uint32, a *wire.Attach) *end {
 
 // attached waits for the answer to an attach.
 func (e *end) attached() *end {
-	e.w.Helper()
+	e.world.Helper()
 	e.asked = expect[*wire.Attach](e.peer)
 	return e
 }
 
 // accept waits for an attach and grants it, after change has seen the answer.
 func (p *peer) accept(handle uint32, change ...func(*wire.Attach)) *end {
-	p.w.Helper()
+	p.world.Helper()
 	e := &end{peer: p, handle: handle, asked: expect[*wire.Attach](p)}
 	answer := *e.asked
 	answer.Handle, answer.Role = handle, !answer.Role
@@ -403,14 +403,14 @@ func (p *peer) accept(handle uint32, change ...func(*wire.Attach)) *end {
 
 // refuse waits for an attach and refuses it.
 func (p *peer) refuse(handle uint32, why *wire.Error) {
-	p.w.Helper()
+	p.world.Helper()
 	p.accept(handle, func(a *wire.Attach) { a.Source, a.Target, a.Coordinator = nil, nil, false })
 	p.send(&wire.Detach{Handle: handle, Closed: true, Error: why})
 }
 
 // passed attaches a link through the router, and returns both ends.
 func passed(client, broker *peer, handle uint32, a *wire.Attach) (near, far *end) {
-	client.w.Helper()
+	client.world.Helper()
 	near = client.attach(handle, a)
 	far = broker.accept(handle)
 	return near.attached(), far
@@ -426,15 +426,15 @@ func (e *end) grant(credit uint32) { e.flow(wire.Flow{LinkCredit: credit}) }
 
 // hasCredit waits for a flow that leaves this sending end that much credit.
 func (e *end) hasCredit(credit uint32) *wire.Flow {
-	e.w.Helper()
+	e.world.Helper()
 	f := expect[*wire.Flow](e.peer)
-	e.w.equal("the credit", f.DeliveryCount+f.LinkCredit-e.count, credit)
+	e.world.equal("the credit", f.DeliveryCount+f.LinkCredit-e.count, credit)
 	return f
 }
 
 // passCredit grants credit at a receiving end, and waits for it at the sending one.
 func passCredit(receiving, sending *end, credit uint32) {
-	sending.w.Helper()
+	sending.world.Helper()
 	receiving.grant(credit)
 	sending.hasCredit(credit)
 }
@@ -465,9 +465,9 @@ func (e *end) say(text string) uint32 { return e.transfer(wire.Transfer{}, messa
 
 // receive waits for a whole delivery, and returns its first frame.
 func (e *end) receive() (*wire.Transfer, []byte) {
-	e.w.Helper()
+	e.world.Helper()
 	first, f := expectFrame[*wire.Transfer](e.peer)
-	e.w.equal("the handle", first.Handle, e.asked.Handle)
+	e.world.equal("the handle", first.Handle, e.asked.Handle)
 	payload := f.payload
 	for t := first; t.More; payload = append(payload, f.payload...) {
 		t, f = expectFrame[*wire.Transfer](e.peer)
@@ -478,13 +478,13 @@ func (e *end) receive() (*wire.Transfer, []byte) {
 
 // hear waits for a message with a text, and returns its first frame.
 func (e *end) hear(text string) *wire.Transfer {
-	e.w.Helper()
+	e.world.Helper()
 	t, payload := e.receive()
 	var m wire.Message
 	if err := m.Parse(payload); err != nil {
-		e.w.Fatal(err)
+		e.world.Fatal(err)
 	}
-	e.w.equal("the message", string(m.Data[0]), text)
+	e.world.equal("the message", string(m.Data[0]), text)
 	return t
 }
 
@@ -496,33 +496,33 @@ func (p *peer) settle(id uint32, state []byte) {
 
 // outcome waits for the settlement of a delivery, and returns its state. It skips flows.
 func (p *peer) outcome(id uint32) wire.State {
-	p.w.Helper()
+	p.world.Helper()
 	f, _ := p.next(30 * time.Second)
 	for ; reflect.TypeOf(f.body) == reflect.TypeFor[*wire.Flow](); f, _ = p.next(30 * time.Second) {
 	}
 	d, ok := f.body.(*wire.Disposition)
 	if !ok {
-		p.w.Fatalf("got %s, want a disposition", f)
+		p.world.Fatalf("got %s, want a disposition", f)
 	}
-	p.w.equal("the disposition", []any{d.Role, d.First, d.Last, d.Settled}, []any{wire.RoleReceiver, id, id, true})
+	p.world.equal("the disposition", []any{d.Role, d.First, d.Last, d.Settled}, []any{wire.RoleReceiver, id, id, true})
 	var s wire.State
 	if err := s.Parse(d.State); err != nil {
-		p.w.Fatal(err)
+		p.world.Fatal(err)
 	}
 	return s
 }
 
 // carry sends a message that is accepted.
 func carry(from, to *end, text string) {
-	from.w.Helper()
+	from.world.Helper()
 	id := from.say(text)
 	to.settle(to.hear(text).DeliveryID, accepted)
-	from.w.equal("the outcome", from.outcome(id).Kind, wire.Accepted)
+	from.world.equal("the outcome", from.outcome(id).Kind, wire.Accepted)
 }
 
 // detached waits for a detach, answers it, and returns it.
 func (e *end) detached() *wire.Detach {
-	e.w.Helper()
+	e.world.Helper()
 	d := expect[*wire.Detach](e.peer)
 	e.send(&wire.Detach{Handle: e.handle, Closed: d.Closed})
 	return d
@@ -530,13 +530,13 @@ func (e *end) detached() *wire.Detach {
 
 // refused waits for the refusal of an attach, and returns its error.
 func (e *end) refused() *wire.Error {
-	e.w.Helper()
+	e.world.Helper()
 	return e.attached().detached().Error
 }
 
 // closed waits for a close, answers it, and returns its error.
 func (p *peer) closed() *wire.Error {
-	p.w.Helper()
+	p.world.Helper()
 	c := expect[*wire.Close](p)
 	p.send(&wire.Close{})
 	return c.Error

@@ -22,7 +22,7 @@ type Preview struct {
 // attached links. The caller holds no lock.
 func (r *Router) Preview(edit admin.LinkEdit) Preview {
 	p := &preview{
-		r: r, before: viewOf(edit.Before), after: viewOf(edit.After),
+		router: r, before: viewOf(edit.Before), after: viewOf(edit.After),
 		ofClients: map[string]bool{}, probable: map[string]Broker{}, probed: map[string]survey.Features{},
 	}
 	r.eachClient(func(c *Client) {
@@ -44,7 +44,7 @@ func (r *Router) ClaimsOf(table *routetable.Snapshot) func(Naming, *wire.Attach)
 
 // preview implements survey.Edit.
 type preview struct {
-	r             *Router
+	router        *Router
 	before, after *view
 
 	links     int
@@ -94,7 +94,7 @@ func (p *preview) destinationsOf(v *view, l pick.Link) []destination {
 		return []destination{self(l.Name)}
 	}
 	// Use a throwaway cursor, so that a dry run creates no route counters.
-	all := p.r.choiceAmong(&lead, func(*routetable.Route) *pick.Cursor { return new(pick.Cursor) }, nil).all
+	all := p.router.choiceAmong(&lead, func(*routetable.Route) *pick.Cursor { return new(pick.Cursor) }, nil).all
 	for _, d := range all {
 		if !d.route.DynamicHost { // Otherwise clients could choose which hosts an edit probes.
 			p.probable[d.broker.Name] = d.broker
@@ -112,12 +112,12 @@ func (p *preview) FeaturesAt(at survey.Place) survey.Features {
 	if at.Hop == self("").broker.Name {
 		return survey.Features{Lacks: survey.Transactions}
 	}
-	if f, isKnown := p.r.knownFeatures(at); isKnown {
+	if f, isKnown := p.router.knownFeatures(at); isKnown {
 		return f
 	}
 	b, isProbable := p.probable[at.Hop]
 	if _, isProbed := p.probed[at.Hop]; isProbable && !isProbed && len(p.probed) < maxProbes {
-		p.probed[at.Hop] = p.r.probeFeatures(&b, probeTimeout)
+		p.probed[at.Hop] = p.router.probeFeatures(&b, probeTimeout)
 	}
 	return p.probed[at.Hop]
 }
@@ -226,7 +226,7 @@ func (l *link) destinationIn(v *view, h *home) prospect {
 	if l.staysAtBroker() {
 		return prospect{destination: &l.far.destination}
 	}
-	ch, err := l.c.choiceFor(v, h, &l.subject)
+	ch, err := l.client.choiceFor(v, h, &l.subject)
 	if _, stays := l.far.within(ch.all); stays || err != nil {
 		return prospect{&l.far.destination, err}
 	}
@@ -239,7 +239,7 @@ func (l *link) isLeftBehind(v *view, h *home) bool {
 	if _, isDue := l.standbyIn(v, h); isDue || !l.staysAtBroker() {
 		return false
 	}
-	ch, err := l.c.choiceFor(v, h, &l.subject)
+	ch, err := l.client.choiceFor(v, h, &l.subject)
 	_, stays := l.far.within(ch.all)
 	return err == nil && !stays
 }
@@ -254,7 +254,7 @@ func (l *link) describeKind() string {
 // isDivertedBy reports whether a table would send some of an anonymous sender's recent addresses
 // elsewhere.
 func (l *link) isDivertedBy(v *view) bool {
-	c := l.c
+	c := l.client
 	for address := range l.anonymous.targets {
 		s := c.Naming().subjectFor(address, true)
 		before, _ := c.choiceFor(c.view, &c.home, &s)

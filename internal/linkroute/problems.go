@@ -96,7 +96,7 @@ func (t *transaction) spoilAsSplit(second *broker) {
 	for _, tally := range t.touched {
 		addresses = append(addresses, tally.Address())
 	}
-	r := second.c.r
+	r := second.client.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.split = splitTransactions{r.split.count + 1, time.Now(), r.Table.Revision(), brokers, addresses}

@@ -26,7 +26,7 @@ const (
 
 // part is one transfer frame.
 type part struct {
-	d        *delivery
+	delivery *delivery
 	transfer wire.Transfer
 	payload  []byte // what is still to be sent
 
@@ -190,7 +190,7 @@ func (c *Client) updateMemory() {
 	}
 	c.meter.Set(up + down)
 	isTooMuch := func(d *direction, held int) bool {
-		return c.phase == open && (held > maxHeld || (d.queued > memory.Light && !c.r.Memory.Fits(held)))
+		return c.phase == open && (held > maxHeld || (d.queued > memory.Light && !c.router.Memory.Fits(held)))
 	}
 	c.toBrokers.setFull(isTooMuch(&c.toBrokers, up) || (c.phase == open && c.conn.Engine.OutputPending() > maxHeld))
 	c.toClient.setFull(isTooMuch(&c.toClient, down))

@@ -36,13 +36,13 @@ func (b *broker) scheduleRenewal() {
 		b.renewal.timer.Stop()
 	}
 	if at := b.conn.Token().RenewAt; !at.IsZero() {
-		b.renewal.timer = time.AfterFunc(time.Until(at), func() { b.c.conn.Do(b.renew) })
+		b.renewal.timer = time.AfterFunc(time.Until(at), func() { b.client.conn.Do(b.renew) })
 	}
 }
 
 func (b *broker) isInUse() bool {
 	isOpen := !b.isClosing && b.conn != nil && b.conn.Engine.IsOpen()
-	return isOpen && b.c.phase != closing && b.c.ctx.Err() == nil
+	return isOpen && b.client.phase != closing && b.client.ctx.Err() == nil
 }
 
 // renew gives the connection a new token, or makes it outdated.
@@ -52,13 +52,13 @@ func (b *broker) renew() {
 	}
 	if !b.conn.TakesNewToken() {
 		b.renewal.isOutdated = true
-		b.c.isStale = true
+		b.client.isStale = true
 		return
 	}
 	// This goroutine ends when the connection closes, or when the client's context is cancelled.
 	go func() {
-		err := b.conn.RenewToken(b.c.ctx)
-		b.c.conn.Do(func() { b.handleRenewal(err) })
+		err := b.conn.RenewToken(b.client.ctx)
+		b.client.conn.Do(func() { b.handleRenewal(err) })
 	}()
 }
 
@@ -69,7 +69,7 @@ func (b *broker) handleRenewal(err error) {
 		return
 	}
 	b.renewal.isOutdated = err != nil
-	b.c.isStale = true
+	b.client.isStale = true
 	if err != nil {
 		b.retryRenewal(err)
 	} else {
@@ -83,8 +83,8 @@ func (b *broker) retryRenewal(why error) {
 	b.renewal.timer.Reset(token.RetryDelay())
 	if !b.renewal.hasWarned {
 		b.renewal.hasWarned = true
-		b.c.r.Log.Warn("failed to renew the hop connection of passed links; retrying", "hop", b.Name,
-			"from", b.c.conn.RemoteAddr().String(), "tokenExpiry", token.Expiry, "error", clip(why.Error()))
+		b.client.router.Log.Warn("failed to renew the hop connection of passed links; retrying", "hop", b.Name,
+			"from", b.client.conn.RemoteAddr().String(), "tokenExpiry", token.Expiry, "error", clip(why.Error()))
 	}
 }
 
@@ -113,14 +113,14 @@ func (b *broker) hasPredecessor() bool {
 // restore lets a connection that gets no successor serve all sessions until the next try.
 func (b *broker) restore(why error) {
 	b.renewal.isOutdated = false
-	b.c.isStale = true
+	b.client.isStale = true
 	b.retryRenewal(why)
 }
 
 // isSuperseded reports whether the connection is outdated and the client has another open
 // connection to the same broker.
 func (b *broker) isSuperseded() bool {
-	return b.renewal.isOutdated && slices.ContainsFunc(b.c.brokers, func(x *broker) bool {
+	return b.renewal.isOutdated && slices.ContainsFunc(b.client.brokers, func(x *broker) bool {
 		return x != b && x.Key == b.Key && x.isInUse()
 	})
 }
@@ -129,7 +129,7 @@ func (b *broker) isSuperseded() bool {
 // would open one.
 func (b *broker) replaceIfOutdated() {
 	if b.isLeft() && b.isInUse() {
-		b.c.brokerFor(&b.c.home.at.destination, false) // On failure, the old connection stays.
+		b.client.brokerFor(&b.client.home.at.destination, false) // On failure, the old connection stays.
 	}
 }
 
@@ -140,15 +140,15 @@ func (b *broker) isLeft() bool { return b.renewal.isOutdated && !b.conn.Token().
 // noteChange is called after a link has been added or removed. It makes the client check again
 // whether the unit must stay on its connection.
 func (l *link) noteChange() {
-	if l.s.unit.isPinned != l.s.unit.hasPinnedLink() || l.needsRenewal() {
-		l.c.isStale = true
+	if l.session.unit.isPinned != l.session.unit.hasPinnedLink() || l.needsRenewal() {
+		l.client.isStale = true
 	}
 }
 
 // hasPinnedLink reports whether the unit has a link on a connection that is being vacated, and
 // that link could not continue on another connection.
 func (u *moveUnit) hasPinnedLink() bool {
-	if !slices.ContainsFunc(u.c.brokers, (*broker).isLeft) {
+	if !slices.ContainsFunc(u.client.brokers, (*broker).isLeft) {
 		return false
 	}
 	for l := range u.allLinks() {
@@ -175,7 +175,7 @@ func (far *farEnd) isOutdated() bool {
 // needsRenewal reports whether the link has to leave an outdated connection.
 func (l *link) needsRenewal() bool {
 	mustLeave := func(far *farEnd) bool { return far != l.next && !far.isStandby() && far.isOutdated() }
-	return !l.s.unit.isPinned && slices.ContainsFunc(l.ends, mustLeave)
+	return !l.session.unit.isPinned && slices.ContainsFunc(l.ends, mustLeave)
 }
 
 // moveInPlace attaches the link again at the same destination. An anonymous sender does this even
@@ -196,7 +196,7 @@ func (l *link) moveInPlace() {
 // leaveOutdated detaches the other far ends of an anonymous sender that has moved from old.
 func (l *link) leaveOutdated(old *farEnd) {
 	for _, far := range slices.Clone(l.ends) {
-		mayLeave := far.open == 0 && !l.s.unit.isPinned
+		mayLeave := far.open == 0 && !l.session.unit.isPinned
 		if far != old && l.isOther(far) && far.isOutdated() && mayLeave {
 			far.abandon()
 		}
@@ -208,21 +208,21 @@ func (l *link) leaveOutdated(old *farEnd) {
 // to a broker, because a transaction cannot span two.
 func (far *farEnd) keptBroker() *broker {
 	l := far.link
-	if maker := l.c.temporary[far.address]; maker != nil && maker.key == far.key {
+	if maker := l.client.temporary[far.address]; maker != nil && maker.key == far.key {
 		return maker.broker
 	}
-	for _, b := range slices.Backward(l.c.brokers) {
-		isLeaving := far.isMove() && b.isLeft() && !l.s.unit.isPinned
-		if b.Key == far.key && !b.isClosing && !isLeaving && l.s.unit.uses(b) {
+	for _, b := range slices.Backward(l.client.brokers) {
+		isLeaving := far.isMove() && b.isLeft() && !l.session.unit.isPinned
+		if b.Key == far.key && !b.isClosing && !isLeaving && l.session.unit.uses(b) {
 			return b
 		}
 	}
-	for _, x := range l.s.unit.move.links { // The unit is about to use the connection that its links move to.
+	for _, x := range l.session.unit.move.links { // The unit is about to use the connection that its links move to.
 		next := x.next
 		if next == nil || next.broker == nil || next.broker.Key != far.key || next.broker.isEnding() {
 			continue
 		}
-		if !next.isOutdated() || l.s.unit.isPinned {
+		if !next.isOutdated() || l.session.unit.isPinned {
 			return next.broker
 		}
 	}

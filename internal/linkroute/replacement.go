@@ -65,7 +65,7 @@ func (r *Router) replacementsOf(s *server) (hops map[string]Broker, usersOf map[
 // replacements returns the hops to which the table now leads the work of this connection, keyed by
 // Broker.Key. The connection's own hop is among them, since it may have other addresses.
 func (b *broker) replacements() map[string]Broker {
-	c := b.c
+	c := b.client
 	hops := map[string]Broker{b.Key: b.Broker}
 	add := func(all []destination) {
 		for _, d := range all {

@@ -64,7 +64,7 @@ func StateOf(el *engine.Link) LinkState {
 		x.State = "moving"
 		x.MovingTo = l.anonymous.wanted
 		x.Reason = clip("some of its messages wait, or still go to their former broker: " + l.anonymous.problem)
-	case l.isLeftBehind(l.c.view, &l.c.home):
+	case l.isLeftBehind(l.client.view, &l.client.home):
 		x.Reason = "it belongs to this broker, and stays although the table leads elsewhere"
 	}
 	return x
@@ -255,15 +255,15 @@ func (d *delivery) beginTrace() {
 	l := d.link
 	far := d.far
 	address := cmp.Or(d.to, l.address, l.created)
-	readers := l.c.r.Traces.Select(address)
+	readers := l.client.router.Traces.Select(address)
 	if readers == nil {
 		return
 	}
-	client := clip(l.c.conn.Engine.Remote().ContainerID)
+	client := clip(l.client.conn.Engine.Remote().ContainerID)
 	broker := clip(far.destination.broker.Name + "/" + cmp.Or(far.address, address))
 	x := admin.TracedMessage{
-		Time: time.Now().UTC(), Sender: client, User: clip(l.c.conn.Engine.User()), Remote: l.c.conn.RemoteAddr().String(),
-		Address: clip(address), PreSettled: d.in == nil || d.in.Settled, Copies: []admin.TracedCopy{{Hop: broker}},
+		Time: time.Now().UTC(), Sender: client, User: clip(l.client.conn.Engine.User()), Remote: l.client.conn.RemoteAddr().String(),
+		Address: clip(address), PreSettled: d.incoming == nil || d.incoming.Settled, Copies: []admin.TracedCopy{{Hop: broker}},
 		Routes: []admin.TracedRoute{{Pattern: clip(far.route.Pattern), Address: clip(far.route.Address)}},
 	}
 	if !l.isSender {

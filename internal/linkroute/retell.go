@@ -41,8 +41,8 @@ func (l *link) needs(u *usage) bool {
 func (l *link) retell(u *usage, client string) {
 	u.sampled = survey.Traits{}
 	u.messages = 0
-	l.c.r.Survey.NoteLink(u.tally, client, survey.Traits{Kind: u.kind, Uses: l.feed.traits.Uses})
+	l.client.router.Survey.NoteLink(u.tally, client, survey.Traits{Kind: u.kind, Uses: l.feed.traits.Uses})
 	if l.feed.subscription != nil && l.far != nil && l.far.usage == u {
-		l.c.r.Survey.NoteSubscription(u.tally, l.subscriptionAt(l.far), time.Now())
+		l.client.router.Survey.NoteSubscription(u.tally, l.subscriptionAt(l.far), time.Now())
 	}
 }

@@ -21,7 +21,7 @@ func (c *Client) checkRights(d *destination, s *subject) *wire.Error {
 	if d.isSelf() {
 		return nil
 	}
-	if slices.Contains(pathOf(c.conn.Engine.Remote()), any(c.r.ID)) {
+	if slices.Contains(pathOf(c.conn.Engine.Remote()), any(c.router.ID)) {
 		return newError(condLoop, "link routes form a loop: this connection has passed through this router before")
 	}
 	if d.broker.ClientLogin {
@@ -108,7 +108,7 @@ func asRefusal(err error) *wire.Error {
 // subjectTo returns the subject for one of the link's messages. It includes the link's attach,
 // because the message's far end is attached with it.
 func (l *link) subjectTo(address string) subject {
-	s := l.c.Naming().subjectFor(address, true)
+	s := l.client.Naming().subjectFor(address, true)
 	s.attach = l.asked
 	return s
 }
@@ -127,7 +127,7 @@ func (x messageChecks) isNeeded() bool { return x.limit.IsSet() || x.ownAddress 
 
 // setChecks decides on the checks of a far end that is attached.
 func (far *farEnd) setChecks() {
-	c := far.link.c
+	c := far.link.client
 	far.checks = messageChecks{}
 	if far.isSender && c.needsEntry(&far.destination) {
 		_, isRouter := far.broker.conn.Engine.Remote().Properties.Get(nodeIDProperty)
@@ -157,9 +157,9 @@ func (l *link) admit(p *part, far *farEnd) bool {
 	switch {
 	case refusal == nil:
 	case l.isAborted(p):
-		p.d.discard(nil)
+		p.delivery.discard(nil)
 	default:
-		p.d.reject(refusal)
+		p.delivery.reject(refusal)
 	}
 	return refusal == nil
 }
@@ -197,7 +197,7 @@ func (l *link) checkMessage(far *farEnd, head inframe.Head, to []byte) *wire.Err
 	unrouted := far.destination
 	unrouted.address = ""
 	unrouted.route = nil
-	return l.c.checkRights(&unrouted, new(l.c.Naming().subjectFor(string(to), true)))
+	return l.client.checkRights(&unrouted, new(l.client.Naming().subjectFor(string(to), true)))
 }
 
 // CheckRights detaches the links that the client's account no longer allows.

@@ -80,7 +80,7 @@ func (e *end) sendInFrames(payload []byte) uint32 {
 
 // acceptOne takes one message at a broker.
 func (e *end) acceptOne() {
-	e.w.Helper()
+	e.world.Helper()
 	e.grant(1)
 	transfer, _ := e.receive()
 	e.settle(transfer.DeliveryID, accepted)
@@ -294,7 +294,7 @@ func (p *peer) mayAttach(a *wire.Attach) bool {
 	d, isRefused := f.body.(*wire.Detach)
 	p.send(&wire.Detach{Handle: e.handle, Closed: true})
 	if isRefused {
-		p.w.equal("the condition", d.Error.Condition, unauthorized)
+		p.world.equal("the condition", d.Error.Condition, unauthorized)
 	} else {
 		expect[*wire.Detach](p)
 	}

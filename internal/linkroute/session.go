@@ -11,7 +11,7 @@ import (
 
 // session is a session of the client that has, or has had, a passed link or a coordinator.
 type session struct {
-	c       *Client
+	client  *Client
 	engine  *engine.Session
 	links   smallmap.Map[*link, struct{}]
 	far     smallmap.Map[*broker, *brokerSession]
@@ -28,7 +28,7 @@ type session struct {
 
 // brokerSession is the counterpart of a client's session at one broker.
 type brokerSession struct {
-	s                  *session
+	session            *session
 	broker             *broker
 	engine             *engine.Session
 	backlog            backlog // queued bytes from the broker
@@ -42,8 +42,8 @@ type brokerSession struct {
 func (c *Client) sessionOf(es *engine.Session) *session {
 	s := c.sessions.Get(es)
 	if s == nil {
-		s = &session{c: c, engine: es}
-		s.unit = &moveUnit{c: c, sessions: []*session{s}}
+		s = &session{client: c, engine: es}
+		s.unit = &moveUnit{client: c, sessions: []*session{s}}
 		s.backlog = backlog{session: es, direction: &c.toBrokers}
 		c.sessions.Put(es, s)
 		es.OnEnd = s.handleEnd
@@ -60,7 +60,7 @@ func (s *session) at(b *broker) (*brokerSession, *wire.Error) {
 	if err != nil {
 		return nil, errorOf(err)
 	}
-	bs := &brokerSession{s: s, broker: b, engine: es, backlog: backlog{session: es, direction: &s.c.toClient}}
+	bs := &brokerSession{session: s, broker: b, engine: es, backlog: backlog{session: es, direction: &s.client.toClient}}
 	s.far.Put(b, bs)
 	es.OnEnd = bs.handleEnd
 	es.OnStall = s.noteStall
@@ -74,7 +74,7 @@ func (s *session) handleEnd(e *wire.Error) {
 	if !s.isEnding() {
 		s.endedAt = time.Now()
 		s.endError = e
-		s.c.ending = append(s.c.ending, s)
+		s.client.ending = append(s.client.ending, s)
 	}
 }
 
@@ -82,13 +82,13 @@ func (s *session) handleEnd(e *wire.Error) {
 // depends on.
 func (bs *brokerSession) handleEnd(e *wire.Error) {
 	bs.endError = withoutHost(e)
-	if bs.s.isEnding() || !bs.broker.conn.Engine.IsOpen() {
+	if bs.session.isEnding() || !bs.broker.conn.Engine.IsOpen() {
 		return
 	}
 	for far := range bs.broker.ends.All {
 		if far.session == bs && far.isVital() {
-			bs.s.handleEnd(nil)
-			bs.s.engine.EndWith(bs.endError)
+			bs.session.handleEnd(nil)
+			bs.session.engine.EndWith(bs.endError)
 			return
 		}
 	}
@@ -97,8 +97,8 @@ func (bs *brokerSession) handleEnd(e *wire.Error) {
 // noteStall makes the client's session window follow the brokers' windows until they are all open
 // again.
 func (s *session) noteStall() {
-	if !slices.Contains(s.c.stalled, s) {
-		s.c.stalled = append(s.c.stalled, s)
+	if !slices.Contains(s.client.stalled, s) {
+		s.client.stalled = append(s.client.stalled, s)
 	}
 }
 
@@ -145,7 +145,7 @@ func (c *Client) advanceSessions() {
 // links are not detached one by one, because that would end durable subscriptions. It reports
 // whether the session has finished.
 func (s *session) advanceEnd() bool {
-	c := s.c
+	c := s.client
 	c.limitWait(&s.giveUpAt)
 	isLate := isOverdue(s.giveUpAt)
 	if s.backlog.bytes > 0 && !isLate {
@@ -183,7 +183,7 @@ func (s *session) advanceEnd() bool {
 func (c *Client) detachEndedReceivers() {
 	for _, b := range c.brokers {
 		for far := range b.ends.All {
-			if !far.isSender && far.session != nil && far.session.s.isEnding() {
+			if !far.isSender && far.session != nil && far.session.session.isEnding() {
 				far.detach(false, nil)
 			}
 		}

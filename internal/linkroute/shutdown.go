@@ -134,7 +134,7 @@ func (c *Client) closeIfDone() {
 	c.closeFor(newError(wire.CondConnectionForced, "the router is shutting down"))
 	if isBusy {
 		c.closeBy = c.departure.deadline
-		c.r.Log.Warn("shutdown grace period expired with messages in flight: a passed client is closed", "from", c.conn.RemoteAddr().String())
+		c.router.Log.Warn("shutdown grace period expired with messages in flight: a passed client is closed", "from", c.conn.RemoteAddr().String())
 	}
 }
 
@@ -145,7 +145,7 @@ const drainTakes = time.Second
 // receiver. A close would lose them. updateCredit has asked the broker for a drain, whose answer
 // arrives after them.
 func (l *link) awaitsDrain() bool {
-	if l.isSender || !l.c.IsLeaving() || isPast(l.c.departure.at.Add(drainTakes)) {
+	if l.isSender || !l.client.IsLeaving() || isPast(l.client.departure.at.Add(drainTakes)) {
 		return false
 	}
 	from, _ := l.sides()

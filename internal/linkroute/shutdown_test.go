@@ -50,10 +50,10 @@ func (w *world) consumer() (near, far *end) {
 
 // isDismissed fails unless the router has closed the connection by now.
 func (p *peer) isDismissed() {
-	p.w.Helper()
+	p.world.Helper()
 	began := time.Now()
-	p.w.equal("the condition", p.closed().Condition, wire.Symbol(wire.CondConnectionForced))
-	p.w.equal("the wait for the close", time.Since(began), time.Duration(0))
+	p.world.equal("the condition", p.closed().Condition, wire.Symbol(wire.CondConnectionForced))
+	p.world.equal("the wait for the close", time.Since(began), time.Duration(0))
 }
 
 func TestAnIdleClientDoesNotWaitForASlowOne(t *testing.T) {

@@ -139,7 +139,7 @@ func (l *link) standbyIn(v *view, h *home) (_ placement, isDue bool) {
 	if x == nil || x.far == nil || !x.isSubscription {
 		return placement{}, false
 	}
-	ch, _ := l.c.choiceFor(v, h, &l.subject)
+	ch, _ := l.client.choiceFor(v, h, &l.subject)
 	_, stays := l.far.within(ch.all)
 	i := indexOf(ch.all, x.far.place)
 	if stays || i < 0 {
@@ -159,7 +159,7 @@ func (l *link) beginStandby() {
 // followStandby gives the link the standby that the table asks for. A standby that is due no longer
 // needs a standby route.
 func (l *link) followStandby() {
-	c := l.c
+	c := l.client
 	p, isDue := l.standbyIn(c.view, &c.home)
 	if !isDue {
 		l.placeStandby()
@@ -192,7 +192,7 @@ func (l *link) followStandby() {
 
 // placeStandby creates, retries or drops the link's standby according to the standby routes.
 func (l *link) placeStandby() {
-	c := l.c
+	c := l.client
 	var lead pick.Lead
 	if c.view.HasStandbyRoutes() && l.mayStandBy() {
 		lead = c.view.LeadStandby(l.question(c.home.name))
@@ -240,7 +240,7 @@ func (l *link) retryStandby() {
 	if x == nil || !x.hasFailed() {
 		return
 	}
-	l.c.wakeAt(x.retryAt)
+	l.client.wakeAt(x.retryAt)
 	if isPast(x.retryAt) {
 		l.follow()
 	}
@@ -275,14 +275,14 @@ func (x *standby) noteFailure(e *wire.Error, detail error) {
 	l := x.link
 	problem := describeFailure(e, detail)
 	if x.problem == "" && !l.isClosing() {
-		l.c.r.Log.Warn("a link's standby is not ready", "address", clip(l.address), "hop", x.far.destination.broker.Name, "reason", clip(problem))
+		l.client.router.Log.Warn("a link's standby is not ready", "address", clip(l.address), "hop", x.far.destination.broker.Name, "reason", clip(problem))
 	}
 	x.isReady = false
 	x.coordinator = nil
 	x.problem = problem
 	x.retryAfter = min(max(2*x.retryAfter, firstRetry), lastRetry)
 	x.retryAt = time.Now().Add(x.retryAfter)
-	l.c.wakeAt(x.retryAt)
+	l.client.wakeAt(x.retryAt)
 }
 
 // isDurable reports whether a detach that closes the link would delete a durable subscription.
@@ -334,12 +334,12 @@ func (l *link) finishStandby() (wasDurable bool) {
 		l.standby = nil
 		wasDurable = x.isDurable()
 	}
-	l.c.isStale = true // A standby route may lead to where the link is now, or to where it was.
+	l.client.isStale = true // A standby route may lead to where the link is now, or to where it was.
 	return wasDurable
 }
 
 func (x *standby) list() {
-	if c := x.link.c; !x.isListed {
+	if c := x.link.client; !x.isListed {
 		x.isListed = true
 		c.standbys = append(c.standbys, x)
 	}
@@ -391,12 +391,12 @@ func (x *standby) watchOldSubscription() {
 	l := x.link
 	old := x.link.far
 	now := time.Now()
-	x.idle.isSettled = x.idle.isSettled || (l.inFlight() == 0 && l.queue.isEmpty() && l.s.transactions == 0)
+	x.idle.isSettled = x.idle.isSettled || (l.inFlight() == 0 && l.queue.isEmpty() && l.session.transactions == 0)
 	hasCredit := old.engine != nil && old.engine.Credit() > 0
-	isHeldUp := l.c.toClient.isFull.Load() || (old.session != nil && old.session.backlog.isLarge)
+	isHeldUp := l.client.toClient.isFull.Load() || (old.session != nil && old.session.backlog.isLarge)
 	isRunning := x.idle.isSettled && hasCredit && !isHeldUp
 	if idle := x.idle.read(now, isRunning); isRunning && idle < emptyAfter {
-		l.c.wakeAt(now.Add(emptyAfter - idle))
+		l.client.wakeAt(now.Add(emptyAfter - idle))
 	}
 }
 
@@ -408,7 +408,7 @@ func (x *standby) joinMove() {
 	if l.next != nil || !x.isReady || l.awaitsOldSubscription() {
 		return
 	}
-	l.c.wakeAt(l.move.retryAt)
+	l.client.wakeAt(l.move.retryAt)
 	if !isPast(l.move.retryAt) {
 		return
 	}
@@ -424,7 +424,7 @@ func (x *standby) describe() string {
 		return ""
 	case x.isReady:
 		return "ready"
-	case slices.Contains(x.link.c.awaitingNames, x.far):
+	case slices.Contains(x.link.client.awaitingNames, x.far):
 		return "the subscription's name is in use at that broker"
 	}
 	return clip(cmp.Or(x.problem, "waiting for the broker to attach the link"))

@@ -75,7 +75,7 @@ func (v *view) spells(s *subject) bool {
 // another node.
 func (c *Client) isTaken(address string) bool {
 	s := c.Naming().subjectFor(address, true)
-	return c.view.spells(&s) || c.r.Survey.KindOf(clip(s.name), "") != ""
+	return c.view.spells(&s) || c.router.Survey.KindOf(clip(s.name), "") != ""
 }
 
 // dropSpelledTemporaries forgets the client's own temporary addresses that a route without
@@ -102,10 +102,10 @@ func (l *link) shareCreated() {
 		return
 	}
 	b := &l.far.destination.broker
-	x := &l.c.r.temporaries
+	x := &l.client.router.temporaries
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.put(l.created, &temporary{hop: b.Hop, key: b.Key, route: l.far.route, maker: l, home: l.c.home.name})
+	x.put(l.created, &temporary{hop: b.Hop, key: b.Key, route: l.far.route, maker: l, home: l.client.home.name})
 }
 
 // unshareCreated undoes shareCreated.
@@ -113,7 +113,7 @@ func (l *link) unshareCreated() {
 	if l.created == "" {
 		return
 	}
-	x := &l.c.r.temporaries
+	x := &l.client.router.temporaries
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if t := x.byAddress[l.created]; t != nil && t.maker == l {
@@ -123,7 +123,7 @@ func (l *link) unshareCreated() {
 
 // choiceAt returns the destination for another client's temporary node.
 func (c *Client) choiceAt(t *temporary, v *view, h *home, s *subject) (choice, *wire.Error) {
-	d := destination{place: place{t.key, s.name, s.kind}, broker: c.r.Node.Broker(t.hop), route: t.route}
+	d := destination{place: place{t.key, s.name, s.kind}, broker: c.router.Node.Broker(t.hop), route: t.route}
 	routed, _ := c.routedChoiceFor(v, h, s)
 	if i := indexOf(routed.all, d.place); i >= 0 {
 		d = routed.all[i]
@@ -146,14 +146,14 @@ func (c *Client) choiceAt(t *temporary, v *view, h *home, s *subject) (choice, *
 
 // missesTemporary reports whether an address is a temporary node at a broker other than the link's.
 func (l *link) missesTemporary(s *subject) bool {
-	t := l.c.r.temporaries.find(l.c.view, s)
+	t := l.client.router.temporaries.find(l.client.view, s)
 	return t != nil && l.far != nil && l.far.key != t.key
 }
 
 // missesOwnTemporary reports whether the client created the address on a broker connection other
 // than the link's.
 func (l *link) missesOwnTemporary(address string) bool {
-	maker := l.c.temporary[address]
+	maker := l.client.temporary[address]
 	return maker != nil && maker.broker != l.far.broker
 }
 

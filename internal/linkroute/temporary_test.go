@@ -36,9 +36,9 @@ func jmsReplier(address string) *wire.Attach {
 
 // acceptSender accepts a sender's link to an address, and gives it credit.
 func (p *peer) acceptSender(handle uint32, address string) *end {
-	p.w.Helper()
+	p.world.Helper()
 	far := p.accept(handle)
-	p.w.equal("the target", far.asked.Target.Address, address)
+	p.world.equal("the target", far.asked.Target.Address, address)
 	far.grant(10)
 	return far
 }

@@ -65,7 +65,7 @@ const byMessageRoute = "it has used a message route, which has no transactions"
 func (t *transaction) spoil(why string) {
 	if t.failure == nil {
 		t.failure = newError(wire.CondTxnRollback, "the transaction is rolled back: %s", why)
-		t.owner.s.c.noteProgress(t)
+		t.owner.session.client.noteProgress(t)
 	}
 }
 
@@ -78,8 +78,8 @@ func (t *transaction) touch(far *farEnd) bool {
 	t.noteUsage(far)
 	if l := far.link; l != nil {
 		l.isTransacted = true
-		if !slices.Contains(t.sessions, l.s) {
-			t.addSession(l.s)
+		if !slices.Contains(t.sessions, l.session) {
+			t.addSession(l.session)
 		}
 	}
 	switch {
@@ -103,12 +103,12 @@ func (t *transaction) addSession(s *session) {
 	s.transactions++
 	s.unit.transactions++
 	if s.unit != t.sessions[0].unit {
-		s.c.noteProgress(t)
+		s.client.noteProgress(t)
 	}
 }
 
 func (t *transaction) declareAt(b *broker) {
-	at := t.owner.s.coordinatorAt(b)
+	at := t.owner.session.coordinatorAt(b)
 	if at.failure != nil {
 		t.spoil("the broker has refused it: " + describe(at.failure))
 		return
@@ -136,7 +136,7 @@ func (t *transaction) handleAnswer(state []byte) {
 	default:
 		t.spoil("the broker has not declared it")
 	}
-	t.owner.s.c.noteProgress(t)
+	t.owner.session.client.noteProgress(t)
 }
 
 // noteProgress schedules t for the next call of advanceTransactions, which resumes the frames that
@@ -206,7 +206,7 @@ func (t *transaction) advance() {
 // finish ends the transaction, and answers the client's discharge with the broker's outcome. If the
 // client asked for a commit and the transaction has failed, the answer is a rejection.
 func (t *transaction) finish(state []byte) {
-	c := t.owner.s.c
+	c := t.owner.session.client
 	hasFailed := t.failure != nil && !t.rollsBack
 	if hasFailed {
 		state = (&wire.State{Kind: wire.Rejected, Error: t.failure}).Append(nil)
@@ -219,7 +219,7 @@ func (t *transaction) finish(state []byte) {
 	}
 	t.discharge = nil
 	t.isOver = true
-	c.r.Survey.NoteTransaction(t.touched)
+	c.router.Survey.NoteTransaction(t.touched)
 	for _, d := range t.strays {
 		d.giveBack()
 		d.finishIfOver()
@@ -249,7 +249,7 @@ const txnIDProperty = "txn-id"
 // declared the transaction.
 func (l *link) acquire(id any, f *wire.Flow) {
 	binaryID, _ := id.([]byte)
-	l.acquiresIn = l.c.findTransaction(binaryID)
+	l.acquiresIn = l.client.findTransaction(binaryID)
 	l.acquiring = &wire.Flow{Drain: f.Drain, Echo: f.Echo, Properties: without(f.Properties, txnIDProperty)}
 	l.passAcquiring()
 }
@@ -276,7 +276,7 @@ func (l *link) passAcquiring() {
 // enlist makes a sender's delivery a part of the transaction that its first frame names, if any.
 func (d *delivery) enlist(state []byte) {
 	if id, _, ok := wire.SplitTransactional(state); ok {
-		d.txn = d.link.c.findTransaction(id)
+		d.txn = d.link.client.findTransaction(id)
 		d.txn.unsent++
 	}
 }
@@ -299,7 +299,7 @@ func (d *delivery) acknowledgeInTransaction(id, state []byte, settled bool) {
 		d.held.isSettled = d.held.isSettled || settled
 		return
 	}
-	t := d.link.c.findTransaction(id)
+	t := d.link.client.findTransaction(id)
 	d.txn = t
 	if t.touch(d.far) && len(t.waiting) == 0 {
 		d.tellSender(d.stateWithID(state, t.brokerID), settled)
@@ -331,14 +331,14 @@ func (d *delivery) giveBack() {
 // inTransaction wraps an outcome in a transactional state for the client. The result is valid until
 // the next call of encodeState.
 func (d *delivery) inTransaction(outcome []byte) []byte {
-	return d.link.c.encodeState(d.txn.id[:], outcome)
+	return d.link.client.encodeState(d.txn.id[:], outcome)
 }
 
 // stateWithID returns a transactional state, which may be nil, with its id replaced. The result is
 // valid until the next call of encodeState.
 func (d *delivery) stateWithID(state, id []byte) []byte {
 	_, outcome, _ := wire.SplitTransactional(state)
-	return d.link.c.encodeState(id, outcome)
+	return d.link.client.encodeState(id, outcome)
 }
 
 func (c *Client) encodeState(id, outcome []byte) []byte {

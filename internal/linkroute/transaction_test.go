@@ -17,16 +17,16 @@ func coordinator(capabilities ...wire.Symbol) *wire.Attach {
 const coordinatorHandle = 50
 
 func (p *peer) coordinator() *end {
-	p.w.Helper()
+	p.world.Helper()
 	e := p.attach(coordinatorHandle, coordinator(wire.LocalTransactions)).attached()
 	expect[*wire.Flow](p)
 	return e
 }
 
 func (e *end) declare() []byte {
-	e.w.Helper()
+	e.world.Helper()
 	s := e.outcome(e.transfer(wire.Transfer{}, (&wire.TxnControl{}).Append(nil)))
-	e.w.equal("the outcome", s.Kind, wire.Declared)
+	e.world.equal("the outcome", s.Kind, wire.Declared)
 	return s.TxnID
 }
 
@@ -35,30 +35,30 @@ func (e *end) discharge(txn []byte, fail bool) uint32 {
 }
 
 func (p *peer) acceptCoordinator() *end {
-	p.w.Helper()
+	p.world.Helper()
 	e := p.accept(coordinatorHandle)
-	p.w.equal("a coordinator", e.asked.Coordinator, true)
+	p.world.equal("a coordinator", e.asked.Coordinator, true)
 	e.grant(100)
 	return e
 }
 
 // control waits for a message at a broker's coordinator, and answers it.
 func (e *end) control(want wire.TxnControl, answer []byte) {
-	e.w.Helper()
+	e.world.Helper()
 	t, payload := e.receive()
 	var got wire.TxnControl
-	e.w.equal("the error", got.Parse(payload), nil)
-	e.w.equal("the request", got, want)
+	e.world.equal("the error", got.Parse(payload), nil)
+	e.world.equal("the request", got, want)
 	e.settle(t.DeliveryID, answer)
 }
 
 func (e *end) declares(id string) {
-	e.w.Helper()
+	e.world.Helper()
 	e.control(wire.TxnControl{}, (&wire.State{Kind: wire.Declared, TxnID: []byte(id)}).Append(nil))
 }
 
 func (e *end) discharges(id string, fail bool) {
-	e.w.Helper()
+	e.world.Helper()
 	e.control(wire.TxnControl{IsDischarge: true, TxnID: []byte(id), Fail: fail}, accepted)
 }
 

@@ -8,7 +8,7 @@ import (
 // HandleTransfer handles a transfer frame from the client.
 func (l *link) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payload []byte) {
 	if in.First {
-		l.c.received++
+		l.client.received++
 		l.arriving = l.newDelivery(in)
 		if t.State != nil {
 			l.arriving.enlist(t.State)
@@ -22,7 +22,7 @@ func (l *link) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payload [
 		l.fail(newError(wire.CondInvalidField, "only a later frame of this delivery names a transaction"))
 		return
 	}
-	l.take(&l.arriving, in, t, payload, &l.s.backlog)
+	l.take(&l.arriving, in, t, payload, &l.session.backlog)
 }
 
 // HandleTransfer handles a transfer frame from the broker.
@@ -34,8 +34,8 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 	// The broker requeues an unsettled delivery that crossed the router's detach. A pre-settled
 	// delivery would be lost, so it is passed on.
 	if in.First && !l.hasNoReceiver() && (!far.isDetaching || in.Settled) {
-		l.c.sent++
-		l.s.unit.move.noteTransfer(l)
+		l.client.sent++
+		l.session.unit.move.noteTransfer(l)
 		far.arriving = l.newDelivery(in)
 		far.surveyMessage(l, payload)
 		far.arriving.setEnd(far)
@@ -48,11 +48,11 @@ func (far *farEnd) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, paylo
 // take passes a frame of the arriving delivery on, or queues it.
 func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer, payload []byte, from *backlog) {
 	var p part // A composite literal would be built separately and then copied.
-	p.d = *arriving
+	p.delivery = *arriving
 	p.transfer = *t
 	p.payload = payload
 	if in.Settled {
-		p.d.in = nil
+		p.delivery.incoming = nil
 	}
 	if p.isLast() {
 		*arriving = nil
@@ -73,9 +73,9 @@ func (l *link) take(arriving **delivery, in *engine.InDelivery, t *wire.Transfer
 
 // pass sends as much of a part as it can, and reports whether the part is finished.
 func (l *link) pass(p *part) bool {
-	d := p.d
+	d := p.delivery
 	to := l.engine
-	far := p.d.far
+	far := p.delivery.far
 	l.queue.waitsIn = nil
 	if l.isSender && d.isWaiting {
 		far = l.chooseEnd(p)
@@ -121,7 +121,7 @@ func (l *link) pass(p *part) bool {
 // chooseEnd returns the far end on which a sender's delivery can be sent now. It returns nil if the
 // delivery has to wait or has been discarded.
 func (l *link) chooseEnd(p *part) *farEnd {
-	d := p.d
+	d := p.delivery
 	far := l.far
 	switch {
 	case l.hasNoReceiver():
@@ -194,7 +194,7 @@ func (l *link) pump() {
 func (l *link) clearQueue() {
 	for ; !l.queue.isEmpty(); l.queue.pop() {
 		if p := &l.queue.parts[l.queue.head]; p.isLast() {
-			p.d.lose()
+			p.delivery.lose()
 		}
 	}
 	if d := l.arriving; d != nil {

@@ -207,10 +207,10 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 			put(routeOutcomes, float64(n), r.Pattern, r.Address, outcome)
 		}
 		for _, c := range []struct {
-			what string
-			n    uint64
+			what  string
+			count uint64
 		}{{"copied", r.Copied}, {"delivered", r.Delivered}, {"released", r.Released}, {"dropped", r.Dropped}} {
-			put(routeCopies, float64(c.n), r.Pattern, r.Address, c.what)
+			put(routeCopies, float64(c.count), r.Pattern, r.Address, c.what)
 		}
 	}
 	for _, h := range s.Hops {

@@ -23,7 +23,7 @@ import (
 
 // Server is the router's HTTP listener.
 type Server struct {
-	ln         net.Listener
+	listener   net.Listener
 	srv        *http.Server
 	isStopping atomic.Bool
 }
@@ -89,7 +89,7 @@ func Listen(address string, o Options) (*Server, error) {
 		srv.RegisterOnShutdown(o.API.EndStreams)
 	}
 	listen.CloseUnused(srv)
-	s := &Server{ln: ln, srv: srv}
+	s := &Server{listener: ln, srv: srv}
 	srv.Handler = s.refuseLateClients(srv.Handler)
 	return s, nil
 }
@@ -206,11 +206,11 @@ func handler(o Options) http.Handler {
 }
 
 // Addr returns the address that was bound.
-func (s *Server) Addr() net.Addr { return s.ln.Addr() }
+func (s *Server) Addr() net.Addr { return s.listener.Addr() }
 
 // Serve serves requests until Close.
 func (s *Server) Serve() error {
-	if err := s.srv.Serve(s.ln); err != http.ErrServerClosed {
+	if err := s.srv.Serve(s.listener); err != http.ErrServerClosed {
 		return err
 	}
 	return nil

@@ -129,12 +129,12 @@ func (e *Error) Error() string {
 
 // Component is a connected component. Its methods are safe for concurrent use.
 type Component struct {
-	o      Options
-	id     proto.Component
-	conn   *grpc.ClientConn
-	stream grpc.ClientStream
-	ctx    context.Context
-	cancel context.CancelFunc
+	options Options
+	id      proto.Component
+	conn    *grpc.ClientConn
+	stream  grpc.ClientStream
+	ctx     context.Context
+	cancel  context.CancelFunc
 
 	handlers sync.WaitGroup
 	ended    chan struct{} // closed after err is set
@@ -160,7 +160,7 @@ func Connect(ctx context.Context, o Options) (*Component, error) {
 	if o.MaxEvent == 0 {
 		o.MaxEvent = 8 << 20
 	}
-	c := &Component{o: o, ended: make(chan struct{}), calls: map[string]chan *proto.Event{}}
+	c := &Component{options: o, ended: make(chan struct{}), calls: map[string]chan *proto.Event{}}
 	c.id = proto.Component{Type: "KubeFox", App: o.App, Name: o.Name, Hash: o.Hash, ID: strings.ToLower(rand.Text()[:10])}
 	secure := insecure.NewCredentials()
 	if o.TLS != nil {
@@ -196,12 +196,12 @@ func (c *Component) register() (err error) {
 	if c.stream, err = c.conn.NewStream(c.ctx, &desc, "/kubefox.proto.v1.Broker/Subscribe"); err != nil {
 		return err
 	}
-	definition, err := json.Marshal(map[string]any{"type": c.id.Type, "routes": c.o.Routes, "hash": ""})
+	definition, err := json.Marshal(map[string]any{"type": c.id.Type, "routes": c.options.Routes, "hash": ""})
 	if err != nil {
 		return err
 	}
 	e := &proto.Event{ID: proto.NewID(), Type: proto.TypeRegister, Category: proto.Request, TTL: int64(5 * time.Second),
-		HasContext: true, Context: proto.Context{Platform: c.o.Platform}, HasSource: true, Source: c.id, ContentType: jsonType, Content: definition}
+		HasContext: true, Context: proto.Context{Platform: c.options.Platform}, HasSource: true, Source: c.id, ContentType: jsonType, Content: definition}
 	c.send(e) // If this fails, RecvMsg returns the reason.
 	var f frame
 	if err := c.stream.RecvMsg(&f); err != nil {
@@ -299,11 +299,11 @@ func (c *Component) handle(m *matched, start time.Time) {
 func (c *Component) guarded(ctx context.Context, r *Request) (answer *Response, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			slog.Error("a handler panicked", "component", c.o.Name, "panic", p, "stack", string(debug.Stack()))
+			slog.Error("a handler panicked", "component", c.options.Name, "panic", p, "stack", string(debug.Stack()))
 			err = errors.New("the handler panicked")
 		}
 	}()
-	return c.o.Handle(ctx, c, r)
+	return c.options.Handle(ctx, c, r)
 }
 
 // Call sends the request call to the named component and waits for the response. r is the request

@@ -95,8 +95,8 @@ type Options struct {
 // Manager connects one component to the router. Register its handlers and shareable types before
 // Run. Its other methods are safe for concurrent use.
 type Manager struct {
-	o   Options
-	log *slog.Logger
+	options Options
+	log     *slog.Logger
 
 	handlers  []*handler
 	shareable []string
@@ -153,7 +153,7 @@ func New(o Options) (*Manager, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Manager{o: o, log: o.Log.With("component", o.Name), ready: make(chan struct{}), waiting: map[string]chan accepted{}}, nil
+	return &Manager{options: o, log: o.Log.With("component", o.Name), ready: make(chan struct{}), waiting: map[string]chan accepted{}}, nil
 }
 
 // Request registers h for requests of the type typ. Call it before Run. It panics if the type
@@ -206,7 +206,7 @@ func (m *Manager) Ready(ctx context.Context) error {
 // Run returns an error only if the router refuses something that a retry cannot fix.
 func (m *Manager) Run(ctx context.Context) error {
 	defer m.workers.Wait()
-	retry := backoff.Backoff{First: 50 * time.Millisecond, Max: m.o.Redial}
+	retry := backoff.Backoff{First: 50 * time.Millisecond, Max: m.options.Redial}
 	for {
 		began := time.Now()
 		err := m.session(ctx)
@@ -218,7 +218,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			return err
 		}
 		m.log.Warn("the connection to the router is lost", "error", err)
-		if time.Since(began) > m.o.Redial {
+		if time.Since(began) > m.options.Redial {
 			retry.Reset()
 		}
 		if !retry.Wait(ctx) {
@@ -323,10 +323,10 @@ func write(c *websocket.Conn, b []byte) {
 }
 
 func (m *Manager) header() http.Header {
-	if m.o.Token == "" {
+	if m.options.Token == "" {
 		return nil
 	}
-	return http.Header{"Authorization": {"Bearer " + m.o.Token}}
+	return http.Header{"Authorization": {"Bearer " + m.options.Token}}
 }
 
 // raise logs an error and records it for the next health check.

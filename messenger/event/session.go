@@ -34,7 +34,7 @@ var errRefused = errors.New("the router refuses")
 func (m *Manager) session(ctx context.Context) error {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	c, err := websocket.Dial(dialing, m.o.URL, websocket.DialOptions{
+	c, err := websocket.Dial(dialing, m.options.URL, websocket.DialOptions{
 		Header: m.header(), Conn: websocket.Options{MaxMessage: 16 << 20, PingEvery: 20 * time.Second, PongWait: 20 * time.Second},
 	})
 	if err != nil {
@@ -54,7 +54,7 @@ func (m *Manager) session(ctx context.Context) error {
 
 // hello registers the component's name, and returns the time in the router's welcome.
 func (m *Manager) hello(c *websocket.Conn) (welcomed string, err error) {
-	b, err := json.Marshal(map[string]any{"op": "hello", "name": m.o.Name, "protocol": 1, "restart": orSelf(m.o.Restart)})
+	b, err := json.Marshal(map[string]any{"op": "hello", "name": m.options.Name, "protocol": 1, "restart": orSelf(m.options.Restart)})
 	if err != nil {
 		return "", err
 	}
@@ -242,8 +242,8 @@ func call(ctx context.Context, h Handler, e *Event) (answer *Response, err error
 func (m *Manager) health(c *websocket.Conn, check string) {
 	status := OK
 	vitals := any(nil)
-	if m.o.Health != nil {
-		status, vitals = m.o.Health()
+	if m.options.Health != nil {
+		status, vitals = m.options.Health()
 	}
 	if status != OK && status != Warning && status != Error {
 		m.raise(&Event{Type: "health"}, fmt.Errorf("%q is not a status: expected OK, WARNING or ERROR", status))

@@ -75,7 +75,7 @@ func (o *Options) defaults() {
 // opens a second connection for its responses. Its methods are safe for concurrent use.
 type Client struct {
 	// Set at construction, never changed.
-	o       Options
+	options Options
 	address string // the URL to dial, including the token
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -111,7 +111,7 @@ func Connect(ctx context.Context, o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{o: o, address: address, done: make(chan struct{}), refs: map[string]func(*op){}, topics: map[string]*served{},
+	c := &Client{options: o, address: address, done: make(chan struct{}), refs: map[string]func(*op){}, topics: map[string]*served{},
 		requests: map[string]*Response{}, serving: map[servedKey]*Request{}}
 	conn, err := c.dial(ctx)
 	if err != nil {
@@ -149,8 +149,8 @@ func connectURL(o *Options) (string, error) {
 }
 
 func (c *Client) dial(ctx context.Context) (*websocket.Conn, error) {
-	conn, err := websocket.Dial(ctx, c.address, websocket.DialOptions{TLS: c.o.TLS,
-		Conn: websocket.Options{MaxMessage: c.o.MaxMessage, PingEvery: c.o.PingEvery, Mutex: &c.mu, Release: c.release}})
+	conn, err := websocket.Dial(ctx, c.address, websocket.DialOptions{TLS: c.options.TLS,
+		Conn: websocket.Options{MaxMessage: c.options.MaxMessage, PingEvery: c.options.PingEvery, Mutex: &c.mu, Release: c.release}})
 	var refused *websocket.RefusedError
 	if errors.As(err, &refused) {
 		switch refused.Status {

@@ -103,7 +103,7 @@ func (c *Client) lost(err error) bool {
 		c.events = append(c.events, func() { back.Abort(err) })
 	}
 	meant := c.closed
-	c.closed = c.closed || c.o.NoReconnect
+	c.closed = c.closed || c.options.NoReconnect
 	gone := &Error{Code: Closed, Cause: err}
 	if ce := new(websocket.CloseError); errors.As(err, &ce) && ce.Remote && ce.Code == websocket.Normal {
 		gone.Cause = nil
@@ -133,7 +133,7 @@ func (c *Client) failAll(gone *Error) {
 // reconnect dials until it succeeds, and serves the topics again. It returns nil if the client is
 // closed.
 func (c *Client) reconnect() *websocket.Conn {
-	retry := backoff.Backoff{First: c.o.RetryAfter, Max: c.o.RetryMost}
+	retry := backoff.Backoff{First: c.options.RetryAfter, Max: c.options.RetryMost}
 	for retry.Wait(c.ctx) {
 		ctx, cancel := context.WithTimeout(c.ctx, 10*time.Second)
 		conn, err := c.again(ctx)
@@ -240,21 +240,21 @@ func appendField(b []byte, name, value string) []byte {
 // hold blocks the connection's reader until a full buffer has space, so that TCP and the relay slow
 // the sender down. It fails the stream if no part is read for Options.Hold.
 func (c *Client) hold(in *incoming) {
-	t := time.NewTimer(max(c.o.Hold, 0))
+	t := time.NewTimer(max(c.options.Hold, 0))
 	defer t.Stop()
-	for late := c.o.Hold < 0; ; {
+	for late := c.options.Hold < 0; ; {
 		c.mu.Lock()
-		if in.err == nil && in.bytes > c.o.Buffer && late {
+		if in.err == nil && in.bytes > c.options.Buffer && late {
 			in.giveUp(&Error{Code: Busy, Message: fmt.Sprintf("%d bytes are queued and unread", in.bytes)})
 		}
-		full := in.err == nil && in.bytes > c.o.Buffer
+		full := in.err == nil && in.bytes > c.options.Buffer
 		c.release()
 		if !full {
 			return
 		}
 		select {
 		case <-in.room:
-			t.Reset(max(c.o.Hold, 0))
+			t.Reset(max(c.options.Hold, 0))
 		case <-c.ctx.Done():
 			return
 		case <-t.C:

@@ -37,9 +37,9 @@ func FuzzWhatTheRelaySays(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		frames := websocket.AppendFrame(nil, true, text, false)
-		c := &Client{o: Options{Buffer: 30, Hold: -1, NoReconnect: true, Timeout: -1}, done: make(chan struct{}), refs: map[string]func(*op){}, topics: map[string]*served{},
+		c := &Client{options: Options{Buffer: 30, Hold: -1, NoReconnect: true, Timeout: -1}, done: make(chan struct{}), refs: map[string]func(*op){}, topics: map[string]*served{},
 			requests: map[string]*Response{}, serving: map[servedKey]*Request{}}
-		c.o.defaults()
+		c.options.defaults()
 		c.ctx, c.cancel = context.WithCancel(t.Context())
 		c.topics["s"] = &served{topic: "s", handler: func(_ context.Context, r *Request) error {
 			for p, err := range r.Body() {

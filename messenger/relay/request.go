@@ -14,7 +14,7 @@ type Response struct {
 	// Head is the response's head. It is nil if the head has no data.
 	Head json.RawMessage
 
-	c         *Client
+	client    *Client
 	topic, id string
 	headed    chan struct{} // closed when the head arrives or the request fails
 	stop      func() bool   // stops watching the context
@@ -23,7 +23,7 @@ type Response struct {
 	// Guarded by the client's lock.
 	in     incoming
 	out    outgoing
-	over   bool // the request has been removed from c.requests
+	over   bool // the request has been removed from client.requests
 	hasHad bool // headed is closed
 }
 
@@ -62,7 +62,7 @@ func (c *Client) Request(ctx context.Context, topic string, head json.RawMessage
 }
 
 func (c *Client) newResponse(ctx context.Context, topic string) (*Response, error) {
-	r := &Response{c: c, topic: topic, headed: make(chan struct{})}
+	r := &Response{client: c, topic: topic, headed: make(chan struct{})}
 	r.in.init(func(err *Error) { err.Topic = topic; r.giveUp(err) })
 	c.mu.Lock()
 	defer c.release()
@@ -71,11 +71,11 @@ func (c *Client) newResponse(ctx context.Context, topic string) (*Response, erro
 	}
 	c.lastID++
 	r.id = strconv.FormatUint(c.lastID, 10)
-	r.out = outgoing{c: c, topic: topic, id: r.id, wake: make(chan struct{}, 1), over: r.fail, progress: r.progress}
+	r.out = outgoing{client: c, topic: topic, id: r.id, wake: make(chan struct{}, 1), over: r.fail, progress: r.progress}
 	c.requests[r.id] = r
-	if c.o.Timeout > 0 {
-		r.timer = time.AfterFunc(c.o.Timeout, func() {
-			r.finish(&Error{Code: Timeout, Topic: topic, Message: "nothing was received for " + c.o.Timeout.String()})
+	if c.options.Timeout > 0 {
+		r.timer = time.AfterFunc(c.options.Timeout, func() {
+			r.finish(&Error{Code: Timeout, Topic: topic, Message: "nothing was received for " + c.options.Timeout.String()})
 		})
 	}
 	r.stop = context.AfterFunc(ctx, func() { r.finish(&Error{Code: Cancelled, Topic: topic, Cause: context.Cause(ctx)}) })
@@ -121,7 +121,7 @@ func (c *Client) handleResponse(p *op) (full *incoming) {
 		r.complete()
 		return nil
 	}
-	if r.in.bytes > c.o.Buffer {
+	if r.in.bytes > c.options.Buffer {
 		return &r.in
 	}
 	return nil
@@ -131,7 +131,7 @@ func (c *Client) handleResponse(p *op) (full *incoming) {
 // server no longer needs.
 func (r *Response) complete() {
 	if r.out.err == nil {
-		r.c.send(&op{Op: "cancel", Topic: r.topic, ID: r.id}, "", nil)
+		r.client.send(&op{Op: "cancel", Topic: r.topic, ID: r.id}, "", nil)
 	}
 	r.fail(io.EOF)
 }
@@ -139,25 +139,25 @@ func (r *Response) complete() {
 // progress restarts the timeout. The caller holds the lock.
 func (r *Response) progress() {
 	if r.timer != nil && !r.over {
-		r.timer.Reset(r.c.o.Timeout)
+		r.timer.Reset(r.client.options.Timeout)
 	}
 }
 
 // finish ends the request locally, and sends the server a cancel unless the request has already
 // ended.
 func (r *Response) finish(err error) {
-	r.c.mu.Lock()
+	r.client.mu.Lock()
 	r.giveUp(err)
-	if r.c.conn != nil {
-		r.c.conn.Flush()
+	if r.client.conn != nil {
+		r.client.conn.Flush()
 	}
-	r.c.release()
+	r.client.release()
 }
 
 // giveUp is like finish, but the caller holds the lock and nothing is flushed.
 func (r *Response) giveUp(err error) {
-	if !r.over && r.c.conn != nil {
-		r.c.send(&op{Op: "cancel", Topic: r.topic, ID: r.id}, "", nil)
+	if !r.over && r.client.conn != nil {
+		r.client.send(&op{Op: "cancel", Topic: r.topic, ID: r.id}, "", nil)
 	}
 	r.fail(err)
 }
@@ -168,7 +168,7 @@ func (r *Response) fail(err error) {
 		return
 	}
 	r.over = true
-	delete(r.c.requests, r.id)
+	delete(r.client.requests, r.id)
 	r.in.end(err)
 	r.out.end(&Error{Code: Cancelled, Topic: r.topic, Message: "the request has ended"})
 	if r.timer != nil {
@@ -184,10 +184,10 @@ func (r *Response) fail(err error) {
 }
 
 // Next waits for the next part of the response's body. It returns [io.EOF] at the end of the body.
-func (r *Response) Next() (json.RawMessage, error) { return r.c.next(context.Background(), &r.in) }
+func (r *Response) Next() (json.RawMessage, error) { return r.client.next(context.Background(), &r.in) }
 
 // Body returns an iterator over the parts that have not been read yet.
-func (r *Response) Body() Body { return r.c.body(context.Background(), &r.in) }
+func (r *Response) Body() Body { return r.client.body(context.Background(), &r.in) }
 
 // Close abandons the rest of the response and sends the server a cancel. It does nothing if the
 // response has already ended.

@@ -144,7 +144,7 @@ type Request struct {
 	// Head is the request's head. It is nil if the head has no data.
 	Head json.RawMessage
 
-	c      *Client
+	client *Client
 	key    servedKey
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -174,7 +174,7 @@ func (c *Client) handleRequest(p *op) (full *incoming) {
 	case r == nil:
 	case p.Done:
 		r.in.end(io.EOF)
-	case r.in.bytes > c.o.Buffer:
+	case r.in.bytes > c.options.Buffer:
 		return &r.in
 	}
 	return nil
@@ -188,14 +188,14 @@ func (c *Client) begin(key servedKey, p *op) *Request {
 		c.refuse(key, &Error{Code: Unavailable, Message: "the topic is not served here any more"})
 		return nil
 	}
-	if c.seated >= c.o.Concurrent {
+	if c.seated >= c.options.Concurrent {
 		c.refuse(key, &Error{Code: Busy, Message: "the server has too many requests"})
 		return nil
 	}
-	r := &Request{Topic: p.Topic, From: p.From, Head: p.Data, c: c, key: key}
+	r := &Request{Topic: p.Topic, From: p.From, Head: p.Data, client: c, key: key}
 	r.in.init(func(err *Error) { err.Topic = p.Topic; r.in.end(err) })
 	r.ctx, r.cancel = context.WithCancelCause(c.ctx)
-	r.out = outgoing{c: c, topic: p.Topic, id: p.ID, to: p.From, wake: make(chan struct{}, 1), over: r.fail, progress: func() {}, sent: r.vacate}
+	r.out = outgoing{client: c, topic: p.Topic, id: p.ID, to: p.From, wake: make(chan struct{}, 1), over: r.fail, progress: func() {}, sent: r.vacate}
 	c.serving[key] = r
 	c.atWork++
 	c.seated++
@@ -212,28 +212,28 @@ func (c *Client) refuse(key servedKey, err error) {
 
 // serve runs the handler and ends the response. It is the request's goroutine.
 func (r *Request) serve(handler Handler) {
-	defer r.c.handlers.Done()
+	defer r.client.handlers.Done()
 	err := handler(r.ctx, r)
 	if sendErr := r.conclude(err); err == nil {
 		err = sendErr
 	}
-	r.c.mu.Lock()
+	r.client.mu.Lock()
 	if err != nil && CodeOf(err) == "" {
-		r.c.tellError(fmt.Errorf("serve %s: %w", r.Topic, err))
+		r.client.tellError(fmt.Errorf("serve %s: %w", r.Topic, err))
 	}
 	r.fail(&Error{Code: Closed, Topic: r.Topic, Message: "the request was answered"})
-	if r.c.serving[r.key] == r {
-		delete(r.c.serving, r.key)
+	if r.client.serving[r.key] == r {
+		delete(r.client.serving, r.key)
 	}
 	r.vacate()
-	r.c.atWork--
-	if r.c.atWork == 0 {
-		for _, idle := range r.c.idle {
+	r.client.atWork--
+	if r.client.atWork == 0 {
+		for _, idle := range r.client.idle {
 			close(idle)
 		}
-		r.c.idle = nil
+		r.client.idle = nil
 	}
-	r.c.release()
+	r.client.release()
 }
 
 // vacate stops counting the request against Options.Concurrent. This must happen as soon as the end
@@ -242,7 +242,7 @@ func (r *Request) serve(handler Handler) {
 func (r *Request) vacate() {
 	if r.out.sent != nil {
 		r.out.sent = nil
-		r.c.seated--
+		r.client.seated--
 	}
 }
 
@@ -268,10 +268,10 @@ func (r *Request) fail(err error) {
 }
 
 // Next waits for the next part of the request's body. It returns [io.EOF] at the end of the body.
-func (r *Request) Next() (json.RawMessage, error) { return r.c.next(r.ctx, &r.in) }
+func (r *Request) Next() (json.RawMessage, error) { return r.client.next(r.ctx, &r.in) }
 
 // Body returns an iterator over the parts that have not been read yet.
-func (r *Request) Body() Body { return r.c.body(r.ctx, &r.in) }
+func (r *Request) Body() Body { return r.client.body(r.ctx, &r.in) }
 
 // Respond sends the head of the response, and returns an error if a head has already been sent. It
 // may be called before the request's body has arrived. A nil head has no data.

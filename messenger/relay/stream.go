@@ -111,7 +111,7 @@ func (c *Client) body(ctx context.Context, in *incoming) Body {
 
 // outgoing is the sending side of a request or a response. The client's lock guards it.
 type outgoing struct {
-	c         *Client
+	client    *Client
 	topic, id string
 	to        string // the requester's address; set only for a response
 	untaken   int    // unacknowledged ops; untaken <= Options.Window
@@ -124,13 +124,13 @@ type outgoing struct {
 
 // send sends an op when the window allows it.
 func (o *outgoing) send(ctx context.Context, kind string, data json.RawMessage, done bool) error {
-	c := o.c
+	c := o.client
 	if err := c.check(o.topic, data); err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.release()
-	for o.err == nil && o.untaken >= c.o.Window {
+	for o.err == nil && o.untaken >= c.options.Window {
 		c.release()
 		select {
 		case <-o.wake:
@@ -172,7 +172,7 @@ func (c *Client) check(topic string, data json.RawMessage) error {
 		words = "the topic is not UTF-8"
 	case data != nil && (!utf8.Valid(data) || !json.Valid(data)):
 		words = "a head or a part is not JSON"
-	case len(data) > max(c.o.MaxMessage, relayMessage)-mostWords:
+	case len(data) > max(c.options.MaxMessage, relayMessage)-mostWords:
 		words = fmt.Sprintf("a head or a part of %d bytes is too long", len(data))
 	default:
 		return nil

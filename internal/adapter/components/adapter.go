@@ -106,7 +106,7 @@ func (b *Broker) call(a *adapterCall, e *proto.Event, from sender) {
 		ctx, cancel := context.WithTimeout(b.ctx, time.Duration(e.TTL))
 		defer cancel()
 		start := time.Now()
-		answer, err := a.do(ctx, e, b.o.MaxEvent, b.memory)
+		answer, err := a.do(ctx, e, b.options.MaxEvent, b.memory)
 		if e.Category != proto.Request {
 			from.answer(e, nil)
 			return
@@ -153,11 +153,11 @@ func (b *Broker) answerCall(e, answer *proto.Event, left int64, from sender) {
 
 // done reports success to the sender of a request once the response to it has an outcome.
 type done struct {
-	e    *proto.Event
-	from sender
+	event *proto.Event
+	from  sender
 }
 
-func (d done) answer(*proto.Event, *Failure) { d.from.answer(d.e, nil) }
+func (d done) answer(*proto.Event, *Failure) { d.from.answer(d.event, nil) }
 
 // do makes the request.
 func (a *adapterCall) do(ctx context.Context, e *proto.Event, most int, account *memory.Account) (*proto.Event, error) {

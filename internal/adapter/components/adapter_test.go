@@ -40,7 +40,7 @@ func TestContentTypeFromOutside(t *testing.T) {
 func TestAnOldAdapterMakesNoCalls(t *testing.T) {
 	x := withOutside(t, "text/plain")
 	w := asKit(httpsrv)
-	w.d = proto.D3
+	w.dialect = proto.D3
 	a := x.connect(w)
 	a.handler = func(r *received) { a.respond(r, 200, "the adapter", nil) }
 	e := a.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab"}}, "")

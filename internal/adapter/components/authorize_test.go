@@ -126,7 +126,7 @@ func TestTokensOfServiceAccounts(t *testing.T) {
 func TestCertificatesOfComponents(t *testing.T) {
 	x := startBroker(t, Options{})
 	ca := newSelfSigned(t)
-	s, err := x.b.Listen("127.0.0.1:0", &tls.Config{
+	s, err := x.broker.Listen("127.0.0.1:0", &tls.Config{
 		Certificates: []tls.Certificate{ca.pair("broker")}, ClientCAs: ca.pool, ClientAuth: tls.VerifyClientCertIfGiven,
 	})
 	x.must(err)
@@ -172,7 +172,7 @@ func TestTheCauseOfARefusalSaysWhatToMend(t *testing.T) {
 		`"alice", not "hello-frontend-aaaaaaa"`: {Certificate: &x509.Certificate{Subject: pkix.Name{CommonName: "alice"}}},
 	} {
 		c.Platform, c.ID = "lab", proto.Component{Type: objects.TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash}
-		if err := x.b.authorize(t.Context(), &c); err == nil || !strings.Contains(err.Error(), want) {
+		if err := x.broker.authorize(t.Context(), &c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

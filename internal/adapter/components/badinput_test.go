@@ -163,12 +163,12 @@ func TestABadEventIsLoggedOnce(t *testing.T) {
 func TestAFullQueueIsLoggedOnce(t *testing.T) {
 	log := make(warnings, 100)
 	x := startBroker(t, Options{Log: log.log(), Queue: 1})
-	s := newStream(x.b) // without a writer
+	s := newStream(x.broker) // without a writer
 	s.id = proto.Component{Type: objects.TypeKubeFox, App: "hello", Name: "frontend", Hash: frontend.hash, ID: "deaf"}
 	s.key = s.id.Key()
-	x.b.streams.put(s)
-	defer x.b.leave(s)
-	x.must(x.b.join(s))
+	x.broker.streams.put(s)
+	defer x.broker.leave(s)
+	x.must(x.broker.join(s))
 	x.must(s.put(outgoing{}))
 	for range 2 {
 		if got := x.get("/prod/hello"); got != "502 broker unavailable" {

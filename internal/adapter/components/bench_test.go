@@ -34,12 +34,12 @@ func cpu() time.Duration {
 func BenchmarkCall(b *testing.B) {
 	x := startBroker(b, Options{})
 	join := func(w who) *stream {
-		s := newStream(x.b)
+		s := newStream(x.broker)
 		s.id = proto.Component{Type: objects.TypeKubeFox, App: w.app, Name: w.name, Hash: w.hash, ID: randomID()}
 		s.key, s.out = s.id.Key(), &grpcStream{ss: discardStream{}}
-		x.b.streams.put(s)
-		x.must(x.b.join(s))
-		b.Cleanup(func() { x.b.leave(s); s.end(errShutdown) })
+		x.broker.streams.put(s)
+		x.must(x.broker.join(s))
+		b.Cleanup(func() { x.broker.leave(s); s.end(errShutdown) })
 		return s
 	}
 	caller, callee := join(frontend), join(backend)
@@ -50,10 +50,10 @@ func BenchmarkCall(b *testing.B) {
 	}
 	request := e.Append(nil, proto.D4)
 	e.ID, e.ParentID, e.Category, e.Source, e.Target = proto.NewID(), e.ID, proto.Response, callee.id, caller.id
-	e.Target.BrokerID, e.Values = x.b.id.ID, []proto.Entry{{Key: "statusCode", Value: []byte("200")}}
+	e.Target.BrokerID, e.Values = x.broker.id.ID, []proto.Entry{{Key: "statusCode", Value: []byte("200")}}
 	response := e.Append(nil, proto.D4)
 
-	in, f := x.b.newInlet(1000), rules.NewFinder()
+	in, f := x.broker.newInlet(1000), rules.NewFinder()
 	pass := func(event []byte, from, to *stream) {
 		r := incomings.Get().(*incoming)
 		r.bytes = append(r.bytes[:0], event...)
@@ -118,7 +118,7 @@ func BenchmarkRequest(b *testing.B) {
 		}
 		h := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			q := rules.MapRequest(r)
-			e := (&Broker{o: Options{}.withDefaults()}).requestOf(&q, r)
+			e := (&Broker{options: Options{}.withDefaults()}).requestOf(&q, r)
 			var answer frame
 			if err := conn.Invoke(r.Context(), "/s/m", frame(e.Append(nil, proto.D4)), &answer); err != nil {
 				w.WriteHeader(502)

@@ -22,9 +22,9 @@ type bound struct {
 	contextKey
 	objects.Scope
 
-	d        *objects.Deployment
-	app      string // the deployment's app name, cleaned
-	problems []objects.Problem
+	definition *objects.Deployment
+	app        string // the deployment's app name, cleaned
+	problems   []objects.Problem
 	// ailing holds the failure of each component that has a problem. It is set only if all problems
 	// come from registrations, in which case the other components still work.
 	ailing    map[string]*Failure
@@ -63,7 +63,7 @@ func bind(o *objects.Objects, k contextKey) (b *bound, notFound error) {
 	if err != nil {
 		return nil, err
 	}
-	b = &bound{contextKey: k, Scope: scope, d: d, app: objects.CleanName(d.App), env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
+	b = &bound{contextKey: k, Scope: scope, definition: d, app: objects.CleanName(d.App), env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
 	b.rules = b.bindRoutes()
 	b.problems = b.problemsOf(slices.Sorted(maps.Keys(d.Components))...)
 	return b, nil
@@ -71,14 +71,14 @@ func bind(o *objects.Objects, k contextKey) (b *bound, notFound error) {
 
 // problemsOf returns the problems of the named components.
 func (b *bound) problemsOf(names ...string) []objects.Problem {
-	return b.Problems(b.deployment, b.d, names, b.rules)
+	return b.Problems(b.deployment, b.definition, names, b.rules)
 }
 
 // confine makes each problem fail only the events for the component that has it. It must be called
 // before b is shared.
 func (b *bound) confine() {
 	b.ailing = map[string]*Failure{}
-	for name := range b.d.Components {
+	for name := range b.definition.Components {
 		if list := b.problemsOf(name); len(list) > 0 {
 			b.ailing[objects.CleanName(name)] = fail(codeInvalid, "%s", objects.ProblemsYAML(list))
 		}
@@ -88,9 +88,9 @@ func (b *bound) confine() {
 // bindRoutes compiles the routes of all components, in the order of the components' names.
 func (b *bound) bindRoutes() map[string][]*rules.Rule {
 	compiled := map[string][]*rules.Rule{}
-	for _, name := range slices.Sorted(maps.Keys(b.d.Components)) {
-		c := b.d.Components[name]
-		target := b.d.ComponentID(name)
+	for _, name := range slices.Sorted(maps.Keys(b.definition.Components)) {
+		c := b.definition.Components[name]
+		target := b.definition.ComponentID(name)
 		for _, r := range c.Routes {
 			rule, err := rules.CompileRule(r.ID, r.Rule, b.Vars)
 			if err != nil {
@@ -127,10 +127,10 @@ func (b *bound) environmentOf(c *objects.Component) []proto.Entry {
 
 // component finds a component of the deployment.
 func (b *bound) component(name string) *objects.Component {
-	if c := b.d.Components[name]; c != nil {
+	if c := b.definition.Components[name]; c != nil {
 		return c
 	}
-	for n, c := range b.d.Components {
+	for n, c := range b.definition.Components {
 		if objects.CleanName(n) == name {
 			return c
 		}
@@ -146,7 +146,7 @@ func (b *bound) has(c *proto.Component) bool {
 
 // dependsOn reports whether some component of the deployment calls the adapter.
 func (b *bound) dependsOn(kind, name string) bool {
-	for _, c := range b.d.Components {
+	for _, c := range b.definition.Components {
 		if dep, ok := c.Dependencies[name]; ok && dep.Type == kind {
 			return true
 		}
@@ -227,11 +227,11 @@ func release(o *objects.Objects, bind func(contextKey) (*bound, error)) *release
 			case err != nil:
 			case x.Version == "" && strings.EqualFold(o.Environments[o.VirtualEnvironments[ve].Environment].Policy, "stable"):
 				err = errors.New("a stable environment needs the version of an app")
-			case x.Version != "" && b.d.Version != "" && x.Version != b.d.Version:
-				err = fmt.Errorf("AppDeployment %q has version %q, not %q", name, b.d.Version, x.Version)
+			case x.Version != "" && b.definition.Version != "" && x.Version != b.definition.Version:
+				err = fmt.Errorf("AppDeployment %q has version %q, not %q", name, b.definition.Version, x.Version)
 			case b.invalid != nil:
 				err = b.invalid
-			case !b.d.IsAvailable():
+			case !b.definition.IsAvailable():
 				err = fmt.Errorf("AppDeployment %q is not available", name)
 			}
 			at := objects.Cause{Kind: "VirtualEnvironment", Name: ve, Path: "$.spec.release.apps." + app, Value: name}

@@ -69,12 +69,12 @@ func (o Options) withDefaults() Options {
 // Broker receives events from components and from HTTP requests, and delivers each to the component
 // whose route matches it.
 type Broker struct {
-	o    Options
-	log  *slog.Logger
-	node *forwarder.Node
-	core *admin.Core
-	id   proto.Component // the broker's own identity
-	web  proto.Component // the source of events made from HTTP requests
+	options Options
+	log     *slog.Logger
+	node    *forwarder.Node
+	core    *admin.Core
+	id      proto.Component // the broker's own identity
+	web     proto.Component // the source of events made from HTTP requests
 
 	webKey string // web.Key()
 
@@ -134,7 +134,7 @@ type pairing struct {
 // New returns a broker on the node. The broker does not listen yet. Call Close to stop it.
 func New(node *forwarder.Node, core *admin.Core, o Options) (*Broker, error) {
 	o = o.withDefaults()
-	b := &Broker{o: o, log: o.Log, node: node, core: core}
+	b := &Broker{options: o, log: o.Log, node: node, core: core}
 	b.id = proto.Component{Type: objects.TypeBroker, Name: "broker", Hash: o.Hash, ID: randomID()}
 	b.id.BrokerID = b.id.ID
 	b.memory = node.Budget().Account("components")

@@ -19,7 +19,7 @@ import (
 // hello serves the deployment hello-main: the frontend asks the backend whom to greet.
 func (x *testBroker) hello(d proto.Dialect) (f, b *standin) {
 	fw, bw := frontend, backend
-	fw.d, bw.d = d, d
+	fw.dialect, bw.dialect = d, d
 	f, b = x.connect(fw), x.connect(bw)
 	b.handler = func(r *received) { b.respond(r, 200, strings.Trim(r.env["who"], `"`), nil) }
 	f.handler = func(r *received) {
@@ -33,8 +33,8 @@ func TestHello(t *testing.T) {
 	for d, name := range map[proto.Dialect]string{proto.D4: "D4", proto.D3: "D3"} {
 		t.Run(name, func(t *testing.T) {
 			x := startBroker(t, Options{})
-			x.b.dialects.note("hello-frontend-aaaaaaa", d)
-			x.b.dialects.note("hello-backend-bbbbbbb", d)
+			x.broker.dialects.note("hello-frontend-aaaaaaa", d)
+			x.broker.dialects.note("hello-backend-bbbbbbb", d)
 			x.hello(d)
 			code, body, h := x.do("GET", "/prod/hello", "")
 			if code != 201 || body != "Hello Universe!" || fmt.Sprint(h["X-Route"]) != "[0 twice]" || h.Get("Content-Type") != "text/plain" {
@@ -146,7 +146,7 @@ func TestEventsOfComponents(t *testing.T) {
 		want   string
 	}{
 		{"the default handler", func(*proto.Event) {}, "ok -1"},
-		{"a target by name and all", func(e *proto.Event) { e.Target = b.id; e.Target.BrokerID = x.b.id.ID }, "ok -1"},
+		{"a target by name and all", func(e *proto.Event) { e.Target = b.id; e.Target.BrokerID = x.broker.id.ID }, "ok -1"},
 		{"its own routes are not the target's", func(e *proto.Event) { e.Values = []proto.Entry{{Key: "path", Value: []byte(`"/qa/hello"`)}} }, "ok -1"},
 		{"no context", func(e *proto.Event) { e.Context.Environment, e.Context.Deployment = "", "" }, "400 invalid: event target is invalid"},
 		{"no context and no target", func(e *proto.Event) { e.Context = proto.Context{Platform: "lab"}; e.HasTarget = false }, "400 invalid: genesis event source is not a genesis adapter"},
@@ -170,7 +170,7 @@ func TestEventsOfComponents(t *testing.T) {
 			got := "ok " + string(answer.Content)
 			if answer.Type == proto.TypeError {
 				got = errorOf(answer)
-				if answer.ParentID != e.ID || answer.Source != x.b.id || answer.Context != e.Context || answer.Target.ID != f.id.ID || answer.TTL <= 0 {
+				if answer.ParentID != e.ID || answer.Source != x.broker.id || answer.Context != e.Context || answer.Target.ID != f.id.ID || answer.TTL <= 0 {
 					t.Errorf("the error event: %+v", answer)
 				}
 			}
@@ -183,7 +183,7 @@ func TestEventsOfComponents(t *testing.T) {
 		func(e *proto.Event) { e.Category = proto.Message; e.Target.Name = "other" }, // fails
 		func(e *proto.Event) { e.TTL = 0 },                                           // is over
 		func(e *proto.Event) { e.Category = proto.Response },                         // has no whole target
-		func(e *proto.Event) { e.Type, e.Category, e.Target = proto.TypeTelemetry, proto.Message, x.b.id },
+		func(e *proto.Event) { e.Type, e.Category, e.Target = proto.TypeTelemetry, proto.Message, x.broker.id },
 	} {
 		e := f.child(base, "backend")
 		quiet(e)
@@ -213,7 +213,7 @@ func TestExpired(t *testing.T) {
 	if got := x.get("/prod/hello"); got != "503 time out" {
 		t.Errorf("got %s", got)
 	}
-	if c := x.b.Counters(); c["componentFailedTimeOut"] != 1 || c["componentStreams"] != 1 || c["componentConnects"] != 1 {
+	if c := x.broker.Counters(); c["componentFailedTimeOut"] != 1 || c["componentStreams"] != 1 || c["componentConnects"] != 1 {
 		t.Errorf("counted %v", c)
 	}
 	y := startBroker(t, Options{TTL: 200 * time.Millisecond, ExpiredStatus: 504})
@@ -447,18 +447,18 @@ func TestReleaseMoves(t *testing.T) {
 		t.Errorf("without a variable: %s", err)
 	}
 	want("201 Hello All!")
-	x.must(x.b.Use(parseObjects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
+	x.must(x.broker.Use(parseObjects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
 	want("201 Hello All!")
 	if err := x.refused("", "environment/prod"); !strings.Contains(err, "VarNotFound") {
 		t.Errorf("the file's environment lacks a variable: %s", err)
 	}
-	x.must(x.b.Use(parseObjects(t, lab)))
+	x.must(x.broker.Use(parseObjects(t, lab)))
 	x.edit("", "environment/prod")
-	x.must(x.b.Use(parseObjects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
+	x.must(x.broker.Use(parseObjects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
 	if got := x.get("/prod/hello"); !strings.HasPrefix(got, "400 invalid: ") || !strings.Contains(got, "type: VarNotFound") {
 		t.Errorf("without a variable: %s", got)
 	}
-	x.b.forgetBefore(time.Now().Add(time.Hour))
+	x.broker.forgetBefore(time.Now().Add(time.Hour))
 	if n := x.core.Table().Snapshot().Len(); n > rows {
 		t.Errorf("%d rows, %d at first", n, rows)
 	}
@@ -486,7 +486,7 @@ func TestExternalAdapter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			x := startBroker(t, Options{})
 			w := httpsrv
-			w.d = d
+			w.dialect = d
 			a := x.connect(w)
 			f := x.connect(frontend) // speaks D4
 			f.handler = func(r *received) { f.respond(r, 200, fmt.Sprint(r.route), nil) }
@@ -572,7 +572,7 @@ func TestWhoMayConnect(t *testing.T) {
 			}
 		})
 	}
-	if c := x.b.Counters(); c["componentsRefused"] != 11 || c["componentConnects"] != 0 {
+	if c := x.broker.Counters(); c["componentsRefused"] != 11 || c["componentConnects"] != 0 {
 		t.Errorf("counted %v", c)
 	}
 }
@@ -608,7 +608,7 @@ func TestDialectThatWasNotUnderstood(t *testing.T) {
 	w := frontend
 	w.id = "alice"
 	x.dropsItsFirstRequest(w)
-	w.d = proto.D3
+	w.dialect = proto.D3
 	f := x.connect(w) // the stand-in minds values of the other dialect
 	f.handler = func(r *received) { g <- r; f.respond(r, 200, "", nil) }
 	if got := x.get("/prod/hello"); got != "200 " {

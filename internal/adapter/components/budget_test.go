@@ -34,20 +34,20 @@ func TestAtTheBoundLargeEventsFailAndSmallOnesPass(t *testing.T) {
 	if code, text, _ := x.do("POST", "/prod/hello", large); code != 200 || text != large {
 		t.Errorf("in a budget that is only tight: %d, %d bytes", code, len(text))
 	}
-	x.until("nothing is counted", func() bool { return x.b.memory.Used() == 0 })
+	x.until("nothing is counted", func() bool { return x.broker.memory.Used() == 0 })
 }
 
 func TestExpiredEventsLeaveAQueueThatIsNotRead(t *testing.T) {
 	t.Parallel()
 	x := startBroker(t, Options{})
-	s, now := newStream(x.b), time.Now()
+	s, now := newStream(x.broker), time.Now()
 	defer s.closeMeter()
 	for _, ttl := range []time.Duration{time.Second, time.Hour, time.Second} {
 		e := &proto.Event{TTL: int64(ttl), Content: make([]byte, 1<<20)}
 		x.must(s.put(outgoing{msg: proto.AppendMatched(nil, e, 0, nil, proto.D4), at: now}))
 	}
-	if s.expire(now.Add(time.Minute)); s.Busy() != 1 || x.b.memory.Used() != 1<<20 {
-		t.Errorf("%d events wait, and %d bytes are counted", s.Busy(), x.b.memory.Used())
+	if s.expire(now.Add(time.Minute)); s.Busy() != 1 || x.broker.memory.Used() != 1<<20 {
+		t.Errorf("%d events wait, and %d bytes are counted", s.Busy(), x.broker.memory.Used())
 	}
 }
 
@@ -63,15 +63,15 @@ func TestTheLastEventOfAnEndedStreamIsCountedUntilItIsFreed(t *testing.T) {
 		c.register(false)
 		nextFrame[*http2.DataFrame](c)
 		e := &proto.Event{TTL: int64(time.Hour), Content: make([]byte, size)}
-		x.b.streams.mu.Lock()
-		all := slices.Collect(maps.Values(x.b.streams.all))
-		x.b.streams.mu.Unlock()
+		x.broker.streams.mu.Lock()
+		all := slices.Collect(maps.Values(x.broker.streams.all))
+		x.broker.streams.mu.Unlock()
 		x.must(all[0].put(outgoing{msg: proto.AppendMatched(nil, e, 0, nil, proto.D4), at: time.Now()}))
 		nextFrame[*http2.DataFrame](c)
 		return x, c
 	}
 	lingers := func(x *testBroker) {
-		x.until("the event is counted by its exact size", func() bool { return x.b.memory.Used() > size })
+		x.until("the event is counted by its exact size", func() bool { return x.broker.memory.Used() > size })
 	}
 	t.Run("the peer reads late", func(t *testing.T) {
 		x, c := stall(t, time.Minute)
@@ -80,7 +80,7 @@ func TestTheLastEventOfAnEndedStreamIsCountedUntilItIsFreed(t *testing.T) {
 		x.must(c.WriteWindowUpdate(0, 2*size))
 		x.must(c.WriteWindowUpdate(1, 2*size))
 		nextFrame[*http2.HeadersFrame](c)
-		x.until("nothing is counted", func() bool { return x.b.memory.Used() == 0 })
+		x.until("nothing is counted", func() bool { return x.broker.memory.Used() == 0 })
 	})
 	t.Run("the connection is closed after its last stream", func(t *testing.T) {
 		x, c := stall(t, ttl)
@@ -99,6 +99,6 @@ func TestTheLastEventOfAnEndedStreamIsCountedUntilItIsFreed(t *testing.T) {
 		if err != io.EOF {
 			t.Errorf("the connection is not closed: %v", err)
 		}
-		x.until("nothing is counted", func() bool { return x.b.memory.Used() == 0 })
+		x.until("nothing is counted", func() bool { return x.broker.memory.Used() == 0 })
 	})
 }

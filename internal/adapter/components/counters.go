@@ -39,7 +39,7 @@ func (b *Broker) Counters() map[string]uint64 {
 		"componentStreams": uint64(open), "componentConnects": c.connects.Load(), "componentsRefused": c.refused.Load(),
 		"componentRequests": c.requests.Load(), "componentEvents": c.events.Load(),
 	}
-	if nc := b.o.NATS; nc != nil {
+	if nc := b.options.NATS; nc != nil {
 		all["natsConnected"] = 0
 		if nc.Connected() {
 			all["natsConnected"] = 1

@@ -66,7 +66,7 @@ var errTooLarge = errors.New("larger than the component's maximum message size")
 // isTooLarge reports whether a MatchedEvent exceeds the message limit, or the kit's read limit. The
 // caller holds mu.
 func (s *stream) isTooLarge(msg []byte) bool {
-	most := s.b.maxMessage()
+	most := s.broker.maxMessage()
 	if s.isKit {
 		most = min(most, maxKitMessage)
 	}
@@ -89,7 +89,7 @@ func (s *stream) chooseDialect(setting string, seen proto.Dialects) (env []proto
 		}
 		return nil
 	}
-	s.dialect = s.b.dialects.of(&s.id)
+	s.dialect = s.broker.dialects.of(&s.id)
 	s.learn(seen)
 	if s.learned || !s.isKit || s.id.Type != objects.TypeKubeFox {
 		return nil
@@ -124,8 +124,8 @@ func (s *stream) learn(seen proto.Dialects) {
 	if !s.learned || d != s.dialect {
 		s.dialect = d
 		s.learned = true
-		s.b.dialects.note(s.id.Group(), d)
-		s.b.dialects.note(s.key, d)
+		s.broker.dialects.note(s.id.Group(), d)
+		s.broker.dialects.note(s.key, d)
 	}
 }
 
@@ -149,8 +149,8 @@ func (s *stream) guess() {
 		other = proto.D4
 		name = "D4"
 	}
-	s.b.dialects.note(s.key, other)
-	s.b.warn(s.id.Group(), "component disconnected after its first values: if it could not read them, put the setting on its identity in components.yaml",
+	s.broker.dialects.note(s.key, other)
+	s.broker.warn(s.id.Group(), "component disconnected after its first values: if it could not read them, put the setting on its identity in components.yaml",
 		"component", s.id.Address(), "setting", "dialect: "+name)
 }
 

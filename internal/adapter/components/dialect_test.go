@@ -27,7 +27,7 @@ func TestDialectIsNotThatOfOthers(t *testing.T) {
 	x := startBroker(t, Options{})
 	x.dropsItsFirstRequest(frontend)
 	w := backend
-	w.d = proto.D3
+	w.dialect = proto.D3
 	b := x.connect(w)
 	b.respond(&received{Event: proto.Event{Context: proto.Context{Platform: "lab"}}}, 200, "", nil)
 	b.settled()

@@ -21,7 +21,7 @@ var ada = admin.Caller{User: "ada", Remote: "10.0.0.1:4711", Role: admin.RoleAdm
 // edit puts objects and deletes others.
 func (x *testBroker) edit(put string, deletes ...string) Edited {
 	x.t.Helper()
-	done, err := x.b.Edit(ada, Edit{Put: put, Delete: deletes})
+	done, err := x.broker.Edit(ada, Edit{Put: put, Delete: deletes})
 	x.must(err)
 	return done
 }
@@ -29,12 +29,12 @@ func (x *testBroker) edit(put string, deletes ...string) Edited {
 // refused is why an edit is refused; it has to leave everything as it was.
 func (x *testBroker) refused(put string, deletes ...string) string {
 	x.t.Helper()
-	generation, objects := x.core.Table().Generation(), fmt.Sprint(x.b.Objects())
-	_, err := x.b.Edit(ada, Edit{Put: put, Delete: deletes})
+	generation, objects := x.core.Table().Generation(), fmt.Sprint(x.broker.Objects())
+	_, err := x.broker.Edit(ada, Edit{Put: put, Delete: deletes})
 	if err == nil {
 		x.t.Fatalf("%s %v: was taken", put, deletes)
 	}
-	if x.core.Table().Generation() != generation || fmt.Sprint(x.b.Objects()) != objects {
+	if x.core.Table().Generation() != generation || fmt.Sprint(x.broker.Objects()) != objects {
 		x.t.Errorf("%s %v: was refused, and changed something", put, deletes)
 	}
 	return err.Error()
@@ -43,7 +43,7 @@ func (x *testBroker) refused(put string, deletes ...string) string {
 // list is the objects in force that are no file's, and those that are in no force.
 func (x *testBroker) list() string {
 	var b strings.Builder
-	for _, o := range x.b.Objects() {
+	for _, o := range x.broker.Objects() {
 		if o.Origin != "file" {
 			fmt.Fprintf(&b, "%s over=%v %s", o.Name, o.Over, o.Why)
 		}
@@ -69,7 +69,7 @@ func TestEdits(t *testing.T) {
 	if d := x.edit(second); d.Revision != 1 || d.Note != "deployment/hello-next is unchanged" {
 		t.Errorf("again: got %+v", d)
 	}
-	if d, err := x.b.Edit(ada, Edit{Put: "releases: {qa: {hello: {appDeployment: hello-next}}}", DryRun: true}); err != nil || d.Revision != 1 || len(d.Objects) != 1 {
+	if d, err := x.broker.Edit(ada, Edit{Put: "releases: {qa: {hello: {appDeployment: hello-next}}}", DryRun: true}); err != nil || d.Revision != 1 || len(d.Objects) != 1 {
 		t.Errorf("dry run: got %+v, %v", d, err)
 	}
 	x.edit("releases: {qa: {hello: {appDeployment: hello-next}}}")
@@ -84,7 +84,7 @@ func TestEdits(t *testing.T) {
 		t.Errorf("got %+v", d)
 	}
 	one := uint64(1)
-	if _, err := x.b.Edit(ada, Edit{Delete: []string{"deployment/hello-next"}, IfRevision: &one}); err == nil || !strings.Contains(err.Error(), "at revision 3, not 1") {
+	if _, err := x.broker.Edit(ada, Edit{Delete: []string{"deployment/hello-next"}, IfRevision: &one}); err == nil || !strings.Contains(err.Error(), "at revision 3, not 1") {
 		t.Errorf("at another revision: got %v", err)
 	}
 	for _, c := range []struct {
@@ -99,7 +99,7 @@ func TestEdits(t *testing.T) {
 		{"an operator and where a manifest's go", admin.Caller{User: "o", Role: admin.RoleOperator}, "manifests: {m: {httpAdapters: {a: {url: 'http://b/{{.Secrets.pw}}'}}}}", "needs role admin"},
 		{"an operator and identities", admin.Caller{User: "o", Role: admin.RoleOperator}, "components: [{name: n, hash: h}]", "needs role admin"},
 	} {
-		if _, err := x.b.Edit(c.who, Edit{Put: c.put}); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := x.broker.Edit(c.who, Edit{Put: c.put}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v", c.name, err)
 		}
 	}
@@ -139,7 +139,7 @@ func TestFileAndOperators(t *testing.T) {
 	x := startBroker(t, Options{})
 	x.hello(proto.D4)
 	x.edit("environments: {prod: {vars: {who: Operators, subPath: prod}}, extra: {vars: {a: 1}}}\nvirtualEnvironments: {extra: {environment: extra}}")
-	x.must(x.b.Use(parseObjects(t, strings.Replace(lab, "Universe", "World", 1))))
+	x.must(x.broker.Use(parseObjects(t, strings.Replace(lab, "Universe", "World", 1))))
 	if got := x.get("/prod/hello"); got != "201 Hello Operators!" {
 		t.Errorf("got %s", got)
 	}
@@ -155,7 +155,7 @@ func TestFileAndOperators(t *testing.T) {
 	x.edit("virtualEnvironments: {prod: {environment: prod}}\nreleases: {prod: {hello: {appDeployment: hello-main}}}")
 	x.edit("", "virtualEnvironment/prod")
 	without := strings.Replace(lab, "  prod: {environment: prod, vars: {n: 4}, release: {hello: {appDeployment: hello-main}}}\n", "", 1)
-	if err := x.b.Use(parseObjects(t, without)); err == nil || !strings.Contains(err.Error(), "release/prod/hello, which an operator added") {
+	if err := x.broker.Use(parseObjects(t, without)); err == nil || !strings.Contains(err.Error(), "release/prod/hello, which an operator added") {
 		t.Errorf("a file that does not go with a release: %v", err)
 	}
 	if got := x.get("/prod/hello"); got != "201 Hello World!" {
@@ -201,7 +201,7 @@ func TestObjectsOfOtherKindsAreLeftAlone(t *testing.T) {
 func TestObjectsShowNoSecrets(t *testing.T) {
 	x := startBroker(t, Options{})
 	x.edit("environments: {e: &e {vars: {v: [1]}, secrets: {s: {file: pw.txt}}}, f: *e}")
-	for _, o := range x.b.Objects() {
+	for _, o := range x.broker.Objects() {
 		if strings.Contains(o.Text, "hidden") || strings.Contains(o.Text, "-token") {
 			t.Errorf("%s shows a secret: %s", o.Name, o.Text)
 		}
@@ -316,7 +316,7 @@ func TestObjectsAreKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		x := startBrokerOn(t, table, Options{})
-		return table, x.b
+		return table, x.broker
 	}
 	table, b := open()
 	if _, err := b.Edit(ada, Edit{Put: second}); err != nil {

@@ -9,7 +9,7 @@ import (
 
 // objectEntity serves the objects at the management endpoint: viewers read entities of the type
 // object, and EDIT-OBJECTS changes them.
-type objectEntity struct{ b *Broker }
+type objectEntity struct{ broker *Broker }
 
 const editObjects = "EDIT-OBJECTS"
 
@@ -23,7 +23,7 @@ func (objectEntity) Operations() []string { return []string{editObjects} }
 
 func (x objectEntity) List() []admin.Entity {
 	list := []admin.Entity{}
-	for _, o := range x.b.Objects() {
+	for _, o := range x.broker.Objects() {
 		kind, name, _ := strings.Cut(o.Name, "/")
 		list = append(list, admin.Entity{
 			"name": o.Name, "identity": "object/" + o.Name, "kind": kind, "object": name, "origin": o.Origin, "over": o.Over, "text": o.Text, "problem": o.Why, "state": o.State,
@@ -68,7 +68,7 @@ func (x objectEntity) Operate(caller admin.Caller, operation string, a admin.Arg
 			return nil, admin.Refuse(admin.StatusBadRequest, "delete: %v", err)
 		}
 	}
-	done, err := x.b.Edit(caller, e)
+	done, err := x.broker.Edit(caller, e)
 	if err != nil {
 		return nil, err
 	}

@@ -21,11 +21,11 @@ import (
 
 // Gateway is the HTTP port whose requests become events. KubeFox calls these genesis events.
 type Gateway struct {
-	b       *Broker
-	ln      net.Listener
-	srv     *http.Server
-	limit   *forwarder.Seats
-	closing atomic.Bool
+	broker   *Broker
+	listener net.Listener
+	srv      *http.Server
+	limit    *forwarder.Seats
+	closing  atomic.Bool
 }
 
 const (
@@ -42,16 +42,16 @@ func (b *Broker) ListenHTTP(address string, t *tls.Config) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Gateway{b: b, limit: b.node.Seats()}
-	g.ln = listen.Limit(ln, g.limit.Take, g.limit.Leave)
+	g := &Gateway{broker: b, limit: b.node.Seats()}
+	g.listener = listen.Limit(ln, g.limit.Take, g.limit.Leave)
 	if t != nil {
-		g.ln = tls.NewListener(g.ln, t)
+		g.listener = tls.NewListener(g.listener, t)
 	}
 	g.srv = &http.Server{
 		Handler:                      g,
 		ReadHeaderTimeout:            10 * time.Second,
-		ReadTimeout:                  b.o.TTL + readGrace,
-		WriteTimeout:                 b.o.TTL + time.Minute, // drops a client that does not read
+		ReadTimeout:                  b.options.TTL + readGrace,
+		WriteTimeout:                 b.options.TTL + time.Minute, // drops a client that does not read
 		IdleTimeout:                  2 * time.Minute,
 		MaxHeaderBytes:               1 << 20,
 		DisableGeneralOptionsHandler: true, // components answer OPTIONS
@@ -62,23 +62,23 @@ func (b *Broker) ListenHTTP(address string, t *tls.Config) (*Gateway, error) {
 }
 
 // Addr returns the address that was bound.
-func (g *Gateway) Addr() net.Addr { return g.ln.Addr() }
+func (g *Gateway) Addr() net.Addr { return g.listener.Addr() }
 
 // Serve answers requests until Close.
 func (g *Gateway) Serve() error {
-	if err := g.srv.Serve(g.ln); !errors.Is(err, http.ErrServerClosed) {
+	if err := g.srv.Serve(g.listener); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
 // StopListening closes the port, and leaves its connections open. Serve then returns net.ErrClosed.
-func (g *Gateway) StopListening() { g.ln.Close() }
+func (g *Gateway) StopListening() { g.listener.Close() }
 
 // Close closes the port. Requests in progress have until ctx ends.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.closing.Store(true)
-	defer g.ln.Close() // in case Serve was never called
+	defer g.listener.Close() // in case Serve was never called
 	if g.srv.Shutdown(ctx) == nil {
 		return nil
 	}
@@ -87,8 +87,8 @@ func (g *Gateway) Close(ctx context.Context) error {
 
 // ServeHTTP sends the request as an event, and answers it with the response.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	b := g.b
-	deadline := time.Now().Add(b.o.TTL)
+	b := g.broker
+	deadline := time.Now().Add(b.options.TTL)
 	b.count.requests.Add(1)
 	if len(r.TransferEncoding) > 0 || !r.ProtoAtLeast(1, 1) {
 		// A proxy may have seen such a request end elsewhere (RFC 9112, 6.1). net/http hides both a
@@ -123,7 +123,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.finders.Put(finder)
 
 	x := reply{failure: errClientGone} // This result stands if awaitReply aborts the handler.
-	defer func() { trace.endByReply(x, b.o.ExpiredStatus) }()
+	defer func() { trace.endByReply(x, b.options.ExpiredStatus) }()
 	x = g.awaitReply(r, replies, deadline)
 	b.writeReply(w, r, id, x)
 }
@@ -164,15 +164,15 @@ func (b *Broker) readBody(w http.ResponseWriter, r *http.Request) ([]byte, *Fail
 	if r.Body == nil || r.Body == http.NoBody {
 		return nil, nil
 	}
-	if r.ContentLength > int64(b.o.MaxEvent) {
+	if r.ContentLength > int64(b.options.MaxEvent) {
 		return nil, fail(codeContentTooLarge, "")
 	}
 	c := http.NewResponseController(w)
-	end := time.Now().Add(b.o.TTL)
+	end := time.Now().Add(b.options.TTL)
 	c.SetReadDeadline(end)
 	ctx, cancel := context.WithDeadline(r.Context(), end)
 	defer cancel()
-	body, err := b.memory.ReadAll(ctx, io.LimitReader(r.Body, int64(b.o.MaxEvent)+1), r.ContentLength, b.o.MaxEvent+1)
+	body, err := b.memory.ReadAll(ctx, io.LimitReader(r.Body, int64(b.options.MaxEvent)+1), r.ContentLength, b.options.MaxEvent+1)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
 		return nil, fail(codeTimeout, "")
@@ -180,7 +180,7 @@ func (b *Broker) readBody(w http.ResponseWriter, r *http.Request) ([]byte, *Fail
 		return nil, fail(codeInvalid, "the body could not be read")
 	}
 	c.SetReadDeadline(end.Add(readGrace)) // later reads only detect that the client is gone
-	if len(body) > b.o.MaxEvent {
+	if len(body) > b.options.MaxEvent {
 		return nil, fail(codeContentTooLarge, "")
 	}
 	return body, nil

@@ -40,10 +40,10 @@ const (
 
 // Server is the gRPC port to which components connect.
 type Server struct {
-	b     *Broker
-	ln    net.Listener
-	grpc  *grpc.Server
-	conns connSet
+	broker   *Broker
+	listener net.Listener
+	grpc     *grpc.Server
+	conns    connSet
 
 	// loops counts the readers and writers of streams. They outlive their handler by a moment,
 	// because only the handler's return interrupts a blocked read or write.
@@ -73,27 +73,27 @@ func (b *Broker) Listen(address string, t *tls.Config) (*Server, error) {
 		t.NextProtos = []string{"h2"}
 		options = append(options, grpc.Creds(serverTLS{credentials.NewTLS(t), t, b.log}))
 	}
-	s := &Server{b: b, grpc: grpc.NewServer(options...)}
+	s := &Server{broker: b, grpc: grpc.NewServer(options...)}
 	s.conns = connSet{limit: b.node.Seats(), open: map[net.Addr]*grpcConn{}}
-	s.ln = listen.Limit(ln, s.conns.add, s.conns.remove)
+	s.listener = listen.Limit(ln, s.conns.add, s.conns.remove)
 	brokerpb.RegisterBrokerServer(s.grpc, brokerService{server: s})
 	reflection.Register(listedServices{s.grpc, s.grpc.GetServiceInfo()})
 	return s, nil
 }
 
 // Addr returns the address that was bound.
-func (s *Server) Addr() net.Addr { return s.ln.Addr() }
+func (s *Server) Addr() net.Addr { return s.listener.Addr() }
 
 // Serve accepts connections until Close.
 func (s *Server) Serve() error {
-	if err := s.grpc.Serve(s.ln); !errors.Is(err, grpc.ErrServerStopped) {
+	if err := s.grpc.Serve(s.listener); !errors.Is(err, grpc.ErrServerStopped) {
 		return err
 	}
 	return nil
 }
 
 // StopListening closes the port, and leaves its connections open. Serve then returns net.ErrClosed.
-func (s *Server) StopListening() { s.ln.Close() }
+func (s *Server) StopListening() { s.listener.Close() }
 
 // Close closes the port and its connections. Call [Broker.Close] first, which ends the streams.
 func (s *Server) Close(ctx context.Context) {
@@ -101,7 +101,7 @@ func (s *Server) Close(ctx context.Context) {
 	defer cancel()
 	defer context.AfterFunc(ctx, s.conns.closeAll)()
 	s.grpc.GracefulStop()
-	s.ln.Close() // in case Serve was never called
+	s.listener.Close() // in case Serve was never called
 	s.loops.Wait()
 }
 
@@ -112,7 +112,7 @@ type brokerService struct {
 }
 
 func (x brokerService) Subscribe(ss brokerpb.Broker_SubscribeServer) error {
-	b := x.server.b
+	b := x.server.broker
 	g, err := newGRPCStream(ss, &x.server.conns, b.maxMessage(), b.memory)
 	if err != nil {
 		return err

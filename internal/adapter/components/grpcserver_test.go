@@ -144,7 +144,7 @@ func TestAStreamEndsAtItsGRPCTimeout(t *testing.T) {
 	c.subscribe("grpc-timeout", "100m")
 	c.register(false)
 	nextFrame[*http2.RSTStreamFrame](c)
-	x.until("the stream is gone", func() bool { return len(x.b.Streams(1)) == 0 })
+	x.until("the stream is gone", func() bool { return len(x.broker.Streams(1)) == 0 })
 }
 
 func TestBadMessagesEndTheStream(t *testing.T) {
@@ -199,9 +199,9 @@ func TestAPartlyReceivedMessageIsCounted(t *testing.T) {
 	for range 12 {
 		c.WriteData(1, false, make([]byte, 16<<10))
 	}
-	x.until("the message is counted", func() bool { return x.b.memory.Used() >= 12*16<<10 })
+	x.until("the message is counted", func() bool { return x.broker.memory.Used() >= 12*16<<10 })
 	c.WriteRSTStream(1, http2.ErrCodeCancel)
-	x.until("nothing is counted", func() bool { return x.b.memory.Used() == 0 })
+	x.until("nothing is counted", func() bool { return x.broker.memory.Used() == 0 })
 }
 
 // The client never opens its window, so the event stays with grpc-go.
@@ -214,18 +214,18 @@ func TestALargeEventIsCountedUntilItIsWritten(t *testing.T) {
 	nextFrame[*http2.DataFrame](c)
 	fmt.Fprintf(x.dialTCP(x.http), "POST /prod/hello HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", 1<<20, make([]byte, 1<<20))
 	nextFrame[*http2.DataFrame](c)
-	if used, streams := x.b.memory.Used(), x.b.Streams(1); used < 1<<20 || streams[0].Waiting != 1 {
+	if used, streams := x.broker.memory.Used(), x.broker.Streams(1); used < 1<<20 || streams[0].Waiting != 1 {
 		t.Errorf("%d bytes are counted for %+v", used, streams)
 	}
 	c.WriteRSTStream(1, http2.ErrCodeCancel)
-	x.until("nothing is counted", func() bool { return x.b.memory.Used() == 0 })
+	x.until("nothing is counted", func() bool { return x.broker.memory.Used() == 0 })
 }
 
 // grpc-go alone would wait for the handshake's timeout.
 func TestCloseInterruptsAHandshake(t *testing.T) {
 	t.Parallel()
 	x := startBroker(t, Options{})
-	s, err := x.b.Listen("127.0.0.1:0", nil)
+	s, err := x.broker.Listen("127.0.0.1:0", nil)
 	x.must(err)
 	served := make(chan error)
 	go func() { served <- s.Serve() }()
@@ -244,7 +244,7 @@ func TestCloseInterruptsAHandshake(t *testing.T) {
 func TestAClientWithoutALPNIsServed(t *testing.T) {
 	t.Parallel()
 	x, ca := startBroker(t, Options{}), newSelfSigned(t)
-	s, err := x.b.Listen("127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{ca.pair("broker")}})
+	s, err := x.broker.Listen("127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{ca.pair("broker")}})
 	x.must(err)
 	go s.Serve()
 	t.Cleanup(func() { s.Close(context.Background()) })
@@ -255,7 +255,7 @@ func TestAClientWithoutALPNIsServed(t *testing.T) {
 	c.subscribe()
 	c.register(false)
 	nextFrame[*http2.DataFrame](c)
-	if streams := x.b.Streams(1); len(streams) != 1 || !streams[0].Secure {
+	if streams := x.broker.Streams(1); len(streams) != 1 || !streams[0].Secure {
 		t.Errorf("got %+v", streams)
 	}
 }

@@ -159,7 +159,7 @@ func (g *grpcStream) send(msg []byte) error {
 		return g.ss.SendMsg(m)
 	}
 	g.marked = g.sent
-	m := &mark{g: g, end: g.sent, bytes: slices.Grow(msg, max(minMark-len(msg), 0)), freed: make(chan struct{})}
+	m := &mark{stream: g, end: g.sent, bytes: slices.Grow(msg, max(minMark-len(msg), 0)), freed: make(chan struct{})}
 	if err := g.ss.SendMsg(mem.NewBuffer(&m.bytes, m)); err != nil || len(msg) <= memory.Light {
 		return err
 	}
@@ -199,15 +199,15 @@ func (g *grpcStream) linger(timeout time.Duration) {
 // mark is a message that reports when grpc-go has written it. It is the mem.BufferPool of its own
 // buffer.
 type mark struct {
-	g     *grpcStream
-	end   int64 // grpcStream.sent after this message
-	bytes []byte
-	freed chan struct{}
+	stream *grpcStream
+	end    int64 // grpcStream.sent after this message
+	bytes  []byte
+	freed  chan struct{}
 }
 
 func (*mark) Get(n int) *[]byte { return new(make([]byte, n)) }
 
 func (m *mark) Put(*[]byte) {
-	m.g.written.Store(m.end)
+	m.stream.written.Store(m.end)
 	close(m.freed)
 }

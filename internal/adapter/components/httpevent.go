@@ -108,7 +108,7 @@ func (b *Broker) writeFailure(w http.ResponseWriter, f *Failure) {
 	status := f.HTTP
 	text := f.Error()
 	if f.Code == codeTimeout {
-		status = b.o.ExpiredStatus
+		status = b.options.ExpiredStatus
 		text = "time out"
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")

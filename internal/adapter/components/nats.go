@@ -50,8 +50,8 @@ const (
 // announcements. Every group then has a route, and the NATS server reports when a subject has no
 // subscriber.
 type others struct {
-	b       *Broker
-	nc      *nats.Conn
+	broker  *Broker
+	conn    *nats.Conn
 	changed chan struct{} // signals that the local groups have changed; capacity 1
 	echoed  chan struct{} // signals that this broker received its own heartbeat; capacity 1
 	awaited awaited
@@ -93,7 +93,7 @@ type natsSource struct{}
 
 // joinNATS connects the broker to other brokers through NATS.
 func (b *Broker) joinNATS(nc *nats.Conn) error {
-	o := &others{b: b, nc: nc, changed: make(chan struct{}, 1), echoed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
+	o := &others{broker: b, conn: nc, changed: make(chan struct{}, 1), echoed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
 	o.awaited = awaited{wake: make(chan struct{}, 1), all: map[string]published{}}
 	in := b.newInletOf(natsSource{})
 	f := rules.NewFinder()
@@ -133,47 +133,47 @@ func (b *Broker) joinNATS(nc *nats.Conn) error {
 // because NATS may have lost its data.
 func (o *others) run() {
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: beat}
-	for said := ""; !o.b.o.Current; {
+	for said := ""; !o.broker.options.Current; {
 		began := time.Now()
 		err := o.session()
-		if o.b.ctx.Err() != nil {
+		if o.broker.ctx.Err() != nil {
 			break
 		}
 		if err != nil && !errors.Is(err, context.Canceled) && err.Error() != said {
 			said = err.Error()
-			o.b.log.Warn("nats: failed to notify the other brokers", "error", err)
+			o.broker.log.Warn("nats: failed to notify the other brokers", "error", err)
 		}
-		if !o.nc.Connected() {
+		if !o.conn.Connected() {
 			o.forgetLifeless(time.Now())
 		}
 		if time.Since(began) > beat {
 			retry.Reset()
 		}
-		retry.Wait(o.b.ctx)
+		retry.Wait(o.broker.ctx)
 	}
-	<-o.b.ctx.Done()
+	<-o.broker.ctx.Done()
 	o.stopAll()
-	if o.serving == nil || !o.nc.Connected() {
+	if o.serving == nil || !o.conn.Connected() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	if err := o.serving.Delete(ctx, o.b.id.ID); err != nil {
-		o.b.log.Debug("nats: failed to notify the other brokers of the shutdown", "error", err)
+	if err := o.serving.Delete(ctx, o.broker.id.ID); err != nil {
+		o.broker.log.Debug("nats: failed to notify the other brokers of the shutdown", "error", err)
 	}
 }
 
 // session creates any missing stream or bucket, and subscribes all local groups. It then exchanges
 // announcements until something fails or NATS may have lost data.
 func (o *others) session() error {
-	ctx, cancel := context.WithCancel(o.b.ctx)
+	ctx, cancel := context.WithCancel(o.broker.ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
 	watching.Go(func() {
 		select {
 		case <-ctx.Done():
-		case <-o.nc.Upsets():
+		case <-o.conn.Upsets():
 			cancel()
 		}
 	})
@@ -195,14 +195,14 @@ func (o *others) session() error {
 func (o *others) open(ctx context.Context) (stream string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, opening)
 	defer cancel()
-	events := nats.Stream{Names: []string{eventStream, spareStream}, Subject: groupSubjects + ">", MaxAge: max(o.b.o.TTL, time.Second), MaxBytes: 1 << 30}
-	if stream, err = o.nc.EnsureStream(ctx, events); err != nil {
+	events := nats.Stream{Names: []string{eventStream, spareStream}, Subject: groupSubjects + ">", MaxAge: max(o.broker.options.TTL, time.Second), MaxBytes: 1 << 30}
+	if stream, err = o.conn.EnsureStream(ctx, events); err != nil {
 		return "", fmt.Errorf("stream %s: %w", cmp.Or(stream, eventStream), err)
 	}
-	if o.known, err = o.nc.Bucket(ctx, registrations, registrationLife); err != nil {
+	if o.known, err = o.conn.Bucket(ctx, registrations, registrationLife); err != nil {
 		return "", fmt.Errorf("bucket %s: %w", registrations, err)
 	}
-	if o.serving, err = o.nc.Bucket(ctx, servings, lifeless); err != nil {
+	if o.serving, err = o.conn.Bucket(ctx, servings, lifeless); err != nil {
 		return "", fmt.Errorf("bucket %s: %w", servings, err)
 	}
 	return stream, nil
@@ -226,7 +226,7 @@ func (o *others) compareClocks(ctx context.Context) error {
 func (o *others) watch(ctx context.Context, bucket *nats.Bucket, changed func(key string, value []byte)) {
 	for ctx.Err() == nil {
 		if err := bucket.Watch(ctx, changed); err != nil && ctx.Err() == nil {
-			o.b.log.Warn("nats: failed to watch a bucket", "error", err)
+			o.broker.log.Warn("nats: failed to watch a bucket", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -247,7 +247,7 @@ func (o *others) takeAll(stream string) {
 		}
 		g.sub = nil
 		g.told = time.Time{}
-		o.b.start(func() { o.take(g) })
+		o.broker.start(func() { o.take(g) })
 	}
 	o.mu.Unlock()
 	for _, s := range stop {
@@ -281,10 +281,10 @@ func (o *others) tell(ctx context.Context) error {
 }
 
 // subject returns the NATS subject of a group.
-func (o *others) subject(c *proto.Component) string { return o.b.groupSubjects() + c.Subject() }
+func (o *others) subject(c *proto.Component) string { return o.broker.groupSubjects() + c.Subject() }
 
 func (b *Broker) groupSubjects() string {
-	if b.o.Current {
+	if b.options.Current {
 		return currentSubjects
 	}
 	return groupSubjects
@@ -293,7 +293,7 @@ func (b *Broker) groupSubjects() string {
 // groupRows returns a route for every possible group. It returns nil unless Options.Current is set,
 // in which case brokers do not announce their groups.
 func (b *Broker) groupRows(o *objects.Objects) (rows []routetable.Route) {
-	if b.o.NATS == nil || !b.o.Current {
+	if b.options.NATS == nil || !b.options.Current {
 		return nil
 	}
 	for _, id := range o.Groups() {
@@ -341,7 +341,7 @@ func (o *others) put(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, opening)
 	defer cancel()
-	if err := o.serving.Heartbeat(ctx, o.b.id.ID, text); err != nil {
+	if err := o.serving.Heartbeat(ctx, o.broker.id.ID, text); err != nil {
 		return err
 	}
 	for _, g := range served {
@@ -352,7 +352,7 @@ func (o *others) put(ctx context.Context) error {
 
 // noteServing turns another broker's announcement into routes.
 func (o *others) noteServing(broker string, value []byte) {
-	if broker == o.b.id.ID {
+	if broker == o.broker.id.ID {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.echo = time.Now()
@@ -385,14 +385,14 @@ func (o *others) noteServing(broker string, value []byte) {
 	if o.isAsserted(&command) {
 		return
 	}
-	if _, err := o.b.core.Do(caller, command); err != nil {
-		o.b.log.Warn("failed to add the routes of another broker", "broker", broker, "error", err)
+	if _, err := o.broker.core.Do(caller, command); err != nil {
+		o.broker.log.Warn("failed to add the routes of another broker", "broker", broker, "error", err)
 	}
 }
 
 // isAsserted reports whether the table already has exactly the command's routes.
 func (o *others) isAsserted(command *admin.Renew) bool {
-	s := o.b.core.Table().Snapshot()
+	s := o.broker.core.Table().Snapshot()
 	for _, r := range command.Rows {
 		if s.Find(r.Pattern, r.Address, r.Origin) == nil {
 			return false
@@ -435,7 +435,7 @@ func (o *others) forgetLifeless(now time.Time) {
 // forget removes the routes of the brokers until their next announcement.
 func (o *others) forget(gone []string) {
 	for _, broker := range gone {
-		o.b.log.Warn("peer broker disconnected", "broker", broker)
+		o.broker.log.Warn("peer broker disconnected", "broker", broker)
 		o.noteServing(broker, nil)
 	}
 }
@@ -486,9 +486,9 @@ func (o *others) noteRegistration(_ string, value []byte) {
 		return
 	}
 	id := proto.Component{App: r.App, Name: r.Name, Hash: r.Hash}
-	if o.b.registry.note(&id, r.Definition) {
-		if err := o.b.refresh(); err != nil {
-			o.b.log.Warn("invalid routes in a registration", "component", id.Group(), "error", err)
+	if o.broker.registry.note(&id, r.Definition) {
+		if err := o.broker.refresh(); err != nil {
+			o.broker.log.Warn("invalid routes in a registration", "component", id.Group(), "error", err)
 		}
 	}
 }

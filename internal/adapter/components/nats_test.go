@@ -69,7 +69,7 @@ func TestThreeBrokers(t *testing.T) {
 	// A failure at the far broker comes back.
 	without := parseObjects(t, lab)
 	delete(without.Deployments, "hello-main")
-	two.must(two.b.Use(without))
+	two.must(two.broker.Use(without))
 	base := &proto.Event{ID: proto.NewID(), TTL: int64(10 * time.Second), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}
 	if got := errorOf(f.request(f.child(base, "backend"))); got != `404 not found: AppDeployment "hello-main" not found` {
 		t.Errorf("got %s", got)
@@ -174,7 +174,7 @@ func TestABrokerIsKilled(t *testing.T) {
 				if i == 20 {
 					select {
 					case killed <- struct{}{}:
-						one.b.o.NATS.Close() // the broker is cut off without a word
+						one.broker.options.NATS.Close() // the broker is cut off without a word
 					default:
 					}
 				}
@@ -200,7 +200,7 @@ func TestCurrentSubjects(t *testing.T) {
 func takesPart(t *testing.T, d proto.Dialect) {
 	list := together(t, 2, Options{TTL: time.Minute, Current: true, Between: d})
 	web, one := list[0], list[1]
-	nc := web.b.o.NATS
+	nc := web.broker.options.NATS
 	if got := web.get("/prod/hello"); got != "502 component gone" {
 		t.Errorf("nobody takes the subject: got %s", got)
 	}
@@ -219,7 +219,7 @@ func takesPart(t *testing.T, d proto.Dialect) {
 		if err == nil && e.TTL <= 0 {
 			return
 		}
-		if err != nil || seen.D3 && d != proto.D3 || seen.D4 && d != proto.D4 || seen == (proto.Dialects{}) || m.Header("ce_id") != e.ID || e.Source.BrokerID != one.b.id.ID || e.Target.ID != "" {
+		if err != nil || seen.D3 && d != proto.D3 || seen.D4 && d != proto.D4 || seen == (proto.Dialects{}) || m.Header("ce_id") != e.ID || e.Source.BrokerID != one.broker.id.ID || e.Target.ID != "" {
 			t.Errorf("%+v %v, header %s", e, err, m.Header("ce_id"))
 		}
 		answer := proto.Event{
@@ -285,8 +285,8 @@ func TestNATSIsAway(t *testing.T) {
 			f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
 			web.knows("hello/frontend@aaaaaaa", 1)
 			web.until("the frontend is there", func() bool { return web.get("/prod/hello") == "200 ok" })
-			server.b.o.NATS.Close()
-			web.until("NATS is away", func() bool { return !web.b.o.NATS.Connected() })
+			server.broker.options.NATS.Close()
+			web.until("NATS is away", func() bool { return !web.broker.options.NATS.Connected() })
 			if got := web.get("/prod/hello"); got != "502 broker unavailable" && got != "502 component gone" {
 				t.Errorf("got %s", got)
 			}
@@ -304,7 +304,7 @@ func TestSecretsStayOutOfNATS(t *testing.T) {
 	x.knows("httpsrv@debug", 2)
 	_, err := x.core.Do(caller, admin.Withdraw{Origin: "grpc:" + a.id.Key()})
 	x.must(err)
-	sub, err := list[1].b.o.NATS.Subscribe(groupSubjects+">", "eve", func(m *nats.Message) { t.Errorf("NATS has %q", m.Data) })
+	sub, err := list[1].broker.options.NATS.Subscribe(groupSubjects+">", "eve", func(m *nats.Message) { t.Errorf("NATS has %q", m.Data) })
 	x.must(err)
 	defer sub.Stop()
 	e := f.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "echo")
@@ -318,7 +318,7 @@ func TestSecretsStayOutOfNATS(t *testing.T) {
 func TestRegistrationWithoutRoutes(t *testing.T) {
 	list := together(t, 2, Options{Objects: parseObjects(t, strings.Replace(lab, ", envVarSchema: {who: {required: true}, n: {type: Number}}", "", 1))})
 	env := func(x *testBroker) []proto.Entry {
-		c, _ := x.b.context(contextKey{environment: "qa", deployment: "hello-main"}, time.Now())
+		c, _ := x.broker.context(contextKey{environment: "qa", deployment: "hello-main"}, time.Now())
 		return c.env["backend"]
 	}
 	for _, x := range list {
@@ -363,7 +363,7 @@ func TestARefusalOfJetStreamIsAnsweredAtOnce(t *testing.T) {
 	for limit, want := range map[string]int{`"max_msg_size":10000`: 413, `"max_bytes":10000,"discard":"new"`: 502} {
 		updated := make(chan error, 1)
 		config := `{"name":"EVENTS","subjects":["evt.js.>"],"retention":"interest","storage":"memory",` + limit + `}`
-		web.must(web.b.o.NATS.Store("$JS.API.STREAM.UPDATE.EVENTS", "", []byte(config), func(err error) { updated <- err }))
+		web.must(web.broker.options.NATS.Store("$JS.API.STREAM.UPDATE.EVENTS", "", []byte(config), func(err error) { updated <- err }))
 		web.must(<-updated)
 		if code, text, _ := web.do("POST", "/prod/hello", strings.Repeat("x", 20_000)); code != want {
 			t.Errorf("%s: got %d %s, want %d", limit, code, text, want)

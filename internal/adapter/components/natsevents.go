@@ -18,7 +18,7 @@ import (
 func (o *others) handle(in *inlet, f *rules.Finder, m *nats.Message) {
 	e := &proto.Event{}
 	if _, err := e.Parse(bytes.Clone(m.Data)); err != nil {
-		o.b.warn(m.Subject, "nats: message is not a valid event", "subject", m.Subject)
+		o.broker.warn(m.Subject, "nats: message is not a valid event", "subject", m.Subject)
 		m.Done(true)
 		return
 	}
@@ -27,27 +27,27 @@ func (o *others) handle(in *inlet, f *rules.Finder, m *nats.Message) {
 		m.Done(true)
 		return
 	case e.Category == proto.Response:
-		o.b.responding.Add(1)
-		defer o.b.responding.Add(-1)
+		o.broker.responding.Add(1)
+		defer o.broker.responding.Add(-1)
 		o.awaited.drop(e.ParentID)
 	// our own event came back, so its response will not use NATS
-	case e.Source.BrokerID == o.b.id.ID:
+	case e.Source.BrokerID == o.broker.id.ID:
 		o.awaited.drop(e.ID)
 	}
 	if !m.At.IsZero() {
-		e.TTL -= int64(max(time.Since(m.At)+o.nc.Skew(), 0))
+		e.TTL -= int64(max(time.Since(m.At)+o.conn.Skew(), 0))
 		if e.TTL <= 0 {
-			o.b.warn(m.Subject, "nats: an event expired before it arrived", "subject", m.Subject)
+			o.broker.warn(m.Subject, "nats: an event expired before it arrived", "subject", m.Subject)
 		}
 	}
-	o.b.send(in, f, e, viaNATS, natsSender{o, m})
+	o.broker.send(in, f, e, viaNATS, natsSender{o, m})
 	in.flush()
 }
 
 // natsSender receives the outcome of an event that arrived by NATS.
 type natsSender struct {
-	o *others
-	m *nats.Message
+	others  *others
+	message *nats.Message
 }
 
 // maxTries is how many brokers an event is offered to.
@@ -64,23 +64,23 @@ func (s natsSender) answer(e *proto.Event, f *Failure) {
 	if f != nil && (f.Code == codeComponentGone || f.Code == codeBrokerUnavailable) && e.TTL > 0 && s.offer(e, f) {
 		return
 	}
-	s.m.Done(true)
+	s.message.Done(true)
 	s.refuse(e, f)
 }
 
 // offer offers the event to another broker, if one may exist and the retry limit is not reached.
 func (s natsSender) offer(e *proto.Event, f *Failure) bool {
 	switch {
-	case s.m.Tries > 0 && s.m.Tries < maxTries && s.o.b.hasRows(&e.Target):
-		s.m.Done(false)
+	case s.message.Tries > 0 && s.message.Tries < maxTries && s.others.broker.hasRows(&e.Target):
+		s.message.Done(false)
 		return true
-	case s.o.b.o.Current && s.m.Header(again[0]) == "" && strings.HasPrefix(s.m.Subject, currentSubjects):
-		err := s.o.nc.Post(s.m.Subject, e.ID, again, s.m.Data, func(err error) {
+	case s.others.broker.options.Current && s.message.Header(again[0]) == "" && strings.HasPrefix(s.message.Subject, currentSubjects):
+		err := s.others.conn.Post(s.message.Subject, e.ID, again, s.message.Data, func(err error) {
 			if err != nil {
 				s.refuse(e, f)
 			}
 		})
-		return err == nil && s.o.nc.Ask() == nil
+		return err == nil && s.others.conn.Ask() == nil
 	}
 	return false
 }
@@ -90,7 +90,7 @@ func (s natsSender) refuse(e *proto.Event, f *Failure) {
 	if f == nil || e.Category != proto.Request || f.Code == codeTimeout || e.Source.BrokerID == "" {
 		return
 	}
-	s.o.publish(brokerSubjects+e.Source.BrokerID, s.o.b.errorEvent(e, f))
+	s.others.publish(brokerSubjects+e.Source.BrokerID, s.others.broker.errorEvent(e, f))
 }
 
 // hasRows reports whether a route leads to a replica of the component, here or at another broker.
@@ -100,23 +100,23 @@ func (b *Broker) hasRows(c *proto.Component) bool {
 
 // publish publishes a response. A response that is too large is replaced with an error event.
 func (o *others) publish(subject string, e *proto.Event) error {
-	if err := o.nc.Publish(subject, e.ID, e.Append(nil, o.b.o.Between)); !errors.Is(err, nats.ErrTooLarge) {
+	if err := o.conn.Publish(subject, e.ID, e.Append(nil, o.broker.options.Between)); !errors.Is(err, nats.ErrTooLarge) {
 		return err
 	}
 	become(e, o.tooLarge(e))
-	return o.nc.Publish(subject, e.ID, e.Append(nil, o.b.o.Between))
+	return o.conn.Publish(subject, e.ID, e.Append(nil, o.broker.options.Between))
 }
 
 // tooLarge logs and returns the failure for an event that exceeds NATS's size limit.
 func (o *others) tooLarge(e *proto.Event) *Failure {
 	f := fail(codeContentTooLarge, "larger than the max_payload of NATS")
-	o.b.warnOfEvent(&e.Source, f)
+	o.broker.warnOfEvent(&e.Source, f)
 	return f
 }
 
 // Outlet finds the outlet of a subject. It is the broker's part of forwarder.Scheme.
 func (o *others) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
-	if !strings.HasPrefix(hop.Name, o.b.groupSubjects()) {
+	if !strings.HasPrefix(hop.Name, o.broker.groupSubjects()) {
 		return nil
 	}
 	_, probeAt := o.servers(hop.Name)
@@ -125,8 +125,8 @@ func (o *others) Outlet(hop *routetable.Hop, _ *routetable.Route, _ string) forw
 
 // subject is an outlet that publishes to a NATS subject. Values for the same subject compare equal.
 type subject struct {
-	o    *others
-	name string
+	others *others
+	name   string
 	// known reports whether the subject's consumers can be probed. It is false if only an
 	// operator's route leads to the subject.
 	known bool
@@ -138,14 +138,14 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 	if !s.Present() {
 		return 0, forwarder.ErrGone
 	}
-	if s.o.b.o.Current {
-		defer s.o.nc.Ask()
+	if s.others.broker.options.Current {
+		defer s.others.conn.Ask()
 	}
 	for _, c := range batch {
 		if _, back := c.Message().Source().(natsSource); back {
 			return taken, forwarder.ErrGone
 		}
-		data, ok := s.o.b.tickets.data(c.Message())
+		data, ok := s.others.broker.tickets.data(c.Message())
 		if !ok {
 			c.Settle(forwarder.Rejected(wire.CondNotImplemented, "not an event of a component"))
 			taken++
@@ -156,18 +156,18 @@ func (s subject) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 		if _, err := e.Parse(event); err != nil {
 			return taken, forwarder.ErrGone
 		}
-		if s.o.b.o.Between != proto.D4 {
-			event = e.Append(nil, s.o.b.o.Between)
+		if s.others.broker.options.Between != proto.D4 {
+			event = e.Append(nil, s.others.broker.options.Between)
 		}
 		if s.known {
-			s.o.awaited.add(data, s.name, time.Now())
+			s.others.awaited.add(data, s.name, time.Now())
 		}
 		if err := s.publish(c, e.ID, event); err != nil {
-			s.o.awaited.drop(e.ID)
+			s.others.awaited.drop(e.ID)
 			if !errors.Is(err, nats.ErrTooLarge) {
 				return taken, forwarder.ErrGone
 			}
-			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, s.o.tooLarge(&e).Cause))
+			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, s.others.tooLarge(&e).Cause))
 		}
 		taken++
 	}
@@ -182,31 +182,31 @@ func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
 	c.Keep()
 	settle := func(err error) {
 		if err != nil {
-			s.o.awaited.drop(id)
+			s.others.awaited.drop(id)
 		}
 		switch {
 		case err == nil:
 			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
-		case errors.Is(err, nats.ErrNobody) && s.o.b.o.Current:
+		case errors.Is(err, nats.ErrNobody) && s.others.broker.options.Current:
 			c.Settle(forwarder.Rejected(wire.CondNotFound, err.Error()))
 		case errors.Is(err, nats.ErrTooLarge):
-			s.o.b.warn(s.name+err.Error(), "nats: an event is too large for JetStream", "subject", s.name, "bytes", size, "error", err)
+			s.others.broker.warn(s.name+err.Error(), "nats: an event is too large for JetStream", "subject", s.name, "bytes", size, "error", err)
 			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, "larger than the NATS stream's maximum message size"))
 		case errors.Is(err, nats.ErrRefused):
-			s.o.b.warn(s.name+err.Error(), "nats: an event was not stored", "subject", s.name, "error", err)
+			s.others.broker.warn(s.name+err.Error(), "nats: an event was not stored", "subject", s.name, "error", err)
 			fallthrough
 		default:
 			c.Settle(forwarder.Outcome{Kind: wire.Released})
 		}
 	}
-	if s.o.b.o.Current {
-		return s.o.nc.Post(s.name, id, [2]string{}, event, settle)
+	if s.others.broker.options.Current {
+		return s.others.conn.Post(s.name, id, [2]string{}, event, settle)
 	}
-	return s.o.nc.Store(s.name, id, event, settle)
+	return s.others.conn.Store(s.name, id, event, settle)
 }
 
 // Present reports whether NATS is connected.
-func (s subject) Present() bool { return s.o.nc.Connected() }
+func (s subject) Present() bool { return s.others.conn.Connected() }
 
 // Busy returns 0, because NATS does its own queueing.
 func (s subject) Busy() int { return 0 }

@@ -32,18 +32,18 @@ func (o *others) join(id proto.Component, def *objects.Component) {
 		g.def = def
 		g.told = time.Time{}
 	}
-	take := g.replicas == 1 && (o.begun || o.b.o.Current)
+	take := g.replicas == 1 && (o.begun || o.broker.options.Current)
 	o.mu.Unlock()
 	o.poke()
 	if take {
-		o.b.start(func() { o.take(g) })
+		o.broker.start(func() { o.take(g) })
 	}
-	if !o.nc.Connected() {
+	if !o.conn.Connected() {
 		return
 	}
 	select {
 	case <-g.announced:
-	case <-o.b.ctx.Done():
+	case <-o.broker.ctx.Done():
 	case <-time.After(maxAnnouncing):
 	}
 }
@@ -53,7 +53,7 @@ func (o *others) take(g *group) {
 	if !o.mayTake(g) {
 		return
 	}
-	in := o.b.newInletOf(natsSource{})
+	in := o.broker.newInletOf(natsSource{})
 	f := rules.NewFinder()
 	mu := &sync.Mutex{}
 	handle := func(m *nats.Message) {
@@ -67,23 +67,23 @@ func (o *others) take(g *group) {
 			return
 		}
 		select {
-		case <-o.b.ctx.Done():
+		case <-o.broker.ctx.Done():
 		case <-time.After(beat):
 		}
 	}
 }
 
 func (o *others) subscribe(g *group, handle func(*nats.Message)) (*nats.Subscription, error) {
-	if o.b.o.Current {
-		return o.nc.Subscribe(o.subject(&g.id), g.id.Group(), handle)
+	if o.broker.options.Current {
+		return o.conn.Subscribe(o.subject(&g.id), g.id.Group(), handle)
 	}
-	ctx, cancel := context.WithTimeout(o.b.ctx, opening)
+	ctx, cancel := context.WithTimeout(o.broker.ctx, opening)
 	defer cancel()
 	durable := strings.ReplaceAll(g.id.Group(), ".", "=") // a durable name cannot contain dots
 	o.mu.Lock()
 	stream := o.stream
 	o.mu.Unlock()
-	return o.nc.Consume(ctx, stream, durable, o.subject(&g.id), 5*o.b.o.TTL, handle)
+	return o.conn.Consume(ctx, stream, durable, o.subject(&g.id), 5*o.broker.options.TTL, handle)
 }
 
 // mayTake reports whether the group still needs a subscription. If so, the caller must make it.
@@ -100,7 +100,7 @@ func (o *others) mayTake(g *group) bool {
 // taken records the result of an attempt to subscribe. done is true if no retry is needed.
 func (o *others) taken(g *group, sub *nats.Subscription, err error) (done bool) {
 	o.mu.Lock()
-	gone := g.replicas == 0 || o.ending || o.b.ctx.Err() != nil
+	gone := g.replicas == 0 || o.ending || o.broker.ctx.Err() != nil
 	done = gone || err == nil
 	if done {
 		g.taking = false
@@ -113,12 +113,12 @@ func (o *others) taken(g *group, sub *nats.Subscription, err error) (done bool) 
 	switch {
 	case gone && sub != nil:
 		sub.Stop()
-	case !gone && err == nil && o.b.o.Current:
+	case !gone && err == nil && o.broker.options.Current:
 		g.announce()
 	case !gone && err == nil:
 		o.poke()
 	case !gone:
-		o.b.log.Warn("nats: failed to consume the events of a group", "group", g.id.Group(), "error", err)
+		o.broker.log.Warn("nats: failed to consume the events of a group", "group", g.id.Group(), "error", err)
 	}
 	return done
 }

@@ -109,7 +109,7 @@ func (a *awaited) take(subject string, before time.Time) map[string]pendingReque
 // misses counts the probes in a row that failed for the same reason. A new reason restarts the
 // count, so that other brokers have time to reconnect when NATS is back.
 type misses struct {
-	n     int
+	count int
 	why   error
 	heard time.Time // when a broker that serves the group was last heard
 }
@@ -120,12 +120,12 @@ func (o *others) await() {
 	for {
 		if len(missed) == 0 {
 			select {
-			case <-o.b.ctx.Done():
+			case <-o.broker.ctx.Done():
 			case <-o.awaited.wake:
 			}
 		}
 		select {
-		case <-o.b.ctx.Done():
+		case <-o.broker.ctx.Done():
 			return
 		case <-time.After(probeInterval):
 		}
@@ -133,7 +133,7 @@ func (o *others) await() {
 		next := map[string]misses{}
 		for subject, p := range o.awaited.oldest(now) {
 			m := missed[subject]
-			if m.n > 0 || now.Sub(p.at) >= probeInterval {
+			if m.count > 0 || now.Sub(p.at) >= probeInterval {
 				m = o.checkGroup(p, m, now)
 			}
 			next[subject] = m
@@ -159,8 +159,8 @@ func (o *others) checkGroup(p published, m misses, now time.Time) misses {
 	if !errors.Is(why, m.why) {
 		m = misses{why: why, heard: heard}
 	}
-	m.n++
-	if m.n < most {
+	m.count++
+	if m.count < most {
 		return m
 	}
 	code := codeBrokerUnavailable
@@ -168,7 +168,7 @@ func (o *others) checkGroup(p published, m misses, now time.Time) misses {
 		code = codeComponentGone
 		o.forget(brokers)
 	}
-	o.b.failRequests(o.awaited.take(p.subject, now), fail(code, ""))
+	o.broker.failRequests(o.awaited.take(p.subject, now), fail(code, ""))
 	return m
 }
 
@@ -194,8 +194,8 @@ func (o *others) handleProbe(conn *nats.Conn, m *nats.Message) {
 	}
 	from := e.Source.BrokerID
 	if e.Category != proto.Response {
-		answer := proto.Event{ID: proto.NewID(), Type: typeProbe, Category: proto.Response, HasSource: true, Source: o.b.id}
-		conn.Publish(probeSubject(from), answer.ID, answer.Append(nil, o.b.o.Between))
+		answer := proto.Event{ID: proto.NewID(), Type: typeProbe, Category: proto.Response, HasSource: true, Source: o.broker.id}
+		conn.Publish(probeSubject(from), answer.ID, answer.Append(nil, o.broker.options.Between))
 		return
 	}
 	o.mu.Lock()
@@ -209,14 +209,14 @@ func (o *others) handleProbe(conn *nats.Conn, m *nats.Message) {
 // JetStream accepts a group's subject whether or not anybody serves it, so with JetStream these are
 // the brokers' probe subjects.
 func (o *others) servers(subject string) (brokers, subjects []string) {
-	if o.b.o.Current {
+	if o.broker.options.Current {
 		return nil, []string{subject}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, g := range o.groups {
 		if o.subject(&g.id) == subject {
-			return nil, []string{probeSubject(o.b.id.ID)}
+			return nil, []string{probeSubject(o.broker.id.ID)}
 		}
 	}
 	for broker, w := range o.seen {
@@ -239,16 +239,16 @@ func (o *others) probe(subjects []string, head []byte) error {
 	e.Type = typeProbe
 	e.Category = proto.Message
 	e.TTL = 0
-	event := e.Append(nil, o.b.o.Between)
+	event := e.Append(nil, o.broker.options.Between)
 	taken := make(chan error, len(subjects))
 	for _, subject := range subjects {
-		if !o.nc.Connected() || o.nc.Post(subject, e.ID, [2]string{}, event, func(err error) { taken <- err }) != nil || o.nc.Ask() != nil {
+		if !o.conn.Connected() || o.conn.Post(subject, e.ID, [2]string{}, event, func(err error) { taken <- err }) != nil || o.conn.Ask() != nil {
 			return nats.ErrLost
 		}
 	}
 	for range subjects {
 		select {
-		case <-o.b.ctx.Done():
+		case <-o.broker.ctx.Done():
 			return nil
 		case err := <-taken:
 			if !errors.Is(err, nats.ErrNobody) {

@@ -25,7 +25,7 @@ func TestALostConsumerIsMadeAgain(t *testing.T) {
 	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
 	web.knows("hello/frontend@aaaaaaa", 1)
 	var deleted, back atomic.Bool
-	nc, consumer := web.b.o.NATS, eventStream+"."+f.id.Group()
+	nc, consumer := web.broker.options.NATS, eventStream+"."+f.id.Group()
 	sub, err := nc.Subscribe("$JS.EVENT.ADVISORY.CONSUMER.*."+consumer, "test", func(m *nats.Message) {
 		back.Store(deleted.Swap(strings.Contains(m.Subject, "DELETED")))
 	})
@@ -51,7 +51,7 @@ func TestSilence(t *testing.T) {
 		"it hears nobody":   {long, long, errDeaf, 1},
 		"it has just begun": {now, long, nil, 1},
 	} {
-		o := &others{b: startBroker(t, Options{}).b, echo: c.echo, seen: map[string]word{"other": {at: long}}}
+		o := &others{broker: startBroker(t, Options{}).broker, echo: c.echo, seen: map[string]word{"other": {at: long}}}
 		if err := o.judgeSilence(c.listening, now); err != c.err || len(o.seen) != c.left {
 			t.Errorf("%s: got %v, and %d brokers are left", name, err, len(o.seen))
 		}
@@ -61,11 +61,11 @@ func TestSilence(t *testing.T) {
 // A component calls itself healthy when its registration is answered, which is after join. By then other brokers have been told of it.
 func TestOthersAreToldBeforeTheComponent(t *testing.T) {
 	x := together(t, 1, Options{})[0]
-	bucket, err := x.b.o.NATS.Bucket(t.Context(), servings, lifeless)
+	bucket, err := x.broker.options.NATS.Bucket(t.Context(), servings, lifeless)
 	x.must(err)
 	for range 10 {
 		id, began := proto.Component{Type: objects.TypeKubeFox, Name: randomID(), Hash: "aaaaaaa"}, time.Now()
-		x.b.others.join(id, &objects.Component{})
+		x.broker.others.join(id, &objects.Component{})
 		if time.Since(began) >= maxAnnouncing {
 			continue // nobody waits for a NATS that is so slow
 		}
@@ -137,17 +137,17 @@ func (x *testBroker) drains(ctx context.Context) <-chan struct{} {
 	ended, grace := make(chan struct{}), &watchedContext{Context: ctx}
 	go func() {
 		defer close(ended)
-		x.b.Drain(grace)
-		x.b.Close()
+		x.broker.Drain(grace)
+		x.broker.Close()
 	}()
-	x.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 2 || x.b.ctx.Err() != nil })
+	x.until("it has looked, and waits on", func() bool { return grace.waits.Load() > 2 || x.broker.ctx.Err() != nil })
 	return ended
 }
 
 func TestABrokerThatDrainsTakesNoGroupAgain(t *testing.T) {
 	x := together(t, 1, Options{})[0]
-	x.b.Drain(t.Context())
-	if x.b.others.mayTake(&group{replicas: 1}) {
+	x.broker.Drain(t.Context())
+	if x.broker.others.mayTake(&group{replicas: 1}) {
 		t.Error("it would subscribe")
 	}
 }
@@ -160,7 +160,7 @@ func TestRowsToOneSubjectHaveOneOutlet(t *testing.T) {
 	learned := list[0].core.Table().Lookup("comp:hello/frontend@aaaaaaa")[0].Matches[0]
 	written := *learned.Route
 	written.Origin = "operator"
-	if o := list[0].b.others; o.Outlet(learned.Hop, learned.Route, "") != o.Outlet(learned.Hop, &written, "") {
+	if o := list[0].broker.others; o.Outlet(learned.Hop, learned.Route, "") != o.Outlet(learned.Hop, &written, "") {
 		t.Error("got two outlets")
 	}
 }
@@ -171,7 +171,7 @@ func TestTheSubjectOfABrokerIsNotShared(t *testing.T) {
 	web, f := list[0], list[1].connect(frontend)
 	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
 	web.knows("hello/frontend@aaaaaaa", 1)
-	sub, err := web.b.o.NATS.Subscribe(brokerSubjects+web.b.id.ID, "broker-"+web.b.id.ID, func(*nats.Message) {})
+	sub, err := web.broker.options.NATS.Subscribe(brokerSubjects+web.broker.id.ID, "broker-"+web.broker.id.ID, func(*nats.Message) {})
 	web.must(err)
 	defer sub.Stop()
 	for range 20 {
@@ -218,7 +218,7 @@ func TestTheClockOfNATSDoesNotShortenRequests(t *testing.T) {
 	t.Parallel()
 	for _, skew := range []time.Duration{-time.Hour, time.Hour} {
 		web := together(t, 1, Options{TTL: 20 * time.Second})[0]
-		nc, err := nats.Open(nats.Options{URL: shiftStamps(t, web.b.o.NATS.URL(), skew)})
+		nc, err := nats.Open(nats.Options{URL: shiftStamps(t, web.broker.options.NATS.URL(), skew)})
 		web.must(err)
 		t.Cleanup(nc.Close)
 		f := startBroker(t, Options{NATS: nc, TTL: 20 * time.Second}).connect(frontend)

@@ -87,7 +87,7 @@ func (s *stream) hasExternalPending() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range s.pending.all {
-		if s.b.isExternal(d) {
+		if s.broker.isExternal(d) {
 			return true
 		}
 	}

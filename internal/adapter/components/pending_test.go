@@ -68,7 +68,7 @@ func TestAStreamInheritsWhatItsForerunnerOwed(t *testing.T) {
 	if got := <-got; got != "200 late" {
 		t.Errorf("got %s", got)
 	}
-	s := x.b.streams.get("hello-frontend-aaaaaaa-replica001")
+	s := x.broker.streams.get("hello-frontend-aaaaaaa-replica001")
 	x.until("the stream has inherited the request", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.pending.all) == 1 })
 	successor.stream.CloseSend()
 	if got := <-got; got != "502 component gone: its stream ended before it answered" {
@@ -111,7 +111,7 @@ func TestOwedIsBounded(t *testing.T) {
 
 // A request that did not come by the node, and was never written, is pending too: nobody else tells who waits for it.
 func TestWhatWasNotWrittenIsPending(t *testing.T) {
-	s := newStream(startBroker(t, Options{}).b)
+	s := newStream(startBroker(t, Options{}).broker)
 	s.put(outgoing{msg: proto.AppendMatched(nil, &proto.Event{ID: "i", Category: proto.Request, TTL: 1}, 0, nil, proto.D4)})
 	s.releaseQueue()
 	if all := s.takePending(); len(all) != 1 {

@@ -44,8 +44,8 @@ func (b *Broker) absent(app releasedApp) (addresses []string) {
 	if app.err != nil {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(app.in.d.Components)) {
-		c := proto.Component{App: app.in.app, Name: objects.CleanName(name), Hash: app.in.d.Components[name].Hash}
+	for _, name := range slices.Sorted(maps.Keys(app.in.definition.Components)) {
+		c := proto.Component{App: app.in.app, Name: objects.CleanName(name), Hash: app.in.definition.Components[name].Hash}
 		if !b.hasRows(&c) {
 			addresses = append(addresses, c.Address())
 		}

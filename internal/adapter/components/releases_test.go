@@ -12,7 +12,7 @@ func TestWhatIsReleasedIsTold(t *testing.T) {
 	want := func(state string) {
 		t.Helper()
 		got := ""
-		for _, o := range x.b.Objects() {
+		for _, o := range x.broker.Objects() {
 			if o.Name == "release/prod/hello" {
 				got += o.Origin + " " + o.State
 			}
@@ -44,12 +44,12 @@ func TestRequestsShowInRowsAndAmongTheUnrouted(t *testing.T) {
 	x.get("/no/%ff?secret=1")
 	matched := uint64(0)
 	for r := range x.core.Table().Snapshot().Routes() {
-		matched += x.b.node.RowCounters(r).Matched
+		matched += x.broker.node.RowCounters(r).Matched
 	}
 	if matched != 2 {
 		t.Errorf("rows have matched %d requests, want 2", matched)
 	}
-	if got := x.b.node.Unrouted()[0].Address; got != "web://no/\uFFFD" {
+	if got := x.broker.node.Unrouted()[0].Address; got != "web://no/\uFFFD" {
 		t.Errorf("the last unrouted is %q", got)
 	}
 }
@@ -57,7 +57,7 @@ func TestRequestsShowInRowsAndAmongTheUnrouted(t *testing.T) {
 func TestNATSIsAmongTheCounters(t *testing.T) {
 	list := together(t, 2, Options{})
 	x := list[1]
-	x.until("it is connected", func() bool { return x.b.Counters()["natsConnected"] == 1 })
-	list[0].b.o.NATS.Close()
-	x.until("it is not", func() bool { return x.b.Counters()["natsConnected"] == 0 })
+	x.until("it is connected", func() bool { return x.broker.Counters()["natsConnected"] == 1 })
+	list[0].broker.options.NATS.Close()
+	x.until("it is not", func() bool { return x.broker.Counters()["natsConnected"] == 0 })
 }

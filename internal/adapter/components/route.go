@@ -137,7 +137,7 @@ func (b *Broker) validate(e *proto.Event, how via) *Failure {
 		return fail(codeInvalid, "event target is invalid")
 	case x.Platform != b.now.Load().objects.Platform, (x.Environment == "") != (x.Deployment == ""), x.Manifest != "" && x.Environment == "":
 		return fail(codeInvalid, "event context is invalid")
-	case len(e.Content) > b.o.MaxEvent:
+	case len(e.Content) > b.options.MaxEvent:
 		return fail(codeContentTooLarge, "")
 	case b.draining.Load() && how == viaStream && e.Category == proto.Request && e.Source.Type == objects.TypeHTTPAdapter:
 		return fail(codeBrokerUnavailable, "%v", errShutdown)

@@ -48,7 +48,7 @@ func (b *Broker) sendTraced(in *inlet, f *rules.Finder, e *proto.Event, how via,
 	r, failure := b.route(e, how, f, start)
 	trace.noteRoute(&r)
 	if failure != nil && failure.Code == codeContentTooLarge && e.Category == proto.Response {
-		b.warn(e.Source.Group(), "a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.o.MaxEvent)
+		b.warn(e.Source.Group(), "a response is too large", "component", e.Source.Key(), "bytes", len(e.Content), "limit", b.options.MaxEvent)
 		become(e, failure)
 		r, failure = b.route(e, how, f, start)
 	}
@@ -131,9 +131,9 @@ func (x *inlet) sendTo(s *stream, e *proto.Event, r routed, from sender) (sent b
 
 // inlet feeds events into the node and holds scratch buffers. It is not safe for concurrent use.
 type inlet struct {
-	b   *Broker
-	in  *forwarder.Inlet
-	buf []byte // the latest event, alone or in an AMQP message
+	broker *Broker
+	inlet  *forwarder.Inlet
+	buf    []byte // the latest event, alone or in an AMQP message
 
 	lastTarget proto.Component
 	properties []byte // the encoded properties for lastTarget
@@ -154,7 +154,7 @@ func (x *inlet) flush() {
 	}
 	if x.sent {
 		x.sent = false
-		x.in.Flush()
+		x.inlet.Flush()
 	}
 }
 
@@ -164,11 +164,11 @@ type localSource struct{}
 func (b *Broker) newInlet(window int) *inlet { return b.makeInlet(window, localSource{}) }
 
 // newInletOf returns an inlet whose messages are marked with source.
-func (b *Broker) newInletOf(source any) *inlet { return b.makeInlet(b.o.Queue, source) }
+func (b *Broker) newInletOf(source any) *inlet { return b.makeInlet(b.options.Queue, source) }
 
 func (b *Broker) makeInlet(window int, source any) *inlet {
 	account := &admin.Account{Name: "components", Send: admin.GrantsOfSchemes("comp")}
-	return &inlet{b: b, in: b.node.NewInlet(forwarder.InletOptions{Account: account, Window: window, Source: source})}
+	return &inlet{broker: b, inlet: b.node.NewInlet(forwarder.InletOptions{Account: account, Window: window, Source: source})}
 }
 
 // contentType marks a message whose data is a MatchedEvent in dialect D4.
@@ -187,21 +187,21 @@ func (x *inlet) send(e *proto.Event, r routed, from sender) {
 	ticket := ""
 	held := heldBy(e, len(data))
 	if len(data) > inlineEvent {
-		ticket = x.b.tickets.put(data)
+		ticket = x.broker.tickets.put(data)
 		x.buf = x.appendHead(nil, e, ticket)
 		start = len(x.buf)
 	}
 	binary.BigEndian.PutUint32(x.buf[start-4:], uint32(len(x.buf)-start))
-	x.in.Tag = int64(start) // It saves tickets.data the search for the event.
-	x.b.memory.Add(held)
-	err := x.in.Send(x.buf, func(o forwarder.Outcome) {
-		x.b.memory.Add(-held)
-		x.b.tickets.drop(ticket)
+	x.inlet.Tag = int64(start) // It saves tickets.data the search for the event.
+	x.broker.memory.Add(held)
+	err := x.inlet.Send(x.buf, func(o forwarder.Outcome) {
+		x.broker.memory.Add(-held)
+		x.broker.tickets.drop(ticket)
 		from.answer(e, failureOfOutcome(o))
 	})
 	if err != nil {
-		x.b.memory.Add(-held)
-		x.b.tickets.drop(ticket)
+		x.broker.memory.Add(-held)
+		x.broker.tickets.drop(ticket)
 		from.answer(e, asFailure(err))
 		return
 	}

@@ -27,12 +27,12 @@ import (
 
 // bench is a router with a broker, whose components are stand-ins.
 type testBroker struct {
-	t    testing.TB
-	b    *Broker
-	core *admin.Core
-	node *forwarder.Node
-	grpc string // host:port
-	http string // http://host:port
+	t      testing.TB
+	broker *Broker
+	core   *admin.Core
+	node   *forwarder.Node
+	grpc   string // host:port
+	http   string // http://host:port
 }
 
 func startBroker(t testing.TB, o Options) *testBroker {
@@ -123,7 +123,7 @@ type received struct {
 
 type who struct {
 	app, name, hash, kind, id, token, pod string
-	d                                     proto.Dialect
+	dialect                               proto.Dialect
 	def                                   *objects.Component
 	platform                              string
 	ttl                                   time.Duration // of the registration; 0 is 5 s, below that there is none
@@ -177,7 +177,7 @@ func (x *testBroker) begin(w who) *standin {
 	if w.platform == "" {
 		w.platform = "lab"
 	}
-	s := &standin{t: x.t, d: w.d, pending: map[string]chan *proto.Event{}, ended: make(chan struct{})}
+	s := &standin{t: x.t, d: w.dialect, pending: map[string]chan *proto.Event{}, ended: make(chan struct{})}
 	s.id = proto.Component{Type: w.kind, App: w.app, Name: w.name, Hash: w.hash, ID: w.id}
 	var stop func()
 	s.stream, stop = dialStream(x.t, x.grpc, "app", w.app, "component", w.name, "hash", w.hash, "id", w.id, "platform", w.platform, "pod", w.pod, "token", w.token, "type", w.kind)

@@ -13,7 +13,7 @@ import (
 // the replica's events, and its writer (streamwrite.go) empties the send queue.
 type stream struct {
 	// These fields are set during admission and do not change afterwards.
-	b       *Broker
+	broker  *Broker
 	id      proto.Component    // the id that the component gives itself, so without a BrokerID
 	key     string             // the hop is grpc:KEY
 	def     *objects.Component // what the component registered
@@ -57,7 +57,7 @@ type stream struct {
 
 func newStream(b *Broker) *stream {
 	return &stream{
-		b: b, since: time.Now(), meter: memory.Meter{Account: b.memory},
+		broker: b, since: time.Now(), meter: memory.Meter{Account: b.memory},
 		queued: make(chan struct{}, 1), resume: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 }

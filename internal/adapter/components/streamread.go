@@ -11,7 +11,7 @@ import (
 
 // readLoop routes the component's events, and returns the reason for which the stream ends.
 func (s *stream) readLoop(g *grpcStream) error {
-	in := s.b.newInlet(s.b.o.Queue)
+	in := s.broker.newInlet(s.broker.options.Queue)
 	finder := rules.NewFinder()
 	for {
 		r := incomings.Get().(*incoming)
@@ -34,40 +34,40 @@ func (s *stream) readLoop(g *grpcStream) error {
 
 // incoming is an event from a stream, with the bytes that it aliases, until it has its outcome.
 type incoming struct {
-	s     *stream
-	event proto.Event
-	bytes []byte
+	stream *stream
+	event  proto.Event
+	bytes  []byte
 }
 
 var incomings = sync.Pool{New: func() any { return new(incoming) }}
 
 // handleEvent parses r.bytes, checks that the event is the component's own, and routes it.
 func (s *stream) handleEvent(in *inlet, f *rules.Finder, r *incoming) error {
-	r.s = s
+	r.stream = s
 	e := &r.event
 	seen, err := e.Parse(r.bytes)
 	if err != nil {
 		return errNoEvent
 	}
 	s.heard(seen)
-	if !e.HasContext || e.Context.Platform != s.b.now.Load().objects.Platform || !e.HasSource || e.Source != s.id {
+	if !e.HasContext || e.Context.Platform != s.broker.now.Load().objects.Platform || !e.HasSource || e.Source != s.id {
 		return errForged
 	}
-	e.Source.BrokerID = s.b.id.ID
-	if e.Type == proto.TypeTelemetry && e.Category == proto.Message && e.HasTarget && e.Target == s.b.id {
+	e.Source.BrokerID = s.broker.id.ID
+	if e.Type == proto.TypeTelemetry && e.Category == proto.Message && e.HasTarget && e.Target == s.broker.id {
 		return nil
 	}
-	if e.Category == proto.Response && s.b.draining.Load() {
-		s.b.responding.Add(1)
-		defer s.b.responding.Add(-1)
+	if e.Category == proto.Response && s.broker.draining.Load() {
+		s.broker.responding.Add(1)
+		defer s.broker.responding.Add(-1)
 	}
 	if err := s.noteReceived(e); err != nil {
 		return err
 	}
-	if trace := s.b.traceRequest(e, s.remote); trace != nil {
-		s.b.sendTraced(in, f, e, viaStream, tracedSender{r, trace}, trace)
+	if trace := s.broker.traceRequest(e, s.remote); trace != nil {
+		s.broker.sendTraced(in, f, e, viaStream, tracedSender{r, trace}, trace)
 	} else {
-		s.b.send(in, f, e, viaStream, r)
+		s.broker.send(in, f, e, viaStream, r)
 	}
 	in.flush()
 	return nil
@@ -75,18 +75,18 @@ func (s *stream) handleEvent(in *inlet, f *rules.Finder, r *incoming) error {
 
 // answer takes the event's outcome, and tells the component of a request that failed.
 func (r *incoming) answer(e *proto.Event, f *Failure) {
-	s := r.s
+	s := r.stream
 	s.noteOutcome()
 	switch {
 	case f == nil:
 		// An event for a component was re-encoded, so the received bytes can be reused. The gateway
 		// and the HTTP adapter may still be reading the bytes of their events.
-		if e.Target.Type == objects.TypeKubeFox && e.Target.ID != s.b.web.ID && cap(r.bytes) <= 16<<10 {
-			r.s = nil
+		if e.Target.Type == objects.TypeKubeFox && e.Target.ID != s.broker.web.ID && cap(r.bytes) <= 16<<10 {
+			r.stream = nil
 			incomings.Put(r)
 		}
 	case e.Category == proto.Request && f.Code != codeTimeout:
-		s.put(outgoing{msg: proto.AppendMatched(nil, s.b.errorEvent(e, f), 0, nil, proto.D4), at: time.Now()})
+		s.put(outgoing{msg: proto.AppendMatched(nil, s.broker.errorEvent(e, f), 0, nil, proto.D4), at: time.Now()})
 	}
 }
 
@@ -106,7 +106,7 @@ func (s *stream) noteReceived(e *proto.Event) error {
 	}
 	s.received++
 	s.unsettled++
-	s.paused = s.paused || s.unsettled >= s.b.o.Queue
+	s.paused = s.paused || s.unsettled >= s.broker.options.Queue
 	return nil
 }
 
@@ -116,7 +116,7 @@ func (s *stream) noteOutcome() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unsettled--
-	if s.paused && s.unsettled <= s.b.o.Queue/2 {
+	if s.paused && s.unsettled <= s.broker.options.Queue/2 {
 		s.paused = false
 		signal(s.resume)
 	}

@@ -110,7 +110,7 @@ func (b *Broker) Streams(most int) []Stream {
 		x.Received = s.received
 		x.Sent = s.sent
 		s.mu.Unlock()
-		x.Full = x.Waiting >= b.o.Queue
+		x.Full = x.Waiting >= b.options.Queue
 		all = append(all, x)
 	}
 	return all

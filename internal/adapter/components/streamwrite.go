@@ -30,7 +30,7 @@ const maxQueueBytes = 64 << 20
 func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 	now := time.Now()
 	for _, c := range batch {
-		data, ok := s.b.tickets.data(c.Message())
+		data, ok := s.broker.tickets.data(c.Message())
 		if !ok {
 			c.Settle(forwarder.Rejected(wire.CondNotImplemented, "not an event of a component"))
 			taken++
@@ -41,7 +41,7 @@ func (s *stream) Deliver(batch []*forwarder.Copy) (taken int, err error) {
 			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, err.Error()))
 		} else if err != nil {
 			if err == forwarder.ErrBusy {
-				s.b.warn(s.key, "slow component: its queue is full", "component", s.key)
+				s.broker.warn(s.key, "slow component: its queue is full", "component", s.key)
 			}
 			return taken, err
 		}
@@ -88,7 +88,7 @@ func (s *stream) enqueue(x outgoing) error {
 		return forwarder.ErrGone
 	case s.isTooLarge(x.msg):
 		return errTooLarge
-	case len(s.queue)-s.next >= s.b.o.Queue, bytes > maxQueueBytes && s.bytes > 0, !s.b.memory.Fits(bytes):
+	case len(s.queue)-s.next >= s.broker.options.Queue, bytes > maxQueueBytes && s.bytes > 0, !s.broker.memory.Fits(bytes):
 		return forwarder.ErrBusy
 	}
 	x.msg = slices.Clone(x.msg)
@@ -129,8 +129,8 @@ func (s *stream) writeLoop(g *grpcStream, first chan<- struct{}) {
 		for s.sendNext() {
 		}
 	}
-	s.b.failPending(s) // the event that was being sent when the stream ended
-	g.linger(min(s.b.o.TTL, lingerTimeout))
+	s.broker.failPending(s) // the event that was being sent when the stream ended
+	g.linger(min(s.broker.options.TTL, lingerTimeout))
 }
 
 // mayWrite reports whether the stream is open, or has ended while an event is still being sent.

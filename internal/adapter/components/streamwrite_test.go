@@ -25,9 +25,9 @@ func TestDeliverNeverBlocksAndKeepsTheOrder(t *testing.T) {
 			c.subscribe()
 			c.register(false)
 			nextFrame[*http2.DataFrame](c)
-			x.b.streams.mu.Lock()
-			s := slices.Collect(maps.Values(x.b.streams.all))[0]
-			x.b.streams.mu.Unlock()
+			x.broker.streams.mu.Lock()
+			s := slices.Collect(maps.Values(x.broker.streams.all))[0]
+			x.broker.streams.mu.Unlock()
 			x.until("the stream is idle", func() bool { return s.Busy() == 0 })
 
 			count := total / size

@@ -20,7 +20,7 @@ import (
 )
 
 // maxMessage returns the size limit of a stream's messages in both directions, in bytes.
-func (b *Broker) maxMessage() int { return b.o.MaxEvent + b.o.MaxEvent/2 }
+func (b *Broker) maxMessage() int { return b.options.MaxEvent + b.options.MaxEvent/2 }
 
 // Reasons for which a stream ends.
 var (

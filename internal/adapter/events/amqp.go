@@ -46,12 +46,12 @@ func (r *Router) Attach(n *forwarder.Node) error {
 
 // nameScheme accepts messages for event:req/TYPE and event:res/TYPE, and replays past events to
 // receivers of those addresses.
-type nameScheme struct{ r *Router }
+type nameScheme struct{ router *Router }
 
 var _ forwarder.Replayer = nameScheme{}
 
 func (s nameScheme) Outlet(h *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
-	o := &nameOutlet{r: s.r, address: h.Text}
+	o := &nameOutlet{router: s.router, address: h.Text}
 	o.typ, o.response, o.known = parseName(h.Name)
 	return o
 }
@@ -68,7 +68,7 @@ func parseName(name string) (typ string, response, ok bool) {
 
 // nameOutlet is the outlet for one type of event in one direction.
 type nameOutlet struct {
-	r        *Router
+	router   *Router
 	address  string
 	typ      string
 	response bool
@@ -89,7 +89,7 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 	for _, c := range batch {
 		err := o.event(c.Message(), &f, &e)
 		if err != nil {
-			o.r.log.Info("message rejected: it is not a valid event", "address", o.address, "error", err)
+			o.router.log.Info("message rejected: it is not a valid event", "address", o.address, "error", err)
 			c.Settle(forwarder.Rejected(wire.CondDecodeError, firstLine(err)))
 			continue
 		}
@@ -98,11 +98,11 @@ func (o *nameOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 		}
 		e.wantsAnswer = !c.Message().Settled
 		e.retry = c.Message().Retry()
-		if e.wantsAnswer && o.r.mustWait(&e) {
+		if e.wantsAnswer && o.router.mustWait(&e) {
 			c.Settle(forwarder.Postponed())
 			continue
 		}
-		at := o.r.publish(&e, &d)
+		at := o.router.publish(&e, &d)
 		switch {
 		case at < 0 && e.retry == forwarder.RetryBackPressure:
 			c.Settle(forwarder.Outcome{Kind: wire.Released})
@@ -165,30 +165,30 @@ func newUUID() string {
 }
 
 // hopScheme lets the node route to components, linked routers and the ring.
-type hopScheme struct{ r *Router }
+type hopScheme struct{ router *Router }
 
 func (s hopScheme) Outlet(h *routetable.Hop, _ *routetable.Route, _ string) forwarder.Outlet {
-	return hopOutlet{s.r, h.Name, h.Scheme == "replay"}
+	return hopOutlet{s.router, h.Name, h.Scheme == "replay"}
 }
 
 // hopOutlet is a comparable value and not a pointer, so that the node sees all routes to one
 // component as routes to one hop. Its methods do not take Router.mu, which the node's caller may
 // hold.
 type hopOutlet struct {
-	r      *Router
+	router *Router
 	key    string
 	isRing bool
 }
 
 func (o hopOutlet) Busy() int {
-	if c, ok := o.r.present.Load(o.key); ok && !o.isRing {
+	if c, ok := o.router.present.Load(o.key); ok && !o.isRing {
 		return c.(*conn).depth()
 	}
 	return 0
 }
 
 func (o hopOutlet) Present() bool {
-	_, ok := o.r.present.Load(o.key)
+	_, ok := o.router.present.Load(o.key)
 	return ok || o.isRing
 }
 
@@ -197,9 +197,9 @@ func (o hopOutlet) Present() bool {
 func (o hopOutlet) Deliver(batch []*forwarder.Copy) (int, error) {
 	for i, c := range batch {
 		switch m := c.Message(); {
-		case m.Source() != any(o.r):
+		case m.Source() != any(o.router):
 			c.Settle(forwarder.Rejected(wire.CondNotAllowed, "a component gets events by their names: lead the route to event:req/TYPE"))
-		case o.isRing || o.r.picked.add(m.Tag(), o.key):
+		case o.isRing || o.router.picked.add(m.Tag(), o.key):
 			c.Settle(forwarder.Outcome{Kind: wire.Accepted})
 		default: // Another hop has given the event back, and later events have overtaken it.
 			return i, forwarder.ErrGone
@@ -357,11 +357,11 @@ func linkTime(from string) (int64, error) {
 }
 
 // Now returns a time that is no later than the stamp of any future event.
-func (s nameScheme) Now() int64 { return s.r.now() }
+func (s nameScheme) Now() int64 { return s.router.now() }
 
 // Left records the time from which a receiver that has detached resumes.
 func (s nameScheme) Left(who string, from int64) {
-	r := s.r
+	r := s.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.restartPoints.keep(linkWho(who), from, r.now())
@@ -370,7 +370,7 @@ func (s nameScheme) Left(who string, from int64) {
 // Replay sends a receiver the events of a name from a time on, followed by live events, with no gap
 // and no duplicate.
 func (s nameScheme) Replay(name, who, from string, begin func(forwarder.Replay)) {
-	r := s.r
+	r := s.router
 	typ, response, _ := parseName(name)
 	at, _ := linkTime(from)
 	if from == forwarder.Restart {
@@ -385,28 +385,28 @@ func (s nameScheme) Replay(name, who, from string, begin func(forwarder.Replay))
 		begin(nil)
 		return
 	}
-	begin(&linkReplay{v: v})
+	begin(&linkReplay{view: v})
 }
 
 // linkReplay makes AMQP messages of the events of a view.
 type linkReplay struct {
-	v     view
+	view  view
 	stamp stamp
 	body  []byte
 }
 
-func (p *linkReplay) Next() { p.v.next() }
+func (p *linkReplay) Next() { p.view.next() }
 
 // Tag returns the time of the next event.
-func (p *linkReplay) Tag() int64 { return p.v.at(0).at }
+func (p *linkReplay) Tag() int64 { return p.view.at(0).at }
 
 // Append appends the message of the next event.
 func (p *linkReplay) Append(dst []byte) []byte {
-	if len(p.v.places) == 0 {
+	if len(p.view.places) == 0 {
 		return dst
 	}
-	e := p.v.at(0)
-	k := p.v.of(e)
+	e := p.view.at(0)
+	k := p.view.of(e)
 	b := append(p.stamp.append(append(p.body[:0], k.bodyHead...), e.at), `",`...)
 	p.body = append(append(b, e.body...), `,"replay":true}`...)
 	return appendMessage(dst, k, idOf(e.body), &p.stamp, e.at, p.body)

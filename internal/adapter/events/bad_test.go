@@ -107,8 +107,8 @@ func TestWhatAnAccountMayNot(t *testing.T) {
 	}
 	inWorld(t, Options{}, func(w *world) {
 		ours, theirs := net.Pipe()
-		p := &peer{w: w, nc: ours, ws: websocket.New(ours, nil, true, websocket.Options{})}
-		w.r.Serve(theirs, nil, &Account{Names: grants("Mail*"), Subscribe: grants("event:req/*"), Send: grants("event:res/*"), Shareable: grants()})
+		p := &peer{world: w, nc: ours, ws: websocket.New(ours, nil, true, websocket.Options{})}
+		w.eventRouter.Serve(theirs, nil, &Account{Names: grants("Mail*"), Subscribe: grants("event:req/*"), Send: grants("event:res/*"), Shareable: grants()})
 		w.peers = append(w.peers, p)
 		go p.read()
 		p.say(`{"op":"hello","name":"Other"}`, `{"op":"hello","name":"Mail"}`, subscribe("req/T", `"now"`), subscribe("res/T", `"now"`), request("1", "T"), answered("2", "T"),

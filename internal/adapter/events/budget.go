@@ -38,7 +38,7 @@ type span struct{ from, to int64 }
 
 func spanOf(chunks []*chunk) span {
 	last := chunks[len(chunks)-1]
-	return span{chunks[0].start, last.start + int64(len(last.b))}
+	return span{chunks[0].start, last.start + int64(len(last.data))}
 }
 
 // trim shrinks the replay window, and disconnects the receivers that hold more than the budget
@@ -58,7 +58,7 @@ func (r *Router) trim() {
 		c.mu.Lock()
 		s := c.out.replaySpan()
 		s.to = max(min(s.to, kept), s.from)
-		if !c.over && !r.o.Memory.Fits(c.out.held()+int(s.to-s.from)) {
+		if !c.over && !r.options.Memory.Fits(c.out.held()+int(s.to-s.from)) {
 			c.overflow()
 			d.note(c)
 		} else if s.to > s.from {

@@ -66,13 +66,13 @@ func TestAnotherProtocolTrimsTheWindowAndEndsAStalledReplay(t *testing.T) {
 		before := b.Used()
 		b.Account("amqp").Add(2 << 20)
 		time.Sleep(100 * time.Millisecond)
-		if s := w.r.Stats(); s.KeptBytes > 1<<20 || s.Dropped == 0 || w.r.o.Memory.Used() < before-100<<10 {
-			t.Errorf("the window is not trimmed, or what the replay still reads is not counted: %d bytes, %+v", w.r.o.Memory.Used(), s)
+		if s := w.eventRouter.Stats(); s.KeptBytes > 1<<20 || s.Dropped == 0 || w.eventRouter.options.Memory.Used() < before-100<<10 {
+			t.Errorf("the window is not trimmed, or what the replay still reads is not counted: %d bytes, %+v", w.eventRouter.options.Memory.Used(), s)
 		}
 		b.Account("amqp").Add(2 << 20)
 		time.Sleep(200 * time.Millisecond)
-		if w.component("A").Connected || w.r.o.Memory.Used() > 600<<10 {
-			t.Errorf("%d bytes are counted beside %+v", w.r.o.Memory.Used(), w.component("A"))
+		if w.component("A").Connected || w.eventRouter.options.Memory.Used() > 600<<10 {
+			t.Errorf("%d bytes are counted beside %+v", w.eventRouter.options.Memory.Used(), w.component("A"))
 		}
 	})
 }

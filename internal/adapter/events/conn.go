@@ -39,7 +39,7 @@ const (
 // conn is the connection of a component or of a linked router.
 type conn struct {
 	// These fields are set at construction or by hello, and do not change afterwards.
-	r       *Router
+	router  *Router
 	account *Account
 	remote  string
 	ws      *websocket.Conn
@@ -58,8 +58,8 @@ type conn struct {
 	round    uint64        // the last Router.round in which it was a recipient; guarded by Router.mu
 
 	// Owned by the reader.
-	f     frame
-	e     event
+	frame frame
+	event event
 	dirty dirty
 	asked []asked // consecutive subscribe requests, which are applied together
 	done  bool    // the peer has sent unsubscribe_all, or is being closed
@@ -131,7 +131,7 @@ func (c *conn) push(frame []byte, shared *sharedFrame, at int64, d *dirty) {
 	} else {
 		c.out.push(frame, at)
 	}
-	c.r.copies++
+	c.router.copies++
 	d.note(c)
 	c.bound()
 }
@@ -146,14 +146,14 @@ func (c *conn) pushLink(payload []byte, at int64, d *dirty) {
 	}
 	c.out.say(func(b []byte) []byte { return append(b, payload...) }, c.ws.Client())
 	c.out.count(at)
-	c.r.copies++
+	c.router.copies++
 	d.note(c)
 	c.bound()
 }
 
 // bound enforces the limits of the send queue. The caller holds c.mu.
 func (c *conn) bound() {
-	o := &c.r.o
+	o := &c.router.options
 	// One read from a sender can queue enough events to reach the limits, so try to write to the
 	// socket before applying them.
 	if (c.out.depth >= o.Soft && !c.slow) || !o.Memory.Fits(c.out.held()) {
@@ -164,7 +164,7 @@ func (c *conn) bound() {
 		c.overflow()
 	case c.out.depth >= o.Soft && !c.slow:
 		c.slow = true
-		c.r.counters.slow.Add(1)
+		c.router.counters.slow.Add(1)
 		c.log.Warn("slow component: its send queue is over events.soft", "events", c.out.depth)
 	}
 }
@@ -172,7 +172,7 @@ func (c *conn) bound() {
 // overflow drops the send queue of a receiver that holds too much. The connection is closed at its
 // next flush. The caller holds c.mu.
 func (c *conn) overflow() {
-	c.r.counters.disconnects.Add(1)
+	c.router.counters.disconnects.Add(1)
 	c.log.Warn("slow component disconnected: its send queue reached events.hard", "events", c.out.depth, "bytes", c.out.bytes)
 	c.over = true
 	c.out.drop()
@@ -181,7 +181,7 @@ func (c *conn) overflow() {
 // release unlocks c.mu after a possible write. It clears slow if the queue has shrunk, and closes a
 // closing connection whose queue is empty.
 func (c *conn) release() {
-	if c.slow && c.out.depth <= c.r.o.Soft/2 {
+	if c.slow && c.out.depth <= c.router.options.Soft/2 {
 		c.slow = false
 		c.log.Info("slow component caught up", "events", c.out.depth)
 	}
@@ -191,7 +191,7 @@ func (c *conn) release() {
 	}
 	c.mu.Unlock()
 	if done {
-		c.r.running.Go(func() { c.ws.Close(errDone.Code, errDone.Text) })
+		c.router.running.Go(func() { c.ws.Close(errDone.Code, errDone.Text) })
 	}
 }
 
@@ -262,7 +262,7 @@ func (r *Router) Serve(nc net.Conn, already []byte, account *Account) {
 	c := r.newConn(account, nc.RemoteAddr())
 	c.ws = websocket.New(nc, already, false, websocket.Options{
 		MaxMessage: maxFrameBytes, PingEvery: pingEvery, PongWait: pongWait, Mutex: &c.mu, Line: &c.out, Release: c.release,
-		Memory: r.o.Memory,
+		Memory: r.options.Memory,
 	})
 	if !r.enter(c) {
 		c.ws.End(closeGoingAway, "the router is shutting down")
@@ -275,8 +275,8 @@ func (r *Router) Serve(nc net.Conn, already []byte, account *Account) {
 }
 
 func (r *Router) newConn(account *Account, remote net.Addr) *conn {
-	c := &conn{r: r, account: account, log: r.log, left: make(chan struct{})}
-	c.out.meter.Account = r.o.Memory
+	c := &conn{router: r, account: account, log: r.log, left: make(chan struct{})}
+	c.out.meter.Account = r.options.Memory
 	if remote != nil {
 		c.remote = remote.String()
 	}
@@ -323,7 +323,7 @@ func (c *conn) greet() error {
 
 // hello handles the first frame, which must be a hello, and answers it.
 func (c *conn) hello(m websocket.Message) (done bool) {
-	f := &c.f
+	f := &c.frame
 	if err := c.parse(m); err != nil {
 		c.refuse(&c.dirty, f.ref, "bad_request", err.Error())
 		return false
@@ -354,11 +354,11 @@ func (c *conn) parse(m websocket.Message) error {
 	if !m.Text {
 		return errors.New("expected a text frame")
 	}
-	if err := c.f.parse(m.Data); err != nil {
+	if err := c.frame.parse(m.Data); err != nil {
 		return err
 	}
-	if len(c.f.ref) > maxRefBytes {
-		c.f.ref = nil
+	if len(c.frame.ref) > maxRefBytes {
+		c.frame.ref = nil
 		return errors.New("ref: at most 256 bytes")
 	}
 	return nil
@@ -371,10 +371,10 @@ func (c *conn) join(name string, again bool) bool {
 		return false
 	}
 	c.again = again
-	c.record = c.r.recordOf(c)
-	c.r.openMailbox(c, word(c.f.retain))
+	c.record = c.router.recordOf(c)
+	c.router.openMailbox(c, word(c.frame.retain))
 	c.welcome()
-	c.r.mu.Unlock()
+	c.router.mu.Unlock()
 	c.log.Info("component connected", "remote", c.remote)
 	return true
 }
@@ -383,7 +383,7 @@ func (c *conn) join(name string, again bool) bool {
 // the key and answers a ping. kind is the log attribute for the name. On success, claim returns
 // with Router.mu locked.
 func (c *conn) claim(name, key, kind string) bool {
-	r := c.r
+	r := c.router
 	for {
 		r.mu.Lock()
 		old := r.conns[key]
@@ -418,7 +418,7 @@ func (c *conn) claim(name, key, kind string) bool {
 
 // yield undoes claim, and removes the connection's routes. The caller holds Router.mu.
 func (c *conn) yield() {
-	r := c.r
+	r := c.router
 	r.withdraw(c)
 	delete(r.conns, c.key)
 	r.present.Delete(c.key)
@@ -427,17 +427,17 @@ func (c *conn) yield() {
 
 // welcome queues the answer to hello. Called under Router.mu.
 func (c *conn) welcome() {
-	r := c.r
+	r := c.router
 	c.say(&c.dirty, func(b []byte) []byte {
-		b = append(appendAnswer(b, "welcome", c.f.ref), `,"router":`...)
-		b = appendTime(append(appendText(b, r.o.ID), `,"time":`...), max(r.now(), r.last))
+		b = append(appendAnswer(b, "welcome", c.frame.ref), `,"router":`...)
+		b = appendTime(append(appendText(b, r.options.ID), `,"time":`...), max(r.now(), r.last))
 		b = appendTime(append(b, `,"started":`...), r.began.UnixNano())
 		more, _ := json.Marshal(struct {
 			Window float64 `json:"window"`
 			Soft   int     `json:"soft"`
 			Hard   int     `json:"hard"`
 			Health float64 `json:"health_every"`
-		}{r.o.Window.Seconds(), r.o.Soft, r.o.Hard, r.o.HealthEvery.Seconds()})
+		}{r.options.Window.Seconds(), r.options.Soft, r.options.Hard, r.options.HealthEvery.Seconds()})
 		return append(append(b, ','), more[1:]...)
 	})
 }
@@ -450,12 +450,12 @@ func (c *conn) read() error {
 			return err
 		}
 		err = c.parse(m)
-		if err != nil || string(c.f.op) != `"subscribe"` || len(c.asked) == maxAsked {
+		if err != nil || string(c.frame.op) != `"subscribe"` || len(c.asked) == maxAsked {
 			c.subscribeAsked()
 		}
 		if err != nil {
 			c.log.Debug("invalid frame", "error", err)
-			c.refuse(&c.dirty, c.f.ref, "bad_request", err.Error())
+			c.refuse(&c.dirty, c.frame.ref, "bad_request", err.Error())
 		} else {
 			c.handle()
 		}
@@ -469,8 +469,8 @@ func (c *conn) read() error {
 // drained flushes the output that a read has produced, and drops the references to the read buffer.
 func (c *conn) drained() {
 	c.dirty.flush()
-	c.f = frame{}
-	c.e = event{}
+	c.frame = frame{}
+	c.event = event{}
 }
 
 // asked is a requested subscription that is not applied yet.
@@ -490,14 +490,14 @@ func (c *conn) subscribeAsked() {
 	if len(c.asked) == 0 {
 		return
 	}
-	c.r.subscribe(c, c.asked, &c.dirty)
+	c.router.subscribe(c, c.asked, &c.dirty)
 	clear(c.asked)
 	c.asked = c.asked[:0]
 }
 
 // handle does what a frame asks for.
 func (c *conn) handle() {
-	f := &c.f
+	f := &c.frame
 	if c.done {
 		return // ignore frames after unsubscribe_all
 	}
@@ -512,7 +512,7 @@ func (c *conn) handle() {
 	case "unsubscribe_all":
 		c.handleUnsubscribeAll()
 	case "health":
-		c.r.replied(c, f)
+		c.router.replied(c, f)
 	case "types":
 		c.handleTypes()
 	case "ping": // Answers to events may wait for hops, so they do not show how far the router has read.
@@ -525,18 +525,18 @@ func (c *conn) handle() {
 }
 
 func (c *conn) handleEvent() {
-	e := &c.e
-	if err := c.f.event(e); err != nil {
+	e := &c.event
+	if err := c.frame.event(e); err != nil {
 		c.log.Debug("event refused", "error", err)
-		c.refuse(&c.dirty, c.f.ref, "bad_request", err.Error())
+		c.refuse(&c.dirty, c.frame.ref, "bad_request", err.Error())
 		return
 	}
 	if c.account.Send != nil && !c.account.Send.Allow(addressOf(string(e.typ), e.response)) {
-		c.refuse(&c.dirty, c.f.ref, "unauthorized", "this account may not send this type")
+		c.refuse(&c.dirty, c.frame.ref, "unauthorized", "this account may not send this type")
 		return
 	}
 	e.sender = c
-	e.wantsAnswer = c.f.ref != nil
+	e.wantsAnswer = c.frame.ref != nil
 	e.retry = forwarder.RetryOutages
 	if e.wantsAnswer && !c.awaitHops(e) {
 		return
@@ -544,21 +544,21 @@ func (c *conn) handleEvent() {
 	c.received.Add(1)
 	large := e.bodySize() > memory.Light
 	if large {
-		c.r.large.Lock()
+		c.router.large.Lock()
 	}
-	at := c.r.publish(e, &c.dirty)
+	at := c.router.publish(e, &c.dirty)
 	if large {
-		c.r.large.Unlock()
+		c.router.large.Unlock()
 	}
 	if e.receipts != nil {
-		c.answerLater(e.receipts, slices.Clone(c.f.ref), at)
+		c.answerLater(e.receipts, slices.Clone(c.frame.ref), at)
 	} else if e.wantsAnswer && at > 0 {
-		c.accept(&c.dirty, c.f.ref, at)
+		c.accept(&c.dirty, c.frame.ref, at)
 	}
 }
 
 func (c *conn) handleSubscribe() {
-	f := &c.f
+	f := &c.frame
 	typ, err := typeOf(f.kind)
 	response, err2 := isResponse(f.direction)
 	from, err3 := c.fromTime(f.fromTime)
@@ -584,9 +584,9 @@ func (c *conn) fromTime(value []byte) (int64, error) {
 	case "restart":
 		// Count the restart point as unread, so that it is not lost if the component dies again
 		// before it has subscribed to all its types.
-		point := c.r.restartPoint(c.key)
+		point := c.router.restartPoint(c.key)
 		c.mu.Lock()
-		c.out.unread.add(cmp.Or(point, c.r.now()-int64(c.r.o.Window)))
+		c.out.unread.add(cmp.Or(point, c.router.now()-int64(c.router.options.Window)))
 		c.mu.Unlock()
 		return point, nil
 	case "now":
@@ -597,11 +597,11 @@ func (c *conn) fromTime(value []byte) (int64, error) {
 }
 
 func (c *conn) handleUnsubscribe() {
-	f := &c.f
+	f := &c.frame
 	typ, err := typeOf(f.kind)
 	response, err2 := isResponse(f.direction)
 	if err = errors.Join(err, err2); err == nil {
-		err = c.r.unsubscribe(c, f.ref, string(typ), response, &c.dirty)
+		err = c.router.unsubscribe(c, f.ref, string(typ), response, &c.dirty)
 	}
 	if err != nil {
 		c.refuse(&c.dirty, f.ref, "bad_request", firstLine(err))
@@ -610,11 +610,11 @@ func (c *conn) handleUnsubscribe() {
 
 func (c *conn) handleUnsubscribeAll() {
 	c.done = true
-	c.r.mu.Lock()
-	c.r.withdraw(c)
-	delete(c.r.mail.of, c.key)
-	c.answer(&c.dirty, "unsubscribed", c.f.ref, "")
-	c.r.mu.Unlock()
+	c.router.mu.Lock()
+	c.router.withdraw(c)
+	delete(c.router.mail.of, c.key)
+	c.answer(&c.dirty, "unsubscribed", c.frame.ref, "")
+	c.router.mu.Unlock()
 	c.mu.Lock()
 	c.closing = true
 	c.mu.Unlock()

@@ -51,22 +51,22 @@ func (r *Router) sendToNode(inlet *forwarder.Inlet, k *kind, e *event, payload [
 // closes the connection and returns false. It refuses an event that would wait for an unreachable
 // router, because that router may never return and the sender's other events must not be blocked.
 func (c *conn) awaitHops(e *event) bool {
-	if !c.r.mustWait(e) {
+	if !c.router.mustWait(e) {
 		return true
 	}
-	if _, isUnreachable := c.r.fullTaker(e); isUnreachable && !e.isFromLink() {
-		c.refuse(&c.dirty, c.f.ref, "try_again", forwarder.PostponedText)
+	if _, isUnreachable := c.router.fullTaker(e); isUnreachable && !e.isFromLink() {
+		c.refuse(&c.dirty, c.frame.ref, "try_again", forwarder.PostponedText)
 		return false
 	}
 	c.dirty.flush()
 	for end := time.Now().Add(backlogWait); time.Now().Before(end); {
 		select {
-		case <-c.r.stop:
+		case <-c.router.stop:
 			c.done = true
 			return false
 		case <-time.After(memory.RetryEvery):
 		}
-		if !c.r.mustWait(e) {
+		if !c.router.mustWait(e) {
 			return true
 		}
 	}
@@ -80,7 +80,7 @@ func (r *Router) mustWait(e *event) bool {
 	// Events already in flight when the type became full may exceed the outbox's limit, but not the
 	// budget.
 	if e.isFromLink() {
-		return r.o.Memory.Tight() && r.mustWaitHere(e)
+		return r.options.Memory.Tight() && r.mustWaitHere(e)
 	}
 	if full := r.fullAhead.Load(); full != nil && (*full)[typeKey{string(e.typ), e.response}] {
 		return true

@@ -13,30 +13,30 @@ import (
 
 // handler authorises WebSocket handshakes and passes the connections to the router.
 type handler struct {
-	r       *Router
+	router  *Router
 	gate    websocket.Gate
 	routers bool // the peers are other routers, not components
 }
 
 // Handler accepts components at /router/manager.
 func (r *Router) Handler() http.Handler {
-	return &handler{r: r, gate: websocket.Gate{Origins: r.o.Origins, Speaks: "edri.v1"}}
+	return &handler{router: r, gate: websocket.Gate{Origins: r.options.Origins, Speaks: "edri.v1"}}
 }
 
 // LinkHandler accepts routers at /router/link.
 func (r *Router) LinkHandler() http.Handler {
-	return &handler{r: r, gate: websocket.Gate{Speaks: "edri.v1 between routers"}, routers: true}
+	return &handler{router: r, gate: websocket.Gate{Speaks: "edri.v1 between routers"}, routers: true}
 }
 
 var errStranger = errors.New("a token is required: Authorization: Bearer TOKEN, or ?token=TOKEN")
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, q *http.Request) {
-	account, err := h.r.authorize(q)
+	account, err := h.router.authorize(q)
 	if err == nil && h.routers && !account.Link {
 		err = errStranger
 	}
 	if err != nil {
-		admin.AuditFailedLogin(h.r.core, "", q.RemoteAddr, "event router: the token is missing or not valid")
+		admin.AuditFailedLogin(h.router.core, "", q.RemoteAddr, "event router: the token is missing or not valid")
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		http.Error(w, err.Error(), http.StatusUnauthorized)
 		return
@@ -44,21 +44,21 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	switch nc, already := h.gate.Upgrade(w, q); {
 	case nc == nil:
 	case h.routers:
-		h.r.ServeLink(nc, already, account)
+		h.router.ServeLink(nc, already, account)
 	default:
-		h.r.Serve(nc, already, account)
+		h.router.Serve(nc, already, account)
 	}
 }
 
 // Authenticates reports whether a request carries a valid token.
 func (h *handler) Authenticates(q *http.Request) bool {
-	account, err := h.r.authorize(q)
+	account, err := h.router.authorize(q)
 	return err == nil && account.local == nil
 }
 
 func (r *Router) authorize(q *http.Request) (*Account, error) {
-	if r.o.Authorize != nil {
-		return r.o.Authorize(q)
+	if r.options.Authorize != nil {
+		return r.options.Authorize(q)
 	}
 	peer := trust.RequestPeer(q)
 	if !r.isLocal(peer) {
@@ -68,10 +68,10 @@ func (r *Router) authorize(q *http.Request) (*Account, error) {
 }
 
 func (r *Router) isLocal(peer trust.Peer) bool {
-	if r.o.Trust == nil {
+	if r.options.Trust == nil {
 		return trust.Policy{}.Local(peer)
 	}
-	return r.o.Trust().Local(peer)
+	return r.options.Trust().Local(peer)
 }
 
 // CloseUntrusted closes the connections that were admitted as local and no longer are. Call it

@@ -29,7 +29,7 @@ func (r *Router) depositForTakers(k *kind, e *event, seq uint64, payload []byte,
 	id := strconv.FormatUint(seq, 10)
 	isOutside := func(t handover.Candidate) bool { return !r.isOfCluster(t.Name) }
 	receipts := r.takers.Deposit(id, k.address, e.retry, isOutside, func() []byte {
-		frame := appendLinkEvent(append(slices.Clip(payload), '}'), r.o.ID, seq, true)
+		frame := appendLinkEvent(append(slices.Clip(payload), '}'), r.options.ID, seq, true)
 		return wire.AppendDataMessage(nil, []byte(id), k.address, contentType, wire.Timestamp(r.last/1e6), frame)
 	})
 	e.receipts = append(e.receipts, receipts...)
@@ -65,7 +65,7 @@ func (r *Router) restoreHandover(hop string, message []byte, receipt *forwarder.
 // sendHandovers sends the handovers that are due. The caller holds r.mu.
 func (r *Router) sendHandovers(d *dirty) {
 	for _, taker := range r.takers.Waiting() {
-		path := append([]string{r.o.ID}, r.offers[taker.Name].Path...)
+		path := append([]string{r.options.ID}, r.offers[taker.Name].Path...)
 		for _, due := range r.takers.TakeDue(taker, time.Now()) {
 			frame := frameOf(due.Payload)
 			r.sendAlong(path, frame[:len(frame)-1], d)
@@ -95,9 +95,9 @@ func (r *Router) sendToLink(id string, d *dirty, parts ...[]byte) {
 // followPath forwards a frame to the next router on its path. If this router is the last, it
 // returns the path instead.
 func (c *conn) followPath(text []byte) (path []string, err error) {
-	r := c.r
-	err = json.Unmarshal(c.f.path, &path)
-	i := slices.Index(path, r.o.ID)
+	r := c.router
+	err = json.Unmarshal(c.frame.path, &path)
+	i := slices.Index(path, r.options.ID)
 	switch {
 	case err != nil || i < 1 || path[i-1] != c.link.router:
 		return nil, errors.New("path: expected a list of routers in which this one follows the linked one")
@@ -164,14 +164,14 @@ func (r *Router) hasSeen(id eventID) bool {
 
 // handleTaken ends a handover. path starts at its taker.
 func (c *conn) handleTaken(path []string) error {
-	r := c.r
-	if _, err := strconv.ParseUint(string(c.f.seq), 10, 64); err != nil || path == nil {
+	r := c.router
+	if _, err := strconv.ParseUint(string(c.frame.seq), 10, 64); err != nil || path == nil {
 		return errors.New("taken: expected a sequence number and a path")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.takers != nil {
-		r.takers.Confirm(path[0], string(c.f.seq))
+		r.takers.Confirm(path[0], string(c.frame.seq))
 		r.sendHandovers(&c.dirty)
 	}
 	return nil

@@ -74,7 +74,7 @@ func (r *Router) makeRoom() {
 // leave cleans up after a component has disconnected. It removes the subscriptions at once, stores
 // the restart point for one window, and runs the restart command if the component asked for that.
 func (c *conn) leave(why error) {
-	r := c.r
+	r := c.router
 	c.mu.Lock()
 	c.over = true
 	unread := c.out.unread.oldest()
@@ -168,7 +168,7 @@ func (r *Router) health(rec *record, now int64) string {
 		return healthWarning
 	}
 	silent := now - max(rec.replied, rec.since)
-	limit := int64(r.o.HealthLimit+1) * int64(r.o.HealthEvery)
+	limit := int64(r.options.HealthLimit+1) * int64(r.options.HealthEvery)
 	switch {
 	case silent >= limit || rec.status == healthError:
 		return healthError
@@ -200,10 +200,10 @@ func (r *Router) show(rec *record, now int64) {
 
 // loop is the router's clock.
 func (r *Router) loop() {
-	t := time.NewTicker(max(min(time.Second, r.o.Window/2, r.o.HealthEvery), time.Millisecond))
+	t := time.NewTicker(max(min(time.Second, r.options.Window/2, r.options.HealthEvery), time.Millisecond))
 	defer t.Stop()
-	check := r.now() + int64(r.o.HealthEvery)
-	info := r.now() + int64(r.o.InfoEvery)
+	check := r.now() + int64(r.options.HealthEvery)
+	info := r.now() + int64(r.options.InfoEvery)
 	var told window
 	for n := uint64(1); ; {
 		select {
@@ -222,12 +222,12 @@ func (r *Router) loop() {
 		r.saveTakers()
 		r.trim()
 		if now >= check {
-			check += int64(r.o.HealthEvery)
+			check += int64(r.options.HealthEvery)
 			r.checkHealth(n)
 			n++
 		}
 		if now >= info {
-			info += int64(r.o.InfoEvery)
+			info += int64(r.options.InfoEvery)
 			told = r.logWindow(told)
 		}
 	}
@@ -361,7 +361,7 @@ func (c *conn) outbound() Outbound {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	o := Outbound{Depth: c.out.depth, Bytes: c.out.bytes, Slow: c.slow, Failed: c.over, Sent: c.out.sent}
-	if s := c.out.stalled(time.Now()); s >= c.r.o.Stall {
+	if s := c.out.stalled(time.Now()); s >= c.router.options.Stall {
 		seconds := s.Seconds()
 		o.StalledSeconds = &seconds
 	}

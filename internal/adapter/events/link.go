@@ -112,7 +112,7 @@ func (r *Router) ServeLink(nc net.Conn, already []byte, account *Account) {
 }
 
 func (c *conn) linkOptions() websocket.Options {
-	return websocket.Options{MaxMessage: 16 << 20, PingEvery: pingEvery, Mutex: &c.mu, Line: &c.out, Release: c.release, Memory: c.r.o.Memory}
+	return websocket.Options{MaxMessage: 16 << 20, PingEvery: pingEvery, Mutex: &c.mu, Line: &c.out, Release: c.release, Memory: c.router.options.Memory}
 }
 
 // Dial maintains a link to another router until this router closes.
@@ -141,7 +141,7 @@ func (r *Router) Dial(link Link) {
 			r.mu.Lock()
 			l.failure = err
 			r.mu.Unlock()
-			if r.o.InCluster && errors.Is(err, errSelf) { // The members share one configuration.
+			if r.options.InCluster && errors.Is(err, errSelf) { // The members share one configuration.
 				r.log.Info("a link to this member itself is ignored", "url", l.URL)
 				return
 			}
@@ -185,8 +185,8 @@ func (c *conn) serveLink() error {
 	c.sayLink()
 	c.dirty.flush()
 	late := time.AfterFunc(helloWait, func() {
-		c.r.mu.Lock()
-		defer c.r.mu.Unlock()
+		c.router.mu.Lock()
+		defer c.router.mu.Unlock()
 		if !c.link.linked {
 			c.ws.Abort(errNoHello)
 		}
@@ -209,7 +209,7 @@ func (c *conn) serveLink() error {
 
 func (c *conn) sayLink() {
 	c.say(&c.dirty, func(b []byte) []byte {
-		return append(appendText(append(b, `{"op":"link","protocol":1,"router":`...), c.r.o.ID), '}')
+		return append(appendText(append(b, `{"op":"link","protocol":1,"router":`...), c.router.options.ID), '}')
 	})
 }
 
@@ -223,7 +223,7 @@ func (c *conn) readLink() error {
 		if err := c.parse(m); err != nil {
 			c.refuse(&c.dirty, nil, "bad_request", err.Error())
 		} else if err := c.handleLink(m.Data); err != nil {
-			c.refuse(&c.dirty, c.f.ref, "bad_request", firstLine(err))
+			c.refuse(&c.dirty, c.frame.ref, "bad_request", firstLine(err))
 		}
 		if !more {
 			c.drained()
@@ -232,12 +232,12 @@ func (c *conn) readLink() error {
 }
 
 func (c *conn) handleLink(text []byte) (err error) {
-	op, _ := jsonscan.Text(c.f.op)
+	op, _ := jsonscan.Text(c.frame.op)
 	if !c.link.linked && string(op) != "link" && string(op) != "error" {
 		return errors.New("the first frame must be link")
 	}
 	var path []string // nil unless the frame is a handover for this router, or its answer
-	if c.link.linked && c.f.path != nil {
+	if c.link.linked && c.frame.path != nil {
 		if path, err = c.followPath(text); path == nil {
 			return err
 		}
@@ -258,26 +258,26 @@ func (c *conn) handleLink(text []byte) (err error) {
 	case "taken":
 		return c.handleTaken(path)
 	case "error":
-		c.log.Warn("linked router refused a frame", "code", word(c.f.code), "message", word(c.f.message))
+		c.log.Warn("linked router refused a frame", "code", word(c.frame.code), "message", word(c.frame.message))
 		return nil
 	}
-	c.refuse(&c.dirty, c.f.ref, "unknown_op", "unknown op")
+	c.refuse(&c.dirty, c.frame.ref, "unknown_op", "unknown op")
 	return nil
 }
 
 // joinLink registers the connection under the other router's id, and sends the demands and markers.
 func (c *conn) joinLink() error {
-	r := c.r
-	id := word(c.f.router)
+	r := c.router
+	id := word(c.frame.router)
 	switch {
 	case c.link.linked:
 		return errors.New("duplicate link frame")
 	case id == "" || len(id) > maxNameBytes:
 		return errors.New("router: expected an id of 1 to 128 bytes")
-	case id == r.o.ID:
+	case id == r.options.ID:
 		c.ws.Abort(errSelf)
 		return nil
-	case c.f.protocol != nil && string(c.f.protocol) != "1":
+	case c.frame.protocol != nil && string(c.frame.protocol) != "1":
 		return errors.New("protocol: only version 1 is supported")
 	}
 	if l := c.link.configured; l != nil {
@@ -294,8 +294,8 @@ func (c *conn) joinLink() error {
 	r.links.Add(1)
 	c.link.linked = true
 	c.log.Info("router link established", "remote", c.remote)
-	if r.o.Window < LeastLinkWindow {
-		c.log.Warn("the replay window is shorter than a link's reconnect time: events may be lost", "window", r.o.Window, "least", LeastLinkWindow)
+	if r.options.Window < LeastLinkWindow {
+		c.log.Warn("the replay window is shorter than a link's reconnect time: events may be lost", "window", r.options.Window, "least", LeastLinkWindow)
 	}
 	r.tellDemands(c, &c.dirty)
 	c.tellMarkers()
@@ -305,18 +305,18 @@ func (c *conn) joinLink() error {
 // tellMarkers sends the sequence numbers of the events seen, by origin. The caller holds Router.mu.
 func (c *conn) tellMarkers() {
 	all := map[string][][2]uint64{}
-	for i, s := range c.r.seen {
+	for i, s := range c.router.seen {
 		if s != nil && len(s.ranges) > 0 {
-			all[c.r.origins[i]] = s.pairs()
+			all[c.router.origins[i]] = s.pairs()
 		}
 	}
 	// This router can lack only its own events from an earlier run.
-	if self := c.r.o.ID; c.isMember() {
-		all[self] = append(all[self], [2]uint64{c.r.firstSeq + 1, math.MaxUint64})
+	if self := c.router.options.ID; c.isMember() {
+		all[self] = append(all[self], [2]uint64{c.router.firstSeq + 1, math.MaxUint64})
 	}
 	b, _ := json.Marshal(all)
 	if c.isMember() {
-		mail, _ := json.Marshal(c.r.mail.lastSeq)
+		mail, _ := json.Marshal(c.router.mail.lastSeq)
 		b = append(append(b, `,"mail":`...), mail...)
 	}
 	c.say(&c.dirty, func(out []byte) []byte {
@@ -326,7 +326,7 @@ func (c *conn) tellMarkers() {
 
 // unlink cleans up after a link has ended, and removes its routes at once.
 func (c *conn) unlink(why error) {
-	r := c.r
+	r := c.router
 	c.mu.Lock()
 	c.over = true
 	c.mu.Unlock()
@@ -376,12 +376,12 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 	for t := range r.shareable {
 		for dir := range directions {
 			if r.isWanted(s, addressOf(t, dir == 1)) {
-				wanted[dir][t] = []string{r.o.ID}
+				wanted[dir][t] = []string{r.options.ID}
 			}
 		}
 	}
 	for key := range r.full {
-		full[direction(key.response)][key.typ] = []string{r.o.ID}
+		full[direction(key.response)][key.typ] = []string{r.options.ID}
 	}
 	for _, c := range r.conns {
 		// A link has no routes until its markers arrive, so events for it would be refused.
@@ -394,7 +394,7 @@ func (r *Router) tellDemands(to *conn, d *dirty) {
 				return false // Never send a router a demand that came through it.
 			}
 			if old := paths[id]; old == nil || len(path)+1 < len(old) {
-				paths[id] = append([]string{r.o.ID}, path...)
+				paths[id] = append([]string{r.options.ID}, path...)
 			}
 			return true
 		}
@@ -430,8 +430,8 @@ func isLink(h *routetable.Hop) bool {
 // handleDemands replaces all demands of the other router. A type that is no longer listed is
 // withdrawn.
 func (c *conn) handleDemands() error {
-	r := c.r
-	f := &c.f
+	r := c.router
+	f := &c.frame
 	paths := map[string][]string{}
 	if !isNull(f.paths) && json.Unmarshal(f.paths, &paths) != nil {
 		return errors.New("paths: expected a map of routers to lists of routers")
@@ -477,7 +477,7 @@ func (c *conn) handleDemands() error {
 // readRoutersByType parses the request and response members of a demands frame. A router that has
 // no entry in paths gets the linked router as its path.
 func (c *conn) readRoutersByType(requests, responses []byte, paths map[string][]string) (m routersByType, err error) {
-	self := c.r.o.ID
+	self := c.router.options.ID
 	for dir, value := range [directions][]byte{requests, responses} {
 		if !isNull(value) && json.Unmarshal(value, &m[dir]) != nil {
 			return m, errors.New("demands: expected a map of types to lists of routers")
@@ -536,14 +536,14 @@ func (r *Router) linkRows(c *conn) error {
 // handleMarkers replays the demanded events that the other router has not seen, and then starts
 // sending it live events.
 func (c *conn) handleMarkers() error {
-	r := c.r
+	r := c.router
 	var markers map[string][][2]uint64
-	if json.Unmarshal(c.f.markers, &markers) != nil {
+	if json.Unmarshal(c.frame.markers, &markers) != nil {
 		return errors.New("markers: expected a map of routers to ranges of numbers")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c.isMember() && json.Unmarshal(c.f.mail, &c.link.mail) != nil {
+	if c.isMember() && json.Unmarshal(c.frame.mail, &c.link.mail) != nil {
 		return errors.New("mail: expected a map of routers to numbers")
 	}
 	if err := r.linkRows(c); err != nil {
@@ -568,7 +568,7 @@ func (r *Router) replayTo(c *conn) { c.replayLink(r.linkViewOf(c, &r.ring)) }
 
 // linkViewOf returns the events of a ring that a link lacks. The caller holds r.mu.
 func (r *Router) linkViewOf(c *conn, of *ring) *linkView {
-	v := &linkView{chunks: of.chunks, origins: r.origins, self: r.o.ID, client: c.ws.Client(), kinds: map[uint32]*kind{}, seen: map[uint32]*seen{}}
+	v := &linkView{chunks: of.chunks, origins: r.origins, self: r.options.ID, client: c.ws.Client(), kinds: map[uint32]*kind{}, seen: map[uint32]*seen{}}
 	v.isConfined = map[uint32]bool{}
 	if n := len(v.chunks); n > 0 {
 		v.end = v.chunks[n-1].used
@@ -605,9 +605,9 @@ func (c *conn) replayLink(v *linkView) {
 // handleLinkEvent publishes an event from another router, unless it is a duplicate. path is nil
 // unless the frame is a handover.
 func (c *conn) handleLinkEvent(path []string) error {
-	r := c.r
-	f := &c.f
-	e := &c.e
+	r := c.router
+	f := &c.frame
+	e := &c.event
 	if err := f.event(e); err != nil {
 		return err
 	}
@@ -616,7 +616,7 @@ func (c *conn) handleLinkEvent(path []string) error {
 	switch {
 	case origin == "" || len(origin) > maxNameBytes || err != nil || seq == 0:
 		return errors.New("origin and seq: expected the event's first router, and its sequence number there")
-	case origin == r.o.ID && (!c.isMember() || seq > r.firstSeq):
+	case origin == r.options.ID && (!c.isMember() || seq > r.firstSeq):
 		return nil // this router's own event
 	case f.age != nil:
 		return c.handleMail(origin, seq, e)
@@ -720,7 +720,7 @@ func (v *linkView) appendFrames(b []byte, n int) []byte {
 			v.at = 0
 			continue
 		}
-		e := entryAt(c.b[v.at:])
+		e := entryAt(c.data[v.at:])
 		v.at += headBytes + len(e.body)
 		k := v.kinds[e.kind]
 		if k == nil || !v.lacks(e) {
@@ -790,7 +790,7 @@ func (r *Router) Shareable() []string {
 }
 
 // Stall returns how long a send may take before it is reported as stalled.
-func (r *Router) Stall() time.Duration { return r.o.Stall }
+func (r *Router) Stall() time.Duration { return r.options.Stall }
 
 // Window returns the number and the memory of the events that are retained for replay.
 func (r *Router) Window() (events, bytes int) {

@@ -18,8 +18,8 @@ import (
 
 // net of routers, linked in memory.
 type routers struct {
-	t *testing.T
-	w []*world
+	t      *testing.T
+	worlds []*world
 
 	mu  sync.Mutex // guards what follows
 	way map[string]*wireOf
@@ -60,12 +60,12 @@ func inRouters(t *testing.T, n int, f func(x *routers)) {
 		for i := range n {
 			w := &world{t: t}
 			w.start(Options{ID: fmt.Sprint("R", i+1)})
-			w.r.dialer = x.dial
-			x.w = append(x.w, w)
+			w.eventRouter.dialer = x.dial
+			x.worlds = append(x.worlds, w)
 		}
 		f(x)
-		for _, w := range x.w {
-			w.r.Close()
+		for _, w := range x.worlds {
+			w.eventRouter.Close()
 			for _, p := range w.peers {
 				p.cut()
 			}
@@ -77,12 +77,12 @@ func inRouters(t *testing.T, n int, f func(x *routers)) {
 // link has router a dial router b.
 func (x *routers) link(a, b int) *wireOf {
 	wire := &wireOf{}
-	wire.to = x.w[b-1].r
+	wire.to = x.worlds[b-1].eventRouter
 	url := fmt.Sprintf("ws://%d-%d", a, b)
 	x.mu.Lock()
 	x.way[url] = wire
 	x.mu.Unlock()
-	x.w[a-1].r.Dial(Link{URL: url})
+	x.worlds[a-1].eventRouter.Dial(Link{URL: url})
 	time.Sleep(time.Second)
 	return wire
 }
@@ -118,7 +118,7 @@ func (w *world) shares(name string, types string, subscriptions ...string) *peer
 func TestE30AShareableEventCrossesOnce(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		x.link(1, 2)
-		a, b := x.w[0].shares("A", `"T"`, "req/T"), x.w[1].shares("B", `"T"`, "req/T")
+		a, b := x.worlds[0].shares("A", `"T"`, "req/T"), x.worlds[1].shares("B", `"T"`, "req/T")
 		a.say(request("1", "T"))
 		a.wants("1")
 		got := b.take()
@@ -128,10 +128,10 @@ func TestE30AShareableEventCrossesOnce(t *testing.T) {
 		b.say(request("2", "T"))
 		a.wants("2")
 		b.wants("2")
-		if s, ok := x.w[0].r.table.Snapshot().OfOrigin("event:@R2"), true; len(s) != 1 || !ok || s[0].Address != "event-conn:@R2" {
+		if s, ok := x.worlds[0].eventRouter.table.Snapshot().OfOrigin("event:@R2"), true; len(s) != 1 || !ok || s[0].Address != "event-conn:@R2" {
 			t.Errorf("rows of the link: %v", s)
 		}
-		c := x.w[1].join("C")
+		c := x.worlds[1].join("C")
 		c.say(subscribe("req/T", ""))
 		c.wants("subscribed req/T +2", "1 replay", "2 replay")
 	})
@@ -140,11 +140,11 @@ func TestE30AShareableEventCrossesOnce(t *testing.T) {
 func TestE31WhatIsNotShareableStays(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		x.link(1, 2)
-		a, b := x.w[0].join("A", "req/T"), x.w[1].shares("B", `"T"`, "req/T", "req/U")
+		a, b := x.worlds[0].join("A", "req/T"), x.worlds[1].shares("B", `"T"`, "req/T", "req/U")
 		a.say(request("1", "T"), request("2", "U"))
 		a.wants("1")
 		b.wants()
-		if u := x.w[0].r.Unrouted(); len(u) != 1 || u[0].Type != "U" {
+		if u := x.worlds[0].eventRouter.Unrouted(); len(u) != 1 || u[0].Type != "U" {
 			t.Errorf("unrouted: %+v", u)
 		}
 	})
@@ -153,7 +153,7 @@ func TestE31WhatIsNotShareableStays(t *testing.T) {
 func TestE32AnAnswerFindsItsWayBack(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		x.link(1, 2)
-		a, b := x.w[0].shares("A", `"T"`, "res/T"), x.w[1].shares("B", `"T"`, "req/T")
+		a, b := x.worlds[0].shares("A", `"T"`, "res/T"), x.worlds[1].shares("B", `"T"`, "req/T")
 		a.say(request("1", "T"))
 		b.wants("1")
 		b.say(answered("1", "T"))
@@ -165,14 +165,14 @@ func TestE32AnAnswerFindsItsWayBack(t *testing.T) {
 func TestE33DemandsAreSentAgainAndCanBeWithdrawn(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		x.link(1, 2)
-		a, b := x.w[0].shares("A", `"T"`), x.w[1].shares("B", `"T"`)
+		a, b := x.worlds[0].shares("A", `"T"`), x.worlds[1].shares("B", `"T"`)
 		a.say(request("1", "T"))
 		b.say(subscribe("req/T", `"now"`))
 		a.say(request("2", "T"))
 		b.wants("subscribed req/T", "2")
 		b.say(unsubscribe("req/T"))
 		b.wants("unsubscribed req/T")
-		if rows := x.w[0].r.table.Snapshot().OfOrigin("event:@R2"); len(rows) != 0 {
+		if rows := x.worlds[0].eventRouter.table.Snapshot().OfOrigin("event:@R2"); len(rows) != 0 {
 			t.Errorf("the demand is left: %v", rows)
 		}
 		a.say(request("3", "T"))
@@ -191,7 +191,7 @@ func ids(frames []string) (all []string) {
 func TestE34WhatWasSentWhileTheLinkWasDownComes(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		wire := x.link(1, 2)
-		a, b := x.w[0].shares("A", `"T"`), x.w[1].shares("B", `"T"`, "req/T")
+		a, b := x.worlds[0].shares("A", `"T"`), x.worlds[1].shares("B", `"T"`, "req/T")
 		a.say(request("before", "T"))
 		b.wants("before")
 		wire.cut()
@@ -213,7 +213,7 @@ func TestE34WhatWasSentWhileTheLinkWasDownComes(t *testing.T) {
 func TestE35WhatTheWindowHasLeftIsMissing(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		wire := x.link(1, 2)
-		a, b := x.w[0].shares("A", `"T"`), x.w[1].shares("B", `"T"`, "req/T")
+		a, b := x.worlds[0].shares("A", `"T"`), x.worlds[1].shares("B", `"T"`, "req/T")
 		wire.cut()
 		a.say(request("old", "T"))
 		time.Sleep(35 * time.Second)
@@ -228,9 +228,9 @@ func TestE35WhatTheWindowHasLeftIsMissing(t *testing.T) {
 // Everything that is cached comes where the other router has forgotten what it had seen.
 func TestE34EverythingComesWhereNothingIsKnown(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
-		a := x.w[0].shares("A", `"T"`)
+		a := x.worlds[0].shares("A", `"T"`)
 		a.say(request("1", "T"), request("2", "T"))
-		b := x.w[1].shares("B", `"T"`, "req/T")
+		b := x.worlds[1].shares("B", `"T"`, "req/T")
 		x.link(2, 1)
 		if got := ids(b.take()); !slices.Equal(got, []string{"1", "2"}) {
 			t.Errorf("got %v", got)
@@ -241,7 +241,7 @@ func TestE34EverythingComesWhereNothingIsKnown(t *testing.T) {
 // A hub that was away knows who is behind it only after it is linked: they get what came meanwhile all the same, once.
 func TestE34WhatWasSentWhileAHubWasAwayComes(t *testing.T) {
 	inRouters(t, 4, func(x *routers) {
-		a, b := x.w[0].shares("A", `"T"`), x.w[1].shares("B", `"T"`, "req/T")
+		a, b := x.worlds[0].shares("A", `"T"`), x.worlds[1].shares("B", `"T"`, "req/T")
 		x.link(1, 3)
 		x.link(2, 3)
 		a.say(request("before", "T"))
@@ -261,9 +261,9 @@ func TestE34WhatWasSentWhileAHubWasAwayComes(t *testing.T) {
 // What a router demands is of no use to the hub before its markers have come, however long that takes.
 func TestE34AHubLosesNothingBetweenDemandsAndMarkers(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
-		x.w[0].shares("A", `"T"`).say(request("1", "T"))
+		x.worlds[0].shares("A", `"T"`).say(request("1", "T"))
 		x.link(1, 2)
-		far := x.w[1].router()
+		far := x.worlds[1].router()
 		far.say(`{"op":"link","protocol":1,"router":"far"}`, `{"op":"demands","requests":{"T":["far"]}}`)
 		far.take()
 		far.say(`{"op":"markers","markers":{}}`)
@@ -276,15 +276,15 @@ func TestE34AHubLosesNothingBetweenDemandsAndMarkers(t *testing.T) {
 func TestE36ARouterThatIsGoneDemandsNothing(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		wire := x.link(1, 2)
-		a := x.w[0].shares("A", `"T"`)
-		x.w[1].shares("B", `"T"`, "req/T")
+		a := x.worlds[0].shares("A", `"T"`)
+		x.worlds[1].shares("B", `"T"`, "req/T")
 		a.say(request("1", "T"))
-		if u := x.w[0].r.Unrouted(); len(u) != 0 {
+		if u := x.worlds[0].eventRouter.Unrouted(); len(u) != 0 {
 			t.Errorf("unrouted: %+v", u)
 		}
 		wire.cut()
 		a.say(request("2", "T"))
-		if u := x.w[0].r.Unrouted(); len(u) != 1 || u[0].State != "HANDLER GONE" || u[0].Drops != 1 {
+		if u := x.worlds[0].eventRouter.Unrouted(); len(u) != 1 || u[0].State != "HANDLER GONE" || u[0].Drops != 1 {
 			t.Errorf("unrouted: %+v", u)
 		}
 	})
@@ -309,7 +309,7 @@ func TestRoutersInAnyGraph(t *testing.T) {
 				for _, l := range g.links {
 					wires = append(wires, x.link(l[0], l[1]))
 				}
-				first, last := x.w[0], x.w[g.n-1]
+				first, last := x.worlds[0], x.worlds[g.n-1]
 				a, b := first.shares("A", `"T"`, "res/T"), last.shares("B", `"T"`, "req/T")
 				time.Sleep(time.Second)
 				for i := range 20 {
@@ -331,9 +331,9 @@ func TestRoutersInAnyGraph(t *testing.T) {
 				time.Sleep(time.Second)
 				a.say(unsubscribe("res/T"))
 				time.Sleep(time.Second)
-				for i, w := range x.w {
+				for i, w := range x.worlds {
 					for _, o := range []string{"R1", "R2", "R3", "R4"} {
-						if rows := w.r.table.Snapshot().OfOrigin("event:@" + o); len(rows) != 0 {
+						if rows := w.eventRouter.table.Snapshot().OfOrigin("event:@" + o); len(rows) != 0 {
 							t.Errorf("R%d still has rows for %s: %s", i+1, o, rows[0].Pattern)
 						}
 					}
@@ -345,10 +345,10 @@ func TestRoutersInAnyGraph(t *testing.T) {
 
 // router is the other end of a link, to say what routers of ours do not.
 func (w *world) router() *peer {
-	p := &peer{w: w}
+	p := &peer{world: w}
 	ours, theirs := net.Pipe()
 	p.nc, p.ws = ours, websocket.New(ours, nil, true, websocket.Options{})
-	w.r.ServeLink(theirs, nil, &Account{Link: true})
+	w.eventRouter.ServeLink(theirs, nil, &Account{Link: true})
 	w.peers = append(w.peers, p)
 	go p.read()
 	return p
@@ -357,7 +357,7 @@ func (w *world) router() *peer {
 // Types that may cross make room for others where there are as many as the bound says, but for those that a row names.
 func TestShareableTypesThatNobodyNamesMakeRoom(t *testing.T) {
 	inRouters(t, 1, func(x *routers) {
-		w := x.w[0]
+		w := x.worlds[0]
 		w.shares("A", `"Wanted"`, "req/Wanted")
 		many := func(letter string, n int) (types []string) {
 			for i := range n {
@@ -366,17 +366,17 @@ func TestShareableTypesThatNobodyNamesMakeRoom(t *testing.T) {
 			return types
 		}
 		for _, letter := range []string{"a", "b", "c"} {
-			if !w.r.share(many(letter, maxShareable-1)) {
+			if !w.eventRouter.share(many(letter, maxShareable-1)) {
 				t.Errorf("the types %s are refused", letter)
 			}
-			if all := w.r.Shareable(); len(all) != maxShareable || !slices.Contains(all, "Wanted") || !slices.Contains(all, letter+"7") {
+			if all := w.eventRouter.Shareable(); len(all) != maxShareable || !slices.Contains(all, "Wanted") || !slices.Contains(all, letter+"7") {
 				t.Errorf("with the types %s: %d types", letter, len(all))
 			}
 		}
-		if w.r.share(many("d", maxShareable)) {
+		if w.eventRouter.share(many("d", maxShareable)) {
 			t.Error("more types than the bound are taken")
 		}
-		if all := w.r.Shareable(); !slices.Contains(all, "Wanted") {
+		if all := w.eventRouter.Shareable(); !slices.Contains(all, "Wanted") {
 			t.Error("a type with a row is forgotten")
 		}
 	})
@@ -385,7 +385,7 @@ func TestShareableTypesThatNobodyNamesMakeRoom(t *testing.T) {
 // E-31 at the other end: a router takes no event of a type that may not cross, whoever sends it.
 func TestE31ALinkBringsOnlyWhatMayCross(t *testing.T) {
 	inRouters(t, 1, func(x *routers) {
-		w := x.w[0]
+		w := x.worlds[0]
 		a := w.join("A", "req/Own", "req/Shared")
 		p := w.router()
 		p.say(`{"op":"link","router":"X"}`, `{"op":"demands","requests":{"Own":["X"],"Other":["X"]},"responses":{}}`, `{"op":"markers","markers":{}}`)
@@ -407,7 +407,7 @@ func TestE31ALinkBringsOnlyWhatMayCross(t *testing.T) {
 		p.wants("demands")
 		from(p, 4, "Other")
 		other.wants("Other")
-		if n := w.r.ring.count; n != 2 {
+		if n := w.eventRouter.ring.count; n != 2 {
 			t.Errorf("%d events are kept", n)
 		}
 	})
@@ -415,13 +415,13 @@ func TestE31ALinkBringsOnlyWhatMayCross(t *testing.T) {
 
 func TestALinkToItselfAndOddFrames(t *testing.T) {
 	inRouters(t, 1, func(x *routers) {
-		p := x.w[0].router()
+		p := x.worlds[0].router()
 		p.say(`{"op":"demands","requests":{}}`, `{"op":"link"}`, `{"op":"link","router":"X","protocol":2}`, `{"op":"link","router":"X","protocol":1}`)
 		p.wants("link", "error bad_request", "error bad_request", "error bad_request", "demands", "markers")
 		p.say(`{"op":"demands","requests":[]}`, `{"op":"markers","markers":{"R1":[[5,1],[1,"x"]]}}`, `{"op":"event","id":"1","type":"T"}`, `{"op":"event","id":"1","type":"T","origin":"X","seq":0}`,
 			`{"op":"dance"}`, `{"op":"event","id":"1","type":"T","origin":"R1","seq":7}`, `{"op":"error","code":"x","message":"y"}`)
 		p.wants("error bad_request", "error bad_request", "error bad_request", "error bad_request", "error unknown_op")
-		if x.w[0].r.ring.count != 0 {
+		if x.worlds[0].eventRouter.ring.count != 0 {
 			t.Error("an event of its own came back")
 		}
 	})

@@ -63,7 +63,7 @@ func (d *demander) noteExpired(c *chunk, before int64) {
 		isWanted[run.kind.id] = d.wanted[typeKey{run.kind.typ, run.kind.response}]
 	}
 	for at := 0; at < c.used; {
-		e := entryAt(c.b[at:])
+		e := entryAt(c.data[at:])
 		at += headBytes + len(e.body)
 		if d.heardAt <= e.at && e.at < before && isWanted[e.kind] {
 			d.expired[e.origin] = max(d.expired[e.origin], e.seq)
@@ -89,7 +89,7 @@ func (r *Router) renewDemanders(c *conn) {
 		if r.hasGap(c, id) {
 			r.counters.gaps.Add(1)
 			r.log.Warn("a gap: events left the replay window before a linked router returned, so it may have missed them",
-				"router", id, "absent", time.Duration(now-d.heardAt).Round(time.Second), "window", r.o.Window,
+				"router", id, "absent", time.Duration(now-d.heardAt).Round(time.Second), "window", r.options.Window,
 				"do", "raise events.window or events.windowBytes")
 		}
 		delete(r.demanders, id)

@@ -28,7 +28,7 @@ func TestAGapIsReportedOnlyIfADemandedEventHasLeftTheWindow(t *testing.T) {
 					x.link(1, 3)
 				}
 				wire := x.link(2, neighbour)
-				a, b := x.w[0].shares("A", `"T","U"`), x.w[1].shares("B", `"T"`, "req/T")
+				a, b := x.worlds[0].shares("A", `"T","U"`), x.worlds[1].shares("B", `"T"`, "req/T")
 				a.say(request("before", "T"))
 				b.wants("before")
 				time.Sleep(time.Second)
@@ -41,8 +41,8 @@ func TestAGapIsReportedOnlyIfADemandedEventHasLeftTheWindow(t *testing.T) {
 				wire.cut() // The next outage must not report the gap again.
 				wire.mend()
 				for i, want := range []uint64{c.gaps, 0, 0} {
-					logged := uint64(strings.Count(x.w[i].log.String(), "a gap"))
-					if got := x.w[i].r.Stats().Gaps; got != want || logged != want {
+					logged := uint64(strings.Count(x.worlds[i].log.String(), "a gap"))
+					if got := x.worlds[i].eventRouter.Stats().Gaps; got != want || logged != want {
 						t.Errorf("router %d has counted %d gaps and logged %d, want %d", i+1, got, logged, want)
 					}
 				}
@@ -55,9 +55,9 @@ func TestAConfiguredLinkIsAProblemWhileNeitherSideHasIt(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		wantProblems := func(want int) {
 			t.Helper()
-			for _, w := range x.w {
-				if got := w.r.Problems(); len(got) != want {
-					t.Errorf("%s has the problems %+v, want %d", w.r.o.ID, got, want)
+			for _, w := range x.worlds {
+				if got := w.eventRouter.Problems(); len(got) != want {
+					t.Errorf("%s has the problems %+v, want %d", w.eventRouter.options.ID, got, want)
 				}
 			}
 		}

@@ -21,14 +21,14 @@ func (r *Router) Problems() (all []admin.Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.configured {
-		isIgnored := r.o.InCluster && errors.Is(l.failure, errSelf)
+		isIgnored := r.options.InCluster && errors.Is(l.failure, errSelf)
 		if l.failure == nil || isIgnored || r.conns[linkPrefix+keyOf(l.router)] != nil {
 			continue
 		}
 		name, _, _ := strings.Cut(routetable.MaskUserinfo(l.URL), "?") // The query may have a token.
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityError, Type: "event-link", Name: name, State: "down",
-			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(l.failure), r.o.Window),
+			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(l.failure), r.options.Window),
 		})
 	}
 	return all

@@ -137,7 +137,7 @@ func (m *mailboxes) awaits(address string) bool {
 func (r *Router) saveMail(c *chunk) {
 	from := r.neededOf(c)
 	for at := 0; len(from) > 0 && at < c.used; {
-		e := entryAt(c.b[at:])
+		e := entryAt(c.data[at:])
 		at += headBytes + len(e.body)
 		if oldest := from[e.kind]; oldest == 0 || e.at < oldest {
 			continue

@@ -20,9 +20,9 @@ func (w *world) retaining(name, retain string, want ...string) *peer {
 
 // confirm answers the next health check.
 func (p *peer) confirm() {
-	time.Sleep(p.w.r.o.HealthEvery)
+	time.Sleep(p.world.eventRouter.options.HealthEvery)
 	p.take()
-	check := time.Since(p.w.r.began) / p.w.r.o.HealthEvery
+	check := time.Since(p.world.eventRouter.began) / p.world.eventRouter.options.HealthEvery
 	p.say(fmt.Sprintf(`{"op":"health","check":"%d","status":"OK"}`, check))
 }
 
@@ -43,7 +43,7 @@ func TestAMailboxOutlastsTheWindowAndOtherTypes(t *testing.T) {
 		a = w.retaining("A", "mailbox", "subscribed req/T +3", "1 replay", "2 replay", "3 replay")
 		a.confirm()
 		time.Sleep(time.Minute)
-		if kept := w.r.Stats().Kept; kept != 0 {
+		if kept := w.eventRouter.Stats().Kept; kept != 0 {
 			t.Errorf("%d events are retained after they were confirmed", kept)
 		}
 	})
@@ -55,7 +55,7 @@ func TestAMailboxExpires(t *testing.T) {
 			w.retaining("A", retain, "subscribed req/T").cut()
 			w.join("S").say(request("1", "T"))
 			time.Sleep(away)
-			if kept := w.r.Stats().Kept; kept != 0 {
+			if kept := w.eventRouter.Stats().Kept; kept != 0 {
 				t.Errorf("%q: %d events are retained", retain, kept)
 			}
 			w.retaining("A", retain, "subscribed req/T")
@@ -84,7 +84,7 @@ func TestAFullMailboxDropsItsOldestEventsAndSaysSo(t *testing.T) {
 			sender.say(`{"op":"event","id":"x","type":"T","data":"` + strings.Repeat("x", 200<<10) + `"}`)
 		}
 		time.Sleep(time.Minute)
-		if s := w.r.Stats(); s.Kept == 0 || s.KeptBytes > 1<<20 || !strings.Contains(w.log.String(), "mailboxes were dropped") {
+		if s := w.eventRouter.Stats(); s.Kept == 0 || s.KeptBytes > 1<<20 || !strings.Contains(w.log.String(), "mailboxes were dropped") {
 			t.Errorf("%d events in %d bytes; log:\n%s", s.Kept, s.KeptBytes, w.log)
 		}
 	})
@@ -93,10 +93,10 @@ func TestAFullMailboxDropsItsOldestEventsAndSaysSo(t *testing.T) {
 func TestAMailboxAttractsTheEventsOfALinkedRouter(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		x.link(1, 2)
-		sender := x.w[1].shares("S", `"T"`)
-		x.w[0].retaining("A", "mailbox", "subscribed req/T").cut()
+		sender := x.worlds[1].shares("S", `"T"`)
+		x.worlds[0].retaining("A", "mailbox", "subscribed req/T").cut()
 		sender.say(request("1", "T"))
 		time.Sleep(10 * time.Minute)
-		x.w[0].retaining("A", "mailbox", "subscribed req/T +1", "1 replay")
+		x.worlds[0].retaining("A", "mailbox", "subscribed req/T +1", "1 replay")
 	})
 }

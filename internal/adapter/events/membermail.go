@@ -41,7 +41,7 @@ func (r *Router) describeMailbox(key string, isCopy bool) []byte {
 	now := r.now()
 	stays := box.until - now
 	if box.conn != nil {
-		stays = box.stays + int64(r.o.HealthEvery)
+		stays = box.stays + int64(r.options.HealthEvery)
 	}
 	addresses := slices.Collect(maps.Keys(box.wanted(r.table.Snapshot(), now)))
 	text, _ := json.Marshal(mailboxFrame{"mailbox", key, addresses, now - earlier(now, box.oldest(now)), stays, isCopy})
@@ -67,7 +67,7 @@ func (c *conn) handleMailbox(text []byte) error {
 	if !c.isMember() || json.Unmarshal(text, &f) != nil {
 		return errors.New("mailbox: expected a key, addresses and an age, from a member of the cluster")
 	}
-	r := c.r
+	r := c.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.conns[f.Key] != nil {
@@ -92,12 +92,12 @@ func (c *conn) handleMailbox(text []byte) error {
 // already. Only events from before this run are accepted, because later events come from the ring,
 // and times in the mail ring must increase.
 func (c *conn) handleMail(origin string, seq uint64, e *event) error {
-	age, err := strconv.ParseInt(string(c.f.age), 10, 64)
+	age, err := strconv.ParseInt(string(c.frame.age), 10, 64)
 	if !c.isMember() || err != nil {
 		return errors.New("age: expected nanoseconds, from a member of the cluster")
 	}
-	r := c.r
-	m := &c.r.mail
+	r := c.router
+	m := &c.router.mail
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at := r.now() - age

@@ -34,7 +34,7 @@ func inTrio(t *testing.T, f func(x *trio)) {
 func (x *trio) start(i int) {
 	w := &world{t: x.t}
 	w.start(Options{ID: fmt.Sprint("R", i), InCluster: true})
-	w.r.SetMembers([]string{fmt.Sprint("R", (i+1)%3), fmt.Sprint("R", (i+2)%3)})
+	w.eventRouter.SetMembers([]string{fmt.Sprint("R", (i+1)%3), fmt.Sprint("R", (i+2)%3)})
 	x.w[i] = w
 	for j, other := range x.w {
 		if other != nil && j != i {
@@ -54,14 +54,14 @@ func (x *trio) link(i, j int) {
 		c.serveLink()
 	}
 	ours, theirs := net.Pipe()
-	go serve(x.w[i].r, ours, true)
-	go serve(x.w[j].r, theirs, false)
+	go serve(x.w[i].eventRouter, ours, true)
+	go serve(x.w[j].eventRouter, theirs, false)
 	synctest.Wait()
 }
 
 func (x *trio) stop(i int) {
 	w := x.w[i]
-	w.r.Close()
+	w.eventRouter.Close()
 	for _, p := range w.peers {
 		p.cut()
 	}
@@ -84,7 +84,7 @@ func TestUnconfirmedEventsAreRetainedAtEveryMember(t *testing.T) {
 		x.w[2].retaining("A", "unconfirmed", "subscribed req/T +1", "1 replay").cut()
 		time.Sleep(time.Minute)
 		for i, w := range x.w {
-			if kept := w.r.Stats().Kept; kept != 0 {
+			if kept := w.eventRouter.Stats().Kept; kept != 0 {
 				t.Errorf("member %d retains %d events after an absence of more than the window", i, kept)
 			}
 		}
@@ -94,11 +94,11 @@ func TestUnconfirmedEventsAreRetainedAtEveryMember(t *testing.T) {
 func TestAComponentFindsItsMailboxAtAnotherMember(t *testing.T) {
 	inTrio(t, func(x *trio) {
 		first, next := x.w[0], x.w[1]
-		window := next.r.o.Window
+		window := next.eventRouter.options.Window
 		first.retaining("A", "mailbox", "subscribed req/T").cut()
 		first.join("S").say(request("1", "T"))
 		time.Sleep(2 * window)
-		if next.r.Stats().Evicted == 0 {
+		if next.eventRouter.Stats().Evicted == 0 {
 			t.Error("the event is still in the window")
 		}
 		a := next.dial()
@@ -141,7 +141,7 @@ func TestARestartDoesNotProlongAMailbox(t *testing.T) {
 		x.w[0].join("S").say(request("1", "T"))
 		time.Sleep(50 * time.Minute)
 		x.restart(1)
-		if kept := x.w[1].r.Stats().Kept; kept != 1 {
+		if kept := x.w[1].eventRouter.Stats().Kept; kept != 1 {
 			t.Errorf("the restarted member retains %d events of 1", kept)
 		}
 		time.Sleep(11 * time.Minute)

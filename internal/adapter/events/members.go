@@ -37,12 +37,12 @@ func (r *Router) SetMembers(ids []string) {
 
 // isOfCluster reports whether an id belongs to this router or to another member of its cluster.
 func (r *Router) isOfCluster(id string) bool {
-	return id == r.o.ID || slices.Contains(r.members.ids, id)
+	return id == r.options.ID || slices.Contains(r.members.ids, id)
 }
 
 // isRoutedElsewhere reports whether another member applies the routes to an event that came by a link.
 func (r *Router) isRoutedElsewhere(origin string) bool {
-	return r.isOfCluster(origin) || slices.ContainsFunc(r.members.ids, func(id string) bool { return id < r.o.ID })
+	return r.isOfCluster(origin) || slices.ContainsFunc(r.members.ids, func(id string) bool { return id < r.options.ID })
 }
 
 // ownSubscribers is the forwarder.RouteFilter for an event that another member routes. Competing
@@ -106,10 +106,10 @@ func (r *Router) tellMembersShareable(types []string, d *dirty) {
 
 func (c *conn) handleMemberTypes() error {
 	var types []string
-	if !c.isMember() || json.Unmarshal(c.f.shareable, &types) != nil {
+	if !c.isMember() || json.Unmarshal(c.frame.shareable, &types) != nil {
 		return errors.New("types: expected a list, from a member of the cluster")
 	}
-	c.r.share(types)
+	c.router.share(types)
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (r *Router) addSubscribed(wanted routersByType) {
 	}
 	for _, key := range r.members.subscribed {
 		if !r.shareable[key.typ] && r.isWanted(s, addressOf(key.typ, key.response)) {
-			wanted[direction(key.response)][key.typ] = []string{r.o.ID}
+			wanted[direction(key.response)][key.typ] = []string{r.options.ID}
 		}
 	}
 }
@@ -149,7 +149,7 @@ func (c *conn) sharedDemands() routersByType {
 	all := c.link.demands.wanted
 	for dir := 0; c.isMember() && dir < directions; dir++ {
 		all[dir] = maps.Clone(all[dir])
-		maps.DeleteFunc(all[dir], func(typ string, _ []string) bool { return !c.r.shareable[typ] })
+		maps.DeleteFunc(all[dir], func(typ string, _ []string) bool { return !c.router.shareable[typ] })
 	}
 	return all
 }

@@ -104,10 +104,10 @@ func (r *Router) addToPlan(p *plan, end *routetable.Candidate) {
 // addTo appends c to the components or to the linked routers, unless c is nil or was added in the
 // current round. The caller holds Router.mu.
 func (c *conn) addTo(to, links []*conn) (_, _ []*conn, added bool) {
-	if c == nil || c.round == c.r.round {
+	if c == nil || c.round == c.router.round {
 		return to, links, false
 	}
-	c.round = c.r.round
+	c.round = c.router.round
 	if c.link != nil {
 		return to, append(links, c), true
 	}

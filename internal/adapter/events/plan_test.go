@@ -9,17 +9,17 @@ import (
 // addRoute adds a route, and returns the function that removes it.
 func (w *world) addRoute(pattern, address string, columns ...routetable.Column) func() {
 	w.t.Helper()
-	if _, err := w.r.table.Add(pattern, address, columns...); err != nil {
+	if _, err := w.eventRouter.table.Add(pattern, address, columns...); err != nil {
 		w.t.Fatal(err)
 	}
-	return func() { w.r.table.Delete(pattern, address) }
+	return func() { w.eventRouter.table.Delete(pattern, address) }
 }
 
 func TestARouteWithAPredicateDemandsEventsOfALinkedRouter(t *testing.T) {
 	inRouters(t, 2, func(x *routers) {
 		x.link(1, 2)
-		defer x.w[1].addRoute("event:req/T", "event-conn:B", routetable.WithWhen("Property(`message-id`, `2`)"))()
-		a, b := x.w[0].shares("A", `"T"`), x.w[1].shares("B", `"T"`)
+		defer x.worlds[1].addRoute("event:req/T", "event-conn:B", routetable.WithWhen("Property(`message-id`, `2`)"))()
+		a, b := x.worlds[0].shares("A", `"T"`), x.worlds[1].shares("B", `"T"`)
 		a.say(request("1", "T"), request("2", "T"))
 		b.wants("2")
 	})

@@ -9,7 +9,7 @@ import (
 // startAgain runs the command that restarts a component. The component resumes either with
 // from_time "restart", or from the time in EDRI_FROM_TIME.
 func (r *Router) startAgain(c *conn, from int64) {
-	argv := r.o.Restart[c.name]
+	argv := r.options.Restart[c.name]
 	if len(argv) == 0 {
 		c.log.Error("cannot restart a component: no command is configured")
 		r.unstartable(c)

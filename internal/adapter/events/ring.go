@@ -20,7 +20,7 @@ const (
 // chunk is a block of the ring's memory. Its used part never changes, so a replay can read it
 // without the lock.
 type chunk struct {
-	b     []byte // the whole block; set at creation
+	data  []byte // the whole block; set at creation
 	start int64  // the total size of all earlier chunks
 
 	// The sequencer's lock guards these fields.
@@ -32,8 +32,8 @@ type chunk struct {
 // run counts the events of one kind in a chunk, so that the chunk can be dropped without reading
 // it.
 type run struct {
-	kind *kind
-	n    int
+	kind  *kind
+	count int
 }
 
 // entry is an event in the ring.
@@ -133,7 +133,7 @@ func (r *ring) add(k *kind, at int64, origin uint32, seq uint64, isDurable bool,
 		r.nameKind(k)
 	}
 	from := c.used
-	b := binary.LittleEndian.AppendUint64(c.b[:from], uint64(at))
+	b := binary.LittleEndian.AppendUint64(c.data[:from], uint64(at))
 	b = binary.LittleEndian.AppendUint64(b, seq)
 	b = binary.LittleEndian.AppendUint32(b, k.id)
 	b = binary.LittleEndian.AppendUint32(b, origin)
@@ -152,7 +152,7 @@ func (r *ring) add(k *kind, at int64, origin uint32, seq uint64, isDurable bool,
 		c.runs = append(c.runs, run{kind: k})
 		r.bytes += runCost
 	}
-	c.runs[k.run].n++
+	c.runs[k.run].count++
 	k.places = append(k.places, place((r.first+uint64(len(r.chunks))-1)<<32|uint64(from)))
 	r.count++
 	r.bytes += refCost
@@ -162,14 +162,14 @@ func (r *ring) add(k *kind, at int64, origin uint32, seq uint64, isDurable bool,
 
 // room returns a chunk that has n free bytes.
 func (r *ring) room(n int) *chunk {
-	if last := len(r.chunks) - 1; last >= 0 && len(r.chunks[last].b)-r.chunks[last].used >= n {
+	if last := len(r.chunks) - 1; last >= 0 && len(r.chunks[last].data)-r.chunks[last].used >= n {
 		return r.chunks[last]
 	}
-	c := &chunk{b: make([]byte, max(n, chunkBytes)), start: r.end}
-	r.makeRoom(len(c.b))
-	r.end += int64(len(c.b))
+	c := &chunk{data: make([]byte, max(n, chunkBytes)), start: r.end}
+	r.makeRoom(len(c.data))
+	r.end += int64(len(c.data))
 	r.chunks = append(r.chunks, c)
-	r.bytes += len(c.b)
+	r.bytes += len(c.data)
 	return c
 }
 
@@ -216,9 +216,9 @@ func (r *ring) dropFirst() (n int) {
 		r.leaving(c)
 	}
 	for _, of := range c.runs {
-		n += of.n
+		n += of.count
 		k := of.kind
-		k.places = k.places[of.n:]
+		k.places = k.places[of.count:]
 		if len(k.places) == 0 {
 			r.unnameKind(k)
 		}
@@ -226,7 +226,7 @@ func (r *ring) dropFirst() (n int) {
 	r.chunks = slices.Clone(r.chunks[1:]) // a view may still be reading the old slice
 	r.first++
 	r.count -= n
-	r.bytes -= len(c.b) + n*refCost + len(c.runs)*runCost
+	r.bytes -= len(c.data) + n*refCost + len(c.runs)*runCost
 	r.meter.Set(r.bytes)
 	return n
 }
@@ -270,7 +270,7 @@ func (r *ring) view(k *kind, from, now int64) view {
 
 func (v *view) at(i int) entry {
 	c, offset := v.places[i].split()
-	return entryAt(v.chunks[c-v.first].b[offset:])
+	return entryAt(v.chunks[c-v.first].data[offset:])
 }
 
 // next removes and returns the oldest event of the view.

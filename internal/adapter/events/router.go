@@ -106,12 +106,12 @@ func (o Options) withDefaults() Options {
 // Router sequences, retains and routes the events of a node.
 type Router struct {
 	// Set at construction, never changed.
-	o     Options
-	log   *slog.Logger
-	core  *admin.Core
-	table *routetable.Table
-	began time.Time // the base of the router's clock, which ignores changes of the wall clock
-	stop  chan struct{}
+	options Options
+	log     *slog.Logger
+	core    *admin.Core
+	table   *routetable.Table
+	began   time.Time // the base of the router's clock, which ignores changes of the wall clock
+	stop    chan struct{}
 
 	demands chan struct{} // signals that the demands may have changed
 	dialer  func(ctx context.Context, url string, o websocket.DialOptions) (*websocket.Conn, error)
@@ -190,7 +190,7 @@ type Router struct {
 func New(core *admin.Core, o Options) *Router {
 	o = o.withDefaults()
 	r := &Router{
-		o: o, log: o.Log, core: core, table: core.Table(), began: time.Now(), stop: make(chan struct{}),
+		options: o, log: o.Log, core: core, table: core.Table(), began: time.Now(), stop: make(chan struct{}),
 		open: map[*conn]struct{}{}, conns: map[string]*conn{}, records: map[string]*record{}, shareable: map[string]bool{},
 		kinds: [2]map[string]*kind{{}, {}}, leading: map[*kind]struct{}{}, full: map[typeKey][]byte{},
 		demanders:     map[string]*demander{},

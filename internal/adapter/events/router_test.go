@@ -24,10 +24,10 @@ import (
 
 // world is a router and its components, all in memory, with a clock that goes when everybody waits.
 type world struct {
-	t     *testing.T
-	r     *Router
-	log   *journal.Journal
-	peers []*peer
+	t           *testing.T
+	eventRouter *Router
+	log         *journal.Journal
+	peers       []*peer
 }
 
 // inWorld runs f with a router.
@@ -40,7 +40,7 @@ func inWorld(t *testing.T, o Options, f func(w *world)) {
 		for _, p := range w.peers {
 			p.resume()
 		}
-		w.r.Close()
+		w.eventRouter.Close()
 		for _, p := range w.peers {
 			p.cut()
 		}
@@ -58,29 +58,29 @@ func (w *world) start(o Options) {
 	if o.Memory == nil {
 		o.Memory = memory.New(1 << 40).Account("events")
 	}
-	w.r = New(admin.New(routetable.New(), admin.Options{}), o)
+	w.eventRouter = New(admin.New(routetable.New(), admin.Options{}), o)
 }
 
 // check holds the router to its invariants: without components there are no subscriptions.
 func (w *world) check() {
 	w.t.Helper()
-	if n := w.r.table.Snapshot().Len(); n > 1 { // that of the ring
+	if n := w.eventRouter.table.Snapshot().Len(); n > 1 { // that of the ring
 		w.t.Errorf("%d rows are left", n)
 	}
-	if n := w.r.o.Memory.Used(); n != 0 {
+	if n := w.eventRouter.options.Memory.Used(); n != 0 {
 		w.t.Errorf("%d bytes are still counted", n)
 	}
-	if len(w.r.conns) != 0 {
-		w.t.Errorf("%d components are left", len(w.r.conns))
+	if len(w.eventRouter.conns) != 0 {
+		w.t.Errorf("%d components are left", len(w.eventRouter.conns))
 	}
 }
 
 // peer is the other end of a connection.
 type peer struct {
-	w    *world
-	nc   net.Conn
-	ws   *websocket.Conn
-	gate chan struct{} // of the test: not nil while it does not read
+	world *world
+	nc    net.Conn
+	ws    *websocket.Conn
+	gate  chan struct{} // of the test: not nil while it does not read
 
 	mu   sync.Mutex
 	held chan struct{} // the gate
@@ -92,8 +92,8 @@ type peer struct {
 // dial connects, and says nothing.
 func (w *world) dial() *peer {
 	ours, theirs := net.Pipe()
-	p := &peer{w: w, nc: ours, ws: websocket.New(ours, nil, true, websocket.Options{MaxMessage: 8 << 20})}
-	w.r.Serve(theirs, nil, &Account{Link: true})
+	p := &peer{world: w, nc: ours, ws: websocket.New(ours, nil, true, websocket.Options{MaxMessage: 8 << 20})}
+	w.eventRouter.Serve(theirs, nil, &Account{Link: true})
 	w.peers = append(w.peers, p)
 	go p.read()
 	return p
@@ -181,13 +181,13 @@ func (p *peer) take() (all []string) {
 
 // wants compares what has come with what should have: of events "id", "id replay", of others op, ref and what tells them apart.
 func (p *peer) wants(want ...string) {
-	p.w.t.Helper()
+	p.world.t.Helper()
 	var got []string
 	for _, f := range p.take() {
 		got = append(got, brief(f))
 	}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		p.w.t.Errorf("got  %q\nwant %q", got, want)
+		p.world.t.Errorf("got  %q\nwant %q", got, want)
 	}
 }
 
@@ -358,7 +358,7 @@ func TestE08UnsubscribeAllIsAnsweredAndCloses(t *testing.T) {
 		if ce, ok := a.ended().(*websocket.CloseError); !ok || ce.Code != 1000 {
 			t.Errorf("it ended by %v", a.ended())
 		}
-		if u := w.r.Unrouted(); len(u) != 1 || u[0].State != "HANDLER GONE" || u[0].Drops != 1 {
+		if u := w.eventRouter.Unrouted(); len(u) != 1 || u[0].State != "HANDLER GONE" || u[0].Drops != 1 {
 			t.Errorf("unrouted: %+v", u)
 		}
 	})
@@ -481,12 +481,12 @@ func TestE13AnEventThatNobodyHasIsNotWired(t *testing.T) {
 	inWorld(t, Options{}, func(w *world) {
 		c := w.join("C")
 		c.say(request("1", "Lost"))
-		first := w.r.Unrouted()
+		first := w.eventRouter.Unrouted()
 		if len(first) != 1 || first[0].Type != "Lost" || first[0].Direction != "request" || first[0].State != "NOT WIRED" || first[0].Drops != 1 {
 			t.Fatalf("unrouted: %+v", first)
 		}
 		c.say(request("2", "Lost"))
-		second := w.r.Unrouted()
+		second := w.eventRouter.Unrouted()
 		if len(second) != 1 || second[0].Drops != 2 || second[0].LastDrop <= first[0].LastDrop {
 			t.Errorf("unrouted: %+v, then %+v", first, second)
 		}
@@ -498,15 +498,15 @@ func TestE14AHandlerThatIsGone(t *testing.T) {
 		a, c := w.join("A", "req/T"), w.join("C")
 		a.cut()
 		c.say(request("1", "T"))
-		if u := w.r.Unrouted(); len(u) != 1 || u[0].State != "HANDLER GONE" {
+		if u := w.eventRouter.Unrouted(); len(u) != 1 || u[0].State != "HANDLER GONE" {
 			t.Errorf("unrouted: %+v", u)
 		}
 		w.join("B", "res/T")
-		if u := w.r.Unrouted(); len(u) != 1 {
+		if u := w.eventRouter.Unrouted(); len(u) != 1 {
 			t.Errorf("the other direction cleared it: %+v", u)
 		}
 		w.join("A2", "req/T")
-		if u := w.r.Unrouted(); len(u) != 0 {
+		if u := w.eventRouter.Unrouted(); len(u) != 0 {
 			t.Errorf("unrouted: %+v", u)
 		}
 	})
@@ -526,7 +526,7 @@ func TestE16HealthIsNeverUnrouted(t *testing.T) {
 	inWorld(t, Options{}, func(w *world) {
 		w.join("C")
 		time.Sleep(time.Minute)
-		if u := w.r.Unrouted(); len(u) != 0 {
+		if u := w.eventRouter.Unrouted(); len(u) != 0 {
 			t.Errorf("unrouted: %+v", u)
 		}
 	})
@@ -591,9 +591,9 @@ func TestE22TheRestartPointOutlivesAFalseStart(t *testing.T) {
 func TestE22TheRestartPointHasWhatCameWhileItLeft(t *testing.T) {
 	inWorld(t, Options{}, func(w *world) {
 		a, c := w.join("A", "req/T"), w.join("C")
-		w.r.mu.Lock()
-		leaving := w.r.records["A"].conn
-		w.r.mu.Unlock()
+		w.eventRouter.mu.Lock()
+		leaving := w.eventRouter.records["A"].conn
+		w.eventRouter.mu.Unlock()
 		leaving.mu.Lock()
 		leaving.over = true
 		leaving.mu.Unlock()
@@ -637,7 +637,7 @@ func TestE23NothingIsReplayedPastTheWindow(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		a.say(subscribe("req/T", ""))
 		a.wants("subscribed req/T")
-		if n := w.r.ring.count; n != 0 {
+		if n := w.eventRouter.ring.count; n != 0 {
 			t.Errorf("%d events are kept", n)
 		}
 	})
@@ -647,7 +647,7 @@ func TestE24ANewRouterKnowsNothing(t *testing.T) {
 	inWorld(t, Options{}, func(w *world) {
 		c := w.join("C")
 		c.say(request("1", "T"))
-		w.r.Close()
+		w.eventRouter.Close()
 		if ce, ok := c.ended().(*websocket.CloseError); !ok || ce.Code != 1001 {
 			t.Errorf("it ended by %v", c.ended())
 		}
@@ -655,8 +655,8 @@ func TestE24ANewRouterKnowsNothing(t *testing.T) {
 		a := w.join("A")
 		a.say(subscribe("req/T", ""))
 		a.wants("subscribed req/T")
-		if len(w.r.Unrouted()) != 0 || len(w.r.Components()) != 1 {
-			t.Errorf("%+v, %+v", w.r.Unrouted(), w.r.Components())
+		if len(w.eventRouter.Unrouted()) != 0 || len(w.eventRouter.Components()) != 1 {
+			t.Errorf("%+v, %+v", w.eventRouter.Unrouted(), w.eventRouter.Components())
 		}
 	})
 }
@@ -664,7 +664,7 @@ func TestE24ANewRouterKnowsNothing(t *testing.T) {
 // component gives what the router knows of one.
 func (w *world) component(name string) Component {
 	w.t.Helper()
-	for _, c := range w.r.Components() {
+	for _, c := range w.eventRouter.Components() {
 		if c.Name == name {
 			return c
 		}
@@ -771,10 +771,10 @@ func (d *dying) Write(b []byte) (int, error) {
 func TestE28ADeadComponentIsFoundInAnIdleSystem(t *testing.T) {
 	inWorld(t, Options{}, func(w *world) {
 		ours, theirs := net.Pipe()
-		p := &peer{w: w, nc: ours, ws: websocket.New(ours, nil, true, websocket.Options{})}
+		p := &peer{world: w, nc: ours, ws: websocket.New(ours, nil, true, websocket.Options{})}
 		w.peers = append(w.peers, p)
 		dies := &dying{Conn: theirs}
-		w.r.Serve(dies, nil, &Account{})
+		w.eventRouter.Serve(dies, nil, &Account{})
 		go p.read()
 		p.say(`{"op":"hello","name":"A"}`, subscribe("req/T", ""))
 		p.wants("welcome", "subscribed req/T")

@@ -68,7 +68,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 	r.frame = b
 	var shared *sharedFrame
 	if len(b) > websocket.MaxSpare { // The frame is too large to copy for each component.
-		shared = shareFrame(b, r.o.Memory)
+		shared = shareFrame(b, r.options.Memory)
 		defer shared.release()
 	}
 	for _, c := range to {
@@ -97,7 +97,7 @@ func (r *Router) sendLinks(k *kind, from *conn, origin string, seq uint64, links
 		return false
 	}
 	if from == nil {
-		origin = r.o.ID
+		origin = r.options.ID
 	}
 	b := appendLinkEvent(append(append(r.linkFrame[:0], payload...), '}'), origin, seq, isDurable)
 	r.linkFrame = b
@@ -130,7 +130,7 @@ func (r *Router) tick() int64 {
 // nextSeq numbers an event that may cross to other routers, and returns 0 for any other. The caller
 // holds r.mu.
 func (r *Router) nextSeq(e *event) uint64 {
-	if !r.o.InCluster && !r.shareable[string(e.typ)] {
+	if !r.options.InCluster && !r.shareable[string(e.typ)] {
 		return 0
 	}
 	r.ownSeq++

@@ -15,7 +15,7 @@ const maxShareable = 10_000
 // handleTypes declares the listed types shareable, so that they may cross to other routers. It
 // accepts either all of them or none.
 func (c *conn) handleTypes() {
-	f := &c.f
+	f := &c.frame
 	var values []json.RawMessage
 	if json.Unmarshal(f.shareable, &values) != nil {
 		c.refuse(&c.dirty, f.ref, "bad_request", "shareable: expected a list of types")
@@ -34,11 +34,11 @@ func (c *conn) handleTypes() {
 		}
 		types = append(types, string(t))
 	}
-	if !c.r.share(types) {
+	if !c.router.share(types) {
 		c.refuse(&c.dirty, f.ref, "bad_request", "there are too many shareable types")
 		return
 	}
-	c.r.tellMembersShareable(types, &c.dirty)
+	c.router.tellMembersShareable(types, &c.dirty)
 	c.answer(&c.dirty, "ok", f.ref, "")
 }
 

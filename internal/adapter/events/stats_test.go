@@ -16,11 +16,11 @@ func TestStatsOfEvents(t *testing.T) {
 			b.wants("1")
 		}
 		c.say(request("2", "Nobody"))
-		s := w.r.Stats()
+		s := w.eventRouter.Stats()
 		if s.Components != 3 || s.Connects != 3 || s.Events != 4 || s.Copies != 6 || s.Kept != 4 || s.KeptBytes == 0 || s.Waiting != 0 || s.Slow != 0 {
 			t.Errorf("stats %+v", s)
 		}
-		for _, x := range w.r.Connections() {
+		for _, x := range w.eventRouter.Connections() {
 			want := map[string][3]uint64{"event:A": {1, 0, 3}, "event:B": {1, 0, 3}, "event:C": {0, 4, 0}}[x.Name]
 			if got := [3]uint64{uint64(x.Rows), x.Received, x.Sent}; got != want || x.Since.IsZero() || "event:"+x.Component != x.Name {
 				t.Errorf("%+v, want %v", x, want)
@@ -29,14 +29,14 @@ func TestStatsOfEvents(t *testing.T) {
 		a.pause()
 		for range 2000 { // more than its socket's buffers hold
 			c.say(request("x", "T"))
-			if w.r.Stats().Disconnects > 0 {
+			if w.eventRouter.Stats().Disconnects > 0 {
 				break
 			}
 		}
-		if s := w.r.Stats(); s.Slowed != 1 || s.Disconnects != 1 {
+		if s := w.eventRouter.Stats(); s.Slowed != 1 || s.Disconnects != 1 {
 			t.Errorf("after a flood: %+v", s)
 		}
-		if w.r.CloseConnection("event:Nobody") || w.r.CloseConnection("7") || !w.r.CloseConnection("event:B") {
+		if w.eventRouter.CloseConnection("event:Nobody") || w.eventRouter.CloseConnection("7") || !w.eventRouter.CloseConnection("event:B") {
 			t.Error("connections are closed by their names")
 		}
 		if err := b.ended(); err == nil {

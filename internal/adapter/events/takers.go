@@ -64,12 +64,12 @@ func isBroker(h *routetable.Hop) bool { return h.Scheme == "amqp" || h.Scheme ==
 // offersFor returns this router's offer, and the offers that it passes on to a link. The caller
 // holds r.mu.
 func (r *Router) offersFor(to *conn, wanted routersByType) []offer {
-	own := offer{Name: r.o.Name, Started: r.began.UnixMicro(), Path: []string{r.o.ID}}
+	own := offer{Name: r.options.Name, Started: r.began.UnixMicro(), Path: []string{r.options.ID}}
 	s := r.table.Snapshot()
 	anyBroker := sync.OnceValue(func() bool { return hasBrokers(s) })
 	for dir := range wanted {
 		for t, ids := range wanted[dir] {
-			if address := addressOf(t, dir == 1); r.node != nil && slices.Contains(ids, r.o.ID) && r.leadsToBroker(s, address, anyBroker) {
+			if address := addressOf(t, dir == 1); r.node != nil && slices.Contains(ids, r.options.ID) && r.leadsToBroker(s, address, anyBroker) {
 				own.Addresses = append(own.Addresses, address)
 			}
 		}
@@ -79,7 +79,7 @@ func (r *Router) offersFor(to *conn, wanted routersByType) []offer {
 	best := r.bestOffers(to.link.router)
 	for _, key := range slices.Sorted(maps.Keys(best)) {
 		o := *best[key]
-		o.Path = append([]string{r.o.ID}, o.Path...)
+		o.Path = append([]string{r.options.ID}, o.Path...)
 		all = append(all, o)
 	}
 	return all
@@ -106,7 +106,7 @@ func (r *Router) bestOffers(avoid string) map[string]*offer {
 // readOffers reads the offers of a demands frame. It omits offers that have already passed through
 // this router.
 func (c *conn) readOffers() (all []offer, err error) {
-	if (!isNull(c.f.offers) && json.Unmarshal(c.f.offers, &all) != nil) || len(all) > maxOrigins {
+	if (!isNull(c.frame.offers) && json.Unmarshal(c.frame.offers, &all) != nil) || len(all) > maxOrigins {
 		return nil, errors.New("offers: expected a list of at most 10000 routers")
 	}
 	for _, o := range all {
@@ -114,7 +114,7 @@ func (c *conn) readOffers() (all []offer, err error) {
 			return nil, errors.New("offers: expected a path that starts at the linked router, and at most 40000 addresses")
 		}
 	}
-	return slices.DeleteFunc(all, func(o offer) bool { return slices.Contains(o.Path, c.r.o.ID) }), nil
+	return slices.DeleteFunc(all, func(o offer) bool { return slices.Contains(o.Path, c.router.options.ID) }), nil
 }
 
 // updateTakers passes the links' current offers to r.takers. The caller holds r.mu.
@@ -123,7 +123,7 @@ func (r *Router) updateTakers(d *dirty) {
 		return
 	}
 	var offers []handover.Offer
-	r.offers = r.bestOffers(r.o.ID)
+	r.offers = r.bestOffers(r.options.ID)
 	for _, key := range slices.Sorted(maps.Keys(r.offers)) {
 		o := r.offers[key]
 		id := handover.Identity{Name: key, IsUnnamed: o.Name == "", Label: key, Via: strings.Join(o.Path, " "), Router: o.id(), Run: uint64(o.Started)}
@@ -153,8 +153,8 @@ func (r *Router) newTakers(n *forwarder.Node) *handover.Takers {
 		Class: "event-router", Noun: "events",
 		HopOf:       func(key string) string { return takerScheme + ":" + linkPrefix + keyOf(key) },
 		ShownHop:    func(t handover.Record) string { return t.Hop },
-		RestartWait: r.o.Window, Retry: handoverRetry, GiveUpAfter: r.o.Window,
-		File: r.o.TakersFile, Encode: encodeTakers, Log: r.log,
+		RestartWait: r.options.Window, Retry: handoverRetry, GiveUpAfter: r.options.Window,
+		File: r.options.TakersFile, Encode: encodeTakers, Log: r.log,
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 
 // awaitCheck waits for the next health check and returns its id.
 func (p *peer) awaitCheck() string {
-	time.Sleep(p.w.r.o.HealthEvery)
+	time.Sleep(p.world.eventRouter.options.HealthEvery)
 	synctest.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -28,7 +28,7 @@ func TestRestartBringsAllThatWasNotConfirmed(t *testing.T) {
 		"the connection breaks": (*peer).cut,
 		"it closes in order":    func(a *peer) { a.ws.Close(websocket.Normal, ""); synctest.Wait() },
 		"it hangs":              (*peer).pause,
-		"an operator closes it": func(a *peer) { a.w.r.CloseConnection("event:A"); synctest.Wait() },
+		"an operator closes it": func(a *peer) { a.world.eventRouter.CloseConnection("event:A"); synctest.Wait() },
 		"it answers a check that was never sent": func(a *peer) {
 			a.answer("999")
 			a.answer("")

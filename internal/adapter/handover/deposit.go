@@ -18,13 +18,13 @@ type Message struct {
 // Candidate is a taker of a message's name, as an adapter sees it before a deposit.
 type Candidate struct {
 	Identity
-	t *taker
+	taker *taker
 }
 
 // HasPattern reports whether the taker is reachable and currently offers a pattern that matches
 // name and satisfies f.
 func (c Candidate) HasPattern(name string, f func(pattern string) bool) bool {
-	return c.t.isReachable() && c.t.names.anyMatch(name, f)
+	return c.taker.isReachable() && c.taker.names.anyMatch(name, f)
 }
 
 // Deposit puts a message into the node's outbox for each taker of its name for which needs returns
@@ -79,7 +79,7 @@ func (x *Takers) Waiting() (list []Identity) {
 		}
 		if !t.isReported && (!t.isReachable() || t.unrouted > 0) {
 			t.isReported = true
-			x.o.Log.Warn(x.o.Noun+" wait for a router that is unreachable, or has lost its route to an AMQP hop",
+			x.options.Log.Warn(x.options.Noun+" wait for a router that is unreachable, or has lost its route to an AMQP hop",
 				"router", t.Label, "via", t.Via, "do", "if that is for good, discard them with routectl peers forget NAME")
 		}
 		if t.isReachable() {
@@ -94,7 +94,7 @@ func (x *Takers) TakeDue(to Identity, now time.Time) []Message {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if t := x.find(func(t *taker) bool { return t.Identity == to }); t != nil {
-		return t.takeDue(now, x.o.Retry)
+		return t.takeDue(now, x.options.Retry)
 	}
 	return nil
 }

@@ -22,8 +22,8 @@ const maxFileBytes = 1 << 30
 // Load reads Options.File, if there is one, into content, and adds the takers that decode then returns.
 // Call it before the node opens its outbox.
 func (x *Takers) Load(version int, content any, decode func() []Record) error {
-	if err := statefile.ReadJSON(x.o.File, maxFileBytes, version, content); err != nil {
-		return fmt.Errorf("read the routers that %s wait for from %s: %w", x.o.Noun, x.o.File, err)
+	if err := statefile.ReadJSON(x.options.File, maxFileBytes, version, content); err != nil {
+		return fmt.Errorf("read the routers that %s wait for from %s: %w", x.options.Noun, x.options.File, err)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -33,7 +33,7 @@ func (x *Takers) Load(version int, content any, decode func() []Record) error {
 	return nil
 }
 
-func (x *Takers) newSet() nameSet { return nameSet{scheme: x.o.PatternScheme} }
+func (x *Takers) newSet() nameSet { return nameSet{scheme: x.options.PatternScheme} }
 
 func (x *Takers) insert(r Record) *taker {
 	t := &taker{Identity: r.Identity, hop: r.Hop, names: x.newSet(), former: x.newSet()}
@@ -49,7 +49,7 @@ func (t *taker) record() Record {
 
 // Save writes the file if the takers have changed. After a failure, which it logs, the next call tries again.
 func (x *Takers) Save() error {
-	if x.o.File == "" {
+	if x.options.File == "" {
 		return nil
 	}
 	x.saving.Lock()
@@ -65,11 +65,11 @@ func (x *Takers) Save() error {
 	if !isDue {
 		return nil
 	}
-	text, _ := json.Marshal(x.o.Encode(records))
-	err := statefile.Write(x.o.File, text)
+	text, _ := json.Marshal(x.options.Encode(records))
+	err := statefile.Write(x.options.File, text)
 	if err != nil && !x.isFailing {
-		x.o.Log.Error("the routers that "+x.o.Noun+" wait for cannot be persisted: after a restart, nothing waits for them",
-			"file", x.o.File, "error", err)
+		x.options.Log.Error("the routers that "+x.options.Noun+" wait for cannot be persisted: after a restart, nothing waits for them",
+			"file", x.options.File, "error", err)
 	}
 	x.isFailing = err != nil
 	return err

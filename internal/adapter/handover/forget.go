@@ -16,8 +16,8 @@ func (x *Takers) Awaited() (list []admin.AwaitedRouter) {
 	defer x.mu.Unlock()
 	for _, t := range x.all {
 		if waiting := len(t.stranded()); !t.isReachable() || waiting > 0 {
-			hop := x.o.ShownHop(Record{Identity: t.Identity, Hop: t.hop})
-			list = append(list, admin.AwaitedRouter{Name: t.Label, Class: x.o.Class, Hop: hop, Waiting: waiting, IsRefusing: t.isReachable()})
+			hop := x.options.ShownHop(Record{Identity: t.Identity, Hop: t.hop})
+			list = append(list, admin.AwaitedRouter{Name: t.Label, Class: x.options.Class, Hop: hop, Waiting: waiting, IsRefusing: t.isReachable()})
 		}
 	}
 	slices.SortFunc(list, func(a, b admin.AwaitedRouter) int { return cmp.Compare(a.Name, b.Name) })
@@ -30,7 +30,7 @@ func (x *Takers) Forget(label string) (discarded int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	x.o.Log.Warn("an operator has ended the wait for a router: its "+x.o.Noun+" are discarded", "router", label, x.o.Noun, discarded)
+	x.options.Log.Warn("an operator has ended the wait for a router: its "+x.options.Noun+" are discarded", "router", label, x.options.Noun, discarded)
 	return discarded, x.Save()
 }
 

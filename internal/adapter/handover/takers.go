@@ -41,9 +41,9 @@ type Options struct {
 
 // Takers lists the takers of one adapter. Its methods are safe for concurrent use.
 type Takers struct {
-	o      Options
-	node   *forwarder.Node
-	hasAny atomic.Bool
+	options Options
+	node    *forwarder.Node
+	hasAny  atomic.Bool
 
 	saving    sync.Mutex // held while the file is written
 	isFailing bool       // the latest write has failed, and that is logged
@@ -88,7 +88,7 @@ type taker struct {
 const maxTakers = 10_000
 
 // New returns an empty list.
-func New(node *forwarder.Node, o Options) *Takers { return &Takers{o: o, node: node} }
+func New(node *forwarder.Node, o Options) *Takers { return &Takers{options: o, node: node} }
 
 // IsEmpty reports whether there is no taker. It takes no lock.
 func (x *Takers) IsEmpty() bool { return !x.hasAny.Load() }
@@ -143,7 +143,7 @@ func (x *Takers) add(o Offer, names []string) *taker {
 		return o.IsUnnamed && t.IsUnnamed && !t.isReachable() && slices.ContainsFunc(names, hasHad)
 	})
 	if t == nil && len(x.all) < maxTakers {
-		t = x.insert(Record{Hop: x.o.HopOf(o.Name)})
+		t = x.insert(Record{Hop: x.options.HopOf(o.Name)})
 	}
 	return t
 }
@@ -185,11 +185,11 @@ func (x *Takers) Sweep(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.all = slices.DeleteFunc(x.all, func(t *taker) bool {
-		if t.isReachable() && len(t.former.patterns) > 0 && now.Sub(t.reachedAt) >= x.o.RestartWait {
+		if t.isReachable() && len(t.former.patterns) > 0 && now.Sub(t.reachedAt) >= x.options.RestartWait {
 			t.former = x.newSet()
 			x.isUnsaved = true
 		}
-		if x.o.GiveUpAfter > 0 {
+		if x.options.GiveUpAfter > 0 {
 			x.giveUp(t, now)
 		}
 		isGone := len(t.names.patterns)+len(t.former.patterns)+len(t.byID) == 0
@@ -201,7 +201,7 @@ func (x *Takers) Sweep(now time.Time) {
 
 func (x *Takers) giveUp(t *taker, now time.Time) {
 	for _, h := range t.byID {
-		isLate := h.isBrief && now.Sub(h.Since) >= x.o.GiveUpAfter
+		isLate := h.isBrief && now.Sub(h.Since) >= x.options.GiveUpAfter
 		if isLate || (!t.takes(h.Name) && !h.receipts[0].IsStored()) {
 			t.end(h.ID, inDoubt())
 		}

@@ -39,7 +39,7 @@ type Options struct {
 
 // Links implements forwarder.MemberStreams.
 type Links struct {
-	o Options
+	options Options
 
 	telling sync.Mutex // orders the calls of Options.SetNodes
 
@@ -71,14 +71,14 @@ const (
 )
 
 // New returns a Links, which the node starts: see forwarder.Node.SetMemberStreams.
-func New(o Options) *Links { return &Links{o: o, connections: map[string]*connection{}} }
+func New(o Options) *Links { return &Links{options: o, connections: map[string]*connection{}} }
 
 // SetMembers sets the list of members, which may include this router.
 func (x *Links) SetMembers(members []forwarder.Member) {
 	x.change(func() {
 		x.nodeIDs = nil
 		for _, m := range members {
-			if m.Name != x.o.Self {
+			if m.Name != x.options.Self {
 				x.nodeIDs = append(x.nodeIDs, m.NodeID)
 			}
 		}
@@ -97,12 +97,12 @@ func (x *Links) change(f func()) {
 		ids = slices.DeleteFunc(ids, func(id string) bool { return id == c.NodeID && c.isOlder() })
 	}
 	x.mu.Unlock()
-	x.o.SetNodes(ids)
+	x.options.SetNodes(ids)
 }
 
 // Protocols returns the names of the protocols that this member wants.
 func (x *Links) Protocols() (names []string) {
-	for _, p := range x.o.Protocols {
+	for _, p := range x.options.Protocols {
 		if p.IsWanted {
 			names = append(names, p.Name)
 		}
@@ -119,11 +119,11 @@ func (x *Links) Connected(ctx context.Context, to forwarder.MemberConnection) {
 			x.connections[to.Name] = c
 		}
 	})
-	if c.isOlder() || to.Name < x.o.Self {
+	if c.isOlder() || to.Name < x.options.Self {
 		return
 	}
 	var running sync.WaitGroup
-	for _, p := range x.o.Protocols {
+	for _, p := range x.options.Protocols {
 		if c.needs(p) {
 			running.Go(func() { x.keepDialling(c, p) })
 		}
@@ -160,9 +160,9 @@ func (x *Links) Serve(member, protocol string, nc net.Conn) {
 		c = x.connections[member]
 		return c != nil && c.ctx.Err() == nil
 	}
-	i := slices.IndexFunc(x.o.Protocols, func(p Protocol) bool { return p.Name == protocol })
+	i := slices.IndexFunc(x.options.Protocols, func(p Protocol) bool { return p.Name == protocol })
 	if i >= 0 && await(context.Background(), time.Second, isConnected) {
-		c.serve(x.o.Protocols[i], nc, nil)
+		c.serve(x.options.Protocols[i], nc, nil)
 	}
 }
 
@@ -211,7 +211,7 @@ func (x *Links) States() (all []State) {
 	connections := maps.Clone(x.connections)
 	x.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(connections)) {
-		for _, p := range x.o.Protocols {
+		for _, p := range x.options.Protocols {
 			if c := connections[name]; c.ctx.Err() == nil && c.needs(p) {
 				all = append(all, State{name, p.Name, x.problem(c, p)})
 			}

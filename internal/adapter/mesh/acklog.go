@@ -57,7 +57,7 @@ func (m *Mesh) ackFile(name string) string {
 
 // deliveryState is the part of a session that the ack log persists.
 type deliveryState struct {
-	in       inbox
+	inbox    inbox
 	out      sendQueue
 	position int64   // the stamp of the newest publish sent to the peer
 	skipped  []int64 // holds older stamps that the peer has missed
@@ -103,9 +103,9 @@ func (x *deliveryState) applyRecord(line []byte) error {
 	case !ok:
 		return errors.New("not an id")
 	case kind == 0:
-		x.in.add(id)
+		x.inbox.add(id)
 	case kind == recordReleased:
-		x.in.release(id)
+		x.inbox.release(id)
 	default:
 		x.out.remove(id)
 	}
@@ -133,7 +133,7 @@ func appendStamp(b []byte, stamp int64) []byte {
 
 // appendAcks appends a compacted log. It omits stamps up to oldest, which have expired.
 func appendAcks(b []byte, x *deliveryState, oldest int64) []byte {
-	for _, id := range x.in.ids() {
+	for _, id := range x.inbox.ids() {
 		b = appendAckRecord(b, 0, id.Bytes())
 	}
 	for i := range x.out.waiting {
@@ -197,7 +197,7 @@ func (m *Mesh) maxAckFile() int {
 
 // logRecord buffers a record for commitLog. The caller holds s.mu.
 func (s *session) logRecord(kind byte, what []byte) {
-	if s.named && s.m.opts.Acks != "" {
+	if s.named && s.mesh.opts.Acks != "" {
 		s.log.buffered = appendAckRecord(s.log.buffered, kind, what)
 	}
 }
@@ -219,7 +219,7 @@ func (s *session) commitLog() {
 	if cap(s.log.buffered) > 64<<10 {
 		s.log.buffered = nil
 	}
-	if err == nil && s.log.size > compactAbove && s.log.size/3 > 2*s.out.bytes+len(s.in.seen)*(2*wire.MaxIDSize+1) {
+	if err == nil && s.log.size > compactAbove && s.log.size/3 > 2*s.out.bytes+len(s.inbox.seen)*(2*wire.MaxIDSize+1) {
 		err = s.compactLog()
 	}
 	s.reportLogError(err)
@@ -229,8 +229,8 @@ func (s *session) commitLog() {
 func (s *session) reportLogError(err error) {
 	if err != nil && !s.log.failed {
 		s.log.failed = true
-		s.m.opts.Log.Error("failed to persist the delivery state of a component",
-			"component", s.name, "file", s.m.ackFile(s.name), "error", err)
+		s.mesh.opts.Log.Error("failed to persist the delivery state of a component",
+			"component", s.name, "file", s.mesh.ackFile(s.name), "error", err)
 	}
 }
 
@@ -238,10 +238,10 @@ func (s *session) openLog() (err error) {
 	if s.log.file != nil {
 		return nil
 	}
-	if err = os.MkdirAll(s.m.opts.Acks, 0o700); err != nil {
+	if err = os.MkdirAll(s.mesh.opts.Acks, 0o700); err != nil {
 		return err
 	}
-	s.log.file, err = os.OpenFile(s.m.ackFile(s.name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	s.log.file, err = os.OpenFile(s.mesh.ackFile(s.name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	return err
 }
 
@@ -250,8 +250,8 @@ func (s *session) compactLog() error {
 	s.log.file.Close() // Close accepts a nil file
 	s.log.file = nil
 	s.log.changed = false
-	name := s.m.ackFile(s.name)
-	text := appendAcks(nil, &s.deliveryState, s.m.oldestStamp())
+	name := s.mesh.ackFile(s.name)
+	text := appendAcks(nil, &s.deliveryState, s.mesh.oldestStamp())
 	s.log.size = len(text)
 	if len(text) == 0 {
 		if err := os.Remove(name); !errors.Is(err, fs.ErrNotExist) {
@@ -285,7 +285,7 @@ func removeExpiredAckLogs(dir string, before time.Time) {
 		if err != nil {
 			continue
 		}
-		if x, err := parseAcks(text); err == nil && len(x.in.seen) == 0 && len(x.out.waiting) == 0 {
+		if x, err := parseAcks(text); err == nil && len(x.inbox.seen) == 0 && len(x.out.waiting) == 0 {
 			os.Remove(name)
 		}
 	}

@@ -47,7 +47,7 @@ func (c *conn) handleAdmin(f *wire.Frame) error {
 	c.detectDialect(f)
 	status, data := c.runCommand(f)
 	if status != wire.StatusOK {
-		c.m.count.refused.Add(1)
+		c.mesh.count.refused.Add(1)
 	}
 	c.respond(f.ID, status, data)
 	c.session.Load().catchUp()
@@ -75,7 +75,7 @@ func (c *conn) runCommand(f *wire.Frame) (wire.Status, []byte) {
 // isAdmin reports whether the peer has an admin's name, and has either authenticated that name or
 // connected from this machine.
 func (c *conn) isAdmin() bool {
-	return c.dialled == nil && c.login.Name != "" && c.m.isAdmin(c.login.Name) && (c.login.Attested || c.isLocal())
+	return c.dialled == nil && c.login.Name != "" && c.mesh.isAdmin(c.login.Name) && (c.login.Attested || c.isLocal())
 }
 
 func commandResult(ok bool, refusal string) (wire.Status, []byte) {
@@ -90,7 +90,7 @@ func commandResult(ok bool, refusal string) (wire.Status, []byte) {
 func (c *conn) runFlooded(f *wire.Frame, cmd *command, change func(s *session, topic string) bool, refusal string) (wire.Status, []byte) {
 	s := c.session.Load()
 	topic := string(f.Name)
-	if reason := c.m.checkTopic(s, topic); reason != "" {
+	if reason := c.mesh.checkTopic(s, topic); reason != "" {
 		return commandResult(false, reason)
 	}
 	// A native peer uses advertisements instead, and would never retract a route that a command
@@ -98,11 +98,11 @@ func (c *conn) runFlooded(f *wire.Frame, cmd *command, change func(s *session, t
 	if s.nativeID.Load() != 0 {
 		return wire.StatusOK, nil
 	}
-	route := c.m.routeOf(s, cmd, topic)
-	if _, alive := cmd.target(); alive && !c.m.mayGrow(s, routeWeight(&route)) && !c.m.hasRoute(route) {
+	route := c.mesh.routeOf(s, cmd, topic)
+	if _, alive := cmd.target(); alive && !c.mesh.mayGrow(s, routeWeight(&route)) && !c.mesh.hasRoute(route) {
 		return wire.StatusError, wire.AppendText(nil, tooManyTopics)
 	}
-	if !c.m.markAndBroadcast(c, s, f, cmd) {
+	if !c.mesh.markAndBroadcast(c, s, f, cmd) {
 		return wire.StatusOK, nil
 	}
 	if c.dialled != nil {
@@ -120,12 +120,12 @@ func (c *conn) handleSubscribe(f *wire.Frame, cmd *command) (wire.Status, []byte
 		if *cmd.LookBack > 0 {
 			c.postponeDelivery()
 		}
-		return c.m.subscribe(s, topic, float64(*cmd.LookBack))
+		return c.mesh.subscribe(s, topic, float64(*cmd.LookBack))
 	}, "not subscribed")
 }
 
 func (c *conn) handleUnsubscribe(f *wire.Frame, cmd *command) (wire.Status, []byte) {
-	return c.runFlooded(f, cmd, c.m.unsubscribe, string(f.Name)+": not subscribed")
+	return c.runFlooded(f, cmd, c.mesh.unsubscribe, string(f.Name)+": not subscribed")
 }
 
 // shouldFlood reports whether to flood a command. An unsubscribe or unexpose is not flooded while
@@ -144,11 +144,11 @@ func (m *Mesh) routeOf(s *session, cmd *command, topic string) routetable.Route 
 }
 
 func (c *conn) handleExpose(f *wire.Frame, cmd *command) (wire.Status, []byte) {
-	return c.runFlooded(f, cmd, c.m.expose, "not exposed")
+	return c.runFlooded(f, cmd, c.mesh.expose, "not exposed")
 }
 
 func (c *conn) handleUnexpose(f *wire.Frame, cmd *command) (wire.Status, []byte) {
-	return c.runFlooded(f, cmd, c.m.unexpose, string(f.Name)+": not exposed")
+	return c.runFlooded(f, cmd, c.mesh.unexpose, string(f.Name)+": not exposed")
 }
 
 // handleAdvertisements applies the link-state update of a native peer.
@@ -161,22 +161,22 @@ func (c *conn) handleAdvertisements(_ *wire.Frame, cmd *command) (wire.Status, [
 		p.openNeighbour(s)
 	}
 	if t, ok := c.transport.(interface{ SetMaxMessage(int) }); ok { // An HTTP exchange has no such limit.
-		t.SetMaxMessage(c.m.opts.MaxMessage + handoverOverhead + memberOverhead)
+		t.SetMaxMessage(c.mesh.opts.MaxMessage + handoverOverhead + memberOverhead)
 	}
-	c.m.native.addNeighbour(s, cmd.RouterID)
-	c.m.native.receive(s, decodeAdvertisements(cmd.Advertisements))
+	c.mesh.native.addNeighbour(s, cmd.RouterID)
+	c.mesh.native.receive(s, decodeAdvertisements(cmd.Advertisements))
 	return wire.StatusOK, nil
 }
 
 func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	s := c.session.Load()
-	if cmd.RouterID != 0 && !c.m.opts.Server && s.named && s.isRouter.Load() {
-		answer := wire.AppendUint64(wire.AppendText([]byte{wire.MajorMap<<5 | 1}, advertiseCommand), c.m.routerID)
-		if c.m.expectNeighbour(s, cmd.Token) {
+	if cmd.RouterID != 0 && !c.mesh.opts.Server && s.named && s.isRouter.Load() {
+		answer := wire.AppendUint64(wire.AppendText([]byte{wire.MajorMap<<5 | 1}, advertiseCommand), c.mesh.routerID)
+		if c.mesh.expectNeighbour(s, cmd.Token) {
 			answer[0]++
 			answer = wire.AppendBytes(wire.AppendText(answer, "amqp"), cmd.Token)
 		}
-		c.m.native.addNeighbour(s, cmd.RouterID)
+		c.mesh.native.addNeighbour(s, cmd.RouterID)
 		s.setReactive(true)
 		s.flush(c)
 		return wire.StatusOK, answer
@@ -184,37 +184,37 @@ func (c *conn) handleSetup(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
 	listed := slices.Clone(cmd.Exposers)
 	if s.isRouter.Load() && slices.ContainsFunc(cmd.Exposers, installsCode) {
 		// Rembus.jl and rembus.python list only their own methods here, not their components'.
-		exposed, subscribed := c.m.topicsOf(s)
+		exposed, subscribed := c.mesh.topicsOf(s)
 		cmd.Exposers = append(cmd.Exposers, exposed...)
 		cmd.Subscribers = append(cmd.Subscribers, subscribed...)
 	}
-	refusal := c.m.replaceRoutes(s, cmd.Exposers, cmd.Subscribers)
+	refusal := c.mesh.replaceRoutes(s, cmd.Exposers, cmd.Subscribers)
 	c.noteSubscriptions()
-	c.m.noteExposed(s, listed...)
+	c.mesh.noteExposed(s, listed...)
 	c.startDeliveryAfterSetup(s)
 	s.flush(c)
 	return commandResult(refusal == "", refusal)
 }
 
 func (c *conn) handlePrivateTopicsConfig(*wire.Frame, *command) (wire.Status, []byte) {
-	return wire.StatusOK, c.m.privateTopics()
+	return wire.StatusOK, c.mesh.privateTopics()
 }
 
 func (c *conn) handleBrokerConfig(*wire.Frame, *command) (wire.Status, []byte) {
-	return wire.StatusOK, c.m.brokerConfig()
+	return wire.StatusOK, c.mesh.brokerConfig()
 }
 
 // handleLoadConfig reloads admins and tenants. Private topics are persisted with every change.
 func (c *conn) handleLoadConfig(*wire.Frame, *command) (wire.Status, []byte) {
-	if c.m.opts.ReloadAdmins == nil {
+	if c.mesh.opts.ReloadAdmins == nil {
 		return wire.StatusOK, nil
 	}
-	admins, tenants, err := c.m.opts.ReloadAdmins()
+	admins, tenants, err := c.mesh.opts.ReloadAdmins()
 	if err != nil {
-		c.m.opts.Log.Error("failed to reload the configuration", "by", c.login.Name, "error", err)
+		c.mesh.opts.Log.Error("failed to reload the configuration", "by", c.login.Name, "error", err)
 		return wire.StatusError, wire.AppendText(nil, "the configuration cannot be read")
 	}
-	c.m.SetAdmins(admins, tenants)
+	c.mesh.SetAdmins(admins, tenants)
 	return wire.StatusOK, nil
 }
 
@@ -224,15 +224,15 @@ func (c *conn) handleSaveConfig(*wire.Frame, *command) (wire.Status, []byte) {
 
 // handleShutdown stops the mesh, and the process too if Options.AllowShutdown is set.
 func (c *conn) handleShutdown(*wire.Frame, *command) (wire.Status, []byte) {
-	c.m.opts.Log.Warn("shutdown requested", "by", c.login.Name, "from", c.from)
+	c.mesh.opts.Log.Warn("shutdown requested", "by", c.login.Name, "from", c.from)
 	c.ending = true
-	c.m.shutdown(c)
+	c.mesh.shutdown(c)
 	return wire.StatusOK, nil
 }
 
 func (c *conn) handleDebug(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
-	if c.m.opts.Debug != nil {
-		c.m.opts.Debug(*cmd.Cmd == "enable_debug")
+	if c.mesh.opts.Debug != nil {
+		c.mesh.opts.Debug(*cmd.Cmd == "enable_debug")
 	}
 	return wire.StatusOK, nil
 }

@@ -60,9 +60,9 @@ func (sub *subscription) sendAMQPRequest(cp *forwarder.Copy) (taken bool, bad st
 		if correlation == nil {
 			correlation = p.MessageID
 		}
-		reply := sub.session.m.sendDataReply
+		reply := sub.session.mesh.sendDataReply
 		if m.HasValue {
-			reply = sub.session.m.sendValueReply
+			reply = sub.session.mesh.sendValueReply
 		}
 		q.onResponse = func(f *wire.Frame) { reply(to, correlation, f) }
 	}
@@ -149,15 +149,15 @@ func (s *session) addReplyAddress(q *pendingRequest) (id wire.ID, ok bool) {
 	}
 	s.mu.Unlock()
 	if ok {
-		s.m.startTicking(s)
+		s.mesh.startTicking(s)
 	}
 	return id, ok
 }
 
 // replyOutlet is the outlet of one reply address.
 type replyOutlet struct {
-	m  *Mesh
-	id wire.ID
+	mesh *Mesh
+	id   wire.ID
 }
 
 func (m *Mesh) replyOutletFor(name string) forwarder.Outlet {
@@ -177,7 +177,7 @@ func (replyOutlet) Busy() int     { return 0 }
 // converted is rejected too, and fails the call.
 func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 	for _, cp := range copies {
-		q := a.m.responder.session.takePending(a.id)
+		q := a.mesh.responder.session.takePending(a.id)
 		if q == nil {
 			defer cp.Settle(forwarder.Rejected(amqpwire.CondNotFound, "no request is waiting for this response"))
 			continue
@@ -192,7 +192,7 @@ func (a replyOutlet) Deliver(copies []*forwarder.Copy) (int, error) {
 		f.ID = q.id
 		q.from.send(nil, f)
 		if q.notifiesSubscribers(f) {
-			a.m.notifySubscribers(q)
+			a.mesh.notifySubscribers(q)
 		}
 		defer cp.Settle(accepted)
 	}

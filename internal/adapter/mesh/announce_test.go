@@ -42,7 +42,7 @@ func TestARouterThatIsOverwritten(t *testing.T) {
 	for _, mark := range []string{"7", "8"} {
 		r.neighbour("east").admin("__config__", "setup", "fingerpost", mark)
 	}
-	if n := r.m.native.count.Load(); n != 1 {
+	if n := r.mesh.native.count.Load(); n != 1 {
 		t.Errorf("%d neighbours", n)
 	}
 }

@@ -85,13 +85,13 @@ func (c *conn) flushBatch() {
 	if len(b.all) == 0 {
 		return
 	}
-	if log := c.m.retained; log != nil {
+	if log := c.mesh.retained; log != nil {
 		log.Flush()
 		defer log.Delivered(&c.source.publisher)
 	}
-	c.m.count.published.Add(uint64(len(b.all)))
-	if len(c.m.linkedMembers()) > 0 {
-		c.m.sendToMembers(&c.source, string(b.to[len("topic:"):]), b.envelopes)
+	c.mesh.count.published.Add(uint64(len(b.all)))
+	if len(c.mesh.linkedMembers()) > 0 {
+		c.mesh.sendToMembers(&c.source, string(b.to[len("topic:"):]), b.envelopes)
 	}
 	if !c.inlet.SendStraight(b.to, len(b.all), c.deliverBatch) {
 		c.sendEnvelopes()
@@ -138,7 +138,7 @@ func (c *conn) sendEnvelopes() {
 		at := len(b.data)
 		b.data = appendEnvelope(b.data, "", b.to, &e)
 		inlet.Tag = b.all[i].stamp
-		inlet.Publish = c.m.identify(&e, b.all[i].stamp)
+		inlet.Publish = c.mesh.identify(&e, b.all[i].stamp)
 		var err error
 		if message := b.data[at:len(b.data):len(b.data)]; e.flags&wire.QoSMask == 0 {
 			err = inlet.Send(message, nil)

@@ -76,15 +76,15 @@ func deliverTo(t testing.TB, n int, do func(c *conn, f *wire.Frame)) {
 	for i := range n {
 		c := r.component(fmt.Sprintf("sub%d", i), "t")
 		c.barrier()
-		s := r.m.findSession(c.name)
+		s := r.mesh.findSession(c.name)
 		s.mu.Lock()
-		s.conn = &conn{m: r.m, transport: &sink{transport: s.conn.transport}}
+		s.conn = &conn{mesh: r.mesh, transport: &sink{transport: s.conn.transport}}
 		s.mu.Unlock()
 		sessions = append(sessions, s)
 	}
 	pub := r.component("pub")
 	pub.barrier()
-	c := r.m.findSession("pub").currentConn()
+	c := r.mesh.findSession("pub").currentConn()
 	c.setReading() // nobody is flushed: the reader is at it
 	var f wire.Frame
 	frame := wire.AppendFrame(nil, &wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: append([]byte{0x81, 0x58, 98}, make([]byte, 98)...)})

@@ -19,7 +19,7 @@ func (r *router) leave(c *client) {
 }
 
 func (r *router) keeps(name string) bool {
-	return r.m.findSession(name) != nil || len(r.table.Snapshot().OfOrigin(originOf(name))) > 0
+	return r.mesh.findSession(name) != nil || len(r.table.Snapshot().OfOrigin(originOf(name))) > 0
 }
 
 func wantRefusal(t *testing.T, f wire.Frame, reason string) {
@@ -59,7 +59,7 @@ func TestNamesAreBounded(t *testing.T) {
 	if f := expired.identify("late"); f.Status != wire.StatusOK {
 		t.Errorf("status %d", f.Status)
 	}
-	if _, err := os.Stat(r.m.ackFile("publisher")); err == nil {
+	if _, err := os.Stat(r.mesh.ackFile("publisher")); err == nil {
 		t.Error("its file is left")
 	}
 	r.component("boss")
@@ -138,7 +138,7 @@ func TestAFloorRemovesRoutes(t *testing.T) {
 	tell := func(list ...linkstate.Advertisement) {
 		east.ask(&wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, list)})
 	}
-	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1, Alive: true}}, linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.m.routerID)}, Version: linkstate.Version{Seq: 3, Alive: true}})
+	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1, Alive: true}}, linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.mesh.routerID)}, Version: linkstate.Version{Seq: 3, Alive: true}})
 	r.knows("topic:t", 1)
 	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Floor, Name: "floor"}, Version: linkstate.Version{Seq: 2, Alive: true}})
 	r.knows("topic:t", 0)

@@ -153,7 +153,7 @@ func TestSentAgain(t *testing.T) {
 	if f := alice.next(); f.Flags != 0 || len(f.Data) != 2 {
 		t.Errorf("got %+v", f)
 	}
-	if got := r.m.Counters()["meshGaveUp"]; got != 1 {
+	if got := r.mesh.Counters()["meshGaveUp"]; got != 1 {
 		t.Errorf("%d were given up", got)
 	}
 	snd, err := r.session().NewSender(within(t), "topic:t", nil)
@@ -178,7 +178,7 @@ func TestSlowMethod(t *testing.T) {
 	alice.admin("add", "expose")
 	bob.send(&wire.Frame{Type: wire.Request, ID: number(100), Name: []byte("add"), Data: []byte{0x80}})
 	slow := alice.next()
-	r.until("the request is forgotten", func() bool { return r.m.findSession("alice").pendingCount.Load() == 0 })
+	r.until("the request is forgotten", func() bool { return r.mesh.findSession("alice").pendingCount.Load() == 0 })
 	alice.send(&wire.Frame{Type: wire.Response, ID: slow.ID, Data: []byte{1}})
 	alice.barrier()
 	bob.send(&wire.Frame{Type: wire.Request, ID: number(101), Name: []byte("add"), Data: []byte{0x80}})
@@ -301,7 +301,7 @@ func TestAReplacedConnectionLeavesItsSuccessorAlone(t *testing.T) {
 	other := r.component("b", "last")
 	other.admin("m", "expose")
 	first, ended := &lingering{frames: make(chan *wire.Frame)}, make(chan error, 1)
-	go func() { ended <- r.m.serve(first, nil) }()
+	go func() { ended <- r.mesh.serve(first, nil) }()
 	first.frames <- &wire.Frame{Type: wire.Identity, ID: wire.NewID(), Name: []byte("a"), Data: []byte{0xa0}}
 	first.frames <- &wire.Frame{Type: wire.Ack, ID: wire.NewID()} // taken when the name is its own
 	second := r.component("a", "t")
@@ -351,7 +351,7 @@ func TestRestart(t *testing.T) {
 	if f := alice.publish(); f.ID != number(4711) {
 		t.Errorf("got %+v", f)
 	}
-	r.end(r.m.opts.Grants)
+	r.end(r.mesh.opts.Grants)
 
 	r = begin()
 	bob := r.component("bob")

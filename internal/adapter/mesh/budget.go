@@ -16,16 +16,16 @@ func (s *session) updateMeter() { s.meter.Set(s.out.bytes + s.pendingBytes) }
 func (s *session) fits(more int) bool {
 	more += s.out.bytes + s.pendingBytes
 	if s.conn == nil {
-		return s.m.opts.memory.Fits(more)
+		return s.mesh.opts.memory.Fits(more)
 	}
 	tr := s.conn.transport
 	tr.Lock()
 	defer tr.Unlock()
-	if s.m.opts.memory.Fits(tr.Held() + more) {
+	if s.mesh.opts.memory.Fits(tr.Held() + more) {
 		return true
 	}
 	tr.Flush()
-	return s.m.opts.memory.Fits(tr.Held() + more)
+	return s.mesh.opts.memory.Fits(tr.Held() + more)
 }
 
 // mayOverflow reports whether a message of size bytes must be checked against the memory budget.
@@ -39,7 +39,7 @@ func (m *Mesh) mayOverflow(size int) bool { return size > memory.Light || m.opts
 // A native peer does not wait here for the outbox, because waiting would block its requests on the
 // same connection.
 func (c *conn) awaitSubscribers(f *wire.Frame) bool {
-	m := c.m
+	m := c.mesh
 	name := "topic:" + string(f.Name)
 	end := time.Now().Add(m.opts.RequestTimeout)
 	for {
@@ -100,9 +100,9 @@ const smallAnswer = 256
 
 // limitResponse returns f, or an error response if the session cannot hold f. s.mu must be held.
 func (s *session) limitResponse(f *wire.Frame) *wire.Frame {
-	if len(f.Data) <= smallAnswer || !s.m.mayOverflow(len(f.Data)) || s.fits(len(f.Data)) {
+	if len(f.Data) <= smallAnswer || !s.mesh.mayOverflow(len(f.Data)) || s.fits(len(f.Data)) {
 		return f
 	}
-	s.m.count.refused.Add(1)
+	s.mesh.count.refused.Add(1)
 	return errorResponse(f.ID, wire.StatusError, "the router is out of memory for the response")
 }

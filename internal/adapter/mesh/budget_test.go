@@ -46,7 +46,7 @@ func TestAtTheBoundAPublishIsNotAcknowledgedBeforeItsCopiesFit(t *testing.T) {
 		}
 		sub.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		r.until("the window alone is counted", func() bool {
-			return r.m.opts.memory.Used() == memory.Round(r.m.retained.Stats().Memory)
+			return r.mesh.opts.memory.Used() == memory.Round(r.mesh.retained.Stats().Memory)
 		})
 	}
 }

@@ -54,7 +54,7 @@ func (r *router) hasRoutes(n int, pattern, origin string) {
 
 // reached returns the node names of the routers that the mesh leads to.
 func (r *router) reached() []string {
-	if nodes := r.m.native.reached.Load(); nodes != nil {
+	if nodes := r.mesh.native.reached.Load(); nodes != nil {
 		return *nodes
 	}
 	return nil
@@ -229,7 +229,7 @@ func TestAMessageFromOutsideMayBeSentAgainAfterItsRelease(t *testing.T) {
 func linkByTube(from, to *router) *tube.Tube {
 	x := tube.Lay(from.t)
 	x.Lead(to.ws)
-	if err := from.m.Connect(PeerOptions{URL: "ws://" + x.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
+	if err := from.mesh.Connect(PeerOptions{URL: "ws://" + x.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
 		from.t.Fatal(err)
 	}
 	from.hasRoutes(1, "topic:news", "peer:link/")

@@ -25,7 +25,7 @@ const (
 // conn is one connection. Its reader goroutine handles everything that arrives on it.
 type conn struct {
 	// These fields do not change after serve has started.
-	m         *Mesh
+	mesh      *Mesh
 	transport transport
 	arrival   trust.Peer
 	dialled   *peer       // nil for an accepted connection
@@ -73,7 +73,7 @@ type source struct {
 }
 
 func (m *Mesh) newConn(t transport, arrival trust.Peer, from string) *conn {
-	c := &conn{m: m, transport: t, arrival: arrival, from: from, since: time.Now()}
+	c := &conn{mesh: m, transport: t, arrival: arrival, from: from, since: time.Now()}
 	c.socket, _ = t.(socketTransport)
 	c.heartbeatAt = c.since
 	c.source.conn = c
@@ -90,7 +90,7 @@ func (m *Mesh) serve(t transport, dialled *peer) error {
 }
 
 func (c *conn) serve() error {
-	m := c.m
+	m := c.mesh
 	t := c.transport
 	dialled := c.dialled
 	if t, ok := t.(interface{ SetSkip(func([]byte, bool) bool) }); ok {
@@ -237,7 +237,7 @@ func (c *conn) handleMessage(data []byte, text bool) error {
 		err = wire.ParseFrame(data, f)
 	}
 	if err != nil {
-		c.m.count.badFrames.Add(1)
+		c.mesh.count.badFrames.Add(1)
 		return err
 	}
 	if f.Type == wire.Identity || f.ID.Len() == wire.MaxIDSize {
@@ -348,14 +348,14 @@ func (c *conn) reply(f *wire.Frame) {
 
 // isReplaced reports whether a newer connection has taken over the session's name. The old
 // connection is still read for a short time.
-func (c *conn) isReplaced() bool { return c.m.opts.Overwrite && c.session.Load().currentConn() != c }
+func (c *conn) isReplaced() bool { return c.mesh.opts.Overwrite && c.session.Load().currentConn() != c }
 
 func (c *conn) respond(id wire.ID, status wire.Status, data []byte) {
 	c.reply(&wire.Frame{Type: wire.Response, ID: id, Status: status, Data: data})
 }
 
 func (c *conn) refuse(id wire.ID, status wire.Status, reason string) {
-	c.m.count.refused.Add(1)
+	c.mesh.count.refused.Add(1)
 	c.respond(id, status, wire.AppendText(nil, reason))
 }
 

@@ -73,7 +73,7 @@ func (t webTransport) name() string {
 }
 
 func (t *tcpTransport) name() string {
-	if isTLS(t.nc) {
+	if isTLS(t.netConn) {
 		return "tls"
 	}
 	return "tcp"

@@ -20,7 +20,7 @@ import (
 const forRouters = ".\x01"
 
 // crossing is the node's forwarder.Retainer.
-type crossing struct{ m *Mesh }
+type crossing struct{ mesh *Mesh }
 
 // Retain deposits a publish in the outbox for every taker of a topic. A taker is a remote router
 // that forwards the topic to a broker. A message from another protocol normally reaches a router
@@ -31,14 +31,14 @@ func (x crossing) Retain(address string, stamp [16]byte, message *forwarder.Mess
 	if f == nil {
 		return nil, false
 	}
-	x.m.takeovers.noteRouted(f.ID)
+	x.mesh.takeovers.noteRouted(f.ID)
 	publisher := ""
 	if from != nil {
 		publisher = from.name
 		table = nil
 	}
 	deposits := x.deposit(f, from, retry, table)
-	return deposits, x.m.retainForRouters(publisher, f) || len(deposits) > 0
+	return deposits, x.mesh.retainForRouters(publisher, f) || len(deposits) > 0
 }
 
 func (x crossing) Rescue(address string, stamp [16]byte, message *forwarder.Message, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
@@ -49,7 +49,7 @@ func (x crossing) Rescue(address string, stamp [16]byte, message *forwarder.Mess
 }
 
 func (x crossing) IsFull(address string) bool {
-	return x.m.isOutboxFull(strings.TrimPrefix(address, "topic:"))
+	return x.mesh.isOutboxFull(strings.TrimPrefix(address, "topic:"))
 }
 
 func (x crossing) deposit(f *wire.Frame, from *session, retry forwarder.Retry, table *routetable.Snapshot) []*forwarder.Receipt {
@@ -57,14 +57,14 @@ func (x crossing) deposit(f *wire.Frame, from *session, retry forwarder.Retry, t
 	if from != nil {
 		e.subject = []byte(from.tenant)
 	}
-	return x.m.deposit(string(f.Name), &e, retry, table)
+	return x.mesh.deposit(string(f.Name), &e, retry, table)
 }
 
 // publishOf converts a message for a topic to a publish. It returns nil if no other router needs
 // the publish. from is nil for a message from another protocol.
 func (x crossing) publishOf(address string, stamp [16]byte, message *forwarder.Message) (f *wire.Frame, from *session) {
 	topic := strings.TrimPrefix(address, "topic:")
-	if (x.m.native.reached.Load() == nil && x.m.takers.IsEmpty()) || wire.NameProblem(topic) != "" {
+	if (x.mesh.native.reached.Load() == nil && x.mesh.takers.IsEmpty()) || wire.NameProblem(topic) != "" {
 		return nil, nil
 	}
 	var e envelope
@@ -80,7 +80,7 @@ func (x crossing) publishOf(address string, stamp [16]byte, message *forwarder.M
 		f.Flags = e.flags &^ wire.FlagReplayed
 	}
 	id, _ := wire.MakeID(e.id)
-	f.ID = x.m.idForTopic(id, topic)
+	f.ID = x.mesh.idForTopic(id, topic)
 	return f, from
 }
 

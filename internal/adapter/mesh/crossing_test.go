@@ -113,7 +113,7 @@ func TestComponentsComeAndGoAcrossRouters(t *testing.T) {
 			}
 			c.close()
 		}
-		routers[0].until("it has gone", func() bool { return !routers[0].m.findSession("other").connected.Load() })
+		routers[0].until("it has gone", func() bool { return !routers[0].mesh.findSession("other").connected.Load() })
 	}
 }
 

@@ -130,11 +130,11 @@ func TestInboxIsBounded(t *testing.T) {
 
 // Who has to prove a name may say nothing before, unless it is on this machine.
 func TestPermitted(t *testing.T) {
-	node := startRouter(t, Options{}).m.node
+	node := startRouter(t, Options{}).mesh.node
 	for _, c := range []struct{ strict, attested, loopback, want bool }{
 		{false, false, false, true}, {true, false, false, false}, {true, true, false, true}, {true, false, true, true},
 	} {
-		peer := &conn{m: &Mesh{node: node, opts: Options{Authenticated: c.strict}}, login: auth.Login{Attested: c.attested}}
+		peer := &conn{mesh: &Mesh{node: node, opts: Options{Authenticated: c.strict}}, login: auth.Login{Attested: c.attested}}
 		if c.loopback {
 			peer.arrival = trust.SocketPeer(&net.TCPAddr{IP: net.IPv6loopback})
 		}

@@ -44,14 +44,14 @@ func (s *session) isAwaitingHop(c *conn, id wire.ID, f *wire.Frame) bool {
 // The caller passes them to takeovers.endAfter.
 func (c *conn) acceptDurable(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
 	if s.nativeID.Load() != 0 { // The publish's first router has made the deposits.
-		c.m.takeovers.deciding.Lock()
-		defer c.m.takeovers.deciding.Unlock()
+		c.mesh.takeovers.deciding.Lock()
+		defer c.mesh.takeovers.deciding.Unlock()
 		return c.deliverOnce(s, f)
 	}
 	receipts, err := c.deliverDurable(s, f)
-	if err == nil && !c.m.takers.IsEmpty() {
+	if err == nil && !c.mesh.takers.IsEmpty() {
 		e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data, subject: []byte(s.tenant)}
-		receipts = append(receipts, c.m.deposit(string(f.Name), &e, forwarder.RetryAll, nil)...)
+		receipts = append(receipts, c.mesh.deposit(string(f.Name), &e, forwarder.RetryAll, nil)...)
 	}
 	return receipts, err
 }
@@ -86,7 +86,7 @@ func (c *conn) deferAck(s *session, f *wire.Frame, receipts []*forwarder.Receipt
 	}
 	s.unacked[key] = c
 	if qos == wire.FlagQoS2 {
-		s.in.release(id) // Do not log the id yet, or a resend after a restart would be dropped.
+		s.inbox.release(id) // Do not log the id yet, or a resend after a restart would be dropped.
 	}
 	s.mu.Unlock()
 	return func() {
@@ -94,7 +94,7 @@ func (c *conn) deferAck(s *session, f *wire.Frame, receipts []*forwarder.Receipt
 		to := s.unacked[key]
 		delete(s.unacked, key)
 		if qos == wire.FlagQoS2 {
-			s.in.add(id)
+			s.inbox.add(id)
 			s.logRecord(0, id.Bytes())
 			s.commitLog()
 		}
@@ -127,6 +127,6 @@ func (s *session) handlePostponed(f *wire.Frame) {
 // mustWait reports whether a publish with QoS cannot be accepted yet. See Inlet.MustWait.
 func (c *conn) mustWait(address string, f *wire.Frame) bool {
 	e := envelope{id: f.ID.Bytes(), hasID: true, flags: f.Flags, data: f.Data}
-	return c.m.node.MayHaveToWait() && (c.publishInlet().MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e)) ||
-		(c.session.Load().nativeID.Load() == 0 && c.m.isOutboxFull(string(f.Name))))
+	return c.mesh.node.MayHaveToWait() && (c.publishInlet().MustWait(address, appendEnvelope(nil, "topic:", f.Name, &e)) ||
+		(c.session.Load().nativeID.Load() == 0 && c.mesh.isOutboxFull(string(f.Name))))
 }

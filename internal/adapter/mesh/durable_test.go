@@ -81,7 +81,7 @@ func TestALinkHoldsAPublishForAsLongAsTheFarOutboxIsFull(t *testing.T) {
 		data := wire.AppendBytes([]byte{0x81}, bytes.Repeat([]byte{'x'}, size))
 		publisher.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, ID: publisher.id(), Name: []byte("T"), Data: data})
 	}
-	first, link := next(t, queue), far.m.findSession("near").currentConn()
+	first, link := next(t, queue), far.mesh.findSession("near").currentConn()
 	before := link.received.Load()
 	far.until("the second publish has outlived its retries", func() bool { return link.received.Load() > before+15 })
 	queue.AcceptMessage(within(t), first)
@@ -119,11 +119,11 @@ func TestALinkHoldsAPublishUntilTheFarAdapterHasTakenItOver(t *testing.T) {
 	near.knows("topic:T", 1)
 	publisher := near.component("publisher")
 	publisher.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, ID: publisher.id(), Name: []byte("T"), Data: []byte{0x80}})
-	c, link := <-adapter, far.m.findSession("near").currentConn()
+	c, link := <-adapter, far.mesh.findSession("near").currentConn()
 	defer c.Settle(accepted)
 	before := link.received.Load()
 	far.until("the publish has outlived its retries", func() bool { return link.received.Load() > before+15 })
-	if retry, lost := c.Message().Retry(), near.m.count.gaveUp.Load(); retry != forwarder.RetryAll || lost != 0 {
+	if retry, lost := c.Message().Retry(), near.mesh.count.gaveUp.Load(); retry != forwarder.RetryAll || lost != 0 {
 		t.Errorf("the adapter is told retry %d, and %d publishes were given up", retry, lost)
 	}
 }

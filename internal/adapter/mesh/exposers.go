@@ -72,7 +72,7 @@ func (s *session) isOrActsFor(o *session) bool { return s == o || s.actsFor == o
 // retained route and another route can serve it.
 func (sub *subscription) yields(caller *session) bool {
 	s := sub.session
-	m := sub.session.m
+	m := sub.session.mesh
 	if s.isSilent() {
 		return sub.hasStandby(caller)
 	}
@@ -92,7 +92,7 @@ func (sub *subscription) yields(caller *session) bool {
 // hasStandby reports whether a group that chooses this subscription's peer could choose one that is
 // not silent.
 func (sub *subscription) hasStandby(caller *session) bool {
-	m := sub.session.m
+	m := sub.session.mesh
 	address := "rpc:" + sub.name
 	if sub.kind == toComponent {
 		address = "node:" + sub.name

@@ -9,7 +9,7 @@ func (r *router) returnWithout(name string) *client {
 	c := r.component(name)
 	c.admin("m", "expose")
 	c.close()
-	r.until("the component has left", func() bool { return !r.m.findSession(name).connected.Load() })
+	r.until("the component has left", func() bool { return !r.mesh.findSession(name).connected.Load() })
 	return r.component(name)
 }
 
@@ -17,7 +17,7 @@ func (r *router) returnWithout(name string) *client {
 func (r *router) knowsExposers(retained, current int) {
 	r.until("the exposers are known", func() bool {
 		counts := map[bool]int{}
-		for route := range routesWhere(r.m.table.Snapshot(), func(p, origin string) bool { return p == "rpc:m" && isLearned(origin) }) {
+		for route := range routesWhere(r.mesh.table.Snapshot(), func(p, origin string) bool { return p == "rpc:m" && isLearned(origin) }) {
 			counts[route.Order >= retainedOrder]++
 		}
 		return counts[true] == retained && counts[false] == current

@@ -17,7 +17,7 @@ import (
 
 // gateway serves Rembus over HTTP. Each request runs in its own httpSession.
 type gateway struct {
-	m    *Mesh
+	mesh *Mesh
 	mux  *http.ServeMux
 	busy atomic.Int64 // counts the requests in progress
 }
@@ -35,7 +35,7 @@ type gateway struct {
 //
 // A slash within a topic or a name is written as %2F.
 func (m *Mesh) Gateway(subscribe bool) http.Handler {
-	g := &gateway{m: m, mux: http.NewServeMux()}
+	g := &gateway{mesh: m, mux: http.NewServeMux()}
 	g.mux.HandleFunc("POST /{$}", g.handleRPC)
 	g.mux.HandleFunc("POST /{topic}", g.handlePublish)
 	g.mux.HandleFunc("GET /{topic}", g.handleCall)
@@ -63,11 +63,11 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer g.busy.Add(-1)
-	if g.busy.Add(1) > int64(g.m.opts.Connections) || !g.m.enter() {
+	if g.busy.Add(1) > int64(g.mesh.opts.Connections) || !g.mesh.enter() {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
-	defer g.m.running.Done()
+	defer g.mesh.running.Done()
 	g.mux.ServeHTTP(w, r)
 }
 
@@ -84,19 +84,19 @@ func (m *Mesh) enter() bool {
 
 // authenticate starts the session of a request, or returns nil and the reason.
 func (g *gateway) authenticate(r *http.Request) (v *httpSession, refusal string) {
-	name, attested, refusal := g.m.authenticate(r.Header.Get("Authorization"))
+	name, attested, refusal := g.mesh.authenticate(r.Header.Get("Authorization"))
 	if refusal != "" {
-		g.m.count.refused.Add(1)
+		g.mesh.count.refused.Add(1)
 		if header := r.Header.Get("Authorization"); header != "" {
 			name, secret, _ := auth.ParseBasic(header)
 			if secret == "" { // The text may be a secret without a name.
 				name = ""
 			}
-			admin.AuditFailedLogin(g.m.core, name, r.RemoteAddr, "mesh: "+refusal)
+			admin.AuditFailedLogin(g.mesh.core, name, r.RemoteAddr, "mesh: "+refusal)
 		}
 		return nil, refusal
 	}
-	return g.m.newHTTPSession(name, attested, httpArrival(r), r.RemoteAddr), ""
+	return g.mesh.newHTTPSession(name, attested, httpArrival(r), r.RemoteAddr), ""
 }
 
 // maxBody bounds a body and its CBOR form, because a request holds several copies.
@@ -106,13 +106,13 @@ func (m *Mesh) maxBody() int { return min(m.opts.MaxMessage, 1<<20) }
 func (g *gateway) body(w http.ResponseWriter, r *http.Request) (b []byte, ok bool) {
 	slow := http.NewResponseController(w)
 	slow.SetReadDeadline(time.Now().Add(handshakeWait))
-	if r.ContentLength > int64(g.m.maxBody()) {
+	if r.ContentLength > int64(g.mesh.maxBody()) {
 		w.WriteHeader(http.StatusRequestEntityTooLarge)
 		return nil, false
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), handshakeWait)
 	defer cancel()
-	b, err := g.m.opts.memory.ReadAll(ctx, http.MaxBytesReader(w, r.Body, int64(g.m.maxBody())), r.ContentLength, g.m.maxBody())
+	b, err := g.mesh.opts.memory.ReadAll(ctx, http.MaxBytesReader(w, r.Body, int64(g.mesh.maxBody())), r.ContentLength, g.mesh.maxBody())
 	if err != nil {
 		status := http.StatusBadRequest
 		if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
@@ -136,7 +136,7 @@ func (g *gateway) arguments(body []byte) (data []byte, err error) {
 	if json.Unmarshal(body, &text) != nil || (text[0] != '[' && text[0] != '{') {
 		return nil, errors.New("the body is not a JSON array or object")
 	}
-	if data, err = wire.ItemFromJSON(text); err == nil && len(data) > g.m.maxBody() {
+	if data, err = wire.ItemFromJSON(text); err == nil && len(data) > g.mesh.maxBody() {
 		err = errors.New("the arguments are too long")
 	}
 	return data, err
@@ -191,7 +191,7 @@ func (g *gateway) handleCall(w http.ResponseWriter, r *http.Request) {
 		writeRefusal(w, http.StatusForbidden, "the request cannot be sent")
 		return
 	}
-	v.wait(r.Context(), g.m.opts.RequestTimeout)
+	v.wait(r.Context(), g.mesh.opts.RequestTimeout)
 	a := v.exchange.answer(f.ID)
 	respond(w, statusOf(a.status), a.data)
 }
@@ -232,16 +232,16 @@ func (g *gateway) configure(w http.ResponseWriter, r *http.Request, name string)
 		g.refuse(w, "bad cid")
 		return
 	}
-	if !g.m.names.hold(cid, false) {
+	if !g.mesh.names.hold(cid, false) {
 		g.refuse(w, tooManyNames)
 		return
 	}
-	defer g.m.names.release(cid)
-	v := g.m.newHTTPSession(cid, false, trust.Peer{}, r.RemoteAddr)
+	defer g.mesh.names.release(cid)
+	v := g.mesh.newHTTPSession(cid, false, trust.Peer{}, r.RemoteAddr)
 	defer v.end()
 	status, data := adminCommands[name].run(v.conn, newAdminFrame(topic, nil), &command{Cmd: &name})
 	if status != wire.StatusOK {
-		g.m.count.refused.Add(1)
+		g.mesh.count.refused.Add(1)
 	}
 	respond(w, statusOf(status), data)
 }
@@ -273,6 +273,6 @@ func writeJSON(w http.ResponseWriter, status int, text []byte) {
 
 // refuse counts a refusal and answers it with status 403.
 func (g *gateway) refuse(w http.ResponseWriter, reason string) {
-	g.m.count.refused.Add(1)
+	g.mesh.count.refused.Add(1)
 	writeRefusal(w, http.StatusForbidden, reason)
 }

@@ -16,7 +16,7 @@ import (
 // gatewayOf serves a router's gateway, and gives what makes requests of it.
 func gatewayOf(t *testing.T, r *router) (ask func(method, path, body string) (status int, answer string)) {
 	t.Helper()
-	server := httptest.NewServer(r.m.Gateway(false))
+	server := httptest.NewServer(r.mesh.Gateway(false))
 	t.Cleanup(server.Close)
 	return func(method, path, body string) (int, string) {
 		q, err := http.NewRequest(method, server.URL+path, strings.NewReader(body))
@@ -169,7 +169,7 @@ func TestAnHTTPClientThatLeaves(t *testing.T) {
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
-		r.m.Gateway(false).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/slow", nil))
+		r.mesh.Gateway(false).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/slow", nil))
 	}()
 	f := exposer.next()
 	cancel()
@@ -210,7 +210,7 @@ func TestABodyThatIsAnnouncedAsTooLargeIsNotRead(t *testing.T) {
 	r := startRouter(t, Options{MaxMessage: 10_000, HardQueue: 30_000})
 	body := strings.NewReader(strings.Repeat(" ", 10_001))
 	w := httptest.NewRecorder()
-	r.m.Gateway(false).ServeHTTP(w, httptest.NewRequest("POST", "http://localhost/t", body))
+	r.mesh.Gateway(false).ServeHTTP(w, httptest.NewRequest("POST", "http://localhost/t", body))
 	if w.Code != http.StatusRequestEntityTooLarge || body.Len() != 10_001 {
 		t.Errorf("got %d, with %d bytes unread", w.Code, body.Len())
 	}

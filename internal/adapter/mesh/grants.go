@@ -52,9 +52,9 @@ func (c *conn) handleGrant(f *wire.Frame, cmd *command) (wire.Status, []byte) {
 		changes = []admin.Command{admin.Delete{Pattern: pattern, Address: hop}}
 	}
 	caller := admin.Caller{User: c.login.Name, Remote: c.from, Via: "mesh", Role: admin.RoleOperator}
-	_, err := c.m.grants.Do(caller, admin.Apply{Commands: changes})
+	_, err := c.mesh.grants.Do(caller, admin.Apply{Commands: changes})
 	if err != nil {
-		c.m.opts.Log.Error("failed to change a private topic", "by", c.login.Name, "error", err)
+		c.mesh.opts.Log.Error("failed to change a private topic", "by", c.login.Name, "error", err)
 	}
 	return commandResult(err == nil, "not done")
 }

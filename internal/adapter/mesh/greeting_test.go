@@ -42,9 +42,9 @@ func TestWhatCancelsTheGreeting(t *testing.T) {
 			if f := alice.next(); f.ID != c.first.ID {
 				t.Fatalf("the first frame is %+v, want the answer", f)
 			}
-			r.m.mu.Lock()
-			defer r.m.mu.Unlock()
-			for peer := range r.m.conns {
+			r.mesh.mu.Lock()
+			defer r.mesh.mu.Unlock()
+			for peer := range r.mesh.conns {
 				if pending := peer.greetTimer.Stop(); pending != c.greeted {
 					t.Errorf("a greeting is pending: %v, want %v", pending, c.greeted)
 				}

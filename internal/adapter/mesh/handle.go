@@ -43,7 +43,7 @@ func (c *conn) handle(f *wire.Frame) error {
 
 // permitted reports whether the peer may do more than log in.
 func (c *conn) permitted() bool {
-	return !c.m.opts.Authenticated || c.login.Attested || c.isLocal() || c.isTrustedLink()
+	return !c.mesh.opts.Authenticated || c.login.Attested || c.isLocal() || c.isTrustedLink()
 }
 
 func (c *conn) isTrustedLink() bool { return c.dialled != nil || c.member != nil }
@@ -56,14 +56,14 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 	}
 	s := c.session.Load()
 	if c.member != nil && !c.takeSender(&f.Name) {
-		c.m.count.refused.Add(1)
+		c.mesh.count.refused.Add(1)
 		if f.QoS() != 0 { // Without an ack it would block the link's other publishes.
 			c.reply(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		}
 		return nil
 	}
-	if wire.NameProblem(f.Name) != "" || (c.m.hasPrivateTopics.Load() && !c.m.mayUse(s, string(f.Name))) {
-		c.m.count.refused.Add(1)
+	if wire.NameProblem(f.Name) != "" || (c.mesh.hasPrivateTopics.Load() && !c.mesh.mayUse(s, string(f.Name))) {
+		c.mesh.count.refused.Add(1)
 		return nil
 	}
 	id := f.ID
@@ -79,13 +79,13 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		c.postpone(s, id)
 		return nil
 	}
-	if c.m.mayOverflow(len(f.Data)) || c.m.node.MayHaveToWait() {
+	if c.mesh.mayOverflow(len(f.Data)) || c.mesh.node.MayHaveToWait() {
 		if !c.awaitSubscribers(f) {
-			c.m.count.refused.Add(1)
+			c.mesh.count.refused.Add(1)
 			c.postpone(s, id)
 			return nil
 		}
-		defer c.m.admitting.Unlock()
+		defer c.mesh.admitting.Unlock()
 	}
 	if f.QoS() == wire.FlagQoS1 || c.isNewQoS2(s, id) {
 		meshID := f.ID
@@ -95,7 +95,7 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		}
 		f.ID = id
 		ack := c.deferAck(s, f, receipts)
-		c.m.takeovers.endAfter(meshID, receipts, ack)
+		c.mesh.takeovers.endAfter(meshID, receipts, ack)
 		if ack != nil {
 			return nil
 		}
@@ -122,10 +122,10 @@ func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 	if !c.batch.accepts(f.Name) {
 		c.flushBatch() // this preserves the order across topics
 	}
-	p := c.batch.add(f, c.m.retainPublish(&c.source.publisher, c.source.session, f))
+	p := c.batch.add(f, c.mesh.retainPublish(&c.source.publisher, c.source.session, f))
 	p.flags |= replayed
-	if !p.hasID && c.m.native.count.Load() > 0 {
-		p.id = c.m.idOfStamp(p.stamp)
+	if !p.hasID && c.mesh.native.count.Load() > 0 {
+		p.id = c.mesh.idOfStamp(p.stamp)
 		p.hasID = true
 	}
 	return nil
@@ -134,14 +134,14 @@ func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 // isNewToMesh reports whether a publish has not already arrived by another path. A replayed publish
 // may be older than the window of recent ids, so the retention log is searched too.
 func (c *conn) isNewToMesh(s *session, id wire.ID, hasID, replayed bool) bool {
-	if !hasID || c.m.native.count.Load() == 0 {
+	if !hasID || c.mesh.native.count.Load() == 0 {
 		return true
 	}
-	isNew := c.m.markSeen(id)
+	isNew := c.mesh.markSeen(id)
 	if s.nativeID.Load() == 0 {
 		return true
 	}
-	return isNew && !(replayed && c.m.retained != nil && c.m.retained.Contains(id))
+	return isNew && !(replayed && c.mesh.retained != nil && c.mesh.retained.Contains(id))
 }
 
 // idOfStamp assigns an id to a publish that has none. The stamp is 0 if it is not retained.
@@ -173,7 +173,7 @@ func (m *Mesh) retainPublish(by *retain.Publisher, s *session, f *wire.Frame) in
 func (c *conn) publishNotice(s *session, topic string, data []byte) {
 	c.flushBatch()
 	c.noticeSource.session = s
-	c.m.publishAs(c.noticeInlet, &c.noticeSource, topic, data)
+	c.mesh.publishAs(c.noticeInlet, &c.noticeSource, topic, data)
 }
 
 // publishAs publishes on behalf of src.session. If that is nil, the subscriptions retain the
@@ -232,5 +232,5 @@ func (m *Mesh) identify(e *envelope, stamp int64) (p forwarder.Publish) {
 func (c *conn) isNewQoS2(s *session, id wire.ID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.in.add(id)
+	return s.inbox.add(id)
 }

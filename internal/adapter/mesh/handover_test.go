@@ -74,7 +74,7 @@ func (x *farBroker) start(i int) {
 		err = r.node.OpenOutbox(filepath.Join(x.dirs[i], "outbox"))
 	}
 	if x.tubes[i].Lead(r.ws); i > 0 && err == nil {
-		err = r.m.Connect(PeerOptions{URL: "ws://" + x.tubes[i-1].Address(), As: fmt.Sprint("link", i), Period: 20 * time.Millisecond})
+		err = r.mesh.Connect(PeerOptions{URL: "ws://" + x.tubes[i-1].Address(), As: fmt.Sprint("link", i), Period: 20 * time.Millisecond})
 	}
 	if err != nil {
 		x.t.Fatal(err)
@@ -90,7 +90,7 @@ func (x *farBroker) restart(i int) {
 	cancel()
 	r := x.routers[i]
 	r.once.Do(func() {
-		r.m.Stop(ctx)
+		r.mesh.Stop(ctx)
 		r.node.Stop(ctx)
 	})
 	x.start(i)
@@ -103,12 +103,12 @@ func (x *farBroker) far() *router  { return x.routers[len(x.routers)-1] }
 func (x *farBroker) route() {
 	members := 0
 	for _, r := range x.routers {
-		if r.m.opts.LastingName == x.far().m.opts.LastingName {
+		if r.mesh.opts.LastingName == x.far().mesh.opts.LastingName {
 			r.table.Add("topic:T", x.address)
 			members++
 		}
 	}
-	x.near().until("the near router has the route", func() bool { return !x.near().m.takers.IsEmpty() && len(x.near().m.Awaited()) == 0 })
+	x.near().until("the near router has the route", func() bool { return !x.near().mesh.takers.IsEmpty() && len(x.near().mesh.Awaited()) == 0 })
 	x.near().knows("topic:T", members)
 }
 
@@ -215,7 +215,7 @@ func TestAStoredPublishOutlivesRetentionAndARestart(t *testing.T) {
 			x.expectAck(x.publish("T", "before"))
 			x.restart(0)
 			x.expectAck(x.publish("T", "after"))
-			if m := x.near().m; name == "expired" {
+			if m := x.near().mesh; name == "expired" {
 				m.retained.Expire(time.Now().Add(time.Hour))
 			}
 			x.cut(false)
@@ -266,13 +266,13 @@ func TestAPublishThatOnlyTheRetentionLogHasGoesToTheBrokerAndToNoSubscriber(t *t
 
 	// The far router was killed between its retention log and its outbox.
 	var stored retain.Cursor
-	x.near().m.retained.Seek(&stored, 0)
-	lines, _ := x.near().m.retained.Read(&stored)
+	x.near().mesh.retained.Seek(&stored, 0)
+	lines, _ := x.near().mesh.retained.Read(&stored)
 	for line := range bytes.Lines(lines) {
 		var f wire.Frame
 		if _, _, _, err := retain.ParseRecord(line, nil, &f); err == nil && string(f.Name) == "T" {
-			x.far().m.retainForRouters("publisher", &f)
-			x.far().m.markSeen(f.ID)
+			x.far().mesh.retainForRouters("publisher", &f)
+			x.far().mesh.markSeen(f.ID)
 		}
 	}
 	subscriber := x.far().component("subscriber", "T")
@@ -346,7 +346,7 @@ func TestAPublishOfTheLargestSizeIsHandedOver(t *testing.T) {
 func TestNothingWaitsForARouterThatMayNotHaveThePublish(t *testing.T) {
 	t.Parallel()
 	x := newFarBroker(t, "mmm", nil)
-	x.routers[1].m.opts.Grants.Add(grantPattern("T"), "peer:link1") // Its link to the far router has no grant.
+	x.routers[1].mesh.opts.Grants.Add(grantPattern("T"), "peer:link1") // Its link to the far router has no grant.
 	x.expectAck(x.publish("T", "private"))
 	x.cut(true)
 	x.publisher = x.near().component("publisher.tenant")
@@ -366,16 +366,16 @@ func TestAnyMemberOfAClusterTakesAPublish(t *testing.T) {
 func TestAForgottenRouterIsNotWaitedForUntilItReturns(t *testing.T) {
 	t.Parallel()
 	x := newFarBroker(t, "sm", func(i int, o *Options) { o.Retention, o.LastingName = -1, fmt.Sprint("node id ", i) })
-	if _, err := x.near().m.Forget("r1"); !errors.Is(err, admin.ErrReachable) {
+	if _, err := x.near().mesh.Forget("r1"); !errors.Is(err, admin.ErrReachable) {
 		t.Errorf("a reachable router is forgotten: %v", err)
 	}
 	x.cut(true)
 	x.expectAck(x.publish("T", "discarded"))
 	want := []admin.AwaitedRouter{{Name: "r1", Class: "rembus-router", Hop: "peer:link1", Waiting: 1}}
-	if got := x.near().m.Awaited(); !slices.Equal(got, want) {
+	if got := x.near().mesh.Awaited(); !slices.Equal(got, want) {
 		t.Errorf("awaited are %+v", got)
 	}
-	if n, err := x.near().m.Forget("r1"); n != 1 || err != nil {
+	if n, err := x.near().mesh.Forget("r1"); n != 1 || err != nil {
 		t.Errorf("%d are discarded: %v", n, err)
 	}
 	x.restart(0)

@@ -110,9 +110,9 @@ func TestAMessageIsHandedOverWhileTheRoutesOfAReachableRouterAreMissing(t *testi
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			x := newFarBroker(t, "mmm", func(_ int, o *Options) { o.Retention = -1 })
-			m := x.routers[at].m
+			m := x.routers[at].mesh
 			m.native.mu.Lock()
-			far := x.far().m.routerID
+			far := x.far().mesh.routerID
 			m.apply("", admin.Withdraw{Origin: learnedOrigin(m.native.nextHops[far], far)})
 			m.native.mu.Unlock()
 			x.send("one")
@@ -124,7 +124,7 @@ func TestAMessageIsHandedOverWhileTheRoutesOfAReachableRouterAreMissing(t *testi
 func TestTheEndOfAnOldConnectionLeavesTheNewLinkAlone(t *testing.T) {
 	t.Parallel()
 	x := newFarBroker(t, "mm", nil)
-	m := x.near().m
+	m := x.near().mesh
 	s := m.findSession("link1")
 	old := s.currentConn()
 	m.native.mu.Lock() // The old connection cannot withdraw its routes.
@@ -163,7 +163,7 @@ func TestAMessageThatIsHeldWhileTheFarRouterLeavesIsHandedOver(t *testing.T) {
 	middle.until("the middle router has the message", func() bool { return middle.node.Counters()["outbox"] > 0 })
 	x.cut(true)
 	middle.until("the message waits for the far router", func() bool {
-		return slices.ContainsFunc(middle.m.Awaited(), func(r admin.AwaitedRouter) bool { return r.Waiting > 0 })
+		return slices.ContainsFunc(middle.mesh.Awaited(), func(r admin.AwaitedRouter) bool { return r.Waiting > 0 })
 	})
 	x.cut(false)
 	if m := next(t, x.queue); string(m.GetData()) != "one" {

@@ -42,7 +42,7 @@ func (h handoverFrame) forNextHop() *wire.Frame {
 
 // handleHandover handles a handover or its answer, and forwards it if it is for another router.
 func (c *conn) handleHandover(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
-	m := c.m
+	m := c.mesh
 	s := c.session.Load()
 	h := cmd.Handover
 	if s.nativeID.Load() == 0 || h == nil {
@@ -126,7 +126,7 @@ func (np *nativePeers) nextSession(router uint64) *session {
 	np.mu.Lock()
 	defer np.mu.Unlock()
 	if p, ok := np.nextHops[router]; ok {
-		return np.m.findSession(p.name)
+		return np.mesh.findSession(p.name)
 	}
 	return nil
 }
@@ -137,5 +137,5 @@ func (np *nativePeers) isOlderRelease(s *session) bool {
 	defer np.mu.Unlock()
 	id := s.nativeID.Load()
 	_, isReached := np.nextHops[id]
-	return isReached && np.db.TakerName(id) == ""
+	return isReached && np.database.TakerName(id) == ""
 }

@@ -24,7 +24,7 @@ func TestAPeerThatDoesNotRead(t *testing.T) {
 	peer, nc := net.Pipe()
 	defer peer.Close()
 	ended := make(chan error, 1)
-	r.m.start(nc, func() { ended <- r.m.serve(newTCPTransport(nc, &r.m.opts), nil) })
+	r.mesh.start(nc, func() { ended <- r.mesh.serve(newTCPTransport(nc, &r.mesh.opts), nil) })
 
 	request := wire.AppendFrame(nil, &wire.Frame{Type: wire.Request, ID: number(1), Name: []byte("version"), Data: []byte{0x80}})
 	batch := bytes.Repeat(append(wire.AppendTCPHeader(nil, len(request)), request...), 1000)
@@ -64,7 +64,7 @@ func TestASlowSubscriber(t *testing.T) {
 	bob := r.component("bob")
 	payload := append([]byte{0x81, 0x59, 0x40, 0}, make([]byte, 0x4000)...)
 	n := 0
-	for ; r.m.count.dropped.Load() == 0; n++ {
+	for ; r.mesh.count.dropped.Load() == 0; n++ {
 		if n > 10_000 {
 			t.Fatal("nothing is dropped")
 		}
@@ -78,9 +78,9 @@ func TestASlowSubscriber(t *testing.T) {
 
 // hasReactive tells whether a component without a name is reactive, or one that has fallen behind.
 func (r *router) hasReactive(behind bool) bool {
-	r.m.mu.Lock()
-	defer r.m.mu.Unlock()
-	for _, s := range r.m.sessions {
+	r.mesh.mu.Lock()
+	defer r.mesh.mu.Unlock()
+	for _, s := range r.mesh.sessions {
 		s.mu.Lock()
 		is := s.reactive && (!behind && !s.named || behind && s.replay != nil)
 		s.mu.Unlock()
@@ -113,7 +113,7 @@ func TestAPeerThatClaimsEverything(t *testing.T) {
 // What is forged in the name of a router does not last.
 func TestForgedAdvertisements(t *testing.T) {
 	routers := meshOf(t, 2, [2]int{0, 1})
-	r, victim := routers[0], routers[1].m.routerID
+	r, victim := routers[0], routers[1].mesh.routerID
 	routers[1].component("sub", "t")
 	r.knows("topic:t", 1)
 	forger := r.neighbour("forger")
@@ -121,7 +121,7 @@ func TestForgedAdvertisements(t *testing.T) {
 		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1 << 40, Alive: false}},
 		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Topic, Name: "forged"}, Version: linkstate.Version{Seq: 1 << 41, Alive: true}},
 		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Floor, Name: "floor"}, Version: linkstate.Version{Seq: 1 << 50, Alive: true}},
-		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.m.routerID)}, Version: linkstate.Version{Seq: 1<<64 - 1, Alive: false}},
+		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.mesh.routerID)}, Version: linkstate.Version{Seq: 1<<64 - 1, Alive: false}},
 	} {
 		forger.ask(&wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, []linkstate.Advertisement{ad})})
 		r.knows("topic:t", 1)

@@ -16,7 +16,7 @@ import (
 // httpSession is a component that exists for one HTTP request or JSON-RPC batch. It has an ordinary conn
 // and session, but they are not registered: no route leads to them, and their arrival is not published.
 type httpSession struct {
-	m        *Mesh
+	mesh     *Mesh
 	conn     *conn
 	exchange *exchange
 }
@@ -39,8 +39,8 @@ func (v *httpSession) end() { v.conn.session.Load().detach(v.conn) }
 
 // publish sends a publish without QoS.
 func (v *httpSession) publish(topic string, data []byte) error {
-	if bad := v.m.checkTopic(v.conn.session.Load(), topic); bad != "" {
-		v.m.count.refused.Add(1)
+	if bad := v.mesh.checkTopic(v.conn.session.Load(), topic); bad != "" {
+		v.mesh.count.refused.Add(1)
 		return errors.New(bad)
 	}
 	err := v.conn.handlePublish(&wire.Frame{Type: wire.Publish, Name: []byte(topic), Data: data})
@@ -62,7 +62,7 @@ func (v *httpSession) wait(ctx context.Context, d time.Duration) {
 	case <-v.exchange.complete():
 	case <-alarm.C:
 	case <-ctx.Done():
-	case <-v.m.ctx.Done():
+	case <-v.mesh.ctx.Done():
 	}
 }
 

@@ -29,7 +29,7 @@ func (g *gateway) handleRPC(w http.ResponseWriter, r *http.Request) {
 	} else {
 		defer v.end()
 		v.start(calls)
-		v.wait(r.Context(), g.m.opts.RequestTimeout)
+		v.wait(r.Context(), g.mesh.opts.RequestTimeout)
 	}
 	text := rpcAnswers(v, calls, batch)
 	if text == nil {
@@ -49,7 +49,7 @@ func failCalls(calls []wire.Call, err error) {
 func (v *httpSession) start(calls []wire.Call) {
 	for i := range calls {
 		c := &calls[i]
-		if c.Err == nil && len(c.Frame.Data) > v.m.maxBody() {
+		if c.Err == nil && len(c.Frame.Data) > v.mesh.maxBody() {
 			c.Err = errors.New("the arguments are too long")
 		}
 		switch {

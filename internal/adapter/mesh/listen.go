@@ -30,9 +30,9 @@ type ListenOptions struct {
 }
 
 type listener struct {
-	m   *Mesh
-	ln  net.Listener
-	web *http.Server // nil for a TCP listener
+	mesh     *Mesh
+	listener net.Listener
+	web      *http.Server // nil for a TCP listener
 
 	once sync.Once
 }
@@ -47,7 +47,7 @@ func (m *Mesh) Listen(o ListenOptions) (net.Addr, error) {
 		return nil, err
 	}
 	ln = balancer.Listen(ln, o.ProxyFrom, m.opts.Log)
-	l := &listener{m: m, ln: ln}
+	l := &listener{mesh: m, listener: ln}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopping {
@@ -79,7 +79,7 @@ func (m *Mesh) listensAt(address net.Addr) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return err == nil && slices.ContainsFunc(m.listeners, func(l *listener) bool {
-		own, _ := netip.ParseAddrPort(l.ln.Addr().String())
+		own, _ := netip.ParseAddrPort(l.listener.Addr().String())
 		return own.Port() == to.Port() && (own == to || (own.Addr().IsUnspecified() && isOwnIP(to.Addr())))
 	})
 }
@@ -95,7 +95,7 @@ func isOwnIP(ip netip.Addr) bool {
 func (l *listener) stop() {
 	l.once.Do(func() {
 		if l.web == nil {
-			l.ln.Close()
+			l.listener.Close()
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -108,18 +108,18 @@ func (l *listener) stop() {
 func (l *listener) accept(secure *tls.Config) {
 	retry := backoff.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	for {
-		nc, err := l.ln.Accept()
+		nc, err := l.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil { // usually the process is out of file descriptors
-			if !retry.Wait(l.m.ctx) {
+			if !retry.Wait(l.mesh.ctx) {
 				return
 			}
 			continue
 		}
 		retry.Reset()
-		l.m.start(nc, func() { l.serve(nc, secure) })
+		l.mesh.start(nc, func() { l.serve(nc, secure) })
 	}
 }
 
@@ -138,7 +138,7 @@ func (m *Mesh) start(nc net.Conn, serve func()) {
 func (l *listener) serve(nc net.Conn, secure *tls.Config) {
 	if secure != nil {
 		t := tls.Server(nc, secure)
-		ctx, cancel := context.WithTimeout(l.m.ctx, handshakeWait)
+		ctx, cancel := context.WithTimeout(l.mesh.ctx, handshakeWait)
 		err := t.HandshakeContext(ctx)
 		cancel()
 		if err != nil {
@@ -147,34 +147,34 @@ func (l *listener) serve(nc net.Conn, secure *tls.Config) {
 		}
 		nc = t
 	}
-	t := newTCPTransport(nc, &l.m.opts)
-	err := l.m.serve(t, nil)
+	t := newTCPTransport(nc, &l.mesh.opts)
+	err := l.mesh.serve(t, nil)
 	if err == errSwitchToAMQP {
-		l.m.acceptAMQPTCP(nc, t.token, (*forwarder.Neighbour).Take)
+		l.mesh.acceptAMQPTCP(nc, t.token, (*forwarder.Neighbour).Take)
 		return
 	}
-	l.m.logClose(nc.RemoteAddr(), err)
+	l.mesh.logClose(nc.RemoteAddr(), err)
 }
 
 // ServeHTTP accepts a WebSocket for Rembus or for AMQP.
 func (l *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if l.m.acceptAMQPWebSocket(w, r) {
+	if l.mesh.acceptAMQPWebSocket(w, r) {
 		return
 	}
 	arrival := trust.RequestPeer(r)
 	// With Authenticated, a peer under an unknown host name is not local and has to log in.
-	if err := l.m.node.Trust().CheckHost(arrival); err != nil && !l.m.opts.Authenticated {
+	if err := l.mesh.node.Trust().CheckHost(arrival); err != nil && !l.mesh.opts.Authenticated {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
-	gate := websocket.Gate{Origins: l.m.opts.Origins, Speaks: "Rembus"}
+	gate := websocket.Gate{Origins: l.mesh.opts.Origins, Speaks: "Rembus"}
 	nc, already := gate.Upgrade(w, r)
 	if nc == nil {
 		return
 	}
-	l.m.start(nc, func() {
-		t := acceptedWebSocket{webTransport{websocket.New(nc, already, false, l.m.opts.webSocket())}, arrival}
-		l.m.logClose(nc.RemoteAddr(), l.m.serve(t, nil))
+	l.mesh.start(nc, func() {
+		t := acceptedWebSocket{webTransport{websocket.New(nc, already, false, l.mesh.opts.webSocket())}, arrival}
+		l.mesh.logClose(nc.RemoteAddr(), l.mesh.serve(t, nil))
 	})
 }
 

@@ -20,13 +20,13 @@ func (c *conn) handleIdentity(f *wire.Frame) {
 		return
 	}
 	name := wire.CleanName(string(f.Name))
-	key, err := c.m.findKey(name)
+	key, err := c.mesh.findKey(name)
 	c.finishLoginStep(f, c.login.Identify(name, key, err))
 }
 
 func (c *conn) handleAttestation(f *wire.Frame) {
 	name := wire.CleanName(string(f.Name))
-	key, err := c.m.findKey(name)
+	key, err := c.mesh.findKey(name)
 	c.finishLoginStep(f, c.login.Attest(name, key, err, f.Key))
 }
 
@@ -34,7 +34,7 @@ func (c *conn) handleAttestation(f *wire.Frame) {
 func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 	switch {
 	case r.LoggedIn:
-		if reason := c.m.bindName(c, f.Data); reason != "" {
+		if reason := c.mesh.bindName(c, f.Data); reason != "" {
 			c.login.Name = ""
 			c.login.Attested = false
 			c.refuse(f.ID, wire.StatusError, reason)
@@ -43,13 +43,13 @@ func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 		if c.loginTimer != nil {
 			c.loginTimer.Stop()
 		}
-		c.respond(f.ID, wire.StatusOK, c.m.exports(c.session.Load()))
+		c.respond(f.ID, wire.StatusOK, c.mesh.exports(c.session.Load()))
 		c.assumeReactive()
-		c.m.componentConnected(c.session.Load(), c)
+		c.mesh.componentConnected(c.session.Load(), c)
 	case r.Status == wire.StatusChallenge:
 		c.respond(f.ID, wire.StatusChallenge, wire.AppendBytes(nil, r.Challenge))
 	default:
-		admin.AuditFailedLogin(c.m.core, wire.CleanName(string(f.Name)), c.from, "mesh: "+r.Reason)
+		admin.AuditFailedLogin(c.mesh.core, wire.CleanName(string(f.Name)), c.from, "mesh: "+r.Reason)
 		c.refuse(f.ID, r.Status, r.Reason)
 		c.ending = r.Close
 	}
@@ -58,16 +58,16 @@ func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 // handleRegister stores a public key for a name.
 func (c *conn) handleRegister(f *wire.Frame) {
 	name := wire.CleanName(string(f.Name))
-	pin, known := (*c.m.tenants.Load())[wire.TenantOf(name)]
-	key, err := c.m.findKey(name)
+	pin, known := (*c.mesh.tenants.Load())[wire.TenantOf(name)]
+	key, err := c.mesh.findKey(name)
 	status, reason := c.login.MayRegister(name, known, auth.HasPIN(f, pin), key != nil || err != nil)
-	if status == wire.StatusOK && c.m.keys.Count() >= c.m.opts.Names {
+	if status == wire.StatusOK && c.mesh.keys.Count() >= c.mesh.opts.Names {
 		status = wire.StatusError
 		reason = tooManyNames
 	}
 	if status == wire.StatusOK {
-		if err := c.m.keys.Add(name, f.Key, f.KeyType); err != nil {
-			c.m.opts.Log.Warn("component key refused", "component", name, "error", err)
+		if err := c.mesh.keys.Add(name, f.Key, f.KeyType); err != nil {
+			c.mesh.opts.Log.Warn("component key refused", "component", name, "error", err)
 			status = wire.StatusError
 			reason = "the key is refused"
 		}
@@ -76,7 +76,7 @@ func (c *conn) handleRegister(f *wire.Frame) {
 		c.refuse(f.ID, status, reason)
 		return
 	}
-	c.m.opts.Log.Info("component registered", "component", name, "from", c.from)
+	c.mesh.opts.Log.Info("component registered", "component", name, "from", c.from)
 	c.respond(f.ID, wire.StatusOK, nil)
 }
 
@@ -86,8 +86,8 @@ func (c *conn) handleUnregister(f *wire.Frame) {
 		c.refuse(f.ID, wire.StatusError, "invalid operation")
 		return
 	}
-	if err := c.m.keys.Remove(c.login.Name); err != nil {
-		c.m.opts.Log.Error("failed to remove a component key", "component", c.login.Name, "error", err)
+	if err := c.mesh.keys.Remove(c.login.Name); err != nil {
+		c.mesh.opts.Log.Error("failed to remove a component key", "component", c.login.Name, "error", err)
 		c.refuse(f.ID, wire.StatusError, "the key cannot be removed")
 		return
 	}
@@ -235,8 +235,8 @@ func (c *conn) publishComponentInfo(event string, s *session) {
 // therefore sent after a delay, and only if the peer has sent neither an identity nor a 16-byte id.
 func (c *conn) requireLogin() {
 	challenge := wire.AppendBytes(nil, c.login.Require())
-	c.greetTimer = time.AfterFunc(c.m.opts.GreetingWait, func() { c.respond(connectionID, wire.StatusChallenge, challenge) })
-	c.loginTimer = time.AfterFunc(c.m.opts.ChallengeTimeout, func() { c.transport.Abort(errChallenge) })
+	c.greetTimer = time.AfterFunc(c.mesh.opts.GreetingWait, func() { c.respond(connectionID, wire.StatusChallenge, challenge) })
+	c.loginTimer = time.AfterFunc(c.mesh.opts.ChallengeTimeout, func() { c.transport.Abort(errChallenge) })
 }
 
 func (c *conn) cancelGreeting() {

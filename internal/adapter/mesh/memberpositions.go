@@ -173,10 +173,10 @@ func (c *conn) handlePositions(_ *wire.Frame, cmd *command) (wire.Status, []byte
 		c.member.passed.Store(cmd.Passed)
 	}
 	for _, start := range cmd.Starts {
-		if c.m.retained == nil || !c.m.hasOwnRoutes(start.Name) {
+		if c.mesh.retained == nil || !c.mesh.hasOwnRoutes(start.Name) {
 			continue
 		}
-		if s := c.m.loadSession(start.Name); s != nil && !s.placeholder.Load() {
+		if s := c.mesh.loadSession(start.Name); s != nil && !s.placeholder.Load() {
 			s.takeReplayStart(start)
 		}
 	}
@@ -204,7 +204,7 @@ func (s *session) skipAcknowledged() {
 		return
 	}
 	x.forgetOldSubscriptions()
-	if stamp := min(x.acknowledged, s.m.retained.LastStamp()); stamp > s.position {
+	if stamp := min(x.acknowledged, s.mesh.retained.LastStamp()); stamp > s.position {
 		s.position = stamp
 		s.skipped = nil
 		s.logPosition()

@@ -9,7 +9,7 @@ import (
 
 // toldOf returns the stamp up to which a member need not replay to a subscriber.
 func (r *router) toldOf(name string) int64 {
-	s := r.m.loadSession(name)
+	s := r.mesh.loadSession(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.inCluster.acknowledged
@@ -18,7 +18,7 @@ func (r *router) toldOf(name string) int64 {
 // exchangePositions spares a test the wait for the members' clocks.
 func (x *linkedCluster) exchangePositions() {
 	for _, r := range x.all {
-		r.m.tellPositions()
+		r.mesh.tellPositions()
 	}
 }
 
@@ -37,11 +37,11 @@ func TestAnotherMemberRepeatsOnlyWhatIsRecentOrUnacknowledged(t *testing.T) {
 	old := x.publish(pub, "T", wire.FlagQoS1)
 	quick.hears(old)
 	stuck.publish()
-	c.until("c has the publish", func() bool { return c.m.retained.LastStamp() > 0 })
+	c.until("c has the publish", func() bool { return c.mesh.retained.LastStamp() > 0 })
 	time.Sleep(replayMargin)
 	c.until("c is told", func() bool {
 		x.exchangePositions()
-		return c.toldOf("quick") >= c.m.retained.LastStamp()
+		return c.toldOf("quick") >= c.mesh.retained.LastStamp()
 	})
 	b.stopOnce()
 	missed := x.publish(pub, "T", wire.FlagQoS1)
@@ -70,13 +70,13 @@ func TestAMemberThatLacksALinkTellsNoTime(t *testing.T) {
 	x, a, b, c := startLinked(t, Options{})
 	a.until("a has the times of all", func() bool {
 		x.exchangePositions()
-		return a.m.receivedUpTo() > 0
+		return a.mesh.receivedUpTo() > 0
 	})
 	c.stopOnce()
-	a.until("the link has ended", func() bool { return !a.m.IsLinked(c.node.ID()) })
+	a.until("the link has ended", func() bool { return !a.mesh.IsLinked(c.node.ID()) })
 	a.component("sub", "T")
-	b.m.tellPositions()
-	a.m.tellPositions()
+	b.mesh.tellPositions()
+	a.mesh.tellPositions()
 	if stamp := a.toldOf("sub"); stamp != 0 {
 		t.Errorf("a tells the time %d, although c may have publishes that a lacks", stamp)
 	}

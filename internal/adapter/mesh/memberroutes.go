@@ -23,7 +23,7 @@ const subscriptionsCommand = "fingerpost-subscriptions"
 // noteComponent schedules an update to the other members about a component's connection and
 // subscriptions.
 func (np *nativePeers) noteComponent(s *session) {
-	if !np.m.opts.InCluster || s.isRouter.Load() {
+	if !np.mesh.opts.InCluster || s.isRouter.Load() {
 		return
 	}
 	np.mu.Lock()
@@ -34,7 +34,7 @@ func (np *nativePeers) noteComponent(s *session) {
 
 func (c *conn) noteSubscriptions() {
 	if s := c.session.Load(); s.named {
-		c.m.native.noteComponent(s)
+		c.mesh.native.noteComponent(s)
 	}
 }
 
@@ -42,7 +42,7 @@ func (c *conn) noteSubscriptions() {
 func (np *nativePeers) tellComponents() {
 	var list []linkstate.Advertisement
 	for name := range np.changedComponents {
-		if s := np.m.findSession(name); s != nil && s.connected.Load() {
+		if s := np.mesh.findSession(name); s != nil && s.connected.Load() {
 			np.components[name] = true
 			np.tellSubscriptions(s)
 		} else {
@@ -66,8 +66,8 @@ func (np *nativePeers) tellSubscriptions(s *session) {
 		return
 	}
 	var topics []string
-	if np.m.retained != nil {
-		_, topics = np.m.topicsOf(s)
+	if np.mesh.retained != nil {
+		_, topics = np.mesh.topicsOf(s)
 	}
 	data, _ := cbor.Marshal(map[string]any{"cmd": subscriptionsCommand, "cid": s.name, "subscribers": truncateList(topics)})
 	for router := range np.adjacent {
@@ -79,7 +79,7 @@ func (np *nativePeers) tellSubscriptions(s *session) {
 
 // handleSubscriptions replaces the routes of a component that is connected to another member.
 func (c *conn) handleSubscriptions(_ *wire.Frame, cmd *command) (wire.Status, []byte) {
-	m := c.m
+	m := c.mesh
 	if c.member == nil || CheckName(cmd.CID) != nil {
 		return wire.StatusUnknownCommand, nil
 	}

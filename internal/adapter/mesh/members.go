@@ -44,7 +44,7 @@ func (m *Mesh) ServeMember(s forwarder.MemberStream) error {
 	c := m.newConn(t, arrivalOf(t), t.remote().String())
 	c.member = &memberConn{name: name, node: s.NodeID, inlet: m.newPeersInlet(&c.source)}
 	if s.Dial != nil {
-		c.dialled = &peer{m: m, name: name, opts: PeerOptions{URL: name, As: memberPrefix + m.opts.Name}, dialMember: s.Dial}
+		c.dialled = &peer{mesh: m, name: name, opts: PeerOptions{URL: name, As: memberPrefix + m.opts.Name}, dialMember: s.Dial}
 	}
 	err := c.serve()
 	m.running.Done() // The node, not the mesh, waits for an AMQP connection to end.
@@ -101,11 +101,11 @@ func (np *nativePeers) updateMembers() {
 			continue
 		}
 		if c := s.currentConn(); c != nil {
-			all = append(all, linkedMember{s, router, c.member.node, np.db.LinksOf(router)})
+			all = append(all, linkedMember{s, router, c.member.node, np.database.LinksOf(router)})
 		}
 	}
 	for _, x := range all {
-		if np.m.retained != nil && np.mayLackPublishes(x) {
+		if np.mesh.retained != nil && np.mayLackPublishes(x) {
 			r := x.session.replayToRouter(time.Now().Add(-lostInTransit).UnixNano(), x.router)
 			np.held = append(np.held, heldReplay{to: x.session, replay: r, hadAMQP: np.outages.since[x.node] == 0})
 		}
@@ -117,10 +117,10 @@ func (np *nativePeers) updateMembers() {
 // to this member. In the second case, a third member may have learned of the new link first and
 // stopped forwarding this member's publishes.
 func (np *nativePeers) mayLackPublishes(x linkedMember) bool {
-	former := np.m.linkedMembers()
+	former := np.mesh.linkedMembers()
 	i := slices.IndexFunc(former, func(was linkedMember) bool { return was.router == x.router })
 	if i < 0 {
-		return np.db.NodeName(x.router) != "" // Without retention it could not detect duplicates.
+		return np.database.NodeName(x.router) != "" // Without retention it could not detect duplicates.
 	}
 	isLost := func(router uint64) bool { return np.isOfCluster(router) && !slices.Contains(x.neighbours, router) }
 	return slices.ContainsFunc(former[i].neighbours, isLost)
@@ -128,8 +128,8 @@ func (np *nativePeers) mayLackPublishes(x linkedMember) bool {
 
 // isOfCluster reports whether a router claims the name of this router's cluster. The caller holds np.mu.
 func (np *nativePeers) isOfCluster(router uint64) bool {
-	own, _, _ := strings.Cut(np.m.takerEntry(), " ")
-	return strings.HasPrefix(np.db.TakerName(router), own+" ")
+	own, _, _ := strings.Cut(np.mesh.takerEntry(), " ")
+	return strings.HasPrefix(np.database.TakerName(router), own+" ")
 }
 
 // memberKey is the subscription by which a member gets the publishes of a topic.

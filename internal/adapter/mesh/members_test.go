@@ -35,11 +35,11 @@ func (x *linkedCluster) add(name string) *router {
 	o.Name, o.LastingName, o.InCluster, o.RetentionDir = name, "cluster/test", true, x.t.TempDir()
 	o.AckTimeout = time.Minute
 	r := startRouterWith(x.t, routetable.New(), o, forwarder.Options{Name: name})
-	x.list.Add(x.t, r.node, memberlinks.Options{Self: name, SetNodes: r.m.SetMembers, Protocols: []memberlinks.Protocol{
-		{Name: "mesh", IsWanted: true, Serve: r.m.ServeMember, IsLinked: r.m.IsLinked},
+	x.list.Add(x.t, r.node, memberlinks.Options{Self: name, SetNodes: r.mesh.SetMembers, Protocols: []memberlinks.Protocol{
+		{Name: "mesh", IsWanted: true, Serve: r.mesh.ServeMember, IsLinked: r.mesh.IsLinked},
 	}})
 	r.until("the members are linked", x.list.IsLinked)
-	r.m.NoteMembersLinked()
+	r.mesh.NoteMembersLinked()
 	x.all = append(x.all, r)
 	return r
 }
@@ -130,19 +130,19 @@ func TestARouterThatIsLinkedToAllMembersEntersTheClusterOnce(t *testing.T) {
 	x, _, _, _ := startLinked(t, Options{})
 	queue, subscribers, hub := x.shareBroker(), x.subscribeAll("T"), startRouter(t, Options{Name: "hub"})
 	for _, r := range x.all {
-		r.join(hub, r.m.opts.Name)
+		r.join(hub, r.mesh.opts.Name)
 		for _, member := range x.all {
 			member.until("the member reaches the hub", func() bool { return slices.Contains(member.reached(), "hub") })
 		}
 	}
 	hub.until("one member uses its link", func() bool {
-		hub.m.native.mu.Lock()
-		defer hub.m.native.mu.Unlock()
+		hub.mesh.native.mu.Lock()
+		defer hub.mesh.native.mu.Unlock()
 		near := 0
-		for _, p := range hub.m.native.nextHops {
+		for _, p := range hub.mesh.native.nextHops {
 			near += map[int]int{1: 1}[p.hops]
 		}
-		return len(hub.m.native.adjacent) == 3 && len(hub.m.native.nextHops) == 3 && near == 1
+		return len(hub.mesh.native.adjacent) == 3 && len(hub.mesh.native.nextHops) == 3 && near == 1
 	})
 	hub.hasRoutes(3, "topic:T", "peer:")
 	pub := hub.component("pub")
@@ -164,14 +164,14 @@ func TestOneMemberAtATimeDialsAnotherKindOfBroker(t *testing.T) {
 		c.answer(c.next(), wire.StatusOK, nil)
 	}
 	options := PeerOptions{URL: url, As: "cluster", Period: 20 * time.Millisecond}
-	a.m.Connect(options)
+	a.mesh.Connect(options)
 	greet()
 	b.until("b knows of the link", func() bool {
-		b.m.native.mu.Lock()
-		defer b.m.native.mu.Unlock()
-		return !b.m.native.mayUseLink((&peer{opts: options}).brokerID())
+		b.mesh.native.mu.Lock()
+		defer b.mesh.native.mu.Unlock()
+		return !b.mesh.native.mayUseLink((&peer{opts: options}).brokerID())
 	})
-	b.m.Connect(options)
+	b.mesh.Connect(options)
 	x.subscribeAll("T")
 	if len(conns) > 0 {
 		t.Fatal("two members have dialled")
@@ -187,7 +187,7 @@ func TestOneMemberAtATimeDialsAnotherKindOfBroker(t *testing.T) {
 func TestAMemberIgnoresAPeerThatIsItself(t *testing.T) {
 	r := startRouter(t, Options{InCluster: true})
 	for text, want := range map[string]bool{r.ws: true, r.tcp: true, "127.0.0.1:1": false} {
-		if got := r.m.listensAt(textAddress(text)); got != want {
+		if got := r.mesh.listensAt(textAddress(text)); got != want {
 			t.Errorf("%s: got %v", text, got)
 		}
 	}
@@ -274,7 +274,7 @@ func TestASubscriberThatComesToAnotherMemberMissesNothing(t *testing.T) {
 				a.hasRoutes(1, "topic:T", "peer:member:")
 				missed := x.publish(pub, "T", wire.FlagQoS2)
 				witness.hears(first, missed)
-				c.until("c has detached the witness", func() bool { witness.close(); return !c.m.findSession("witness").connected.Load() })
+				c.until("c has detached the witness", func() bool { witness.close(); return !c.mesh.findSession("witness").connected.Load() })
 				x.sent++
 				if err := sender(t, a.session(), "topic:T").Send(within(t), amqp.NewMessage([]byte{x.sent}), nil); err != nil {
 					t.Fatal(err)
@@ -302,5 +302,5 @@ func TestANewMemberGetsWhatIsRetainedAndARemovedOneLosesItsLink(t *testing.T) {
 	sub.hears(early)
 	sub.hears(x.publish(pub, "T", 0))
 	x.list.Remove(t, "d")
-	a.until("the link has ended", func() bool { return !a.m.IsLinked(d.node.ID()) })
+	a.until("the link has ended", func() bool { return !a.mesh.IsLinked(d.node.ID()) })
 }

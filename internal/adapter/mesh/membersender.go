@@ -76,7 +76,7 @@ func (c *conn) takeSender(name *[]byte) bool {
 		c.flushBatch()
 		c.source.session = s
 	}
-	return isPrivate == c.m.isPrivate(string(topic))
+	return isPrivate == c.mesh.isPrivate(string(topic))
 }
 
 func (c *conn) standIn(sender []byte) *session {
@@ -88,7 +88,7 @@ func (c *conn) standIn(sender []byte) *session {
 	if x.standIns == nil || len(x.standIns) >= maxStandIns {
 		x.standIns = map[string]*session{}
 	}
-	s := newSession(c.m, string(sender))
+	s := newSession(c.mesh, string(sender))
 	if s.name == foreignSender {
 		s.tenant = ""
 		s.escapedName = ""
@@ -127,7 +127,7 @@ func isDeclined(status wire.Status) bool {
 // reports whether there was such a peer. A member advertises a method even if its exposer is
 // offline or belongs to another tenant.
 func (c *conn) askAnother(q *pendingRequest) bool {
-	m := c.m
+	m := c.mesh
 	f := wire.Frame{Type: wire.Request, ID: wire.NewID(), Name: []byte(q.topic), Data: q.data, Target: q.target}
 	address := "rpc:" + q.topic
 	if q.target != nil {

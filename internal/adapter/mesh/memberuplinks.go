@@ -39,10 +39,10 @@ func (np *nativePeers) mayUseLink(to uint64) bool {
 	if np.memberSession(to) != nil {
 		return true
 	}
-	isInUse := slices.Contains(np.db.LinksOf(np.m.routerID), to)
+	isInUse := slices.Contains(np.database.LinksOf(np.mesh.routerID), to)
 	for router := range np.adjacent {
-		isRival := np.memberSession(router) != nil && slices.Contains(np.db.LinksOf(router), to)
-		if isRival && (!isInUse || router < np.m.routerID) {
+		isRival := np.memberSession(router) != nil && slices.Contains(np.database.LinksOf(router), to)
+		if isRival && (!isInUse || router < np.mesh.routerID) {
 			return false
 		}
 	}
@@ -51,7 +51,7 @@ func (np *nativePeers) mayUseLink(to uint64) bool {
 
 // reviewLinks starts or stops using links after a change among the members. The caller holds np.mu.
 func (np *nativePeers) reviewLinks() {
-	if !np.m.opts.InCluster {
+	if !np.mesh.opts.InCluster {
 		return
 	}
 	var list []linkstate.Advertisement
@@ -81,14 +81,14 @@ func (p *peer) brokerID() uint64 {
 // awaitTurn waits until this member may dial the peer: see mayUseLink. It returns false if the mesh
 // stops.
 func (p *peer) awaitTurn() bool {
-	np := p.m.native
+	np := p.mesh.native
 	id := p.brokerID()
 	retry := backoff.Backoff{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 	for {
 		np.mu.Lock()
 		isDue := np.mayUseLink(id)
 		np.mu.Unlock()
-		if isDue || !retry.Wait(p.m.ctx) {
+		if isDue || !retry.Wait(p.mesh.ctx) {
 			return isDue
 		}
 		p.failure.Store(nil) // The link is up at another member.
@@ -97,9 +97,9 @@ func (p *peer) awaitTurn() bool {
 
 // setBroker advertises the connection to a peer that is not native. A nil c withdraws it.
 func (p *peer) setBroker(c *conn) {
-	np := p.m.native
+	np := p.mesh.native
 	id := p.brokerID()
-	if !p.m.opts.InCluster {
+	if !p.mesh.opts.InCluster {
 		return
 	}
 	np.mu.Lock()

@@ -132,7 +132,7 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.SetAdmins(m.opts.Admins, m.opts.Tenants)
 	m.takers = m.newTakers()
 	m.handoversDue = make(chan struct{}, 1)
-	m.takeovers.m = m
+	m.takeovers.mesh = m
 	m.takeovers.unsafe = map[wire.ID]*handoverFrame{}
 	m.takeovers.routed.Size = maxRouted
 	m.native = newNativePeers(m)

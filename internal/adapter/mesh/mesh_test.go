@@ -29,7 +29,7 @@ func meshOf(t *testing.T, n int, edges ...[2]int) []*router {
 // join connects to another router.
 func (r *router) join(o *router, as string) {
 	r.t.Helper()
-	if err := r.m.Connect(PeerOptions{URL: "ws://" + o.ws, As: as, Period: 20 * time.Millisecond}); err != nil {
+	if err := r.mesh.Connect(PeerOptions{URL: "ws://" + o.ws, As: as, Period: 20 * time.Millisecond}); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -44,27 +44,27 @@ func whole(routers []*router, edges [][2]int) {
 			}
 		}
 		r.until(fmt.Sprintf("router %d has its links and a way to all", i), func() bool {
-			r.m.native.mu.Lock()
-			n := len(r.m.native.adjacent)
-			r.m.native.mu.Unlock()
+			r.mesh.native.mu.Lock()
+			n := len(r.mesh.native.adjacent)
+			r.mesh.native.mu.Unlock()
 			return n == conns && r.ways() == len(routers)-1
 		})
 	}
 }
 
 func (r *router) ways() int {
-	r.m.native.mu.Lock()
-	defer r.m.native.mu.Unlock()
-	return len(r.m.native.db.Paths())
+	r.mesh.native.mu.Lock()
+	defer r.mesh.native.mu.Unlock()
+	return len(r.mesh.native.database.Paths())
 }
 
 // knows waits until n routes have a pattern.
 func (r *router) knows(pattern string, n int) {
 	r.t.Helper()
 	r.until(fmt.Sprintf("%s has %d rows", pattern, n), func() bool {
-		r.m.patterns.lockCounts()
-		defer r.m.patterns.mu.Unlock()
-		return r.m.patterns.routes[pattern] == n
+		r.mesh.patterns.lockCounts()
+		defer r.mesh.patterns.mu.Unlock()
+		return r.mesh.patterns.routes[pattern] == n
 	})
 }
 
@@ -147,23 +147,23 @@ func TestTopicsAreCountedFromTheFirstPeerOn(t *testing.T) {
 	t.Parallel()
 	a, b := startRouter(t, Options{Name: "a"}), startRouter(t, Options{Name: "b"})
 	for _, topic := range []string{"topic:kept", "topic:gone"} {
-		if _, err := a.m.table.Add(topic, "null"); err != nil {
+		if _, err := a.mesh.table.Add(topic, "null"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := a.m.table.Delete("topic:gone", "null"); err != nil {
+	if _, err := a.mesh.table.Delete("topic:gone", "null"); err != nil {
 		t.Fatal(err)
 	}
-	a.m.patterns.mu.Lock()
-	counted := len(a.m.patterns.routes)
-	a.m.patterns.mu.Unlock()
+	a.mesh.patterns.mu.Lock()
+	counted := len(a.mesh.patterns.routes)
+	a.mesh.patterns.mu.Unlock()
 	if counted != 0 {
 		t.Errorf("a router without peers counts %d patterns", counted)
 	}
 	a.join(b, "a")
 	b.knows("topic:kept", 1)
 	b.knows("topic:gone", 0)
-	if _, err := a.m.table.Delete("topic:kept", "null"); err != nil {
+	if _, err := a.mesh.table.Delete("topic:kept", "null"); err != nil {
 		t.Fatal(err)
 	}
 	b.knows("topic:kept", 0)
@@ -253,7 +253,7 @@ func TestPartitionAndRejoin(t *testing.T) {
 	}
 	for range 3 {
 		// The link between 2 and 0, which 2 made, is cut; it comes back by itself.
-		s := routers[0].m.findSession("r2")
+		s := routers[0].mesh.findSession("r2")
 		cut := s.currentConn()
 		cut.transport.Abort(errClosed)
 		var since []string
@@ -289,9 +289,9 @@ func TestManyTopicsAreKnown(t *testing.T) {
 	knows := func(r *router) {
 		t.Helper()
 		r.until("all are known", func() bool {
-			r.m.patterns.lockCounts()
-			defer r.m.patterns.mu.Unlock()
-			return len(r.m.patterns.routes) >= topics
+			r.mesh.patterns.lockCounts()
+			defer r.mesh.patterns.mu.Unlock()
+			return len(r.mesh.patterns.routes) >= topics
 		})
 	}
 	began := time.Now()

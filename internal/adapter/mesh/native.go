@@ -18,10 +18,10 @@ import (
 // exchange advertisements in place of flooded commands. A route learned from router ID leads to the
 // next hop, has the hop count as its order, and has the origin peer:NEIGHBOUR/ID.
 type nativePeers struct {
-	m *Mesh
+	mesh *Mesh
 
 	mu       sync.Mutex // guards the fields below, and is held while routes are written and advertised
-	db       *linkstate.Database
+	database *linkstate.Database
 	adjacent map[uint64][]*session // lists sessions by router id; the first is used
 	nextHops map[uint64]nextHop    // keyed by the id of each reachable router
 	offered  map[uint64]bool       // the routers that were last offered to Mesh.takers
@@ -52,7 +52,7 @@ type nextHop struct {
 
 func newNativePeers(m *Mesh) *nativePeers {
 	return &nativePeers{
-		m: m, db: linkstate.New(m.routerID),
+		mesh: m, database: linkstate.New(m.routerID),
 		adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1),
 		awaitsMembers: m.opts.InCluster, brokers: map[uint64]*conn{}, components: map[string]bool{}, changedComponents: map[string]bool{},
 	}
@@ -61,14 +61,14 @@ func newNativePeers(m *Mesh) *nativePeers {
 // advertiseNames advertises this router's names, so that other routers replay what it misses and
 // hold publishes for it.
 func (np *nativePeers) advertiseNames() {
-	np.outages = loadOutages(np.m)
+	np.outages = loadOutages(np.mesh)
 	if len(np.outages.since) > 0 {
 		np.publishReached()
 	}
-	if log := np.m.retained; log != nil && wire.NameProblem(np.m.nodeName()) == "" {
-		np.db.Advertise(linkstate.Key{Kind: linkstate.Node, Name: np.m.nodeName()}, true)
+	if log := np.mesh.retained; log != nil && wire.NameProblem(np.mesh.nodeName()) == "" {
+		np.database.Advertise(linkstate.Key{Kind: linkstate.Node, Name: np.mesh.nodeName()}, true)
 	}
-	np.db.Advertise(linkstate.Key{Kind: linkstate.Taker, Name: np.m.takerEntry()}, true)
+	np.database.Advertise(linkstate.Key{Kind: linkstate.Taker, Name: np.mesh.takerEntry()}, true)
 }
 
 // isLearned reports whether a route with this origin comes from an advertisement.
@@ -83,13 +83,13 @@ func isLearned(origin string) bool {
 // withdrawStaleRoutes removes the learned routes of a previous run.
 func (np *nativePeers) withdrawStaleRoutes() {
 	stale := map[string]bool{}
-	for r := range routesWhere(np.m.table.Snapshot(), hasPeerOrigin) {
+	for r := range routesWhere(np.mesh.table.Snapshot(), hasPeerOrigin) {
 		if isLearned(r.Origin) {
 			stale[r.Origin] = true
 		}
 	}
 	for origin := range stale {
-		np.m.apply("", admin.Withdraw{Origin: origin})
+		np.mesh.apply("", admin.Withdraw{Origin: origin})
 	}
 }
 
@@ -103,7 +103,7 @@ func (np *nativePeers) regrant() {
 func (np *nativePeers) run() {
 	for {
 		select {
-		case <-np.m.ctx.Done():
+		case <-np.mesh.ctx.Done():
 			return
 		case <-np.wake:
 		}
@@ -115,17 +115,17 @@ func (np *nativePeers) run() {
 		}
 		np.broadcast(nil, np.localChanges())
 		np.tellComponents()
-		np.broadcast(nil, np.db.Refresh())
+		np.broadcast(nil, np.database.Refresh())
 		np.mu.Unlock()
-		np.m.announce(np.m.patterns.takeTouched())
-		np.m.names.sweep()
+		np.mesh.announce(np.mesh.patterns.takeTouched())
+		np.mesh.names.sweep()
 	}
 }
 
 // advertise changes an entry of this router, and appends the advertisement to list if the entry has
 // changed. The caller holds np.mu.
 func (np *nativePeers) advertise(list []linkstate.Advertisement, key linkstate.Key, alive bool) []linkstate.Advertisement {
-	if ad, ok := np.db.Advertise(key, alive); ok {
+	if ad, ok := np.database.Advertise(key, alive); ok {
 		return append(list, ad)
 	}
 	return list
@@ -133,7 +133,7 @@ func (np *nativePeers) advertise(list []linkstate.Advertisement, key linkstate.K
 
 // localChanges returns advertisements for this router's changed patterns. The caller holds np.mu.
 func (np *nativePeers) localChanges() (list []linkstate.Advertisement) {
-	own, durable, subscribed := np.m.patterns.changes()
+	own, durable, subscribed := np.mesh.patterns.changes()
 	// Advertise these first, so that no router has a topic's route without its Durable entry.
 	for pattern, alive := range durable {
 		if key, ok := keyOfPattern(pattern); ok {
@@ -143,14 +143,14 @@ func (np *nativePeers) localChanges() (list []linkstate.Advertisement) {
 	for pattern, alive := range own {
 		key, ok := keyOfPattern(pattern)
 		if ok && key.Kind == linkstate.Method {
-			list = np.advertise(list, retainedKey(key.Name), alive && np.m.hasOnlyRetained(key.Name))
+			list = np.advertise(list, retainedKey(key.Name), alive && np.mesh.hasOnlyRetained(key.Name))
 		}
 		if ok {
 			list = np.advertise(list, key, alive)
 		}
 	}
 	for pattern, alive := range subscribed {
-		if key, ok := keyOfPattern(pattern); ok && np.m.opts.InCluster {
+		if key, ok := keyOfPattern(pattern); ok && np.mesh.opts.InCluster {
 			list = np.advertise(list, linkstate.Key{Kind: linkstate.Subscribed, Name: key.Name}, alive)
 		}
 	}
@@ -183,7 +183,7 @@ func (np *nativePeers) broadcast(but *session, list []linkstate.Advertisement) {
 const maxAdvertisedBytes = 256 << 10
 
 func (np *nativePeers) send(s *session, list []linkstate.Advertisement) {
-	if np.m.opts.InCluster && !s.isMember.Load() {
+	if np.mesh.opts.InCluster && !s.isMember.Load() {
 		list = withoutMembersOnly(list)
 	}
 	for len(list) > 0 {
@@ -193,14 +193,14 @@ func (np *nativePeers) send(s *session, list []linkstate.Advertisement) {
 			size += len(list[n].Name) + 32
 			n++
 		}
-		s.send(nil, newAdminFrame(configTopic, appendAdvertisements(nil, np.m.routerID, list[:n])))
+		s.send(nil, newAdminFrame(configTopic, appendAdvertisements(nil, np.mesh.routerID, list[:n])))
 		list = list[n:]
 	}
 }
 
 // addNeighbour records a link to a native peer and sends it the whole database.
 func (np *nativePeers) addNeighbour(s *session, id uint64) {
-	if id == 0 || id == np.m.routerID {
+	if id == 0 || id == np.mesh.routerID {
 		return
 	}
 	np.mu.Lock()
@@ -217,10 +217,10 @@ func (np *nativePeers) addNeighbour(s *session, id uint64) {
 	} else {
 		np.adjacent[id] = append(np.adjacent[id], s)
 	}
-	np.m.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // drop routes from its earlier commands
-	np.m.patterns.startCounts()
+	np.mesh.apply(s.name, admin.Setup{Origin: originOf(s.name) + "c"}) // drop routes from its earlier commands
+	np.mesh.patterns.startCounts()
 	list := np.advertise(np.localChanges(), linkKey(id), np.mayUseLink(id))
-	np.send(s, np.db.All())
+	np.send(s, np.database.All())
 	np.installRoutes(nil, true)
 	np.broadcast(s, list)
 	np.releaseReplays()
@@ -233,7 +233,7 @@ func (np *nativePeers) removeNeighbour(s *session) {
 	}
 	np.mu.Lock()
 	defer np.mu.Unlock()
-	node := np.db.NodeName(id)
+	node := np.database.NodeName(id)
 	np.count.Add(-1)
 	left := slices.DeleteFunc(np.adjacent[id], func(o *session) bool { return o == s })
 	np.adjacent[id] = left
@@ -254,10 +254,10 @@ func (np *nativePeers) removeNeighbour(s *session) {
 func (np *nativePeers) receive(s *session, list []linkstate.Advertisement) {
 	np.mu.Lock()
 	defer np.mu.Unlock()
-	fresh := np.db.Receive(list)
-	np.m.count.flooded.Add(uint64(len(fresh)))
-	np.m.count.floodedTwice.Add(uint64(len(list) - len(fresh)))
-	renewed := np.db.Refresh()
+	fresh := np.database.Receive(list)
+	np.mesh.count.flooded.Add(uint64(len(fresh)))
+	np.mesh.count.floodedTwice.Add(uint64(len(list) - len(fresh)))
+	renewed := np.database.Refresh()
 	graph := false
 	for _, ad := range fresh {
 		graph = graph || ad.Kind == linkstate.Link || ad.Kind == linkstate.Floor
@@ -297,9 +297,9 @@ func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool
 		}
 	}
 	if len(commands) > 0 {
-		np.m.apply("", admin.Together{Commands: commands})
+		np.mesh.apply("", admin.Together{Commands: commands})
 	}
-	if graph && np.m.opts.InCluster {
+	if graph && np.mesh.opts.InCluster {
 		np.updateMembers()
 	}
 }
@@ -308,7 +308,7 @@ func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool
 func (np *nativePeers) publishReached() {
 	var nodes []string
 	for origin := range np.nextHops {
-		if node := np.db.NodeName(origin); node != "" && np.memberSession(origin) == nil {
+		if node := np.database.NodeName(origin); node != "" && np.memberSession(origin) == nil {
 			nodes = append(nodes, node)
 		}
 	}
@@ -320,16 +320,16 @@ func (np *nativePeers) publishReached() {
 // gap.
 func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 	moved = map[uint64]bool{}
-	paths := np.db.Paths()
+	paths := np.database.Paths()
 	former := map[uint64]nextHop{}
 	for origin, p := range np.nextHops {
 		if path, ok := paths[origin]; !ok || np.adjacent[path.Via] == nil || np.adjacent[path.Via][0].name != p.name || path.Hops != p.hops {
 			former[origin] = p
 			delete(np.nextHops, origin)
 			if !ok || !np.isAdjacent(p.name) {
-				np.outages.begin(np.db.NodeName(origin), p.name)
+				np.outages.begin(np.database.NodeName(origin), p.name)
 			}
-			if !ok && np.m.ctx.Err() == nil && (np.m.retained == nil || np.db.NodeName(origin) == "") {
+			if !ok && np.mesh.ctx.Err() == nil && (np.mesh.retained == nil || np.database.NodeName(origin) == "") {
 				np.outages.reportGap(p.name, "this router or that one has no retention")
 			}
 		}
@@ -345,17 +345,17 @@ func (np *nativePeers) recomputePaths() (moved map[uint64]bool) {
 			if old, ok := former[origin]; ok && old.name != p.name {
 				change.Commands = append(change.Commands, admin.Withdraw{Origin: learnedOrigin(old, origin)})
 			}
-			if _, ok := np.m.apply(p.name, change); ok {
+			if _, ok := np.mesh.apply(p.name, change); ok {
 				delete(former, origin)
 			}
 		}
 	}
 	for origin, old := range former {
-		np.m.apply(old.name, admin.Withdraw{Origin: learnedOrigin(old, origin)})
+		np.mesh.apply(old.name, admin.Withdraw{Origin: learnedOrigin(old, origin)})
 	}
 	np.outages.save()
-	if np.db.Len() > 4*len(paths)+64 {
-		np.db.Prune(func(origin uint64) bool { _, ok := paths[origin]; return ok })
+	if np.database.Len() > 4*len(paths)+64 {
+		np.database.Prune(func(origin uint64) bool { _, ok := paths[origin]; return ok })
 	}
 	return moved
 }
@@ -382,9 +382,9 @@ type heldReplay struct {
 // those routes, so it sends nothing until releaseReplays. There is no replay unless the next hop
 // retains publishes, because the next hop needs its log to drop duplicates.
 func (np *nativePeers) holdReplay(origin uint64) {
-	node := np.db.NodeName(origin)
-	s := np.m.findSession(np.nextHops[origin].name)
-	if node == "" || s == nil || np.db.NodeName(s.nativeID.Load()) == "" {
+	node := np.database.NodeName(origin)
+	s := np.mesh.findSession(np.nextHops[origin].name)
+	if node == "" || s == nil || np.database.NodeName(s.nativeID.Load()) == "" {
 		return
 	}
 	if since := np.outages.start(node, s); since != 0 {
@@ -399,7 +399,7 @@ func (np *nativePeers) releaseReplays() {
 		h.replay.busy = false
 		h.to.needsClock = true
 		if !h.hadAMQP {
-			h.replay.routed = np.m.retained.LastStamp()
+			h.replay.routed = np.mesh.retained.LastStamp()
 		}
 		h.to.mu.Unlock()
 		h.to.flush(nil)
@@ -414,7 +414,7 @@ func (np *nativePeers) caughtUp(s *session, origins map[uint64]bool) {
 	defer np.mu.Unlock()
 	for origin := range origins {
 		if p, ok := np.nextHops[origin]; ok && p.name == s.name {
-			np.outages.end(np.db.NodeName(origin))
+			np.outages.end(np.database.NodeName(origin))
 		}
 	}
 	np.outages.save()
@@ -426,12 +426,12 @@ func learnedOrigin(p nextHop, origin uint64) string {
 
 // installAll replaces all routes learned from a router.
 func (np *nativePeers) installAll(p nextHop, origin uint64) {
-	np.m.apply(p.name, np.setupOf(p, origin))
+	np.mesh.apply(p.name, np.setupOf(p, origin))
 }
 
 func (np *nativePeers) setupOf(p nextHop, origin uint64) admin.Setup {
 	var routes []routetable.Route
-	for key, v := range np.db.Entries(origin) {
+	for key, v := range np.database.Entries(origin) {
 		if r, ok := np.route(p, origin, key); ok && v.Alive {
 			routes = append(routes, r)
 		}
@@ -443,7 +443,7 @@ func (np *nativePeers) setupOf(p nextHop, origin uint64) admin.Setup {
 func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, ad linkstate.Advertisement) []admin.Command {
 	if ad.Kind == linkstate.Retained { // It changes the order of the method's route.
 		ad.Kind = linkstate.Method
-		ad.Alive = np.db.Has(ad.Origin, ad.Key)
+		ad.Alive = np.database.Has(ad.Origin, ad.Key)
 	}
 	r, ok := np.route(p, ad.Origin, ad.Key)
 	switch {
@@ -459,18 +459,18 @@ func (np *nativePeers) appendRouteChange(commands []admin.Command, p nextHop, ad
 // a private topic that this router's grants deny to the next hop.
 func (np *nativePeers) route(p nextHop, origin uint64, key linkstate.Key) (r routetable.Route, ok bool) {
 	switch {
-	case np.memberSession(origin) != nil && np.m.isMemberName(p.name) && p.hops == 1:
-		r, ok = np.m.memberRoute(p.name, key)
+	case np.memberSession(origin) != nil && np.mesh.isMemberName(p.name) && p.hops == 1:
+		r, ok = np.mesh.memberRoute(p.name, key)
 	case key.Kind == linkstate.Topic:
 		r = topicRoute(p.name, key.Name, 0)
 		ok = true
 	case key.Kind == linkstate.Method:
-		r, ok = np.m.methodRoute(p.name, key.Name)
+		r, ok = np.mesh.methodRoute(p.name, key.Name)
 	}
-	ok = ok && np.m.linkMayUse(p.name, key.Name)
+	ok = ok && np.mesh.linkMayUse(p.name, key.Name)
 	r.Origin = learnedOrigin(p, origin)
 	r.Order = p.hops
-	if key.Kind == linkstate.Method && np.db.Has(origin, retainedKey(key.Name)) {
+	if key.Kind == linkstate.Method && np.database.Has(origin, retainedKey(key.Name)) {
 		r.Order += retainedOrder
 	}
 	return r, ok

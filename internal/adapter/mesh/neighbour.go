@@ -88,7 +88,7 @@ func (p *peer) openNeighbour(s *session) {
 	if s.neighbour.Load() == nil {
 		to := p.endpoint
 		key := p.token
-		s.neighbour.Store(p.m.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, to, key) }))
+		s.neighbour.Store(p.mesh.newNeighbour(s, func(ctx context.Context) (net.Conn, error) { return p.dialAMQP(ctx, to, key) }))
 	}
 }
 
@@ -246,7 +246,7 @@ var errSwitchToAMQP = errors.New("the connection is for AMQP")
 // acceptToken marks a TCP connection for AMQP if the token is expected.
 func (c *conn) acceptToken(key []byte) bool {
 	t, ok := c.transport.(*tcpTransport)
-	if !ok || c.m.neighbourByToken(amqpToken(key)) == nil {
+	if !ok || c.mesh.neighbourByToken(amqpToken(key)) == nil {
 		return false
 	}
 	t.token = amqpToken(key)

@@ -136,7 +136,7 @@ func lineOf(t *testing.T, n int, scheme string) []*router {
 		if scheme == "tcp" {
 			at = routers[i-1].tcp
 		}
-		if err := r.m.Connect(PeerOptions{URL: scheme + "://" + at, As: fmt.Sprintf("r%d", i), Period: 20 * time.Millisecond}); err != nil {
+		if err := r.mesh.Connect(PeerOptions{URL: scheme + "://" + at, As: fmt.Sprintf("r%d", i), Period: 20 * time.Millisecond}); err != nil {
 			t.Fatal(err)
 		}
 		edges = append(edges, [2]int{i, i - 1})
@@ -267,9 +267,9 @@ func TestGrantsAtEveryHop(t *testing.T) {
 	first.send(&wire.Frame{Type: wire.Publish, Name: []byte("secret"), Data: []byte{0x81, 5}})
 	first.admin("secret", "expose")
 	routers[1].until("it is known", func() bool {
-		routers[1].m.native.mu.Lock()
-		defer routers[1].m.native.mu.Unlock()
-		return slices.ContainsFunc(routers[1].m.native.db.All(), func(ad linkstate.Advertisement) bool {
+		routers[1].mesh.native.mu.Lock()
+		defer routers[1].mesh.native.mu.Unlock()
+		return slices.ContainsFunc(routers[1].mesh.native.database.All(), func(ad linkstate.Advertisement) bool {
 			return ad.Kind == linkstate.Method && ad.Name == "secret" && ad.Alive
 		})
 	})
@@ -349,7 +349,7 @@ func TestMessagesAfterARestart(t *testing.T) {
 			t.Error(err)
 		}
 		r.stopOnce()
-		far.until("it has gone", func() bool { return !far.m.findSession("near").connected.Load() })
+		far.until("it has gone", func() bool { return !far.mesh.findSession("near").connected.Load() })
 	}
 }
 
@@ -358,7 +358,7 @@ func (r *router) stopNow() {
 	r.once.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
-		r.m.Stop(ctx)
+		r.mesh.Stop(ctx)
 		r.node.Stop(ctx)
 	})
 }

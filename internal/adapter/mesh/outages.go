@@ -17,7 +17,7 @@ import (
 // replayed when it is reachable again. nativePeers.mu guards it. It is stored beside the retention
 // log as lines of "STAMP NODE", in which the stamp 0 means that the router is up to date.
 type outages struct {
-	m       *Mesh
+	mesh    *Mesh
 	since   map[string]int64 // keyed by node name
 	metAt   map[string]int64 // when this run first reached each node; no replay starts earlier
 	gaps    map[string]bool  // lists the nodes whose outage is reported to have a gap
@@ -45,7 +45,7 @@ func (m *Mesh) maxTransitTime() int64 { return int64(4 * m.opts.PingEvery) }
 // loadOutages reads the outages file. A router that was still reachable at shutdown may have missed
 // the last publishes in the log, so it gets an outage too.
 func loadOutages(m *Mesh) outages {
-	x := outages{m: m, since: map[string]int64{}, metAt: map[string]int64{}, gaps: map[string]bool{}}
+	x := outages{mesh: m, since: map[string]int64{}, metAt: map[string]int64{}, gaps: map[string]bool{}}
 	if m.retained == nil || m.opts.RetentionDir == "" {
 		return x
 	}
@@ -83,25 +83,25 @@ func appendOutages(b []byte, all map[string]int64) []byte {
 	return b
 }
 
-func (x *outages) file() string { return filepath.Join(x.m.opts.RetentionDir, outagesFile) }
+func (x *outages) file() string { return filepath.Join(x.mesh.opts.RetentionDir, outagesFile) }
 
 func (x *outages) report(err error) {
 	if err != nil && !x.failed {
 		x.failed = true
-		x.m.opts.Log.Error("failed to persist the list of disconnected routers", "file", x.file(), "error", err)
+		x.mesh.opts.Log.Error("failed to persist the list of disconnected routers", "file", x.file(), "error", err)
 	}
 }
 
 // begin records that a router is unreachable, or that its previous path has broken. That path began
 // at the session via, which may have been mute for any time.
 func (x *outages) begin(node, via string) {
-	since := time.Now().UnixNano() - x.m.maxTransitTime()
-	if s := x.m.findSession(via); s != nil {
+	since := time.Now().UnixNano() - x.mesh.maxTransitTime()
+	if s := x.mesh.findSession(via); s != nil {
 		if v := s.verdict(); v.IsSilent() {
-			since = min(since, v.Since.Add(-x.m.opts.PingEvery).UnixNano())
+			since = min(since, v.Since.Add(-x.mesh.opts.PingEvery).UnixNano())
 		}
 	}
-	if x.m.retained != nil && node != "" && x.since[node] == 0 {
+	if x.mesh.retained != nil && node != "" && x.since[node] == 0 {
 		x.since[node] = max(since, x.metAt[node], 1)
 		x.changed = true
 	}
@@ -110,11 +110,11 @@ func (x *outages) begin(node, via string) {
 // start returns the time when the outage of a router behind link began, or 0 if it has none. It
 // starts to track an unknown router.
 func (x *outages) start(node string, link *session) int64 {
-	if _, known := x.since[node]; !known && x.m.retained != nil {
+	if _, known := x.since[node]; !known && x.mesh.retained != nil {
 		x.since[node] = 0
 		x.changed = true
 		if x.mayHaveForgotten(link) {
-			x.since[node] = x.m.started.UnixNano()
+			x.since[node] = x.mesh.started.UnixNano()
 		} else {
 			x.metAt[node] = time.Now().UnixNano()
 		}
@@ -129,11 +129,11 @@ func (x *outages) mayHaveForgotten(link *session) bool {
 	if link.isMember.Load() { // A new member needs what its subscribers may ask for.
 		return true
 	}
-	began := x.m.started
+	began := x.mesh.started
 	if c := link.currentConn(); c != nil && c.dialled != nil {
 		began = c.dialled.firstReached
 	}
-	return x.m.opts.RetentionDir == "" && time.Since(began) < x.m.restartWait()
+	return x.mesh.opts.RetentionDir == "" && time.Since(began) < x.mesh.restartWait()
 }
 
 // end records that a router has caught up.
@@ -148,7 +148,7 @@ func (x *outages) end(node string) {
 // reportGaps warns if the retention log has dropped a publish that the replay of an outage would
 // have sent. It warns once for each outage.
 func (x *outages) reportGaps() {
-	lost := x.m.retained.Stats().LostUpTo
+	lost := x.mesh.retained.Stats().LostUpTo
 	for node, since := range x.since {
 		if since != 0 && since <= lost && !x.gaps[node] {
 			x.gaps[node] = true
@@ -158,8 +158,8 @@ func (x *outages) reportGaps() {
 }
 
 func (x *outages) reportGap(router, reason string) {
-	x.m.count.gaps.Add(1)
-	x.m.opts.Log.Warn("the subscribers at an unreachable router may not get all publishes that they miss", "router", router, "reason", reason)
+	x.mesh.count.gaps.Add(1)
+	x.mesh.opts.Log.Warn("the subscribers at an unreachable router may not get all publishes that they miss", "router", router, "reason", reason)
 }
 
 func (np *nativePeers) reportGaps() {
@@ -173,7 +173,7 @@ func (np *nativePeers) reportUnstored() {
 	np.mu.Lock()
 	defer np.mu.Unlock()
 	for node, since := range np.outages.since {
-		if np.m.opts.RetentionDir == "" && since != 0 && since <= np.m.retained.LastStamp() {
+		if np.mesh.opts.RetentionDir == "" && since != 0 && since <= np.mesh.retained.LastStamp() {
 			np.outages.reportGap(node, "this router stops, and has no state directory")
 		}
 	}
@@ -188,7 +188,7 @@ func (x *outages) save() {
 	for len(x.since) > maxOutages {
 		x.forgetOldest()
 	}
-	if x.m.opts.RetentionDir != "" {
+	if x.mesh.opts.RetentionDir != "" {
 		x.report(statefile.Write(x.file(), appendOutages(nil, x.since)))
 	}
 }

@@ -67,7 +67,7 @@ func (a *apart) join(i int) {
 		if e[0] != i {
 			continue
 		}
-		if err := a.routers[i].m.Connect(PeerOptions{URL: "ws://" + a.tubes[k].Address(), As: fmt.Sprintf("r%d-%d", i, e[1]), Period: 20 * time.Millisecond}); err != nil {
+		if err := a.routers[i].mesh.Connect(PeerOptions{URL: "ws://" + a.tubes[k].Address(), As: fmt.Sprintf("r%d-%d", i, e[1]), Period: 20 * time.Millisecond}); err != nil {
 			a.t.Fatal(err)
 		}
 	}

@@ -19,12 +19,12 @@ func (c *conn) refuseOversize(head []byte, text bool) bool {
 	if f.ID.Form == wire.IDNumber {
 		c.numbers.Store(true)
 	}
-	limit := fmt.Sprintf(" is too large: the router takes %d bytes", c.m.opts.MaxMessage)
+	limit := fmt.Sprintf(" is too large: the router takes %d bytes", c.mesh.opts.MaxMessage)
 	if f.Type == wire.Request {
 		c.refuse(f.ID, wire.StatusError, "the request"+limit)
 		return true
 	}
-	c.m.count.refused.Add(1)
+	c.mesh.count.refused.Add(1)
 	c.handleResponse(errorResponse(f.ID, wire.StatusError, "the response"+limit))
 	return true
 }

@@ -73,7 +73,7 @@ func TestWhatARouteLeadsToATopicCrossesAPartitionOnce(t *testing.T) {
 
 func TestAnOutageThatRetentionDoesNotCoverIsCountedOnce(t *testing.T) {
 	a := newApart(t, 2, [2]int{0, 1})
-	m := a.routers[0].m
+	m := a.routers[0].mesh
 	a.cut(0)
 	a.publish()
 	if m.native.reportGaps(); m.Counters()["meshGaps"] != 0 {
@@ -98,7 +98,7 @@ func TestTheQueueOfARouterThatReconnectsWaitsForItsSetup(t *testing.T) {
 			}
 			login := func() *client {
 				c := r.dial("far", "ws")
-				c.ask(&wire.Frame{Type: wire.Identity, Name: []byte("far"), Data: r.m.ports()})
+				c.ask(&wire.Frame{Type: wire.Identity, Name: []byte("far"), Data: r.mesh.ports()})
 				return c
 			}
 			setup := adminFrame(configTopic, "setup", "subscribers", `["T"]`)
@@ -138,7 +138,7 @@ func TestAnOutageDoesNotReachBackBeforeTwoRoutersMet(t *testing.T) {
 	}
 	publish(1)
 	link.Lead(near.ws)
-	if err := far.m.Connect(PeerOptions{URL: "ws://" + link.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
+	if err := far.mesh.Connect(PeerOptions{URL: "ws://" + link.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
 		t.Fatal(err)
 	}
 	near.knows("topic:T", 1)
@@ -156,12 +156,12 @@ func TestACopyOfAnEndedLinkIsNotSentBeforeTheNextSetup(t *testing.T) {
 	r := startRouter(t, Options{})
 	r.component("publisher")
 	far := r.dial("far", "ws")
-	far.ask(&wire.Frame{Type: wire.Identity, Name: []byte("far"), Data: r.m.ports()})
-	s, now := r.m.findSession("far"), time.Now()
+	far.ask(&wire.Frame{Type: wire.Identity, Name: []byte("far"), Data: r.mesh.ports()})
+	s, now := r.mesh.findSession("far"), time.Now()
 	for _, isLearned := range []bool{true, false} {
 		sub := s.subscription(subscriptionKeyOf("topic:T", "topic:T", isLearned))
 		s.beginPublishes()
-		sub.send(nil, &envelope{data: []byte{0x80}}, r.m.findSession("publisher"), 0, &now)
+		sub.send(nil, &envelope{data: []byte{0x80}}, r.mesh.findSession("publisher"), 0, &now)
 		s.endPublishes()
 		frames, _ := far.barrier()
 		isSent := slices.ContainsFunc(frames, func(b []byte) bool {

@@ -36,7 +36,7 @@ type PeerOptions struct {
 
 // peer dials another router and reconnects to it.
 type peer struct {
-	m       *Mesh
+	mesh    *Mesh
 	opts    PeerOptions
 	name    string // names its session on this router
 	wasLost bool   // a connection has failed or ended before
@@ -97,7 +97,7 @@ func (m *Mesh) Connect(o PeerOptions) error {
 	if o.Period == 0 {
 		o.Period = time.Second
 	}
-	p := &peer{m: m, opts: o, name: o.As}
+	p := &peer{mesh: m, opts: o, name: o.As}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	rid := o.As + "@" + o.URL
@@ -154,7 +154,7 @@ func (p *peer) urls() []string { return append([]string{p.opts.URL}, p.opts.Fail
 // run is the reconnection loop. It tries the primary URL and then each failover. The replacement of
 // a silent router is tried out of turn, and at once.
 func (p *peer) run() {
-	p.m.names.hold(p.name, true)
+	p.mesh.names.hold(p.name, true)
 	defer p.failure.Store(nil)
 	told := false
 	retry := backoff.Backoff{First: p.opts.Period, Max: p.opts.Period}
@@ -162,9 +162,9 @@ func (p *peer) run() {
 	p.endpoint = endpoint{url: urls[0]}
 	for i := 0; p.awaitTurn(); {
 		u := urls[i]
-		t, err := p.dial(p.m.ctx, p.endpoint)
-		if err == nil && p.m.opts.InCluster && p.m.listensAt(t.remote()) { // The members share one configuration.
-			p.m.opts.Log.Info("a peer that is this member itself is ignored", "url", u)
+		t, err := p.dial(p.mesh.ctx, p.endpoint)
+		if err == nil && p.mesh.opts.InCluster && p.mesh.listensAt(t.remote()) { // The members share one configuration.
+			p.mesh.opts.Log.Info("a peer that is this member itself is ignored", "url", u)
 			t.end()
 			return
 		}
@@ -172,23 +172,23 @@ func (p *peer) run() {
 			if p.firstReached.IsZero() {
 				p.firstReached = time.Now()
 			}
-			p.m.opts.Log.Info("connected to a router", "url", u, "as", p.opts.As)
+			p.mesh.opts.Log.Info("connected to a router", "url", u, "as", p.opts.As)
 			if i == 0 && p.wasLost && len(p.opts.Failovers) > 0 {
-				p.m.disconnectClients()
+				p.mesh.disconnectClients()
 			}
 			p.refusal = nil
-			err = p.m.serve(t, p)
+			err = p.mesh.serve(t, p)
 			err = cmp.Or(p.refusal, err)
 			told = false
 			p.setBroker(nil)
 		}
 		p.wasLost = true
-		if p.m.ctx.Err() != nil {
+		if p.mesh.ctx.Err() != nil {
 			return
 		}
 		p.failure.Store(new(fmt.Sprintf("the mesh link to %s is down: %v", u, err)))
 		if !told { // log once per outage
-			p.m.opts.Log.Warn("peer router unreachable", "url", u, "error", err)
+			p.mesh.opts.Log.Warn("peer router unreachable", "url", u, "error", err)
 			told = true
 		}
 		to := p.replacement.Swap(nil)
@@ -199,7 +199,7 @@ func (p *peer) run() {
 		}
 		i = (i + 1) % len(urls)
 		p.endpoint = endpoint{url: urls[i]}
-		if !retry.Wait(p.m.ctx) {
+		if !retry.Wait(p.mesh.ctx) {
 			return
 		}
 	}
@@ -214,7 +214,7 @@ func (p *peer) dial(ctx context.Context, to endpoint) (transport, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialWait)
 	defer cancel()
-	o := &p.m.opts
+	o := &p.mesh.opts
 	if scheme[0] == 'w' {
 		c, err := websocket.Dial(ctx, scheme+"://"+address+"/", websocket.DialOptions{Address: to.address, TLS: p.opts.TLS, Conn: o.webSocket()})
 		if err != nil {
@@ -249,10 +249,10 @@ func (p *peer) identify(c *conn) error {
 	p.proven = nil
 	p.identifiedOK = false
 	c.login.Name = p.name
-	if _, _, reason := p.m.swapSession(c, true); reason != "" {
+	if _, _, reason := p.mesh.swapSession(c, true); reason != "" {
 		return errTaken
 	}
-	p.request(c, &wire.Frame{Type: wire.Identity, Name: []byte(p.opts.As), Data: p.m.ports()}, p.handleLoginResponse)
+	p.request(c, &wire.Frame{Type: wire.Identity, Name: []byte(p.opts.As), Data: p.mesh.ports()}, p.handleLoginResponse)
 	c.flush()
 	return nil
 }
@@ -267,7 +267,7 @@ func (m *Mesh) ports() []byte {
 		if l.web != nil {
 			kind = "ws"
 		}
-		if _, port, err := net.SplitHostPort(l.ln.Addr().String()); err == nil && ports[kind] == 0 {
+		if _, port, err := net.SplitHostPort(l.listener.Addr().String()); err == nil && ports[kind] == 0 {
 			ports[kind], _ = strconv.ParseUint(port, 10, 16)
 		}
 	}
@@ -323,7 +323,7 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		p.superseded = map[string]map[string]bool{}
 		p.token = newToken()
 		s := c.session.Load()
-		p.request(c, newAdminFrame(configTopic, p.m.setupCommand(s, p.token)), p.handleSetupResponse)
+		p.request(c, newAdminFrame(configTopic, p.mesh.setupCommand(s, p.token)), p.handleSetupResponse)
 		s.setReactive(true)
 		s.flush(c)
 	case wire.StatusChallenge:
@@ -334,7 +334,7 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		p.proven = bytes.Clone(challenge)
 		proof, err2 := auth.Prove(challenge, p.opts.As, p.opts.Key, p.opts.Secret)
 		if err = cmp.Or(err, err2); err != nil {
-			p.m.opts.Log.Error("peer router requires authentication", "url", p.opts.URL, "as", p.opts.As, "error", err)
+			p.mesh.opts.Log.Error("peer router requires authentication", "url", p.opts.URL, "as", p.opts.As, "error", err)
 			p.refusal = fmt.Errorf("the peer requires authentication: %w", err)
 			c.ending = true
 			return
@@ -343,9 +343,9 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		if f.ID.Bare() == connectionID {
 			id = connectionID
 		}
-		p.requestWithID(id, c, &wire.Frame{Type: wire.Attestation, Name: []byte(p.opts.As), Key: proof, Data: p.m.ports()}, p.handleLoginResponse)
+		p.requestWithID(id, c, &wire.Frame{Type: wire.Attestation, Name: []byte(p.opts.As), Key: proof, Data: p.mesh.ports()}, p.handleLoginResponse)
 	default:
-		p.m.opts.Log.Error("peer router refused this router's name", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
+		p.mesh.opts.Log.Error("peer router refused this router's name", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
 		p.refusal = fmt.Errorf("the peer refuses the name %s: %s", p.opts.As, short(f.Data))
 		c.ending = true
 	}
@@ -376,7 +376,7 @@ func (m *Mesh) setupCommand(s *session, token amqpToken) []byte {
 func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	s := c.session.Load()
 	if f.Status != wire.StatusOK {
-		p.m.opts.Log.Error("peer router refused this router's topics", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status))
+		p.mesh.opts.Log.Error("peer router refused this router's topics", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status))
 		p.refusal = fmt.Errorf("the peer refuses this router's topics: %s", short(f.Data))
 		c.ending = true
 		return
@@ -387,27 +387,27 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 		if hasAMQP {
 			p.openNeighbour(s)
 		} else {
-			p.m.closeNeighbour(s)
+			p.mesh.closeNeighbour(s)
 		}
-		p.m.native.addNeighbour(s, id)
+		p.mesh.native.addNeighbour(s, id)
 		return
 	}
 	p.setBroker(c)
 	exposed, subscribed, err := parseExports(p.exports)
 	if err != nil {
-		p.m.opts.Log.Warn("failed to read the topics of a peer router", "url", p.opts.URL, "error", err)
+		p.mesh.opts.Log.Warn("failed to read the topics of a peer router", "url", p.opts.URL, "error", err)
 	}
 	exposed = p.mergeExports("expose", exposed, func(topic string) bool {
-		r, ok := p.m.methodRoute(s.name, topic)
-		return ok && p.m.hasRoute(r)
+		r, ok := p.mesh.methodRoute(s.name, topic)
+		return ok && p.mesh.hasRoute(r)
 	})
-	subscribed = p.mergeExports("subscribe", subscribed, func(topic string) bool { return p.m.hasRoute(topicRoute(s.name, topic, 0)) })
+	subscribed = p.mergeExports("subscribe", subscribed, func(topic string) bool { return p.mesh.hasRoute(topicRoute(s.name, topic, 0)) })
 	p.exports = nil
 	p.superseded = nil
-	if refusal := p.m.replaceRoutes(s, exposed, subscribed); refusal != "" {
-		p.m.opts.Log.Warn("topics of a peer router refused", "url", p.opts.URL, "reason", refusal)
+	if refusal := p.mesh.replaceRoutes(s, exposed, subscribed); refusal != "" {
+		p.mesh.opts.Log.Warn("topics of a peer router refused", "url", p.opts.URL, "reason", refusal)
 	}
-	p.m.noteExposed(s, exposed...)
+	p.mesh.noteExposed(s, exposed...)
 	p.request(c, adminOf("reactive"), func(*conn, *wire.Frame) {})
 }
 

@@ -45,7 +45,7 @@ func TestASessionThatCatchesUpGetsWhatItsRoutesSay(t *testing.T) {
 	r.addRoute("topic:first", "peer:carol", routetable.WithPick(routetable.PickFirst))
 	r.addRoute("topic:first", "peer:alice", routetable.WithPick(routetable.PickFirst))
 
-	s := r.m.findSession("alice")
+	s := r.mesh.findSession("alice")
 	s.mu.Lock()
 	if !s.switchToReplay() {
 		t.Error("the session cannot catch up")

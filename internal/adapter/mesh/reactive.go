@@ -35,9 +35,9 @@ func (c *conn) handleReactive(_ *wire.Frame, cmd *command) (wire.Status, []byte)
 	case cmd.Status != nil && *cmd.Status == 0:
 		s.setReactive(false)
 	case cmd.LookBack == nil: // rembus.python sends none, so the subscriptions decide
-		c.m.startDelivery(s, math.Inf(1), heldSince)
+		c.mesh.startDelivery(s, math.Inf(1), heldSince)
 	default:
-		c.m.startDelivery(s, float64(*cmd.LookBack), heldSince)
+		c.mesh.startDelivery(s, float64(*cmd.LookBack), heldSince)
 	}
 	s.mu.Lock()
 	s.withheld = withholdingKnown // the component knows the command
@@ -55,14 +55,14 @@ func (c *conn) startDeliveryAfterSetup(s *session) {
 	isReactive := s.reactive
 	s.mu.Unlock()
 	switch {
-	case c.m.replaysAtSetup(s) && c.auto.timer != nil:
+	case c.mesh.replaysAtSetup(s) && c.auto.timer != nil:
 		c.auto.since = 0
-	case c.m.replaysAtSetup(s):
-		c.m.startDelivery(s, math.Inf(1), 0)
+	case c.mesh.replaysAtSetup(s):
+		c.mesh.startDelivery(s, math.Inf(1), 0)
 	case isReactive || s.isRouter.Load():
 		s.setReactive(true)
 	case c.auto.timer == nil: // With a timer, resumeDelivery will start delivery.
-		c.m.startDelivery(s, math.Inf(1), notHeld)
+		c.mesh.startDelivery(s, math.Inf(1), notHeld)
 	}
 }
 
@@ -77,10 +77,10 @@ func (m *Mesh) replaysAtSetup(s *session) bool {
 // Options.AlwaysReactive. If it may have missed publishes, delivery starts after handlerWait.
 func (c *conn) assumeReactive() {
 	s := c.session.Load()
-	if !c.m.opts.AlwaysReactive || s.isRouter.Load() {
+	if !c.mesh.opts.AlwaysReactive || s.isRouter.Load() {
 		return
 	}
-	mayHaveMissed := s.describe().Waiting > 0 || c.m.maxLookBack(s) > 0 || c.m.replaysAtSetup(s)
+	mayHaveMissed := s.describe().Waiting > 0 || c.mesh.maxLookBack(s) > 0 || c.mesh.replaysAtSetup(s)
 	if mayHaveMissed && c.postponeDelivery() {
 		return
 	}
@@ -96,7 +96,7 @@ func (c *conn) assumeReactive() {
 func (c *conn) postponeDelivery() bool {
 	s := c.session.Load()
 	u := &c.auto
-	if !c.m.opts.AlwaysReactive || c.m.retained == nil || !s.named || s.isRouter.Load() {
+	if !c.mesh.opts.AlwaysReactive || c.mesh.retained == nil || !s.named || s.isRouter.Load() {
 		return false
 	}
 	u.mu.Lock()
@@ -108,7 +108,7 @@ func (c *conn) postponeDelivery() bool {
 		u.timer.Reset(handlerWait)
 		return true
 	}
-	u.since = c.m.retained.DeliveredUpTo()
+	u.since = c.mesh.retained.DeliveredUpTo()
 	u.timer = time.AfterFunc(handlerWait, c.resumeDelivery)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,7 +130,7 @@ func (c *conn) resumeDelivery() {
 		return
 	}
 	u.timer = nil
-	c.m.startDelivery(s, math.Inf(1), u.since)
+	c.mesh.startDelivery(s, math.Inf(1), u.since)
 	s.catchUp()
 	s.flush(nil)
 }
@@ -162,7 +162,7 @@ const (
 
 // noteWithheld records that a publish was withheld from a session. The caller holds s.mu.
 func (s *session) noteWithheld() {
-	if s.conn != nil && s.withheld == withholdingUnseen && !s.m.opts.AlwaysReactive {
+	if s.conn != nil && s.withheld == withholdingUnseen && !s.mesh.opts.AlwaysReactive {
 		s.withheld = withholdingToLog
 	}
 }
@@ -178,6 +178,6 @@ func (s *session) takeWarning() bool {
 }
 
 func (s *session) warnWithheld() {
-	s.m.opts.Log.Warn("publishes are withheld from a subscriber that has not sent the command reactive: "+
+	s.mesh.opts.Log.Warn("publishes are withheld from a subscriber that has not sent the command reactive: "+
 		"call reactive() in the component, or set mesh.reactive: always", "component", s.name)
 }

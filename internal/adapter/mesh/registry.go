@@ -14,7 +14,7 @@ import (
 // name evicts the longest-offline name that has no subscriptions, methods or unacknowledged
 // publishes, or is refused. An operator frees a name by clearing its routes.
 type nameRegistry struct {
-	m *Mesh
+	mesh *Mesh
 
 	mu      sync.Mutex            // guards the fields below, and is held during an eviction
 	entries map[string]*nameEntry // written under Mesh.mu too, and read under either
@@ -31,7 +31,7 @@ const tooManyNames = "too many component names (mesh.names)"
 
 // newNameRegistry registers the names of a previous run, in the order of their routes.
 func newNameRegistry(m *Mesh) *nameRegistry {
-	r := &nameRegistry{m: m, entries: map[string]*nameEntry{}}
+	r := &nameRegistry{mesh: m, entries: map[string]*nameEntry{}}
 	add := func(escaped string) {
 		if name, err := url.PathUnescape(escaped); err == nil && CheckName(name) == nil && r.entries[name] == nil {
 			r.entries[name] = &nameEntry{element: r.offline.PushBack(name)}
@@ -70,9 +70,9 @@ func (r *nameRegistry) hold(name string, configured bool) bool {
 		return false
 	case e == nil:
 		e = &nameEntry{}
-		r.m.mu.Lock()
+		r.mesh.mu.Lock()
 		r.entries[name] = e
-		r.m.mu.Unlock()
+		r.mesh.mu.Unlock()
 	case e.holds == 0:
 		r.offline.Remove(e.element)
 	}
@@ -96,18 +96,18 @@ func (r *nameRegistry) release(name string) {
 
 // ensureCapacity makes space for one name, or returns false. The caller holds r.mu.
 func (r *nameRegistry) ensureCapacity() bool {
-	if len(r.entries) < r.m.opts.Names {
+	if len(r.entries) < r.mesh.opts.Names {
 		return true
 	}
 	for at := r.offline.Front(); at != nil; at = at.Next() {
-		if name := at.Value.(string); r.m.patterns.usageOf(name).weight == 0 && !r.m.loadSession(name).hasUnacknowledged() {
+		if name := at.Value.(string); r.mesh.patterns.usageOf(name).weight == 0 && !r.mesh.loadSession(name).hasUnacknowledged() {
 			r.forget(name)
 			return true
 		}
 	}
 	if !r.warned {
 		r.warned = true
-		r.m.opts.Log.Warn("new names of components are refused: raise mesh.names, or forget one with routectl clear --origin peer:NAME/",
+		r.mesh.opts.Log.Warn("new names of components are refused: raise mesh.names, or forget one with routectl clear --origin peer:NAME/",
 			"names", len(r.entries))
 	}
 	return false
@@ -115,7 +115,7 @@ func (r *nameRegistry) ensureCapacity() bool {
 
 // sweep forgets the offline names that have lost their last route.
 func (r *nameRegistry) sweep() {
-	for _, name := range r.m.patterns.takeCleared() {
+	for _, name := range r.mesh.patterns.takeCleared() {
 		r.mu.Lock()
 		r.forgetCleared(name)
 		r.mu.Unlock()
@@ -124,15 +124,15 @@ func (r *nameRegistry) sweep() {
 
 // forgetCleared forgets a name if it is offline and has no routes. The caller holds r.mu.
 func (r *nameRegistry) forgetCleared(name string) {
-	if e := r.entries[name]; e != nil && e.holds == 0 && r.m.patterns.usageOf(name).routes == 0 {
+	if e := r.entries[name]; e != nil && e.holds == 0 && r.mesh.patterns.usageOf(name).routes == 0 {
 		r.forget(name)
 	}
 }
 
 // forget drops all state of an offline name except its key. The caller holds r.mu.
 func (r *nameRegistry) forget(name string) {
-	m := r.m
-	s := r.m.loadSession(name)
+	m := r.mesh
+	s := r.mesh.loadSession(name)
 	r.offline.Remove(r.entries[name].element)
 	m.mu.Lock()
 	delete(r.entries, name)
@@ -145,7 +145,7 @@ func (r *nameRegistry) forget(name string) {
 func (s *session) hasUnacknowledged() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.out.waiting) > 0 || len(s.in.seen) > 0
+	return len(s.out.waiting) > 0 || len(s.inbox.seen) > 0
 }
 
 // retire releases the session's queue and removes its ack log.
@@ -158,7 +158,7 @@ func (s *session) retire() {
 	s.loggedPosition = 0
 	s.log.buffered = nil
 	s.updateMeter()
-	if s.m.opts.Acks != "" {
+	if s.mesh.opts.Acks != "" {
 		s.reportLogError(s.compactLog())
 	}
 }

@@ -27,12 +27,12 @@ func (c *conn) leaveIfReplaced(v silence.Verdict) {
 	to, ok := c.dialled.findReplacement(c.from)
 	switch {
 	case !ok:
-		c.m.pause(silence.TryFor)
+		c.mesh.pause(silence.TryFor)
 		return
 	case v.State == silence.Mute:
-		c.m.pause(silence.Every) // The answer may be that of the same router, which has just resumed.
-	case !silence.IsStillDead(c.m.ctx, dialTCP, c.from):
-		c.m.pause(silence.TryFor)
+		c.mesh.pause(silence.Every) // The answer may be that of the same router, which has just resumed.
+	case !silence.IsStillDead(c.mesh.ctx, dialTCP, c.from):
+		c.mesh.pause(silence.TryFor)
 		return
 	}
 	if after, _ := c.socket.Waiting(); after == before && c.session.Load().isSilent() {
@@ -43,7 +43,7 @@ func (c *conn) leaveIfReplaced(v silence.Verdict) {
 
 // findReplacement tries all addresses of the peer's URLs but one, and returns the first to answer.
 func (p *peer) findReplacement(except string) (found endpoint, ok bool) {
-	ctx, cancel := context.WithTimeout(p.m.ctx, dialWait)
+	ctx, cancel := context.WithTimeout(p.mesh.ctx, dialWait)
 	defer cancel()
 	var tries sync.WaitGroup
 	var first sync.Once
@@ -85,15 +85,15 @@ func (p *peer) answers(ctx context.Context, to endpoint) bool {
 	defer t.end()
 	if tcp, ok := t.(*tcpTransport); ok {
 		// A router that requires a login would close at a request, so it gets time to greet first.
-		ask := time.AfterFunc(p.m.opts.GreetingWait*3/2, func() {
+		ask := time.AfterFunc(p.mesh.opts.GreetingWait*3/2, func() {
 			frame := wire.AppendFrame(nil, newHeartbeat())
-			tcp.nc.Write(append(wire.AppendTCPHeader(nil, len(frame)), frame...))
+			tcp.netConn.Write(append(wire.AppendTCPHeader(nil, len(frame)), frame...))
 		})
 		defer ask.Stop()
 		context.AfterFunc(ctx, func() { t.Abort(ctx.Err()) })
 		_, _, _, err = t.next()
 	}
-	return err == nil && !p.m.listensAt(t.remote())
+	return err == nil && !p.mesh.listensAt(t.remote())
 }
 
 const (
@@ -108,8 +108,8 @@ const (
 // claimName frees the name that c logs in with, if its holder is silent and may be closed. It waits
 // while that is in doubt, because a component that has just started does not try again.
 func (c *conn) claimName() {
-	s := c.m.findSession(c.login.Name)
-	if s == nil || c.m.opts.Overwrite || c.member != nil {
+	s := c.mesh.findSession(c.login.Name)
+	if s == nil || c.mesh.opts.Overwrite || c.member != nil {
 		return
 	}
 	holder := s.currentConn()
@@ -122,7 +122,7 @@ func (c *conn) claimName() {
 		holder.claimedAt.Store(now.UnixNano())
 	}
 	claimant := silence.Verdict{Since: time.Unix(0, holder.claimedAt.Load())}
-	for s.currentConn() == holder && time.Since(now) < claimWait && c.m.ctx.Err() == nil {
+	for s.currentConn() == holder && time.Since(now) < claimWait && c.mesh.ctx.Err() == nil {
 		v := s.verdict()
 		isSilentRouter := s.nativeID.Load() != 0 && v.IsSilent() && time.Since(v.Since) >= silence.MuteAfter
 		switch {
@@ -132,9 +132,9 @@ func (c *conn) claimName() {
 			return
 		}
 		if c.loginTimer != nil { // The claimant has given its proof in time.
-			c.loginTimer.Reset(c.m.opts.ChallengeTimeout)
+			c.loginTimer.Reset(c.mesh.opts.ChallengeTimeout)
 		}
-		c.m.pause(claimPoll)
+		c.mesh.pause(claimPoll)
 	}
 }
 

@@ -76,7 +76,7 @@ func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 // through this neighbour, which drops duplicates by its own log. The returned replay has busy set,
 // and sends nothing until busy is cleared.
 func (s *session) replayToRouter(since int64, origin uint64) *replay {
-	r := &replay{busy: true, since: since, live: s.m.retained.DeliveredUpTo(), origins: map[uint64]bool{origin: true}}
+	r := &replay{busy: true, since: since, live: s.mesh.retained.DeliveredUpTo(), origins: map[uint64]bool{origin: true}}
 	s.mu.Lock()
 	if old := s.replay; old != nil {
 		r.live = min(r.live, old.live)
@@ -118,13 +118,13 @@ func (s *session) startReplay(r *replay) {
 	if len(r.skipped) > 0 {
 		from = min(from, slices.Min(r.skipped)-1)
 	}
-	s.m.retained.Seek(&r.cursor, from)
+	s.mesh.retained.Seek(&r.cursor, from)
 	s.replay = r
 	s.needsClock = true
 
 	// Another publisher may have moved the position past a publish that has not reached the session
 	// yet.
-	delivered := s.m.retained.DeliveredUpTo()
+	delivered := s.mesh.retained.DeliveredUpTo()
 	s.unreplayed = slices.DeleteFunc(s.unreplayed, func(x stampRange) bool { return x.upTo <= delivered })
 	if x := (stampRange{max(delivered, s.replayedUpTo), r.after}); x.after < x.upTo {
 		s.unreplayed = append(s.unreplayed, x)
@@ -140,12 +140,12 @@ func (s *session) wasReplayed(stamp int64) bool {
 
 // switchToReplay serves a slow subscriber from the log, if that is possible. The caller holds s.mu.
 func (s *session) switchToReplay() bool {
-	if s.m.retained == nil || !s.named || !s.reactive || (s.isRouter.Load() && s.nativeID.Load() == 0) {
+	if s.mesh.retained == nil || !s.named || !s.reactive || (s.isRouter.Load() && s.nativeID.Load() == 0) {
 		return false
 	}
 	if s.replay == nil {
 		s.startReplay(&replay{after: s.position, live: s.position})
-		s.m.count.behind.Add(1)
+		s.mesh.count.behind.Add(1)
 	}
 	return true
 }
@@ -217,9 +217,9 @@ func (s *session) catchUp() {
 	}
 	r.busy = true
 	over := false
-	for s.replay == r && s.hasReplayCapacity() && s.m.ctx.Err() == nil {
+	for s.replay == r && s.hasReplayCapacity() && s.mesh.ctx.Err() == nil {
 		s.mu.Unlock()
-		lines, _ := s.m.retained.Read(&r.cursor)
+		lines, _ := s.mesh.retained.Read(&r.cursor)
 		s.mu.Lock()
 		if s.replay == r {
 			s.replayRecords(r, lines)
@@ -238,25 +238,25 @@ func (s *session) catchUp() {
 	s.mu.Unlock()
 	s.flush(nil)
 	if over && r.origins != nil {
-		s.m.native.caughtUp(s, r.origins)
+		s.mesh.native.caughtUp(s, r.origins)
 	}
 }
 
 // hasReplayCapacity reports whether the queues are at most half full. The caller holds s.mu.
 func (s *session) hasReplayCapacity() bool {
-	if s.conn == nil || len(s.out.waiting) > s.m.opts.HardCount/2 || s.out.bytes > s.m.opts.HardQueue/2 || !s.fits(0) {
+	if s.conn == nil || len(s.out.waiting) > s.mesh.opts.HardCount/2 || s.out.bytes > s.mesh.opts.HardQueue/2 || !s.fits(0) {
 		return false
 	}
 	s.conn.transport.Lock()
 	defer s.conn.transport.Unlock()
-	return s.conn.transport.Pending() <= s.m.opts.HardQueue/2
+	return s.conn.transport.Pending() <= s.mesh.opts.HardQueue/2
 }
 
 // replayRecords sends records, or ends the replay at the end of the log. The caller holds s.mu.
 func (s *session) replayRecords(r *replay, lines []byte) {
 	if len(lines) == 0 { // read again under s.mu: a publish is appended before it is delivered
 		var last int64
-		lines, last = s.m.retained.Read(&r.cursor)
+		lines, last = s.mesh.retained.Read(&r.cursor)
 		if len(lines) == 0 {
 			s.replay = nil
 			s.replayedUpTo = last
@@ -289,7 +289,7 @@ func (s *session) replayRecord(r *replay, line []byte) {
 		return
 	}
 	topic := string(f.Name)
-	if s.m.hasPrivateTopics.Load() && !s.m.mayReceive(s, topic) {
+	if s.mesh.hasPrivateTopics.Load() && !s.mesh.mayReceive(s, topic) {
 		return
 	}
 	native := s.nativeID.Load() != 0
@@ -315,7 +315,7 @@ func (s *session) replayRecord(r *replay, line []byte) {
 		}
 		s.sendPublish(sub, &head, &e, nil, stamp, &now)
 		s.advancePosition(stamp)
-		s.m.count.replayed.Add(1)
+		s.mesh.count.replayed.Add(1)
 	}
 }
 
@@ -335,13 +335,13 @@ func (s *session) mayBeReplayed(from string) bool {
 	if from == "" || s.isMember.Load() {
 		return true
 	}
-	return from != s.name && !s.m.opts.Server && wire.TenantOf(from) == s.tenant
+	return from != s.name && !s.mesh.opts.Server && wire.TenantOf(from) == s.tenant
 }
 
 // nativeHeader returns the flags and id of a publish that is replayed to a native peer.
 func (s *session) nativeHeader(r *replay, line []byte, f *wire.Frame) wire.Frame {
 	head := wire.Frame{Type: wire.Publish, HasID: true, Flags: cmp.Or(f.Flags, wire.FlagSlot)}
-	head.ID, _ = s.m.retained.IDOf(line)
+	head.ID, _ = s.mesh.retained.IDOf(line)
 	// A member may already have the publishes of other members.
 	if r.origins != nil || s.isMember.Load() {
 		head.Flags |= wire.FlagReplayed
@@ -367,7 +367,7 @@ func (s *session) replayKeys(topic string, keep func(*routetable.Route) bool) (k
 		}
 		return pick.Hop{Status: pick.Up}
 	}}
-	for _, g := range s.m.table.Snapshot().LookupInto(scratch[:0], name, static.Property) {
+	for _, g := range s.mesh.table.Snapshot().LookupInto(scratch[:0], name, static.Property) {
 		g = static.Unconditional(g)
 		for _, m := range peers.Choose(&g) {
 			if m.Hop.Name != s.name || (keep != nil && !keep(m.Route)) {

@@ -68,8 +68,8 @@ func TestMissedOverTheEndOfTheRouter(t *testing.T) {
 	bob.barrier()
 	again() // it was there
 	bob = r.component("bob")
-	r.m.findSession("alice").currentConn().transport.Abort(errClosed)
-	r.until("alice has gone", func() bool { return !r.m.findSession("alice").connected.Load() })
+	r.mesh.findSession("alice").currentConn().transport.Abort(errClosed)
+	r.until("alice has gone", func() bool { return !r.mesh.findSession("alice").connected.Load() })
 	bob.send(publishOf("t", 4))
 	bob.barrier()
 	again(4)
@@ -123,10 +123,10 @@ func TestMissedInOrderAndOnce(t *testing.T) {
 			left -= c.counts(got, b)
 		}
 		c.close()
-		r.until("it has gone", func() bool { return !r.m.findSession("sub").connected.Load() })
+		r.until("it has gone", func() bool { return !r.mesh.findSession("sub").connected.Load() })
 	}
 	running.Wait()
-	t.Logf("%d publishes in %d turns, %d of them again", sent.Load(), turns, r.m.count.replayed.Load())
+	t.Logf("%d publishes in %d turns, %d of them again", sent.Load(), turns, r.mesh.count.replayed.Load())
 }
 
 func TestAPublishThatIsInFlightDuringAWholeReplayIsStillSent(t *testing.T) {
@@ -135,14 +135,14 @@ func TestAPublishThatIsInFlightDuringAWholeReplayIsStillSent(t *testing.T) {
 	alice.identify("alice")
 	alice.admin("t", "subscribe", "msg_from", "1e18")
 	alice.react()
-	s := r.m.findSession("alice")
+	s := r.mesh.findSession("alice")
 	locked := func(f func() bool) func() bool {
 		return func() bool { s.mu.Lock(); defer s.mu.Unlock(); return f() }
 	}
 	r.until("she has caught up", locked(func() bool { return s.reactive && s.replay == nil }))
 	slow := &retain.Publisher{}
-	stamp := r.m.retained.Append(slow, "carol", publishOf("t", 1), wire.ID{})
-	defer r.m.retained.Delivered(slow)
+	stamp := r.mesh.retained.Append(slow, "carol", publishOf("t", 1), wire.ID{})
+	defer r.mesh.retained.Delivered(slow)
 	bob.send(publishOf("t", 2))
 	alice.publish()
 	alice.close()
@@ -212,7 +212,7 @@ func TestFallsBehind(t *testing.T) {
 	say(1, &wire.Frame{Type: wire.Identity, Name: []byte("slow")})
 	say(2, adminFrame("t", "subscribe"))
 	say(3, adminFrame("__config__", "reactive", "status", "true"))
-	r.until("it is reactive", func() bool { s := r.m.findSession("slow"); return s != nil && s.isReactive() })
+	r.until("it is reactive", func() bool { s := r.mesh.findSession("slow"); return s != nil && s.isReactive() })
 	bob := r.component("bob")
 	n := 0
 	for ; !r.hasReactive(true) || n%100 != 0; n++ {
@@ -242,7 +242,7 @@ func TestFallsBehind(t *testing.T) {
 		want++
 	}
 	r.until("it has caught up", func() bool { return !r.hasReactive(true) })
-	if dropped := r.m.count.dropped.Load(); dropped > 0 {
+	if dropped := r.mesh.count.dropped.Load(); dropped > 0 {
 		t.Errorf("%d are dropped", dropped)
 	}
 }
@@ -263,13 +263,13 @@ func TestMissedOnItsWay(t *testing.T) {
 	alice.admin("__config__", "reactive", "status", "true")
 	alice.barrier() // it has caught up
 	on := &retain.Publisher{}
-	stamp := r.m.retained.Append(on, "bob", publishOf("t", 1), wire.ID{})
+	stamp := r.mesh.retained.Append(on, "bob", publishOf("t", 1), wire.ID{})
 	bob.send(publishOf("t", 2))
 	if f := alice.publish(); f.Data[1] != 2 {
 		t.Errorf("got %x", f.Data)
 	}
 	alice.close()
-	s := r.m.findSession("alice")
+	s := r.mesh.findSession("alice")
 	r.until("it has gone", func() bool { return !s.connected.Load() })
 	s.mu.Lock()
 	if s.shouldSendLive(stamp, false) {
@@ -278,7 +278,7 @@ func TestMissedOnItsWay(t *testing.T) {
 	s.logPosition()
 	s.commitLog()
 	s.mu.Unlock()
-	r.m.retained.Delivered(on)
+	r.mesh.retained.Delivered(on)
 	copied := t.TempDir()
 	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
@@ -354,7 +354,7 @@ func TestSetupReplaysWhatAComponentHasMissed(t *testing.T) {
 	alice, bob := r.component("alice"), r.component("bob")
 	alice.admin("t", "subscribe", "msg_from", "1e18")
 	alice.close()
-	r.until("alice has gone", func() bool { return !r.m.findSession("alice").connected.Load() })
+	r.until("alice has gone", func() bool { return !r.mesh.findSession("alice").connected.Load() })
 	bob.send(publishOf("t", 1))
 	bob.barrier()
 	alice = r.dial("alice", "ws")

@@ -34,7 +34,7 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 	}
 	c.flushBatch()                        // earlier publishes go first
 	if f.Target != nil && c.json.Load() { // in JSON the slash may belong to the method's name
-		if whole := string(f.Target) + "/" + string(f.Name); c.m.hasMethod(whole, f) {
+		if whole := string(f.Target) + "/" + string(f.Name); c.mesh.hasMethod(whole, f) {
 			f.Target = nil
 			f.Name = []byte(whole)
 		}
@@ -46,20 +46,20 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 	s := c.source.session
 	topic := string(f.Name)
 	if f.ID.Bare() != heartbeatID.Bare() {
-		c.m.count.requests.Add(1)
+		c.mesh.count.requests.Add(1)
 	}
-	if reason := c.m.checkTopic(s, topic); reason != "" {
+	if reason := c.mesh.checkTopic(s, topic); reason != "" {
 		c.refuse(f.ID, wire.StatusError, reason)
 		return nil
 	}
 	if f.Target != nil {
 		return c.handleDirectRequest(f, s, topic)
 	}
-	if answer, ok := c.m.builtin(topic); ok {
+	if answer, ok := c.mesh.builtin(topic); ok {
 		c.respond(f.ID, wire.StatusOK, answer)
 		return nil
 	}
-	if status, reason := c.m.checkMethod(s, topic, f); status != wire.StatusOK {
+	if status, reason := c.mesh.checkMethod(s, topic, f); status != wire.StatusOK {
 		c.refuse(f.ID, status, reason)
 		return nil
 	}
@@ -68,14 +68,14 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 
 func (c *conn) handleDirectRequest(f *wire.Frame, s *session, topic string) error {
 	target := string(f.Target)
-	switch status := c.m.checkTarget(s, target, topic, f); status {
+	switch status := c.mesh.checkTarget(s, target, topic, f); status {
 	case wire.StatusOK:
 		return c.forwardRequest("node:", f.Target, f)
 	case wire.StatusNoMethod:
 		c.refuse(f.ID, status, topic+": method unknown")
 	case wire.StatusLoopback:
 		// The target is the caller itself, so only a built-in method can answer.
-		if answer, ok := c.m.builtin(topic); ok {
+		if answer, ok := c.mesh.builtin(topic); ok {
 			c.respond(f.ID, wire.StatusOK, answer)
 			return nil
 		}
@@ -92,7 +92,7 @@ func (c *conn) forwardRequest(scheme string, name []byte, f *wire.Frame) error {
 	if f.Target != nil {
 		e.subject = f.Name
 	}
-	if c.m.leadsToOtherProtocol(scheme+string(name), f) {
+	if c.mesh.leadsToOtherProtocol(scheme+string(name), f) {
 		return c.forwardToOtherProtocol(scheme, name, f, e)
 	}
 	b := appendEnvelope(nil, scheme, name, e)
@@ -109,15 +109,15 @@ func (c *conn) forwardRequest(scheme string, name []byte, f *wire.Frame) error {
 // accepted.
 func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame, e *envelope) error {
 	q := &pendingRequest{from: c.session.Load(), id: f.ID, topic: string(f.Name), data: append([]byte(nil), f.Data...)}
-	id, ok := c.m.awaitReply(q)
+	id, ok := c.mesh.awaitReply(q)
 	if !ok {
 		c.refuse(f.ID, wire.StatusMethodUnavailable, q.topic+": too many pending requests")
 		return nil
 	}
-	e.replyTo = c.m.replyPrefix() + hex.EncodeToString(id.Bytes())
+	e.replyTo = c.mesh.replyPrefix() + hex.EncodeToString(id.Bytes())
 	e.correlation = id.Bytes()
 	c.source.taken = false
-	m := c.m
+	m := c.mesh
 	asker := q.from
 	err := c.inlet.Send(appendEnvelope(nil, scheme, name, e), func(o forwarder.Outcome) {
 		if o.Kind != amqpwire.Accepted && m.responder.session.takePending(id) != nil {
@@ -148,7 +148,7 @@ func (c *conn) handleResponse(f *wire.Frame) {
 	if q.onResponse != nil {
 		q.onResponse(f)
 		if q.notifiesSubscribers(f) {
-			c.m.notifySubscribers(q)
+			c.mesh.notifySubscribers(q)
 		}
 		return
 	}
@@ -240,7 +240,7 @@ func (m *Mesh) hasMethod(topic string, f *wire.Frame) bool {
 // then refused, and the peer is not disconnected.
 func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bool) {
 	s.mu.Lock()
-	if s.conn == nil || s.isPendingFull() || s.isBacklogged() || (s.m.mayOverflow(q.size()) && !s.fits(2*q.size())) {
+	if s.conn == nil || s.isPendingFull() || s.isBacklogged() || (s.mesh.mayOverflow(q.size()) && !s.fits(2*q.size())) {
 		s.mu.Unlock()
 		return false
 	}
@@ -257,7 +257,7 @@ func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bo
 		sent.Target = nil
 	}
 	if s.isMember.Load() {
-		sent.Name = []byte(s.m.withSender(q.topic, q.from.senderName()))
+		sent.Name = []byte(s.mesh.withSender(q.topic, q.from.senderName()))
 		q.target = bytes.Clone(f.Target)
 	}
 	s.sendLocked(&sent)
@@ -272,7 +272,7 @@ func (s *session) addPending(id wire.ID, q *pendingRequest) {
 	if s.pending == nil {
 		s.pending = map[wire.ID]*pendingRequest{}
 	}
-	q.deadline = time.Now().Add(s.m.opts.RequestTimeout)
+	q.deadline = time.Now().Add(s.mesh.opts.RequestTimeout)
 	s.pending[id] = q
 	s.pendingBytes += q.size()
 	s.updateMeter()
@@ -299,7 +299,7 @@ func (s *session) takePending(id wire.ID) *pendingRequest {
 
 // isPendingFull reports whether the session can accept no more requests. The caller holds s.mu.
 func (s *session) isPendingFull() bool {
-	return len(s.pending) >= maxPending || s.pendingBytes >= 4*s.m.opts.HardQueue
+	return len(s.pending) >= maxPending || s.pendingBytes >= 4*s.mesh.opts.HardQueue
 }
 
 func errorResponse(id wire.ID, status wire.Status, reason string) *wire.Frame {

@@ -23,7 +23,7 @@ func (c *conn) handleRPCBatch(text []byte) {
 	calls, _, err := wire.ParseCalls(text)
 	switch {
 	case err != nil:
-		c.m.count.badFrames.Add(1)
+		c.mesh.count.badFrames.Add(1)
 		c.replyText(wire.AppendRPCError(nil, nil, wire.CodeInvalidRequest, err.Error()))
 		return
 	case !c.permitted():
@@ -34,23 +34,23 @@ func (c *conn) handleRPCBatch(text []byte) {
 		err = errors.New("too many batches wait for their responses")
 	}
 	if err != nil {
-		c.m.count.refused.Add(1)
+		c.mesh.count.refused.Add(1)
 		failCalls(calls, err)
 		c.replyText(rpcAnswers(nil, calls, true))
 		return
 	}
 	c.flushBatch() // earlier publishes go first
-	v := c.m.newHTTPSession(c.session.Load().name, c.login.Attested, c.arrival, c.from)
+	v := c.mesh.newHTTPSession(c.session.Load().name, c.login.Attested, c.arrival, c.from)
 	v.conn.session.Load().actsFor = c.session.Load()
 	v.start(calls)
 	for i := range calls {
 		calls[i].Frame.Data = nil // Free this copy; only the one charged to the budget is kept.
 	}
 	c.openBatches.Add(1)
-	c.m.running.Go(func() {
+	c.mesh.running.Go(func() {
 		defer c.openBatches.Add(-1)
 		defer v.end()
-		v.wait(c.m.ctx, c.m.opts.RequestTimeout)
+		v.wait(c.mesh.ctx, c.mesh.opts.RequestTimeout)
 		if answers := rpcAnswers(v, calls, true); answers != nil {
 			c.replyText(answers)
 		}

@@ -36,7 +36,7 @@ var rewrite = flag.Bool("rewrite", false, "write the answers into the conversati
 // router is a mesh with its node.
 type router struct {
 	t     testing.TB
-	m     *Mesh
+	mesh  *Mesh
 	node  *forwarder.Node
 	table *routetable.Table
 	once  sync.Once
@@ -67,12 +67,12 @@ func startRouterWith(t testing.TB, table *routetable.Table, o Options, node forw
 	if o.Version == "" {
 		o.Version = "0"
 	}
-	r.m = New(r.node, core, o)
-	if err := r.m.LoadTakers(); err != nil {
+	r.mesh = New(r.node, core, o)
+	if err := r.mesh.LoadTakers(); err != nil {
 		t.Fatal(err)
 	}
 	for _, web := range []bool{true, false} {
-		a, err := r.m.Listen(ListenOptions{Address: "127.0.0.1:0", WebSocket: web})
+		a, err := r.mesh.Listen(ListenOptions{Address: "127.0.0.1:0", WebSocket: web})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,9 +90,9 @@ func startRouterWith(t testing.TB, table *routetable.Table, o Options, node forw
 func (r *router) forgets(n int) {
 	r.t.Helper()
 	r.until("connections are forgotten", func() bool {
-		r.m.mu.Lock()
-		defer r.m.mu.Unlock()
-		return len(r.m.conns) <= n
+		r.mesh.mu.Lock()
+		defer r.mesh.mu.Unlock()
+		return len(r.mesh.conns) <= n
 	})
 }
 
@@ -109,9 +109,9 @@ func (r *router) until(what string, is func() bool) {
 func (r *router) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	r.m.Stop(ctx)
+	r.mesh.Stop(ctx)
 	r.node.Stop(ctx)
-	if n := r.m.opts.memory.Used(); n != 0 {
+	if n := r.mesh.opts.memory.Used(); n != 0 {
 		r.t.Errorf("%d bytes are still counted", n)
 	}
 }
@@ -335,7 +335,7 @@ func (s *stage) http(reason []string) (out []string) {
 		r.Header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(reason[2])))
 	}
 	w := httptest.NewRecorder()
-	s.r.m.Gateway(s.subscribe).ServeHTTP(w, r)
+	s.r.mesh.Gateway(s.subscribe).ServeHTTP(w, r)
 	out = append(out, strings.TrimSpace(fmt.Sprintf("%d %s", w.Code, w.Body)))
 	for _, c := range s.clients {
 		return append(out, s.settle(c)...)

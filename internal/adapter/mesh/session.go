@@ -18,7 +18,7 @@ import (
 // outlives its connections.
 type session struct {
 	// These fields never change.
-	m           *Mesh
+	mesh        *Mesh
 	name        string
 	tenant      string
 	named       bool
@@ -83,7 +83,7 @@ type session struct {
 
 func newSession(m *Mesh, name string) *session {
 	return &session{
-		m: m, name: name, tenant: wire.TenantOf(name), named: wire.IsNamed(name),
+		mesh: m, name: name, tenant: wire.TenantOf(name), named: wire.IsNamed(name),
 		escapedName: retain.EscapeName(name), meter: memory.Meter{Account: m.opts.memory},
 	}
 }
@@ -128,11 +128,11 @@ func (s *session) endWrite(c *conn, isResponse bool) {
 	// Publishes are dropped long before either limit is reached, so only responses can exceed a
 	// limit.
 	pending := c.transport.Pending()
-	most := 2 * s.m.opts.HardQueue
+	most := 2 * s.mesh.opts.HardQueue
 	if c.json.Load() {
 		most *= 2 // a JSON publish carries its arguments twice
 	}
-	clogged := pending > most || (isResponse && pending > minBacklog && !s.m.opts.memory.Fits(pending/2))
+	clogged := pending > most || (isResponse && pending > minBacklog && !s.mesh.opts.memory.Fits(pending/2))
 	c.transport.Unlock()
 	if clogged {
 		c.transport.Abort(errBacklog)
@@ -165,7 +165,7 @@ func (s *session) flush(by *conn) {
 		c.flush()
 	}
 	if alarmed {
-		s.m.startTicking(s)
+		s.mesh.startTicking(s)
 	}
 }
 
@@ -188,7 +188,7 @@ func (s *session) pump(now time.Time) {
 	if s.conn == nil || !s.reactive || s.closing || !s.heldUntil.IsZero() {
 		return
 	}
-	for p := s.out.next(now, s.m.retries()); p != nil; p = s.out.next(now, s.m.retries()) {
+	for p := s.out.next(now, s.mesh.retries()); p != nil; p = s.out.next(now, s.mesh.retries()) {
 		s.transmit(p)
 		s.needsClock = s.needsClock || p.qos != 0
 	}
@@ -211,7 +211,7 @@ func (s *session) transmit(p *queuedPublish) {
 
 // isQueueFull reports whether the send queue is at a limit. The caller holds s.mu.
 func (s *session) isQueueFull() bool {
-	return len(s.out.waiting) >= s.m.opts.HardCount || s.out.bytes >= s.m.opts.HardQueue
+	return len(s.out.waiting) >= s.mesh.opts.HardCount || s.out.bytes >= s.mesh.opts.HardQueue
 }
 
 func (s *session) handleAck(by *conn, id wire.ID) {
@@ -224,7 +224,7 @@ func (s *session) handleAck(by *conn, id wire.ID) {
 		}
 		s.pump(time.Now())
 	}
-	behind := s.replay != nil && len(s.out.waiting) < s.m.opts.HardCount/4
+	behind := s.replay != nil && len(s.out.waiting) < s.mesh.opts.HardCount/4
 	s.mu.Unlock()
 	if ok && p.copy != nil {
 		p.copy.Settle(accepted)
@@ -253,7 +253,7 @@ func (s *session) tick(now time.Time) (waits bool) {
 	if s.conn != nil {
 		var again *queuedPublish
 		if !s.awaitsDeadPeer() {
-			again, lost = s.out.due(now, s.m.retries())
+			again, lost = s.out.due(now, s.mesh.retries())
 		}
 		if again != nil {
 			s.transmit(again)
@@ -262,7 +262,7 @@ func (s *session) tick(now time.Time) (waits bool) {
 			s.logAcked(lost)
 		}
 		if s.replay != nil && !s.replay.busy {
-			s.m.running.Go(s.catchUp)
+			s.mesh.running.Go(s.catchUp)
 		}
 		s.pump(now)
 	}
@@ -277,7 +277,7 @@ func (s *session) tick(now time.Time) (waits bool) {
 	waits = s.hasTimersLocked()
 	s.mu.Unlock()
 	if lost != nil {
-		s.m.count.gaveUp.Add(1)
+		s.mesh.count.gaveUp.Add(1)
 	}
 	s.flush(nil)
 	for _, q := range expired {
@@ -318,7 +318,7 @@ func (s *session) attach(c *conn, router bool) {
 	s.announced = nil
 	s.heldUntil = time.Time{}
 	if router && len(s.out.waiting) > 0 {
-		s.heldUntil = time.Now().Add(s.m.opts.RequestTimeout)
+		s.heldUntil = time.Now().Add(s.mesh.opts.RequestTimeout)
 		s.needsClock = true
 	}
 	s.isRouter.Store(router)
@@ -405,13 +405,13 @@ func (s *session) describe() Peer {
 // mayRelayTo reports whether two sessions share a tenant on a router that relays. A member belongs
 // to all tenants, and so does a stand-in for a sender of another protocol.
 func (s *session) mayRelayTo(o *session) bool {
-	return !s.m.opts.Server && (s.tenant == o.tenant || s.tenant == "" || o.isMember.Load())
+	return !s.mesh.opts.Server && (s.tenant == o.tenant || s.tenant == "" || o.isMember.Load())
 }
 
 func (s *session) handleAck2(id wire.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.in.release(id) {
+	if s.inbox.release(id) {
 		s.logRecord(recordReleased, id.Bytes())
 		s.commitLog()
 	}

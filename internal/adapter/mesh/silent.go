@@ -50,7 +50,7 @@ func (t webTransport) judge(now time.Time, _ bool) silence.Verdict { return t.Ju
 
 func (t *tcpTransport) judge(now time.Time, owes bool) silence.Verdict {
 	if t.watch == nil {
-		t.watch = silence.NewWatch(t.nc, t)
+		t.watch = silence.NewWatch(t.netConn, t)
 	}
 	return t.watch.Judge(now, owes)
 }
@@ -74,7 +74,7 @@ type watching struct {
 func (c *conn) watch() {
 	if c.socket != nil && c.member == nil && !c.isRenewed.Load() {
 		c.isRenewed.Store(true)
-		c.m.watched.Store(c, nil)
+		c.mesh.watched.Store(c, nil)
 	}
 }
 
@@ -146,7 +146,7 @@ func (c *conn) judge(now time.Time) (goesOn bool) {
 		c.abortSilent()
 	case c.dialled != nil && v.IsSilent() && !c.isSeeking.Load():
 		c.isSeeking.Store(true)
-		c.m.running.Go(func() { c.leaveIfReplaced(v) })
+		c.mesh.running.Go(func() { c.leaveIfReplaced(v) })
 	}
 	return v.State != silence.Answering || s.isSilent() || now.Before(c.watchUntil)
 }
@@ -166,11 +166,11 @@ func (s *session) setVerdict(c *conn, v silence.Verdict) {
 	if !hasChanged {
 		return
 	}
-	s.m.reviewExposed(s)
+	s.mesh.reviewExposed(s)
 	if v.IsSilent() {
-		s.m.opts.Log.Warn("mesh peer is silent", "peer", s.name, "remote", c.from)
+		s.mesh.opts.Log.Warn("mesh peer is silent", "peer", s.name, "remote", c.from)
 	} else {
-		s.m.opts.Log.Info("mesh peer answers again", "peer", s.name, "remote", c.from)
+		s.mesh.opts.Log.Info("mesh peer answers again", "peer", s.name, "remote", c.from)
 	}
 }
 

@@ -38,7 +38,7 @@ func simulate(t *testing.T, play func(t *testing.T, r *router)) {
 	bubble.Test(t, func(t *testing.T) {
 		core := admin.New(routetable.New(), admin.Options{})
 		r := &router{t: t, table: core.Table(), node: forwarder.New(core, forwarder.Options{Name: "router"})}
-		r.m = New(r.node, core, Options{})
+		r.mesh = New(r.node, core, Options{})
 		defer r.stop()
 		play(t, r)
 	})
@@ -48,7 +48,7 @@ func simulate(t *testing.T, play func(t *testing.T, r *router)) {
 func (r *router) plugIn(name string) (*client, *mortalConn) {
 	near, far := net.Pipe()
 	host := &mortalConn{Conn: near}
-	r.m.start(host, func() { r.m.serve(newTCPTransport(host, &r.m.opts), nil) })
+	r.mesh.start(host, func() { r.mesh.serve(newTCPTransport(host, &r.mesh.opts), nil) })
 	c := &client{t: r.t, name: name, tr: newTCPTransport(far, &Options{MaxMessage: wire.MaxMessage}), got: make(chan []byte, 1<<10)}
 	go func() {
 		defer c.tr.end()
@@ -71,7 +71,7 @@ func (r *router) plugIn(name string) (*client, *mortalConn) {
 func (r *router) wantProblems(want string) {
 	r.t.Helper()
 	var all []string
-	for _, p := range r.m.Problems() {
+	for _, p := range r.mesh.Problems() {
 		all = append(all, p.Name+" is "+p.State)
 	}
 	if got := strings.Join(all, ", "); got != want {
@@ -101,7 +101,7 @@ func TestCallsAvoidAMuteExposerWhichKeepsItsConnectionAndName(t *testing.T) {
 		r.wantProblems("")
 		caller.call(busy, "m", "")
 		time.Sleep(2 * watchFor)
-		for range r.m.watched.Range {
+		for range r.mesh.watched.Range {
 			t.Error("an idle component is still judged")
 		}
 	})
@@ -131,7 +131,7 @@ func TestADeadSubscriberIsClosedAndLaterGetsWhatItMissed(t *testing.T) {
 			time.Sleep(time.Minute)
 			r.wantProblems("subscriber is silent")
 			time.Sleep(29 * time.Second)
-			if r.m.findSession("subscriber").connected.Load() {
+			if r.mesh.findSession("subscriber").connected.Load() {
 				t.Fatal("a dead connection outlasts 90 s")
 			}
 			subscriber, _ = r.plugIn("subscriber")
@@ -146,9 +146,9 @@ func TestADeadSubscriberIsClosedAndLaterGetsWhatItMissed(t *testing.T) {
 func TestAnOutageCoversAllTheTimeThatARouterWasMute(t *testing.T) {
 	simulate(t, func(t *testing.T, r *router) {
 		far, _ := r.plugIn("")
-		far.ask(&wire.Frame{Type: wire.Identity, Name: []byte("far"), Data: r.m.ports()})
-		np := r.m.native
-		np.addNeighbour(r.m.findSession("far"), newRouterID())
+		far.ask(&wire.Frame{Type: wire.Identity, Name: []byte("far"), Data: r.mesh.ports()})
+		np := r.mesh.native
+		np.addNeighbour(r.mesh.findSession("far"), newRouterID())
 		frozenAt := time.Now()
 		time.Sleep(5 * time.Minute)
 		r.wantProblems("far is silent")
@@ -173,7 +173,7 @@ func TestOnlyAnEndpointThatSpeaksIsAReplacement(t *testing.T) {
 	}
 	defer frozen.Close()
 	for scheme, address := range map[string]string{"ws://": other.ws, "tcp://": other.tcp} {
-		p := &peer{m: r.m, opts: PeerOptions{URL: scheme + frozen.Addr().String(), Failovers: []string{scheme + address}}}
+		p := &peer{mesh: r.mesh, opts: PeerOptions{URL: scheme + frozen.Addr().String(), Failovers: []string{scheme + address}}}
 		if got, _ := p.findReplacement(""); got != (endpoint{scheme + address, address}) {
 			t.Errorf("the replacement is %v, want %s", got, address)
 		}
@@ -189,18 +189,18 @@ func TestAConfiguredPeerThatIsDownIsAProblem(t *testing.T) {
 	near, far, line := startRouter(t, Options{}), startRouter(t, Options{}), tube.Lay(t)
 	awaitReason := func(text string) {
 		near.until("the problem says "+text, func() bool {
-			all := near.m.Problems()
+			all := near.mesh.Problems()
 			return len(all) == 1 && all[0].Name == "link" && strings.Contains(all[0].Reason, text)
 		})
 	}
 	squatter := far.component("link")
 	line.Lead(far.ws)
-	if err := near.m.Connect(PeerOptions{URL: "ws://" + line.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
+	if err := near.mesh.Connect(PeerOptions{URL: "ws://" + line.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
 		t.Fatal(err)
 	}
 	awaitReason("already connected")
 	squatter.close()
-	near.until("the link is up", func() bool { return len(near.m.Problems()) == 0 })
+	near.until("the link is up", func() bool { return len(near.mesh.Problems()) == 0 })
 	line.Shut(true)
 	awaitReason(line.Address())
 }

@@ -100,7 +100,7 @@ func (s *session) subscription(k subscriptionKey) *subscription {
 // subscription.
 func (sub *subscription) current() *subscription {
 	if sub.session.placeholder.Load() {
-		if s := sub.session.m.findSession(sub.session.name); s != nil {
+		if s := sub.session.mesh.findSession(sub.session.name); s != nil {
 			return s.subscription(sub.subscriptionKey)
 		}
 	}
@@ -187,8 +187,8 @@ func (s *session) beginPublishes() bool {
 // endPublishes writes the retention log and the ack log, and unlocks the session.
 func (s *session) endPublishes() {
 	s.trimScratch()
-	if s.m.retained != nil {
-		s.m.retained.Flush()
+	if s.mesh.retained != nil {
+		s.mesh.retained.Flush()
 		s.logPosition()
 	}
 	s.commitLog()
@@ -200,7 +200,7 @@ func (s *session) isBacklogged() bool {
 	tr := s.conn.transport
 	tr.Lock()
 	defer tr.Unlock()
-	return tr.Pending() >= s.m.opts.HardQueue
+	return tr.Pending() >= s.mesh.opts.HardQueue
 }
 
 // sendCopy sends one copy. keeps reports that the copy is settled later, by its ack. bad is the
@@ -240,12 +240,12 @@ func (sub *subscription) offer(
 	s := sub.session
 	e.sender = from.senderName()
 	wanted := from == nil && !cp.Message().Settled && sub.kind != toPattern // an AMQP sender waits for the ack
-	if from == s || (from != nil && (from.actsFor == s || !from.mayRelayTo(s))) || (s.m.hasPrivateTopics.Load() && !s.m.mayReceive(s, sub.name)) {
+	if from == s || (from != nil && (from.actsFor == s || !from.mayRelayTo(s))) || (s.mesh.hasPrivateTopics.Load() && !s.mesh.mayReceive(s, sub.name)) {
 		return false, nil, false
 	}
 	full = s.isQueueFull() || (s.conn != nil && s.isBacklogged())
 	admitted := from != nil && e.flags&wire.QoSMask != 0 // awaitSubscribers has found space
-	if !full && !admitted && s.m.mayOverflow(len(e.data)) && s.reactive {
+	if !full && !admitted && s.mesh.mayOverflow(len(e.data)) && s.reactive {
 		full = !s.fits(len(e.data))
 	}
 	if stamp != 0 && (full || s.replay != nil || s.wasReplayed(stamp)) &&
@@ -257,7 +257,7 @@ func (sub *subscription) offer(
 	}
 	switch {
 	case full:
-		s.m.count.dropped.Add(1)
+		s.mesh.count.dropped.Add(1)
 		return false, nil, true
 	case !sub.hasLostLink() && s.shouldSendLive(stamp, wanted):
 	case wanted && stamp == 0: // the publish is neither sent nor retained
@@ -281,7 +281,7 @@ func (sub *subscription) offer(
 // retainCopy returns the stamp of a copy, or 0 if its address is not a topic. It retains a message
 // from another protocol, and a publish that a route has redirected to another topic.
 func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *session) int64 {
-	log := sub.session.m.retained
+	log := sub.session.mesh.retained
 	switch {
 	case log == nil || !sub.isTopic:
 		return 0
@@ -309,11 +309,11 @@ func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *sessi
 // the zero id if the message has not been sent between members.
 func (sub *subscription) meshID(cp *forwarder.Copy) wire.ID {
 	stamp := cp.Message().Stamp()
-	if !sub.session.m.opts.InCluster || stamp == [16]byte{} {
+	if !sub.session.mesh.opts.InCluster || stamp == [16]byte{} {
 		return wire.ID{}
 	}
 	id, _ := wire.MakeID(foldStamp(stamp))
-	return sub.session.m.idForTopic(id, sub.name)
+	return sub.session.mesh.idForTopic(id, sub.name)
 }
 
 // redirectedFrame returns the frame to retain for a publish that a route redirected to another
@@ -322,7 +322,7 @@ func (sub *subscription) redirectedFrame(e *envelope, from *session) (f *wire.Fr
 	f = &wire.Frame{Type: wire.Publish, Flags: e.flags &^ wire.FlagReplayed, Name: []byte(sub.name), Data: e.appendPayload(nil)}
 	if e.hasID {
 		id, _ = wire.MakeID(e.id)
-		id = sub.session.m.idForTopic(id, sub.name)
+		id = sub.session.mesh.idForTopic(id, sub.name)
 	}
 	if from.nativeID.Load() != 0 && isRoutersOnly(f.Flags, id) {
 		f.Flags = 0
@@ -342,7 +342,7 @@ func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelop
 		f.Flags = e.flags
 		f.HasID = e.hasID
 		if from != nil && f.HasID && !e.isFor(sub.name) { // a route has redirected it
-			f.ID = sub.session.m.idForTopic(f.ID, sub.name)
+			f.ID = sub.session.mesh.idForTopic(f.ID, sub.name)
 		}
 	}
 	native := sub.session.nativeID.Load() != 0
@@ -357,7 +357,7 @@ func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelop
 		f.HasID = true
 	}
 	if native && from == nil {
-		f.ID = sub.session.m.idForTopic(serialID(cp), sub.name)
+		f.ID = sub.session.mesh.idForTopic(serialID(cp), sub.name)
 	}
 	if wanted {
 		f.Flags = wire.FlagQoS1
@@ -412,7 +412,7 @@ func (sub *subscription) appendPublish(b []byte, f *wire.Frame, e *envelope) []b
 		return e.appendPatternPayload(wire.AppendText(b, sub.pattern), sub.name)
 	}
 	if s := sub.session; s.isMember.Load() {
-		return e.appendPayload(wire.AppendText(b, s.m.withSender(sub.name, e.sender)))
+		return e.appendPayload(wire.AppendText(b, s.mesh.withSender(sub.name, e.sender)))
 	}
 	return e.appendPayload(wire.AppendText(b, sub.name))
 }

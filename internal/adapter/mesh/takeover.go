@@ -13,7 +13,7 @@ import (
 // unknown handover is routed to the brokers again, so a restart can duplicate a publish there but
 // never loses one.
 type takeovers struct {
-	m *Mesh
+	mesh *Mesh
 
 	// deciding is held while a native peer's publish with QoS is routed, since its handover may come by another link.
 	deciding sync.Mutex
@@ -88,7 +88,7 @@ func (x *takeovers) answerIfKnown(id wire.ID, answer handoverFrame, needsNone bo
 // The caller holds x.mu.
 func (x *takeovers) addAnswer(answer handoverFrame) {
 	x.answers = append(x.answers, answer)
-	signal(x.m.handoversDue)
+	signal(x.mesh.handoversDue)
 }
 
 func (x *takeovers) takeAnswers() (due []handoverFrame) {
@@ -103,7 +103,7 @@ func (x *takeovers) takeAnswers() (due []handoverFrame) {
 func (c *conn) deliverOnce(s *session, f *wire.Frame) ([]*forwarder.Receipt, error) {
 	receipts, err := c.deliverDurable(s, f)
 	if len(receipts) > 0 {
-		c.m.takeovers.begin(f.ID)
+		c.mesh.takeovers.begin(f.ID)
 	}
 	return receipts, err
 }
@@ -111,8 +111,8 @@ func (c *conn) deliverOnce(s *session, f *wire.Frame) ([]*forwarder.Receipt, err
 // takeHandover routes the publish in a handover if necessary, and answers the handover once the
 // publish is safe. While the outbox is full it sends no answer, so the handover is resent.
 func (c *conn) takeHandover(s *session, f *wire.Frame, answer handoverFrame) {
-	m := c.m
-	x := &c.m.takeovers
+	m := c.mesh
+	x := &c.mesh.takeovers
 	if x.answerIfKnown(f.ID, answer, false) || !c.awaitSubscribers(f) {
 		return
 	}
@@ -143,6 +143,6 @@ func (c *conn) repeatForBrokers(f *wire.Frame) ([]*forwarder.Receipt, error) {
 	if receipt == nil {
 		return nil, err
 	}
-	c.m.takeovers.begin(f.ID)
+	c.mesh.takeovers.begin(f.ID)
 	return []*forwarder.Receipt{receipt}, err
 }

@@ -76,18 +76,18 @@ func (np *nativePeers) updateTakers(fresh []linkstate.Advertisement, graph bool)
 		np.offered[id.Run] = true
 		offers = append(offers, o)
 	}
-	np.m.takers.Follow(offers)
-	signal(np.m.handoversDue)
+	np.mesh.takers.Follow(offers)
+	signal(np.mesh.handoversDue)
 }
 
 // nearestTakers returns the reachable takers, keyed by name. A cluster is represented by its
 // nearest member, and this router's own cluster is left out. The caller holds np.mu.
 func (np *nativePeers) nearestTakers() map[string]handover.Identity {
-	own, _, _ := strings.Cut(np.m.takerEntry(), " ")
+	own, _, _ := strings.Cut(np.mesh.takerEntry(), " ")
 	nearest := map[string]handover.Identity{}
-	paths := np.db.Paths()
+	paths := np.database.Paths()
 	for router, path := range paths {
-		name, label, _ := strings.Cut(np.db.TakerName(router), " ")
+		name, label, _ := strings.Cut(np.database.TakerName(router), " ")
 		if name == "" || name == own || np.adjacent[path.Via] == nil {
 			continue
 		}
@@ -103,7 +103,7 @@ func (np *nativePeers) nearestTakers() map[string]handover.Identity {
 }
 
 func (np *nativePeers) durableTopics(router uint64) (patterns []string) {
-	for key, v := range np.db.Entries(router) {
+	for key, v := range np.database.Entries(router) {
 		if key.Kind == linkstate.Durable && v.Alive {
 			patterns = append(patterns, key.Name)
 		}

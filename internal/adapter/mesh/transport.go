@@ -50,19 +50,19 @@ const tcpReadSize = 32 << 10
 
 // tcpTransport is a TCP or TLS connection that carries CBOR messages with length headers.
 type tcpTransport struct {
-	nc    net.Conn
-	watch *silence.Watch // belongs to the clock; nil until the peer is judged
+	netConn net.Conn
+	watch   *silence.Watch // belongs to the clock; nil until the peer is judged
 
 	// The reader owns these fields.
 	limit  int
 	skip   func(head []byte, text bool) bool
-	in     socket.Reader
+	reader socket.Reader
 	intake memory.Intake // charges in to the budget
 	used   int
 	token  amqpToken // set if the socket stays open for AMQP
 
 	sync.Mutex // guards the fields below
-	w          socket.Writer
+	writer     socket.Writer
 	pending    []byte
 	kept       []byte
 	writing    int          // the memory of the output being written
@@ -71,20 +71,20 @@ type tcpTransport struct {
 }
 
 func newTCPTransport(nc net.Conn, o *Options) *tcpTransport {
-	t := &tcpTransport{nc: nc, limit: o.MaxMessage}
-	t.in.Init(nc, tcpReadSize)
+	t := &tcpTransport{netConn: nc, limit: o.MaxMessage}
+	t.reader.Init(nc, tcpReadSize)
 	t.intake.Account = o.memory
 	t.meter.Account = o.memory
-	t.w.MaxSpare = websocket.MaxSpare
-	t.w.Init(nc, &t.Mutex, (*tcpSource)(t))
+	t.writer.MaxSpare = websocket.MaxSpare
+	t.writer.Init(nc, &t.Mutex, (*tcpSource)(t))
 	return t
 }
 
-func (t *tcpTransport) remote() net.Addr { return t.nc.RemoteAddr() }
+func (t *tcpTransport) remote() net.Addr { return t.netConn.RemoteAddr() }
 
-func (t *tcpTransport) NetConn() net.Conn { return t.nc }
+func (t *tcpTransport) NetConn() net.Conn { return t.netConn }
 
-func (t *tcpTransport) Waiting() (read uint32, isWaiting bool) { return t.in.Waiting() }
+func (t *tcpTransport) Waiting() (read uint32, isWaiting bool) { return t.reader.Waiting() }
 
 func (t *tcpTransport) SetMaxMessage(bytes int) { t.limit = bytes }
 
@@ -92,14 +92,14 @@ func (t *tcpTransport) SetMaxMessage(bytes int) { t.limit = bytes }
 func (t *tcpTransport) SetSkip(f func(head []byte, text bool) bool) { t.skip = f }
 
 func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
-	t.in.Use(t.used)
+	t.reader.Use(t.used)
 	t.used = 0
-	if t.in.Large() > 0 && (len(t.in.Bytes()) == 0 || t.intake.Account.Tight()) {
-		t.in.Shrink()
+	if t.reader.Large() > 0 && (len(t.reader.Bytes()) == 0 || t.intake.Account.Tight()) {
+		t.reader.Shrink()
 	}
-	t.intake.Finish(t.in.Large())
+	t.intake.Finish(t.reader.Large())
 	for {
-		b := t.in.Bytes()
+		b := t.reader.Bytes()
 		size, n, ok, err := wire.ParseTCPHeader(b, t.limit)
 		if err != nil {
 			if err := t.skipMessage(err); err != nil {
@@ -120,27 +120,27 @@ func (t *tcpTransport) next() (data []byte, text, more bool, err error) {
 // skipMessage discards a message whose header was refused, if its only fault is its size and t.skip
 // agrees.
 func (t *tcpTransport) skipMessage(refusal error) error {
-	size, n, _, err := wire.ParseTCPHeader(t.in.Bytes(), websocket.MaxSkipped)
+	size, n, _, err := wire.ParseTCPHeader(t.reader.Bytes(), websocket.MaxSkipped)
 	if err != nil || t.skip == nil {
 		return refusal
 	}
 	need := size + min(n, websocket.HeadBytes)
-	for len(t.in.Bytes()) < need {
+	for len(t.reader.Bytes()) < need {
 		if got, err := t.fill(need); got == 0 {
 			return t.failed(err)
 		}
 	}
-	if !t.skip(t.in.Bytes()[size:need], false) {
+	if !t.skip(t.reader.Bytes()[size:need], false) {
 		return refusal
 	}
 	for left := size + n; left > 0; {
-		if len(t.in.Bytes()) == 0 {
+		if len(t.reader.Bytes()) == 0 {
 			if got, err := t.fill(1); got == 0 {
 				return t.failed(err)
 			}
 		}
-		part := min(left, len(t.in.Bytes()))
-		t.in.Use(part)
+		part := min(left, len(t.reader.Bytes()))
+		t.reader.Use(part)
 		left -= part
 	}
 	return nil
@@ -151,12 +151,12 @@ func (t *tcpTransport) fill(need int) (int, error) {
 	if !t.intake.Await(need, t.isAborted) {
 		return 0, errClosed
 	}
-	t.in.Room(need)
-	t.intake.Set(t.in.Large())
+	t.reader.Room(need)
+	t.intake.Set(t.reader.Large())
 	if need > memory.Light {
-		return t.in.FillFor(need)
+		return t.reader.FillFor(need)
 	}
-	return t.in.Fill()
+	return t.reader.Fill()
 }
 
 func (t *tcpTransport) isAborted() bool {
@@ -167,7 +167,7 @@ func (t *tcpTransport) isAborted() bool {
 
 // another reports whether a complete message is buffered.
 func (t *tcpTransport) another() bool {
-	b := t.in.Bytes()[t.used:]
+	b := t.reader.Bytes()[t.used:]
 	size, n, ok, err := wire.ParseTCPHeader(b, t.limit)
 	return err != nil || (ok && len(b) >= size+n)
 }
@@ -178,7 +178,7 @@ func (t *tcpTransport) failed(err error) error {
 	switch {
 	case t.cause != nil:
 		return t.cause
-	case (err == nil || errors.Is(err, io.EOF)) && len(t.in.Bytes()) > 0:
+	case (err == nil || errors.Is(err, io.EOF)) && len(t.reader.Bytes()) > 0:
 		return io.ErrUnexpectedEOF
 	case err == nil:
 		return io.EOF
@@ -195,7 +195,7 @@ func (t *tcpTransport) append(_ bool, message []byte) {
 	t.meter.Set(t.Held())
 }
 
-func (t *tcpTransport) Flush()       { t.w.Flush() }
+func (t *tcpTransport) Flush()       { t.writer.Flush() }
 func (t *tcpTransport) Pending() int { return len(t.pending) }
 func (t *tcpTransport) Held() int    { return memory.SizeOf(t.pending) + t.writing }
 
@@ -209,7 +209,7 @@ func (t *tcpTransport) abort(err error) {
 	if t.cause == nil {
 		t.cause = err
 	}
-	t.nc.SetReadDeadline(time.Unix(1, 0))
+	t.netConn.SetReadDeadline(time.Unix(1, 0))
 }
 
 const closeWait = 2 * time.Second // limits the wait for the last write
@@ -217,21 +217,21 @@ const closeWait = 2 * time.Second // limits the wait for the last write
 func (t *tcpTransport) close(int, string) {
 	t.Lock()
 	defer t.Unlock()
-	t.w.Flush()
+	t.writer.Flush()
 	t.abort(errClosed)
 }
 
 func (t *tcpTransport) end() {
 	t.Lock()
-	t.w.Flush()
-	t.w.Stop()
+	t.writer.Flush()
+	t.writer.Stop()
 	t.Unlock()
-	t.nc.SetWriteDeadline(time.Now().Add(closeWait))
-	t.w.Wait()
+	t.netConn.SetWriteDeadline(time.Now().Add(closeWait))
+	t.writer.Wait()
 	if t.token == (amqpToken{}) {
-		t.nc.Close()
+		t.netConn.Close()
 	}
-	t.in.Free()
+	t.reader.Free()
 	t.intake.Finish(0)
 	t.Lock()
 	t.pending = nil

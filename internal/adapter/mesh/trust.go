@@ -7,7 +7,7 @@ import (
 )
 
 // isLocal reports whether the peer is a program on this machine, by the node's current policy.
-func (c *conn) isLocal() bool { return c.m.node.Trust().Local(c.arrival) }
+func (c *conn) isLocal() bool { return c.mesh.node.Trust().Local(c.arrival) }
 
 // acceptedWebSocket is a transport that remembers what its handshake showed.
 type acceptedWebSocket struct {
@@ -34,7 +34,7 @@ func httpArrival(r *http.Request) trust.Peer {
 
 // Authenticates reports whether a request carries the secret of a component.
 func (g *gateway) Authenticates(r *http.Request) bool {
-	_, attested, _ := g.m.authenticate(r.Header.Get("Authorization"))
+	_, attested, _ := g.mesh.authenticate(r.Header.Get("Authorization"))
 	return attested
 }
 
@@ -42,7 +42,7 @@ func (g *gateway) Authenticates(r *http.Request) bool {
 // answers their preflight requests. It reports whether it has answered the request.
 func (g *gateway) handleCORS(w http.ResponseWriter, r *http.Request) (answered bool) {
 	h := w.Header()
-	origins := trust.Origins(g.m.opts.Origins)
+	origins := trust.Origins(g.mesh.opts.Origins)
 	origin := r.Header.Get("Origin")
 	h.Set("Vary", "Origin, Sec-Fetch-Site")
 	if err := origins.CheckFetch(r); err != nil {

@@ -65,7 +65,7 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 	url, conns := upstream(t)
 	r := startRouter(t, Options{})
 	local := r.component("local", "mine")
-	if err := r.m.Connect(PeerOptions{URL: url, As: "us", Period: 10 * time.Millisecond}); err != nil {
+	if err := r.mesh.Connect(PeerOptions{URL: url, As: "us", Period: 10 * time.Millisecond}); err != nil {
 		t.Fatal(err)
 	}
 	for round := range 2 {
@@ -111,7 +111,7 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		local.admin("x", "subscribe")
 		f = up.next()
 		cmd, err = parseCommand(f.Data)
-		if err != nil || *cmd.Cmd != "subscribe" || cmd.LookBack == nil || !slices.Equal(cmd.Marks, []routerMark{{low: r.m.floodMark}}) || !slices.Equal(cmd.Touched, []string{"us"}) {
+		if err != nil || *cmd.Cmd != "subscribe" || cmd.LookBack == nil || !slices.Equal(cmd.Marks, []routerMark{{low: r.mesh.floodMark}}) || !slices.Equal(cmd.Touched, []string{"us"}) {
 			t.Errorf("got %+v, %v", cmd, err)
 		}
 		if !strings.Contains(string(f.Data), "\x1b") {
@@ -139,8 +139,8 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 		if passed != 1 {
 			t.Errorf("a command that came twice is passed on %d times", passed)
 		}
-		if r.m.Counters()["meshFloodedTwice"] < 2 {
-			t.Errorf("counters: %v", r.m.Counters())
+		if r.mesh.Counters()["meshFloodedTwice"] < 2 {
+			t.Errorf("counters: %v", r.mesh.Counters())
 		}
 		local.admin("x", "unsubscribe")
 		if cmd, _ := parseCommand(up.next().Data); cmd.Cmd == nil || *cmd.Cmd != "unsubscribe" {
@@ -154,7 +154,7 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 func TestCommandsOvertakeSetup(t *testing.T) {
 	url, conns := upstream(t)
 	r := startRouter(t, Options{})
-	if err := r.m.Connect(PeerOptions{URL: url, As: "us"}); err != nil {
+	if err := r.mesh.Connect(PeerOptions{URL: url, As: "us"}); err != nil {
 		t.Fatal(err)
 	}
 	up := <-conns
@@ -177,7 +177,7 @@ func TestUpstreamThatRefuses(t *testing.T) {
 	url, conns := upstream(t)
 	r := startRouter(t, Options{})
 	k := provers(t)["ecdsa"]
-	if err := r.m.Connect(PeerOptions{URL: url, As: "us", Period: 10 * time.Millisecond, Key: k.key}); err != nil {
+	if err := r.mesh.Connect(PeerOptions{URL: url, As: "us", Period: 10 * time.Millisecond, Key: k.key}); err != nil {
 		t.Fatal(err)
 	}
 	up := <-conns
@@ -203,7 +203,7 @@ func TestUpstreamThatRefuses(t *testing.T) {
 func TestPeersThatCannotBe(t *testing.T) {
 	r := startRouter(t, Options{})
 	for _, o := range []PeerOptions{{URL: "ws://h", As: ""}, {URL: "http://h", As: "a"}, {URL: "ws://", As: "a"}, {URL: "ws://u@h", As: "a"}, {URL: "ws://h", As: "a", Failovers: []string{"x"}}, {URL: "ws://h", As: "123"}} {
-		if err := r.m.Connect(o); err == nil {
+		if err := r.mesh.Connect(o); err == nil {
 			t.Errorf("%+v is connected to", o)
 		}
 	}
@@ -214,12 +214,12 @@ func TestFailover(t *testing.T) {
 	first := startRouter(t, Options{Name: "first"})
 	second := startRouter(t, Options{Name: "second"})
 	us := startRouter(t, Options{Name: "us"})
-	if err := us.m.Connect(PeerOptions{URL: "ws://" + first.ws, As: "us", Failovers: []string{"ws://" + second.ws}, Period: 10 * time.Millisecond}); err != nil {
+	if err := us.mesh.Connect(PeerOptions{URL: "ws://" + first.ws, As: "us", Failovers: []string{"ws://" + second.ws}, Period: 10 * time.Millisecond}); err != nil {
 		t.Fatal(err)
 	}
 	there := func(r *router) func() bool {
 		return func() bool {
-			s := r.m.findSession("us")
+			s := r.mesh.findSession("us")
 			return s != nil && s.connected.Load() && s.nativeID.Load() != 0
 		}
 	}
@@ -234,10 +234,10 @@ func TestFailover(t *testing.T) {
 	guest.publish()
 
 	again := startRouter(t, Options{Name: "first"})
-	if _, err := again.m.Listen(ListenOptions{Address: address, WebSocket: true}); err != nil {
+	if _, err := again.mesh.Listen(ListenOptions{Address: address, WebSocket: true}); err != nil {
 		t.Skipf("the port is somebody else's by now: %v", err)
 	}
-	second.m.findSession("us").currentConn().transport.Abort(errClosed)
+	second.mesh.findSession("us").currentConn().transport.Abort(errClosed)
 	again.until("we are back", there(again))
 	if _, over := guest.barrier(); !over {
 		t.Error("our guests are kept")
@@ -250,7 +250,7 @@ func TestUpstreamThatChallengesFirst(t *testing.T) {
 	url, conns := upstream(t)
 	r := startRouter(t, Options{})
 	r.component("local", "mine")
-	if err := r.m.Connect(PeerOptions{URL: url, As: "us", Period: 10 * time.Millisecond, Secret: "s3"}); err != nil {
+	if err := r.mesh.Connect(PeerOptions{URL: url, As: "us", Period: 10 * time.Millisecond, Secret: "s3"}); err != nil {
 		t.Fatal(err)
 	}
 	for round := range byte(3) {
@@ -290,7 +290,7 @@ func TestLinkWithAProof(t *testing.T) {
 			}
 			hub, us := startRouter(t, Options{Name: "hub", Authenticated: true, Keys: keys}), startRouter(t, Options{Name: "us"})
 			url := map[string]string{"ws": "ws://" + hub.ws, "tcp": "tcp://" + hub.tcp}[scheme]
-			if err := us.m.Connect(PeerOptions{URL: url, As: "us", Period: 10 * time.Millisecond, Secret: "s3"}); err != nil {
+			if err := us.mesh.Connect(PeerOptions{URL: url, As: "us", Period: 10 * time.Millisecond, Secret: "s3"}); err != nil {
 				t.Fatal(err)
 			}
 			for round := range byte(3) {
@@ -310,8 +310,8 @@ func TestLinkWithAProof(t *testing.T) {
 				}
 				alice.close()
 				bob.close()
-				hub.m.findSession("us").currentConn().transport.Abort(errClosed)
-				us.until("it has gone", func() bool { s := us.m.findSession("us"); return s.nativeID.Load() == 0 })
+				hub.mesh.findSession("us").currentConn().transport.Abort(errClosed)
+				us.until("it has gone", func() bool { s := us.mesh.findSession("us"); return s.nativeID.Load() == 0 })
 			}
 		})
 	}

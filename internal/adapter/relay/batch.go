@@ -93,8 +93,8 @@ type answer struct {
 
 // settled is the result of an op that came from another protocol.
 type settled struct {
-	f      func(code)
-	result code
+	callback func(code)
+	result   code
 }
 
 var answerLists = sync.Pool{New: func() any { return &answerList{} }}
@@ -144,7 +144,7 @@ func (c *Conn) note(w *waiting, reason code) {
 
 // batch collects the connections that must be flushed once no lock is held.
 type batch struct {
-	b      *Broker
+	broker *Broker
 	own    answerList // answers to ops that were never queued
 	dirty  []*Conn    // connections that have output
 	done   int        // how many of dirty have been flushed
@@ -155,7 +155,7 @@ var batches = sync.Pool{New: func() any { return &batch{} }}
 
 func (b *Broker) newBatch() *batch {
 	x := batches.Get().(*batch)
-	x.b = b
+	x.broker = b
 	return x
 }
 
@@ -185,7 +185,7 @@ func (b *batch) run() {
 	clear(b.dirty)
 	b.dirty = b.dirty[:0]
 	b.done = 0
-	b.b.stats.add(&b.counts)
+	b.broker.stats.add(&b.counts)
 }
 
 // bring delivers answers to their connections. Consecutive answers for one connection share a
@@ -203,9 +203,9 @@ func (b *batch) bring(x *answerList) {
 		i = j
 	}
 	for i := range x.settles {
-		x.settles[i].f(x.settles[i].result)
+		x.settles[i].callback(x.settles[i].result)
 	}
-	b.b.stats.add(&x.counts)
+	b.broker.stats.add(&x.counts)
 }
 
 // answered queues answers on their connection as one message, and reports whether it needs a flush.
@@ -259,6 +259,6 @@ func (c *Conn) unlock(b *batch) {
 	}
 	c.mu.Unlock()
 	if late {
-		c.b.watch(c)
+		c.broker.watch(c)
 	}
 }

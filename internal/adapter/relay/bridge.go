@@ -26,9 +26,9 @@ import (
 // The data of each response part is sent as a message to the request's reply-to, with the request's
 // correlation-id or else its message-id.
 type bridge struct {
-	b    *Broker
-	node *forwarder.Node
-	next atomic.Uint64
+	broker *Broker
+	node   *forwarder.Node
+	next   atomic.Uint64
 
 	mu      sync.Mutex // guards the fields below; a leaf lock
 	ends    map[string]*Conn
@@ -53,14 +53,14 @@ const (
 
 // Bridge lets the node's messages reach relay topics. Call it before either accepts connections.
 func (b *Broker) Bridge(n *forwarder.Node) {
-	x := &bridge{b: b, node: n, ends: map[string]*Conn{}, replies: map[string]reply{}}
+	x := &bridge{broker: b, node: n, ends: map[string]*Conn{}, replies: map[string]reply{}}
 	b.bridge.Store(x)
 	n.Handle("relay-conn", x)
 }
 
 // Outlet returns the outlet to a connection, for the topic in the relay: address that led there.
 func (x *bridge) Outlet(hop *routetable.Hop, _ *routetable.Route, name string) forwarder.Outlet {
-	c := x.b.named(hop.Name)
+	c := x.broker.named(hop.Name)
 	if c == nil {
 		return nil
 	}
@@ -69,8 +69,8 @@ func (x *bridge) Outlet(hop *routetable.Hop, _ *routetable.Route, name string) f
 		return nil // no topic, or a topic of another domain
 	}
 	p := newPlan(c.domain, topic, appendText(nil, topic))
-	p.from = append(x.b.mint.issue([]byte(`,"from":"`), x.end(c.domain).serial, c.domain, topic), '"')
-	return &outlet{x: x, c: c, plan: p}
+	p.from = append(x.broker.mint.issue([]byte(`,"from":"`), x.end(c.domain).serial, c.domain, topic), '"')
+	return &outlet{bridge: x, conn: c, plan: p}
 }
 
 // end returns the stand-in connection that represents all other protocols in a domain.
@@ -79,7 +79,7 @@ func (x *bridge) end(domain string) *Conn {
 	defer x.mu.Unlock()
 	c := x.ends[domain]
 	if c == nil {
-		c = &Conn{b: x.b, serial: x.b.serial.Add(1), domain: domain, bridge: x, over: true}
+		c = &Conn{broker: x.broker, serial: x.broker.serial.Add(1), domain: domain, bridge: x, over: true}
 		x.ends[domain] = c
 	}
 	return c
@@ -98,37 +98,37 @@ func (x *bridge) numbered(serial uint64) *Conn {
 
 // outlet delivers messages to one connection on one topic.
 type outlet struct {
-	x    *bridge
-	c    *Conn
-	plan *plan
-	busy atomic.Int64
+	bridge *bridge
+	conn   *Conn
+	plan   *plan
+	busy   atomic.Int64
 }
 
-func (o *outlet) Present() bool { return !o.c.gone.Load() && !o.c.isAvoided.Load() }
+func (o *outlet) Present() bool { return !o.conn.gone.Load() && !o.conn.isAvoided.Load() }
 func (o *outlet) Busy() int     { return int(o.busy.Load()) }
 
 // Deliver queues messages for the connection.
 func (o *outlet) Deliver(list []*forwarder.Copy) (taken int, err error) {
-	b := o.x.b.newBatch()
+	b := o.bridge.broker.newBatch()
 	defer b.free()
 	for _, cp := range list {
-		if o.c.gone.Load() {
+		if o.conn.gone.Load() {
 			err = forwarder.ErrGone
 			break
 		}
 		o.deliver(cp)
 		taken++
 	}
-	b.write(o.c)
+	b.write(o.conn)
 	b.run()
 	return taken, err
 }
 
 // deliver queues a message, or settles it.
 func (o *outlet) deliver(cp *forwarder.Copy) {
-	id := fmt.Sprintf("amqp-%d", o.x.next.Add(1))
+	id := fmt.Sprintf("amqp-%d", o.bridge.next.Add(1))
 	m := op{kind: kindHead, topic: appendText(nil, o.plan.topic), id: appendText(nil, id), done: []byte("true")}
-	r, err := m.read(cp.Message().Payload, o.x.b.o.MaxData)
+	r, err := m.read(cp.Message().Payload, o.bridge.broker.options.MaxData)
 	if err != nil {
 		cp.Settle(forwarder.Outcome{Kind: wire.Rejected, State: &wire.State{
 			Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondNotAllowed, Description: "the relay takes JSON: " + err.Error()},
@@ -136,7 +136,7 @@ func (o *outlet) deliver(cp *forwarder.Copy) {
 		return
 	}
 	r.address = o.plan.address
-	if r.to != "" && !o.x.expect(id, r) {
+	if r.to != "" && !o.bridge.expect(id, r) {
 		cp.Settle(forwarder.Outcome{Kind: wire.Released})
 		return
 	}
@@ -147,12 +147,12 @@ func (o *outlet) deliver(cp *forwarder.Copy) {
 			cp.Settle(forwarder.Outcome{Kind: wire.Accepted})
 			return
 		}
-		o.x.take(id)
+		o.bridge.take(id)
 		cp.Settle(forwarder.Outcome{Kind: wire.Released})
 	}
-	_, reason, told, _ := o.c.queue(nil, &m, o.plan)
+	_, reason, told, _ := o.conn.queue(nil, &m, o.plan)
 	if told {
-		o.x.b.roles.check(o.c, o.plan.address)
+		o.bridge.broker.roles.check(o.conn, o.plan.address)
 	}
 	if reason != codeNone {
 		m.settle(reason)

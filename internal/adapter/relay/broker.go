@@ -68,7 +68,7 @@ type Broker struct {
 	// Set at construction, never changed.
 	core    *admin.Core
 	table   *routetable.Table
-	o       Options
+	options Options
 	log     *slog.Logger
 	mint    *mint
 	prefix  string // random prefix of connection names, so that they differ between processes
@@ -99,7 +99,7 @@ type Broker struct {
 // New returns a broker that uses the table behind core. Call Stop to end it.
 func New(core *admin.Core, o Options) *Broker {
 	o = o.withDefaults()
-	b := &Broker{core: core, table: core.Table(), o: o, log: o.Log, mint: newMint(), conns: map[uint64]*Conn{}}
+	b := &Broker{core: core, table: core.Table(), options: o, log: o.Log, mint: newMint(), conns: map[uint64]*Conn{}}
 	var tag [3]byte
 	rand.Read(tag[:])
 	b.prefix = hex.EncodeToString(tag[:]) + "-"
@@ -118,7 +118,7 @@ func New(core *admin.Core, o Options) *Broker {
 
 // clock updates b.now, and expires queued ops and unanswered bridge requests.
 func (b *Broker) clock(ctx context.Context) {
-	t := time.NewTicker(max(min(250*time.Millisecond, b.o.Busy/8), time.Millisecond))
+	t := time.NewTicker(max(min(250*time.Millisecond, b.options.Busy/8), time.Millisecond))
 	defer t.Stop()
 	for {
 		select {
@@ -126,7 +126,7 @@ func (b *Broker) clock(ctx context.Context) {
 			return
 		case now := <-t.C:
 			b.now.Store(now.UnixNano())
-			b.expire(now.Add(-b.o.Busy).UnixNano())
+			b.expire(now.Add(-b.options.Busy).UnixNano())
 			if x := b.bridge.Load(); x != nil {
 				x.forget(now.Add(-maxReplyWait))
 			}
@@ -187,8 +187,8 @@ func (c *Conn) withdrawUnserved(key *Key) {
 			continue
 		}
 		pattern, _ := routetable.QuotePattern(address)
-		if _, err := c.b.core.Do(c.caller, admin.Unsubscribe{Origin: c.origin, Pattern: pattern, Address: c.address}); err != nil {
-			c.b.log.Error("failed to remove a route", "origin", c.origin, "error", err)
+		if _, err := c.broker.core.Do(c.caller, admin.Unsubscribe{Origin: c.origin, Pattern: pattern, Address: c.address}); err != nil {
+			c.broker.log.Error("failed to remove a route", "origin", c.origin, "error", err)
 		}
 	}
 }
@@ -205,7 +205,7 @@ func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, text, status)
 		return
 	}
-	nc, already := websocket.Gate{Origins: b.o.Origins, Speaks: "the relay"}.Upgrade(w, r)
+	nc, already := websocket.Gate{Origins: b.options.Origins, Speaks: "the relay"}.Upgrade(w, r)
 	if nc == nil {
 		b.stats.refused.Add(1)
 		return
@@ -237,7 +237,7 @@ func (b *Broker) admit(domain, token string) (key *Key, status int, text string)
 	}
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.stopping || len(b.conns) >= b.o.Connections {
+	if b.stopping || len(b.conns) >= b.options.Connections {
 		return nil, http.StatusServiceUnavailable, "too many connections, or the router is shutting down: try again later"
 	}
 	return key, 0, ""
@@ -264,7 +264,7 @@ func (b *Broker) start(nc net.Conn, already []byte, key *Key, secure bool) {
 // stopping.
 func (b *Broker) newConn(nc net.Conn, already []byte, key *Key, secure bool) *Conn {
 	c := &Conn{
-		b: b, serial: b.serial.Add(1), domain: key.Domain, key: key.Name, hash: key.hash, remote: nc.RemoteAddr().String(), secure: secure,
+		broker: b, serial: b.serial.Add(1), domain: key.Domain, key: key.Name, hash: key.hash, remote: nc.RemoteAddr().String(), secure: secure,
 		since: time.Now(), room: make(chan struct{}, 1), toldGeneration: 1,
 	}
 	name := b.prefix + strconv.FormatUint(c.serial, 10)
@@ -272,10 +272,10 @@ func (b *Broker) newConn(nc net.Conn, already []byte, key *Key, secure bool) *Co
 	c.origin = "relay:" + name
 	c.caller = admin.Caller{Remote: c.remote, Via: "relay"}
 	c.sendQueue.layered = secure
-	c.meter.Account = b.o.Memory
+	c.meter.Account = b.options.Memory
 	c.ws = websocket.New(nc, already, false, websocket.Options{
-		MaxMessage: b.o.MaxMessage, PingEvery: b.o.PingEvery, PongWait: 2 * b.o.PingEvery, Mutex: &c.mu, Line: c, Release: c.release, Aborted: c.aborted,
-		Memory: b.o.Memory,
+		MaxMessage: b.options.MaxMessage, PingEvery: b.options.PingEvery, PongWait: 2 * b.options.PingEvery, Mutex: &c.mu, Line: c, Release: c.release, Aborted: c.aborted,
+		Memory: b.options.Memory,
 	})
 	b.mu.Lock()
 	if b.stopping {

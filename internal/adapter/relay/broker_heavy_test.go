@@ -11,7 +11,7 @@ import (
 
 // flood has a peer ask for answers that it does not read, until it is not read any more. The peer's own error comes at the end.
 func (p *testPeer) flood(conn *Conn, ops int) (sent chan error) {
-	p.h.Helper()
+	p.harness.Helper()
 	sent = make(chan error, 1)
 	list := strings.TrimSuffix(strings.Repeat(`{"op":"unserve","topic":"t","ref":"0123456789"},`, 100), ",")
 	frame := masked("[" + list + "]")
@@ -33,7 +33,7 @@ func TestAClientThatReadsNothing(t *testing.T) {
 	h := newHarness(t, Options{})
 	c := h.dial("full")
 	const n = 200_000
-	conn := h.b.all()[0]
+	conn := h.broker.all()[0]
 	sent := c.flood(conn, n)
 	conn.mu.Lock()
 	if own := conn.sendQueue.own(); own < maxOwnBytes || own > maxOwnBytes+100<<10 {
@@ -63,7 +63,7 @@ func TestAPeerThatIsNotReadFreesItsTopics(t *testing.T) {
 			a := h.dial("full")
 			a.send(serveOf("kept"))
 			a.expect(servedAs("kept", "active"))
-			conn := h.b.all()[0]
+			conn := h.broker.all()[0]
 			sent := a.flood(conn, 1_000_000)
 			of.end(a)
 			for deadline := time.Now().Add(20 * time.Second); h.table.Snapshot().Len() > 0 && time.Now().Before(deadline); {

@@ -25,8 +25,8 @@ func roleIs(topic, role string) string {
 }
 
 // address gives the relay-conn: address of the n-th connection that is open.
-func (h *harness) address(n int) string { return h.b.all()[n].address }
-func (h *harness) origin(n int) string  { return h.b.all()[n].origin }
+func (h *harness) address(n int) string { return h.broker.all()[n].address }
+func (h *harness) origin(n int) string  { return h.broker.all()[n].origin }
 
 func TestWhoComesIn(t *testing.T) {
 	h := newHarness(t, Options{})
@@ -50,7 +50,7 @@ func TestWhoComesIn(t *testing.T) {
 			t.Errorf("%s: %d %s, want %d", path, got, text, want)
 		}
 	}
-	h.b.SetKeys(nil)
+	h.broker.SetKeys(nil)
 	if got, text := get("/api/acme/relay/connect?token=full"); got != 404 || !strings.Contains(text, "relay: {keys: FILE}") || !strings.Contains(text, "--relay-keys") {
 		t.Errorf("without keys: %d %s", got, text)
 	}
@@ -240,7 +240,7 @@ func TestFault(t *testing.T) {
 	if text := log.String(); strings.Contains(text, "secret") || !strings.Contains(text, "kind=string") {
 		t.Errorf("the log:\n%s", text)
 	}
-	if n := h.b.Stats().Faults; n != 1 {
+	if n := h.broker.Stats().Faults; n != 1 {
 		t.Errorf("%d faults", n)
 	}
 }
@@ -326,9 +326,9 @@ func TestRolesUnderEdits(t *testing.T) {
 	for i, p := range all {
 		p.send(`[{"op":"unserve","topic":"end","ref":"end"}]`)
 		p.follow(&believes[i], `"ref":"end"`)
-		c := h.b.all()[i]
+		c := h.broker.all()[i]
 		var room []routetable.Group
-		is := h.b.roleOf(h.table.Snapshot(), c, "relay:acme/t", "relay:acme/t", &room).String()
+		is := h.broker.roleOf(h.table.Snapshot(), c, "relay:acme/t", "relay:acme/t", &room).String()
 		if believes[i] == "" {
 			believes[i] = "none"
 		}
@@ -349,7 +349,7 @@ func (p *testPeer) follow(believes *string, mark string) {
 	for {
 		_, m, err := p.frame()
 		if err != nil {
-			p.h.Error(err)
+			p.harness.Error(err)
 			return
 		}
 		for part := range strings.SplitSeq(string(m), "},{") {
@@ -414,7 +414,7 @@ func TestNoRequestComesBehindTheReplyToAnUnserve(t *testing.T) {
 	next.send(serveOf("t"))
 	next.expect(servedAs("t", "standby"))
 	h.settled()
-	server := h.b.all()[0]
+	server := h.broker.all()[0]
 
 	editing, edited := make(chan struct{}), make(chan struct{})
 	defer h.table.OnChange(func(ch routetable.Change) { // holds up all edits behind that of x
@@ -479,7 +479,7 @@ func TestARoleThatChangesDuringAServe(t *testing.T) {
 	a, b, c := h.dial("server"), h.bare("server"), h.dial("client")
 	a.send(serveOf("t"))
 	a.expect(servedAs("t", "active"))
-	w := newWork(h.b)
+	w := newWork(h.broker)
 	defer w.free()
 	o := op{kind: kindServe, topic: []byte(`"t"`)}
 	b.do(w, &o)
@@ -572,7 +572,7 @@ func TestWhatIsOnItsWayWhenOneEnds(t *testing.T) {
 	s.send(serveOf("t"))
 	s.expect(servedAs("t", "active"))
 	part := strings.Repeat("x", 64<<10)
-	server := h.b.all()[0]
+	server := h.broker.all()[0]
 	waits := func() (n int) {
 		server.mu.Lock()
 		defer server.mu.Unlock()

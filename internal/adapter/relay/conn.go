@@ -23,7 +23,7 @@ const (
 // Conn is a connection. One goroutine, run, reads it.
 type Conn struct {
 	// Set at construction, never changed.
-	b       *Broker
+	broker  *Broker
 	serial  uint64
 	domain  string
 	key     string // the key's name
@@ -96,7 +96,7 @@ func (c *Conn) release() {
 		c.unlock(nil)
 		return
 	}
-	b := c.b.newBatch()
+	b := c.broker.newBatch()
 	c.unlock(b)
 	b.run()
 	b.free()
@@ -126,7 +126,7 @@ func (c *Conn) run() {
 			continue
 		}
 		if w == nil {
-			w = newWork(c.b)
+			w = newWork(c.broker)
 		}
 		if err = c.takeSafely(w, m); err != nil {
 			break
@@ -161,8 +161,8 @@ var errFault = errors.New("internal error")
 func (c *Conn) takeSafely(w *work, m websocket.Message) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			c.b.stats.faults.Add(1)
-			c.b.log.Error("relay connection closed by an internal error", "connection", c.name(), "kind", fmt.Sprintf("%T", p))
+			c.broker.stats.faults.Add(1)
+			c.broker.log.Error("relay connection closed by an internal error", "connection", c.name(), "kind", fmt.Sprintf("%T", p))
 			err = errFault
 		}
 	}()
@@ -221,7 +221,7 @@ func (c *Conn) waitForRoom() {
 // bytes, and when the connection ends. No pings are sent meanwhile, so a peer that reads none of
 // its answers is disconnected like a peer that ignores pings.
 func (c *Conn) awaitRoom() {
-	long := 3 * c.b.o.PingEvery
+	long := 3 * c.broker.options.PingEvery
 	if c.stall == nil {
 		c.stall = time.NewTimer(long)
 	}
@@ -255,7 +255,7 @@ func (c *Conn) answersWait() (took uint64, tooMuch bool) {
 
 // ownLimit returns how many bytes of answers the peer may leave unread before the reader pauses.
 func (c *Conn) ownLimit() int {
-	if c.b.o.Memory.Tight() {
+	if c.broker.options.Memory.Tight() {
 		return memory.Light
 	}
 	return maxOwnBytes
@@ -290,11 +290,11 @@ func (c *Conn) signalRoom() {
 // end cleans up a connection. It withdraws its routes, and fails the ops in its send queue.
 func (c *Conn) end(err error) {
 	c.gone.Store(true)
-	c.b.remove(c)
-	if _, err := c.b.core.Do(c.caller, admin.Withdraw{Origin: c.origin}); err != nil {
-		c.b.log.Error("failed to remove the routes of a relay connection", "connection", c.name(), "error", err)
+	c.broker.remove(c)
+	if _, err := c.broker.core.Do(c.caller, admin.Withdraw{Origin: c.origin}); err != nil {
+		c.broker.log.Error("failed to remove the routes of a relay connection", "connection", c.name(), "error", err)
 	}
-	b := c.b.newBatch()
+	b := c.broker.newBatch()
 	c.mu.Lock()
 	c.ws.Flush() // Another goroutine may have queued answers, and not yet written them.
 	c.over = true
@@ -321,14 +321,14 @@ func (c *Conn) end(err error) {
 	c.plans = nil
 	c.returns = nil
 	c.unfinished = nil
-	c.b.dropFrom(c)
+	c.broker.dropFrom(c)
 	for _, t := range topics {
-		c.b.roles.left(t)
+		c.broker.roles.left(t)
 	}
 	if code == 0 && errors.Is(err, errFault) {
 		code = websocket.InternalFail
 	}
-	c.b.log.Info("relay connection ended", "connection", c.name(), "reason", reasonOf(err), "since", time.Since(c.since).Round(time.Millisecond))
+	c.broker.log.Info("relay connection ended", "connection", c.name(), "reason", reasonOf(err), "since", time.Since(c.since).Round(time.Millisecond))
 	c.ws.End(code, "")
 }
 
@@ -362,7 +362,7 @@ func (c *Conn) close(code int, text string) {
 // expire answers the ops that were queued at or before the given time with busy. It reports whether
 // any ops are still queued.
 func (c *Conn) expire(before int64) (more bool) {
-	b := c.b.newBatch()
+	b := c.broker.newBatch()
 	c.mu.Lock()
 	q := &c.sendQueue
 	if q.first < len(q.ops) && q.ops[q.first].at <= before {

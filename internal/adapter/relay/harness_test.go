@@ -32,11 +32,11 @@ const testKeys = `{"keys": {
 // harness is a broker behind an HTTP server.
 type harness struct {
 	testing.TB
-	table *routetable.Table
-	core  *admin.Core
-	b     *Broker
-	addr  string
-	ops   admin.Caller // of an operator
+	table  *routetable.Table
+	core   *admin.Core
+	broker *Broker
+	addr   string
+	ops    admin.Caller // of an operator
 }
 
 func newHarness(t testing.TB, o Options) *harness {
@@ -46,16 +46,16 @@ func newHarness(t testing.TB, o Options) *harness {
 	if o.Memory == nil {
 		o.Memory = memory.New(1 << 40).Account("relay")
 	}
-	h.b = New(h.core, o)
+	h.broker = New(h.core, o)
 	h.keys(testKeys)
 	mux := http.NewServeMux()
-	mux.Handle("/api/{domain}/relay/connect", h.b)
+	mux.Handle("/api/{domain}/relay/connect", h.broker)
 	srv := httptest.NewServer(mux)
 	h.addr = srv.Listener.Addr().String()
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
-		h.b.Stop(ctx)
+		h.broker.Stop(ctx)
 		srv.Close()
 		if n := o.Memory.Used(); n != 0 {
 			t.Errorf("%d bytes are still counted", n)
@@ -78,7 +78,7 @@ func newServed(t testing.TB) (h *harness, server *testPeer, client *Conn, w *wor
 	server, client = h.dial("server"), h.bare("client")
 	server.send(serveOf("t"))
 	server.expect(servedAs("t", "active"))
-	w = newWork(h.b)
+	w = newWork(h.broker)
 	t.Cleanup(w.free)
 	return h, server, client, w
 }
@@ -89,7 +89,7 @@ func (h *harness) keys(text string) {
 	if err != nil {
 		h.Fatal(err)
 	}
-	h.b.SetKeys(k)
+	h.broker.SetKeys(k)
 }
 
 // do does a command of an operator.
@@ -114,7 +114,7 @@ func (h *harness) dial(token string) *testPeer {
 	h.Cleanup(func() { nc.Close() })
 	fmt.Fprintf(nc, "GET /api/%s/relay/connect?token=%s HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
 		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n", domain, token, h.addr)
-	p := &testPeer{h: h, nc: nc, in: bufio.NewReaderSize(nc, 64<<10)}
+	p := &testPeer{harness: h, nc: nc, in: bufio.NewReaderSize(nc, 64<<10)}
 	res, err := http.ReadResponse(p.in, nil)
 	if err != nil {
 		h.Fatal(err)
@@ -122,7 +122,7 @@ func (h *harness) dial(token string) *testPeer {
 	if res.StatusCode != http.StatusSwitchingProtocols {
 		h.Fatalf("status %d", res.StatusCode)
 	}
-	if h.b.keys.Load().find(token) != nil {
+	if h.broker.keys.Load().find(token) != nil {
 		p.quiet() // it is on the list now
 	}
 	return p
@@ -144,12 +144,12 @@ func (h *harness) bare(token string) *Conn {
 	if err != nil {
 		h.Fatal(err)
 	}
-	c := h.b.newConn(near, nil, h.b.keys.Load().find(token), false)
+	c := h.broker.newConn(near, nil, h.broker.keys.Load().find(token), false)
 	drained := make(chan struct{})
 	go func() { io.Copy(io.Discard, far); far.Close(); close(drained) }()
 	h.Cleanup(func() {
 		c.end(io.EOF)
-		h.b.reading.Done()
+		h.broker.reading.Done()
 		<-drained
 	})
 	return c
@@ -157,9 +157,9 @@ func (h *harness) bare(token string) *Conn {
 
 // testPeer is the other end of a connection.
 type testPeer struct {
-	h  *harness
-	nc net.Conn
-	in *bufio.Reader
+	harness *harness
+	nc      net.Conn
+	in      *bufio.Reader
 }
 
 // masked is a message of a client, with a mask of zeros.
@@ -179,10 +179,10 @@ func maskedFrame(first byte, payload string) []byte {
 }
 
 func (p *testPeer) send(messages ...string) {
-	p.h.Helper()
+	p.harness.Helper()
 	for _, m := range messages {
 		if _, err := p.nc.Write(masked(m)); err != nil {
-			p.h.Fatal(err)
+			p.harness.Fatal(err)
 		}
 	}
 }
@@ -213,25 +213,25 @@ func (p *testPeer) frame() (opcode byte, payload []byte, err error) {
 
 // next reads a text message, and answers the pings before it.
 func (p *testPeer) next() []byte {
-	p.h.Helper()
+	p.harness.Helper()
 	opcode, payload, err := p.frame()
 	for err == nil && opcode == 9 {
 		p.nc.Write(maskedFrame(0x8a, string(payload)))
 		opcode, payload, err = p.frame()
 	}
 	if err != nil || opcode != 1 {
-		p.h.Fatalf("no message: %d %q %v", opcode, payload, err)
+		p.harness.Fatalf("no message: %d %q %v", opcode, payload, err)
 	}
 	return payload
 }
 
 // expect reads messages, which must be these: a string "$" in them stands for any, and "message" of errors is left out.
 func (p *testPeer) expect(messages ...string) {
-	p.h.Helper()
+	p.harness.Helper()
 	for _, want := range messages {
 		got := p.next()
-		if !fits(p.h, got, want) {
-			p.h.Fatalf("got  %s\nwant %s", got, want)
+		if !fits(p.harness, got, want) {
+			p.harness.Fatalf("got  %s\nwant %s", got, want)
 		}
 	}
 }
@@ -255,18 +255,18 @@ func fits(t testing.TB, got []byte, want string) bool {
 
 // quiet holds that nothing comes: an op is answered, and its answer is what comes next.
 func (p *testPeer) quiet() {
-	p.h.Helper()
+	p.harness.Helper()
 	p.send(`[{"op":"unserve","topic":"quiet","ref":"q"}]`)
 	p.expect(`[{"op":"unserve:ok","topic":"quiet","ref":"q"}]`)
 }
 
 // closed reads on until the connection is closed, and gives the code.
 func (p *testPeer) closed() int {
-	p.h.Helper()
+	p.harness.Helper()
 	for {
 		opcode, payload, err := p.frame()
 		if err != nil {
-			p.h.Fatal(err)
+			p.harness.Fatal(err)
 		}
 		if opcode == 8 {
 			return int(binary.BigEndian.Uint16(payload))
@@ -278,9 +278,9 @@ func (p *testPeer) closed() int {
 func (h *harness) settled() {
 	h.Helper()
 	h.eventually("roles are told", func() bool {
-		h.b.roles.mu.Lock()
-		defer h.b.roles.mu.Unlock()
-		return len(h.b.roles.items) == 0 && !h.b.roles.busy
+		h.broker.roles.mu.Lock()
+		defer h.broker.roles.mu.Unlock()
+		return len(h.broker.roles.items) == 0 && !h.broker.roles.busy
 	})
 }
 

@@ -15,9 +15,9 @@ func TestBusyOpsDoNotArriveUnderTLS(t *testing.T) {
 	h := newHarness(t, Options{})
 	near, far := net.Pipe() // as TLS on a full socket: a write waits, and does not tell how far it is
 	defer far.Close()
-	h.b.start(near, nil, h.b.keys.Load().find("server"), true)
-	served := h.b.numbered(h.b.serial.Load())
-	s, c := &testPeer{h: h, nc: far, in: bufio.NewReader(far)}, h.dial("client")
+	h.broker.start(near, nil, h.broker.keys.Load().find("server"), true)
+	served := h.broker.numbered(h.broker.serial.Load())
+	s, c := &testPeer{harness: h, nc: far, in: bufio.NewReader(far)}, h.dial("client")
 	s.send(serveOf("t"))
 	s.expect(servedAs("t", "active"))
 	queueIs := func(what string, holds func(*sendQueue) bool) {

@@ -61,12 +61,12 @@ type asked struct {
 
 // take handles a message.
 func (c *Conn) take(w *work, m websocket.Message) {
-	if c.b.o.received != nil {
-		c.b.o.received(m.Data)
+	if c.broker.options.received != nil {
+		c.broker.options.received(m.Data)
 	}
 	if !m.Text {
 		w.general(nil, badRequest, "Messages are text frames")
-		c.b.stats.bad.Add(1)
+		c.broker.stats.bad.Add(1)
 		c.commit(w)
 		return
 	}
@@ -82,7 +82,7 @@ func (c *Conn) take(w *work, m websocket.Message) {
 			words = "More than 100 ops in a message"
 		}
 		w.general(nil, badRequest, words)
-		c.b.stats.bad.Add(1)
+		c.broker.stats.bad.Add(1)
 		c.commit(w)
 		return
 	}
@@ -153,7 +153,7 @@ func (c *Conn) check(o *op) (p *plan, words string) {
 			return nil, "done is true or false"
 		case o.to != nil && !isText(o.to):
 			return nil, "to is empty or not a string"
-		case len(o.data) > c.b.o.MaxData:
+		case len(o.data) > c.broker.options.MaxData:
 			return nil, "data is too long"
 		}
 	}
@@ -233,7 +233,7 @@ func (c *Conn) later(w *work, o *op, reason code) {
 // passActive passes an op to the active server, and leaves p.to nil if there is none. If the
 // server's role may have changed since the lookup, the lookup is repeated.
 func (c *Conn) passActive(w *work, o *op, p *plan) {
-	generation := c.b.silence.generation.Load()
+	generation := c.broker.silence.generation.Load()
 	former := c.formerServer(w, p, o, generation)
 	p.isFormer = former != nil
 	if p.isFormer {
@@ -254,7 +254,7 @@ func (c *Conn) pass(w *work, o *op, p *plan, to *Conn) bool {
 		w.touched = append(w.touched, to)
 	}
 	if len(p.from) == 0 && o.to == nil {
-		p.from = append(c.b.mint.issue([]byte(`,"from":"`), c.serial, c.domain, p.topic), '"')
+		p.from = append(c.broker.mint.issue([]byte(`,"from":"`), c.serial, c.domain, p.topic), '"')
 	}
 	counts := o.kind != kindCancel
 	if counts {
@@ -263,7 +263,7 @@ func (c *Conn) pass(w *work, o *op, p *plan, to *Conn) bool {
 	n, reason, told, crowded := to.queue(c, o, p)
 	c.crowded = c.crowded || crowded
 	if told {
-		c.b.roles.check(to, p.address)
+		c.broker.roles.check(to, p.address)
 	}
 	if reason != codeNone && counts {
 		c.pending.Add(-1)
@@ -300,11 +300,11 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 		return 0, clientGone, false, false
 	case c.over:
 		return 0, serverGone, false, false
-	case q.bytes+len(o.data) > maxLine, !c.b.o.Memory.Fits(q.bytes + len(o.data)):
+	case q.bytes+len(o.data) > maxLine, !c.broker.options.Memory.Fits(q.bytes + len(o.data)):
 		return 0, busy, false, false
 	}
 	if !response && !p.isFormer && p.told != c.toldGeneration {
-		if p.looked && p.generation != c.b.generationOf(c.b.table.Snapshot()) {
+		if p.looked && p.generation != c.broker.generationOf(c.broker.table.Snapshot()) {
 			return 0, codeStale, false, false
 		}
 		told = c.tellActive(p)
@@ -314,14 +314,14 @@ func (c *Conn) queue(from *Conn, o *op, p *plan) (n int, reason code, told, crow
 	before := len(*buf)
 	*buf = appendPushed(*buf, o, p)
 	n = len(*buf) - before
-	entry := waiting{at: c.b.now.Load(), kind: o.kind, response: response, settle: o.settle}
+	entry := waiting{at: c.broker.now.Load(), kind: o.kind, response: response, settle: o.settle}
 	if o.kind != kindCancel && o.settle == nil {
 		entry.from = from
 	}
 	q.add(entry, place, n, o)
 	c.meter.Set(q.size())
 	c.sent++
-	return n, codeNone, told, q.bytes >= crowdedLine || (q.bytes > memory.Light && c.b.o.Memory.Tight())
+	return n, codeNone, told, q.bytes >= crowdedLine || (q.bytes > memory.Light && c.broker.options.Memory.Tight())
 }
 
 func (o *op) isDone() bool { return o.done != nil && o.done[0] == 't' }
@@ -361,7 +361,7 @@ func (c *Conn) serve(w *work, o *op, p *plan) {
 		w.refuse(o, forbidden, "Missing S claim on topic")
 		return
 	}
-	serves := c.b.table.Snapshot().Find(p.pattern, c.address, c.origin) != nil
+	serves := c.broker.table.Snapshot().Find(p.pattern, c.address, c.origin) != nil
 	if !serves && c.serves() >= maxTopics {
 		w.refuse(o, badRequest, "A connection serves at most 100 topics")
 		return
@@ -386,7 +386,7 @@ const maxTopics = 100
 // unserve removes c's route for a topic, but leaves operators' routes. Requests that arrived while
 // c was active precede the reply, so nothing needs to be held back.
 func (c *Conn) unserve(w *work, o *op, p *plan) {
-	if c.b.table.Snapshot().Find(p.pattern, c.address, c.origin) != nil {
+	if c.broker.table.Snapshot().Find(p.pattern, c.address, c.origin) != nil {
 		c.asks(p, false)
 		c.command(admin.Unsubscribe{Origin: c.origin, Pattern: p.pattern, Address: c.address})
 		c.ask(w, p).role = roleNone // even if other routes lead to c
@@ -396,7 +396,7 @@ func (c *Conn) unserve(w *work, o *op, p *plan) {
 
 // command edits the table. A refused edit is an internal error, and panics.
 func (c *Conn) command(cmd admin.Command) {
-	if _, err := c.b.core.Do(c.caller, cmd); err != nil {
+	if _, err := c.broker.core.Do(c.caller, cmd); err != nil {
 		panic(fault{err})
 	}
 }
@@ -404,7 +404,7 @@ func (c *Conn) command(cmd admin.Command) {
 // ask records c's role on a topic according to the table, to be sent with the reply.
 func (c *Conn) ask(w *work, p *plan) *asked {
 	a := asked{plan: p}
-	a.look(c, c.b.table.Snapshot(), &w.groups)
+	a.look(c, c.broker.table.Snapshot(), &w.groups)
 	a.role = a.is
 	w.asked = append(w.asked, a)
 	c.mu.Lock()

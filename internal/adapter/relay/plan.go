@@ -72,7 +72,7 @@ func addressOf(domain, topic string) string { return "relay:" + domain + "/" + t
 
 // grants notes what the connection's key may do on the topic.
 func (p *plan) grants(c *Conn) {
-	keys := c.b.keys.Load()
+	keys := c.broker.keys.Load()
 	if p.keys == keys {
 		return
 	}
@@ -88,16 +88,16 @@ func (p *plan) grants(c *Conn) {
 // look sets p.to to the server of a request op. The op's id is the only property of a request,
 // under the name message-id, or JMSMessageID in a selector.
 func (p *plan) look(c *Conn, w *work, o *op) {
-	s := c.b.table.Snapshot()
-	if p.reusable && p.generation == c.b.generationOf(s) && (p.to == nil || !p.to.gone.Load()) {
+	s := c.broker.table.Snapshot()
+	if p.reusable && p.generation == c.broker.generationOf(s) && (p.to == nil || !p.to.gone.Load()) {
 		return
 	}
 	p.looked = true
 	p.reusable = true
-	p.generation = c.b.generationOf(s)
+	p.generation = c.broker.generationOf(s)
 	p.told = 0
 	raw := o.id[1 : len(o.id)-1]
-	r := c.b.resolver(s, c.domain)
+	r := c.broker.resolver(s, c.domain)
 	r.DryRun = o.kind != kindHead
 	r.Property = func(name string) (string, bool) {
 		if name != "message-id" && name != wire.TypedPrefix+"JMSMessageID" {
@@ -111,13 +111,13 @@ func (p *plan) look(c *Conn, w *work, o *op) {
 		encoded, err := wire.AppendValue(nil, string(id))
 		return string(encoded), err == nil
 	}
-	servers := c.b.servers(r, p.address, &w.groups)
+	servers := c.broker.servers(r, p.address, &w.groups)
 	if r.Balanced {
 		p.reusable = false
 		id, _ := jsonscan.Unescape([]byte(p.address+"\x00"), raw)
 		key := maphash.Bytes(pinSeed, id)
 		if to, ok := c.pinned.get(key); ok && o.kind != kindHead {
-			if server := c.b.numbered(to); slices.Contains(c.b.active(s, p.address, c.domain, &w.groups), server) {
+			if server := c.broker.numbered(to); slices.Contains(c.broker.active(s, p.address, c.domain, &w.groups), server) {
 				servers = []*Conn{server}
 			}
 		}
@@ -268,11 +268,11 @@ func (c *Conn) returnTo(raw []byte, p *plan) (to *Conn, ok bool) {
 	if escaped {
 		text, _ = jsonscan.Unescape(nil, text)
 	}
-	serial, ok := c.b.mint.connection(text, c.domain, p.topic)
+	serial, ok := c.broker.mint.connection(text, c.domain, p.topic)
 	if !ok {
 		return nil, false
 	}
-	to = c.b.numbered(serial)
+	to = c.broker.numbered(serial)
 	if to == nil {
 		return nil, true
 	}

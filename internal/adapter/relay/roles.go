@@ -39,8 +39,8 @@ const maxTold = 1000
 // checks the servers that were active before, the servers that are active now, and the connection
 // that the changed route names. No other connection's role can have changed.
 type roles struct {
-	b    *Broker
-	wake chan struct{}
+	broker *Broker
+	wake   chan struct{}
 
 	// Owned by run. current is the table after the last change that was handled, and before is the
 	// table before that change.
@@ -65,13 +65,13 @@ type item struct {
 
 func newRoles(b *Broker) *roles {
 	s := b.table.Snapshot()
-	return &roles{b: b, wake: make(chan struct{}, 1), current: s, before: s, seen: s.Generation()}
+	return &roles{broker: b, wake: make(chan struct{}, 1), current: s, before: s, seen: s.Generation()}
 }
 
 // note queues the relay routes of a table change. The table calls it before the next change can be
 // made.
 func (r *roles) note(ch routetable.Change) {
-	s := r.b.table.Snapshot()
+	s := r.broker.table.Snapshot()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seen = ch.Generation
@@ -146,7 +146,7 @@ func (r *roles) run(ctx context.Context) {
 
 // forget releases the old table snapshots once all changes have been handled.
 func (r *roles) forget() {
-	s := r.b.table.Snapshot()
+	s := r.broker.table.Snapshot()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.items) == 0 && r.seen == s.Generation() {
@@ -157,7 +157,7 @@ func (r *roles) forget() {
 
 // look handles a list of items.
 func (r *roles) look(items []item) {
-	b := r.b.newBatch()
+	b := r.broker.newBatch()
 	defer b.free()
 	for i := range items {
 		x := &items[i]
@@ -179,13 +179,13 @@ func (r *roles) look(items []item) {
 
 // changed checks the topics that a changed route affects.
 func (r *roles) changed(b *batch, x *item) {
-	named := r.b.named(strings.TrimPrefix(x.address, "relay-conn:"))
-	if name, ok := literalOf(x.pattern); ok && !r.b.aliased.Load() {
+	named := r.broker.named(strings.TrimPrefix(x.address, "relay-conn:"))
+	if name, ok := literalOf(x.pattern); ok && !r.broker.aliased.Load() {
 		r.topic(b, name, named)
 		return
 	}
 	topics := map[string]bool{}
-	for _, c := range r.b.all() {
+	for _, c := range r.broker.all() {
 		c.mu.Lock()
 		for t := range c.told {
 			topics[t] = true
@@ -195,7 +195,7 @@ func (r *roles) changed(b *batch, x *item) {
 	for t := range topics {
 		r.topic(b, t, named)
 	}
-	for _, c := range r.b.all() {
+	for _, c := range r.broker.all() {
 		for _, t := range c.topics() {
 			r.tell(b, c, t)
 		}
@@ -209,8 +209,8 @@ func (r *roles) topic(b *batch, address string, named *Conn) {
 		return
 	}
 	var room []routetable.Group
-	was := r.b.active(r.before, address, domain, &room)
-	is := r.b.active(r.b.table.Snapshot(), address, domain, &room)
+	was := r.broker.active(r.before, address, domain, &room)
+	is := r.broker.active(r.broker.table.Snapshot(), address, domain, &room)
 	told := map[*Conn]bool{nil: true}
 	for _, c := range slices.Concat(was, []*Conn{named}, is) {
 		if !told[c] && c.domain == domain {
@@ -225,8 +225,8 @@ func (r *roles) tell(b *batch, c *Conn, address string) {
 	pattern, _ := routetable.QuotePattern(address)
 	var room []routetable.Group
 	for !c.gone.Load() {
-		s := r.b.table.Snapshot()
-		is := r.b.roleOf(s, c, address, pattern, &room)
+		s := r.broker.table.Snapshot()
+		is := r.broker.roleOf(s, c, address, pattern, &room)
 		own := s.Find(pattern, c.address, c.origin) != nil
 		if c.learn(s, address, is, own) {
 			b.write(c)
@@ -240,7 +240,7 @@ func (r *roles) tell(b *batch, c *Conn, address string) {
 func (c *Conn) learn(s *routetable.Snapshot, address string, is role, own bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.b.table.Snapshot() != s {
+	if c.broker.table.Snapshot() != s {
 		return false
 	}
 	t := c.told[address]
@@ -265,7 +265,7 @@ func (c *Conn) setTold(address string, now told) {
 		}
 	}
 	c.toldGeneration++
-	c.b.silence.isStale.Store(true)
+	c.broker.silence.isStale.Store(true)
 	if now == (told{}) {
 		delete(c.told, address)
 		return
@@ -353,7 +353,7 @@ func (c *Conn) asks(p *plan, hold bool) {
 // new role.
 func (c *Conn) commit(w *work) {
 	for c.mu.Lock(); ; c.mu.Lock() {
-		s := c.b.table.Snapshot()
+		s := c.broker.table.Snapshot()
 		if !slices.ContainsFunc(w.asked, func(a asked) bool { return a.after != s }) {
 			break
 		}
@@ -385,5 +385,5 @@ func (c *Conn) commit(w *work) {
 func (a *asked) look(c *Conn, s *routetable.Snapshot, room *[]routetable.Group) {
 	a.after = s
 	a.own = s.Find(a.plan.pattern, c.address, c.origin) != nil
-	a.is = c.b.roleOf(s, c, a.plan.address, a.plan.pattern, room)
+	a.is = c.broker.roleOf(s, c, a.plan.address, a.plan.pattern, room)
 }

@@ -47,17 +47,17 @@ func (s pipeSocket) TCPState() (state socket.TCPState) {
 
 func inBubble(t *testing.T, test func(h *harness)) {
 	bubble.Test(t, func(t *testing.T) {
-		h := &harness{TB: t, b: New(admin.New(routetable.New(), admin.Options{}), Options{})}
+		h := &harness{TB: t, broker: New(admin.New(routetable.New(), admin.Options{}), Options{})}
 		h.keys(testKeys)
-		defer h.b.Stop(t.Context())
+		defer h.broker.Stop(t.Context())
 		test(h)
 	})
 }
 
 func (h *harness) pipe(topics ...string) *pipePeer {
 	near, far := net.Pipe()
-	p := &pipePeer{testPeer: testPeer{h: h, nc: far, in: bufio.NewReader(far)}}
-	h.b.start(pipeSocket{near, p}, nil, h.b.keys.Load().find("full"), false)
+	p := &pipePeer{testPeer: testPeer{harness: h, nc: far, in: bufio.NewReader(far)}}
+	h.broker.start(pipeSocket{near, p}, nil, h.broker.keys.Load().find("full"), false)
 	go p.read()
 	for _, topic := range topics {
 		p.send(serveOf(topic))
@@ -105,17 +105,17 @@ func (p *pipePeer) request(topic, id string) {
 }
 
 func (p *pipePeer) wantEvents(want string) {
-	p.h.Helper()
+	p.harness.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if got := strings.Join(p.events, " "); got != want {
-		p.h.Errorf("got %q, want %q", got, want)
+		p.harness.Errorf("got %q, want %q", got, want)
 	}
 }
 
 func (h *harness) wantSilent(servers int) {
 	h.Helper()
-	if got := h.b.Problems(); len(got) != servers {
+	if got := h.broker.Problems(); len(got) != servers {
 		h.Errorf("the problems are %+v, want %d", got, servers)
 	}
 }

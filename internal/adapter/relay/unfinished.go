@@ -45,8 +45,8 @@ func (c *Conn) formerServer(w *work, p *plan, o *op, generation uint64) *Conn {
 	if !ok || head.generation == generation {
 		return nil
 	}
-	server := c.b.numbered(head.server)
-	if server == nil || !c.b.stands(c.b.table.Snapshot(), server, p.address, p.pattern, &w.groups) {
+	server := c.broker.numbered(head.server)
+	if server == nil || !c.broker.stands(c.broker.table.Snapshot(), server, p.address, p.pattern, &w.groups) {
 		return nil
 	}
 	return server

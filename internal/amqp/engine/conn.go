@@ -25,8 +25,8 @@ const (
 // Conn is one end of an AMQP connection. Its owner's lock guards it and its sessions, links and
 // deliveries.
 type Conn struct {
-	cfg Config
-	h   Handler
+	cfg     Config
+	handler Handler
 
 	phase    phase
 	openSent bool
@@ -68,7 +68,7 @@ type Conn struct {
 
 // NewConn makes one end of a connection. Where cfg.Client is set, call Start.
 func NewConn(cfg Config, h Handler) *Conn {
-	c := &Conn{cfg: cfg.withDefaults(), h: h, peerMaxFrame: minMaxFrame}
+	c := &Conn{cfg: cfg.withDefaults(), handler: h, peerMaxFrame: minMaxFrame}
 	return c
 }
 
@@ -343,7 +343,7 @@ func (c *Conn) handleOpen(body []byte) error {
 	c.cfg.Mechanisms = nil
 	c.cfg.Answer = nil
 	c.sendOpen()
-	c.h.Opened()
+	c.handler.Opened()
 	return nil
 }
 
@@ -453,7 +453,7 @@ func (c *Conn) Terminate(err error) {
 		c.closeErr = err
 	}
 	c.DropSessions()
-	c.h.Closed(c.closeErr)
+	c.handler.Closed(c.closeErr)
 }
 
 // DropSessions reports the end of all links and deliveries. The owner may call it once Input has

@@ -63,15 +63,15 @@ func simpleState(k wire.StateKind) []byte {
 
 func writeDisposition(s *Session, asReceiver bool, first, last uint32, state []byte, settled bool) {
 	d := wire.Disposition{Role: wire.Role(asReceiver), First: first, Last: last, Settled: settled, State: state}
-	buf, start := wire.BeginFrame(s.c.out.buf, wire.FrameAMQP, s.local)
-	buf = s.c.endPerformative(d.Append(buf), start)
+	buf, start := wire.BeginFrame(s.conn.out.buf, wire.FrameAMQP, s.local)
+	buf = s.conn.endPerformative(d.Append(buf), start)
 	// The state is too large for the peer's frames, so send only its kind and condition.
-	if uint32(len(buf)-start) > s.c.peerMaxFrame {
+	if uint32(len(buf)-start) > s.conn.peerMaxFrame {
 		d.State = shortened(state)
 		buf, start = wire.BeginFrame(buf[:start], wire.FrameAMQP, s.local)
-		buf = s.c.endPerformative(d.Append(buf), start)
+		buf = s.conn.endPerformative(d.Append(buf), start)
 	}
-	s.c.out.buf = buf
+	s.conn.out.buf = buf
 }
 
 // shortened returns an encoded state without its description and maps.
@@ -137,7 +137,7 @@ func (c *Conn) progress(s *Session, d *wire.Disposition, kind wire.StateKind) {
 	if kind != wire.Received || d.Last-d.First >= maxProgress {
 		return
 	}
-	h, _ := c.h.(Progress)
+	h, _ := c.handler.(Progress)
 	s.unsettledOut.each(d.First, d.Last, func(_ uint32, out *OutDelivery) {
 		if l := out.link; l.relayed {
 			l.relayReceiverState(out, d)
@@ -152,8 +152,8 @@ func (c *Conn) progress(s *Session, d *wire.Disposition, kind wire.StateKind) {
 func (s *Session) lookAhead(id uint32) {
 	const around = 112 // a delivery is embedded in a struct that its owner reads next
 	w := &s.unsettledOut
-	prefetch.Bytes(w.ring[(id+12)&w.mask()].v, around)
-	if d := w.ring[(id+6)&w.mask()].v; d != nil && s.held > 1 {
+	prefetch.Bytes(w.ring[(id+12)&w.mask()].value, around)
+	if d := w.ring[(id+6)&w.mask()].value; d != nil && s.held > 1 {
 		prefetch.Start(d.link)
 	}
 }
@@ -168,7 +168,7 @@ func (s *Session) outcome(id uint32, d *OutDelivery, kind wire.StateKind, raw []
 	if !settled {
 		s.asSend.add(s, false, id, kind, withBody(kind, raw), true)
 	}
-	s.c.h.Settled(d, kind, raw)
+	s.conn.handler.Settled(d, kind, raw)
 }
 
 // withBody returns raw, or nil for an outcome that can be encoded from its kind alone.
@@ -181,11 +181,11 @@ func withBody(kind wire.StateKind, raw []byte) []byte {
 
 func (s *Session) remoteSettled(d *InDelivery, state []byte) {
 	l := d.link
-	if d == l.in { // settled before its last frame, so the remaining frames count as settled too
+	if d == l.incoming { // settled before its last frame, so the remaining frames count as settled too
 		d.Settled = true
 		return
 	}
 	l.forgetIn(d)
-	s.c.h.RemoteSettled(d, state)
-	s.c.putIn(d)
+	s.conn.handler.RemoteSettled(d, state)
+	s.conn.putIn(d)
 }

@@ -39,7 +39,7 @@ func conversation(t testing.TB, settled bool) (all, answered []byte) {
 	}
 	tap()
 	for come := 1; come <= 4; come++ { // a stream that is taken back after so many frames, and at last one that is not
-		x := &trickle{b: make([]byte, 2000), come: 1}
+		x := &trickle{data: make([]byte, 2000), come: 1}
 		var d engine.OutDelivery
 		l.SendStream(&d, settled, 0, []byte("head"), x)
 		for ; x.come < min(come*500, 2000); x.come = min(x.come+500, 2000) {
@@ -119,7 +119,7 @@ func (a *acts) do(what byte) {
 	d, x := &a.out[i], &a.source[i]
 	switch what & 7 {
 	case 0, 1:
-		x.come = min(x.come+int(what)*30, len(x.b))
+		x.come = min(x.come+int(what)*30, len(x.data))
 		if l := d.Link(); l != nil {
 			l.Continue(d)
 		}
@@ -174,7 +174,7 @@ func converse(t *testing.T, in []byte, chunk uint16, script []byte, dials bool) 
 			if i < 2 {
 				r = l.Send(&sent[i], i%2 == 0, 0, []byte("h"), make([]byte, 5000))
 			} else {
-				a.source[i] = trickle{b: make([]byte, 5000), come: 1 + i*500}
+				a.source[i] = trickle{data: make([]byte, 5000), come: 1 + i*500}
 				r = l.SendStream(&sent[i], i%2 == 0, 0, []byte("h"), &a.source[i])
 			}
 			if r == engine.Refused {

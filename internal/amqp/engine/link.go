@@ -26,7 +26,7 @@ const (
 // Link is one end of an AMQP link (AMQP 1.0 part 2, 2.6). The fields that each message uses come
 // first, in one CPU cache line. The whole struct takes two lines.
 type Link struct {
-	s             *Session
+	session       *Session
 	out           *OutDelivery // sender: begun and not complete
 	maxRemote     uint64       // the largest message that the peer accepts; 0 means no limit
 	unsettled     chain        // this link's entries in the session's unsettledIn or unsettledOut
@@ -62,17 +62,17 @@ type Link struct {
 	granted uint32
 	remote  uint32 // the peer's handle
 
-	in      *InDelivery // receiver: begun and not complete
-	run     *linkRun    // nil until a delivery is received, or is sent in several frames
-	Context any         // the handler's own
-	name    string
-	peer    *wire.Attach // the peer's attach, until it is answered or, on a local link, reported
+	incoming *InDelivery // receiver: begun and not complete
+	run      *linkRun    // nil until a delivery is received, or is sent in several frames
+	Context  any         // the handler's own
+	name     string
+	peer     *wire.Attach // the peer's attach, until it is answered or, on a local link, reported
 }
 
 // linkRun holds the state of a delivery in progress. It is separate from Link because most links
 // are idle.
 type linkRun struct {
-	size    uint64     // the bytes of Link.in that have arrived
+	size    uint64     // the bytes of Link.incoming that have arrived
 	scratch InDelivery // reused for settled deliveries, which the handler does not keep
 	left    outRun     // sender: the unsent part of Link.out
 	relay   Relay      // nil unless Link.relayed
@@ -95,10 +95,10 @@ func (l *Link) Gone() bool           { return l.gone }
 func (l *Link) SenderMode() uint8    { return l.sndMode }
 func (l *Link) ReceiverMode() uint8  { return l.rcvMode }
 func (l *Link) MaxMessage() uint64   { return l.maxRemote }
-func (l *Link) Session() *Session    { return l.s }
+func (l *Link) Session() *Session    { return l.session }
 
 func (s *Session) newLink(name string, role wire.Role) *Link {
-	l := &Link{s: s, name: name, role: role}
+	l := &Link{session: s, name: name, role: role}
 	if n := len(s.freeHandles); n > 0 {
 		l.handle = s.freeHandles[n-1]
 		s.freeHandles = s.freeHandles[:n-1]
@@ -146,7 +146,7 @@ func (s *Session) Attach(o AttachOptions) (*Link, error) {
 		OfferedCapabilities: o.Capabilities, DesiredCapabilities: o.Desired, Properties: o.Properties,
 	}
 	if o.Role == RoleReceiver {
-		a.MaxMessageSize = s.c.cfg.MaxMessageSize
+		a.MaxMessageSize = s.conn.cfg.MaxMessageSize
 	}
 	l, err := s.attach(&a)
 	if err != nil {
@@ -162,7 +162,7 @@ func (s *Session) Attach(o AttachOptions) (*Link, error) {
 
 // attach makes a link of ours, and sends a with its handle.
 func (s *Session) attach(a *wire.Attach) (*Link, error) {
-	if s.ended || s.c.phase != phaseOpened {
+	if s.ended || s.conn.phase != phaseOpened {
 		return nil, &LinkError{Condition: wire.CondIllegalState, Text: "attach on a session that has ended"}
 	}
 	if s.HasLink(a.Name, a.Role) {
@@ -172,7 +172,7 @@ func (s *Session) attach(a *wire.Attach) (*Link, error) {
 		return nil, linkErr(wire.CondResourceLimitExceeded, "the peer's handle-max %d is reached", s.remoteHandleMax)
 	}
 	a.Handle = math.MaxUint32
-	if !s.c.fitsAttach(a) { // measured with the longest handle
+	if !s.conn.fitsAttach(a) { // measured with the longest handle
 		return nil, linkErr(wire.CondFrameSizeTooSmall, "the attach, or its answer, would be larger than a frame")
 	}
 	l := s.newLink(a.Name, a.Role)
@@ -182,7 +182,7 @@ func (s *Session) attach(a *wire.Attach) (*Link, error) {
 	l.sndMode = a.SndSettleMode
 	l.rcvMode = a.RcvSettleMode
 	a.Handle = l.handle
-	s.c.sendPerformative(s.local, a.Append)
+	s.conn.sendPerformative(s.local, a.Append)
 	return l, nil
 }
 
@@ -226,7 +226,7 @@ func (c *Conn) handleAttach(ch uint16, body []byte) error {
 	case a.Coordinator:
 		l.Refuse(linkErr(wire.CondNotImplemented, "transactions are not supported: only links that a link route (mode link) passes to a broker can have them"))
 	default:
-		c.h.Attached(l)
+		c.handler.Attached(l)
 	}
 	return nil
 }
@@ -284,7 +284,7 @@ func (c *Conn) attachAnswered(s *Session, l *Link, a *wire.Attach) error {
 	}
 	l.rcvMode = a.RcvSettleMode
 	l.sndMode = a.SndSettleMode
-	c.h.Attached(l)
+	c.handler.Attached(l)
 	l.peer = nil
 	return nil
 }
@@ -306,7 +306,7 @@ func (l *Link) Accept(source *wire.Source, target *wire.Target, credit uint32, o
 func (l *Link) answerAttach(source *wire.Source, target *wire.Target, o AttachOptions) {
 	l.decided = true
 	l.peer = nil
-	l.s.c.answer(func() {
+	l.session.conn.answer(func() {
 		l.answered = true
 		l.sendAttach(source, target, o)
 		switch {
@@ -326,9 +326,9 @@ func (l *Link) sendAttach(source *wire.Source, target *wire.Target, o AttachOpti
 		OfferedCapabilities: o.Capabilities, DesiredCapabilities: o.Desired, Properties: o.Properties,
 	}
 	if l.role == RoleReceiver {
-		a.MaxMessageSize = l.s.c.cfg.MaxMessageSize
+		a.MaxMessageSize = l.session.conn.cfg.MaxMessageSize
 	}
-	l.s.c.sendPerformative(l.s.local, a.Append)
+	l.session.conn.sendPerformative(l.session.local, a.Append)
 }
 
 // Resume acts on the peer's flows that could not be served when they arrived.
@@ -336,7 +336,7 @@ func (l *Link) Resume() {
 	if l.gone || l.relayed || l.role == RoleReceiver || l.isStalled || l.out != nil {
 		return
 	}
-	l.s.c.h.Flow(l)
+	l.session.conn.handler.Flow(l)
 	l.finishDrain()
 }
 
@@ -374,10 +374,10 @@ func (l *Link) Detach(err *LinkError) {
 		why = err
 		d.Error = wireError(err.Condition, err.Text)
 	}
-	l.s.flush() // outcomes given so far belong before the detach
+	l.session.flush() // outcomes given so far belong before the detach
 	l.drop(why)
-	l.s.c.answer(func() {
-		l.s.c.sendPerformative(l.s.local, d.Append)
+	l.session.conn.answer(func() {
+		l.session.conn.sendPerformative(l.session.local, d.Append)
 		if l.peerDetached {
 			l.freeHandle()
 		}
@@ -410,7 +410,7 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 		return nil
 	}
 	if !l.closing {
-		l.s.flush()
+		l.session.flush()
 		var why error
 		if d.Error != nil {
 			why = &LinkError{Condition: d.Error.Condition, Text: d.Error.Description, Remote: true}
@@ -434,7 +434,7 @@ func (c *Conn) handleDetach(ch uint16, body []byte) error {
 
 // freeHandle makes the handle of a link that both ends have detached available for reuse.
 func (l *Link) freeHandle() {
-	if s := l.s; !s.ended {
+	if s := l.session; !s.ended {
 		s.links[l.handle] = nil
 		s.held--
 		s.freeHandles = append(s.freeHandles, l.handle)
@@ -442,7 +442,7 @@ func (l *Link) freeHandle() {
 }
 
 func (l *Link) forgetName() {
-	if names := l.s.namesOf(l.role); names.Get(l.name) == l {
+	if names := l.session.namesOf(l.role); names.Get(l.name) == l {
 		names.Delete(l.name)
 	}
 }
@@ -460,20 +460,20 @@ func (l *Link) drop(why error) {
 		l.dropRelayed(why)
 		return
 	}
-	h := l.s.c.h
+	h := l.session.conn.handler
 	if r := l.run; r != nil && l.role == RoleReceiver {
-		if d := l.in; d == &r.scratch {
-			l.in = nil
+		if d := l.incoming; d == &r.scratch {
+			l.incoming = nil
 			h.InDropped(d)
 		}
-		for l.unsettled.n > 0 {
-			d := l.s.unsettledIn.at(l.unsettled.first).v
+		for l.unsettled.count > 0 {
+			d := l.session.unsettledIn.at(l.unsettled.first).value
 			l.forgetIn(d)
 			h.InDropped(d)
-			l.s.c.putIn(d)
+			l.session.conn.putIn(d)
 		}
 	}
-	l.in = nil
+	l.incoming = nil
 	if d := l.out; d != nil {
 		l.endOut()
 		if d.settled { // a pre-settled delivery is not in the unsettled list
@@ -481,8 +481,8 @@ func (l *Link) drop(why error) {
 			h.OutDropped(d, true)
 		}
 	}
-	for l.role == RoleSender && l.unsettled.n > 0 {
-		d := l.s.unsettledOut.at(l.unsettled.first).v
+	for l.role == RoleSender && l.unsettled.count > 0 {
+		d := l.session.unsettledOut.at(l.unsettled.first).value
 		l.forgetOut(d)
 		h.OutDropped(d, true)
 	}
@@ -522,10 +522,10 @@ func (l *Link) Drain() {
 }
 
 func (l *Link) touchFlow() {
-	l.s.touch()
+	l.session.touch()
 	if !l.wantFlow {
 		l.wantFlow = true
-		l.s.flowLinks = append(l.s.flowLinks, l)
+		l.session.flowLinks = append(l.session.flowLinks, l)
 	}
 }
 
@@ -547,7 +547,7 @@ func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 		}
 		if l.credit == 0 && (l.drain || had > 0) {
 			l.drain = false
-			l.s.c.h.Flow(l)
+			l.session.conn.handler.Flow(l)
 		}
 		return false
 	}
@@ -556,7 +556,7 @@ func (l *Link) handleFlow(f *wire.Flow) (answered bool) {
 		return false // Link.Resume or Conn.resume serves it later
 	}
 	if l.out == nil {
-		l.s.c.h.Flow(l)
+		l.session.conn.handler.Flow(l)
 	}
 	return l.finishDrain()
 }
@@ -582,7 +582,7 @@ func (l *Link) finishDrain() bool {
 	l.deliveryCount += l.credit
 	l.credit = 0
 	l.touchFlow()
-	l.s.flush()
+	l.session.flush()
 	l.drain = false
 	return true
 }

@@ -14,7 +14,7 @@ const (
 // Obstacle returns the widest obstacle that affects all links of the session.
 func (s *Session) Obstacle() Obstacle {
 	switch {
-	case !s.c.hasRoom():
+	case !s.conn.hasRoom():
 		return OutputFull
 	case s.remoteWindow == 0:
 		return WindowClosed
@@ -25,14 +25,14 @@ func (s *Session) Obstacle() Obstacle {
 // Obstacle returns the widest obstacle of a sending link. Waiting for the next bytes of a streamed
 // delivery is not an obstacle, because the peer is not the cause.
 func (l *Link) Obstacle() Obstacle {
-	if o := l.s.Obstacle(); o != NoObstacle || l.credit > 0 || l.out != nil {
+	if o := l.session.Obstacle(); o != NoObstacle || l.credit > 0 || l.out != nil {
 		return o
 	}
 	return NoCredit
 }
 
 // IsReceiving reports whether a delivery from the peer is begun and not complete.
-func (l *Link) IsReceiving() bool { return l.in != nil || l.skipping }
+func (l *Link) IsReceiving() bool { return l.incoming != nil || l.skipping }
 
 // IsSending reports whether a delivery on the link is begun and not complete.
 func (l *Link) IsSending() bool { return l.out != nil }

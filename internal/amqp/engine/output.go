@@ -127,7 +127,7 @@ func (c *Conn) resume() {
 	kept := 0
 	for ; i < n && c.hasRoom(); i++ {
 		l := c.stalled[i]
-		if l.s.remoteWindow == 0 && !l.gone {
+		if l.session.remoteWindow == 0 && !l.gone {
 			c.stalled[kept] = l
 			kept++
 			continue

@@ -12,7 +12,7 @@ func (c *Conn) answer(send func()) {
 	x := &c.owed
 	x.waiting = append(x.waiting, send)
 	upTo := x.given + len(x.waiting)
-	if h, ok := c.h.(Deferrer); !ok || !h.Defer(func() { x.give(upTo - x.given) }) {
+	if h, ok := c.handler.(Deferrer); !ok || !h.Defer(func() { x.give(upTo - x.given) }) {
 		x.giveAll()
 	}
 }

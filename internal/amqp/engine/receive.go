@@ -63,7 +63,7 @@ func (c *Conn) handleTransfer(ch uint16, body []byte) error {
 	if l == nil {
 		return sessionErr(wire.CondUnattachedHandle, "transfer on handle %d, which is not attached", t.Handle)
 	}
-	if l.in == nil && !l.skipping {
+	if l.incoming == nil && !l.skipping {
 		// Check the sequence even on a link that is detaching, because delivery ids belong to the
 		// session.
 		if err := s.checkDeliveryID(t); err != nil {
@@ -85,9 +85,9 @@ func (c *Conn) handleTransfer(ch uint16, body []byte) error {
 // discard keeps track of where a delivery ends on a link that is gone, so that ids stay in step.
 func (l *Link) discard(t *wire.Transfer) {
 	if t.More && !t.Aborted {
-		l.in = &l.running().scratch
+		l.incoming = &l.running().scratch
 	} else {
-		l.in = nil
+		l.incoming = nil
 	}
 }
 
@@ -113,9 +113,9 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 		l.skipping = t.More && !t.Aborted
 		return nil
 	}
-	c := l.s.c
-	h := l.s.c.h
-	d := l.in
+	c := l.session.conn
+	h := l.session.conn.handler
+	d := l.incoming
 	if d == nil && !l.relayed && c.cfg.Claimer != nil {
 		c.cfg.Claimer.ClaimTransfer(l, t, payload)
 		if l.gone {
@@ -150,7 +150,7 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 	}
 	d.Settled = d.Settled || t.Settled
 	if t.Aborted {
-		l.in = nil
+		l.incoming = nil
 		if d.outcome {
 			l.endAnswered(d)
 			return nil
@@ -164,7 +164,7 @@ func (l *Link) handleTransfer(t *wire.Transfer, payload []byte) *LinkError {
 		return linkErr(wire.CondMessageSizeExceeded, "message of more than %d bytes", limit)
 	}
 	if !t.More {
-		l.in = nil
+		l.incoming = nil
 	}
 	if d.outcome { // The delivery was answered before its last frame, so the rest is discarded.
 		if !t.More && d.Settled {
@@ -202,15 +202,15 @@ func (l *Link) begin(t *wire.Transfer) *InDelivery {
 		d = &l.run.scratch
 		*d = InDelivery{}
 	} else {
-		d = l.s.c.getIn()
-		l.s.unsettledIn.add(t.DeliveryID, d, &l.unsettled)
+		d = l.session.conn.getIn()
+		l.session.unsettledIn.add(t.DeliveryID, d, &l.unsettled)
 	}
 	d.ID = t.DeliveryID
 	d.Format = t.MessageFormat
 	d.Tag = t.Tag
 	d.link = l
 	d.First = true
-	l.in = d
+	l.incoming = d
 	return d
 }
 
@@ -222,8 +222,8 @@ func (l *Link) endAnswered(d *InDelivery) {
 		return
 	}
 	l.forgetIn(d)
-	l.s.c.h.RemoteSettled(d, nil)
-	l.s.c.putIn(d)
+	l.session.conn.handler.RemoteSettled(d, nil)
+	l.session.conn.putIn(d)
 }
 
 // overIn releases the record of a finished delivery.
@@ -233,11 +233,11 @@ func (l *Link) overIn(d *InDelivery) {
 		return
 	}
 	l.forgetIn(d)
-	l.s.c.putIn(d)
+	l.session.conn.putIn(d)
 }
 
 func (l *Link) forgetIn(d *InDelivery) {
-	l.s.unsettledIn.remove(d.ID, &l.unsettled)
+	l.session.unsettledIn.remove(d.ID, &l.unsettled)
 	d.link = nil
 }
 
@@ -257,8 +257,8 @@ func (d *InDelivery) Settle(state *wire.State) {
 // Progress sends the encoded state "received", which tells the sender how much has arrived. It
 // sends nothing if the output is full, because no credit limits how often progress is reported.
 func (d *InDelivery) Progress(state []byte) {
-	if l := d.link; l != nil && !d.outcome && !l.gone && l.s.c.out.pending() < l.s.c.cfg.OutLimit {
-		l.s.asRecv.add(l.s, true, d.ID, wire.Received, state, false)
+	if l := d.link; l != nil && !d.outcome && !l.gone && l.session.conn.out.pending() < l.session.conn.cfg.OutLimit {
+		l.session.asRecv.add(l.session, true, d.ID, wire.Received, state, false)
 	}
 }
 
@@ -270,15 +270,15 @@ func (d *InDelivery) settle(kind wire.StateKind, raw []byte) {
 		return
 	}
 	second := l.rcvMode == ReceiverSecond
-	l.s.asRecv.add(l.s, true, d.ID, kind, raw, !second)
+	l.session.asRecv.add(l.session, true, d.ID, kind, raw, !second)
 	if second {
 		d.outcome = true
 		return
 	}
-	if d == l.in { // The delivery is answered before its last frame, so the rest is discarded.
-		l.in = &l.running().scratch
-		*l.in = InDelivery{ID: d.ID, Settled: true, link: l, outcome: true}
+	if d == l.incoming { // The delivery is answered before its last frame, so the rest is discarded.
+		l.incoming = &l.running().scratch
+		*l.incoming = InDelivery{ID: d.ID, Settled: true, link: l, outcome: true}
 	}
 	l.forgetIn(d)
-	l.s.c.putIn(d)
+	l.session.conn.putIn(d)
 }

@@ -94,13 +94,13 @@ func (l *Link) AnswerRelayed(a *wire.Attach) bool {
 	a.Role = l.role
 	a.InitialDeliveryCount = 0
 	a.HasInitialDeliveryCount = l.role == RoleSender
-	if limit := l.s.c.cfg.MaxMessageSize; limit > 0 && (a.MaxMessageSize == 0 || a.MaxMessageSize > limit) {
+	if limit := l.session.conn.cfg.MaxMessageSize; limit > 0 && (a.MaxMessageSize == 0 || a.MaxMessageSize > limit) {
 		a.MaxMessageSize = limit
 	}
-	if l.gone || l.decided || !l.s.c.IsOpen() {
+	if l.gone || l.decided || !l.session.conn.IsOpen() {
 		return true
 	}
-	if !l.s.c.sendIfFits(l.s.local, a.Append) {
+	if !l.session.conn.sendIfFits(l.session.local, a.Append) {
 		return false
 	}
 	l.decided = true
@@ -115,12 +115,12 @@ func (l *Link) IsUsable() bool { return l.maySend() && !l.peerDetached }
 // maySend is like IsUsable, but stays true until we have answered the peer's detach, since
 // transfers may cross a detach.
 func (l *Link) maySend() bool {
-	return l.answered && l.hasRemote && !l.gone && !l.closing && l.s.c.phase == phaseOpened
+	return l.answered && l.hasRemote && !l.gone && !l.closing && l.session.conn.phase == phaseOpened
 }
 
 // MayFlow is IsUsable for flows alone, which may follow our attach before it has an answer.
 func (l *Link) MayFlow() bool {
-	return l.answered && !l.gone && !l.closing && !l.peerDetached && l.s.c.phase == phaseOpened
+	return l.answered && !l.gone && !l.closing && !l.peerDetached && l.session.conn.phase == phaseOpened
 }
 
 // HadCredit reports whether the receiver has at any time given credit for the next delivery. The
@@ -137,8 +137,8 @@ func (l *Link) SendFlow(extra *wire.Flow) {
 		return
 	}
 	l.wantFlow = false
-	l.s.flush()
-	l.s.sendFlow(l, extra)
+	l.session.flush()
+	l.session.sendFlow(l, extra)
 }
 
 // SetCredit sets the credit and the drain flag of a relayed receiving link. They go out with the
@@ -176,7 +176,7 @@ func (l *Link) relayFlow(f *wire.Flow) {
 
 // relayTransfer handles a transfer frame for a relayed link.
 func (l *Link) relayTransfer(t *wire.Transfer, payload []byte) *LinkError {
-	d := l.in
+	d := l.incoming
 	switch {
 	case d == nil && (!l.answered || !l.HadCredit()):
 		return linkErr(wire.CondTransferLimitExceeded, "transfer without credit")
@@ -192,13 +192,13 @@ func (l *Link) relayTransfer(t *wire.Transfer, payload []byte) *LinkError {
 		return linkErr(wire.CondInvalidField, "transfer: delivery-id %d inside delivery %d", t.DeliveryID, d.ID)
 	}
 	l.run.size += uint64(len(payload))
-	if limit := l.s.c.cfg.MaxMessageSize; limit > 0 && l.run.size > limit {
+	if limit := l.session.conn.cfg.MaxMessageSize; limit > 0 && l.run.size > limit {
 		return linkErr(wire.CondMessageSizeExceeded, "message of more than %d bytes", limit)
 	}
 	d.Settled = d.Settled || t.Settled || t.Aborted
 	isLast := !t.More || t.Aborted
 	if isLast {
-		l.in = nil
+		l.incoming = nil
 	}
 	l.run.relay.HandleTransfer(d, t, payload)
 	if l.gone {
@@ -218,9 +218,9 @@ func (l *Link) relayTransfer(t *wire.Transfer, payload []byte) *LinkError {
 // payload were sent. If the frame could not be sent completely, done is false, and Relay.Resume
 // reports when to continue.
 func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int, done bool) {
-	s := l.s
-	c := l.s.c
-	f := &l.s.c.sendFrame
+	s := l.session
+	c := l.session.conn
+	f := &l.session.conn.sendFrame
 	for l.maySend() {
 		if l.isStalled || s.remoteWindow == 0 || !c.hasRoom() {
 			l.stall()
@@ -263,7 +263,7 @@ func (l *Link) SendPart(d *OutDelivery, t *wire.Transfer, payload []byte) (n int
 }
 
 func (l *Link) beginPart(d *OutDelivery, settled bool) {
-	s := l.s
+	s := l.session
 	d.link = l
 	d.id = s.nextDelivery
 	d.settled = settled
@@ -289,7 +289,7 @@ func (l *Link) endPart(d *OutDelivery, t *wire.Transfer) {
 // sent.
 func (l *Link) forgetPart(d *OutDelivery) {
 	if !d.settled {
-		l.s.unsettledOut.remove(d.id, &l.unsettled)
+		l.session.unsettledOut.remove(d.id, &l.unsettled)
 	}
 	d.link = nil
 }
@@ -301,12 +301,12 @@ func (d *InDelivery) SendState(state []byte, settled bool) {
 	if l == nil || d.Settled {
 		return
 	}
-	if l.s.c.phase == phaseOpened {
+	if l.session.conn.phase == phaseOpened {
 		kind := wire.PeekState(state)
-		l.s.asRecv.add(l.s, true, d.ID, kind, withBody(kind, state), settled)
+		l.session.asRecv.add(l.session, true, d.ID, kind, withBody(kind, state), settled)
 	}
 	d.Settled = settled
-	if settled && d != l.in {
+	if settled && d != l.incoming {
 		l.overIn(d)
 	}
 }
@@ -317,9 +317,9 @@ func (d *OutDelivery) SendState(state []byte, settled bool) {
 	if l == nil {
 		return
 	}
-	if l.s.c.phase == phaseOpened {
+	if l.session.conn.phase == phaseOpened {
 		kind := wire.PeekState(state)
-		l.s.asSend.add(l.s, false, d.id, kind, withBody(kind, state), settled)
+		l.session.asSend.add(l.session, false, d.id, kind, withBody(kind, state), settled)
 	}
 	if settled {
 		l.forgetPart(d)
@@ -339,7 +339,7 @@ func (l *Link) relaySenderState(d *InDelivery, f *wire.Disposition) {
 	}
 	d.Settled = f.Settled
 	l.run.relay.HandleSenderState(d, f.State, f.Settled)
-	if f.Settled && d != l.in && d.link != nil {
+	if f.Settled && d != l.incoming && d.link != nil {
 		l.overIn(d)
 	}
 }
@@ -353,10 +353,10 @@ func (l *Link) SendDetach(closed bool, e *wire.Error) {
 	if !l.decided {
 		l.AnswerRelayed(l.refusal())
 	}
-	l.s.flush()
+	l.session.flush()
 	l.closing = true
-	if c := l.s.c; c.IsOpen() {
-		c.sendWithError(l.s.local, e, func(e *wire.Error, dst []byte) []byte {
+	if c := l.session.conn; c.IsOpen() {
+		c.sendWithError(l.session.local, e, func(e *wire.Error, dst []byte) []byte {
 			return (&wire.Detach{Handle: l.handle, Closed: closed, Error: e}).Append(dst)
 		})
 	}
@@ -394,24 +394,24 @@ func (l *Link) relayDetach(d *wire.Detach) {
 // dropRelayed is drop for a relayed link.
 func (l *Link) dropRelayed(why error) {
 	r := l.run.relay
-	c := l.s.c
-	if d := l.in; d == &l.run.scratch {
+	c := l.session.conn
+	if d := l.incoming; d == &l.run.scratch {
 		r.InDropped(d)
 	}
-	l.in = nil
+	l.incoming = nil
 	l.out = nil
-	for l.role == RoleReceiver && l.unsettled.n > 0 {
-		d := l.s.unsettledIn.at(l.unsettled.first).v
+	for l.role == RoleReceiver && l.unsettled.count > 0 {
+		d := l.session.unsettledIn.at(l.unsettled.first).value
 		l.forgetIn(d)
 		if d.relayed {
 			r.InDropped(d)
 		} else {
-			c.h.InDropped(d)
+			c.handler.InDropped(d)
 		}
 		c.putIn(d)
 	}
-	for l.role == RoleSender && l.unsettled.n > 0 {
-		d := l.s.unsettledOut.at(l.unsettled.first).v
+	for l.role == RoleSender && l.unsettled.count > 0 {
+		d := l.session.unsettledOut.at(l.unsettled.first).value
 		l.forgetPart(d)
 		r.OutDropped(d)
 	}

@@ -40,7 +40,7 @@ func (l *Link) CanSend() bool {
 
 // Fits reports whether a message of n bytes fits in one frame, so that Send never returns Partial
 // for it.
-func (l *Link) Fits(n int) bool { return n <= l.s.c.frameRoom() }
+func (l *Link) Fits(n int) bool { return n <= l.session.conn.frameRoom() }
 
 // frameRoom is how many bytes of a message go in one frame.
 func (c *Conn) frameRoom() int { return int(min(c.peerMaxFrame, 1<<30)) - frameOverhead }
@@ -60,8 +60,8 @@ func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []by
 	if !l.CanSend() {
 		return Refused
 	}
-	s := l.s
-	c := l.s.c
+	s := l.session
+	c := l.session.conn
 	if s.remoteWindow == 0 || !c.hasRoom() {
 		l.stall()
 		return Refused
@@ -123,7 +123,7 @@ const frameOverhead = 64
 func (l *Link) stall() {
 	if !l.isStalled {
 		l.isStalled = true
-		l.s.c.stalled = append(l.s.c.stalled, l)
+		l.session.conn.stalled = append(l.session.conn.stalled, l)
 	}
 }
 
@@ -132,7 +132,7 @@ func (l *Link) continueSending() {
 	if l.gone {
 		return
 	}
-	if l.s.remoteWindow == 0 {
+	if l.session.remoteWindow == 0 {
 		l.stall()
 		return
 	}
@@ -152,10 +152,10 @@ func (l *Link) continueSending() {
 			return
 		}
 		l.endOut()
-		l.s.c.h.Sent(d)
+		l.session.conn.handler.Sent(d)
 	}
 	if !l.gone && !l.isStalled {
-		l.s.c.h.Flow(l)
+		l.session.conn.handler.Flow(l)
 		l.finishDrain()
 	}
 }
@@ -163,7 +163,7 @@ func (l *Link) continueSending() {
 // forgetOut removes a delivery from the unsettled list. If it is partly sent, it is aborted
 // (2.7.5).
 func (l *Link) forgetOut(d *OutDelivery) {
-	l.s.unsettledOut.remove(d.id, &l.unsettled)
+	l.session.unsettledOut.remove(d.id, &l.unsettled)
 	d.link = nil
 	if l.out == d {
 		l.endOut()
@@ -178,18 +178,18 @@ func (l *Link) sendAbort() {
 	l.isDry = false
 	if l.neverAborts {
 		l.spoiled = true
-		l.s.c.spoiled = append(l.s.c.spoiled, l)
+		l.session.conn.spoiled = append(l.session.conn.spoiled, l)
 		return
 	}
-	if l.s.remoteWindow == 0 {
+	if l.session.remoteWindow == 0 {
 		l.abortDue = true
 		l.stall()
 		return
 	}
-	l.s.nextOut++
-	l.s.remoteWindow--
+	l.session.nextOut++
+	l.session.remoteWindow--
 	t := wire.Transfer{Handle: l.handle, Aborted: true}
-	l.s.c.sendPerformative(l.s.local, t.Append)
+	l.session.conn.sendPerformative(l.session.local, t.Append)
 }
 
 // Settle ends a delivery that the receiver has not answered. It settles the delivery (2.6.12), or
@@ -202,7 +202,7 @@ func (d *OutDelivery) Settle() {
 	}
 	id := d.id
 	l.forgetOut(d)
-	l.s.asSend.add(l.s, false, id, wire.StateNone, nil, true)
+	l.session.asSend.add(l.session, false, id, wire.StateNone, nil, true)
 }
 
 // Whole reports whether a delivery on the link is completely encoded.
@@ -211,7 +211,7 @@ func (l *Link) Whole(d *OutDelivery) bool { return l.out != d }
 // Unsettled calls f with every delivery on the link that has no outcome, the oldest first. f must not end any.
 func (l *Link) Unsettled(f func(*OutDelivery)) {
 	if l.role == RoleSender {
-		l.s.unsettledOut.of(&l.unsettled, f)
+		l.session.unsettledOut.of(&l.unsettled, f)
 	}
 }
 

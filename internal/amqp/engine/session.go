@@ -7,7 +7,7 @@ import (
 
 // Session is one end of an AMQP session (AMQP 1.0 part 2, 2.5).
 type Session struct {
-	c         *Conn
+	conn      *Conn
 	local     uint16
 	remote    uint16
 	hasRemote bool // the peer's begin has arrived
@@ -142,7 +142,7 @@ func (c *Conn) newSession() (*Session, bool) {
 	for c.byLocal.Get(ch) != nil {
 		ch = uint16((uint32(ch) + 1) % (limit + 1))
 	}
-	s := &Session{c: c, local: ch, window: c.cfg.Window, wanted: c.cfg.Window, told: c.cfg.Window, most: c.cfg.Window}
+	s := &Session{conn: c, local: ch, window: c.cfg.Window, wanted: c.cfg.Window, told: c.cfg.Window, most: c.cfg.Window}
 	c.byLocal.Put(ch, s)
 	return s, true
 }
@@ -166,9 +166,9 @@ func (c *Conn) Sessions() int { return c.byLocal.Len() }
 func (s *Session) sendBegin() {
 	b := wire.Begin{
 		RemoteChannel: s.remote, HasRemoteChannel: s.hasRemote,
-		NextOutgoingID: s.nextOut, IncomingWindow: s.c.cfg.Window, OutgoingWindow: outgoingWindow, HandleMax: s.c.cfg.HandleMax,
+		NextOutgoingID: s.nextOut, IncomingWindow: s.conn.cfg.Window, OutgoingWindow: outgoingWindow, HandleMax: s.conn.cfg.HandleMax,
 	}
-	s.c.sendPerformative(s.local, b.Append)
+	s.conn.sendPerformative(s.local, b.Append)
 }
 
 // outgoingWindow is what we announce: we hold no transfers back on our own account.
@@ -226,7 +226,7 @@ func (s *Session) Links() int { return len(s.links) }
 func (s *Session) Receivers() int { return s.receivers }
 
 // IsOver reports whether both ends have ended the session, or its connection is over.
-func (s *Session) IsOver() bool { return s.c.byLocal.Get(s.local) != s }
+func (s *Session) IsOver() bool { return s.conn.byLocal.Get(s.local) != s }
 
 // End ends the session; err (which may be nil) goes to the peer.
 func (s *Session) End(err *SessionError) {
@@ -243,14 +243,14 @@ func (s *Session) EndWith(e *wire.Error) {
 		return
 	}
 	s.flush()
-	s.c.owed.giveAll()
+	s.conn.owed.giveAll()
 	s.ended = true
 	var why error
 	if e != nil {
 		why = &SessionError{Condition: e.Condition, Text: e.Description}
 	}
 	s.drop(e, why)
-	s.c.sendWithError(s.local, e, func(e *wire.Error, dst []byte) []byte { return (&wire.End{Error: e}).Append(dst) })
+	s.conn.sendWithError(s.local, e, func(e *wire.Error, dst []byte) []byte { return (&wire.End{Error: e}).Append(dst) })
 }
 
 func (c *Conn) handleEnd(ch uint16, body []byte) error {
@@ -308,7 +308,7 @@ func (s *Session) drop(e *wire.Error, why error) {
 func (s *Session) touch() {
 	if !s.isDirty {
 		s.isDirty = true
-		s.c.dirty = append(s.c.dirty, s)
+		s.conn.dirty = append(s.conn.dirty, s)
 	}
 }
 
@@ -339,7 +339,7 @@ func (s *Session) flush() {
 // flow is sent if the peer must stop much sooner than it was told, or has used half of its window.
 // The peer may still send what it was allowed before.
 func (s *Session) SetWindow(n uint32) {
-	s.wanted = min(n, s.c.cfg.Window)
+	s.wanted = min(n, s.conn.cfg.Window)
 	s.window = s.wanted
 	if s.isHeld {
 		s.window = 0
@@ -378,7 +378,7 @@ func (s *Session) opens() bool {
 // (2.7.4). extra, which may be nil, has the fields that a relayed link passes on.
 func (s *Session) sendFlow(l *Link, extra *wire.Flow) {
 	s.told = s.nextIn + s.window
-	s.most = s.nextIn + s.c.cfg.Window
+	s.most = s.nextIn + s.conn.cfg.Window
 	f := wire.Flow{
 		NextIncomingID: s.nextIn, HasNextIncomingID: s.hasRemote,
 		IncomingWindow: s.window, NextOutgoingID: s.nextOut, OutgoingWindow: outgoingWindow,
@@ -402,11 +402,11 @@ func (s *Session) sendFlow(l *Link, extra *wire.Flow) {
 		passed.HasAvailable = extra.HasAvailable
 		passed.Echo = extra.Echo
 		passed.Properties = extra.Properties
-		if s.c.sendIfFits(s.local, passed.Append) {
+		if s.conn.sendIfFits(s.local, passed.Append) {
 			return
 		}
 	}
-	s.c.sendPerformative(s.local, f.Append)
+	s.conn.sendPerformative(s.local, f.Append)
 }
 
 func (c *Conn) handleFlow(ch uint16, body []byte) error {

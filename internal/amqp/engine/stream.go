@@ -53,8 +53,8 @@ type outRun struct {
 // that was all. For the first frame, the caller has filled in c.sendFrame. If the rest of a stream
 // has not arrived yet, it sets l.isDry.
 func (l *Link) pushFrames(d *OutDelivery, first bool) (whole bool) {
-	s := l.s
-	c := l.s.c
+	s := l.session
+	c := l.session.conn
 	r := &l.run.left
 	l.isDry = false
 	capacity := c.frameRoom()
@@ -137,4 +137,4 @@ func (c *Conn) Spoiled() []*Link {
 }
 
 // HasUnsettled reports whether any delivery on the link awaits its outcome.
-func (l *Link) HasUnsettled() bool { return l.unsettled.n > 0 }
+func (l *Link) HasUnsettled() bool { return l.unsettled.count > 0 }

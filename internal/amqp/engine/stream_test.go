@@ -13,25 +13,25 @@ import (
 
 // trickle is a source of which as much is there as a test says.
 type trickle struct {
-	b        []byte
+	data     []byte
 	at, come int
 }
 
 func (x *trickle) Ready(n int) (int, bool) {
 	k := min(n, x.come-x.at)
-	return k, x.at+k < len(x.b)
+	return k, x.at+k < len(x.data)
 }
 
 func (x *trickle) Append(dst []byte, k int) []byte {
 	x.at += k
-	return append(dst, x.b[x.at-k:x.at]...)
+	return append(dst, x.data[x.at-k:x.at]...)
 }
 
 func TestAStreamIsSentAsFarAsItHasCome(t *testing.T) {
 	for _, settled := range []bool{true, false} {
 		p := newPair(t, engine.Config{}, engine.Config{MaxFrameSize: 512, Window: 3})
 		l := p.sender(t, 100)
-		x := &trickle{b: bytes.Repeat([]byte("0123456789"), 1000), come: 1}
+		x := &trickle{data: bytes.Repeat([]byte("0123456789"), 1000), come: 1}
 		d := engine.OutDelivery{Context: "long"}
 		if got := l.SendStream(&d, settled, 0, []byte("head"), x); got != engine.Partial {
 			t.Fatalf("got %v", got)
@@ -44,7 +44,7 @@ func TestAStreamIsSentAsFarAsItHasCome(t *testing.T) {
 		if got := string(p.server.partial[in]); got != "head0" {
 			t.Fatalf("got %q", got)
 		}
-		for ; x.come < len(x.b); x.come = min(x.come+777, len(x.b)) {
+		for ; x.come < len(x.data); x.come = min(x.come+777, len(x.data)) {
 			l.Continue(&d)
 			l.Continue(&d) // has nothing to do
 			p.mustRun(t)
@@ -57,7 +57,7 @@ func TestAStreamIsSentAsFarAsItHasCome(t *testing.T) {
 		}
 		l.Continue(&d)
 		p.mustRun(t)
-		if len(p.server.got) != 1 || string(p.server.got[0]) != "head"+string(x.b) || !l.Whole(&d) {
+		if len(p.server.got) != 1 || string(p.server.got[0]) != "head"+string(x.data) || !l.Whole(&d) {
 			t.Fatalf("settled %v: %d messages", settled, len(p.server.got))
 		}
 		var next engine.OutDelivery
@@ -75,7 +75,7 @@ func TestAnAbortWaitsForTheWindow(t *testing.T) {
 	for range p.server.partial {
 		t.Fatal("something came already")
 	}
-	x := &trickle{b: make([]byte, 10_000), come: 10_000}
+	x := &trickle{data: make([]byte, 10_000), come: 10_000}
 	var d engine.OutDelivery
 	l.SendStream(&d, false, 0, nil, x)
 	move(p.client.conn, p.server.conn)
@@ -107,7 +107,7 @@ func TestAnAbortWaitsForTheWindow(t *testing.T) {
 func TestANarrowedWindow(t *testing.T) {
 	p := newPair(t, engine.Config{}, engine.Config{MaxFrameSize: 512, Window: 100})
 	l := p.sender(t, 100)
-	x := &trickle{b: make([]byte, 1<<20), come: 1000}
+	x := &trickle{data: make([]byte, 1<<20), come: 1000}
 	var d engine.OutDelivery
 	l.SendStream(&d, true, 0, nil, x)
 	p.mustRun(t)
@@ -116,7 +116,7 @@ func TestANarrowedWindow(t *testing.T) {
 		in = k
 	}
 	s := in.Session()
-	x.come = len(x.b)
+	x.come = len(x.data)
 	l.Continue(&d) // 100 frames are on their way
 	s.SetWindow(0)
 	p.mustRun(t)
@@ -158,7 +158,7 @@ func TestTheRestOfAnAnsweredDeliveryIsThrownAway(t *testing.T) {
 				}
 				p.mustRun(t)
 				p.server.onPart = func(d *engine.InDelivery) { d.SettleAs(wire.Released) }
-				x := &trickle{b: make([]byte, 10_000), come: 600}
+				x := &trickle{data: make([]byte, 10_000), come: 600}
 				d := engine.OutDelivery{Context: "long"}
 				l.SendStream(&d, false, 0, nil, x)
 				out := p.client.conn.Output(nil)
@@ -168,7 +168,7 @@ func TestTheRestOfAnAnsweredDeliveryIsThrownAway(t *testing.T) {
 				p.client.conn.Wrote(len(out))
 				switch end {
 				case "is sent":
-					x.come = len(x.b)
+					x.come = len(x.data)
 					l.Continue(&d)
 				case "is aborted":
 					d.Abort()
@@ -209,14 +209,14 @@ func TestLinksTakeTurnsAtANarrowWindow(t *testing.T) {
 	}
 	p.mustRun(t)
 	var first, second engine.OutDelivery
-	little := &trickle{b: make([]byte, 1000), come: 1}
+	little := &trickle{data: make([]byte, 1000), come: 1}
 	short.SendStream(&second, true, 0, nil, little)
 	p.mustRun(t)
 	long.Send(&first, true, 0, nil, make([]byte, 20_000))
-	little.come = len(little.b)
+	little.come = len(little.data)
 	short.Continue(&second)
 	p.mustRun(t)
-	if len(p.server.got) != 2 || len(p.server.got[0]) != len(little.b) {
+	if len(p.server.got) != 2 || len(p.server.got[0]) != len(little.data) {
 		t.Errorf("%d messages came, and the short one not first", len(p.server.got))
 	}
 }
@@ -225,10 +225,10 @@ func TestWhatWasSentOfAStreamIsNeverAValidMessage(t *testing.T) {
 	p := newPair(t, engine.Config{}, engine.Config{MaxFrameSize: 512})
 	l := p.sender(t, 100)
 	section := "\x00\x53\x75\xa0\x03abc"
-	x := &trickle{b: []byte(strings.Repeat(section, 5)), come: 1}
+	x := &trickle{data: []byte(strings.Repeat(section, 5)), come: 1}
 	var d engine.OutDelivery
 	l.SendStream(&d, true, 0, nil, x)
-	for ; x.come < len(x.b); x.come++ {
+	for ; x.come < len(x.data); x.come++ {
 		l.Continue(&d)
 		p.mustRun(t)
 		for _, got := range p.server.partial {
@@ -239,7 +239,7 @@ func TestWhatWasSentOfAStreamIsNeverAValidMessage(t *testing.T) {
 	}
 	l.Continue(&d)
 	p.mustRun(t)
-	if len(p.server.got) != 1 || !bytes.Equal(p.server.got[0], x.b) {
+	if len(p.server.got) != 1 || !bytes.Equal(p.server.got[0], x.data) {
 		t.Errorf("got %q", p.server.got)
 	}
 }
@@ -257,7 +257,7 @@ func (g *gauge) Append(dst []byte, k int) []byte {
 
 func TestAStreamHasSmallFramesWhateverThePeerAllows(t *testing.T) {
 	p := newPair(t, engine.Config{}, engine.Config{MaxFrameSize: 1 << 20})
-	source := &gauge{trickle: trickle{b: make([]byte, 1<<20), come: 1 << 20}}
+	source := &gauge{trickle: trickle{data: make([]byte, 1<<20), come: 1 << 20}}
 	p.sender(t, 1).SendStream(&engine.OutDelivery{}, true, 0, nil, source)
 	p.mustRun(t)
 	if len(p.server.got) != 1 || source.most > 64<<10 {

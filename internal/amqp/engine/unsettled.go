@@ -10,21 +10,21 @@ package engine
 // Invariant: the ids in [base, base+n) are in ring slots, which are empty if settled. All other ids
 // are in old.
 type window[T any] struct {
-	ring []entry[T] // length a power of two, or 0
-	base uint32
-	n    uint32
-	live uint32 // slots in use
-	old  map[uint32]*entry[T]
+	ring  []entry[T] // length a power of two, or 0
+	base  uint32
+	count uint32
+	live  uint32 // slots in use
+	old   map[uint32]*entry[T]
 }
 
 // entry is one delivery, with the ids of the previous and the next delivery of its link.
 type entry[T any] struct {
-	v          *T
+	value      *T
 	prev, next uint32
 }
 
 // chain is the deliveries of one link: n of them, from the oldest to the newest.
-type chain struct{ first, last, n uint32 }
+type chain struct{ first, last, count uint32 }
 
 // sparse is the span from which a ring that is mostly empty is moved to the map.
 const sparse = 4096
@@ -33,7 +33,7 @@ func (w *window[T]) mask() uint32 { return uint32(len(w.ring)) - 1 }
 
 // at returns the entry of an id, which must be in the window.
 func (w *window[T]) at(id uint32) *entry[T] {
-	if id-w.base < w.n {
+	if id-w.base < w.count {
 		return &w.ring[id&w.mask()]
 	}
 	return w.old[id]
@@ -44,46 +44,46 @@ func (w *window[T]) at(id uint32) *entry[T] {
 func (w *window[T]) add(id uint32, v *T, c *chain) {
 	if w.live == 0 {
 		w.base = id
-		w.n = 0
+		w.count = 0
 	}
 	span := id - w.base + 1
 	if span > uint32(len(w.ring)) {
 		if span > sparse && w.live < span/4 {
 			w.retire()
 			w.base = id
-			w.n = 0
+			w.count = 0
 			span = 1
 		}
 		if span > uint32(len(w.ring)) {
 			w.resize(span)
 		}
 	}
-	w.ring[id&w.mask()] = entry[T]{v: v, prev: c.last}
-	w.n = span
+	w.ring[id&w.mask()] = entry[T]{value: v, prev: c.last}
+	w.count = span
 	w.live++
-	if c.n == 0 {
+	if c.count == 0 {
 		c.first = id
 	} else {
 		w.at(c.last).next = id
 	}
 	c.last = id
-	c.n++
+	c.count++
 }
 
 func (w *window[T]) retire() {
 	if w.old == nil {
 		w.old = map[uint32]*entry[T]{}
 	}
-	for i := uint32(0); i < w.n; i++ {
+	for i := uint32(0); i < w.count; i++ {
 		slot := &w.ring[(w.base+i)&w.mask()]
-		if slot.v != nil {
+		if slot.value != nil {
 			moved := *slot
 			w.old[w.base+i] = &moved
-			slot.v = nil
+			slot.value = nil
 		}
 	}
 	w.live = 0
-	w.n = 0
+	w.count = 0
 }
 
 // smallRing is the least size of a ring that has been used.
@@ -91,8 +91,8 @@ const smallRing = 16
 
 // shrink gives back the part of the ring that the unsettled deliveries do not span.
 func (w *window[T]) shrink() {
-	if uint32(len(w.ring)) > max(2*w.n, smallRing) {
-		w.resize(w.n)
+	if uint32(len(w.ring)) > max(2*w.count, smallRing) {
+		w.resize(w.count)
 	}
 	if len(w.old) == 0 {
 		w.old = nil
@@ -106,7 +106,7 @@ func (w *window[T]) resize(span uint32) {
 		size *= 2
 	}
 	ring := make([]entry[T], size)
-	for i := uint32(0); i < w.n; i++ {
+	for i := uint32(0); i < w.count; i++ {
 		id := w.base + i
 		ring[id&(size-1)] = w.ring[id&w.mask()]
 	}
@@ -116,7 +116,7 @@ func (w *window[T]) resize(span uint32) {
 // remove removes a delivery from the window and from its link's chain c.
 func (w *window[T]) remove(id uint32, c *chain) {
 	slot := w.at(id)
-	if slot == nil || slot.v == nil {
+	if slot == nil || slot.value == nil {
 		return
 	}
 	if id == c.first {
@@ -129,24 +129,24 @@ func (w *window[T]) remove(id uint32, c *chain) {
 	} else {
 		w.at(slot.next).prev = slot.prev
 	}
-	c.n--
-	if id-w.base >= w.n {
+	c.count--
+	if id-w.base >= w.count {
 		delete(w.old, id)
 		return
 	}
-	slot.v = nil
+	slot.value = nil
 	w.live--
-	for w.n > 0 && w.ring[w.base&w.mask()].v == nil {
+	for w.count > 0 && w.ring[w.base&w.mask()].value == nil {
 		w.base++
-		w.n--
+		w.count--
 	}
 }
 
 // of calls f for every delivery of a link, the oldest first. f must not remove any.
 func (w *window[T]) of(c *chain, f func(*T)) {
-	for id, n := c.first, c.n; n > 0; n-- {
+	for id, n := c.first, c.count; n > 0; n-- {
 		e := w.at(id)
-		f(e.v)
+		f(e.value)
 		id = e.next
 	}
 }
@@ -157,7 +157,7 @@ func (w *window[T]) each(first, last uint32, f func(id uint32, v *T)) {
 	if len(w.old) > 0 {
 		w.eachOld(first, last-first, f)
 	}
-	if w.n == 0 {
+	if w.count == 0 {
 		return
 	}
 	// Clip the range to the ring.
@@ -169,7 +169,7 @@ func (w *window[T]) each(first, last uint32, f func(id uint32, v *T)) {
 		}
 		from = w.base
 	}
-	end := w.base + w.n - 1
+	end := w.base + w.count - 1
 	if int32(from-end) > 0 {
 		return
 	}
@@ -177,7 +177,7 @@ func (w *window[T]) each(first, last uint32, f func(id uint32, v *T)) {
 		to = end
 	}
 	for id := from; ; id++ {
-		if v := w.ring[id&w.mask()].v; v != nil {
+		if v := w.ring[id&w.mask()].value; v != nil {
 			f(id, v)
 		}
 		if id == to {
@@ -192,14 +192,14 @@ func (w *window[T]) eachOld(first, span uint32, f func(id uint32, v *T)) {
 	if span >= uint32(len(w.old)) {
 		for id, e := range w.old {
 			if id-first <= span {
-				f(id, e.v)
+				f(id, e.value)
 			}
 		}
 		return
 	}
 	for i := range span + 1 {
 		if e := w.old[first+i]; e != nil {
-			f(first+i, e.v)
+			f(first+i, e.value)
 		}
 	}
 }

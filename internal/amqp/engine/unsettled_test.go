@@ -29,8 +29,8 @@ func TestWindow(t *testing.T) {
 		for c := range chains {
 			var got []uint32
 			w.of(&chains[c], func(v *uint32) { got = append(got, *v) })
-			if !slices.Equal(got, want[c]) || int(chains[c].n) != len(got) {
-				t.Fatalf("seed %d: link %d has %d deliveries %v, want %d", seed, c, chains[c].n, got, len(want[c]))
+			if !slices.Equal(got, want[c]) || int(chains[c].count) != len(got) {
+				t.Fatalf("seed %d: link %d has %d deliveries %v, want %d", seed, c, chains[c].count, got, len(want[c]))
 			}
 			all += len(got)
 		}

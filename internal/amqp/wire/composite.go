@@ -120,7 +120,7 @@ func (p *Attach) read(r *reader) {
 		p.Target.read(&sub)
 		r.adopt(&sub)
 	}
-	if r.n > 0 && r.i < len(r.b) && r.b[r.i] != fmtNull && r.b[r.i] != fmtMap8 && r.b[r.i] != fmtMap32 {
+	if r.remaining > 0 && r.offset < len(r.data) && r.data[r.offset] != fmtNull && r.data[r.offset] != fmtMap8 && r.data[r.offset] != fmtMap32 {
 		r.wrong("unsettled", "map")
 	}
 	if raw := r.raw("unsettled"); raw != nil {
@@ -135,10 +135,10 @@ func (p *Attach) read(r *reader) {
 }
 
 func isCoordinator(r *reader) bool {
-	if r.n == 0 {
+	if r.remaining == 0 {
 		return false
 	}
-	code, _, bad := descriptor(r.b, r.i)
+	code, _, bad := descriptor(r.data, r.offset)
 	return bad == "" && code == CodeCoordinator
 }
 
@@ -151,15 +151,15 @@ func (p *Attach) Append(dst []byte) []byte {
 	w.uint8(p.SndSettleMode, p.SndSettleMode != SenderMixed)
 	w.uint8(p.RcvSettleMode, p.RcvSettleMode != ReceiverFirst)
 	if p.Source != nil {
-		w.wrote(p.Source.Append(w.b))
+		w.wrote(p.Source.Append(w.data))
 	} else {
 		w.null()
 	}
 	switch {
 	case p.Coordinator:
-		w.wrote(appendCoordinator(w.b, p.CoordinatorCapabilities))
+		w.wrote(appendCoordinator(w.data, p.CoordinatorCapabilities))
 	case p.Target != nil:
-		w.wrote(p.Target.Append(w.b))
+		w.wrote(p.Target.Append(w.data))
 	default:
 		w.null()
 	}

@@ -8,21 +8,21 @@ import (
 // Entries reads the entries of an annotations section in order, without decoding their values. The zero value
 // has none.
 type Entries struct {
-	b       []byte // the input, cut at the end of the map
-	left, n int
-	isBad   bool
+	data        []byte // the input, cut at the end of the map
+	left, count int
+	isBad       bool
 
-	start, key, value, end int // the offsets of the current entry in b
+	start, key, value, end int // the offsets of the current entry in data
 }
 
 // Reset starts reading a section or a bare map. An empty input has no entries.
 func (e *Entries) Reset(section []byte) {
 	if len(section) > 5 && section[0] == fmtDescribed && section[1] == fmtSmallUlong {
 		if end := shortSection(CodeMessageAnnotations, section, 3); end > 0 {
-			e.b = section[:end]
+			e.data = section[:end]
 			e.end = 6
 			e.left = int(section[5] / 2)
-			e.n = int(section[5] / 2)
+			e.count = int(section[5] / 2)
 			e.isBad = false
 			return
 		}
@@ -34,27 +34,27 @@ func (e *Entries) Reset(section []byte) {
 	first, count, end, err := mapSection(section)
 	e.isBad = err != nil
 	if !e.isBad {
-		e.b = section[:end]
+		e.data = section[:end]
 		e.end = first
 		e.left = count / 2
-		e.n = count / 2
+		e.count = count / 2
 	}
 }
 
 // Len returns the number of entries that the section says it has.
-func (e *Entries) Len() int { return e.n }
+func (e *Entries) Len() int { return e.count }
 
 // Next moves to the next entry. It returns false after the last entry, and at a malformed entry.
 func (e *Entries) Next() bool {
 	if e.left == 0 {
-		e.isBad = e.isBad || e.end != len(e.b)
+		e.isBad = e.isBad || e.end != len(e.data)
 		return false
 	}
 	return e.read()
 }
 
 func (e *Entries) read() bool {
-	b := e.b
+	b := e.data
 	start := e.end
 	e.start = start
 	e.left--
@@ -87,13 +87,13 @@ func (e *Entries) read() bool {
 }
 
 // Entry returns the entry as encoded. Like Key and Value, it aliases the section.
-func (e *Entries) Entry() []byte { return e.b[e.start:e.end] }
+func (e *Entries) Entry() []byte { return e.data[e.start:e.end] }
 
 // Key returns the entry's key. It returns an empty key unless the key is a symbol or a string.
-func (e *Entries) Key() []byte { return e.b[e.key:e.value] }
+func (e *Entries) Key() []byte { return e.data[e.key:e.value] }
 
 // Value returns the entry's encoded value.
-func (e *Entries) Value() []byte { return e.b[e.value:e.end:e.end] }
+func (e *Entries) Value() []byte { return e.data[e.value:e.end:e.end] }
 
 // IsMalformed reports whether Next has stopped at a malformed entry.
 func (e *Entries) IsMalformed() bool { return e.isBad }

@@ -138,7 +138,7 @@ func (t *Transfer) parseSlow(body []byte) (rest []byte, err error) {
 	t.MessageFormat, t.HasMessageFormat = r.uint32("message-format")
 	t.Settled, t.HasSettled = r.boolean("settled")
 	t.More, _ = r.boolean("more")
-	if r.n > 0 {
+	if r.remaining > 0 {
 		t.RcvSettleMode, t.HasRcvSettleMode = r.choice("rcv-settle-mode", ReceiverSecond)
 		t.State = r.state("state")
 		t.Resume, _ = r.boolean("resume")
@@ -371,7 +371,7 @@ func (f *Flow) parseSlow(body []byte) (rest []byte, err error) {
 	r.need("next-outgoing-id", ok)
 	f.OutgoingWindow, ok = r.uint32("outgoing-window")
 	r.need("outgoing-window", ok)
-	if r.n > 0 {
+	if r.remaining > 0 {
 		f.Handle, f.HasHandle = r.uint32("handle")
 		f.DeliveryCount, f.HasDeliveryCount = r.uint32("delivery-count")
 		f.LinkCredit, f.HasLinkCredit = r.uint32("link-credit")

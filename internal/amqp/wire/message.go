@@ -96,7 +96,7 @@ func (p *Properties) Parse(section []byte) (rest []byte, err error) {
 
 // messageID reads one of the four types of a message-id (AMQP 1.0 part 3, 3.2.11 to 3.2.14).
 func messageID(r *reader, field string) any {
-	at := r.i
+	at := r.offset
 	v := r.any(field)
 	if !isMessageID(v) {
 		r.fail(at, field, "not a message id")
@@ -144,7 +144,7 @@ func (p *Properties) Append(dst []byte) []byte {
 // needed. id must be UTF-8. It does not allocate if dst has enough capacity.
 func AppendDataMessage(dst, id []byte, to string, contentType Symbol, created Timestamp, data []byte) []byte {
 	w := writeComposite(dst, CodeProperties)
-	w.wrote(appendVariable(w.b, fmtStr8, id))
+	w.wrote(appendVariable(w.data, fmtStr8, id))
 	w.null() // user-id
 	w.string(to, true)
 	for range 3 { // subject, reply-to, correlation-id
@@ -241,7 +241,7 @@ func (m *Message) parseBody(payload []byte, body Span) error {
 // sectionValue decodes the value of the section at i.
 func sectionValue(payload []byte, i int) (v any, next int, err error) {
 	_, i, _ = descriptor(payload, i)
-	d := decoder{b: payload, depth: maxDepth, zero: maxZeroWidth}
+	d := decoder{data: payload, depth: maxDepth, zero: maxZeroWidth}
 	v, next, bad := d.value(i, 0)
 	if bad != nil {
 		return nil, 0, bad

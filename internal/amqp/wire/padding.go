@@ -60,11 +60,11 @@ func appendPadded(dst, v []byte, depth int) []byte {
 		if bad != "" {
 			return append(dst, v...)
 		}
-		w.wrote(appendPadded(w.b, v[at:next], depth-1))
+		w.wrote(appendPadded(w.data, v[at:next], depth-1))
 		at = next
 	}
-	for w.n < fieldCounts[code] {
-		w.wrote(append(w.b, fmtNull))
+	for w.written < fieldCounts[code] {
+		w.wrote(append(w.data, fmtNull))
 	}
 	return w.done()
 }

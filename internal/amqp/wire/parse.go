@@ -14,7 +14,7 @@ const prealloc = 256
 //
 // Strings must be UTF-8, symbols must be ASCII, and chars must be Unicode. lim may be nil.
 func ParseValue(b []byte, lim *Limits) (v any, rest []byte, err error) {
-	d := decoder{b: b, depth: maxDepth, zero: maxZeroWidth}
+	d := decoder{data: b, depth: maxDepth, zero: maxZeroWidth}
 	if lim != nil && lim.Depth > 0 {
 		d.depth = lim.Depth
 	}
@@ -29,18 +29,18 @@ func ParseValue(b []byte, lim *Limits) (v any, rest []byte, err error) {
 }
 
 type decoder struct {
-	b     []byte
+	data  []byte
 	depth int // the maximum nesting depth
 	zero  int // how many more zero-width elements are allowed
 }
 
 // value decodes the value at i, which is nested depth levels deep.
 func (d *decoder) value(i, depth int) (v any, next int, err *DecodeError) {
-	if i >= len(d.b) {
+	if i >= len(d.data) {
 		return nil, i, failed(i, badShort)
 	}
-	if d.b[i] != fmtDescribed {
-		return d.plain(d.b[i], i+1, depth)
+	if d.data[i] != fmtDescribed {
+		return d.plain(d.data[i], i+1, depth)
 	}
 	if depth >= d.depth {
 		return nil, i, failed(i, badDepth)
@@ -57,7 +57,7 @@ func (d *decoder) value(i, depth int) (v any, next int, err *DecodeError) {
 
 // plain decodes what follows the format code c at i: an element of an array, or a value whose constructor was read.
 func (d *decoder) plain(c byte, i, depth int) (v any, next int, err *DecodeError) {
-	b := d.b[i:]
+	b := d.data[i:]
 	width := 0
 	switch c {
 	case fmtNull:
@@ -152,7 +152,7 @@ func (d *decoder) plain(c byte, i, depth int) (v any, next int, err *DecodeError
 }
 
 func (d *decoder) text(c byte, i int) (v any, next int, err *DecodeError) {
-	b := d.b[i:]
+	b := d.data[i:]
 	n := uint64(0)
 	switch {
 	case c < fmtBin32 && len(b) >= 1:
@@ -192,7 +192,7 @@ func (d *decoder) open(c byte, i, depth int) (first, count, end int, err *Decode
 	if depth >= d.depth {
 		return 0, 0, 0, failed(i, badDepth)
 	}
-	first, count, end, bad := sized(d.b, i, c&0x10 != 0)
+	first, count, end, bad := sized(d.data, i, c&0x10 != 0)
 	if bad == "" && c < fmtArray8 && count > end-first {
 		bad = badCount
 	}
@@ -205,8 +205,8 @@ func (d *decoder) open(c byte, i, depth int) (first, count, end int, err *Decode
 // within cuts d's input at end, so that entries cannot extend beyond their container. Its result is
 // used to undo that.
 func (d *decoder) within(end int) (outer []byte) {
-	outer = d.b
-	d.b = d.b[:end]
+	outer = d.data
+	d.data = d.data[:end]
 	return outer
 }
 
@@ -224,7 +224,7 @@ func (d *decoder) list(c byte, i, depth int) (any, int, *DecodeError) {
 		}
 		l = append(l, v)
 	}
-	d.b = outer
+	d.data = outer
 	if i != end {
 		return nil, i, failed(i, "bytes left after the last entry")
 	}
@@ -262,7 +262,7 @@ func (d *decoder) pairs(c byte, i, depth int) (any, int, *DecodeError) {
 		}
 		m = append(m, kv)
 	}
-	d.b = outer
+	d.data = outer
 	if i != end {
 		return nil, i, failed(i, "bytes left after the last entry")
 	}
@@ -277,7 +277,7 @@ func (d *decoder) array(c byte, i, depth int) (any, int, *DecodeError) {
 	}
 	outer := d.within(end)
 	var a Array
-	for i < end && d.b[i] == fmtDescribed {
+	for i < end && d.data[i] == fmtDescribed {
 		depth++
 		if depth >= d.depth {
 			return nil, i, failed(i, badDepth)
@@ -291,7 +291,7 @@ func (d *decoder) array(c byte, i, depth int) (any, int, *DecodeError) {
 	if i >= end {
 		return nil, i, failed(at, badSize)
 	}
-	code := d.b[i]
+	code := d.data[i]
 	i++
 	switch w := minWidth(code); {
 	case w > 0 && count > (end-i)/w:
@@ -314,7 +314,7 @@ func (d *decoder) array(c byte, i, depth int) (any, int, *DecodeError) {
 	if count == 0 && !knownCode(code) {
 		return nil, i, failed(i-1, badCode)
 	}
-	d.b = outer
+	d.data = outer
 	if i != end {
 		return nil, i, failed(i, "bytes left after the last element")
 	}

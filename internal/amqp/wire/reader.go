@@ -10,13 +10,13 @@ import (
 // sticky, and makes all later fields appear absent. Callers can therefore read every field and
 // check for an error once, with done.
 type reader struct {
-	b    []byte // the input, cut at the composite's end; offsets refer to the whole input
-	i    int    // offset of the next field
-	n    int    // number of fields left
-	name string
-	err  *DecodeError
+	data      []byte // the input, cut at the composite's end; offsets refer to the whole input
+	offset    int    // offset of the next field
+	remaining int    // number of fields left
+	name      string
+	err       *DecodeError
 
-	surplus int // number of nulls after b that belong to the composite
+	surplus int // number of nulls after data that belong to the composite
 }
 
 // readComposite starts reading the composite at offset i of b. The composite may have at most the
@@ -31,18 +31,18 @@ func readComposite(b []byte, i int, code uint64, name string, fields int) (r rea
 	if bad == "" {
 		var count, end int
 		i = next
-		r.i, count, end, bad = listHead(b, i)
+		r.offset, count, end, bad = listHead(b, i)
 		if bad == "" {
 			if count <= fields {
-				r.b = b[:end]
-				r.n = count
+				r.data = b[:end]
+				r.remaining = count
 				return r
 			}
 			bad = "more fields than defined"
 		}
 		next = i
 	}
-	r.b = b
+	r.data = b
 	r.fail(next, "", bad)
 	return r
 }
@@ -55,36 +55,36 @@ func (r *reader) fail(at int, field, what string) {
 		}
 		r.err.What = r.name + ": " + what
 	}
-	r.n = 0
-	r.i = len(r.b)
+	r.remaining = 0
+	r.offset = len(r.data)
 }
 
 // done finishes reading. rest is what follows the composite in body.
 func (r *reader) done(body []byte) (rest []byte, err error) {
-	if r.err == nil && (r.i != len(r.b) || r.n != 0) {
-		r.fail(r.i, "", "bytes left after the last field")
+	if r.err == nil && (r.offset != len(r.data) || r.remaining != 0) {
+		r.fail(r.offset, "", "bytes left after the last field")
 	}
 	if r.err != nil {
 		return nil, r.err
 	}
-	return body[len(r.b):], nil
+	return body[len(r.data):], nil
 }
 
 // need makes the absence of a mandatory field an error.
 func (r *reader) need(field string, present bool) {
 	if !present && r.err == nil {
-		r.fail(r.i, field, "mandatory field is missing")
+		r.fail(r.offset, field, "mandatory field is missing")
 	}
 }
 
 // next reports whether there is a next field and it is not null.
 func (r *reader) next() bool {
-	if r.n == 0 {
+	if r.remaining == 0 {
 		return false
 	}
-	r.n--
-	if r.i < len(r.b) && r.b[r.i] == fmtNull {
-		r.i++
+	r.remaining--
+	if r.offset < len(r.data) && r.data[r.offset] == fmtNull {
+		r.offset++
 		return false
 	}
 	return true
@@ -92,27 +92,27 @@ func (r *reader) next() bool {
 
 // wrong records an error for the field at i, which is malformed or has the wrong type.
 func (r *reader) wrong(field, want string) {
-	if next, bad := skip(r.b, r.i); bad != "" {
+	if next, bad := skip(r.data, r.offset); bad != "" {
 		r.fail(next, field, bad)
 		return
 	}
-	r.fail(r.i, field, "not a "+want)
+	r.fail(r.offset, field, "not a "+want)
 }
 
 func (r *reader) boolean(field string) (v, ok bool) {
 	if !r.next() {
 		return false, false
 	}
-	if b := r.b[r.i:]; len(b) > 0 {
+	if b := r.data[r.offset:]; len(b) > 0 {
 		switch {
 		case b[0] == fmtTrue:
-			r.i++
+			r.offset++
 			return true, true
 		case b[0] == fmtFalse:
-			r.i++
+			r.offset++
 			return false, true
 		case b[0] == fmtBool && len(b) > 1 && b[1] <= 1:
-			r.i += 2
+			r.offset += 2
 			return b[1] == 1, true
 		}
 	}
@@ -124,8 +124,8 @@ func (r *reader) uint8(field string) (v uint8, ok bool) {
 	if !r.next() {
 		return 0, false
 	}
-	if b := r.b[r.i:]; len(b) > 1 && b[0] == fmtUbyte {
-		r.i += 2
+	if b := r.data[r.offset:]; len(b) > 1 && b[0] == fmtUbyte {
+		r.offset += 2
 		return b[1], true
 	}
 	r.wrong(field, "ubyte")
@@ -134,7 +134,7 @@ func (r *reader) uint8(field string) (v uint8, ok bool) {
 
 // choice reads a uint8 of a restricted type whose values range from 0 to most.
 func (r *reader) choice(field string, most uint8) (v uint8, ok bool) {
-	at := r.i
+	at := r.offset
 	v, ok = r.uint8(field)
 	if v > most {
 		r.fail(at, field, "value is not defined")
@@ -146,8 +146,8 @@ func (r *reader) uint16(field string) (v uint16, ok bool) {
 	if !r.next() {
 		return 0, false
 	}
-	if b := r.b[r.i:]; len(b) > 2 && b[0] == fmtUshort {
-		r.i += 3
+	if b := r.data[r.offset:]; len(b) > 2 && b[0] == fmtUshort {
+		r.offset += 3
 		return binary.BigEndian.Uint16(b[1:]), true
 	}
 	r.wrong(field, "ushort")
@@ -158,16 +158,16 @@ func (r *reader) uint32(field string) (v uint32, ok bool) {
 	if !r.next() {
 		return 0, false
 	}
-	if b := r.b[r.i:]; len(b) > 0 {
+	if b := r.data[r.offset:]; len(b) > 0 {
 		switch {
 		case b[0] == fmtUint0:
-			r.i++
+			r.offset++
 			return 0, true
 		case b[0] == fmtSmallUint && len(b) > 1:
-			r.i += 2
+			r.offset += 2
 			return uint32(b[1]), true
 		case b[0] == fmtUint && len(b) > 4:
-			r.i += 5
+			r.offset += 5
 			return binary.BigEndian.Uint32(b[1:]), true
 		}
 	}
@@ -179,16 +179,16 @@ func (r *reader) uint64(field string) (v uint64, ok bool) {
 	if !r.next() {
 		return 0, false
 	}
-	if b := r.b[r.i:]; len(b) > 0 {
+	if b := r.data[r.offset:]; len(b) > 0 {
 		switch {
 		case b[0] == fmtUlong0:
-			r.i++
+			r.offset++
 			return 0, true
 		case b[0] == fmtSmallUlong && len(b) > 1:
-			r.i += 2
+			r.offset += 2
 			return uint64(b[1]), true
 		case b[0] == fmtUlong && len(b) > 8:
-			r.i += 9
+			r.offset += 9
 			return binary.BigEndian.Uint64(b[1:]), true
 		}
 	}
@@ -200,8 +200,8 @@ func (r *reader) timestamp(field string) (v Timestamp, ok bool) {
 	if !r.next() {
 		return 0, false
 	}
-	if b := r.b[r.i:]; len(b) > 8 && b[0] == fmtTimestamp {
-		r.i += 9
+	if b := r.data[r.offset:]; len(b) > 8 && b[0] == fmtTimestamp {
+		r.offset += 9
 		return Timestamp(binary.BigEndian.Uint64(b[1:])), true
 	}
 	r.wrong(field, "timestamp")
@@ -214,12 +214,12 @@ func (r *reader) bytes(field string, narrow byte, want string) (v []byte, ok boo
 	if !r.next() {
 		return nil, false
 	}
-	v, next, ok := variable(r.b, r.i, narrow)
+	v, next, ok := variable(r.data, r.offset, narrow)
 	if !ok {
 		r.wrong(field, want)
 		return nil, false
 	}
-	r.i = next
+	r.offset = next
 	return v, true
 }
 
@@ -254,7 +254,7 @@ func (r *reader) copied(field string) (v []byte, ok bool) {
 func (r *reader) string(field string) (v string, ok bool) {
 	b, ok := r.bytes(field, fmtStr8, "string")
 	if ok && !utf8.Valid(b) {
-		r.fail(r.i-len(b), field, badUTF8)
+		r.fail(r.offset-len(b), field, badUTF8)
 		return "", false
 	}
 	return string(b), ok
@@ -263,7 +263,7 @@ func (r *reader) string(field string) (v string, ok bool) {
 func (r *reader) symbol(field string) (v Symbol, ok bool) {
 	b, ok := r.bytes(field, fmtSym8, "symbol")
 	if ok && !isASCII(b) {
-		r.fail(r.i-len(b), field, badASCII)
+		r.fail(r.offset-len(b), field, badASCII)
 		return "", false
 	}
 	return Symbol(b), ok
@@ -294,20 +294,20 @@ func isASCII[T []byte | string](s T) bool {
 
 // symbols reads a field with multiple="true": null, one symbol, or an array of them (AMQP 1.0 part 1, 1.4).
 func (r *reader) symbols(field string) []Symbol {
-	if r.n == 0 || r.i >= len(r.b) || (r.b[r.i] != fmtArray8 && r.b[r.i] != fmtArray32) {
+	if r.remaining == 0 || r.offset >= len(r.data) || (r.data[r.offset] != fmtArray8 && r.data[r.offset] != fmtArray32) {
 		if v, ok := r.symbol(field); ok {
 			return []Symbol{v}
 		}
 		return nil
 	}
-	r.n--
-	at := r.i
-	first, count, end, bad := array(r.b, at)
+	r.remaining--
+	at := r.offset
+	first, count, end, bad := array(r.data, at)
 	if bad != "" {
 		r.fail(at, field, bad)
 		return nil
 	}
-	code := r.b[first]
+	code := r.data[first]
 	if code != fmtSym8 && code != fmtSym32 {
 		r.fail(first, field, "not an array of symbols")
 		return nil
@@ -319,9 +319,9 @@ func (r *reader) symbols(field string) []Symbol {
 		n := 0
 		width := 1
 		if code == fmtSym8 && i < end {
-			n = int(r.b[i])
+			n = int(r.data[i])
 		} else if width = 4; code == fmtSym32 && i+4 <= end {
-			n = int(min(binary.BigEndian.Uint32(r.b[i:]), maxInt))
+			n = int(min(binary.BigEndian.Uint32(r.data[i:]), maxInt))
 		} else {
 			r.fail(i, field, badCount)
 			return nil
@@ -331,7 +331,7 @@ func (r *reader) symbols(field string) []Symbol {
 			r.fail(i, field, badShort)
 			return nil
 		}
-		v := r.b[i : i+n]
+		v := r.data[i : i+n]
 		if !isASCII(v) {
 			r.fail(i, field, badASCII)
 			return nil
@@ -343,7 +343,7 @@ func (r *reader) symbols(field string) []Symbol {
 		r.fail(i, field, "bytes left after the last element")
 		return nil
 	}
-	r.i = end
+	r.offset = end
 	return out
 }
 
@@ -352,19 +352,19 @@ func (r *reader) raw(field string) (v []byte) {
 	if !r.next() {
 		return nil
 	}
-	next, bad := skip(r.b, r.i)
+	next, bad := skip(r.data, r.offset)
 	if bad != "" {
 		r.fail(next, field, bad)
 		return nil
 	}
-	v = r.b[r.i:next:next]
-	r.i = next
+	v = r.data[r.offset:next:next]
+	r.offset = next
 	return v
 }
 
 // state is like raw, but requires a described value.
 func (r *reader) state(field string) (v []byte) {
-	at := r.i
+	at := r.offset
 	v = r.raw(field)
 	if v != nil && v[0] != fmtDescribed {
 		r.fail(at, field, "not a described value")
@@ -378,13 +378,13 @@ func (r *reader) any(field string) (v any) {
 	if !r.next() {
 		return nil
 	}
-	d := decoder{b: r.b, depth: maxDepth, zero: maxZeroWidth}
-	v, next, err := d.value(r.i, 0)
+	d := decoder{data: r.data, depth: maxDepth, zero: maxZeroWidth}
+	v, next, err := d.value(r.offset, 0)
 	if err != nil {
 		r.failWith(field, err)
 		return nil
 	}
-	r.i = next
+	r.offset = next
 	return v
 }
 
@@ -395,8 +395,8 @@ func (r *reader) failWith(field string, err *DecodeError) {
 
 // fields decodes a map. It returns nil if the field is absent.
 func (r *reader) fields(field string) Map {
-	if r.n > 0 && r.i < len(r.b) {
-		switch r.b[r.i] {
+	if r.remaining > 0 && r.offset < len(r.data) {
+		switch r.data[r.offset] {
 		case fmtNull, fmtMap8, fmtMap32:
 		default:
 			r.wrong(field, "map")
@@ -412,16 +412,16 @@ func (r *reader) composite(field string, code uint64, name string, fields int) (
 	if !r.next() {
 		return sub, false
 	}
-	if _, bad := skip(r.b, r.i); bad != "" {
+	if _, bad := skip(r.data, r.offset); bad != "" {
 		r.wrong(field, "")
 		return sub, false
 	}
-	sub, ok = withoutSurplus(r.b, r.i, code, fields)
+	sub, ok = withoutSurplus(r.data, r.offset, code, fields)
 	if ok {
 		sub.name = r.name + ": " + name
 		return sub, true
 	}
-	sub = readComposite(r.b, r.i, code, r.name+": "+name, fields)
+	sub = readComposite(r.data, r.offset, code, r.name+": "+name, fields)
 	return sub, true
 }
 
@@ -443,18 +443,18 @@ func withoutSurplus(b []byte, i int, code uint64, fields int) (sub reader, ok bo
 			return sub, false
 		}
 	}
-	return reader{b: b[:end-surplus], i: start, n: fields, surplus: surplus}, true
+	return reader{data: b[:end-surplus], offset: start, remaining: fields, surplus: surplus}, true
 }
 
 // adopt continues reading after the nested composite sub.
 func (r *reader) adopt(sub *reader) {
-	if _, err := sub.done(sub.b); err != nil {
+	if _, err := sub.done(sub.data); err != nil {
 		r.err = sub.err
-		r.n = 0
-		r.i = len(r.b)
+		r.remaining = 0
+		r.offset = len(r.data)
 		return
 	}
-	r.i = len(sub.b) + sub.surplus
+	r.offset = len(sub.data) + sub.surplus
 }
 
 func (r *reader) error(field string) *Error {
@@ -482,6 +482,6 @@ func (e *Error) read(r *reader) {
 	if before.err == nil && r.err != nil && strings.HasSuffix(r.err.What, badUTF8) {
 		*r = before
 		r.next()
-		r.i, _ = skip(r.b, r.i) // reader.composite has checked the sizes.
+		r.offset, _ = skip(r.data, r.offset) // reader.composite has checked the sizes.
 	}
 }

@@ -4,7 +4,7 @@ package wire
 // The result does not alias body.
 func (p *SASLMechanisms) Parse(body []byte) (rest []byte, err error) {
 	r := readComposite(body, 0, CodeSASLMechanisms, "sasl-mechanisms", 1)
-	present := r.n > 0 && r.i < len(r.b) && r.b[r.i] != fmtNull
+	present := r.remaining > 0 && r.offset < len(r.data) && r.data[r.offset] != fmtNull
 	p.Mechanisms = r.symbols("sasl-server-mechanisms")
 	r.need("sasl-server-mechanisms", present)
 	return r.done(body)
@@ -14,7 +14,7 @@ func (p *SASLMechanisms) Parse(body []byte) (rest []byte, err error) {
 // there is one or none.
 func (p *SASLMechanisms) Append(dst []byte) []byte {
 	w := writeComposite(dst, CodeSASLMechanisms)
-	w.wrote(appendSymbols(w.b, p.Mechanisms))
+	w.wrote(appendSymbols(w.data, p.Mechanisms))
 	return w.done()
 }
 

@@ -8,11 +8,11 @@ import (
 
 // writer appends one composite: trailing nulls are left out and the shortest form of the list is used.
 type writer struct {
-	b      []byte
-	list   int // offset of the list's constructor
-	n      int // number of fields written
-	keepN  int // number of fields up to the last non-null field
-	keepAt int // offset at which the last non-null field ends
+	data    []byte
+	list    int // offset of the list's constructor
+	written int // number of fields written
+	keepN   int // number of fields up to the last non-null field
+	keepAt  int // offset at which the last non-null field ends
 }
 
 // listRoom is the size of the head of a list32, map32 or array32. listHead32 is a placeholder for
@@ -29,18 +29,18 @@ func appendDescriptor(dst []byte, code byte) []byte {
 
 func writeComposite(dst []byte, code byte) writer {
 	b := appendDescriptor(dst, code)
-	w := writer{b: append(b, listHead32...), list: len(b)}
-	w.keepAt = len(w.b)
+	w := writer{data: append(b, listHead32...), list: len(b)}
+	w.keepAt = len(w.data)
 	return w
 }
 
 // done finishes the composite and returns the output.
 func (w *writer) done() []byte {
-	w.b = w.b[:w.keepAt]
+	w.data = w.data[:w.keepAt]
 	if w.keepN == 0 {
-		return append(w.b[:w.list], fmtList0)
+		return append(w.data[:w.list], fmtList0)
 	}
-	return closeCompound(w.b, w.list, w.keepN, fmtList8)
+	return closeCompound(w.data, w.list, w.keepN, fmtList8)
 }
 
 // closeCompound finishes the list, map or array at offset at, for whose head listRoom bytes were
@@ -62,15 +62,15 @@ func closeCompound(b []byte, at, count int, narrow byte) []byte {
 
 // wrote records b as the output, which now contains one more field.
 func (w *writer) wrote(b []byte) {
-	w.b = b
-	w.n++
-	w.keepN = w.n
+	w.data = b
+	w.written++
+	w.keepN = w.written
 	w.keepAt = len(b)
 }
 
 func (w *writer) null() {
-	w.b = append(w.b, fmtNull)
-	w.n++
+	w.data = append(w.data, fmtNull)
+	w.written++
 }
 
 func (w *writer) boolean(v, present bool) {
@@ -78,7 +78,7 @@ func (w *writer) boolean(v, present bool) {
 		w.null()
 		return
 	}
-	w.wrote(appendBool(w.b, v))
+	w.wrote(appendBool(w.data, v))
 }
 
 func (w *writer) uint8(v uint8, present bool) {
@@ -86,7 +86,7 @@ func (w *writer) uint8(v uint8, present bool) {
 		w.null()
 		return
 	}
-	w.wrote(append(w.b, fmtUbyte, v))
+	w.wrote(append(w.data, fmtUbyte, v))
 }
 
 func (w *writer) uint16(v uint16, present bool) {
@@ -94,7 +94,7 @@ func (w *writer) uint16(v uint16, present bool) {
 		w.null()
 		return
 	}
-	w.wrote(append(w.b, fmtUshort, byte(v>>8), byte(v)))
+	w.wrote(append(w.data, fmtUshort, byte(v>>8), byte(v)))
 }
 
 func (w *writer) uint32(v uint32, present bool) {
@@ -102,7 +102,7 @@ func (w *writer) uint32(v uint32, present bool) {
 		w.null()
 		return
 	}
-	w.wrote(appendUint(w.b, v))
+	w.wrote(appendUint(w.data, v))
 }
 
 func (w *writer) uint64(v uint64, present bool) {
@@ -110,7 +110,7 @@ func (w *writer) uint64(v uint64, present bool) {
 		w.null()
 		return
 	}
-	w.wrote(appendUlong(w.b, v))
+	w.wrote(appendUlong(w.data, v))
 }
 
 func (w *writer) timestamp(v Timestamp, present bool) {
@@ -118,7 +118,7 @@ func (w *writer) timestamp(v Timestamp, present bool) {
 		w.null()
 		return
 	}
-	w.wrote(binary.BigEndian.AppendUint64(append(w.b, fmtTimestamp), uint64(v)))
+	w.wrote(binary.BigEndian.AppendUint64(append(w.data, fmtTimestamp), uint64(v)))
 }
 
 func (w *writer) string(v string, present bool) {
@@ -129,7 +129,7 @@ func (w *writer) string(v string, present bool) {
 	if !utf8.ValidString(v) {
 		v = strings.ToValidUTF8(v, "\uFFFD") // A peer would close the connection otherwise.
 	}
-	w.wrote(appendVariable(w.b, fmtStr8, v))
+	w.wrote(appendVariable(w.data, fmtStr8, v))
 }
 
 func (w *writer) symbol(v Symbol, present bool) {
@@ -137,7 +137,7 @@ func (w *writer) symbol(v Symbol, present bool) {
 		w.null()
 		return
 	}
-	w.wrote(appendSymbol(w.b, v))
+	w.wrote(appendSymbol(w.data, v))
 }
 
 func (w *writer) binary(v []byte, present bool) {
@@ -145,7 +145,7 @@ func (w *writer) binary(v []byte, present bool) {
 		w.null()
 		return
 	}
-	w.wrote(appendVariable(w.b, fmtBin8, v))
+	w.wrote(appendVariable(w.data, fmtBin8, v))
 }
 
 // symbols writes null for none, and an array otherwise.
@@ -154,7 +154,7 @@ func (w *writer) symbols(v []Symbol) {
 		w.null()
 		return
 	}
-	w.wrote(appendSymbols(w.b, v))
+	w.wrote(appendSymbols(w.data, v))
 }
 
 func (w *writer) raw(v []byte) {
@@ -162,7 +162,7 @@ func (w *writer) raw(v []byte) {
 		w.null()
 		return
 	}
-	w.wrote(append(w.b, v...))
+	w.wrote(append(w.data, v...))
 }
 
 // any writes a value. A value that AppendValue refuses is written as null.
@@ -171,7 +171,7 @@ func (w *writer) any(v any) {
 		w.null()
 		return
 	}
-	b, err := AppendValue(w.b, v)
+	b, err := AppendValue(w.data, v)
 	if err != nil {
 		w.null()
 		return
@@ -192,7 +192,7 @@ func (w *writer) error(e *Error) {
 		w.null()
 		return
 	}
-	w.wrote(e.Append(w.b))
+	w.wrote(e.Append(w.data))
 }
 
 func appendBool(dst []byte, v bool) []byte {

@@ -10,7 +10,7 @@ import (
 
 // Bucket is a key-value store that can be watched.
 type Bucket struct {
-	c    *Conn
+	conn *Conn
 	kv   jetstream.KeyValue
 	beat heartbeat
 }
@@ -18,16 +18,16 @@ type Bucket struct {
 // Bucket opens a bucket, and creates it if necessary. Its values expire after ttl.
 func (c *Conn) Bucket(ctx context.Context, name string, ttl time.Duration) (*Bucket, error) {
 	const maxBytes = maxMemory / 4
-	kv, err := c.js.KeyValue(ctx, name)
+	kv, err := c.jetStream.KeyValue(ctx, name)
 	if errors.Is(err, jetstream.ErrBucketNotFound) {
-		kv, err = c.js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, TTL: ttl, Storage: c.storage(), History: 1, MaxBytes: maxBytes, Replicas: c.replicas(ctx)})
+		kv, err = c.jetStream.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, TTL: ttl, Storage: c.storage(), History: 1, MaxBytes: maxBytes, Replicas: c.replicas(ctx)})
 	} else if err == nil {
 		c.addReplicas(ctx, "KV_"+name)
 	}
 	if err != nil {
 		return nil, explainStorage(err, maxBytes)
 	}
-	return &Bucket{c: c, kv: kv}, nil
+	return &Bucket{conn: c, kv: kv}, nil
 }
 
 // Put sets a value.
@@ -46,7 +46,7 @@ func (b *Bucket) Watch(ctx context.Context, changed func(key string, value []byt
 	if err != nil {
 		return err
 	}
-	defer b.c.end(func() { w.Stop() }) // Stop asks the server, which may be down.
+	defer b.conn.end(func() { w.Stop() }) // Stop asks the server, which may be down.
 	for {
 		select {
 		case <-ctx.Done():

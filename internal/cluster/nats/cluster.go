@@ -45,7 +45,7 @@ func (c *Conn) addReplicas(ctx context.Context, stream string) {
 	if c.fixedReplicas > 0 || c.server == nil || c.server.running().NumRemotes() < 2 {
 		return
 	}
-	s, err := c.js.Stream(ctx, stream)
+	s, err := c.jetStream.Stream(ctx, stream)
 	if err == nil && s.CachedInfo().Config.Replicas < 3 {
 		config := s.CachedInfo().Config
 		config.Replicas = 3

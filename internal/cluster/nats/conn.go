@@ -92,8 +92,8 @@ func isEmbedded(url string) bool {
 
 // Conn is a connection to NATS. It reconnects by itself.
 type Conn struct {
-	nc              *nats.Conn
-	js              jetstream.JetStream
+	client          *nats.Conn
+	jetStream       jetstream.JetStream
 	server          *embedded // nil if the server is external
 	second          *Conn     // see Connections; nil if the server is embedded
 	memory          bool
@@ -162,8 +162,8 @@ func connect(o Options) (*Conn, error) {
 	} else if o.TLS != nil {
 		options = append(options, c.tlsOption())
 	}
-	if c.nc, err = nats.Connect(url, options...); err == nil {
-		c.js, err = jetstream.New(c.nc)
+	if c.client, err = nats.Connect(url, options...); err == nil {
+		c.jetStream, err = jetstream.New(c.client)
 	}
 	if err != nil {
 		c.Close()
@@ -267,11 +267,11 @@ func (c *Conn) Close() {
 		closing.Go(c.second.Close)
 		defer closing.Wait()
 	}
-	if c.nc != nil {
+	if c.client != nil {
 		if c.Connected() {
-			c.nc.FlushTimeout(time.Second)
+			c.client.FlushTimeout(time.Second)
 		}
-		c.nc.Close()
+		c.client.Close()
 		c.posts.lost()
 		c.endMu.Lock()
 		c.closed = true
@@ -299,7 +299,7 @@ func (c *Conn) end(f func()) {
 
 // Connected reports whether a server is connected now. While none is, it avoids the client library,
 // which blocks all calls while it waits for the greeting of a server that hangs.
-func (c *Conn) Connected() bool { return !c.away.Load() && c.nc.IsConnected() }
+func (c *Conn) Connected() bool { return !c.away.Load() && c.client.IsConnected() }
 
 // Upsets returns a channel for a single reader. It signals that the server may have lost streams or
 // consumers, because the connection is new or a consumer does not answer.
@@ -336,7 +336,7 @@ var ErrTooLarge = nats.ErrMaxPayload
 
 // Publish sends a message with the header ce_id, and does not wait for an answer.
 func (c *Conn) Publish(subject, id string, data []byte) error {
-	return c.nc.PublishMsg(message(subject, id, data))
+	return c.client.PublishMsg(message(subject, id, data))
 }
 
 // maxID is the length of the longest id that gets a header. JetStream refuses a message with a large
@@ -361,14 +361,14 @@ func (s *Subscription) Stop() { s.stop() }
 // Subscribe calls handle with each message of a subject, one at a time. Subscribers with the same
 // queue share the messages.
 func (c *Conn) Subscribe(subject, queue string, handle func(*Message)) (*Subscription, error) {
-	s, err := c.nc.QueueSubscribe(subject, queue, func(m *nats.Msg) {
+	s, err := c.client.QueueSubscribe(subject, queue, func(m *nats.Msg) {
 		handle(&Message{Subject: m.Subject, Header: m.Header.Get, Data: m.Data})
 	})
 	if err != nil {
 		return nil, err
 	}
-	if c.nc.IsConnected() {
-		err = c.nc.FlushTimeout(5 * time.Second)
+	if c.client.IsConnected() {
+		err = c.client.FlushTimeout(5 * time.Second)
 	}
 	return &Subscription{func() { s.Drain() }}, err
 }

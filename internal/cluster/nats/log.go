@@ -21,7 +21,7 @@ import (
 // A log has an id, which is part of its subjects. A writer that knows a former log of the same
 // name therefore cannot append to the present one.
 type Log struct {
-	c               *Conn
+	conn            *Conn
 	prefix          string // prefix of all its subjects
 	entries, chunks logStream
 }
@@ -34,7 +34,7 @@ type logStream struct {
 
 // Log returns the log of that name, which need not exist. A name is letters, digits, "-" and "_".
 func (c *Conn) Log(name string) *Log {
-	l := &Log{c: c, prefix: "fingerpost." + name + "."}
+	l := &Log{conn: c, prefix: "fingerpost." + name + "."}
 	l.entries.name = "FINGERPOST_LOG_" + name
 	l.chunks.name = "FINGERPOST_CHUNKS_" + name
 	return l
@@ -54,12 +54,12 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 		return LogState{}, err
 	}
 	info, err := l.refresh(ctx, &l.entries)
-	if e := l.c.server; errors.Is(err, ErrNoMajority) && e != nil && e.running().NumRemotes()+1 < len(l.c.cluster.Routes) {
+	if e := l.conn.server; errors.Is(err, ErrNoMajority) && e != nil && e.running().NumRemotes()+1 < len(l.conn.cluster.Routes) {
 		hint := ""
 		if l.entries.handle.Load() == nil { // Otherwise the servers have had a majority since this one started.
 			hint = "; all must run if none has a copy of the log yet"
 		}
-		err = fmt.Errorf("%w (%d of the %d servers of nats.routes are connected%s)", err, e.running().NumRemotes()+1, len(l.c.cluster.Routes), hint)
+		err = fmt.Errorf("%w (%d of the %d servers of nats.routes are connected%s)", err, e.running().NumRemotes()+1, len(l.conn.cluster.Routes), hint)
 	}
 	if err != nil {
 		return LogState{}, err
@@ -93,10 +93,10 @@ func (l *Log) IsReplicatedWithout(ctx context.Context, gone string, servers int)
 // checkConnection fails if no request can succeed. A leader that has lost its followers takes
 // seconds to notice, and the fate of what it accepts meanwhile is unknown.
 func (l *Log) checkConnection() error {
-	switch e := l.c.server; {
-	case !l.c.Connected():
-		return l.c.explainDisconnection()
-	case e != nil && l.c.cluster.Listen != "" && e.running().NumRoutes() == 0 && l.c.fixedReplicas != 1:
+	switch e := l.conn.server; {
+	case !l.conn.Connected():
+		return l.conn.explainDisconnection()
+	case e != nil && l.conn.cluster.Listen != "" && e.running().NumRoutes() == 0 && l.conn.fixedReplicas != 1:
 		const redial = 5 * time.Second // A server dials its routes about every second.
 		if cause := e.routeError.since(time.Now().Add(-redial)); cause != "" {
 			return unavailable("this router's NATS server reaches no other: " + cause)
@@ -107,7 +107,7 @@ func (l *Log) checkConnection() error {
 }
 
 func (l *Log) refresh(ctx context.Context, s *logStream) (*jetstream.StreamInfo, error) {
-	handle, err := l.c.js.Stream(ctx, s.name)
+	handle, err := l.conn.jetStream.Stream(ctx, s.name)
 	if err != nil {
 		return nil, l.explain(err)
 	}
@@ -141,14 +141,14 @@ func (l *Log) create(ctx context.Context, config jetstream.StreamConfig) error {
 	config.Storage = jetstream.FileStorage
 	config.Discard = jetstream.DiscardNew
 	config.Replicas = l.WantedReplicas(0)
-	_, err := l.c.js.CreateStream(ctx, config)
+	_, err := l.conn.jetStream.CreateStream(ctx, config)
 	// A server removes the empty directories of a deleted stream later, which can hit the next one.
 	if hasErrorCode(err, server.JSStreamCreateErrF) {
-		_, err = l.c.js.CreateStream(ctx, config)
+		_, err = l.conn.jetStream.CreateStream(ctx, config)
 	}
-	if err != nil && config.Replicas > 2 && l.c.fixedReplicas == 0 && ctx.Err() == nil {
+	if err != nil && config.Replicas > 2 && l.conn.fixedReplicas == 0 && ctx.Err() == nil {
 		config.Replicas = 2
-		_, err = l.c.js.CreateStream(ctx, config)
+		_, err = l.conn.jetStream.CreateStream(ctx, config)
 	}
 	if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) && config.Name == l.chunks.name {
 		return nil
@@ -159,7 +159,7 @@ func (l *Log) create(ctx context.Context, config jetstream.StreamConfig) error {
 // Delete removes the log and its store, if they exist.
 func (l *Log) Delete(ctx context.Context) error {
 	for _, s := range []*logStream{&l.entries, &l.chunks} {
-		if err := l.explain(l.c.js.DeleteStream(ctx, s.name)); err != nil && !errors.Is(err, ErrNoLog) {
+		if err := l.explain(l.conn.jetStream.DeleteStream(ctx, s.name)); err != nil && !errors.Is(err, ErrNoLog) {
 			return err
 		}
 	}
@@ -176,7 +176,7 @@ func (l *Log) Append(ctx context.Context, id, kind string, seq uint64, data []by
 	}
 	subject := l.prefix + "log." + id + "." + kind
 	start := time.Now()
-	_, err := l.c.js.Publish(ctx, subject, data, jetstream.WithExpectLastSequence(seq-1), jetstream.WithRetryAttempts(0))
+	_, err := l.conn.jetStream.Publish(ctx, subject, data, jetstream.WithExpectLastSequence(seq-1), jetstream.WithRetryAttempts(0))
 	switch {
 	case hasErrorCode(err, server.JSStreamWrongLastSequenceErrF), hasErrorCode(err, server.JSStreamWrongLastSequenceConstantErr):
 		return ErrConflict
@@ -184,8 +184,8 @@ func (l *Log) Append(ctx context.Context, id, kind string, seq uint64, data []by
 		return fmt.Errorf("%w: the log has no leader", ErrNoMajority)
 	case denialIn(err) != nil:
 		return denialIn(err)
-	case err != nil && strings.Contains(l.c.permissionError.since(start), subject):
-		return fmt.Errorf("%w: %s", ErrDenied, l.c.permissionError.since(start))
+	case err != nil && strings.Contains(l.conn.permissionError.since(start), subject):
+		return fmt.Errorf("%w: %s", ErrDenied, l.conn.permissionError.since(start))
 	}
 	return err
 }
@@ -225,7 +225,7 @@ func (l *Log) Follow(handle func(data []byte)) (*Subscription, error) {
 }
 
 func (l *Log) subscribe(subject string, handle nats.MsgHandler) (*Subscription, error) {
-	s, err := l.c.nc.Subscribe(l.prefix+subject, handle)
+	s, err := l.conn.client.Subscribe(l.prefix+subject, handle)
 	if err != nil {
 		return nil, fmt.Errorf("subscribe to %s: %w", l.prefix+subject, err)
 	}
@@ -250,7 +250,7 @@ func (l *Log) PutChunk(ctx context.Context, name string, data []byte) (seq uint6
 	if err := l.checkConnection(); err != nil {
 		return 0, err
 	}
-	ack, err := l.c.js.Publish(ctx, l.prefix+"chunk."+name, data)
+	ack, err := l.conn.jetStream.Publish(ctx, l.prefix+"chunk."+name, data)
 	if err != nil {
 		return 0, l.explain(err)
 	}

@@ -87,7 +87,7 @@ func (l *Log) explain(err error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		// A server does not answer a request that the client has no permission for.
 		const longestRequest = 10 * time.Second
-		denial := l.c.permissionError.since(time.Now().Add(-longestRequest))
+		denial := l.conn.permissionError.since(time.Now().Add(-longestRequest))
 		if strings.Contains(denial, l.prefix+"chunk.") || strings.Contains(denial, l.entries.name) || strings.Contains(denial, l.chunks.name) {
 			return fmt.Errorf("%w: %s", ErrDenied, denial)
 		}

@@ -163,7 +163,7 @@ func TestCloseWhileStreamsAreMade(t *testing.T) {
 		}
 		for i := range 100 {
 			name := fmt.Sprintf("S%d", i)
-			if err := c.nc.PublishRequest("$JS.API.STREAM.CREATE."+name, "nobody", []byte(`{"name":"`+name+`","subjects":["`+name+`"],"storage":"memory","retention":"limits","num_replicas":1}`)); err != nil {
+			if err := c.client.PublishRequest("$JS.API.STREAM.CREATE."+name, "nobody", []byte(`{"name":"`+name+`","subjects":["`+name+`"],"storage":"memory","retention":"limits","num_replicas":1}`)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -243,7 +243,7 @@ func TestLargestMessage(t *testing.T) {
 // A server that has started again has none of the watches that it had.
 func TestANewConnectionIsAnUpset(t *testing.T) {
 	c := open(t, Options{URL: open(t, Options{URL: "embedded://127.0.0.1:0"}).URL()})
-	if err := c.nc.ForceReconnect(); err != nil {
+	if err := c.client.ForceReconnect(); err != nil {
 		t.Fatal(err)
 	}
 	select {

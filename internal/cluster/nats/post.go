@@ -28,7 +28,7 @@ var (
 // the next message from there. So when a message to ourselves returns, every earlier message that was
 // not reported has a subscriber.
 type posts struct {
-	nc *nats.Conn
+	client *nats.Conn
 
 	mu      sync.Mutex // guards the fields below
 	inbox   string     // prefix of reply subjects, which end in the message's number
@@ -64,11 +64,11 @@ func (c *Conn) post(m *nats.Msg, toStream bool, taken func(error)) error {
 	p := &c.posts
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.begin(c.nc); err != nil {
+	if err := p.begin(c.client); err != nil {
 		return err
 	}
 	m.Reply = p.inbox + strconv.FormatUint(p.last+1, 10)
-	if err := p.nc.PublishMsg(m); err != nil {
+	if err := p.client.PublishMsg(m); err != nil {
 		return err
 	}
 	p.last++
@@ -93,7 +93,7 @@ func (c *Conn) Ask() error {
 	if idle {
 		return nil
 	}
-	return c.nc.Publish(subject, nil)
+	return c.client.Publish(subject, nil)
 }
 
 // begin subscribes to answers. The caller holds mu.
@@ -101,7 +101,7 @@ func (p *posts) begin(nc *nats.Conn) (err error) {
 	if p.sub != nil {
 		return nil
 	}
-	p.nc = nc
+	p.client = nc
 	p.inbox = nats.NewInbox() + "."
 	p.stored = map[uint64]func(error){}
 	p.sub, err = nc.Subscribe(p.inbox+"*", p.answered)

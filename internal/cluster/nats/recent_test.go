@@ -25,7 +25,7 @@ func TestAMessageThatIsSentAgainIsHandledOnce(t *testing.T) {
 	got := consumed(t, c)
 	c.Publish("s", "1", []byte("one"))
 	<-got
-	if _, err := c.nc.Request("$JS.ACK.S.g.1.1.1.0.0", []byte("-NAK"), time.Minute); err != nil { // as when its time is over
+	if _, err := c.client.Request("$JS.ACK.S.g.1.1.1.0.0", []byte("-NAK"), time.Minute); err != nil { // as when its time is over
 		t.Fatal(err)
 	}
 	c.Publish("s", "2", []byte("two"))

@@ -76,12 +76,12 @@ func copiesOf(info *jetstream.StreamInfo) Copies {
 // WantedReplicas returns how many servers should hold the log, given the number of the routers'
 // embedded servers. It never returns four, which would survive no more failures than three.
 func (l *Log) WantedReplicas(servers int) int {
-	switch c := l.c; {
+	switch c := l.conn; {
 	case c.fixedReplicas > 0:
 		return c.fixedReplicas
 	case c.cluster.Listen != "" && servers >= 5:
 		return 5
-	case c.cluster.Listen != "" || (c.server == nil && c.Connected() && c.nc.ConnectedClusterName() != ""):
+	case c.cluster.Listen != "" || (c.server == nil && c.Connected() && c.client.ConnectedClusterName() != ""):
 		return 3
 	}
 	return 1
@@ -95,7 +95,7 @@ func (l *Log) SetReplicas(ctx context.Context, p Part, replicas int) error {
 	}
 	config := info.Config
 	config.Replicas = replicas
-	if err := l.explain(l.c.update(ctx, config)); err != nil {
+	if err := l.explain(l.conn.update(ctx, config)); err != nil {
 		return fmt.Errorf("change to %d replicas: %w", replicas, err)
 	}
 	return nil

@@ -36,7 +36,7 @@ func (c *Conn) EnsureStream(ctx context.Context, s Stream) (name string, err err
 func (c *Conn) findOrCreate(ctx context.Context, s Stream) (name string, err error) {
 	var free []string
 	for _, name := range s.Names {
-		found, err := c.js.Stream(ctx, name)
+		found, err := c.jetStream.Stream(ctx, name)
 		switch {
 		case errors.Is(err, nats.ErrNoResponders):
 			return "", fmt.Errorf("%w: does the server run with JetStream (nats-server -js)?", err)
@@ -56,7 +56,7 @@ func (c *Conn) findOrCreate(ctx context.Context, s Stream) (name string, err err
 	if c.memory {
 		s.MaxBytes = min(s.MaxBytes, maxMemory)
 	}
-	_, err = c.js.CreateStream(ctx, jetstream.StreamConfig{
+	_, err = c.jetStream.CreateStream(ctx, jetstream.StreamConfig{
 		Name: free[0], Subjects: []string{s.Subject}, Storage: c.storage(), Retention: jetstream.InterestPolicy, Discard: jetstream.DiscardOld,
 		MaxAge: s.MaxAge, MaxBytes: s.MaxBytes, Replicas: c.replicas(ctx), Duplicates: min(s.MaxAge, 100*time.Millisecond),
 	})
@@ -120,7 +120,7 @@ const updateTimeout = time.Second
 func (c *Conn) update(ctx context.Context, config jetstream.StreamConfig) error {
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
-	_, err := c.js.UpdateStream(ctx, config)
+	_, err := c.jetStream.UpdateStream(ctx, config)
 	return err
 }
 
@@ -128,7 +128,7 @@ func (c *Conn) update(ctx context.Context, config jetstream.StreamConfig) error 
 // each message, and another gets it if it is not Done in time. A connection may be in only one group
 // of a subject. The server deletes a group that has been empty for idle.
 func (c *Conn) Consume(ctx context.Context, stream, group, subject string, idle time.Duration, handle func(*Message)) (*Subscription, error) {
-	consumer, err := c.js.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{
+	consumer, err := c.jetStream.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{
 		Durable: group, FilterSubject: subject, DeliverPolicy: jetstream.DeliverNewPolicy, AckPolicy: jetstream.AckExplicitPolicy,
 		AckWait: 10 * time.Second, MaxDeliver: 5, InactiveThreshold: idle,
 	})

@@ -69,9 +69,9 @@ func TestAnOldStreamKeepsOnlyWhatIsPending(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	old := open(t, Options{Dir: dir, Name: "a"})
-	_, err := old.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxAge: 72 * time.Hour, MaxMsgSize: 1000})
+	_, err := old.jetStream.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxAge: 72 * time.Hour, MaxMsgSize: 1000})
 	must(t, err)
-	consumer, err := old.js.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "g", FilterSubject: "s", DeliverPolicy: jetstream.DeliverNewPolicy})
+	consumer, err := old.jetStream.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "g", FilterSubject: "s", DeliverPolicy: jetstream.DeliverNewPolicy})
 	must(t, err)
 	store(t, old, "ANSWERED")
 	m, err := consumer.Next()
@@ -89,7 +89,7 @@ func TestAnOldStreamKeepsOnlyWhatIsPending(t *testing.T) {
 	pending.Done(true)
 	awaitOnDisk(t, dir, "ANSWERED", false)
 	awaitOnDisk(t, dir, "PENDING", false)
-	s, err := c.js.Stream(t.Context(), "S")
+	s, err := c.jetStream.Stream(t.Context(), "S")
 	must(t, err)
 	if config := s.CachedInfo().Config; config.MaxAge != time.Hour || config.MaxMsgSize != 1000 {
 		t.Errorf("got %+v", config)
@@ -103,7 +103,7 @@ func TestASharedStreamHasTheLongestAge(t *testing.T) {
 		_, err := c.EnsureStream(t.Context(), Stream{Names: []string{"S"}, Subject: "s", MaxAge: age, MaxBytes: 1 << 20})
 		must(t, err)
 	}
-	s, err := c.js.Stream(t.Context(), "S")
+	s, err := c.jetStream.Stream(t.Context(), "S")
 	must(t, err)
 	if got := s.CachedInfo().Config.MaxAge; got != time.Hour {
 		t.Errorf("got %v", got)
@@ -113,7 +113,7 @@ func TestASharedStreamHasTheLongestAge(t *testing.T) {
 func TestTheStreamOfAnotherApplicationIsLeftAlone(t *testing.T) {
 	t.Parallel()
 	c := open(t, Options{})
-	other, err := c.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"orders.>"}})
+	other, err := c.jetStream.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"orders.>"}})
 	must(t, err)
 	ours := Stream{Names: []string{"S", "SPARE"}, Subject: "s", MaxAge: time.Hour, MaxBytes: 1 << 20}
 	ensure := func() {
@@ -126,7 +126,7 @@ func TestTheStreamOfAnotherApplicationIsLeftAlone(t *testing.T) {
 	if info, err := other.Info(t.Context()); err != nil || info.Config.Retention != jetstream.LimitsPolicy {
 		t.Errorf("got %+v, %v", info, err)
 	}
-	must(t, c.js.DeleteStream(t.Context(), "S"))
+	must(t, c.jetStream.DeleteStream(t.Context(), "S"))
 	ensure()
 }
 

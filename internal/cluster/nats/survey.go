@@ -27,23 +27,23 @@ func (l *Log) ListenInPieces(topic string, handle func(data []byte, reply func([
 
 // Tell broadcasts a message to all listeners of a topic, if NATS is reachable.
 func (l *Log) Tell(topic string, data []byte) {
-	if l.c.Connected() {
-		l.c.nc.Publish(l.prefix+"all."+topic, data)
+	if l.conn.Connected() {
+		l.conn.client.Publish(l.prefix+"all."+topic, data)
 	}
 }
 
 // Ask sends a question to all listeners of a topic. It calls answered with each answer, until ctx
 // ends.
 func (l *Log) Ask(ctx context.Context, topic string, question []byte, answered func([]byte)) {
-	if !l.c.Connected() {
+	if !l.conn.Connected() {
 		return
 	}
-	answers, err := l.c.nc.SubscribeSync(l.c.nc.NewInbox())
+	answers, err := l.conn.client.SubscribeSync(l.conn.client.NewInbox())
 	if err != nil {
 		return
 	}
 	defer answers.Unsubscribe()
-	err = l.c.nc.PublishRequest(l.prefix+"all."+topic, answers.Subject, question)
+	err = l.conn.client.PublishRequest(l.prefix+"all."+topic, answers.Subject, question)
 	for err == nil {
 		var m *nats.Msg
 		if m, err = answers.NextMsgWithContext(ctx); err == nil {

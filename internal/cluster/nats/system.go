@@ -65,7 +65,7 @@ func (c *Conn) ServerName() string {
 // whether that version has sync_interval. Only the system account could read the setting itself.
 func (c *Conn) ServerVersion() (version string, canSync bool) {
 	if c.Connected() {
-		version = c.nc.ConnectedServerVersion()
+		version = c.client.ConnectedServerVersion()
 	}
 	var major, minor int
 	fmt.Sscanf(version, "%d.%d", &major, &minor) // An unreadable version counts as too old.

@@ -9,17 +9,17 @@ import (
 // endpoint is the common part of senders, receivers and idle connections. It has empty callbacks,
 // and handles the loss of a link or connection.
 type endpoint struct {
-	c *amqp.Conn
-	r *runner
+	conn   *amqp.Conn
+	runner *runner
 }
 
 func (e *endpoint) Opened() {}
 
 // Attached counts an attached link.
-func (e *endpoint) Attached(*engine.Link) { e.r.linkUp() }
+func (e *endpoint) Attached(*engine.Link) { e.runner.linkUp() }
 
 // Detached ends the run with an error, unless it is already ending.
-func (e *endpoint) Detached(_ *engine.Link, err error) { e.r.lost("link", err) }
+func (e *endpoint) Detached(_ *engine.Link, err error) { e.runner.lost("link", err) }
 
 func (e *endpoint) Transfer(*engine.InDelivery, []byte, bool)           {}
 func (e *endpoint) Aborted(*engine.InDelivery)                          {}
@@ -34,4 +34,4 @@ func (e *endpoint) BeforeFlush()                                        {}
 func (e *endpoint) TakeWork() amqp.Work                                 { return nil }
 
 // Closed ends the run with an error, unless it is already ending.
-func (e *endpoint) Closed(err error) { e.r.lost("connection", err) }
+func (e *endpoint) Closed(err error) { e.runner.lost("connection", err) }

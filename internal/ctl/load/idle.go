@@ -65,7 +65,7 @@ type growth struct {
 
 // grown runs f, and returns how much the process grew, how much CPU it used, and how long f took.
 func (r *runner) grown(ctx context.Context, f func() error) (g growth, err error) {
-	before, err := UsageOf(r.o.PID)
+	before, err := UsageOf(r.options.PID)
 	if err != nil {
 		return g, err
 	}
@@ -74,8 +74,8 @@ func (r *runner) grown(ctx context.Context, f func() error) (g growth, err error
 		return g, err
 	}
 	g.took = time.Since(began)
-	sleep(ctx, r.o.Warmup) // Let the process's memory settle.
-	after, err := UsageOf(r.o.PID)
+	sleep(ctx, r.options.Warmup) // Let the process's memory settle.
+	after, err := UsageOf(r.options.PID)
 	g.CPU = after.CPU - before.CPU
 	g.RSS = after.RSS - before.RSS
 	return g, err
@@ -97,11 +97,11 @@ func (r *runner) openIdle(ctx context.Context, n int) error {
 	var running sync.WaitGroup
 	var mu sync.Mutex
 	var failed error
-	dial := direct(r.o.Dial)
+	dial := direct(r.options.Dial)
 	for w := range connectors {
 		running.Go(func() {
 			for i := w; i < n; i += connectors {
-				c, err := dial(ctx, true, i, func(c *amqp.Conn) amqp.Owner { return &endpoint{c: c, r: r} })
+				c, err := dial(ctx, true, i, func(c *amqp.Conn) amqp.Owner { return &endpoint{conn: c, runner: r} })
 				mu.Lock()
 				if err == nil {
 					r.conns = append(r.conns, c)

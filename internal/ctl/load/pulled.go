@@ -43,7 +43,7 @@ func dialledAt(broker net.Listener) connect {
 func (s *sender) Attached(l *engine.Link) {
 	if !l.Local() {
 		l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
-		s.to = append(s.to, target{link: l, head: appendHead(nil, "", s.r.o.Size)})
+		s.to = append(s.to, target{link: l, head: appendHead(nil, "", s.runner.options.Size)})
 	}
-	s.r.linkUp()
+	s.runner.linkUp()
 }

@@ -28,19 +28,19 @@ type inlet struct {
 }
 
 func (r *runner) newReceiver(i int, c *amqp.Conn) *receiver {
-	return &receiver{endpoint: endpoint{c: c, r: r}, index: uint32(i), credit: uint32(r.o.Credit)}
+	return &receiver{endpoint: endpoint{conn: c, runner: r}, index: uint32(i), credit: uint32(r.options.Credit)}
 }
 
 // plan attaches to the only address, or to the receiver's share of the addresses.
 func (x *receiver) plan(session *engine.Session, attach func(engine.AttachOptions, *engine.Session) (*engine.Link, error)) error {
-	o := &x.r.o
+	o := &x.runner.options
 	from := func(k int, address string, in *inlet) error {
 		source := &wire.Source{Address: address, HasAddress: true}
 		if o.Routed != nil && strings.HasSuffix(address, "*") {
 			source.Capabilities = []wire.Symbol{"fingerpost:pattern"}
 		}
 		_, err := attach(engine.AttachOptions{
-			Name: x.r.linkName("r", x.index, k), Role: engine.RoleReceiver, SenderMode: engine.SenderMixed, Credit: x.credit,
+			Name: x.runner.linkName("r", x.index, k), Role: engine.RoleReceiver, SenderMode: engine.SenderMixed, Credit: x.credit,
 			Source: source, Target: &wire.Target{}, Context: in,
 		}, session)
 		return err
@@ -56,14 +56,16 @@ func (x *receiver) plan(session *engine.Session, attach func(engine.AttachOption
 		if o.Addresses >= o.Receivers && o.Addresses > 1 && k%o.Receivers != int(x.index) {
 			continue
 		}
-		if err := from(k, x.r.address(k), x.newInlet()); err != nil {
+		if err := from(k, x.runner.address(k), x.newInlet()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (x *receiver) newInlet() *inlet { return &inlet{streams: make([]stream, x.r.o.Senders)} }
+func (x *receiver) newInlet() *inlet {
+	return &inlet{streams: make([]stream, x.runner.options.Senders)}
+}
 
 // Attached handles the answer to one of the receiver's own links. It also accepts the router's link
 // at a hop, and the sender's link behind a relay.
@@ -72,7 +74,7 @@ func (x *receiver) Attached(l *engine.Link) {
 		l.Context = x.newInlet()
 		l.Accept(l.Remote().Source, l.Remote().Target, x.credit, engine.AttachOptions{})
 	}
-	x.r.linkUp()
+	x.runner.linkUp()
 }
 
 // Transfer counts a copy, and accepts it unless it is pre-settled.
@@ -83,7 +85,7 @@ func (x *receiver) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 		var s stamp
 		in.counts = false
 		switch {
-		case !s.find(payload, &x.hint) || s.run != x.r.id || int(s.sender) >= len(in.streams):
+		case !s.find(payload, &x.hint) || s.run != x.runner.id || int(s.sender) >= len(in.streams):
 			x.strays++
 		case in.streams[s.sender].take(s.seq):
 			in.at = s.at
@@ -111,9 +113,9 @@ func (x *receiver) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 // latency records a message's latency, if the message was due during the measurement.
 func (x *receiver) latency(at int64) {
 	if x.now == 0 {
-		x.now = x.r.clock()
+		x.now = x.runner.clock()
 	}
-	if at >= x.r.from.Load() && at < x.r.until.Load() {
+	if at >= x.runner.from.Load() && at < x.runner.until.Load() {
 		x.hist.Add(x.now - at)
 	}
 }

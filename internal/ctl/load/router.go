@@ -20,10 +20,10 @@ import (
 
 // Router is a router that was started for a run.
 type Router struct {
-	c    *child
-	dir  string
-	tls  *tls.Config // the TLS configuration of its clients; nil for plain TCP
-	next *Router     // the router to which it forwards, and where the receivers attach; may be nil
+	child *child
+	dir   string
+	tls   *tls.Config // the TLS configuration of its clients; nil for plain TCP
+	next  *Router     // the router to which it forwards, and where the receivers attach; may be nil
 
 	broker net.Listener // the listener that its source dials; may be nil
 
@@ -105,7 +105,7 @@ func startRouterWith(program string, table func(io.Writer), withTLS bool, config
 		return nil, err
 	}
 	var line string
-	if r.c, line, err = startChild(append(command, "--config", file)); err != nil {
+	if r.child, line, err = startChild(append(command, "--config", file)); err != nil {
 		return nil, err
 	}
 	address, ok := strings.CutPrefix(line, "ready "+scheme+"://")
@@ -113,14 +113,14 @@ func startRouterWith(program string, table func(io.Writer), withTLS bool, config
 		return nil, fmt.Errorf("%s printed %q instead of its listen address", program, line)
 	}
 	r.Address = address
-	r.PID = r.c.pid()
+	r.PID = r.child.pid()
 	return r, nil
 }
 
 // Stop ends the router and removes its files.
 func (r *Router) Stop() {
-	if r.c != nil {
-		r.c.stop()
+	if r.child != nil {
+		r.child.stop()
 	}
 	if r.broker != nil {
 		r.broker.Close()

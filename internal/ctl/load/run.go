@@ -45,11 +45,11 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 // runner is one measurement.
 type runner struct {
 	// Set at construction, never changed.
-	o      Options
-	id     uint32
-	name   string
-	filler []byte // the rest of every body
-	began  time.Time
+	options Options
+	id      uint32
+	name    string
+	filler  []byte // the rest of every body
+	began   time.Time
 
 	wanted int           // the number of links to wait for
 	up     atomic.Int64  // the number of attached links
@@ -73,7 +73,7 @@ type runner struct {
 var ErrLost = errors.New("the peer ended it")
 
 func newRunner(o Options) *runner {
-	r := &runner{o: o, began: time.Now(), upped: make(chan struct{}, 1), allSent: make(chan struct{}), filler: make([]byte, o.Size-min(o.Size, stampSize))}
+	r := &runner{options: o, began: time.Now(), upped: make(chan struct{}, 1), allSent: make(chan struct{}), filler: make([]byte, o.Size-min(o.Size, stampSize))}
 	var id [4]byte
 	rand.Read(id[:])
 	r.id = binary.BigEndian.Uint32(id[:])
@@ -101,12 +101,12 @@ func (r *runner) clock() int64 { return int64(time.Since(r.began)) }
 // due returns when a sender's n-th message should be sent. The schedule is fixed, so a peer that
 // stalls is charged with the latency of all messages that were due meanwhile.
 func (r *runner) due(sender uint32, n uint64) int64 {
-	place := float64(n)*float64(r.o.Senders) + float64(sender)
-	return r.first + int64(place*1e9/r.o.Rate)
+	place := float64(n)*float64(r.options.Senders) + float64(sender)
+	return r.first + int64(place*1e9/r.options.Rate)
 }
 
 func (r *runner) address(k int) string {
-	if r.o.Addresses == 1 {
+	if r.options.Addresses == 1 {
 		return r.name
 	}
 	return fmt.Sprintf("%s/%d", r.name, k)
@@ -180,7 +180,7 @@ func (r *runner) why(ctx, parent context.Context, err error) error {
 // open opens the connections and their links. Receivers come first, so that every message has a
 // route.
 func (r *runner) open(ctx context.Context, dial connect) error {
-	if !r.o.dialled {
+	if !r.options.dialled {
 		if err := r.openReceivers(ctx, dial); err != nil {
 			return err
 		}
@@ -189,7 +189,7 @@ func (r *runner) open(ctx context.Context, dial connect) error {
 }
 
 func (r *runner) openReceivers(ctx context.Context, dial connect) error {
-	for i := range r.o.Receivers {
+	for i := range r.options.Receivers {
 		var x *receiver
 		c, err := dial(ctx, true, i, func(c *amqp.Conn) amqp.Owner { x = r.newReceiver(i, c); return x })
 		if err != nil {
@@ -197,9 +197,9 @@ func (r *runner) openReceivers(ctx context.Context, dial connect) error {
 		}
 		r.conns = append(r.conns, c)
 		r.receivers = append(r.receivers, x)
-		if r.o.dialled {
+		if r.options.dialled {
 			r.wanted++
-		} else if !r.o.relayed {
+		} else if !r.options.relayed {
 			if err := r.attach(c, x.plan); err != nil {
 				return err
 			}
@@ -209,7 +209,7 @@ func (r *runner) openReceivers(ctx context.Context, dial connect) error {
 }
 
 func (r *runner) openSenders(ctx context.Context, dial connect) error {
-	for i := range r.o.Senders {
+	for i := range r.options.Senders {
 		var s *sender
 		c, err := dial(ctx, false, i, func(c *amqp.Conn) amqp.Owner { s = r.newSender(i, c); return s })
 		if err != nil {
@@ -222,13 +222,13 @@ func (r *runner) openSenders(ctx context.Context, dial connect) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if r.o.pulled {
+		if r.options.pulled {
 			r.wanted++
 		} else if err := r.attach(c, s.plan); err != nil {
 			return err
 		}
 	}
-	if r.o.relayed {
+	if r.options.relayed {
 		r.wanted *= 2 // Count the receiving ends too.
 	}
 	return r.wait(ctx)
@@ -264,9 +264,9 @@ func (r *runner) wait(ctx context.Context) error {
 func (r *runner) start(ctx context.Context, running *sync.WaitGroup) {
 	r.first = r.clock()
 	for _, s := range r.senders {
-		s.c.Do(func() { s.going = true })
+		s.conn.Do(func() { s.going = true })
 	}
-	if r.o.Rate > 0 {
+	if r.options.Rate > 0 {
 		running.Go(func() { r.pace(ctx) })
 	}
 }
@@ -281,16 +281,16 @@ func (r *runner) pace(ctx context.Context) {
 	for ctx.Err() == nil && !r.ending.Load() {
 		next := int64(math.MaxInt64)
 		for _, s := range r.senders {
-			s.c.Lock()
-			if r.due(s.index, s.n) <= r.clock() {
+			s.conn.Lock()
+			if r.due(s.index, s.scheduled) <= r.clock() {
 				s.pump()
 			}
-			next = min(next, r.due(s.index, s.n))
-			s.c.Release()
+			next = min(next, r.due(s.index, s.scheduled))
+			s.conn.Release()
 		}
 		wait := time.Duration(next - r.clock())
 		if wait <= 0 { // A sender is behind for lack of credit. Its outcomes will wake it.
-			wait = time.Duration(1e9 / r.o.Rate)
+			wait = time.Duration(1e9 / r.options.Rate)
 		}
 		p.sleep(max(min(wait, paceGrain), time.Microsecond))
 	}
@@ -298,19 +298,19 @@ func (r *runner) pace(ctx context.Context) {
 
 // watch lets the load run and measures it from the end of the warm-up on.
 func (r *runner) watch(ctx context.Context) (*Figures, error) {
-	sleep(ctx, r.o.Warmup)
+	sleep(ctx, r.options.Warmup)
 	r.from.Store(r.clock())
 	a, err := r.sample()
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case <-time.After(r.o.Duration):
+	case <-time.After(r.options.Duration):
 	case <-r.allSent:
 	case <-ctx.Done():
 	}
 	b, err := r.sample()
-	for end := b.at + int64(r.o.Patience); r.o.awaitCopy && b.copies == a.copies && b.at < end && cmp.Or(err, ctx.Err()) == nil; {
+	for end := b.at + int64(r.options.Patience); r.options.awaitCopy && b.copies == a.copies && b.at < end && cmp.Or(err, ctx.Err()) == nil; {
 		sleep(ctx, drainLook)
 		b, err = r.sample()
 	}
@@ -318,7 +318,7 @@ func (r *runner) watch(ctx context.Context) (*Figures, error) {
 		return nil, err
 	}
 	r.until.Store(b.at)
-	return figures(a, b, &r.o), nil
+	return figures(a, b, &r.options), nil
 }
 
 func sleep(ctx context.Context, d time.Duration) {
@@ -341,26 +341,26 @@ type sample struct {
 }
 
 func (r *runner) sample() (x sample, err error) {
-	if x.Usage, err = UsageOf(r.o.PID); err != nil {
+	if x.Usage, err = UsageOf(r.options.PID); err != nil {
 		return x, err
 	}
-	next, err := UsageOf(r.o.nextPID)
+	next, err := UsageOf(r.options.nextPID)
 	if err != nil {
 		return x, err
 	}
 	x.CPU, x.nextCPU = x.CPU+next.CPU, next.CPU
 	for _, s := range r.senders {
-		s.c.Lock()
-		x.sent += s.n
+		s.conn.Lock()
+		x.sent += s.scheduled
 		x.answered += s.answered()
 		x.refused += s.answered() - s.accepted
-		s.c.Mutex().Unlock()
+		s.conn.Mutex().Unlock()
 	}
 	for _, y := range r.receivers {
-		y.c.Lock()
+		y.conn.Lock()
 		x.copies += y.copies
 		x.fresh += y.fresh
-		y.c.Mutex().Unlock()
+		y.conn.Mutex().Unlock()
 	}
 	x.at = r.clock()
 	return x, nil
@@ -368,7 +368,7 @@ func (r *runner) sample() (x sample, err error) {
 
 func (r *runner) stop() {
 	for _, s := range r.senders {
-		s.c.Do(func() { s.going = false })
+		s.conn.Do(func() { s.going = false })
 	}
 }
 
@@ -382,12 +382,12 @@ const (
 func (r *runner) drain(ctx context.Context) {
 	var last sample
 	moved := time.Now()
-	for time.Since(moved) < r.o.Patience && (ctx.Err() == nil || time.Since(moved) < interruptedPatience) {
+	for time.Since(moved) < r.options.Patience && (ctx.Err() == nil || time.Since(moved) < interruptedPatience) {
 		x, err := r.sample()
 		if err != nil {
 			return
 		}
-		if x.fresh >= (x.sent-x.refused)*r.o.fan() && (r.o.Settled || x.answered == x.sent) {
+		if x.fresh >= (x.sent-x.refused)*r.options.fan() && (r.options.Settled || x.answered == x.sent) {
 			return
 		}
 		if x.fresh != last.fresh || x.answered != last.answered {
@@ -403,26 +403,26 @@ func (r *runner) count(f *Figures) {
 	var hist Histogram
 	var fresh uint64
 	for _, s := range r.senders {
-		s.c.Lock()
-		f.Sent += s.n
+		s.conn.Lock()
+		f.Sent += s.scheduled
 		f.Accepted += s.accepted
 		f.Rejected += s.rejected
 		f.Released += s.released
 		f.Modified += s.modified
-		s.c.Mutex().Unlock()
+		s.conn.Mutex().Unlock()
 	}
 	for _, x := range r.receivers {
-		x.c.Lock()
+		x.conn.Lock()
 		fresh += x.fresh
 		f.Duplicates += x.duplicates
 		f.Strays += x.strays
 		hist.Merge(&x.hist)
-		x.c.Mutex().Unlock()
+		x.conn.Mutex().Unlock()
 	}
-	if want := (f.Sent - f.Rejected - f.Released - f.Modified) * r.o.fan(); want > fresh {
+	if want := (f.Sent - f.Rejected - f.Released - f.Modified) * r.options.fan(); want > fresh {
 		f.Lost = want - fresh
 	}
-	if !r.o.Settled {
+	if !r.options.Settled {
 		f.Unanswered = f.Sent - f.Accepted - f.Rejected - f.Released - f.Modified
 	}
 	f.Latency = hist.latency()

@@ -43,7 +43,7 @@ func startBroker(t *testing.T, odd func(uint64) int) *broker {
 		defer close(b.done)
 		ln.Serve(func(nc net.Conn) *amqp.Conn {
 			return amqp.NewConn(nc, engine.Config{ContainerID: "broker"}, nil, func(c *amqp.Conn) amqp.Owner {
-				return &brokerConn{endpoint: endpoint{c: c}, b: b}
+				return &brokerConn{endpoint: endpoint{conn: c}, b: b}
 			})
 		}, nil)
 	}()
@@ -67,7 +67,7 @@ func (c *brokerConn) Closed(error)                 {}
 
 func (c *brokerConn) Attached(l *engine.Link) {
 	if l.IsSender() {
-		o := &out{c: c.c, l: l}
+		o := &out{c: c.conn, l: l}
 		l.Context = o
 		for {
 			old := c.b.lock.Load()

@@ -9,12 +9,12 @@ import (
 // sender is one connection that sends. The connection's lock guards its fields.
 type sender struct {
 	endpoint
-	index uint32
-	to    []target
-	turn  int // the index of the next target
-	step  int
-	slots []*slot // the free slots
-	n     uint64  // messages so far, for the schedule
+	index     uint32
+	to        []target
+	turn      int // the index of the next target
+	step      int
+	slots     []*slot // the free slots
+	scheduled uint64  // messages so far, for the schedule
 
 	accepted, rejected, released, modified uint64
 	going                                  bool
@@ -36,9 +36,9 @@ type slot struct {
 }
 
 func (r *runner) newSender(i int, c *amqp.Conn) *sender {
-	s := &sender{endpoint: endpoint{c: c, r: r}, index: uint32(i), step: 1}
-	slots := r.o.Window
-	if r.o.Settled {
+	s := &sender{endpoint: endpoint{conn: c, runner: r}, index: uint32(i), step: 1}
+	slots := r.options.Window
+	if r.options.Settled {
 		slots = 16 // More than one is used only if a message needs several frames.
 	}
 	for range slots {
@@ -52,7 +52,7 @@ func (r *runner) newSender(i int, c *amqp.Conn) *sender {
 // plan attaches the sender's links. An anonymous sender uses one link for all addresses in turn.
 // Any other has one link for each address of its share.
 func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions, *engine.Session) (*engine.Link, error)) error {
-	o := &s.r.o
+	o := &s.runner.options
 	mode := uint8(engine.SenderUnsettled)
 	if o.Settled {
 		mode = engine.SenderSettled
@@ -67,12 +67,12 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 	}
 	n := o.Addresses
 	if o.Anonymous {
-		l, err := attach(engine.AttachOptions{Name: s.r.linkName("s", s.index, 0), Role: engine.RoleSender, SenderMode: mode, Source: &wire.Source{}, Target: &wire.Target{}, Context: s}, session)
+		l, err := attach(engine.AttachOptions{Name: s.runner.linkName("s", s.index, 0), Role: engine.RoleSender, SenderMode: mode, Source: &wire.Source{}, Target: &wire.Target{}, Context: s}, session)
 		if err != nil {
 			return err
 		}
 		for k := range n {
-			if err := add(l, k, s.r.address(k)); err != nil {
+			if err := add(l, k, s.runner.address(k)); err != nil {
 				return err
 			}
 		}
@@ -85,8 +85,8 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 			continue
 		}
 		l, err := attach(engine.AttachOptions{
-			Name: s.r.linkName("s", s.index, k), Role: engine.RoleSender, SenderMode: mode, Source: &wire.Source{},
-			Target: &wire.Target{Address: s.r.address(k), HasAddress: true}, Context: s,
+			Name: s.runner.linkName("s", s.index, k), Role: engine.RoleSender, SenderMode: mode, Source: &wire.Source{},
+			Target: &wire.Target{Address: s.runner.address(k), HasAddress: true}, Context: s,
 		}, session)
 		if err != nil {
 			return err
@@ -120,12 +120,12 @@ func (s *sender) pump() {
 	if !s.going {
 		return
 	}
-	o := &s.r.o
-	now := s.r.clock()
+	o := &s.runner.options
+	now := s.runner.clock()
 	for len(s.slots) > 0 {
 		at := now
 		if o.Rate > 0 {
-			at = s.r.due(s.index, s.n)
+			at = s.runner.due(s.index, s.scheduled)
 			if at > now {
 				return
 			}
@@ -138,9 +138,9 @@ func (s *sender) pump() {
 			putNumber(t.number, o.Routed.Next())
 		}
 		m := s.slots[len(s.slots)-1]
-		st := stamp{run: s.r.id, sender: s.index, address: t.id, seq: t.seq, at: at}
+		st := stamp{run: s.runner.id, sender: s.index, address: t.id, seq: t.seq, at: at}
 		m.head = st.append(append(m.head[:0], t.head...))
-		switch t.link.Send(&m.OutDelivery, o.Settled, 0, m.head, s.r.filler) {
+		switch t.link.Send(&m.OutDelivery, o.Settled, 0, m.head, s.runner.filler) {
 		case engine.Refused:
 			return
 		case engine.Complete:
@@ -151,12 +151,12 @@ func (s *sender) pump() {
 			s.slots = s.slots[:len(s.slots)-1]
 		}
 		t.seq++
-		s.n++
+		s.scheduled++
 		s.turn += s.step
 		if s.turn >= len(s.to) {
 			s.turn -= len(s.to)
 		}
-		if s.n == o.Messages {
+		if s.scheduled == o.Messages {
 			s.finish()
 			return
 		}
@@ -166,8 +166,8 @@ func (s *sender) pump() {
 // finish stops a sender that has sent all its messages.
 func (s *sender) finish() {
 	s.going = false
-	if s.r.finished.Add(1) == int64(s.r.o.Senders) {
-		close(s.r.allSent)
+	if s.runner.finished.Add(1) == int64(s.runner.options.Senders) {
+		close(s.runner.allSent)
 	}
 }
 

@@ -102,14 +102,14 @@ func (s *Suite) runWorkload(ctx context.Context, w workload, report func(Compari
 	}
 	split := max(w.split, 1)
 	d := s.Duration / time.Duration(split)
-	w.o.RelayCommand = s.RelayCommand
-	yardstick := turn(ctx, w.o, d, runRelay)
+	w.options.RelayCommand = s.RelayCommand
+	yardstick := turn(ctx, w.options, d, runRelay)
 	if w.base != nil {
 		yardstick = router.Turn(ctx, *w.base, d)
 	}
-	subject := front.Turn(ctx, w.o, d)
+	subject := front.Turn(ctx, w.options, d)
 	if w.dialled {
-		subject = DialledTurn(ctx, s.Program, w.o, d)
+		subject = DialledTurn(ctx, s.Program, w.options, d)
 	}
 	results, err := Alternate(s.Count*split, subject, yardstick)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 type workload struct {
 	name, group string // either name selects the workload; see Suite.Only
 	title       string
-	o           Options
+	options     Options
 	table       func(io.Writer) // writes the routes of its router; may be nil
 	base        *Options        // the yardstick, run on the same router; nil means the byte relay
 	baseName    string
@@ -63,7 +63,7 @@ func literalWorkloads(rows int) []workload {
 	mixed := func(name, how string, settled bool) workload {
 		return workload{
 			name: name, title: "16 → 16 over 10,000 addresses, anonymous links, " + how, table: unmatchedRoutes(rows),
-			o: Options{
+			options: Options{
 				Size: 100, Settled: settled, Senders: 16, Receivers: 16, Addresses: 10_000,
 				Anonymous: true, Warmup: 1500 * time.Millisecond,
 			},
@@ -71,15 +71,15 @@ func literalWorkloads(rows int) []workload {
 		}
 	}
 	return []workload{
-		{name: "settled", title: "1 → 1, 100 B, pre-settled", o: Options{Size: 100, Settled: true}, metrics: append(perMessage(goal{value: .8}), rate)},
-		{name: "unsettled", title: "1 → 1, 100 B, unsettled, window 1000", o: Options{Size: 100}, metrics: append(perMessage(goal{value: 1.2}), rate)},
-		{name: "fanout-settled", title: "1 → 16, 100 B, pre-settled", o: Options{Size: 100, Settled: true, Receivers: 16}, metrics: fanOut(goal{value: .3})},
-		{name: "fanout", title: "1 → 16, 100 B, unsettled", o: Options{Size: 100, Receivers: 16}, metrics: fanOut(goal{value: .45})},
-		{name: "1k", title: "1 → 1, 1 KiB, pre-settled", o: Options{Size: 1 << 10, Settled: true}, metrics: perMessage(goal{value: 1.6})},
-		{name: "64k", title: "1 → 1, 64 KiB, pre-settled", o: Options{Size: 64 << 10, Settled: true}, metrics: perMessage(goal{ratio: 1.5})},
+		{name: "settled", title: "1 → 1, 100 B, pre-settled", options: Options{Size: 100, Settled: true}, metrics: append(perMessage(goal{value: .8}), rate)},
+		{name: "unsettled", title: "1 → 1, 100 B, unsettled, window 1000", options: Options{Size: 100}, metrics: append(perMessage(goal{value: 1.2}), rate)},
+		{name: "fanout-settled", title: "1 → 16, 100 B, pre-settled", options: Options{Size: 100, Settled: true, Receivers: 16}, metrics: fanOut(goal{value: .3})},
+		{name: "fanout", title: "1 → 16, 100 B, unsettled", options: Options{Size: 100, Receivers: 16}, metrics: fanOut(goal{value: .45})},
+		{name: "1k", title: "1 → 1, 1 KiB, pre-settled", options: Options{Size: 1 << 10, Settled: true}, metrics: perMessage(goal{value: 1.6})},
+		{name: "64k", title: "1 → 1, 64 KiB, pre-settled", options: Options{Size: 64 << 10, Settled: true}, metrics: perMessage(goal{ratio: 1.5})},
 		mixed("mixed-settled", "pre-settled", true),
 		mixed("mixed", "unsettled", false),
-		{name: "latency", title: "1 → 1, 100 B, unsettled, 10,000 messages/s", o: Options{Size: 100, Rate: 10_000}, split: 5, metrics: []metric{
+		{name: "latency", title: "1 → 1, 100 B, unsettled, 10,000 messages/s", options: Options{Size: 100, Rate: 10_000}, split: 5, metrics: []metric{
 			{"median latency", "µs", func(f *Figures) float64 { return latency(f).P50 }, goal{ratio: 1.3}},
 			{"p99 latency", "µs", func(f *Figures) float64 { return latency(f).P99 }, goal{ratio: 1.3}},
 		}},
@@ -105,7 +105,7 @@ func predicateWorkloads(column, test string) []workload {
 			source = "out/*"
 		}
 		return workload{
-			name: column + name, title: fmt.Sprintf(title, column), o: *orders("orders", source, Scatter(used)),
+			name: column + name, title: fmt.Sprintf(title, column), options: *orders("orders", source, Scatter(used)),
 			base: orders("plain", "plain", Scatter(used)), baseName: "a literal name", metrics: perMessage(goal{ratio: limit}),
 			table: func(w io.Writer) {
 				for k := n - 1; k >= 0; k-- {
@@ -139,7 +139,7 @@ func wildcardWorkloads(others int) []workload {
 		}
 		const one = "one/00000000/t" // the same length as the other addresses
 		return workload{
-			name: name, title: title, o: *anonymous(Routed{To: "dev/" + Number + "/t", Next: Scatter(1_000_000), Source: source}),
+			name: name, title: title, options: *anonymous(Routed{To: "dev/" + Number + "/t", Next: Scatter(1_000_000), Source: source}),
 			base: anonymous(Routed{To: one, Source: one}), baseName: "one address", metrics: perMessage(goal{ratio: limit}),
 			table: func(w io.Writer) {
 				// These patterns share a prefix, a suffix or both with the addresses, and match none.
@@ -163,15 +163,15 @@ func transportWorkloads() []workload {
 	o := Options{Size: 100, Address: "orders"}
 	return []workload{
 		{
-			name: "tls", title: "1 → 1 with TLS on both connections", o: o, base: &o, baseName: "plain TCP", metrics: perMessage(unlimited),
+			name: "tls", title: "1 → 1 with TLS on both connections", options: o, base: &o, baseName: "plain TCP", metrics: perMessage(unlimited),
 			front: func(program string, _ *Router) (*Router, error) { return startRouter(program, nil, true) },
 		},
 		{
-			name: "chain", title: "1 → 1 through two routers, both counted", o: o, base: &o, baseName: "one router", metrics: perMessage(unlimited),
+			name: "chain", title: "1 → 1 through two routers, both counted", options: o, base: &o, baseName: "one router", metrics: perMessage(unlimited),
 			front: func(program string, first *Router) (*Router, error) { return first.startUpstream(program, o.Address) },
 		},
 		{
-			name: "pulled", title: "1 → 1, pulled by a source", o: o, base: &o, baseName: "pushed", metrics: perMessage(goal{ratio: 1.5}),
+			name: "pulled", title: "1 → 1, pulled by a source", options: o, base: &o, baseName: "pushed", metrics: perMessage(goal{ratio: 1.5}),
 			front: func(program string, _ *Router) (*Router, error) { return startPuller(program, o.Address) },
 		},
 	}
@@ -181,7 +181,7 @@ func hopWorkloads() []workload {
 	toHop := func(name, how string, settled bool) workload {
 		o := Options{Size: 100, Settled: settled}
 		return workload{
-			name: name, title: "To a dialled hop, 100 B, " + how, o: o, dialled: true,
+			name: name, title: "To a dialled hop, 100 B, " + how, options: o, dialled: true,
 			base: &o, baseName: "an attached receiver", metrics: perMessage(goal{ratio: 1.4}),
 		}
 	}
@@ -192,7 +192,7 @@ func hopWorkloads() []workload {
 func connectionWorkloads() []workload {
 	return []workload{{
 		name: "quiet", title: "100 senders and 100 receivers, unsettled, 50,000 messages/s in all",
-		o:       Options{Size: 100, Senders: 100, Receivers: 100, Addresses: 100, Rate: 50_000},
+		options: Options{Size: 100, Senders: 100, Receivers: 100, Addresses: 100, Rate: 50_000},
 		metrics: perMessage(unlimited),
 	}}
 }

@@ -54,7 +54,7 @@ func (w *world) addBroker(s Step) {
 
 func (b *broker) accept() {
 	for _, s := range b.listener.takeBacklog() {
-		c := &brokerConn{b: b, node: s.other.owner, rules: b.tokens[s.other.owner]}
+		c := &brokerConn{broker: b, node: s.other.owner, rules: b.tokens[s.other.owner]}
 		config := engine.Config{Mechanisms: anyLogin(), OfferedCapabilities: c.rules.offers(), Claimer: c}
 		if b.relay {
 			config.OfferedCapabilities = append(config.OfferedCapabilities, "ANONYMOUS-RELAY")
@@ -99,14 +99,14 @@ const maxForebears = 2
 // it.
 func (b *broker) store(x *arrival) {
 	queue := strings.TrimPrefix(x.place, b.owner+"/")
-	if !strings.HasPrefix(queue, "in") || strings.HasSuffix(queue, asLetter) || x.m.forebears == maxForebears {
+	if !strings.HasPrefix(queue, "in") || strings.HasSuffix(queue, asLetter) || x.message.forebears == maxForebears {
 		return
 	}
-	m := b.world.newMessage(x.m.to, x.m.colour, 10)
+	m := b.world.newMessage(x.message.to, x.message.colour, 10)
 	m.head = x.head
-	m.ttl = x.m.ttl
-	m.forebears = x.m.forebears + 1
-	b.world.log("%s enters %s as %s", x.m.id, x.place, m.id)
+	m.ttl = x.message.ttl
+	m.forebears = x.message.forebears + 1
+	b.world.log("%s enters %s as %s", x.message.id, x.place, m.id)
 	*b.ready(queue) = append(*b.ready(queue), m)
 	b.world.after(0, b.deliver)
 }
@@ -119,7 +119,7 @@ func (b *broker) deliver() {
 			continue
 		}
 		for len(*o.ready) > 0 && !o.link.Gone() {
-			a := &attempt{m: (*o.ready)[0], link: b.owner + "/" + o.queue, node: o.node, target: o.source.To, pull: o.pull}
+			a := &attempt{message: (*o.ready)[0], link: b.owner + "/" + o.queue, node: o.node, target: o.source.To, pull: o.pull}
 			if !b.world.transfer(o.link, a) {
 				break
 			}
@@ -194,18 +194,18 @@ func (b *broker) kill(s Step) {
 // brokerConn handles one connection of a broker.
 type brokerConn struct {
 	engine.NoHandler
-	b     *broker
-	conn  *conn
-	node  string // the node that dialled it
-	rules tokenRules
-	token tokenClock
+	broker *broker
+	conn   *conn
+	node   string // the node that dialled it
+	rules  tokenRules
+	token  tokenClock
 
 	attachedAt time.Duration // when it got its latest link
 }
 
 func (c *brokerConn) Attached(l *engine.Link) {
-	b := c.b
-	w := c.b.world
+	b := c.broker
+	w := c.broker.world
 	remote := l.Remote()
 	target := cmp.Or(remote.Target, &wire.Target{}).Address
 	if c.token.isDenied(c.rules) {
@@ -240,8 +240,8 @@ func (c *brokerConn) Attached(l *engine.Link) {
 }
 
 func (c *brokerConn) Detached(l *engine.Link, err error) {
-	b := c.b
-	w := c.b.world
+	b := c.broker
+	w := c.broker.world
 	isClosed := c.token.hasExpired && !c.rules.denies
 	isRenewal := err == nil && !isClosed && c.hasSuccessor()
 	switch x := l.Context.(type) {
@@ -271,34 +271,34 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 func (c *brokerConn) Flow(l *engine.Link) {
 	o, isOutlet := l.Context.(*outlet)
 	if isOutlet && l.Credit() > 0 {
-		o.creditedAt = min(o.creditedAt, c.b.world.now())
+		o.creditedAt = min(o.creditedAt, c.broker.world.now())
 	}
 	if isOutlet && l.Draining() {
-		c.b.deliver()
+		c.broker.deliver()
 	}
-	c.b.world.after(0, c.b.deliver)
+	c.broker.world.after(0, c.broker.deliver)
 }
 
 func (c *brokerConn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	a := d.Context.(*attempt)
-	c.b.world.noteOutcome(a, kind, state)
+	c.broker.world.noteOutcome(a, kind, state)
 	if kind == wire.Released || kind == wire.Modified {
-		c.b.requeue(c.b.outletOf(a.pull).ready, a.m)
+		c.broker.requeue(c.broker.outletOf(a.pull).ready, a.message)
 	}
 }
 
 func (c *brokerConn) OutDropped(d *engine.OutDelivery, _ bool) {
 	a := d.Context.(*attempt)
-	a.to = c.b.world.now()
-	o := c.b.outletOf(a.pull)
-	o.returned = append(o.returned, a.m)
+	a.to = c.broker.world.now()
+	o := c.broker.outletOf(a.pull)
+	o.returned = append(o.returned, a.message)
 }
 
 func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	in := d.Link().Context.(*intake)
 	in.isDenied = (in.isDenied && !d.First) || c.token.isDenied(c.rules)
 	if !in.isDenied {
-		c.b.take(d, payload, last)
+		c.broker.take(d, payload, last)
 	} else if last {
 		c.deny(d)
 	}
@@ -307,11 +307,11 @@ func (c *brokerConn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 // RemoteSettled counts a complete copy of a pre-settled message as accepted. The node sends such
 // messages unsettled once its token has expired, and need not wait for the outcome.
 func (c *brokerConn) RemoteSettled(d *engine.InDelivery, _ []byte) {
-	if held, ok := d.Context.(*heldCopy); ok && held.delivery == d && held.m.settled {
+	if held, ok := d.Context.(*heldCopy); ok && held.delivery == d && held.message.settled {
 		held.answer = accept
 	}
-	c.b.lose(d)
+	c.broker.lose(d)
 }
 
-func (c *brokerConn) InDropped(d *engine.InDelivery) { c.b.lose(d) }
-func (c *brokerConn) Aborted(d *engine.InDelivery)   { c.b.abort(d) }
+func (c *brokerConn) InDropped(d *engine.InDelivery) { c.broker.lose(d) }
+func (c *brokerConn) Aborted(d *engine.InDelivery)   { c.broker.abort(d) }

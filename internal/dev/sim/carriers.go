@@ -37,26 +37,26 @@ func (g *generator) carry() (reroute func()) {
 func (w *world) checkCarried(p *pull) {
 	for _, a := range p.attempts {
 		if a.outcome == wire.Rejected {
-			w.violate(queuesAreSafe, "carried", a.m, "was rejected to its broker by a carrier")
+			w.violate(queuesAreSafe, "carried", a.message, "was rejected to its broker by a carrier")
 		}
-		if w.fateUntil(a.m, w.now()).remote {
+		if w.fateUntil(a.message, w.now()).remote {
 			continue
 		}
 		isAtNewBroker := false
-		for _, x := range a.m.arrivals {
+		for _, x := range a.message.arrivals {
 			switch {
 			case x.isLetter():
-				w.violate(queuesAreSafe, "carried", a.m, "was made a dead letter by a carrier")
+				w.violate(queuesAreSafe, "carried", a.message, "was made a dead letter by a carrier")
 			case x.consumer == p.broker:
-				w.violate(queuesAreSafe, "carried", a.m, "was carried to its own broker")
-			case a.m.forebears == 0 && bytes.Contains(x.head, []byte("x-opt-via")):
-				w.violate(nothingMadeUp, "carried", a.m, "got a loop mark from a carrier")
+				w.violate(queuesAreSafe, "carried", a.message, "was carried to its own broker")
+			case a.message.forebears == 0 && bytes.Contains(x.head, []byte("x-opt-via")):
+				w.violate(nothingMadeUp, "carried", a.message, "got a loop mark from a carrier")
 			}
 			_, isBroker := w.actors[x.consumer].(*broker)
 			isAtNewBroker = isAtNewBroker || (isBroker && x.answer == accept)
 		}
 		if a.outcome == wire.Accepted && !isAtNewBroker {
-			w.violate(acceptedIsTrue, "carried", a.m, "was accepted, but by no other broker")
+			w.violate(acceptedIsTrue, "carried", a.message, "was accepted, but by no other broker")
 		}
 	}
 }

@@ -73,10 +73,10 @@ func (w *world) check() {
 // the latter, because a node may have noticed such a break at a different time than the broker.
 func (w *world) collectBreaks() {
 	for i, b := range w.breaks {
-		w.breaks[i].span = w.blur(b.from, b.a, b.b)
+		w.breaks[i].span = w.blur(b.from, b.first, b.second)
 	}
 	for _, b := range w.net.closings() {
-		if w.settings[b.b] != nil {
+		if w.settings[b.second] != nil {
 			w.breaks = append(w.breaks, b)
 		}
 	}
@@ -85,10 +85,10 @@ func (w *world) collectBreaks() {
 // checkAnswered checks that a sender's message does not wait longer than the timeouts allow. Time
 // counts only while no consumer has the message, and nothing happens that could restart a timeout.
 func (w *world) checkAnswered(a *attempt) {
-	if a.m.durable {
+	if a.message.durable {
 		w.checkAcknowledged(a)
 	}
-	if a.m.settled || a.m.durable {
+	if a.message.settled || a.message.durable {
 		return
 	}
 	end := min(a.to, w.now())
@@ -97,7 +97,7 @@ func (w *world) checkAnswered(a *attempt) {
 		return
 	}
 	busy := w.changes()
-	for _, x := range a.m.arrivals {
+	for _, x := range a.message.arrivals {
 		busy = append(busy, x.span)
 	}
 	for _, x := range w.silences {
@@ -108,13 +108,13 @@ func (w *world) checkAnswered(a *attempt) {
 	}
 	for _, m := range w.messages { // Others may wait behind a large message, or for its memory.
 		for _, other := range m.attempts {
-			if m != a.m && len(m.bare) > 64<<10 && other.from <= a.from {
+			if m != a.message && len(m.bare) > 64<<10 && other.from <= a.from {
 				busy = append(busy, span{other.from, min(other.to, other.from+time.Minute)})
 			}
 		}
 	}
 	if idle := longestGap(span{a.from, end}, busy); idle > allowed {
-		w.violate(oneOutcome, "late", a.m, "had no outcome after %v in which nothing happened; the timeouts allow %v", idle, allowed)
+		w.violate(oneOutcome, "late", a.message, "had no outcome after %v in which nothing happened; the timeouts allow %v", idle, allowed)
 	}
 }
 
@@ -134,7 +134,7 @@ func (w *world) patience(a *attempt) time.Duration {
 		timeout = max(timeout, r.timeout)
 	}
 	wait := routeWait + 2*timeout + time.Second
-	if a.m.isStreamed() {
+	if a.message.isStreamed() {
 		wait += 30 * time.Second
 	}
 	if w.fateOf(a, min(a.to, w.now())).relayed {
@@ -165,8 +165,8 @@ func (w *world) fateUntil(m *message, t time.Duration) (all fate) {
 }
 
 func (w *world) checkRouted(x *arrival) {
-	if !w.fateUntil(x.m, x.from).reaches(x.place) {
-		w.violate(nothingMadeUp, "misrouted", x.m, "arrived at %s, where no table led", x.place)
+	if !w.fateUntil(x.message, x.from).reaches(x.place) {
+		w.violate(nothingMadeUp, "misrouted", x.message, "arrived at %s, where no table led", x.place)
 	}
 }
 
@@ -184,14 +184,14 @@ func (w *world) checkOrder() {
 	type lane struct{ link, node, to, colour, place string }
 	latest := map[lane]*attempt{}
 	for _, x := range w.arrivals {
-		a := x.m.attempts[0]
-		l := lane{a.link, a.node, x.m.to, x.m.colour, x.place}
+		a := x.message.attempts[0]
+		l := lane{a.link, a.node, x.message.to, x.message.colour, x.place}
 		isOff := w.mayBeOvertaken(x)
-		w.noteCheck("order, of arrivals", x.m, isOff)
-		if ahead := latest[l]; ahead == nil || ahead.m.serial < x.m.serial {
+		w.noteCheck("order, of arrivals", x.message, isOff)
+		if ahead := latest[l]; ahead == nil || ahead.message.serial < x.message.serial {
 			latest[l] = a
 		} else if ahead != a && !isOff {
-			w.violate(nothingMadeUp, "order", x.m, "arrived at %s after %s", x.place, ahead.m.id)
+			w.violate(nothingMadeUp, "order", x.message, "arrived at %s after %s", x.place, ahead.message.id)
 		}
 	}
 }
@@ -217,18 +217,18 @@ func (w *world) mayBeRoutedAgain(x *arrival, f fate, during span) bool {
 
 // mayBeOvertaken reports whether a copy may have been tried again or moved, or has several ways to go.
 func (w *world) mayBeOvertaken(x *arrival) bool {
-	a := x.m.attempts[0]
+	a := x.message.attempts[0]
 	since := span{a.from, x.from}
-	f := w.fateUntil(x.m, x.from)
+	f := w.fateUntil(x.message, x.from)
 	ways := f.paths.to(x.place)
-	isRetry := slices.ContainsFunc(x.m.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
+	isRetry := slices.ContainsFunc(x.message.arrivals, func(e *arrival) bool { return e != x && (e.answer != accept || e.place == x.place) })
 	switch {
-	case x.isLetter(), len(ways) > 1, isRetry, len(x.m.attempts) > 1:
+	case x.isLetter(), len(ways) > 1, isRetry, len(x.message.attempts) > 1:
 		return true
 	case len(w.breaksOn(ways, since)) > 0, a.pull != nil && f.mayFail(), w.mayFailOver(x, f, since), w.mayBeRoutedAgain(x, f, since):
 		return true
 	}
 	// A source or a router resends a copy that has timed out, or that the next router has released.
-	mayBeSentAgain := a.pull != nil || a.m.durable || ways.areRemote()
+	mayBeSentAgain := a.pull != nil || a.message.durable || ways.areRemote()
 	return mayBeSentAgain && (f.mayMiss || w.mayHaveFailed(x, f.countingPaths()))
 }

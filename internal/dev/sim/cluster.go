@@ -48,11 +48,11 @@ func (n *node) jam(s Step) {
 	synctest.Wait() // No write is under way.
 	file := n.jamFile()
 	n.isJammed = true
-	n.jams = append(n.jams, span{n.w.now(), never})
+	n.jams = append(n.jams, span{n.world.now(), never})
 	must(n, os.Mkdir(file, 0o700))
-	n.w.undoLater(s, func() {
+	n.world.undoLater(s, func() {
 		n.isJammed = false
-		n.jams[len(n.jams)-1].to = n.w.now()
+		n.jams[len(n.jams)-1].to = n.world.now()
 		must(n, os.RemoveAll(file))
 	})
 }
@@ -76,7 +76,7 @@ func (n *node) key() ed25519.PrivateKey {
 // enlist puts the node on the member list, replacing any earlier node of the same name, and
 // notifies all members.
 func (n *node) enlist() {
-	w := n.w
+	w := n.world
 	w.members = append(slices.DeleteFunc(w.members, func(m forwarder.Member) bool { return m.Name == n.name }), forwarder.Member{
 		Name: n.name, URL: "amqp://" + n.name, Key: n.key().Public().(ed25519.PublicKey), NodeID: n.options.ID,
 	})
@@ -86,7 +86,7 @@ func (n *node) enlist() {
 // publishList gives the list to all members. This node gets it last, so that no other member
 // refuses it as unlisted.
 func (n *node) publishList() {
-	for _, other := range n.w.nodes {
+	for _, other := range n.world.nodes {
 		if other != n {
 			other.applyMembers()
 		}
@@ -102,12 +102,12 @@ func (n *node) applyMembers() {
 	case n.isRemoved:
 		must(n, n.router.SetMembers(n.name, n.key(), nil))
 	case n.isListed():
-		must(n, n.router.SetMembers(n.name, n.key(), n.w.members))
+		must(n, n.router.SetMembers(n.name, n.key(), n.world.members))
 	}
 }
 
 func (n *node) isListed() bool {
-	return slices.ContainsFunc(n.w.members, func(m forwarder.Member) bool { return m.NodeID == n.options.ID })
+	return slices.ContainsFunc(n.world.members, func(m forwarder.Member) bool { return m.NodeID == n.options.ID })
 }
 
 // remove takes a running member off the list. It joins again when the fault ends.
@@ -115,8 +115,8 @@ func (n *node) remove(s Step) {
 	if n.router == nil || !n.isListed() {
 		return
 	}
-	w := n.w
-	f := w.beginFault(removed, between{a: n.name})
+	w := n.world
+	f := w.beginFault(removed, between{first: n.name})
 	n.isRemoved = true
 	w.members = slices.DeleteFunc(w.members, func(m forwarder.Member) bool { return m.Name == n.name })
 	n.publishList()
@@ -134,8 +134,8 @@ func (n *node) replace(s Step) {
 	if !n.isMember || n.router == nil || n.isRemoved {
 		return
 	}
-	w := n.w
-	f := w.beginFault(replaced, between{a: n.name})
+	w := n.world
+	f := w.beginFault(replaced, between{first: n.name})
 	n.beforeStart = func() {
 		n.removeState()
 		n.openState()
@@ -147,7 +147,7 @@ func (n *node) replace(s Step) {
 		n.options.ID = fmt.Sprintf("%08x%s", len(n.stops), n.options.ID[8:])
 		f.to = w.now()
 		if delay := s.duration("unlisted", 0); delay > 0 {
-			w.beginFault(blocked, between{a: n.name}).to = w.now() + delay
+			w.beginFault(blocked, between{first: n.name}).to = w.now() + delay
 		}
 		w.after(s.duration("unlisted", 0), n.enlist)
 	}
@@ -157,7 +157,7 @@ func (n *node) replace(s Step) {
 // block makes a node's port refuse the other nodes, or only the node named by "with". With "hangup"
 // the port accepts and closes, as a proxy does. Open connections are not affected.
 func (n *node) block(s Step) {
-	w := n.w
+	w := n.world
 	f := w.beginFault(blocked, between{s.text("with"), n.name})
 	f.isOneWay = true
 	b := &barrier{from: s.text("with"), to: n.name, hangsUp: s.has("hangup")}

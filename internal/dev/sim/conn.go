@@ -83,7 +83,7 @@ const reconnectAfter = 300 * time.Millisecond
 // node or the network ends it.
 type client struct {
 	engine.NoHandler
-	w          *world
+	world      *world
 	name, node string
 	role       role
 	conn       *conn
@@ -102,12 +102,12 @@ func (c *client) connect() {
 	if c.left {
 		return
 	}
-	s, err := c.w.net.dial(c.name, c.node, false)
+	s, err := c.world.net.dial(c.name, c.node, false)
 	if err != nil {
-		c.w.after(reconnectAfter, c.connect)
+		c.world.after(reconnectAfter, c.connect)
 		return
 	}
-	c.conn = c.w.newConn(s, engine.Config{Client: true}, c.role)
+	c.conn = c.world.newConn(s, engine.Config{Client: true}, c.role)
 	c.conn.Start()
 }
 
@@ -119,14 +119,14 @@ func (c *client) Opened() {
 }
 
 func (c *client) Detached(_ *engine.Link, err error) {
-	c.w.log("%s is detached: %v", c.name, err)
+	c.world.log("%s is detached: %v", c.name, err)
 	c.link = nil
 	if conn := c.conn; !c.left {
-		c.w.after(0, func() { conn.end(io.EOF) })
+		c.world.after(0, func() { conn.end(io.EOF) })
 	}
 }
 
-func (c *client) Closed(error) { c.w.after(reconnectAfter, c.connect) }
+func (c *client) Closed(error) { c.world.after(reconnectAfter, c.connect) }
 
 // detach ends the client's link for good, and leaves its connection open.
 func (c *client) detach(Step) {

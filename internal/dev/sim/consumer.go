@@ -212,7 +212,7 @@ func (c *consumer) noteArrival(in *intake) *arrival {
 		w.violate(nothingMadeUp, "changed", nil, "%s got %d bytes that nobody sent: %.80q", c.owner, len(in.partial), in.partial)
 		return nil
 	}
-	x := &arrival{span: span{in.since, never}, m: m, consumer: c.owner, link: in, place: in.place(m)}
+	x := &arrival{span: span{in.since, never}, message: m, consumer: c.owner, link: in, place: in.place(m)}
 	x.head = slices.Concat(sections.Header.Of(in.partial), sections.MessageAnnotations.Of(in.partial))
 	if _, ok := parsed.MessageAnnotations.Get("x-opt-dead-letter-reason"); ok {
 		x.place += asLetter
@@ -239,7 +239,7 @@ func (c *consumer) respond(held *heldCopy) {
 		if h.answer == spit {
 			c.settle(held, release)
 		}
-		link.Detach(&engine.LinkError{Condition: held.condition, Text: "cannot process " + held.m.id})
+		link.Detach(&engine.LinkError{Condition: held.condition, Text: "cannot process " + held.message.id})
 	default:
 		c.settle(held, h.answer)
 	}
@@ -250,7 +250,7 @@ func (c *consumer) settle(held *heldCopy, a answer) {
 		held.answer = a
 		held.to = c.world.now()
 		held.delivery = nil
-		c.world.log("%s answers %s: %s", c.owner, held.m.id, a)
+		c.world.log("%s answers %s: %s", c.owner, held.message.id, a)
 		state := a.state()
 		if state.Error != nil {
 			held.condition = state.Error.Condition
@@ -267,6 +267,6 @@ func (c *consumer) lose(d *engine.InDelivery) {
 	if held, ok := d.Context.(*heldCopy); ok && held.delivery == d {
 		held.to = c.world.now()
 		held.delivery = nil
-		c.world.log("%s can no longer answer %s", c.owner, held.m.id)
+		c.world.log("%s can no longer answer %s", c.owner, held.message.id)
 	}
 }

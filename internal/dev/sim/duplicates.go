@@ -21,8 +21,8 @@ const duplicateCheck = "duplicates, of arrivals"
 
 // checkRepeated checks that a copy has a reason to follow the earlier ones of its message.
 func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
-	m := x.m
-	f := w.fateUntil(x.m, x.from)
+	m := x.message
+	f := w.fateUntil(x.message, x.from)
 	since := span{m.attempts[0].from, x.from}
 	ways := f.paths.to(x.place)
 	if len(ways) == 0 { // checkRouted reports that.
@@ -71,7 +71,7 @@ func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 		}
 	}
 	for _, b := range w.breaksOn(ps, during) {
-		next := w.settings[b.b]
+		next := w.settings[b.second]
 		if next != nil && (!next.isMember || m.isPulled()) {
 			n++
 		}
@@ -82,7 +82,7 @@ func (w *world) countPasses(m *message, ps paths, during span) (n int) {
 // mayBeRepeatedUnseen reports whether a source or an outbox may have resent a message to a place
 // after failures inside its node, which the checker cannot count.
 func (w *world) mayBeRepeatedUnseen(x *arrival, f fate) bool {
-	m := x.m
+	m := x.message
 	since := span{m.attempts[0].from, x.from}
 	switch {
 	case !m.isPulled() && !m.durable:
@@ -101,7 +101,7 @@ func (w *world) countRetries(x *arrival, earlier []*arrival, f fate) (n int) {
 	if !ways.areRemote() || !w.mayFailBeside(x, f) {
 		return 0
 	}
-	for _, c := range w.net.crossingsOf(x.m) {
+	for _, c := range w.net.crossingsOf(x.message) {
 		leadsThere := func(p path) bool {
 			// A required place has no copy of a released transfer, and later routers retry nothing
 			// else.
@@ -126,7 +126,7 @@ func (w *world) countRetries(x *arrival, earlier []*arrival, f fate) (n int) {
 // that had accepted it. That happens once for each hop, if the message has failed at another hop
 // and the table has changed.
 func (w *world) countAskedAgain(x *arrival, f fate) int {
-	if !f.changed || (!x.m.isPulled() && !x.m.durable) {
+	if !f.changed || (!x.message.isPulled() && !x.message.durable) {
 		return 0
 	}
 	hops := map[*leg]bool{}
@@ -144,7 +144,7 @@ func (w *world) countAskedAgain(x *arrival, f fate) int {
 func (w *world) mayFailBeside(x *arrival, f fate) bool {
 	mayWaitInLoop := f.mayLoop && w.mayBeStuckInLoop(x, f)
 	switch {
-	case !x.m.isPulled() && !x.m.durable: // It is sent again only if no required receiver has it.
+	case !x.message.isPulled() && !x.message.durable: // It is sent again only if no required receiver has it.
 		return !f.requires(x.place) && (f.mayMiss || mayWaitInLoop || w.mayHaveFailed(x, f.countingPaths()))
 	case !f.requires(x.place): // mayBeRepeatedUnseen covers all such failures.
 		return false
@@ -165,7 +165,7 @@ const stuckAfter = time.Second
 func (w *world) shortestWait(ps paths) time.Duration {
 	wait := stuckAfter
 	for _, r := range w.routes {
-		isOnPath := func(p path) bool { return p.uses(between{a: r.node}) }
+		isOnPath := func(p path) bool { return p.uses(between{first: r.node}) }
 		if r.timeout > 0 && slices.ContainsFunc(ps, isOnPath) {
 			wait = min(wait, r.timeout)
 		}
@@ -176,7 +176,7 @@ func (w *world) shortestWait(ps paths) time.Duration {
 // mayBeStuckInLoop reports whether the message of an arrival, or an earlier one in the same loop, has waited for the
 // credit that it holds itself. Later messages then fail at once at that hop.
 func (w *world) mayBeStuckInLoop(x *arrival, f fate) bool {
-	began := x.m.attempts[0].from
+	began := x.message.attempts[0].from
 	longAgo := x.from - w.shortestWait(f.paths)
 	if began <= longAgo {
 		return true
@@ -195,10 +195,10 @@ func (w *world) mayBeStuckInLoop(x *arrival, f fate) bool {
 
 // mayHaveFailed reports whether a copy on one of some paths may have failed before an arrival of its message.
 func (w *world) mayHaveFailed(x *arrival, ps paths) bool {
-	since := span{x.m.attempts[0].from, x.from}
+	since := span{x.message.attempts[0].from, x.from}
 	return slices.ContainsFunc(ps, func(p path) bool {
 		isFailure := func(e *arrival) bool { return e != x && e.place == p.place && e.answer != accept && e.to <= x.from }
-		hasFailed := slices.ContainsFunc(x.m.arrivals, isFailure) || w.hasLeft(p.place, since)
+		hasFailed := slices.ContainsFunc(x.message.arrivals, isFailure) || w.hasLeft(p.place, since)
 		mayBeStuck := w.mayHoldUp(p, span{since.from - stuckAfter, since.from - stuckAfter})
 		return hasFailed || ((since.from < since.to || mayBeStuck) && w.mayHoldUp(p, since))
 	})
@@ -212,7 +212,7 @@ func (h *history) isInDoubt(x *arrival) bool {
 // isFinal reports whether the answer to the copy first leaves the node no reason to send the copy
 // later.
 func (w *world) isFinal(first, later *arrival, f fate) bool {
-	m := first.m
+	m := first.message
 	switch {
 	case w.isReleased(first), w.isInDoubt(first):
 		return false
@@ -226,24 +226,24 @@ func (w *world) isFinal(first, later *arrival, f fate) bool {
 // been paused when the copy later arrived. A source pauses for 10 s, or until something changes for
 // any message that it holds.
 func (w *world) staysPaused(first, later *arrival, f fate) bool {
-	own := first.m.attempts[0]
+	own := first.message.attempts[0]
 	since := span{own.from, later.from}
 	expires := false
 	for _, a := range own.pull.attempts {
 		if a.overlaps(span{first.to, later.from}) {
 			since.from = min(since.from, a.from)
-			expires = expires || a.m.expires()
+			expires = expires || a.message.expires()
 		}
 	}
 	isUnchanged := !w.hasChange(since) && !w.isInterrupted(f.paths, since) && !expires
-	return len(first.m.attempts) == 1 && f.copies[inAll] == 1 && isUnchanged && since.to-since.from < 10*time.Second
+	return len(first.message.attempts) == 1 && f.copies[inAll] == 1 && isUnchanged && since.to-since.from < 10*time.Second
 }
 
 // checkWithdrawn checks that a source's node starts no copy of a message after the message has
 // returned to its queue.
 func (w *world) checkWithdrawn(x *arrival) {
 	var last *attempt
-	for _, a := range x.m.attempts {
+	for _, a := range x.message.attempts {
 		if a.from > x.from {
 			break
 		}
@@ -252,12 +252,12 @@ func (w *world) checkWithdrawn(x *arrival) {
 		}
 		last = a
 	}
-	f := w.fateUntil(x.m, x.from)
+	f := w.fateUntil(x.message, x.from)
 	since := span{last.from, x.from}
 	ways := f.paths.to(x.place)
 	mayBeUnderWay := ways.areRemote() || w.hasSilenceOn(ways, since) || w.hasLargeMessages(since)
 	isNoticed := w.blur(last.to, last.pull.broker, last.node).to < x.from
 	if f.requires(x.place) && isNoticed && !mayBeUnderWay {
-		w.violate(nothingMadeUp, "not withdrawn", x.m, "arrived at %s %v after it had returned to its queue", x.place, x.from-last.to)
+		w.violate(nothingMadeUp, "not withdrawn", x.message, "arrived at %s %v after it had returned to its queue", x.place, x.from-last.to)
 	}
 }

@@ -53,7 +53,7 @@ type gapNotice struct {
 func (h *history) separations(from, to string) (all []fault) {
 	var faults []fault
 	for _, f := range h.faults {
-		if f.affects(from, to, f.isOneWay) && (f.kind != replaced || f.a == from) {
+		if f.affects(from, to, f.isOneWay) && (f.kind != replaced || f.first == from) {
 			faults = append(faults, *f)
 		}
 	}
@@ -149,16 +149,16 @@ func (r *route) getsCopies() bool { return r.pick == "all" && !r.optional }
 // wasRemoved reports whether a member was off the list for all of a span.
 func (h *history) wasRemoved(member string, s span) bool {
 	return slices.ContainsFunc(h.faults, func(f *fault) bool {
-		return f.kind == removed && f.a == member && f.contains(s.from) && f.contains(s.to)
+		return f.kind == removed && f.first == member && f.contains(s.from) && f.contains(s.to)
 	})
 }
 
 // checkRemoved checks that a removed router does not accept a message. What happens in the instant of a removal or
 // of a return may fall on either side. The promise excepts a message that has become a dead letter.
 func (w *world) checkRemoved(a *attempt) {
-	isLetter := slices.ContainsFunc(a.m.arrivals, (*arrival).isLetter)
+	isLetter := slices.ContainsFunc(a.message.arrivals, (*arrival).isLetter)
 	if a.outcome == wire.Accepted && !isLetter && w.wasRemoved(a.node, span{a.from - 1, a.to + 1}) {
-		w.violate(gapsAreTold, "removed", a.m, "was accepted by %s, which is not a member", a.node)
+		w.violate(gapsAreTold, "removed", a.message, "was accepted by %s, which is not a member", a.node)
 	}
 }
 

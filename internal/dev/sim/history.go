@@ -99,7 +99,7 @@ type message struct {
 // attempt is one transfer of a message to a node. Its span ends with the outcome or with the link.
 type attempt struct {
 	span
-	m            *message
+	message      *message
 	link         string // the name of the sender's or the broker's link
 	node, target string
 	pull         *pull // nil for a sender
@@ -125,7 +125,7 @@ type pull struct {
 // arrival is a copy at a consumer. Its span ends with the answer, or when the node takes it back.
 type arrival struct {
 	span
-	m         *message
+	message   *message
 	head      []byte // the copy's header and message annotations
 	consumer  string
 	link      *intake

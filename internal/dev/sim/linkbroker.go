@@ -18,7 +18,7 @@ import (
 // store is the simulated broker for link routes, with queues and local transactions. An address is
 // a queue unless isTopic reports otherwise.
 type store struct {
-	w             *linkWorld
+	world         *linkWorld
 	name          string
 	options       Step
 	listener      *listener // nil while it is dead
@@ -44,7 +44,7 @@ const deliveryLimit = 6
 // features, or are passed to connect.
 func (w *linkWorld) addStore(s Step) {
 	b := &store{
-		w: w, name: s[1], options: s, queues: map[string][]*parcel{}, subscriptions: map[string]string{},
+		world: w, name: s[1], options: s, queues: map[string][]*parcel{}, subscriptions: map[string]string{},
 		tokens: map[string]tokenRules{}, vetoes: map[string]int{},
 	}
 	if w.enrol(b.name, b) {
@@ -60,9 +60,9 @@ func (b *store) work() {
 		return
 	}
 	for _, s := range b.listener.takeBacklog() {
-		c := &storeConn{b: b, rules: b.tokens[s.other.owner], acceptedAt: b.w.now(), usedAt: b.w.now(), dueAt: never, refusedAt: never, txns: map[string]*storeTxn{}}
+		c := &storeConn{store: b, rules: b.tokens[s.other.owner], acceptedAt: b.world.now(), usedAt: b.world.now(), dueAt: never, refusedAt: never, txns: map[string]*storeTxn{}}
 		config := engine.Config{OfferedCapabilities: append(c.rules.offers(), "ANONYMOUS-RELAY"), Claimer: c, Mechanisms: anyLogin()}
-		c.conn = b.w.connect(s, b.options, config, c)
+		c.conn = b.world.connect(s, b.options, config, c)
 		b.conns = append(b.conns, c)
 	}
 	b.conns = slices.DeleteFunc(b.conns, func(c *storeConn) bool { return c.ended })
@@ -81,7 +81,7 @@ func (b *store) work() {
 // "every" is the interval between them.
 func (b *store) stock(s Step) {
 	put := func() {
-		p := b.w.newParcel("", s.number("size", 10))
+		p := b.world.newParcel("", s.number("size", 10))
 		if !isTopic(s[2]) {
 			b.queues[s[2]] = append(b.queues[s[2]], p)
 			return
@@ -94,7 +94,7 @@ func (b *store) stock(s Step) {
 	}
 	for i := range s.number("n", 1) {
 		if s.has("every") {
-			b.w.after(time.Duration(i)*s.duration("every", 0), put)
+			b.world.after(time.Duration(i)*s.duration("every", 0), put)
 		} else {
 			put()
 		}
@@ -105,7 +105,7 @@ func (b *store) stock(s Step) {
 type storeConn struct {
 	engine.NoHandler
 	*conn
-	b          *store
+	store      *store
 	visit      *visit // nil for the connection of message routes
 	txns       map[string]*storeTxn
 	usedAt     time.Duration // when it was opened, or last had a link
@@ -121,27 +121,27 @@ type storeConn struct {
 
 func (c *storeConn) Opened() {
 	c.noteLogin()
-	c.visit = named(c.b.w.visits, c.Remote().Properties, visitProperty)
+	c.visit = named(c.store.world.visits, c.Remote().Properties, visitProperty)
 	if c.visit != nil {
 		c.visit.conns = append(c.visit.conns, c)
-		c.b.w.log("%s has a connection of %s", c.b.name, c.visit.name)
+		c.store.world.log("%s has a connection of %s", c.store.name, c.visit.name)
 		if id := c.Remote().ContainerID; id != c.visit.app.name {
-			c.b.w.fail(asDirectly, "container", nil, "%s has the container id %q at %s", c.visit.name, id, c.b.name)
+			c.store.world.fail(asDirectly, "container", nil, "%s has the container id %q at %s", c.visit.name, id, c.store.name)
 		}
 	}
 }
 
 func (c *storeConn) Closed(err error) {
-	c.b.w.checkProtocol(c.b.name, err)
+	c.store.world.checkProtocol(c.store.name, err)
 	if c.visit != nil {
-		c.b.w.log("%s has lost a connection of %s: %v", c.b.name, c.visit.name, err)
+		c.store.world.log("%s has lost a connection of %s: %v", c.store.name, c.visit.name, err)
 	}
 }
 
 // newError returns an error with a unique text.
 func (c *storeConn) newError(condition wire.Symbol, what string) *wire.Error {
-	c.b.serial++
-	return &wire.Error{Condition: condition, Description: fmt.Sprintf("%s%s %s %d", scripted, c.b.name, what, c.b.serial)}
+	c.store.serial++
+	return &wire.Error{Condition: condition, Description: fmt.Sprintf("%s%s %s %d", scripted, c.store.name, what, c.store.serial)}
 }
 
 // scripted begins the text of each error that a scripted peer makes up.
@@ -150,7 +150,7 @@ const scripted = "scripted: "
 // storeLink is a link of a broker.
 type storeLink struct {
 	wireEnd
-	c               *storeConn
+	conn            *storeConn
 	of              *appLink // the client's link; nil for a coordinator or a message route
 	queue           string   // empty if it is anonymous
 	backlog         string   // the key of a receiver's messages in store.queues
@@ -171,23 +171,23 @@ type storeLink struct {
 
 func (l *storeLink) String() string {
 	if l.of != nil {
-		return fmt.Sprintf("%s/%s for %s", l.c.b.name, l.queue, l.of.name)
+		return fmt.Sprintf("%s/%s for %s", l.conn.store.name, l.queue, l.of.name)
 	}
-	return l.c.b.name + "/" + l.queue
+	return l.conn.store.name + "/" + l.queue
 }
 
 func (*storeConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
 
 func (c *storeConn) ClaimLink(el *engine.Link) bool {
-	b := c.b
+	b := c.store
 	asked := el.Remote()
 	a := *asked
-	if c.token.takesToken(b.w.world, c.rules, c.conn, el) {
+	if c.token.takesToken(b.world.world, c.rules, c.conn, el) {
 		return true
 	}
 	l := &storeLink{
-		wireEnd: wireEnd{w: b.w, link: el}, c: c, of: named(b.w.appLinks, a.Properties, linkProperty),
-		askedAt: b.w.now(), goneAt: never, lastSerial: map[string]int{}, isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
+		wireEnd: wireEnd{world: b.world, link: el}, conn: c, of: named(b.world.appLinks, a.Properties, linkProperty),
+		askedAt: b.world.now(), goneAt: never, lastSerial: map[string]int{}, isCoordinator: a.Coordinator, presettles: a.SndSettleMode == wire.SenderSettled,
 	}
 	switch el.SetRelay(l); {
 	case a.Coordinator:
@@ -206,7 +206,7 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 		return true
 	}
 	if b.denials > 0 || (a.Coordinator && !b.hasTransactions()) {
-		b.w.log("%v is refused", l)
+		b.world.log("%v is refused", l)
 		e := c.newError(wire.CondNotAllowed, "refuses")
 		if c.visit != nil {
 			c.visit.refusals = append(c.visit.refusals, describeError(e))
@@ -214,7 +214,7 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 		el.SendDetach(true, e)
 		return true
 	}
-	b.w.log("%v is attached", l)
+	b.world.log("%v is attached", l)
 	if el.IsSender() {
 		l.subscribe(&a)
 	}
@@ -223,9 +223,9 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 	if l.of != nil {
 		l.of.ends = append(l.of.ends, l)
 		l.noteStandby()
-		b.w.checkAttach(l)
-		b.w.checkTerms(l, asked)
-		b.w.checkLogin(l)
+		b.world.checkAttach(l)
+		b.world.checkTerms(l, asked)
+		b.world.checkLogin(l)
 	}
 	return true
 }
@@ -233,7 +233,7 @@ func (c *storeConn) ClaimLink(el *engine.Link) bool {
 // subscribe gives a receiver its backlog. A durable subscription is identified by the container id
 // and the link's name. Any other subscription ends with its link.
 func (l *storeLink) subscribe(a *wire.Attach) {
-	b := l.c.b
+	b := l.conn.store
 	l.backlog = l.queue
 	l.isDurable = a.Source.Durable != 0
 	if !isTopic(l.queue) {
@@ -242,13 +242,13 @@ func (l *storeLink) subscribe(a *wire.Attach) {
 	b.serial++
 	l.backlog = fmt.Sprint(l.queue, "/", b.serial)
 	if l.isDurable {
-		l.backlog = fmt.Sprint(l.queue, "/", l.c.Remote().ContainerID, "/", a.Name)
+		l.backlog = fmt.Sprint(l.queue, "/", l.conn.Remote().ContainerID, "/", a.Name)
 	}
 	b.subscriptions[l.backlog] = l.queue
 }
 
 func (l *storeLink) unsubscribe() {
-	if b := l.c.b; isTopic(l.queue) {
+	if b := l.conn.store; isTopic(l.queue) {
 		delete(b.subscriptions, l.backlog)
 		delete(b.queues, l.backlog)
 	}
@@ -256,17 +256,17 @@ func (l *storeLink) unsubscribe() {
 
 func (l *storeLink) HandleFlow(f *wire.Flow) {
 	if l.link.IsSender() && l.of != nil {
-		l.w.log("%v has credit %d, drain %t", l, l.link.Credit(), f.Drain)
-		l.w.checkCredit(l)
-		l.w.checkRevoked(l, f)
+		l.world.log("%v has credit %d, drain %t", l, l.link.Credit(), f.Drain)
+		l.world.checkCredit(l)
+		l.world.checkRevoked(l, f)
 		if l.link.Credit() > 0 && l.beganAsStandby && !l.hasWorked {
-			l.w.checkTakeOver(l)
+			l.world.checkTakeOver(l)
 		}
 		if l.link.Credit() > 0 {
-			l.w.noteWork(l)
+			l.world.noteWork(l)
 		}
 	}
-	if f.Echo && !l.c.b.options.has("no-echo") {
+	if f.Echo && !l.conn.store.options.has("no-echo") {
 		l.link.SendFlow(nil)
 	}
 }
@@ -274,13 +274,13 @@ func (l *storeLink) HandleFlow(f *wire.Flow) {
 // HandleDetach deletes a durable subscription if the detach is a closing one.
 func (l *storeLink) HandleDetach(d *wire.Detach) {
 	if l.isDurable && !l.isExpelled && l.of != nil {
-		l.w.checkUnsubscribed(l, d.Closed)
+		l.world.checkUnsubscribed(l, d.Closed)
 	}
 	if l.beganAsStandby && !l.hasWorked && !l.isExpelled {
-		l.w.checkStandbyKept(l)
+		l.world.checkStandbyKept(l)
 	}
 	if isTopic(l.queue) {
-		l.leftBehind = slices.Clone(l.c.b.queues[l.backlog])
+		l.leftBehind = slices.Clone(l.conn.store.queues[l.backlog])
 	}
 	l.isDurable = l.isDurable && !d.Closed
 	l.link.SendDetach(d.Closed, nil)
@@ -288,10 +288,10 @@ func (l *storeLink) HandleDetach(d *wire.Detach) {
 
 // Dropped puts back what the consumer has not settled. The end of a coordinator rolls its transactions back.
 func (l *storeLink) Dropped(err error) {
-	l.w.log("%v is gone", l)
-	l.c.usedAt = l.w.now()
-	l.goneAt = l.w.now()
-	l.w.checkProtocol(l.String(), err)
+	l.world.log("%v is gone", l)
+	l.conn.usedAt = l.world.now()
+	l.goneAt = l.world.now()
+	l.world.checkProtocol(l.String(), err)
 	for _, h := range slices.Backward(l.handouts) {
 		if h.heardIn == nil {
 			h.end.finish(h, l.presettles && h.isWritten)
@@ -300,7 +300,7 @@ func (l *storeLink) Dropped(err error) {
 	if !l.isDurable {
 		l.unsubscribe()
 	}
-	for _, t := range l.c.txns {
+	for _, t := range l.conn.txns {
 		if t.coordinator == l {
 			t.discharge(false)
 		}
@@ -309,7 +309,7 @@ func (l *storeLink) Dropped(err error) {
 
 // deliver sends from the queue, as far as the credit goes.
 func (l *storeLink) deliver() {
-	b := l.c.b
+	b := l.conn.store
 	backlog := l.backlog
 	for l.goOn(); l.canSend() && len(b.queues[backlog]) > 0; {
 		b.serial++
@@ -317,9 +317,9 @@ func (l *storeLink) deliver() {
 		h.handouts++
 		b.queues[backlog] = b.queues[backlog][1:]
 		l.handouts = append(l.handouts, h)
-		b.w.handouts[h.tag] = h
+		b.world.handouts[h.tag] = h
 		h.out.Context = h
-		l.w.log("%v delivers %s as %s", l, h.id, h.tag)
+		l.world.log("%v delivers %s as %s", l, h.id, h.tag)
 		l.send(&departure{
 			out: &h.out, transfer: wire.Transfer{Settled: l.presettles, MessageFormat: h.format}, gap: b.options.duration("gap", 0),
 			done: func() {
@@ -336,30 +336,30 @@ func (l *storeLink) deliver() {
 
 // finish takes a delivery from its queue for good, or puts it back.
 func (l *storeLink) finish(h *handout, isConsumed bool) {
-	switch b, backlog := l.c.b, l.backlog; {
+	switch b, backlog := l.conn.store, l.backlog; {
 	case h.isOver || isConsumed:
 	case h.handouts < deliveryLimit:
 		b.queues[backlog] = slices.Insert(b.queues[backlog], 0, h.parcel)
 	default:
-		l.w.log("%v discards %s at its delivery limit", l, h.id)
+		l.world.log("%v discards %s at its delivery limit", l, h.id)
 	}
 	h.isOver = true
 }
 
 func (l *storeLink) HandleReceiverState(out *engine.OutDelivery, state []byte, settled bool) {
 	h := out.Context.(*handout)
-	l.w.log("%v hears of %s as %s: %s", l, h.id, h.tag, describeState(state))
+	l.world.log("%v hears of %s as %s: %s", l, h.id, h.tag, describeState(state))
 	h.heard = bytes.Clone(outcomeIn(state))
 	if !settled {
 		out.SendState(state, true)
 	}
-	h.heardIn = l.c.transactionOf(state)
+	h.heardIn = l.conn.transactionOf(state)
 	if h.heardIn != nil {
 		h.heardIn.handouts = append(h.heardIn.handouts, h)
 	} else {
 		l.finish(h, isAccepted(state) || wire.PeekState(state) == wire.Rejected)
 	}
-	l.w.checkHeard(h, settled)
+	l.world.checkHeard(h, settled)
 }
 
 // transactionOf returns the open transaction that a state names, or nil.
@@ -370,7 +370,7 @@ func (c *storeConn) transactionOf(state []byte) *storeTxn {
 	}
 	t := c.txns[string(id)]
 	if t == nil {
-		c.b.w.fail(wholeTransactions, "id", nil, "%s is told of a transaction %q, which it has not declared", c.b.name, id)
+		c.store.world.fail(wholeTransactions, "id", nil, "%s is told of a transaction %q, which it has not declared", c.store.name, id)
 	}
 	return t
 }
@@ -383,19 +383,19 @@ func (l *storeLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payl
 		in.SendState(l.control().Append(nil), true)
 		return
 	}
-	b := l.c.b
-	p := l.w.identify(l.String(), l.payload, l.of != nil)
+	b := l.conn.store
+	p := l.world.identify(l.String(), l.payload, l.of != nil)
 	if p == nil {
 		return
 	}
-	if l.c.refusesLogin() {
+	if l.conn.refusesLogin() {
 		l.refuse(in, p)
 		return
 	}
-	x := &landing{end: l, queue: cmp.Or(l.queue, p.to), txn: l.c.transactionOf(l.arriving.State)}
+	x := &landing{end: l, queue: cmp.Or(l.queue, p.to), txn: l.conn.transactionOf(l.arriving.State)}
 	p.landings = append(p.landings, x)
-	l.w.log("%v gets %s", l, p.id)
-	l.w.checkLanding(p, x, in.Settled)
+	l.world.log("%v gets %s", l, p.id)
+	l.world.checkLanding(p, x, in.Settled)
 	outcome := accepted
 	if len(b.verdicts) > 0 && !in.Settled {
 		outcome = verdict(b.verdicts[0], b.name, p)
@@ -412,7 +412,7 @@ func (l *storeLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payl
 		b.queues[x.queue] = append(b.queues[x.queue], p)
 	}
 	if !in.Settled {
-		l.w.after(l.w.slowness(b.options.duration("delay", 0)), func() {
+		l.world.after(l.world.slowness(b.options.duration("delay", 0)), func() {
 			if l.link.IsUsable() {
 				in.SendState(state, true)
 			}
@@ -423,12 +423,12 @@ func (l *storeLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payl
 // refuse rejects a message because the token has expired. It silently drops a pre-settled message.
 func (l *storeLink) refuse(in *engine.InDelivery, p *parcel) {
 	if in.Settled {
-		l.w.log("%v drops %s for an expired token", l, p.id)
+		l.world.log("%v drops %s for an expired token", l, p.id)
 		p.isDropped = true
 		return
 	}
-	state := (&wire.State{Kind: wire.Rejected, Error: l.c.refuseLogin()}).Append(nil)
-	if t := l.c.transactionOf(l.arriving.State); t != nil {
+	state := (&wire.State{Kind: wire.Rejected, Error: l.conn.refuseLogin()}).Append(nil)
+	if t := l.conn.transactionOf(l.arriving.State); t != nil {
 		state = transactional([]byte(t.id), state)
 	}
 	in.SendState(state, true)
@@ -461,19 +461,19 @@ type storeTxn struct {
 func (l *storeLink) control() *wire.State {
 	var control wire.TxnControl
 	must(l, control.Parse(l.payload))
-	if b := l.c.b; !control.IsDischarge {
-		if e := l.c.takeVeto("declare"); e != nil {
+	if b := l.conn.store; !control.IsDischarge {
+		if e := l.conn.takeVeto("declare"); e != nil {
 			return &wire.State{Kind: wire.Rejected, Error: e}
 		}
 		b.serial++
 		t := &storeTxn{id: fmt.Sprint(b.name, "-t", b.serial), coordinator: l}
-		l.c.txns[t.id] = t
-		l.w.log("%s declares %s", b.name, t.id)
+		l.conn.txns[t.id] = t
+		l.world.log("%s declares %s", b.name, t.id)
 		return &wire.State{Kind: wire.Declared, TxnID: []byte(t.id)}
 	}
-	if t := l.c.txns[string(control.TxnID)]; t != nil && !t.isOver {
+	if t := l.conn.txns[string(control.TxnID)]; t != nil && !t.isOver {
 		if !control.Fail {
-			t.refusal = l.c.takeVeto("commit")
+			t.refusal = l.conn.takeVeto("commit")
 		}
 		t.discharge(!control.Fail && t.refusal == nil)
 		if t.refusal != nil {
@@ -481,7 +481,7 @@ func (l *storeLink) control() *wire.State {
 		}
 		return &wire.State{Kind: wire.Accepted}
 	}
-	l.w.fail(wholeTransactions, "id", nil, "%s is to discharge %q, which is not open", l.c.b.name, control.TxnID)
+	l.world.fail(wholeTransactions, "id", nil, "%s is to discharge %q, which is not open", l.conn.store.name, control.TxnID)
 	return &wire.State{Kind: wire.Rejected}
 }
 
@@ -493,12 +493,12 @@ func (c *storeConn) takeVeto(what string) *wire.Error {
 	if what == "commit" && c.refusesLogin() {
 		return c.refuseLogin()
 	}
-	if c.b.vetoes[what] == 0 || c.b.w.isHurried {
+	if c.store.vetoes[what] == 0 || c.store.world.isHurried {
 		return nil
 	}
-	c.b.vetoes[what]--
+	c.store.vetoes[what]--
 	e := c.newError(wire.CondResourceLimitExceeded, "refuses a "+what)
-	c.b.w.log("%s", e.Description)
+	c.store.world.log("%s", e.Description)
 	c.visit.vetoes = append(c.visit.vetoes, describeError(e))
 	return e
 }
@@ -509,7 +509,7 @@ func (t *storeTxn) discharge(commits bool) {
 	}
 	t.isOver = true
 	t.isCommitted = commits
-	t.coordinator.w.log("%s is over, committed %t", t.id, commits)
+	t.coordinator.world.log("%s is over, committed %t", t.id, commits)
 	for _, h := range slices.Backward(t.handouts) {
 		h.end.finish(h, commits && isAccepted(h.heard))
 	}
@@ -522,12 +522,12 @@ func (t *storeTxn) discharge(commits bool) {
 
 // during increments count for as long as a fault lasts, and records its outage.
 func (b *store) during(s Step, count *int, o outage, after func()) {
-	o.span = span{b.w.now(), never}
+	o.span = span{b.world.now(), never}
 	*count = *count + 1
 	b.outages = append(b.outages, &o)
-	b.w.undoLater(s, func() {
+	b.world.undoLater(s, func() {
 		*count = *count - 1
-		o.to = b.w.now()
+		o.to = b.world.now()
 		after()
 	})
 }
@@ -575,9 +575,9 @@ func (b *store) expel(s Step) {
 		return
 	}
 	l := links[s.number("nth", 0)%len(links)]
-	b.w.log("%v loses its %s", l, s[2])
-	c := l.c
-	e := l.c.newError(wire.CondResourceLimitExceeded, "ends a "+s[2])
+	b.world.log("%v loses its %s", l, s[2])
+	c := l.conn
+	e := l.conn.newError(wire.CondResourceLimitExceeded, "ends a "+s[2])
 	c.noteOutage()
 	if c.visit != nil {
 		c.visit.expulsions = append(c.visit.expulsions, describeError(e))
@@ -602,8 +602,8 @@ func (b *store) expel(s Step) {
 
 // noteOutage notes that the broker ends the connection, or something on it.
 func (c *storeConn) noteOutage() {
-	now := c.b.w.now()
-	c.b.outages = append(c.b.outages, &outage{span: span{now, now}, kind: refusing, visit: c.visit})
+	now := c.store.world.now()
+	c.store.outages = append(c.store.outages, &outage{span: span{now, now}, kind: refusing, visit: c.visit})
 }
 
 // kill is a crash. The queues survive it.
@@ -618,7 +618,7 @@ func (b *store) kill(s Step) {
 	}
 	b.during(s, &b.deaths, outage{kind: dead}, func() {
 		if b.deaths == 0 {
-			b.listener = b.w.net.listen(b.name)
+			b.listener = b.world.net.listen(b.name)
 		}
 	})
 }

@@ -120,7 +120,7 @@ func (w *linkWorld) checkRepeated(p *parcel, x *landing) {
 		if earlier == x || earlier.isPassed() || x.isPassed() {
 			return earlier != x
 		}
-		isHere := earlier.end != nil && earlier.end.c.b == x.end.c.b && earlier.queue == x.queue
+		isHere := earlier.end != nil && earlier.end.conn.store == x.end.conn.store && earlier.queue == x.queue
 		return isHere && isAccepted(earlier.outcome) && (earlier.end == x.end || !earlier.end.isBroken())
 	})
 	if isRepeated {
@@ -136,12 +136,12 @@ const movingSenderPauses = 2 * time.Second
 func (w *linkWorld) checkOrder(p *parcel, x *landing) {
 	isLate := p.isSettled && w.now()-p.sent.from >= movingSenderPauses
 	hasChangedHop := p.link.isAnonymous() && slices.ContainsFunc(p.leads(w.now()).places, func(to linkPlace) bool {
-		return to.via != x.end.c.place().via || to.broker != x.end.c.b.name
+		return to.via != x.end.conn.place().via || to.broker != x.end.conn.store.name
 	})
 	mayBeOvertaken := isLate || hasChangedHop
 	w.noteCheck("order across far ends, of passed messages", p, mayBeOvertaken)
 	for _, other := range p.link.ends {
-		isAhead := other.c.b == x.end.c.b && other.lastSerial[x.queue] > p.serial
+		isAhead := other.conn.store == x.end.conn.store && other.lastSerial[x.queue] > p.serial
 		if isAhead && (other == x.end || !mayBeOvertaken) {
 			w.fail(nothingMadeUp, "order", p, "has reached %v behind a later message", x)
 		}
@@ -345,7 +345,7 @@ func (w *linkWorld) hasRoutedReceiver(p *parcel) bool {
 // message routes may itself be waiting for the outcome of its answer. If the message's new broker
 // is unavailable, the message waits for the delivery timeout.
 func (p *parcel) mayStillWait() bool {
-	w := p.link.w
+	w := p.link.world
 	isWithinTimeout := w.now()-p.sent.from <= deliveryTimeout
 	isBlocked := p.link.leadsNow(p.address()).isBlocked || p.link.leadsNow(p.to).isBlocked // Message routes prefer its own address.
 	return p.awaitsOutcome() && p.mayBeRouted() && (w.hasRoutedReceiver(p) || (isWithinTimeout && isBlocked))
@@ -487,7 +487,7 @@ func (t *task) isAttached() bool {
 
 // mayBeRefused reports whether the task has no links, and the table gives a reason for that.
 func (t *task) mayBeRefused() bool {
-	w := t.w
+	w := t.world
 	g := t.app.gateway
 	calm := span{w.calmAt, w.now()}
 	isBlocked := (t.from != "" && w.leadsDuring(g, t.from, false, calm).isBlocked) ||
@@ -515,10 +515,10 @@ func (w *linkWorld) checkTask(t *task) {
 		w.fail(noTrace, "drain", nil, "the drain of %s has not ended", t.in.name)
 	case t.in != nil:
 		ends := t.in.liveEnds() // A held-back link may be attached at its next broker too.
-		isEmptied := func(end *storeLink) bool { return len(end.c.b.queues[end.backlog]) == 0 }
+		isEmptied := func(end *storeLink) bool { return len(end.conn.store.queues[end.backlog]) == 0 }
 		isAtRouter := t.in.session.isHeldBack() && t.in.mayLead(t.from).byMessages
 		if len(ends) > 0 && !slices.ContainsFunc(ends, isEmptied) && !isAtRouter {
-			w.fail(noTrace, "queue", ends[0].c.b.queues[ends[0].backlog][0], "is still in %v", ends[0])
+			w.fail(noTrace, "queue", ends[0].conn.store.queues[ends[0].backlog][0], "is still in %v", ends[0])
 		}
 	}
 }

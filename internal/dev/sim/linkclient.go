@@ -17,7 +17,7 @@ import (
 // app is a client with several sessions and links. It recreates any that it loses, unless it ended
 // them itself.
 type app struct {
-	w       *linkWorld
+	world   *linkWorld
 	name    string
 	gateway *gateway
 	options Step
@@ -66,13 +66,13 @@ type appSession struct {
 
 // addApp connects a client. It accepts the same options as connect.
 func (w *linkWorld) addApp(s Step) {
-	if a := (&app{w: w, name: s[1], gateway: w.gateway(s[2]), options: s}); a.gateway != nil && w.enrol(a.name, a) {
+	if a := (&app{world: w, name: s[1], gateway: w.gateway(s[2]), options: s}); a.gateway != nil && w.enrol(a.name, a) {
 		w.apps = append(w.apps, a)
 	}
 }
 
 func (a *app) work() {
-	w := a.w
+	w := a.world
 	if !a.hasLeft && (a.visit == nil || (a.visit.ended && a.retry.isOver(w))) {
 		v := &visit{app: a, name: fmt.Sprint(a.name, "#", len(w.visits)), life: span{w.now(), never}, sessions: map[string]*appSession{}}
 		config := engine.Config{Client: true, Properties: wire.Map{{Key: visitProperty, Value: int64(len(w.visits))}}}
@@ -95,17 +95,17 @@ func (v *visit) Opened() {
 
 func (v *visit) Closed(err error) {
 	a := v.app
-	a.w.log("%s is closed: %v", v.name, err)
-	a.w.checkProtocol(v.name, err)
-	v.life.to = a.w.now()
-	a.retry.begin(a.w, retryAfter)
+	a.world.log("%s is closed: %v", v.name, err)
+	a.world.checkProtocol(v.name, err)
+	v.life.to = a.world.now()
+	a.retry.begin(a.world, retryAfter)
 	var e *wire.Error
 	if said, ok := errors.AsType[*engine.ConnectionError](err); ok {
 		e = &wire.Error{Condition: said.Condition, Description: said.Text}
 	}
 	v.isLost = v.isLost || !a.hasLeft || (e != nil && e.Condition != "")
 	if !a.hasLeft {
-		a.w.checkClose(v, e)
+		a.world.checkClose(v, e)
 	}
 }
 
@@ -114,7 +114,7 @@ func (v *visit) session(name string) *appSession {
 	if s := v.sessions[name]; s != nil && !s.Ended() {
 		return s
 	}
-	w := v.app.w
+	w := v.app.world
 	s := &appSession{Session: must(v.Begin()), visit: v, begunAt: w.now(), since: w.now(), leftAt: never, sharedAt: never}
 	w.sessions = append(w.sessions, s)
 	v.sessions[name] = s
@@ -151,7 +151,7 @@ func (a *app) close() {
 		a.kill(nil)
 	} else {
 		for _, s := range a.visit.sessions {
-			s.leftAt = min(s.leftAt, a.w.now())
+			s.leftAt = min(s.leftAt, a.world.now())
 		}
 		a.visit.Close(nil)
 	}
@@ -168,7 +168,7 @@ func (a *app) kill(Step) {
 
 // task is a producer, a consumer, a bridge or a transacted listener.
 type task struct {
-	w       *linkWorld
+	world   *linkWorld
 	name    string
 	app     *app
 	options Step
@@ -192,7 +192,7 @@ type task struct {
 }
 
 func (w *linkWorld) addTask(s Step, t *task) {
-	t.w = w
+	t.world = w
 	t.name = s[1]
 	t.options = s
 	t.sessionName = cmp.Or(t.sessionName, s.text("session"), "s1")
@@ -223,7 +223,7 @@ func (w *linkWorld) addBridge(s Step) { w.addTask(s, &task{from: s[3], sends: tr
 func (t *task) publish(s Step) {
 	addresses := strings.Split(cmp.Or(s.text("to"), "orders"), ",")
 	for i := 0; t.sends && i < s.number("n", 1); i++ {
-		p := t.w.newParcel(addresses[i%len(addresses)], s.number("size", 10))
+		p := t.world.newParcel(addresses[i%len(addresses)], s.number("size", 10))
 		p.isSettled = s.has("settled")
 		p.isAborted = s.has("abort") && i%3 == 1
 		p.every = s.duration("every", 0)
@@ -236,12 +236,12 @@ func (t *task) publish(s Step) {
 // quit permanently ends the task's links, its session or its connection.
 func (t *task) quit(what string) {
 	t.hasQuit = true
-	t.w.log("%s quits its %s", t.name, what)
+	t.world.log("%s quits its %s", t.name, what)
 	switch {
 	case what == "connection":
 		t.app.close()
 	case what == "session" && t.session != nil:
-		t.session.end(t.w.now())
+		t.session.end(t.world.now())
 	default:
 		t.detach()
 	}
@@ -253,7 +253,7 @@ func (t *task) detach() {
 		if l.link.IsUsable() {
 			l.isClosed = t.hasQuit || !l.isDurable
 		}
-		l.leftAt = min(l.leftAt, t.w.now())
+		l.leftAt = min(l.leftAt, t.world.now())
 		l.link.SendDetach(l.isClosed, nil)
 	}
 }
@@ -274,7 +274,7 @@ func (t *task) halt(s Step) {
 		t.in.link.SetCredit(0, false)
 		t.in.link.SendFlow(&wire.Flow{Echo: true})
 	}
-	t.w.undoLater(s, func() { t.halts-- })
+	t.world.undoLater(s, func() { t.halts-- })
 }
 
 func (t *task) links() []*appLink {
@@ -286,7 +286,7 @@ func (t *task) probe() {
 	t.publish(Step{"publish", t.name, "n=4", "to=" + cmp.Or(t.options.text("to"), strings.Join(linkAddresses, ","))})
 	if t.in != nil {
 		for _, end := range t.in.liveEnds() {
-			end.c.b.stock(Step{"stock", "", end.queue, "n=3"})
+			end.conn.store.stock(Step{"stock", "", end.queue, "n=3"})
 		}
 	}
 }
@@ -294,7 +294,7 @@ func (t *task) probe() {
 func (t *task) work() {
 	if slices.ContainsFunc(t.links(), func(l *appLink) bool { return l.link.Gone() }) {
 		if t.isTransacted {
-			t.session.end(t.w.now())
+			t.session.end(t.world.now())
 		}
 		t.detach()
 		t.in = nil
@@ -302,11 +302,11 @@ func (t *task) work() {
 		t.coordinator = nil
 		t.txn = nil
 		t.session = nil
-		t.retry.begin(t.w, retryAfter)
+		t.retry.begin(t.world, retryAfter)
 	}
 	// A durable subscription always uses the same link name.
 	isNameFree := !t.app.visit.HasLink(t.name, wire.RoleReceiver)
-	if t.session == nil && t.retry.isOver(t.w) && isNameFree {
+	if t.session == nil && t.retry.isOver(t.world) && isNameFree {
 		t.attach()
 	}
 	if t.session == nil || slices.ContainsFunc(t.links(), func(l *appLink) bool { return l.attached.to == never }) {
@@ -383,13 +383,13 @@ func declaredSource(address string) *wire.Source {
 }
 
 func (t *task) canPublish() bool {
-	return len(t.backlog) > 0 && t.sendPause.isOver(t.w) && t.out.canSend()
+	return len(t.backlog) > 0 && t.sendPause.isOver(t.world) && t.out.canSend()
 }
 
 func (t *task) publishNext() {
 	p := t.backlog[0]
 	t.backlog = t.backlog[1:]
-	t.sendPause.begin(t.w, t.w.slowness(p.every))
+	t.sendPause.begin(t.world, t.world.slowness(p.every))
 	t.out.publish(p)
 }
 
@@ -399,7 +399,7 @@ const hoardFor = 15 * time.Second
 func (t *task) consume() {
 	l := t.in
 	hoard := t.options.number("hoard", 0)
-	if l.settling == 0 && len(l.held) > 0 && (len(l.held) >= hoard || t.w.isHurried || t.w.now() >= l.held[0].at+hoardFor) {
+	if l.settling == 0 && len(l.held) > 0 && (len(l.held) >= hoard || t.world.isHurried || t.world.now() >= l.held[0].at+hoardFor) {
 		l.settling = len(l.held)
 	}
 	for ; l.settling > 0 && t.isReady(); l.settling-- {
@@ -431,7 +431,7 @@ func (t *task) bridge() {
 
 // answer sends the answer to a message.
 func (t *task) answer(question *parcel) *parcel {
-	p := t.w.newParcel(cmp.Or(t.options.text("to"), t.out.address, "orders"), 10)
+	p := t.world.newParcel(cmp.Or(t.options.text("to"), t.out.address, "orders"), 10)
 	p.forebears = question.forebears + 1
 	t.out.publish(p)
 	return p
@@ -441,9 +441,9 @@ func (t *task) answer(question *parcel) *parcel {
 func (t *task) isReady() bool {
 	if h := t.in.held[0]; !h.isBegun {
 		h.isBegun = true
-		t.thinking.begin(t.w, t.w.slowness(t.options.duration("delay", 0)))
+		t.thinking.begin(t.world, t.world.slowness(t.options.duration("delay", 0)))
 	}
-	return t.thinking.isOver(t.w)
+	return t.thinking.isOver(t.world)
 }
 
 // appLink is a link of a client, from its attach to its end.
@@ -490,9 +490,9 @@ type heldDelivery struct {
 }
 
 func (t *task) newLink(address string, a *wire.Attach) *appLink {
-	w := t.w
+	w := t.world
 	l := &appLink{
-		wireEnd: wireEnd{w: w}, task: t, name: fmt.Sprint(t.name, "#", len(w.appLinks)), visit: t.app.visit, session: t.session,
+		wireEnd: wireEnd{world: w}, task: t, name: fmt.Sprint(t.name, "#", len(w.appLinks)), visit: t.app.visit, session: t.session,
 		asked: a, isDurable: a.Source.Durable != 0, address: address, attached: span{w.now(), never}, leftAt: never, drainAt: never, latest: map[*storeLink]int{},
 	}
 	a.Name = l.name
@@ -536,10 +536,10 @@ func (l *appLink) HandleAttach(a *wire.Attach) {
 	if isRefused {
 		return
 	}
-	l.w.log("%s is attached", l.name)
-	l.attached.to = l.w.now()
+	l.world.log("%s is attached", l.name)
+	l.attached.to = l.world.now()
 	if address != l.address {
-		l.w.fail(asDirectly, "address", nil, "%s has asked for %q, and is answered with %q", l.name, l.address, address)
+		l.world.fail(asDirectly, "address", nil, "%s has asked for %q, and is answered with %q", l.name, l.address, address)
 	}
 }
 
@@ -551,8 +551,8 @@ func (l *appLink) HandleFlow(f *wire.Flow) {
 
 func (l *appLink) HandleDetach(d *wire.Detach) {
 	if l.leftAt == never {
-		l.w.log("%s is detached: %s", l.name, describeError(d.Error))
-		l.w.checkDetach(l, d.Error)
+		l.world.log("%s is detached: %s", l.name, describeError(d.Error))
+		l.world.checkDetach(l, d.Error)
 	}
 	l.isLost = l.leftAt == never || d.Error != nil
 	l.link.SendDetach(d.Closed, nil)
@@ -563,7 +563,7 @@ func (l *appLink) HandleSenderState(in *engine.InDelivery, _ []byte, settled boo
 	if h, ok := in.Context.(*handout); ok && h != nil && settled {
 		h.isConfirmed = true
 		if h.heard == nil {
-			l.w.fail(queuesAreSafe, "confirmed", h.parcel, "is settled for %s, and %v has not heard its outcome", l.name, h.end)
+			l.world.fail(queuesAreSafe, "confirmed", h.parcel, "is settled for %s, and %v has not heard its outcome", l.name, h.end)
 		}
 	}
 	for _, x := range l.held {
@@ -573,14 +573,14 @@ func (l *appLink) HandleSenderState(in *engine.InDelivery, _ []byte, settled boo
 	}
 }
 
-func (l *appLink) Dropped(err error) { l.w.checkProtocol(l.name, err) }
+func (l *appLink) Dropped(err error) { l.world.checkProtocol(l.name, err) }
 
 func (l *appLink) publish(p *parcel) {
 	l.serial++
 	l.parcels, p.since = append(l.parcels, p), l.since()
 	p.link = l
 	p.serial = l.serial
-	p.sent.from = l.w.now()
+	p.sent.from = l.world.now()
 	p.txn = l.task.txn
 	d := &departure{out: &engine.OutDelivery{Context: p}, transfer: wire.Transfer{Settled: p.isSettled}, gap: p.gap, aborts: p.isAborted}
 	d.done = func() { p.isWhole = !p.isAborted }
@@ -588,7 +588,7 @@ func (l *appLink) publish(p *parcel) {
 		d.transfer.State = transactional(p.txn.id, nil)
 		p.txn.parcels = append(p.txn.parcels, p)
 	}
-	l.w.log("%s sends %s to %s, settled %t", l.name, p.id, p.address(), p.isSettled)
+	l.world.log("%s sends %s to %s, settled %t", l.name, p.id, p.address(), p.isSettled)
 	l.send(d, p.id, p.bytes)
 }
 
@@ -596,14 +596,14 @@ func (l *appLink) publish(p *parcel) {
 func (p *parcel) address() string { return cmp.Or(p.link.address, p.to) }
 
 func (l *appLink) HandleReceiverState(out *engine.OutDelivery, state []byte, settled bool) {
-	l.w.checkUnseen(l, state)
+	l.world.checkUnseen(l, state)
 	switch x := out.Context.(type) {
 	case *appTxn:
 		x.handleAnswer(state)
 	case *parcel:
-		l.w.log("%s hears of %s: %s", l.name, x.id, describeState(state))
+		l.world.log("%s hears of %s: %s", l.name, x.id, describeState(state))
 		x.outcome = append([]byte{}, state...)
-		x.sent.to = l.w.now()
+		x.sent.to = l.world.now()
 	}
 }
 
@@ -611,16 +611,16 @@ func (l *appLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payloa
 	if !l.gather(in, t, payload) {
 		return
 	}
-	h := l.w.handouts[string(l.arriving.Tag)]
-	p := l.w.identify(l.name, l.payload, h != nil)
+	h := l.world.handouts[string(l.arriving.Tag)]
+	p := l.world.identify(l.name, l.payload, h != nil)
 	if p == nil {
 		return
 	}
 	l.serial++
-	l.w.log("%s gets %s as %q", l.name, p.id, l.arriving.Tag)
-	x := &heldDelivery{parcel: p, link: l, in: in, handout: h, serial: l.serial, at: l.w.now()}
+	l.world.log("%s gets %s as %q", l.name, p.id, l.arriving.Tag)
+	x := &heldDelivery{parcel: p, link: l, in: in, handout: h, serial: l.serial, at: l.world.now()}
 	in.Context = h
-	l.w.checkReceived(l, p, h, in.Settled)
+	l.world.checkReceived(l, p, h, in.Settled)
 	if h == nil {
 		x.landing = &landing{queue: l.address}
 		p.landings = append(p.landings, x.landing)
@@ -633,7 +633,7 @@ func (l *appLink) HandleTransfer(in *engine.InDelivery, t *wire.Transfer, payloa
 	}
 	l.held = append(l.held, x)
 	if l.task.options.has("hoard") {
-		l.w.after(hoardFor, func() {})
+		l.world.after(hoardFor, func() {})
 	}
 }
 
@@ -656,7 +656,7 @@ func (l *appLink) settleNext(outcome []byte) {
 	} else {
 		x.landing.outcome = state
 	}
-	l.w.log("%s settles %s: %s", l.name, x.id, describeState(state))
+	l.world.log("%s settles %s: %s", l.name, x.id, describeState(state))
 	x.in.SendState(state, !l.task.options.has("second"))
 }
 
@@ -675,10 +675,10 @@ func (l *appLink) grantCredit() {
 	case l.drainAt != never:
 		l.drainAt = never
 		if l.serial == l.drainedFrom {
-			l.poll.begin(l.w, 900*time.Millisecond)
+			l.poll.begin(l.world, 900*time.Millisecond)
 		}
-	case has == 0 && l.poll.isOver(l.w):
-		l.drainAt = l.w.now()
+	case has == 0 && l.poll.isOver(l.world):
+		l.drainAt = l.world.now()
 		l.drainedFrom = l.serial
 		l.link.SetCredit(uint32(l.prefetch()), true)
 	}

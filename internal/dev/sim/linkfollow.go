@@ -58,7 +58,7 @@ func (s *appSession) path() linkPath {
 // the given time.
 func (s *appSession) hasHadTimeToMove(since time.Duration) bool {
 	path := s.path()
-	now := s.visit.app.w.now()
+	now := s.visit.app.world.now()
 	takes := moveTakes
 	isAtNode := slices.ContainsFunc(s.liveLinks(), func(l *appLink) bool { return len(l.liveEnds()) == 0 })
 	if path.hasLag() {
@@ -90,14 +90,14 @@ func (s *appSession) isBusy() bool {
 		hasTransaction := l.task.txn != nil && l.task.txn.size() > 0
 		return !l.isLive() || len(l.held) > 0 || hasTransaction || l.hasMessagesUnderWay() || l.mayHaveCopies() || l.mayAwaitEmptySubscription()
 	})
-	return hasWork || (s.path().hasLag() && slices.ContainsFunc(s.visit.app.w.appLinks, func(l *appLink) bool {
+	return hasWork || (s.path().hasLag() && slices.ContainsFunc(s.visit.app.world.appLinks, func(l *appLink) bool {
 		return l.visit == s.visit && len(l.liveEnds()) > 0 && l.hasMessagesUnderWay()
 	}))
 }
 
 // mayHaveCopies reports whether the node may have a message queued for a receiver that it serves.
 func (l *appLink) mayHaveCopies() bool {
-	return !l.link.IsSender() && len(l.liveEnds()) == 0 && slices.ContainsFunc(l.w.parcels, func(p *parcel) bool {
+	return !l.link.IsSender() && len(l.liveEnds()) == 0 && slices.ContainsFunc(l.world.parcels, func(p *parcel) bool {
 		if p.link == nil || p.outcome != nil || (p.to != l.address && p.address() != l.address) {
 			return false
 		}
@@ -120,7 +120,7 @@ func (l *appLink) hasMessagesUnderWay() bool {
 // isHeldBack reports whether the table routes a link of the session nowhere, or routes a transacted
 // link to a broker without transactions. The links of a session switch together.
 func (s *appSession) isHeldBack() bool {
-	now := s.visit.app.w.now()
+	now := s.visit.app.world.now()
 	return s.wasHeldBack(span{now, now})
 }
 
@@ -155,7 +155,7 @@ func (l *appLink) since() time.Duration {
 // sender's messages that match no route go to the home that it is still attached to, which may come
 // from an earlier table.
 func (l *appLink) leads(address string, during span) lead {
-	w := l.w
+	w := l.world
 	g := l.visit.app.gateway
 	leads := w.leadsDuring(g, address, l.link.IsSender(), during)
 	if !l.isAnonymous() || address == "" || !leads.goesHome {
@@ -176,10 +176,14 @@ func (l *appLink) leads(address string, during span) lead {
 	return leads
 }
 
-func (l *appLink) leadsNow(address string) lead { return l.leads(address, span{l.w.now(), l.w.now()}) }
+func (l *appLink) leadsNow(address string) lead {
+	return l.leads(address, span{l.world.now(), l.world.now()})
+}
 
 // mayLead returns where an address is routed by all the tables that may still apply to the link.
-func (l *appLink) mayLead(address string) lead { return l.leads(address, span{l.since(), l.w.now()}) }
+func (l *appLink) mayLead(address string) lead {
+	return l.leads(address, span{l.since(), l.world.now()})
+}
 
 // begun returns when the message was sent, or its transaction began.
 func (p *parcel) begun() time.Duration {
@@ -217,12 +221,12 @@ func (p *parcel) leads(until time.Duration) lead {
 // mayUseHiddenRoutes reports whether a message may take the message routes that a link route hides.
 // A receiver that has not moved off the node yet counts as such a route.
 func (p *parcel) mayUseHiddenRoutes(until time.Duration) bool {
-	return p.link.attached.from < p.link.w.editedAt && p.mayFallBack(until)
+	return p.link.attached.from < p.link.world.editedAt && p.mayFallBack(until)
 }
 
 // isLedBy reports whether a far end is at one of the places of a lead.
 func (l *storeLink) isLedBy(leads lead) bool {
-	at := l.c.place()
+	at := l.conn.place()
 	if !l.link.IsSender() || l.of.address != "" { // The broker names a dynamic source.
 		at.queue = l.queue
 	}
@@ -244,7 +248,7 @@ func (l *storeLink) isLedDuring(during span) bool {
 func (w *linkWorld) checkAttach(end *storeLink) {
 	l := end.of
 	tables := span{l.since(), w.now()}
-	if (l.isAnonymous() && end.queue != "") || l.visit.pathTo([]linkPlace{end.c.place()}).mayDelay(span{end.c.acceptedAt, w.now()}) {
+	if (l.isAnonymous() && end.queue != "") || l.visit.pathTo([]linkPlace{end.conn.place()}).mayDelay(span{end.conn.acceptedAt, w.now()}) {
 		tables.from = l.session.begunAt
 	}
 	// While an address's new broker is down, its messages still go to the old one. The far end that
@@ -328,7 +332,7 @@ func (w *linkWorld) checkPlaces() {
 	}
 	for _, b := range w.stores {
 		for _, c := range b.conns {
-			hasLink := slices.ContainsFunc(b.links, func(l *storeLink) bool { return l.c == c && !l.isCoordinator })
+			hasLink := slices.ContainsFunc(b.links, func(l *storeLink) bool { return l.conn == c && !l.isCoordinator })
 			isUsed := hasLink || c.usedAt > w.now()-5*time.Second
 			if v := c.visit; v != nil && !isUsed && (v.ended || !w.mayBeHome(b)) {
 				w.fail(noTrace, "connection", nil, "%s keeps a connection of %s that is not in use", b.name, v.name)
@@ -351,7 +355,7 @@ func (w *linkWorld) checkPlace(l *appLink) {
 	case slices.ContainsFunc(ends, isAstray) && !l.hasBlockedAddress(),
 		!l.isAnonymous() && len(ends) != min(len(leads.places), 1) && !leads.byMessages:
 		w.fail(linksFollow, "place", nil, "%s is at %v, and the table leads to %v", l.name, ends, leads.places)
-	case !l.isAnonymous() && len(ends) == 1 && leads.isFirst && ends[0].c.b.name != leads.places[0].broker:
+	case !l.isAnonymous() && len(ends) == 1 && leads.isFirst && ends[0].conn.store.name != leads.places[0].broker:
 		life := span{l.visit.life.from - triedLastFor, w.now()}
 		if !l.visit.pathTo(leads.places[:1]).mayRefuse(life) && !l.leads(l.address, life).isBlocked {
 			w.fail(linksFollow, "first", nil, "%s is at %v, and the table prefers %v", l.name, ends, leads.places[0])

@@ -55,9 +55,9 @@ func (t *task) transact() {
 	t.coordinator.goOn()
 	if t.txn == nil {
 		hasWork := len(t.backlog) > 0 || (t.in != nil && len(t.in.held) > 0)
-		if t.coordinator.canSend() && t.retry.isOver(t.w) && (hasWork || !t.options.has("lazy")) {
-			t.txn = &appTxn{task: t, name: fmt.Sprint("t", len(t.w.txns)), coordinator: t.coordinator, links: t.links(), life: span{t.w.now(), never}, since: t.session.since}
-			t.w.txns = append(t.w.txns, t.txn)
+		if t.coordinator.canSend() && t.retry.isOver(t.world) && (hasWork || !t.options.has("lazy")) {
+			t.txn = &appTxn{task: t, name: fmt.Sprint("t", len(t.world.txns)), coordinator: t.coordinator, links: t.links(), life: span{t.world.now(), never}, since: t.session.since}
+			t.world.txns = append(t.world.txns, t.txn)
 			t.txn.ask(&wire.TxnControl{})
 		}
 		return
@@ -69,9 +69,9 @@ func (t *task) transact() {
 	}
 	for x.steps < batch && t.step() {
 		x.steps++
-		x.linger.begin(t.w, t.w.slowness(t.options.duration("linger", 10*time.Millisecond)))
+		x.linger.begin(t.world, t.world.slowness(t.options.duration("linger", 10*time.Millisecond)))
 	}
-	isFull := x.steps == batch || (x.steps > 0 && x.linger.isOver(t.w))
+	isFull := x.steps == batch || (x.steps > 0 && x.linger.isOver(t.world))
 	if isFull && !t.sends && t.options.has("late") && t.options.has("target") {
 		t.attachLate()
 		return
@@ -82,7 +82,7 @@ func (t *task) transact() {
 		n := t.options.number("rollback", 0)
 		x.isDischarged = true
 		x.rollsBack = n > 0 && t.transactions%n == 0
-		t.w.log("%s discharges %s, fail %t", t.name, x.name, x.rollsBack)
+		t.world.log("%s discharges %s, fail %t", t.name, x.name, x.rollsBack)
 		x.ask(&wire.TxnControl{IsDischarge: true, TxnID: x.id, Fail: x.rollsBack})
 	}
 }
@@ -135,19 +135,19 @@ func (x *appTxn) handleAnswer(state []byte) {
 	if !x.isDischarged {
 		x.id = s.TxnID
 		if s.Kind != wire.Declared {
-			t.w.fail(asDirectly, "declare", nil, "%s is answered with %s", t.name, describeState(state))
+			t.world.fail(asDirectly, "declare", nil, "%s is answered with %s", t.name, describeState(state))
 		}
 		return
 	}
-	t.w.log("%s hears of %s: %s", t.name, x.name, describeState(state))
+	t.world.log("%s hears of %s: %s", t.name, x.name, describeState(state))
 	x.answer = append([]byte{}, state...)
-	x.life.to = t.w.now()
+	x.life.to = t.world.now()
 	t.txn = nil
-	t.w.checkDischarge(x, &s)
+	t.world.checkDischarge(x, &s)
 	if session := x.coordinator.session; x.isCommitted() && len(x.parcels) > 0 && len(x.settled) > 0 {
-		session.sharedAt = min(session.sharedAt, t.w.now())
+		session.sharedAt = min(session.sharedAt, t.world.now())
 	}
 	if !x.isCommitted() {
-		t.retry.begin(t.w, t.w.slowness(50*time.Millisecond))
+		t.retry.begin(t.world, t.world.slowness(50*time.Millisecond))
 	}
 }

@@ -31,7 +31,7 @@ type linkPath struct {
 
 // pathTo returns the path to some places. An intermediate node also depends on its own home.
 func (v *visit) pathTo(places []linkPlace) linkPath {
-	w := v.app.w
+	w := v.app.world
 	all := slices.Clone(places)
 	for _, p := range places {
 		if via := w.gateway(p.via); via != nil {
@@ -56,7 +56,7 @@ func (p linkPath) has(x between) bool {
 
 func (p linkPath) hasBroker(test func(*store) bool) bool {
 	return slices.ContainsFunc(p.places, func(to linkPlace) bool {
-		b, ok := p.app.w.actors[to.broker].(*store)
+		b, ok := p.app.world.actors[to.broker].(*store)
 		return ok && test(b)
 	})
 }
@@ -70,7 +70,7 @@ func (p linkPath) hasOutage(during span, kind outageKind) bool {
 }
 
 func (p linkPath) hasCut(during span) bool {
-	return slices.ContainsFunc(p.app.w.faults, func(f *fault) bool { return f.overlaps(during) && p.has(f.between) })
+	return slices.ContainsFunc(p.app.world.faults, func(f *fault) bool { return f.overlaps(during) && p.has(f.between) })
 }
 
 // hasCrash reports whether a broker has died within a period. A broker that was dead before does
@@ -92,7 +92,7 @@ func (p linkPath) mayRefuse(during span) bool {
 
 // mayBeDown reports whether the router may have considered one of the places unreachable.
 func (p linkPath) mayBeDown(during span) bool {
-	w := p.app.w
+	w := p.app.world
 	during.from -= newsTakes
 	isSilent := slices.ContainsFunc(w.silences, func(x *silence) bool { return x.overlaps(during) && p.has(x.between) })
 	isMissing := slices.ContainsFunc(p.places, func(to linkPlace) bool { return w.actors[to.broker] == nil })
@@ -106,7 +106,7 @@ func (p linkPath) mayHoldUp(during span) bool {
 
 // hasHomeWithStandby reports whether the path leads through a node whose home has several routes.
 func (p linkPath) hasHomeWithStandby() bool {
-	w := p.app.w
+	w := p.app.world
 	return slices.ContainsFunc(p.places, func(to linkPlace) bool {
 		via := w.gateway(to.via)
 		return via != nil && len(w.leadsDuring(via, "", true, span{w.now(), w.now()}).places) > 1
@@ -124,7 +124,7 @@ func (p linkPath) mayDelay(during span) bool { return p.hasLag() || p.mayHoldUp(
 // isSilent reports whether the client's own connection was silent at some time.
 func (v *visit) isSilent(during span) bool {
 	during.from -= time.Microsecond // See linkWorld.now.
-	return slices.ContainsFunc(v.app.w.silences, func(x *silence) bool {
+	return slices.ContainsFunc(v.app.world.silences, func(x *silence) bool {
 		return x.overlaps(during) && x.covers(v.app.name, v.app.gateway.name)
 	})
 }
@@ -139,9 +139,9 @@ func (c *conn) isCut() bool {
 // place returns where the connection is, as its client's table names it.
 func (c *storeConn) place() linkPlace {
 	if dialler := c.socket.other.owner; c.visit != nil && dialler != c.visit.app.gateway.name {
-		return linkPlace{via: dialler, broker: c.b.name}
+		return linkPlace{via: dialler, broker: c.store.name}
 	}
-	return linkPlace{broker: c.b.name}
+	return linkPlace{broker: c.store.name}
 }
 
 // isBroken reports whether the broker or the network has ended the connection.
@@ -154,7 +154,7 @@ func (v *visit) hasLostBroker() bool {
 
 // hasLostNode reports whether the client's connection to an intermediate node may have broken.
 func (v *visit) hasLostNode() bool {
-	w := v.app.w
+	w := v.app.world
 	node := v.app.gateway
 	return slices.ContainsFunc(w.gateways, func(g *gateway) bool {
 		if w.net.hasAbandoned(between{node.name, g.name}, v.life) {
@@ -170,10 +170,10 @@ func (v *visit) hasLostNode() bool {
 // end. Behind a second node all far ends share one connection, which that node closes if any of
 // them fails.
 func (l *storeLink) isBroken() bool {
-	v := l.c.visit
-	via := l.c.place().via
+	v := l.conn.visit
+	via := l.conn.place().via
 	if via == "" {
-		return l.isExpelled || l.c.isBroken()
+		return l.isExpelled || l.conn.isBroken()
 	}
 	return v.hasLostNode() || slices.ContainsFunc(v.conns, func(c *storeConn) bool {
 		return c.place().via == via && (c.isBroken() || c.hasExpelled)
@@ -190,7 +190,7 @@ func (l *appLink) isBroken() bool {
 // placesOf returns where far ends are.
 func placesOf(ends []*storeLink) (places []linkPlace) {
 	for _, end := range ends {
-		places = append(places, end.c.place())
+		places = append(places, end.conn.place())
 	}
 	return places
 }

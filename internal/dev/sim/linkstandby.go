@@ -36,7 +36,7 @@ func (l *appLink) standbysDuring(during span) (all lead) {
 	return all
 }
 
-func (l *appLink) lifeSoFar() span { return span{l.attached.from, l.w.now()} }
+func (l *appLink) lifeSoFar() span { return span{l.attached.from, l.world.now()} }
 
 // isSubscription reports whether the link's standby stays attached.
 func (l *appLink) isSubscription() bool {
@@ -74,10 +74,10 @@ func (l *storeLink) standsBy() bool {
 	leads := l.of.leadsNow(l.of.address)
 	others := l.endsAhead()
 	if l.isLedBy(leads) { // A link stays at the member of a group where it is.
-		return slices.ContainsFunc(others, func(end *storeLink) bool { return end.c.place() != l.c.place() && end.isLedBy(leads) })
+		return slices.ContainsFunc(others, func(end *storeLink) bool { return end.conn.place() != l.conn.place() && end.isLedBy(leads) })
 	}
 	// An idle link may have come here by an earlier table, and be unable to leave.
-	return len(others) > 0 || !l.isLedDuring(span{l.of.session.begunAt, l.w.now()})
+	return len(others) > 0 || !l.isLedDuring(span{l.of.session.begunAt, l.world.now()})
 }
 
 // endsAhead returns the link's other attached far ends that are older or have worked.
@@ -138,7 +138,7 @@ func (w *linkWorld) checkStandbyKept(end *storeLink) {
 	isRival := slices.ContainsFunc(l.ends, func(other *storeLink) bool {
 		return other != end && (other.isBroken() || other.isLedBy(l.standbysDuring(l.lifeSoFar())))
 	})
-	if !hasLapsed && !isRival && !l.missesTransactionsAt(end.c.place()) {
+	if !hasLapsed && !isRival && !l.missesTransactionsAt(end.conn.place()) {
 		w.fail(nothingLost, "collected", nil, "%v is detached, although its subscriber is to come there", end)
 	}
 }

@@ -69,18 +69,18 @@ func (n *node) edit(s Step) {
 		panic("edit takes add, set, replace or delete, and not " + s[2])
 	}
 	if err != nil {
-		n.w.log("%s refuses the edit: %v", n.name, err)
+		n.world.log("%s refuses the edit: %v", n.name, err)
 	}
 }
 
 // rollBack undoes the last changes of routes and drains, as many as "back" says.
 func (n *node) rollBack(s Step) {
-	if n.w.links == nil || n.w.links.gateway(n.name) == nil {
+	if n.world.links == nil || n.world.links.gateway(n.name) == nil {
 		return
 	}
-	listings := n.w.links.gateway(n.name).listings
+	listings := n.world.links.gateway(n.name).listings
 	if _, err := n.table.Rollback(routetable.Author{}, listings[max(len(listings)-1-s.number("back", 1), 0)].revision); err != nil {
-		n.w.log("%s refuses the rollback: %v", n.name, err)
+		n.world.log("%s refuses the rollback: %v", n.name, err)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // noteLogin notes when the router has to stop using a new connection for new sessions.
 func (c *storeConn) noteLogin() {
-	w := c.b.w
+	w := c.store.world
 	rules := c.rules
 	c.token.restart(w.world, rules, c.conn)
 	if rules.areUsed && !rules.takesNew && !rules.issuer.isOver.Load() {
@@ -42,10 +42,10 @@ const refusesToken = "refuses an expired token"
 // has to end the connection then.
 func (c *storeConn) refuseLogin() *wire.Error {
 	e := c.newError(wire.CondUnauthorizedAccess, refusesToken)
-	c.b.w.log("%s", e.Description)
+	c.store.world.log("%s", e.Description)
 	c.noteOutage()
 	c.isEndedByBroker = true
-	c.refusedAt = min(c.refusedAt, c.b.w.now())
+	c.refusedAt = min(c.refusedAt, c.store.world.now())
 	return e
 }
 
@@ -62,10 +62,10 @@ func (w *linkWorld) checkRefusedLogins() {
 	for _, v := range w.visits {
 		for _, c := range v.conns {
 			hasWorked := slices.ContainsFunc(w.appLinks, func(l *appLink) bool {
-				return l.worksAt != nil && l.worksAt.c == c && min(l.leftAt, l.session.leftAt) > c.refusedAt
+				return l.worksAt != nil && l.worksAt.conn == c && min(l.leftAt, l.session.leftAt) > c.refusedAt
 			})
 			if c.refusedAt < w.now()-newsTakes && (!c.ended || (hasWorked && !v.ended)) {
-				w.fail(tokensAreRenewed, "refused", nil, "%s has refused the token of %s, which goes on", c.b.name, v.name)
+				w.fail(tokensAreRenewed, "refused", nil, "%s has refused the token of %s, which goes on", c.store.name, v.name)
 			}
 		}
 	}
@@ -74,20 +74,20 @@ func (w *linkWorld) checkRefusedLogins() {
 // canFollow reports whether the far end's link may change to a connection with a fresh token.
 func (l *storeLink) canFollow() bool {
 	isQueue := slices.Contains(l.of.asked.Source.Capabilities, "queue") || strings.HasPrefix(l.queue, "/queues/")
-	return !l.c.rules.areKept && (l.of.link.IsSender() || isQueue)
+	return !l.conn.rules.areKept && (l.of.link.IsSender() || isQueue)
 }
 
 // checkLogin checks the connection of a new far end. A new session gets a fresh token, and a link
 // that cannot follow is not attached again.
 func (w *linkWorld) checkLogin(end *storeLink) {
 	l := end.of
-	c := end.c
+	c := end.conn
 	mayHaveFailed := l.visit.pathTo([]linkPlace{c.place()}).mayRefuse(span{c.acceptedAt, w.now()})
 	if c.dueAt < l.session.begunAt-time.Millisecond && !mayHaveFailed {
 		w.fail(tokensAreRenewed, "new session", nil, "%v is attached on a connection whose token was due before its session began", end)
 	}
 	old := l.worksAt
-	if old == nil || old.c == c || old.c.place() != c.place() || old.queue != end.queue || l.isAnonymous() {
+	if old == nil || old.conn == c || old.conn.place() != c.place() || old.queue != end.queue || l.isAnonymous() {
 		return
 	}
 	// A link that joins a transaction leaves its first broker because of an edit that is older than
@@ -112,7 +112,7 @@ func (w *linkWorld) noteWork(end *storeLink) {
 		if stays == nil || stays.canFollow() || !stays.link.IsUsable() || stays.isBroken() {
 			continue
 		}
-		isLeftBehind := stays.c.place() == end.c.place() && stays.c.dueAt < end.c.dueAt
+		isLeftBehind := stays.conn.place() == end.conn.place() && stays.conn.dueAt < end.conn.dueAt
 		hasStoodByAlone := stays.mayBeStandby && !other.task.isTransacted // Only transactions need one connection.
 		if isLeftBehind && !hasStoodByAlone && !l.session.path().mayDelay(span{w.now(), w.now()}) {
 			w.fail(tokensAreRenewed, "parted", nil, "%v works on a later connection than %v", end, stays)
@@ -127,7 +127,7 @@ func (w *linkWorld) checkRenewed(s *appSession) {
 	for _, l := range s.liveLinks() {
 		ends = append(ends, l.liveEnds()...)
 	}
-	i := slices.IndexFunc(ends, func(end *storeLink) bool { return end.c.dueAt < w.now() })
+	i := slices.IndexFunc(ends, func(end *storeLink) bool { return end.conn.dueAt < w.now() })
 	if i < 0 {
 		return
 	}
@@ -136,7 +136,7 @@ func (w *linkWorld) checkRenewed(s *appSession) {
 		s.staysUntil = w.now()
 		return
 	}
-	c := ends[i].c
+	c := ends[i].conn
 	path := s.path()
 	mayHaveFailed := path.mayRefuse(span{c.acceptedAt, w.now()})
 	if !mayHaveFailed && s.hasHadTimeToMove(max(c.dueAt, s.staysUntil, w.editedAt)) {

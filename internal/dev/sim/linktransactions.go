@@ -80,7 +80,7 @@ func (x *appTxn) leads(during span) (all lead) {
 // mayHaveFailed reports whether a broker of the transaction may have ended or refused a link of it.
 func (x *appTxn) mayHaveFailed() bool {
 	v := x.coordinator.visit
-	life := span{x.life.from, v.app.w.now()}
+	life := span{x.life.from, v.app.world.now()}
 	return v.pathTo(x.leads(span{x.since, life.to}).places).mayRefuse(life)
 }
 
@@ -88,7 +88,7 @@ func (x *appTxn) mayHaveFailed() bool {
 // transactions. If every table has had one such broker for all its work, its links have moved together,
 // unless they were attached by different tables.
 func (x *appTxn) maySpanBrokers() bool {
-	w := x.task.w
+	w := x.task.world
 	edits := w.editsSince(x.since)
 	if slices.ContainsFunc(x.links, func(l *appLink) bool { return slices.ContainsFunc(edits, l.attached.contains) }) {
 		return true

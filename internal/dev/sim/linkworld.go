@@ -245,7 +245,7 @@ func (x *landing) String() string {
 
 // isAt reports whether a message route to a place, which may be at a further node, has led here.
 func (x *landing) isAt(p linkPlace) bool {
-	return (p.broker == x.end.c.b.name && p.queue == x.queue) || p.broker == x.end.c.socket.other.owner
+	return (p.broker == x.end.conn.store.name && p.queue == x.queue) || p.broker == x.end.conn.socket.other.owner
 }
 
 // isPassed reports whether the message came on the client's own link, and not by a message route.
@@ -313,8 +313,8 @@ func (w *linkWorld) fail(promise, part string, p *parcel, format string, args ..
 
 // wireEnd is the state that client and broker links share: one outgoing and one incoming delivery.
 type wireEnd struct {
-	w    *linkWorld
-	link *engine.Link
+	world *linkWorld
+	link  *engine.Link
 
 	leaving  *departure
 	arriving wire.Transfer // the first frame
@@ -353,7 +353,7 @@ func (e *wireEnd) send(d *departure, tag string, payload []byte) {
 
 // goOn writes as much of the outgoing delivery as it can.
 func (e *wireEnd) goOn() {
-	for d := e.leaving; d != nil && d.pause.isOver(e.w); d = e.leaving {
+	for d := e.leaving; d != nil && d.pause.isOver(e.world); d = e.leaving {
 		d.transfer.More = len(d.parts) > 1
 		d.transfer.Aborted = d.aborts && !d.transfer.More
 		n, done := e.link.SendPart(d.out, &d.transfer, d.parts[0])
@@ -363,7 +363,7 @@ func (e *wireEnd) goOn() {
 		}
 		d.parts = d.parts[1:]
 		if len(d.parts) > 0 {
-			d.pause.begin(e.w, e.w.slowness(d.gap))
+			d.pause.begin(e.world, e.world.slowness(d.gap))
 		} else if e.leaving = nil; d.done != nil {
 			d.done()
 		}
@@ -379,7 +379,7 @@ func (e *wireEnd) gather(in *engine.InDelivery, t *wire.Transfer, payload []byte
 		e.arriving.State = bytes.Clone(t.State)
 	}
 	if t.State != nil && !bytes.Equal(t.State, e.arriving.State) { // AMQP 1.0 part 4, 4.4.1
-		e.w.fail(wholeTransactions, "frames", nil, "the frames of the delivery %q have different states", e.arriving.Tag)
+		e.world.fail(wholeTransactions, "frames", nil, "the frames of the delivery %q have different states", e.arriving.Tag)
 	}
 	e.payload = append(e.payload, payload...)
 	return !t.More && !t.Aborted

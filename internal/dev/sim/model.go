@@ -165,21 +165,21 @@ func (h *history) fateOf(a *attempt, until time.Duration) fate {
 // fateIfRoutedBy is fateOf for a message that its first node has routed by some time.
 func (h *history) fateIfRoutedBy(a *attempt, routedBy, until time.Duration) fate {
 	f := flight{
-		history: h, span: span{a.m.attempts[0].from, until}, address: a.m.to, colour: a.m.colour,
-		pulled: a.pull != nil, mayReturn: a.m.forebears > 0, routedBy: routedBy, accepted: ",",
+		history: h, span: span{a.message.attempts[0].from, until}, address: a.message.to, colour: a.message.colour,
+		pulled: a.pull != nil, mayReturn: a.message.forebears > 0, routedBy: routedBy, accepted: ",",
 	}
-	at := position{node: a.node, name: a.m.to, target: a.target}
+	at := position{node: a.node, name: a.message.to, target: a.target}
 	if f.pulled {
-		at.name = cmp.Or(a.target, a.m.to)
-		f.mayExpire = a.m.expires() && until-f.from >= a.m.ttl
+		at.name = cmp.Or(a.target, a.message.to)
+		f.mayExpire = a.message.expires() && until-f.from >= a.message.ttl
 	}
-	for _, x := range a.m.arrivals {
+	for _, x := range a.message.arrivals {
 		if x.answer == accept && x.to <= until {
 			f.accepted += x.place + ","
 		}
 	}
 	for _, r := range h.routes {
-		if a.m.durable && r.receiver != "" { // Its copy is pre-settled.
+		if a.message.durable && r.receiver != "" { // Its copy is pre-settled.
 			f.accepted += r.address + ","
 		}
 	}

@@ -42,17 +42,17 @@ func newNetwork(now func() time.Duration) *network {
 }
 
 // between selects the connections of a with b, or all connections of a if b is empty.
-type between struct{ a, b string }
+type between struct{ first, second string }
 
 func (x between) covers(p, q string) bool {
-	return (x.a == p && (x.b == "" || x.b == q)) || (x.a == q && (x.b == "" || x.b == p))
+	return (x.first == p && (x.second == "" || x.second == q)) || (x.first == q && (x.second == "" || x.second == p))
 }
 
 // affects is like covers, for a connection that one actor dials to another. If the selection is
 // one-way, a is the dialler, and may be empty.
 func (x between) affects(from, to string, isOneWay bool) bool {
 	if isOneWay {
-		return (x.a == "" || x.a == from) && (x.b == "" || x.b == to)
+		return (x.first == "" || x.first == from) && (x.second == "" || x.second == to)
 	}
 	return x.covers(from, to)
 }

@@ -20,7 +20,7 @@ import (
 // node is a real router and its operator. Its table and its sources survive a restart.
 type node struct {
 	*settings
-	w       *world
+	world   *world
 	name    string
 	home    string // the home of its listener
 	options forwarder.Options
@@ -59,7 +59,7 @@ func (w *world) addNode(s Step) {
 func (w *world) newNode(s Step) *node {
 	timeout := s.duration("timeout", 5*time.Second)
 	n := &node{
-		w: w, name: s[1], table: routetable.New(), known: map[string]forwarder.Source{},
+		world: w, name: s[1], table: routetable.New(), known: map[string]forwarder.Source{},
 		settings: &settings{deadLetter: s.text("deadLetter"), timeout: timeout, routeWait: s.duration("routeWait", timeout), credit: s.number("credit", 0)},
 	}
 	if !w.enrol(n.name, n) {
@@ -89,13 +89,13 @@ func (n *node) startFirst() {
 	before := countGoroutines()
 	n.start()
 	synctest.Wait()
-	n.w.goroutines += countGoroutines() - before
+	n.world.goroutines += countGoroutines() - before
 }
 
 // Write adds a line of the node's log to the events.
 func (n *node) Write(line []byte) (int, error) {
 	_, text, _ := bytes.Cut(line, []byte(" msg="))
-	n.w.log("%s logs %s", n.name, bytes.TrimSpace(text))
+	n.world.log("%s logs %s", n.name, bytes.TrimSpace(text))
 	return len(line), nil
 }
 
@@ -104,7 +104,7 @@ func (n *node) start() {
 		n.beforeStart()
 		n.beforeStart = nil
 	}
-	n.host.listener = n.w.net.listen(n.name)
+	n.host.listener = n.world.net.listen(n.name)
 	n.host.isMember = n.isMember
 	n.host.power, n.powerOff = context.WithCancel(context.Background())
 	n.options.Network = n.host
@@ -125,7 +125,7 @@ func (n *node) stop(s Step) {
 	if n.router == nil {
 		return
 	}
-	w := n.w
+	w := n.world
 	stopped := n.shutDown(s.duration("grace", 10*time.Second))
 	var restart func()
 	restart = func() {
@@ -147,7 +147,7 @@ func (n *node) shutDown(grace time.Duration) <-chan struct{} {
 	stopped := make(chan struct{})
 	ctx, cancel := context.WithTimeout(n.host.power, grace)
 	n.router = nil
-	n.stops = append(n.stops, span{n.w.now(), never})
+	n.stops = append(n.stops, span{n.world.now(), never})
 	go func() {
 		defer close(stopped)
 		defer cancel()
@@ -160,7 +160,7 @@ func (n *node) shutDown(grace time.Duration) <-chan struct{} {
 func (n *node) kill(s Step) {
 	n.powerOff()
 	n.host.Close()
-	n.w.net.cut(between{a: n.name}, 0)
+	n.world.net.cut(between{first: n.name}, 0)
 	if n.beforeStart == nil { // A replacement gets a new directory.
 		n.beforeStart = n.saveFiles()
 	}
@@ -203,7 +203,7 @@ func (n *node) ownFiles() (files []string) {
 // columns, except that "selector" and "when" name a colour. A captured host implies dynamic-host.
 func (n *node) addRoute(s Step) {
 	n.deleteRoute(s)
-	now := n.w.now()
+	now := n.world.now()
 	r := &route{
 		node: n.name, pattern: s[2], address: s[3], pick: cmp.Or(s.text("pick"), "all"), fallback: s.has("fallback"), optional: s.has("optional"),
 		order: s.number("order", 0), encodes: s.has("encode"), deadLetter: s.text("dead-letter"), timeout: s.duration("timeout", 0), added: span{now, now}, removed: span{never, never},
@@ -223,32 +223,32 @@ func (n *node) addRoute(s Step) {
 		columns = append(columns, func(op *routetable.Op) { must(op, routetable.SetColumn(op, key, value)) })
 	}
 	if _, err := n.table.Add(r.pattern, r.address, columns...); err != nil {
-		n.w.log("%s refuses the route: %v", n.name, err)
+		n.world.log("%s refuses the route: %v", n.name, err)
 		return
 	}
 	r.columns = columns
-	n.w.routes = append(n.w.routes, r)
+	n.world.routes = append(n.world.routes, r)
 }
 
 func (n *node) deleteRoute(s Step) {
-	for _, r := range n.w.routes {
+	for _, r := range n.world.routes {
 		if r.node == n.name && r.pattern == s[2] && r.address == s[3] && r.removed.to == never {
 			must(n.table.Delete(r.pattern, r.address))
-			r.removed = span{n.w.now(), n.w.now()}
+			r.removed = span{n.world.now(), n.world.now()}
 		}
 	}
 }
 
-func (n *node) noteEdit() { n.w.edits = append(n.w.edits, n.w.now()) }
+func (n *node) noteEdit() { n.world.edits = append(n.world.edits, n.world.now()) }
 
 func (n *node) setMatch(s Step) {
 	must(n.table.SetMatch(must(routetable.ParseMatchMode(s[2]))))
 	n.noteEdit()
 	for i := range n.matchFirst {
-		n.matchFirst[i].to = min(n.matchFirst[i].to, n.w.now())
+		n.matchFirst[i].to = min(n.matchFirst[i].to, n.world.now())
 	}
 	if s[2] == "first" {
-		n.matchFirst = append(n.matchFirst, span{n.w.now(), never})
+		n.matchFirst = append(n.matchFirst, span{n.world.now(), never})
 	}
 }
 
@@ -260,9 +260,9 @@ func (n *node) drain(s Step) {
 	}
 	set("drained")
 	i := len(n.drains)
-	n.drains = append(n.drains, span{n.w.now(), never})
-	n.w.undoLater(s, func() {
-		n.drains[i].to = n.w.now()
+	n.drains = append(n.drains, span{n.world.now(), never})
+	n.world.undoLater(s, func() {
+		n.drains[i].to = n.world.now()
 		set("")
 	})
 }
@@ -288,7 +288,7 @@ func (n *node) addSource(s Step) {
 
 func (n *node) deleteSource(s Step) {
 	name := s[2] + "." + s[3]
-	n.deletions[name] = append(n.deletions[name], n.w.now())
+	n.deletions[name] = append(n.deletions[name], n.world.now())
 	n.sources = n.sourcesWithout(s)
 	n.applySources()
 }

@@ -9,7 +9,7 @@ import (
 
 // checkOutcome checks that an outcome is true, and that a broker gets none that would lose a message.
 func (w *world) checkOutcome(a *attempt) {
-	switch m := a.m; {
+	switch m := a.message; {
 	case a.outcome == wire.StateNone:
 	case a.outcome == wire.Accepted:
 		w.checkAccepted(a)
@@ -29,7 +29,7 @@ func (w *world) checkOutcome(a *attempt) {
 // checkAccepted checks that the accepted copies are all that some table required. A sender's message is not
 // routed again once a required copy has been accepted, so later tables of its first node do not count.
 func (w *world) checkAccepted(a *attempt) {
-	m := a.m
+	m := a.message
 	f := w.fateOf(a, a.to)
 	isRoutedOnce := !m.isPulled() && !m.durable
 	routedBy := never
@@ -61,21 +61,21 @@ func (w *world) checkFailedCopies(a *attempt, f fate) {
 		needed = min(needed, 1)
 	}
 	letters := 0
-	for _, x := range a.m.arrivals {
+	for _, x := range a.message.arrivals {
 		if x.isLetter() && x.answer == accept {
 			letters++
 		}
 	}
 	if letters < needed && !f.dropsLetters {
 		slices.Sort(failed)
-		w.violate(acceptedIsTrue, "failed copy", a.m, "was accepted with %d dead letters, but has failed at %v", letters, failed)
+		w.violate(acceptedIsTrue, "failed copy", a.message, "was accepted with %d dead letters, but has failed at %v", letters, failed)
 	}
 }
 
 // hasFailedAt reports whether a required place has not accepted the message, and no other place can
 // substitute for it.
 func (w *world) hasFailedAt(a *attempt, f fate, place string) bool {
-	if !f.requires(place) || a.m.isAcceptedAt(place) {
+	if !f.requires(place) || a.message.isAcceptedAt(place) {
 		return false
 	}
 	if !f.changed && !f.hasChoice && !f.remote && !f.mayFail() {
@@ -84,13 +84,13 @@ func (w *world) hasFailedAt(a *attempt, f fate, place string) bool {
 	if len(w.breaksOn(f.paths.to(place), a.span)) > 0 { // It may have been sent again, and by another way.
 		return false
 	}
-	return slices.ContainsFunc(a.m.arrivals, func(x *arrival) bool { return x.place == place && !w.isReleased(x) })
+	return slices.ContainsFunc(a.message.arrivals, func(x *arrival) bool { return x.place == place && !w.isReleased(x) })
 }
 
 // checkRejected checks that the error of a rejection has come from a hop, or is true.
 func (w *world) checkRejected(a *attempt) {
 	f := w.fateOf(a, a.to)
-	hasCause := slices.ContainsFunc(a.m.arrivals, func(x *arrival) bool {
+	hasCause := slices.ContainsFunc(a.message.arrivals, func(x *arrival) bool {
 		return f.copies[x.place] > 0 && x.condition == a.condition
 	})
 	switch a.condition {
@@ -102,7 +102,7 @@ func (w *world) checkRejected(a *attempt) {
 		hasCause = a.mayHaveExpired()
 	}
 	if !hasCause {
-		w.violate(failuresHaveCauses, "rejected", a.m, "was rejected with %q, for which neither a hop nor a table gave a reason", a.condition)
+		w.violate(failuresHaveCauses, "rejected", a.message, "was rejected with %q, for which neither a hop nor a table gave a reason", a.condition)
 	}
 }
 
@@ -110,12 +110,12 @@ func (w *world) checkRejected(a *attempt) {
 // is left of it, and routers round that down to milliseconds.
 func (a *attempt) mayHaveExpired() bool {
 	const rounding = 10 * time.Millisecond
-	return a.m.expires() && (a.m.forebears > 0 || a.to-a.m.attempts[0].from >= a.m.ttl-rounding)
+	return a.message.expires() && (a.message.forebears > 0 || a.to-a.message.attempts[0].from >= a.message.ttl-rounding)
 }
 
 // checkModified checks that a copy was modified or is in doubt, or that only some may have been released.
 func (w *world) checkModified(a *attempt) {
-	m := a.m
+	m := a.message
 	f := w.fateOf(a, a.to)
 	ways := f.countingPaths()
 	isLost := func(x *arrival) bool {
@@ -150,14 +150,14 @@ func (m *message) countAcceptedAt(place string) (n int) {
 // checkReleased checks that no consumer has kept a released message, and that something prevented
 // its delivery.
 func (w *world) checkReleased(a *attempt) {
-	for _, x := range a.m.arrivals {
+	for _, x := range a.message.arrivals {
 		if !w.isReleased(x) && w.fateOf(a, max(a.to, x.from)).requires(x.place) {
-			w.violate(releasedIsTrue, "kept", a.m, "was released, but %s may have kept it", x.place)
+			w.violate(releasedIsTrue, "kept", a.message, "was released, but %s may have kept it", x.place)
 		}
 	}
 	f := w.fateOf(a, a.to)
 	if !w.mayBeReleased(a, f, f.countingPaths()) {
-		w.violate(failuresHaveCauses, "released", a.m, "was released, although its receivers were ready")
+		w.violate(failuresHaveCauses, "released", a.message, "was released, although its receivers were ready")
 	}
 }
 
@@ -166,10 +166,10 @@ func (w *world) checkReleased(a *attempt) {
 func (w *world) mayBeReleased(a *attempt, f fate, ps paths) bool {
 	isHeldUp := func(p path) bool { return w.mayHoldUp(p, a.span) }
 	if f.mayFail() || w.isUnsteady(a.node, span{a.from - recoveryTakes, a.to}) || slices.ContainsFunc(ps, isHeldUp) {
-		w.noteCheck("the cause of a release, of released copies", a.m, false)
+		w.noteCheck("the cause of a release, of released copies", a.message, false)
 		return true
 	}
 	isOff := ps.areRemote() || w.hasLargeMessages(a.span)
-	w.noteCheck("the cause of a release, of released copies", a.m, isOff)
+	w.noteCheck("the cause of a release, of released copies", a.message, isOff)
 	return isOff
 }

@@ -55,14 +55,14 @@ func (p path) isRemote() bool { return p.last.previous != nil }
 // uses reports whether one of the path's connections is among the selected ones.
 func (p path) uses(x between) bool {
 	for l := range p.legs {
-		if x.covers(l.a, l.b) {
+		if x.covers(l.first, l.second) {
 			return true
 		}
 	}
 	return false
 }
 
-// dials reports whether the path has a leg from x.a to x.b.
+// dials reports whether the path has a leg from x.first to x.second.
 func (p path) dials(x between) bool {
 	for l := range p.legs {
 		if l.between == x {
@@ -141,12 +141,12 @@ const recoveryTakes = 6 * time.Second
 func (w *world) mayHoldUp(p path, during span) bool {
 	during.from -= recoveryTakes
 	for l := range p.legs {
-		if w.isUnsteady(l.a, during) {
+		if w.isUnsteady(l.first, during) {
 			return true
 		}
 	}
-	end, exists := w.actors[p.last.b].(consuming)
-	isRefusal := func(x *arrival) bool { return x.consumer == p.last.b && x.answer != accept && x.overlaps(during) }
+	end, exists := w.actors[p.last.second].(consuming)
+	isRefusal := func(x *arrival) bool { return x.consumer == p.last.second && x.answer != accept && x.overlaps(during) }
 	return !exists || end.mayHoldUp(during) || w.hasLeft(p.place, during) || w.isInterrupted(paths{p}, during) ||
 		slices.ContainsFunc(w.arrivals, isRefusal)
 }

@@ -80,7 +80,7 @@ func (n *node) publish(s Step) {
 	if n.router == nil {
 		return
 	}
-	w := n.w
+	w := n.world
 	p := &n.publisher
 	power := n.host.power
 	if p.acks == nil {
@@ -92,7 +92,7 @@ func (n *node) publish(s Step) {
 	}
 	for i := range s.number("n", 1) {
 		m := w.newMessage(feed, colours[i%len(colours)], s.number("size", 10))
-		a := &attempt{span: span{w.now(), never}, m: m, link: n.name + "#publisher", node: n.name}
+		a := &attempt{span: span{w.now(), never}, message: m, link: n.name + "#publisher", node: n.name}
 		m.durable = true
 		m.attempts = []*attempt{a}
 		w.log("%s publishes %s: %s", n.name, m.id, m.colour)
@@ -124,7 +124,7 @@ func (n *node) noteAcknowledgements() {
 		a.outcome = wire.Accepted
 		a.to = at
 		if p.outboxDir != "" {
-			a.to = n.w.now()
+			a.to = n.world.now()
 		}
 	}
 }
@@ -134,7 +134,7 @@ func (n *node) noteAcknowledgements() {
 func (w *world) checkAcknowledged(a *attempt) {
 	isGone := func(r *route) bool { return r.pattern == feed && r.receiver == "" && a.contains(r.removed.to) }
 	if a.outcome == wire.StateNone && !slices.ContainsFunc(w.settings[a.node].stops, a.overlaps) && !slices.ContainsFunc(w.routes, isGone) {
-		w.violate(oneOutcome, "unacknowledged", a.m, "was never acknowledged")
+		w.violate(oneOutcome, "unacknowledged", a.message, "was never acknowledged")
 	}
 }
 

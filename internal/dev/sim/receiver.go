@@ -21,7 +21,7 @@ type receiver struct {
 // "selector" is a colour. It keeps at most "credit" copies unsettled, and needs "delay" for each.
 // With "default-released", the default outcome of its source is released.
 func (w *world) addReceiver(s Step) {
-	x := &receiver{client: client{w: w, name: s[1], node: s[2]}, consumer: newConsumer(w, s), step: s}
+	x := &receiver{client: client{world: w, name: s[1], node: s[2]}, consumer: newConsumer(w, s), step: s}
 	x.role = x
 	if w.settings[x.node] != nil && w.enrol(x.name, x) {
 		w.receivers = append(w.receivers, x)
@@ -34,9 +34,9 @@ func (x *receiver) attachOptions() engine.AttachOptions {
 	previous := x.route
 	x.route = &route{
 		node: x.node, pattern: s[3], address: fmt.Sprint(x.name, "#", x.links), receiver: x.name, credit: x.credit,
-		pick: "all", added: span{x.w.now(), never}, removed: span{never, never},
+		pick: "all", added: span{x.client.world.now(), never}, removed: span{never, never},
 	}
-	x.w.routes = append(x.w.routes, x.route)
+	x.client.world.routes = append(x.client.world.routes, x.route)
 	if previous != nil {
 		previous.next = x.route
 	}
@@ -63,14 +63,14 @@ func selectorFor(colour string) string { return "colour = '" + colour + "'" }
 
 func (x *receiver) Attached(l *engine.Link) {
 	r := x.route
-	r.added.to = x.w.now()
-	x.w.log("%s is attached", r.address)
+	r.added.to = x.client.world.now()
+	x.client.world.log("%s is attached", r.address)
 	x.addIntake(l, x.node, func(*message) string { return r.address })
 }
 
 func (x *receiver) Detached(l *engine.Link, err error) {
 	r := x.route
-	now := x.w.now()
+	now := x.client.world.now()
 	r.added.to = min(r.added.to, now)
 	r.removed = span{now, now}
 	x.client.Detached(l, err)
@@ -79,9 +79,9 @@ func (x *receiver) Detached(l *engine.Link, err error) {
 // Closed notes whether the receiver is told of a gap.
 func (x *receiver) Closed(err error) {
 	if e, ok := errors.AsType[*engine.ConnectionError](err); ok && e.Condition == wire.CondConnectionForced && strings.HasPrefix(e.Text, "fingerpost:gap") {
-		g := gapNotice{at: x.w.now(), route: x.route}
+		g := gapNotice{at: x.client.world.now(), route: x.route}
 		fmt.Sscanf(e.Text, "fingerpost:gap: the member %s", &g.member) // checkGap reports a text without one.
-		x.w.gaps = append(x.w.gaps, g)
+		x.client.world.gaps = append(x.client.world.gaps, g)
 	}
 	x.client.Closed(err)
 }

@@ -92,7 +92,7 @@ func (w *world) safeAddresses(x *sender) []string {
 
 // isSafe reports whether such a message would be accepted if it were sent now.
 func (w *world) isSafe(m message, a attempt) bool {
-	a.m = &m
+	a.message = &m
 	a.from = w.now()
 	m.attempts = []*attempt{&a}
 	f := w.fateOf(&a, w.now())
@@ -112,7 +112,7 @@ func (p *pull) mayHaveMessages() bool { return len(p.unsettled()) > 0 }
 func (p *pull) unsettled() (all []*message) {
 	for _, a := range p.attempts {
 		if a.to == never {
-			all = append(all, a.m)
+			all = append(all, a.message)
 		}
 	}
 	return all
@@ -143,7 +143,7 @@ func (w *world) checkLeftovers() {
 			must(n, n.router.SetMembers(n.name, n.key(), nil))
 		}
 		n.router.StopListening()
-		w.net.cut(between{a: n.name}, 0)
+		w.net.cut(between{first: n.name}, 0)
 	}
 	for range 12 {
 		w.wait(10 * time.Second)

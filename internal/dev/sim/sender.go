@@ -22,7 +22,7 @@ type sender struct {
 
 // addSender connects a sender. Its link is anonymous unless it has a "target".
 func (w *world) addSender(s Step) {
-	x := &sender{client: client{w: w, name: s[1], node: s[2]}, target: s.text("target")}
+	x := &sender{client: client{world: w, name: s[1], node: s[2]}, target: s.text("target")}
 	x.role = x
 	if w.settings[x.node] != nil && w.enrol(x.name, x) {
 		w.senders = append(w.senders, x)
@@ -66,7 +66,7 @@ func (w *world) newMessage(to, colour string, size int) *message {
 // and closes right after the last message, without waiting for any outcome.
 func (x *sender) send(s Step) {
 	x.leaves = x.leaves || s.has("leave")
-	x.backlog = append(x.backlog, x.w.newMessages(s)...)
+	x.backlog = append(x.backlog, x.world.newMessages(s)...)
 	x.Flow(x.link)
 }
 
@@ -84,8 +84,8 @@ func (x *sender) Attached(*engine.Link) { x.attached = true }
 
 func (x *sender) Flow(l *engine.Link) {
 	for l != nil && x.attached && len(x.backlog) > 0 {
-		a := &attempt{m: x.backlog[0], link: fmt.Sprint(x.name, "#", x.links), node: x.node, target: x.target}
-		if !x.w.transfer(l, a) {
+		a := &attempt{message: x.backlog[0], link: fmt.Sprint(x.name, "#", x.links), node: x.node, target: x.target}
+		if !x.world.transfer(l, a) {
 			return
 		}
 		x.backlog = x.backlog[1:]
@@ -97,7 +97,7 @@ func (x *sender) Flow(l *engine.Link) {
 }
 
 func (x *sender) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
-	x.w.noteOutcome(d.Context.(*attempt), kind, state)
+	x.world.noteOutcome(d.Context.(*attempt), kind, state)
 }
 
 // checkDispositions looks for a second outcome of a delivery, which the engine would ignore.
@@ -108,7 +108,7 @@ func (x *sender) checkDispositions(frames []byte) {
 		if _, err := d.Parse(frames[int(h.DataOffset)*4 : h.Size]); err == nil && d.Settled {
 			for id := d.First; id <= d.Last; id++ {
 				if x.answered[id] {
-					x.w.violate(oneOutcome, "twice", nil, "%s got a second outcome for its delivery %d", x.name, id)
+					x.world.violate(oneOutcome, "twice", nil, "%s got a second outcome for its delivery %d", x.name, id)
 				}
 				x.answered[id] = true
 			}
@@ -117,11 +117,11 @@ func (x *sender) checkDispositions(frames []byte) {
 	}
 }
 
-func (x *sender) OutDropped(d *engine.OutDelivery, _ bool) { d.Context.(*attempt).to = x.w.now() }
+func (x *sender) OutDropped(d *engine.OutDelivery, _ bool) { d.Context.(*attempt).to = x.world.now() }
 
 // transfer begins an attempt, if the link has credit and can take more bytes.
 func (w *world) transfer(l *engine.Link, a *attempt) bool {
-	m := a.m
+	m := a.message
 	if l.Send(&engine.OutDelivery{Context: a}, m.settled, 0, m.head, m.bare) == engine.Refused {
 		return false
 	}
@@ -137,8 +137,8 @@ func (w *world) noteOutcome(a *attempt, kind wire.StateKind, encoded []byte) {
 	var state wire.State
 	if state.Parse(encoded) == nil && state.Error != nil {
 		a.condition = state.Error.Condition
-		w.log("%s is told %s is %v: %v", a.link, a.m.id, kind, state.Error)
+		w.log("%s is told %s is %v: %v", a.link, a.message.id, kind, state.Error)
 	} else {
-		w.log("%s is told %s is %v", a.link, a.m.id, kind)
+		w.log("%s is told %s is %v", a.link, a.message.id, kind)
 	}
 }

@@ -21,7 +21,7 @@ func (w *world) checkEnd(p *pull) {
 	if p.to == never || (p.to == p.from && len(p.attempts) == 0) { // Nothing depended on this link.
 		return
 	}
-	isStreamed := func(a *attempt) bool { return a.m.isStreamed() } // Only the broker can send it again.
+	isStreamed := func(a *attempt) bool { return a.message.isStreamed() } // Only the broker can send it again.
 	isOff := p.source.DetachWhenIdle || slices.ContainsFunc(p.attempts, isStreamed)
 	w.tally.note("the reason for the end, of ended links of sources", isOff)
 	isReturned := func(a *attempt) bool { return a.outcome == wire.StateNone }
@@ -32,7 +32,7 @@ func (w *world) checkEnd(p *pull) {
 	case !p.mayFollow:
 		w.violate(tokensAreRenewed, "source", nil, "%s has moved its link to %s/%s, which should stay on its connection", p.node, p.broker, p.queue)
 	case slices.ContainsFunc(p.attempts, isReturned):
-		m := p.attempts[slices.IndexFunc(p.attempts, isReturned)].m
+		m := p.attempts[slices.IndexFunc(p.attempts, isReturned)].message
 		w.violate(tokensAreRenewed, "returned", m, "was unsettled when a renewal ended the link of its source")
 	}
 }
@@ -42,7 +42,7 @@ func (w *world) hasReasonToEnd(p *pull) bool {
 	end := w.blur(p.to, p.node, p.broker)
 	lately := span{end.from - settlingTakes, end.to}
 	isCause := func(f *fault) bool {
-		return (f.kind == broken && f.covers(p.node, p.broker) && f.overlaps(end)) || (f.kind == removed && f.a == p.node && f.overlaps(lately))
+		return (f.kind == broken && f.covers(p.node, p.broker) && f.overlaps(end)) || (f.kind == removed && f.first == p.node && f.overlaps(lately))
 	}
 	isSilent := end.from < end.to
 	isDeleted := slices.ContainsFunc(w.settings[p.node].deletions[p.source.Name], lately.contains)
@@ -52,7 +52,7 @@ func (w *world) hasReasonToEnd(p *pull) bool {
 
 // checkNotDeleted checks that a source which asks for a link exists, or that its attach may be an old one.
 func (c *brokerConn) checkNotDeleted(name string) {
-	w := c.b.world
+	w := c.broker.world
 	n := w.actors[c.node].(*node)
 	deletions := n.deletions[name]
 	if len(deletions) == 0 || slices.ContainsFunc(n.sources, func(s forwarder.Source) bool { return s.Name == name }) {
@@ -111,7 +111,7 @@ func mayBackOff(pulls []*pull) bool {
 			if a.outcome == wire.Accepted {
 				ends = 0
 			}
-			if a.m.isStreamed() && !a.m.isSettled() {
+			if a.message.isStreamed() && !a.message.isSettled() {
 				return true
 			}
 		}
@@ -151,9 +151,9 @@ func (w *world) checkEmptied(pulls []*pull) {
 func unanswered(pulls []*pull) (all []*message) {
 	for _, p := range pulls {
 		for _, a := range p.attempts {
-			all = slices.DeleteFunc(all, func(m *message) bool { return m == a.m })
+			all = slices.DeleteFunc(all, func(m *message) bool { return m == a.message })
 			if a.outcome == wire.StateNone {
-				all = append(all, a.m)
+				all = append(all, a.message)
 			}
 		}
 	}
@@ -179,7 +179,7 @@ func (w *world) mayPause(p *pull, m *message) bool {
 // checkNewReceivers checks that a message that a source holds after a rejection is offered to the receivers
 // of copies that have attached since.
 func (w *world) checkNewReceivers(p *pull) {
-	if slices.ContainsFunc(p.attempts, func(a *attempt) bool { return a.m.isStreamed() }) || len(w.settings[p.node].matchFirst) > 0 {
+	if slices.ContainsFunc(p.attempts, func(a *attempt) bool { return a.message.isStreamed() }) || len(w.settings[p.node].matchFirst) > 0 {
 		return
 	}
 	for _, m := range p.unsettled() {
@@ -188,7 +188,7 @@ func (w *world) checkNewReceivers(p *pull) {
 		}
 		last := m.arrivals[len(m.arrivals)-1]
 		now := attempt{span: span{from: w.now()}, node: p.node, target: p.source.To, pull: p}
-		now.m = &message{to: m.to, colour: m.colour, forebears: m.forebears, attempts: []*attempt{&now}}
+		now.message = &message{to: m.to, colour: m.colour, forebears: m.forebears, attempts: []*attempt{&now}}
 		f := w.fateOf(&now, w.now())
 		if last.answer != reject || f.mayFail() || f.remote || len(f.copies)-1 != f.copies[inAll] {
 			continue
@@ -212,17 +212,17 @@ func (w *world) checkPrefetch(p *pull) {
 	for _, a := range p.attempts {
 		all = all.or(w.fateOf(a, a.from))
 		failed := func(b *attempt) bool {
-			return slices.ContainsFunc(b.m.arrivals, func(x *arrival) bool { return (x.answer != accept && x.to <= a.from) || x.wasIgnored })
+			return slices.ContainsFunc(b.message.arrivals, func(x *arrival) bool { return (x.answer != accept && x.to <= a.from) || x.wasIgnored })
 		}
 		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
 		if p.source.Prefetch > 0 && len(open) > p.source.Prefetch && !w.hasSilence(span{p.from, a.from}) {
-			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken with a prefetch of %d", len(open), p.node, p.source.Prefetch)
+			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken with a prefetch of %d", len(open), p.node, p.source.Prefetch)
 			return
 		}
 		credit, ok := w.creditOf(all)
 		isBound = isBound && ok && !all.mayFail() && !slices.ContainsFunc(open, failed) && !w.hasSilence(span{p.from, a.from})
 		if isBound && len(open) > credit+9 && !w.attachesAt(a.from, all) {
-			w.violate(queuesAreSafe, "prefetch", a.m, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
+			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
 			return
 		}
 	}

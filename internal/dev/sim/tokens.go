@@ -43,7 +43,7 @@ func (n *node) renew(s Step) {
 		issuer: tokens, areUsed: true, areKept: s.has("keep"), takesNew: s.has("in-place"), closes: s.has("expires"),
 		denies: s.has("denies"), isSingle: s.has("single"),
 	}
-	switch b := n.w.actors[s[2]].(type) {
+	switch b := n.world.actors[s[2]].(type) {
 	case *broker:
 		b.tokens[n.name] = rules
 	case *store:
@@ -60,7 +60,7 @@ func (n *node) renew(s Step) {
 	if n.router != nil {
 		n.router.SetHops(n.options.Hops)
 	}
-	n.w.undoLater(s, func() { tokens.isOver.Store(true) })
+	n.world.undoLater(s, func() { tokens.isOver.Store(true) })
 }
 
 // tokenRules is how a node and a broker treat tokens. node.renew explains the fields.
@@ -141,7 +141,7 @@ func (t *tokenClock) takesToken(w *world, r tokenRules, c *conn, l *engine.Link)
 }
 
 func (c *brokerConn) Opened() {
-	w := c.b.world
+	w := c.broker.world
 	c.token.restart(w, c.rules, c.conn)
 	if c.rules.reconnect() && !c.rules.issuer.isOver.Load() {
 		opened := w.now()
@@ -150,19 +150,19 @@ func (c *brokerConn) Opened() {
 }
 
 func (c *brokerConn) ClaimLink(l *engine.Link) bool {
-	return c.token.takesToken(c.b.world, c.rules, c.conn, l)
+	return c.token.takesToken(c.broker.world, c.rules, c.conn, l)
 }
 
 func (*brokerConn) ClaimTransfer(*engine.Link, *wire.Transfer, []byte) {}
 
 // deny rejects a transfer for an expired token. The broker does not look at the message.
 func (c *brokerConn) deny(d *engine.InDelivery) {
-	c.b.world.log("%s denies a transfer", c.b.owner)
+	c.broker.world.log("%s denies a transfer", c.broker.owner)
 	in := d.Link().Context.(*intake)
 	if !d.Settled {
 		d.Settle(&wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondUnauthorizedAccess, Description: "no permission"}})
 	}
-	c.b.grantCredit(in)
+	c.broker.grantCredit(in)
 }
 
 // followingTakes is the shortest token lifetime that leaves a source enough time to move.
@@ -171,8 +171,8 @@ const followingTakes = time.Second
 // checkFollowed checks that the links of a hop, or of a source on a declared queue, have left a connection
 // whose token is about to expire, if nothing was unsettled since the token was due.
 func (c *brokerConn) checkFollowed(life span) {
-	b := c.b
-	w := c.b.world
+	b := c.broker
+	w := c.broker.world
 	due := span{(life.from + life.to) / 2, life.to}
 	isBusy := func(x *arrival) bool { return x.consumer == b.owner && x.overlaps(due) }
 	isQuiet := c.attachedAt < due.from && !slices.ContainsFunc(w.arrivals, isBusy) && !w.hasLargeMessages(due)
@@ -198,7 +198,7 @@ func anyLogin() []engine.Mechanism {
 // hasSuccessor reports whether the broker has a later connection of the same hop or source.
 func (c *brokerConn) hasSuccessor() bool {
 	owner := func(x *brokerConn) string { return strings.TrimSuffix(x.conn.Remote().ContainerID, "/renewed") }
-	later := c.b.conns[slices.Index(c.b.conns, c)+1:]
+	later := c.broker.conns[slices.Index(c.broker.conns, c)+1:]
 	return slices.ContainsFunc(later, func(x *brokerConn) bool { return x.conn.IsOpen() && owner(x) == owner(c) })
 }
 

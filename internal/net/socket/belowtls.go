@@ -56,9 +56,9 @@ type belowTLS struct {
 
 // transferCall holds the argument and the results of a read or a write, so that neither allocates.
 type transferCall struct {
-	p   []byte
-	n   int
-	err error
+	buffer      []byte
+	transferred int
+	err         error
 }
 
 const (
@@ -75,23 +75,23 @@ var errNotRead = errors.New("the peer does not read the answers to its TLS messa
 func (b *belowTLS) NetConn() net.Conn { return b.Conn }
 
 func (b *belowTLS) Read(p []byte) (int, error) {
-	b.in.p = p
+	b.in.buffer = p
 	err := b.raw.Read(b.readFn)
-	b.in.p = nil
+	b.in.buffer = nil
 	switch {
 	case err != nil:
 		return 0, err
 	case b.in.err != nil:
 		return 0, b.in.err
-	case b.in.n == 0 && len(p) > 0:
+	case b.in.transferred == 0 && len(p) > 0:
 		return 0, io.EOF
 	}
-	return b.in.n, nil
+	return b.in.transferred, nil
 }
 
 func (b *belowTLS) readOnce(fd uintptr) bool {
 	for {
-		b.in.n, b.in.err = read(int(fd), b.in.p)
+		b.in.transferred, b.in.err = read(int(fd), b.in.buffer)
 		if b.in.err != syscall.EINTR {
 			return b.in.err != syscall.EAGAIN
 		}
@@ -121,17 +121,17 @@ func (b *belowTLS) writeOrKeep(p []byte) (mayWait bool, err error) {
 		return false, b.err
 	}
 	if len(b.kept) == 0 && !b.isDraining {
-		b.out = transferCall{p: p}
+		b.out = transferCall{buffer: p}
 		b.raw.Write(b.writeFn)
-		p = p[max(b.out.n, 0):]
-		b.out.p = nil
+		p = p[max(b.out.transferred, 0):]
+		b.out.buffer = nil
 	}
 	b.kept = append(b.kept, p...)
 	return !b.neverWaits, nil
 }
 
 func (b *belowTLS) writeOnce(fd uintptr) bool {
-	b.out.n, b.out.err = write(int(fd), b.out.p)
+	b.out.transferred, b.out.err = write(int(fd), b.out.buffer)
 	return true
 }
 

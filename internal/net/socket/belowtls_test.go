@@ -27,7 +27,7 @@ func tlsSource(t *testing.T, total, chunk int) (s *source, near, far *tls.Conn) 
 		t.Fatal(err)
 	}
 	s = &source{left: total, chunk: chunk}
-	s.w.Init(near, &s.mu, s)
+	s.writer.Init(near, &s.mu, s)
 	return s, near, far
 }
 
@@ -35,7 +35,7 @@ func tlsSource(t *testing.T, total, chunk int) (s *source, near, far *tls.Conn) 
 func (s *source) flush() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.w.Flush()
+	s.writer.Flush()
 	return s.wrote
 }
 
@@ -55,7 +55,7 @@ func TestAStalledPeerOfTLSBlocksNobodyAndLosesNothing(t *testing.T) {
 		}
 		s.flush()
 		go func() {
-			s.w.Wait()
+			s.writer.Wait()
 			near.Close()
 		}()
 		got, err := io.ReadAll(far)
@@ -77,7 +77,7 @@ func TestADeadlineEndsTheWaitForAStalledPeerOfTLS(t *testing.T) {
 	s, near, _ := tlsSource(t, 64<<20, 1<<20)
 	s.flush()
 	near.SetWriteDeadline(time.Now())
-	s.w.Wait()
+	s.writer.Wait()
 	if s.failed == nil {
 		t.Error("nobody was told")
 	}

@@ -10,25 +10,25 @@ import (
 // Reader reads a connection into a buffer that it holds only while there are unread bytes. One
 // goroutine owns it.
 type Reader struct {
-	nc     net.Conn
-	raw    syscall.RawConn // nil if bytes do not come straight from a socket, as with TLS
-	size   int
-	readFn func(uintptr) bool
+	netConn net.Conn
+	raw     syscall.RawConn // nil if bytes do not come straight from a socket, as with TLS
+	size    int
+	readFn  func(uintptr) bool
 
-	bufp       *[]byte // nil while the reader is idle and has no unread bytes
-	start, end int
-	most       int     // the buffer offset at which a read stops; 0 means the buffer's end
-	moved      int     // bytes that Room has moved in this buffer
-	one        [1]byte // the first byte after a pause
-	n          int
-	err        error
+	bufp        *[]byte // nil while the reader is idle and has no unread bytes
+	start, end  int
+	most        int     // the buffer offset at which a read stops; 0 means the buffer's end
+	moved       int     // bytes that Room has moved in this buffer
+	one         [1]byte // the first byte after a pause
+	transferred int
+	err         error
 
 	edges atomic.Uint32 // counts each start and each end of Fill, so it is odd during one
 }
 
 // Init makes r read from nc, with buffers of at least size bytes.
 func (r *Reader) Init(nc net.Conn, size int) {
-	r.nc = nc
+	r.netConn = nc
 	r.raw = Raw(nc)
 	r.size = size
 	r.readFn = r.readOnce
@@ -174,7 +174,7 @@ func (r *Reader) fill() (int, error) {
 	if err := r.raw.Read(r.readFn); err != nil {
 		return 0, err
 	}
-	return max(r.n, 0), r.err
+	return max(r.transferred, 0), r.err
 }
 
 // fillLayered is fill for connections that are not plain sockets (TLS, WebSocket). It first waits
@@ -184,14 +184,14 @@ func (r *Reader) fillLayered() (int, error) {
 	first := 0
 	if r.end == 0 {
 		r.Free()
-		if n, err := r.nc.Read(r.one[:]); n == 0 {
+		if n, err := r.netConn.Read(r.one[:]); n == 0 {
 			return 0, err
 		}
 		r.bufp = Get(r.size)
 		(*r.bufp)[0] = r.one[0]
 		first = 1
 	}
-	n, err := r.nc.Read(r.space()[first:])
+	n, err := r.netConn.Read(r.space()[first:])
 	if n+first > 0 {
 		err = nil // the next read returns the error again
 	}
@@ -203,7 +203,7 @@ func (r *Reader) readOnce(fd uintptr) bool {
 		r.bufp = Get(r.size)
 	}
 	for {
-		r.n, r.err = read(int(fd), r.space())
+		r.transferred, r.err = read(int(fd), r.space())
 		switch r.err {
 		case syscall.EINTR:
 			continue

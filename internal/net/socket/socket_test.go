@@ -37,7 +37,7 @@ type layered struct{ net.Conn }
 // source gives numbered bytes, a chunk at a time.
 type source struct {
 	mu          sync.Mutex
-	w           socket.Writer
+	writer      socket.Writer
 	left, chunk int
 	next        byte
 	wrote       int
@@ -59,7 +59,7 @@ func (s *source) Output(b []byte) []byte {
 
 func (s *source) Wrote(n int)      { s.wrote += n }
 func (s *source) Failed(err error) { s.failed = err }
-func (s *source) Release()         { s.w.Flush(); s.mu.Unlock() }
+func (s *source) Release()         { s.writer.Flush(); s.mu.Unlock() }
 
 type trimmer struct{ *source }
 
@@ -82,12 +82,12 @@ func TestEveryByteIsWrittenOnceAndInOrder(t *testing.T) {
 		const total = 20 << 20
 		s := &source{left: total, chunk: 100_000}
 		if c.trim {
-			s.w.Init(near, &s.mu, trimmer{s})
+			s.writer.Init(near, &s.mu, trimmer{s})
 		} else {
-			s.w.Init(near, &s.mu, s)
+			s.writer.Init(near, &s.mu, s)
 		}
 		s.mu.Lock()
-		s.w.Flush()
+		s.writer.Flush()
 		s.mu.Unlock()
 		var r socket.Reader
 		r.Init(far, 1000)
@@ -107,9 +107,9 @@ func TestEveryByteIsWrittenOnceAndInOrder(t *testing.T) {
 			r.Use(len(r.Bytes()))
 		}
 		s.mu.Lock()
-		s.w.Stop()
+		s.writer.Stop()
 		s.mu.Unlock()
-		s.w.Wait()
+		s.writer.Wait()
 		if s.wrote != total || s.failed != nil {
 			t.Errorf("%s: wrote %d of %d, %v", c.name, s.wrote, total, s.failed)
 		}
@@ -120,12 +120,12 @@ func TestAFailedWriteIsToldOnce(t *testing.T) {
 	near, far := pair(t)
 	far.Close()
 	s := &source{left: 64 << 20, chunk: 1 << 20}
-	s.w.Init(near, &s.mu, s)
+	s.writer.Init(near, &s.mu, s)
 	s.mu.Lock()
-	s.w.Flush()
-	s.w.Flush()
+	s.writer.Flush()
+	s.writer.Flush()
 	s.mu.Unlock()
-	s.w.Wait()
+	s.writer.Wait()
 	if s.failed == nil {
 		t.Error("nobody was told")
 	}

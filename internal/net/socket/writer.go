@@ -41,20 +41,20 @@ type Writer struct {
 	// Set it before the first Flush.
 	MaxSpare int
 
-	nc      net.Conn
+	netConn net.Conn
 	raw     syscall.RawConn // nil if bytes do not go straight to a socket, as with TLS
-	below   *belowTLS       // nil unless nc is TLS over BelowTLS
+	below   *belowTLS       // nil unless netConn is TLS over BelowTLS
 	mu      *sync.Mutex
 	src     Source
 	trimmer Trimmer // src, if it is a Trimmer
 	writeFn func(uintptr) bool
 
-	tried []byte // argument and results of writeOnce
-	n     int
-	err   error
-	spare []byte // an empty buffer for the next Output
-	out   []byte // the buffer that is being written
-	rest  []byte // the unwritten part of out; owned by the goroutine
+	tried       []byte // argument and results of writeOnce
+	transferred int
+	err         error
+	spare       []byte // an empty buffer for the next Output
+	out         []byte // the buffer that is being written
+	rest        []byte // the unwritten part of out; owned by the goroutine
 	// sealed is how many bytes at the start of rest are already encrypted and buffered in below.
 	sealed  int
 	running bool // the goroutine owns the socket's sending side
@@ -65,7 +65,7 @@ type Writer struct {
 
 // Init makes w write the output of src to nc. mu is the lock.
 func (w *Writer) Init(nc net.Conn, mu *sync.Mutex, src Source) {
-	w.nc = nc
+	w.netConn = nc
 	w.raw = Raw(nc)
 	w.mu = mu
 	w.src = src
@@ -141,11 +141,11 @@ func (w *Writer) write(b []byte) int {
 	if err != nil || w.err != nil {
 		return 0 // the goroutine gets the error again, or waits if the socket is full
 	}
-	return max(w.n, 0)
+	return max(w.transferred, 0)
 }
 
 func (w *Writer) writeOnce(fd uintptr) bool {
-	w.n, w.err = write(int(fd), w.tried)
+	w.transferred, w.err = write(int(fd), w.tried)
 	return true
 }
 
@@ -153,7 +153,7 @@ func (w *Writer) writeOnce(fd uintptr) bool {
 // kernel has all of it.
 func (w *Writer) writeTLS(b []byte) (written int) {
 	for written < len(b) {
-		n, err := w.nc.Write(b[written:min(len(b), written+tlsPiece)])
+		n, err := w.netConn.Write(b[written:min(len(b), written+tlsPiece)])
 		if err != nil {
 			break // The error is permanent, so the goroutine gets it too.
 		}
@@ -170,7 +170,7 @@ func (w *Writer) writeTLS(b []byte) (written int) {
 // lock.
 func (w *Writer) writeRest() error {
 	if w.below == nil {
-		_, err := w.nc.Write(w.rest)
+		_, err := w.netConn.Write(w.rest)
 		return err
 	}
 	rest := w.rest[w.sealed:]
@@ -179,7 +179,7 @@ func (w *Writer) writeRest() error {
 		if err := w.below.drain(); err != nil {
 			return err
 		}
-		if _, err := w.nc.Write(piece); err != nil {
+		if _, err := w.netConn.Write(piece); err != nil {
 			return err
 		}
 	}

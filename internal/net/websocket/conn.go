@@ -70,13 +70,13 @@ type Message struct {
 // may call the other methods.
 type Conn struct {
 	// Set at construction, never changed.
-	nc     net.Conn
-	client bool // we mask, the peer does not
-	o      Options
-	mu     *sync.Mutex
+	netConn net.Conn
+	client  bool // we mask, the peer does not
+	options Options
+	mu      *sync.Mutex
 
 	// Owned by the reading goroutine.
-	in         socket.Reader
+	reader     socket.Reader
 	intake     memory.Intake // counts in and whole
 	used       int           // the size of the last message's frame, which is still in the buffer
 	whole      *[]byte       // the fragments of the current message that have arrived
@@ -92,7 +92,7 @@ type Conn struct {
 	probe atomic.Pointer[probe]
 
 	// Guarded by mu.
-	w       socket.Writer
+	writer  socket.Writer
 	pending []byte       // frames from Append that the writer does not have yet
 	kept    []byte       // the buffer that pending becomes next
 	writing int          // the size of the former pending buffer that is being written
@@ -113,16 +113,16 @@ func New(nc net.Conn, already []byte, client bool, o Options) *Conn {
 	if o.PongWait == 0 {
 		o.PongWait = o.PingEvery
 	}
-	c := &Conn{nc: nc, client: client, o: o, mu: o.Mutex}
+	c := &Conn{netConn: nc, client: client, options: o, mu: o.Mutex}
 	if c.mu == nil {
 		c.mu = &sync.Mutex{}
 	}
-	c.in.Init(nc, readSize)
-	c.in.Push(already)
+	c.reader.Init(nc, readSize)
+	c.reader.Push(already)
 	c.intake.Account = o.Memory
 	c.meter.Account = o.Memory
-	c.w.MaxSpare = MaxSpare
-	c.w.Init(nc, c.mu, c.source())
+	c.writer.MaxSpare = MaxSpare
+	c.writer.Init(nc, c.mu, c.source())
 	if o.PingEvery > 0 {
 		c.mu.Lock()
 		c.timer = time.AfterFunc(o.PingEvery, c.tick)
@@ -132,13 +132,13 @@ func New(nc net.Conn, already []byte, client bool, o Options) *Conn {
 }
 
 // RemoteAddr is the peer's address.
-func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
+func (c *Conn) RemoteAddr() net.Addr { return c.netConn.RemoteAddr() }
 
 // NetConn returns the underlying connection, which the caller must not read or write.
-func (c *Conn) NetConn() net.Conn { return c.nc }
+func (c *Conn) NetConn() net.Conn { return c.netConn }
 
 // SetMaxMessage replaces Options.MaxMessage. Only the goroutine that calls Next may call it.
-func (c *Conn) SetMaxMessage(bytes int) { c.o.MaxMessage = bytes }
+func (c *Conn) SetMaxMessage(bytes int) { c.options.MaxMessage = bytes }
 
 // Next waits for a message, and answers pings and a close meanwhile. more reports that another
 // whole message is already buffered. If it is false, the caller should flush its own output.
@@ -168,13 +168,13 @@ func (c *Conn) Next() (m Message, more bool, err error) {
 // Done releases the memory of the last message, whose Data is then invalid. Next does that too, so
 // an owner needs Done only before it waits for something else.
 func (c *Conn) Done() {
-	c.in.Use(c.used)
+	c.reader.Use(c.used)
 	c.used = 0
 	c.forget()
-	if c.in.Large() > 0 && (len(c.in.Bytes()) == 0 || c.o.Memory.Tight()) {
-		c.in.Shrink()
+	if c.reader.Large() > 0 && (len(c.reader.Bytes()) == 0 || c.options.Memory.Tight()) {
+		c.reader.Shrink()
 	}
-	c.intake.Finish(c.in.Large())
+	c.intake.Finish(c.reader.Large())
 }
 
 // admit waits until the budget lets the buffers grow for a message of which size bytes are known.
@@ -184,7 +184,7 @@ func (c *Conn) admit(size int, whole bool) error {
 		return nil
 	}
 	if !whole {
-		size = c.o.MaxMessage
+		size = c.options.MaxMessage
 	}
 	var cause error
 	c.intake.Await(size, func() bool {
@@ -198,7 +198,7 @@ func (c *Conn) admit(size int, whole bool) error {
 
 // count reports the size of the reader's buffers to the budget.
 func (c *Conn) count() {
-	size := c.in.Large()
+	size := c.reader.Large()
 	if c.whole != nil {
 		size += len(*c.whole)
 	}
@@ -207,14 +207,14 @@ func (c *Conn) count() {
 
 // frame processes one frame, or waits for more of it. done reports that m holds a whole message.
 func (c *Conn) frame(m *Message) (done bool, err error) {
-	b := c.in.Bytes()
+	b := c.reader.Bytes()
 	var h ws.Header
 	size, ok := parseHeader(b, &h)
 	if ok {
 		if err := checkHeader(&h, c.client, c.fragmented); err != nil {
 			return false, err
 		}
-		if isTooLong := c.skipped > 0 || h.Length > int64(c.o.MaxMessage-c.wholeLen); isTooLong && !h.OpCode.IsControl() {
+		if isTooLong := c.skipped > 0 || h.Length > int64(c.options.MaxMessage-c.wholeLen); isTooLong && !h.OpCode.IsControl() {
 			return false, c.skipFrame(&h, size)
 		}
 		size += int(h.Length)
@@ -234,7 +234,7 @@ func (c *Conn) frame(m *Message) (done bool, err error) {
 	switch {
 	case h.OpCode.IsControl():
 		err := c.handleControl(h.OpCode, payload)
-		c.in.Use(size)
+		c.reader.Use(size)
 		return false, err
 	case h.Fin && !c.fragmented:
 		m.Text = h.OpCode == ws.OpText
@@ -245,7 +245,7 @@ func (c *Conn) frame(m *Message) (done bool, err error) {
 			c.text = h.OpCode == ws.OpText
 		}
 		c.gather(payload)
-		c.in.Use(size)
+		c.reader.Use(size)
 		c.fragmented = !h.Fin
 		if c.fragmented {
 			return false, nil
@@ -284,7 +284,7 @@ func (c *Conn) forget() {
 
 // another reports whether a further whole message is already in the read buffer.
 func (c *Conn) another() bool {
-	for b := c.in.Bytes()[c.used:]; ; {
+	for b := c.reader.Bytes()[c.used:]; ; {
 		var h ws.Header
 		size, ok := parseHeader(b, &h)
 		if !ok || h.Length > int64(len(b)-size) {
@@ -298,14 +298,14 @@ func (c *Conn) another() bool {
 }
 
 func (c *Conn) fill(need int) error {
-	c.in.Room(need)
+	c.reader.Room(need)
 	c.count()
 	var n int
 	var err error
 	if need > memory.Light {
-		n, err = c.in.FillFor(need)
+		n, err = c.reader.FillFor(need)
 	} else {
-		n, err = c.in.Fill()
+		n, err = c.reader.Fill()
 	}
 	switch {
 	case n > 0:
@@ -315,7 +315,7 @@ func (c *Conn) fill(need int) error {
 		}
 		return nil
 	case err == nil || errors.Is(err, io.EOF):
-		if len(c.in.Bytes()) > 0 || c.fragmented {
+		if len(c.reader.Bytes()) > 0 || c.fragmented {
 			return io.ErrUnexpectedEOF
 		}
 		return io.EOF
@@ -332,7 +332,7 @@ func (c *Conn) fail(err error) error {
 		err = c.cause
 	}
 	c.err = err
-	c.w.Flush()
+	c.writer.Flush()
 	c.release()
 	return err
 }
@@ -343,13 +343,13 @@ func (c *Conn) handleControl(op ws.OpCode, p []byte) error {
 	case ws.OpPing:
 		c.mu.Lock()
 		c.control.sendPong(p)
-		c.w.Flush()
+		c.writer.Flush()
 		c.release()
 	case ws.OpClose:
 		ce := parseClose(p)
 		if ce.Remote {
 			c.mu.Lock()
-			c.w.Flush() // send earlier output before the close
+			c.writer.Flush() // send earlier output before the close
 			c.control.sendClose(ce.Code, "")
 			c.mu.Unlock() // fail flushes
 		}
@@ -367,9 +367,9 @@ func (c *Conn) tick() {
 		c.mu.Unlock()
 		return
 	}
-	c.w.Idle()
+	c.writer.Idle()
 	c.kept = nil
-	next := c.o.PingEvery
+	next := c.options.PingEvery
 	switch {
 	case c.heard.Swap(false) || !waited:
 		c.control.asked = false
@@ -377,8 +377,8 @@ func (c *Conn) tick() {
 		c.abort(ErrSilent)
 	default:
 		c.control.sendPing()
-		c.w.Flush()
-		next = c.o.PongWait
+		c.writer.Flush()
+		next = c.options.PongWait
 	}
 	c.timer.Reset(next)
 	c.release()
@@ -401,7 +401,7 @@ func (c *Conn) Probe(wait time.Duration) bool {
 	over := c.over
 	if !over {
 		c.control.sendPing()
-		c.w.Flush()
+		c.writer.Flush()
 	}
 	c.release()
 	if over {
@@ -432,9 +432,9 @@ func (c *Conn) abort(err error) {
 	if c.cause == nil {
 		c.cause = err
 	}
-	c.nc.SetReadDeadline(time.Unix(1, 0))
-	if c.o.Aborted != nil {
-		c.o.Aborted()
+	c.netConn.SetReadDeadline(time.Unix(1, 0))
+	if c.options.Aborted != nil {
+		c.options.Aborted()
 	}
 }
 
@@ -449,10 +449,10 @@ func (c *Conn) Close(code int, text string) {
 	if c.cause == nil {
 		c.cause = &CloseError{Code: code, Text: text}
 	}
-	c.w.Flush() // send earlier output before the close
+	c.writer.Flush() // send earlier output before the close
 	c.control.sendClose(code, text)
-	c.w.Flush()
-	c.nc.SetReadDeadline(time.Now().Add(closeWait))
+	c.writer.Flush()
+	c.netConn.SetReadDeadline(time.Now().Add(closeWait))
 }
 
 // End closes the socket. Call it after Next has returned an error, or when Next will not be called
@@ -465,29 +465,29 @@ func (c *Conn) End(code int, text string) {
 	c.mu.Lock()
 	var wrong *CloseError
 	if errors.As(c.err, &wrong) && !wrong.Remote {
-		c.w.Flush()
+		c.writer.Flush()
 		code = wrong.Code
 		text = wrong.Text
 	}
 	if code != 0 {
 		c.control.sendClose(code, text)
 	}
-	c.w.Flush()
-	c.w.Stop()
+	c.writer.Flush()
+	c.writer.Stop()
 	c.over = true
 	told := c.control.closing
 	if c.timer != nil {
 		c.timer.Stop()
 	}
 	c.release()
-	c.nc.SetWriteDeadline(time.Now().Add(closeWait))
-	c.w.Wait()
+	c.netConn.SetWriteDeadline(time.Now().Add(closeWait))
+	c.writer.Wait()
 	if told {
-		linger(c.nc)
+		linger(c.netConn)
 	}
-	c.nc.Close()
+	c.netConn.Close()
 	c.forget()
-	c.in.Free()
+	c.reader.Free()
 	c.intake.Finish(0)
 	c.mu.Lock()
 	c.pending = nil

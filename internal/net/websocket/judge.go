@@ -21,7 +21,7 @@ type judging struct {
 }
 
 // Waiting reports whether Next is waiting for bytes, and a number that is new for each read.
-func (c *Conn) Waiting() (read uint32, isWaiting bool) { return c.in.Waiting() }
+func (c *Conn) Waiting() (read uint32, isWaiting bool) { return c.reader.Waiting() }
 
 // Judge says whether the peer has fallen silent. It sends a quiet peer one ping, which does not start
 // Options.PongWait. Call it after each [silence.Every] while the answer matters, without holding the
@@ -29,7 +29,7 @@ func (c *Conn) Waiting() (read uint32, isWaiting bool) { return c.in.Waiting() }
 func (c *Conn) Judge(now time.Time) silence.Verdict {
 	c.mu.Lock()
 	if c.judging == nil {
-		c.judging = &judging{watch: silence.NewWatch(c.nc, c), quietSince: now}
+		c.judging = &judging{watch: silence.NewWatch(c.netConn, c), quietSince: now}
 	}
 	c.pingIfQuiet(now)
 	j := *c.judging
@@ -48,6 +48,6 @@ func (c *Conn) pingIfQuiet(now time.Time) {
 	case !j.owesPong && !c.over && now.Sub(j.quietSince) >= extraPingAfter:
 		j.owesPong = true
 		c.control.ping = true
-		c.w.Flush()
+		c.writer.Flush()
 	}
 }

@@ -21,22 +21,22 @@ func (c *Conn) skipFrame(h *ws.Header, size int) error {
 	}
 	if c.skipped == 0 {
 		need := size + int(min(h.Length, HeadBytes))
-		if len(c.in.Bytes()) < need {
+		if len(c.reader.Bytes()) < need {
 			return c.fill(need)
 		}
-		if !c.skip(c.headOf(h, c.in.Bytes()[size:need])) {
+		if !c.skip(c.headOf(h, c.reader.Bytes()[size:need])) {
 			return tooLong
 		}
 		c.forget()
 	}
 	for left := size + int(h.Length); left > 0; {
-		if len(c.in.Bytes()) == 0 {
+		if len(c.reader.Bytes()) == 0 {
 			if err := c.fill(1); err != nil {
 				return err
 			}
 		}
-		n := min(left, len(c.in.Bytes()))
-		c.in.Use(n)
+		n := min(left, len(c.reader.Bytes()))
+		c.reader.Use(n)
 		left -= n
 	}
 	c.fragmented = !h.Fin

@@ -27,7 +27,7 @@ type Stream struct {
 	rmu sync.Mutex // guards the receiving side; Read and Close take it
 
 	// Under rmu.
-	br         *bufio.Reader
+	reader     *bufio.Reader
 	left       uint64 // the unread payload bytes of the current frame
 	mask       [4]byte
 	at         int  // the offset in the payload, for unmasking
@@ -64,9 +64,9 @@ const (
 func NewStream(nc net.Conn, already []byte, client bool) *Stream {
 	c := &Stream{Conn: nc, client: client}
 	if len(already) == 0 {
-		c.br = bufio.NewReaderSize(nc, 4096)
+		c.reader = bufio.NewReaderSize(nc, 4096)
 	} else {
-		c.br = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(already), nc), 4096)
+		c.reader = bufio.NewReaderSize(io.MultiReader(bytes.NewReader(already), nc), 4096)
 	}
 	return c
 }
@@ -86,7 +86,7 @@ func (c *Stream) Read(p []byte) (int, error) {
 			return 0, c.readFailed(err)
 		}
 	}
-	n, err := c.br.Read(p[:min(uint64(len(p)), c.left)])
+	n, err := c.reader.Read(p[:min(uint64(len(p)), c.left)])
 	if c.masked {
 		ws.Cipher(p[:n], c.mask, c.at)
 		c.at += n
@@ -123,19 +123,19 @@ func (c *Stream) nextFrame() error {
 	}
 	if h.OpCode.IsControl() {
 		// Peek at the whole frame, so that a timeout in the middle consumes nothing.
-		frame, err := c.br.Peek(size + int(h.Length))
+		frame, err := c.reader.Peek(size + int(h.Length))
 		if err != nil {
 			return unexpected(err)
 		}
 		var payload [maxControl]byte
 		body := payload[:copy(payload[:], frame[size:])]
-		c.br.Discard(len(frame))
+		c.reader.Discard(len(frame))
 		if h.Masked {
 			ws.Cipher(body, h.Mask, 0)
 		}
 		return c.control(h.OpCode, body)
 	}
-	c.br.Discard(size)
+	c.reader.Discard(size)
 	c.fragmented = !h.Fin
 	c.left = uint64(h.Length)
 	c.mask = h.Mask
@@ -153,7 +153,7 @@ func (c *Stream) peekHeader() (h ws.Header, size int, err error) {
 		if ok {
 			break
 		}
-		if b, err = c.br.Peek(size); err != nil {
+		if b, err = c.reader.Peek(size); err != nil {
 			if len(b) > 0 {
 				err = unexpected(err)
 			}

@@ -35,7 +35,7 @@ func (c *Conn) Unlock() { c.mu.Unlock() }
 
 // Flush writes the pending output. A goroutine writes whatever the socket does not accept at once.
 // The caller holds the lock.
-func (c *Conn) Flush() { c.w.Flush() }
+func (c *Conn) Flush() { c.writer.Flush() }
 
 // Client reports whether this is the client end, which masks its frames.
 func (c *Conn) Client() bool { return c.client }
@@ -74,8 +74,8 @@ func (c *Conn) Held() int { return memory.SizeOf(c.pending) + c.writing }
 func (c *Conn) countPending() { c.meter.Set(c.Held()) }
 
 func (c *Conn) release() {
-	if c.o.Release != nil {
-		c.o.Release()
+	if c.options.Release != nil {
+		c.options.Release()
 		return
 	}
 	c.mu.Unlock()
@@ -204,7 +204,7 @@ type source struct {
 type trimmer struct{ source }
 
 func (c *Conn) source() socket.Source {
-	if _, ok := c.o.Line.(Trimmer); ok {
+	if _, ok := c.options.Line.(Trimmer); ok {
 		return &trimmer{source{Conn: c}}
 	}
 	return &source{Conn: c}
@@ -226,9 +226,9 @@ func (s *source) Output(spare []byte) []byte {
 	if s.control.closing {
 		return nil
 	}
-	s.own = s.o.Line == nil || len(s.pending) > 0
+	s.own = s.options.Line == nil || len(s.pending) > 0
 	if !s.own {
-		return s.o.Line.Output(spare)
+		return s.options.Line.Output(spare)
 	}
 	if len(s.pending) == 0 {
 		return nil
@@ -248,7 +248,7 @@ func (s *source) said(spare []byte) []byte {
 
 func (s *source) Wrote(n int) {
 	if !s.own {
-		s.o.Line.Wrote(n)
+		s.options.Line.Wrote(n)
 	}
 }
 
@@ -265,5 +265,5 @@ func (t *trimmer) Trim(rest []byte) int {
 	if t.own {
 		return len(rest)
 	}
-	return t.o.Line.(Trimmer).Trim(rest)
+	return t.options.Line.(Trimmer).Trim(rest)
 }

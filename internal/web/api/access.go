@@ -44,12 +44,12 @@ func loginError(err error) error {
 // identify determines the caller, who is the logged-in user or else ANONYMOUS. Wrong credentials
 // are refused, even where ANONYMOUS would be allowed.
 func (c *call) identify(e endpoint) error {
-	account, err := c.Authenticate(c.r)
+	account, err := c.Authenticate(c.request)
 	if err != nil {
-		if errors.Is(err, amqp.ErrTooManyLogins) || c.r.Header.Get("Authorization") != "" {
+		if errors.Is(err, amqp.ErrTooManyLogins) || c.request.Header.Get("Authorization") != "" {
 			return loginError(err)
 		}
-		account = c.node.Anonymous(c.r)
+		account = c.node.Anonymous(c.request)
 		if account == nil {
 			account = &admin.Account{}
 		}
@@ -61,7 +61,7 @@ func (c *call) identify(e endpoint) error {
 		return admin.Refuse(http.StatusUnauthorized, "the token is no longer valid")
 	}
 	c.account = account
-	c.caller = account.Caller(c.r.RemoteAddr)
+	c.caller = account.Caller(c.request.RemoteAddr)
 	return nil
 }
 
@@ -80,14 +80,14 @@ func (c *call) checkPage(e endpoint) error {
 	if e.method != http.MethodGet {
 		origins = slices.DeleteFunc(slices.Clone(origins), func(o string) bool { return o == "*" })
 	}
-	if isSameOrigin(c.r) && (e.method == http.MethodGet || e.role == admin.RoleNone || c.caller.User != "") {
+	if isSameOrigin(c.request) && (e.method == http.MethodGet || e.role == admin.RoleNone || c.caller.User != "") {
 		return nil
 	}
-	switch err := origins.CheckFetch(c.r); {
+	switch err := origins.CheckFetch(c.request); {
 	case err == nil:
 		return nil
 	case c.origins.Any():
-		return admin.Refuse(http.StatusForbidden, `the "*" in http.origins allows no writes to the API: list the origin %.200q by name`, c.r.Header.Get("Origin"))
+		return admin.Refuse(http.StatusForbidden, `the "*" in http.origins allows no writes to the API: list the origin %.200q by name`, c.request.Header.Get("Origin"))
 	default:
 		return admin.Refuse(http.StatusForbidden, "%v", err)
 	}
@@ -117,9 +117,9 @@ const (
 // checkContentType refuses a write with a type that a form could send. A browser sends the other types,
 // any DELETE, and a Bearer token across origins only after a preflight, which the API never grants.
 func (c *call) checkContentType(e endpoint) error {
-	header := c.r.Header.Get("Content-Type")
-	_, hasBearer := forwarder.BearerToken(c.r)
-	if e.method == http.MethodGet || ((e.method == http.MethodDelete || (hasBearer && e.role == admin.RoleNone)) && header == "" && c.r.ContentLength == 0) {
+	header := c.request.Header.Get("Content-Type")
+	_, hasBearer := forwarder.BearerToken(c.request)
+	if e.method == http.MethodGet || ((e.method == http.MethodDelete || (hasBearer && e.role == admin.RoleNone)) && header == "" && c.request.ContentLength == 0) {
 		return nil
 	}
 	kind, _, _ := mime.ParseMediaType(header)

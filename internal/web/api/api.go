@@ -95,22 +95,22 @@ func (x resource) find(c *call) (endpoint, error) {
 	}
 	var allowed []string
 	for _, e := range x.methods {
-		if e.method == c.r.Method || (e.method == http.MethodGet && c.r.Method == http.MethodHead) {
+		if e.method == c.request.Method || (e.method == http.MethodGet && c.request.Method == http.MethodHead) {
 			return e, nil
 		}
 		allowed = append(allowed, e.method)
 	}
-	c.w.Header().Set("Allow", strings.Join(allowed, ", "))
+	c.response.Header().Set("Allow", strings.Join(allowed, ", "))
 	return endpoint{}, admin.Refuse(http.StatusMethodNotAllowed, "this path takes %s", strings.Join(allowed, ", "))
 }
 
 // call is one request, while it is being served.
 type call struct {
 	*API
-	w       http.ResponseWriter
-	r       *http.Request
-	began   time.Time
-	expires time.Time // when the caller's token expires; zero without a token
+	response http.ResponseWriter
+	request  *http.Request
+	began    time.Time
+	expires  time.Time // when the caller's token expires; zero without a token
 
 	account *admin.Account // has no role if the client must log in
 	caller  admin.Caller
@@ -123,18 +123,18 @@ func newCall(a *API, w http.ResponseWriter, r *http.Request) *call {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
-	return &call{API: a, w: w, r: r, began: time.Now()}
+	return &call{API: a, response: w, request: r, began: time.Now()}
 }
 
 // serve checks a request and runs its endpoint. If it returns an error, nothing has been written.
 func (c *call) serve(e endpoint) error {
 	err := c.identify(e)
-	if err != nil && c.r.Header.Get("Authorization") != "" {
+	if err != nil && c.request.Header.Get("Authorization") != "" {
 		return err // The audit log has the failed login.
 	}
 	if e.isEdit() {
-		c.caller.Remote = c.r.RemoteAddr
-		finish := admin.Attempt(c.core, &c.caller, c.r.Method+" "+c.r.URL.Path)
+		c.caller.Remote = c.request.RemoteAddr
+		finish := admin.Attempt(c.core, &c.caller, c.request.Method+" "+c.request.URL.Path)
 		defer func() {
 			if dryRun, _ := c.arguments.Flag("dryRun"); !dryRun {
 				finish(err)
@@ -180,7 +180,7 @@ func (c *call) revision() uint64 {
 	return revision
 }
 
-func (c *call) setETag(revision any) { c.w.Header().Set("ETag", fmt.Sprintf(`"%d"`, revision)) }
+func (c *call) setETag(revision any) { c.response.Header().Set("ETag", fmt.Sprintf(`"%d"`, revision)) }
 
 // reply writes a JSON response.
 func (c *call) reply(status int, body any) error {
@@ -188,9 +188,9 @@ func (c *call) reply(status int, body any) error {
 	if err != nil {
 		return fmt.Errorf("encode the response: %w", err)
 	}
-	c.w.Header().Set("Content-Type", "application/json")
-	SetServerTiming(c.w, c.began)
-	c.w.WriteHeader(status)
+	c.response.Header().Set("Content-Type", "application/json")
+	SetServerTiming(c.response, c.began)
+	c.response.WriteHeader(status)
 	c.write(append(text, '\n'))
 	return nil
 }
@@ -205,10 +205,10 @@ const transferTimeout = 30 * time.Second
 
 // write sends a part of the response, and reports whether that succeeded.
 func (c *call) write(part []byte) bool {
-	control := http.NewResponseController(c.w)
+	control := http.NewResponseController(c.response)
 	control.SetWriteDeadline(c.transferDeadline(answerGrace))
 	defer control.SetWriteDeadline(time.Time{})
-	_, err := c.w.Write(part)
+	_, err := c.response.Write(part)
 	return err == nil
 }
 
@@ -216,13 +216,13 @@ func (c *call) write(part []byte) bool {
 func (c *call) fail(err error) {
 	refusal := admin.AsError(err)
 	if refusal.Status == http.StatusUnauthorized {
-		c.w.Header().Set("WWW-Authenticate", Challenge(c.r.Header.Get("X-Requested-With") != ""))
+		c.response.Header().Set("WWW-Authenticate", Challenge(c.request.Header.Get("X-Requested-With") != ""))
 		if c.API != nil && c.node.TakesTokens() {
-			c.w.Header().Add("WWW-Authenticate", `Bearer realm="Fingerpost"`)
+			c.response.Header().Add("WWW-Authenticate", `Bearer realm="Fingerpost"`)
 		}
 	}
 	if refusal.Status == http.StatusTooManyRequests {
-		c.w.Header().Set("Retry-After", "5")
+		c.response.Header().Set("Retry-After", "5")
 	}
 	body := map[string]any{"error": refusal.Text}
 	if _, undoesMove := errors.AsType[*guard.Refusal](err); undoesMove {

@@ -58,7 +58,7 @@ func operate(kind, operation string) func(*call) error {
 		if c.arguments["dryRun"] != nil && kind != "drain" {
 			return admin.Refuse(http.StatusBadRequest, "this operation has no dry run")
 		}
-		if c.arguments["ifRevision"] != nil || c.r.Header.Get("If-Match") != "" {
+		if c.arguments["ifRevision"] != nil || c.request.Header.Get("If-Match") != "" {
 			return admin.Refuse(http.StatusBadRequest, "this operation takes no If-Match")
 		}
 		result, err := admin.Call(c.core, c.caller, admin.Request{Operation: operation, Type: kind, Arguments: c.arguments})
@@ -97,7 +97,7 @@ func (c *call) closeConnection() error {
 	if _, err := admin.Call(c.core, c.caller, admin.Request{Operation: "DELETE", Type: "connection", Name: c.text("name")}); err != nil {
 		return err
 	}
-	c.w.WriteHeader(http.StatusNoContent)
+	c.response.WriteHeader(http.StatusNoContent)
 	return nil
 }
 

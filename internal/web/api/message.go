@@ -78,7 +78,7 @@ func (c *call) sendMessage() error {
 	case result = <-results:
 	case <-time.After(outcomeTimeout):
 		result = map[string]any{"outcome": "unknown", "description": "no receiver has settled the message within " + outcomeTimeout.String()}
-	case <-c.r.Context().Done():
+	case <-c.request.Context().Done():
 		return nil
 	}
 	warnOfPasted(result, t.Address)

@@ -19,7 +19,7 @@ import (
 // readQuery makes the query's parameters the call's arguments. It refuses unknown ones, so that a
 // misspelt dryRun changes nothing.
 func (c *call) readQuery(parameters string) error {
-	query, err := url.ParseQuery(c.r.URL.RawQuery)
+	query, err := url.ParseQuery(c.request.URL.RawQuery)
 	if err != nil {
 		return admin.Refuse(http.StatusBadRequest, "the query is malformed: %v", err)
 	}
@@ -38,7 +38,7 @@ func (c *call) readQuery(parameters string) error {
 			c.arguments[name] = values[0]
 		}
 	}
-	if name := c.r.PathValue("name"); name != "" {
+	if name := c.request.PathValue("name"); name != "" {
 		c.arguments["name"] = name
 	}
 	return nil
@@ -80,9 +80,9 @@ const maxJSONBytes = 16 << 20
 
 // Read reads the request's body, and gives up on a client that stops sending it.
 func (c *call) Read(p []byte) (int, error) {
-	control := http.NewResponseController(c.w)
+	control := http.NewResponseController(c.response)
 	control.SetReadDeadline(c.transferDeadline(0))
-	n, err := c.r.Body.Read(p)
+	n, err := c.request.Body.Read(p)
 	if err == nil || err == io.EOF {
 		control.SetReadDeadline(time.Time{})
 	}
@@ -91,7 +91,7 @@ func (c *call) Read(p []byte) (int, error) {
 
 // checkLength refuses a body that is announced to be over limit bytes, before any of it is read.
 func (c *call) checkLength(limit int64) error {
-	if c.r.ContentLength > limit {
+	if c.request.ContentLength > limit {
 		return errTooLarge(limit)
 	}
 	return nil
@@ -107,7 +107,7 @@ func (c *call) decode(v any, limit int64) error {
 		return err
 	}
 	const bom = "\ufeff" // Windows programs begin a file with it.
-	body := bufio.NewReader(http.MaxBytesReader(c.w, io.NopCloser(c), limit))
+	body := bufio.NewReader(http.MaxBytesReader(c.response, io.NopCloser(c), limit))
 	head, err := body.Peek(len(bom))
 	if err != nil && err != io.EOF {
 		return admin.Refuse(http.StatusBadRequest, "read the body: %v", err)
@@ -157,8 +157,8 @@ func (c *call) addArguments(members map[string]any) error {
 
 // readIfMatch makes the header If-Match the argument ifRevision.
 func (c *call) readIfMatch() error {
-	header := strings.TrimSpace(strings.Join(c.r.Header.Values("If-Match"), ","))
-	if len(c.r.Header.Values("If-Match")) == 0 || header == "*" {
+	header := strings.TrimSpace(strings.Join(c.request.Header.Values("If-Match"), ","))
+	if len(c.request.Header.Values("If-Match")) == 0 || header == "*" {
 		return nil
 	}
 	// A proxy that compresses a response makes its ETag weak, so weak tags are accepted. In a

@@ -48,11 +48,11 @@ func (c *call) listRoutes() (err error) {
 
 // replyPage writes a part of a list. next is the offset of the entry after it.
 func (c *call) replyPage(page any, next, total int) error {
-	c.w.Header().Set("X-Total-Count", strconv.Itoa(total))
+	c.response.Header().Set("X-Total-Count", strconv.Itoa(total))
 	if next < total {
-		query := c.r.URL.Query()
+		query := c.request.URL.Query()
 		query.Set("offset", strconv.Itoa(next))
-		c.w.Header().Set("Link", "<"+c.r.URL.Path+"?"+query.Encode()+`>; rel="next"`)
+		c.response.Header().Set("Link", "<"+c.request.URL.Path+"?"+query.Encode()+`>; rel="next"`)
 	}
 	return c.reply(http.StatusOK, page)
 }
@@ -159,7 +159,7 @@ func (c *call) replyChange(result map[string]any, err error) error {
 	status := http.StatusOK
 	if dryRun, _ := c.arguments.Flag("dryRun"); dryRun {
 		result["dryRun"] = true
-	} else if c.r.Method == http.MethodPost && c.r.URL.Path == Prefix+"routes" && result["added"] != uint64(0) {
+	} else if c.request.Method == http.MethodPost && c.request.URL.Path == Prefix+"routes" && result["added"] != uint64(0) {
 		status = http.StatusCreated
 	}
 	return c.reply(status, result)

@@ -118,7 +118,7 @@ func (s *sessions) end(r *http.Request) {
 }
 
 func (c *call) showSession() error {
-	_, _, hasSession := c.sessions.open(c.r)
+	_, _, hasSession := c.sessions.open(c.request)
 	return c.replySession(c.account, hasSession)
 }
 
@@ -137,7 +137,7 @@ func (c *call) logIn() error {
 	if !c.node.TakesPasswords() {
 		return admin.Refuse(http.StatusUnauthorized, "this listener does not accept passwords: see the keys users, oauth and http.sasl")
 	}
-	if token, ok := forwarder.BearerToken(c.r); ok && login.Password == "" {
+	if token, ok := forwarder.BearerToken(c.request); ok && login.Password == "" {
 		login.Password = token
 	}
 	if token := amqp.TrimToken(login.Password); c.node.TakesTokens() && amqp.IsJWT(token) {
@@ -147,14 +147,14 @@ func (c *call) logIn() error {
 	if strings.Contains(login.User, ":") { // HTTP Basic would take the rest for a part of the password.
 		return admin.Refuse(http.StatusUnauthorized, "a user name with a colon cannot log in over HTTP")
 	}
-	basic := c.r.Clone(c.r.Context())
+	basic := c.request.Clone(c.request.Context())
 	basic.SetBasicAuth(login.User, login.Password)
 	account, err := c.node.Authenticate(basic)
 	if err != nil {
 		return loginError(err)
 	}
-	c.sessions.end(c.r)
-	http.SetCookie(c.w, newCookie(c.r, c.sessions.begin(account.Caller("").Identity(), login.Password)))
+	c.sessions.end(c.request)
+	http.SetCookie(c.response, newCookie(c.request, c.sessions.begin(account.Caller("").Identity(), login.Password)))
 	return c.replySession(account, true)
 }
 
@@ -162,10 +162,10 @@ func (c *call) logIn() error {
 const maxLoginBytes = 24 << 10
 
 func (c *call) logOut() error {
-	c.sessions.end(c.r)
-	cookie := newCookie(c.r, nil)
+	c.sessions.end(c.request)
+	cookie := newCookie(c.request, nil)
 	cookie.MaxAge = -1
-	http.SetCookie(c.w, cookie)
-	c.w.WriteHeader(http.StatusNoContent)
+	http.SetCookie(c.response, cookie)
+	c.response.WriteHeader(http.StatusNoContent)
 	return nil
 }

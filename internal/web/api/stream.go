@@ -23,11 +23,11 @@ func encodeEvent(name, body any) []byte {
 // which may be nothing. It ends when the client disconnects or loses its rights, or when the
 // listener shuts down.
 func stream[T any](c *call, first []byte, ready <-chan T, next func() []byte) {
-	c.w.Header().Set("Content-Type", "text/event-stream")
-	c.w.Header().Set("X-Accel-Buffering", "no") // nginx would hold events back.
+	c.response.Header().Set("Content-Type", "text/event-stream")
+	c.response.Header().Set("X-Accel-Buffering", "no") // nginx would hold events back.
 	heartbeat := time.NewTicker(heartbeatEvery)
 	defer heartbeat.Stop()
-	for events, role := first, c.caller.Role; c.r.Method != http.MethodHead && c.write(events) && c.flush(); {
+	for events, role := first, c.caller.Role; c.request.Method != http.MethodHead && c.write(events) && c.flush(); {
 		select {
 		case <-ready:
 			events = next()
@@ -36,7 +36,7 @@ func stream[T any](c *call, first []byte, ready <-chan T, next func() []byte) {
 			if c.identify(endpoint{}) != nil || c.caller.Role < role || !c.mayTrace() {
 				return
 			}
-		case <-c.r.Context().Done():
+		case <-c.request.Context().Done():
 			return
 		case <-c.streams.Done():
 			return
@@ -51,7 +51,7 @@ func (c *call) mayTrace() bool {
 
 // flush sends what has been written, and reports whether that succeeded.
 func (c *call) flush() bool {
-	control := http.NewResponseController(c.w)
+	control := http.NewResponseController(c.response)
 	control.SetWriteDeadline(c.transferDeadline(answerGrace))
 	defer control.SetWriteDeadline(time.Time{})
 	return control.Flush() == nil

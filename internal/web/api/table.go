@@ -16,7 +16,7 @@ import (
 
 // exportFormat returns the form in which the client wants the table.
 func (c *call) exportFormat() (string, error) {
-	switch format, accept := c.text("format"), c.r.Header.Get("Accept"); {
+	switch format, accept := c.text("format"), c.request.Header.Get("Accept"); {
 	case format == "arrow", format == "yaml", format == "json":
 		return format, nil
 	case format != "":
@@ -45,10 +45,10 @@ func (c *call) exportTable() error {
 			return err
 		}
 	}
-	c.w.Header().Set("Content-Type", kind)
-	c.w.Header().Set("Vary", "Accept")
+	c.response.Header().Set("Content-Type", kind)
+	c.response.Header().Set("Vary", "Accept")
 	for _, sentence := range omitted {
-		c.w.Header().Add("X-Omitted", url.PathEscape(fmt.Sprint(sentence)))
+		c.response.Header().Add("X-Omitted", url.PathEscape(fmt.Sprint(sentence)))
 	}
 	for len(text) > 0 && c.write(text[:min(len(text), chunkBytes)]) {
 		text = text[min(len(text), chunkBytes):]

@@ -14,8 +14,8 @@ func (c *call) endAtExpiry() (release func()) {
 		return func() {}
 	}
 	c.expires = c.account.Expires
-	ctx, cancel := context.WithDeadline(c.r.Context(), c.expires)
-	c.r = c.r.WithContext(ctx)
+	ctx, cancel := context.WithDeadline(c.request.Context(), c.expires)
+	c.request = c.request.WithContext(ctx)
 	return cancel
 }
 

@@ -184,10 +184,10 @@ var segmentSeed = maphash.String(seed, "segment")
 
 // parts are the hashes of an address's segments.
 type parts struct {
-	n     int                   // the number of segments
+	count int                   // the number of segments
 	hash  [maxLevels]uint64     // the hashes of the leading segments
 	start [maxLevels + 1]uint64 // start[i] is the combined hash of the first i segments
-	tail  [maxTail]uint64       // the hashes from the end; set only if n > maxLevels
+	tail  [maxTail]uint64       // the hashes from the end; set only if count > maxLevels
 }
 
 // findPaths adds the keys that the segments of addr have in each outline.
@@ -197,7 +197,7 @@ func (x *Index) findPaths(p *Probes, addr string) {
 	filter := x.paths.bits
 	for i := range x.outlines {
 		o := &x.outlines[i]
-		if n := int(o.least); a.n < n || (a.n > n && !o.deep) {
+		if n := int(o.least); a.count < n || (a.count > n && !o.deep) {
 			continue
 		}
 		sum := a.start[o.before]
@@ -221,19 +221,19 @@ func (a *parts) read(addr string) {
 	for n := range maxLevels {
 		end := strings.IndexByte(rest, '/')
 		if end < 0 {
-			a.n = n + 1
+			a.count = n + 1
 			end = len(rest)
 		}
 		h := hashSegment(rest[:end])
 		sum += fromStart(h, n)
 		a.hash[n] = h
 		a.start[n+1] = sum
-		if a.n > 0 {
+		if a.count > 0 {
 			return
 		}
 		rest = rest[end+1:]
 	}
-	a.n = maxLevels + 1 + strings.Count(rest, "/")
+	a.count = maxLevels + 1 + strings.Count(rest, "/")
 	rest = addr
 	for i := range a.tail {
 		at := strings.LastIndexByte(rest, '/')
@@ -247,8 +247,8 @@ func (a *parts) end(o *outline) (sum uint64) {
 	for i := range int(o.after) {
 		switch {
 		case o.wildEnd>>i&1 != 0:
-		case a.n <= maxLevels:
-			sum += fromEnd(a.hash[a.n-1-i], i)
+		case a.count <= maxLevels:
+			sum += fromEnd(a.hash[a.count-1-i], i)
 		default:
 			sum += fromEnd(a.tail[i], i)
 		}

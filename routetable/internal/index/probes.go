@@ -15,7 +15,7 @@ const FewSlots = 8
 // probed together, so that their CPU cache misses overlap.
 type Probes struct {
 	keys    [8]uint32
-	n       int
+	count   int
 	Slots   []uint32        // may have duplicates
 	Crowded []uint32        // the keys that have more than FewSlots slots, which are not in Slots
 	grams   map[uint64]bool // the grams of a long address that were probed already
@@ -53,7 +53,7 @@ func (x *Index) Find(p *Probes, addr string, hash uint64) {
 	if x.substringForms > 0 {
 		x.findSubstrings(p, addr)
 	}
-	if p.n > 0 {
+	if p.count > 0 {
 		p.flush(x)
 	}
 }
@@ -84,11 +84,11 @@ func (p *Probes) add(x *Index, h uint64) {
 		}
 		return
 	}
-	if p.n == len(p.keys) {
+	if p.count == len(p.keys) {
 		p.flush(x)
 	}
-	p.keys[p.n] = uint32(h >> 32)
-	p.n++
+	p.keys[p.count] = uint32(h >> 32)
+	p.count++
 }
 
 // smallMultimap is the size up to which a multimap stays in the CPU cache, so that collecting keys
@@ -98,18 +98,18 @@ const smallMultimap = 1 << 12
 // flush probes the collected keys. Within each loop, no load depends on an earlier one.
 func (p *Probes) flush(x *Index) {
 	var lists [len(p.keys)][]uint64
-	for i, k := range p.keys[:p.n] {
+	for i, k := range p.keys[:p.count] {
 		lists[i] = x.keys.Bucket(k)
 	}
-	for i, k := range p.keys[:p.n] {
+	for i, k := range p.keys[:p.count] {
 		if words := lists[i]; len(words) > 0 {
 			p.touch += words[uint64(k)*uint64(len(words))>>32]
 		}
 	}
-	for i, k := range p.keys[:p.n] {
+	for i, k := range p.keys[:p.count] {
 		p.take(lists[i], k)
 	}
-	p.n = 0
+	p.count = 0
 }
 
 // take appends the slots that a bucket has for a key. If there are more than FewSlots, it appends

@@ -301,7 +301,7 @@ type globForm struct {
 // globElem is a token, or one character of a text.
 type globElem struct {
 	token *globToken
-	r     rune
+	char  rune
 }
 
 // finish chooses the matcher.
@@ -361,7 +361,7 @@ func (g *globForm) matchAll(s string) bool {
 				switch t := g.elems[i].token; {
 				case t.kind == syntax.Super || (t.kind == syntax.Any && r != '/'):
 					enter(next, i)
-				case t.kind == syntax.Text && r == g.elems[i].r && !invalid, t.kind == syntax.Single && r != '/', t.kind == syntax.RangeOpen && t.has(r):
+				case t.kind == syntax.Text && r == g.elems[i].char && !invalid, t.kind == syntax.Single && r != '/', t.kind == syntax.RangeOpen && t.has(r):
 					enter(next, i+1)
 				default:
 					continue

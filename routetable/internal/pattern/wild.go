@@ -109,7 +109,7 @@ func (w *wild) match(s string, pos []int) bool {
 		gap := s[floor:e]
 		return w.kinds[0] == wildAny || (strings.IndexByte(gap, '/') < 0 && (gap != "" || w.kinds[0] == wildSeg))
 	}
-	slashes := slashFinder{s: s, floor: floor, at: len(s)}
+	slashes := slashFinder{text: s, floor: floor, at: len(s)}
 	// star is the literal to backtrack to, or 0 if there is none. starAt is its offset.
 	star := 0
 	starAt := 0
@@ -163,7 +163,7 @@ func (w *wild) place(c *slashFinder, i, e int) int {
 		if own := strings.LastIndexByte(lit, '/'); own >= 0 && i > 0 {
 			// The literal's last slash must be the last slash before e.
 			p := slash - own
-			if p < lo || p+len(lit) > hi || c.s[p:p+len(lit)] != lit {
+			if p < lo || p+len(lit) > hi || c.text[p:p+len(lit)] != lit {
 				return -1
 			}
 			return p
@@ -179,7 +179,7 @@ func (w *wild) place(c *slashFinder, i, e int) int {
 	case i == 0:
 		return 0
 	}
-	p := strings.LastIndex(c.s[lo:hi], lit)
+	p := strings.LastIndex(c.text[lo:hi], lit)
 	if p < 0 {
 		return -1
 	}
@@ -189,9 +189,9 @@ func (w *wild) place(c *slashFinder, i, e int) int {
 // slashFinder finds the last slash before an offset. While the offsets decrease, it reads each byte
 // once.
 type slashFinder struct {
-	s     string
+	text  string
 	floor int
-	at    int // there is no slash in s[at+1:end]
+	at    int // there is no slash in text[at+1:end]
 	end   int
 }
 
@@ -201,7 +201,7 @@ func (c *slashFinder) before(e int) int {
 		c.at = c.floor - 1
 		c.end = e
 		if e > c.floor {
-			c.at += 1 + strings.LastIndexByte(c.s[c.floor:e], '/')
+			c.at += 1 + strings.LastIndexByte(c.text[c.floor:e], '/')
 		}
 	}
 	return c.at

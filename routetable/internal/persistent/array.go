@@ -17,7 +17,7 @@ type Owner uint64
 // Array is a copy-on-write array.
 type Array[T any] struct {
 	root  []*trunk[T]
-	n     int
+	count int
 	owner Owner // the owner of the root slice
 }
 
@@ -32,13 +32,13 @@ type block[T any] struct {
 }
 
 type leaf[T any] struct {
-	owner Owner
-	v     [leafSize]T
+	owner  Owner
+	values [leafSize]T
 }
 
 // At returns element i for reading.
 func (a *Array[T]) At(i int) *T {
-	return &a.root[i/perTrunk].blocks[i/perBlock%trunkSize].leaves[i/leafSize%blockSize].v[i%leafSize]
+	return &a.root[i/perTrunk].blocks[i/perBlock%trunkSize].leaves[i/leafSize%blockSize].values[i%leafSize]
 }
 
 // Edit returns element i for writing. If i equals the length, the array grows by one.
@@ -47,8 +47,8 @@ func (a *Array[T]) Edit(i int, o Owner) *T {
 		a.root = append(make([]*trunk[T], 0, len(a.root)+1), a.root...)
 		a.owner = o
 	}
-	if i == a.n {
-		a.n++
+	if i == a.count {
+		a.count++
 		if i%perTrunk == 0 {
 			a.root = append(a.root, nil)
 		}
@@ -77,14 +77,14 @@ func (a *Array[T]) Edit(i int, o Owner) *T {
 		fresh.owner = o
 		*l = &fresh
 	}
-	return &(*l).v[i%leafSize]
+	return &(*l).values[i%leafSize]
 }
 
 // RefArray is a copy-on-write array of record references. It packs several into each element, so
 // that the pointers above them are few and stay in the CPU cache.
 type RefArray struct {
 	pages Array[[slotPage]uint64]
-	n     int
+	count int
 }
 
 const slotPage = 4
@@ -94,12 +94,12 @@ func (a *RefArray) At(i int) *uint64 { return &a.pages.At(i / slotPage)[i%slotPa
 
 // Edit returns slot i for writing, and grows the array as needed.
 func (a *RefArray) Edit(i int, o Owner) *uint64 {
-	for i/slotPage > a.pages.n {
-		a.pages.Edit(a.pages.n, o)
+	for i/slotPage > a.pages.count {
+		a.pages.Edit(a.pages.count, o)
 	}
-	a.n = max(a.n, i+1)
+	a.count = max(a.count, i+1)
 	return &a.pages.Edit(i/slotPage, o)[i%slotPage]
 }
 
 // Len returns the number of slots.
-func (a *RefArray) Len() int { return a.n }
+func (a *RefArray) Len() int { return a.count }

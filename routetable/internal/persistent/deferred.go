@@ -46,7 +46,7 @@ func (m *Multimap) deferChange(w uint64, present bool) bool {
 		d.added = append(d.added, w)
 	}
 	d.grown += step
-	m.n += step
+	m.count += step
 	return true
 }
 
@@ -54,7 +54,7 @@ func (m *Multimap) deferChange(w uint64, present bool) bool {
 // lets anyone call Bucket.
 func (m *Multimap) Settle(o Owner) {
 	for hash, d := range m.deferred {
-		b := m.own(bucketOf(hash, m.buckets.n), o)
+		b := m.own(bucketOf(hash, m.buckets.count), o)
 		b.words = d.apply(b.words)
 	}
 	m.deferred = nil

@@ -16,7 +16,7 @@ import (
 // with many slots does not slow its neighbours. Changes to such a hash are deferred until Settle.
 type Multimap struct {
 	buckets  Array[bucket]
-	n        int                  // the number of words
+	count    int                  // the number of words
 	deferred map[uint32]*deferred // keyed by hash; nil in a settled map
 }
 
@@ -40,7 +40,7 @@ func bucketOf(hash uint32, n int) int {
 
 // Get returns the words of a hash. They are shared: do not write to them.
 func (m *Multimap) Get(hash uint32) []uint64 {
-	if m.n == 0 {
+	if m.count == 0 {
 		return nil
 	}
 	words := wordsOf(m.Bucket(hash), hash)
@@ -52,7 +52,7 @@ func (m *Multimap) Get(hash uint32) []uint64 {
 
 // Count returns the number of slots of a hash. Unlike Get, it copies nothing in an unsettled map.
 func (m *Multimap) Count(hash uint32) int {
-	if m.n == 0 {
+	if m.count == 0 {
 		return 0
 	}
 	n := len(wordsOf(m.Bucket(hash), hash))
@@ -64,7 +64,7 @@ func (m *Multimap) Count(hash uint32) int {
 
 // Has reports whether a hash has a slot. It copies nothing.
 func (m *Multimap) Has(hash, slot uint32) bool {
-	if m.n == 0 {
+	if m.count == 0 {
 		return false
 	}
 	w := uint64(hash)<<32 | uint64(slot)
@@ -80,7 +80,7 @@ func (m *Multimap) Has(hash, slot uint32) bool {
 // Other returns a slot of a hash other than the given one: the latest of the deferred additions, or
 // else the highest. It copies nothing.
 func (m *Multimap) Other(hash, slot uint32) (other uint32, ok bool) {
-	if m.n == 0 {
+	if m.count == 0 {
 		return 0, false
 	}
 	lists := [2][]uint64{1: wordsOf(m.Bucket(hash), hash)}
@@ -100,7 +100,7 @@ func (m *Multimap) Other(hash, slot uint32) (other uint32, ok bool) {
 
 // Bucket returns all words in the bucket of a hash. The map must be settled and not empty.
 func (m *Multimap) Bucket(hash uint32) []uint64 {
-	return m.buckets.At(bucketOf(hash, m.buckets.n)).words
+	return m.buckets.At(bucketOf(hash, m.buckets.count)).words
 }
 
 // Prefetch asks the processor for the buckets of hashes that are about to be added, so that their
@@ -164,33 +164,33 @@ func Search(words []uint64, w uint64) int {
 
 // Add adds a slot under a hash and reports whether it is new.
 func (m *Multimap) Add(hash uint32, slot uint32, o Owner) bool {
-	if m.n >= bucketLoad*m.buckets.n {
+	if m.count >= bucketLoad*m.buckets.count {
 		m.grow(o)
 	}
 	w := uint64(hash)<<32 | uint64(slot)
 	if m.isDeferred(hash) {
 		return m.deferChange(w, true)
 	}
-	b := m.own(bucketOf(hash, m.buckets.n), o)
+	b := m.own(bucketOf(hash, m.buckets.count), o)
 	i := Search(b.words, w)
 	if i < len(b.words) && b.words[i] == w {
 		return false
 	}
 	b.words = slices.Insert(b.words, i, w)
-	m.n++
+	m.count++
 	return true
 }
 
 // Remove removes a slot from a hash and reports whether it was there.
 func (m *Multimap) Remove(hash uint32, slot uint32, o Owner) bool {
-	if m.n == 0 {
+	if m.count == 0 {
 		return false
 	}
 	w := uint64(hash)<<32 | uint64(slot)
 	if m.isDeferred(hash) {
 		return m.deferChange(w, false)
 	}
-	at := bucketOf(hash, m.buckets.n)
+	at := bucketOf(hash, m.buckets.count)
 	words := m.buckets.At(at).words
 	i := Search(words, w)
 	if i == len(words) || words[i] != w {
@@ -198,13 +198,13 @@ func (m *Multimap) Remove(hash uint32, slot uint32, o Owner) bool {
 	}
 	b := m.own(at, o)
 	b.words = slices.Delete(b.words, i, i+1)
-	m.n--
+	m.count--
 	return true
 }
 
 // Reserve adds the buckets that more words will need.
 func (m *Multimap) Reserve(more int, o Owner) {
-	for m.n+more > bucketLoad*m.buckets.n {
+	for m.count+more > bucketLoad*m.buckets.count {
 		m.grow(o)
 	}
 }
@@ -214,7 +214,7 @@ func (m *Multimap) own(at int, o Owner) *bucket {
 	b := m.buckets.Edit(at, o)
 	if b.owner != o {
 		spare := 4
-		if m.n < bucketLoad/2*m.buckets.n { // Reserve has announced more words.
+		if m.count < bucketLoad/2*m.buckets.count { // Reserve has announced more words.
 			spare = bucketLoad + 4
 		}
 		b.words = append(make([]uint64, 0, len(b.words)+spare), b.words...)
@@ -228,9 +228,9 @@ func (m *Multimap) own(at int, o Owner) *bucket {
 
 // grow adds a bucket by splitting an existing one.
 func (m *Multimap) grow(o Owner) {
-	n := m.buckets.n
+	n := m.buckets.count
 	m.buckets.Edit(n, o)
-	if n == 0 || (m.n == 0 && m.deferred == nil) {
+	if n == 0 || (m.count == 0 && m.deferred == nil) {
 		return
 	}
 	mask := 1
@@ -255,4 +255,4 @@ func (m *Multimap) grow(o Owner) {
 }
 
 // Len returns the number of words.
-func (m *Multimap) Len() int { return m.n }
+func (m *Multimap) Len() int { return m.count }

@@ -25,7 +25,7 @@ func (a OrderKey) less(b OrderKey) bool {
 
 type orderNode struct {
 	owner    Owner
-	n        int          // the number of keys in the subtree
+	count    int          // the number of keys in the subtree
 	keys     []OrderKey   // a lower bound of each child's keys, in an inner node
 	children []*orderNode // nil in a leaf
 }
@@ -39,7 +39,7 @@ func (n *orderNode) own(o Owner) *orderNode {
 	if n.owner == o {
 		return n
 	}
-	fresh := &orderNode{owner: o, n: n.n}
+	fresh := &orderNode{owner: o, count: n.count}
 	fresh.keys = append(make([]OrderKey, 0, len(n.keys)+4), n.keys...)
 	if n.children != nil {
 		fresh.children = append(make([]*orderNode, 0, len(n.children)+1), n.children...)
@@ -78,7 +78,7 @@ func (t *OrderTree) Add(k OrderKey, o Owner) {
 	}
 	root, right := t.root.add(k, o)
 	if right != nil {
-		root = &orderNode{owner: o, n: root.n + right.n, keys: []OrderKey{root.keys[0], right.keys[0]}, children: []*orderNode{root, right}}
+		root = &orderNode{owner: o, count: root.count + right.count, keys: []OrderKey{root.keys[0], right.keys[0]}, children: []*orderNode{root, right}}
 	}
 	t.root = root
 }
@@ -86,7 +86,7 @@ func (t *OrderTree) Add(k OrderKey, o Owner) {
 // add returns the node with k, and a right neighbour where it had to be split.
 func (n *orderNode) add(k OrderKey, o Owner) (left, right *orderNode) {
 	n = n.own(o)
-	n.n++
+	n.count++
 	if n.children == nil {
 		i := n.search(k)
 		n.keys = append(n.keys, OrderKey{})
@@ -128,15 +128,15 @@ func (n *orderNode) split(last int, o Owner) (left, right *orderNode) {
 	right = &orderNode{owner: o, keys: append(make([]OrderKey, 0, len(n.keys)-at+8), n.keys[at:]...)}
 	n.keys = append(make([]OrderKey, 0, at), n.keys[:at]...)
 	if n.children == nil {
-		right.n = len(right.keys)
+		right.count = len(right.keys)
 	} else {
 		right.children = append(make([]*orderNode, 0, len(n.children)-at+8), n.children[at:]...)
 		n.children = append(make([]*orderNode, 0, at), n.children[:at]...)
 		for _, child := range right.children {
-			right.n += child.n
+			right.count += child.count
 		}
 	}
-	n.n -= right.n
+	n.count -= right.count
 	return n, right
 }
 
@@ -169,7 +169,7 @@ func (t *OrderTree) Fill(keys []OrderKey, o Owner) {
 	var level []*orderNode
 	for len(keys) > 0 {
 		n := min(len(keys), maxOrderLeaf)
-		level = append(level, &orderNode{owner: o, n: n, keys: slices.Clone(keys[:n])})
+		level = append(level, &orderNode{owner: o, count: n, keys: slices.Clone(keys[:n])})
 		keys = keys[n:]
 	}
 	for len(level) > 1 {
@@ -179,7 +179,7 @@ func (t *OrderTree) Fill(keys []OrderKey, o Owner) {
 			x := &orderNode{owner: o, children: slices.Clone(level[:n])}
 			for _, child := range x.children {
 				x.keys = append(x.keys, child.keys[0])
-				x.n += child.n
+				x.count += child.count
 			}
 			above = append(above, x)
 			level = level[n:]
@@ -203,11 +203,11 @@ func (t *OrderTree) Remove(k OrderKey, o Owner) {
 // remove returns the node without k, or nil if it is then empty. Nodes are never merged, because
 // routes come and go at random.
 func (n *orderNode) remove(k OrderKey, o Owner) *orderNode {
-	if n.n == 1 {
+	if n.count == 1 {
 		return nil
 	}
 	n = n.own(o)
-	n.n--
+	n.count--
 	if n.children == nil {
 		i := n.search(k)
 		n.keys = append(n.keys[:i], n.keys[i+1:]...)
@@ -240,8 +240,8 @@ func (n *orderNode) each(from int, yield func(OrderKey) bool) bool {
 		return true
 	}
 	for _, child := range n.children {
-		if from >= child.n {
-			from -= child.n
+		if from >= child.count {
+			from -= child.count
 			continue
 		}
 		if !child.each(from, yield) {
@@ -261,7 +261,7 @@ func (t *OrderTree) Rank(k OrderKey) int {
 		}
 		i := n.child(k)
 		for _, child := range n.children[:i] {
-			rank += child.n
+			rank += child.count
 		}
 		n = n.children[i]
 	}
@@ -273,7 +273,7 @@ func (t *OrderTree) Len() int {
 	if t.root == nil {
 		return 0
 	}
-	return t.root.n
+	return t.root.count
 }
 
 // Around returns the neighbours of k, which need not be in the tree.

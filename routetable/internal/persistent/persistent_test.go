@@ -60,7 +60,7 @@ func TestMultimapKeepsEveryVersion(t *testing.T) {
 			}
 		}
 		stored := 0
-		for i := range m.buckets.n {
+		for i := range m.buckets.count {
 			words := m.buckets.At(i).words
 			if stored += len(words); !slices.IsSorted(words) {
 				t.Errorf("bucket %d is not sorted", i)

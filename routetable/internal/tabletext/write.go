@@ -101,19 +101,19 @@ func (s *sheet) spaced() bool {
 // lineWriter joins pieces of whole lines. When a route is removed, it also removes the blank lines
 // on one side of it.
 type lineWriter struct {
-	b      strings.Builder
-	spaced bool
-	eol    string
-	routes int
-	hold   string // trailing blank lines that are not written yet
-	went   bool   // a route was just removed
+	builder strings.Builder
+	spaced  bool
+	eol     string
+	routes  int
+	hold    string // trailing blank lines that are not written yet
+	went    bool   // a route was just removed
 }
 
 func (w *lineWriter) put(text string) {
 	if text == "" {
 		return
 	}
-	w.b.WriteString(w.hold)
+	w.builder.WriteString(w.hold)
 	w.hold = ""
 	n := len(text)
 	for n > 0 {
@@ -123,7 +123,7 @@ func (w *lineWriter) put(text string) {
 		}
 		n = at
 	}
-	w.b.WriteString(text[:n])
+	w.builder.WriteString(text[:n])
 	w.hold = text[n:]
 }
 
@@ -159,9 +159,9 @@ func (w *lineWriter) between(text string, more bool) {
 
 func (w *lineWriter) end() string {
 	if !w.went {
-		w.b.WriteString(w.hold)
+		w.builder.WriteString(w.hold)
 	}
-	return w.b.String()
+	return w.builder.String()
 }
 
 func startsBlank(text string) bool {

@@ -49,7 +49,7 @@ func ProblemsYAML(list []Problem) string {
 type checker struct {
 	*Scope
 	deployment string
-	d          *Deployment
+	checked    *Deployment
 	found      []Problem
 }
 
@@ -65,10 +65,10 @@ func (f *checker) at(component, rest string) Cause {
 // Problems returns the problems that some components of a deployment have in the scope, in a fixed
 // order. compiled has the rules of each component.
 func (s *Scope) Problems(deployment string, d *Deployment, components []string, compiled map[string][]*rules.Rule) []Problem {
-	f := checker{Scope: s, deployment: deployment, d: d}
+	f := checker{Scope: s, deployment: deployment, checked: d}
 	used := map[string]bool{}
 	for _, name := range components {
-		c := f.d.Components[name]
+		c := f.checked.Components[name]
 		f.schema(name, c)
 		for i, r := range compiled[name] {
 			for _, v := range r.Missing {
@@ -122,7 +122,7 @@ func (f *checker) dependencies(name string, c *Component, used map[string]bool) 
 		at := f.at(name, "dependencies."+dep)
 		switch kind := c.Dependencies[dep].Type; kind {
 		case TypeKubeFox, "":
-			if f.d.Components[dep] == nil {
+			if f.checked.Components[dep] == nil {
 				f.add(dependencyNotFound, fmt.Sprintf("component %q is not part of the deployment", dep), at)
 			}
 		case TypeHTTPAdapter:
@@ -190,7 +190,7 @@ func (o *Objects) deploymentProblems(name string, d *Deployment) []Problem {
 	for _, m := range o.Manifests {
 		adapters = mergedMap(adapters, m.HTTPAdapters)
 	}
-	f := checker{Scope: &Scope{Adapters: adapters}, deployment: name, d: d}
+	f := checker{Scope: &Scope{Adapters: adapters}, deployment: name, checked: d}
 	for _, component := range sortedKeys(d.Components) {
 		c := d.Components[component]
 		for i, r := range c.Routes {

@@ -192,7 +192,7 @@ func (t *Template) Resolve(vars Vars, secrets map[string]string) (string, error)
 	if err := x.Execute(&w, data); err != nil {
 		return "", plainError(err)
 	}
-	return strings.Join(strings.Fields(string(w.b)), " "), nil
+	return strings.Join(strings.Fields(string(w.text)), " "), nil
 }
 
 func onlyText(l *parse.ListNode) bool {
@@ -205,13 +205,13 @@ func onlyText(l *parse.ListNode) bool {
 }
 
 // boundedText collects a template's output, up to maxRule bytes.
-type boundedText struct{ b []byte }
+type boundedText struct{ text []byte }
 
 func (w *boundedText) Write(p []byte) (int, error) {
-	if len(w.b)+len(p) > maxRule {
+	if len(w.text)+len(p) > maxRule {
 		return 0, errRuleSize
 	}
-	w.b = append(w.b, p...)
+	w.text = append(w.text, p...)
 	return len(p), nil
 }
 

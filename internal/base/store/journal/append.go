@@ -54,7 +54,7 @@ func (j *Journal) AppendPieces(generation uint64, first []byte, rest iter.Seq[[]
 func (j *Journal) accept(generation uint64, size int) bool {
 	switch {
 	case j.refused != nil:
-	case j.f == nil:
+	case j.file == nil:
 		j.refused = errNotRecovered
 	case generation <= j.appended:
 		j.refused = fmt.Errorf("append to %s: generation %d does not follow %d", j.name, generation, j.appended)
@@ -72,10 +72,10 @@ func (j *Journal) buffered() int64 { return j.partBytes + int64(len(j.buf)) }
 // writeParts writes parts and then last to the file, directly after the committed entries.
 func (j *Journal) writeParts(parts []iter.Seq[[]byte], last []byte) error {
 	if len(parts) == 0 {
-		_, err := j.f.WriteAt(last, j.end)
+		_, err := j.file.WriteAt(last, j.end)
 		return err
 	}
-	w := bufio.NewWriterSize(io.NewOffsetWriter(j.f, j.end), 256<<10)
+	w := bufio.NewWriterSize(io.NewOffsetWriter(j.file, j.end), 256<<10)
 	for _, part := range parts {
 		for piece := range part {
 			w.Write(piece) // Flush returns the first error.
@@ -115,7 +115,7 @@ func (j *Journal) Commit() error {
 	switch {
 	case refused != nil:
 		return refused
-	case j.f == nil:
+	case j.file == nil:
 		return errNotRecovered
 	case size == 0:
 		return nil
@@ -123,7 +123,7 @@ func (j *Journal) Commit() error {
 	if err := j.gone(); err != nil {
 		return err
 	}
-	if !j.f.named(j.name) {
+	if !j.file.named(j.name) {
 		err := fmt.Errorf("%s was removed or replaced while in use", j.name)
 		j.breakOff(err)
 		return err
@@ -136,7 +136,7 @@ func (j *Journal) Commit() error {
 		}
 		return err
 	}
-	if err := j.f.Datasync(); err != nil {
+	if err := j.file.Datasync(); err != nil {
 		// The kernel may have dropped the pages and would report the next sync as successful, so
 		// the file is abandoned. The truncation only helps a restart.
 		err = fmt.Errorf("sync %s: %w", j.name, reason(err))
@@ -165,8 +165,8 @@ func reason(err error) error {
 // cut durably truncates the file to what was committed, so that unacknowledged entries cannot
 // reappear.
 func (j *Journal) cut() error {
-	if err := j.f.Truncate(j.end); err != nil {
+	if err := j.file.Truncate(j.end); err != nil {
 		return err
 	}
-	return j.f.Sync()
+	return j.file.Sync()
 }

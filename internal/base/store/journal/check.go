@@ -244,7 +244,7 @@ func surveyJournal(d disk, dir string, number uint64, newest bool) (FileReport, 
 	if head.problem != "" || head.torn || !readable(head.version) {
 		return f, nil // judge decides whether that matters
 	}
-	w := walk{b: b, number: number, last: head.base, entry: ignoreEntry}
+	w := walk{data: b, number: number, last: head.base, entry: ignoreEntry}
 	_ = w.run()
 	f.Entries = w.entries
 	if w.entries > 0 {

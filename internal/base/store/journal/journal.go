@@ -26,12 +26,12 @@ type Journal struct {
 	lock held
 
 	// Owned by the goroutine that appends.
-	f         file               // nil before Recover and after Close
-	name      string             // the path of f
-	number    uint64             // the number of f
-	version   uint32             // the version of f, and of the files that follow it
-	end       int64              // the offset after the last committed entry of f
-	last      uint64             // generation of the last committed entry, in f or before it
+	file      file               // nil before Recover and after Close
+	name      string             // the path of file
+	number    uint64             // the number of file
+	version   uint32             // the version of file, and of the files that follow it
+	end       int64              // the offset after the last committed entry of file
+	last      uint64             // generation of the last committed entry, in file or before it
 	parts     []iter.Seq[[]byte] // large entries and what precedes them; they are written before buf
 	partBytes int64              // the total size of parts
 	// frames for the next Commit; their checksums assume that they are written at end
@@ -163,9 +163,9 @@ func (j *Journal) Close() error {
 	}
 	j.writers.Wait()
 	var err error
-	if j.f != nil {
-		err = j.f.Close()
-		j.f = nil
+	if j.file != nil {
+		err = j.file.Close()
+		j.file = nil
 		j.parts = nil
 		j.partBytes = 0
 		j.buf = nil

@@ -29,7 +29,7 @@ type memory struct {
 }
 
 type memoryFile struct {
-	m            *memory
+	memory       *memory
 	data, synced []byte
 }
 
@@ -64,7 +64,7 @@ func (m *memory) open(name string, flag int) (file, error) {
 	case f == nil && flag&os.O_CREATE == 0:
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
 	case f == nil:
-		f = &memoryFile{m: m}
+		f = &memoryFile{memory: m}
 		m.step(func(names map[string]*memoryFile) { names[name] = f })
 	case flag&os.O_TRUNC != 0:
 		f.data = nil
@@ -134,7 +134,7 @@ func (u unlock) Close() error      { u.m.locked = false; return nil }
 func (u unlock) named(string) bool { return true }
 
 func (f *memoryFile) ReadAt(b []byte, at int64) (int, error) {
-	if err := f.m.call(); err != nil {
+	if err := f.memory.call(); err != nil {
 		return 0, err
 	}
 	if at >= int64(len(f.data)) {
@@ -150,10 +150,10 @@ func (f *memoryFile) ReadAt(b []byte, at int64) (int, error) {
 // WriteAt writes half where it fails, as a full disk does, and half where the machine goes down. The half of a failure is on the disk at once: the
 // system may write back when it likes.
 func (f *memoryFile) WriteAt(b []byte, at int64) (n int, err error) {
-	if f.m.calls+1 == f.m.crashAt {
+	if f.memory.calls+1 == f.memory.crashAt {
 		f.put(b[:len(b)/2], at)
 	}
-	if err := f.m.call(); err != nil {
+	if err := f.memory.call(); err != nil {
 		f.put(b[:len(b)/2], at)
 		f.synced = slices.Clone(f.data)
 		return len(b) / 2, err
@@ -175,7 +175,7 @@ func resize(b []byte, size int) []byte {
 }
 
 func (f *memoryFile) Truncate(size int64) error {
-	if err := f.m.call(); err != nil {
+	if err := f.memory.call(); err != nil {
 		return err
 	}
 	f.data = resize(f.data, int(size))
@@ -183,18 +183,18 @@ func (f *memoryFile) Truncate(size int64) error {
 }
 
 func (f *memoryFile) Sync() error {
-	if err := f.m.call(); err != nil {
+	if err := f.memory.call(); err != nil {
 		return err
 	}
 	f.synced = slices.Clone(f.data)
 	return nil
 }
 
-func (f *memoryFile) named(name string) bool { return f.m.names[name] == f }
+func (f *memoryFile) named(name string) bool { return f.memory.names[name] == f }
 
 func (f *memoryFile) Datasync() error      { return f.Sync() }
-func (f *memoryFile) Size() (int64, error) { return int64(len(f.data)), f.m.call() }
-func (f *memoryFile) Close() error         { return f.m.call() }
+func (f *memoryFile) Size() (int64, error) { return int64(len(f.data)), f.memory.call() }
+func (f *memoryFile) Close() error         { return f.memory.call() }
 
 // crashed is the disk after the machine went down: a first part of the changes of the directory that were not synced is there, and of each
 // file any sectors that were not synced, or others.
@@ -206,7 +206,7 @@ func (m *memory) crashed(rng *rand.Rand) *memory {
 	}
 	for name, f := range names {
 		data := mixed(rng, f.synced, f.data)
-		g := &memoryFile{m: after, data: data, synced: slices.Clone(data)}
+		g := &memoryFile{memory: after, data: data, synced: slices.Clone(data)}
 		after.names[name], after.synced[name] = g, g
 	}
 	return after

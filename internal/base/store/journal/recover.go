@@ -73,7 +73,7 @@ func (j *Journal) resume(r *reading) error {
 	if r.torn > 0 {
 		j.log.Warn("incomplete write truncated from the journal: it was never acknowledged", "file", name, "offset", r.end, "bytes", r.torn, "what", r.tail)
 	}
-	j.f = f
+	j.file = f
 	j.name = name
 	j.number = r.number
 	j.end = r.end
@@ -160,7 +160,7 @@ func readSnapshot(d disk, dir string, number uint64, give func(io.Reader, int64)
 	case h.torn, size < headerSize+trailerSize:
 		return headed{}, damage(size, "the snapshot is truncated")
 	}
-	sum := &summing{w: io.Discard}
+	sum := &summing{writer: io.Discard}
 	if _, err := io.CopyBuffer(struct{ io.Writer }{sum}, io.NewSectionReader(f, 0, size-4), make([]byte, min(size, 256<<10))); err != nil {
 		return headed{}, fmt.Errorf("read %s: %w", join(dir, name), err)
 	}
@@ -221,7 +221,7 @@ func (r *reading) journals(d disk, dir string, h holdings, entry func(uint64, []
 		if c.base != r.last {
 			return damage(0, fmt.Sprintf("this journal starts after generation %d, but the previous files end at %d", c.base, r.last))
 		}
-		w := walk{b: b, number: c.number, last: c.base, bounded: i+1 < len(chain) && !chain[i+1].torn, entry: entry}
+		w := walk{data: b, number: c.number, last: c.base, bounded: i+1 < len(chain) && !chain[i+1].torn, entry: entry}
 		if w.bounded {
 			w.limit = chain[i+1].base
 		}
@@ -310,7 +310,7 @@ func readHead(d disk, name string) ([]byte, error) {
 
 // walk iterates over the frames of one journal.
 type walk struct {
-	b       []byte
+	data    []byte
 	number  uint64
 	last    uint64 // the journal's base at first, then the generation of the last entry
 	bounded bool   // the journal has a successor
@@ -327,18 +327,18 @@ type walk struct {
 // run reads until the limit, the end, or a bad frame. It returns an error only if w.entry does.
 func (w *walk) run() error {
 	w.end = headerSize
-	for w.end < len(w.b) && !(w.bounded && w.last == w.limit) {
-		f, ok := parseFrame(w.b, w.number, w.end)
+	for w.end < len(w.data) && !(w.bounded && w.last == w.limit) {
+		f, ok := parseFrame(w.data, w.number, w.end)
 		switch {
 		case !ok && w.bounded:
-			w.problem = fmt.Sprintf("no entry can be read, but generation %d was committed; %v", w.limit, behind(w.b, w.number, w.end, w.last))
+			w.problem = fmt.Sprintf("no entry can be read, but generation %d was committed; %v", w.limit, behind(w.data, w.number, w.end, w.last))
 			return nil
 		case !ok:
-			switch rest := behind(w.b, w.number, w.end, w.last); {
-			case !rest.torn(w.b, w.end):
+			switch rest := behind(w.data, w.number, w.end, w.last); {
+			case !rest.torn(w.data, w.end):
 				w.problem = fmt.Sprintf("no entry can be read, but this is not the end: %v", rest)
-			case rest.entries == 0 && whole(w.b, w.end, w.last, w.group):
-				f := w.b[w.end:]
+			case rest.entries == 0 && whole(w.data, w.end, w.last, w.group):
+				f := w.data[w.end:]
 				w.problem = fmt.Sprintf("the last entry, of generation %d, was written to its end (%d bytes), but its checksum is wrong: it is damaged, not torn, and may have been acknowledged",
 					le.Uint64(f[8:]), frameSize(int(le.Uint32(f[4:]))))
 			}

@@ -17,7 +17,7 @@ import (
 func diskOf(files map[string][]byte) *memory {
 	m := newMemory()
 	for name, b := range files {
-		f := &memoryFile{m: m, data: slices.Clone(b), synced: slices.Clone(b)}
+		f := &memoryFile{memory: m, data: slices.Clone(b), synced: slices.Clone(b)}
 		m.names[join(dir, name)], m.synced[join(dir, name)] = f, f
 	}
 	return m
@@ -78,7 +78,7 @@ func journalOf(number, base uint64, groups ...[]entry) []byte {
 }
 
 func snapshotOf(number, base uint64, text string) []byte {
-	f := &memoryFile{m: newMemory()}
+	f := &memoryFile{memory: newMemory()}
 	if err := writeSnapshot(f, firstVersion, number, base, func(w io.Writer) error {
 		_, err := io.WriteString(w, text)
 		return err

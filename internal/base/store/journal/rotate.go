@@ -11,7 +11,7 @@ import (
 
 // SnapshotWriter writes the snapshot of one rotation.
 type SnapshotWriter struct {
-	j       *Journal
+	journal *Journal
 	version uint32
 	number  uint64
 	base    uint64
@@ -40,7 +40,7 @@ func (j *Journal) Upgrade(version uint32) error {
 }
 
 func (j *Journal) rotate(version uint32) (*SnapshotWriter, error) {
-	if j.f == nil {
+	if j.file == nil {
 		return nil, fmt.Errorf("rotate %s: %w", j.dir, errNotRecovered)
 	}
 	if j.buffered() > 0 || j.refused != nil {
@@ -63,10 +63,10 @@ func (j *Journal) rotate(version uint32) (*SnapshotWriter, error) {
 		}
 		return nil, err
 	}
-	if err := j.f.Close(); err != nil {
+	if err := j.file.Close(); err != nil {
 		j.log.Warn("failed to close an old journal", "file", j.name, "err", err)
 	}
-	j.f = f
+	j.file = f
 	j.name = join(j.dir, fileName(kindJournal, next))
 	j.number = next
 	j.end = headerSize
@@ -74,7 +74,7 @@ func (j *Journal) rotate(version uint32) (*SnapshotWriter, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.sizes[next] = headerSize
-	return &SnapshotWriter{j: j, version: version, number: next, base: j.last}, nil
+	return &SnapshotWriter{journal: j, version: version, number: next, base: j.last}, nil
 }
 
 // begin creates and opens journal number, which follows generation base. named reports that the
@@ -104,7 +104,7 @@ func (j *Journal) unname(number uint64) error {
 // including an error of f, the directory's state is unchanged, and Write may be called again. It
 // does nothing if a later snapshot is already complete.
 func (s *SnapshotWriter) Write(f func(w io.Writer) error) error {
-	j := s.j
+	j := s.journal
 	name := fileName(kindSnapshot, s.number)
 	j.mu.Lock()
 	closed := j.closed
@@ -146,7 +146,7 @@ func (s *SnapshotWriter) Write(f func(w io.Writer) error) error {
 
 // writeSnapshot writes a whole snapshot file.
 func writeSnapshot(out file, version uint32, number, base uint64, f func(w io.Writer) error) error {
-	sum := &summing{w: io.NewOffsetWriter(out, 0)}
+	sum := &summing{writer: io.NewOffsetWriter(out, 0)}
 	w := bufio.NewWriterSize(sum, 64<<10)
 	_, _ = w.Write(header(kindSnapshot, version, number, base)) // Flush reports any error
 	if err := f(w); err != nil {
@@ -155,24 +155,24 @@ func writeSnapshot(out file, version uint32, number, base uint64, f func(w io.Wr
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	length := le.AppendUint64(nil, uint64(sum.n-headerSize))
+	length := le.AppendUint64(nil, uint64(sum.size-headerSize))
 	if _, err := sum.Write(length); err != nil {
 		return err
 	}
-	_, err := sum.w.Write(le.AppendUint32(nil, sum.crc))
+	_, err := sum.writer.Write(le.AppendUint32(nil, sum.crc))
 	return err
 }
 
 // summing counts and checksums the bytes that are written through it.
 type summing struct {
-	w   io.Writer
-	n   int64
-	crc uint32
+	writer io.Writer
+	size   int64
+	crc    uint32
 }
 
 func (s *summing) Write(b []byte) (int, error) {
-	n, err := s.w.Write(b)
-	s.n += int64(n)
+	n, err := s.writer.Write(b)
+	s.size += int64(n)
 	s.crc = crc32.Update(s.crc, castagnoli, b[:n])
 	return n, err
 }

@@ -38,17 +38,17 @@ const (
 
 // flat is a flatbuffer table. Reads outside the buffer return zero.
 type flat struct {
-	b  []byte
-	at int
+	data []byte
+	at   int
 }
 
 // number reads size bytes, little-endian.
 func (f flat) number(at, size int) uint64 {
-	if at < 0 || size < 0 || at > len(f.b)-size {
+	if at < 0 || size < 0 || at > len(f.data)-size {
 		return 0
 	}
 	var raw [8]byte
-	copy(raw[:], f.b[at:at+size])
+	copy(raw[:], f.data[at:at+size])
 	return binary.LittleEndian.Uint64(raw[:])
 }
 
@@ -76,7 +76,7 @@ func (f flat) table(n int) (flat, bool) {
 	return f.follow(at), at != 0
 }
 
-func (f flat) follow(at int) flat { return flat{f.b, at + int(f.number(at, 4))} }
+func (f flat) follow(at int) flat { return flat{f.data, at + int(f.number(at, 4))} }
 
 // vector returns the position and the length of a vector whose elements have size bytes.
 func (f flat) vector(n, size int) (first, length int) {
@@ -85,15 +85,15 @@ func (f flat) vector(n, size int) (first, length int) {
 		return 0, 0
 	}
 	length = int(f.number(t.at, 4))
-	return t.at + 4, min(length, max(0, len(f.b)-t.at-4)/size)
+	return t.at + 4, min(length, max(0, len(f.data)-t.at-4)/size)
 }
 
 func (f flat) text(n int) []byte {
 	first, length := f.vector(n, 1)
-	if first < 0 || first+length > len(f.b) {
+	if first < 0 || first+length > len(f.data) {
 		return nil
 	}
-	return f.b[first : first+length]
+	return f.data[first : first+length]
 }
 
 type arrowColumn struct {
@@ -123,7 +123,7 @@ func appendRows(b, stream []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if header.b == nil {
+		if header.data == nil {
 			break
 		}
 		if b, err = a.take(b, header, body); err != nil {
@@ -150,7 +150,7 @@ func nextArrow(b []byte) (header flat, body, rest []byte, err error) {
 	if length == 0 {
 		return header, nil, nil, nil
 	}
-	f := flat{b: b[:length]}
+	f := flat{data: b[:length]}
 	f = f.follow(0)
 	size := int64(f.get(3, 8, 0))
 	if size < 0 || size > int64(len(b))-length {
@@ -232,8 +232,8 @@ func columnOf(f flat) (c arrowColumn, err error) {
 }
 
 type arrowValues struct {
-	c              *arrowColumn
-	n              int
+	column         *arrowColumn
+	length         int
 	valid, at, raw []byte
 }
 
@@ -263,7 +263,7 @@ func readBatch(columns []*arrowColumn, t flat, body []byte) (all []arrowValues, 
 		return body[at : at+size]
 	}
 	for _, c := range columns {
-		v := arrowValues{c: c, n: int(length)}
+		v := arrowValues{column: c, length: int(length)}
 		if c.kind != arrowNull {
 			v.valid = buffer()
 			if c.isText() {
@@ -354,17 +354,17 @@ func (a *arrowFrame) cell(b []byte, c *arrowColumn, v *arrowValues, i int) ([]by
 
 // is reports whether value i is not null.
 func (v *arrowValues) is(i int) bool {
-	return v.c.kind != arrowNull && (len(v.valid) == 0 || (i/8 < len(v.valid) && v.valid[i/8]>>(i%8)&1 != 0))
+	return v.column.kind != arrowNull && (len(v.valid) == 0 || (i/8 < len(v.valid) && v.valid[i/8]>>(i%8)&1 != 0))
 }
 
 // number returns the bits of value i, sign-extended if the column is signed.
 func (v *arrowValues) number(i int) (n uint64, ok bool) {
-	size := v.c.size
+	size := v.column.size
 	if len(v.raw)/size <= i {
 		return 0, false
 	}
-	n = flat{b: v.raw}.number(i*size, size)
-	if shift := 64 - 8*size; v.c.signed || v.c.kind == arrowDate || v.c.kind == arrowTime {
+	n = flat{data: v.raw}.number(i*size, size)
+	if shift := 64 - 8*size; v.column.signed || v.column.kind == arrowDate || v.column.kind == arrowTime {
 		n = uint64(int64(n<<shift) >> shift)
 	}
 	return n, true
@@ -374,31 +374,31 @@ func (a *arrowFrame) value(b []byte, v *arrowValues, i int) ([]byte, error) {
 	switch {
 	case !v.is(i):
 		return append(b, "null"...), nil
-	case v.c.kind == arrowBool:
+	case v.column.kind == arrowBool:
 		if i/8 >= len(v.raw) {
 			return nil, errArrow
 		}
 		return strconv.AppendBool(b, v.raw[i/8]>>(i%8)&1 != 0), nil
-	case v.c.isText():
+	case v.column.isText():
 		return v.text(b, i)
 	}
 	n, ok := v.number(i)
 	switch {
 	case !ok:
 		return nil, errArrow
-	case v.c.kind == arrowFloat:
-		return appendFinite(b, n, v.c.size), nil
-	case v.c.kind == arrowDate || v.c.kind == arrowTime:
+	case v.column.kind == arrowFloat:
+		return appendFinite(b, n, v.column.size), nil
+	case v.column.kind == arrowDate || v.column.kind == arrowTime:
 		return v.time(b, int64(n)), nil
-	case v.c.signed:
+	case v.column.signed:
 		return strconv.AppendInt(b, int64(n), 10), nil
 	}
 	return strconv.AppendUint(b, n, 10), nil
 }
 
 func (v *arrowValues) text(b []byte, i int) ([]byte, error) {
-	at := flat{b: v.at}
-	size := v.c.size
+	at := flat{data: v.at}
+	size := v.column.size
 	if len(v.at)/size < i+2 {
 		return nil, errArrow
 	}
@@ -407,7 +407,7 @@ func (v *arrowValues) text(b []byte, i int) ([]byte, error) {
 	if from > to || to > uint64(len(v.raw)) {
 		return nil, errArrow
 	}
-	if v.c.kind == arrowText || v.c.kind == arrowLargeText {
+	if v.column.kind == arrowText || v.column.kind == arrowLargeText {
 		return AppendJSONText(b, v.raw[from:to]), nil
 	}
 	return append(base64.StdEncoding.AppendEncode(append(b, '"'), v.raw[from:to]), '"'), nil
@@ -432,20 +432,20 @@ func appendFinite(b []byte, n uint64, size int) []byte {
 }
 
 func (v *arrowValues) time(b []byte, n int64) []byte {
-	if v.c.kind == arrowDate && v.c.unit == 0 {
+	if v.column.kind == arrowDate && v.column.unit == 0 {
 		return time.Unix(0, 0).UTC().AddDate(0, 0, int(n)).AppendFormat(b, `"2006-01-02"`)
 	}
 	layout := `"2006-01-02T15:04:05.999999999"`
 	at := time.Time{}
 	switch {
-	case v.c.kind == arrowDate:
+	case v.column.kind == arrowDate:
 		layout = `"2006-01-02"`
 		at = time.UnixMilli(n)
-	case v.c.unit == 0:
+	case v.column.unit == 0:
 		at = time.Unix(n, 0)
-	case v.c.unit == 1:
+	case v.column.unit == 1:
 		at = time.UnixMilli(n)
-	case v.c.unit == 2:
+	case v.column.unit == 2:
 		at = time.UnixMicro(n)
 	default:
 		at = time.Unix(0, n)

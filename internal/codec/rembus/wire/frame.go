@@ -95,7 +95,7 @@ func (e *FrameError) Error() string {
 
 // parser reads the elements of a frame in order, and keeps the first error.
 type parser struct {
-	b    []byte
+	data []byte
 	at   int
 	left int // the number of unread elements
 	err  error
@@ -117,7 +117,7 @@ func element[T any](p *parser, what string, read func([]byte) (T, int, error)) (
 		return zero
 	}
 	p.left--
-	v, n, err := read(p.b[p.at:])
+	v, n, err := read(p.data[p.at:])
 	if err != nil {
 		p.fail(fmt.Errorf("%s: %w", what, err))
 		return zero
@@ -157,7 +157,7 @@ func ParseFrame(b []byte, f *Frame) error {
 	if err != nil || h.Major != MajorArray || h.Indefinite() || h.Arg > 23 {
 		return &FrameError{0, "a message is an array of known length, at most 23"}
 	}
-	p := parser{b: b, at: h.Size, left: int(h.Arg)}
+	p := parser{data: b, at: h.Size, left: int(h.Arg)}
 	kind := p.number("the type")
 	if kind > 0xff {
 		p.fail(errors.New("the type is larger than a byte"))
@@ -216,7 +216,7 @@ func (p *parser) body(f *Frame) {
 }
 
 func (p *parser) textOrNull(what string) []byte {
-	if p.err == nil && p.left > 0 && p.at < len(p.b) && (p.b[p.at] == cborNull || p.b[p.at] == cborUndef) {
+	if p.err == nil && p.left > 0 && p.at < len(p.data) && (p.data[p.at] == cborNull || p.data[p.at] == cborUndef) {
 		p.item(what)
 		return nil
 	}
@@ -225,7 +225,7 @@ func (p *parser) textOrNull(what string) []byte {
 
 // pin reads the PIN of a register frame, which clients send as text, as a hash or not at all.
 func (p *parser) pin() []byte {
-	if p.at < len(p.b) && p.b[p.at]>>5 == MajorBytes {
+	if p.at < len(p.data) && p.data[p.at]>>5 == MajorBytes {
 		return p.bytes("the pin")
 	}
 	return p.textOrNull("the pin")
@@ -309,7 +309,7 @@ const MaxPublishHeader = 2 + 2 + 2 + MaxIDSize
 
 // ParsePublishHeader reads the flags and the id from the first bytes of a publish.
 func ParsePublishHeader(b []byte) (f Frame, err error) {
-	p := parser{b: b, left: 3}
+	p := parser{data: b, left: 3}
 	if h, err := ReadHead(b); err == nil {
 		p.at = h.Size
 	}

@@ -11,7 +11,7 @@ func ParseCallHead(head []byte, text bool) (f Frame, ok bool) {
 	if text {
 		parseJSONHead(head, &f)
 	} else if h, err := ReadHead(head); err == nil && h.Major == MajorArray {
-		p := parser{b: head, at: h.Size, left: 2}
+		p := parser{data: head, at: h.Size, left: 2}
 		kind := p.number("the type")
 		p.id(&f)
 		f.Type = Type(kind)

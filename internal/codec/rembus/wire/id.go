@@ -12,9 +12,9 @@ const MaxIDSize = 16
 
 // ID is the opaque id of a message. Form records its JSON spelling, which a response must repeat.
 type ID struct {
-	n    uint8
-	Form IDForm
-	b    [MaxIDSize]byte
+	length uint8
+	Form   IDForm
+	data   [MaxIDSize]byte
 }
 
 type IDForm uint8
@@ -31,12 +31,12 @@ func MakeID(b []byte) (id ID, ok bool) {
 	if len(b) > MaxIDSize {
 		return id, false
 	}
-	id.n = uint8(copy(id.b[:], b))
+	id.length = uint8(copy(id.data[:], b))
 	return id, true
 }
 
 // Bytes returns a slice that refers to the id.
-func (id *ID) Bytes() []byte { return id.b[:id.n] }
+func (id *ID) Bytes() []byte { return id.data[:id.length] }
 
 // Bare returns the id without its Form, for comparison.
 func (id ID) Bare() ID { id.Form = IDBytes; return id }
@@ -44,54 +44,54 @@ func (id ID) Bare() ID { id.Form = IDBytes; return id }
 func (id ID) String() string { return hex.EncodeToString(id.Bytes()) }
 
 // Len returns the length of the id in bytes.
-func (id *ID) Len() int { return int(id.n) }
+func (id *ID) Len() int { return int(id.length) }
 
 // IsZero reports whether all bytes of the id are zero.
-func (id *ID) IsZero() bool { return id.b == [MaxIDSize]byte{} }
+func (id *ID) IsZero() bool { return id.data == [MaxIDSize]byte{} }
 
 // ShortIDSize is the only id length that Rembus.jl and rembus.python can answer.
 const ShortIDSize = 8
 
 // Short returns the id truncated or zero-padded to ShortIDSize.
 func (id ID) Short() ID {
-	id.n = ShortIDSize
+	id.length = ShortIDSize
 	id.Form = IDBytes
-	clear(id.b[ShortIDSize:])
+	clear(id.data[ShortIDSize:])
 	return id
 }
 
 // Unique extends the id with random bytes, which Short removes again. Routers de-duplicate by id,
 // and clients repeat ids: rembus.python uses one per slot, and JSON clients count from 1.
 func (id ID) Unique() ID {
-	if id.n == MaxIDSize && id.Form == IDBytes { // a UUID
+	if id.length == MaxIDSize && id.Form == IDBytes { // a UUID
 		return id
 	}
 	tail := NewFastID()
-	id.n = MaxIDSize
+	id.length = MaxIDSize
 	id.Form = IDBytes
-	copy(id.b[ShortIDSize:], tail.Bytes())
+	copy(id.data[ShortIDSize:], tail.Bytes())
 	return id
 }
 
 // NewID returns an id of eight random bytes.
 func NewID() ID {
 	var id ID
-	id.n = 8
-	rand.Read(id.b[:8])
+	id.length = 8
+	rand.Read(id.data[:8])
 	return id
 }
 
 // NewFastID is a cheaper NewID for ids that need not be secret.
 func NewFastID() ID {
 	var id ID
-	id.n = 8
-	binary.LittleEndian.PutUint64(id.b[:8], mathrand.Uint64())
+	id.length = 8
+	binary.LittleEndian.PutUint64(id.data[:8], mathrand.Uint64())
 	return id
 }
 
 // NewLongID returns an id of 16 random bytes, which cannot be guessed.
 func NewLongID() ID {
-	id := ID{n: MaxIDSize}
-	rand.Read(id.b[:])
+	id := ID{length: MaxIDSize}
+	rand.Read(id.data[:])
 	return id
 }

@@ -208,9 +208,9 @@ func parseJSONID(m json.RawMessage) (id ID, ok bool, err error) {
 		kind = IDDigits
 	}
 	if v, err := strconv.ParseUint(text, 10, 64); err == nil && strconv.FormatUint(v, 10) == text {
-		id.n = 8
+		id.length = 8
 		id.Form = kind
-		binary.LittleEndian.PutUint64(id.b[:], v)
+		binary.LittleEndian.PutUint64(id.data[:], v)
 		return id, true, nil
 	}
 	if digits, found := strings.CutPrefix(text, "x:"); found && kind == IDDigits {

@@ -239,7 +239,7 @@ func appendJSONID(b []byte, id ID, numbers bool) []byte {
 	if id.Form == IDText {
 		return AppendJSONText(b, id.Bytes())
 	}
-	if id.n != 8 {
+	if id.length != 8 {
 		b = append(b, `"x:`...)
 		return append(hex.AppendEncode(b, id.Bytes()), '"')
 	}

@@ -43,7 +43,7 @@ type Client struct {
 type Issuer struct {
 	URL string // the value of the claim iss
 
-	t testing.TB
+	test testing.TB
 
 	mu       sync.Mutex        // guards what follows
 	keys     []jose.JSONWebKey // the last key signs
@@ -56,7 +56,7 @@ type Issuer struct {
 // New starts an issuer with one key and no client. It stops when the test ends.
 func New(t testing.TB) *Issuer {
 	t.Helper()
-	i := &Issuer{t: t, clients: map[string]Client{}, requests: map[string]int{}}
+	i := &Issuer{test: t, clients: map[string]Client{}, requests: map[string]int{}}
 	i.Rotate()
 	server := httptest.NewUnstartedServer(i)
 	i.URL = "http://" + server.Listener.Addr().String()
@@ -213,7 +213,7 @@ func reply(w http.ResponseWriter, status int, body any) {
 // check fails the test. It panics too, since t.Fatal must not be called from a handler's goroutine.
 func (i *Issuer) check(err error) {
 	if err != nil {
-		i.t.Error("test issuer:", err)
+		i.test.Error("test issuer:", err)
 		panic(err)
 	}
 }

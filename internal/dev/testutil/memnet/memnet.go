@@ -43,7 +43,7 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	if n.open == nil {
 		n.open = map[uint16]*listener{}
 	}
-	l := &listener{n: n, address: n.newAddress(at.Port()), arriving: make(chan net.Conn), closed: make(chan struct{})}
+	l := &listener{network: n, address: n.newAddress(at.Port()), arriving: make(chan net.Conn), closed: make(chan struct{})}
 	n.open[uint16(l.address.Port)] = l
 	return l, nil
 }
@@ -130,7 +130,7 @@ func (s socket) LocalAddr() net.Addr  { return s.local }
 func (s socket) RemoteAddr() net.Addr { return s.remote }
 
 type listener struct {
-	n        *Network
+	network  *Network
 	address  *net.TCPAddr
 	arriving chan net.Conn
 	closed   chan struct{}
@@ -146,10 +146,10 @@ func (l *listener) Accept() (net.Conn, error) {
 }
 
 func (l *listener) Close() error {
-	l.n.mu.Lock()
-	defer l.n.mu.Unlock()
-	if port := uint16(l.address.Port); l.n.open[port] == l {
-		delete(l.n.open, port)
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
+	if port := uint16(l.address.Port); l.network.open[port] == l {
+		delete(l.network.open, port)
 		close(l.closed)
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 
 // Tube listens on a loopback port and forwards connections to a target that can be changed.
 type Tube struct {
-	ln net.Listener
+	listener net.Listener
 
 	mu     sync.Mutex // guards what follows
 	to     string
@@ -25,7 +25,7 @@ func Lay(t testing.TB) *Tube {
 	if err != nil {
 		t.Fatal(err)
 	}
-	u := &Tube{ln: ln}
+	u := &Tube{listener: ln}
 	var running sync.WaitGroup
 	running.Go(func() {
 		for {
@@ -41,7 +41,7 @@ func Lay(t testing.TB) *Tube {
 }
 
 // Address returns the address that the tube listens on.
-func (u *Tube) Address() string { return u.ln.Addr().String() }
+func (u *Tube) Address() string { return u.listener.Addr().String() }
 
 func (u *Tube) pass(near net.Conn) {
 	defer near.Close()
