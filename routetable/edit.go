@@ -18,7 +18,7 @@ import (
 type edit struct {
 	table  *Table
 	base   *Snapshot
-	finder // searches s, the snapshot under construction
+	finder // searches the snapshot under construction
 	owner  persistent.Owner
 
 	// shared is true if base belongs to an unpublished batch. The edit may then change the pages of
@@ -39,8 +39,8 @@ type edit struct {
 	places   slotMap    // maps the slot of a route of base to its index in touched, plus 1
 	fresh    []int32    // the indexes in touched of the new routes, ordered by serial number
 	moved    slotMap    // the routes of base that the edit reorders on purpose
-	marked   bool       // the edit has changed the marks, and s has its own copy of the map
-	// the names of the objects that were set; nil while s shares the objects of base
+	marked   bool       // the edit has changed the marks, and the snapshot has its own copy of the map
+	// the names of the objects that were set; nil while the snapshot shares the objects of base
 	objects map[string]bool
 	written []uint64 // refs of records written
 	dropped []uint64 // refs of the records that were replaced or removed

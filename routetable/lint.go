@@ -422,8 +422,8 @@ func (s *Snapshot) checkName(hop *Hop) string {
 	if hop.Scheme == "route" && !s.hasRouteFor(name) {
 		return "no route matches the name " + arrowField(name)
 	}
-	any := func(string) (string, bool) { return "", false }
-	for _, c := range s.Resolve(nil, s.LookupInto(nil, name, any), nil, any) {
+	noProperty := func(string) (string, bool) { return "", false }
+	for _, c := range s.Resolve(nil, s.LookupInto(nil, name, noProperty), nil, noProperty) {
 		if c.End == EndTooDeep || c.Depth == MaxDepth { // The hop itself is one more name.
 			return tooDeep(c.Name)
 		}

@@ -167,8 +167,8 @@ func (l *loading) replace() error {
 		keep[o.slot()] = true
 		l.keeps[i] = l.ours(o.origin()) && l.routes.order(i) == o.order()
 		if l.keeps[i] {
-			before, any := last[o.order()]
-			inOrder = inOrder && (!any || o.pos() > before)
+			before, hasLast := last[o.order()]
+			inOrder = inOrder && (!hasLast || o.pos() > before)
 			last[o.order()] = o.pos()
 		}
 	}

@@ -64,7 +64,7 @@ func (sc *Scope) ownRoutes(l *loading, mode LoadMode) (own []int, err error) {
 			}
 			continue
 		}
-		if last, any := lastOther[r.Order]; any && old.pos() < last && mode == LoadReplace {
+		if last, hasLast := lastOther[r.Order]; hasLast && old.pos() < last && mode == LoadReplace {
 			return nil, outside(r, "the file moves it, and its pattern can match names outside this user's edit list")
 		}
 		lastOther[r.Order] = old.pos()

@@ -45,9 +45,9 @@ func (s *secrets) problems() (all []admin.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, g := range s.groups {
-		if g.told != nil {
-			state, remedy := judgeRefusal(g.told)
-			add(g.key, state, oneLine(g.told)+"; the previous content is in force: "+remedy)
+		if g.lastLogged != nil {
+			state, remedy := judgeRefusal(g.lastLogged)
+			add(g.key, state, oneLine(g.lastLogged)+"; the previous content is in force: "+remedy)
 		}
 	}
 	if v := s.tokens.Load(); v != nil && v.IsFailing() {

@@ -45,7 +45,7 @@ func TestAChangeOfModeAloneIsNoticed(t *testing.T) {
 			t.Fatal(err)
 		}
 		asOrdinaryUser(func() {
-			if got := secret.look(); got != c.isChange {
+			if got := secret.refresh(); got != c.isChange {
 				t.Errorf("step %d: the secret has changed: %v", i, got)
 			}
 			if got := table.looksChanged(); got != (c.mode == 0) {

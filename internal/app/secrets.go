@@ -51,16 +51,16 @@ type secretGroup struct {
 	read    func() error   // reads the files, and applies their content
 	refused *atomic.Uint64 // counts refusals; nil if there is no metric
 
-	seen map[string]glimpse
-	bad  bool // the last read failed, so the files are not in force
-	// soon means that the files are read once more before an error is logged, because files that
+	seen   map[string]fileState
+	failed bool // the last read failed, so the files are not in force
+	// rereadDue means that the files are read once more before an error is logged, because files that
 	// belong together do not change at the same instant.
-	soon bool
-	told error // the last error that was logged; nil if the files are in force
+	rereadDue  bool
+	lastLogged error // the last error that was logged; nil if the files are in force
 }
 
-// glimpse is the state of a file when it was last checked.
-type glimpse struct {
+// fileState is the state of a file when it was last checked.
+type fileState struct {
 	info os.FileInfo // nil if the file could not be opened
 	at   time.Time
 	sum  [sha256.Size]byte // a hash of the content, or of the read error
@@ -106,10 +106,10 @@ func (s *secrets) use(c Config, now *secured) {
 	s.groups = s.groupsOf(&s.config)
 	for _, g := range s.groups {
 		g.paths = slices.DeleteFunc(g.paths, isNoFile)
-		changed := g.look()
-		g.soon = g.soon || changed || g.bad // A fixed group has state from before this call.
-		for _, seen := range g.seen {       // A file may have changed while it was being read.
-			g.soon = g.soon || seen.info == nil || !seen.info.ModTime().Before(now.began)
+		changed := g.refresh()
+		g.rereadDue = g.rereadDue || changed || g.failed // A fixed group has state from before this call.
+		for _, seen := range g.seen {                    // A file may have changed while it was being read.
+			g.rereadDue = g.rereadDue || seen.info == nil || !seen.info.ModTime().Before(now.began)
 		}
 	}
 }
@@ -278,24 +278,24 @@ func (s *secrets) check() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, g := range s.groups {
-		changed := g.look()
-		if !changed && !g.soon {
+		changed := g.refresh()
+		if !changed && !g.rereadDue {
 			continue
 		}
 		err := g.read()
 		switch {
 		case err == nil:
-			g.bad = false
-			g.soon = false
-			g.told = nil
+			g.failed = false
+			g.rereadDue = false
+			g.lastLogged = nil
 			s.log.Info("files reloaded", "what", g.what)
-		case !g.bad:
-			g.bad = true
-			g.soon = true
+		case !g.failed:
+			g.failed = true
+			g.rereadDue = true
 		default:
-			g.soon = false
-			if g.told == nil || g.told.Error() != err.Error() {
-				g.told = err
+			g.rereadDue = false
+			if g.lastLogged == nil || g.lastLogged.Error() != err.Error() {
+				g.lastLogged = err
 				if g.refused != nil {
 					g.refused.Add(1)
 				}
@@ -305,14 +305,14 @@ func (s *secrets) check() {
 	}
 }
 
-// look reports whether the content of one of the files has changed since the last call.
-func (g *secretGroup) look() (changed bool) {
+// refresh reports whether the content of one of the files has changed since the last call.
+func (g *secretGroup) refresh() (changed bool) {
 	if g.seen == nil {
-		g.seen = map[string]glimpse{}
+		g.seen = map[string]fileState{}
 	}
 	for _, p := range g.paths {
 		was, known := g.seen[p]
-		now := glimpse{at: time.Now()}
+		now := fileState{at: time.Now()}
 		now.info, _ = statReadable(p)
 		if known && was.sameFile(now) {
 			continue
@@ -329,7 +329,7 @@ func (g *secretGroup) look() (changed bool) {
 }
 
 // sameFile reports whether the metadata alone shows that the file is unchanged.
-func (g glimpse) sameFile(now glimpse) bool {
+func (g fileState) sameFile(now fileState) bool {
 	if g.info == nil || now.info == nil {
 		return false
 	}

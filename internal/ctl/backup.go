@@ -56,7 +56,7 @@ func (r *run) backup(ctx context.Context, name string) error {
 	if f, ok := errors.AsType[*fault](err); ok {
 		return f
 	} else if err != nil {
-		return no("backup: %v", err)
+		return failure("backup: %v", err)
 	} else if name == "-" {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (d *download) call(ctx context.Context, operation string) (reply, error) {
 func (d *download) begin() error {
 	a, err := d.call(d.ctx, backup.OpBegin)
 	if err != nil && strings.Contains(err.Error(), "no such operation") {
-		return no("backup: this router's release does not support backups: stop it and copy its state directory")
+		return failure("backup: this router's release does not support backups: stop it and copy its state directory")
 	}
 	d.session = stringOf(a.body, "session")
 	return err
@@ -156,7 +156,7 @@ func (r *run) restore(name, dir string, keepID bool) error {
 		return err
 	})
 	if err != nil {
-		return no("restore %s: %v", name, err)
+		return failure("restore %s: %v", name, err)
 	}
 	return r.print(x, func(p *printer) {
 		p.line(fmt.Sprintf("restored %s and %s at revision %d to %s", plural(x.Routes, "route"), plural(x.Objects, "object"), x.Revision, dir))

@@ -112,7 +112,7 @@ func (r *run) bench(ctx context.Context, o benchOptions) error {
 	if o.relay || o.goals {
 		self, err := os.Executable()
 		if err != nil {
-			return no("relay: %v", err)
+			return failure("relay: %v", err)
 		}
 		o.RelayCommand = []string{self, relayCommand}
 	}
@@ -148,11 +148,11 @@ func (r *run) benchPeer(o *benchOptions) (stop func(), err error) {
 	if o.self {
 		program, err := load.FindRouter()
 		if err != nil {
-			return nil, no("--self: %v", err)
+			return nil, failure("--self: %v", err)
 		}
 		router, err := load.StartRouter(program, o.rows)
 		if err != nil {
-			return nil, no("--self: %v", err)
+			return nil, failure("--self: %v", err)
 		}
 		o.Dial.Address = router.Address
 		o.PID = router.PID
@@ -189,7 +189,7 @@ func (r *run) benchFailed(err error) error {
 		}
 		return at.explain(context.Background(), err)
 	}
-	return no("bench: %s", oneLine(err.Error()))
+	return failure("bench: %s", oneLine(err.Error()))
 }
 
 func (r *run) benchIdle(ctx context.Context, o benchOptions) error {
@@ -291,7 +291,7 @@ func (r *run) benchGoals(ctx context.Context, o benchOptions) error {
 		return usage("--workload: %v", err)
 	}
 	if s.Program, err = load.FindRouter(); err != nil {
-		return no("--goals: %v", err)
+		return failure("--goals: %v", err)
 	}
 	isTable := r.output == "table" || r.output == "wide"
 	if isTable {
@@ -313,7 +313,7 @@ func (r *run) benchGoals(ctx context.Context, o benchOptions) error {
 	}
 	switch {
 	case err != nil:
-		return no("bench: %s", oneLine(err.Error()))
+		return failure("bench: %s", oneLine(err.Error()))
 	case slices.ContainsFunc(verdicts, func(v load.Verdict) bool { return !v.Held }):
 		return silentNo
 	}

@@ -75,7 +75,7 @@ func reportedCell(value any) string {
 // explainNoCluster rewords the answer of a router that has no entity type member.
 func explainNoCluster(err error) error {
 	if text := err.Error(); strings.Contains(text, `no entity type "member"`) || strings.Contains(text, "no such operation") {
-		return no("the router is in no cluster: its configuration has no cluster.name")
+		return failure("the router is in no cluster: its configuration has no cluster.name")
 	}
 	return err
 }

@@ -99,7 +99,7 @@ func (x *objectResult) draw(p *printer) {
 // withoutBroker rewords the error of a router whose component broker is off.
 func withoutBroker(err error) error {
 	if f, ok := err.(*fault); ok && strings.Contains(f.text, "EDIT-OBJECTS: n") {
-		return no("the component broker is not enabled: set components.file in the router's configuration")
+		return failure("the component broker is not enabled: set components.file in the router's configuration")
 	}
 	return err
 }
@@ -278,7 +278,7 @@ func componentGetCommand(r *run) *cobra.Command {
 				if o.Kind+"/"+o.Name == full {
 					part, err := objects.Part(full, o.Text)
 					if err != nil {
-						return no("%s: %v", full, err)
+						return failure("%s: %v", full, err)
 					}
 					return r.print(o, func(p *printer) {
 						for line := range strings.Lines(part) {
@@ -287,7 +287,7 @@ func componentGetCommand(r *run) *cobra.Command {
 					})
 				}
 			}
-			return no("there is no %s", full)
+			return failure("there is no %s", full)
 		},
 	}
 }

@@ -307,8 +307,8 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 // giveText returns a hint that shows a command's full name and its arguments.
 func giveText(c *cobra.Command) string {
 	path := strings.TrimPrefix(c.CommandPath(), "routectl ")
-	_, arguments, any := strings.Cut(c.Use, " ")
-	if !any {
+	_, arguments, hasArguments := strings.Cut(c.Use, " ")
+	if !hasArguments {
 		return path + " takes none"
 	}
 	return "give " + path + " " + arguments

@@ -240,7 +240,7 @@ func (e endpoint) transport(ctx context.Context, address string) (net.Conn, erro
 // explain turns a network, TLS or SASL error into one line with advice.
 func (e endpoint) explain(ctx context.Context, err error) error {
 	if errors.Is(err, context.Canceled) {
-		return no("interrupted")
+		return failure("interrupted")
 	}
 	if remote, ok := errors.AsType[*amqp.Error](err); ok {
 		return unreachable("%s: %s", e.addr, describe(remote))

@@ -58,14 +58,14 @@ func drainCommand(r *run) *cobra.Command {
 				return r.awaitDrain(c.Context(), m, x, o)
 			})
 			if err == nil && x.WaitingFor != "" && !o.noWait {
-				return no("%s is not drained at %s after %v; the drain stays active", cell(x.Hop), oneLine(x.WaitingFor), o.timeout)
+				return failure("%s is not drained at %s after %v; the drain stays active", cell(x.Hop), oneLine(x.WaitingFor), o.timeout)
 			}
 			isUnfinished := err == nil && x.InFlight > 0 && !o.noWait
 			if isUnfinished && x.holding > 0 && !o.closes {
-				return no("%s still has clients that cannot follow after %v: close them with drain --close; it stays drained", cell(x.Hop), o.timeout)
+				return failure("%s still has clients that cannot follow after %v: close them with drain --close; it stays drained", cell(x.Hop), o.timeout)
 			}
 			if isUnfinished {
-				return no("%s still has copies in flight after %v; it stays drained", cell(x.Hop), o.timeout)
+				return failure("%s still has copies in flight after %v; it stays drained", cell(x.Hop), o.timeout)
 			}
 			return err
 		},
@@ -177,7 +177,7 @@ func (r *run) awaitDrain(ctx context.Context, m caller, x *drainResult, o drainO
 		}
 		i := slices.IndexFunc(drains, func(e entity) bool { return e.text("name") == x.Hop })
 		if i < 0 {
-			return no("%s was undrained meanwhile", cell(x.Hop))
+			return failure("%s was undrained meanwhile", cell(x.Hop))
 		}
 		x.State = drains[i].text("state")
 		x.InFlight = wholeOr(drains[i]["inFlight"], 0)
@@ -198,7 +198,7 @@ func (r *run) awaitDrain(ctx context.Context, m caller, x *drainResult, o drainO
 		}
 		select {
 		case <-ctx.Done():
-			return no("interrupted; %s stays drained", cell(x.Hop))
+			return failure("interrupted; %s stays drained", cell(x.Hop))
 		case <-time.After(drainPoll):
 		}
 	}
@@ -249,7 +249,7 @@ func refusalOf(err error) error {
 	if status, ok := errors.AsType[*statusError](err); ok && status.status == admin.StatusBadRequest {
 		return usage("%v", status)
 	} else if ok {
-		return no("%v", status)
+		return failure("%v", status)
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 func needRoleToClose(ctx context.Context, m caller) error {
 	a, err := (&remote{caller: m}).ask(ctx, "CALLER", nil)
 	if role := stringOf(a.body, "role"); err == nil && role != admin.RoleAdmin.String() {
-		return no("drain --close needs role admin, since it closes connections; this caller has %s", role)
+		return failure("drain --close needs role admin, since it closes connections; this caller has %s", role)
 	}
 	return err
 }

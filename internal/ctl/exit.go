@@ -28,7 +28,7 @@ type fault struct {
 func (f *fault) Error() string { return f.text }
 func (f *fault) Unwrap() error { return f.err }
 
-func no(format string, args ...any) error {
+func failure(format string, args ...any) error {
 	return &fault{status: exitNo, text: fmt.Sprintf(format, args...)}
 }
 

@@ -30,7 +30,7 @@ func (r *run) recvListening(ctx context.Context, o recvOptions) error {
 	defer m.Close(context.WithoutCancel(ctx))
 	ln, err := m.Listen(ctx, o.address, nil)
 	if err != nil {
-		return no("listen on %s: %s", o.address, oneLine(err.Error()))
+		return failure("listen on %s: %s", o.address, oneLine(err.Error()))
 	}
 	fmt.Fprintf(r.env.Stderr, "listening on %s\n", ln.Addr())
 	wait := ctx
@@ -46,10 +46,10 @@ func (r *run) recvListening(ctx context.Context, o recvOptions) error {
 			if o.count == 0 {
 				return nil
 			}
-			return no("receive on %s: %d of %d messages", o.address, got, o.count)
+			return failure("receive on %s: %d of %d messages", o.address, got, o.count)
 		}
 		if err != nil {
-			return no("receive on %s: %s", o.address, oneLine(err.Error()))
+			return failure("receive on %s: %s", o.address, oneLine(err.Error()))
 		}
 		view := viewDelivery(d)
 		if err := p.item(view, view.text(r.output == "wide")); err != nil {

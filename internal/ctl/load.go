@@ -58,13 +58,13 @@ func (r *run) load(ctx context.Context, name string, o loadOptions) error {
 	}
 	f, err := r.scanInput(name, in, size)
 	if _, ok := errors.AsType[*routetable.FileError](err); ok {
-		return no("load: %v", err)
+		return failure("load: %v", err)
 	}
 	if err != nil {
 		return err
 	}
 	if f.Empty() && !o.merge {
-		return no("load: %s is empty, so the table stays as it is: to delete all routes, use routectl clear", inputName(name))
+		return failure("load: %s is empty, so the table stays as it is: to delete all routes, use routectl clear", inputName(name))
 	}
 	if ed == nil {
 		if ed, err = r.editor(ctx, false); err != nil {

@@ -92,14 +92,14 @@ func errNoRevisions() error { return usage("--if-revision: a file has no revisio
 func (t *local) do(cmd admin.Command, dryRun bool) (result, error) {
 	ops, err := admin.Plan(cmd, t.table.Snapshot())
 	if err != nil {
-		return result{}, no("%v", err)
+		return result{}, failure("%v", err)
 	}
 	if len(ops) == 0 {
 		return result{Note: "nothing to do"}, nil
 	}
 	ch, err := t.table.Apply(ops...)
 	if err != nil {
-		return result{}, no("%v", err)
+		return result{}, failure("%v", err)
 	}
 	x := resultOf(ch)
 	x.DryRun = dryRun
@@ -125,7 +125,7 @@ func resultOf(ch routetable.Change) result {
 // are.
 func (t *local) save() error {
 	if t.read.InCSV() {
-		return no("%s: routectl does not write CSV, so nothing was changed: edit it in a spreadsheet, or convert it with routectl --file %[1]s store FILE", t.name)
+		return failure("%s: routectl does not write CSV, so nothing was changed: edit it in a spreadsheet, or convert it with routectl --file %[1]s store FILE", t.name)
 	}
 	defer limitGarbage(t.name)()
 	f := t.table.Snapshot().PackedFile(false)
@@ -141,12 +141,12 @@ func (t *local) save() error {
 			err = writeForm(&text, f, t.yaml)
 		}
 		if err != nil {
-			return no("%s: %v", t.name, err)
+			return failure("%s: %v", t.name, err)
 		}
 		write = writerOf(t.read.Encode(text.Bytes()))
 	}
 	if err := replaceFile(t.name, modeOfTable(t.name, f), write); err != nil {
-		return no("%v", err)
+		return failure("%v", err)
 	}
 	t.file = f
 	return nil
@@ -159,7 +159,7 @@ func (t *local) load(_ context.Context, f *routetable.File, o loadOptions) (resu
 	}
 	failures, err := admin.TestLoad(cmd, t.table.Snapshot(), o.strict)
 	if err != nil {
-		return result{}, no("%v", err)
+		return result{}, failure("%v", err)
 	}
 	if !o.dryRun && !o.merge {
 		t.file = t.loaded(f)
@@ -213,7 +213,7 @@ func (r *run) openInput(name string) (in io.ReadCloser, size int64, err error) {
 	if name == "-" {
 		head, err := io.ReadAll(io.LimitReader(r.env.Stdin, chunkBytes+1))
 		if err != nil {
-			return nil, 0, no("read standard input: %v", err)
+			return nil, 0, failure("read standard input: %v", err)
 		}
 		var all io.Reader = bytes.NewReader(head)
 		// A shorter input has already ended. Reading it again would make a terminal wait for a
@@ -245,7 +245,7 @@ func (r *run) scanInput(name string, in io.Reader, size int64) (*routetable.File
 		return f, err
 	}
 	if name == "-" {
-		return nil, no("read standard input: %v", err)
+		return nil, failure("read standard input: %v", err)
 	}
 	return nil, usage("%v", err)
 }

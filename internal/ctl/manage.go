@@ -58,7 +58,7 @@ func openManager(ctx context.Context, at endpoint) (*manager, error) {
 	at.manages = true
 	conn, session, err := at.dial(ctx)
 	if err != nil && strings.Contains(err.Error(), homeWithoutRoute) {
-		return nil, no("%s: this listener has a home, so give --url of one without, and add the home's link route there", at.addr)
+		return nil, failure("%s: this listener has a home, so give --url of one without, and add the home's link route there", at.addr)
 	}
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func openManager(ctx context.Context, at endpoint) (*manager, error) {
 	if properties := conn.Properties(); properties[nodeIDProperty] == nil {
 		conn.Close()
 		product, _ := properties["product"].(string)
-		return nil, no("%s: a broker answers (%s), and not the router: if this listener has a home, give --url of one without",
+		return nil, failure("%s: a broker answers (%s), and not the router: if this listener has a home, give --url of one without",
 			at.addr, oneLine(cmp.Or(product, "it names no product")))
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -105,19 +105,19 @@ func (m *manager) replyTo() string { return m.receiver.Address() }
 // endpoint refuses the client, and 3 if the router is gone.
 func (m *manager) failed(err error, within time.Duration) error {
 	if errors.Is(err, context.Canceled) {
-		return no("interrupted")
+		return failure("interrupted")
 	}
 	if remote, ok := errors.AsType[*amqp.Error](err); ok {
 		switch remote.Condition {
 		case amqp.ErrCondUnauthorizedAccess, amqp.ErrCondNotAllowed:
 			if m.at.hasUser { // The login has succeeded, so the router's error says what is wrong.
-				return no("%s: management refused: %s", m.at.addr, describe(remote))
+				return failure("%s: management refused: %s", m.at.addr, describe(remote))
 			}
-			return no("%s: management refused: %s: %s", m.at.addr, describe(remote), m.at.credentialHint())
+			return failure("%s: management refused: %s: %s", m.at.addr, describe(remote), m.at.credentialHint())
 		case amqp.ErrCondNotFound:
-			return no("%s: has no %s: is it a Fingerpost router?", m.at.addr, managementNode)
+			return failure("%s: has no %s: is it a Fingerpost router?", m.at.addr, managementNode)
 		case amqp.ErrCondMessageSizeExceeded:
-			return no("%s: the request is too large: %s (see limits.maxMessage; routectl load sends a table in parts)", m.at.addr, describe(remote))
+			return failure("%s: the request is too large: %s (see limits.maxMessage; routectl load sends a table in parts)", m.at.addr, describe(remote))
 		}
 		return unreachable("%s: %s", m.at.addr, describe(remote))
 	}

@@ -62,11 +62,11 @@ func (x *mover) move(ctx context.Context) error {
 	run := plan.Start()
 	x.router.command = plan.Command()
 	x.router.steering = plan.Steering(x.ownFlags...)
-	failure, err := x.takeSteps(ctx, run)
+	failedCheck, err := x.takeSteps(ctx, run)
 	if err != nil && hasEnded(ctx) {
-		err = no("%s; the move is not finished", x.whyEnded(ctx))
+		err = failure("%s; the move is not finished", x.whyEnded(ctx))
 	}
-	return x.conclude(ctx, run, failure, err)
+	return x.conclude(ctx, run, failedCheck, err)
 }
 
 func (x *mover) planMove(ctx context.Context) (*move.Plan, error) {
@@ -93,7 +93,7 @@ func (x *mover) checkCarriers(ctx context.Context, plan *move.Plan, shown []move
 }
 
 // takeSteps edits the table until the run is over, or its check has failed.
-func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failure *move.CheckFailure, err error) {
+func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failedCheck *move.CheckFailure, err error) {
 	display := x.display
 	defer display.close()
 	// The router may have made one of these changes, or may yet make it.
@@ -106,13 +106,13 @@ func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failure *move.Che
 		run.Member = x.router.member
 		if made := run.FindMade(unanswered, look.Table); made != nil {
 			run.Commit(made, look.Table)
-			failure = made.Failure
+			failedCheck = made.Failure
 			unanswered = nil
-			return true, failure != nil || run.IsOver(), nil
+			return true, failedCheck != nil || run.IsOver(), nil
 		}
 		change, err := run.Advance(look)
 		if err != nil {
-			return false, false, no("%v; the move has stopped", err)
+			return false, false, failure("%v; the move has stopped", err)
 		}
 		x.tellHoldups(display, run.Holdups())
 		if err := display.show(run.Statuses(), look.At); err != nil || change.IsEmpty() {
@@ -129,11 +129,11 @@ func (x *mover) takeSteps(ctx context.Context, run *move.Run) (failure *move.Che
 		}
 		if isMade {
 			run.Commit(change, x.router.table)
-			failure = change.Failure
+			failedCheck = change.Failure
 		}
-		return true, failure != nil || run.IsOver(), display.show(run.Statuses(), look.At)
+		return true, failedCheck != nil || run.IsOver(), display.show(run.Statuses(), look.At)
 	})
-	return failure, err
+	return failedCheck, err
 }
 
 // tellHoldups prints, once for each connection that delays the move, how to close it.
@@ -151,18 +151,18 @@ func (x *mover) tellHoldups(display *moveDisplay, holdups []move.Holdup) {
 }
 
 // conclude says how a run has ended, and what the operator can do now.
-func (x *mover) conclude(ctx context.Context, run *move.Run, failure *move.CheckFailure, err error) error {
+func (x *mover) conclude(ctx context.Context, run *move.Run, failedCheck *move.CheckFailure, err error) error {
 	p := &printer{}
 	stranded := drawLeftovers(p, run.Leftovers())
 	switch {
-	case failure != nil:
-		drawCheckFailure(p, failure)
-		err = no("move: the check has failed: %s", cell(failure.Refusals[0].Problem))
+	case failedCheck != nil:
+		drawCheckFailure(p, failedCheck)
+		err = failure("move: the check has failed: %s", cell(failedCheck.Refusals[0].Problem))
 	case err != nil:
 		drawWaysOut(p, run, x.flags)
 	case stranded > 0:
 		p.line("Then finish the move: " + cell(run.CommandToGoOn(x.flags...)))
-		err = no("move: messages are left at the old broker for %s", countAddresses(stranded))
+		err = failure("move: messages are left at the old broker for %s", countAddresses(stranded))
 	default:
 		drawEnd(p, run)
 		x.drawCarriers(ctx, p, run.CarriedQueues())

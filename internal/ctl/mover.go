@@ -127,7 +127,7 @@ func (x *mover) whyEnded(ctx context.Context) string {
 // explainEarlyEnd returns the error of a command that has made no edit yet.
 func (x *mover) explainEarlyEnd(ctx context.Context, err error) error {
 	if hasEnded(ctx) {
-		return no("%s; nothing was changed", x.whyEnded(ctx))
+		return failure("%s; nothing was changed", x.whyEnded(ctx))
 	}
 	return err
 }
@@ -198,7 +198,7 @@ func (x *mover) showPlan(view any, draw func(*printer), obstacles []move.Obstacl
 		}
 	}
 	if blocking > 0 {
-		return true, no("%s: %s; nothing was changed", x.verb, plural(blocking, "obstacle"))
+		return true, failure("%s: %s; nothing was changed", x.verb, plural(blocking, "obstacle"))
 	}
 	return x.isDryRun, nil
 }
@@ -209,7 +209,7 @@ func (x *mover) showCheck(p *printer, blocking []move.Obstacle) error {
 	if err := x.tell(p); err != nil || len(blocking) == 0 {
 		return err
 	}
-	return no("%s: the check has failed: %s; nothing was changed", x.verb, cell(blocking[0].Problem))
+	return failure("%s: the check has failed: %s; nothing was changed", x.verb, cell(blocking[0].Problem))
 }
 
 // tell prints sentences where they do not disturb a script.

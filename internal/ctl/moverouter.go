@@ -51,7 +51,7 @@ func (t *moveRouter) open(ctx context.Context) (err error) {
 	status, isStatus := errors.AsType[*statusError](err)
 	// The lists of an older router do not show which queues a carrier would alter.
 	if (isStatus && status.status == admin.StatusNotImplemented) || (err == nil && who["describesQueues"] != true) {
-		err = no("the router is older than this routectl: upgrade it, or use the routectl of its version")
+		err = failure("the router is older than this routectl: upgrade it, or use the routectl of its version")
 	}
 	if err != nil {
 		t.close()
@@ -215,7 +215,7 @@ func (t *moveRouter) refresh(ctx context.Context) error {
 	}
 	table := routetable.New()
 	if _, err := table.LoadFile(f, routetable.LoadReplace); err != nil {
-		return no("move: read the router's table: %v", err)
+		return failure("move: read the router's table: %v", err)
 	}
 	t.table = table.Snapshot()
 	t.revision = revision
@@ -231,7 +231,7 @@ func (t *moveRouter) edit(ctx context.Context, change *move.Change) (isMade bool
 	}
 	after, err := t.table.After(ops...)
 	if err != nil {
-		return false, no("move: %v", err)
+		return false, failure("move: %v", err)
 	}
 	edits := make([]edit, len(ops))
 	for i, op := range ops {

@@ -40,7 +40,7 @@ func (t *remote) needDryRuns(ctx context.Context) error {
 	}
 	operations, _ := plain(a.body).(map[string]any)
 	if !slices.Contains(plainList(operations["table"]), any("SPLIT")) {
-		return no("--dry-run: the router is too old to rehearse this command, so nothing was sent: upgrade it to 0.2.0")
+		return failure("--dry-run: the router is too old to rehearse this command, so nothing was sent: upgrade it to 0.2.0")
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (r *run) print(value any, draw func(p *printer)) (err error) {
 // printFailed gives a write error the exit status 1, since it is not a usage error.
 func printFailed(err error) error {
 	if err != nil {
-		return no("print: %v", err)
+		return failure("print: %v", err)
 	}
 	return nil
 }

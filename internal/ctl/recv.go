@@ -104,14 +104,14 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 		return linkFailed(at, "receive from "+o.address, err)
 	}
 	if o.tap && receiver.Properties()[tapCapability] != true {
-		return no("receive from %s: %s offers no taps, and would count this receiver: upgrade it, or leave out --tap. "+
+		return failure("receive from %s: %s offers no taps, and would count this receiver: upgrade it, or leave out --tap. "+
 			"If this listener has a home, its broker has answered, and a tap will see nothing of the links that are passed to it", o.address, at.addr)
 	}
 	if warning, ok := receiver.Properties()[warningProperty].(string); ok {
 		fmt.Fprintln(r.env.Stderr, "warning: "+cell(warning))
 	}
 	if o.selector != "" && receiver.LinkSourceFilterValue(string(wire.SelectorFilter)) == nil {
-		return no("receive from %s: %s does not apply selectors, and would send every message: upgrade it, or leave out --selector", o.address, at.addr)
+		return failure("receive from %s: %s does not apply selectors, and would send every message: upgrade it, or leave out --selector", o.address, at.addr)
 	}
 	fmt.Fprintf(r.env.Stderr, "attached to %s\n", o.address)
 	p := r.stream()
@@ -130,9 +130,9 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 	case err != nil:
 		return linkFailed(at, "receive from "+o.address, err)
 	case o.count > 0 && got < o.count && ctx.Err() == nil:
-		return no("receive from %s: %d of %d messages within %v", o.address, got, o.count, o.timeout)
+		return failure("receive from %s: %d of %d messages within %v", o.address, got, o.count, o.timeout)
 	case o.count > 0 && got < o.count:
-		return no("interrupted: %d of %d messages", got, o.count)
+		return failure("interrupted: %d of %d messages", got, o.count)
 	}
 	return nil
 }

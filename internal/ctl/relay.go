@@ -109,9 +109,9 @@ func relayConnect(ctx context.Context, o relay.Options) (*relay.Client, error) {
 	case err == nil:
 		return c, nil
 	case errors.Is(err, context.Canceled):
-		return nil, no("interrupted")
+		return nil, failure("interrupted")
 	case relay.CodeOf(err) == relay.Forbidden:
-		return nil, no("%s: %v", o.URL, err)
+		return nil, failure("%s: %v", o.URL, err)
 	}
 	return nil, unreachable("%s: %s: is a router with a relay there? --url says where", o.URL, oneLine(err.Error()))
 }
@@ -124,9 +124,9 @@ func relayFailed(o relay.Options, err error) error {
 	e, ok := errors.AsType[*relay.Error](err)
 	switch {
 	case errors.Is(err, context.Canceled):
-		return no("interrupted")
+		return failure("interrupted")
 	case ok && e.Code == relay.Closed:
 		return unreachable("%s: connection lost: %v", o.URL, err)
 	}
-	return no("%s: %v", o.URL, err)
+	return failure("%s: %v", o.URL, err)
 }

@@ -92,11 +92,11 @@ func (r *run) relayRequest(ctx context.Context, o relay.Options, q relayRequest)
 // relayResponse prints a response.
 func (r *run) relayResponse(q relayRequest, response *relay.Response) error {
 	if e, failed := relay.Failure(response.Head); failed {
-		return no("%s: %s: %s", q.topic, e.Code, oneLine(e.Message))
+		return failure("%s: %s: %s", q.topic, e.Code, oneLine(e.Message))
 	}
 	if q.showHead && response.Head != nil {
 		if err := writeLine(r.env.Stdout, response.Head); err != nil {
-			return no("write the response: %v", err)
+			return failure("write the response: %v", err)
 		}
 	}
 	for part, err := range response.Body() {
@@ -104,10 +104,10 @@ func (r *run) relayResponse(q relayRequest, response *relay.Response) error {
 			return err
 		}
 		if e, failed := relay.Failure(part); failed {
-			return no("%s: %s: %s", q.topic, e.Code, oneLine(e.Message))
+			return failure("%s: %s: %s", q.topic, e.Code, oneLine(e.Message))
 		}
 		if err := writePart(r.env.Stdout, part); err != nil {
-			return no("write the response: %v", err)
+			return failure("write the response: %v", err)
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func (t *remote) do(ctx context.Context, q call) (reply, error) {
 	a, err := t.caller.call(ctx, q)
 	if status, ok := errors.AsType[*statusError](err); ok {
 		if status.status == 500 {
-			return a, no("%s: the router failed: %v: see its log", verbOf(q.operation), status)
+			return a, failure("%s: the router failed: %v: see its log", verbOf(q.operation), status)
 		}
 		return a, &fault{status: exitNo, text: status.Error(), err: status}
 	}
@@ -132,7 +132,7 @@ func (t *remote) load(ctx context.Context, f *routetable.File, o loadOptions) (r
 	if !t.testsExpect { // An older router: the file is tested here, against its own routes.
 		if failures, err = admin.TestLoad(admin.Load{File: f}, nil, o.strict); err != nil {
 			t.abort(ctx, session)
-			return result{}, no("%v", err)
+			return result{}, failure("%v", err)
 		}
 	}
 	o.tell("the router checks and loads %s", plural(f.Len(), "route"))
@@ -318,7 +318,7 @@ func (t *remote) readStore(ctx context.Context, arguments map[string]any) (*rout
 	}
 	f, err := routetable.ScanTable("the router's table", &text, int64(size))
 	if err != nil {
-		return nil, no("store: failed to parse the router's table: %v", err)
+		return nil, failure("store: failed to parse the router's table: %v", err)
 	}
 	return f, nil
 }

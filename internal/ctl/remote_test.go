@@ -228,7 +228,7 @@ type interruptedAt struct {
 
 func (c interruptedAt) call(ctx context.Context, q call) (reply, error) {
 	if ctx.Err() != nil {
-		return reply{}, no("interrupted")
+		return reply{}, failure("interrupted")
 	}
 	a, err := c.coreCaller.call(ctx, q)
 	if q.operation == c.operation {

@@ -66,7 +66,7 @@ func (r *run) readQueues(file string) (_ *move.QueueList, err error) {
 
 func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 	if x.router.role != admin.RoleAdmin.String() || x.router.isScoped {
-		return no("retire needs role admin, since it closes connections; this caller has %s", x.router.role)
+		return failure("retire needs role admin, since it closes connections; this caller has %s", x.router.role)
 	}
 	newPlan := func(facts move.Facts) (*move.Retirement, error) { return move.NewRetirement(q, facts), nil }
 	plan, err := completePlan(ctx, x.router, newPlan)
@@ -93,7 +93,7 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 
 	x.router.command = strings.TrimPrefix(plan.CommandToGoOn(), "routectl ")
 	run := plan.Start()
-	var failure *move.CheckFailure
+	var failedCheck *move.CheckFailure
 	display := x.display
 	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) {
 		before := run.Status().Step
@@ -108,16 +108,16 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 		plan = next
 		isMade, err := x.router.edit(ctx, change)
 		if isMade {
-			failure = change.Failure
+			failedCheck = change.Failure
 		}
 		// Close at once: until then, the replies to new requests are lost.
 		if err == nil && run.Status().Step == move.Home {
 			_, err = x.router.clients(ctx, plan.Old, run.Closing(time.Now()))
 		}
-		return !change.IsEmpty() || run.Status().Step != before, failure != nil || run.IsOver(), err
+		return !change.IsEmpty() || run.Status().Step != before, failedCheck != nil || run.IsOver(), err
 	})
 	display.close()
-	return x.concludeRetirement(ctx, plan, failure, err)
+	return x.concludeRetirement(ctx, plan, failedCheck, err)
 }
 
 // advanceRetirement closes the clients that are due, makes a new plan, and returns that plan with
@@ -134,7 +134,7 @@ func (x *mover) advanceRetirement(ctx context.Context, run *move.RetireRun, last
 	}
 	change, err := run.Advance(plan, x.router.revision, clients, time.Now())
 	if _, isRemains := errors.AsType[*move.Remains](err); err != nil && !isRemains {
-		err = no("%v; retire has stopped", err)
+		err = failure("%v; retire has stopped", err)
 	}
 	if err != nil || len(change.Probes) == 0 {
 		return plan, change, err
@@ -147,13 +147,13 @@ func (x *mover) advanceRetirement(ctx context.Context, run *move.RetireRun, last
 }
 
 // concludeRetirement says how a run has ended, and what the operator can do now.
-func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, failure *move.CheckFailure, err error) error {
+func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, failedCheck *move.CheckFailure, err error) error {
 	p := &printer{}
 	remains, hasRemains := errors.AsType[*move.Remains](err)
 	switch {
-	case failure != nil:
-		drawCheckFailure(p, failure)
-		err = no("retire: the check has failed: %s", cell(failure.Refusals[0].Problem))
+	case failedCheck != nil:
+		drawCheckFailure(p, failedCheck)
+		err = failure("retire: the check has failed: %s", cell(failedCheck.Refusals[0].Problem))
 	case hasRemains:
 		if remains.IsUncertain {
 			drawByReason(p, "may not be empty: ", remains.Queues)
@@ -166,11 +166,11 @@ func (x *mover) concludeRetirement(ctx context.Context, plan *move.Retirement, f
 		for i, q := range remains.Queues {
 			names[i] = q.Address
 		}
-		err = no("retire: %v: %s", remains, listNames(names))
+		err = failure("retire: %v: %s", remains, listNames(names))
 	case err != nil:
 		p.line("Keep the old broker running. To go on: " + cell(plan.CommandToGoOn(x.flags...)))
 		if hasEnded(ctx) {
-			err = no("%s; retire is not finished", x.whyEnded(ctx))
+			err = failure("%s; retire is not finished", x.whyEnded(ctx))
 		}
 	default:
 		drawUncarried(p, slices.DeleteFunc(slices.Clone(plan.Queues), func(a *move.Address) bool { return !plan.IsToBeCarried(a) }))

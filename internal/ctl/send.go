@@ -65,7 +65,7 @@ func sendCommand(r *run) *cobra.Command {
 				o.body = []byte(argv[1])
 				if argv[1] == "-" {
 					if o.body, err = io.ReadAll(r.env.Stdin); err != nil {
-						return no("read the body from standard input: %v", err)
+						return failure("read the body from standard input: %v", err)
 					}
 				}
 			}
@@ -288,19 +288,19 @@ func isDeadline(err error) bool { return errors.Is(err, context.DeadlineExceeded
 // refusal, and 3 for a lost connection.
 func linkFailed(at endpoint, what string, err error) error {
 	if errors.Is(err, context.Canceled) {
-		return no("interrupted")
+		return failure("interrupted")
 	}
 	if f, ok := errors.AsType[*fault](err); ok {
 		return f
 	}
 	if remote, ok := errors.AsType[*amqp.Error](err); ok {
-		return no("%s: %s: %s", at.addr, what, describe(remote))
+		return failure("%s: %s: %s", at.addr, what, describe(remote))
 	}
 	if isDeadline(err) {
 		return unreachable("%s: %s: no answer in time", at.addr, what)
 	}
 	if _, ok := errors.AsType[*amqp.LinkError](err); ok {
-		return no("%s: %s: the router closed the link without a reason", at.addr, what)
+		return failure("%s: %s: the router closed the link without a reason", at.addr, what)
 	}
 	if _, ok := errors.AsType[*amqp.ConnError](err); ok {
 		return unreachable("%s: %s: the router closed the connection", at.addr, what)

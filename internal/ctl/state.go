@@ -83,7 +83,7 @@ func (r *run) state(dir string, look func(dir string, v journal.Values) (*journa
 	case errors.Is(err, syscall.ENOTDIR):
 		return usage("%s: not a directory", dir)
 	case err != nil:
-		return no("%v", err)
+		return failure("%v", err)
 	}
 	v := stateView{Directory: x.Dir, OK: x.OK, InUse: x.Held, Files: []stateFile{}, Done: x.Done}
 	for _, f := range x.Files {

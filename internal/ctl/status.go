@@ -111,11 +111,11 @@ func firstEntity(body any) (map[string]any, error) {
 	names, _ := x["attributeNames"].([]any)
 	rows, _ := x["results"].([]any)
 	if len(rows) == 0 {
-		return nil, no("status: the router returned no status")
+		return nil, failure("status: the router returned no status")
 	}
 	row, _ := rows[0].([]any)
 	if len(row) != len(names) {
-		return nil, no("status: the answer of the router is malformed")
+		return nil, failure("status: the answer of the router is malformed")
 	}
 	entity := map[string]any{}
 	for i, name := range names {

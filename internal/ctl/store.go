@@ -73,7 +73,7 @@ func (r *run) writeTable(name string, f *routetable.File, replaces bool) (err er
 	if name == "-" || isYAML(name) {
 		var text bytes.Buffer
 		if err := writeForm(&text, f, true); err != nil {
-			return no("store: %v", err)
+			return failure("store: %v", err)
 		}
 		write = writerOf(text.Bytes())
 	}
@@ -83,7 +83,7 @@ func (r *run) writeTable(name string, f *routetable.File, replaces bool) (err er
 		err = replaceFile(name, modeOfTable(name, f), write)
 	}
 	if err != nil {
-		return no("store: %v", err)
+		return failure("store: %v", err)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (r *run) updatable(name string) *routetable.File {
 func (r *run) updateFile(name string, old, f *routetable.File) error {
 	t := &local{name: name, read: old, yaml: old.InYAML(isYAML(name)), table: routetable.New()}
 	if _, err := t.table.LoadFile(f, routetable.LoadReplace); err != nil {
-		return no("store: %v", err)
+		return failure("store: %v", err)
 	}
 	t.file = keeping(f, old)
 	if len(old.Expect) == 0 {
@@ -44,11 +44,11 @@ func (r *run) updateFile(name string, old, f *routetable.File) error {
 	}
 	written, err := routetable.ScanFile(name) // The tests may be on other lines now.
 	if err != nil {
-		return no("store: read the file again: %v", err)
+		return failure("store: read the file again: %v", err)
 	}
 	failures, err := written.Test(nil)
 	if err != nil {
-		return no("store: run the tests of %s: %v", name, err)
+		return failure("store: run the tests of %s: %v", name, err)
 	}
 	for _, x := range failures {
 		fmt.Fprintf(r.env.Stderr, "warning: %s: %s\n", name, x)
@@ -94,7 +94,7 @@ func (t *remote) checkWatched(ctx context.Context, name string) (warnings []stri
 		return nil, nil
 	}
 	if a, err := t.ask(ctx, "CALLER", map[string]any{}); err == nil && stringOf(a.body, "member") != "" {
-		return nil, no("store: this member of a cluster watches %s, which would lose its routes: store the table in another file", name)
+		return nil, failure("store: this member of a cluster watches %s, which would lose its routes: store the table in another file", name)
 	}
 	if len(paths) > 1 {
 		warnings = append(warnings, name+" also gets the routes of the router's other watched files: "+

@@ -133,7 +133,7 @@ func lookAt(ctx context.Context, m caller) (x look, err error) {
 		}
 	}
 	if len(routers) == 0 {
-		return x, no("top: the router returned no status")
+		return x, failure("top: the router returned no status")
 	}
 	x.router = routers[0]
 	x.received = numbers(x.connections, "name", "received")

@@ -30,7 +30,7 @@ func (t *remote) loadText(ctx context.Context, in io.Reader, size int64, o loadO
 	write := func(w io.Writer) error {
 		_, err := io.Copy(w, in)
 		if _, ours := errors.AsType[*fault](err); err != nil && !ours && ctx.Err() == nil {
-			return no("load: read %s: %v", name, err)
+			return failure("load: read %s: %v", name, err)
 		}
 		return err
 	}

@@ -129,7 +129,7 @@ func (r *run) userAdd(c *cobra.Command, file, name string, f *userFlags) error {
 	}
 	added, err := users.Put(file, e)
 	if err != nil {
-		return no("user add: %v", err)
+		return failure("user add: %v", err)
 	}
 	r.warnOfUser(file, name)
 	did := "changed"
@@ -175,7 +175,7 @@ func (r *run) userRemove(file, name string) error {
 	case errors.Is(err, users.ErrNoSuchUser):
 		done = "was not there"
 	case err != nil:
-		return no("user remove: %v", err)
+		return failure("user remove: %v", err)
 	}
 	return r.print(map[string]string{"user": name, "done": done}, func(p *printer) { p.line("user " + name + " " + done) })
 }
@@ -200,7 +200,7 @@ func (r *run) userList(file string) error {
 		return usage("%s: no such file: routectl user add makes it (--users FILE)", file)
 	}
 	if err != nil {
-		return no("%v", err)
+		return failure("%v", err)
 	}
 	views := []userView{}
 	for _, u := range f.Users {
@@ -290,7 +290,7 @@ func readLine(from io.Reader, limit int) (string, error) {
 	}
 	line, err := in.ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
-		return "", no("password: %v", err)
+		return "", failure("password: %v", err)
 	}
 	line = strings.TrimRight(line, "\r\n")
 	switch {

@@ -256,7 +256,7 @@ func queryEntities(ctx context.Context, m caller, kind string) ([]entity, error)
 			properties: map[string]any{"entityType": kind, "offset": uint64(len(all)), "count": uint64(pageRows)},
 		})
 		if status, ok := errors.AsType[*statusError](err); ok {
-			return nil, no("%v", status)
+			return nil, failure("%v", status)
 		}
 		if err != nil {
 			return nil, err
@@ -302,7 +302,7 @@ func (r *run) closeConnection(ctx context.Context, id string) error {
 	defer m.close()
 	_, err = m.call(ctx, call{operation: "DELETE", kind: "connection", name: id})
 	if status, ok := errors.AsType[*statusError](err); ok {
-		return no("%v", status)
+		return failure("%v", status)
 	}
 	if err != nil {
 		return err

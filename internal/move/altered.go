@@ -73,7 +73,7 @@ func (p *Plan) hasMessagesOrConsumers(a *Address, count *uint64) bool {
 // checkAltered reports an obstacle if a carrier would alter the queue's messages.
 func (v *review) checkAltered(a *Address, remedy string) {
 	if a.harm != "" {
-		v.object(Altered, "carrying would alter it: "+a.harm, remedy+"; or accept that, and it is carried", a.Name)
+		v.addAcceptable(Altered, "carrying would alter it: "+a.harm, remedy+"; or accept that, and it is carried", a.Name)
 	}
 }
 
@@ -113,7 +113,7 @@ func (p *Plan) questionsOfTargets(addresses []*Address) (q Questions) {
 func (v *review) checkTargets() {
 	for _, hop := range slices.Sorted(maps.Keys(v.Targets)) {
 		if l, f := v.Targets[hop], v.Features[hop]; f.Product == survey.Artemis && !l.IsComplete && !f.IsUnreachable {
-			v.object(Unlisted, fmt.Sprintf("%s cannot list its queues (%s), so the router cannot tell whether carrying would alter one", hop, l.Reason), remedyForList)
+			v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues (%s), so the router cannot tell whether carrying would alter one", hop, l.Reason), remedyForList)
 		}
 	}
 }
@@ -125,7 +125,7 @@ const remedyForList = "try again, and make sure that the user of the hop may man
 func (v *review) checkNewAddress(a *Address, to survey.Place) {
 	target := v.targetAt(to.Hop)
 	if q := target.byName[to.Address]; q.Name != "" && q.Address != q.Name && len(target.byAddress[q.Name]) == 0 {
-		v.refuse(fmt.Sprintf("%s has the queue %q under the address %q, and would drop what is sent to its name", to.Hop, q.Name, q.Address),
+		v.addUnacceptable(fmt.Sprintf("%s has the queue %q under the address %q, and would drop what is sent to its name", to.Hop, q.Name, q.Address),
 			fmt.Sprintf("create it there under its own name, or move it to the address %q", qualify(q.Address, q.Name)), a.Name)
 	}
 }

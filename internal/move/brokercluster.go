@@ -29,7 +29,7 @@ func (x *Retirement) checkThirdBrokers(v *review) (isRefused bool) {
 		}
 		hop := fmt.Sprintf("{url: %q, failover: [%s]}", x.Old, strings.Join(quoted, ", "))
 		edit := guard.Command("replace-all", homePattern(home), x.Old, "--mode", "link")
-		v.refuse(fmt.Sprintf("the home also leads to %s, where clients and messages would stay", strings.Join(others, " and ")),
+		v.addUnacceptable(fmt.Sprintf("the home also leads to %s, where clients and messages would stay", strings.Join(others, " and ")),
 			"take an independent broker out of the home, and retire it separately. Only nodes that share all queues can be made one hop: "+
 				"extend the entry under hops to "+hop+", reload, and run: "+edit, home)
 		isRefused = true
@@ -47,7 +47,7 @@ const undescribedReason = "the old broker has failed to describe it"
 
 func (v *review) checkDescribed(a *Address) {
 	if v.isUndescribed(a) {
-		v.object(NodeDown, fmt.Sprintf("%s fails to describe it, so its node may be down%s", a.From.Hop, v.whyNoList(a.From.Hop)),
+		v.addAcceptable(NodeDown, fmt.Sprintf("%s fails to describe it, so its node may be down%s", a.From.Hop, v.whyNoList(a.From.Hop)),
 			"start every node of that broker; otherwise the queue gets no carrier, and its messages stay there", a.Name)
 	}
 }
@@ -63,7 +63,7 @@ func (x *Retirement) downNodes() []string {
 
 func (x *Retirement) checkNodes(v *review) {
 	if down := x.downNodes(); len(down) > 0 {
-		v.object(NodeDown, fmt.Sprintf("%s does not answer at %s, and rabbitmqctl omits the queues of a crashed node", x.Old, strings.Join(down, " and ")),
+		v.addAcceptable(NodeDown, fmt.Sprintf("%s does not answer at %s, and rabbitmqctl omits the queues of a crashed node", x.Old, strings.Join(down, " and ")),
 			"start every node, and then list the queues again; remove a node that has left the cluster from the hop")
 	}
 }
@@ -78,7 +78,7 @@ func (p *Plan) isClustered(oldHop string) bool { return len(p.Listings[oldHop].C
 
 func (v *review) checkClustered(oldHop, newHop string) {
 	if v.isClustered(oldHop) && !v.isSameCluster(oldHop, newHop) {
-		v.object(Clustered, fmt.Sprintf("%s is a node of an Artemis cluster, and counts only its own messages, so those at other nodes would stay", oldHop),
+		v.addAcceptable(Clustered, fmt.Sprintf("%s is a node of an Artemis cluster, and counts only its own messages, so those at other nodes would stay", oldHop),
 			"scale the cluster down to this node first, and accept this once the other nodes have handed their messages over")
 	}
 }
@@ -109,7 +109,7 @@ const circleReason = "its messages would come back"
 
 func (v *review) checkCircle(a *Address, remedy string) {
 	if a.circle != "" {
-		v.object(Circle, "carried messages would come back, in a circle: "+a.circle,
+		v.addAcceptable(Circle, "carried messages would come back, in a circle: "+a.circle,
 			remedy+"; accept this only if the brokers are in fact independent", a.Name)
 	}
 }

@@ -63,13 +63,14 @@ type review struct {
 func (p *Plan) newReview() *review {
 	v := &review{Plan: p, found: []Obstacle{}, index: map[string]int{}}
 	for _, o := range p.obstacles {
-		v.refuse(o.Problem, o.Remedy, o.Addresses...)
+		v.addUnacceptable(o.Problem, o.Remedy, o.Addresses...)
 	}
 	return v
 }
 
-// object records an obstacle. Addresses with the same obstacle share an entry.
-func (v *review) object(name, problem, remedy string, addresses ...string) {
+// addAcceptable records an obstacle that the user can accept by its name. Addresses with the same
+// obstacle share an entry.
+func (v *review) addAcceptable(name, problem, remedy string, addresses ...string) {
 	key := problem + remedy
 	i, isKnown := v.index[key]
 	if !isKnown {
@@ -80,9 +81,9 @@ func (v *review) object(name, problem, remedy string, addresses ...string) {
 	v.found[i].Addresses = append(v.found[i].Addresses, addresses...)
 }
 
-// refuse records an obstacle that cannot be accepted.
-func (v *review) refuse(problem, remedy string, addresses ...string) {
-	v.object("", problem, remedy, addresses...)
+// addUnacceptable records an obstacle that cannot be accepted.
+func (v *review) addUnacceptable(problem, remedy string, addresses ...string) {
+	v.addAcceptable("", problem, remedy, addresses...)
 }
 
 // result returns the obstacles. Obstacles that cannot be accepted come first.
@@ -122,7 +123,7 @@ func (p *Plan) Obstacles() []Obstacle {
 	fresh := p.fresh()
 	for _, a := range p.moving() {
 		if p.Features[a.From.Hop].IsUnlisted {
-			v.refuse(fmt.Sprintf("a route's note says that it comes from %s, which no route leads to", a.From.Hop),
+			v.addUnacceptable(fmt.Sprintf("a route's note says that it comes from %s, which no route leads to", a.From.Hop),
 				"list that broker under hops in the configuration, or delete the route", a.Name)
 		}
 		if a.Stays() {
@@ -159,7 +160,7 @@ func (p *Plan) Obstacles() []Obstacle {
 
 func (v *review) checkMembers() {
 	for _, name := range v.seen.Silent() {
-		v.refuse(fmt.Sprintf("the member %q does not answer, so its clients are not known", name), "start it, or remove it from the cluster")
+		v.addUnacceptable(fmt.Sprintf("the member %q does not answer, so its clients are not known", name), "start it, or remove it from the cluster")
 	}
 }
 
@@ -167,11 +168,11 @@ func (v *review) checkMembers() {
 // or has dropped addresses.
 func (v *review) checkAge() {
 	if age := v.seen.age(); age < v.request.Observed {
-		v.object(Young, fmt.Sprintf("the survey is %v old, and so younger than --observed %v", age.Round(time.Second), v.request.Observed),
+		v.addAcceptable(Young, fmt.Sprintf("the survey is %v old, and so younger than --observed %v", age.Round(time.Second), v.request.Observed),
 			"wait until every application has been at work, or give a shorter --observed")
 	}
 	if v.seen.Dropped > 0 {
-		v.object(Full, fmt.Sprintf("the survey is full, and has dropped addresses: %d", v.seen.Dropped),
+		v.addAcceptable(Full, fmt.Sprintf("the survey is full, and has dropped addresses: %d", v.seen.Dropped),
 			"restart the routers, and move before the survey is full again")
 	}
 }
@@ -179,27 +180,27 @@ func (v *review) checkAge() {
 func (v *review) checkKind(a *Address) {
 	switch a.Kind {
 	case survey.Unknown:
-		v.refuse("the kind is unknown: no client has said whether it is a queue or a topic",
+		v.addUnacceptable("the kind is unknown: no client has said whether it is a queue or a topic",
 			"give --kind queue or --kind topic, with a pattern for each kind", a.Name)
 	case survey.Stream:
-		v.refuse("a stream keeps its messages, and its readers' offsets mean nothing at another broker",
+		v.addUnacceptable("a stream keeps its messages, and its readers' offsets mean nothing at another broker",
 			"leave it out of the move; when its readers go to the new broker, reset their stored offsets, or they skip messages", a.Name)
 	case survey.Queue:
 		if a.hasGivenKind && len(v.seen.of(a.Name).Subscriptions) > 0 {
-			v.object(WrongKind, "it has durable subscribers, which would compete for the messages of a queue", "give --kind topic", a.Name)
+			v.addAcceptable(WrongKind, "it has durable subscribers, which would compete for the messages of a queue", "give --kind topic", a.Name)
 		}
 	case survey.Topic:
 		v.checkSubscribers(a)
 	}
 	if a.hasBindings && !slices.Contains(v.request.Accept, Bindings) {
-		v.object(Bindings, fmt.Sprintf("only %s knows who gets its messages, and its senders cannot stay there: %s", a.From.Hop, v.whyCannotStay(a)),
+		v.addAcceptable(Bindings, fmt.Sprintf("only %s knows who gets its messages, and its senders cannot stay there: %s", a.From.Hop, v.whyCannotStay(a)),
 			fmt.Sprintf("make sure that %s delivers them to the same receivers", a.To.Hop), a.Name)
 	}
 }
 
 func (v *review) checkSubscribers(a *Address) {
 	for _, subscriber := range slices.Concat(v.seen.absentSubscribers(a), v.unseenSubscribers(a)) {
-		v.object(AbsentSubscriber, fmt.Sprintf("the durable subscriber %s is not connected, and would miss messages", subscriber),
+		v.addAcceptable(AbsentSubscriber, fmt.Sprintf("the durable subscriber %s is not connected, and would miss messages", subscriber),
 			"connect it, or have it unsubscribe", a.Name)
 	}
 }
@@ -225,10 +226,10 @@ func (v *review) checkUses(a *Address) {
 	}
 	const vital = survey.Transactions | survey.Selectors
 	if uses := lacking & vital; uses != 0 {
-		v.refuse(describe(uses), "their links cannot move there: change the applications and run routectl survey --forget, or choose another broker", a.Name)
+		v.addUnacceptable(describe(uses), "their links cannot move there: change the applications and run routectl survey --forget, or choose another broker", a.Name)
 	}
 	if uses := lacking &^ vital; uses != 0 {
-		v.object(Lacks, describe(uses), "it would ignore them: change the applications, or choose another broker", a.Name)
+		v.addAcceptable(Lacks, describe(uses), "it would ignore them: change the applications, or choose another broker", a.Name)
 	}
 }
 
@@ -239,7 +240,7 @@ func (v *review) checkWildcards(a *Address) {
 	old := anyWords[v.Features[a.From.Hop].Product]
 	next := anyWords[v.Features[a.To.Hop].Product]
 	if old != "" && next != "" && old != next && slices.Contains(strings.Split(a.To.Address, "."), old) {
-		v.object(Lacks, fmt.Sprintf("clients use the wildcard %q, which %s writes as %q", old, a.To.Hop, next),
+		v.addAcceptable(Lacks, fmt.Sprintf("clients use the wildcard %q, which %s writes as %q", old, a.To.Hop, next),
 			"their receivers would get nothing: change the applications, or that broker's wildcards", a.Name)
 	}
 }
@@ -250,10 +251,10 @@ func (v *review) checkVirtualHosts(a *Address) {
 	keepsThemApart := to.KeepsVirtualHost && (to.Product == survey.RabbitMQ || to.Product == "")
 	switch {
 	case len(hosts) > 1 && !keepsThemApart:
-		v.refuse(fmt.Sprintf("it is used in several virtual hosts of %s, whose messages would mix at %s", a.From.Hop, a.To.Hop),
+		v.addUnacceptable(fmt.Sprintf("it is used in several virtual hosts of %s, whose messages would mix at %s", a.From.Hop, a.To.Hop),
 			"move to a hop with login: client and without forceVirtualHost", a.Name)
 	case a.isInOtherVirtualHost:
-		v.object(VirtualHost, fmt.Sprintf("clients use it in the virtual host %q, where the router can neither count nor carry it", hosts[len(hosts)-1]),
+		v.addAcceptable(VirtualHost, fmt.Sprintf("clients use it in the virtual host %q, where the router can neither count nor carry it", hosts[len(hosts)-1]),
 			fmt.Sprintf("set that as the virtualHost of the hop %s", a.From.Hop), a.Name)
 	}
 }
@@ -274,13 +275,13 @@ func (v *review) checkBacklog(a *Address) {
 		} else if product := v.Features[a.From.Hop].Product; product == survey.Classic {
 			remedy = "go by --quiet"
 		}
-		v.object(NoCount, fmt.Sprintf("%s gives no count: %s", a.From.Hop, backlog.Reason), remedy, a.Name)
+		v.addAcceptable(NoCount, fmt.Sprintf("%s gives no count: %s", a.From.Hop, backlog.Reason), remedy, a.Name)
 	case *count > 0 && !v.seen.hasReceivers(a, v.request.Quiet):
 		remedy := "start a receiver, or fetch the messages with a source after the move"
 		if a.Left != "" || a.lacksSpace {
 			remedy = "start a receiver"
 		}
-		v.object(NoReceiver, fmt.Sprintf("a backlog waits at %s, and no receiver is there", a.From.Hop), remedy, a.Name)
+		v.addAcceptable(NoReceiver, fmt.Sprintf("a backlog waits at %s, and no receiver is there", a.From.Hop), remedy, a.Name)
 	}
 }
 
@@ -293,7 +294,7 @@ func (v *review) checkNewQueues(a *Address) {
 	for _, c := range v.carrierSpecsOf(a) {
 		v.checkNewAddress(a, c.to)
 		if refusal := v.Refusals[c.trials()[1]]; refusal.IsMissing {
-			v.refuse(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, conditionIn(refusal.Reason)), "create the queue there, or leave it out of the move", a.Name)
+			v.addUnacceptable(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, conditionIn(refusal.Reason)), "create the queue there, or leave it out of the move", a.Name)
 		}
 	}
 }
@@ -304,7 +305,7 @@ func (v *review) checkMixedAddress(a *Address) {
 	queues := v.listingAt(a.From.Hop).byAddress[a.brokerNode.queue]
 	isSubscription := func(q survey.ListedQueue) bool { return q.IsSubscription }
 	if !a.IsUnseen && slices.ContainsFunc(queues, isLastingQueue) && slices.ContainsFunc(queues, isSubscription) {
-		v.refuse(fmt.Sprintf("it has both an anycast queue and a subscription at %s, so its move could not end", a.From.Hop),
+		v.addUnacceptable(fmt.Sprintf("it has both an anycast queue and a subscription at %s, so its move could not end", a.From.Hop),
 			"leave it out of the move, and let routectl retire move it; or remove one of the two", a.Name)
 	}
 }
@@ -313,7 +314,7 @@ func (v *review) checkMixedAddress(a *Address) {
 func (v *review) checkListings() {
 	for _, hop := range slices.Sorted(maps.Keys(v.Listings)) {
 		if f := v.Features[hop]; f.Product == survey.Artemis && f.HasUser && v.Listings[hop].Reason != "" {
-			v.object(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so one could be missed, or be carried though that alters it", hop, v.whyNoList(hop)), remedyForList)
+			v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so one could be missed, or be carried though that alters it", hop, v.whyNoList(hop)), remedyForList)
 		}
 	}
 }
@@ -333,7 +334,7 @@ func (v *review) checkTransactions() {
 		}
 	}
 	if names := v.order.cycle(); names != nil {
-		v.refuse("transactions form a cycle, so these receivers can move neither before nor after the senders",
+		v.addUnacceptable("transactions form a cycle, so these receivers can move neither before nor after the senders",
 			"move them with the home, by routectl retire", names...)
 	}
 }
@@ -343,10 +344,10 @@ func (v *review) checkTransaction(x survey.Transaction, byName map[string]*Addre
 		switch {
 		case byName[name] != nil:
 		case v.seen.of(name).Kind == survey.Temporary:
-			v.refuse(x.String()+" would be rolled back: a temporary address stays at its broker",
+			v.addUnacceptable(x.String()+" would be rolled back: a temporary address stays at its broker",
 				"move it with the home, by routectl retire; or have the application reply outside the transaction, and run routectl survey --forget")
 		default:
-			v.refuse(x.String()+" would be rolled back: it touches an address outside the move", "add that to the patterns", name)
+			v.addUnacceptable(x.String()+" would be rolled back: it touches an address outside the move", "add that to the patterns", name)
 		}
 	}
 }
@@ -361,7 +362,7 @@ func (v *review) checkNames() {
 		case other == nil:
 			first[a.To] = a
 		case a.stage == planned && (other.From.Hop != a.From.Hop || other.brokerNode.queue != a.brokerNode.queue):
-			v.object(Merged, "several addresses would become "+describePlace(a.To),
+			v.addAcceptable(Merged, "several addresses would become "+describePlace(a.To),
 				"give only the host as URL, or use a capture such as $1", other.Name, a.Name)
 		}
 	}
@@ -372,14 +373,14 @@ func (v *review) checkNames() {
 func (v *review) checkRoutes(fresh []*Address) {
 	for _, a := range fresh {
 		if file := v.Files[a.patterns[0]]; file != "" && len(v.seen.Members) > 1 {
-			v.refuse(fmt.Sprintf("its link route is in the table file %s, which no edit of the cluster changes", file),
+			v.addUnacceptable(fmt.Sprintf("its link route is in the table file %s, which no edit of the cluster changes", file),
 				"remove it from the file, and add it with routectl", a.Name)
 		}
 		seen := v.seen.of(a.Name)
 		for _, e := range slices.Concat(seen.Senders, seen.Receivers) {
 			if g, _, matched := v.links.ClaimOf(e.Way.Link(true)); matched != e.Way.Name {
 				prefix := strings.TrimSuffix(e.Way.Address, e.Way.Name)
-				v.refuse(fmt.Sprintf("the route %q spells the prefix %s, and would outrank the routes of the move", g.Pattern, prefix),
+				v.addUnacceptable(fmt.Sprintf("the route %q spells the prefix %s, and would outrank the routes of the move", g.Pattern, prefix),
 					"write its pattern without the prefix", a.Name)
 			}
 		}

@@ -70,7 +70,7 @@ func (p *Plan) countSourcesAt(hop string, s brokerNode) (n int) {
 
 func (v *review) checkConsumers(a *Address) {
 	if difference, differs := v.compareConsumers(a); differs {
-		v.object(Outsiders, fmt.Sprintf("%s counts %s", a.From.Hop, difference),
+		v.addAcceptable(Outsiders, fmt.Sprintf("%s counts %s", a.From.Hop, difference),
 			"let all clients come through the router; if the broker is a cluster whose nodes share all queues, make them one hop", a.Name)
 	}
 }
@@ -82,7 +82,7 @@ func (v *review) checkReaders(a *Address) {
 	u := all.byAddress[a]
 	for _, r := range all.readersOf(u) {
 		if r.address == nil && (u.hasSenders || r.queue == u.queue) && !(a.hasBindings && r.isBound) {
-			v.object(Outsiders, fmt.Sprintf("the receivers of %q get its messages, and would stay at %s", r.name, a.From.Hop),
+			v.addAcceptable(Outsiders, fmt.Sprintf("the receivers of %q get its messages, and would stay at %s", r.name, a.From.Hop),
 				"add that address to the patterns", a.Name)
 		}
 	}
@@ -109,7 +109,7 @@ func (v *review) checkOutsiders(fresh []*Address) {
 				continue
 			}
 			if u.hasSenders && u.kind == survey.Exchange && len(queues) > 0 {
-				v.object(Outsiders, fmt.Sprintf("clients outside the move send to an exchange at %s, to which a queue of the move may be bound", hop),
+				v.addAcceptable(Outsiders, fmt.Sprintf("clients outside the move send to an exchange at %s, to which a queue of the move may be bound", hop),
 					"add the exchange to the patterns", u.name)
 			}
 			if u.hasSenders && u.kind != survey.Exchange {
@@ -120,7 +120,7 @@ func (v *review) checkOutsiders(fresh []*Address) {
 			}
 		}
 		if len(exchanges) > 0 && len(stayers) > 0 {
-			v.object(Bindings, fmt.Sprintf("receivers stay at %s, such as those of %q, and get nothing more if their queue is bound to the exchange", hop, stayers[0]),
+			v.addAcceptable(Bindings, fmt.Sprintf("receivers stay at %s, such as those of %q, and get nothing more if their queue is bound to the exchange", hop, stayers[0]),
 				"add their queues to the patterns, or move all with routectl retire", exchanges...)
 		}
 	}
@@ -160,7 +160,7 @@ func (v *review) checkSenders(hop string, u *user, leaving []*Address) {
 	}
 	for _, a := range fed {
 		if a != nil && a.stage == planned && !a.IsCarried() {
-			v.object(name, fmt.Sprintf("it gets what is sent to %q, whose senders would stay at %s", u.name, hop),
+			v.addAcceptable(name, fmt.Sprintf("it gets what is sent to %q, whose senders would stay at %s", u.name, hop),
 				"add that address to the patterns", a.Name)
 		}
 	}
@@ -173,11 +173,11 @@ func (v *review) checkOtherProtocols(hop string, leaving []*Address) {
 		return
 	}
 	if v.hasOtherProtocols(hop) {
-		v.object(Outsiders, fmt.Sprintf("clients reach %s by other protocols than AMQP 1.0 (otherProtocols), and will not follow", hop),
+		v.addAcceptable(Outsiders, fmt.Sprintf("clients reach %s by other protocols than AMQP 1.0 (otherProtocols), and will not follow", hop),
 			"make sure that they use none of these addresses; routectl connections --class other-protocol lists them, except those that have just left")
 	}
 	if unseen := namesOf(leaving, func(a *Address) bool { return a.IsUnseen }); len(unseen) > 0 {
-		v.object(Outsiders, "no client of AMQP 1.0 has used it, so it may belong to a client of otherProtocols, which will not follow",
+		v.addAcceptable(Outsiders, "no client of AMQP 1.0 has used it, so it may belong to a client of otherProtocols, which will not follow",
 			"leave it out of the move, and let routectl retire move it with those clients", unseen...)
 	}
 }

@@ -110,13 +110,13 @@ func (x *Retirement) checkList(v *review, list *QueueList) {
 		x.checkListOfRabbitMQ(v, list)
 		return
 	case product != "" && len(list.VirtualHosts) > 0:
-		v.refuse(fmt.Sprintf("--queues is a list of rabbitmqctl, and %s is %s", x.Old, product), "list the queues of that broker")
+		v.addUnacceptable(fmt.Sprintf("--queues is a list of rabbitmqctl, and %s is %s", x.Old, product), "list the queues of that broker")
 	}
 	const most = 10
 	refused := 0
 	for _, q := range list.Queues {
 		if fault, remedy := whyNoName(q.Name); fault != "" && refused < most {
-			v.refuse(fmt.Sprintf("--queues: line %d %s: %.100q", q.Line, fault, q.Name), remedy)
+			v.addUnacceptable(fmt.Sprintf("--queues: line %d %s: %.100q", q.Line, fault, q.Name), remedy)
 			refused++
 		}
 	}
@@ -127,7 +127,7 @@ func (x *Retirement) checkListOfRabbitMQ(v *review, list *QueueList) {
 	listing := "list its queues with: " + guard.ShellWords("rabbitmqctl", "list_queues", "-p", own, "name")
 	for _, host := range list.VirtualHosts {
 		if host != own {
-			v.refuse(fmt.Sprintf("--queues lists the virtual host %q, and the hop %s has the virtual host %q", host, x.Old, own), listing)
+			v.addUnacceptable(fmt.Sprintf("--queues lists the virtual host %q, and the hop %s has the virtual host %q", host, x.Old, own), listing)
 		}
 	}
 	if len(list.VirtualHosts) > 0 { // A queue that is missing now has been deleted since.
@@ -136,7 +136,7 @@ func (x *Retirement) checkListOfRabbitMQ(v *review, list *QueueList) {
 	for _, q := range list.Queues {
 		path, _ := survey.RabbitMQQueue(x.addressOfNamed(q.Name))
 		if x.listingAt(x.Old).isMissing[path] {
-			v.object(Unlisted, fmt.Sprintf("--queues names it, and the virtual host %q lacks it, so the list may be of another one", own), listing, q.Name)
+			v.addAcceptable(Unlisted, fmt.Sprintf("--queues names it, and the virtual host %q lacks it, so the list may be of another one", own), listing, q.Name)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (x *Retirement) comparedQueues() []*Address {
 func (x *Retirement) Obstacles() []Obstacle {
 	v := x.newReview()
 	if x.Features[x.Old].IsUnlisted {
-		v.refuse(fmt.Sprintf("the router knows no broker by the name %s, and may use it under another", x.Old),
+		v.addUnacceptable(fmt.Sprintf("the router knows no broker by the name %s, and may use it under another", x.Old),
 			"write it as routectl list does, or list it under hops in the configuration")
 		return v.result()
 	}
@@ -218,10 +218,10 @@ func (x *Retirement) Obstacles() []Obstacle {
 		v.checkAge()
 	}
 	if f := x.Features[x.New]; f.IsUnreachable {
-		v.refuse(f.Warning, "start it, or correct its URL")
+		v.addUnacceptable(f.Warning, "start it, or correct its URL")
 	}
 	if !x.Listings[x.Old].IsComplete && x.asked.List == nil {
-		v.object(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used", x.Old, x.whyNoList(x.Old)), x.remedyForNoList())
+		v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used", x.Old, x.whyNoList(x.Old)), x.remedyForNoList())
 	}
 	if x.asked.List != nil {
 		x.checkList(v, x.asked.List)
@@ -232,7 +232,7 @@ func (x *Retirement) Obstacles() []Obstacle {
 		v.checkVirtualHosts(a)
 	}
 	if names := x.Exchanges(); len(names) > 0 {
-		v.object(Bindings, fmt.Sprintf("only %s knows who gets these messages", x.Old),
+		v.addAcceptable(Bindings, fmt.Sprintf("only %s knows who gets these messages", x.Old),
 			fmt.Sprintf("make sure that %s has the same bindings", x.New), names...)
 	}
 	for _, a := range x.Topics {
@@ -245,7 +245,7 @@ func (x *Retirement) Obstacles() []Obstacle {
 		v.checkConsumers(a)
 	}
 	if old, to := x.Features[x.Old], x.Features[x.New]; x.hasOtherProtocols(x.Old) && !old.HasVirtualHostOf(to) {
-		v.object(Outsiders, fmt.Sprintf("clients of otherProtocols name their own virtual host, and would not reach that of %s", x.New),
+		v.addAcceptable(Outsiders, fmt.Sprintf("clients of otherProtocols name their own virtual host, and would not reach that of %s", x.New),
 			"give those applications the new virtual host")
 	}
 	return v.result()
@@ -267,22 +267,22 @@ func (x *Retirement) remedyForNoList() string {
 // nor delete.
 func (x *Retirement) checkDependants(v *review) {
 	if begun := readBegun(x.Table); len(begun) > 0 {
-		v.refuse("a move is under way", "finish it, or take it back", slices.Collect(maps.Keys(begun))...)
+		v.addUnacceptable("a move is under way", "finish it, or take it back", slices.Collect(maps.Keys(begun))...)
 	}
 	for r := range x.Table.Routes() {
 		isHome := r.Mode != routetable.ModeMessage && slices.ContainsFunc(x.Homes, func(home string) bool { return homePattern(home) == r.Pattern })
 		switch file := x.Files[r.Pattern]; {
 		case !x.leadsToOld(r):
 		case !isHome:
-			v.refuse(fmt.Sprintf("a route that is not a home's leads to %s", x.Old), "move the address, or replace or delete the route", r.Pattern)
+			v.addUnacceptable(fmt.Sprintf("a route that is not a home's leads to %s", x.Old), "move the address, or replace or delete the route", r.Pattern)
 		case file != "" && len(x.seen.Members) > 1:
-			v.refuse(fmt.Sprintf("the home's route is in the table file %s, which no edit of the cluster changes", file),
+			v.addUnacceptable(fmt.Sprintf("the home's route is in the table file %s, which no edit of the cluster changes", file),
 				"remove it from the file, and add it with routectl", r.Pattern)
 		}
 	}
 	for _, s := range x.Sources {
 		if s.Place().Hop == x.Old && !(s.IsCarrier && s.IsStored) {
-			v.refuse(fmt.Sprintf("the source %s pulls from %s", s.Name, x.Old), "delete it, or let it pull from the new broker")
+			v.addUnacceptable(fmt.Sprintf("the source %s pulls from %s", s.Name, x.Old), "delete it, or let it pull from the new broker")
 		}
 	}
 }
@@ -310,7 +310,7 @@ func (x *Retirement) checkTopic(v *review, a *Address) {
 	if len(names) > 0 {
 		remedy += ": " + strings.Join(names[:min(len(names), 5)], ", ")
 	}
-	v.object(Topics, problem, remedy, a.Name)
+	v.addAcceptable(Topics, problem, remedy, a.Name)
 }
 
 // hasSubscribersLeft reports whether a topic has anything at the old broker other than the empty

@@ -264,17 +264,17 @@ func (x *Retirement) checkQueue(v *review, a *Address) {
 	case !x.IsToBeCarried(a):
 	case a.Left != "":
 		if x.countOf(a) == nil && a.harm == "" && !x.isUndescribed(a) {
-			v.object(NoCarrier, fmt.Sprintf("it is left, and %s gives no count, so the router cannot tell when it is empty", x.Old),
+			v.addAcceptable(NoCarrier, fmt.Sprintf("it is left, and %s gives no count, so the router cannot tell when it is empty", x.Old),
 				"let it be carried, or make sure by the broker's own means that it is empty", a.Name)
 		}
 	case x.isStream(a):
-		v.object(NoCarrier, "it cannot be carried: "+a.NoCarrier,
+		v.addAcceptable(NoCarrier, "it cannot be carried: "+a.NoCarrier,
 			"let its readers finish it, and reset their stored offsets, or they skip messages at the new broker", a.Name)
 	case a.NoCarrier != "":
-		v.object(NoCarrier, "it cannot be carried: "+a.NoCarrier,
+		v.addAcceptable(NoCarrier, "it cannot be carried: "+a.NoCarrier,
 			"give both hops a user that may read and send there, and create the queue at the new broker; or empty it in another way", a.Name)
 	case x.countOf(a) == nil && x.seen.of(a.Name).Uses&(survey.Delays|survey.ClassicDelays) != 0:
-		v.object(NoCarrier, fmt.Sprintf("clients use delays, and %s gives no count, so scheduled messages could stay there", x.Old),
+		v.addAcceptable(NoCarrier, fmt.Sprintf("clients use delays, and %s gives no count, so scheduled messages could stay there", x.Old),
 			"wait until the last of them is due", a.Name)
 	}
 }

@@ -147,7 +147,7 @@ func (r *RetireRun) check(x *Retirement, v view, c *Change) {
 			c.Ops = append(c.Ops, a.opsFor(x.Table, routetable.ModeLinkStandby)...)
 		}
 		if h := v.blockersOf(a); h.Refusal != "" {
-			refusals.refuse(fmt.Sprintf("%s refuses a link: %s", x.New, h.Refusal), "", a.Name)
+			refusals.addUnacceptable(fmt.Sprintf("%s refuses a link: %s", x.New, h.Refusal), "", a.Name)
 		}
 		r.status.WaitsFor = cmp.Or(r.status.WaitsFor, v.awaitStandbys(a))
 	}

@@ -290,7 +290,7 @@ func (r *Run) judgeCheck(v view, c *Change) {
 		h := v.blockersOf(a)
 		isReady = isReady && h.Preparing == 0
 		if h.Refusal != "" {
-			refusals.refuse(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, h.Refusal), "", a.Name)
+			refusals.addUnacceptable(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, h.Refusal), "", a.Name)
 		}
 	}
 	r.isChecked = isReady

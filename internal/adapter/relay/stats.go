@@ -9,13 +9,13 @@ const (
 
 // tally holds the counts of one batch, which are added to stats together.
 type tally struct {
-	ops [kinds][results]uint32
-	any bool
+	ops       [kinds][results]uint32
+	hasCounts bool
 }
 
 func (t *tally) result(k kind, c code) {
 	t.ops[k][c]++
-	t.any = true
+	t.hasCounts = true
 }
 
 // stats holds the broker's counters.
@@ -28,10 +28,10 @@ type stats struct {
 }
 
 func (s *stats) add(t *tally) {
-	if !t.any {
+	if !t.hasCounts {
 		return
 	}
-	t.any = false
+	t.hasCounts = false
 	for k := range t.ops {
 		for c, n := range t.ops[k] {
 			if n > 0 {

@@ -9,8 +9,8 @@ import (
 
 // test is one compiled call, such as Path("/a"), or one comparison of a selector.
 type test struct {
-	kind testKind
-	any  bool // {}: any value
+	kind       testKind
+	matchesAny bool // {}: any value
 
 	// negated is set under an odd number of negations. There an unknown result counts as holding, so
 	// that the negation does not. This reduces three-valued logic to two-way steps.
@@ -121,7 +121,7 @@ func (t *test) compare(kind testKind, name, key, value string) (at int, err erro
 		return 0, nil
 	}
 	body := value[1 : len(value)-1]
-	t.any = body == ""
+	t.matchesAny = body == ""
 	t.re, err = wholeRegexp(body)
 	return 1, err
 }
@@ -176,7 +176,7 @@ func (t *test) eval(property func(string) (string, bool)) bool {
 
 func (t *test) matchValue(v string) bool {
 	switch {
-	case t.any:
+	case t.matchesAny:
 		return true
 	case t.re != nil:
 		return t.re.MatchString(v)

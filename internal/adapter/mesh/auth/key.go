@@ -42,11 +42,11 @@ func parsePublicKey(b []byte) (*Key, error) {
 	if k, err := x509.ParsePKCS1PublicKey(b); err == nil {
 		return checkSize(&Key{rsa: k})
 	}
-	any, err := x509.ParsePKIXPublicKey(b)
+	parsed, err := x509.ParsePKIXPublicKey(b)
 	if err != nil {
 		return nil, errNoKey
 	}
-	switch k := any.(type) {
+	switch k := parsed.(type) {
 	case *rsa.PublicKey:
 		return checkSize(&Key{rsa: k})
 	case *ecdsa.PublicKey:
@@ -96,8 +96,8 @@ func ParseKey(file string, text []byte) (crypto.Signer, error) {
 	if k, err := x509.ParseECPrivateKey(block.Bytes); err == nil {
 		return k, nil
 	}
-	any, err := x509.ParsePKCS8PrivateKey(block.Bytes)
-	if k, ok := any.(crypto.Signer); ok && err == nil {
+	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	if k, ok := parsed.(crypto.Signer); ok && err == nil {
 		return k, nil
 	}
 	return nil, fmt.Errorf("%s: no private key of RSA or ECDSA", file)

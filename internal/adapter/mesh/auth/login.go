@@ -117,14 +117,14 @@ func (l *Login) MayRegister(name string, known, shown, taken bool) (status wire.
 
 // ParseBasic parses an Authorization header of the form ["Basic"] base64(NAME [":" SECRET]).
 func ParseBasic(header string) (name, secret string, ok bool) {
-	reason := strings.Fields(header)
-	if len(reason) == 2 && strings.EqualFold(reason[0], "Basic") {
-		reason = reason[1:]
+	fields := strings.Fields(header)
+	if len(fields) == 2 && strings.EqualFold(fields[0], "Basic") {
+		fields = fields[1:]
 	}
-	if len(reason) != 1 {
+	if len(fields) != 1 {
 		return "", "", false
 	}
-	text, err := base64.StdEncoding.DecodeString(reason[0])
+	text, err := base64.StdEncoding.DecodeString(fields[0])
 	if err != nil {
 		return "", "", false
 	}
