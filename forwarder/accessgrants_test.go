@@ -24,7 +24,7 @@ func TestAURLIsReceivedFromAsTheNameInIt(t *testing.T) {
 	if _, err := sessionOf(t, r.loginAs("bob")).NewReceiver(within(t), "amqp://router/topic:t", nil); conditionOf(err) != forbidden {
 		t.Errorf("a topic in a URL: got %v", err)
 	}
-	h := &hand{t: t, changed: make(chan struct{}), options: engine.AttachOptions{Name: "hand", Role: engine.RoleSender, Source: &wire.Source{}, Target: &wire.Target{}}}
+	h := &manualClient{t: t, changed: make(chan struct{}), options: engine.AttachOptions{Name: "hand", Role: engine.RoleSender, Source: &wire.Source{}, Target: &wire.Target{}}}
 	o := transport.DialOptions{Address: r.hop, User: "eve", Password: "s3cret", PLAIN: true, Engine: engine.Config{ContainerID: "router"}}
 	if _, err := transport.Dial(within(t), o, func(c *transport.Conn) transport.Owner { h.conn = c; return h }); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestAHopThatAClientChoseHasNoGrants(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := &hand{t: t, changed: make(chan struct{}), options: engine.AttachOptions{
+		h := &manualClient{t: t, changed: make(chan struct{}), options: engine.AttachOptions{
 			Name: "hand", Role: engine.RoleReceiver, Source: &wire.Source{Address: "secret", HasAddress: true}, Target: &wire.Target{},
 		}}
 		h.conn = transport.NewConn(nc, engine.Config{ContainerID: "hand"}, nil, func(*transport.Conn) transport.Owner { return h })

@@ -597,7 +597,7 @@ func TestADirectHopIsWaitedFor(t *testing.T) {
 	ln.Close()
 }
 
-func TestANameForAnswersOfTheDoorIsHeldToTheList(t *testing.T) {
+func TestANameForAnswersOfTheManagementEndpointIsHeldToTheList(t *testing.T) {
 	r := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "eve", Receive: []string{"mine"}})}})
 	another := r.receiver("", &amqp.ReceiverOptions{DynamicAddress: true}).Address()
 	for name, want := range map[string]string{"mine": "", "secret": forbidden, "topic:t": forbidden, another: "amqp:not-allowed"} {
@@ -671,7 +671,7 @@ func TestViewsShowNoPasswordOfAClientsAddress(t *testing.T) {
 	}
 }
 
-func TestAnswersOfTheDoorGoOnlyWhereTheClientMayName(t *testing.T) {
+func TestAnswersOfTheManagementEndpointGoOnlyWhereTheClientMayName(t *testing.T) {
 	r := start(t, forwarder.Options{Access: forwarder.Access{Users: people(t, users.User{Name: "eve", Role: admin.RoleViewer, Send: []string{"out"}, Receive: []string{"in"}})}})
 	s, err := sessionOf(t, r.loginAs("eve")).NewSender(within(t), "$management", nil)
 	if err != nil {

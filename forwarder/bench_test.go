@@ -146,7 +146,7 @@ func prepareNode(b testing.TB, settled bool, size, fan, n int) (run func(), r *r
 
 // prepareAcross is prepareLoad with the sender at the first router and the receivers at the last.
 func prepareAcross(b testing.TB, c cluster, settled bool, size, fan, n int) (run func()) {
-	return prepareBetween(b, c[0], c[len(c)-1], c.agree, settled, size, fan, n)
+	return prepareBetween(b, c[0], c[len(c)-1], c.awaitAgreement, settled, size, fan, n)
 }
 
 // prepareBetween is prepareLoad with the sender at one router and the receivers at r. await returns when it knows them.

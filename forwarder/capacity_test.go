@@ -25,7 +25,7 @@ func (r *router) floodOf(to string, size int, settled bool, n int) *atomic.Int64
 	return r.floodBy(r.send(""), body(to, size), settled, int64(n))
 }
 
-func (r *router) floodBy(s *hand, m *wire.Message, settled bool, n int64) *atomic.Int64 {
+func (r *router) floodBy(s *manualClient, m *wire.Message, settled bool, n int64) *atomic.Int64 {
 	payload, _ := m.Append(nil)
 	sent := &atomic.Int64{}
 	free := []*dispatch{}
@@ -256,11 +256,11 @@ func TestCreditByRoom(t *testing.T) {
 func TestCreditComesBack(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		free func(r *router, h *hand)
+		free func(r *router, h *manualClient)
 	}{
-		{"the receiver takes some", func(_ *router, h *hand) { h.credit(20) }},
-		{"the receiver goes", func(_ *router, h *hand) { h.cut() }},
-		{"the row goes elsewhere", func(r *router, _ *hand) {
+		{"the receiver takes some", func(_ *router, h *manualClient) { h.credit(20) }},
+		{"the receiver goes", func(_ *router, h *manualClient) { h.cut() }},
+		{"the row goes elsewhere", func(r *router, _ *manualClient) {
 			r.rows(row{"B", "null", nil})
 			r.table.Delete("A", "route:X")
 			r.table.Add("A", "null")
@@ -428,7 +428,7 @@ func TestNoFanOutHoldsUpAnAddressOfItsFirstHop(t *testing.T) {
 	r.until("all have come", func() bool { return quick.Load() == 200 })
 }
 
-func TestPreSettledThatWaitedForARowIsCountedWhenItsLinkEnds(t *testing.T) {
+func TestPreSettledThatWaitedForARouteIsCountedWhenItsLinkEnds(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	h := r.recv("A")
 	s := r.send("A")

@@ -43,7 +43,7 @@ func TestAListenerRejectsFailuresForItsClientsOnly(t *testing.T) {
 	n := 0
 	for _, c := range []struct {
 		name               string
-		sender             *hand
+		sender             *manualClient
 		released, modified string
 	}{
 		{"a targeted link", strict.send("NAME"), "rejected fingerpost:released", "rejected fingerpost:modified"},
@@ -89,7 +89,7 @@ func withMode(mode wire.Symbol) attachOption {
 }
 
 // refusal waits until the link is detached, and returns the error.
-func (h *hand) refusal() (text string) {
+func (h *manualClient) refusal() (text string) {
 	h.t.Helper()
 	h.until("the detach", func() bool { return h.detached != nil })
 	h.conn.Do(func() { text = h.detached.Error() })
@@ -99,7 +99,7 @@ func (h *hand) refusal() (text string) {
 func TestAQueueBrowserIsRefused(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	temporary := r.temporary("temporary-queue").Address()
-	for name, h := range map[string]*hand{
+	for name, h := range map[string]*manualClient{
 		"a queue":           r.recv("NAME", asQueue, withMode("copy")),
 		"a temporary queue": r.recv(temporary, withCapability("temporary-queue"), withMode("copy")),
 	} {
@@ -115,7 +115,7 @@ func TestAQueueBrowserIsRefused(t *testing.T) {
 func TestRabbitMQsManagementLinksAreRefused(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	paired := func(o *engine.AttachOptions) { o.Properties = wire.Map{{Key: wire.Symbol("paired"), Value: true}} }
-	for name, h := range map[string]*hand{"sender": r.send("/management", paired), "receiver": r.recv("/management", paired)} {
+	for name, h := range map[string]*manualClient{"sender": r.send("/management", paired), "receiver": r.recv("/management", paired)} {
 		if got := h.refusal(); !strings.Contains(got, "amqp:not-implemented") || !strings.Contains(got, "to the broker itself") {
 			t.Errorf("%s: got %s", name, got)
 		}
@@ -129,7 +129,7 @@ func TestRabbitMQsManagementLinksAreRefused(t *testing.T) {
 func TestAWaypointIsRefused(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	onTarget := func(o *engine.AttachOptions) { o.Target.Capabilities = []wire.Symbol{"qd.waypoint"} }
-	for name, h := range map[string]*hand{
+	for name, h := range map[string]*manualClient{
 		"sender":         r.send("NAME", onTarget),
 		"receiver":       r.recv("NAME", withCapability("qd.waypoint")),
 		"a second phase": r.recv("NAME", withCapability("qd.waypoint.2")),
@@ -190,7 +190,7 @@ func TestNoLocalKeepsAConnectionsMessagesFromItsReceiver(t *testing.T) {
 			if rcv.LinkSourceFilterValue("no-local") == nil {
 				t.Error("the filter is not echoed")
 			}
-			c.agree()
+			c.awaitAgreement()
 			for _, target := range []string{"", "NAME"} {
 				own := mustSender(t, session, target)
 				for _, other := range []*amqp.Sender{r.sender(target), c[1].sender(target)} {
@@ -258,7 +258,7 @@ func TestRepliesWaitForTheConsumerOfATemporaryQueue(t *testing.T) {
 			r := c[0]
 			address := r.temporary("temporary-queue").Address()
 			r.recv(address, withCapability("fingerpost:tap")).accepts()
-			var s *hand
+			var s *manualClient
 			switch way {
 			case "targeted":
 				s = r.send(address)
@@ -356,7 +356,7 @@ func TestAMessageThatASelectorCannotReadIsRejected(t *testing.T) {
 		"at a member": func(t *testing.T) *router {
 			c := startCluster(t, 2, forwarder.Options{})
 			c[1].recv("NAME", red)
-			c.agree()
+			c.awaitAgreement()
 			return c[0]
 		},
 	} {

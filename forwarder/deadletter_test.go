@@ -135,7 +135,7 @@ func TestEachFailedCopyHasItsOwnDeadLetter(t *testing.T) {
 	}
 	slow, dlq, own, tapped, s := r.recv("C"), r.accepting("DLQ"), r.accepting("OWN"), r.accepting("TAPPED"), r.send("X")
 	x := s.put(text("", "x"), false)
-	for _, h := range []*hand{dlq, own, tapped} { // They do not wait for the slow copy.
+	for _, h := range []*manualClient{dlq, own, tapped} { // They do not wait for the slow copy.
 		if got := why(&h.message(0).message); got != "rejected X link" {
 			t.Errorf("got %s", got)
 		}

@@ -159,7 +159,7 @@ func TestNamesWithoutEnd(t *testing.T) {
 }
 
 // When the rows of a target vanish under load, what was sent with credit given before waits, in order, and nothing is lost.
-func TestRowsVanishUnderLoad(t *testing.T) {
+func TestRoutesVanishUnderLoad(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	var got []uint64
 	var mu sync.Mutex

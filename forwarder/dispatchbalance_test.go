@@ -13,7 +13,7 @@ import (
 // shares attaches receivers that accept everything, makes rows of group A to them, and tells who gets what.
 type shares struct {
 	r    *router
-	s    *hand
+	s    *manualClient
 	got  chan string
 	rows map[string]string // address by receiver
 }

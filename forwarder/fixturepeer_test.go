@@ -12,8 +12,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// hand is a client with one link that does what a test says and nothing by itself: no credit, no outcome.
-type hand struct {
+// manualClient is a client with one link that does what a test says and nothing by itself: no credit, no outcome.
+type manualClient struct {
 	t       testing.TB
 	conn    *amqp.Conn
 	link    *engine.Link
@@ -36,17 +36,17 @@ type hand struct {
 	beside   int            // messages that came by other links
 }
 
-// arrival is a message that came to a hand.
+// arrival is a message that came to a client.
 type arrival struct {
 	incoming *engine.InDelivery
 	message  wire.Message
 	size     int
-	raw      string // where the hand is lax
+	raw      string // where the client is lax
 	format   uint32
 	settled  bool
 }
 
-// dispatch is a message that a hand sent.
+// dispatch is a message that a client sent.
 type dispatch struct {
 	out      engine.OutDelivery
 	answers  int // outcomes that came
@@ -56,7 +56,7 @@ type dispatch struct {
 	dropped  bool
 }
 
-func (h *hand) Opened() {
+func (h *manualClient) Opened() {
 	s, err := h.conn.Engine.Begin()
 	if err != nil {
 		panic(err)
@@ -66,11 +66,11 @@ func (h *hand) Opened() {
 		panic(err)
 	}
 }
-func (h *hand) Attached(l *engine.Link) {
+func (h *manualClient) Attached(l *engine.Link) {
 	h.up, h.source = true, l.Remote().Source
 	h.note()
 }
-func (h *hand) Detached(_ *engine.Link, err error) {
+func (h *manualClient) Detached(_ *engine.Link, err error) {
 	h.detached = fmt.Errorf("detached: %v", err)
 	h.note()
 }
@@ -85,7 +85,7 @@ func expectedSize(first []byte) int {
 	return len(first) - len(data) + 4 + int(min(binary.BigEndian.Uint32(data), 64*mib))
 }
 
-func (h *hand) Transfer(d *engine.InDelivery, p []byte, last bool) {
+func (h *manualClient) Transfer(d *engine.InDelivery, p []byte, last bool) {
 	if d.Link() != h.link {
 		h.beside++
 		h.note()
@@ -123,14 +123,14 @@ func (h *hand) Transfer(d *engine.InDelivery, p []byte, last bool) {
 	}
 	h.note()
 }
-func (h *hand) Aborted(*engine.InDelivery) { h.parts = nil; h.aborted++; h.note() }
-func (h *hand) RemoteSettled(d *engine.InDelivery, _ []byte) {
+func (h *manualClient) Aborted(*engine.InDelivery) { h.parts = nil; h.aborted++; h.note() }
+func (h *manualClient) RemoteSettled(d *engine.InDelivery, _ []byte) {
 	d.Context.(*arrival).incoming = nil
 	h.settled++
 	h.note()
 }
-func (h *hand) Sent(*engine.OutDelivery) { h.note() }
-func (h *hand) Settled(d *engine.OutDelivery, k wire.StateKind, raw []byte) {
+func (h *manualClient) Sent(*engine.OutDelivery) { h.note() }
+func (h *manualClient) Settled(d *engine.OutDelivery, k wire.StateKind, raw []byte) {
 	x := d.Context.(*dispatch)
 	x.answers++
 	x.kind = k
@@ -139,34 +139,34 @@ func (h *hand) Settled(d *engine.OutDelivery, k wire.StateKind, raw []byte) {
 	}
 	h.note()
 }
-func (h *hand) Received(d *engine.OutDelivery, raw []byte) {
+func (h *manualClient) Received(d *engine.OutDelivery, raw []byte) {
 	x := d.Context.(*dispatch)
 	var s wire.State
 	s.Parse(bytes.Clone(raw))
 	x.progress = append(x.progress, s)
 	h.note()
 }
-func (h *hand) Flow(*engine.Link)            { h.note() }
-func (h *hand) InDropped(*engine.InDelivery) { h.note() }
-func (h *hand) OutDropped(d *engine.OutDelivery, _ bool) {
+func (h *manualClient) Flow(*engine.Link)            { h.note() }
+func (h *manualClient) InDropped(*engine.InDelivery) { h.note() }
+func (h *manualClient) OutDropped(d *engine.OutDelivery, _ bool) {
 	d.Context.(*dispatch).dropped = true
 	h.note()
 }
-func (h *hand) Closed(error)        { h.note() }
-func (h *hand) AfterInput(bool)     {}
-func (h *hand) BeforeFlush()        {}
-func (h *hand) TakeWork() amqp.Work { return nil }
+func (h *manualClient) Closed(error)        { h.note() }
+func (h *manualClient) AfterInput(bool)     {}
+func (h *manualClient) BeforeFlush()        {}
+func (h *manualClient) TakeWork() amqp.Work { return nil }
 
-func (h *hand) note() { close(h.changed); h.changed = make(chan struct{}) }
+func (h *manualClient) note() { close(h.changed); h.changed = make(chan struct{}) }
 
-// connect attaches a hand's link and waits until it is there, or is refused.
-func (r *router) connect(o engine.AttachOptions, cfg engine.Config) *hand {
+// connect attaches a client's link and waits until it is there, or is refused.
+func (r *router) connect(o engine.AttachOptions, cfg engine.Config) *manualClient {
 	r.t.Helper()
 	if o.Name == "" {
 		o.Name = "hand"
 	}
 	cfg.ContainerID = "hand"
-	h := &hand{t: r.t, options: o, changed: make(chan struct{})}
+	h := &manualClient{t: r.t, options: o, changed: make(chan struct{})}
 	_, err := amqp.Dial(within(r.t), amqp.DialOptions{Address: r.hop, Connect: networkOf(r.t).Dial, Engine: cfg}, func(c *amqp.Conn) amqp.Owner {
 		h.conn = c
 		return h
@@ -179,13 +179,13 @@ func (r *router) connect(o engine.AttachOptions, cfg engine.Config) *hand {
 	return h
 }
 
-func (h *hand) close() { h.conn.Close(nil); <-h.conn.Done() }
+func (h *manualClient) close() { h.conn.Close(nil); <-h.conn.Done() }
 
 // cut breaks the connection without a word.
-func (h *hand) cut() { h.conn.Abort(fmt.Errorf("cut")); <-h.conn.Done() }
+func (h *manualClient) cut() { h.conn.Abort(fmt.Errorf("cut")); <-h.conn.Done() }
 
 // recv attaches a receiver without credit; adjust may change how.
-func (r *router) recv(address string, adjust ...func(*engine.AttachOptions)) *hand {
+func (r *router) recv(address string, adjust ...func(*engine.AttachOptions)) *manualClient {
 	r.t.Helper()
 	o := engine.AttachOptions{Role: engine.RoleReceiver, SenderMode: engine.SenderMixed,
 		Source: &wire.Source{Address: address, HasAddress: true}, Target: &wire.Target{}}
@@ -196,7 +196,7 @@ func (r *router) recv(address string, adjust ...func(*engine.AttachOptions)) *ha
 }
 
 // send attaches a sender; adjust may change how.
-func (r *router) send(address string, adjust ...func(*engine.AttachOptions)) *hand {
+func (r *router) send(address string, adjust ...func(*engine.AttachOptions)) *manualClient {
 	r.t.Helper()
 	o := engine.AttachOptions{Role: engine.RoleSender, SenderMode: engine.SenderMixed,
 		Source: &wire.Source{}, Target: &wire.Target{Address: address, HasAddress: address != ""}}
@@ -210,7 +210,7 @@ func asQueue(o *engine.AttachOptions)    { o.Source.Capabilities = []wire.Symbol
 func modeSecond(o *engine.AttachOptions) { o.ReceiverMode = engine.ReceiverSecond }
 
 // until waits for what comes to be true under the connection's lock.
-func (h *hand) until(what string, ok func() bool) {
+func (h *manualClient) until(what string, ok func() bool) {
 	h.t.Helper()
 	deadline := time.After(20 * time.Second)
 	for {
@@ -228,10 +228,10 @@ func (h *hand) until(what string, ok func() bool) {
 	}
 }
 
-func (h *hand) credit(n uint32) { h.conn.Do(func() { h.link.Grant(n) }) }
+func (h *manualClient) credit(n uint32) { h.conn.Do(func() { h.link.Grant(n) }) }
 
 // message gives the nth message that came, from 0.
-func (h *hand) message(n int) *arrival {
+func (h *manualClient) message(n int) *arrival {
 	h.t.Helper()
 	h.until(fmt.Sprintf("message %d", n), func() bool { return len(h.came) > n })
 	var a *arrival
@@ -239,13 +239,13 @@ func (h *hand) message(n int) *arrival {
 	return a
 }
 
-func (h *hand) arrived() (n int) { h.conn.Do(func() { n = len(h.came) }); return n }
+func (h *manualClient) arrived() (n int) { h.conn.Do(func() { n = len(h.came) }); return n }
 
-func (h *hand) answer(a *arrival, s *wire.State) { h.conn.Do(func() { a.incoming.Settle(s) }) }
-func (h *hand) accept(a *arrival)                { h.answer(a, &wire.State{Kind: wire.Accepted}) }
+func (h *manualClient) answer(a *arrival, s *wire.State) { h.conn.Do(func() { a.incoming.Settle(s) }) }
+func (h *manualClient) accept(a *arrival)                { h.answer(a, &wire.State{Kind: wire.Accepted}) }
 
 // try sends a message if there is credit for it now.
-func (h *hand) try(m *wire.Message, settled bool) (x *dispatch) {
+func (h *manualClient) try(m *wire.Message, settled bool) (x *dispatch) {
 	payload, err := m.Append(nil)
 	if err != nil {
 		h.t.Fatal(err)
@@ -254,7 +254,7 @@ func (h *hand) try(m *wire.Message, settled bool) (x *dispatch) {
 }
 
 // tryBytes sends a message of any format if there is credit for it now.
-func (h *hand) tryBytes(payload []byte, format uint32, settled bool) (x *dispatch) {
+func (h *manualClient) tryBytes(payload []byte, format uint32, settled bool) (x *dispatch) {
 	h.conn.Do(func() {
 		if h.link.Gone() {
 			return
@@ -270,7 +270,7 @@ func (h *hand) tryBytes(payload []byte, format uint32, settled bool) (x *dispatc
 }
 
 // put sends a message, when there is credit.
-func (h *hand) put(m *wire.Message, settled bool) *dispatch {
+func (h *manualClient) put(m *wire.Message, settled bool) *dispatch {
 	h.t.Helper()
 	payload, err := m.Append(nil)
 	if err != nil {
@@ -280,7 +280,7 @@ func (h *hand) put(m *wire.Message, settled bool) *dispatch {
 }
 
 // putEncoded is put for a message that is encoded already. It does not copy the payload.
-func (h *hand) putEncoded(payload []byte, settled bool) *dispatch {
+func (h *manualClient) putEncoded(payload []byte, settled bool) *dispatch {
 	h.t.Helper()
 	var x *dispatch
 	deadline := time.After(20 * time.Second)
@@ -300,10 +300,10 @@ func (h *hand) putEncoded(payload []byte, settled bool) *dispatch {
 }
 
 // credits is what the sender may send now.
-func (h *hand) credits() (n int) { h.conn.Do(func() { n = int(h.link.Credit()) }); return n }
+func (h *manualClient) credits() (n int) { h.conn.Do(func() { n = int(h.link.Credit()) }); return n }
 
 // outcome waits for the outcome of a message and names it.
-func (h *hand) outcome(x *dispatch) string {
+func (h *manualClient) outcome(x *dispatch) string {
 	h.t.Helper()
 	h.until("an outcome", func() bool { return x.answers > 0 || x.dropped })
 	var text string

@@ -77,17 +77,17 @@ func (m *inMemory) stop(t testing.TB) {
 }
 
 // witness is a client that others must not disturb: a sender and a receiver on one connection.
-func (m *inMemory) witness(t testing.TB) (out, in *hand) {
+func (m *inMemory) witness(t testing.TB) (out, in *manualClient) {
 	return m.hand(t, engine.RoleSender, "witness"), m.hand(t, engine.RoleReceiver, "witness")
 }
 
-func (m *inMemory) hand(t testing.TB, role wire.Role, address string) *hand {
+func (m *inMemory) hand(t testing.TB, role wire.Role, address string) *manualClient {
 	at, none := wire.Source{Address: address, HasAddress: true}, wire.Source{}
 	o := engine.AttachOptions{Name: "hand", Role: role, SenderMode: engine.SenderMixed, Source: &at, Target: &wire.Target{}}
 	if role == engine.RoleSender {
 		o.Source, o.Target = &none, &wire.Target{Address: address, HasAddress: true}
 	}
-	h := &hand{t: t, options: o, lax: true, changed: make(chan struct{})}
+	h := &manualClient{t: t, options: o, lax: true, changed: make(chan struct{})}
 	h.auto = func(a *arrival) {
 		if a.incoming != nil {
 			a.incoming.SettleAs(wire.Accepted)
@@ -119,7 +119,7 @@ func FuzzServe(f *testing.F) {
 		m := newInMemory(t)
 		out, in := m.witness(t)
 		in.credit(1000)
-		m.hear(said, int(step))
+		m.feed(said, int(step))
 		if got := out.outcome(out.put(witnessed, false)); got != "accepted" && got != "modified failed" { // others may have answered for their copies
 			t.Errorf("the witness's message was %s", got)
 		}
@@ -139,8 +139,8 @@ func FuzzServe(f *testing.F) {
 	})
 }
 
-// hear has a client say something, step bytes at a time, and hang up.
-func (m *inMemory) hear(said []byte, step int) {
+// feed has a client say something, step bytes at a time, and hang up.
+func (m *inMemory) feed(said []byte, step int) {
 	c := m.dial()
 	var reader sync.WaitGroup
 	reader.Go(func() { io.Copy(io.Discard, c) })
@@ -157,7 +157,7 @@ func (m *inMemory) hear(said []byte, step int) {
 	reader.Wait()
 }
 
-func (m *inMemory) leave(hands ...*hand) {
+func (m *inMemory) leave(hands ...*manualClient) {
 	for _, h := range hands {
 		h.close()
 	}

@@ -119,7 +119,7 @@ func (w *whim) catchUp() bool {
 		if code == wire.CodeClose || w.theirs[channel] == w.sessions[0] {
 			return code != wire.CodeClose
 		}
-		w.hear(channel, code, body)
+		w.handleFrame(channel, code, body)
 	}
 	if os.IsTimeout(err) {
 		w.router.t.Error("the node does not answer")

@@ -83,7 +83,7 @@ func (w *whim) say(channel uint16, p interface{ Append([]byte) []byte }, payload
 	w.out = wire.EndFrame(append(p.Append(out), payload...), start)
 }
 
-func (w *whim) hear(channel uint16, code byte, body []byte) {
+func (w *whim) handleFrame(channel uint16, code byte, body []byte) {
 	s := w.theirs[channel]
 	link := func(handle uint32) *whimLink {
 		if s.theirs[handle] == nil {

@@ -195,7 +195,7 @@ func TestASenderThatSettlesFirst(t *testing.T) {
 		b.message(i)
 		s.conn.Do(func() { x.out.Settle() })
 	}
-	for _, h := range []*hand{a, b} {
+	for _, h := range []*manualClient{a, b} {
 		h.until("all are settled", func() bool { return h.settled == 20 })
 	}
 }

@@ -21,7 +21,7 @@ func TestASpreadHopGivesAClientTheAddressWithTheFewestConnections(t *testing.T) 
 		r, a, b := startWithBrokers(t, brokerScript{}, forwarder.Options{}, "q --> $A ; mode=link")
 		c := startBroker(t, brokerScript{})
 		r.setHop(a.url, forwarder.Hop{Spread: true}, b.url, c.url)
-		var clients []*hand
+		var clients []*manualClient
 		for range 8 {
 			clients = append(clients, r.send("q"))
 		}

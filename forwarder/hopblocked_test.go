@@ -55,7 +55,7 @@ func (r *router) hopAt(b *broker) forwarder.HopState {
 	return forwarder.HopState{}
 }
 
-func (h *hand) wantAccepted(sent ...*dispatch) {
+func (h *manualClient) wantAccepted(sent ...*dispatch) {
 	h.t.Helper()
 	for i, x := range sent {
 		if got := h.outcome(x); got != "accepted" {
@@ -65,7 +65,7 @@ func (h *hand) wantAccepted(sent ...*dispatch) {
 }
 
 // wantAcceptedAtOnce also fails if simulated time passes before the outcomes come.
-func (h *hand) wantAcceptedAtOnce(sent ...*dispatch) {
+func (h *manualClient) wantAcceptedAtOnce(sent ...*dispatch) {
 	h.t.Helper()
 	began := time.Now()
 	if h.wantAccepted(sent...); time.Since(began) > 0 {
@@ -75,7 +75,7 @@ func (h *hand) wantAcceptedAtOnce(sent ...*dispatch) {
 
 // holdUp has a broker change its flow state, and returns when the router knows of that: it has then
 // passed on an outcome that the broker gave later.
-func (p *standbyPair) holdUp(s *hand, how func(*engine.Link)) {
+func (p *standbyPair) holdUp(s *manualClient, how func(*engine.Link)) {
 	p.first.do(func() { p.first.script.mute = true })
 	x := s.put(text("a", "before"), false)
 	p.until("the first broker has a message", func() bool { return len(p.first.bodies()) == 1 })

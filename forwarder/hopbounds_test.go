@@ -52,7 +52,7 @@ func TestOptionalCopiesForManyTargetsAreBounded(t *testing.T) {
 	for i := range 50 {
 		s.outcome(s.put(body(fmt.Sprint("q", i), 1), false))
 	}
-	r.counts("*", away, "matched 50 copied 50 delivered 0 released 0 dropped 30")
+	r.awaitCounts("*", away, "matched 50 copied 50 delivered 0 released 0 dropped 30")
 }
 
 func TestHostsThatSendersChooseAreBounded(t *testing.T) {

@@ -2,7 +2,7 @@ package forwarder
 
 import "testing"
 
-func TestANewLaneKnowsThatItsHopRefusesAll(t *testing.T) {
+func TestANewOutboundLinkKnowsThatItsHopRefusesAll(t *testing.T) {
 	p := &peer{}
 	shard := func(i uint16) *sendQueue {
 		return &sendQueue{peer: p, outboundLink: &outboundLink{queueKey: queueKey{anonymous: true, shard: i}}}

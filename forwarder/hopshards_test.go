@@ -19,7 +19,7 @@ func TestALargeMessageHoldsUpNoOtherSenderAlongAChain(t *testing.T) {
 		a, b := first.send(targets[0]), first.send(targets[1])
 		a.outcome(a.put(body("small", 10), false)) // the other has its plan, and is not to have its lane
 		x := a.begin(large("large", 3*mib), false, 2*mib)
-		to.has(mib)
+		to.awaitBytes(mib)
 		if got := b.outcome(b.put(body("small", 10), false)); got != "accepted" {
 			t.Errorf("targets %q: got %s", targets, got)
 		}
@@ -28,7 +28,7 @@ func TestALargeMessageHoldsUpNoOtherSenderAlongAChain(t *testing.T) {
 	}
 }
 
-func TestSendersThatFollowEachOtherTakeOneLane(t *testing.T) {
+func TestSendersThatFollowEachOtherTakeOneOutboundLink(t *testing.T) {
 	r := start(t, forwarder.Options{}, "* --> "+start(t, forwarder.Options{}, "* --> null").url)
 	for range 5 {
 		s := r.sender("")
@@ -40,8 +40,8 @@ func TestSendersThatFollowEachOtherTakeOneLane(t *testing.T) {
 	}
 }
 
-func TestTheLanesOfAHopHaveOneHardLimit(t *testing.T) {
-	if rerunSimulated(t, TestTheLanesOfAHopHaveOneHardLimit) {
+func TestTheOutboundLinksOfAHopHaveOneHardLimit(t *testing.T) {
+	if rerunSimulated(t, TestTheOutboundLinksOfAHopHaveOneHardLimit) {
 		return
 	}
 	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20}, "* --> null")
@@ -53,10 +53,10 @@ func TestTheLanesOfAHopHaveOneHardLimit(t *testing.T) {
 			s.outcome(s.put(body("A", 1), false))
 		}
 	}
-	r.counts("*", away, "matched 125 copied 125 delivered 0 released 0 dropped 101") // a lane that is empty takes one in any case
+	r.awaitCounts("*", away, "matched 125 copied 125 delivered 0 released 0 dropped 101") // a lane that is empty takes one in any case
 }
 
-func TestLeastBusyCountsAllLanesOfAHop(t *testing.T) {
+func TestLeastBusyCountsAllOutboundLinksOfAHop(t *testing.T) {
 	silent, quick, r := start(t, patient), start(t, patient, "A --> null"), start(t, patient)
 	to := silent.recv("A")
 	to.credit(10)
@@ -74,7 +74,7 @@ func TestLeastBusyCountsAllLanesOfAHop(t *testing.T) {
 	to.accept(held)
 }
 
-func TestNobodyInheritsALaneThatIsHeldUp(t *testing.T) {
+func TestNobodyInheritsAnOutboundLinkThatIsHeldUp(t *testing.T) {
 	last := start(t, forwarder.Options{LinkCredit: 1}, "B --> null")
 	r := start(t, patient, "* --> "+last.url)
 	silent, gone := last.recv("A"), r.send("")
@@ -136,7 +136,7 @@ func TestTheFirstMessageToANodeWaitsForNoTick(t *testing.T) {
 	s.wantAcceptedAtOnce(s.put(body("A", 1), false))
 }
 
-func TestSendersInDifferentLanesShareAPlan(t *testing.T) {
+func TestSendersInDifferentOutboundLinksShareAPlan(t *testing.T) {
 	r := start(t, forwarder.Options{}, "* --> "+start(t, forwarder.Options{}, "* --> null").url)
 	for range 5 {
 		r.verdict(r.sender(""), message("A", "x"))

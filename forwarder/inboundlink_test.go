@@ -151,8 +151,8 @@ func heapBytes() uint64 {
 	return m.HeapAlloc + m.StackInuse
 }
 
-func own(i int) string  { return fmt.Sprintf("a/b/%d", i) }
-func same(i int) string { return "news" }
+func ownAddress(i int) string  { return fmt.Sprintf("a/b/%d", i) }
+func sameAddress(i int) string { return "news" }
 
 // detach adds a detach.
 func (c *rawClient) detach(handle uint32) {
@@ -314,7 +314,7 @@ func TestManyLinksComeAndGo(t *testing.T) {
 	c := dialRaw(t, r)
 	var want []string
 	for i := range uint32(n) {
-		c.attach(i, fmt.Sprint("link-", i), own(int(i%(n/2))))
+		c.attach(i, fmt.Sprint("link-", i), ownAddress(int(i%(n/2))))
 		want = append(want, fmt.Sprint("attach link-", i))
 		if i%3 == 2 {
 			c.detach(i - 1)
@@ -349,9 +349,9 @@ func TestLinksComeAndGoUnderLoad(t *testing.T) {
 		running.Go(func() {
 			for round := range uint32(50) {
 				for i := range uint32(20) {
-					c.attach(i+1, fmt.Sprintf("r-%d-%d", k, i), own(int(i)))
+					c.attach(i+1, fmt.Sprintf("r-%d-%d", k, i), ownAddress(int(i)))
 				}
-				c.transfer(0, round, own(int(round%20)))
+				c.transfer(0, round, ownAddress(int(round%20)))
 				for i := range uint32(20) {
 					c.detach(i + 1)
 				}
@@ -396,7 +396,7 @@ func bytesPerIdleLink(t *testing.T) float64 {
 	c := dialRaw(t, r)
 	before := heapBytes()
 	for handle := range uint32(n) {
-		c.attach(handle, fmt.Sprint("link-", handle), own(int(handle)))
+		c.attach(handle, fmt.Sprint("link-", handle), ownAddress(int(handle)))
 		if handle%round == round-1 {
 			c.flush()
 			c.skip(round)
@@ -410,7 +410,7 @@ func BenchmarkAttach(b *testing.B) {
 	for _, x := range []struct {
 		name    string
 		address func(int) string
-	}{{"own-address", own}, {"one-address", same}} {
+	}{{"own-address", ownAddress}, {"one-address", sameAddress}} {
 		b.Run(x.name, func(b *testing.B) {
 			r := start(b, forwarder.Options{})
 			const most = 25_000

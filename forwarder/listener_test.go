@@ -49,7 +49,7 @@ func TestMembersAreExemptFromTheLimitsOfConnections(t *testing.T) {
 			}
 			defer second.Close()
 			c.introduce()
-			c.agree()
+			c.awaitAgreement()
 			if got := c[1].verdict(c[1].sender("orders"), message("", "x")); got != "Accepted" {
 				t.Errorf("a message for the full member: %s", got)
 			}

@@ -17,7 +17,7 @@ func TestRememberedMarksHideNoLoop(t *testing.T) {
 	b := startBroker(t, brokerScript{})
 	first := start(t, patient, "A --> "+b.url+"/q", "B --> "+b.url+"/q")
 	second := start(t, patient, "A --> "+b.url+"/q", "B --> "+b.url+"/q")
-	through := func(s *hand, m *wire.Message) *wire.Message {
+	through := func(s *manualClient, m *wire.Message) *wire.Message {
 		t.Helper()
 		s.mustSend(m, "accepted")
 		return b.last()

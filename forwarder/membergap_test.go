@@ -118,8 +118,8 @@ func (p *pair) restart(i int, isReplaced bool) {
 	}
 }
 
-// ending returns why the hand's link has ended, or "".
-func (h *hand) ending() (text string) {
+// ending returns why the client's link has ended, or "".
+func (h *manualClient) ending() (text string) {
 	h.conn.Do(func() {
 		if h.detached != nil {
 			text = fmt.Sprint(h.detached)
@@ -128,7 +128,7 @@ func (h *hand) ending() (text string) {
 	return text
 }
 
-func (h *hand) isToldOfGap() bool {
+func (h *manualClient) isToldOfGap() bool {
 	return strings.Contains(h.ending(), "amqp:connection:forced") && strings.Contains(h.ending(), "fingerpost:gap")
 }
 
@@ -139,7 +139,7 @@ func TestASilentMemberIsAHopThatIsDown(t *testing.T) {
 		subscriber, leaver := b.accepting("topic:t"), b.accepting("left")
 		b.recv("work", asQueue).accepts()
 		worker := a.recv("work", asQueue)
-		p.agree()
+		p.awaitAgreement()
 		p.network.isSplit.Store(true)
 		pass(8 * time.Second)
 		leaver.close()
@@ -158,7 +158,7 @@ func TestASilentMemberIsAHopThatIsDown(t *testing.T) {
 		if got := s.outcome(x); got != "accepted" || subscriber.arrived() != 1 {
 			t.Errorf("got %s, and %d messages", got, subscriber.arrived())
 		}
-		p.agree()
+		p.awaitAgreement()
 		if pass(time.Minute); subscriber.ending() != "" || !a.node.Members()[0].Connected {
 			t.Errorf("got %q, and %+v", subscriber.ending(), a.node.Members())
 		}
@@ -169,7 +169,7 @@ func TestACopyThatWaitsForAForgottenMemberIsNotAccepted(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		p := startPair(t, forwarder.Options{ForgetAfter: 10 * time.Second})
 		p.cluster[1].accepting("topic:t")
-		p.agree()
+		p.awaitAgreement()
 		p.network.isSplit.Store(true)
 		pass(8 * time.Second)
 		s := p.cluster[0].send("topic:t")
@@ -199,7 +199,7 @@ func TestAGapIsReportedIfAndOnlyIfAMemberMayHaveMadeOne(t *testing.T) {
 			p := startPair(t, forwarder.Options{ForgetAfter: c.forgetAfter})
 			b := p.cluster[1]
 			subscriber, worker, tap := b.accepting("topic:t"), b.recv("work", asQueue), b.recv("seen", withCapability("fingerpost:tap"))
-			p.agree()
+			p.awaitAgreement()
 			p.network.isSplit.Store(c.split > 0)
 			if pass(c.split); c.accepts {
 				p.cluster[0].send("").mustSend(body("topic:t", 1), "accepted")
@@ -213,7 +213,7 @@ func TestAGapIsReportedIfAndOnlyIfAMemberMayHaveMadeOne(t *testing.T) {
 			}
 
 			next := b.accepting("topic:t")
-			p.agree()
+			p.awaitAgreement()
 			p.restart(0, false)
 			if pass(15 * time.Second); next.ending() != "" {
 				t.Errorf("the gap was told again: %s", next.ending())
@@ -226,7 +226,7 @@ func TestAMemberThatIsRestoredWithItsNodeIDCountsAsReplaced(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		p := startPair(t, forwarder.Options{})
 		subscriber, old := p.cluster[1].accepting("topic:t"), p.cluster[0]
-		p.agree()
+		p.awaitAgreement()
 		p.network.isSplit.Store(true)
 		pass(45 * time.Second)
 		old.send("").mustSend(body("topic:t", 1), "accepted")
@@ -299,7 +299,7 @@ func TestAMemberThatShutsDownSendsItsClientsAway(t *testing.T) {
 		a, b := p.cluster[0], p.cluster[1]
 		idle, sender, busy := b.accepting("topic:idle"), b.send("q"), b.recv("topic:busy")
 		busy.credit(10)
-		p.agree()
+		p.awaitAgreement()
 		s := a.send("")
 		first := s.put(body("topic:busy", 1), false)
 		held := busy.message(0)
@@ -332,7 +332,7 @@ func TestTheStoredListOfGapsOpens(t *testing.T) {
 		runSimulated(t, stored, func(t *testing.T) {
 			p := startPair(t, forwarder.Options{})
 			subscriber := p.cluster[1].accepting("topic:t")
-			p.agree()
+			p.awaitAgreement()
 			if err := p.cluster[0].table.WriteValue("missed-members", []byte(stored)); err != nil {
 				t.Fatal(err)
 			}
@@ -348,7 +348,7 @@ func TestAMessageWaitsUntilItsGapIsOnDiskAndItsConnectionDoesNot(t *testing.T) {
 	p := startPair(t, patient)
 	a, s := p.cluster[0], p.cluster[0].send("")
 	p.cluster[1].accepting("topic:t")
-	p.agree()
+	p.awaitAgreement()
 	resume := a.node.StallGapRecord()
 	p.cluster[1].stop(time.Second)
 	a.until("b is forgotten", func() bool { return len(a.routesOf("member:")) == 0 })
@@ -365,7 +365,7 @@ func TestAFullDiskLosesNoGapAndStopsNoMessage(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		p := startPair(t, forwarder.Options{})
 		subscriber := p.cluster[1].accepting("topic:t")
-		p.agree()
+		p.awaitAgreement()
 		p.cluster[0].node.FillDisk(1)
 		p.network.isSplit.Store(true)
 		pass(45 * time.Second)
@@ -377,7 +377,7 @@ func TestAFullDiskLosesNoGapAndStopsNoMessage(t *testing.T) {
 		}
 
 		next := p.cluster[1].accepting("topic:t")
-		p.agree()
+		p.awaitAgreement()
 		p.cluster[0].node.FillDisk(1)
 		p.cluster[0].send("").mustSend(body("topic:t", 2), "accepted")
 		p.restart(0, false)
@@ -392,7 +392,7 @@ func TestAMemberThatCannotRecordAGapAcceptsNothing(t *testing.T) {
 		p := startPair(t, forwarder.Options{DeliveryTimeout: 5 * time.Second})
 		a := p.cluster[0]
 		own, s := a.accepting("topic:t"), a.send("")
-		p.agree()
+		p.awaitAgreement()
 		free := a.node.FillDisk(0)
 		s.mustSend(body("topic:t", 1), "accepted") // It makes no gap.
 		p.network.isSplit.Store(true)
@@ -449,7 +449,7 @@ func TestRemovingAMemberReportsTheGapsThatItCannot(t *testing.T) {
 		runSimulated(t, name, func(t *testing.T) {
 			p := startPair(t, forwarder.Options{})
 			stays, leaves := p.cluster[0].accepting("topic:t"), p.cluster[1].accepting("topic:t")
-			p.agree()
+			p.awaitAgreement()
 			before(p)
 			pass(time.Minute)
 			p.cluster[1].send("").mustSend(body("topic:t", 1), "accepted")

@@ -15,7 +15,7 @@ func TestAMessageWaitsForAMemberThatShutsDownOnlyUntilItsTimeout(t *testing.T) {
 			a.setDeadLetter(deadLetter)
 			dead, busy := a.accepting("DEAD"), b.recv("topic:busy")
 			busy.credit(10)
-			p.agree()
+			p.awaitAgreement()
 			s := a.send("")
 			s.put(body("topic:busy", 1), false)
 			held := busy.message(0)

@@ -14,7 +14,7 @@ func (p *pair) give(i int, list []forwarder.Member) {
 	}
 }
 
-func (h *hand) isToldOfRemoval() bool {
+func (h *manualClient) isToldOfRemoval() bool {
 	return strings.Contains(h.ending(), "amqp:connection:forced") && strings.Contains(h.ending(), "the member b is not on its cluster's list")
 }
 
@@ -30,7 +30,7 @@ func TestARemovedRouterAcceptsNothingAndSendsItsClientsAway(t *testing.T) {
 			p := startPair(t, forwarder.Options{ForgetAfter: -1})
 			b := p.cluster[1]
 			subscriber, worker, sender, operator := b.accepting("topic:t"), b.recv("work", asQueue), b.send(""), b.send("$management")
-			p.agree()
+			p.awaitAgreement()
 			if err := b.node.SetSources([]forwarder.Source{{Name: "in", URL: "amqp://" + p.cluster[0].hop + "/in", To: "work"}}); err != nil {
 				t.Fatal(err)
 			}
@@ -92,7 +92,7 @@ func TestAMessageWaitsWhileANewcomerIsUnlisted(t *testing.T) {
 func TestAMemberIsNotRemovedByARouterThatWas(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		p := startPair(t, forwarder.Options{})
-		p.agree()
+		p.awaitAgreement()
 		p.give(1, nil) // a has not heard of that.
 		pass(time.Minute)
 		if p.cluster[0].send("").mustSend(body("topic:t", 1), "accepted"); !p.cluster[0].node.Joined() {

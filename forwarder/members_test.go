@@ -71,8 +71,8 @@ func (r *router) routesOf(origin string) (all []string) {
 	return slices.Compact(all)
 }
 
-// agree waits until every member has routes to the receivers of the others, and to no more.
-func (c cluster) agree() {
+// awaitAgreement waits until every member has routes to the receivers of the others, and to no more.
+func (c cluster) awaitAgreement() {
 	for _, r := range c {
 		for i, other := range c {
 			if other != r {
@@ -95,7 +95,7 @@ func selecting(selector string) attachOption {
 }
 
 // accepts makes a receiver accept every message from now on.
-func (h *hand) accepts() *hand {
+func (h *manualClient) accepts() *manualClient {
 	h.conn.Do(func() {
 		h.auto = func(a *arrival) {
 			if a.incoming != nil {
@@ -107,7 +107,7 @@ func (h *hand) accepts() *hand {
 	return h
 }
 
-func (h *hand) mustSend(m *wire.Message, want string) {
+func (h *manualClient) mustSend(m *wire.Message, want string) {
 	h.t.Helper()
 	if got := h.outcome(h.put(m, false)); got != want {
 		h.t.Fatalf("got %s, want %s", got, want)
@@ -123,12 +123,12 @@ func withNumber(to string, n int) *wire.Message {
 func TestFanOutSendsOneCopyToEachMember(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, patient, "news --> route:other", "news --> null")
-	var all []*hand
+	var all []*manualClient
 	for _, r := range c {
 		all = append(all, r.accepting("news"), r.accepting("news"), r.accepting("other"),
 			r.recv("*", withCapability("fingerpost:pattern")).accepts(), r.recv("news", selecting("n >= 0")).accepts())
 	}
-	c.agree()
+	c.awaitAgreement()
 	s := c[0].send("")
 	for i := range 20 {
 		m := withNumber("news", i)
@@ -172,7 +172,7 @@ func TestAClusterDeliversAsOneRouterDoes(t *testing.T) {
 		for _, r := range append(cluster{alone}, c...) {
 			r.rows(routes...)
 		}
-		spread, together := map[string][]*hand{}, map[string][]*hand{}
+		spread, together := map[string][]*manualClient{}, map[string][]*manualClient{}
 		for i := range 3 + 2*int(seed) {
 			address, name := addresses[random.IntN(len(addresses))], fmt.Sprint(i)
 			var options []attachOption
@@ -188,8 +188,8 @@ func TestAClusterDeliversAsOneRouterDoes(t *testing.T) {
 			spread[name] = append(spread[name], c[random.IntN(3)].recv(address, options...).accepts())
 			together[name] = append(together[name], alone.recv(address, options...).accepts())
 		}
-		c.agree()
-		count := func(receivers map[string][]*hand) string {
+		c.awaitAgreement()
+		count := func(receivers map[string][]*manualClient) string {
 			got := map[string]int{}
 			for name, list := range receivers {
 				for _, h := range list {
@@ -198,7 +198,7 @@ func TestAClusterDeliversAsOneRouterDoes(t *testing.T) {
 			}
 			return fmt.Sprint(got)
 		}
-		senders, model := []*hand{c[0].send(""), c[1].send(""), c[2].send("")}, alone.send("")
+		senders, model := []*manualClient{c[0].send(""), c[1].send(""), c[2].send("")}, alone.send("")
 		for _, to := range addresses {
 			for n := range 4 {
 				senders[random.IntN(3)].mustSend(withNumber(to, n), model.outcome(model.put(withNumber(to, n), false)))
@@ -213,7 +213,7 @@ func TestLocalConsumersArePreferredWhileTheyHaveCredit(t *testing.T) {
 	c := startCluster(t, 3, patient)
 	near, far1, far2 := c[0].recv("jobs", asQueue).accepts(), c[1].recv("jobs", asQueue).accepts(), c[2].recv("jobs", asQueue).accepts()
 	near.credit(5)
-	c.agree()
+	c.awaitAgreement()
 	c[0].until("the credit has arrived", func() bool {
 		return slices.ContainsFunc(c[0].node.Links(), func(l forwarder.Link) bool { return l.Address == "jobs" && l.Credit == 5 })
 	})
@@ -233,10 +233,10 @@ func TestLocalConsumersArePreferredWhileTheyHaveCredit(t *testing.T) {
 }
 
 func TestWorkThatAMemberCannotDeliverGoesToAnother(t *testing.T) {
-	for name, fail := range map[string]func(*hand){
-		"the consumer leaves":        (*hand).close,
-		"the consumer has no credit": func(*hand) {},
-		"the consumer releases it": func(h *hand) {
+	for name, fail := range map[string]func(*manualClient){
+		"the consumer leaves":        (*manualClient).close,
+		"the consumer has no credit": func(*manualClient) {},
+		"the consumer releases it": func(h *manualClient) {
 			h.conn.Do(func() { h.auto = func(a *arrival) { a.incoming.Settle(isReleased) } })
 			h.credit(1000)
 		},
@@ -244,7 +244,7 @@ func TestWorkThatAMemberCannotDeliverGoesToAnother(t *testing.T) {
 		runSimulated(t, name, func(t *testing.T) {
 			c := startCluster(t, 3, patient)
 			first, second, copies := c[1].recv("jobs", asQueue), c[2].recv("jobs", asQueue), c[1].accepting("jobs")
-			c.agree()
+			c.awaitAgreement()
 			s := c[0].send("jobs")
 			for i := range 8 {
 				s.put(withNumber("", i), false)
@@ -275,7 +275,7 @@ func TestOutcomesCrossMembers(t *testing.T) {
 	c[1].recv("stuck")
 	tap := c[1].recv("watched", withCapability("fingerpost:tap")).accepts()
 	released := c[1].answering("released", isReleased)
-	c.agree()
+	c.awaitAgreement()
 	s := c[0].send("")
 	for to, want := range map[string]string{"rejected": "rejected x:no", "modified": "modified failed", "brief": "released", "once": "released", "watched": "rejected amqp:not-found"} {
 		s.mustSend(text(to, to), want)
@@ -285,7 +285,7 @@ func TestOutcomesCrossMembers(t *testing.T) {
 	}
 
 	dead := c[1].accepting("dead")
-	c.agree()
+	c.awaitAgreement()
 	s.mustSend(text("rejected", "x"), "accepted")
 	s.mustSend(text("brief", "x"), "accepted")
 	if got := dead.arrived(); got != 2 {
@@ -297,7 +297,7 @@ func TestAMessageWaitsForTheNextReceiverAtAnyMember(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, patient)
 	first := c[1].recv("q")
-	c.agree()
+	c.awaitAgreement()
 	s := c[0].send("q")
 	x := s.put(body("", 1), false)
 	c[1].until("it waits", func() bool { return c[1].waiting() == 1 })
@@ -315,7 +315,7 @@ func TestAStuckReceiverAtAMemberHoldsUpNoOtherAddress(t *testing.T) {
 	c := startCluster(t, 2, forwarder.Options{DeliveryTimeout: time.Minute, LinkCredit: 20})
 	c[1].recv("stuck")
 	c[1].accepting("free")
-	c.agree()
+	c.awaitAgreement()
 	mixed := c[0].send("")
 	mixed.mustSend(body("free", 1), "accepted")
 	for range 40 {
@@ -348,10 +348,10 @@ func TestLargeAndOpaqueMessagesCrossMembers(t *testing.T) {
 	opaque := c[1].accepting("opaque")
 	opaque.conn.Do(func() { opaque.lax = true })
 	c[1].accepting("small")
-	c.agree()
+	c.awaitAgreement()
 	s, m := c[0].send(""), large("big", 3*mib)
 	x := s.begin(m, false, 2*mib)
-	one.has(mib)
+	one.awaitBytes(mib)
 	c[0].send("").mustSend(body("small", 1), "accepted")
 	x.rest()
 	if got := s.outcome(x.dispatch); got != "accepted" || sum(&one.message(0).message) != sum(m) || sum(&two.message(0).message) != sum(m) {
@@ -375,7 +375,7 @@ func TestRepliesCrossMembers(t *testing.T) {
 	for _, how := range []string{"", "target"} {
 		c := startCluster(t, 3, patient)
 		service(c[1], how)
-		c.agree()
+		c.awaitAgreement()
 		edge := start(t, patient, "NAME --> "+c[2].url)
 		for i, r := range []*router{c[0], c[1], c[2], edge} {
 			newRequester(r).ask(fmt.Sprint(i))
@@ -388,7 +388,7 @@ func TestTheSharedTableRoutesAReplyOnce(t *testing.T) {
 	c := startCluster(t, 2, patient, "$reply/* --> route:audit")
 	audit := c[0].accepting("audit")
 	replies := c[0].recv("", func(o *engine.AttachOptions) { o.Source = &wire.Source{Dynamic: true} }).accepts()
-	c.agree()
+	c.awaitAgreement()
 	c[1].send("").mustSend(body(replies.source.Address, 1), "accepted")
 	if replies.arrived() != 1 || audit.arrived() != 1 {
 		t.Errorf("the requester got %d copies, and the route's receiver %d", replies.arrived(), audit.arrived())
@@ -400,7 +400,7 @@ func TestReceiversAreForgottenWithTheirMember(t *testing.T) {
 	c := startCluster(t, 3, patient)
 	held := c[1].recv("q")
 	c[2].recv("r")
-	c.agree()
+	c.awaitAgreement()
 	held.credit(1)
 	s := c[0].send("")
 	x := s.put(body("q", 1), false)
@@ -441,7 +441,7 @@ func TestANewMemberKnowsTheReceiversBeforeItTakesMessages(t *testing.T) {
 	if got := s.outcome(s.put(body("last", 1), false)); (got != "accepted" || last.arrived() != 1) && time.Since(began) < time.Second { // The wait has a bound.
 		t.Errorf("got %s", got)
 	}
-	c.agree()
+	c.awaitAgreement()
 }
 
 func TestSendersAreAuthorisedWhereTheyEnter(t *testing.T) {
@@ -459,7 +459,7 @@ func TestSendersAreAuthorisedWhereTheyEnter(t *testing.T) {
 	c.introduce()
 	c[1].accepting("open")
 	c[1].accepting("closed")
-	c.agree()
+	c.awaitAgreement()
 	c[1].node.SetAccess(accessOf(t, users.User{Name: "bob"})) // Members need no user.
 	c[0].url = "amqp://" + c[0].hop
 	s := mustSender(t, sessionOf(t, c[0].loginAs("alice")), "")
@@ -474,7 +474,7 @@ func TestOnlyAMemberIsTreatedAsOne(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 2, patient)
 	private := c[0].accepting("private")
-	c.agree()
+	c.awaitAgreement()
 
 	m := body("nowhere", 1)
 	m.DeliveryAnnotations = wire.Map{{Key: wire.Symbol("x-opt-fingerpost-receivers"), Value: []byte{0, 1, 0, 1, 0}}}
@@ -500,7 +500,7 @@ func TestAReplacedMemberLosesBothConnections(t *testing.T) {
 	c := startCluster(t, 2, patient)
 	c[0].recv("at-a")
 	c[1].recv("at-b")
-	c.agree()
+	c.awaitAgreement()
 	list := c.list()
 	list[1].Key = publicKeyOf("its replacement")
 	if err := c[0].node.SetMembers("a", keyOf("a"), list); err != nil {
@@ -522,7 +522,7 @@ func TestAMemberTakesItsRepliesFromWhoeverClaimedThem(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.agree()
+	c.awaitAgreement()
 	newRequester(c[0]).ask("1")
 }
 

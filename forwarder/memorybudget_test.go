@@ -19,8 +19,8 @@ func (r *router) occupy(sixteenths int64) (free func()) {
 	return func() { account.Add(-bytes) }
 }
 
-// passes checks that a small message of a new client gets through.
-func (r *router) passes() {
+// wantMessagePasses checks that a small message of a new client gets through.
+func (r *router) wantMessagePasses() {
 	r.t.Helper()
 	if s := r.send("free"); s.outcome(s.put(body("", 100), false)) != "accepted" {
 		r.t.Error("another client is not served")
@@ -41,7 +41,7 @@ func TestManySendersStayWithinTheBudget(t *testing.T) {
 				r.floodBy(s, body("A", 250_000), false, each)
 			}
 			r.until("the budget is short", func() bool { return r.node.Budget().Used() > limit/3 })
-			r.passes()
+			r.wantMessagePasses()
 			if used := r.node.Budget().Used(); used > limit*5/4 {
 				t.Errorf("%d bytes are used of %d", used, limit)
 			}
@@ -64,7 +64,7 @@ func TestAPausedSessionGoesOnWhenOthersFreeMemory(t *testing.T) {
 	free := r.occupy(12)
 	s.put(body("A", 60_000), false) // more than the smallest share
 	r.until("its window is closed", func() bool { return s.try(body("free", 1), true) == nil && s.credits() > 0 })
-	r.passes()
+	r.wantMessagePasses()
 	free()
 	if got := s.outcome(s.put(body("free", 1), false)); got != "accepted" {
 		t.Errorf("got %s", got)
@@ -120,7 +120,7 @@ func TestPreSettledMessagesWaitForAPausedReceiverBeyondTheHardLimit(t *testing.T
 		return
 	}
 	r := start(t, forwarder.Options{SoftQueue: 10, HardQueue: 20, DeliveryTimeout: time.Hour})
-	var senders []*hand
+	var senders []*manualClient
 	to := r.recv("A", func(o *engine.AttachOptions) { o.SenderMode = engine.SenderSettled })
 	for range 5 {
 		senders = append(senders, r.send(""))

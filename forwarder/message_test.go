@@ -75,7 +75,7 @@ func TestAPeerThatIsNoNodeGetsAnotherFormatAsItIs(t *testing.T) {
 }
 
 // putBytes sends a message of any format, when there is credit.
-func (h *hand) putBytes(payload []byte, format uint32) (x *dispatch) {
+func (h *manualClient) putBytes(payload []byte, format uint32) (x *dispatch) {
 	h.t.Helper()
 	h.until("credit", func() bool { return h.link.Credit() > 0 })
 	if x = h.tryBytes(payload, format, false); x == nil {
@@ -86,7 +86,7 @@ func (h *hand) putBytes(payload []byte, format uint32) (x *dispatch) {
 
 // quietPeer is a peer that is no node: it takes what it is sent.
 type quietPeer struct {
-	*hand
+	*manualClient
 	address string
 	came    chan string
 }
@@ -103,7 +103,7 @@ func (p *quietPeer) Detached(*engine.Link, error) {}
 
 func listenAsPeer(t *testing.T) *quietPeer {
 	t.Helper()
-	p := &quietPeer{hand: &hand{t: t, changed: make(chan struct{})}, came: make(chan string, 10)}
+	p := &quietPeer{manualClient: &manualClient{t: t, changed: make(chan struct{})}, came: make(chan string, 10)}
 	ln, err := amqp.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

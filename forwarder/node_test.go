@@ -221,7 +221,7 @@ func TestATopicWithoutASubscriberIsTallied(t *testing.T) {
 }
 
 // A row that is optional is no route, also where it leads nowhere: to null, or to a topic without a subscriber.
-func TestOptionalRowsThatLeadNowhereAreNoRoute(t *testing.T) {
+func TestOptionalRoutesThatLeadNowhereAreNoRoute(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	anyTap := append(pick(routetable.PickAny), optional...)
 	r.rows(row{"COLOSSUS", "topic:T", optional}, row{"HAL9000", "null", optional}, row{"SKYNET", "null", anyTap}, row{"MULTIVAC", "route:HAL9000", nil},
@@ -247,7 +247,7 @@ func tallied(r *router) (all []string) {
 }
 
 // A row may lead to a receiver that is not attached: that is what the sender and the tally are told, whether or not a tap takes a copy.
-func TestARowToALinkThatNobodyReads(t *testing.T) {
+func TestARouteToALinkThatNobodyReads(t *testing.T) {
 	r := start(t, forwarder.Options{}, "COLOSSUS --> link:backup", "HAL9000 --> link:77", "SKYNET --> route:NOBODY")
 	r.rows(row{"HAL9000", "route:TAP", optional}, row{"SKYNET", "route:TAP", optional})
 	tap := r.receiver("TAP", nil)
@@ -325,7 +325,7 @@ func TestWhatASenderIsTold(t *testing.T) {
 	}
 }
 
-func TestATargetedLinkWaitsForARow(t *testing.T) {
+func TestATargetedLinkWaitsForARoute(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	s := r.sender("LATER")
 	sent := make(chan error, 1)
@@ -517,7 +517,7 @@ func TestIdleHopsGo(t *testing.T) {
 		}
 		r.until("no hop is left", func() bool { return r.node.Peers() == 0 && r.node.SendQueues() == 0 })
 	}
-	r.counts("A", "amqp://127.0.0.1:1", "matched 3 copied 3 delivered 0 released 0 dropped 3")
+	r.awaitCounts("A", "amqp://127.0.0.1:1", "matched 3 copied 3 delivered 0 released 0 dropped 3")
 }
 
 // until waits for what comes to be true by itself.
@@ -588,8 +588,8 @@ func TestLinksWaitThroughManyEdits(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	r.counts("LATER-7", "null", "matched 1 copied 0 delivered 1 released 0 dropped 0")
-	r.counts("LATER-*", "null", "matched 99 copied 0 delivered 99 released 0 dropped 0")
+	r.awaitCounts("LATER-7", "null", "matched 1 copied 0 delivered 1 released 0 dropped 0")
+	r.awaitCounts("LATER-*", "null", "matched 99 copied 0 delivered 99 released 0 dropped 0")
 }
 
 // A receiver that says that its address is a pattern gets what fits it, as by a row that an operator wrote; its row goes with it.

@@ -76,7 +76,7 @@ func (b *broker) wantBodies(want ...string) {
 	}
 }
 
-func (h *hand) answerWith(s *wire.State) {
+func (h *manualClient) answerWith(s *wire.State) {
 	h.conn.Do(func() { h.auto = func(a *arrival) { a.incoming.Settle(s) } })
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // While the table changes 2 000 times a second, messages whose rows do not change are not planned again, and arrive in order.
-func TestEditsOfOtherRowsCostMessagesNothing(t *testing.T) {
+func TestEditsOfOtherRoutesCostMessagesNothing(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	got := r.taker("H", nil)
 	r.rows(row{"A", "route:H", nil})
@@ -58,5 +58,5 @@ func TestEditsOfOtherRowsCostMessagesNothing(t *testing.T) {
 	if got.Load() != n+1 {
 		t.Errorf("%d arrived", got.Load())
 	}
-	r.counts("A", "route:H", fmt.Sprintf("matched %d copied 0 delivered 0 released 0 dropped 0", n+1))
+	r.awaitCounts("A", "route:H", fmt.Sprintf("matched %d copied 0 delivered 0 released 0 dropped 0", n+1))
 }

@@ -57,7 +57,7 @@ func (j *judge) changedSince(s *routetable.Snapshot, generation uint64, name str
 }
 
 // A plan is made anew when a row changes that one of its names leads to, and only then.
-func TestAPlanIsKeptUntilItsRowsChange(t *testing.T) {
+func TestAPlanIsKeptUntilItsRoutesChange(t *testing.T) {
 	edit := func(pattern, address string, cols ...routetable.Column) func(*router) {
 		return func(r *router) { r.rows(row{pattern, address, cols}) }
 	}

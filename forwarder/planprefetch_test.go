@@ -70,7 +70,7 @@ func TestGatheredMessagesFollowTheirOwnPredicates(t *testing.T) {
 	route := func(customer int, to string) {
 		r.rows(row{"orders", fmt.Sprintf("route:%s/%d", to, customer), []routetable.Column{routetable.WithSelector(fmt.Sprint("customer = ", customer))}})
 	}
-	receivers, want := map[string]*hand{}, map[string][]int64{}
+	receivers, want := map[string]*manualClient{}, map[string][]int64{}
 	for _, name := range []string{"even", "odd", "other"} {
 		receivers[name] = r.accepting(name)
 		r.rows(row{name + "/*", "route:" + name, nil})

@@ -26,7 +26,7 @@ func failsOnBad(how failure) brokerScript {
 }
 
 // putAll sends messages without waiting for outcomes: "good N", and "bad N" at the given places.
-func (h *hand) putAll(n int, bad ...int) (sent []*dispatch) {
+func (h *manualClient) putAll(n int, bad ...int) (sent []*dispatch) {
 	for i := range n {
 		kind := "good"
 		if slices.Contains(bad, i) {

@@ -25,8 +25,8 @@ func (r *router) occupyTable() (finish func()) {
 	return func() { close(over) }
 }
 
-// attachAnother asks for a further receiver on the hand's connection, and does not wait for the answer.
-func (h *hand) attachAnother(address string) {
+// attachAnother asks for a further receiver on the client's connection, and does not wait for the answer.
+func (h *manualClient) attachAnother(address string) {
 	h.conn.Do(func() {
 		h.up = false
 		h.link.Session().Attach(engine.AttachOptions{

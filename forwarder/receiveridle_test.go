@@ -98,8 +98,8 @@ func TestASenderThatGivesItsCreditBackGetsMore(t *testing.T) {
 	}
 }
 
-func TestAMessageExpiresBehindOneThatWaitsForARow(t *testing.T) {
-	if rerunSimulated(t, TestAMessageExpiresBehindOneThatWaitsForARow) {
+func TestAMessageExpiresBehindOneThatWaitsForARoute(t *testing.T) {
+	if rerunSimulated(t, TestAMessageExpiresBehindOneThatWaitsForARoute) {
 		return
 	}
 	r := start(t, forwarder.Options{DeliveryTimeout: time.Hour})

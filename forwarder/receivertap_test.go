@@ -93,7 +93,7 @@ func TestAnOptionalRouteToAHopOfAGroupChangesNoOutcome(t *testing.T) {
 		runSimulated(t, c.name, func(t *testing.T) {
 			r := start(t, forwarder.Options{DeadLetter: "DLQ"})
 			main, standby := r.recv("main"), r.recv("standby")
-			hands := map[string]*hand{"main": main, "standby": standby, "reserve": r.answering("reserve", isAccepted), "DLQ": r.answering("DLQ", isAccepted)}
+			hands := map[string]*manualClient{"main": main, "standby": standby, "reserve": r.answering("reserve", isAccepted), "DLQ": r.answering("DLQ", isAccepted)}
 			standby.auto = func(a *arrival) { a.incoming.Settle(c.standby) }
 			main.credit(1)
 			r.mergeLines("A --> "+r.link("main")+" ; pick=any", "A --> "+r.link("standby")+" ; pick=any ; order=1",

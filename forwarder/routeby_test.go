@@ -10,7 +10,7 @@ import (
 )
 
 // sendAsRouter attaches a sender whose connection says that it is a router.
-func (r *router) sendAsRouter(target string) *hand {
+func (r *router) sendAsRouter(target string) *manualClient {
 	o := engine.AttachOptions{Role: engine.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: target, HasAddress: target != ""}}
 	return r.connect(o, engine.Config{Properties: wire.Map{{Key: wire.Symbol("fingerpost-node-id"), Value: "0123456789abcdef"}}})
 }
@@ -23,10 +23,10 @@ func givenName(name, to string) *wire.Message {
 }
 
 // accepting attaches a receiver that accepts every message.
-func (r *router) accepting(address string) *hand { return r.answering(address, isAccepted) }
+func (r *router) accepting(address string) *manualClient { return r.answering(address, isAccepted) }
 
 // answering attaches a receiver that gives every message one outcome.
-func (r *router) answering(address string, s *wire.State) *hand {
+func (r *router) answering(address string, s *wire.State) *manualClient {
 	h := r.recv(address)
 	h.conn.Do(func() {
 		h.auto = func(a *arrival) {
@@ -79,7 +79,7 @@ func TestAClientCannotGiveAName(t *testing.T) {
 	near, far := first.accepting("OWN"), next.accepting("OWN")
 	s := first.send("")
 	s.outcome(s.put(givenName("NAME", "OWN"), false))
-	for _, h := range []*hand{near, far} {
+	for _, h := range []*manualClient{near, far} {
 		if got := h.message(0).message.DeliveryAnnotations; len(got) != 0 {
 			t.Errorf("got %v", got)
 		}

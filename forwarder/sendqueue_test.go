@@ -21,7 +21,7 @@ func TestPriorityOvertakesOtherLinks(t *testing.T) {
 	} {
 		t.Run(c.sent, func(t *testing.T) {
 			r := start(t, forwarder.Options{})
-			to, links := r.recv("q"), map[byte]*hand{}
+			to, links := r.recv("q"), map[byte]*manualClient{}
 			for i, name := range strings.Fields(c.sent) {
 				m := &wire.Message{Data: [][]byte{[]byte(name)}}
 				if p, err := strconv.Atoi(name[1:]); err == nil {

@@ -41,7 +41,7 @@ func TestTheOutcomeOfSeveralCopies(t *testing.T) {
 			t.Parallel()
 			r := start(t, forwarder.Options{})
 			all := append(slices.Clone(c.answers), c.taps...)
-			var hands []*hand
+			var hands []*manualClient
 			for i := range all {
 				name := fmt.Sprintf("H%d", i)
 				h := r.recv(name)
@@ -158,11 +158,11 @@ func TestReleasedCopiesAreTriedAgain(t *testing.T) {
 }
 
 // In an any or first group, what a receiver released goes to the next row, and back to the sender when no row is left.
-func TestReleasedCopiesGoToTheNextRow(t *testing.T) {
+func TestReleasedCopiesGoToTheNextRoute(t *testing.T) {
 	for _, p := range []routetable.Pick{routetable.PickAny, routetable.PickFirst} {
 		t.Run(p.String(), func(t *testing.T) {
 			r := start(t, forwarder.Options{})
-			var seen []*hand
+			var seen []*manualClient
 			for i := range 3 {
 				name := fmt.Sprintf("H%d", i)
 				h := r.recv(name)
@@ -203,7 +203,7 @@ func TestACopyOfTwoGroupsMovesOnlyToAHopOfBoth(t *testing.T) {
 }
 
 // The next row may be a name: the copy goes to what it leads to, to all of it, and the sender hears of all.
-func TestACopyGoesOnToANameAsTheNextRow(t *testing.T) {
+func TestACopyGoesOnToANameAsTheNextRoute(t *testing.T) {
 	for _, p := range []routetable.Pick{routetable.PickAny, routetable.PickFirst} {
 		for _, c := range []struct {
 			name, first string
@@ -221,14 +221,14 @@ func TestACopyGoesOnToANameAsTheNextRow(t *testing.T) {
 					first = r.link("H")
 				}
 				b, c1, c2 := r.recv("B"), r.recv("C"), r.recv("C")
-				for _, h := range []*hand{b, c1, c2} {
+				for _, h := range []*manualClient{b, c1, c2} {
 					h.credit(10)
 				}
 				r.rows(row{"A", first, pick(p)}, row{"A", "route:BOTH", pick(p)}, row{"BOTH", "route:B", nil}, row{"BOTH", "route:C", nil})
 				s := r.send("")
 				x := s.put(body("A", 1), c.settled)
 				if c.settled {
-					for _, h := range []*hand{b, c1, c2} {
+					for _, h := range []*manualClient{b, c1, c2} {
 						h.message(0)
 					}
 				} else {
@@ -240,7 +240,7 @@ func TestACopyGoesOnToANameAsTheNextRow(t *testing.T) {
 						t.Errorf("two have it, and one released it: got %s", got)
 					}
 				}
-				for i, h := range []*hand{b, c1, c2} {
+				for i, h := range []*manualClient{b, c1, c2} {
 					if h.arrived() != 1 {
 						t.Errorf("receiver %d had it %d times", i, h.arrived())
 					}
@@ -437,7 +437,7 @@ func TestModeSecond(t *testing.T) {
 	}
 	h.until("all are settled", func() bool { return h.settled == 100 })
 	for _, x := range []struct {
-		h    *hand
+		h    *manualClient
 		mode uint8
 	}{{h, engine.ReceiverSecond}, {s, engine.ReceiverSecond}} {
 		if got := x.h.link.ReceiverMode(); got != x.mode {

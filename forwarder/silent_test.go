@@ -48,7 +48,7 @@ var firstOfTwo = []string{"q --> $A/q ; pick=first", "q --> $B/q ; pick=first"}
 var firstOfTwoNames = []string{"q --> route:a ; pick=first", "q --> route:b ; pick=first", "a --> $A/q", "b --> $B/q"}
 
 // putFor sends a message each second, and returns those that had credit.
-func (h *hand) putFor(d time.Duration, settled bool) (sent []*dispatch) {
+func (h *manualClient) putFor(d time.Duration, settled bool) (sent []*dispatch) {
 	for i := range int(d / time.Second) {
 		if x := h.try(text("q", fmt.Sprint(i)), settled); x != nil {
 			sent = append(sent, x)
@@ -234,7 +234,7 @@ func TestPassedClientsLeaveASilentBrokerOnlyForAReplacement(t *testing.T) {
 		for _, o := range []outage{powerLoss, freeze} {
 			runSimulated(t, name+", "+o.name, func(t *testing.T) {
 				r, a, b := startWithBrokers(t, brokerScript{}, forwarder.Options{}, "q --> $A ; mode=link ; pick=first")
-				var clients []*hand
+				var clients []*manualClient
 				for range 50 { // Only some of so many ask for heartbeats.
 					clients = append(clients, r.send("q"))
 				}

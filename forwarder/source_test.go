@@ -483,7 +483,7 @@ func TestAPausedSourceResumesWhenADeadLetterTakesItsMessage(t *testing.T) {
 	for _, last := range []string{"the setting", "its receiver"} {
 		b, r := startQueueBroker(t, text("", "bad")), start(t, patient)
 		r.answering("NAME", isRejected)
-		var dead *hand
+		var dead *manualClient
 		steps := []func(){func() { dead = r.accepting("DEAD") }, func() { r.setDeadLetter("DEAD") }}
 		if last == "its receiver" {
 			slices.Reverse(steps)

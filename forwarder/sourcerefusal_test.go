@@ -19,7 +19,7 @@ func rejection(condition wire.Symbol, info ...wire.KV) *wire.State {
 var isUndeliverable = &wire.State{Kind: wire.Modified, UndeliverableHere: true}
 
 // withDeadLetter has the router's dead letters go to a receiver.
-func (r *router) withDeadLetter() *hand {
+func (r *router) withDeadLetter() *manualClient {
 	r.setDeadLetter("DEAD")
 	return r.accepting("DEAD")
 }

@@ -19,7 +19,7 @@ func withKey(m *wire.Message, k int32) *wire.Message {
 
 // subscribe attaches a receiver of copies to NAME, with a selector and without credit, and waits for
 // its route.
-func (r *router) subscribe(selector string) *hand {
+func (r *router) subscribe(selector string) *manualClient {
 	before := r.table.Snapshot().Generation()
 	h := r.recv("NAME", selecting(selector))
 	r.until("the receiver has a route", func() bool { return r.table.Snapshot().Generation() != before })

@@ -21,7 +21,7 @@ func (b *queueBroker) wantUnsettled(after time.Duration, least, most int) {
 
 // work has a receiver take some messages one at a time, and returns the most that the broker had
 // unsettled meanwhile.
-func (h *hand) work(b *queueBroker, messages int, each time.Duration) (most int) {
+func (h *manualClient) work(b *queueBroker, messages int, each time.Duration) (most int) {
 	for first := h.arrived(); h.arrived() < first+messages; {
 		next := h.arrived()
 		h.credit(1)
@@ -176,7 +176,7 @@ func TestMessagesThatWaitDoNotStopOthers(t *testing.T) {
 func TestWorkersOfDifferentAddressesWorkTogether(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		b, r := startQueueBroker(t), start(t, patient)
-		var workers []*hand
+		var workers []*manualClient
 		for i := range 20 {
 			workers = append(workers, r.recv(fmt.Sprint("W", i)))
 		}
@@ -379,7 +379,7 @@ func TestANewConsumerGetsWhatWaitsForABusyOne(t *testing.T) {
 	} {
 		runSimulated(t, name, func(t *testing.T) {
 			b, r := startQueueBroker(t, numberedTexts("eu/x", 50)...), start(t, patient)
-			consumer := func() *hand { return r.recv(c.address, asQueue, withCapability("fingerpost:pattern")) }
+			consumer := func() *manualClient { return r.recv(c.address, asQueue, withCapability("fingerpost:pattern")) }
 			consumer().credit(1)
 			r.pull(forwarder.Source{URL: b.url, To: c.to})
 			pass(time.Second)

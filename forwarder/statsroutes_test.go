@@ -35,8 +35,8 @@ func (r *router) link(name string) string {
 	return ""
 }
 
-// counts waits until the counters of a row are as they should be: the sender may have its answer before they are added.
-func (r *router) counts(pattern, address, want string) {
+// awaitCounts waits until the counters of a row are as they should be: the sender may have its answer before they are added.
+func (r *router) awaitCounts(pattern, address, want string) {
 	r.t.Helper()
 	row := r.find(pattern, address)
 	got := ""
@@ -50,7 +50,7 @@ func (r *router) counts(pattern, address, want string) {
 	r.t.Errorf("%s --> %s: got %s, want %s", pattern, address, got, want)
 }
 
-func TestRowCounters(t *testing.T) {
+func TestRouteCounters(t *testing.T) {
 	type count struct{ pattern, address, want string }
 	for _, c := range []struct {
 		name    string
@@ -154,7 +154,7 @@ func TestRowCounters(t *testing.T) {
 			}
 			for _, w := range c.want {
 				address := at(w.address)
-				r.counts(w.pattern, address, w.want)
+				r.awaitCounts(w.pattern, address, w.want)
 				used := r.node.RowCounters(r.find(w.pattern, address)).LastUsed
 				if matched := w.want[:len("matched 0")] != "matched 0"; matched != used.After(before) {
 					t.Errorf("%s --> %s: %s, and last used %v", w.pattern, address, w.want, used)
@@ -165,18 +165,18 @@ func TestRowCounters(t *testing.T) {
 }
 
 // The counters of a row go with it: one that comes again starts at zero. What a plan that is still in use counts for it is nobody's.
-func TestCountersGoWithTheRow(t *testing.T) {
+func TestCountersGoWithTheRoute(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	s := r.sender("")
 	for range 3 {
 		r.rows(row{"A", "null", nil})
-		r.counts("A", "null", "matched 0 copied 0 delivered 0 released 0 dropped 0")
+		r.awaitCounts("A", "null", "matched 0 copied 0 delivered 0 released 0 dropped 0")
 		for range 5 {
 			if err := s.Send(within(t), message("A", "x"), nil); err != nil {
 				t.Fatal(err)
 			}
 		}
-		r.counts("A", "null", "matched 5 copied 0 delivered 5 released 0 dropped 0")
+		r.awaitCounts("A", "null", "matched 5 copied 0 delivered 5 released 0 dropped 0")
 		if _, err := r.table.Delete("A", "null"); err != nil {
 			t.Fatal(err)
 		}
@@ -191,5 +191,5 @@ func TestCountersGoWithTheRow(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Send(within(t), message("A", "x"), nil)
-	r.counts("A", "null", "matched 2 copied 0 delivered 2 released 0 dropped 0")
+	r.awaitCounts("A", "null", "matched 2 copied 0 delivered 2 released 0 dropped 0")
 }

@@ -15,7 +15,7 @@ import (
 
 // tale is a message that is sent as a test says: only what was told so far is there.
 type tale struct {
-	client   *hand
+	client   *manualClient
 	dispatch *dispatch
 	payload  []byte
 	at, told int
@@ -44,7 +44,7 @@ func large(to string, size int) *wire.Message {
 }
 
 // tryBegin sends the first of a message of one byte over and over, where there is credit.
-func (h *hand) tryBegin(kind byte, settled bool) *tale {
+func (h *manualClient) tryBegin(kind byte, settled bool) *tale {
 	m := &wire.Message{Data: [][]byte{bytes.Repeat([]byte{kind}, int(kind)<<18)}}
 	payload, _ := m.Append(nil)
 	x := &tale{client: h, dispatch: &dispatch{}, payload: payload, told: 3 << 16, settled: settled}
@@ -61,7 +61,7 @@ func (h *hand) tryBegin(kind byte, settled bool) *tale {
 }
 
 // begin sends the first n bytes of a message, when there is credit.
-func (h *hand) begin(m *wire.Message, settled bool, n int) *tale {
+func (h *manualClient) begin(m *wire.Message, settled bool, n int) *tale {
 	h.t.Helper()
 	payload, err := m.Append(nil)
 	if err != nil {
@@ -85,8 +85,8 @@ func (x *tale) rest() { x.tell(len(x.payload)) }
 
 func (x *tale) abort() { x.client.conn.Do(func() { x.dispatch.out.Abort() }) }
 
-// has waits until a receiver has n bytes of a message that is still coming.
-func (h *hand) has(n int) {
+// awaitBytes waits until a receiver has n bytes of a message that is still coming.
+func (h *manualClient) awaitBytes(n int) {
 	h.t.Helper()
 	h.until(fmt.Sprintf("%d bytes", n), func() bool { return len(h.parts) >= n })
 }
@@ -101,7 +101,7 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 		t.Run(fmt.Sprint("settled ", settled), func(t *testing.T) {
 			r := start(t, forwarder.Options{})
 			a, b := r.recv("q"), r.recv("q")
-			for _, h := range []*hand{a, b} {
+			for _, h := range []*manualClient{a, b} {
 				h.auto = func(a *arrival) {
 					if a.incoming != nil {
 						a.incoming.SettleAs(wire.Accepted)
@@ -112,15 +112,15 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 			s := r.send("q")
 			m := large("", 6*mib)
 			x := s.begin(m, settled, 2*mib)
-			a.has(2*mib - 64)
-			b.has(2*mib - 64)
+			a.awaitBytes(2*mib - 64)
+			b.awaitBytes(2*mib - 64)
 			x.tell(mib)
-			a.has(3*mib - 64)
+			a.awaitBytes(3*mib - 64)
 			if x.dispatch.answers > 0 {
 				t.Fatal("answered before it was whole")
 			}
 			x.rest()
-			for _, h := range []*hand{a, b} {
+			for _, h := range []*manualClient{a, b} {
 				if got := h.message(0); sum(&got.message) != sum(m) || got.settled != settled {
 					t.Errorf("another message came, settled %v", got.settled)
 				}
@@ -141,7 +141,7 @@ func TestALargeMessageArrivesWhileItIsSent(t *testing.T) {
 func TestALargeMessageIsTheSameForAll(t *testing.T) {
 	t.Parallel()
 	r := start(t, forwarder.Options{})
-	var hands []*hand
+	var hands []*manualClient
 	for i, cfg := range []engine.Config{{MaxFrameSize: 512, Window: 50}, {MaxFrameSize: 1 << 20}, {Window: 3}} {
 		h := r.connect(engine.AttachOptions{Name: fmt.Sprint(i), Role: engine.RoleReceiver, SenderMode: engine.SenderMixed,
 			Source: &wire.Source{Address: "q", HasAddress: true}, Target: &wire.Target{}}, cfg)
@@ -181,14 +181,14 @@ func TestAnAbortReachesEveryCopy(t *testing.T) {
 	b.credit(10)
 	s := r.send("q")
 	x := s.begin(large("", 8*mib), false, 2*mib)
-	a.has(2*mib - 64)
+	a.awaitBytes(2*mib - 64)
 	x.abort()
-	for _, h := range []*hand{a, b} {
+	for _, h := range []*manualClient{a, b} {
 		h.until("the abort", func() bool { return h.aborted == 1 })
 	}
 	y := s.put(body("", 5), false)
 	idle.credit(10)
-	for _, h := range []*hand{a, b, idle} {
+	for _, h := range []*manualClient{a, b, idle} {
 		if got := h.message(0); got.size > 100 {
 			t.Errorf("a message of %d bytes came", got.size)
 		}
@@ -214,7 +214,7 @@ func TestASenderThatIsLostAbortsItsCopies(t *testing.T) {
 			a.credit(10)
 			s := r.send("q")
 			x := s.begin(large("", 8*mib), false, 2*mib)
-			a.has(2*mib - 64)
+			a.awaitBytes(2*mib - 64)
 			switch how {
 			case "the connection":
 				s.cut()
@@ -241,8 +241,8 @@ func TestAReceiverThatIsLostGetsOneAttempt(t *testing.T) {
 	s := r.send("q")
 	m := large("", 8*mib)
 	x := s.begin(m, false, 2*mib)
-	a.has(mib)
-	b.has(mib)
+	a.awaitBytes(mib)
+	b.awaitBytes(mib)
 	a.cut()
 	x.rest()
 	b.accept(b.message(0))
@@ -253,7 +253,7 @@ func TestAReceiverThatIsLostGetsOneAttempt(t *testing.T) {
 		t.Errorf("copies %s", got)
 	}
 	y := s.begin(m, false, 2*mib)
-	b.has(mib)
+	b.awaitBytes(mib)
 	b.cut()
 	y.rest()
 	if got := s.outcome(y.dispatch); got != "modified failed" {
@@ -261,7 +261,7 @@ func TestAReceiverThatIsLostGetsOneAttempt(t *testing.T) {
 	}
 }
 
-func TestACopyOfWhichNothingHasLeftGoesToAnotherRow(t *testing.T) {
+func TestACopyOfWhichNothingHasLeftGoesToAnotherRoute(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	a := r.recv("q", asQueue)
 	s := r.send("q")
@@ -271,7 +271,7 @@ func TestACopyOfWhichNothingHasLeftGoesToAnotherRow(t *testing.T) {
 	b := r.recv("q", asQueue)
 	b.credit(1)
 	a.cut()
-	b.has(mib)
+	b.awaitBytes(mib)
 	x.rest()
 	got := b.message(0)
 	if sum(&got.message) != sum(m) {
@@ -334,7 +334,7 @@ func TestAStalledCopyIsAborted(t *testing.T) {
 	stuck.until("the abort", func() bool { return stuck.aborted == 1 })
 	idle.credit(10)
 	s.put(body("", 10), true)
-	for _, h := range []*hand{stuck, idle} {
+	for _, h := range []*manualClient{stuck, idle} {
 		if got := h.message(0); got.size > 100 {
 			t.Errorf("a message of %d bytes came", got.size)
 		}
@@ -428,7 +428,7 @@ func TestTheOutcomeComesBehindTheLastOfALargeMessage(t *testing.T) {
 	}
 }
 
-func TestALargeMessageWaitsForARow(t *testing.T) {
+func TestALargeMessageWaitsForARoute(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	s := r.send("q")
 	m := large("", 7*mib)
@@ -456,7 +456,7 @@ func TestALargeMessageCrossesNodes(t *testing.T) {
 	m := large("", 9*mib)
 	m.Header = &wire.Header{TTL: 600_000, HasTTL: true}
 	x := s.begin(m, false, 2*mib)
-	rcv.has(mib)
+	rcv.awaitBytes(mib)
 	x.rest()
 	got := rcv.message(0)
 	if sum(&got.message) != sum(m) || got.message.Header.TTL > 600_000 || got.message.Header.TTL < 500_000 {
@@ -467,11 +467,11 @@ func TestALargeMessageCrossesNodes(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	y := s.begin(m, false, 2*mib)
-	rcv.has(mib)
+	rcv.awaitBytes(mib)
 	y.abort()
 	rcv.until("the abort", func() bool { return rcv.aborted == 1 })
 	z := s.begin(m, false, 2*mib)
-	rcv.has(mib)
+	rcv.awaitBytes(mib)
 	a.node.CutPeers()
 	z.rest()
 	if got := s.outcome(z.dispatch); got != "modified failed" {
@@ -487,7 +487,7 @@ func TestALargeMessageGrowsTooLargeForAReceiver(t *testing.T) {
 	a.credit(10)
 	s := r.send("q")
 	x := s.begin(large("", 8*mib), false, 2*mib)
-	a.has(mib)
+	a.awaitBytes(mib)
 	x.rest()
 	if got := s.outcome(x.dispatch); got != "rejected amqp:link:message-size-exceeded" {
 		t.Errorf("got %s", got)
@@ -501,7 +501,7 @@ func TestAHeldStreamHoldsItsSessionAlone(t *testing.T) {
 	r.recv("q")
 	s := r.send("q")
 	x := s.begin(large("", 20*mib), false, 2*mib)
-	r.sentUpTo(x, 2*mib)
+	r.awaitSent(x, 2*mib)
 	var free *engine.Link
 	s.conn.Do(func() {
 		session, err := s.conn.Engine.Begin()
@@ -511,10 +511,10 @@ func TestAHeldStreamHoldsItsSessionAlone(t *testing.T) {
 		free, _ = session.Attach(engine.AttachOptions{Name: "free", Role: engine.RoleSender, SenderMode: engine.SenderMixed,
 			Source: &wire.Source{}, Target: &wire.Target{Address: "free", HasAddress: true}})
 	})
-	s.passes(free) // by then it knows how narrow its window is
+	s.wantMessagesPass(free) // by then it knows how narrow its window is
 	x.rest()
-	r.sentUpTo(x, 4*mib)
-	s.passes(free)
+	r.awaitSent(x, 4*mib)
+	s.wantMessagesPass(free)
 	if x.at > 10*mib || r.node.Counters()["spoolBytes"] > 0 {
 		t.Errorf("%d bytes were taken of a message that nobody takes", x.at)
 	}
@@ -522,7 +522,7 @@ func TestAHeldStreamHoldsItsSessionAlone(t *testing.T) {
 
 // witness is a receiver that takes whatever comes, and knows what is whole and right.
 type witness struct {
-	*hand
+	*manualClient
 	t     testing.TB
 	whole map[byte]int // messages, by what they are made of
 }
@@ -558,9 +558,9 @@ func streams(t *testing.T, script []byte) {
 	receive := func(i int, queue bool) *witness {
 		w := &witness{t: t}
 		if queue {
-			w.hand = r.recv("q", asQueue)
+			w.manualClient = r.recv("q", asQueue)
 		} else {
-			w.hand = r.recv("q")
+			w.manualClient = r.recv("q")
 		}
 		w.watch(func(n int) *wire.State {
 			return []*wire.State{isAccepted, isAccepted, isAccepted, isReleased, isRejected, isModified}[(n+i)%6]
@@ -569,7 +569,7 @@ func streams(t *testing.T, script []byte) {
 		return w
 	}
 	receivers := []*witness{receive(0, false), receive(1, false), receive(2, true), receive(3, true)}
-	senders := []*hand{r.send("q"), r.send("q", modeSecond)}
+	senders := []*manualClient{r.send("q"), r.send("q", modeSecond)}
 	senders[1].sibling()
 	tales := make([]*tale, len(senders))
 	for n, b := range script {
@@ -635,7 +635,7 @@ func TestTheTimeoutOfACopyBeginsWhenALargeMessageHasLeft(t *testing.T) {
 			to := r.recv("q")
 			to.credit(1)
 			x := r.send("q").begin(large("", 3*mib), false, 2*mib)
-			to.has(mib)
+			to.awaitBytes(mib)
 			r.send("q").begin(body("", 10), false, mib)
 			r.until("the small message waits", func() bool { return r.queued() == 1 })
 			pass(timeout / 2)
@@ -669,7 +669,7 @@ func TestADrainEndsBehindALargeMessageThatIsTakenBack(t *testing.T) {
 	x := r.send("q").begin(large("", 4*mib), false, 2*mib)
 	r.until("it waits", func() bool { return r.queued() == 1 })
 	h.conn.Do(func() { h.link.Grant(5); h.link.Drain() })
-	h.has(2*mib - 64)
+	h.awaitBytes(2*mib - 64)
 	x.abort()
 	h.until("the credit is given back", func() bool { return h.aborted == 1 && h.link.Credit() == 0 })
 }
@@ -680,7 +680,7 @@ func TestSendersOfOtherTargetsAreNotHeldUpOnTheWayToANode(t *testing.T) {
 	h := b.recv("q")
 	h.credit(1)
 	x := a.send("q").begin(large("q", 4*mib), false, 2*mib)
-	h.has(mib)
+	h.awaitBytes(mib)
 	s := a.send("free")
 	if got := s.outcome(s.put(body("free", 10), false)); got != "accepted" {
 		t.Errorf("got %s", got)

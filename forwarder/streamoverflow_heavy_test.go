@@ -19,15 +19,15 @@ func TestAHeldStreamHoldsNoOtherLinkOfItsSession(t *testing.T) {
 				free = s.sibling()
 			}
 			x := s.begin(m, false, 4*mib)
-			if r.sentUpTo(x, 3*mib); free == nil {
+			if r.awaitSent(x, 3*mib); free == nil {
 				free = s.sibling()
 			}
 			x.rest()
-			r.sentUpTo(x, len(x.payload))
-			s.passes(free)
-			r.spools(true)
-			x.crosses(slow, m)
-			r.spools(false)
+			r.awaitSent(x, len(x.payload))
+			s.wantMessagesPass(free)
+			r.awaitSpooling(true)
+			x.wantArrival(slow, m)
+			r.awaitSpooling(false)
 		})
 	}
 }
@@ -45,21 +45,21 @@ func TestAStreamLosesNothingWhereTheSpoolFails(t *testing.T) {
 			slow, s, m := r.recv("q"), r.send("q"), large("", 40*mib)
 			free := s.sibling()
 			x := s.begin(m, false, 41*mib)
-			r.sentUpTo(x, c.room+5*mib)
-			r.spools(true)
-			x.crosses(slow, m)
-			s.passes(free)
-			r.spools(false)
+			r.awaitSent(x, c.room+5*mib)
+			r.awaitSpooling(true)
+			x.wantArrival(slow, m)
+			s.wantMessagesPass(free)
+			r.awaitSpooling(false)
 		})
 	}
 }
 
 func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
-	for name, end := range map[string]func(x *tale, slow *hand){
-		"aborted":       func(x *tale, _ *hand) { x.abort() },
-		"sender lost":   func(x *tale, _ *hand) { x.client.cut() },
-		"receiver lost": func(_ *tale, slow *hand) { slow.cut() },
-		"receiver lost when all has come": func(x *tale, slow *hand) {
+	for name, end := range map[string]func(x *tale, slow *manualClient){
+		"aborted":       func(x *tale, _ *manualClient) { x.abort() },
+		"sender lost":   func(x *tale, _ *manualClient) { x.client.cut() },
+		"receiver lost": func(_ *tale, slow *manualClient) { slow.cut() },
+		"receiver lost when all has come": func(x *tale, slow *manualClient) {
 			x.rest()
 			x.client.until("all has left", func() bool { return x.at == len(x.payload) })
 			slow.cut()
@@ -74,12 +74,12 @@ func TestTheSpoolIsLeftHoweverAStreamEnds(t *testing.T) {
 			slow.credit(1)
 			s.sibling()
 			x := s.begin(large("", 40*mib), false, 2*mib)
-			slow.has(mib)
+			slow.awaitBytes(mib)
 			slow.conn.Do(func() { slow.link.Session().SetWindow(0) })
 			x.tell(30 * mib)
-			r.spools(true)
+			r.awaitSpooling(true)
 			end(x, slow)
-			r.spools(false)
+			r.awaitSpooling(false)
 		})
 	}
 }

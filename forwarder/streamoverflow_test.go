@@ -16,8 +16,8 @@ import (
 // patient are options by which no test's pause ends a message.
 var patient = forwarder.Options{DeliveryTimeout: time.Minute, StalledAfter: time.Minute}
 
-// sibling attaches another sender, to "free", in the session of the hand's.
-func (h *hand) sibling() (l *engine.Link) {
+// sibling attaches another sender, to "free", in the session of the client's.
+func (h *manualClient) sibling() (l *engine.Link) {
 	h.conn.Do(func() {
 		l, _ = h.link.Session().Attach(engine.AttachOptions{Name: "free", Role: engine.RoleSender, SenderMode: engine.SenderMixed,
 			Source: &wire.Source{}, Target: &wire.Target{Address: "free", HasAddress: true}})
@@ -25,8 +25,8 @@ func (h *hand) sibling() (l *engine.Link) {
 	return l
 }
 
-// passes has a hundred messages accepted by a link, one after another.
-func (h *hand) passes(l *engine.Link) {
+// wantMessagesPass has a hundred messages accepted by a link, one after another.
+func (h *manualClient) wantMessagesPass(l *engine.Link) {
 	h.t.Helper()
 	payload, _ := body("", 10).Append(nil)
 	for range 100 {
@@ -39,8 +39,8 @@ func (h *hand) passes(l *engine.Link) {
 	}
 }
 
-// sentUpTo waits until n bytes of the message have left its sender.
-func (r *router) sentUpTo(x *tale, n int) {
+// awaitSent waits until n bytes of the message have left its sender.
+func (r *router) awaitSent(x *tale, n int) {
 	r.t.Helper()
 	r.until("the sender has got rid of it", func() (ok bool) {
 		x.client.conn.Do(func() { ok = x.at >= n })
@@ -48,13 +48,13 @@ func (r *router) sentUpTo(x *tale, n int) {
 	})
 }
 
-func (r *router) spools(some bool) {
+func (r *router) awaitSpooling(some bool) {
 	r.t.Helper()
 	r.until("the spool is as it should be", func() bool { return r.node.Counters()["spoolBytes"] > 0 == some })
 }
 
-// crosses has a receiver take the message now.
-func (x *tale) crosses(to *hand, m *wire.Message) {
+// wantArrival has a receiver take the message now.
+func (x *tale) wantArrival(to *manualClient, m *wire.Message) {
 	to.t.Helper()
 	to.credit(1)
 	got := to.message(0)
@@ -76,17 +76,17 @@ func TestACopyIsNotLateForTheTimeInTheSpool(t *testing.T) {
 	quick, slow, s, m := r.recv("q"), r.recv("q"), r.send("q"), large("", 6*mib)
 	free := s.sibling()
 	x := s.begin(m, false, 7*mib)
-	r.sentUpTo(x, len(x.payload))
-	s.passes(free)
+	r.awaitSent(x, len(x.payload))
+	s.wantMessagesPass(free)
 	pass(time.Second)
 	quick.conn.Do(func() { quick.auto = func(a *arrival) { a.incoming.SettleAs(wire.Accepted) } })
 	quick.credit(1)
-	quick.has(mib)
+	quick.awaitBytes(mib)
 	pass(patient.StalledAfter - tick)
 	if r.counter("stalled") != 0 {
 		t.Fatal("a copy was given up as soon as the other began")
 	}
-	x.crosses(slow, m)
+	x.wantArrival(slow, m)
 }
 
 func TestStreamsBehindOneInTheSpoolKeepOnlyTheirFirstPart(t *testing.T) {
@@ -95,9 +95,9 @@ func TestStreamsBehindOneInTheSpoolKeepOnlyTheirFirstPart(t *testing.T) {
 	free := s.sibling()
 	for range 4 {
 		x := s.begin(m, false, 5*mib)
-		r.sentUpTo(x, len(x.payload))
+		r.awaitSent(x, len(x.payload))
 	}
-	s.passes(free)
+	s.wantMessagesPass(free)
 	if got := r.node.StreamBytes(); got > 7*mib {
 		t.Errorf("%d bytes are in memory, want 3 MiB of the first message and 1 MiB of each other", got)
 	}
@@ -108,7 +108,7 @@ func TestStreamsBehindOneInTheSpoolKeepOnlyTheirFirstPart(t *testing.T) {
 			t.Errorf("message %d has other bytes", i)
 		}
 	}
-	r.spools(false)
+	r.awaitSpooling(false)
 }
 
 func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
@@ -122,17 +122,17 @@ func TestAStreamTakesTheRoomThatAnotherLeavesInTheSpool(t *testing.T) {
 	slow, first, second, m := r.recv("q"), r.send("q"), r.send("q"), large("", 8*mib)
 	first.sibling()
 	x := first.begin(m, false, 4*mib)
-	r.spools(true)
+	r.awaitSpooling(true)
 	free := second.sibling()
 	y := second.begin(m, false, 2*mib)
-	r.sentUpTo(y, 2*mib)
-	second.passes(free) // by then it knows how narrow its window is
+	r.awaitSent(y, 2*mib)
+	second.wantMessagesPass(free) // by then it knows how narrow its window is
 	y.rest()
 	r.until("the window is shut", func() bool { return r.node.StreamBytes() >= 7*mib })
 	x.abort()
-	r.sentUpTo(y, len(y.payload))
-	second.passes(free)
-	y.crosses(slow, m)
+	r.awaitSent(y, len(y.payload))
+	second.wantMessagesPass(free)
+	y.wantArrival(slow, m)
 	if got := strings.Count(log.String(), "the spool is full"); got != 1 {
 		t.Errorf("the log says %d times that the spool is full, want once", got)
 	}

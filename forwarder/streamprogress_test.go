@@ -9,10 +9,10 @@ import (
 )
 
 // pauseMidway sends a large message to a receiver that closes its window after the first 2 MiB.
-func pauseMidway(from, to *hand) *tale {
+func pauseMidway(from, to *manualClient) *tale {
 	to.credit(1)
 	x := from.begin(large("", 12*mib), false, 2*mib)
-	to.has(2*mib - 64)
+	to.awaitBytes(2*mib - 64)
 	to.conn.Do(func() { to.link.Session().SetWindow(0) })
 	pass(tick)
 	x.rest()

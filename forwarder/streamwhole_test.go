@@ -63,8 +63,8 @@ func deliversOnlyWholeMessages(t *testing.T, listen func(*router) *router) {
 	to.credit(10)
 	m := large("", 6*mib)
 	x := s.begin(m, false, 5*mib)
-	r.sentUpTo(x, 5*mib)
-	r.spools(true)
+	r.awaitSent(x, 5*mib)
+	r.awaitSpooling(true)
 	other.put(text("", "small"), false)
 	if got := to.message(0); got.size > 100 {
 		t.Fatalf("the first to arrive has %d bytes", got.size)
@@ -75,7 +75,7 @@ func deliversOnlyWholeMessages(t *testing.T, listen func(*router) *router) {
 	if got := s.outcome(x.dispatch); got != "accepted" || sum(&whole.message) != sum(m) {
 		t.Errorf("got %s", got)
 	}
-	r.spools(false)
+	r.awaitSpooling(false)
 }
 
 func TestAHopThatDoesNotStreamSeesNothingOfAMessageThatIsCutOff(t *testing.T) {
@@ -130,7 +130,7 @@ func TestACutBetweenTwoSectionsLeavesAReceiverNoValidMessage(t *testing.T) {
 	to.credit(1)
 	const section = mib + 8 // with its descriptor and length
 	s.begin(&wire.Message{Data: [][]byte{make([]byte, mib), make([]byte, mib), make([]byte, mib)}}, false, 2*section)
-	to.has(2*section - 1)
+	to.awaitBytes(2*section - 1)
 	to.conn.Do(func() {
 		if new(wire.Message).Parse(to.parts) == nil {
 			t.Errorf("the %d bytes that it has are a message", len(to.parts))

@@ -10,7 +10,7 @@ func TestClientsAgreeAmongThemselves(t *testing.T) {
 				t.Parallel()
 				p, addr := serveBy(t, server)
 				b := batchOf{address: "X", to: "COLOSSUS", id: "m", count: 4, sizes: []int{0, 1, 100, 70_000}}
-				sameOutcomes(t, sender, sendBy(t, sender, "amqp://"+addr, b), "accepted")
+				wantAllOutcomes(t, sender, sendBy(t, sender, "amqp://"+addr, b), "accepted")
 				sameMessages(t, server, messagesOf(p, b.count), b.want())
 			})
 		}
@@ -24,7 +24,7 @@ func TestTheRawPeerAgreesWithTheClients(t *testing.T) {
 			t.Parallel()
 			s := listenRaw(t, nil)
 			b := batchOf{address: "X", to: "COLOSSUS", id: "m", count: 3, sizes: []int{0, 100, 300_000}}
-			sameOutcomes(t, sender, sendBy(t, sender, s.url(""), b), "accepted")
+			wantAllOutcomes(t, sender, sendBy(t, sender, s.url(""), b), "accepted")
 			var have []got
 			for _, d := range s.wait(t, b.count) {
 				have = append(have, gotRaw(t, d.payload))

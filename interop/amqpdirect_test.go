@@ -34,24 +34,24 @@ func TestDirectListeners(t *testing.T) {
 	for _, kind := range allClients {
 		end := listenRaw(t, nil)
 		b := batchOf{to: end.url("inbox"), id: "m", count: 1, sizes: []int{10}}
-		sameOutcomes(t, kind+" at a plain listener", sendBy(t, kind, plain.url(), b), "rejected amqp:not-found")
+		wantAllOutcomes(t, kind+" at a plain listener", sendBy(t, kind, plain.url(), b), "rejected amqp:not-found")
 		if n := len(end.all()); n != 0 {
 			t.Errorf("%s: %d messages were dialled out for by a plain listener", kind, n)
 		}
-		sameOutcomes(t, kind+" at a direct listener", sendBy(t, kind, direct.url(), b), "accepted")
+		wantAllOutcomes(t, kind+" at a direct listener", sendBy(t, kind, direct.url(), b), "accepted")
 		if d := end.wait(t, 1)[0]; d.target != "inbox" {
 			t.Errorf("%s: came on a link to %q, want inbox", kind, d.target)
 		}
 		b.address, b.to = b.to, ""
-		sameOutcomes(t, kind+" on a link to it", sendBy(t, kind, direct.url(), b), "accepted")
+		wantAllOutcomes(t, kind+" on a link to it", sendBy(t, kind, direct.url(), b), "accepted")
 		end.wait(t, 2)
 		for _, to := range []string{"nowhere", "127.0.0.1:" + portOf(end.addr), "http://127.0.0.1/x", "amqp://127.0.0.1:x/y"} {
 			b := batchOf{to: to, id: "m", count: 1, sizes: []int{10}}
-			sameOutcomes(t, kind+" to "+to, sendBy(t, kind, direct.url(), b), "rejected amqp:not-found")
+			wantAllOutcomes(t, kind+" to "+to, sendBy(t, kind, direct.url(), b), "rejected amqp:not-found")
 		}
 		// The name in a URL that matches a row is not dialled.
 		b = batchOf{to: end.url("NAME"), id: "m", count: 1, sizes: []int{10}}
-		sameOutcomes(t, kind+" to a name in a URL", sendBy(t, kind, plain.url(), b), "accepted")
+		wantAllOutcomes(t, kind+" to a name in a URL", sendBy(t, kind, plain.url(), b), "accepted")
 		if n := len(end.all()); n != 2 {
 			t.Errorf("%s: the end has %d messages, want 2", kind, n)
 		}
@@ -66,7 +66,7 @@ func TestSchemesThatClientsMayName(t *testing.T) {
 	for _, address := range []string{"link:1", "peer:a", "route:NAME", "relay:d/T", "rpc:T", "web:a/b/c", "comp:a", "node:1", "admin:", "replay:ring", "LINK:1"} {
 		for _, kind := range allClients {
 			b := batchOf{to: address, id: "m", count: 1, sizes: []int{1}}
-			sameOutcomes(t, kind+" to "+address, sendBy(t, kind, r.url(), b), "rejected "+refused)
+			wantAllOutcomes(t, kind+" to "+address, sendBy(t, kind, r.url(), b), "rejected "+refused)
 			if kind != goAMQP {
 				break // one foreign client says as much as two
 			}
@@ -82,15 +82,15 @@ func TestSchemesThatClientsMayName(t *testing.T) {
 		topic := "topic:" + kind
 		wait := receiveBy(t, kind, r.url(), topic, 1)
 		b := batchOf{to: topic, id: kind, count: 1, sizes: []int{1}}
-		sameOutcomes(t, kind+" to "+topic, sendBy(t, kind, r.url(), b), "accepted")
+		wantAllOutcomes(t, kind+" to "+topic, sendBy(t, kind, r.url(), b), "accepted")
 		sameMessages(t, kind, wait(), b.want())
 		b.to = "event:req/" + kind // it may be named; what is no event is not one
-		sameOutcomes(t, kind+" to "+b.to, sendBy(t, kind, r.url(), b), "rejected amqp:decode-error")
+		wantAllOutcomes(t, kind+" to "+b.to, sendBy(t, kind, r.url(), b), "rejected amqp:decode-error")
 	}
 }
 
-// A link on the target $management is the door, whatever its messages say.
-func TestTheDoorIsTheDoor(t *testing.T) {
+// A link on the target $management leads to the management endpoint, whatever its messages say.
+func TestALinkToTheManagementEndpointLeadsNowhereElse(t *testing.T) {
 	t.Parallel()
 	r := startRouter(t, "door", "")
 	session := dialGo(t, r.url())

@@ -30,7 +30,7 @@ func TestEveryClientToEveryClient(t *testing.T) {
 				}
 				outcomes := sendBy(t, sender, r.url(), b)
 				sameMessages(t, receiver, received(), b.want())
-				sameOutcomes(t, sender, outcomes, want)
+				wantAllOutcomes(t, sender, outcomes, want)
 			})
 		}
 	}
@@ -267,7 +267,7 @@ func TestCompetingConsumers(t *testing.T) {
 	}
 	copies := receiveBy(t, proton, r.url(), "jobs", count)
 	b := batchOf{address: "jobs", to: "jobs", id: "job", count: count, sizes: []int{10}}
-	sameOutcomes(t, rhea, sendBy(t, rhea, r.url(), b), "accepted")
+	wantAllOutcomes(t, rhea, sendBy(t, rhea, r.url(), b), "accepted")
 	sameMessages(t, "the receiver without the capability", copies(), b.want())
 	// All were accepted, so each of the two has printed its own; the markers end them.
 	var all []got

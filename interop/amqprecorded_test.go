@@ -57,7 +57,7 @@ func record(t *testing.T, kind string) {
 	in, out := layCable(t, r.addr), layCable(t, r.addr)
 	t.Run(kind, func(t *testing.T) {
 		wait := receiveBy(t, kind, "amqp://"+in.addr, b.address, b.count)
-		sameOutcomes(t, kind, sendBy(t, kind, "amqp://"+out.addr, b), "accepted")
+		wantAllOutcomes(t, kind, sendBy(t, kind, "amqp://"+out.addr, b), "accepted")
 		wait()
 	})
 	in.close()

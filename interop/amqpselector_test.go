@@ -127,7 +127,7 @@ func (x *selectorRig) refusal(address string, o *amqp.ReceiverOptions) string {
 	return string(refused.Condition) + ": " + refused.Description
 }
 
-func containsAll(t *testing.T, what, got string, parts ...string) {
+func wantContainsAll(t *testing.T, what, got string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(got, part) {
@@ -171,8 +171,8 @@ func TestEveryKindOfReceiverGetsWhatItsSelectorMatches(t *testing.T) {
 		x.send("", c.to, 5, 1500, 1000, 2000)
 		r.expect("1500", "2000")
 	}
-	containsAll(t, "list", x.ctl(t, "list", "--pattern", "numeric"), "SELECTOR", big)
-	containsAll(t, "explain", x.ctl(t, "explain", "numeric", "--property", "amount:int=1500"), "selector: numeric --> link:", big)
+	wantContainsAll(t, "list", x.ctl(t, "list", "--pattern", "numeric"), "SELECTOR", big)
+	wantContainsAll(t, "explain", x.ctl(t, "explain", "numeric", "--property", "amount:int=1500"), "selector: numeric --> link:", big)
 }
 
 // unselected returns the router's count of messages that no selector took.
@@ -307,12 +307,12 @@ func TestForeignClientsSelect(t *testing.T) {
 
 func TestBadAndUnknownFilters(t *testing.T) {
 	x := startSelectorRig(t, "")
-	containsAll(t, "the refusal", x.refusal("q", selecting("amount > > 1")), "amqp:invalid-field", selectorFilter, "column 10")
+	wantContainsAll(t, "the refusal", x.refusal("q", selecting("amount > > 1")), "amqp:invalid-field", selectorFilter, "column 10")
 	number := &amqp.ReceiverOptions{Filters: []amqp.LinkFilter{amqp.NewLinkFilter(selectorFilter, 0, int32(7))}}
-	containsAll(t, "the refusal", x.refusal("q", number), "amqp:invalid-field", "a selector is a string")
+	wantContainsAll(t, "the refusal", x.refusal("q", number), "amqp:invalid-field", "a selector is a string")
 	// Each must be a selector by itself.
 	halves := &amqp.ReceiverOptions{Filters: []amqp.LinkFilter{amqp.NewLinkFilter("a", 0x0000468c00000004, "a = 1) OR (TRUE"), amqp.NewSelectorFilter("b = 1")}}
-	containsAll(t, "the refusal", x.refusal("q", halves), "amqp:invalid-field", `filter "a"`)
+	wantContainsAll(t, "the refusal", x.refusal("q", halves), "amqp:invalid-field", `filter "a"`)
 	if got := x.ctl(t, "list", "--pattern", "q"); !strings.Contains(got, "no routes") {
 		t.Errorf("a refused receiver has a route:\n%s", got)
 	}
@@ -349,9 +349,9 @@ func TestRoutectlSelects(t *testing.T) {
 			t.Fatal(out)
 		}
 		out, _ := run(append([]string{"explain", "orders"}, matching...)...)
-		containsAll(t, "explain", out, "selector: orders --> route:big: "+selector)
+		wantContainsAll(t, "explain", out, "selector: orders --> route:big: "+selector)
 		out, _ = run(append(append([]string{"explain", "orders"}, matching...), "--property", "amount=1500")...)
-		containsAll(t, "explain of a string", out, "its selector does not hold: ")
+		wantContainsAll(t, "explain of a string", out, "its selector does not hold: ")
 	}
 	recv := start(t, "recv", routectlProgram, "--url", x.url(), "recv", "big", "--selector", "amount < 2000")
 	eventually(t, "recv is attached", func() bool { return strings.Contains(recv.log.String(), "attached to big") })
@@ -387,7 +387,7 @@ func TestTheLibrarySelects(t *testing.T) {
 	}
 	d.Accept()
 	_, err = m.Subscribe(within(t), x.url()+"/big", &messenger.SubscribeOptions{Selector: "amount >"})
-	containsAll(t, "the error", fmt.Sprint(err), "amqp:invalid-field")
+	wantContainsAll(t, "the error", fmt.Sprint(err), "amqp:invalid-field")
 }
 
 func TestEventsAreSelected(t *testing.T) {
@@ -412,5 +412,5 @@ func TestEventsAreSelected(t *testing.T) {
 
 	replay := selecting("amount < 10")
 	replay.Filters = append(replay.Filters, amqp.NewLinkFilter("from_time", 0, ""))
-	containsAll(t, "the refusal", rig.refusal("event:req/T", replay), "amqp:not-allowed", "without the selector")
+	wantContainsAll(t, "the refusal", rig.refusal("event:req/T", replay), "amqp:not-allowed", "without the selector")
 }

@@ -50,7 +50,7 @@ func (b *artemis) put(t *testing.T, queue string, messages ...*amqp.Message) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameOutcomes(t, "straight to the queue", inWords(sendAll(t, sender, messages...)()), "accepted")
+	wantAllOutcomes(t, "straight to the queue", inWords(sendAll(t, sender, messages...)()), "accepted")
 }
 
 // consumer attaches straight to an address of a kind: queue or topic.
@@ -100,7 +100,7 @@ func artemisTakesFromAll(t *testing.T, b *artemis) {
 	var want, have []got
 	for _, kind := range allClients {
 		batch := batchOf{address: "JOBS", to: "JOBS", id: kind, count: 10, sizes: []int{0, 10, 5_000, 200_000, 2 << 20}}
-		sameOutcomes(t, kind, sendBy(t, kind, r.url(), batch), "accepted")
+		wantAllOutcomes(t, kind, sendBy(t, kind, r.url(), batch), "accepted")
 		want = append(want, batch.want()...)
 	}
 	for _, m := range b.drain(t, "all") {

@@ -182,7 +182,7 @@ func rabbitTakesFromAll(t *testing.T, b *rabbit, q *rabbitQueue) {
 	var want, have []got
 	for _, kind := range allClients {
 		batch := batchOf{address: "JOBS", to: "JOBS", id: kind, count: 10, sizes: []int{0, 10, 5_000, 200_000, 2 << 20}}
-		sameOutcomes(t, kind, sendBy(t, kind, r.url(), batch), "accepted")
+		wantAllOutcomes(t, kind, sendBy(t, kind, r.url(), batch), "accepted")
 		want = append(want, batch.want()...)
 	}
 	for _, m := range q.drain(t) {
@@ -204,7 +204,7 @@ func rabbitOutcomes(t *testing.T, b *rabbit) {
 
 	lost := sendAll(t, senderTo(t, r, "NO-SUCH"), messageWithID("lost"))
 	others := startSteady(t, r, "JOBS")
-	sameOutcomes(t, "to a missing queue", inWords(lost()), "released")
+	wantAllOutcomes(t, "to a missing queue", inWords(lost()), "released")
 	others.wantAllStored(t, jobs, 1)
 }
 
@@ -358,7 +358,7 @@ func rabbitRefusals(t *testing.T, b *rabbit) {
 			if err := json.Unmarshal([]byte(asJSON), &hops); err != nil || len(hops) != 1 || hops[0].State == "connected" {
 				t.Errorf("want one hop whose state is not connected, got %v, %v", hops, err)
 			}
-			sameOutcomes(t, "to a hop that refuses", inWords(waiting()), "released")
+			wantAllOutcomes(t, "to a hop that refuses", inWords(waiting()), "released")
 		})
 	}
 }

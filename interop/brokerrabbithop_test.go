@@ -100,7 +100,7 @@ func rabbitDiskAlarm(t *testing.T, b *rabbit) {
 	for n := range 100 {
 		messages = append(messages, messageWithID(fmt.Sprint(n)))
 	}
-	sameOutcomes(t, "under the alarm", inWords(sendAll(t, sender, messages...)()), "accepted")
+	wantAllOutcomes(t, "under the alarm", inWords(sendAll(t, sender, messages...)()), "accepted")
 	began := time.Now()
 	wantOutcome(t, sender, messageWithID("later"), "accepted")
 	if waited := time.Since(began); waited > 3*time.Second || !isBlocked() {

@@ -120,7 +120,7 @@ func rabbitQueueDeleted(t *testing.T, b *rabbit, q *rabbitQueue) {
 	})
 	waiting := sendAll(t, senderTo(t, r, "JOBS"), messageWithID("waiting"))
 	q.declare(t, map[string]any{"x-queue-type": kind})
-	sameOutcomes(t, "sent while the queue was missing", inWords(waiting()), "accepted")
+	wantAllOutcomes(t, "sent while the queue was missing", inWords(waiting()), "accepted")
 	s.awaitAccepted(t)
 	s.wantNoneRejected(t)
 	if q.copies(t)["waiting"] != 1 {

@@ -30,7 +30,7 @@ func (q *rabbitQueue) fill(t *testing.T, n int) {
 	for i := range n {
 		messages = append(messages, messageWithID(fmt.Sprint(i)))
 	}
-	sameOutcomes(t, "straight to the queue", inWords(sendAll(t, attachSender(t, q.rabbit.session(t, q.vhost), q.address()), messages...)()), "accepted")
+	wantAllOutcomes(t, "straight to the queue", inWords(sendAll(t, attachSender(t, q.rabbit.session(t, q.vhost), q.address()), messages...)()), "accepted")
 }
 
 // acceptAll takes messages until it has had the n that fill has put.

@@ -274,7 +274,7 @@ func (x *balancedCluster) checkForeignClients() {
 		for _, m := range x.members {
 			eventually(x, "every member knows the receiver", func() bool { return strings.Contains(m.ctl(x, "list"), b.address) })
 		}
-		sameOutcomes(x, sender, sendBy(x, sender, at("fingerpost.send:orders/*"), b), "accepted")
+		wantAllOutcomes(x, sender, sendBy(x, sender, at("fingerpost.send:orders/*"), b), "accepted")
 		if out, status := x.tryCtl(x.token("app", "fingerpost.send:orders/*"), "send", b.address, "last"); status != 0 {
 			x.Fatal(out)
 		}

@@ -84,7 +84,7 @@ func TestForeignClientsShareOneAddressSpace(t *testing.T) {
 	if out := a.ctl(t, "explain", "news"); !strings.Contains(out, "link:b/") || !strings.Contains(out, "link:c/") {
 		t.Errorf("explain shows no receivers at the other members:\n%s", out)
 	}
-	sameOutcomes(t, "proton", sendBy(t, proton, a.url(), news), "accepted")
+	wantAllOutcomes(t, "proton", sendBy(t, proton, a.url(), news), "accepted")
 	for i, messages := range received {
 		sameMessages(t, allClients[i], messages(), news.want())
 	}

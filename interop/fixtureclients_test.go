@@ -298,8 +298,8 @@ func sameMessages(t testing.TB, who string, have, want []got) {
 	}
 }
 
-// sameOutcomes checks that every outcome is as wanted.
-func sameOutcomes(t testing.TB, who string, outcomes []string, want string) {
+// wantAllOutcomes checks that every outcome is as wanted.
+func wantAllOutcomes(t testing.TB, who string, outcomes []string, want string) {
 	t.Helper()
 	for n, o := range outcomes {
 		if o != want {

@@ -52,7 +52,7 @@ func (b carrierEnd) send(t *testing.T, kind, address string, messages ...*amqp.M
 	if err != nil {
 		t.Fatal(err)
 	}
-	sameOutcomes(t, "straight to "+address, inWords(sendAll(t, sender, messages...)()), "accepted")
+	wantAllOutcomes(t, "straight to "+address, inWords(sendAll(t, sender, messages...)()), "accepted")
 }
 
 func (b carrierEnd) consume(t *testing.T, kind, address string) *amqp.Receiver {
@@ -267,7 +267,7 @@ func TestCarriersAtRabbitMQ(t *testing.T) {
 		from.bind(t, "amq.direct", from.name)
 		r := startCarrying(t, old, next)
 		r.ctl(t, "add", "IN", from.via("old"))
-		sameOutcomes(t, "through the router", inWords(sendAll(t, senderTo(t, r, "IN"), numberedMessages(n)...)()), "accepted")
+		wantAllOutcomes(t, "through the router", inWords(sendAll(t, senderTo(t, r, "IN"), numberedMessages(n)...)()), "accepted")
 		r.carry(t, from.address(), to.via("new"))
 		consumer := next.consume(t, "queue", to.address())
 		for range 6 {

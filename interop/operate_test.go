@@ -41,8 +41,8 @@ func (x *reloadable) reload(config, logged string) {
 	eventually(x.t, "the log has "+logged, func() bool { return strings.Contains(x.log.String(), logged) })
 }
 
-// refuses checks that routectl fails with a status and a text.
-func (r *router) refuses(t *testing.T, status int, text string, args ...string) {
+// wantFailure checks that routectl fails with a status and a text.
+func (r *router) wantFailure(t *testing.T, status int, text string, args ...string) {
 	t.Helper()
 	if _, stderr, got := r.tryCtl(t, args...); got != status || !strings.Contains(stderr, text) {
 		t.Errorf("%v: status %d, %q; want %d, %q", args, got, stderr, status, text)
@@ -58,7 +58,7 @@ func TestAddressesDecideForReceiversThatDoNotSay(t *testing.T) {
 	expect := func(address, pick string, capabilities ...string) {
 		t.Helper()
 		x.consume(address, &amqp.ReceiverOptions{SourceCapabilities: capabilities})
-		containsAll(t, address, x.ctl(t, "list", "--pattern", address), " "+pick+" ")
+		wantContainsAll(t, address, x.ctl(t, "list", "--pattern", address), " "+pick+" ")
 	}
 	expect("multicast/jobs", "any")
 	expect("multicast/queue", "any", "queue")
@@ -86,7 +86,7 @@ func TestTheLogLevelChangesAtRunTime(t *testing.T) {
 		}
 	}
 	expect("error")
-	x.refuses(t, 2, "debug, info, warn, error", "log-level", "loud")
+	x.wantFailure(t, 2, "debug, info, warn, error", "log-level", "loud")
 	expect("debug", "debug")
 	x.reload(listeners+"log: {format: xml}", `log.format: \"xml\": use text or json`)
 	if log := x.log.String(); strings.Contains(log, "msg=ready") || !strings.Contains(log, `msg="log level changed" to=debug`) {
@@ -103,9 +103,9 @@ func TestTheLogLevelChangesAtRunTime(t *testing.T) {
 
 func TestAViewerChangesNeitherDrainsNorTheLogLevel(t *testing.T) {
 	x := startReloadable(t, "listeners: [{url: 'amqp://127.0.0.1:0'}]\ntrustLoopback: false\nanonymousRole: viewer")
-	containsAll(t, "the level", x.ctl(t, "log-level"), "info")
+	wantContainsAll(t, "the level", x.ctl(t, "log-level"), "info")
 	for _, args := range [][]string{{"log-level", "debug"}, {"drain", x.url()}, {"undrain", x.url()}} {
-		x.refuses(t, 1, "needs role operator", args...)
+		x.wantFailure(t, 1, "needs role operator", args...)
 	}
 }
 
@@ -130,12 +130,12 @@ func TestADrainWaitsAndIsStored(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r.refuses(t, 2, "cannot be drained", "drain", "link:1")
-	r.refuses(t, 2, "cannot be drained", "undrain", "route:q")
-	r.refuses(t, 2, "has a capture", "drain", a.url()+"/$1")
-	r.refuses(t, 1, "still has copies in flight", "drain", a.addr, "--timeout", "1ms")
-	containsAll(t, "drain", r.ctl(t, "drain", "amqp://me:secret@"+a.addr, "--no-wait"), a.url()+" is draining: 1 in flight (revision 2)")
-	containsAll(t, "hops", r.ctl(t, "hops"), "draining")
+	r.wantFailure(t, 2, "cannot be drained", "drain", "link:1")
+	r.wantFailure(t, 2, "cannot be drained", "undrain", "route:q")
+	r.wantFailure(t, 2, "has a capture", "drain", a.url()+"/$1")
+	r.wantFailure(t, 1, "still has copies in flight", "drain", a.addr, "--timeout", "1ms")
+	wantContainsAll(t, "drain", r.ctl(t, "drain", "amqp://me:secret@"+a.addr, "--no-wait"), a.url()+" is draining: 1 in flight (revision 2)")
+	wantContainsAll(t, "hops", r.ctl(t, "hops"), "draining")
 	if got := x.send("q", "", 2); got != "accepted" {
 		t.Errorf("during the drain: %s", got)
 	}
@@ -147,12 +147,12 @@ func TestADrainWaitsAndIsStored(t *testing.T) {
 		t.Errorf("drain printed %q", got)
 	}
 	diff, _, _ := r.tryCtl(t, "diff", "1")
-	containsAll(t, "diff", diff, "drain/"+a.url())
+	wantContainsAll(t, "diff", diff, "drain/"+a.url())
 
 	r.kill()
 	r = startRouter(t, "router", table, "--state", state)
-	containsAll(t, "hops", r.ctl(t, "hops"), a.url(), "drained")
-	containsAll(t, "explain", r.ctl(t, "explain", "q"), "drained: "+a.url()+"/q")
+	wantContainsAll(t, "hops", r.ctl(t, "hops"), a.url(), "drained")
+	wantContainsAll(t, "explain", r.ctl(t, "explain", "q"), "drained: "+a.url()+"/q")
 	if got := r.chosen(t, "q"); got != b.url()+"/q" {
 		t.Errorf("explain chooses %s", got)
 	}
@@ -160,11 +160,11 @@ func TestADrainWaitsAndIsStored(t *testing.T) {
 	if got := r.chosen(t, "q"); got != a.url()+"/q" {
 		t.Errorf("after undrain, explain chooses %s", got)
 	}
-	containsAll(t, "history", r.ctl(t, "history"), "  drain "+a.url(), "  undrain "+a.url())
+	wantContainsAll(t, "history", r.ctl(t, "history"), "  drain "+a.url(), "  undrain "+a.url())
 	r.ctl(t, "rollback", "2")
-	containsAll(t, "hops", r.ctl(t, "hops"), "drained")
-	containsAll(t, "undrain", r.ctl(t, "undrain", a.url()+"/q"), "warning: "+a.url()+" is still drained", "nothing changed")
-	containsAll(t, "drain", r.ctl(t, "drain", b.url()+"/typo"), "warning: no route leads to")
+	wantContainsAll(t, "hops", r.ctl(t, "hops"), "drained")
+	wantContainsAll(t, "undrain", r.ctl(t, "undrain", a.url()+"/q"), "warning: "+a.url()+" is still drained", "nothing changed")
+	wantContainsAll(t, "drain", r.ctl(t, "drain", b.url()+"/typo"), "warning: no route leads to")
 }
 
 func TestASenderGetsADynamicTarget(t *testing.T) {
@@ -189,5 +189,5 @@ func TestASenderGetsADynamicTarget(t *testing.T) {
 	if err := senders[1].Close(within(t)); err != nil {
 		t.Fatal(err)
 	}
-	containsAll(t, "the refusal", x.refusal(senders[1].Address(), nil), "amqp:not-allowed")
+	wantContainsAll(t, "the refusal", x.refusal(senders[1].Address(), nil), "amqp:not-allowed")
 }

@@ -39,7 +39,7 @@ func TestManagementByAForeignClient(t *testing.T) {
 	if body, _ := read["body"].(map[string]any); body["pattern"] != "COLOSSUS" || body["address"] != address || body["note"] != "an arm" {
 		t.Errorf("READ: got %v", read)
 	}
-	sameOutcomes(t, "COLOSSUS", sendBy(t, goAMQP, r.url(), batchOf{to: "COLOSSUS", id: "m", count: 1, sizes: []int{1}}), "accepted")
+	wantAllOutcomes(t, "COLOSSUS", sendBy(t, goAMQP, r.url(), batchOf{to: "COLOSSUS", id: "m", count: 1, sizes: []int{1}}), "accepted")
 	hop.wait(t, 1)
 	call(200, m{"operation": "UPDATE", "type": "route", "name": "arm", "body": m{"note": "another"}})
 	call(400, m{"operation": "UPDATE", "type": "route", "name": "arm", "body": m{"pattern": "OTHER"}})
@@ -59,5 +59,5 @@ func TestManagementByAForeignClient(t *testing.T) {
 	call(404, m{"operation": "READ", "type": "route", "name": "arm"})
 	call(501, m{"operation": "DANCE", "type": "table", "name": "main"})
 	call(200, m{"operation": "GET-TYPES"})
-	sameOutcomes(t, "COLOSSUS, which is gone", sendBy(t, goAMQP, r.url(), batchOf{to: "COLOSSUS", id: "m", count: 1, sizes: []int{1}}), "rejected amqp:not-found")
+	wantAllOutcomes(t, "COLOSSUS, which is gone", sendBy(t, goAMQP, r.url(), batchOf{to: "COLOSSUS", id: "m", count: 1, sizes: []int{1}}), "rejected amqp:not-found")
 }

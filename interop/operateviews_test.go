@@ -13,10 +13,10 @@ func TestViewsOfARouter(t *testing.T) {
 	r := startRouter(t, "seen", rows("FAR", hop.url("")))
 	recv := client(t, rhea, "recv", "--url", r.url(), "--address", "NEAR", "--count", "100")
 	waitReady(recv)
-	sameOutcomes(t, "NEAR", sendBy(t, goAMQP, r.url(), batchOf{address: "NEAR", to: "NEAR", id: "m", count: 3, sizes: []int{10}}), "accepted")
-	sameOutcomes(t, "FAR", sendBy(t, goAMQP, r.url(), batchOf{to: "FAR", id: "m", count: 1, sizes: []int{10}}), "accepted")
+	wantAllOutcomes(t, "NEAR", sendBy(t, goAMQP, r.url(), batchOf{address: "NEAR", to: "NEAR", id: "m", count: 3, sizes: []int{10}}), "accepted")
+	wantAllOutcomes(t, "FAR", sendBy(t, goAMQP, r.url(), batchOf{to: "FAR", id: "m", count: 1, sizes: []int{10}}), "accepted")
 	hop.wait(t, 1)
-	sameOutcomes(t, "GONE", sendBy(t, goAMQP, r.url(), batchOf{to: "GONE", id: "m", count: 2, sizes: []int{10}}), "rejected amqp:not-found")
+	wantAllOutcomes(t, "GONE", sendBy(t, goAMQP, r.url(), batchOf{to: "GONE", id: "m", count: 2, sizes: []int{10}}), "rejected amqp:not-found")
 	list := func(verb string, args ...string) []map[string]any {
 		t.Helper()
 		var all []map[string]any

@@ -44,14 +44,14 @@ func TestStoreAndLoad(t *testing.T) {
 			for _, r := range []*router{first, second} {
 				for to, target := range map[string]string{"COLOSSUS": "", "GUARDIAN": "guardian", "eu/x/y": "x-y", "anything": "rest"} {
 					b := batchOf{to: to, id: r.name, count: 1, sizes: []int{10}}
-					sameOutcomes(t, r.name, sendBy(t, goAMQP, r.url(), b), "accepted")
+					wantAllOutcomes(t, r.name, sendBy(t, goAMQP, r.url(), b), "accepted")
 					e := nextMessage(p)
 					if e.text("to") != to || target != "" && e.text("target") != target {
 						t.Errorf("%s: got a message to %q on a link to %q, want to %q on a link to %q", r.name, e.text("to"), e.text("target"), to, target)
 					}
 				}
 				b := batchOf{to: "HAL9000", id: r.name, count: 1, sizes: []int{10}}
-				sameOutcomes(t, r.name, sendBy(t, goAMQP, r.url(), b), "accepted")
+				wantAllOutcomes(t, r.name, sendBy(t, goAMQP, r.url(), b), "accepted")
 			}
 		})
 	}

@@ -38,21 +38,21 @@ func TestColossus(t *testing.T) {
 					return b
 				}
 				b := batch("COLOSSUS")
-				sameOutcomes(t, "COLOSSUS", sendBy(t, kind, sender.url(), b), "accepted")
+				wantAllOutcomes(t, "COLOSSUS", sendBy(t, kind, sender.url(), b), "accepted")
 				sameMessages(t, "the first arm", messagesOf(firstArm, b.count), b.want())
 				sameMessages(t, "the second arm", messagesOf(secondArm, b.count), b.want())
 
 				b = batch("GUARDIAN")
-				sameOutcomes(t, "GUARDIAN", sendBy(t, kind, sender.url(), b), "accepted")
+				wantAllOutcomes(t, "GUARDIAN", sendBy(t, kind, sender.url(), b), "accepted")
 				sameMessages(t, "GUARDIAN", messagesOf(guardian, b.count), b.want())
 
 				b = batch("SKYNET")
-				sameOutcomes(t, "SKYNET", sendBy(t, kind, sender.url(), b), "accepted")
+				wantAllOutcomes(t, "SKYNET", sendBy(t, kind, sender.url(), b), "accepted")
 				sameMessages(t, "SKYNET", messagesOf(skynet, b.count), b.want())
 
-				sameOutcomes(t, "HAL9000", sendBy(t, kind, sender.url(), batch("HAL9000")), "accepted")
+				wantAllOutcomes(t, "HAL9000", sendBy(t, kind, sender.url(), batch("HAL9000")), "accepted")
 				if anonymous {
-					sameOutcomes(t, "DEEP-THOUGHT, known to nobody", sendBy(t, kind, sender.url(), batch("DEEP-THOUGHT")), "rejected amqp:not-found")
+					wantAllOutcomes(t, "DEEP-THOUGHT, known to nobody", sendBy(t, kind, sender.url(), batch("DEEP-THOUGHT")), "rejected amqp:not-found")
 				}
 			})
 		}
@@ -60,7 +60,7 @@ func TestColossus(t *testing.T) {
 	// Nothing came twice, and nothing of HAL9000: the next that each gets is the marker.
 	for name, arm := range map[string][]*process{"COLOSSUS": {firstArm, secondArm}, "GUARDIAN": {guardian}, "SKYNET": {skynet}} {
 		b := batchOf{to: name, id: "marker", count: 1, sizes: []int{1}}
-		sameOutcomes(t, name, sendBy(t, goAMQP, sender.url(), b), "accepted")
+		wantAllOutcomes(t, name, sendBy(t, goAMQP, sender.url(), b), "accepted")
 		for _, p := range arm {
 			sameMessages(t, p.name+" of "+name, messagesOf(p, 1), b.want())
 		}

@@ -42,7 +42,7 @@ func TestForeignClientsGetDeadLettersAcrossRouters(t *testing.T) {
 		{goAMQP, "NOWHERE", "no-route", `amqp:not-found: no route matches the address "NOWHERE"`},
 	} {
 		b := batchOf{to: c.to, id: c.to, count: 1, sizes: []int{100_000}}
-		sameOutcomes(t, c.sender, sendBy(t, c.sender, near.url(), b), "accepted")
+		wantAllOutcomes(t, c.sender, sendBy(t, c.sender, near.url(), b), "accepted")
 		e := letters.expect("message")
 		sameMessages(t, proton, []got{{e.text("id"), e.text("to"), e.number("size"), e.text("sha")}}, b.want())
 		why, _ := e["message_annotations"].(map[string]any)

@@ -87,7 +87,7 @@ func TestForeignClientsLogInOverTLS(t *testing.T) {
 		t.Run(kind+" by PLAIN", func(t *testing.T) {
 			wait := receiveBy(t, kind, f.at("alice"), "orders", 3)
 			b := batchOf{address: "orders", to: "orders", id: kind, count: 3, sizes: []int{10, 100_000}}
-			sameOutcomes(t, kind, sendBy(t, kind, f.at("alice"), b), "accepted")
+			wantAllOutcomes(t, kind, sendBy(t, kind, f.at("alice"), b), "accepted")
 			sameMessages(t, kind, wait(), b.want())
 			refusedSend(t, kind, f.at("alice"), "other", "amqp:unauthorized-access")
 			refusedLogin(t, kind, strings.Replace(f.at("alice"), "s3cret", "guess", 1))
@@ -97,7 +97,7 @@ func TestForeignClientsLogInOverTLS(t *testing.T) {
 			f.as(t, "carol")
 			wait := receiveBy(t, kind, f.at(""), "news", 1)
 			b := batchOf{address: "news", to: "news", id: kind, count: 1, sizes: []int{10}}
-			sameOutcomes(t, kind, sendBy(t, kind, f.at(""), b), "accepted")
+			wantAllOutcomes(t, kind, sendBy(t, kind, f.at(""), b), "accepted")
 			sameMessages(t, kind, wait(), b.want())
 			f.as(t, "mallory") // signed by the same authority, and no user
 			refusedLogin(t, kind, f.at(""))

@@ -29,7 +29,7 @@ func TestSoak(t *testing.T) {
 			for _, kind := range allClients {
 				b := batchOf{address: name + "/" + kind, to: name + "/" + kind, id: "m", count: 10, sizes: []int{100, 1 << 20}}
 				received := receiveBy(t, kind, r.url(), b.address, b.count)
-				sameOutcomes(t, kind, sendBy(t, kind, r.url(), b), "accepted")
+				wantAllOutcomes(t, kind, sendBy(t, kind, r.url(), b), "accepted")
 				sameMessages(t, kind, received(), b.want())
 			}
 			r.ctl(t, "delete-pattern", name)

@@ -372,7 +372,7 @@ func (x *chaos) foreigners(round int) {
 	b := batchOf{address: name, to: name, id: "m", count: 10, sizes: []int{100, 1 << 20}}
 	ok := x.t.Run(kind, func(t *testing.T) {
 		received := receiveBy(t, kind, x.edge.url(), b.address, b.count)
-		sameOutcomes(t, kind, sendBy(t, kind, x.edge.url(), b), "accepted")
+		wantAllOutcomes(t, kind, sendBy(t, kind, x.edge.url(), b), "accepted")
 		sameMessages(t, kind, received(), b.want())
 	})
 	_ = ok
@@ -413,11 +413,11 @@ func (x *chaos) finish(early vitals) {
 	x.leave()
 	x.takers.Wait()
 	x.t.Logf("trouble: %v", x.mischief)
-	x.flat(early)
+	x.wantNoGrowth(early)
 }
 
-// flat: what the edge holds is what it held before.
-func (x *chaos) flat(early vitals) {
+// wantNoGrowth: what the edge holds is what it held before.
+func (x *chaos) wantNoGrowth(early vitals) {
 	var late vitals
 	eventually(x.t, "the edge is as it was", func() bool {
 		late = x.vitals()

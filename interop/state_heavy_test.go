@@ -39,7 +39,7 @@ func TestAFullDisk(t *testing.T) {
 			t.Errorf("exit status %d: %s", status, stderr)
 		}
 		goOnWithAFullDisk(t, r)
-		sameOutcomes(t, "STAYS", sendBy(t, goAMQP, r.url(), batchOf{to: "STAYS", id: "m", count: 1, sizes: []int{100}}), "accepted")
+		wantAllOutcomes(t, "STAYS", sendBy(t, goAMQP, r.url(), batchOf{to: "STAYS", id: "m", count: 1, sizes: []int{100}}), "accepted")
 		if got := r.ctl(t, "history"); got != history {
 			t.Errorf("edits that were refused are in the history:\n%s", got)
 		}

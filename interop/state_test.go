@@ -25,8 +25,8 @@ func keptArgs(dir string, args ...string) []string {
 	return append([]string{"--listen", "amqp://127.0.0.1:0", "--state", dir}, args...)
 }
 
-// refusesToStart runs the router, which must end with a status and an error that says all of what.
-func refusesToStart(t testing.TB, status int, args []string, what ...string) {
+// wantFailedStart runs the router, which must end with a status and an error that says all of what.
+func wantFailedStart(t testing.TB, status int, args []string, what ...string) {
 	t.Helper()
 	p := start(t, "router", routerProgram, args...)
 	if got := p.wait(); got != status {
@@ -48,7 +48,7 @@ func TestTwoRoutersOnOneDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	r := startKept(t, dir)
 	r.ctl(t, "add", "COLOSSUS", "amqp://one")
-	refusesToStart(t, 1, keptArgs(dir), dir, fmt.Sprintf("is in use by another router (pid %d)", r.cmd.Process.Pid))
+	wantFailedStart(t, 1, keptArgs(dir), dir, fmt.Sprintf("is in use by another router (pid %d)", r.cmd.Process.Pid))
 	r.ctl(t, "add", "COLOSSUS", "amqp://two")
 	out, status := stateCommand(t, routectlProgram, "check", dir)
 	if status != 0 || !strings.Contains(out, "is in use by a router") {
@@ -70,15 +70,15 @@ func (r *router) wantRows(t testing.TB, want ...string) {
 			rows = append(rows, fields[0]+" "+fields[1])
 		}
 	}
-	sameLines(t, "rows", rows, want)
+	wantSameLines(t, "rows", rows, want)
 }
 
 func TestADirectoryThatCannotBeOne(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "file")
 	writeFile(t, file, "text")
-	refusesToStart(t, 1, keptArgs(file), file, "not a directory")
-	refusesToStart(t, 1, keptArgs(filepath.Join(file, "state")), file, "not a directory")
+	wantFailedStart(t, 1, keptArgs(file), file, "not a directory")
+	wantFailedStart(t, 1, keptArgs(filepath.Join(file, "state")), file, "not a directory")
 	out, status := stateCommand(t, routectlProgram, "check", file+".none")
 	if status != 2 || !strings.Contains(out, "no such directory") {
 		t.Errorf("state check of nothing: exit status %d\n%s", status, out)
@@ -194,7 +194,7 @@ func TestADirectoryThatIsNotUnderstood(t *testing.T) {
 			if err := os.WriteFile(path, c.text(), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			refusesToStart(t, 1, keptArgs(dir), append(c.want, dir)...)
+			wantFailedStart(t, 1, keptArgs(dir), append(c.want, dir)...)
 			if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, c.text()) {
 				t.Errorf("the file was changed: %v", err)
 			}
@@ -256,7 +256,7 @@ func TestADamagedJournal(t *testing.T) {
 	if err := os.WriteFile(journal, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refusesToStart(t, 1, keptArgs(dir), journal+": offset ", "after it 3 entries can be read", "routectl state repair "+dir)
+	wantFailedStart(t, 1, keptArgs(dir), journal+": offset ", "after it 3 entries can be read", "routectl state repair "+dir)
 	if got, _ := os.ReadFile(journal); !bytes.Equal(got, b) {
 		t.Error("a refused start has changed the journal")
 	}
@@ -328,7 +328,7 @@ func TestANodeKeepsItsID(t *testing.T) {
 }
 
 // Edits of the rows of a table file outlive the router as long as the file is the same.
-func TestAnEditOfATableFilesRow(t *testing.T) {
+func TestAnEditOfATableFilesRoute(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "state")
 	table := filepath.Join(t.TempDir(), "live.routes")

@@ -473,11 +473,11 @@ func (c *crash) compare(r *router) {
 	for x := range c.model.Snapshot().Routes() {
 		want = append(want, fmt.Sprintf("%s --> %s of %s %s", x.Pattern, x.Address, x.Origin, x.Note))
 	}
-	sameLines(c.t, fmt.Sprintf("revision %d", c.model.Revision()), got, want)
+	wantSameLines(c.t, fmt.Sprintf("revision %d", c.model.Revision()), got, want)
 }
 
-// sameLines compares two lists and tells where they part.
-func sameLines(t testing.TB, what string, got, want []string) {
+// wantSameLines compares two lists and tells where they part.
+func wantSameLines(t testing.TB, what string, got, want []string) {
 	t.Helper()
 	for i := range max(len(got), len(want)) {
 		var g, w string

@@ -54,5 +54,5 @@ func TestObjects(t *testing.T) {
 		many = append(many, put(strings.Repeat("m", i+1), strings.Repeat("t", maxObjectText)))
 	}
 	_, err = table.Apply(many...)
-	refused(t, err, "objects or 32 MiB")
+	wantRefused(t, err, "objects or 32 MiB")
 }

@@ -37,7 +37,7 @@ func TestHistoryIsBoundedInBytes(t *testing.T) {
 		}
 	}
 	_, err := table.Rollback(Author{}, 2)
-	refused(t, err, "the history reaches back to revision 3 only: the routes that changes after 2 removed exceed its size limit (64 MiB in all)")
+	wantRefused(t, err, "the history reaches back to revision 3 only: the routes that changes after 2 removed exceed its size limit (64 MiB in all)")
 	ok(table.Rollback(Author{}, 3))
 
 	// One change that is over the bound alone.
@@ -52,7 +52,7 @@ func TestHistoryIsBoundedInBytes(t *testing.T) {
 		t.Errorf("got %d bytes of undo, want none", table.history.bytes)
 	}
 	_, err = table.Rollback(Author{}, table.Revision()-1)
-	refused(t, err, fmt.Sprintf("back to revision %d only", table.Revision()))
+	wantRefused(t, err, fmt.Sprintf("back to revision %d only", table.Revision()))
 	ok(table.Add("A", "h"))
 	ok(table.Rollback(Author{}, table.Revision()-1))
 	if table.Snapshot().Len() != 0 {

@@ -38,7 +38,7 @@ func diffText(t testing.TB, d *Diff) string {
 	return b.String()
 }
 
-func refused(t testing.TB, err error, what string) {
+func wantRefused(t testing.TB, err error, what string) {
 	t.Helper()
 	var re *RefusedError
 	if !errors.As(err, &re) || !strings.Contains(re.Error(), what) {
@@ -127,7 +127,7 @@ func TestHistoryBounds(t *testing.T) {
 			t.Errorf("got %d revisions down to %d", len(list), list[len(list)-1].Revision)
 		}
 		_, err := table.Rollback(Author{}, 9)
-		refused(t, err, "the history reaches back to revision 10 only: it keeps 10000 changes, and 30 days")
+		wantRefused(t, err, "the history reaches back to revision 10 only: it keeps 10000 changes, and 30 days")
 		must(t)(table.Rollback(Author{}, 11))
 	})
 	t.Run("age", func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestHistoryBounds(t *testing.T) {
 			t.Errorf("got %d revisions", len(list))
 		}
 		_, err := table.Diff(8, 40)
-		refused(t, err, "back to revision 9 only")
+		wantRefused(t, err, "back to revision 9 only")
 	})
 }
 
@@ -185,7 +185,7 @@ func TestHistoryRestored(t *testing.T) {
 		}
 		if test.oldest > 0 {
 			_, err := c.Diff(test.oldest-1, 4)
-			refused(t, err, fmt.Sprintf("back to revision %d only", test.oldest))
+			wantRefused(t, err, fmt.Sprintf("back to revision %d only", test.oldest))
 		}
 	}
 	for n := range entries[3] {

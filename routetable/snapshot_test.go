@@ -7,7 +7,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-func TestRowsOfAnOrigin(t *testing.T) {
+func TestRoutesOfAnOrigin(t *testing.T) {
 	table := routetable.New()
 	for i := range 100 {
 		r := routetable.NewRoute(fmt.Sprintf("event:req/T%d", i/3), "event-conn:X")

@@ -8,7 +8,7 @@ import (
 )
 
 // A QUERY that names a pattern, an origin or a space has those rows alone, page by page, however many they are.
-func TestQueryOfSomeRows(t *testing.T) {
+func TestQueryOfSomeRoutes(t *testing.T) {
 	table := routetable.New()
 	const many = maxPageRows + 1
 	var ops []routetable.Op

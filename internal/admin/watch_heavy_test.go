@@ -54,7 +54,7 @@ func TestSlowWatcherMissesAndGoesOn(t *testing.T) {
 			w.take() // some of the snapshot
 			must(t, core, admin.Add{Route: routetable.NewRoute("LATER", "amqp://later")})
 			must(t, core, admin.Delete{Pattern: "FIRST", Address: "amqp://first"})
-			w.same(core)
+			w.wantSameAsTable(core)
 		})
 	}
 }

@@ -121,8 +121,8 @@ func (x *watching) drop(row wire.Map) {
 	delete(x.rows, id.(string))
 }
 
-// same compares the copy with the table.
-func (x *watching) same(core *admin.Core) {
+// wantSameAsTable compares the copy with the table.
+func (x *watching) wantSameAsTable(core *admin.Core) {
 	x.t.Helper()
 	for x.take() {
 	}
@@ -164,7 +164,7 @@ func TestWatchTellsEveryChangeInOrder(t *testing.T) {
 	default:
 		t.Error("a watch with changes is not ready")
 	}
-	w.same(core)
+	w.wantSameAsTable(core)
 	if len(w.log) != 4 {
 		t.Errorf("got %d messages, want 4: %s", len(w.log), strings.Join(w.log, "\n"))
 	}
@@ -197,7 +197,7 @@ func TestMissedMessagesAreToldAgainAsASnapshot(t *testing.T) {
 	must(t, core, admin.Add{Route: routetable.NewRoute("B", "amqp://b")})
 	w.w.Next() // lost on the way
 	w.w.Missed(w.w.Mark())
-	w.same(core)
+	w.wantSameAsTable(core)
 	if want := `{"event":"missed","generation":0}`; w.log[0] != want {
 		t.Errorf("got %s, want %s", w.log[0], want)
 	}
@@ -238,7 +238,7 @@ func TestWatchersCopyFollowsTheTable(t *testing.T) {
 				}
 			}
 		}
-		w.same(core)
+		w.wantSameAsTable(core)
 		w.w.Close()
 	}
 }

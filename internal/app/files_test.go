@@ -189,7 +189,7 @@ func TestAConfigMapIsSwapped(t *testing.T) {
 	d.wantRows("A>amqp://in-place")
 }
 
-func TestABadFileLeavesTheRowsOfBefore(t *testing.T) {
+func TestABadFileLeavesTheRoutesOfBefore(t *testing.T) {
 	d := newDesk(t)
 	d.write("a.yaml", "routes: [{pattern: A, address: amqp://one}]")
 	if err := d.use("a.yaml"); err != nil {
@@ -223,7 +223,7 @@ func TestABadFileLeavesTheRowsOfBefore(t *testing.T) {
 	}
 }
 
-func TestAFileThatIsGoneLeavesItsRows(t *testing.T) {
+func TestAFileThatIsGoneLeavesItsRoutes(t *testing.T) {
 	d := newDesk(t)
 	const text = "A --> amqp://one\n"
 	d.write("a.routes", text)
@@ -345,7 +345,7 @@ func TestConfigurationIsLoadedWholeOrNotAtAll(t *testing.T) {
 	}
 }
 
-func TestARowMovesBetweenFiles(t *testing.T) {
+func TestARouteMovesBetweenFiles(t *testing.T) {
 	for _, order := range [][]string{{"a.routes", "b.routes"}, {"b.routes", "a.routes"}} {
 		d := newDesk(t)
 		d.write("a.routes", "A --> amqp://one\nX --> amqp://x\n")
@@ -557,7 +557,7 @@ func TestWhatCannotBeKeptIsNamed(t *testing.T) {
 	}
 }
 
-func TestRowsThatAFileDoesNotGetAreLogged(t *testing.T) {
+func TestRoutesThatAFileDoesNotGetAreLogged(t *testing.T) {
 	d := newDesk(t)
 	d.write("first.routes", "A --> amqp://a\n")
 	d.write("a.routes", "A --> amqp://a ; note=theirs\nB --> amqp://b\n")

@@ -15,7 +15,7 @@ func TestTheSurveyCoversAllMembersAndNamesASilentOne(t *testing.T) {
 	all := startMembers(t, newNATS(t), "a", "b", "c")
 	all[0].expectPeers("a", "b", "c")
 	all[0].add("x")
-	agree(t, all...)
+	awaitAgreement(t, all...)
 	send := func(r *router, address string) {
 		link := survey.Link{Way: survey.Way{Address: address, Name: address}, IsSender: true, Hop: "amqp://old"}
 		admin.SurveyOf(r.core).Join(link, time.Now()).Add(1, time.Now())

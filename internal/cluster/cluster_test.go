@@ -36,7 +36,7 @@ func TestConcurrentEditsAtAllMembersHaveOneOrder(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	agree(t, all...)
+	awaitAgreement(t, all...)
 	for _, r := range all[0].Reports() {
 		if r.State != StateUnreachable && (r.Revision != writers*each || r.Checksum != all[1].table.Snapshot().Checksum()) {
 			t.Errorf("%+v", r)
@@ -69,7 +69,7 @@ func TestOneOfSeveralConditionalEditsWins(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if agree(t, all...); byRevision.Load() != 1 || byCheck.Load() != 1 || all[0].table.Revision() != 2 {
+	if awaitAgreement(t, all...); byRevision.Load() != 1 || byCheck.Load() != 1 || all[0].table.Revision() != 2 {
 		t.Errorf("%d and %d edits won, and the revision is %d", byRevision.Load(), byCheck.Load(), all[0].table.Revision())
 	}
 }
@@ -95,7 +95,7 @@ func TestTableFilesAndReceiversStayLocal(t *testing.T) {
 	if _, err := a.edit(admin.Apply{Commands: []admin.Command{adding("x"), admin.Clear{Origin: "link:1"}}}); statusOf(err) != admin.StatusBadRequest {
 		t.Errorf("an edit of both kinds: %v", err)
 	}
-	agree(t, a, b)
+	awaitAgreement(t, a, b)
 }
 
 func TestSnapshotsBoundTheLogAndBringOthersUpToDate(t *testing.T) {
@@ -123,7 +123,7 @@ func TestSnapshotsBoundTheLogAndBringOthersUpToDate(t *testing.T) {
 		return state.First > 6
 	})
 	newcomer := startMembers(t, conn, "newcomer")[0]
-	agree(t, a, behind.start().await(StateOK), newcomer)
+	awaitAgreement(t, a, behind.start().await(StateOK), newcomer)
 	_, err := newcomer.edit(admin.Rollback{To: 1})
 	check(t, err)
 	behind.expect("first")
@@ -174,7 +174,7 @@ func TestASingleRouterGivesAnUnusedClusterItsTableAndHistory(t *testing.T) {
 	check(t, err)
 	first.expect("x")
 	same := newRouter(t, conn, "same").editAlone("x").start().await(StateOK)
-	agree(t, first, empty, same)
+	awaitAgreement(t, first, empty, same)
 }
 
 func TestAMemberWithADifferentTableIsRefused(t *testing.T) {
@@ -245,7 +245,7 @@ func TestFormatVersion1IsStillRead(t *testing.T) {
 		}
 	}
 	a.conn = conn
-	agree(t, a.start().await(StateOK), startMembers(t, conn, "newcomer")[0])
+	awaitAgreement(t, a.start().await(StateOK), startMembers(t, conn, "newcomer")[0])
 }
 
 func FuzzDecodeEntry(f *testing.F) {

@@ -56,7 +56,7 @@ func TestANewColumnWaitsUntilEveryMemberKnowsIt(t *testing.T) {
 	b.expect("plain first")
 	b.stop()
 	expect("second", 0, "yes, although b is down")
-	agree(t, a, b.start().await(StateOK))
+	awaitAgreement(t, a, b.start().await(StateOK))
 	if got := b.table.Format(); got.Column != "encode" {
 		t.Errorf("b has the format %v", got)
 	}
@@ -145,5 +145,5 @@ func TestTheModesOfAMoveWaitUntilEveryMemberKnowsThem(t *testing.T) {
 		eventually(t, "the mode is taken", func() bool { return add("new", mode) == nil })
 	}
 	b.expect("q q q")
-	agree(t, a, b)
+	awaitAgreement(t, a, b)
 }

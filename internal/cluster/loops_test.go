@@ -25,7 +25,7 @@ func TestALoopThroughAGlobIsRefusedAtAnyMember(t *testing.T) {
 	_, err = all[1].edit(admin.Add{Route: routetable.NewRoute("glob:{a,c}", "route:x")})
 	check(t, err)
 	all[0].expect("x glob:{a,c}")
-	agree(t, all...)
+	awaitAgreement(t, all...)
 }
 
 func TestALoopThatAnOlderReleaseWroteIsAppliedAndCanBeMended(t *testing.T) {
@@ -47,5 +47,5 @@ func TestALoopThatAnOlderReleaseWroteIsAppliedAndCanBeMended(t *testing.T) {
 	check(t, err)
 	expectLoopRefused(t, b, admin.Rollback{To: looping})
 	a.expect("")
-	agree(t, a, b)
+	awaitAgreement(t, a, b)
 }

@@ -165,7 +165,7 @@ func TestAReseedSucceedsWhileOthersEdit(t *testing.T) {
 	}
 	stop()
 	wg.Wait()
-	if agree(t, all...); all[0].table.Snapshot().Len() != acknowledged[0]+acknowledged[1]+acknowledged[2] {
+	if awaitAgreement(t, all...); all[0].table.Snapshot().Len() != acknowledged[0]+acknowledged[1]+acknowledged[2] {
 		t.Errorf("%d routes after %v edits", all[0].table.Snapshot().Len(), acknowledged)
 	}
 }
@@ -175,7 +175,7 @@ func TestConcurrentReseedsTakeTurns(t *testing.T) {
 	conn := newNATS(t)
 	all := startMembers(t, conn, "a", "b")
 	all[0].add("x")
-	agree(t, all...)
+	awaitAgreement(t, all...)
 	check(t, conn.Log("test").Delete(context.Background()))
 	var wg sync.WaitGroup
 	for _, r := range all {

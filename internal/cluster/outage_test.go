@@ -45,7 +45,7 @@ func TestAnEditInDoubtIsUnknownAndAppliedOnce(t *testing.T) {
 	proxy.resume()
 	a.await(StateOK).add("last")
 	b.expect("x z last")
-	agree(t, a, b)
+	awaitAgreement(t, a, b)
 }
 
 // When a partition heals, the old leader of the log may refuse an entry that the new one appends.
@@ -97,7 +97,7 @@ func TestALostLogStopsEditsUntilItIsReseeded(t *testing.T) {
 	check(t, a.Reseed(operator, false))
 	b.await(StateOK).add("z")
 	newcomer.expect("x y z")
-	agree(t, a, b, newcomer)
+	awaitAgreement(t, a, b, newcomer)
 }
 
 func TestMembersAreRemovedAndReplaced(t *testing.T) {

@@ -191,8 +191,8 @@ func statusOf(err error) int {
 	return 0
 }
 
-// agree waits until the routers have the same revision, routes and history.
-func agree(t *testing.T, all ...*router) {
+// awaitAgreement waits until the routers have the same revision, routes and history.
+func awaitAgreement(t *testing.T, all ...*router) {
 	t.Helper()
 	describe := func(r *router) string {
 		return fmt.Sprint(r.table.Revision(), r.table.Snapshot().Checksum(), r.shared.Snapshot().Checksum(), r.shared.History(0, 0))

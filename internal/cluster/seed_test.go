@@ -36,7 +36,7 @@ func TestAForcedReseedTakesAnUnusedRevision(t *testing.T) {
 	_, err := a.edit(admin.Rollback{To: 1})
 	check(t, err)
 	restored.expect("x")
-	agree(t, a, restored)
+	awaitAgreement(t, a, restored)
 }
 
 func TestAReseedSkipsARevisionThatStandsForTwoTables(t *testing.T) {
@@ -45,7 +45,7 @@ func TestAReseedSkipsARevisionThatStandsForTwoTables(t *testing.T) {
 	all := startMembers(t, conn, "a", "b")
 	a, b := all[0], all[1]
 	check(t, b.Reseed(operator, false))
-	if agree(t, a, b); a.table.Revision() != 0 {
+	if awaitAgreement(t, a, b); a.table.Revision() != 0 {
 		t.Errorf("a reseed of equal tables leads to revision %d", a.table.Revision())
 	}
 	b.stop()
@@ -57,7 +57,7 @@ func TestAReseedSkipsARevisionThatStandsForTwoTables(t *testing.T) {
 	check(t, b.Reseed(operator, true))
 	a.expect("fork")
 	a.await(StateOK).expectNoRevisionUpTo(1)
-	agree(t, a, b)
+	awaitAgreement(t, a, b)
 }
 
 func TestARouterThatHasNotJoinedListsThoseThatAnswer(t *testing.T) {

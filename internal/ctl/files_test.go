@@ -52,7 +52,7 @@ func TestListWarnsOfFilesThatAreNotInForce(t *testing.T) {
 	}
 }
 
-func TestSinceWhenRowsAreInForce(t *testing.T) {
+func TestSinceWhenRoutesAreInForce(t *testing.T) {
 	now := time.Date(2024, 5, 6, 12, 30, 0, 0, time.UTC)
 	for _, c := range []struct{ loaded, want string }{
 		{"2024-05-06T12:03:04Z", "the routes of 12:03:04 are in use"},

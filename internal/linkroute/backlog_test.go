@@ -19,7 +19,7 @@ func TestTheSurveyKnowsWhatEachBrokerCallsAnAddress(t *testing.T) {
 		pass(0)
 
 		report := must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{}))
-		w.equal("the sites", report.Addresses[0].Sites(), []survey.Site{{Hop: w.old.url, Nodes: []string{"renamed", "orders"}}})
+		w.wantEqual("the sites", report.Addresses[0].Sites(), []survey.Site{{Hop: w.old.url, Nodes: []string{"renamed", "orders"}}})
 	})
 }
 
@@ -30,7 +30,7 @@ func TestAHopWithoutAUserOfItsOwnIsNotAskedForABacklog(t *testing.T) {
 		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{w.old.url: {ClientLogin: true}}})
 
 		report := must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{Backlog: true}))
-		w.contains("the reason", report.Addresses[0].BacklogReason, "no user of its own")
+		w.wantContains("the reason", report.Addresses[0].BacklogReason, "no user of its own")
 		w.old.isNotDialled()
 	})
 }

@@ -33,9 +33,9 @@ func (w surveyed) shorten(text string) string {
 	return strings.NewReplacer(w.old.url, "old", w.new.url, "new").Replace(text)
 }
 
-// shows compares the survey with one line for each address. An end reads
+// wantShown compares the survey with one line for each address. An end reads
 // hop:links/messages/unsettled/openTransactions.
-func (w surveyed) shows(want ...string) {
+func (w surveyed) wantShown(want ...string) {
 	w.Helper()
 	synctest.Wait()
 	var got []string
@@ -54,7 +54,7 @@ func (w surveyed) shows(want ...string) {
 		}
 		got = append(got, w.shorten(line))
 	}
-	w.equal("the survey", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	w.wantEqual("the survey", strings.Join(got, "\n"), strings.Join(want, "\n"))
 }
 
 func TestTheSurveyKeepsTheAddressOfALinkThatHasEnded(t *testing.T) {
@@ -63,13 +63,13 @@ func TestTheSurveyKeepsTheAddressOfALinkThatHasEnded(t *testing.T) {
 		a := sender("s", "orders")
 		a.Target.Capabilities = []wire.Symbol{"queue"}
 		out, target := passed(client, old, 0, a)
-		w.shows("orders queue [] to old:1/0/0/0")
+		w.wantShown("orders queue [] to old:1/0/0/0")
 
 		passCredit(target, out, 5)
 		grouped := must((&wire.Message{Properties: &wire.Properties{GroupID: "g"}, Data: [][]byte{{1}}}).Append(nil))
 		id := out.transfer(wire.Transfer{}, grouped)
 		got, _ := target.receive()
-		w.shows("orders queue [groups] to old:1/1/1/0")
+		w.wantShown("orders queue [groups] to old:1/1/1/0")
 
 		old.settle(got.DeliveryID, accepted)
 		client.outcome(id)
@@ -78,8 +78,8 @@ func TestTheSurveyKeepsTheAddressOfALinkThatHasEnded(t *testing.T) {
 		expect[*wire.Detach](client)
 		refused := client.attach(1, sender("t", "missing"))
 		old.refuse(1, &wire.Error{Condition: wire.CondNotFound})
-		refused.refused()
-		w.shows("orders queue [groups] to old:0/1/0/0")
+		refused.awaitRefusal()
+		w.wantShown("orders queue [groups] to old:0/1/0/0")
 	})
 }
 
@@ -97,10 +97,10 @@ func TestAnAnonymousSenderCountsForEachAddressWhileItsMessagesGoThere(t *testing
 		old.acceptCoordinator().declares("t1")
 		target.receive()
 		others := []string{"(temporary at old) temporary [] to old:1/2/0/0", "/exchanges/shop exchange [] to old:1/2/0/0", "a unknown [] to old:1/1/0/0"}
-		w.shows(append(others, `b unknown [transactions] to old:1/1/1/1 {"receives":[],"sends":["b"]}`)...)
+		w.wantShown(append(others, `b unknown [transactions] to old:1/1/1/1 {"receives":[],"sends":["b"]}`)...)
 
 		w.add("b", w.new.url, asSenders) // The transaction keeps the sender at the old broker.
-		w.shows(append(others, `b unknown [transactions] to old:1/1/1/1 {"receives":[],"sends":["b"]}`)...)
+		w.wantShown(append(others, `b unknown [transactions] to old:1/1/1/1 {"receives":[],"sends":["b"]}`)...)
 	})
 }
 
@@ -112,7 +112,7 @@ func TestAnIdleAnonymousSenderLeavesWithTheEdit(t *testing.T) {
 		out.transfer(wire.Transfer{Settled: true}, message("a", "x"))
 		target.receive()
 		w.add("a", w.new.url, asSenders)
-		w.shows("a unknown [] to old:0/1/0/0")
+		w.wantShown("a unknown [] to old:0/1/0/0")
 	})
 }
 
@@ -125,23 +125,23 @@ func (w surveyed) pipeline(client, broker *peer) {
 	control := client.coordinator()
 	txn := control.declare()
 	taken := source.say("request")
-	client.settle(in.hear("request").DeliveryID, within(txn, accepted))
+	client.settle(in.awaitMessage("request").DeliveryID, within(txn, accepted))
 	at := broker.acceptCoordinator()
 	at.declares("t1")
 	broker.outcome(taken)
 	reply := out.transfer(wire.Transfer{State: within(txn, nil)}, message("", "reply"))
-	broker.settle(target.hear("reply").DeliveryID, within([]byte("t1"), accepted))
+	broker.settle(target.awaitMessage("reply").DeliveryID, within([]byte("t1"), accepted))
 	client.outcome(reply)
 	client.send(&wire.Detach{Handle: out.handle, Closed: true})
 	target.detached()
 	expect[*wire.Detach](client)
 	const joined = ` {"receives":["in"],"sends":["out"]}`
-	w.shows("in unknown [transactions] from old:1/1/0/1"+joined, "out unknown [transactions] to old:0/1/0/1"+joined)
+	w.wantShown("in unknown [transactions] from old:1/1/0/1"+joined, "out unknown [transactions] to old:0/1/0/1"+joined)
 
 	commit := control.discharge(txn, false)
 	at.discharges("t1", false)
 	client.outcome(commit)
-	w.shows("in unknown [transactions] from old:1/1/0/0"+joined, "out unknown [transactions] to old:0/1/0/0"+joined)
+	w.wantShown("in unknown [transactions] from old:1/1/0/0"+joined, "out unknown [transactions] to old:0/1/0/0"+joined)
 }
 
 func TestTheSurveyJoinsTheAddressesOfATransaction(t *testing.T) {
@@ -158,11 +158,11 @@ func TestADurableSubscriptionIsSurveyedUntilItIsClosed(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		client, old := w.atHome()
 		in, source := passed(client, old, 0, durableSubscriber("audit|2", "news"))
-		w.shows("news topic [shared-subscriptions] from old:1/0/0/0 audit@old:true")
+		w.wantShown("news topic [shared-subscriptions] from old:1/0/0/0 audit@old:true")
 		client.send(&wire.Detach{Handle: in.handle})
 		source.detached()
 		expect[*wire.Detach](client)
-		w.shows("news topic [shared-subscriptions] from old:0/0/0/0 audit@old:false")
+		w.wantShown("news topic [shared-subscriptions] from old:0/0/0/0 audit@old:false")
 
 		// This is an unsubscribe of JMS, with the answer of Artemis.
 		in = client.attach(1, &wire.Attach{Name: "audit", Role: wire.RoleReceiver, Target: &wire.Target{}})
@@ -171,6 +171,6 @@ func TestADurableSubscriptionIsSurveyedUntilItIsClosed(t *testing.T) {
 		client.send(&wire.Detach{Handle: in.handle, Closed: true})
 		source.detached()
 		expect[*wire.Detach](client)
-		w.shows("news topic [shared-subscriptions] from old:0/0/0/0")
+		w.wantShown("news topic [shared-subscriptions] from old:0/0/0/0")
 	})
 }

@@ -22,26 +22,26 @@ func TestAnAttachPassesBothWaysWithTheTranslatedAddress(t *testing.T) {
 		near := client.attach(7, a)
 
 		old := w.old.accept()
-		w.equal("the container id", old.theirs.ContainerID, "app")
-		w.equal("the capabilities", old.theirs.DesiredCapabilities, []wire.Symbol{"SHARED-SUBS"})
-		w.equal("the property", old.theirs.Properties[0], wire.KV{Key: wire.Symbol("team"), Value: "a"})
-		w.equal("the state", w.link("r").State, "attaching")
+		w.wantEqual("the container id", old.theirs.ContainerID, "app")
+		w.wantEqual("the capabilities", old.theirs.DesiredCapabilities, []wire.Symbol{"SHARED-SUBS"})
+		w.wantEqual("the property", old.theirs.Properties[0], wire.KV{Key: wire.Symbol("team"), Value: "a"})
+		w.wantEqual("the state", w.link("r").State, "attaching")
 		far := old.accept(3, func(a *wire.Attach) { a.InitialDeliveryCount, a.OfferedCapabilities = 500, []wire.Symbol{"y"} })
 		want := *a.Source
 		want.Address, want.HasAddress = "queues/orders", true
-		w.equal("the source at the broker", *far.asked.Source, want)
-		w.equal("the rest", []any{far.asked.Name, far.asked.RcvSettleMode, far.asked.MaxMessageSize, far.asked.DesiredCapabilities, far.asked.Properties},
+		w.wantEqual("the source at the broker", *far.asked.Source, want)
+		w.wantEqual("the rest", []any{far.asked.Name, far.asked.RcvSettleMode, far.asked.MaxMessageSize, far.asked.DesiredCapabilities, far.asked.Properties},
 			[]any{a.Name, a.RcvSettleMode, a.MaxMessageSize, a.DesiredCapabilities, a.Properties})
 
 		want.Address = "orders"
-		w.equal("the source at the client", *near.attached().asked.Source, want)
-		w.equal("the offer", near.asked.OfferedCapabilities, []wire.Symbol{"y"})
-		old.isQuiet() // It has no credit yet.
+		w.wantEqual("the source at the client", *near.attached().asked.Source, want)
+		w.wantEqual("the offer", near.asked.OfferedCapabilities, []wire.Symbol{"y"})
+		old.wantSilence() // It has no credit yet.
 		far.count = 500
 		passCredit(near, far, 2)
-		w.equal("the routes", w.table.Snapshot().Len(), 1)
+		w.wantEqual("the routes", w.table.Snapshot().Len(), 1)
 		l := w.link("r")
-		w.equal("the link", []string{l.Class, l.Address, l.State, l.Hop, l.Remote}, []string{"passed-receiver", "orders", "attached", w.old.url, "queues/orders"})
+		w.wantEqual("the link", []string{l.Class, l.Address, l.State, l.Hop, l.Remote}, []string{"passed-receiver", "orders", "attached", w.old.url, "queues/orders"})
 	})
 }
 
@@ -53,23 +53,23 @@ func TestADeliveryPassesUnchangedAndIsSettledOnlyByItsEnds(t *testing.T) {
 		near.nextID = 40
 		id := near.transfer(wire.Transfer{Tag: []byte("0123456789abcdef"), MessageFormat: 0x80013700, Batchable: true}, []byte("not a message"))
 		got, payload := far.receive()
-		w.equal("the delivery", []any{string(got.Tag), got.MessageFormat, got.Batchable, got.Settled, string(payload)}, []any{"0123456789abcdef", uint32(0x80013700), true, false, "not a message"})
+		w.wantEqual("the delivery", []any{string(got.Tag), got.MessageFormat, got.Batchable, got.Settled, string(payload)}, []any{"0123456789abcdef", uint32(0x80013700), true, false, "not a message"})
 		pass(20 * time.Second)
-		client.isQuiet()
+		client.wantSilence()
 
 		state := (&wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: "com.example:no", Description: "never", Info: wire.Map{{Key: wire.Symbol("k"), Value: "v"}}}}).Append(nil)
 		old.send(&wire.Disposition{Role: wire.RoleReceiver, First: got.DeliveryID, Last: got.DeliveryID, State: state})
-		w.equal("the outcome", *expect[*wire.Disposition](client), wire.Disposition{Role: wire.RoleReceiver, First: id, Last: id, State: state})
-		old.isQuiet()
+		w.wantEqual("the outcome", *expect[*wire.Disposition](client), wire.Disposition{Role: wire.RoleReceiver, First: id, Last: id, State: state})
+		old.wantSilence()
 		client.send(&wire.Disposition{Role: wire.RoleSender, First: id, Last: id, Settled: true})
-		w.equal("the settlement", *expect[*wire.Disposition](old), wire.Disposition{Role: wire.RoleSender, First: got.DeliveryID, Last: got.DeliveryID, Settled: true})
+		w.wantEqual("the settlement", *expect[*wire.Disposition](old), wire.Disposition{Role: wire.RoleSender, First: got.DeliveryID, Last: got.DeliveryID, Settled: true})
 
 		near.transfer(wire.Transfer{Settled: true}, message("", "early"))
-		w.equal("pre-settled", far.hear("early").Settled, true)
+		w.wantEqual("pre-settled", far.awaitMessage("early").Settled, true)
 		carry(near, far, "plain")
 		count := w.node.RowCounters(w.table.Lookup("MAIN")[0].Matches[0].Route)
-		w.equal("the counters", []uint64{count.Matched, count.Copied, count.Delivered, count.Dropped}, []uint64{3, 3, 2, 1})
-		w.equal("in flight", w.link("s").InFlight, 0)
+		w.wantEqual("the counters", []uint64{count.Matched, count.Copied, count.Delivered, count.Dropped}, []uint64{3, 3, 2, 1})
+		w.wantEqual("in flight", w.link("s").InFlight, 0)
 	})
 }
 
@@ -94,15 +94,15 @@ func TestFramesAreCutToTheReceiversSizeAndWindow(t *testing.T) {
 				w.Fatalf("a frame of %d bytes", f.size)
 			}
 			if old.nextIn%3 == 0 {
-				old.isQuiet()
+				old.wantSilence()
 				old.send(&wire.Flow{NextIncomingID: old.nextIn, HasNextIncomingID: true, IncomingWindow: 3})
 			}
 		}
-		w.equal("the message", got, body)
+		w.wantEqual("the message", got, body)
 		old.send(&wire.Flow{NextIncomingID: old.nextIn, HasNextIncomingID: true, IncomingWindow: 9})
 		expect[*wire.Transfer](old)
-		w.equal("aborted", expect[*wire.Transfer](old).Aborted, true)
-		w.equal("in flight", w.link("s").InFlight, 1)
+		w.wantEqual("aborted", expect[*wire.Transfer](old).Aborted, true)
+		w.wantEqual("in flight", w.link("s").InFlight, 1)
 	})
 }
 
@@ -112,28 +112,28 @@ func TestDrainEchoAndFlowPropertiesPass(t *testing.T) {
 		near, far := passed(client, old, 0, receiver("r", "q"))
 		for range 2 {
 			near.flow(wire.Flow{LinkCredit: 5, Drain: true})
-			w.equal("drain", far.hasCredit(5).Drain, true)
-			client.isQuiet()
+			w.wantEqual("drain", far.hasCredit(5).Drain, true)
+			client.wantSilence()
 			far.say("one")
 			far.count += 4
 			far.flow(wire.Flow{Drain: true})
-			near.hear("one")
+			near.awaitMessage("one")
 			f := expect[*wire.Flow](client)
 			near.count += 4
-			w.equal("the end of the drain", []any{f.Drain, f.LinkCredit, f.DeliveryCount}, []any{true, uint32(0), near.count})
+			w.wantEqual("the end of the drain", []any{f.Drain, f.LinkCredit, f.DeliveryCount}, []any{true, uint32(0), near.count})
 			for pass(0); len(old.frames) > 0; {
 				far.hasCredit(0)
 			}
 		}
 		passCredit(near, far, 3)
 		near.flow(wire.Flow{Echo: true})
-		w.equal("echo", far.hasCredit(0).Echo, true)
+		w.wantEqual("echo", far.hasCredit(0).Echo, true)
 		far.say("crossed")
 		active := wire.Map{{Key: wire.Symbol("rabbitmq:active"), Value: true}}
 		far.flow(wire.Flow{Available: 9, HasAvailable: true, Properties: active})
-		near.hear("crossed")
+		near.awaitMessage("crossed")
 		f := expect[*wire.Flow](client)
-		w.equal("the answer", []any{f.Available, f.Properties, f.LinkCredit}, []any{uint32(9), active, uint32(0)})
+		w.wantEqual("the answer", []any{f.Available, f.Properties, f.LinkCredit}, []any{uint32(9), active, uint32(0)})
 	})
 }
 
@@ -142,25 +142,25 @@ func TestADetachIsAnsweredByTheBroker(t *testing.T) {
 		client, old := w.atHome()
 		near, far := passed(client, old, 0, receiver("r", "topic"))
 		client.send(&wire.Detach{Handle: near.handle})
-		w.equal("closed", expect[*wire.Detach](old).Closed, false)
-		client.isQuiet()
+		w.wantEqual("closed", expect[*wire.Detach](old).Closed, false)
+		client.wantSilence()
 		why := &wire.Error{Condition: wire.CondResourceLocked, Description: "in use"}
 		old.send(&wire.Detach{Handle: far.handle, Error: why})
-		w.equal("the answer", *expect[*wire.Detach](client), wire.Detach{Error: why})
-		w.equal("the links", len(w.node.Links()), 0)
+		w.wantEqual("the answer", *expect[*wire.Detach](client), wire.Detach{Error: why})
+		w.wantEqual("the links", len(w.node.Links()), 0)
 
 		near = client.attach(0, sender("s", "missing"))
 		why = &wire.Error{Condition: wire.CondNotFound, Description: string(bytes.Repeat([]byte("no such queue "), 50))}
 		old.refuse(0, why)
-		w.equal("the refusal", near.refused(), why)
-		w.equal("its target", near.asked.Target, (*wire.Target)(nil))
+		w.wantEqual("the refusal", near.awaitRefusal(), why)
+		w.wantEqual("its target", near.asked.Target, (*wire.Target)(nil))
 		expect[*wire.Detach](old)
 
 		near = client.attach(0, sender("s", "moved"))
 		old.refuse(0, &wire.Error{Condition: wire.CondLinkRedirect, Info: wire.Map{
 			{Key: wire.Symbol("network-host"), Value: "b2"}, {Key: wire.Symbol("port"), Value: uint16(1)}, {Key: wire.Symbol("address"), Value: "x"},
 		}})
-		w.equal("the redirect", near.refused().Info, wire.Map{{Key: wire.Symbol("address"), Value: "x"}})
+		w.wantEqual("the redirect", near.awaitRefusal().Info, wire.Map{{Key: wire.Symbol("address"), Value: "x"}})
 	})
 }
 
@@ -175,17 +175,17 @@ func TestTheEndOfASessionOrAConnectionPassesBehindItsMessages(t *testing.T) {
 				near.transfer(wire.Transfer{Settled: true}, message("", "last"))
 				client.send(last)
 				w.stall(10 * time.Minute)
-				old.isQuiet()
+				old.wantSilence()
 				old.window = 10
 				far.grant(1)
-				far.hear("last")
+				far.awaitMessage("last")
 				f, _ := old.next(0)
-				w.equal("what follows", f.body, last)
+				w.wantEqual("what follows", f.body, last)
 				w.stall(time.Minute)
-				client.isQuiet()
+				client.wantSilence()
 				old.send(last)
 				f, _ = client.next(0)
-				w.equal("the answer", f.body, last)
+				w.wantEqual("the answer", f.body, last)
 			})
 		})
 	}
@@ -201,11 +201,11 @@ func TestTheMessagesOfALostClientWaitAndItsReceiversDoNot(t *testing.T) {
 		near.transfer(wire.Transfer{Settled: true}, message("", "last"))
 		pass(0)
 		client.nc.Close()
-		w.equal("closed", source.detached().Closed, false)
+		w.wantEqual("closed", source.detached().Closed, false)
 		w.stall(time.Minute)
 		old.window = 10
 		far.grant(1)
-		far.hear("last")
+		far.awaitMessage("last")
 		expect[error](old)
 	})
 }
@@ -222,7 +222,7 @@ func TestAShutdownDoesNotWaitForABrokerThatTakesNothing(t *testing.T) {
 		w.stall(time.Minute)
 		began := time.Now()
 		w.node.Stop(w.Context())
-		w.equal("it was prompt", time.Since(began) < 10*time.Second, true)
+		w.wantEqual("it was prompt", time.Since(began) < 10*time.Second, true)
 	})
 }
 
@@ -231,24 +231,24 @@ func TestFailuresLookAsTheyWouldDirectly(t *testing.T) {
 	for name, test := range map[string]func(w *world, client, old *peer){
 		"the broker is lost": func(w *world, client, old *peer) {
 			old.nc.Close()
-			w.equal("the condition", client.closed().Condition, wire.Symbol(wire.CondConnectionForced))
+			w.wantEqual("the condition", client.closed().Condition, wire.Symbol(wire.CondConnectionForced))
 		},
 		"the broker closes": func(w *world, client, old *peer) {
 			old.send(&wire.Close{Error: why})
-			w.equal("the error", client.closed(), why)
+			w.wantEqual("the error", client.closed(), why)
 		},
 		"the broker ends the session": func(w *world, client, old *peer) {
 			old.send(&wire.End{Error: why})
-			w.equal("the error", expect[*wire.End](client).Error, why)
-			client.isQuiet()
+			w.wantEqual("the error", expect[*wire.End](client).Error, why)
+			client.wantSilence()
 		},
 		"the client is lost": func(w *world, client, old *peer) {
 			client.nc.Close()
-			w.equal("the end", expect[error](old), io.EOF)
+			w.wantEqual("the end", expect[error](old), io.EOF)
 		},
 		"the client closes with an error": func(w *world, client, old *peer) {
 			client.send(&wire.Close{Error: why})
-			w.equal("the error", old.closed(), why)
+			w.wantEqual("the error", old.closed(), why)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -257,7 +257,7 @@ func TestFailuresLookAsTheyWouldDirectly(t *testing.T) {
 				near, far := passed(client, old, 0, receiver("r", "q"))
 				passCredit(near, far, 1)
 				far.say("unsettled")
-				near.hear("unsettled")
+				near.awaitMessage("unsettled")
 				test(w, client, old)
 			})
 		})
@@ -271,14 +271,14 @@ func TestAConnectionThatIsNotHomeEndsWithItsLastLink(t *testing.T) {
 		near := client.attach(0, sender("s", "orders"))
 		fresh := w.new.accept()
 		far := fresh.accept(0)
-		w.equal("the address", far.asked.Target.Address, "orders")
+		w.wantEqual("the address", far.asked.Target.Address, "orders")
 		near.attached().send(&wire.Detach{Closed: true})
 		far.detached()
 		expect[*wire.Detach](client)
-		w.equal("the error", fresh.closed(), (*wire.Error)(nil))
+		w.wantEqual("the error", fresh.closed(), (*wire.Error)(nil))
 		pass(time.Minute)
-		client.isQuiet()
-		old.isQuiet()
+		client.wantSilence()
+		old.wantSilence()
 	})
 }
 
@@ -292,22 +292,22 @@ func TestAStandbyIsChosenWhileTheFirstIsDown(t *testing.T) {
 		w.new.accept().accept(0)
 		near.attached()
 		w.add("other", routetable.NullAddress)
-		w.equal("the link", []string{w.link("s").State, w.link("s").Hop}, []string{"attached", w.new.url})
+		w.wantEqual("the link", []string{w.link("s").State, w.link("s").Hop}, []string{"attached", w.new.url})
 
 		w.add("down", w.old.url, asLink)
 		client.attach(1, sender("d", "down"))
-		w.equal("the link without a standby", w.link("d").State, "attaching")
-		w.equal("the hop", w.node.Hops()[0].State, "failed")
+		w.wantEqual("the link without a standby", w.link("d").State, "attaching")
+		w.wantEqual("the hop", w.node.Hops()[0].State, "failed")
 	})
 }
 
 func TestALoopOfLinkRoutesIsRefused(t *testing.T) {
 	scene(t, func(w *world) {
 		w.add("q", "amqp://"+w.plain+"/q", asLink)
-		w.equal("the condition", w.dial(w.plain).begin().attach(0, sender("s", "q")).refused().Condition, wire.Symbol("fingerpost:loop"))
+		w.wantEqual("the condition", w.dial(w.plain).begin().attach(0, sender("s", "q")).awaitRefusal().Condition, wire.Symbol("fingerpost:loop"))
 
 		w.add("MAIN", "amqp://"+w.home, asLink)
-		w.equal("the condition", w.dial(w.home).begin().closed().Condition, wire.Symbol("fingerpost:loop"))
+		w.wantEqual("the condition", w.dial(w.home).begin().closed().Condition, wire.Symbol("fingerpost:loop"))
 	})
 }
 
@@ -329,7 +329,7 @@ func TestAStalledPeerHoldsBoundedMemory(t *testing.T) {
 		if used := w.node.Budget().Used(); used < 1<<20 || used > 9<<20 {
 			w.Fatalf("%d bytes are held", used)
 		}
-		old.isQuiet()
+		old.wantSilence()
 		if !old.theirWindowClosed {
 			w.Fatal("the broker's window is open")
 		}
@@ -352,8 +352,8 @@ func TestWhatARouteClaimsAtAHomeListener(t *testing.T) {
 		}
 		near := client.attach(9, sender("s", "q")).attached()
 		expect[*wire.Flow](client)
-		w.equal("the outcome", client.outcome(near.say("discarded")).Kind, wire.Accepted)
-		old.isQuiet()
+		w.wantEqual("the outcome", client.outcome(near.say("discarded")).Kind, wire.Accepted)
+		old.wantSilence()
 	})
 }
 
@@ -371,27 +371,27 @@ func TestAnAnonymousSenderIsRoutedMessageByMessage(t *testing.T) {
 		id := near.transfer(wire.Transfer{More: true}, moved[:7]) // The address is cut.
 		near.goOn(wire.Transfer{}, moved[7:])
 		near.transfer(wire.Transfer{}, message("other", "third"))
-		far.hear("first")
+		far.awaitMessage("first")
 		fresh := w.new.accept()
 		side := fresh.accept(0)
-		w.equal("the target", side.asked.Target.Address, "moved")
-		old.isQuiet()
+		w.wantEqual("the target", side.asked.Target.Address, "moved")
+		old.wantSilence()
 		side.grant(5)
 		got, payload := side.receive()
-		w.equal("the message", payload, moved)
-		far.hear("third")
+		w.wantEqual("the message", payload, moved)
+		far.awaitMessage("third")
 		fresh.settle(got.DeliveryID, accepted)
-		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+		w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
 
 		id = near.transfer(wire.Transfer{}, message("missing", "refused"))
 		why := &wire.Error{Condition: wire.CondNotFound, Description: "no such queue"}
 		fresh.refuse(1, why)
-		w.equal("the outcome", client.outcome(id).Error, why)
+		w.wantEqual("the outcome", client.outcome(id).Error, why)
 		expect[*wire.Detach](fresh)
 
 		id = near.transfer(wire.Transfer{}, message("bin", "discarded"))
-		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
-		w.equal("the connections", len(w.node.Connections()), 1)
+		w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
+		w.wantEqual("the connections", len(w.node.Connections()), 1)
 
 		pass(time.Minute)
 		side.detached()
@@ -408,8 +408,8 @@ func TestUnknownValuesOfATerminusPassBothWays(t *testing.T) {
 		client.attach(0, a)
 		far := old.accept(0)
 		for _, got := range []*wire.Attach{far.asked, expect[*wire.Attach](client)} {
-			w.equal("the source", got.Source, a.Source)
-			w.equal("the target", got.Target, a.Target)
+			w.wantEqual("the source", got.Source, a.Source)
+			w.wantEqual("the target", got.Target, a.Target)
 		}
 	})
 }
@@ -425,6 +425,6 @@ func TestAHopCountsWhatItHasSentApart(t *testing.T) {
 		carry(far, near, "back")
 		carry(far, near, "back again")
 		h := w.node.Hops()[0]
-		w.equal("copies, received and accepted", []uint64{h.Copies, h.Received, h.Outcomes.Accepted}, []uint64{3, 2, 1})
+		w.wantEqual("copies, received and accepted", []uint64{h.Copies, h.Received, h.Outcomes.Accepted}, []uint64{3, 2, 1})
 	})
 }

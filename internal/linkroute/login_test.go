@@ -50,7 +50,7 @@ func (w *world) logInBy(address string, mechanism wire.Symbol, response []byte) 
 
 func (p *peer) loggedIn(ours ...*wire.Open) *peer {
 	p.world.Helper()
-	p.world.equal("the SASL outcome", expect[*wire.SASLOutcome](p).Code, uint8(wire.SASLOK))
+	p.world.wantEqual("the SASL outcome", expect[*wire.SASLOutcome](p).Code, uint8(wire.SASLOK))
 	p.sendOpen(ours...)
 	return p
 }
@@ -59,7 +59,7 @@ func (p *peer) loggedIn(ours ...*wire.Open) *peer {
 func (b *broker) judge(code uint8) (*peer, *wire.SASLInit) {
 	b.world.Helper()
 	p := b.socket()
-	b.world.equal("the header", expect[string](p), wire.ProtoSASL)
+	b.world.wantEqual("the header", expect[string](p), wire.ProtoSASL)
 	io.WriteString(p.nc, wire.ProtoSASL)
 	p.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"EXTERNAL", "PLAIN", "ANONYMOUS", "XOAUTH2", "MSSBCBS"}}, nil)
 	init := expect[*wire.SASLInit](p)
@@ -70,8 +70,8 @@ func (b *broker) judge(code uint8) (*peer, *wire.SASLInit) {
 func TestTheHomeAnswersTheOpen(t *testing.T) {
 	scene(t, func(w *world) {
 		refusal := w.dial(w.home).begin().closed()
-		w.equal("the condition", refusal.Condition, wire.Symbol(wire.CondNotFound))
-		w.contains("the text", refusal.Description, `"MAIN"`)
+		w.wantEqual("the condition", refusal.Condition, wire.Symbol(wire.CondNotFound))
+		w.wantContains("the text", refusal.Description, `"MAIN"`)
 
 		w.add("MAIN", w.old.url, asLink)
 		client := w.dial(w.home)
@@ -81,12 +81,12 @@ func TestTheHomeAnswersTheOpen(t *testing.T) {
 			Properties: wire.Map{{Key: wire.Symbol("failover-server-list"), Value: wire.List{"b2"}}, product},
 		})
 		client.begin()
-		w.equal("the open", []any{client.theirs.OfferedCapabilities, client.theirs.Properties}, []any{[]wire.Symbol{"DELAYED_DELIVERY"}, wire.Map{product}})
+		w.wantEqual("the open", []any{client.theirs.OfferedCapabilities, client.theirs.Properties}, []any{[]wire.Symbol{"DELAYED_DELIVERY"}, wire.Map{product}})
 
 		client = w.dial(w.home)
 		why := &wire.Error{Condition: wire.CondInvalidField, Description: "the id is in use", Info: wire.Map{{Key: wire.Symbol("invalid-field"), Value: wire.Symbol("container-id")}}}
 		w.old.accept().send(&wire.Close{Error: why})
-		w.equal("the refusal", client.begin().closed(), why)
+		w.wantEqual("the refusal", client.begin().closed(), why)
 
 		w.old.port.Close()
 		w.dial(w.home).getsNoOpen()
@@ -97,34 +97,34 @@ func TestTheBrokersVerdictIsTheLogin(t *testing.T) {
 	scene(t, func(w *world) {
 		w.add("MAIN", w.old.url, asLink)
 		client, offered := w.logIn(w.home, "root", "s3cret") // The router's own users count for nothing.
-		w.equal("the mechanisms", offered, []wire.Symbol{"PLAIN", "ANONYMOUS"})
+		w.wantEqual("the mechanisms", offered, []wire.Symbol{"PLAIN", "ANONYMOUS"})
 		w.old.judge(wire.SASLAuth)
-		w.equal("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
+		w.wantEqual("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
 
 		token := strings.Repeat("t", 10_000)
 		client, _ = w.logIn(w.home, "root", token)
 		old, init := w.old.judge(wire.SASLOK)
-		w.equal("the login", string(init.InitialResponse), "\x00root\x00"+token)
+		w.wantEqual("the login", string(init.InitialResponse), "\x00root\x00"+token)
 		client.loggedIn(&wire.Open{ContainerID: "app", Hostname: "vhost:red", ChannelMax: 9})
 		old.answerOpen(&wire.Open{ContainerID: "b", ChannelMax: 9})
-		w.equal("the open", []string{old.theirs.ContainerID, old.theirs.Hostname}, []string{"app", "vhost:red"})
+		w.wantEqual("the open", []string{old.theirs.ContainerID, old.theirs.Hostname}, []string{"app", "vhost:red"})
 		passed(client.begin(), old, 0, sender("m", "$management"))
-		w.equal("the role", w.node.Connections()[0].Role, "none")
+		w.wantEqual("the role", w.node.Connections()[0].Role, "none")
 
 		w.add("orders", w.new.url, asLink)
-		w.equal("a hop with its own login", client.attach(1, sender("a", "orders")).refused().Condition, unauthorized)
+		w.wantEqual("a hop with its own login", client.attach(1, sender("a", "orders")).awaitRefusal().Condition, unauthorized)
 		w.new.isNotDialled()
 		w.add("secret", routetable.NullAddress)
-		w.equal("a message route", client.attach(1, sender("b", "secret")).refused().Condition, unauthorized)
+		w.wantEqual("a message route", client.attach(1, sender("b", "secret")).awaitRefusal().Condition, unauthorized)
 		w.add("audit", routetable.NullAddress)
 		audit := client.attach(1, sender("c", "audit")).attached()
 		expect[*wire.Flow](client)
-		w.equal("a listed message route", client.outcome(audit.say("x")).Kind, wire.Accepted)
-		w.equal("another address on that link", client.outcome(audit.transfer(wire.Transfer{}, message("orders", "x"))).Error.Condition, unauthorized)
+		w.wantEqual("a listed message route", client.outcome(audit.say("x")).Kind, wire.Accepted)
+		w.wantEqual("another address on that link", client.outcome(audit.transfer(wire.Transfer{}, message("orders", "x"))).Error.Condition, unauthorized)
 
 		w.old.port.Close()
 		client, _ = w.logIn(w.home, "root", token)
-		w.equal("the answer without a broker", expect[error](client), io.EOF) // Any SASL outcome would stop its reconnecting.
+		w.wantEqual("the answer without a broker", expect[error](client), io.EOF) // Any SASL outcome would stop its reconnecting.
 	}, clientLoginAtOld, withUsers)
 }
 
@@ -147,9 +147,9 @@ func TestALoginReachesBrokersAsTheClientSentIt(t *testing.T) {
 			w.add("MAIN", w.old.url, asLink)
 			w.add("moved", w.new.url, asLink)
 			client, offered := w.logInBy(w.home, tc.mechanism, tc.response)
-			w.equal("the mechanisms", offered, []wire.Symbol{"PLAIN", "XOAUTH2", "MSSBCBS"})
+			w.wantEqual("the mechanisms", offered, []wire.Symbol{"PLAIN", "XOAUTH2", "MSSBCBS"})
 			w.old.judge(wire.SASLAuth)
-			w.equal("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
+			w.wantEqual("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
 
 			client, _ = w.logInBy(w.home, tc.mechanism, tc.response)
 			old, atHome := w.old.judge(wire.SASLOK)
@@ -158,9 +158,9 @@ func TestALoginReachesBrokersAsTheClientSentIt(t *testing.T) {
 			client.begin().attach(0, sender("s", "moved"))
 			_, elsewhere := w.new.judge(wire.SASLOK)
 			for _, init := range []*wire.SASLInit{atHome, elsewhere} {
-				w.equal("the login", []any{init.Mechanism, init.InitialResponse}, []any{tc.mechanism, tc.response})
+				w.wantEqual("the login", []any{init.Mechanism, init.InitialResponse}, []any{tc.mechanism, tc.response})
 			}
-			w.equal("the user", w.node.Connections()[0].User, tc.user)
+			w.wantEqual("the user", w.node.Connections()[0].User, tc.user)
 		}, listed, withUsers)
 	}
 }
@@ -169,8 +169,8 @@ func TestTheRouterItselfTakesNoEmptyNameAndNoMechanismOfBrokers(t *testing.T) {
 	scene(t, func(w *world) {
 		w.add("MAIN", w.old.url, asLink)
 		client, offered := w.logIn(w.home, "", "s3cret")
-		w.equal("the mechanisms", offered, []wire.Symbol{"PLAIN"})
-		w.equal("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
+		w.wantEqual("the mechanisms", offered, []wire.Symbol{"PLAIN"})
+		w.wantEqual("the SASL outcome", expect[*wire.SASLOutcome](client).Code, uint8(wire.SASLAuth))
 	}, withUsers, func(_ *world, _ *forwarder.Options, home *forwarder.ListenOptions) {
 		home.SASL = []string{"PLAIN", "XOAUTH2", "MSSBCBS"}
 	})
@@ -185,7 +185,7 @@ func TestATokenDoesNotGoToARemoteBrokerWithoutTLS(t *testing.T) {
 		old := w.old.socket()
 		io.WriteString(old.nc, expect[string](old))
 		old.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"XOAUTH2"}}, nil)
-		w.equal("what the broker gets", expect[error](old), io.EOF)
+		w.wantEqual("what the broker gets", expect[error](old), io.EOF)
 	}, func(_ *world, _ *forwarder.Options, home *forwarder.ListenOptions) { home.SASL = []string{"XOAUTH2"} })
 }
 
@@ -194,7 +194,7 @@ func TestALoopOfHomesWithClientLoginsEnds(t *testing.T) {
 		w.node.SetHops(forwarder.Hops{By: map[string]*forwarder.Hop{"amqp://" + w.home: {ClientLogin: true}}})
 		w.add("MAIN", "amqp://"+w.home, asLink)
 		client, _ := w.logIn(w.home, "alice", "x")
-		w.equal("the condition", client.loggedIn().begin().closed().Condition, wire.Symbol("fingerpost:loop"))
+		w.wantEqual("the condition", client.loggedIn().begin().closed().Condition, wire.Symbol("fingerpost:loop"))
 	})
 }
 
@@ -209,10 +209,10 @@ func TestAPasswordDoesNotGoToARemoteBrokerWithoutTLS(t *testing.T) {
 			old := w.old.socket()
 			io.WriteString(old.nc, expect[string](old))
 			old.write(wire.FrameSASL, &wire.SASLMechanisms{Mechanisms: []wire.Symbol{"PLAIN", "ANONYMOUS"}}, nil)
-			w.equal("what the broker gets", expect[error](old), io.EOF)
+			w.wantEqual("what the broker gets", expect[error](old), io.EOF)
 		}
 		expect[*wire.SASLOutcome](client)
-		w.equal("the condition", client.begin().closed().Condition, unauthorized)
+		w.wantEqual("the condition", client.begin().closed().Condition, unauthorized)
 	})
 }
 
@@ -223,10 +223,10 @@ func TestAUserNeedsAnEntryToUseTheHopsLogin(t *testing.T) {
 		client, _ := w.logIn(w.home, "alice", "s3cret")
 		client.loggedIn(&wire.Open{ContainerID: "app", Hostname: "vhost:red", ChannelMax: 9})
 		fresh := w.new.accept()
-		w.equal("the open", []string{fresh.theirs.ContainerID, fresh.theirs.Hostname}, []string{"alice/app", "127.0.0.1"})
+		w.wantEqual("the open", []string{fresh.theirs.ContainerID, fresh.theirs.Hostname}, []string{"alice/app", "127.0.0.1"})
 		orders, _ := passed(client.begin(), fresh, 0, sender("s", "orders"))
 		for _, a := range []*wire.Attach{sender("a", "other"), receiver("b", "orders"), sender("c", "$management"), sender("d", "$reply/x"), sender("e", "delegated")} {
-			w.equal(a.Name, client.attach(1, a).refused().Condition, unauthorized)
+			w.wantEqual(a.Name, client.attach(1, a).awaitRefusal().Condition, unauthorized)
 		}
 		w.old.isNotDialled()
 
@@ -234,20 +234,20 @@ func TestAUserNeedsAnEntryToUseTheHopsLogin(t *testing.T) {
 		a.Source.Dynamic = true
 		near := client.attach(1, a)
 		fresh.accept(1, func(a *wire.Attach) { a.Source = &wire.Source{Address: "tmp-1", Dynamic: true} })
-		w.equal("the address", near.attached().asked.Source.Address, "tmp-1")
+		w.wantEqual("the address", near.attached().asked.Source.Address, "tmp-1")
 		passed(client, fresh, 2, receiver("consumer", "tmp-1"))
 
 		near, far := passed(client, fresh, 3, sender("anonymous", ""))
 		passCredit(far, near, 5)
 		for _, to := range []string{"other", ""} {
-			w.equal("a message to "+to, client.outcome(near.transfer(wire.Transfer{}, message(to, "x"))).Error.Condition, unauthorized)
+			w.wantEqual("a message to "+to, client.outcome(near.transfer(wire.Transfer{}, message(to, "x"))).Error.Condition, unauthorized)
 		}
 		near.transfer(wire.Transfer{}, message("orders", "allowed"))
-		far.hear("allowed")
+		far.awaitMessage("allowed")
 
 		w.node.SetAccess(forwarder.Access{Users: directory(users.User{Name: "alice"})})
 		expect[*wire.Flow](client)
-		w.equal("the link after its entry has gone", orders.detached().Error.Condition, unauthorized)
+		w.wantEqual("the link after its entry has gone", orders.detached().Error.Condition, unauthorized)
 	}, clientLoginAtOld, withUsers)
 }
 
@@ -259,7 +259,7 @@ func TestAMessageForAnotherRouterNeedsAnEntryForItsOwnAddress(t *testing.T) {
 		near := client.loggedIn().begin().attach(0, sender("s", "orders"))
 		far := w.new.accept(&wire.Open{ContainerID: "r", ChannelMax: 9, Properties: wire.Map{{Key: wire.Symbol("fingerpost-node-id"), Value: "0123456789abcdef"}}}).accept(0)
 		passCredit(far, near.attached(), 1)
-		w.equal("the condition", client.outcome(near.transfer(wire.Transfer{}, message("payroll", "x"))).Error.Condition, unauthorized)
+		w.wantEqual("the condition", client.outcome(near.transfer(wire.Transfer{}, message("payroll", "x"))).Error.Condition, unauthorized)
 		near.hasCredit(1)
 		carry(near, far, "without an address")
 	}, withUsers)
@@ -273,8 +273,8 @@ func TestAnAnonymousClientNeverGetsTheRoutersLoginAtAHopWithClientLogins(t *test
 		expect[string](bare)
 		io.WriteString(bare.nc, wire.ProtoSASL)
 		old, init := w.old.judge(wire.SASLAuth)
-		w.equal("the mechanism", init.Mechanism, wire.Symbol("ANONYMOUS"))
+		w.wantEqual("the mechanism", init.Mechanism, wire.Symbol("ANONYMOUS"))
 		old.nc.Close()
-		w.equal("the condition", near.refused().Condition, unauthorized)
+		w.wantEqual("the condition", near.awaitRefusal().Condition, unauthorized)
 	}, clientLoginAtOld)
 }

@@ -14,7 +14,7 @@ import (
 // isStopped waits for the flow that takes a broker's credit back, and answers it.
 func (e *end) isStopped() {
 	e.world.Helper()
-	e.world.equal("echo", e.hasCredit(0).Echo, true)
+	e.world.wantEqual("echo", e.hasCredit(0).Echo, true)
 	e.flow(wire.Flow{})
 }
 
@@ -24,7 +24,7 @@ func TestASenderMovesWhenItsDeliveriesAreSettled(t *testing.T) {
 		near, far := passed(client, old, 0, sender("s", "orders"))
 		passCredit(far, near, 10)
 		before := near.say("before")
-		unsettled := far.hear("before").DeliveryID
+		unsettled := far.awaitMessage("before").DeliveryID
 
 		w.add("orders", w.new.url+"/moved", asSenders)
 		fresh := w.new.accept()
@@ -32,17 +32,17 @@ func TestASenderMovesWhenItsDeliveriesAreSettled(t *testing.T) {
 		next := fresh.accept(0)
 		next.grant(3)
 		l := w.link("s")
-		w.equal("the link", []string{l.State, l.Hop, l.MovingTo, l.Reason}, []string{"moving", w.old.url, w.new.url, "waiting for unsettled deliveries: 1"})
+		w.wantEqual("the link", []string{l.State, l.Hop, l.MovingTo, l.Reason}, []string{"moving", w.old.url, w.new.url, "waiting for unsettled deliveries: 1"})
 		near.say("held")
-		old.isQuiet()
-		fresh.isQuiet()
+		old.wantSilence()
+		fresh.wantSilence()
 
 		old.settle(unsettled, accepted)
 		client.outcome(before)
 		far.detached()
-		next.hear("held")
-		client.isQuiet() // It keeps its credit.
-		w.equal("the link", []string{w.link("s").State, w.link("s").Remote}, []string{"attached", "moved"})
+		next.awaitMessage("held")
+		client.wantSilence() // It keeps its credit.
+		w.wantEqual("the link", []string{w.link("s").State, w.link("s").Remote}, []string{"attached", "moved"})
 	})
 }
 
@@ -58,24 +58,24 @@ func TestAReceiverTakesItsUnusedCreditAlong(t *testing.T) {
 		fresh := w.new.accept()
 		next := fresh.accept(0)
 		far.hasCredit(0)
-		w.equal("the reason", w.link("r").Reason, "waiting for the old broker to stop delivering")
+		w.wantEqual("the reason", w.link("r").Reason, "waiting for the old broker to stop delivering")
 		crossed := far.say("crossed the flow")
 		far.flow(wire.Flow{})
-		id := near.hear("crossed the flow").DeliveryID
+		id := near.awaitMessage("crossed the flow").DeliveryID
 		pass(time.Second)
-		old.isQuiet()
+		old.wantSilence()
 		client.settle(id, accepted)
 		old.outcome(crossed)
 
 		expect[*wire.Detach](old)
 		far.transfer(wire.Transfer{Settled: true}, message("", "crossed the detach"))
 		far.say("returns to the queue")
-		near.hear("crossed the detach")
-		fresh.isQuiet()
+		near.awaitMessage("crossed the detach")
+		fresh.wantSilence()
 		old.send(&wire.Detach{Closed: true})
 		next.hasCredit(8)
 		carry(next, near, "from the new broker")
-		client.isQuiet()
+		client.wantSilence()
 	})
 }
 
@@ -89,7 +89,7 @@ func TestTheLinksOfATransactedSessionMoveTogetherBetweenTransactions(t *testing.
 		passCredit(target, out, 10)
 		source.say("one")
 		source.say("two")
-		one, two := in.hear("one").DeliveryID, in.hear("two").DeliveryID
+		one, two := in.awaitMessage("one").DeliveryID, in.awaitMessage("two").DeliveryID
 		txn := control.declare()
 		client.settle(one, within(txn, accepted))
 		at := old.acceptCoordinator()
@@ -105,16 +105,16 @@ func TestTheLinksOfATransactedSessionMoveTogetherBetweenTransactions(t *testing.
 		}
 		atNew := fresh.acceptCoordinator()
 		next["s"].grant(10)
-		w.equal("the reason", w.link("r").Reason, "waiting for the end of a transaction")
-		old.isQuiet()
+		w.wantEqual("the reason", w.link("r").Reason, "waiting for the end of a transaction")
+		old.wantSilence()
 
 		// finish sends a reply and commits, which the broker knows as id.
 		finish := func(txn []byte, target, at *end, id string) {
 			out.transfer(wire.Transfer{State: within(txn, nil), Settled: true}, message("", "reply"))
-			w.equal("the transaction", target.hear("reply").State, within([]byte(id), nil))
+			w.wantEqual("the transaction", target.awaitMessage("reply").State, within([]byte(id), nil))
 			commit := control.discharge(txn, false)
 			at.discharges(id, false)
-			w.equal("the commit", client.outcome(commit).Kind, wire.Accepted)
+			w.wantEqual("the commit", client.outcome(commit).Kind, wire.Accepted)
 		}
 		finish(txn, target, at, "t1")
 		source.isStopped()
@@ -131,14 +131,14 @@ func TestTheLinksOfATransactedSessionMoveTogetherBetweenTransactions(t *testing.
 		out.hasCredit(10)
 		passCredit(in, next["r"], 1)
 		next["r"].say("three")
-		three := in.hear("three").DeliveryID
+		three := in.awaitMessage("three").DeliveryID
 		txn = control.declare()
 		client.settle(three, within(txn, accepted))
 		atNew.declares("n1")
 		fresh.outcome(0)
 		finish(txn, next["s"], atNew, "n1")
-		w.equal("the old home is closed", old.closed(), (*wire.Error)(nil))
-		client.isQuiet()
+		w.wantEqual("the old home is closed", old.closed(), (*wire.Error)(nil))
+		client.wantSilence()
 	})
 }
 
@@ -157,13 +157,13 @@ func TestALinkWorksWhereItIsWhileTheNewBrokerRefuses(t *testing.T) {
 		fresh.refuse(0, &wire.Error{Condition: wire.CondNotFound, Description: "no such queue"})
 		expect[*wire.Detach](fresh)
 		carry(far, near, "the link was refused")
-		w.equal("the link", []string{w.link("r").State, w.link("r").Reason}, []string{"moving", "amqp:not-found: no such queue"})
+		w.wantEqual("the link", []string{w.link("r").State, w.link("r").Reason}, []string{"moving", "amqp:not-found: no such queue"})
 
 		fresh.accept(0, func(a *wire.Attach) { a.Source = &wire.Source{Address: "orders"} }).detached()
-		w.contains("the reason", w.link("r").Reason, `filter "selector"`)
+		w.wantContains("the reason", w.link("r").Reason, `filter "selector"`)
 
 		must(w.table.DeletePattern("orders"))
-		w.equal("the state", w.link("r").State, "attached")
+		w.wantEqual("the state", w.link("r").State, "attached")
 		carry(far, near, "the edit was undone")
 	})
 }
@@ -174,18 +174,18 @@ func TestAReceiverThatWaitsForMoreBeforeItSettlesIsNotStarved(t *testing.T) {
 		near, far := passed(client, old, 0, receiver("r", "orders"))
 		passCredit(near, far, 10)
 		far.say("one")
-		near.hear("one")
+		near.awaitMessage("one")
 		w.add("orders", w.new.url, asLink)
 		next := w.new.accept().accept(0)
 		far.isStopped()
 
 		near.flow(wire.Flow{LinkCredit: 9, Drain: true})
-		w.equal("the drain is over", expect[*wire.Flow](client).LinkCredit, uint32(0))
+		w.wantEqual("the drain is over", expect[*wire.Flow](client).LinkCredit, uint32(0))
 		near.count += 9
 		near.grant(4)
 		far.hasCredit(4) // After a while.
 		far.say("two")
-		near.hear("two")
+		near.awaitMessage("two")
 		client.send(&wire.Disposition{Role: wire.RoleReceiver, First: 0, Last: 1, Settled: true, State: accepted})
 		expect[*wire.Disposition](old)
 		far.hasCredit(0) // This broker answers no echo.
@@ -209,8 +209,8 @@ func TestLinksThatBelongToTheirBrokerStay(t *testing.T) {
 		passed(client, old, 3, receiver("replies", "tmp-1"))
 		w.stall(time.Minute)
 		w.new.isNotDialled()
-		old.isQuiet()
-		w.contains("the reason", w.link("durable").Reason, "belongs to this broker")
+		old.wantSilence()
+		w.wantContains("the reason", w.link("durable").Reason, "belongs to this broker")
 	})
 }
 
@@ -221,29 +221,29 @@ func TestAnAnonymousSendersAddressStaysWhileTheNewBrokerRefuses(t *testing.T) {
 		passCredit(far, near, 100)
 		send := func(text string) uint32 { return near.transfer(wire.Transfer{}, message("orders", text)) }
 		send("before")
-		far.hear("before")
+		far.awaitMessage("before")
 
 		w.add("orders", w.new.url, asSenders)
 		send("the new broker is silent")
 		fresh := w.new.accept()
-		old.isQuiet()
-		far.hear("the new broker is silent")
+		old.wantSilence()
+		far.awaitMessage("the new broker is silent")
 		fresh.refuse(0, &wire.Error{Condition: wire.CondNotFound, Description: "no such queue"})
 		expect[*wire.Detach](fresh)
 		send("it has refused")
-		far.hear("it has refused")
+		far.awaitMessage("it has refused")
 		l := w.link("s")
-		w.equal("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
-		w.contains("the reason", l.Reason, "no such queue")
+		w.wantEqual("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
+		w.wantContains("the reason", l.Reason, "no such queue")
 
 		fresh.closed()
 		pass(time.Minute)
 		send("it has the queue now")
 		next := w.new.accept().accept(0)
 		next.grant(1)
-		next.hear("it has the queue now")
-		old.isQuiet()
-		w.equal("the state", w.link("s").State, "attached")
+		next.awaitMessage("it has the queue now")
+		old.wantSilence()
+		w.wantEqual("the state", w.link("s").State, "attached")
 	})
 }
 
@@ -264,11 +264,11 @@ func TestALinkMovesWithinOneBrokerAndAwayFromADrain(t *testing.T) {
 		w.new.isNotDialled()
 		must(w.table.Apply(routetable.Op{Verb: routetable.VerbObject, Object: "drain/" + w.old.url, Text: "drained"}))
 		fresh := w.new.accept()
-		w.equal("the hop", w.node.Hops()[0].State, "draining")
+		w.wantEqual("the hop", w.node.Hops()[0].State, "draining")
 		fresh.accept(0)
 		next.detached()
 		pass(0)
-		w.equal("the hop", w.node.Hops()[0].State, "drained")
+		w.wantEqual("the hop", w.node.Hops()[0].State, "drained")
 	})
 }
 
@@ -282,19 +282,19 @@ func TestLinksMoveBetweenMessageRoutesAndLinkRoutes(t *testing.T) {
 		out := producer.attach(0, sender("s", "orders")).attached()
 		expect[*wire.Flow](producer)
 		before := out.say("before")
-		unsettled := in.hear("before").DeliveryID
+		unsettled := in.awaitMessage("before").DeliveryID
 
 		w.add("orders", w.old.url, asLink)
 		target := w.old.accept().accept(0)
 		target.grant(5)
 		carry(out, target, "passed")
 		consumer.settle(unsettled, accepted)
-		w.equal("the outcome", producer.outcome(before).Kind, wire.Accepted)
+		w.wantEqual("the outcome", producer.outcome(before).Kind, wire.Accepted)
 		source := w.old.accept().accept(0)
-		w.equal("the capabilities", source.asked.Source.Capabilities, a.Source.Capabilities)
+		w.wantEqual("the capabilities", source.asked.Source.Capabilities, a.Source.Capabilities)
 		source.hasCredit(9)
 		carry(source, in, "passed")
-		w.equal("the routes", w.table.Snapshot().Len(), 1)
+		w.wantEqual("the routes", w.table.Snapshot().Len(), 1)
 
 		must(w.table.DeletePattern("orders"))
 		source.isStopped()
@@ -318,8 +318,8 @@ func TestAMessageThatBeganBeforeTheEditTakesTheHiddenMessageRoute(t *testing.T) 
 
 		hop := w.old.accept().accept(0)
 		hop.grant(1)
-		hop.settle(hop.hear("begun").DeliveryID, accepted)
-		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+		hop.settle(hop.awaitMessage("begun").DeliveryID, accepted)
+		w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
 		far := w.new.accept().accept(0)
 		far.grant(1)
 		carry(near, far, "passed")
@@ -341,16 +341,16 @@ func TestASenderWithoutHiddenRoutesWaitsForItsNewBroker(t *testing.T) {
 				if target != "" { // An anonymous sender's client would be closed.
 					late := near.transfer(wire.Transfer{}, message("orders", "too late"))
 					w.stall(20 * time.Second)
-					client.isQuiet()
-					w.equal("the outcome after the delivery timeout", client.outcome(late).Kind, wire.Released)
+					client.wantSilence()
+					w.wantEqual("the outcome after the delivery timeout", client.outcome(late).Kind, wire.Released)
 				}
 				id := near.transfer(wire.Transfer{}, message("orders", "in time"))
 				w.stall(20 * time.Second)
 
 				far := w.brokerAt(w.new.port.Addr().String()).accept().accept(0)
 				far.grant(1)
-				far.settle(far.hear("in time").DeliveryID, accepted)
-				w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+				far.settle(far.awaitMessage("in time").DeliveryID, accepted)
+				w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
 				w.old.isNotDialled()
 			})
 		})
@@ -367,8 +367,8 @@ func TestASenderKeepsItsMessageRoutesWhileTheNewBrokerFails(t *testing.T) {
 				expect[*wire.Flow](client)
 				send := func(text string) uint32 { return near.transfer(wire.Transfer{}, message("orders", text)) }
 				arrives := func(id uint32, at *end, text string) {
-					at.settle(at.hear(text).DeliveryID, accepted)
-					w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+					at.settle(at.awaitMessage(text).DeliveryID, accepted)
+					w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
 				}
 				id := send("before")
 				hop := w.old.accept().accept(0)
@@ -384,8 +384,8 @@ func TestASenderKeepsItsMessageRoutesWhileTheNewBrokerFails(t *testing.T) {
 				w.stall(40 * time.Second)
 				arrives(send("it is down"), hop, "it is down")
 				l := w.link("s")
-				w.equal("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
-				w.contains("the reason", l.Reason, "cannot be reached")
+				w.wantEqual("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
+				w.wantContains("the reason", l.Reason, "cannot be reached")
 
 				standby := w.broker()
 				w.set("orders", standby.url, asLink)
@@ -420,13 +420,13 @@ func TestAnAnonymousSenderKeepsAMessageRouteThatItUsesLongAfterTheEdit(t *testin
 		id := early.transfer(wire.Transfer{}, message("orders", "at last"))
 		hop := w.old.accept().accept(0)
 		hop.grant(100)
-		hop.settle(hop.hear("at last").DeliveryID, accepted)
-		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+		hop.settle(hop.awaitMessage("at last").DeliveryID, accepted)
+		w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
 
 		late := client.attach(1, sender("late", "")).attached()
 		late.transfer(wire.Transfer{}, message("orders", "it has never had that route"))
 		w.stall(10 * time.Second)
-		hop.isQuiet()
+		hop.wantSilence()
 	})
 }
 
@@ -442,7 +442,7 @@ func TestLinksAtTheRouterGoOnServingEachOtherWhileTheNewBrokerIsDown(t *testing.
 		carry(out, in, "at once")
 		w.stall(time.Minute)
 		carry(out, in, "later")
-		w.equal("the states", []string{w.link("s").State, w.link("r").State}, []string{"moving", "moving"})
+		w.wantEqual("the states", []string{w.link("s").State, w.link("r").State}, []string{"moving", "moving"})
 	})
 }
 
@@ -462,8 +462,8 @@ func TestTheReaderOfAStreamStaysUntilADrainClosesIt(t *testing.T) {
 		w.stall(time.Minute)
 		w.new.isNotDialled()
 		carry(far, near, "goes on")
-		w.equal("the reason", admin.LocalClients(w.core, w.old.url, survey.CloseBound).Some[0].Reason, "a stream")
-		w.contains("the close", client.closed().Description, "drained")
+		w.wantEqual("the reason", admin.LocalClients(w.core, w.old.url, survey.CloseBound).Some[0].Reason, "a stream")
+		w.wantContains("the close", client.closed().Description, "drained")
 	})
 }
 

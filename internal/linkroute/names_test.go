@@ -56,8 +56,8 @@ func TestEachBrokerIsToldALinksKindInItsOwnWay(t *testing.T) {
 						a.Source.Capabilities, a.Target.Capabilities = []wire.Symbol{wire.Symbol(c.capability)}, []wire.Symbol{wire.Symbol(c.capability)}
 					}
 					near := client.attach(0, a)
-					w.equal("the terminus at the broker", terminusOf(w.new.accept(c.broker).accept(0).asked, a.Role), [2]string{c.wantAddress, c.wantsKind})
-					w.equal("the client's address", terminusOf(near.attached().asked, a.Role)[0], c.address)
+					w.wantEqual("the terminus at the broker", terminusOf(w.new.accept(c.broker).accept(0).asked, a.Role), [2]string{c.wantAddress, c.wantsKind})
+					w.wantEqual("the client's address", terminusOf(near.attached().asked, a.Role)[0], c.address)
 				})
 			})
 		}
@@ -80,11 +80,11 @@ func TestAChangeOfTheHomeMakesNoSecondQueue(t *testing.T) {
 	scene(t, func(w *world) {
 		client, old := w.atHomeWith(classic)
 		_, farNamed := passed(client, old, 0, sender("s", "queue://orders"))
-		w.equal("the terminus at the home", terminusOf(farNamed.asked, wire.RoleSender), [2]string{"queue://orders", ""})
+		w.wantEqual("the terminus at the home", terminusOf(farNamed.asked, wire.RoleSender), [2]string{"queue://orders", ""})
 		anonymous, farAnonymous := passed(client, old, 1, sender("any", ""))
 		passCredit(farAnonymous, anonymous, 10)
 		id := anonymous.transfer(wire.Transfer{}, message("queue://orders", "at home"))
-		old.settle(farAnonymous.hear("at home").DeliveryID, accepted)
+		old.settle(farAnonymous.awaitMessage("at home").DeliveryID, accepted)
 		client.outcome(id)
 
 		w.set("MAIN", w.new.url, asLink)
@@ -94,15 +94,15 @@ func TestAChangeOfTheHomeMakesNoSecondQueue(t *testing.T) {
 			far.grant(10)
 			termini[terminusOf(far.asked, wire.RoleSender)] = true
 		}
-		w.equal("the termini at the new home", termini, map[[2]string]bool{{"orders", "queue"}: true, {}: true})
+		w.wantEqual("the termini at the new home", termini, map[[2]string]bool{{"orders", "queue"}: true, {}: true})
 		expect[*wire.Detach](old)
 
 		for handle, kind := range []string{"queue", "topic"} {
 			anonymous.transfer(wire.Transfer{}, message(kind+"://orders", kind))
 			far := next.accept(uint32(2 + handle))
-			w.equal("the terminus for the message", terminusOf(far.asked, wire.RoleSender), [2]string{"orders", kind})
+			w.wantEqual("the terminus for the message", terminusOf(far.asked, wire.RoleSender), [2]string{"orders", kind})
 			far.grant(1)
-			far.hear(kind)
+			far.awaitMessage(kind)
 		}
 	})
 }
@@ -123,8 +123,8 @@ func TestAHomesNoteKeepsThePrefixesOfARetiredBroker(t *testing.T) {
 			client := w.dial(w.home)
 			home := w.old.accept(artemis)
 			near, far := passed(client.begin(), home, 0, receiver("r", c.address))
-			w.equal("the terminus at the home", terminusOf(far.asked, wire.RoleReceiver), c.want)
-			w.equal("the client's address", terminusOf(near.asked, wire.RoleReceiver)[0], c.address)
+			w.wantEqual("the terminus at the home", terminusOf(far.asked, wire.RoleReceiver), c.want)
+			w.wantEqual("the client's address", terminusOf(near.asked, wire.RoleReceiver)[0], c.address)
 		})
 	}
 }
@@ -138,8 +138,8 @@ func TestAMessageRouteClaimsANameWithoutItsPrefix(t *testing.T) {
 		id := near.transfer(wire.Transfer{}, message("queue://audit", "routed"))
 		hop := w.new.accept().accept(0)
 		hop.grant(1)
-		hop.settle(hop.hear("routed").DeliveryID, accepted)
-		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+		hop.settle(hop.awaitMessage("routed").DeliveryID, accepted)
+		w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
 	})
 }
 
@@ -153,7 +153,7 @@ func TestAnAnonymousJMSMessageGivesItsLinkAKind(t *testing.T) {
 			m := wire.Message{MessageAnnotations: wire.Map{{Key: wire.Symbol("x-opt-jms-dest"), Value: destination}}, Properties: &wire.Properties{To: "orders"}, Data: [][]byte{{1}}}
 			near.transfer(wire.Transfer{}, must(m.Append(nil)))
 			far := w.new.accept().accept(0)
-			w.equal("the terminus", terminusOf(far.asked, wire.RoleSender), [2]string{"orders", want})
+			w.wantEqual("the terminus", terminusOf(far.asked, wire.RoleSender), [2]string{"orders", want})
 			far.grant(1)
 			far.receive()
 		})

@@ -72,11 +72,11 @@ func TestAnUnnamedErrorPassesAHomeUnchanged(t *testing.T) {
 					from, to = to, from
 				}
 				from.send(&wire.Detach{Closed: true, Error: unnamed})
-				w.equal("the error of the detach", expect[*wire.Detach](to).Error, unnamed)
+				w.wantEqual("the error of the detach", expect[*wire.Detach](to).Error, unnamed)
 				to.send(&wire.Detach{Closed: true})
 				expect[*wire.Detach](from)
 				from.send(&wire.End{Error: unnamed})
-				w.equal("the error of the end", expect[*wire.End](to).Error, unnamed)
+				w.wantEqual("the error of the end", expect[*wire.End](to).Error, unnamed)
 			})
 			scene(t, func(w *world) {
 				from, to := w.atHome()
@@ -84,7 +84,7 @@ func TestAnUnnamedErrorPassesAHomeUnchanged(t *testing.T) {
 					from, to = to, from
 				}
 				from.send(&wire.Close{Error: unnamed})
-				w.equal("the error of the close", expect[*wire.Close](to).Error, unnamed)
+				w.wantEqual("the error of the close", expect[*wire.Close](to).Error, unnamed)
 			})
 		})
 	}
@@ -100,12 +100,12 @@ func TestAnUnnamedRejectionGetsAConditionOnAMessageRoute(t *testing.T) {
 		out.receive()
 		out.send(&wire.Disposition{Role: wire.RoleReceiver, Settled: true, State: rejection(unnamed)})
 		expect[*wire.Flow](in.peer)
-		w.equal("the outcome", expect[*wire.Disposition](in.peer).State, rejection(&wire.Error{Condition: "fingerpost:rejected", Description: "no"}))
+		w.wantEqual("the outcome", expect[*wire.Disposition](in.peer).State, rejection(&wire.Error{Condition: "fingerpost:rejected", Description: "no"}))
 
 		out.send(&wire.End{Error: &wire.Error{Condition: wire.CondUnnamed}})
 		expect[*wire.End](out.peer)
 		out.send(&wire.Detach{Closed: true})
-		out.isQuiet() // The connection stays open.
+		out.wantSilence() // The connection stays open.
 	})
 }
 
@@ -115,7 +115,7 @@ func TestADetachIsAnsweredInKind(t *testing.T) {
 		for _, closed := range []bool{false, true} {
 			client.attach(0, receiver("r", "q")).attached()
 			client.send(&wire.Detach{Closed: closed})
-			w.equal("closed", expect[*wire.Detach](client).Closed, closed)
+			w.wantEqual("closed", expect[*wire.Detach](client).Closed, closed)
 		}
 	})
 }
@@ -127,10 +127,10 @@ func TestALinkThatAHomeAttachesIsRefusedWithOneWarning(t *testing.T) {
 		passed(client, old, 0, sender("s", "q"))
 		for _, handle := range []uint32{1, 2} {
 			old.attach(handle, receiver("federation", "q")).attached()
-			w.equal("the refusal", expect[*wire.Detach](old).Error.Condition, wire.Symbol(wire.CondNotAllowed))
+			w.wantEqual("the refusal", expect[*wire.Detach](old).Error.Condition, wire.Symbol(wire.CondNotAllowed))
 			old.send(&wire.Detach{Handle: handle, Closed: true})
 		}
-		w.equal("the warnings", strings.Count(log.String(), "cannot attach links toward a client"), 1)
+		w.wantEqual("the warnings", strings.Count(log.String(), "cannot attach links toward a client"), 1)
 	}, func(_ *world, o *forwarder.Options, _ *forwarder.ListenOptions) {
 		o.Log = slog.New(slog.NewTextHandler(&log, nil))
 	})

@@ -14,7 +14,7 @@ import (
 func (p *peer) getsNoOpen() {
 	p.world.Helper()
 	expect[string](p)
-	p.world.equal("what follows the header", expect[error](p), io.EOF)
+	p.world.wantEqual("what follows the header", expect[error](p), io.EOF)
 }
 
 func TestTheOpenIsTheHomesWithinTheRoutersLimits(t *testing.T) {
@@ -27,7 +27,7 @@ func TestTheOpenIsTheHomesWithinTheRoutersLimits(t *testing.T) {
 		} {
 			client := w.dial(w.home)
 			old := w.old.accept(&tc.home)
-			w.equal("the open", *client.begin().theirs, tc.want)
+			w.wantEqual("the open", *client.begin().theirs, tc.want)
 			passed(client, old, 0, sender("s", "q"))
 		}
 	})
@@ -47,13 +47,13 @@ func TestAClientMayBeSilentAsLongAsAtItsHome(t *testing.T) {
 				w.add("MAIN", w.old.url, asLink)
 				client := w.dial(w.home)
 				old := w.old.accept(&tc.home)
-				w.equal("the idle time-out", client.begin().theirs.IdleTimeout, tc.home.IdleTimeout)
+				w.wantEqual("the idle time-out", client.begin().theirs.IdleTimeout, tc.home.IdleTimeout)
 				pass(tc.limit - time.Millisecond)
-				client.isQuiet()
+				client.wantSilence()
 				pass(time.Second + 2*time.Millisecond)
 				f, _ := client.next(0)
-				w.contains("the last frame", f.String(), "no frame for "+tc.limit.String())
-				w.equal("what the broker gets", expect[error](old), io.EOF) // After a close it would not count a failed delivery.
+				w.wantContains("the last frame", f.String(), "no frame for "+tc.limit.String())
+				w.wantEqual("what the broker gets", expect[error](old), io.EOF) // After a close it would not count a failed delivery.
 			})
 		})
 	}
@@ -62,7 +62,7 @@ func TestAClientMayBeSilentAsLongAsAtItsHome(t *testing.T) {
 func TestAHomeWithoutAnIdleTimeoutLetsAClientBeSilent(t *testing.T) {
 	scene(t, func(w *world) {
 		client, old := w.atHome()
-		w.equal("the idle time-out", client.theirs.IdleTimeout, uint32(0))
+		w.wantEqual("the idle time-out", client.theirs.IdleTimeout, uint32(0))
 		w.peers = []*peer{old}
 		w.stall(5 * time.Minute)
 		passed(client, old, 0, sender("s", "q"))
@@ -73,9 +73,9 @@ func TestAListenerWithoutAHomeHasItsOwnIdleTimeout(t *testing.T) {
 	scene(t, func(w *world) {
 		address := must(w.node.ListenWith(forwarder.ListenOptions{Address: "127.0.0.1:0", IdleTimeout: 2 * time.Second}))
 		client := w.dial(address.String()).begin()
-		w.equal("the idle time-out", client.theirs.IdleTimeout, uint32(2000))
-		w.contains("the reason", client.closed().Description, "no frame for 4s")
-		w.equal("the default", w.dial(w.plain).begin().theirs.IdleTimeout, uint32(60_000))
+		w.wantEqual("the idle time-out", client.theirs.IdleTimeout, uint32(2000))
+		w.wantContains("the reason", client.closed().Description, "no frame for 4s")
+		w.wantEqual("the default", w.dial(w.plain).begin().theirs.IdleTimeout, uint32(60_000))
 	})
 }
 
@@ -124,21 +124,21 @@ func TestAHomeThatRefusesAtItsOpenIsSkipped(t *testing.T) {
 				client := w.dial(w.home)
 				refuse(w.old)
 				fresh := w.new.accept(&wire.Open{ContainerID: "new"})
-				w.equal("the container", client.begin().theirs.ContainerID, "new")
+				w.wantEqual("the container", client.begin().theirs.ContainerID, "new")
 				passed(client, fresh, 0, sender("s", "q"))
 				pass(10 * time.Second)
-				client.isQuiet()
+				client.wantSilence()
 
 				client = w.dial(w.home)
 				refuse(w.old)
 				why := &wire.Error{Condition: wire.CondNotAllowed, Description: "not here either"}
 				w.new.accept().send(&wire.Close{Error: why})
-				w.equal("the last refusal", client.begin().closed(), why)
+				w.wantEqual("the last refusal", client.begin().closed(), why)
 
 				client = w.dial(w.home)
 				why.Info = wire.Map{{Key: wire.Symbol("invalid-field"), Value: wire.Symbol("container-id")}}
 				w.old.accept().send(&wire.Close{Error: why})
-				w.equal("the refusal of an id that is in use", client.begin().closed(), why)
+				w.wantEqual("the refusal of an id that is in use", client.begin().closed(), why)
 
 				w.new.port.Close()
 				client = w.dial(w.home)
@@ -167,8 +167,8 @@ func TestAClientsVirtualHostWinsUnlessTheHopForcesItsOwn(t *testing.T) {
 			client := w.dial(w.home, &wire.Open{ContainerID: "app", Hostname: tc.hostname})
 			old := w.old.accept()
 			passed(client.begin(), old, 0, sender("s", "q"))
-			w.equal("the hostname", old.theirs.Hostname, cmp.Or(tc.want, "127.0.0.1"))
-			w.equal("the link's virtual host", w.link("s").VirtualHost, tc.want)
+			w.wantEqual("the hostname", old.theirs.Hostname, cmp.Or(tc.want, "127.0.0.1"))
+			w.wantEqual("the link's virtual host", w.link("s").VirtualHost, tc.want)
 		})
 	}
 }

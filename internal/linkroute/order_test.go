@@ -36,14 +36,14 @@ func TestATransferDoesNotOvertakeAFlow(t *testing.T) {
 			requests.say("request")
 		})
 		farReplies.hasCredit(1)
-		farRequests.hear("request")
+		farRequests.awaitMessage("request")
 
 		old.together(func() {
 			farRequests.grant(20)
 			farReplies.say("reply")
 		})
 		requests.hasCredit(20)
-		replies.hear("reply")
+		replies.awaitMessage("reply")
 	})
 }
 
@@ -58,11 +58,11 @@ func TestAFlowFollowsItsAttachWithoutWaitingForTheAnswer(t *testing.T) {
 
 		answer := *expect[*wire.Attach](old)
 		flow := expect[*wire.Flow](old)
-		w.equal("the credit, and whether it has a count", []any{flow.LinkCredit, flow.HasDeliveryCount}, []any{uint32(3), false})
-		farRequests.hear("request")
+		w.wantEqual("the credit, and whether it has a count", []any{flow.LinkCredit, flow.HasDeliveryCount}, []any{uint32(3), false})
+		farRequests.awaitMessage("request")
 		answer.Role, answer.InitialDeliveryCount, answer.HasInitialDeliveryCount = wire.RoleSender, 7, true
 		old.attach(1, &answer).say("reply")
-		replies.attached().hear("reply")
+		replies.attached().awaitMessage("reply")
 	})
 }
 
@@ -87,10 +87,10 @@ func TestLargeDeliveriesAreNotInterleaved(t *testing.T) {
 			if !isWithin {
 				handles = append(handles, frame.Handle)
 			}
-			w.equal("the link of a frame", frame.Handle, handles[len(handles)-1])
+			w.wantEqual("the link of a frame", frame.Handle, handles[len(handles)-1])
 			isWithin = frame.More
 		}
-		w.equal("the links of the deliveries", handles, []uint32{a.asked.Handle, b.asked.Handle, b.asked.Handle, a.asked.Handle})
+		w.wantEqual("the links of the deliveries", handles, []uint32{a.asked.Handle, b.asked.Handle, b.asked.Handle, a.asked.Handle})
 	})
 }
 
@@ -106,10 +106,10 @@ func TestATransferWaitsBehindOneThatWaitsForItsAttach(t *testing.T) {
 		named.say("second")
 		far := old.accept(2)
 		pass(time.Second)
-		old.isQuiet()
+		old.wantSilence()
 		far.grant(1)
-		far.hear("first")
-		farNamed.hear("second")
+		far.awaitMessage("first")
+		farNamed.awaitMessage("second")
 	})
 }
 
@@ -124,7 +124,7 @@ func TestALinkWithoutCreditHoldsUpNoOther(t *testing.T) {
 		anonymous.transfer(wire.Transfer{}, message("full", "first"))
 		named.say("second")
 		old.accept(2)
-		farNamed.hear("second")
+		farNamed.awaitMessage("second")
 	})
 }
 
@@ -136,20 +136,20 @@ func TestABrokersClosedWindowClosesTheClients(t *testing.T) {
 		passCredit(farOut, out, 10)
 		passCredit(in, farIn, 1)
 		held := farIn.say("held")
-		id := in.hear("held").DeliveryID
+		id := in.awaitMessage("held").DeliveryID
 
 		old.setWindow(0)
-		client.isQuiet()
-		w.equal("the client's window is closed", client.theirWindowClosed, true)
+		client.wantSilence()
+		w.wantEqual("the client's window is closed", client.theirWindowClosed, true)
 		out.say("under way")
 		client.settle(id, accepted)
-		w.equal("the outcome that overtakes", old.outcome(held).Kind, wire.Accepted)
+		w.wantEqual("the outcome that overtakes", old.outcome(held).Kind, wire.Accepted)
 		passCredit(in, farIn, 5)
 
 		old.setWindow(100)
-		farOut.hear("under way")
-		client.isQuiet()
-		w.equal("the client's window is closed", client.theirWindowClosed, false)
+		farOut.awaitMessage("under way")
+		client.wantSilence()
+		w.wantEqual("the client's window is closed", client.theirWindowClosed, false)
 	})
 }
 
@@ -162,8 +162,8 @@ func TestASenderThatLeavesABrokerInAlarmHasItsWindowBack(t *testing.T) {
 		w.add("orders", w.new.url, asLink)
 		w.new.accept().accept(0).grant(10)
 		farOut.detached()
-		client.isQuiet()
-		w.equal("the client's window is closed", client.theirWindowClosed, false)
+		client.wantSilence()
+		w.wantEqual("the client's window is closed", client.theirWindowClosed, false)
 	})
 }
 

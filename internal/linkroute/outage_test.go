@@ -18,8 +18,8 @@ func TestAnAttachWaitsWhileItsBrokerIsDown(t *testing.T) {
 		passCredit(farOut, out, 1)
 		carry(out, farOut, "meanwhile")
 		w.stall(20 * time.Second)
-		client.isQuiet()
-		w.contains("the reason", w.link("r").Reason, "down")
+		client.wantSilence()
+		w.wantContains("the reason", w.link("r").Reason, "down")
 
 		far := w.brokerAt(w.new.port.Addr().String()).accept().accept(0)
 		far.hasCredit(5)
@@ -51,7 +51,7 @@ func TestAClientMayGiveUpAWaitingAttach(t *testing.T) {
 		expect[*wire.Attach](client)
 		expect[*wire.Detach](client)
 		w.stall(time.Minute)
-		client.isQuiet()
+		client.wantSilence()
 	})
 }
 
@@ -64,12 +64,12 @@ func TestAnAnonymousMessageWaitsWhileItsBrokerIsDown(t *testing.T) {
 		passCredit(farAnonymous, near, 10)
 		id := near.transfer(wire.Transfer{}, message("orders", "patient"))
 		w.stall(20 * time.Second)
-		client.isQuiet()
+		client.wantSilence()
 
 		far := w.brokerAt(w.new.port.Addr().String()).accept().accept(0)
 		far.grant(1)
-		far.settle(far.hear("patient").DeliveryID, accepted)
-		w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+		far.settle(far.awaitMessage("patient").DeliveryID, accepted)
+		w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
 	})
 }
 
@@ -92,13 +92,13 @@ func TestTheClientIsClosedAfterTheDeliveryTimeout(t *testing.T) {
 					w.add("orders", w.new.url, asLink)
 					wait(client, old)
 					pass(29 * time.Second)
-					client.isQuiet()
+					client.wantSilence()
 					pass(2 * time.Second)
 					f, _ := client.next(0)
 					if _, isCredit := f.body.(*wire.Flow); isCredit {
 						f, _ = client.next(0)
 					}
-					w.contains("the next frame", f.String(), "a close with {Condition:"+wire.CondConnectionForced)
+					w.wantContains("the next frame", f.String(), "a close with {Condition:"+wire.CondConnectionForced)
 				})
 			})
 		}
@@ -122,7 +122,7 @@ func TestABrokerThatRefusesTheOpenIsSkipped(t *testing.T) {
 				near.attached()
 				for _, h := range w.node.Hops() {
 					if h.Hop == w.old.url {
-						w.contains("the reason", h.Reason, reason)
+						w.wantContains("the reason", h.Reason, reason)
 						return
 					}
 				}
@@ -139,7 +139,7 @@ func TestABrokerThatHasTheClientsIdIsNotSkipped(t *testing.T) {
 		near := w.dial(w.plain).begin().attach(0, sender("s", "orders"))
 		taken := &wire.Error{Condition: wire.CondInvalidField, Info: wire.Map{{Key: wire.Symbol("invalid-field"), Value: wire.Symbol("container-id")}}}
 		w.old.accept().send(&wire.Close{Error: taken})
-		w.equal("the refusal", near.refused().Condition, taken.Condition)
+		w.wantEqual("the refusal", near.awaitRefusal().Condition, taken.Condition)
 		w.new.isNotDialled()
 	})
 }

@@ -91,14 +91,14 @@ func (w *world) set(pattern, address string, columns ...routetable.Column) {
 	synctest.Wait()
 }
 
-func (w *world) equal(what string, got, want any) {
+func (w *world) wantEqual(what string, got, want any) {
 	w.Helper()
 	if !reflect.DeepEqual(got, want) {
 		w.Fatalf("%s is %+v, want %+v", what, got, want)
 	}
 }
 
-func (w *world) contains(what, got, part string) {
+func (w *world) wantContains(what, got, part string) {
 	w.Helper()
 	if !strings.Contains(got, part) {
 		w.Fatalf("%s is %q, without %q", what, got, part)
@@ -312,8 +312,8 @@ func (w *world) stall(d time.Duration) {
 	}
 }
 
-// isQuiet fails if a frame has come.
-func (p *peer) isQuiet() {
+// wantSilence fails if a frame has come.
+func (p *peer) wantSilence() {
 	p.world.Helper()
 	if f, ok := p.next(0); ok {
 		p.world.Fatalf("got %s, want nothing", f)
@@ -322,7 +322,7 @@ func (p *peer) isQuiet() {
 
 func (p *peer) answerOpen(ours *wire.Open) {
 	p.world.Helper()
-	p.world.equal("the header", expect[string](p), wire.ProtoAMQP)
+	p.world.wantEqual("the header", expect[string](p), wire.ProtoAMQP)
 	io.WriteString(p.nc, wire.ProtoAMQP)
 	p.theirs = expect[*wire.Open](p)
 	p.send(ours)
@@ -428,7 +428,7 @@ func (e *end) grant(credit uint32) { e.flow(wire.Flow{LinkCredit: credit}) }
 func (e *end) hasCredit(credit uint32) *wire.Flow {
 	e.world.Helper()
 	f := expect[*wire.Flow](e.peer)
-	e.world.equal("the credit", f.DeliveryCount+f.LinkCredit-e.count, credit)
+	e.world.wantEqual("the credit", f.DeliveryCount+f.LinkCredit-e.count, credit)
 	return f
 }
 
@@ -467,7 +467,7 @@ func (e *end) say(text string) uint32 { return e.transfer(wire.Transfer{}, messa
 func (e *end) receive() (*wire.Transfer, []byte) {
 	e.world.Helper()
 	first, f := expectFrame[*wire.Transfer](e.peer)
-	e.world.equal("the handle", first.Handle, e.asked.Handle)
+	e.world.wantEqual("the handle", first.Handle, e.asked.Handle)
 	payload := f.payload
 	for t := first; t.More; payload = append(payload, f.payload...) {
 		t, f = expectFrame[*wire.Transfer](e.peer)
@@ -476,15 +476,15 @@ func (e *end) receive() (*wire.Transfer, []byte) {
 	return first, payload
 }
 
-// hear waits for a message with a text, and returns its first frame.
-func (e *end) hear(text string) *wire.Transfer {
+// awaitMessage waits for a message with a text, and returns its first frame.
+func (e *end) awaitMessage(text string) *wire.Transfer {
 	e.world.Helper()
 	t, payload := e.receive()
 	var m wire.Message
 	if err := m.Parse(payload); err != nil {
 		e.world.Fatal(err)
 	}
-	e.world.equal("the message", string(m.Data[0]), text)
+	e.world.wantEqual("the message", string(m.Data[0]), text)
 	return t
 }
 
@@ -504,7 +504,7 @@ func (p *peer) outcome(id uint32) wire.State {
 	if !ok {
 		p.world.Fatalf("got %s, want a disposition", f)
 	}
-	p.world.equal("the disposition", []any{d.Role, d.First, d.Last, d.Settled}, []any{wire.RoleReceiver, id, id, true})
+	p.world.wantEqual("the disposition", []any{d.Role, d.First, d.Last, d.Settled}, []any{wire.RoleReceiver, id, id, true})
 	var s wire.State
 	if err := s.Parse(d.State); err != nil {
 		p.world.Fatal(err)
@@ -516,8 +516,8 @@ func (p *peer) outcome(id uint32) wire.State {
 func carry(from, to *end, text string) {
 	from.world.Helper()
 	id := from.say(text)
-	to.settle(to.hear(text).DeliveryID, accepted)
-	from.world.equal("the outcome", from.outcome(id).Kind, wire.Accepted)
+	to.settle(to.awaitMessage(text).DeliveryID, accepted)
+	from.world.wantEqual("the outcome", from.outcome(id).Kind, wire.Accepted)
 }
 
 // detached waits for a detach, answers it, and returns it.
@@ -528,8 +528,8 @@ func (e *end) detached() *wire.Detach {
 	return d
 }
 
-// refused waits for the refusal of an attach, and returns its error.
-func (e *end) refused() *wire.Error {
+// awaitRefusal waits for the refusal of an attach, and returns its error.
+func (e *end) awaitRefusal() *wire.Error {
 	e.world.Helper()
 	return e.attached().detached().Error
 }

@@ -23,14 +23,14 @@ func (w surveyed) call(operation string, arguments map[string]any) (warnings []s
 	return warnings
 }
 
-// warned checks that there is one warning for each of the parts.
-func (w surveyed) warned(warnings []string, parts ...string) {
+// wantWarnings checks that there is one warning for each of the parts.
+func (w surveyed) wantWarnings(warnings []string, parts ...string) {
 	w.Helper()
 	if len(warnings) != len(parts) {
 		w.Fatalf("the warnings are %q, want %q", warnings, parts)
 	}
 	for i, part := range parts {
-		w.contains("the warning", warnings[i], part)
+		w.wantContains("the warning", warnings[i], part)
 	}
 }
 
@@ -52,12 +52,12 @@ func TestAnEditWarnsIfItPartsATopic(t *testing.T) {
 		passed(client, old, 0, plain)
 		passed(client, old, 1, sender("s", "news"))
 		const subscribers, durable = `topic "news" would be at new and its subscribers at old`, `the durable subscription "audit" at old`
-		w.warned(w.rehearse("n*", w.new.url, "link-senders"), subscribers)
-		w.warned(w.rehearse("MAIN", w.new.url, "link"))
+		w.wantWarnings(w.rehearse("n*", w.new.url, "link-senders"), subscribers)
+		w.wantWarnings(w.rehearse("MAIN", w.new.url, "link"))
 
 		passed(client, old, 2, durableSubscriber("audit", "news"))
-		w.warned(w.rehearse("MAIN", w.new.url, "link"), durable)
-		w.warned(w.call("ADD", map[string]any{"pattern": "news", "address": w.new.url, "mode": "link-senders"}), subscribers, durable)
+		w.wantWarnings(w.rehearse("MAIN", w.new.url, "link"), durable)
+		w.wantWarnings(w.call("ADD", map[string]any{"pattern": "news", "address": w.new.url, "mode": "link-senders"}), subscribers, durable)
 	})
 }
 
@@ -65,10 +65,10 @@ func TestAnEditWarnsIfItPartsATransaction(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		w.pipeline(w.atHome())
 		w.new.port.Close()
-		w.warned(w.rehearse("out", w.new.url, "link-senders"), `receives from "in" and sends to "out" would span`)
-		w.warned(w.rehearse("in", w.new.url, "link-senders"))
-		w.warned(w.rehearse("MAIN", w.new.url, "link"))
-		w.warned(w.rehearse("MAIN", w.old.url, "link"))
+		w.wantWarnings(w.rehearse("out", w.new.url, "link-senders"), `receives from "in" and sends to "out" would span`)
+		w.wantWarnings(w.rehearse("in", w.new.url, "link-senders"))
+		w.wantWarnings(w.rehearse("MAIN", w.new.url, "link"))
+		w.wantWarnings(w.rehearse("MAIN", w.old.url, "link"))
 	})
 }
 
@@ -76,29 +76,29 @@ func TestAnEditWarnsOfAQueueOnlyIfMessagesWouldStayBehind(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		client, old := w.atHome()
 		passed(client, old, 0, receiver("r", "idle"))
-		w.warned(w.rehearse("idle", w.new.url, "link"))
+		w.wantWarnings(w.rehearse("idle", w.new.url, "link"))
 		passed(client, old, 1, sender("s", "idle"))
-		w.warned(w.rehearse("idle", w.new.url, "link"), `receivers of "idle" would leave old, where it has senders`)
+		w.wantWarnings(w.rehearse("idle", w.new.url, "link"), `receivers of "idle" would leave old, where it has senders`)
 
 		w.use("orders", survey.Traits{}, true, w.old, 9)
 		w.use("orders", survey.Traits{}, false, w.old, 2)
-		w.warned(w.rehearse("orders", w.new.url, "link"), "fewer messages than were sent")
+		w.wantWarnings(w.rehearse("orders", w.new.url, "link"), "fewer messages than were sent")
 		revision := w.table.Revision()
-		w.warned(w.call("ADD", map[string]any{"pattern": "orders", "address": w.new.url, "mode": "link-senders"}))
-		w.warned(w.rehearse("orders", w.new.url, "link"))
+		w.wantWarnings(w.call("ADD", map[string]any{"pattern": "orders", "address": w.new.url, "mode": "link-senders"}))
+		w.wantWarnings(w.rehearse("orders", w.new.url, "link"))
 
 		report := must(admin.Survey(w.core, admin.Caller{Role: admin.RoleViewer}, survey.Query{Pattern: "orders"}))
 		admin.SurveyOf(w.core).NoteBacklog(report.Addresses[0], w.old.url, 7, time.Now())
 		w.use("orders", survey.Traits{}, false, w.old, 3)
-		w.warned(w.rehearse("orders", w.new.url, "link"), "a backlog of 4")
+		w.wantWarnings(w.rehearse("orders", w.new.url, "link"), "a backlog of 4")
 		w.use("orders", survey.Traits{}, false, w.old, 4)
-		w.warned(w.rehearse("orders", w.new.url, "link"))
+		w.wantWarnings(w.rehearse("orders", w.new.url, "link"))
 
 		w.use("/exchanges/shop/eu", survey.Traits{}, true, w.old, 1)
-		w.warned(w.rehearse("orders", w.new.url, "link"), `the exchange "/exchanges/shop" has senders`)
+		w.wantWarnings(w.rehearse("orders", w.new.url, "link"), `the exchange "/exchanges/shop" has senders`)
 
 		w.use("orders", survey.Traits{}, true, w.new, 5)
-		w.warned(w.call("ROLLBACK", map[string]any{"revision": revision}), `sent to "orders" at new would stay there`)
+		w.wantWarnings(w.call("ROLLBACK", map[string]any{"revision": revision}), `sent to "orders" at new would stay there`)
 	})
 }
 
@@ -107,7 +107,7 @@ func TestAnEditWarnsOfWhatTheNewBrokerLacks(t *testing.T) {
 		w.atHome()
 		w.use("orders", survey.Traits{Uses: survey.Groups | survey.Delays}, true, w.old, 1)
 		const lacks = `"orders" uses groups and delays, which new lacks`
-		w.warned(w.rehearse("orders", w.new.url+"//queues/orders", "link-senders"), lacks)
+		w.wantWarnings(w.rehearse("orders", w.new.url+"//queues/orders", "link-senders"), lacks)
 		w.new.isNotDialled()
 
 		for product, want := range map[string][]string{"RabbitMQ": {lacks}, "apache-activemq-artemis": nil} {
@@ -118,7 +118,7 @@ func TestAnEditWarnsOfWhatTheNewBrokerLacks(t *testing.T) {
 				answered <- []string{w.shorten(fmt.Sprint(body.(map[string]any)["warnings"]))}
 			}()
 			w.new.accept(&wire.Open{ContainerID: "broker", Properties: wire.Map{{Key: wire.Symbol("product"), Value: product}}}).closed()
-			w.equal(product, <-answered, []string{"[" + strings.Join(want, "") + "]"})
+			w.wantEqual(product, <-answered, []string{"[" + strings.Join(want, "") + "]"})
 		}
 	})
 }
@@ -126,15 +126,15 @@ func TestAnEditWarnsOfWhatTheNewBrokerLacks(t *testing.T) {
 func TestALinkRouteWithoutAnAddressIsToldOfANearOne(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		w.atHome()
-		w.warned(w.rehearse("orders", w.new.url, "link"))
+		w.wantWarnings(w.rehearse("orders", w.new.url, "link"))
 		w.use("/queues/orders", survey.Traits{}, true, w.old, 0)
 		w.use("/exchanges/shop/eu", survey.Traits{}, true, w.old, 0)
 		for _, pattern := range []string{"orders", "Ord*", "/queues/ordres"} {
-			w.warned(w.rehearse(pattern, w.new.url, "link"), `matches no address in the survey: clients use "/queues/orders"`)
+			w.wantWarnings(w.rehearse(pattern, w.new.url, "link"), `matches no address in the survey: clients use "/queues/orders"`)
 		}
-		w.warned(w.rehearse("invoices", w.new.url, "link"), "matches no address")
+		w.wantWarnings(w.rehearse("invoices", w.new.url, "link"), "matches no address")
 		for _, pattern := range []string{"/queues/*", "/exchanges/shop/us", "MAIN"} {
-			w.warned(w.rehearse(pattern, w.new.url, "link"))
+			w.wantWarnings(w.rehearse(pattern, w.new.url, "link"))
 		}
 	})
 }
@@ -145,15 +145,15 @@ func TestAnEditWarnsIfSubscribersWouldMissMessagesThatAreToCome(t *testing.T) {
 		passed(client, old, 0, declared("r", "news", "topic"))
 		w.call("ADD", map[string]any{"pattern": "news", "address": w.new.url, "mode": "link-standby"})
 		removeStandby := map[string]any{"pattern": "news", "address": w.new.url, "mode": "link-standby", "dryRun": true}
-		w.warned(w.call("DELETE-ROUTE", removeStandby))
+		w.wantWarnings(w.call("DELETE-ROUTE", removeStandby))
 		w.use("news", survey.Traits{}, true, w.new, 3)
-		w.warned(w.call("DELETE-ROUTE", removeStandby), "would miss what their standbys have collected at new")
+		w.wantWarnings(w.call("DELETE-ROUTE", removeStandby), "would miss what their standbys have collected at new")
 
 		out, target := passed(client, old, 1, sender("s", "news"))
 		passCredit(target, out, 1)
 		out.transfer(wire.Transfer{State: within(client.coordinator().declare(), nil), Settled: true}, message("", "open"))
 		old.acceptCoordinator().declares("t1")
-		target.hear("open")
-		w.warned(w.rehearse("MAIN", w.new.url, "link"), "where a publisher has an open transaction")
+		target.awaitMessage("open")
+		w.wantWarnings(w.rehearse("MAIN", w.new.url, "link"), "where a publisher has an open transaction")
 	})
 }

@@ -30,7 +30,7 @@ func (w *world) hasProblems(want ...string) (reason string) {
 	for _, p := range must(admin.Problems(w.core, admin.Caller{Role: admin.RoleViewer})) {
 		got, reason = append(got, p.Type+" "+p.Name+" "+p.State), p.Reason
 	}
-	w.equal("the problems", got, want)
+	w.wantEqual("the problems", got, want)
 	return reason
 }
 
@@ -53,19 +53,19 @@ func TestPassedMessagesAreCountedOnceInEachDirection(t *testing.T) {
 		passCredit(in, source, 10)
 		carry(out, target, "one")
 		id := out.say("two")
-		old.settle(target.hear("two").DeliveryID, (&wire.State{Kind: wire.Modified}).Append(nil))
+		old.settle(target.awaitMessage("two").DeliveryID, (&wire.State{Kind: wire.Modified}).Append(nil))
 		client.outcome(id)
 		carry(source, in, "one")
 		client.attach(2, sender("typo", "ordrs"))
 		old.refuse(2, &wire.Error{Condition: wire.CondNotFound})
 
 		h := w.countsAt(w.old)
-		w.equal("to the broker", h.ToBroker, admin.PassedMessages{Count: 2, Outcomes: admin.Outcomes{Accepted: 1, Modified: 1}})
-		w.equal("to the client", h.ToClient, admin.PassedMessages{Count: 1, Outcomes: admin.Outcomes{Accepted: 1}})
-		w.equal("the refusals", h.Refusals, map[string]uint64{"unreachable": 0, "login": 0, "connection": 0, "link": 1})
+		w.wantEqual("to the broker", h.ToBroker, admin.PassedMessages{Count: 2, Outcomes: admin.Outcomes{Accepted: 1, Modified: 1}})
+		w.wantEqual("to the client", h.ToClient, admin.PassedMessages{Count: 1, Outcomes: admin.Outcomes{Accepted: 1}})
+		w.wantEqual("the refusals", h.Refusals, map[string]uint64{"unreachable": 0, "login": 0, "connection": 0, "link": 1})
 		s := w.node.Sample()
-		w.equal("the sample", []uint64{s.Received, s.Passed.ToBrokers, s.Passed.ToClients}, []uint64{0, 2, 1})
-		w.equal("the hop's connections", w.node.Stats().Hops[0].Connected, 1)
+		w.wantEqual("the sample", []uint64{s.Received, s.Passed.ToBrokers, s.Passed.ToClients}, []uint64{0, 2, 1})
+		w.wantEqual("the hop's connections", w.node.Stats().Hops[0].Connected, 1)
 	})
 }
 
@@ -76,18 +76,18 @@ func TestAnUnreachableBrokerIsOneProblem(t *testing.T) {
 		w.new.port.Close()
 		w.add("orders", w.new.url, asLink)
 		w.stall(32 * time.Second)
-		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "move orders is stuck")
-		w.equal("whether a client misses it", w.countsAt(w.new).IsUnreachable, false)
+		w.wantContains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "move orders is stuck")
+		w.wantEqual("whether a client misses it", w.countsAt(w.new).IsUnreachable, false)
 
 		second := w.dial(w.plain).begin()
 		second.attach(0, sender("s", "orders"))
 		pass(time.Second)
-		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "clients wait")
+		w.wantContains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "clients wait")
 		w.stall(30 * time.Second)
 		second.closed()
-		w.contains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "turned away (1 so far)")
+		w.wantContains("the reason", w.hasProblems("hop "+w.new.url+" failed"), "turned away (1 so far)")
 		h := w.countsAt(w.new)
-		w.equal("the metrics", []any{h.IsUnreachable, h.Refusals["unreachable"]}, []any{true, uint64(1)})
+		w.wantEqual("the metrics", []any{h.IsUnreachable, h.Refusals["unreachable"]}, []any{true, uint64(1)})
 
 		must(w.table.DeletePattern("orders"))
 		pass(6 * time.Second)
@@ -103,7 +103,7 @@ func TestConnectionsToAHomeThatIsDownAreCounted(t *testing.T) {
 			w.dial(w.home)
 			pass(time.Second)
 		}
-		w.contains("the reason", w.hasProblems("hop "+w.old.url+" failed"), "turned away (3 so far)")
+		w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" failed"), "turned away (3 so far)")
 
 		back := w.brokerAt(w.old.port.Addr().String())
 		client := w.dial(w.home)
@@ -111,7 +111,7 @@ func TestConnectionsToAHomeThatIsDownAreCounted(t *testing.T) {
 		client.begin()
 		w.hasProblems()
 		h := w.countsAt(w.old)
-		w.equal("the metrics", []any{h.IsUnreachable, h.Refusals["unreachable"]}, []any{false, uint64(3)})
+		w.wantEqual("the metrics", []any{h.IsUnreachable, h.Refusals["unreachable"]}, []any{false, uint64(3)})
 	})
 }
 
@@ -124,8 +124,8 @@ func TestALinkThatMovesForThirtySecondsIsStuck(t *testing.T) {
 		w.stall(29 * time.Second)
 		w.hasProblems()
 		pass(3 * time.Second)
-		w.contains("the reason", w.hasProblems("move orders stuck"), "waiting for the new broker to attach")
-		w.equal("the stuck links", admin.PassedLinksOf(w.core).Counts().StuckLinks, 1)
+		w.wantContains("the reason", w.hasProblems("move orders stuck"), "waiting for the new broker to attach")
+		w.wantEqual("the stuck links", admin.PassedLinksOf(w.core).Counts().StuckLinks, 1)
 
 		must(w.table.DeletePattern("orders"))
 		pass(time.Second)
@@ -145,7 +145,7 @@ func TestAQueueThatTheNewBrokerLacksIsOneProblem(t *testing.T) {
 			w.new.accept().refuse(0, &wire.Error{Condition: wire.CondNotFound, Description: text})
 		}
 		w.stall(32 * time.Second)
-		w.contains("the reason", w.hasProblems("move orders stuck"), "amqp:not-found: no such target")
+		w.wantContains("the reason", w.hasProblems("move orders stuck"), "amqp:not-found: no such target")
 	})
 }
 
@@ -163,11 +163,11 @@ func TestATransactionAtTwoBrokersIsAProblemForFiveMinutes(t *testing.T) {
 		first.transfer(wire.Transfer{State: within(txn, nil), Settled: true}, message("", "x"))
 		old.acceptCoordinator().declares("t1")
 		second.transfer(wire.Transfer{State: within(txn, nil), Settled: true}, message("", "y"))
-		w.contains("the reason", w.hasProblems("transaction a, b split"), w.old.url+" and "+w.new.url)
+		w.wantContains("the reason", w.hasProblems("transaction a, b split"), w.old.url+" and "+w.new.url)
 
 		pass(5 * time.Minute)
 		w.hasProblems()
-		w.equal("the count", admin.PassedLinksOf(w.core).Counts().SplitTransactions, uint64(1))
+		w.wantEqual("the count", admin.PassedLinksOf(w.core).Counts().SplitTransactions, uint64(1))
 	})
 }
 
@@ -184,7 +184,7 @@ func TestAnAddressIsSplitAfterFiveMinutes(t *testing.T) {
 			carry(out, target, "stranded")
 			w.stall(32 * time.Second)
 		}
-		w.contains("the reason", w.hasProblems("address orders split"), "sent to "+w.new.url+", while all its receivers are at "+w.old.url)
+		w.wantContains("the reason", w.hasProblems("address orders split"), "sent to "+w.new.url+", while all its receivers are at "+w.old.url)
 	})
 }
 
@@ -198,8 +198,8 @@ func TestAnExchangeIsSplitWhileAClientDeclaresBindingsAtItsHome(t *testing.T) {
 
 		out, target := passed(client, old, 0, sender("m", "/management"))
 		w.stall(11 * time.Second)
-		w.contains("the reason", w.hasProblems("exchange /exchanges/shop split"), "routectl retire "+w.old.url+" "+w.new.url)
-		w.equal("the count", admin.PassedLinksOf(w.core).Counts().SplitExchanges, 1)
+		w.wantContains("the reason", w.hasProblems("exchange /exchanges/shop split"), "routectl retire "+w.old.url+" "+w.new.url)
+		w.wantEqual("the count", admin.PassedLinksOf(w.core).Counts().SplitExchanges, 1)
 
 		client.send(&wire.Detach{Handle: out.handle, Closed: true})
 		target.detached()
@@ -230,15 +230,15 @@ func TestAHopIsDegradedWhileAnAddressThatShouldServeIsDown(t *testing.T) {
 				client.begin()
 				w.stall(6 * time.Second)
 				if c.isProblem {
-					w.contains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), down.port.Addr().String()+" is down")
+					w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), down.port.Addr().String()+" is down")
 				} else {
 					w.hasProblems()
 				}
 				addresses := admin.PassedLinksOf(w.core).Counts().Addresses
-				w.equal("the number of addresses", len(addresses), 2)
+				w.wantEqual("the number of addresses", len(addresses), 2)
 				for _, a := range addresses {
 					isUp := a.Address == up.port.Addr().String()
-					w.equal("the metrics of "+a.Address, []bool{!a.IsDown, a.Connections == 1}, []bool{isUp, isUp})
+					w.wantEqual("the metrics of "+a.Address, []bool{!a.IsDown, a.Connections == 1}, []bool{isUp, isUp})
 				}
 			})
 		})
@@ -253,7 +253,7 @@ func TestClientsAreNotTurnedAwayOnceTheHomeHasServedOne(t *testing.T) {
 		}
 		w.dial(w.home)
 		pass(time.Second)
-		w.equal("whether clients miss the backup", w.countsAt(w.new).IsUnreachable, true)
+		w.wantEqual("whether clients miss the backup", w.countsAt(w.new).IsUnreachable, true)
 
 		back := w.brokerAt(w.old.port.Addr().String())
 		client := w.dial(w.home)

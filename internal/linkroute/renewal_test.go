@@ -66,13 +66,13 @@ func TestAnotherRouterTakesANewTokenOnTheOpenConnection(t *testing.T) {
 				out := producer.attach(0, sender("s", "news")).attached()
 				expect[*wire.Flow](producer)
 				sent := out.say("slow")
-				unsettled := in.hear("slow").DeliveryID
+				unsettled := in.awaitMessage("slow").DeliveryID
 				pass(tokenLife + 5*time.Second)
 				consumer.settle(unsettled, accepted)
-				w.equal("the outcome", producer.outcome(sent).Kind, wire.Accepted)
+				w.wantEqual("the outcome", producer.outcome(sent).Kind, wire.Accepted)
 				w.stall(3 * tokenLife)
 				carry(out, in, "later")
-				consumer.isQuiet()
+				consumer.wantSilence()
 			})
 		})
 	}
@@ -88,7 +88,7 @@ func TestANewTokenMustProveTheSameAccount(t *testing.T) {
 				first := next.Connections()[0].ID
 				w.stall(2 * tokenLife)
 				for _, c := range next.Connections() {
-					w.equal("it is the first connection", c.ID == first, false)
+					w.wantEqual("it is the first connection", c.ID == first, false)
 				}
 			})
 		})
@@ -123,16 +123,16 @@ func TestASessionOfSendersAndQueueReceiversFollowsEachToken(t *testing.T) {
 		expect[*wire.Flow](client)
 		in := client.attach(1, declared("r", "in", "queue")).attached()
 		for i := range 5 {
-			w.equal("the outcome", client.outcome(out.say(fmt.Sprint(i))).Kind, wire.Accepted)
+			w.wantEqual("the outcome", client.outcome(out.say(fmt.Sprint(i))).Kind, wire.Accepted)
 			in.grant(1)
-			in.settle(in.hear(fmt.Sprint(i)).DeliveryID, accepted)
+			in.settle(in.awaitMessage(fmt.Sprint(i)).DeliveryID, accepted)
 			w.stall(tokenLife / 2)
 			pass(100 * time.Millisecond)
 			for _, ok := client.next(0); ok; _, ok = client.next(0) { // The sender's credit is topped up.
 			}
 		}
 		pass(2 * time.Second)
-		w.equal("the broker", b.state(), brokerState{Dialled: 6, Delivered: 5, Open: []int{6}, At: map[string]int{"in": 6, "out": 6}, Ready: []string{}})
+		w.wantEqual("the broker", b.state(), brokerState{Dialled: 6, Delivered: 5, Open: []int{6}, At: map[string]int{"in": 6, "out": 6}, Ready: []string{}})
 	})
 }
 
@@ -151,17 +151,17 @@ func TestEveryOtherSessionStaysWholeWithItsNewLinks(t *testing.T) {
 				pinned := client.attach(1, a).attached()
 				w.stall(2 * tokenLife)
 				client.attach(2, declared("late", "late", "queue")).attached()
-				w.equal("the connections so far", b.state().Dialled, 1)
+				w.wantEqual("the connections so far", b.state().Dialled, 1)
 
 				client.beginAnother(1)(0, declared("other", "other", "queue"))
 				at := b.state().At
-				w.equal("the connections of the links", []int{at["early"], at["late"], at["other"]}, []int{1, 1, 2})
+				w.wantEqual("the connections of the links", []int{at["early"], at["late"], at["other"]}, []int{1, 1, 2})
 
 				pinned.send(&wire.Detach{Handle: 1, Closed: true})
 				expect[*wire.Detach](client)
 				pass(2 * time.Second)
-				w.equal("the links afterwards", b.state().At, map[string]int{"early": 2, "late": 2, "other": 2})
-				w.equal("the open connections", b.state().Open, []int{2})
+				w.wantEqual("the links afterwards", b.state().At, map[string]int{"early": 2, "late": 2, "other": 2})
+				w.wantEqual("the open connections", b.state().Open, []int{2})
 			})
 		})
 	}
@@ -177,7 +177,7 @@ func TestLinksToATemporaryQueueUseTheConnectionThatMadeIt(t *testing.T) {
 		attach := client.beginAnother(1)
 		attach(0, declared("other", "other", "queue"))
 		attach(1, receiver("replies", "temporary"))
-		w.equal("the links", b.state().At, map[string]int{"maker": 1, "temporary": 1, "other": 2})
+		w.wantEqual("the links", b.state().At, map[string]int{"maker": 1, "temporary": 1, "other": 2})
 	})
 }
 
@@ -187,10 +187,10 @@ func TestARenewalTakesNoMessageAheadOfTheClientsCredit(t *testing.T) {
 		in := w.clientOf(b).attach(0, receiver("r", "in")).attached()
 		b.publish("first", "second", "third")
 		in.grant(1)
-		in.hear("first")
+		in.awaitMessage("first")
 		w.stall(3 * tokenLife)
-		in.isQuiet()
-		w.equal("the broker", b.state(), brokerState{Dialled: 1, Delivered: 1, Open: []int{1}, At: map[string]int{"in": 1}, Ready: []string{"second", "third"}})
+		in.wantSilence()
+		w.wantEqual("the broker", b.state(), brokerState{Dialled: 1, Delivered: 1, Open: []int{1}, At: map[string]int{"in": 1}, Ready: []string{"second", "third"}})
 	})
 }
 
@@ -201,10 +201,10 @@ func TestWithKeepConnectionsOnlyNewSessionsGetANewToken(t *testing.T) {
 		client.attach(0, declared("early", "early", "queue")).attached()
 		w.stall(2 * tokenLife)
 		client.attach(1, declared("late", "late", "queue")).attached()
-		w.equal("the connections so far", b.state().Dialled, 1)
+		w.wantEqual("the connections so far", b.state().Dialled, 1)
 		client.beginAnother(1)(0, declared("other", "other", "queue"))
 		w.stall(2 * tokenLife)
-		w.equal("the links", b.state().At, map[string]int{"early": 1, "late": 1, "other": 2})
+		w.wantEqual("the links", b.state().At, map[string]int{"early": 1, "late": 1, "other": 2})
 	})
 }
 
@@ -214,13 +214,13 @@ func TestAClientWithoutLinksKeepsItsHomeAndItsId(t *testing.T) {
 		client := w.clientOf(b)
 		w.stall(3 * tokenLife)
 		pass(2 * time.Second)
-		client.isQuiet()
-		w.equal("the open connections", b.state().Open, []int{7})
+		client.wantSilence()
+		w.wantEqual("the open connections", b.state().Open, []int{7})
 
 		second := w.dial(w.home, soleOpen)
 		expect[string](second)
 		expect[*wire.Open](second)
-		w.equal("the second client's error", string(second.closed().Condition), wire.CondInvalidField)
+		w.wantEqual("the second client's error", string(second.closed().Condition), wire.CondInvalidField)
 	})
 }
 
@@ -235,8 +235,8 @@ func TestAClientStaysIfTheBrokerRefusesASecondConnection(t *testing.T) {
 		}
 		b.publish("late")
 		in.grant(1)
-		in.hear("late")
-		w.equal("the links", b.state().At, map[string]int{"in": 1, "other": 1})
+		in.awaitMessage("late")
+		w.wantEqual("the links", b.state().At, map[string]int{"in": 1, "other": 1})
 	})
 }
 
@@ -244,7 +244,7 @@ func TestTheEndOfALoginIsALostConnection(t *testing.T) {
 	scene(t, func(w *world) {
 		client := w.clientOf(&tokenBroker{endsLogins: true})
 		client.attach(0, declared("r", "in", "topic")).attached()
-		w.equal("the condition", string(client.closed().Condition), wire.CondConnectionForced)
+		w.wantEqual("the condition", string(client.closed().Condition), wire.CondConnectionForced)
 	})
 }
 
@@ -262,7 +262,7 @@ func TestAClientDoesNotSeeTheRefusalOfAnExpiredToken(t *testing.T) {
 				expect[*wire.Flow](client)
 				w.stall(tokenLife)
 				out.say("late")
-				w.equal("the condition", string(client.closed().Condition), wire.CondConnectionForced)
+				w.wantEqual("the condition", string(client.closed().Condition), wire.CondConnectionForced)
 			})
 		})
 		t.Run("a link, "+name, func(t *testing.T) {
@@ -271,7 +271,7 @@ func TestAClientDoesNotSeeTheRefusalOfAnExpiredToken(t *testing.T) {
 				client.attach(0, declared("r", "in", "topic")).attached()
 				w.stall(tokenLife)
 				client.attach(1, sender("s", "out")).attached()
-				w.equal("the condition", string(client.closed().Condition), wire.CondConnectionForced)
+				w.wantEqual("the condition", string(client.closed().Condition), wire.CondConnectionForced)
 			})
 		})
 	}
@@ -282,7 +282,7 @@ func TestAClientSeesARefusalUnderAValidToken(t *testing.T) {
 		b := &tokenBroker{refusal: &wire.Error{Condition: wire.CondUnauthorizedAccess}}
 		client := w.clientOf(b)
 		b.conns[0].conn.Do(func() { b.conns[0].expiresAt = time.Now() })
-		w.equal("the condition", string(client.attach(0, sender("s", "out")).refused().Condition), wire.CondUnauthorizedAccess)
+		w.wantEqual("the condition", string(client.attach(0, sender("s", "out")).awaitRefusal().Condition), wire.CondUnauthorizedAccess)
 	})
 }
 
@@ -296,11 +296,11 @@ func TestAHopSendsAgainWhatAnExpiredTokenWasRefused(t *testing.T) {
 				out := client.attach(0, sender("s", "out")).attached()
 				expect[*wire.Flow](client)
 				for i := range 4 {
-					w.equal("the outcome", client.outcome(out.say(fmt.Sprint(i))).Kind, wire.Accepted)
+					w.wantEqual("the outcome", client.outcome(out.say(fmt.Sprint(i))).Kind, wire.Accepted)
 					w.stall(tokenLife / 2)
 				}
-				w.equal("the queue", b.state().Ready, []string{"0", "1", "2", "3"})
-				w.equal("the connections", b.state().Dialled, 2)
+				w.wantEqual("the queue", b.state().Ready, []string{"0", "1", "2", "3"})
+				w.wantEqual("the connections", b.state().Dialled, 2)
 			})
 		})
 	}
@@ -313,16 +313,16 @@ func TestOnlyASourceOfADeclaredQueueFollows(t *testing.T) {
 				b := w.start(&tokenBroker{})
 				in := w.dial(w.plain).begin().attach(0, receiver("r", "news")).attached()
 				in.grant(10)
-				w.equal("the error", w.node.SetSources([]forwarder.Source{{Name: "in", URL: b.url + "/in", To: "news", Capabilities: []string{capability}}}), nil)
+				w.wantEqual("the error", w.node.SetSources([]forwarder.Source{{Name: "in", URL: b.url + "/in", To: "news", Capabilities: []string{capability}}}), nil)
 				pass(time.Second)
 				for i := range 3 {
 					b.publish(fmt.Sprint(i))
-					held := in.hear(fmt.Sprint(i)).DeliveryID
+					held := in.awaitMessage(fmt.Sprint(i)).DeliveryID
 					w.stall(tokenLife / 2)
 					in.settle(held, accepted)
 					pass(time.Second)
 				}
-				w.equal("the connections and deliveries", []int{b.state().Dialled, b.state().Delivered}, []int{dialled, 3})
+				w.wantEqual("the connections and deliveries", []int{b.state().Dialled, b.state().Delivered}, []int{dialled, 3})
 			})
 		})
 	}
@@ -339,6 +339,6 @@ func TestAHopWithOnlyPreSettledMessagesNoticesAnExpiredToken(t *testing.T) {
 			out.transfer(wire.Transfer{Settled: true}, message("", fmt.Sprint(i)))
 			w.stall(tokenLife / 2)
 		}
-		w.contains("the queue", fmt.Sprint(b.state().Ready), "3")
+		w.wantContains("the queue", fmt.Sprint(b.state().Ready), "3")
 	})
 }

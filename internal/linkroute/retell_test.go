@@ -18,9 +18,9 @@ func TestAForgottenAddressLeavesTheTransactionsOfOthers(t *testing.T) {
 	surveyScene(t, func(w surveyed) {
 		w.pipeline(w.atHome())
 		w.forget("out")
-		w.shows(`in unknown [transactions] from old:1/1/0/0 {"receives":["in"],"sends":[]}`)
+		w.wantShown(`in unknown [transactions] from old:1/1/0/0 {"receives":["in"],"sends":[]}`)
 		w.forget("*")
-		w.shows("in unknown [] from old:1/1/0/0")
+		w.wantShown("in unknown [] from old:1/1/0/0")
 	})
 }
 
@@ -32,9 +32,9 @@ func TestForgettingKeepsWhatAttachedLinksShow(t *testing.T) {
 		client.send(&wire.Detach{Handle: in.handle})
 		source.detached()
 		expect[*wire.Detach](client)
-		w.shows("news topic [shared-subscriptions] from old:1/0/0/0 audit@old:true gone@old:false")
+		w.wantShown("news topic [shared-subscriptions] from old:1/0/0/0 audit@old:true gone@old:false")
 		w.forget("news")
-		w.shows("news topic [shared-subscriptions] from old:1/0/0/0 audit@old:true")
+		w.wantShown("news topic [shared-subscriptions] from old:1/0/0/0 audit@old:true")
 	})
 }
 
@@ -48,10 +48,10 @@ func TestAfterForgettingTheNextMessagesAreReadAgain(t *testing.T) {
 			out.transfer(wire.Transfer{Settled: true}, grouped)
 			at.receive()
 			w.forget("orders")
-			w.shows("orders unknown [] to old:1/1/0/0")
+			w.wantShown("orders unknown [] to old:1/1/0/0")
 			out.transfer(wire.Transfer{Settled: true}, grouped)
 			at.receive()
-			w.shows("orders unknown [groups] to old:1/2/0/0")
+			w.wantShown("orders unknown [groups] to old:1/2/0/0")
 		})
 	}
 }
@@ -63,12 +63,12 @@ func TestForgettingKeepsAnOpenTransactionOfALinkThatHasEnded(t *testing.T) {
 		passCredit(target, out, 5)
 		id := out.transfer(wire.Transfer{State: within(client.coordinator().declare(), nil)}, message("", "x"))
 		old.acceptCoordinator().declares("t1")
-		old.settle(target.hear("x").DeliveryID, within([]byte("t1"), accepted))
+		old.settle(target.awaitMessage("x").DeliveryID, within([]byte("t1"), accepted))
 		client.outcome(id)
 		client.send(&wire.Detach{Handle: out.handle, Closed: true})
 		target.detached()
 		expect[*wire.Detach](client)
 		w.forget("out")
-		w.shows(`out unknown [transactions] to old:0/1/0/1 {"receives":[],"sends":["out"]}`)
+		w.wantShown(`out unknown [transactions] to old:0/1/0/1 {"receives":[],"sends":["out"]}`)
 	})
 }

@@ -36,13 +36,13 @@ func (w *world) userAtHome(user string, open *wire.Open) (client, old *peer) {
 	return client.begin(), old
 }
 
-func (w *world) lacksEntry(e *wire.Error, entry string) {
+func (w *world) wantMissingEntry(e *wire.Error, entry string) {
 	w.Helper()
 	if e == nil {
 		w.Fatalf("got no error, want that %q is missing", entry)
 	}
-	w.equal("the condition", e.Condition, unauthorized)
-	w.contains("the remedy", e.Description, `an entry for "`+entry+`"`)
+	w.wantEqual("the condition", e.Condition, unauthorized)
+	w.wantContains("the remedy", e.Description, `an entry for "`+entry+`"`)
 }
 
 func subscriber(name, address string, capabilities ...wire.Symbol) *wire.Attach {
@@ -101,19 +101,19 @@ func TestEachNameInAnAttachNeedsAnEntry(t *testing.T) {
 	scene(t, func(w *world) {
 		client, old := w.userAtHome("a", classic)
 		for a, entry := range foreign {
-			w.lacksEntry(client.attach(0, a).refused(), entry)
+			w.wantMissingEntry(client.attach(0, a).awaitRefusal(), entry)
 		}
-		old.isQuiet()
+		old.wantSilence()
 		for i, a := range []*wire.Attach{
 			subscriber("audit|2", "a.news", "shared"), subscriber("a.audit|global", "a.news", "shared", "global"), unsubscriber("billing"),
 			receiver("jms:a.x::a.q:1", "a.x::a.q"), receiver("r", "queue://a.x,a.y.>"), sendingVia("a.x", "a.y"),
 		} {
 			_, far := passed(client, old, uint32(i), a)
-			w.equal("the name at the broker", far.asked.Name, a.Name)
+			w.wantEqual("the name at the broker", far.asked.Name, a.Name)
 		}
 
 		client, _ = w.userAtHome("unlisted", classic)
-		w.lacksEntry(client.attach(0, unsubscriber("billing|global", "global")).refused(), "billing")
+		w.wantMissingEntry(client.attach(0, unsubscriber("billing|global", "global")).awaitRefusal(), "billing")
 
 		client, old = w.userAtHome("all", classic)
 		handle := uint32(0)
@@ -129,9 +129,9 @@ func TestALinkRoutesCaptureAddsNoName(t *testing.T) {
 		w.add("a/dot/*", w.new.url+"/b.$1", asLink)
 		w.add("a/queue/*", w.new.url+"/orders::$1", asLink)
 		client := w.session(w.plain, "a")
-		w.lacksEntry(client.attach(0, receiver("r", "a/dot/>")).refused(), "b.*")
+		w.wantMissingEntry(client.attach(0, receiver("r", "a/dot/>")).awaitRefusal(), "b.*")
 		client.attach(0, receiver("r", "a/queue/q"))
-		w.equal("what the route has written", w.new.accept().accept(0).asked.Source.Address, "orders::q")
+		w.wantEqual("what the route has written", w.new.accept().accept(0).asked.Source.Address, "orders::q")
 	}, withTeams)
 }
 
@@ -142,13 +142,13 @@ func TestAPassedMessageIsCheckedForEachName(t *testing.T) {
 				client, old := w.userAtHome("a", artemis)
 				near, far := passed(client, old, 0, sender("s", address))
 				passCredit(far, near, 100)
-				w.lacksEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("/queues/a", "b"))).Error, "/queues/b")
-				w.lacksEntry(client.outcome(near.sendInFrames(copiedTo("/queues/a", "b"))).Error, "/queues/b")
+				w.wantMissingEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("/queues/a", "b"))).Error, "/queues/b")
+				w.wantMissingEntry(client.outcome(near.sendInFrames(copiedTo("/queues/a", "b"))).Error, "/queues/b")
 				if address == "" {
-					w.lacksEntry(client.outcome(near.sendInFrames(message("a.x,b.q", "x"))).Error, "b.q")
+					w.wantMissingEntry(client.outcome(near.sendInFrames(message("a.x,b.q", "x"))).Error, "b.q")
 				}
 				near.sendInFrames(copiedTo("/queues/a", "a2"))
-				far.hear("a2")
+				far.awaitMessage("a2")
 			}, withTeams)
 		})
 	}
@@ -162,7 +162,7 @@ func TestXCCIsReadAtTheLinksTargetWhateverTheMessagesOwnAddress(t *testing.T) {
 		near := client.attach(0, a)
 		far := old.accept(0, func(a *wire.Attach) { a.Target = &wire.Target{Address: "/queues/temporary", Dynamic: true} })
 		passCredit(far, near.attached(), 100)
-		w.lacksEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("/queues/b", "b"))).Error, "/queues/b")
+		w.wantMissingEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("/queues/b", "b"))).Error, "/queues/b")
 	}, withTeams)
 }
 
@@ -179,8 +179,8 @@ func TestARejectionWaitsForTheLastFrame(t *testing.T) {
 			}
 		}
 		near.goOn(wire.Transfer{}, payload[len(payload)-1:])
-		w.lacksEntry(client.outcome(id).Error, "/queues/b")
-		old.isQuiet()
+		w.wantMissingEntry(client.outcome(id).Error, "/queues/b")
+		old.wantSilence()
 	}, withTeams)
 }
 
@@ -190,9 +190,9 @@ func TestANewListAppliesToThePassedMessagesOfAnOpenLink(t *testing.T) {
 		near, far := passed(client, old, 0, sender("s", "/queues/a"))
 		passCredit(far, near, 100)
 		near.transfer(wire.Transfer{}, copiedTo("", "b"))
-		far.hear("b")
+		far.awaitMessage("b")
 		w.node.SetAccess(forwarder.Access{Users: directory(users.User{Name: "all", Send: []string{"/queues/a"}})})
-		w.lacksEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("", "b"))).Error, "/queues/b")
+		w.wantMissingEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("", "b"))).Error, "/queues/b")
 	}, withTeams)
 }
 
@@ -203,7 +203,7 @@ func TestAnotherRouterGetsNoFurtherNameInAMessagesOwnAddress(t *testing.T) {
 		near := client.attach(0, sender("s", "a.x,b.q"))
 		far := w.new.accept(&wire.Open{ContainerID: "r", ChannelMax: 9, Properties: wire.Map{{Key: wire.Symbol("fingerpost-node-id"), Value: "0123456789abcdef"}}}).accept(0)
 		passCredit(far, near.attached(), 1)
-		w.lacksEntry(client.outcome(near.transfer(wire.Transfer{}, message("a.x,b.q", "x"))).Error, "b.q")
+		w.wantMissingEntry(client.outcome(near.transfer(wire.Transfer{}, message("a.x,b.q", "x"))).Error, "b.q")
 	}, withTeams)
 }
 
@@ -236,10 +236,10 @@ func TestAMessageRouteIsCheckedForEachName(t *testing.T) {
 				id := near.sendInFrames(c.payload)
 				if c.missing == "" {
 					w.new.accept().accept(0).acceptOne()
-					w.equal("the outcome", client.outcome(id).Kind, wire.Accepted)
+					w.wantEqual("the outcome", client.outcome(id).Kind, wire.Accepted)
 					return
 				}
-				w.lacksEntry(client.outcome(id).Error, c.missing)
+				w.wantMissingEntry(client.outcome(id).Error, c.missing)
 			}, withTeams)
 		})
 	}
@@ -254,7 +254,7 @@ func TestXCCIsCheckedInEachMessageOfAPlan(t *testing.T) {
 		near.say("first")
 		w.new.accept().accept(0).acceptOne()
 		client.outcome(0)
-		w.lacksEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("", "b"))).Error, "/queues/b")
+		w.wantMissingEntry(client.outcome(near.transfer(wire.Transfer{}, copiedTo("", "b"))).Error, "/queues/b")
 	}, withTeams)
 }
 
@@ -270,7 +270,7 @@ func TestXCCDoesNotReachABrokerInADeadLetter(t *testing.T) {
 		id := near.transfer(wire.Transfer{}, copiedTo("", "b"))
 		transfer, _ := consumer.receive()
 		consumer.settle(transfer.DeliveryID, (&wire.State{Kind: wire.Rejected}).Append(nil))
-		w.equal("the outcome", client.outcome(id).Kind, wire.Rejected)
+		w.wantEqual("the outcome", client.outcome(id).Kind, wire.Rejected)
 		w.new.isNotDialled()
 	}, withTeams)
 }
@@ -294,7 +294,7 @@ func (p *peer) mayAttach(a *wire.Attach) bool {
 	d, isRefused := f.body.(*wire.Detach)
 	p.send(&wire.Detach{Handle: e.handle, Closed: true})
 	if isRefused {
-		p.world.equal("the condition", d.Error.Condition, unauthorized)
+		p.world.wantEqual("the condition", d.Error.Condition, unauthorized)
 	} else {
 		expect[*wire.Detach](p)
 	}
@@ -327,7 +327,7 @@ func TestWhatAHopMayAttach(t *testing.T) {
 						allowed = append(allowed, a.Name)
 					}
 				}
-				w.equal("the links", strings.Join(allowed, " "), c.want)
+				w.wantEqual("the links", strings.Join(allowed, " "), c.want)
 			}, c.setUp)
 		})
 	}
@@ -352,8 +352,8 @@ func TestAHopLosesItsLinksWhenItsRightsChange(t *testing.T) {
 				sending := hop.attach(2, sender("s", "b.pay")).attached()
 				expect[*wire.Flow](hop)
 				change(w)
-				w.equal("the receiver", reading.detached().Error.Condition, unauthorized)
-				w.equal("a message", hop.outcome(sending.say("x")).Error.Condition, unauthorized)
+				w.wantEqual("the receiver", reading.detached().Error.Condition, unauthorized)
+				w.wantEqual("a message", hop.outcome(sending.say("x")).Error.Condition, unauthorized)
 			}, withUsers)
 		})
 	}
@@ -367,7 +367,7 @@ func TestAHopWithAListBorrowsNoRightsAtTheNextHop(t *testing.T) {
 		sending := hop.attach(1, sender("s", "a.x")).attached()
 		expect[*wire.Flow](hop)
 		for _, to := range []string{"b.q", "a.x,b.q"} {
-			w.equal(to, hop.outcome(sending.transfer(wire.Transfer{}, message(to, "x"))).Error.Condition, unauthorized)
+			w.wantEqual(to, hop.outcome(sending.transfer(wire.Transfer{}, message(to, "x"))).Error.Condition, unauthorized)
 		}
 	}, withTeams)
 }

@@ -52,8 +52,8 @@ func (w *world) consumer() (near, far *end) {
 func (p *peer) isDismissed() {
 	p.world.Helper()
 	began := time.Now()
-	p.world.equal("the condition", p.closed().Condition, wire.Symbol(wire.CondConnectionForced))
-	p.world.equal("the wait for the close", time.Since(began), time.Duration(0))
+	p.world.wantEqual("the condition", p.closed().Condition, wire.Symbol(wire.CondConnectionForced))
+	p.world.wantEqual("the wait for the close", time.Since(began), time.Duration(0))
 }
 
 func TestAnIdleClientDoesNotWaitForASlowOne(t *testing.T) {
@@ -70,14 +70,14 @@ func TestAnIdleClientDoesNotWaitForASlowOne(t *testing.T) {
 				slow, far := w.consumer()
 				idle, _ := w.consumer()
 				id := far.say("slow")
-				held := slow.hear("slow")
+				held := slow.awaitMessage("slow")
 				stop(w)
 				idle.isDismissed()
 				far.hasCredit(0)
 				pass(grace - time.Second)
-				slow.isQuiet()
+				slow.wantSilence()
 				slow.settle(held.DeliveryID, accepted)
-				w.equal("the outcome", far.outcome(id).Kind, wire.Accepted)
+				w.wantEqual("the outcome", far.outcome(id).Kind, wire.Accepted)
 				slow.isDismissed()
 			})
 		})
@@ -95,11 +95,11 @@ func TestClientsWorkUntilTheirTurnsWhichAreEvenlySpread(t *testing.T) {
 			pass(2*time.Second - time.Millisecond)
 			passCredit(near[i], far[i], 20)
 			carry(far[i], near[i], "in time")
-			w.equal("the last turn is over", isClosed(dismissed), false)
+			w.wantEqual("the last turn is over", isClosed(dismissed), false)
 			pass(time.Millisecond)
 			near[i].isDismissed()
 		}
-		w.equal("the last turn is over", isClosed(dismissed), true)
+		w.wantEqual("the last turn is over", isClosed(dismissed), true)
 	})
 }
 
@@ -110,13 +110,13 @@ func TestTheGraceCountsFromAClientsTurn(t *testing.T) {
 			var far *end
 			near[i], far = w.consumer()
 			far.say("never settled")
-			near[i].hear("never settled")
+			near[i].awaitMessage("never settled")
 		}
 		w.shutDown(4 * time.Second)
 		pass(grace)
 		for _, client := range near {
 			pass(2*time.Second - time.Millisecond)
-			client.isQuiet()
+			client.wantSilence()
 			pass(time.Millisecond)
 			client.isDismissed()
 		}
@@ -131,8 +131,8 @@ func TestASpreadWaitsOnlyForPassedClients(t *testing.T) {
 			anonymous := w.dial(w.plain).begin().attach(0, sender("s", "")).attached()
 			expect[*wire.Flow](anonymous.peer)
 			id := anonymous.transfer(wire.Transfer{}, message("local", "by a message route"))
-			w.equal("the outcome", anonymous.outcome(id).Kind, wire.Accepted)
-			w.equal("the last turn is over", isClosed(w.shutDown(time.Minute)), true)
+			w.wantEqual("the outcome", anonymous.outcome(id).Kind, wire.Accepted)
+			w.wantEqual("the last turn is over", isClosed(w.shutDown(time.Minute)), true)
 		})
 	})
 	t.Run("they leave by themselves", func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestASpreadWaitsOnlyForPassedClients(t *testing.T) {
 			dismissed := w.shutDown(time.Minute)
 			near.nc.Close()
 			pass(time.Second)
-			w.equal("the last turn is over", isClosed(dismissed), true)
+			w.wantEqual("the last turn is over", isClosed(dismissed), true)
 		})
 	})
 }
@@ -156,7 +156,7 @@ func TestMessageRoutesAndEditsWorkUntilTheLastTurn(t *testing.T) {
 		w.add("local", "null")
 		local := plain.attach(0, sender("s", "local")).attached()
 		expect[*wire.Flow](plain)
-		w.equal("the outcome", plain.outcome(local.say("late")).Kind, wire.Accepted)
+		w.wantEqual("the outcome", plain.outcome(local.say("late")).Kind, wire.Accepted)
 
 		w.add("jobs", w.new.url, asLink)
 		jobs := near.attach(1, sender("s", "jobs"))
@@ -177,14 +177,14 @@ func TestALeavingClientFinishesItsTransaction(t *testing.T) {
 		id := near.transfer(wire.Transfer{State: within(txn, nil)}, message("", "work"))
 		atBroker := old.acceptCoordinator()
 		atBroker.declares("t1")
-		old.settle(far.hear("work").DeliveryID, within([]byte("t1"), accepted))
+		old.settle(far.awaitMessage("work").DeliveryID, within([]byte("t1"), accepted))
 		client.outcome(id)
 
 		w.shutDown(0)
 		pass(time.Second)
 		commit := control.discharge(txn, false)
 		atBroker.discharges("t1", false)
-		w.equal("the commit", client.outcome(commit).Kind, wire.Accepted)
+		w.wantEqual("the commit", client.outcome(commit).Kind, wire.Accepted)
 		client.isDismissed()
 	})
 }
@@ -202,16 +202,16 @@ func TestALeavingClientSettlesWhatItHasByMessageRoutes(t *testing.T) {
 		publisher := w.dial(w.plain).begin().attach(0, sender("s", "news")).attached()
 		expect[*wire.Flow](publisher.peer)
 		id := publisher.say("held")
-		held := news.hear("held")
+		held := news.awaitMessage("held")
 
 		w.consumer() // Its turn is much later.
 		w.shutDown(20 * time.Second)
 		pass(11 * time.Second)
-		mixed.isQuiet()
+		mixed.wantSilence()
 		mixed.settle(held.DeliveryID, accepted)
 		pass(10 * time.Millisecond)
 		mixed.isDismissed()
-		w.equal("the outcome", publisher.outcome(id).Kind, wire.Accepted)
+		w.wantEqual("the outcome", publisher.outcome(id).Kind, wire.Accepted)
 	})
 }
 
@@ -227,14 +227,14 @@ func TestALeavingClientGetsThePreSettledMessagesThatAreOnTheirWay(t *testing.T) 
 			scene(t, func(w *world) {
 				near, far := w.consumer()
 				far.transfer(wire.Transfer{Settled: true}, message("", "first"))
-				near.hear("first")
+				near.awaitMessage("first")
 				w.shutDown(0)
-				w.equal("a drain", far.hasCredit(9).Drain, true)
+				w.wantEqual("a drain", far.hasCredit(9).Drain, true)
 				far.transfer(wire.Transfer{Settled: true}, message("", "on its way"))
-				near.hear("on its way")
+				near.awaitMessage("on its way")
 				endDrain(far)
 				for f, ok := near.next(0); ; f, ok = near.next(0) {
-					w.equal("a frame has come", ok, true)
+					w.wantEqual("a frame has come", ok, true)
 					if _, isClose := f.body.(*wire.Close); isClose {
 						break
 					}

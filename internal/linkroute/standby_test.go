@@ -28,7 +28,7 @@ func (w *world) standBy(a *wire.Attach) (x standingBy) {
 	passCredit(x.near, x.far, 10)
 	w.add("news", w.new.url, asStandby)
 	x.next = w.new.accept().accept(0)
-	w.equal("the standby", w.link(a.Name).Standby, "ready")
+	w.wantEqual("the standby", w.link(a.Name).Standby, "ready")
 	return x
 }
 
@@ -39,21 +39,21 @@ func TestAQueuesLinksAreTriedAtTheStandbyAndDetached(t *testing.T) {
 		passCredit(far, near, 10)
 		passed(client, old, 1, sender("anonymous", ""))
 		w.add("*", w.new.url+"/new.$1", asStandby)
-		w.contains("the standby", w.link("s").Standby, "waiting")
+		w.wantContains("the standby", w.link("s").Standby, "waiting")
 		fresh := w.new.accept()
 		tried := fresh.accept(0)
-		w.equal("the target", tried.asked.Target.Address, "new.orders")
-		w.equal("closed", tried.detached().Closed, true)
+		w.wantEqual("the target", tried.asked.Target.Address, "new.orders")
+		w.wantEqual("closed", tried.detached().Closed, true)
 
 		passed(client, old, 2, receiver("r", "orders"))
 		fresh.accept(2).detached()
-		w.equal("the close", fresh.closed(), (*wire.Error)(nil))
+		w.wantEqual("the close", fresh.closed(), (*wire.Error)(nil))
 		carry(near, far, "still at the old broker")
 		got := []string{w.link("s").Standby, w.link("r").Standby, w.link("anonymous").Standby, w.link("s").State}
-		w.equal("the links", got, []string{"ready", "ready", "", "attached"})
+		w.wantEqual("the links", got, []string{"ready", "ready", "", "attached"})
 
 		must(w.table.DeletePattern("*"))
-		w.equal("the standby", w.link("s").Standby, "")
+		w.wantEqual("the standby", w.link("s").Standby, "")
 		w.new.isNotDialled()
 	})
 }
@@ -68,14 +68,14 @@ func TestAStandbySaysWhyItIsNotReadyAndTriesAgain(t *testing.T) {
 		fresh := w.new.accept()
 		fresh.refuse(0, &wire.Error{Condition: wire.CondNotFound, Description: "no such queue"})
 		expect[*wire.Detach](fresh)
-		w.equal("the standby", w.link("r").Standby, "amqp:not-found: no such queue")
+		w.wantEqual("the standby", w.link("r").Standby, "amqp:not-found: no such queue")
 
 		fresh.accept(0, func(a *wire.Attach) { a.Source = &wire.Source{Address: "orders"} }).detached()
-		w.contains("the standby", w.link("r").Standby, `does not apply the filter "jms-selector"`)
+		w.wantContains("the standby", w.link("r").Standby, `does not apply the filter "jms-selector"`)
 
 		fresh.accept(0).detached()
-		w.equal("the standby", w.link("r").Standby, "ready")
-		client.isQuiet()
+		w.wantEqual("the standby", w.link("r").Standby, "ready")
+		client.wantSilence()
 	})
 }
 
@@ -89,10 +89,10 @@ func TestASubscriberSwitchesToItsStandbyWhenTheOldSubscriptionIsEmpty(t *testing
 		t.Run(name, func(t *testing.T) {
 			scene(t, func(w *world) {
 				x := w.standBy(a)
-				w.equal("the subscription", []any{x.next.theirs.ContainerID, x.next.asked.Name, x.next.asked.Source}, []any{"client", a.Name, x.far.asked.Source})
+				w.wantEqual("the subscription", []any{x.next.theirs.ContainerID, x.next.asked.Name, x.next.asked.Source}, []any{"client", a.Name, x.far.asked.Source})
 				w.add("news", w.new.url, asSenders)
 				pass(5 * time.Second)
-				x.far.isQuiet()
+				x.far.wantSilence()
 
 				w.set("news", w.new.url, asLink)
 				for range 3 {
@@ -100,17 +100,17 @@ func TestASubscriberSwitchesToItsStandbyWhenTheOldSubscriptionIsEmpty(t *testing
 					carry(x.far, x.near, "from the backlog")
 				}
 				l := w.link(a.Name)
-				w.equal("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
-				w.contains("the reason", l.Reason, "empty its subscription")
-				x.next.isQuiet()
+				w.wantEqual("the link", []string{l.State, l.MovingTo}, []string{"moving", w.new.url})
+				w.wantContains("the reason", l.Reason, "empty its subscription")
+				x.next.wantSilence()
 
 				pass(time.Second)
 				x.far.isStopped()
-				w.equal("whether the old link is closed", x.far.detached().Closed, a.Source.Durable == 0)
+				w.wantEqual("whether the old link is closed", x.far.detached().Closed, a.Source.Durable == 0)
 				x.next.hasCredit(7)
 				carry(x.next, x.near, "collected")
 				l = w.link(a.Name)
-				w.equal("the link", []string{l.State, l.Hop, l.Standby, l.Reason}, []string{"attached", w.new.url, "", ""})
+				w.wantEqual("the link", []string{l.State, l.Hop, l.Standby, l.Reason}, []string{"attached", w.new.url, "", ""})
 			})
 		})
 	}
@@ -120,10 +120,10 @@ func TestOnlyTimeWithCreditAndNothingUnsettledShowsASubscriptionEmpty(t *testing
 	scene(t, func(w *world) {
 		x := w.standBy(newsReader("audit", true))
 		id := x.far.say("may yet be released")
-		unsettled := x.near.hear("may yet be released").DeliveryID
+		unsettled := x.near.awaitMessage("may yet be released").DeliveryID
 		w.set("news", w.new.url, asLink)
 		pass(5 * time.Second)
-		x.far.isQuiet()
+		x.far.wantSilence()
 
 		passCredit(x.near, x.far, 0)
 		x.near.settle(unsettled, accepted)
@@ -149,9 +149,9 @@ func TestAMessageThatCrossesTheSwitchPutsItOff(t *testing.T) {
 		x.far.hasCredit(0)
 		id := x.far.say("late")
 		x.far.hasCredit(9)
-		x.near.settle(x.near.hear("late").DeliveryID, accepted)
+		x.near.settle(x.near.awaitMessage("late").DeliveryID, accepted)
 		x.far.outcome(id)
-		x.far.isQuiet()
+		x.far.wantSilence()
 		x.far.isStopped()
 		x.far.detached()
 		x.next.hasCredit(9)
@@ -166,7 +166,7 @@ func TestAPublisherDoesNotWaitForASubscriberOfItsSession(t *testing.T) {
 		w.set("news", w.new.url, asLink)
 		x.next.accept(1)
 		far.detached()
-		w.equal("the states", []string{w.link("s").State, w.link("audit").State}, []string{"attached", "moving"})
+		w.wantEqual("the states", []string{w.link("s").State, w.link("audit").State}, []string{"attached", "moving"})
 	})
 }
 
@@ -190,7 +190,7 @@ func TestOnlyTheClientDeletesADurableStandby(t *testing.T) {
 			scene(t, func(w *world) {
 				x := w.standBy(newsReader("audit", c.isDurable))
 				c.end(w, x)
-				w.equal("closed", x.next.detached().Closed, c.isClosed)
+				w.wantEqual("closed", x.next.detached().Closed, c.isClosed)
 			})
 		})
 	}
@@ -203,9 +203,9 @@ func TestARollbackKeepsWhatAStandbyHasCollected(t *testing.T) {
 		w.set("news", w.new.url, asLink)
 		must(w.table.Apply(routetable.Op{Verb: routetable.VerbRollback, To: revision}))
 		pass(5 * time.Second)
-		x.next.isQuiet()
-		x.far.isQuiet()
-		w.equal("the link", []string{w.link("receiver-1").State, w.link("receiver-1").Standby}, []string{"attached", "ready"})
+		x.next.wantSilence()
+		x.far.wantSilence()
+		w.wantEqual("the link", []string{w.link("receiver-1").State, w.link("receiver-1").Standby}, []string{"attached", "ready"})
 	})
 }
 
@@ -214,12 +214,12 @@ func TestLosingAStandbysConnectionClosesNoClient(t *testing.T) {
 		x := w.standBy(newsReader("audit", true))
 		w.set("news", w.new.url, asLink)
 		x.next.nc.Close()
-		w.contains("the standby", w.link("audit").Standby, "lost")
+		w.wantContains("the standby", w.link("audit").Standby, "lost")
 		pass(5 * time.Second)
 		carry(x.far, x.near, "at the old broker")
 
 		next := w.new.accept().accept(0)
-		w.equal("the name", next.asked.Name, "audit")
+		w.wantEqual("the name", next.asked.Name, "audit")
 		x.far.isStopped()
 		x.far.detached()
 		next.hasCredit(9)
@@ -231,12 +231,12 @@ func TestAStandbyRouteClaimsNothing(t *testing.T) {
 		w.add("*", w.new.url, asStandby)
 		client := w.dial(w.plain).begin()
 		client.attach(0, receiver("r", "orders")).attached()
-		w.equal("the class", w.link("r").Class, "receiver")
+		w.wantEqual("the class", w.link("r").Class, "receiver")
 
 		homeless := w.dial(w.home)
 		expect[string](homeless)
 		expect[*wire.Open](homeless)
-		w.equal("the refusal", string(homeless.closed().Condition), "amqp:not-found")
+		w.wantEqual("the refusal", string(homeless.closed().Condition), "amqp:not-found")
 		w.new.isNotDialled()
 	})
 }

@@ -38,7 +38,7 @@ func jmsReplier(address string) *wire.Attach {
 func (p *peer) acceptSender(handle uint32, address string) *end {
 	p.world.Helper()
 	far := p.accept(handle)
-	p.world.equal("the target", far.asked.Target.Address, address)
+	p.world.wantEqual("the target", far.asked.Target.Address, address)
 	far.grant(10)
 	return far
 }
@@ -79,13 +79,13 @@ func TestRepliesStayAtTheOldHomeUntilTheirAddressEnds(t *testing.T) {
 
 		w.set("MAIN", w.new.url, asLink)
 		carry(near, far, "reply")
-		w.equal("the link", []string{w.link("s").State, w.link("s").Hop}, []string{"attached", w.old.url})
+		w.wantEqual("the link", []string{w.link("s").State, w.link("s").Hop}, []string{"attached", w.old.url})
 
 		requester.send(&wire.Detach{Handle: maker.handle, Closed: true})
 		farMaker.detached()
 		expect[*wire.Detach](requester)
 		responder.attach(1, sender("late", "tmp-1"))
-		w.equal("the hop of a later link", w.link("late").Hop, w.new.url)
+		w.wantEqual("the hop of a later link", w.link("late").Hop, w.new.url)
 	})
 }
 
@@ -97,14 +97,14 @@ func TestAnAnonymousReplyGoesToTheBrokerOfItsTemporaryAddress(t *testing.T) {
 		near, far := passed(responder, its, 0, sender("s", ""))
 		passCredit(far, near, 10)
 		near.transfer(wire.Transfer{Settled: true}, message("tmp-1", "at home"))
-		far.hear("at home") // It needs no link of its own.
+		far.awaitMessage("at home") // It needs no link of its own.
 
 		w.set("MAIN", w.new.url, asLink)
 		next := w.new.accept().acceptSender(0, "")
 		far.detached()
 		near.transfer(wire.Transfer{}, message("tmp-1", "away"))
-		its.acceptSender(1, "tmp-1").hear("away")
-		next.isQuiet()
+		its.acceptSender(1, "tmp-1").awaitMessage("away")
+		next.wantSilence()
 	})
 }
 
@@ -116,14 +116,14 @@ func TestAReplyToTheClientsOwnTemporaryAddressTakesItsAnonymousLink(t *testing.T
 		near, far := passed(client, old, 1, sender("s", ""))
 		passCredit(far, near, 10)
 		near.transfer(wire.Transfer{Settled: true}, message("tmp-1", "at home"))
-		far.hear("at home")
+		far.awaitMessage("at home")
 
 		w.set("MAIN", w.new.url, asLink)
 		next := w.new.accept().acceptSender(0, "")
 		far.detached()
 		near.transfer(wire.Transfer{}, message("tmp-1", "away"))
-		old.acceptSender(1, "tmp-1").hear("away")
-		next.isQuiet()
+		old.acceptSender(1, "tmp-1").awaitMessage("away")
+		next.wantSilence()
 	})
 }
 
@@ -132,8 +132,8 @@ func TestAnotherClientNeedsAnEntryForATemporaryAddress(t *testing.T) {
 		requester, old := w.userAtHome("unlisted", artemis)
 		makeTemporary(requester, old, "", "tmp-1")
 		responder, its := w.userAtHome("a", artemis)
-		w.lacksEntry(responder.attach(0, sender("s", "tmp-1")).refused(), "tmp-1")
-		its.isQuiet()
+		w.wantMissingEntry(responder.attach(0, sender("s", "tmp-1")).awaitRefusal(), "tmp-1")
+		its.wantSilence()
 
 		responder, its = w.userAtHome("all", artemis)
 		passed(responder, its, 0, sender("s", "tmp-1"))
@@ -166,7 +166,7 @@ func TestATemporaryAddressYieldsToARouteWithoutWildcards(t *testing.T) {
 					client.attach(1, sender("s", "b.orders"))
 					w.new.accept().acceptSender(0, "b.orders")
 				}
-				old.isQuiet()
+				old.wantSilence()
 			})
 		})
 	}
@@ -222,7 +222,7 @@ func (w *world) addMember() *world {
 		list = append(list, forwarder.Member{Name: name, URL: "amqp://" + m.plain, Key: keyOf(name).Public().(ed25519.PublicKey)})
 	}
 	for name, m := range members {
-		w.equal("the error", m.node.SetMembers(name, keyOf(name), list), nil)
+		w.wantEqual("the error", m.node.SetMembers(name, keyOf(name), list), nil)
 	}
 	pass(3 * time.Second)
 	return other
@@ -263,16 +263,16 @@ func TestAnAnonymousSenderAtAnotherMemberFollowsAnnouncements(t *testing.T) {
 		near, far := passed(responder.begin(), atNew, 0, sender("s", ""))
 		passCredit(far, near, 10)
 		near.transfer(wire.Transfer{Settled: true}, message("tmp-1", "too early"))
-		far.hear("too early")
+		far.awaitMessage("too early")
 
 		w.set("MAIN", w.new.url, asLink)
 		near.transfer(wire.Transfer{Settled: true}, message("tmp-1", "reply"))
-		w.old.accept().acceptSender(0, "tmp-1").hear("reply")
+		w.old.accept().acceptSender(0, "tmp-1").awaitMessage("reply")
 
 		requester.send(&wire.Detach{Handle: maker.handle, Closed: true})
 		farMaker.detached()
 		pass(time.Second)
 		responder.attach(1, sender("late", "tmp-1"))
-		w.equal("the hop of a later link", other.link("late").Hop, w.new.url)
+		w.wantEqual("the hop of a later link", other.link("late").Hop, w.new.url)
 	})
 }

@@ -26,7 +26,7 @@ func (p *peer) coordinator() *end {
 func (e *end) declare() []byte {
 	e.world.Helper()
 	s := e.outcome(e.transfer(wire.Transfer{}, (&wire.TxnControl{}).Append(nil)))
-	e.world.equal("the outcome", s.Kind, wire.Declared)
+	e.world.wantEqual("the outcome", s.Kind, wire.Declared)
 	return s.TxnID
 }
 
@@ -37,7 +37,7 @@ func (e *end) discharge(txn []byte, fail bool) uint32 {
 func (p *peer) acceptCoordinator() *end {
 	p.world.Helper()
 	e := p.accept(coordinatorHandle)
-	p.world.equal("a coordinator", e.asked.Coordinator, true)
+	p.world.wantEqual("a coordinator", e.asked.Coordinator, true)
 	e.grant(100)
 	return e
 }
@@ -47,8 +47,8 @@ func (e *end) control(want wire.TxnControl, answer []byte) {
 	e.world.Helper()
 	t, payload := e.receive()
 	var got wire.TxnControl
-	e.world.equal("the error", got.Parse(payload), nil)
-	e.world.equal("the request", got, want)
+	e.world.wantEqual("the error", got.Parse(payload), nil)
+	e.world.wantEqual("the request", got, want)
 	e.settle(t.DeliveryID, answer)
 }
 
@@ -71,7 +71,7 @@ func TestATransactionBelongsToTheBrokerOfItsFirstLink(t *testing.T) {
 		client, old := w.atHome()
 		w.add("orders", w.new.url, asLink)
 		control := client.coordinator()
-		w.equal("an empty commit", client.outcome(control.discharge(control.declare(), false)).Kind, wire.Accepted)
+		w.wantEqual("an empty commit", client.outcome(control.discharge(control.declare(), false)).Kind, wire.Accepted)
 
 		in := client.attach(0, receiver("r", "orders"))
 		fresh := w.new.accept()
@@ -83,24 +83,24 @@ func TestATransactionBelongsToTheBrokerOfItsFirstLink(t *testing.T) {
 		taken := source.say("request")
 
 		// The client waits for nothing, and even closes its sender before the commit.
-		client.settle(in.hear("request").DeliveryID, within(txn, accepted))
+		client.settle(in.awaitMessage("request").DeliveryID, within(txn, accepted))
 		reply := out.transfer(wire.Transfer{State: within(txn, nil)}, message("", "reply"))
 		client.send(&wire.Detach{Handle: out.handle, Closed: true})
 		commit := control.discharge(txn, false)
 
 		at := fresh.acceptCoordinator()
 		at.declares("t1")
-		w.equal("the acknowledgement", fresh.outcome(taken), wire.State{Kind: wire.Transactional, TxnID: []byte("t1"), Outcome: accepted})
-		got := target.hear("reply")
-		w.equal("the message's state", got.State, within([]byte("t1"), nil))
+		w.wantEqual("the acknowledgement", fresh.outcome(taken), wire.State{Kind: wire.Transactional, TxnID: []byte("t1"), Outcome: accepted})
+		got := target.awaitMessage("reply")
+		w.wantEqual("the message's state", got.State, within([]byte("t1"), nil))
 		fresh.settle(got.DeliveryID, within([]byte("t1"), accepted))
-		w.equal("the provisional outcome", client.outcome(reply), wire.State{Kind: wire.Transactional, TxnID: txn, Outcome: accepted})
+		w.wantEqual("the provisional outcome", client.outcome(reply), wire.State{Kind: wire.Transactional, TxnID: txn, Outcome: accepted})
 		target.detached()
 		expect[*wire.Detach](client)
 		why := &wire.Error{Condition: wire.CondTxnTimeout, Description: "too late"}
 		at.control(wire.TxnControl{IsDischarge: true, TxnID: []byte("t1")}, (&wire.State{Kind: wire.Rejected, Error: why}).Append(nil))
-		w.equal("the outcome of the commit", client.outcome(commit).Error, why)
-		old.isQuiet()
+		w.wantEqual("the outcome of the commit", client.outcome(commit).Error, why)
+		old.wantSilence()
 	})
 }
 
@@ -120,16 +120,16 @@ func TestATransactionAtTwoBrokersIsRolledBack(t *testing.T) {
 		out.transfer(wire.Transfer{State: within(txn, nil), Settled: true}, message("", "first"))
 		at := old.acceptCoordinator()
 		at.declares("t1")
-		target.hear("first")
+		target.awaitMessage("first")
 		taken := source.say("request")
-		client.settle(in.hear("request").DeliveryID, within(txn, accepted))
-		fresh.isQuiet()
+		client.settle(in.awaitMessage("request").DeliveryID, within(txn, accepted))
+		fresh.wantSilence()
 		commit := control.discharge(txn, false)
 		at.discharges("t1", true)
 		failure := client.outcome(commit).Error
-		w.equal("the condition", failure.Condition, rollback)
-		w.contains("the text", failure.Description, "two brokers")
-		w.equal("the message at the second broker", fresh.outcome(taken).Kind, wire.Modified)
+		w.wantEqual("the condition", failure.Condition, rollback)
+		w.wantContains("the text", failure.Description, "two brokers")
+		w.wantEqual("the message at the second broker", fresh.outcome(taken).Kind, wire.Modified)
 	})
 }
 
@@ -145,9 +145,9 @@ func TestATransactionOnAMessageRouteDeliversNothing(t *testing.T) {
 
 		txn := control.declare()
 		id := out.transfer(wire.Transfer{State: within(txn, nil)}, message("", "never"))
-		w.equal("the state", client.outcome(id).Kind, wire.Transactional)
-		w.equal("the condition", client.outcome(control.discharge(txn, false)).Error.Condition, rollback)
-		listener.isQuiet()
+		w.wantEqual("the state", client.outcome(id).Kind, wire.Transactional)
+		w.wantEqual("the condition", client.outcome(control.discharge(txn, false)).Error.Condition, rollback)
+		listener.wantSilence()
 		carry(out, listener, "the link still works")
 	})
 }
@@ -155,22 +155,22 @@ func TestATransactionOnAMessageRouteDeliversNothing(t *testing.T) {
 func TestWhatTheCoordinatorRefuses(t *testing.T) {
 	scene(t, func(w *world) {
 		w.add("q", routetable.NullAddress)
-		refusal := w.dial(w.plain).begin().attach(0, coordinator()).refused()
-		w.contains("without link routes", refusal.Description, "link route")
+		refusal := w.dial(w.plain).begin().attach(0, coordinator()).awaitRefusal()
+		w.wantContains("without link routes", refusal.Description, "link route")
 
 		client, old := w.atHome()
-		w.contains("XA", client.attach(0, coordinator(wire.DistributedTransactions)).refused().Description, "XA")
+		w.wantContains("XA", client.attach(0, coordinator(wire.DistributedTransactions)).awaitRefusal().Description, "XA")
 		control := client.coordinator()
 		global := must((&wire.Message{HasValue: true, Value: wire.Described{Descriptor: wire.Symbol("amqp:declare:list"), Value: wire.List{[]byte("xid")}}}).Append(nil))
-		w.contains("a global id", client.outcome(control.transfer(wire.Transfer{}, global)).Error.Description, "XA")
-		w.equal("a message", client.outcome(control.say("hello")).Error.Condition, wire.Symbol(wire.CondDecodeError))
-		w.equal("an unknown id", client.outcome(control.discharge([]byte("t1"), false)).Error.Condition, wire.Symbol(wire.CondTxnUnknownID))
+		w.wantContains("a global id", client.outcome(control.transfer(wire.Transfer{}, global)).Error.Description, "XA")
+		w.wantEqual("a message", client.outcome(control.say("hello")).Error.Condition, wire.Symbol(wire.CondDecodeError))
+		w.wantEqual("an unknown id", client.outcome(control.discharge([]byte("t1"), false)).Error.Condition, wire.Symbol(wire.CondTxnUnknownID))
 
 		out, target := passed(client, old, 0, sender("s", "at-home"))
 		passCredit(target, out, 5)
 		id := out.transfer(wire.Transfer{State: within([]byte("t1"), nil)}, message("", "x"))
-		w.equal("a message with an unknown id", client.outcome(id).Error.Condition, wire.Symbol(wire.CondTxnUnknownID))
-		old.isQuiet()
+		w.wantEqual("a message with an unknown id", client.outcome(id).Error.Condition, wire.Symbol(wire.CondTxnUnknownID))
+		old.wantSilence()
 	})
 }
 
@@ -185,9 +185,9 @@ func TestABrokerWithoutTransactionsFailsTheCommit(t *testing.T) {
 		old.refuse(coordinatorHandle, &wire.Error{Condition: wire.CondNotImplemented, Description: "no transactions here"})
 		expect[*wire.Detach](old)
 		failure := client.outcome(control.discharge(txn, false)).Error
-		w.equal("the condition", failure.Condition, rollback)
-		w.contains("the text", failure.Description, "no transactions here")
-		old.isQuiet()
+		w.wantEqual("the condition", failure.Condition, rollback)
+		w.wantContains("the text", failure.Description, "no transactions here")
+		old.wantSilence()
 	})
 }
 
@@ -204,10 +204,10 @@ func TestAnOpenTransactionKeepsItsConnectionAndEndsWithItsCoordinator(t *testing
 		client.send(&wire.Detach{Handle: out.handle, Closed: true})
 		at := old.acceptCoordinator()
 		at.declares("t1")
-		target.hear("x")
+		target.awaitMessage("x")
 		target.detached()
 		pass(30 * time.Second)
-		old.isQuiet()
+		old.wantSilence()
 
 		client.send(&wire.Detach{Handle: control.handle, Closed: true})
 		at.discharges("t1", true)
@@ -223,9 +223,9 @@ func TestAFlowNamesTheBrokersTransaction(t *testing.T) {
 		in.flow(wire.Flow{LinkCredit: 1, Properties: wire.Map{{Key: wire.Symbol("txn-id"), Value: txn}}})
 		old.acceptCoordinator().declares("t1")
 		id, _ := source.hasCredit(1).Properties.Get("txn-id")
-		w.equal("the id at the broker", id, []byte("t1"))
+		w.wantEqual("the id at the broker", id, []byte("t1"))
 		source.transfer(wire.Transfer{State: within([]byte("t1"), nil)}, message("", "acquired"))
-		w.equal("the state at the client", in.hear("acquired").State, within(txn, nil))
+		w.wantEqual("the state at the client", in.awaitMessage("acquired").State, within(txn, nil))
 	})
 }
 
@@ -235,6 +235,6 @@ func TestAnotherCoordinatorLinkMayDischarge(t *testing.T) {
 		txn, a := client.coordinator().declare(), coordinator(wire.LocalTransactions)
 		a.Name = "another"
 		another := client.attach(coordinatorHandle+1, a).attached()
-		w.equal("the outcome", client.outcome(another.discharge(txn, false)).Kind, wire.Accepted)
+		w.wantEqual("the outcome", client.outcome(another.discharge(txn, false)).Kind, wire.Accepted)
 	})
 }

@@ -107,8 +107,8 @@ func (s *scripted) next() *far {
 	return nil
 }
 
-// hear gives the next message of the client, as it is; want is what it must match: "#" is a ref, which is given.
-func (f *far) hear(want string) (ref string) {
+// awaitMessage gives the next message of the client, as it is; want is what it must match: "#" is a ref, which is given.
+func (f *far) awaitMessage(want string) (ref string) {
 	f.t.Helper()
 	select {
 	case got, ok := <-f.said:
@@ -128,8 +128,8 @@ func (f *far) hear(want string) (ref string) {
 	return ""
 }
 
-// silent checks that the client has said nothing that was not heard.
-func (f *far) silent() {
+// wantSilence checks that the client has said nothing that was not heard.
+func (f *far) wantSilence() {
 	f.t.Helper()
 	select {
 	case got, ok := <-f.said:
@@ -198,10 +198,10 @@ func TestARequest(t *testing.T) {
 		t.Errorf("connected to %s", got)
 	}
 	results := asked(t, c, `{"n": 1.00, "s":"\u00e9<"}`, relay.Parts(raw(`"a"`), raw(`null`)))
-	f.ok("head", f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":{"n": 1.00, "s":"\u00e9<"}}]`))
-	f.ok("body", f.hear(`[{"op":"body","topic":"t","id":"1","ref":"#","data":"a"}]`))
-	f.hear(`[{"op":"body","topic":"t","id":"1","ref":"#","data":null}]`)
-	f.hear(`[{"op":"body","topic":"t","id":"1","ref":"#","done":true}]`)
+	f.ok("head", f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":{"n": 1.00, "s":"\u00e9<"}}]`))
+	f.ok("body", f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","data":"a"}]`))
+	f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","data":null}]`)
+	f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","done":true}]`)
 	f.say(`[{"op":"head","topic":"other","id":"1","data":0},{"op":"head","topic":"t","id":"2","data":0},{"op":"head","topic":"t","id":"1","data":{"x": 1e2}}]`)
 	got := <-results
 	if got.err != nil || string(got.r.Head) != `{"x": 1e2}` {
@@ -216,13 +216,13 @@ func TestARequest(t *testing.T) {
 		t.Error(err)
 	}
 	got.r.Close()
-	f.silent()
+	f.wantSilence()
 }
 
 func TestARequestOfAHeadAlone(t *testing.T) {
 	c, f := newScripted(t).connect(relay.Options{})
 	results := asked(t, c, "", nil)
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","done":true}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","done":true}]`)
 	f.say(`[{"op":"head","topic":"t","id":"1","done":true}]`)
 	got := <-results
 	if got.err != nil || got.r.Head != nil {
@@ -231,7 +231,7 @@ func TestARequestOfAHeadAlone(t *testing.T) {
 	if text, err := collect(got.r.Body()); text != "" || err != nil {
 		t.Errorf("got %s, %v", text, err)
 	}
-	f.silent()
+	f.wantSilence()
 }
 
 func TestRequestsThatFail(t *testing.T) {
@@ -248,8 +248,8 @@ func TestRequestsThatFail(t *testing.T) {
 		s := newScripted(t)
 		client, f := s.connect(relay.Options{})
 		results := asked(t, client, "1", relay.Parts(raw("2")))
-		f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1}]`)
-		f.hear(`[{"op":"body","topic":"t","id":"1","ref":"#","data":2}]`)
+		f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1}]`)
+		f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","data":2}]`)
 		f.say("%s", c.answer)
 		got := <-results
 		if relay.CodeOf(got.err) != c.code {
@@ -262,19 +262,19 @@ func TestTheWindow(t *testing.T) {
 	c, f := newScripted(t).connect(relay.Options{Window: 3})
 	asked(t, c, "0", relay.Parts(raw("1"), raw("2"), raw("3")))
 	var refs []string
-	refs = append(refs, f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0}]`))
+	refs = append(refs, f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0}]`))
 	for i := 1; i <= 2; i++ {
-		refs = append(refs, f.hear(fmt.Sprintf(`[{"op":"body","topic":"t","id":"1","ref":"#","data":%d}]`, i)))
+		refs = append(refs, f.awaitMessage(fmt.Sprintf(`[{"op":"body","topic":"t","id":"1","ref":"#","data":%d}]`, i)))
 	}
 	// Another request goes on meanwhile, and answers in between do not open the window.
 	asked(t, c, `"other"`, nil)
-	f.hear(`[{"op":"head","topic":"t","id":"2","ref":"#","data":"other","done":true}]`)
-	f.silent()
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"2","ref":"#","data":"other","done":true}]`)
+	f.wantSilence()
 	f.ok("body", refs[2])
-	f.hear(`[{"op":"body","topic":"t","id":"1","ref":"#","data":3}]`)
-	f.silent()
+	f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","data":3}]`)
+	f.wantSilence()
 	f.ok("head", refs[0])
-	f.hear(`[{"op":"body","topic":"t","id":"1","ref":"#","done":true}]`)
+	f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","done":true}]`)
 	f.say(`[{"op":"head","topic":"t","id":"1","done":true},{"op":"head","topic":"t","id":"2","done":true}]`)
 }
 
@@ -282,8 +282,8 @@ func TestATimeoutCancels(t *testing.T) {
 	c, f := newScripted(t).connect(relay.Options{Timeout: 50 * time.Millisecond})
 	got := <-asked(t, c, "0", nil)
 	wantCode(t, got.err, relay.Timeout)
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0,"done":true}]`)
-	f.hear(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0,"done":true}]`)
+	f.awaitMessage(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
 }
 
 func TestAContextCancels(t *testing.T) {
@@ -296,7 +296,7 @@ func TestAContextCancels(t *testing.T) {
 		r, err := c.Request(context.WithValue(ctx, key{}, 1), "t", nil, nil)
 		results <- result{r, err}
 	}()
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","done":true}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","done":true}]`)
 	f.say(`[{"op":"head","topic":"t","id":"1"},{"op":"body","topic":"t","id":"1","data":1}]`)
 	got := <-results
 	if got.err != nil {
@@ -311,10 +311,10 @@ func TestAContextCancels(t *testing.T) {
 	if !errors.Is(err, why) {
 		t.Error(err)
 	}
-	f.hear(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
+	f.awaitMessage(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
 	_, err = c.Request(ctx, "t", nil, nil)
 	wantCode(t, err, relay.Cancelled)
-	f.silent()
+	f.wantSilence()
 }
 
 func TestABodyThatFailsCancels(t *testing.T) {
@@ -324,9 +324,9 @@ func TestABodyThatFailsCancels(t *testing.T) {
 	if !errors.Is(got.err, errBroken) {
 		t.Error(got.err)
 	}
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0}]`)
-	f.hear(`[{"op":"body","topic":"t","id":"1","ref":"#","data":"some"}]`)
-	f.hear(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0}]`)
+	f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","data":"some"}]`)
+	f.awaitMessage(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
 }
 
 var errBroken = errors.New("broken")
@@ -347,7 +347,7 @@ func TestNoJSONIsNotSent(t *testing.T) {
 	_, err = c.Serve(t.Context(), "\xff", nil)
 	wantCode(t, err, relay.BadRequest)
 	wantCode(t, c.Unserve(t.Context(), "\xff"), relay.BadRequest)
-	f.silent()
+	f.wantSilence()
 }
 
 // A handler that says no JSON hears of it, and nothing else ends.
@@ -360,9 +360,9 @@ func TestAHandlerThatSaysNoJSON(t *testing.T) {
 		return r.Send(raw("1"))
 	})
 	f.say(`[{"op":"head","topic":"t","id":"x","from":"A","done":true}]`)
-	b.hear(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#"}]`)
-	b.hear(`[{"op":"body","topic":"t","id":"x","to":"A","ref":"#","data":1}]`)
-	b.hear(`[{"op":"body","topic":"t","id":"x","to":"A","ref":"#","done":true}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#"}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"x","to":"A","ref":"#","data":1}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"x","to":"A","ref":"#","done":true}]`)
 }
 
 // A response that ends early ends the request: the rest of its body stays here.
@@ -375,13 +375,13 @@ func TestAResponseThatEndsFirst(t *testing.T) {
 			yield(raw("2"), nil)
 		}
 	})
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0}]`)
-	f.hear(`[{"op":"body","topic":"t","id":"1","ref":"#","data":1}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0}]`)
+	f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","data":1}]`)
 	f.say(`[{"op":"head","topic":"t","id":"1","data":"enough","done":true}]`)
 	if got := <-results; got.err != nil || string(got.r.Head) != `"enough"` {
 		t.Errorf("%+v", got)
 	}
-	f.hear(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
+	f.awaitMessage(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
 	close(more)
 }
 
@@ -389,18 +389,18 @@ func TestAResponseThatNobodyReads(t *testing.T) {
 	for _, hold := range []time.Duration{-1, 50 * time.Millisecond} {
 		c, f := newScripted(t).connect(relay.Options{Buffer: 1000, Hold: hold})
 		results := asked(t, c, "0", nil)
-		f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0,"done":true}]`)
+		f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0,"done":true}]`)
 		f.say(`[{"op":"head","topic":"t","id":"1"}]`)
 		got := <-results
 		for range 3 {
 			f.say(`[{"op":"body","topic":"t","id":"1","data":"%s"}]`, strings.Repeat("x", 400))
 		}
-		f.hear(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
+		f.awaitMessage(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
 		_, err := got.r.Next()
 		wantCode(t, err, relay.Busy)
 		// The others go on.
 		results = asked(t, c, "1", nil)
-		f.hear(`[{"op":"head","topic":"t","id":"2","ref":"#","data":1,"done":true}]`)
+		f.awaitMessage(`[{"op":"head","topic":"t","id":"2","ref":"#","data":1,"done":true}]`)
 		f.say(`[{"op":"head","topic":"t","id":"2","done":true}]`)
 		if got := <-results; got.err != nil {
 			t.Error(got.err)
@@ -411,7 +411,7 @@ func TestAResponseThatNobodyReads(t *testing.T) {
 func TestAResponseThatIsReadSlowly(t *testing.T) {
 	c, f := newScripted(t).connect(relay.Options{Buffer: 1000, Hold: 10 * time.Second})
 	results := asked(t, c, "0", nil)
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0,"done":true}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0,"done":true}]`)
 	f.say(`[{"op":"head","topic":"t","id":"1"}]`)
 	for range 100 {
 		f.say(`[{"op":"body","topic":"t","id":"1","data":"%s"}]`, strings.Repeat("x", 400))
@@ -441,7 +441,7 @@ func (s *scripted) serving(c *relay.Client, f *far, h relay.Handler) (back *far)
 		}
 		done <- err
 	}()
-	f.say(`[{"op":"serve:ok","topic":"t","ref":%q,"role":"active"}]`, f.hear(`[{"op":"serve","topic":"t","ref":"#"}]`))
+	f.say(`[{"op":"serve:ok","topic":"t","ref":%q,"role":"active"}]`, f.awaitMessage(`[{"op":"serve","topic":"t","ref":"#"}]`))
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -469,20 +469,20 @@ func TestServe(t *testing.T) {
 		return nil
 	})
 	f.say(`[{"op":"head","topic":"t","id":"x","from":"A.b","data":{"a": 1}},{"op":"body","topic":"t","id":"x","from":"A.b","data":"p"}]`)
-	b.hear(`[{"op":"head","topic":"t","id":"x","to":"A.b","ref":"#","data":{"a": 1}}]`)
-	b.hear(`[{"op":"body","topic":"t","id":"x","to":"A.b","ref":"#","data":"p"}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"x","to":"A.b","ref":"#","data":{"a": 1}}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"x","to":"A.b","ref":"#","data":"p"}]`)
 	f.say(`[{"op":"body","topic":"t","id":"x","from":"A.b","data":"q","done":true}]`)
-	b.hear(`[{"op":"body","topic":"t","id":"x","to":"A.b","ref":"#","data":"q"}]`)
-	b.hear(`[{"op":"body","topic":"t","id":"x","to":"A.b","ref":"#","done":true}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"x","to":"A.b","ref":"#","data":"q"}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"x","to":"A.b","ref":"#","done":true}]`)
 
 	done := make(chan error, 1)
 	go func() { done <- c.Unserve(t.Context(), "t") }()
-	f.say(`[{"op":"unserve:ok","topic":"t","ref":%q}]`, f.hear(`[{"op":"unserve","topic":"t","ref":"#"}]`))
+	f.say(`[{"op":"unserve:ok","topic":"t","ref":%q}]`, f.awaitMessage(`[{"op":"unserve","topic":"t","ref":"#"}]`))
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
 	f.say(`[{"op":"head","topic":"t","id":"y","from":"A.b","done":true}]`)
-	b.hear(`[{"op":"head","topic":"t","id":"y","to":"A.b","ref":"#","data":{"error":{"code":"unavailable","message":"the topic is not served here any more"}},"done":true}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"y","to":"A.b","ref":"#","data":{"error":{"code":"unavailable","message":"the topic is not served here any more"}},"done":true}]`)
 }
 
 func TestHandlersThatFail(t *testing.T) {
@@ -507,16 +507,16 @@ func TestHandlersThatFail(t *testing.T) {
 		return r.Send(raw("too late"))
 	})
 	f.say(`[{"op":"head","topic":"t","id":"x","from":"A","data":1,"done":true}]`)
-	b.hear(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#","data":{"error":{"code":"no_such_file","message":"there is no \"x\""}},"done":true}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#","data":{"error":{"code":"no_such_file","message":"there is no \"x\""}},"done":true}]`)
 	f.say(`[{"op":"head","topic":"t","id":"y","from":"A","data":2,"done":true}]`)
-	b.hear(`[{"op":"head","topic":"t","id":"y","to":"A","ref":"#","data":{"error":{"code":"internal","message":"the server failed"}},"done":true}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"y","to":"A","ref":"#","data":{"error":{"code":"internal","message":"the server failed"}},"done":true}]`)
 	if err := <-errs; !strings.Contains(err.Error(), "a secret of ours") {
 		t.Error(err)
 	}
 	f.say(`[{"op":"head","topic":"t","id":"z","from":"A","data":3,"done":true}]`)
-	b.hear(`[{"op":"head","topic":"t","id":"z","to":"A","ref":"#"}]`)
-	b.hear(`[{"op":"body","topic":"t","id":"z","to":"A","ref":"#","data":1}]`)
-	b.hear(`[{"op":"body","topic":"t","id":"z","to":"A","ref":"#","data":{"error":{"code":"broke","message":"half way"}},"done":true}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"z","to":"A","ref":"#"}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"z","to":"A","ref":"#","data":1}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"z","to":"A","ref":"#","data":{"error":{"code":"broke","message":"half way"}},"done":true}]`)
 }
 
 func TestHandlersAreCancelled(t *testing.T) {
@@ -535,14 +535,14 @@ func TestHandlersAreCancelled(t *testing.T) {
 			return r.Send(raw("too late"))
 		})
 		f.say(`[{"op":"head","topic":"t","id":"x","from":"A"},{"op":"body","topic":"t","id":"x","from":"A","data":7}]`)
-		b.hear(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"2"}]`)
+		b.awaitMessage(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"2"}]`)
 		f.say(`[{"op":"head","topic":"t","id":"more","from":"B","done":true}]`)
-		b.hear(`[{"op":"head","topic":"t","id":"more","to":"B","ref":"#","data":{"error":{"code":"busy","message":"the server has too many requests"}},"done":true}]`)
+		b.awaitMessage(`[{"op":"head","topic":"t","id":"more","to":"B","ref":"#","data":{"error":{"code":"busy","message":"the server has too many requests"}},"done":true}]`)
 		f.say("%s", c.say)
 		if err := <-got; relay.CodeOf(err) != c.code {
 			t.Errorf("%s: %v", c.name, err)
 		}
-		f.silent()
+		f.wantSilence()
 	}
 }
 
@@ -561,18 +561,18 @@ func TestAnIDThatComesAgain(t *testing.T) {
 	})
 	f.say(`[{"op":"head","topic":"t","id":"x","from":"A","data":1},{"op":"cancel","topic":"t","id":"x","from":"A"}]`)
 	f.say(`[{"op":"head","topic":"t","id":"x","from":"A","data":2,"done":true}]`)
-	b.hear(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#","data":2}]`)
-	b.hear(`[{"op":"body","topic":"t","id":"x","to":"A","ref":"#","done":true}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#","data":2}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"x","to":"A","ref":"#","done":true}]`)
 	for range 100 { // answered: again at once
 		f.say(`[{"op":"head","topic":"t","id":"x","from":"A","data":3,"done":true}]`)
-		b.hear(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#","data":3}]`)
-		b.hear(`[{"op":"body","topic":"t","id":"x","to":"A","ref":"#","done":true}]`)
+		b.awaitMessage(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#","data":3}]`)
+		b.awaitMessage(`[{"op":"body","topic":"t","id":"x","to":"A","ref":"#","done":true}]`)
 	}
 	close(end)
 	if err := c.Idle(t.Context()); err != nil {
 		t.Error(err)
 	}
-	b.silent()
+	b.wantSilence()
 }
 
 func TestABodyThatTheHandlerDoesNotRead(t *testing.T) {
@@ -588,7 +588,7 @@ func TestABodyThatTheHandlerDoesNotRead(t *testing.T) {
 	})
 	f.say(`[{"op":"head","topic":"t","id":"x","from":"A"},{"op":"body","topic":"t","id":"x","from":"A","data":"%s"}]`, strings.Repeat("x", 100))
 	results := asked(t, c, "1", nil)
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1,"done":true}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1,"done":true}]`)
 	f.say(`[{"op":"head","topic":"t","id":"1","done":true}]`)
 	if got := <-results; got.err != nil { // what comes is handled in order: the body was
 		t.Error(got.err)
@@ -613,13 +613,13 @@ func TestALostBodyHasNoRest(t *testing.T) {
 		return nil
 	})
 	f.say(`[{"op":"head","topic":"t","id":"x","from":"A"},{"op":"body","topic":"t","id":"x","from":"A","data":0}]`)
-	b.hear(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#"}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"x","to":"A","ref":"#"}]`)
 	for _, part := range []string{"1", strings.Repeat("1", 100), "2"} {
 		f.say(`[{"op":"body","topic":"t","id":"x","from":"A","data":%s}]`, part)
 	}
 	f.say(`[{"op":"body","topic":"t","id":"x","from":"A","done":true}]`)
 	results := asked(t, c, "1", nil)
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1,"done":true}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1,"done":true}]`)
 	f.say(`[{"op":"head","topic":"t","id":"1","done":true}]`)
 	<-results
 	close(read)
@@ -650,11 +650,11 @@ func TestAFullBodyDoesNotKeepAnswersAway(t *testing.T) {
 		f.say(`[{"op":"body","topic":"t","id":"1","from":"A","data":%q}]`, part)
 	}
 	f.say(`[{"op":"body","topic":"t","id":"1","from":"A","done":true}]`)
-	b.ok("head", b.hear(`[{"op":"head","topic":"t","id":"1","to":"A","ref":"#"}]`))
+	b.ok("head", b.awaitMessage(`[{"op":"head","topic":"t","id":"1","to":"A","ref":"#"}]`))
 	for range 12 {
-		b.ok("body", b.hear(`[{"op":"body","topic":"t","id":"1","to":"A","ref":"#","data":"`+part+`"}]`))
+		b.ok("body", b.awaitMessage(`[{"op":"body","topic":"t","id":"1","to":"A","ref":"#","data":"`+part+`"}]`))
 	}
-	b.hear(`[{"op":"body","topic":"t","id":"1","to":"A","ref":"#","done":true}]`)
+	b.awaitMessage(`[{"op":"body","topic":"t","id":"1","to":"A","ref":"#","done":true}]`)
 }
 
 func TestReconnect(t *testing.T) {
@@ -669,18 +669,18 @@ func TestReconnect(t *testing.T) {
 		t.Error(got)
 	}
 	results := asked(t, c, "1", nil)
-	f.hear(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1,"done":true}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1,"done":true}]`)
 	f.c.Close(websocket.InternalFail, "")
 	got := <-results
 	wantCode(t, got.err, relay.Closed)
 	wantCode(t, <-errs, relay.Closed)
 	f = s.next()
-	f.say(`[{"op":"serve:ok","topic":"t","ref":%q,"role":"active"}]`, f.hear(`[{"op":"serve","topic":"t","ref":"#"}]`))
+	f.say(`[{"op":"serve:ok","topic":"t","ref":%q,"role":"active"}]`, f.awaitMessage(`[{"op":"serve","topic":"t","ref":"#"}]`))
 	if got := <-roles; got != "t active" {
 		t.Error(got)
 	}
 	results = asked(t, c, "2", nil)
-	f.hear(`[{"op":"head","topic":"t","id":"2","ref":"#","data":2,"done":true}]`)
+	f.awaitMessage(`[{"op":"head","topic":"t","id":"2","ref":"#","data":2,"done":true}]`)
 	c.Close()
 	got = <-results
 	wantCode(t, got.err, relay.Closed)
@@ -712,7 +712,7 @@ func TestIdle(t *testing.T) {
 	idle := make(chan error, 1)
 	go func() { idle <- c.Idle(t.Context()) }()
 	close(end)
-	b.hear(`[{"op":"head","topic":"t","id":"1","to":"A","ref":"#","done":true}]`)
+	b.awaitMessage(`[{"op":"head","topic":"t","id":"1","to":"A","ref":"#","done":true}]`)
 	if err := <-idle; err != nil {
 		t.Error(err)
 	}
@@ -738,7 +738,7 @@ func TestServeIsRefused(t *testing.T) {
 	c, f := newScripted(t).connect(relay.Options{})
 	done := make(chan error, 1)
 	go func() { _, err := c.Serve(t.Context(), "t", nil); done <- err }()
-	f.say(`[{"op":"serve:error","topic":"t","ref":%q,"code":"forbidden","message":"Missing S"}]`, f.hear(`[{"op":"serve","topic":"t","ref":"#"}]`))
+	f.say(`[{"op":"serve:error","topic":"t","ref":%q,"code":"forbidden","message":"Missing S"}]`, f.awaitMessage(`[{"op":"serve","topic":"t","ref":"#"}]`))
 	err := <-done
 	wantCode(t, err, relay.Forbidden)
 	if !strings.Contains(err.Error(), "Missing S") {
@@ -754,7 +754,7 @@ func TestAResponseThatIsNotDeliveredIsReported(t *testing.T) {
 	c.OnError(func(err error) { problems <- err })
 	for _, code := range []string{relay.ClientGone, relay.BadRequest} {
 		f.say(`[{"op":"head","topic":"t","id":%q,"from":"A.b","done":true}]`, code)
-		ref := b.hear(`[{"op":"head","topic":"t","id":"` + code + `","to":"A.b","ref":"#","done":true}]`)
+		ref := b.awaitMessage(`[{"op":"head","topic":"t","id":"` + code + `","to":"A.b","ref":"#","done":true}]`)
 		b.say(`[{"op":"head:error","ref":%q,"code":%q}]`, ref, code)
 	}
 	wantCode(t, <-problems, relay.BadRequest)

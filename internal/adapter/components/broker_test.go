@@ -443,13 +443,13 @@ func TestReleaseMoves(t *testing.T) {
 	want("201 Hello Universe!")
 	x.edit("environments: {prod: {vars: {who: All, subPath: prod}}}")
 	want("201 Hello All!")
-	if err := x.refused("environments: {prod: {vars: {subPath: prod}}}"); !strings.Contains(err, "VarNotFound AppDeployment hello-main $.spec.components.backend.envVarSchema.who: ") {
+	if err := x.wantRefused("environments: {prod: {vars: {subPath: prod}}}"); !strings.Contains(err, "VarNotFound AppDeployment hello-main $.spec.components.backend.envVarSchema.who: ") {
 		t.Errorf("without a variable: %s", err)
 	}
 	want("201 Hello All!")
 	x.must(x.broker.Use(parseObjects(t, strings.Replace(lab, "who: Universe, ", "", 1))))
 	want("201 Hello All!")
-	if err := x.refused("", "environment/prod"); !strings.Contains(err, "VarNotFound") {
+	if err := x.wantRefused("", "environment/prod"); !strings.Contains(err, "VarNotFound") {
 		t.Errorf("the file's environment lacks a variable: %s", err)
 	}
 	x.must(x.broker.Use(parseObjects(t, lab)))
@@ -493,7 +493,7 @@ func TestExternalAdapter(t *testing.T) {
 			f.write(&proto.Event{HasContext: true, Context: proto.Context{Platform: "lab"}, HasSource: true, Source: f.id, Category: proto.Message, Values: []proto.Entry{{Key: "a", Value: []byte("1")}}})
 			e := a.child(&proto.Event{TTL: int64(10 * time.Second), Context: proto.Context{Platform: "lab"}}, "")
 			e.HasTarget, e.Values = false, []proto.Entry{{Key: "path", Value: []byte(`"/prod/hello"`)}, {Key: "method", Value: []byte(`"GET"`)}}
-			f.settled()
+			f.awaitHandled()
 			if answer := a.request(e); string(answer.Content) != "0" || statusOf(answer) != 200 {
 				t.Errorf("got %+v", answer)
 			}
@@ -501,8 +501,8 @@ func TestExternalAdapter(t *testing.T) {
 	}
 }
 
-// settled waits until the broker has taken what the component said before.
-func (s *standin) settled() {
+// awaitHandled waits until the broker has taken what the component said before.
+func (s *standin) awaitHandled() {
 	s.t.Helper()
 	e := s.child(&proto.Event{TTL: int64(10 * time.Second), Context: proto.Context{Platform: "lab", Environment: "none", Deployment: "none"}}, "x")
 	s.request(e)
@@ -528,7 +528,7 @@ func TestForgedEventsEndTheStream(t *testing.T) {
 			if got := f.end(); got != "PermissionDenied component unauthorized" {
 				t.Errorf("got %s", got)
 			}
-			b.settled()
+			b.awaitHandled()
 		})
 	}
 }

@@ -19,7 +19,7 @@ func (x *testBroker) dropsItsFirstRequest(w who) {
 	f := x.connect(w)
 	f.handler = func(*received) { f.stream.CloseSend() }
 	x.get("/prod/hello")
-	x.knows(f.id.Address(), 0)
+	x.awaitRoutes(f.id.Address(), 0)
 }
 
 // Neither a replica that was killed nor another component changes the dialect of one that has sent no values. The stand-in minds values of the other dialect.
@@ -30,7 +30,7 @@ func TestDialectIsNotThatOfOthers(t *testing.T) {
 	w.dialect = proto.D3
 	b := x.connect(w)
 	b.respond(&received{Event: proto.Event{Context: proto.Context{Platform: "lab"}}}, 200, "", nil)
-	b.settled()
+	b.awaitHandled()
 	f := x.connect(frontend)
 	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
 	if got := x.get("/prod/hello"); got != "200 ok" {

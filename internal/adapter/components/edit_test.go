@@ -26,8 +26,8 @@ func (x *testBroker) edit(put string, deletes ...string) Edited {
 	return done
 }
 
-// refused is why an edit is refused; it has to leave everything as it was.
-func (x *testBroker) refused(put string, deletes ...string) string {
+// wantRefused is why an edit is refused; it has to leave everything as it was.
+func (x *testBroker) wantRefused(put string, deletes ...string) string {
 	x.t.Helper()
 	generation, objects := x.core.Table().Generation(), fmt.Sprint(x.broker.Objects())
 	_, err := x.broker.Edit(ada, Edit{Put: put, Delete: deletes})
@@ -121,15 +121,15 @@ func TestEdits(t *testing.T) {
 		"deployments: {d: {app: a, components: {c: {}}}}":                                                "deployments.d.components.c.hash: missing",
 		"deployments: {hello-main: {app: hello, components: {}, available: false}}":                      "ReleaseInvalid",
 	} {
-		if got := x.refused(put); !strings.Contains(got, want) {
+		if got := x.wantRefused(put); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", put, got, want)
 		}
 	}
-	if got := x.refused("", "deployment/hello-main"); !strings.Contains(got, "is defined in the components file") {
+	if got := x.wantRefused("", "deployment/hello-main"); !strings.Contains(got, "is defined in the components file") {
 		t.Errorf("an object of the file: %s", got)
 	}
 	x.edit("releases: {prod: {hello: {appDeployment: hello-next}}}")
-	if got := x.refused("", "deployment/hello-next"); !strings.Contains(got, "ReleaseInvalid") {
+	if got := x.wantRefused("", "deployment/hello-next"); !strings.Contains(got, "ReleaseInvalid") {
 		t.Errorf("a deployment that is released: %s", got)
 	}
 }
@@ -238,7 +238,7 @@ func TestManifest(t *testing.T) {
 	x := startBroker(t, Options{})
 	x.hello(proto.D4)
 	frozen := "manifests: {m1: {vars: {who: Frozen, subPath: prod, n: 1}, httpAdapters: {echo: {url: 'http://127.0.0.1:9'}}}}\n"
-	if got := x.refused("manifests: {m1: {vars: {who: Frozen, subPath: prod}}}\nvirtualEnvironments: {prod: {environment: prod, manifest: m1, release: {hello: {appDeployment: hello-main}}}}"); !strings.Contains(got, "DependencyNotFound") {
+	if got := x.wantRefused("manifests: {m1: {vars: {who: Frozen, subPath: prod}}}\nvirtualEnvironments: {prod: {environment: prod, manifest: m1, release: {hello: {appDeployment: hello-main}}}}"); !strings.Contains(got, "DependencyNotFound") {
 		t.Errorf("a manifest without the adapter: %s", got)
 	}
 	x.edit(frozen + "virtualEnvironments: {prod: {environment: prod, manifest: m1, release: {hello: {appDeployment: hello-main}}}}")
@@ -249,7 +249,7 @@ func TestManifest(t *testing.T) {
 	if got := x.get("/prod/hello?kf-ve=prod&kf-dep=hello-main"); got != "201 Hello Universe!" {
 		t.Errorf("by its names: %s", got)
 	}
-	if got := x.refused("", "manifest/m1"); !strings.Contains(got, "virtualEnvironment/prod depends on what this change removes") {
+	if got := x.wantRefused("", "manifest/m1"); !strings.Contains(got, "virtualEnvironment/prod depends on what this change removes") {
 		t.Errorf("a manifest in use: %s", got)
 	}
 }

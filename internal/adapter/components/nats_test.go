@@ -34,8 +34,8 @@ func together(t *testing.T, n int, o Options) []*testBroker {
 	return list
 }
 
-// knows waits until the broker has a row for a component, or has none.
-func (x *testBroker) knows(address string, rows int) {
+// awaitRoutes waits until the broker has a row for a component, or has none.
+func (x *testBroker) awaitRoutes(address string, rows int) {
 	x.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 		n := 0
@@ -59,8 +59,8 @@ func TestThreeBrokers(t *testing.T) {
 		answer := f.request(f.child(&r.Event, "backend"))
 		f.respond(r, 200, fmt.Sprintf("%d %s", r.route, answer.Content), nil)
 	}
-	web.knows("hello/frontend@aaaaaaa", 1)
-	one.knows("hello/backend@bbbbbbb", 1)
+	web.awaitRoutes("hello/frontend@aaaaaaa", 1)
+	one.awaitRoutes("hello/backend@bbbbbbb", 1)
 	for range 5 {
 		if got := web.get("/prod/hello"); got != "200 0 Universe" {
 			t.Errorf("got %s", got)
@@ -86,7 +86,7 @@ func TestThreeBrokers(t *testing.T) {
 	own.end()
 	f.stream.CloseSend()
 	f.end()
-	web.knows("hello/frontend@aaaaaaa", 0)
+	web.awaitRoutes("hello/frontend@aaaaaaa", 0)
 	start := time.Now()
 	if got := web.get("/prod/hello"); got != "502 component gone" || time.Since(start) > 10*time.Second {
 		t.Errorf("got %s after %v", got, time.Since(start))
@@ -98,7 +98,7 @@ func TestLongIDs(t *testing.T) {
 	list := together(t, 2, Options{})
 	f, b := list[0].connect(frontend), list[1].connect(backend)
 	b.handler = func(r *received) { b.respond(r, 200, fmt.Sprint(len(r.ID)), nil) }
-	list[0].knows("hello/backend@bbbbbbb", 1)
+	list[0].awaitRoutes("hello/backend@bbbbbbb", 1)
 	e := f.child(&proto.Event{TTL: int64(20 * time.Second), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "backend")
 	e.ID = strings.Repeat("a", 100_000)
 	if got := string(f.request(e).Content); got != "100000" {
@@ -113,7 +113,7 @@ func TestHashWithDots(t *testing.T) {
 	w.hash = "v1.2.34-x"
 	f := list[0].connect(w)
 	f.handler = func(r *received) { f.respond(r, 200, "there", nil) }
-	list[1].knows("hello/frontend@v1.2.34", 1)
+	list[1].awaitRoutes("hello/frontend@v1.2.34", 1)
 	if got := list[1].get("/prod/hello"); got != "200 there" {
 		t.Errorf("got %s", got)
 	}
@@ -127,7 +127,7 @@ func TestRegistrationsAreShared(t *testing.T) {
 	w.def = &objects.Component{Type: objects.TypeKubeFox, Routes: []objects.ComponentRoute{{ID: 4, Rule: "Path(`/{{.Vars.subPath}}/hello`)"}}}
 	f := list[0].connect(w)
 	f.handler = func(r *received) { f.respond(r, 200, fmt.Sprint(r.route), nil) }
-	list[1].knows("hello/frontend@aaaaaaa", 1)
+	list[1].awaitRoutes("hello/frontend@aaaaaaa", 1)
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		got := list[1].get("/prod/hello")
 		if got == "200 4" {
@@ -151,7 +151,7 @@ func TestABrokerIsKilled(t *testing.T) {
 			f.respond(r, 200, r.ID, nil)
 		}
 	}
-	web.knows("hello/frontend@aaaaaaa", 2)
+	web.awaitRoutes("hello/frontend@aaaaaaa", 2)
 	var ok, failed, lost atomic.Int64
 	var load sync.WaitGroup
 	killed := make(chan struct{})
@@ -283,7 +283,7 @@ func TestNATSIsAway(t *testing.T) {
 			server, web, one := list[0], list[1], list[2]
 			f := one.connect(frontend)
 			f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
-			web.knows("hello/frontend@aaaaaaa", 1)
+			web.awaitRoutes("hello/frontend@aaaaaaa", 1)
 			web.until("the frontend is there", func() bool { return web.get("/prod/hello") == "200 ok" })
 			server.broker.options.NATS.Close()
 			web.until("NATS is away", func() bool { return !web.broker.options.NATS.Connected() })
@@ -301,7 +301,7 @@ func TestSecretsStayOutOfNATS(t *testing.T) {
 	list[1].connect(httpsrv)
 	a, f := x.connect(httpsrv), x.connect(frontend)
 	a.handler = func(r *received) { a.respond(r, 200, textValue(&r.Event, "spec"), nil) }
-	x.knows("httpsrv@debug", 2)
+	x.awaitRoutes("httpsrv@debug", 2)
 	_, err := x.core.Do(caller, admin.Withdraw{Origin: "grpc:" + a.id.Key()})
 	x.must(err)
 	sub, err := list[1].broker.options.NATS.Subscribe(groupSubjects+">", "eve", func(m *nats.Message) { t.Errorf("NATS has %q", m.Data) })

@@ -23,7 +23,7 @@ func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 				_, subjects := o.servers(o.subject(&slow.id))
 				return o.probe(subjects, nil) == nil
 			})
-			web.knows("hello/backend@bbbbbbb", 1)
+			web.awaitRoutes("hello/backend@bbbbbbb", 1)
 			got := make(chan string, 2)
 			for range 2 {
 				go func() { got <- web.get("/prod/hello") }()
@@ -31,7 +31,7 @@ func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 			first, _ := slow.takes(0), slow.takes(1)
 			bob.connect(backend)
 			if !current {
-				web.knows("hello/backend@bbbbbbb", 2)
+				web.awaitRoutes("hello/backend@bbbbbbb", 2)
 			}
 			bob.broker.options.NATS.Close()
 			for _, p := range o.awaited.oldest(time.Now()) {
@@ -75,14 +75,14 @@ func TestABrokerThatAnswersNoProbe(t *testing.T) {
 	o.noteServing("alice", said)
 	var m misses
 	for range maxSilent + 1 {
-		web.knows("hello/frontend@aaaaaaa", 1)
+		web.awaitRoutes("hello/frontend@aaaaaaa", 1)
 		m = o.checkGroup(published{subject: "evt.js.hello.frontend.aaaaaaa"}, m, time.Now())
 	}
 	if len(web.core.Table().Lookup("comp:hello/frontend@aaaaaaa")) > 0 {
 		t.Error("it still has its row")
 	}
 	o.noteServing("alice", said)
-	web.knows("hello/frontend@aaaaaaa", 1)
+	web.awaitRoutes("hello/frontend@aaaaaaa", 1)
 }
 
 func TestAProbeIsAnsweredWhileALargeEventIsOnItsWay(t *testing.T) {
@@ -109,7 +109,7 @@ func TestJetStreamTakesNothing(t *testing.T) {
 	list := together(t, 2, Options{TTL: 20 * time.Second})
 	web, o := list[0], list[0].broker.others
 	list[1].connect(frontend)
-	web.knows("hello/frontend@aaaaaaa", 1)
+	web.awaitRoutes("hello/frontend@aaaaaaa", 1)
 	config := `{"name": "EVENTS", "subjects": ["elsewhere"], "storage": "memory"}`
 	web.must(o.conn.Post("$JS.API.STREAM.UPDATE."+eventStream, "", [2]string{}, []byte(config), func(error) {}))
 	web.until("nobody takes the subjects", func() bool { return o.probe([]string{groupSubjects + "any"}, nil) != nil })

@@ -23,7 +23,7 @@ func TestALostConsumerIsMadeAgain(t *testing.T) {
 	list := together(t, 2, Options{})
 	web, f := list[0], list[1].connect(frontend)
 	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
-	web.knows("hello/frontend@aaaaaaa", 1)
+	web.awaitRoutes("hello/frontend@aaaaaaa", 1)
 	var deleted, back atomic.Bool
 	nc, consumer := web.broker.options.NATS, eventStream+"."+f.id.Group()
 	sub, err := nc.Subscribe("$JS.EVENT.ADVISORY.CONSUMER.*."+consumer, "test", func(m *nats.Message) {
@@ -94,7 +94,7 @@ func TestDrain(t *testing.T) {
 	list := together(t, 2, Options{})
 	web, leaving := list[0], list[1]
 	f := leaving.connect(frontend)
-	web.knows("hello/frontend@aaaaaaa", 1)
+	web.awaitRoutes("hello/frontend@aaaaaaa", 1)
 	got := make(chan string, 1)
 	go func() { got <- web.get("/prod/hello") }()
 	r, ended := f.takes(0), leaving.drains(t.Context())
@@ -112,7 +112,7 @@ func TestDrainWaitsForAnAdapter(t *testing.T) {
 			list := together(t, n, Options{})
 			x := list[0]
 			a, f := x.connect(httpsrv), list[n-1].connect(frontend)
-			x.knows("hello/frontend@aaaaaaa", 1)
+			x.awaitRoutes("hello/frontend@aaaaaaa", 1)
 			request := func() *proto.Event {
 				e := a.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab"}}, "")
 				e.HasTarget, e.Values = false, []proto.Entry{{Key: "path", Value: []byte(`"/prod/hello"`)}}
@@ -153,10 +153,10 @@ func TestABrokerThatDrainsTakesNoGroupAgain(t *testing.T) {
 }
 
 // Else an event would be published once for each.
-func TestRowsToOneSubjectHaveOneOutlet(t *testing.T) {
+func TestRoutesToOneSubjectHaveOneOutlet(t *testing.T) {
 	list := together(t, 2, Options{})
 	list[1].connect(frontend)
-	list[0].knows("hello/frontend@aaaaaaa", 1)
+	list[0].awaitRoutes("hello/frontend@aaaaaaa", 1)
 	learned := list[0].core.Table().Lookup("comp:hello/frontend@aaaaaaa")[0].Matches[0]
 	written := *learned.Route
 	written.Origin = "operator"
@@ -170,7 +170,7 @@ func TestTheSubjectOfABrokerIsNotShared(t *testing.T) {
 	list := together(t, 2, Options{TTL: 10 * time.Second})
 	web, f := list[0], list[1].connect(frontend)
 	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
-	web.knows("hello/frontend@aaaaaaa", 1)
+	web.awaitRoutes("hello/frontend@aaaaaaa", 1)
 	sub, err := web.broker.options.NATS.Subscribe(brokerSubjects+web.broker.id.ID, "broker-"+web.broker.id.ID, func(*nats.Message) {})
 	web.must(err)
 	defer sub.Stop()
@@ -223,7 +223,7 @@ func TestTheClockOfNATSDoesNotShortenRequests(t *testing.T) {
 		t.Cleanup(nc.Close)
 		f := startBroker(t, Options{NATS: nc, TTL: 20 * time.Second}).connect(frontend)
 		f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
-		web.knows("hello/frontend@aaaaaaa", 1)
+		web.awaitRoutes("hello/frontend@aaaaaaa", 1)
 		if got := web.get("/prod/hello"); got != "200 ok" || (nc.Skew()-skew).Abs() > time.Minute {
 			t.Errorf("a skew of %v: got %s, and measured %v", skew, got, nc.Skew())
 		}

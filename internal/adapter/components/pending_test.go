@@ -27,7 +27,7 @@ func TestAStreamThatEndsBeforeItAnswers(t *testing.T) {
 		{there, func(b *standin) { b.stream.CloseSend() }, "200 502 component gone: its stream ended before it answered"},
 	} {
 		b := x.at.connect(backend)
-		here.knows("hello/backend@bbbbbbb", 1)
+		here.awaitRoutes("hello/backend@bbbbbbb", 1)
 		got := make(chan string, 1)
 		go func() { got <- here.get("/prod/hello") }()
 		b.takes(0)
@@ -36,10 +36,10 @@ func TestAStreamThatEndsBeforeItAnswers(t *testing.T) {
 			t.Errorf("got %s, want %s", got, x.want)
 		}
 		b.end()
-		here.knows("hello/backend@bbbbbbb", 0)
+		here.awaitRoutes("hello/backend@bbbbbbb", 0)
 	}
 	own := there.connect(frontend)
-	there.knows("hello/frontend@aaaaaaa", 2)
+	there.awaitRoutes("hello/frontend@aaaaaaa", 2)
 	got := make(chan string, 1)
 	go func() { got <- there.get("/prod/hello") }()
 	own.takes(0)

@@ -23,11 +23,11 @@ func TestWhatIsReleasedIsTold(t *testing.T) {
 	}
 	want("file hello-main, not connected: hello/backend@bbbbbbb hello/frontend@aaaaaaa")
 	x.hello(proto.D4)
-	x.knows("hello/frontend@aaaaaaa", 1)
-	x.knows("hello/backend@bbbbbbb", 1)
+	x.awaitRoutes("hello/frontend@aaaaaaa", 1)
+	x.awaitRoutes("hello/backend@bbbbbbb", 1)
 	want("file hello-main")
 	x.edit(strings.Replace(second, "bbbbbbbbbbbb", "cccccccccccc", 1))
-	if got := x.refused("releases: {prod: {hello: {appDeployment: hello-next, version: v9}}}"); !strings.Contains(got, `has version "v2", not "v9"`) {
+	if got := x.wantRefused("releases: {prod: {hello: {appDeployment: hello-next, version: v9}}}"); !strings.Contains(got, `has version "v2", not "v9"`) {
 		t.Errorf("another version: got %s", got)
 	}
 	done := x.edit("releases: {prod: {hello: {appDeployment: hello-next, version: v2}}}")
@@ -37,7 +37,7 @@ func TestWhatIsReleasedIsTold(t *testing.T) {
 	want("operator hello-next, not connected: hello/backend@ccccccc")
 }
 
-func TestRequestsShowInRowsAndAmongTheUnrouted(t *testing.T) {
+func TestRequestsShowInRoutesAndAmongTheUnrouted(t *testing.T) {
 	x := startBroker(t, Options{})
 	x.get("/prod/hello")
 	x.get("/qa/hello?kf-ve=qa&kf-dep=hello-main")

@@ -184,7 +184,7 @@ func TestEventsCrossBetweenAMQPAndComponents(t *testing.T) {
 }
 
 // A row leads a plain name to an event; the event's own rows lead on to more than components.
-func TestRowsOfOperatorsLeadToEventsAndOn(t *testing.T) {
+func TestRoutesOfOperatorsLeadToEventsAndOn(t *testing.T) {
 	n := startNode(t)
 	for _, row := range [][2]string{{"orders", "event:req/Order"}, {"orders", "route:audit"}, {"event:req/Order", "route:copies"}, {"event:req/Order", "event:req/Also"}} {
 		if _, err := n.table.Add(row[0], row[1]); err != nil {
@@ -363,7 +363,7 @@ func TestE09OneOrderForAMQPAndComponents(t *testing.T) {
 }
 
 // Rows count the events that the router gives to components itself, and those that the node gives to others, once each.
-func TestRowsCountEvents(t *testing.T) {
+func TestRoutesCountEvents(t *testing.T) {
 	n := startNode(t)
 	row := routetable.NewRoute("event:req/One", "event-conn:C")
 	row.Pick = routetable.PickAny

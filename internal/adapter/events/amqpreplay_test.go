@@ -339,7 +339,7 @@ func TestAHopPastTheHardLimit(t *testing.T) {
 }
 
 // E-14: whoever subscribes clears the entry, a receiver and an operator as well; one who only looks on does not.
-func TestE14ARowClearsWhatWasUnrouted(t *testing.T) {
+func TestE14ARouteClearsWhatWasUnrouted(t *testing.T) {
 	n := startNode(t)
 	c := n.component(`{"op":"hello","name":"C"}`)
 	unrouted := func(want ...string) {
@@ -375,7 +375,7 @@ func TestE14ARowClearsWhatWasUnrouted(t *testing.T) {
 }
 
 // What rows lead on to a name is in its replay, too, in its place: who comes back misses nothing of it.
-func TestAReplayOfWhatRowsLeadOn(t *testing.T) {
+func TestAReplayOfWhatRoutesLeadOn(t *testing.T) {
 	n := startNode(t)
 	for pattern, address := range map[string]string{"event:req/A": "event:req/B", "event:req/C": "route:on", "on": "event:req/B", "event:req/D": "event:res/B"} {
 		if _, err := n.table.Add(pattern, address); err != nil {

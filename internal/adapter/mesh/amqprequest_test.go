@@ -19,7 +19,7 @@ func TestAMQPAsksRembus(t *testing.T) {
 	near, far := routers[0].component("exposer"), routers[1].component("distant")
 	near.admin("near", "expose")
 	far.admin("far", "expose")
-	routers[0].knows("rpc:far", 1)
+	routers[0].awaitRoutes("rpc:far", 1)
 	for name, address := range map[string]string{"near": "rpc:near", "far": "rpc:far", "direct": "node:exposer"} {
 		if _, err := routers[0].table.Add(name, address); err != nil {
 			t.Fatal(err)
@@ -76,7 +76,7 @@ func TestAMQPAsksRembus(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if f := hears.publish(); fmt.Sprintf("%x", f.Data) != "8142dead" { // who subscribes to a method's name hears what it was asked
+	if f := hears.awaitPublish(); fmt.Sprintf("%x", f.Data) != "8142dead" { // who subscribes to a method's name hears what it was asked
 		t.Errorf("got %+v", f)
 	}
 }
@@ -118,7 +118,7 @@ func TestRembusAsksAMQP(t *testing.T) {
 	if _, err := routers[1].table.Add("rpc:sum", "route:sums"); err != nil {
 		t.Fatal(err)
 	}
-	routers[0].knows("rpc:sum", 1)
+	routers[0].awaitRoutes("rpc:sum", 1)
 	s := routers[1].session()
 	requests := receiver(t, s, "sums")
 	for i, r := range routers {
@@ -149,14 +149,14 @@ func TestRembusAsksAMQP(t *testing.T) {
 				t.Errorf("got %+v", f)
 			}
 			if c.status == wire.StatusOK {
-				hears.publish()
+				hears.awaitPublish()
 			}
 			var refused *amqp.Error
 			if err := answers.Send(within(t), c.answer, nil); !errors.As(err, &refused) {
 				t.Errorf("a second answer: %v", err)
 			}
 		}
-		hears.quiet()
+		hears.wantNoPublish()
 	}
 	requests.Close(within(t)) // nobody is there any more
 	routers[1].until("the receiver's row is gone", func() bool { return len(routers[1].table.Snapshot().LookupInto(nil, "sums", nil)) == 0 })

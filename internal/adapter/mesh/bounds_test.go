@@ -15,7 +15,7 @@ import (
 func (r *router) leave(c *client) {
 	r.t.Helper()
 	c.close()
-	r.forgets(0)
+	r.awaitConnectionsAtMost(0)
 }
 
 func (r *router) keeps(name string) bool {
@@ -79,11 +79,11 @@ func TestARouteToANameThatIsNotKept(t *testing.T) {
 		}
 		a := r.component("a")
 		pub.send(f)
-		a.publish()
+		a.awaitPublish()
 		a.close()
-		r.forgets(1)
+		r.awaitConnectionsAtMost(1)
 		r.component("b").close()
-		r.forgets(1)
+		r.awaitConnectionsAtMost(1)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestAFloorRemovesRoutes(t *testing.T) {
 		east.ask(&wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, list)})
 	}
 	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1, Alive: true}}, linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.mesh.routerID)}, Version: linkstate.Version{Seq: 3, Alive: true}})
-	r.knows("topic:t", 1)
+	r.awaitRoutes("topic:t", 1)
 	tell(linkstate.Advertisement{Origin: 7, Key: linkstate.Key{Kind: linkstate.Floor, Name: "floor"}, Version: linkstate.Version{Seq: 2, Alive: true}})
-	r.knows("topic:t", 0)
+	r.awaitRoutes("topic:t", 0)
 }

@@ -348,7 +348,7 @@ func TestRestart(t *testing.T) {
 	boss.admin("secret", "authorize", "cid", `"alice"`)
 	twice := &wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS2, ID: number(4711), HasID: true, Name: []byte("news"), Data: []byte{0x81, 7}}
 	boss.send(twice)
-	if f := alice.publish(); f.ID != number(4711) {
+	if f := alice.awaitPublish(); f.ID != number(4711) {
 		t.Errorf("got %+v", f)
 	}
 	r.end(r.mesh.opts.Grants)
@@ -363,7 +363,7 @@ func TestRestart(t *testing.T) {
 		t.Fatal(f.Status)
 	}
 	alice.react()
-	if f := alice.publish(); f.ID != number(4711) { // it was not acknowledged
+	if f := alice.awaitPublish(); f.ID != number(4711) { // it was not acknowledged
 		t.Errorf("got %+v", f)
 	}
 	alice.send(&wire.Frame{Type: wire.Ack, ID: number(4711)})
@@ -372,7 +372,7 @@ func TestRestart(t *testing.T) {
 	again.barrier()
 	bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("secret"), Data: []byte{0x81, 1}})
 	bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x81, 2}})
-	if f := alice.publish(); string(f.Name) != "news" || f.Data[1] != 2 {
+	if f := alice.awaitPublish(); string(f.Name) != "news" || f.Data[1] != 2 {
 		t.Errorf("got %s %x", f.Name, f.Data)
 	}
 	bob.send(&wire.Frame{Type: wire.Request, ID: number(9), Name: []byte("add"), Data: []byte{0x80}})
@@ -429,7 +429,7 @@ func TestCrash(t *testing.T) {
 		pub.send(&wire.Frame{Type: wire.Publish, Flags: qos, ID: number(uint64(i + 1)), HasID: qos != 0, Name: []byte("t"), Data: []byte{0x81, byte(i)}})
 	}
 	for i := range uint64(2) { // two are acknowledged, and the second ack2 of the publisher's is missing
-		if f := sub.publish(); f.ID != number(i+1) {
+		if f := sub.awaitPublish(); f.ID != number(i+1) {
 			t.Fatalf("got %+v", f)
 		}
 		sub.send(&wire.Frame{Type: wire.Ack, ID: number(i + 1)})
@@ -452,7 +452,7 @@ func TestCrash(t *testing.T) {
 	sub.react()
 	pub.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS2, ID: number(2), HasID: true, Name: []byte("t"), Data: []byte{0x81, 1}})
 	for _, want := range []uint64{3, 4} {
-		if f := sub.publish(); f.ID != number(want) || f.Data[1] != byte(want-1) {
+		if f := sub.awaitPublish(); f.ID != number(want) || f.Data[1] != byte(want-1) {
 			t.Errorf("got %+v, want %d", f, want)
 		}
 		sub.send(&wire.Frame{Type: wire.Ack, ID: number(want)})
@@ -461,7 +461,7 @@ func TestCrash(t *testing.T) {
 	if f := sub.next(); f.Type != wire.Ack2 {
 		t.Errorf("got %+v", f)
 	}
-	sub.quiet()
+	sub.wantNoPublish()
 }
 
 // A file of what waits does not grow with what is done.
@@ -472,7 +472,7 @@ func TestFilesOfAcksStayShort(t *testing.T) {
 	data := wire.AppendBytes(nil, make([]byte, 100_000))
 	for i := range uint64(30) {
 		pub.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS2, ID: number(i), HasID: true, Name: []byte("t"), Data: data})
-		sub.send(&wire.Frame{Type: wire.Ack, ID: sub.publish().ID})
+		sub.send(&wire.Frame{Type: wire.Ack, ID: sub.awaitPublish().ID})
 		sub.next()
 		info, err := os.Stat(filepath.Join(dir, "sub"))
 		if err == nil && info.Size() > compactAbove+4*int64(len(data)) {
@@ -495,7 +495,7 @@ func TestLargeMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	near, far := r.component("near", "t"), routers[1].component("far", "t")
-	r.knows("topic:t", 3)
+	r.awaitRoutes("topic:t", 3)
 	bob := r.dial("bob", "tcp")
 	bob.identify("bob")
 	bob.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, ID: number(1), HasID: true, Name: []byte("t"), Data: data})
@@ -506,7 +506,7 @@ func TestLargeMessages(t *testing.T) {
 			later.admin("t", "subscribe", "msg_from", "1e18")
 			later.react()
 		}
-		f := c.publish()
+		f := c.awaitPublish()
 		if !bytes.Equal(f.Data, data) {
 			t.Errorf("%s gets %d bytes", c.name, len(f.Data))
 		}

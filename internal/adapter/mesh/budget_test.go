@@ -32,7 +32,7 @@ func TestAtTheBoundAPublishIsNotAcknowledgedBeforeItsCopiesFit(t *testing.T) {
 		if frames, _ := pub.barrier(); len(frames) > 0 {
 			t.Errorf("%s: the publisher is told %s", kind, show(frames[0]))
 		}
-		if f := sub.publish(); len(f.Data) > 100 && f.QoS() != 0 {
+		if f := sub.awaitPublish(); len(f.Data) > 100 && f.QoS() != 0 {
 			t.Errorf("%s: a publish came that was not acknowledged", kind)
 		}
 		free()
@@ -40,9 +40,9 @@ func TestAtTheBoundAPublishIsNotAcknowledgedBeforeItsCopiesFit(t *testing.T) {
 		if f := pub.next(); f.Type != wire.Ack {
 			t.Errorf("%s: sent again, it is answered %+v", kind, f)
 		}
-		f := sub.publish()
+		f := sub.awaitPublish()
 		for f.QoS() == 0 {
-			f = sub.publish()
+			f = sub.awaitPublish()
 		}
 		sub.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		r.until("the window alone is counted", func() bool {

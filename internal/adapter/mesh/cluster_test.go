@@ -41,8 +41,8 @@ func clusterOf(t *testing.T, n int) (routers []*router) {
 	return routers
 }
 
-// hasRoutes waits until n routes have a pattern and an origin with a prefix.
-func (r *router) hasRoutes(n int, pattern, origin string) {
+// awaitRoutesFrom waits until n routes have a pattern and an origin with a prefix.
+func (r *router) awaitRoutesFrom(n int, pattern, origin string) {
 	r.t.Helper()
 	r.until(fmt.Sprintf("%s has %d routes of %s", pattern, n, origin), func() bool {
 		routes := slices.Collect(r.table.Snapshot().Routes())
@@ -88,7 +88,7 @@ func newAudience(t *testing.T, members []*router) *audience {
 		a.receivers = append(a.receivers, receiver(t, r.session(), "topic:news"))
 	}
 	for _, r := range members {
-		r.hasRoutes(len(members)-1, "topic:news", "member:")
+		r.awaitRoutesFrom(len(members)-1, "topic:news", "member:")
 	}
 	return a
 }
@@ -142,7 +142,7 @@ func link(routers []*router, edges [][2]int) {
 		linked[routers[e[0]]], linked[routers[e[1]]] = true, true
 	}
 	for r := range linked {
-		r.hasRoutes(len(linked)-1, "topic:news", "peer:")
+		r.awaitRoutesFrom(len(linked)-1, "topic:news", "peer:")
 	}
 }
 
@@ -197,7 +197,7 @@ func TestOneConsumerOfAClusterGetsATopicThatTheMeshCarriesToo(t *testing.T) {
 	for _, r := range members {
 		acceptAll(t, consumer(t, r), func(m *amqp.Message) { taken <- m.GetData()[0] })
 	}
-	members[0].hasRoutes(1, "topic:news", "member:")
+	members[0].awaitRoutesFrom(1, "topic:news", "member:")
 	link(members, [][2]int{{0, 1}})
 	snd := sender(t, members[0].session(), "topic:news")
 	for i := range byte(5) {
@@ -214,9 +214,9 @@ func TestAMessageFromOutsideMayBeSentAgainAfterItsRelease(t *testing.T) {
 	t.Parallel()
 	members, outside := clusterOf(t, 2), startRouter(t, Options{Name: "outside"})
 	rcv := consumer(t, members[1]) // What it releases goes back to the other member, and comes again.
-	members[0].hasRoutes(1, "topic:news", "member:")
+	members[0].awaitRoutesFrom(1, "topic:news", "member:")
 	outside.join(members[0], "outside")
-	outside.hasRoutes(1, "topic:news", "peer:")
+	outside.awaitRoutesFrom(1, "topic:news", "peer:")
 	told := sent(t, sender(t, outside.session(), "topic:news"), amqp.NewMessage([]byte{1}))
 	rcv.ReleaseMessage(within(t), next(t, rcv))
 	rcv.AcceptMessage(within(t), next(t, rcv))
@@ -232,7 +232,7 @@ func linkByTube(from, to *router) *tube.Tube {
 	if err := from.mesh.Connect(PeerOptions{URL: "ws://" + x.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
 		from.t.Fatal(err)
 	}
-	from.hasRoutes(1, "topic:news", "peer:link/")
+	from.awaitRoutesFrom(1, "topic:news", "peer:link/")
 	return x
 }
 
@@ -240,7 +240,7 @@ func TestAReceiverGetsEachMessageOnceWhileALinkComesAndGoes(t *testing.T) {
 	t.Parallel()
 	members := clusterOf(t, 2)
 	a := newAudience(t, members[1:])
-	members[0].hasRoutes(1, "topic:news", "member:")
+	members[0].awaitRoutesFrom(1, "topic:news", "member:")
 	x := linkByTube(members[0], members[1])
 	snd := sender(t, members[0].session(), "topic:news")
 	for i := range 80 {
@@ -262,18 +262,18 @@ func TestAReplayBetweenMembersRepeatsNothing(t *testing.T) {
 	members := clusterOf(t, 2)
 	a := newAudience(t, members[1:])
 	subscriber := members[1].component("subscriber", "news")
-	members[0].hasRoutes(1, "topic:news", "member:")
+	members[0].awaitRoutesFrom(1, "topic:news", "member:")
 	x := linkByTube(members[0], members[1])
 	x.Shut(true)
-	members[0].hasRoutes(0, "topic:news", "peer:")
+	members[0].awaitRoutesFrom(0, "topic:news", "peer:")
 	a.publish(members[0], 0)
 	a.expect("while the mesh is cut")
 
 	// The first member has not served this receiver, so it would not know the replay if it came back.
 	a.receivers = append(a.receivers, receiver(t, members[0].session(), "topic:news"))
-	members[1].hasRoutes(1, "topic:news", "member:")
+	members[1].awaitRoutesFrom(1, "topic:news", "member:")
 	x.Shut(false)
-	subscriber.publish()
+	subscriber.awaitPublish()
 	a.publish(members[1], 0)
 	a.expect("after the replay")
 	a.publish(members[0], 0)
@@ -286,7 +286,7 @@ func TestAReplayFromOutsideReachesEveryMember(t *testing.T) {
 	a := newAudience(t, members)
 	x := linkByTube(outside, members[0])
 	x.Shut(true)
-	outside.hasRoutes(0, "topic:news", "peer:")
+	outside.awaitRoutesFrom(0, "topic:news", "peer:")
 	a.publish(outside, wire.FlagQoS1)
 	a.publishers[outside].barrier()
 	x.Shut(false)
@@ -303,7 +303,7 @@ func TestRembusCallsAnAMQPServiceAtAnotherMember(t *testing.T) {
 	}
 	s := members[1].session()
 	requests := receiver(t, s, "prices")
-	members[0].hasRoutes(1, "prices", "member:")
+	members[0].awaitRoutesFrom(1, "prices", "member:")
 	caller := members[0].component("caller")
 	caller.send(&wire.Frame{Type: wire.Request, ID: number(7), Name: []byte("price"), Data: []byte{0x80}})
 	m := next(t, requests)

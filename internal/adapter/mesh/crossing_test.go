@@ -27,12 +27,12 @@ func TestAServerGivesNothingOfWhatABrokerKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	alice.react()
-	f := alice.publish()
+	f := alice.awaitPublish()
 	if len(f.Data) != 3 || f.Data[2] != 7 {
 		t.Errorf("got %x", f.Data)
 	}
 	alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
-	alice.quiet()
+	alice.wantNoPublish()
 }
 
 // Who was away when a request was made gets its arguments too, whoever answered it.
@@ -60,11 +60,11 @@ func TestMissedArgumentsOfRequests(t *testing.T) {
 	caller.barrier()
 	alice.react()
 	for n := byte(1); n <= 2; n++ {
-		if f := alice.publish(); f.Data[1] != n {
+		if f := alice.awaitPublish(); f.Data[1] != n {
 			t.Errorf("got %x, want %d", f.Data, n)
 		}
 	}
-	alice.quiet()
+	alice.wantNoPublish()
 }
 
 // Arguments of requests reach the subscribers at other routers, of each request once, wherever who asks and who answers are.
@@ -74,11 +74,11 @@ func TestArgumentsOfRequestsAcrossRouters(t *testing.T) {
 	adder.admin("add", "expose")
 	var hears []*client
 	for _, r := range routers {
-		r.knows("rpc:add", 1)
+		r.awaitRoutes("rpc:add", 1)
 		hears = append(hears, r.component("hears", "add"))
 	}
 	for _, r := range routers {
-		r.knows("topic:add", 3)
+		r.awaitRoutes("topic:add", 3)
 	}
 	n := byte(0)
 	for i, r := range routers {
@@ -89,14 +89,14 @@ func TestArgumentsOfRequestsAcrossRouters(t *testing.T) {
 			adder.send(&wire.Frame{Type: wire.Response, ID: adder.request().ID, Data: []byte{0xf6}})
 			caller.response()
 			for j, c := range hears {
-				if f := c.publish(); f.Data[1] != n {
+				if f := c.awaitPublish(); f.Data[1] != n {
 					t.Fatalf("request %d from %d: at %d, got %x", n, i, j, f.Data)
 				}
 			}
 		}
 	}
 	for _, c := range hears {
-		c.quiet()
+		c.wantNoPublish()
 	}
 }
 
@@ -104,11 +104,11 @@ func TestArgumentsOfRequestsAcrossRouters(t *testing.T) {
 func TestComponentsComeAndGoAcrossRouters(t *testing.T) {
 	routers := meshOf(t, 2, [2]int{0, 1})
 	hears := routers[1].component("hears", "component_info")
-	routers[0].knows("topic:component_info", 1)
+	routers[0].awaitRoutes("topic:component_info", 1)
 	for range 3 {
 		c := routers[0].component("other")
 		for _, want := range []string{"connection_up", "connection_down"} {
-			if f := hears.publish(); !bytes.Contains(f.Data, []byte(want)) {
+			if f := hears.awaitPublish(); !bytes.Contains(f.Data, []byte(want)) {
 				t.Errorf("got %q, want %s", f.Data, want)
 			}
 			c.close()
@@ -128,7 +128,7 @@ func TestTwoWaysToOneRouter(t *testing.T) {
 	receivers := map[string]*amqp.Receiver{}
 	for _, topic := range []string{"topic:a", "topic:b", "topic:c"} {
 		receivers[topic] = receiver(t, s, topic)
-		routers[0].knows(topic, 1)
+		routers[0].awaitRoutes(topic, 1)
 		routers[0].table.Add("x", topic)
 	}
 	for _, topic := range []string{"topic:a", "topic:c"} {
@@ -158,8 +158,8 @@ func TestOnePublishToTwoTopics(t *testing.T) {
 		hears = append(hears, r.component("hears", "a", "b"))
 	}
 	for _, r := range routers {
-		r.knows("topic:a", 3)
-		r.knows("topic:b", 3)
+		r.awaitRoutes("topic:a", 3)
+		r.awaitRoutes("topic:b", 3)
 	}
 	routers[0].table.Add("topic:a", "topic:b")
 	pub := routers[0].component("pub")
@@ -168,7 +168,7 @@ func TestOnePublishToTwoTopics(t *testing.T) {
 		for j, c := range hears {
 			got := map[string]bool{}
 			for range 2 {
-				f := c.publish()
+				f := c.awaitPublish()
 				if f.Data[1] != byte(i) {
 					t.Fatalf("%d: at %d, got %+v", i, j, f)
 				}
@@ -183,6 +183,6 @@ func TestOnePublishToTwoTopics(t *testing.T) {
 		}
 	}
 	for _, c := range hears {
-		c.quiet()
+		c.wantNoPublish()
 	}
 }

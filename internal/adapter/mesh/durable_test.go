@@ -33,8 +33,8 @@ func TestADurableMessageOfAnotherProtocolIsTakenOverAlongTheMesh(t *testing.T) {
 			routers := meshOf(t, 3, edges...)
 			near, far := routers[0], routers[2]
 			queue, subscriber, local := far.routeToBroker(), receiver(t, far.session(), "topic:T"), near.component("local", "T")
-			near.knows("topic:T", 2)
-			far.knows("topic:T", 3)
+			near.awaitRoutes("topic:T", 2)
+			far.awaitRoutes("topic:T", 3)
 
 			in := near.node.NewInlet(forwarder.InletOptions{Account: &admin.Account{Send: admin.GrantsOfSchemes("topic")}})
 			payload, _ := amqp.NewMessage([]byte("reading")).MarshalBinary()
@@ -47,7 +47,7 @@ func TestADurableMessageOfAnotherProtocolIsTakenOverAlongTheMesh(t *testing.T) {
 			if m := next(t, subscriber); len(m.DeliveryAnnotations) > 0 {
 				t.Errorf("the subscriber gets %v", m.DeliveryAnnotations)
 			}
-			local.publish()
+			local.awaitPublish()
 
 			// The far router retries, and the sender waits.
 			queue.ModifyMessage(within(t), next(t, queue), &amqp.ModifyMessageOptions{DeliveryFailed: true})
@@ -62,7 +62,7 @@ func TestADurableMessageOfAnotherProtocolIsTakenOverAlongTheMesh(t *testing.T) {
 			for _, r := range routers {
 				r.until("the outbox is empty", func() bool { return r.node.Counters()["outbox"] == 0 })
 			}
-			if local.quiet(); subscriber.Prefetched() != nil {
+			if local.wantNoPublish(); subscriber.Prefetched() != nil {
 				t.Error("the subscriber has the message twice")
 			}
 		})
@@ -75,7 +75,7 @@ func TestALinkHoldsAPublishForAsLongAsTheFarOutboxIsFull(t *testing.T) {
 		forwarder.Options{SoftQueueBytes: 1 << 16, HardQueueBytes: 1 << 16})
 	queue := far.routeToBroker()
 	near.join(far, "near")
-	near.knows("topic:T", 1)
+	near.awaitRoutes("topic:T", 1)
 	publisher := near.component("publisher")
 	for _, size := range []int{1 << 16, 1} {
 		data := wire.AppendBytes([]byte{0x81}, bytes.Repeat([]byte{'x'}, size))
@@ -116,7 +116,7 @@ func TestALinkHoldsAPublishUntilTheFarAdapterHasTakenItOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	near.join(far, "near")
-	near.knows("topic:T", 1)
+	near.awaitRoutes("topic:T", 1)
 	publisher := near.component("publisher")
 	publisher.send(&wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, ID: publisher.id(), Name: []byte("T"), Data: []byte{0x80}})
 	c, link := <-adapter, far.mesh.findSession("near").currentConn()

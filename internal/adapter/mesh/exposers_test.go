@@ -13,8 +13,8 @@ func (r *router) returnWithout(name string) *client {
 	return r.component(name)
 }
 
-// knowsExposers waits until a router has learned so many routes of m that are retained, and that are not.
-func (r *router) knowsExposers(retained, current int) {
+// awaitExposers waits until a router has learned so many routes of m that are retained, and that are not.
+func (r *router) awaitExposers(retained, current int) {
 	r.until("the exposers are known", func() bool {
 		counts := map[bool]int{}
 		for route := range routesWhere(r.mesh.table.Snapshot(), func(p, origin string) bool { return p == "rpc:m" && isLearned(origin) }) {
@@ -43,18 +43,18 @@ func TestACallPrefersAMethodThatWasExposedOnThePresentConnection(t *testing.T) {
 func checkMovedMethod(a, b, c *router) {
 	old, moved := a.returnWithout("old"), b.component("new")
 	near, far := a.component("near"), c.component("far")
-	c.knowsExposers(1, 0)
+	c.awaitExposers(1, 0)
 	far.call(old, "m", "")
 	moved.admin("m", "expose")
-	a.knowsExposers(0, 1)
-	c.knowsExposers(1, 1)
+	a.awaitExposers(0, 1)
+	c.awaitExposers(1, 1)
 	near.call(moved, "m", "")
 	far.call(moved, "m", "")
 	moved.close()
-	a.knowsExposers(1, 0)
+	a.awaitExposers(1, 0)
 	near.call(old, "m", "")
 	old.admin("m", "expose")
-	c.knowsExposers(1, 1)
+	c.awaitExposers(1, 1)
 	far.call(old, "m", "")
 }
 

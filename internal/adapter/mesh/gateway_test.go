@@ -91,7 +91,7 @@ func TestCallsByHTTP(t *testing.T) {
 		}
 	}
 	for i := range 8 { // of each call that was done, the arguments go to the subscribers of its topic
-		if i < 3 && string(sub.publish().Name) != "echo" {
+		if i < 3 && string(sub.awaitPublish().Name) != "echo" {
 			t.Error("the subscriber gets something else")
 		}
 	}

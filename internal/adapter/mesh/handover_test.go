@@ -109,7 +109,7 @@ func (x *farBroker) route() {
 		}
 	}
 	x.near().until("the near router has the route", func() bool { return !x.near().mesh.takers.IsEmpty() && len(x.near().mesh.Awaited()) == 0 })
-	x.near().knows("topic:T", members)
+	x.near().awaitRoutes("topic:T", members)
 }
 
 // cut takes the last link down or up.
@@ -278,7 +278,7 @@ func TestAPublishThatOnlyTheRetentionLogHasGoesToTheBrokerAndToNoSubscriber(t *t
 	subscriber := x.far().component("subscriber", "T")
 	x.cut(false)
 	x.expect("one")
-	subscriber.quiet()
+	subscriber.wantNoPublish()
 }
 
 func TestWhatRoutesLeadToAFarBrokersTopicWaitsForIt(t *testing.T) {
@@ -288,7 +288,7 @@ func TestWhatRoutesLeadToAFarBrokersTopicWaitsForIt(t *testing.T) {
 			t.Parallel()
 			x := newFarBroker(t, "mmm", noRetention)
 			x.routers[at].table.Add("topic:other", "topic:T")
-			x.near().knows("topic:other", 1)
+			x.near().awaitRoutes("topic:other", 1)
 			for _, isDown := range []bool{false, true} {
 				x.cut(isDown)
 				id := x.publish("other", "one")
@@ -382,7 +382,7 @@ func TestAForgottenRouterIsNotWaitedForUntilItReturns(t *testing.T) {
 	x.expectAck(x.publish("T", "unrouted"))
 	x.expect()
 	x.cut(false)
-	x.near().knows("topic:T", 1)
+	x.near().awaitRoutes("topic:T", 1)
 	x.cut(true)
 	x.expectAck(x.publish("T", "waits"))
 	x.cut(false)

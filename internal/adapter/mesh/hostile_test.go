@@ -39,7 +39,7 @@ func TestAPeerThatDoesNotRead(t *testing.T) {
 		t.Errorf("it was closed because of %v", err)
 	}
 	alice.barrier()
-	r.forgets(1)
+	r.awaitConnectionsAtMost(1)
 }
 
 // A subscriber without a name that does not read loses publishes, which are counted, and holds up neither who publishes nor other subscribers.
@@ -69,7 +69,7 @@ func TestASlowSubscriber(t *testing.T) {
 			t.Fatal("nothing is dropped")
 		}
 		bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: payload})
-		if f := alice.publish(); len(f.Data) != len(payload) {
+		if f := alice.awaitPublish(); len(f.Data) != len(payload) {
 			t.Fatalf("got %d bytes", len(f.Data))
 		}
 	}
@@ -107,7 +107,7 @@ func TestAPeerThatClaimsEverything(t *testing.T) {
 	c.admin("**", "subscribe")
 	c.close()
 	r.component("bob").send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: []byte{0x80}})
-	alice.publish()
+	alice.awaitPublish()
 }
 
 // What is forged in the name of a router does not last.
@@ -115,7 +115,7 @@ func TestForgedAdvertisements(t *testing.T) {
 	routers := meshOf(t, 2, [2]int{0, 1})
 	r, victim := routers[0], routers[1].mesh.routerID
 	routers[1].component("sub", "t")
-	r.knows("topic:t", 1)
+	r.awaitRoutes("topic:t", 1)
 	forger := r.neighbour("forger")
 	for _, ad := range []linkstate.Advertisement{
 		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Topic, Name: "t"}, Version: linkstate.Version{Seq: 1 << 40, Alive: false}},
@@ -124,8 +124,8 @@ func TestForgedAdvertisements(t *testing.T) {
 		{Origin: victim, Key: linkstate.Key{Kind: linkstate.Link, Name: linkstate.FormatID(r.mesh.routerID)}, Version: linkstate.Version{Seq: 1<<64 - 1, Alive: false}},
 	} {
 		forger.ask(&wire.Frame{Type: wire.Admin, Name: []byte("__config__"), Data: appendAdvertisements(nil, 7, []linkstate.Advertisement{ad})})
-		r.knows("topic:t", 1)
-		r.knows("topic:forged", 0)
+		r.awaitRoutes("topic:t", 1)
+		r.awaitRoutes("topic:forged", 0)
 	}
 }
 

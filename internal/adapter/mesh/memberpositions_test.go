@@ -32,11 +32,11 @@ func (r *router) setUp(name string) *client {
 func TestAnotherMemberRepeatsOnlyWhatIsRecentOrUnacknowledged(t *testing.T) {
 	x, a, b, c := startLinked(t, Options{})
 	quick, stuck, pub := b.component("quick", "T"), b.component("stuck", "T"), a.component("pub")
-	c.hasRoutes(1, "topic:T", "peer:quick/")
-	c.hasRoutes(1, "topic:T", "peer:stuck/")
+	c.awaitRoutesFrom(1, "topic:T", "peer:quick/")
+	c.awaitRoutesFrom(1, "topic:T", "peer:stuck/")
 	old := x.publish(pub, "T", wire.FlagQoS1)
-	quick.hears(old)
-	stuck.publish()
+	quick.wantPublishes(old)
+	stuck.awaitPublish()
 	c.until("c has the publish", func() bool { return c.mesh.retained.LastStamp() > 0 })
 	time.Sleep(replayMargin)
 	c.until("c is told", func() bool {
@@ -45,25 +45,25 @@ func TestAnotherMemberRepeatsOnlyWhatIsRecentOrUnacknowledged(t *testing.T) {
 	})
 	b.stopOnce()
 	missed := x.publish(pub, "T", wire.FlagQoS1)
-	c.setUp("quick").hears(missed)
-	c.setUp("stuck").hears(old, missed)
+	c.setUp("quick").wantPublishes(missed)
+	c.setUp("stuck").wantPublishes(old, missed)
 }
 
 func TestAnotherMemberReplaysNothingFromBeforeASubscription(t *testing.T) {
 	x, a, b, c := startLinked(t, Options{})
 	pub, atB, atC := a.component("pub"), b.component("at-b", "T"), c.component("at-c", "T")
 	early := x.publish(pub, "T", wire.FlagQoS1)
-	atB.hears(early)
-	atC.hears(early)
+	atB.wantPublishes(early)
+	atC.wantPublishes(early)
 	b.component("sub", "T")
-	c.hasRoutes(1, "topic:T", "peer:sub/")
+	c.awaitRoutesFrom(1, "topic:T", "peer:sub/")
 	c.until("c is told", func() bool {
 		x.exchangePositions()
 		return c.toldOf("sub") > 0
 	})
 	b.stopOnce()
 	missed := x.publish(pub, "T", wire.FlagQoS1)
-	c.setUp("sub").hears(missed)
+	c.setUp("sub").wantPublishes(missed)
 }
 
 func TestAMemberThatLacksALinkTellsNoTime(t *testing.T) {

@@ -51,11 +51,11 @@ func (x *linkedCluster) publish(c *client, topic string, qos byte) byte {
 	return x.sent
 }
 
-// hears holds that the next publishes have these numbers.
-func (c *client) hears(numbers ...byte) {
+// wantPublishes holds that the next publishes have these numbers.
+func (c *client) wantPublishes(numbers ...byte) {
 	c.t.Helper()
 	for _, want := range numbers {
-		f := c.publish()
+		f := c.awaitPublish()
 		if f.QoS() != 0 {
 			c.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		}
@@ -92,7 +92,7 @@ func (x *linkedCluster) subscribeAll(topic string) (subscribers []*client) {
 		subscribers = append(subscribers, r.component(fmt.Sprint("sub", i), topic))
 	}
 	for _, r := range x.all {
-		r.hasRoutes(len(x.all)-1, "topic:"+topic, "peer:member:")
+		r.awaitRoutesFrom(len(x.all)-1, "topic:"+topic, "peer:member:")
 	}
 	return subscribers
 }
@@ -100,14 +100,14 @@ func (x *linkedCluster) subscribeAll(topic string) (subscribers []*client) {
 func TestAMessageAtAnyMemberReachesEachSubscriberAndTheBrokerOnce(t *testing.T) {
 	x, a, b, _ := startLinked(t, Options{})
 	a.join(b, "by-hand")
-	defer x.all[2].hasRoutes(1, "$reply/"+a.node.ID()+"/*", "link:") // Replies have one way, which keeps their order.
+	defer x.all[2].awaitRoutesFrom(1, "$reply/"+a.node.ID()+"/*", "link:") // Replies have one way, which keeps their order.
 	queue, subscribers, rcv := x.shareBroker(), x.subscribeAll("T"), receiver(t, b.session(), "topic:T")
-	a.hasRoutes(1, "topic:T", "member:")
-	x.all[2].hasRoutes(1, "topic:T", "member:")
+	a.awaitRoutesFrom(1, "topic:T", "member:")
+	x.all[2].awaitRoutesFrom(1, "topic:T", "member:")
 	expect := func(n byte) {
 		t.Helper()
 		for _, s := range subscribers {
-			s.hears(n)
+			s.wantPublishes(n)
 		}
 		takeNumber(t, queue, n)
 		takeNumber(t, rcv, n)
@@ -144,12 +144,12 @@ func TestARouterThatIsLinkedToAllMembersEntersTheClusterOnce(t *testing.T) {
 		}
 		return len(hub.mesh.native.adjacent) == 3 && len(hub.mesh.native.nextHops) == 3 && near == 1
 	})
-	hub.hasRoutes(3, "topic:T", "peer:")
+	hub.awaitRoutesFrom(3, "topic:T", "peer:")
 	pub := hub.component("pub")
 	for _, qos := range []byte{0, wire.FlagQoS1, 0, wire.FlagQoS2, 0} {
 		n := x.publish(pub, "T", qos)
 		for _, s := range subscribers {
-			s.hears(n)
+			s.wantPublishes(n)
 		}
 		takeNumber(t, queue, n)
 	}
@@ -218,9 +218,9 @@ func TestCallsCrossMembersWithinTheirTenant(t *testing.T) {
 	plain, acme := b.component("pool@1"), c.component("worker.acme")
 	plain.admin("m", "expose")
 	acme.admin("m", "expose")
-	a.hasRoutes(2, "rpc:m", "peer:member:")
-	a.hasRoutes(1, "node:pool", "peer:member:")
-	a.hasRoutes(1, "node:worker.acme", "peer:member:")
+	a.awaitRoutesFrom(2, "rpc:m", "peer:member:")
+	a.awaitRoutesFrom(1, "node:pool", "peer:member:")
+	a.awaitRoutesFrom(1, "node:worker.acme", "peer:member:")
 	caller, acmeCaller := a.component("caller"), a.component("caller.acme")
 	for _, target := range []string{"", "pool@1", "pool"} {
 		caller.call(plain, "m", target)
@@ -229,7 +229,7 @@ func TestCallsCrossMembersWithinTheirTenant(t *testing.T) {
 	acmeCaller.call(acme, "m", "worker.acme")
 
 	plain.close()
-	a.hasRoutes(0, "node:pool", "peer:member:")
+	a.awaitRoutesFrom(0, "node:pool", "peer:member:")
 	if f := caller.ask(&wire.Frame{Type: wire.Request, Name: []byte("m"), Data: []byte{0x80}}); f.Status != wire.StatusMethodUnavailable {
 		t.Errorf("without an exposer of its tenant, the caller gets %+v", f)
 	}
@@ -239,13 +239,13 @@ func TestTenantsAndPrivateTopicsHoldAcrossMembers(t *testing.T) {
 	x, a, b, _ := startLinked(t, Options{})
 	plain, acme := b.component("sub", "T", "secret"), b.component("sub.acme", "T")
 	pub, acmePub := a.component("pub"), a.component("pub.acme")
-	acme.hears(x.publish(acmePub, "T", wire.FlagQoS1))
+	acme.wantPublishes(x.publish(acmePub, "T", wire.FlagQoS1))
 	a.component("boss").admin("secret", "authorize", "cid", `"pub"`)
 	x.publish(pub, "secret", wire.FlagQoS1) // It is public at b.
-	plain.hears(x.publish(pub, "T", 0))
+	plain.wantPublishes(x.publish(pub, "T", 0))
 	b.component("boss").admin("secret", "authorize", "cid", `"sub"`)
-	plain.hears(x.publish(pub, "secret", 0))
-	acme.hears(x.publish(acmePub, "T", 0))
+	plain.wantPublishes(x.publish(pub, "secret", 0))
+	acme.wantPublishes(x.publish(acmePub, "T", 0))
 	if f := a.dial("impostor", "ws").identify("member:z"); f.Status == wire.StatusOK {
 		t.Error("a component has the name of a member's link")
 	}
@@ -264,16 +264,16 @@ func TestASubscriberThatComesToAnotherMemberMissesNothing(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", always reactive: ", isAlwaysReactive), func(t *testing.T) {
 				x, a, b, c := startLinked(t, Options{AlwaysReactive: isAlwaysReactive})
 				sub, pub, witness := b.component("sub", "T"), a.component("pub"), c.component("witness", "T")
-				a.hasRoutes(1, "topic:T", "peer:sub/")
-				c.hasRoutes(1, "topic:T", "peer:sub/")
-				a.hasRoutes(2, "topic:T", "peer:member:")
-				witness.hears(x.publish(sub, "T", 0)) // A component never gets its own.
+				a.awaitRoutesFrom(1, "topic:T", "peer:sub/")
+				c.awaitRoutesFrom(1, "topic:T", "peer:sub/")
+				a.awaitRoutesFrom(2, "topic:T", "peer:member:")
+				witness.wantPublishes(x.publish(sub, "T", 0)) // A component never gets its own.
 				first := x.publish(pub, "T", wire.FlagQoS2)
-				sub.hears(first)
+				sub.wantPublishes(first)
 				b.stopOnce()
-				a.hasRoutes(1, "topic:T", "peer:member:")
+				a.awaitRoutesFrom(1, "topic:T", "peer:member:")
 				missed := x.publish(pub, "T", wire.FlagQoS2)
-				witness.hears(first, missed)
+				witness.wantPublishes(first, missed)
 				c.until("c has detached the witness", func() bool { witness.close(); return !c.mesh.findSession("witness").connected.Load() })
 				x.sent++
 				if err := sender(t, a.session(), "topic:T").Send(within(t), amqp.NewMessage([]byte{x.sent}), nil); err != nil {
@@ -282,8 +282,8 @@ func TestASubscriberThatComesToAnotherMemberMissesNothing(t *testing.T) {
 				sub = c.dial("sub", "ws")
 				sub.identify("sub")
 				subscribe(sub)
-				sub.hears(first, missed, x.sent)
-				sub.hears(x.publish(pub, "T", 0))
+				sub.wantPublishes(first, missed, x.sent)
+				sub.wantPublishes(x.publish(pub, "T", 0))
 			})
 		}
 	}
@@ -299,8 +299,8 @@ func TestANewMemberGetsWhatIsRetainedAndARemovedOneLosesItsLink(t *testing.T) {
 	sub.identify("sub")
 	sub.admin("T", "subscribe", "msg_from", "1e18")
 	sub.send(adminFrame(configTopic, "reactive", "status", "true"))
-	sub.hears(early)
-	sub.hears(x.publish(pub, "T", 0))
+	sub.wantPublishes(early)
+	sub.wantPublishes(x.publish(pub, "T", 0))
 	x.list.Remove(t, "d")
 	a.until("the link has ended", func() bool { return !a.mesh.IsLinked(d.node.ID()) })
 }

@@ -22,7 +22,7 @@ func meshOf(t *testing.T, n int, edges ...[2]int) []*router {
 	for _, e := range edges {
 		routers[e[0]].join(routers[e[1]], fmt.Sprintf("r%d", e[0]))
 	}
-	whole(routers, edges)
+	awaitConnected(routers, edges)
 	return routers
 }
 
@@ -34,8 +34,8 @@ func (r *router) join(o *router, as string) {
 	}
 }
 
-// whole waits until every router has its links, and a way to every other.
-func whole(routers []*router, edges [][2]int) {
+// awaitConnected waits until every router has its links, and a way to every other.
+func awaitConnected(routers []*router, edges [][2]int) {
 	for i, r := range routers {
 		conns := 0
 		for _, e := range edges {
@@ -58,8 +58,8 @@ func (r *router) ways() int {
 	return len(r.mesh.native.database.Paths())
 }
 
-// knows waits until n routes have a pattern.
-func (r *router) knows(pattern string, n int) {
+// awaitRoutes waits until n routes have a pattern.
+func (r *router) awaitRoutes(pattern string, n int) {
 	r.t.Helper()
 	r.until(fmt.Sprintf("%s has %d rows", pattern, n), func() bool {
 		r.mesh.patterns.lockCounts()
@@ -87,10 +87,10 @@ func TestMeshOfRouters(t *testing.T) {
 			spacer := routers[3].component("spacer", "n*/x", "no/*")
 			routers[3].component("exposer").admin("add", "expose")
 			for _, r := range routers {
-				r.knows("topic:news", 4)
-				r.knows("rpc:add", 1)
-				r.knows("topic:no/*", 1)
-				r.knows("topic:n*/x", 1)
+				r.awaitRoutes("topic:news", 4)
+				r.awaitRoutes("rpc:add", 1)
+				r.awaitRoutes("topic:no/*", 1)
+				r.awaitRoutes("topic:n*/x", 1)
 			}
 			for i, r := range routers {
 				pub := r.component(fmt.Sprintf("pub%d", i))
@@ -98,7 +98,7 @@ func TestMeshOfRouters(t *testing.T) {
 					id := number(uint64(100*i) + uint64(qos))
 					pub.send(&wire.Frame{Type: wire.Publish, Flags: qos, ID: id, HasID: qos != 0, Name: []byte("news"), Data: []byte{0x81, byte(i)}})
 					for j, s := range subs {
-						f := s.publish()
+						f := s.awaitPublish()
 						if string(f.Name) != "news" || f.Data[1] != byte(i) || f.Flags != qos {
 							t.Errorf("from %d to %d: got %+v", i, j, f)
 						}
@@ -108,20 +108,20 @@ func TestMeshOfRouters(t *testing.T) {
 					}
 				}
 				pub.send(&wire.Frame{Type: wire.Publish, Name: []byte("no/x"), Data: []byte{0x80}})
-				got := []string{string(spacer.publish().Name), string(spacer.publish().Name)}
+				got := []string{string(spacer.awaitPublish().Name), string(spacer.awaitPublish().Name)}
 				if slices.Sort(got); !slices.Equal(got, []string{"n*/x", "no/*"}) {
 					t.Errorf("from %d: the patterns get %q", i, got)
 				}
 			}
 			for _, s := range append(subs, spacer) {
-				s.quiet()
+				s.wantNoPublish()
 			}
 		})
 	}
 }
 
-// publish gives the next publish.
-func (c *client) publish() wire.Frame {
+// awaitPublish gives the next publish.
+func (c *client) awaitPublish() wire.Frame {
 	c.t.Helper()
 	for {
 		if f := c.next(); f.Type == wire.Publish {
@@ -130,8 +130,8 @@ func (c *client) publish() wire.Frame {
 	}
 }
 
-// quiet holds that no publish has come.
-func (c *client) quiet() {
+// wantNoPublish holds that no publish has come.
+func (c *client) wantNoPublish() {
 	c.t.Helper()
 	frames, _ := c.barrier()
 	for _, b := range frames {
@@ -161,12 +161,12 @@ func TestTopicsAreCountedFromTheFirstPeerOn(t *testing.T) {
 		t.Errorf("a router without peers counts %d patterns", counted)
 	}
 	a.join(b, "a")
-	b.knows("topic:kept", 1)
-	b.knows("topic:gone", 0)
+	b.awaitRoutes("topic:kept", 1)
+	b.awaitRoutes("topic:gone", 0)
 	if _, err := a.mesh.table.Delete("topic:kept", "null"); err != nil {
 		t.Fatal(err)
 	}
-	b.knows("topic:kept", 0)
+	b.awaitRoutes("topic:kept", 0)
 }
 
 func TestRequestsAcrossRouters(t *testing.T) {
@@ -174,7 +174,7 @@ func TestRequestsAcrossRouters(t *testing.T) {
 	far, near := routers[3].component("far"), routers[1].component("near")
 	far.admin("m", "expose")
 	for _, r := range routers {
-		r.knows("rpc:m", 1)
+		r.awaitRoutes("rpc:m", 1)
 	}
 	caller := routers[0].component("caller")
 	ask := func(who *client, n uint64) {
@@ -192,13 +192,13 @@ func TestRequestsAcrossRouters(t *testing.T) {
 	}
 	ask(far, 1000)
 	near.admin("m", "expose")
-	routers[0].knows("rpc:m", 2)
+	routers[0].awaitRoutes("rpc:m", 2)
 	ask(near, 1001)
 	near.admin("m", "unexpose")
-	routers[0].knows("rpc:m", 1)
+	routers[0].awaitRoutes("rpc:m", 1)
 	ask(far, 1002)
 	far.admin("m", "unexpose")
-	routers[0].knows("rpc:m", 0)
+	routers[0].awaitRoutes("rpc:m", 0)
 	if f := caller.ask(&wire.Frame{Type: wire.Request, Name: []byte("m"), Data: []byte{0x80}}); f.Status != wire.StatusNoMethod {
 		t.Errorf("status %d", f.Status)
 	}
@@ -209,14 +209,14 @@ func TestOneOfTwoLeaves(t *testing.T) {
 	routers := meshOf(t, 3, graphs["line"][:2]...)
 	a, b := routers[0].component("a", "news"), routers[0].component("b", "news")
 	far := routers[1].component("c", "news")
-	routers[2].knows("topic:news", 2) // of two routers
+	routers[2].awaitRoutes("topic:news", 2) // of two routers
 	a.admin("news", "unsubscribe")
 	far.admin("news", "unsubscribe")
-	routers[2].knows("topic:news", 1)
+	routers[2].awaitRoutes("topic:news", 1)
 	routers[2].component("pub").send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x80}})
-	b.publish()
+	b.awaitPublish()
 	b.admin("news", "unsubscribe")
-	routers[2].knows("topic:news", 0)
+	routers[2].awaitRoutes("topic:news", 0)
 }
 
 // A link of a ring that is cut leaves the other way; a router that is gone takes its routes with it, and what it has anew is known again.
@@ -225,7 +225,7 @@ func TestPartitionAndRejoin(t *testing.T) {
 	routers := meshOf(t, 3, edges...)
 	sub := routers[0].component("sub", "news")
 	for _, r := range routers[1:] {
-		r.knows("topic:news", 1)
+		r.awaitRoutes("topic:news", 1)
 	}
 	pub := routers[2].component("pub")
 	// Each publish has a number. One may be lost in a cut, or be overtaken by another way, but none comes twice.
@@ -262,7 +262,7 @@ func TestPartitionAndRejoin(t *testing.T) {
 			return slices.ContainsFunc(since, hasCome)
 		})
 		routers[0].until("the link is back", func() bool { c := s.currentConn(); return c != nil && c != cut })
-		whole(routers, edges)
+		awaitConnected(routers, edges)
 	}
 	routers[1].stopOnce()
 	routers[0].until("the router that ended is not known any more", func() bool { return routers[0].ways() == 1 })
@@ -315,11 +315,11 @@ func TestCommandsOfANativePeer(t *testing.T) {
 	east := r.dial("east", "ws")
 	east.ask(&wire.Frame{Type: wire.Identity, Name: []byte("east"), Data: []byte{0xa1, 0x62, 'w', 's', 1}})
 	east.admin("before", "subscribe")
-	r.knows("topic:before", 1)
+	r.awaitRoutes("topic:before", 1)
 	east.admin("__config__", "setup", "exposers", "[]", "subscribers", `["before"]`, "fingerpost", "7")
 	east.admin("behind", "subscribe")
 	for _, pattern := range []string{"topic:before", "topic:behind"} {
-		r.knows(pattern, 0)
+		r.awaitRoutes(pattern, 0)
 	}
 	var told []string
 	for len(told) < 2 {
@@ -349,14 +349,14 @@ func TestARouteIsWrittenBeforeItsAdvertisementIsForwarded(t *testing.T) {
 	subscriber := routers[2].component("subscriber")
 	for i := range 200 {
 		subscriber.admin(fmt.Sprint("t", i), "subscribe")
-		routers[0].knows(fmt.Sprint("topic:t", i), 1)
+		routers[0].awaitRoutes(fmt.Sprint("topic:t", i), 1)
 	}
 }
 
 func TestAMethodKeepsARouteWhileItsPathChanges(t *testing.T) {
 	routers := meshOf(t, 3, [2]int{0, 1}, [2]int{1, 2})
 	routers[2].component("far").admin("m", "expose")
-	routers[0].knows("rpc:m", 1)
+	routers[0].awaitRoutes("rpc:m", 1)
 	isMethod := func(r *routetable.Route) bool { return r.Pattern == "rpc:m" }
 	defer routers[0].table.OnChange(func(c routetable.Change) {
 		if slices.ContainsFunc(c.Removed, isMethod) && !slices.ContainsFunc(c.Added, isMethod) {

@@ -68,7 +68,7 @@ func amqpAcrossRouters(t *testing.T, scheme string, up bool) {
 		from, to = to, from
 	}
 	rcv := receiver(t, to.session(), "topic:orders/new")
-	from.knows("topic:orders/new", 1)
+	from.awaitRoutes("topic:orders/new", 1)
 	if _, err := from.table.Add("orders", "topic:orders/new"); err != nil {
 		t.Fatal(err)
 	}
@@ -105,9 +105,9 @@ func amqpAcrossRouters(t *testing.T, scheme string, up bool) {
 	// A component at the far end acknowledges, and that is the outcome.
 	alice := to.component("alice", "orders/new")
 	rcv.Close(within(t))
-	to.knows("topic:orders/new", 1)
+	to.awaitRoutes("topic:orders/new", 1)
 	told := sent(t, snd, amqp.NewMessage([]byte{0xde, 0xad}))
-	f := alice.publish()
+	f := alice.awaitPublish()
 	if f.QoS() != wire.FlagQoS1 || fmt.Sprintf("%x", f.Data) != "8142dead" {
 		t.Errorf("the component gets %+v", f)
 	}
@@ -141,7 +141,7 @@ func lineOf(t *testing.T, n int, scheme string) []*router {
 		}
 		edges = append(edges, [2]int{i, i - 1})
 	}
-	whole(routers, edges)
+	awaitConnected(routers, edges)
 	return routers
 }
 
@@ -155,7 +155,7 @@ func TestAMQPOnEveryGraph(t *testing.T) {
 				receivers = append(receivers, receiver(t, r.session(), "topic:news"))
 			}
 			for _, r := range routers {
-				r.knows("topic:news", 4)
+				r.awaitRoutes("topic:news", 4)
 			}
 			const each = 5
 			for i, r := range routers {
@@ -198,7 +198,7 @@ func TestRepliesAcrossRouters(t *testing.T) {
 		topic := fmt.Sprintf("topic:ask%d", way[0])
 		server, client := to.session(), from.session()
 		requests := receiver(t, server, topic)
-		from.knows(topic, 1)
+		from.awaitRoutes(topic, 1)
 		answers, err := client.NewReceiver(within(t), "", &amqp.ReceiverOptions{DynamicAddress: true})
 		if err != nil {
 			t.Fatal(err)
@@ -228,8 +228,8 @@ func TestGrantsAtEveryHop(t *testing.T) {
 	boss := routers[1].component("boss")
 	rcv := receiver(t, routers[2].session(), "topic:secret")
 	first, last := routers[0].component("first", "secret"), routers[2].component("last")
-	routers[0].knows("topic:secret", 2)
-	routers[2].knows("topic:secret", 2)
+	routers[0].awaitRoutes("topic:secret", 2)
+	routers[2].awaitRoutes("topic:secret", 2)
 	snd := sender(t, routers[0].session(), "topic:secret")
 	back := sender(t, routers[1].session(), "topic:secret")
 	passes := func(snd *amqp.Sender, b byte) {
@@ -240,7 +240,7 @@ func TestGrantsAtEveryHop(t *testing.T) {
 			t.Errorf("got %x, not %x", m.GetData(), b)
 		}
 		rcv.AcceptMessage(within(t), m)
-		f := first.publish()
+		f := first.awaitPublish()
 		first.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		if !bytes.Equal(f.Data, []byte{0x81, 0x41, b}) {
 			t.Errorf("got %x, not %x", f.Data, b)
@@ -253,12 +253,12 @@ func TestGrantsAtEveryHop(t *testing.T) {
 	passes(back, 2)
 
 	boss.admin("secret", "private_topic")
-	routers[1].knows("topic:secret", 0) // nobody may hear it
+	routers[1].awaitRoutes("topic:secret", 0) // nobody may hear it
 	var refused *amqp.Error
 	boss.admin("secret", "authorize", "cid", `"r2"`) // of the link to the last router
-	routers[1].knows("topic:secret", 1)
+	routers[1].awaitRoutes("topic:secret", 1)
 	told := sent(t, snd, amqp.NewMessage([]byte{4}))
-	f := first.publish()
+	f := first.awaitPublish()
 	first.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 	if err := <-told; !errors.As(err, &refused) || refused.Condition != amqp.ErrCondUnauthorizedAccess {
 		t.Errorf("what a neighbour may not send: %v", err)
@@ -288,22 +288,22 @@ func TestGrantsAtEveryHop(t *testing.T) {
 		t.Errorf("got %x", m.GetData())
 	}
 	marker := routers[1].component("marker", "marker")
-	routers[2].knows("topic:marker", 1)
+	routers[2].awaitRoutes("topic:marker", 1)
 	last.send(&wire.Frame{Type: wire.Publish, Name: []byte("marker"), Data: []byte{0x80}})
-	marker.publish() // and so what was sent before has come to the router in between
+	marker.awaitPublish() // and so what was sent before has come to the router in between
 
 	boss.admin("secret", "authorize", "cid", `"r1"`) // of the link to the first router
-	routers[1].knows("topic:secret", 2)
+	routers[1].awaitRoutes("topic:secret", 2)
 	passes(snd, 7)
 	passes(back, 8)
-	first.quiet()
+	first.wantNoPublish()
 }
 
 // When a link is cut, what was with the neighbour is in doubt, and its sender told so; when it is back, messages go there again.
 func TestALinkThatIsCutWithMessagesOnIt(t *testing.T) {
 	routers := lineOf(t, 2, "ws")
 	rcv := receiver(t, routers[1].session(), "topic:t")
-	routers[0].knows("topic:t", 1)
+	routers[0].awaitRoutes("topic:t", 1)
 	snd := sender(t, routers[0].session(), "topic:t")
 	told := sent(t, snd, amqp.NewMessage([]byte{1}))
 	m := next(t, rcv)
@@ -338,7 +338,7 @@ func TestMessagesAfterARestart(t *testing.T) {
 	for life := range byte(3) {
 		r := startRouterAs(t, routetable.New(), Options{Name: "near"}, "00112233445566aa")
 		r.join(far, "near")
-		r.knows("topic:t", 1)
+		r.awaitRoutes("topic:t", 1)
 		told := sent(t, sender(t, r.session(), "topic:t"), amqp.NewMessage([]byte{life}))
 		m := next(t, rcv)
 		if got := m.GetData(); !bytes.Equal(got, []byte{life}) {

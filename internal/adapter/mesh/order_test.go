@@ -40,11 +40,11 @@ func TestAPublishAtReconnectionWaitsForTheMissedOnes(t *testing.T) {
 		publish(1)
 	}()
 	for n := range 2 {
-		if f := a.subs[1].publish(); int(f.Data[1]) != n {
+		if f := a.subs[1].awaitPublish(); int(f.Data[1]) != n {
 			t.Fatalf("got %d, want %d", f.Data[1], n)
 		}
 	}
-	a.subs[1].quiet()
+	a.subs[1].wantNoPublish()
 }
 
 // expectNumbers has a client take and acknowledge publishes until none is left.

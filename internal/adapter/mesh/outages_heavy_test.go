@@ -19,10 +19,10 @@ func TestMissedOnARing(t *testing.T) {
 		a.publish()
 		a.tubes[(round+1)%3].Shut(false)
 		a.publish()
-		whole(a.routers, a.edges)
+		awaitConnected(a.routers, a.edges)
 		a.expect()
 	}
 	for _, c := range a.subs {
-		c.quiet()
+		c.wantNoPublish()
 	}
 }

@@ -38,13 +38,13 @@ func newApart(t *testing.T, n int, edges ...[2]int) *apart {
 	for i := range n {
 		a.join(i)
 	}
-	whole(a.routers, edges)
+	awaitConnected(a.routers, edges)
 	for i := range n {
 		a.attach(i)
 	}
 	for _, r := range a.routers {
-		r.knows("topic:a", n)
-		r.knows("topic:b/c", n)
+		r.awaitRoutes("topic:a", n)
+		r.awaitRoutes("topic:b/c", n)
 	}
 	return a
 }
@@ -112,7 +112,7 @@ func (a *apart) expect() {
 	}
 	for i, c := range a.subs {
 		for a.count(i) < all {
-			a.take(i, c.publish())
+			a.take(i, c.awaitPublish())
 		}
 	}
 }
@@ -198,12 +198,12 @@ func TestMissedBetweenRouters(t *testing.T) {
 					a.publish()
 				}
 				a.tubes[1].Shut(false)
-				whole(a.routers, a.edges)
+				awaitConnected(a.routers, a.edges)
 				a.publish()
 				a.expect()
 			}
 			for _, c := range a.subs {
-				c.quiet()
+				c.wantNoPublish()
 			}
 		})
 	}
@@ -223,7 +223,7 @@ func TestMissedOfATopicThatARouteLeadsTo(t *testing.T) {
 	bob.barrier()
 	alice.react()
 	for i := range 2 {
-		f := alice.publish()
+		f := alice.awaitPublish()
 		if string(f.Name) != "b" || int(f.Data[1]) != i || f.QoS() != []byte{0, wire.FlagQoS2}[i] {
 			t.Errorf("got %+v", f)
 		}
@@ -232,9 +232,9 @@ func TestMissedOfATopicThatARouteLeadsTo(t *testing.T) {
 		}
 	}
 	alice.react()
-	alice.quiet()
+	alice.wantNoPublish()
 	for range 2 { // she has it of both, and has let go of none
-		carol.publish()
+		carol.awaitPublish()
 	}
 }
 

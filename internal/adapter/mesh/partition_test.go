@@ -47,13 +47,13 @@ func TestWhatARouteLeadsToATopicCrossesAPartitionOnce(t *testing.T) {
 			far := a.routers[2].component("far", "far")
 			next := func(text string) {
 				t.Helper()
-				f := far.publish()
+				f := far.awaitPublish()
 				if far.send(&wire.Frame{Type: wire.Ack, ID: f.ID}); !bytes.HasSuffix(f.Data, []byte(text)) {
 					t.Fatalf("got %q, want %s", f.Data, text)
 				}
 			}
 			for link := range a.tubes {
-				a.routers[0].knows("topic:far", 1)
+				a.routers[0].awaitRoutes("topic:far", 1)
 				send(a, "before")
 				next("before")
 				a.cut(link)
@@ -66,7 +66,7 @@ func TestWhatARouteLeadsToATopicCrossesAPartitionOnce(t *testing.T) {
 			}
 			send(a, "after")
 			next("after")
-			far.quiet()
+			far.wantNoPublish()
 		})
 	}
 }
@@ -106,7 +106,7 @@ func TestTheQueueOfARouterThatReconnectsWaitsForItsSetup(t *testing.T) {
 			far.ask(setup)
 			publish(1)
 			far.tr.Abort(errClosed)
-			r.forgets(1)
+			r.awaitConnectionsAtMost(1)
 
 			if far = login(); name == "setup" {
 				publish(2)
@@ -141,9 +141,9 @@ func TestAnOutageDoesNotReachBackBeforeTwoRoutersMet(t *testing.T) {
 	if err := far.mesh.Connect(PeerOptions{URL: "ws://" + link.Address(), As: "link", Period: 20 * time.Millisecond}); err != nil {
 		t.Fatal(err)
 	}
-	near.knows("topic:T", 1)
+	near.awaitRoutes("topic:T", 1)
 	link.Shut(true)
-	near.knows("topic:T", 0)
+	near.awaitRoutes("topic:T", 0)
 	publish(2)
 	link.Shut(false)
 	if f := subscriber.next(); f.Data[1] != 2 {

@@ -57,7 +57,7 @@ func TestASessionThatCatchesUpGetsWhatItsRoutesSay(t *testing.T) {
 		bob.send(publishOf(topic, n))
 	}
 	bob.barrier()
-	if f := carol.publish(); string(f.Name) != "first" {
+	if f := carol.awaitPublish(); string(f.Name) != "first" {
 		t.Errorf("carol got %s", f.Name)
 	}
 	s.mu.Lock()
@@ -65,9 +65,9 @@ func TestASessionThatCatchesUpGetsWhatItsRoutesSay(t *testing.T) {
 	s.mu.Unlock()
 	s.catchUp()
 	for _, want := range []string{"yes", "plain"} {
-		if f := alice.publish(); string(f.Name) != want {
+		if f := alice.awaitPublish(); string(f.Name) != want {
 			t.Fatalf("alice got %s, want %s", f.Name, want)
 		}
 	}
-	alice.quiet()
+	alice.wantNoPublish()
 }

@@ -20,7 +20,7 @@ func TestWithheldPublishesAreLoggedOncePerComponent(t *testing.T) {
 		c := r.dial(name, "ws")
 		c.identify(name)
 		c.admin("t", "subscribe")
-		defer c.quiet()
+		defer c.wantNoPublish()
 	}
 	r.component("paused", "t").admin("__config__", "reactive", "status", "false")
 	r.component("reactive", "t")
@@ -54,11 +54,11 @@ func TestAlwaysReactiveReplaysAndLosesNothingMeanwhile(t *testing.T) {
 	expect := func(want ...int) {
 		t.Helper()
 		for _, n := range want {
-			if f := alice.publish(); int(f.Data[1]) != n {
+			if f := alice.awaitPublish(); int(f.Data[1]) != n {
 				t.Fatalf("got %d on %s, want %d", f.Data[1], f.Name, n)
 			}
 		}
-		alice.quiet()
+		alice.wantNoPublish()
 	}
 	publish("old", 0)
 	publish("live", 1)
@@ -70,7 +70,7 @@ func TestAlwaysReactiveReplaysAndLosesNothingMeanwhile(t *testing.T) {
 	expect(0, 2)
 
 	alice.tr.close(normalClosure, "")
-	r.forgets(1)
+	r.awaitConnectionsAtMost(1)
 	publish("old", 3)
 	publish("live", 4)
 	alice = r.dial("alice", "ws")

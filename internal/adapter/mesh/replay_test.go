@@ -51,7 +51,7 @@ func TestMissedOverTheEndOfTheRouter(t *testing.T) {
 		alice.admin("t", "subscribe", "msg_from", "1e18")
 		alice.react()
 		for _, n := range want {
-			f := alice.publish()
+			f := alice.awaitPublish()
 			if int(f.Data[1]) != n {
 				t.Errorf("got %x, want %d", f.Data, n)
 			}
@@ -59,7 +59,7 @@ func TestMissedOverTheEndOfTheRouter(t *testing.T) {
 				alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 			}
 		}
-		alice.quiet()
+		alice.wantNoPublish()
 	}
 	again(0, 1, 2)
 	again()
@@ -120,7 +120,7 @@ func TestMissedInOrderAndOnce(t *testing.T) {
 		c.send(off)
 		frames, _ := c.barrier()
 		for _, b := range frames {
-			left -= c.counts(got, b)
+			left -= c.wantNextOfTopic(got, b)
 		}
 		c.close()
 		r.until("it has gone", func() bool { return !r.mesh.findSession("sub").connected.Load() })
@@ -144,7 +144,7 @@ func TestAPublishThatIsInFlightDuringAWholeReplayIsStillSent(t *testing.T) {
 	stamp := r.mesh.retained.Append(slow, "carol", publishOf("t", 1), wire.ID{})
 	defer r.mesh.retained.Delivered(slow)
 	bob.send(publishOf("t", 2))
-	alice.publish()
+	alice.awaitPublish()
 	alice.close()
 	r.until("she has gone", func() bool { return !s.connected.Load() })
 
@@ -166,7 +166,7 @@ func (c *client) takes(got map[string]int) int {
 			if !ok {
 				c.t.Fatal(c.err)
 			}
-			if n := c.counts(got, b); n > 0 {
+			if n := c.wantNextOfTopic(got, b); n > 0 {
 				return n
 			}
 		case <-time.After(20 * time.Second):
@@ -175,8 +175,8 @@ func (c *client) takes(got map[string]int) int {
 	}
 }
 
-// counts holds that a publish is the next of its topic.
-func (c *client) counts(got map[string]int, b []byte) int {
+// wantNextOfTopic holds that a publish is the next of its topic.
+func (c *client) wantNextOfTopic(got map[string]int, b []byte) int {
 	c.t.Helper()
 	var f wire.Frame
 	if wire.ParseFrame(b, &f) != nil || f.Type != wire.Publish {
@@ -221,7 +221,7 @@ func TestFallsBehind(t *testing.T) {
 		}
 		f := &wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: append(wire.AppendHead(append([]byte{0x82, 0x59, 0x10, 0}, make([]byte, 0x1000)...), wire.MajorUint, uint64(n)), nil...)}
 		bob.send(f)
-		alice.publish()
+		alice.awaitPublish()
 	}
 	o := Options{}.withDefaults(r.node)
 	tr := newTCPTransport(nc, &o)
@@ -265,7 +265,7 @@ func TestMissedOnItsWay(t *testing.T) {
 	on := &retain.Publisher{}
 	stamp := r.mesh.retained.Append(on, "bob", publishOf("t", 1), wire.ID{})
 	bob.send(publishOf("t", 2))
-	if f := alice.publish(); f.Data[1] != 2 {
+	if f := alice.awaitPublish(); f.Data[1] != 2 {
 		t.Errorf("got %x", f.Data)
 	}
 	alice.close()
@@ -288,12 +288,12 @@ func TestMissedOnItsWay(t *testing.T) {
 		alice.identify("alice")
 		alice.admin("t", "subscribe", "msg_from", "1e18")
 		alice.react()
-		if f := alice.publish(); f.Data[1] != 1 {
+		if f := alice.awaitPublish(); f.Data[1] != 1 {
 			t.Errorf("got %x", f.Data)
 		}
-		alice.quiet()
+		alice.wantNoPublish()
 		alice.react()
-		alice.quiet()
+		alice.wantNoPublish()
 	}
 }
 
@@ -309,21 +309,21 @@ func TestMissedOfAMQP(t *testing.T) {
 	}
 	told := make(chan error, 1)
 	go func() { told <- snd.Send(context.Background(), amqp.NewMessage([]byte{7}), nil) }()
-	f := alice.publish()
+	f := alice.awaitPublish()
 	alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 	if err := <-told; err != nil {
 		t.Fatal(err)
 	}
 	bob.react()
-	if f := bob.publish(); f.QoS() != wire.FlagQoS1 || !bytes.Equal(f.Data, []byte{0x81, 0x41, 7}) {
+	if f := bob.awaitPublish(); f.QoS() != wire.FlagQoS1 || !bytes.Equal(f.Data, []byte{0x81, 0x41, 7}) {
 		t.Errorf("got %+v", f)
 	} else {
 		bob.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 	}
 	alice.admin("t", "subscribe", "msg_from", "1e18")
 	alice.react()
-	bob.quiet()
-	alice.quiet()
+	bob.wantNoPublish()
+	alice.wantNoPublish()
 }
 
 // Where nothing is to be kept, nothing is.
@@ -338,9 +338,9 @@ func TestNothingIsKept(t *testing.T) {
 	alice.identify("alice")
 	alice.admin("t", "subscribe", "msg_from", "1e18")
 	alice.react()
-	alice.quiet()
+	alice.wantNoPublish()
 	bob.send(publishOf("t", 2))
-	if f := alice.publish(); f.Data[1] != 2 {
+	if f := alice.awaitPublish(); f.Data[1] != 2 {
 		t.Errorf("got %x", f.Data)
 	}
 	if _, err := os.Stat(o.RetentionDir); err == nil {
@@ -360,8 +360,8 @@ func TestSetupReplaysWhatAComponentHasMissed(t *testing.T) {
 	alice = r.dial("alice", "ws")
 	alice.identify("alice")
 	alice.admin("__config__", "setup", "exposers", "[]", "subscribers", `["t"]`)
-	if f := alice.publish(); f.Data[1] != 1 {
+	if f := alice.awaitPublish(); f.Data[1] != 1 {
 		t.Errorf("got %x", f.Data)
 	}
-	alice.quiet()
+	alice.wantNoPublish()
 }

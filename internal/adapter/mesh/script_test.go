@@ -86,8 +86,8 @@ func startRouterWith(t testing.TB, table *routetable.Table, o Options, node forw
 	return r
 }
 
-// forgets waits until the router has no more connections than n.
-func (r *router) forgets(n int) {
+// awaitConnectionsAtMost waits until the router has no more connections than n.
+func (r *router) awaitConnectionsAtMost(n int) {
 	r.t.Helper()
 	r.until("connections are forgotten", func() bool {
 		r.mesh.mu.Lock()
@@ -360,7 +360,7 @@ func (s *stage) settle(first *client) (out []string) {
 		if over {
 			got[c.name] = append(got[c.name], c.name+" is closed")
 			delete(s.clients, c.name)
-			s.r.forgets(len(s.clients))
+			s.r.awaitConnectionsAtMost(len(s.clients))
 		}
 	}
 	look(first)

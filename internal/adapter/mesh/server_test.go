@@ -15,12 +15,12 @@ func TestServer(t *testing.T) {
 	broker, server := startRouter(t, Options{Name: "broker"}), startRouter(t, Options{Name: "server", Server: true})
 	server.join(broker, "server")
 	above := broker.component("above", "news")
-	server.knowsRoute("topic:news", "peer:server")
+	server.awaitRoute("topic:news", "peer:server")
 	below, other := server.component("below", "news"), server.component("other", "news")
 
 	s := server.session()
 	rcv := receiver(t, s, "topic:news")
-	broker.knows("topic:news", 2) // it is told of the receiver
+	broker.awaitRoutes("topic:news", 2) // it is told of the receiver
 	for i, c := range []*client{above, below} {
 		c.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x81, byte(i)}})
 		m := next(t, rcv)
@@ -31,7 +31,7 @@ func TestServer(t *testing.T) {
 	}
 	told := sent(t, sender(t, s, "topic:news"), &amqp.Message{Data: [][]byte{{0x81, 9}}, Properties: &amqp.MessageProperties{ContentType: pointer(contentCBOR)}})
 	for _, c := range []*client{above, below, other} {
-		f := c.publish()
+		f := c.awaitPublish()
 		if f.Data[1] != 9 { // and nothing came before
 			t.Errorf("%s gets %x", c.name, f.Data)
 		}
@@ -44,13 +44,13 @@ func TestServer(t *testing.T) {
 		t.Error(err)
 	}
 	rcv.Close(within(t))
-	broker.knows("topic:news", 1)
+	broker.awaitRoutes("topic:news", 1)
 
 	// Methods: those of other wires here, by all; those of peers, by other wires.
 	server.table.Add("rpc:sum", "route:sums")
 	server.table.Add("add", "rpc:add")
 	below.admin("add", "expose")
-	broker.knows("rpc:sum", 1)
+	broker.awaitRoutes("rpc:sum", 1)
 	requests := receiver(t, s, "sums")
 	for _, c := range []*client{above, below} {
 		c.send(&wire.Frame{Type: wire.Request, ID: number(77), Name: []byte("sum"), Data: []byte{0x80}})
@@ -79,8 +79,8 @@ func TestServer(t *testing.T) {
 	}
 }
 
-// knowsRoute waits until there is a route.
-func (r *router) knowsRoute(pattern, address string) {
+// awaitRoute waits until there is a route.
+func (r *router) awaitRoute(pattern, address string) {
 	r.t.Helper()
 	r.until("the row "+pattern+" → "+address+" is there", func() bool {
 		for x := range r.table.Snapshot().Routes() {

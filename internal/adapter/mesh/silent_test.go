@@ -136,7 +136,7 @@ func TestADeadSubscriberIsClosedAndLaterGetsWhatItMissed(t *testing.T) {
 			}
 			subscriber, _ = r.plugIn("subscriber")
 			subscriber.react()
-			if f := subscriber.publish(); f.Data[1] != 7 {
+			if f := subscriber.awaitPublish(); f.Data[1] != 7 {
 				t.Errorf("got %x", f.Data)
 			}
 		})

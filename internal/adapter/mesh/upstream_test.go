@@ -86,8 +86,8 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
 		up.answer(f, wire.StatusOK, nil)
-		r.knows("rpc:theirs", 1)
-		r.knows("topic:news", 1)
+		r.awaitRoutes("rpc:theirs", 1)
+		r.awaitRoutes("topic:news", 1)
 
 		// A publish goes up where it is subscribed to, plain, and comes down.
 		local.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x80}})
@@ -95,7 +95,7 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 			t.Errorf("got %+v", f)
 		}
 		up.send(&wire.Frame{Type: wire.Publish, Name: []byte("mine"), Data: []byte{0x81, 1}})
-		if f := local.publish(); string(f.Name) != "mine" {
+		if f := local.awaitPublish(); string(f.Name) != "mine" {
 			t.Errorf("got %+v", f)
 		}
 
@@ -168,7 +168,7 @@ func TestCommandsOvertakeSetup(t *testing.T) {
 	for up.next().Type != wire.Admin { // reactive: the routes are written
 	}
 	for pattern, n := range map[string]int{"topic:t1": 0, "topic:t2": 1, "topic:t3": 1, "rpc:m1": 0, "rpc:m2": 1, "rpc:m3": 1} {
-		r.knows(pattern, n)
+		r.awaitRoutes(pattern, n)
 	}
 }
 
@@ -229,9 +229,9 @@ func TestFailover(t *testing.T) {
 	first.stopOnce()
 	second.until("we are at the failover", there(second))
 	pub := second.component("pub")
-	second.knows("topic:news", 1)
+	second.awaitRoutes("topic:news", 1)
 	pub.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x80}})
-	guest.publish()
+	guest.awaitPublish()
 
 	again := startRouter(t, Options{Name: "first"})
 	if _, err := again.mesh.Listen(ListenOptions{Address: address, WebSocket: true}); err != nil {
@@ -294,16 +294,16 @@ func TestLinkWithAProof(t *testing.T) {
 				t.Fatal(err)
 			}
 			for round := range byte(3) {
-				whole([]*router{hub, us}, [][2]int{{1, 0}})
+				awaitConnected([]*router{hub, us}, [][2]int{{1, 0}})
 				alice := us.component(fmt.Sprintf("alice%d", round), "news")
 				bob := hub.dial(fmt.Sprintf("bob%d", round), "ws") // from this machine, and so without a proof
-				hub.knows("topic:news", 1)
+				hub.awaitRoutes("topic:news", 1)
 				bob.send(&wire.Frame{Type: wire.Publish, Name: []byte("news"), Data: []byte{0x81, round}})
-				if f := alice.publish(); f.Data[1] != round {
+				if f := alice.awaitPublish(); f.Data[1] != round {
 					t.Errorf("got %x", f.Data)
 				}
 				told := sent(t, sender(t, hub.session(), "topic:news"), amqp.NewMessage([]byte{round}))
-				f := alice.publish()
+				f := alice.awaitPublish()
 				alice.send(&wire.Frame{Type: wire.Ack, ID: f.ID})
 				if err := <-told; err != nil || f.QoS() != wire.FlagQoS1 {
 					t.Errorf("got %+v, %v", f, err)

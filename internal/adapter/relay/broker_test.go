@@ -76,14 +76,14 @@ func TestRolesFollowTheTable(t *testing.T) {
 	h.do(admin.Add{Route: mine, Columns: routetable.ColPick | routetable.ColOrder})
 	c.expect(roleIs("echo", "active"))
 	b.expect(roleIs("echo", "standby"))
-	a.quiet()
+	a.wantSilence()
 
 	h.do(admin.Delete{Pattern: "relay:acme/echo", Address: h.address(1), Origin: h.origin(1)})
 	b.expect(roleIs("echo", "none"))
 
 	c.send(`[{"op":"unserve","topic":"echo","ref":"u"}]`) // the row is the operator's
 	c.expect(`[{"op":"unserve:ok","topic":"echo","ref":"u"}]`)
-	c.quiet()
+	c.wantSilence()
 	h.do(admin.Delete{Pattern: "relay:acme/echo", Address: h.address(2)})
 	c.expect(roleIs("echo", "none"))
 	a.expect(roleIs("echo", "active"))
@@ -97,7 +97,7 @@ func TestRolesFollowTheTable(t *testing.T) {
 	a.expect(roleIs("echo", "active"))
 	c.expect(roleIs("echo", "none"))
 	for _, p := range []*testPeer{a, b, c} {
-		p.quiet()
+		p.wantSilence()
 	}
 }
 
@@ -106,7 +106,7 @@ func TestTheRoleComesBeforeTheRequest(t *testing.T) {
 	h := newHarness(t, Options{})
 	s, c := h.dial("server"), h.dial("client")
 	h.do(admin.Add{Route: routetable.NewRoute("relay:acme/jobs/*", h.address(0))})
-	h.settled()
+	h.awaitChanges()
 	c.send(`[{"op":"head","topic":"jobs/1","id":"r","done":true,"ref":"1"}]`)
 	s.expect(roleIs("jobs/1", "active"), `[{"op":"head","topic":"jobs/1","id":"r","from":"$","done":true}]`)
 	c.expect(`[{"op":"head:ok","topic":"jobs/1","id":"r","ref":"1"}]`)
@@ -120,7 +120,7 @@ func TestTheRoleComesBeforeTheRequest(t *testing.T) {
 }
 
 // Rows of operators: null discards, a name leads on, another domain's connection is nobody.
-func TestRowsOfOperators(t *testing.T) {
+func TestRoutesOfOperators(t *testing.T) {
 	h := newHarness(t, Options{})
 	s, c := h.dial("server"), h.dial("client")
 	h.dial("other")
@@ -130,7 +130,7 @@ func TestRowsOfOperators(t *testing.T) {
 	h.do(admin.Add{Route: routetable.NewRoute("relay:acme/a", "relay:acme/b")})
 	h.do(admin.Add{Route: routetable.NewRoute("relay:acme/cross", h.address(2))})
 	h.do(admin.Add{Route: routetable.NewRoute("relay:acme/away", "relay-conn:000000-1")})
-	h.settled()
+	h.awaitChanges()
 	c.send(`[{"op":"head","topic":"null","id":"1","ref":"1"},{"op":"head","topic":"cross","id":"1","ref":"2"},{"op":"head","topic":"away","id":"1","ref":"3"}]`)
 	c.expect(`[{"op":"head:error","topic":"cross","id":"1","ref":"2","code":"unavailable"},{"op":"head:error","topic":"away","id":"1","ref":"3","code":"unavailable"}]`,
 		`[{"op":"head:ok","topic":"null","id":"1","ref":"1"}]`)
@@ -321,7 +321,7 @@ func TestRolesUnderEdits(t *testing.T) {
 	serving.Wait()
 	close(stop)
 	running.Wait()
-	h.settled()
+	h.awaitChanges()
 	active := 0
 	for i, p := range all {
 		p.send(`[{"op":"unserve","topic":"end","ref":"end"}]`)
@@ -413,7 +413,7 @@ func TestNoRequestComesBehindTheReplyToAnUnserve(t *testing.T) {
 	s.expect(servedAs("t", "active"))
 	next.send(serveOf("t"))
 	next.expect(servedAs("t", "standby"))
-	h.settled()
+	h.awaitChanges()
 	server := h.broker.all()[0]
 
 	editing, edited := make(chan struct{}), make(chan struct{})
@@ -448,7 +448,7 @@ func TestNoRequestComesBehindTheReplyToAnUnserve(t *testing.T) {
 	s.expect(`[{"op":"head","topic":"t","id":"1","from":"$"}]`, `[{"op":"unserve:ok","topic":"t","ref":"u"}]`)
 	c.expect(`[{"op":"head:ok","topic":"t","id":"1","ref":"1"}]`)
 	next.expect(roleIs("t", "active"))
-	s.quiet()
+	s.wantSilence()
 }
 
 // A request that was looked up before its server was told otherwise goes to who is active now.
@@ -463,14 +463,14 @@ func TestARequestIsLookedUpAgainWhenRolesChange(t *testing.T) {
 	if from.pass(w, &o, p, server) || from.pending.Load() != 0 {
 		t.Error("the op was queued for a server that has unserved")
 	}
-	s.quiet()
+	s.wantSilence()
 	next := h.dial("server")
 	next.send(serveOf("t"))
 	next.expect(servedAs("t", "active"))
 	from.passActive(w, &o, p)
 	from.finish(w)
 	next.expect(`[{"op":"head","topic":"t","id":"1","from":"$"}]`)
-	s.quiet()
+	s.wantSilence()
 }
 
 // What becomes of a role while a serve is being done is told behind its reply, and before the requests that follow from it.
@@ -485,7 +485,7 @@ func TestARoleThatChangesDuringAServe(t *testing.T) {
 	b.do(w, &o)
 	a.send(`[{"op":"unserve","topic":"t","ref":"u"}]`)
 	a.expect(`[{"op":"unserve:ok","topic":"t","ref":"u"}]`)
-	h.settled()
+	h.awaitChanges()
 	c.send(`[{"op":"head","topic":"t","id":"1"}]`)
 	h.eventually("the request is in the line", func() bool {
 		b.mu.Lock()
@@ -521,7 +521,7 @@ func TestRolesFollowNamesOfTopics(t *testing.T) {
 	default:
 		t.Fatalf("got %s, want %s or %s", first, reply, role)
 	}
-	s.quiet()
+	s.wantSilence()
 }
 
 // An op of steady state costs no allocation.

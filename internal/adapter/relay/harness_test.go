@@ -123,7 +123,7 @@ func (h *harness) dial(token string) *testPeer {
 		h.Fatalf("status %d", res.StatusCode)
 	}
 	if h.broker.keys.Load().find(token) != nil {
-		p.quiet() // it is on the list now
+		p.wantSilence() // it is on the list now
 	}
 	return p
 }
@@ -253,8 +253,8 @@ func fits(t testing.TB, got []byte, want string) bool {
 	return reflect.DeepEqual(g, w)
 }
 
-// quiet holds that nothing comes: an op is answered, and its answer is what comes next.
-func (p *testPeer) quiet() {
+// wantSilence holds that nothing comes: an op is answered, and its answer is what comes next.
+func (p *testPeer) wantSilence() {
 	p.harness.Helper()
 	p.send(`[{"op":"unserve","topic":"quiet","ref":"q"}]`)
 	p.expect(`[{"op":"unserve:ok","topic":"quiet","ref":"q"}]`)
@@ -274,8 +274,8 @@ func (p *testPeer) closed() int {
 	}
 }
 
-// settled waits until all changes of the table are told.
-func (h *harness) settled() {
+// awaitChanges waits until all changes of the table are told.
+func (h *harness) awaitChanges() {
 	h.Helper()
 	h.eventually("roles are told", func() bool {
 		h.broker.roles.mu.Lock()

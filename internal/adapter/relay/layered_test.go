@@ -42,7 +42,7 @@ func TestBusyOpsDoNotArriveUnderTLS(t *testing.T) {
 		taken += bytes.Count(answers, []byte(`"head:ok"`))
 		late += bytes.Count(answers, []byte(`"busy"`))
 	}
-	c.quiet()
+	c.wantSilence()
 
 	c.send(`[{"op":"head","topic":"t","id":"last"}]`)
 	arrived := 0

@@ -11,7 +11,7 @@ func TestServersOfAnAnyGroupAreActiveAndKeepTheirRequests(t *testing.T) {
 	h := newHarness(t, Options{})
 	a, b, spare, c := h.dial("server"), h.dial("server"), h.dial("server"), h.dial("client")
 	for _, p := range []*testPeer{a, b, spare, c} {
-		p.quiet()
+		p.wantSilence()
 	}
 	for i, p := range []*testPeer{a, b, spare} {
 		r := routetable.NewRoute("relay:acme/t", h.address(i))
@@ -26,6 +26,6 @@ func TestServersOfAnAnyGroupAreActiveAndKeepTheirRequests(t *testing.T) {
 	b.expect(`[{"op":"body","topic":"t","id":"2","from":"$","done":true}]`, `[{"op":"cancel","topic":"t","id":"2","from":"$"}]`)
 	a.expect(`[{"op":"head","topic":"t","id":"3","from":"$"}]`)
 	for _, p := range []*testPeer{a, b, spare} {
-		p.quiet()
+		p.wantSilence()
 	}
 }

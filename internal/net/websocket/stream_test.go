@@ -87,7 +87,7 @@ func TestFramesAreAStream(t *testing.T) {
 			t.Errorf("got %+v %q, %v, want %v %q", f.Header, f.Payload, err, want.op, want.text)
 		}
 	}
-	nothingMore(t, c, peer)
+	wantNothingMore(t, c, peer)
 }
 
 func TestOnlyAClientSplitsWhatIsWritten(t *testing.T) {
@@ -159,12 +159,12 @@ func TestBadFramesEndTheConnectionWithAReason(t *testing.T) {
 		if code, _ := ws.ParseCloseFrameData(f.Payload); code != c.want {
 			t.Errorf("%s: closed with %d, want %d", c.name, code, c.want)
 		}
-		nothingMore(t, conn, peer)
+		wantNothingMore(t, conn, peer)
 	}
 }
 
-// nothingMore has a stream that sent a close write, and holds it to what may follow that: nothing (RFC 6455, 5.5.1).
-func nothingMore(t *testing.T, conn *Stream, peer net.Conn) {
+// wantNothingMore has a stream that sent a close write, and holds it to what may follow that: nothing (RFC 6455, 5.5.1).
+func wantNothingMore(t *testing.T, conn *Stream, peer net.Conn) {
 	t.Helper()
 	if n, err := conn.Write([]byte("late")); n != 0 || !errors.Is(err, net.ErrClosed) {
 		t.Errorf("a write after a close gives %d, %v", n, err)

@@ -22,18 +22,18 @@ func TestEveryEndpointChecksRoleOriginAndContentType(t *testing.T) {
 			r.want(401, target, "", proxied).header("WWW-Authenticate", Challenge(false))
 		}
 		if e.role > admin.RoleViewer {
-			r.want(403, target, "", as((e.role - 1).String())).has("needs role " + e.role.String())
+			r.want(403, target, "", as((e.role - 1).String())).wantContains("needs role " + e.role.String())
 		}
 		if e.method == "GET" {
 			continue
 		}
-		r.want(403, target, "", "Origin: https://other.example").has("http.origins allows no writes", "https://other.example")
+		r.want(403, target, "", "Origin: https://other.example").wantContains("http.origins allows no writes", "https://other.example")
 		r.want(403, target, "", "Sec-Fetch-Site: cross-site")
 		for _, kind := range []string{"", "text/plain", "application/x-www-form-urlencoded", "multipart/form-data", "text/plain; application/json"} {
 			r.want(415, target, oneRoute, "Content-Type: "+kind)
 		}
 	}
-	r.want(200, "GET openapi.json", "", proxied).has(`"openapi":"3.0.3"`)
+	r.want(200, "GET openapi.json", "", proxied).wantContains(`"openapi":"3.0.3"`)
 }
 
 func TestOnlyTheRoutersOwnPagesAndListedOnesAreServed(t *testing.T) {
@@ -51,14 +51,14 @@ func TestOnlyTheRoutersOwnPagesAndListedOnesAreServed(t *testing.T) {
 
 func TestWrongCredentialsAreRefusedEvenForALocalClient(t *testing.T) {
 	r := newRouter(t)
-	r.want(401, "GET routes", "", as("nobody")).has("wrong user name or password")
+	r.want(401, "GET routes", "", as("nobody")).wantContains("wrong user name or password")
 	r.want(401, "POST session", `{"user": "viewer", "password": "guess"}`, "X-Requested-With: fetch").
 		header("Set-Cookie", "").header("WWW-Authenticate", Challenge(true))
 }
 
 func (r *router) logIn(user string) (cookieHeader string) {
 	r.Helper()
-	cookie := r.want(200, "POST session", `{"user": "`+user+`", "password": "secret"}`, proxied).has(`"role":"` + user).Get("Set-Cookie")
+	cookie := r.want(200, "POST session", `{"user": "`+user+`", "password": "secret"}`, proxied).wantContains(`"role":"` + user).Get("Set-Cookie")
 	if !strings.Contains(cookie, "HttpOnly; SameSite=Strict") {
 		r.Errorf("the cookie is %s", cookie)
 	}
@@ -71,7 +71,7 @@ func TestASessionEndsByLogoutOrANewPassword(t *testing.T) {
 	viewer, operator := r.logIn("viewer"), r.logIn("operator")
 	r.want(403, "POST routes", oneRoute, viewer)
 	r.want(201, "POST routes", oneRoute, operator, proxied)
-	r.want(200, "GET session", "", operator).has(`"canLogOut":true`, `"user":"operator"`)
+	r.want(200, "GET session", "", operator).wantContains(`"canLogOut":true`, `"user":"operator"`)
 	r.want(204, "DELETE session", "", operator)
 	r.want(401, "GET routes", "", operator, proxied)
 

@@ -14,33 +14,33 @@ const threeRoutes = `[{"pattern": "orders", "address": "null", "note": "Old"}, {
 func TestRoutesAreAddedChangedAndDeleted(t *testing.T) {
 	r := newRouter(t)
 	const route = `{"pattern": "<b>", "address": "null", "retry": 2}`
-	r.want(200, "POST routes?dryRun", route).has(`"added":1`, `"dryRun":true`).header("ETag", `"0"`)
+	r.want(200, "POST routes?dryRun", route).wantContains(`"added":1`, `"dryRun":true`).header("ETag", `"0"`)
 	r.want(201, "POST routes", route, as("operator")).header("ETag", `"1"`)
-	r.want(200, "POST routes", route).has("already there")
+	r.want(200, "POST routes", route).wantContains("already there")
 	r.want(409, "POST routes", `{"pattern": "<b>", "address": "null", "retry": 3}`, `If-Match: "1"`)
-	r.want(200, "PATCH routes", `{"pattern": "<b>", "address": "null", "retry": null, "note": "n"}`).has(`"updated":1`)
-	listed := r.want(200, "GET routes", "").has(`"origin":"operator","note":"n","matched":0`).header("ETag", `"2"`)
-	listed.lacks("retry")
-	r.want(200, "DELETE routes?pattern=%3Cb%3E&address=null", "").has(`"removed":1`)
+	r.want(200, "PATCH routes", `{"pattern": "<b>", "address": "null", "retry": null, "note": "n"}`).wantContains(`"updated":1`)
+	listed := r.want(200, "GET routes", "").wantContains(`"origin":"operator","note":"n","matched":0`).header("ETag", `"2"`)
+	listed.wantAbsent("retry")
+	r.want(200, "DELETE routes?pattern=%3Cb%3E&address=null", "").wantContains(`"removed":1`)
 	r.want(201, "POST routes", listed.body)
-	r.want(200, "DELETE routes", strings.Trim(listed.body, "[]\n")).has(`"removed":1`)
-	r.want(200, "POST apply", `{"ops": [{"operation": "replace-all", "pattern": "a", "addresses": ["route:b", "route:c"]}]}`).has(`"added":2`)
-	r.want(200, "DELETE routes?pattern=a", "").has(`"removed":2`)
-	r.want(200, "GET history?before=2", "").has(`"user":"operator"`, `"from":"127.0.0.1:`, `"at":"20`)
+	r.want(200, "DELETE routes", strings.Trim(listed.body, "[]\n")).wantContains(`"removed":1`)
+	r.want(200, "POST apply", `{"ops": [{"operation": "replace-all", "pattern": "a", "addresses": ["route:b", "route:c"]}]}`).wantContains(`"added":2`)
+	r.want(200, "DELETE routes?pattern=a", "").wantContains(`"removed":2`)
+	r.want(200, "GET history?before=2", "").wantContains(`"user":"operator"`, `"from":"127.0.0.1:`, `"at":"20`)
 }
 
 func TestRoutesAreSearchedAndPaged(t *testing.T) {
 	r := newRouter(t)
 	r.want(201, "POST routes", threeRoutes).header("ETag", `"1"`)
-	r.want(200, "GET routes?search=ORDERS&limit=1", "").has(`"note":"Old"`).
+	r.want(200, "GET routes?search=ORDERS&limit=1", "").wantContains(`"note":"Old"`).
 		header("X-Total-Count", "2").header("Link", `</api/v1/routes?limit=1&offset=1&search=ORDERS>; rel="next"`)
-	r.want(200, "GET routes?search=ORDERS&offset=1", "").has(`"orders/*"`).header("Link", "").lacks("Old")
+	r.want(200, "GET routes?search=ORDERS&offset=1", "").wantContains(`"orders/*"`).header("Link", "").wantAbsent("Old")
 	r.want(200, "GET routes?pattern=orders", "").header("X-Total-Count", "1")
-	r.want(200, "GET routes?origin=file", "").has("[]")
-	r.want(200, "GET routes?search=hunter2", "").has(`"hash-key":"k"`, `"timeout":"5s"`)
+	r.want(200, "GET routes?origin=file", "").wantContains("[]")
+	r.want(200, "GET routes?search=hunter2", "").wantContains(`"hash-key":"k"`, `"timeout":"5s"`)
 	r.want(200, "GET routes?search=hunter2", "", as("viewer")).header("X-Total-Count", "0")
 	for _, path := range []string{"routes", "table", "table?format=json", "explain?address=audit", "diff?from=0", "history"} {
-		r.want(200, "GET "+path, "", as("viewer")).lacks("hunter2")
+		r.want(200, "GET "+path, "", as("viewer")).wantAbsent("hunter2")
 	}
 }
 
@@ -56,8 +56,8 @@ func TestIfMatchIsCompareAndSet(t *testing.T) {
 		}
 	}
 	r.want(200, "DELETE routes?pattern=orders", "", `If-Match: "7", W/"1"`).header("ETag", `"2"`)
-	r.want(200, "POST rollback", `{"revision": 1}`, "If-Match: *").has(`"added":1`).header("ETag", `"3"`)
-	r.want(200, "GET diff?from=2&to=3", "").has(`"after":{"pattern":"orders","address":"null"`, `"total":1`).header("ETag", `"3"`)
+	r.want(200, "POST rollback", `{"revision": 1}`, "If-Match: *").wantContains(`"added":1`).header("ETag", `"3"`)
+	r.want(200, "GET diff?from=2&to=3", "").wantContains(`"after":{"pattern":"orders","address":"null"`, `"total":1`).header("ETag", `"3"`)
 }
 
 func TestAnExportedTableLoadsInEveryForm(t *testing.T) {
@@ -67,13 +67,13 @@ func TestAnExportedTableLoadsInEveryForm(t *testing.T) {
 	for _, format := range []string{"arrow", "yaml", "json"} {
 		table := r.want(200, "GET table?format="+format, "")
 		kind := "Content-Type: " + table.Get("Content-Type")
-		r.want(200, "PUT table", `{"routes": []}`).has(`"removed":3`)
-		r.want(200, "PUT table?dry-run=true", table.body, kind).has(`"added":3`)
-		r.want(200, "PUT table?source=t."+format, table.body, kind).has(`"added":3`)
-		r.want(200, "GET routes", "").has(before)
+		r.want(200, "PUT table", `{"routes": []}`).wantContains(`"removed":3`)
+		r.want(200, "PUT table?dry-run=true", table.body, kind).wantContains(`"added":3`)
+		r.want(200, "PUT table?source=t."+format, table.body, kind).wantContains(`"added":3`)
+		r.want(200, "GET routes", "").wantContains(before)
 	}
-	r.want(200, "PUT table?mode=merge", "more --> null", "Content-Type: "+arrowType).has(`"added":1`, `"removed":0`)
-	r.want(200, "GET history", "").has("load t.yaml")
+	r.want(200, "PUT table?mode=merge", "more --> null", "Content-Type: "+arrowType).wantContains(`"added":1`, `"removed":0`)
+	r.want(200, "GET history", "").wantContains("load t.yaml")
 }
 
 func TestBadRequestsSayWhatIsWrongAndChangeNothing(t *testing.T) {
@@ -109,22 +109,22 @@ func TestBadRequestsSayWhatIsWrongAndChangeNothing(t *testing.T) {
 		{405, "PUT routes", "{}", "GET, POST"},
 		{413, "POST session", `{"user": "` + strings.Repeat("x", maxLoginBytes) + `"}`, "more than"},
 	} {
-		r.want(c.status, c.target, c.body).has(c.says)
+		r.want(c.status, c.target, c.body).wantContains(c.says)
 	}
-	r.want(200, "GET status", "").header("ETag", `"1"`).has(`"rows":3`)
+	r.want(200, "GET status", "").header("ETag", `"1"`).wantContains(`"rows":3`)
 }
 
 func TestATestMessageIsRoutedWithTheCallersPermissions(t *testing.T) {
 	r := newRouter(t)
 	r.want(201, "POST routes", `[{"pattern": "orders", "address": "null", "selector": "amount > 5"}, {"pattern": "audit", "address": "null"}]`)
-	r.want(200, "POST messages", `{"address": "orders", "body": "hi", "properties": {"amount": 7}}`, as("operator")).has(`"outcome":"accepted"`)
-	r.want(200, "POST messages", `{"address": "audit"}`, as("operator")).has("amqp:unauthorized-access")
-	r.want(200, "POST messages", `{"address": "nowhere"}`).has(`"outcome":"rejected"`, "amqp:not-found")
-	r.want(200, "POST messages", `{"address": "$management"}`).has(`"outcome":"rejected"`)
-	r.want(200, "GET routes?pattern=orders", "").has(`"matched":1`, `"lastUsed":"20`)
-	r.want(200, "GET explain?address=orders&properties="+url.QueryEscape(`{"amount": 7}`), "").has(`"used":true`)
-	r.want(200, "GET unrouted?search=WHERE", "").has(`"address":"nowhere"`).header("X-Total-Count", "1")
-	r.want(200, "GET problems", "").has(`"name":"nowhere"`, "not wired")
+	r.want(200, "POST messages", `{"address": "orders", "body": "hi", "properties": {"amount": 7}}`, as("operator")).wantContains(`"outcome":"accepted"`)
+	r.want(200, "POST messages", `{"address": "audit"}`, as("operator")).wantContains("amqp:unauthorized-access")
+	r.want(200, "POST messages", `{"address": "nowhere"}`).wantContains(`"outcome":"rejected"`, "amqp:not-found")
+	r.want(200, "POST messages", `{"address": "$management"}`).wantContains(`"outcome":"rejected"`)
+	r.want(200, "GET routes?pattern=orders", "").wantContains(`"matched":1`, `"lastUsed":"20`)
+	r.want(200, "GET explain?address=orders&properties="+url.QueryEscape(`{"amount": 7}`), "").wantContains(`"used":true`)
+	r.want(200, "GET unrouted?search=WHERE", "").wantContains(`"address":"nowhere"`).header("X-Total-Count", "1")
+	r.want(200, "GET problems", "").wantContains(`"name":"nowhere"`, "not wired")
 }
 
 func TestHopsAndSourcesAreOperated(t *testing.T) {
@@ -133,27 +133,27 @@ func TestHopsAndSourcesAreOperated(t *testing.T) {
 	r.check(err)
 	defer silent.Close()
 	broker := "amqp://" + silent.Addr().String()
-	r.want(200, "POST hops/drain", `{"hop": "`+broker+`"}`).has(`"changed":true`)
-	r.want(200, "GET hops", "").has(`"state":"drained"`)
-	r.want(200, "GET problems", "").has(`"type":"hop"`)
-	r.want(200, "POST hops/undrain?hop="+broker, "").has(`"changed":true`)
+	r.want(200, "POST hops/drain", `{"hop": "`+broker+`"}`).wantContains(`"changed":true`)
+	r.want(200, "GET hops", "").wantContains(`"state":"drained"`)
+	r.want(200, "GET problems", "").wantContains(`"type":"hop"`)
+	r.want(200, "POST hops/undrain?hop="+broker, "").wantContains(`"changed":true`)
 	r.want(200, "POST sources", `{"name": "s", "url": "`+broker+`/q", "to": "orders"}`)
-	r.want(200, "GET sources", "").has(`"name":"s"`)
-	r.want(200, "POST sources/s/resume", "").has(`"resumed":false`)
+	r.want(200, "GET sources", "").wantContains(`"name":"s"`)
+	r.want(200, "POST sources/s/resume", "").wantContains(`"resumed":false`)
 	r.want(200, "DELETE sources/s", "")
-	r.want(404, "POST peers/p/forget", "").has("no messages wait")
+	r.want(404, "POST peers/p/forget", "").wantContains("no messages wait")
 	for _, path := range []string{"sources", "links", "peers", "cluster"} {
-		r.want(200, "GET "+path, "").has("[]")
+		r.want(200, "GET "+path, "").wantContains("[]")
 	}
 }
 
 func TestChangesAreStreamedUntilShutdown(t *testing.T) {
 	r := newRouter(t)
 	stream := bufio.NewScanner(r.send("GET changes?snapshot", "", as("viewer")).Body)
-	r.nextEvent(stream, "start").has(`"revision":0`)
-	r.nextEvent(stream, "snapshot").has(`"last":true`)
+	r.nextEvent(stream, "start").wantContains(`"revision":0`)
+	r.nextEvent(stream, "snapshot").wantContains(`"last":true`)
 	r.want(201, "POST routes", threeRoutes, as("operator"))
-	r.nextEvent(stream, "change").has(`"hash-key":"k"`, `"user":"operator"`, `"at":"20`).lacks("hunter2")
+	r.nextEvent(stream, "change").wantContains(`"hash-key":"k"`, `"user":"operator"`, `"at":"20`).wantAbsent("hunter2")
 	r.api.EndStreams()
 	for stream.Scan() {
 	}
@@ -167,7 +167,7 @@ func TestATraceIsStreamed(t *testing.T) {
 	r.nextEvent(stream, "start")
 	r.want(200, "POST messages", `{"address": "orders"}`)
 	r.want(200, "POST messages", `{"address": "orders/eu", "body": "private"}`)
-	r.nextEvent(stream, "trace").has(`"address":"orders/eu"`, `"outcome":"accepted"`).lacks("private")
+	r.nextEvent(stream, "trace").wantContains(`"address":"orders/eu"`, `"outcome":"accepted"`).wantAbsent("private")
 }
 
 func TestADryRunNamesTheAddressesThatWouldGoElsewhere(t *testing.T) {
@@ -175,8 +175,8 @@ func TestADryRunNamesTheAddressesThatWouldGoElsewhere(t *testing.T) {
 	r.want(201, "POST routes", threeRoutes)
 	r.want(200, "POST messages", `{"address": "orders/eu"}`)
 	r.want(200, "POST rollback?dryRun", `{"revision": 0}`).
-		has(`"removed":3`, `"before":{"pattern":"orders"`, `"address":"orders/eu","after":[],"before":["null"]`, `"reroutedTotal":1`)
-	r.want(200, "PATCH routes?dryRun", `{"pattern": "orders", "address": "null", "note": "New"}`).has(`"note":"Old"`, `"note":"New"`, `"rerouted":[]`)
+		wantContains(`"removed":3`, `"before":{"pattern":"orders"`, `"address":"orders/eu","after":[],"before":["null"]`, `"reroutedTotal":1`)
+	r.want(200, "PATCH routes?dryRun", `{"pattern": "orders", "address": "null", "note": "New"}`).wantContains(`"note":"Old"`, `"note":"New"`, `"rerouted":[]`)
 	r.want(200, "GET routes", "").header("ETag", `"1"`).header("X-Total-Count", "3")
 }
 
@@ -185,16 +185,16 @@ func TestAMaskedPasswordIsNeverStored(t *testing.T) {
 	r.want(201, "POST routes", threeRoutes)
 	const masked, refusal = `"pattern": "audit", "address": "amqp://***@127.0.0.1:1/q"`, "in place of its login"
 	for _, op := range []string{`"add"`, `"replace"`, `"insert", "before": "orders"`, `"replace-all", "addresses": ["null", "***@127.0.0.1:1"]`} {
-		r.want(400, "POST apply", `{"ops": [{"operation": `+op+`, `+masked+`}]}`).has(refusal)
+		r.want(400, "POST apply", `{"ops": [{"operation": `+op+`, `+masked+`}]}`).wantContains(refusal)
 	}
-	r.want(400, "POST routes", r.want(200, "GET routes", "", as("viewer")).body).has("op 3", refusal)
+	r.want(400, "POST routes", r.want(200, "GET routes", "", as("viewer")).body).wantContains("op 3", refusal)
 	for _, format := range []string{"arrow", "yaml", "json"} {
 		export := r.want(200, "GET table?format="+format, "", as("viewer"))
 		for _, query := range []string{"", "?mode=merge", "?dryRun"} {
-			r.want(400, "PUT table"+query, export.body, "Content-Type: "+export.Get("Content-Type")).has(refusal).lacks("op 1")
+			r.want(400, "PUT table"+query, export.body, "Content-Type: "+export.Get("Content-Type")).wantContains(refusal).wantAbsent("op 1")
 		}
 	}
-	r.want(200, "GET routes", "").header("ETag", `"1"`).has("hunter2")
+	r.want(200, "GET routes", "").header("ETag", `"1"`).wantContains("hunter2")
 }
 
 func TestOnlyForceUndoesAMove(t *testing.T) {
@@ -202,10 +202,10 @@ func TestOnlyForceUndoesAMove(t *testing.T) {
 	const moved = `orders --> amqp://127.0.0.1:1/orders ; mode=link ; note="moved from amqp://127.0.0.1:2"`
 	for target, body := range map[string]string{"PUT table?": "other --> null", "POST rollback?": `{"revision": 0}`} {
 		r.want(200, "PUT table", moved)
-		r.want(409, target, body).has(`"undoesMove":true`, "routectl move orders amqp://127.0.0.1:2")
-		r.want(409, target+"dryRun", body).has(`"undoesMove":true`)
-		r.want(200, target+"force=true", body).has(`"removed":1`)
+		r.want(409, target, body).wantContains(`"undoesMove":true`, "routectl move orders amqp://127.0.0.1:2")
+		r.want(409, target+"dryRun", body).wantContains(`"undoesMove":true`)
+		r.want(200, target+"force=true", body).wantContains(`"removed":1`)
 	}
 	r.want(200, "PUT table", moved)
-	r.want(200, "POST rollback", `{"revision": 0, "force": true}`).has(`"removed":1`)
+	r.want(200, "POST rollback", `{"revision": 0, "force": true}`).wantContains(`"removed":1`)
 }

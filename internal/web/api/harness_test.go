@@ -121,7 +121,7 @@ func (r *router) want(status int, target, body string, headers ...string) respon
 	return response{r.T, got.Header, string(text)}
 }
 
-func (x response) has(parts ...string) response {
+func (x response) wantContains(parts ...string) response {
 	x.Helper()
 	for _, part := range parts {
 		if !strings.Contains(x.body, part) {
@@ -131,7 +131,7 @@ func (x response) has(parts ...string) response {
 	return x
 }
 
-func (x response) lacks(part string) {
+func (x response) wantAbsent(part string) {
 	x.Helper()
 	if strings.Contains(x.body, part) {
 		x.Errorf("%s is in %.1000s", part, x.body)

@@ -15,9 +15,9 @@ func TestAViewerGetsTheSurveyWithoutReplyAddresses(t *testing.T) {
 		link := survey.Link{Way: survey.Way{Address: address, Name: address}, Hop: "amqp://old", Client: "$reply/east/" + secret}
 		admin.SurveyOf(r.api.core).Join(link, time.Now())
 	}
-	r.want(200, "GET survey", "", as("viewer")).has(`"address":"orders"`, `"kind":"temporary"`, `"backlog":null`).lacks(secret)
-	r.want(200, "GET survey?pattern=ord*", "").has("orders").lacks("temporary")
-	r.want(200, "GET survey?pattern=$reply/east/0*", "").has(`"addresses":[]`)
+	r.want(200, "GET survey", "", as("viewer")).wantContains(`"address":"orders"`, `"kind":"temporary"`, `"backlog":null`).wantAbsent(secret)
+	r.want(200, "GET survey?pattern=ord*", "").wantContains("orders").wantAbsent("temporary")
+	r.want(200, "GET survey?pattern=$reply/east/0*", "").wantContains(`"addresses":[]`)
 }
 
 func TestTheBrokersAreAskedForBacklogsOnlyOnRequest(t *testing.T) {
@@ -26,8 +26,8 @@ func TestTheBrokersAreAskedForBacklogsOnlyOnRequest(t *testing.T) {
 	admin.SetBrokers(r.api.core, counter{fill: func(addresses []*survey.Address) {
 		addresses[0].SetBacklogs([]survey.HopBacklog{{Hop: "amqp://old", Backlog: new(uint64(12))}})
 	}})
-	r.want(200, "GET survey?backlog", "", as("viewer")).has(`"backlog":12,"backlogs":[{"hop":"amqp://old","backlog":12,`)
-	r.want(200, "GET survey?backlog=false", "").has(`"backlog":null`)
+	r.want(200, "GET survey?backlog", "", as("viewer")).wantContains(`"backlog":12,"backlogs":[{"hop":"amqp://old","backlog":12,`)
+	r.want(200, "GET survey?backlog=false", "").wantContains(`"backlog":null`)
 	r.want(400, "GET survey?backlog=soon", "")
 }
 
@@ -44,16 +44,16 @@ func TestAddressesHaveTheirMovesAndOnlyTheseAreCounted(t *testing.T) {
 	r.want(201, "POST routes", `[
 		{"pattern": "orders", "address": "amqp://ann:secret@new:5672", "mode": "link-senders", "note": "move {\"from\":\"amqp://old:5672\",\"kind\":\"queue\"}"},
 		{"pattern": "done", "address": "amqp://ann:secret@new:5672", "mode": "link", "note": "moved from amqp://old:5672"}]`)
-	r.want(200, "GET addresses", "").has(`"steps":{"empty":1}`) // An earlier move has finished the other.
+	r.want(200, "GET addresses", "").wantContains(`"steps":{"empty":1}`) // An earlier move has finished the other.
 	steering := survey.Steering{Command: "move '*' amqp://new:5672"}
 	steering.Add("orders", "amqp://***@new")
 	steering.Add("done", "amqp://***@new")
 	admin.SurveyOf(r.api.core).NoteSteering(steering, time.Now())
 	r.want(200, "GET addresses", "", as("viewer")).
-		has(`{"hop":"amqp://***@new","backlog":12`, `"steps":{"done":1,"empty":1}`, `"step":"empty","backlog":12,"waitsFor":"a receiver for the backlog"`).lacks("secret")
-	r.want(200, "GET addresses?search=other", "").has(`"surveyed":3`, `"backlog":null`).lacks(`"backlog":12`)
-	r.want(200, "GET addresses?address=other", "").has(`"backlog":12`)
-	r.want(200, "GET addresses?search=other&backlog", "").has(`"backlog":12`)
+		wantContains(`{"hop":"amqp://***@new","backlog":12`, `"steps":{"done":1,"empty":1}`, `"step":"empty","backlog":12,"waitsFor":"a receiver for the backlog"`).wantAbsent("secret")
+	r.want(200, "GET addresses?search=other", "").wantContains(`"surveyed":3`, `"backlog":null`).wantAbsent(`"backlog":12`)
+	r.want(200, "GET addresses?address=other", "").wantContains(`"backlog":12`)
+	r.want(200, "GET addresses?search=other&backlog", "").wantContains(`"backlog":12`)
 	r.want(400, "GET addresses?backlog=soon", "")
 }
 
@@ -63,7 +63,7 @@ func TestAddressesHaveTheRetirementsThatAreRunning(t *testing.T) {
 		x := &survey.Retirement{From: from, To: "amqp://new", Step: "carry", WaitsFor: "orders"}
 		admin.SurveyOf(r.api.core).NoteSteering(survey.Steering{Command: "retire " + from, Retirement: x}, time.Now().Add(-age))
 	}
-	r.want(200, "GET addresses", "", as("viewer")).has(`"retirements":[{"from":"amqp://old","to":"amqp://new","step":"carry","waitsFor":"orders"}]`)
+	r.want(200, "GET addresses", "", as("viewer")).wantContains(`"retirements":[{"from":"amqp://old","to":"amqp://new","step":"carry","waitsFor":"orders"}]`)
 }
 
 // counter is brokers that can only count.

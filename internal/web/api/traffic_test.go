@@ -37,8 +37,8 @@ func TestSortedRoutesBeginWithTheActiveOnes(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", query, text, want)
 		}
 	}
-	r.want(200, "GET routes?sort=rate&limit=1", "").has(`"pattern":"be"`, `"outcomes":{"accepted":0`).header("X-Total-Count", fmt.Sprint(r.table.Snapshot().Len()))
-	r.want(400, "GET routes?sort=name", "").has("give rate or failures")
+	r.want(200, "GET routes?sort=rate&limit=1", "").wantContains(`"pattern":"be"`, `"outcomes":{"accepted":0`).header("X-Total-Count", fmt.Sprint(r.table.Snapshot().Len()))
+	r.want(400, "GET routes?sort=name", "").wantContains("give rate or failures")
 }
 
 // receivingTraffic gives every route the same rates.
@@ -52,14 +52,14 @@ func TestRoutesHaveTheirReceiveRateOnlyOnRequest(t *testing.T) {
 	r := newRouter(t)
 	r.want(201, "POST routes", `{"pattern": "a", "address": "null", "receiveRate": 4}`)
 	admin.SetTraffic(r.api.core, receivingTraffic{r.node})
-	r.want(200, "GET routes?pattern=a", "").has(`"rate":9`).lacks("receiveRate")
-	r.want(200, "GET routes?pattern=a&receiveRate", "").has(`"rate":9`, `"receiveRate":4`)
+	r.want(200, "GET routes?pattern=a", "").wantContains(`"rate":9`).wantAbsent("receiveRate")
+	r.want(200, "GET routes?pattern=a&receiveRate", "").wantContains(`"rate":9`, `"receiveRate":4`)
 	r.want(400, "GET routes?receiveRate=soon", "")
 }
 
 func TestSamplesEndWithThePresent(t *testing.T) {
 	r := newRouter(t)
 	r.want(200, "POST messages", `{"address": "nowhere"}`)
-	r.want(200, "GET samples?since=2999-01-01T00:00:00Z", "").has(`[{"time":"20`, `"unrouted":1`)
-	r.want(400, "GET samples?since=yesterday", "").has("give a time")
+	r.want(200, "GET samples?since=2999-01-01T00:00:00Z", "").wantContains(`[{"time":"20`, `"unrouted":1`)
+	r.want(400, "GET samples?since=yesterday", "").wantContains("give a time")
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/base/store/journal"
 )
 
-func refused(t *testing.T, j *journal.Journal, generation uint64, want string) {
+func wantRefused(t *testing.T, j *journal.Journal, generation uint64, want string) {
 	t.Helper()
 	j.Append(generation, []byte("x"))
 	if err := j.Commit(); err == nil || !strings.Contains(err.Error(), want) {
@@ -25,14 +25,14 @@ func TestACommitToADirectoryThatIsGoneIsRefused(t *testing.T) {
 	if err := os.Rename(dir, elsewhere); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, j, 2, "was removed, moved or replaced")
+	wantRefused(t, j, 2, "was removed, moved or replaced")
 	if _, err := j.Rotate(); err == nil {
 		t.Error("a rotation in a directory that is gone")
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, j, 2, "was removed, moved or replaced")
+	wantRefused(t, j, 2, "was removed, moved or replaced")
 	if err := j.WriteValue("v", nil); err == nil || len(names(t, dir)) > 0 {
 		t.Errorf("a value was written to another directory: %v", names(t, dir))
 	}
@@ -51,7 +51,7 @@ func TestACommitToADirectoryThatIsGoneIsRefused(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, j, 3, "was removed, moved or replaced")
+	wantRefused(t, j, 3, "was removed, moved or replaced")
 }
 
 func TestAJournalFileThatIsGoneIsBegunAgain(t *testing.T) {
@@ -61,7 +61,7 @@ func TestAJournalFileThatIsGoneIsBegunAgain(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "table.00000001.journal")); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, j, 2, "was removed or replaced")
+	wantRefused(t, j, 2, "was removed or replaced")
 	if j.Broken() == nil {
 		t.Error("it is not broken")
 	}

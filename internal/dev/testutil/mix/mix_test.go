@@ -9,7 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-func TestEveryRowIsFoundByItsHitAndNoRowByAMiss(t *testing.T) {
+func TestEveryRouteIsFoundByItsHitAndNoRouteByAMiss(t *testing.T) {
 	for _, n := range []int{100, 10_000} {
 		m := mix.Mix{Rows: n}
 		table := routetable.New()
@@ -59,7 +59,7 @@ func TestEveryRowIsFoundByItsHitAndNoRowByAMiss(t *testing.T) {
 	}
 }
 
-func TestARowAfterTheLastIsNew(t *testing.T) {
+func TestARouteAfterTheLastIsNew(t *testing.T) {
 	m := mix.Mix{Rows: 1000}
 	if a, b := m.Row(999).Address, m.Row(1000).Address; a == b {
 		t.Errorf("got %s twice", a)
