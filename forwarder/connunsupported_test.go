@@ -88,14 +88,6 @@ func withMode(mode wire.Symbol) attachOption {
 	return func(o *engine.AttachOptions) { o.Source.DistributionMode = mode }
 }
 
-// refusal waits until the link is detached, and returns the error.
-func (h *manualClient) refusal() (text string) {
-	h.t.Helper()
-	h.until("the detach", func() bool { return h.detached != nil })
-	h.conn.Do(func() { text = h.detached.Error() })
-	return text
-}
-
 func TestAQueueBrowserIsRefused(t *testing.T) {
 	r := start(t, forwarder.Options{})
 	temporary := r.temporary("temporary-queue").Address()

@@ -55,24 +55,6 @@ func (r *router) hopAt(b *broker) forwarder.HopState {
 	return forwarder.HopState{}
 }
 
-func (h *manualClient) wantAccepted(sent ...*dispatch) {
-	h.t.Helper()
-	for i, x := range sent {
-		if got := h.outcome(x); got != "accepted" {
-			h.t.Fatalf("message %d: got %s", i, got)
-		}
-	}
-}
-
-// wantAcceptedAtOnce also fails if simulated time passes before the outcomes come.
-func (h *manualClient) wantAcceptedAtOnce(sent ...*dispatch) {
-	h.t.Helper()
-	began := time.Now()
-	if h.wantAccepted(sent...); time.Since(began) > 0 {
-		h.t.Fatalf("the outcomes took %v", time.Since(began))
-	}
-}
-
 // holdUp has a broker change its flow state, and returns when the router knows of that: it has then
 // passed on an outcome that the broker gave later.
 func (p *standbyPair) holdUp(s *manualClient, how func(*engine.Link)) {

@@ -3,7 +3,6 @@ package forwarder_test
 import (
 	"context"
 	"crypto/ed25519"
-	"fmt"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -116,20 +115,6 @@ func (p *pair) restart(i int, isReplaced bool) {
 	if err := p.cluster[i].node.SetMembers(memberName(i), keyOf(memberName(i)), p.list()); err != nil {
 		p.t.Fatal(err)
 	}
-}
-
-// ending returns why the client's link has ended, or "".
-func (h *manualClient) ending() (text string) {
-	h.conn.Do(func() {
-		if h.detached != nil {
-			text = fmt.Sprint(h.detached)
-		}
-	})
-	return text
-}
-
-func (h *manualClient) isToldOfGap() bool {
-	return strings.Contains(h.ending(), "amqp:connection:forced") && strings.Contains(h.ending(), "fingerpost:gap")
 }
 
 func TestASilentMemberIsAHopThatIsDown(t *testing.T) {

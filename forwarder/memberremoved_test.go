@@ -1,7 +1,6 @@
 package forwarder_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -12,10 +11,6 @@ func (p *pair) give(i int, list []forwarder.Member) {
 	if err := p.cluster[i].node.SetMembers(memberName(i), keyOf(memberName(i)), list); err != nil {
 		p.t.Fatal(err)
 	}
-}
-
-func (h *manualClient) isToldOfRemoval() bool {
-	return strings.Contains(h.ending(), "amqp:connection:forced") && strings.Contains(h.ending(), "the member b is not on its cluster's list")
 }
 
 func TestARemovedRouterAcceptsNothingAndSendsItsClientsAway(t *testing.T) {

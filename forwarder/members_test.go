@@ -94,26 +94,6 @@ func selecting(selector string) attachOption {
 	}
 }
 
-// accepts makes a receiver accept every message from now on.
-func (h *manualClient) accepts() *manualClient {
-	h.conn.Do(func() {
-		h.auto = func(a *arrival) {
-			if a.incoming != nil {
-				a.incoming.Settle(isAccepted)
-			}
-		}
-	})
-	h.credit(1 << 20)
-	return h
-}
-
-func (h *manualClient) mustSend(m *wire.Message, want string) {
-	h.t.Helper()
-	if got := h.outcome(h.put(m, false)); got != want {
-		h.t.Fatalf("got %s, want %s", got, want)
-	}
-}
-
 func withNumber(to string, n int) *wire.Message {
 	m := text(to, fmt.Sprint(n))
 	m.ApplicationProperties = wire.Map{{Key: "n", Value: int64(n)}}

@@ -74,16 +74,6 @@ func TestAPeerThatIsNoNodeGetsAnotherFormatAsItIs(t *testing.T) {
 	}
 }
 
-// putBytes sends a message of any format, when there is credit.
-func (h *manualClient) putBytes(payload []byte, format uint32) (x *dispatch) {
-	h.t.Helper()
-	h.until("credit", func() bool { return h.link.Credit() > 0 })
-	if x = h.tryBytes(payload, format, false); x == nil {
-		h.t.Fatal("not sent")
-	}
-	return x
-}
-
 // quietPeer is a peer that is no node: it takes what it is sent.
 type quietPeer struct {
 	*manualClient

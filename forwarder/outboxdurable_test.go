@@ -76,10 +76,6 @@ func (b *broker) wantBodies(want ...string) {
 	}
 }
 
-func (h *manualClient) answerWith(s *wire.State) {
-	h.conn.Do(func() { h.auto = func(a *arrival) { a.incoming.Settle(s) } })
-}
-
 var isFullQueue = &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondResourceLimitExceeded}}
 
 func TestADurableMessageWaitsForASlowBrokerAlone(t *testing.T) {

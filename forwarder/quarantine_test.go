@@ -1,7 +1,6 @@
 package forwarder_test
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -23,18 +22,6 @@ func failsOnBad(how failure) brokerScript {
 		}
 		return nil
 	}}
-}
-
-// putAll sends messages without waiting for outcomes: "good N", and "bad N" at the given places.
-func (h *manualClient) putAll(n int, bad ...int) (sent []*dispatch) {
-	for i := range n {
-		kind := "good"
-		if slices.Contains(bad, i) {
-			kind = "bad"
-		}
-		sent = append(sent, h.put(text("", fmt.Sprintf("%s %02d", kind, i)), false))
-	}
-	return sent
 }
 
 func TestOneBadMessageHurtsOnlyItself(t *testing.T) {

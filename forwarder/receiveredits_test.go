@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -23,16 +21,6 @@ func (r *router) occupyTable() (finish func()) {
 	})
 	<-began
 	return func() { close(over) }
-}
-
-// attachAnother asks for a further receiver on the client's connection, and does not wait for the answer.
-func (h *manualClient) attachAnother(address string) {
-	h.conn.Do(func() {
-		h.up = false
-		h.link.Session().Attach(engine.AttachOptions{
-			Name: address, Role: engine.RoleReceiver, Source: &wire.Source{Address: address, HasAddress: true}, Target: &wire.Target{},
-		})
-	})
 }
 
 func TestAnAttachThatWaitsForTheTableStopsNoCopyAndNoOutcome(t *testing.T) {

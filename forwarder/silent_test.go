@@ -1,7 +1,6 @@
 package forwarder_test
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -46,17 +45,6 @@ func startWithBrokers(t *testing.T, script brokerScript, o forwarder.Options, ro
 var firstOfTwo = []string{"q --> $A/q ; pick=first", "q --> $B/q ; pick=first"}
 
 var firstOfTwoNames = []string{"q --> route:a ; pick=first", "q --> route:b ; pick=first", "a --> $A/q", "b --> $B/q"}
-
-// putFor sends a message each second, and returns those that had credit.
-func (h *manualClient) putFor(d time.Duration, settled bool) (sent []*dispatch) {
-	for i := range int(d / time.Second) {
-		if x := h.try(text("q", fmt.Sprint(i)), settled); x != nil {
-			sent = append(sent, x)
-		}
-		pass(time.Second)
-	}
-	return sent
-}
 
 func (r *router) setHop(url string, h forwarder.Hop, failover ...string) {
 	for _, address := range failover {

@@ -19,20 +19,6 @@ func (b *queueBroker) wantUnsettled(after time.Duration, least, most int) {
 	}
 }
 
-// work has a receiver take some messages one at a time, and returns the most that the broker had
-// unsettled meanwhile.
-func (h *manualClient) work(b *queueBroker, messages int, each time.Duration) (most int) {
-	for first := h.arrived(); h.arrived() < first+messages; {
-		next := h.arrived()
-		h.credit(1)
-		a := h.message(next)
-		pass(each)
-		most = max(most, b.state().unsettled)
-		h.accept(a)
-	}
-	return most
-}
-
 func keyed(to string, k int32, n int) (all []*wire.Message) {
 	for _, m := range numberedTexts(to, n) {
 		all = append(all, withKey(m, k))

@@ -43,36 +43,6 @@ func large(to string, size int) *wire.Message {
 	return m
 }
 
-// tryBegin sends the first of a message of one byte over and over, where there is credit.
-func (h *manualClient) tryBegin(kind byte, settled bool) *tale {
-	m := &wire.Message{Data: [][]byte{bytes.Repeat([]byte{kind}, int(kind)<<18)}}
-	payload, _ := m.Append(nil)
-	x := &tale{client: h, dispatch: &dispatch{}, payload: payload, told: 3 << 16, settled: settled}
-	x.dispatch.out.Context = x.dispatch
-	began := false
-	h.conn.Do(func() {
-		began = !h.link.Gone() && h.link.SendStream(&x.dispatch.out, settled, 0, nil, x) != engine.Refused
-	})
-	if !began {
-		return nil
-	}
-	h.sent = append(h.sent, x.dispatch)
-	return x
-}
-
-// begin sends the first n bytes of a message, when there is credit.
-func (h *manualClient) begin(m *wire.Message, settled bool, n int) *tale {
-	h.t.Helper()
-	payload, err := m.Append(nil)
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	x := &tale{client: h, dispatch: &dispatch{}, payload: payload, told: min(n, len(payload))}
-	x.dispatch.out.Context = x.dispatch
-	h.until("credit", func() bool { return h.link.SendStream(&x.dispatch.out, settled, 0, nil, x) != engine.Refused })
-	return x
-}
-
 // tell sends up to n bytes more.
 func (x *tale) tell(n int) {
 	x.client.conn.Do(func() {
@@ -84,12 +54,6 @@ func (x *tale) tell(n int) {
 func (x *tale) rest() { x.tell(len(x.payload)) }
 
 func (x *tale) abort() { x.client.conn.Do(func() { x.dispatch.out.Abort() }) }
-
-// awaitBytes waits until a receiver has n bytes of a message that is still coming.
-func (h *manualClient) awaitBytes(n int) {
-	h.t.Helper()
-	h.until(fmt.Sprintf("%d bytes", n), func() bool { return len(h.parts) >= n })
-}
 
 func sum(m *wire.Message) [32]byte { return sha256.Sum256(m.Data[0]) }
 

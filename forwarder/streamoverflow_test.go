@@ -8,36 +8,12 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
-	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 )
 
 // patient are options by which no test's pause ends a message.
 var patient = forwarder.Options{DeliveryTimeout: time.Minute, StalledAfter: time.Minute}
-
-// sibling attaches another sender, to "free", in the session of the client's.
-func (h *manualClient) sibling() (l *engine.Link) {
-	h.conn.Do(func() {
-		l, _ = h.link.Session().Attach(engine.AttachOptions{Name: "free", Role: engine.RoleSender, SenderMode: engine.SenderMixed,
-			Source: &wire.Source{}, Target: &wire.Target{Address: "free", HasAddress: true}})
-	})
-	return l
-}
-
-// wantMessagesPass has a hundred messages accepted by a link, one after another.
-func (h *manualClient) wantMessagesPass(l *engine.Link) {
-	h.t.Helper()
-	payload, _ := body("", 10).Append(nil)
-	for range 100 {
-		y := &dispatch{}
-		y.out.Context = y
-		h.until("credit", func() bool { return l.Send(&y.out, false, 0, nil, payload) != engine.Refused })
-		if got := h.outcome(y); got != "accepted" {
-			h.t.Fatal(got)
-		}
-	}
-}
 
 // awaitSent waits until n bytes of the message have left its sender.
 func (r *router) awaitSent(x *tale, n int) {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -359,3 +361,187 @@ var (
 	isRejected = &wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: "x:no", Description: "not me"}}
 	isModified = &wire.State{Kind: wire.Modified, DeliveryFailed: true}
 )
+
+// refusal waits until the link is detached, and returns the error.
+func (h *manualClient) refusal() (text string) {
+	h.t.Helper()
+	h.until("the detach", func() bool { return h.detached != nil })
+	h.conn.Do(func() { text = h.detached.Error() })
+	return text
+}
+
+func (h *manualClient) wantAccepted(sent ...*dispatch) {
+	h.t.Helper()
+	for i, x := range sent {
+		if got := h.outcome(x); got != "accepted" {
+			h.t.Fatalf("message %d: got %s", i, got)
+		}
+	}
+}
+
+// wantAcceptedAtOnce also fails if simulated time passes before the outcomes come.
+func (h *manualClient) wantAcceptedAtOnce(sent ...*dispatch) {
+	h.t.Helper()
+	began := time.Now()
+	if h.wantAccepted(sent...); time.Since(began) > 0 {
+		h.t.Fatalf("the outcomes took %v", time.Since(began))
+	}
+}
+
+// ending returns why the client's link has ended, or "".
+func (h *manualClient) ending() (text string) {
+	h.conn.Do(func() {
+		if h.detached != nil {
+			text = fmt.Sprint(h.detached)
+		}
+	})
+	return text
+}
+
+func (h *manualClient) isToldOfGap() bool {
+	return strings.Contains(h.ending(), "amqp:connection:forced") && strings.Contains(h.ending(), "fingerpost:gap")
+}
+
+func (h *manualClient) isToldOfRemoval() bool {
+	return strings.Contains(h.ending(), "amqp:connection:forced") && strings.Contains(h.ending(), "the member b is not on its cluster's list")
+}
+
+// accepts makes a receiver accept every message from now on.
+func (h *manualClient) accepts() *manualClient {
+	h.conn.Do(func() {
+		h.auto = func(a *arrival) {
+			if a.incoming != nil {
+				a.incoming.Settle(isAccepted)
+			}
+		}
+	})
+	h.credit(1 << 20)
+	return h
+}
+
+func (h *manualClient) mustSend(m *wire.Message, want string) {
+	h.t.Helper()
+	if got := h.outcome(h.put(m, false)); got != want {
+		h.t.Fatalf("got %s, want %s", got, want)
+	}
+}
+
+// putBytes sends a message of any format, when there is credit.
+func (h *manualClient) putBytes(payload []byte, format uint32) (x *dispatch) {
+	h.t.Helper()
+	h.until("credit", func() bool { return h.link.Credit() > 0 })
+	if x = h.tryBytes(payload, format, false); x == nil {
+		h.t.Fatal("not sent")
+	}
+	return x
+}
+
+func (h *manualClient) answerWith(s *wire.State) {
+	h.conn.Do(func() { h.auto = func(a *arrival) { a.incoming.Settle(s) } })
+}
+
+// putAll sends messages without waiting for outcomes: "good N", and "bad N" at the given places.
+func (h *manualClient) putAll(n int, bad ...int) (sent []*dispatch) {
+	for i := range n {
+		kind := "good"
+		if slices.Contains(bad, i) {
+			kind = "bad"
+		}
+		sent = append(sent, h.put(text("", fmt.Sprintf("%s %02d", kind, i)), false))
+	}
+	return sent
+}
+
+// attachAnother asks for a further receiver on the client's connection, and does not wait for the answer.
+func (h *manualClient) attachAnother(address string) {
+	h.conn.Do(func() {
+		h.up = false
+		h.link.Session().Attach(engine.AttachOptions{
+			Name: address, Role: engine.RoleReceiver, Source: &wire.Source{Address: address, HasAddress: true}, Target: &wire.Target{},
+		})
+	})
+}
+
+// putFor sends a message each second, and returns those that had credit.
+func (h *manualClient) putFor(d time.Duration, settled bool) (sent []*dispatch) {
+	for i := range int(d / time.Second) {
+		if x := h.try(text("q", fmt.Sprint(i)), settled); x != nil {
+			sent = append(sent, x)
+		}
+		pass(time.Second)
+	}
+	return sent
+}
+
+// work has a receiver take some messages one at a time, and returns the most that the broker had
+// unsettled meanwhile.
+func (h *manualClient) work(b *queueBroker, messages int, each time.Duration) (most int) {
+	for first := h.arrived(); h.arrived() < first+messages; {
+		next := h.arrived()
+		h.credit(1)
+		a := h.message(next)
+		pass(each)
+		most = max(most, b.state().unsettled)
+		h.accept(a)
+	}
+	return most
+}
+
+// tryBegin sends the first of a message of one byte over and over, where there is credit.
+func (h *manualClient) tryBegin(kind byte, settled bool) *tale {
+	m := &wire.Message{Data: [][]byte{bytes.Repeat([]byte{kind}, int(kind)<<18)}}
+	payload, _ := m.Append(nil)
+	x := &tale{client: h, dispatch: &dispatch{}, payload: payload, told: 3 << 16, settled: settled}
+	x.dispatch.out.Context = x.dispatch
+	began := false
+	h.conn.Do(func() {
+		began = !h.link.Gone() && h.link.SendStream(&x.dispatch.out, settled, 0, nil, x) != engine.Refused
+	})
+	if !began {
+		return nil
+	}
+	h.sent = append(h.sent, x.dispatch)
+	return x
+}
+
+// begin sends the first n bytes of a message, when there is credit.
+func (h *manualClient) begin(m *wire.Message, settled bool, n int) *tale {
+	h.t.Helper()
+	payload, err := m.Append(nil)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	x := &tale{client: h, dispatch: &dispatch{}, payload: payload, told: min(n, len(payload))}
+	x.dispatch.out.Context = x.dispatch
+	h.until("credit", func() bool { return h.link.SendStream(&x.dispatch.out, settled, 0, nil, x) != engine.Refused })
+	return x
+}
+
+// awaitBytes waits until a receiver has n bytes of a message that is still coming.
+func (h *manualClient) awaitBytes(n int) {
+	h.t.Helper()
+	h.until(fmt.Sprintf("%d bytes", n), func() bool { return len(h.parts) >= n })
+}
+
+// sibling attaches another sender, to "free", in the session of the client's.
+func (h *manualClient) sibling() (l *engine.Link) {
+	h.conn.Do(func() {
+		l, _ = h.link.Session().Attach(engine.AttachOptions{Name: "free", Role: engine.RoleSender, SenderMode: engine.SenderMixed,
+			Source: &wire.Source{}, Target: &wire.Target{Address: "free", HasAddress: true}})
+	})
+	return l
+}
+
+// wantMessagesPass has a hundred messages accepted by a link, one after another.
+func (h *manualClient) wantMessagesPass(l *engine.Link) {
+	h.t.Helper()
+	payload, _ := body("", 10).Append(nil)
+	for range 100 {
+		y := &dispatch{}
+		y.out.Context = y
+		h.until("credit", func() bool { return l.Send(&y.out, false, 0, nil, payload) != engine.Refused })
+		if got := h.outcome(y); got != "accepted" {
+			h.t.Fatal(got)
+		}
+	}
+}
