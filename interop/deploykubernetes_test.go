@@ -126,13 +126,13 @@ func (k *apiServer) mountSecrets(root string) {
 // The manual's commands apply every kustomization, and the secured pods then front a broker.
 func TestDeployedToKubernetes(t *testing.T) {
 	t.Parallel()
-	const page = "installing.md"
+	const page = "kubernetes.md"
 	k, s := startAPIServer(t), newStage(t)
 	symlink(t, filepath.Join(clients, "..", "..", "deploy"), filepath.Join(s.dir, "deploy"))
 
 	// Without a kubelet, there is no pod for exec and port-forward.
 	script := `kubectl() { case $1 in exec|port-forward) ;; *) '` + strings.Join(k.kubectl, "' '") + `' "$@" ;; esac; }` + "\n"
-	for _, heading := range []string{"## Kubernetes", "## TLS, users and a home", "## The Prometheus Operator"} {
+	for _, heading := range []string{"## Three routers", "## TLS, users and a home", "## The Prometheus Operator"} {
 		script += block(t, page, heading, "sh")
 	}
 	s.follow(script)
