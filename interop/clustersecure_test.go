@@ -5,32 +5,43 @@ package interop
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
-// The manual's commands and configuration run as they are written, but for hosts and ports.
+// partsForABroker matches what the guide to three routers leaves out of the production setup: the
+// first listener, the PROXY header, the brokers' hops, and their files.
+var partsForABroker = regexp.MustCompile(strings.Join([]string{
+	`  - url: .*:5671".*\n(    .*\n)+`,
+	`  proxyProtocol: .*\n`,
+	`  - .*login: client.*\n`,
+	` broker-ca.pem broker-password`,
+}, "|"))
+
+// The members of the production setup also run without a broker and a load balancer.
 func TestManualSecuredMember(t *testing.T) {
 	t.Parallel()
-	const page, heading = "three-routers.md", "## A secured member"
+	commands := partsForABroker.ReplaceAllString(block(t, productionGuide, "## Certificates and passwords", "sh"), "")
+	member := partsForABroker.ReplaceAllString(block(t, productionGuide, "## A member", "yaml"), "")
 	s, names := newStage(t), []string{"a", "b", "c"}
-	s.play("set -e\n" + strings.ReplaceAll(block(t, page, heading, "sh"), "$m.example", "localhost"))
+	s.play("set -e\n" + strings.ReplaceAll(commands, "$m.example", "localhost"))
 
 	var moves []string
 	amqp, nats := map[string]string{}, map[string]string{}
 	for _, name := range names {
 		amqp[name], nats[name] = ports.Reserve(t), ports.Reserve(t)
-		moves = append(moves, name+".example:5671", "localhost:"+portOf(amqp[name]), name+".example:6222", "localhost:"+portOf(nats[name]))
+		moves = append(moves, name+".example:5673", "localhost:"+portOf(amqp[name]), name+".example:6222", "localhost:"+portOf(nats[name]))
 	}
 	url := func(name string) string { return "amqps://localhost:" + portOf(amqp[name]) }
 	var routers []*process
 	for _, name := range names {
 		own := strings.NewReplacer(
 			"name: a\n", "name: "+name+"\n", `advertise: "amqps://a.`, `advertise: "amqps://`+name+".",
-			"0.0.0.0:5671", amqp[name], "0.0.0.0:6222", nats[name], "0.0.0.0:8443", "127.0.0.1:0",
-		).Replace(block(t, page, heading, "yaml"))
+			"0.0.0.0:5673", amqp[name], "0.0.0.0:6222", nats[name], "0.0.0.0:8443", "127.0.0.1:0",
+		).Replace(member)
 		config := filepath.Join(s.dir, name, "router.yaml")
 		if err := os.WriteFile(config, []byte(strings.NewReplacer(moves...).Replace(own)), 0o600); err != nil {
 			t.Fatal(err)
