@@ -32,6 +32,42 @@ func (s *stage) sessionAtHome(t *testing.T, vhost string) *amqp.Session {
 	return (&rabbit{setup: new(brokers.Rabbit), addr: s.elsewhere("127.0.0.1:5672")}).session(t, vhost)
 }
 
+// readmeProgram is the program around the README's lines of Go.
+const readmeProgram = `package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+
+	"github.com/fingerpost/fingerpost/messenger"
+)
+
+func main() {
+	ctx := context.Background()
+	LINES
+}
+`
+
+func TestTheGoLinesOfTheReadme(t *testing.T) {
+	t.Parallel()
+	r := startRouter(t, "r", rows("COLOSSUS", "route:blue", "COLOSSUS", "route:green"))
+	lines := strings.ReplaceAll(block(t, "../README.md", "## Send from Go", "go"), "5672", portOf(r.addr))
+	program := filepath.Join(t.TempDir(), "send")
+	outputIn(t, ".", "go", "build", "-o", program, scratchFile(t, "main.go", strings.Replace(readmeProgram, "LINES", lines, 1)))
+
+	var receivers []*process
+	for _, name := range []string{"blue", "green"} {
+		receiver := start(t, name, routectlProgram, "--url", r.url(), "recv", name)
+		eventually(t, name+" is attached", func() bool { return strings.Contains(receiver.log.String(), "attached to") })
+		receivers = append(receivers, receiver)
+	}
+	start(t, "sender", program).wantLine("accepted <nil>")
+	for _, receiver := range receivers {
+		receiver.wantLine("four")
+	}
+}
+
 func TestManualClients(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ language, fence, file string }{

@@ -112,6 +112,7 @@ func TestTheVersionsAgree(t *testing.T) {
 		"internal/base/version/version.go":     `^const lastRelease = "(.+)"`,
 		"deploy/kubernetes/kustomization.yaml": `newTag: (\S+)`,
 		"fingerpost-edri/pyproject.toml":       `^version = "(.+)"`,
+		"README.md":                            `version (\d+\.\d+\.\d+)`,
 	} {
 		if got := versionsIn(file, pattern); !slices.Equal(got, releases[:1]) {
 			t.Errorf("%s has the version %q, and CHANGELOG.md begins with %s", file, got, releases[0])
