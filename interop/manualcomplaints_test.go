@@ -9,15 +9,11 @@ import (
 	"testing"
 )
 
-// Every test that the table of complaints names is there.
+// Every test that the table of complaints or the page of compatibility names is there.
 func TestTheTableOfComplaintsNamesTests(t *testing.T) {
-	page, err := os.ReadFile("README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	tests := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
-	err = filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() && (d.Name() == "node_modules" || d.Name() == ".tools") {
 			return fs.SkipDir
 		}
@@ -33,13 +29,15 @@ func TestTheTableOfComplaintsNamesTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	named := regexp.MustCompile("`(Test\\w+)`").FindAllSubmatch(page, -1)
-	if len(named) < 50 {
-		t.Errorf("the table names %d tests", len(named))
-	}
-	for _, m := range named {
-		if !tests[string(m[1])] {
-			t.Errorf("there is no %s", m[1])
+	for page, least := range map[string]int{"README.md": 50, "compatibility.md": 20} {
+		named := regexp.MustCompile("`(Test\\w+)`").FindAllStringSubmatch(readManual(t, page), -1)
+		if len(named) < least {
+			t.Errorf("%s names %d tests, want at least %d", page, len(named), least)
+		}
+		for _, m := range named {
+			if !tests[m[1]] {
+				t.Errorf("%s names %s, which does not exist", page, m[1])
+			}
 		}
 	}
 }
