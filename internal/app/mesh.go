@@ -42,7 +42,7 @@ type Mesh struct {
 	// `state`; without `state`, memory.
 	Keys string `yaml:"keys"`
 	// Server stops the router from forwarding between Rembus components and routers. They can still
-	// exchange messages with its other protocols.
+	// exchange messages with AMQP clients and the other systems.
 	Server bool `yaml:"server"`
 	// Authenticated requires every connection to prove its name within 3 s. Until it has done so, a
 	// connection is served only if it is local.

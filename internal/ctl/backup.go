@@ -27,7 +27,7 @@ func backupCommand(r *run) *cobra.Command {
 func (r *run) backup(ctx context.Context, name string) error {
 	switch {
 	case r.file != "":
-		return usage("backup: it needs a running router: give --url, not --file")
+		return errNeedsRouter()
 	case name == "":
 		return usage("backup: the name of the file is empty")
 	case name == "-" && r.env.Screen:

@@ -185,7 +185,7 @@ func (r *run) root() *cobra.Command {
 func withoutGlobalFlags(template string) string {
 	head, rest, _ := strings.Cut(template, "Global Flags:\n")
 	_, tail, _ := strings.Cut(rest, "{{end}}")
-	return head + "Every command also takes --url, --file, --output and the login flags: routectl --help tells more.{{end}}" + tail
+	return head + "routectl --help tells you about --url, --output and the other global flags.{{end}}" + tail
 }
 
 // helpCommand is "help COMMAND". An unknown command is an error, and does not print the general
@@ -237,10 +237,15 @@ func (r *run) checkFlags(c *cobra.Command) error {
 	return nil
 }
 
+// errNeedsRouter is the answer to --file of each command that works only on a running router.
+func errNeedsRouter() error {
+	return usage("--file: this command needs a router: give --url instead")
+}
+
 // endpoint returns the router to connect to. It refuses --file.
 func (r *run) endpoint() (endpoint, error) {
 	if r.file != "" {
-		return endpoint{}, usage("--file: this verb needs a router: use --url")
+		return endpoint{}, errNeedsRouter()
 	}
 	at, err := parseEndpoint(r.url, r.tls)
 	if err != nil {

@@ -100,9 +100,6 @@ func undrainCommand(r *run) *cobra.Command {
 
 // previewDrain prints the dry run of DRAIN or UNDRAIN.
 func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
-	if r.file != "" {
-		return usage("a table file has no drains: give --url")
-	}
 	m, err := r.caller(ctx)
 	if err != nil {
 		return err
@@ -134,9 +131,6 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 
 // setDrain runs DRAIN or UNDRAIN, has finish fill in the state, and prints the result.
 func (r *run) setDrain(ctx context.Context, operation, hop string, closes bool, finish func(caller, *drainResult) error) (x drainResult, err error) {
-	if r.file != "" {
-		return x, usage("a table file has no drains: give --url")
-	}
 	m, err := r.caller(ctx)
 	if err != nil {
 		return x, err

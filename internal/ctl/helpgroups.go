@@ -38,7 +38,7 @@ func groupCommands(root *cobra.Command) {
 		{"edit", "More ways to change routes:", "apply delete-pattern insert replace-all set split"},
 		{"files", "History and checks:", "diff history lint rollback test"},
 		{"operate", "Operate a router:", "backup cluster drain log-level restore source state undrain user"},
-		{"protocols", "Other protocols:", "component relay rule"},
+		{"systems", "Other systems:", "component relay rule"},
 		{other, "Other commands:", ""},
 	}
 	for _, c := range root.Commands() {

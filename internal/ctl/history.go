@@ -57,7 +57,7 @@ func historyCommand(r *run) *cobra.Command {
 				return usage("--limit %d: a number from 1 to 10000", limit)
 			}
 			if r.file != "" {
-				return usage("history: a file has none: give --url")
+				return errNeedsRouter()
 			}
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {
@@ -137,7 +137,7 @@ func readRevision(m map[string]any) revision {
 }
 
 func (t *local) history(context.Context, int) ([]revision, error) {
-	return nil, usage("history: a file has none: give --url")
+	return nil, errNeedsRouter()
 }
 
 func rollbackCommand(r *run) *cobra.Command {
@@ -152,7 +152,7 @@ func rollbackCommand(r *run) *cobra.Command {
 				return usage("rollback %q: give the number of a revision: routectl history lists them", argv[0])
 			}
 			if r.file != "" {
-				return usage("rollback: a file has no revisions: give --url")
+				return errNeedsRouter()
 			}
 			ed, err := r.editor(c.Context(), true)
 			if err != nil {
@@ -193,5 +193,5 @@ func (t *remote) rollback(ctx context.Context, to uint64, o applyOptions) (resul
 }
 
 func (t *local) rollback(context.Context, uint64, applyOptions) (result, error) {
-	return result{}, usage("rollback: a file has no revisions: give --url")
+	return result{}, errNeedsRouter()
 }

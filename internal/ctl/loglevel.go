@@ -30,9 +30,6 @@ func logLevelCommand(r *run) *cobra.Command {
 }
 
 func (r *run) logLevel(ctx context.Context, q call) error {
-	if r.file != "" {
-		return usage("log-level: a table file has no log: give --url")
-	}
 	m, err := r.caller(ctx)
 	if err != nil {
 		return err

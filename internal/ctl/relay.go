@@ -42,7 +42,7 @@ func relayVerbs(r *run) *cobra.Command {
 // relayOptions returns the relay's options from the flags and the environment.
 func (r *run) relayOptions(c *cobra.Command, a *relayAccess) (o relay.Options, err error) {
 	if r.file != "" {
-		return o, usage("--file: this verb needs a router: use --url")
+		return o, errNeedsRouter()
 	}
 	o.URL = cmp.Or(r.env.Getenv("ROUTECTL_RELAY_URL"), defaultRelayURL)
 	if c.Flags().Changed("url") {

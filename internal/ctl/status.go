@@ -24,9 +24,6 @@ func statusCommand(r *run) *cobra.Command {
 }
 
 func (r *run) status(ctx context.Context) error {
-	if r.file != "" {
-		return usage("status: a table file has no status: give --url")
-	}
 	m, err := r.caller(ctx)
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func traceCommand(r *run) *cobra.Command {
 func (r *run) trace(ctx context.Context, pattern string, count int) error {
 	switch err := routetable.ValidatePattern(pattern); {
 	case r.file != "":
-		return usage("trace: no messages pass through a file: give --url")
+		return errNeedsRouter()
 	case count < 0:
 		return usage("trace: --count is %d: give a number of messages, or 0 for no limit", count)
 	case err != nil:

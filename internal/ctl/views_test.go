@@ -226,3 +226,17 @@ func TestTheCopiesOfAHopLeaveOutWhatItHasSent(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsThatNeedARouterRefuseAFileAlike(t *testing.T) {
+	const want = "routectl: --file: this command needs a router: give --url instead\n"
+	for _, command := range []string{
+		"status", "hops", "history", "rollback 1", "watch", "trace a", "send a b", "recv a", "log-level", "backup b",
+		"drain amqp://h", "drain amqp://h --dry-run", "undrain amqp://h", "move a amqp://h", "retire amqp://g amqp://h",
+		"survey", "source list", "cluster status",
+	} {
+		_, got, status := routectl(t, strings.Fields("--file x.yaml "+command)...)
+		if got != want || status != exitUsage {
+			t.Errorf("%s: got exit %d and %q, want exit %d and %q", command, status, got, exitUsage, want)
+		}
+	}
+}

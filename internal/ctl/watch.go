@@ -46,9 +46,6 @@ func watchCommand(r *run) *cobra.Command {
 }
 
 func (r *run) watch(ctx context.Context, snapshot bool) error {
-	if r.file != "" {
-		return usage("watch: a file does not change by itself: give --url")
-	}
 	m, err := r.manager(ctx)
 	if err != nil {
 		return err

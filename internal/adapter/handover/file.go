@@ -23,7 +23,7 @@ const maxFileBytes = 1 << 30
 // Call it before the node opens its outbox.
 func (x *Takers) Load(version int, content any, decode func() []Record) error {
 	if err := statefile.ReadJSON(x.options.File, maxFileBytes, version, content); err != nil {
-		return fmt.Errorf("read the routers that %s wait for from %s: %w", x.options.Noun, x.options.File, err)
+		return fmt.Errorf("read %s, which lists the routers that take over %s: %w", x.options.File, x.options.Noun, err)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -68,7 +68,7 @@ func (x *Takers) Save() error {
 	text, _ := json.Marshal(x.options.Encode(records))
 	err := statefile.Write(x.options.File, text)
 	if err != nil && !x.isFailing {
-		x.options.Log.Error("the routers that "+x.options.Noun+" wait for cannot be persisted: after a restart, nothing waits for them",
+		x.options.Log.Error("cannot persist the list of routers that take over "+x.options.Noun+": after a restart, nothing waits for them",
 			"file", x.options.File, "error", err)
 	}
 	x.isFailing = err != nil

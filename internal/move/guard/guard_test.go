@@ -68,7 +68,7 @@ func TestWhatIsRefused(t *testing.T) {
 	const back = "  routectl move orders amqp://old\n"
 	topic := strings.ReplaceAll(halfMoved, "queue", "topic")
 	for _, c := range []struct{ name, before, after, want string }{
-		{"the earlier file", oldHome + movedRoute, oldHome, `that of "orders" | ` + movedRoute + " | " + back},
+		{"the earlier file", oldHome + movedRoute, oldHome, `the move of "orders" | ` + movedRoute + " | " + back},
 		{"no route is left", oldHome + movedRoute, "routes: []", "would have no route | " + back},
 		{"the note names only the latest move", "MAIN --> amqp://first ; mode=link\n" + movedRoute, "MAIN --> amqp://first ; mode=link", "move orders amqp://first\n"},
 		{"the senders get a route of their own", movedRoute, movedRoute + "orders --> amqp://old ; mode=link-senders", back},

@@ -45,7 +45,7 @@ func (g *Guard) refuse(found []finding, after *routetable.Snapshot) *Refusal {
 	if more := len(names) - maxNamed; more > 0 {
 		names = append(names[:maxNamed], fmt.Sprintf("and %d more", more+untold))
 	}
-	text := fmt.Sprintf("%s, so nothing was changed: this would undo that of %s\n", Headline, strings.Join(names, ", "))
+	text := fmt.Sprintf("%s, so nothing was changed: this would undo the move of %s\n", Headline, strings.Join(names, ", "))
 	text += strings.Join(distinct(reasons), "")
 	if untold > 0 {
 		text += fmt.Sprintf("%d more are not shown: routectl store writes all their lines.\n", untold)
