@@ -69,7 +69,7 @@ func compareReloads(s settings, what, first, second string) []figure {
 			var cpu, peak float64
 			for i := range reloads {
 				again, _ := r.load([]string{second, first}[i%2])
-				cpu = cpu + again[0]/float64(reloads)
+				cpu += again[0] / float64(reloads)
 				peak = again[1]
 			}
 			return append(initial, cpu, peak)

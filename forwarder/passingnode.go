@@ -112,9 +112,9 @@ func (n *Node) takeCensus() *survey.Census {
 // describePassed returns the entry of Links for a passed link.
 func describePassed(x Link, l *engine.Link) Link {
 	s := linkroute.StateOf(l)
-	x.Class = "passed-receiver"
+	x.Class = admin.LinkPassedReceiver
 	if s.IsSender {
-		x.Class = "passed-sender"
+		x.Class = admin.LinkPassedSender
 	}
 	x.Address = masked(s.Address)
 	x.InFlight = s.InFlight

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -151,7 +152,7 @@ func (n *Node) Stats() Stats {
 
 // countPassedLinks counts the passed links by their state. Every state has an entry.
 func (n *Node) countPassedLinks() map[string]int64 {
-	counts := map[string]int64{"attaching": 0, "attached": 0, "moving": 0}
+	counts := map[string]int64{admin.LinkAttaching: 0, admin.LinkAttached: 0, admin.LinkMoving: 0}
 	for _, c := range n.connections() {
 		if c.hasPassed.Load() {
 			c.transport.Lock()

@@ -1,6 +1,10 @@
 package forwarder
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+)
 
 // connClass is the label of a connection in metrics.
 type connClass uint8
@@ -30,7 +34,9 @@ const (
 	linkClasses
 )
 
-var linkClassNames = [linkClasses]string{"sender", "anonymous", "management", "receiver", "hop", "inlet"}
+var linkClassNames = [linkClasses]string{
+	admin.LinkSender, admin.LinkAnonymous, admin.LinkManagement, admin.LinkReceiver, admin.LinkHop, admin.LinkInlet,
+}
 
 func (k linkClass) String() string { return linkClassNames[k] }
 

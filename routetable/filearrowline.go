@@ -175,8 +175,8 @@ func arrowLen(text string) int {
 		return len(arrow)
 	}
 	n := shaftLen(text)
-	switch c, size := utf8.DecodeRuneInString(text[n:]); {
-	case c == '>' && n > 0, strings.ContainsRune(arrowSigns, c):
+	c, size := utf8.DecodeRuneInString(text[n:])
+	if (c == '>' && n > 0) || strings.ContainsRune(arrowSigns, c) {
 		return n + size
 	}
 	return 0

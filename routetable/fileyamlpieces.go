@@ -38,7 +38,7 @@ func cutPieces(text string) (document string, p yamlPieces) {
 	dash := -1 // the indentation of the list
 	for line := range strings.Lines(text) {
 		here := at
-		at = at + len(line)
+		at += len(line)
 		number++
 		content := strings.TrimLeft(line, " ")
 		indent := len(line) - len(content)

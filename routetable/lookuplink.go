@@ -54,11 +54,11 @@ type linkSummary struct {
 func (x *linkSummary) replace(old, next record) {
 	if old.isLink() {
 		x.count--
-		x.patterns = x.patterns - index.Hash(old.pattern())
+		x.patterns -= index.Hash(old.pattern())
 	}
 	if next.isLink() {
 		x.count++
-		x.patterns = x.patterns + index.Hash(next.pattern())
+		x.patterns += index.Hash(next.pattern())
 	}
 	if old.mode() == ModeLinkStandby {
 		x.standbys--

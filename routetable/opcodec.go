@@ -46,7 +46,7 @@ func (op *Op) appendTo(dst []byte) ([]byte, error) {
 		flags |= opSetMatch
 	}
 	if op.IfRevision != nil {
-		flags = flags | opIfRevision
+		flags |= opIfRevision
 		revision = *op.IfRevision
 	}
 	if op.records != nil {

@@ -39,7 +39,7 @@ type load struct {
 // append adds to the text, and may keep the slice. Small chunks share a block.
 func (x *load) append(text []byte) {
 	const leastBlock = 64 << 10
-	x.size = x.size + len(text)
+	x.size += len(text)
 	x.chunked = true
 	if n := len(x.text); n > 0 {
 		last := x.text[n-1]

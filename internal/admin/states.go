@@ -50,6 +50,25 @@ func (s HopState) IsError() bool {
 	return s.IsDown() || isUnwell
 }
 
+// These are the classes of a link.
+const (
+	LinkSender         = "sender"          // a client sends to a target
+	LinkAnonymous      = "anonymous"       // a client sends to each message's own address
+	LinkManagement     = "management"      // a client sends to $management
+	LinkReceiver       = "receiver"        // a client receives
+	LinkHop            = "hop"             // the router sends to a dialled hop
+	LinkInlet          = "inlet"           // an adapter sends
+	LinkPassedSender   = "passed-sender"   // a client sends to a broker
+	LinkPassedReceiver = "passed-receiver" // a client receives from a broker
+)
+
+// These are the states of a passed link.
+const (
+	LinkAttaching = "attaching" // no broker has answered yet
+	LinkAttached  = "attached"  // a broker serves the link
+	LinkMoving    = "moving"    // the link waits to change its broker or its connection
+)
+
 // SourceState is the state of a source.
 type SourceState string
 

@@ -20,8 +20,8 @@ import (
 )
 
 // secrets watches the files of users, certificates and passwords. A changed file is read again, and
-// applies to new connections. If it is invalid, the previous content stays in force, the error is
-// logged once for each content, and it is listed as a problem until the file is corrected.
+// applies to new connections. If it is invalid, the previous content stays in force, and the error
+// is listed as a problem until the file is corrected. It is logged again only if its text changes.
 type secrets struct {
 	// Set at construction, never changed.
 	node  *forwarder.Node

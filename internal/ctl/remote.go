@@ -307,7 +307,7 @@ func (t *remote) readStore(ctx context.Context, arguments map[string]any) (*rout
 		}
 		page = t.withoutOwn(page) // Pages end at line ends.
 		text = append(text, page)
-		size = size + len(page)
+		size += len(page)
 		next, more := m["next"]
 		if !more || next == nil {
 			break

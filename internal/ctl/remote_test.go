@@ -183,7 +183,10 @@ func TestRefusedLoadIsAborted(t *testing.T) {
 	d := newCoreCaller(t, admin.RoleAdmin)
 	_, err := (&remote{caller: d}).load(context.Background(), &routetable.File{Routes: []routetable.Route{routetable.NewRoute("A", "amqp://:99999")}}, loadOptions{})
 	if statusOf(err) != exitNo {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want a refusal", err)
+	}
+	if got, want := strings.Join(d.log, " "), "LOAD-BEGIN LOAD-CHUNK LOAD-COMMIT LOAD-ABORT"; got != want {
+		t.Errorf("got the operations %s, want %s", got, want)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
@@ -335,7 +336,7 @@ func (l *link) demand(u *usage) (d survey.Demand) {
 
 func (l *link) holdup() survey.Holdup {
 	h := l.standby.holdup()
-	if s := StateOf(l.engine); s.State == "moving" {
+	if s := StateOf(l.engine); s.State == admin.LinkMoving {
 		h.Moving = s.Reason
 	}
 	return h

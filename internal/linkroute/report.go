@@ -35,7 +35,8 @@ type LinkState struct {
 // StateOf describes a link that EngineLinks has yielded. The caller holds the link's lock.
 func StateOf(el *engine.Link) LinkState {
 	l := el.Context.(*link)
-	x := LinkState{IsSender: l.isSender, Address: cmp.Or(l.address, l.created), InFlight: l.inFlight(), Messages: l.messages, State: "attached"}
+	x := LinkState{IsSender: l.isSender, Address: cmp.Or(l.address, l.created), InFlight: l.inFlight(), Messages: l.messages}
+	x.State = admin.LinkAttached
 	if far := l.waitedFor(); far != nil {
 		x.Hop = far.destination.broker.Name
 		x.Remote = cmp.Or(far.remote, far.address, l.created)
@@ -44,24 +45,24 @@ func StateOf(el *engine.Link) LinkState {
 	x.Standby = l.standby.describe()
 	switch heldBackFrom := l.heldBackFrom(); {
 	case l.down != nil:
-		x.State = "attaching"
+		x.State = admin.LinkAttaching
 		x.Reason = clip(fmt.Sprint("waiting for the broker, which is down: ", l.down.detail))
 	case l.far == nil:
-		x.State = "attaching"
+		x.State = admin.LinkAttaching
 	case l.hasDueStandby():
-		x.State = "moving"
+		x.State = admin.LinkMoving
 		x.MovingTo = l.move.to
 		x.Reason = clip(l.standby.waitsFor())
 	case l.move.isWanted():
-		x.State = "moving"
+		x.State = admin.LinkMoving
 		x.MovingTo = l.move.to
 		x.Reason = clip(l.waitsFor())
 	case heldBackFrom != nil:
-		x.State = "moving"
+		x.State = admin.LinkMoving
 		x.MovingTo = heldBackFrom.broker.Name
 		x.Reason = "waiting for the end of a transaction"
 	case time.Since(l.anonymous.problemAt) < patience:
-		x.State = "moving"
+		x.State = admin.LinkMoving
 		x.MovingTo = l.anonymous.wanted
 		x.Reason = clip("some of its messages wait, or still go to their former broker: " + l.anonymous.problem)
 	case l.isLeftBehind(l.client.view, &l.client.home):

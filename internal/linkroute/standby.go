@@ -61,12 +61,12 @@ const pollCounts = emptyAfter / 10
 func (k *idleClock) read(now time.Time, isRunning bool) time.Duration {
 	switch {
 	case k.isRunning:
-		k.total = k.total + now.Sub(k.ranAt)
+		k.total += now.Sub(k.ranAt)
 		k.ranAt = now
 	case isRunning && k.ranAt.IsZero():
 		k.ranAt = now
 	case isRunning:
-		k.total = k.total + min(now.Sub(k.ranAt), pollCounts)
+		k.total += min(now.Sub(k.ranAt), pollCounts)
 		k.ranAt = now
 	}
 	k.isRunning = isRunning

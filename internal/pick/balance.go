@@ -80,7 +80,7 @@ func (g *Group) weighted(in *Input, lo, hi int, turn uint32) int {
 	for i := lo; i < hi && left >= 0; i++ {
 		if in.usable(i) {
 			last = i
-			left = left - g.members[i].weight
+			left -= g.members[i].weight
 		}
 	}
 	return last

@@ -131,9 +131,12 @@ func (m Metrics) Collect(ch chan<- prometheus.Metric) {
 		collectPassed(m.Passed(), put)
 	}
 	if m.PassedByAddress != nil {
-		direction := map[bool]string{true: "to_broker", false: "to_client"}
 		for flow, n := range m.PassedByAddress() {
-			put(passedAddressMessages, float64(n), flow.Address, flow.Hop, direction[flow.IsToBroker])
+			direction := "to_client"
+			if flow.IsToBroker {
+				direction = "to_broker"
+			}
+			put(passedAddressMessages, float64(n), flow.Address, flow.Hop, direction)
 		}
 	}
 	if m.Problems != nil {
@@ -233,15 +236,11 @@ func collectPassed(c admin.PassedCounts, put func(d metric, v float64, labels ..
 		if a.IsExpected {
 			role = "active"
 		}
-		up := 1.0
-		if a.IsDown {
-			up = 0
-		}
-		put(hopAddressUp, up, a.Hop, a.Address, role)
+		put(hopAddressUp, oneIf(!a.IsDown), a.Hop, a.Address, role)
 		put(hopAddressConnections, float64(a.Connections), a.Hop, a.Address)
 	}
 	for _, h := range c.Hops {
-		put(passedUnreachable, map[bool]float64{true: 1}[h.IsUnreachable], h.Hop)
+		put(passedUnreachable, oneIf(h.IsUnreachable), h.Hop)
 		for reason, n := range h.Refusals {
 			put(passedRefusals, float64(n), h.Hop, reason)
 		}
@@ -259,10 +258,17 @@ func byOutcome(o forwarder.Outcomes) map[string]uint64 {
 	return map[string]uint64{"accepted": o.Accepted, "rejected": o.Rejected, "released": o.Released, "modified": o.Modified}
 }
 
+// oneIf returns the value of a gauge that shows a condition.
+func oneIf(holds bool) float64 {
+	if holds {
+		return 1
+	}
+	return 0
+}
+
 // collectCluster emits the series of a cluster member.
 func collectCluster(s Cluster, put func(d metric, v float64, labels ...string)) {
-	oneIf := map[bool]float64{true: 1}
-	put(clusterQuorum, oneIf[s.Quorum])
+	put(clusterQuorum, oneIf(s.Quorum))
 	put(clusterLag, float64(s.Lag))
 	put(clusterApplied, float64(s.Applied))
 	put(clusterMembers, float64(s.Members))
@@ -270,17 +276,17 @@ func collectCluster(s Cluster, put func(d metric, v float64, labels ...string)) 
 	put(clusterFailedEdits, float64(s.Refused), "refused")
 	put(clusterFailedEdits, float64(s.Unknown), "unknown")
 	for _, state := range cluster.States() {
-		put(clusterState, oneIf[s.State == state], string(state))
+		put(clusterState, oneIf(s.State == state), string(state))
 	}
 	for store, r := range map[string]cluster.Redundancy{"log": s.Log, "chunks": s.Chunks} {
 		put(clusterSurvives, float64(r.Survives), store)
-		put(clusterDegraded, oneIf[r.Degraded], store)
+		put(clusterDegraded, oneIf(r.Degraded), store)
 	}
 	for _, other := range s.Others {
-		put(clusterConnected, oneIf[other.Connected], other.Name)
+		put(clusterConnected, oneIf(other.Connected), other.Name)
 	}
 	for _, link := range s.Links {
-		put(clusterLinked, oneIf[link.Problem == nil], link.Member, link.Protocol)
+		put(clusterLinked, oneIf(link.Problem == nil), link.Member, link.Protocol)
 	}
 }
 

@@ -236,14 +236,15 @@ func (v *view) readNode(t *Topology) {
 		slices.SortStableFunc(links, func(a, b forwarder.Link) int { return cmp.Compare(b.Messages, a.Messages) })
 	}
 	for _, l := range links {
-		if l.Class == "hop" || l.Class == "management" || strings.HasPrefix(l.Address, "$") || len(v.AMQP) == maxShownLinks {
+		isInternal := l.Class == admin.LinkHop || l.Class == admin.LinkManagement || strings.HasPrefix(l.Address, "$")
+		if isInternal || len(v.AMQP) == maxShownLinks {
 			continue
 		}
 		x := linkView{
 			linkName(&l), l.Container, l.Class, routetable.MaskUserinfo(l.Address), l.Credit, l.InFlight, l.Messages, nil,
 			l.State, l.Hop, l.Remote, l.MovingTo, l.Reason, false, l.Origin,
 		}
-		if l.Class == "receiver" {
+		if l.Class == admin.LinkReceiver {
 			o := t.outbound(l.Backlog, l.Messages)
 			x.Outbound = &o
 		}
@@ -341,7 +342,7 @@ func (v *view) findShared() {
 		}
 	}
 	for _, l := range v.AMQP {
-		if l.Class == "receiver" {
+		if l.Class == admin.LinkReceiver {
 			add(l.Address, cmp.Or(l.Container, l.Link))
 		}
 	}
@@ -529,7 +530,7 @@ func (t *Topology) addOthers(v *healthView) {
 	}
 	n := 0
 	for _, l := range t.Node.Links() {
-		if _, ok := kindOf(l.Address); ok && l.Class == "receiver" && n < maxShownLinks {
+		if _, ok := kindOf(l.Address); ok && l.Class == admin.LinkReceiver && n < maxShownLinks {
 			n++
 			add(l.Container+" "+linkName(&l), "receiver", t.outbound(l.Backlog, l.Messages))
 		}

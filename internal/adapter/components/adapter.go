@@ -270,14 +270,15 @@ func textValue(e *proto.Event, key string) string {
 }
 
 func (a *adapterCall) redirect(r *http.Request, via []*http.Request) error {
-	switch {
-	case a.spec.FollowRedirects == "Always", a.spec.FollowRedirects == "SameHost" && r.URL.Host == via[0].URL.Host:
-		if len(via) >= 10 {
-			return errors.New("more than 10 redirects")
-		}
-		return nil
+	policy := a.spec.FollowRedirects
+	follows := policy == "Always" || (policy == "SameHost" && r.URL.Host == via[0].URL.Host)
+	if !follows {
+		return http.ErrUseLastResponse
 	}
-	return http.ErrUseLastResponse
+	if len(via) >= 10 {
+		return errors.New("more than 10 redirects")
+	}
+	return nil
 }
 
 // sharedTransport returns the transport for external calls. Connections that skip certificate

@@ -73,7 +73,7 @@ func (b *Broker) sendTraced(in *inlet, f *rules.Finder, e *proto.Event, how via,
 		from.answer(e, failure)
 		return
 	}
-	e.TTL = e.TTL - int64(took)
+	e.TTL -= int64(took)
 	r.at = start.Add(took)
 	if r.adapter != nil {
 		b.call(r.adapter, e, from)

@@ -82,7 +82,11 @@ func (p *peer) mergeExports(kind string, exported []string, is func(topic string
 	return exported
 }
 
-const peerPort = "8338"
+// These are the default ports of Rembus.
+const (
+	webSocketPort = "8338"
+	tcpPort       = "8337"
+)
 
 // Connect connects to another router, and stays connected until Stop.
 func (m *Mesh) Connect(o PeerOptions) error {
@@ -136,10 +140,11 @@ func peerAddress(text string) (scheme, address string, err error) {
 	if err != nil || u.Hostname() == "" || u.User != nil || !slices.Contains([]string{"ws", "wss", "tcp", "tls"}, u.Scheme) {
 		return "", "", fmt.Errorf("peer %q: write ws://HOST:PORT, wss://, tcp:// or tls://", text)
 	}
-	port := u.Port()
-	if port == "" {
-		port = map[bool]string{true: peerPort, false: "8337"}[u.Scheme[0] == 'w']
+	defaultPort := tcpPort
+	if u.Scheme == "ws" || u.Scheme == "wss" {
+		defaultPort = webSocketPort
 	}
+	port := cmp.Or(u.Port(), defaultPort)
 	switch n, err := strconv.ParseUint(port, 10, 16); {
 	case err != nil || n == 0:
 		return "", "", fmt.Errorf("peer %q: the port is 1 to 65535", text)

@@ -332,7 +332,7 @@ func (r *PropertyReader) addShort(keySize int) (found bool) {
 		i = next
 	}
 	r.next = i
-	r.unread = r.unread - (n - len(r.entries))
+	r.unread -= n - len(r.entries)
 	r.entries = r.entries[:n]
 	return found
 }

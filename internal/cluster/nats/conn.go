@@ -120,7 +120,7 @@ func Open(o Options) (*Conn, error) {
 	if err != nil || c.server != nil {
 		return c, err
 	}
-	o.Name = o.Name + "-second"
+	o.Name += "-second"
 	o.Log = nil
 	if c.second, err = connect(o); err != nil {
 		c.Close()

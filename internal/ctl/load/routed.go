@@ -41,7 +41,7 @@ func (x *Routed) head(o *Options) (head, number []byte, err error) {
 func putNumber(b []byte, n int) {
 	for i := len(b) - 1; i >= 0; i-- {
 		b[i] = byte('0' + n%10)
-		n = n / 10
+		n /= 10
 	}
 }
 

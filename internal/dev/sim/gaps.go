@@ -68,7 +68,7 @@ func (h *history) separations(from, to string) (all []fault) {
 	slices.SortFunc(faults, func(a, b fault) int { return cmp.Compare(a.from, b.from) })
 	for _, f := range faults {
 		if last := len(all) - 1; last >= 0 && f.from <= all[last].to+redialTakes {
-			all[last].kind = all[last].kind | f.kind
+			all[last].kind |= f.kind
 			all[last].to = max(all[last].to, f.to)
 		} else {
 			all = append(all, f)

@@ -523,10 +523,10 @@ func (t *storeTxn) discharge(commits bool) {
 // during increments count for as long as a fault lasts, and records its outage.
 func (b *store) during(s Step, count *int, o outage, after func()) {
 	o.span = span{b.world.now(), never}
-	*count = *count + 1
+	*count++
 	b.outages = append(b.outages, &o)
 	b.world.undoLater(s, func() {
-		*count = *count - 1
+		*count--
 		o.to = b.world.now()
 		after()
 	})

@@ -566,8 +566,10 @@ func captures(pattern, name string) []string {
 	}
 	prefix := strings.TrimRight(pattern, "*%")
 	rest, ok := strings.CutPrefix(name, prefix)
-	switch wildcard := pattern[len(prefix):]; {
-	case !ok, wildcard == "" && rest != "", wildcard == "%" && strings.Contains(rest, "/"), prefix == "" && strings.Contains(name, ":"):
+	wildcard := pattern[len(prefix):]
+	coversRest := (wildcard != "" || rest == "") && (wildcard != "%" || !strings.Contains(rest, "/"))
+	isInOtherSpace := prefix == "" && strings.Contains(name, ":")
+	if !ok || !coversRest || isInOtherSpace {
 		return nil
 	}
 	return []string{name, rest}

@@ -234,7 +234,7 @@ func (s *Survey) Report(now *Census, after string, matches func(string) bool) *R
 		x := transactionOf(touched)
 		for _, t := range touched {
 			if a := byName[t.record.name]; a != nil {
-				a.Uses = a.Uses | Transactions
+				a.Uses |= Transactions
 				a.Transactions = withTransaction(a.Transactions, x)
 			}
 		}

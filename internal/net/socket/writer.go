@@ -97,7 +97,7 @@ func (w *Writer) try() (more bool) {
 			return false
 		}
 		w.spare = nil
-		w.written = w.written + len(out)
+		w.written += len(out)
 		n := w.write(out)
 		if n > 0 {
 			w.src.Wrote(n) // may let the source produce more

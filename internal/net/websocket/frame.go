@@ -124,11 +124,10 @@ func parseClose(p []byte) *CloseError {
 
 // mayClose reports whether a close code is allowed on the wire.
 func mayClose(code int) bool {
-	switch {
-	case code < 1000, code == 1004, code == NoCode, code == 1006, code >= 1015 && code < 3000, code > 4999:
-		return false
-	}
-	return true
+	isReserved := code == 1004 || code == NoCode || code == 1006
+	isOfProtocol := 1000 <= code && code < 1015
+	isOfApplication := 3000 <= code && code < 5000
+	return (isOfProtocol && !isReserved) || isOfApplication
 }
 
 // appendHeader writes the header of a final frame of n bytes, without the mask.

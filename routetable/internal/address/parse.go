@@ -144,7 +144,7 @@ func (p *Parsed) parseURL(text string) error {
 	if i := strings.IndexByte(authority, '@'); i >= 0 {
 		p.readUserinfo(authority[:i])
 		authority = authority[i+1:]
-		at = at + i + 1
+		at += i + 1
 	}
 	port, hasPort, err := p.readHost(authority, at)
 	if err != nil {

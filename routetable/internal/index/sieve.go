@@ -64,7 +64,7 @@ func (c *Sieve) addForm(segs []segmentRoutes, form *pattern.Form, bit routeSet) 
 	least := len(path.before())
 	most := len(path.before())
 	if path.deep {
-		least = least + len(path.after()) + 1
+		least += len(path.after()) + 1
 		most = len(c.sized)
 	}
 	if path.long {

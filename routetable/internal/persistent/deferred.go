@@ -75,7 +75,7 @@ func (d *deferred) apply(words []uint64) []uint64 {
 			copy(words[to:], words[from:from+n])
 		}
 		to += n
-		from = from + n + 1
+		from += n + 1
 	}
 	words = slices.Delete(words, to, from)
 	end := len(words)

@@ -32,15 +32,16 @@ const (
 // maxKey is the size limit of a key file, in bytes.
 const maxKey = 16 << 10
 
-var errNoKey = errors.New("unsupported public key: expected RSA of 2048 to 8192 bits or ECDSA on P-256, as PEM or DER")
+var errNoKey = errors.New("unsupported public key: expected RSA of 2048 to 8192 bits or ECDSA on P-224, P-256, P-384 or P-521, as PEM or DER")
 
-// parsePublicKey reads a key as PEM (PUBLIC KEY or RSA PUBLIC KEY) or DER of either.
+// parsePublicKey reads a key as PEM (PUBLIC KEY or RSA PUBLIC KEY) or DER of either. An ECDSA key
+// may be on any curve that crypto/x509 reads, from P-224 to P-521.
 func parsePublicKey(b []byte) (*Key, error) {
 	if block, _ := pem.Decode(b); block != nil {
 		b = block.Bytes
 	}
 	if k, err := x509.ParsePKCS1PublicKey(b); err == nil {
-		return checkSize(&Key{rsa: k})
+		return newRSAKey(k)
 	}
 	parsed, err := x509.ParsePKIXPublicKey(b)
 	if err != nil {
@@ -48,20 +49,19 @@ func parsePublicKey(b []byte) (*Key, error) {
 	}
 	switch k := parsed.(type) {
 	case *rsa.PublicKey:
-		return checkSize(&Key{rsa: k})
+		return newRSAKey(k)
 	case *ecdsa.PublicKey:
-		return checkSize(&Key{ecdsa: k})
+		return &Key{ecdsa: k}, nil
 	}
 	return nil, errNoKey
 }
 
-// checkSize refuses keys that are too small to be safe or too large to verify quickly.
-func checkSize(k *Key) (*Key, error) {
-	if (k.rsa != nil && (k.rsa.N.BitLen() < 2048 || k.rsa.N.BitLen() > 8192)) ||
-		(k.ecdsa != nil && k.ecdsa.Curve.Params().BitSize > 521) {
+// newRSAKey refuses a key that is too small to be safe or too large to verify quickly.
+func newRSAKey(k *rsa.PublicKey) (*Key, error) {
+	if bits := k.N.BitLen(); bits < 2048 || bits > 8192 {
 		return nil, errNoKey
 	}
-	return k, nil
+	return &Key{rsa: k}, nil
 }
 
 // digest returns what is signed: the SHA-256 of the CBOR array [challenge, text].

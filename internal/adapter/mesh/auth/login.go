@@ -67,12 +67,12 @@ func (l *Login) Attest(name string, key *Key, keyErr error, proof []byte) Result
 	if challenge == nil || l.Name != "" {
 		return refusal("no challenge was sent")
 	}
-	// a challenge allows one attempt
+	// A challenge allows one attempt.
 	l.challenge = nil
 	l.challenged = ""
-	switch {
-	case wire.NameProblem(name) != "" || (asked != "" && asked != name) ||
-		keyErr != nil || key == nil || !key.verify(challenge, name, proof):
+	isExpectedName := wire.NameProblem(name) == "" && (asked == "" || asked == name)
+	hasKey := keyErr == nil && key != nil
+	if !isExpectedName || !hasKey || !key.verify(challenge, name, proof) {
 		r := refusal("authentication failed")
 		r.Close = true
 		return r

@@ -73,7 +73,7 @@ func (q *Queue) Write(p []byte) (n int, err error) {
 		}
 		k, err := q.files[len(q.files)-1].WriteAt(p[n:min(len(p), n+int(end-at))], at)
 		n += k
-		q.written = q.written + int64(k)
+		q.written += int64(k)
 		if err != nil {
 			return n, err
 		}

@@ -61,10 +61,12 @@ func parseCall(text []byte) (c Call) {
 	if c.Err = o.call(&c.Frame); c.Err != nil {
 		return c
 	}
+	want := Publish
 	if c.Frame.HasID {
 		c.ID = o.ID
+		want = Request
 	}
-	if want := map[bool]Type{true: Request, false: Publish}[c.Frame.HasID]; c.Frame.Type != want || c.Frame.Flags != 0 {
+	if c.Frame.Type != want || c.Frame.Flags != 0 {
 		c.Err = errors.New("HTTP and batches carry only calls and notifications")
 	}
 	if IsNull(c.Frame.Data) { // params were left out
