@@ -52,6 +52,7 @@ type routedHops struct {
 	routeOf map[string]uint64
 }
 
+// among reports for each of the hops whether a route of the table names it.
 func (x *routedHops) among(hops []string) (isRouted map[string]bool) {
 	table := x.table.Snapshot()
 	routeOf := map[string]uint64{}

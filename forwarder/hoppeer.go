@@ -333,8 +333,8 @@ func reasonOf(err error) string {
 	return quarantine.RefusalOf(err).Reason
 }
 
-// connect dials the hop's addresses in turn, with a container id. It returns
-// when the connection or ctx has ended, and reports whether one was opened.
+// connect dials the hop's addresses in turn, with a container id. It returns when the connection or
+// ctx has ended, and reports whether one was opened.
 func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) {
 	addresses, err := p.node.dialOptions(&p.endpoint)
 	for i, report := range p.node.addresses.Attempts(p.node.failoverHop(&p.endpoint), addresses) {

@@ -1,7 +1,6 @@
 package forwarder
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
@@ -77,7 +76,7 @@ func (q *sendQueue) strandedCopies() (refs []copyRef, stranded map[*Copy]*strand
 	stranded = map[*Copy]*strandedCopy{}
 	add := func(c *Copy) {
 		at := position{c.plannedTarget(), c.extras().tried}
-		if known[at] == nil {
+		if _, ok := known[at]; !ok {
 			known[at] = slices.Collect(c.alternatives)
 		}
 		refs = append(refs, refTo(c))
@@ -280,7 +279,7 @@ func (t *planTarget) probe() silence.Verdict {
 	}
 	v := c.transport.Judge()
 	if isHop && (q.attachment.askedIn != nil || q.peer.held) {
-		v.State = cmp.Or(v.State, silence.Late)
+		v.State = max(v.State, silence.Late)
 	}
 	return v
 }

@@ -63,7 +63,8 @@ func (t *streamReader) patience() time.Duration {
 // the stream's mutex.
 func (t *streamReader) isStalled(at int64) bool {
 	hasBytes := t.at < t.stream.end || t.stream.whole
-	return t.begun && !t.done && hasBytes && at-t.movedAt >= int64(t.patience())
+	isUnderWay := t.begun && !t.done
+	return isUnderWay && hasBytes && at-t.movedAt >= int64(t.patience())
 }
 
 // isOnSlowLine reports whether a copy that takes no bytes waits for a socket that keeps moving. The

@@ -55,7 +55,9 @@ func (c *Core) handleClients(caller Caller, a args) (answer, error) {
 		all.Silent = others.Silent
 	}
 	all.Add(LocalClients(c, hop, closing))
-	if (closing == survey.CloseAll && all.Count > 0) || (closing == survey.CloseBound && all.Bound > 0) {
+	hasClosedAll := closing == survey.CloseAll && all.Count > 0
+	hasClosedBound := closing == survey.CloseBound && all.Bound > 0
+	if hasClosedAll || hasClosedBound {
 		command := "retire"
 		if _, isDrained := c.table.Snapshot().Objects()[pick.DrainPrefix+hop]; isDrained {
 			command = "drain"

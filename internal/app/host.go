@@ -10,7 +10,8 @@ import (
 	"github.com/fingerpost/fingerpost/internal/web/problem"
 )
 
-// watchHost looks for the changes that no event announces, until ctx ends.
+// watchHost logs invalid certificates, samples the counters, and tests a disk that has refused an
+// edit. It repeats that until ctx ends.
 func (a *App) watchHost(ctx context.Context) {
 	tick := time.NewTicker(problem.SampleEvery)
 	defer tick.Stop()

@@ -73,7 +73,7 @@ func oneLine(err error) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\n", "; "), "?")
 }
 
-// adapterProblems returns the peers of other protocols that are silent or down.
+// adapterProblems returns the mesh peers, relay servers and event links that are silent or down.
 func (a *App) adapterProblems() []admin.Problem {
 	return slices.Concat(a.mesh.Problems(), a.relay.Problems(), a.events.Problems())
 }

@@ -118,7 +118,7 @@ func (r *run) previewDrain(ctx context.Context, operation, hop string) error {
 		return err
 	}
 	if operation == "DRAIN" {
-		clients, _ := t.clients(ctx, stringOf(a.body, "hop"), survey.CloseNone) // An older router does not tell.
+		clients, _ := t.clients(ctx, stringOf(a.body, "hop"), survey.CloseNone) // An older router may refuse this.
 		r.announceBound(clients, false)
 	}
 	x.hasRevision = false // A drain has no --if-revision.

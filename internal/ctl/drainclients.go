@@ -26,7 +26,7 @@ func (x *drainResult) askClients(ctx context.Context, m caller, closes bool) (su
 	}
 	clients, err := (&remote{caller: m}).clients(ctx, x.Hop, closing)
 	if _, isRefused := errors.AsType[*statusError](err); isRefused && !closes {
-		return clients, nil // An older router does not tell.
+		return clients, nil // An older router lists clients only for an admin, or not at all.
 	}
 	if !closes {
 		x.Relayed = clients.Relayed

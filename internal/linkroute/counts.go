@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -167,11 +166,13 @@ func (r *Router) Counts() admin.PassedCounts {
 // give a hop several, which bounds their number.
 func (r *Router) addressCounts() (all []admin.HopAddress) {
 	for hop, addresses := range r.Addresses.Report() {
+		if len(addresses) < 2 {
+			continue
+		}
 		for _, a := range addresses {
-			if len(addresses) > 1 {
-				isDown := a.State == failover.Down || a.State == failover.Silent
-				all = append(all, admin.HopAddress{Hop: hop, Address: a.Address, IsDown: isDown, IsExpected: a.IsExpected, Connections: a.Connections})
-			}
+			all = append(all, admin.HopAddress{
+				Hop: hop, Address: a.Address, IsDown: isDownOrSilent(a), IsExpected: a.IsExpected, Connections: a.Connections,
+			})
 		}
 	}
 	return all

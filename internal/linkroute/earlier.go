@@ -66,7 +66,8 @@ func (l *link) earlierChoice(present choice) choice {
 // unit's move waits for that link, because its first message may belong to a transaction.
 func (u *moveUnit) awaitsLateLink() bool {
 	for l := range u.allLinks() {
-		if !l.isAnswered && l.next != nil && l.move.view != u.client.view && u.transactsAt(l.next.key) {
+		isLate := !l.isAnswered && l.next != nil && l.move.view != u.client.view
+		if isLate && u.transactsAt(l.next.key) {
 			return true
 		}
 	}

@@ -85,11 +85,15 @@ func (r *Router) DialOwn(name string) ([]amqp.DialOptions, error) {
 	return r.addressesByHealth(&b)
 }
 
+func isDownOrSilent(a failover.Address) bool {
+	return a.State == failover.Down || a.State == failover.Silent
+}
+
 // addressesByHealth returns a broker's addresses, with those that are known to be down last.
 func (r *Router) addressesByHealth(b *Broker) ([]amqp.DialOptions, error) {
 	rank := map[string]int{}
 	for _, a := range r.Addresses.Report()[b.Name] {
-		if a.State == failover.Down || a.State == failover.Silent {
+		if isDownOrSilent(a) {
 			rank[a.Address] = 1
 		}
 	}

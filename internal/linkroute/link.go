@@ -27,7 +27,7 @@ type link struct {
 	created      string   // the address of the dynamic node that the link created
 	filters      []string // the keys of the filters that the first broker applied
 	isTransacted bool     // the link has been used in a transaction
-	readsStream  bool
+	readsStream  bool     // the link's attach or its first message has shown a stream
 
 	far      *farEnd   // the current far end; nil until a broker has answered
 	next     *farEnd   // the far end that is about to become current, or nil
@@ -320,10 +320,12 @@ func (l *link) advanceDetach() {
 			far.detach(l.toBroker.Closed, l.toBroker.Error)
 		}
 	}
+	isBusyOther := func(far *farEnd) bool {
+		mayStillDeliver := far.presettles && l.takesLateMessages()
+		return far != main && (far.open > 0 || mayStillDeliver)
+	}
 	switch d := l.toClient; {
-	case d != nil && !slices.ContainsFunc(l.ends, func(far *farEnd) bool {
-		return far != main && (far.open > 0 || (far.presettles && l.takesLateMessages()))
-	}):
+	case d != nil && !slices.ContainsFunc(l.ends, isBusyOther):
 		l.engine.SendDetach(d.Closed, d.Error)
 	case d == nil && len(l.ends) == 0:
 		l.engine.SendDetach(l.toBroker.Closed, nil)

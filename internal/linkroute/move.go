@@ -384,7 +384,10 @@ func (u *moveUnit) advanceMove() bool {
 		}
 	}
 	for _, l := range slices.Clone(m.links) {
-		if l.leavesMessageRoutes() && (l.unsettled() == 0 || (l.session.isEnding() && !l.far.engine.IsSending())) {
+		if !l.leavesMessageRoutes() {
+			continue
+		}
+		if l.unsettled() == 0 || (l.session.isEnding() && !l.far.engine.IsSending()) {
 			l.switchOver()
 			l.pump()
 		}

@@ -25,9 +25,9 @@ const (
 	maxExplained = 1000
 )
 
-// Problems returns the addresses that are down,
-// the unreachable brokers that clients need, the stuck moves, the exchanges that
-// are routed away from their bindings, and the latest transaction that spanned two brokers.
+// Problems returns the addresses that are down, the unreachable brokers that clients need, the
+// stuck moves, the exchanges that are routed away from their bindings, and the latest transaction
+// that spanned two brokers.
 func (r *Router) Problems() (all []admin.Problem) {
 	all = r.degradedHops()
 	r.mu.Lock()

@@ -197,7 +197,8 @@ func (l *link) moveInPlace() {
 func (l *link) leaveOutdated(old *farEnd) {
 	for _, far := range slices.Clone(l.ends) {
 		mayLeave := far.open == 0 && !l.session.unit.isPinned
-		if far != old && l.isOther(far) && far.isOutdated() && mayLeave {
+		isLeftOver := far != old && l.isOther(far) && far.isOutdated()
+		if isLeftOver && mayLeave {
 			far.abandon()
 		}
 	}
@@ -213,13 +214,15 @@ func (far *farEnd) keptBroker() *broker {
 	}
 	for _, b := range slices.Backward(l.client.brokers) {
 		isLeaving := far.isMove() && b.isLeft() && !l.session.unit.isPinned
-		if b.Key == far.key && !b.isClosing && !isLeaving && l.session.unit.uses(b) {
+		isUsable := b.Key == far.key && !b.isClosing && !isLeaving
+		if isUsable && l.session.unit.uses(b) {
 			return b
 		}
 	}
 	for _, x := range l.session.unit.move.links { // The unit is about to use the connection that its links move to.
 		next := x.next
-		if next == nil || next.broker == nil || next.broker.Key != far.key || next.broker.isEnding() {
+		hasBroker := next != nil && next.broker != nil
+		if !hasBroker || next.broker.Key != far.key || next.broker.isEnding() {
 			continue
 		}
 		if !next.isOutdated() || l.session.unit.isPinned {

@@ -45,7 +45,8 @@ func (r *Router) ClientsAt(hop string, closing survey.Closing, others *passthrou
 			all.AddBound(survey.BoundClient{Holder: holder, Client: clip(c.conn.Engine.Remote().ContainerID), Reason: reason})
 		}
 		isInUse := func(b *broker) bool { return isThere(b) && !b.isClosing }
-		if slices.ContainsFunc(c.brokers, isInUse) && (closing == survey.CloseAll || (closing == survey.CloseBound && reason != "")) {
+		isSelected := closing == survey.CloseAll || (closing == survey.CloseBound && reason != "")
+		if isSelected && slices.ContainsFunc(c.brokers, isInUse) {
 			c.closeFor(newError(wire.CondConnectionForced, "%s", farewell))
 		}
 	})

@@ -16,8 +16,8 @@ const (
 	// maxWitnesses leaves some witnesses when slow clients keep others from being read.
 	maxWitnesses = 4
 
-	// allHeartbeats is the number of a hop's connections that all ask for frequent heartbeats.
-	// Further ones do so by chance, since each heartbeat costs a read.
+	// allHeartbeats is how many connections a hop may have before some stop asking for frequent
+	// heartbeats. Each heartbeat costs a read, so only a random share of further connections asks.
 	allHeartbeats = 32
 )
 
@@ -92,9 +92,9 @@ func (s *server) currentWitnesses() []*broker {
 	return slices.Clone(s.witnesses)
 }
 
-// hear returns the worst verdict of the witnesses, and its connection. A broker is not silent while
-// any witness gets its heartbeats.
-func hear(witnesses []*broker) (worst silence.Verdict, by *amqp.Conn) {
+// judgeWitnesses returns the worst verdict of the witnesses, and its connection. A broker is not
+// silent while any witness gets its heartbeats.
+func judgeWitnesses(witnesses []*broker) (worst silence.Verdict, by *amqp.Conn) {
 	isHeard := false
 	for _, b := range witnesses {
 		v := b.conn.Judge()
@@ -124,7 +124,7 @@ func (r *Router) WatchBrokers(start func(func()) bool) {
 	}
 	r.mu.Unlock()
 	for s := range witnesses {
-		v, witness := hear(witnesses[s])
+		v, witness := judgeWitnesses(witnesses[s])
 		r.mu.Lock()
 		wasSilent := s.verdict.IsSilent()
 		s.verdict = v

@@ -21,7 +21,7 @@ func (x *Retirement) checkThirdBrokers(v *review) (isRefused bool) {
 		for _, r := range linkRoutesOf(x.Table, homePattern(home)) {
 			if hop := hopNameOf(r.Address); !x.leadsToOld(r) && hop != x.New && !slices.Contains(others, hop) {
 				others = append(others, hop)
-				quoted = append(quoted, strconv.Quote(strings.Replace(hop, "***@", "", 1))) // A hop has one login.
+				quoted = append(quoted, strconv.Quote(strings.Replace(hop, "***@", "", 1))) // A failover URL has no login.
 			}
 		}
 		if len(others) == 0 {

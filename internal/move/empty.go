@@ -126,7 +126,8 @@ func (r *Run) skipsEmpty(v view, a *Address, s *state) bool {
 func (r *Run) goesWithoutCount(a *Address, s *state) bool {
 	isElsewhere := a.isInOtherVirtualHost && r.request.accepts(VirtualHost)
 	isDown := r.isUndescribed(a) && r.request.accepts(NodeDown)
-	return !s.hasCounted && (r.request.accepts(NoCount) || isElsewhere || isDown)
+	isAccepted := r.request.accepts(NoCount) || isElsewhere || isDown
+	return !s.hasCounted && isAccepted
 }
 
 // Holdup is a client's connection whose unsettled messages have long delayed the move of an

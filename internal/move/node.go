@@ -85,7 +85,13 @@ func (p *Plan) targetAt(hop string) *listing {
 }
 
 func newListing(answer survey.Listing) *listing {
-	l := &listing{answer, map[string]survey.ListedQueue{}, map[string][]survey.ListedQueue{}, map[string]bool{}, map[string]bool{}}
+	l := &listing{
+		Listing:       answer,
+		byName:        map[string]survey.ListedQueue{},
+		byAddress:     map[string][]survey.ListedQueue{},
+		isMissing:     map[string]bool{},
+		isUndescribed: map[string]bool{},
+	}
 	for _, q := range l.Queues {
 		l.byName[q.Name] = q
 		l.byAddress[q.Address] = append(l.byAddress[q.Address], q)

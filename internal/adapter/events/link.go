@@ -43,7 +43,7 @@ type linkPart struct {
 	marked  bool   // the router's markers have arrived, so it is sent events
 	told    []byte // the last demands frame sent on the link
 	linked  bool   // the connection is in Router.conns
-	read    uint32 // the read that the last sweep saw
+	read    uint32 // the number of the socket read that was waiting at the last sweep
 	dialled bool
 
 	configured *configuredLink // nil unless Dial has made the connection

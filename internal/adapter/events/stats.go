@@ -13,7 +13,7 @@ type counters struct {
 	slow        atomic.Uint64 // times that a connection reached its soft limit
 	disconnects atomic.Uint64 // times that a connection reached its hard limit
 	connects    atomic.Uint64 // components and routers that have connected
-	gaps        atomic.Uint64
+	gaps        atomic.Uint64 // times that a linked router returned too late for a replay
 }
 
 // Stats holds the router's gauges and counters.

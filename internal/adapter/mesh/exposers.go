@@ -82,7 +82,8 @@ func (sub *subscription) yields(caller *session) bool {
 	isOwn := func(match routetable.Match) bool { return match.Route.Origin == originOf(s.name)+"c" }
 	isBetter := func(match routetable.Match) bool {
 		other := m.exposerOf(match, caller)
-		return other != nil && other != s && !other.isSilent() && !m.isRetained(match, sub.name)
+		answers := other != nil && other != s && !other.isSilent()
+		return answers && !m.isRetained(match, sub.name)
 	}
 	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, "rpc:"+sub.name, nil), func(g routetable.Group) bool {
 		return slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isBetter)

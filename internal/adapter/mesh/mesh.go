@@ -49,7 +49,7 @@ type Mesh struct {
 	// admitting is held from finding capacity for a publish with QoS until its copies are queued.
 	admitting sync.Mutex
 
-	watched sync.Map // has each *conn that the clock judges as a key (silent.go)
+	watched sync.Map // Its keys are the connections that the clock judges; see silent.go.
 
 	patterns  patternIndex
 	takeovers takeovers

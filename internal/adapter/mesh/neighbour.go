@@ -98,7 +98,7 @@ func (p *peer) openNeighbour(s *session) {
 func (m *Mesh) unlink(s *session) {
 	m.native.removeNeighbour(s)
 	m.closeNeighbour(s)
-	s.silent.Store(nil) // The outages that have just begun needed it.
+	s.silent.Store(nil) // This comes last, because removeNeighbour dates outages by the verdict.
 }
 
 // detachAndUnlink detaches a connection from its session, and ends the session's link to a native

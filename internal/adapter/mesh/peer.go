@@ -192,7 +192,7 @@ func (p *peer) run() {
 			return
 		}
 		p.failure.Store(new(fmt.Sprintf("the mesh link to %s is down: %v", u, err)))
-		if !told { // log once per outage
+		if !told { // An outage gets only one warning.
 			p.mesh.opts.Log.Warn("peer router unreachable", "url", u, "error", err)
 			told = true
 		}

@@ -41,11 +41,12 @@ type socketTransport interface {
 	silence.Reader
 	NetConn() net.Conn
 
-	// judge is for the clock. owes says whether the peer owes a response.
+	// judge returns the verdict on the peer. Only the clock calls it. owes says whether the peer
+	// owes a response.
 	judge(now time.Time, owes bool) silence.Verdict
 }
 
-// A WebSocket's pongs tell more than its responses, which a method may take long to give.
+// judge goes by a WebSocket's pongs and ignores owed responses, since a method may take long.
 func (t webTransport) judge(now time.Time, _ bool) silence.Verdict { return t.Judge(now) }
 
 func (t *tcpTransport) judge(now time.Time, owes bool) silence.Verdict {
@@ -61,7 +62,7 @@ type watching struct {
 	isRenewed atomic.Bool     // watch has been called since the last judgement
 	isSetUp   atomic.Bool     // the dialled router has accepted the setup
 	isSeeking atomic.Bool     // a goroutine looks for a replacement
-	claimedAt atomic.Int64    // when its name was first claimed since its host was last heard
+	claimedAt atomic.Int64    // the time of the first claim of the peer's name in its present silence
 
 	// The clock owns these fields.
 	watchUntil   time.Time

@@ -173,7 +173,8 @@ func (c *Conn) request(w *work, o *op, p *plan) {
 		w.refuse(o, forbidden, "Missing P claim on topic")
 		return
 	}
-	switch c.passActive(w, o, p); {
+	c.passActive(w, o, p)
+	switch {
 	case p.to != nil:
 	case p.discards:
 		c.discard(w, o)
@@ -241,7 +242,12 @@ func (c *Conn) passActive(w *work, o *op, p *plan) {
 		p.reusable = false
 		c.pass(w, o, p, former)
 	} else {
-		for p.look(c, w, o); p.to != nil && !c.pass(w, o, p, p.to); p.look(c, w, o) {
+		for isPassed := false; !isPassed; {
+			p.look(c, w, o)
+			if p.to == nil {
+				break
+			}
+			isPassed = c.pass(w, o, p, p.to)
 		}
 	}
 	c.noteProgress(p, o, generation)
