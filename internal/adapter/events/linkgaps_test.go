@@ -1,9 +1,13 @@
 package events
 
 import (
+	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
 func TestAGapIsReportedOnlyIfADemandedEventHasLeftTheWindow(t *testing.T) {
@@ -70,5 +74,19 @@ func TestAConfiguredLinkIsAProblemWhileNeitherSideHasIt(t *testing.T) {
 		wantProblems(1)
 		back.mend()
 		wantProblems(0)
+	})
+}
+
+func TestTheProblemOfALinkHidesAQueryThatTheServerEchoes(t *testing.T) {
+	inRouters(t, 1, func(x *routers) {
+		r := x.worlds[0].eventRouter
+		r.dialer = func(_ context.Context, url string, _ websocket.DialOptions) (*websocket.Conn, error) {
+			return nil, &websocket.RefusedError{Status: 404, Text: "cannot GET " + url}
+		}
+		r.Dial(Link{URL: "ws://other/link?token=secret"})
+		time.Sleep(time.Second)
+		if got := fmt.Sprint(r.Problems()); !strings.Contains(got, "404") || strings.Contains(got, "secret") {
+			t.Errorf("got the problems %s, want the status 404 and no token", got)
+		}
 	})
 }

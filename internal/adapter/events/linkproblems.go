@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -25,10 +26,15 @@ func (r *Router) Problems() (all []admin.Problem) {
 		if l.failure == nil || isIgnored || r.conns[linkPrefix+keyOf(l.router)] != nil {
 			continue
 		}
-		name, _, _ := strings.Cut(routetable.MaskUserinfo(l.URL), "?") // The query may have a token.
+		// The query may have a token, and the text of a refusal may echo it.
+		name, _, hasQuery := strings.Cut(routetable.MaskUserinfo(l.URL), "?")
+		failure := l.failure
+		if refused, ok := errors.AsType[*websocket.RefusedError](failure); ok && hasQuery {
+			failure = &websocket.RefusedError{Status: refused.Status}
+		}
 		all = append(all, admin.Problem{
 			Severity: admin.SeverityError, Type: "event-link", Name: name, State: "down",
-			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(l.failure), r.options.Window),
+			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(failure), r.options.Window),
 		})
 	}
 	return all
