@@ -467,13 +467,15 @@ func TestTheReaderOfAStreamStaysUntilADrainClosesIt(t *testing.T) {
 	})
 }
 
+// streamAnnotations is a section of message annotations with the offset 7.
+const streamAnnotations = "\x00\x53\x72\xc1\x14\x02\xa3\x0fx-stream-offset\x55\x07"
+
 func TestAnOffsetInTheFirstMessageKeepsAReaderAtItsBroker(t *testing.T) {
 	scene(t, func(w *world) {
 		client, old := w.atHome()
 		near, far := passed(client, old, 0, receiver("reader", "/queues/log"))
 		passCredit(near, far, 10)
-		const annotations = "\x00\x53\x72\xc1\x14\x02\xa3\x0fx-stream-offset\x55\x07"
-		far.transfer(wire.Transfer{Settled: true}, append([]byte(annotations), message("", "seventh")...))
+		far.transfer(wire.Transfer{Settled: true}, append([]byte(streamAnnotations), message("", "seventh")...))
 		near.receive()
 
 		w.set("MAIN", w.new.url, asLink)

@@ -164,7 +164,8 @@ func (u *moveUnit) hasPinnedLink() bool {
 
 // canReconnect reports whether a link on a new connection could continue where far left off.
 func (l *link) canReconnect(far *farEnd) bool {
-	return !l.belongsToConnection() && (l.isSender || far.readsQueue)
+	readsQueue := far.readsQueue && !l.readsStream // RabbitMQ addresses a stream like a queue.
+	return !l.belongsToConnection() && (l.isSender || readsQueue)
 }
 
 // isOutdated reports whether the far end is on a connection that is being vacated.
@@ -214,8 +215,8 @@ func (far *farEnd) keptBroker() *broker {
 	}
 	for _, b := range slices.Backward(l.client.brokers) {
 		isLeaving := far.isMove() && b.isLeft() && !l.session.unit.isPinned
-		isUsable := b.Key == far.key && !b.isClosing && !isLeaving
-		if isUsable && l.session.unit.uses(b) {
+		isUsable := b.Key == far.key && !b.isClosing
+		if isUsable && !isLeaving && l.session.unit.uses(b) {
 			return b
 		}
 	}

@@ -167,6 +167,18 @@ func TestEveryOtherSessionStaysWholeWithItsNewLinks(t *testing.T) {
 	}
 }
 
+func TestAStreamReaderKeepsItsConnectionAtARenewal(t *testing.T) {
+	scene(t, func(w *world) {
+		b := &tokenBroker{annotations: streamAnnotations}
+		in := w.clientOf(b).attach(0, receiver("r", "/queues/log")).attached()
+		b.publish("seventh")
+		in.grant(1)
+		in.settle(in.awaitMessage("seventh").DeliveryID, accepted)
+		w.stall(tokenLife)
+		w.wantEqual("the connection of the reader", b.state().At, map[string]int{"/queues/log": 1})
+	})
+}
+
 func TestLinksToATemporaryQueueUseTheConnectionThatMadeIt(t *testing.T) {
 	scene(t, func(w *world) {
 		b, dynamic := &tokenBroker{}, receiver("maker", "")

@@ -18,6 +18,7 @@ type tokenBroker struct {
 	refusal         *wire.Error // with which it answers attaches and messages on such a connection
 	allowsOne       bool        // it closes a second connection right after its open
 	keepConnections bool        // of its hop
+	annotations     string      // the encoded section that begins each of its messages
 	url             string
 
 	mu        sync.Mutex // of all connections
@@ -166,7 +167,8 @@ func (c *tokenConn) ClaimLink(el *engine.Link) bool {
 func (l *tokenLink) deliver() {
 	for b := l.c.b; l.engine.IsSender() && l.engine.IsUsable() && l.engine.Credit() > 0 && len(b.ready) > 0; b.delivered++ {
 		out := &engine.OutDelivery{Context: b.ready[0]}
-		l.engine.SendPart(out, &wire.Transfer{Tag: []byte{1}, HasTag: true, HasMessageFormat: true}, message("", b.ready[0]))
+		payload := append([]byte(b.annotations), message("", b.ready[0])...)
+		l.engine.SendPart(out, &wire.Transfer{Tag: []byte{1}, HasTag: true, HasMessageFormat: true}, payload)
 		b.ready, l.unsettled = b.ready[1:], append(l.unsettled, out)
 	}
 }
