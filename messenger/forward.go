@@ -42,7 +42,7 @@ func (m *Messenger) Forward(ctx context.Context, d *Delivery) error {
 		m.log.Warn("message rejected", "error", refusal)
 		d.settleForwarded(rejection(refusal))
 	}
-	t.send(forCopies(destinations), time.Now())
+	t.send(forCopies(destinations))
 	return nil
 }
 

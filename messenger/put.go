@@ -41,8 +41,7 @@ func (m *Messenger) Put(ctx context.Context, msg *Message) (*Tracker, error) {
 
 // put implements Put, and Reply if request is not nil. kind says who gets replies to "~".
 func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery, kind replyKind) (*Tracker, error) {
-	now := time.Now()
-	e, err := msg.encode(now)
+	e, err := msg.encode(time.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +56,7 @@ func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery, ki
 	t.message = e
 	t.lookup.message = &t.message
 	destinations, err := t.lookup.plan(request)
-	t.send(destinations, now)
+	t.send(destinations)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +70,8 @@ func (m *Messenger) newTracker(x lookup) *Tracker {
 }
 
 // send queues a copy for each hop. A message without required copies counts as accepted.
-func (t *Tracker) send(destinations []destination, now time.Time) {
+func (t *Tracker) send(destinations []destination) {
+	now := time.Now()
 	t.copies = t.oneCopy[:0]
 	for i := range destinations {
 		c := &t.firstCopy

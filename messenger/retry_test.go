@@ -87,6 +87,12 @@ func TestSending(t *testing.T) {
 			t.Errorf("the ignored column was logged %d times", n)
 		}
 	})
+	inWorld(t, "the delivery timeout begins when Put stops blocking", func(t *testing.T, w *world) {
+		m := w.messengerWith(messenger.Options{MaxOutgoing: 1}, "down --> @A/q\nq --> @B/q")
+		w.stop("A")
+		putTo(t, m, "down")
+		wantState(t, putTo(t, m, "q"), messenger.Accepted)
+	})
 	inWorld(t, "a waiting copy follows an edit", func(t *testing.T, w *world) {
 		m := w.messenger("q --> @A/q")
 		w.stop("A")
