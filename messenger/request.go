@@ -44,7 +44,7 @@ func (m *Messenger) Request(ctx context.Context, msg *Message) (*Message, error)
 	}
 	reply, err := r.await(ctx, t)
 	if err != nil {
-		t.withdraw(err)
+		t.withdraw()
 		return nil, fmt.Errorf("request: %w", err)
 	}
 	if msg.CorrelationID != nil {
@@ -103,8 +103,12 @@ func (t *Tracker) whyUnanswerable() error {
 	return cmp.Or(errors.Join(errs...), errDiscarded)
 }
 
-// withdraw ends the copies that wait at an endpoint. The caller holds no lock.
-func (t *Tracker) withdraw(reason error) {
+var errWithdrawn = errors.New("the request has failed")
+
+// withdraw ends the copies that wait at an endpoint. Those that are moving to another hop, or pause
+// before a retry, end when they reach their send queue. The caller holds no lock.
+func (t *Tracker) withdraw() {
+	t.isWithdrawn.Store(true)
 	t.mu.Lock()
 	copies := t.copies
 	t.mu.Unlock()
@@ -112,7 +116,7 @@ func (t *Tracker) withdraw(reason error) {
 		if ep := t.messenger.known(c.to.endpoint); ep != nil {
 			ep.mu.Lock()
 			for _, q := range ep.queues {
-				q.giveUpIf(func(waiting *outCopy) bool { return waiting == c }, reason)
+				q.giveUpIf(func(waiting *outCopy) bool { return waiting == c }, errWithdrawn)
 			}
 			ep.mu.Unlock()
 		}

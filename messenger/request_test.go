@@ -57,6 +57,13 @@ func TestRequest(t *testing.T) {
 		time.AfterFunc(time.Second, func() { m.Close(t.Context()) })
 		wantFailure(t, m, messenger.ErrClosed)
 	})
+	inWorld(t, "a request that has failed is not retried", func(t *testing.T, w *world) {
+		w.at("A", func(b *broker) { b.releases = 5 }) // The last pause outlasts the request.
+		m := w.messenger("q --> @A/q ; retry=9")
+		wantFailure(t, m, context.DeadlineExceeded)
+		must(t, m.Close(within(t)))
+		w.want("", takeMessages)
+	})
 	inWorld(t, "a request that has failed is not sent later", func(t *testing.T, w *world) {
 		w.stop("A")
 		wantFailure(t, w.filled(0), context.DeadlineExceeded)

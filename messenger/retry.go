@@ -114,7 +114,8 @@ func (q *sendQueue) refuse(err error) {
 
 // mayRetry reports whether a copy that was sent falls under its route's retry.
 func (c *outCopy) mayRetry() bool {
-	return c.to.retry >= 0 && !c.settled && c.tracker.messenger.ctx.Err() == nil
+	isWanted := c.tracker.messenger.ctx.Err() == nil && !c.tracker.isWithdrawn.Load()
+	return c.to.retry >= 0 && !c.settled && isWanted
 }
 
 // prepareRetry readies a copy that was sent for another attempt. The delivery timeout of all

@@ -98,6 +98,8 @@ func (q *sendQueue) admit(c *outCopy) error {
 	switch {
 	case q.gone:
 		return ErrClosed
+	case c.tracker.isWithdrawn.Load():
+		return errWithdrawn
 	case c.to.optional && hasTooManyOptional, mayHoldUpOthers && q.length() > q.messenger.options.MaxOutgoing/4:
 		return causedBy(ErrNotSent, errors.New("too many copies wait for the hop"))
 	}

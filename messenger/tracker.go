@@ -94,6 +94,8 @@ type Tracker struct {
 	forwarded *Delivery // gets the outcome; nil unless Forward made the tracker
 	done      amqp.Latch
 
+	isWithdrawn atomic.Bool // its Request has failed, so no copy is queued again
+
 	mu      sync.Mutex // guards the fields below, and the outcomes of the copies
 	copies  []*outCopy // replaced, and never changed, once a copy is queued
 	counted int        // required copies without an outcome
@@ -202,7 +204,8 @@ func (c *outCopy) countUnsent(change int64) {
 
 // giveUp records the outcome of a copy that cannot be sent.
 func (c *outCopy) giveUp(o Outcome) {
-	if m := c.tracker.messenger; m.closing.Load() && !c.to.optional {
+	isAwaited := !c.to.optional && !c.tracker.isWithdrawn.Load()
+	if m := c.tracker.messenger; m.closing.Load() && isAwaited {
 		m.closeErr.CompareAndSwap(nil, &HopError{Hop: c.to.text, Err: o.Err})
 	}
 	c.settle(o)
