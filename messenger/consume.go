@@ -114,14 +114,17 @@ func (c *consumer) work(ctx context.Context) {
 		if err := c.handle(d); err == nil {
 			d.Accept()
 			pause = firstErrorPause
-		} else if d.needsOutcome() {
+			continue
+		}
+		if d.needsOutcome() {
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
 			}
-			d.Modify(Modification{DeliveryFailed: true})
 			pause = min(2*pause, lastErrorPause)
 		}
+		// If the sender has settled the delivery meanwhile, this only returns its credit.
+		d.Modify(Modification{DeliveryFailed: true})
 	}
 }
 

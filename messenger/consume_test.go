@@ -69,6 +69,28 @@ func TestConsume(t *testing.T) {
 		w.want("A=4", outcomes("modified"))
 		w.want("A=1", outcomes("rejected"))
 	})
+	inWorld(t, "a failed delivery that its sender has settled returns its credit", func(t *testing.T, w *world) {
+		w.filled(2)
+		m := w.messengerWith(messenger.Options{Prefetch: 1}, "q --> @A/q")
+		fail := make(chan struct{})
+		consume(t, m, 1, func(context.Context, *messenger.Delivery) error {
+			<-fail
+			return errors.New("failed")
+		})
+		var write flush
+		w.at("A", func(b *broker) {
+			var sent *engine.OutDelivery
+			b.queue("q").links[0].Unsettled(func(d *engine.OutDelivery) { sent = d })
+			sent.Settle()
+			for c := range b.conns {
+				write = append(write, c.conn)
+			}
+		})
+		write.Run()
+		synctest.Wait()
+		close(fail)
+		w.want("", takeMessages)
+	})
 	inWorld(t, "a stop releases the prefetched while handlers finish", func(t *testing.T, w *world) {
 		finish := make(chan struct{})
 		stop, result := consume(t, w.filled(150), 3, func(ctx context.Context, _ *messenger.Delivery) error {
