@@ -61,6 +61,7 @@ func (b *inbox) takeAll() []*Delivery {
 func (b *inbox) pop(ctx context.Context) (*Delivery, error) {
 	for {
 		if err := ctx.Err(); err != nil {
+			b.signal() // This waiter may have taken the signal that another one needs.
 			return nil, err
 		}
 		b.mu.Lock()
