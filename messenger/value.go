@@ -58,7 +58,9 @@ func (c *converter) convert(v any, depth int) any {
 	switch value.Kind() {
 	case reflect.Array:
 		slice := reflect.MakeSlice(reflect.SliceOf(value.Type().Elem()), value.Len(), value.Len())
-		reflect.Copy(slice, value)
+		for i := range value.Len() {
+			slice.Index(i).Set(value.Index(i))
+		}
 		return c.convert(slice.Interface(), depth)
 	case reflect.Slice:
 		if value.Type().Elem().Kind() == reflect.Uint8 {

@@ -34,3 +34,13 @@ func TestSlicesAndMapsAreSent(t *testing.T) {
 		t.Error("a map that contains itself was sent")
 	}
 }
+
+// Go stores such an array as a bare pointer, which reflect.Copy misreads.
+func TestAnArrayOfOneMapIsSent(t *testing.T) {
+	sender, receiver := pair(t)
+	put(t, sender, &messenger.Message{Address: "COLOSSUS", Value: [1]map[string]bool{{"paid": true}}})
+	want := messenger.List{messenger.Map{{Key: "paid", Value: true}}}
+	if got := get(t, receiver).Message.Value; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
