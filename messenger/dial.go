@@ -9,15 +9,6 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 )
 
-// newAddressTracker returns the tracker of the endpoint's addresses, which ends with the endpoint.
-func (ep *endpoint) newAddressTracker() *failover.Tracker {
-	return failover.NewTracker(failover.Options{
-		Log:     ep.messenger.log,
-		Wanted:  func([]string) map[string]bool { return map[string]bool{ep.text: true} },
-		Cleared: func(string) {},
-	})
-}
-
 // checkAddresses keeps the health of failover addresses up to date. The caller holds no lock.
 func (ep *endpoint) checkAddresses() {
 	if len(ep.messenger.hops[ep.key.hostKey].addresses) > 1 {

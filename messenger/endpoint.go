@@ -98,7 +98,7 @@ func (m *Messenger) endpoint(key endpointKey, isNamed bool) (*endpoint, error) {
 		}
 		ep.ctx, ep.cancel = context.WithCancel(m.ctx)
 		ep.busy = ep.unsettled
-		ep.addresses = ep.newAddressTracker()
+		ep.addresses = failover.NewTracker(failover.Options{Log: m.log})
 		ep.status = m.idleHops[key]
 		ep.status.Hop = ep.text
 		ep.status.State = HopIdle

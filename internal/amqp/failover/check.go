@@ -52,7 +52,11 @@ func (t *Tracker) check(ctx context.Context) {
 			if err == nil {
 				err = try(ctx, o)
 			}
-			if ctx.Err() == nil && t.setFailure(hop.Name, o.Address, err) {
+			if ctx.Err() != nil {
+				return
+			}
+			hasRecovered := t.setFailure(hop.Name, o.Address, err)
+			if hasRecovered {
 				t.options.Cleared(hop.Name)
 			}
 		}
@@ -113,6 +117,8 @@ func (h *trackedHop) isUnused() bool {
 	return true
 }
 
+// forgetUnwanted drops the unused hops that the owner no longer needs. It does not wait until their
+// checks are due, so that the outage of a hop ends soon after its last route is deleted.
 func (t *Tracker) forgetUnwanted() {
 	var names []string
 	t.mu.Lock()
@@ -122,6 +128,9 @@ func (t *Tracker) forgetUnwanted() {
 		}
 	}
 	t.mu.Unlock()
+	if len(names) == 0 || t.options.Wanted == nil {
+		return
+	}
 	isWanted := t.options.Wanted(names)
 	t.mu.Lock()
 	names = slices.DeleteFunc(names, func(name string) bool { return isWanted[name] || !t.hops[name].isUnused() })

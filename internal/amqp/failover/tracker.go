@@ -25,12 +25,12 @@ type Hop struct {
 
 func (h *Hop) isSpread() bool { return h.Spreads != nil && h.Spreads() }
 
-// Options configures a Tracker. All fields are required. The functions are called without a lock.
+// Options configures a Tracker. Only Log is required. The functions are called without a lock.
 type Options struct {
 	Log *slog.Logger
 
 	// Wanted says which of some unused hops may be needed again. The others are forgotten. Its
-	// calls do not overlap.
+	// calls do not overlap. If it is nil, no hop is forgotten.
 	Wanted func(hops []string) map[string]bool
 	// Cleared reports that an address of a hop answers again, or that the hop is forgotten.
 	Cleared func(hop string)
@@ -67,7 +67,12 @@ func (a *address) isDown() bool { return a.failure != nil || a.isSilent }
 func (a *address) load() int    { return a.connections + a.dials }
 
 // NewTracker returns a tracker without hops. Its owner calls Tick.
-func NewTracker(o Options) *Tracker { return &Tracker{options: o, hops: map[string]*trackedHop{}} }
+func NewTracker(o Options) *Tracker {
+	if o.Cleared == nil {
+		o.Cleared = func(string) {}
+	}
+	return &Tracker{options: o, hops: map[string]*trackedHop{}}
+}
 
 // at returns the state of an address, and creates it if necessary.
 func (h *trackedHop) at(name string) *address {
