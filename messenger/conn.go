@@ -194,7 +194,7 @@ func (c *conn) OutDropped(d *engine.OutDelivery, begun bool) {
 func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	l := d.Link().Context.(*inlink)
 	if d.First && last {
-		c.message(l, d, slices.Clone(payload))
+		c.handleMessage(l, d, slices.Clone(payload))
 		return
 	}
 	if d.First {
@@ -204,12 +204,12 @@ func (c *conn) Transfer(d *engine.InDelivery, payload []byte, last bool) {
 	if last {
 		raw := l.parts
 		l.parts = nil
-		c.message(l, d, raw)
+		c.handleMessage(l, d, raw)
 	}
 }
 
-// message passes a complete incoming message to its reader.
-func (c *conn) message(l *inlink, in *engine.InDelivery, raw []byte) {
+// handleMessage passes a complete incoming message to its reader.
+func (c *conn) handleMessage(l *inlink, in *engine.InDelivery, raw []byte) {
 	if c.readAt.IsZero() {
 		c.readAt = time.Now()
 	}

@@ -15,7 +15,8 @@ import (
 var errNotDurable = errors.New("the peer does not keep a durable subscription at this address")
 
 // RabbitMQ confirms a durable source, but makes a new queue for each link and leaves the old one behind.
-var errDurableAtRabbitMQ = errors.New("RabbitMQ has no durable subscriptions: bind a queue, and subscribe to it without SubscribeOptions.Durable")
+var errDurableAtRabbitMQ = errors.New("RabbitMQ has no durable subscriptions: " +
+	"bind a queue, and subscribe to it without SubscribeOptions.Durable")
 
 // unsettledStateDurability is the highest durability of a terminus (AMQP 1.0 part 3, 3.5.5).
 const unsettledStateDurability = 2

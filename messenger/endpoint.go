@@ -62,7 +62,10 @@ type queueKey struct {
 
 // wireTarget returns the target for the link's attach frame.
 func (k queueKey) wireTarget() *wire.Target {
-	return &wire.Target{Address: k.target, HasAddress: !k.noName, Durable: uint32(k.durability), Capabilities: capabilitiesOf(k.capabilities)}
+	return &wire.Target{
+		Address: k.target, HasAddress: !k.noName,
+		Durable: uint32(k.durability), Capabilities: capabilitiesOf(k.capabilities),
+	}
 }
 
 // capabilitiesOf parses a route's column of that name.

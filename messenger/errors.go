@@ -121,7 +121,8 @@ var errEnded = errors.New("ended by the peer")
 // isCleanEnd reports whether the peer has ended a link or its connection without an error.
 func isCleanEnd(err error) bool {
 	closed, ok := errors.AsType[*engine.ConnectionError](err)
-	return err == nil || (ok && closed.Remote && closed.Condition == "")
+	isCleanClose := ok && closed.Remote && closed.Condition == ""
+	return err == nil || isCleanClose
 }
 
 // public converts an engine error that carries an AMQP condition to an *Error, and nil to errEnded.

@@ -106,7 +106,8 @@ func (x *lookup) routeOnward(d *Delivery) (_ []destination, refusal *Error) {
 	}
 	found = slices.DeleteFunc(found, func(to destination) bool { return to.err == ErrNoRoute })
 	if !slices.ContainsFunc(found, destination.isRequired) {
-		return found, &Error{Condition: wire.CondNotFound, Description: fmt.Sprintf("no route matches %.200q", routetable.MaskUserinfo(x.address))}
+		text := fmt.Sprintf("no route matches %.200q", routetable.MaskUserinfo(x.address))
+		return found, &Error{Condition: wire.CondNotFound, Description: text}
 	}
 	return found, nil
 }
@@ -135,7 +136,8 @@ func (e *encoded) addPass(node string, mark []byte) error {
 	passes := wire.AppendString(nil, append([]byte(earlier), mark...))
 	via := wire.AppendListWithString(nil, e.annotation(loopmark.ViaKey), node)
 	s := &e.sections
-	annotations, err := wire.AppendMapWithEntry(nil, s.MessageAnnotations.Of(e.payload), wire.CodeMessageAnnotations, loopmark.PassesKey, passes)
+	received := s.MessageAnnotations.Of(e.payload)
+	annotations, err := wire.AppendMapWithEntry(nil, received, wire.CodeMessageAnnotations, loopmark.PassesKey, passes)
 	if err == nil {
 		annotations, err = wire.AppendMapWithEntry(nil, annotations, wire.CodeMessageAnnotations, loopmark.ViaKey, via)
 	}

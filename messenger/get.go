@@ -32,12 +32,12 @@ type Delivery struct {
 	target     string
 	receivedAt time.Time
 
-	// Get copies these from the message for Reply, because the application may change Message.
+	// open copies these from the message for Reply, because the application may change Message.
 	replyTo     string
 	correlation any
 
-	userID  string // set by Get
-	isMixed bool   // set by Get: a peer sent it on a link that is not for its address alone
+	userID  string // set by open
+	isMixed bool   // set by open: a peer sent it on a link that is not for its address alone
 
 	// Guarded by the lock of the link's connection.
 	incoming *engine.InDelivery // nil once there is nothing to settle

@@ -9,10 +9,9 @@ import (
 type inbox struct {
 	wake chan struct{} // signalled when a delivery is available or the inbox closes
 
-	mu     sync.Mutex // guards the fields below; a leaf lock
-	items  []*Delivery
-	first  int
-	closed bool
+	mu      sync.Mutex // guards the fields below; a leaf lock
+	waiting fifo[*Delivery]
+	closed  bool
 }
 
 func newInbox() *inbox { return &inbox{wake: make(chan struct{}, 1)} }
@@ -20,7 +19,7 @@ func newInbox() *inbox { return &inbox{wake: make(chan struct{}, 1)} }
 func (b *inbox) push(d *Delivery) {
 	b.mu.Lock()
 	if !b.closed {
-		b.items = append(b.items, d)
+		b.waiting.push(d)
 	}
 	b.mu.Unlock()
 	b.signal()
@@ -52,9 +51,8 @@ func (b *inbox) get(ctx context.Context) (*Delivery, error) {
 func (b *inbox) takeAll() []*Delivery {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := b.items[b.first:]
-	b.items = nil
-	b.first = 0
+	all := b.waiting.rest()
+	b.waiting = fifo[*Delivery]{}
 	return all
 }
 
@@ -70,20 +68,10 @@ func (b *inbox) pop(ctx context.Context) (*Delivery, error) {
 			b.signal() // Wake the next waiter too.
 			return nil, ErrClosed
 		}
-		if b.first < len(b.items) {
-			d := b.items[b.first]
-			b.items[b.first] = nil
-			b.first++
-			more := b.first < len(b.items)
-			if !more {
-				b.items = b.items[:0]
-				b.first = 0
-			} else if b.first > 1024 && b.first > len(b.items)/2 {
-				n := copy(b.items, b.items[b.first:])
-				clear(b.items[n:])
-				b.items = b.items[:n]
-				b.first = 0
-			}
+		if b.waiting.len() > 0 {
+			d := b.waiting.front()
+			b.waiting.pop()
+			more := b.waiting.len() > 0
 			b.mu.Unlock()
 			if more {
 				b.signal()
@@ -101,8 +89,7 @@ func (b *inbox) pop(ctx context.Context) (*Delivery, error) {
 func (b *inbox) close() {
 	b.mu.Lock()
 	b.closed = true
-	b.items = nil
-	b.first = 0
+	b.waiting = fifo[*Delivery]{}
 	b.mu.Unlock()
 	b.signal()
 }

@@ -110,7 +110,10 @@ func (m *Messenger) dialOptions(key endpointKey) (addresses []amqp.DialOptions) 
 	common.Proxy = hop.Proxy
 	common.Engine = m.engineConfig()
 	common.AllowInsecurePlain = m.options.AllowInsecurePlain || hop.AllowInsecurePlain
-	settings := failover.Settings{Common: common, TLS: cmp.Or(hop.TLS, m.options.TLS), VirtualHost: hop.VirtualHost, IdleTimeout: hop.IdleTimeout}
+	settings := failover.Settings{
+		Common: common, TLS: cmp.Or(hop.TLS, m.options.TLS),
+		VirtualHost: hop.VirtualHost, IdleTimeout: hop.IdleTimeout,
+	}
 	for _, at := range hop.addresses {
 		o := settings.At(at)
 		if o.TLS != nil && key.isUntrusted {
@@ -130,7 +133,8 @@ func (m *Messenger) loginAt(key endpointKey) amqp.DialOptions {
 		return amqp.DialOptions{User: key.user, Password: key.password, PLAIN: key.hasUser && key.hasPassword}
 	case hop.User != "" || hop.Tokens != nil:
 		// PLAIN needs a user, even where the token alone says who logs in.
-		return amqp.DialOptions{User: cmp.Or(hop.User, m.options.User, m.options.Name), Password: hop.Password, Tokens: hop.Tokens, PLAIN: true}
+		user := cmp.Or(hop.User, m.options.User, m.options.Name)
+		return amqp.DialOptions{User: user, Password: hop.Password, Tokens: hop.Tokens, PLAIN: true}
 	}
 	return amqp.DialOptions{User: m.options.User, Password: m.options.Password, PLAIN: m.options.User != ""}
 }

@@ -74,7 +74,8 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// Messenger sends and receives messages by address. It is safe for concurrent use. Close it to end its goroutines.
+// Messenger sends and receives messages by address. It is safe for concurrent use. Close it to end
+// its goroutines.
 type Messenger struct {
 	// Set at construction, never changed.
 	options Options
@@ -162,7 +163,8 @@ func New(o Options) (*Messenger, error) {
 		inbox: newInbox(), requests: pendingRequests{byID: map[string][]*request{}}, idleHops: map[endpointKey]HopStatus{},
 		id: random(), namedHosts: map[hostKey]bool{},
 		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}, 1), over: make(chan struct{}),
-		endpoints: map[endpointKey]*endpoint{}, cursors: map[uint64]*pick.Cursor{}, links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
+		endpoints: map[endpointKey]*endpoint{}, cursors: map[uint64]*pick.Cursor{},
+		links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
 	}
 	if m.routes == nil {
 		m.routes = routetable.New(routetable.DynamicHosts())

@@ -24,8 +24,9 @@ import (
 // Copies for the same target are sent in the order of the puts. A copy waits for a connection, a
 // link and credit until its TTL or its delivery timeout expires. The timeout comes from its route,
 // or else from [Options.DeliveryTimeout]. If its hop is down, it goes to another that the table
-// offers. So it does if the peer refuses the link or the credentials, or else it fails at once. A
-// copy that is released or in doubt is sent again only if its route sets retry. Otherwise the
+// offers. The same holds if the peer refuses the link or the credentials, but without another hop
+// the copy then fails at once. Later puts may overtake a copy that changes its hop or is retried.
+// A copy that is released or in doubt is sent again only if its route sets retry. Otherwise the
 // tracker reports it, and the application may put the message again.
 //
 // Optional copies never block Put. They are dropped if too many wait for one target.

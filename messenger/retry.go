@@ -48,7 +48,9 @@ func (c *outCopy) alternatives(isDryRun bool) (found []destination, ok bool) {
 	hasOtherChoice := hasRoute && slices.ContainsFunc(found, func(to destination) bool { return to.outer.Pattern == c.to.outer.Pattern })
 	found = slices.DeleteFunc(distinct(found), func(to destination) bool {
 		isServed := func(other *outCopy) bool { return other.to.hasHopOf(to) && (to.optional || !other.to.optional) }
-		return slices.ContainsFunc(others, isServed) || (to.isNull() && hasRoute && !to.isPicked())
+		// A null route that only stands beside the copy's own is no reason to discard the copy.
+		isNullBeside := to.isNull() && hasRoute && !to.isPicked()
+		return slices.ContainsFunc(others, isServed) || isNullBeside
 	})
 	if len(found) == 0 {
 		return nil, hasOtherChoice && c.doubt == nil
@@ -166,5 +168,5 @@ func (q *sendQueue) retryDropped(cause error) {
 		again = append(again, c)
 	}
 	q.dropped = nil
-	q.waiting = fifo{items: append(again, q.waiting.rest()...)}
+	q.waiting = fifo[*outCopy]{items: append(again, q.waiting.rest()...)}
 }

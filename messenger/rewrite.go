@@ -27,7 +27,8 @@ func stripUserinfo(address string) (string, error) {
 	if i := strings.LastIndexByte(authority, '@'); i >= 0 {
 		return address[:start] + address[start+i+1:], nil
 	}
-	if i := strings.LastIndexByte(authority, ':'); hasName && start > 0 && i >= 0 && strings.IndexByte(name, '@') >= 0 {
+	mayHideUserinfo := hasName && start > 0 && strings.IndexByte(name, '@') >= 0
+	if i := strings.LastIndexByte(authority, ':'); mayHideUserinfo && i >= 0 {
 		if port := authority[i+1:]; !isPort(port) && !strings.HasSuffix(authority, "]") {
 			return "", &AddressError{Address: address[:start] + "***", What: "userinfo with a raw slash: write %2F"}
 		}

@@ -3,7 +3,6 @@ package messenger
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,7 +12,7 @@ import (
 
 // sendQueue holds the copies that wait for one sending link, in order, and that link. A queue for a
 // target at an endpoint outlives the endpoint's connections. A queue for a receiver that attached
-// here has a nil ep, and ends with its link.
+// here has no endpoint, and ends with its link.
 type sendQueue struct {
 	// Set at construction, never changed.
 	messenger *Messenger
@@ -30,9 +29,9 @@ type sendQueue struct {
 	retired     bool      // the send queue was idle, and its endpoint has dropped it
 	name        string    // the name of the send queue's "link:" hop; set by addLink, only if endpoint is nil
 
-	waiting  fifo
-	inFlight []*outCopy // copies sent or partly sent that have no outcome yet
-	dropped  []*outCopy
+	waiting  fifo[*outCopy]
+	inFlight []*outCopy  // copies sent or partly sent that have no outcome yet
+	dropped  []*outCopy  // copies that were in flight when the link ended; see drop
 	timer    *time.Timer // fires at the earliest expiry of a copy; nil until first needed
 	earliest time.Time   // when timer fires; zero if it is not set
 
@@ -46,36 +45,6 @@ const (
 	maxOptionalCopies = 5000
 	maxOptionalBytes  = 64 << 20
 )
-
-// fifo is a FIFO queue of copies.
-type fifo struct {
-	items []*outCopy
-	first int
-}
-
-func (q *fifo) len() int         { return len(q.items) - q.first }
-func (q *fifo) front() *outCopy  { return q.items[q.first] }
-func (q *fifo) push(c *outCopy)  { q.items = append(q.items, c) }
-func (q *fifo) rest() []*outCopy { return q.items[q.first:] }
-
-func (q *fifo) pop() {
-	q.items[q.first] = nil
-	q.first++
-	if q.first == len(q.items) {
-		q.items = q.items[:0]
-		q.first = 0
-	} else if q.first > 1024 && q.first > len(q.items)/2 {
-		n := copy(q.items, q.items[q.first:])
-		clear(q.items[n:])
-		q.items = q.items[:n]
-		q.first = 0
-	}
-}
-
-// removeIf calls take for each copy in order, and removes those for which it returns true.
-func (q *fifo) removeIf(take func(*outCopy) bool) {
-	q.items = q.items[:q.first+len(slices.DeleteFunc(q.rest(), take))]
-}
 
 func (q *sendQueue) length() int { return q.waiting.len() + len(q.inFlight) }
 
@@ -92,15 +61,18 @@ func (q *sendQueue) count(c *outCopy, change int) {
 
 // admit returns the reason why the queue does not take a copy, or nil.
 func (q *sendQueue) admit(c *outCopy) error {
-	hasTooManyOptional := q.optionalCopies >= max(maxOptionalCopies, q.messenger.options.MaxOutgoing) || q.optionalBytes >= maxOptionalBytes
+	maxOutgoing := q.messenger.options.MaxOutgoing
+	hasTooManyOptional := q.optionalCopies >= max(maxOptionalCopies, maxOutgoing) || q.optionalBytes >= maxOptionalBytes
+	isSurplusOptional := c.to.optional && hasTooManyOptional
 	// Forwarded messages for one dead hop must leave slots for those of other hops.
 	mayHoldUpOthers := c.tracker.forwarded != nil && c.tracker.forwarded.isMixed && q.isDown()
+	isSurplusForward := mayHoldUpOthers && q.length() > maxOutgoing/4
 	switch {
 	case q.gone:
 		return ErrClosed
 	case c.tracker.isWithdrawn.Load():
 		return errWithdrawn
-	case c.to.optional && hasTooManyOptional, mayHoldUpOthers && q.length() > q.messenger.options.MaxOutgoing/4:
+	case isSurplusOptional, isSurplusForward:
 		return causedBy(ErrNotSent, errors.New("too many copies wait for the hop"))
 	}
 	return nil
@@ -325,7 +297,7 @@ func (q *sendQueue) expire() {
 	q.unlock()
 }
 
-// attach attaches the send queue's link. The caller holds the lock, and q.c is not nil.
+// attach asks for the send queue's link. The caller holds the lock, and q.conn is not nil.
 func (q *sendQueue) attach() {
 	if q.isAttaching {
 		return

@@ -44,7 +44,7 @@ type linkRequest struct {
 	options       engine.AttachOptions
 	user          linkUser
 	isOnTrial     bool
-	trial         *engine.Link // stays until its successor is answered, lest a queue delete itself
+	trial         *engine.Link // keeps an auto-delete queue alive until the next attach is answered
 	interruptions int
 }
 

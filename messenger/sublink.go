@@ -122,7 +122,8 @@ func (l *subLink) attach(c *conn) {
 		source.DistributionMode = "copy"
 	}
 	if o.Selector != "" {
-		source.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: o.Selector}}}
+		selector := wire.Described{Descriptor: wire.CodeSelectorFilter, Value: o.Selector}
+		source.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: selector}}
 	}
 	if l.sub.stream != nil {
 		source.Filter = append(source.Filter, l.sub.stream.filter())
@@ -130,7 +131,8 @@ func (l *subLink) attach(c *conn) {
 	if o.Durable != "" {
 		makeDurable(source)
 	}
-	c.attach(engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}, &inlink{conn: c, prefetch: o.Prefetch, sub: l})
+	receiver := &inlink{conn: c, prefetch: o.Prefetch, sub: l}
+	c.attach(engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}, receiver)
 }
 
 // checkGranted returns an error if the peer has ignored a part of the source that was asked for.

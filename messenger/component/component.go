@@ -175,7 +175,8 @@ func Connect(ctx context.Context, o Options) (*Component, error) {
 		return nil, fmt.Errorf("component: %w", err)
 	}
 	c.ctx, c.cancel = context.WithCancel(metadata.AppendToOutgoingContext(context.Background(),
-		"app", o.App, "component", o.Name, "hash", o.Hash, "id", c.id.ID, "platform", o.Platform, "pod", "", "token", o.Token, "type", c.id.Type))
+		"app", o.App, "component", o.Name, "hash", o.Hash, "id", c.id.ID,
+		"platform", o.Platform, "pod", "", "token", o.Token, "type", c.id.Type))
 	stop := context.AfterFunc(ctx, c.cancel)
 	err = c.register()
 	if !stop() && err == nil {
@@ -201,7 +202,8 @@ func (c *Component) register() (err error) {
 		return err
 	}
 	e := &proto.Event{ID: proto.NewID(), Type: proto.TypeRegister, Category: proto.Request, TTL: int64(5 * time.Second),
-		HasContext: true, Context: proto.Context{Platform: c.options.Platform}, HasSource: true, Source: c.id, ContentType: jsonType, Content: definition}
+		HasContext: true, Context: proto.Context{Platform: c.options.Platform},
+		HasSource: true, Source: c.id, ContentType: jsonType, Content: definition}
 	c.send(e) // If this fails, RecvMsg returns the reason.
 	var f frame
 	if err := c.stream.RecvMsg(&f); err != nil {
@@ -332,7 +334,8 @@ func (c *Component) call(ctx context.Context, r *Request, target proto.Component
 	if deadline, ok := ctx.Deadline(); ok {
 		left = min(left, time.Until(deadline))
 	}
-	e := &proto.Event{ID: proto.NewID(), ParentID: r.ID, Span: r.event.Span, Type: call.Type, Category: proto.Request, CreateTime: time.Now().UnixNano(), TTL: int64(left),
+	e := &proto.Event{ID: proto.NewID(), ParentID: r.ID, Span: r.event.Span, Type: call.Type, Category: proto.Request,
+		CreateTime: time.Now().UnixNano(), TTL: int64(left),
 		HasContext: true, Context: r.event.Context, HasSource: true, Source: c.id, HasTarget: true, Target: target,
 		ContentType: call.ContentType, Content: call.Content}
 	if e.Type == "" {

@@ -58,7 +58,8 @@ func decoded(list []proto.Entry) map[string]any {
 
 // request converts the event to the Request that handlers see.
 func (m *matched) request() *Request {
-	r := &Request{ID: m.ID, Type: m.Type, RouteID: int(m.route), Params: map[string]string{}, Values: decoded(m.Values), Env: decoded(m.env),
+	r := &Request{ID: m.ID, Type: m.Type, RouteID: int(m.route),
+		Params: map[string]string{}, Values: decoded(m.Values), Env: decoded(m.env),
 		ContentType: m.ContentType, Content: m.Content, event: &m.Event}
 	for k, v := range decoded(m.Params) {
 		r.Params[k] = fmt.Sprint(v)

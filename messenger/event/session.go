@@ -200,7 +200,10 @@ func (m *Manager) event(ctx context.Context, f *frame) {
 		if f.Replay && h.finished[f.ID] && f.Time == h.last {
 			return
 		}
-		e := &Event{ID: f.ID, Type: f.Type, Data: f.Data, Response: f.Response, Context: f.Context, Replay: f.Replay, Via: f.Via, stamp: f.Time}
+		e := &Event{
+			ID: f.ID, Type: f.Type, Data: f.Data, Response: f.Response, Context: f.Context,
+			Replay: f.Replay, Via: f.Via, stamp: f.Time,
+		}
 		e.Time, _ = time.Parse(time.RFC3339Nano, f.Time)
 		answer, err := call(ctx, h.handle, e)
 		if err != nil {

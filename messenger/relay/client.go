@@ -156,7 +156,8 @@ func (c *Client) dial(ctx context.Context) (*websocket.Conn, error) {
 		switch refused.Status {
 		// 404 means an unknown domain, or a server without a relay.
 		case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
-			return nil, &Error{Code: Forbidden, Message: fmt.Sprintf("the server answers %d: %s", refused.Status, strings.TrimSpace(refused.Text))}
+			text := fmt.Sprintf("the server answers %d: %s", refused.Status, strings.TrimSpace(refused.Text))
+			return nil, &Error{Code: Forbidden, Message: text}
 		}
 	}
 	return conn, err

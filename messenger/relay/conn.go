@@ -223,7 +223,8 @@ func (c *Client) reportUndelivered(topic string, answer *op) {
 	switch answer.Code {
 	case "", Closed, ClientGone: // The requester no longer waits for the response.
 	case BadRequest: // The router does not know the address.
-		c.tellError(fmt.Errorf("a response was not delivered, perhaps because a balancer has given the second connection to another router: %w", err))
+		c.tellError(fmt.Errorf("a response was not delivered, "+
+			"perhaps because a balancer has given the second connection to another router: %w", err))
 	default:
 		c.tellError(fmt.Errorf("a response was not delivered: %w", err))
 	}

@@ -195,7 +195,10 @@ func (c *Client) begin(key servedKey, p *op) *Request {
 	r := &Request{Topic: p.Topic, From: p.From, Head: p.Data, client: c, key: key}
 	r.in.init(func(err *Error) { err.Topic = p.Topic; r.in.end(err) })
 	r.ctx, r.cancel = context.WithCancelCause(c.ctx)
-	r.out = outgoing{client: c, topic: p.Topic, id: p.ID, to: p.From, wake: make(chan struct{}, 1), over: r.fail, progress: func() {}, sent: r.vacate}
+	r.out = outgoing{
+		client: c, topic: p.Topic, id: p.ID, to: p.From,
+		wake: make(chan struct{}, 1), over: r.fail, progress: func() {}, sent: r.vacate,
+	}
 	c.serving[key] = r
 	c.atWork++
 	c.seated++
