@@ -27,7 +27,8 @@ func (o *DialOptions) openResuming(ctx context.Context) (net.Conn, error) {
 	sessions := &watchedSessions{ClientSessionCache: config.ClientSessionCache}
 	config.ClientSessionCache = sessions
 	nc, err := o.openSocket(ctx, config)
-	if err == nil || !sessions.hasOffered || ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) {
+	isOutOfTime := ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded)
+	if err == nil || !sessions.hasOffered || isOutOfTime {
 		return nc, err
 	}
 	config.ClientSessionCache = nil

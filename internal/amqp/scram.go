@@ -171,7 +171,10 @@ func NewLogins(secret []byte, verifiers map[string][]Verifier) *Logins {
 		secret = make([]byte, 32)
 		rand.Read(secret)
 	}
-	l := &Logins{users: map[string]*login{}, spellings: map[string]string{}, secret: secret, gate: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+	l := &Logins{
+		users: map[string]*login{}, spellings: map[string]string{}, secret: secret,
+		gate: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+	}
 	counts := map[int]int{}
 	for user, list := range verifiers {
 		u := &login{byMechanism: map[string]Verifier{}}

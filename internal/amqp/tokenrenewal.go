@@ -26,7 +26,8 @@ func (c *Conn) TakesNewToken() bool {
 	version, _ := c.Engine.Remote().Properties.Get("version")
 	var major, minor int
 	fmt.Sscanf(fmt.Sprint(version), "%d.%d", &major, &minor) // Anything else reads as 0.0.
-	return c.tokens != nil && (c.isRouter() || (c.isProduct("rabbitmq") && (major > 4 || (major == 4 && minor >= 1))))
+	isRecentRabbitMQ := c.isProduct("rabbitmq") && (major > 4 || (major == 4 && minor >= 1))
+	return c.tokens != nil && (c.isRouter() || isRecentRabbitMQ)
 }
 
 // isProduct reports whether the peer's product name contains word, which must be in lower case.
@@ -108,7 +109,10 @@ type tokenRequest struct {
 }
 
 func (r *tokenRequest) send(s *engine.Session, token string, toRouter bool) (err error) {
-	a := wire.Attach{Name: TokenRenewal, Role: wire.RoleSender, SndSettleMode: wire.SenderSettled, Source: &wire.Source{}, Target: &wire.Target{}}
+	a := wire.Attach{
+		Name: TokenRenewal, Role: wire.RoleSender, SndSettleMode: wire.SenderSettled,
+		Source: &wire.Source{}, Target: &wire.Target{},
+	}
 	if toRouter {
 		a.Properties = wire.Map{{Key: wire.Symbol(TokenRenewal), Value: token}}
 		r.sender, err = s.AttachRelayed(&a, r)
@@ -143,7 +147,8 @@ func (r *tokenRequest) Resume() {
 	}
 	r.receiver.SetCredit(1, false)
 	r.receiver.SendFlow(nil)
-	n, _ := r.sender.SendPart(&r.out, &wire.Transfer{Tag: []byte{0}, HasTag: true, HasMessageFormat: true, Settled: true, HasSettled: true}, r.message)
+	transfer := &wire.Transfer{Tag: []byte{0}, HasTag: true, HasMessageFormat: true, Settled: true, HasSettled: true}
+	n, _ := r.sender.SendPart(&r.out, transfer, r.message)
 	r.message = r.message[n:]
 }
 

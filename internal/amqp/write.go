@@ -135,7 +135,7 @@ func (c *Conn) lingerClose() {
 	wait := closeWait
 	if e, ok := c.cause.(*engine.ConnectionError); ok && e.Silent {
 		wait = closeWait / 10 // a standby is waiting to take over
-		if tcp, _ := socket.StateOf(c.netConn); tcp.Repeats > 0 {
+		if c.TCPState().Repeats > 0 {
 			socket.DiscardOnClose(c.netConn)
 		}
 	}

@@ -93,5 +93,6 @@ func (l Limit) CheckSubscription(container, link string, isGlobal bool) error {
 }
 
 func (l Limit) refuse(what, text, entry string) error {
-	return fmt.Errorf("a broker acts on %s %.200q with the router's login: the client needs an entry for %.200q in its %s list", what, text, entry, l.Name)
+	return fmt.Errorf("a broker acts on %s %.200q with the router's login: the client needs an entry for %.200q in its %s list",
+		what, text, entry, l.Name)
 }

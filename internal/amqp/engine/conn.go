@@ -228,7 +228,7 @@ func (c *Conn) handleHeader(got string) error {
 		return nil
 	}
 	// Answer an unsupported header with the header that we would have accepted.
-	if c.phase == phaseHeader && (c.cfg.RequireSASL || got == HeaderSASL || len(c.cfg.Mechanisms) > 0) && len(c.cfg.Mechanisms) > 0 {
+	if c.phase == phaseHeader && len(c.cfg.Mechanisms) > 0 {
 		c.out.append(HeaderSASL)
 	} else {
 		c.out.append(headerAMQP)
@@ -495,7 +495,8 @@ func (c *Conn) Tick(now time.Time) (time.Duration, error) {
 	if c.cfg.IdleTimeout > 0 {
 		limit := cmp.Or(c.cfg.MaxSilence, 2*c.cfg.IdleTimeout)
 		if now.Sub(c.lastHeard) >= limit {
-			return 0, c.fail(&ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: fmt.Sprintf("no frame for %v", limit), Silent: true})
+			text := fmt.Sprintf("no frame for %v", limit)
+			return 0, c.fail(&ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: text, Silent: true})
 		}
 		next = c.cfg.IdleTimeout / 4
 		if c.cfg.Client { // It may ask for far more heartbeats than its limit needs.

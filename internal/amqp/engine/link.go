@@ -224,7 +224,8 @@ func (c *Conn) handleAttach(ch uint16, body []byte) error {
 	switch {
 	case c.cfg.Claimer != nil && c.cfg.Claimer.ClaimLink(l):
 	case a.Coordinator:
-		l.Refuse(linkErr(wire.CondNotImplemented, "transactions are not supported: only links that a link route (mode link) passes to a broker can have them"))
+		l.Refuse(linkErr(wire.CondNotImplemented,
+			"transactions are not supported: only links that a link route (mode link) passes to a broker can have them"))
 	default:
 		c.handler.Attached(l)
 	}
@@ -279,7 +280,9 @@ func (c *Conn) attachAnswered(s *Session, l *Link, a *wire.Attach) error {
 	if l.role == RoleReceiver && l.credit > 0 {
 		l.touchFlow() // send the delivery-count, which is known now
 	}
-	if (l.role == RoleSender && a.Target == nil && !a.Coordinator) || (l.role == RoleReceiver && a.Source == nil) {
+	lacksTarget := l.role == RoleSender && a.Target == nil && !a.Coordinator
+	lacksSource := l.role == RoleReceiver && a.Source == nil
+	if lacksTarget || lacksSource {
 		return nil
 	}
 	l.rcvMode = a.RcvSettleMode

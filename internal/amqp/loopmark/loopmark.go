@@ -27,13 +27,18 @@ const (
 // the node routes a message by.
 type Hash uint64
 
+const (
+	fnvOffsetBasis Hash = 14695981039346656037
+	fnvPrime       Hash = 1099511628211
+)
+
 // Of returns the hash of a node's id.
-func Of(node string) Hash { return Hash(14695981039346656037).With(node) }
+func Of(node string) Hash { return fnvOffsetBasis.With(node) }
 
 // With returns the hash that also covers text.
 func (h Hash) With(text string) Hash {
 	for i := range len(text) {
-		h = (h ^ Hash(text[i])) * 1099511628211
+		h = (h ^ Hash(text[i])) * fnvPrime
 	}
 	return h
 }

@@ -79,7 +79,9 @@ func New(o Options) *Source {
 			TokenURL: o.TokenURL, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, EndpointParams: parameters,
 		},
 		client: &http.Client{
-			Transport: &backoff.Transport{Next: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS, DisableKeepAlives: true}},
+			Transport: &backoff.Transport{
+				Next: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS, DisableKeepAlives: true},
+			},
 			// A redirect would take the secret to an address that nobody has configured.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
@@ -108,7 +110,8 @@ func (s *Source) Token(ctx context.Context, expiresAfter time.Time) (amqp.Token,
 // hasToken reports whether the latest token is valid and expires after a time. The caller holds mu.
 func (s *Source) hasToken(expiresAfter time.Time) bool {
 	t := &s.token
-	return t.Password != "" && (t.Expiry.IsZero() || (t.Expiry.After(expiresAfter) && time.Now().Before(t.Expiry)))
+	lastsLongEnough := t.Expiry.IsZero() || (t.Expiry.After(expiresAfter) && time.Now().Before(t.Expiry))
+	return t.Password != "" && lastsLongEnough
 }
 
 // Discard makes the next request come sooner. After a first refusal it comes at once, and each

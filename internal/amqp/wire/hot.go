@@ -247,7 +247,9 @@ func AppendDelivery(dst []byte, channel uint16, handle, id uint32, settled bool,
 }
 
 // deliveryForm is the frame template that AppendDelivery fills in.
-var deliveryForm = [33]byte(AppendTransferHeader(nil, 0, &Transfer{HasDeliveryID: true, Tag: make([]byte, 4), HasTag: true, HasMessageFormat: true}))
+var deliveryForm = [33]byte(AppendTransferHeader(nil, 0, &Transfer{
+	HasDeliveryID: true, Tag: make([]byte, 4), HasTag: true, HasMessageFormat: true,
+}))
 
 // flag returns the format code of a boolean.
 func flag(v bool) byte {

@@ -103,7 +103,8 @@ func (l *listener) identify(socket *net.TCPConn) {
 	}
 	if err != nil {
 		if err != io.EOF { // A health check may connect and say nothing.
-			l.log.Warn("connection refused: its PROXY header is missing or malformed", "listener", l.Addr().String(), "from", socket.RemoteAddr().String(), "reason", err)
+			l.log.Warn("connection refused: its PROXY header is missing or malformed",
+				"listener", l.Addr().String(), "from", socket.RemoteAddr().String(), "reason", err)
 		}
 		socket.Close()
 		return
