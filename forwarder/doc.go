@@ -17,4 +17,15 @@
 //     dialled.
 //   - A [Source] pulls messages from a broker's queue: see [Node.SetSources].
 //   - An adapter for another protocol sends through an [Inlet], and receives as an [Outlet].
+//
+// # Names for the router itself
+//
+// These groups are exported for the router's own packages. They stay compatible, but a program that
+// only embeds a node can skip them:
+//
+//   - [Member], [MemberStreams] and [Node.SetMembers] link the routers of a cluster, and a
+//     [Neighbour] is a router that an adapter is connected to.
+//   - [Node.OpenOutbox], [Node.Deposit] and [Receipt] belong to the outbox, which stores the messages
+//     that an adapter has acknowledged until a broker has them.
+//   - [Seats] counts the sockets of the HTTP listener against the limit of connections.
 package forwarder

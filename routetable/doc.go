@@ -29,6 +29,17 @@
 // Each route belongs to an origin: an operator, a table file, or the connection that subscribed. Some
 // exported names and error texts call a route a row.
 //
+// # Names for the router itself
+//
+// These groups are exported for the router's own packages. They stay compatible, but a program that
+// only edits a table and looks addresses up can skip them:
+//
+//   - The packed forms, such as [PackedDiff], [Snapshot.PackedFile] and [Table.OnPackedChange], save
+//     memory when a very large table is loaded or compared.
+//   - [Snapshot.Mirror] and [Change.Mirror] keep a member's table in step with that of its cluster.
+//   - [Matcher] and [Matched] are the lookup on the router's message path.
+//   - [AppendOps], [ReadOps] and [Format] encode edits for a cluster's log.
+//
 // # Differences from Qpid Messenger
 //
 // Patterns, expansion and address parsing follow Apache Qpid Proton's Messenger 0.37, whose observed
