@@ -53,12 +53,21 @@ func (c *conn) mayCarry(d *delivery, p *plan) bool {
 // also prefers a message's own address to the link target by which this node routed the message.
 func (c *conn) mayUseOnward(p *plan, m *Message) bool {
 	for _, target := range p.chosen {
-		if toManagement := target == managementAddress; (toManagement && (c.account.Role < admin.RoleAdmin || c.account.IsScoped())) || (!toManagement && !c.account.Send.Allow(target)) {
+		if !c.mayChooseTarget(target) {
 			return false
 		}
 	}
 	own := p.nameOf(m)
 	return (own == "" || allowsNameIn(c.account.Send, own)) && p.checkAddresses(admin.SendLimitOf(c.account), m) == nil
+}
+
+// mayChooseTarget reports whether the client may choose a link target at a dialled hop. Only an admin
+// of the whole table may choose the management endpoint.
+func (c *conn) mayChooseTarget(target string) bool {
+	if target == managementAddress {
+		return c.account.Role >= admin.RoleAdmin && !c.account.IsScoped()
+	}
+	return c.account.Send.Allow(target)
 }
 
 // noteTarget records a link target at a dialled hop if it is the management endpoint or has a
@@ -67,7 +76,9 @@ func (c *conn) mayUseOnward(p *plan, m *Message) bool {
 func (p *plan) noteTarget(target, written string) {
 	scheme, reserved := routetable.ReservedScheme(target)
 	_, written = cutName(written)
-	if (reserved && !strings.HasPrefix(written, target[:len(scheme)+1])) || (target == managementAddress && !strings.HasSuffix(written, target)) {
+	choseScheme := reserved && !strings.HasPrefix(written, target[:len(scheme)+len(":")])
+	choseManagement := target == managementAddress && !strings.HasSuffix(written, target)
+	if choseScheme || choseManagement {
 		p.chosen = append(p.chosen, target)
 	}
 }

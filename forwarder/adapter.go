@@ -59,7 +59,7 @@ func (m *Message) Property(name string) (text string, ok bool) {
 		return m.property(name)
 	}
 	var r wire.PropertyReader
-	if m.Format == 0 {
+	if !m.isOpaque() {
 		r.Reset(m.Payload, nil)
 	}
 	text, ok = r.Get(name)

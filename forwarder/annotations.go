@@ -247,7 +247,7 @@ func (q *sendQueue) remoteNode() (id string, ok bool) {
 // name in the specification. Predicates use inquiry.readProperty instead.
 func (m *Message) property(name string) (string, bool) {
 	var s wire.Sections
-	if m.Format != 0 || (wire.ScanMessage(m.Payload, &s) != nil && (m.stream == nil || !s.PropertiesComplete)) {
+	if m.isOpaque() || (wire.ScanMessage(m.Payload, &s) != nil && (m.stream == nil || !s.PropertiesComplete)) {
 		return "", false
 	}
 	if p := s.ApplicationProperties; p.End > p.Start {

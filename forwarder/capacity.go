@@ -14,6 +14,7 @@ import (
 // queue publishes its level in atomics, so that other connections can read it without its lock, and
 // wakes the links that are blocked on it when it drains.
 
+// unlimited is the capacity of a hop that never limits its senders.
 const unlimited = math.MaxInt32
 
 // queueLevel is how full a send queue is, as last published for other goroutines, and the links
@@ -41,12 +42,15 @@ func (v *queueLevel) capacity(o *Options, size int) int {
 	return max(capacity, 0)
 }
 
+// resumeDivisor says which part of a queue's soft limit must be free before blocked links resume.
+const resumeDivisor = 4
+
 // creditThreshold returns the capacity, in messages of the given size, at which a blocked link gets
 // credit again. Without a threshold it would get one credit at a time.
 func (o *Options) creditThreshold(size int) int {
-	enough := max(o.SoftQueue/4, 1)
+	enough := max(o.SoftQueue/resumeDivisor, 1)
 	if size > 0 {
-		enough = max(min(enough, o.SoftQueueBytes/4/size), 1)
+		enough = max(min(enough, o.SoftQueueBytes/resumeDivisor/size), 1)
 	}
 	return enough
 }
@@ -54,7 +58,10 @@ func (o *Options) creditThreshold(size int) int {
 // hasCapacity reports whether the queue has drained enough to unblock links, whatever they send.
 func (v *queueLevel) hasCapacity(o *Options) bool {
 	queued := int(v.copies.Load())
-	return o.SoftQueue-queued >= o.creditThreshold(0) && (queued == 0 || o.SoftQueueBytes-int(v.bytes.Load()) >= o.SoftQueueBytes/4)
+	if o.SoftQueue-queued < o.creditThreshold(0) {
+		return false
+	}
+	return queued == 0 || o.SoftQueueBytes-int(v.bytes.Load()) >= o.SoftQueueBytes/resumeDivisor
 }
 
 // capacityOf returns how many of the link's messages the queues of a plan can accept. A slow hop
@@ -187,7 +194,8 @@ func (q *sendQueue) publishCredit() {
 		return
 	}
 	spare := int32(min(q.link.Credit(), unlimited/2))
-	if q.waiting.count > 0 || (q.link.Draining() && (q.backlog == nil || q.drainUntil == 0)) {
+	drainEndsCredit := q.link.Draining() && (q.backlog == nil || q.drainUntil == 0)
+	if q.waiting.count > 0 || drainEndsCredit {
 		spare = int32(-q.waiting.count)
 	}
 	if q.backlog != nil {

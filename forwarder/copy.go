@@ -214,7 +214,10 @@ const isReferenced = 1
 // reference returns the serial for a copyRef.
 func (d *delivery) reference() uint32 { return d.serial.Or(isReferenced) | isReferenced }
 
-func refTo(c *Copy) copyRef { return copyRef{c.delivery, c.delivery.reference(), c.delivery.conn, c} }
+func refTo(c *Copy) copyRef {
+	d := c.delivery
+	return copyRef{delivery: d, serial: d.reference(), conn: d.conn, copy: c}
+}
 
 // eachLive calls f for the copies whose deliveries are still in use, under the lock of their senders. The
 // caller holds no lock.

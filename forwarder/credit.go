@@ -24,12 +24,15 @@ type linkCredit struct {
 	blocked    bool // the link is in Node.blocked
 }
 
+// meanSizeSpan is about how many of the latest messages decide the running mean.
+const meanSizeSpan = 8
+
 // noteSize adds the size of a message to the running mean.
 func (c *linkCredit) noteSize(bytes int) {
 	if c.meanSize == 0 {
 		c.meanSize = bytes
 	} else {
-		c.meanSize += (bytes - c.meanSize) / 8
+		c.meanSize += (bytes - c.meanSize) / meanSizeSpan
 	}
 }
 
@@ -44,7 +47,10 @@ func (c *linkCredit) isWorthFlow(have, want int) bool {
 // window and, on a link with a target, no more than that target's send queues can accept.
 // BeforeFlush calls it for the links that scheduleCredit has listed.
 func (l *inboundLink) grantCredit() {
-	if l.link == nil || l.link.Gone() || (l.conn.node.draining.Load() && l.kind != memberLink) { // A member needs its answers.
+	if l.link == nil || l.link.Gone() {
+		return
+	}
+	if l.conn.node.draining.Load() && l.kind != memberLink { // A member needs its answers.
 		return
 	}
 	if l.conn.passed != nil && l.conn.passed.IsLeaving() {
@@ -74,13 +80,18 @@ func (l *inboundLink) grantCredit() {
 // creditForSender returns the credit for an ordinary link, which has no linkOwner. have is the
 // link's present credit, and free is the unused part of its window. It never revokes credit.
 func (l *inboundLink) creditForSender(have, free int) int {
-	if l.credit.isWorthFlow(have, free) && l.hasTarget && !l.credit.limited && l.rules().isTraffic {
+	if l.credit.isWorthFlow(have, free) && l.hasRoutedTarget() {
 		free = l.limitToCapacity(free, have)
 	}
 	if l.credit.isWorthFlow(have, free) {
 		return free
 	}
 	return have
+}
+
+// hasRoutedTarget reports whether the link's target leads to hops, whose queues can limit its credit.
+func (l *inboundLink) hasRoutedTarget() bool {
+	return l.hasTarget && !l.credit.limited && l.rules().isTraffic
 }
 
 // firstCredit is the most credit that a link gets before the size of its messages is known.
@@ -101,7 +112,9 @@ func (l *inboundLink) maxInFlight() int {
 	case l.credit.meanSize == 0:
 		return max(1, min(firstCredit, o.LinkCredit, int(n.budget.Limit()/firstCreditBytes)))
 	}
-	return max(1, min(o.LinkCredit, o.LinkBytes/l.credit.meanSize, int(n.linkShare()/(int64(l.credit.meanSize)+deliveryBytes))))
+	byLinkBytes := o.LinkBytes / l.credit.meanSize
+	byMemoryShare := int(n.linkShare() / (int64(l.credit.meanSize) + deliveryBytes))
+	return max(1, min(o.LinkCredit, byLinkBytes, byMemoryShare))
 }
 
 // limitToCapacity returns the credit that a link may have, given the capacity of its target's send

@@ -99,7 +99,7 @@ func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 	c := d.conn
 	count := &d.conn.node.count
 	// A streamed message's bytes are gone, and a message of another format cannot be annotated.
-	if d.stream != nil || d.Format != 0 {
+	if d.stream != nil || d.isOpaque() {
 		count.deadLettersImpossible.Add(1)
 		done()
 		return

@@ -80,10 +80,11 @@ func (d *delivery) classifyCopies(at int64) {
 	case 1:
 		c := &d.copies[0]
 		q := c.queue
-		if d.link != nil && q != nil && c.counts() {
+		isRequiredAtQueue := q != nil && c.counts()
+		if isRequiredAtQueue && d.link != nil {
 			d.link.recent.note(q, q, at)
 		}
-		if d.Settled && q != nil && c.counts() && d.stream == nil {
+		if isRequiredAtQueue && d.mayDemote() {
 			d.demoteIfSlow(c, q, at)
 		}
 		c.droppable = !c.counts() || d.isUnthrottled()
@@ -93,13 +94,16 @@ func (d *delivery) classifyCopies(at int64) {
 	d.classifyFanOut(at)
 }
 
+// mayDemote reports whether the message's copies may stop counting at a slow hop.
+func (d *delivery) mayDemote() bool { return d.Settled && d.stream == nil }
+
 func (d *delivery) classifyFanOut(at int64) {
 	many := d.counting > 1
 	unthrottled := d.isUnthrottled()
 	if first, last := d.outerRequiredCopies(); d.link != nil && first != nil && first.queue != nil {
 		d.link.recent.note(first.queue, last.queue, at)
 	}
-	if d.Settled && d.stream == nil {
+	if d.mayDemote() {
 		d.demoteSlowCopies()
 	}
 	for i := range d.copies {

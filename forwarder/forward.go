@@ -66,7 +66,9 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	case !c.mayUse(l, d, p):
 		d.fail(cause.Unauthorized, c.refusalOf(d, p))
 	case !c.node.cluster.hasFastPath(c) && l.awaitsMembers(d, p):
+		// awaitsMembers has held or ended the message.
 	case l.owner != nil && l.owner.holds(d, p):
+		// The owner has held the message.
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)
 	case !l.waitsForReceiver(d, p):
@@ -145,7 +147,8 @@ func (l *inboundLink) screenMarks(d *delivery) (isStamped, ok bool) {
 	if l.kind == replyLink && !c.checkReply(d) {
 		return false, false
 	}
-	if d.annotated && l.rules().checksLoops && !d.isCarried() && !c.checkReturn(l, d, via) {
+	mayBeInLoop := d.annotated && l.rules().checksLoops && !d.isCarried()
+	if mayBeInLoop && !c.checkReturn(l, d, via) {
 		return false, false
 	}
 	if !isStamped {
@@ -171,7 +174,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 	case d.stream != nil && p.hops.foreign:
 		c.countLookup(p)
 		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "message too large: a hop of this address accepts at most 1 MiB")
-	case d.Format != 0 && p.hops.foreign:
+	case d.isOpaque() && p.hops.foreign:
 		c.countLookup(p)
 		d.reject(cause.Refused, wire.CondNotImplemented, "a hop of this address accepts only AMQP messages of message-format 0")
 	case d.stream != nil && !d.stream.arrived && p.wantsWhole():
@@ -198,7 +201,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		if c.node.makeCopies(d, p, b) > 0 {
 			return true
 		}
-		if h := d.extras().pulled; (h != nil && h.complete) || d.extras().mesh.isRepeat {
+		if pulled := d.extras().pulled; (pulled != nil && pulled.complete) || d.extras().mesh.isRepeat {
 			// Earlier attempts have served every hop. The plan decides the outcome, since those
 			// hops may all be taps.
 			d.finish()
@@ -212,13 +215,16 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 // endWithoutReceiver ends a message that no required receiver would get, and that does not wait for
 // a receiver to attach. It reports whether it added copies for taps to b.
 func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch) bool {
-	if l.hasTarget && !l.isRouted(p) && p.declined == 0 && !l.needsNoReceiver(d) {
+	targetLacksRoute := l.hasTarget && !l.isRouted(p) && p.declined == 0
+	if targetLacksRoute && !l.needsNoReceiver(d) {
 		l.limitCredit()
 	}
 	switch {
 	case p.declined != 0 && !l.inlet.quiet:
 		return c.decline(l, d, p, b)
-	case p.quiet && !d.needsReceiver(), p.tapsOnly && (d.Settled || !l.isOrphaned(d)):
+	case p.quiet && !d.needsReceiver():
+		return c.dispatch(l, d, p, b)
+	case p.tapsOnly && (d.Settled || !l.isOrphaned(d)):
 		return c.dispatch(l, d, p, b)
 	case l.inlet.quiet && !p.found:
 		d.fail(cause.Unwanted, nil)

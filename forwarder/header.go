@@ -1,6 +1,9 @@
 package forwarder
 
 import (
+	"math"
+	"time"
+
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -16,6 +19,15 @@ const headerWithTTL = 9
 // 3.2.1).
 const highestPriority = 9
 
+// millisecond is AMQP's unit of time in the node's unit, which is the nanosecond.
+const millisecond = int64(time.Millisecond)
+
+// These are the earliest and the latest value of Message.expiresAt, where 0 means no expiry.
+const (
+	expiredLongAgo = 1
+	expiresNever   = math.MaxInt64
+)
+
 // readHeader sets the message's expiry, its priority, and whether it was delivered before.
 func (m *Message) readHeader() {
 	if h := m.scan.Header; h.End-h.Start >= headerWithTTL {
@@ -25,12 +37,14 @@ func (m *Message) readHeader() {
 			m.resent = header.DeliveryCount > 0
 			if header.TTL > 0 {
 				m.ttl = header.TTL
-				m.expiresAt = m.receivedAt + int64(header.TTL)*1e6
+				m.expiresAt = m.receivedAt + int64(header.TTL)*millisecond
 			}
 		}
 	}
 	if p := m.scan.Properties.Of(m.Payload); mayHaveField(p, expiryField) {
-		if until := expiryOf(p); until != 0 && (m.expiresAt == 0 || until < m.expiresAt) && !m.isDeadLetter() {
+		until := expiryOf(p)
+		comesFirst := until != 0 && (m.expiresAt == 0 || until < m.expiresAt)
+		if comesFirst && !m.isDeadLetter() {
 			m.expiresAt = until
 		}
 	}
@@ -60,16 +74,32 @@ func (m *Message) hasAnnotations() bool { return uint32(m.scan.Bare) != m.scan.H
 func (m *Message) isExpired(at int64) bool { return m.expiresAt != 0 && m.expiresAt <= at }
 
 // mayHaveField reports whether a properties section may have n fields. The section was scanned, so it
-// has at most 13.
+// has at most 13, and the last byte of the count suffices. Clients begin the section in one of two
+// ways (AMQP 1.0 part 1, 1.6.22):
+//
+//	offset  0     1           2     3       4     5      6  7  8  9  10  11
+//	        0x00  smallulong  0x73  list8   size  count
+//	        0x00  smallulong  0x73  list32  [---- size -----]  [-- count --]
 func mayHaveField(section []byte, n byte) bool {
-	const smallUlong, list8, list32 = 0x53, 0xc0, 0xd0
+	const (
+		smallUlong = 0x53
+		list8      = 0xc0
+		list32     = 0xd0
+
+		descriptorTypeAt = 1
+		listTypeAt       = 3
+		list8CountAt     = 5
+		list32CountAt    = 11
+	)
 	switch {
-	case len(section) < 6:
+	case len(section) <= list8CountAt:
 		return false
-	case section[1] == smallUlong && section[3] == list8:
-		return section[5] >= n
-	case section[1] == smallUlong && section[3] == list32:
-		return section[11] >= n
+	case section[descriptorTypeAt] != smallUlong:
+		return true
+	case section[listTypeAt] == list8:
+		return section[list8CountAt] >= n
+	case section[listTypeAt] == list32:
+		return section[list32CountAt] >= n
 	}
 	return true
 }
@@ -91,16 +121,16 @@ func expiryOf(section []byte) int64 {
 // expiryNanos converts a timestamp to the node's time. A timestamp after the year 2116 never
 // expires. Clients write 0 to mean no expiry.
 func expiryNanos(ms wire.Timestamp) int64 {
-	const last = (1<<63 - 1) / 1_000_000
+	const latest = math.MaxInt64 / millisecond / 2
 	switch {
 	case ms == 0:
 		return 0
 	case ms < 0:
-		return 1
-	case int64(ms) > last/2:
-		return 1<<63 - 1
+		return expiredLongAgo
+	case int64(ms) > latest:
+		return expiresNever
 	}
-	return max(int64(ms)*1_000_000-wallClockLead(), 1)
+	return max(int64(ms)*millisecond-wallClockLead(), expiredLongAgo)
 }
 
 // appendHead appends what precedes the bare message of a copy at this queue's hop. The caller holds the lock.
@@ -127,7 +157,13 @@ func (q *sendQueue) appendHead(dst []byte, c *Copy, at int64) []byte {
 // needsNewHeader reports whether the copy's header differs from the one that arrived.
 func (c *Copy) needsNewHeader(at int64) bool {
 	m := &c.delivery.Message
-	return m.Format == 0 && (c.extras().attempts > 0 || (c.extras().acquired && m.isFirstAcquirer()) || (m.ttl > 0 && at-m.receivedAt >= 1e6))
+	if m.isOpaque() {
+		return false
+	}
+	countHasGrown := c.extras().attempts > 0
+	isNoLongerFirst := c.extras().acquired && m.isFirstAcquirer()
+	ttlHasShrunk := m.ttl > 0 && at-m.receivedAt >= millisecond
+	return countHasGrown || isNoLongerFirst || ttlHasShrunk
 }
 
 func (m *Message) isFirstAcquirer() bool {
@@ -152,7 +188,8 @@ func (m *Message) appendHeader(dst []byte, c *Copy, at int64) []byte {
 		h.FirstAcquirer = false
 	}
 	if m.ttl > 0 {
-		h.TTL = max(m.ttl-uint32(min(max(at-m.receivedAt, 0)/1e6, int64(m.ttl))), 1)
+		elapsed := max(at-m.receivedAt, 0) / millisecond
+		h.TTL = uint32(max(int64(m.ttl)-elapsed, 1)) // A ttl of 0 would read as no expiry.
 	}
 	if m.hasSpentTTL() {
 		h.TTL = 0

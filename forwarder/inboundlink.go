@@ -118,7 +118,11 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 		d.fail(cause.NoMemory, nil)
 		return
 	}
-	if !c.scanHead(d) || ((!l.hasTarget || l.plans.changed) && c.deferLookup(l, d)) {
+	if !c.scanHead(d) {
+		return
+	}
+	planMayDiffer := !l.hasTarget || l.plans.changed
+	if planMayDiffer && c.deferLookup(l, d) {
 		return
 	}
 	if len(c.reader.pending) > 0 {
@@ -127,10 +131,14 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 	c.forward(l, d)
 }
 
+// isOpaque reports whether the message has a message-format other than 0, which is AMQP's own. The
+// router cannot read the sections of such a message.
+func (m *Message) isOpaque() bool { return m.Format != 0 }
+
 // scanHead finds the sections of a message, and reports whether it could. If not, the message has
 // failed.
 func (c *conn) scanHead(d *delivery) bool {
-	if d.Format != 0 {
+	if d.isOpaque() {
 		d.scanOpaque(c.peerID != "")
 	} else if err := wire.ScanHead(d.Payload, &d.scan); err != nil {
 		d.reject(cause.Refused, wire.CondDecodeError, err.Error())

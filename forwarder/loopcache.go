@@ -26,7 +26,7 @@ func (c *conn) ensureMarks() *markCache {
 }
 
 // appendOnwardAnnotations appends the annotations of a message that goes to a dialled hop or to
-// another router. q.c may be nil, since a message in doubt is encoded while its hop is disconnected.
+// another router. q.conn may be nil, since a message in doubt is encoded while its hop is disconnected.
 func (q *sendQueue) appendOnwardAnnotations(dst []byte, d *delivery, o onward) []byte {
 	address := d.plan.addressOf(&d.Message)
 	dependsOnlyOnAddress := !d.hasAnnotations() && d.extra == nil && o == (onward{}) && !d.plan.hops.replyLink && d.link.source() == nil

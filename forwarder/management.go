@@ -153,7 +153,7 @@ func (d *managementEndpoint) answer(from *conn, list []*Copy) {
 // under the lock.
 func (c *conn) handleRequest(d *delivery, b *batch) (sent bool) {
 	switch to := string(d.replyTo()); {
-	case d.Format != 0:
+	case d.isOpaque():
 		d.reject(cause.Refused, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
 	case to == "", c.account.Send.Allow(to), c.account.Receive.Allow(to), c.replies.container != nil && c.replies.container.of[to] != nil:
 		return c.node.makeCopies(d, c.node.managementPlan, b) > 0

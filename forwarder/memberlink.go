@@ -118,7 +118,7 @@ func (l *inboundLink) screenFromMember(d *delivery) bool {
 // scanFromMember finds the member's annotation in a message whose format is not AMQP's. Only that
 // annotation precedes the opaque part.
 func (m *Message) scanFromMember() {
-	if m.Format == 0 || m.scan.Bare != 0 {
+	if !m.isOpaque() || m.scan.Bare != 0 {
 		return
 	}
 	if rest, err := wire.SkipValue(m.Payload); err == nil {

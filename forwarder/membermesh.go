@@ -57,7 +57,7 @@ func (x *messageExtras) hasMeshID() bool { return x.stamp != (stamp{}) || x.mesh
 // appendAnnotationsForMember appends the message annotations of a copy for a member.
 func (m *Message) appendAnnotationsForMember(dst []byte) []byte {
 	section := m.scan.MessageAnnotations.Of(m.Payload)
-	if !m.extras().hasMeshID() || m.Format != 0 {
+	if !m.extras().hasMeshID() || m.isOpaque() {
 		return append(dst, section...)
 	}
 	id := m.extra.meshID()

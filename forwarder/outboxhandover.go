@@ -54,7 +54,7 @@ func withHandoverKey(payload, value []byte) []byte {
 // credit until the receipt has an answer. While the outbox is full the message is not persisted, so
 // the answer is late and the missing credit slows the neighbour. The caller holds the lock.
 func (l *inboundLink) storeForNeighbour(d *delivery) {
-	if d.incoming == nil || d.stream != nil || d.Format != 0 || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
+	if d.incoming == nil || d.stream != nil || d.isOpaque() || !hasAnnotation(d.scan.DeliveryAnnotations.Of(d.Payload), handoverKey) {
 		return
 	}
 	c := l.conn

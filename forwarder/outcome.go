@@ -67,7 +67,8 @@ func (d *delivery) isAcceptedByAll() bool {
 // A copy that was rejected as a loop counts only if all copies were. The previous router ignores a
 // loop, so that outcome must not hide another failure.
 func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
-	isRead := d.incoming != nil || d.extras().onOutcome != nil || d.extras().pulled != nil // If not, the details would only cost allocations.
+	// If nobody reads the outcome, its details would only cost allocations.
+	isRead := d.incoming != nil || d.extras().onOutcome != nil || d.extras().pulled != nil
 	switch p := d.plan; {
 	case p.declined != 0:
 		return d.declinedOutcome(p)
@@ -100,25 +101,37 @@ func (d *delivery) combineOutcomes() (cause.Cause, *wire.State) {
 		e.Info = wire.Map{{Key: wire.Symbol("copies"), Value: d.copyList()}}
 		return worst.cause, &wire.State{Kind: wire.Rejected, Error: &e}
 	}
-	return worst.cause, &wire.State{Kind: wire.Modified, DeliveryFailed: true, Annotations: wire.Map{{Key: wire.Symbol(copiesKey), Value: d.copyList()}}}
+	annotations := wire.Map{{Key: wire.Symbol(copiesKey), Value: d.copyList()}}
+	return worst.cause, &wire.State{Kind: wire.Modified, DeliveryFailed: true, Annotations: annotations}
 }
 
 // severity ranks the outcomes of copies. The first copy with the highest rank decides the message's
 // outcome.
-func (c *Copy) severity() int {
+type severity int
+
+const (
+	severityAccepted severity = iota
+	severityFailed
+	severityModified
+	severityRejected
+	severityRejectedWithError
+	severityRejectedForGood // a source's retry would be rejected again
+)
+
+func (c *Copy) severity() severity {
 	switch o := c.outcome; {
-	case o.Kind == wire.Rejected && c.delivery.isPulled() && !c.cause.Rule().Outage: // A retry would repeat it.
-		return 5
+	case o.Kind == wire.Rejected && c.delivery.isPulled() && !c.cause.Rule().Outage:
+		return severityRejectedForGood
 	case o.Kind == wire.Rejected && o.State.Error != nil:
-		return 4
+		return severityRejectedWithError
 	case o.Kind == wire.Rejected:
-		return 3
+		return severityRejected
 	case c.cause == cause.Modified:
-		return 2
+		return severityModified
 	case o.Kind != wire.Accepted:
-		return 1
+		return severityFailed
 	}
-	return 0
+	return severityAccepted
 }
 
 // countedCopies yields the copies whose outcomes are combined. It does not read the outcomes of the
@@ -129,7 +142,9 @@ func (d *delivery) countedCopies(yield func(*Copy) bool) {
 		onlyLoops = !d.copies[i].counts() || d.copies[i].cause == cause.LoopAhead
 	}
 	for i := range d.copies {
-		if c := &d.copies[i]; c.counts() && (onlyLoops || c.cause != cause.LoopAhead) && !yield(c) {
+		c := &d.copies[i]
+		isCombined := c.counts() && (onlyLoops || c.cause != cause.LoopAhead)
+		if isCombined && !yield(c) {
 			return
 		}
 	}

@@ -102,7 +102,7 @@ func (c *conn) inquire(s *routetable.Snapshot, m *Message) *inquiry {
 	x.message = m
 	x.from = c
 	x.read.name = ""
-	if m.Format == 0 {
+	if !m.isOpaque() {
 		x.properties.Reset(m.Payload, &m.scan)
 	} else {
 		x.properties.Reset(nil, nil)
@@ -131,13 +131,13 @@ func (x *inquiry) readProperty(name string) (string, bool) {
 		return x.read.value, true
 	}
 	value, ok := x.properties.Get(name)
-	if ok && value != wire.EncodedNull && x.message.Format == 0 {
+	if ok && value != wire.EncodedNull && !x.message.isOpaque() {
 		return value, true
 	}
 	if strings.HasPrefix(name, wire.TypedPrefix+sentOnPrefix) {
 		return x.from.readSentOn(name), true
 	}
-	if x.message.Format != 0 || x.properties.IsMalformed() {
+	if x.message.isOpaque() || x.properties.IsMalformed() {
 		x.message.ensureExtras().unreadable = true
 	}
 	if source, has := x.message.extras().source.(PropertySource); has {

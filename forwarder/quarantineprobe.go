@@ -98,7 +98,7 @@ func (qu *peerQuarantine) prepare(s *suspects) probe {
 	cp := s.Probing.Copy
 	m := &cp.delivery.Message
 	pr := probe{dial: qu.dial, link: s.queue.attachOptions(), format: m.Format, body: cp.bareMessage(), timeout: cp.plannedTarget().timeout}
-	if m.Format == 0 {
+	if !m.isOpaque() {
 		pr.head = s.queue.appendHead(nil, cp, now())
 	}
 	return pr

@@ -71,20 +71,20 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 		return c.handleReplyAttach(l)
 	}
 	r := &receiver{address: address, private: src.Dynamic, pick: pickOf(src)}
-	isSource := address == src.Address
-	r.isTap = isSource && slices.Contains(src.Capabilities, capTap)
+	namedBySource := address == src.Address // The address is neither dynamic nor that of the target.
+	r.isTap = namedBySource && slices.Contains(src.Capabilities, capTap)
 	if err := cmp.Or(checkNotRabbitManagement(l, address), c.node.checkNotBrowser(src, r.isTap)); err != nil {
 		return err
 	}
 	var mode wire.Symbol
-	if isSource && !r.isTap {
+	if namedBySource && !r.isTap {
 		mode = c.defaultMode(src)
 	}
 	if mode == modeMove {
 		r.pick = routetable.PickAny
 	}
-	r.isPattern = isSource && slices.Contains(src.Capabilities, capPattern)
-	if err := c.mayReceive(r, isSource); err != nil {
+	r.isPattern = namedBySource && slices.Contains(src.Capabilities, capPattern)
+	if err := c.mayReceive(r, namedBySource); err != nil {
 		return err
 	}
 	if err := c.node.checkReceivable(r); err != nil {
@@ -101,12 +101,12 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	r.defaultState = defaultOutcome(src)
 	r.id = c.node.nextID.Add(1)
 	r.sendQueue = sendQueue{node: c.node, mu: c.transport.Mutex(), conn: c, link: l, toSource: c.peerID != "", competes: r.pick != routetable.PickAll}
-	var begins *pendingReplay
+	var replay *pendingReplay
 	if scheme, name := c.node.replayer(address); scheme != nil {
 		if err := checkOrdered(address, scheme, name); err != nil {
 			return err
 		}
-		begins, refusal = c.replayAsked(l, scheme, name, &filters)
+		replay, refusal = c.replayAsked(l, scheme, name, &filters)
 		if refusal != nil {
 			return refusal
 		}
@@ -115,7 +115,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	filters.logIgnored(r)
 	r.warnIfDurable(src)
 	l.Context = r
-	if isSource && !r.private {
+	if namedBySource && !r.private {
 		r.asked = c.rememberAttach(l)
 	}
 	c.node.count.by.links[linkReceiver].Add(1)
@@ -133,10 +133,10 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	}
 	target := l.Remote().Target
 	accept := func() { l.Accept(answer, target, 0, options) }
-	if begins != nil {
-		begins.receiver = r
-		begins.accept = accept
-		c.node.runOnClock(begins.begin)
+	if replay != nil {
+		replay.receiver = r
+		replay.accept = accept
+		c.node.runOnClock(replay.begin)
 		return nil
 	}
 	r.addRoute(r.subscription())
@@ -160,7 +160,8 @@ func answerTo(src *wire.Source, address string, applied wire.Map) *wire.Source {
 		answer.DynamicNodeProperties = deleteOnClose()
 	}
 	for _, s := range src.Capabilities {
-		if s == capQueue || s == capTopic || s == capTemporaryQueue || s == capTemporaryTopic {
+		switch s {
+		case capQueue, capTopic, capTemporaryQueue, capTemporaryTopic:
 			answer.Capabilities = append(answer.Capabilities, s)
 		}
 	}
@@ -170,7 +171,11 @@ func answerTo(src *wire.Source, address string, applied wire.Map) *wire.Source {
 // defaultOutcome returns the source's default-outcome, or nil if it has no valid one.
 func defaultOutcome(src *wire.Source) *wire.State {
 	s := &wire.State{}
-	if src.DefaultOutcome == nil || s.Parse(src.DefaultOutcome) != nil || s.Kind < wire.Accepted || s.Kind > wire.Modified {
+	if src.DefaultOutcome == nil || s.Parse(src.DefaultOutcome) != nil {
+		return nil
+	}
+	isOutcome := wire.Accepted <= s.Kind && s.Kind <= wire.Modified
+	if !isOutcome {
 		return nil
 	}
 	return s

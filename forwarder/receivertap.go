@@ -19,7 +19,7 @@ import (
 // is so if these routes already have their copies, or if the plan refuses the message and an
 // optional route may be the reason.
 func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
-	isUnfit := p.hops.foreign && (d.stream != nil || d.Format != 0)
+	isUnfit := p.hops.foreign && (d.stream != nil || d.isOpaque())
 	return d.extras().hasOptionalCopies || isUnfit || p.refuses || (p.hops.onward && !l.conn.mayUse(l, d, p))
 }
 

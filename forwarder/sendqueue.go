@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"errors"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -44,7 +45,7 @@ type sendQueue struct {
 	tracksCredit  atomic.Bool
 	*outboundLink // nil for a receiver
 
-	published int32  // waiting.n as last published in level
+	published int32  // waiting.count as last published in level
 	arriving  int32  // copies that busy does not count yet: see commitAdded
 	sent      uint64 // counts copies and parts of streams
 	waiting   ring
@@ -101,7 +102,7 @@ func (q *sendQueue) Busy() int { return int(q.busy.Load()) }
 func (q *sendQueue) Deliver(copies []*Copy) (taken int, err error) {
 	q.mu.Lock()
 	q = q.current()
-	back, err := q.add(copies, nil)
+	ended, err := q.add(copies, nil)
 	q.commitAdded()
 	q.unlock()
 	switch {
@@ -111,8 +112,8 @@ func (q *sendQueue) Deliver(copies []*Copy) (taken int, err error) {
 		return q.node.queueFor(q.hop, q.queueKey).Deliver(copies)
 	case err != nil:
 		return 0, err
-	case back != nil:
-		q.node.settle(back)
+	case ended != nil:
+		q.node.settle(ended)
 	}
 	return len(copies), nil
 }
@@ -121,25 +122,25 @@ func (q *sendQueue) Deliver(copies []*Copy) (taken int, err error) {
 var errMoved = errors.New("another queue leads there")
 
 // add is Deliver under the lock, and takes either all of the copies or none. Copies that end at
-// once are appended to back. The caller then calls commitAdded and publishCapacity, and flushes the
-// connection.
-func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
+// once are appended to ended. The caller then calls commitAdded and publishCapacity, and flushes
+// the connection.
+func (q *sendQueue) add(copies, ended []*Copy) ([]*Copy, error) {
 	if q.gone.Load() {
-		return back, ErrGone
+		return ended, ErrGone
 	}
 	if q.backlog == nil {
 		q.backlog = &backlog{}
 	}
 	if q.peer != nil {
 		if q.retired {
-			return back, errMoved
+			return ended, errMoved
 		}
 		if q.anonymous && q.peer.noRelay.Load() {
-			return q.takeByAddress(copies, back), nil
+			return q.takeByAddress(copies, ended), nil
 		}
 		q.used = true
 		if q.isDrained() {
-			return q.hold(copies, back), nil
+			return q.hold(copies, ended), nil
 		}
 		q.attach()
 		q.peer.ensureConnected()
@@ -155,16 +156,18 @@ func (q *sendQueue) add(copies, back []*Copy) ([]*Copy, error) {
 			cp.expires = cp.orderedDeadline()
 		}
 		if q.mustWait(cp) || !q.trySend(cp) {
-			back = q.enqueue(cp, back)
+			ended = q.enqueue(cp, ended)
 		}
 	}
-	return back, nil
+	return ended, nil
 }
 
 // commitAdded adds to busy the copies that the method add has queued or sent. An atomic write waits
 // for all earlier writes, so a caller with many queues does this last.
 func (q *sendQueue) commitAdded() {
-	if q.competes || q.isPulledFor.Load() || (q.waiting.count > 0 && q.peer == nil) {
+	isCreditRead := q.competes || q.isPulledFor.Load()
+	copiesWaitForReceiver := q.waiting.count > 0 && q.peer == nil
+	if isCreditRead || copiesWaitForReceiver {
 		q.publishCredit()
 	}
 	if q.arriving == 0 {
@@ -208,13 +211,13 @@ func (q *sendQueue) unlock() {
 }
 
 // enqueue queues a copy. If the queue does not admit the copy, enqueue ends it and appends it to
-// back.
-func (q *sendQueue) enqueue(cp *Copy, back []*Copy) []*Copy {
+// the list ended.
+func (q *sendQueue) enqueue(cp *Copy, ended []*Copy) []*Copy {
 	if !q.admits(cp) {
 		if q.isClientReceiver() && cp.mayNotMiss() && !cp.hasAlternative() {
 			q.fallBehind()
 		}
-		return q.refuseBusy(cp, back)
+		return q.refuseBusy(cp, ended)
 	}
 	cp.delivery.copyPayload()
 	if cp.extras().due != 0 {
@@ -222,13 +225,13 @@ func (q *sendQueue) enqueue(cp *Copy, back []*Copy) []*Copy {
 	} else {
 		q.push(cp)
 	}
-	return back
+	return ended
 }
 
-func (q *sendQueue) refuseBusy(cp *Copy, back []*Copy) []*Copy {
+func (q *sendQueue) refuseBusy(cp *Copy, ended []*Copy) []*Copy {
 	q.decBusy()
 	cp.markRefused(ErrBusy)
-	return append(back, cp)
+	return append(ended, cp)
 }
 
 func (q *sendQueue) push(cp *Copy) {
@@ -267,7 +270,7 @@ func (q *sendQueue) noteRemoved(cp *Copy) {
 
 // removeIf moves the waiting copies for which f is true to out. The caller holds the lock.
 func (q *sendQueue) removeIf(out []*Copy, f func(*Copy) bool) []*Copy {
-	q.earliest = 1<<63 - 1
+	q.earliest = math.MaxInt64
 	for range q.waiting.count {
 		cp := q.waiting.pop()
 		if f(cp) {

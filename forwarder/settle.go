@@ -19,7 +19,7 @@ func (n *Node) settle(copies []*Copy) {
 	x := settleScratches.Get().(*settleScratch)
 	var again []*Copy
 	many := len(copies) >= manyMessages
-	if src := soleSource(copies); src != nil {
+	if src := soleSender(copies); src != nil {
 		x.settleAt(src, copies, many, &again)
 	} else {
 		for _, cp := range copies {
@@ -63,8 +63,8 @@ type settleScratch struct {
 
 var settleScratches = sync.Pool{New: func() any { return new(settleScratch) }}
 
-// soleSource returns the connection that all the copies arrived on, or nil if there are several.
-func soleSource(copies []*Copy) *conn {
+// soleSender returns the connection that all the copies arrived on, or nil if there are several.
+func soleSender(copies []*Copy) *conn {
 	src := copies[0].delivery.conn
 	for _, cp := range copies[1:] {
 		if cp.delivery.conn != src {
@@ -80,13 +80,13 @@ const settleAhead = 6
 // settleAt settles copies that arrived on one connection.
 func (x *settleScratch) settleAt(src *conn, copies []*Copy, many bool, again *[]*Copy) {
 	src.lock()
-	asked := 0
+	prefetched := 0
 	if len(x.from.all) == 0 { // One sender's deliveries are few enough to be in the cache.
-		asked = len(copies)
+		prefetched = len(copies)
 	}
 	for i, cp := range copies {
-		for ; asked < min(i+settleAhead, len(copies)); asked++ {
-			next := copies[asked]
+		for ; prefetched < min(i+settleAhead, len(copies)); prefetched++ {
+			next := copies[prefetched]
 			prefetch.Bytes(next.delivery, unsafe.Offsetof(next.delivery.scan))
 			prefetch.Whole(next.delivery.incoming)
 		}
@@ -150,8 +150,8 @@ func (d *delivery) endCopy(c *Copy) {
 	if d.traced {
 		c.ensureExtras().endedAt = now()
 	}
-	if t := c.extras().reader; t != nil && t.remove() {
-		d.conn.updateWindow(t.stream.session)
+	if reader := c.extras().reader; reader != nil && reader.remove() {
+		d.conn.updateWindow(reader.stream.session)
 	}
 	d.releaseCopy(c.role)
 	switch {
@@ -180,8 +180,8 @@ func (d *delivery) settle(o Outcome) {
 	if d.incoming != nil {
 		d.conn.countOutcome(d.link, o.Kind)
 		held = d.sendDisposition(o)
-		if w := d.extras().arrival; o.Kind != wire.Accepted && w != (arrivalKey{}) {
-			d.conn.node.repeats.Remove(w)
+		if key := d.extras().arrival; o.Kind != wire.Accepted && key != (arrivalKey{}) {
+			d.conn.node.repeats.Remove(key)
 		}
 		d.incoming = nil
 	}

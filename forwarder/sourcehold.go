@@ -255,7 +255,7 @@ func (d *delivery) cloneForRetry(o Outcome, history *pullHistory) *delivery {
 	d.incoming = nil
 	next.buf = next.buf[:0]
 	rest := d.Payload
-	if o.Kind == wire.Modified && d.Format == 0 { // A receiver may have seen it.
+	if o.Kind == wire.Modified && !d.isOpaque() { // A receiver may have seen it.
 		next.buf = d.appendHeader(next.buf, &Copy{extra: &copyExtras{acquired: true, attempts: 1}}, d.receivedAt)
 		rest = rest[d.scan.Header.End:]
 	}

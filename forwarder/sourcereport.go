@@ -156,10 +156,10 @@ func (d *delivery) describeRejection(o Outcome) string {
 		return what + ", and stays in the old queue: " + fix + remove
 	case d.stream != nil:
 		return what + ", and is too large for a dead letter: " + fix + remove
-	case len(letters) > 0 && d.Format == 0:
+	case len(letters) > 0 && !d.isOpaque():
 		return what + ", and the dead letter " + strconv.Quote(letters[0].name) + " has not taken it: give that name a receiver that accepts it, or " + fix
 	// The message's head may be unreadable.
-	case d.Format != 0, d.extra.cause.Rule().Letter == cause.NoLetter:
+	case d.isOpaque(), d.extra.cause.Rule().Letter == cause.NoLetter:
 		return what + ", and cannot become a dead letter: " + fix + remove
 	case d.isDeadLetter():
 		return what + ", and is a dead letter already: " + fix + remove

@@ -86,7 +86,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 		body = m.Payload[m.scan.Bare:]
 		// The head is added to a message of another format only if the peer is a router, since no
 		// other peer could tell where the head ends.
-		if m.Format == 0 || id != "" || !isRemote {
+		if !m.isOpaque() || id != "" || !isRemote {
 			head = q.makeHead(cp)
 		}
 	}

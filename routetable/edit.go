@@ -63,8 +63,23 @@ type touch struct {
 // nil for a removed route.
 type versions struct{ was, now *Route }
 
-// idSource allocates route ids. An id consists of a slot and a serial number, which distinguishes
-// successive routes in the same slot.
+// haveSameContent reports whether the versions differ at most in their position. Neither may be nil.
+func (v versions) haveSameContent() bool {
+	hasSameAddress := v.was.compiled.key == v.now.compiled.key && v.was.Address == v.now.Address
+	return hasSameAddress && v.was.Origin == v.now.Origin && sameColumns(v.was, v.now)
+}
+
+// slotBits is the width of the slot, which is the lower half of a route's id. The upper half is a
+// serial number, which distinguishes successive routes in the same slot.
+const slotBits = 32
+
+func makeID(serial, slot uint32) uint64 { return uint64(serial)<<slotBits | uint64(slot) }
+
+func slotOf(id uint64) uint32 { return uint32(id) }
+
+func serialOf(id uint64) uint32 { return uint32(id >> slotBits) }
+
+// idSource allocates route ids.
 type idSource struct {
 	free   []uint32 // the slots of removed routes
 	slots  uint32   // the number of slots ever used
@@ -83,7 +98,7 @@ func (d *idSource) next() uint64 {
 	if d.serial == 0 { // 0 is never a valid serial number
 		d.serial = 1
 	}
-	return uint64(d.serial)<<32 | uint64(slot)
+	return makeID(d.serial, slot)
 }
 
 // newEdit begins an edit of base. forget must have been called on the previous edit.
@@ -142,7 +157,7 @@ func (e *edit) touch(id uint64, was, now *Route) {
 	if known && !e.packed {
 		e.versions[at].now = now
 	} else if !known {
-		slot := uint32(id)
+		slot := slotOf(id)
 		e.appendTouch(touch{id, *e.snapshot.slots.At(int(slot))}, versions{was, now})
 		e.places.set(slot, int32(len(e.touched)), e.base.slots.Len())
 	}
@@ -164,7 +179,7 @@ func (e *edit) appendTouch(x touch, v versions) {
 
 // freshIndex returns the index in fresh of an id. ok is false if the id is older than the edit.
 func (e *edit) freshIndex(id uint64) (i uint32, ok bool) {
-	i = uint32(id>>32) - e.table.ids.serial - 1
+	i = serialOf(id) - e.table.ids.serial - 1
 	return i, i < uint32(len(e.fresh))
 }
 
@@ -173,7 +188,7 @@ func (e *edit) placeOf(id uint64) (at int32, known bool) {
 	if i, ok := e.freshIndex(id); ok {
 		return e.fresh[i], true
 	}
-	at = e.places.get(uint32(id)) - 1
+	at = e.places.get(slotOf(id)) - 1
 	return at, at >= 0
 }
 
@@ -235,7 +250,7 @@ func (c *compiled) compile(r *Route, p *pattern.Pattern) error {
 // holds reports whether c is known to equal the result of compiling r. It reports false for any
 // route with a selector.
 func (c *compiled) holds(r *Route) bool {
-	if c.pattern.Text != r.Pattern || r.Selector != "" || (c.when == nil) != (r.When == "") || (c.when != nil && c.when.String() != r.When) {
+	if c.pattern.Text != r.Pattern || r.Selector != "" || !c.hasWhen(r.When) {
 		return false
 	}
 	if isStandbyKey(c.key) != r.isStandby() {
@@ -245,6 +260,14 @@ func (c *compiled) holds(r *Route) bool {
 		return c.match[0].Result == r.Address
 	}
 	return c.template.text == r.Address
+}
+
+// hasWhen reports whether the predicate of c has the given text. The empty text means no predicate.
+func (c *compiled) hasWhen(text string) bool {
+	if text == "" {
+		return c.when == nil
+	}
+	return c.when != nil && c.when.String() == text
 }
 
 // of returns a copy of c that belongs to the route r.
@@ -265,7 +288,9 @@ func (c *compiled) become(r *Route) {
 // templateKey returns the normal form of an address template. The scheme is in lower case, and is
 // amqp:// if the template has none.
 func templateKey(text string) string {
-	if i := strings.Index(text, "://"); i > 0 && strings.IndexByte(text, '/') == i+1 && strings.IndexByte(text[:i], '$') < 0 {
+	i := strings.Index(text, "://")
+	hasLiteralScheme := i > 0 && !strings.ContainsAny(text[:i], "/$")
+	if hasLiteralScheme {
 		return "$" + strings.ToLower(text[:i]) + text[i:]
 	}
 	if scheme, ok := ReservedScheme(text); ok {
@@ -367,7 +392,7 @@ func (e *edit) restore(r *Route) {
 
 func (e *edit) drop(r *Route) {
 	e.touch(r.ID, r, nil)
-	e.setSlot(uint32(r.ID), 0)
+	e.setSlot(slotOf(r.ID), 0)
 	e.snapshot.order.Remove(r.orderKey(), e.owner)
 	e.snapshot.index.Remove(r.entry(), e.owner)
 	if r.compiled.when != nil {
@@ -420,7 +445,9 @@ func (e *edit) makePlace(r *Route) {
 	k := r.orderKey()
 	k.Slot = 0
 	e.snapshot.order.Each(e.snapshot.order.Rank(k), func(o persistent.OrderKey) bool {
-		if o.Order == k.Order && o.Pos == k.Pos && (r.ID == 0 || o.Slot != uint32(r.ID)) {
+		hasSamePlace := o.Order == k.Order && o.Pos == k.Pos
+		isAnotherRoute := r.ID == 0 || o.Slot != slotOf(r.ID)
+		if hasSamePlace && isAnotherRoute {
 			r.pos = e.posBeside(e.snapshot.routeOf(o.Slot), false)
 		}
 		return false
@@ -430,9 +457,12 @@ func (e *edit) makePlace(r *Route) {
 // spread moves the routes around k to evenly spaced positions. It widens the range of routes until
 // there is enough space between them.
 func (e *edit) spread(k persistent.OrderKey) {
-	const room = 1 << 10
+	const (
+		leastStep  = 1 << 10 // allows ten more inserts at one place
+		firstWidth = 32      // routes on each side of k
+	)
 	at := e.snapshot.order.Rank(k)
-	for width := 32; ; width *= 2 {
+	for width := firstWidth; ; width *= 2 {
 		var keys []persistent.OrderKey
 		from := max(at-width, 0)
 		e.snapshot.order.Each(from, func(o persistent.OrderKey) bool {
@@ -450,10 +480,10 @@ func (e *edit) spread(k persistent.OrderKey) {
 			hi = next.Pos
 		}
 		step := (hi - lo) / int64(len(keys)+1)
-		if step < room && len(keys) >= 2*width {
+		if step < leastStep && len(keys) >= 2*width {
 			continue
 		}
-		if step < room {
+		if step < leastStep {
 			step = gap
 			hi = lo + step*int64(len(keys)+1)
 		}
@@ -474,12 +504,12 @@ func (e *edit) spread(k persistent.OrderKey) {
 // move records that the edit reorders a route on purpose.
 func (e *edit) move(id uint64) {
 	if _, isNew := e.freshIndex(id); !isNew {
-		e.moved.set(uint32(id), 1, e.base.slots.Len())
+		e.moved.set(slotOf(id), 1, e.base.slots.Len())
 	}
 }
 
 // isMoved reports whether move was called for a route of base.
-func (e *edit) isMoved(id uint64) bool { return e.moved.get(uint32(id)) != 0 }
+func (e *edit) isMoved(id uint64) bool { return e.moved.get(slotOf(id)) != 0 }
 
 func (e *edit) note(format string, args ...any) {
 	e.notes = append(e.notes, fmt.Sprintf(format, args...))
@@ -558,8 +588,8 @@ func (e *edit) listTouched(c *Change) (configured bool) {
 			c.Added = append(c.Added, now)
 		case now == nil:
 			c.Removed = append(c.Removed, was)
-		case was.compiled.key == now.compiled.key && was.Address == now.Address && was.Origin == now.Origin && !e.isMoved(was.ID) && sameColumns(was, now):
-			e.noteStayed(c, e.recordOf(e.touched[i].ref), e.snapshot.record(uint32(now.ID)))
+		case v.haveSameContent() && !e.isMoved(was.ID):
+			e.noteStayed(c, e.recordOf(e.touched[i].ref), e.snapshot.record(slotOf(now.ID)))
 			continue
 		default:
 			c.Updated = append(c.Updated, now)
@@ -607,7 +637,7 @@ func (e *edit) commit() {
 	t.nextPos = e.nextPos
 	t.ids = e.ids
 	for i := range e.touched {
-		if slot := uint32(e.touched[i].id); e.snapshot.record(slot) == nil {
+		if slot := slotOf(e.touched[i].id); e.snapshot.record(slot) == nil {
 			t.ids.free = append(t.ids.free, slot)
 		}
 	}
@@ -638,20 +668,21 @@ func (e *edit) tidy() {
 
 // emptyChunk copies the live records of a chunk elsewhere and releases the chunk. It returns the
 // number of records that it copied.
-func (e *edit) emptyChunk(worst int) (moved int) {
+func (e *edit) emptyChunk(chunkIndex int) (moved int) {
 	a := &e.table.arena
-	b := record(a.chunks[worst].data[:a.use[worst].end])
-	for at, hasLive := 0, a.use[worst].dead < len(b); hasLive && at < len(b); {
+	b := record(a.chunks[chunkIndex].data[:a.use[chunkIndex].end])
+	hasLive := a.use[chunkIndex].dead < len(b)
+	for at := 0; hasLive && at < len(b); {
 		rec := b[at:]
 		rec = rec[:rec.size()]
-		ref := (uint64(worst)<<offsetBits | uint64(at)) + 1
+		ref := makeRef(chunkIndex, at)
 		if slot := int(rec.slot()); slot < e.snapshot.slots.Len() && *e.snapshot.slots.At(slot) == ref {
 			*e.snapshot.slots.Edit(slot, e.owner) = a.put(rec)
 			moved++
 		}
 		at += len(rec)
 	}
-	a.release(worst)
+	a.release(chunkIndex)
 	e.snapshot.chunks = a.chunks
 	return moved
 }

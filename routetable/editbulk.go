@@ -164,7 +164,7 @@ func (e *edit) dropRoutes(ids []uint64) error {
 	left := e.snapshot.Len() - len(ids)
 	if len(ids) < bulk || left > 4*len(ids) {
 		for _, id := range ids {
-			e.drop(e.snapshot.peekRoute(uint32(id)))
+			e.drop(e.snapshot.peekRoute(slotOf(id)))
 		}
 		return nil
 	}
@@ -173,7 +173,7 @@ func (e *edit) dropRoutes(ids []uint64) error {
 	first := len(e.touched)
 	for _, id := range ids {
 		e.touch(id, nil, nil)
-		e.setSlot(uint32(id), 0)
+		e.setSlot(slotOf(id), 0)
 	}
 	if !e.packed {
 		inParts(len(e.touched)-first, func(from, to int) {

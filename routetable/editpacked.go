@@ -13,7 +13,7 @@ import (
 func (e *edit) listPacked(c *Change) (configured bool) {
 	gone := 0
 	for _, x := range e.touched {
-		if x.ref != 0 && *e.snapshot.slots.At(int(uint32(x.id))) == 0 {
+		if x.ref != 0 && *e.snapshot.slots.At(int(slotOf(x.id))) == 0 {
 			gone++
 		}
 	}
@@ -25,7 +25,7 @@ func (e *edit) listPacked(c *Change) (configured bool) {
 	var a, b Route
 	for _, x := range e.touched {
 		was := e.recordOf(x.ref)
-		now := e.snapshot.record(uint32(x.id))
+		now := e.snapshot.record(slotOf(x.id))
 		switch {
 		case was == nil && now == nil:
 			continue
@@ -69,7 +69,7 @@ func (e *edit) putRecords(n int, at func(i int) arrival, write func(i int, id ui
 			x.id = ids.next()
 			fresh++
 		}
-		keys[i] = persistent.OrderKey{Pos: x.pos, Order: int32(x.order), Slot: uint32(x.id)}
+		keys[i] = persistent.OrderKey{Pos: x.pos, Order: int32(x.order), Slot: slotOf(x.id)}
 	}
 	order, ok := e.snapshot.order.Merge(keys)
 	if !ok {
@@ -87,7 +87,7 @@ func (e *edit) putRecords(n int, at func(i int) arrival, write func(i int, id ui
 			e.touchNew(id, nil)
 		}
 		write(i, id)
-		slots[i] = uint32(id)
+		slots[i] = slotOf(id)
 		if e.snapshot.record(slots[i]).isWild() {
 			wild++
 		}

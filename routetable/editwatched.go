@@ -135,14 +135,14 @@ func (e *edit) giveRoutesToFiles() {
 	}
 	var added []int // indexes of touched
 	for i, x := range e.touched {
-		if addsOperatorRoute(e.recordOf(x.ref), e.snapshot.record(uint32(x.id))) {
+		if addsOperatorRoute(e.recordOf(x.ref), e.snapshot.record(slotOf(x.id))) {
 			added = append(added, i)
 		}
 	}
 	if len(added) > 0 {
 		ownerOf := e.newOwnerLookup(files)
 		for _, i := range added {
-			if origin := ownerOf(e.snapshot.record(uint32(e.touched[i].id))); origin != "" {
+			if origin := ownerOf(e.snapshot.record(slotOf(e.touched[i].id))); origin != "" {
 				e.setOrigin(e.touchedRoute(i), origin)
 			}
 		}
@@ -162,7 +162,7 @@ func addsOperatorRoute(was, now record) bool {
 // Route still has its line number in the file.
 func (e *edit) touchedRoute(i int) *Route {
 	if e.packed {
-		return e.snapshot.peekRoute(uint32(e.touched[i].id))
+		return e.snapshot.peekRoute(slotOf(e.touched[i].id))
 	}
 	return e.versions[i].now
 }
@@ -200,7 +200,7 @@ func (e *edit) editedFileRoutes(files watchedFiles) iter.Seq[record] {
 			if was == nil || files[was.origin()] == nil {
 				continue
 			}
-			now := e.snapshot.record(uint32(x.id))
+			now := e.snapshot.record(slotOf(x.id))
 			if now != nil && was.decode(&before) && now.decode(&after) && sameRoute(&before, &after) {
 				continue
 			}

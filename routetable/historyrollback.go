@@ -85,7 +85,7 @@ func (e *edit) reach(goals []goal) error {
 			e.move(g.now.id())
 		}
 	}
-	slices.SortFunc(gone, func(a, b arrival) int { return cmp.Or(a.compare(b.spot), cmp.Compare(uint32(a.id), uint32(b.id))) })
+	slices.SortFunc(gone, func(a, b arrival) int { return cmp.Or(a.compare(b.spot), cmp.Compare(slotOf(a.id), slotOf(b.id))) })
 	ids := make([]uint64, len(gone))
 	for i := range gone {
 		ids[i] = gone[i].id

@@ -14,7 +14,7 @@ func entryOf(slot uint32, p *pattern.Pattern, origin string) index.Entry {
 }
 
 // entry is entryOf for a compiled route that has its slot.
-func (r *Route) entry() index.Entry { return entryOf(uint32(r.ID), r.compiled.pattern, r.Origin) }
+func (r *Route) entry() index.Entry { return entryOf(slotOf(r.ID), r.compiled.pattern, r.Origin) }
 
 // indexedRoutes gives the index access to the routes of a snapshot.
 type indexedRoutes struct{ snapshot *Snapshot }

@@ -118,9 +118,9 @@ func (l *linter) noteStar(r *Route) {
 	}
 	switch {
 	case two[0] == 0:
-		two[0] = uint32(r.ID) + 1
+		two[0] = slotOf(r.ID) + 1
 	case two[1] == 0 && l.snapshot.record(two[0]-1).pattern() != r.Pattern:
-		two[1] = uint32(r.ID) + 1
+		two[1] = slotOf(r.ID) + 1
 	}
 	l.stars[key] = stars
 	if at, there := slices.BinarySearch(l.sizes, len(prefix)); !there {

@@ -165,7 +165,8 @@ func (m *Matcher) draft(s *Snapshot, addr string, routes []*Route, fallback bool
 			next = next[1:]
 			return true
 		}
-		return r.Fallback == fallback && r.Mode == ModeMessage && (r.Optional || len(winner.Matches) == 0)
+		isOutranked := !r.Optional && len(winner.Matches) > 0
+		return r.Fallback == fallback && r.Mode == ModeMessage && !isOutranked
 	})
 	return failed
 }
@@ -209,7 +210,7 @@ type draftGroup struct {
 // order of their first routes.
 func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) []draftGroup {
 	base := len(drafts)
-	var at map[groupKey]int
+	var at map[groupKey]int // indexes into drafts; nil until there are more than manyRoutes groups
 	for _, r := range routes {
 		if !holds(r) {
 			continue
@@ -327,7 +328,7 @@ func (c *draftGroup) firstCounting() *Route {
 // If every route is optional, it keeps all.
 func restrict(drafts []draftGroup, mode address.Mode) []draftGroup {
 	winner := -1
-	var end *Route
+	var end *Route // the first required route, which ends the search
 	for i := range drafts {
 		if r := drafts[i].firstCounting(); r != nil && (end == nil || r.before(end)) {
 			winner = i
@@ -339,12 +340,15 @@ func restrict(drafts []draftGroup, mode address.Mode) []draftGroup {
 	}
 	out := drafts[:0]
 	for i, c := range drafts {
-		if (mode == address.FirstPattern && c.first().Pattern == end.Pattern) || (mode == address.FirstGroup && i == winner) {
+		hasFirstPattern := mode == address.FirstPattern && c.first().Pattern == end.Pattern
+		isFirstGroup := mode == address.FirstGroup && i == winner
+		if hasFirstPattern || isFirstGroup {
 			out = append(out, c)
 			continue
 		}
 		keep := func(r *Route) bool {
-			return (r.ID == end.ID && mode == address.FirstRoute) || (r.Optional && r.before(end))
+			isFirstRoute := mode == address.FirstRoute && r.ID == end.ID
+			return isFirstRoute || (r.Optional && r.before(end))
 		}
 		n := 0
 		for j := range c.matches {

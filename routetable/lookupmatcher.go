@@ -262,14 +262,14 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string) {
 // of those bytes. It stays within the record, because an edit may be writing the next record. The
 // processor predicts the branches, so the later loads need not wait for the size.
 func prefetchRecord(chunks []chunk, ref uint64) (sum uint32) {
-	ref--
-	b := chunks[ref>>offsetBits].data[uint32(ref):]
+	const cacheLine = 64
+	b := chunks[chunkOf(ref)].data[offsetOf(ref):]
 	size := record(b).size()
-	if size > 64 {
-		sum += uint32(b[64])
+	if size > cacheLine {
+		sum += uint32(b[cacheLine])
 	}
-	if size > 128 {
-		sum += uint32(b[128])
+	if size > 2*cacheLine {
+		sum += uint32(b[2*cacheLine])
 	}
 	return sum
 }

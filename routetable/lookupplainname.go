@@ -16,8 +16,12 @@ import (
 // plain-name reading, because an allow list with "*" must not grant access to the router's own
 // topics.
 
-// modeAlsoPlain is added to the table's mode in Matched.Mode for an address with two readings.
-const modeAlsoPlain = 0x80
+// These are the parts of Matched.Mode.
+const (
+	modeDynamicHosts = 1 << 0 // the table has the option DynamicHosts
+	modeMatchShift   = 1      // bits 1 to 6 hold the address.Mode
+	modeAlsoPlain    = 1 << 7 // the address has two readings, and the address.Mode is the table's
+)
 
 // lookupForMessage is lookup for an address of a message, which may have both readings.
 func (s *Snapshot) lookupForMessage(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
@@ -62,12 +66,12 @@ func withoutPlainRoutes(routes []*Route, addr string) []*Route {
 
 // matchedMode returns Matched.Mode for an address.
 func (s *Snapshot) matchedMode(addr string) uint8 {
-	mode := uint8(s.mode(addr)) << 1
+	mode := uint8(s.mode(addr)) << modeMatchShift
 	if address.IsAlsoPlain(addr) {
-		mode = modeAlsoPlain | uint8(s.mode(""))<<1
+		mode = modeAlsoPlain | uint8(s.mode(""))<<modeMatchShift
 	}
 	if s.dynamicHosts {
-		mode |= 1
+		mode |= modeDynamicHosts
 	}
 	return mode
 }

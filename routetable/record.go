@@ -62,7 +62,7 @@ func (b record) u32(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
 
 func (b record) size() int       { return int(b.u32(0)) }
 func (b record) slot() uint32    { return b.u32(4) }
-func (b record) id() uint64      { return uint64(b.u32(8))<<32 | uint64(b.u32(4)) }
+func (b record) id() uint64      { return makeID(b.u32(8), b.u32(4)) }
 func (b record) order() int      { return int(int32(b.u32(12))) }
 func (b record) pos() int64      { return int64(binary.LittleEndian.Uint64(b[16:])) }
 func (b record) keyHash() uint32 { return b.u32(24) }

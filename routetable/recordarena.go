@@ -33,18 +33,22 @@ const (
 	offsetBits = 32 // A ref is the chunk's index and the offset in it, plus 1. 0 is no record.
 )
 
+func makeRef(chunk, offset int) uint64 { return (uint64(chunk)<<offsetBits | uint64(offset)) + 1 }
+
+func chunkOf(ref uint64) uint64 { return (ref - 1) >> offsetBits }
+
+func offsetOf(ref uint64) uint32 { return uint32(ref - 1) }
+
 // recordAt returns the record of a ref.
 func recordAt(chunks []chunk, ref uint64) record {
-	ref--
-	rec := record(chunks[ref>>offsetBits].data[uint32(ref):])
+	rec := record(chunks[chunkOf(ref)].data[offsetOf(ref):])
 	n := rec.size()
 	return rec[:n:n]
 }
 
 // recordKey returns the number that identifies the record of a ref in all snapshots.
 func recordKey(chunks []chunk, ref uint64) uint64 {
-	ref--
-	return chunks[ref>>offsetBits].id<<offsetBits | ref&(1<<offsetBits-1)
+	return chunks[chunkOf(ref)].id<<offsetBits | uint64(offsetOf(ref))
 }
 
 // put appends a record and returns its ref.
@@ -57,7 +61,7 @@ func (a *arena) put(rec []byte) uint64 {
 	copy(a.chunks[a.head].data[at:], rec)
 	u.end += len(rec)
 	a.live += len(rec)
-	return (uint64(a.head)<<offsetBits | uint64(at)) + 1
+	return makeRef(a.head, at)
 }
 
 // open begins a chunk.
@@ -93,7 +97,7 @@ func (a *arena) adopt(blocks [][]byte) (refs []uint64) {
 		a.chunks[at] = chunk{a.lastID, b}
 		a.use[at] = chunkUse{end: len(b), dead: len(b)}
 		a.dead += len(b)
-		refs = append(refs, uint64(at)<<offsetBits+1)
+		refs = append(refs, makeRef(at, 0))
 	}
 	return refs
 }
@@ -101,7 +105,7 @@ func (a *arena) adopt(blocks [][]byte) (refs []uint64) {
 // revive notes that a route uses an adopted record.
 func (a *arena) revive(ref uint64) {
 	n := recordAt(a.chunks, ref).size()
-	a.use[(ref-1)>>offsetBits].dead -= n
+	a.use[chunkOf(ref)].dead -= n
 	a.live += n
 	a.dead -= n
 }
@@ -109,7 +113,7 @@ func (a *arena) revive(ref uint64) {
 // drop notes that no route uses a record any more.
 func (a *arena) drop(ref uint64) {
 	n := recordAt(a.chunks, ref).size()
-	a.use[(ref-1)>>offsetBits].dead += n
+	a.use[chunkOf(ref)].dead += n
 	a.live -= n
 	a.dead += n
 }
@@ -164,8 +168,8 @@ func (a *arena) reset(s *Snapshot) {
 			continue
 		}
 		n := recordAt(a.chunks, ref).size()
-		u := &a.use[(ref-1)>>offsetBits]
-		u.end = max(u.end, int(uint32(ref-1))+n)
+		u := &a.use[chunkOf(ref)]
+		u.end = max(u.end, int(offsetOf(ref))+n)
 		u.dead -= n
 		a.live += n
 	}

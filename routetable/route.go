@@ -200,7 +200,7 @@ func (r *Route) before(o *Route) bool {
 	if r.pos != o.pos {
 		return r.pos < o.pos
 	}
-	return uint32(r.ID) < uint32(o.ID)
+	return slotOf(r.ID) < slotOf(o.ID)
 }
 
 func compareRoutes(a, b *Route) int {
@@ -214,7 +214,7 @@ func compareRoutes(a, b *Route) int {
 }
 
 func (r *Route) orderKey() persistent.OrderKey {
-	return persistent.OrderKey{Pos: r.pos, Order: int32(r.Order), Slot: uint32(r.ID)}
+	return persistent.OrderKey{Pos: r.pos, Order: int32(r.Order), Slot: slotOf(r.ID)}
 }
 
 // hasPredicate reports whether the route tests the properties of a message.

@@ -129,8 +129,8 @@ func (s *Snapshot) records(yield func(record) bool) {
 
 // Row returns the route with the id, or nil.
 func (s *Snapshot) Row(id uint64) *Route {
-	if rec := s.record(uint32(id)); rec != nil && rec.id() == id {
-		return s.routeOf(uint32(id))
+	if rec := s.record(slotOf(id)); rec != nil && rec.id() == id {
+		return s.routeOf(slotOf(id))
 	}
 	return nil
 }

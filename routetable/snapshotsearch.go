@@ -65,7 +65,7 @@ func (s *Snapshot) recordsAfter(first []uint64) iter.Seq[record] {
 	return func(yield func(record) bool) {
 		listed := map[uint64]bool{}
 		for _, id := range first {
-			if rec := s.record(uint32(id)); rec != nil && rec.id() == id {
+			if rec := s.record(slotOf(id)); rec != nil && rec.id() == id {
 				listed[id] = true
 				if !yield(rec) {
 					return

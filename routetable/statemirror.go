@@ -91,11 +91,11 @@ func (e *edit) deltaOf(c *Change) *delta {
 		d.gone = append(d.gone, keyOf(r))
 	}
 	for r := range l.Added.All() {
-		d.routes = append(d.routes, placement{route: s.record(uint32(r.ID))})
+		d.routes = append(d.routes, placement{route: s.record(slotOf(r.ID))})
 	}
 	for i := range l.Before.Len() {
 		was := l.Before.compiled(i)
-		now := s.record(uint32(was.ID))
+		now := s.record(slotOf(was.ID))
 		stays := now.orderKey() == was.orderKey() && !e.renumbered && !e.isMoved(was.ID)
 		d.routes = append(d.routes, placement{route: now, was: new(keyOf(was)), stays: stays})
 	}

@@ -162,7 +162,7 @@ func (u *bunch) addRecord(b []byte, scratch *routeScratch) (rest []byte, err err
 
 // validRecord decodes a record from disk into route, and reports whether it is valid in a table.
 func validRecord(rec record, route *Route) bool {
-	return rec.slot() < maxSlots && rec.id()>>32 != 0 && rec.decode(route) && checkColumns(route) == nil
+	return rec.slot() < maxSlots && serialOf(rec.id()) != 0 && rec.decode(route) && checkColumns(route) == nil
 }
 
 // head reads the marks and objects that the flags announce, from at most size bytes.
@@ -305,7 +305,7 @@ func (r *replay) put(b []byte) error {
 
 func (r *replay) remove(old *Route) {
 	e := r.edit
-	at := e.snapshot.slots.Edit(int(uint32(old.ID)), e.owner)
+	at := e.snapshot.slots.Edit(int(slotOf(old.ID)), e.owner)
 	e.snapshot.links.replace(e.recordOf(*at), nil)
 	e.table.arena.drop(*at)
 	*at = 0

@@ -165,7 +165,7 @@ func (t *Table) resume(s *Snapshot) {
 			continue
 		}
 		rec := recordAt(t.arena.chunks, ref)
-		t.ids.serial = max(t.ids.serial, uint32(rec.id()>>32))
+		t.ids.serial = max(t.ids.serial, serialOf(rec.id()))
 		t.nextPos = max(t.nextPos, rec.pos())
 	}
 	next := *s
@@ -187,7 +187,8 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 	e.giveRoutesToFiles()
 	s, c, err := e.finish()
 	if refused, ok := errors.AsType[*routeError](err); ok {
-		if err = refused.error; len(ops) > 1 {
+		err = refused.error
+		if len(ops) > 1 {
 			err = refused.byOp(ops)
 		}
 	}
