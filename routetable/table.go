@@ -174,43 +174,6 @@ func (t *Table) resume(s *Snapshot) {
 	t.snapshot.Store(&next)
 }
 
-// run applies the ops in order, and returns the new snapshot and the change.
-func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
-	for i := range ops {
-		if err := e.do(&ops[i]); err != nil {
-			if len(ops) > 1 {
-				err = &OpError{i, ops[i].Verb, err}
-			}
-			return nil, Change{}, err
-		}
-	}
-	e.giveRoutesToFiles()
-	s, c, err := e.finish()
-	if refused, ok := errors.AsType[*routeError](err); ok {
-		err = refused.error
-		if len(ops) > 1 {
-			err = refused.byOp(ops)
-		}
-	}
-	if err != nil || s == e.base {
-		return s, c, err
-	}
-	if len(c.Added)+len(c.Updated) <= bulk {
-		for _, r := range c.Added {
-			c.Warnings = s.warnRoute(warnSpaces(c.Warnings, r), r)
-		}
-		for _, r := range c.Updated {
-			c.Warnings = s.warnRoute(warnSpaces(c.Warnings, r), r)
-		}
-		c.Warnings = s.warnManyUnindexed(c.Warnings, c.Added)
-	}
-	s.index.Refresh(indexedRoutes{s}, e.owner)
-	c.Warnings = s.warnOverlaps(c.Warnings, &c)
-	c.Warnings = s.warnLonePicks(c.Warnings, &c)
-	c.Warnings = s.warnWeightedReceivers(c.Warnings, &c)
-	return s, c, nil
-}
-
 // OnChange calls f with every later change, in order. f runs on a writer's goroutine, before the
 // Apply that made the change returns. It should only queue the change, and must not edit the table.
 func (t *Table) OnChange(f func(Change)) (cancel func()) { return t.watch(&watcher{callback: f}) }
