@@ -164,7 +164,7 @@ func (c *conn) isInScope(r *receiver) bool {
 // mayTakeReplies reports whether the other end may receive the replies for the node id that it
 // claims. Any client can claim any id.
 func (c *conn) mayTakeReplies() bool {
-	return (c.dialled != nil && c.dialled.neighbour != nil) || c.account.Receive.Cover(replyPattern(c.peerID))
+	return c.isToNeighbour() || c.account.Receive.Cover(replyPattern(c.peerID))
 }
 
 // hasAllLinks reports whether the other end has reached its limit of links. The caller holds the
@@ -174,7 +174,8 @@ func (c *conn) hasAllLinks() bool {
 	if c.passed != nil {
 		links += c.passed.Links()
 	}
-	return c.member == nil && (c.client.accepted || (c.dialled != nil && c.dialled.neighbour != nil)) && links >= c.node.access.Load().Limits.Links
+	hasLimit := c.member == nil && (c.client.accepted || c.isToNeighbour())
+	return hasLimit && links >= c.node.access.Load().Limits.Links
 }
 
 // tooManyLinks counts and returns the refusal of a link beyond the limit.

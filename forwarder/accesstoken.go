@@ -93,7 +93,11 @@ func (c *conn) closeAtExpiry() {
 // sendAlike reports whether two accounts may send to the same addresses. Each token has its own
 // account, but tokens with the same send list share one Grants value. a may be nil.
 func sendAlike(a, b *admin.Account) bool {
-	return a == b || (a != nil && a.Send == b.Send && a.Role == b.Role && a.HasToken() && b.HasToken())
+	if a == b {
+		return true
+	}
+	bothHaveTokens := a != nil && a.HasToken() && b.HasToken()
+	return bothHaveTokens && a.Send == b.Send && a.Role == b.Role
 }
 
 // Another router renews the token of its open connection by attaching a special link: see

@@ -15,7 +15,10 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 	l := in.link
 	// The plan is only read from the cache here. An earlier call of Send must have created it.
 	p := c.node.shared.get(c.node, c.node.table.Snapshot(), l.inlet.own, address)
-	if p == nil || !p.straight || c.node.traces.Any() || (p.allowed.Load() != c.account && !c.account.Send.Allow(p.address)) {
+	if p == nil || !p.straight || c.node.traces.Any() {
+		return false
+	}
+	if p.allowed.Load() != c.account && !c.account.Send.Allow(p.address) {
 		return false
 	}
 	in.given = in.given[:0]
@@ -61,5 +64,7 @@ func (p *plan) isStraight(scheme string) bool {
 			return false
 		}
 	}
-	return p.found && !p.discarded && p.problem.text == "" && p.unreachable == 0 && len(p.lookup.nulls) == 0
+	discards := p.discarded || len(p.lookup.nulls) > 0
+	hasProblem := p.problem.text != "" || p.unreachable != 0
+	return p.found && !discards && !hasProblem
 }

@@ -257,7 +257,9 @@ func mayLeadTo(s *routetable.Snapshot, hop pick.Drained) bool {
 			captures = true
 		}
 		to, ok := pick.ParseDrained(fixed)
-		if r.DynamicHost || (ok && (hop.Covers(to) || (captures && hop.Endpoint == to.Endpoint && strings.HasPrefix(hop.Target, to.Target)))) {
+		mayExpandToHop := captures && hop.Endpoint == to.Endpoint && strings.HasPrefix(hop.Target, to.Target)
+		namesHop := ok && (hop.Covers(to) || mayExpandToHop)
+		if r.DynamicHost || namesHop {
 			return true
 		}
 	}

@@ -22,7 +22,11 @@ func (p *peer) offersRelay() bool {
 // The caller holds the lock.
 func (q *sendQueue) lacksRelay(err error, unanswered bool) bool {
 	p := q.peer
-	if !q.anonymous || !p.session.Begun() || p.relayed || p.offersRelay() || isLimit(err) {
+	if !q.anonymous || !p.session.Begun() {
+		return false
+	}
+	hasRelay := p.relayed || p.offersRelay()
+	if hasRelay || isLimit(err) {
 		return false
 	}
 	if slices.ContainsFunc(p.shards(), func(x *sendQueue) bool { return x.link != nil && x.link.Credit() > 0 }) {

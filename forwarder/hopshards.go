@@ -170,7 +170,8 @@ func (q *sendQueue) noteRefusal() {
 // allow only a few links. A shard that had a link and lost it stays separate, as one of its
 // messages may be the cause. Copies that end are appended to over. The caller holds the lock.
 func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
-	if !q.isShard() || !q.refused.Load() || q.link != nil || q.sent != q.attachment.sentBefore || q.suspects != nil {
+	isRefusedShard := q.isShard() && q.refused.Load() && q.link == nil
+	if !isRefusedShard || q.sent != q.attachment.sentBefore || q.suspects != nil {
 		return over
 	}
 	p := q.peer

@@ -58,7 +58,11 @@ func (l *inboundLink) sendsByMessage() bool {
 // hasFaster reports whether the link has recently sent to a queue other than q that still exists
 // and is not slow.
 func (r *recentHops) hasFaster(q *sendQueue, at int64) bool {
-	return r.fast != nil && r.fast != q && !r.fast.is(health.Slow) && !r.fast.gone.Load() && at-r.fastAt < int64(health.StuckAfter)
+	if r.fast == nil || r.fast == q {
+		return false
+	}
+	isRecent := at-r.fastAt < int64(health.StuckAfter)
+	return isRecent && !r.fast.is(health.Slow) && !r.fast.gone.Load()
 }
 
 // becomeSlow returns the queued copies that may be demoted, now that their hop is slow.
@@ -115,7 +119,8 @@ func (d *delivery) demoteSlowCopies() {
 	all := slow == int(d.counting)
 	for i := range d.copies {
 		c := &d.copies[i]
-		if q := c.queue; !c.counts() || q == nil || !q.is(health.Slow) || (all && i == best) {
+		countsAtSlowHop := c.counts() && c.queue != nil && c.queue.is(health.Slow)
+		if !countsAtSlowHop || (all && i == best) {
 			continue
 		}
 		d.setRole(c, roleDemoted)
@@ -126,7 +131,11 @@ func (d *delivery) demoteSlowCopies() {
 // lock.
 func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 	eachLive(refs, func(d *delivery, c *Copy) {
-		if !c.ended && c.counts() && c.extras().reader == nil && (c.timed || (d.link != nil && d.link.recent.hasFaster(q, at))) {
+		if c.ended || !c.counts() || c.extras().reader != nil {
+			return
+		}
+		linkHasOtherHop := c.timed || (d.link != nil && d.link.recent.hasFaster(q, at))
+		if linkHasOtherHop {
 			d.setRole(c, roleDemoted)
 			if d.counting == 0 && !d.answered {
 				d.finish()
@@ -140,7 +149,11 @@ func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 // spend a quarter of its credit there. Events are exempt, since they hold no such credit.
 func (c *Copy) isOverShare(shares map[*inboundLink]int) bool {
 	l := c.delivery.link
-	if shares == nil || l == nil || !l.sendsByMessage() || l.inlet.inside != "" || c.inDoubt || c.isAttempt() {
+	if shares == nil || l == nil || !l.sendsByMessage() {
+		return false
+	}
+	isExempt := l.inlet.inside != "" || c.inDoubt || c.isAttempt()
+	if isExempt {
 		return false
 	}
 	return shares[l] >= max(int(l.credit.window.Load())/4, 1) && l.recent.areSeveral(now())

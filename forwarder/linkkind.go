@@ -61,7 +61,7 @@ func (c *conn) kindOfSender(target string) linkKind {
 		return memberLink
 	case target == managementAddress:
 		return managementLink
-	case c.dialled != nil && c.dialled.neighbour != nil:
+	case c.isToNeighbour():
 		return neighbourLink
 	}
 	return senderLink

@@ -44,8 +44,10 @@ func (q *sendQueue) appendOnwardAnnotations(dst []byte, d *delivery, o onward) [
 // hasKnownMarks reports whether a message has the annotations that rememberMarks last saw.
 func (l *inboundLink) hasKnownMarks(d *delivery) bool {
 	x := l.conn.marks
-	return x != nil && l.kind == senderLink && len(x.read) > 0 && bytes.Equal(x.read, d.annotationSections()) &&
-		x.members == l.conn.node.cluster.membership.Load()
+	if x == nil || l.kind != senderLink || len(x.read) == 0 {
+		return false
+	}
+	return bytes.Equal(x.read, d.annotationSections()) && x.members == l.conn.node.cluster.membership.Load()
 }
 
 // rememberMarks notes the annotations of a message that screenMarks has let pass, if they are
@@ -53,7 +55,8 @@ func (l *inboundLink) hasKnownMarks(d *delivery) bool {
 // check.
 func (l *inboundLink) rememberMarks(d *delivery, members *membership) {
 	sections := d.annotationSections()
-	if l.kind != senderLink || !d.onlyAnnotated || d.extra != nil || d.scan.DeliveryAnnotations.Present() || len(sections) > maxCachedMarks {
+	hasOnlyMarks := d.onlyAnnotated && d.extra == nil && !d.scan.DeliveryAnnotations.Present()
+	if l.kind != senderLink || !hasOnlyMarks || len(sections) > maxCachedMarks {
 		return
 	}
 	x := l.conn.ensureMarks()

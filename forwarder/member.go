@@ -118,9 +118,10 @@ func (m *member) isGone(wasUp bool, err error) bool {
 	} else if m.hangsUpSince == 0 {
 		m.hangsUpSince = now()
 	}
-	return errors.Is(err, socket.ErrRefused) || (m.hangsUpSince != 0 && now()-m.hangsUpSince >= int64(refusingAfter)) ||
-		errors.Is(err, engine.ErrNoMechanism) || errors.Is(err, engine.ErrAuthentication) || // Something else listens there.
-		quarantine.RefusalOf(err).Condition == condLeaving
+	keepsHangingUp := m.hangsUpSince != 0 && now()-m.hangsUpSince >= int64(refusingAfter)
+	nothingListens := errors.Is(err, socket.ErrRefused) || keepsHangingUp
+	anotherServerListens := errors.Is(err, engine.ErrNoMechanism) || errors.Is(err, engine.ErrAuthentication)
+	return nothingListens || anotherServerListens || quarantine.RefusalOf(err).Condition == condLeaving
 }
 
 // forgetIfDue forgets a member that has been silent for too long.

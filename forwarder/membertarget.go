@@ -247,7 +247,8 @@ func (d *delivery) handleMemberOutcome(c *Copy) {
 	if c.cause == cause.Yielded && c.expires <= now() {
 		c.end(cause.Late, nil)
 	}
-	if c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.inPickOneGroup && c.counts() && d.hasOtherRequiredCopy(c) {
+	subscribersHaveLeft := c.cause == cause.NoReceiver && t.member.first.Pick == routetable.PickAll && !t.inPickOneGroup
+	if subscribersHaveLeft && c.counts() && d.hasOtherRequiredCopy(c) {
 		d.setRole(c, roleDemoted) // The other required copies decide the outcome.
 	}
 }

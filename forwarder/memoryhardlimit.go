@@ -56,7 +56,8 @@ func (q *sendQueue) isFull() bool {
 // admits reports whether the queue accepts a copy. A copy that credit covers is queued even at the
 // hard limit, because on another route of its group it would arrive after later messages.
 func (q *sendQueue) admits(cp *Copy) bool {
-	if (q.shares != nil && cp.extras().due == 0 && cp.isOverShare(q.shares)) || (q.behind && cp.isOrdered()) {
+	exceedsShare := q.shares != nil && cp.extras().due == 0 && cp.isOverShare(q.shares)
+	if exceedsShare || (q.behind && cp.isOrdered()) {
 		return false
 	}
 	return !q.isFull() || !cp.droppable

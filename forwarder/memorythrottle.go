@@ -77,7 +77,9 @@ func (l *inboundLink) leaveSession() {
 
 // isOverdrawn reports whether the link holds much more than its share and may still send more.
 func (l *inboundLink) isOverdrawn() bool {
-	return l.link != nil && l.rules().isTraffic && l.link.Credit() > 0 && l.credit.inFlight > 2 && int64(l.credit.inFlight)*int64(l.credit.meanSize) > 2*l.conn.node.fairShare()
+	maySend := l.link != nil && l.rules().isTraffic && l.link.Credit() > 0
+	heldBytes := int64(l.credit.inFlight) * int64(l.credit.meanSize)
+	return maySend && l.credit.inFlight > 2 && heldBytes > 2*l.conn.node.fairShare()
 }
 
 // noteComplete notes that a whole message has arrived, or the first part of a stream, before it is
@@ -108,7 +110,9 @@ func (c *conn) throttle() {
 		f.update(level)
 		c.setPaused(f, c.mustPause(f, level))
 	}
-	if (c.memory.overrunning != nil && (c.memory.overrunning.pausedAt == 0 || level != exhausted)) || (c.memory.overrunning == nil && c.memory.unreadAt != 0) {
+	overrunHasEnded := c.memory.overrunning != nil && (c.memory.overrunning.pausedAt == 0 || level != exhausted)
+	isUnreadWithoutOverrun := c.memory.overrunning == nil && c.memory.unreadAt != 0
+	if overrunHasEnded || isUnreadWithoutOverrun {
 		c.memory.overrunning = nil
 		c.memory.unreadAt = 0
 		signal(c.memory.wakeReader)
@@ -134,7 +138,10 @@ func (c *conn) mustPause(f *inboundSession, level pressure) bool {
 	if f.overdrawn != nil || (level >= full && c.holdsTooMuch(f)) {
 		return true
 	}
-	return f.partialBytes > 0 && f.finishBy == 0 && (level == exhausted || (level == full && f.lastPartial.wouldQueue()))
+	if f.partialBytes <= 0 || f.finishBy != 0 {
+		return false
+	}
+	return level == exhausted || (level == full && f.lastPartial.wouldQueue())
 }
 
 // holdsTooMuch reports whether a session holds more than the fair share. It ignores large messages

@@ -328,8 +328,13 @@ func (c *Copy) isAttempt() bool { return c.delivery.extras().durable.isAttempt }
 // dead letter. A rejection by the next router for lack of a route does get a dead letter.
 func (c *Copy) isRetriedByOutbox() bool {
 	role := &c.delivery.extras().durable
-	return role.isAttempt && (c.cause == cause.BackPressure ||
-		(!role.isHandover && role.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected))
+	if !role.isAttempt {
+		return false
+	}
+	if c.cause == cause.BackPressure {
+		return true
+	}
+	return !role.isHandover && role.receipt.retry >= RetryOutages && c.outcome.Kind != wire.Rejected
 }
 
 // extendWait renews the timeout of a waiting attempt, and reports whether it did. It does so if a

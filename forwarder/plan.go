@@ -258,7 +258,8 @@ func (p *plan) collectCopies(groups []int32) {
 // findSingle sets single if the plan leads to one hop, directly or through one name.
 func (p *plan) findSingle() {
 	routes := p.lookup.routes
-	if len(p.fixed) != 1 || len(p.picking) != 0 || len(p.lookup.nulls) != 0 || len(routes) == 0 || len(routes) > 2 {
+	hasOneTarget := len(p.fixed) == 1 && len(p.picking) == 0 && len(p.lookup.nulls) == 0
+	if !hasOneTarget || len(routes) == 0 || len(routes) > 2 {
 		return
 	}
 	if x := p.fixed[0]; x.to.route == routes[len(routes)-1] {

@@ -152,7 +152,8 @@ func (l *inboundLink) handleTableChange(s *routetable.Snapshot) {
 
 // noteRouted records the plan of a message that was just looked up and is routed.
 func (c *planCache) noteRouted(p *plan, m *Message) {
-	c.last, c.changed = p, p != c.last
+	c.changed = p != c.last
+	c.last = p
 	// If the plan is repeated and serves only one address, lastName already holds that address.
 	if !p.isByAnswers() || (!c.changed && !p.anyName && c.current) {
 		return

@@ -134,7 +134,8 @@ func (d *dependence) bind() {
 // conclude removes the address from a plan that serves any address with the same answers.
 func (d *dependence) conclude() {
 	p := d.plan
-	if h := p.hops; h.foreign || h.neighbour || h.replyLink || p.problem.text != "" || slices.Contains(d.varying, p.problem.unmatchedName) {
+	hopNeedsAddress := p.hops.foreign || p.hops.neighbour || p.hops.replyLink
+	if hopNeedsAddress || p.problem.text != "" || slices.Contains(d.varying, p.problem.unmatchedName) {
 		d.bind()
 	}
 	if !p.anyName {

@@ -163,8 +163,11 @@ func (c *conn) askPending(all []pendingLookup) {
 // planFor returns the plan that the first question has led to, if the message is still looked up by the
 // same name in the same table. g may be nil.
 func (g *pendingLookup) planFor(s *routetable.Snapshot, m *Message, name []byte, hasTo bool) *plan {
-	if g == nil || g.table != s || m != &g.delivery.Message || g.guess == nil || g.guess.branch != nil ||
-		g.guess.key != string(g.key) || hasTo != g.hasTo || string(name) != string(g.name) {
+	if g == nil || g.table != s || m != &g.delivery.Message {
+		return nil
+	}
+	hasFoundPlan := g.guess != nil && g.guess.branch == nil && g.guess.key == string(g.key)
+	if !hasFoundPlan || hasTo != g.hasTo || string(name) != string(g.name) {
 		return nil
 	}
 	return g.guess

@@ -47,7 +47,10 @@ const (
 
 // equals reports whether two questions look the same name up for every message.
 func (q question) equals(o question) bool {
-	return q.kind == o.kind && q.name == o.name && q.of == o.of && (q.route == nil || (q.route.Pattern == o.route.Pattern && q.route.Address == o.route.Address))
+	if q.kind != o.kind || q.name != o.name || q.of != o.of {
+		return false
+	}
+	return q.route == nil || (q.route.Pattern == o.route.Pattern && q.route.Address == o.route.Address)
 }
 
 // branch is an inner node of the decision tree.

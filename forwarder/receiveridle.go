@@ -11,7 +11,10 @@ import (
 // canYield reports whether a waiting copy can move to an idle competing consumer. If elsewhere is
 // set, that consumer may be at another member.
 func (c *Copy) canYield(elsewhere bool) bool {
-	return c.delivery.stream == nil && !c.isOrdered() && (c.idleRival() != c.target || (elsewhere && c.mayHandBack()))
+	if c.delivery.stream != nil || c.isOrdered() {
+		return false
+	}
+	return c.idleRival() != c.target || (elsewhere && c.mayHandBack())
 }
 
 // idleRival returns an idle target that competes by load with the copy's target, and has not
@@ -50,5 +53,9 @@ func (d *delivery) moveToRival(c *Copy) {
 // the credit for other hops.
 func (c *Copy) holdsSharedCredit(at int64) bool {
 	l := c.delivery.link
-	return at-c.delivery.receivedAt >= int64(health.StuckAfter) && l != nil && l.sendsByMessage() && l.kind != inletLink && l.recent.areSeveral(at)
+	isStuck := at-c.delivery.receivedAt >= int64(health.StuckAfter)
+	if !isStuck || l == nil {
+		return false
+	}
+	return l.sendsByMessage() && l.kind != inletLink && l.recent.areSeveral(at)
 }

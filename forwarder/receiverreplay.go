@@ -242,7 +242,8 @@ func (c *Copy) orderedDeadline() int64 {
 
 // mustWait reports whether a copy has to be queued rather than offered to the link at once.
 func (q *sendQueue) mustWait(cp *Copy) bool {
-	return q.waiting.count > 0 || cp.extras().due != 0 || (q.cursor != nil && q.replay != nil) || q.behind
+	othersGoFirst := q.waiting.count > 0 || (q.cursor != nil && q.replay != nil)
+	return othersGoFirst || cp.extras().due != 0 || q.behind
 }
 
 // fallBehind records that the queue refused an ordered copy. The queue then sends no more ordered

@@ -20,7 +20,10 @@ import (
 // optional route may be the reason.
 func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 	isUnfit := p.hops.foreign && (d.stream != nil || d.isOpaque())
-	return d.extras().hasOptionalCopies || isUnfit || p.refuses || (p.hops.onward && !l.conn.mayUse(l, d, p))
+	if d.extras().hasOptionalCopies || isUnfit || p.refuses {
+		return true
+	}
+	return p.hops.onward && !l.conn.mayUse(l, d, p)
 }
 
 // requiredPlan returns the plan that a message would have in place of p if no route were optional. It

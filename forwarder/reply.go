@@ -144,7 +144,11 @@ func (x *replyRoutes) key(peer string) string {
 // holds the lock.
 func (p *peer) attachReplyLink(at int64) {
 	c := p.conn
-	if c == nil || c.peerID == "" || c.peerID == p.node.id || p.replies.link != nil || at < p.replies.retryAt || !c.transport.Engine.IsOpen() {
+	if c == nil || !c.claimsOtherNode() {
+		return
+	}
+	isDue := p.replies.link == nil && at >= p.replies.retryAt
+	if !isDue || !c.transport.Engine.IsOpen() {
 		return
 	}
 	// A member's replies use its member connection.
@@ -403,11 +407,18 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 	return nil
 }
 
+// claimsOtherNode reports whether the peer has named a node id other than this node's.
+func (c *conn) claimsOtherNode() bool { return c.peerID != "" && c.peerID != c.node.id }
+
 // isRouter reports whether a peer that claims a node id is treated as a router. If the node has
 // logins, the peer must be logged in, a neighbour, or local.
 func (c *conn) isRouter() bool {
 	a := c.node.access.Load()
-	return c.peerID != "" && c.peerID != c.node.id && ((c.dialled != nil && c.dialled.neighbour != nil) || c.caller.User != "" || !a.hasLogins() || a.trust.Local(c.arrival()))
+	if !c.claimsOtherNode() {
+		return false
+	}
+	isKnown := c.isToNeighbour() || c.caller.User != ""
+	return isKnown || !a.hasLogins() || a.trust.Local(c.arrival())
 }
 
 // claim routes a node's replies to the link r, and moves the paths of its older links there too.

@@ -361,7 +361,11 @@ func (d *delivery) waitAgain(c *Copy) bool {
 		return false
 	}
 	isAwaited := c.counts() && d.incoming != nil && !d.answered && l.link != nil && !l.link.Gone()
-	if !isAwaited || !d.isOnlyRequired(c) || c.inDoubt || !l.rules().waitsAgain || (!l.hasTarget && !l.isForTemporaryQueue(d)) {
+	if !isAwaited || !d.isOnlyRequired(c) || c.inDoubt {
+		return false
+	}
+	linkAllowsWait := l.rules().waitsAgain && (l.hasTarget || l.isForTemporaryQueue(d))
+	if !linkAllowsWait {
 		return false
 	}
 	d.conn.countEnded(c)

@@ -54,7 +54,8 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 	left := q.hardLimit()
 	stuck := state.Is(health.Stuck)
 	overLimit := q.isLagging() && (q.waiting.count > left.Copies || q.bytes > left.Bytes)
-	if q.waiting.count == 0 || (at < q.earliest && !stuck && !overLimit && !drained) {
+	mayEndEarly := stuck || overLimit || drained
+	if q.waiting.count == 0 || (at < q.earliest && !mayEndEarly) {
 		return over
 	}
 	// shares is counted once, when the hop becomes stuck. After that, admits enforces it.

@@ -47,7 +47,11 @@ var receivedState = (&wire.State{Kind: wire.Received}).Append(nil)
 
 // reportTaken tells an earlier router's source, once, that a receiver has the copy. The caller holds the lock.
 func (q *sendQueue) reportTaken(cp *Copy) {
-	if cp.delivery.isPulled() && q.isClientReceiver() && !cp.droppable && cp.delivery.link.source() == nil && !cp.extras().isReported {
+	if !cp.delivery.isPulled() || !q.isClientReceiver() || cp.droppable {
+		return
+	}
+	isPulledElsewhere := cp.delivery.link.source() == nil
+	if isPulledElsewhere && !cp.extras().isReported {
 		cp.ensureExtras().isReported = true
 		w := q.conn.deferred()
 		w.progress = append(w.progress, progress{refTo(cp), receivedState})

@@ -257,7 +257,11 @@ func (s *source) checkIdle(at int64) {
 		s.idleSince = at
 	}
 	idle := time.Duration(at - s.idleSince)
-	if l := s.link; l != nil && l.credit.inFlight == len(s.held()) && (idle >= detachHoldingAfter || (idle >= detachAfter && len(s.held()) == 0)) {
+	l := s.link
+	if l == nil || l.credit.inFlight != len(s.held()) {
+		return
+	}
+	if idle >= detachHoldingAfter || (idle >= detachAfter && len(s.held()) == 0) {
 		s.node.log.Info("source detached until it has a receiver", "source", s.config.Name, "held", len(s.held()))
 		s.idleLink = l
 		l.link.Detach(nil)

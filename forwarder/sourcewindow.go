@@ -53,7 +53,9 @@ func (s *source) limitCredit(have, free int) int {
 
 func (s *source) chooseCredit(have, free int) int {
 	l := s.link
-	if !s.attached || s.peer.isRenewing || s.isRetired() || s.pause != nil || s.missingForTarget() != "" || s.awaitsHop() {
+	isLinkUsable := s.attached && !s.peer.isRenewing && !s.isRetired()
+	isRunning := isLinkUsable && s.pause == nil
+	if !isRunning || s.missingForTarget() != "" || s.awaitsHop() {
 		s.window.pace = pace{}
 		s.window.fullSince = 0
 		return 0

@@ -221,7 +221,8 @@ func (s *stream) freeChunks() (reopen bool) {
 	}
 	s.freed += max(pace-s.pace, 0)
 	s.pace = pace
-	return !s.whole && s.overflow == nil && s.freed > 0 && (s.freed >= streamWindow/8 || s.fullAt.Load() != 0)
+	isWorthFlow := s.freed > 0 && (s.freed >= streamWindow/8 || s.fullAt.Load() != 0)
+	return isWorthFlow && !s.whole && s.overflow == nil
 }
 
 // unlist removes the stream from the connection's arriving streams. The caller holds the lock of c.
@@ -394,7 +395,8 @@ func (s *stream) check(at int64) (over bool) {
 	full := s.fullAt.Load()
 	waitedFor = waitedFor && full != 0 && at-full >= int64(s.conn.node.options.StalledAfter) // Unstarted copies hold up the others.
 	for _, t := range s.readers {
-		if s.dead || t.isStalled(at) || (waitedFor && !t.begun && !t.tap) {
+		holdsUpOthers := waitedFor && !t.begun && !t.tap
+		if s.dead || t.isStalled(at) || holdsUpOthers {
 			stalled = append(stalled, t)
 		}
 	}

@@ -239,7 +239,8 @@ func (t *Table) applyRequest(x *Request) (done bool) {
 		return true
 	}
 	ops, err := x.planOps(t.head)
-	if pending && t.state != nil && len(b.frames) == 0 && (len(x.Author.Marks) > 0 || !allLive(ops)) {
+	batchHasNoWrites := pending && t.state != nil && len(b.frames) == 0
+	if batchHasNoWrites && (len(x.Author.Marks) > 0 || !allLive(ops)) {
 		t.publish()
 		b.ready = append(b.ready, b.waiting...)
 		b.waiting = b.waiting[:0]

@@ -172,7 +172,11 @@ func (f *overlapFinder) overlapping(r *Route, found func(o *Route, addr string))
 	}
 	f.reads -= s.Len()
 	for rec := range s.records {
-		if (r.Mode == ModeMessage && !rec.isLink()) || !Configured(rec.origin()) || (!rec.isWild() && !p.Fits(rec.pattern())) {
+		neitherIsLinkRoute := r.Mode == ModeMessage && !rec.isLink()
+		if neitherIsLinkRoute || !Configured(rec.origin()) {
+			continue
+		}
+		if !rec.isWild() && !p.Fits(rec.pattern()) {
 			continue
 		}
 		o := s.peekRoute(rec.slot())

@@ -40,8 +40,10 @@ func (e *edit) set(op *Op) error {
 		}
 	} else if r.Pick == PickAny {
 		first := e.groupFirst(&r)
-		if first != nil && first.before(old) &&
-			((r.Balance != first.Balance && named&ColBalance != 0) || (hashKey(&r) != hashKey(first) && named&ColHashKey != 0)) {
+		followsFirst := first != nil && first.before(old)
+		setsOtherBalance := followsFirst && named&ColBalance != 0 && r.Balance != first.Balance
+		setsOtherHashKey := followsFirst && named&ColHashKey != 0 && hashKey(&r) != hashKey(first)
+		if setsOtherBalance || setsOtherHashKey {
 			return e.joinGroup(&r, named)
 		}
 	}

@@ -190,7 +190,11 @@ func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(
 		if x.Mode != ModeMessage && x.Problem != "" {
 			continue // Lookups skip an unusable link route.
 		}
-		if x.Used && !x.Optional && (winner == nil || (x.Problem == "" && winner.Fallback && !x.Fallback)) {
+		if !x.Used || x.Optional {
+			continue
+		}
+		outranksFallback := winner != nil && winner.Fallback && !x.Fallback
+		if winner == nil || (outranksFallback && x.Problem == "") {
 			winner = x.Route
 		}
 	}
@@ -344,7 +348,10 @@ func (s *Snapshot) near(addr string) []string {
 	for _, p := range s.unguarded(addr) {
 		text := short(arrowField(p.Text)) + " does not match " + names
 		prefix := p.Forms[0].Prefix
-		if prefix == "" && len(p.Literals) == 0 && !strings.HasPrefix(p.Text, pattern.GlobPrefix) && !strings.HasPrefix(p.Text, "\\") && (addr[:g] != pattern.TopicPrefix || !strings.Contains(p.Text, "%")) {
+		hasOnlyWildcards := prefix == "" && len(p.Literals) == 0
+		hasSpecialStart := strings.HasPrefix(p.Text, pattern.GlobPrefix) || strings.HasPrefix(p.Text, "\\")
+		hasPercentInTopic := addr[:g] == pattern.TopicPrefix && strings.Contains(p.Text, "%")
+		if hasOnlyWildcards && !hasSpecialStart && !hasPercentInTopic {
 			text += ": write " + short(arrowField(addr[:g]+p.Text))
 		}
 		near = append(near, text)

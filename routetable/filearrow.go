@@ -125,7 +125,11 @@ func (f *File) checkHeading(line int) error {
 func (f *File) arrowValue(l *arrowLine, name string, next func() (string, error)) (string, error) {
 	begin := l.at
 	text, err := next()
-	if err != nil || (!l.odd && !address.IsNull(text)) || l.text[begin] == '"' || l.text[begin] == '`' {
+	if err != nil || (!l.odd && !address.IsNull(text)) {
+		return text, err
+	}
+	isQuoted := l.text[begin] == '"' || l.text[begin] == '`'
+	if isQuoted {
 		return text, err
 	}
 	return f.readField(name, text, l.placeOf(begin))

@@ -53,7 +53,10 @@ var ordinary = func() (is [256]bool) {
 
 // isCommonLetter is a fast path that avoids the Unicode tables for Latin, Cyrillic and Han script.
 func isCommonLetter(c rune) bool {
-	return (c >= 0xc0 && c < 0x250) || (c >= 0x400 && c < 0x480) || (c >= 0x4e00 && c < 0x9fa0)
+	isLatin := c >= 0xc0 && c < 0x250
+	isCyrillic := c >= 0x400 && c < 0x480
+	isHan := c >= 0x4e00 && c < 0x9fa0
+	return isLatin || isCyrillic || isHan
 }
 
 func (l *arrowLine) end() bool { return l.at >= len(l.text) }

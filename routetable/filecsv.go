@@ -204,10 +204,16 @@ func countFilled(cells []string) (n int) {
 	return n
 }
 
+// isRemark reports whether the only cell of a row is a comment, a rule or a code fence.
+func isRemark(cell string) bool {
+	text := trimBlanks(cell)
+	return strings.HasPrefix(text, "#") || isRule(cell) || isFence(text)
+}
+
 // csvRow reads a route. It skips an empty row, a comment, and the header, which joined files repeat.
 func (f *File) csvRow(cells []string, h *csvHeader, line int) error {
 	filled := countFilled(cells)
-	if filled == 0 || (filled == 1 && (strings.HasPrefix(trimBlanks(cells[0]), "#") || isRule(cells[0]) || isFence(trimBlanks(cells[0])))) {
+	if filled == 0 || (filled == 1 && isRemark(cells[0])) {
 		return nil
 	}
 	if isCSVHeader(cells) {

@@ -39,7 +39,9 @@ type hiddenRun struct {
 // the caller concatenates.
 func (f *File) editedParts(yaml bool) (parts []string, ok bool) {
 	old := f.old
-	if old == nil || old.text == "" || old.listing || (old.yaml != yaml && old.Len() > 0) || len(f.live) > 0 {
+	hasText := old != nil && old.text != "" && !old.listing
+	changesForm := hasText && old.yaml != yaml && old.Len() > 0
+	if !hasText || changesForm || len(f.live) > 0 {
 		return nil, false
 	}
 	if old.records != nil {

@@ -13,7 +13,11 @@ import (
 // not parse back to f. The caller must then write the whole file anew.
 func (f *File) edited(yaml bool) (text string, ok bool) {
 	old := f.old
-	if old == nil || old.text == "" || old.verbatim || old.listing || len(f.live) > 0 || !sameExpects(f.Expect, old.Expect) {
+	if old == nil || old.text == "" {
+		return "", false
+	}
+	isEditable := !old.verbatim && !old.listing
+	if !isEditable || len(f.live) > 0 || !sameExpects(f.Expect, old.Expect) {
 		return "", false
 	}
 	for i := range f.Routes {
@@ -45,8 +49,12 @@ func (f *File) edited(yaml bool) (text string, ok bool) {
 			return "", false
 		}
 	}
-	if err != nil || back.verbatim || (back.yaml != old.yaml && len(back.Routes)+len(back.Expect) > 0 && len(old.Routes)+len(old.Expect) > 0) ||
-		back.Match != f.Match || !sameExpects(back.Expect, f.Expect) || !sameTables(back.Routes, f.Routes) {
+	if err != nil || back.verbatim {
+		return "", false
+	}
+	changesForm := back.yaml != old.yaml && len(back.Routes)+len(back.Expect) > 0 && len(old.Routes)+len(old.Expect) > 0
+	hasSameContent := back.Match == f.Match && sameExpects(back.Expect, f.Expect) && sameTables(back.Routes, f.Routes)
+	if changesForm || !hasSameContent {
 		return "", false
 	}
 	return text, true

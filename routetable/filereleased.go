@@ -34,7 +34,8 @@ func (f *File) isReleased(data string) bool {
 	}
 	routes := f.Routes
 	for line := range strings.SplitSeq(f.text, "\n") {
-		if line == "" || line == "match: "+f.Match.String() || (f.yaml && line == "routes:") || tabletext.IsComment(line) {
+		isHeading := line == "match: "+f.Match.String() || (f.yaml && line == "routes:")
+		if line == "" || isHeading || tabletext.IsComment(line) {
 			continue
 		}
 		if len(routes) == 0 {

@@ -99,7 +99,9 @@ func (s *yamlScan) line(out *strings.Builder, line string) bool {
 			n = blankLen(line)
 			next := line[n:]
 			comment := strings.HasPrefix(next, "#")
-			if !plain || comment || next == "" || strings.IndexByte("\r\n:", next[0]) >= 0 || (flow && strings.IndexByte(",]}", next[0]) >= 0) {
+			endsScalar := comment || next == "" || strings.IndexByte("\r\n:", next[0]) >= 0
+			endsFlowItem := flow && next != "" && strings.IndexByte(",]}", next[0]) >= 0
+			if !plain || endsScalar || endsFlowItem {
 				out.WriteString(strings.Map(plainBlank, line[:n]))
 				line = next
 				n = 0

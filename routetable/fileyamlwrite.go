@@ -135,7 +135,7 @@ func yamlQuoted(s string) string {
 			b.WriteString(`\n`)
 		case c == '\t':
 			b.WriteString(`\t`)
-		case (c < 0x80 && c >= ' ' && c != 0x7f) || (c >= 0x80 && unicode.IsPrint(c)):
+		case unicode.IsPrint(c):
 			b.WriteRune(c)
 		case c <= 0xffff:
 			fmt.Fprintf(&b, `\u%04X`, c)

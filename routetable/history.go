@@ -288,7 +288,9 @@ func readEntry(b []byte) (*historyEntry, error) {
 	x.User = strings.Clone(r.text())
 	x.From = strings.Clone(r.text())
 	x.Command = strings.Clone(r.text())
-	if r.bad || flags&^entryFlags != 0 || (flags&entryHasObjects != 0 && x.Objects == 0) || (!x.unlisted && x.Revision.Revision == 0) {
+	hasInvalidFlags := flags&^entryFlags != 0 || (flags&entryHasObjects != 0 && x.Objects == 0)
+	lacksRevision := !x.unlisted && x.Revision.Revision == 0
+	if r.bad || hasInvalidFlags || lacksRevision {
 		return nil, errEntry
 	}
 	if flags&entryHasUndo != 0 {

@@ -110,7 +110,7 @@ func (c *compact) find(dst []*Route, addr string, hash uint64) []*Route {
 		if e.route == nil {
 			break
 		}
-		if e.hash == hash && ((e.route.plain && e.route.group.Pattern == addr) || (!e.route.plain && e.route.compiled.pattern.Fits(addr))) {
+		if e.hash == hash && e.route.fits(addr) {
 			dst = append(dst, e.route)
 		}
 	}

@@ -116,7 +116,13 @@ func (f *finder) withHash(text string, kind index.Kind, hash uint32, yield func(
 // configured origins count as one, except that a mirror separates its own origins from the shared
 // origins.
 func (s *Snapshot) reaches(origin, other string) bool {
-	return origin == other || (Configured(origin) && Configured(other) && (!s.follows || Shared(origin) == Shared(other)))
+	if origin == other {
+		return true
+	}
+	if !Configured(origin) || !Configured(other) {
+		return false
+	}
+	return !s.follows || Shared(origin) == Shared(other)
 }
 
 // find is like Snapshot.find, but uses the index of a pattern with many routes.
@@ -157,8 +163,8 @@ func (f *finder) findRecord(text, address string, hash uint32, origin string) (f
 func (f *finder) edge(text, normal string, configured, last bool) *Route {
 	var best record
 	take := func(rec record) bool {
-		if Configured(rec.origin()) == configured && (normal == "" || rec.key() == normal) &&
-			(best == nil || rec.before(best) != last) {
+		counts := Configured(rec.origin()) == configured && (normal == "" || rec.key() == normal)
+		if counts && (best == nil || rec.before(best) != last) {
 			best = rec
 		}
 		return true

@@ -252,7 +252,7 @@ func (m *Matcher) trySlots(s *Snapshot, slots []uint32, addr string) {
 		if r == nil && refs[i] != 0 && !m.tryRecord(recordAt(s.chunks, refs[i]), recordKey(s.chunks, refs[i]), addr) {
 			r = s.loadRoute(slot, refs[i])
 		}
-		if r != nil && ((r.plain && r.group.Pattern == addr) || (!r.plain && r.compiled.pattern.Fits(addr))) {
+		if r != nil && r.fits(addr) {
 			m.noteRoute(r)
 		}
 	}

@@ -228,3 +228,11 @@ func (r *Route) Predicate() *When {
 	}
 	return r.compiled.when
 }
+
+// fits reports whether the route's pattern fits addr. A plain pattern is only compared with it.
+func (r *Route) fits(addr string) bool {
+	if r.plain {
+		return r.group.Pattern == addr
+	}
+	return r.compiled.pattern.Fits(addr)
+}

@@ -96,7 +96,9 @@ func checkTarget(r *Route) error {
 func warnTarget(dst []Warning, r *Route) []Warning {
 	t := r.compiled.template
 	scheme := r.compiled.hop.Scheme
-	if (t.literal && (scheme == "amqp" || scheme == "amqps")) || (!t.literal && !t.name) {
+	dialsAMQP := t.literal && (scheme == "amqp" || scheme == "amqps")
+	mayExpandToAMQP := !t.literal && !t.name
+	if dialsAMQP || mayExpandToAMQP {
 		return dst
 	}
 	if r.Capabilities != "" {

@@ -86,7 +86,10 @@ func (sc *Scope) hasNames(names span) bool {
 // literal text has at least spelled bytes.
 func (s span) isWithin(entries []span, spelled int) bool {
 	return slices.ContainsFunc(entries, func(e span) bool {
-		return (e == s && !e.open) || (e.open && len(e.text) >= spelled && strings.HasPrefix(s.text, e.text))
+		if !e.open {
+			return e == s
+		}
+		return len(e.text) >= spelled && strings.HasPrefix(s.text, e.text)
 	})
 }
 

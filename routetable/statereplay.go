@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 
@@ -39,10 +40,10 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 	if err == nil {
 		err = r.head(flags, b, size)
 	}
-	numbers := [4]uint64{}
-	for i := range numbers {
+	var generation, revision, serial, wildcards uint64
+	for _, number := range []*uint64{&generation, &revision, &serial, &wildcards} {
 		if err == nil {
-			numbers[i], err = binary.ReadUvarint(b)
+			*number, err = binary.ReadUvarint(b)
 		}
 	}
 	var pos int64
@@ -53,16 +54,17 @@ func (r *replay) snapshot(from io.Reader, size int64) error {
 	if err == nil {
 		routes, err = binary.ReadUvarint(b)
 	}
-	if err != nil || flags&^stateFlags != 0 || numbers[2] > 1<<32-1 || numbers[3] > routes || routes > uint64(size)/recordHeader {
+	areInRange := serial <= math.MaxUint32 && wildcards <= routes && routes <= uint64(size)/recordHeader
+	if err != nil || flags&^stateFlags != 0 || !areInRange {
 		return errSnapshot
 	}
 	s.match = MatchMode(flags & flagMatchFirst)
-	s.generation = numbers[0]
-	s.revision = numbers[1]
-	r.edit.ids.serial = uint32(numbers[2])
+	s.generation = generation
+	s.revision = revision
+	r.edit.ids.serial = uint32(serial)
 	r.edit.nextPos = pos
-	s.index.ReserveWild(indexedRoutes{s}, int(numbers[3]))
-	s.index.Reserve(int(routes+numbers[3]), r.edit.owner)
+	s.index.ReserveWild(indexedRoutes{s}, int(wildcards))
+	s.index.Reserve(int(routes+wildcards), r.edit.owner)
 	if err := r.routes(b, size, int(routes)); err != nil {
 		return err
 	}
@@ -234,7 +236,7 @@ func (r *replay) change(generation uint64, payload []byte) error {
 	serial := b.number()
 	pos := b.signed()
 	gone := b.number()
-	if b.bad || flags&^stateFlags != 0 || serial > 1<<32-1 || gone > uint64(len(b.data))/8 {
+	if b.bad || flags&^stateFlags != 0 || serial > math.MaxUint32 || gone > uint64(len(b.data))/8 {
 		return errChange
 	}
 	for range gone {

@@ -316,7 +316,9 @@ func (x *Index) rarestKey(keys []formKey) formKey {
 	nonGram := best
 	nonGramIsRare := false
 	for _, k := range keys {
-		if (k.kind == kindCatchAll && least >= 0) || (k.kind == kindPath && !x.hasOutline(k.outline) && len(x.outlines) >= maxOutlines) {
+		isNeedlessCatchAll := k.kind == kindCatchAll && least >= 0
+		exceedsOutlines := k.kind == kindPath && !x.hasOutline(k.outline) && len(x.outlines) >= maxOutlines
+		if isNeedlessCatchAll || exceedsOutlines {
 			continue
 		}
 		n := x.keys.Count(uint32(k.hash >> 32))

@@ -305,7 +305,11 @@ func (f *Form) Matches(addr string) bool {
 	if !f.wild.match(addr, nil) {
 		return false
 	}
-	return !f.topic || ((f.ats < 0 || strings.Count(addr, "@") == f.ats) && (!f.needsSlash || strings.IndexByte(addr, '/') >= 0))
+	if !f.topic {
+		return true
+	}
+	hasItsAts := f.ats < 0 || strings.Count(addr, "@") == f.ats
+	return hasItsAts && (!f.needsSlash || strings.IndexByte(addr, '/') >= 0)
 }
 
 // Match reports whether addr matches the pattern.
@@ -324,7 +328,12 @@ func (p *Pattern) match(addr string, orPlain bool) bool {
 		return false
 	}
 	for i := range p.Forms {
-		if f := &p.Forms[i]; f.Matches(addr) && (len(f.Prefix) > address.MaxSchemeBytes || len(f.Prefix) >= MinPrefix(addr) || (orPlain && address.IsAlsoPlain(addr))) {
+		f := &p.Forms[i]
+		if !f.Matches(addr) {
+			continue
+		}
+		spellsPrefix := len(f.Prefix) > address.MaxSchemeBytes || len(f.Prefix) >= MinPrefix(addr)
+		if spellsPrefix || (orPlain && address.IsAlsoPlain(addr)) {
 			return true
 		}
 	}

@@ -148,7 +148,8 @@ func (w *lineWriter) gone() { w.went = true }
 
 // between writes the text between or after routes. more says whether a route follows.
 func (w *lineWriter) between(text string, more bool) {
-	if w.went && startsBlank(text) && (w.hold != "" || (more && w.routes == 0)) {
+	isBlankNeedless := w.hold != "" || (more && w.routes == 0)
+	if w.went && startsBlank(text) && isBlankNeedless {
 		for startsBlank(text) {
 			_, text, _ = strings.Cut(text, "\n")
 		}

@@ -520,7 +520,10 @@ func (s *sheet) commaLines(y *yamlSource, routes []piece, items, ends []int) boo
 			rest = strings.TrimLeft(rest[1:], " \t")
 		}
 		rest = strings.TrimRight(rest, "\r\n")
-		if first < at || strings.Trim(p.pre, " \t") != "" || (rest != "" && rest[0] != '#') || (!comma && i < len(routes)-1) || !y.onlyComments(at, first, i > 0) {
+		beginsLine := first >= at && strings.Trim(p.pre, " \t") == ""
+		isAloneOnLine := beginsLine && (rest == "" || rest[0] == '#')
+		lacksComma := !comma && i < len(routes)-1
+		if !isAloneOnLine || lacksComma || !y.onlyComments(at, first, i > 0) {
 			return false
 		}
 		lead := y.aboutRoute(first, at)
