@@ -11,7 +11,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// This file has what an adapter for another protocol needs to act as an Outlet. An adapter sends
+// This file has what an adapter for another system needs to act as an Outlet. An adapter sends
 // through an Inlet, and changes routes with the commands admin.Subscribe and admin.Withdraw.
 
 // Handle registers s for the hops of a scheme, such as "relay-conn" for the hop "relay-conn:7". For

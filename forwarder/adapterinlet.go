@@ -49,7 +49,7 @@ type PropertySource interface {
 	MessageProperty(m *Message, name string) (text string, ok bool)
 }
 
-// Inlet passes the messages of one connection of another protocol into the node. Its methods are
+// Inlet passes the messages of one connection of another system into the node. Its methods are
 // not safe for concurrent use. Messages reach each hop in the order in which they were sent.
 //
 // An inlet has no credit: the adapter stops reading its connection while Window messages have no

@@ -13,7 +13,7 @@ const (
 	neighbourLink                  // a router of the mesh
 	memberLink                     // a member of the cluster, which has routed the message
 	sourceLink                     // a broker that this node pulls from
-	inletLink                      // an adapter of another protocol
+	inletLink                      // an adapter of another system
 )
 
 // linkRules says how the messages of a kind of link are treated.

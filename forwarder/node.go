@@ -199,7 +199,7 @@ func (n *Node) Name() string { return n.name }
 //     GOMEMLIMIT is set. It affects the whole process, so only a main package should call it.
 type Budget = memory.Budget
 
-// Budget returns the node's memory budget, which the other protocols of a router share.
+// Budget returns the node's memory budget, which the other systems of a router share.
 func (n *Node) Budget() *Budget { return n.budget }
 
 func (n *Node) engineConfig() engine.Config {

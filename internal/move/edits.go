@@ -46,7 +46,7 @@ func (a *Address) newRoute(table *routetable.Snapshot, pattern string, mode rout
 	if rivals := rivalsOf(table, a.sampleFor(pattern), pattern, mode); len(rivals.Matches) > 0 {
 		r.Order = rivals.Matches[0].Route.Order - 1
 	}
-	// Messages from sources and other protocols follow the senders' link route, and use these
+	// Messages from sources and other systems follow the senders' link route, and use these
 	// columns.
 	if g, claim := table.LookupLink(a.sampleFor(pattern), true); claim == routetable.ClaimLink {
 		former := g.Matches[0].Route

@@ -16,7 +16,7 @@
 //	carriers.go               sources that carry a queue to another broker
 //	poison.go                 brokers that end a source's link in place of sending a message
 //	publisher.go              an adapter whose messages are durable
-//	closedhop.go              a hop that takes only the messages of another protocol
+//	closedhop.go              a hop that takes only the messages of another system
 //	history.go                what they saw
 //	wiretap.go                what nodes have told each other
 //	model.go                  where the tables lead; it shares no code with the router
