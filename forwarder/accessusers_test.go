@@ -304,7 +304,7 @@ func TestALinkTooManyIsRefusedAlone(t *testing.T) {
 	}
 	mustSender(t, two, "a")
 	if got := r.verdict(keeps, message("", "x")); got != "Accepted" {
-		t.Error(got)
+		t.Errorf("got %v, want Accepted", got)
 	}
 	if got := r.node.Counters()["linksRefused"]; got != 1 {
 		t.Errorf("counted %d", got)
@@ -330,7 +330,7 @@ func TestAStormOfConnections(t *testing.T) {
 	close(conns)
 	for range 10 {
 		if got := r.verdict(witness, message("", "x")); got != "Accepted" {
-			t.Fatal(got)
+			t.Fatalf("got %v, want Accepted", got)
 		}
 	}
 	// A local socket just beyond the limit is refused only at its open, which may be an admin's.
@@ -445,7 +445,7 @@ func TestAnotherPlaceStandsIn(t *testing.T) {
 	}}}, "A --> "+address)
 	s := r.sender("")
 	if got := r.verdict(s, message("A", "x")); got != "Accepted" {
-		t.Error(got)
+		t.Errorf("got %v, want Accepted", got)
 	}
 	if got := second.node.Counters()["received"]; got != 1 {
 		t.Errorf("the one that stands in got %d", got)
@@ -637,7 +637,7 @@ func TestAnotherPlaceStandsInForOneThatTurnsUsAway(t *testing.T) {
 		forwarder.HopKey(hopOf(t, full.url)): {Failover: []*routetable.Hop{hopOf(t, second.url)}},
 	}}}, "A --> "+full.url)
 	if got := r.verdict(r.sender(""), message("A", "x")); got != "Accepted" {
-		t.Error(got)
+		t.Errorf("got %v, want Accepted", got)
 	}
 }
 
@@ -652,7 +652,7 @@ func TestAHopThatRefusesTheLinkIsAway(t *testing.T) {
 	r.rows(row{"A", "amqp://alice:s3cret@" + first.hop + "/q", standBy}, row{"A", second.url + "/q", standBy})
 	s := r.sender("A")
 	if got := r.verdict(s, message("", "x")); got != "Accepted" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want Accepted", got)
 	}
 	first.node.SetAccess(forwarder.Access{Users: people(t, users.User{Name: "alice"})})
 	r.until("the first is used again", func() bool {

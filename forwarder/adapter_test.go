@@ -128,7 +128,7 @@ func TestOutletOfAnotherProtocol(t *testing.T) {
 	}
 	c.Settle(forwarder.Rejected(wire.CondNotAllowed, "not here"))
 	if got := s.outcome(x); got != "rejected amqp:not-allowed" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected amqp:not-allowed", got)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestOutletsStandIn(t *testing.T) {
 			x := s.put(body("A", 10), false)
 			b.take(t, 0).Settle(forwarder.Outcome{Kind: wire.Accepted})
 			if got := s.outcome(x); got != "accepted" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want accepted", got)
 			}
 		})
 	}

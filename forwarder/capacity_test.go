@@ -374,7 +374,7 @@ func TestLargeMessagesGoOn(t *testing.T) {
 			out := r.send("large")
 			for range 30 {
 				if got := out.outcome(out.put(body("", size), false)); got != "accepted" {
-					t.Fatalf("got %s", got)
+					t.Fatalf("got %s, want accepted", got)
 				}
 			}
 		})

@@ -79,8 +79,8 @@ func TestARejectedMixtureListsItsCopies(t *testing.T) {
 	s := r.rejectingFailures().send("NAME")
 	x := s.put(text("", "x"), false)
 	failing.answer(failing.message(0), isModified)
-	if got := fmt.Sprint(s.outcome(x), x.copies()); got != "rejected fingerpost:modified[accepted modified]" {
-		t.Errorf("got %s", got)
+	if got, want := fmt.Sprint(s.outcome(x), x.copies()), "rejected fingerpost:modified[accepted modified]"; got != want {
+		t.Errorf("got %s, want %q", got, want)
 	}
 }
 

@@ -137,13 +137,13 @@ func TestEachFailedCopyHasItsOwnDeadLetter(t *testing.T) {
 	x := s.put(text("", "x"), false)
 	for _, h := range []*manualClient{dlq, own, tapped} { // They do not wait for the slow copy.
 		if got := why(&h.message(0).message); got != "rejected X link" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want rejected X link", got)
 		}
 	}
 	slow.credit(1)
 	slow.accept(slow.message(0))
 	if got := s.outcome(x); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 	r.until("all copies have ended", func() bool { return r.node.Kept()["memory"] == 0 })
 	if got := r.counter("deadLettersRejected"); got != 3 {
@@ -214,7 +214,7 @@ func TestADeadLetterCrossesRoutersByItsName(t *testing.T) {
 	r := start(t, withDLQ, "DLQ --> "+next.url)
 	s := r.send("")
 	if got := s.outcome(s.put(expired("X"), false)); got != "accepted" {
-		t.Fatalf("got %s", got)
+		t.Fatalf("got %s, want accepted", got)
 	}
 	b.do(func() {
 		if got := b.stored[0]; got.target != "DLQ" || why(got.message) != "expired X" || len(got.message.DeliveryAnnotations) != 0 {
@@ -294,7 +294,7 @@ func TestDeadLettersKeepTheirOrderAndHoldTheirSenderBack(t *testing.T) {
 		got = append(got, string(dlq.message(i).message.Data[0]))
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -311,7 +311,7 @@ func TestADeadLetterNeedsMemory(t *testing.T) {
 	r.until("the letter fails", func() bool { return r.counter("deadLettersFailed") == 1 })
 	others.Add(-r.node.Budget().Limit())
 	if got := s.outcome(sent); got != "rejected x:no" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected x:no", got)
 	}
 }
 

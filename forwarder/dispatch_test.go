@@ -154,7 +154,7 @@ func TestNamesWithoutEnd(t *testing.T) {
 		}
 	}
 	if got := condition(r.sender("").Send(within(t), message("n0-0", "x"), nil)); got != "fingerpost:loop" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want fingerpost:loop", got)
 	}
 }
 

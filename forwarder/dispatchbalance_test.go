@@ -195,7 +195,7 @@ func TestTapsAloneAreNoRoute(t *testing.T) {
 	s := r.send("A")
 	x := s.put(body("", 1), false)
 	if got := s.outcome(x); got != "rejected amqp:not-found" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected amqp:not-found", got)
 	}
 	tap.message(0)
 	x = s.put(body("", 1), false)
@@ -204,7 +204,7 @@ func TestTapsAloneAreNoRoute(t *testing.T) {
 	h.accept(h.message(0))
 	tap.message(1)
 	if got := s.outcome(x); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 }
 

@@ -541,7 +541,7 @@ func (h *manualClient) wantMessagesPass(l *engine.Link) {
 		y.out.Context = y
 		h.until("credit", func() bool { return l.Send(&y.out, false, 0, nil, payload) != engine.Refused })
 		if got := h.outcome(y); got != "accepted" {
-			h.t.Fatal(got)
+			h.t.Fatalf("got %v, want accepted", got)
 		}
 	}
 }

@@ -318,7 +318,7 @@ func TestAReleasedCopyGoesOnToEventsWhileEventsGoOut(t *testing.T) {
 		})
 		news.put(event, true)
 		if got := jobs.outcome(job); got != "accepted" {
-			t.Fatal(got)
+			t.Fatalf("got %v, want accepted", got)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestExpiredMessages(t *testing.T) {
 			h.credit(c.credit)
 			s := r.send(c.target)
 			if got := s.outcome(s.put(c.m, false)); got != "rejected fingerpost:expired" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want rejected fingerpost:expired", got)
 			}
 			if r.counter("expired") == 0 {
 				t.Error("it is not counted")
@@ -109,7 +109,7 @@ func TestSentAgainToAPeerThatCameBack(t *testing.T) {
 	}
 	r.node.CutPeers()
 	if got := s.outcome(x); got != "modified failed" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want modified failed", got)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestProgressIsPassedOn(t *testing.T) {
 	})
 	h.accept(a)
 	if got := s.outcome(x); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 
 	other := r.recv("A") // now there are two: nobody speaks for both
@@ -231,7 +231,7 @@ func TestACopyInDoubtIsNotReleased(t *testing.T) {
 	h.answer(h.message(1), isReleased)
 	h.accept(first)
 	if got := s.outcome(x); got != "modified failed" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want modified failed", got)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestTheLastOutcomeComesBeforeTheEnd(t *testing.T) {
 	to.accept(m)
 	<-stopped
 	if got := s.outcome(x); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 }
 

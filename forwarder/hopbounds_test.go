@@ -24,7 +24,7 @@ func TestATargetTooLongForAFrameBreaksNoConnection(t *testing.T) {
 	long := body(strings.Repeat("x", 40_000), 1)
 	s.put(long, false)
 	if got := s.outcome(s.put(body("short", 1), false)); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestWhatSendersLeaveUnansweredIsBounded(t *testing.T) {
 	silent.until("those beyond the limit are settled", func() bool { return silent.settled == 7 })
 	silent.accept(last)
 	if got := stays.outcome(x); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestHalfSentMessagesAreBounded(t *testing.T) {
 	for range 5 { // what has ended does not count
 		s.begin(body("", mib), false, mib/8).abort()
 		if got := s.outcome(s.put(body("", mib/5), false)); got != "accepted" {
-			t.Fatalf("got %s", got)
+			t.Fatalf("got %s, want accepted", got)
 		}
 	}
 	s.begin(body("", mib), false, mib/2)

@@ -95,7 +95,7 @@ func TestADrainHoldsNewCopiesAndLetsEarlierOnesSettle(t *testing.T) {
 	at.accept(at.message(0))
 	at.accept(at.message(1))
 	if got := s.outcome(sent) + " " + s.outcome(queued); got != "accepted accepted" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want accepted accepted", got)
 	}
 	r.awaitHop(b.url, "drained", 1)
 	if n := at.arrived(); n != 2 {
@@ -104,7 +104,7 @@ func TestADrainHoldsNewCopiesAndLetsEarlierOnesSettle(t *testing.T) {
 	r.setDrain(b.url, false)
 	at.accept(at.message(2))
 	if got := urgent.outcome(held); got != "accepted" {
-		t.Error(got)
+		t.Errorf("got %v, want accepted", got)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestADrainedHopIsNotDialledAndItsCopiesTimeOut(t *testing.T) {
 	r.awaitHop(b.url+"/q", "drained", 1)
 	r.setDrain(b.url+"/q", false)
 	if got := s.outcome(held); got != "accepted" {
-		t.Error(got)
+		t.Errorf("got %v, want accepted", got)
 	}
 }
 
@@ -148,6 +148,6 @@ func TestAHeldCopyMovesToARouteThatBecomesUsable(t *testing.T) {
 	r.awaitHop(a.url, "drained", 1)
 	r.setDrain(b.url, false)
 	if got := s.outcome(held); got != "accepted" {
-		t.Error(got)
+		t.Errorf("got %v, want accepted", got)
 	}
 }

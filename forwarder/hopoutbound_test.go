@@ -27,7 +27,7 @@ func TestAPartlySentMessageIsTakenBackFromABrokerByADetach(t *testing.T) {
 	dying.cut()
 	for _, x := range []*dispatch{before, behind} {
 		if got := s.outcome(x); got != "accepted" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want accepted", got)
 		}
 	}
 	if got := slices.Compact(b.bodies()); !slices.Equal(got, []string{"before", "behind"}) {
@@ -72,7 +72,7 @@ func TestAStandbyTakesOverFromAHopThatFallsSilent(t *testing.T) {
 	s.outcome(s.put(text("", "one"), false))
 	first.whileFrozen(func() {
 		if got := s.outcome(s.put(text("", "two"), false)); got != "accepted" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want accepted", got)
 		}
 	})
 	if got := standby.bodies(); !slices.Equal(got, []string{"two"}) {
@@ -100,7 +100,7 @@ func TestAHopWithoutAnAnonymousTerminusGetsALinkForEachAddress(t *testing.T) {
 	}
 	for _, x := range sent {
 		if got := s.outcome(x); got != "accepted" {
-			t.Fatalf("got %s", got)
+			t.Fatalf("got %s, want accepted", got)
 		}
 	}
 	b.do(func() {

@@ -68,7 +68,7 @@ func TestLeastBusyCountsAllOutboundLinksOfAHop(t *testing.T) {
 	for range 4 {
 		s := r.send("")
 		if got := s.outcome(s.put(body("A", 1), false)); got != "accepted" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want accepted", got)
 		}
 	}
 	to.accept(held)
@@ -85,7 +85,7 @@ func TestNobodyInheritsAnOutboundLinkThatIsHeldUp(t *testing.T) {
 	r.until("it is gone", func() bool { return r.node.Sockets() == 0 })
 	s := r.send("")
 	if got := s.outcome(s.put(body("B", 1), false)); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 	silent.accept(held)
 }

@@ -405,7 +405,7 @@ func TestARouterThatIsNotOnTheListHasNotJoined(t *testing.T) {
 			t.Error("a message was routed while the list could still come")
 		}
 		if got := s.outcome(x); got != "accepted" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want accepted", got)
 		}
 		if pass(30 * time.Second); !r.node.Joined() {
 			t.Error("it has not given up on the list")

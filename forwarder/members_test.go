@@ -234,7 +234,7 @@ func TestWorkThatAMemberCannotDeliverGoesToAnother(t *testing.T) {
 			fail(first)
 			for _, x := range slices.Clone(s.sent) {
 				if got := s.outcome(x); got != "accepted" {
-					t.Fatalf("got %s", got)
+					t.Fatalf("got %s, want accepted", got)
 				}
 			}
 			if second.arrived() != 8 || copies.arrived() != 8 {

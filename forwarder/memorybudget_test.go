@@ -67,7 +67,7 @@ func TestAPausedSessionGoesOnWhenOthersFreeMemory(t *testing.T) {
 	r.wantMessagePasses()
 	free()
 	if got := s.outcome(s.put(body("free", 1), false)); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestASenderThatTheNextRouterPausesHoldsUpNoOther(t *testing.T) {
 			next.until("it holds more than the smallest share", func() bool { return next.node.Budget().Used() > before+60_000 })
 			for range 3 {
 				if got := other.outcome(other.put(body(to[1], 1), false)); got != "accepted" {
-					t.Fatalf("got %s", got)
+					t.Fatalf("got %s, want accepted", got)
 				}
 			}
 		})

@@ -70,7 +70,7 @@ func TestAPeerThatIsNoNodeGetsAnotherFormatAsItIs(t *testing.T) {
 		t.Errorf("got %s, want accepted", got)
 	}
 	if got := <-p.came; got != "opaque" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want opaque", got)
 	}
 }
 

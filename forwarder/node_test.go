@@ -168,7 +168,7 @@ func TestEveryReceiverOnANameGetsACopy(t *testing.T) {
 	}
 	for range 2 {
 		if g := <-got; g != "COLOSSUS hello" {
-			t.Errorf("got %q", g)
+			t.Errorf("got %q, want COLOSSUS hello", g)
 		}
 	}
 }
@@ -332,7 +332,7 @@ func TestATargetedLinkWaitsForARoute(t *testing.T) {
 	go func() { sent <- s.Send(within(t), message("", "x"), nil) }()
 	rcv := r.receiver("LATER", nil)
 	if m := r.take(rcv); string(m.GetData()) != "x" {
-		t.Errorf("got %q", m.GetData())
+		t.Errorf("got %q, want x", m.GetData())
 	}
 	if err := <-sent; err != nil {
 		t.Error(err)
@@ -398,7 +398,7 @@ func TestAChainTranslatesAtEachHop(t *testing.T) {
 	}
 	for range 2 {
 		if g := <-got; !strings.HasPrefix(g, "A hello") {
-			t.Errorf("got %q", g)
+			t.Errorf("got %q, want the prefix %q", g, "A hello")
 		}
 	}
 }
@@ -410,7 +410,7 @@ func TestALoopOfTwoEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := condition(a.sender("").Send(within(t), message("X", "round"), nil)); got != "fingerpost:loop" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want fingerpost:loop", got)
 	}
 }
 
@@ -457,7 +457,7 @@ func TestAReceiverThatGoesGivesBackWhatItHad(t *testing.T) {
 	}
 	rcv.Close(within(t))
 	if got := <-sent; got != "Released" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want Released", got)
 	}
 }
 
@@ -513,7 +513,7 @@ func TestIdleHopsGo(t *testing.T) {
 	s := r.sender("")
 	for range 3 {
 		if got := r.outcome(s, message("A", "x")); got != "Released" {
-			t.Fatal(got)
+			t.Fatalf("got %v, want Released", got)
 		}
 		r.until("no hop is left", func() bool { return r.node.Peers() == 0 && r.node.SendQueues() == 0 })
 	}

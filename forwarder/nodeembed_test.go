@@ -84,7 +84,7 @@ func TestADirectEditFreesAMessageThatWaitsForARoute(t *testing.T) {
 	r.edited(r.table.Add("COLOSSUS", "route:a"))
 	r.take(rcv)
 	if got := <-outcome; got != "Accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want Accepted", got)
 	}
 }
 
@@ -145,6 +145,6 @@ func TestListenFailsOnceTheNodeIsStopped(t *testing.T) {
 	}
 	<-stopped
 	if _, err = n.Listen("127.0.0.1:0"); err == nil || !strings.Contains(err.Error(), "the node is stopped") {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want an error with %q", err, "the node is stopped")
 	}
 }

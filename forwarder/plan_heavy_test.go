@@ -19,7 +19,7 @@ func TestEditsOfOtherRoutesCostMessagesNothing(t *testing.T) {
 	r.rows(row{"A", "route:H", nil})
 	s := r.sender("")
 	if out := r.outcome(s, message("A", "x")); out != "Accepted" {
-		t.Fatal(out)
+		t.Fatalf("got %v, want Accepted", out)
 	}
 	before, generation := r.node.Plans(), r.table.Generation()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -41,7 +41,7 @@ func TestEditsOfOtherRoutesCostMessagesNothing(t *testing.T) {
 	const n = 1000
 	for range n {
 		if out := r.outcome(s, message("A", "x")); out != "Accepted" {
-			t.Fatal(out)
+			t.Fatalf("got %v, want Accepted", out)
 		}
 	}
 	cancel()

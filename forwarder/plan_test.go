@@ -130,12 +130,12 @@ func TestAPlanEndsWithItsReceiver(t *testing.T) {
 	go func() { done <- r.outcome(s, message("A", "x")) }()
 	r.take(rcv)
 	if got := <-done; got != "Accepted" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want Accepted", got)
 	}
 	rcv.Close(within(t))
 	r.until("the receiver's row is gone", func() bool { return len(r.table.Lookup("H")) == 0 })
 	if got := r.outcome(s, message("A", "x")); got != "Rejected" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want Rejected", got)
 	}
 }
 

@@ -79,7 +79,7 @@ func TestALoneBadMessageIsJudgedByAnotherSendersSuccess(t *testing.T) {
 		return done
 	})
 	if got := s.outcome(bad); got != "rejected amqp:internal-error" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected amqp:internal-error", got)
 	}
 }
 
@@ -200,7 +200,7 @@ func TestAPreSettledBadMessageIsSentOnce(t *testing.T) {
 	s := start(t, forwarder.Options{}, "JOBS --> "+b.url+"/q").send("JOBS")
 	s.put(text("", "bad"), true)
 	if got := s.outcome(s.put(text("", "good"), false)); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 	b.do(func() {
 		if seen != 1 {

@@ -62,7 +62,7 @@ func TestAMessageThatIsReleasedBeforeAnErrorBreaksTheSharedLinkOnce(t *testing.T
 				r.rows(row{"JOBS", b.url + "/standby", pick(routetable.PickFirst)})
 			}
 			if got := r.outcomeBeside(text("", "bad"+strings.Repeat(" ", c.size))); got != "rejected amqp:invalid-field" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want rejected amqp:invalid-field", got)
 			}
 			b.do(func() {
 				shared := slices.DeleteFunc(slices.Clone(b.links), func(x grant) bool {
@@ -83,7 +83,7 @@ func TestAReleaseWithoutAnErrorIsNoReasonForQuarantine(t *testing.T) {
 	b := startBroker(t, releasesBad(func(*amqp.Conn, *engine.Link) {}))
 	s := start(t, forwarder.Options{DeliveryTimeout: 500 * time.Millisecond}, "JOBS --> "+b.url+"/q").send("JOBS")
 	if got := s.outcome(s.put(text("", "bad"), false)); got != "released" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want released", got)
 	}
 	b.do(func() {
 		if len(b.ids) != 1 {

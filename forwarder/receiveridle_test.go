@@ -111,7 +111,7 @@ func TestAMessageExpiresBehindOneThatWaitsForARoute(t *testing.T) {
 	brief.Header = &wire.Header{TTL: 50, HasTTL: true}
 	s.put(body("", 1), false)
 	if got := s.outcome(s.put(brief, false)); got != "rejected fingerpost:expired" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected fingerpost:expired", got)
 	}
 }
 

@@ -182,7 +182,7 @@ func TestNobodyGetsTheRepliesOfAnother(t *testing.T) {
 			reply := q.replies.Address()
 			m.Properties.ReplyTo = &reply
 			if err := sender.Send(within(t), m, nil); condition(err) != "amqp:not-found" {
-				t.Errorf("got %v", err)
+				t.Errorf("got %v, want amqp:not-found", err)
 			}
 			q.ask("after " + c.what)
 			if rows := rowsOf(nodes[1], "$reply/"); len(rows) != 1 {

@@ -106,6 +106,6 @@ func TestAGivenNameThatReturnsIsALoop(t *testing.T) {
 	a.rows(row{"NAME", b.url, nil})
 	s := a.sendAsRouter("")
 	if got := s.outcome(s.put(givenName("NAME", "OWN"), false)); got != "rejected fingerpost:loop" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected fingerpost:loop", got)
 	}
 }

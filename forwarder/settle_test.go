@@ -173,7 +173,7 @@ func TestReleasedCopiesGoToTheNextRoute(t *testing.T) {
 			}
 			s := r.send("")
 			if got := s.outcome(s.put(body("A", 1), false)); got != "released" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want released", got)
 			}
 			for i, h := range seen {
 				if h.arrived() != 1 {
@@ -280,7 +280,7 @@ func TestACopyGoesOnFromAName(t *testing.T) {
 				began := time.Now()
 				for range 4 { // round robin begins with either
 					if got := s.outcome(s.put(body("A", 1), false)); got != want {
-						t.Fatalf("got %s", got)
+						t.Fatalf("got %s, want %s", got, want)
 					}
 				}
 				if took := time.Since(began); took > 20*time.Second {
@@ -304,12 +304,12 @@ func TestReceiverLost(t *testing.T) {
 		a.cut()
 		// The plan was made when b was not there: the message is released to a sender without a target.
 		if got := s.outcome(x); got != "released" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want released", got)
 		}
 		y := s.put(body("Q", 1), false)
 		b.accept(b.message(0))
 		if got := s.outcome(y); got != "accepted" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want accepted", got)
 		}
 	})
 	t.Run("before, and another is there", func(t *testing.T) {
@@ -339,7 +339,7 @@ func TestReceiverLost(t *testing.T) {
 		a.message(0)
 		a.cut()
 		if got := s.outcome(x); got != "modified failed" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want modified failed", got)
 		}
 	})
 	t.Run("before, on a link with a target", func(t *testing.T) {
@@ -398,7 +398,7 @@ func TestAReceiverThatNeverAnswers(t *testing.T) {
 	a.accept(a.message(0))
 	b.message(0)
 	if got := s.outcome(x); got != "modified failed" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want modified failed", got)
 	}
 	if got := x.copies(); !slices.Contains(got, "accepted") || !slices.Contains(got, "modified") {
 		t.Errorf("copies: %v", got)
@@ -412,7 +412,7 @@ func TestAReceiverThatNeverAnswers(t *testing.T) {
 	a.credit(1)
 	b.credit(1)
 	if got := s.outcome(z); got != "modified failed" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want modified failed", got)
 	}
 	alone.accept(alone.message(0))
 	if got := s.outcome(y); got != "accepted" {

@@ -109,7 +109,7 @@ func TestWithoutToEachMessageFindsItsOwnRoute(t *testing.T) {
 	late := r.accepting("LATE")
 	r.awaitAccepted(b, 3)
 	if got := a.message(0).text() + late.message(0).text() + late.message(1).text(); got != "213" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 213", got)
 	}
 	b.put(numberedTexts("NOWHERE", 2000)...)
 	r.until("no credit", func() bool { return r.source().Held >= 100 && b.credit() == 0 })
@@ -171,7 +171,7 @@ func TestFailedAttemptsNeverReachTheBroker(t *testing.T) {
 			r.accepting("NAME")
 			r.awaitAccepted(b, 1)
 			if s := b.state(); s.attaches != 1 {
-				t.Errorf("got %+v", s)
+				t.Errorf("got %+v, want attaches 1", s)
 			}
 		})
 	}
@@ -305,7 +305,7 @@ func TestAMessageMayLeaveAQueueByTheNameThatItEnteredBy(t *testing.T) {
 	r := start(t, patient, "JOBS --> "+old.url)
 	s := r.send("JOBS")
 	if got := s.outcome(s.put(text("JOBS", "x"), false)); got != "accepted" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want accepted", got)
 	}
 	if _, err := r.table.Replace("JOBS", moved.url); err != nil {
 		t.Fatal(err)

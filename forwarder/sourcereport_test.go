@@ -73,12 +73,12 @@ func TestASourceSaysWhatIsMissingAtTheNextRouter(t *testing.T) {
 		h := next.recv("NAME")
 		next.until("a retry is in flight", func() bool { return next.waiting() > 0 })
 		if s := r.source(); s.State != "waiting" {
-			t.Errorf("got %+v", s)
+			t.Errorf("got %+v, want State waiting", s)
 		}
 		h.accepts()
 		r.awaitAccepted(b, 3)
 		if s := r.source(); s.State != "running" {
-			t.Errorf("got %+v", s)
+			t.Errorf("got %+v, want State running", s)
 		}
 	}
 }

@@ -186,7 +186,7 @@ func TestASenderThatIsLostAbortsItsCopies(t *testing.T) {
 				s.conn.Do(func() { s.link.Detach(nil) })
 			default:
 				if got := s.outcome(x.dispatch); got != "modified failed" {
-					t.Errorf("got %s", got)
+					t.Errorf("got %s, want modified failed", got)
 				}
 			}
 			a.until("the abort", func() bool { return a.aborted == 1 })
@@ -211,7 +211,7 @@ func TestAReceiverThatIsLostGetsOneAttempt(t *testing.T) {
 	x.rest()
 	b.accept(b.message(0))
 	if got := s.outcome(x.dispatch); got != "modified failed" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want modified failed", got)
 	}
 	if got := fmt.Sprint(x.dispatch.copies()); got != "[modified accepted]" && got != "[accepted modified]" {
 		t.Errorf("copies %s", got)
@@ -243,7 +243,7 @@ func TestACopyOfWhichNothingHasLeftGoesToAnotherRoute(t *testing.T) {
 	}
 	b.accept(got)
 	if got := s.outcome(x.dispatch); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 }
 
@@ -282,7 +282,7 @@ func TestAStalledCopyIsAborted(t *testing.T) {
 	}
 	quick.accept(got)
 	if got := s.outcome(x.dispatch); got != "modified failed" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want modified failed", got)
 	}
 	want := map[string]int{"accepted": 1, "modified": 1, "released": 1}
 	for _, o := range x.dispatch.copies() {
@@ -323,7 +323,7 @@ func TestAnOptionalCopyThatLagsIsAborted(t *testing.T) {
 	x.rest()
 	quick.accept(quick.message(0))
 	if got := s.outcome(x.dispatch); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 	tap.conn.Do(func() { tap.link.Session().SetWindow(1000) })
 	tap.until("the abort", func() bool { return tap.aborted == 1 })
@@ -406,7 +406,7 @@ func TestALargeMessageWaitsForARoute(t *testing.T) {
 	}
 	a.accept(got)
 	if got := s.outcome(x.dispatch); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 }
 
@@ -428,7 +428,7 @@ func TestALargeMessageCrossesNodes(t *testing.T) {
 	}
 	rcv.accept(got)
 	if got := s.outcome(x.dispatch); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 	y := s.begin(m, false, 2*mib)
 	rcv.awaitBytes(mib)
@@ -454,7 +454,7 @@ func TestALargeMessageGrowsTooLargeForAReceiver(t *testing.T) {
 	a.awaitBytes(mib)
 	x.rest()
 	if got := s.outcome(x.dispatch); got != "rejected amqp:link:message-size-exceeded" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected amqp:link:message-size-exceeded", got)
 	}
 	a.until("the abort", func() bool { return a.aborted == 1 })
 }
@@ -647,7 +647,7 @@ func TestSendersOfOtherTargetsAreNotHeldUpOnTheWayToANode(t *testing.T) {
 	h.awaitBytes(mib)
 	s := a.send("free")
 	if got := s.outcome(s.put(body("free", 10), false)); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 	x.rest()
 	h.accept(h.message(0))

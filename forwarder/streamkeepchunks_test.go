@@ -75,7 +75,7 @@ func TestALargeMessageThatIsStillArrivingSurvivesABrokenLink(t *testing.T) {
 			r.until("the copy is in quarantine", r.node.HasQuarantine)
 			x.rest()
 			if got := s.outcome(x.dispatch); got != c.want {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want %s", got, c.want)
 			}
 			b.do(func() {
 				if whole := len(b.stored) == 1 && sum(b.stored[0].message) == sum(m); whole != (c.want == "accepted") {
@@ -117,7 +117,7 @@ func TestALargeMessageIsSentAgainAfterALostSocket(t *testing.T) {
 	r.node.CutPeers()
 	x.rest()
 	if got := s.outcome(x.dispatch); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 	b.do(func() {
 		if len(b.stored) != 1 || sum(b.stored[0].message) != sum(m) {

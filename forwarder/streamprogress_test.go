@@ -49,6 +49,6 @@ func TestOnlyTheLastRouterJudgesAReceiversProgress(t *testing.T) {
 	pass(45 * time.Second)
 	to.conn.Do(func() { to.link.Session().SetWindow(1000) })
 	if got := from.outcome(x.dispatch); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 }

@@ -110,7 +110,7 @@ func TestAMessageThatCannotBeSpooledWholeIsRejected(t *testing.T) {
 	r.until("it is given up", func() bool { return r.counter("streamed") == 1 && r.node.StreamBytes() == 0 })
 	x.rest()
 	if got := s.outcome(x.dispatch); got != "rejected amqp:link:message-size-exceeded" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected amqp:link:message-size-exceeded", got)
 	}
 }
 

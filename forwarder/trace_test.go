@@ -109,7 +109,7 @@ func TestATraceWaitsForOptionalCopiesAndTheSenderDoesNot(t *testing.T) {
 	r.rows(row{"X", "route:TAP", optional})
 	tap, trace, s := r.recv("TAP"), r.trace("X"), r.send("X")
 	if got := s.outcome(s.put(text("", "x"), false)); got != "accepted" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want accepted", got)
 	}
 	tap.close()
 	if m := trace.expect("hand | X | [{X null} {X route:TAP} {TAP link}] | link released | accepted"); !m.Copies[0].Optional || m.Copies[0].Error != "the hop is disconnected" {
@@ -139,7 +139,7 @@ func TestAPulledMessageThatHasExpiredGoesByTheSourcesName(t *testing.T) {
 	dlq := r.accepting("DLQ")
 	r.pull(forwarder.Source{URL: b.url, To: "NAME"})
 	if got := why(&dlq.message(0).message); got != "expired NAME" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want expired NAME", got)
 	}
 	r.awaitAccepted(b, 1)
 }

@@ -85,7 +85,7 @@ func TestADeletedRouteIsStillNotFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := s.outcome(s.put(body("", 1), false)); got != "rejected amqp:not-found" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want rejected amqp:not-found", got)
 	}
 }
 
@@ -119,7 +119,7 @@ func TestADeadLetterWaitsForNoRouteAtTheNextRouter(t *testing.T) {
 	s := r.send("")
 	for range 3 {
 		if got := s.outcome(s.put(body("nowhere", 1), false)); got != "rejected amqp:not-found" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want rejected amqp:not-found", got)
 		}
 	}
 }
@@ -142,6 +142,6 @@ func TestAReceiverWhoseRouteIsBeingWithdrawnCausesNoRejection(t *testing.T) {
 	r.until("the message is routed", func() bool { return r.counter("received") == 1 })
 	proceed <- struct{}{}
 	if got := s.outcome(x); got != "released" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want released", got)
 	}
 }

@@ -581,7 +581,7 @@ func abortedDeliveries(t *testing.T, o *oddity) {
 		s.next, s.count, s.credit = s.next+1, s.count+1, s.credit-1
 	}
 	if got := s.deliver(t, said("COLOSSUS", "whole", 60)); got.state != "accepted" {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want state accepted", got)
 	}
 	if all := o.hop.wait(t, had+1)[had:]; len(all) != 1 || gotRaw(t, all[0].payload).id != "whole-0" {
 		t.Errorf("the hop got %d messages", len(all))

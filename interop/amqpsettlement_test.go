@@ -92,7 +92,7 @@ func TestSentAgainAfterACut(t *testing.T) {
 	head := composite(headerSection, boolean(true), ubyte(7), null, boolean(true))
 	rest := join(composite(propertiesSection, null, null, str("A")), described(dataSection, binaryv([]byte("x"))))
 	if o := s.deliver(t, join(head, rest)); o.state != "accepted" {
-		t.Fatalf("got %v", o)
+		t.Fatalf("got %v, want state accepted", o)
 	}
 	got := server.wait(t, 2)
 	for i, want := range []struct {

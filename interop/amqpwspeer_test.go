@@ -23,7 +23,7 @@ func TestAForeignWebSocketClient(t *testing.T) {
 	defer srv.Close()
 	p := start(t, "ws client", nodeProgram, "ws/peer.js", "client", "ws://"+srv.Listener.Addr().String())
 	if l := p.line(); l != "done" {
-		t.Error(l)
+		t.Errorf("got %v, want done", l)
 	}
 	var ce *websocket.CloseError
 	if err := <-over; !errors.As(err, &ce) || !ce.Remote || ce.Code != 4000 || ce.Text != "bye" {

@@ -88,7 +88,7 @@ func (b *broker) hello() *process {
 	b.t.Helper()
 	p := start(b.t, "components in Node", nodeProgram, filepath.Join(clients, "components", "hello.mjs"), b.grpc, b.path("ca.crt"))
 	if got := p.line(); got != "connected" {
-		b.t.Fatalf("got %q", got)
+		b.t.Fatalf("got %q, want connected", got)
 	}
 	return p
 }
@@ -243,10 +243,10 @@ await connect({
 })
 console.log('connected')`, library, b.grpc, b.ca.PEM, cert, key))
 	if got := start(t, "a component in Node", nodeProgram, b.path("own.mjs")).line(); got != "connected" {
-		t.Fatalf("got %q", got)
+		t.Fatalf("got %q, want connected", got)
 	}
 	if got := b.get("/prod/hello"); got != "200  0 bytes" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want 200  0 bytes", got)
 	}
 }
 
@@ -283,7 +283,7 @@ await connect({
 })
 console.log('connected')`, library, b.grpc, b.ca.PEM))
 	if got := start(t, "a component in Node", nodeProgram, b.path("own.mjs")).line(); got != "connected" {
-		t.Fatalf("got %q", got)
+		t.Fatalf("got %q, want connected", got)
 	}
 	c, err := component.Connect(t.Context(), component.Options{
 		Broker: b.grpc, TLS: b.pool(), Platform: "lab", App: "hello", Name: "backend", Hash: "bbbbbbb", Token: "backend-token",

@@ -87,7 +87,7 @@ func TestAComponentInPython(t *testing.T) {
 	r, page := startEvents(t, "events", "")
 	python := startComponent(t, page, "Mail Service", "--answer", "SendMail")
 	if got := python.heard(); got.Op != "subscribed" {
-		t.Fatalf("got %+v", got)
+		t.Fatalf("got %+v, want Op subscribed", got)
 	}
 	answers := make(chan *events.Event, 10)
 	shop := newManager(t, page, "Shop")
@@ -154,7 +154,7 @@ func TestAForeignReceiverWithFromTime(t *testing.T) {
 	}
 	refused := client(t, rhea, "recv", "--url", r.url(), "--address", "event:req/T", "--from", "yesterday")
 	if got := fmt.Sprint(refused.next()); !strings.Contains(got, "invalid-field") {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want a text with %q", got, "invalid-field")
 	}
 }
 
@@ -194,7 +194,7 @@ func TestE26AKilledComponentIsStartedAgain(t *testing.T) {
 	}
 	put("1")
 	if got := mail.heard(); got.ID != "1" {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want ID 1", got)
 	}
 	mail.cmd.Process.Kill()
 	<-mail.ended

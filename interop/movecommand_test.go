@@ -120,7 +120,7 @@ func TestManualMoveBetweenVirtualHosts(t *testing.T) {
 	const heading = "## RabbitMQ"
 	sdk, b, s := buildSDK(t), startRabbit(t), newStage(t)
 	if got := startCommand(t, "declare", []string{sdk, "shop", b.addr, brokers.User, brokers.Password}).ask(t, "declare"); got != "declared twice" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want declared twice", got)
 	}
 	s.free["5682"] = portOf(b.addr)
 	r := s.frontForMove(strings.ReplaceAll(block(t, movingGuide, heading, "yaml"), "vhost:green", "vhost:t1"))

@@ -179,7 +179,7 @@ func TestQueuesThatCarryingWouldAlterAtArtemis(t *testing.T) {
 		r := startFronting(t, first.addr, second.addr)
 		for range 20 {
 			if plan := r.ctl(t, moveOf("x.*", next.url(), "--dry-run")...); !strings.Contains(plan, "x.monthly ") {
-				t.Fatal(plan)
+				t.Fatalf("got %v, want a text with %q", plan, "x.monthly ")
 			}
 		}
 	})

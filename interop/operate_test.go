@@ -183,7 +183,7 @@ func TestASenderGetsADynamicTarget(t *testing.T) {
 	early := x.post(senders[0], "", 1)
 	r := (&selectorRig{x.router, t, dialGo(t, x.url())}).consume(address, nil)
 	if got := x.outcome(early) + " " + x.outcome(x.post(senders[0], "", 2)) + " " + x.send("", address, 3); got != "accepted accepted accepted" {
-		t.Error(got)
+		t.Errorf("got %v, want accepted accepted accepted", got)
 	}
 	r.expect("1", "2", "3")
 	if err := senders[1].Close(within(t)); err != nil {

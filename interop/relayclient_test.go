@@ -138,7 +138,7 @@ func TestTheRelayClientTakesOver(t *testing.T) {
 		t.Error(err)
 	}
 	if role := <-roles; role != relay.Active {
-		t.Error(role)
+		t.Errorf("got %v, want %v", role, relay.Active)
 	}
 	response, err := client.Request(within(t), "t", relay.String("x"), nil)
 	if err != nil || string(response.Head) != `"x"` {
@@ -165,7 +165,7 @@ func TestTheRelayClientComesBack(t *testing.T) {
 	select {
 	case role := <-roles:
 		if role != relay.Active {
-			t.Error(role)
+			t.Errorf("got %v, want %v", role, relay.Active)
 		}
 	case <-time.After(patience):
 		t.Fatal("the topic is not served again")
@@ -231,6 +231,6 @@ func TestRoutectlRelayEnds(t *testing.T) {
 		t.Errorf("status %d: %s", status, p.log)
 	}
 	if role := <-roles; role != relay.Active {
-		t.Error(role)
+		t.Errorf("got %v, want %v", role, relay.Active)
 	}
 }

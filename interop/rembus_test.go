@@ -111,13 +111,13 @@ func TestRembusAfterAKill(t *testing.T) {
 	r, urls := startRembus(t, "hub", state, listener("rembus+ws", ""))
 	p := start(t, "rembus components", pythonProgram, "rembus/killed.py", urls[0])
 	if got := p.line(); got != "sent" {
-		t.Fatalf("got %q", got)
+		t.Fatalf("got %q, want sent", got)
 	}
 	r.kill()
 	startRembus(t, "hub", state, "{url: 'rembus+"+urls[0]+"'}")
 	fmt.Fprintln(p.stdin, "it is there again")
 	if got := p.line(); got != "done" {
-		t.Fatalf("got %q", got)
+		t.Fatalf("got %q, want done", got)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestRembusAtRest(t *testing.T) {
 		fmt.Fprintln(p.stdin, "it is there again")
 	}
 	if got := p.line(); got != "done" {
-		t.Fatalf("got %q", got)
+		t.Fatalf("got %q, want done", got)
 	}
 }
 

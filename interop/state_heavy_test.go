@@ -92,7 +92,7 @@ func fillDisk(t testing.TB, name string) {
 		_, err = f.Write(page)
 	}
 	if !errors.Is(err, syscall.ENOSPC) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, syscall.ENOSPC)
 	}
 }
 

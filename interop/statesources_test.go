@@ -100,7 +100,7 @@ func TestSourcesAreStoredAndReloaded(t *testing.T) {
 	configure(t, dir, fmt.Sprintf("state: state\nsources: [{name: filed, url: %q, to: LATER, capabilities: queue}]", queue))
 	r.cmd.Process.Signal(syscall.SIGHUP)
 	if s := r.awaitSource(t, "waiting", "LATER"); s.Origin != "config" {
-		t.Errorf("got %+v", s)
+		t.Errorf("got %+v, want Origin config", s)
 	}
 	refused(1, "SIGHUP", "delete", "filed")
 	refused(1, "configuration file", "add", "filed", queue)

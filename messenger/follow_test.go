@@ -71,7 +71,7 @@ func TestASubscriptionFollowsTheTable(t *testing.T) {
 	inWorld(t, "each required group must answer", func(t *testing.T, w *world) {
 		w.stop("A")
 		if _, err := w.messenger("q --> @A/q\nq* --> @B/q").Subscribe(within(t), "q", nil); !errors.Is(err, messenger.ErrNotSent) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want %v", err, messenger.ErrNotSent)
 		}
 		w.want("", consumers)
 	})

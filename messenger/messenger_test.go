@@ -225,7 +225,7 @@ func TestRoutesChangeBetweenPuts(t *testing.T) {
 	}
 	put(t, alice, &messenger.Message{Address: "COLOSSUS", Body: []byte("2")})
 	if d := get(t, b2); string(d.Message.Body) != "2" {
-		t.Errorf("got %q", d.Message.Body)
+		t.Errorf("got %q, want 2", d.Message.Body)
 	}
 }
 

@@ -160,7 +160,7 @@ func TestSending(t *testing.T) {
 		w.stop("A")
 		putTo(t, m, "q")
 		if err := m.Close(within(t)); !errors.Is(err, messenger.ErrNotSent) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want %v", err, messenger.ErrNotSent)
 		}
 	})
 	inWorld(t, "only an unused connection without routes is closed", func(t *testing.T, w *world) {

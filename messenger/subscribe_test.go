@@ -113,7 +113,7 @@ func TestASubscriptionComesBackWithItsPeer(t *testing.T) {
 			break
 		}
 		if !errors.Is(err, messenger.ErrInDoubt) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want %v", err, messenger.ErrInDoubt)
 		}
 	}
 	if again := get(t, alice); string(again.Message.Body) != "after" || again.Subscription() != sub {
@@ -213,7 +213,7 @@ func TestReconnectAfterTheListenerRestarts(t *testing.T) {
 	}
 	d := get(t, carol)
 	if string(d.Message.Body) != "again" {
-		t.Errorf("got %q", d.Message.Body)
+		t.Errorf("got %q, want again", d.Message.Body)
 	}
 	must(t, d.Accept())
 	if _, err := wait(t, tr); err != nil {

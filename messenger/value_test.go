@@ -25,7 +25,7 @@ func TestSlicesAndMapsAreSent(t *testing.T) {
 		messenger.Symbol("s"), messenger.UUID{1},
 	}
 	if got := get(t, bob).Message.Value; !reflect.DeepEqual(got, want) {
-		t.Errorf("got %#v", got)
+		t.Errorf("got %#v, want %#v", got, want)
 	}
 	circle := map[string]any{}
 	circle["left"] = circle

@@ -76,7 +76,7 @@ func TestAPanicIsItsCallersOwn(t *testing.T) {
 		table.editMu.Unlock()
 		wg.Wait()
 		if got != "alice" {
-			t.Errorf("got %v", got)
+			t.Errorf("got %v, want alice", got)
 		}
 		must(t)(table.Add("C", "h3"))
 		wantRoutes(t, table, "A --> h1", "B --> h2", "C --> h3")

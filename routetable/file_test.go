@@ -65,10 +65,10 @@ func TestFileErrors(t *testing.T) {
 	}
 	big := []byte("routes:\n" + strings.Repeat("  - {pattern: a, address: h}\n", MaxYAMLRows+1))
 	if _, err := ParseFile("t", big); err == nil || !strings.Contains(err.Error(), "at most 100000 routes") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "at most 100000 routes")
 	}
 	if _, err := ParseFile("t", append([]byte("routes: []\n"), make([]byte, MaxYAMLBytes)...)); err == nil || !strings.Contains(err.Error(), "16 MiB") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "16 MiB")
 	}
 }
 

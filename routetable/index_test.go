@@ -252,7 +252,7 @@ func TestInsertsAtOnePlace(t *testing.T) {
 		}
 	}
 	if got := routeTexts(table.Snapshot()); !slices.Equal(got, want) {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want %v", got, want)
 	}
 	checkTable(t, table.Snapshot())
 }

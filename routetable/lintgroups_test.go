@@ -92,6 +92,6 @@ func TestASplitBehindACompetingConsumerIsToldWhatToDo(t *testing.T) {
 	table := New()
 	table.Add("p", "link:1", WithPick(PickAny), WithOrigin("link:1"))
 	if _, err := table.Add("p", "amqp://a", WithPick(PickAny), WithBalance(Weighted)); err == nil || !strings.Contains(err.Error(), "competing consumer") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "competing consumer")
 	}
 }

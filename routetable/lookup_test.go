@@ -86,7 +86,7 @@ func TestExplainAsJSON(t *testing.T) {
 	}
 	got, _ = json.Marshal(New().Snapshot().Explain("x", "", nil))
 	if want := `{"address":"x","revision":0,"matches":[],"hops":[]}`; string(got) != want {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

@@ -153,7 +153,7 @@ func TestTheStateGetsVersion2WithTheFirstRouteThatNeedsIt(t *testing.T) {
 			b[8] = 1
 			do(Change{}, os.WriteFile(name, b, 0o600))
 			if _, err := Open(dir, nil); err == nil || !strings.Contains(err.Error(), "the version in the header is damaged") {
-				t.Fatalf("got %v", err)
+				t.Fatalf("got %v, want an error with %q", err, "the version in the header is damaged")
 			}
 			_, err = journal.Repair(dir, nil)
 			do(Change{}, err)

@@ -247,7 +247,7 @@ func TestCloseWaitsForEdits(t *testing.T) {
 					pattern := fmt.Sprintf("%d/%d", i, n)
 					if _, err := table.Add(pattern, "h1"); err != nil {
 						if !errors.Is(err, errClosed) {
-							t.Error(err)
+							t.Errorf("got %v, want %v", err, errClosed)
 						}
 						return
 					}

@@ -190,7 +190,7 @@ func TestLearnedRoutes(t *testing.T) {
 		t.Errorf("got revision %d, generation %d", table.Revision(), table.Generation())
 	}
 	if c := do(table.Clear()); c.Note != "nothing to clear" {
-		t.Errorf("got %+v", c)
+		t.Errorf("got %+v, want Note nothing to clear", c)
 	}
 	if c := do(table.Delete("A", "link:7")); c.Changed() {
 		t.Error("delete without an origin took a learned row")

@@ -253,8 +253,8 @@ func TestWatchesAreBounded(t *testing.T) {
 	for {
 		r := core.Answer(anAdmin, request)
 		if r.Watch == nil {
-			if got := statusDescription(t, r.Message); got != "WATCH: too many watches (64): end one of them" {
-				t.Errorf("got %q", got)
+			if got, want := statusDescription(t, r.Message), "WATCH: too many watches (64): end one of them"; got != want {
+				t.Errorf("got %q, want %q", got, want)
 			}
 			break
 		}

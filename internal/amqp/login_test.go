@@ -399,7 +399,7 @@ func TestAHandshakeHasItsTime(t *testing.T) {
 		c := amqp.NewConn(ours, engine.Config{}, nil, func(*amqp.Conn) amqp.Owner { return quiet{} })
 		began := time.Now()
 		if err := c.Serve(); !errors.Is(err, amqp.ErrHandshakeTimeout) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want %v", err, amqp.ErrHandshakeTimeout)
 		}
 		if took := time.Since(began); took < amqp.HandshakeTimeout || took > amqp.HandshakeTimeout+3*time.Second {
 			t.Errorf("after %v", took)

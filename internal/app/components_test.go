@@ -59,7 +59,7 @@ func TestComponents(t *testing.T) {
 	wantCounters(t, client, a, "component_requests_total 3", "component_events_total 3", "component_streams 0", `component_failures_total{reason="component_gone"} 2`, `component_failures_total{reason="route_not_found"} 1`)
 	d.write("components.yaml", "platform: lab\ncolour: red\n")
 	if err := a.Reload(); err == nil || !strings.Contains(err.Error(), "colour") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "colour")
 	}
 	get("/other", "502 component gone")
 	if err := Check(config); err == nil || !strings.Contains(err.Error(), "colour") {

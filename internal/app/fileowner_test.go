@@ -124,7 +124,7 @@ func TestARouteBesideAFilesStaysTheOperators(t *testing.T) {
 		}
 		d.change("pay --> c\n")
 		if d.rows() != "pay>c pay>b" {
-			t.Errorf("got %s", d.rows())
+			t.Errorf("got %s, want %q", d.rows(), "pay>c pay>b")
 		}
 	}
 }
@@ -169,7 +169,7 @@ func TestARouteThatAFileNamesIsTheFiles(t *testing.T) {
 			}
 			d.change("ship --> b\n")
 			if d.rows() != "ship>b" {
-				t.Errorf("got %s", d.rows())
+				t.Errorf("got %s, want %q", d.rows(), "ship>b")
 			}
 		})
 	}

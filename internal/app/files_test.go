@@ -300,7 +300,7 @@ func TestWithoutSignsFilesAreLookedAt(t *testing.T) {
 	none := func(*tableFile) bool { return false }
 	d.write("a.routes", "A --> amqp://two\n") // the same size, perhaps the same time
 	if d.files.look(none); d.rows() != "A>amqp://two" {
-		t.Errorf("got %s", d.rows())
+		t.Errorf("got %s, want %q", d.rows(), "A>amqp://two")
 	}
 	old := time.Now().Add(-time.Hour)
 	if err := os.Chtimes(d.path("a.routes"), old, old); err != nil {
@@ -322,23 +322,23 @@ func TestConfigurationIsLoadedWholeOrNotAtAll(t *testing.T) {
 	d.write("a.routes", "A --> amqp://changed\n")
 	d.write("c.routes", "C --> amqp://host:99999\n")
 	if err := d.use("a.routes", "c.routes"); err == nil || !strings.Contains(err.Error(), "c.routes: line 1") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "c.routes: line 1")
 	}
 	if want := "A>amqp://one B>amqp://two"; d.rows() != want || len(d.files.list()) != 2 {
 		t.Errorf("got %s", d.rows())
 	}
 	if err := d.use("a.routes", "d.routes"); err == nil || !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want %v", err, os.ErrNotExist)
 	}
 	if err := d.use("a.routes", "../"+filepath.Base(d.dir)+"/a.routes"); err == nil || !strings.Contains(err.Error(), "two table files") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "two table files")
 	}
 	// The change of a is not lost, and b goes with its name.
 	if err := d.use("a.routes"); err != nil {
 		t.Fatal(err)
 	}
 	if want := "A>amqp://changed"; d.rows() != want {
-		t.Errorf("got %s", d.rows())
+		t.Errorf("got %s, want %s", d.rows(), want)
 	}
 	if err := d.use(); err != nil || d.rows() != "" {
 		t.Errorf("got %v, %s", err, d.rows())
@@ -445,14 +445,14 @@ func TestARestartDoesNotUndoEdits(t *testing.T) {
 	d.write("a.routes", "C --> amqp://three\n")
 	again()
 	if d.rows() != "C>amqp://three" {
-		t.Errorf("got %s", d.rows())
+		t.Errorf("got %s, want %q", d.rows(), "C>amqp://three")
 	}
 	if err := d.use(); err != nil || d.rows() != "" || marked() {
 		t.Errorf("a file that is not named any more: %v, %s", err, d.rows())
 	}
 	again()
 	if d.rows() != "C>amqp://three" {
-		t.Errorf("got %s", d.rows())
+		t.Errorf("got %s, want %q", d.rows(), "C>amqp://three")
 	}
 	// Its name leaves the configuration while the router is down.
 	d.files = newTableFiles(admin.New(d.table, admin.Options{}), slog.New(slog.DiscardHandler))

@@ -26,7 +26,7 @@ func TestTheServerNameSurvivesARestart(t *testing.T) {
 	}
 	// The Raft logs in a state directory know their members by this name.
 	if got := (&Config{State: "state", NATS: NATS{Cluster: ":6222"}}).serverName("id"); got != "broker-id" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want broker-id", got)
 	}
 }
 

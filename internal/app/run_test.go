@@ -49,7 +49,7 @@ func TestARouterFollowsItsFiles(t *testing.T) {
 	d.replace("b.yaml", "routes: [")
 	d.eventually("b.yaml is refused", func() bool { return a.files.list()[1].err != nil })
 	if err := a.Reload(); err == nil || !strings.Contains(err.Error(), "b.yaml: line 1") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "b.yaml: line 1")
 	}
 
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}

@@ -70,7 +70,7 @@ func TestAScopedOperatorSeesNoDifferenceToWhatItHasStored(t *testing.T) {
 		t.Fatalf("stored %q", stored)
 	}
 	if got := runLine(t, []string{"diff", "t.routes"}, open); got != "no difference\n" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want %q", got, "no difference\n")
 	}
 }
 
@@ -313,7 +313,7 @@ func TestDiffComesInPages(t *testing.T) {
 		t.Errorf("got %d rows", len(x.Rows))
 	}
 	if got := strings.Join(d.log, " "); got != "LOAD-BEGIN LOAD-CHUNK DIFF DIFF" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want LOAD-BEGIN LOAD-CHUNK DIFF DIFF", got)
 	}
 	if d.core.Table().Revision() != 0 {
 		t.Error("a diff changed the table")

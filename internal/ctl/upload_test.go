@@ -92,7 +92,7 @@ func TestAnEditOfALargeFileKeepsItsText(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out := runOn(nil, "add new null\ndelete p100 null\n", "--file", name, "apply", "-"); out != "1 added, 1 removed\n" {
-		t.Fatalf("got %q", out)
+		t.Fatalf("got %q, want %q", out, "1 added, 1 removed\n")
 	}
 	want := strings.NewReplacer("# route 100\np100 --> null ; note="+strings.Repeat("x", 4000)+"\n", "", "# end\n", "new  --> null\n# end\n").Replace(largeTable())
 	if got, _ := os.ReadFile(name); string(got) != want {

@@ -114,7 +114,7 @@ func TestAnUnfinishedMoveOfACarriedQueueGoesBackWithoutForce(t *testing.T) {
 	w.start()
 	w.settle()
 	if got := fmt.Sprint(w.run.CommandsToGoBack()); got != "[routectl move 'app.*' amqp://old]" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want %q", got, "[routectl move 'app.*' amqp://old]")
 	}
 	w.URL = oldHop
 	w.start()

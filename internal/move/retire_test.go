@@ -197,7 +197,7 @@ func TestARefusedLinkTakesARetirementBack(t *testing.T) {
 	w := newRetiring(t, survey.Artemis)
 	w.use("orders", survey.Queue).Receivers[0].Holdup = survey.Holdup{Preparing: 1, Refusal: "amqp:not-found"}
 	if err := w.retire(); err == nil || !strings.Contains(err.Error(), "not-found") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "not-found")
 	}
 	w.wantRoutes(home)
 }

@@ -241,7 +241,7 @@ func TestAnotherOperatorsEditStopsTheMove(t *testing.T) {
 	w.step()
 	w.table.Set("app.a", "amqp://new/app.a", routetable.WithMode(routetable.ModeLink))
 	if _, err := w.run.Advance(Look{Table: w.table.Snapshot(), Survey: w.Report}); err == nil || !strings.Contains(err.Error(), `"app.a"`) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, `"app.a"`)
 	}
 }
 
@@ -333,6 +333,6 @@ func TestAnEditWhoseAnswerWasLostIsFoundLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	if made := w.run.FindMade(unanswered, w.table.Snapshot()); made != both {
-		t.Errorf("got %+v", made)
+		t.Errorf("got %+v, want %+v", made, both)
 	}
 }

@@ -130,7 +130,7 @@ func TestRefused(t *testing.T) {
 	b, grpc, _ := router(t)
 	_, err := component.Connect(t.Context(), component.Options{Broker: grpc, Platform: "lab", App: "hello", Name: "frontend", Hash: "aaaaaaa", Token: "x"})
 	if err == nil || !strings.Contains(err.Error(), "component unauthorized") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error with %q", err, "component unauthorized")
 	}
 	c := connect(t, grpc, "frontend", "aaaaaaa", nil)
 	b.Close()

@@ -178,7 +178,7 @@ func TestACutConnectionLosesNothing(t *testing.T) {
 		put(t, p, id)
 	}
 	if got := got(t, all); !slices.Equal(got, want) {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -304,7 +304,7 @@ func TestARefusalEndsNothing(t *testing.T) {
 		}
 	}
 	if _, err := m.Put(t.Context(), &event.Event{Type: "U"}); err == nil || !strings.Contains(err.Error(), "unauthorized") {
-		t.Error(err)
+		t.Errorf("got %v, want an error with %q", err, "unauthorized")
 	}
 	want := []string{`\"MAYBE\"`, "unexpected end of JSON", "unauthorized", "vitals", "is not a status"}
 	for until := time.Now().Add(20 * time.Second); len(want) > 0; time.Sleep(10 * time.Millisecond) {
@@ -328,7 +328,7 @@ func TestWhatIsRefusedForGoodEndsRun(t *testing.T) {
 		t.Error("it ran")
 	}
 	if _, err := m.Put(t.Context(), &event.Event{Type: "T"}); !errors.Is(err, event.ErrAway) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want %v", err, event.ErrAway)
 	}
 }
 

@@ -213,7 +213,7 @@ func TestARequest(t *testing.T) {
 		t.Errorf("got %s, %v", text, err)
 	}
 	if _, err := got.r.Next(); err != io.EOF {
-		t.Error(err)
+		t.Errorf("got %v, want %v", err, io.EOF)
 	}
 	got.r.Close()
 	f.wantSilence()
@@ -309,7 +309,7 @@ func TestAContextCancels(t *testing.T) {
 	_, err := got.r.Next()
 	wantCode(t, err, relay.Cancelled)
 	if !errors.Is(err, why) {
-		t.Error(err)
+		t.Errorf("got %v, want %v", err, why)
 	}
 	f.awaitMessage(`[{"op":"cancel","topic":"t","id":"1","ref":"#"}]`)
 	_, err = c.Request(ctx, "t", nil, nil)
@@ -322,7 +322,7 @@ func TestABodyThatFailsCancels(t *testing.T) {
 	got := <-asked(t, c, "0", relay.FromReader(io.MultiReader(strings.NewReader("some"), broken{})))
 	wantCode(t, got.err, relay.Cancelled)
 	if !errors.Is(got.err, errBroken) {
-		t.Error(got.err)
+		t.Errorf("got %v, want %v", got.err, errBroken)
 	}
 	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":0}]`)
 	f.awaitMessage(`[{"op":"body","topic":"t","id":"1","ref":"#","data":"some"}]`)
@@ -624,7 +624,7 @@ func TestALostBodyHasNoRest(t *testing.T) {
 	<-results
 	close(read)
 	if got := <-got; got != relay.Busy {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want %s", got, relay.Busy)
 	}
 }
 
@@ -666,7 +666,7 @@ func TestReconnect(t *testing.T) {
 	s.serving(c, f, func(context.Context, *relay.Request) error { return nil })
 	f.say(`[{"op":"role","topic":"t","role":"standby"}]`)
 	if got := <-roles; got != "t standby" {
-		t.Error(got)
+		t.Errorf("got %v, want t standby", got)
 	}
 	results := asked(t, c, "1", nil)
 	f.awaitMessage(`[{"op":"head","topic":"t","id":"1","ref":"#","data":1,"done":true}]`)
@@ -677,7 +677,7 @@ func TestReconnect(t *testing.T) {
 	f = s.next()
 	f.say(`[{"op":"serve:ok","topic":"t","ref":%q,"role":"active"}]`, f.awaitMessage(`[{"op":"serve","topic":"t","ref":"#"}]`))
 	if got := <-roles; got != "t active" {
-		t.Error(got)
+		t.Errorf("got %v, want t active", got)
 	}
 	results = asked(t, c, "2", nil)
 	f.awaitMessage(`[{"op":"head","topic":"t","id":"2","ref":"#","data":2,"done":true}]`)
@@ -707,7 +707,7 @@ func TestIdle(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := c.Idle(ctx); !errors.Is(err, context.Canceled) {
-		t.Error(err)
+		t.Errorf("got %v, want %v", err, context.Canceled)
 	}
 	idle := make(chan error, 1)
 	go func() { idle <- c.Idle(t.Context()) }()

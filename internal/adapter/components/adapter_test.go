@@ -47,6 +47,6 @@ func TestAnOldAdapterMakesNoCalls(t *testing.T) {
 	e.HasTarget, e.Values = false, []proto.Entry{{Key: "path", Value: []byte(`"/"`)}}
 	a.request(e) // it shows its dialect
 	if got := errorOrContent(x.connect(frontend).callEcho()); got != "outside" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want outside", got)
 	}
 }

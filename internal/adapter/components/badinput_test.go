@@ -172,7 +172,7 @@ func TestAFullQueueIsLoggedOnce(t *testing.T) {
 	x.must(s.put(outgoing{}))
 	for range 2 {
 		if got := x.get("/prod/hello"); got != "502 broker unavailable" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want 502 broker unavailable", got)
 		}
 	}
 	if n := len(log); n != 1 || !strings.Contains(<-log, "queue is full") {

@@ -96,7 +96,7 @@ func TestWhatAComponentGets(t *testing.T) {
 	}
 	f.respond(r, 200, "done", nil)
 	if got := <-done; got != "done" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want done", got)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestHeadersThatAreNoText(t *testing.T) {
 	f.handler = func(r *received) { f.respond(r, 200, r.ContentType+" "+r.Type, nil) }
 	got := x.get("/prod/hello", "Content-Type", "a\xff", "Kf-Type", "b\xff", "Traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "Tracestate", "c\xff")
 	if got != "200 a\uFFFD b\uFFFD" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want %q", got, "200 a\uFFFD b\uFFFD")
 	}
 }
 
@@ -121,8 +121,8 @@ func TestValuesOfRouting(t *testing.T) {
 		return []proto.Entry{{Key: key, Value: []byte("1")}, {Key: key, Value: []byte("2")}}
 	}
 	e.Params, e.Values = twice("x"), append(twice("pathSuffix"), proto.Entry{Key: "path", Value: []byte(`"/qa/thing/rest"`)})
-	if got := string(b.request(e).Content); got != `[{x "thing"}] [{path "/qa/thing/rest"} {pathSuffix "rest"}]` {
-		t.Errorf("got %s", got)
+	if got, want := string(b.request(e).Content), `[{x "thing"}] [{path "/qa/thing/rest"} {pathSuffix "rest"}]`; got != want {
+		t.Errorf("got %s, want %q", got, want)
 	}
 }
 
@@ -211,7 +211,7 @@ func TestExpired(t *testing.T) {
 	x := startBroker(t, Options{TTL: 200 * time.Millisecond})
 	x.connect(frontend)
 	if got := x.get("/prod/hello"); got != "503 time out" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 503 time out", got)
 	}
 	if c := x.broker.Counters(); c["componentFailedTimeOut"] != 1 || c["componentStreams"] != 1 || c["componentConnects"] != 1 {
 		t.Errorf("counted %v", c)
@@ -219,7 +219,7 @@ func TestExpired(t *testing.T) {
 	y := startBroker(t, Options{TTL: 200 * time.Millisecond, ExpiredStatus: 504})
 	y.connect(frontend)
 	if got := y.get("/prod/hello"); got != "504 time out" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 504 time out", got)
 	}
 	conn, err := net.Dial("tcp", strings.TrimPrefix(x.http, "http://")) // by a client that does not say all
 	if err != nil {
@@ -347,7 +347,7 @@ func TestSecondStream(t *testing.T) {
 		t.Errorf("the older: %s", got)
 	}
 	if got := x.get("/prod/hello"); got != "200 second" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 200 second", got)
 	}
 }
 
@@ -526,7 +526,7 @@ func TestForgedEventsEndTheStream(t *testing.T) {
 			change(e)
 			f.write(e)
 			if got := f.end(); got != "PermissionDenied component unauthorized" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want PermissionDenied component unauthorized", got)
 			}
 			b.awaitHandled()
 		})
@@ -568,7 +568,7 @@ func TestWhoMayConnect(t *testing.T) {
 			s := x.begin(w)
 			s.register(w)
 			if got := s.end(); got != "PermissionDenied component unauthorized" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want PermissionDenied component unauthorized", got)
 			}
 		})
 	}
@@ -612,7 +612,7 @@ func TestDialectThatWasNotUnderstood(t *testing.T) {
 	f := x.connect(w) // the stand-in minds values of the other dialect
 	f.handler = func(r *received) { g <- r; f.respond(r, 200, "", nil) }
 	if got := x.get("/prod/hello"); got != "200 " {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 200 ", got)
 	}
 	if r := <-g; !r.seen.D3 || r.seen.D4 {
 		t.Errorf("got %+v", r.seen)
@@ -640,7 +640,7 @@ func TestBadBeginnings(t *testing.T) {
 			_, s.err = s.recv()
 			close(s.ended)
 			if got := s.end(); got != "PermissionDenied component unauthorized" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want PermissionDenied component unauthorized", got)
 			}
 		})
 	}
@@ -649,7 +649,7 @@ func TestBadBeginnings(t *testing.T) {
 		defer stop()
 		var f frame
 		if err := stream.RecvMsg(&f); err == nil || !strings.Contains(err.Error(), "component unauthorized") {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want an error with %q", err, "component unauthorized")
 		}
 	})
 }
@@ -658,6 +658,6 @@ func TestAComponentThatEndsItsStreamIsToldOK(t *testing.T) {
 	s := startBroker(t, Options{}).connect(backend)
 	s.stream.CloseSend()
 	if got := s.end(); got != "OK" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want OK", got)
 	}
 }

@@ -34,7 +34,7 @@ func TestDialectIsNotThatOfOthers(t *testing.T) {
 	f := x.connect(frontend)
 	f.handler = func(r *received) { f.respond(r, 200, "ok", nil) }
 	if got := x.get("/prod/hello"); got != "200 ok" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 200 ok", got)
 	}
 }
 

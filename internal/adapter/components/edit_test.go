@@ -77,8 +77,8 @@ func TestEdits(t *testing.T) {
 	if len(h) != 2 || h[0].Command != "component release qa hello=hello-next" || h[0].Objects != 1 || h[0].Added != 0 || h[0].User != "ada" || h[0].From != "10.0.0.1:4711" {
 		t.Errorf("history: %+v", h)
 	}
-	if got := x.list(); got != "deployment/hello-next over=false release/qa/hello over=false " {
-		t.Errorf("got %s", got)
+	if got, want := x.list(), "deployment/hello-next over=false release/qa/hello over=false "; got != want {
+		t.Errorf("got %s, want %q", got, want)
 	}
 	if d := x.edit("", "release/qa/hello", "release/qa/none"); d.Revision != 3 || d.Note != "there is no release/qa/none" {
 		t.Errorf("got %+v", d)
@@ -141,16 +141,16 @@ func TestFileAndOperators(t *testing.T) {
 	x.edit("environments: {prod: {vars: {who: Operators, subPath: prod}}, extra: {vars: {a: 1}}}\nvirtualEnvironments: {extra: {environment: extra}}")
 	x.must(x.broker.Use(parseObjects(t, strings.Replace(lab, "Universe", "World", 1))))
 	if got := x.get("/prod/hello"); got != "201 Hello Operators!" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want %q", got, "201 Hello Operators!")
 	}
-	if got := x.list(); got != "environment/extra over=false environment/prod over=true virtualEnvironment/extra over=false " {
-		t.Errorf("got %s", got)
+	if got, want := x.list(), "environment/extra over=false environment/prod over=true virtualEnvironment/extra over=false "; got != want {
+		t.Errorf("got %s, want %q", got, want)
 	}
-	if d := x.edit("", "environment/prod"); d.Note != "the file's environment/prod applies again" {
-		t.Errorf("got %+v", d)
+	if d, want := x.edit("", "environment/prod"), "the file's environment/prod applies again"; d.Note != want {
+		t.Errorf("got %+v, want Note %q", d, want)
 	}
 	if got := x.get("/prod/hello"); got != "201 Hello World!" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want %q", got, "201 Hello World!")
 	}
 	x.edit("virtualEnvironments: {prod: {environment: prod}}\nreleases: {prod: {hello: {appDeployment: hello-main}}}")
 	x.edit("", "virtualEnvironment/prod")
@@ -175,14 +175,14 @@ func TestRollbackOfObjects(t *testing.T) {
 	x.edit("environments: {prod: {vars: {who: One, subPath: prod}}}")
 	x.edit("environments: {prod: {vars: {who: Two, subPath: two}}}")
 	if got := x.get("/two/hello"); got != "201 Hello Two!" {
-		t.Fatalf("got %s", got)
+		t.Fatalf("got %s, want %q", got, "201 Hello Two!")
 	}
 	if _, err := x.core.Do(ada, admin.Rollback{To: 1}); err != nil {
 		t.Fatal(err)
 	}
 	x.until("the first is back", func() bool { return x.get("/prod/hello") == "201 Hello One!" })
 	if got := x.get("/two/hello"); got != "404 route not found" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 404 route not found", got)
 	}
 }
 

@@ -63,7 +63,7 @@ func TestThreeBrokers(t *testing.T) {
 	one.awaitRoutes("hello/backend@bbbbbbb", 1)
 	for range 5 {
 		if got := web.get("/prod/hello"); got != "200 0 Universe" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want 200 0 Universe", got)
 		}
 	}
 	// A failure at the far broker comes back.
@@ -71,15 +71,15 @@ func TestThreeBrokers(t *testing.T) {
 	delete(without.Deployments, "hello-main")
 	two.must(two.broker.Use(without))
 	base := &proto.Event{ID: proto.NewID(), TTL: int64(10 * time.Second), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}
-	if got := errorOf(f.request(f.child(base, "backend"))); got != `404 not found: AppDeployment "hello-main" not found` {
-		t.Errorf("got %s", got)
+	if got, want := errorOf(f.request(f.child(base, "backend"))), `404 not found: AppDeployment "hello-main" not found`; got != want {
+		t.Errorf("got %s, want %q", got, want)
 	}
 	// A replica here is taken before those elsewhere; when the last one is gone everywhere that is told at once.
 	own := web.connect(frontend)
 	own.handler = func(r *received) { own.respond(r, 200, "here", nil) }
 	for range 5 {
 		if got := web.get("/prod/hello"); got != "200 here" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want 200 here", got)
 		}
 	}
 	own.stream.CloseSend()
@@ -102,7 +102,7 @@ func TestLongIDs(t *testing.T) {
 	e := f.child(&proto.Event{TTL: int64(20 * time.Second), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "backend")
 	e.ID = strings.Repeat("a", 100_000)
 	if got := string(f.request(e).Content); got != "100000" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 100000", got)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestHashWithDots(t *testing.T) {
 	f.handler = func(r *received) { f.respond(r, 200, "there", nil) }
 	list[1].awaitRoutes("hello/frontend@v1.2.34", 1)
 	if got := list[1].get("/prod/hello"); got != "200 there" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 200 there", got)
 	}
 }
 
@@ -233,7 +233,7 @@ func takesPart(t *testing.T, d proto.Dialect) {
 	web.must(err)
 	for range 5 {
 		if got := web.get("/prod/hello"); got != "200 0 from afar" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want 200 0 from afar", got)
 		}
 	}
 	// An event of such a broker is for who takes the group's subject, or is refused with the reason.
@@ -310,7 +310,7 @@ func TestSecretsStayOutOfNATS(t *testing.T) {
 	e := f.child(&proto.Event{TTL: int64(time.Minute), Context: proto.Context{Platform: "lab", Environment: "qa", Deployment: "hello-main"}}, "echo")
 	e.Target.Type = objects.TypeHTTPAdapter
 	if got := errorOrContent(f.request(e)); !strings.Contains(got, `"X-A":"hidden"`) {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want a text with %q", got, `"X-A":"hidden"`)
 	}
 }
 

@@ -44,14 +44,14 @@ func TestACallIsAwaitedWhileAnybodyServes(t *testing.T) {
 			}
 			slow.respond(first, 200, "at last", nil)
 			if got := <-got; got != "200 at last" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want 200 at last", got)
 			}
 			if n := alice.broker.Counters()["componentEvents"]; n != 3 {
 				t.Errorf("alice counts %d events, want two requests and a response", n)
 			}
 			alice.broker.options.NATS.Close()
 			if got := <-got; got != "200 502 component gone" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want 200 502 component gone", got)
 			}
 			if got := web.get("/prod/hello"); got != "200 502 component gone" {
 				t.Errorf("afterwards: got %s", got)
@@ -114,6 +114,6 @@ func TestJetStreamTakesNothing(t *testing.T) {
 	web.must(o.conn.Post("$JS.API.STREAM.UPDATE."+eventStream, "", [2]string{}, []byte(config), func(error) {}))
 	web.until("nobody takes the subjects", func() bool { return o.probe([]string{groupSubjects + "any"}, nil) != nil })
 	if got := web.get("/prod/hello"); got != "502 broker unavailable" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 502 broker unavailable", got)
 	}
 }

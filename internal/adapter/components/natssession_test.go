@@ -34,7 +34,7 @@ func TestALostConsumerIsMadeAgain(t *testing.T) {
 	web.must(nc.Post("$JS.API.CONSUMER.DELETE."+consumer, "", [2]string{}, nil, func(error) {}))
 	web.until("the consumer is back", back.Load)
 	if got := web.get("/prod/hello"); got != "200 ok" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 200 ok", got)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestDrain(t *testing.T) {
 	r, ended := f.takes(0), leaving.drains(t.Context())
 	f.respond(r, 200, "ok", nil)
 	if got := <-got; got != "200 ok" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 200 ok", got)
 	}
 	<-ended
 }
@@ -125,7 +125,7 @@ func TestDrainWaitsForAnAdapter(t *testing.T) {
 			}
 			f.respond(r, 200, "ok", nil)
 			if got := errorOrContent(&a.takes(0).Event); got != "ok" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want ok", got)
 			}
 			<-ended
 		})
@@ -176,7 +176,7 @@ func TestTheSubjectOfABrokerIsNotShared(t *testing.T) {
 	defer sub.Stop()
 	for range 20 {
 		if got := web.get("/prod/hello"); got != "200 ok" {
-			t.Fatalf("got %s", got)
+			t.Fatalf("got %s, want 200 ok", got)
 		}
 	}
 }

@@ -44,8 +44,8 @@ func TestAStreamThatEndsBeforeItAnswers(t *testing.T) {
 	go func() { got <- there.get("/prod/hello") }()
 	own.takes(0)
 	own.stream.CloseSend()
-	if got := <-got; got != "502 component gone: its stream ended before it answered" {
-		t.Errorf("got %s", got)
+	if got, want := <-got, "502 component gone: its stream ended before it answered"; got != want {
+		t.Errorf("got %s, want %q", got, want)
 	}
 }
 
@@ -66,13 +66,13 @@ func TestAStreamInheritsWhatItsForerunnerOwed(t *testing.T) {
 	}
 	successor.respond(first, 200, "late", nil)
 	if got := <-got; got != "200 late" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want 200 late", got)
 	}
 	s := x.broker.streams.get("hello-frontend-aaaaaaa-replica001")
 	x.until("the stream has inherited the request", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.pending.all) == 1 })
 	successor.stream.CloseSend()
-	if got := <-got; got != "502 component gone: its stream ended before it answered" {
-		t.Errorf("got %s", got)
+	if got, want := <-got, "502 component gone: its stream ended before it answered"; got != want {
+		t.Errorf("got %s, want %q", got, want)
 	}
 }
 

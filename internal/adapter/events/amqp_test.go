@@ -309,7 +309,7 @@ func TestALargeEventComesToAMQP(t *testing.T) {
 	event := `"id":"1","type":"T","data":"` + strings.Repeat("x", 3<<20) + `"}`
 	say(c, `{"op":"event","ref":1,`+event)
 	if got := n.read(c); !strings.Contains(got, "accepted") {
-		t.Fatal(got)
+		t.Fatalf("got %v, want a text with %q", got, "accepted")
 	}
 	again, err := n.session.NewReceiver(t.Context(), "event:req/T", &amqp.ReceiverOptions{Properties: map[string]any{"from_time": ""}})
 	if err != nil {

@@ -393,7 +393,7 @@ func TestAReplayOfWhatRoutesLeadOn(t *testing.T) {
 	n.wants(r, "0* 1* 2* 4* 5")
 	say(c, `{"op":"subscribe","ref":2,"type":"B","direction":"request"}`)
 	if got := n.read(c); !strings.Contains(got, `"replaying":5`) {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want a text with %q", got, `"replaying":5`)
 	}
 	for _, want := range []string{`"type":"A","direction":"request"`, `"id":"1"`, `"type":"C"`, `"id":"4"`, `"id":"5"`} {
 		if got := n.read(c); !strings.Contains(got, want) {

@@ -203,7 +203,7 @@ func TestE34WhatWasSentWhileTheLinkWasDownComes(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		wire.mend()
 		if got := ids(b.take()); !slices.Equal(got, want) {
-			t.Errorf("got %v", got)
+			t.Errorf("got %v, want %v", got, want)
 		}
 		a.say(request("after", "T"))
 		b.wants("after")

@@ -133,7 +133,7 @@ func TestViewOutlivesTheWindow(t *testing.T) {
 	r.evict(100)
 	add(&r, k, 100, "new")
 	if got := fmt.Sprint(bodies(v)); got != "[0 1 2 3 4]" {
-		t.Errorf("got %s", got)
+		t.Errorf("got %s, want %q", got, "[0 1 2 3 4]")
 	}
 }
 

@@ -277,7 +277,7 @@ func TestOverwrite(t *testing.T) {
 	}
 	r.component("b").send(&wire.Frame{Type: wire.Publish, Name: []byte("t"), Data: []byte{0x80}})
 	if f := second.next(); f.Type != wire.Publish {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want Type %v", f, wire.Publish)
 	}
 }
 
@@ -360,7 +360,7 @@ func TestRestart(t *testing.T) {
 	}
 	alice = r.dial("alice", "ws")
 	if f := alice.identify("alice"); f.Status != wire.StatusOK {
-		t.Fatal(f.Status)
+		t.Fatalf("got %v, want %v", f.Status, wire.StatusOK)
 	}
 	alice.react()
 	if f := alice.awaitPublish(); f.ID != number(4711) { // it was not acknowledged
@@ -377,7 +377,7 @@ func TestRestart(t *testing.T) {
 	}
 	bob.send(&wire.Frame{Type: wire.Request, ID: number(9), Name: []byte("add"), Data: []byte{0x80}})
 	if f := alice.next(); f.Type != wire.Request {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want Type %v", f, wire.Request)
 	}
 	if f := bob.admin("secret", "subscribe"); f.Status != wire.StatusError {
 		t.Errorf("a private topic is not private any more: %d", f.Status)
@@ -439,7 +439,7 @@ func TestCrash(t *testing.T) {
 	}
 	for range 4 {
 		if f := pub.next(); f.Type != wire.Ack {
-			t.Errorf("got %+v", f)
+			t.Errorf("got %+v, want Type %v", f, wire.Ack)
 		}
 	}
 	pub.send(&wire.Frame{Type: wire.Ack2, ID: number(4)})
@@ -459,7 +459,7 @@ func TestCrash(t *testing.T) {
 	}
 	pub.barrier()
 	if f := sub.next(); f.Type != wire.Ack2 {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want Type %v", f, wire.Ack2)
 	}
 	sub.wantNoPublish()
 }
@@ -539,7 +539,7 @@ func TestLoadConfig(t *testing.T) {
 	}
 	bad = errors.New("line 7")
 	if f := boss.admin("__config__", "load_config"); f.Status != wire.StatusError {
-		t.Errorf("got %d", f.Status)
+		t.Errorf("got %d, want %d", f.Status, wire.StatusError)
 	}
 	may(boss, wire.StatusOK)
 	bad = nil
@@ -573,7 +573,7 @@ func TestPolicyChanges(t *testing.T) {
 		id := number(uint64(100 + i))
 		caller.send(&wire.Frame{Type: wire.Request, ID: id, Name: []byte("m"), Data: []byte{0x80}})
 		if f := exposers[i%2].next(); f.Type != wire.Request {
-			t.Fatalf("got %+v", f)
+			t.Fatalf("got %+v, want Type %v", f, wire.Request)
 		}
 		exposers[i%2].send(&wire.Frame{Type: wire.Response, ID: id, Data: []byte{0xf6}})
 		caller.next()

@@ -155,7 +155,7 @@ func TestRequestsByHTTPEndWithTheRouter(t *testing.T) {
 	r.stopOnce()
 	for range 3 {
 		if status := <-over; status != 403 {
-			t.Errorf("got %d", status)
+			t.Errorf("got %d, want 403", status)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func TestAnHTTPClientThatLeaves(t *testing.T) {
 	<-over
 	exposer.send(&wire.Frame{Type: wire.Response, ID: f.ID, Data: []byte{1}}) // nobody is there to have it
 	if f := exposer.ask(&wire.Frame{Type: wire.Request, Name: []byte("rid"), Data: []byte{0x80}}); f.Status != wire.StatusOK {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want Status %v", f, wire.StatusOK)
 	}
 }
 

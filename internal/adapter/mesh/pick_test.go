@@ -30,7 +30,7 @@ func TestARequestTakesARouteWithAPredicate(t *testing.T) {
 		f = bob.next()
 	}
 	if f.Status != wire.StatusNoMethod {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want Status %v", f, wire.StatusNoMethod)
 	}
 }
 

@@ -39,14 +39,14 @@ func TestAFileOfKeysIsARegularOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := ReadKeys(pipe); err == nil || !strings.Contains(err.Error(), "not a regular file") {
-		t.Error(err)
+		t.Errorf("got %v, want an error with %q", err, "not a regular file")
 	}
 	large := filepath.Join(t.TempDir(), "keys.json")
 	if err := os.WriteFile(large, []byte(strings.Repeat(" ", maxKeys+1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := ReadKeys(large); err == nil || !strings.Contains(err.Error(), "larger") {
-		t.Error(err)
+		t.Errorf("got %v, want an error with %q", err, "larger")
 	}
 }
 

@@ -125,7 +125,7 @@ func TestEditsKeepWhatTheyDoNotChange(t *testing.T) {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
 	if err := Remove(path, "carol"); !errors.Is(err, ErrNoSuchUser) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want %v", err, ErrNoSuchUser)
 	}
 	if err := Remove(path, "alice"); err != nil {
 		t.Fatal(err)
@@ -134,7 +134,7 @@ func TestEditsKeepWhatTheyDoNotChange(t *testing.T) {
 		t.Errorf("got %v, %v", f, err)
 	}
 	if err := Remove(path+".none", "bob"); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want %v", err, fs.ErrNotExist)
 	}
 	if err := os.WriteFile(path, []byte("users: ["), 0o600); err != nil {
 		t.Fatal(err)
@@ -238,7 +238,7 @@ func TestAnEntryWithSpacesGivesAWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := f.Users[0].Warning(); !strings.Contains(got, `"\u00a0c"`) {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want a text with %q", got, `"\u00a0c"`)
 	}
 }
 

@@ -34,7 +34,7 @@ func TestAStreamIsSentAsFarAsItHasCome(t *testing.T) {
 		x := &trickle{data: bytes.Repeat([]byte("0123456789"), 1000), come: 1}
 		d := engine.OutDelivery{Context: "long"}
 		if got := l.SendStream(&d, settled, 0, []byte("head"), x); got != engine.Partial {
-			t.Fatalf("got %v", got)
+			t.Fatalf("got %v, want %v", got, engine.Partial)
 		}
 		p.mustRun(t)
 		var in *engine.Link
@@ -42,7 +42,7 @@ func TestAStreamIsSentAsFarAsItHasCome(t *testing.T) {
 			in = k
 		}
 		if got := string(p.server.partial[in]); got != "head0" {
-			t.Fatalf("got %q", got)
+			t.Fatalf("got %q, want head0", got)
 		}
 		for ; x.come < len(x.data); x.come = min(x.come+777, len(x.data)) {
 			l.Continue(&d)

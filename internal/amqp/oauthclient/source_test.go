@@ -124,7 +124,7 @@ func TestRetryAfterIsObeyed(t *testing.T) {
 			})
 			for range 6 {
 				if _, err := s.Token(t.Context(), time.Time{}); err == nil || !strings.Contains(err.Error(), "429") {
-					t.Errorf("got %v", err)
+					t.Errorf("got %v, want an error with %q", err, "429")
 				}
 				time.Sleep(10 * time.Minute)
 			}

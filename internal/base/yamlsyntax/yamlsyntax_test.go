@@ -35,6 +35,6 @@ func TestTheCharacterToBlameIsNamed(t *testing.T) {
 func TestAnErrorThatIsNotOfSyntaxStays(t *testing.T) {
 	err := errors.New("unknown key")
 	if got := Explain([]byte("a: &x b\nc:\t*x\n"), err); got != err {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want %v", got, err)
 	}
 }

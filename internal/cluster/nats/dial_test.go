@@ -34,7 +34,7 @@ func TestAQuietConnection(t *testing.T) {
 		w.dialer.greeting = time.Millisecond
 		w.check()
 		if _, err := w.Read(make([]byte, 1)); !errors.Is(err, errHangs) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want %v", err, errHangs)
 		}
 	})
 }

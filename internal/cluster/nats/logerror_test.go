@@ -63,7 +63,7 @@ func TestLimitsAndPermissionsAreDenials(t *testing.T) {
 	expect := func(cause string, call func(context.Context) error) {
 		t.Helper()
 		if err := awaitError(t, cause, call); !errors.Is(err, ErrDenied) {
-			t.Error(err)
+			t.Errorf("got %v, want %v", err, ErrDenied)
 		}
 	}
 	limit := func(l server.JetStreamAccountLimits) {

@@ -55,7 +55,7 @@ func TestStream(t *testing.T) {
 	}
 	m.Done(false)
 	if m = <-got; m.Tries != 2 {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want Tries 2", m)
 	}
 	m.Done(true)
 	sub.Stop()
@@ -97,13 +97,13 @@ func TestBucket(t *testing.T) {
 		other.Watch(watching, func(k string, v []byte) { got <- k + "=" + string(v) })
 	}()
 	if x := <-got; x != "component/k=v" {
-		t.Errorf("got %s", x)
+		t.Errorf("got %s, want %q", x, "component/k=v")
 	}
 	if err := one.Delete(ctx, "component/k"); err != nil {
 		t.Fatal(err)
 	}
 	if x := <-got; x != "component/k=" {
-		t.Errorf("got %s", x)
+		t.Errorf("got %s, want %q", x, "component/k=")
 	}
 	stop()
 	<-done
@@ -196,7 +196,7 @@ func TestPost(t *testing.T) {
 	}
 	for range 3 {
 		if got := <-taken; got != "p.taken1data" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want p.taken1data", got)
 		}
 	}
 	c.posts.mu.Lock()

@@ -30,6 +30,6 @@ func TestAMessageThatIsSentAgainIsHandledOnce(t *testing.T) {
 	}
 	c.Publish("s", "2", []byte("two"))
 	if m := <-got; string(m.Data) != "two" {
-		t.Errorf("got %s", m.Data)
+		t.Errorf("got %s, want two", m.Data)
 	}
 }

@@ -84,7 +84,7 @@ func TestAnOldStreamKeepsOnlyWhatIsPending(t *testing.T) {
 	c := open(t, Options{Dir: dir, Name: "a"})
 	pending := <-consumed(t, c)
 	if string(pending.Data) != "PENDING" {
-		t.Errorf("got %s", pending.Data)
+		t.Errorf("got %s, want PENDING", pending.Data)
 	}
 	pending.Done(true)
 	awaitOnDisk(t, dir, "ANSWERED", false)
@@ -106,7 +106,7 @@ func TestASharedStreamHasTheLongestAge(t *testing.T) {
 	s, err := c.jetStream.Stream(t.Context(), "S")
 	must(t, err)
 	if got := s.CachedInfo().Config.MaxAge; got != time.Hour {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want %v", got, time.Hour)
 	}
 }
 

@@ -260,7 +260,7 @@ func TestAPeerThatGoesAwayIsTold(t *testing.T) {
 		b.ln.Close(ctx)
 	}()
 	if _, err := Run(t.Context(), o); !errors.Is(err, ErrLost) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want %v", err, ErrLost)
 	}
 }
 

@@ -165,7 +165,7 @@ func TestRoomGrowsWithWhatCame(t *testing.T) {
 		}
 		r.Push([]byte("again"))
 		if string(r.Bytes()) != "again" {
-			t.Errorf("got %q", r.Bytes())
+			t.Errorf("got %q, want again", r.Bytes())
 		}
 		r.Room(1 << 40)
 		r.Free()

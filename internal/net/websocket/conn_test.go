@@ -433,7 +433,7 @@ func TestASilentPeerIsAskedAndThenLeft(t *testing.T) {
 			}
 		}
 		if err := <-over; err != ErrSilent {
-			t.Error(err)
+			t.Errorf("got %v, want %v", err, ErrSilent)
 		}
 		if d := time.Since(began); d < 100*time.Second || d > 200*time.Second {
 			t.Errorf("after %v", d)
@@ -469,7 +469,7 @@ func TestAbortTellsWhy(t *testing.T) {
 	why := errors.New("why")
 	conn.Abort(why)
 	if _, _, err := conn.Next(); err != why {
-		t.Error(err)
+		t.Errorf("got %v, want %v", err, why)
 	}
 	conn.End(InternalFail, strings.Repeat("é", 100))
 }

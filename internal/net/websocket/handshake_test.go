@@ -135,7 +135,7 @@ func TestDialEndsWithItsContext(t *testing.T) {
 		}
 	}()
 	if _, err := websocket.Dial(ctx, "ws://"+ln.Addr().String(), websocket.DialOptions{}); !errors.Is(err, context.Canceled) {
-		t.Error(err)
+		t.Errorf("got %v, want %v", err, context.Canceled)
 	}
 }
 

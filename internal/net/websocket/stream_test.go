@@ -200,7 +200,7 @@ func TestADeadlineInAFrameLosesNothing(t *testing.T) {
 		got = append(got, p[:n]...)
 	}
 	if string(got) != "hello" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want hello", got)
 	}
 }
 

@@ -8,6 +8,6 @@ import (
 
 func TestASourceThatAnotherMemberRunsIsNoProblem(t *testing.T) {
 	if got := judgeSource(admin.Entity{"state": "elsewhere"}); got.Severity != "" {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want Severity %q", got, "")
 	}
 }

@@ -46,7 +46,7 @@ func TestACommitToADirectoryThatIsGoneIsRefused(t *testing.T) {
 	j.Close()
 	j, got := opened(t, dir, journal.Options{})
 	if got != " 1a 2b" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want  1a 2b", got)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
@@ -75,6 +75,6 @@ func TestAJournalFileThatIsGoneIsBegunAgain(t *testing.T) {
 	commit(t, j, 2, "b")
 	j.Close()
 	if _, got := opened(t, dir, journal.Options{}); got != "snapshot 2b" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want snapshot 2b", got)
 	}
 }

@@ -147,7 +147,7 @@ func TestAnEntryInPiecesIsReadAsOne(t *testing.T) {
 	commit(t, j, 4, "g")
 	j.Close()
 	if _, got := opened(t, dir, journal.Options{}); got != " 1a 2bcde 3f 4g" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want  1a 2bcde 3f 4g", got)
 	}
 }
 
@@ -272,7 +272,7 @@ func TestWhatACrashLeftIsRemovedAndLogged(t *testing.T) {
 	var log bytes.Buffer
 	_, got := opened(t, dir, journal.Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	if got != " 1a" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want  1a", got)
 	}
 	if info, err := os.Stat(name); err != nil || info.Size() != 64 {
 		t.Errorf("the torn end is still there: %d bytes", info.Size())
@@ -389,7 +389,7 @@ func TestADamagedDirectoryIsToldAndMended(t *testing.T) {
 		t.Errorf("kept %d bytes, %v", len(kept), err)
 	}
 	if _, got := opened(t, dir, journal.Options{}); got != " 1abc" {
-		t.Errorf("got %q", got)
+		t.Errorf("got %q, want  1abc", got)
 	}
 }
 

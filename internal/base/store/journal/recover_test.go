@@ -354,7 +354,7 @@ func TestLookingBehindDamageIsLinear(t *testing.T) {
 	}
 	_, _, err := recovered(diskOf(map[string][]byte{journal1: b}))
 	if err == nil || !strings.Contains(err.Error(), "more entries seem to follow") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want an error with %q", err, "more entries seem to follow")
 	}
 }
 
