@@ -16,7 +16,7 @@
 //   - [Options] sets its limits, [Access] says who may connect, and [Hops] says how brokers are
 //     dialled.
 //   - A [Source] pulls messages from a broker's queue: see [Node.SetSources].
-//   - An adapter for another protocol sends through an [Inlet], and receives as an [Outlet].
+//   - An adapter for another system sends through an [Inlet], and receives as an [Outlet].
 //
 // # Names for the router itself
 //
