@@ -358,7 +358,7 @@ func (t *task) attach() {
 		} else if s.has("dynamic") {
 			a.Source = &wire.Source{Dynamic: true}
 		} else if s.has("stream") {
-			a.Source.Capabilities = []wire.Symbol{"stream"}
+			a.Source.Capabilities = []wire.Symbol{"queue", "stream"} // Clients address a stream as a queue.
 		} else if s.has("durable") {
 			a.Source.Durable = 2
 			a.Source.ExpiryPolicy = wire.ExpireNever

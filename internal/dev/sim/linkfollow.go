@@ -133,9 +133,10 @@ func (s *appSession) wasHeldBack(during span) bool {
 
 // belongsToBroker reports whether the link is tied to its broker and does not follow the table.
 func (l *appLink) belongsToBroker() bool {
-	readsStream := slices.Contains(l.asked.Source.Capabilities, "stream")
-	return l.isDurable || readsStream || (!l.link.IsSender() && l.address == "")
+	return l.isDurable || l.readsStream() || (!l.link.IsSender() && l.address == "")
 }
+
+func (l *appLink) readsStream() bool { return slices.Contains(l.asked.Source.Capabilities, "stream") }
 
 func (l *appLink) isAnonymous() bool { return l.link.IsSender() && l.address == "" }
 

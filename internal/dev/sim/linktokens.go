@@ -74,7 +74,8 @@ func (w *linkWorld) checkRefusedLogins() {
 // canFollow reports whether the far end's link may change to a connection with a fresh token.
 func (l *storeLink) canFollow() bool {
 	isQueue := slices.Contains(l.of.asked.Source.Capabilities, "queue") || strings.HasPrefix(l.queue, "/queues/")
-	return !l.conn.rules.areKept && (l.of.link.IsSender() || isQueue)
+	readsQueue := isQueue && !l.of.readsStream()
+	return !l.conn.rules.areKept && (l.of.link.IsSender() || readsQueue)
 }
 
 // checkLogin checks the connection of a new far end. A new session gets a fresh token, and a link
