@@ -242,12 +242,11 @@ func (c *Conn) passActive(w *work, o *op, p *plan) {
 		p.reusable = false
 		c.pass(w, o, p, former)
 	} else {
-		for isPassed := false; !isPassed; {
+		for {
 			p.look(c, w, o)
-			if p.to == nil {
+			if p.to == nil || c.pass(w, o, p, p.to) {
 				break
 			}
-			isPassed = c.pass(w, o, p, p.to)
 		}
 	}
 	c.noteProgress(p, o, generation)
