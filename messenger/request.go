@@ -17,7 +17,8 @@ import (
 //
 // The request is sent with a reply address and a correlation id of its own. That id is also its
 // message id, unless msg has one. The reply's correlation id must be one of the two, as
-// [Delivery.Reply] ensures. If msg has a correlation id, the returned message gets it back.
+// [Delivery.Reply] ensures, so concurrent requests should not share a message id. If msg has a
+// correlation id, the returned message gets it back.
 //
 // Request fails at once if every required copy has failed, with the error that its tracker would
 // give, or has lost its reply address, with [ErrReplyLost]. A failed request that is still queued
