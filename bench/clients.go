@@ -50,7 +50,8 @@ func measureClients(s settings) []figure {
 	url = "amqp://" + brokers.User + ":" + brokers.Password + "@" + broker.addr
 	compareClients(1, brokerWarmup/2, url, library.exchange)
 	atArtemis := compareClients(s.count, brokerTurns*s.turn, url, library.exchange)
-	return append(figures, atArtemis("At Artemis, 1,000 in flight: throughput", perSecond, func(c clientCost) float64 { return 1e9 / c.elapsed }))
+	return append(figures, atArtemis("At Artemis, 1,000 in flight: throughput",
+		perSecond, func(c clientCost) float64 { return 1e9 / c.elapsed }))
 }
 
 func hasArtemis() bool {

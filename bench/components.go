@@ -92,7 +92,8 @@ func measureComponents(s settings) []figure {
 		}
 		took := interleave(s.count, turn(router, webAt), turn(proxy, proxyAt), turn(handler, handlerAt))
 		what := fmt.Sprintf("HTTP request to a component, %d in flight: CPU per request", clients)
-		lines = append(lines, compare(what, ns, took[0], "reverse proxy and unary call", took[1]).against("handler and unary call", took[2]))
+		lines = append(lines, compare(what, ns, took[0],
+			"reverse proxy and unary call", took[1]).against("handler and unary call", took[2]))
 	}
 	components.end()
 	return append(lines, measureCalls(s, router, grpcAt, webAt)...)
@@ -163,7 +164,15 @@ func whileRead() { io.Copy(io.Discard, os.Stdin) }
 // sequential calls to the backend.
 func partComponents(broker string) {
 	connect := func(name, hash string, handle func(context.Context, *component.Component, *component.Request) (*component.Response, error)) {
-		_, err := component.Connect(context.Background(), component.Options{Broker: broker, Platform: "lab", App: "hello", Name: name, Hash: hash, Token: "t", Handle: handle})
+		_, err := component.Connect(context.Background(), component.Options{
+			Broker:   broker,
+			Platform: "lab",
+			App:      "hello",
+			Name:     name,
+			Hash:     hash,
+			Token:    "t",
+			Handle:   handle,
+		})
 		check(err)
 	}
 	hello := &component.Response{ContentType: "text/plain", Content: []byte("hello")}
@@ -206,7 +215,11 @@ func partServer(address string) {
 	s.RegisterService(&grpc.ServiceDesc{ServiceName: "bench", HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
 		method("Hello", func() any { return &attribute_context.AttributeContext_Request{} }, func() any { return wrapperspb.String("hello") }),
 		method("Forward", func() any { return &rpchttp.HttpRequest{} }, func() any {
-			return &rpchttp.HttpResponse{Status: 200, Headers: []*rpchttp.HttpHeader{{Key: "Content-Type", Value: "text/plain"}}, Body: []byte("hello")}
+			return &rpchttp.HttpResponse{
+				Status:  200,
+				Headers: []*rpchttp.HttpHeader{{Key: "Content-Type", Value: "text/plain"}},
+				Body:    []byte("hello"),
+			}
 		}),
 	}}, nil)
 	fmt.Println("ready " + ln.Addr().String())

@@ -124,7 +124,12 @@ func (x *crowd) Opened() {
 	s := must(x.conn.Engine.Begin())
 	for i := range x.left {
 		name := fmt.Sprint("many/", i)
-		must(s.Attach(engine.AttachOptions{Name: name, Role: engine.RoleReceiver, Source: &wire.Source{Address: name}, Target: &wire.Target{}}))
+		must(s.Attach(engine.AttachOptions{
+			Name:   name,
+			Role:   engine.RoleReceiver,
+			Source: &wire.Source{Address: name},
+			Target: &wire.Target{},
+		}))
 	}
 }
 

@@ -124,7 +124,10 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	case !r.isPattern && c.node.isDynamicTarget(r.address):
 		return nil
 	case strings.HasPrefix(r.address, replyPrefix) && (isSource || !r.private):
-		return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "names that begin with $ are reserved, and this is not the dynamic target of an attached sender"}
+		return &engine.LinkError{
+			Condition: wire.CondNotAllowed,
+			Text:      "names that begin with $ are reserved, and this is not the dynamic target of an attached sender",
+		}
 	case isSource && strings.HasPrefix(r.address, "$"):
 		return refuseOwnName(r.address)
 	case c.isGranted(r):

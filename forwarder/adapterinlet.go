@@ -101,7 +101,11 @@ func (n *Node) NewInlet(o InletOptions) *Inlet {
 		}
 	}
 	c := &conn{node: n, account: o.Account}
-	l := &inboundLink{conn: c, kind: inletLink, inlet: inletTraits{quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own, filter: o.Filter}}
+	l := &inboundLink{
+		conn:  c,
+		kind:  inletLink,
+		inlet: inletTraits{quiet: o.Asides, source: o.Source, inside: o.Inside, own: o.Own, filter: o.Filter},
+	}
 	l.credit.window.Store(int32(o.Window))
 	return &Inlet{conn: c, link: l, most: min(o.MaxMessage, maxWhole)}
 }

@@ -67,7 +67,13 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 
 // queueFor returns the send queue for a name, or nil if the neighbour has left.
 func (b *Neighbour) queueFor(hop *routetable.Hop, name string) *sendQueue {
-	return b.peer.queueFor(&routetable.Hop{Scheme: hop.Scheme, Name: name, HasName: true, Text: hop.Text, Key: hop.Key}, queueKey{target: name})
+	return b.peer.queueFor(&routetable.Hop{
+		Scheme:  hop.Scheme,
+		Name:    name,
+		HasName: true,
+		Text:    hop.Text,
+		Key:     hop.Key,
+	}, queueKey{target: name})
 }
 
 // Take serves, in the background, a connection that the other end has opened. It closes nc if the

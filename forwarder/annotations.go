@@ -21,7 +21,11 @@ func (m *Message) scanOpaque(fromNode bool) {
 		m.scan = wire.Sections{}
 		return
 	}
-	m.scan = wire.Sections{DeliveryAnnotations: s.DeliveryAnnotations, MessageAnnotations: s.MessageAnnotations, Bare: int(s.MessageAnnotations.End)}
+	m.scan = wire.Sections{
+		DeliveryAnnotations: s.DeliveryAnnotations,
+		MessageAnnotations:  s.MessageAnnotations,
+		Bare:                int(s.MessageAnnotations.End),
+	}
 }
 
 // marks are the encoded values of the message annotations that routers write. Each is nil if it is absent.

@@ -77,7 +77,10 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		signal(x)
 	case *memberConn:
 		if c.transport.Engine.IsOpen() {
-			c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: "the link for announcements has ended"})
+			c.transport.CloseLocked(&engine.ConnectionError{
+				Condition: wire.CondConnectionForced,
+				Text:      "the link for announcements has ended",
+			})
 		}
 	}
 }

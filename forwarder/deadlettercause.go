@@ -79,7 +79,14 @@ func (d *delivery) letterForCopy(c *Copy) *deadLetter {
 	if c.cause == cause.Late {
 		problem += " within " + t.timeout.String()
 	}
-	return &deadLetter{name: name, cause: c.cause, address: d.plan.addressOf(&d.Message), hop: t.hop.Text, problem: problem, original: c.outcome}
+	return &deadLetter{
+		name:     name,
+		cause:    c.cause,
+		address:  d.plan.addressOf(&d.Message),
+		hop:      t.hop.Text,
+		problem:  problem,
+		original: c.outcome,
+	}
 }
 
 // errorText returns the error of a rejection as "condition: description", or "".

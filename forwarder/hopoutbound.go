@@ -322,7 +322,10 @@ func (c *conn) detachSpoiled() {
 	for _, l := range c.transport.Engine.Spoiled() {
 		q, dialled := l.Context.(*sendQueue)
 		if !dialled {
-			l.Detach(&engine.LinkError{Condition: wire.CondDetachForced, Text: "a large message could not be delivered completely: attach again"})
+			l.Detach(&engine.LinkError{
+				Condition: wire.CondDetachForced,
+				Text:      "a large message could not be delivered completely: attach again",
+			})
 			continue
 		}
 		if q.attachment.spoiledAt == 0 {

@@ -79,7 +79,8 @@ func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*am
 	var isOpen bool
 	old.Do(func() { isOpen = old.Engine.IsOpen() })
 	if isOpen && ctx.Err() == nil {
-		p.node.log.Warn("failed to renew a hop connection; retrying", "hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
+		p.node.log.Warn("failed to renew a hop connection; retrying",
+			"hop", p.endpoint.Text, "tokenExpiry", old.Token().Expiry, "error", reasonOf(err))
 	}
 	delay := old.Token().RetryDelay()
 	if err == errUnsettled {

@@ -47,7 +47,10 @@ type inboundLink struct {
 func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	t := l.Remote().Target
 	if t == nil {
-		return &engine.LinkError{Condition: wire.CondInvalidField, Text: "a sender needs a target; for the anonymous terminus, one without an address"}
+		return &engine.LinkError{
+			Condition: wire.CondInvalidField,
+			Text:      "a sender needs a target; for the anonymous terminus, one without an address",
+		}
 	}
 	if err := checkNotRabbitManagement(l, t.Address); err != nil {
 		return err
@@ -59,7 +62,13 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 		answer.Dynamic = true
 		answer.DynamicNodeProperties = deleteOnClose()
 	}
-	in := &inboundLink{conn: c, link: l, kind: c.kindOfSender(answer.Address), target: answer.Address, hasTarget: answer.HasAddress && answer.Address != ""}
+	in := &inboundLink{
+		conn:      c,
+		link:      l,
+		kind:      c.kindOfSender(answer.Address),
+		target:    answer.Address,
+		hasTarget: answer.HasAddress && answer.Address != "",
+	}
 	if in.kind == neighbourLink {
 		in.inlet.filter = c.dialled.neighbour.Filter
 	}
@@ -114,7 +123,8 @@ func (c *conn) handleMessage(l *inboundLink, in *engine.InDelivery, payload []by
 	l.take(d)
 
 	if c.memory.overrunning == l.session && c.isUnreadTooLong() {
-		c.node.log.Warn("messages released: limits.memory is exhausted, and they arrived after their session window was closed", "from", c.caller.Remote)
+		c.node.log.Warn("messages released: limits.memory is exhausted, and they arrived after their session window was closed",
+			"from", c.caller.Remote)
 		d.fail(cause.NoMemory, nil)
 		return
 	}

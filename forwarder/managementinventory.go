@@ -255,7 +255,12 @@ func (c *conn) listLinks(most int) []Link {
 	if c.passed != nil {
 		c.passed.EngineLinks(func(l *engine.Link) {
 			if len(links) < most {
-				links = append(links, describePassed(Link{Connection: c.id, Container: c.container(), Name: l.Name(), Credit: l.Credit()}, l))
+				links = append(links, describePassed(Link{
+					Connection: c.id,
+					Container:  c.container(),
+					Name:       l.Name(),
+					Credit:     l.Credit(),
+				}, l))
 			}
 		})
 	}
@@ -421,6 +426,9 @@ func (n *Node) CloseConnection(id string) bool {
 	if c == nil {
 		return n.others.CloseConnection(number)
 	}
-	c.transport.Close(&engine.ConnectionError{Condition: wire.CondConnectionForced, Text: fmt.Sprintf("connection %d was closed by an operator", number)})
+	c.transport.Close(&engine.ConnectionError{
+		Condition: wire.CondConnectionForced,
+		Text:      fmt.Sprintf("connection %d was closed by an operator", number),
+	})
 	return true
 }

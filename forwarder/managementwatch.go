@@ -50,7 +50,10 @@ func (c *conn) traces(pattern string) {
 // that the client learns that the watch has ended. The caller holds the lock.
 func (c *conn) checkWatchRole() {
 	if c.caller.Role < c.watchRole || slices.ContainsFunc(c.traced, func(p string) bool { return !c.account.Scope().Covers(p) }) {
-		c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: "this user has lost the rights that it began a watch or a trace with"})
+		c.transport.CloseLocked(&engine.ConnectionError{
+			Condition: wire.CondUnauthorizedAccess,
+			Text:      "this user has lost the rights that it began a watch or a trace with",
+		})
 	}
 }
 

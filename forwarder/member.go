@@ -103,7 +103,8 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	m.noteLogin(errors.Is(err, memberlogin.ErrUnlisted))
 	x.updateFastPath()
 	x.mu.Unlock()
-	m.node.log.Log(m.node.ctx, level, "no AMQP connection to a member: its receivers are unreachable", "member", m.name, "url", all.hops[m.name].Text, "reason", reason)
+	m.node.log.Log(m.node.ctx, level, "no AMQP connection to a member: its receivers are unreachable",
+		"member", m.name, "url", all.hops[m.name].Text, "reason", reason)
 	if isGone {
 		m.forget()
 		m.node.scheduleRecheck()

@@ -205,7 +205,10 @@ func (x *memberConn) attach(c *conn) {
 		Credit: 1, Context: x,
 	})
 	if err != nil {
-		c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "no link for announcements: " + err.Error()})
+		c.transport.CloseLocked(&engine.ConnectionError{
+			Condition: wire.CondResourceLimitExceeded,
+			Text:      "no link for announcements: " + err.Error(),
+		})
 	}
 }
 
@@ -237,7 +240,12 @@ func (x *memberConn) apply(a *interest.Announcement) {
 		if !n.isSharedInterest(y.Interest) {
 			continue
 		}
-		in := &remoteInterest{Interest: y.Interest, conn: x, id: y.ID, name: url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10)}
+		in := &remoteInterest{
+			Interest: y.Interest,
+			conn:     x,
+			id:       y.ID,
+			name:     url.QueryEscape(x.name) + "/" + strconv.FormatUint(n.nextID.Add(1), 10),
+		}
 		x.interests[y.ID] = in
 		n.cluster.remote[in.name] = in
 		commands = append(commands, admin.Subscribe{

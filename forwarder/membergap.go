@@ -223,7 +223,10 @@ func (x *memberConn) reportGap() gapReport {
 			Source: &wire.Source{Address: gapAddress, HasAddress: true}, Target: &wire.Target{}, Context: told,
 		})
 		if err != nil { // The next connection reports it.
-			x.conn.CloseLocked(&engine.ConnectionError{Condition: wire.CondResourceLimitExceeded, Text: "no link to report a gap: " + err.Error()})
+			x.conn.CloseLocked(&engine.ConnectionError{
+				Condition: wire.CondResourceLimitExceeded,
+				Text:      "no link to report a gap: " + err.Error(),
+			})
 		}
 	})
 	return told
@@ -292,7 +295,8 @@ func (n *Node) tellGap(member string, openBy int64) {
 	if len(conns) == 0 {
 		return
 	}
-	n.log.Warn("receivers may have missed messages that another member accepted: their connections are closed", "member", member, "connections", len(conns))
+	n.log.Warn("receivers may have missed messages that another member accepted: their connections are closed",
+		"member", member, "connections", len(conns))
 	n.runOnClock(func() {
 		closeForGap(conns, fmt.Sprintf("the member %s may have accepted messages that this connection's receivers did not get", member))
 	})

@@ -91,7 +91,8 @@ func (x *cluster) dismissIfRemoved() {
 }
 
 func (n *Node) dismissForRemoval() {
-	why := fmt.Sprintf("the member %s is not on its cluster's list, and takes no messages: connect to another member", n.cluster.membership.Load().Self)
+	why := fmt.Sprintf("the member %s is not on its cluster's list, and takes no messages: connect to another member",
+		n.cluster.membership.Load().Self)
 	closeForGap(n.connsOfCopies(now()), why)
 	for _, c := range n.connections() {
 		c.transport.Do(func() {

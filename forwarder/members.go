@@ -69,7 +69,11 @@ func (m *membership) keeps(earlier *membership, name string) bool {
 
 // mechanism returns what a listener offers to other members, whatever it offers to clients.
 func (m *membership) mechanism() engine.Mechanism {
-	return engine.Mechanism{Name: memberlogin.Mechanism, IdleTimeout: memberIdleTimeout, Start: func() engine.Exchange { return m.Listen() }}
+	return engine.Mechanism{
+		Name:        memberlogin.Mechanism,
+		IdleTimeout: memberIdleTimeout,
+		Start:       func() engine.Exchange { return m.Listen() },
+	}
 }
 
 // cluster is the node's state as a member of a cluster.
@@ -120,7 +124,8 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 		}
 		hop, err := routetable.ParseHop(x.URL)
 		if err != nil || (hop.Scheme != "amqp" && hop.Scheme != "amqps") || x.Name == "" {
-			problems = append(problems, fmt.Errorf("member %q: %q is not an address like amqp://host:5672", x.Name, routetable.MaskUserinfo(x.URL)))
+			problems = append(problems, fmt.Errorf("member %q: %q is not an address like amqp://host:5672",
+				x.Name, routetable.MaskUserinfo(x.URL)))
 			continue
 		}
 		if len(x.Key) != ed25519.PublicKeySize {
@@ -166,7 +171,13 @@ func (n *Node) applyMembership(m *membership) (shrunk bool) {
 	x.assumeGapsOfFormer(m)
 	for name := range m.Others {
 		if x.members[name] == nil {
-			x.members[name] = &member{node: n, name: name, changed: make(chan struct{}, 1), reason: "it has not answered yet", awaitedUntil: awaitedUntil}
+			x.members[name] = &member{
+				node:         n,
+				name:         name,
+				changed:      make(chan struct{}, 1),
+				reason:       "it has not answered yet",
+				awaitedUntil: awaitedUntil,
+			}
 			// The new member's receivers may have been attached while earlier messages were routed.
 			x.beginAbsence(name).missed = x.hasRouted
 			if x.hasRouted {
@@ -222,7 +233,10 @@ func (c *conn) checkMembership() bool {
 	if c.node.cluster.membership.Load().keeps(c.client.members, c.member.name) {
 		return true
 	}
-	c.transport.CloseLocked(&engine.ConnectionError{Condition: wire.CondUnauthorizedAccess, Text: fmt.Sprintf("%.100q is not on this router's list of members", c.member.name)})
+	c.transport.CloseLocked(&engine.ConnectionError{
+		Condition: wire.CondUnauthorizedAccess,
+		Text:      fmt.Sprintf("%.100q is not on this router's list of members", c.member.name),
+	})
 	return false
 }
 

@@ -307,7 +307,10 @@ func (c *conn) endUnfinished(f *inboundSession) {
 	f.finishBy = 0
 	c.transport.Engine.Links(func(l *engine.Link) {
 		if in, ok := l.Context.(*inboundLink); ok && in.session == f && in.reassembly.parts != nil && in.rules().isTraffic {
-			l.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "a message stalled while the router is low on memory"})
+			l.Detach(&engine.LinkError{
+				Condition: wire.CondResourceLimitExceeded,
+				Text:      "a message stalled while the router is low on memory",
+			})
 		}
 	})
 }

@@ -186,7 +186,8 @@ func (o *outbox) commit() {
 	}
 	err := o.write(s, records)
 	if err != nil && !s.isFailing {
-		o.node.log.Error("the outbox cannot be written: publishes and events are acknowledged when their hops have them", "dir", s.dir, "error", err)
+		o.node.log.Error("the outbox cannot be written: publishes and events are acknowledged when their hops have them",
+			"dir", s.dir, "error", err)
 	}
 	s.isFailing = err != nil
 	if s.isFailing {

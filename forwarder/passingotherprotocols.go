@@ -39,7 +39,8 @@ func (n *Node) serveOther(nc net.Conn, first []byte, o *ListenOptions) {
 	err := n.relayOther(nc, first, o)
 	if err != nil && !n.draining.Load() {
 		n.count.othersRefused.Add(1)
-		n.log.Warn("connection refused: its protocol cannot be relayed to the home", "listener", o.Address, "from", nc.RemoteAddr().String(), "reason", err)
+		n.log.Warn("connection refused: its protocol cannot be relayed to the home",
+			"listener", o.Address, "from", nc.RemoteAddr().String(), "reason", err)
 	}
 }
 

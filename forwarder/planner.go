@@ -36,7 +36,15 @@ func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOpt
 		}
 	}
 	p.address = address
-	b := planner{node: n, plan: p, from: l, hasTo: hasTo, skipsOptional: skipsOptional, all: map[Outlet]*planTarget{}, depends: dependence{inquiry: x, plan: p}}
+	b := planner{
+		node:          n,
+		plan:          p,
+		from:          l,
+		hasTo:         hasTo,
+		skipsOptional: skipsOptional,
+		all:           map[Outlet]*planTarget{},
+		depends:       dependence{inquiry: x, plan: p},
+	}
 	b.under = b.depends.first(l, to, hasTo, groups, found)
 	if len(groups) > 0 { // Optional routes yield groups even if found is false.
 		p.roots = b.groups(groups, &p.lookup, planTarget{retry: -1}, 1)

@@ -131,7 +131,10 @@ func (l *inboundLink) detachIfOverLimit() bool {
 		return false
 	}
 	l.conn.forwardPending() // Pending messages need their link to be attached.
-	l.link.Detach(&engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "the unfinished messages of this connection take too much memory"})
+	l.link.Detach(&engine.LinkError{
+		Condition: wire.CondResourceLimitExceeded,
+		Text:      "the unfinished messages of this connection take too much memory",
+	})
 	return true
 }
 
@@ -152,7 +155,10 @@ func (c *conn) appendPart(l *inboundLink, in *engine.InDelivery, payload []byte,
 		c.handleMessage(l, in, parts, true, nil)
 	case l.detachIfOverLimit(), c.startStream(l, in):
 	case len(l.reassembly.parts) > max(maxWhole, l.streamFrom()):
-		l.link.Detach(&engine.LinkError{Condition: wire.CondMessageSizeExceeded, Text: "more than 16 MiB of a request, or before the body of a message"})
+		l.link.Detach(&engine.LinkError{
+			Condition: wire.CondMessageSizeExceeded,
+			Text:      "more than 16 MiB of a request, or before the body of a message",
+		})
 	}
 }
 

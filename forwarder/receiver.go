@@ -100,7 +100,14 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	}
 	r.defaultState = defaultOutcome(src)
 	r.id = c.node.nextID.Add(1)
-	r.sendQueue = sendQueue{node: c.node, mu: c.transport.Mutex(), conn: c, link: l, toSource: c.peerID != "", competes: r.pick != routetable.PickAll}
+	r.sendQueue = sendQueue{
+		node:     c.node,
+		mu:       c.transport.Mutex(),
+		conn:     c,
+		link:     l,
+		toSource: c.peerID != "",
+		competes: r.pick != routetable.PickAll,
+	}
 	var replay *pendingReplay
 	if scheme, name := c.node.replayer(address); scheme != nil {
 		if err := checkOrdered(address, scheme, name); err != nil {
@@ -228,7 +235,14 @@ func (r *receiver) pattern() string {
 
 // subscription returns the command that adds the receiver's route.
 func (r *receiver) subscription() admin.Subscribe {
-	return admin.Subscribe{Origin: r.origin(), Pattern: r.pattern(), Address: r.origin(), Pick: r.pick, Optional: r.isTap, Selector: r.selector}
+	return admin.Subscribe{
+		Origin:   r.origin(),
+		Pattern:  r.pattern(),
+		Address:  r.origin(),
+		Pick:     r.pick,
+		Optional: r.isTap,
+		Selector: r.selector,
+	}
 }
 
 // addRoute registers the receiver and queues the addition of its route. The answer to its attach is
@@ -247,7 +261,12 @@ func (r *receiver) addRoute(command admin.Subscribe) {
 
 // newReceiver makes the outlet of a link for replies. The caller holds the lock, and adds the route.
 func (c *conn) newReceiver(l *engine.Link, address string) *receiver {
-	return &receiver{id: c.node.nextID.Add(1), address: address, private: true, sendQueue: sendQueue{node: c.node, mu: c.transport.Mutex(), conn: c, link: l}}
+	return &receiver{
+		id:        c.node.nextID.Add(1),
+		address:   address,
+		private:   true,
+		sendQueue: sendQueue{node: c.node, mu: c.transport.Mutex(), conn: c, link: l},
+	}
 }
 
 // pickOf returns how a receiver shares its address: it gets every message unless it asks for a queue.

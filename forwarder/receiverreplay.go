@@ -263,7 +263,8 @@ func (q *sendQueue) detachBehind() {
 		return
 	}
 	q.node.count.behind.Add(1)
-	q.node.log.Warn("slow receiver detached: too many events are queued for it", "address", r.address, "origin", r.origin(), "events", q.waiting.count, "bytes", q.bytes)
+	q.node.log.Warn("slow receiver detached: too many events are queued for it",
+		"address", r.address, "origin", r.origin(), "events", q.waiting.count, "bytes", q.bytes)
 	text := "too many events are queued: attach again, with " + fromTime + ` "restart", or the time of the last event that came`
 	if q.cursor == nil {
 		text = "too many events are queued: attach again; the missed events are at event:req/TYPE, with " + fromTime + ", the time of the last event that came"

@@ -428,7 +428,10 @@ func (x *replyRoutes) claim(r *receiver, key string) *engine.LinkError {
 	h := x.nodes[r.conn.peerID]
 	if h != nil && len(h.own) > 0 && h.key != key {
 		if r.conn.member == nil {
-			return &engine.LinkError{Condition: wire.CondNotAllowed, Text: "the replies of this router go to another connection, which has a different key"}
+			return &engine.LinkError{
+				Condition: wire.CondNotAllowed,
+				Text:      "the replies of this router go to another connection, which has a different key",
+			}
 		}
 		for old := range h.own { // A member has proven its id.
 			r.conn.withdraw(old.origin())

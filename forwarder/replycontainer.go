@@ -49,7 +49,8 @@ func (c *conn) learnContainerRoute(to []byte) {
 		return
 	}
 	if !allowsNameIn(c.account.Receive, address) {
-		c.node.log.Warn("replies denied: the client has no permission to receive from its reply-to", "user", c.account.Name, "address", fmt.Sprintf("%.200s", address))
+		c.node.log.Warn("replies denied: the client has no permission to receive from its reply-to",
+			"user", c.account.Name, "address", fmt.Sprintf("%.200s", address))
 		return
 	}
 	if !c.node.replies.claimContainer(c, container) {
@@ -134,7 +135,8 @@ func (x *replyRoutes) claimContainer(c *conn, container string) bool {
 		c.replies.container = &containerReplies{of: map[string]*list.Element{}}
 	case holder != c:
 		if !c.replies.warned {
-			c.node.log.Warn("duplicate container id: replies go to the client that connected first", "container", container, "from", c.caller.Remote)
+			c.node.log.Warn("duplicate container id: replies go to the client that connected first",
+				"container", container, "from", c.caller.Remote)
 		}
 		c.replies.warned = true
 	}

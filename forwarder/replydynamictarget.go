@@ -65,5 +65,8 @@ func (n *Node) findDynamicTarget(address string) (capabilities []wire.Symbol, ok
 
 // deleteOnClose returns the properties of a dynamic node that ends with its link.
 func deleteOnClose() wire.Map {
-	return wire.Map{{Key: wire.Symbol("lifetime-policy"), Value: wire.Described{Descriptor: uint64(wire.CodeDeleteOnClose), Value: wire.List{}}}}
+	return wire.Map{{
+		Key:   wire.Symbol("lifetime-policy"),
+		Value: wire.Described{Descriptor: uint64(wire.CodeDeleteOnClose), Value: wire.List{}},
+	}}
 }

@@ -205,7 +205,10 @@ func (s *source) terminus() *wire.Source {
 		from.Capabilities = append(from.Capabilities, wire.Symbol(name))
 	}
 	if s.selector != nil {
-		from.Filter = wire.Map{{Key: wire.Symbol("jms-selector"), Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: s.config.Selector}}}
+		from.Filter = wire.Map{{
+			Key:   wire.Symbol("jms-selector"),
+			Value: wire.Described{Descriptor: wire.CodeSelectorFilter, Value: s.config.Selector},
+		}}
 	}
 	return from
 }

@@ -70,7 +70,8 @@ var (
 // "url". The error never shows a password.
 func (s *Source) Check() (key string, err error) {
 	if !sourceNamePattern.MatchString(s.Name) {
-		return "name", fmt.Errorf("%.80q: write up to 64 letters, digits, dots, hyphens and underscores, with a letter or digit first", masked(s.Name))
+		return "name", fmt.Errorf("%.80q: write up to 64 letters, digits, dots, hyphens and underscores, with a letter or digit first",
+			masked(s.Name))
 	}
 	if _, err := s.hop(); err != nil {
 		return "url", err

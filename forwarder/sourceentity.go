@@ -197,7 +197,8 @@ func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
 		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "%s: %v", key, err)
 	}
 	if m := x.node.cluster.membership.Load(); !x.runsHere(s) && (m == nil || m.Others[s.Member] == nil) {
-		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest, "member: the cluster has no member %.200q: routectl cluster status lists them", s.Member)
+		return admin.SetObject{}, admin.Refuse(admin.StatusBadRequest,
+			"member: the cluster has no member %.200q: routectl cluster status lists them", s.Member)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -209,7 +210,8 @@ func (x *sourceSet) addCommand(s Source) (admin.SetObject, error) {
 	return admin.SetObject{Name: object, Text: text, Words: s.command(), Check: func(table *routetable.Snapshot) error {
 		switch stored := table.Objects()[object]; {
 		case stored != "" && stored != text:
-			return admin.Refuse(admin.StatusConflict, "the source %s exists with other settings: delete it first, or choose another name", s.Name)
+			return admin.Refuse(admin.StatusConflict,
+				"the source %s exists with other settings: delete it first, or choose another name", s.Name)
 		case stored == "" && countStoredSources(table) >= maxStoredSources:
 			return admin.Refuse(admin.StatusConflict, "the limit of %d sources is reached: delete one first", maxStoredSources)
 		}
@@ -236,7 +238,8 @@ func (x *sourceSet) deleteCommand(name string) admin.SetObject {
 		case table.Objects()[object] != "":
 			return nil
 		case configured:
-			return admin.Refuse(admin.StatusConflict, "the source %s comes from the configuration file: remove it from sources: there, and send the router SIGHUP", name)
+			return admin.Refuse(admin.StatusConflict,
+				"the source %s comes from the configuration file: remove it from sources: there, and send the router SIGHUP", name)
 		}
 		return errNoSource(name)
 	}}

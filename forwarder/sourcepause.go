@@ -106,7 +106,8 @@ func (s *source) noteLoss(why quarantine.Refusal, unsettled int) {
 	s.losses++
 	if s.losses > freeLosses && s.pause == nil {
 		delay := redeliveryDelay(s.losses - freeLosses - 1)
-		reason := fmt.Sprintf("the link has ended %d times in a row with no message accepted, and the broker counts each redelivery: the source waits for %v", s.losses, delay)
+		reason := fmt.Sprintf("the link has ended %d times in a row with no message accepted, and the broker counts each redelivery: the source waits for %v",
+			s.losses, delay)
 		s.pauseFor(nil, reason).retryAt = now() + int64(delay)
 	}
 }

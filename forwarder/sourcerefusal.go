@@ -31,7 +31,8 @@ func (d *delivery) reviseOutcome(c *Copy, more *[]*Copy) retryStep {
 	case state.UndeliverableHere:
 		return d.deliverElsewhere(c, more)
 	case d.extra.pulled != nil && d.extra.pulled.refusals >= maxRefusals-1:
-		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its receivers have answered modified %d times", maxRefusals)))
+		c.end(cause.Undeliverable, cause.Rejection(cause.CondUndeliverable, fmt.Sprintf("its receivers have answered modified %d times",
+			maxRefusals)))
 	}
 	return retryEnded
 }

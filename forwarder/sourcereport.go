@@ -81,7 +81,8 @@ func (s *source) noteWarnings(d *delivery) {
 	}
 	if count := d.deliveryCount(); count > max(warnAtDeliveryCount, s.redelivered) {
 		s.redelivered = count
-		s.node.log.Warn("a source's message has a high delivery count: the broker may soon discard it", "source", s.config.Name, "deliveryCount", count)
+		s.node.log.Warn("a source's message has a high delivery count: the broker may soon discard it",
+			"source", s.config.Name, "deliveryCount", count)
 	}
 }
 
@@ -127,7 +128,8 @@ func (s *source) noteDeadLetter(x *deadLetter) {
 	s.loops++
 	if at := now(); at-s.loopWarnedAt >= int64(loopWarnEvery) {
 		s.loopWarnedAt = at
-		s.node.log.Warn("routing loop: a source's messages return to it", "source", s.config.Name, "total", s.loops, "error", s.report.LastError)
+		s.node.log.Warn("routing loop: a source's messages return to it",
+			"source", s.config.Name, "total", s.loops, "error", s.report.LastError)
 	}
 }
 

@@ -88,7 +88,12 @@ func (m *Message) fingerprint() uint64 {
 // beginAttempt records in a message the source's state for this attempt. The caller holds the lock.
 func (s *source) beginAttempt(d *delivery) {
 	x := d.ensureExtras()
-	x.attempt = pullAttempt{beganAt: d.conn.clock(), generation: s.node.table.Snapshot().Generation(), inFlight: d.link.credit.inFlight - len(s.held()), pullMark: s.pullMark()}
+	x.attempt = pullAttempt{
+		beganAt:    d.conn.clock(),
+		generation: s.node.table.Snapshot().Generation(),
+		inFlight:   d.link.credit.inFlight - len(s.held()),
+		pullMark:   s.pullMark(),
+	}
 	x.attempt.isCarried = s.config.Carry
 	x.attempt.hasSpentTTL = s.config.Carry && s.isTTLSpent(&d.Message)
 	if x.pulled != nil {

@@ -96,7 +96,14 @@ func (c RowCounter) Cursor() *Cursor { return &c.route.cursor }
 
 // Add adds x to the route's counters without taking a lock. x.LastUsed must be set.
 func (c RowCounter) Add(x RowCounters) {
-	t := routeTally{route: c.route, matched: uint32(x.Matched), copied: uint32(x.Copied), delivered: uint32(x.Delivered), released: uint32(x.Released), dropped: uint32(x.Dropped)}
+	t := routeTally{
+		route:     c.route,
+		matched:   uint32(x.Matched),
+		copied:    uint32(x.Copied),
+		delivered: uint32(x.Delivered),
+		released:  uint32(x.Released),
+		dropped:   uint32(x.Dropped),
+	}
 	var other routeTally
 	t.add(x.LastUsed.UnixNano()-wallClockLead(), &c.all.active, &other)
 	other.addTo(&c.all.other)

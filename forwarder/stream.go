@@ -97,7 +97,16 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 		first = slices.Clone(first)
 		putBig(l.reassembly.parts)
 	}
-	s := &stream{conn: c, link: l, session: l.link.Session(), first: first, base: len(first), end: len(first), frame: l.reassembly.frame, lastPartAt: c.clock()}
+	s := &stream{
+		conn:       c,
+		link:       l,
+		session:    l.link.Session(),
+		first:      first,
+		base:       len(first),
+		end:        len(first),
+		frame:      l.reassembly.frame,
+		lastPartAt: c.clock(),
+	}
 	s.frames = 1
 	l.setParts(nil)
 	l.reassembly.stream = s

@@ -36,7 +36,8 @@ func (q *sendQueue) rewind(t *streamReader) bool {
 		return false
 	}
 	if !s.hasAllChunks() {
-		q.node.log.Warn("large message in doubt and not retried: it is over 16 MiB, or limits.memory was exhausted", "hop", q.hop.Text, "bytes", s.end)
+		q.node.log.Warn("large message in doubt and not retried: it is over 16 MiB, or limits.memory was exhausted",
+			"hop", q.hop.Text, "bytes", s.end)
 		return false
 	}
 	t.at = 0

@@ -51,10 +51,12 @@ func (s *stream) refuseUnspooled() {
 	}
 	n := s.conn.node
 	d := s.delivery
-	n.log.Warn("a large message for a hop with streaming: false does not fit into the spool: check limits.spool and TMPDIR", "bytes", s.size())
+	n.log.Warn("a large message for a hop with streaming: false does not fit into the spool: check limits.spool and TMPDIR",
+		"bytes", s.size())
 	switch {
 	case int64(s.size()) >= n.spool.Limit/spool.FileSize*spool.FileSize:
-		d.reject(cause.Refused, wire.CondMessageSizeExceeded, "a hop of this address takes only whole messages, and this one is larger than the spool")
+		d.reject(cause.Refused, wire.CondMessageSizeExceeded,
+			"a hop of this address takes only whole messages, and this one is larger than the spool")
 	default:
 		d.fail(cause.NoMemory, nil)
 	}

@@ -103,7 +103,10 @@ func (d *delivery) traceRoutes(p *plan) {
 			if len(x.Routes) == maxTraced {
 				x.Omitted++
 			} else if r := table.Row(counted.id); r != nil {
-				x.Routes = append(x.Routes, admin.TracedRoute{Pattern: peerText(r.Pattern), Address: peerText(routetable.MaskUserinfo(r.Address))})
+				x.Routes = append(x.Routes, admin.TracedRoute{
+					Pattern: peerText(r.Pattern),
+					Address: peerText(routetable.MaskUserinfo(r.Address)),
+				})
 			}
 		}
 	}

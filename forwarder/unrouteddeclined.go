@@ -88,7 +88,8 @@ func (c *conn) rejectUnreadable(l *inboundLink, d *delivery, p *plan) {
 func (d *delivery) unreadableOutcome() *wire.State {
 	const text = "a route or a receiver of this address has a selector or a when, which cannot read this message: "
 	if d.isOpaque() {
-		return cause.Rejection(wire.CondNotImplemented, fmt.Sprintf("%sits message-format is %#x; send messages of format 0, and not as a batch", text, d.Format))
+		return cause.Rejection(wire.CondNotImplemented, fmt.Sprintf("%sits message-format is %#x; send messages of format 0, and not as a batch",
+			text, d.Format))
 	}
 	return cause.Rejection(wire.CondDecodeError, text+"its properties are malformed")
 }

@@ -156,7 +156,15 @@ func (w *decodedRoute) finish(key uint64, ok bool) *Route {
 	r.compiled = c
 	r.key = key
 	c.match[0].Route = r
-	w.group = Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: 1, Matches: c.match[:]}
+	w.group = Group{
+		Pattern:  r.Pattern,
+		Pick:     r.Pick,
+		Balance:  r.Balance,
+		HashKey:  hashKey(r),
+		Fallback: r.Fallback,
+		Number:   1,
+		Matches:  c.match[:],
+	}
 	r.group = &w.group
 	r.plain = w.pattern.IsPlain()
 	r.barrier = r.findBarrier()

@@ -24,7 +24,11 @@ func checkLinkRoute(r *Route) error {
 	case r.Selector != "":
 		return &RefusedError{What: "a link route cannot have a selector", Where: "mode", Hint: seesNoMessage}
 	case r.Optional:
-		return &RefusedError{What: "a link route cannot be optional", Where: "mode", Hint: "a link has one far end: remove optional, or use mode message"}
+		return &RefusedError{
+			What:  "a link route cannot be optional",
+			Where: "mode",
+			Hint:  "a link has one far end: remove optional, or use mode message",
+		}
 	// The address is empty for a replace-all op, which lists its addresses separately.
 	case r.Address != "" && !mayBeAMQP(r.Address):
 		return &RefusedError{

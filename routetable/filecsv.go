@@ -120,7 +120,8 @@ func (h *csvHeader) check() error {
 		switch {
 		case key == "":
 		case key != "pattern" && key != "address" && findColumn(key) == nil:
-			return at.errorf("unknown column %q in the header: the columns are pattern, address, %s", shown(key), strings.Join(ColumnNames(), ", "))
+			return at.errorf("unknown column %q in the header: the columns are pattern, address, %s",
+				shown(key), strings.Join(ColumnNames(), ", "))
 		case slices.Index(h.keys, key) < i:
 			return at.errorf("the header has %s twice", key)
 		}
@@ -231,7 +232,8 @@ func (f *File) csvRow(cells []string, h *csvHeader, line int) error {
 			continue
 		}
 		if i >= len(h.keys) || h.keys[i] == "" {
-			return at.errorf("the cell %q has no header: name its column, or quote the cell that has a %q in it", shown(MaskUserinfo(cell)), h.separator)
+			return at.errorf("the cell %q has no header: name its column, or quote the cell that has a %q in it",
+				shown(MaskUserinfo(cell)), h.separator)
 		}
 		key := h.keys[i]
 		if err := f.csvCell(r, key, cell, at); err != nil {

@@ -121,7 +121,12 @@ func (fileSyntax) Columns() []tabletext.Column {
 	list := make([]tabletext.Column, len(columns))
 	defaults := NewRoute("", "")
 	for i, c := range columns {
-		list[i] = tabletext.Column{Name: c.name, Default: c.format(&defaults), IsFlag: c.kind == flagColumn, IsNumber: c.kind == numberColumn}
+		list[i] = tabletext.Column{
+			Name:     c.name,
+			Default:  c.format(&defaults),
+			IsFlag:   c.kind == flagColumn,
+			IsNumber: c.kind == numberColumn,
+		}
 		if c.set == ColRetry {
 			list[i].Default = "none"
 		}

@@ -195,13 +195,17 @@ func (h *history) oldest(s *Snapshot) uint64 {
 // current snapshot.
 func (h *history) since(s *Snapshot, revision uint64) ([]*historyEntry, error) {
 	if revision > s.revision {
-		return nil, &RefusedError{What: fmt.Sprintf("there is no revision %d yet, the table is at %d", revision, s.revision), Where: "revision"}
+		return nil, &RefusedError{
+			What:  fmt.Sprintf("there is no revision %d yet, the table is at %d", revision, s.revision),
+			Where: "revision",
+		}
 	}
 	kept := h.reached(s)
 	if oldest := h.oldest(s); revision < oldest {
 		why := fmt.Sprintf("it keeps %d changes, and %d days", historyRevisions, historyAge/(24*time.Hour))
 		if len(h.entries) > 0 && revision >= h.entries[0].from() {
-			why = fmt.Sprintf("the routes that changes after %d removed exceed its size limit (%d MiB in all)", revision, historyUndoBytes>>20)
+			why = fmt.Sprintf("the routes that changes after %d removed exceed its size limit (%d MiB in all)",
+				revision, historyUndoBytes>>20)
 		}
 		return nil, &RefusedError{What: fmt.Sprintf("the history reaches back to revision %d only: %s", oldest, why), Where: "revision"}
 	}

@@ -237,7 +237,8 @@ func warnUnindexed(dst []Warning, r *Route) []Warning {
 	if !index.IsUnindexed(r.compiled.pattern) {
 		return dst
 	}
-	return append(dst, warning(r, "the pattern is tested against every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
+	return append(dst, warning(r,
+		"the pattern is tested against every address that is not in the cache: give it a literal prefix, or a literal of 4 bytes"))
 }
 
 // warnManyUnindexed is warnUnindexed for new routes, if the table has many such patterns.

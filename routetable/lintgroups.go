@@ -113,7 +113,8 @@ func (s *Snapshot) warnWeightedReceivers(dst []Warning, c *Change) []Warning {
 			warned = r.Pattern
 			competes, copies := s.receiversOf(r.Pattern)
 			if competes {
-				dst = append(dst, warning(r, "receivers that are attached to the pattern as competing consumers are in its group, each with the weight 1"))
+				dst = append(dst, warning(r,
+					"receivers that are attached to the pattern as competing consumers are in its group, each with the weight 1"))
 			}
 			if copies {
 				dst = append(dst, warning(r, receiverOutsideSplit))

@@ -200,7 +200,8 @@ func (s seen) put(i int, hash uint64, same func(o int) bool) int {
 // twice warns that r repeats o, or refuses r if their columns differ.
 func (e *edit) twice(o, r *Route) error {
 	if c := differingColumn(o, r, AllColumns); c != "" {
-		return atLine(r, &RefusedError{What: fmt.Sprintf("%s --> %s is listed twice, with another %s", arrowField(r.Pattern), arrowField(MaskUserinfo(r.Address)), c)})
+		return atLine(r, &RefusedError{What: fmt.Sprintf("%s --> %s is listed twice, with another %s",
+			arrowField(r.Pattern), arrowField(MaskUserinfo(r.Address)), c)})
 	}
 	e.warn = append(e.warn, Warning{Line: r.line, Pattern: r.Pattern, Address: r.Address, What: "the route is listed twice"})
 	return nil

@@ -230,7 +230,11 @@ func groupRoutes(drafts []draftGroup, routes []*Route, holds func(*Route) bool) 
 		}
 		if i < 0 {
 			i = len(drafts)
-			drafts = append(drafts, draftGroup{pattern: r.compiled.pattern, matches: r.compiled.match[:], template: !r.compiled.template.literal})
+			drafts = append(drafts, draftGroup{
+				pattern:  r.compiled.pattern,
+				matches:  r.compiled.match[:],
+				template: !r.compiled.template.literal,
+			})
 			if at == nil && i-base == manyRoutes {
 				at = map[groupKey]int{}
 			}
@@ -294,7 +298,15 @@ func (s *Snapshot) appendDrafts(dst []Group, base int, addr string, drafts []dra
 // expandDraft returns the group of a draft, with its addresses expanded.
 func (s *Snapshot) expandDraft(c *draftGroup, addr string, number int) Group {
 	r := c.first()
-	g := Group{Pattern: r.Pattern, Pick: r.Pick, Balance: r.Balance, HashKey: hashKey(r), Fallback: r.Fallback, Number: number, Matches: c.matches}
+	g := Group{
+		Pattern:  r.Pattern,
+		Pick:     r.Pick,
+		Balance:  r.Balance,
+		HashKey:  hashKey(r),
+		Fallback: r.Fallback,
+		Number:   number,
+		Matches:  c.matches,
+	}
 	if c.template {
 		g.Matches = s.expandAll(c, addr)
 	}

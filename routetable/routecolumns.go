@@ -320,7 +320,11 @@ func parseBool(column, text string) (bool, error) {
 func parseTimeout(text string) (time.Duration, error) {
 	d, err := duration.Parse(text)
 	if err != nil || d < 0 {
-		return 0, &RefusedError{What: strconv.Quote(text) + " is not a duration from 0 to 2562047h", Where: "timeout", Hint: "for example 500ms or 30s"}
+		return 0, &RefusedError{
+			What:  strconv.Quote(text) + " is not a duration from 0 to 2562047h",
+			Where: "timeout",
+			Hint:  "for example 500ms or 30s",
+		}
 	}
 	return d, nil
 }

@@ -87,7 +87,11 @@ func checkTarget(r *Route) error {
 	}
 	normal, err := parseCapabilities(r.Capabilities)
 	if err == nil && normal != r.Capabilities {
-		err = &RefusedError{What: strconv.Quote(r.Capabilities) + " has spaces or a name twice", Where: "capabilities", Hint: "write " + normal}
+		err = &RefusedError{
+			What:  strconv.Quote(r.Capabilities) + " has spaces or a name twice",
+			Where: "capabilities",
+			Hint:  "write " + normal,
+		}
 	}
 	return err
 }

@@ -259,10 +259,20 @@ func (t *Table) ExportAbove(revision uint64, a Author) (export func(io.Writer) e
 		// The listed entry needs an unused revision just before it, so that a diff has a base.
 		unused := max(revision, s.revision) + 1
 		nothing := undo{byte(s.match)}.withShifts(nil)
-		skip := &historyEntry{Revision: Revision{Revision: unused, At: a.At, Removed: int(unused - s.revision)}, unlisted: true, undo: nothing}
+		skip := &historyEntry{
+			Revision: Revision{Revision: unused, At: a.At, Removed: int(unused - s.revision)},
+			unlisted: true,
+			undo:     nothing,
+		}
 		raised = unused + 1
 		s.revision = raised
-		listed := Revision{Revision: raised, At: a.At, User: cut(a.User, historyTextBytes), From: cut(a.From, historyTextBytes), Command: cutCommand(a.Command)}
+		listed := Revision{
+			Revision: raised,
+			At:       a.At,
+			User:     cut(a.User, historyTextBytes),
+			From:     cut(a.From, historyTextBytes),
+			Command:  cutCommand(a.Command),
+		}
 		return slices.Concat(entries, []*historyEntry{skip, {Revision: listed, undo: nothing}})
 	})
 	return export, raised

@@ -100,12 +100,16 @@ func command(name string, status *int) *cobra.Command {
 	fl := cmd.Flags()
 	fl.StringVar(&f.config, "config", "", "read the configuration from this YAML `FILE`")
 	fl.StringVar(&f.name, "name", "", "`NAME` of this router in logs and status pages")
-	fl.StringArrayVar(&f.listen, "listen", nil, "listen on this `URL`, such as amqp://127.0.0.1:5672 or ws://127.0.0.1:5673 (WebSocket); port 0 picks a free port; may be repeated")
-	fl.StringVar(&f.http, "http", "", "`HOST:PORT` of the HTTP listener (console, /metrics, WebSockets), or off (default: 127.0.0.1:8080, but off with --listen or --config)")
+	fl.StringArrayVar(&f.listen, "listen", nil,
+		"listen on this `URL`, such as amqp://127.0.0.1:5672 or ws://127.0.0.1:5673 (WebSocket); port 0 picks a free port; may be repeated")
+	fl.StringVar(&f.http, "http", "",
+		"`HOST:PORT` of the HTTP listener (console, /metrics, WebSockets), or off (default: 127.0.0.1:8080, but off with --listen or --config)")
 	fl.StringArrayVar(&f.tables, "table", nil, "load this table `FILE`, and again when it changes; may be repeated")
 	fl.StringVar(&f.state, "state", "", "persist the route table, its history and the node id in `DIR` (default: nothing is persisted)")
-	fl.StringVar(&f.advertise, "advertise", "", "the `URL` at which the other members of the cluster reach this router, in place of cluster.advertise")
-	fl.StringVar(&f.relayKeys, "relay-keys", "", "serve the relay at /api/DOMAIN/relay/connect of the HTTP listener, with the access keys in `FILE`")
+	fl.StringVar(&f.advertise, "advertise", "",
+		"the `URL` at which the other members of the cluster reach this router, in place of cluster.advertise")
+	fl.StringVar(&f.relayKeys, "relay-keys", "",
+		"serve the relay at /api/DOMAIN/relay/connect of the HTTP listener, with the access keys in `FILE`")
 	fl.StringVar(&f.logLevel, "log-level", "info", "log `LEVEL`: debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "text", "log `FORMAT`: text or json")
 	fl.BoolVar(&f.check, "check", false, "validate the configuration and the table files, and exit")
@@ -117,7 +121,8 @@ func noArguments(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return fmt.Errorf("unexpected argument %q: a table is given as --table FILE, a configuration as --config FILE; %s --help lists the flags", args[0], cmd.Name())
+	return fmt.Errorf("unexpected argument %q: a table is given as --table FILE, a configuration as --config FILE; %s --help lists the flags",
+		args[0], cmd.Name())
 }
 
 // badFlag adds a pointer to --help to a flag error.

@@ -62,7 +62,11 @@ func (c Assert) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	if old.Pick == c.Route.Pick && old.Balance == c.Route.Balance && old.Order == c.Route.Order && old.Note == c.Route.Note && old.Fallback == c.Route.Fallback {
 		return nil, nil
 	}
-	return []routetable.Op{{Verb: routetable.VerbDelete, Route: routetable.NewRoute(old.Pattern, old.Address), Origin: old.Origin}, add}, nil
+	return []routetable.Op{{
+		Verb:   routetable.VerbDelete,
+		Route:  routetable.NewRoute(old.Pattern, old.Address),
+		Origin: old.Origin,
+	}, add}, nil
 }
 
 func (c Setup) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
@@ -81,7 +85,11 @@ func (c Setup) plan(s *routetable.Snapshot) ([]routetable.Op, error) {
 	var ops []routetable.Op
 	for _, r := range old {
 		if !wanted[row{r.Pattern, r.Address}] {
-			ops = append(ops, routetable.Op{Verb: routetable.VerbDelete, Route: routetable.NewRoute(r.Pattern, r.Address), Origin: c.Origin})
+			ops = append(ops, routetable.Op{
+				Verb:   routetable.VerbDelete,
+				Route:  routetable.NewRoute(r.Pattern, r.Address),
+				Origin: c.Origin,
+			})
 		}
 	}
 	for _, r := range c.Routes {

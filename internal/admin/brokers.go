@@ -70,7 +70,8 @@ func (c *Core) handleTry(caller Caller, a args) (answer, error) {
 	var trials []survey.Trial
 	isElsewhere := func(t survey.Trial) bool { return t.Hop != trials[0].Hop }
 	if json.Unmarshal([]byte(text), &trials) != nil || len(trials) == 0 || slices.ContainsFunc(trials, isElsewhere) {
-		return answer{}, refuse(StatusBadRequest, "nodes: give a JSON list of objects with address and capability, and all with the same hop")
+		return answer{}, refuse(StatusBadRequest,
+			"nodes: give a JSON list of objects with address and capability, and all with the same hop")
 	}
 	refusals := slices.Repeat([]survey.Refusal{{Reason: "this router asks no brokers"}}, len(trials))
 	if err := c.askBrokers(func(b Brokers) { refusals = b.Try(trials[0].Hop, trials) }); err != nil {

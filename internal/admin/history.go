@@ -34,7 +34,8 @@ func (c *Core) handleHistory(_ Caller, a args) (answer, error) {
 	case !given:
 		limit = defaultHistory
 	case limit == 0 || limit > maxHistory:
-		return answer{}, refuse(StatusBadRequest, "limit: %d: give a number from 1 to %d, and use before for older changes", limit, maxHistory)
+		return answer{}, refuse(StatusBadRequest, "limit: %d: give a number from 1 to %d, and use before for older changes",
+			limit, maxHistory)
 	}
 	list := []any{}
 	answered := answer{status: StatusOK}.with("revision", c.table.Revision())
@@ -278,7 +279,13 @@ func (c *Core) differenceMap(caller Caller, d *routetable.Difference) (m map[str
 
 // rowMap returns a route as a map. It omits most attributes that have their default value.
 func (c *Core) rowMap(caller Caller, r *routetable.Route) map[string]any {
-	m := map[string]any{"pattern": r.Pattern, "address": caller.ShownAddress(r.Address), "pick": r.Pick.String(), "order": int64(r.Order), "origin": originOf(r)}
+	m := map[string]any{
+		"pattern": r.Pattern,
+		"address": caller.ShownAddress(r.Address),
+		"pick":    r.Pick.String(),
+		"order":   int64(r.Order),
+		"origin":  originOf(r),
+	}
 	if r.ID != 0 {
 		m["identity"] = rowIdentity(r)
 	}

@@ -104,7 +104,8 @@ func (p peers) Operate(caller Caller, operation string, arguments Arguments) (ma
 	}
 	switch {
 	case failure != nil:
-		return nil, refuse(StatusInternal, "router %q is forgotten and its messages (%d) are discarded, but a restart may undo that: %v", name, total, failure)
+		return nil, refuse(StatusInternal, "router %q is forgotten and its messages (%d) are discarded, but a restart may undo that: %v",
+			name, total, failure)
 	case isForgotten:
 		return map[string]any{"name": name, "discarded": uint64(total)}, nil
 	case isReachable || slices.ContainsFunc(p.list(), func(e Entity) bool { return e["name"] == name && e["state"] == "connected" }):

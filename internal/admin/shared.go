@@ -163,7 +163,8 @@ func (c *Core) commitShared(caller Caller, commands []Command, done func(i int, 
 func (c *Core) proposalOf(caller Caller, cmd Command) Proposal {
 	p := Proposal{Author: c.authorOf(caller, cmd, c.options.Now()), Err: caller.may(cmd.role(), cmd.operation())}
 	if _, local := scopeOf(cmd); local && p.Err == nil {
-		p.Err = refuse(StatusBadRequest, "one change cannot edit both the cluster's routes and those of this router's files or connections: make it two")
+		p.Err = refuse(StatusBadRequest,
+			"one change cannot edit both the cluster's routes and those of this router's files or connections: make it two")
 	}
 	switch x := cmd.(type) {
 	case Apply:

@@ -133,7 +133,12 @@ func appendShares(rows []any, pattern string, before, after tableView) []any {
 		for _, x := range list {
 			row := byAddress[addressKey(x.address)]
 			if row == nil {
-				row = map[string]any{"pattern": clip(pattern), "address": clip(routetable.MaskUserinfo(x.address)), "before": 0.0, "after": 0.0}
+				row = map[string]any{
+					"pattern": clip(pattern),
+					"address": clip(routetable.MaskUserinfo(x.address)),
+					"before":  0.0,
+					"after":   0.0,
+				}
 				byAddress[addressKey(x.address)] = row
 				rows = append(rows, row)
 			}

@@ -170,7 +170,8 @@ func (c Split) ops(s *routetable.Snapshot) ([]routetable.Op, error) {
 		}
 	}
 	if len(c.Shares) == 1 && c.Shares[0].Weight != 100 && len(p.dropped) > 0 {
-		return nil, refuse(StatusBadRequest, "one address would get every message, whatever its share: name each address with its share, or give this one 100")
+		return nil, refuse(StatusBadRequest,
+			"one address would get every message, whatever its share: name each address with its share, or give this one 100")
 	}
 	if err := p.addFresh(); err != nil {
 		return nil, err

@@ -23,7 +23,8 @@ func (c *Core) omissions(caller Caller, s *routetable.Snapshot, files []string) 
 		sentences = append(sentences, "the routes of "+origin+" are left out: in a cluster a watched file is each member's own")
 	}
 	if guard.Of(s).IsUnderWay() {
-		sentences = append(sentences, "a move or a retirement is under way, and a load of its temporary routes would begin it again: store again when it has ended")
+		sentences = append(sentences,
+			"a move or a retirement is under way, and a load of its temporary routes would begin it again: store again when it has ended")
 	}
 	byKind := map[string][]string{}
 	for object := range s.Objects() {

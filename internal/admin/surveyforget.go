@@ -31,7 +31,12 @@ func (c *Core) handleForgetSurvey(caller Caller, a args) (answer, error) {
 	}
 	names := append([]string{}, report.Forgotten...)
 	slices.Sort(names)
-	text, err := json.Marshal(survey.Forgetting{Forgotten: len(names), Addresses: names, InUse: len(report.Addresses), Members: report.Members})
+	text, err := json.Marshal(survey.Forgetting{
+		Forgotten: len(names),
+		Addresses: names,
+		InUse:     len(report.Addresses),
+		Members:   report.Members,
+	})
 	return answer{status: StatusOK, body: map[string]any{"report": string(text)}}, err
 }
 

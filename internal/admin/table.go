@@ -265,7 +265,8 @@ func (c *Core) handleLoadCommit(caller Caller, a args) (answer, error) {
 	}
 	// The routectl of release 0.1.0 sends a table without routes as a source and no chunk.
 	if f.Empty() && x.mode != "merge" && (x.chunked || x.source == "") {
-		return answer{}, refuse(StatusBadRequest, `LOAD-COMMIT: the text is empty, so the table stays as it is: to delete all routes, load "routes: []" or use CLEAR`)
+		return answer{}, refuse(StatusBadRequest,
+			`LOAD-COMMIT: the text is empty, so the table stays as it is: to delete all routes, load "routes: []" or use CLEAR`)
 	}
 	if f.Listing() { // A listing has no match mode, so the table keeps its own.
 		f.Match = c.table.Snapshot().Match()
@@ -353,7 +354,8 @@ const maxLintRows = 2_000_000
 func (c *Core) handleLint(caller Caller, _ args) (answer, error) {
 	s := c.table.Snapshot()
 	if s.Len() > maxLintRows {
-		return answer{}, refuse(StatusTooLarge, "LINT: the table has %d routes, and the router checks at most %d: use routectl store FILE, then routectl lint FILE", s.Len(), maxLintRows)
+		return answer{}, refuse(StatusTooLarge, "LINT: the table has %d routes, and the router checks at most %d: use routectl store FILE, then routectl lint FILE",
+			s.Len(), maxLintRows)
 	}
 	defer collectOftenIf(isLarge(s))()
 	list := []any{}
@@ -366,7 +368,11 @@ func (c *Core) handleLint(caller Caller, _ args) (answer, error) {
 			continue
 		}
 		// Clone the strings, so that the route can be collected.
-		list = append(list, map[string]any{"pattern": strings.Clone(w.Pattern), "address": strings.Clone(caller.ShownAddress(w.Address)), "what": w.What})
+		list = append(list, map[string]any{
+			"pattern": strings.Clone(w.Pattern),
+			"address": strings.Clone(caller.ShownAddress(w.Address)),
+			"what":    w.What,
+		})
 	}
 	body := map[string]any{"warnings": list}
 	if more > 0 {

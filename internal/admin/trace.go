@@ -127,7 +127,14 @@ func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
 	if err := s.checkCapacity(caller); err != nil {
 		return nil, err
 	}
-	t := &Trace{set: s, user: caller.Identity(), pattern: pattern, matches: matches, ready: make(chan struct{}, 1), capacity: maxTraceMessages}
+	t := &Trace{
+		set:      s,
+		user:     caller.Identity(),
+		pattern:  pattern,
+		matches:  matches,
+		ready:    make(chan struct{}, 1),
+		capacity: maxTraceMessages,
+	}
 	s.running.Store(new(append(slices.Clone(s.all()), t)))
 	return t, nil
 }

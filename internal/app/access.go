@@ -46,7 +46,13 @@ func (c *Config) httpSASL() []string {
 
 func (c *Config) httpAccess() *forwarder.HTTPAccess {
 	h := &c.HTTP
-	return &forwarder.HTTPAccess{Hosts: h.Hosts, SASL: c.httpSASL(), AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: isOff(h.Streaming), RejectFailures: h.RejectFailures}
+	return &forwarder.HTTPAccess{
+		Hosts:              h.Hosts,
+		SASL:               c.httpSASL(),
+		AllowInsecurePlain: h.AllowInsecurePlain,
+		WholeOnly:          isOff(h.Streaming),
+		RejectFailures:     h.RejectFailures,
+	}
 }
 
 var hostPattern = regexp.MustCompile(`^(\*|[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*\.?)$`)

@@ -87,7 +87,8 @@ func certificateProblems(certificates []web.Certificate, now time.Time) (all []a
 		case now.After(c.Expires):
 			add(admin.SeverityError, "expired", "%s expired at %s, so peers refuse it: replace it with a renewed certificate", c.Expires)
 		case now.Before(c.Begins):
-			add(admin.SeverityError, "not-yet-valid", "%s is not yet valid, so peers refuse it until %s: check this host's clock, or replace the certificate", c.Begins)
+			add(admin.SeverityError, "not-yet-valid",
+				"%s is not yet valid, so peers refuse it until %s: check this host's clock, or replace the certificate", c.Begins)
 		case c.Expires.Sub(now) < expiryNotice:
 			add(admin.SeverityWarning, "expiring", "%s expires at %s: replace it with a renewed certificate", c.Expires)
 		}

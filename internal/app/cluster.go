@@ -136,7 +136,14 @@ func isWildcard(text string) bool {
 // openCluster loads the cluster's routes into the table, if the router is a member.
 func (a *App) openCluster(name, id string) (err error) {
 	if c := &a.config; c.inCluster() {
-		a.member, err = cluster.Open(a.core, cluster.Options{Cluster: c.Cluster.Name, Name: name, NodeID: id, State: c.State, Log: a.log, Routing: a.routing})
+		a.member, err = cluster.Open(a.core, cluster.Options{
+			Cluster: c.Cluster.Name,
+			Name:    name,
+			NodeID:  id,
+			State:   c.State,
+			Log:     a.log,
+			Routing: a.routing,
+		})
 	}
 	return err
 }
@@ -167,7 +174,11 @@ func (a *App) routing() cluster.Routing {
 	}
 	for _, link := range a.links.States() {
 		if link.Problem != nil {
-			r.MissingLinks = append(r.MissingLinks, cluster.MissingLink{Member: link.Member, Protocol: link.Protocol, Reason: link.Problem.Error()})
+			r.MissingLinks = append(r.MissingLinks, cluster.MissingLink{
+				Member:   link.Member,
+				Protocol: link.Protocol,
+				Reason:   link.Problem.Error(),
+			})
 		}
 	}
 	return r

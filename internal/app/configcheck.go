@@ -227,7 +227,8 @@ func (c *Config) validateQueues() error {
 			named = "hard"
 		}
 		if hard < soft {
-			return c.at("limits."+named+q.name, fmt.Errorf("soft%s is %d, and hard%s %d: the hard limit cannot be the smaller one", q.name, soft, q.name, hard))
+			return c.at("limits."+named+q.name, fmt.Errorf("soft%s is %d, and hard%s %d: the hard limit cannot be the smaller one",
+				q.name, soft, q.name, hard))
 		}
 	}
 	return nil
@@ -244,7 +245,8 @@ func listenAddress(text string) (string, error) {
 	}
 	switch {
 	case !slices.Contains(listenSchemes, u.Scheme):
-		return "", fmt.Errorf("%q: scheme %q is not supported: write amqp://HOST:PORT, or %s", text, u.Scheme, strings.Join(listenSchemes[1:], ", "))
+		return "", fmt.Errorf("%q: scheme %q is not supported: write amqp://HOST:PORT, or %s",
+			text, u.Scheme, strings.Join(listenSchemes[1:], ", "))
 	case u.Scheme[0] == 'w' && u.Port() == "":
 		return "", fmt.Errorf("%q: write %s://HOST:PORT", text, u.Scheme)
 	case u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Host == "":
@@ -253,7 +255,14 @@ func listenAddress(text string) (string, error) {
 	host := u.Hostname()
 	port := u.Port()
 	if port == "" {
-		port = map[string]string{"amqp": "5672", "amqps": "5671", "rembus+ws": "8338", "rembus+wss": "8338", "rembus+tcp": "8337", "rembus+tls": "8337"}[u.Scheme]
+		port = map[string]string{
+			"amqp":       "5672",
+			"amqps":      "5671",
+			"rembus+ws":  "8338",
+			"rembus+wss": "8338",
+			"rembus+tcp": "8337",
+			"rembus+tls": "8337",
+		}[u.Scheme]
 	}
 	if err := checkPort(port); err != nil {
 		return "", fmt.Errorf("%q: %w", text, err)

@@ -136,7 +136,8 @@ func checkKeys(n *yaml.Node, t reflect.Type, path string, rules valueRules) erro
 			return checkScalar(n, t, path)
 		}
 		if t.Kind() == reflect.Struct {
-			return fmt.Errorf("line %d: column %d: %s: expected %s (%s)", n.Line, n.Column, orTop(path), wanted, strings.Join(keysOf(t), ", "))
+			return fmt.Errorf("line %d: column %d: %s: expected %s (%s)",
+				n.Line, n.Column, orTop(path), wanted, strings.Join(keysOf(t), ", "))
 		}
 		return fmt.Errorf("line %d: column %d: %s: expected %s, not %s", n.Line, n.Column, orTop(path), wanted, kinds[n.Kind])
 	}
@@ -202,7 +203,8 @@ func checkMap(n *yaml.Node, t reflect.Type, path string, rules valueRules) error
 			rules.form = field.Tag.Get("form")
 		}
 		if !ok || (k.Value == "" && t.Kind() == reflect.Struct) {
-			all.add(fmt.Errorf("line %d: column %d: unknown key %q in %s: the keys are %s", k.Line, k.Column, k.Value, orTop(path), strings.Join(names, ", ")))
+			all.add(fmt.Errorf("line %d: column %d: unknown key %q in %s: the keys are %s",
+				k.Line, k.Column, k.Value, orTop(path), strings.Join(names, ", ")))
 			continue
 		}
 		if seen[k.Value] {

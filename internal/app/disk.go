@@ -58,6 +58,7 @@ func (d *stateDisk) problems() []admin.Problem {
 	if r == nil {
 		return nil
 	}
-	reason := fmt.Sprintf("the state directory refuses edits: %s; free some space on its disk, or make it writable; no restart is needed", oneLine(r.cause))
+	reason := fmt.Sprintf("the state directory refuses edits: %s; free some space on its disk, or make it writable; no restart is needed",
+		oneLine(r.cause))
 	return []admin.Problem{{Severity: admin.SeverityError, Type: "disk", Name: "state", State: "failing", Reason: reason}}
 }

@@ -141,7 +141,13 @@ func listPeers(m *mesh.Mesh, amqpRouters []admin.Entity, ev *events.Router) []ad
 func listUnrouted(n *forwarder.Node, ev *events.Router) []admin.Entity {
 	all := n.Unrouted()
 	for _, u := range ev.Unrouted() {
-		all = append(all, forwarder.Lost{Address: u.Address, Reason: strings.ToLower(u.State), Count: u.Drops, First: u.First, Last: u.Last})
+		all = append(all, forwarder.Lost{
+			Address: u.Address,
+			Reason:  strings.ToLower(u.State),
+			Count:   u.Drops,
+			First:   u.First,
+			Last:    u.Last,
+		})
 	}
 	slices.SortStableFunc(all, func(a, b forwarder.Lost) int { return b.Last.Compare(a.Last) })
 	list := []admin.Entity{}

@@ -95,7 +95,8 @@ func (e *Events) check() (key string, err error) {
 		of  Duration
 	}{{".window", e.Window}, {".mailbox", e.Mailbox}, {".stall", e.Stall}, {".healthEvery", e.HealthEvery}, {".infoEvery", e.InfoEvery}} {
 		if d.of < 0 || (d.of > 0 && d.of < minEventTime) {
-			return d.key, fmt.Errorf("%v is out of range: at least %v, or 0 for the default", time.Duration(d.of), time.Duration(minEventTime))
+			return d.key, fmt.Errorf("%v is out of range: at least %v, or 0 for the default",
+				time.Duration(d.of), time.Duration(minEventTime))
 		}
 	}
 	switch {
@@ -104,7 +105,8 @@ func (e *Events) check() (key string, err error) {
 	case e.Hard < 0 || e.Hard > 1<<24:
 		return ".hard", fmt.Errorf("%d is out of range: up to %d", e.Hard, 1<<24)
 	case e.Soft > cmp.Or(e.Hard, defaultHard):
-		return ".soft", fmt.Errorf("%d is above the hard limit, %d: lower events.soft, or raise events.hard", e.Soft, cmp.Or(e.Hard, defaultHard))
+		return ".soft", fmt.Errorf("%d is above the hard limit, %d: lower events.soft, or raise events.hard",
+			e.Soft, cmp.Or(e.Hard, defaultHard))
 	case e.HealthLimit < 0 || e.HealthLimit > 1000:
 		return ".healthLimit", fmt.Errorf("%d is out of range: up to 1000", e.HealthLimit)
 	case (e.WindowBytes != 0 && e.WindowBytes < 1<<20) || e.WindowBytes > 1<<40:
@@ -381,7 +383,8 @@ func (a *App) topology() *web.Topology {
 		Name: a.node.Name(), ID: a.node.ID(), Version: Version, Table: a.table, Core: a.core, Node: a.node, Events: a.events, Relay: a.relay, Mesh: a.mesh, Hidden: shown != nil && !*shown,
 	}
 	if t.Hidden {
-		a.log.Info("the console and /topology are turned off", "do", "set events.topology to true; its default is false if ENVIRONMENT is production")
+		a.log.Info("the console and /topology are turned off",
+			"do", "set events.topology to true; its default is false if ENVIRONMENT is production")
 	}
 	if a.components != nil {
 		t.Broker = a.components.Broker

@@ -29,7 +29,8 @@ func (a *App) warnOfExposures() {
 	h := &c.HTTP
 	takesLogins := !allowsAnonymous(c.httpSASL()) || h.Metrics == "login"
 	if h.on() && takesLogins && h.TLS == (TLS{}) && !h.AllowInsecurePlain && isPublic(h.Listen, h.ProxyProtocol) {
-		a.log.Warn("passwords for the pages of "+h.url()+" cross the network unencrypted", "do", "set http.tls, or http.allowInsecurePlain behind a TLS proxy")
+		a.log.Warn("passwords for the pages of "+h.url()+" cross the network unencrypted", "do",
+			"set http.tls, or http.allowInsecurePlain behind a TLS proxy")
 	}
 }
 

@@ -228,7 +228,8 @@ func parsePeer(text string) (*routetable.Hop, error) {
 		return nil, fmt.Errorf("%s is not a hop URL: write amqp://HOST:PORT or amqps://HOST:PORT", h.Text)
 	}
 	if h.HasUser || h.HasPass || h.HasName {
-		return nil, fmt.Errorf("%s: write %s://HOST:PORT and nothing more; a login goes in user, and a virtual host in virtualHost", h.Text, h.Scheme)
+		return nil, fmt.Errorf("%s: write %s://HOST:PORT and nothing more; a login goes in user, and a virtual host in virtualHost",
+			h.Text, h.Scheme)
 	}
 	return h, nil
 }

@@ -14,7 +14,12 @@ func (a *App) linkMembers(name string) {
 	protocols := []memberlinks.Protocol{{Name: "events", IsWanted: true, Serve: a.events.ServeMember, IsLinked: a.events.IsLinked}}
 	if !c.Mesh.Server {
 		hasRembus := len(c.Mesh.Peers) > 0 || slices.ContainsFunc(c.listenerURLs(), isRembus)
-		protocols = append(protocols, memberlinks.Protocol{Name: "mesh", IsWanted: hasRembus, Serve: a.mesh.ServeMember, IsLinked: a.mesh.IsLinked})
+		protocols = append(protocols, memberlinks.Protocol{
+			Name:     "mesh",
+			IsWanted: hasRembus,
+			Serve:    a.mesh.ServeMember,
+			IsLinked: a.mesh.IsLinked,
+		})
 	}
 	setNodes := func(ids []string) {
 		a.events.SetMembers(ids)

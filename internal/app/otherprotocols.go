@@ -68,7 +68,8 @@ func (c *Config) warnOfHomesInFiles(log *slog.Logger) {
 			}
 			key := forwarder.HopKey(m.Hop)
 			if h := hops.By[key]; h == nil || !h.ClientLogin {
-				log.Warn("otherProtocols cannot relay to the home "+l.Home+": the hop "+key+" lacks login: client", "do", "set that in its entry in hops")
+				log.Warn("otherProtocols cannot relay to the home "+l.Home+": the hop "+key+" lacks login: client", "do",
+					"set that in its entry in hops")
 			}
 		}
 	}

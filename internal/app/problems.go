@@ -21,7 +21,13 @@ type reloadState struct {
 // configProblems lists a refused configuration, and the keys that wait for a restart.
 func (a *App) configProblems() (all []admin.Problem) {
 	add := func(name, state, reason string) {
-		all = append(all, admin.Problem{Severity: admin.SeverityError, Type: admin.TypeConfiguration, Name: name, State: state, Reason: reason})
+		all = append(all, admin.Problem{
+			Severity: admin.SeverityError,
+			Type:     admin.TypeConfiguration,
+			Name:     name,
+			State:    state,
+			Reason:   reason,
+		})
 	}
 	last := a.reloaded.Load()
 	if last.refusal != nil {
@@ -40,7 +46,13 @@ func (a *App) configProblems() (all []admin.Problem) {
 // problems lists the files that are not in force.
 func (s *secrets) problems() (all []admin.Problem) {
 	add := func(key, state, reason string) {
-		all = append(all, admin.Problem{Severity: admin.SeverityError, Type: admin.TypeCredentials, Name: key, State: state, Reason: reason})
+		all = append(all, admin.Problem{
+			Severity: admin.SeverityError,
+			Type:     admin.TypeCredentials,
+			Name:     key,
+			State:    state,
+			Reason:   reason,
+		})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -108,7 +108,8 @@ func (c *Config) warnOfMistakes(log *slog.Logger) {
 		log.Warn(text)
 	}
 	for _, path := range c.shellPaths {
-		log.Warn("a path is used as it is written", "path", path, "do", "write ${NAME} for an environment variable, and ~/ for the home directory")
+		log.Warn("a path is used as it is written",
+			"path", path, "do", "write ${NAME} for an environment variable, and ~/ for the home directory")
 	}
 	for _, m := range c.clusterMistakes() {
 		log.Warn(m.text, "do", m.remedy)

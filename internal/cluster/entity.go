@@ -54,5 +54,10 @@ func (e memberEntity) Operate(caller admin.Caller, operation string, arguments a
 			warning, err = e.member.Remove(name)
 		}
 	}
-	return map[string]any{"cluster": e.member.options.Cluster, "member": name, "warning": warning, "revision": e.member.shared.Revision()}, err
+	return map[string]any{
+		"cluster":  e.member.options.Cluster,
+		"member":   name,
+		"warning":  warning,
+		"revision": e.member.shared.Revision(),
+	}, err
 }

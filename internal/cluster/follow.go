@@ -143,7 +143,8 @@ func (m *Member) verify(state nats.LogState) error {
 	case state.ID != m.replica.roster.Log:
 		return diverged("NATS has a different log than the one this router has applied")
 	case state.Last < at.Seq || (state.Last == at.Seq && at.Done > 0):
-		return diverged("the log is shorter than what this router has applied: it has %d entries, not %d", state.Last, at.Seq+uint64(min(at.Done, 1)))
+		return diverged("the log is shorter than what this router has applied: it has %d entries, not %d",
+			state.Last, at.Seq+uint64(min(at.Done, 1)))
 	case state.Last > at.Seq || state.Written.Equal(m.follower.verified):
 		return nil
 	}

@@ -94,7 +94,10 @@ func (m *Member) join(state nats.LogState, discard bool) error {
 		case unused && !discard && (!own.IsBlank() || s.Revision() == 0):
 			if f := m.shared.Format(); f.Version > commonFormatVersion {
 				if err := refuseOlder(m.survey(question{}, true), f); err != nil {
-					return m.reject(&stateError{state: StateRefused, reason: "this router's table cannot become the cluster's: " + err.Error()})
+					return m.reject(&stateError{
+						state:  StateRefused,
+						reason: "this router's table cannot become the cluster's: " + err.Error(),
+					})
 				}
 			}
 			return m.seed(theirs.position, theirs.roster, []Report{{Revision: s.Revision(), EditedAt: editedAt(theirs.table, s.Revision())}}, routetable.Author{Command: "cluster join"})
@@ -243,7 +246,8 @@ func (m *Member) Remove(name string) (warning string, err error) {
 		return "the log still needs the NATS server of " + name + ", because a NATS cluster has at least two", nil
 	}
 	if err := m.conn.RemoveServer(ctx, gone.Server); err != nil && !errors.Is(err, nats.ErrNoServer) {
-		return fmt.Sprintf("its NATS server may still count towards the majority (%v): run `routectl cluster remove %s` again", err, gone.Server), nil
+		return fmt.Sprintf("its NATS server may still count towards the majority (%v): run `routectl cluster remove %s` again",
+			err, gone.Server), nil
 	}
 	if name != m.self.Name && !m.awaitReplicas(ctx, gone.Server, len(others)) {
 		return "its copy of the log is not replaced yet: stop no other member until fingerpost_cluster_log_replicas is back", nil

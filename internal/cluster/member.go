@@ -279,7 +279,8 @@ func (m *Member) setState(err error) {
 	case state == StateOK:
 		m.signal()
 		if before != state {
-			m.options.Log.Info("cluster: in sync with the log; accepting edits", "cluster", m.options.Cluster, "revision", m.shared.Revision())
+			m.options.Log.Info("cluster: in sync with the log; accepting edits",
+				"cluster", m.options.Cluster, "revision", m.shared.Revision())
 		}
 	case reason == said:
 	case state == StateRemoved || isOutside:

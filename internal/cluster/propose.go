@@ -143,7 +143,13 @@ func (m *Member) encode(p *proposal, beforeStore func() error) error {
 		return err
 	}
 	p.unchecked = uncheckedOf(ops, data)
-	p.edit = edit{User: clip(x.Author.User), From: clip(x.Author.From), Command: clip(x.Author.Command), At: x.Author.At.UnixNano(), IfRevision: x.IfRevision}
+	p.edit = edit{
+		User:       clip(x.Author.User),
+		From:       clip(x.Author.From),
+		Command:    clip(x.Author.Command),
+		At:         x.Author.At.UnixNano(),
+		IfRevision: x.IfRevision,
+	}
 	if len(data) <= maxInlineBytes {
 		p.edit.Ops = data
 		return nil

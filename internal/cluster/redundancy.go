@@ -142,7 +142,8 @@ func (r *replication) describeShortage(c nats.Copies, err error, wanted int, ser
 	if c.Survives() > 0 { // Fewer than five replicas survive at most one failure.
 		survives = "only one more failure"
 	}
-	return fmt.Sprintf("%v has %d of %d replicas, and survives %s: %s", r.part, len(c.Current), wanted, survives, strings.Join(causes, ", "))
+	return fmt.Sprintf("%v has %d of %d replicas, and survives %s: %s",
+		r.part, len(c.Current), wanted, survives, strings.Join(causes, ", "))
 }
 
 // barTime is how long NATS refuses a server after a server with the same name was removed.
@@ -164,7 +165,8 @@ func (m *Member) noteRemovals(before, after roster) {
 func describeBars(c nats.Copies, servers []string, barred map[string]time.Time, now time.Time) (text string) {
 	for _, server := range servers {
 		if until := barred[server]; now.Before(until) && len(c.Servers) > 0 && !slices.Contains(c.Servers, server) {
-			text += fmt.Sprintf(" (NATS bars a removed server for five minutes, and admits %s by %s)", server, until.UTC().Format("15:04:05 MST"))
+			text += fmt.Sprintf(" (NATS bars a removed server for five minutes, and admits %s by %s)",
+				server, until.UTC().Format("15:04:05 MST"))
 		}
 	}
 	return text

@@ -77,7 +77,8 @@ func warnOfSettings(reports []Report) {
 		}
 		for _, key := range slices.Backward(slices.Sorted(maps.Keys(r.Routing.Settings))) {
 			if same, others := compareSetting(reports, key, r.Routing.Settings[key]); same <= len(others) {
-				r.warn(fmt.Sprintf("its key %s differs from that of %s: give all members the same, and reload them", key, strings.Join(others, ", ")))
+				r.warn(fmt.Sprintf("its key %s differs from that of %s: give all members the same, and reload them",
+					key, strings.Join(others, ", ")))
 			}
 		}
 	}

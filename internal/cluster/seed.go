@@ -94,7 +94,8 @@ func (m *Member) Reseed(caller admin.Caller, force bool) error {
 		case status.State == StateNoQuorum && silent && !force, status.State == StateRemoved:
 			return admin.Refuse(admin.StatusUnavailable, "the log cannot be reseeded from this router now: %s", status.Reason)
 		case !m.replica.hasJoined() && !force:
-			return admin.Refuse(admin.StatusConflict, "this router has never had the cluster's table: reseed at a member, or give --force to replace every member's table")
+			return admin.Refuse(admin.StatusConflict,
+				"this router has never had the cluster's table: reseed at a member, or give --force to replace every member's table")
 		}
 		if err := m.refuseLoss(reports); err != nil && !force {
 			return err

@@ -29,7 +29,8 @@ func (m *Member) watchServer() {
 				return
 			}
 		}
-		m.setWarning(warningStore, fmt.Sprintf("its NATS server stores nothing, and restarts when its disk takes writes: %v", cmp.Or(notRestarted, fault)))
+		m.setWarning(warningStore, fmt.Sprintf("its NATS server stores nothing, and restarts when its disk takes writes: %v",
+			cmp.Or(notRestarted, fault)))
 	})
 }
 

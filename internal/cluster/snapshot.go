@@ -186,6 +186,7 @@ func (m *Member) saveTable() error {
 		os.Remove(f.Name())
 		return fmt.Errorf("save the table that the cluster's replaces: %w", err)
 	}
-	m.options.Log.Warn("cluster: this router's table may have edits that the cluster's lacks; it is saved, and replaced", "file", f.Name(), "revision", s.Revision())
+	m.options.Log.Warn("cluster: this router's table may have edits that the cluster's lacks; it is saved, and replaced",
+		"file", f.Name(), "revision", s.Revision())
 	return nil
 }

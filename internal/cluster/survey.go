@@ -91,7 +91,14 @@ func (c *checksumCache) of(s *routetable.Snapshot) string {
 
 func (m *Member) report(q question) Report {
 	m.mu.Lock()
-	r := Report{Peer: m.self, Status: m.status, Instance: m.instance, Roster: m.roster, Reseeding: m.reseeding, FormatVersion: routetable.LatestFormatVersion()}
+	r := Report{
+		Peer:          m.self,
+		Status:        m.status,
+		Instance:      m.instance,
+		Roster:        m.roster,
+		Reseeding:     m.reseeding,
+		FormatVersion: routetable.LatestFormatVersion(),
+	}
 	r.Disputes = r.State == StateDiverged && r.Applied > 0 && !m.disputed
 	m.mu.Unlock()
 	m.reportRouting(&r)

@@ -159,7 +159,9 @@ func (r *run) restore(name, dir string, keepID bool) error {
 		return failure("restore %s: %v", name, err)
 	}
 	return r.print(x, func(p *printer) {
-		p.line(fmt.Sprintf("restored %s and %s at revision %d to %s", plural(x.Routes, "route"), plural(x.Objects, "object"), x.Revision, dir))
-		p.line(fmt.Sprintf("from the backup of %s at %s; node id %s (%s)", cell(x.Backup.Router), x.Backup.At.Format(time.RFC3339), x.NodeID, which))
+		p.line(fmt.Sprintf("restored %s and %s at revision %d to %s",
+			plural(x.Routes, "route"), plural(x.Objects, "object"), x.Revision, dir))
+		p.line(fmt.Sprintf("from the backup of %s at %s; node id %s (%s)",
+			cell(x.Backup.Router), x.Backup.At.Format(time.RFC3339), x.NodeID, which))
 	})
 }

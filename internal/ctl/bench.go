@@ -96,7 +96,8 @@ func benchCommand(r *run) *cobra.Command {
 	f.IntVar(&o.connections, "idle-connections", 0, "measure the cost of `N` idle connections instead of traffic")
 	f.IntVar(&o.links, "idle-links", 0, "measure the cost of `N` idle links, on four connections")
 	f.BoolVar(&o.goals, "goals", false, "run the standard workloads, and print a Markdown table of the results and their limits")
-	f.StringSliceVar(&o.workloads, "workload", nil, "like --goals, but run only the workloads or groups with these `NAMES`, separated by commas")
+	f.StringSliceVar(&o.workloads, "workload", nil,
+		"like --goals, but run only the workloads or groups with these `NAMES`, separated by commas")
 	f.IntVar(&o.count, "count", 5, "with --goals, how often to run each workload; the median is reported")
 	return c
 }
@@ -239,7 +240,8 @@ func drawBench(p *printer, x *load.Result) {
 	p.line("")
 	p.line(fmt.Sprintf("sent %d, lost %d, duplicates %d, of others %d", f.Sent, f.Lost, f.Duplicates, f.Strays))
 	if !x.Settled {
-		p.line(fmt.Sprintf("accepted %d, rejected %d, released %d, modified %d, no outcome %d", f.Accepted, f.Rejected, f.Released, f.Modified, f.Unanswered))
+		p.line(fmt.Sprintf("accepted %d, rejected %d, released %d, modified %d, no outcome %d",
+			f.Accepted, f.Rejected, f.Released, f.Modified, f.Unanswered))
 	}
 }
 

@@ -97,7 +97,8 @@ func clusterJoinCommand(r *run) *cobra.Command {
 			return r.operateCluster(c.Context(), "JOIN", map[string]any{"force": discard}, "%s is a member of cluster %s")
 		},
 	}
-	c.Flags().BoolVar(&discard, "discard-table", false, "replace the router's own table by the cluster's, after saving it in the state directory")
+	c.Flags().BoolVar(&discard, "discard-table", false,
+		"replace the router's own table by the cluster's, after saving it in the state directory")
 	return c
 }
 
@@ -109,7 +110,8 @@ func clusterReseedCommand(r *run) *cobra.Command {
 			return r.operateCluster(c.Context(), "RESEED", map[string]any{"force": force}, "%s has reseeded the log of cluster %s")
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "reseed even if that drops edits or changes of members that another router has applied, or neither the log nor all members answer")
+	c.Flags().BoolVar(&force, "force", false,
+		"reseed even if that drops edits or changes of members that another router has applied, or neither the log nor all members answer")
 	return c
 }
 

@@ -140,7 +140,8 @@ func (r *run) root() *cobra.Command {
 	f.StringVar(&r.tls.cert, "cert", "", "PEM `FILE` of a client certificate; without a user it is the login")
 	f.StringVar(&r.tls.key, "key", "", "PEM `FILE` of the private key of --cert")
 	f.StringVar(&r.user, "user", "", "user `NAME` to log in as, if the URL has none")
-	f.StringVar(&r.secret, "password-file", "", "a `FILE` whose first line is the password, or a token (JWT), which needs no --user; - is standard input")
+	f.StringVar(&r.secret, "password-file", "",
+		"a `FILE` whose first line is the password, or a token (JWT), which needs no --user; - is standard input")
 	f.BoolVar(&r.showing, "allow-insecure-plain", false, "send the password unencrypted to a remote router that has neither TLS nor SCRAM")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if words := c.Flags().Args(); c.HasSubCommands() && len(words) > 0 { // The flag may be right for the command that was meant.

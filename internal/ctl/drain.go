@@ -62,7 +62,8 @@ func drainCommand(r *run) *cobra.Command {
 			}
 			isUnfinished := err == nil && x.InFlight > 0 && !o.noWait
 			if isUnfinished && x.holding > 0 && !o.closes {
-				return failure("%s still has clients that cannot follow after %v: close them with drain --close; it stays drained", cell(x.Hop), o.timeout)
+				return failure("%s still has clients that cannot follow after %v: close them with drain --close; it stays drained",
+					cell(x.Hop), o.timeout)
 			}
 			if isUnfinished {
 				return failure("%s still has copies in flight after %v; it stays drained", cell(x.Hop), o.timeout)

@@ -151,7 +151,8 @@ func editCommands(sink func(context.Context, edit) error) []*cobra.Command {
 		}
 		return map[string]any{"pattern": text(argv[0]), "addresses": addresses}, nil
 	})
-	split := verb("split PATTERN ADDRESS=SHARE...", "share the messages of a pattern among addresses, as for a canary", "SPLIT", cobra.MinimumNArgs(2), splitArguments)
+	split := verb("split PATTERN ADDRESS=SHARE...",
+		"share the messages of a pattern among addresses, as for a canary", "SPLIT", cobra.MinimumNArgs(2), splitArguments)
 	del := verb("delete PATTERN ADDRESS", "delete one route", "DELETE-ROUTE", cobra.ExactArgs(2), func(argv []string) (map[string]any, error) {
 		return rowArguments(argv, nil), nil
 	})

@@ -138,7 +138,8 @@ func explainCommand(r *run) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringArrayVar(&properties, "property", nil, "message property `K=V` for the routes' --selector, --when and --hash-key; K:int, K:float or K:bool gives it a type; may be repeated")
+	c.Flags().StringArrayVar(&properties, "property", nil,
+		"message property `K=V` for the routes' --selector, --when and --hash-key; K:int, K:float or K:bool gives it a type; may be repeated")
 	c.Flags().StringVar(&q.target, "target", "", "the sending link's `TARGET`, which is used if the address matches no route")
 	return c
 }
@@ -165,7 +166,8 @@ func drawExplanation(p *printer, x explanation, q question) {
 		}
 		p.line(fmt.Sprintf("%s (revision %d)", text, x.Revision))
 		if e := x.Emptied; e != nil {
-			p.line(fmt.Sprintf("route removed: the last route of %s was removed in revision %d, at %s", cell(e.Pattern), e.Revision, cell(e.At)))
+			p.line(fmt.Sprintf("route removed: the last route of %s was removed in revision %d, at %s",
+				cell(e.Pattern), e.Revision, cell(e.At)))
 		}
 		if name, ok := strings.CutPrefix(x.Address, "web:"); ok && !strings.HasPrefix(name, "/") {
 			p.line("the routes of an environment and a deployment are added by the first request that names them")
@@ -270,9 +272,11 @@ func drawLinks(p *printer, x *routetable.LinkExplanation) {
 	for _, h := range x.Homes {
 		switch {
 		case len(h.Hops) == 0:
-			p.line(fmt.Sprintf("at %s: clients are refused, because no route with mode link matches the home %s", cell(h.Listener), cell(h.Name)))
+			p.line(fmt.Sprintf("at %s: clients are refused, because no route with mode link matches the home %s",
+				cell(h.Listener), cell(h.Name)))
 		case len(unclaimed) > 0:
-			p.line(fmt.Sprintf("at %s: %s go home (%s), to %s", cell(h.Listener), strings.Join(unclaimed, " and "), cell(h.Name), cell(strings.Join(h.Hops, " or "))))
+			p.line(fmt.Sprintf("at %s: %s go home (%s), to %s",
+				cell(h.Listener), strings.Join(unclaimed, " and "), cell(h.Name), cell(strings.Join(h.Hops, " or "))))
 		}
 	}
 }

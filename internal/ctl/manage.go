@@ -117,7 +117,8 @@ func (m *manager) failed(err error, within time.Duration) error {
 		case amqp.ErrCondNotFound:
 			return failure("%s: has no %s: is it a Fingerpost router?", m.at.addr, managementNode)
 		case amqp.ErrCondMessageSizeExceeded:
-			return failure("%s: the request is too large: %s (see limits.maxMessage; routectl load sends a table in parts)", m.at.addr, describe(remote))
+			return failure("%s: the request is too large: %s (see limits.maxMessage; routectl load sends a table in parts)",
+				m.at.addr, describe(remote))
 		}
 		return unreachable("%s: %s", m.at.addr, describe(remote))
 	}

@@ -117,7 +117,10 @@ func drawUncarried(p *printer, addresses []*move.Address) {
 	var uncarried []move.Omission
 	for _, a := range addresses {
 		if a.Left == move.Delay {
-			uncarried = append(uncarried, move.Omission{Address: a.Name, Reason: "it is a delay queue, which empties itself into other queues of the old broker"})
+			uncarried = append(uncarried, move.Omission{
+				Address: a.Name,
+				Reason:  "it is a delay queue, which empties itself into other queues of the old broker",
+			})
 		} else if a.NoCarrier != "" {
 			uncarried = append(uncarried, move.Omission{Address: a.Name, Reason: a.NoCarrier})
 		}

@@ -41,7 +41,8 @@ func (o *moveOptions) addFlags(c *cobra.Command, q *move.Request, obstacles []st
 	f := c.Flags()
 	f.BoolVar(&o.isDryRun, "dry-run", false, "show the plan and its obstacles, and change nothing")
 	f.StringSliceVar(&q.Accept, "accept", nil, "accept the obstacle with this `NAME`, which the plan prints; may be repeated")
-	f.StringArrayVar(&q.Leave, "leave", nil, "give the queues that match this `PATTERN` no carrier, and wait until they are empty; may be repeated")
+	f.StringArrayVar(&q.Leave, "leave", nil,
+		"give the queues that match this `PATTERN` no carrier, and wait until they are empty; may be repeated")
 	f.BoolVar(&q.Force, "force", false, "accept all obstacles that the plan prints with a name; messages may then be lost or left behind")
 	f.DurationVar(&q.Observed, "observed", time.Minute, "refuse unless the router has watched the clients for this `DURATION`")
 	f.DurationVar(&q.Quiet, "quiet", 5*time.Second, "an old queue has no more to give when no message has come from it for this `DURATION`")

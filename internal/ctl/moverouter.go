@@ -266,7 +266,14 @@ func (t *moveRouter) editSources(ctx context.Context, change *move.Change) error
 		for name := range strings.FieldsFuncSeq(s.Capabilities, func(r rune) bool { return r == ',' }) {
 			capabilities = append(capabilities, name)
 		}
-		err := ask("ADD-SOURCE", map[string]any{"name": s.Name, "url": s.URL, "to": s.To, "capabilities": capabilities, "member": s.Member, "carry": true})
+		err := ask("ADD-SOURCE", map[string]any{
+			"name":         s.Name,
+			"url":          s.URL,
+			"to":           s.To,
+			"capabilities": capabilities,
+			"member":       s.Member,
+			"carry":        true,
+		})
 		if err != nil {
 			return err
 		}

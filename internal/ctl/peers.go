@@ -29,7 +29,12 @@ func peersForgetCommand(r *run) *cobra.Command {
 				return err
 			}
 			defer m.close()
-			result, err := callForEntity(c.Context(), m, call{operation: "FORGET", kind: "peer", name: "peer", body: map[string]any{"name": argv[0]}})
+			result, err := callForEntity(c.Context(), m, call{
+				operation: "FORGET",
+				kind:      "peer",
+				name:      "peer",
+				body:      map[string]any{"name": argv[0]},
+			})
 			if err != nil {
 				return err
 			}

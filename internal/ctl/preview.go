@@ -34,7 +34,12 @@ type shareChange struct {
 // needDryRuns refuses a router that would ignore dryRun in a rollback or a drain, and make the change.
 // Such dry runs came in the same release as SPLIT.
 func (t *remote) needDryRuns(ctx context.Context) error {
-	a, err := t.do(ctx, call{operation: "GET-OPERATIONS", name: "self", kind: "org.amqp.management", properties: map[string]any{"entityType": "table"}})
+	a, err := t.do(ctx, call{
+		operation:  "GET-OPERATIONS",
+		name:       "self",
+		kind:       "org.amqp.management",
+		properties: map[string]any{"entityType": "table"},
+	})
 	if err != nil {
 		return err
 	}

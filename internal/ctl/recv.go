@@ -111,7 +111,8 @@ func (r *run) recv(ctx context.Context, o recvOptions) error {
 		fmt.Fprintln(r.env.Stderr, "warning: "+cell(warning))
 	}
 	if o.selector != "" && receiver.LinkSourceFilterValue(string(wire.SelectorFilter)) == nil {
-		return failure("receive from %s: %s does not apply selectors, and would send every message: upgrade it, or leave out --selector", o.address, at.addr)
+		return failure("receive from %s: %s does not apply selectors, and would send every message: upgrade it, or leave out --selector",
+			o.address, at.addr)
 	}
 	fmt.Fprintf(r.env.Stderr, "attached to %s\n", o.address)
 	p := r.stream()
@@ -207,7 +208,12 @@ func viewMessage(m *amqp.Message) messageView {
 		Footer:                plainMap(m.Footer),
 	}
 	if h := m.Header; h != nil {
-		v.Header = map[string]any{"durable": h.Durable, "priority": h.Priority, "first-acquirer": h.FirstAcquirer, "delivery-count": h.DeliveryCount}
+		v.Header = map[string]any{
+			"durable":        h.Durable,
+			"priority":       h.Priority,
+			"first-acquirer": h.FirstAcquirer,
+			"delivery-count": h.DeliveryCount,
+		}
 		if h.TTL > 0 {
 			v.Header["ttl"] = h.TTL.Milliseconds()
 		}

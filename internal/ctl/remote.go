@@ -165,7 +165,12 @@ func (t *remote) commit(ctx context.Context, session string, o loadOptions) (res
 			o.say("interrupted, but the router already has the whole file: waiting for the result (a second interrupt does not wait)")
 		}
 	})
-	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{"session": session, "dryRun": o.dryRun, "strict": o.strict, "force": o.force})
+	a, err := t.ask(context.WithoutCancel(ctx), "LOAD-COMMIT", map[string]any{
+		"session": session,
+		"dryRun":  o.dryRun,
+		"strict":  o.strict,
+		"force":   o.force,
+	})
 	if !unheard() {
 		<-told
 	}
@@ -367,7 +372,12 @@ func rowAttributes() []any {
 func (t *remote) rows(ctx context.Context, f filter) ([]row, error) {
 	var rows []row
 	own, _ := routetable.QuotePattern(t.caller.replyTo())
-	q := call{operation: "QUERY", name: "self", kind: "org.amqp.management", properties: map[string]any{"entityType": "route", "count": int32(pageRows)}}
+	q := call{
+		operation:  "QUERY",
+		name:       "self",
+		kind:       "org.amqp.management",
+		properties: map[string]any{"entityType": "route", "count": int32(pageRows)},
+	}
 	// An older router ignores these filters, so they are applied again below.
 	for name, value := range map[string]string{"pattern": f.Pattern, "origin": f.Origin, "space": f.Space} {
 		if value != "" || (name == "pattern" && f.OfPattern) {

@@ -52,7 +52,8 @@ func (v *retireView) draw(p *printer) {
 		p.line("These homes will lead from " + cell(v.From) + " to " + cell(v.To) + ": " + listNames(v.Homes))
 	}
 	if c := v.Connections; c.Count > 0 {
-		p.line(fmt.Sprintf("Connections there: %d. Of those, %d will be closed at once. Any other is closed if it has not followed the home after 10 s.", c.Count, c.Bound))
+		p.line(fmt.Sprintf("Connections there: %d. Of those, %d will be closed at once. Any other is closed if it has not followed the home after 10 s.",
+			c.Count, c.Bound))
 	}
 	drawBound(p, v.Connections.Some)
 	p.line("The steps:")

@@ -128,7 +128,8 @@ func (r *run) ruleSet(name string) (*rules.RuleSet, error) {
 		return nil, usage("%s: %v", inputName(name), err)
 	}
 	for _, c := range set.Conflicts {
-		fmt.Fprintf(r.env.Stderr, "warning: routes %d and %d have the same rule: %d never gets anything\n", c.First.ID, c.Second.ID, c.Second.ID)
+		fmt.Fprintf(r.env.Stderr, "warning: routes %d and %d have the same rule: %d never gets anything\n",
+			c.First.ID, c.Second.ID, c.Second.ID)
 	}
 	return set, nil
 }

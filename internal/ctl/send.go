@@ -84,8 +84,10 @@ func sendCommand(r *run) *cobra.Command {
 	c.Flags().IntVar(&o.count, "count", 1, "send the message this many `times`")
 	c.Flags().StringVar(&o.link, "link", "", "send on a link with this `TARGET`")
 	c.Flags().BoolVar(&o.settled, "settled", false, "send pre-settled (at most once), without waiting for an outcome")
-	c.Flags().StringArrayVar(&properties, "property", nil, "application property `K=V`, a string; K:int, K:float or K:bool gives it a type; may be repeated")
-	c.Flags().StringVar(&o.contentType, "content-type", "", "content `TYPE` of the body: application/json for the relay, application/cbor for Rembus")
+	c.Flags().StringArrayVar(&properties, "property", nil,
+		"application property `K=V`, a string; K:int, K:float or K:bool gives it a type; may be repeated")
+	c.Flags().StringVar(&o.contentType, "content-type", "",
+		"content `TYPE` of the body: application/json for the relay, application/cbor for Rembus")
 	c.Flags().StringVar(&o.replyTo, "reply-to", "", "`ADDRESS` for replies; receive them with routectl recv")
 	c.Flags().DurationVar(&o.timeout, "timeout", time.Minute, "wait this long for each outcome")
 	return c

@@ -27,7 +27,8 @@ func (r *run) tellOfWaiting(ctx context.Context, o *sendOptions, why func(contex
 			return
 		case <-time.After(quietWait):
 		}
-		fmt.Fprintf(r.env.Stderr, "waiting for an outcome, up to %v: %s says where the message goes\n", o.timeout, cell(guard.Command("explain", o.address)))
+		fmt.Fprintf(r.env.Stderr, "waiting for an outcome, up to %v: %s says where the message goes\n",
+			o.timeout, cell(guard.Command("explain", o.address)))
 		for _, line := range why(ctx) {
 			fmt.Fprintln(r.env.Stderr, "  "+cell(line))
 		}

@@ -58,7 +58,8 @@ func sourceAddCommand(r *run) *cobra.Command {
 	c.Flags().StringVar(&member, "member", "", "in a cluster, run it only at the router with this `NAME` (default: at every member)")
 	c.Flags().StringSliceVar(&capabilities, "capabilities", nil, "capabilities of the link's source: `NAMES` with commas, such as queue")
 	c.Flags().IntVar(&prefetch, "prefetch", 0, "have at most `N` messages unsettled (default: as many as the receivers can take)")
-	c.Flags().BoolVar(&detachWhenIdle, "detach-when-idle", false, "detach from the queue while --to has no receiver; this deletes an auto-delete queue")
+	c.Flags().BoolVar(&detachWhenIdle, "detach-when-idle", false,
+		"detach from the queue while --to has no receiver; this deletes an auto-delete queue")
 	c.Flags().BoolVar(&carry, "carry", false, "carry the queue's messages to the broker that --to has moved to, as routectl move does")
 	return c
 }

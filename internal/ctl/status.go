@@ -29,7 +29,12 @@ func (r *run) status(ctx context.Context) error {
 		return err
 	}
 	defer m.close()
-	a, err := m.call(ctx, call{operation: "QUERY", name: "self", kind: "org.amqp.management", properties: map[string]any{"entityType": "router"}})
+	a, err := m.call(ctx, call{
+		operation:  "QUERY",
+		name:       "self",
+		kind:       "org.amqp.management",
+		properties: map[string]any{"entityType": "router"},
+	})
 	if err != nil {
 		return err
 	}

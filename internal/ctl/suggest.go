@@ -14,7 +14,8 @@ func unknownCommand(c *cobra.Command, word string) error {
 		prefix = c.Name() + ": "
 	}
 	if names := suggestCommands(c, strings.ToLower(word)); len(names) > 0 {
-		return usage("%sunknown command %q: did you mean %s? %s --help lists all", prefix, word, strings.Join(names, " or "), c.CommandPath())
+		return usage("%sunknown command %q: did you mean %s? %s --help lists all",
+			prefix, word, strings.Join(names, " or "), c.CommandPath())
 	}
 	return usage("%sunknown command %q: %s --help lists them", prefix, word, c.CommandPath())
 }

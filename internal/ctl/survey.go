@@ -166,7 +166,8 @@ func surveyNotes(a *survey.Address) (notes []string) {
 		if x.Attached {
 			state = "attached"
 		}
-		notes = append(notes, fmt.Sprintf("durable subscription %q of client %q to %q at %s: %s", x.Name, x.Client, a.Address, cell(x.Hop), state))
+		notes = append(notes, fmt.Sprintf("durable subscription %q of client %q to %q at %s: %s",
+			x.Name, x.Client, a.Address, cell(x.Hop), state))
 	}
 	for _, x := range a.Transactions {
 		if len(x.Receives)+len(x.Sends) > 1 {

@@ -28,7 +28,8 @@ func (r *run) forgetSurvey(ctx context.Context, t *remote, pattern string) error
 		}
 	})
 	if silent := (&survey.Report{Members: x.Members}).Silent(); err == nil && len(silent) > 0 {
-		return failure("survey: these members have not answered, and may still remember: %s; repeat the command when they are up and upgraded", cell(strings.Join(silent, ", ")))
+		return failure("survey: these members have not answered, and may still remember: %s; repeat the command when they are up and upgraded",
+			cell(strings.Join(silent, ", ")))
 	}
 	if err == nil && x.Forgotten == 0 {
 		return failure("survey: no address matches %q, so nothing was forgotten: routectl survey lists them", pattern)

@@ -199,7 +199,8 @@ func between(a, b look) *topView {
 // drawTop returns a view as text. On a terminal it replaces the previous view.
 func (r *run) drawTop(v *topView) string {
 	p := &printer{}
-	p.line(fmt.Sprintf("%s  %s  %d connections, %d routes, revision %d", v.At.Local().Format(time.TimeOnly), v.Router, v.Open, v.Rows, v.Revision))
+	p.line(fmt.Sprintf("%s  %s  %d connections, %d routes, revision %d",
+		v.At.Local().Format(time.TimeOnly), v.Router, v.Open, v.Rows, v.Revision))
 	heads := []string{}
 	cells := []string{}
 	for _, name := range topCounters {

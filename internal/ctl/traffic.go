@@ -30,7 +30,12 @@ func readTraffic(t *admin.Traffic, name string, v any) {
 func readOutcomes(v any) admin.Outcomes {
 	m, _ := v.(map[string]any)
 	count := func(name string) uint64 { return uint64(wholeOr(m[name], 0)) }
-	return admin.Outcomes{Accepted: count("accepted"), Rejected: count("rejected"), Released: count("released"), Modified: count("modified")}
+	return admin.Outcomes{
+		Accepted: count("accepted"),
+		Rejected: count("rejected"),
+		Released: count("released"),
+		Modified: count("modified"),
+	}
 }
 
 // failuresCell lists the outcomes other than accepted that have occurred, as in "rejected=3,modified=1".

@@ -57,7 +57,12 @@ func (r *run) watch(ctx context.Context, snapshot bool) error {
 	}
 	own, _ := routetable.QuotePattern(m.replyTo())
 	body, _ := a.body.(map[string]any)
-	first := event{Event: "watching", Revision: uint64(wholeOr(body["revision"], 0)), Generation: uint64(wholeOr(body["generation"], 0)), Match: stringOf(body, "match")}
+	first := event{
+		Event:      "watching",
+		Revision:   uint64(wholeOr(body["revision"], 0)),
+		Generation: uint64(wholeOr(body["generation"], 0)),
+		Match:      stringOf(body, "match"),
+	}
 	p := r.stream()
 	for x := first; ; {
 		if err := r.printEvent(p, x); err != nil {

@@ -233,7 +233,10 @@ func (b *broker) Attached(l *engine.Link) {
 		b.client.router.Log.Warn("link refused: a broker cannot attach links toward a client through the router; connect federated brokers directly",
 			"hop", b.Name, "client", b.client.conn.RemoteAddr().String(), "link", clip(l.Remote().Name))
 	}
-	l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "this connection does not accept links: the router passes only links that the client attaches"})
+	l.Refuse(&engine.LinkError{
+		Condition: wire.CondNotAllowed,
+		Text:      "this connection does not accept links: the router passes only links that the client attaches",
+	})
 }
 
 // Closed handles the end of the broker connection. If the client depends on that connection, the
@@ -257,7 +260,8 @@ func (b *broker) Closed(err error) {
 	hasLostLogin := errors.Is(err, engine.ErrLoginExpired) && !b.servesOnlyStandbys()
 	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || hasLostLogin) {
 		b.client.closeFor(b.failure)
-		b.client.router.Log.Info("client disconnected: its connection to a broker has ended", "hop", b.Name, "from", b.client.conn.RemoteAddr().String(), "reason", err)
+		b.client.router.Log.Info("client disconnected: its connection to a broker has ended",
+			"hop", b.Name, "from", b.client.conn.RemoteAddr().String(), "reason", err)
 	}
 	b.remove(err)
 }

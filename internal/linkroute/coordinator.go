@@ -249,7 +249,8 @@ func (co *brokerCoordinator) HandleDetach(d *wire.Detach) {
 // progress, its outcome is unknown, so the client's coordinator is detached with the same error as
 // the broker's.
 func (co *brokerCoordinator) Dropped(err error) {
-	co.failure = cmp.Or(co.failure, co.session.endError, errorOf(err), newError(wire.CondDetachForced, "the broker has ended the coordinator link"))
+	co.failure = cmp.Or(co.failure, co.session.endError, errorOf(err), newError(wire.CondDetachForced,
+		"the broker has ended the coordinator link"))
 	for t := range co.transactions {
 		b := co.broker
 		isInDoubt := t.isAsking && t.brokerID != nil

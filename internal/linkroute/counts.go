@@ -149,7 +149,13 @@ func (r *Router) Counts() admin.PassedCounts {
 	all := admin.PassedCounts{SplitTransactions: r.split.count, StuckLinks: r.stuck.links, SplitExchanges: r.exchanges.count}
 	all.Addresses = addresses
 	add := func(name string, s *series) {
-		h := admin.PassedHop{Hop: name, ToBroker: s.toBroker.read(), ToClient: s.toClient.read(), Refusals: map[string]uint64{}, IsUnreachable: isUnreachable[s]}
+		h := admin.PassedHop{
+			Hop:           name,
+			ToBroker:      s.toBroker.read(),
+			ToClient:      s.toClient.read(),
+			Refusals:      map[string]uint64{},
+			IsUnreachable: isUnreachable[s],
+		}
 		for i, reason := range refusalNames {
 			h.Refusals[reason] = s.refusals[i].Load()
 		}

@@ -123,7 +123,8 @@ func (d *delivery) reject(e *wire.Error) {
 }
 
 func (c *Client) warnOfDrop(reason string) {
-	c.router.Log.Warn("pre-settled message dropped: it cannot be passed to a broker", "from", c.conn.RemoteAddr().String(), "reason", reason)
+	c.router.Log.Warn("pre-settled message dropped: it cannot be passed to a broker",
+		"from", c.conn.RemoteAddr().String(), "reason", reason)
 }
 
 // lose finishes a delivery whose link is ending. Its sender gets no outcome.

@@ -270,7 +270,8 @@ func (c *Client) homeIn(v *view, choose func(choice) []destination) home {
 	}
 	lead := v.LeadHome(h.name, "")
 	if len(lead.Group.Matches) == 0 {
-		h.problem = newError(wire.CondNotFound, "the home of this listener, %q, has no link route: add one with routectl add NAME amqp://BROKER --mode link", h.name)
+		h.problem = newError(wire.CondNotFound,
+			"the home of this listener, %q, has no link route: add one with routectl add NAME amqp://BROKER --mode link", h.name)
 		return h
 	}
 	ch, problem := c.choiceOf(&lead, nil)

@@ -203,7 +203,8 @@ func (c *Client) failAs(b *broker, ours *engine.Answer) error {
 	case b.isDown(), errors.Is(b.dialError, amqp.ErrHungUpAfterLogin):
 		// Send no open. Clients would mistake the router's open for the broker's, and check its
 		// product and version.
-		return fmt.Errorf("%w: the home %s has sent no open: %v", engine.ErrUnanswered, b.Name, cmp.Or[error](b.dialError, connectionError(b.failure)))
+		return fmt.Errorf("%w: the home %s has sent no open: %v",
+			engine.ErrUnanswered, b.Name, cmp.Or[error](b.dialError, connectionError(b.failure)))
 	default:
 		return refuse(ours, b.failure)
 	}
@@ -301,7 +302,10 @@ func (c *Client) onBehalf(b *Broker, addresses []amqp.DialOptions) []amqp.DialOp
 		o.Engine.ContainerID = theirs.ContainerID
 		o.Engine.OfferedCapabilities = theirs.OfferedCapabilities
 		o.Engine.DesiredCapabilities = theirs.DesiredCapabilities
-		o.Engine.Properties = append(without(theirs.Properties, nodeIDProperty, pathProperty), wire.KV{Key: wire.Symbol(pathProperty), Value: append(pathOf(theirs), c.router.ID)})
+		o.Engine.Properties = append(without(theirs.Properties, nodeIDProperty, pathProperty), wire.KV{
+			Key:   wire.Symbol(pathProperty),
+			Value: append(pathOf(theirs), c.router.ID),
+		})
 		if !b.ClientLogin {
 			o.Engine.ContainerID = c.containerAt(b)
 			continue

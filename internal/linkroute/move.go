@@ -323,7 +323,8 @@ func (l *link) noteRefusal(e *wire.Error, detail error) {
 	m := &l.move
 	problem := describeFailure(e, detail)
 	if m.problem == "" {
-		l.client.router.Log.Warn("link cannot move: it stays at its current broker", "address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
+		l.client.router.Log.Warn("link cannot move: it stays at its current broker",
+			"address", clip(l.address), "hop", l.far.destination.broker.Name, "to", m.to, "reason", clip(problem))
 	}
 	m.retryAfter = min(max(2*m.retryAfter, firstRetry), lastRetry)
 	m.problem = problem

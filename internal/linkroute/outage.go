@@ -113,7 +113,8 @@ func (l *link) awaitConnection(p *part, far *farEnd) {
 func (c *Client) giveUpOn(far *farEnd) {
 	if c.farewell == nil && c.phase == open {
 		far.hop.countRefusal(refusedUnreachable)
-		c.router.Log.Info("client disconnected: a broker that it needs is unreachable", "hop", far.destination.broker.Name, "from", c.conn.RemoteAddr().String())
+		c.router.Log.Info("client disconnected: a broker that it needs is unreachable",
+			"hop", far.destination.broker.Name, "from", c.conn.RemoteAddr().String())
 	}
 	c.closeFor(newError(wire.CondConnectionForced, "a broker has been unreachable for %v: connect again", c.router.DeliveryTimeout))
 }

@@ -34,7 +34,13 @@ func (r *Router) Problems() (all []admin.Problem) {
 	defer r.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(r.hops)) {
 		if h := r.hops[name]; h.isMissed() {
-			all = append(all, admin.Problem{Severity: admin.SeverityError, Type: "hop", Name: name, State: string(admin.HopUnreachable), Reason: h.describeOutage()})
+			all = append(all, admin.Problem{
+				Severity: admin.SeverityError,
+				Type:     "hop",
+				Name:     name,
+				State:    string(admin.HopUnreachable),
+				Reason:   h.describeOutage(),
+			})
 		}
 	}
 	if r.split.count > 0 && time.Since(r.split.at) < shownFor && !slices.ContainsFunc(r.split.brokers, r.isLeftSinceSplit) {
@@ -61,7 +67,13 @@ func (r *Router) degradedHops() (all []admin.Problem) {
 			}
 		}
 		if len(reasons) > 0 && len(hops[name]) > 1 {
-			all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: "hop", Name: name, State: "degraded", Reason: strings.Join(reasons, "; ")})
+			all = append(all, admin.Problem{
+				Severity: admin.SeverityWarning,
+				Type:     "hop",
+				Name:     name,
+				State:    "degraded",
+				Reason:   strings.Join(reasons, "; "),
+			})
 		}
 	}
 	return all

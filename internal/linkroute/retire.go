@@ -54,7 +54,11 @@ func (r *Router) ClientsAt(hop string, closing survey.Closing, others *passthrou
 		if !isHop(c.Hop) || drain.Target != "" {
 			continue
 		}
-		all.AddBound(survey.BoundClient{Holder: survey.Holder{Member: r.Name, Connection: c.ID}, Client: c.Remote, Reason: "another protocol"})
+		all.AddBound(survey.BoundClient{
+			Holder: survey.Holder{Member: r.Name, Connection: c.ID},
+			Client: c.Remote,
+			Reason: "another protocol",
+		})
 		all.Relayed++
 		if closing != survey.CloseNone {
 			others.CloseConnection(c.ID)

@@ -68,7 +68,8 @@ func (c *Client) checkEntry(s *subject) *wire.Error {
 	if c.temporary[s.address] != nil || grants.Lists(s.name) || grants.Lists(s.address) {
 		return nil
 	}
-	return unauthorized("this link would use the router's login at the broker: the client needs an entry for %.200q in its %s list", s.name, list)
+	return unauthorized("this link would use the router's login at the broker: the client needs an entry for %.200q in its %s list",
+		s.name, list)
 }
 
 // checkFurtherNames checks everything else that the broker would interpret as a name, both in the

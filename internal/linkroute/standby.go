@@ -275,7 +275,8 @@ func (x *standby) noteFailure(e *wire.Error, detail error) {
 	l := x.link
 	problem := describeFailure(e, detail)
 	if x.problem == "" && !l.isClosing() {
-		l.client.router.Log.Warn("a link's standby is not ready", "address", clip(l.address), "hop", x.far.destination.broker.Name, "reason", clip(problem))
+		l.client.router.Log.Warn("a link's standby is not ready",
+			"address", clip(l.address), "hop", x.far.destination.broker.Name, "reason", clip(problem))
 	}
 	x.isReady = false
 	x.coordinator = nil

@@ -144,7 +144,8 @@ func (p *Plan) Warnings() []string {
 			continue
 		}
 		if !listed.IsComplete {
-			warn("%s cannot list its queues%s: a queue that no client has used moves only if a pattern without wildcards names it", hop, p.whyNoList(hop))
+			warn("%s cannot list its queues%s: a queue that no client has used moves only if a pattern without wildcards names it",
+				hop, p.whyNoList(hop))
 		}
 		if a.HoldsMessages() && !listed.countsConsumers(a.brokerNode) {
 			warn("%s", describeUncountedConsumers(hop))
@@ -177,7 +178,8 @@ func (p *Plan) warningsOfCarrier(a *Address) (warnings []string) {
 		warnings = append(warnings, loss+"; --leave gives a queue no carrier")
 	}
 	if a.stage == planned && !a.hasReceiversAhead && !p.seen.hasReceivers(a, p.request.Quiet) {
-		warnings = append(warnings, "order is not kept, since no receiver empties the old queue: its carrier brings the old messages after newer ones")
+		warnings = append(warnings,
+			"order is not kept, since no receiver empties the old queue: its carrier brings the old messages after newer ones")
 	}
 	return warnings
 }

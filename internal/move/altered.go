@@ -113,7 +113,8 @@ func (p *Plan) questionsOfTargets(addresses []*Address) (q Questions) {
 func (v *review) checkTargets() {
 	for _, hop := range slices.Sorted(maps.Keys(v.Targets)) {
 		if l, f := v.Targets[hop], v.Features[hop]; f.Product == survey.Artemis && !l.IsComplete && !f.IsUnreachable {
-			v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues (%s), so the router cannot tell whether carrying would alter one", hop, l.Reason), remedyForList)
+			v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues (%s), so the router cannot tell whether carrying would alter one",
+				hop, l.Reason), remedyForList)
 		}
 	}
 }
@@ -140,7 +141,8 @@ func (p *Plan) warnOfDiverts(diverts []survey.Divert, oldHop, newHop string) (wa
 		switch {
 		case slices.ContainsFunc(target.Diverts, isTwin):
 		case target.IsComplete:
-			warnings = append(warnings, fmt.Sprintf("only %s has %s: create it at %s, or messages will not take that way", oldHop, what, newHop))
+			warnings = append(warnings, fmt.Sprintf("only %s has %s: create it at %s, or messages will not take that way",
+				oldHop, what, newHop))
 		default:
 			warnings = append(warnings, fmt.Sprintf("%s has %s: make sure that %s does the same", oldHop, what, newHop))
 		}

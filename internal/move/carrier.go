@@ -107,7 +107,8 @@ func (p *Plan) assignCarriers() {
 			p.judgeHarm(a, added)
 		}
 		if a.NoCarrier == "" && len(added) > 0 && stored+len(added) > MaxSources {
-			a.NoCarrier = fmt.Sprintf("%d sources are stored already, and each carrier has a connection to the old broker; routectl retire carries these in turns", MaxSources)
+			a.NoCarrier = fmt.Sprintf("%d sources are stored already, and each carrier has a connection to the old broker; routectl retire carries these in turns",
+				MaxSources)
 			a.lacksSpace = true
 		}
 		if a.NoCarrier != "" {

@@ -160,7 +160,8 @@ func (p *Plan) Obstacles() []Obstacle {
 
 func (v *review) checkMembers() {
 	for _, name := range v.seen.Silent() {
-		v.addUnacceptable(fmt.Sprintf("the member %q does not answer, so its clients are not known", name), "start it, or remove it from the cluster")
+		v.addUnacceptable(fmt.Sprintf("the member %q does not answer, so its clients are not known", name),
+			"start it, or remove it from the cluster")
 	}
 }
 
@@ -187,7 +188,8 @@ func (v *review) checkKind(a *Address) {
 			"leave it out of the move; when its readers go to the new broker, reset their stored offsets, or they skip messages", a.Name)
 	case survey.Queue:
 		if a.hasGivenKind && len(v.seen.of(a.Name).Subscriptions) > 0 {
-			v.addAcceptable(WrongKind, "it has durable subscribers, which would compete for the messages of a queue", "give --kind topic", a.Name)
+			v.addAcceptable(WrongKind, "it has durable subscribers, which would compete for the messages of a queue",
+				"give --kind topic", a.Name)
 		}
 	case survey.Topic:
 		v.checkSubscribers(a)
@@ -226,7 +228,8 @@ func (v *review) checkUses(a *Address) {
 	}
 	const vital = survey.Transactions | survey.Selectors
 	if uses := lacking & vital; uses != 0 {
-		v.addUnacceptable(describe(uses), "their links cannot move there: change the applications and run routectl survey --forget, or choose another broker", a.Name)
+		v.addUnacceptable(describe(uses),
+			"their links cannot move there: change the applications and run routectl survey --forget, or choose another broker", a.Name)
 	}
 	if uses := lacking &^ vital; uses != 0 {
 		v.addAcceptable(Lacks, describe(uses), "it would ignore them: change the applications, or choose another broker", a.Name)
@@ -294,7 +297,8 @@ func (v *review) checkNewQueues(a *Address) {
 	for _, c := range v.carrierSpecsOf(a) {
 		v.checkNewAddress(a, c.to)
 		if refusal := v.Refusals[c.trials()[1]]; refusal.IsMissing {
-			v.addUnacceptable(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, conditionIn(refusal.Reason)), "create the queue there, or leave it out of the move", a.Name)
+			v.addUnacceptable(fmt.Sprintf("%s refuses a link: %s", a.To.Hop, conditionIn(refusal.Reason)),
+				"create the queue there, or leave it out of the move", a.Name)
 		}
 	}
 }
@@ -314,7 +318,8 @@ func (v *review) checkMixedAddress(a *Address) {
 func (v *review) checkListings() {
 	for _, hop := range slices.Sorted(maps.Keys(v.Listings)) {
 		if f := v.Features[hop]; f.Product == survey.Artemis && f.HasUser && v.Listings[hop].Reason != "" {
-			v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so one could be missed, or be carried though that alters it", hop, v.whyNoList(hop)), remedyForList)
+			v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so one could be missed, or be carried though that alters it",
+				hop, v.whyNoList(hop)), remedyForList)
 		}
 	}
 }

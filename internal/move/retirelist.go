@@ -127,7 +127,8 @@ func (x *Retirement) checkListOfRabbitMQ(v *review, list *QueueList) {
 	listing := "list its queues with: " + guard.ShellWords("rabbitmqctl", "list_queues", "-p", own, "name")
 	for _, host := range list.VirtualHosts {
 		if host != own {
-			v.addUnacceptable(fmt.Sprintf("--queues lists the virtual host %q, and the hop %s has the virtual host %q", host, x.Old, own), listing)
+			v.addUnacceptable(fmt.Sprintf("--queues lists the virtual host %q, and the hop %s has the virtual host %q",
+				host, x.Old, own), listing)
 		}
 	}
 	if len(list.VirtualHosts) > 0 { // A queue that is missing now has been deleted since.

@@ -221,7 +221,8 @@ func (x *Retirement) Obstacles() []Obstacle {
 		v.addUnacceptable(f.Warning, "start it, or correct its URL")
 	}
 	if !x.Listings[x.Old].IsComplete && x.asked.List == nil {
-		v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used", x.Old, x.whyNoList(x.Old)), x.remedyForNoList())
+		v.addAcceptable(Unlisted, fmt.Sprintf("%s cannot list its queues%s, so messages could stay in one that no client has used",
+			x.Old, x.whyNoList(x.Old)), x.remedyForNoList())
 	}
 	if x.asked.List != nil {
 		x.checkList(v, x.asked.List)
@@ -274,7 +275,8 @@ func (x *Retirement) checkDependants(v *review) {
 		switch file := x.Files[r.Pattern]; {
 		case !x.leadsToOld(r):
 		case !isHome:
-			v.addUnacceptable(fmt.Sprintf("a route that is not a home's leads to %s", x.Old), "move the address, or replace or delete the route", r.Pattern)
+			v.addUnacceptable(fmt.Sprintf("a route that is not a home's leads to %s", x.Old),
+				"move the address, or replace or delete the route", r.Pattern)
 		case file != "" && len(x.seen.Members) > 1:
 			v.addUnacceptable(fmt.Sprintf("the home's route is in the table file %s, which no edit of the cluster changes", file),
 				"remove it from the file, and add it with routectl", r.Pattern)

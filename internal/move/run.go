@@ -61,7 +61,12 @@ func (p *Plan) Start() *Run {
 	v := view{order: p.order, seen: p.seen}
 	for _, a := range p.Addresses {
 		backlog := p.Backlogs[a.Name]
-		r.states[a] = &state{status: v.statusOf(a, backlog), backlog: backlog, routes: a.describeRoutes(p.Table), mayBeForgotten: a.HasBegun()}
+		r.states[a] = &state{
+			status:         v.statusOf(a, backlog),
+			backlog:        backlog,
+			routes:         a.describeRoutes(p.Table),
+			mayBeForgotten: a.HasBegun(),
+		}
 	}
 	return r
 }

@@ -24,7 +24,10 @@ func (p *Plan) Steering(flags ...string) *survey.Steering {
 // SteeringOfRetirement returns what routectl reports to the router while a retirement has this
 // status.
 func (s Status) SteeringOfRetirement(command string) *survey.Steering {
-	return &survey.Steering{Command: command, Retirement: &survey.Retirement{From: s.From, To: s.To, Step: string(s.Step), WaitsFor: s.WaitsFor.String()}}
+	return &survey.Steering{
+		Command:    command,
+		Retirement: &survey.Retirement{From: s.From, To: s.To, Step: string(s.Step), WaitsFor: s.WaitsFor.String()},
+	}
 }
 
 // Begun returns the addresses whose move has begun and is not finished, sorted by name.

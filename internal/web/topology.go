@@ -399,7 +399,8 @@ func (t *Topology) register(handle func(pattern, name string, page http.HandlerF
 	for path, name := range map[string]string{"/{$}": "console", "/topology": "topology", "/edri/topology": "topology"} {
 		handle("GET "+path, name, func(w http.ResponseWriter, r *http.Request) {
 			if t.Hidden {
-				http.Error(w, "The console and /topology are turned off. Set events.topology to true; its default is false if ENVIRONMENT is production.", http.StatusNotFound)
+				http.Error(w, "The console and /topology are turned off. Set events.topology to true; its default is false if ENVIRONMENT is production.",
+					http.StatusNotFound)
 				return
 			}
 			answer(w, r, name, func() any { return t.view() })
@@ -507,7 +508,15 @@ func (t *Topology) addDownHops(v *healthView) {
 
 func (t *Topology) addFailingRoutes(v *healthView) {
 	for _, r := range t.Node.FailingRoutes() {
-		s := healthStatus{Name: r.Name, Class: "route", Status: "ERROR", State: "failing", Reason: r.Reason, Connected: true, Exceptions: []json.RawMessage{}}
+		s := healthStatus{
+			Name:       r.Name,
+			Class:      "route",
+			Status:     "ERROR",
+			State:      "failing",
+			Reason:     r.Reason,
+			Connected:  true,
+			Exceptions: []json.RawMessage{},
+		}
 		if r.Optional {
 			s.Status = "WARNING"
 		}

@@ -49,7 +49,12 @@ type Set[R any] struct {
 
 // NewSet returns an empty set.
 func NewSet[R any]() *Set[R] {
-	return &Set[R]{Groups: map[uint64]*Group[R]{}, byInterest: map[Interest]*Group[R]{}, competing: map[*Group[R]]bool{}, feeds: map[*Feed[R]]bool{}}
+	return &Set[R]{
+		Groups:     map[uint64]*Group[R]{},
+		byInterest: map[Interest]*Group[R]{},
+		competing:  map[*Group[R]]bool{},
+		feeds:      map[*Feed[R]]bool{},
+	}
 }
 
 // Add adds the receiver of a route.

@@ -119,7 +119,8 @@ func (x *Listener) Step(response []byte) (challenge []byte, user string, done bo
 		}
 		return x.listenerNonce, "", false, nil
 	case !x.verify(x.dialler, "dialler", response):
-		return nil, "", false, fmt.Errorf("%.100q lacks the key of such a member, or meant to dial another member than %q", x.dialler, x.listener)
+		return nil, "", false, fmt.Errorf("%.100q lacks the key of such a member, or meant to dial another member than %q",
+			x.dialler, x.listener)
 	}
 	return x.proof("listener"), x.dialler, true, nil
 }

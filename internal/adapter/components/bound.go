@@ -63,7 +63,14 @@ func bind(o *objects.Objects, k contextKey) (b *bound, notFound error) {
 	if err != nil {
 		return nil, err
 	}
-	b = &bound{contextKey: k, Scope: scope, definition: d, app: objects.CleanName(d.App), env: map[string][]proto.Entry{}, hasRoutes: map[string]bool{}}
+	b = &bound{
+		contextKey: k,
+		Scope:      scope,
+		definition: d,
+		app:        objects.CleanName(d.App),
+		env:        map[string][]proto.Entry{},
+		hasRoutes:  map[string]bool{},
+	}
 	b.rules = b.bindRoutes()
 	b.problems = b.problemsOf(slices.Sorted(maps.Keys(d.Components))...)
 	return b, nil

@@ -75,7 +75,11 @@ func (b *Broker) Edit(who admin.Caller, x Edit) (Edited, error) {
 	}
 	worse := newProblems(s.problems(), now.problems())
 	if refused := slices.DeleteFunc(slices.Clone(worse), func(p objects.Problem) bool { return p.Type == objects.RouteConflict }); len(refused) > 0 {
-		return Edited{}, &admin.Error{Status: admin.StatusBadRequest, Text: "refused: " + problemWords(refused), Err: &ProblemsError{refused}}
+		return Edited{}, &admin.Error{
+			Status: admin.StatusBadRequest,
+			Text:   "refused: " + problemWords(refused),
+			Err:    &ProblemsError{refused},
+		}
 	}
 	out := Edited{Warnings: append(worse, newProblems(b.absences(s), b.absences(now))...)}
 	if x.DryRun || len(changes) == 0 {
@@ -125,7 +129,8 @@ func (x *Edit) apply(now *situation, held, puts map[string]string) (next, change
 		case file:
 			return nil, nil, "", admin.Refuse(admin.StatusConflict, "%s is defined in the components file: remove it there", name)
 		case now.released.apps[name].at.Name != "":
-			return nil, nil, "", admin.Refuse(admin.StatusConflict, "%s is a part of its virtual environment: to remove it, release APP= there", name)
+			return nil, nil, "", admin.Refuse(admin.StatusConflict,
+				"%s is a part of its virtual environment: to remove it, release APP= there", name)
 		default:
 			notes = append(notes, "there is no "+name)
 		}

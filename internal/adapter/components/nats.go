@@ -93,7 +93,14 @@ type natsSource struct{}
 
 // joinNATS connects the broker to other brokers through NATS.
 func (b *Broker) joinNATS(nc *nats.Conn) error {
-	o := &others{broker: b, conn: nc, changed: make(chan struct{}, 1), echoed: make(chan struct{}, 1), groups: map[string]*group{}, seen: map[string]word{}}
+	o := &others{
+		broker:  b,
+		conn:    nc,
+		changed: make(chan struct{}, 1),
+		echoed:  make(chan struct{}, 1),
+		groups:  map[string]*group{},
+		seen:    map[string]word{},
+	}
 	o.awaited = awaited{wake: make(chan struct{}, 1), all: map[string]published{}}
 	in := b.newInletOf(natsSource{})
 	f := rules.NewFinder()
@@ -195,7 +202,12 @@ func (o *others) session() error {
 func (o *others) open(ctx context.Context) (stream string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, opening)
 	defer cancel()
-	events := nats.Stream{Names: []string{eventStream, spareStream}, Subject: groupSubjects + ">", MaxAge: max(o.broker.options.TTL, time.Second), MaxBytes: 1 << 30}
+	events := nats.Stream{
+		Names:    []string{eventStream, spareStream},
+		Subject:  groupSubjects + ">",
+		MaxAge:   max(o.broker.options.TTL, time.Second),
+		MaxBytes: 1 << 30,
+	}
 	if stream, err = o.conn.EnsureStream(ctx, events); err != nil {
 		return "", fmt.Errorf("stream %s: %w", cmp.Or(stream, eventStream), err)
 	}

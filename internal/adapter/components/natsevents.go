@@ -190,7 +190,8 @@ func (s subject) publish(c *forwarder.Copy, id string, event []byte) error {
 		case errors.Is(err, nats.ErrNobody) && s.others.broker.options.Current:
 			c.Settle(forwarder.Rejected(wire.CondNotFound, err.Error()))
 		case errors.Is(err, nats.ErrTooLarge):
-			s.others.broker.warn(s.name+err.Error(), "nats: an event is too large for JetStream", "subject", s.name, "bytes", size, "error", err)
+			s.others.broker.warn(s.name+err.Error(), "nats: an event is too large for JetStream",
+				"subject", s.name, "bytes", size, "error", err)
 			c.Settle(forwarder.Rejected(wire.CondMessageSizeExceeded, "larger than the NATS stream's maximum message size"))
 		case errors.Is(err, nats.ErrRefused):
 			s.others.broker.warn(s.name+err.Error(), "nats: an event was not stored", "subject", s.name, "error", err)

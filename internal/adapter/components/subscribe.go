@@ -70,7 +70,8 @@ func (b *Broker) handleSubscribe(g *grpcStream, loops *sync.WaitGroup) error {
 	b.log.Info("component disconnected", "component", s.key, "reason", s.reason)
 	status := s.endStatus()
 	if e, ok := status.(*statusError); ok && (e == errUnauthorized || e.code == codes.ResourceExhausted) {
-		b.warn(s.id.Group()+s.reason.Error(), "component disconnected by the router", "component", s.key, "remote", s.remote, "error", s.reason)
+		b.warn(s.id.Group()+s.reason.Error(), "component disconnected by the router",
+			"component", s.key, "remote", s.remote, "error", s.reason)
 	}
 	s.releaseQueue()
 	b.failPending(s) // before the component learns of the end, because its next stream may answer at once

@@ -110,9 +110,15 @@ func (d *dirty) flush() {
 
 // Why a connection ends.
 var (
-	errBacklog  = &websocket.CloseError{Code: closeTryAgain, Text: `too many events are queued: reconnect and subscribe with from_time "restart"`}
-	errNoHello  = &websocket.CloseError{Code: websocket.BadPolicy, Text: "timed out waiting for hello"}
-	errReplace  = &websocket.CloseError{Code: websocket.BadPolicy, Text: "replaced by another component of this name: this one did not answer"}
+	errBacklog = &websocket.CloseError{
+		Code: closeTryAgain,
+		Text: `too many events are queued: reconnect and subscribe with from_time "restart"`,
+	}
+	errNoHello = &websocket.CloseError{Code: websocket.BadPolicy, Text: "timed out waiting for hello"}
+	errReplace = &websocket.CloseError{
+		Code: websocket.BadPolicy,
+		Text: "replaced by another component of this name: this one did not answer",
+	}
 	errOperator = &websocket.CloseError{Code: closeGoingAway, Text: "closed by an operator"}
 	errDone     = &websocket.CloseError{Code: websocket.Normal, Text: "done"}
 )

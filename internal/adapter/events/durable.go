@@ -24,7 +24,10 @@ import (
 // below pongWait, because the connection is not read meanwhile.
 const backlogWait = 20 * time.Second
 
-var errHopBacklog = &websocket.CloseError{Code: closeTryAgain, Text: "too many events wait for an AMQP hop: come back and send the unanswered ones again"}
+var errHopBacklog = &websocket.CloseError{
+	Code: closeTryAgain,
+	Text: "too many events wait for an AMQP hop: come back and send the unanswered ones again",
+}
 
 // typeKey is a type of events in one direction.
 type typeKey struct {

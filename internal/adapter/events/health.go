@@ -265,7 +265,8 @@ func (r *Router) logWindow(told window) window {
 	w := window{r.ring.count, r.ring.bytes, r.ring.evicted, r.ring.dropped}
 	r.mu.Unlock()
 	if w != told {
-		r.log.Info("events are retained for replay", "events", w.count, "bytes", w.bytes, "evicted", w.evicted, "dropped because memory is low", w.dropped)
+		r.log.Info("events are retained for replay",
+			"events", w.count, "bytes", w.bytes, "evicted", w.evicted, "dropped because memory is low", w.dropped)
 	}
 	return w
 }

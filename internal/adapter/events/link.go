@@ -112,7 +112,14 @@ func (r *Router) ServeLink(nc net.Conn, already []byte, account *Account) {
 }
 
 func (c *conn) linkOptions() websocket.Options {
-	return websocket.Options{MaxMessage: 16 << 20, PingEvery: pingEvery, Mutex: &c.mu, Line: &c.out, Release: c.release, Memory: c.router.options.Memory}
+	return websocket.Options{
+		MaxMessage: 16 << 20,
+		PingEvery:  pingEvery,
+		Mutex:      &c.mu,
+		Line:       &c.out,
+		Release:    c.release,
+		Memory:     c.router.options.Memory,
+	}
 }
 
 // Dial maintains a link to another router until this router closes.
@@ -295,7 +302,8 @@ func (c *conn) joinLink() error {
 	c.link.linked = true
 	c.log.Info("router link established", "remote", c.remote)
 	if r.options.Window < LeastLinkWindow {
-		c.log.Warn("the replay window is shorter than a link's reconnect time: events may be lost", "window", r.options.Window, "least", LeastLinkWindow)
+		c.log.Warn("the replay window is shorter than a link's reconnect time: events may be lost",
+			"window", r.options.Window, "least", LeastLinkWindow)
 	}
 	r.tellDemands(c, &c.dirty)
 	c.tellMarkers()
@@ -568,7 +576,14 @@ func (r *Router) replayTo(c *conn) { c.replayLink(r.linkViewOf(c, &r.ring)) }
 
 // linkViewOf returns the events of a ring that a link lacks. The caller holds r.mu.
 func (r *Router) linkViewOf(c *conn, of *ring) *linkView {
-	v := &linkView{chunks: of.chunks, origins: r.origins, self: r.options.ID, client: c.ws.Client(), kinds: map[uint32]*kind{}, seen: map[uint32]*seen{}}
+	v := &linkView{
+		chunks:  of.chunks,
+		origins: r.origins,
+		self:    r.options.ID,
+		client:  c.ws.Client(),
+		kinds:   map[uint32]*kind{},
+		seen:    map[uint32]*seen{},
+	}
 	v.isConfined = map[uint32]bool{}
 	if n := len(v.chunks); n > 0 {
 		v.end = v.chunks[n-1].used

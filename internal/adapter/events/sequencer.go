@@ -304,7 +304,15 @@ func (r *Router) dropped(k *kind, at int64) {
 		return
 	}
 	r.log.Info("an event without a subscriber was dropped", "type", k.typ, "direction", directionOf(k.response), "state", state)
-	r.unrouted.add(k.address, &Unrouted{Type: k.typ, Direction: directionOf(k.response), State: state, Drops: 1, Address: k.address, First: time.Unix(0, at), last: at})
+	r.unrouted.add(k.address, &Unrouted{
+		Type:      k.typ,
+		Direction: directionOf(k.response),
+		State:     state,
+		Drops:     1,
+		Address:   k.address,
+		First:     time.Unix(0, at),
+		last:      at,
+	})
 }
 
 func (t *tally) add(address string, u *Unrouted) {

@@ -126,7 +126,14 @@ func (r *Router) updateTakers(d *dirty) {
 	r.offers = r.bestOffers(r.options.ID)
 	for _, key := range slices.Sorted(maps.Keys(r.offers)) {
 		o := r.offers[key]
-		id := handover.Identity{Name: key, IsUnnamed: o.Name == "", Label: key, Via: strings.Join(o.Path, " "), Router: o.id(), Run: uint64(o.Started)}
+		id := handover.Identity{
+			Name:      key,
+			IsUnnamed: o.Name == "",
+			Label:     key,
+			Via:       strings.Join(o.Path, " "),
+			Router:    o.id(),
+			Run:       uint64(o.Started),
+		}
 		offers = append(offers, handover.Offer{Identity: id, Names: func() []string { return r.takenBy(o) }})
 	}
 	r.takers.Follow(offers)

@@ -17,7 +17,13 @@ func (x *Takers) Awaited() (list []admin.AwaitedRouter) {
 	for _, t := range x.all {
 		if waiting := len(t.stranded()); !t.isReachable() || waiting > 0 {
 			hop := x.options.ShownHop(Record{Identity: t.Identity, Hop: t.hop})
-			list = append(list, admin.AwaitedRouter{Name: t.Label, Class: x.options.Class, Hop: hop, Waiting: waiting, IsRefusing: t.isReachable()})
+			list = append(list, admin.AwaitedRouter{
+				Name:       t.Label,
+				Class:      x.options.Class,
+				Hop:        hop,
+				Waiting:    waiting,
+				IsRefusing: t.isReachable(),
+			})
 		}
 	}
 	slices.SortFunc(list, func(a, b admin.AwaitedRouter) int { return cmp.Compare(a.Name, b.Name) })

@@ -159,7 +159,8 @@ func (x *outages) reportGaps() {
 
 func (x *outages) reportGap(router, reason string) {
 	x.mesh.count.gaps.Add(1)
-	x.mesh.opts.Log.Warn("the subscribers at an unreachable router may not get all publishes that they miss", "router", router, "reason", reason)
+	x.mesh.opts.Log.Warn("the subscribers at an unreachable router may not get all publishes that they miss",
+		"router", router, "reason", reason)
 }
 
 func (np *nativePeers) reportGaps() {

@@ -348,9 +348,15 @@ func (p *peer) handleLoginResponse(c *conn, f *wire.Frame) {
 		if f.ID.Bare() == connectionID {
 			id = connectionID
 		}
-		p.requestWithID(id, c, &wire.Frame{Type: wire.Attestation, Name: []byte(p.opts.As), Key: proof, Data: p.mesh.ports()}, p.handleLoginResponse)
+		p.requestWithID(id, c, &wire.Frame{
+			Type: wire.Attestation,
+			Name: []byte(p.opts.As),
+			Key:  proof,
+			Data: p.mesh.ports(),
+		}, p.handleLoginResponse)
 	default:
-		p.mesh.opts.Log.Error("peer router refused this router's name", "url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
+		p.mesh.opts.Log.Error("peer router refused this router's name",
+			"url", p.opts.URL, "as", p.opts.As, "status", uint64(f.Status), "answer", short(f.Data))
 		p.refusal = fmt.Errorf("the peer refuses the name %s: %s", p.opts.As, short(f.Data))
 		c.ending = true
 	}

@@ -22,7 +22,13 @@ func (m *Mesh) Problems() (all []admin.Problem) {
 	var down []admin.Problem
 	for _, p := range m.configured {
 		if reason := p.failure.Load(); reason != nil {
-			down = append(down, admin.Problem{Severity: admin.SeverityError, Type: "peer", Name: p.name, State: "unreachable", Reason: *reason})
+			down = append(down, admin.Problem{
+				Severity: admin.SeverityError,
+				Type:     "peer",
+				Name:     p.name,
+				State:    "unreachable",
+				Reason:   *reason,
+			})
 		}
 	}
 	return append(down, all...)

@@ -107,7 +107,14 @@ func ParseKeys(text []byte) (*Keys, error) {
 		if err := e.check(); err != nil {
 			return nil, fmt.Errorf("key %q: %w", name, err)
 		}
-		key := &Key{Name: name, Domain: e.Domain, Relay: e.Relay, ask: grantsOf(e.P), serve: grantsOf(e.S), hash: sha256.Sum256([]byte(e.Token))}
+		key := &Key{
+			Name:   name,
+			Domain: e.Domain,
+			Relay:  e.Relay,
+			ask:    grantsOf(e.P),
+			serve:  grantsOf(e.S),
+			hash:   sha256.Sum256([]byte(e.Token)),
+		}
 		if o := k.by[key.hash]; o != nil {
 			return nil, fmt.Errorf("key %q has the same token as %q", name, o.Name)
 		}

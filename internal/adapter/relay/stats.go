@@ -62,7 +62,12 @@ type OpCount struct {
 
 // Stats returns the current gauges and counters.
 func (b *Broker) Stats() Stats {
-	s := Stats{Connects: b.stats.connects.Load(), Refused: b.stats.refused.Load(), Faults: b.stats.faults.Load(), BadMessages: b.stats.bad.Load()}
+	s := Stats{
+		Connects:    b.stats.connects.Load(),
+		Refused:     b.stats.refused.Load(),
+		Faults:      b.stats.faults.Load(),
+		BadMessages: b.stats.bad.Load(),
+	}
 	for _, c := range b.all() {
 		s.Connections++
 		s.Pending += int(max(c.pending.Load(), 0))

@@ -142,7 +142,8 @@ func checkHeader(in *bufio.Reader) error {
 	case !ok:
 		return errNoBackup
 	case version != formatVersion:
-		return fmt.Errorf("it has format version %q, and this release reads version %s: it is damaged, or needs a newer routectl", version, formatVersion)
+		return fmt.Errorf("it has format version %q, and this release reads version %s: it is damaged, or needs a newer routectl",
+			version, formatVersion)
 	}
 	return nil
 }

@@ -43,7 +43,15 @@ type keyCache struct {
 
 func startKeyCache(load func(context.Context) (*jwks.Set, error), every time.Duration, log *slog.Logger) *keyCache {
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &keyCache{load: load, every: every, log: log, wake: make(chan struct{}, 1), cancel: cancel, stopped: make(chan struct{}), nextDone: make(chan struct{})}
+	c := &keyCache{
+		load:     load,
+		every:    every,
+		log:      log,
+		wake:     make(chan struct{}, 1),
+		cancel:   cancel,
+		stopped:  make(chan struct{}),
+		nextDone: make(chan struct{}),
+	}
 	c.keys.Store(&jwks.Set{})
 	go c.run(ctx)
 	return c

@@ -34,7 +34,8 @@ type User struct {
 func (u *User) Warning() string {
 	for _, entry := range slices.Concat(u.Send, u.Receive, u.Edit, u.EditTo) {
 		if strings.TrimSpace(entry) != entry {
-			return fmt.Sprintf("the entry %q of the user %q begins or ends with a space, which counts as a part of it: remove the space", entry, u.Name)
+			return fmt.Sprintf("the entry %q of the user %q begins or ends with a space, which counts as a part of it: remove the space",
+				entry, u.Name)
 		}
 	}
 	var flags, rights []string

@@ -20,7 +20,14 @@ func (c *Conn) Bucket(ctx context.Context, name string, ttl time.Duration) (*Buc
 	const maxBytes = maxMemory / 4
 	kv, err := c.jetStream.KeyValue(ctx, name)
 	if errors.Is(err, jetstream.ErrBucketNotFound) {
-		kv, err = c.jetStream.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, TTL: ttl, Storage: c.storage(), History: 1, MaxBytes: maxBytes, Replicas: c.replicas(ctx)})
+		kv, err = c.jetStream.CreateKeyValue(ctx, jetstream.KeyValueConfig{
+			Bucket:   name,
+			TTL:      ttl,
+			Storage:  c.storage(),
+			History:  1,
+			MaxBytes: maxBytes,
+			Replicas: c.replicas(ctx),
+		})
 	} else if err == nil {
 		c.addReplicas(ctx, "KV_"+name)
 	}

@@ -68,6 +68,7 @@ func (b *Bucket) measure() {
 	}
 	skew := min(h.stamp.Sub(h.sent), 0) + max(h.stamp.Sub(h.answered), 0)
 	if was := time.Duration(b.conn.skew.Swap(int64(skew))); was.Abs() < notableSkew && skew.Abs() >= notableSkew {
-		b.conn.log.Warn("nats: the server's clock differs from this router's, which corrects for it: synchronise the clocks", "ahead", skew.Round(time.Millisecond))
+		b.conn.log.Warn("nats: the server's clock differs from this router's, which corrects for it: synchronise the clocks",
+			"ahead", skew.Round(time.Millisecond))
 	}
 }

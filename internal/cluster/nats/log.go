@@ -59,7 +59,8 @@ func (l *Log) State(ctx context.Context) (LogState, error) {
 		if l.entries.handle.Load() == nil { // Otherwise the servers have had a majority since this one started.
 			hint = "; all must run if none has a copy of the log yet"
 		}
-		err = fmt.Errorf("%w (%d of the %d servers of nats.routes are connected%s)", err, e.running().NumRemotes()+1, len(l.conn.cluster.Routes), hint)
+		err = fmt.Errorf("%w (%d of the %d servers of nats.routes are connected%s)",
+			err, e.running().NumRemotes()+1, len(l.conn.cluster.Routes), hint)
 	}
 	if err != nil {
 		return LogState{}, err

@@ -87,7 +87,8 @@ func (e *embedded) withRemedy(cause error) error {
 	if !strings.Contains(cause.Error(), "snapshot corrupt") {
 		return cause
 	}
-	return fmt.Errorf("%w: delete the directory %s of this member only, and start it again; the other members restore it", cause, e.options.Dir)
+	return fmt.Errorf("%w: delete the directory %s of this member only, and start it again; the other members restore it",
+		cause, e.options.Dir)
 }
 
 func (e *embedded) running() *server.Server { return e.current.Load() }
@@ -131,7 +132,14 @@ func (o *Options) server() (so *server.Options, err error) {
 		return so, nil
 	}
 	user, password := o.Login.ofRoutes()
-	so.Cluster = server.ClusterOpts{Name: cmp.Or(c.Name, "fingerpost"), Username: user, Password: password, AuthTimeout: 5, TLSConfig: o.TLS, TLSTimeout: 5}
+	so.Cluster = server.ClusterOpts{
+		Name:        cmp.Or(c.Name, "fingerpost"),
+		Username:    user,
+		Password:    password,
+		AuthTimeout: 5,
+		TLSConfig:   o.TLS,
+		TLSTimeout:  5,
+	}
 	so.Cluster.MaxPingsOut = fewPings
 	so.Cluster.NoAdvertise = o.Member && o.clientAddress() == "" // The gate would refuse the clients of other servers.
 	if so.Cluster.Host, so.Cluster.Port, err = hostPort(c.Listen); err != nil {

@@ -92,7 +92,8 @@ func (c *Conn) limitRetention(ctx context.Context, have jetstream.StreamConfig, 
 		return
 	}
 	if !slices.Equal(have.Subjects, []string{s.Subject}) {
-		c.log.Warn("nats: the stream has other subjects too, so its retention is left as it is", "stream", have.Name, "retention", have.Retention, "maxAge", have.MaxAge)
+		c.log.Warn("nats: the stream has other subjects too, so its retention is left as it is",
+			"stream", have.Name, "retention", have.Retention, "maxAge", have.MaxAge)
 		return
 	}
 	want.Duplicates = min(want.Duplicates, want.MaxAge)

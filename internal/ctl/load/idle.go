@@ -143,7 +143,12 @@ func (r *runner) attachIdle(c *amqp.Conn, conn, n int, sends bool) error {
 	return r.attach(c, func(s *engine.Session, attach func(engine.AttachOptions, *engine.Session) (*engine.Link, error)) error {
 		for k := conn; k < n; k += linkConns {
 			name := fmt.Sprintf("%s/%d", r.name, k)
-			o := engine.AttachOptions{Name: name, Role: engine.RoleReceiver, Source: &wire.Source{Address: name, HasAddress: true}, Target: &wire.Target{}}
+			o := engine.AttachOptions{
+				Name:   name,
+				Role:   engine.RoleReceiver,
+				Source: &wire.Source{Address: name, HasAddress: true},
+				Target: &wire.Target{},
+			}
 			if sends {
 				o = engine.AttachOptions{Name: name, Role: engine.RoleSender, Source: &wire.Source{}, Target: &wire.Target{}}
 			}

@@ -16,7 +16,8 @@ func startPuller(program, address string) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := startRouterWith(program, nil, false, fmt.Sprintf("sources: [{name: in, url: \"amqp://%s/in\", to: %q}]\n", broker.Addr(), address))
+	r, err := startRouterWith(program, nil, false, fmt.Sprintf("sources: [{name: in, url: \"amqp://%s/in\", to: %q}]\n",
+		broker.Addr(), address))
 	if err != nil {
 		broker.Close()
 		return nil, err

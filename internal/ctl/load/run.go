@@ -73,7 +73,13 @@ type runner struct {
 var ErrLost = errors.New("the peer ended it")
 
 func newRunner(o Options) *runner {
-	r := &runner{options: o, began: time.Now(), upped: make(chan struct{}, 1), allSent: make(chan struct{}), filler: make([]byte, o.Size-min(o.Size, stampSize))}
+	r := &runner{
+		options: o,
+		began:   time.Now(),
+		upped:   make(chan struct{}, 1),
+		allSent: make(chan struct{}),
+		filler:  make([]byte, o.Size-min(o.Size, stampSize)),
+	}
 	var id [4]byte
 	rand.Read(id[:])
 	r.id = binary.BigEndian.Uint32(id[:])

@@ -67,7 +67,14 @@ func (s *sender) plan(session *engine.Session, attach func(engine.AttachOptions,
 	}
 	n := o.Addresses
 	if o.Anonymous {
-		l, err := attach(engine.AttachOptions{Name: s.runner.linkName("s", s.index, 0), Role: engine.RoleSender, SenderMode: mode, Source: &wire.Source{}, Target: &wire.Target{}, Context: s}, session)
+		l, err := attach(engine.AttachOptions{
+			Name:       s.runner.linkName("s", s.index, 0),
+			Role:       engine.RoleSender,
+			SenderMode: mode,
+			Source:     &wire.Source{},
+			Target:     &wire.Target{},
+			Context:    s,
+		}, session)
 		if err != nil {
 			return err
 		}

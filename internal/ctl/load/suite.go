@@ -49,7 +49,8 @@ func (s *Suite) Check() error {
 	groups = slices.Compact(groups)
 	for _, name := range s.Only {
 		if !slices.Contains(names, name) && !slices.Contains(groups, name) {
-			return optionErrorf("there is no workload %q: choose from %s, or the groups %s", name, strings.Join(names, ", "), strings.Join(groups, ", "))
+			return optionErrorf("there is no workload %q: choose from %s, or the groups %s",
+				name, strings.Join(names, ", "), strings.Join(groups, ", "))
 		}
 	}
 	return nil

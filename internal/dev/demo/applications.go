@@ -54,7 +54,10 @@ func startApplications(ctx context.Context, running *sync.WaitGroup, router stri
 }
 
 func dial(ctx context.Context, address, name string) (*amqp.Conn, error) {
-	return amqp.Dial(ctx, "amqp://"+address, &amqp.ConnOptions{ContainerID: name, SASLType: amqp.SASLTypePlain(brokers.User, brokers.Password)})
+	return amqp.Dial(ctx, "amqp://"+address, &amqp.ConnOptions{
+		ContainerID: name,
+		SASLType:    amqp.SASLTypePlain(brokers.User, brokers.Password),
+	})
 }
 
 func tryLogin(ctx context.Context, broker string) error {

@@ -33,7 +33,8 @@ func (w *world) checkRepeated(x *arrival, earlier []*arrival) {
 	passes := w.countPasses(m, ways, since) + retries
 	isInDoubt := func(e *arrival) bool { return e.place == x.place && w.isInDoubt(e) }
 	w.noteCheck(duplicateCheck, m, isOff)
-	w.noteCheck("the second copy after a break, a retry or a redelivery, of arrivals", m, !isOff && (passes > 1 || slices.ContainsFunc(earlier, isInDoubt)))
+	w.noteCheck("the second copy after a break, a retry or a redelivery, of arrivals",
+		m, !isOff && (passes > 1 || slices.ContainsFunc(earlier, isInDoubt)))
 	// After a silence, the earlier copy may arrive last.
 	if isOff || (w.isInDoubt(x) && w.hasSilenceOn(ways, since)) {
 		return

@@ -180,7 +180,8 @@ func (w *world) checkGap(g gapNotice) {
 		}
 		mayHaveOldRecord = s.kind&removed != 0 || (mayHaveOldRecord && !restarts)
 	}
-	w.violate(gapsAreTold, "false alarm", nil, "%s was told of a gap at %v, but %s cannot have routed a message without it", r.address, g.at, g.member)
+	w.violate(gapsAreTold, "false alarm", nil, "%s was told of a gap at %v, but %s cannot have routed a message without it",
+		r.address, g.at, g.member)
 }
 
 // mayMakeGap reports whether a member may have routed a message without the other member's routes

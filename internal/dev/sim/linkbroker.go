@@ -60,7 +60,15 @@ func (b *store) work() {
 		return
 	}
 	for _, s := range b.listener.takeBacklog() {
-		c := &storeConn{store: b, rules: b.tokens[s.other.owner], acceptedAt: b.world.now(), usedAt: b.world.now(), dueAt: never, refusedAt: never, txns: map[string]*storeTxn{}}
+		c := &storeConn{
+			store:      b,
+			rules:      b.tokens[s.other.owner],
+			acceptedAt: b.world.now(),
+			usedAt:     b.world.now(),
+			dueAt:      never,
+			refusedAt:  never,
+			txns:       map[string]*storeTxn{},
+		}
 		config := engine.Config{OfferedCapabilities: append(c.rules.offers(), "ANONYMOUS-RELAY"), Claimer: c, Mechanisms: anyLogin()}
 		c.conn = b.world.connect(s, b.options, config, c)
 		b.conns = append(b.conns, c)
@@ -313,7 +321,13 @@ func (l *storeLink) deliver() {
 	backlog := l.backlog
 	for l.goOn(); l.canSend() && len(b.queues[backlog]) > 0; {
 		b.serial++
-		h := &handout{parcel: b.queues[backlog][0], end: l, tag: fmt.Sprint(b.name, "-", b.serial), serial: len(l.handouts), format: uint32(b.serial%2) << 8}
+		h := &handout{
+			parcel: b.queues[backlog][0],
+			end:    l,
+			tag:    fmt.Sprint(b.name, "-", b.serial),
+			serial: len(l.handouts),
+			format: uint32(b.serial%2) << 8,
+		}
 		h.handouts++
 		b.queues[backlog] = b.queues[backlog][1:]
 		l.handouts = append(l.handouts, h)
@@ -440,7 +454,10 @@ func verdict(how, who string, p *parcel) []byte {
 	s := wire.State{Kind: wire.Released}
 	switch how {
 	case "reject":
-		s = wire.State{Kind: wire.Rejected, Error: &wire.Error{Condition: wire.CondNotAllowed, Description: scripted + who + " rejects " + p.id}}
+		s = wire.State{
+			Kind:  wire.Rejected,
+			Error: &wire.Error{Condition: wire.CondNotAllowed, Description: scripted + who + " rejects " + p.id},
+		}
 	case "modify":
 		s = wire.State{Kind: wire.Modified, DeliveryFailed: true, Annotations: wire.Map{{Key: wire.Symbol("x-opt-" + who), Value: p.id}}}
 	}

@@ -107,7 +107,8 @@ func (w *linkWorld) checkLanding(p *parcel, x *landing, isSettled bool) {
 	}
 	t := &x.end.arriving
 	if string(t.Tag) != p.id || x.end.of != p.link || isSettled != p.isSettled || t.MessageFormat != 0 {
-		w.fail(nothingMadeUp, "transfer", p, "has reached %v with the tag %q and the format %d, settled %t", x, t.Tag, t.MessageFormat, isSettled)
+		w.fail(nothingMadeUp, "transfer", p, "has reached %v with the tag %q and the format %d, settled %t",
+			x, t.Tag, t.MessageFormat, isSettled)
 	}
 	w.checkOrder(p, x)
 	w.noteWork(x.end)
@@ -179,7 +180,8 @@ func (w *linkWorld) checkHeard(h *handout, isSettled bool) {
 		return // checkTransaction checks that there is no commit.
 	}
 	if !bytes.Equal(h.heard, h.given) || (h.heardIn != nil) != (h.givenIn != nil) {
-		w.fail(queuesAreSafe, "outcome", h.parcel, "is %s at %v, and %s at its consumer", describeState(h.heard), h.end, describeState(h.given))
+		w.fail(queuesAreSafe, "outcome", h.parcel, "is %s at %v, and %s at its consumer",
+			describeState(h.heard), h.end, describeState(h.given))
 	}
 	if isSettled == h.end.of.task.options.has("second") {
 		w.fail(queuesAreSafe, "settled", h.parcel, "is heard of at %v with settled %t, unlike what its consumer has said", h.end, isSettled)

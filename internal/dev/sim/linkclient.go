@@ -344,7 +344,11 @@ func (t *task) attach() {
 	s := t.options
 	t.session = t.app.visit.session(t.sessionName)
 	if t.isTransacted {
-		t.coordinator = t.newLink("", &wire.Attach{Source: &wire.Source{}, Coordinator: true, CoordinatorCapabilities: []wire.Symbol{wire.LocalTransactions}})
+		t.coordinator = t.newLink("", &wire.Attach{
+			Source:                  &wire.Source{},
+			Coordinator:             true,
+			CoordinatorCapabilities: []wire.Symbol{wire.LocalTransactions},
+		})
 	}
 	if t.from != "" {
 		a := &wire.Attach{Role: wire.RoleReceiver, Source: &wire.Source{Address: t.from}, Target: &wire.Target{}}

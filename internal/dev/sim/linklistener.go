@@ -56,7 +56,14 @@ func (t *task) transact() {
 	if t.txn == nil {
 		hasWork := len(t.backlog) > 0 || (t.in != nil && len(t.in.held) > 0)
 		if t.coordinator.canSend() && t.retry.isOver(t.world) && (hasWork || !t.options.has("lazy")) {
-			t.txn = &appTxn{task: t, name: fmt.Sprint("t", len(t.world.txns)), coordinator: t.coordinator, links: t.links(), life: span{t.world.now(), never}, since: t.session.since}
+			t.txn = &appTxn{
+				task:        t,
+				name:        fmt.Sprint("t", len(t.world.txns)),
+				coordinator: t.coordinator,
+				links:       t.links(),
+				life:        span{t.world.now(), never},
+				since:       t.session.since,
+			}
 			t.world.txns = append(t.world.txns, t.txn)
 			t.txn.ask(&wire.TxnControl{})
 		}

@@ -29,7 +29,8 @@ func (w *linkWorld) checkGivingUp(v *visit) {
 			return
 		}
 	}
-	w.fail(asDirectly, "gives up", nil, "%s is closed, although nothing of it has waited %v for an unreachable broker", v.name, deliveryTimeout)
+	w.fail(asDirectly, "gives up", nil, "%s is closed, although nothing of it has waited %v for an unreachable broker",
+		v.name, deliveryTimeout)
 }
 
 // mayHaveTimedOut reports whether an anonymous sender's message may have waited for its broker in vain.

@@ -224,7 +224,13 @@ func (f *flight) deadLetter(at position, name string) fate {
 		return fate{}
 	}
 	letter := f.enter(position{node: at.node, name: name, isLetter: true, last: at.last})
-	return fate{done: letter.done, relayed: letter.relayed, dropsLetters: letter.dropsLetters, optional: letter.aside().optional, paths: letter.paths}
+	return fate{
+		done:         letter.done,
+		relayed:      letter.relayed,
+		dropsLetters: letter.dropsLetters,
+		optional:     letter.aside().optional,
+		paths:        letter.paths,
+	}
 }
 
 // lookUp routes a message by the first of some names that has a route, or else by a fallback route.
@@ -533,7 +539,14 @@ func (f *flight) dial(at position, name, host, target string) fate {
 	if f.pulled && at.passes == "" && !at.isLetter { // It is in a loop only if it comes out of its queue again.
 		first = "queue"
 	}
-	next := position{node: host, name: at.name, target: target, isLetter: at.isLetter, passes: at.passes + at.node + "=" + first + " ", last: at.last}
+	next := position{
+		node:     host,
+		name:     at.name,
+		target:   target,
+		isLetter: at.isLetter,
+		passes:   at.passes + at.node + "=" + first + " ",
+		last:     at.last,
+	}
 	result := f.enter(next)
 	result.remote = true
 	result.relayed = true
@@ -549,7 +562,12 @@ func (f *flight) place(at position, place string) fate {
 	if at.isLetter {
 		place += asLetter
 	}
-	return fate{done: strings.Contains(f.accepted, ","+place+","), copies: map[string]int{place: 1, inAll: 1}, ends: 1, paths: paths{{place, at.last}}}
+	return fate{
+		done:   strings.Contains(f.accepted, ","+place+","),
+		copies: map[string]int{place: 1, inAll: 1},
+		ends:   1,
+		paths:  paths{{place, at.last}},
+	}
 }
 
 // globs maps each glob to the names that it matches, among the names that scenarios use.

@@ -102,7 +102,8 @@ func (w *world) checkRejected(a *attempt) {
 		hasCause = a.mayHaveExpired()
 	}
 	if !hasCause {
-		w.violate(failuresHaveCauses, "rejected", a.message, "was rejected with %q, for which neither a hop nor a table gave a reason", a.condition)
+		w.violate(failuresHaveCauses, "rejected", a.message, "was rejected with %q, for which neither a hop nor a table gave a reason",
+			a.condition)
 	}
 }
 

@@ -66,7 +66,8 @@ func (w *world) checkPoisoned(pulls []*pull) {
 		}
 		run++
 		if run > earlyEnds && !w.mayForgetEnds(p, span{pulls[i-earlyEnds].from, p.to}) {
-			w.violate(queuesAreSafe, "poison", nil, "%s has asked %s/%s %d times in a row for a message that it cannot send", p.node, p.broker, p.queue, run)
+			w.violate(queuesAreSafe, "poison", nil, "%s has asked %s/%s %d times in a row for a message that it cannot send",
+				p.node, p.broker, p.queue, run)
 			return
 		}
 	}

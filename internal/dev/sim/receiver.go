@@ -53,10 +53,19 @@ func (x *receiver) attachOptions() engine.AttachOptions {
 		x.route.releases = true
 	}
 	if colour := s.text("selector"); colour != "" {
-		source.Filter = wire.Map{{Key: wire.Symbol("s"), Value: wire.Described{Descriptor: wire.SelectorFilter, Value: selectorFor(colour)}}}
+		source.Filter = wire.Map{{
+			Key:   wire.Symbol("s"),
+			Value: wire.Described{Descriptor: wire.SelectorFilter, Value: selectorFor(colour)},
+		}}
 		x.route.colours = []string{colour}
 	}
-	return engine.AttachOptions{Name: x.name, Role: engine.RoleReceiver, SenderMode: engine.SenderMixed, Source: source, Target: &wire.Target{}}
+	return engine.AttachOptions{
+		Name:       x.name,
+		Role:       engine.RoleReceiver,
+		SenderMode: engine.SenderMixed,
+		Source:     source,
+		Target:     &wire.Target{},
+	}
 }
 
 func selectorFor(colour string) string { return "colour = '" + colour + "'" }

@@ -30,7 +30,8 @@ func (w *world) checkEnd(p *pull) {
 	case !p.isRenewed:
 		w.violate(queuesAreSafe, "link", nil, "%s has ended its link to %s/%s at %v without a reason", p.node, p.broker, p.queue, p.to)
 	case !p.mayFollow:
-		w.violate(tokensAreRenewed, "source", nil, "%s has moved its link to %s/%s, which should stay on its connection", p.node, p.broker, p.queue)
+		w.violate(tokensAreRenewed, "source", nil, "%s has moved its link to %s/%s, which should stay on its connection",
+			p.node, p.broker, p.queue)
 	case slices.ContainsFunc(p.attempts, isReturned):
 		m := p.attempts[slices.IndexFunc(p.attempts, isReturned)].message
 		w.violate(tokensAreRenewed, "returned", m, "was unsettled when a renewal ended the link of its source")
@@ -84,7 +85,8 @@ func (w *world) checkSources(n *node) {
 		case w.actors[broker] == nil:
 		case isKnown && !leadsOn:
 			if isAttached {
-				w.violate(queuesAreSafe, "carrier", nil, "the carrier %s at %s has a link, although its name leads to no other broker", source.Name, n.name)
+				w.violate(queuesAreSafe, "carrier", nil, "the carrier %s at %s has a link, although its name leads to no other broker",
+					source.Name, n.name)
 			}
 		case !isKnown, mayBackOff(pulls), !isAttached && source.DetachWhenIdle:
 			w.tally.note(emptiedQueue, true)
@@ -216,13 +218,15 @@ func (w *world) checkPrefetch(p *pull) {
 		}
 		open = append(slices.DeleteFunc(open, func(b *attempt) bool { return b.to <= a.from }), a)
 		if p.source.Prefetch > 0 && len(open) > p.source.Prefetch && !w.hasSilence(span{p.from, a.from}) {
-			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken with a prefetch of %d", len(open), p.node, p.source.Prefetch)
+			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken with a prefetch of %d",
+				len(open), p.node, p.source.Prefetch)
 			return
 		}
 		credit, ok := w.creditOf(all)
 		isBound = isBound && ok && !all.mayFail() && !slices.ContainsFunc(open, failed) && !w.hasSilence(span{p.from, a.from})
 		if isBound && len(open) > credit+9 && !w.attachesAt(a.from, all) {
-			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken for receivers with a credit of %d", len(open), p.node, credit)
+			w.violate(queuesAreSafe, "prefetch", a.message, "is one of %d that %s has taken for receivers with a credit of %d",
+				len(open), p.node, credit)
 			return
 		}
 	}

@@ -16,7 +16,12 @@ import (
 func attachArtemis(ctx context.Context, c *client) error {
 	return c.attach(ctx,
 		engine.AttachOptions{Name: "requests", Source: &wire.Source{}, Target: &wire.Target{Address: "activemq.management"}},
-		engine.AttachOptions{Name: "replies", Source: &wire.Source{Dynamic: true}, Target: &wire.Target{}, SenderMode: engine.SenderSettled})
+		engine.AttachOptions{
+			Name:       "replies",
+			Source:     &wire.Source{Dynamic: true},
+			Target:     &wire.Target{},
+			SenderMode: engine.SenderSettled,
+		})
 }
 
 // artemisCall returns a request for an attribute or an operation, as key says. arguments is a JSON list.

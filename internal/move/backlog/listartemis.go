@@ -143,7 +143,8 @@ func listRows(ctx context.Context, c *client, operation string) (rows []row, err
 			continue
 		}
 		if len(names) != count || page.Count != count {
-			return nil, fmt.Errorf("the pages of %s have %d entries, and the broker counts %d and then %d", operation, len(names), count, page.Count)
+			return nil, fmt.Errorf("the pages of %s have %d entries, and the broker counts %d and then %d",
+				operation, len(names), count, page.Count)
 		}
 		return rows, nil
 	}
@@ -165,7 +166,12 @@ func listDiverts(ctx context.Context, c *client) (diverts []survey.Divert, err e
 		if err := cmp.Or(addresses[i].err, forwardings[i].err, exclusives[i].err); err != nil {
 			return nil, fmt.Errorf("read the divert %q: %w", name, err)
 		}
-		diverts = append(diverts, survey.Divert{Name: name, Address: addresses[i].value, Forwarding: forwardings[i].value, IsExclusive: exclusives[i].value})
+		diverts = append(diverts, survey.Divert{
+			Name:        name,
+			Address:     addresses[i].value,
+			Forwarding:  forwardings[i].value,
+			IsExclusive: exclusives[i].value,
+		})
 	}
 	return diverts, nil
 }

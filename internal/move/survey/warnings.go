@@ -111,7 +111,8 @@ func (v *review) warn(format string, a ...any) {
 // one cluster, where none are left.
 func (v *review) warnOfQueue(m Move, format string, a ...any) {
 	if m.IsDrainInGroup {
-		v.warn("unless %s shares its queues with %s, as the nodes of a cluster do, the messages there wait until it has receivers again", m.From.Hop, m.To.Hop)
+		v.warn("unless %s shares its queues with %s, as the nodes of a cluster do, the messages there wait until it has receivers again",
+			m.From.Hop, m.To.Hop)
 	} else {
 		v.warn(format, a...)
 	}
@@ -171,12 +172,14 @@ func (v *review) checkSubscribers(a *reviewed) {
 			continue
 		}
 		if r.moves() && EndAt(a.Senders, r.From.Hop).OpenTransactions > 0 {
-			v.warn("subscribers of the topic %q would leave %s, where a publisher has an open transaction: wait until no publisher is moving", name, r.From.Hop)
+			v.warn("subscribers of the topic %q would leave %s, where a publisher has an open transaction: wait until no publisher is moving",
+				name, r.From.Hop)
 		}
 		at := r.StandbyBefore
 		isGivenUp := at != Place{} && at != r.StandbyAfter && at != r.To && at != r.From
 		if isGivenUp && a.isUnreadAt(at.Hop) {
-			v.warn("subscribers of the topic %q would miss what their standbys have collected at %s: finish the move, and then move back", name, at.Hop)
+			v.warn("subscribers of the topic %q would miss what their standbys have collected at %s: finish the move, and then move back",
+				name, at.Hop)
 		}
 	}
 }
@@ -237,7 +240,8 @@ func (v *review) checkReceivers(a *reviewed) {
 			continue
 		}
 		if n, _ := v.backlogOf(a, at.Hop); n > 0 {
-			v.warnOfQueue(r.Move, "receivers of %q would leave %s, where it has a backlog of %d: use routectl move, or wait until it is empty", name, at.Hop, n)
+			v.warnOfQueue(r.Move, "receivers of %q would leave %s, where it has a backlog of %d: use routectl move, or wait until it is empty",
+				name, at.Hop, n)
 		}
 		if !r.isSeenAt(at) {
 			continue
@@ -247,11 +251,13 @@ func (v *review) checkReceivers(a *reviewed) {
 		case a.hasSendersAt(at):
 			v.warnOfQueue(r.Move, "receivers of %q would leave %s, where it has senders: %s", name, at.Hop, remedy)
 		case a.isAheadAt(at):
-			v.warnOfQueue(r.Move, "receivers of %q would leave %s, where they have had fewer messages than were sent: %s", name, at.Hop, remedy)
+			v.warnOfQueue(r.Move, "receivers of %q would leave %s, where they have had fewer messages than were sent: %s",
+				name, at.Hop, remedy)
 		}
 		for _, x := range v.exchanges {
 			if at.Hop != r.To.Hop && x.keepsSendersAt(at.Hop) {
-				v.warnOfQueue(r.Move, "receivers of %q would leave %s, where the exchange %q has senders: if the queue is bound to it, move those first", name, at.Hop, x.Address.Address)
+				v.warnOfQueue(r.Move, "receivers of %q would leave %s, where the exchange %q has senders: if the queue is bound to it, move those first",
+					name, at.Hop, x.Address.Address)
 				break
 			}
 		}
@@ -289,7 +295,8 @@ func (v *review) checkSenders(a *reviewed) {
 		n, countedAt := v.backlogOf(a, at.Hop)
 		isCountCurrent := s.LastMessage == nil || countedAt.After(*s.LastMessage)
 		if n > 0 || (!isCountCurrent && s.Messages > a.consumedAt(at.Hop)) {
-			v.warnOfQueue(s.Move, "the messages that were sent to %q at %s would stay there without a receiver: fetch them with a source", a.Address.Address, at.Hop)
+			v.warnOfQueue(s.Move, "the messages that were sent to %q at %s would stay there without a receiver: fetch them with a source",
+				a.Address.Address, at.Hop)
 		}
 	}
 }
@@ -330,7 +337,8 @@ func (v *review) checkTransaction(x Transaction) {
 		}
 	}
 	if len(before) == 1 && len(after) > 1 {
-		v.warn("%s would span %s, and be rolled back: move these links in one edit", x, strings.Join(slices.Sorted(maps.Keys(after)), " and "))
+		v.warn("%s would span %s, and be rolled back: move these links in one edit",
+			x, strings.Join(slices.Sorted(maps.Keys(after)), " and "))
 	}
 }
 

@@ -64,7 +64,13 @@ const (
 // completed moves. A completed move is shown only while the command that made it is still moving
 // other addresses.
 func New(report *survey.Report, moves, finished []move.Status) *Map {
-	m := &Map{Since: report.Since, Dropped: report.Dropped, Members: report.Members, Addresses: []*Address{}, Retirements: report.Retirements()}
+	m := &Map{
+		Since:       report.Since,
+		Dropped:     report.Dropped,
+		Members:     report.Members,
+		Addresses:   []*Address{},
+		Retirements: report.Retirements(),
+	}
 	byName := map[string]*Address{}
 	add := func(surveyed *survey.Address) {
 		a := &Address{Address: surveyed}

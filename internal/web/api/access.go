@@ -87,7 +87,8 @@ func (c *call) checkPage(e endpoint) error {
 	case err == nil:
 		return nil
 	case c.origins.Any():
-		return admin.Refuse(http.StatusForbidden, `the "*" in http.origins allows no writes to the API: list the origin %.200q by name`, c.request.Header.Get("Origin"))
+		return admin.Refuse(http.StatusForbidden, `the "*" in http.origins allows no writes to the API: list the origin %.200q by name`,
+			c.request.Header.Get("Origin"))
 	default:
 		return admin.Refuse(http.StatusForbidden, "%v", err)
 	}
@@ -131,5 +132,6 @@ func (c *call) checkContentType(e endpoint) error {
 	case slices.Contains([]string{arrowType, yamlType, "application/x-yaml", "text/yaml", "text/x-yaml", csvType, "text/tab-separated-values"}, kind):
 		return nil
 	}
-	return admin.Refuse(http.StatusUnsupportedMediaType, "Content-Type is %.100q: send %s, %s, %s or %s", header, arrowType, yamlType, csvType, jsonType)
+	return admin.Refuse(http.StatusUnsupportedMediaType, "Content-Type is %.100q: send %s, %s, %s or %s",
+		header, arrowType, yamlType, csvType, jsonType)
 }

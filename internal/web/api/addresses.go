@@ -95,7 +95,11 @@ func unseenAtNewBroker(moving map[string]*addressmap.Address, table *routetable.
 		a := moving[begun.Name]
 		isNew := func(at survey.Site) bool { return at.Hop == begun.To.Hop }
 		if a != nil && a.Move.Step != move.Check && begun.HoldsMessages() && !slices.ContainsFunc(a.Sites(), isNew) {
-			all = append(all, &survey.Address{Address: begun.Name, Kind: begun.Kind, Senders: []survey.End{{Hop: begun.To.Hop, Node: begun.To.Address}}})
+			all = append(all, &survey.Address{
+				Address: begun.Name,
+				Kind:    begun.Kind,
+				Senders: []survey.End{{Hop: begun.To.Hop, Node: begun.To.Address}},
+			})
 		}
 	}
 	return all
@@ -113,7 +117,11 @@ func carriedToNewBroker(page []*addressmap.Address, table *routetable.Snapshot) 
 		places := links.Lead(pick.Link{Address: name, Name: name}).Places
 		isNew := func(at survey.Site) bool { return at.Hop == a.Move.To }
 		if len(places) > 0 && !slices.ContainsFunc(a.Sites(), isNew) {
-			all = append(all, &survey.Address{Address: name, Kind: survey.Queue, Senders: []survey.End{{Hop: a.Move.To, Node: places[0].Address}}})
+			all = append(all, &survey.Address{
+				Address: name,
+				Kind:    survey.Queue,
+				Senders: []survey.End{{Hop: a.Move.To, Node: places[0].Address}},
+			})
 		}
 	}
 	return all

@@ -77,7 +77,10 @@ func (c *call) sendMessage() error {
 	select {
 	case result = <-results:
 	case <-time.After(outcomeTimeout):
-		result = map[string]any{"outcome": "unknown", "description": "no receiver has settled the message within " + outcomeTimeout.String()}
+		result = map[string]any{
+			"outcome":     "unknown",
+			"description": "no receiver has settled the message within " + outcomeTimeout.String(),
+		}
 	case <-c.request.Context().Done():
 		return nil
 	}

@@ -29,7 +29,8 @@ func (c *call) readQuery(parameters string) error {
 		name := admin.AttributeName(written) // dry-run is dryRun
 		switch {
 		case !slices.Contains(known, name):
-			return admin.Refuse(http.StatusBadRequest, "there is no parameter %.100q: this endpoint takes %s", written, cmp.Or(strings.Join(known, ", "), "none"))
+			return admin.Refuse(http.StatusBadRequest, "there is no parameter %.100q: this endpoint takes %s",
+				written, cmp.Or(strings.Join(known, ", "), "none"))
 		case len(values) > 1 || c.arguments[name] != nil:
 			return admin.Refuse(http.StatusBadRequest, "%s is given twice", name)
 		case values[0] == "" && slices.Contains([]string{"dryRun", "strict", "snapshot", "backlog", "receiveRate"}, name):
@@ -131,7 +132,8 @@ func (c *call) decode(v any, limit int64) error {
 		return errTooLarge(limit)
 	}
 	if x, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return admin.Refuse(http.StatusBadRequest, "%s cannot be a JSON %s: see %sopenapi.json", cmp.Or(x.Field, "the body"), x.Value, Prefix)
+		return admin.Refuse(http.StatusBadRequest, "%s cannot be a JSON %s: see %sopenapi.json",
+			cmp.Or(x.Field, "the body"), x.Value, Prefix)
 	}
 	return admin.Refuse(http.StatusBadRequest, "read the body as JSON: %v", err)
 }
@@ -176,5 +178,6 @@ func (c *call) readIfMatch() error {
 		return c.addArguments(map[string]any{"ifRevision": slices.Min(candidates)})
 	}
 	c.setETag(current)
-	return admin.Refuse(http.StatusPreconditionFailed, "the table is at revision %d, and If-Match is %.100s: read the table again", current, header)
+	return admin.Refuse(http.StatusPreconditionFailed, "the table is at revision %d, and If-Match is %.100s: read the table again",
+		current, header)
 }

@@ -16,7 +16,8 @@ func (c *call) listRoutes() (err error) {
 		OfPattern: c.arguments["pattern"] != nil, Pattern: c.text("pattern"), Origin: c.text("origin"), Space: c.text("space"),
 	}}
 	if q.Space != "" && q.Space != admin.PlainSpace && !slices.Contains(routetable.ReservedSchemes(), q.Space) {
-		return admin.Refuse(http.StatusBadRequest, "space is %.100q: give plain, %s", q.Space, strings.Join(routetable.ReservedSchemes(), ", "))
+		return admin.Refuse(http.StatusBadRequest, "space is %.100q: give plain, %s",
+			q.Space, strings.Join(routetable.ReservedSchemes(), ", "))
 	}
 	q.Order = admin.RouteOrder(c.text("sort"))
 	if q.Order != "" && q.Order != admin.ByRate && q.Order != admin.ByFailures {
@@ -81,7 +82,8 @@ func editRoutes(operation string) func(*call) error {
 			withoutCounters(route)["operation"] = operation
 		}
 		if routes == nil {
-			return admin.Refuse(http.StatusBadRequest, `the body must be a route, such as {"pattern": "orders", "address": "route:new"}, or a list of routes`)
+			return admin.Refuse(http.StatusBadRequest,
+				`the body must be a route, such as {"pattern": "orders", "address": "route:new"}, or a list of routes`)
 		}
 		c.arguments["ops"] = routes
 		return c.change("APPLY", c.arguments)

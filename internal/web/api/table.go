@@ -132,7 +132,11 @@ func (c *call) loadTable() error {
 	if err := c.readIfMatch(); err != nil {
 		return err
 	}
-	load, err := c.manage("LOAD-BEGIN", map[string]any{"mode": mode, "source": c.arguments["source"], "ifRevision": c.arguments["ifRevision"]})
+	load, err := c.manage("LOAD-BEGIN", map[string]any{
+		"mode":       mode,
+		"source":     c.arguments["source"],
+		"ifRevision": c.arguments["ifRevision"],
+	})
 	if err != nil {
 		return err
 	}
@@ -140,7 +144,12 @@ func (c *call) loadTable() error {
 		c.manage("LOAD-ABORT", map[string]any{"session": load["session"]})
 		return err
 	}
-	return c.replyChange(c.manage("LOAD-COMMIT", map[string]any{"session": load["session"], "dryRun": dryRun, "strict": strict, "force": force}))
+	return c.replyChange(c.manage("LOAD-COMMIT", map[string]any{
+		"session": load["session"],
+		"dryRun":  dryRun,
+		"strict":  strict,
+		"force":   force,
+	}))
 }
 
 func (c *call) upload(session any) error {
@@ -150,7 +159,8 @@ func (c *call) upload(session any) error {
 		case err != nil:
 			return admin.Refuse(http.StatusBadRequest, "read the table: %v", err)
 		case len(chunk) == 0 && first:
-			return admin.Refuse(http.StatusBadRequest, `the table file is empty, so nothing was changed: to delete all routes, load the text "routes: []"`)
+			return admin.Refuse(http.StatusBadRequest,
+				`the table file is empty, so nothing was changed: to delete all routes, load the text "routes: []"`)
 		case len(chunk) == 0:
 			return nil
 		}

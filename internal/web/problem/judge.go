@@ -19,7 +19,14 @@ const (
 func (f *Finder) failingRoutes() (all []admin.Problem) {
 	for _, r := range f.node.FailingRoutes() {
 		_, address, _ := strings.Cut(r.Name, " --> ")
-		p := admin.Problem{Severity: admin.SeverityError, Type: "route", Name: r.Name, State: "failing", Reason: r.Reason, Needs: forwarder.HopName(address)}
+		p := admin.Problem{
+			Severity: admin.SeverityError,
+			Type:     "route",
+			Name:     r.Name,
+			State:    "failing",
+			Reason:   r.Reason,
+			Needs:    forwarder.HopName(address),
+		}
 		if r.Optional {
 			p.Severity = admin.SeverityWarning
 		}
@@ -46,7 +53,8 @@ func (f *Finder) stalled() (all []admin.Problem) {
 			p.Reason = fmt.Sprintf("it has taken copies, and settled none for %v", l.Unanswered.Round(time.Second))
 		case l.AwaitsRoute > 0:
 			p = admin.Problem{Severity: admin.SeverityWarning, Type: "unrouted", Name: l.Address, State: "waiting"}
-			p.Reason = fmt.Sprintf("a sender has waited %v for a route or a receiver; messages waiting: %d", l.AwaitsRoute.Round(time.Second), l.InFlight)
+			p.Reason = fmt.Sprintf("a sender has waited %v for a route or a receiver; messages waiting: %d",
+				l.AwaitsRoute.Round(time.Second), l.InFlight)
 		default:
 			continue
 		}
@@ -101,7 +109,12 @@ func judgeSource(e admin.Entity) admin.Problem {
 	case admin.SourceWaiting:
 		return admin.Problem{Severity: admin.SeverityWarning, State: string(state), Reason: attribute(e, "waitingFor")}
 	default:
-		return admin.Problem{Severity: admin.SeverityError, State: string(state), Reason: attribute(e, "lastError"), Needs: forwarder.HopName(attribute(e, "url"))}
+		return admin.Problem{
+			Severity: admin.SeverityError,
+			State:    string(state),
+			Reason:   attribute(e, "lastError"),
+			Needs:    forwarder.HopName(attribute(e, "url")),
+		}
 	}
 }
 
@@ -141,5 +154,9 @@ func judgeUnrouted(e admin.Entity) admin.Problem {
 	if last, _ := time.Parse(time.RFC3339, attribute(e, "last")); time.Since(last) > unroutedFor {
 		return admin.Problem{}
 	}
-	return admin.Problem{Severity: admin.SeverityWarning, State: "unrouted", Reason: fmt.Sprintf("%s (%d so far)", attribute(e, "reason"), e["count"])}
+	return admin.Problem{
+		Severity: admin.SeverityWarning,
+		State:    "unrouted",
+		Reason:   fmt.Sprintf("%s (%d so far)", attribute(e, "reason"), e["count"]),
+	}
 }

@@ -76,7 +76,8 @@ func (r *Recent) Problems(now map[string]uint64) (all []admin.Problem) {
 		warn("messages", "outcomes", "failing", "messages not accepted", failures(now)-failures(first), "routectl trace shows why")
 	}
 	if drops(first) < drops(middle) && drops(middle) < drops(now) {
-		warn("messages", "copies", "dropping", "pre-settled or optional copies dropped", drops(now)-drops(first), "the log says why; send unsettled, or speed the receiver up")
+		warn("messages", "copies", "dropping", "pre-settled or optional copies dropped",
+			drops(now)-drops(first), "the log says why; send unsettled, or speed the receiver up")
 	}
 	return all
 }

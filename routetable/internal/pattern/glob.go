@@ -220,7 +220,11 @@ func expandBraces(body string) ([][]globToken, error) {
 			top := &stack[len(stack)-1]
 			top.done = append(top.done, current...)
 			if len(top.done)*len(top.before) > maxGlobForms {
-				return nil, &refusal.Error{What: "the braces of the pattern have more than 256 forms", Where: "pattern", Hint: "write several routes"}
+				return nil, &refusal.Error{
+					What:  "the braces of the pattern have more than 256 forms",
+					Where: "pattern",
+					Hint:  "write several routes",
+				}
 			}
 			current = [][]globToken{nil}
 			if t.Type == syntax.TermsClose {

@@ -258,7 +258,11 @@ func (p *Pattern) compileTopic(storage *WildStorage, text string) {
 		rest = rest[i+size:]
 	}
 	w.lits = append(w.lits, rest)
-	p.finish(storage, text, Form{topic: true, ats: strings.Count(text, "@"), needsSlash: text != TopicPrefix+"**" && !strings.Contains(text, "/")})
+	p.finish(storage, text, Form{
+		topic:      true,
+		ats:        strings.Count(text, "@"),
+		needsSlash: text != TopicPrefix+"**" && !strings.Contains(text, "/"),
+	})
 }
 
 // finish makes storage.wild the only form of p.

@@ -78,7 +78,12 @@ func (t *OrderTree) Add(k OrderKey, o Owner) {
 	}
 	root, right := t.root.add(k, o)
 	if right != nil {
-		root = &orderNode{owner: o, count: root.count + right.count, keys: []OrderKey{root.keys[0], right.keys[0]}, children: []*orderNode{root, right}}
+		root = &orderNode{
+			owner:    o,
+			count:    root.count + right.count,
+			keys:     []OrderKey{root.keys[0], right.keys[0]},
+			children: []*orderNode{root, right},
+		}
 	}
 	t.root = root
 }

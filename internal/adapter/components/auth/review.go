@@ -56,7 +56,11 @@ func NewTokenReview(o TokenReviewOptions) (*TokenReview, error) {
 			o.TokenFile = serviceAccount + "token"
 		}
 	}
-	transport := &http.Transport{TLSHandshakeTimeout: 5 * time.Second, IdleConnTimeout: time.Minute, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}}
+	transport := &http.Transport{
+		TLSHandshakeTimeout: 5 * time.Second,
+		IdleConnTimeout:     time.Minute,
+		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
+	}
 	if o.CA != "" {
 		text, err := smallfile.Read(o.CA, 1<<20)
 		if err != nil {
@@ -152,7 +156,8 @@ func (r *TokenReview) ask(ctx context.Context, text string) (*tokenReview, error
 	switch response.StatusCode {
 	case http.StatusCreated, http.StatusOK:
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return nil, fmt.Errorf("status %d: permission denied: the router's tokenFile needs a valid token of an account with the cluster role system:auth-delegator", response.StatusCode)
+		return nil, fmt.Errorf("status %d: permission denied: the router's tokenFile needs a valid token of an account with the cluster role system:auth-delegator",
+			response.StatusCode)
 	default:
 		return nil, fmt.Errorf("status %d", response.StatusCode)
 	}

@@ -252,7 +252,8 @@ func surveyJournal(d disk, dir string, number uint64, newest bool) (FileReport, 
 		f.Last = w.last
 	}
 	if rest := len(b) - w.end; rest > 0 && newest {
-		f.Note = fmt.Sprintf("offset %d: the last %d bytes are an incomplete write (%s), which the next start truncates", w.end, rest, tail(b, w.end))
+		f.Note = fmt.Sprintf("offset %d: the last %d bytes are an incomplete write (%s), which the next start truncates",
+			w.end, rest, tail(b, w.end))
 	} else if rest > 0 {
 		f.Note = fmt.Sprintf("offset %d: the last %d bytes belong to a failed commit", w.end, rest)
 	}

@@ -71,7 +71,8 @@ func (j *Journal) resume(r *reading) error {
 		}
 	}
 	if r.torn > 0 {
-		j.log.Warn("incomplete write truncated from the journal: it was never acknowledged", "file", name, "offset", r.end, "bytes", r.torn, "what", r.tail)
+		j.log.Warn("incomplete write truncated from the journal: it was never acknowledged",
+			"file", name, "offset", r.end, "bytes", r.torn, "what", r.tail)
 	}
 	j.file = f
 	j.name = name
@@ -211,7 +212,14 @@ func (r *reading) journals(d disk, dir string, h holdings, entry func(uint64, []
 			// Only the last journal can have a torn header. A header is durable before anything is
 			// written after it.
 			if rest := behind(b, c.number, 0, r.last); rest.unsure || rest.entries > 0 {
-				return &DamageError{Dir: dir, File: c.name, Problem: "there is no header; " + rest.String(), kind: kindJournal, number: c.number, header: true}
+				return &DamageError{
+					Dir:     dir,
+					File:    c.name,
+					Problem: "there is no header; " + rest.String(),
+					kind:    kindJournal,
+					number:  c.number,
+					header:  true,
+				}
 			}
 			r.torn = int64(len(b))
 			r.tail = "a header that was not written"
@@ -270,7 +278,8 @@ func (r *reading) chain(d disk, dir string, h holdings) ([]chained, error) {
 		if !there[number] {
 			problem := "the file is missing"
 			if number == 1 && r.snapshot == 0 && len(h.journals) > 0 {
-				problem = fmt.Sprintf("the file is missing, and there is no snapshot for what follows (%s)", fileName(kindJournal, h.journals[0]))
+				problem = fmt.Sprintf("the file is missing, and there is no snapshot for what follows (%s)",
+					fileName(kindJournal, h.journals[0]))
 			}
 			return nil, &DamageError{Dir: dir, File: c.name, Problem: problem, kind: kindJournal, number: number, missing: true}
 		}
@@ -331,7 +340,8 @@ func (w *walk) run() error {
 		f, ok := parseFrame(w.data, w.number, w.end)
 		switch {
 		case !ok && w.bounded:
-			w.problem = fmt.Sprintf("no entry can be read, but generation %d was committed; %v", w.limit, behind(w.data, w.number, w.end, w.last))
+			w.problem = fmt.Sprintf("no entry can be read, but generation %d was committed; %v",
+				w.limit, behind(w.data, w.number, w.end, w.last))
 			return nil
 		case !ok:
 			switch rest := behind(w.data, w.number, w.end, w.last); {

@@ -179,7 +179,8 @@ func (m *mender) putAsideBehind(number uint64) error {
 		if err != nil {
 			return err
 		}
-		m.say("%s is moved to %s, because it follows a gap: %d entries, generations %d to %d", name, kept, report.Entries, report.First, report.Last)
+		m.say("%s is moved to %s, because it follows a gap: %d entries, generations %d to %d",
+			name, kept, report.Entries, report.First, report.Last)
 	}
 	return nil
 }
