@@ -235,7 +235,8 @@ func (s *lanSender) sendOnOneConnection(ctx context.Context, addr, address strin
 		return err
 	}
 	for id, ok := s.nextID(); ok; id, ok = s.nextID() {
-		receipt, err := link.SendWithReceipt(ctx, messageOfSize(id, size), nil)
+		// go-amqp can hang if a send is cancelled while its socket closes. The closing alone ends it.
+		receipt, err := link.SendWithReceipt(context.WithoutCancel(ctx), messageOfSize(id, size), nil)
 		if err != nil {
 			s.noteOutcome(id, nil, err)
 			return err
