@@ -57,7 +57,7 @@ var (
 
 // or is the fate of a message that goes one way or the other.
 func (a fate) or(b fate) fate {
-	either := a.join(b, func(x, y int) int { return max(x, y) })
+	either := a.join(b, larger)
 	either.done = a.done || b.done
 	either.void = a.void || b.void
 	return either
@@ -75,6 +75,8 @@ func (a fate) and(b fate) fate {
 func (a fate) mayFail() bool { return a.mayLoop || a.mayMiss }
 
 func add(x, y int) int { return x + y }
+
+func larger(x, y int) int { return max(x, y) }
 
 // join is what or and and have in common.
 func (a fate) join(b fate, combine func(x, y int) int) fate {
@@ -237,6 +239,7 @@ func (f *flight) deadLetter(at position, name string) fate {
 func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 	names = slices.Compact(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" }))
 	var result fate
+	var besideFallback map[string]int // the copies of optional routes where no required route matches
 	for _, name := range names {
 		if at.aliases == "" && strings.Contains(at.passes, at.node+"="+name+" ") {
 			return result.or(looping)
@@ -251,6 +254,9 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 			for _, used := range sets {
 				followed := f.follow(at, name, used)
 				result = result.or(followed)
+				if !slices.ContainsFunc(used, isRequired) {
+					besideFallback = merge(besideFallback, followed.optional, larger)
+				}
 				if followed.void && !followed.remote && strings.HasPrefix(name, "topic:") && !f.pulled && !at.isLetter {
 					result = result.or(fate{done: true, mayMiss: true}) // The topic has no subscriber, not even behind a name.
 				}
@@ -267,7 +273,9 @@ func (f *flight) lookUp(at position, fallback bool, names ...string) fate {
 	if fallback {
 		return result.or(nowhere)
 	}
-	return result.or(f.lookUp(at, true, names...))
+	byFallback := f.lookUp(at, true, names...)
+	byFallback.optional = merge(byFallback.optional, besideFallback, add)
+	return result.or(byFallback)
 }
 
 // byMatchMode returns each subset of the accepting routes that the node may have used. In the mode
