@@ -26,17 +26,14 @@ func (w *world) checkOutcome(a *attempt) {
 	}
 }
 
-// checkAccepted checks that the accepted copies are all that some table required. A sender's message is not
-// routed again once a required copy has been accepted, so later tables of its first node do not count.
+// checkAccepted checks that the accepted copies are all that some table required.
 func (w *world) checkAccepted(a *attempt) {
 	m := a.message
 	f := w.fateOf(a, a.to)
 	isRoutedOnce := !m.isPulled() && !m.durable
 	routedBy := never
-	for _, x := range m.arrivals {
-		if isRoutedOnce && x.answer == accept && f.requires(x.place) {
-			routedBy = min(routedBy, x.from)
-		}
+	if isRoutedOnce && f.changed {
+		routedBy = w.lastRouting(a, f)
 	}
 	if !f.done || (f.changed && !w.fateIfRoutedBy(a, routedBy, a.to).done) {
 		w.violate(acceptedIsTrue, "lost", m, "was accepted, but not by every required receiver")
@@ -45,6 +42,28 @@ func (w *world) checkAccepted(a *attempt) {
 	if isRoutedOnce {
 		w.checkFailedCopies(a, f)
 	}
+}
+
+// lastRouting returns the time after which the tables of a message's first node no longer count. A
+// sender's message is not routed again once a required copy has been accepted. Only a copy for a silent
+// peer follows a later edit (docs/reference/failures.md), and a hop of that edit must then accept it.
+func (w *world) lastRouting(a *attempt, f fate) time.Duration {
+	m := a.message
+	accepted := slices.DeleteFunc(slices.Clone(m.arrivals), func(x *arrival) bool {
+		return x.answer != accept || !f.requires(x.place)
+	})
+	routedBy := never
+	for _, x := range accepted {
+		routedBy = min(routedBy, x.from)
+	}
+	original := w.fateIfRoutedBy(a, routedBy, a.to)
+	unanswered := slices.DeleteFunc(original.countingPaths(), func(p path) bool { return m.isAcceptedAt(p.place) })
+	for _, x := range accepted {
+		if !original.requires(x.place) && w.hasSilenceOn(unanswered, span{a.from, x.from}) {
+			routedBy = max(routedBy, x.from)
+		}
+	}
+	return routedBy
 }
 
 // checkFailedCopies checks that each required copy that failed has a dead letter, however the table
