@@ -262,7 +262,7 @@ func (s *Snapshot) warnLiteral(dst []Warning, r *Route) []Warning {
 	if r.compiled.warning != "" {
 		dst = append(dst, warning(r, r.compiled.warning))
 	}
-	if h.Port == 0 && r.compiled.match[0].Problem == "" && (h.Scheme == "amqp" || h.Scheme == "amqps") {
+	if h.Port == 0 && r.compiled.match[0].Problem == "" && isAMQP(h) {
 		dst = append(dst, warning(r, "no listener has port 0"))
 	}
 	if bare(value) && value != NullAddress && s.hasPattern(value) {

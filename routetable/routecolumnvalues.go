@@ -99,8 +99,7 @@ func checkTarget(r *Route) error {
 // warnTarget appends a warning if a route that dials no AMQP link has capabilities or a durability.
 func warnTarget(dst []Warning, r *Route) []Warning {
 	t := r.compiled.template
-	scheme := r.compiled.hop.Scheme
-	dialsAMQP := t.literal && (scheme == "amqp" || scheme == "amqps")
+	dialsAMQP := t.literal && isAMQP(&r.compiled.hop)
 	mayExpandToAMQP := !t.literal && !t.name
 	if dialsAMQP || mayExpandToAMQP {
 		return dst
