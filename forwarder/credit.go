@@ -24,7 +24,7 @@ type linkCredit struct {
 	blocked    bool // the link is in Node.blocked
 }
 
-// meanSizeSpan is about how many of the latest messages decide the running mean.
+// meanSizeSpan smooths the running mean: each new message has a weight of 1/meanSizeSpan.
 const meanSizeSpan = 8
 
 // noteSize adds the size of a message to the running mean.

@@ -94,7 +94,7 @@ func (d *delivery) classifyCopies(at int64) {
 	d.classifyFanOut(at)
 }
 
-// mayDemote reports whether the message's copies may stop counting at a slow hop.
+// mayDemote reports whether the message may free its sender's credit without waiting for a slow hop.
 func (d *delivery) mayDemote() bool { return d.Settled && d.stream == nil }
 
 func (d *delivery) classifyFanOut(at int64) {

@@ -19,7 +19,7 @@ const headerWithTTL = 9
 // 3.2.1).
 const highestPriority = 9
 
-// millisecond is AMQP's unit of time in the node's unit, which is the nanosecond.
+// millisecond converts AMQP's milliseconds to the node's nanoseconds.
 const millisecond = int64(time.Millisecond)
 
 // These are the earliest and the latest value of Message.expiresAt, where 0 means no expiry.

@@ -58,6 +58,7 @@ func (c *converter) convert(v any, depth int) any {
 	switch value.Kind() {
 	case reflect.Array:
 		slice := reflect.MakeSlice(reflect.SliceOf(value.Type().Elem()), value.Len(), value.Len())
+		// reflect.Copy panics on an array such as [1]map[string]bool.
 		for i := range value.Len() {
 			slice.Index(i).Set(value.Index(i))
 		}
