@@ -156,15 +156,15 @@ func (x *lookup) itself() (destination, error) {
 	return destination{}, fmt.Errorf("%w: %q", ErrNoRoute, shown)
 }
 
-// distinct removes repeated hops in place. Such a hop is required if any of its entries is.
+// distinct removes repeated hops in place. A hop keeps its first required entry if it has one, so
+// that an optional route decides nothing for a required copy.
 func distinct(destinations []destination) []destination {
 	kept := destinations[:0]
 	for _, to := range destinations {
 		if i := slices.IndexFunc(kept, to.hasHopOf); i < 0 {
 			kept = append(kept, to)
 		} else if kept[i].optional && !to.optional {
-			kept[i].optional = false
-			kept[i].retry = to.retry
+			kept[i] = to
 		}
 	}
 	return kept
@@ -214,6 +214,12 @@ func (m *Messenger) logIgnored(column string) {
 	}
 }
 
+// receiversTable saves each subscription a walk through all routes, until the table changes.
+type receiversTable struct {
+	generation uint64 // that of the whole table
+	table      *routetable.Snapshot
+}
+
 // tableForReceivers returns the table as subscriptions see it. Skipping a route for senders after
 // the lookup would not do, since it hides the routes that it outranks.
 func (m *Messenger) tableForReceivers() (*routetable.Snapshot, error) {
@@ -221,13 +227,21 @@ func (m *Messenger) tableForReceivers() (*routetable.Snapshot, error) {
 	if !whole.HasLinkRoutes() {
 		return whole, nil
 	}
+	if cached := m.forReceivers.Load(); cached != nil && cached.generation == whole.Generation() {
+		return cached.table, nil
+	}
 	var deletions []routetable.Op
 	for route := range whole.Routes() {
 		if route.Mode == routetable.ModeLinkSenders {
 			deletions = append(deletions, routetable.Op{Verb: routetable.VerbDelete, Route: *route})
 		}
 	}
-	return whole.After(deletions...)
+	table, err := whole.After(deletions...)
+	if err != nil {
+		return nil, err
+	}
+	m.forReceivers.Store(&receiversTable{whole.Generation(), table})
+	return table, nil
 }
 
 // cursor returns the cursor of the group that begins with a route.

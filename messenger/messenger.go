@@ -113,6 +113,7 @@ type Messenger struct {
 
 	// These fields are derived from the table.
 	literals       atomic.Pointer[literalHops]
+	forReceivers   atomic.Pointer[receiversTable]
 	ignoredColumns sync.Map // the set of those that were logged
 
 	mu         sync.Mutex // guards the fields below; a leaf lock

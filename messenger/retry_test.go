@@ -35,6 +35,7 @@ func TestGroupsWorkAsInARouter(t *testing.T) {
 		{"null as a standby", "q --> @A/q ; pick=first\nq --> null ; pick=first", "stop A, accepted, start A, accepted A=12"},
 		{"a refused link", pairOf("pick=first"), "refuse A, accepted B=12"},
 		{"retry in a group", pairOf("pick=first ; retry=3"), "release A, accepted B=12, release B, released"},
+		{"retry behind an optional route", "q* --> @A/q ; optional=true\n" + pairOf("pick=first ; retry=3"), "release A, accepted B=12"},
 		{"enough retries", "q --> @A/q ; retry=3", "release A, accepted A=12"},
 		{"too few retries", "q --> @A/q ; retry=2", "release A, released"},
 		{"a power loss", pairOf("pick=first ; retry=3"), "accepted A=12, cut A, accepted B=12"},
@@ -92,6 +93,14 @@ func TestSending(t *testing.T) {
 		w.stop("A")
 		putTo(t, m, "down")
 		wantState(t, putTo(t, m, "q"), messenger.Accepted)
+	})
+	inWorld(t, "an optional route does not shorten a required copy's timeout", func(t *testing.T, w *world) {
+		m := w.messenger("q* --> @A/q ; optional=true ; timeout=100ms\nq --> @A/q")
+		w.stop("A")
+		tr := putTo(t, m, "q")
+		w.pass(2)
+		w.start("A")
+		wantState(t, tr, messenger.Accepted)
 	})
 	inWorld(t, "a waiting copy follows an edit", func(t *testing.T, w *world) {
 		m := w.messenger("q --> @A/q")
