@@ -255,7 +255,7 @@ func (b record) decode(r *Route) bool {
 		case tagWhen:
 			r.When = tail.text()
 		case tagTimeout:
-			r.Timeout = time.Duration(tail.number())
+			r.Timeout = time.Duration(tail.wideNumber())
 		case tagRetry:
 			r.Retry = tail.number() - 1
 		case tagNote:
@@ -295,13 +295,19 @@ type tagReader struct {
 }
 
 func (t *tagReader) number() int {
+	n := t.wideNumber()
+	t.bad = t.bad || n > math.MaxInt || n < math.MinInt
+	return int(n)
+}
+
+func (t *tagReader) wideNumber() int64 {
 	n, used := binary.Varint(t.rest)
-	if used <= 0 || n > math.MaxInt || n < math.MinInt {
+	if used <= 0 {
 		t.bad = true
 		return 0
 	}
 	t.rest = t.rest[used:]
-	return int(n)
+	return n
 }
 
 // keyword reads the index of one of count names.
