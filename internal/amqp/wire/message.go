@@ -76,8 +76,13 @@ type Properties struct {
 // Parse decodes the properties section at the start of section, and returns the remaining bytes as
 // rest. The result does not alias section.
 func (p *Properties) Parse(section []byte) (rest []byte, err error) {
+	return p.parse(section, checkedText)
+}
+
+func (p *Properties) parse(section []byte, rule textRule) (rest []byte, err error) {
 	*p = Properties{}
 	r := readComposite(section, 0, CodeProperties, "properties", propertyFields)
+	r.rule = rule
 	p.MessageID = messageID(&r, "message-id")
 	p.UserID, _ = r.copied("user-id")
 	p.To, p.HasTo = r.string("to")
@@ -175,10 +180,12 @@ type Message struct {
 }
 
 // Parse reads a whole message. Data aliases payload; everything else is copied.
-func (m *Message) Parse(payload []byte) error {
+func (m *Message) Parse(payload []byte) error { return m.parse(payload, checkedText) }
+
+func (m *Message) parse(payload []byte, rule textRule) error {
 	*m = Message{}
 	var s Sections
-	if err := ScanMessage(payload, &s); err != nil {
+	if err := scan(payload, &s, true, rule); err != nil {
 		return err
 	}
 	if s.Header.Present() {
@@ -189,7 +196,7 @@ func (m *Message) Parse(payload []byte) error {
 	}
 	if s.Properties.Present() {
 		m.Properties = &Properties{}
-		if _, err := m.Properties.Parse(s.Properties.Of(payload)); err != nil {
+		if _, err := m.Properties.parse(s.Properties.Of(payload), rule); err != nil {
 			return shift(err, int(s.Properties.Start))
 		}
 	}
@@ -201,17 +208,17 @@ func (m *Message) Parse(payload []byte) error {
 		{s.ApplicationProperties, &m.ApplicationProperties}, {s.Footer, &m.Footer},
 	} {
 		if x.span.Present() {
-			v, _, err := sectionValue(payload, int(x.span.Start))
+			v, _, err := sectionValue(payload, int(x.span.Start), rule)
 			if err != nil {
 				return err
 			}
 			*x.to = v.(Map) // ScanMessage saw a map
 		}
 	}
-	return m.parseBody(payload, s.Body)
+	return m.parseBody(payload, s.Body, rule)
 }
 
-func (m *Message) parseBody(payload []byte, body Span) error {
+func (m *Message) parseBody(payload []byte, body Span, rule textRule) error {
 	for i := int(body.Start); i < int(body.End); {
 		code, v, _ := descriptor(payload, i)
 		if code == CodeData {
@@ -223,7 +230,7 @@ func (m *Message) parseBody(payload []byte, body Span) error {
 			i = next
 			continue
 		}
-		val, next, err := sectionValue(payload, i)
+		val, next, err := sectionValue(payload, i, rule)
 		if err != nil {
 			return err
 		}
@@ -239,9 +246,9 @@ func (m *Message) parseBody(payload []byte, body Span) error {
 }
 
 // sectionValue decodes the value of the section at i.
-func sectionValue(payload []byte, i int) (v any, next int, err error) {
+func sectionValue(payload []byte, i int, rule textRule) (v any, next int, err error) {
 	_, i, _ = descriptor(payload, i)
-	d := decoder{data: payload, depth: maxDepth, zero: maxZeroWidth}
+	d := decoder{data: payload, depth: maxDepth, zero: maxZeroWidth, rule: rule}
 	v, next, bad := d.value(i, 0)
 	if bad != nil {
 		return nil, 0, bad

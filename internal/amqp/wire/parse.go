@@ -32,6 +32,7 @@ type decoder struct {
 	data  []byte
 	depth int // the maximum nesting depth
 	zero  int // how many more zero-width elements are allowed
+	rule  textRule
 }
 
 // value decodes the value at i, which is nested depth levels deep.
@@ -173,12 +174,12 @@ func (d *decoder) text(c byte, i int) (v any, next int, err *DecodeError) {
 	next = i + int(n)
 	switch c {
 	case fmtStr8, fmtStr32:
-		if !utf8.Valid(b) {
+		if d.rule == checkedText && !utf8.Valid(b) {
 			return nil, i, failed(i, badUTF8)
 		}
 		return string(b), next, nil
 	case fmtSym8, fmtSym32:
-		if !isASCII(b) {
+		if d.rule == checkedText && !isASCII(b) {
 			return nil, i, failed(i, badASCII)
 		}
 		return Symbol(b), next, nil

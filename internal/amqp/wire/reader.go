@@ -15,6 +15,7 @@ type reader struct {
 	remaining int    // number of fields left
 	name      string
 	err       *DecodeError
+	rule      textRule
 
 	surplus int // number of nulls after data that belong to the composite
 }
@@ -215,6 +216,9 @@ func (r *reader) bytes(field string, narrow byte, want string) (v []byte, ok boo
 		return nil, false
 	}
 	v, next, ok := variable(r.data, r.offset, narrow)
+	if !ok && r.rule == anyText {
+		v, next, ok = text(r.data, r.offset) // A string and a symbol may stand for each other.
+	}
 	if !ok {
 		r.wrong(field, want)
 		return nil, false
@@ -253,7 +257,7 @@ func (r *reader) copied(field string) (v []byte, ok bool) {
 
 func (r *reader) string(field string) (v string, ok bool) {
 	b, ok := r.bytes(field, fmtStr8, "string")
-	if ok && !utf8.Valid(b) {
+	if ok && r.rule == checkedText && !utf8.Valid(b) {
 		r.fail(r.offset-len(b), field, badUTF8)
 		return "", false
 	}
@@ -262,7 +266,7 @@ func (r *reader) string(field string) (v string, ok bool) {
 
 func (r *reader) symbol(field string) (v Symbol, ok bool) {
 	b, ok := r.bytes(field, fmtSym8, "symbol")
-	if ok && !isASCII(b) {
+	if ok && r.rule == checkedText && !isASCII(b) {
 		r.fail(r.offset-len(b), field, badASCII)
 		return "", false
 	}
@@ -378,7 +382,7 @@ func (r *reader) any(field string) (v any) {
 	if !r.next() {
 		return nil
 	}
-	d := decoder{data: r.data, depth: maxDepth, zero: maxZeroWidth}
+	d := decoder{data: r.data, depth: maxDepth, zero: maxZeroWidth, rule: r.rule}
 	v, next, err := d.value(r.offset, 0)
 	if err != nil {
 		r.failWith(field, err)

@@ -63,7 +63,7 @@ func (s *Sections) ToText(payload []byte) []byte {
 //
 // Cost: about 45 ns for a message with header and properties; no allocation.
 func ScanHead(payload []byte, s *Sections) error {
-	return scan(payload, s, false)
+	return scan(payload, s, false, checkedText)
 }
 
 // ScanMessage locates all sections of a whole message and checks their order. It does not look
@@ -71,10 +71,10 @@ func ScanHead(payload []byte, s *Sections) error {
 // If the payload is cut inside a section, ScanMessage returns an error with Short set, and still
 // records the sections before the cut.
 func ScanMessage(payload []byte, s *Sections) error {
-	return scan(payload, s, true)
+	return scan(payload, s, true, checkedText)
 }
 
-func scan(payload []byte, s *Sections, whole bool) error {
+func scan(payload []byte, s *Sections, whole bool, rule textRule) error {
 	*s = Sections{Bare: len(payload)}
 	if uint64(len(payload)) > math.MaxUint32 {
 		return failed(0, "message of 4 GiB or more")
@@ -108,7 +108,7 @@ func scan(payload []byte, s *Sections, whole bool) error {
 		}
 		var end int
 		if code == CodeProperties {
-			end, bad = s.scanProperties(payload, v)
+			end, bad = s.scanProperties(payload, v, rule)
 			v = end
 		} else if end = shortSection(code, payload, v); end == 0 {
 			bad = sectionType(code, payload, v)
@@ -204,7 +204,7 @@ const propertyFields = 13
 
 // scanProperties finds `to` in the properties list at i. If bad is not empty, end is the offset of
 // the fault.
-func (s *Sections) scanProperties(b []byte, i int) (end int, bad string) {
+func (s *Sections) scanProperties(b []byte, i int, rule textRule) (end int, bad string) {
 	at := i
 	i, count, end, bad := listHead(b, i)
 	if bad != "" {
@@ -246,7 +246,7 @@ func (s *Sections) scanProperties(b []byte, i int) (end int, bad string) {
 			return next, inList(bad)
 		}
 		return i, "properties: to: not a string"
-	case !isUTF8(text):
+	case !isUTF8(text) && rule == checkedText:
 		return i, "properties: to: string is not UTF-8"
 	}
 	s.To = span(next-len(text), next)
