@@ -66,12 +66,14 @@ type messageExtras struct {
 
 	forgetsPasses bool // earlier passes are ignored and dropped: see source.pullMark
 
-	isTaken    bool         // see source.noteTaken
-	attempt    pullAttempt  // zero unless a source routes it
-	pulled     *pullHistory // nil unless a source has held it after a failure
-	deadLetter *deadLetter  // nil unless it has failed as a whole and has a dead letter
-	cause      cause.Cause  // why it has failed
-	isLetter   bool         // the message is a dead letter that this node has made
+	isTaken bool // see source.noteTaken
+
+	isTakenBack atomic.Bool  // its broker has requeued it; any holder of a copy may read this
+	attempt     pullAttempt  // zero unless a source routes it
+	pulled      *pullHistory // nil unless a source has held it after a failure
+	deadLetter  *deadLetter  // nil unless it has failed as a whole and has a dead letter
+	cause       cause.Cause  // why it has failed
+	isLetter    bool         // the message is a dead letter that this node has made
 
 	durable durableRole // see outboxdurable.go
 

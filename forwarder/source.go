@@ -28,6 +28,7 @@ import (
 //   - sourceretry.go records their attempts.
 //   - sourcerefusal.go says which failures are final.
 //   - sourcepause.go pauses the source after a final failure.
+//   - sourcetakeback.go forgets the messages that the broker takes back.
 //   - sourcecarry.go has the special rules of a carrier.
 //
 // A source has its own connection. A broker counts a redelivery for every unsettled message when a

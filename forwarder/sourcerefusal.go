@@ -70,7 +70,8 @@ func (c *Copy) isWithdrawn() bool {
 	if s == nil || c.droppable || c.delivery.wantsNoOutcome() {
 		return false
 	}
-	return c.delivery.link.gone.Load() || s.isRetired() || s.strandedAt.Load() != 0
+	isRequeued := c.delivery.link.gone.Load() || c.delivery.extras().isTakenBack.Load()
+	return isRequeued || s.isRetired() || s.strandedAt.Load() != 0
 }
 
 // stopPulledCopy ends a copy that must not be sent, and reports whether it did. The caller holds the lock.

@@ -145,6 +145,13 @@ func (h handler) Received(d *engine.OutDelivery, state []byte) {
 	}
 }
 
+// TakenBack forwards the event to the owner, if that implements engine.QueueConsumer.
+func (h handler) TakenBack(d *engine.InDelivery) {
+	if c, ok := h.Owner.(engine.QueueConsumer); ok {
+		c.TakenBack(d)
+	}
+}
+
 // Defer forwards to the owner, if that implements engine.Deferrer.
 func (h handler) Defer(f func()) bool {
 	d, ok := h.Owner.(engine.Deferrer)

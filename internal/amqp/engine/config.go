@@ -147,6 +147,14 @@ type Progress interface {
 	Received(d *OutDelivery, state []byte)
 }
 
+// QueueConsumer is an optional interface of a Handler.
+type QueueConsumer interface {
+	// TakenBack reports that the sender has released a whole delivery without settling it (AMQP 1.0
+	// part 2, 2.6.12). RabbitMQ 4.3 does so when it requeues a message that was held too long, and
+	// sends nothing more until the handler calls GiveBack.
+	TakenBack(d *InDelivery)
+}
+
 // Deferrer is a handler that may have work to finish before the peer learns that a link has begun or ended.
 type Deferrer interface {
 	// Defer arranges for f to be called under the connection's lock when that work is done. If

@@ -116,16 +116,32 @@ func (c *Conn) handleDisposition(ch uint16, body []byte) error {
 		})
 	case d.Role == RoleReceiver:
 		c.progress(s, &d, kind) // nothing is decided yet
-	case d.Settled || d.Last-d.First < maxProgress:
+	case d.Settled || kind == wire.Released || d.Last-d.First < maxProgress:
 		s.unsettledIn.each(d.First, d.Last, func(_ uint32, in *InDelivery) {
-			if in.relayed {
+			switch {
+			case in.relayed:
 				in.link.relaySenderState(in, &d)
-			} else if d.Settled {
+			case d.Settled:
 				s.remoteSettled(in, d.State)
+			case kind == wire.Released:
+				c.reportTakenBack(in)
 			}
 		})
 	}
 	return nil
+}
+
+func (c *Conn) reportTakenBack(d *InDelivery) {
+	if h, ok := c.handler.(QueueConsumer); ok && !d.outcome && d != d.link.incoming {
+		h.TakenBack(d)
+	}
+}
+
+// GiveBack settles a delivery that its sender has taken back. A flow follows the disposition, because
+// RabbitMQ 4.3 otherwise leaves the link's credit unused.
+func (d *InDelivery) GiveBack() {
+	d.link.touchFlow()
+	d.SettleAs(wire.Released)
 }
 
 // maxProgress limits the range of an unsettled disposition without an outcome. Such a state

@@ -35,6 +35,9 @@ type outlet struct {
 	link     *engine.Link
 	ready    *[]*message // the queue, or the backlog of the subscription
 	returned []*message  // messages that were unsettled when the link ended
+
+	takenBack   int  // requeued deliveries that are still unsettled
+	isSuspended bool // see takeBack
 }
 
 // addBroker starts a broker. "credit" and "delay" are as for a receiver. "limit" is the delivery
@@ -118,7 +121,7 @@ func (b *broker) deliver() {
 			b.world.after(0, func() { o.failToSend(hangsUp) })
 			continue
 		}
-		for len(*o.ready) > 0 && !o.link.Gone() {
+		for len(*o.ready) > 0 && !o.link.Gone() && !o.isSuspended {
 			a := &attempt{message: (*o.ready)[0], link: b.owner + "/" + o.queue, node: o.node, target: o.source.To, pull: o.pull}
 			if !b.world.transfer(o.link, a) {
 				break
@@ -270,6 +273,9 @@ func (c *brokerConn) Detached(l *engine.Link, err error) {
 // Flow delivers at once for a drain, because the answer to a drain means that nothing is left.
 func (c *brokerConn) Flow(l *engine.Link) {
 	o, isOutlet := l.Context.(*outlet)
+	if isOutlet && o.takenBack == 0 {
+		o.isSuspended = false
+	}
 	if isOutlet && l.Credit() > 0 {
 		o.creditedAt = min(o.creditedAt, c.broker.world.now())
 	}
@@ -281,6 +287,10 @@ func (c *brokerConn) Flow(l *engine.Link) {
 
 func (c *brokerConn) Settled(d *engine.OutDelivery, kind wire.StateKind, state []byte) {
 	a := d.Context.(*attempt)
+	if a.isTakenBack {
+		c.broker.outletOf(a.pull).takenBack--
+		return
+	}
 	c.broker.world.noteOutcome(a, kind, state)
 	if kind == wire.Released || kind == wire.Modified {
 		c.broker.requeue(c.broker.outletOf(a.pull).ready, a.message)
@@ -289,6 +299,9 @@ func (c *brokerConn) Settled(d *engine.OutDelivery, kind wire.StateKind, state [
 
 func (c *brokerConn) OutDropped(d *engine.OutDelivery, _ bool) {
 	a := d.Context.(*attempt)
+	if a.isTakenBack {
+		return
+	}
 	a.to = c.broker.world.now()
 	o := c.broker.outletOf(a.pull)
 	o.returned = append(o.returned, a.message)

@@ -15,6 +15,7 @@
 //	topic.go                  sources that read a subscription
 //	carriers.go               sources that carry a queue to another broker
 //	poison.go                 brokers that end a source's link in place of sending a message
+//	takeback.go               brokers that requeue what a source has not settled
 //	publisher.go              an adapter whose messages are durable
 //	closedhop.go              a hop that takes only the messages of another system
 //	history.go                what they saw

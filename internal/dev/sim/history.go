@@ -105,6 +105,7 @@ type attempt struct {
 	pull         *pull // nil for a sender
 	outcome      wire.StateKind
 	condition    wire.Symbol // the error condition, if it was rejected
+	isTakenBack  bool        // its broker has requeued the message, and ignores the outcome
 }
 
 // pull is the link of a source, as its broker saw it.

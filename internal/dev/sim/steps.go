@@ -64,6 +64,7 @@ func init() {
 		"answer":  {"CONSUMER HOW", "n for", on(consuming.misbehave)},
 		"refuse":  {"BROKER", "for", on((*broker).refuse)},
 		"poison":  {"BROKER QUEUE", "hangup for", on((*broker).poison)},
+		"requeue": {"BROKER", "", on((*broker).takeBack)},
 		"detach":  {"PEER", "", on(detacher.detach)},
 		"kill":    {"ANYBODY", "for", on(mortal.kill)},
 		"stop":    {"NODE", "grace for", on((*node).stop)},
