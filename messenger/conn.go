@@ -22,6 +22,8 @@ type conn struct {
 	by        *Listener // nil unless a listener accepted the connection
 	address   string    // the host and port that we dialled
 
+	isAtRabbitMQ bool // set when the connection opens
+
 	// Guarded by the connection's lock.
 	replyLinks map[replyKind]*inlink   // the links to the dynamic sources that replace reply-to "~"
 	queues     map[*sendQueue]struct{} // send queues of the peer's receivers at our dynamic addresses
@@ -90,14 +92,11 @@ func (c *conn) again(q *sendQueue) { c.retry = append(c.retry, q) }
 func (c *conn) Opened() {
 	c.openedAt = time.Now()
 	c.replyLinks = map[replyKind]*inlink{}
-	c.endsSessions = c.isAtRabbitMQ()
+	c.isAtRabbitMQ = survey.ReadOpen(c.transport.Engine.Remote()).Product == survey.RabbitMQ
+	c.endsSessions = c.isAtRabbitMQ
 	if c.endpoint != nil {
 		c.endpoint.opened(c)
 	}
-}
-
-func (c *conn) isAtRabbitMQ() bool {
-	return survey.ReadOpen(c.transport.Engine.Remote()).Product == survey.RabbitMQ
 }
 
 // Closed is called when the connection has ended.
@@ -263,8 +262,24 @@ func (c *conn) InDropped(in *engine.InDelivery) {
 	if d, ok := in.Context.(*Delivery); ok {
 		d.incoming = nil
 		d.lost = true
+		if f := d.link.kept.all[d]; f != nil {
+			f.messenger.worker.do(f.stop)
+		}
 		if d.sub != nil && d.sub.stream != nil {
 			d.sub.stream.rewind(d.raw)
 		}
 	}
+}
+
+// TakenBack forgets a delivery that its broker has put back into the queue.
+func (c *conn) TakenBack(in *engine.InDelivery) {
+	d, ok := in.Context.(*Delivery)
+	if !ok {
+		return
+	}
+	c.messenger.log.Warn("the sender has taken back a message that was held too long", "source", d.link.address)
+	c.InDropped(in)
+	in.GiveBack()
+	d.link.inbox().removeLost(d.link)
+	d.finish()
 }

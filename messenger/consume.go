@@ -9,43 +9,44 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // ConsumeOptions configures [Messenger.Consume]. Nil and the zero value are usable.
 type ConsumeOptions struct {
-	// SubscribeOptions configures the subscription. Its default Prefetch is at least Workers.
+	// SubscribeOptions configures the subscription. If neither it nor [Options] sets a Prefetch,
+	// Consume begins with one message for each worker. While handlers are quick it takes more, up
+	// to 100 or Workers.
 	SubscribeOptions
 
-	// Workers is how many handlers may run at once. Zero means one, which keeps the order.
+	// Workers is how many handlers may run at once. Zero means one. Later messages pass one whose
+	// handler has failed, so a strict order needs one worker and a Prefetch of 1.
 	Workers int
 }
 
-const (
-	// A worker's pause after an error doubles between these.
-	firstErrorPause = 100 * time.Millisecond
-	lastErrorPause  = 5 * time.Second
-
-	// drainWait is how long a peer gets to confirm that it has stopped sending.
-	drainWait = 2 * time.Second
-)
+// drainWait is how long a peer gets to confirm that it has stopped sending.
+const drainWait = 2 * time.Second
 
 // Consume subscribes to an address as [Messenger.Subscribe] does, and calls handler for each message
 // until ctx ends. These messages never appear in [Messenger.Get].
 //
 // Unless the handler has settled or forwarded the delivery, nil accepts it, and an error returns it
-// to its sender as a failed attempt. The worker pauses before that, for 100 ms at first and for up
-// to 5 s while its errors last. Reject a message that can never succeed.
+// to its sender as a failed attempt. The delivery waits before that, for 100 ms at first and longer
+// while errors last, and the worker goes on with other messages. Reject a message that can never
+// succeed. A stream does not repeat a message, so its handler must retry by itself.
 //
 // When ctx ends, running handlers finish: their context has the values of ctx, and is never
 // cancelled. Pre-settled messages that have come are still handled, and the other prefetched ones
-// are released. Forwarded deliveries get up to [Options.DeliveryTimeout] for their outcomes. Consume
-// then returns nil. If the subscription cannot be made or ends for good, it returns the reason.
+// are released, as are those that Forward keeps. Other forwarded deliveries get up to
+// [Options.DeliveryTimeout] for their outcomes. Consume then returns nil. If the subscription cannot
+// be made or ends for good, it returns the reason.
 func (m *Messenger) Consume(ctx context.Context, address string, o *ConsumeOptions, handler func(context.Context, *Delivery) error) error {
 	options := *cmp.Or(o, &ConsumeOptions{})
 	if options.Workers < 0 || handler == nil {
 		return errors.New("consume: Workers may not be negative, and the handler may not be nil")
 	}
+	hasPrefetch := options.Prefetch > 0 || m.hasPrefetch
 	if options.Prefetch <= 0 {
 		options.Prefetch = max(m.options.Prefetch, options.Workers)
 	}
@@ -55,6 +56,10 @@ func (m *Messenger) Consume(ctx context.Context, address string, o *ConsumeOptio
 	}
 	s.inbox = newInbox()
 	c := &consumer{sub: s, handler: handler, handlerContext: context.WithoutCancel(ctx), workers: max(options.Workers, 1)}
+	c.failed.workers = c.workers
+	if !hasPrefetch {
+		s.firstWindow = c.workers
+	}
 	err = s.start(ctx)
 	if err == nil {
 		err = c.run(ctx)
@@ -75,6 +80,7 @@ type consumer struct {
 	handlerContext context.Context
 	workers        int
 
+	failed     failedJobs
 	presettled []*Delivery // taken from the inbox, and still to be handled
 }
 
@@ -83,9 +89,10 @@ func (c *consumer) run(ctx context.Context) (err error) {
 	s := c.sub
 	defer s.Close(ctx)
 	working, stop := context.WithCancel(ctx)
+	pausing, endPauses := context.WithCancel(c.handlerContext)
 	var workers sync.WaitGroup
 	for range c.workers {
-		workers.Go(func() { c.work(working) })
+		workers.Go(func() { c.work(working, pausing) })
 	}
 	select {
 	case <-ctx.Done():
@@ -96,36 +103,63 @@ func (c *consumer) run(ctx context.Context) (err error) {
 	// Without the drain, released messages would come again, and pre-settled ones be lost in transit.
 	links := s.drain()
 	s.await(links, (*inlink).isDrained, drainWait)
+	endPauses()
+	for _, l := range links {
+		l.releaseKept()
+	}
 	c.releasePrefetched()
 	workers.Wait()
+	c.failed.waiting.Wait()
 	c.releasePrefetched()
 	s.await(links, (*inlink).isSettled, s.messenger.options.DeliveryTimeout)
 	return err
 }
 
-func (c *consumer) work(ctx context.Context) {
+// work handles messages until working ends. Failed deliveries wait at most until pausing ends.
+func (c *consumer) work(working, pausing context.Context) {
 	pause := firstErrorPause
 	for {
-		d, err := c.sub.inbox.get(ctx)
+		d, err := c.sub.inbox.get(working)
 		if err != nil {
 			return
 		}
-		// Settling fails only if the handler has done it, or if the sender has the message back.
-		if err := c.handle(d); err == nil {
-			d.Accept()
-			pause = firstErrorPause
-			continue
-		}
-		if d.needsOutcome() {
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
+		began := time.Since(c.sub.began) // This reads one clock, and time.Now reads two.
+		err = c.handle(d)
+		mustReturn := d.endHandling(time.Since(c.sub.began)-began, err)
+		switch {
+		case mustReturn && !d.link.readsInPlace:
+			c.failed.add(pausing, d)
+		case mustReturn, errors.Is(err, ErrClosed):
+			// Going on would skip a stream's messages, or let a closed messenger's Forward release
+			// the same ones without end.
+			sleep(working, pause)
 			pause = min(2*pause, lastErrorPause)
+			d.Modify(Modification{DeliveryFailed: true})
+		case err == nil:
+			c.failed.noteSuccess()
+			pause = firstErrorPause
 		}
-		// If the sender has settled the delivery meanwhile, this only returns its credit.
-		d.Modify(Modification{DeliveryFailed: true})
 	}
+}
+
+// endHandling accepts the delivery if that is due, and updates its link's credit. It reports whether
+// the delivery has failed and still needs its outcome.
+func (d *Delivery) endHandling(took time.Duration, handlerErr error) (mustReturn bool) {
+	l := d.link
+	l.conn.transport.Lock()
+	defer l.release()
+	l.resizeWindow(took)
+	hasFailed := handlerErr != nil || d.hadInvalidOutcome
+	if d.incoming != nil && (hasFailed || d.isForwarded) {
+		d.setAside()
+	} else {
+		_ = d.settleLocked(&wire.State{Kind: wire.Accepted}) // If it is settled or lost, this sends nothing.
+	}
+	l.grant()
+	if !d.settled { // A stop would not wait for pre-settled messages that used withdrawn credit.
+		l.withdrawSurplus()
+	}
+	return d.incoming != nil && !d.isForwarded
 }
 
 func (c *consumer) handle(d *Delivery) error {

@@ -17,9 +17,13 @@ type handler = func(context.Context, *messenger.Delivery) error
 
 // consume runs Consume at the name q.
 func consume(t *testing.T, m *messenger.Messenger, workers int, h handler) (stop func(), result <-chan error) {
+	return consumeWith(t, m, messenger.ConsumeOptions{Workers: workers}, h)
+}
+
+func consumeWith(t *testing.T, m *messenger.Messenger, o messenger.ConsumeOptions, h handler) (stop func(), result <-chan error) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- m.Consume(ctx, "q", &messenger.ConsumeOptions{Workers: workers}, h) }()
+	go func() { ended <- m.Consume(ctx, "q", &o, h) }()
 	synctest.Wait()
 	return stop, ended
 }
@@ -45,11 +49,12 @@ func wantNothingForGet(t *testing.T, m *messenger.Messenger) {
 }
 
 func TestConsume(t *testing.T) {
-	inWorld(t, "the pause grows while errors last", func(t *testing.T, w *world) {
+	inWorld(t, "at a stream, the worker's pause grows while errors last", func(t *testing.T, w *world) {
 		m := w.filled(7)
 		began := time.Now()
 		var times []time.Duration
-		stop, result := consume(t, m, 0, func(_ context.Context, d *messenger.Delivery) error {
+		stream := messenger.ConsumeOptions{SubscribeOptions: messenger.SubscribeOptions{StreamOffset: 0}}
+		stop, result := consumeWith(t, m, stream, func(_ context.Context, d *messenger.Delivery) error {
 			times = append(times, time.Since(began))
 			switch d.Message.MessageID.(uint64) {
 			case 3, 6:
@@ -77,23 +82,18 @@ func TestConsume(t *testing.T) {
 			<-fail
 			return errors.New("failed")
 		})
-		var write flush
-		w.at("A", func(b *broker) {
+		w.atConsumer(func(l *engine.Link) {
 			var sent *engine.OutDelivery
-			b.queue("q").links[0].Unsettled(func(d *engine.OutDelivery) { sent = d })
+			l.Unsettled(func(d *engine.OutDelivery) { sent = d })
 			sent.Settle()
-			for c := range b.conns {
-				write = append(write, c.conn)
-			}
 		})
-		write.Run()
-		synctest.Wait()
 		close(fail)
 		w.want("", takeMessages)
 	})
 	inWorld(t, "a stop releases the prefetched while handlers finish", func(t *testing.T, w *world) {
 		finish := make(chan struct{})
-		stop, result := consume(t, w.filled(150), 3, func(ctx context.Context, _ *messenger.Delivery) error {
+		o := messenger.ConsumeOptions{Workers: 3, SubscribeOptions: messenger.SubscribeOptions{Prefetch: 100}}
+		stop, result := consumeWith(t, w.filled(150), o, func(ctx context.Context, _ *messenger.Delivery) error {
 			<-finish
 			return ctx.Err()
 		})

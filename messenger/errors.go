@@ -52,7 +52,7 @@ var (
 	ErrSettled = errors.New("the delivery is already settled")
 
 	// ErrLost means that a delivery cannot be settled, because the link that it arrived on has
-	// closed. The sender may send the message again.
+	// closed, or because the sender has taken it back. The sender may send the message again.
 	ErrLost = errors.New("the link of the delivery is closed")
 )
 

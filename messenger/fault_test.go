@@ -73,7 +73,7 @@ func TestAPeerEndsTheSession(t *testing.T) {
 	wait(t, put(t, alice, &messenger.Message{Address: "amqp://" + b.addr() + "/q"}))
 	b.mu.Lock()
 	c := anyConn(b)
-	b.queues["other"].links[0].Session().End(&engine.SessionError{Condition: "amqp:internal-error"})
+	b.queues["other"].links[0].Session().End(&engine.SessionError{Condition: "amqp:unauthorized-access"})
 	c.conn.Release()
 	select {
 	case <-sub.Done():

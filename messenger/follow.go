@@ -223,26 +223,27 @@ func (s *Subscription) reportAnswers() {
 	}
 }
 
-// endIfRefused ends the subscription if all hops that a required group allows have refused it,
-// unless it still receives at a hop that it was about to leave.
+// endIfRefused ends the subscription if all hops that a required group allows have refused it
+// for good, unless it still receives at a hop that it was about to leave.
 func (s *Subscription) endIfRefused(allowed []destination) {
-	refused := groupWithout(allowed, func(to destination) bool { return !s.isRefusedBy(to.hop) })
+	refused := groupWithout(allowed, func(to destination) bool {
+		return !s.isRefusedBy(to.hop) || (isClosed(s.answered) && mayPass(s.refusals[to.hop.Key].err))
+	})
 	if refused == nil || slices.ContainsFunc(s.links, func(l *subLink) bool { return !l.isWanted() }) {
 		return
 	}
 	err := s.refusals[refused.hop.Key].err
-	if s.isPinned() && isClosed(s.answered) && mayPass(err) {
-		return
-	}
 	s.messenger.log.Error("subscription ended", "address", routetable.MaskUserinfo(s.lookup.address), "error", err)
 	s.finish(err)
 }
 
-// mayPass reports whether a refusal may be temporary. A broker that has not noticed a lost connection
-// still has a consumer at a durable subscription, and a stream needs a moment after a restart.
+// mayPass reports whether a refusal may be temporary. A queue is away while its node of a cluster
+// restarts, and a router that stops detaches its links. A broker that has not noticed a lost
+// connection still has a consumer at a durable subscription.
 func mayPass(err error) bool {
+	temporary := []string{wire.CondInternalError, wire.CondIllegalState, wire.CondResourceLocked, wire.CondDetachForced}
 	e, ok := errors.AsType[*Error](err)
-	return ok && slices.Contains([]string{wire.CondInternalError, wire.CondIllegalState, wire.CondResourceLocked}, e.Condition)
+	return ok && slices.Contains(temporary, e.Condition)
 }
 
 func isClosed(signal <-chan struct{}) bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -23,6 +24,10 @@ import (
 // address without a route is rejected with amqp:not-found even if it names a host. A message in a
 // loop is rejected with fingerpost:loop. One whose hop stays down is released.
 //
+// A queue would discard a message after such outcomes. So Forward keeps a queue's delivery unsettled
+// until it is accepted, has expired or is in a loop. It logs why, and tries again after pauses of up
+// to 5 s, without the hops that have accepted. The end of Consume, and Close, release the delivery.
+//
 // None of these outcomes is an error of Forward. It returns [ErrSettled] if the delivery was settled
 // or forwarded before, and [ErrLost] if Get would now skip it. If ctx ends or the messenger is
 // closed, it releases the delivery and returns that error.
@@ -30,32 +35,51 @@ func (m *Messenger) Forward(ctx context.Context, d *Delivery) error {
 	if err := d.claim(); err != nil {
 		return err
 	}
+	f := &forwarding{messenger: m, delivery: d, pauses: backoff.Backoff{First: firstErrorPause, Max: lastErrorPause}}
 	if err := m.takeSlot(ctx); err != nil {
-		d.settleForwarded(&wire.State{Kind: wire.Released})
+		f.settle(&wire.State{Kind: wire.Released})
 		return err
 	}
+	f.attempt()
+	return nil
+}
+
+// attempt looks the message up, and sends its copies. The caller has taken a slot.
+func (f *forwarding) attempt() {
+	m := f.messenger
 	t := m.newTracker(lookup{isPeersChoice: true})
-	destinations, refusal := t.lookup.routeOnward(d)
+	t.served = f.served
+	f.tracker = t
+	destinations, refusal := t.lookup.routeOnward(f.delivery, f.served)
 	if refusal == nil {
-		t.forwarded = d
-	} else {
-		m.log.Warn("message rejected", "error", refusal)
-		d.settleForwarded(rejection(refusal))
+		t.forwarded = f
 	}
 	t.send(forCopies(destinations))
-	return nil
+	if refusal == nil {
+		return
+	}
+	state := rejection(refusal)
+	if f.mayKeep(state) {
+		m.worker.do(func() { f.handleOutcome(state, refusal) })
+		return
+	}
+	m.log.Warn("message rejected", "error", refusal)
+	f.settle(state)
 }
 
 // claim reserves the settlement of the delivery for Forward.
 func (d *Delivery) claim() error {
+	if d.link == nil {
+		return errors.New("forward: no messenger has received this delivery: use Put")
+	}
 	d.link.conn.transport.Lock()
 	defer d.link.conn.transport.Release()
 	d.keepIfAbandoned()
 	switch {
+	case d.lost && !d.isForwarded:
+		return ErrLost
 	case d.isForwarded, d.done && !d.settled:
 		return ErrSettled
-	case d.lost:
-		return ErrLost
 	}
 	d.isForwarded = true
 	if d.isMixed {
@@ -64,23 +88,16 @@ func (d *Delivery) claim() error {
 	return nil
 }
 
-// settleForwarded settles a claimed delivery. If its link has closed, the sender has it back already.
-func (d *Delivery) settleForwarded(s *wire.State) {
-	d.link.conn.transport.Lock()
-	defer d.link.release()
-	_ = d.settleLocked(s)
-}
-
 var (
 	errLoop    = &Error{Condition: loopmark.Condition, Description: "routing loop: the message has passed this node before"}
 	errExpired = &Error{Condition: "fingerpost:expired", Description: "the message has expired"}
 )
 
 // routeOnward fills in the lookup for a received message, and returns its destinations. With a
-// refusal, it returns only optional ones.
-func (x *lookup) routeOnward(d *Delivery) (_ []destination, refusal *Error) {
+// refusal, it returns only optional ones. A group that picks one hop stays with a served one.
+func (x *lookup) routeOnward(d *Delivery, served servedHops) (_ []destination, refusal *Error) {
 	e := &encoded{payload: d.raw, settled: d.Settled()}
-	if err := wire.ScanMessage(e.payload, &e.sections); err != nil {
+	if err := wire.ScanReceived(e.payload, &e.sections); err != nil {
 		return nil, &Error{Condition: wire.CondDecodeError, Description: err.Error()}
 	}
 	x.message = e
@@ -102,7 +119,12 @@ func (x *lookup) routeOnward(d *Delivery) (_ []destination, refusal *Error) {
 	}
 	var found []destination
 	if x.address != "" {
-		found, _ = x.resolve(pick.Resolver{Table: table})
+		resolver := pick.Resolver{Table: table}
+		if len(served) > 0 {
+			resolver.Keeps = served.hasMatch
+			resolver.KeepsStandby = true
+		}
+		found, _ = x.resolve(resolver)
 	}
 	found = slices.DeleteFunc(found, func(to destination) bool { return to.err == ErrNoRoute })
 	if !slices.ContainsFunc(found, destination.isRequired) {
@@ -145,7 +167,7 @@ func (e *encoded) addPass(node string, mark []byte) error {
 		return err
 	}
 	e.payload = slices.Concat(s.Header.Of(e.payload), s.DeliveryAnnotations.Of(e.payload), annotations, e.payload[s.Bare:])
-	return wire.ScanMessage(e.payload, s)
+	return wire.ScanReceived(e.payload, s)
 }
 
 // readDeadline applies the ttl and the absolute expiry time of a received message.

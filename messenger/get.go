@@ -3,6 +3,7 @@ package messenger
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -14,8 +15,9 @@ import (
 // prefetch credits until Accept, Reject, Release or Modify settles it.
 //
 // These four methods may be called from any goroutine. They return [ErrSettled] if the delivery
-// already has an outcome or was forwarded, and [ErrLost] if its link has closed. If the sender
-// pre-settled the message, they do nothing and return nil.
+// already has an outcome or was forwarded, and [ErrLost] if its sender has it back. If the sender
+// pre-settled the message, they do nothing and return nil. The same holds for a delivery that a test
+// has made, as in &Delivery{Message: msg}.
 //
 // A lone outcome is written before its method returns. Those of a burst share a write, which follows
 // at once, so close the messenger before the program exits.
@@ -42,10 +44,12 @@ type Delivery struct {
 	// Guarded by the lock of the link's connection.
 	incoming *engine.InDelivery // nil once there is nothing to settle
 	settled  bool               // the sender wants no outcome
-	lost     bool               // the link has closed
+	lost     bool               // the link has closed, or the sender has taken the message back
 	done     bool               // the application has finished with it
 
 	isForwarded       bool // only Forward may settle it
+	hadInvalidOutcome bool // Reject or Modify has failed, so Consume must not accept it
+	isAside           bool // see credit.go
 	hasReturnedCredit bool
 }
 
@@ -58,7 +62,7 @@ func (d *Delivery) Subscription() *Subscription { return d.sub }
 func (d *Delivery) Listener() *Listener { return d.listener }
 
 // IsReply reports whether the message answers a request that was sent with ReplyTo "~".
-func (d *Delivery) IsReply() bool { return d.link.replies != noReplies }
+func (d *Delivery) IsReply() bool { return d.link != nil && d.link.replies != noReplies }
 
 // UserID returns the message's user-id, or "". See [Message.UserID].
 func (d *Delivery) UserID() string { return d.userID }
@@ -73,6 +77,9 @@ func (d *Delivery) Raw() []byte { return d.raw }
 
 // Settled reports whether the sender has settled the message, and so wants no outcome.
 func (d *Delivery) Settled() bool {
+	if d.link == nil {
+		return true
+	}
 	d.link.conn.transport.Lock()
 	defer d.link.conn.transport.Mutex().Unlock()
 	return d.settled
@@ -97,6 +104,7 @@ func (d *Delivery) Release() error { return d.settle(&wire.State{Kind: wire.Rele
 //
 // If reason is or wraps an [*Error], the sender gets that error unchanged. For any other error, the
 // sender gets its text with the condition amqp:precondition-failed. A nil reason sends no error.
+// If the error's Info cannot be encoded, Reject says so, and the delivery stays unsettled.
 func (d *Delivery) Reject(reason error) error { return d.settle(rejection(reason)) }
 
 func rejection(reason error) *wire.State {
@@ -125,7 +133,7 @@ type Modification struct {
 }
 
 // Modify settles the delivery as modified. It returns the message to the sender with the changes in
-// x.
+// x. If an annotation cannot be encoded, Modify says so, and the delivery stays unsettled.
 func (d *Delivery) Modify(x Modification) error { return d.settle(x.state()) }
 
 func (x Modification) state() *wire.State {
@@ -136,24 +144,46 @@ func (x Modification) state() *wire.State {
 	return s
 }
 
+// checkOutcome returns an error if the encoder would have to leave out a map of the outcome.
+func checkOutcome(s *wire.State) error {
+	entries := s.Annotations
+	if s.Error != nil {
+		entries = s.Error.Info
+	}
+	for i, entry := range entries {
+		if _, err := wire.AppendValue(nil, entries[i:i+1]); err != nil {
+			return fmt.Errorf("the delivery is not settled: key %q: %w", entry.Key, err)
+		}
+	}
+	return nil
+}
+
 func (d *Delivery) settle(s *wire.State) error {
+	err := checkOutcome(s)
+	if d.link == nil {
+		return err
+	}
 	d.link.conn.transport.Lock()
 	defer d.link.release()
-	if d.isForwarded && !d.settled {
+	switch {
+	case d.isForwarded && !d.settled:
 		return ErrSettled
+	case err != nil && d.incoming != nil:
+		d.hadInvalidOutcome = true
+		return err
 	}
 	return d.settleLocked(s)
 }
 
 func (d *Delivery) settleLocked(s *wire.State) error {
 	switch {
-	case d.done && !d.settled:
-		return ErrSettled
 	case d.settled:
 		d.finish()
 		return nil
 	case d.lost:
 		return ErrLost
+	case d.done:
+		return ErrSettled
 	}
 	in := d.incoming
 	d.incoming = nil
@@ -174,15 +204,6 @@ func (d *Delivery) finish() {
 		d.link.finished++
 		d.link.reportProgress()
 		d.returnCredit()
-	}
-}
-
-// returnCredit returns the delivery's credit to its link, at most once. The caller holds the lock.
-func (d *Delivery) returnCredit() {
-	if !d.hasReturnedCredit {
-		d.hasReturnedCredit = true
-		d.link.held--
-		d.link.grant()
 	}
 }
 
@@ -264,6 +285,11 @@ type inlink struct {
 	by       *Listener // nil unless a peer attached the link at a listener
 	target   string    // the target address that the peer attached with
 	replies  replyKind
+	asked    *wire.Source // what a subscription has asked for
+
+	// Set when the peer accepts a subscription's link.
+	readsInPlace bool // the source is a stream, or is browsed
+	isQueue      bool
 
 	hasEnded atomic.Bool // set only on a link for replies
 
@@ -271,6 +297,9 @@ type inlink struct {
 	link     *engine.Link
 	address  string // the source address, once the peer has granted it
 	held     int    // the deliveries that hold a credit
+	aside    int    // those of held that a handler has left unsettled
+	window   int    // see credit.go
+	kept     keptDeliveries
 	received uint64
 	finished uint64 // received - finished deliveries are unsettled
 	parts    []byte // the frames of a multi-frame message received so far
@@ -281,17 +310,11 @@ type inlink struct {
 // release unlocks the connection after a delivery has been settled.
 func (l *inlink) release() { l.conn.release(!l.isSettled()) }
 
-// grant tops up the link's credit. It waits until a quarter of the prefetch can be granted or the
-// credit is used up, so that one flow frame serves many messages.
-func (l *inlink) grant() {
-	if l.link == nil || l.link.Gone() || l.isDraining() {
-		return
+func (l *inlink) inbox() *inbox {
+	if l.sub != nil {
+		return l.sub.sub.inbox
 	}
-	free := l.prefetch - l.held
-	have := int(l.link.Credit())
-	if free > have && (have == 0 || free-have >= (l.prefetch+3)/4) {
-		l.link.Grant(uint32(free))
-	}
+	return l.conn.messenger.inbox
 }
 
 // attached handles the peer's acceptance of a link that we attached.
@@ -311,6 +334,9 @@ func (l *inlink) attached(el *engine.Link) {
 func (l *inlink) detached(err error, isBystander bool) {
 	l.parts = nil
 	l.isAbandoned = l.by != nil && !l.by.closing.Load() && isCleanEnd(err)
+	if !l.isAbandoned && !l.isSettled() {
+		l.inbox().removeLost(l)
+	}
 	switch {
 	case l.sub != nil:
 		l.sub.detached(l.conn, err, isBystander)

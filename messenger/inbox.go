@@ -48,6 +48,13 @@ func (b *inbox) get(ctx context.Context) (*Delivery, error) {
 	}
 }
 
+// removeLost frees the lost deliveries of a link. The caller holds the lock of its connection.
+func (b *inbox) removeLost(l *inlink) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiting.removeIf(func(d *Delivery) bool { return d.link == l && d.lost })
+}
+
 func (b *inbox) takeAll() []*Delivery {
 	b.mu.Lock()
 	defer b.mu.Unlock()

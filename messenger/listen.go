@@ -158,7 +158,7 @@ func (c *conn) attachSender(l *engine.Link) {
 		l.Refuse(&engine.LinkError{Condition: wire.CondNotAllowed, Text: "only listeners accept sending links"})
 		return
 	}
-	in := &inlink{conn: c, prefetch: c.messenger.options.Prefetch, by: c.by, target: t.Address, link: l}
+	in := &inlink{conn: c, prefetch: c.messenger.options.Prefetch, window: c.messenger.options.Prefetch, by: c.by, target: t.Address, link: l}
 	l.Context = in
 	answer := *t
 	l.Accept(l.Remote().Source, &answer, 0, engine.AttachOptions{})

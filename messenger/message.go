@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -47,7 +48,7 @@ type (
 )
 
 // Message is a message to send, or a received message. Put neither changes it nor keeps a reference
-// to it.
+// to it. The text of a received message has the bytes that came, which need not be UTF-8.
 type Message struct {
 	// Address is the destination that Put looks up in the table. It is sent untranslated as the
 	// message's "to" property, except that credentials are removed.
@@ -141,7 +142,7 @@ func (m *Message) encode(now time.Time) (encoded, error) {
 	e := encoded{settled: m.Settled}
 	if m.Raw != nil {
 		e.payload = slices.Clone(m.Raw)
-		if err := wire.ScanMessage(e.payload, &e.sections); err != nil {
+		if err := wire.ScanReceived(e.payload, &e.sections); err != nil {
 			return e, fmt.Errorf("raw message: %w", err)
 		}
 		return e, nil
@@ -218,9 +219,17 @@ func isID(id any) bool {
 	return false
 }
 
+// wireID returns an id that is not UTF-8 as binary, since the encoder would leave such a string out.
+func wireID(id any) any {
+	if text, ok := id.(string); ok && !utf8.ValidString(text) {
+		return []byte(text)
+	}
+	return id
+}
+
 func (m *Message) properties(to, replyTo string) wire.Properties {
 	p := wire.Properties{
-		MessageID: m.MessageID, CorrelationID: m.CorrelationID, To: to, ReplyTo: replyTo, Subject: m.Subject,
+		MessageID: wireID(m.MessageID), CorrelationID: wireID(m.CorrelationID), To: to, ReplyTo: replyTo, Subject: m.Subject,
 		GroupID: m.GroupID, GroupSequence: m.GroupSequence, HasGroupSequence: m.HasGroupSequence, ReplyToGroupID: m.ReplyToGroupID,
 		ContentType: wire.Symbol(m.ContentType), ContentEncoding: wire.Symbol(m.ContentEncoding),
 	}
@@ -314,7 +323,7 @@ func (e *encoded) redelivered(hasFailed bool) *encoded {
 // decode parses an encoded message. The result's Body may alias raw.
 func decode(raw []byte) (Message, error) {
 	var sections wire.Sections
-	if err := wire.ScanMessage(raw, &sections); err != nil {
+	if err := wire.ScanReceived(raw, &sections); err != nil {
 		return Message{}, err
 	}
 	var before, after wire.Message
@@ -322,13 +331,13 @@ func decode(raw []byte) (Message, error) {
 	var err error
 	rest := raw[sections.Bare:]
 	if sections.Properties.Present() {
-		rest, err = p.Parse(rest)
+		rest, err = p.ParseReceived(rest)
 	}
 	if err == nil && sections.Bare > 0 {
-		err = before.Parse(raw[:sections.Bare])
+		err = before.ParseReceived(raw[:sections.Bare])
 	}
 	if err == nil && len(rest) > 0 {
-		err = after.Parse(rest)
+		err = after.ParseReceived(rest)
 	}
 	if err != nil {
 		return Message{}, err

@@ -32,7 +32,8 @@ type Options struct {
 	Routes *routetable.Table
 
 	// MaxOutgoing limits the messages that have been put and still have a required copy without an
-	// outcome. Put blocks at the limit. Zero means 10000.
+	// outcome. Put blocks at the limit. Zero means 10000. Bytes are not counted, so lower it for
+	// large messages.
 	MaxOutgoing int
 
 	// DeliveryTimeout is how long a copy may wait to be sent, unless its route sets a timeout. It
@@ -40,7 +41,7 @@ type Options struct {
 	DeliveryTimeout time.Duration
 
 	// Prefetch is the maximum number of unsettled deliveries on each receiving link. Zero means
-	// 100.
+	// 100, of which [Messenger.Consume] uses only what its handlers need.
 	Prefetch int
 
 	// MaxMessageSize is the size in bytes of the largest message that can be received. Zero means
@@ -69,8 +70,8 @@ type Options struct {
 	// copies it, so later changes have no effect.
 	Hops *Hops
 
-	// Log receives reports of hops that fail and return, subscriptions that end, rejected messages
-	// and ignored columns. If it is nil, nothing is logged.
+	// Log receives reports of hops that fail and return, subscriptions that end, rejected and kept
+	// messages, failed replies and ignored columns. If it is nil, nothing is logged.
 	Log *slog.Logger
 }
 
@@ -78,19 +79,20 @@ type Options struct {
 // its goroutines.
 type Messenger struct {
 	// Set at construction, never changed.
-	options Options
-	routes  *routetable.Table
-	log     *slog.Logger
-	id      string             // random; the node id in loop marks and in dynamic addresses
-	ctx     context.Context    // cancelled when connections must close
-	cancel  context.CancelFunc // cancels ctx
-	abort   chan struct{}      // closed when connections must be aborted
-	slots   chan struct{}      // a semaphore that holds one token per outgoing message
-	drained chan struct{}      // signalled when Close has begun and no copy is unsent
-	over    chan struct{}      // closed when Close has finished
-	dial    silence.Dial       // nil dials TCP
-	hops    map[hostKey]hopSettings
-	hasName bool // the program has set Options.Name
+	options     Options
+	routes      *routetable.Table
+	log         *slog.Logger
+	id          string             // random; the node id in loop marks and in dynamic addresses
+	ctx         context.Context    // cancelled when connections must close
+	cancel      context.CancelFunc // cancels ctx
+	abort       chan struct{}      // closed when connections must be aborted
+	slots       chan struct{}      // a semaphore that holds one token per outgoing message
+	drained     chan struct{}      // signalled when Close has begun and no copy is unsent
+	over        chan struct{}      // closed when Close has finished
+	dial        silence.Dial       // nil dials TCP
+	hops        map[hostKey]hopSettings
+	hasName     bool // the program has set Options.Name
+	hasPrefetch bool // the program has set Options.Prefetch
 
 	inbox          *inbox
 	requests       pendingRequests
@@ -110,6 +112,8 @@ type Messenger struct {
 	isReviewDue        atomic.Bool
 	mayMove            atomic.Bool // a copy that waits for a hop may have an alternative
 	reviewedGeneration uint64      // owned by the worker
+
+	kept map[*forwarding]struct{} // owned by the worker; see keep.go
 
 	// These fields are derived from the table.
 	literals       atomic.Pointer[literalHops]
@@ -153,16 +157,17 @@ func New(o Options) (*Messenger, error) {
 	if o.DeliveryTimeout == 0 {
 		o.DeliveryTimeout = defaultDeliveryTimeout
 	}
-	if o.Prefetch == 0 {
+	hasPrefetch := o.Prefetch != 0
+	if !hasPrefetch {
 		o.Prefetch = defaultPrefetch
 	}
 	if o.MaxMessageSize == 0 {
 		o.MaxMessageSize = defaultMaxMessageSize
 	}
 	m := &Messenger{
-		options: o, routes: o.Routes, log: o.Log, hops: hops, hasName: hasName,
+		options: o, routes: o.Routes, log: o.Log, hops: hops, hasName: hasName, hasPrefetch: hasPrefetch,
 		inbox: newInbox(), requests: pendingRequests{byID: map[string][]*request{}}, idleHops: map[endpointKey]HopStatus{},
-		id: random(), namedHosts: map[hostKey]bool{},
+		id: random(), namedHosts: map[hostKey]bool{}, kept: map[*forwarding]struct{}{},
 		abort: make(chan struct{}), slots: make(chan struct{}, o.MaxOutgoing), drained: make(chan struct{}, 1), over: make(chan struct{}),
 		endpoints: map[endpointKey]*endpoint{}, cursors: map[uint64]*pick.Cursor{},
 		links: map[string]*sendQueue{}, listeners: map[*Listener]struct{}{},
@@ -263,6 +268,7 @@ func (m *Messenger) Close(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+	m.worker.do(m.releaseKept)
 	m.reviewSoon()
 	err := m.drain(ctx)
 	m.worker.wait() // Forwarded deliveries get the outcomes that are known.

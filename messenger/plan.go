@@ -40,6 +40,9 @@ func (x *lookup) plan(request *Delivery) ([]destination, error) {
 		return p.destinations, nil
 	}
 	found, mayVary := x.resolve(pick.Resolver{Table: table})
+	if request != nil && request.isReplyDiverted(found) {
+		found = slices.DeleteFunc(found, destination.isRequired)
+	}
 	if !slices.ContainsFunc(found, destination.isRequired) {
 		to, err := x.withoutRoute(request)
 		if err != nil {

@@ -54,6 +54,7 @@ func (m *Messenger) put(ctx context.Context, msg *Message, request *Delivery, ki
 	}
 	isPassedOn := msg.Raw != nil && string(e.sections.ToText(e.payload)) == msg.Address
 	t := m.newTracker(lookup{address: msg.Address, isPeersChoice: isPassedOn || request != nil})
+	t.isReply = request != nil
 	t.message = e
 	t.lookup.message = &t.message
 	destinations, err := t.lookup.plan(request)
@@ -91,6 +92,7 @@ func (t *Tracker) send(destinations []destination) {
 	}
 	if t.counted == 0 {
 		t.finish()
+		t.freePayload()
 	}
 	for _, c := range t.copies {
 		t.messenger.give(c)
@@ -131,7 +133,7 @@ func (c *outCopy) expiry(now time.Time) time.Time {
 
 // give adds a copy to the send queue of its destination, or ends the copy. The caller holds no lock.
 func (m *Messenger) give(c *outCopy) {
-	if c.to.isNull() {
+	if c.to.isNull() || c.tracker.served.has(c.to) {
 		c.settle(Outcome{State: Accepted})
 		c.markSent()
 		return

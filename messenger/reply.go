@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -35,8 +37,13 @@ var errNoReply = errors.New("the peer granted a dynamic source without an addres
 //
 // The reply-to address is looked up like any other. If no route matches and the request came from a
 // subscription, the reply goes to the peer that delivered the request, which should know the
-// address. If the request has no reply-to, Reply returns an error that wraps [ErrNoRoute].
+// address. A route for "*" alone does not redirect such a reply, unless the address cannot be the
+// peer's. If the request has no reply-to, Reply returns an error that wraps [ErrNoRoute]. A reply
+// that fails is logged.
 func (d *Delivery) Reply(ctx context.Context, msg *Message) (*Tracker, error) {
+	if d.link == nil {
+		return nil, fmt.Errorf("reply: %w: no messenger has received this delivery", ErrNoRoute)
+	}
 	reply := *msg
 	reply.Address = d.replyTo
 	if d.replyTo == "" {
@@ -45,7 +52,33 @@ func (d *Delivery) Reply(ctx context.Context, msg *Message) (*Tracker, error) {
 	if reply.CorrelationID == nil {
 		reply.CorrelationID = d.correlation
 	}
-	return d.link.conn.messenger.put(ctx, &reply, d, repliesForGet)
+	m := d.link.conn.messenger
+	t, err := m.put(ctx, &reply, d, repliesForGet)
+	if err != nil {
+		m.logFailedReply(d.replyTo, err)
+	}
+	return t, err
+}
+
+func (m *Messenger) logFailedReply(address string, err error) {
+	m.log.Warn("reply failed", "address", routetable.MaskUserinfo(address), "error", err)
+}
+
+// isReplyDiverted reports whether only routes for all names apply to the peer's own reply address,
+// and none of them leads there. Such routes are meant for the program's names.
+func (d *Delivery) isReplyDiverted(found []destination) bool {
+	return d.mayReplyAtPeer() && !slices.ContainsFunc(found, func(to destination) bool {
+		isAtPeer := to.hop != nil && to.endpoint == d.link.conn.endpoint.key
+		isUnchanged := isAtPeer && (!to.hop.HasName || to.hop.Name == d.replyTo)
+		return to.isRequired() && (to.outer.Pattern != "*" || isUnchanged)
+	})
+}
+
+// mayReplyAtPeer reports whether the reply-to can be an address of the dialled peer that sent it.
+func (d *Delivery) mayReplyAtPeer() bool {
+	isURL := strings.HasPrefix(d.replyTo, "amqp://") || strings.HasPrefix(d.replyTo, "amqps://")
+	needsPath := d.link.conn.isAtRabbitMQ && strings.HasPrefix(d.link.address, "/")
+	return d.link.conn.endpoint != nil && !isURL && (!needsPath || strings.HasPrefix(d.replyTo, "/"))
 }
 
 // anonymousDestination returns the endpoint as a hop without a name.
@@ -65,7 +98,8 @@ func dynamicSource() *wire.Source {
 func (c *conn) replyAddress(kind replyKind) string {
 	l := c.replyLinks[kind]
 	if l == nil {
-		l = &inlink{conn: c, prefetch: c.messenger.options.Prefetch, replies: kind}
+		prefetch := c.messenger.options.Prefetch
+		l = &inlink{conn: c, prefetch: prefetch, window: prefetch, replies: kind}
 		c.replyLinks[kind] = l
 		c.attach(engine.AttachOptions{Role: engine.RoleReceiver, Source: dynamicSource(), Target: &wire.Target{}}, l)
 	}

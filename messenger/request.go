@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -104,10 +105,16 @@ func (t *Tracker) whyUnanswerable() error {
 	return cmp.Or(errors.Join(errs...), errDiscarded)
 }
 
-var errWithdrawn = errors.New("the request has failed")
+var errWithdrawn = errors.New("the message is withdrawn")
 
-// withdraw ends the copies that wait at an endpoint. Those that are moving to another hop, or pause
-// before a retry, end when they reach their send queue. The caller holds no lock.
+// sweepAfter is how long a withdrawn copy may stay in its send queue, so that one scan removes many.
+const sweepAfter = 10 * time.Millisecond
+
+func (c *outCopy) isWithdrawn() bool { return c.tracker.isWithdrawn.Load() }
+
+// withdraw keeps the waiting copies from being sent, and has them ended soon. Those that are moving
+// to another hop, or pause before a retry, end when they reach their send queue. The caller holds no
+// lock.
 func (t *Tracker) withdraw() {
 	t.isWithdrawn.Store(true)
 	t.mu.Lock()
@@ -117,7 +124,9 @@ func (t *Tracker) withdraw() {
 		if ep := t.messenger.known(c.to.endpoint); ep != nil {
 			ep.mu.Lock()
 			for _, q := range ep.queues {
-				q.giveUpIf(func(waiting *outCopy) bool { return waiting == c }, errWithdrawn)
+				if q.waiting.len() > 0 {
+					q.watch(time.Now().Add(sweepAfter))
+				}
 			}
 			ep.mu.Unlock()
 		}

@@ -80,8 +80,8 @@ func (q *sendQueue) move(c *outCopy) bool {
 		successors = append(successors, next)
 		q.messenger.worker.do(func() { q.messenger.give(next) })
 	}
-	t.replace(c, successors)
 	q.count(c, -1)
+	t.replace(c, successors)
 	c.markSent()
 	return true
 }

@@ -1,6 +1,7 @@
 package messenger
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"sync"
@@ -65,12 +66,12 @@ func (q *sendQueue) admit(c *outCopy) error {
 	hasTooManyOptional := q.optionalCopies >= max(maxOptionalCopies, maxOutgoing) || q.optionalBytes >= maxOptionalBytes
 	isSurplusOptional := c.to.optional && hasTooManyOptional
 	// Forwarded messages for one dead hop must leave slots for those of other hops.
-	mayHoldUpOthers := c.tracker.forwarded != nil && c.tracker.forwarded.isMixed && q.isDown()
+	mayHoldUpOthers := c.tracker.forwarded != nil && c.tracker.forwarded.delivery.isMixed && q.isDown()
 	isSurplusForward := mayHoldUpOthers && q.length() > maxOutgoing/4
 	switch {
 	case q.gone:
 		return ErrClosed
-	case c.tracker.isWithdrawn.Load():
+	case c.isWithdrawn():
 		return errWithdrawn
 	case isSurplusOptional, isSurplusForward:
 		return causedBy(ErrNotSent, errors.New("too many copies wait for the hop"))
@@ -137,6 +138,11 @@ func (q *sendQueue) pump() {
 	now := time.Time{}
 	for q.waiting.len() > 0 && q.link != nil && q.link.CanSend() {
 		c := q.waiting.front()
+		if c.isWithdrawn() {
+			q.waiting.pop()
+			q.giveUp(c, Outcome{State: Released, Err: errWithdrawn})
+			continue
+		}
 		if now.IsZero() {
 			now = time.Now()
 		}
@@ -161,11 +167,9 @@ func (q *sendQueue) pump() {
 // send passes c, the first queued copy, to the link. It returns false if c stays in the queue.
 func (q *sendQueue) send(c *outCopy, now time.Time, replyTo string) bool {
 	head, body := c.encoded.parts(now, replyTo)
-	if most := q.link.MaxMessage(); most > 0 && uint64(len(head)+len(body)) > most {
+	if err := q.checkMessage(c.encoded, len(head)+len(body)); err != nil {
 		q.waiting.pop()
-		q.giveUp(c, Outcome{State: Rejected, Err: &Error{
-			Condition: wire.CondMessageSizeExceeded, Description: fmt.Sprintf("the link takes messages of up to %d bytes", most),
-		}})
+		q.giveUp(c, Outcome{State: Rejected, Err: err})
 		return true
 	}
 	settled := c.encoded.settled
@@ -195,6 +199,27 @@ func (q *sendQueue) send(c *outCopy, now time.Time, replyTo string) bool {
 		q.wholeSent(c)
 	}
 	return true
+}
+
+// checkMessage returns an error if the peer would end the link for a message, and so fail others too.
+func (q *sendQueue) checkMessage(e *encoded, size int) error {
+	if most := q.link.MaxMessage(); most > 0 && uint64(size) > most {
+		return &Error{Condition: wire.CondMessageSizeExceeded, Description: fmt.Sprintf("the link takes messages of up to %d bytes", most)}
+	}
+	if !q.conn.isAtRabbitMQ {
+		return nil
+	}
+	var entries wire.Entries
+	for _, section := range []wire.Span{e.sections.DeliveryAnnotations, e.sections.MessageAnnotations} {
+		entries.Reset(section.Of(e.payload))
+		for entries.Next() {
+			if key := entries.Key(); !bytes.HasPrefix(key, []byte("x-")) {
+				text := fmt.Sprintf(`annotation %.100q: at RabbitMQ, keys must begin with "x-"`, key)
+				return &Error{Condition: wire.CondInvalidField, Description: text}
+			}
+		}
+	}
+	return nil
 }
 
 // wholeSent is called when the last byte of a copy has been encoded.
@@ -281,7 +306,7 @@ func (q *sendQueue) watch(at time.Time) {
 	q.timer.Reset(time.Until(at))
 }
 
-// expire fails the queued copies that have expired. It runs on the send queue's timer.
+// expire fails the queued copies that have expired or are withdrawn. It runs on the queue's timer.
 func (q *sendQueue) expire() {
 	if !q.messenger.start() {
 		return
@@ -290,6 +315,7 @@ func (q *sendQueue) expire() {
 	q.mu.Lock()
 	now := time.Now()
 	q.earliest = time.Time{}
+	q.giveUpIf((*outCopy).isWithdrawn, errWithdrawn)
 	q.giveUpIf(func(c *outCopy) bool { return !now.Before(c.expires) }, causedBy(ErrNotSent, q.why()))
 	for _, c := range q.waiting.rest() {
 		q.watch(c.expires)

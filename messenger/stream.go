@@ -75,7 +75,7 @@ func (p *streamPosition) rewind(message []byte) {
 
 func offsetOf(message []byte) (offset uint64, ok bool) {
 	e := encoded{payload: message}
-	if err := wire.ScanHead(message, &e.sections); err != nil {
+	if err := wire.ScanReceived(message, &e.sections); err != nil {
 		return 0, false
 	}
 	value, _, _ := wire.ParseValue(e.annotation(offsetAnnotation), nil)

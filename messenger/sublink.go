@@ -1,9 +1,11 @@
 package messenger
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -97,7 +99,7 @@ func (l *subLink) detach(in *inlink) {
 // attach attaches the link on c. The caller holds the endpoint's lock, as for the methods below.
 func (l *subLink) attach(c *conn) {
 	o := &l.sub.options
-	if o.Durable != "" && c.isAtRabbitMQ() {
+	if o.Durable != "" && c.isAtRabbitMQ {
 		l.fail(errDurableAtRabbitMQ)
 		return
 	}
@@ -131,7 +133,7 @@ func (l *subLink) attach(c *conn) {
 	if o.Durable != "" {
 		makeDurable(source)
 	}
-	receiver := &inlink{conn: c, prefetch: o.Prefetch, sub: l}
+	receiver := &inlink{conn: c, prefetch: o.Prefetch, window: cmp.Or(l.sub.firstWindow, o.Prefetch), sub: l, asked: source}
 	c.attach(engine.AttachOptions{Name: o.Durable, Role: engine.RoleReceiver, Source: source, Target: target}, receiver)
 }
 
@@ -172,6 +174,9 @@ func (l *subLink) attached(in *inlink) {
 	if l.sub.stream != nil {
 		l.sub.stream.fixStart()
 	}
+	granted := in.link.Remote().Source
+	in.readsInPlace = l.sub.stream != nil || amqp.ReadsInPlace(in.asked) || amqp.ReadsInPlace(granted)
+	in.isQueue = !in.readsInPlace && isQueue(in.conn.transport.Engine.Remote(), in.asked, granted)
 	l.receiver = in
 	l.sub.messenger.worker.do(l.sub.follow)
 }

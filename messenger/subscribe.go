@@ -59,7 +59,8 @@ type SubscribeOptions struct {
 //
 // A subscription ends when it is closed, or when all hops of a required group have closed or refused
 // its link. Done is then closed, and Err returns the reason. Call Close to detach the links that
-// remain at other hops.
+// remain at other hops. Once Subscribe has succeeded, a refusal that may be temporary does not end
+// it: the hop is tried again every 6 seconds.
 type Subscription struct {
 	// Set at construction, never changed.
 	messenger  *Messenger
@@ -73,8 +74,9 @@ type Subscription struct {
 	isDeletion bool            // see DeleteSubscription
 
 	// See consume.go.
-	isDraining atomic.Bool // its links get no more credit
-	progress   chan struct{}
+	firstWindow int         // where the window of each link begins; 0 if it is always the prefetch
+	isDraining  atomic.Bool // its links get no more credit
+	progress    chan struct{}
 
 	following sync.Mutex    // guards the fields below; taken before an endpoint's lock
 	wanted    []destination // the table's latest usable choice; never empty

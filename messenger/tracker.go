@@ -91,10 +91,12 @@ type Copy struct {
 type Tracker struct {
 	messenger *Messenger
 	lookup    lookup
-	forwarded *Delivery // gets the outcome; nil unless Forward made the tracker
+	forwarded *forwarding // gets the outcome; nil unless Forward made the tracker
+	served    servedHops  // those of earlier attempts of Forward
+	isReply   bool
 	done      amqp.Latch
 
-	isWithdrawn atomic.Bool // its Request has failed, so no copy is queued again
+	isWithdrawn atomic.Bool // its Request has failed or its Forward has stopped, so no copy is queued again
 
 	mu      sync.Mutex // guards the fields below, and the outcomes of the copies
 	copies  []*outCopy // replaced, and never changed, once a copy is queued
@@ -238,12 +240,25 @@ func (t *Tracker) replace(c *outCopy, successors []*outCopy) {
 
 // recount changes the number of awaited copies, unless c is optional. The caller holds mu.
 func (t *Tracker) recount(c *outCopy, change int) {
-	if c.to.optional {
+	if !c.to.optional {
+		t.counted += change
+		if t.counted == 0 {
+			t.finish()
+		}
+	}
+	t.freePayload()
+}
+
+// freePayload lets go of the message if no copy needs it, since a program may keep its trackers. The
+// caller holds mu.
+func (t *Tracker) freePayload() {
+	if t.counted > 0 || slices.ContainsFunc(t.copies, func(c *outCopy) bool { return c.outcome.State == Pending }) {
 		return
 	}
-	t.counted += change
-	if t.counted == 0 {
-		t.finish()
+	t.message.payload = nil
+	t.firstCopy.encoded = nil // It may have been replaced.
+	for _, c := range t.copies {
+		c.encoded = nil
 	}
 }
 
@@ -269,11 +284,15 @@ func (t *Tracker) finish() {
 		o.DeliveryFailed = o.State == Modified
 	}
 	t.outcome = o
+	if t.isReply && o.Err != nil {
+		t.messenger.logFailedReply(t.lookup.address, o.Err)
+	}
 	t.messenger.releaseSlot()
 	t.done.Set()
 	if t.forwarded != nil {
 		state := t.onwardState()
-		t.messenger.worker.do(func() { t.forwarded.settleForwarded(state) })
+		err := o.Err
+		t.messenger.worker.do(func() { t.forwarded.handleOutcome(state, err) })
 	}
 }
 

@@ -1,0 +1,84 @@
+package messenger
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// The pause after a failure doubles between these.
+const (
+	firstErrorPause = 100 * time.Millisecond
+	lastErrorPause  = 5 * time.Second
+)
+
+// failedJobs returns the deliveries whose handlers have failed, while the workers go on with others.
+// Each return uses up one of the attempts that a broker allows, so a delivery waits for two things:
+//
+//   - its own pause, which doubles with its delivery count;
+//   - its turn, unless another message succeeds. An outage thus costs few attempts in all.
+type failedJobs struct {
+	workers int
+	outage  atomic.Pointer[outage] // nil if no handler has failed since the last success
+	waiting sync.WaitGroup         // has a goroutine for each delivery; the prefetch bounds them
+}
+
+// outage is a run of failures.
+type outage struct {
+	turns chan time.Duration // holds a turn for each worker, as the length of its next pause
+	ended chan struct{}
+}
+
+func (f *failedJobs) noteSuccess() {
+	if o := f.outage.Load(); o != nil && f.outage.CompareAndSwap(o, nil) {
+		close(o.ended)
+	}
+}
+
+// ensureOutage returns the current outage, and begins one if necessary.
+func (f *failedJobs) ensureOutage() *outage {
+	for {
+		if o := f.outage.Load(); o != nil {
+			return o
+		}
+		o := &outage{turns: make(chan time.Duration, f.workers), ended: make(chan struct{})}
+		for range f.workers {
+			o.turns <- firstErrorPause
+		}
+		f.outage.CompareAndSwap(nil, o)
+	}
+}
+
+// add returns a delivery to its sender as a failed attempt, at the latest when ctx ends.
+func (f *failedJobs) add(ctx context.Context, d *Delivery) {
+	o := f.ensureOutage()
+	ownPause := min(firstErrorPause<<min(d.decoded.DeliveryCount, 10), lastErrorPause)
+	due := time.Now().Add(ownPause)
+	f.waiting.Go(func() {
+		o.awaitTurn(ctx, d)
+		sleep(ctx, time.Until(due))
+		d.Modify(Modification{DeliveryFailed: true})
+	})
+}
+
+// awaitTurn takes a turn and waits for its pause. Once the outage or ctx has ended, turns take no time.
+func (o *outage) awaitTurn(ctx context.Context, d *Delivery) {
+	pause := <-o.turns
+	if d.needsOutcome() {
+		select {
+		case <-time.After(pause):
+		case <-o.ended:
+		case <-ctx.Done():
+		}
+		pause = min(2*pause, lastErrorPause)
+	}
+	o.turns <- pause
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
