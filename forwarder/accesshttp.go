@@ -156,8 +156,8 @@ func (n *Node) Reauthenticate(user, password string) (account *Account) {
 }
 
 func (a *access) checkPassword(user, password string) (*admin.Account, error) {
-	if a.Users != nil && a.Users.Logins().Check(user, password) {
-		if account := a.Users.Account(a.Users.Logins().Name(user)); account != nil {
+	if a.Users != nil && a.logins().Check(user, password) {
+		if account := a.Users.Account(a.logins().Name(user)); account != nil {
 			return account, nil
 		}
 	}

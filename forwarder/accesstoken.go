@@ -1,6 +1,7 @@
 package forwarder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +15,9 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// Tokens verifies the JWTs that clients log in with. Its values must be comparable: when
-// [Node.SetAccess] is given a different value, the connections that logged in with a token are
-// closed.
+// Tokens verifies the JWTs that clients log in with. It is not asked about other passwords, such as
+// API keys. When [Node.SetAccess] is given a different value, the connections that logged in with a
+// token are closed. A value that cannot be compared, such as a function, always counts as different.
 type Tokens interface {
 	// Verify returns the account that a token proves, with Name and Expires set. It may wait until
 	// ctx ends. The error is logged and shown to the client, so it must not contain the token.
@@ -53,11 +54,14 @@ func (t *tokenLogin) accountUnder(a *access) (*admin.Account, error) {
 // hasLogins reports whether a client could log in with a password or a token.
 func (a *access) hasLogins() bool { return a.Users != nil || a.Tokens != nil }
 
+// logins returns the checker of passwords. a.Users must not be nil.
+func (a *access) logins() *Logins { return cmp.Or(a.Users.Logins(), a.noLogins) }
+
 // plain returns the PLAIN mechanism for a client. a.hasLogins() must be true.
 func (c *conn) plain(a *access) engine.Mechanism {
 	var logins *amqp.Logins
 	if a.Users != nil {
-		logins = a.Users.Logins()
+		logins = a.logins()
 	}
 	if a.Tokens == nil {
 		return logins.Plain()

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -116,22 +117,30 @@ func (in *Inlet) MaxMessage() int { return in.most }
 // ErrTooLarge is returned for a message larger than MaxMessage. An inlet does not stream.
 var ErrTooLarge = errors.New("the message is too large")
 
+var errNodeStopped = errors.New("the node is stopped")
+
 // Send routes a complete encoded AMQP message by its "to" address. Its copies are delivered by
-// [Inlet.Flush], and payload must not change until then.
+// [Inlet.Flush], and payload must not change until then. Message.MarshalBinary of go-amqp makes such
+// a payload.
 //
 // If onOutcome is nil, the message is pre-settled. Otherwise onOutcome is called once, from any
 // goroutine and possibly before Send returns. It runs under a lock of the inlet, so it should only
 // queue the result. Do not call Send while holding a lock that onOutcome acquires.
 //
 // An address without a route is rejected with amqp:not-found. An error means that the payload is
-// malformed or too large, and onOutcome is not called. Send does not allocate in steady state.
+// malformed or too large, or that the node has stopped, and onOutcome is not called.
+// Send does not allocate in steady state.
 func (in *Inlet) Send(payload []byte, onOutcome func(Outcome)) error {
 	return in.SendAs("", payload, onOutcome)
 }
 
 // SendAs is like [Inlet.Send], but routes the message by the given address. An empty address means
-// the message's own.
+// the message's own. The next hop is not told the address, so a message without a "to" needs a route
+// whose hop has a name.
 func (in *Inlet) SendAs(address string, payload []byte, onOutcome func(Outcome)) error {
+	if in.conn.node.ctx.Err() != nil {
+		return errNodeStopped
+	}
 	return in.send(address, payload, onOutcome, durableRole{}, stamp{})
 }
 
@@ -184,14 +193,18 @@ func (in *Inlet) Flush() {
 	in.conn.lock()
 	in.conn.release()
 	in.conn.AfterInput(false)
+	in.conn.node.embedding.releaseIfStopped()
 }
 
 // Send sends an encoded AMQP message from the node itself to an address, and reports whether any
-// copy was made.
-func (n *Node) Send(to string, payload []byte) bool { return n.sendOwn(to, payload, nil) }
+// copy was made. The address outranks the message's "to", and the caller may reuse payload. A node
+// that has stopped makes no copy.
+func (n *Node) Send(to string, payload []byte) bool {
+	return n.ctx.Err() == nil && n.sendOwn(to, slices.Clone(payload), nil)
+}
 
-// sendOwn is Send with a callback for the outcome, which may be nil. The callback runs under a
-// lock, so it should only queue the result.
+// sendOwn is like Send, but takes the payload over. onOutcome may be nil. It runs under a lock, so it
+// should only queue the result.
 func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool {
 	l := &inboundLink{conn: n.self, target: to, hasTarget: true}
 	var scan wire.Sections
@@ -205,6 +218,10 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 	d.owned = true
 	d.scan = scan
 	d.ensureExtras().onOutcome = onOutcome
+	if to != "" && to != string(scan.ToText(payload)) {
+		d.extra.givenName = to
+		d.extra.onwardName = to
+	}
 	p := n.findPlan(l, &d.Message)
 	sent := p.found && p.problem.text == "" && !p.discarded && n.makeCopies(d, p, &b) > 0
 	if !sent {

@@ -24,7 +24,7 @@ func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
 	if err != nil || !hop.IsName() {
 		return nil, nil
 	}
-	return s.Outlet(hop, nil, name), hop
+	return comparableOutlet(s.Outlet(hop, nil, name), hop, nil), hop
 }
 
 // ownedPlan reports whether the address's scheme has its own outlet, and if so fills in the plan.

@@ -16,13 +16,15 @@
 //   - [Options] sets its limits, [Access] says who may connect, and [Hops] says how brokers are
 //     dialled.
 //   - A [Source] pulls messages from a broker's queue: see [Node.SetSources].
-//   - An adapter for another system sends through an [Inlet], and receives as an [Outlet].
+//   - The program itself sends and receives with the package messenger, as a client on loopback.
 //
 // # Names for the router itself
 //
 // These groups are exported for the router's own packages. They stay compatible, but a program that
 // only embeds a node can skip them:
 //
+//   - An adapter for another system sends through an [Inlet] or by [Node.Send], and receives as an
+//     [Outlet].
 //   - [Member], [MemberStreams] and [Node.SetMembers] link the routers of a cluster, and a
 //     [Neighbour] is a router that an adapter is connected to.
 //   - [Node.OpenOutbox], [Node.Deposit] and [Receipt] belong to the outbox, which stores the messages

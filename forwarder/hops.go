@@ -31,7 +31,7 @@ type Hops struct {
 
 // Hop says how one peer is dialled.
 type Hop struct {
-	// User and Password are the login at the peer. Password is used only if HasPassword is set.
+	// User and Password are the login at the peer.
 	User, Password string
 	// HasPassword says that Password is set, even if it is empty.
 	HasPassword bool
@@ -178,7 +178,7 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 	settings := failover.Settings{
 		TLS: h.TLS, VirtualHost: h.VirtualHost, IdleTimeout: h.IdleTimeout,
 		Common: amqp.DialOptions{
-			User: h.User, Password: h.Password, PLAIN: h.HasPassword,
+			User: h.User, Password: h.Password, PLAIN: h.HasPassword || h.Password != "",
 			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
 			ProxyProtocol: h.ProxyProtocol, Destination: destination,
 		},

@@ -80,6 +80,22 @@ type ListenOptions struct {
 	delegated *admin.Account // the account of such a client; ListenWith builds it from Send
 }
 
+// validate refuses options that can never work.
+func (o *ListenOptions) validate() error {
+	if o.OtherProtocols && (o.Home == "" || o.WebSocket != nil) {
+		return errors.New("OtherProtocols needs Home, and does not go with WebSocket")
+	}
+	if c := o.TLS; c != nil && len(c.Certificates) == 0 && c.GetCertificate == nil && c.GetConfigForClient == nil {
+		return errors.New("TLS has no certificate: set Certificates or GetCertificate")
+	}
+	for _, name := range o.SASL {
+		if !slices.Contains(Mechanisms(), name) && !amqp.IsOnlyDelegated(name) {
+			return fmt.Errorf("SASL has the unknown mechanism %q: choose from %v", name, Mechanisms())
+		}
+	}
+	return nil
+}
+
 // mechanisms returns the names of the SASL mechanisms that the listener may offer.
 func (o *ListenOptions) mechanisms() []string {
 	if len(o.SASL) == 0 {
@@ -98,7 +114,8 @@ func Mechanisms() []string {
 type Users interface {
 	// Account returns the named user's account, or nil if there is no such user.
 	Account(name string) *Account
-	// Logins returns the checker of the users' passwords.
+	// Logins returns the checker of the users' passwords, or nil if nobody has one. A password
+	// cannot be checked by a callback.
 	Logins() *Logins
 }
 
@@ -135,7 +152,7 @@ func (l Limits) WithDefaults() Limits {
 func refusalSlots(limit int) int { return min(100, max(8, limit/4)) }
 
 // Access says who may connect and what they may do. [Node.SetAccess] changes it while the node
-// runs.
+// runs. Users and tokens do not keep anonymous clients out: [ListenOptions.SASL] does.
 type Access struct {
 	// Users holds the users who may log in. If it is nil, only a certificate or a token gives a
 	// client a name.
@@ -160,19 +177,22 @@ type Access struct {
 type access struct {
 	Access
 	local, remote *admin.Account // the accounts of ANONYMOUS
+	noLogins      *Logins        // refuses every password
 	trust         trust.Policy
 	http          ListenOptions // the options of Node.WebSocket's handler
 }
 
 func newAccess(a Access) *access {
 	a.Limits = a.Limits.WithDefaults()
+	a.Tokens = comparableTokens(a.Tokens)
 	h := cmp.Or(a.HTTP, &HTTPAccess{})
 	return &access{
-		Access: a,
-		trust:  trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
-		http:   ListenOptions{SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly, RejectFailures: h.RejectFailures},
-		local:  &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
-		remote: &admin.Account{Role: a.AnonymousRole},
+		Access:   a,
+		noLogins: NewLogins(nil, nil),
+		trust:    trust.Policy{DistrustLoopback: a.DistrustLoopback, Hosts: h.Hosts},
+		http:     ListenOptions{SASL: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, WholeOnly: h.WholeOnly, RejectFailures: h.RejectFailures},
+		local:    &admin.Account{Role: admin.RoleAdmin, Send: admin.GrantsOfPubSub(), Receive: admin.GrantsOfPubSub()},
+		remote:   &admin.Account{Role: a.AnonymousRole},
 	}
 }
 
@@ -321,13 +341,14 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 		return nil, fmt.Errorf("listen at %s: send: %w", o.Address, err)
 	}
 	o.delegated = &admin.Account{Send: send, Receive: nobody()}
-	if o.OtherProtocols && (o.Home == "" || o.WebSocket != nil) {
-		return nil, fmt.Errorf("listen at %s: OtherProtocols needs Home, and does not go with WebSocket", o.Address)
+	if err := o.validate(); err != nil {
+		return nil, fmt.Errorf("listen at %s: %w", o.Address, err)
 	}
 	port, err := n.options.Network.Listen(o.Address)
 	if err != nil {
 		return nil, err
 	}
+	n.embedding.noteListener(&o)
 	if o.Home != "" {
 		n.links.AddHome(o.Home)
 		admin.AddHome(n.core, o.Home)
@@ -507,7 +528,7 @@ func (a *access) mechanisms(c *conn, nc net.Conn, o *ListenOptions) (list []engi
 			if a.Users == nil {
 				continue
 			}
-			if m, ok := a.Users.Logins().SCRAM(name); ok {
+			if m, ok := a.logins().SCRAM(name); ok {
 				list = append(list, m)
 			}
 		}
@@ -607,6 +628,7 @@ func nobody() *admin.Grants {
 func (n *Node) SetAccess(a Access) {
 	now := newAccess(a)
 	n.access.Store(now)
+	n.embedding.warnOfAnonymous()
 	for _, c := range n.connections() {
 		c.transport.Do(func() {
 			if c.client.accepted && c.member == nil && c.transport.Engine.IsOpen() {

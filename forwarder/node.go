@@ -96,6 +96,7 @@ type Node struct {
 
 	draining   atomic.Bool       // no more credit is given
 	schemes    map[string]Scheme // the outlets of adapters
+	embedding  *embedding        // nil unless NewNode has made the node
 	changed    chan struct{}     // signals that the table has changed
 	tasksReady chan struct{}     // signals that tasks is not empty
 	ctx        context.Context
@@ -273,6 +274,7 @@ func (n *Node) Stop(ctx context.Context) {
 	closed.Wait()
 	n.cancel()
 	n.running.Wait()
+	n.embedding.releaseIfStopped()
 	n.awaitEdits()
 	if n.releaseTable != nil {
 		n.releaseTable()
@@ -309,7 +311,7 @@ func (n *Node) awaitOutcomes(ctx context.Context) {
 }
 
 func (n *Node) inFlight() int {
-	total := n.management.Busy() + int(n.unsentLetters.Load()) + n.links.InFlight()
+	total := n.management.Busy() + int(n.unsentLetters.Load()) + n.links.InFlight() + n.embedding.inFlight()
 	for _, q := range n.busyQueues() {
 		total += q.Busy()
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -40,6 +41,7 @@ func NewNode(table *routetable.Table, o Options) (*Node, error) {
 		RowCounters: func(r *routetable.Route) RowCounters { return n.RowCounters(r) },
 	})
 	n = New(core, o)
+	n.embedding = &embedding{node: n}
 	n.releaseTable = sync.OnceFunc(release)
 	n.running.Go(func() {
 		<-n.ctx.Done()
@@ -80,6 +82,19 @@ func (o Options) validate() error {
 	check(o.MaxFrame == 0 || (o.MaxFrame >= 512 && o.MaxFrame <= 16<<20), "MaxFrame", o.MaxFrame, "512 bytes to 16 MiB")
 	check(o.Memory == 0 || o.Memory >= memory.MinLimit, "Memory", o.Memory, "at least 16 MiB")
 	check(o.Access.AnonymousRole <= RoleAdmin, "Access.AnonymousRole", o.Access.AnonymousRole, "RoleNone to RoleAdmin")
+	const usable = "a usable value, or left out"
+	check(!isTypedNil(o.Access.Users), "Access.Users", "a typed nil", usable)
+	check(!isTypedNil(o.Access.Tokens), "Access.Tokens", "a typed nil", usable)
+	check(!isTypedNil(o.Network), "Network", "a typed nil", usable)
+	for key, settings := range o.Hops.By {
+		name := fmt.Sprintf("Hops.By[%q]", routetable.MaskUserinfo(key))
+		hop, err := routetable.ParseHop(key)
+		check(err == nil && HopKey(hop) == key, name, "for no hop", "keyed as in amqp://host:5672, by HopKey")
+		if settings != nil {
+			check(!isTypedNil(settings.Tokens), name+".Tokens", "a typed nil", usable)
+			check(!slices.Contains(settings.Failover, nil), name+".Failover", "a list with nil", "a list of addresses")
+		}
+	}
 	if err := routetable.CheckDeadLetter(o.DeadLetter); err != nil {
 		faults = append(faults, fmt.Errorf("option DeadLetter: %w", err))
 	}

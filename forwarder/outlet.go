@@ -16,6 +16,13 @@ var ErrGone = errors.New("no such hop")
 var ErrBusy = errors.New("the hop's queue is full")
 
 // Outlet delivers copies to one hop.
+//
+// The node does not slow senders down for an outlet: only their credit bounds its queue. So an outlet
+// should take every copy. Retries are its own work, since a route's retry does not bring a released
+// copy back to it, and such a copy may get no dead letter.
+//
+// In a node of [NewNode], [Node.Stop] waits for the copies that an outlet has taken, and the outlet
+// may keep the slice that Deliver gets. A node of [New] reuses that slice.
 type Outlet interface {
 	// Deliver queues the copies in order, and returns how many it took. The rest failed with err,
 	// which is ErrGone or ErrBusy. The outlet settles each copy that it took exactly once. The caller
@@ -42,7 +49,11 @@ type Scheme interface {
 	// Present.
 	//
 	// A message gets one copy for each distinct outlet, so a scheme can give one hop several copies
-	// by returning different outlets for its routes.
+	// by returning different outlets for its routes. Outlets that cannot be compared, such as
+	// functions, count as one for each hop.
+	//
+	// The node caches the result until the route changes, even after ErrGone. To replace an outlet,
+	// delete its route and add it again.
 	Outlet(hop *routetable.Hop, route *routetable.Route, name string) Outlet
 }
 

@@ -1,0 +1,108 @@
+package forwarder
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
+)
+
+// embedding does for a node of NewNode what the router does around its own node: the router checks
+// its configuration, and stops its adapters first. The methods may be called on nil, which is what
+// other nodes have.
+type embedding struct {
+	node      *Node
+	atOutlets atomic.Int64 // copies that the program's outlets have taken and not settled
+
+	hasDefaultSASL atomic.Bool // a listener offers ANONYMOUS, although the program has not named it
+	hasWarned      atomic.Bool
+}
+
+// countOwn returns how many of the copies are for outlets of the program.
+func (e *embedding) countOwn(copies []*Copy) (count int64) {
+	if e == nil {
+		return 0
+	}
+	for _, c := range copies {
+		if hop := c.Hop(); c.queue == nil && hop != nil && e.node.schemes[hop.Scheme] != nil {
+			count++
+		}
+	}
+	return count
+}
+
+// deliverToOutlet calls Deliver. An outlet of an embedding program may keep its slice and the payloads.
+func deliverToOutlet(o Outlet, copies []*Copy) (taken int, err error) {
+	e := copies[0].delivery.conn.node.embedding
+	own := e.countOwn(copies)
+	if own == 0 {
+		return o.Deliver(copies)
+	}
+	for _, c := range copies {
+		c.Keep()
+	}
+	e.atOutlets.Add(own)
+	taken, err = o.Deliver(slices.Clone(copies))
+	e.atOutlets.Add(-e.countOwn(copies[taken:]))
+	return taken, err
+}
+
+// settleFromOutlet settles copies that an outlet has ended.
+func settleFromOutlet(copies []*Copy) {
+	n := copies[0].delivery.conn.node
+	own := n.embedding.countOwn(copies)
+	n.settle(copies)
+	if own > 0 {
+		n.embedding.atOutlets.Add(-own)
+	}
+}
+
+func (e *embedding) inFlight() int {
+	if e == nil {
+		return 0
+	}
+	return int(e.atOutlets.Load())
+}
+
+// releaseIfStopped ends the queued copies, since their inlets would wait for ever. Durable ones
+// stay in the outbox. The caller holds no lock.
+func (e *embedding) releaseIfStopped() {
+	if e == nil || e.node.ctx.Err() == nil {
+		return
+	}
+	var ended []*Copy
+	for _, q := range e.node.busyQueues() {
+		q.mu.Lock()
+		ended = q.removeIf(ended, func(c *Copy) bool {
+			x := c.delivery.extras()
+			isAwaited := !c.delivery.Settled && x.durable == (durableRole{})
+			if isAwaited {
+				c.end(cause.Withdrawn, nil)
+			}
+			return isAwaited
+		})
+		q.unlock()
+	}
+	if len(ended) > 0 {
+		e.node.settle(ended)
+		e.releaseIfStopped() // Their dead letters may be queued now.
+	}
+}
+
+func (e *embedding) noteListener(o *ListenOptions) {
+	if e != nil && len(o.SASL) == 0 {
+		e.hasDefaultSASL.Store(true)
+		e.warnOfAnonymous()
+	}
+}
+
+// warnOfAnonymous logs once that the node's users do not keep strangers out.
+func (e *embedding) warnOfAnonymous() {
+	if e == nil || !e.hasDefaultSASL.Load() || !e.node.access.Load().hasLogins() {
+		return
+	}
+	if e.hasWarned.CompareAndSwap(false, true) {
+		e.node.log.Warn("the node has users or tokens, but a listener also lets clients in as ANONYMOUS: " +
+			"set ListenOptions.SASL, and list ANONYMOUS only where you want that")
+	}
+}
