@@ -20,24 +20,26 @@ import (
 type release string
 
 const (
-	first  release = "0.1.0"
-	second release = "0.1.1"
-	third  release = "0.2.0"
-	fourth release = "0.3.0"
-	fifth  release = "0.4.0"
-	sixth  release = "0.5.0"
+	first   release = "0.1.0"
+	second  release = "0.1.1"
+	third   release = "0.2.0"
+	fourth  release = "0.3.0"
+	fifth   release = "0.4.0"
+	sixth   release = "0.5.0"
+	seventh release = "0.6.0"
 )
 
-var releases = []release{first, second, third, fourth, fifth, sixth}
+var releases = []release{first, second, third, fourth, fifth, sixth, seventh}
 
 // commits has the commit of each release, which names its folders in testdata.
 var commits = map[release]string{
-	first:  "59a7cde",
-	second: "bf1e2c25",
-	third:  "0ed0c8d6",
-	fourth: "c6260695",
-	fifth:  "40a9f9e8",
-	sixth:  "8c6f0b75",
+	first:   "59a7cde",
+	second:  "bf1e2c25",
+	third:   "0ed0c8d6",
+	fourth:  "c6260695",
+	fifth:   "40a9f9e8",
+	sixth:   "8c6f0b75",
+	seventh: "039e2a5d",
 }
 
 // stored returns the path of something that the release stored.

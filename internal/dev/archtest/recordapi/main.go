@@ -112,6 +112,23 @@ func (l *listing) spell(t types.Type) string {
 	return resultName.ReplaceAllString(types.TypeString(t, l.qualify), "")
 }
 
+// instanceOf returns a generic function's type with each constraint as its own type argument. It
+// returns other functions' types unchanged.
+func instanceOf(f *types.Signature) types.Type {
+	var arguments []types.Type
+	for parameter := range f.TypeParams().TypeParams() {
+		arguments = append(arguments, parameter.Constraint())
+	}
+	if arguments == nil {
+		return f
+	}
+	instance, err := types.Instantiate(nil, f, arguments, true)
+	if err != nil {
+		log.Fatalf("instantiate %s: %v", f, err)
+	}
+	return instance
+}
+
 func (l *listing) addObject(o types.Object) {
 	name := l.qualify(o.Pkg()) + "." + o.Name()
 	switch o := o.(type) {
@@ -127,7 +144,7 @@ func (l *listing) addObject(o types.Object) {
 	case *types.Var:
 		l.add("var _ *%s = &%s", l.spell(o.Type()), name)
 	case *types.Func:
-		l.add("var _ %s = %s", l.spell(o.Type()), name)
+		l.add("var _ %s = %s", l.spell(instanceOf(o.Signature())), name)
 	case *types.TypeName:
 		if n, ok := types.Unalias(o.Type()).(*types.Named); ok && n.Obj().Pkg() != nil && strings.HasPrefix(n.Obj().Pkg().Path(), o.Pkg().Path()+"/internal/") {
 			l.aliases = append(l.aliases, o)
