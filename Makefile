@@ -209,8 +209,9 @@ vulncheck: ## known vulnerabilities in the Go code that the programs call; it ne
 	go run $(GOVULNCHECK) ./...
 
 # Without optimisation and debug information the dependencies compile much faster.
-vet-platforms: ## before a release: go vet of the programs for Windows and macOS
+vet-platforms: ## before a release: go vet of the programs for Windows and macOS, and the libraries' tests on 32 bits
 	for os in windows darwin; do GOOS=$$os CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./cmd/...; done
+	GOARCH=386 CGO_ENABLED=0 go test ./messenger ./routetable
 
 lint-clients: artemis jms vertx embedded-brokers ## the client programs and brokers of "make interop": javac's warnings, go vet and staticcheck
 	classes=$$(mktemp -d) && trap 'rm -rf "$$classes"' EXIT && \
