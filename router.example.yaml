@@ -89,7 +89,7 @@ hops:
     key: ""
     sasl: []                      # default: the strongest mechanism that the hop offers
     failover: ["amqps://b2.example"]   # dialled in order while the hop is unreachable
-    spread: false                 # true: each new connection takes the address that has the fewest
+    spread: false                 # true: new connections take the addresses in turn
     virtualHost: ""               # for RabbitMQ: "vhost:NAME"
     forceVirtualHost: false       # with login: client, it also replaces a client's own virtual host
     proxyProtocol: false          # begin each connection with a PROXY header that has the client's address

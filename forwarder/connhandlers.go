@@ -202,6 +202,9 @@ func (c *conn) Settled(d *engine.OutDelivery, kind wire.StateKind, raw []byte) {
 	if !ok {
 		return
 	}
+	if c.dialled != nil && c.dialled.illNode.hasLeft {
+		c.dialled.illNode.hasLeft = false
+	}
 	isStream := cp.extras().reader != nil
 	if c.dialled != nil && kind == wire.Accepted && cp.queue.peer != nil {
 		c.dialled.noteAccepted(cp.queue)

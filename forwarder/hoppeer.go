@@ -70,6 +70,7 @@ type peer struct {
 	replies     peerReplies
 	intake      hopIntake
 	silence     peerSilence
+	illNode     illNode
 	lastUse     int64
 	answeredAt  int64 // the latest tick before which one of its links settled a copy
 
@@ -423,6 +424,7 @@ func (p *peer) tick(at int64) {
 	if isHop {
 		p.checkSilence(at)
 		blocked = p.checkBlocked(queues, at)
+		p.checkIllNode(at)
 	}
 	c := p.conn
 	isLeaving := p.leaving != 0

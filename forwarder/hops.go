@@ -52,11 +52,11 @@ type Hop struct {
 	// Dial is the address to dial, or nil to dial the address that routes name. Its Scheme may also
 	// be ws or wss, and its Name is then the path without the first slash.
 	Dial *routetable.Hop
-	// Failover lists the addresses to dial, in order, while the first address is unreachable. They
-	// have the same form as Dial.
+	// Failover lists further addresses that serve the same queues, in the same form as Dial. A new
+	// connection tries the address that is in use, and then the others in order.
 	Failover []*routetable.Hop
-	// Spread gives each new connection the address, among the hop's own and Failover, that has the
-	// fewest. It suits a cluster whose nodes all serve every queue.
+	// Spread gives new connections the hop's own address and those of Failover in turn. It suits a
+	// cluster whose nodes all serve every queue.
 	Spread bool
 
 	// Proxy is the HTTP proxy for all these addresses, or nil for none.
@@ -248,7 +248,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		case <-c.Done():
 			return p.wasServed(), c.Err()
 		case <-checkPrimary:
-			if p.owner.isQuiet() && reachable(ctx, p.node.asProbe(addresses[0]), c.Done()) && p.owner.isQuiet() {
+			if p.mayReturnFrom(o.Address) && reachable(ctx, p.node.asProbe(addresses[0]), c.Done()) && p.mayReturnFrom(o.Address) {
 				p.node.addresses.Note(endpointText(&p.endpoint), addresses[0].Address, nil)
 				c.Close(nil)
 				<-c.Done()
@@ -260,6 +260,12 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 			return true, c.Err()
 		}
 	}
+}
+
+// mayReturnFrom reports whether the peer may leave a failover address for the first one. It stays with
+// any other connection there, which may be the sender or the consumer of its messages.
+func (p *peer) mayReturnFrom(address string) bool {
+	return p.owner.isQuiet() && p.node.addresses.Connections(endpointText(&p.endpoint), address) <= 1
 }
 
 // wasServed returns peer.served and clears it.

@@ -49,6 +49,7 @@ type dialledPeer struct {
 	connect        silence.Dial // DialOptions.Connect
 	owesHeartbeats bool
 	mayCloseEarly  bool
+	hasOwnTimeout  bool // a user has set the idle time-out
 }
 
 func (o *DialOptions) peer() *dialledPeer {
@@ -56,6 +57,7 @@ func (o *DialOptions) peer() *dialledPeer {
 	return &dialledPeer{
 		address: o.Address, socketAddress: o.socketAddress(), connect: o.Connect,
 		owesHeartbeats: isDefault && o.Engine.IdleTimeout == silence.Heartbeat, mayCloseEarly: isDefault,
+		hasOwnTimeout: !isDefault && o.Engine.IdleTimeout > 0,
 	}
 }
 
@@ -71,7 +73,9 @@ func (c *Conn) IsReading() bool {
 // Judge says whether the peer is silent: see [silence.Watch.Judge].
 func (c *Conn) Judge() silence.Verdict {
 	if c.watch.Load() == nil {
-		c.watch.CompareAndSwap(nil, silence.NewWatch(c.netConn, &c.reader))
+		w := silence.NewWatch(c.netConn, &c.reader)
+		w.StaysQuiet = c.dialled != nil && c.dialled.hasOwnTimeout
+		c.watch.CompareAndSwap(nil, w)
 	}
 	select {
 	case <-c.quit: // The read has ended because of the abort, which would look like an answer.
@@ -134,8 +138,11 @@ func (c *Conn) leadElsewhere(ctx context.Context, o *DialOptions) bool {
 
 // Probe returns an error unless an AMQP server runs at an address. It waits for the server's protocol
 // header, since a frozen host still accepts connections. It does not log in.
-func Probe(ctx context.Context, o DialOptions) error {
-	ctx, cancel := context.WithTimeout(ctx, silence.TryFor)
+func Probe(ctx context.Context, o DialOptions) error { return ProbeWithin(ctx, o, silence.TryFor) }
+
+// ProbeWithin is Probe with another time limit than that of a replacement.
+func ProbeWithin(ctx context.Context, o DialOptions, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	nc, err := o.open(ctx)
 	if err != nil {

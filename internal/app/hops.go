@@ -67,11 +67,11 @@ type Hop struct {
 	Key string `yaml:"key" form:"secret"`
 	// SASL lists the login mechanisms to use. Default: the strongest that the hop offers.
 	SASL []string `yaml:"sasl"`
-	// Failover lists URLs to dial, in this order, while the hop is unreachable. They have the same
-	// format as `dial`. An address that has failed is tried last until it answers again.
+	// Failover lists further URLs that serve the same queues, in the format of `dial`. A new connection
+	// tries the address that is in use, and then the others in order. One that has failed comes last.
 	Failover []string `yaml:"failover"`
-	// Spread gives each new connection the address, among the hop's own and its `failover`, that has
-	// the fewest. Use it only for a cluster whose nodes all serve every queue, as RabbitMQ's do.
+	// Spread gives new connections the hop's own address and those of `failover` in turn. Use it only
+	// for a cluster whose nodes all serve every queue, as RabbitMQ's do.
 	Spread bool `yaml:"spread"`
 	// InsecureSkipVerify accepts any certificate from the hop.
 	InsecureSkipVerify bool `yaml:"insecureSkipVerify"`

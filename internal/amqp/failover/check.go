@@ -2,12 +2,13 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
-	"github.com/fingerpost/fingerpost/internal/net/silence"
+	"github.com/fingerpost/fingerpost/internal/net/socket"
 )
 
 // checkEvery is the pause between two checks of a hop. An address that was dialled within that time
@@ -45,49 +46,81 @@ func (t *Tracker) check(ctx context.Context) {
 	t.forgetUnwanted()
 	var checks sync.WaitGroup
 	for _, hop := range t.takeDueHops() {
-		addresses, _ := hop.Addresses() // After an error there is none to check.
-		failed, unused := t.toCheck(hop.Name, addresses)
-		run := func(o amqp.DialOptions, try func(context.Context, amqp.DialOptions) error) {
-			_, err := o.LookUp(ctx)
-			if err == nil {
-				err = try(ctx, o)
-			}
-			if ctx.Err() != nil {
-				return
-			}
-			hasRecovered := t.setFailure(hop.Name, o.Address, err)
-			if hasRecovered {
-				t.options.Cleared(hop.Name)
-			}
+		addresses, err := hop.Addresses()
+		if err != nil { // The earlier addresses stay listed, since their connections go on.
+			continue
 		}
+		failed, unused := t.beginChecks(hop.Name, addresses)
 		for _, o := range failed {
-			checks.Go(func() { run(o, amqp.Probe) })
+			checks.Go(func() { t.checkAddress(ctx, hop.Name, o, amqp.ProbeWithin) })
 		}
 		for _, o := range unused {
-			checks.Go(func() { run(o, connect) })
+			checks.Go(func() { t.checkAddress(ctx, hop.Name, o, connect) })
 		}
 	}
-	checks.Wait()
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.isChecking = false
+	t.isChecking = false // A slow address must not delay the next checks of the others.
+	t.mu.Unlock()
+	checks.Wait()
 }
+
+// addressCheck returns an error unless an address answers within a time.
+type addressCheck func(context.Context, amqp.DialOptions, time.Duration) error
+
+// checkAddress gives a check the time of a dial, and records its result unless a dial has a newer one.
+func (t *Tracker) checkAddress(ctx context.Context, hop string, o amqp.DialOptions, try addressCheck) {
+	began := time.Now()
+	_, err := o.LookUp(ctx)
+	if err == nil {
+		err = try(ctx, o, DialTimeout(&o))
+	}
+	var isOutdated bool
+	t.update(hop, o.Address, func(a *address) {
+		a.isChecking = false
+		isOutdated = a.dialledAt.After(began)
+	})
+	if ctx.Err() == nil && !isOutdated {
+		t.setFailure(hop, o.Address, err)
+	}
+}
+
+// hangsUpWithin is how long a TCP proxy may take to hang up if nothing listens behind it.
+const hangsUpWithin = time.Second
 
 // connect checks an address without sending a byte of AMQP, since brokers log a handshake that is
 // not finished.
-func connect(ctx context.Context, o amqp.DialOptions) error {
-	ctx, cancel := context.WithTimeout(ctx, silence.TryFor)
+func connect(ctx context.Context, o amqp.DialOptions, limit time.Duration) error {
+	dialling, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	nc, err := amqp.DialTransport(ctx, o)
-	if err == nil {
-		nc.Close()
+	nc, err := amqp.DialTransport(dialling, o)
+	if err != nil {
+		return err
 	}
-	return err
+	defer nc.Close()
+	nc.SetReadDeadline(time.Now().Add(hangsUpWithin))
+	stop := context.AfterFunc(ctx, func() { socket.Lowest(nc).Close() })
+	defer stop()
+	if _, err := nc.Read(make([]byte, 1)); amqp.IsHangUp(err) {
+		return errors.New("it accepts connections, and hangs up at once")
+	}
+	return nil
 }
 
-// toCheck applies a hop's present settings. It returns the addresses that have failed, and, if the
-// hop has several, those whose health no connection shows.
-func (t *Tracker) toCheck(hop string, addresses []amqp.DialOptions) (failed, unused []amqp.DialOptions) {
+// watchFor is how long a call of Watch lasts.
+const watchFor = 3 * checkEvery
+
+// Watch has a hop checked for the next 15 s, even if it has only one address and that has not failed.
+func (t *Tracker) Watch(hop string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if h := t.hops[hop]; h != nil {
+		h.watchedAt = time.Now()
+	}
+}
+
+// beginChecks applies a hop's present settings. It returns the addresses that have failed, and, if the
+// hop has several or is watched, those whose health no connection shows. The caller checks them.
+func (t *Tracker) beginChecks(hop string, addresses []amqp.DialOptions) (failed, unused []amqp.DialOptions) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := t.hops[hop]
@@ -95,12 +128,15 @@ func (t *Tracker) toCheck(hop string, addresses []amqp.DialOptions) (failed, unu
 		return nil, nil
 	}
 	h.list(addresses)
+	checksUnused := len(addresses) > 1 || time.Since(h.watchedAt) < watchFor
 	for _, o := range addresses {
 		switch a := h.at(o.Address); {
-		case a.dials > 0 || time.Since(a.dialledAt) < checkEvery:
+		case a.isChecking || a.dials > 0 || time.Since(a.dialledAt) < checkEvery:
 		case a.failure != nil:
+			a.isChecking = true
 			failed = append(failed, o)
-		case a.connections == a.relayed && len(addresses) > 1:
+		case checksUnused && !a.isInUse():
+			a.isChecking = true
 			unused = append(unused, o)
 		}
 	}

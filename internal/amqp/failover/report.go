@@ -9,19 +9,23 @@ const (
 	Up      State = "up"
 	Silent  State = "silent"
 	Down    State = "down"
+	Failing State = "failing" // it answers, but does not serve
 )
 
 // Address describes one address of a hop for operators.
 type Address struct {
 	Address     string
 	State       State
-	Reason      string // why it is down
+	Reason      string // why it is down or failing
 	Connections int
 
 	// IsExpected is false for a failover address of a hop that is not spread. That may be the
 	// passive backup of a pair, which does not listen.
 	IsExpected bool
 }
+
+// Answers reports whether the latest dial or check has reached the address.
+func (a Address) Answers() bool { return a.State == Up || a.State == Failing }
 
 // Report returns the addresses of each hop, in the order of its settings.
 func (t *Tracker) Report() map[string][]Address {
@@ -38,6 +42,9 @@ func (t *Tracker) Report() map[string][]Address {
 			case a.failure != nil:
 				x.State = Down
 				x.Reason = a.failure.Error()
+			case a.fault != "":
+				x.State = Failing
+				x.Reason = a.fault
 			case a.isKnown:
 				x.State = Up
 			}

@@ -15,8 +15,8 @@ import (
 type Hop struct {
 	Name string
 
-	// Spreads, if not nil, says whether a dial now prefers the address with the fewest connections to
-	// the first. It is called under the lock.
+	// Spreads, if not nil, says whether dials now take the addresses in turn. Otherwise they prefer
+	// the address that is in use. It is called under the lock.
 	Spreads func() bool
 
 	// Addresses returns the present settings: the hop's own address, then its failover addresses.
@@ -51,6 +51,8 @@ type trackedHop struct {
 	listed    []string // the addresses of the latest settings, in order
 	addresses map[string]*address
 	checkAt   time.Time
+	turns     uint64    // counts the choices of an address
+	watchedAt time.Time // the latest call of Watch
 }
 
 type address struct {
@@ -58,6 +60,9 @@ type address struct {
 	dialledAt   time.Time // when the latest dial ended, not counting checks
 	isKnown     bool      // a dial or a check has ended
 	isSilent    bool
+	isChecking  bool   // a check is under way
+	turn        uint64 // trackedHop.turns when a dial last chose the address
+	fault       string // why the address does not serve although it answers, or empty
 	connections int
 	relayed     int // how many of the connections are relayed, so that nobody judges them
 	dials       int // the dials that are under way
@@ -65,6 +70,10 @@ type address struct {
 
 func (a *address) isDown() bool { return a.failure != nil || a.isSilent }
 func (a *address) load() int    { return a.connections + a.dials }
+
+// isInUse reports whether new connections should join those of the address. Relayed connections do
+// not count, since nobody would notice their silence.
+func (a *address) isInUse() bool { return a.connections > a.relayed }
 
 // NewTracker returns a tracker without hops. Its owner calls Tick.
 func NewTracker(o Options) *Tracker {
@@ -94,11 +103,14 @@ func (h *trackedHop) list(addresses []amqp.DialOptions) {
 // Attempts yields the index of each address in the order in which to dial them, and a function for
 // the result of that dial. A dial that was cancelled need not report. An error by which the peer
 // has answered, such as a refused login, leaves the address up.
-func (t *Tracker) Attempts(hop Hop, addresses []amqp.DialOptions) iter.Seq2[int, func(error)] {
+// The addresses that except names are left out.
+func (t *Tracker) Attempts(hop Hop, addresses []amqp.DialOptions, except ...string) iter.Seq2[int, func(error)] {
 	return func(yield func(int, func(error)) bool) {
 		var left []int
-		for i := range addresses {
-			left = append(left, i)
+		for i, o := range addresses {
+			if !slices.Contains(except, o.Address) {
+				left = append(left, i)
+			}
 		}
 		for goesOn := true; goesOn && len(left) > 0; {
 			i := t.beginDial(hop, addresses, left)
@@ -113,8 +125,7 @@ func (t *Tracker) Attempts(hop Hop, addresses []amqp.DialOptions) iter.Seq2[int,
 	}
 }
 
-// beginDial chooses among the addresses that are left. The dial counts as a connection at once, so
-// that clients which come together are spread too.
+// beginDial chooses among the addresses that are left. The list's order decides between equals.
 func (t *Tracker) beginDial(hop Hop, addresses []amqp.DialOptions, left []int) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -124,22 +135,36 @@ func (t *Tracker) beginDial(hop Hop, addresses []amqp.DialOptions, left []int) i
 		t.hops[hop.Name] = h
 	}
 	h.Hop = hop
+	best := slices.MinFunc(left, func(i, j int) int { return h.compare(h.at(addresses[i].Address), h.at(addresses[j].Address)) })
+	chosen := h.at(addresses[best].Address)
+	chosen.dials++
 	if addresses[0].LoggedIn == nil { // Otherwise the dial goes on at an address that was chosen before.
 		h.list(addresses)
+		h.turns++
+		chosen.turn = h.turns
 	}
-	best := slices.MinFunc(left, func(i, j int) int {
-		switch a, b := h.at(addresses[i].Address), h.at(addresses[j].Address); {
-		case a.isDown() && !b.isDown():
-			return 1
-		case b.isDown() && !a.isDown():
-			return -1
-		case hop.isSpread(): // Clients that come one after another take turns.
-			return cmp.Or(cmp.Compare(a.load(), b.load()), a.dialledAt.Compare(b.dialledAt))
-		}
-		return 0
-	})
-	h.at(addresses[best].Address).dials++
 	return best
+}
+
+// compare returns a negative number if a dial prefers a to b. A spread hop does not go by the number
+// of connections, because an ill node, which its clients leave, has the fewest.
+func (h *trackedHop) compare(a, b *address) int {
+	switch {
+	case a.isDown() != b.isDown():
+		return preferIf(b.isDown())
+	case h.isSpread():
+		return cmp.Compare(a.turn, b.turn)
+	case a.isInUse() != b.isInUse() && !a.isDown():
+		return preferIf(a.isInUse())
+	}
+	return 0
+}
+
+func preferIf(isBetter bool) int {
+	if isBetter {
+		return -1
+	}
+	return 1
 }
 
 // update changes an address under the lock, unless its hop is unknown.
@@ -160,12 +185,12 @@ func (t *Tracker) Note(hop, at string, err error) {
 	t.setFailure(hop, at, err)
 }
 
-// setFailure records whether an address answers, and reports whether it has recovered.
-func (t *Tracker) setFailure(hop, at string, err error) (hasRecovered bool) {
+// setFailure records whether an address answers.
+func (t *Tracker) setFailure(hop, at string, err error) {
 	if !amqp.IsUnreachable(err) {
 		err = nil
 	}
-	var hasFailed, isOneOfSeveral bool
+	var hasRecovered, hasFailed, isOneOfSeveral bool
 	t.update(hop, at, func(a *address) {
 		hasRecovered = err == nil && a.failure != nil
 		hasFailed = err != nil && a.failure == nil
@@ -180,20 +205,28 @@ func (t *Tracker) setFailure(hop, at string, err error) (hasRecovered bool) {
 	case hasRecovered:
 		t.options.Log.Info("address of a hop is up", "hop", hop, "at", at)
 	}
-	return hasRecovered
+	if hasRecovered {
+		t.options.Cleared(hop)
+	}
+}
+
+// SetFault records for Report why an address does not serve although it answers. An empty reason ends
+// that. Dials still take the address, since only a client can show that it has recovered.
+func (t *Tracker) SetFault(hop, at, reason string) {
+	t.update(hop, at, func(a *address) { a.fault = reason })
 }
 
 // SetSilent records whether the connections to an address are silent. That ends with the last of
 // them, or when a dial has a newer result.
 func (t *Tracker) SetSilent(hop, at string, isSilent bool) {
-	t.update(hop, at, func(a *address) { a.isSilent = isSilent && a.connections > a.relayed })
+	t.update(hop, at, func(a *address) { a.isSilent = isSilent && a.isInUse() })
 }
 
 // Count adds to the open connections of an address.
 func (t *Tracker) Count(hop, at string, connections int) {
 	t.update(hop, at, func(a *address) {
 		a.connections += connections
-		a.isSilent = a.isSilent && a.connections > a.relayed
+		a.isSilent = a.isSilent && a.isInUse()
 	})
 }
 
@@ -205,12 +238,20 @@ func (t *Tracker) CountRelayed(hop, at string, connections int) {
 	})
 }
 
-// IsDown reports whether every address of a hop is down.
-func (t *Tracker) IsDown(hop string) bool {
+// Connections returns the number of open connections to an address, including the relayed ones.
+func (t *Tracker) Connections(hop, at string) (n int) {
+	t.update(hop, at, func(a *address) { n = a.connections })
+	return n
+}
+
+// IsDown reports whether every address of a hop is down, apart from those that except names. A hop
+// that has not been dialled is not down.
+func (t *Tracker) IsDown(hop string, except ...string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := t.hops[hop]
-	return h != nil && !slices.ContainsFunc(h.listed, func(at string) bool { return !h.at(at).isDown() })
+	mayAnswer := func(at string) bool { return !h.at(at).isDown() && !slices.Contains(except, at) }
+	return h != nil && !slices.ContainsFunc(h.listed, mayAnswer)
 }
 
 // Failure returns the error of a hop's first address if the dials of all its addresses have failed,

@@ -8,6 +8,7 @@
 //	generate.go, shrink.go    a seed becomes a scenario, and a failing one becomes small
 //	world.go, network.go      the clock and the connections
 //	silence.go                dead and mute peers
+//	spread.go                 a hop with two addresses, one of which settles nothing
 //	node.go                   a router and its operator
 //	cluster.go, generatecluster.go    members, their faults, and their scenarios
 //	conn.go, sender.go, consumer.go, receiver.go, broker.go    the scripted peers

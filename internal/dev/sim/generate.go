@@ -55,7 +55,7 @@ func Generate(seed uint64) Scenario {
 		actions = append(actions, g.feedBrokers()...)
 	}
 	if seed%16 == 15 {
-		actions = append(actions, g.failover, g.failover, g.takeover, g.takeover)
+		actions = append(actions, g.failover, g.failover, g.takeover, g.takeover, g.illNode)
 	}
 	if seed%16 == 7 {
 		publish := g.subscribe()

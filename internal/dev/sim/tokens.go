@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -49,17 +48,11 @@ func (n *node) renew(s Step) {
 	case *store:
 		b.tokens[n.name] = rules
 	}
-	hops := map[string]*forwarder.Hop{}
-	maps.Copy(hops, n.options.Hops.By)
 	hop := &forwarder.Hop{User: n.name, Tokens: tokens, AllowInsecurePlain: true}
 	if s.has("keep") {
 		hop.Tokens = amqp.ForLoginOnly(tokens)
 	}
-	hops["amqp://"+s[2]+":5672"] = hop
-	n.options.Hops.By = hops
-	if n.router != nil {
-		n.router.SetHops(n.options.Hops)
-	}
+	n.setHop(s[2], hop)
 	n.world.undoLater(s, func() { tokens.isOver.Store(true) })
 }
 

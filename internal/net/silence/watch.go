@@ -78,6 +78,10 @@ type Reader interface {
 // Watch judges the peer of one connection. It costs nothing until Judge is called, and nothing
 // again some seconds after the last call. Any goroutine may use it.
 type Watch struct {
+	// StaysQuiet leaves the connection its usual keep-alives, so that only retransmissions show a dead
+	// host soon. Set it before the first call of Judge.
+	StaysQuiet bool
+
 	conn   net.Conn
 	reader Reader
 
@@ -104,13 +108,19 @@ func (w *Watch) Judge(now time.Time, owes bool) Verdict {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	tcp, hasTCP := socket.StateOf(w.conn)
-	if hasTCP && !w.isHastened {
+	if hasTCP && !w.isHastened && !w.StaysQuiet {
 		w.hastenKeepAlives()
 	}
 	if now.Sub(w.judgedAt) >= restAfter {
 		w.beganAt = now
 		w.owedSince = now
 		w.verdict = Verdict{Since: now}
+	}
+	if w.StaysQuiet { // A host has been quiet only for as long as it has been asked.
+		if tcp.Repeats == 0 {
+			w.beganAt = now
+		}
+		tcp.Quiet = min(tcp.Quiet, now.Sub(w.beganAt))
 	}
 	w.observeTries(now, tcp)
 	read, isWaiting := w.reader.Waiting()

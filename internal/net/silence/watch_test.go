@@ -91,3 +91,33 @@ func TestAfterABlipOnlyTheNextTryOfTCPShowsADeadPeer(t *testing.T) {
 		}
 	}
 }
+
+// keptAlive counts the changes of its keep-alives.
+type keptAlive struct {
+	scriptedPeer
+	changes int
+}
+
+func (p *keptAlive) SetKeepAliveConfig(net.KeepAliveConfig) error {
+	p.changes++
+	return nil
+}
+
+func TestAQuietWatchCountsFromTheFirstRetransmission(t *testing.T) {
+	const idle = 14 * time.Second
+	p := &keptAlive{}
+	w := NewWatch(p, p)
+	w.StaysQuiet = true
+	want := map[time.Duration]State{idle: Answering, idle + DeadAfter - Every: Late, idle + DeadAfter: Dead}
+	for at := time.Duration(0); at <= idle+DeadAfter; at += Every {
+		p.loseAll(at - idle)
+		p.tcp.Quiet = at
+		got := w.Judge(origin.Add(at), false).State
+		if state, ok := want[at]; ok && got != state {
+			t.Errorf("after %v the state is %d, want %d", at, got, state)
+		}
+	}
+	if p.changes != 0 {
+		t.Errorf("the keep-alives were changed %d times, want never", p.changes)
+	}
+}
