@@ -510,3 +510,16 @@ tests:
             exp_annotations:
               summary: "bad drops lines of its log."
               runbook: docs/guides/troubleshooting.md#log-lines-are-missing
+
+  - interval: 1m
+    input_series:
+      - {series: 'fingerpost_standbys_in_use{job="fingerpost", instance="good"}', values: 0x10 1x5 0x15}
+      - {series: 'fingerpost_standbys_in_use{job="fingerpost", instance="bad"}', values: 0x20 1x10}
+    alert_rule_test:
+      - alertname: FingerpostStandbyInUse
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: fingerpost, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad uses a standby although the first broker answers, so messages may be stranded."
+              runbook: docs/guides/troubleshooting.md#a-standby-is-in-use

@@ -28,6 +28,7 @@ type PassedCounts struct {
 	SplitTransactions uint64 // transactions rolled back because they spanned two brokers
 	StuckLinks        int    // links that have been moving for too long
 	SplitExchanges    int    // exchanges routed away from a home at which clients declare bindings
+	StandbysInUse     int    // standbys that have clients although a preferred broker answers
 
 	Addresses []HopAddress
 }

@@ -182,7 +182,7 @@ func isDegraded(hop entity) bool {
 	addresses := plainList(hop["addresses"])
 	return len(addresses) > 1 && slices.ContainsFunc(addresses, func(item any) bool {
 		address, _ := item.(map[string]any)
-		return address["expected"] == true && address["state"] == "down"
+		return address["state"] == "failing" || (address["expected"] == true && address["state"] == "down")
 	})
 }
 

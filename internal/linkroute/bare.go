@@ -29,6 +29,9 @@ func (r *Router) DialHome(ctx context.Context, client amqp.Ends, home, key strin
 		nc, err = r.dialSocket(ctx, client, &d.broker, len(ch.all) > 1)
 		if err == nil {
 			r.noteServed(ch.all, &d)
+			use := homeUse{home: home, key: d.key}
+			r.countRelayed(use, 1)
+			context.AfterFunc(ctx, func() { r.countRelayed(use, -1) })
 			r.Survey.NoteOtherProtocol(d.broker.Name, time.Now())
 			return nc, d.broker.Name, nil
 		}
@@ -48,7 +51,8 @@ func (r *Router) dialSocket(ctx context.Context, client amqp.Ends, b *Broker, ha
 		return nil, err
 	}
 	hop := r.useHop(b.Name)
-	err = r.dialEach(ctx, dialling{b, hop, addresses, hasStandby, nil}, func(attempt context.Context, o amqp.DialOptions) (err error) {
+	d := dialling{broker: b, hop: hop, addresses: addresses, hasStandby: hasStandby}
+	err = r.dialEach(ctx, d, func(attempt context.Context, o amqp.DialOptions) (err error) {
 		o.Client = client
 		nc, err = amqp.DialSocket(attempt, o)
 		if err == nil {

@@ -39,6 +39,7 @@ type broker struct {
 	unusedSince time.Time // zero while it is in use
 	isClosing   bool
 	renewal     brokerRenewal
+	refusals    openRefusals
 
 	failure        *wire.Error // why the connection ended, worded for the client
 	dialError      error       // why the connection never opened
@@ -123,7 +124,8 @@ func (b *broker) dial(previous *broker, addresses []amqp.DialOptions, hasStandby
 	if b.renewal.replaces != nil { // The broker is not down while it serves the client.
 		hop = nil
 	}
-	err := b.client.router.dialEach(b.client.ctx, dialling{&b.Broker, hop, addresses, hasStandby, b.client.conn}, b.dialAt)
+	d := dialling{broker: &b.Broker, hop: hop, addresses: addresses, refused: b.refusals.addresses(), hasStandby: hasStandby, client: b.client.conn}
+	err := b.client.router.dialEach(b.client.ctx, d, b.dialAt)
 	if err != nil {
 		b.client.conn.Do(func() { b.failDial(err) })
 	}
@@ -169,17 +171,17 @@ func (b *broker) failDial(err error) {
 		b.failure = newError(wire.CondDetachForced, "the broker cannot be reached")
 		b.isUnreachable = true
 	}
-	b.noteRefusal(err)
+	b.handleRefusal(err)
 	b.dialled.Set()
 	b.remove(err)
 }
 
-// noteRefusal records a problem for operators if err means that the broker refused the connection.
-// The hop does not count as down, because the broker may accept other clients.
-func (b *broker) noteRefusal(err error) {
+// handleRefusal tries the next address, or else records a problem for operators, if err means that the
+// broker refused the connection. The hop does not count as down, because it may accept other clients.
+func (b *broker) handleRefusal(err error) {
 	e, isClose := errors.AsType[*engine.ConnectionError](err)
 	b.hasRefusedOpen = (!b.isUnreachable && isClose) || errors.Is(err, amqp.ErrHungUpAfterLogin)
-	if !b.hasRefusedOpen || b.hop == nil || b.hasPredecessor() {
+	if (!isClose && !b.hasRefusedOpen) || b.hop == nil || b.hasPredecessor() {
 		return
 	}
 	reason := fmt.Sprint("it has refused a client: ", err)
@@ -188,13 +190,18 @@ func (b *broker) noteRefusal(err error) {
 		port, _ := e.Info.Get("port")
 		reason = fmt.Sprintf("it redirects clients to %v:%v, and the router follows no redirect: route to that broker", host, port)
 	}
-	b.client.router.setRefusal(b.hop, clip(reason))
+	isRefusal := b.hasRefusedOpen || e.Remote // A node that is stopping closes with amqp:connection:forced.
+	isRetried := isRefusal && b.dialNextAddress(clip(reason))
+	if b.hasRefusedOpen && !isRetried {
+		b.client.router.setRefusal(b.hop, clip(reason))
+	}
 }
 
 // noteAnswer records that the broker has answered an attach, which clears the hop's refusal.
 func (b *broker) noteAnswer() {
 	if !b.hasAnswered && b.hop != nil {
 		b.client.router.setRefusal(b.hop, "")
+		b.noteTaken()
 	}
 	b.hasAnswered = true
 }
@@ -255,7 +262,7 @@ func (b *broker) Closed(err error) {
 	b.failure = b.lossOf(err)
 	b.isUnreachable = b.failure.Condition == wire.CondConnectionForced
 	if !b.hasAnswered && time.Since(b.openedAt) < hurriedDial {
-		b.noteRefusal(err)
+		b.handleRefusal(err)
 	}
 	hasLostLogin := errors.Is(err, engine.ErrLoginExpired) && !b.servesOnlyStandbys()
 	if !b.isClosing && !b.hasPredecessor() && (b.isVital() || hasLostLogin) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
@@ -138,6 +139,7 @@ func (m *messageCounts) read() admin.PassedMessages {
 // Counts returns the counters of passed links. It takes no connection's lock.
 func (r *Router) Counts() admin.PassedCounts {
 	addresses := r.addressCounts()
+	standbys := len(r.standbysInUse())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isUnreachable := map[*series]bool{}
@@ -148,6 +150,7 @@ func (r *Router) Counts() admin.PassedCounts {
 	}
 	all := admin.PassedCounts{SplitTransactions: r.split.count, StuckLinks: r.stuck.links, SplitExchanges: r.exchanges.count}
 	all.Addresses = addresses
+	all.StandbysInUse = standbys
 	add := func(name string, s *series) {
 		h := admin.PassedHop{
 			Hop:           name,
@@ -176,8 +179,9 @@ func (r *Router) addressCounts() (all []admin.HopAddress) {
 			continue
 		}
 		for _, a := range addresses {
+			isDown := isDownOrSilent(a) || a.State == failover.Failing
 			all = append(all, admin.HopAddress{
-				Hop: hop, Address: a.Address, IsDown: isDownOrSilent(a), IsExpected: a.IsExpected, Connections: a.Connections,
+				Hop: hop, Address: a.Address, IsDown: isDown, IsExpected: a.IsExpected, Connections: a.Connections,
 			})
 		}
 	}

@@ -24,6 +24,7 @@ type delivery struct {
 	isDiscarded bool
 	isComplete  bool // the last frame has been passed on
 	isSettled   bool // the sender settled the delivery after its first frame
+	isAwaited   bool // addressService.awaited counts the delivery
 	outcome     wire.StateKind
 	sentAt      time.Duration // 0 unless its time to settle is measured
 
@@ -157,12 +158,29 @@ func (d *delivery) complete(isCut bool) {
 	}
 	txn := d.txn
 	isSender := d.link.isSender
+	if isSender && d.incoming != nil && d.out.Link() != nil {
+		d.setAwaited(true)
+	}
 	d.finishIfOver()
 	if txn != nil && isSender {
 		txn.unsent--
 		if txn.isDischarged {
 			txn.owner.session.client.noteProgress(txn)
 		}
+	}
+}
+
+// setAwaited counts a whole message that waits for its broker's outcome, or ends that.
+func (d *delivery) setAwaited(isAwaited bool) {
+	if d.isAwaited == isAwaited {
+		return
+	}
+	d.isAwaited = isAwaited
+	d.link.client.tallyOf(d.far)
+	if isAwaited {
+		d.far.outcomes.awaited++
+	} else {
+		d.far.outcomes.awaited--
 	}
 }
 
@@ -174,6 +192,7 @@ func (d *delivery) finishIfOver() {
 	c := d.link.client
 	if far := d.far; far != nil {
 		far.open--
+		d.setAwaited(false)
 		d.endUsage()
 		l.session.unit.move.progress++
 		switch tally := c.tallyOf(far); d.outcome {
@@ -206,6 +225,10 @@ func (d *delivery) handleReceiverState(state []byte, settled bool) {
 	d.noteOutcome(outcome)
 	if settled && d.outcome == wire.StateNone {
 		d.outcome = wire.Accepted
+	}
+	if d.isAwaited {
+		d.far.outcomes.hasSettled = true
+		d.setAwaited(false)
 	}
 	switch {
 	case d.incoming == nil && isTransactional && !d.link.isSender:

@@ -19,6 +19,7 @@ type dialling struct {
 	broker     *Broker
 	hop        *hopState // nil if the result says nothing about the hop
 	addresses  []amqp.DialOptions
+	refused    []string // the addresses that have refused the client, and are left out
 	hasStandby bool
 	client     *amqp.Conn // nil for a client of another protocol
 }
@@ -36,7 +37,8 @@ func (r *Router) dialEach(ctx context.Context, d dialling, dial func(context.Con
 		return err
 	}
 	hop := failover.Hop{Name: d.broker.Name, Spreads: d.broker.Spreads, Addresses: d.broker.Dial}
-	for i, report := range r.Addresses.Attempts(hop, d.addresses) {
+	err = errUnreachable // A reload may have left only the addresses that have refused.
+	for i, report := range r.Addresses.Attempts(hop, d.addresses, d.refused...) {
 		err = d.try(ctx, d.addresses[i], dial)
 		if ctx.Err() != nil {
 			return err
@@ -47,7 +49,9 @@ func (r *Router) dialEach(ctx context.Context, d dialling, dial func(context.Con
 			return err
 		}
 	}
-	r.noteDial(d.hop, err)
+	if len(d.refused) == 0 {
+		r.noteDial(d.hop, err)
+	}
 	return err
 }
 

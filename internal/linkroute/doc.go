@@ -15,7 +15,8 @@
 //	names.go        prefixes and capabilities, which say whether an address is a queue or a topic
 //	temporary.go    routes a temporary address to the broker that created it, for every client
 //	outage.go       links and messages that wait for a broker that is down
-//	dial.go         tries the addresses of a broker
+//	dial.go         tries the addresses of a broker; illnode.go has those that answer but do not serve
+//	failback.go     reports the clients that are still at a standby
 //	silence.go      notices a silent broker; replacement.go closes its connections if another answers
 //	broker.go       a connection to a broker; farend.go has one link on that connection
 //	link.go         attach and detach; credit.go has flows, queue.go queued frames, and order.go their order

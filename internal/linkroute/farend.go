@@ -59,6 +59,7 @@ type farEnd struct {
 	// address. It may be nil.
 	usage     *usage
 	tally     admin.RowCounters
+	outcomes  outcomeTally
 	sent      uint64 // number of messages carried
 	isTallied bool   // the far end is in Client.tallied
 }
@@ -115,6 +116,9 @@ func (far *farEnd) attach() {
 	conn := far.broker.conn.Engine
 	if !conn.IsOpen() || conn.Remote().IsRefusal() { // handleBrokerGone follows.
 		return
+	}
+	if server := far.broker.server; server != nil {
+		far.outcomes.service = server.service
 	}
 	a := far.translate()
 	far.readsQueue = !l.isSender && a.Source != nil && amqp.NamesQueue(a.Source)
@@ -305,8 +309,8 @@ func (far *farEnd) Dropped(err error) {
 }
 
 // handleBrokerGone handles the end of the broker connection. If the far end was not attached yet,
-// it tries the next candidate. If the connection was meant to replace one that is still in use, a
-// new link is attached on that older connection.
+// it tries the next address or candidate. If the connection was meant to replace one that is still in
+// use, a new link is attached on that older connection.
 func (far *farEnd) handleBrokerGone(cause error) {
 	b := far.broker
 	far.detail = cause
@@ -316,7 +320,7 @@ func (far *farEnd) handleBrokerGone(cause error) {
 		far.finish(b.failure)
 	case b.hasPredecessor() && far.isMove() && far.link.move.isRenewal:
 		far.finish(nil)
-	case b.hasPredecessor():
+	case b.hasPredecessor(), b.refusals.next != nil:
 		far.tried--
 		far.leaveBroker()
 		far.connect()

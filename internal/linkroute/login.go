@@ -117,7 +117,8 @@ func (r *Router) countLogin(who amqp.Credentials, by int) int {
 func (c *Client) logInAt(b *Broker, addresses []amqp.DialOptions, hasStandby bool) (at amqp.DialOptions, err error) {
 	hop := c.router.useHop(b.Name)
 	defer c.router.releaseHop(hop)
-	err = c.router.dialEach(c.ctx, dialling{b, hop, addresses, hasStandby, c.conn}, func(ctx context.Context, o amqp.DialOptions) (err error) {
+	d := dialling{broker: b, hop: hop, addresses: addresses, hasStandby: hasStandby, client: c.conn}
+	err = c.router.dialEach(c.ctx, d, func(ctx context.Context, o amqp.DialOptions) (err error) {
 		at = o
 		at.LoggedIn, err = amqp.DialLogin(ctx, o)
 		if err == nil {
@@ -157,7 +158,14 @@ func (c *Client) Answer(ours *engine.Answer) error {
 		if problem != nil {
 			return refuse(ours, problem)
 		}
-		if c.awaitVerdict(b, i < len(order)-1) {
+		hasStandby := i < len(order)-1
+		isTaken := c.awaitVerdict(b, hasStandby)
+		for !isTaken && b.refusals.next != nil {
+			b = b.refusals.next
+			isTaken = c.awaitVerdict(b, hasStandby)
+		}
+		if isTaken {
+			b.noteTaken()
 			c.phase = open
 			c.router.noteServed(order, &d)
 			c.told = cmp.Or(b.prefixes, c.recordedPrefixes())
@@ -222,7 +230,7 @@ func (c *Client) awaitVerdict(b *broker, hasStandby bool) bool {
 		return false
 	}
 	isTaken := func() bool { return b.conn.Engine.IsOpen() && !b.conn.Engine.Remote().IsRefusal() }
-	if hasStandby && isTaken() {
+	if (hasStandby || b.hasOtherAddress()) && isTaken() {
 		c.conn.Pause()
 		select {
 		case <-b.gone.Wait():

@@ -25,11 +25,11 @@ const (
 	maxExplained = 1000
 )
 
-// Problems returns the addresses that are down, the unreachable brokers that clients need, the
-// stuck moves, the exchanges that are routed away from their bindings, and the latest transaction
-// that spanned two brokers.
+// Problems returns the addresses that are down or failing, the standbys in use, the unreachable brokers
+// that clients need, the stuck moves, the exchanges that are routed away from their bindings, and the
+// latest transaction that spanned two brokers.
 func (r *Router) Problems() (all []admin.Problem) {
-	all = r.degradedHops()
+	all = append(r.degradedHops(), r.standbysInUse()...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(r.hops)) {
@@ -56,17 +56,19 @@ func (h *hopState) isMissed() bool {
 	return at != nil && time.Since(*at) < shownFor
 }
 
-// degradedHops returns a warning for each hop that works without an address that should be up.
+// degradedHops returns a warning for each hop that works without an address that should be up,
+// and for each that has a failing address.
 func (r *Router) degradedHops() (all []admin.Problem) {
 	hops := r.Addresses.Report()
 	for _, name := range slices.Sorted(maps.Keys(hops)) {
 		var reasons []string
 		for _, a := range hops[name] {
-			if a.IsExpected && a.State == failover.Down {
-				reasons = append(reasons, fmt.Sprintf("its address %s is down: %s", a.Address, clip(a.Reason)))
+			isMissed := a.IsExpected && a.State == failover.Down && len(hops[name]) > 1
+			if isMissed || a.State == failover.Failing {
+				reasons = append(reasons, fmt.Sprintf("its address %s is %s: %s", a.Address, a.State, clip(a.Reason)))
 			}
 		}
-		if len(reasons) > 0 && len(hops[name]) > 1 {
+		if len(reasons) > 0 {
 			all = append(all, admin.Problem{
 				Severity: admin.SeverityWarning,
 				Type:     "hop",
@@ -155,8 +157,8 @@ type heldLinks struct {
 	reason    string // the longest reason, which is the most informative
 }
 
-// WatchMoves finds the links that have been moving for too long, and the exchanges that are routed
-// away from their bindings. Only one goroutine may call it.
+// WatchMoves finds the links that have been moving for too long, the clients at standbys, and the
+// exchanges that are routed away from their bindings. Only one goroutine may call it.
 func (r *Router) WatchMoves() {
 	w := &r.watch
 	now := time.Now()
@@ -167,10 +169,12 @@ func (r *Router) WatchMoves() {
 	since := map[*link]time.Time{}
 	held := map[obstacle]*heldLinks{}
 	managed := map[managedHome]bool{}
+	standbys := r.newStandbyScan()
 	stuck := 0
 	r.eachClient(func(c *Client) {
 		if c.phase == open {
 			c.follow() // The node may not have announced the new revision yet.
+			standbys.addClient(c)
 		}
 		for l := range c.allLinks() {
 			l.addManagedHome(managed)
@@ -191,10 +195,12 @@ func (r *Router) WatchMoves() {
 	*w = moveWatch{since, revision, now}
 	problems := describeStuck(held)
 	exchanges := findAwayExchanges(r.Table.Snapshot(), managed)
+	passedOver := standbys.finish(r)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stuck = stuckMoves{stuck, problems}
 	r.exchanges = exchanges
+	r.passedOver = passedOver
 }
 
 // isMoving reports whether StateOf says "moving", at a lower cost.

@@ -204,6 +204,7 @@ func (c *Client) flushTallies() {
 		if far.isSender && far.hop != nil {
 			far.hop.counter.AddAccepted(far.tally.Delivered)
 		}
+		far.outcomes.flush()
 		far.tally = admin.RowCounters{}
 		far.isTallied = false
 		far.usedAt = at

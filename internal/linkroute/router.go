@@ -100,12 +100,15 @@ type Router struct {
 	split       splitTransactions
 	stuck       stuckMoves
 	exchanges   awayExchanges
+	relayedAt   map[homeUse]int // counts the clients of other protocols
+	passedOver  passedOverHops
 }
 
 // New returns a router without clients.
 func New(o Options) *Router {
 	r := &Router{Options: o, clients: map[*Client]struct{}{}, hops: map[string]*hopState{}, logins: map[amqp.Credentials]int{}}
 	r.series = map[string]*series{}
+	r.relayedAt = map[homeUse]int{}
 	r.stopped, r.stop = context.WithCancel(context.Background())
 	return r
 }
@@ -190,7 +193,8 @@ type hopState struct {
 	isPassive bool   // the hop is down, but is only the standby of a broker that serves
 	refusal   string // why the broker refused a connection; cleared when it serves one
 
-	servers map[serverKey]*server
+	servers  map[serverKey]*server
+	services map[string]*addressService // keyed by address
 }
 
 // maxUnusedHops is the number of hops above which a hop is forgotten when its last connection ends.

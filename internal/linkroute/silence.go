@@ -28,6 +28,7 @@ type serverKey struct{ address, remote string }
 type server struct {
 	serverKey
 	hop         *hopState
+	service     *addressService // never written
 	connections map[*broker]struct{}
 	witnesses   []*broker
 	verdict     silence.Verdict
@@ -48,7 +49,7 @@ func (r *Router) addToServer(b *broker) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if b.hop.servers[key] == nil {
-		b.hop.servers[key] = &server{serverKey: key, hop: b.hop, connections: map[*broker]struct{}{}}
+		b.hop.servers[key] = &server{serverKey: key, hop: b.hop, service: b.hop.serviceAt(key.address), connections: map[*broker]struct{}{}}
 	}
 	b.server = b.hop.servers[key]
 	b.server.connections[b] = struct{}{}
@@ -115,6 +116,7 @@ func judgeWitnesses(witnesses []*broker) (worst silence.Verdict, by *amqp.Conn) 
 // WatchBrokers judges the brokers that have connections. The node's clock calls it at each tick,
 // without a lock. start runs a function in a goroutine, and reports whether it did.
 func (r *Router) WatchBrokers(start func(func()) bool) {
+	r.reportFaults()
 	witnesses := map[*server][]*broker{}
 	r.mu.Lock()
 	for _, h := range r.hops {

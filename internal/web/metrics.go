@@ -228,6 +228,7 @@ func collectNode(s forwarder.Stats, put func(d metric, v float64, labels ...stri
 
 // collectPassed emits the series of passed links.
 func collectPassed(c admin.PassedCounts, put func(d metric, v float64, labels ...string)) {
+	put(standbysInUse, float64(c.StandbysInUse))
 	put(passedStuckLinks, float64(c.StuckLinks))
 	put(passedSplitExchanges, float64(c.SplitExchanges))
 	put(passedSplitTransactions, float64(c.SplitTransactions))
@@ -357,11 +358,12 @@ var (
 	passedOutcomes          = metric{"passed_outcomes_total", "Those messages by outcome: accepted (pre-settled too), rejected, released, modified, none (the link ended first).", prometheus.CounterValue, []string{"hop", "direction", "outcome"}}
 	passedRefusals          = metric{"passed_refusals_total", "Connections and links that clients did not get, by reason: the broker was unreachable, or refused the login, connection or link.", prometheus.CounterValue, []string{"hop", "reason"}}
 	passedUnreachable       = metric{"passed_hop_unreachable", "1 while clients wait for the broker or are turned away, until it answers or 5 minutes after the last, else 0.", prometheus.GaugeValue, []string{"hop"}}
-	hopAddressUp            = metric{"hop_address_up", "0 while an address of a hop with failover is down or silent, else 1. The role is active for the first address, and for all of a spread hop; otherwise it is standby.", prometheus.GaugeValue, []string{"hop", "address", "role"}}
+	hopAddressUp            = metric{"hop_address_up", "0 while an address of a hop with failover is down, silent or failing, else 1. The role is active for the first address, and for all of a spread hop; otherwise it is standby.", prometheus.GaugeValue, []string{"hop", "address", "role"}}
 	hopAddressConnections   = metric{"hop_address_connections", "Open connections to an address of a hop with failover, relayed ones included.", prometheus.GaugeValue, []string{"hop", "address"}}
 	passedStuckLinks        = metric{"passed_stuck_links", "Links that have been moving for 30 s.", prometheus.GaugeValue, nil}
 	passedSplitTransactions = metric{"passed_split_transactions_total", "Transactions rolled back because they spanned two brokers.", prometheus.CounterValue, nil}
 	passedWaitingAddresses  = metric{"passed_waiting_addresses", "Addresses, in the whole cluster, whose move has begun and has waited 30 s for routectl.", prometheus.GaugeValue, nil}
+	standbysInUse           = metric{"standbys_in_use", "Failover addresses and standby hops that have clients although a preferred broker answers.", prometheus.GaugeValue, nil}
 	passedSplitExchanges    = metric{"passed_split_exchanges", "Exchanges that are led away from a home at which clients of this router declare bindings.", prometheus.GaugeValue, nil}
 	passedSplitAddresses    = metric{"passed_split_addresses", "Addresses, in the whole cluster, whose senders have sent to one broker for 5 minutes while all their receivers are at another.", prometheus.GaugeValue, nil}
 )

@@ -3,7 +3,7 @@ import { plural, visible } from "./format.js";
 import { chip, code, html, soft } from "./ui.js";
 
 /** @param {HopAddress} a @returns {boolean} false also for the passive backup of a pair */
-const isMissed = (a) => a.expected && (a.state === "down" || a.state === "silent");
+const isMissed = (a) => a.state === "failing" || (a.expected && (a.state === "down" || a.state === "silent"));
 
 /** @param {Hop} hop */
 export function healthChip({ health, addresses = [] }) {
