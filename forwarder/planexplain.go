@@ -28,9 +28,6 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		Table:    table,
 		Property: property,
 		Hop: func(m *routetable.Match) pick.Hop {
-			if m.Route.Pick != routetable.PickAll && n.leadsOnlyToDrained(table, m, property) {
-				return pick.Hop{Status: pick.Down}
-			}
 			if explained[m.Route.ID] == nil { // The route was found under another name.
 				return n.describe(m.Hop, space, "")
 			}
@@ -40,7 +37,7 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		DryRun: true,
 	}
 	n.explainDrains(x)
-	ends := r.Resolve(nil, groups)
+	ends, first := r.Explain(groups)
 	if slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.Depth > 0 }) {
 		for _, c := range ends {
 			if c.End != routetable.EndHop || c.Optional {
@@ -52,24 +49,10 @@ func (n *Node) Choose(x *routetable.Explanation) {
 			}
 		}
 	}
-	for i := range groups {
-		for _, m := range groups[i].Matches {
-			if m.Hop != nil && (pick.All(&groups[i]) || slices.Contains(r.Picked, m.Route)) {
-				status := r.Hop(&m).Status
-				*explained[m.Route.ID].Chosen = status == pick.Up || status == pick.Name
-			}
-		}
+	for _, m := range first {
+		status := r.Hop(&m).Status
+		*explained[m.Route.ID].Chosen = status == pick.Up || status == pick.Name
 	}
-}
-
-// leadsOnlyToDrained reports whether a route leads to a name whose hops are all drained.
-func (n *Node) leadsOnlyToDrained(table *routetable.Snapshot, m *routetable.Match, property func(string) (string, bool)) bool {
-	if !m.Hop.IsName() {
-		return false
-	}
-	ends := table.Resolve(nil, table.Inner(nil, m.Hop, property), nil, property)
-	ends = slices.DeleteFunc(ends, func(c routetable.Candidate) bool { return c.End != routetable.EndHop || c.Optional })
-	return len(ends) > 0 && !slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return !n.isDrained(c.Hop.Text) })
 }
 
 // describe reports the state of a hop as a plan would find it. The message is routed from inside
@@ -136,7 +119,7 @@ func (n *Node) Unread(address string) bool {
 	if hop.IsName() {
 		for _, g := range n.table.Snapshot().Inner(nil, hop, nil) {
 			for i := range g.Matches {
-				if m := &g.Matches[i]; m.Problem == "" && !m.Route.Optional && !(g.Fallback && m.Hop.Key == hop.Key) {
+				if m := &g.Matches[i]; m.Problem == "" && !m.Route.Optional && m.Hop.Key != hop.Key {
 					return false
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -40,6 +41,7 @@ func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOpt
 		node:          n,
 		plan:          p,
 		from:          l,
+		table:         x.snapshot,
 		hasTo:         hasTo,
 		skipsOptional: skipsOptional,
 		all:           map[Outlet]*planTarget{},
@@ -114,18 +116,20 @@ type planner struct {
 	skipsOptional bool
 
 	depends dependence
-	under   askedName // the name whose routes are being added
+	under   askedName            // the name whose routes are being added
+	table   *routetable.Snapshot // the table or the view in which that name was looked up
 
 	all      map[Outlet]*planTarget // the targets that always get a copy, one for each hop
 	termini  map[hopTarget]terminus // the terminus of each dialled target so far
 	counted  int                    // targets that are not optional
 	optional int
-	nulls    int      // null routes that are not optional
-	quiet    int      // topics without a subscriber that are not optional
-	through  []uint64 // the ids of the routes that led to the name being looked up
+	nulls    int // null routes that are not optional
+	quiet    int // topics without a subscriber that are not optional
 	deep     bool
 	lookups  int
 	problem  string
+
+	choosing []choosingName
 
 	lastResort string // see noteRetained
 }
@@ -137,6 +141,10 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 	var at []int32
 	for i := range groups {
 		g := &groups[i]
+		if g.HasStandIns() {
+			at = append(at, b.withStandIns(g, outer, depth)...)
+			continue
+		}
 		place := int32(len(b.plan.groups))
 		b.plan.groups = append(b.plan.groups, planGroup{})
 		var targets []planTarget
@@ -148,7 +156,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		certain := pick.All(g) && !outer.inPickOneGroup
 		for j := range g.Matches {
 			isOptional := g.Matches[j].Route.Optional
-			if b.isSpent(g.Matches[j].Route) || b.from.excludes(g.Matches[j].Route) || (isOptional && b.skipsOptional) {
+			if b.from.excludes(g.Matches[j].Route) || (isOptional && b.skipsOptional) {
 				continue
 			}
 			if !b.follows(&g.Matches[j]) || b.givesWay(&g.Matches[j], groups) {
@@ -202,15 +210,31 @@ func (b *planner) follows(m *routetable.Match) bool {
 	return filter == nil || (m.Hop != nil && filter.Follows(m.Route, m.Hop))
 }
 
-// isSpent reports whether a route is a fallback that has led to the current name. A fallback does
-// not match the names that it leads to.
-func (b *planner) isSpent(r *routetable.Route) bool {
-	return r.Fallback && slices.Contains(b.through, r.ID)
-}
-
-// counts reports whether a group has a route that is neither optional nor spent.
-func (b *planner) counts(g routetable.Group) bool {
-	return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return !m.Route.Optional && !b.isSpent(m.Route) })
+// withStandIns adds a group that has stand-ins, and returns its position unless it leads nowhere.
+// Each of its two parts becomes a target, as if a name led to that part.
+func (b *planner) withStandIns(g *routetable.Group, outer planTarget, depth int) []int32 {
+	place := int32(len(b.plan.groups))
+	b.plan.groups = append(b.plan.groups, planGroup{})
+	outer.inPickOneGroup = true
+	name := &routetable.Hop{Scheme: "route", Name: g.Pattern, Text: g.Pattern}
+	var targets []planTarget
+	var members []routetable.Match
+	for _, part := range g.Parts() {
+		t := planTarget{hop: name, optional: outer.optional, inPickOneGroup: true, lookup: &lookup{}}
+		counted := b.counted + b.nulls
+		t.inner = b.groups([]routetable.Group{part}, t.lookup, outer, depth)
+		t.onlyTaps = !t.optional && b.counted+b.nulls == counted
+		if len(t.inner) > 0 {
+			b.nest(&t, targetRef{place, int32(len(targets))})
+			targets = append(targets, t)
+			members = append(members, part.Matches[0])
+		}
+	}
+	if len(targets) == 0 {
+		return nil
+	}
+	b.plan.groups[place] = planGroup{targets: targets, rule: pick.New(g, members, nil)}
+	return []int32{place}
 }
 
 // nest records in a group which target leads to it, if that target's name leads to no other group.
@@ -266,12 +290,14 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	case scheme == "null":
 		t.outlet = discard{b.node}
 		t.isNull = true
+		// A group can pick null, or a name that leads to it.
+		canBePicked := picksOne || (outer.inPickOneGroup && t.optional == outer.optional)
 		if !t.optional {
 			b.nulls++
-		} else if picksOne {
+		} else if canBePicked {
 			b.optional++
 		}
-		return t, picksOne
+		return t, canBePicked
 	case scheme == "link":
 		if r := b.node.receiver(m.Hop.Name); r != nil {
 			t.outlet = &r.sendQueue
@@ -314,10 +340,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 	case m.Hop.IsName():
 		t.outlet, _ = b.node.owned(m.Hop.Text, b.from.inlet.inside)
 		if t.outlet == nil {
-			b.through = append(b.through[:depth-1], m.Route.ID)
-			t, ok := b.name(m.Route, t, used, depth)
-			b.through = b.through[:depth-1]
-			return t, ok
+			return b.name(m.Route, t, used, depth)
 		}
 		b.plan.hops.foreign = true
 		b.plan.hops.onward = true
@@ -414,8 +437,22 @@ func (b *planner) tally(t *planTarget) {
 // very many.
 const maxLookups = 256
 
+// choosingName is a literal name that every message reaches, and behind which a group picks one
+// route. A second route to it must not pick again, or both sides of a split would get the message.
+type choosingName struct {
+	name, deadLetter string
+	optional         bool
+	timeout          time.Duration
+	retry            int
+}
+
 // name follows a route whose address is another name.
 func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth int) (planTarget, bool) {
+	key := choosingName{t.hop.Key, t.deadLetter, t.optional, t.timeout, t.retry}
+	isCertain := !t.inPickOneGroup && !r.HasCaptures() && b.table == b.depends.inquiry.snapshot
+	if isCertain && slices.Contains(b.choosing, key) {
+		return t, false
+	}
 	b.lookups++
 	if depth > routetable.MaxDepth || b.lookups > maxLookups {
 		b.deep = true
@@ -424,9 +461,11 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 	under := b.under
 	x := b.depends.inquiry
 	b.under = b.depends.inner(r, t.hop.LookupName(), under)
-	groups := x.snapshot.Inner(nil, t.hop, x.property)
+	table := b.table
+	b.table = table.Behind(r, t.hop.LookupName())
+	groups := b.table.Inner(nil, t.hop, x.property)
 	b.plan.selective = b.plan.selective || (!t.optional && b.under.selective != 0)
-	if !t.optional && !slices.ContainsFunc(groups, b.counts) {
+	if !t.optional && !slices.ContainsFunc(groups, pick.HasRequired) {
 		b.plan.declined |= b.under.selective
 	}
 	used := outer
@@ -435,10 +474,16 @@ func (b *planner) name(r *routetable.Route, t planTarget, outer *lookup, depth i
 		t.lookup = used
 	}
 	counted := b.counted + b.nulls
+	start := len(b.plan.groups)
 	t.inner = b.groups(groups, used, t, depth+1)
+	picksOne := slices.ContainsFunc(b.plan.groups[start:], func(g planGroup) bool { return !g.rule.All() })
+	if isCertain && picksOne && b.table == table {
+		b.choosing = append(b.choosing, key)
+	}
 	t.onlyTaps = !t.optional && b.counted+b.nulls == counted
 	b.noteRetained(&t, b.under.varies)
 	b.under = under
+	b.table = table
 	if len(t.inner) == 0 {
 		if t.inPickOneGroup { // This target can never be picked, so its routes are counted now.
 			outer.routes = append(outer.routes, used.routes...)

@@ -29,6 +29,9 @@ func TestGroupsWorkAsInARouter(t *testing.T) {
 		{"all", pairOf("pick=all"), "accepted A=12 B=12, stop A, modified B=12, start A, accepted A=12 B=12"},
 		{"optional", "q --> @A/q ; optional=true\nq --> @B/q", "accepted A=12 B=12, stop A, accepted B=12"},
 		{"names", names, "stop A, accepted B=12, start A, accepted A=12"},
+		{"a name that leads to null", "q --> route:a ; pick=first\nq --> @B/q ; pick=first\na --> null", "accepted"},
+		{"two routes to one split", "q --> route:s\nq* --> route:s\ns --> route:a ; pick=any ; balance=round-robin\n" +
+			"s --> route:b ; pick=any ; balance=round-robin\na --> @A/q\nb --> @B/q", "accepted A=6 B=6"},
 		{"a standby that fans out", names + "b --> @C/q", "stop A, accepted B=12 C=12"},
 		{"beside another group", pairOf("pick=first") + "q* --> @C/q", "stop A, accepted B=12 C=12"},
 		{"a standby that has a copy", pairOf("pick=first") + "q* --> @B/q", "stop A, accepted B=12"},

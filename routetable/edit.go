@@ -308,16 +308,16 @@ func (e *edit) run(ops []Op) (*Snapshot, Change, error) {
 	if err != nil || s == e.base {
 		return s, c, err
 	}
+	s.index.Refresh(indexedRoutes{s}, e.owner)
 	if len(c.Added)+len(c.Updated) <= bulk {
-		for _, r := range c.Added {
-			c.Warnings = s.warnRoute(warnSpaces(c.Warnings, r), r)
-		}
-		for _, r := range c.Updated {
-			c.Warnings = s.warnRoute(warnSpaces(c.Warnings, r), r)
+		for _, routes := range [...][]*Route{c.Added, c.Updated} {
+			for _, r := range routes {
+				c.Warnings = s.warnRoute(warnSpaces(c.Warnings, r), r)
+				c.Warnings = s.warnTouched(c.Warnings, r)
+			}
 		}
 		c.Warnings = s.warnManyUnindexed(c.Warnings, c.Added)
 	}
-	s.index.Refresh(indexedRoutes{s}, e.owner)
 	c.Warnings = s.warnOverlaps(c.Warnings, &c)
 	c.Warnings = s.warnLonePicks(c.Warnings, &c)
 	c.Warnings = s.warnWeightedReceivers(c.Warnings, &c)

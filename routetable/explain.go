@@ -83,6 +83,9 @@ type Explained struct {
 	Mode         Mode       `json:"mode,omitempty"`
 	// Used reports whether the lookup uses the route.
 	Used bool `json:"used"`
+	// StandsIn reports whether the route is learned, and is used only while the configured routes
+	// lead to nobody who is connected.
+	StandsIn bool `json:"standsIn,omitempty"`
 	// Why says why the route is not used, in plain words and without credentials.
 	Why string `json:"why,omitempty"`
 	// Nowhere says why a used route that leads to a name reaches no hop.
@@ -124,6 +127,12 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 		}
 	}
 	x.Matches = s.explainRoutes(x.Matches, routed, used, len(groups), property)
+	if slices.ContainsFunc(groups, func(g Group) bool { return g.hasStandIns }) {
+		for i := range x.Matches {
+			m := &x.Matches[i]
+			m.StandsIn = m.Used && !m.Optional && Learned(m.Route.Origin)
+		}
+	}
 	s.explainUnused(x.Matches, routed, property)
 	if len(x.Matches) == 0 {
 		if e, ok := s.Emptied(routed); ok {
@@ -145,7 +154,7 @@ func (s *Snapshot) Explain(addr, target string, property func(string) (string, b
 
 // explainRoutes appends every route whose pattern fits addr. Groups that are not used get the numbers after n.
 func (s *Snapshot) explainRoutes(dst []Explained, addr string, used map[uint64]int, n int, property func(string) (string, bool)) []Explained {
-	routes := s.routesFor(addr)
+	routes := s.withoutSpent(s.routesFor(addr))
 	drafts := groupRoutes(make([]draftGroup, 0, len(routes)), routes, func(*Route) bool { return true })
 	for i := range drafts {
 		c := &drafts[i]
@@ -190,7 +199,7 @@ func (s *Snapshot) explainUnused(routes []Explained, addr string, property func(
 		if x.Mode != ModeMessage && x.Problem != "" {
 			continue // Lookups skip an unusable link route.
 		}
-		if !x.Used || x.Optional {
+		if !x.Used || x.Optional || x.StandsIn {
 			continue
 		}
 		outranksFallback := winner != nil && winner.Fallback && !x.Fallback
@@ -297,6 +306,9 @@ func (s *Snapshot) whyNot(r *Route, addr string, winner *Route, first string, pr
 			return "match first: another pattern comes first: " + first
 		}
 	case address.FirstGroup:
+		if Learned(r.Origin) && !Learned(winner.Origin) {
+			return "a configured route outranks it: " + first
+		}
 		return "one group only: another one comes first: " + first
 	}
 	return "order: " + first + " comes first"

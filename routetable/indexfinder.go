@@ -191,14 +191,16 @@ func (f *finder) edge(text, normal string, configured, last bool) *Route {
 // groupFirst returns the first route, other than r, of the "pick any" group that r is in or would
 // join. It returns nil if there is no such route.
 func (f *finder) groupFirst(r *Route) (first *Route) {
+	isApart := r.usesOneGroup() // Stand-ins keep their own balance.
+	isPartner := func(o record) bool { return o.id() != r.ID && (!isApart || Learned(o.origin()) == Learned(r.Origin)) }
 	c := f.indexOf(r.Pattern, textKind(r.Pattern))
 	if c == nil {
 		return f.snapshot.firstOf(r.Pattern, func(o record) bool {
-			return o.pick() == PickAny && o.fallback() == r.Fallback && o.id() != r.ID
+			return o.pick() == PickAny && o.fallback() == r.Fallback && isPartner(o)
 		})
 	}
 	c.group(r.Fallback).Each(0, func(k persistent.OrderKey) bool {
-		if f.snapshot.record(k.Slot).id() != r.ID {
+		if isPartner(f.snapshot.record(k.Slot)) {
 			first = f.snapshot.routeOf(k.Slot)
 		}
 		return first == nil

@@ -70,6 +70,10 @@ type linter struct {
 	many map[string]*patternRoutes
 	// names maps a name's canonical text to its problem, or to "" if it has none.
 	names map[string]string
+
+	// A linter for one route of an edit has none of the caches above. See lintedit.go.
+	isForEdit bool
+	lookups   int
 }
 
 // starRoutes holds, for one prefix, the first two "prefix*" routes for which alwaysCounts is true,
@@ -149,7 +153,8 @@ func (l *linter) routesOf(pattern string) *patternRoutes {
 // alwaysCounts reports whether the route is a required, usable destination for every message that
 // its pattern matches.
 func (r *Route) alwaysCounts() bool {
-	return !r.Optional && r.compiled.when == nil && r.compiled.match[0].Problem == "" && !r.isLastResort() && !r.isStandby()
+	isUsable := r.compiled.match[0].Problem == "" && !r.isLastResort() && !r.isStandby()
+	return !r.Optional && r.compiled.when == nil && isUsable && !r.alwaysLeadsBack()
 }
 
 func warning(r *Route, what string) Warning {
@@ -197,8 +202,9 @@ func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 	} else if r.Encode != EncodeNone && t.dynamic {
 		say("encode also applies to the captured host, which then cannot bring a port or a name with it")
 	}
-	if r.Weight != 0 && (r.Pick != PickAny || r.Balance != Weighted) {
-		say("weight has no effect without pick any and balance weighted")
+	countsWeights := r.Balance == Weighted || (r.Balance == Hash && r.Mode == ModeMessage)
+	if r.Weight != 0 && (r.Pick != PickAny || !countsWeights) {
+		say("weight has no effect without pick any and balance weighted, or balance hash on a message route")
 	}
 	if r.HashKey != "" && (r.Pick != PickAny || r.Balance != Hash) {
 		say("hash-key has no effect without pick any and balance hash")
@@ -209,6 +215,7 @@ func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 	if hasCaptureSyntax(r.DeadLetter) {
 		say("dead-letter is used as written: it gets no captured text")
 	}
+	dst = warnHashKey(dst, r)
 	return warnTarget(warnBarrier(dst, r), r)
 }
 
@@ -282,7 +289,8 @@ func warnGroup(dst []Warning, r *Route, k *patternRoutes) []Warning {
 	}
 	for i := range k.groups {
 		if o := k.groups[i].first(); groupOf(o) == groupOf(r) {
-			if o.Balance != r.Balance || hashKey(o) != hashKey(r) {
+			isApart := r.usesOneGroup() && Learned(o.Origin) != Learned(r.Origin)
+			if !isApart && (o.Balance != r.Balance || hashKey(o) != hashKey(r)) {
 				dst = append(dst, warning(r, "the group's first route decides: its balance is "+balanceText(o)))
 			}
 			break
@@ -329,7 +337,14 @@ func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 	if mode == address.AllRoutes || (r.Optional && mode != address.FirstPattern) {
 		return dst
 	}
-	if o := l.covering(r, func(o *Route) bool { return o.Fallback == r.Fallback && o.before(r) && o.Pattern != r.Pattern }); o != nil {
+	hides := func(o *Route) bool {
+		if mode == address.FirstGroup && Learned(o.Origin) != Learned(r.Origin) {
+			return false // Learned routes come and go, or stand in.
+		}
+		isRival := o.Pattern != r.Pattern || (mode == address.FirstGroup && o.Pick != r.Pick)
+		return o.Fallback == r.Fallback && o.before(r) && isRival
+	}
+	if o := l.covering(r, hides); o != nil {
 		dst = append(dst, warning(r, "never used: "+arrowField(o.Pattern)+" comes first and matches all that it does"))
 	}
 	return dst
@@ -339,6 +354,9 @@ func (l *linter) warnShadowed(dst []Warning, r *Route) []Warning {
 // both alwaysCounts and the predicate parameter. It recognises only the simple cases: a literal,
 // the same pattern, and "prefix*".
 func (l *linter) covering(r *Route, is func(*Route) bool) *Route {
+	if l.isForEdit {
+		return l.coveringByLookup(r, is)
+	}
 	var first *Route
 	look := func(o *Route) {
 		if is(o) && (first == nil || o.before(first)) {
@@ -396,20 +414,11 @@ func (l *linter) rivals(p *pattern.Pattern) []*Route {
 // warnNames warns if the route leads to a name that is nested too deeply or loops, or to a literal
 // name that no route matches.
 func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
-	if !r.compiled.template.literal {
-		return l.snapshot.warnCapturedName(dst, r)
-	}
-	if _, ok := nextName(r); !ok {
-		return dst
-	}
-	hop := r.compiled.match[0].Hop
-	what, known := l.names[hop.Text]
-	if !known {
-		if len(l.names) == maxLintNames {
-			clear(l.names)
-		}
-		what = l.snapshot.checkName(hop)
-		l.names[strings.Clone(hop.Text)] = what
+	what := ""
+	if name, ok := nextName(r); ok {
+		what = l.checkName(r, name)
+	} else if r.compiled.template.name {
+		what = l.checkCapturedName(r)
 	}
 	if what == "" {
 		return dst
@@ -417,39 +426,58 @@ func (l *linter) warnNames(dst []Warning, r *Route) []Warning {
 	return append(dst, warning(r, what))
 }
 
-// checkName says what is wrong with a hop that is a name, or returns "".
-func (s *Snapshot) checkName(hop *Hop) string {
-	name := hop.LookupName()
-	if hop.Scheme == "route" && !s.hasRouteFor(name) {
-		return "no route matches the name " + arrowField(name)
+const noRouteForName = "no route matches the name "
+
+// checkName says what is wrong with the literal name that a route leads to, or returns "".
+func (l *linter) checkName(r *Route, name string) string {
+	hop := r.compiled.match[0].Hop
+	table := l.snapshot.Behind(r, name)
+	isCached := !l.isForEdit && table == l.snapshot
+	what, isKnown := l.names[hop.Text]
+	if isCached && isKnown {
+		return what
+	}
+	if hop.Scheme == "route" && l.mayLookUp(name) && !table.hasRouteFor(name) {
+		what = noRouteForName + arrowField(name)
+	} else {
+		what = l.checkDepth(Group{Matches: []Match{{Route: r, Hop: hop}}})
+	}
+	if isCached {
+		if len(l.names) == maxLintNames {
+			clear(l.names)
+		}
+		l.names[strings.Clone(hop.Text)] = what
+	}
+	return what
+}
+
+// checkCapturedName follows a sample address through a route whose address has captured text.
+func (l *linter) checkCapturedName(r *Route) string {
+	sample, ok := r.compiled.pattern.Sample()
+	if !ok {
+		return ""
+	}
+	draft := draftGroup{pattern: r.compiled.pattern, matches: []Match{{Route: r}}, template: true}
+	return l.checkDepth(l.snapshot.expandDraft(&draft, sample, 1))
+}
+
+// checkDepth says that the names behind a group loop or are nested too deeply, or returns "".
+func (l *linter) checkDepth(start Group) string {
+	names := func(g *Group) (matches []Match) {
+		for _, m := range g.Matches {
+			if m.Hop != nil && m.Hop.IsName() && l.mayLookUp(m.Hop.LookupName()) {
+				matches = append(matches, m)
+			}
+		}
+		return matches
 	}
 	noProperty := func(string) (string, bool) { return "", false }
-	for _, c := range s.Resolve(nil, s.LookupInto(nil, name, noProperty), nil, noProperty) {
-		if c.End == EndTooDeep || c.Depth == MaxDepth { // The hop itself is one more name.
+	for _, c := range l.snapshot.Resolve(nil, []Group{start}, names, noProperty) {
+		if c.End == EndTooDeep {
 			return tooDeep(c.Name)
 		}
 	}
 	return ""
-}
-
-// warnCapturedName follows a sample address through a route whose address has captured text.
-func (s *Snapshot) warnCapturedName(dst []Warning, r *Route) []Warning {
-	// A fast path: the address is not a name, as in most large tables.
-	if strings.HasPrefix(r.Address, "amqp") {
-		return dst
-	}
-	sample, ok := r.compiled.pattern.Sample()
-	if !ok {
-		return dst
-	}
-	draft := draftGroup{pattern: r.compiled.pattern, matches: r.compiled.match[:], template: true}
-	none := func(string) (string, bool) { return "", false }
-	for _, c := range s.Resolve(nil, []Group{s.expandDraft(&draft, sample, 1)}, nil, none) {
-		if c.End == EndTooDeep {
-			return append(dst, warning(r, tooDeep(c.Name)))
-		}
-	}
-	return dst
 }
 
 func tooDeep(name string) string {

@@ -2,7 +2,9 @@ package routetable
 
 import (
 	"slices"
+	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 )
 
@@ -96,7 +98,33 @@ func (s *Snapshot) warnLonePick(dst []Warning, routes []*Route) []Warning {
 
 // isShare reports whether a route has the form that routectl split creates.
 func isShare(r *Route) bool {
-	return r.Pick == PickAny && r.Balance == Weighted && !r.Optional && !r.Fallback && Configured(r.Origin)
+	isWeighted := r.Balance == Weighted || (r.Balance == Hash && r.Weight != 0)
+	return r.Pick == PickAny && isWeighted && !r.Optional && !r.Fallback && Configured(r.Origin)
+}
+
+// warnHashKey warns of a key that messages cannot have, or are unlikely to.
+func warnHashKey(dst []Warning, r *Route) []Warning {
+	if r.Pick != PickAny || r.Balance != Hash || r.Mode != ModeMessage {
+		return dst
+	}
+	key := hashKey(r)
+	_, _, isHeader := wire.JMSHeader(key)
+	var why string
+	switch {
+	case hasCaptureSyntax(key):
+		why = "gets no captured text: name a property, or write to for the whole address"
+	case strings.HasPrefix(r.Pattern, "relay:") && key != "message-id" && key != "JMSMessageID":
+		why = "is not in a relay request, which has only message-id"
+	case !isHeader && strings.HasPrefix(strings.ToUpper(key), "JMS") && !strings.Contains(key, "_"):
+		why = "is not a JMS header: check its spelling, as in JMSXGroupID"
+	case strings.HasPrefix(key, "x-opt-"):
+		why = "reads no annotation: name a property"
+	case strings.ContainsAny(key, " ,"):
+		why = "is one name, with its spaces and commas: name a single property"
+	default:
+		return dst
+	}
+	return append(dst, warning(r, "hash-key "+short(arrowField(key))+" "+why+"; all messages without the key take one route"))
 }
 
 // warnWeightedReceivers warns if a small change weights the routes of a pattern that has receivers too.
@@ -107,7 +135,7 @@ func (s *Snapshot) warnWeightedReceivers(dst []Warning, c *Change) []Warning {
 	warned := ""
 	for _, routes := range [...][]*Route{c.Updated, c.Added} {
 		for _, r := range routes {
-			if !isShare(r) || r.Pattern == warned {
+			if !isShare(r) || r.Pattern == warned || r.usesOneGroup() {
 				continue
 			}
 			warned = r.Pattern

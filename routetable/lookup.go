@@ -1,6 +1,8 @@
 package routetable
 
 import (
+	"slices"
+
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
@@ -30,7 +32,8 @@ func (s *Snapshot) mode(addr string) address.Mode {
 //
 //   - plain names: every route; in match mode first, the routes of the pattern that comes first
 //   - topic: and event: every route
-//   - relay:, rpc:, comp: and node: the first group
+//   - relay:, rpc:, comp: and node: the first group, where a configured route outranks a learned one
+//     of equal order; see [Group.HasStandIns]
 //   - web: the first route
 //
 // Link routes outrank message routes. If link routes would pass a sending link to addr (see
@@ -65,7 +68,7 @@ func (s *Snapshot) LookupUncached(dst []Group, addr string, property func(string
 // fallback.
 func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (string, bool)) (out []Group, first, found bool) {
 	hash := index.Hash(addr)
-	if s.unlinked != "" { // The cache holds results for the whole table, not for this view.
+	if s.unlinked != "" || s.passed != nil { // The cache holds results for the whole table, not for this view.
 		out, first, found, _ = s.search(dst, addr, hash, property)
 		return out, first, found
 	}
@@ -83,7 +86,7 @@ func (s *Snapshot) lookup(dst []Group, addr string, property func(string) (strin
 func (s *Snapshot) search(dst []Group, addr string, hash uint64, property func(string) (string, bool)) (out []Group, first, found, tested bool) {
 	m := s.caches.matchers.Get().(*Matcher)
 	m.find(s, addr, hash, property)
-	out, first, found = m.appendGroups(dst, s, addr, s.withoutHidden(addr, m.sortedRoutes(s)))
+	out, first, found = m.appendGroups(dst, s, addr, s.withoutHidden(addr, s.withoutSpent(m.sortedRoutes(s))))
 	tested = m.matched.Tested
 	s.caches.putMatcher(m)
 	return out, first, found, tested
@@ -132,8 +135,12 @@ func (m *Matcher) appendGroups(dst []Group, s *Snapshot, addr string, routes []*
 		for i, r := range routes {
 			dst = append(dst, *r.group)
 			dst[len(dst)-1].Number = i + 1
+			dst[len(dst)-1].view = s.viewOrNil()
 		}
 		return dst, true, true
+	}
+	if len(routes) > 1 && s.mode(addr) == address.FirstGroup {
+		slices.SortFunc(routes, compareRanks)
 	}
 	base := len(dst)
 	for _, fallback := range [...]bool{false, true} {
@@ -202,8 +209,9 @@ func (s *Snapshot) areSeparateGroups(addr string, routes []*Route) bool {
 // draftGroup holds the routes of one groupKey, before the match mode is applied.
 type draftGroup struct {
 	pattern  *pattern.Pattern
-	matches  []Match // addresses not yet expanded
-	template bool    // a route's address is a template
+	matches  []Match     // addresses not yet expanded
+	template bool        // a route's address is a template
+	standIns *draftGroup // see firstGroup
 }
 
 // groupRoutes groups the routes for which holds returns true, and appends the groups in the table
@@ -281,7 +289,9 @@ func (s *Snapshot) appendDrafts(dst []Group, base int, addr string, drafts []dra
 	if len(drafts) == 0 {
 		return dst, false
 	}
-	if mode := s.mode(addr); mode != address.AllRoutes {
+	if mode := s.mode(addr); mode == address.FirstGroup {
+		drafts = firstGroup(drafts)
+	} else if mode != address.AllRoutes {
 		drafts = restrict(drafts, mode)
 	}
 	found := false
@@ -297,20 +307,30 @@ func (s *Snapshot) appendDrafts(dst []Group, base int, addr string, drafts []dra
 
 // expandDraft returns the group of a draft, with its addresses expanded.
 func (s *Snapshot) expandDraft(c *draftGroup, addr string, number int) Group {
-	r := c.first()
-	g := Group{
+	g := newGroup(c.matches, number, s.viewOrNil())
+	if c.template {
+		g.Matches = s.expandAll(c, addr)
+	}
+	if c.standIns != nil {
+		matches := slices.Concat(g.Matches, s.expandAll(c.standIns, addr))
+		return Group{Pattern: g.Pattern, Pick: PickFirst, Fallback: g.Fallback, Number: number, Matches: matches, hasStandIns: true, view: g.view}
+	}
+	return g
+}
+
+// newGroup returns a group whose first match decides how it chooses.
+func newGroup(matches []Match, number int, view *Snapshot) Group {
+	r := matches[0].Route
+	return Group{
 		Pattern:  r.Pattern,
 		Pick:     r.Pick,
 		Balance:  r.Balance,
 		HashKey:  hashKey(r),
 		Fallback: r.Fallback,
 		Number:   number,
-		Matches:  c.matches,
+		Matches:  matches,
+		view:     view,
 	}
-	if c.template {
-		g.Matches = s.expandAll(c, addr)
-	}
-	return g
 }
 
 // hashKey returns the property that a group with balance hash uses.
@@ -339,10 +359,14 @@ func (c *draftGroup) firstCounting() *Route {
 // restrict keeps the first pattern, group or route, as mode says, and the optional routes before it.
 // If every route is optional, it keeps all.
 func restrict(drafts []draftGroup, mode address.Mode) []draftGroup {
+	compare := compareRoutes
+	if mode == address.FirstGroup {
+		compare = compareRanks
+	}
 	winner := -1
 	var end *Route // the first required route, which ends the search
 	for i := range drafts {
-		if r := drafts[i].firstCounting(); r != nil && (end == nil || r.before(end)) {
+		if r := drafts[i].firstCounting(); r != nil && (end == nil || compare(r, end) < 0) {
 			winner = i
 			end = r
 		}
@@ -360,7 +384,7 @@ func restrict(drafts []draftGroup, mode address.Mode) []draftGroup {
 		}
 		keep := func(r *Route) bool {
 			isFirstRoute := mode == address.FirstRoute && r.ID == end.ID
-			return isFirstRoute || (r.Optional && r.before(end))
+			return isFirstRoute || (r.Optional && compare(r, end) < 0)
 		}
 		n := 0
 		for j := range c.matches {
@@ -469,14 +493,18 @@ type Group struct {
 	Pick Pick
 	// Balance says how a group with PickAny chooses a route. The group's first route decides it.
 	Balance Balance
+	// Fallback reports whether the routes are fallback routes.
+	Fallback bool
+
+	hasStandIns bool
+	view        *Snapshot // the result of Behind in which the group was found, or nil
+
 	// HashKey names the property that the balance Hash uses. It is empty for any other balance, and
 	// never empty for Hash.
 	HashKey string
-	// Fallback reports whether the routes are fallback routes.
-	Fallback bool
 	// Number is the group's position in the result of one lookup, counted from 1.
 	Number int
-	// Matches holds the routes in table order.
+	// Matches holds the routes in table order, with any stand-ins last.
 	Matches []Match
 }
 

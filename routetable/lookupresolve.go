@@ -1,6 +1,7 @@
 package routetable
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -72,7 +73,7 @@ func (s *Snapshot) Inner(dst []Group, h *Hop, property func(string) (string, boo
 //
 // An outer route overrides the inner routes. An optional route makes everything that it leads to
 // optional, and its timeout and retry apply if it sets them. A name is not followed twice with the
-// same overrides. A fallback route is not used again for the names that it leads to.
+// same overrides. Spent routes are skipped: see [Snapshot.Behind].
 func (s *Snapshot) Resolve(dst []Candidate, groups []Group, choose func(*Group) []Match, property func(string) (string, bool)) []Candidate {
 	r := resolver{snapshot: s, choose: choose, property: property, dst: dst, limit: len(dst) + maxCandidates}
 	for i := range groups {
@@ -90,14 +91,19 @@ type resolver struct {
 	limit    int
 	index    int
 	lookups  int
-	path     [MaxDepth]string // the names that led to the current lookup
-	by       [MaxDepth]uint64 // the ids of the routes that led to those names
-	seen     map[followed]int // the depth at which each name was followed
+	path     [MaxDepth]nameInView // the names that led to the current lookup
+	seen     map[followed]int     // the depth at which each name was followed
+}
+
+// nameInView is a name, and the table or the view in which it is looked up.
+type nameInView struct {
+	name string
+	view *Snapshot
 }
 
 // followed identifies a name that was looked up, together with the outer routes' overrides.
 type followed struct {
-	name     string
+	nameInView
 	optional bool
 	timeout  time.Duration
 	retry    int
@@ -114,9 +120,6 @@ func (r *resolver) group(g *Group, outer *Candidate, name string, depth int) {
 		m := &matches[i]
 		if len(r.dst) >= r.limit {
 			return
-		}
-		if r.isSpent(m, depth) {
-			continue
 		}
 		c := Candidate{
 			Hop: m.Hop, Route: m.Route, Outer: m.Route, Name: name, Group: r.index, Depth: depth,
@@ -136,37 +139,26 @@ func (r *resolver) group(g *Group, outer *Candidate, name string, depth int) {
 		case m.Hop == nil:
 			c.End = EndProblem
 		case m.Hop.IsName():
-			r.follow(&c, depth)
+			r.follow(&c, cmp.Or(g.view, r.snapshot), depth)
 			continue
 		}
 		r.dst = append(r.dst, c)
 	}
 }
 
-// isSpent reports whether m is a match of a fallback route that is already on the path.
-func (r *resolver) isSpent(m *Match, depth int) bool {
-	return m.Route.Fallback && slices.Contains(r.by[:depth], m.Route.ID)
-}
-
-func (r *resolver) hasUnspent(g *Group, depth int) bool {
-	return slices.ContainsFunc(g.Matches, func(m Match) bool { return !r.isSpent(&m, depth) })
-}
-
-// follow looks up c's hop, which is a name.
-func (r *resolver) follow(c *Candidate, depth int) {
+// follow looks up c's hop, which is a name. c's route was found in table.
+func (r *resolver) follow(c *Candidate, table *Snapshot, depth int) {
 	h := c.Hop
 	c.Hop = nil
 	c.Name = h.LookupName()
 	c.Depth = depth + 1
-	if depth == MaxDepth || slices.Contains(r.path[:depth], c.Name) {
+	next := nameInView{c.Name, table.Behind(c.Route, c.Name)}
+	if depth == MaxDepth || slices.Contains(r.path[:depth], next) {
 		c.End = EndTooDeep
-		if c.Route.Fallback && depth > 0 && r.path[depth-1] == c.Name {
-			c.End = EndEmpty // the name has only this fallback, which leads to itself
-		}
 		r.dst = append(r.dst, *c)
 		return
 	}
-	key := followed{c.Name, c.Optional, c.Timeout, c.Retry}
+	key := followed{next, c.Optional, c.Timeout, c.Retry}
 	if at, ok := r.seen[key]; (ok && at <= depth) || r.lookups >= r.limit {
 		return
 	}
@@ -175,16 +167,14 @@ func (r *resolver) follow(c *Candidate, depth int) {
 	}
 	r.seen[key] = depth
 	r.lookups++
-	groups := r.snapshot.Inner(nil, h, r.property)
-	r.by[depth] = c.Route.ID
-	if !slices.ContainsFunc(groups, func(g Group) bool { return r.hasUnspent(&g, depth+1) }) {
+	groups := next.view.Inner(nil, h, r.property)
+	if len(groups) == 0 {
 		c.End = EndEmpty
 		r.dst = append(r.dst, *c)
 		return
 	}
-	name := c.Name
-	r.path[depth] = name
+	r.path[depth] = next
 	for i := range groups {
-		r.group(&groups[i], c, name, depth+1)
+		r.group(&groups[i], c, next.name, depth+1)
 	}
 }

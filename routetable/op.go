@@ -279,7 +279,7 @@ func WithBalance(b Balance) Column {
 	return func(o *Op) { o.Route.Balance = b; o.Columns |= ColBalance }
 }
 
-// WithWeight sets the route's relative share of the messages under the balance Weighted.
+// WithWeight sets the route's relative share of the messages under the balances Weighted and Hash.
 func WithWeight(n int) Column { return func(o *Op) { o.Route.Weight = n; o.Columns |= ColWeight } }
 
 // WithHashKey sets the property that balance hash uses.

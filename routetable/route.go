@@ -79,7 +79,7 @@ type Route struct {
 	// Mode says whether the route forwards messages or passes links.
 	Mode Mode
 
-	// Weight is the route's relative share under the balance Weighted. 0 counts as 1.
+	// Weight is the route's relative share under the balances Weighted and Hash. 0 counts as 1.
 	Weight int
 	// HashKey names the property that the balance Hash uses. Empty means group-id.
 	HashKey string

@@ -34,7 +34,8 @@ type Snapshot struct {
 
 	emptied *emptied // shared by the table's snapshots
 
-	unlinked string // the address for which link routes are left out, or empty; see WithoutLinkRoutesFor
+	unlinked string        // the address for which link routes are left out, or empty; see WithoutLinkRoutesFor
+	passed   []passedRoute // nil unless this is a view; see Behind
 
 	scanned *atomic.Int64 // counts the records that searches by pattern read; only tests set it
 }
@@ -303,7 +304,7 @@ func (s *Snapshot) routesFor(addr string) []*Route {
 // hasRouteFor reports whether the pattern of any route fits addr.
 func (s *Snapshot) hasRouteFor(addr string) bool {
 	for r := range s.fitting(addr) {
-		if !r.isStandby() {
+		if !r.isStandby() && !s.isSpent(r) {
 			return true
 		}
 	}

@@ -522,6 +522,10 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 			applying, carried = append(applying, r), carried || !r.Optional && !r.isLastResort()
 		}
 	}
+	if mode == address.FirstGroup {
+		rank := func(r *Route) int { return 2*r.Order + map[bool]int{true: 1}[Learned(r.Origin)] }
+		slices.SortStableFunc(applying, func(a, b *Route) int { return rank(a) - rank(b) })
+	}
 	for _, fallback := range []bool{false, true} {
 		var routes []*Route
 		var end *Route
@@ -534,9 +538,13 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 				end = r
 			}
 		}
+		var steered []*Route
+		if end != nil && mode == address.FirstGroup {
+			steered = naiveSteered(routes, end)
+		}
 		if end != nil {
 			routes = slices.DeleteFunc(routes, func(r *Route) bool {
-				tap := r.Optional && r.before(end)
+				tap := r.Optional && slices.Index(applying, r) < slices.Index(applying, end)
 				switch mode {
 				case address.FirstPattern:
 					return r.Pattern != end.Pattern && !tap
@@ -548,10 +556,16 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 				return false
 			})
 		}
+		if steered != nil {
+			routes = append(slices.DeleteFunc(routes, func(r *Route) bool { return !r.Optional }), steered...)
+		}
 		found := false
 		at := map[string]int{}
 		for _, r := range routes {
 			id := fmt.Sprint(r.Pattern, r.Pick, r.Optional && r.Pick != PickAll)
+			if slices.Contains(steered, r) {
+				id = "steered"
+			}
 			i, ok := at[id]
 			if !ok {
 				i = len(groups)
@@ -572,6 +586,26 @@ func naiveAmong(s *Snapshot, all iter.Seq[*Route], addr string, property func(st
 		}
 	}
 	return groups
+}
+
+// naiveSteered returns the required routes of the winner and then their stand-ins, or nil unless the
+// winner outranks a learned route.
+func naiveSteered(routes []*Route, winner *Route) (steered []*Route) {
+	learned := slices.IndexFunc(routes, func(r *Route) bool { return !r.Optional && Learned(r.Origin) })
+	if learned < 0 || Learned(winner.Origin) {
+		return nil
+	}
+	for _, first := range []*Route{winner, routes[learned]} {
+		for _, r := range routes {
+			if !r.Optional && r.Pattern == first.Pattern && r.Pick == first.Pick && Learned(r.Origin) == Learned(first.Origin) {
+				steered = append(steered, r)
+			}
+		}
+		if slices.ContainsFunc(steered, func(r *Route) bool { return r.Address == NullAddress }) {
+			break
+		}
+	}
+	return steered
 }
 
 // TestTableAgainstModel does random edits and holds every lookup to the naive one, and the routes of configured edits to a plain list.

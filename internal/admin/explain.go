@@ -73,6 +73,9 @@ func explanationMap(x *routetable.Explanation, masked bool) map[string]any {
 		if m.Warning != "" {
 			one["warning"] = m.Warning
 		}
+		if m.StandsIn {
+			one["standsIn"] = true
+		}
 		if m.Why != "" {
 			one["why"] = m.Why
 		}

@@ -64,7 +64,7 @@ func (c *Core) dryRun(caller Caller, cmd Command, warnings fileWarnings) (answer
 		if local, err = c.table.Rehearse(func(*routetable.Snapshot) ([]routetable.Op, error) { return mirror, nil }); err != nil {
 			return answer{}, err
 		}
-		change.Warnings = routetable.JoinWarnings(change.Warnings, local.Change.Warnings)
+		change.Warnings = routetable.MirroredWarnings(change.Warnings, local.Change.Warnings)
 	}
 	a := warnings.answer(caller.asViewer(), change)
 	body := a.body.(map[string]any)
@@ -208,7 +208,7 @@ func shorten(list, other []string) []string {
 // has its share and its conditions in parentheses. The properties of the message are not known.
 func destinationsOf(s tableView, seen SeenAddress) []string {
 	w := destinationWalk{view: s, followed: map[string]bool{}}
-	w.follow(seen.Address, seen.Target, reach{share: 1})
+	w.follow(seen.Address, seen.Target, reach{table: s.Snapshot, share: 1})
 	slices.Sort(w.found)
 	return slices.Compact(w.found)
 }
@@ -222,15 +222,18 @@ type destinationWalk struct {
 
 // reach says which of an address's messages get as far as a route.
 type reach struct {
-	share      float64 // the fraction of the messages, by weight; 1 without weights
+	table      *routetable.Snapshot // without the routes that are spent
+	share      float64              // the fraction of the messages, by weight; 1 without weights
 	conditions []string
 	depth      int // how many names were followed
 }
 
 func (w *destinationWalk) follow(name, target string, outer reach) {
 	groups := map[int][]routetable.Explained{}
-	for _, m := range w.view.Explain(name, target, nil).Matches {
-		if m.Problem == "" && (m.Used || m.Route.When != "" || m.Selector != "") {
+	for _, m := range outer.table.Explain(name, target, nil).Matches {
+		if m.StandsIn {
+			w.arrive(m, reach{outer.table, 1, append(slices.Clone(outer.conditions), "standby"), outer.depth})
+		} else if m.Problem == "" && (m.Used || m.Route.When != "" || m.Selector != "") {
 			groups[m.Group] = append(groups[m.Group], m)
 		}
 	}
@@ -246,7 +249,7 @@ func (w *destinationWalk) followGroup(matches []routetable.Explained, outer reac
 	}
 	for i, share := range sharesOf(group) {
 		m := matches[i]
-		r := reach{outer.share, slices.Clone(outer.conditions), outer.depth}
+		r := reach{outer.table, outer.share, slices.Clone(outer.conditions), outer.depth}
 		switch {
 		case group[i].drained:
 			r.share = 1
@@ -276,6 +279,7 @@ func (w *destinationWalk) arrive(m routetable.Explained, r reach) {
 		if name := hop.LookupName(); r.depth < routetable.MaxDepth && !w.followed[name] {
 			w.followed[name] = true
 			r.depth++
+			r.table = r.table.Behind(m.Route, name)
 			w.follow(name, "", r)
 		}
 		return

@@ -35,7 +35,10 @@ type member struct {
 
 // isWeighted reports whether a group shares its messages by weight. Its first route decides.
 func isWeighted(group []member) bool {
-	return group[0].route.Pick == routetable.PickAny && group[0].route.Balance == routetable.Weighted
+	first := group[0].route
+	hasWeight := func(m member) bool { return m.route.Weight != 0 }
+	isWeightedHash := hashesMessages(first) && slices.ContainsFunc(group, hasWeight)
+	return first.Pick == routetable.PickAny && (first.Balance == routetable.Weighted || isWeightedHash)
 }
 
 // sharesOf returns the part of a group's messages that each member gets while all hops are up, from 0
@@ -85,6 +88,13 @@ type routeShare struct {
 // The fallback routes count if there are no others.
 func (v tableView) patternShares(pattern string) (list []routeShare, weighted bool) {
 	routes, _ := v.RowsOf(pattern, maxRerouted)
+	if name, ok := routetable.LiteralOf(pattern); ok {
+		for _, g := range v.LookupUncached(nil, name, nil) {
+			if g.HasStandIns() {
+				routes = slices.DeleteFunc(routes, func(r *routetable.Route) bool { return routetable.Learned(r.Origin) })
+			}
+		}
+	}
 	hasRegular := slices.ContainsFunc(routes, isRequired)
 	for _, pick := range []routetable.Pick{routetable.PickAll, routetable.PickAny, routetable.PickFirst} {
 		var group []member

@@ -9,7 +9,8 @@ import (
 )
 
 // Split makes the addresses the only required routes of a pattern, and shares its messages among
-// them by weight. Optional and fallback routes that it does not name stay as they are.
+// them by weight. Optional and fallback routes that it does not name stay as they are. A hash group
+// of message routes stays one.
 type Split struct {
 	Pattern string
 	Shares  []Share
@@ -150,6 +151,7 @@ const splitColumns = routetable.ColPick | routetable.ColBalance | routetable.Col
 type splitPlan struct {
 	Split
 	first         *routetable.Route // the first required route; nil if there is none
+	hashed        *routetable.Route // the first route of the hash group that the split keeps, or nil
 	order         int               // the order column of the group
 	kept, dropped []*routetable.Route
 	fresh         []Share // the shares that have no route yet
@@ -168,6 +170,12 @@ func (c Split) ops(s *routetable.Snapshot) ([]routetable.Op, error) {
 		if routetable.Configured(r.Origin) && r.Mode != routetable.ModeLinkStandby {
 			p.classify(r)
 		}
+	}
+	isShared := func(r *routetable.Route) bool {
+		return routetable.Configured(r.Origin) && isRequired(r) && r.Pick == routetable.PickAny
+	}
+	if i := slices.IndexFunc(routes, isShared); i >= 0 && hashesMessages(routes[i]) {
+		p.hashed = routes[i]
 	}
 	if len(c.Shares) == 1 && c.Shares[0].Weight != 100 && len(p.dropped) > 0 {
 		return nil, refuse(StatusBadRequest,
@@ -191,6 +199,11 @@ func (c Split) ops(s *routetable.Snapshot) ([]routetable.Op, error) {
 }
 
 func isRequired(r *routetable.Route) bool { return !r.Optional && !r.Fallback }
+
+// hashesMessages reports whether a route has the kind of hash in which weights count.
+func hashesMessages(r *routetable.Route) bool {
+	return r.Balance == routetable.Hash && r.Mode == routetable.ModeMessage
+}
 
 // hasAddress returns a test for the share of an address.
 func hasAddress(address string) func(Share) bool {
@@ -243,20 +256,24 @@ func (p *splitPlan) addFresh() error {
 	return nil
 }
 
-// formGroup sets the weights of the routes. A single route needs no group.
+// formGroup sets the weights of the routes. A single route needs no group, except to keep its hash
+// for the next split.
 func (p *splitPlan) formGroup() {
 	var members []Share
 	for _, r := range p.kept {
 		members = append(members, p.Shares[slices.IndexFunc(p.Shares, hasAddress(r.Address))])
 	}
 	members = append(members, p.fresh...)
-	if len(members) == 1 {
+	balance := []routetable.Column{routetable.WithBalance(routetable.Weighted)}
+	if p.hashed != nil {
+		balance = []routetable.Column{routetable.WithBalance(routetable.Hash), routetable.WithHashKey(p.hashed.HashKey)}
+	} else if len(members) == 1 {
 		return
 	}
 	for i, x := range members {
 		p.set(x.Address, routetable.WithPick(routetable.PickAny), routetable.WithWeight(x.Weight))
 		if i == 0 { // The others take the balance of the group that they join.
-			p.set(x.Address, routetable.WithBalance(routetable.Weighted))
+			p.set(x.Address, balance...)
 		}
 	}
 }

@@ -308,7 +308,7 @@ func (m *Member) mirror(results [][]*routetable.Request) (failed error) {
 	}
 	admin.Mirror(m.core, ops, func(i int, c routetable.Change, err error) {
 		c.Note = changed[i].Note
-		c.Warnings = changed[i].Warnings
+		c.Warnings = routetable.MirroredWarnings(changed[i].Warnings, c.Warnings)
 		*changed[i] = c
 		failed = errors.Join(failed, err)
 	})

@@ -55,6 +55,7 @@ type explainMatch struct {
 	Fallback bool     `json:"fallback"`
 	Optional bool     `json:"optional"`
 	Used     bool     `json:"used"`
+	StandsIn bool     `json:"standsIn,omitempty"`
 	Why      string   `json:"why,omitempty"`  // why the route is not used
 	When     string   `json:"when,omitempty"` // the predicate; for a component's route, the rule
 	Selector string   `json:"selector,omitempty"`
@@ -232,6 +233,9 @@ func drawExplanation(p *printer, x explanation, q question) {
 		if m.DeadLetter != "" && m.Used {
 			p.line("dead letters: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": " + cell(m.DeadLetter))
 		}
+		if m.StandsIn {
+			p.line("stands in: " + cell(m.Pattern) + " --> " + cell(m.Address) + ": used while the configured routes reach nobody")
+		}
 		if m.Depth > 0 {
 			p.line(fmt.Sprintf("names: %s --> %s: %d deep of at most %d", cell(m.Pattern), cell(m.Address), m.Depth, routetable.MaxDepth))
 		}
@@ -360,6 +364,7 @@ func explanationOf(t *routetable.Explanation) explanation {
 			Pattern: m.Pattern, Address: m.Address, Captures: m.Captures, Result: m.Result, Pick: m.Pick.String(),
 			Group: m.Group, Fallback: m.Fallback, Optional: m.Optional, Used: m.Used, Warning: m.Warning, Why: m.Why, Depth: m.Depth, Nowhere: m.Nowhere, Chosen: m.Chosen,
 			Selector: m.Selector, DeadLetter: m.DeadLetter, Capabilities: m.Capabilities, Durability: m.Durability, Encode: m.Encode, Mode: m.Mode,
+			StandsIn: m.StandsIn,
 		}
 		if m.Route.When != "" {
 			one.When = m.Route.When

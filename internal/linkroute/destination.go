@@ -172,7 +172,7 @@ func (r *Router) choiceAmong(lead *pick.Lead, cursorOf func(*routetable.Route) *
 		}
 	}
 	if len(members) > 1 && !pick.All(&lead.Group) {
-		ch.rule = pick.New(&lead.Group, members, cursorOf(members[0].Route))
+		ch.rule = pick.NewForLinks(&lead.Group, members, cursorOf(members[0].Route))
 		for i := 1; i < len(members); i++ {
 			ch.all[i].tier = i
 			if ch.rule.SameTier(i-1, i) {

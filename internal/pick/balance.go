@@ -2,6 +2,7 @@ package pick
 
 import (
 	"hash/fnv"
+	"math"
 	"slices"
 )
 
@@ -92,12 +93,23 @@ func (g *Group) byHash(in *Input, lo, hi int, key uint64) int {
 	best := -1
 	most := uint64(0)
 	for i := lo; i < hi; i++ {
-		if score := mix(key ^ g.members[i].seed); (best < 0 || score > most) && in.usable(i) {
+		score := mix(key ^ g.members[i].seed)
+		wins := best < 0 || score > most
+		if best >= 0 && g.members[i].weight != g.members[best].weight {
+			wins = g.members[i].weigh(score) > g.members[best].weigh(most)
+		}
+		if wins && in.usable(i) {
 			best = i
 			most = score
 		}
 	}
 	return best
+}
+
+// weigh returns ln(u)/weight, where u is the score as a fraction. A member has the greatest such
+// value for a share of the keys that is in proportion to its weight.
+func (m *member) weigh(score uint64) float64 {
+	return math.Log(float64(score)/(1<<64)) / float64(m.weight)
 }
 
 func hashText(text string) uint64 {

@@ -19,13 +19,13 @@ type Group struct {
 	members  []member
 	cursor   *Cursor
 	schedule []int32 // the first-tier member for each turn of a weighted balance
-	hashKey  string
+	hashKey  hashKey
 }
 
 type member struct {
 	tierEnd int // the index after the last member of the same tier
 	weight  int
-	seed    uint64 // identifies the member's hop in a hash balance
+	seed    uint64 // identifies the member's route in a hash balance
 }
 
 // Cursor is a group's position in its rotation. The caller keeps one for the first route of each
@@ -47,7 +47,7 @@ func New(g *routetable.Group, members []routetable.Match, cursor *Cursor) Group 
 	p := Group{pick: g.Pick, cursor: cursor, members: make([]member, len(members))}
 	if g.Pick == routetable.PickAny {
 		p.balance = g.Balance
-		p.hashKey = g.HashKey
+		p.hashKey = newHashKey(g.HashKey)
 	}
 	end := len(members)
 	for i := end - 1; i >= 0; i-- {
@@ -58,7 +58,7 @@ func New(g *routetable.Group, members []routetable.Match, cursor *Cursor) Group 
 		}
 		p.members[i] = member{tierEnd: end, weight: max(r.Weight, 1)}
 		if p.balance == routetable.Hash {
-			p.members[i].seed = hashText(members[i].Hop.Key)
+			p.members[i].seed = seedOf(&members[i])
 		}
 	}
 	if p.balance == routetable.Weighted {
@@ -67,12 +67,28 @@ func New(g *routetable.Group, members []routetable.Match, cursor *Cursor) Group 
 	return p
 }
 
+// NewForLinks is New for passed links. Their hash ignores weights, and takes each address with its
+// captured text. That must not change, since a durable subscription lives at one broker.
+func NewForLinks(g *routetable.Group, members []routetable.Match, cursor *Cursor) Group {
+	p := New(g, members, cursor)
+	if p.ByKey() {
+		for i := range p.members {
+			p.members[i].weight = 1
+			p.members[i].seed = hashText(members[i].Hop.Key)
+		}
+	}
+	return p
+}
+
 // All reports whether every member gets a copy. Otherwise Choose picks the member that does.
 func (g *Group) All() bool { return g.pick == routetable.PickAll }
 
-// Competing reports whether the members are interchangeable. Such a group makes no copy of a
-// message that one of its members already gets by another required route.
+// Competing reports whether the members are interchangeable.
 func (g *Group) Competing() bool { return g.pick == routetable.PickAny }
+
+// ReusesCopies reports whether the group makes no copy of a message that one of its hops already
+// gets by another required route. In a hash group the key alone chooses.
+func (g *Group) ReusesCopies() bool { return g.Competing() && !g.ByKey() }
 
 // ByLoad reports whether the choice depends on how busy the members are.
 func (g *Group) ByLoad() bool { return g.Competing() && g.balance == routetable.LeastBusy }
@@ -113,12 +129,8 @@ func (g *Group) Choose(in *Input) int {
 	var n uint64 // the message's turn, counted from 1, or the hash of its key
 	switch {
 	case g.balance == routetable.Hash:
-		key := ""
-		if in.Property != nil {
-			key, _ = in.Property(g.hashKey)
-		}
-		n = hashText(key)
-	case !g.Competing() || (g.PreferFirst && g.ByLoad()):
+		n = g.hashKey.hash(in.Property)
+	case !g.Competing() || len(g.members) == 1 || (g.PreferFirst && g.ByLoad()):
 	case in.DryRun:
 		n = uint64(g.cursor.turn.Load() + 1)
 	default:

@@ -95,7 +95,7 @@ func checkGroup(t *testing.T, p routetable.Pick, balance routetable.Balance, mem
 	for _, i := range may {
 		switch share[i] = 1; {
 		case p == routetable.PickFirst:
-		case balance == routetable.Weighted:
+		case balance == routetable.Weighted, balance == routetable.Hash:
 			share[i] = max(members[i].weight, 1)
 		case balance == routetable.LeastBusy && slices.ContainsFunc(may, func(j int) bool { return members[j].busy < members[i].busy }):
 			share[i] = 0
@@ -215,5 +215,57 @@ func TestTriedDoesNotAllocateForASmallGroup(t *testing.T) {
 		}
 	}); n != 0 || !tried.Has(63) || tried.Has(64) {
 		t.Errorf("got %+v with %v allocations", tried, n)
+	}
+}
+
+func TestRaisingAWeightMovesKeysOnlyToItsRoute(t *testing.T) {
+	choose := func(stable, canary, key int) int {
+		rule, in := ruleOf(t, routetable.PickAny, routetable.Hash, []member{{host: "a", weight: stable}, {host: "b", weight: canary}}, nil)
+		in.Property = keyed(fmt.Sprint(key))
+		return rule.Choose(in)
+	}
+	for key := range 500 {
+		choices := []int{choose(99, 1, key), choose(90, 10, key), choose(50, 50, key), choose(49, 51, key), choose(10, 90, key)}
+		if !slices.IsSorted(choices) || choices[2] != choose(0, 0, key) {
+			t.Fatalf("key %d goes to %v, and without weights to %d", key, choices, choose(0, 0, key))
+		}
+	}
+}
+
+// shardsOf returns the shard of each of 40 keys, for a message to an address.
+func shardsOf(t *testing.T, newRule func(*routetable.Group, []routetable.Match, *pick.Cursor) pick.Group, template, address string, weight int, hashKey string) (shards []int) {
+	table := routetable.New()
+	for i, host := range []string{"a", "b", "c"} {
+		_, err := table.Add("o/*", fmt.Sprintf(template, host), routetable.WithPick(routetable.PickAny),
+			routetable.WithBalance(routetable.Hash), routetable.WithHashKey(hashKey), routetable.WithWeight(i*weight))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	g := table.Lookup(address)[0]
+	rule := newRule(&g, g.Matches, nil)
+	for key := range 40 {
+		property := routetable.PropertiesOf(map[string]any{"group-id": fmt.Sprint(key), "group-sequence": uint32(key)})
+		shards = append(shards, rule.Choose(&pick.Input{Up: func(int) bool { return true }, Property: property}))
+	}
+	return shards
+}
+
+func TestTheKeyAloneChoosesTheRouteOfAMessage(t *testing.T) {
+	want := shardsOf(t, pick.New, "amqp://%s/$1", "o/created", 0, "")
+	if slices.Min(want) != 0 || slices.Max(want) != 2 {
+		t.Errorf("the keys do not spread: %v", want)
+	}
+	for _, hashKey := range []string{"group-id", "JMSXGroupID", "JMSXGroupSeq"} {
+		if got := shardsOf(t, pick.New, "amqp://ann:secret@%s:5672/$1", "o/paid", 0, hashKey); !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", hashKey, got, want)
+		}
+	}
+}
+
+func TestLinksAreHashedByTheirExpandedAddressWithoutWeights(t *testing.T) {
+	want := shardsOf(t, pick.New, "amqp://%s/paid", "o/paid", 0, "")
+	if got := shardsOf(t, pick.NewForLinks, "amqp://%s/$1", "o/paid", 9, ""); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

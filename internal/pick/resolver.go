@@ -73,9 +73,26 @@ func (r *Resolver) Resolve(dst []routetable.Candidate, groups []routetable.Group
 	return r.Table.Resolve(dst, groups, r.Choose, r.Property)
 }
 
+// Explain is Resolve, and also returns the routes that the message takes at its first lookup. A group
+// that is met again behind a name may choose another route there.
+func (r *Resolver) Explain(groups []routetable.Group) (ends []routetable.Candidate, first []routetable.Match) {
+	r.roots = groups
+	next := 0
+	ends = r.Table.Resolve(nil, groups, func(g *routetable.Group) []routetable.Match {
+		chosen := r.Choose(g)
+		if next < len(groups) && g == &groups[next] {
+			first = append(first, chosen...)
+			next++
+		}
+		return chosen
+	}, r.Property)
+	return ends, first
+}
+
 func isOptional(m routetable.Match) bool { return m.Route.Optional }
 
-func hasRequired(g routetable.Group) bool {
+// HasRequired reports whether a group has a route that is not optional.
+func HasRequired(g routetable.Group) bool {
 	return slices.ContainsFunc(g.Matches, func(m routetable.Match) bool { return !isOptional(m) })
 }
 
@@ -84,13 +101,17 @@ func (r *Resolver) Choose(g *routetable.Group) []routetable.Match {
 	if r.Every {
 		return r.existing(g)
 	}
-	if r.Single && slices.ContainsFunc(g.Matches, isOptional) && slices.ContainsFunc(r.roots, hasRequired) {
+	if g.HasStandIns() {
+		return r.choosePart(g)
+	}
+	if r.Single && slices.ContainsFunc(g.Matches, isOptional) && slices.ContainsFunc(r.roots, HasRequired) {
 		required := *g
 		required.Matches = slices.DeleteFunc(slices.Clone(g.Matches), isOptional)
 		g = &required
 	}
 	if r.Single && All(g) {
-		g = &routetable.Group{Pick: routetable.PickFirst, Matches: g.Matches}
+		g = new(*g)
+		g.Pick = routetable.PickFirst
 	}
 	var chosen []routetable.Match
 	prefersFirst := g.Pick == routetable.PickFirst && len(g.Matches) > 0 && !r.KeepsStandby
@@ -106,6 +127,34 @@ func (r *Resolver) Choose(g *routetable.Group) []routetable.Match {
 		r.taken = append(r.taken, chosen...)
 	}
 	return chosen
+}
+
+// choosePart is Choose for a group that has stand-ins.
+func (r *Resolver) choosePart(g *routetable.Group) []routetable.Match {
+	parts := g.Parts()
+	part := &parts[0]
+	if status := r.bestStatus(part); status != Up && r.bestStatus(&parts[1]) > status {
+		part = &parts[1]
+	}
+	return r.Choose(part)
+}
+
+// bestStatus returns Up if a route of g is up, or else Down if one is down, or else Missing.
+func (r *Resolver) bestStatus(g *routetable.Group) (best Status) {
+	matches := r.existing(g)
+	for i := range matches {
+		best = max(best, r.describe(g, &matches[i]).Status)
+	}
+	return best
+}
+
+// describe is Hop for a match of g, but finds the status of a name.
+func (r *Resolver) describe(g *routetable.Group, m *routetable.Match) Hop {
+	hop := r.Hop(m)
+	if hop.Status == Name {
+		hop.Status = r.statusOfName(g, m)
+	}
+	return hop
 }
 
 // existing returns the matches of g whose hop is not missing.
@@ -124,10 +173,7 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	hops := make([]Hop, 0, len(matches))
 	preferFirst := true
 	for i := range matches {
-		hop := r.Hop(&matches[i])
-		if hop.Status == Name {
-			hop.Status = r.statusOfName(matches[i : i+1])
-		}
+		hop := r.describe(g, &matches[i])
 		if hop.Status != Missing {
 			members = append(members, matches[i])
 			hops = append(hops, hop)
@@ -146,9 +192,9 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 	rule := New(g, members, r.Cursor(g.Matches[0].Route))
 	rule.PreferFirst = preferFirst
 	r.Balanced = r.Balanced || (rule.Competing() && len(members) > 1)
-	i := r.keptMember(&rule, members, up)
-	if i < 0 && rule.Competing() {
-		copied := r.copied(!hasRequired(*g))
+	i := r.keptMember(g, &rule, members, up)
+	if i < 0 && rule.ReusesCopies() {
+		copied := r.copied(!HasRequired(*g))
 		i = slices.IndexFunc(members, func(m routetable.Match) bool { return copied[m.Hop.Key] })
 	}
 	if i < 0 {
@@ -163,7 +209,7 @@ func (r *Resolver) chooseOne(g *routetable.Group, matches []routetable.Match) []
 }
 
 // keptMember returns the member that Keeps asks for, or -1.
-func (r *Resolver) keptMember(rule *Group, members []routetable.Match, up func(int) bool) int {
+func (r *Resolver) keptMember(g *routetable.Group, rule *Group, members []routetable.Match, up func(int) bool) int {
 	if r.Keeps == nil {
 		return -1
 	}
@@ -173,7 +219,7 @@ func (r *Resolver) keptMember(rule *Group, members []routetable.Match, up func(i
 		if !isAllowed && !r.KeepsStandby {
 			continue
 		}
-		for _, end := range r.hopsOf(members[i : i+1]) {
+		for _, end := range r.hopsOf(g, &members[i]) {
 			if r.Keeps(&routetable.Match{Route: end.Route, Hop: end.Hop}) && end.Optional == members[i].Route.Optional {
 				return i
 			}
@@ -182,18 +228,20 @@ func (r *Resolver) keptMember(rule *Group, members []routetable.Match, up func(i
 	return -1
 }
 
-// hopsOf returns all the hops that routes may lead to.
-func (r *Resolver) hopsOf(matches []routetable.Match) []routetable.Candidate {
-	ends := r.Table.Resolve(nil, []routetable.Group{{Matches: matches}}, r.existing, r.Property)
+// hopsOf returns all the hops that a match of g may lead to.
+func (r *Resolver) hopsOf(g *routetable.Group, m *routetable.Match) []routetable.Candidate {
+	one := *g // The group knows which routes are spent.
+	one.Matches = []routetable.Match{*m}
+	ends := r.Table.Resolve(nil, []routetable.Group{one}, r.existing, r.Property)
 	return slices.DeleteFunc(ends, func(end routetable.Candidate) bool { return end.End != routetable.EndHop })
 }
 
 // statusOfName returns Missing for a name that leads to no hop, Up if one of its hops is up, and
 // otherwise Down. The hops of optional routes do not make a required name up.
-func (r *Resolver) statusOfName(name []routetable.Match) Status {
+func (r *Resolver) statusOfName(g *routetable.Group, name *routetable.Match) Status {
 	status := Missing
-	for _, end := range r.hopsOf(name) {
-		if end.Optional == name[0].Route.Optional && r.Hop(&routetable.Match{Route: end.Route, Hop: end.Hop}).Status != Down {
+	for _, end := range r.hopsOf(g, name) {
+		if end.Optional == name.Route.Optional && r.Hop(&routetable.Match{Route: end.Route, Hop: end.Hop}).Status != Down {
 			return Up
 		}
 		status = Down
@@ -216,5 +264,6 @@ func (r *Resolver) copied(withOptional bool) map[string]bool {
 			keys[m.Hop.Key] = !m.Hop.IsName()
 		}
 	}
+	delete(keys, routetable.NullAddress) // It gets no copy.
 	return keys
 }

@@ -99,7 +99,7 @@ func (sub *subscription) hasStandby(caller *session) bool {
 		address = "node:" + sub.name
 	}
 	isOwn := func(match routetable.Match) bool {
-		return match.Route.Pick != routetable.PickAll && m.exposerOf(match, nil) == sub.session
+		return m.exposerOf(match, nil) == sub.session
 	}
 	isStandby := func(match routetable.Match) bool {
 		other := m.exposerOf(match, caller)
@@ -109,7 +109,7 @@ func (sub *subscription) hasStandby(caller *session) bool {
 		return sub.kind == toComponent || !m.isRetained(match, sub.name)
 	}
 	return slices.ContainsFunc(m.table.Snapshot().LookupInto(nil, address, nil), func(g routetable.Group) bool {
-		return slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isStandby)
+		return g.Pick != routetable.PickAll && slices.ContainsFunc(g.Matches, isOwn) && slices.ContainsFunc(g.Matches, isStandby)
 	})
 }
 

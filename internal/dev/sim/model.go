@@ -156,6 +156,7 @@ type position struct {
 	isLetter bool
 	passes   string // "NODE=NAME " for each earlier lookup at a node
 	aliases  string // "NAME " for each name that has led to this one, at this node
+	ledBack  string // "PATTERN " for each route that has led back to its own pattern, at this node
 	last     *leg   // the leg that the message arrived on, or nil
 }
 
@@ -347,6 +348,9 @@ func (f *flight) tables(at position, name string, fallback bool) (all [][]*route
 		if !f.hasRoute(node, r) || r.fallback != fallback || captures(r.pattern, name) == nil {
 			continue
 		}
+		if strings.Contains(" "+at.ledBack, " "+r.pattern+" ") && r.leadsBack() {
+			continue
+		}
 		added, removed := f.lifeAt(node, r)
 		if isFixed := at.last == nil && !at.isLetter && r.node == node; isFixed {
 			added = f.ifBeforeRouting(added)
@@ -509,9 +513,9 @@ func (f *flight) hop(at position, name string, r *route) fate {
 	case address == "null":
 		result = fate{done: true, discards: true, dropsLetters: at.isLetter}
 	case scheme == "route":
-		result = f.alias(at, name, rest)
+		result = f.alias(at, r, name, rest)
 	case scheme == "topic":
-		result = f.alias(at, name, address)
+		result = f.alias(at, r, name, address)
 	default:
 		host, target, _ := strings.Cut(strings.TrimPrefix(rest, "//"), "/")
 		result = f.dial(at, name, host, target)
@@ -520,12 +524,22 @@ func (f *flight) hop(at position, name string, r *route) fate {
 }
 
 // alias is the fate of a copy for a route that leads from one name to another.
-func (f *flight) alias(at position, from, to string) fate {
+func (f *flight) alias(at position, r *route, from, to string) fate {
 	at.aliases += from + " "
-	if strings.Count(at.aliases, " ") > 8 || strings.Contains(" "+at.aliases, " "+to+" ") {
+	if r.leadsBack() {
+		at.ledBack += r.pattern + " "
+	}
+	// A name may come again, without the routes that have led back to it.
+	if strings.Count(at.aliases, " ") > 8 || strings.Count(" "+at.aliases, " "+to+" ") > strings.Count(at.ledBack, " ") {
 		return looping
 	}
 	return f.lookUp(at, false, to)
+}
+
+// leadsBack reports whether a route leads to a name that its own pattern matches.
+func (r *route) leadsBack() bool {
+	name, isRoute := strings.CutPrefix(r.address, "route:")
+	return (isRoute || strings.HasPrefix(name, "topic:")) && captures(r.pattern, name) != nil
 }
 
 // dial is the fate of a copy for a dialled hop. A hop without a name routes by the message's "to".

@@ -22,6 +22,15 @@ type Probes struct {
 	touch   uint64
 }
 
+// Len returns the number of slots that Expand would return.
+func (p *Probes) Len(x *Index) int {
+	n := len(p.Slots)
+	for _, key := range p.Crowded {
+		n += len(x.keys.Get(key))
+	}
+	return n
+}
+
 // Expand adds the slots of the crowded keys to the others, and returns all.
 func (p *Probes) Expand(x *Index) []uint32 {
 	for _, key := range p.Crowded {

@@ -1,6 +1,7 @@
 package pattern
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,6 +29,48 @@ func (p *Pattern) Sample() (addr string, ok bool) {
 	}
 	addr = b.String()
 	return addr, p.Match(addr)
+}
+
+// Probes returns matching addresses that stand for all others. Each alternative has two, in which the
+// wildcards match a character of private use: alone, and on both sides of a slash where that fits.
+func (p *Pattern) Probes() []string {
+	const word = "\uE000"
+	probes := slices.Clone(p.Literals)
+	for i := range p.Forms {
+		probes = append(probes, p.Forms[i].fill(word, word), p.Forms[i].fill(word, word+"/"+word))
+	}
+	return slices.DeleteFunc(probes, func(addr string) bool { return !p.Match(addr) })
+}
+
+// fill writes the form with path for each wildcard that may match a slash, and word for the others.
+func (f *Form) fill(word, path string) string {
+	var b strings.Builder
+	if f.wild != nil {
+		for i, kind := range f.wild.kinds {
+			b.WriteString(f.wild.lits[i])
+			if kind == wildAny {
+				b.WriteString(path)
+			} else {
+				b.WriteString(word)
+			}
+		}
+		return b.String() + f.wild.lits[len(f.wild.kinds)]
+	}
+	for _, t := range f.glob.tokens {
+		switch {
+		case t.kind == syntax.Text:
+			b.WriteString(t.lit)
+		case t.kind == syntax.Super:
+			b.WriteString(path)
+		case t.kind != syntax.RangeOpen || t.not:
+			b.WriteString(word)
+		case t.list != "":
+			b.WriteRune([]rune(t.list)[0])
+		default:
+			b.WriteRune(t.lo)
+		}
+	}
+	return b.String()
 }
 
 // Prefix returns the common prefix of all matching addresses.

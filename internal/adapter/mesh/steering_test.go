@@ -1,0 +1,50 @@
+package mesh
+
+import (
+	"testing"
+
+	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/routetable"
+)
+
+func (r *router) disconnect(c *client, name string) {
+	c.close()
+	r.until("the component has left", func() bool { return !r.mesh.findSession(name).connected.Load() })
+}
+
+func TestAnOperatorsRouteSteersAMethodAndExposersStandIn(t *testing.T) {
+	for _, policy := range []string{"first_up", "round_robin"} {
+		for _, order := range []int{0, -1} {
+			r := startRouter(t, Options{Policy: policy})
+			a, b, caller := r.component("a"), r.component("b"), r.component("caller")
+			a.admin("m", "expose")
+			b.admin("m", "expose")
+			r.addRoute("rpc:m", "peer:b", routetable.WithOrder(order))
+			caller.call(b, "m", "")
+			caller.call(b, "m", "")
+			b.call(a, "m", "")
+			r.disconnect(b, "b")
+			caller.call(a, "m", "")
+		}
+	}
+}
+
+func TestASplitOfAMethodSharesAndHasStandIns(t *testing.T) {
+	for _, policy := range []string{"first_up", "round_robin"} {
+		r := startRouter(t, Options{Policy: policy})
+		a, b, spare, caller := r.component("a"), r.component("b"), r.component("spare"), r.component("caller")
+		for _, exposer := range []*client{spare, a, b} {
+			exposer.admin("m", "expose")
+		}
+		split := admin.Split{Pattern: "rpc:m", Shares: []admin.Share{{Address: "peer:a", Weight: 50}, {Address: "peer:b", Weight: 50}}}
+		if _, err := r.mesh.core.Do(admin.Caller{Role: admin.RoleAdmin}, split); err != nil {
+			t.Fatal(err)
+		}
+		for _, exposer := range []*client{b, a, b, a} {
+			caller.call(exposer, "m", "")
+		}
+		r.disconnect(a, "a")
+		r.disconnect(b, "b")
+		caller.call(spare, "m", "")
+	}
+}
