@@ -11,6 +11,7 @@ import (
 type LinkEdit struct {
 	Before, After *routetable.Snapshot
 	Patterns      []string // the patterns of the link routes that it adds or updates
+	Optional      []string // the patterns of the first optional routes that it adds or updates
 	// the survey of all members; nil if the change affects no surveyed address
 	Survey *survey.Report
 }
@@ -72,6 +73,8 @@ func (r *linkReview) preview(ch routetable.Change, after *routetable.Snapshot, n
 			for route := range list.All() {
 				if route.Mode != routetable.ModeMessage {
 					edit.Patterns = append(edit.Patterns, route.Pattern)
+				} else if route.Optional && len(edit.Optional) < maxChangeRows {
+					edit.Optional = append(edit.Optional, route.Pattern)
 				}
 			}
 		}
@@ -93,7 +96,7 @@ func (r *linkReview) concerns(ch routetable.Change, after *routetable.Snapshot) 
 	}
 	for _, list := range [...]routetable.RouteList{lists.Added, lists.Removed, lists.Updated, lists.Before} {
 		for route := range list.All() {
-			if route.Mode != routetable.ModeMessage || r.core.isSurveyed(route.Pattern) {
+			if route.Mode != routetable.ModeMessage || route.Optional || r.core.isSurveyed(route.Pattern) {
 				return true
 			}
 		}

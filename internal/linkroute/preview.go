@@ -33,6 +33,7 @@ func (r *Router) Preview(edit admin.LinkEdit) Preview {
 	var warnings []string
 	if edit.Survey != nil {
 		warnings = append(edit.Survey.Warnings(p), r.warnOfUnmatched(edit.Patterns, edit.Survey)...)
+		warnings = append(warnings, p.warnOfCopies(edit)...)
 	}
 	return Preview{Links: p.links, Warnings: append(warnings, slices.Sorted(maps.Keys(p.ofClients))...)}
 }
@@ -191,6 +192,7 @@ func (p *preview) addClient(c *Client) {
 		if l.far == nil || l.isClosing() {
 			continue
 		}
+		p.warnOfSendList(l)
 		from := l.destinationIn(p.before, &homeBefore)
 		to := l.destinationIn(p.after, &homeAfter)
 		if to.problem != nil && from.problem == nil {

@@ -2,6 +2,7 @@ package linkroute_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -155,5 +156,31 @@ func TestAnEditWarnsIfSubscribersWouldMissMessagesThatAreToCome(t *testing.T) {
 		old.acceptCoordinator().declares("t1")
 		target.awaitMessage("open")
 		w.wantWarnings(w.rehearse("MAIN", w.new.url, "link"), "where a publisher has an open transaction")
+	})
+}
+
+func TestAnEditWarnsIfARouteForACopyTakesTheQueueOrGetsNothing(t *testing.T) {
+	surveyScene(t, func(w surveyed) {
+		client, old := w.atHome()
+		passed(client, old, 0, receiver("r", "orders"))
+		edit := func(operation, pattern, queue string, columns map[string]any, want ...string) {
+			w.Helper()
+			for _, isDryRun := range []bool{true, false} {
+				arguments := map[string]any{"pattern": pattern, "address": w.old.url + "/" + queue, "dryRun": isDryRun}
+				maps.Copy(arguments, columns)
+				w.wantWarnings(w.call(operation, arguments), want...)
+			}
+		}
+		optional := map[string]any{"optional": true}
+		edit("ADD", "orders", "audit", nil, "none of their messages: to keep the queue, add a message route to it: routectl add orders old/orders")
+		edit("SET", "orders", "audit", map[string]any{"selector": "amount > 1000"}, "would be rejected")
+		edit("ADD", "orders", "orders", map[string]any{"fallback": true})
+		edit("REPLACE", "orders", "audit", optional, "gets no copy")
+		edit("SET", "orders", "orders", map[string]any{"fallback": false})
+		edit("ADD", "orders", "archive", nil)
+		edit("ADD", "unused", "audit", nil)
+		edit("ADD", "later", "audit", optional, "gets no copy")
+		edit("ADD", "linked", "linked", map[string]any{"mode": "link"}, "matches no address")
+		edit("ADD", "linked", "audit", optional, "let the broker make it")
 	})
 }
