@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/move/guard"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -121,6 +123,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	}
 	filters.logIgnored(r)
 	r.warnIfDurable(src)
+	r.warnIfWildcard()
 	l.Context = r
 	if namedBySource && !r.private {
 		r.asked = c.rememberAttach(l)
@@ -220,6 +223,23 @@ func (n *Node) checkReceivable(r *receiver) error {
 		return fmt.Errorf("%.200q: an ordered stream is received by its name, not by a pattern", r.address)
 	}
 	return routetable.ValidatePattern(r.address)
+}
+
+// warnIfWildcard logs that a word of the address, which a broker would take for a wildcard, is literal.
+func (r *receiver) warnIfWildcard() {
+	if r.isPattern || !strings.ContainsAny(r.address, "*#>") {
+		return
+	}
+	words := strings.FieldsFunc(r.address, func(c rune) bool { return c == '.' || c == '/' })
+	if !slices.ContainsFunc(words, func(word string) bool { return word == "*" || word == "#" || word == ">" }) {
+		return
+	}
+	address := fmt.Sprintf("%.200s", masked(r.address))
+	pattern := strings.NewReplacer("#", "*", ">", "*").Replace(address)
+	if r.node.table.Snapshot().Find(pattern, "route:"+address, routetable.OriginOperator) == nil {
+		r.node.log.Warn("a broker's wildcards are literal here, so this receiver gets only the messages to exactly its address: add a route to it",
+			"address", address, "remedy", guard.Command("add", pattern, "route:"+address), "from", r.conn.caller.Remote)
+	}
 }
 
 // pattern returns the pattern of the receiver's route, or "" if none matches just its address.

@@ -2,6 +2,7 @@ package forwarder
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
@@ -17,6 +18,7 @@ import (
 type messageTrace struct {
 	admin.TracedMessage
 	traces []*admin.Trace
+	byName []nameTrace
 
 	// The attempts of a durable message (outboxdurable.go) share the record, and give it its outcome.
 	isDurable bool
@@ -54,13 +56,20 @@ func (l *inboundLink) beginTrace(d *delivery) {
 	d.startRecord(addresses)
 }
 
-// startRecord gives a message a record if a trace selects one of its addresses.
+// startRecord gives a message a record if a trace selects one of its addresses, or a name behind them.
 func (d *delivery) startRecord(addresses []string) {
 	traces := d.conn.node.traces.Select(addresses...)
-	if traces == nil {
+	var byName []nameTrace
+	if len(traces) < d.conn.node.traces.Len() {
+		byName = d.tracesByName(addresses)
+	}
+	if traces == nil && byName == nil {
 		return
 	}
-	x := &messageTrace{traces: traces}
+	x := &messageTrace{traces: traces, byName: byName}
+	if !d.isOpaque() {
+		x.ID = admin.TracedIDOf(d.Payload)
+	}
 	x.Time = wallTime(d.receivedAt).UTC()
 	x.PreSettled = d.Settled
 	x.Address = peerText(masked(addresses[0]))
@@ -158,6 +167,12 @@ func (d *delivery) endTrace() {
 	for _, t := range x.traces {
 		t.Add(&x.TracedMessage)
 	}
+	for _, t := range x.byName {
+		if !slices.Contains(x.traces, t.trace) && t.offer(&x.TracedMessage) {
+			x.traces = append(x.traces, t.trace)
+		}
+	}
+	x.byName = nil
 	x.traces = nil // A record that waits must not keep other traces in memory.
 }
 

@@ -143,3 +143,31 @@ func TestAPulledMessageThatHasExpiredGoesByTheSourcesName(t *testing.T) {
 	}
 	r.awaitAccepted(b, 1)
 }
+
+func TestATraceShowsTheMessagesThatComeByAName(t *testing.T) {
+	t.Parallel()
+	r := start(t, forwarder.Options{}, "to/* --> route:$1", "spared --> route:green ; pick=first", "spared --> route:blue ; pick=first")
+	r.accepting("blue")
+	r.accepting("green")
+	scope, err := routetable.NewScope([]string{"blue"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ofTeam, err := r.node.Traces().Start(admin.Caller{Role: admin.RoleOperator, Scope: scope}, "blue")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ofTeam.Close()
+	trace, s := r.trace("blue"), r.send("")
+	for _, address := range []string{"spared", "to/green", "to/blue"} {
+		m := text(address, "x")
+		m.Properties.MessageID = "m7"
+		s.outcome(s.put(m, false))
+	}
+	if m := trace.expect("hand | to/blue | [{to/* route:$1} {blue link}] | link accepted | accepted"); m.ID != "m7" {
+		t.Errorf("the id is %q", m.ID)
+	}
+	if m := (&tracing{Trace: ofTeam, t: t}).expect(" | blue | [] | link accepted | accepted"); m.ID != "" {
+		t.Errorf("the team sees the id %q", m.ID)
+	}
+}

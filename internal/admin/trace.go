@@ -1,11 +1,15 @@
 package admin
 
 import (
+	"encoding/hex"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -19,7 +23,7 @@ const (
 )
 
 // TracedMessage records what happened to one message. It has nothing of the body or the properties,
-// except for the address. Its texts are bounded, valid UTF-8, and without passwords.
+// except for the address and the id. Its texts are bounded, valid UTF-8, and without passwords.
 type TracedMessage struct {
 	Time       time.Time         `json:"time"`   // when the message arrived
 	Sender     string            `json:"sender"` // a container id, a source or an adapter
@@ -27,6 +31,7 @@ type TracedMessage struct {
 	Remote     string            `json:"remote,omitempty"`
 	Address    string            `json:"address"`      // the address that it was routed by
 	To         string            `json:"to,omitempty"` // the message's to address, if different
+	ID         string            `json:"id,omitempty"` // the message-id; see TracedID
 	PreSettled bool              `json:"preSettled,omitempty"`
 	Routes     []TracedRoute     `json:"routes"`
 	Copies     []TracedCopy      `json:"copies"`
@@ -36,6 +41,23 @@ type TracedMessage struct {
 	Outcome string  `json:"outcome"`
 	Error   string  `json:"error,omitempty"`
 	Millis  float64 `json:"ms"` // the time from arrival to the outcome
+}
+
+// TracedID returns a copy of a message's id for a record, in hexadecimal if it is not text.
+func TracedID(id string) string {
+	if !utf8.ValidString(id) {
+		id = hex.EncodeToString([]byte(id))
+	}
+	return strings.Clone(clip(id))
+}
+
+// TracedIDOf returns the TracedID of an AMQP message, of which the first part is enough.
+func TracedIDOf(payload []byte) string {
+	var r wire.PropertyReader
+	r.Reset(payload, nil)
+	encoded, _ := r.Get(wire.TypedPrefix + "JMSMessageID") // No application property hides this name.
+	id, _ := wire.AppendText(nil, []byte(encoded))
+	return TracedID(string(id))
 }
 
 // TracedRoute is a route that matched.
@@ -65,7 +87,7 @@ type TracedDeadLetter struct {
 
 // size estimates the memory of the record, in bytes.
 func (m *TracedMessage) size() int {
-	size := 256 + len(m.Sender) + len(m.User) + len(m.Remote) + len(m.Address) + len(m.To) + len(m.Error)
+	size := 256 + len(m.Sender) + len(m.User) + len(m.Remote) + len(m.Address) + len(m.To) + len(m.ID) + len(m.Error)
 	for _, r := range m.Routes {
 		size += 32 + len(r.Pattern) + len(r.Address)
 	}
@@ -109,6 +131,17 @@ func (s *Traces) Select(addresses ...string) (selected []*Trace) {
 	return selected
 }
 
+// SelectByName returns the traces that match a name to which routes lead a message, and none of the
+// message's own addresses.
+func (s *Traces) SelectByName(name string, addresses []string) (selected []*Trace) {
+	for _, t := range s.all() {
+		if t.matches(name) && !slices.ContainsFunc(addresses, t.matches) {
+			selected = append(selected, t)
+		}
+	}
+	return selected
+}
+
 // Start begins a trace of the messages whose address matches a route pattern. It needs the role
 // operator. The caller waits for Ready, calls Take, and ends with Close.
 func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
@@ -130,6 +163,7 @@ func (s *Traces) Start(caller Caller, pattern string) (*Trace, error) {
 	t := &Trace{
 		set:      s,
 		user:     caller.Identity(),
+		scope:    caller.Scope,
 		pattern:  pattern,
 		matches:  matches,
 		ready:    make(chan struct{}, 1),
@@ -164,7 +198,8 @@ func (s *Traces) checkCapacity(caller Caller) error {
 // fit is skipped and counted. Its methods are safe for concurrent use.
 type Trace struct {
 	set     *Traces
-	user    string // the reader's Caller.Identity
+	user    string            // the reader's Caller.Identity
+	scope   *routetable.Scope // the reader's
 	pattern string
 	matches func(address string) bool
 	ready   chan struct{}
@@ -199,8 +234,18 @@ func (t *Trace) admitLocked() bool {
 	return false
 }
 
+// MaySee reports whether the reader could trace an address itself.
+func (t *Trace) MaySee(address string) bool {
+	pattern, _ := routetable.QuotePattern(address)
+	return t.scope.Covers(pattern)
+}
+
 // Add appends a record to the trace. The record must not change afterwards.
 func (t *Trace) Add(m *TracedMessage) {
+	if m.ID != "" && !t.MaySee(m.Address) {
+		m = new(*m)
+		m.ID = ""
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.admitLocked() {

@@ -84,6 +84,9 @@ func traceText(x *admin.TracedMessage) string {
 	if x.To != "" {
 		b.WriteString(", to " + cell(x.To))
 	}
+	if x.ID != "" {
+		b.WriteString(", id " + cell(x.ID))
+	}
 	if x.PreSettled {
 		b.WriteString(", pre-settled")
 	}

@@ -1,6 +1,7 @@
 package linkroute
 
 import (
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -101,10 +102,13 @@ func (l *link) pass(p *part) bool {
 		}
 		n, done := to.SendPart(&d.out, t, p.payload)
 		t.State = state // Restore it: the part may be queued, and Client.scratch is reused.
-		p.payload = p.payload[n:]
 		if d.isWaiting && (n > 0 || done) {
 			d.begin(far)
+			if d.trace != nil {
+				d.trace.ID = admin.TracedIDOf(p.payload)
+			}
 		}
+		p.payload = p.payload[n:]
 		if !done {
 			if to.IsUsable() {
 				l.holdTurn(far)

@@ -36,7 +36,7 @@ func (b *Broker) traceRequest(e *proto.Event, remote string) *requestTrace {
 	}
 	return &requestTrace{traces: traces, TracedMessage: admin.TracedMessage{
 		Time: time.Now().UTC(), Sender: tracedText("HTTP " + viewOf(e).Method), Remote: remote, Address: tracedText(address),
-		Routes: []admin.TracedRoute{}, Copies: []admin.TracedCopy{},
+		ID: admin.TracedID(e.ID), Routes: []admin.TracedRoute{}, Copies: []admin.TracedCopy{},
 	}}
 }
 

@@ -75,7 +75,7 @@ func (r *Router) publishFrom(from *conn, origin string, seq uint64, e *event, d 
 		c.push(b, shared, at, d)
 	}
 	if !p.viaNode && r.core.Traces().Any() {
-		r.trace(k, p, e.sender, at, sent)
+		r.trace(k, p, e, at, sent)
 	}
 	if !p.routed && !sent && !e.isRouted {
 		r.dropped(k, at)

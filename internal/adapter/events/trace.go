@@ -1,6 +1,7 @@
 package events
 
 import (
+	"encoding/json"
 	"strings"
 	"time"
 
@@ -23,15 +24,20 @@ func (c *conn) asSender() forwarder.Sender {
 // trace adds an event's record to the traces that select it. It is used for events that the node
 // does not route, because the node traces the others itself. A copy is accepted once it is in the
 // component's send queue. The caller holds r.mu, and has queued the event.
-func (r *Router) trace(k *kind, p *plan, sender *conn, at int64, linked bool) {
+func (r *Router) trace(k *kind, p *plan, e *event, at int64, linked bool) {
 	traces := r.core.Traces().Select(k.address)
 	if traces == nil {
 		return
 	}
+	sender := e.sender
 	from := sender.asSender()
 	m := &admin.TracedMessage{
 		Time: time.Unix(0, at).UTC(), Sender: from.Name, User: from.User, Remote: from.Remote, Address: strings.ToValidUTF8(k.address, "?"),
 		Routes: []admin.TracedRoute{}, Copies: []admin.TracedCopy{}, Outcome: "accepted",
+	}
+	var id string
+	if json.Unmarshal(e.id, &id) == nil {
+		m.ID = admin.TracedID(id)
 	}
 	for _, route := range p.routes[:min(len(p.routes), maxTraced)] {
 		m.Routes = append(m.Routes, admin.TracedRoute{Pattern: route.Pattern, Address: routetable.MaskUserinfo(route.Address)})

@@ -258,7 +258,7 @@ paths:
             routectl trace -o json prints them, and skipped, the number that were left out.
 
             A record has the time of the message's arrival; its sender (a container id, "source NAME", "event:NAME" or an
-            adapter), user and remote address; the address that it was routed by, and its own to if that differs; preSettled;
+            adapter), user and remote address; the address that it was routed by, and its own to if that differs; id; preSettled;
             the routes that matched; and its copies, each with the last hop, outcome, error, ms, optional, retries and
             deadLetter. Its outcome is the sender's, or dropped for a pre-settled message that failed, or held if a source or
             the outbox will try again. It also has error; ms, from the arrival to the outcome; deadLetter (name, reason,

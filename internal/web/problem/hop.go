@@ -29,6 +29,10 @@ func describeHop(h *forwarder.HopState) admin.Problem {
 	case health == admin.HopDraining || health == admin.HopDrained:
 		p.Severity = admin.SeverityWarning
 		p.Reason = "an operator has drained it, so it gets no new messages"
+		if h.PassedLinks > 0 {
+			p.Reason = "an operator has drained it, but passed links that have not moved still use it: " +
+				"give them another link route, or close their clients with routectl drain --close"
+		}
 	case p.Reason != "":
 		p.Severity = admin.SeverityWarning
 	}

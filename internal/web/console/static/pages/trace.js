@@ -51,7 +51,7 @@ export function Trace({ query }) {
       ${table(state.messages, (m) => m.number, isRunning && state.begun ? "Waiting for a message…" : "No trace is running.", [
         ["Address", (m) => code(m.address), "wide"],
         ["Time", (m) => soft(clock(m.time))],
-        ["Sender", (m) => m.sender],
+        ["Sender", (m) => [m.sender, m.id && html`<div class="note">id ${m.id}</div>`]],
         ["Copies", copiesOf, "wide"],
         ["Outcome", (m) => [chip(m.outcome), m.error && html`<div class="note">${m.error}</div>`], "wide"],
         ["Took", (m) => millis(m.ms), "number"],
