@@ -24,7 +24,7 @@ var columnFlags = []columnFlag{
 	{name: "mode", usage: "what the route forwards, `message|link|link-senders|link-standby`: messages (default), whole links, only the links of senders, or nothing while it prepares a move"},
 	{name: "pick", usage: "which routes of the pattern get a message, `all|any|first`: each (default), one, or the first reachable"},
 	{name: "balance", usage: "`MODE` of --pick any: least-busy (default), round-robin, weighted or hash"},
-	{name: "weight", usage: "with --balance weighted, get `N` shares of the messages; 0 counts as 1 and does not stop traffic"},
+	{name: "weight", usage: "with --balance weighted or hash, get `N` shares of the messages; 0 counts as 1 and does not stop traffic"},
 	{name: "hash-key", usage: "with --balance hash, the message `PROPERTY` to hash (default: group-id)"},
 	{name: "order", usage: "sort key `N`: routes are ordered by it, and then by position"},
 	{name: "fallback", usage: "use the route only if no other route matches", bare: true},
