@@ -78,7 +78,7 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 	case hop.Scheme == "amqp" || hop.Scheme == "amqps":
 		return n.peerFor(hop).describe(hop)
 	case n.schemes[hop.Scheme] != nil:
-		outlet = n.schemes[hop.Scheme].Outlet(hop, nil, address)
+		outlet = comparableOutlet(n.schemes[hop.Scheme].Outlet(hop, nil, address), hop, nil)
 	}
 	switch {
 	case outlet == nil:

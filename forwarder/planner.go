@@ -354,7 +354,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 				t.outlet = q
 				break
 			}
-			t.outlet = s.Outlet(m.Hop, m.Route, name)
+			t.outlet = comparableOutlet(s.Outlet(m.Hop, m.Route, name), m.Hop, b.all)
 			b.plan.hops.foreign = true
 		} else {
 			b.plan.unreachable++
