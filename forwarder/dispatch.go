@@ -37,6 +37,7 @@ func (n *Node) makeCopies(d *delivery, p *plan, b *batch) int {
 			d.dropServedCopies()
 		}
 		if d.extra.hasMeshID() {
+			d.dropRepeatedTranslations()
 			d.dropRepeatedCopies()
 		}
 		if d.extra.durable.receipt != nil {

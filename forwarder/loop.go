@@ -99,24 +99,41 @@ func (d *delivery) appendPasses(dst, encoded []byte, node *marker) []byte {
 	return node.append(dst, l, d.plan.addressOf(&d.Message))
 }
 
-// passedInMesh reports whether a message has been at the given node since it entered the mesh. Mesh
-// neighbours never change a message's address, so for them any return is a loop.
-func (m *Message) passedInMesh(node string) bool {
-	via := m.annotation(viaKey)
-	if s := m.extras().stamp; s != (stamp{}) {
+// passedInMesh reports whether the given node has had a message under an address, since the
+// message entered the mesh. That is so if the node has routed it by that address, or if all routers
+// after the node have.
+func (d *delivery) passedInMesh(node, address string) bool {
+	via := d.annotation(viaKey)
+	if s := d.extras().stamp; s != (stamp{}) {
 		via = via[max(bytes.LastIndex(via, hex.AppendEncode(nil, s[:8])), 0):]
 	}
-	return node != "" && bytes.Contains(via, []byte(node))
+	at := bytes.LastIndex(via, bytesOf(node))
+	if node == "" || at < 0 {
+		return false
+	}
+	if !d.isFromNeighbour() {
+		return true
+	}
+	hasRouted := func(node string) bool {
+		return bytes.Contains(d.annotation(passesKey), appendPassMark(make([]byte, 0, markSize), node, address))
+	}
+	const entrySize = 2 + nodeIDLen // a node id, encoded as str8
+	isUnchanged := d.link.target == address
+	for later := via[at+len(node):]; isUnchanged && len(later) >= entrySize; later = later[entrySize:] {
+		isUnchanged = hasRouted(view(later[entrySize-nodeIDLen : entrySize]))
+	}
+	return isUnchanged || hasRouted(node)
 }
 
-// wouldLoop reports whether the queue leads to a mesh neighbour that has had the message.
-func (q *sendQueue) wouldLoop(m *Message) bool {
+// wouldLoop reports whether the queue leads to a mesh neighbour that has had the message under the
+// queue's address.
+func (q *sendQueue) wouldLoop(d *delivery) bool {
 	p := q.peer
 	if p == nil || p.neighbour == nil {
 		return false
 	}
-	s := m.extras().stamp
-	return !s.isOf(q.node.id) && m.passedInMesh(p.nodeID)
+	entersHere := !d.isFromNeighbour() && d.extras().stamp.isOf(q.node.id)
+	return !entersHere && d.passedInMesh(p.nodeID, q.target)
 }
 
 // checkReturn records whether a message has been here before, and rejects it after too many passes.
@@ -139,7 +156,7 @@ func (c *conn) checkReturn(l *inboundLink, d *delivery, via []byte) bool {
 	if l.kind == neighbourLink {
 		d.readStamp()
 	}
-	if passes >= loopmark.MaxPasses || (l.kind == neighbourLink && d.passedInMesh(c.node.id)) {
+	if passes >= loopmark.MaxPasses || (l.kind == neighbourLink && d.passedInMesh(c.node.id, l.target)) {
 		d.reject(cause.Loop, cause.CondLoop, "routing loop: the message keeps returning to this router")
 		return false
 	}

@@ -6,7 +6,6 @@ import (
 	"hash/maphash"
 	"slices"
 
-	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
 	"github.com/fingerpost/fingerpost/forwarder/internal/interest"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -35,6 +34,7 @@ type Publish struct {
 type meshPassage struct {
 	Publish              // set by an inlet, or by the member that sent the message
 	served  []arrivalKey // the message's entries in Node.served
+	claimed []arrivalKey // the entries of its translations in Node.repeats
 	mark    []byte       // the passesKey entry for neighbours: see appendClusterMark
 
 	isRepeat bool // all its copies were repeats
@@ -42,7 +42,7 @@ type meshPassage struct {
 
 // emptied returns an empty passage that reuses the buffers of x.
 func (x *meshPassage) emptied() meshPassage {
-	return meshPassage{served: x.served[:0], mark: x.mark[:0]}
+	return meshPassage{served: x.served[:0], claimed: x.claimed[:0], mark: x.mark[:0]}
 }
 
 // flagMeshID is the sender flag of a copy whose annotation stampKey holds its mesh id. Without the
@@ -91,7 +91,7 @@ func (d *delivery) markForNeighbours(address string) {
 // wasInCluster reports whether another member has routed the message by the same address. If so,
 // that member collects the receivers' outcomes, and its choice among competing consumers is final.
 func (d *delivery) wasInCluster(m *membership) bool {
-	if d.link == nil || d.link.kind != neighbourLink {
+	if !d.isFromNeighbour() {
 		return false
 	}
 	passes := d.annotation(passesKey)
@@ -110,30 +110,13 @@ func (d *delivery) dropRepeatedCopies() {
 		return
 	}
 	wasInCluster := d.wasInCluster(m)
-	before := len(d.copies)
-	isRepeat := func(c *Copy) bool {
+	d.dropRepeats(func(c *Copy) bool {
 		t := c.plannedTarget()
 		if t.member != nil {
 			return wasInCluster || slices.Contains(x.mesh.ReplayedTo, m.nodeIDOf[t.member.first.conn.name])
 		}
 		return t.interest != 0 && (wasInCluster || !d.serve(t.interest))
-	}
-	kept := 0
-	for i := range d.copies {
-		if c := &d.copies[i]; isRepeat(c) {
-			c.end(cause.Accepted, nil)
-			d.conn.countEnded(c)
-		} else {
-			d.copies[kept] = *c
-			kept++
-		}
-	}
-	clear(d.copies[kept:])
-	d.copies = d.copies[:kept]
-	if kept < before {
-		n.count.repeats.Add(1)
-	}
-	x.mesh.isRepeat = before > 0 && kept == 0
+	})
 }
 
 // serve records that the message goes to an interest of this router's receivers. It returns false
@@ -153,6 +136,9 @@ func (d *delivery) serve(interest uint64) bool {
 func (d *delivery) forgetServed() {
 	for _, key := range d.extras().mesh.served {
 		d.conn.node.served.Remove(key)
+	}
+	for _, key := range d.extras().mesh.claimed {
+		d.conn.node.repeats.Remove(key)
 	}
 }
 

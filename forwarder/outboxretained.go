@@ -47,7 +47,11 @@ func (n *Node) SetRetainer(scheme string, x Retainer) { n.outbox.retainer = reta
 // retainer's scheme. A name that a group may pick counts only if it has no routes, and the message
 // would reach nothing else.
 func (b *planner) noteRetained(t *planTarget, varies bool) {
-	if t.optional || t.hop.Scheme != b.node.outbox.retainer.scheme {
+	if t.hop.Scheme != b.node.outbox.retainer.scheme {
+		return
+	}
+	b.plan.markTopic(t)
+	if t.optional {
 		return
 	}
 	if varies {

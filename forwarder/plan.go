@@ -112,6 +112,7 @@ type hopKinds struct {
 	receiver  bool // a client's link, which gets no router annotations
 	dialled   bool // a broker or a router, which gets x-opt-via
 	neighbour bool // a router of the mesh, which gets a stamp
+	topic     bool // a topic, which other routers may lead the message to as well
 	replyLink bool // a router's link for replies
 	foreign   bool // an adapter's outlet, which takes only whole AMQP messages
 	member    bool // a member of the cluster, which is told the receivers
@@ -162,6 +163,7 @@ type planTarget struct {
 	interest uint64        // a hash of the interest of the hop, or 0 unless that is a receiver of this router
 
 	hop   *routetable.Hop
+	topic *routetable.Hop // the last topic that routes have led to on the way here, or nil
 	inner []int32
 	retry int // how often a copy may be sent again; -1 means no limit
 	// lookup lists the routes that count as matched if this name is followed. It is set only for a

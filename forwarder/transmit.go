@@ -71,7 +71,7 @@ func (q *sendQueue) trySend(cp *Copy) bool {
 	}
 	m := &cp.delivery.Message
 	id, isRemote := q.remoteNode()
-	if m.annotated && isRemote && q.wouldLoop(m) {
+	if m.annotated && isRemote && q.wouldLoop(cp.delivery) {
 		q.finish(cp, cause.LoopAhead, nil)
 		return true
 	}
