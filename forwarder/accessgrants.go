@@ -137,6 +137,12 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	case r.isPattern:
 		return unauthorized("a receiver on a pattern needs role operator")
 	}
+	if scheme, ok := routetable.ReservedScheme(r.address); ok && r.isTap && !routetable.AllowsNoSubscriber(scheme) {
+		return &engine.LinkError{
+			Condition: wire.CondNotAllowed,
+			Text:      "no tap exists for " + scheme + ": addresses; use routectl trace, or the counters of their routes",
+		}
+	}
 	return unauthorized("this client may not receive from this address")
 }
 

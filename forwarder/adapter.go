@@ -19,6 +19,24 @@ import (
 // to s, which consults the table itself. Call Handle before the node listens.
 func (n *Node) Handle(scheme string, s Scheme) { n.schemes[scheme] = s }
 
+// AddTraffic counts messages that an adapter has accepted and routed without the node, and the copies
+// that it has sent of them. It takes no lock.
+func (n *Node) AddTraffic(messages, copies uint64) {
+	n.count.by.received[linkInlet].Add(messages)
+	n.count.by.copies[linkInlet].Add(copies)
+	n.count.outcomes[acceptedIndex].Add(messages)
+}
+
+// acceptedIndex is the position of wire.Accepted among the counters of outcomes.
+const acceptedIndex = 0
+
+// isForAdapterClient reports whether a copy leaves the router through an adapter. An outlet for names
+// routes its copies again.
+func (c *Copy) isForAdapterClient() bool {
+	t := c.plannedTarget()
+	return c.delivery.plan.hops.foreign && t.queue == nil && !t.isNull && !t.hop.IsName()
+}
+
 // Source returns the InletOptions.Source of the message's inlet, or nil if it came over AMQP.
 func (m *Message) Source() any { return m.extras().source }
 

@@ -22,8 +22,12 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 		return false
 	}
 	in.given = in.given[:0]
+	accepted := n
 	for _, t := range p.targets {
 		taken, err := give(t.outlet)
+		if !t.optional {
+			accepted = min(accepted, taken)
+		}
 		in.given = append(in.given, directResult{t.route, taken, err})
 		if err == ErrBusy {
 			c.node.count.dropped[cause.DropBusy].Add(uint64(n - taken))
@@ -39,6 +43,7 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 	}
 	for _, g := range in.given {
 		t := c.tally(g.route)
+		c.counters.pending.copies[linkInlet] += uint32(g.taken)
 		t.copied += uint32(n)
 		t.delivered += uint32(g.taken)
 		t.dropped += uint32(n - g.taken)
@@ -47,6 +52,7 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 			c.countRouteFailure(g.route, why, why.Rule().State, false, uint64(n-g.taken))
 		}
 	}
+	c.counters.pending.outcomes[acceptedIndex] += uint32(accepted)
 	return true
 }
 

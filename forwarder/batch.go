@@ -62,7 +62,7 @@ func (b *batch) deliver(n *Node, more bool) {
 		b.deliverToQueues(n, &b.queues.all[i], more)
 	}
 	for _, p := range b.others.all {
-		b.deliverTo(p.key, p.copies)
+		b.deliverTo(n, p.key, p.copies)
 	}
 	b.queues.reset()
 	b.others.reset()
@@ -130,7 +130,7 @@ func (b *batch) deliverToQueues(n *Node, p *bucket[*sync.Mutex], more bool) {
 		n.wake(wake)
 	}
 	for _, copies := range moved {
-		b.deliverTo(copies[0].queue, copies)
+		b.deliverTo(n, copies[0].queue, copies)
 	}
 }
 
@@ -144,8 +144,12 @@ func prefetchLinks(copies []*Copy) {
 	}
 }
 
-func (b *batch) deliverTo(o Outlet, copies []*Copy) {
+func (b *batch) deliverTo(n *Node, o Outlet, copies []*Copy) {
+	isCounted := copies[0].isForAdapterClient() // Deliver may recycle the copies.
 	taken, err := o.Deliver(copies)
+	if isCounted {
+		n.count.by.copies[linkInlet].Add(uint64(taken))
+	}
 	b.refuse(copies[taken:], err)
 }
 

@@ -184,6 +184,8 @@ func (d *delivery) settle(o Outcome) {
 			d.conn.node.repeats.Remove(key)
 		}
 		d.incoming = nil
+	} else if o.Kind == wire.Accepted && d.link != nil && d.link.kind == inletLink && !d.extras().durable.isAttempt {
+		d.conn.countOutcome(d.link, o.Kind)
 	}
 	if o.Kind != wire.Accepted && !d.Settled {
 		d.forgetServed()

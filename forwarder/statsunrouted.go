@@ -3,6 +3,7 @@ package forwarder
 import (
 	"container/list"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -167,12 +168,22 @@ func (n *Node) noteUnrouted(l *inboundLink, d *delivery, reason string) {
 	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], wallTime(l.conn.clock()), false)
 }
 
-// AddUnrouted tallies an address for which an adapter's own lookup found no route. It takes no
+// AddUnrouted tallies an address for which an adapter's own lookup found nobody. It takes no
 // connection's lock.
 func (n *Node) AddUnrouted(address string, at time.Time) {
 	n.count.unrouted.Add(1)
-	n.count.notWired.Add(1)
-	n.lost.add(address, reasonNotWired, at, false)
+	table := n.table.Snapshot()
+	reason := reasonNotWired
+	counter := &n.count.notWired
+	leadsToHop := func(g routetable.Group) bool { return g.Matches[0].Hop != nil && !g.Matches[0].Hop.IsName() }
+	if slices.ContainsFunc(table.LookupInto(nil, address, nil), leadsToHop) {
+		reason = reasonNobodyReads
+	} else if _, ok := table.Emptied(address); ok {
+		reason = reasonHandlerGone
+		counter = &n.count.handlerGone
+	}
+	counter.Add(1)
+	n.lost.add(address, reason, at, false)
 }
 
 // Unrouted returns at most 1000 addresses whose messages reached no receiver, the most recent

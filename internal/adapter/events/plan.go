@@ -223,6 +223,7 @@ func (r *Router) count(p *plan) {
 	for _, route := range p.routes {
 		r.node.CounterOf(route).Add(used)
 	}
+	r.node.AddTraffic(p.uses, p.uses*uint64(len(p.to)+len(p.links)))
 	p.uses = 0
 }
 

@@ -179,6 +179,7 @@ func (c *Conn) letGo() {
 
 // finish flushes every connection that the handled messages have written to.
 func (c *Conn) finish(w *work) {
+	c.broker.flushUsage(&w.usage)
 	for i, d := range w.touched {
 		if i == 0 || d != w.touched[i-1] {
 			w.batch.write(d)

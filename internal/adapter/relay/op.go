@@ -24,6 +24,7 @@ type work struct {
 	batch   *batch
 	groups  []routetable.Group
 	words   []byte
+	usage   usage
 }
 
 var works = sync.Pool{New: func() any { return &work{ops: make([]op, 0, maxOps), groups: make([]routetable.Group, 0, 8)} }}
@@ -174,6 +175,9 @@ func (c *Conn) request(w *work, o *op, p *plan) {
 		return
 	}
 	c.passActive(w, o, p)
+	if o.kind == kindHead {
+		c.broker.countRequest(&w.usage, p)
+	}
 	switch {
 	case p.to != nil:
 	case p.discards:

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"slices"
@@ -30,6 +31,7 @@ type plan struct {
 	to         *Conn  // the server of the last op, or nil
 	isFormer   bool   // That server only finishes a request, and may no longer be active.
 	discards   bool   // A null route matched the last op.
+	routes     usedRoutes
 	// told is the value of to.toldGeneration when that server last knew that it is active, or 0.
 	told uint64
 }
@@ -111,7 +113,8 @@ func (p *plan) look(c *Conn, w *work, o *op) {
 		encoded, err := wire.AppendValue(nil, string(id))
 		return string(encoded), err == nil
 	}
-	servers := c.broker.servers(r, p.address, &w.groups)
+	servers, routes := c.broker.servers(r, p.address, &w.groups)
+	p.routes = routes
 	if r.Balanced {
 		p.reusable = false
 		id, _ := jsonscan.Unescape([]byte(p.address+"\x00"), raw)
@@ -204,8 +207,9 @@ func (c *Conn) queuedBytes() int {
 	return c.sendQueue.bytes
 }
 
-// servers returns the connections that r finds for an address. A nil entry means a null route.
-func (b *Broker) servers(r *pick.Resolver, address string, scratch *[]routetable.Group) (found []*Conn) {
+// servers returns the connections that r finds for an address, and the routes to the first. A nil
+// entry means a null route.
+func (b *Broker) servers(r *pick.Resolver, address string, scratch *[]routetable.Group) (found []*Conn, routes usedRoutes) {
 	*scratch = r.Table.LookupInto((*scratch)[:0], address, r.Property)
 	defer clear(*scratch)
 	for _, end := range r.Resolve(nil, *scratch) {
@@ -214,9 +218,10 @@ func (b *Broker) servers(r *pick.Resolver, address string, scratch *[]routetable
 		}
 		if c := b.named(end.Hop.Name); c != nil || end.Hop.Scheme == routetable.NullAddress {
 			found = append(found, c)
+			routes = cmp.Or(routes, usedRoutes{first: end.Outer, last: end.Route})
 		}
 	}
-	return found
+	return found, routes
 }
 
 // active returns the servers that may get the next request for an address. There are several only
@@ -224,7 +229,8 @@ func (b *Broker) servers(r *pick.Resolver, address string, scratch *[]routetable
 func (b *Broker) active(s *routetable.Snapshot, address, domain string, scratch *[]routetable.Group) []*Conn {
 	r := b.resolver(s, domain)
 	r.WholeTier = true
-	return b.servers(r, address, scratch)
+	found, _ := b.servers(r, address, scratch)
+	return found
 }
 
 // stands reports whether any route of a topic leads to c. If so, c is a standby unless it is

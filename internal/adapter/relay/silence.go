@@ -152,7 +152,8 @@ func (b *Broker) replacementOf(silent *Conn, topic string, now time.Time) *Conn 
 		}
 		return describe(m)
 	}
-	return cmp.Or(b.servers(r, topic, new([]routetable.Group))...)
+	found, _ := b.servers(r, topic, new([]routetable.Group))
+	return cmp.Or(found...)
 }
 
 // setAvoided makes requests pass a server over, or return to it.
