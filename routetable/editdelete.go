@@ -17,7 +17,7 @@ func (e *edit) delete(op *Op) error {
 	return nil
 }
 
-// learnedHint returns a hint for a delete that gave no origin and so missed a learned route. The
+// learnedHint returns a hint for an edit that gave no origin and so missed a learned route. The
 // hint names that route's origin.
 func (e *edit) learnedHint(pattern, key, origin string) string {
 	if origin != "" {

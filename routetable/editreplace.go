@@ -13,7 +13,8 @@ func (e *edit) set(op *Op) error {
 		if origin != "" {
 			where = " of " + origin
 		}
-		return fmt.Errorf("set %s --> %s%s: %w", arrowField(op.Route.Pattern), arrowField(MaskUserinfo(op.Route.Address)), where, ErrNotFound)
+		hint := e.learnedHint(op.Route.Pattern, key(op.Route.Address), origin)
+		return fmt.Errorf("set %s --> %s%s: %w%s", arrowField(op.Route.Pattern), arrowField(MaskUserinfo(op.Route.Address)), where, ErrNotFound, hint)
 	}
 	named := namedColumns(op)
 	if named == 0 {
