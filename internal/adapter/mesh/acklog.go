@@ -168,6 +168,7 @@ func (m *Mesh) loadAcks(s *session) {
 	if m.opts.Acks == "" || !s.named {
 		return
 	}
+	s.loadResumePoint()
 	defer m.loadUnsent(s)
 	name := m.ackFile(s.name)
 	text, err := statefile.Read(name, m.maxAckFile())

@@ -116,7 +116,11 @@ func (c *conn) handleSubscribe(f *wire.Frame, cmd *command) (wire.Status, []byte
 	if cmd.LookBack == nil {
 		cmd.LookBack = new(numeric) // clients fail on a flooded subscribe without msg_from
 	}
+	isOwn := len(cmd.Marks) == 0
 	return c.runFlooded(f, cmd, func(s *session, topic string) bool {
+		if isOwn && s.isBroker() {
+			s.ownPatterns.Store("topic:"+topic, true)
+		}
 		if *cmd.LookBack > 0 {
 			c.postponeDelivery()
 		}
@@ -125,6 +129,9 @@ func (c *conn) handleSubscribe(f *wire.Frame, cmd *command) (wire.Status, []byte
 }
 
 func (c *conn) handleUnsubscribe(f *wire.Frame, cmd *command) (wire.Status, []byte) {
+	if c.takeProbe(string(f.Name), cmd) {
+		return wire.StatusOK, nil
+	}
 	return c.runFlooded(f, cmd, c.mesh.unsubscribe, string(f.Name)+": not subscribed")
 }
 

@@ -66,15 +66,20 @@ func (m *Mesh) announce(patterns map[string]bool) {
 		for pattern := range patterns {
 			key, ok := keyOfPattern(pattern)
 			if alive := m.othersHavePattern(s, pattern); ok && s.markAnnounced(key, alive) {
-				cmd := commandOf(key.Kind, alive)
-				cmd.Marks = []routerMark{{low: m.floodMark}}
-				cmd.Touched = []string{s.name}
-				s.sendCommand(wire.NewID(), key.Name, cmd)
+				s.sendAnnouncement(key, alive)
 			}
 		}
 		s.mu.Unlock()
 		s.flush(nil)
 	}
+}
+
+// sendAnnouncement sends a command of this router. The caller holds s.mu.
+func (s *session) sendAnnouncement(key linkstate.Key, alive bool) {
+	cmd := commandOf(key.Kind, alive)
+	cmd.Marks = []routerMark{{low: s.mesh.floodMark}}
+	cmd.Touched = []string{s.name}
+	s.sendCommand(wire.NewID(), key.Name, cmd)
 }
 
 // othersHavePattern reports whether a pattern has a route other than the session's own.

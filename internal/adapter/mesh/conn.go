@@ -43,7 +43,8 @@ type conn struct {
 	received, sent atomic.Uint64 // count frames
 	openBatches    atomic.Int32  // counts the JSON-RPC batches that wait for responses
 
-	auto autoReactive
+	auto   autoReactive
+	broker brokerLink
 	watching
 
 	// The reader owns these fields.
@@ -65,6 +66,7 @@ type conn struct {
 
 // source tells subscriptions where the messages of an inlet come from.
 type source struct {
+	mesh      *Mesh
 	publisher retain.Publisher
 	conn      *conn    // the connection whose reader sends them
 	session   *session // the publisher or caller
@@ -123,6 +125,7 @@ func (c *conn) serve() error {
 // newInlet returns an inlet for publishes. If asides is true, the inlet is for notices, which are
 // publishes that the router itself makes and that need no subscriber.
 func (m *Mesh) newInlet(src *source, asides bool) *forwarder.Inlet {
+	src.mesh = m
 	return m.node.NewInlet(m.inletOptions(src, asides))
 }
 
@@ -168,6 +171,7 @@ func (c *conn) setSession(s *session) {
 // removeConn cleans up after a connection. A named session keeps its routes.
 func (m *Mesh) removeConn(c *conn) {
 	s := c.session.Load()
+	m.native.updateBrokerLink(c, false)
 	if m.detachAndUnlink(s, c) {
 		if !s.named {
 			m.mu.Lock()

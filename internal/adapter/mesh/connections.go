@@ -45,6 +45,13 @@ func (m *Mesh) Connections() []Connection {
 	return all
 }
 
+// CountConnections returns the number of open connections.
+func (m *Mesh) CountConnections() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.conns)
+}
+
 // CloseConnection closes the connection that Connections lists under a name, and reports whether it
 // found such a connection. A named peer keeps its session, and may connect again.
 func (m *Mesh) CloseConnection(name string) bool {

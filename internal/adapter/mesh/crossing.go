@@ -34,7 +34,7 @@ func (x crossing) Retain(address string, stamp [16]byte, message *forwarder.Mess
 	x.mesh.takeovers.noteRouted(f.ID)
 	publisher := ""
 	if from != nil {
-		publisher = from.name
+		publisher = from.translatorName()
 		table = nil
 	}
 	deposits := x.deposit(f, from, retry, table)
@@ -75,12 +75,13 @@ func (x crossing) publishOf(address string, stamp [16]byte, message *forwarder.M
 	}
 	f = &wire.Frame{Type: wire.Publish, Flags: wire.FlagQoS1, HasID: true, Name: []byte(topic), Data: e.appendPayload(nil)}
 	if from == nil {
-		e.id = foldStamp(stamp)
-	} else {
-		f.Flags = e.flags &^ wire.FlagReplayed
+		id, _ := wire.MakeID(foldStamp(stamp))
+		f.ID = x.mesh.idForTopic(id, topic)
+		return f, nil
 	}
-	id, _ := wire.MakeID(e.id)
-	f.ID = x.mesh.idForTopic(id, topic)
+	x.mesh.claimTopic(&e, topic) // Once it is retained, the publish would look like a repeat.
+	f.Flags = e.flags &^ wire.FlagReplayed
+	f.ID = e.idUnder(topic)
 	return f, from
 }
 

@@ -8,6 +8,8 @@
 // (native.go) and carry AMQP messages over AMQP (neighbour.go). Other Rembus routers are sent
 // flooded commands (flood.go). Requests are in request.go and amqprequest.go, and exposers.go
 // says which routes they prefer. members.go introduces the links between the members of a cluster.
+// translation.go covers routes that rename a topic or method. brokerlinks.go and brokerpatterns.go keep
+// another kind of broker from repeating publishes.
 // silent.go notices a peer that has fallen silent, and replacement.go decides whether to close it.
 //
 // A router is identified by its node id, or by its name if it has no state directory. The router
@@ -33,8 +35,8 @@
 //     also waits for the node's receipt (durable.go).
 //  5. When its input is drained, the reader flushes each connection that it has written to.
 //
-// A subscriber that was offline or slow catches up from the retention log (replay.go), and so does
-// a native peer that was unreachable (outages.go). Each record in the log has a stamp, its time in
+// A subscriber that was offline or slow catches up from the retention log (replay.go). So do one that
+// this router's restart has cut off (resume.go), and a native peer that was unreachable (outages.go). Each record in the log has a stamp, its time in
 // nanoseconds, and a session's position is the newest stamp that it has been sent. crossing.go also
 // retains the messages that routes redirect to a topic. Records in the log expire, so a publish
 // that another router forwards to a broker also waits in the node's outbox (handover.go).

@@ -55,8 +55,11 @@ func (c *conn) handlePublish(f *wire.Frame) error {
 		return errNotPermitted
 	}
 	s := c.session.Load()
-	if c.member != nil && !c.takeSender(&f.Name) {
+	isRefused := c.member != nil && !c.takeSender(&f.Name)
+	if isRefused {
 		c.mesh.count.refused.Add(1)
+	}
+	if isRefused || c.broker.isStandby.Load() || (s.isBroker() && !s.unwrap(f)) {
 		if f.QoS() != 0 { // Without an ack it would block the link's other publishes.
 			c.reply(&wire.Frame{Type: wire.Ack, ID: f.ID})
 		}
@@ -124,7 +127,7 @@ func (c *conn) acceptPublish(s *session, f *wire.Frame) error {
 	}
 	p := c.batch.add(f, c.mesh.retainPublish(&c.source.publisher, c.source.session, f))
 	p.flags |= replayed
-	if !p.hasID && c.mesh.native.count.Load() > 0 {
+	if !p.hasID && c.mesh.native.reached.Load() != nil {
 		p.id = c.mesh.idOfStamp(p.stamp)
 		p.hasID = true
 	}

@@ -44,6 +44,9 @@ func (c *conn) finishLoginStep(f *wire.Frame, r auth.Result) {
 			c.loginTimer.Stop()
 		}
 		c.respond(f.ID, wire.StatusOK, c.mesh.exports(c.session.Load()))
+		if c.session.Load().isRouter.Load() && c.member == nil {
+			c.greetBroker()
+		}
 		c.assumeReactive()
 		c.mesh.componentConnected(c.session.Load(), c)
 	case r.Status == wire.StatusChallenge:

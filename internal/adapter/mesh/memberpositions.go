@@ -226,15 +226,18 @@ func (x *clusterPosition) noteSubscription(pattern string, stamp int64) {
 
 // noteSubscribe records the time of a new subscription without a look-back, before its route is written.
 func (m *Mesh) noteSubscribe(s *session, r routetable.Route) {
-	if !m.opts.InCluster || !s.named || s.isRouter.Load() {
+	if !s.named || s.isRouter.Load() {
 		return
 	}
 	isNew := !m.hasRoute(r)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if isNew && s.resume.isSaved {
+		s.saveResumePoint(m.retained.DeliveredUpTo())
+	}
 	if lookBackOf(&r) > 0 {
 		delete(s.inCluster.subscribed, r.Pattern)
-	} else if isNew {
+	} else if isNew && (m.opts.InCluster || s.resume.owed != 0) {
 		s.inCluster.noteSubscription(r.Pattern, time.Now().UnixNano())
 	}
 }

@@ -126,9 +126,9 @@ func isDeclined(status wire.Status) bool {
 // askAnother sends a request that a member has declined to the next peer with a route for it, and
 // reports whether there was such a peer. A member advertises a method even if its exposer is
 // offline or belongs to another tenant.
-func (c *conn) askAnother(q *pendingRequest) bool {
+func (c *conn) askAnother(id wire.ID, q *pendingRequest) bool {
 	m := c.mesh
-	f := wire.Frame{Type: wire.Request, ID: wire.NewID(), Name: []byte(q.topic), Data: q.data, Target: q.target}
+	f := wire.Frame{Type: wire.Request, ID: id, Name: []byte(q.topic), Data: q.data, Target: q.target}
 	address := "rpc:" + q.topic
 	if q.target != nil {
 		address = "node:" + string(q.target)

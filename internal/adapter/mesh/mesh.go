@@ -51,10 +51,11 @@ type Mesh struct {
 
 	watched sync.Map // Its keys are the connections that the clock judges; see silent.go.
 
-	patterns  patternIndex
-	takeovers takeovers
-	responder responder
-	count     counters
+	patterns     patternIndex
+	takeovers    takeovers
+	translations translations
+	responder    responder
+	count        counters
 	access
 	lifecycle
 	directory
@@ -132,10 +133,12 @@ func New(node *forwarder.Node, core *admin.Core, o Options) *Mesh {
 	m.SetAdmins(m.opts.Admins, m.opts.Tenants)
 	m.takers = m.newTakers()
 	m.handoversDue = make(chan struct{}, 1)
+	m.translations.originals.Size = maxRecent
 	m.takeovers.mesh = m
 	m.takeovers.unsafe = map[wire.ID]*handoverFrame{}
 	m.takeovers.routed.Size = maxRouted
 	m.native = newNativePeers(m)
+	m.native.interests.load(&m.opts)
 	m.native.advertiseNames()
 	m.opts.Grants.OnChange(func(routetable.Change) {
 		m.hasPrivateTopics.Store(m.opts.Grants.Snapshot().Len() > 0)
@@ -343,6 +346,7 @@ func (m *Mesh) Stop(ctx context.Context) {
 		<-over
 	}
 	m.closeSessions()
+	m.native.interests.save(&m.opts, m.oldestStamp())
 }
 
 // closeSessions persists the sessions and releases their queued copies.

@@ -322,7 +322,7 @@ func TestCommandsOfANativePeer(t *testing.T) {
 		r.awaitRoutes(pattern, 0)
 	}
 	var told []string
-	for len(told) < 2 {
+	for len(told) < 3 {
 		f := foreign.next()
 		cmd, err := parseCommand(f.Data)
 		if f.Type != wire.Admin || err != nil {
@@ -330,7 +330,7 @@ func TestCommandsOfANativePeer(t *testing.T) {
 		}
 		told = append(told, *cmd.Cmd+" "+string(f.Name))
 	}
-	if want := []string{"subscribe before", "unsubscribe before"}; !slices.Equal(told, want) {
+	if want := []string{"reactive __config__", "subscribe before", "unsubscribe before"}; !slices.Equal(told, want) {
 		t.Errorf("told %q, want %q", told, want)
 	}
 }

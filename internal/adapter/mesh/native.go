@@ -34,7 +34,10 @@ type nativePeers struct {
 	// components whose changes are yet to be sent to other members
 	changedComponents map[string]bool
 
-	members atomic.Pointer[[]linkedMember]
+	brokerLinks map[uint64]*conn // keyed by brokerLink.id
+
+	interests interests
+	members   atomic.Pointer[[]linkedMember]
 
 	// reached lists the node names of the reachable routers, except linked members. It is nil until
 	// the router knows of any native peer, from this run or an earlier one.
@@ -55,6 +58,7 @@ func newNativePeers(m *Mesh) *nativePeers {
 		mesh: m, database: linkstate.New(m.routerID),
 		adjacent: map[uint64][]*session{}, nextHops: map[uint64]nextHop{}, wake: make(chan struct{}, 1),
 		awaitsMembers: m.opts.InCluster, brokers: map[uint64]*conn{}, components: map[string]bool{}, changedComponents: map[string]bool{},
+		brokerLinks: map[uint64]*conn{},
 	}
 }
 
@@ -93,7 +97,7 @@ func (np *nativePeers) withdrawStaleRoutes() {
 	}
 }
 
-// regrant schedules a rewrite of the learned routes, after the grants have changed.
+// regrant schedules a rewrite of the learned routes, as after a change of the grants.
 func (np *nativePeers) regrant() {
 	np.regranted.Store(true)
 	signal(np.wake)
@@ -279,6 +283,7 @@ func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool
 	moved := map[uint64]bool{}
 	if graph {
 		moved = np.recomputePaths()
+		np.chooseBrokerLinks()
 	}
 	if graph || slices.ContainsFunc(fresh, func(ad linkstate.Advertisement) bool { return ad.Kind == linkstate.Node }) {
 		np.publishReached()
@@ -293,6 +298,7 @@ func (np *nativePeers) installRoutes(fresh []linkstate.Advertisement, graph bool
 				moved[ad.Origin] = true
 				defer np.installAll(p, ad.Origin)
 			}
+			np.noteInterest(p, ad)
 			commands = np.appendRouteChange(commands, p, ad)
 		}
 	}
@@ -409,7 +415,7 @@ func (np *nativePeers) releaseReplays() {
 }
 
 // caughtUp ends the outages of the routers that a finished replay has served.
-func (np *nativePeers) caughtUp(s *session, origins map[uint64]bool) {
+func (np *nativePeers) caughtUp(s *session, origins map[uint64]string) {
 	np.mu.Lock()
 	defer np.mu.Unlock()
 	for origin := range origins {

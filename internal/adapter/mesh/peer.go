@@ -419,7 +419,7 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 		p.mesh.opts.Log.Warn("topics of a peer router refused", "url", p.opts.URL, "reason", refusal)
 	}
 	p.mesh.noteExposed(s, exposed...)
-	p.request(c, adminOf("reactive"), func(*conn, *wire.Frame) {})
+	c.greetBroker()
 }
 
 // adminOf returns a command whose only argument is status: true.

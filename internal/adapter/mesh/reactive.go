@@ -54,11 +54,15 @@ func (c *conn) startDeliveryAfterSetup(s *session) {
 	s.mu.Lock()
 	isReactive := s.reactive
 	s.mu.Unlock()
+	since := s.owedSince()
+	if c.mesh.replaysAtSetup(s) {
+		since = 0
+	}
 	switch {
-	case c.mesh.replaysAtSetup(s) && c.auto.timer != nil:
-		c.auto.since = 0
-	case c.mesh.replaysAtSetup(s):
-		c.mesh.startDelivery(s, math.Inf(1), 0)
+	case since != notHeld && c.auto.timer != nil:
+		c.auto.since = min(c.auto.since, since)
+	case since != notHeld:
+		c.mesh.startDelivery(s, math.Inf(1), since)
 	case isReactive || s.isRouter.Load():
 		s.setReactive(true)
 	case c.auto.timer == nil: // With a timer, resumeDelivery will start delivery.
@@ -80,14 +84,14 @@ func (c *conn) assumeReactive() {
 	if !c.mesh.opts.AlwaysReactive || s.isRouter.Load() {
 		return
 	}
-	mayHaveMissed := s.describe().Waiting > 0 || c.mesh.maxLookBack(s) > 0 || c.mesh.replaysAtSetup(s)
+	mayHaveMissed := s.describe().Waiting > 0 || c.mesh.maxLookBack(s) > 0 || c.mesh.replaysAtSetup(s) || s.owedSince() != notHeld
 	if mayHaveMissed && c.postponeDelivery() {
 		return
 	}
 	c.auto.mu.Lock()
 	defer c.auto.mu.Unlock()
 	if !c.auto.over {
-		s.setReactive(true)
+		c.mesh.startDelivery(s, 0, notHeld)
 	}
 }
 

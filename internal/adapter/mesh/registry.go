@@ -116,6 +116,10 @@ func (r *nameRegistry) ensureCapacity() bool {
 // sweep forgets the offline names that have lost their last route.
 func (r *nameRegistry) sweep() {
 	for _, name := range r.mesh.patterns.takeCleared() {
+		// An operator may have cleared the routes of a link that is still up.
+		if s := r.mesh.findSession(name); s != nil && s.nativeID.Load() != 0 && r.mesh.patterns.usageOf(name).routes == 0 {
+			r.mesh.native.regrant()
+		}
 		r.mu.Lock()
 		r.forgetCleared(name)
 		r.mu.Unlock()
@@ -156,6 +160,7 @@ func (s *session) retire() {
 	defer s.mu.Unlock()
 	s.deliveryState = deliveryState{}
 	s.loggedPosition = 0
+	s.dropResumePoint()
 	s.log.buffered = nil
 	s.updateMeter()
 	if s.mesh.opts.Acks != "" {

@@ -36,9 +36,9 @@ type replay struct {
 	live    int64   // newer stamps count as live publishes, and need no look-back
 	busy    bool    // a goroutine is reading, or the replay is held
 
-	origins map[uint64]bool // lists the routers whose outage is replayed; nil for a component
-	routed  int64           // the last stamp before their routes returned; later messages used them
-	scratch []byte          // holds one frame
+	origins map[uint64]string // holds the node names of the routers whose outage is replayed; nil for a component
+	routed  int64             // the last stamp before their routes returned; later messages used them
+	scratch []byte            // holds one frame
 }
 
 func (r *replay) wants(stamp int64) bool {
@@ -67,6 +67,9 @@ func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 		s.skipped = nil
 		s.startReplay(r)
 	}
+	if s.mayResume() && !s.reactive {
+		s.saveResumePoint(min(m.retained.DeliveredUpTo(), heldSince))
+	}
 	s.reactive = true
 	s.heldUntil = time.Time{}
 	s.pump(now)
@@ -74,9 +77,10 @@ func (m *Mesh) startDelivery(s *session, lookBack float64, heldSince int64) {
 
 // replayToRouter starts to replay what the router with the id origin has missed. The replay goes
 // through this neighbour, which drops duplicates by its own log. The returned replay has busy set,
-// and sends nothing until busy is cleared.
+// and sends nothing until busy is cleared. The caller holds nativePeers.mu.
 func (s *session) replayToRouter(since int64, origin uint64) *replay {
-	r := &replay{busy: true, since: since, live: s.mesh.retained.DeliveredUpTo(), origins: map[uint64]bool{origin: true}}
+	origins := map[uint64]string{origin: s.mesh.native.database.NodeName(origin)}
+	r := &replay{busy: true, since: since, live: s.mesh.retained.DeliveredUpTo(), origins: origins}
 	s.mu.Lock()
 	if old := s.replay; old != nil {
 		r.live = min(r.live, old.live)
@@ -285,7 +289,7 @@ func (s *session) replayRecord(r *replay, line []byte) {
 	stamp, from, frame, err := retain.ParseRecord(line, r.scratch, &f)
 	from, isForRouters := strings.CutSuffix(from, forRouters)
 	r.scratch = frame
-	if err != nil || (isForRouters && stamp > r.routed) || !s.mayBeReplayed(from) {
+	if err != nil || (isForRouters && stamp > r.routed) || !s.mayBeReplayed(from) || s.isStandby() {
 		return
 	}
 	topic := string(f.Name)
@@ -301,7 +305,7 @@ func (s *session) replayRecord(r *replay, line []byte) {
 		if stamp < s.inCluster.subscribed[route.Pattern] {
 			return false
 		}
-		return (stamp > r.live && !isForRouters) || r.covers(route, stamp)
+		return (stamp > r.live && !isForRouters) || r.covers(route, stamp, &s.mesh.native.interests)
 	}
 	for _, k := range s.replayKeys(topic, covered) {
 		sub := &subscription{s, k}
@@ -373,7 +377,7 @@ func (s *session) replayKeys(topic string, keep func(*routetable.Route) bool) (k
 			if m.Hop.Name != s.name || (keep != nil && !keep(m.Route)) {
 				continue
 			}
-			if k := subscriptionKeyOf(m.Route.Pattern, name, isLearned(m.Route.Origin)); !slices.Contains(keys, k) {
+			if k := s.keyOf(m.Route, name); !slices.Contains(keys, k) {
 				keys = append(keys, k)
 			}
 		}
@@ -382,12 +386,13 @@ func (s *session) replayKeys(topic string, keep func(*routetable.Route) bool) (k
 }
 
 // covers reports whether a route looks back to the stamp, or leads to a router being replayed to.
-func (r *replay) covers(route *routetable.Route, stamp int64) bool {
+func (r *replay) covers(route *routetable.Route, stamp int64, wanted *interests) bool {
 	if r.origins == nil {
 		return lookBackOf(route) > float64(r.began-stamp)
 	}
 	id, ok := linkstate.ParseID(route.Origin[strings.LastIndexByte(route.Origin, '/')+1:])
-	return ok && r.origins[id]
+	node, isReplayedTo := r.origins[id]
+	return ok && isReplayedTo && stamp > wanted.since(node, route.Pattern)
 }
 
 // lookBackOf returns the msg_from of a subscription, in nanoseconds.

@@ -60,7 +60,7 @@ func (c *conn) handleRequest(f *wire.Frame) error {
 		return nil
 	}
 	if status, reason := c.mesh.checkMethod(s, topic, f); status != wire.StatusOK {
-		c.refuse(f.ID, status, reason)
+		c.refuseUnrouted("rpc:"+topic, f.ID, status, reason)
 		return nil
 	}
 	return c.forwardRequest("rpc:", f.Name, f)
@@ -72,7 +72,7 @@ func (c *conn) handleDirectRequest(f *wire.Frame, s *session, topic string) erro
 	case wire.StatusOK:
 		return c.forwardRequest("node:", f.Target, f)
 	case wire.StatusNoMethod:
-		c.refuse(f.ID, status, topic+": method unknown")
+		c.refuseUnrouted("rpc:"+topic, f.ID, status, topic+": method unknown")
 	case wire.StatusLoopback:
 		// The target is the caller itself, so only a built-in method can answer.
 		if answer, ok := c.mesh.builtin(topic); ok {
@@ -81,7 +81,7 @@ func (c *conn) handleDirectRequest(f *wire.Frame, s *session, topic string) erro
 		}
 		c.refuse(f.ID, wire.StatusNoMethod, topic+": method unknown")
 	default:
-		c.refuse(f.ID, status, target)
+		c.refuseUnrouted("node:"+target, f.ID, status, target)
 	}
 	return nil
 }
@@ -121,6 +121,9 @@ func (c *conn) forwardToOtherProtocol(scheme string, name []byte, f *wire.Frame,
 	asker := q.from
 	err := c.inlet.Send(appendEnvelope(nil, scheme, name, e), func(o forwarder.Outcome) {
 		if o.Kind != amqpwire.Accepted && m.responder.session.takePending(id) != nil {
+			if o.Kind == amqpwire.Released { // The node tallies what it rejects.
+				m.noteDeclined(q)
+			}
 			asker.send(nil, errorResponse(q.id, wire.StatusMethodUnavailable, q.topic+": method unavailable"))
 		}
 	})
@@ -138,12 +141,18 @@ func (c *conn) handleResponse(f *wire.Frame) {
 		return
 	}
 	q := s.takePending(f.ID)
+	if q == nil && f.ID.Bare() == c.broker.greeting {
+		c.beginBrokerLink()
+	}
 	if q == nil {
 		s.handlePostponed(f)
 		return
 	}
-	if c.member != nil && isDeclined(f.Status) && c.askAnother(q) {
+	if c.member != nil && isDeclined(f.Status) && c.askAnother(f.ID, q) {
 		return
+	}
+	if isDeclined(f.Status) {
+		c.mesh.noteDeclined(q)
 	}
 	if q.onResponse != nil {
 		q.onResponse(f)
@@ -188,8 +197,8 @@ func (m *Mesh) checkMethod(s *session, topic string, f *wire.Frame) (wire.Status
 		}
 		switch other := m.findSession(hop.Name); {
 		case other != nil && s.isOrActsFor(other):
-			// A link to a member acts for the caller, but is not the caller itself.
-			own = own || !other.isMember.Load()
+			// A link to a router acts for the caller, but is not the caller itself.
+			own = own || !other.isRouter.Load()
 		case other != nil && other.connected.Load() && s.mayCall(other):
 			return wire.StatusOK, ""
 		}
@@ -235,12 +244,38 @@ func (m *Mesh) hasMethod(topic string, f *wire.Frame) bool {
 	return len(m.lookup(scratch[:0], "rpc:"+topic, f)) > 0
 }
 
+// isLink reports whether the session's calls come from another router.
+func (s *session) isLink() bool { return s != nil && (s.isRouter.Load() || s.isOfMember()) }
+
+// onwardID returns the id under which a call goes to a router. A call gets a unique id at
+// its first link, and keeps it.
+func (src *source) onwardID(id wire.ID) wire.ID {
+	if !src.session.isLink() || src.conn == nil {
+		return wire.NewFastID()
+	}
+	return src.conn.broker.markCall(id)
+}
+
+// isCircling reports whether a call has taken this link before. The caller holds s.mu.
+func (s *session) isCircling(id wire.ID, q *pendingRequest) bool {
+	if !s.isRouter.Load() || !q.from.isLink() {
+		return false
+	}
+	if s.conn.broker.isRivalsCall(id) {
+		return true
+	}
+	// Other brokers pass on their clients' ids, which need not be unique.
+	earlier := s.pending[s.adaptID(id)]
+	return earlier != nil && earlier.topic == q.topic && bytes.Equal(earlier.data, q.data)
+}
+
 // sendRequest sends a request and records it as pending. The request gets a new id if its own id is
-// in use. sendRequest returns false if the peer is offline or overloaded. The caller's request is
-// then refused, and the peer is not disconnected.
+// in use. sendRequest returns false if the peer is offline or overloaded, or if the request is circling.
+// The caller's request is then refused, and the peer is not disconnected.
 func (s *session) sendRequest(by *conn, f *wire.Frame, q *pendingRequest) (ok bool) {
 	s.mu.Lock()
-	if s.conn == nil || s.isPendingFull() || s.isBacklogged() || (s.mesh.mayOverflow(q.size()) && !s.fits(2*q.size())) {
+	lacksMemory := s.mesh.mayOverflow(q.size()) && !s.fits(2*q.size())
+	if s.conn == nil || s.isPendingFull() || s.isBacklogged() || lacksMemory || s.isCircling(f.ID.Bare(), q) {
 		s.mu.Unlock()
 		return false
 	}

@@ -139,6 +139,7 @@ func (m *Mesh) expose(s *session, topic string) bool {
 func (m *Mesh) unsubscribe(s *session, topic string) bool {
 	r := topicRoute(s.name, topic, 0)
 	s.noteUnsubscribe(r)
+	s.ownPatterns.Delete(r.Pattern)
 	return m.retract(s, r)
 }
 
@@ -165,6 +166,8 @@ func (m *Mesh) replaceRoutes(s *session, exposers, subscribers []string) (refusa
 			r := topicRoute(s.name, topic, 0)
 			if old := m.table.Snapshot().Find(r.Pattern, r.Address, r.Origin); old != nil {
 				r.Note = old.Note // only subscribe sets the look-back
+			} else if s.mayResume() {
+				m.noteSubscribe(s, r)
 			}
 			routes = append(routes, r)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/retain"
 	amqpwire "github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
@@ -37,6 +38,10 @@ type session struct {
 	silent       atomic.Pointer[silence.Verdict]     // nil unless the peer is silent
 
 	exposed sync.Map // maps each method exposed on this connection to its pattern
+	// ownPatterns has as keys the route patterns that a broker has subscribed to for its own handlers.
+	ownPatterns sync.Map
+
+	warnedOfTenant atomic.Bool
 
 	// unlinking is held while a closed connection's link is removed. A new login waits for it, so
 	// that the removal cannot hit the new link. Take it before any other lock.
@@ -66,6 +71,8 @@ type session struct {
 	// only while its publishes are in flight.
 	unreplayed    []stampRange
 	inCluster     clusterPosition
+	resume        resumeState
+	echoes        dedup.Map[uint64, echo]     // see brokerpatterns.go
 	pending       map[wire.ID]*pendingRequest // keyed by the id that the peer was sent
 	pendingBytes  int                         // the size of the pending requests
 	meter         memory.Meter                // charges out and pending to the budget
@@ -85,6 +92,7 @@ func newSession(m *Mesh, name string) *session {
 	return &session{
 		mesh: m, name: name, tenant: wire.TenantOf(name), named: wire.IsNamed(name),
 		escapedName: retain.EscapeName(name), meter: memory.Meter{Account: m.opts.memory},
+		echoes: dedup.Map[uint64, echo]{Size: maxRecent},
 	}
 }
 
@@ -342,6 +350,9 @@ func (s *session) detach(c *conn) bool {
 	s.announced = nil
 	s.out.resetRetries()
 	s.skipAcknowledged()
+	if s.resume.isSaved && !s.closing {
+		s.dropResumePoint()
+	}
 	s.connected.Store(false)
 	return true
 }
@@ -355,6 +366,7 @@ func (s *session) setReactive(on bool) {
 		s.pump(time.Now())
 	} else {
 		s.replay = nil
+		s.dropResumePoint()
 	}
 }
 

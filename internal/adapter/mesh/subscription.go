@@ -52,13 +52,19 @@ func (m *Mesh) Outlet(hop *routetable.Hop, route *routetable.Route, name string)
 	if s == nil {
 		return nil
 	}
-	pattern := ""
-	byTopic := false
-	if route != nil {
-		pattern = route.Pattern
-		byTopic = isLearned(route.Origin)
+	return s.subscription(s.keyOf(route, name))
+}
+
+// keyOf returns the session's subscription for an address and the route that it matched, which may be nil.
+func (s *session) keyOf(route *routetable.Route, name string) subscriptionKey {
+	if route == nil {
+		return subscriptionKeyOf("", name, false)
 	}
-	return s.subscription(subscriptionKeyOf(pattern, name, byTopic))
+	pattern := route.Pattern
+	if s.takesPlain(pattern) {
+		pattern = ""
+	}
+	return subscriptionKeyOf(pattern, name, isLearned(route.Origin))
 }
 
 // subscriptionKeyOf returns the subscription for the address name, which matched the route pattern.
@@ -99,6 +105,10 @@ func (s *session) subscription(k subscriptionKey) *subscription {
 // placeholder session that a real session has replaced. The forwarder's cache may still hold such a
 // subscription.
 func (sub *subscription) current() *subscription {
+	// The route may have been planned before the peer turned out to be a broker.
+	if s := sub.session; sub.kind == toPattern && s.isBroker() && s.takesPlain("topic:"+sub.pattern) {
+		return s.subscription(subscriptionKey{kind: toTopic, name: sub.name, isTopic: true})
+	}
 	if sub.session.placeholder.Load() {
 		if s := sub.session.mesh.findSession(sub.session.name); s != nil {
 			return s.subscription(sub.subscriptionKey)
@@ -228,9 +238,10 @@ func (sub *subscription) send(
 
 // isFor reports whether the publish was sent to the topic itself, and not redirected there by a
 // route.
-func (e *envelope) isFor(topic string) bool {
-	return string(e.to[min(len("topic:"), len(e.to)):]) == topic
-}
+func (e *envelope) isFor(topic string) bool { return string(e.name()) == topic }
+
+// name returns the address without its scheme.
+func (e *envelope) name() []byte { return e.to[bytes.IndexByte(e.to, ':')+1:] }
 
 // offer sends a publish now, leaves it to a replay, or skips it. Its results mean the same as
 // sendCopy's.
@@ -240,7 +251,7 @@ func (sub *subscription) offer(
 	s := sub.session
 	e.sender = from.senderName()
 	wanted := from == nil && !cp.Message().Settled && sub.kind != toPattern // an AMQP sender waits for the ack
-	if from == s || (from != nil && (from.actsFor == s || !from.mayRelayTo(s))) || (s.mesh.hasPrivateTopics.Load() && !s.mesh.mayReceive(s, sub.name)) {
+	if !sub.admits(from, e) {
 		return false, nil, false
 	}
 	full = s.isQueueFull() || (s.conn != nil && s.isBacklogged())
@@ -278,6 +289,20 @@ func (sub *subscription) offer(
 	return wanted, nil, false
 }
 
+// admits reports whether the subscriber may get a publish. from is nil for another protocol. The caller
+// holds the session's lock.
+func (sub *subscription) admits(from *session, e *envelope) bool {
+	s := sub.session
+	if s.isStandby() || (from != nil && sub.isReturn(from, e)) {
+		return false
+	}
+	if from != nil && !from.mayRelayTo(s) {
+		warnOfTenants(from, s, sub.name)
+		return false
+	}
+	return !s.mesh.hasPrivateTopics.Load() || s.mesh.mayReceive(s, sub.name)
+}
+
 // retainCopy returns the stamp of a copy, or 0 if its address is not a topic. It retains a message
 // from another protocol, and a publish that a route has redirected to another topic.
 func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *session) int64 {
@@ -302,7 +327,7 @@ func (sub *subscription) retainCopy(cp *forwarder.Copy, e *envelope, from *sessi
 		return cp.Message().Tag()
 	}
 	key := retain.CopyKey{Message: cp.Serial(), Topic: sub.name}
-	return log.AppendOnce(key, from.escapedName, func() (*wire.Frame, wire.ID) { return sub.redirectedFrame(e, from) })
+	return log.AppendOnce(key, retain.EscapeName(from.translatorName()), func() (*wire.Frame, wire.ID) { return sub.redirectedFrame(e, from) })
 }
 
 // meshID returns the id under which all members retain a message from another protocol. It returns
@@ -321,8 +346,7 @@ func (sub *subscription) meshID(cp *forwarder.Copy) wire.ID {
 func (sub *subscription) redirectedFrame(e *envelope, from *session) (f *wire.Frame, id wire.ID) {
 	f = &wire.Frame{Type: wire.Publish, Flags: e.flags &^ wire.FlagReplayed, Name: []byte(sub.name), Data: e.appendPayload(nil)}
 	if e.hasID {
-		id, _ = wire.MakeID(e.id)
-		id = sub.session.mesh.idForTopic(id, sub.name)
+		id = e.idUnder(sub.name)
 	}
 	if from.nativeID.Load() != 0 && isRoutersOnly(f.Flags, id) {
 		f.Flags = 0
@@ -342,7 +366,7 @@ func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelop
 		f.Flags = e.flags
 		f.HasID = e.hasID
 		if from != nil && f.HasID && !e.isFor(sub.name) { // a route has redirected it
-			f.ID = sub.session.mesh.idForTopic(f.ID, sub.name)
+			f.ID = e.idUnder(sub.name)
 		}
 	}
 	native := sub.session.nativeID.Load() != 0
@@ -376,6 +400,9 @@ func (sub *subscription) setHeader(f *wire.Frame, cp *forwarder.Copy, e *envelop
 
 // sendPublish writes or queues a publish. Its ack settles cp, if given. The caller holds s.mu.
 func (s *session) sendPublish(sub *subscription, f *wire.Frame, e *envelope, cp *forwarder.Copy, stamp int64, now *time.Time) {
+	if s.isBroker() && sub.kind == toTopic {
+		s.expectEcho(sub.name, e)
+	}
 	s.frame = sub.appendPublish(s.frame[:0], f, e)
 	if f.QoS() == 0 && len(s.out.waiting) == 0 && !s.closing {
 		s.writeScratch()
@@ -387,16 +414,9 @@ func (s *session) sendPublish(sub *subscription, f *wire.Frame, e *envelope, cp 
 	s.enqueue(queuedPublish{frame: bytes.Clone(s.frame), id: f.ID, qos: f.QoS(), copy: cp, stamp: stamp}, *now)
 }
 
-// idForTopic derives a distinct id for each topic that one message reaches.
+// idForTopic returns the id of another protocol's message under a topic, and records it as seen.
 func (m *Mesh) idForTopic(id wire.ID, topic string) wire.ID {
-	h := uint64(14695981039346656037) // FNV-1a, which all routers must agree on
-	for i := range len(topic) {
-		h = (h ^ uint64(topic[i])) * 1099511628211
-	}
-	b := id.Bytes()
-	for i := range min(8, len(b)) {
-		b[i] ^= byte(h >> (8 * i))
-	}
+	id = mixName(id, topic)
 	m.markSeen(id)
 	return id
 }
@@ -483,7 +503,7 @@ func (sub *subscription) deliverRequests(copies []*forwarder.Copy) (int, error) 
 			defer cp.Settle(forwarder.Rejected(amqpwire.CondDecodeError, "the message cannot be read"))
 			continue
 		}
-		if (src.session.isOrActsFor(sub.session) && sub.kind == toMethod) || !src.session.mayCall(sub.session) || !sub.sendRembusRequest(src, &e) {
+		if (sub.isReturn(src.session, &e) && sub.kind == toMethod) || !src.session.mayCall(sub.session) || !sub.sendRembusRequest(src, &e) {
 			return i, forwarder.ErrGone
 		}
 		src.taken = true
@@ -499,6 +519,12 @@ func (sub *subscription) sendRembusRequest(src *source, e *envelope) bool {
 	if sub.kind == toComponent {
 		f.Target = f.Name
 		f.Name = e.subject
+		if e.subject == nil { // A route has led a call of a method to this component.
+			f.Name = e.name()
+		}
+	}
+	if sub.session.isRouter.Load() {
+		f.ID = src.onwardID(e.idUnder(sub.name))
 	}
 	asked := id
 	asked.Form = wire.IDForm(e.flags)

@@ -86,6 +86,9 @@ func TestUpstreamOfAnotherKind(t *testing.T) {
 			t.Fatalf("round %d: got %+v, %v", round, cmd, err)
 		}
 		up.answer(f, wire.StatusOK, nil)
+		if f := up.next(); !strings.HasPrefix(string(f.Name), probePrefix) {
+			t.Fatalf("round %d: got %+v in place of a probe", round, f)
+		}
 		r.awaitRoutes("rpc:theirs", 1)
 		r.awaitRoutes("topic:news", 1)
 

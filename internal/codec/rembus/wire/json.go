@@ -19,6 +19,7 @@ import (
 type jsonMessage struct {
 	ID     json.RawMessage `json:"id"`
 	Method *string         `json:"method"`
+	Target json.RawMessage `json:"target"`
 	Params json.RawMessage `json:"params"`
 	Result json.RawMessage `json:"result"`
 	Error  json.RawMessage `json:"error"`
@@ -122,7 +123,10 @@ func (o *jsonMessage) call(f *Frame) error {
 	f.Type = Publish
 	if f.HasID {
 		f.Type = Request
-		if i := strings.LastIndexByte(*o.Method, '/'); i > 0 {
+		var target string
+		if json.Unmarshal(o.Target, &target) == nil && target != "" {
+			f.Target = []byte(target)
+		} else if i := strings.LastIndexByte(*o.Method, '/'); i > 0 {
 			f.Target = f.Name[:i]
 			f.Name = f.Name[i+1:]
 		}

@@ -1,0 +1,143 @@
+package mesh
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/adapter/mesh/linkstate"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+)
+
+// Another kind of broker does not recognise a publish that it has had before. If a mesh has several
+// links to one, only the oldest therefore carries publishes, and the others stand by.
+//
+// A URL does not identify a broker, and the broker may be the one that dials. Each link therefore has an
+// id, which its router advertises, and sends to the broker in a probe. The probe is a needless
+// unsubscribe, which the broker floods to its other links. Those links are rivals of the first.
+
+const (
+	probePrefix = "fingerpost-link-" // is followed by the link's id, a blank and its tenant
+	maxRivals   = 64
+
+	// maxProbeMarks lets a probe pass two linked brokers. On a longer path it may have passed a client
+	// of two brokers, which floods commands but relays no publishes.
+	maxProbeMarks = 3
+)
+
+// brokerLink is the state of a connection to a router that is not native.
+type brokerLink struct {
+	greeting  wire.ID                  // the id of the command reactive; the reader owns it
+	id        atomic.Uint64            // the time at which the broker answered that command, or 0
+	rivals    atomic.Pointer[[]uint64] // only the reader writes it
+	isStandby atomic.Bool
+}
+
+func (b *brokerLink) rivalIDs() []uint64 {
+	if ids := b.rivals.Load(); ids != nil {
+		return *ids
+	}
+	return nil
+}
+
+func (s *session) isBroker() bool { return s.isRouter.Load() && s.nativeID.Load() == 0 }
+
+// greetBroker asks a router for its publishes. The response leads to beginBrokerLink.
+func (c *conn) greetBroker() {
+	f := adminOf("reactive")
+	c.broker.greeting = f.ID
+	c.reply(f)
+}
+
+func (c *conn) beginBrokerLink() {
+	s := c.session.Load()
+	if !s.isBroker() || !c.broker.id.CompareAndSwap(0, uint64(time.Now().UnixNano())) {
+		return
+	}
+	c.mesh.native.updateBrokerLink(c, true)
+	c.sendProbe()
+	s.subscribeToPatterns()
+}
+
+func (c *conn) sendProbe() {
+	if id := c.broker.id.Load(); id != 0 {
+		topic := probePrefix + linkstate.FormatID(id) + " " + c.session.Load().tenant
+		cmd := commandOf(linkstate.Topic, false)
+		cmd.Marks = []routerMark{{low: c.mesh.floodMark}}
+		c.reply(newAdminFrame(topic, appendCommand(nil, cmd)))
+	}
+}
+
+// takeProbe reports whether an unsubscribe is a probe. It answers the first probe of each rival.
+func (c *conn) takeProbe(topic string, cmd *command) bool {
+	rest, isProbe := strings.CutPrefix(topic, probePrefix)
+	digits, tenant, _ := strings.Cut(rest, " ")
+	id, isID := linkstate.ParseID(digits)
+	if !isProbe || !isID {
+		return false
+	}
+	s := c.session.Load()
+	known := c.broker.rivalIDs()
+	if s.isBroker() && tenant == s.tenant && len(cmd.Marks) <= maxProbeMarks && !slices.Contains(known, id) {
+		c.broker.rivals.Store(new(append([]uint64{id}, known[:min(len(known), maxRivals-1)]...)))
+		c.mesh.native.updateBrokerLink(c, true)
+		c.sendProbe()
+	}
+	return true
+}
+
+// updateBrokerLink advertises or withdraws a link, if it has an id.
+func (np *nativePeers) updateBrokerLink(c *conn, isUp bool) {
+	id := c.broker.id.Load()
+	if id == 0 {
+		return
+	}
+	np.mu.Lock()
+	defer np.mu.Unlock()
+	delete(np.brokerLinks, id)
+	if isUp {
+		np.brokerLinks[id] = c
+	}
+	np.broadcast(nil, np.advertise(nil, linkKey(id), isUp))
+	np.chooseBrokerLinks()
+}
+
+// chooseBrokerLinks decides which links stand by. The caller holds np.mu.
+func (np *nativePeers) chooseBrokerLinks() {
+	for id, c := range np.brokerLinks {
+		s := c.session.Load()
+		isStandby := slices.ContainsFunc(c.broker.rivalIDs(), func(rival uint64) bool { return rival < id && np.reachesLink(rival, s.tenant) })
+		if c.broker.isStandby.Swap(isStandby) != isStandby {
+			np.mesh.opts.Log.Info("only the oldest link to a Rembus broker carries publishes", "link", s.name, "standby", isStandby)
+		}
+	}
+}
+
+// reachesLink reports whether a tenant's publishes reach a link to a broker. The caller holds np.mu.
+func (np *nativePeers) reachesLink(id uint64, tenant string) bool {
+	for router, hop := range np.nextHops {
+		if np.database.Has(router, linkKey(id)) {
+			return wire.TenantOf(hop.name) == tenant || np.mesh.isMemberName(hop.name)
+		}
+	}
+	return np.brokerLinks[id] != nil && !np.mesh.opts.Server
+}
+
+// isStandby reports whether the peer gets its publishes by another link. The caller holds s.mu.
+func (s *session) isStandby() bool { return s.conn != nil && s.conn.broker.isStandby.Load() }
+
+// markCall adds the link's id to the id of a broker's call, so that no rival returns the call.
+// rembus.python sends one call at a time on a link, so a returned call would wait for itself.
+func (b *brokerLink) markCall(id wire.ID) wire.ID {
+	if len(b.rivalIDs()) > 0 {
+		short := id.Short()
+		id, _ = wire.MakeID(binary.BigEndian.AppendUint64(short.Bytes(), b.id.Load()))
+	}
+	return id
+}
+
+func (b *brokerLink) isRivalsCall(id wire.ID) bool {
+	return id.Len() == wire.MaxIDSize && slices.Contains(b.rivalIDs(), binary.BigEndian.Uint64(id.Bytes()[wire.ShortIDSize:]))
+}
