@@ -28,6 +28,15 @@ func registerAdapters(core *admin.Core, n *forwarder.Node, r *relay.Broker, ev *
 	core.Register(admin.UnroutedAddresses(func() []admin.Entity { return listUnrouted(n, ev) }))
 }
 
+// countAdapterConnections counts the open connections of the other systems.
+func (a *App) countAdapterConnections() uint64 {
+	n := uint64(a.mesh.CountConnections() + a.relay.Stats().Connections + len(a.events.Connections()))
+	if a.components != nil {
+		n += a.components.Counters()["componentStreams"]
+	}
+	return n
+}
+
 // listRelay returns the relay's connections. Links counts the topics that a connection serves, User
 // is its key, and Sent and Received count ops.
 func listRelay(r *relay.Broker) []admin.Entity {

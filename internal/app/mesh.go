@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh"
 	"github.com/fingerpost/fingerpost/internal/adapter/mesh/auth"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -91,6 +92,7 @@ type MeshPeer struct {
 	// URL is the peer's address, with the scheme `ws`, `wss`, `tcp` or `tls`. Default: required.
 	URL string `yaml:"url"`
 	// As is the name under which this router connects. Both ends call the link `peer:NAME`.
+	// The text after its first dot is the only tenant that the link carries.
 	// Default: the router's `name`.
 	As string `yaml:"as"`
 	// Failovers lists URLs to try in turn while `url` is unreachable.
@@ -304,6 +306,21 @@ func (c *Config) checkMesh() error {
 		}
 	}
 	return nil
+}
+
+// tenantProblems lists the links that take a tenant from the router's name alone.
+func (c *Config) tenantProblems() (all []admin.Problem) {
+	tenant := wire.TenantOf(c.Name)
+	for i, p := range c.Mesh.Peers {
+		if p.As != "" || tenant == "." {
+			continue
+		}
+		key := fmt.Sprintf("mesh.peers[%d].as", i)
+		reason := fmt.Sprintf("the router's name %s has a dot, so its mesh link to %s carries only the tenant %s: "+
+			"set the key as (%s) to a name without a dot, or to this name if you mean that tenant", c.Name, p.URL, tenant, key)
+		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeConfiguration, Name: key, State: "one-tenant", Reason: reason})
+	}
+	return all
 }
 
 // joinMesh connects to the routers that are configured.

@@ -85,7 +85,8 @@ func oneLine(err error) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\n", "; "), "?")
 }
 
-// adapterProblems returns the mesh peers, relay servers and event links that are silent or down.
+// adapterProblems returns the mesh peers, relay servers and event links that are silent, down or
+// limited to one tenant by accident.
 func (a *App) adapterProblems() []admin.Problem {
-	return slices.Concat(a.mesh.Problems(), a.relay.Problems(), a.events.Problems())
+	return slices.Concat(a.mesh.Problems(), a.config.tenantProblems(), a.relay.Problems(), a.events.Problems())
 }

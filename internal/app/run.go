@@ -107,6 +107,9 @@ func (c *Config) warnOfMistakes(log *slog.Logger) {
 	for _, text := range c.unused() {
 		log.Warn(text)
 	}
+	for _, p := range c.tenantProblems() {
+		log.Warn(p.Reason)
+	}
 	for _, path := range c.shellPaths {
 		log.Warn("a path is used as it is written",
 			"path", path, "do", "write ${NAME} for an environment variable, and ~/ for the home directory")
@@ -484,6 +487,7 @@ func (a *App) baseCounters() map[string]uint64 {
 func (a *App) status() map[string]uint64 {
 	all := a.baseCounters()
 	maps.Copy(all, a.events.Counters())
+	all["adapterConnections"] = a.countAdapterConnections()
 	passed := admin.PassedLinksOf(a.core).Counts().Totals()
 	maps.Copy(all, map[string]uint64{
 		"messagesIn": all["received"] + passed.ToBrokers, "messagesOut": all["copies"] + passed.ToClients,

@@ -8,7 +8,7 @@ type Scalar = string | number | boolean;
 interface Session { user: string; role: Role; canLogIn: boolean; canLogOut: boolean; takesTokens: boolean }
 
 interface Status {
-  name: string; version: string; uptime: number; started: string; revision: number; rows: number; connections: number;
+  name: string; version: string; uptime: number; started: string; revision: number; rows: number; connections: number; adapterConnections: number;
   messagesIn: number; messagesOut: number; received: number; copies: number; accepted: number; rejected: number; released: number; modified: number; unrouted: number;
   memory: { used: number; limit: number; byProtocol: Record<string, number> };
   homes: { name: string; pattern: string }[];

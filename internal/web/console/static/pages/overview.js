@@ -70,7 +70,7 @@ export function Overview({ status }) {
       ${figure("Messages in", latest("received"), `${count(status.messagesIn)} in all`)}
       ${figure("Copies out", latest("copies"), `${count(status.messagesOut)} in all`)}
       ${figure("Routes", count(status.rows), `revision ${status.revision}`)}
-      ${figure("Connections", count(status.connections), "AMQP clients")}
+      ${figure("Connections", count(status.connections + status.adapterConnections), `${count(status.connections)} over AMQP`)}
     </dl>
     <${Moves} />
     <div class="grid three">
