@@ -141,6 +141,9 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 	if have > 0 {
 		return have
 	}
+	if few := l.creditForTurn(p, enough); few > 0 {
+		return min(free, few)
+	}
 	n.blockLink(l)
 	for _, t := range p.targets {
 		if q := t.queue; q != nil && q.level.capacity(&n.options, l.credit.meanSize) < enough {

@@ -284,6 +284,9 @@ type Backlog struct {
 	// until that time reaches the delivery timeout.
 	Unanswered time.Duration
 
+	// Overloaded reports that a copy has timed out in the last minute, while the hop was taking others.
+	Overloaded bool
+
 	// Silent is how long a connected peer has been silent, as after a power loss or a freeze. It is
 	// zero until the node has noticed that.
 	Silent time.Duration
@@ -295,6 +298,7 @@ func (q *sendQueue) describeBacklog() (b Backlog) {
 		return b
 	}
 	b = Backlog{Depth: q.waiting.count + len(q.delayed), Bytes: q.bytes, Slow: q.is(health.Slow), Unanswered: q.unansweredFor(now())}
+	b.Overloaded = q.isOverloaded(now())
 	if since := q.factsNow().WaitingSince; since != 0 {
 		b.Stalled = time.Duration(now() - since)
 	}
@@ -306,6 +310,7 @@ func (b *Backlog) add(x Backlog) {
 	b.Depth += x.Depth
 	b.Bytes += x.Bytes
 	b.Slow = b.Slow || x.Slow
+	b.Overloaded = b.Overloaded || x.Overloaded
 	b.Stalled = max(b.Stalled, x.Stalled)
 	b.Unanswered = max(b.Unanswered, x.Unanswered)
 }

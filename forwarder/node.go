@@ -95,6 +95,7 @@ type Node struct {
 	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool
 
 	draining   atomic.Bool       // no more credit is given
+	finishing  atomic.Bool       // clients' new unsettled messages are no longer routed
 	schemes    map[string]Scheme // the outlets of adapters
 	embedding  *embedding        // nil unless NewNode has made the node
 	changed    chan struct{}     // signals that the table has changed
@@ -252,6 +253,9 @@ func (n *Node) DismissPassed(ctx context.Context, spread, grace time.Duration) {
 
 // Stop closes the listeners, waits until the messages in flight are settled or ctx ends, and then
 // closes all connections. A passed client is closed as soon as it has nothing in flight.
+//
+// After half of the time until the deadline of ctx, or after 5 s if it has none, clients' new unsettled
+// messages are no longer routed, except for replies. They get no outcome.
 func (n *Node) Stop(ctx context.Context) {
 	n.mu.Lock()
 	n.stopping = true
@@ -261,7 +265,12 @@ func (n *Node) Stop(ctx context.Context) {
 	n.cluster.local.leave()
 	n.draining.Store(true)
 	n.links.Stop()
+	halfTime := time.AfterFunc(halfOfGrace(ctx), func() { n.finishing.Store(true) })
 	n.drain(ctx)
+	halfTime.Stop()
+	if !n.finishing.Swap(true) && ctx.Err() == nil { // A steady sender may only have paused.
+		n.drain(ctx)
+	}
 	n.awaitOutcomes(ctx)
 	n.dismissMembers()
 	n.others.Stop()
@@ -279,6 +288,15 @@ func (n *Node) Stop(ctx context.Context) {
 	if n.releaseTable != nil {
 		n.releaseTable()
 	}
+}
+
+// halfOfGrace returns how long a stopping node still routes what senders send on their earlier credit.
+// A worker that sends on before it accepts needs that time, and the rest lets the deliveries finish.
+func halfOfGrace(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline) / 2
+	}
+	return 5 * time.Second
 }
 
 // drain waits until no copy is queued or unsettled.

@@ -19,6 +19,7 @@ func (q *sendQueue) check(at int64) {
 	over = q.checkSuspects(at, over)
 	verdict, needsStandby := q.judge(at)
 	q.observeOutput(at)
+	q.arrangeTurns(at)
 	q.observeProgress(at)
 	demote := q.updateHealth(at)
 	over = q.sweepWaiting(at, over)
@@ -92,6 +93,7 @@ func (q *sendQueue) sweepWaiting(at int64, over []*Copy) []*Copy {
 			}
 			return false
 		case health.TimeOut:
+			q.noteTimeOut(cp, at)
 			cp.timeOut(at)
 		case health.Refuse:
 			cp.markRefused(ErrBusy)

@@ -29,11 +29,14 @@ func (r *ring) pushByPriority(c *Copy, most int) {
 }
 
 // overtakes reports whether c goes before the waiting copy other. The messages of one link keep
-// their order, and so do events. Large messages do too, because two that were ordered differently
-// in two queues would wait for each other.
+// their order.
 func (c *Copy) overtakes(other *Copy) bool {
-	return c.delivery.priority > other.delivery.priority && c.delivery.link != other.delivery.link && !c.isOrdered() && c.delivery.stream == nil
+	return c.delivery.priority > other.delivery.priority && c.delivery.link != other.delivery.link && c.mayOvertake()
 }
+
+// mayOvertake is false for events, which keep their order. Large messages do too, because two that
+// were ordered differently in two queues would wait for each other.
+func (c *Copy) mayOvertake() bool { return !c.isOrdered() && c.delivery.stream == nil }
 
 func (r *ring) pushFront(c *Copy) {
 	r.growIfFull()

@@ -73,6 +73,7 @@ type backlog struct {
 	facts      health.Facts // read them through factsNow
 	sentAtTick uint64       // sendQueue.sent at the latest tick
 	answers    answers
+	pace       queuePace
 	shares     map[*inboundLink]int // the waiting copies by their inbound link; nil unless the hop is stuck
 
 	alarm   alarm

@@ -40,6 +40,7 @@ const (
 	heldForMembers                    // see memberjoin.go, membergap.go and memberleave.go
 	heldForRoute                      // see unroutedwait.go
 	heldForReceiver                   // a receiver for a temporary queue, or for a source's message
+	heldUntilClose                    // the end of its connection: see Node.Stop
 	heldForRetry                      // this and the reasons below are for sources: see sourcehold.go
 	heldForCapacity
 	heldRefused
@@ -129,7 +130,7 @@ func (l *inboundLink) routeHeld(b *batch, at int64) (sent bool) {
 	for i, h := range all {
 		isDue := h.delivery.isExpired(at) || (tableChanged && (h.plan == nil || !h.plan.isValid(l.conn.node, table)))
 		switch h.why {
-		case heldRefused:
+		case heldRefused, heldUntilClose:
 			isDue = false
 		case heldForEdit:
 			isDue = h.due <= l.conn.editsDone

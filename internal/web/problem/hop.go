@@ -35,6 +35,8 @@ func describeHop(h *forwarder.HopState) admin.Problem {
 		}
 	case p.Reason != "":
 		p.Severity = admin.SeverityWarning
+	case h.Overloaded:
+		p = overloaded("hop", h.Hop)
 	}
 	return p
 }

@@ -36,7 +36,7 @@ func (f *Finder) failingRoutes() (all []admin.Problem) {
 }
 
 // stalled returns the receivers that accept nothing although copies wait for them, the receivers that
-// settle nothing, and the senders whose messages have long waited for a route.
+// settle nothing or too little, and the senders whose messages have long waited for a route.
 func (f *Finder) stalled() (all []admin.Problem) {
 	for _, l := range f.node.Links() {
 		p := admin.Problem{Type: "receiver", State: "stalled"}
@@ -48,6 +48,8 @@ func (f *Finder) stalled() (all []admin.Problem) {
 		case l.Stalled >= stalledAfter:
 			p.Severity = admin.SeverityError
 			p.Reason = fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
+		case l.Overloaded:
+			p = overloaded("receiver", "")
 		case l.Unanswered > 0: // It may be a worker with a long job.
 			p.Severity = admin.SeverityWarning
 			p.Reason = fmt.Sprintf("it has taken copies, and settled none for %v", l.Unanswered.Round(time.Second))
@@ -64,6 +66,15 @@ func (f *Finder) stalled() (all []admin.Problem) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// overloaded returns the problem of a receiver or a hop that works, but more slowly than its senders.
+func overloaded(kind, name string) admin.Problem {
+	return admin.Problem{
+		Severity: admin.SeverityWarning, Type: kind, Name: name, State: "overloaded",
+		Reason: "it works, but messages time out while they wait for it: " +
+			"lower limits.linkCredit, raise limits.deliveryTimeout or the route's timeout, or add receivers",
+	}
 }
 
 func attribute(e admin.Entity, name string) string {
