@@ -5,6 +5,7 @@ package interop
 import (
 	"context"
 	"fmt"
+	"net"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -50,14 +51,29 @@ func (w *workload) startReturning(t *testing.T, addr, queue string, clients int)
 	return c
 }
 
+// reconnectAfter is how long a returning client waits for an outcome.
+const reconnectAfter = 10 * time.Second
+
 // work returns at the first failure.
 func (c *returningClients) work(ctx context.Context, client int, pace <-chan time.Time) {
 	w := c.workload
-	conn, err := amqp.Dial(ctx, "amqp://"+c.addr, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(brokers.User, brokers.Password)})
+	socket, err := net.Dial("tcp", c.addr)
+	if err != nil {
+		return
+	}
+	defer socket.Close()
+	conn, err := amqp.NewConn(ctx, socket, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(brokers.User, brokers.Password)})
 	if err != nil {
 		return
 	}
 	defer conn.Close()
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	watchdog := time.AfterFunc(reconnectAfter, func() {
+		socket.Close()
+		giveUp()
+	})
+	defer watchdog.Stop()
 	session, err := conn.NewSession(ctx, nil)
 	if err != nil {
 		return
@@ -68,6 +84,7 @@ func (c *returningClients) work(ctx context.Context, client int, pace <-chan tim
 	}
 	receiver, err := session.NewReceiver(ctx, c.queue, &amqp.ReceiverOptions{Credit: 20})
 	for ; err == nil && ctx.Err() == nil; <-pace {
+		watchdog.Reset(reconnectAfter)
 		for m := receiver.Prefetched(); m != nil; m = receiver.Prefetched() {
 			w.note(w.arrived, gotOf(m).id)
 			receiver.AcceptMessage(ctx, m) // A failure ends the next send too.
@@ -114,7 +131,7 @@ func (c *returningClients) awaitEach(t *testing.T) (longestPause time.Duration) 
 // balanceNodes returns the address of an HAProxy in front of a cluster.
 func balanceNodes(t *testing.T, nodes []*rabbit) string {
 	addr := ports.Reserve(t)
-	config := "listen rabbit\n bind " + addr + "\n mode tcp\n balance leastconn\n option redispatch 1\n" +
+	config := "listen rabbit\n bind " + addr + "\n mode tcp\n balance roundrobin\n option redispatch 1\n" +
 		" timeout connect 4s\n timeout client 5m\n timeout server 5m\n"
 	for i, node := range nodes {
 		config += fmt.Sprintf(" server node%d %s check\n", i, node.addr)
