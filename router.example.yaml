@@ -60,6 +60,7 @@ http:
   streaming: true
   rejectFailures: false
   metrics: open                   # or login
+  profiles: false                 # true: admins get Go's profiles at /debug/pprof/
   hosts: []                       # Host names to accept on loopback, such as router.example
   origins: []                     # web origins to accept, such as https://app.example
 

@@ -1,6 +1,8 @@
 package forwarder
 
 import (
+	"sync"
+
 	"github.com/fingerpost/fingerpost/forwarder/internal/quarantine"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
@@ -12,8 +14,8 @@ import (
 // of an address serves the others.
 
 func (n *Node) newAddressTracker() *failover.Tracker {
-	routed := routedHops{table: n.table}
-	return failover.NewTracker(failover.Options{Log: n.log, Wanted: routed.among, Cleared: func(hop string) { n.links.EndOutage(hop) }})
+	n.routedHops.table = n.table
+	return failover.NewTracker(failover.Options{Log: n.log, Wanted: n.routedHops.among, Cleared: func(hop string) { n.links.EndOutage(hop) }})
 }
 
 func (n *Node) failoverHop(endpoint *routetable.Hop) failover.Hop {
@@ -48,25 +50,29 @@ func (c *conn) countAtAddress(connections int) {
 // routedHops finds out which hops the table names. It remembers a route for each, which saves a walk
 // over the whole table for as long as that route stays.
 type routedHops struct {
-	table   *routetable.Table
+	table *routetable.Table
+
+	mu      sync.Mutex // guards routeOf; a leaf
 	routeOf map[string]uint64
 }
 
 // among reports for each of the hops whether a route of the table names it.
 func (x *routedHops) among(hops []string) (isRouted map[string]bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	table := x.table.Snapshot()
 	routeOf := map[string]uint64{}
 	isRouted = map[string]bool{}
 	for _, hop := range hops {
 		r := table.Row(x.routeOf[hop])
-		isRouted[hop] = r != nil && HopName(survey.WithoutPath(r.Address)) == hop
+		isRouted[hop] = namesHop(r, hop)
 		if isRouted[hop] {
 			routeOf[hop] = r.ID
 		}
 	}
 	seen := map[string]bool{}
 	for r := range table.Routes() {
-		if len(routeOf) == len(hops) {
+		if len(routeOf) == len(isRouted) {
 			break
 		}
 		host := survey.WithoutPath(r.Address)
@@ -79,8 +85,17 @@ func (x *routedHops) among(hops []string) (isRouted map[string]bool) {
 			}
 		}
 	}
+	for hop, id := range x.routeOf { // Other callers ask about other hops.
+		if _, isAsked := isRouted[hop]; !isAsked && namesHop(table.Row(id), hop) {
+			routeOf[hop] = id
+		}
+	}
 	x.routeOf = routeOf
 	return isRouted
+}
+
+func namesHop(r *routetable.Route, hop string) bool {
+	return r != nil && HopName(survey.WithoutPath(r.Address)) == hop
 }
 
 func addressEntities(addresses []failover.Address) []any {

@@ -65,15 +65,16 @@ type Node struct {
 	deadLetter    atomic.Pointer[string] // Options.DeadLetter as it is now
 	unsentLetters atomic.Int64           // counts the batches of dead letters that the clock has yet to deliver
 
-	edits     editQueue
-	spool     spool.Store
-	replies   replyRoutes
-	sources   sourceSet
-	outbox    *outbox
-	cluster   cluster
-	links     *linkroute.Router
-	addresses *failover.Tracker
-	others    otherProtocols
+	edits      editQueue
+	spool      spool.Store
+	replies    replyRoutes
+	sources    sourceSet
+	outbox     *outbox
+	cluster    cluster
+	links      *linkroute.Router
+	addresses  *failover.Tracker
+	routedHops routedHops
+	others     otherProtocols
 
 	someHome atomic.Pointer[string] // the home of any one listener; nil if none has one
 

@@ -33,6 +33,8 @@ func (x linkNode) Counter(route *routetable.Route) linkroute.Counter {
 	return passedRoute{x.node.CounterOf(route)}
 }
 
+func (x linkNode) AreRouted(hops []string) map[string]bool { return x.node.routedHops.among(hops) }
+
 func (x linkNode) HopCounter(name string) linkroute.HopCounter {
 	x.node.mu.Lock()
 	defer x.node.mu.Unlock()

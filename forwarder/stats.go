@@ -25,8 +25,8 @@ type Stats struct {
 	// Routes has an entry for each of the first 100 configured routes that were used, and one for
 	// all other routes.
 	Routes []RouteStats
-	// Hops has an entry for each of the first 100 hops that were dialled, and one for all other
-	// hops.
+	// Hops has an entry for each of up to 100 hops, and one for all others. A hop that is no
+	// longer used gives its entry up when another needs one.
 	Hops []HopStats
 	// PassedLinks counts the passed links, keyed by state as in [Link.State].
 	PassedLinks map[string]int64
@@ -124,7 +124,7 @@ func (c *routeCounts) stats() []RouteStats {
 	return all
 }
 
-// Stats returns the node's counters. It takes only the locks of connections that pass links.
+// Stats returns the node's counters. It takes only the locks of sources, and of connections that pass links.
 func (n *Node) Stats() Stats {
 	s := Stats{
 		Connections: map[string]int64{}, Links: map[string]int64{}, Received: map[string]uint64{}, Copies: map[string]uint64{},
@@ -170,7 +170,9 @@ func (h *hopCount) stats() *HopStats {
 
 // hopStats adds up the peers that share a name, and the peers that have no series of their own.
 func (n *Node) hopStats() []HopStats {
+	claims := findHopClaims(n)
 	n.mu.Lock()
+	claims.reassign(n)
 	stats := make(map[*hopCount]*HopStats, len(n.hopCounts)+1)
 	for _, h := range n.hopCounts {
 		stats[h] = h.stats()

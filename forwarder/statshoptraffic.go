@@ -11,7 +11,7 @@ import (
 )
 
 // maxHopSeries bounds the hops that have their own metric series. All other hops share one series.
-// A hop with its own series keeps its counters until the node stops.
+// A hop with its own series keeps it until another needs it more: see hopClaims.
 const maxHopSeries = 100
 
 // otherSeries is the name of a shared counter.
@@ -19,8 +19,10 @@ const otherSeries = "other"
 
 // hopCount is what the node counts for one hop.
 type hopCount struct {
-	name  string
-	other *hopCount // if the hop has no series: Node.otherHops, which counts it too
+	name string
+	// other is nil if these counters are a series. Otherwise it counts everything too, and is
+	// Node.otherHops or the series of the same name.
+	other atomic.Pointer[hopCount]
 
 	copies, accepted atomic.Uint64
 	failures         failureLog
@@ -43,23 +45,28 @@ func (n *Node) hopCountFor(name string) *hopCount {
 	if len(n.hopCounts) < maxHopSeries {
 		n.hopCounts[name] = h
 	} else {
-		h.other = &n.otherHops
+		h.other.Store(&n.otherHops)
 	}
 	return h
 }
 
 // series returns the counters under which the metrics report the hop.
-func (h *hopCount) series() *hopCount { return cmp.Or(h.other, h) }
+func (h *hopCount) series() *hopCount {
+	if other := h.other.Load(); other != nil {
+		return other.series()
+	}
+	return h
+}
 
 func (h *hopCount) add(copies, accepted uint32) {
-	for ; h != nil; h = h.other {
+	for ; h != nil; h = h.other.Load() {
 		addTo(&h.copies, copies)
 		addTo(&h.accepted, accepted)
 	}
 }
 
 func (h *hopCount) addFailures(f *failures) {
-	for ; h != nil; h = h.other {
+	for ; h != nil; h = h.other.Load() {
 		h.failures.add(f)
 	}
 }

@@ -51,14 +51,19 @@ func (x *activeRoutes) lock() {
 	}
 }
 
-// advance takes a reading of each route, and drops the idle routes.
-func (x *activeRoutes) advance(at int64) {
+// advance takes a reading of each route, and drops the idle routes. A failure keeps a route listed
+// only while it is in the table.
+func (x *activeRoutes) advance(at int64, table *routetable.Snapshot) {
 	x.lock()
 	defer x.mu.Unlock()
 	kept := x.all[:0]
 	for _, r := range x.all {
 		latest, f := r.read(at)
-		if r.isIdle(latest) && at-f.at > int64(failuresListedFor) {
+		isOver := r.isIdle(latest)
+		if at-f.at <= int64(failuresListedFor) {
+			isOver = table.Row(r.id) == nil
+		}
+		if isOver {
 			r.place = 0
 			r.isActive.Store(false)
 			continue
@@ -69,8 +74,8 @@ func (x *activeRoutes) advance(at int64) {
 	}
 	clear(x.all[len(kept):])
 	x.all = kept
-	if len(kept) == 0 {
-		x.all = nil
+	if len(kept) <= cap(kept)/4 { // This frees the memory of a burst.
+		x.all = append([]activeRoute(nil), kept...)
 	}
 }
 
@@ -107,7 +112,7 @@ func (c *routeCounts) addFailures(r *routeCount, f *failures) {
 }
 
 // ActiveRoutes returns the routes that have had messages in the last few seconds, or failures in
-// the last hour, in no particular order. Some of them may have been removed from the table since.
+// the last hour, in no particular order. Some of them may have been removed from the table just now.
 func (n *Node) ActiveRoutes() []ActiveRoute {
 	return n.routeCounts.active.list(func(ActiveRoute) bool { return true })
 }

@@ -122,7 +122,7 @@ func (n *Node) takeReadings(at int64) {
 		return
 	}
 	x.due = at + int64(readEvery)
-	n.routeCounts.active.advance(at)
+	n.routeCounts.active.advance(at, n.table.Snapshot())
 	n.advanceHops(at)
 	s := n.Sample()
 	x.mu.Lock()

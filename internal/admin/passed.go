@@ -25,10 +25,11 @@ func PassedLinksOf(c *Core) PassedLinks { return *c.passed.Load() }
 // PassedCounts holds the counters of passed links, in a bounded number of series.
 type PassedCounts struct {
 	Hops              []PassedHop
-	SplitTransactions uint64 // transactions rolled back because they spanned two brokers
-	StuckLinks        int    // links that have been moving for too long
-	SplitExchanges    int    // exchanges routed away from a home at which clients declare bindings
-	StandbysInUse     int    // standbys that have clients although a preferred broker answers
+	Former            PassedHop // the sum of the series that hops have given up
+	SplitTransactions uint64    // transactions rolled back because they spanned two brokers
+	StuckLinks        int       // links that have been moving for too long
+	SplitExchanges    int       // exchanges routed away from a home at which clients declare bindings
+	StandbysInUse     int       // standbys that have clients although a preferred broker answers
 
 	Addresses []HopAddress
 }
@@ -66,7 +67,7 @@ type PassedTotals struct {
 
 // Totals returns the sums.
 func (c PassedCounts) Totals() (t PassedTotals) {
-	for _, h := range c.Hops {
+	for _, h := range append([]PassedHop{c.Former}, c.Hops...) {
 		t.ToBrokers += h.ToBroker.Count
 		t.ToClients += h.ToClient.Count
 		t.Outcomes.Add(h.ToBroker.Outcomes)

@@ -191,6 +191,8 @@ type HTTP struct {
 	RejectFailures bool `yaml:"rejectFailures"`
 	// Metrics is `open`, or `login` to require the role `viewer` for `/metrics`. Default: `open`.
 	Metrics string `yaml:"metrics"`
+	// Profiles serves Go's profiles to admins, at `/debug/pprof/`.
+	Profiles bool `yaml:"profiles"`
 }
 
 // Relay configures the relay protocol, which the HTTP listener serves.

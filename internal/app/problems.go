@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/base/shownurl"
 )
 
 // reloadState is what the reloads have left undone.
@@ -63,7 +64,7 @@ func (s *secrets) problems() (all []admin.Problem) {
 		}
 	}
 	if v := s.tokens.Load(); v != nil && v.IsFailing() {
-		from := cmp.Or(v.Options().JWKS, v.Options().Issuer)
+		from := shownurl.Of(cmp.Or(v.Options().JWKS, v.Options().Issuer))
 		add("oauth.jwks", "unreadable", fmt.Sprintf("the keys of %s cannot be loaded, so tokens with an unknown key are refused: the log says what to correct", from))
 	}
 	return all

@@ -385,9 +385,10 @@ func (a *App) listen() (lines []string, err error) {
 	if h := &a.config.HTTP; h.on() {
 		a.http, err = web.Listen(h.Listen, web.Options{
 			Seats: a.node.Seats(), Ready: a.isReady, TLS: a.secret.listenerTLS("http.tls"), Log: a.log,
-			Node: a.node, MetricsLogin: a.secret.metricsNeedLogin, ProxyFrom: h.ProxyProtocol.balancers(),
-			API:   api.New(a.core, a.node, a.config.HTTP.Origins),
-			Relay: a.relay, Topology: a.topology(), Rembus: a.gateway(),
+			Node: a.node, MetricsLogin: a.secret.metricsNeedLogin, Profiles: a.secret.servesProfiles.Load,
+			ProxyFrom: h.ProxyProtocol.balancers(),
+			API:       api.New(a.core, a.node, a.config.HTTP.Origins),
+			Relay:     a.relay, Topology: a.topology(), Rembus: a.gateway(),
 			Events: a.events.Handler(), EventLinks: a.events.LinkHandler(),
 			AMQP: a.node.WebSocket(amqp.WebSocketOptions{Origins: a.config.HTTP.Origins}),
 			Metrics: web.Metrics{

@@ -31,7 +31,8 @@ type secrets struct {
 
 	refusedUsers, refusedCertificates, refusedHops, refusedKeys atomic.Uint64
 
-	metricsLogin atomic.Bool // http.metrics is login
+	metricsLogin   atomic.Bool // http.metrics is login
+	servesProfiles atomic.Bool // http.profiles
 
 	mu     sync.Mutex // guards the fields below
 	config Config
@@ -82,6 +83,7 @@ func (s *secrets) use(c Config, now *secured) {
 	s.access = now.access
 	s.hops = now.hops
 	s.metricsLogin.Store(c.HTTP.Metrics == "login")
+	s.servesProfiles.Store(c.HTTP.Profiles)
 	for path, t := range now.listeners {
 		if s.tls[path] == nil {
 			s.tls[path] = &atomic.Pointer[tls.Config]{}

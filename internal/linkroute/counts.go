@@ -9,11 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
-// maxSeries limits the number of hops that have their own counters. All further hops share one
-// series.
-const maxSeries = 100
-
-// series holds the counters of a hop. Unlike a hopState, it is never forgotten.
+// series holds the counters of a hop.
 type series struct {
 	toBroker, toClient messageCounts
 	refusals           [len(refusalNames)]atomic.Uint64
@@ -34,17 +30,6 @@ const (
 )
 
 var refusalNames = [...]string{"unreachable", "login", "connection", "link"}
-
-// ensureSeries returns the counters of a hop. The caller holds r.mu.
-func (r *Router) ensureSeries(name string) *series {
-	if r.series[name] == nil && len(r.series) < maxSeries {
-		r.series[name] = &series{}
-	}
-	if s := r.series[name]; s != nil {
-		return s
-	}
-	return &r.otherSeries
-}
 
 // counts returns the counters for the far end's direction. The far end must have a hop.
 func (far *farEnd) counts() *messageCounts {
@@ -140,35 +125,38 @@ func (m *messageCounts) read() admin.PassedMessages {
 func (r *Router) Counts() admin.PassedCounts {
 	addresses := r.addressCounts()
 	standbys := len(r.standbysInUse())
+	r.reassignSeries()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	isUnreachable := map[*series]bool{}
-	for _, h := range r.hops {
-		if h.isMissed() {
-			isUnreachable[h.series] = true
-		}
-	}
 	all := admin.PassedCounts{SplitTransactions: r.split.count, StuckLinks: r.stuck.links, SplitExchanges: r.exchanges.count}
 	all.Addresses = addresses
 	all.StandbysInUse = standbys
-	add := func(name string, s *series) {
-		h := admin.PassedHop{
-			Hop:           name,
-			ToBroker:      s.toBroker.read(),
-			ToClient:      s.toClient.read(),
-			Refusals:      map[string]uint64{},
-			IsUnreachable: isUnreachable[s],
+	isOtherUnreachable := false
+	for name, h := range r.hops {
+		if r.series.holders[name] {
+			all.Hops = append(all.Hops, h.series.read(name, h.isMissed()))
+		} else {
+			h.series.moveTo(&r.series.other)
+			isOtherUnreachable = isOtherUnreachable || h.isMissed()
 		}
-		for i, reason := range refusalNames {
-			h.Refusals[reason] = s.refusals[i].Load()
-		}
-		all.Hops = append(all.Hops, h)
 	}
-	for name, s := range r.series {
-		add(name, s)
-	}
-	add("other", &r.otherSeries)
+	all.Hops = append(all.Hops, r.series.other.read("other", isOtherUnreachable))
+	all.Former = r.series.former.read("", false)
 	return all
+}
+
+func (s *series) read(name string, isUnreachable bool) admin.PassedHop {
+	h := admin.PassedHop{
+		Hop:           name,
+		ToBroker:      s.toBroker.read(),
+		ToClient:      s.toClient.read(),
+		Refusals:      map[string]uint64{},
+		IsUnreachable: isUnreachable,
+	}
+	for i, reason := range refusalNames {
+		h.Refusals[reason] = s.refusals[i].Load()
+	}
+	return h
 }
 
 // addressCounts describes the addresses of the hops that have several. Only the configuration can

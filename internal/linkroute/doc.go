@@ -30,6 +30,7 @@
 //	bare.go         a plain socket to the home, for a client that does not speak AMQP 1.0
 //	report.go       the state that operators see; preview.go has the warnings about an edit
 //	counts.go       the counters for metrics; problems.go reports outages, stuck moves and split transactions
+//	hopseries.go    which hops have metric series of their own
 //	features.go     the features that a broker is known to lack
 //	retire.go       the clients of a broker that is to be stopped
 //	shutdown.go     the order in which clients are closed when the router stops

@@ -21,6 +21,7 @@ import (
 type Survey interface {
 	Join(survey.Link, time.Time) *survey.Tally
 	Leave(*survey.Tally)
+	KeepTotalsOf(hops []string)
 	NoteLink(t *survey.Tally, client string, shown survey.Traits)
 	NoteMessage(*survey.Tally, survey.Traits)
 	NoteTransaction(touched []*survey.Tally)

@@ -27,6 +27,9 @@ type Node interface {
 
 	Counter(*routetable.Route) Counter
 	HopCounter(name string) HopCounter
+
+	// AreRouted reports for each hop whether a route names it. It may walk the whole table.
+	AreRouted(hops []string) map[string]bool
 }
 
 // Broker describes a hop that links are passed to.
@@ -95,19 +98,18 @@ type Router struct {
 	logins  map[amqp.Credentials]int // counts the logins that wait for a broker's verdict
 	homes   []string                 // the listeners' homes
 
-	series      map[string]*series // keyed by Broker.Name
-	otherSeries series
-	split       splitTransactions
-	stuck       stuckMoves
-	exchanges   awayExchanges
-	relayedAt   map[homeUse]int // counts the clients of other protocols
-	passedOver  passedOverHops
+	series     hopSeries
+	split      splitTransactions
+	stuck      stuckMoves
+	exchanges  awayExchanges
+	relayedAt  map[homeUse]int // counts the clients of other protocols
+	passedOver passedOverHops
 }
 
 // New returns a router without clients.
 func New(o Options) *Router {
 	r := &Router{Options: o, clients: map[*Client]struct{}{}, hops: map[string]*hopState{}, logins: map[amqp.Credentials]int{}}
-	r.series = map[string]*series{}
+	r.series.holders = map[string]bool{}
 	r.relayedAt = map[homeUse]int{}
 	r.stopped, r.stop = context.WithCancel(context.Background())
 	return r
@@ -174,7 +176,7 @@ type hopState struct {
 	connections atomic.Int64  // number of open connections
 	toBroker    atomic.Uint64 // number of messages sent to the broker
 	toClients   atomic.Uint64
-	series      *series
+	series      series
 
 	// missedAt and turnedAway describe the current outage.
 	missedAt   atomic.Pointer[time.Time] // when a client last waited or was turned away; may be nil
@@ -208,8 +210,9 @@ func (r *Router) useHop(name string) *hopState {
 	defer r.mu.Unlock()
 	h := r.hops[name]
 	if h == nil {
-		h = &hopState{name: name, counter: counter, series: r.ensureSeries(name), servers: map[serverKey]*server{}}
+		h = &hopState{name: name, counter: counter, servers: map[serverKey]*server{}}
 		r.hops[name] = h
+		r.series.admit(name)
 	}
 	h.users++
 	return h
@@ -219,7 +222,8 @@ func (r *Router) releaseHop(h *hopState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h.users--
-	if h.users == 0 && len(r.hops) > maxUnusedHops {
+	if h.users == 0 && len(r.hops) > maxUnusedHops && !r.series.holders[h.name] {
+		h.series.moveTo(&r.series.other)
 		delete(r.hops, h.name)
 	}
 }

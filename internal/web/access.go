@@ -50,8 +50,9 @@ func checkHosts(node *forwarder.Node, mux apiMux) http.Handler {
 	})
 }
 
-// viewerPage is a page that requires the viewer role, unless isOpen allows the request.
-type viewerPage struct {
+// protectedPage is a page that requires a role, unless isOpen allows the request.
+type protectedPage struct {
+	role         admin.Role
 	authenticate func(*http.Request) (*admin.Account, error)
 	isOpen       func(*http.Request) bool
 	hasLoginForm func() bool
@@ -60,24 +61,24 @@ type viewerPage struct {
 	page http.Handler
 }
 
-// forViewers protects a page. Without a node there is no policy, and the page stays open.
-func (o Options) forViewers(isOpen func(*http.Request) bool, name string, page http.Handler) http.Handler {
+// forRole protects a page. Without a node there is no policy, and the page stays open.
+func (o Options) forRole(role admin.Role, isOpen func(*http.Request) bool, name string, page http.Handler) http.Handler {
 	if o.Node == nil {
 		return page
 	}
-	p := &viewerPage{o.Node.Authenticate, isOpen, o.Node.TakesPasswords, name, page}
+	p := &protectedPage{role, o.Node.Authenticate, isOpen, o.Node.TakesPasswords, name, page}
 	if o.API != nil {
 		p.authenticate = o.API.Authenticate
 	}
 	return p
 }
 
-func (p *viewerPage) Authenticates(r *http.Request) bool {
+func (p *protectedPage) Authenticates(r *http.Request) bool {
 	_, err := p.authenticate(r)
 	return err == nil
 }
 
-func (p *viewerPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p *protectedPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if p.isOpen(r) {
 		p.page.ServeHTTP(w, r)
 		return
@@ -93,10 +94,10 @@ func (p *viewerPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		w.Header().Set("WWW-Authenticate", api.Challenge(r.Header.Get("X-Requested-With") != ""))
 		http.Error(w, err.Error(), http.StatusUnauthorized)
-	case account.Role < admin.RoleViewer && p.showsConsole(r):
+	case account.Role < p.role && p.showsConsole(r):
 		console.ServePage(w, http.StatusForbidden, p.name)
-	case account.Role < admin.RoleViewer:
-		http.Error(w, "this page needs the role viewer: grant it with routectl user add --role", http.StatusForbidden)
+	case account.Role < p.role:
+		http.Error(w, "this page needs the role "+p.role.String()+": grant it with routectl user add --role", http.StatusForbidden)
 	default:
 		p.page.ServeHTTP(w, r)
 	}
@@ -104,6 +105,6 @@ func (p *viewerPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // showsConsole reports whether a refusal has the console as its body, so that the user can log in
 // or out. The console's HTML contains no data from the router.
-func (p *viewerPage) showsConsole(r *http.Request) bool {
+func (p *protectedPage) showsConsole(r *http.Request) bool {
 	return p.name != "" && wantsHTML(r.Header.Get("Accept")) && p.hasLoginForm()
 }

@@ -354,7 +354,7 @@ var (
 
 var (
 	passedMessages          = metric{"passed_messages_total", "Messages of passed links, by direction: to_broker, to_client. The other message counters leave them out, except those of routes and fingerpost_hop_outcomes_total.", prometheus.CounterValue, []string{"hop", "direction"}}
-	passedAddressMessages   = metric{"passed_address_messages_total", "Messages of passed links by address, as this router surveys them. The first 100 addresses with a message get their own series; the rest share the empty address. Temporary ones share (temporary at HOP).", prometheus.CounterValue, []string{"address", "hop", "direction"}}
+	passedAddressMessages   = metric{"passed_address_messages_total", "Messages of passed links by address, as this router surveys them. Up to 100 addresses with a message in the last hour get their own series; the rest share the empty address. Temporary ones share (temporary at HOP).", prometheus.CounterValue, []string{"address", "hop", "direction"}}
 	passedOutcomes          = metric{"passed_outcomes_total", "Those messages by outcome: accepted (pre-settled too), rejected, released, modified, none (the link ended first).", prometheus.CounterValue, []string{"hop", "direction", "outcome"}}
 	passedRefusals          = metric{"passed_refusals_total", "Connections and links that clients did not get, by reason: the broker was unreachable, or refused the login, connection or link.", prometheus.CounterValue, []string{"hop", "reason"}}
 	passedUnreachable       = metric{"passed_hop_unreachable", "1 while clients wait for the broker or are turned away, until it answers or 5 minutes after the last, else 0.", prometheus.GaugeValue, []string{"hop"}}
@@ -396,7 +396,7 @@ var (
 	routeOutcomes  = metric{"route_outcomes_total", "Copies of the route, by the outcome with which they left it: accepted, rejected, released, modified. Each route of a split counts only its own copies.", prometheus.CounterValue, []string{"pattern", "address", "outcome"}}
 	hopOutcomes    = metric{"hop_outcomes_total", "Attempts to deliver a copy to the hop, by outcome: accepted, rejected, released, modified. A copy that could not be sent counts as released, and a pre-settled one that was sent as accepted. Copies that expire, loop or wait for a drained hop are left out.", prometheus.CounterValue, []string{"hop", "outcome"}}
 	hopSettle      = metric{"hop_settle_seconds", "Time from sending a copy to the hop until its outcome. It is sampled: beyond 100 copies a second, and on passed links, one copy in 64 is measured.", histogramValue, []string{"hop"}}
-	hopConnections = metric{"hop_connections", "Open connections to the hop, also those of passed links. The first 100 hops get their own series; the rest share the series other.", prometheus.GaugeValue, []string{"hop"}}
+	hopConnections = metric{"hop_connections", "Open connections to the hop, also those of passed links. Up to 100 hops get their own series, and the rest share the series other. An unused hop gives its series up when another needs one.", prometheus.GaugeValue, []string{"hop"}}
 	hopWaiting     = metric{"hop_waiting", "Copies for the hop that are queued, or sent and not yet settled.", prometheus.GaugeValue, []string{"hop"}}
 	hopCopies      = metric{"hop_copies_total", "Copies handed to the hop.", prometheus.CounterValue, []string{"hop"}}
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/trust"
 	"github.com/fingerpost/fingerpost/internal/net/balancer"
@@ -52,6 +53,8 @@ type Options struct {
 	Node *forwarder.Node
 	// MetricsLogin reports whether /metrics needs a login. If it is nil, no login is needed.
 	MetricsLogin func() bool
+	// Profiles reports whether admins get Go's profiles. If it is nil, nobody does.
+	Profiles func() bool
 
 	// Seats limits the number of sockets, including WebSockets. If it is nil, there is no limit.
 	Seats *forwarder.Seats
@@ -173,7 +176,12 @@ func handler(o Options) http.Handler {
 		fmt.Fprintln(w, "ready")
 	})
 	metricsAreOpen := func(*http.Request) bool { return o.MetricsLogin == nil || !o.MetricsLogin() }
-	mux.Handle("GET /metrics", o.forViewers(metricsAreOpen, "", o.Metrics.handler()))
+	mux.Handle("GET /metrics", o.forRole(admin.RoleViewer, metricsAreOpen, "", o.Metrics.handler()))
+	if o.Profiles != nil {
+		p := o.profiles()
+		mux.Handle(profilesPath, p)
+		mux.Handle(strings.TrimSuffix(profilesPath, "/"), p.otherwise) // The mux would redirect this topic.
+	}
 	if o.AMQP != nil {
 		mux.Handle("/amqp", o.AMQP)
 	}
@@ -195,7 +203,7 @@ func handler(o Options) http.Handler {
 	if o.Topology != nil {
 		allowsAnonymous := func(r *http.Request) bool { return o.Node.Anonymous(r) != nil }
 		o.Topology.register(func(pattern, name string, page http.HandlerFunc) {
-			mux.Handle(pattern, o.forViewers(allowsAnonymous, name, page))
+			mux.Handle(pattern, o.forRole(admin.RoleViewer, allowsAnonymous, name, page))
 		})
 		mux.HandleFunc(console.FilesPattern, console.ServeFile)
 	}

@@ -149,7 +149,7 @@ func (r *Router) Dial(link Link) {
 			l.failure = err
 			r.mu.Unlock()
 			if r.options.InCluster && errors.Is(err, errSelf) { // The members share one configuration.
-				r.log.Info("a link to this member itself is ignored", "url", l.URL)
+				r.log.Info("a link to this member itself is ignored", "url", l.shownURL())
 				return
 			}
 			if linked {
@@ -165,7 +165,7 @@ func (r *Router) Dial(link Link) {
 func (r *Router) dial(ctx context.Context, l *configuredLink) (linked bool, err error) {
 	c := r.newConn(&Account{}, nil)
 	c.link = &linkPart{dialled: true, configured: l}
-	c.remote = l.URL
+	c.remote = l.shownURL()
 	o := websocket.DialOptions{Conn: c.linkOptions()}
 	if l.Token != "" {
 		o.Header = http.Header{"Authorization": {"Bearer " + l.Token}}
@@ -173,7 +173,8 @@ func (r *Router) dial(ctx context.Context, l *configuredLink) (linked bool, err 
 	dialing, cancel := context.WithTimeout(ctx, helloWait)
 	defer cancel()
 	if c.ws, err = r.dialer(dialing, l.URL, o); err != nil {
-		r.log.Info("linked router unreachable", "url", l.URL, "error", err)
+		websocket.HideEcho(err, l.URL)
+		r.log.Info("linked router unreachable", "url", l.shownURL(), "error", err)
 		return false, err
 	}
 	if !r.enter(c) {

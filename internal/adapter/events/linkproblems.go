@@ -3,10 +3,9 @@ package events
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/net/websocket"
+	"github.com/fingerpost/fingerpost/internal/base/shownurl"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -17,6 +16,9 @@ type configuredLink struct {
 	failure error  // why the last connection failed or ended; nil during the first
 }
 
+// shownURL names the link for operators.
+func (l *Link) shownURL() string { return routetable.MaskUserinfo(shownurl.Of(l.URL)) }
+
 // Problems returns the configured links that are down. A link is up whichever side has dialled it.
 func (r *Router) Problems() (all []admin.Problem) {
 	r.mu.Lock()
@@ -26,15 +28,9 @@ func (r *Router) Problems() (all []admin.Problem) {
 		if l.failure == nil || isIgnored || r.conns[linkPrefix+keyOf(l.router)] != nil {
 			continue
 		}
-		// The query may have a token, and the text of a refusal may echo it.
-		name, _, hasQuery := strings.Cut(routetable.MaskUserinfo(l.URL), "?")
-		failure := l.failure
-		if refused, ok := errors.AsType[*websocket.RefusedError](failure); ok && hasQuery {
-			failure = &websocket.RefusedError{Status: refused.Status}
-		}
 		all = append(all, admin.Problem{
-			Severity: admin.SeverityError, Type: "event-link", Name: name, State: "down",
-			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(failure), r.options.Window),
+			Severity: admin.SeverityError, Type: "event-link", Name: l.shownURL(), State: "down",
+			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(l.failure), r.options.Window),
 		})
 	}
 	return all

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/base/jwks"
+	"github.com/fingerpost/fingerpost/internal/base/shownurl"
 	"github.com/fingerpost/fingerpost/internal/base/smallfile"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
@@ -56,7 +57,7 @@ func checkURL(text string) error {
 	}
 	ip, _ := netip.ParseAddr(u.Hostname())
 	if u.Scheme == "http" && !ip.IsLoopback() && u.Hostname() != "localhost" {
-		return fmt.Errorf("%.200q: http:// is allowed on loopback only: write https://", text)
+		return fmt.Errorf("%.200q: http:// is allowed on loopback only: write https://", shownurl.Of(text))
 	}
 	return nil
 }
@@ -99,7 +100,7 @@ func (s *keySource) load(ctx context.Context) (keys *jwks.Set, err error) {
 		return nil, err
 	}
 	if keys, err = jwks.Parse(text); err != nil {
-		return nil, fmt.Errorf("%s: %w", location, err)
+		return nil, fmt.Errorf("%s: %w", shownurl.Of(location), err)
 	}
 	return keys, nil
 }
@@ -130,19 +131,19 @@ func (s *keySource) discover(ctx context.Context) (string, error) {
 func (s *keySource) get(ctx context.Context, location string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
 	if err != nil {
-		return nil, err
+		return nil, shownurl.InError(err)
 	}
 	response, err := s.client.Do(request)
 	if err != nil {
-		return nil, err
+		return nil, shownurl.InError(err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: status %d", location, response.StatusCode)
+		return nil, fmt.Errorf("%s: status %d", shownurl.Of(location), response.StatusCode)
 	}
 	text, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, jwks.MaxBytes))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", location, err)
+		return nil, fmt.Errorf("%s: %w", shownurl.Of(location), err)
 	}
 	return text, nil
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/base/shownurl"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 )
 
@@ -220,6 +221,5 @@ func (s *Source) errorOf(err error) error {
 			reason += ": " + e.ErrorCode
 		}
 	}
-	endpoint, _, _ := strings.Cut(s.config.TokenURL, "?")
-	return fmt.Errorf("fetch a token from %s: %s", endpoint, reason)
+	return fmt.Errorf("fetch a token from %s: %s", shownurl.Of(s.config.TokenURL), reason)
 }

@@ -2,12 +2,16 @@ package survey
 
 import (
 	"maps"
+	"time"
 
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
 // maxTotalled bounds the addresses, and the hops, that have totals of their own.
 const maxTotalled = 100
+
+// totalledFor is how long an address without a message keeps its totals.
+const totalledFor = time.Hour
 
 // Addresses beyond the limit are counted under otherAddresses, which is no valid address. Hops
 // beyond the limit are counted under otherHops.
@@ -34,15 +38,19 @@ func newTotals() totals {
 	return totals{messages: shared, addresses: firstNames{}, hops: firstNames{}}
 }
 
-// firstNames has the names that have totals of their own.
-type firstNames map[string]bool
+// firstNames has the names that have totals of their own, and when each total last grew.
+type firstNames map[string]time.Time
+
+func (first firstNames) has(name string) bool { return !first[name].IsZero() }
+
+func (first firstNames) admits(name string) bool { return first.has(name) || len(first) < maxTotalled }
 
 // admit returns name if it is among the first maxTotalled names, and otherwise shared.
 func (first firstNames) admit(name, shared string) string {
-	if !first[name] && len(first) == maxTotalled {
+	if !first.admits(name) {
 		return shared
 	}
-	first[name] = true
+	first[name] = time.Now()
 	return name
 }
 
@@ -64,20 +72,70 @@ func (x *totals) update(tallies ...*Tally) {
 	}
 }
 
+// updateAdmitted is update for the tallies that have or get totals of their own. The others wait for
+// the next reading, which may free some.
+func (x *totals) updateAdmitted(tallies ...*Tally) {
+	for _, t := range tallies {
+		if x.hops.admits(t.hop) && x.addresses.admits(routetable.MaskReplies(t.record.name)) {
+			x.update(t)
+		}
+	}
+}
+
+// dropOrphans removes the flows whose address or hop has given its totals up.
+func (x *totals) dropOrphans() {
+	maps.DeleteFunc(x.messages, func(f Flow, _ uint64) bool {
+		hasAddress := x.addresses.has(f.Address) || f.Address == otherAddresses || f.Address == temporaryAt(f.Hop)
+		hasHop := x.hops.has(f.Hop) || f.Hop == otherHops
+		return !hasAddress || !hasHop
+	})
+}
+
 func (s *Survey) updateTotals(t *Tally) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.totals.update(t)
+	s.totals.updateAdmitted(t)
 }
 
-// Totals returns the messages of each flow. No count ever falls, whatever the survey drops or forgets.
+// KeepTotalsOf names the hops that have totals of their own from now on.
+func (s *Survey) KeepTotalsOf(hops []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.totals.hops)
+	for _, hop := range hops {
+		s.totals.hops.admit(hop, otherHops)
+	}
+	s.totals.dropOrphans()
+}
+
+// Totals returns the messages of each flow. No count falls, but an address gives its flows up when it
+// has left the survey, or has had no message for an hour.
 func (s *Survey) Totals() map[Flow]uint64 {
-	for _, r := range s.listRecords() {
+	x := &s.totals
+	records := s.listRecords()
+	began := time.Now()
+	isSurveyed := map[string]bool{}
+	for _, r := range records {
 		s.mu.Lock()
-		s.totals.update(r.tallies...)
+		x.updateAdmitted(r.tallies...)
+		if name := routetable.MaskReplies(r.name); x.addresses.has(name) {
+			isSurveyed[name] = true
+		}
+		s.mu.Unlock()
+	}
+	s.mu.Lock()
+	maps.DeleteFunc(x.addresses, func(name string, grewAt time.Time) bool {
+		hasLeft := !isSurveyed[name] && s.records[name] == nil
+		return hasLeft || began.Sub(grewAt) >= totalledFor
+	})
+	x.dropOrphans()
+	s.mu.Unlock()
+	for _, r := range records {
+		s.mu.Lock()
+		x.update(r.tallies...)
 		s.mu.Unlock()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return maps.Clone(s.totals.messages)
+	return maps.Clone(x.messages)
 }

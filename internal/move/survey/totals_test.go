@@ -3,6 +3,9 @@ package survey
 import (
 	"fmt"
 	"testing"
+	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/bubble"
 )
 
 func TestTheFirstAddressesWithAMessageHaveTheirOwnTotals(t *testing.T) {
@@ -49,4 +52,29 @@ func TestTotalsOutlastWhatTheSurveyDrops(t *testing.T) {
 			t.Errorf("got %v", got)
 		}
 	}
+}
+
+func TestAnIdleOrForgottenAddressGivesItsTotalsUp(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := New(at(0))
+		send := func(address string) {
+			tally := s.Join(linkTo(address, "old", true), at(0))
+			tally.Add(1, at(1))
+			s.Leave(tally)
+		}
+		for i := range maxTotalled {
+			send(fmt.Sprint("q", i))
+		}
+		s.Forget(func(name string) bool { return name == "q1" }, func(func(*Tally) bool) {})
+		send("second")
+		if got := s.Totals(); got[Flow{"second", "old", true}] != 1 || got[Flow{"q1", "old", true}] != 0 {
+			t.Errorf("want second in place of q1, got %v", got)
+		}
+		time.Sleep(totalledFor)
+		send("q0")
+		send("third")
+		if got := s.Totals(); len(got) != 4 || got[Flow{"q0", "old", true}] != 2 || got[Flow{"third", "old", true}] != 1 {
+			t.Errorf("want only q0, third and the shared flows, got %v", got)
+		}
+	})
 }

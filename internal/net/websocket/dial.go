@@ -40,6 +40,13 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("the server refuses with %d: %s", e.Status, e.Text)
 }
 
+// HideEcho removes the server's text from the refusal of a URL with a query, since it may echo a secret.
+func HideEcho(err error, address string) {
+	if refused, ok := errors.AsType[*RefusedError](err); ok && strings.Contains(address, "?") {
+		refused.Text = ""
+	}
+}
+
 // Dial connects to a ws: or wss: URL. Errors do not name the URL: there may be a token in it.
 func Dial(ctx context.Context, address string, o DialOptions) (*Conn, error) {
 	u, err := url.Parse(address)
@@ -95,9 +102,7 @@ func DialStream(ctx context.Context, nc net.Conn, host, path string, protocols .
 	u.Host = host
 	_, isTLS := nc.(*tls.Conn)
 	nc, already, err := handshake(ctx, nc, u, DialOptions{Protocols: protocols})
-	if refused, ok := errors.AsType[*RefusedError](err); ok && u.RawQuery != "" {
-		refused.Text = "" // The text may echo the request's query.
-	}
+	HideEcho(err, path)
 	if !isTLS && errors.Is(err, io.EOF) {
 		err = fmt.Errorf("%w; if the port has TLS, write wss://", err)
 	}
