@@ -101,6 +101,14 @@ spec:
             summary: "{{ $labels.instance }} cannot reach {{ $labels.hop }} at {{ $labels.address }}."
             runbook: docs/guides/troubleshooting.md#senders-are-slow-or-stuck
 
+        - alert: FingerpostStandbyInUse
+          expr: fingerpost_standbys_in_use > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} uses a standby although the first broker answers, so messages may be stranded."
+            runbook: docs/guides/troubleshooting.md#a-standby-is-in-use
+
         - alert: FingerpostPeerSilent
           expr: fingerpost_peer_silent_seconds > 60
           labels: {severity: warning}
