@@ -175,8 +175,12 @@ func (n *Node) AddUnrouted(address string, at time.Time) {
 	table := n.table.Snapshot()
 	reason := reasonNotWired
 	counter := &n.count.notWired
-	leadsToHop := func(g routetable.Group) bool { return g.Matches[0].Hop != nil && !g.Matches[0].Hop.IsName() }
-	if slices.ContainsFunc(table.LookupInto(nil, address, nil), leadsToHop) {
+	// A route to a name of another scheme may have a rule that only its adapter can test.
+	applies := func(g routetable.Group) bool {
+		hop := g.Matches[0].Hop
+		return hop != nil && (!hop.IsName() || strings.HasPrefix(address, hop.Scheme+":"))
+	}
+	if slices.ContainsFunc(table.LookupInto(nil, address, nil), applies) {
 		reason = reasonNobodyReads
 	} else if _, ok := table.Emptied(address); ok {
 		reason = reasonHandlerGone

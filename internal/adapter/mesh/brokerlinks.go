@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -45,10 +46,13 @@ func (b *brokerLink) rivalIDs() []uint64 {
 func (s *session) isBroker() bool { return s.isRouter.Load() && s.nativeID.Load() == 0 }
 
 // greetBroker asks a router for its publishes. The response leads to beginBrokerLink.
-func (c *conn) greetBroker() {
-	f := adminOf("reactive")
-	c.broker.greeting = f.ID
+func (c *conn) greetBroker() { c.broker.greeting = c.commandBroker(configTopic, "reactive") }
+
+// commandBroker sends a command with this router's mark, and returns its id.
+func (c *conn) commandBroker(topic, name string) wire.ID {
+	f := newAdminFrame(topic, appendCommand(nil, &command{Cmd: &name, Marks: []routerMark{{low: c.mesh.floodMark}}}))
 	c.reply(f)
+	return f.ID
 }
 
 func (c *conn) beginBrokerLink() {
@@ -64,9 +68,7 @@ func (c *conn) beginBrokerLink() {
 func (c *conn) sendProbe() {
 	if id := c.broker.id.Load(); id != 0 {
 		topic := probePrefix + linkstate.FormatID(id) + " " + c.session.Load().tenant
-		cmd := commandOf(linkstate.Topic, false)
-		cmd.Marks = []routerMark{{low: c.mesh.floodMark}}
-		c.reply(newAdminFrame(topic, appendCommand(nil, cmd)))
+		c.commandBroker(topic, "unsubscribe")
 	}
 }
 
@@ -128,16 +130,25 @@ func (np *nativePeers) reachesLink(id uint64, tenant string) bool {
 // isStandby reports whether the peer gets its publishes by another link. The caller holds s.mu.
 func (s *session) isStandby() bool { return s.conn != nil && s.conn.broker.isStandby.Load() }
 
-// markCall adds the link's id to the id of a broker's call, so that no rival returns the call.
+// callMark identifies the calls of a method that have come by a link.
+func callMark(link uint64, method string) []byte {
+	id, _ := wire.MakeID(binary.BigEndian.AppendUint64(nil, link))
+	id = mixName(id, method)
+	return id.Bytes()
+}
+
+// markCall extends the id of a broker's call, so that no link returns the call to that broker.
 // rembus.python sends one call at a time on a link, so a returned call would wait for itself.
-func (b *brokerLink) markCall(id wire.ID) wire.ID {
-	if len(b.rivalIDs()) > 0 {
+func (b *brokerLink) markCall(id wire.ID, method string) wire.ID {
+	if link := b.id.Load(); link != 0 {
 		short := id.Short()
-		id, _ = wire.MakeID(binary.BigEndian.AppendUint64(short.Bytes(), b.id.Load()))
+		id, _ = wire.MakeID(append(short.Bytes(), callMark(link, method)...))
 	}
 	return id
 }
 
-func (b *brokerLink) isRivalsCall(id wire.ID) bool {
-	return id.Len() == wire.MaxIDSize && slices.Contains(b.rivalIDs(), binary.BigEndian.Uint64(id.Bytes()[wire.ShortIDSize:]))
+// hasSent reports whether a call has come from this link's broker.
+func (b *brokerLink) hasSent(id wire.ID, method string) bool {
+	cameBy := func(link uint64) bool { return bytes.HasSuffix(id.Bytes(), callMark(link, method)) }
+	return id.Len() == wire.MaxIDSize && (cameBy(b.id.Load()) || slices.ContainsFunc(b.rivalIDs(), cameBy))
 }

@@ -107,15 +107,22 @@ func (m *Mesh) floodTargets(wanted func(*session) bool) []*session {
 	return slices.Compact(list) // a session has two connections while one replaces the other
 }
 
-// appendCommand encodes a flooded command.
+// appendCommand encodes a flooded command, or reactive with the status true.
 func appendCommand(b []byte, cmd *command) []byte {
+	isReactive := *cmd.Cmd == "reactive"
 	pairs := uint64(3)
 	if cmd.LookBack != nil {
+		pairs++
+	}
+	if isReactive {
 		pairs++
 	}
 	b = wire.AppendText(wire.AppendText(wire.AppendHead(b, wire.MajorMap, pairs), "cmd"), *cmd.Cmd)
 	if cmd.LookBack != nil {
 		b = wire.AppendFloat(wire.AppendText(b, "msg_from"), float64(*cmd.LookBack))
+	}
+	if isReactive {
+		b = append(wire.AppendText(b, "status"), wire.True)
 	}
 	b = wire.AppendHead(wire.AppendText(b, "rmark"), wire.MajorArray, uint64(len(cmd.Marks)))
 	for _, mark := range cmd.Marks {

@@ -421,9 +421,3 @@ func (p *peer) handleSetupResponse(c *conn, f *wire.Frame) {
 	p.mesh.noteExposed(s, exposed...)
 	c.greetBroker()
 }
-
-// adminOf returns a command whose only argument is status: true.
-func adminOf(cmd string) *wire.Frame {
-	b := wire.AppendText(wire.AppendText([]byte{wire.MajorMap<<5 | 2}, "cmd"), cmd)
-	return newAdminFrame(configTopic, append(wire.AppendText(b, "status"), wire.True))
-}

@@ -249,11 +249,11 @@ func (s *session) isLink() bool { return s != nil && (s.isRouter.Load() || s.isO
 
 // onwardID returns the id under which a call goes to a router. A call gets a unique id at
 // its first link, and keeps it.
-func (src *source) onwardID(id wire.ID) wire.ID {
+func (src *source) onwardID(e *envelope, name string) wire.ID {
 	if !src.session.isLink() || src.conn == nil {
 		return wire.NewFastID()
 	}
-	return src.conn.broker.markCall(id)
+	return src.conn.broker.markCall(e.idUnder(name), string(e.name()))
 }
 
 // isCircling reports whether a call has taken this link before. The caller holds s.mu.
@@ -261,7 +261,7 @@ func (s *session) isCircling(id wire.ID, q *pendingRequest) bool {
 	if !s.isRouter.Load() || !q.from.isLink() {
 		return false
 	}
-	if s.conn.broker.isRivalsCall(id) {
+	if s.conn.broker.hasSent(id, q.topic) {
 		return true
 	}
 	// Other brokers pass on their clients' ids, which need not be unique.

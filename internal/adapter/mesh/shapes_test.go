@@ -43,6 +43,10 @@ type shapedMesh struct {
 	serial     int
 	want       map[string]int
 
+	// A replay is routed by the present table, so a restart may apply a new translation to an old publish.
+	unled     map[string][2]string // the translation that each copy has lacked
+	mayArrive map[string]bool
+
 	mu      sync.Mutex
 	arrived map[string]int
 }
@@ -72,6 +76,7 @@ func newShapedMesh(t *testing.T, shape string, random *rand.Rand) *shapedMesh {
 	x := &shapedMesh{
 		apart:  &apart{t: t, edges: edgesOf(shape, n), routers: make([]*router, n), subs: make([]*client, n), pubs: make([]*client, n)},
 		random: random, exposers: make([]*client, n), translated: map[[2]string]bool{}, want: map[string]int{}, arrived: map[string]int{},
+		unled: map[string][2]string{}, mayArrive: map[string]bool{},
 	}
 	for range x.edges {
 		x.tubes = append(x.tubes, tube.Lay(t))
@@ -157,12 +162,13 @@ func (x *shapedMesh) change(i int) {
 	}
 }
 
-// translate adds a translation. A method is only led to a name that leads on to the exposers.
+// translate adds a translation. A method is led to only one name, which leads on to the exposers.
 func (x *shapedMesh) translate(tables []*routetable.Table) {
 	pair := [][2]string{{"old", "mid"}, {"mid", "new"}, {"old", "new"}}[x.random.IntN(3)]
 	x.t.Log("translate", pair, "at", len(tables), "routers from", slices.Index(x.tables, tables[0]))
 	for _, scheme := range []string{"topic:", "rpc:do-"} {
-		if scheme == "rpc:do-" && !x.leads(scheme, pair[1], "new") {
+		isLedElsewhere := x.leads(scheme, pair[0], "new") && !x.translated[[2]string{scheme + pair[0], pair[1]}]
+		if scheme == "rpc:do-" && (isLedElsewhere || !x.leads(scheme, pair[1], "new")) {
 			continue
 		}
 		x.translated[[2]string{scheme + pair[0], pair[1]}] = true
@@ -183,6 +189,9 @@ func (x *shapedMesh) leads(scheme, from, to string) bool {
 // restartAt restarts a router. Its subscriber returns last, and must get what was published meanwhile.
 func (x *shapedMesh) restartAt(i int) {
 	x.t.Log("restart", i)
+	for key, pair := range x.unled {
+		x.mayArrive[key] = x.leads("topic:", pair[0], pair[1])
+	}
 	x.routers[i].stopOnce()
 	x.exposers[i] = nil
 	x.publishAt(0, x.anyName(), wire.FlagQoS2)
@@ -201,16 +210,17 @@ func (x *shapedMesh) restartAt(i int) {
 func (x *shapedMesh) expectOn(topic, how string, at int) string {
 	x.serial++
 	text := fmt.Sprintf("#%d (%s to %s at %d)", x.serial, how, topic, at)
-	for _, name := range shapeNames[1:] {
-		if !x.leads("topic:", topic, name) {
-			continue
+	expect := func(who, name string) {
+		if key := who + " " + name + " " + text; x.leads("topic:", topic, name) {
+			x.want[key] = 1
+		} else {
+			x.unled[key] = [2]string{topic, name}
 		}
-		for _, c := range x.subs {
-			x.want[c.name+" "+name+" "+text] = 1
-		}
-		if name == "new" {
-			x.want["receiver new "+text] = 1
-		}
+	}
+	expect("receiver", "new")
+	for _, c := range x.subs {
+		expect(c.name, "mid")
+		expect(c.name, "new")
 	}
 	return text
 }
@@ -258,7 +268,9 @@ func (x *shapedMesh) isSettled() bool {
 		}
 		np := r.mesh.native
 		np.mu.Lock()
-		agrees := len(np.wake) == 0
+		r.mesh.patterns.mu.Lock()
+		agrees := len(r.mesh.patterns.changed) == 0
+		r.mesh.patterns.mu.Unlock()
 		for _, other := range x.routers {
 			id := other.mesh.routerID
 			text := fmt.Sprint(maps.Collect(np.database.Entries(id)))
@@ -300,7 +312,7 @@ func (x *shapedMesh) check() {
 		all := maps.Clone(x.want)
 		maps.Copy(all, x.arrived)
 		for key := range all {
-			if x.arrived[key] != x.want[key] {
+			if x.arrived[key] != x.want[key] && !(x.mayArrive[key] && x.arrived[key] == 1) {
 				x.t.Fatalf("%s: got %d, want %d; the links are %v", key, x.arrived[key], x.want[key], x.edges)
 			}
 		}
@@ -308,7 +320,12 @@ func (x *shapedMesh) check() {
 	x.routers[0].until("everything has arrived", func() bool {
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		return len(x.arrived) >= len(x.want)
+		for key := range x.want {
+			if x.arrived[key] == 0 {
+				return false
+			}
+		}
+		return true
 	})
 	x.awaitQuiet()
 }

@@ -524,7 +524,7 @@ func (sub *subscription) sendRembusRequest(src *source, e *envelope) bool {
 		}
 	}
 	if sub.session.isRouter.Load() {
-		f.ID = src.onwardID(e.idUnder(sub.name))
+		f.ID = src.onwardID(e, sub.name)
 	}
 	asked := id
 	asked.Form = wire.IDForm(e.flags)
