@@ -40,6 +40,7 @@ func measureClients(s settings) []figure {
 		busy("The same: allocations per message", allocs, func(c clientCost) float64 { return c.allocations }),
 		lone("One message at a time: client CPU per message", ns, func(c clientCost) float64 { return c.cpu }),
 		lone("One message at a time: time until its outcome", ns, func(c clientCost) float64 { return c.elapsed }),
+		measureConsume(s, url),
 	}
 	if !hasArtemis() {
 		fmt.Fprintln(os.Stderr, `clients: the row at Artemis is left out: run "make artemis"`)
@@ -131,22 +132,28 @@ func (l library) exchange() int {
 	return clientWindow
 }
 
+func messengerFor(url, address string, prefetch int) *messenger.Messenger {
+	m := must(messenger.New(messenger.Options{Prefetch: prefetch}))
+	must(m.Routes().Add(address, url+"/"+address))
+	return m
+}
+
+func sendBy(m *messenger.Messenger, address string) func(body []byte) func() bool {
+	ctx := context.Background()
+	return func(body []byte) func() bool {
+		tracker := must(m.Put(ctx, &messenger.Message{Address: address, Body: body}))
+		return func() bool { return must(tracker.Wait(ctx)).State == messenger.Accepted }
+	}
+}
+
 func openMessenger(url string) library {
 	ctx := context.Background()
 	address := "by-messenger"
-	open := func() *messenger.Messenger {
-		m := must(messenger.New(messenger.Options{Prefetch: 2 * clientWindow}))
-		must(m.Routes().Add(address, url+"/"+address))
-		return m
-	}
-	sender := open()
-	receiver := open()
+	sender := messengerFor(url, address, 2*clientWindow)
+	receiver := messengerFor(url, address, 2*clientWindow)
 	must(receiver.Subscribe(ctx, address, nil))
 	return library{
-		send: func(body []byte) func() bool {
-			tracker := must(sender.Put(ctx, &messenger.Message{Address: address, Body: body}))
-			return func() bool { return must(tracker.Wait(ctx)).State == messenger.Accepted }
-		},
+		send: sendBy(sender, address),
 		receive: func() []byte {
 			d := must(receiver.Get(ctx))
 			check(d.Accept())
