@@ -113,6 +113,12 @@ func causedBy(sentinel, cause error) error {
 	return fmt.Errorf("%w: %w", sentinel, cause)
 }
 
+// badKeyAtRabbitMQ returns the error for an annotation at which RabbitMQ would end the session.
+func badKeyAtRabbitMQ(key string) error {
+	text := fmt.Sprintf(`annotation %.100q: at RabbitMQ, keys must begin with "x-"`, key)
+	return &Error{Condition: wire.CondInvalidField, Description: text}
+}
+
 var errDiscarded = fmt.Errorf("%w: the address is discarded", ErrNoRoute)
 
 // errEnded is the reason reported when a peer ends a link or connection without an error.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -133,7 +134,7 @@ type Modification struct {
 }
 
 // Modify settles the delivery as modified. It returns the message to the sender with the changes in
-// x. If an annotation cannot be encoded, Modify says so, and the delivery stays unsettled.
+// x. If an annotation cannot be sent, Modify says so, and the delivery stays unsettled.
 func (d *Delivery) Modify(x Modification) error { return d.settle(x.state()) }
 
 func (x Modification) state() *wire.State {
@@ -144,8 +145,15 @@ func (x Modification) state() *wire.State {
 	return s
 }
 
-// checkOutcome returns an error if the encoder would have to leave out a map of the outcome.
-func checkOutcome(s *wire.State) error {
+// checkOutcome returns an error if the encoder would have to leave out a map of the outcome, or if the
+// peer would end the link for it.
+func (d *Delivery) checkOutcome(s *wire.State) error {
+	for _, entry := range s.Annotations {
+		key := string(entry.Key.(wire.Symbol))
+		if d.link != nil && d.link.conn.isAtRabbitMQ && !strings.HasPrefix(key, "x-") {
+			return fmt.Errorf("the delivery is not settled: %w", badKeyAtRabbitMQ(key))
+		}
+	}
 	entries := s.Annotations
 	if s.Error != nil {
 		entries = s.Error.Info
@@ -159,7 +167,7 @@ func checkOutcome(s *wire.State) error {
 }
 
 func (d *Delivery) settle(s *wire.State) error {
-	err := checkOutcome(s)
+	err := d.checkOutcome(s)
 	if d.link == nil {
 		return err
 	}

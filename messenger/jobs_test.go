@@ -149,6 +149,7 @@ func TestFailingJobs(t *testing.T) {
 		consume(t, w.filled(1), 1, func(_ context.Context, d *messenger.Delivery) error {
 			entries := map[string]any{"x-good": 1, "x-bad": t}
 			wantErrorText(t, d.Modify(messenger.Modification{Annotations: entries}), "x-bad")
+			wantErrorText(t, d.Modify(messenger.Modification{Annotations: map[string]any{"why": 1}}), `"x-"`)
 			wantErrorText(t, d.Reject(&messenger.Error{Info: entries}), "x-bad")
 			return nil
 		})

@@ -214,8 +214,7 @@ func (q *sendQueue) checkMessage(e *encoded, size int) error {
 		entries.Reset(section.Of(e.payload))
 		for entries.Next() {
 			if key := entries.Key(); !bytes.HasPrefix(key, []byte("x-")) {
-				text := fmt.Sprintf(`annotation %.100q: at RabbitMQ, keys must begin with "x-"`, key)
-				return &Error{Condition: wire.CondInvalidField, Description: text}
+				return badKeyAtRabbitMQ(string(key))
 			}
 		}
 	}
