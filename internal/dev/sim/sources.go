@@ -24,7 +24,7 @@ func (w *world) checkEnd(p *pull) {
 	isStreamed := func(a *attempt) bool { return a.message.isStreamed() } // Only the broker can send it again.
 	isOff := p.source.DetachWhenIdle || slices.ContainsFunc(p.attempts, isStreamed)
 	w.tally.note("the reason for the end, of ended links of sources", isOff)
-	isReturned := func(a *attempt) bool { return a.outcome == wire.StateNone }
+	isReturned := func(a *attempt) bool { return a.outcome == wire.StateNone && !a.isTakenBack }
 	switch {
 	case isOff, w.hasReasonToEnd(p):
 	case !p.isRenewed:
