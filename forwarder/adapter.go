@@ -17,6 +17,9 @@ import (
 // Handle registers s for the hops of a scheme, such as "relay-conn" for the hop "relay-conn:7". For
 // a scheme of names, such as "event", the node does not look the names up. It passes their messages
 // to s, which consults the table itself. Call Handle before the node listens.
+//
+// A table knows a fixed set of schemes, and reads "webhook:orders" as a host and a port. An embedded
+// node has no mesh, so a program can use "peer" for its own hops.
 func (n *Node) Handle(scheme string, s Scheme) { n.schemes[scheme] = s }
 
 // AddTraffic counts messages that an adapter has accepted and routed without the node, and the copies
@@ -85,7 +88,7 @@ func (m *Message) Property(name string) (text string, ok bool) {
 }
 
 // Data returns the body and the content-type of a message whose body is one data section. ok is
-// false for any other message. The result aliases the payload.
+// false for any other message, such as one with a string body. The result aliases the payload.
 func (m *Message) Data() (data []byte, contentType string, ok bool) {
 	s := m.scan
 	if s.Properties.Present() { // The body usually follows the properties, which saves a second scan.
@@ -115,7 +118,7 @@ func SettleAll(copies []*Copy, o Outcome) {
 	for _, c := range copies {
 		c.endByOutlet(o)
 	}
-	copies[0].delivery.conn.node.settle(copies)
+	settleFromOutlet(copies)
 }
 
 // Serial returns a number that all copies of one message share and other messages do not. An outlet

@@ -146,7 +146,7 @@ func prefetchLinks(copies []*Copy) {
 
 func (b *batch) deliverTo(n *Node, o Outlet, copies []*Copy) {
 	isCounted := copies[0].isForAdapterClient() // Deliver may recycle the copies.
-	taken, err := o.Deliver(copies)
+	taken, err := deliverToOutlet(o, copies)
 	if isCounted {
 		n.count.by.copies[linkInlet].Add(uint64(taken))
 	}

@@ -153,10 +153,10 @@ func (c *Copy) plannedTarget() *planTarget { return c.delivery.plan.at(c.group, 
 func (c *Copy) outlet() Outlet { return c.plannedTarget().outlet }
 
 // Settle reports the copy's outcome. Call it exactly once, from any goroutine that holds no
-// connection's lock.
+// connection's lock. Set the outcome's Kind: the zero Outcome tells the sender nothing.
 func (c *Copy) Settle(o Outcome) {
 	c.endByOutlet(o)
-	c.delivery.conn.node.settle([]*Copy{c})
+	settleFromOutlet([]*Copy{c})
 }
 
 // end sets the copy's outcome to state or, if that is nil, to the default for the cause. No other

@@ -49,7 +49,7 @@ func (n *Node) deliverAgain(cp *Copy) {
 	if cp.queue != nil {
 		to = cp.queue
 	}
-	if taken, err := to.Deliver([]*Copy{cp}); taken == 0 {
+	if taken, err := deliverToOutlet(to, []*Copy{cp}); taken == 0 {
 		cp.markRefused(err)
 		n.settle([]*Copy{cp})
 	}
