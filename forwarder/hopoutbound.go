@@ -402,6 +402,7 @@ func (q *sendQueue) failOver(inDoubtToo bool) {
 	q.node.settle(moved)
 	for p, t := range standbys {
 		if p.isUnreachable() {
+			p.hurryRedial()
 			t.probe()
 		}
 	}

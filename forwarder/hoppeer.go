@@ -39,6 +39,9 @@ type peer struct {
 	busyShards   atomic.Int32              // the sum of sendQueue.busy over its shards
 	refusedShard atomic.Pointer[sendQueue] // a shard that has no link and is not merged, or nil
 
+	wake    chan struct{} // cuts the pause between two dials short; nil unless the peer is a hop
+	wokenAt atomic.Int64
+
 	owner     peerOwner
 	neighbour *NeighbourOptions // nil unless the peer is a mesh neighbour
 	member    *memberConn       // nil unless the peer is a member of the cluster
@@ -147,6 +150,7 @@ func (n *Node) peerFor(hop *routetable.Hop) *peer {
 	if p == nil {
 		p = &peer{node: n, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: n.hopCountFor(endpointText(hop))}
 		p.owner = p
+		p.wake = make(chan struct{}, 1)
 		p.followAddresses()
 		n.peers[key] = p
 	}
@@ -267,7 +271,15 @@ func (p *peer) allQueues() []*sendQueue {
 func (p *peer) ensureConnected() {
 	if !p.running && (p.neighbour == nil || (p.neighbour.Dial != nil && p.leaving == 0)) {
 		p.lastUse = now()
-		p.running = p.node.start(func() { p.node.redial(p.node.ctx, 5*time.Second, nil, p.serveOnce) })
+		p.running = p.node.start(func() { p.node.redial(p.node.ctx, 5*time.Second, p.wake, p.serveOnce) })
+	}
+}
+
+// hurryRedial ends the pause before the next dial, at most once a second. Any goroutine may call it.
+func (p *peer) hurryRedial() {
+	if at := now(); at-p.wokenAt.Load() >= int64(time.Second) {
+		p.wokenAt.Store(at)
+		signal(p.wake)
 	}
 }
 

@@ -104,7 +104,7 @@ func TestTheVersionsAgree(t *testing.T) {
 		}
 		return versions
 	}
-	releases := versionsIn("CHANGELOG.md", `^## (.+)$`)
+	releases := versionsIn("CHANGELOG.md", `^## (\d.+)$`) // "Unreleased" may come first.
 	if listed := versionsIn("docs/guides/upgrading.md", `^\| ([\d.]+) \|`); len(releases) == 0 || !slices.Equal(listed, releases) {
 		t.Fatalf("CHANGELOG.md has %q, and upgrading.md has %q", releases, listed)
 	}
