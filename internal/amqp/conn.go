@@ -135,7 +135,7 @@ func (h handler) Opened() {
 	h.conn.ready.Set()
 	h.Owner.Opened()
 	next, _ := h.conn.Engine.Tick(time.Now()) // The peer's idle time-out is known now, and it has just been heard.
-	h.conn.timer.Reset(min(next, longestTick))
+	h.conn.scheduleTick(min(next, busyTick))  // A consumer often begins with a burst.
 }
 
 // Received forwards the event to the owner, if that implements engine.Progress.
@@ -357,7 +357,20 @@ const (
 
 	// busyTick follows a tick that has found the connection busy, so that the end of a burst is soon noticed.
 	busyTick = 2 * time.Second
+
+	// tickGrid is the spacing of the instants at which long timers fire. Waking the process costs more
+	// than a tick does, so the connections share their wake-ups.
+	tickGrid = 250 * time.Millisecond
 )
+
+// scheduleTick sets the timer to fire within a time, and at most as early as the engine allows.
+func (c *Conn) scheduleTick(within time.Duration) {
+	within = min(within, longestTick)
+	if within/engine.EarlyTickDivisor >= tickGrid {
+		within -= time.Duration(time.Now().Add(within).UnixNano()) % tickGrid
+	}
+	c.timer.Reset(within)
+}
 
 // tick runs on the connection's timer. It enforces the handshake timeout, and later the idle
 // timeouts.
@@ -384,7 +397,7 @@ func (c *Conn) tick() {
 		c.mu.Unlock()
 		return
 	}
-	c.timer.Reset(min(next, longestTick))
+	c.scheduleTick(next)
 	c.Release()
 }
 

@@ -480,6 +480,9 @@ func (c *Conn) Done() bool { return c.phase == phaseClosed }
 // Heard restarts the idle time-out. It is for an owner that has stopped reading, and so cannot hear the peer.
 func (c *Conn) Heard() { c.heard = true }
 
+// EarlyTickDivisor says which part of its time a call of Tick may come early, and still send the heartbeat.
+const EarlyTickDivisor = 8
+
 // Tick handles the idle timeouts (AMQP 1.0 part 2, 2.4.5). It returns how long to wait before the
 // next call. An error means that the peer has been silent for too long.
 func (c *Conn) Tick(now time.Time) (time.Duration, error) {
@@ -502,10 +505,11 @@ func (c *Conn) Tick(now time.Time) (time.Duration, error) {
 		if c.cfg.Client { // It may ask for far more heartbeats than its limit needs.
 			next = limit / 8
 		}
+		next = min(next, limit-now.Sub(c.lastHeard))
 	}
 	if c.phase == phaseOpened && c.remote.IdleTimeout > 0 {
 		every := max(time.Duration(c.remote.IdleTimeout)*time.Millisecond/4, time.Millisecond)
-		if now.Sub(c.lastSpoke) >= every {
+		if now.Sub(c.lastSpoke) >= every-every/EarlyTickDivisor {
 			c.out.append("\x00\x00\x00\x08\x02\x00\x00\x00")
 			c.spoke = false
 			c.lastSpoke = now

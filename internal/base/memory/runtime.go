@@ -12,11 +12,11 @@ const (
 	// sampleEvery is how often Govern looks at the process. A look costs microseconds.
 	sampleEvery = 5 * time.Second
 
-	// worthReleasing is the least memory for which two collections are run.
+	// worthReleasing is the least memory for which collections are run.
 	worthReleasing = 8 << 20
 
-	// repeats covers the 30 s in which connections that have become idle let go of their buffers.
-	repeats = 3
+	// With the first release, repeats covers the 30 s in which idle connections let go of their buffers.
+	repeats = 2
 
 	// quietAllocation is the most that a process without load allocates between two samples.
 	quietAllocation = 2 << 20
@@ -43,7 +43,11 @@ func (b *Budget) Govern(ctx context.Context) {
 		case <-t.C:
 		}
 		if e.observe(b.sample()) {
-			runtime.GC() // a sync.Pool lets go of its buffers in the second collection
+			// A sync.Pool lets go of its buffers in the second collection. Few buffers can wait for the
+			// next release, since a collection costs much with thousands of connections.
+			if e.high >= worthReleasing {
+				runtime.GC()
+			}
 			debug.FreeOSMemory()
 			e.reset(b.sample())
 		}
