@@ -144,10 +144,11 @@ func (d *delivery) copyToGroup(gi int32, b *batch, at int64) {
 		}
 		return
 	}
-	if len(d.copies) > 0 && g.rule.Competing() {
+	if len(d.copies) > 0 && g.rule.ReusesCopies() {
 		for ti := range g.targets {
 			// A required group must not reuse an optional copy in place of its own pick.
-			if c := d.copyTo(g.targets[ti].outlet); c != nil && (c.counts() || d.plan.isOptionalGroup(gi)) {
+			t := &g.targets[ti]
+			if c := d.copyTo(t.outlet); c != nil && !t.isNull && (c.counts() || d.plan.isOptionalGroup(gi)) {
 				d.shareCopy(c, targetRef{gi, int32(ti)}, at)
 				return
 			}

@@ -3,3 +3,5 @@
 package messenger_test
 
 const restartSeeds = 40
+
+const generatedTables = 500

@@ -3,3 +3,5 @@
 package messenger_test
 
 const restartSeeds = 4
+
+const generatedTables = 15

@@ -215,6 +215,11 @@ func (s *Snapshot) warnRoute(dst []Warning, r *Route) []Warning {
 	if hasCaptureSyntax(r.DeadLetter) {
 		say("dead-letter is used as written: it gets no captured text")
 	}
+	if r.Optional && strings.HasPrefix(r.Pattern, "rpc:") {
+		if to, _ := r.destination(); to == "peer" || to == "rpc" || to == "node" {
+			say("a component answers the copy of a call too, and the caller takes the first answer: mirror calls to a queue")
+		}
+	}
 	dst = warnHashKey(dst, r)
 	return warnTarget(warnBarrier(dst, r), r)
 }

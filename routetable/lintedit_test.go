@@ -17,6 +17,7 @@ func TestAnEditGivesTheWarningsOfLint(t *testing.T) {
 		{"match: first\n* --> h1\nab% --> h2", "never used"},
 		{"rpc:m --> peer:a\nrpc:m --> peer:b ; pick=first", "never used"},
 		{"a* --> h/$1\na* --> h/${1}", "the same hop"},
+		{"rpc:m --> peer:b ; optional", "takes the first answer"},
 		{hashed + "$1", "no captured text"},
 		{hashed + "JMSXGroupId", "not a JMS header"},
 		{hashed + "JMSXGroupID ; weight=2", ""},

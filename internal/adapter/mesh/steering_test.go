@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -46,5 +47,21 @@ func TestASplitOfAMethodSharesAndHasStandIns(t *testing.T) {
 		r.disconnect(a, "a")
 		r.disconnect(b, "b")
 		caller.call(spare, "m", "")
+	}
+}
+
+func TestAnOptionalRouteBesideAnExposerGetsACopy(t *testing.T) {
+	r := startRouter(t, Options{})
+	a, mirror, caller := r.component("a"), r.component("mirror"), r.component("caller")
+	a.admin("m", "expose")
+	mirror.barrier()
+	r.addRoute("rpc:m", "peer:mirror", routetable.WithOptional(true))
+	caller.call(a, "m", "")
+	f := mirror.next()
+	for f.Type != wire.Request {
+		f = mirror.next()
+	}
+	if string(f.Name) != "m" {
+		t.Errorf("the mirror got %+v", f)
 	}
 }
