@@ -13,6 +13,7 @@ var guides = []struct {
 	until  string         // a heading from which on the blocks are not run
 	before map[int]string // what the page assumes, by the index of the block that needs it
 	want   []string       // what background programs must print
+	times  map[string]int // lines that they must print exactly so often
 }{
 	{page: "getting-started.md", want: []string{"hello, A"},
 		before: map[int]string{0: "export HOME=$PWD FINGERPOST_LISTEN=$ROUTECTL_URL FINGERPOST_HTTP=off\n"}},
@@ -21,7 +22,8 @@ var guides = []struct {
 		1: "routectl --url amqp://127.0.0.1:5672 recv orders --count 0 &\nsleep 1\n" +
 			"routectl --url amqp://127.0.0.1:5682 send orders 'through the home'\n",
 	}},
-	{page: "recipes.md", want: []string{"hello", "to the second hop", "saved"}},
+	{page: "recipes.md", want: []string{"hello", "to the second hop", "saved"},
+		times: map[string]int{"sharded": 1, "sticky": 1, "sampled": 22, "audited": 2}},
 	{page: "security.md", until: "## Tokens"},
 	{page: "three-routers.md", until: "## A secured member", want: []string{"hello"}},
 	{page: "operating.md", until: "## Traces"},
@@ -44,6 +46,11 @@ func TestManualGuides(t *testing.T) {
 				script += guide.before[i] + commands
 			}
 			out := newStage(t).follow(script)
+			for line, want := range guide.times {
+				if got := strings.Count(out, line+"\n"); got != want {
+					t.Errorf("%q was printed %d times, want %d", line, got, want)
+				}
+			}
 			for _, want := range guide.want {
 				if !strings.Contains(out, want) {
 					t.Errorf("nothing has printed %q", want)
