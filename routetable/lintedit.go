@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/routetable/internal/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/index"
 )
 
@@ -17,7 +18,10 @@ const (
 
 // warnTouched appends the warnings that depend on other routes, for a route of an edit.
 func (s *Snapshot) warnTouched(dst []Warning, r *Route) []Warning {
-	if !Configured(r.Origin) {
+	_, leadsToName := nextName(r)
+	competes := r.Fallback || r.Pick == PickAny || s.mode(r.Pattern) != address.AllRoutes
+	dependsOnOthers := competes || leadsToName || r.HasCaptures()
+	if !dependsOnOthers || !Configured(r.Origin) {
 		return dst
 	}
 	l := linter{snapshot: s, isForEdit: true}
