@@ -2,7 +2,6 @@ package forwarder
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/routetable"
@@ -18,10 +17,22 @@ type nameTrace struct {
 }
 
 // tracesByName returns the traces that match no address of a message, but a name behind them.
-func (d *delivery) tracesByName(addresses []string) (found []nameTrace) {
+func (d *delivery) tracesByName(addresses []string) []nameTrace {
 	x := d.conn.inquire(d.conn.node.table.Snapshot(), &d.Message)
-	own := strings.Clone(addresses[0]) // The table may cache it.
-	groups, _, _ := x.snapshot.Route(nil, own, true, d.link.target, d.link.hasTarget && slices.Contains(addresses, d.link.target), x.property)
+	hasTarget := d.link.hasTarget && slices.Contains(addresses, d.link.target)
+	x.groups, _, _ = x.snapshot.Route(x.groups[:0], addresses[0], true, d.link.target, hasTarget, x.property)
+	groups := x.groups
+	defer func() { clear(x.groups) }()
+	if !x.mayReachTracedName(addresses) {
+		return nil
+	}
+	// The copy keeps the caller's list off the heap.
+	own := make([]string, len(addresses))
+	copy(own, addresses)
+	return d.followTracedNames(x, groups, own)
+}
+
+func (d *delivery) followTracedNames(x *inquiry, groups []routetable.Group, addresses []string) (found []nameTrace) {
 	x.snapshot.Resolve(nil, groups, func(g *routetable.Group) (names []routetable.Match) {
 		for _, m := range g.Matches {
 			if m.Hop == nil || !m.Hop.IsName() {
@@ -38,6 +49,26 @@ func (d *delivery) tracesByName(addresses []string) (found []nameTrace) {
 		return names
 	}, x.property)
 	return found
+}
+
+// maxScreenedGroups ends the quick search of mayReachTracedName, which does not notice circles.
+const maxScreenedGroups = 32
+
+// mayReachTracedName saves most messages the allocations of Resolve. It appends to x.groups the groups
+// that they lead to.
+func (x *inquiry) mayReachTracedName(addresses []string) bool {
+	for i := 0; i < len(x.groups); i++ {
+		for _, m := range x.groups[i].Matches {
+			if m.Hop == nil || !m.Hop.IsName() {
+				continue
+			}
+			if len(x.groups) > maxScreenedGroups || x.from.node.traces.SelectByName(m.Hop.LookupName(), addresses) != nil {
+				return true
+			}
+			x.groups = x.snapshot.Inner(x.groups, m.Hop, x.property)
+		}
+	}
+	return false
 }
 
 func (x *inquiry) hopsBehind(g routetable.Group, m routetable.Match) (hops []string) {
