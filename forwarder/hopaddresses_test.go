@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 )
 
 // opensAt returns how many open frames each broker has had. The check of an address sends none.
@@ -166,5 +167,21 @@ func TestASpreadHopLeavesAgainAfterAnOutcome(t *testing.T) {
 			s.wantAcceptedAtOnce(sent)
 			ill.do(func() { ill.script.mute = false })
 		}
+	})
+}
+
+// A copy that followed the close would be in doubt, and so could not go to a standby.
+func TestNothingIsSentAfterAClose(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		r := start(t, forwarder.Options{})
+		r.accepting("q")
+		s := r.send("q")
+		s.wantAccepted(s.put(text("q", "before"), false))
+		s.conn.Do(func() {
+			s.conn.Engine.Close(nil)
+			if got := s.link.Send(new(engine.OutDelivery), true, 0, nil, nil); got != engine.Refused {
+				t.Errorf("got the result %v, want a refusal", got)
+			}
+		})
 	})
 }

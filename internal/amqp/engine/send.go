@@ -62,6 +62,9 @@ func (l *Link) send(d *OutDelivery, settled bool, format uint32, head, body []by
 	}
 	s := l.session
 	c := l.session.conn
+	if c.phase >= phaseClosing { // No frame may follow the close (AMQP 1.0 part 2, 2.4.3).
+		return Refused
+	}
 	if s.remoteWindow == 0 || !c.hasRoom() {
 		l.stall()
 		return Refused
