@@ -125,10 +125,11 @@ func (c *consumer) work(working, pausing context.Context) {
 		}
 		began := time.Since(c.sub.began) // This reads one clock, and time.Now reads two.
 		err = c.handle(d)
-		mustReturn := d.endHandling(time.Since(c.sub.began)-began, err)
+		took := time.Since(c.sub.began) - began
+		mustReturn := d.endHandling(took, err)
 		switch {
 		case mustReturn && !d.link.readsInPlace:
-			c.failed.add(pausing, d)
+			c.failed.add(pausing, d, took)
 		case mustReturn, errors.Is(err, ErrClosed):
 			// Going on would skip a stream's messages, or let a closed messenger's Forward release
 			// the same ones without end.

@@ -13,14 +13,18 @@ const (
 	lastErrorPause  = 5 * time.Second
 )
 
+// maxSlowPause bounds the pause of a job that fails slowly, and so the delay after an outage.
+const maxSlowPause = time.Minute
+
 // failedJobs returns the deliveries whose handlers have failed, while the workers go on with others.
 // Each return uses up one of the attempts that a broker allows, so a delivery waits for two things:
 //
-//   - its own pause, which doubles with its delivery count;
+//   - its own pause, which doubles with its delivery count, and is longer if jobs fail slowly;
 //   - its turn, unless another message succeeds. An outage thus costs few attempts in all.
 type failedJobs struct {
 	workers int
 	outage  atomic.Pointer[outage] // nil if no handler has failed since the last success
+	count   atomic.Int64           // the deliveries that wait
 	waiting sync.WaitGroup         // has a goroutine for each delivery; the prefetch bounds them
 }
 
@@ -50,12 +54,18 @@ func (f *failedJobs) ensureOutage() *outage {
 	}
 }
 
-// add returns a delivery to its sender as a failed attempt, at the latest when ctx ends.
-func (f *failedJobs) add(ctx context.Context, d *Delivery) {
+// add returns a delivery to its sender as a failed attempt, at the latest when ctx ends. took is how
+// long its handler ran.
+func (f *failedJobs) add(ctx context.Context, d *Delivery, took time.Duration) {
 	o := f.ensureOutage()
 	ownPause := min(firstErrorPause<<min(d.decoded.DeliveryCount, 10), lastErrorPause)
-	due := time.Now().Add(ownPause)
+	// A returned job comes again before the good ones. Twice the time that the other failed jobs need
+	// leaves the workers about half of their time for those.
+	others := f.count.Add(1) - 1
+	slowPause := min(2*took*time.Duration(others)/time.Duration(f.workers), maxSlowPause)
+	due := time.Now().Add(max(ownPause, slowPause))
 	f.waiting.Go(func() {
+		defer f.count.Add(-1)
 		o.awaitTurn(ctx, d)
 		sleep(ctx, time.Until(due))
 		d.Modify(Modification{DeliveryFailed: true})

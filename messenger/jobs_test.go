@@ -132,6 +132,19 @@ func TestFailingJobs(t *testing.T) {
 		w.want("A=1", outcomes("accepted"))
 		w.want("A=10", outcomes("modified"))
 	})
+	inWorld(t, "slow ones do not all go back at a success", func(t *testing.T, w *world) {
+		m := w.filled(10)
+		putTo(t, m, "q")
+		consume(t, m, 1, func(ctx context.Context, d *messenger.Delivery) error {
+			time.Sleep(time.Second)
+			return failNumbered(ctx, d)
+		})
+		w.pass(12)
+		w.want("A=1", outcomes("accepted"))
+		w.want("A=6", outcomes("modified"))
+		w.pass(10)
+		w.want("A=10", outcomes("modified"))
+	})
 	inWorld(t, "successes do not hurry one that has failed often", func(t *testing.T, w *world) {
 		m := w.filled(0)
 		often := wire.Message{Header: &wire.Header{DeliveryCount: 9}, Properties: &wire.Properties{MessageID: "bad"}}
