@@ -140,7 +140,7 @@ func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	if scheme, ok := routetable.ReservedScheme(r.address); ok && r.isTap && !routetable.AllowsNoSubscriber(scheme) {
 		return &engine.LinkError{
 			Condition: wire.CondNotAllowed,
-			Text:      "no tap exists for " + scheme + ": addresses; use routectl trace, or the counters of their routes",
+			Text:      "no tap exists for " + scheme + ": addresses; use the counters of their routes, or for Rembus calls routectl trace",
 		}
 	}
 	return unauthorized("this client may not receive from this address")

@@ -28,7 +28,8 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		Table:    table,
 		Property: property,
 		Hop: func(m *routetable.Match) pick.Hop {
-			if explained[m.Route.ID] == nil { // The route was found under another name.
+			// The route was found under another name. A call still needs an exposer that is connected.
+			if explained[m.Route.ID] == nil && space != "rpc" {
 				return n.describe(m.Hop, space, "")
 			}
 			return n.describe(m.Hop, space, address)

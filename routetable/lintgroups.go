@@ -112,7 +112,7 @@ func warnHashKey(dst []Warning, r *Route) []Warning {
 	var why string
 	switch {
 	case hasCaptureSyntax(key):
-		why = "gets no captured text: name a property, or write to for the whole address"
+		why = "gets no captured text: name a property, or write \"to\" for the whole address"
 	case strings.HasPrefix(r.Pattern, "relay:") && key != "message-id" && key != "JMSMessageID":
 		why = "is not in a relay request, which has only message-id"
 	case !isHeader && strings.HasPrefix(strings.ToUpper(key), "JMS") && !strings.Contains(key, "_"):

@@ -25,7 +25,7 @@ type addressService struct {
 	// Router.mu guards these.
 	awaitedSince time.Time // the first tick since the latest outcome at which a message waited, or zero
 	awaitedAt    time.Time // the latest such tick
-	refusal      string    // why it has refused a client that another address then took
+	refusal      string    // why it has refused a client, unless all addresses have
 	refusedAt    time.Time
 }
 
@@ -118,7 +118,13 @@ func (b *broker) dialNextAddress(reason string) bool {
 	c := b.client
 	isAboutClient := !b.mayBeSkipped() || (b.failure.Condition == wire.CondUnauthorizedAccess && b.conn != nil)
 	isAwaited := c.phase == opening || (b.ends.Len() > 0 && !b.isVital())
-	if isAboutClient || !isAwaited || c.ctx.Err() != nil || !b.hasOtherAddress() {
+	if isAboutClient || c.ctx.Err() != nil || !b.hasOtherAddress() {
+		return false
+	}
+	if !isAwaited {
+		if b.hasRefusedOpen && !b.isClosing { // The client has had this node's open, and must reconnect.
+			c.router.noteRefusalAt(b.hop, b.renewal.address, reason)
+		}
 		return false
 	}
 	addresses, problem := c.dialOptions(&b.Broker)
@@ -140,12 +146,17 @@ func (b *broker) dialNextAddress(reason string) bool {
 // of their nodes.
 func (b *broker) noteTaken() {
 	r := b.client.router
+	r.noteRefusalAt(b.hop, b.renewal.address, "")
+	for address, reason := range b.refusals.earlier {
+		r.noteRefusalAt(b.hop, address, reason)
+	}
+}
+
+// noteRefusalAt records why an address has refused a client. An empty reason ends that.
+func (r *Router) noteRefusalAt(h *hopState, address, reason string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	b.server.service.refusal = ""
-	for address, reason := range b.refusals.earlier {
-		s := b.hop.serviceAt(address)
-		s.refusal = reason
-		s.refusedAt = b.openedAt
-	}
+	s := h.serviceAt(address)
+	s.refusal = reason
+	s.refusedAt = time.Now()
 }

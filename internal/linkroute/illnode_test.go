@@ -124,3 +124,17 @@ func TestAnAddressThatGivesNoOutcomeIsNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestANodeThatRefusesTooLateForARetryIsNamed(t *testing.T) {
+	monitored(t, func(w *world) {
+		w.joinBrokers(forwarder.Hop{Spread: true})
+		client, old := w.atHome()
+		old.send(&wire.Close{Error: &wire.Error{Condition: wire.CondInternalError}})
+		client.closed()
+		client = w.dial(w.home)
+		next := w.new.accept()
+		passed(client.begin(), next, 0, sender("s", "q"))
+		pass(time.Second)
+		w.wantContains("the reason", w.hasProblems("hop "+w.old.url+" degraded"), w.old.port.Addr().String()+" is failing")
+	})
+}

@@ -172,7 +172,7 @@ func TestAnEditWarnsIfARouteForACopyTakesTheQueueOrGetsNothing(t *testing.T) {
 			}
 		}
 		optional := map[string]any{"optional": true}
-		edit("ADD", "orders", "audit", nil, "none of their messages: to keep the queue, add a message route to it: routectl add orders old/orders")
+		edit("ADD", "orders", "audit", nil, "none of their messages: to keep the queue, add a message route to the queue: routectl add orders old/orders")
 		edit("SET", "orders", "audit", map[string]any{"selector": "amount > 1000"}, "would be rejected")
 		edit("ADD", "orders", "orders", map[string]any{"fallback": true})
 		edit("REPLACE", "orders", "audit", optional, "gets no copy")

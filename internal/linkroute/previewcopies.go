@@ -135,7 +135,7 @@ func routeToQueue(name string, queue pick.Place) string {
 	if _, isLiteral := routetable.LiteralOf(name); !isLiteral && target == name {
 		target = "$0"
 	}
-	return "add a message route to it: " + guard.Command("add", clip(name), survey.PlaceOf(queue).Hop+"/"+clip(target))
+	return "add a message route to the queue: " + guard.Command("add", clip(name), survey.PlaceOf(queue).Hop+"/"+clip(target))
 }
 
 // warnOfSendList warns if the edit gives a sender to the message routes, which its client may not use.
