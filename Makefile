@@ -178,7 +178,7 @@ pgo: ## write default.pgo of both programs, the router's CPU profile by which th
 	cp cmd/router/default.pgo cmd/routectl/default.pgo
 
 bench-links: broker ## link routes: passed messages and clients beside HAProxy, and the throughput of Artemis and RabbitMQ beside a TCP relay
-	@$(HARNESS) -only 'link-routes|haproxy|brokers' $(BENCHFLAGS)
+	@$(BUILD_RELEASE) && $(HARNESS) -against "$$release/router" -only 'link-routes|haproxy|brokers' $(BENCHFLAGS)
 
 bench-clients: artemis ## the package messenger beside go-amqp, through a router and at Artemis
 	@$(HARNESS) -only clients -count 7 $(BENCHFLAGS)

@@ -96,11 +96,16 @@ func startPlainRouter(s settings) *part {
 
 // startPassingRouter starts a router whose listener has a broker as its home.
 func startPassingRouter(s settings, broker string) *part {
+	return startPassingProgram(s, s.router(), broker)
+}
+
+func startPassingProgram(s settings, program, broker string) *part {
 	table := writeFile(s, "*.routes", "MAIN --> amqp://"+broker+" ; mode=link\n")
-	p := startRouter(s, fmt.Sprintf(`
+	config := writeFile(s, "*.yaml", fmt.Sprintf(`
 listeners: [{url: "amqp://127.0.0.1:0", home: MAIN}]
 hops: [{url: "amqp://%s", login: client}]
 tables: [%q]`, broker, table))
+	p := startPart(program, "--config", config, "--log-level", "error")
 	p.addr = p.ready("ready amqp://")
 	return p
 }

@@ -52,6 +52,7 @@ var suites = []suite{
 	{"link-routes", measureLinkRoutes},
 	{"haproxy-messages", measurePassedMessages},
 	{"haproxy-connections", measurePassedClients},
+	{"haproxy-idle", measureIdleClients},
 	{"haproxy-burst", measureIdleAfterBurst},
 	{"haproxy-tls", measurePassedTLS},
 	{"brokers", measureBrokers},
