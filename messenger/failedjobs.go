@@ -59,10 +59,10 @@ func (f *failedJobs) ensureOutage() *outage {
 func (f *failedJobs) add(ctx context.Context, d *Delivery, took time.Duration) {
 	o := f.ensureOutage()
 	ownPause := min(firstErrorPause<<min(d.decoded.DeliveryCount, 10), lastErrorPause)
-	// A returned job comes again before the good ones. Twice the time that the other failed jobs need
+	// A returned job comes again before the good ones. Twice the time that the failed jobs need
 	// leaves the workers about half of their time for those.
-	others := f.count.Add(1) - 1
-	slowPause := min(2*took*time.Duration(others)/time.Duration(f.workers), maxSlowPause)
+	failed := f.count.Add(1)
+	slowPause := min(2*took*time.Duration(failed)/time.Duration(f.workers), maxSlowPause)
 	due := time.Now().Add(max(ownPause, slowPause))
 	f.waiting.Go(func() {
 		defer f.count.Add(-1)

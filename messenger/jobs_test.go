@@ -132,18 +132,20 @@ func TestFailingJobs(t *testing.T) {
 		w.want("A=1", outcomes("accepted"))
 		w.want("A=10", outcomes("modified"))
 	})
-	inWorld(t, "slow ones do not all go back at a success", func(t *testing.T, w *world) {
-		m := w.filled(10)
+	inWorld(t, "slow ones leave time for good ones", func(t *testing.T, w *world) {
+		m := w.filled(2)
 		putTo(t, m, "q")
 		consume(t, m, 1, func(ctx context.Context, d *messenger.Delivery) error {
-			time.Sleep(time.Second)
+			time.Sleep(3 * time.Second)
 			return failNumbered(ctx, d)
 		})
-		w.pass(12)
+		w.pass(8)
+		w.want("", outcomes("modified"))
+		w.pass(9) // The first waits twice its own time, and the second twice that of both.
 		w.want("A=1", outcomes("accepted"))
-		w.want("A=6", outcomes("modified"))
-		w.pass(10)
-		w.want("A=10", outcomes("modified"))
+		w.want("A=1", outcomes("modified"))
+		w.pass(2)
+		w.want("A=2", outcomes("modified"))
 	})
 	inWorld(t, "successes do not hurry one that has failed often", func(t *testing.T, w *world) {
 		m := w.filled(0)

@@ -65,3 +65,19 @@ func TestAnOptionalRouteBesideAnExposerGetsACopy(t *testing.T) {
 		t.Errorf("the mirror got %+v", f)
 	}
 }
+
+func TestExplainSkipsTheStoppedExposerOfATranslatedMethod(t *testing.T) {
+	r := startRouter(t, Options{})
+	a, z := r.component("a"), r.component("z")
+	a.admin("m", "expose")
+	z.admin("next", "expose")
+	r.addRoute("rpc:m", "rpc:next")
+	r.disconnect(z, "z")
+	x := r.mesh.table.Snapshot().Explain("rpc:m", "", nil)
+	r.mesh.node.Choose(x)
+	for _, m := range x.Matches {
+		if want := m.Route.Address == "peer:a"; *m.Chosen != want {
+			t.Errorf("%s: chosen is %v, want %v", m.Route.Address, *m.Chosen, want)
+		}
+	}
+}

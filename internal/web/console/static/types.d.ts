@@ -73,6 +73,7 @@ interface Explanation {
 interface Outcome { outcome: string; condition?: string; description?: string; ms: number }
 
 interface Traced {
+  id?: string;
   time: string; sender: string; address: string; outcome: string; error?: string; ms: number;
   copies: { hop: string; outcome: string; error?: string; ms: number }[];
 }
