@@ -1,8 +1,8 @@
 package routetable
 
 import (
-	"strings"
 	"slices"
+	"strings"
 
 	"github.com/fingerpost/fingerpost/routetable/internal/address"
 	"github.com/fingerpost/fingerpost/routetable/internal/pattern"
