@@ -11,4 +11,4 @@ resources:
 images:
   - name: fingerpost
     newName: fingerpost # where you have pushed the image of deploy/Dockerfile
-    newTag: 0.6.0 # the tag that you have pushed it with
+    newTag: 0.7.0 # the tag that you have pushed it with
