@@ -32,7 +32,7 @@ func (s *stage) sessionAtHome(t *testing.T, vhost string) *amqp.Session {
 	return (&rabbit{setup: new(brokers.Rabbit), addr: s.elsewhere("127.0.0.1:5672")}).session(t, vhost)
 }
 
-// readmeProgram is the program around the README's lines of Go.
+// readmeProgram is the program around the lines of Go in the README and in clients.md.
 const readmeProgram = `package main
 
 import (
@@ -42,6 +42,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/messenger"
 )
+
+var _ = log.Fatal // Only the README's lines check errors.
 
 func main() {
 	ctx := context.Background()
@@ -71,18 +73,27 @@ func TestTheGoLinesOfTheReadme(t *testing.T) {
 func TestManualClients(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ language, fence, file string }{
-		{"Python", "python", "hello.py"}, {"JavaScript", "js", "hello.mjs"}, {"Java", "java", "Hello.java"},
+		{"Go", "go", "main.go"}, {"Python", "python", "hello.py"},
+		{"JavaScript", "js", "hello.mjs"}, {"Java", "java", "Hello.java"},
 	} {
 		t.Run(c.language, func(t *testing.T) {
 			source := block(t, "clients.md", "## "+c.language, c.fence)
 			if lines := strings.Count(source, "\n"); lines > 10 {
 				t.Errorf("the client has %d lines", lines)
 			}
+			if c.language == "Go" {
+				source = strings.Replace(readmeProgram, "LINES", source, 1)
+			}
 			r := startRouter(t, "r", "")
 			receiver := start(t, "receiver", routectlProgram, "--url", r.url(), "recv", "hello")
 			file := scratchFile(t, c.file, strings.ReplaceAll(source, "5672", portOf(r.addr)))
 			var program *process
 			switch c.language {
+			case "Go":
+				built := filepath.Join(t.TempDir(), "hello")
+				outputIn(t, ".", "go", "build", "-o", built, file)
+				program = start(t, c.file, built)
+				program.wantLine("accepted <nil>")
 			case "Python":
 				program = start(t, c.file, pythonProgram, file)
 			case "JavaScript":

@@ -202,7 +202,7 @@ func TestManualRelay(t *testing.T) {
 	s.follow(block(t, "relay.md", "## Serve a topic and call it", "sh"))
 }
 
-// The README's commands run as they are written, but by programs that are built already.
+// The README's commands run as they are written.
 func TestTheCommandsOfTheReadme(t *testing.T) {
 	t.Parallel()
 	blocks := shellBlocks(t, "../README.md", "")
@@ -212,7 +212,7 @@ func TestTheCommandsOfTheReadme(t *testing.T) {
 		script += strings.TrimSpace(command) + " &\nsleep 1\n"
 	}
 	s := newStage(t)
-	s.follow(strings.ReplaceAll(script+strings.Join(blocks[1:], ""), "go run ./cmd/", ""))
+	s.follow(script + strings.Join(blocks[1:], ""))
 	var printed []string
 	jobs, _ := filepath.Glob(filepath.Join(s.dir, "job.*"))
 	for _, job := range jobs {

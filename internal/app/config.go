@@ -143,8 +143,9 @@ type Listener struct {
 	RouteWait *Duration `yaml:"routeWait"`
 	// IdleTimeout is the heartbeat interval that the router asks of AMQP clients, from `1s` to
 	// `24h`. A client that is silent for twice as long is disconnected. A listener with `home` uses
-	// its broker's interval instead. Unless it is set, a competing consumer whose host has died is
-	// disconnected as soon as another one answers. Default: `60s`.
+	// its broker's interval instead. If the key is not set, the interval is 60 s, and a competing
+	// consumer whose host has died is disconnected as soon as another one answers. Any value, even
+	// `60s`, turns that early close off. Default: not set.
 	IdleTimeout Duration `yaml:"idleTimeout"`
 	// Home names a link route, which is looked up when a client connects (AMQP only). The client
 	// then sees that route's broker: every link that no configured route claims is passed to that

@@ -87,9 +87,10 @@ type Hop struct {
 	// ServerName is the name that TLS asks for and verifies. Default: the dialled host.
 	ServerName string `yaml:"serverName"`
 	// IdleTimeout is the heartbeat interval that the router asks of the hop, from `1s` to `24h`. A
-	// hop that is silent for twice as long counts as unreachable, and is not closed earlier. Unless it is
-	// set, the hop is asked for a heartbeat every 10 s, and is given up within seconds if a
-	// replacement answers. Default: `60s`.
+	// hop that is silent for twice as long counts as unreachable. If the key is not set, the hop is
+	// asked for a heartbeat every 10 s. A silent hop is then given up within seconds if a replacement
+	// answers, and otherwise after 2 minutes. Any value, even `60s`, turns that early close off.
+	// Default: not set.
 	IdleTimeout Duration `yaml:"idleTimeout"`
 	// Streaming forwards a message over 1 MiB while it is still arriving. If false, the message
 	// waits in the spool until it is complete. Default: `true`.

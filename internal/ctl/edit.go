@@ -27,7 +27,7 @@ var columnFlags = []columnFlag{
 	{name: "weight", usage: "with --balance weighted or hash, get `N` shares of the messages; 0 counts as 1 and does not stop traffic"},
 	{name: "hash-key", usage: "with --balance hash, the message `PROPERTY` to hash (default: group-id)"},
 	{name: "order", usage: "sort key `N`: routes are ordered by it, and then by position"},
-	{name: "fallback", usage: "use the route only if no other route matches", bare: true},
+	{name: "fallback", usage: "use the route only if no other required route matches", bare: true},
 	{name: "optional", usage: "give the route a copy that does not affect the sender's outcome", bare: true},
 	{name: "when", usage: "use the route only for messages that satisfy `PREDICATE`, such as 'Property(\"colour\", \"blue\")'"},
 	{name: "selector", usage: "use the route only for messages that match the JMS `SELECTOR`, such as \"amount > 1000\""},

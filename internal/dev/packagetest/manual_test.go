@@ -81,9 +81,8 @@ func (s system) follow(script string) (jobs []*job) {
 func (s system) followReadme() {
 	s.t.Helper()
 	blocks := shellBlocks(s.t, filepath.Join(checkout, "README.md"), "## Try it", 2)
-	installed := strings.NewReplacer("go run ./cmd/", "")
 	var receivers []*job
-	for line := range strings.Lines(installed.Replace(blocks[0])) { // Each has a terminal of its own.
+	for line := range strings.Lines(blocks[0]) { // Each has a terminal of its own.
 		if words, _ := splitLine(line); slices.Contains(words, "recv") {
 			receivers = append(receivers, s.startProgram(words...))
 		}
@@ -91,7 +90,7 @@ func (s system) followReadme() {
 	if len(receivers) != 2 {
 		s.t.Fatalf("the README starts %d receivers, want 2", len(receivers))
 	}
-	s.follow(installed.Replace(blocks[1]))
+	s.follow(blocks[1])
 	awaitText(s.t, "attached to blue\none\nthree\n", receivers[0].output)
 	awaitText(s.t, "attached to green\none\ntwo\nthree\n", receivers[1].output)
 }
