@@ -235,10 +235,15 @@ func startPagePrograms(t *testing.T, rabbit *rabbit, artemis *artemis) (byTable 
 	if err != nil {
 		t.Fatal(err)
 	}
+	producer, worker := block(t, "go-client.md", "## A producer", "go"), block(t, "go-client.md", "## A worker", "go")
+	// The page makes the requester of the producer, by another loop and one more import.
+	beforeLoop, _, _ := strings.Cut(producer, "for lines :=")
+	requester := strings.Replace(beforeLoop, `"strings"`, `"strings"; "time"`, 1) +
+		block(t, "go-client.md", "## Request and reply", "go") + "}\n"
 	var programs []string
-	for _, block := range regexp.MustCompile("(?s)```go\n(package main.*?)```").FindAllStringSubmatch(string(page), -1) {
+	for _, source := range []string{producer, worker, requester} {
 		dir := t.TempDir()
-		writeTexts(t, dir, map[string]string{"main.go": block[1]})
+		writeTexts(t, dir, map[string]string{"main.go": source})
 		outputIn(t, ".", "go", "build", "-o", dir, filepath.Join(dir, "main.go"))
 		programs = append(programs, filepath.Join(dir, "main"))
 	}

@@ -21,6 +21,28 @@
 //   - A routectl process steers an address while it runs the move of that address.
 //   - A retirement moves everything that remains at a broker, so that the broker can be stopped.
 //
+// # What the plan concludes from a broker's answers
+//
+// An address stands for the queue or topic behind it. At Artemis, x::q is a part of x, and a receiver
+// of the wildcard address n.# counts as one of n.eu. A queue browser does not count as a receiver.
+//
+// A node of an Artemis cluster has a queue $.artemis.internal.sf.… for each other node, and an Artemis
+// with a mirror has a queue $ACTIVEMQ_ARTEMIS_MIRROR_…. Two RabbitMQ hops share a queue if both describe
+// it with the same leader and virtual host. Each of these would hand carried messages back.
+//
+// RabbitMQ answers in order, and does not answer for a classic queue of a crashed node. The queues that
+// were asked for after that one therefore get no answer either. Artemis is asked 20 times for its list
+// of queues. A list without rabbitmqctl's title is not trusted if it names a queue that RabbitMQ lacks.
+//
+// A delay queue has x-message-ttl and a dead-letter exchange, but no dead-letter routing key, no consumer,
+// no carrier and no receiver in the survey.
+//
+// A queue is empty once the broker has said so twice. For a retirement that is not enough, because
+// RabbitMQ counts 0 for a quorum queue that hangs. So a retirement deletes its carriers, and then attaches
+// a receiver without credit to each quorum queue.
+//
+// # Files
+//
 // The files, in the order of a move:
 //
 //	address.go      an address, its routes and its note

@@ -38,7 +38,9 @@
 // and becomes a route to event-conn:@ROUTER. A demand carries the path of routers that it came
 // through, so that a cycle of links cannot keep it alive. An event carries its origin, which is the
 // first router that it reached, and its sequence number there. seen.go uses both to drop
-// duplicates. linkgaps.go reports a router that returns too late for a replay.
+// duplicates. linkgaps.go reports a router that returns too late for a replay. An outage is no
+// gap if no event that the router had asked for has left the window. A router that is reached through
+// another one also counts as absent while it has no subscribers.
 //
 // members.go covers how the links between the members of a cluster differ.
 //

@@ -22,6 +22,14 @@
 // has not identified itself after 500 ms is sent the challenge unasked, as Rembus.jl expects. A
 // publish over JSON carries its arguments twice: in params, and in data for rembus.python.
 //
+// If several components expose a method, a call prefers one that has done so since it last connected.
+// At the limit of names, a new one replaces the longest-disconnected name that has no subscription,
+// method or unfinished exchange.
+//
+// As a heartbeat, routers call each other's rid every 5 s, and that of any broker that they dial over
+// tcp:// or tls://. Without a replacement, a silent WebSocket ends after 60 to 90 s, and a tcp:// or tls://
+// connection when its host has been dead for 80 s.
+//
 // # The path of one publish
 //
 //  1. conn.read takes a message from the transport. Package wire parses it, but not its payload.

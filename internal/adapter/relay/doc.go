@@ -6,7 +6,8 @@
 // relay:<domain>/<topic> → relay-conn:C, with pick first and the origin relay:C. An unserve op
 // unsubscribes it, and the end of the connection withdraws the origin. roles.go follows the table
 // and tells each server whether it is the active one. silence.go passes over a server that has
-// fallen silent.
+// fallen silent. To notice that, it pings a server that is quiet for 2 s, if the server has requests or
+// shares a topic.
 //
 // Read Conn.do in op.go first. This is the path of an op:
 //
