@@ -95,6 +95,28 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	}
 }
 
+// The limits are those of CONTRIBUTING.md, and words are counted as by wc -w.
+func TestTheManualKeepsItsSize(t *testing.T) {
+	generated := []string{"docs/reference/commands.md", "docs/reference/configuration.md", "docs/reference/metrics.md"}
+	for _, part := range []struct {
+		patterns []string
+		limit    int
+	}{
+		{[]string{"README.md", "docs/start/*.md", "docs/concepts/*.md", "docs/guides/*.md"}, 18_000},
+		{[]string{"docs/*.md", "docs/*/*.md"}, 56_000},
+	} {
+		words := 0
+		for name, text := range pagesAt(t, part.patterns...) {
+			if !slices.Contains(generated, name) {
+				words += len(strings.Fields(text))
+			}
+		}
+		if words > part.limit {
+			t.Errorf("%q have %d words, want at most %d", part.patterns, words, part.limit)
+		}
+	}
+}
+
 // The changelog lists the releases of the guide to upgrading, and the newest is the version of all
 // that is shipped.
 func TestTheVersionsAgree(t *testing.T) {
