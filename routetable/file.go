@@ -70,7 +70,7 @@ type File struct {
 	hasRoutes bool      // the file has a YAML list of routes, which may be empty
 	listing   bool      // the list of routes is the whole document
 
-	verbatim bool      // unquoted fields are read literally: see filereleased.go
+	verbatim bool      // unquoted fields are read literally: see filelegacy.go
 	doubted  bool      // some field would be read differently with verbatim
 	pending  []string  // notices about the route that is being read
 	notices  []Warning // see Notices

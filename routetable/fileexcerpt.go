@@ -9,7 +9,7 @@ import (
 	"github.com/fingerpost/fingerpost/routetable/internal/tabletext"
 )
 
-// Editing a file while preserving its text (filekeep.go) needs a few kilobytes of memory for each
+// Editing a file while preserving its text (filerewrite.go) needs a few kilobytes of memory for each
 // route. For a packed file the edit therefore works on an excerpt, in which each long run of
 // untouched routes is replaced by a comment. The runs are put back when the result is written.
 

@@ -8,33 +8,33 @@
 //
 // Read link.pass in transfer.go first. The other files:
 //
-//	router.go       state that all clients share; client.go has one connection, and session.go one session
-//	login.go        the login and the open frame at a listener that has a home
-//	virtualhost.go  whether the client's or the hop's virtual host applies
-//	destination.go  where the table routes a link; rights.go checks that the client may go there
-//	names.go        prefixes and capabilities, which say whether an address is a queue or a topic
-//	temporary.go    routes a temporary address to the broker that created it, for every client
-//	outage.go       links and messages that wait for a broker that is down
-//	dial.go         tries the addresses of a broker; illnode.go has those that answer but do not serve
-//	failback.go     reports the clients that are still at a standby
-//	silence.go      notices a silent broker; replacement.go closes its connections if another answers
-//	broker.go       a connection to a broker; farend.go has one link on that connection
-//	link.go         attach and detach; credit.go has flows, queue.go queued frames, and order.go their order
-//	anonymous.go    a sender whose messages each have their own address
-//	coordinator.go  the two kinds of coordinator link; transaction.go binds a transaction to a broker
-//	move.go         moves links after a table change; hidden.go has the message routes that serve a sender meanwhile
-//	moveunit.go     the sessions that move together, because they have shared a transaction
-//	earlier.go      the old table that such a unit keeps, so that an edit does not split a transaction
-//	standby.go      attaches a link also at its future broker, so that its subscription collects messages there
-//	renewal.go      a connection whose token will expire
-//	bare.go         a plain socket to the home, for a client that does not speak AMQP 1.0
-//	report.go       the state that operators see; preview.go has the warnings about an edit
-//	counts.go       the counters for metrics; problems.go reports outages, stuck moves and split transactions
-//	hopseries.go    which hops have metric series of their own
-//	features.go     the features that a broker is known to lack
-//	retire.go       the clients of a broker that is to be stopped
-//	shutdown.go     the order in which clients are closed when the router stops
-//	feed.go         reports the use of addresses to the survey
+//	router.go          state that all clients share; client.go has one connection, and session.go one session
+//	login.go           the login and the open frame at a listener that has a home
+//	virtualhost.go     whether the client's or the hop's virtual host applies
+//	destination.go     where the table routes a link; rights.go checks that the client may go there
+//	names.go           prefixes and capabilities, which say whether an address is a queue or a topic
+//	temporary.go       routes a temporary address to the broker that created it, for every client
+//	outage.go          links and messages that wait for a broker that is down
+//	dial.go            tries the addresses of a broker; illnode.go has those that answer but do not serve
+//	failback.go        reports the clients that are still at a standby
+//	silence.go         notices a silent broker; replacement.go closes its connections if another answers
+//	broker.go          a connection to a broker; farend.go has one link on that connection
+//	link.go            attach and detach; credit.go has flows, queue.go queued frames, and order.go their order
+//	anonymous.go       a sender whose messages each have their own address
+//	coordinator.go     the two kinds of coordinator link; transaction.go binds a transaction to a broker
+//	move.go            moves links after a table change; hiddenroutes.go has the message routes that serve a sender meanwhile
+//	moveunit.go        the sessions that move together, because they have shared a transaction
+//	earliertable.go    the old table that such a unit keeps, so that an edit does not split a transaction
+//	standby.go         attaches a link also at its future broker, so that its subscription collects messages there
+//	renewal.go         a connection whose token will expire
+//	otherprotocols.go  a plain socket to the home, for a client that does not speak AMQP 1.0
+//	report.go          the state that operators see; preview.go has the warnings about an edit
+//	counts.go          the counters for metrics; problems.go reports outages, stuck moves and split transactions
+//	hopseries.go       which hops have metric series of their own
+//	features.go        the features that a broker is known to lack
+//	retire.go          the clients of a broker that is to be stopped
+//	shutdown.go        the order in which clients are closed when the router stops
+//	survey.go          reports the use of addresses to the survey; surveyforget.go repeats what it has forgotten
 //
 // # Locks
 //
