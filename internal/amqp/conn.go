@@ -93,15 +93,15 @@ type Conn struct {
 	// holder identifies the sender that delays the flush so that other senders can share the write.
 	// It is nil if no flush is delayed.
 	holder any
-	// company is how many more flushes are delayed, because other senders wrote recently.
-	company uint8
-	turn    uint8 // counts the flushes that were not delayed
-	mute    bool  // nothing is written until the owner has finished its work
-	opened  bool
-	closing bool // Close was called
-	over    bool // the socket is gone: nothing is written any more
-	cause   error
-	timer   *time.Timer
+	// waitsLeft is how many more flushes are delayed, because other senders wrote recently.
+	waitsLeft       uint8
+	loneFlushes     uint8 // counts the flushes while waitsLeft is 0
+	withholdsOutput bool  // nothing is written until the owner has finished its work
+	opened          bool
+	closing         bool // Close was called
+	over            bool // the socket is gone: nothing is written any more
+	cause           error
+	timer           *time.Timer
 }
 
 // NewConn returns a connection that runs an engine on a socket. mu is the lock to use, or nil for a
@@ -215,7 +215,7 @@ func (c *Conn) Serve() error {
 func (c *Conn) finish(err error) error {
 	c.mu.Lock()
 	c.awaitOwner()
-	c.mute = false
+	c.withholdsOutput = false
 	c.flush() // sends the close, or the header of the protocol that we speak
 	c.over = true
 	c.writer.Stop() // starts no new writer goroutine; a running one is awaited below
@@ -295,7 +295,7 @@ func (c *Conn) input(p []byte) (used int, err error) {
 		}
 		if err != nil && !c.Engine.Client() {
 			c.Engine.DropSessions()
-			c.mute = true // The client's routes must be gone before its close is answered.
+			c.withholdsOutput = true // The client's routes must be gone before its close is answered.
 		}
 		c.flush()
 		work := c.owner.TakeWork()

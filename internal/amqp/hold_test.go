@@ -29,7 +29,7 @@ func TestHeldConnectionsWaitForCompany(t *testing.T) {
 	}
 
 	waited := 0
-	for range 10 * companyTried {
+	for range 10 * waitProbeEvery {
 		if !hold(one) {
 			t.Fatal("nobody held the connection, and who came is not to release it")
 		}
@@ -41,8 +41,8 @@ func TestHeldConnectionsWaitForCompany(t *testing.T) {
 		}
 		c.ReleaseHeld()
 	}
-	if o.n != 10*companyTried || waited > 10 {
-		t.Errorf("alone: %d flushes of %d, %d of them after a wait, want at most 10", o.n, 10*companyTried, waited)
+	if o.n != 10*waitProbeEvery || waited > 10 {
+		t.Errorf("alone: %d flushes of %d, %d of them after a wait, want at most 10", o.n, 10*waitProbeEvery, waited)
 	}
 
 	o.n = 0

@@ -44,7 +44,7 @@ func (c *Conn) Hold(who any) (mine bool) {
 	switch {
 	case c.midRead, c.holder == who:
 	case c.holder != nil:
-		c.company = companyLasts
+		c.waitsLeft = waitsAfterJoin
 	default:
 		c.holder = who
 		mine = true
@@ -58,24 +58,24 @@ func (c *Conn) Hold(who any) (mine bool) {
 func (c *Conn) Waits() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.company == 0 {
-		c.turn++
-		if c.turn%companyTried > 0 {
+	if c.waitsLeft == 0 {
+		c.loneFlushes++
+		if c.loneFlushes%waitProbeEvery > 0 {
 			return false
 		}
-		c.company = 1
+		c.waitsLeft = 1
 	}
-	c.company--
+	c.waitsLeft--
 	return c.holder != nil && c.Engine.OutputPending() < waitMost
 }
 
 // These constants decide which flushes wait for other senders. After a flush that another sender
-// joined, the next companyLasts flushes wait. Otherwise one in companyTried waits, as a probe. A
-// flush with waitMost or more pending bytes never waits.
+// joined, the next waitsAfterJoin flushes wait. Otherwise one in waitProbeEvery waits, as a probe.
+// A flush with waitMost or more pending bytes never waits.
 const (
-	companyLasts = 64
-	companyTried = 64
-	waitMost     = 64 << 10
+	waitsAfterJoin = 64
+	waitProbeEvery = 64
+	waitMost       = 64 << 10
 )
 
 // ReleaseHeld takes the lock and acts like Release. It writes only if no flush has happened since
@@ -108,7 +108,7 @@ func (c *Conn) TCPState() socket.TCPState {
 type source struct{ conn *Conn }
 
 func (s source) Output(spare []byte) []byte {
-	if s.conn.mute {
+	if s.conn.withholdsOutput {
 		return nil
 	}
 	if !s.conn.flushing { // called by the writer goroutine

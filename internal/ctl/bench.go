@@ -175,7 +175,7 @@ func (e endpoint) engineDial() (amqp.DialOptions, error) {
 	}
 	return amqp.DialOptions{
 		Address: u.Host, TLS: e.tls, WebSocket: e.path,
-		PLAIN: e.hasUser && e.password != "", User: e.user, Password: e.password, Mechanisms: e.mechanisms(), AllowInsecurePlain: e.showing,
+		PLAIN: e.hasUser && e.password != "", User: e.user, Password: e.password, Mechanisms: e.mechanisms(), AllowInsecurePlain: e.allowsInsecurePlain,
 	}, nil
 }
 

@@ -98,9 +98,9 @@ type run struct {
 	output string
 	tls    tlsFiles
 	user   string
-	secret string // the file of the password
 
-	showing bool // --allow-insecure-plain: the password may be sent unencrypted
+	passwordFile        string
+	allowsInsecurePlain bool // the password may be sent unencrypted
 
 	progress *progress // nil if none is shown
 
@@ -140,9 +140,9 @@ func (r *run) root() *cobra.Command {
 	f.StringVar(&r.tls.cert, "cert", "", "PEM `FILE` of a client certificate; without a user it is the login")
 	f.StringVar(&r.tls.key, "key", "", "PEM `FILE` of the private key of --cert")
 	f.StringVar(&r.user, "user", "", "user `NAME` to log in as, if the URL has none")
-	f.StringVar(&r.secret, "password-file", "",
+	f.StringVar(&r.passwordFile, "password-file", "",
 		"a `FILE` whose first line is the password, or a token (JWT), which needs no --user; - is standard input")
-	f.BoolVar(&r.showing, "allow-insecure-plain", false, "send the password unencrypted to a remote router that has neither TLS nor SCRAM")
+	f.BoolVar(&r.allowsInsecurePlain, "allow-insecure-plain", false, "send the password unencrypted to a remote router that has neither TLS nor SCRAM")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if words := c.Flags().Args(); c.HasSubCommands() && len(words) > 0 { // The flag may be right for the command that was meant.
 			return unknownCommand(c, words[0])
@@ -229,7 +229,7 @@ func (r *run) checkFlags(c *cobra.Command) error {
 	if fromEnv := r.env.Getenv("ROUTECTL_URL"); fromEnv != "" && !urlGiven {
 		r.url = fromEnv
 	}
-	for name, v := range map[string]*string{"user": &r.user, "password-file": &r.secret, "ca": &r.tls.ca, "cert": &r.tls.cert, "key": &r.tls.key} {
+	for name, v := range map[string]*string{"user": &r.user, "password-file": &r.passwordFile, "ca": &r.tls.ca, "cert": &r.tls.cert, "key": &r.tls.key} {
 		variable := "ROUTECTL_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 		if fromEnv := r.env.Getenv(variable); fromEnv != "" && !c.Flags().Changed(name) {
 			*v = fromEnv
@@ -252,7 +252,7 @@ func (r *run) endpoint() (endpoint, error) {
 	if err != nil {
 		return at, err
 	}
-	at.showing = r.showing
+	at.allowsInsecurePlain = r.allowsInsecurePlain
 	return at, r.credentials(&at)
 }
 

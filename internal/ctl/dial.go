@@ -44,14 +44,14 @@ const maxToken = 16 << 10
 
 // endpoint is a parsed --url, with the login.
 type endpoint struct {
-	addr     string // scheme://host:port, without userinfo: safe to print
-	user     string
-	password string
-	hasUser  bool
-	tls      *tls.Config
-	path     string // the WebSocket path, with its slash; empty without WebSocket
-	showing  bool   // the password may be sent unencrypted
-	manages  bool   // the connection is only for $management
+	addr                string // scheme://host:port, without userinfo: safe to print
+	user                string
+	password            string
+	hasUser             bool
+	tls                 *tls.Config
+	path                string // the WebSocket path, with its slash; empty without WebSocket
+	allowsInsecurePlain bool   // the password may be sent unencrypted
+	manages             bool   // the connection is only for $management
 }
 
 // tlsFiles are the flags that make the TLS configuration of an amqps URL.
@@ -116,10 +116,10 @@ func (r *run) credentials(e *endpoint) error {
 		e.hasUser = true
 		e.user = r.user
 	}
-	if r.secret != "" {
+	if r.passwordFile != "" {
 		in := r.env.Stdin
-		if r.secret != "-" {
-			f, err := os.Open(r.secret)
+		if r.passwordFile != "-" {
+			f, err := os.Open(r.passwordFile)
 			if err != nil {
 				return usage("--password-file: %v", err)
 			}

@@ -76,7 +76,7 @@ func TestCredentials(t *testing.T) {
 		{"amqps://h", "", file, "", "", "needs a user"},
 		{"amqps://h", "u", file + ".none", "", "", "no such file"},
 	} {
-		r := &run{url: c.url, user: c.user, secret: c.secret, env: Env{Stdin: strings.NewReader("from the input")}}
+		r := &run{url: c.url, user: c.user, passwordFile: c.secret, env: Env{Stdin: strings.NewReader("from the input")}}
 		e, err := r.endpoint()
 		switch {
 		case c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)):

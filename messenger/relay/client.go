@@ -75,19 +75,19 @@ func (o *Options) defaults() {
 // opens a second connection for its responses. Its methods are safe for concurrent use.
 type Client struct {
 	// Set at construction, never changed.
-	options Options
-	address string // the URL to dial, including the token
-	ctx     context.Context
-	cancel  context.CancelFunc
-	done    chan struct{} // closed when run has ended
-	backing sync.Mutex    // held while back is being dialled
+	options      Options
+	address      string // the URL to dial, including the token
+	ctx          context.Context
+	cancel       context.CancelFunc
+	done         chan struct{} // closed when run has ended
+	responseDial sync.Mutex    // held while responseConn is being dialled
 
-	mu      sync.Mutex      // guards the fields below, and the output of conn
-	conn    *websocket.Conn // nil while disconnected
-	back    *websocket.Conn // the connection for responses; if nil, they use conn
-	closed  bool            // the client will not connect again
-	lastID  uint64
-	lastRef uint64
+	mu           sync.Mutex      // guards the fields below, and the output of conn
+	conn         *websocket.Conn // nil while disconnected
+	responseConn *websocket.Conn // if nil, responses use conn
+	closed       bool            // the client will not connect again
+	lastID       uint64
+	lastRef      uint64
 	// refs holds the callbacks for the relay's answers, keyed by ref. They are called under mu.
 	refs     map[string]func(*op)
 	topics   map[string]*served

@@ -98,9 +98,9 @@ func (c *Client) lost(err error) bool {
 	c.mu.Lock()
 	defer c.release()
 	c.conn = nil
-	if back := c.back; back != nil {
-		c.back = nil
-		c.events = append(c.events, func() { back.Abort(err) })
+	if responses := c.responseConn; responses != nil {
+		c.responseConn = nil
+		c.events = append(c.events, func() { responses.Abort(err) })
 	}
 	meant := c.closed
 	c.closed = c.closed || c.options.NoReconnect
@@ -136,7 +136,7 @@ func (c *Client) reconnect() *websocket.Conn {
 	retry := backoff.Backoff{First: c.options.RetryAfter, Max: c.options.RetryMost}
 	for retry.Wait(c.ctx) {
 		ctx, cancel := context.WithTimeout(c.ctx, 10*time.Second)
-		conn, err := c.again(ctx)
+		conn, err := c.reconnectOnce(ctx)
 		cancel()
 		if err == nil {
 			return conn
@@ -148,8 +148,8 @@ func (c *Client) reconnect() *websocket.Conn {
 	return nil
 }
 
-// again makes one attempt to reconnect. It returns nil, nil if the client is closed.
-func (c *Client) again(ctx context.Context) (*websocket.Conn, error) {
+// reconnectOnce makes one attempt to reconnect. It returns nil, nil if the client is closed.
+func (c *Client) reconnectOnce(ctx context.Context) (*websocket.Conn, error) {
 	conn, err := c.dial(ctx)
 	c.mu.Lock()
 	if c.closed {
@@ -167,7 +167,7 @@ func (c *Client) again(ctx context.Context) (*websocket.Conn, error) {
 	serves := len(c.topics) > 0
 	c.release()
 	if serves {
-		err = c.goBack(ctx)
+		err = c.openResponseConn(ctx)
 	}
 	c.mu.Lock()
 	defer c.release()
@@ -200,7 +200,7 @@ func (c *Client) send(p *op, to string, answered func(*op)) {
 			answered(answer)
 		}
 	}
-	c.way(to).AppendWith(true, func(b []byte) []byte {
+	c.connFor(to).AppendWith(true, func(b []byte) []byte {
 		b = append(append(append(b, `[{"op":"`...), p.Op...), '"')
 		b = appendField(b, "topic", p.Topic)
 		b = appendField(b, "id", p.ID)
@@ -264,54 +264,54 @@ func (c *Client) hold(in *incoming) {
 	}
 }
 
-// goBack opens the second connection, which carries responses, unless it is open. The relay
-// acknowledges the parts on that connection too, so a handler gets its acknowledgements even while
-// full request buffers block the main connection.
-func (c *Client) goBack(ctx context.Context) error {
-	c.backing.Lock()
-	defer c.backing.Unlock()
+// openResponseConn opens the second connection, which carries responses, unless it is open. The
+// relay acknowledges the parts on that connection too, so a handler gets its acknowledgements even
+// while full request buffers block the main connection.
+func (c *Client) openResponseConn(ctx context.Context) error {
+	c.responseDial.Lock()
+	defer c.responseDial.Unlock()
 	c.mu.Lock()
 	main := c.conn
-	has := c.back != nil
+	has := c.responseConn != nil
 	c.release()
 	if main == nil || has {
 		return nil
 	}
-	back, err := c.dial(ctx)
+	responses, err := c.dial(ctx)
 	if err != nil {
 		return err
 	}
 	c.mu.Lock()
 	if c.conn != main || c.closed { // lost meanwhile
 		c.release()
-		back.End(websocket.Normal, "")
+		responses.End(websocket.Normal, "")
 		return nil
 	}
-	c.back = back
+	c.responseConn = responses
 	c.handlers.Add(1)
 	c.release()
-	go c.readBack(main, back)
+	go c.readResponseConn(main, responses)
 	return nil
 }
 
-// readBack reads the second connection. When that ends, it aborts the main connection too.
-func (c *Client) readBack(main, back *websocket.Conn) {
+// readResponseConn reads the second connection. When that ends, it aborts the main connection too.
+func (c *Client) readResponseConn(main, responses *websocket.Conn) {
 	defer c.handlers.Done()
-	err := c.read(back)
-	back.End(websocket.Normal, "")
+	err := c.read(responses)
+	responses.End(websocket.Normal, "")
 	c.mu.Lock()
-	if c.back == back {
-		c.back = nil
+	if c.responseConn == responses {
+		c.responseConn = nil
 	}
 	c.release()
 	main.Abort(err)
 }
 
-// way returns the connection for an op. Responses, which have a client address in to, use the
+// connFor returns the connection for an op. Responses, which have a client address in to, use the
 // second connection. The caller holds mu.
-func (c *Client) way(to string) *websocket.Conn {
-	if to != "" && c.back != nil {
-		return c.back
+func (c *Client) connFor(to string) *websocket.Conn {
+	if to != "" && c.responseConn != nil {
+		return c.responseConn
 	}
 	return c.conn
 }

@@ -55,7 +55,7 @@ func (c *Client) Serve(ctx context.Context, topic string, handler Handler) (Role
 	}
 	c.topics[topic] = s
 	c.release()
-	if err := c.goBack(ctx); err != nil {
+	if err := c.openResponseConn(ctx); err != nil {
 		return None, err
 	}
 	answer, err := c.call(ctx, "serve", topic)
@@ -210,7 +210,7 @@ func (c *Client) begin(key servedKey, p *op) *Request {
 // refuse answers a request with a failure, without calling a handler.
 func (c *Client) refuse(key servedKey, err error) {
 	c.send(&op{Op: "head", Topic: key.topic, ID: key.id, Data: failed(err), Done: true}, key.from, nil)
-	c.way(key.from).Flush()
+	c.connFor(key.from).Flush()
 }
 
 // serve runs the handler and ends the response. It is the request's goroutine.

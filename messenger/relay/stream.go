@@ -146,7 +146,7 @@ func (o *outgoing) send(ctx context.Context, kind string, data json.RawMessage, 
 	}
 	o.untaken++
 	c.send(&op{Op: kind, Topic: o.topic, ID: o.id, Data: data, Done: done}, o.to, o.answered)
-	c.way(o.to).Flush()
+	c.connFor(o.to).Flush()
 	if done {
 		o.end(errSent)
 		if o.sent != nil {
