@@ -54,8 +54,8 @@ type lead struct {
 	refusal *wire.Error
 }
 
-// isOutdated reports whether the address must be looked up again.
-func (t *target) isOutdated() bool {
+// needsLookup reports whether the address must be looked up again.
+func (t *target) needsLookup() bool {
 	return t.foundAt.IsZero() || (t.far != nil && t.far.isSpent())
 }
 
@@ -136,7 +136,7 @@ func (l *link) endForMessage(p *part) *farEnd {
 		x.targets[t.address] = t
 	}
 	l.feed.target = t
-	if t.isOutdated() || (t.lead == (lead{}) && l.missesOwnTemporary(t.address)) {
+	if t.needsLookup() || (t.lead == (lead{}) && l.missesOwnTemporary(t.address)) {
 		t.lead = l.leadOf(l.viewFor(string(address)), string(address), p.payload)
 		t.foundAt = time.Now()
 	}

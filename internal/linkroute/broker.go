@@ -335,7 +335,7 @@ func (c *Client) closeUnusedBrokers() {
 			b.unusedSince = time.Time{}
 		case b.isHome():
 			b.unusedSince = time.Time{}
-			b.replaceIfOutdated()
+			b.replaceIfVacating()
 		case b.isClosing:
 		default:
 			if b.unusedSince.IsZero() {

@@ -238,7 +238,7 @@ func (l *link) wantMove() {
 		l.session.unit.move.links = append(l.session.unit.move.links, l)
 		l.session.unit.markMoving()
 	}
-	if l.next != nil && l.next.isOutdated() && !l.session.unit.isPinned {
+	if l.next != nil && l.next.isVacating() && !l.session.unit.isPinned {
 		l.dropNext()
 	}
 }
@@ -551,7 +551,7 @@ func (l *link) switchOver() {
 	l.cancelMove()
 	wasDurable := l.finishStandby()
 	l.anonymous.outdate(func(*target) bool { return true })
-	l.leaveOutdated(old)
+	l.detachVacating(old)
 	l.surveyArrival()
 	l.client.router.Log.Log(l.client.ctx, level, "link moved", "address", clip(l.address), "from", old.destination.broker.Name, "to", l.far.destination.broker.Name)
 	l.owedFlow = nil

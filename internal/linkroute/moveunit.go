@@ -18,7 +18,7 @@ type moveUnit struct {
 	transactions int // the sum of session.transactions
 	move         unitMove
 	earlier      earlierTable
-	// isPinned is set if Client.follow has found a link that keeps the unit on an outdated
+	// isPinned is set if Client.follow has found a link that keeps the unit on a vacating
 	// connection.
 	isPinned bool
 }

@@ -9,15 +9,20 @@ import (
 )
 
 // When the hop's token is due for renewal, the router sends a new token on the open connection if
-// the broker supports that, and no link is affected. At any other broker the connection becomes
-// outdated:
+// the broker supports that, and no link is affected. Otherwise the connection changes its state:
 //
-//   - New sessions use a successor, which is a second connection with a fresh token. It has the same
-//     container id, because that is a part of a durable subscription's name.
-//   - A session that has only senders and receivers of declared queues moves there (move.go).
-//   - Every other session stays, with its new links. So do the other sessions of its moveUnit.
+//	         the token is due,              unless the hop has
+//	         and is not renewed             keepConnections
+//	current ---------------------> outdated ------------------> vacating
+//	   ^                              |                            |
+//	   +------------------------------+----------------------------+
+//	     a later renewal succeeds, or no successor can be opened
 //
-// If no successor can be opened, the old connection serves all sessions until the next try.
+//   - Outdated: new sessions use a successor, which is a second connection with a fresh token. It has
+//     the same container id, because that is a part of a durable subscription's name.
+//   - Vacating: the connection is outdated, and a session that has only senders and receivers of
+//     declared queues also moves to the successor (move.go). Every other session is pinned: it stays,
+//     with its new links. So do the other sessions of its moveUnit.
 
 // brokerRenewal is the state of a connection's token.
 type brokerRenewal struct {
@@ -125,17 +130,16 @@ func (b *broker) isSuperseded() bool {
 	})
 }
 
-// replaceIfOutdated dials a successor for an outdated home connection that has no link whose move
+// replaceIfVacating dials a successor for a vacating home connection that has no link whose move
 // would open one.
-func (b *broker) replaceIfOutdated() {
-	if b.isLeft() && b.isInUse() {
+func (b *broker) replaceIfVacating() {
+	if b.isVacating() && b.isInUse() {
 		b.client.brokerFor(&b.client.home.at.destination, false) // On failure, the old connection stays.
 	}
 }
 
-// isLeft reports whether the connection is being vacated, which means that every session that can
-// move to a successor does so.
-func (b *broker) isLeft() bool { return b.renewal.isOutdated && !b.conn.Token().KeepsLinks() }
+// isVacating reports whether every session that can move to a successor does so.
+func (b *broker) isVacating() bool { return b.renewal.isOutdated && !b.conn.Token().KeepsLinks() }
 
 // noteChange is called after a link has been added or removed. It makes the client check again
 // whether the unit must stay on its connection.
@@ -145,17 +149,17 @@ func (l *link) noteChange() {
 	}
 }
 
-// hasPinnedLink reports whether the unit has a link on a connection that is being vacated, and
-// that link could not continue on another connection.
+// hasPinnedLink reports whether the unit has a link on a vacating connection, and that link could
+// not continue on another connection.
 func (u *moveUnit) hasPinnedLink() bool {
-	if !slices.ContainsFunc(u.client.brokers, (*broker).isLeft) {
+	if !slices.ContainsFunc(u.client.brokers, (*broker).isVacating) {
 		return false
 	}
 	for l := range u.allLinks() {
-		if far := l.main(); far != nil && far.isOutdated() && !l.canReconnect(far) {
+		if far := l.main(); far != nil && far.isVacating() && !l.canReconnect(far) {
 			return true
 		}
-		if far := l.transactedStandby(); far != nil && far.isOutdated() {
+		if far := l.transactedStandby(); far != nil && far.isVacating() {
 			return true
 		}
 	}
@@ -168,19 +172,19 @@ func (l *link) canReconnect(far *farEnd) bool {
 	return !l.belongsToConnection() && (l.isSender || readsQueue)
 }
 
-// isOutdated reports whether the far end is on a connection that is being vacated.
-func (far *farEnd) isOutdated() bool {
-	return far.broker != nil && far.broker.isLeft() && !far.isDetaching
+// isVacating reports whether the far end is on a vacating connection.
+func (far *farEnd) isVacating() bool {
+	return far.broker != nil && far.broker.isVacating() && !far.isDetaching
 }
 
-// needsRenewal reports whether the link has to leave an outdated connection.
+// needsRenewal reports whether the link has to leave a vacating connection.
 func (l *link) needsRenewal() bool {
-	mustLeave := func(far *farEnd) bool { return far != l.next && !far.isStandby() && far.isOutdated() }
+	mustLeave := func(far *farEnd) bool { return far != l.next && !far.isStandby() && far.isVacating() }
 	return !l.session.unit.isPinned && slices.ContainsFunc(l.ends, mustLeave)
 }
 
 // moveInPlace attaches the link again at the same destination. An anonymous sender does this even
-// if only its additional far ends are outdated, because its messages have to pause with the
+// if only its additional far ends are vacating, because its messages have to pause with the
 // session.
 func (l *link) moveInPlace() {
 	if l.next != nil && l.next.place == l.far.place {
@@ -194,11 +198,11 @@ func (l *link) moveInPlace() {
 	next.passedOver = l.far.passedOver
 }
 
-// leaveOutdated detaches the other far ends of an anonymous sender that has moved from old.
-func (l *link) leaveOutdated(old *farEnd) {
+// detachVacating detaches the other far ends of an anonymous sender that has moved from old.
+func (l *link) detachVacating(old *farEnd) {
 	for _, far := range slices.Clone(l.ends) {
 		mayLeave := far.open == 0 && !l.session.unit.isPinned
-		isLeftOver := far != old && l.isOther(far) && far.isOutdated()
+		isLeftOver := far != old && l.isOther(far) && far.isVacating()
 		if isLeftOver && mayLeave {
 			far.abandon()
 		}
@@ -214,7 +218,7 @@ func (far *farEnd) keptBroker() *broker {
 		return maker.broker
 	}
 	for _, b := range slices.Backward(l.client.brokers) {
-		isLeaving := far.isMove() && b.isLeft() && !l.session.unit.isPinned
+		isLeaving := far.isMove() && b.isVacating() && !l.session.unit.isPinned
 		isUsable := b.Key == far.key && !b.isClosing
 		if isUsable && !isLeaving && l.session.unit.uses(b) {
 			return b
@@ -226,7 +230,7 @@ func (far *farEnd) keptBroker() *broker {
 		if !hasBroker || next.broker.Key != far.key || next.broker.isEnding() {
 			continue
 		}
-		if !next.isOutdated() || l.session.unit.isPinned {
+		if !next.isVacating() || l.session.unit.isPinned {
 			return next.broker
 		}
 	}
