@@ -18,12 +18,20 @@ const (
 	lastPause  = time.Second
 )
 
-// alternatives returns the destinations that would replace the copy's own. ok is false if the copy
-// has to stay. If ok is true and there are none, another copy already goes to the chosen hop. The
-// caller also holds the tracker's lock.
-func (c *outCopy) alternatives(isDryRun bool) (found []destination, ok bool) {
+// A fate is what becomes of a copy that has chosen again.
+type fate uint8
+
+const (
+	copyStays    fate = iota // it has no alternative that is up
+	copyMoves                // its alternatives replace it
+	copyIsServed             // it ends, because another copy already goes to the chosen hop
+)
+
+// alternatives returns the destinations that would replace the copy's own, even if they are down.
+// The caller also holds the tracker's lock.
+func (c *outCopy) alternatives(isDryRun bool) (found []destination, _ fate) {
 	if c.to.route == nil {
-		return nil, false
+		return nil, copyStays
 	}
 	x := &c.tracker.lookup
 	others := slices.DeleteFunc(slices.Clone(c.tracker.copies), func(other *outCopy) bool { return other == c })
@@ -43,7 +51,7 @@ func (c *outCopy) alternatives(isDryRun bool) (found []destination, ok bool) {
 	})
 	found = slices.DeleteFunc(found, func(to destination) bool { return to.err != nil || to.optional != c.to.optional })
 	if len(found) == 0 || slices.ContainsFunc(found, c.to.hasHopOf) {
-		return nil, false
+		return nil, copyStays
 	}
 	hasOtherChoice := hasRoute && slices.ContainsFunc(found, func(to destination) bool { return to.outer.Pattern == c.to.outer.Pattern })
 	found = slices.DeleteFunc(distinct(found), func(to destination) bool {
@@ -52,10 +60,13 @@ func (c *outCopy) alternatives(isDryRun bool) (found []destination, ok bool) {
 		isNullBeside := to.isNull() && hasRoute && !to.isPicked()
 		return slices.ContainsFunc(others, isServed) || isNullBeside
 	})
-	if len(found) == 0 {
-		return nil, hasOtherChoice && c.doubt == nil
+	switch {
+	case len(found) == 0 && hasOtherChoice && c.doubt == nil:
+		return nil, copyIsServed
+	case slices.ContainsFunc(found, func(to destination) bool { return x.isUp(to) && !slices.Contains(c.tried, to.hop.Key) }):
+		return found, copyMoves
 	}
-	return found, slices.ContainsFunc(found, func(to destination) bool { return x.isUp(to) && !slices.Contains(c.tried, to.hop.Key) })
+	return found, copyStays
 }
 
 // movesWith reports whether the copy waits for a hop that is down, behind the same name as another.
@@ -63,14 +74,14 @@ func (c *outCopy) movesWith(other *outCopy) bool {
 	return c.to.outer == other.to.outer && c.isUnsent.Load() && !c.tracker.lookup.isUp(*c.to)
 }
 
-// move hands a copy over to its alternatives, and reports whether it has any. If so, the caller
-// must remove the copy from the queue.
+// move hands a copy over to its alternatives, and reports whether it has moved or is served.
+// If so, the caller must remove the copy from the queue.
 func (q *sendQueue) move(c *outCopy) bool {
 	t := c.tracker
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	found, ok := c.alternatives(false)
-	if !ok {
+	found, decided := c.alternatives(false)
+	if decided == copyStays {
 		return false
 	}
 	var successors []*outCopy
