@@ -123,13 +123,26 @@ func (c *conn) judge(now time.Time) (goesOn bool) {
 	if s.currentConn() != c {
 		return false
 	}
-	// Native peers both send heartbeats, because a ping may wait long behind data on a slow line.
+	hasHeartbeat := c.sendHeartbeat(s, now)
+	v := c.updateVerdict(s, now, hasHeartbeat)
+	c.closeIfSilent(v, now)
+	return v.State != silence.Answering || s.isSilent() || now.Before(c.watchUntil)
+}
+
+// sendHeartbeat sends a heartbeat if one is due, and reports whether the connection uses them.
+// Native peers both send heartbeats, because a ping may wait long behind data on a slow line.
+func (c *conn) sendHeartbeat(s *session, now time.Time) (hasHeartbeat bool) {
 	_, isTCP := c.socket.(*tcpTransport)
-	hasHeartbeat := s.nativeID.Load() != 0 || (isTCP && c.isSetUp.Load())
+	hasHeartbeat = s.nativeID.Load() != 0 || (isTCP && c.isSetUp.Load())
 	if hasHeartbeat && now.Sub(c.heartbeatAt) >= heartbeatEvery {
 		c.heartbeatAt = now
 		c.reply(newHeartbeat())
 	}
+	return hasHeartbeat
+}
+
+// updateVerdict judges the peer, and records the verdict in its session.
+func (c *conn) updateVerdict(s *session, now time.Time, hasHeartbeat bool) silence.Verdict {
 	// A response is still owed after its request has expired, or the silence would end with it.
 	received := c.received.Load()
 	if s.pendingCount.Load() > 0 {
@@ -142,6 +155,13 @@ func (c *conn) judge(now time.Time) (goesOn bool) {
 		s.setVerdict(c, v)
 	}
 	c.judgedFrames = received
+	return v
+}
+
+// closeIfSilent ends a TCP connection that has long been dead. A silent connection that this router
+// has dialled ends as soon as a replacement answers.
+func (c *conn) closeIfSilent(v silence.Verdict, now time.Time) {
+	_, isTCP := c.socket.(*tcpTransport)
 	switch {
 	case isTCP && v.State == silence.Dead && now.Sub(v.Since) >= maxDeadTime:
 		c.abortSilent()
@@ -149,7 +169,6 @@ func (c *conn) judge(now time.Time) (goesOn bool) {
 		c.isSeeking.Store(true)
 		c.mesh.running.Go(func() { c.leaveIfReplaced(v) })
 	}
-	return v.State != silence.Answering || s.isSilent() || now.Before(c.watchUntil)
 }
 
 // setVerdict records whether the peer is silent, unless c is no longer its connection.
