@@ -68,8 +68,8 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 	if x.router.role != admin.RoleAdmin.String() || x.router.isScoped {
 		return failure("retire needs role admin, since it closes connections; this caller has %s", x.router.role)
 	}
-	newPlan := func(facts move.Facts) (*move.Retirement, error) { return move.NewRetirement(q, facts), nil }
-	plan, err := completePlan(ctx, x.router, newPlan)
+	r := &retirer{mover: x, request: q}
+	plan, err := completePlan(ctx, x.router, r.newPlan)
 	if err != nil {
 		return x.explainEarlyEnd(ctx, err)
 	}
@@ -92,56 +92,71 @@ func (x *mover) retire(ctx context.Context, q move.RetireRequest) error {
 	}
 
 	x.router.command = strings.TrimPrefix(plan.CommandToGoOn(), "routectl ")
-	run := plan.Start()
-	var failedCheck *move.CheckFailure
-	display := x.display
-	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) {
-		before := run.Status().Step
-		x.router.steering = run.Status().SteeringOfRetirement(x.router.command)
-		if err := display.show([]move.Status{run.Status()}, time.Now()); err != nil {
-			return false, false, err
-		}
-		next, change, err := x.advanceRetirement(ctx, run, plan, newPlan)
-		if err != nil {
-			return false, false, err
-		}
-		plan = next
-		isMade, err := x.router.edit(ctx, change)
-		if isMade {
-			failedCheck = change.Failure
-		}
-		// Close at once: until then, the replies to new requests are lost.
-		if err == nil && run.Status().Step == move.Home {
-			_, err = x.router.clients(ctx, plan.Old, run.Closing(time.Now()))
-		}
-		return !change.IsEmpty() || run.Status().Step != before, failedCheck != nil || run.IsOver(), err
-	})
-	display.close()
-	return x.concludeRetirement(ctx, plan, failedCheck, err)
+	r.plan = plan
+	r.run = plan.Start()
+	err = x.repeat(ctx, func() (hasChanged, isOver bool, err error) { return r.step(ctx) })
+	x.display.close()
+	return x.concludeRetirement(ctx, r.plan, r.failedCheck, err)
 }
 
-// advanceRetirement closes the clients that are due, makes a new plan, and returns that plan with
-// its next edit.
-func (x *mover) advanceRetirement(ctx context.Context, run *move.RetireRun, last *move.Retirement,
-	newPlan func(move.Facts) (*move.Retirement, error)) (*move.Retirement, *move.Change, error) {
-	clients, err := x.router.clients(ctx, last.Old, run.Closing(time.Now()))
+// retirer holds what one step of a retirement leaves for the next.
+type retirer struct {
+	mover       *mover
+	request     move.RetireRequest
+	run         *move.RetireRun
+	plan        *move.Retirement // the latest
+	failedCheck *move.CheckFailure
+}
+
+func (r *retirer) newPlan(facts move.Facts) (*move.Retirement, error) {
+	return move.NewRetirement(r.request, facts), nil
+}
+
+// step shows the progress, and makes the next edit.
+func (r *retirer) step(ctx context.Context) (hasChanged, isOver bool, err error) {
+	router := r.mover.router
+	before := r.run.Status().Step
+	router.steering = r.run.Status().SteeringOfRetirement(router.command)
+	if err := r.mover.display.show([]move.Status{r.run.Status()}, time.Now()); err != nil {
+		return false, false, err
+	}
+	next, change, err := r.advance(ctx)
+	if err != nil {
+		return false, false, err
+	}
+	r.plan = next
+	isMade, err := router.edit(ctx, change)
+	if isMade {
+		r.failedCheck = change.Failure
+	}
+	// Close at once: until then, the replies to new requests are lost.
+	if err == nil && r.run.Status().Step == move.Home {
+		_, err = router.clients(ctx, r.plan.Old, r.run.Closing(time.Now()))
+	}
+	return !change.IsEmpty() || r.run.Status().Step != before, r.failedCheck != nil || r.run.IsOver(), err
+}
+
+// advance closes the clients that are due, makes a new plan, and returns that plan with its next edit.
+func (r *retirer) advance(ctx context.Context) (*move.Retirement, *move.Change, error) {
+	router := r.mover.router
+	clients, err := router.clients(ctx, r.plan.Old, r.run.Closing(time.Now()))
 	if err != nil {
 		return nil, nil, err
 	}
-	plan, err := answerPlan(ctx, x.router, run.NextFacts(last.Facts), newPlan)
+	plan, err := answerPlan(ctx, router, r.run.NextFacts(r.plan.Facts), r.newPlan)
 	if err != nil {
 		return nil, nil, err
 	}
-	change, err := run.Advance(plan, x.router.revision, clients, time.Now())
+	change, err := r.run.Advance(plan, router.revision, clients, time.Now())
 	if _, isRemains := errors.AsType[*move.Remains](err); err != nil && !isRemains {
 		err = failure("%v; retire has stopped", err)
 	}
 	if err != nil || len(change.Probes) == 0 {
 		return plan, change, err
 	}
-	refusals, err := x.router.try(ctx, change.Probes)
+	refusals, err := router.try(ctx, change.Probes)
 	if err == nil {
-		run.NoteProbes(change.Probes, refusals)
+		r.run.NoteProbes(change.Probes, refusals)
 	}
 	return plan, change, err
 }
