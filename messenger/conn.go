@@ -8,8 +8,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/move/survey"
 )
 
 // conn is our side of one connection, dialled or accepted. It handles the callbacks of the
@@ -92,7 +92,7 @@ func (c *conn) again(q *sendQueue) { c.retry = append(c.retry, q) }
 func (c *conn) Opened() {
 	c.openedAt = time.Now()
 	c.replyLinks = map[replyKind]*inlink{}
-	c.isAtRabbitMQ = survey.ReadOpen(c.transport.Engine.Remote()).Product == survey.RabbitMQ
+	c.isAtRabbitMQ = product.Of(c.transport.Engine.Remote()) == product.RabbitMQ
 	c.endsSessions = c.isAtRabbitMQ
 	if c.endpoint != nil {
 		c.endpoint.opened(c)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/loopmark"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -54,7 +54,7 @@ type keptDeliveries struct {
 // isQueue reports whether a link takes messages out of a queue. A broker's answer need not repeat
 // the capabilities that were asked for.
 func isQueue(peer *wire.Open, asked, granted *wire.Source) bool {
-	isKnownBroker := survey.ReadOpen(peer).Product != ""
+	isKnownBroker := product.Of(peer) != ""
 	mayBeQueue := isKnownBroker || amqp.NamesQueue(asked) || amqp.NamesQueue(granted)
 	return mayBeQueue && !namesTopic(asked) && !namesTopic(granted)
 }

@@ -7,8 +7,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/wire"
-	"github.com/fingerpost/fingerpost/internal/move/survey"
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/net/silence"
 )
 
@@ -31,7 +30,7 @@ func (ep *endpoint) checkSilence() {
 		ep.status.LastError = errSilent
 		ep.setDown()
 	}
-	if ep.isReplacing || !c.MayCloseEarly(verdict, isBroker(c.Engine.Remote())) {
+	if ep.isReplacing || !c.MayCloseEarly(verdict, product.IsBroker(c.Engine.Remote())) {
 		return
 	}
 	for _, q := range ep.queues {
@@ -53,12 +52,6 @@ var errSilent = errors.New("the peer is silent")
 func isSilence(err error) bool {
 	e, ok := errors.AsType[*engine.ConnectionError](err)
 	return ok && e.Silent
-}
-
-// isBroker reports whether a peer is known to be a broker or a router, and not an application.
-func isBroker(open *wire.Open) bool {
-	product, _ := open.Properties.Get("product")
-	return product == "fingerpost" || survey.ReadOpen(open).Product != ""
 }
 
 // addStandbys notes hops that would take over work of a silent endpoint. The caller holds the lock.

@@ -2,21 +2,21 @@ package survey
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/fingerpost/fingerpost/internal/amqp/product"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
 
 // Product is a broker product whose behaviour the router knows. It is empty for any other product.
-type Product string
+type Product = product.Name
 
 // The products.
 const (
-	Artemis  Product = "Artemis"
-	Classic  Product = "ActiveMQ Classic"
-	RabbitMQ Product = "RabbitMQ"
+	Artemis  = product.Artemis
+	Classic  = product.Classic
+	RabbitMQ = product.RabbitMQ
 )
 
 // Features is what is known of a broker and of its hop before links go there.
@@ -51,14 +51,12 @@ func FeaturesOfRabbitMQ() Features {
 
 // ReadOpen returns the features that a broker's open shows.
 func ReadOpen(open *wire.Open) (f Features) {
-	product, _ := open.Properties.Get("product")
-	switch name := fmt.Sprint(product); {
-	case name == "RabbitMQ":
+	f.Product = product.Of(open)
+	switch f.Product {
+	case RabbitMQ:
 		f = FeaturesOfRabbitMQ()
-	case strings.Contains(strings.ToLower(name), "artemis"):
-		f.Product = Artemis
-	case name == "ActiveMQ":
-		f = Features{Product: Classic, Offers: ClassicDelays}
+	case Classic:
+		f.Offers = ClassicDelays
 	}
 	f.HasOpen = true
 	if slices.Contains(open.OfferedCapabilities, "SHARED-SUBS") {

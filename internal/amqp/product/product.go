@@ -1,0 +1,38 @@
+package product
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+)
+
+// Name is a broker product whose behaviour the router knows. It is empty for any other product.
+type Name string
+
+// The products.
+const (
+	Artemis  Name = "Artemis"
+	Classic  Name = "ActiveMQ Classic"
+	RabbitMQ Name = "RabbitMQ"
+)
+
+// Of returns the broker product that has sent an open.
+func Of(open *wire.Open) Name {
+	property, _ := open.Properties.Get("product")
+	switch name := fmt.Sprint(property); {
+	case name == "RabbitMQ":
+		return RabbitMQ
+	case strings.Contains(strings.ToLower(name), "artemis"):
+		return Artemis
+	case name == "ActiveMQ":
+		return Classic
+	}
+	return ""
+}
+
+// IsBroker reports whether a peer is known to be a broker or a router, and not an application.
+func IsBroker(open *wire.Open) bool {
+	property, _ := open.Properties.Get("product")
+	return property == "fingerpost" || Of(open) != ""
+}
