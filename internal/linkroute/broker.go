@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
+	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/smallmap"
 )
@@ -261,7 +262,7 @@ func (b *broker) Closed(err error) {
 	}
 	b.failure = b.lossOf(err)
 	b.isUnreachable = b.failure.Condition == wire.CondConnectionForced
-	if !b.hasAnswered && time.Since(b.openedAt) < hurriedDial {
+	if !b.hasAnswered && time.Since(b.openedAt) < failover.MinDialTimeout {
 		b.handleRefusal(err)
 	}
 	hasLostLogin := errors.Is(err, engine.ErrLoginExpired) && !b.servesOnlyStandbys()

@@ -3,16 +3,11 @@ package linkroute
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 )
-
-// hurriedDial is the dial timeout if there is another address to try. RabbitMQ takes 3 s to refuse
-// a login. The time begins after the look-up of the name.
-const hurriedDial = 4 * time.Second
 
 // dialling is one attempt to reach a broker, at any of its addresses.
 type dialling struct {
@@ -55,7 +50,8 @@ func (r *Router) dialEach(ctx context.Context, d dialling, dial func(context.Con
 	return err
 }
 
-// try calls dial for one address, with its time limit.
+// try calls dial for one address. The time limit begins after the look-up of the name, and is short
+// only if there is something else to try.
 func (d *dialling) try(ctx context.Context, o amqp.DialOptions, dial func(context.Context, amqp.DialOptions) error) error {
 	isName, err := o.LookUp(ctx)
 	if isName && d.client != nil {
@@ -66,7 +62,7 @@ func (d *dialling) try(ctx context.Context, o amqp.DialOptions, dial func(contex
 	}
 	timeout := amqp.HandshakeTimeout
 	if d.hasStandby || len(d.addresses) > 1 {
-		timeout = hurriedDial
+		timeout = failover.MinDialTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

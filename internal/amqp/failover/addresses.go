@@ -78,14 +78,14 @@ func (s *Settings) At(at URL) amqp.DialOptions {
 	return o
 }
 
-// minDialTimeout leaves time to learn of a refused login, since RabbitMQ delays that answer by 3 s.
-const minDialTimeout = 4 * time.Second
+// MinDialTimeout leaves time to learn of a refused login, since RabbitMQ delays that answer by 3 s.
+const MinDialTimeout = 4 * time.Second
 
 // DialTimeout returns how long a hop may take to open a connection. The hop gets no longer than it
-// may stay silent on an open connection, but at least minDialTimeout.
+// may stay silent on an open connection, but at least MinDialTimeout.
 func DialTimeout(o *amqp.DialOptions) time.Duration {
 	if idle := o.Engine.IdleTimeout; idle > 0 {
-		return min(amqp.HandshakeTimeout, max(2*idle, minDialTimeout))
+		return min(amqp.HandshakeTimeout, max(2*idle, MinDialTimeout))
 	}
 	return amqp.HandshakeTimeout
 }
