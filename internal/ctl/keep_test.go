@@ -117,12 +117,12 @@ func lineDiff(before, after string) string {
 	return out.String()
 }
 
-func TestWriteFileAtomic(t *testing.T) {
+func TestReplaceFile(t *testing.T) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	write := func(name string) {
 		t.Helper()
-		if err := writeFileAtomic(in(name), writerOf([]byte("new"))); err != nil {
+		if err := replaceFile(in(name), 0, writerOf([]byte("new"))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -166,7 +166,7 @@ func TestWriteFileAtomic(t *testing.T) {
 		"no/file": "write " + in("no/file") + ": no such file or directory",
 		"round":   "write " + in("round") + ": ",
 	} {
-		if err := writeFileAtomic(in(name), writerOf([]byte("new"))); err == nil || !strings.HasPrefix(err.Error(), want) {
+		if err := replaceFile(in(name), 0, writerOf([]byte("new"))); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -181,7 +181,7 @@ func TestWriteFileAtomic(t *testing.T) {
 	os.Chmod(in("sub"), 0o555)
 	defer os.Chmod(in("sub"), 0o755)
 	os.WriteFile(in("sub/real"), []byte("old"), 0o644)
-	if err := writeFileAtomic(in("sub/real"), writerOf([]byte("new"))); err == nil || err.Error() != "write "+in("sub/real")+": permission denied" {
+	if err := replaceFile(in("sub/real"), 0, writerOf([]byte("new"))); err == nil || err.Error() != "write "+in("sub/real")+": permission denied" {
 		t.Errorf("got %v", err)
 	}
 	holds("sub/real", "old", 0o644)

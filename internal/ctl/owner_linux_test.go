@@ -116,7 +116,7 @@ func TestAFileWhoseOwnerCannotBeKeptStays(t *testing.T) {
 	go func() {
 		runtime.LockOSThread() // The thread ends with the goroutine.
 		syscall.Setfsuid(1234)
-		result <- writeFileAtomic(file, writerOf([]byte("new")))
+		result <- replaceFile(file, 0, writerOf([]byte("new")))
 	}()
 	if err := <-result; err == nil || !strings.Contains(err.Error(), file+": cannot give it the owner 0") {
 		t.Errorf("got %v", err)

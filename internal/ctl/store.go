@@ -11,13 +11,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fingerpost/fingerpost/internal/base/owner"
+	"github.com/fingerpost/fingerpost/internal/base/store/atomicfile"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -147,15 +147,9 @@ func writerOf(content []byte) func(io.Writer) error {
 	}
 }
 
-// writeFileAtomic replaces a file with the output of write, or leaves it unchanged. It writes a
-// temporary file in the same directory, syncs it, renames it, and syncs the directory. For a
-// symbolic link it replaces the target. The file keeps its owner, group and mode. The error names
-// the file.
-func writeFileAtomic(name string, write func(io.Writer) error) error {
-	return replaceFile(name, 0, write)
-}
-
-// replaceFile is writeFileAtomic. Unless mode is 0, the file gets that mode.
+// replaceFile replaces a file with the output of write, or leaves it unchanged. For a symbolic link
+// it replaces the target. The file keeps its owner and group, and its mode if mode is 0. The error
+// names the file.
 func replaceFile(name string, mode fs.FileMode, write func(io.Writer) error) error {
 	fail := func(err error) error {
 		if p, ok := errors.AsType[*fs.PathError](err); ok {
@@ -173,39 +167,25 @@ func replaceFile(name string, mode fs.FileMode, write func(io.Writer) error) err
 	if old != nil && !old.Mode().IsRegular() {
 		return fail(errors.New("not a regular file"))
 	}
-	dir := filepath.Dir(file)
 	tmp, err := createBeside(file, mode != 0 || old != nil)
 	if err != nil {
 		return fail(err)
 	}
-	err = setAccess(tmp, old, mode)
-	if err == nil {
-		err = write(tmp)
-	}
-	if err == nil {
-		err = tmp.Sync()
-	}
-	if e := tmp.Close(); err == nil {
-		err = e
-	}
-	if err == nil {
-		err = os.Rename(tmp.Name(), file)
-	}
+	err = atomicfile.Replace(file, tmp, func() error {
+		if err := setAccess(tmp, old, mode); err != nil {
+			return err
+		}
+		return write(tmp)
+	})
 	if err != nil {
-		os.Remove(tmp.Name())
 		return fail(err)
 	}
-	// The file is replaced; a directory that cannot be opened or synced (Windows, some file systems) does not undo that.
-	if runtime.GOOS == "windows" {
+	// The file is replaced; a directory that cannot be opened or synced (some file systems) does not undo that.
+	err = atomicfile.SyncDir(filepath.Dir(file))
+	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
 		return nil
 	}
-	if d, err := os.Open(dir); err == nil {
-		defer d.Close()
-		if err := d.Sync(); err != nil && !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EINVAL) {
-			return fail(err)
-		}
-	}
-	return nil
+	return fail(err)
 }
 
 // setAccess gives a file the owner, the group and the mode of the old one, which may be nil. Unless mode

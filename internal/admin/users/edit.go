@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/base/owner"
+	"github.com/fingerpost/fingerpost/internal/base/store/atomicfile"
 )
 
 // ErrNoSuchUser is returned if the file does not have the user.
@@ -164,7 +164,7 @@ func edit(path string, change func(top *yaml.Node) error) error {
 
 // replace replaces a file atomically. It keeps the owner, the group and the mode. A new file is
 // readable only by its owner.
-func replace(path string, text []byte) (err error) {
+func replace(path string, text []byte) error {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
@@ -173,12 +173,14 @@ func replace(path string, text []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			f.Close()
-			os.Remove(f.Name())
-		}
-	}()
+	if err := atomicfile.Replace(path, f, func() error { return fill(f, path, text) }); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(dir)
+}
+
+// fill writes the file f that is to replace path, and gives it its owner.
+func fill(f *os.File, path string, text []byte) (err error) {
 	if old, statErr := os.Stat(path); statErr == nil {
 		err = owner.Keep(f, old)
 	} else {
@@ -187,27 +189,8 @@ func replace(path string, text []byte) (err error) {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if _, err := f.Write(text); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := f.Close(); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	if runtime.GOOS == "windows" { // Windows cannot sync a directory.
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
+	_, err = f.Write(text)
+	return err
 }
 
 func lookup(m *yaml.Node, key string) *yaml.Node {

@@ -66,7 +66,8 @@ var packagesByLayer = [][]string{
 	2: {"internal/net/websocket", "internal/pick"},
 	1: {
 		"forwarder/internal/cause", "forwarder/internal/memberlogin", "internal/amqp/brokername/inframe",
-		"internal/amqp/engine", "internal/amqp/product", "internal/codec/convert", "internal/linkroute/passthrough",
+		"internal/amqp/engine", "internal/amqp/product", "internal/base/store/statefile", "internal/codec/convert",
+		"internal/linkroute/passthrough",
 		"internal/net/balancer", "internal/net/silence", "routetable",
 	},
 	0: {
@@ -75,7 +76,7 @@ var packagesByLayer = [][]string{
 		"internal/base/duration", "internal/base/jwks", "internal/base/memory", "internal/base/owner", "internal/base/prefetch",
 		"internal/base/keyfile", "internal/base/logqueue", "internal/base/seriesset", "internal/base/shownurl",
 		"internal/base/smallfile", "internal/base/smallmap", "internal/base/store/journal",
-		"internal/base/store/spool", "internal/base/store/statefile", "internal/base/trust",
+		"internal/base/store/atomicfile", "internal/base/store/spool", "internal/base/trust",
 		"internal/base/version", "internal/base/yamlsyntax", "internal/codec/jsonscan",
 		"internal/codec/kubefox/proto", "internal/codec/rembus/wire", "internal/net/backoff",
 		"internal/net/httpproxy", "internal/net/listen", "internal/net/socket", "messenger/component/brokerpb",

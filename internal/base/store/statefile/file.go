@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+
+	"github.com/fingerpost/fingerpost/internal/base/store/atomicfile"
 )
 
 // maxFileName leaves space for a suffix within the 255 bytes that file systems allow.
@@ -36,20 +38,10 @@ func Write(name string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if e := f.Close(); err == nil {
-		err = e
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		os.Remove(f.Name())
-	}
-	return err
+	return atomicfile.Replace(name, f, func() error {
+		_, err := f.Write(text)
+		return err
+	})
 }
 
 // Read returns the content of a regular file of at most limit bytes.
