@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 // recoveryPatience bounds each wait for a cluster. It allows for several elections on a busy machine.
@@ -163,16 +165,13 @@ func (r *faultRun) await(what string, holds func() (bool, any)) {
 
 func (r *faultRun) awaitWithin(limit time.Duration, what string, holds func() (bool, any)) {
 	r.t.Helper()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(limit); ; <-tick.C {
-		ok, seen := holds()
-		if ok {
-			return
-		}
-		if time.Now().After(deadline) {
-			r.t.Fatalf("not within %v: %s: %+v", limit, what, seen)
-		}
+	var seen any
+	check := func() (ok bool) {
+		ok, seen = holds()
+		return ok
+	}
+	if !poll.Until(limit, 200*time.Millisecond, check) {
+		r.t.Fatalf("not within %v: %s: %+v", limit, what, seen)
 	}
 }
 

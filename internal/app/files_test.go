@@ -16,6 +16,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -83,14 +84,8 @@ func (d *desk) rows() string {
 // eventually waits for a state; what it waits for happens on other goroutines and in the file system.
 func (d *desk) eventually(what string, holds func() bool) {
 	d.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(20 * time.Second); !holds(); {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			d.Fatalf("never: %s\nrows: %s\nfiles: %+v\n%s", what, d.rows(), d.files.list(), d.log)
-		}
+	if !poll.Until(poll.Patience, 2*time.Millisecond, holds) {
+		d.Fatalf("never: %s\nrows: %s\nfiles: %+v\n%s", what, d.rows(), d.files.list(), d.log)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	rembus "github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 )
 
@@ -214,14 +215,12 @@ func TestPeersAreListed(t *testing.T) {
 		is := func(e admin.Entity) bool { // the hop is the link's name, at both ends
 			return e["class"] == "rembus-router" && e["name"] == name && e["state"] == "connected" && e["hop"] == "peer:leaf" && e["nodeId"] != ""
 		}
-		for until := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+		isOnlyPeer := func() bool {
 			got := list()
-			if len(got) == 1 && is(got[0]) {
-				break
-			}
-			if time.Now().After(until) {
-				t.Fatalf("%s has these peers: %v", at.config.Name, got)
-			}
+			return len(got) == 1 && is(got[0])
+		}
+		if !poll.Until(poll.Patience, 5*time.Millisecond, isOnlyPeer) {
+			t.Fatalf("%s has these peers: %v", at.config.Name, list())
 		}
 	}
 }

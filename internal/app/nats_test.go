@@ -12,6 +12,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 func TestTheServerNameSurvivesARestart(t *testing.T) {
@@ -85,9 +86,7 @@ func TestTheCertificateOfNATSIsReadAgain(t *testing.T) {
 		t.Errorf("a broken certificate is not refused: %v", err)
 	}
 	issue("followed")
-	for deadline := time.Now().Add(20 * time.Second); natsCertificate(t, a, ca.Pool) != "followed"; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the file is not followed")
-		}
+	if !poll.Until(poll.Patience, 20*time.Millisecond, func() bool { return natsCertificate(t, a, ca.Pool) == "followed" }) {
+		t.Fatal("the file is not followed")
 	}
 }

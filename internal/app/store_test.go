@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/app"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/ctl"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 const withRembus = "listeners: [{url: 'amqp://127.0.0.1:0'}, {url: 'rembus+tcp://127.0.0.1:0'}]\n"
@@ -285,13 +286,14 @@ func TestAClusterStoresNoRouteOfAWatchedFile(t *testing.T) {
 	watched := d.write("own.routes", "match: first\npay --> amqp://a.invalid\n")
 	s := d.open(withRembus + fmt.Sprintf("state: %q\ntables: [%q]\n", d.path("state"), watched) +
 		"nats: 'embedded://127.0.0.1:0'\ncluster: {name: east, advertise: 'amqp://127.0.0.1:1'}\n")
-	for until := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		status, out := s.run("delete", "none", "null") // It has nothing to do, but needs the cluster's log.
-		if status == 0 {
-			break
-		} else if time.Now().After(until) {
-			t.Fatal(out)
-		}
+	var status int
+	var out string
+	hasLog := func() bool {
+		status, out = s.run("delete", "none", "null") // It has nothing to do, but needs the cluster's log.
+		return status == 0
+	}
+	if !poll.Until(poll.Patience, 5*time.Millisecond, hasLog) {
+		t.Fatal(out)
 	}
 	s.routectl(0, "diff", watched)
 	s.wantParts(s.routectl(1, "store", watched), "would lose its routes")

@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -29,11 +30,8 @@ func check(t *testing.T, err error) {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	tick := time.Tick(5 * time.Millisecond)
-	for end := time.Now().Add(2 * time.Minute); !holds(); <-tick {
-		if time.Now().After(end) {
-			t.Fatalf("it never happened: %s", what)
-		}
+	if !poll.Until(2*time.Minute, 5*time.Millisecond, holds) {
+		t.Fatalf("it never happened: %s", what)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/forwarder"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 // Two other nodes stand for the brokers.
@@ -27,12 +28,13 @@ func TestTheViewsShowWhereALinkIsPassed(t *testing.T) {
 	}
 	expect := func(want, at string, args ...string) {
 		t.Helper()
-		got := run(at, args...)
-		for end := time.Now().Add(20 * time.Second); !strings.Contains(got, want); got = run(at, args...) {
-			if time.Now().After(end) {
-				t.Fatalf("%s: %q is not in %q", args, want, got)
-			}
-			time.Sleep(5 * time.Millisecond)
+		var got string
+		isShown := func() bool {
+			got = run(at, args...)
+			return strings.Contains(got, want)
+		}
+		if !poll.Until(poll.Patience, 5*time.Millisecond, isShown) {
+			t.Fatalf("%s: %q is not in %q", args, want, got)
 		}
 	}
 	expect("this listener has a home, so give --url of one without", home.String(), "list")

@@ -14,6 +14,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 // tracer is a running routectl trace. It blocks until the test reads its output.
@@ -50,14 +51,8 @@ func startTrace(t *testing.T, host, pattern string, flags ...string) *tracer {
 
 func awaitNoTrace(t *testing.T, core *admin.Core) {
 	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(time.Minute); core.Traces().Any(); {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("the trace has outlived its client")
-		}
+	if !poll.Until(time.Minute, time.Millisecond, func() bool { return !core.Traces().Any() }) {
+		t.Fatal("the trace has outlived its client")
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -61,14 +62,10 @@ func TestAnHTTPConnectionBeyondTheLimitIsToldSo(t *testing.T) {
 		}
 	}
 	held[1].nc.Close() // the WebSocket's
-	for deadline := time.Now().Add(20 * time.Second); ; {
-		if status, _ := open().get("/", ""); status == http.StatusNotFound {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the seat of the WebSocket is not given back")
-		}
-	}
+	poll.Eventually(t, "the seat of the WebSocket is given back", func() bool {
+		status, _ := open().get("/", "")
+		return status == http.StatusNotFound
+	})
 }
 
 // asker is a client of HTTP on one connection.

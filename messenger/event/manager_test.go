@@ -19,6 +19,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/messenger/event"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -233,14 +234,12 @@ func TestHealthTellsWhatHandlersRaised(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for until := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	isReported := func() bool {
 		c := p.events.Components()
-		if len(c) == 1 && c[0].Raised == 2 && c[0].Health == "OK" && string(c[0].Vitals) == `{"jobs":3}` {
-			break
-		}
-		if time.Now().After(until) {
-			t.Fatalf("%+v", c)
-		}
+		return len(c) == 1 && c[0].Raised == 2 && c[0].Health == "OK" && string(c[0].Vitals) == `{"jobs":3}`
+	}
+	if !poll.Until(poll.Patience, 10*time.Millisecond, isReported) {
+		t.Fatalf("%+v", p.events.Components())
 	}
 }
 
@@ -307,14 +306,15 @@ func TestARefusalEndsNothing(t *testing.T) {
 		t.Errorf("got %v, want an error with %q", err, "unauthorized")
 	}
 	want := []string{`\"MAYBE\"`, "unexpected end of JSON", "unauthorized", "vitals", "is not a status"}
-	for until := time.Now().Add(20 * time.Second); len(want) > 0; time.Sleep(10 * time.Millisecond) {
+	areAllTold := func() bool {
 		c := p.events.Components()
 		want = slices.DeleteFunc(want, func(w string) bool {
 			return slices.ContainsFunc(c[0].Exceptions, func(x json.RawMessage) bool { return strings.Contains(string(x), w) })
 		})
-		if time.Now().After(until) {
-			t.Fatalf("%q was not told: %s", want, c[0].Exceptions)
-		}
+		return len(want) == 0
+	}
+	if !poll.Until(poll.Patience, 10*time.Millisecond, areAllTold) {
+		t.Fatalf("%q was not told: %s", want, p.events.Components()[0].Exceptions)
 	}
 	if c := p.events.Components(); !c[0].Connected || c[0].Health != event.Error {
 		t.Errorf("%+v", c)

@@ -13,6 +13,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 // together starts brokers that share a NATS: the first has the server, the others connect to it.
@@ -37,16 +38,16 @@ func together(t *testing.T, n int, o Options) []*testBroker {
 // awaitRoutes waits until the broker has a row for a component, or has none.
 func (x *testBroker) awaitRoutes(address string, rows int) {
 	x.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	hasRows := func() bool {
 		n := 0
 		for _, g := range x.core.Table().Snapshot().LookupInto(nil, "comp:"+address, nil) {
 			n += len(g.Matches)
 		}
-		if n == rows {
-			return
-		}
+		return n == rows
 	}
-	x.t.Fatalf("comp:%s has not %d rows", address, rows)
+	if !poll.Until(30*time.Second, 5*time.Millisecond, hasRows) {
+		x.t.Fatalf("comp:%s has not %d rows", address, rows)
+	}
 }
 
 // The frontend is at one broker, the backend at another, requests come in at a third.
@@ -128,14 +129,13 @@ func TestRegistrationsAreShared(t *testing.T) {
 	f := list[0].connect(w)
 	f.handler = func(r *received) { f.respond(r, 200, fmt.Sprint(r.route), nil) }
 	list[1].awaitRoutes("hello/frontend@aaaaaaa", 1)
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		got := list[1].get("/prod/hello")
-		if got == "200 4" {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("got %s", got)
-		}
+	var got string
+	isRouted := func() bool {
+		got = list[1].get("/prod/hello")
+		return got == "200 4"
+	}
+	if !poll.Until(poll.Patience, 5*time.Millisecond, isRouted) {
+		t.Fatalf("got %s", got)
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/components/objects"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/kubefox/proto"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -308,16 +309,14 @@ func (s *standin) respond(to *received, code int, body string, header map[string
 // takes gives the nth event that the component got, from 0.
 func (s *standin) takes(n int) *received {
 	s.t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	var got []*received
+	poll.Eventually(s.t, fmt.Sprintf("%s gets event %d", s.id.Name, n), func() bool {
 		s.mu.Lock()
-		if len(s.got) > n {
-			defer s.mu.Unlock()
-			return s.got[n]
-		}
-		s.mu.Unlock()
-	}
-	s.t.Fatalf("%s did not get event %d", s.id.Name, n)
-	return nil
+		defer s.mu.Unlock()
+		got = s.got
+		return len(got) > n
+	})
+	return got[n]
 }
 
 // end waits for the end of the stream and gives its status.
@@ -363,9 +362,5 @@ func (x *testBroker) do(method, path, body string, headers ...string) (int, stri
 // until waits for a state.
 func (x *testBroker) until(what string, is func() bool) {
 	x.t.Helper()
-	for end := time.Now().Add(20 * time.Second); !is(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			x.t.Fatalf("not within 20 s: %s", what)
-		}
-	}
+	poll.Eventually(x.t, what, is)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/journal"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -237,9 +238,7 @@ func TestAComponentThatAnotherStandsInFor(t *testing.T) {
 		t.Errorf("the component got %.300s", got)
 	}
 	c.End(websocket.Normal, "")
-	for until := time.Now().Add(20 * time.Second); n.events.Components()[0].Connected && time.Now().Before(until); {
-		time.Sleep(time.Millisecond)
-	}
+	n.until("the component has gone", func() bool { return !n.events.Components()[0].Connected })
 	if err := n.send("event:req/T", `{"id":"2"}`); err != nil {
 		t.Fatal(err)
 	}
@@ -381,7 +380,7 @@ func TestRoutesCountEvents(t *testing.T) {
 	}
 	want := "event:req/Both → event-conn:C 3 3 3\nevent:req/Here → event-conn:C 3 3 3\nevent:req/One → event-conn:C 3 3 3\n"
 	got := ""
-	for until := time.Now().Add(20 * time.Second); got != want && time.Now().Before(until); time.Sleep(10 * time.Millisecond) {
+	poll.Until(poll.Patience, 10*time.Millisecond, func() bool {
 		var lines []string
 		for r := range n.table.Snapshot().Routes() {
 			if x := n.forwarder.RowCounters(r); r.Address == "event-conn:C" {
@@ -390,7 +389,8 @@ func TestRoutesCountEvents(t *testing.T) {
 		}
 		slices.Sort(lines)
 		got = strings.Join(lines, "")
-	}
+		return got == want
+	})
 	if got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder"
 	"github.com/fingerpost/fingerpost/internal/adapter/events"
 	"github.com/fingerpost/fingerpost/internal/admin"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -51,11 +52,7 @@ const shareT = `{"op":"types","ref":0,"shareable":["T"]}`
 
 func (n *node) until(what string, is func() bool) {
 	n.t.Helper()
-	for end := time.Now().Add(20 * time.Second); !is(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			n.t.Fatalf("timed out: %s", what)
-		}
-	}
+	poll.Eventually(n.t, what, is)
 }
 
 // linkTo links two routers, and waits until the far one's demands are routes.

@@ -27,6 +27,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/codec/rembus/wire"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/net/websocket"
 	"github.com/fingerpost/fingerpost/routetable"
 )
@@ -99,11 +100,7 @@ func (r *router) awaitConnectionsAtMost(n int) {
 // until waits for what another goroutine does.
 func (r *router) until(what string, is func() bool) {
 	r.t.Helper()
-	for end := time.Now().Add(20 * time.Second); !is(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			r.t.Fatalf("it does not come that %s", what)
-		}
-	}
+	poll.Eventually(r.t, what, is)
 }
 
 func (r *router) stop() {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 // flood has a peer ask for answers that it does not read, until it is not read any more. The peer's own error comes at the end.
@@ -22,9 +24,7 @@ func (p *testPeer) flood(conn *Conn, ops int) (sent chan error) {
 		}
 		sent <- err
 	}()
-	for deadline := time.Now().Add(20 * time.Second); !conn.waiting.Load() && !conn.gone.Load() && time.Now().Before(deadline); {
-		time.Sleep(time.Millisecond)
-	}
+	poll.Until(poll.Patience, time.Millisecond, func() bool { return conn.waiting.Load() || conn.gone.Load() })
 	return sent
 }
 
@@ -66,9 +66,7 @@ func TestAPeerThatIsNotReadFreesItsTopics(t *testing.T) {
 			conn := h.broker.all()[0]
 			sent := a.flood(conn, 1_000_000)
 			of.end(a)
-			for deadline := time.Now().Add(20 * time.Second); h.table.Snapshot().Len() > 0 && time.Now().Before(deadline); {
-				time.Sleep(time.Millisecond)
-			}
+			poll.Until(poll.Patience, time.Millisecond, func() bool { return h.table.Snapshot().Len() == 0 })
 			if n := h.table.Snapshot().Len(); n > 0 {
 				t.Errorf("%d rows are left", n)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/leaks"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -287,9 +288,5 @@ func (h *harness) awaitChanges() {
 // eventually waits for a state that other goroutines bring about.
 func (h *harness) eventually(what string, holds func() bool) {
 	h.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			h.Fatal("not in time: ", what)
-		}
-	}
+	poll.Eventually(h, what, holds)
 }

@@ -10,21 +10,23 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
 // awaitError repeats a call until its error contains a text, and returns that error.
 func awaitError(t *testing.T, text string, call func(context.Context) error) (err error) {
 	t.Helper()
-	for tick, end := time.Tick(5*time.Millisecond), time.Now().Add(time.Minute); time.Now().Before(end); <-tick {
+	hasText := func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
 		err = call(ctx)
-		if cancel(); err != nil && strings.Contains(err.Error(), text) {
-			return err
-		}
+		return err != nil && strings.Contains(err.Error(), text)
 	}
-	t.Fatalf("%v; want %q", err, text)
-	return nil
+	if !poll.Until(time.Minute, 5*time.Millisecond, hasText) {
+		t.Fatalf("%v; want %q", err, text)
+	}
+	return err
 }
 
 func stateOf(l *Log) func(context.Context) error {

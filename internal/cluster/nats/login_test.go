@@ -18,6 +18,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/cluster/nats"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
@@ -34,12 +35,7 @@ func open(t *testing.T, o nats.Options) *nats.Conn {
 
 // connected waits until there is a connection.
 func connected(c *nats.Conn) bool {
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if c.Connected() {
-			return true
-		}
-	}
-	return false
+	return poll.Until(poll.Patience, 5*time.Millisecond, c.Connected)
 }
 
 // logged is closed at the first line that says that there is no connection.
@@ -223,18 +219,18 @@ func TestCluster(t *testing.T) {
 	bucket := func(c *nats.Conn, do func(ctx context.Context, b *nats.Bucket) error) {
 		t.Helper()
 		var err error
-		for deadline := time.Now().Add(60 * time.Second); time.Now().Before(deadline); {
+		succeeds := func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
 			var b *nats.Bucket
 			if b, err = c.Bucket(ctx, "B", time.Hour); err == nil {
 				err = do(ctx, b)
 			}
-			cancel()
-			if err == nil {
-				return
-			}
+			return err == nil
 		}
-		t.Fatal(err)
+		if !poll.Until(time.Minute, 0, succeeds) {
+			t.Fatal(err)
+		}
 	}
 	bucket(all[0], func(ctx context.Context, b *nats.Bucket) error { return b.Put(ctx, "k", []byte("v")) })
 	all[0].Close()

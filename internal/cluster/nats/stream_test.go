@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 func must(t *testing.T, err error) {
@@ -31,18 +33,18 @@ func store(t *testing.T, c *Conn, text string) {
 // awaitOnDisk waits until some file of a directory has the text, or until none has.
 func awaitOnDisk(t *testing.T, dir, text string, want bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	isAsWanted := func() bool {
 		found := false
 		filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
 			content, _ := os.ReadFile(path)
 			found = found || bytes.Contains(content, []byte(text))
 			return nil
 		})
-		if found == want {
-			return
-		}
+		return found == want
 	}
-	t.Fatalf("%s is on disk: %v", text, !want)
+	if !poll.Until(poll.Patience, 10*time.Millisecond, isAsWanted) {
+		t.Fatalf("%s is on disk: %v", text, !want)
+	}
 }
 
 func TestMessagesLeaveTheDisk(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 // patience bounds each wait in a container. It is long because a loaded machine boots slowly.
@@ -107,16 +109,13 @@ func (s system) await(text string, args ...string) {
 
 func awaitText(t *testing.T, text string, read func() string) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		got := read()
-		if strings.Contains(got, text) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %v for %q, and got:\n%s", patience, text, got)
-		}
-		time.Sleep(100 * time.Millisecond)
+	var got string
+	hasText := func() bool {
+		got = read()
+		return strings.Contains(got, text)
+	}
+	if !poll.Until(patience, 100*time.Millisecond, hasText) {
+		t.Fatalf("waited %v for %q, and got:\n%s", patience, text, got)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/ports"
 )
 
@@ -31,14 +32,14 @@ func (r *router) content() map[string]any {
 // await repeats a command until it succeeds. A cluster refuses edits while NATS elects a leader.
 func (r *router) await(args ...string) {
 	r.t.Helper()
-	for end, tick := time.Now().Add(2*time.Minute), time.Tick(100*time.Millisecond); ; <-tick {
-		status, stdout, stderr := routectl(r.t, append(args, "--url", r.urls["amqp"])...)
-		if status == 0 {
-			return
-		}
-		if time.Now().After(end) {
-			r.t.Fatalf("routectl %s never succeeded:\n%s%s", strings.Join(args, " "), stdout, stderr)
-		}
+	var status int
+	var stdout, stderr string
+	succeeds := func() bool {
+		status, stdout, stderr = routectl(r.t, append(args, "--url", r.urls["amqp"])...)
+		return status == 0
+	}
+	if !poll.Until(2*time.Minute, 100*time.Millisecond, succeeds) {
+		r.t.Fatalf("routectl %s never succeeded:\n%s%s", strings.Join(args, " "), stdout, stderr)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/app"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/dev/testutil/poll"
 )
 
 var record = flag.String("record", "", "write the lists of the `release`; run it once, in that release's source")
@@ -169,16 +170,15 @@ func metricNames(page string) (names []string) {
 // state of its cluster some time after it has joined.
 func (r *router) awaitMetrics(of release, list string) {
 	r.t.Helper()
-	for end, tick := time.Now().Add(time.Minute), time.Tick(100*time.Millisecond); ; <-tick {
+	var missing []string
+	hasAll := func() bool {
 		got := metricNames(r.metrics())
 		recordList(r.t, list, got)
-		missing := of.missing(r.t, list, got)
-		if len(missing) == 0 {
-			return
-		}
-		if time.Now().After(end) {
-			r.t.Fatalf("%s: release %s has %q, and this version does not", list, of, missing)
-		}
+		missing = of.missing(r.t, list, got)
+		return len(missing) == 0
+	}
+	if !poll.Until(time.Minute, 100*time.Millisecond, hasAll) {
+		r.t.Fatalf("%s: release %s has %q, and this version does not", list, of, missing)
 	}
 }
 
