@@ -88,7 +88,7 @@ func TestConsume(t *testing.T) {
 			sent.Settle()
 		})
 		close(fail)
-		w.want("", takeMessages)
+		w.takeMessages("")
 	})
 	inWorld(t, "a stop releases the prefetched while handlers finish", func(t *testing.T, w *world) {
 		finish := make(chan struct{})
@@ -102,7 +102,7 @@ func TestConsume(t *testing.T) {
 		close(finish)
 		must(t, <-result)
 		w.want("A=3", outcomes("accepted"))
-		w.want("A=50", takeMessages)
+		w.takeMessages("A=50")
 		w.want("", consumers)
 	})
 	inWorld(t, "a stop loses no pre-settled message", func(t *testing.T, w *world) {
@@ -116,7 +116,7 @@ func TestConsume(t *testing.T) {
 			}
 			return nil
 		}))
-		w.want(fmt.Sprint("A=", 500-handled.Load()), takeMessages)
+		w.takeMessages(fmt.Sprint("A=", 500-handled.Load()))
 	})
 	inWorld(t, "a stop waits for a forwarded delivery", func(t *testing.T, w *world) {
 		w.stop("B")
@@ -152,9 +152,9 @@ func TestPinnedSubscriptions(t *testing.T) {
 			w.load(m.Routes(), "q --> @B/q")
 			w.at("A", func(b *broker) { b.refuse["q"] = &engine.LinkError{Condition: "amqp:resource-locked"} })
 			w.brokers["A"].cut()
-			w.pass(60)
+			w.pass(60 * time.Second)
 			w.at("A", func(b *broker) { clear(b.refuse) })
-			w.pass(10)
+			w.pass(10 * time.Second)
 			w.want("A=1", consumers)
 		})
 	}
@@ -196,7 +196,7 @@ func TestPinnedSubscriptions(t *testing.T) {
 				must(t, came[i].Accept())
 			}
 			w.brokers["A"].cut()
-			w.pass(1)
+			w.pass(time.Second)
 			w.at("A", func(b *broker) {
 				if got := b.source.Filter[0].Value.(messenger.Described).Value; got != uint64(want) {
 					t.Errorf("got the offset %v, want %d", got, want)

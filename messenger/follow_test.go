@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/messenger"
@@ -16,9 +17,9 @@ func TestASubscriptionFollowsTheTable(t *testing.T) {
 		w.stop("A")
 		w.want("B=1", consumers)
 		w.start("A")
-		w.pass(5)
+		w.pass(5 * time.Second)
 		w.want("B=1", consumers)
-		w.pass(3)
+		w.pass(3 * time.Second)
 		w.want("A=1", consumers)
 		if w.log.count("hop reachable again") != 1 {
 			t.Error("the return was not logged")
@@ -32,12 +33,12 @@ func TestASubscriptionFollowsTheTable(t *testing.T) {
 		}
 		w.load(m.Routes(), "q --> @B/q")
 		for range 3 {
-			w.pass(10)
+			w.pass(10 * time.Second)
 			must(t, get(t, m).Accept())
 		}
-		w.pass(1)
+		w.pass(time.Second)
 		w.want("A=1", consumers)
-		w.pass(2)
+		w.pass(2 * time.Second)
 		w.want("B=1", consumers)
 	})
 	for _, x := range []struct{ name, before, after, want string }{
@@ -55,7 +56,7 @@ func TestASubscriptionFollowsTheTable(t *testing.T) {
 			w.playStep(m, "refuse C")
 			s := subscribe(t, m, "q", nil)
 			w.load(m.Routes(), x.after)
-			w.pass(40)
+			w.pass(40 * time.Second)
 			w.want(x.want, consumers)
 			must(t, s.Err())
 		})
@@ -65,7 +66,7 @@ func TestASubscriptionFollowsTheTable(t *testing.T) {
 		subscribe(t, w.messenger(pairOf("pick=any")), "q", &messenger.SubscribeOptions{EveryHop: true})
 		w.want("B=1", consumers)
 		w.start("A")
-		w.pass(1)
+		w.pass(time.Second)
 		w.want("A=1 B=1", consumers)
 	})
 	inWorld(t, "each required group must answer", func(t *testing.T, w *world) {

@@ -107,9 +107,9 @@ func TestHops(t *testing.T) {
 		wantState(t, putTo(t, m, "q"), messenger.Accepted)
 		w.want("B=1", consumers)
 		w.start("A")
-		w.pass(20)
+		w.pass(20 * time.Second)
 		w.brokers["B"].cut()
-		w.pass(1)
+		w.pass(time.Second)
 		w.want("A=1", consumers)
 	})
 	for idle, seconds := range map[time.Duration]time.Duration{0: 30, time.Second: 4} {
@@ -117,7 +117,7 @@ func TestHops(t *testing.T) {
 			m := w.messengerWith(withHop("@A", messenger.Hop{Failover: []string{expand("@B")}, IdleTimeout: idle}), "q --> @A/q")
 			subscribe(t, m, "q", nil)
 			defer w.network.Freeze(brokerAddresses["A"])()
-			w.pass(seconds)
+			w.pass(seconds * time.Second)
 			if hop := m.Hops()[0]; hop.Address != brokerAddresses["B"] || hop.Subscriptions != 1 {
 				t.Errorf("got %+v", hop)
 			}
@@ -156,7 +156,7 @@ func TestHops(t *testing.T) {
 		w.stop("A")
 		putTo(t, m, "q")
 		want("down true 1 1 1 1 0")
-		w.pass(60)
+		w.pass(60 * time.Second)
 		want("down true 1 0 1 1 1")
 		w.start("A")
 		wantState(t, putTo(t, m, "q"), messenger.Accepted)

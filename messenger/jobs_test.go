@@ -47,14 +47,14 @@ func TestForwardKeepsAQueuesMessage(t *testing.T) {
 	inWorld(t, "until it has a route", func(t *testing.T, w *world) {
 		node := w.messenger("q --> @C/q ; optional")
 		consume(t, w.filled(120), 1, node.Forward)
-		w.pass(60)
+		w.pass(60 * time.Second)
 		w.want("", allOutcomes)
 		w.wantLogged("no route matches", 1)
 		w.wantLogged("fill the prefetch", 1)
 		add(t, node, "q", expand("@B/q"))
-		w.pass(6)
+		w.pass(6 * time.Second)
 		w.want("A=120", outcomes("accepted"))
-		w.want("B=120 C=120", takeMessages)
+		w.takeMessages("B=120 C=120")
 	})
 	for name, routes := range map[string]string{
 		"a hop that has accepted gets no second copy": "q --> @B/q\nq --> @C/q",
@@ -63,19 +63,19 @@ func TestForwardKeepsAQueuesMessage(t *testing.T) {
 		inWorld(t, name, func(t *testing.T, w *world) {
 			w.at("C", func(b *broker) { b.releases = 5 })
 			consume(t, w.filled(1), 1, w.messenger(routes).Forward)
-			w.pass(30)
+			w.pass(30 * time.Second)
 			w.want("A=1", outcomes("accepted"))
-			w.want("B=1 C=1", func(b *broker) int { return takeMessages(b) + len(b.queue("other").waiting) })
+			w.want("B=1 C=1", func(b *broker) int { return emptyQueue(b) + len(b.queue("other").waiting) })
 		})
 	}
 	for name, routes := range map[string]string{"in a pause": "", "during an attempt": "q --> @B/q"} {
 		inWorld(t, "a stop releases it "+name, func(t *testing.T, w *world) {
 			w.stop("B")
 			stop, result := consume(t, w.filled(3), 1, w.messenger(routes).Forward)
-			w.pass(20)
+			w.pass(20 * time.Second)
 			w.want("", allOutcomes)
 			stop()
-			w.pass(1)
+			w.pass(time.Second)
 			w.want("A=3", outcomes("released"))
 			must(t, <-result)
 		})
@@ -94,16 +94,16 @@ func TestForwardKeepsAQueuesMessage(t *testing.T) {
 		consume(t, w.filled(3), 1, node.Forward)
 		w.atConsumer(takeAllBack)
 		add(t, node, "q", expand("@B/q"))
-		w.pass(10)
-		w.want("", takeMessages)
+		w.pass(10 * time.Second)
+		w.takeMessages("")
 	})
 	inWorld(t, "until it expires", func(t *testing.T, w *world) {
 		m := w.filled(0)
 		put(t, m, &messenger.Message{Address: "q", TTL: 10 * time.Second})
 		consume(t, m, 1, w.messenger("").Forward)
-		w.pass(9)
+		w.pass(9 * time.Second)
 		w.want("", allOutcomes)
-		w.pass(7)
+		w.pass(7 * time.Second)
 		w.want("A=1", outcomes("rejected"))
 	})
 	for name, o := range map[string]messenger.SubscribeOptions{"topic": {Capabilities: []string{"topic"}}, "stream": {StreamOffset: 0}} {
@@ -126,7 +126,7 @@ func TestFailingJobs(t *testing.T) {
 	inWorld(t, "they go back slowly, and hold up no good one", func(t *testing.T, w *world) {
 		m := w.filled(10)
 		consume(t, m, 1, failNumbered)
-		w.pass(7)
+		w.pass(7 * time.Second)
 		w.want("A=6", outcomes("modified"))
 		putTo(t, m, "q")
 		w.want("A=1", outcomes("accepted"))
@@ -139,12 +139,12 @@ func TestFailingJobs(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			return failNumbered(ctx, d)
 		})
-		w.pass(8)
+		w.pass(8 * time.Second)
 		w.want("", outcomes("modified"))
-		w.pass(9) // The first waits twice its own time, and the second twice that of both.
+		w.pass(9 * time.Second) // The first waits twice its own time, and the second twice that of both.
 		w.want("A=1", outcomes("accepted"))
 		w.want("A=1", outcomes("modified"))
-		w.pass(2)
+		w.pass(2 * time.Second)
 		w.want("A=2", outcomes("modified"))
 	})
 	inWorld(t, "successes do not hurry one that has failed often", func(t *testing.T, w *world) {
@@ -155,9 +155,9 @@ func TestFailingJobs(t *testing.T) {
 		put(t, m, &messenger.Message{Address: "q", Raw: raw})
 		putTo(t, m, "q")
 		consume(t, m, 1, failNumbered)
-		w.pass(4)
+		w.pass(4 * time.Second)
 		w.want("", outcomes("modified"))
-		w.pass(1)
+		w.pass(time.Second)
 		w.want("A=1", outcomes("modified"))
 	})
 	inWorld(t, "an outcome that cannot be encoded does not become accepted", func(t *testing.T, w *world) {
@@ -168,7 +168,7 @@ func TestFailingJobs(t *testing.T) {
 			wantErrorText(t, d.Reject(&messenger.Error{Info: entries}), "x-bad")
 			return nil
 		})
-		w.pass(1)
+		w.pass(time.Second)
 		w.want("A=1", outcomes("modified"))
 	})
 }
@@ -192,7 +192,7 @@ func TestConsumesCreditFollowsItsHandlers(t *testing.T) {
 		w.filled(200)
 		w.want("A=75", func(b *broker) int { return min(credit(b), 75) })
 		put(t, m, &messenger.Message{Address: "q", Subject: "slow"})
-		w.pass(2)
+		w.pass(2 * time.Second)
 		w.want("A=2", credit)
 	})
 }
@@ -224,7 +224,7 @@ func TestASubscriptionOutlivesATemporaryRefusal(t *testing.T) {
 		inWorld(t, string(condition), func(t *testing.T, w *world) {
 			s := subscribe(t, w.filled(0), "q", nil)
 			w.atConsumer(func(l *engine.Link) { l.Detach(&engine.LinkError{Condition: condition}) })
-			w.pass(7)
+			w.pass(7 * time.Second)
 			w.want(want, consumers)
 			if hasEnded := s.Err() != nil; hasEnded != (want == "") {
 				t.Error("the subscription's error is", s.Err())
@@ -254,14 +254,14 @@ func TestOddMessages(t *testing.T) {
 			}
 		}
 		must(t, w.messenger("q --> @B/q").Forward(t.Context(), d))
-		w.want("B=1", takeMessages)
+		w.takeMessages("B=1")
 	})
 	inWorld(t, "an annotation that RabbitMQ refuses is not sent there", func(t *testing.T, w *world) {
 		w.stop("B")
 		w.startAs("B", engine.Config{})
 		_, err := wait(t, put(t, w.messenger(pairOf("pick=all")), &messenger.Message{Address: "q", Annotations: map[string]any{"trace": 1}}))
 		wantErrorText(t, err, `"x-"`)
-		w.want("B=1", takeMessages)
+		w.takeMessages("B=1")
 	})
 	inWorld(t, "a reply passes a route for all names, and its failure is logged", func(t *testing.T, w *world) {
 		m := w.messenger("* --> @A/app.$1")

@@ -62,13 +62,13 @@ func TestRequest(t *testing.T) {
 		m := w.messenger("q --> @A/q ; retry=9")
 		wantFailure(t, m, context.DeadlineExceeded)
 		must(t, m.Close(within(t)))
-		w.want("", takeMessages)
+		w.takeMessages("")
 	})
 	inWorld(t, "a request that has failed is not sent later", func(t *testing.T, w *world) {
 		w.stop("A")
 		wantFailure(t, w.filled(0), context.DeadlineExceeded)
 		w.start("A")
-		w.pass(10)
-		w.want("", takeMessages)
+		w.pass(10 * time.Second)
+		w.takeMessages("")
 	})
 }

@@ -61,7 +61,7 @@ func (w *world) playStep(m *messenger.Messenger, step string) {
 		w.stop(object)
 	case "start":
 		w.start(object)
-		w.pass(6)
+		w.pass(6 * time.Second)
 	case "cut":
 		w.t.Cleanup(w.network.Cut(brokerAddresses[object]))
 	case "release":
@@ -78,7 +78,7 @@ func (w *world) playStep(m *messenger.Messenger, step string) {
 				w.t.Fatalf("got %v, want %s", o, verb)
 			}
 		}
-		w.want(object, takeMessages)
+		w.takeMessages(object)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestSending(t *testing.T) {
 		m := w.messenger("q* --> @A/q ; optional=true ; timeout=100ms\nq --> @A/q")
 		w.stop("A")
 		tr := putTo(t, m, "q")
-		w.pass(2)
+		w.pass(2 * time.Second)
 		w.start("A")
 		wantState(t, tr, messenger.Accepted)
 	})
@@ -109,10 +109,10 @@ func TestSending(t *testing.T) {
 		m := w.messenger("q --> @A/q")
 		w.stop("A")
 		tr := putTo(t, m, "q")
-		w.pass(1)
+		w.pass(time.Second)
 		w.load(m.Routes(), "q --> @B/q")
 		wantState(t, tr, messenger.Accepted)
-		w.want("B=1", takeMessages)
+		w.takeMessages("B=1")
 	})
 	inWorld(t, "a name is left when its whole fan-out is down", func(t *testing.T, w *world) {
 		m := w.messenger("q --> route:x ; pick=first\nq --> @C/q ; pick=first\nx --> @A/q\nx --> @B/q")
@@ -129,29 +129,29 @@ func TestSending(t *testing.T) {
 			putTo(t, m, "q")
 		}
 		w.playStep(m, "start A")
-		w.want("A=5000", takeMessages)
+		w.takeMessages("A=5000")
 	})
 	inWorld(t, "an idle hop stays down until it answers", func(t *testing.T, w *world) {
 		m := w.messenger(pairOf("pick=first ; timeout=5s"))
 		restore := w.network.Cut(brokerAddresses["A"])
 		putTo(t, m, "q")
 		for range 3 {
-			w.pass(45)
+			w.pass(45 * time.Second)
 			wantState(t, putTo(t, m, "q"), messenger.Accepted)
 		}
-		w.pass(90)
+		w.pass(90 * time.Second)
 		restore()
-		w.pass(90)
+		w.pass(90 * time.Second)
 		w.want("B=1", connections)
 		putTo(t, m, "q")
-		w.pass(45)
-		w.tally(takeMessages)
+		w.pass(45 * time.Second)
+		w.tally(emptyQueue)
 		w.playStep(m, "accepted A=12")
 	})
 	inWorld(t, "a hop that restarts while it is idle gets the next message", func(t *testing.T, w *world) {
 		m := w.messenger(pairOf("pick=first"))
 		w.playStep(m, "accepted A=12")
-		w.pass(45)
+		w.pass(45 * time.Second)
 		w.stop("A")
 		w.playStep(m, "start A")
 		w.playStep(m, "accepted A=12")
@@ -165,7 +165,7 @@ func TestSending(t *testing.T) {
 		if took := time.Since(began); took > 4*time.Second {
 			t.Errorf("Close took %v", took)
 		}
-		w.want("A=1 B=1", takeMessages)
+		w.takeMessages("A=1 B=1")
 	})
 	inWorld(t, "Close reports a lost copy", func(t *testing.T, w *world) {
 		m := w.messenger("q --> @A/q")
@@ -180,7 +180,7 @@ func TestSending(t *testing.T) {
 		putTo(t, m, "q")
 		put(t, m, &messenger.Message{Address: "r", ReplyTo: "~"})
 		w.load(m.Routes(), "* --> @B/$1")
-		w.pass(59)
+		w.pass(59 * time.Second)
 		w.want("B=1 C=1", connections)
 		wantState(t, putTo(t, m, "@A/q"), messenger.Accepted)
 	})
@@ -207,7 +207,7 @@ func TestAFrozenHop(t *testing.T) {
 			subscribe(t, m, "q", nil)
 			defer w.network.Freeze(brokerAddresses["A"])()
 			tr := putTo(t, m, "q")
-			w.pass(25)
+			w.pass(25 * time.Second)
 			if got := tr.Outcome(); got.State != x.want {
 				t.Fatalf("got %v, want %v", got, x.want)
 			}
@@ -248,7 +248,7 @@ func TestPutsEditsAndRestartsLoseNothing(t *testing.T) {
 					w.load(producer.Routes(), routes)
 					w.load(consumer.Routes(), routes)
 				case n == 1:
-					w.pass(time.Duration(random.IntN(8)))
+					w.pass(time.Duration(random.IntN(8)) * time.Second)
 				case n < 5 && isStopped[name]:
 					w.start(name)
 					delete(isStopped, name)
@@ -264,14 +264,14 @@ func TestPutsEditsAndRestartsLoseNothing(t *testing.T) {
 			for name := range isStopped {
 				w.start(name)
 			}
-			w.pass(20)
+			w.pass(20 * time.Second)
 			for body, tr := range trackers {
 				if _, err := wait(t, tr); err == nil && w.tally(func(b *broker) int { return b.stored.count(body) }) == "" {
 					t.Errorf("%s was accepted, and has not arrived", body)
 				}
 			}
 			wantState(t, put(t, producer, &messenger.Message{Address: "q", Body: []byte("last")}), messenger.Accepted)
-			w.pass(1)
+			w.pass(time.Second)
 			if received.count("last") == 0 {
 				t.Error("producer and consumer do not meet")
 			}

@@ -85,8 +85,8 @@ func (w *world) at(name string, f func(*broker)) {
 }
 
 // pass advances the simulated clock.
-func (w *world) pass(seconds time.Duration) {
-	time.Sleep(seconds * time.Second)
+func (w *world) pass(d time.Duration) {
+	time.Sleep(d)
 	synctest.Wait()
 }
 
@@ -154,7 +154,14 @@ func (w *world) want(want string, count func(*broker) int) {
 func consumers(b *broker) int   { return len(b.queue("q").links) }
 func connections(b *broker) int { return len(b.conns) }
 
-func takeMessages(b *broker) int {
+// takeMessages empties the queue "q" at every broker, and checks how many messages each had.
+func (w *world) takeMessages(want string) {
+	w.t.Helper()
+	w.want(want, emptyQueue)
+}
+
+// emptyQueue removes the messages of the queue "q", and returns their number.
+func emptyQueue(b *broker) int {
 	n := len(b.queue("q").waiting)
 	b.queue("q").waiting = nil
 	return n
