@@ -26,7 +26,7 @@ func TestEventsTakeTheEnvironmentOverTheFile(t *testing.T) {
 			Window: Duration(45 * time.Second), InfoEvery: Duration(90 * time.Second), Soft: 8, Hard: 50, Stall: Duration(2500 * time.Millisecond),
 			HealthEvery: Duration(11 * time.Second), HealthLimit: 4,
 		}},
-		{name: "ours go first", env: map[string]string{"EDRI_CACHE_TIMEOUT": "45", "FINGERPOST_EVENTS_WINDOW": "1m", "FINGERPOST_EVENTS_WINDOW_BYTES": "4MiB"}, want: Events{
+		{name: "the router's names outrank EDRI's", env: map[string]string{"EDRI_CACHE_TIMEOUT": "45", "FINGERPOST_EVENTS_WINDOW": "1m", "FINGERPOST_EVENTS_WINDOW_BYTES": "4MiB"}, want: Events{
 			Window: Duration(time.Minute), WindowBytes: 4 << 20,
 		}},
 		{name: "empty is not set", env: map[string]string{"EDRI_CACHE_TIMEOUT": "", "FINGERPOST_EVENTS_SOFT": "", "EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT": "9", "EDRI_SWITCH_HOST": "", "EDRI_SWITCH_PORT": ""}, want: Events{
@@ -36,15 +36,15 @@ func TestEventsTakeTheEnvironmentOverTheFile(t *testing.T) {
 			Window: Duration(10 * time.Second), Links: []EventLink{{URL: "ws://localhost:7/router/link"}},
 		}},
 		{name: "a switch, and a window that is too short", env: map[string]string{"EDRI_SWITCH_PORT": "7", "EDRI_CACHE_TIMEOUT": "9.9"}, bad: "events.window: 9.9s is too short for links to other routers: at least 10s"},
-		{name: "no port", env: map[string]string{"EDRI_SWITCH_PORT": "65536"}, bad: "environment EDRI_SWITCH_HOST, EDRI_SWITCH_PORT"},
-		{name: "no host", env: map[string]string{"EDRI_SWITCH_HOST": "a b"}, bad: "environment EDRI_SWITCH_HOST, EDRI_SWITCH_PORT"},
-		{name: "no window to speak of", env: map[string]string{"EDRI_CACHE_TIMEOUT": "1e-9"}, bad: "environment EDRI_CACHE_TIMEOUT: 1ns is out of range: at least 10ms"},
-		{name: "no interval to speak of", env: map[string]string{"FINGERPOST_EVENTS_HEALTH_EVERY": "1us"}, bad: "environment FINGERPOST_EVENTS_HEALTH_EVERY: "},
-		{name: "fewer than none", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT": "-1"}, bad: "environment EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT: -1 is out of range"},
-		{name: "slow past the end", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT": "5001"}, bad: "environment EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT: 5001 is above the hard limit, 5000"},
-		{name: "slow at the end", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT": "50"}, want: Events{Window: Duration(7 * time.Second), Hard: 50}},
-		{name: "no number", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT": "many"}, bad: "EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT"},
-		{name: "no time", env: map[string]string{"EDRI_CACHE_TIMEOUT": "-1"}, bad: "EDRI_CACHE_TIMEOUT"},
+		{name: "a port out of range is refused", env: map[string]string{"EDRI_SWITCH_PORT": "65536"}, bad: "environment EDRI_SWITCH_HOST, EDRI_SWITCH_PORT"},
+		{name: "a host with a space is refused", env: map[string]string{"EDRI_SWITCH_HOST": "a b"}, bad: "environment EDRI_SWITCH_HOST, EDRI_SWITCH_PORT"},
+		{name: "a window below 10 ms is refused", env: map[string]string{"EDRI_CACHE_TIMEOUT": "1e-9"}, bad: "environment EDRI_CACHE_TIMEOUT: 1ns is out of range: at least 10ms"},
+		{name: "a tiny health interval is refused", env: map[string]string{"FINGERPOST_EVENTS_HEALTH_EVERY": "1us"}, bad: "environment FINGERPOST_EVENTS_HEALTH_EVERY: "},
+		{name: "a negative limit is refused", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT": "-1"}, bad: "environment EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT: -1 is out of range"},
+		{name: "a soft limit above the hard limit is refused", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT": "5001"}, bad: "environment EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT: 5001 is above the hard limit, 5000"},
+		{name: "the hard limit may be lowered to 50", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT": "50"}, want: Events{Window: Duration(7 * time.Second), Hard: 50}},
+		{name: "a limit that is not a number is refused", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT": "many"}, bad: "EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT"},
+		{name: "a negative window is refused", env: map[string]string{"EDRI_CACHE_TIMEOUT": "-1"}, bad: "EDRI_CACHE_TIMEOUT"},
 	} {
 		conf := Config{Events: Events{Window: Duration(7 * time.Second)}}
 		err := conf.Environment(func(name string) (string, bool) { v, ok := c.env[name]; return v, ok })
@@ -69,7 +69,8 @@ func sameEvents(a, b Events) bool {
 		a.HealthEvery == b.HealthEvery && a.HealthLimit == b.HealthLimit && a.InfoEvery == b.InfoEvery && slices.Equal(a.Links, b.Links)
 }
 
-// The topology is shown but in production, and there where it is asked for; a False is false.
+// The topology is shown by default, except in production. EDRI's variable overrides the default, in
+// any letter case.
 func TestWhenTheTopologyIsShown(t *testing.T) {
 	for _, c := range []struct {
 		environment, edri string

@@ -21,14 +21,22 @@ func TestKeys(t *testing.T) {
 	if k.find("") != nil || k.find("T1") != nil || !k.domains["other"] {
 		t.Error("an unknown token has a key, or a domain has none")
 	}
-	for text, want := range map[string]string{
-		``: "invalid JSON", `{"keys":{}}`: "no key", good + `{}`: "more than one", `{"kees":{}}`: `unknown field "kees"`, `{"keys":7}`: "cannot be number",
-		`{"keys":{"a":{"token":"secret-x","domain":"acme"},"b":{"token":"secret-x","domain":"acme"}}}`: `key "b" has the same token as "a"`,
-		`{"keys":{"a":{"domain":"acme"}}}`: "token: missing", `{"keys":{"a":{"token":"secret-x"}}}`: "domain:", `{"keys":{"a":{"token":"secret-x","domain":"a/b"}}}`: "domain:",
-		`{"keys":{"a":{"token":"secret-x","domain":"a","P":[""]}}}`: "never empty", `{"keys":{"a":{"token":"secret-x`: "unexpected end of input", `{"keys":{"a":{"token":["secret-x"]}}}`: "cannot be",
+	for _, c := range []struct{ text, want string }{
+		{``, "invalid JSON"},
+		{`{"keys":{}}`, "no key"},
+		{good + `{}`, "more than one"},
+		{`{"kees":{}}`, `unknown field "kees"`},
+		{`{"keys":7}`, "cannot be number"},
+		{`{"keys":{"a":{"token":"secret-x","domain":"acme"},"b":{"token":"secret-x","domain":"acme"}}}`, `key "b" has the same token as "a"`},
+		{`{"keys":{"a":{"domain":"acme"}}}`, "token: missing"},
+		{`{"keys":{"a":{"token":"secret-x"}}}`, "domain:"},
+		{`{"keys":{"a":{"token":"secret-x","domain":"a/b"}}}`, "domain:"},
+		{`{"keys":{"a":{"token":"secret-x","domain":"a","P":[""]}}}`, "never empty"},
+		{`{"keys":{"a":{"token":"secret-x`, "unexpected end of input"},
+		{`{"keys":{"a":{"token":["secret-x"]}}}`, "cannot be"},
 	} {
-		if _, err := ParseKeys([]byte(text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s: %v, want %s", text, err, want)
+		if _, err := ParseKeys([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: %v, want %s", c.text, err, c.want)
 		}
 	}
 }
