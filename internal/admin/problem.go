@@ -49,6 +49,39 @@ const (
 	TypeHome          = "home"
 )
 
+// These are the other problem types.
+const (
+	TypeAddress     = "address"
+	TypeCertificate = "certificate"
+	TypeClients     = "clients"
+	TypeDisk        = "disk"
+	TypeEventLink   = "event-link"
+	TypeExchange    = "exchange"
+	TypeFile        = "file"
+	TypeHop         = "hop"
+	TypeLog         = "log"
+	TypeMember      = "member"
+	TypeMemory      = "memory"
+	TypeMessages    = "messages"
+	TypeMove        = "move"
+	TypePeer        = "peer"
+	TypeReceiver    = "receiver"
+	TypeRelayServer = "relay-server"
+	TypeRoute       = "route"
+	TypeSource      = "source"
+	TypeTransaction = "transaction"
+	TypeUnrouted    = "unrouted"
+)
+
+// ProblemTypes lists every problem type.
+func ProblemTypes() []string {
+	return []string{
+		TypeConfiguration, TypeCredentials, TypeHome, TypeAddress, TypeCertificate, TypeClients, TypeDisk,
+		TypeEventLink, TypeExchange, TypeFile, TypeHop, TypeLog, TypeMember, TypeMemory, TypeMessages,
+		TypeMove, TypePeer, TypeReceiver, TypeRelayServer, TypeRoute, TypeSource, TypeTransaction, TypeUnrouted,
+	}
+}
+
 var (
 	loginInReason = regexp.MustCompile(`://[^\s"]*@`) // A password that was refused may have a slash.
 	quotation     = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\B'[^']*'|` + "`[^`]*`")

@@ -81,7 +81,7 @@ func certificateProblems(certificates []web.Certificate, now time.Time) (all []a
 	for _, c := range certificates {
 		add := func(severity, state, format string, date time.Time) {
 			reason := fmt.Sprintf(format, c.File, date.Format(time.RFC3339))
-			all = append(all, admin.Problem{Severity: severity, Type: "certificate", Name: c.Key, State: state, Reason: reason})
+			all = append(all, admin.Problem{Severity: severity, Type: admin.TypeCertificate, Name: c.Key, State: state, Reason: reason})
 		}
 		switch {
 		case now.After(c.Expires):

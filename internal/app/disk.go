@@ -60,5 +60,5 @@ func (d *stateDisk) problems() []admin.Problem {
 	}
 	reason := fmt.Sprintf("the state directory refuses edits: %s; free some space on its disk, or make it writable; no restart is needed",
 		oneLine(r.cause))
-	return []admin.Problem{{Severity: admin.SeverityError, Type: "disk", Name: "state", State: "failing", Reason: reason}}
+	return []admin.Problem{{Severity: admin.SeverityError, Type: admin.TypeDisk, Name: "state", State: "failing", Reason: reason}}
 }

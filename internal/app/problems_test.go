@@ -11,6 +11,7 @@ import (
 
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/dev/testutil/certs"
+	"github.com/fingerpost/fingerpost/internal/web/problem"
 )
 
 const oneListener = "listeners: [{url: 'amqp://127.0.0.1:0'}]\n" + withHTTP
@@ -158,4 +159,13 @@ func TestAHomeWithoutALinkRouteIsAProblem(t *testing.T) {
 	load("", "MAIN --> null", true)
 	s.wantProblems(problem)
 	load("", "other --> null", false)
+}
+
+func TestEveryRuleWatchesACounterOfTheRouter(t *testing.T) {
+	counters := newSite(t, withHTTP).app.watchedCounters()
+	for _, rule := range problem.CounterRules {
+		if _, exists := counters[rule.Counter]; !exists {
+			t.Errorf("a rule watches %q, and the router has no such counter", rule.Counter)
+		}
+	}
 }

@@ -63,7 +63,7 @@ func whyWaiting(x explanation, problems []admin.Problem) (lines []string) {
 	}
 	for _, p := range problems {
 		isThisHop := func(hop string) bool { return survey.WithoutPath(hop) == survey.WithoutPath(p.Name) }
-		if p.Type != "hop" || !slices.ContainsFunc(slices.Concat(x.Hops, x.Next), isThisHop) {
+		if p.Type != admin.TypeHop || !slices.ContainsFunc(slices.Concat(x.Hops, x.Next), isThisHop) {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("hop %s (%s): %s", p.Name, p.State, p.Reason))

@@ -86,7 +86,7 @@ func drawProblems(p *printer, problems []admin.Problem) {
 	}
 	for _, x := range problems {
 		lines := []string{x.Reason}
-		if x.Type == "file" { // Its refusal may have routes and commands to paste.
+		if x.Type == admin.TypeFile { // Its refusal may have routes and commands to paste.
 			lines = strings.Split(x.Reason, "\n")
 		}
 		p.line(cell(fmt.Sprintf("%s: %s %s (%s): %s", x.Severity, x.Type, x.Name, x.State, lines[0])))

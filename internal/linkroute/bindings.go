@@ -57,7 +57,7 @@ func findAwayExchanges(table *routetable.Snapshot, homes map[managedHome]bool) (
 	byHops := func(a, b brokers) int { return cmp.Or(cmp.Compare(a.home, b.home), cmp.Compare(a.away, b.away)) }
 	for _, at := range slices.SortedFunc(maps.Keys(names), byHops) {
 		found.problems = append(found.problems, admin.Problem{
-			Severity: admin.SeverityWarning, Type: "exchange", Name: admin.ListSome(names[at]), State: "split",
+			Severity: admin.SeverityWarning, Type: admin.TypeExchange, Name: admin.ListSome(names[at]), State: "split",
 			Reason: fmt.Sprintf("new bindings go to the wrong broker: senders are led to %[2]s, but clients declare their bindings at %[1]s, "+
 				"their home; to move those clients too: routectl retire %[1]s %[2]s", at.home, at.away),
 		})

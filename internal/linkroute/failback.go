@@ -99,7 +99,7 @@ func (r *Router) standbysInUse() (all []admin.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(hops)) {
 		for _, reason := range []string{describeStandbyAddress(hops[name]), describeStandbyHop(name, passedOver[name], hops)} {
 			if reason != "" {
-				all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: "hop", Name: name, State: "standby", Reason: reason})
+				all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeHop, Name: name, State: "standby", Reason: reason})
 			}
 		}
 	}

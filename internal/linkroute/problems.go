@@ -36,7 +36,7 @@ func (r *Router) Problems() (all []admin.Problem) {
 		if h := r.hops[name]; h.isMissed() {
 			all = append(all, admin.Problem{
 				Severity: admin.SeverityError,
-				Type:     "hop",
+				Type:     admin.TypeHop,
 				Name:     name,
 				State:    string(admin.HopUnreachable),
 				Reason:   h.describeOutage(),
@@ -71,7 +71,7 @@ func (r *Router) degradedHops() (all []admin.Problem) {
 		if len(reasons) > 0 {
 			all = append(all, admin.Problem{
 				Severity: admin.SeverityWarning,
-				Type:     "hop",
+				Type:     admin.TypeHop,
 				Name:     name,
 				State:    "degraded",
 				Reason:   strings.Join(reasons, "; "),
@@ -126,7 +126,7 @@ func (r *Router) isLeftSinceSplit(hop string) bool {
 
 func (s *splitTransactions) describe() admin.Problem {
 	return admin.Problem{
-		Severity: admin.SeverityError, Type: "transaction", Name: admin.ListSome(s.addresses), State: "split",
+		Severity: admin.SeverityError, Type: admin.TypeTransaction, Name: admin.ListSome(s.addresses), State: "split",
 		Reason: fmt.Sprintf("a transaction was rolled back %v ago because it spanned two brokers, %s (%d so far)",
 			time.Since(s.at).Round(time.Second), strings.Join(s.brokers, " and "), s.count),
 	}
@@ -240,7 +240,7 @@ func describeStuck(held map[obstacle]*heldLinks) (all []admin.Problem) {
 			links = fmt.Sprintf("%d links have", len(h.addresses))
 		}
 		p := admin.Problem{
-			Severity: admin.SeverityWarning, Type: "move", Name: admin.ListSome(h.addresses), State: "stuck", Needs: o.hop,
+			Severity: admin.SeverityWarning, Type: admin.TypeMove, Name: admin.ListSome(h.addresses), State: "stuck", Needs: o.hop,
 			Reason: fmt.Sprintf("%s been moving to %s for %v: %s", links, cmp.Or(o.hop, "another broker"), h.longest.Round(time.Second), h.reason),
 		}
 		if o.cause == awaitsOtherLink || o.cause == awaitsOtherDeliveries {

@@ -455,9 +455,9 @@ func (t *Topology) problems() []admin.Problem {
 		return nil
 	}
 	all, _ := admin.Problems(t.Core, admin.Caller{Role: admin.RoleViewer}) // A viewer is not refused.
-	private := []string{"certificate", "disk", "file", "source", admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
+	private := []string{admin.TypeCertificate, admin.TypeDisk, admin.TypeFile, admin.TypeSource, admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome}
 	for i, p := range all {
-		if slices.Contains(private, p.Type) || (p.Type == "member" && cluster.State(p.State) != cluster.StateUnreachable) {
+		if slices.Contains(private, p.Type) || (p.Type == admin.TypeMember && cluster.State(p.State) != cluster.StateUnreachable) {
 			all[i].Reason = "a viewer can read the reason at /api/v1/problems"
 		}
 	}

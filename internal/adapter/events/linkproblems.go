@@ -29,7 +29,7 @@ func (r *Router) Problems() (all []admin.Problem) {
 			continue
 		}
 		all = append(all, admin.Problem{
-			Severity: admin.SeverityError, Type: "event-link", Name: l.shownURL(), State: "down",
+			Severity: admin.SeverityError, Type: admin.TypeEventLink, Name: l.shownURL(), State: "down",
 			Reason: fmt.Sprintf("%s; when it returns, only the events of the last %v cross it", words(l.failure), r.options.Window),
 		})
 	}

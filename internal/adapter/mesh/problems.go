@@ -13,7 +13,7 @@ func (m *Mesh) Problems() (all []admin.Problem) {
 		c := key.(*conn)
 		s := c.session.Load()
 		if v := s.verdict(); v.IsSilent() && s.currentConn() == c {
-			all = append(all, admin.SilentProblem("peer", s.name, v.Since, "calls go to other exposers, if there are any; its address is "+c.from))
+			all = append(all, admin.SilentProblem(admin.TypePeer, s.name, v.Since, "calls go to other exposers, if there are any; its address is "+c.from))
 		}
 	}
 	slices.SortFunc(all, func(a, b admin.Problem) int { return strings.Compare(a.Name, b.Name) })
@@ -24,7 +24,7 @@ func (m *Mesh) Problems() (all []admin.Problem) {
 		if reason := p.failure.Load(); reason != nil {
 			down = append(down, admin.Problem{
 				Severity: admin.SeverityError,
-				Type:     "peer",
+				Type:     admin.TypePeer,
 				Name:     p.name,
 				State:    "unreachable",
 				Reason:   *reason,

@@ -73,7 +73,7 @@ func (w *serverWatch) check(now time.Time) {
 		if unserved := w.failOver(c, s, now); len(unserved) > 0 {
 			consequence = "no other server answers for " + admin.ListSome(unserved)
 		}
-		problems = append(problems, admin.SilentProblem("relay-server", c.origin, s.verdict.Since, consequence))
+		problems = append(problems, admin.SilentProblem(admin.TypeRelayServer, c.origin, s.verdict.Since, consequence))
 	}
 	if w.generation.Load() != generation {
 		w.announceRoles()

@@ -49,7 +49,7 @@ func orphanedCarriers(sources, members []admin.Entity) (all []admin.Problem) {
 	}
 	for _, member := range slices.Sorted(maps.Keys(groups)) {
 		all = append(all, admin.Problem{
-			Severity: admin.SeverityWarning, Type: "source", Name: nameCarriers(groups[member]), State: string(admin.SourceWaiting),
+			Severity: admin.SeverityWarning, Type: admin.TypeSource, Name: nameCarriers(groups[member]), State: string(admin.SourceWaiting),
 			Reason: "the member " + member + " is down, so the messages of its carriers wait at the old broker: " +
 				"the same routectl move gives them to a member that is up",
 		})
@@ -84,11 +84,11 @@ func foldWithCarriers(all []admin.Problem, sources []admin.Entity) []admin.Probl
 		}
 		if !slices.ContainsFunc(all, func(p admin.Problem) bool { return isOutage(p) && p.Name == hop }) {
 			outages = append(outages, admin.Problem{
-				Severity: admin.SeverityError, Type: "hop", Name: hop, State: string(admin.HopUnreachable), Reason: attribute(groups[hop][0], "lastError"),
+				Severity: admin.SeverityError, Type: admin.TypeHop, Name: hop, State: string(admin.HopUnreachable), Reason: attribute(groups[hop][0], "lastError"),
 			})
 		}
 	}
-	all = slices.DeleteFunc(slices.Concat(outages, all), func(p admin.Problem) bool { return p.Type == "source" && isCutOff[p.Name] })
+	all = slices.DeleteFunc(slices.Concat(outages, all), func(p admin.Problem) bool { return p.Type == admin.TypeSource && isCutOff[p.Name] })
 	all = foldOutages(all)
 	for i, p := range all {
 		if carriers := groups[p.Name]; isOutage(p) && carriers != nil {

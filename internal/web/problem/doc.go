@@ -4,4 +4,15 @@
 // consequences of an outage from the list. hop.go judges a hop's health, and judge.go decides when
 // another entity is a problem. split.go watches the survey for split addresses, and waiting.go
 // watches for moves that no routectl is running. recent.go judges the counters of the last minute.
+//
+// # Adding a problem
+//
+//  1. Choose its type in admin/problem.go. A new type needs a constant there, and an entry in
+//     admin.ProblemTypes, which gives it a metric series from the start.
+//  2. If a rising counter shows the problem, add a rule to [CounterRules]. The counter must be one
+//     of App.watchedCounters. Otherwise write a function that returns the present problems. Call it
+//     in [Finder.find], or pass it to [Register] if the node does not know of them.
+//  3. If a hop's outage would explain the problem, set Problem.Needs.
+//  4. If its reason may quote a file or the configuration, list the type in Topology.problems of
+//     package web, which keeps such reasons out of /health.
 package problem

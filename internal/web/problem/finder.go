@@ -101,11 +101,7 @@ type Peer struct{ Type, Name string }
 func (f *Finder) Counts() (counts map[Kind]int, silent map[Peer]time.Duration) {
 	counts = map[Kind]int{}
 	silent = map[Peer]time.Duration{}
-	for _, name := range []string{
-		admin.TypeConfiguration, admin.TypeCredentials, admin.TypeHome, "address", "exchange", "file", "hop", "member", "memory", "move",
-		"event-link", "peer", "receiver", "relay-server", "route", "source", "transaction", "unrouted",
-		"certificate", "clients", "disk", "log", "messages",
-	} {
+	for _, name := range admin.ProblemTypes() {
 		counts[Kind{name, admin.SeverityError}] = 0
 		counts[Kind{name, admin.SeverityWarning}] = 0
 	}
@@ -146,10 +142,10 @@ func (f *Finder) find(listMembers func() []admin.Entity) []admin.Problem {
 	sources := f.entities("source")
 	files := f.entities("file")
 	others := slices.Concat(
-		judgeAll("file", files, judgeFile), judgeAll("file", files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
-		judgeAll("source", sources, judgeSource), f.judge("unrouted", f.unroutedJudge()), f.failingRoutes(), f.stalled())
+		judgeAll(admin.TypeFile, files, judgeFile), judgeAll(admin.TypeFile, files, judgeDrift), f.unwellHops(), f.passed.Problems(), f.waiting.Load().problems, *f.split.Load(),
+		judgeAll(admin.TypeSource, sources, judgeSource), f.judge(admin.TypeUnrouted, f.unroutedJudge()), f.failingRoutes(), f.stalled())
 	memberEntities := listMembers()
-	members := foldMembers(judgeAll("member", memberEntities, judgeMember))
+	members := foldMembers(judgeAll(admin.TypeMember, memberEntities, judgeMember))
 	others = foldWithCarriers(withoutHopsOf(members, others), sources)
 	all := slices.Concat(notInForce, admin.HomeProblems(f.core, f.core.Table().Snapshot()),
 		f.tightMemory(), members, orphanedCarriers(sources, memberEntities), others)
@@ -192,5 +188,5 @@ func (f *Finder) tightMemory() []admin.Problem {
 		return nil
 	}
 	reason := fmt.Sprintf("messages occupy %d of %d MiB, so senders get less credit", budget.Used()>>20, budget.Limit()>>20)
-	return []admin.Problem{{Severity: admin.SeverityWarning, Type: "memory", Name: "limits.memory", State: "tight", Reason: reason}}
+	return []admin.Problem{{Severity: admin.SeverityWarning, Type: admin.TypeMemory, Name: "limits.memory", State: "tight", Reason: reason}}
 }

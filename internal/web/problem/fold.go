@@ -14,7 +14,7 @@ const maxConsequences = 3
 
 func isOutage(p admin.Problem) bool {
 	health := admin.HopState(p.State)
-	return p.Type == "hop" && (health == admin.HopAway || health == admin.HopFailed || health == admin.HopUnreachable)
+	return p.Type == admin.TypeHop && (health == admin.HopAway || health == admin.HopFailed || health == admin.HopUnreachable)
 }
 
 // foldOutages merges the problem of a hop that is down with the problems of the moves, sources and
@@ -32,7 +32,7 @@ func foldOutages(all []admin.Problem) (folded []admin.Problem) {
 		}
 	}
 	for _, p := range all {
-		if outage, isDown := outages[p.Name]; isDown && p.Type == "hop" && p.Silent > outage.Silent {
+		if outage, isDown := outages[p.Name]; isDown && p.Type == admin.TypeHop && p.Silent > outage.Silent {
 			p.Reason += "; " + outage.Reason // The silence is the cause of the failed dials.
 			outages[p.Name] = p
 		}
@@ -45,7 +45,7 @@ func foldOutages(all []admin.Problem) (folded []admin.Problem) {
 		outage, isDown := outages[p.Name]
 		switch {
 		case consequences[p.Needs] != nil:
-		case p.Type != "hop" || !isDown:
+		case p.Type != admin.TypeHop || !isDown:
 			folded = append(folded, p)
 		case !isListed[p.Name]:
 			isListed[p.Name] = true
@@ -70,7 +70,7 @@ func describeConsequences(all []string) string {
 // withoutHopsOf removes from others the problems of the hops that lead to unreachable members.
 func withoutHopsOf(members, others []admin.Problem) []admin.Problem {
 	return slices.DeleteFunc(others, func(p admin.Problem) bool {
-		return p.Type == "hop" && slices.ContainsFunc(members, func(m admin.Problem) bool {
+		return p.Type == admin.TypeHop && slices.ContainsFunc(members, func(m admin.Problem) bool {
 			return cluster.State(m.State) == cluster.StateUnreachable && p.Name == "member:"+m.Name
 		})
 	})

@@ -19,7 +19,7 @@ func (f *Finder) unwellHops() (all []admin.Problem) {
 // describeHop returns the problem of a hop. The severity is empty if the hop is healthy.
 func describeHop(h *forwarder.HopState) admin.Problem {
 	health := admin.HopState(h.State).Health(h.Silent > 0, h.Blocked, h.Failing)
-	p := admin.Problem{Type: "hop", Name: h.Hop, State: string(health), Reason: h.Reason, Silent: h.Silent}
+	p := admin.Problem{Type: admin.TypeHop, Name: h.Hop, State: string(health), Reason: h.Reason, Silent: h.Silent}
 	switch {
 	case health.IsDown():
 		p.Severity = admin.SeverityError
@@ -36,7 +36,7 @@ func describeHop(h *forwarder.HopState) admin.Problem {
 	case p.Reason != "":
 		p.Severity = admin.SeverityWarning
 	case h.Overloaded:
-		p = overloaded("hop", h.Hop)
+		p = overloaded(admin.TypeHop, h.Hop)
 	}
 	return p
 }

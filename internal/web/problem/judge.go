@@ -21,7 +21,7 @@ func (f *Finder) failingRoutes() (all []admin.Problem) {
 		_, address, _ := strings.Cut(r.Name, " --> ")
 		p := admin.Problem{
 			Severity: admin.SeverityError,
-			Type:     "route",
+			Type:     admin.TypeRoute,
 			Name:     r.Name,
 			State:    "failing",
 			Reason:   r.Reason,
@@ -39,28 +39,28 @@ func (f *Finder) failingRoutes() (all []admin.Problem) {
 // settle nothing or too little, and the senders whose messages have long waited for a route.
 func (f *Finder) stalled() (all []admin.Problem) {
 	for _, l := range f.node.Links() {
-		p := admin.Problem{Type: "receiver", State: "stalled"}
+		p := admin.Problem{Type: admin.TypeReceiver, State: "stalled"}
 		switch {
 		case len(all) == maxOfType:
 			return all
 		case l.Silent > 0:
-			p = admin.SilentProblem("receiver", "", time.Now().Add(-l.Silent), "its copies wait unless a competing consumer answers")
+			p = admin.SilentProblem(admin.TypeReceiver, "", time.Now().Add(-l.Silent), "its copies wait unless a competing consumer answers")
 		case l.Stalled >= stalledAfter:
 			p.Severity = admin.SeverityError
 			p.Reason = fmt.Sprintf("it has taken nothing for %v; copies waiting: %d", l.Stalled.Round(time.Second), l.Depth)
 		case l.Overloaded:
-			p = overloaded("receiver", "")
+			p = overloaded(admin.TypeReceiver, "")
 		case l.Unanswered > 0: // It may be a worker with a long job.
 			p.Severity = admin.SeverityWarning
 			p.Reason = fmt.Sprintf("it has taken copies, and settled none for %v", l.Unanswered.Round(time.Second))
 		case l.AwaitsRoute > 0:
-			p = admin.Problem{Severity: admin.SeverityWarning, Type: "unrouted", Name: l.Address, State: "waiting"}
+			p = admin.Problem{Severity: admin.SeverityWarning, Type: admin.TypeUnrouted, Name: l.Address, State: "waiting"}
 			p.Reason = fmt.Sprintf("a sender has waited %v for a route or a receiver; messages waiting: %d",
 				l.AwaitsRoute.Round(time.Second), l.InFlight)
 		default:
 			continue
 		}
-		if p.Type == "receiver" {
+		if p.Type == admin.TypeReceiver {
 			p.Name = fmt.Sprintf("%s, on connection %d", l.Address, l.Connection)
 		}
 		all = append(all, p)
@@ -106,7 +106,7 @@ func judgeMember(e admin.Entity) admin.Problem {
 func judgeSource(e admin.Entity) admin.Problem {
 	if seconds, _ := e["silentSeconds"].(uint64); seconds > 0 {
 		since := time.Now().Add(-time.Duration(seconds) * time.Second)
-		return admin.SilentProblem("source", "", since, "it gets no messages from "+forwarder.HopName(attribute(e, "url")))
+		return admin.SilentProblem(admin.TypeSource, "", since, "it gets no messages from "+forwarder.HopName(attribute(e, "url")))
 	}
 	state := sourceState(e)
 	switch state {

@@ -20,23 +20,23 @@ const (
 	toleratedShare  = 0.05 // the share of messages that are not accepted
 )
 
-// counterRules are the counters whose rise within a minute is a problem.
-var counterRules = []struct {
-	counter           string
+// CounterRules are the counters whose rise within a minute is a problem.
+var CounterRules = []struct {
+	Counter           string
 	tolerated         uint64
 	kind, name, state string
 	what, remedy      string
 }{
-	{"connectionsRefused", 0, "clients", "limits.connections", "refused", "connections refused",
+	{"connectionsRefused", 0, admin.TypeClients, "limits.connections", "refused", "connections refused",
 		"look for a leak with routectl connections, or raise limits.connections, limits.connectionsPerHost, or the limit of file descriptors (ulimit -n), which also bounds them"},
-	{"descriptorShortages", 0, "clients", "descriptors", "refused", "times that no file descriptor was free for a new connection",
+	{"descriptorShortages", 0, admin.TypeClients, "descriptors", "refused", "times that no file descriptor was free for a new connection",
 		"raise the open file limit (ulimit -n, or LimitNOFILE under systemd)"},
-	{"loginsFailed", toleratedLogins, "clients", "logins", "failing", "failed logins", "the audit log names the users and their addresses"},
-	{"logLinesDropped", 0, "log", "stderr", "dropping", "log lines dropped",
+	{"loginsFailed", toleratedLogins, admin.TypeClients, "logins", "failing", "failed logins", "the audit log names the users and their addresses"},
+	{"logLinesDropped", 0, admin.TypeLog, "stderr", "dropping", "log lines dropped",
 		"repair the program that reads the router's standard error, or free the disk that it goes to"},
-	{"loops", 0, "messages", "loops", "refused", "messages refused in a routing loop", "follow the circle with routectl explain"},
-	{"deadLettersFailed", 0, "messages", "deadLetter", "failing", "dead letters not delivered", "run routectl explain on the dead letter's name"},
-	{"eventGaps", 0, "messages", "events", "missed", "linked routers that returned too late for a replay", "they may have missed events; a longer events.window covers longer outages"},
+	{"loops", 0, admin.TypeMessages, "loops", "refused", "messages refused in a routing loop", "follow the circle with routectl explain"},
+	{"deadLettersFailed", 0, admin.TypeMessages, "deadLetter", "failing", "dead letters not delivered", "run routectl explain on the dead letter's name"},
+	{"eventGaps", 0, admin.TypeMessages, "events", "missed", "linked routers that returned too late for a replay", "they may have missed events; a longer events.window covers longer outages"},
 }
 
 type counters = map[string]uint64
@@ -66,17 +66,17 @@ func (r *Recent) Problems(now map[string]uint64) (all []admin.Problem) {
 		reason := fmt.Sprintf("%s in the last minute: %d; %s", what, n, remedy)
 		all = append(all, admin.Problem{Severity: admin.SeverityWarning, Type: kind, Name: name, State: state, Reason: reason})
 	}
-	for _, x := range counterRules {
-		if n := now[x.counter] - first[x.counter]; n > x.tolerated {
+	for _, x := range CounterRules {
+		if n := now[x.Counter] - first[x.Counter]; n > x.tolerated {
 			warn(x.kind, x.name, x.state, x.what, n, x.remedy)
 		}
 	}
 	// Single failures and drops are ordinary, so these must show in both halves of the minute.
 	if isFailing(first, middle) && isFailing(middle, now) {
-		warn("messages", "outcomes", "failing", "messages not accepted", failures(now)-failures(first), "routectl trace shows why")
+		warn(admin.TypeMessages, "outcomes", "failing", "messages not accepted", failures(now)-failures(first), "routectl trace shows why")
 	}
 	if drops(first) < drops(middle) && drops(middle) < drops(now) {
-		warn("messages", "copies", "dropping", "pre-settled or optional copies dropped",
+		warn(admin.TypeMessages, "copies", "dropping", "pre-settled or optional copies dropped",
 			drops(now)-drops(first), "the log says why; send unsettled, or speed the receiver up")
 	}
 	return all

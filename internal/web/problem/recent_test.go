@@ -3,20 +3,20 @@ package problem
 import "testing"
 
 func TestARiseIsAProblemForAMinute(t *testing.T) {
-	for _, rule := range counterRules {
+	for _, rule := range CounterRules {
 		var r Recent
-		if got := r.Problems(counters{rule.counter: rule.tolerated}); got != nil {
-			t.Errorf("%s at its threshold: got %v", rule.counter, got)
+		if got := r.Problems(counters{rule.Counter: rule.tolerated}); got != nil {
+			t.Errorf("%s at its threshold: got %v", rule.Counter, got)
 		}
-		now := counters{rule.counter: rule.tolerated + 1}
+		now := counters{rule.Counter: rule.tolerated + 1}
 		for second := range 60 {
 			if got := r.Problems(now); len(got) != 1 || got[0].Name != rule.name {
-				t.Fatalf("%s after %d s: got %v", rule.counter, second, got)
+				t.Fatalf("%s after %d s: got %v", rule.Counter, second, got)
 			}
 			r.Sample(now)
 		}
 		if got := r.Problems(now); got != nil {
-			t.Errorf("%s after a minute: got %v", rule.counter, got)
+			t.Errorf("%s after a minute: got %v", rule.Counter, got)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func hopsWithLinks(ends []survey.End) (hops []string) {
 
 func describeSplit(at site, receiving []string, age time.Duration) admin.Problem {
 	return admin.Problem{
-		Severity: admin.SeverityWarning, Type: "address", Name: at.address, State: "split",
+		Severity: admin.SeverityWarning, Type: admin.TypeAddress, Name: at.address, State: "split",
 		Reason: fmt.Sprintf("for %d minutes its senders have sent to %s, while all its receivers are at %s", age/time.Minute, at.hop, strings.Join(receiving, ", ")),
 	}
 }

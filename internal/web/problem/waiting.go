@@ -70,7 +70,7 @@ func (w *moveWatch) look() (found waitingMoves) {
 	names := move.GroupByCommand(waiting, steerers, admin.HistoryOf(w.core))
 	for _, command := range slices.Sorted(maps.Keys(names)) {
 		found.problems = append(found.problems, admin.Problem{
-			Severity: admin.SeverityWarning, Type: "move", Name: admin.ListSome(names[command]), State: "waiting",
+			Severity: admin.SeverityWarning, Type: admin.TypeMove, Name: admin.ListSome(names[command]), State: "waiting",
 			Reason: fmt.Sprintf("the move is not finished, and no routectl has steered it for %v or more; to go on: %s", survey.SteeredFor, command),
 		})
 	}
