@@ -112,12 +112,12 @@ func TestHops(t *testing.T) {
 		w.pass(time.Second)
 		w.want("A=1", consumers)
 	})
-	for idle, seconds := range map[time.Duration]time.Duration{0: 30, time.Second: 4} {
+	for idle, leftWithin := range map[time.Duration]time.Duration{0: 30 * time.Second, time.Second: 4 * time.Second} {
 		inWorld(t, fmt.Sprint("a frozen address is left, with the idle time-out ", idle), func(t *testing.T, w *world) {
 			m := w.messengerWith(withHop("@A", messenger.Hop{Failover: []string{expand("@B")}, IdleTimeout: idle}), "q --> @A/q")
 			subscribe(t, m, "q", nil)
 			defer w.network.Freeze(brokerAddresses["A"])()
-			w.pass(seconds * time.Second)
+			w.pass(leftWithin)
 			if hop := m.Hops()[0]; hop.Address != brokerAddresses["B"] || hop.Subscriptions != 1 {
 				t.Errorf("got %+v", hop)
 			}

@@ -42,7 +42,7 @@ func TestEventsTakeTheEnvironmentOverTheFile(t *testing.T) {
 		{name: "a tiny health interval is refused", env: map[string]string{"FINGERPOST_EVENTS_HEALTH_EVERY": "1us"}, bad: "environment FINGERPOST_EVENTS_HEALTH_EVERY: "},
 		{name: "a negative limit is refused", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT": "-1"}, bad: "environment EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT: -1 is out of range"},
 		{name: "a soft limit above the hard limit is refused", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT": "5001"}, bad: "environment EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT: 5001 is above the hard limit, 5000"},
-		{name: "the hard limit may be lowered to 50", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT": "50"}, want: Events{Window: Duration(7 * time.Second), Hard: 50}},
+		{name: "a low hard limit needs no soft limit", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_HARD_LIMIT": "50"}, want: Events{Window: Duration(7 * time.Second), Hard: 50}},
 		{name: "a limit that is not a number is refused", env: map[string]string{"EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT": "many"}, bad: "EDRI_ROUTER_OUTBOUND_QUEUE_SOFT_LIMIT"},
 		{name: "a negative window is refused", env: map[string]string{"EDRI_CACHE_TIMEOUT": "-1"}, bad: "EDRI_CACHE_TIMEOUT"},
 	} {
