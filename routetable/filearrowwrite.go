@@ -3,6 +3,7 @@ package routetable
 import (
 	"bufio"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -171,17 +172,8 @@ func arrowExpectText(e *Expect) string {
 	if e.Target != "" {
 		line += " ; target=" + arrowField(e.Target)
 	}
-	for _, k := range sortedKeys(e.Properties) {
+	for _, k := range slices.Sorted(maps.Keys(e.Properties)) {
 		line += " ; property=" + strconv.Quote(k+"="+e.Properties[k])
 	}
 	return line
-}
-
-func sortedKeys(m map[string]string) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -70,7 +71,7 @@ func CheckExpect(s *Snapshot, expects []Expect) []ExpectFailure {
 // whole key, as in release 0.1.0.
 func (e *Expect) typedProperties() (properties map[string]any, bad string) {
 	properties = map[string]any{}
-	for _, key := range sortedKeys(e.Properties) {
+	for _, key := range slices.Sorted(maps.Keys(e.Properties)) {
 		properties[key] = e.Properties[key]
 		if name, value, err := ParseProperty(key, e.Properties[key]); err != nil {
 			bad += "; property " + arrowField(key) + ": " + err.Error()

@@ -5,7 +5,9 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -93,7 +95,7 @@ func yamlExpectText(e *Expect) string {
 	}
 	if len(e.Properties) > 0 {
 		var pairs []string
-		for _, k := range sortedKeys(e.Properties) {
+		for _, k := range slices.Sorted(maps.Keys(e.Properties)) {
 			pairs = append(pairs, yamlScalar(k)+": "+yamlScalar(e.Properties[k]))
 		}
 		line += ", properties: {" + strings.Join(pairs, ", ") + "}"

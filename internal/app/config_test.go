@@ -174,3 +174,5 @@ func TestARestartIsNeededByWhatAConfigurationSays(t *testing.T) {
 		}
 	}
 }
+
+func parseConfig(text []byte) (Config, error) { return parseConfigIn(".", text) }

@@ -48,8 +48,6 @@ func ReadConfig(file string) (Config, error) {
 	return c, nil
 }
 
-func parseConfig(text []byte) (Config, error) { return parseConfigIn(".", text) }
-
 // parseConfigIn parses the text of a configuration file that is in the directory dir.
 func parseConfigIn(dir string, text []byte) (Config, error) {
 	var c Config

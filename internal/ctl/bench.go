@@ -227,7 +227,7 @@ func drawBench(p *printer, x *load.Result) {
 	if x.Rate > 0 {
 		kind += fmt.Sprintf(", %.0f messages/s", x.Rate)
 	}
-	p.line(fmt.Sprintf("%d → %d, %s, %d bytes, %s", x.Senders, x.Receivers, addresses(x.Addresses), x.Size, kind))
+	p.line(fmt.Sprintf("%d → %d, %s, %d bytes, %s", x.Senders, x.Receivers, countAddresses(x.Addresses), x.Size, kind))
 	p.columns("BY", "MESSAGES/S", "COPIES/S", "MB/S", "µS/MESSAGE", "µS/COPY", "CPU", "RSS", "P50", "P99", "P99.9", "MAX")
 	drawFigures(p, "peer", x.Peer)
 	if x.Relay != nil {
@@ -320,11 +320,4 @@ func (r *run) benchGoals(ctx context.Context, o benchOptions) error {
 		return silentNo
 	}
 	return nil
-}
-
-func addresses(n int) string {
-	if n == 1 {
-		return "1 address"
-	}
-	return fmt.Sprintf("%d addresses", n)
 }
