@@ -28,6 +28,6 @@ func (c *conn) answerSurplus(*engine.Answer) error {
 	if !manages || err != nil || account.Role < admin.RoleAdmin {
 		return tooManyConnections()
 	}
-	c.node.hosts.removeClient(c.transport)
+	c.node.listeners.hosts.removeClient(c.transport)
 	return nil
 }

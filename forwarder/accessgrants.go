@@ -121,7 +121,7 @@ func (c *conn) mayName(in *inboundLink) *engine.LinkError {
 // name that it chose for management replies.
 func (c *conn) mayReceive(r *receiver, isSource bool) *engine.LinkError {
 	switch {
-	case !r.isPattern && c.node.isDynamicTarget(r.address):
+	case !r.isPattern && c.node.dynamicTargets.has(r.address):
 		return nil
 	case strings.HasPrefix(r.address, replyPrefix) && (isSource || !r.private):
 		return &engine.LinkError{
@@ -189,6 +189,6 @@ func (c *conn) hasAllLinks() bool {
 
 // tooManyLinks counts and returns the refusal of a link beyond the limit.
 func (c *conn) tooManyLinks() *engine.LinkError {
-	c.node.count.linksRefused.Add(1)
+	c.node.stats.count.linksRefused.Add(1)
 	return &engine.LinkError{Condition: wire.CondResourceLimitExceeded, Text: "too many links on this connection (limits.links)"}
 }

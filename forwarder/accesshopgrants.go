@@ -10,7 +10,7 @@ import (
 // in Hops, since a scoped operator may have written its route.
 func (p *peer) grants() *admin.Account {
 	a := p.node.access.Load()
-	listed := p.node.hops.Load().accounts[HopKey(&p.endpoint)]
+	listed := p.node.hops.settings.Load().accounts[HopKey(&p.endpoint)]
 	switch {
 	case p.account != nil:
 		return p.account
@@ -52,9 +52,9 @@ func grantsOfHop(patterns []string) *admin.Grants {
 	return g
 }
 
-// updateHopAccounts gives open connections to hops the grants that are now in force.
-func (n *Node) updateHopAccounts() {
-	for _, c := range n.connections() {
+// updateAccounts gives open connections to hops the grants that are now in force.
+func (hs *hopSet) updateAccounts() {
+	for _, c := range hs.node.connections() {
 		if c.dialled != nil && c.dialled.account == nil {
 			c.transport.Do(func() { c.account = c.dialled.grants() })
 		}

@@ -64,10 +64,10 @@ func (n *Node) Authenticate(r *http.Request) (*Account, error) {
 	offered := a.http.mechanisms()
 	takesPasswords := a.takesPasswords()
 	if token, ok := a.tokenOf(r); ok {
-		return n.checkLogin(r, "", func() (*admin.Account, error) { return a.Tokens.Verify(r.Context(), token) })
+		return n.listeners.checkLogin(r, "", func() (*admin.Account, error) { return a.Tokens.Verify(r.Context(), token) })
 	}
 	if user, password, ok := r.BasicAuth(); ok && takesPasswords {
-		return n.checkLogin(r, user, func() (*admin.Account, error) { return a.checkPassword(user, password) })
+		return n.listeners.checkLogin(r, user, func() (*admin.Account, error) { return a.checkPassword(user, password) })
 	}
 	if user := amqp.VerifiedUser(r.TLS); user != "" && slices.Contains(offered, "EXTERNAL") {
 		if account := a.user(user); account != nil {
@@ -118,14 +118,14 @@ func (a *access) takesPasswords() bool {
 
 // checkLogin runs the check of a password or a token, and throttles an address that keeps failing.
 // user is the name that the client gave.
-func (n *Node) checkLogin(r *http.Request, user string, check func() (*admin.Account, error)) (*admin.Account, error) {
+func (ls *listenerSet) checkLogin(r *http.Request, user string, check func() (*admin.Account, error)) (*admin.Account, error) {
 	remote, _ := netip.ParseAddrPort(r.RemoteAddr)
 	from := net.TCPAddrFromAddrPort(remote)
 
 	// A correct password waits too. Otherwise a guesser would learn the result from the delay.
-	if err := n.guard.Wait(from, r.Context().Done()); err != nil {
+	if err := ls.guard.Wait(from, r.Context().Done()); err != nil {
 		if errors.Is(err, amqp.ErrTooManyLogins) {
-			n.reportFailedLogin(from, err)
+			ls.reportFailedLogin(from, err)
 		}
 		return nil, err
 	}
@@ -133,8 +133,8 @@ func (n *Node) checkLogin(r *http.Request, user string, check func() (*admin.Acc
 	if err == nil {
 		return account, nil
 	}
-	n.guard.Failed(from, time.Now())
-	n.reportFailedLogin(from, amqp.LoginFailure(user, "HTTP: "+err.Error()))
+	ls.guard.Failed(from, time.Now())
+	ls.reportFailedLogin(from, amqp.LoginFailure(user, "HTTP: "+err.Error()))
 	return nil, err
 }
 

@@ -136,7 +136,7 @@ func (c *conn) claimTokenLink(l *engine.Link) bool {
 		// Verify may have to contact the token's issuer.
 		account, err := t.verifier.Verify(c.node.ctx, token)
 		if err != nil {
-			c.node.reportFailedLogin(c.transport.RemoteAddr(), err)
+			c.node.listeners.reportFailedLogin(c.transport.RemoteAddr(), err)
 		}
 		c.transport.Do(func() {
 			t.isRenewing = false

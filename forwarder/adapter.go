@@ -25,9 +25,9 @@ func (n *Node) Handle(scheme string, s Scheme) { n.schemes[scheme] = s }
 // AddTraffic counts messages that an adapter has accepted and routed without the node, and the copies
 // that it has sent of them. It takes no lock.
 func (n *Node) AddTraffic(messages, copies uint64) {
-	n.count.by.received[linkInlet].Add(messages)
-	n.count.by.copies[linkInlet].Add(copies)
-	n.count.outcomes[acceptedIndex].Add(messages)
+	n.stats.count.by.received[linkInlet].Add(messages)
+	n.stats.count.by.copies[linkInlet].Add(copies)
+	n.stats.count.outcomes[acceptedIndex].Add(messages)
 }
 
 // acceptedIndex is the position of wire.Accepted among the counters of outcomes.

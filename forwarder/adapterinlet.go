@@ -222,11 +222,11 @@ func (n *Node) sendOwn(to string, payload []byte, onOutcome func(Outcome)) bool 
 		d.extra.givenName = to
 		d.extra.onwardName = to
 	}
-	p := n.findPlan(l, &d.Message)
+	p := n.plans.find(l, &d.Message)
 	sent := p.found && p.problem.text == "" && !p.discarded && n.makeCopies(d, p, &b) > 0
 	if !sent {
 		d.recycle()
-		n.count.managementUnanswered.Add(1)
+		n.stats.count.managementUnanswered.Add(1)
 	}
 	n.self.release()
 	b.deliver(n, false)

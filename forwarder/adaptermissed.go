@@ -51,8 +51,8 @@ func (t *missedTally) note(hop string, at time.Time) {
 	t.of[hop] = Missed{hop, t.of[hop].Count + 1, at}
 }
 
-// missed counts an ordered copy that did not reach its hop. The caller holds the sender's lock.
-func (n *Node) missed(cp *Copy) {
+// countMissed counts an ordered copy that did not reach its hop. The caller holds the sender's lock.
+func (st *statistics) countMissed(cp *Copy) {
 	t := cp.plannedTarget()
 	if t.optional || cp.outcome.Kind == wire.Accepted {
 		return
@@ -60,23 +60,23 @@ func (n *Node) missed(cp *Copy) {
 	if q := t.queue; q != nil && q.isClientReceiver() && (cp.cause == cause.Busy || cp.cause == cause.Gone) {
 		return // The receiver learns of it by the detach.
 	}
-	n.count.eventsMissed.Add(1)
-	n.missedEvents.note(label(routetable.MaskUserinfo(t.hop.Text)), wallTime(cp.delivery.conn.clock()))
+	st.count.eventsMissed.Add(1)
+	st.missed.note(label(routetable.MaskUserinfo(t.hop.Text)), wallTime(cp.delivery.conn.clock()))
 }
 
 // logMissed warns of what each hop has missed since its last warning. The node's clock calls it.
-func (n *Node) logMissed(at int64) {
-	for _, x := range n.Missed() {
-		if last := n.missedEvents.logged[x.Hop]; x.Count > last.count && at-last.at >= int64(missedLogEvery) {
-			n.missedEvents.logged[x.Hop] = missedWarning{x.Count, at}
-			n.log.Warn("events dropped: their hop is too slow or not connected", "hop", x.Hop, "events", x.Count-last.count)
+func (st *statistics) logMissed(at int64) {
+	for _, x := range st.node.Missed() {
+		if last := st.missed.logged[x.Hop]; x.Count > last.count && at-last.at >= int64(missedLogEvery) {
+			st.missed.logged[x.Hop] = missedWarning{x.Count, at}
+			st.node.log.Warn("events dropped: their hop is too slow or not connected", "hop", x.Hop, "events", x.Count-last.count)
 		}
 	}
 }
 
 // Missed returns the hops that did not get all events, sorted by name.
 func (n *Node) Missed() []Missed {
-	t := &n.missedEvents
+	t := &n.stats.missed
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.SortedFunc(maps.Values(t.of), func(a, b Missed) int { return cmp.Compare(a.Hop, b.Hop) })

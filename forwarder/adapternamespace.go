@@ -28,9 +28,9 @@ func (n *Node) owned(name string, inside string) (Outlet, *routetable.Hop) {
 }
 
 // ownedPlan reports whether the address's scheme has its own outlet, and if so fills in the plan.
-func (n *Node) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, hasTo bool) bool {
+func (ps *planSet) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, hasTo bool) bool {
 	name := to
-	outlet, hop := n.owned(to, l.inlet.inside)
+	outlet, hop := ps.node.owned(to, l.inlet.inside)
 	if outlet != nil && l.hasTarget && l.target != to {
 		p.deps.add(to)
 		p.deps.add(l.target)
@@ -41,7 +41,7 @@ func (n *Node) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, hasTo b
 	}
 	if outlet == nil && !hasTo && l.hasTarget {
 		name = l.target
-		outlet, hop = n.owned(name, l.inlet.inside)
+		outlet, hop = ps.node.owned(name, l.inlet.inside)
 	}
 	if outlet == nil {
 		return false
@@ -49,7 +49,7 @@ func (n *Node) ownedPlan(x *inquiry, p *plan, l *inboundLink, to string, hasTo b
 	p.address = name
 	p.found = true
 	p.hops.foreign = true
-	p.setOnlyHop(outlet, hop, n.options.DeliveryTimeout)
+	p.setOnlyHop(outlet, hop, ps.node.options.DeliveryTimeout)
 	return true
 }
 

@@ -55,9 +55,9 @@ func (n *Node) NewNeighbour(o NeighbourOptions) *Neighbour {
 		account: &admin.Account{Name: o.Name, Send: admin.GrantsOfSchemes(carried...), Receive: nobody()},
 	}
 	n.mu.Lock()
-	p.count = n.hopCountFor(endpointText(&hop))
+	p.count = n.stats.hopCountFor(endpointText(&hop))
 	p.owner = p
-	n.peers[p.key] = p
+	n.hops.peers[p.key] = p
 	n.mu.Unlock()
 	p.mu.Lock()
 	p.ensureConnected()
@@ -255,7 +255,7 @@ func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
 		w.name = maphash.Bytes(planSeed, to)
 	}
 	if !d.resent && !c.node.repeats.Add(w) {
-		c.node.count.repeats.Add(1)
+		c.node.stats.count.repeats.Add(1)
 		return true
 	}
 	d.ensureExtras().arrival = w

@@ -14,7 +14,7 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 	c := in.conn
 	l := in.link
 	// The plan is only read from the cache here. An earlier call of Send must have created it.
-	p := c.node.shared.get(c.node, c.node.table.Snapshot(), l.inlet.own, address)
+	p := c.node.plans.shared.get(c.node, c.node.table.Snapshot(), l.inlet.own, address)
 	if p == nil || !p.straight || c.node.traces.Any() {
 		return false
 	}
@@ -30,9 +30,9 @@ func (in *Inlet) SendStraight(address []byte, n int, give func(Outlet) (taken in
 		}
 		in.given = append(in.given, directResult{t.route, taken, err})
 		if err == ErrBusy {
-			c.node.count.dropped[cause.DropBusy].Add(uint64(n - taken))
+			c.node.stats.count.dropped[cause.DropBusy].Add(uint64(n - taken))
 		} else if err != nil {
-			c.node.count.dropped[cause.DropGone].Add(uint64(n - taken))
+			c.node.stats.count.dropped[cause.DropGone].Add(uint64(n - taken))
 		}
 	}
 	c.lock()

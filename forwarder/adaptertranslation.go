@@ -79,7 +79,7 @@ func (d *delivery) dropRepeats(isRepeat func(*Copy) bool) {
 		}
 	}
 	if kept < len(d.copies) {
-		d.conn.node.count.repeats.Add(1)
+		d.conn.node.stats.count.repeats.Add(1)
 		d.extra.mesh.isRepeat = kept == 0
 	}
 	clear(d.copies[kept:])

@@ -148,7 +148,7 @@ func (b *batch) deliverTo(n *Node, o Outlet, copies []*Copy) {
 	isCounted := copies[0].isForAdapterClient() // Deliver may recycle the copies.
 	taken, err := deliverToOutlet(o, copies)
 	if isCounted {
-		n.count.by.copies[linkInlet].Add(uint64(taken))
+		n.stats.count.by.copies[linkInlet].Add(uint64(taken))
 	}
 	b.refuse(copies[taken:], err)
 }

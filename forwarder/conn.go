@@ -130,7 +130,7 @@ func (c *conn) Opened() {
 		}
 		return
 	}
-	c.node.admit(c)
+	c.node.listeners.admit(c)
 }
 
 // AfterInput delivers the copies from one part of a read. Adapters get their copies only after the
@@ -150,7 +150,7 @@ func (c *conn) AfterInput(more bool) {
 		c.reader.delivering.Store(false)
 		if c.reader.recheckWanted.Load() {
 			c.reader.recheckWanted.Store(false)
-			c.node.scheduleRecheck()
+			c.node.clock.scheduleRecheck()
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (c *conn) Attached(l *engine.Link) {
 	}
 	l.Refuse(refusal)
 	if refusal.Condition == wire.CondUnauthorizedAccess {
-		c.node.count.byCause[cause.Unauthorized].Add(1)
+		c.node.stats.count.byCause[cause.Unauthorized].Add(1)
 	}
 }
 
@@ -55,7 +55,7 @@ func (c *conn) handleAttachReply(l *engine.Link) {
 
 // Detached cleans up after a link.
 func (c *conn) Detached(l *engine.Link, err error) {
-	c.node.count.linkEnded(err)
+	c.node.stats.count.linkEnded(err)
 	switch x := l.Context.(type) {
 	case *inboundLink:
 		if x.owner != nil {
@@ -64,11 +64,11 @@ func (c *conn) Detached(l *engine.Link, err error) {
 		x.close()
 		if x.kind != replyLink { // The reply link is not counted.
 			c.links--
-			c.node.count.by.links[x.class()].Add(-1)
+			c.node.stats.count.by.links[x.class()].Add(-1)
 		}
 	case *receiver:
 		c.links--
-		c.node.count.by.links[linkReceiver].Add(-1)
+		c.node.stats.count.by.links[linkReceiver].Add(-1)
 		x.close()
 	case *sendQueue:
 		x.handleDetached(err)

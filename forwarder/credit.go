@@ -161,7 +161,7 @@ func (l *inboundLink) limitToCapacity(free, have int) int {
 // caller holds the lock.
 func (l *inboundLink) targetPlan() *plan {
 	var empty Message
-	p := l.conn.node.findPlan(l, &empty)
+	p := l.conn.node.plans.find(l, &empty)
 	if !l.isRouted(p) {
 		// plans.last is left unchanged, so that it still names the hops that last served the link.
 		return nil

@@ -97,7 +97,7 @@ func (c *Copy) isDeadLettered() bool {
 // before it returns. The caller and done hold the lock of d.conn.
 func (d *delivery) sendDeadLetter(x *deadLetter, done func()) {
 	c := d.conn
-	count := &d.conn.node.count
+	count := &d.conn.node.stats.count
 	// A streamed message's bytes are gone, and a message of another format cannot be annotated.
 	if d.stream != nil || d.isOpaque() {
 		count.deadLettersImpossible.Add(1)
@@ -157,7 +157,7 @@ func (d *delivery) newLetter(x *deadLetter) *delivery {
 func (c *conn) routeLetter(letter *delivery, name string) {
 	l := c.deadLetterLookup(name)
 	l.routeBy(letter, name)
-	p := c.node.findPlan(l, &letter.Message)
+	p := c.node.plans.find(l, &letter.Message)
 	if c.node.traces.Any() {
 		letter.startRecord([]string{name})
 		if letter.traced {
@@ -167,7 +167,7 @@ func (c *conn) routeLetter(letter *delivery, name string) {
 	switch {
 	case !p.hasReceiver() || p.refuses:
 		c.countLookup(p)
-		c.node.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
+		c.node.stats.noteUnrouted(l, letter, reasonNoDeadLetterRoute)
 		letter.giveUp(cause.Unwanted, outcomeOf(cause.Unwanted, nil))
 	case p.discarded:
 		c.countLookup(p)
@@ -201,7 +201,7 @@ func (c *conn) deadLetterBatch() *batch {
 	if c.deadLetters.unsent == nil {
 		c.deadLetters.unsent = &batch{}
 		c.node.unsentLetters.Add(1)
-		c.node.runOnClock(c.deliverDeadLetters)
+		c.node.clock.schedule(c.deliverDeadLetters)
 	}
 	return c.deadLetters.unsent
 }

@@ -29,7 +29,7 @@ func (d *delivery) letterForMessage(why cause.Cause, o Outcome) *deadLetter {
 		if l.kind == sourceLink && l.hasTarget {
 			l.routeBy(d, l.target)
 		}
-		p = c.node.findPlan(l, &d.Message)
+		p = c.node.plans.find(l, &d.Message)
 	}
 	name := c.node.deadLetterName(p.deadLetter)
 	if name == "" || (len(d.copies) == 0 && !c.mayUse(l, d, p)) || d.hasUncheckedNames() {

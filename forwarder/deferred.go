@@ -104,7 +104,7 @@ func (w *deferredWork) forwardUpdates() {
 	for q, copies := range w.settled {
 		q.noteSenderSettled(copies)
 	}
-	w.node.demoteQueued(w.demoted, nil, 0)
+	demoteQueued(w.demoted, nil, 0)
 	w.progress = nil
 	w.settled = nil
 	w.demoted = nil

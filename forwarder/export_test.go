@@ -24,7 +24,7 @@ func Reachable(ctx context.Context, address string) bool {
 func (n *Node) SendQueues() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.queues)
+	return len(n.hops.queues)
 }
 
 // Traces returns the node's traces.
@@ -34,7 +34,7 @@ func (n *Node) Traces() *admin.Traces { return n.traces }
 func (n *Node) Peers() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.peers)
+	return len(n.hops.peers)
 }
 
 // CountReceivers includes those whose attach is not answered yet.
@@ -54,38 +54,38 @@ func (n *Node) HasWaitingReader() bool {
 }
 
 // Sockets is the number of clients' sockets that count against the limit.
-func (n *Node) Sockets() int64 { return n.sockets.Load() }
+func (n *Node) Sockets() int64 { return n.listeners.sockets.Load() }
 
 // FillPlans has the node be as if other links kept all the plans that they may, until undo is called.
 func (n *Node) FillPlans() (undo func()) {
-	n.cachedPlans.Add(allPlans)
-	return func() { n.cachedPlans.Add(-allPlans) }
+	n.plans.inLinks.Add(allPlans)
+	return func() { n.plans.inLinks.Add(-allPlans) }
 }
 
 // Plans is how many plans were made.
-func (n *Node) Plans() uint64 { return n.count.plans.Load() }
+func (n *Node) Plans() uint64 { return n.stats.count.plans.Load() }
 
 // CountedRoutes is the number of routes that have counters.
 func (n *Node) CountedRoutes() int {
-	n.routeCounts.mu.Lock()
-	defer n.routeCounts.mu.Unlock()
-	return len(n.routeCounts.byID)
+	n.stats.routes.mu.Lock()
+	defer n.stats.routes.mu.Unlock()
+	return len(n.stats.routes.byID)
 }
 
 // JudgeChangesBy puts f in the place of routetable.Snapshot.ChangedSince. Before any message comes.
 func (n *Node) JudgeChangesBy(f func(s *routetable.Snapshot, generation uint64, name string) bool) {
-	n.changedSince = f
+	n.plans.changedSince = f
 }
 
 // ConsistencyCheck recounts the invariants of a node that has stopped, and says what is wrong.
 func (n *Node) ConsistencyCheck() error {
 	n.mu.Lock()
-	if clients, sockets := len(n.conns), n.sockets.Load(); clients != 0 || sockets != 0 || len(n.hosts.count) != 0 {
+	if clients, sockets := len(n.conns), n.listeners.sockets.Load(); clients != 0 || sockets != 0 || len(n.listeners.hosts.count) != 0 {
 		n.mu.Unlock()
-		return fmt.Errorf("%d clients, %d sockets and %d hosts are still counted", clients, sockets, len(n.hosts.count))
+		return fmt.Errorf("%d clients, %d sockets and %d hosts are still counted", clients, sockets, len(n.listeners.hosts.count))
 	}
 	busy := 0
-	for q := range n.queues {
+	for q := range n.hops.queues {
 		if b := q.Busy(); b < 0 {
 			n.mu.Unlock()
 			return fmt.Errorf("the line to %s has %d copies", q.hop.Text, b)
@@ -99,23 +99,23 @@ func (n *Node) ConsistencyCheck() error {
 			return fmt.Errorf("the receiver %s is gone and has %d copies", r.origin(), b)
 		}
 	}
-	for key, p := range n.peers {
+	for key, p := range n.hops.peers {
 		if p.removed || p.key != key {
 			n.mu.Unlock()
 			return fmt.Errorf("the peer %s is given up and on the list", p.endpoint.Text)
 		}
 	}
 	n.mu.Unlock()
-	n.routeCounts.sweep(n.table)
+	n.stats.routes.sweep(n.table)
 	s := n.table.Snapshot()
 	underway := 0
-	n.routeCounts.mu.Lock()
-	defer n.routeCounts.mu.Unlock()
-	if len(n.routeCounts.byID) > s.Len() {
-		return fmt.Errorf("%d rows have counters, the table has %d", len(n.routeCounts.byID), s.Len())
+	n.stats.routes.mu.Lock()
+	defer n.stats.routes.mu.Unlock()
+	if len(n.stats.routes.byID) > s.Len() {
+		return fmt.Errorf("%d rows have counters, the table has %d", len(n.stats.routes.byID), s.Len())
 	}
 	for r := range s.Routes() {
-		c := n.routeCounts.byID[r.ID]
+		c := n.stats.routes.byID[r.ID]
 		if c == nil || r.Address == routetable.NullAddress {
 			continue
 		}
@@ -133,9 +133,7 @@ func (n *Node) ConsistencyCheck() error {
 
 // CutPeers breaks the connections to dialled peers.
 func (n *Node) CutPeers() {
-	n.mu.Lock()
-	peers := slices.Collect(maps.Values(n.peers))
-	n.mu.Unlock()
+	peers := n.hops.allPeers()
 	for _, p := range peers {
 		p.mu.Lock()
 		c := p.conn
@@ -149,13 +147,13 @@ func (n *Node) CutPeers() {
 
 // ServeConn takes a client's connection as a listener does, and returns when it is over.
 func (n *Node) ServeConn(nc net.Conn) {
-	if !n.mayConnect(nc) {
+	if !n.listeners.mayConnect(nc) {
 		nc.Close()
 		return
 	}
-	c := n.take(nc, &ListenOptions{})
-	n.connEnded(c, c.Serve())
-	n.disconnected(nc, nil)
+	c := n.listeners.take(nc, &ListenOptions{})
+	n.listeners.connEnded(c, c.Serve())
+	n.listeners.disconnected(nc, nil)
 }
 
 // StreamBytes is what large messages have in memory and are not going to move to the spool.
@@ -171,17 +169,17 @@ func (n *Node) StreamBytes() (bytes int) {
 }
 
 // Tick has the clock tick now.
-func (n *Node) Tick() { n.runOnClock(func() { n.tick(now()) }) }
+func (n *Node) Tick() { n.clock.schedule(func() { n.clock.tick(now()) }) }
 
 // Kept counts what the node keeps for connections and links, by kind; kinds of which it keeps none are left out.
 func (n *Node) Kept() map[string]int {
-	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches(), "plans": int(n.cachedPlans.Load()), "memory": int(n.account.Used())}
+	kept := map[string]int{"copies": n.inFlight(), "watches": n.core.Watches(), "plans": int(n.plans.inLinks.Load()), "memory": int(n.account.Used())}
 	for class, links := range n.Stats().Links {
 		kept["links: "+class] = int(links)
 	}
-	n.shards.mu.Lock()
-	kept["lanes"] = int(slices.Max(n.shards.users[:]))
-	n.shards.mu.Unlock()
+	n.hops.shards.mu.Lock()
+	kept["lanes"] = int(slices.Max(n.hops.shards.users[:]))
+	n.hops.shards.mu.Unlock()
 	for _, c := range n.connections() {
 		c.lock()
 		kept["bytes"] += int(c.memory.inFlight)
@@ -212,7 +210,7 @@ func (n *Node) QueueLengths() map[uint64]int32 {
 // RetireQueues does to the send queues of dialled hops what the clock does when nothing has used them for long.
 func (n *Node) RetireQueues() {
 	n.mu.Lock()
-	queues := slices.Collect(maps.Keys(n.queues))
+	queues := slices.Collect(maps.Keys(n.hops.queues))
 	n.mu.Unlock()
 	for _, q := range queues {
 		q.mu.Lock()
@@ -244,9 +242,7 @@ func (n *Node) FillParts(left int) {
 
 // HasQuarantine reports whether copies for some peer are in quarantine.
 func (n *Node) HasQuarantine() bool {
-	n.mu.Lock()
-	peers := slices.Collect(maps.Values(n.peers))
-	n.mu.Unlock()
+	peers := n.hops.allPeers()
 	return slices.ContainsFunc(peers, func(p *peer) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -267,7 +263,7 @@ func CheckStoredSource(name, text string) error {
 }
 
 // ReceiverLinks is the number of attached receivers. It takes no lock.
-func (n *Node) ReceiverLinks() int64 { return int64(n.count.by.links[linkReceiver].Load()) }
+func (n *Node) ReceiverLinks() int64 { return int64(n.stats.count.by.links[linkReceiver].Load()) }
 
 // FillDisk has the node's state directory refuse values of at least a size, until free is called.
 func (n *Node) FillDisk(size int) (free func()) {

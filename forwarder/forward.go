@@ -59,7 +59,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	}
 	p := cmp.Or(d.extras().durable.plan, l.hiddenPlan(d))
 	if p == nil {
-		p = c.node.findPlan(l, &d.Message)
+		p = c.node.plans.find(l, &d.Message)
 	}
 	if p.hasOptional && l.skipsOptional(d, p) {
 		p = l.requiredPlan(d, p)
@@ -68,7 +68,7 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 	switch {
 	case isExpired:
 		if !p.found && l.owner == nil {
-			c.node.countNotFound(l, d, p, false) // The message expired because it had no route.
+			c.node.stats.countNotFound(l, d, p, false) // The message expired because it had no route.
 		}
 		d.fail(cause.Expired, nil)
 	case l.held.watched && l.wouldOvertake(b) && l.mayHold(d):
@@ -194,7 +194,7 @@ func (c *conn) dispatch(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 		d.stream.deferUntilWhole()
 	case p.refuses:
 		c.countLookup(p)
-		c.node.noteUnrouted(l, d, p.problem.text)
+		c.node.stats.noteUnrouted(l, d, p.problem.text)
 		d.reject(cause.Unroutable, p.problem.condition, p.problem.text)
 	case p.discarded:
 		c.countDiscarded(l, d, p)
@@ -249,7 +249,7 @@ func (c *conn) endWithoutReceiver(l *inboundLink, d *delivery, p *plan, b *batch
 		d.traceRoutes(p)
 	}
 	accepted := l.needsNoReceiver(d)
-	c.node.countNotFound(l, d, p, accepted)
+	c.node.stats.countNotFound(l, d, p, accepted)
 	switch {
 	case accepted:
 		d.accept()

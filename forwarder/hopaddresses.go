@@ -10,25 +10,17 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// Message routes, sources and passed links share one failover.Tracker, so what one of them learns
-// of an address serves the others.
-
-func (n *Node) newAddressTracker() *failover.Tracker {
-	n.routedHops.table = n.table
-	return failover.NewTracker(failover.Options{Log: n.log, Wanted: n.routedHops.among, Cleared: func(hop string) { n.links.EndOutage(hop) }})
-}
-
-func (n *Node) failoverHop(endpoint *routetable.Hop) failover.Hop {
+func (hs *hopSet) failoverHop(endpoint *routetable.Hop) failover.Hop {
 	return failover.Hop{
-		Name: endpointText(endpoint), Spreads: func() bool { return n.settingsOf(endpoint).Spread },
-		Addresses: func() ([]amqp.DialOptions, error) { return n.dialOptions(endpoint) },
+		Name: endpointText(endpoint), Spreads: func() bool { return hs.settingsOf(endpoint).Spread },
+		Addresses: func() ([]amqp.DialOptions, error) { return hs.dialOptions(endpoint) },
 	}
 }
 
 // followAddresses keeps a hop that is not being dialled down for as long as its addresses are. No
 // copy then has to wait for a dial that fails again. The caller holds the lock.
 func (p *peer) followAddresses() {
-	err := p.node.addresses.Failure(endpointText(&p.endpoint))
+	err := p.node.hops.addresses.Failure(endpointText(&p.endpoint))
 	wasDown := p.down.Swap(err != nil)
 	if wasDown != (err != nil) {
 		p.failure = quarantine.RefusalOf(err)
@@ -37,13 +29,13 @@ func (p *peer) followAddresses() {
 
 // isUnreachable reports whether the hop is down because its dials have failed.
 func (p *peer) isUnreachable() bool {
-	return p.down.Load() && p.node.addresses.Failure(endpointText(&p.endpoint)) != nil
+	return p.down.Load() && p.node.hops.addresses.Failure(endpointText(&p.endpoint)) != nil
 }
 
 // countAtAddress adds a dialled connection to its address, or removes it.
 func (c *conn) countAtAddress(connections int) {
 	if c.dialledBy != nil {
-		c.node.addresses.Count(endpointText(&c.dialled.endpoint), c.dialledBy.Address, connections)
+		c.node.hops.addresses.Count(endpointText(&c.dialled.endpoint), c.dialledBy.Address, connections)
 	}
 }
 

@@ -43,12 +43,12 @@ func (h *Hop) hasDestination(endpoint *routetable.Hop, destination amqp.Destinat
 // staleConnections returns the ids of the connections that were dialled with outdated settings,
 // keyed by hop. For passed links it returns the id of the client's connection. The caller holds no
 // lock.
-func (n *Node) staleConnections() map[string][]uint64 {
+func (hs *hopSet) staleConnections() map[string][]uint64 {
 	stale := map[string][]uint64{}
-	for _, c := range n.listedConnections() {
+	for _, c := range hs.node.listedConnections() {
 		check := func(endpoint *routetable.Hop, destination amqp.Destination, isPassed bool) {
 			// A mesh neighbour has no Place.
-			if destination.Place != "" && !n.settingsOf(endpoint).hasDestination(endpoint, destination, isPassed) {
+			if destination.Place != "" && !hs.settingsOf(endpoint).hasDestination(endpoint, destination, isPassed) {
 				name := endpointText(endpoint)
 				stale[name] = append(stale[name], c.id)
 			}
@@ -78,16 +78,16 @@ func describeStale(ids []uint64) string {
 	return "open connections keep an earlier dial, proxy, virtualHost, user or login; to end them, which may repeat messages in flight, run routectl connections --close with each of these ids: " + list
 }
 
-func (n *Node) warnOfStaleConnections() {
-	stale := n.staleConnections()
+func (hs *hopSet) warnOfStaleConnections() {
+	stale := hs.staleConnections()
 	for _, hop := range slices.Sorted(maps.Keys(stale)) {
-		n.log.Warn("changed hop settings apply only to new connections", "hop", hop, "reason", describeStale(stale[hop]))
+		hs.node.log.Warn("changed hop settings apply only to new connections", "hop", hop, "reason", describeStale(stale[hop]))
 	}
 }
 
 // withStale adds the text of describeStale to each hop that has stale connections and no other problem.
-func (n *Node) withStale(hops []HopState) []HopState {
-	stale := n.staleConnections()
+func (hs *hopSet) withStale(hops []HopState) []HopState {
+	stale := hs.staleConnections()
 	for i := range hops {
 		if ids := stale[hops[i].Hop]; ids != nil {
 			hops[i].Reason = cmp.Or(hops[i].Reason, describeStale(ids))

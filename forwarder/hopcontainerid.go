@@ -82,22 +82,22 @@ func (p *peer) ownContainerID() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.containerID == "" {
-		p.containerID = p.node.containerIDs.acquire(p.node.name)
+		p.containerID = p.node.hops.containerIDs.acquire(p.node.name)
 	}
 	return p.containerID
 }
 
 // asProbe returns the options for a brief extra connection. Its id is never used again, since the
 // broker may not have finished with one probe's connection when the next arrives.
-func (n *Node) asProbe(o amqp.DialOptions) amqp.DialOptions {
-	return n.withContainerID(o, fmt.Sprintf("%s/probe/%d", n.name, n.nextID.Add(1)))
+func (hs *hopSet) asProbe(o amqp.DialOptions) amqp.DialOptions {
+	return hs.withContainerID(o, fmt.Sprintf("%s/probe/%d", hs.node.name, hs.node.nextID.Add(1)))
 }
 
 // withContainerID returns the options with a container id.
-func (n *Node) withContainerID(o amqp.DialOptions, id string) amqp.DialOptions {
+func (hs *hopSet) withContainerID(o amqp.DialOptions, id string) amqp.DialOptions {
 	o.Engine.ContainerID = id
-	if _, has := o.Engine.Properties.Get(nameProperty); !has && id != n.name {
-		o.Engine.Properties = append(slices.Clip(o.Engine.Properties), wire.KV{Key: wire.Symbol(nameProperty), Value: n.name})
+	if _, has := o.Engine.Properties.Get(nameProperty); !has && id != hs.node.name {
+		o.Engine.Properties = append(slices.Clip(o.Engine.Properties), wire.KV{Key: wire.Symbol(nameProperty), Value: hs.node.name})
 	}
 	return o
 }

@@ -17,10 +17,10 @@ import (
 // the drain commands, so a restart and a rollback need no code of their own.
 
 // isDrained reports whether a hop's address is drained.
-func (n *Node) isDrained(address string) bool {
-	n.mu.Lock()
-	drains := n.drains
-	n.mu.Unlock()
+func (hs *hopSet) isDrained(address string) bool {
+	hs.node.mu.Lock()
+	drains := hs.drains
+	hs.node.mu.Unlock()
 	h, ok := pick.ParseDrained(address)
 	return ok && drains.Covers(h)
 }
@@ -34,26 +34,26 @@ func (q *sendQueue) drainedHop() pick.Drained {
 }
 
 // noteDrains reapplies the drains if a change of the table affects them.
-func (n *Node) noteDrains(c routetable.Change) {
+func (hs *hopSet) noteDrains(c routetable.Change) {
 	if slices.ContainsFunc(c.Objects, func(o routetable.ObjectChange) bool { return strings.HasPrefix(o.Name, pick.DrainPrefix) }) {
-		n.followDrains()
+		hs.followDrains()
 	}
 }
 
 // followDrains applies the table's drains to the send queues. A drain is in force when it returns.
 // The caller may hold a connection's lock.
-func (n *Node) followDrains() {
+func (hs *hopSet) followDrains() {
 	var undrained []*sendQueue
-	n.mu.Lock()
-	n.drains = pick.DrainsOf(n.table.Snapshot())
-	for q := range n.queues {
-		if n.markDrained(q) {
+	hs.node.mu.Lock()
+	hs.drains = pick.DrainsOf(hs.node.table.Snapshot())
+	for q := range hs.queues {
+		if hs.markDrained(q) {
 			undrained = append(undrained, q)
 		}
 	}
-	n.mu.Unlock()
-	n.pruned.Add(1) // A plan may point to a retired queue, which was not marked.
-	n.runOnClock(func() {
+	hs.node.mu.Unlock()
+	hs.pruned.Add(1) // A plan may point to a retired queue, which was not marked.
+	hs.node.clock.schedule(func() {
 		for _, q := range undrained {
 			q.sendHeld()
 		}
@@ -61,12 +61,12 @@ func (n *Node) followDrains() {
 }
 
 // markDrained updates q.drain, and reports whether a drain has ended. The caller holds Node.mu.
-func (n *Node) markDrained(q *sendQueue) (ended bool) {
-	if len(n.drains) == 0 || !n.drains.Covers(q.drainedHop()) {
+func (hs *hopSet) markDrained(q *sendQueue) (ended bool) {
+	if len(hs.drains) == 0 || !hs.drains.Covers(q.drainedHop()) {
 		return q.drain.Swap(0) != 0
 	}
 	if q.drain.Load() == 0 {
-		q.drain.Store(n.nextID.Add(1))
+		q.drain.Store(hs.node.nextID.Add(1))
 	}
 	return false
 }

@@ -28,14 +28,14 @@ func (s drainState) state() string {
 }
 
 // drainStates returns the drains, sorted by hop.
-func (n *Node) drainStates() (all []drainState) {
-	n.mu.Lock()
-	drains := n.drains
-	queues := slices.Collect(maps.Keys(n.queues))
-	n.mu.Unlock()
+func (hs *hopSet) drainStates() (all []drainState) {
+	hs.node.mu.Lock()
+	drains := hs.drains
+	queues := slices.Collect(maps.Keys(hs.queues))
+	hs.node.mu.Unlock()
 	queues = slices.DeleteFunc(queues, func(q *sendQueue) bool { return !q.isDrained() })
 	for h := range drains {
-		s := drainState{hop: h, inFlight: n.links.CountLinks(pick.Drains{h: true}.CoversTarget)}
+		s := drainState{hop: h, inFlight: hs.node.passing.links.CountLinks(pick.Drains{h: true}.CoversTarget)}
 		for _, q := range queues {
 			if h.Covers(q.drainedHop()) {
 				held, inFlight := q.countDrained()
@@ -51,8 +51,8 @@ func (n *Node) drainStates() (all []drainState) {
 
 // withDrains gives drained hops the state of their drain. A drain that matches no listed hop gets
 // its own entry. Such a drain covers a single target, or a hop that has no connection.
-func (n *Node) withDrains(hops []HopState) []HopState {
-	for _, d := range n.drainStates() {
+func (hs *hopSet) withDrains(hops []HopState) []HopState {
+	for _, d := range hs.drainStates() {
 		listed := false
 		for i := range hops {
 			if h, _ := pick.ParseDrained(hops[i].Hop); h == d.hop {
@@ -68,13 +68,13 @@ func (n *Node) withDrains(hops []HopState) []HopState {
 }
 
 // explainDrains lists the drained hops of an explanation.
-func (n *Node) explainDrains(x *routetable.Explanation) {
+func (hs *hopSet) explainDrains(x *routetable.Explanation) {
 	hops := slices.Clone(x.Hops)
 	for _, m := range x.Matches {
 		hops = append(hops, m.Hop)
 	}
 	for _, hop := range hops {
-		if n.isDrained(hop) && !slices.Contains(x.Drained, hop) {
+		if hs.isDrained(hop) && !slices.Contains(x.Drained, hop) {
 			x.Drained = append(x.Drained, hop)
 		}
 	}
@@ -130,7 +130,7 @@ func (e drainEntity) List() []Entity {
 }
 
 func (e drainEntity) ListLocal() (list []Entity) {
-	for _, d := range e.node.drainStates() {
+	for _, d := range e.node.hops.drainStates() {
 		list = append(list, Entity{
 			"name": d.hop.String(), "identity": pick.DrainPrefix + d.hop.String(),
 			"state": d.state(), "inFlight": uint64(max(d.inFlight, 0)), "held": uint64(d.held),
@@ -166,7 +166,7 @@ func (e drainEntity) Operate(caller admin.Caller, operation string, arguments ad
 		return nil, err
 	}
 	warnings := append([]any{}, admin.LinkWarnings(e.node.core, before, change)...)
-	for _, w := range e.node.warnOfDrain(hop, operation == "DRAIN") {
+	for _, w := range e.node.hops.warnOfDrain(hop, operation == "DRAIN") {
 		warnings = append(warnings, w)
 	}
 	return map[string]any{"hop": hop.String(), "changed": len(change.Objects) > 0, "revision": change.Revision, "warnings": warnings}, nil
@@ -179,7 +179,7 @@ func (e drainEntity) dryRun(caller admin.Caller, command admin.SetObject, hop pi
 		return nil, err
 	}
 	warnings, _ := body["warnings"].([]any)
-	for _, w := range e.node.warnOfDrain(hop, command.Text != "") {
+	for _, w := range e.node.hops.warnOfDrain(hop, command.Text != "") {
 		warnings = append(warnings, w)
 	}
 	body["hop"] = hop.String()
@@ -231,14 +231,14 @@ func firstCapture(address string) int {
 
 // warnOfDrain returns warnings if starting or ending a drain will not do what the operator probably
 // expects.
-func (n *Node) warnOfDrain(hop pick.Drained, drained bool) (warnings []string) {
+func (hs *hopSet) warnOfDrain(hop pick.Drained, drained bool) (warnings []string) {
 	if drained {
-		if !mayLeadTo(n.table.Snapshot(), hop) {
+		if !mayLeadTo(hs.node.table.Snapshot(), hop) {
 			warnings = append(warnings, "no route leads to "+hop.String()+": compare it with the addresses in routectl list")
 		}
 		return warnings
 	}
-	for _, d := range n.drainStates() {
+	for _, d := range hs.drainStates() {
 		if d.hop != hop && (d.hop.Covers(hop) || hop.Covers(d.hop)) {
 			warnings = append(warnings, d.hop.String()+" is still drained")
 		}

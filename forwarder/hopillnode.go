@@ -51,7 +51,7 @@ func (p *peer) settlesNothing(at int64) bool {
 // leaveIllNode ends a connection if another address of the hop answers.
 func (p *peer) leaveIllNode(c *conn) {
 	own := c.dialledBy.Address
-	others, _ := p.node.dialOptions(&p.endpoint) // After an error there is none to try.
+	others, _ := p.node.hops.dialOptions(&p.endpoint) // After an error there is none to try.
 	others = slices.DeleteFunc(others, func(o amqp.DialOptions) bool { return o.Address == own })
 	next := c.transport.FindReplacement(p.node.ctx, others)
 
@@ -69,7 +69,7 @@ func (p *peer) leaveIllNode(c *conn) {
 		Text:      fmt.Sprintf("%s has settled nothing for %v, and another address answers", own, p.node.options.DeliveryTimeout),
 	}
 	hop := endpointText(&p.endpoint)
-	p.node.addresses.Note(hop, own, reason)
-	p.node.addresses.Note(hop, others[next].Address, nil)
+	p.node.hops.addresses.Note(hop, own, reason)
+	p.node.hops.addresses.Note(hop, others[next].Address, nil)
 	c.transport.Abort(reason)
 }

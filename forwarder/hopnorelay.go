@@ -39,7 +39,7 @@ func (q *sendQueue) lacksRelay(err error, unanswered bool) bool {
 func (p *peer) giveUpRelay() {
 	if !p.noRelay.Swap(true) {
 		p.node.log.Info("hop does not support anonymous links: using one link per address", "hop", p.endpoint.Text)
-		p.node.pruned.Add(1)
+		p.node.hops.pruned.Add(1)
 	}
 	p.recovery.rerouteDue = true
 	p.recovery.attachDue = true

@@ -49,7 +49,7 @@ type peer struct {
 
 	queuesMu sync.Mutex // guards the fields below; Node.mu may be taken under it
 	queues   map[queueKey]*sendQueue
-	removed  bool // the peer is no longer in Node.peers
+	removed  bool // the peer is no longer in hopSet.peers
 
 	mu             sync.Mutex // shared by its connections and queues; guards the fields below
 	conn           *conn      // nil while not connected
@@ -122,11 +122,11 @@ func peerKey(hop *routetable.Hop) string {
 const maxChosen = 1000
 
 // mayChoose reports whether a sender may cause the hop's peer to be dialled.
-func (n *Node) mayChoose(hop *routetable.Hop) bool {
+func (hs *hopSet) mayChoose(hop *routetable.Hop) bool {
 	key := peerKey(hop)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.peers) < maxChosen || n.peers[key] != nil
+	hs.node.mu.Lock()
+	defer hs.node.mu.Unlock()
+	return len(hs.peers) < maxChosen || hs.peers[key] != nil
 }
 
 // cutName splits a route's address, as written, where its name begins.
@@ -142,25 +142,25 @@ func capturesPeer(written string) bool {
 }
 
 // peerFor returns the peer for a hop's endpoint and credentials, and creates it if necessary.
-func (n *Node) peerFor(hop *routetable.Hop) *peer {
+func (hs *hopSet) peerFor(hop *routetable.Hop) *peer {
 	key := peerKey(hop)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := n.peers[key]
+	hs.node.mu.Lock()
+	defer hs.node.mu.Unlock()
+	p := hs.peers[key]
 	if p == nil {
-		p = &peer{node: n, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: n.hopCountFor(endpointText(hop))}
+		p = &peer{node: hs.node, key: key, endpoint: *hop, queues: map[queueKey]*sendQueue{}, count: hs.node.stats.hopCountFor(endpointText(hop))}
 		p.owner = p
 		p.wake = make(chan struct{}, 1)
 		p.followAddresses()
-		n.peers[key] = p
+		hs.peers[key] = p
 	}
 	return p
 }
 
 // queueFor returns the send queue to a dialled hop.
-func (n *Node) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
+func (hs *hopSet) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 	for {
-		if q := n.peerFor(hop).queueFor(hop, k); q != nil {
+		if q := hs.peerFor(hop).queueFor(hop, k); q != nil {
 			return q
 		}
 	}
@@ -177,7 +177,7 @@ func (p *peer) queueFor(hop *routetable.Hop, k queueKey) *sendQueue {
 			q.health.Store(uint32(health.Blocked))
 		}
 		p.queues[k] = q
-		p.node.addQueue(q)
+		p.node.hops.addQueue(q)
 	}
 	return q.mergedInto()
 }
@@ -189,10 +189,10 @@ func (p *peer) retire(q *sendQueue) {
 	delete(p.queues, q.queueKey)
 	if q.merged != nil {
 		q.merged = nil
-		p.node.pruned.Add(1)
+		p.node.hops.pruned.Add(1)
 	}
 	p.queuesMu.Unlock()
-	p.node.removeQueue(q)
+	p.node.hops.removeQueue(q)
 	q.retired = true
 	p.retireMerged(q)
 	q.refused.Store(false)
@@ -227,9 +227,9 @@ func (p *peer) reinstate(q *sendQueue) *sendQueue {
 			q.retired = false
 			q.attachment.retryAt = 0
 			p.queues[q.queueKey] = q
-			p.node.addQueue(q)
+			p.node.hops.addQueue(q)
 		case listed != q:
-			p.node.pruned.Add(1) // A plan reads the capacity of the wrong queue.
+			p.node.hops.pruned.Add(1) // A plan reads the capacity of the wrong queue.
 			q = listed
 		case q.merged != nil:
 			q = q.merged
@@ -248,12 +248,12 @@ func (p *peer) removeIfUnused() {
 		return
 	}
 	p.removed = true
-	p.node.containerIDs.release(p.containerID)
+	p.node.hops.containerIDs.release(p.containerID)
 	p.containerID = ""
 	p.node.mu.Lock()
-	delete(p.node.peers, p.key)
+	delete(p.node.hops.peers, p.key)
 	p.node.mu.Unlock()
-	p.node.pruned.Add(1)
+	p.node.hops.pruned.Add(1)
 }
 
 func (p *peer) allQueues() []*sendQueue {
@@ -271,7 +271,7 @@ func (p *peer) allQueues() []*sendQueue {
 func (p *peer) ensureConnected() {
 	if !p.running && (p.neighbour == nil || (p.neighbour.Dial != nil && p.leaving == 0)) {
 		p.lastUse = now()
-		p.running = p.node.start(func() { p.node.redial(p.node.ctx, 5*time.Second, p.wake, p.serveOnce) })
+		p.running = p.node.start(func() { p.node.hops.redial(p.node.ctx, 5*time.Second, p.wake, p.serveOnce) })
 	}
 }
 
@@ -349,9 +349,9 @@ func reasonOf(err error) string {
 // connect dials the hop's addresses in turn, with a container id. It returns when the connection or
 // ctx has ended, and reports whether one was opened.
 func (p *peer) connect(ctx context.Context, id string) (opened bool, err error) {
-	addresses, err := p.node.dialOptions(&p.endpoint)
-	for i, report := range p.node.addresses.Attempts(p.node.failoverHop(&p.endpoint), addresses) {
-		addresses[i] = p.node.withContainerID(addresses[i], id)
+	addresses, err := p.node.hops.dialOptions(&p.endpoint)
+	for i, report := range p.node.hops.addresses.Attempts(p.node.hops.failoverHop(&p.endpoint), addresses) {
+		addresses[i] = p.node.hops.withContainerID(addresses[i], id)
 		opened, err = p.connectBy(ctx, addresses, i, report)
 		if opened || ctx.Err() != nil {
 			break
@@ -377,7 +377,7 @@ func (p *peer) use(c *conn, s *engine.Session) {
 	p.failure = quarantine.Refusal{}
 	p.silence.verdict = silence.Verdict{}
 	if p.offersRelay() && p.noRelay.Swap(false) {
-		p.node.pruned.Add(1)
+		p.node.hops.pruned.Add(1)
 	}
 	p.up.Store(true)
 	c.account = p.grants()

@@ -84,7 +84,7 @@ func (p *peer) renew(ctx context.Context, old *amqp.Conn, i int, id string) (*am
 	}
 	delay := old.Token().RetryDelay()
 	if err == errUnsettled {
-		delay = max(delay, p.node.longestPause())
+		delay = max(delay, p.node.hops.longestPause())
 	}
 	return old, time.After(delay)
 }
@@ -105,19 +105,19 @@ func (p *peer) reconnect(ctx context.Context, old *amqp.Conn, i int, id string) 
 
 // longestPause returns the limit of a renewal's pause. Copies that wait through it keep half of
 // their delivery timeout.
-func (n *Node) longestPause() time.Duration { return n.options.DeliveryTimeout / 2 }
+func (hs *hopSet) longestPause() time.Duration { return hs.node.options.DeliveryTimeout / 2 }
 
 // dialSuccessor opens a connection with the current settings. Successive connections alternate
 // between two container ids, since a broker may allow only one connection per id.
 func (p *peer) dialSuccessor(ctx context.Context, old *amqp.Conn, i int, id string) (*amqp.Conn, error) {
-	addresses, err := p.node.dialOptions(&p.endpoint)
+	addresses, err := p.node.hops.dialOptions(&p.endpoint)
 	if err != nil {
 		return nil, err
 	}
 	if old.Owner().(*conn).dialledBy.Engine.ContainerID == id {
 		id += "/renewed"
 	}
-	o := p.node.withContainerID(addresses[min(i, len(addresses)-1)], id)
+	o := p.node.hops.withContainerID(addresses[min(i, len(addresses)-1)], id)
 	o.Replaces = old.Token()
 	return p.dial(ctx, o, true)
 }
@@ -127,7 +127,7 @@ func (p *peer) dialSuccessor(ctx context.Context, old *amqp.Conn, i int, id stri
 func (p *peer) changeConnection(ctx context.Context, old, next *amqp.Conn) error {
 	owner := p.owner.(renewer)
 	began := time.Now()
-	limit := p.node.longestPause()
+	limit := p.node.hops.longestPause()
 	var session *engine.Session
 	var err error
 	next.Do(func() { session, err = next.Engine.Begin() })

@@ -6,9 +6,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
+	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
@@ -16,8 +19,54 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/net/backoff"
+	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
+
+// hopSet has the hops that the node dials: their settings, a peer for each endpoint, and the send
+// queues of those peers.
+//
+// A peer is idle until a copy needs it. It is then dialled, and is up, or down and redialled with
+// back-off. It is removed when it has had no queue for a while. A send queue may also be slow,
+// blocked, silent or drained; its route then counts as down.
+//
+// A message's path calls queueFor when its plan is made, and reads pruned to see whether that plan
+// still holds. The clock ticks each peer. Sources, passed links and members dial by dialOptions.
+type hopSet struct {
+	node     *Node
+	settings atomic.Pointer[hopSettings]
+	pruned   atomic.Uint64 // increases when a peer's queue is replaced, which invalidates plans
+
+	// Message routes, sources and passed links share addresses, so what one of them learns of an
+	// address serves the others.
+	addresses    *failover.Tracker
+	routed       routedHops
+	shards       shardTable
+	containerIDs containerIDs
+
+	// Node.mu guards these.
+	peers  map[string]*peer // keyed by peerKey
+	queues map[*sendQueue]struct{}
+	drains pick.Drains
+}
+
+func (hs *hopSet) init(n *Node) {
+	hs.node = n
+	hs.settings.Store(newHopSettings(n.options.Hops))
+	hs.routed.table = n.table
+	hs.addresses = failover.NewTracker(failover.Options{
+		Log: n.log, Wanted: hs.routed.among, Cleared: func(hop string) { n.passing.links.EndOutage(hop) },
+	})
+	hs.shards.byTarget = map[string]targetShard{}
+	hs.peers = map[string]*peer{}
+	hs.queues = map[*sendQueue]struct{}{}
+}
+
+func (hs *hopSet) allPeers() []*peer {
+	hs.node.mu.Lock()
+	defer hs.node.mu.Unlock()
+	return slices.Collect(maps.Values(hs.peers))
+}
 
 // Hops says how the peers that routes name are dialled. The zero value dials them without a login.
 type Hops struct {
@@ -114,16 +163,16 @@ func addressOf(h *routetable.Hop) string { return net.JoinHostPort(h.Host, strco
 // SetHops changes how hops are dialled from now on. Open connections stay open, and a warning is
 // logged if the new settings lead elsewhere.
 func (n *Node) SetHops(h Hops) {
-	old := n.hops.Swap(newHops(h))
+	old := n.hops.settings.Swap(newHopSettings(h))
 	close(old.changed)
-	n.updateHopAccounts()
+	n.hops.updateAccounts()
 	n.detachForbidden()
-	n.warnOfStaleConnections()
-	n.warnOfOtherProtocols()
+	n.hops.warnOfStaleConnections()
+	n.passing.warnOfOtherProtocols()
 }
 
-// hops is the Hops in force.
-type hops struct {
+// hopSettings is the Hops in force.
+type hopSettings struct {
 	Hops
 	changed chan struct{} // closed by SetHops, so that hops that are down are redialled at once
 
@@ -139,15 +188,15 @@ type hops struct {
 // maxTLSSessions bounds the sessions that are kept for resumption. An address needs up to two.
 const maxTLSSessions = 1024
 
-func newHops(h Hops) *hops {
-	return &hops{
+func newHopSettings(h Hops) *hopSettings {
+	return &hopSettings{
 		Hops: h, changed: make(chan struct{}), accounts: accountsOf(h),
 		sessions: tls.NewLRUClientSessionCache(maxTLSSessions),
 	}
 }
 
 // completeTLS sets the oldest version and the resumption for dialling one address of a hop.
-func (h *hops) completeTLS(o *amqp.DialOptions, hop *routetable.Hop) {
+func (h *hopSettings) completeTLS(o *amqp.DialOptions, hop *routetable.Hop) {
 	o.Resumption = &h.resumption
 	c := o.TLS
 	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
@@ -161,8 +210,8 @@ func (h *hops) completeTLS(o *amqp.DialOptions, hop *routetable.Hop) {
 var errTableCredentials = errors.New("the route's address has a user or a password: they belong in hops: of the configuration (or set tableCredentials: true)")
 
 // dialOptions returns the options for an endpoint's own address, then for each failover address.
-func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
-	hops := n.hops.Load()
+func (hs *hopSet) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
+	hops := hs.settings.Load()
 	h := hops.By[HopKey(e)]
 	switch {
 	case h != nil:
@@ -179,12 +228,12 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 		TLS: h.TLS, VirtualHost: h.VirtualHost, IdleTimeout: h.IdleTimeout,
 		Common: amqp.DialOptions{
 			User: h.User, Password: h.Password, PLAIN: h.HasPassword || h.Password != "",
-			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: n.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
+			Mechanisms: h.SASL, AllowInsecurePlain: h.AllowInsecurePlain, Engine: hs.node.engineConfig(), Tokens: h.Tokens, Proxy: h.Proxy,
 			ProxyProtocol: h.ProxyProtocol, Destination: destination,
 		},
 	}
-	if _, isTCP := n.options.Network.(tcpNetwork); !isTCP {
-		settings.Common.Connect = n.options.Network.Dial
+	if _, isTCP := hs.node.options.Network.(tcpNetwork); !isTCP {
+		settings.Common.Connect = hs.node.options.Network.Dial
 	}
 	for _, at := range append([]*routetable.Hop{cmp.Or(h.Dial, e)}, h.Failover...) {
 		o := settings.At(failover.URL{Scheme: at.Scheme, Host: at.Host, Port: at.Port, Path: at.Name})
@@ -197,10 +246,10 @@ func (n *Node) dialOptions(e *routetable.Hop) ([]amqp.DialOptions, error) {
 }
 
 // settings returns the entry of Hops.By for the peer, or the defaults.
-func (p *peer) settings() *Hop { return p.node.settingsOf(&p.endpoint) }
+func (p *peer) settings() *Hop { return p.node.hops.settingsOf(&p.endpoint) }
 
-func (n *Node) settingsOf(endpoint *routetable.Hop) *Hop {
-	if h := n.hops.Load().By[HopKey(endpoint)]; h != nil {
+func (hs *hopSet) settingsOf(endpoint *routetable.Hop) *Hop {
+	if h := hs.settings.Load().By[HopKey(endpoint)]; h != nil {
 		return h
 	}
 	return &Hop{}
@@ -248,8 +297,8 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		case <-c.Done():
 			return p.wasServed(), c.Err()
 		case <-checkPrimary:
-			if p.mayReturnFrom(o.Address) && reachable(ctx, p.node.asProbe(addresses[0]), c.Done()) && p.mayReturnFrom(o.Address) {
-				p.node.addresses.Note(endpointText(&p.endpoint), addresses[0].Address, nil)
+			if p.mayReturnFrom(o.Address) && reachable(ctx, p.node.hops.asProbe(addresses[0]), c.Done()) && p.mayReturnFrom(o.Address) {
+				p.node.hops.addresses.Note(endpointText(&p.endpoint), addresses[0].Address, nil)
 				c.Close(nil)
 				<-c.Done()
 				return true, errPrimaryBack
@@ -265,7 +314,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 // mayReturnFrom reports whether the peer may leave a failover address for the first one. It stays with
 // any other connection there, which may be the sender or the consumer of its messages.
 func (p *peer) mayReturnFrom(address string) bool {
-	return p.owner.isQuiet() && p.node.addresses.Connections(endpointText(&p.endpoint), address) <= 1
+	return p.owner.isQuiet() && p.node.hops.addresses.Connections(endpointText(&p.endpoint), address) <= 1
 }
 
 // wasServed returns peer.served and clears it.
@@ -306,9 +355,9 @@ const stableAfter = 5 * time.Second
 // redial calls attempt until it returns false or ctx ends. The pauses between attempts grow up to
 // longest, unless attempt resets them. SetHops cuts a pause short, and so does wake, which may be
 // nil.
-func (n *Node) redial(ctx context.Context, longest time.Duration, wake <-chan struct{}, attempt func(*backoff.Backoff) (again bool)) {
+func (hs *hopSet) redial(ctx context.Context, longest time.Duration, wake <-chan struct{}, attempt func(*backoff.Backoff) (again bool)) {
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Max: longest}
-	for hops := n.hops.Load(); attempt(&retry); hops = n.hops.Load() {
+	for hops := hs.settings.Load(); attempt(&retry); hops = hs.settings.Load() {
 		select {
 		case <-time.After(retry.Next()):
 		case <-hops.changed:

@@ -25,7 +25,7 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 		return queueKey{target: hop.Name}
 	case !hasTo:
 		return queueKey{target: p.address}
-	case l.conn.node.peerFor(hop).noRelay.Load():
+	case l.conn.node.hops.peerFor(hop).noRelay.Load():
 		return queueKey{target: targetFor(p.name, p.address)}
 	}
 	return l.shardKey()
@@ -34,7 +34,7 @@ func (l *inboundLink) queueKeyFor(hop *routetable.Hop, p *plan, hasTo bool) queu
 // shardKey returns the key of the link's shard. The caller holds the lock.
 func (l *inboundLink) shardKey() queueKey {
 	if l.link != nil && l.shard == 0 { // Inlets and detached links acquire no shard.
-		l.shard = l.conn.node.shards.acquire(l.target)
+		l.shard = l.conn.node.hops.shards.acquire(l.target)
 	}
 	return queueKey{anonymous: true, shard: l.shard}
 }
@@ -47,7 +47,7 @@ func (l *inboundLink) memberShardKey() queueKey {
 	return l.shardKey()
 }
 
-// shardCache holds one link's shards. It is valid while Node.pruned equals pruned.
+// shardCache holds one link's shards. It is valid while hopSet.pruned equals pruned.
 type shardCache struct {
 	to     map[*sendQueue]*sendQueue // keyed by the plan's shard
 	pruned uint64
@@ -60,7 +60,7 @@ func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 		return t.queue
 	}
 	n := l.conn.node
-	if pruned := n.pruned.Load(); l.shardQueues == nil || l.shardQueues.pruned != pruned {
+	if pruned := n.hops.pruned.Load(); l.shardQueues == nil || l.shardQueues.pruned != pruned {
 		l.shardQueues = &shardCache{map[*sendQueue]*sendQueue{}, pruned}
 	}
 	q := l.shardQueues.to[t.queue]
@@ -71,7 +71,7 @@ func (l *inboundLink) shardQueueFor(t *planTarget) *sendQueue {
 			// If the connection has ended, t.queue refuses the copy.
 			q = cmp.Or(p.queueFor(&p.endpoint, key), t.queue)
 		} else {
-			q = n.queueFor(t.hop, key)
+			q = n.hops.queueFor(t.hop, key)
 		}
 		l.shardQueues.to[t.queue] = q
 	}
@@ -121,7 +121,7 @@ func (l *inboundLink) leaveShard() {
 	if l.shard == 0 || l.credit.inFlight != 0 {
 		return
 	}
-	x := &l.conn.node.shards
+	x := &l.conn.node.hops.shards
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if s := x.byTarget[l.target]; s.links > 1 {
@@ -187,7 +187,7 @@ func (q *sendQueue) mergeShard(over []*Copy) []*Copy {
 	q.merged = other
 	p.queuesMu.Unlock()
 	q.refused.Store(false)
-	p.node.pruned.Add(1)
+	p.node.hops.pruned.Add(1)
 	return other.adopt(q.takeAll(), over)
 }
 

@@ -129,7 +129,7 @@ func (d *delivery) demoteSlowCopies() {
 
 // demoteQueued demotes copies that were queued before their hop became slow. The caller holds no
 // lock.
-func (n *Node) demoteQueued(refs []copyRef, q *sendQueue, at int64) {
+func demoteQueued(refs []copyRef, q *sendQueue, at int64) {
 	eachLive(refs, func(d *delivery, c *Copy) {
 		if c.ended || !c.counts() || c.extras().reader != nil {
 			return

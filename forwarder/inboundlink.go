@@ -83,11 +83,11 @@ func (c *conn) handleSenderAttach(l *engine.Link) *engine.LinkError {
 	in.joinSession()
 	if t.Dynamic {
 		answer.Capabilities = temporaryCapability(t.Capabilities)
-		c.node.addDynamicTarget(in, answer.Capabilities)
+		c.node.dynamicTargets.add(in, answer.Capabilities)
 	}
 	in.credit.limited = in.hasTarget && in.rules().isTraffic && !in.targetHasRoute()
 	l.Accept(l.Remote().Source, answer, 0, engine.AttachOptions{})
-	c.node.count.by.links[in.class()].Add(1)
+	c.node.stats.count.by.links[in.class()].Add(1)
 	if in.credit.limited {
 		in.watch()
 	}
@@ -181,7 +181,7 @@ func (l *inboundLink) close() {
 // leave releases what the link needs only for future messages.
 func (l *inboundLink) leave() {
 	l.dropPlans()
-	l.conn.node.removeDynamicTarget(l)
+	l.conn.node.dynamicTargets.remove(l)
 	l.link = nil
 	l.gone.Store(true)
 	l.leaveShard()

@@ -23,6 +23,29 @@ import (
 	"github.com/fingerpost/fingerpost/internal/net/balancer"
 )
 
+// listenerSet has the node's ports, and takes a client from its socket to its open connection.
+//
+// Each step of a client has one that undoes it:
+//
+//	reserveSocket  the socket is counted, or closed unread     releaseSocket
+//	take           AMQP begins, within the limits of clients   connEnded
+//	admit          the client has logged in, and gets rights   conn.revoke
+//
+// A message's path never comes here.
+type listenerSet struct {
+	node    *Node
+	guard   *amqp.Guard  // slows down password guessing
+	sockets atomic.Int64 // counts the clients' sockets, even before their open frame
+	hosts   hosts
+
+	all []*amqp.Listener // guarded by Node.mu
+}
+
+func (ls *listenerSet) init(n *Node) {
+	ls.node = n
+	ls.guard = amqp.NewGuard()
+}
+
 // ListenOptions configures a listener. Only Address is required.
 type ListenOptions struct {
 	// Address is the host:port to listen on. Port 0 picks a free port.
@@ -349,22 +372,14 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 		return nil, err
 	}
 	n.embedding.noteListener(&o)
-	if o.Home != "" {
-		n.links.AddHome(o.Home)
-		admin.AddHome(n.core, o.Home)
-		n.someHome.Store(new(o.Home))
-	}
-	if o.OtherProtocols {
-		n.others.addHome(o.Home)
-		n.warnOfOtherProtocols()
-	}
+	n.passing.addListener(&o)
 	port = balancer.Listen(port, o.ProxyFrom, n.log)
 	ln := amqp.ListenOn(port, amqp.ListenOptions{
-		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.mayConnect, Over: n.disconnected, Divert: n.divert(&o),
-		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, &o) },
+		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.listeners.mayConnect, Over: n.listeners.disconnected, Divert: n.listeners.divert(&o),
+		CheckUpgrade: func(r *http.Request) error { return n.listeners.checkUpgrade(r, &o) },
 		Failing: func(err error) {
 			if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-				n.count.descriptorShortages.Add(1)
+				n.stats.count.descriptorShortages.Add(1)
 			}
 			n.log.Error("failed to accept a connection; retrying", "listener", o.Address, "error", err)
 		},
@@ -375,16 +390,18 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 		port.Close()
 		return nil, fmt.Errorf("listen at %s: the node is stopped", o.Address)
 	}
-	n.listeners = append(n.listeners, ln)
-	n.running.Go(func() { ln.Serve(func(nc net.Conn) *amqp.Conn { return n.take(nc, &o) }, n.connEnded) })
+	n.listeners.all = append(n.listeners.all, ln)
+	n.running.Go(func() {
+		ln.Serve(func(nc net.Conn) *amqp.Conn { return n.listeners.take(nc, &o) }, n.listeners.connEnded)
+	})
 	return ln.Addr(), nil
 }
 
 // mayConnect reports whether a socket is accepted, before anything is read from it.
-func (n *Node) mayConnect(nc net.Conn) bool {
-	a := n.access.Load()
+func (ls *listenerSet) mayConnect(nc net.Conn) bool {
+	a := ls.node.access.Load()
 	limits := &a.Limits
-	reserved := n.memberSlots()
+	reserved := ls.node.cluster.memberSlots()
 	if a.trust.Local(amqp.PeerOf(nc)) {
 		reserved += adminSeats
 	}
@@ -392,21 +409,21 @@ func (n *Node) mayConnect(nc net.Conn) bool {
 	if ofHost > 0 {
 		ofHost += refusalSlots(ofHost) + reserved
 	}
-	if n.sockets.Add(1) <= int64(limits.Connections+refusalSlots(limits.Connections)+reserved) {
-		if n.hosts.addSocket(nc.RemoteAddr(), 1, ofHost) {
+	if ls.sockets.Add(1) <= int64(limits.Connections+refusalSlots(limits.Connections)+reserved) {
+		if ls.hosts.addSocket(nc.RemoteAddr(), 1, ofHost) {
 			return true
 		}
 	}
-	n.sockets.Add(-1)
-	n.tooMany(nc.RemoteAddr())
+	ls.sockets.Add(-1)
+	ls.noteTooMany(nc.RemoteAddr())
 	return false
 }
 
 // memberSlots returns how many sockets beyond the limits are accepted for the other members. Each
 // member may have twice its usual connections, since it may redial before its old connections are
 // found dead.
-func (n *Node) memberSlots() int {
-	if m := n.cluster.membership.Load(); m != nil {
+func (x *cluster) memberSlots() int {
+	if m := x.membership.Load(); m != nil {
 		return 2 * (1 + maxMemberStreams) * len(m.Others)
 	}
 	return 0
@@ -428,7 +445,7 @@ func (s *Seats) Take(nc net.Conn) bool {
 	most := s.node.access.Load().Limits.Connections
 	taken := s.taken.Add(1)
 	if taken > int64(most) {
-		s.node.tooMany(nc.RemoteAddr())
+		s.node.listeners.noteTooMany(nc.RemoteAddr())
 	}
 	if taken > int64(most+refusalSlots(most)) {
 		s.taken.Add(-1)
@@ -443,32 +460,32 @@ func (s *Seats) Leave(net.Conn) { s.taken.Add(-1) }
 // Full reports whether more sockets are open than the limit allows.
 func (s *Seats) Full() bool { return s.taken.Load() > int64(s.node.access.Load().Limits.Connections) }
 
-// tooMany counts and logs a refused connection.
-func (n *Node) tooMany(from net.Addr) {
-	n.count.connectionsRefused.Add(1)
-	n.log.Warn("connection refused: too many connections (limits.connections or limits.connectionsPerHost)", "from", from)
+// noteTooMany counts and logs a refused connection.
+func (ls *listenerSet) noteTooMany(from net.Addr) {
+	ls.node.stats.count.connectionsRefused.Add(1)
+	ls.node.log.Warn("connection refused: too many connections (limits.connections or limits.connectionsPerHost)", "from", from)
 }
 
 // disconnected undoes mayConnect when the socket is closed.
-func (n *Node) disconnected(nc net.Conn, err error) {
-	n.sockets.Add(-1)
-	n.hosts.addSocket(nc.RemoteAddr(), -1, 0)
-	if err == nil || n.ctx.Err() != nil {
+func (ls *listenerSet) disconnected(nc net.Conn, err error) {
+	ls.sockets.Add(-1)
+	ls.hosts.addSocket(nc.RemoteAddr(), -1, 0)
+	if err == nil || ls.node.ctx.Err() != nil {
 		return
 	}
-	n.count.handshakesFailed.Add(1)
-	n.log.Debug("TLS handshake failed", "from", nc.RemoteAddr().String(), "reason", err)
+	ls.node.stats.count.handshakesFailed.Add(1)
+	ls.node.log.Debug("TLS handshake failed", "from", nc.RemoteAddr().String(), "reason", err)
 }
 
 // take starts an AMQP connection on a client's socket. A nil listener means the HTTP listener.
-func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
-	a := n.access.Load()
+func (ls *listenerSet) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
+	a := ls.node.access.Load()
 	o := a.options(listener)
-	owner := &conn{node: n, id: n.nextID.Add(1), client: clientOrigin{
+	owner := &conn{node: ls.node, id: ls.node.nextID.Add(1), client: clientOrigin{
 		accepted: true, from: amqp.PeerOf(nc), listener: listener,
 		direct: o.Direct, shared: o.Shared, wholeOnly: o.WholeOnly,
 	}}
-	cfg := n.engineConfig()
+	cfg := ls.node.engineConfig()
 	cfg.IdleTimeout = o.IdleTimeout
 	cfg.Mechanisms, cfg.RequireSASL = a.mechanisms(owner, nc, o)
 	cfg.Claimer = owner
@@ -478,13 +495,13 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 	if owner.takesNewTokens(a) {
 		cfg.OfferedCapabilities = append(cfg.OfferedCapabilities, amqp.TokenRenewal)
 	}
-	if m := n.cluster.membership.Load(); m != nil && !m.isEmpty { // A removed router must not tell a member that it is unlisted.
+	if m := ls.node.cluster.membership.Load(); m != nil && !m.isEmpty { // A removed router must not tell a member that it is unlisted.
 		cfg.Mechanisms = append(cfg.Mechanisms, m.mechanism())
 		owner.client.members = m
 	}
 	cfg.ChannelMax = uint16(min(a.Limits.Sessions, 1<<16) - 1)
-	n.count.connections.Add(1)
-	fits := n.hosts.addClient(nc.RemoteAddr(), &a.Limits)
+	ls.node.stats.count.connections.Add(1)
+	fits := ls.hosts.addClient(nc.RemoteAddr(), &a.Limits)
 	mayManage := !fits && o.Home == "" && a.trust.Local(owner.client.from)
 	if mayManage {
 		cfg.Answer = owner.answerSurplus
@@ -496,15 +513,15 @@ func (n *Node) take(nc net.Conn, listener *ListenOptions) *amqp.Conn {
 		owner.transport = ac
 		return owner
 	})
-	ac.SetGuard(n.guard)
+	ac.SetGuard(ls.guard)
 	if owner.passed != nil {
 		owner.passed.Bind(ac)
 		owner.hasPassed.Store(true)
 	}
 	if fits || mayManage || owner.client.members != nil {
-		n.hosts.list(ac, fits)
+		ls.hosts.list(ac, fits)
 	} else {
-		n.tooMany(nc.RemoteAddr())
+		ls.noteTooMany(nc.RemoteAddr())
 	}
 	return ac
 }
@@ -541,48 +558,48 @@ func (a *access) allowsPlain(nc net.Conn, o *ListenOptions) bool {
 	return amqp.Secured(nc) != nil || o.AllowInsecurePlain || a.trust.Local(amqp.PeerOf(nc))
 }
 
-func (n *Node) connEnded(c *amqp.Conn, err error) {
-	if n.hosts.removeClient(c) {
-		n.tooMany(c.RemoteAddr())
+func (ls *listenerSet) connEnded(c *amqp.Conn, err error) {
+	if ls.hosts.removeClient(c) {
+		ls.noteTooMany(c.RemoteAddr())
 	}
-	n.count.connections.Add(-1)
-	if err == nil || n.ctx.Err() != nil || c.WasProbe() {
+	ls.node.stats.count.connections.Add(-1)
+	if err == nil || ls.node.ctx.Err() != nil || c.WasProbe() {
 		return
 	}
 	from := c.RemoteAddr()
 	if errors.Is(err, engine.ErrAuthentication) || errors.Is(err, amqp.ErrTooManyLogins) {
-		n.reportFailedLogin(from, err)
+		ls.reportFailedLogin(from, err)
 		return
 	}
-	n.log.Info("connection ended", "from", from.String(), "reason", err)
+	ls.node.log.Info("connection ended", "from", from.String(), "reason", err)
 }
 
 // reportFailedLogin counts a failed login, and writes it to the audit log. Attempts that the guard
 // refuses without checking cost their sender nothing, so the guard limits how often they are
 // logged.
-func (n *Node) reportFailedLogin(from net.Addr, reason error) {
-	n.count.loginsFailed.Add(1)
+func (ls *listenerSet) reportFailedLogin(from net.Addr, reason error) {
+	ls.node.stats.count.loginsFailed.Add(1)
 	if errors.Is(reason, amqp.ErrTooManyLogins) {
-		if _, mayLog := n.guard.Tell(from, time.Now()); !mayLog {
+		if _, mayLog := ls.guard.Tell(from, time.Now()); !mayLog {
 			return
 		}
 	}
-	admin.AuditFailedLogin(n.core, amqp.ClaimedUser(reason), from.String(), reason.Error())
+	admin.AuditFailedLogin(ls.node.core, amqp.ClaimedUser(reason), from.String(), reason.Error())
 }
 
 // admit sets who a client is and what it may do. The caller holds the lock.
-func (n *Node) admit(c *conn) {
+func (ls *listenerSet) admit(c *conn) {
 	c.caller.Remote = c.transport.RemoteAddr().String()
 	c.caller.User = c.userName()
 	if c.transport.Engine.Mechanism() == memberlogin.Mechanism {
-		n.hosts.removeClient(c.transport)
+		ls.hosts.removeClient(c.transport)
 		c.admitMember()
 		return
 	}
 	c.caller.HasToken = c.client.token != nil
 	c.closeAtExpiry()
 	// A concurrent SetAccess either finds c listed, or has already stored its value.
-	c.updateAccount(n.access.Load())
+	c.updateAccount(ls.node.access.Load())
 }
 
 // updateAccount sets the client's account from a, or closes the connection if it has none any more.
@@ -636,10 +653,10 @@ func (n *Node) SetAccess(a Access) {
 			}
 		})
 	}
-	n.updateHopAccounts()
+	n.hops.updateAccounts()
 	// This comes last, since receivers could attach under the old grants until now.
 	n.detachForbidden()
-	n.awaitEdits()
+	n.edits.await()
 }
 
 func (n *Node) detachForbidden() {

@@ -13,19 +13,19 @@ import (
 // Access.HTTP. The connections end with the node, not with the HTTP server.
 func (n *Node) WebSocket(o WebSocketOptions) http.Handler {
 	ln := amqp.NewListener(amqp.ListenOptions{
-		Accept: n.mayConnect, Over: n.disconnected,
-		CheckUpgrade: func(r *http.Request) error { return n.checkUpgrade(r, nil) },
+		Accept: n.listeners.mayConnect, Over: n.listeners.disconnected,
+		CheckUpgrade: func(r *http.Request) error { return n.listeners.checkUpgrade(r, nil) },
 	})
 	n.mu.Lock()
-	n.listeners = append(n.listeners, ln)
+	n.listeners.all = append(n.listeners.all, ln)
 	n.mu.Unlock()
-	return ln.WebSocket(o, func(nc net.Conn) *amqp.Conn { return n.take(nc, nil) }, n.connEnded)
+	return ln.WebSocket(o, func(nc net.Conn) *amqp.Conn { return n.listeners.take(nc, nil) }, n.listeners.connEnded)
 }
 
 // checkUpgrade refuses a WebSocket request for an unknown host name, unless the client could still
 // log in by SASL. If that client then stays anonymous, access.account refuses it.
-func (n *Node) checkUpgrade(r *http.Request, listener *ListenOptions) error {
-	a := n.access.Load()
+func (ls *listenerSet) checkUpgrade(r *http.Request, listener *ListenOptions) error {
+	a := ls.node.access.Load()
 	canLogIn := slices.ContainsFunc(a.options(listener).mechanisms(), func(name string) bool {
 		if name == "EXTERNAL" {
 			return amqp.VerifiedUser(r.TLS) != ""

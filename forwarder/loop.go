@@ -187,7 +187,7 @@ func (c *conn) targetWins(l *inboundLink, d *delivery) bool {
 	if l.targetHasRoute() {
 		return true
 	}
-	p := c.node.findPlan(l, &d.Message)
+	p := c.node.plans.find(l, &d.Message)
 	return !p.found || (c.peerID == "" && l.wasRouted(&d.Message, p.addressOf(&d.Message)))
 }
 

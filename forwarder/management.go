@@ -156,7 +156,7 @@ func (c *conn) handleRequest(d *delivery, b *batch) (sent bool) {
 	case d.isOpaque():
 		d.reject(cause.Refused, wire.CondNotImplemented, "a request is an AMQP message, of message-format 0")
 	case to == "", c.account.Send.Allow(to), c.account.Receive.Allow(to), c.replies.container != nil && c.replies.container.of[to] != nil:
-		return c.node.makeCopies(d, c.node.managementPlan, b) > 0
+		return c.node.makeCopies(d, c.node.plans.management, b) > 0
 	default:
 		d.reject(cause.Unauthorized, wire.CondUnauthorizedAccess,
 			"reply-to is on none of this user's lists: give the address of a dynamic source")

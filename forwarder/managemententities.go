@@ -16,24 +16,24 @@ func (n *Node) registerEntities() {
 	n.core.Register(sourceEntity{&n.sources})
 	n.core.Register(drainEntity{n})
 	admin.SetTraffic(n.core, n)
-	admin.SetRecent(n.core, n.recent.list)
-	admin.SetLinkPreview(n.core, n.previewLinks)
-	admin.SetPassedLinks(n.core, n.links)
-	admin.SetCensus(n.core, n.takeCensus)
-	admin.SetFeatureSource(n.core, n.links.FeaturesAt)
-	admin.SetBrokers(n.core, brokerbacklog.Brokers{Context: n.ctx, Dial: n.links.DialOwn})
+	admin.SetRecent(n.core, n.stats.recent.list)
+	admin.SetLinkPreview(n.core, n.passing.previewLinks)
+	admin.SetPassedLinks(n.core, n.passing.links)
+	admin.SetCensus(n.core, n.passing.takeCensus)
+	admin.SetFeatureSource(n.core, n.passing.links.FeaturesAt)
+	admin.SetBrokers(n.core, brokerbacklog.Brokers{Context: n.ctx, Dial: n.passing.links.DialOwn})
 	admin.SetClientSource(n.core, func(hop string, closing survey.Closing) survey.Clients {
-		return n.links.ClientsAt(hop, closing, n.others.Server)
+		return n.passing.links.ClientsAt(hop, closing, n.passing.others.Server)
 	})
-	admin.SetTableCheck(n.core, n.checkOtherProtocols)
-	admin.SetLinkHopWarning(n.core, n.warnOfLinkHop)
+	admin.SetTableCheck(n.core, n.passing.checkOtherProtocols)
+	admin.SetLinkHopWarning(n.core, n.passing.warnOfLinkHop)
 	admin.SetDrainPreview(n.core, previewDrains)
 	n.core.Register(admin.Peers(n.peerEntities))
-	n.core.Register(admin.UnroutedAddresses(n.unroutedEntities))
+	n.core.Register(admin.UnroutedAddresses(n.stats.unroutedEntities))
 	n.core.Register(admin.Listing("link", n.linkEntities,
 		"connection", "container", "class", "address", "credit", "inFlight", "messages", "limited",
 		"state", "hop", "remote", "movingTo", "reason", "virtualHost", "standby"))
-	n.core.Register(admin.Listing("hop", n.hopEntities, append([]string{
+	n.core.Register(admin.Listing("hop", n.hops.entities, append([]string{
 		"state", "health", "reason", "nodeId", "links", "waiting", "copies", "condition", "blocked", "passedLinks", "passedConnections", "received", "addresses",
 	}, admin.TrafficAttributes()...)...))
 }
@@ -60,8 +60,8 @@ func (n *Node) peerEntities() (list []Entity) {
 	return list
 }
 
-func (n *Node) unroutedEntities() (list []Entity) {
-	for _, u := range n.Unrouted() {
+func (st *statistics) unroutedEntities() (list []Entity) {
+	for _, u := range st.node.Unrouted() {
 		list = append(list, admin.UnroutedEntity(u.Address, u.Reason, u.Count, u.First, u.Last))
 	}
 	return list
@@ -88,9 +88,9 @@ func (n *Node) linkEntities() (list []Entity) {
 	return list
 }
 
-func (n *Node) hopEntities() (list []Entity) {
-	addresses := n.addresses.Report()
-	for _, h := range n.Hops() {
+func (hs *hopSet) entities() (list []Entity) {
+	addresses := hs.addresses.Report()
+	for _, h := range hs.node.Hops() {
 		e := Entity{
 			"name": h.Hop, "identity": "hop/" + h.Hop, "state": h.State, "reason": h.Reason, "nodeId": h.NodeID,
 			"links": uint64(h.Links), "waiting": uint64(max(h.Waiting, 0)), "copies": h.Copies, "condition": h.Condition,

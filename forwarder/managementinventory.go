@@ -163,7 +163,7 @@ func (n *Node) listedConnections() []*conn {
 
 // Connections returns the open connections, oldest first. It takes their locks one at a time.
 func (n *Node) Connections() []Connection {
-	all := n.otherConnections()
+	all := n.passing.otherConnections()
 	for _, c := range n.listedConnections() {
 		c.transport.Lock()
 		x := Connection{
@@ -340,16 +340,14 @@ func HopName(address string) string {
 
 // Hops returns the node's dialled hops, sorted by name.
 func (n *Node) Hops() []HopState {
-	n.mu.Lock()
-	peers := slices.Collect(maps.Values(n.peers))
-	n.mu.Unlock()
+	peers := n.hops.allPeers()
 	all := make([]HopState, 0, len(peers))
 	for _, p := range peers {
 		x := p.state()
 		x.setTraffic(p.count)
 		all = append(all, x)
 	}
-	all = n.withDrains(n.withStale(n.withPassed(all)))
+	all = n.hops.withDrains(n.hops.withStale(n.passing.withPassed(all)))
 	for i, h := range all {
 		if h.Silent > 0 {
 			all[i].Reason = admin.DescribeSilence(h.Silent, "its work waits unless a replacement answers")
@@ -429,7 +427,7 @@ func (n *Node) CloseConnection(id string) bool {
 	c := n.conns[number]
 	n.mu.Unlock()
 	if c == nil {
-		return n.others.CloseConnection(number)
+		return n.passing.others.CloseConnection(number)
 	}
 	c.transport.Close(&engine.ConnectionError{
 		Condition: wire.CondConnectionForced,

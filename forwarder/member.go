@@ -60,7 +60,7 @@ type member struct {
 // run dials the member until it leaves the list or the node stops.
 func (m *member) run() {
 	defer m.forget()
-	m.node.redial(m.node.ctx, 2*time.Second, m.changed, func(retry *backoff.Backoff) bool {
+	m.node.hops.redial(m.node.ctx, 2*time.Second, m.changed, func(retry *backoff.Backoff) bool {
 		all := m.membership()
 		if all == nil {
 			return false
@@ -107,7 +107,7 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 		"member", m.name, "url", all.hops[m.name].Text, "reason", reason)
 	if isGone {
 		m.forget()
-		m.node.scheduleRecheck()
+		m.node.clock.scheduleRecheck()
 	}
 	m.forgetIfDue()
 }
@@ -192,7 +192,7 @@ func (m *member) noteConnected() {
 	}
 	m.noteLogin(false)
 	x.updateFastPath()
-	m.node.scheduleRecheck()
+	m.node.clock.scheduleRecheck()
 }
 
 // mustRedial returns why a connection that was dialled under an earlier membership has to end, or

@@ -70,7 +70,7 @@ type remoteInterest struct {
 // it learned them.
 func (m *member) connect(all *membership) (wasUp bool, err error) {
 	n := m.node
-	addresses, err := n.dialOptions(all.hops[m.name])
+	addresses, err := n.hops.dialOptions(all.hops[m.name])
 	if err != nil {
 		return false, err
 	}
@@ -129,10 +129,10 @@ func (x *memberConn) follow(all *membership) (wasUp bool, err error) {
 				delete(unconfirmed, y.ID)
 			}
 			if isFirst {
-				n.links.ForgetTemporaries(x.name)
+				n.passing.links.ForgetTemporaries(x.name)
 				isFirst = false
 			}
-			n.links.LearnTemporaries(x.name, a.Temporaries)
+			n.passing.links.LearnTemporaries(x.name, a.Temporaries)
 			isComplete := !wasUp && !a.More
 			if isComplete {
 				a.Removed = slices.AppendSeq(a.Removed, maps.Keys(unconfirmed))
@@ -186,8 +186,8 @@ func (x *memberConn) attach(c *conn) {
 	}
 	if !x.hasOpened {
 		n.mu.Lock()
-		p.count = n.hopCountFor(p.endpoint.Text)
-		n.peers[p.key] = p
+		p.count = n.stats.hopCountFor(p.endpoint.Text)
+		n.hops.peers[p.key] = p
 		n.mu.Unlock()
 	}
 	x.hasOpened = true
@@ -237,7 +237,7 @@ func (x *memberConn) apply(a *interest.Announcement) {
 			known.hasCredit.Store(false) // As for a new interest, only a.Credit sets it.
 			continue
 		}
-		if !n.isSharedInterest(y.Interest) {
+		if !n.cluster.isSharedInterest(y.Interest) {
 			continue
 		}
 		in := &remoteInterest{
@@ -296,7 +296,7 @@ func (x *memberConn) commit(commands []admin.Command, removed []*remoteInterest)
 func (x *memberConn) close() {
 	p := x.peer
 	p.down.Store(true)
-	x.node.links.ForgetTemporaries(x.name)
+	x.node.passing.links.ForgetTemporaries(x.name)
 	if len(x.interests) > 0 {
 		x.commit([]admin.Command{admin.Withdraw{Origin: memberOrigin(x.name) + "/"}}, slices.Collect(maps.Values(x.interests)))
 	}

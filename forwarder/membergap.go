@@ -147,7 +147,7 @@ func (x *cluster) storeMissed() error {
 	}
 	x.cannotStore = !isStored
 	if isStored {
-		x.node.scheduleRecheck()
+		x.node.clock.scheduleRecheck()
 	}
 	return err
 }
@@ -248,10 +248,10 @@ func (c *conn) handleGapAttach(l *engine.Link) *engine.LinkError {
 	defer x.mu.Unlock()
 	switch isEarlier, _ := l.Remote().Properties.Get(earlierProperty); {
 	case x.met[name].count > 1: // The member knew this node's receivers on an earlier connection.
-		c.node.tellGap(name, now())
+		c.node.cluster.tellGap(name, now())
 	// A gap from before the member's restart would concern only receivers that it knew then.
 	case isEarlier != true:
-		c.node.tellGap(name, max(now()-int64(meetingTakes), x.listedAt-int64(listingTakes)))
+		c.node.cluster.tellGap(name, max(now()-int64(meetingTakes), x.listedAt-int64(listingTakes)))
 	}
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
@@ -269,7 +269,7 @@ func (c *conn) noteMeeting() {
 	before := x.met[name]
 	key := string(c.client.members.Others[name])
 	if before.count > 0 && (processOf(c) == "" || before.nodeID != c.peerID || before.key != key) {
-		c.node.tellGap(name, now())
+		c.node.cluster.tellGap(name, now())
 	}
 	x.met[name] = meetings{before.count + 1, c.peerID, key}
 }
@@ -283,30 +283,30 @@ func (x *cluster) assumeGapsOfFormer(list *membership) {
 		}
 		delete(x.met, name)
 		if x.standingAt(now()) != removed { // A removed router gives its own reason.
-			x.node.tellGap(name, now())
+			x.tellGap(name, now())
 		}
 	}
 }
 
 // tellGap closes the connections that have receivers of copies, and that opened no later than
 // openBy.
-func (n *Node) tellGap(member string, openBy int64) {
-	conns := n.connsOfCopies(openBy)
+func (x *cluster) tellGap(member string, openBy int64) {
+	conns := x.connsOfCopies(openBy)
 	if len(conns) == 0 {
 		return
 	}
-	n.log.Warn("receivers may have missed messages that another member accepted: their connections are closed",
+	x.node.log.Warn("receivers may have missed messages that another member accepted: their connections are closed",
 		"member", member, "connections", len(conns))
-	n.runOnClock(func() {
+	x.node.clock.schedule(func() {
 		closeForGap(conns, fmt.Sprintf("the member %s may have accepted messages that this connection's receivers did not get", member))
 	})
 }
 
 // connsOfCopies returns the connections that have receivers of copies, and that opened no later
 // than openBy.
-func (n *Node) connsOfCopies(openBy int64) map[*conn]bool {
+func (x *cluster) connsOfCopies(openBy int64) map[*conn]bool {
 	conns := map[*conn]bool{}
-	n.cluster.local.with(func(s *interestSet) {
+	x.local.with(func(s *interestSet) {
 		for _, in := range s.Groups {
 			for _, r := range in.Receivers {
 				if c := r.receiver.conn; in.GetsCopies() && c.since <= openBy {

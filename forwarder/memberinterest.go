@@ -84,7 +84,7 @@ func (x *localInterests) noteChange(n *Node, c routetable.Change) {
 }
 
 func (x *localInterests) add(n *Node, r *routetable.Route) {
-	if in, ok := interest.Of(r); ok && n.isSharedInterest(in) {
+	if in, ok := interest.Of(r); ok && n.cluster.isSharedInterest(in) {
 		if to := n.receiver(strings.TrimPrefix(r.Address, "link:")); to != nil {
 			x.set.Add(in, r.ID, interested{r, to})
 		}
@@ -104,10 +104,10 @@ func (x *localInterests) announceCredit() {
 
 // announceTemporaries tells the other members of the temporary addresses that they cannot find by
 // the table. The node's clock calls it.
-func (n *Node) announceTemporaries() {
-	if n.cluster.membership.Load() != nil {
-		strays := n.links.StrayTemporaries()
-		n.cluster.local.with(func(s *interestSet) { s.SetTemporaries(strays) })
+func (x *cluster) announceTemporaries() {
+	if x.membership.Load() != nil {
+		strays := x.node.passing.links.StrayTemporaries()
+		x.local.with(func(s *interestSet) { s.SetTemporaries(strays) })
 	}
 }
 

@@ -48,7 +48,7 @@ func (n *Node) AwaitMembers() {
 	x := &n.cluster
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.begin(n)
+	x.begin()
 	if !x.isListed {
 		x.awaitedAt = now()
 		x.listUntil = x.beginJoining(now())
@@ -57,21 +57,20 @@ func (n *Node) AwaitMembers() {
 }
 
 // begin makes the node a member, unless it already is. The caller holds x.mu.
-func (x *cluster) begin(n *Node) {
-	if x.node != nil {
+func (x *cluster) begin() {
+	if x.members != nil {
 		return
 	}
-	x.node = n
 	x.beatAt = now()
 	x.storeWanted = make(chan struct{}, 1)
-	x.writeValue = n.table.WriteValue
+	x.writeValue = x.node.table.WriteValue
 	x.members = map[string]*member{}
 	x.remote = map[string]*remoteInterest{}
 	x.absent = map[string]*absence{}
 	x.met = map[string]meetings{}
 	x.readMissed()
-	n.start(x.beat)
-	n.start(x.keepStored)
+	x.node.start(x.beat)
+	x.node.start(x.keepStored)
 }
 
 // beginJoining starts holding all messages, and returns the time at which the node gives up

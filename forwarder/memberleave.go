@@ -22,8 +22,8 @@ const condLeaving = wire.Symbol("fingerpost:member:leaving")
 const shuttingDown = "this router is shutting down: connect to another member of its cluster"
 
 // awaitsDetach reports whether a member's message is for a receiver of copies that is about to be detached.
-func (n *Node) awaitsDetach(p *plan) bool {
-	return n.draining.Load() && p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.competes && !t.queue.gone.Load() })
+func (x *cluster) awaitsDetach(p *plan) bool {
+	return x.node.draining.Load() && p.hasQueue(func(t *planTarget) bool { return !t.optional && !t.queue.competes && !t.queue.gone.Load() })
 }
 
 // hasTimeLeft reports whether a message that has waited this long is still within the timeout of a
@@ -34,11 +34,11 @@ func (p *plan) hasTimeLeft(waited time.Duration) bool {
 
 // dismissClients closes the client connections that have nothing in flight. On the other
 // connections it detaches the idle receivers. It does nothing outside a cluster.
-func (n *Node) dismissClients() {
-	if n.cluster.membership.Load() == nil {
+func (x *cluster) dismissClients() {
+	if x.membership.Load() == nil {
 		return
 	}
-	for _, c := range n.connections() {
+	for _, c := range x.node.connections() {
 		c.transport.Do(func() {
 			if c.isOpenClient() {
 				c.dismiss(shuttingDown)
@@ -86,8 +86,8 @@ func (c *conn) dismiss(why string) {
 }
 
 // dismissMembers closes the connections that the other members have opened.
-func (n *Node) dismissMembers() {
-	for _, c := range n.connections() {
+func (x *cluster) dismissMembers() {
+	for _, c := range x.node.connections() {
 		c.transport.Do(func() {
 			if c.member != nil && c.transport.Engine.IsOpen() {
 				c.transport.CloseLocked(&engine.ConnectionError{Condition: condLeaving, Text: "this router is shutting down"})

@@ -54,7 +54,7 @@ func (l *inboundLink) routeFromMember(d *delivery, b *batch) bool {
 		d.reject(cause.Refused, wire.CondDecodeError, "the annotation "+receiversKey+" is malformed")
 	case !p.found:
 		d.fail(cause.NoReceiver, nil)
-	case !c.node.awaitsDetach(p):
+	case !c.node.cluster.awaitsDetach(p):
 		return c.dispatch(l, d, p, b)
 	case p.hasTimeLeft(time.Duration(c.clock() - d.receivedAt)):
 		l.hold(heldMessage{delivery: d, why: heldForMembers})
@@ -157,19 +157,19 @@ func (c *conn) planFromMember(l *inboundLink, encoded []byte) *plan {
 	if x.plans == nil || len(x.plans) >= maxPlans {
 		x.plans = map[string]*memberPlan{}
 	}
-	p := c.node.makeMemberPlan(l, entries)
+	p := c.node.plans.makeMemberPlan(l, entries)
 	x.plans[string(encoded)] = p
 	return p.plan
 }
 
 // makeMemberPlan makes one group from the receivers of each interest. The plan's found is false if
 // none of the required receivers is left.
-func (n *Node) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberPlan {
-	n.count.plans.Add(1)
+func (ps *planSet) makeMemberPlan(l *inboundLink, entries []receiversEntry) *memberPlan {
+	ps.node.stats.count.plans.Add(1)
 	p := &memberPlan{plan: &plan{}}
-	b := planner{node: n, plan: p.plan, from: l, all: map[Outlet]*planTarget{}}
+	b := planner{node: ps.node, plan: p.plan, from: l, all: map[Outlet]*planTarget{}}
 	for _, e := range entries {
-		in, version, receivers := n.cluster.local.find(e.id)
+		in, version, receivers := ps.node.cluster.local.find(e.id)
 		if in == nil {
 			continue
 		}

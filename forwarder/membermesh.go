@@ -33,7 +33,7 @@ type Publish struct {
 // meshPassage is what a member notes about a message that has an id in the mesh.
 type meshPassage struct {
 	Publish              // set by an inlet, or by the member that sent the message
-	served  []arrivalKey // the message's entries in Node.served
+	served  []arrivalKey // the message's entries in cluster.served
 	claimed []arrivalKey // the entries of its translations in Node.repeats
 	mark    []byte       // the passesKey entry for neighbours: see appendClusterMark
 
@@ -125,7 +125,7 @@ func (d *delivery) dropRepeatedCopies() {
 func (d *delivery) serve(interest uint64) bool {
 	x := d.extra
 	key := arrivalKey{x.meshID(), interest}
-	if d.conn.node.served.Add(key) {
+	if d.conn.node.cluster.served.Add(key) {
 		x.mesh.served = append(x.mesh.served, key)
 		return true
 	}
@@ -135,7 +135,7 @@ func (d *delivery) serve(interest uint64) bool {
 // forgetServed lets a message that was not accepted be sent again.
 func (d *delivery) forgetServed() {
 	for _, key := range d.extras().mesh.served {
-		d.conn.node.served.Remove(key)
+		d.conn.node.cluster.served.Remove(key)
 	}
 	for _, key := range d.extras().mesh.claimed {
 		d.conn.node.repeats.Remove(key)

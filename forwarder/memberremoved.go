@@ -78,7 +78,7 @@ func (m *member) noteLogin(isUnlisted bool) {
 func (x *cluster) dismissIfRemoved() {
 	isRemoved := x.standingAt(now()) == removed
 	if x.isRemoved.Swap(isRemoved) != isRemoved {
-		x.node.runOnClock(x.node.sources.sync)
+		x.node.clock.schedule(x.node.sources.sync)
 		if isRemoved {
 			x.node.log.Error("this router is not on its cluster's list of members: it accepts no messages, stops its sources, and disconnects senders and receivers")
 		} else {
@@ -86,15 +86,15 @@ func (x *cluster) dismissIfRemoved() {
 		}
 	}
 	if isRemoved {
-		x.node.runOnClock(x.node.dismissForRemoval)
+		x.node.clock.schedule(x.dismissForRemoval)
 	}
 }
 
-func (n *Node) dismissForRemoval() {
+func (x *cluster) dismissForRemoval() {
 	why := fmt.Sprintf("the member %s is not on its cluster's list, and takes no messages: connect to another member",
-		n.cluster.membership.Load().Self)
-	closeForGap(n.connsOfCopies(now()), why)
-	for _, c := range n.connections() {
+		x.membership.Load().Self)
+	closeForGap(x.connsOfCopies(now()), why)
+	for _, c := range x.node.connections() {
 		c.transport.Do(func() {
 			if c.isOpenClient() && c.usesAddressSpace() {
 				c.dismiss(why)

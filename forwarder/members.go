@@ -15,6 +15,7 @@ import (
 	"github.com/fingerpost/fingerpost/internal/admin"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
+	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -77,7 +78,18 @@ func (m *membership) mechanism() engine.Mechanism {
 }
 
 // cluster is the node's state as a member of a cluster.
+//
+// A node is outside a cluster until SetMembers or AwaitMembers is called. It is then joining until it
+// knows the others' receivers, and joins again after a pause of its process. If the cluster does not
+// list it, it is unlisted and then removed.
+//
+// A message's path calls hasFastPath, and only without that inboundLink.holdForMembers. A copy from
+// another member takes inboundLink.routeFromMember instead of a lookup.
 type cluster struct {
+	node    *Node
+	process string                    // differs at each start
+	served  *dedup.Window[arrivalKey] // messages that this member has given to an interest: see membermesh.go
+
 	membership atomic.Pointer[membership] // nil outside a cluster
 	local      localInterests
 	streams    MemberStreams // set before the node listens, or nil
@@ -94,11 +106,16 @@ type cluster struct {
 	writeValue func(name string, value []byte) error
 
 	mu      sync.Mutex                 // guards the fields below; Node.mu may be taken under it
-	members map[string]*member         // keyed by name; each has a goroutine
+	members map[string]*member         // keyed by name; each has a goroutine; nil outside a cluster
 	remote  map[string]*remoteInterest // keyed by hop name
-	node    *Node                      // nil outside a cluster
 	joining
 	gaps
+}
+
+func (x *cluster) init(n *Node) {
+	x.node = n
+	x.process = randomID(8)
+	x.served = dedup.NewWindow[arrivalKey](maxRepeats)
 }
 
 // SetMembers makes the node a member of a cluster with one address space. self is the node's name
@@ -140,20 +157,19 @@ func (n *Node) SetMembers(self string, key ed25519.PrivateKey, members []Member)
 		}
 	}
 	n.cluster.local.start(n)
-	if n.applyMembership(m) {
-		n.closeFormerMembers()
+	if n.cluster.applyMembership(m) {
+		n.cluster.closeFormerMembers()
 	}
 	return errors.Join(problems...)
 }
 
 // applyMembership starts a goroutine for each new member, and signals the existing goroutines to
 // reread the list. It reports whether a member has left the list or has a new key.
-func (n *Node) applyMembership(m *membership) (shrunk bool) {
-	x := &n.cluster
+func (x *cluster) applyMembership(m *membership) (shrunk bool) {
 	isListed := !m.isEmpty
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.begin(n)
+	x.begin()
 	before := x.membership.Swap(m)
 	for name, known := range x.members {
 		shrunk = shrunk || (before.Others[name] != nil && !m.keeps(before, name))
@@ -172,7 +188,7 @@ func (n *Node) applyMembership(m *membership) (shrunk bool) {
 	for name := range m.Others {
 		if x.members[name] == nil {
 			x.members[name] = &member{
-				node:         n,
+				node:         x.node,
 				name:         name,
 				changed:      make(chan struct{}, 1),
 				reason:       "it has not answered yet",
@@ -183,7 +199,7 @@ func (n *Node) applyMembership(m *membership) (shrunk bool) {
 			if x.hasRouted {
 				signal(x.storeWanted)
 			}
-			n.start(x.members[name].run)
+			x.node.start(x.members[name].run)
 		}
 	}
 	maps.DeleteFunc(x.absent, func(name string, _ *absence) bool { return isListed && x.members[name] == nil })
@@ -241,8 +257,8 @@ func (c *conn) checkMembership() bool {
 }
 
 // closeFormerMembers closes the connections that were opened by routers which are no longer members.
-func (n *Node) closeFormerMembers() {
-	for _, c := range n.connections() {
+func (x *cluster) closeFormerMembers() {
+	for _, c := range x.node.connections() {
 		c.transport.Do(func() {
 			if c.member != nil && c.transport.Engine.IsOpen() {
 				c.checkMembership()
@@ -275,10 +291,10 @@ func (x *cluster) isShared(pattern string) bool {
 // isSharedInterest is isShared for receivers. In a scheme with replay, every member gets each
 // message from its adapter, but only one of the cluster's competing consumers may get it, so
 // competing consumers are shared.
-func (n *Node) isSharedInterest(in interest.Interest) bool {
+func (x *cluster) isSharedInterest(in interest.Interest) bool {
 	scheme, _ := routetable.ReservedScheme(in.Pattern)
-	_, hasReplay := n.schemes[scheme].(Replayer)
-	return n.cluster.isShared(in.Pattern) || (hasReplay && in.Pick != routetable.PickAll)
+	_, hasReplay := x.node.schemes[scheme].(Replayer)
+	return x.isShared(in.Pattern) || (hasReplay && in.Pick != routetable.PickAll)
 }
 
 // remoteInterest returns the receivers at another member that a link: hop names, or nil.

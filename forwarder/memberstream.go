@@ -74,13 +74,13 @@ func (x *memberConn) offerStreams(ctx context.Context, all *membership) {
 	protocols, _ := value.(string)
 	to := MemberConnection{Name: x.name, NodeID: all.nodeIDOf[x.name], Protocols: strings.Fields(protocols)}
 	to.Dial = func(ctx context.Context, protocol string) (net.Conn, error) {
-		return n.dialStream(ctx, all, to.Name, protocol)
+		return n.cluster.dialStream(ctx, all, to.Name, protocol)
 	}
 	n.start(func() { n.cluster.streams.Connected(ctx, to) })
 }
 
-func (n *Node) dialStream(ctx context.Context, all *membership, member, protocol string) (net.Conn, error) {
-	addresses, err := n.dialOptions(all.hops[member])
+func (x *cluster) dialStream(ctx context.Context, all *membership, member, protocol string) (net.Conn, error) {
+	addresses, err := x.node.hops.dialOptions(all.hops[member])
 	if err != nil {
 		return nil, err
 	}
@@ -99,15 +99,15 @@ func (n *Node) dialStream(ctx context.Context, all *membership, member, protocol
 }
 
 // divert returns the amqp.ListenOptions.Divert of a listener.
-func (n *Node) divert(o *ListenOptions) func(net.Conn) ([]byte, bool) {
-	takesStreams := n.cluster.streams != nil && o.WebSocket == nil
+func (ls *listenerSet) divert(o *ListenOptions) func(net.Conn) ([]byte, bool) {
+	takesStreams := ls.node.cluster.streams != nil && o.WebSocket == nil
 	if !o.OtherProtocols && !takesStreams {
 		return nil
 	}
 	return func(nc net.Conn) (first []byte, isServed bool) {
 		first, isOther, err := passthrough.ReadHeader(nc, amqp.HandshakeTimeout)
 		if err != nil {
-			n.log.Debug("connection ended before its protocol was known", "from", nc.RemoteAddr().String(), "reason", err)
+			ls.node.log.Debug("connection ended before its protocol was known", "from", nc.RemoteAddr().String(), "reason", err)
 			return nil, true
 		}
 		if isOther && takesStreams {
@@ -115,9 +115,9 @@ func (n *Node) divert(o *ListenOptions) func(net.Conn) ([]byte, bool) {
 		}
 		switch {
 		case takesStreams && string(first) == memberlogin.StreamHeader:
-			n.serveStream(nc)
+			ls.node.cluster.serveStream(nc)
 		case isOther && o.OtherProtocols:
-			n.serveOther(nc, first, o)
+			ls.node.passing.serveOther(nc, first, o)
 		default:
 			return first, false
 		}
@@ -139,8 +139,8 @@ func readStreamHeader(nc net.Conn, first []byte) []byte {
 	return first
 }
 
-func (n *Node) serveStream(nc net.Conn) {
-	all := n.cluster.membership.Load()
+func (x *cluster) serveStream(nc net.Conn) {
+	all := x.membership.Load()
 	if all == nil {
 		return
 	}
@@ -148,8 +148,8 @@ func (n *Node) serveStream(nc net.Conn) {
 	member, protocol, err := all.Listen().AcceptStream(nc)
 	if err == nil {
 		nc.SetDeadline(time.Time{})
-		n.cluster.streams.Serve(member, protocol, nc)
+		x.streams.Serve(member, protocol, nc)
 	} else if !amqp.IsHangUp(err) { // A newcomer hangs up while it is unlisted.
-		n.reportFailedLogin(nc.RemoteAddr(), err)
+		x.node.listeners.reportFailedLogin(nc.RemoteAddr(), err)
 	}
 }

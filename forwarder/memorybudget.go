@@ -60,7 +60,7 @@ func (n *Node) fairShare() int64 {
 // linkShare returns the bytes that a link may have in flight: its part of what is free before the
 // budget is tight, and at least the fair share.
 func (n *Node) linkShare() int64 {
-	links := n.count.by.links[linkSender].Load() + n.count.by.links[linkAnonymous].Load()
+	links := n.stats.count.by.links[linkSender].Load() + n.stats.count.by.links[linkAnonymous].Load()
 	return max((n.budget.Limit()/2-n.budget.Used())/max(links, 1), n.fairShare())
 }
 

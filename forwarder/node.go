@@ -13,16 +13,11 @@ import (
 	"time"
 
 	"github.com/fingerpost/fingerpost/internal/admin"
-	"github.com/fingerpost/fingerpost/internal/amqp"
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
-	"github.com/fingerpost/fingerpost/internal/amqp/failover"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/base/dedup"
 	"github.com/fingerpost/fingerpost/internal/base/memory"
 	"github.com/fingerpost/fingerpost/internal/base/store/spool"
-	"github.com/fingerpost/fingerpost/internal/linkroute"
-	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
-	"github.com/fingerpost/fingerpost/internal/pick"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
@@ -35,97 +30,62 @@ const capAnonymous = wire.Symbol("ANONYMOUS-RELAY")
 // Node is a running router. It owns the listeners, their clients' links, and the send queues to the
 // hops that the table names. Its methods are safe for concurrent use.
 type Node struct {
-	options     Options
-	name        string
-	id          string
-	marker      marker
-	process     string // differs at each start
-	log         *slog.Logger
-	table       *routetable.Table
-	core        *admin.Core
-	traces      *admin.Traces
-	budget      *Budget
-	account     *memory.Account // the part of budget that AMQP messages use
-	wasShort    atomic.Bool     // a connection may be throttled
-	self        *conn           // the inlet of the node's own messages
-	management  *managementEndpoint
-	nextID      atomic.Uint64
-	count       counters
-	routeCounts routeCounts
-	shared      sharedPlans               // plans by address, for anonymous links except at direct listeners
-	byAnswers   sharedPlans               // the decision tree: see planquestions.go
-	branches    atomic.Uint64             // the id of the tree's latest branch
-	cachedPlans atomic.Int64              // counts the plans in the caches of links
-	stamps      atomic.Uint64             // numbers the messages that enter the mesh here
-	repeats     *dedup.Window[arrivalKey] // messages that neighbours have delivered
-	served      *dedup.Window[arrivalKey] // messages that this member has given to an interest: see membermesh.go
-	shards      shardTable
-	pruned      atomic.Uint64 // increases when a peer's queue is replaced, which invalidates plans
+	// These fields are set when the node is made.
+	options      Options
+	name         string
+	id           string
+	marker       marker
+	log          *slog.Logger
+	table        *routetable.Table
+	core         *admin.Core
+	traces       *admin.Traces
+	budget       *Budget
+	account      *memory.Account   // the part of budget that AMQP messages use
+	self         *conn             // the inlet of the node's own messages
+	schemes      map[string]Scheme // the outlets of adapters
+	releaseTable func()            // ends NewNode's claim on the table; nil after New
+	ctx          context.Context
+	cancel       context.CancelFunc
+	running      sync.WaitGroup
 
-	deadLetter    atomic.Pointer[string] // Options.DeadLetter as it is now
-	unsentLetters atomic.Int64           // counts the batches of dead letters that the clock has yet to deliver
+	// Each part owns the state and the methods of one feature. README.md draws them.
+	listeners      listenerSet
+	plans          planSet
+	hops           hopSet
+	passing        passing
+	sources        sourceSet
+	cluster        cluster
+	replies        replyRoutes
+	dynamicTargets dynamicTargets
+	edits          editQueue
+	stats          statistics
+	clock          nodeClock
+	spool          spool.Store
+	outbox         *outbox
+	management     *managementEndpoint
+	embedding      *embedding // nil unless NewNode has made the node
 
-	edits      editQueue
-	spool      spool.Store
-	replies    replyRoutes
-	sources    sourceSet
-	outbox     *outbox
-	cluster    cluster
-	links      *linkroute.Router
-	addresses  *failover.Tracker
-	routedHops routedHops
-	others     otherProtocols
+	// These settings may change while the node runs.
+	access       atomic.Pointer[access]
+	addressRules atomic.Pointer[[]AddressRule]
+	deadLetter   atomic.Pointer[string]
 
-	someHome atomic.Pointer[string] // the home of any one listener; nil if none has one
+	nextID        atomic.Uint64
+	stamps        atomic.Uint64             // numbers the messages that enter the mesh here
+	repeats       *dedup.Window[arrivalKey] // messages that neighbours have delivered
+	unsentLetters atomic.Int64              // counts the batches of dead letters that the clock has yet to deliver
+	wasShort      atomic.Bool               // a connection may be throttled
+	draining      atomic.Bool               // no more credit is given
+	finishing     atomic.Bool               // clients' new unsettled messages are no longer routed
 
-	managementPlan *plan
-	releaseTable   func() // ends NewNode's claim on the table; nil after New
-
-	access  atomic.Pointer[access]
-	hops    atomic.Pointer[hops]
-	guard   *amqp.Guard  // slows down password guessing
-	sockets atomic.Int64 // counts the clients' sockets, even before their open frame
-	hosts   hosts
-
-	containerIDs containerIDs
-
-	addressRules   atomic.Pointer[[]AddressRule]
-	dynamicTargets sync.Map // keyed by address: see replydynamictarget.go
-
-	// changedSince is routetable.Snapshot.ChangedSince; tests replace it.
-	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool
-
-	draining   atomic.Bool       // no more credit is given
-	finishing  atomic.Bool       // clients' new unsettled messages are no longer routed
-	schemes    map[string]Scheme // the outlets of adapters
-	embedding  *embedding        // nil unless NewNode has made the node
-	changed    chan struct{}     // signals that the table has changed
-	tasksReady chan struct{}     // signals that tasks is not empty
-	ctx        context.Context
-	cancel     context.CancelFunc
-	running    sync.WaitGroup
-
-	mu        sync.Mutex // guards the fields below; a leaf lock
+	mu        sync.Mutex // guards the fields below, and those of the parts that say so; a leaf lock
 	stopping  bool
-	receivers map[uint64]*receiver // keyed by id
-	cursors   map[string]*cursor   // keyed by cursor.key
-	tasks     []func()
-	peers     map[string]*peer
-	active    []*sendQueue            // the receivers' queues that have copies, or recently had some
-	queues    map[*sendQueue]struct{} // the queues of dialled hops
-	drains    pick.Drains
+	conns     map[uint64]*conn          // open, by id
+	receivers map[uint64]*receiver      // keyed by id
+	cursors   map[string]*cursor        // keyed by cursor.key
 	watched   map[*inboundLink]struct{} // links that hold messages, or whose target has no route
 	blocked   map[*inboundLink]struct{} // links without credit for lack of capacity
-	listeners []*amqp.Listener
 	streams   map[*stream]struct{}
-	conns     map[uint64]*conn     // open, by id
-	hopCounts map[string]*hopCount // keyed by name
-	otherHops hopCount
-
-	lost         lostTally
-	recent       recentAddresses
-	missedEvents missedTally
-	samples      sampleLog
 }
 
 // New starts a node whose commands go through core. It does not validate the options. Most programs
@@ -133,55 +93,49 @@ type Node struct {
 func New(core *Core, o Options) *Node {
 	o = o.withDefaults()
 	n := &Node{
-		options: o, name: o.Name, id: o.ID, marker: markerOf(o.ID), process: randomID(8), log: o.Log, table: core.Table(), core: core, budget: memory.New(o.Memory),
-		changed: make(chan struct{}, 1), tasksReady: make(chan struct{}, 1), schemes: map[string]Scheme{},
-		receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{}, peers: map[string]*peer{}, queues: map[*sendQueue]struct{}{},
+		options: o, name: o.Name, id: o.ID, marker: markerOf(o.ID), log: o.Log, budget: memory.New(o.Memory),
+		table: core.Table(), core: core, traces: core.Traces(), schemes: map[string]Scheme{},
+		conns: map[uint64]*conn{}, receivers: map[uint64]*receiver{}, cursors: map[string]*cursor{},
 		watched: map[*inboundLink]struct{}{}, blocked: map[*inboundLink]struct{}{}, streams: map[*stream]struct{}{},
-		conns: map[uint64]*conn{}, hopCounts: map[string]*hopCount{}, otherHops: hopCount{name: otherSeries},
-		routeCounts: routeCounts{byID: map[uint64]*routeCount{}}, changedSince: (*routetable.Snapshot).ChangedSince,
 	}
-	n.missedEvents.of = map[string]Missed{}
-	n.missedEvents.logged = map[string]missedWarning{}
-	n.shards.byTarget = map[string]targetShard{}
-	n.traces = core.Traces()
 	admin.SetAuditLog(core, n.log)
 	n.account = n.budget.Account("amqp")
 	n.stamps.Store(firstStamp())
 	n.repeats = dedup.NewWindow[arrivalKey](maxRepeats)
-	n.served = dedup.NewWindow[arrivalKey](maxRepeats)
 	n.spool.Limit = o.Spool
-	n.guard = amqp.NewGuard()
-	n.replies.init()
-	n.sources.init(n)
 	n.access.Store(newAccess(o.Access))
-	n.hops.Store(newHops(o.Hops))
 	n.deadLetter.Store(&o.DeadLetter)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.self = &conn{node: n}
+
+	n.edits.node = n
+	n.clock.init(n)
+	n.stats.init(n)
+	n.listeners.init(n)
+	n.cluster.init(n)
+	n.replies.init()
+	n.sources.init(n)
 	n.outbox = newOutbox(n)
-	n.addresses = n.newAddressTracker()
-	n.links = linkroute.New(linkroute.Options{
-		Name: n.options.Name, ID: n.id, Node: linkNode{n}, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log,
-		Survey: admin.SurveyOf(core), DeliveryTimeout: n.options.DeliveryTimeout, Addresses: n.addresses,
-	})
-	n.others.Server = passthrough.NewServer()
+	n.hops.init(n)
+	n.passing.init(n)
 	n.management = newManagementEndpoint(n)
-	n.managementPlan = newManagementPlan(n.management)
+	n.plans.init(n)
 	n.registerEntities()
+
 	unwatch := n.table.OnPackedChange(func(c routetable.Change) {
-		n.routeCounts.forget(c.Lists().Removed)
-		n.routeCounts.rename(c.Lists().Updated)
-		n.links.NoteChange(c)
+		n.stats.routes.forget(c.Lists().Removed)
+		n.stats.routes.rename(c.Lists().Updated)
+		n.passing.links.NoteChange(c)
 		n.sources.noteChange(&c)
-		n.noteDrains(c)
-		n.scheduleRecheck()
+		n.hops.noteDrains(c)
+		n.clock.scheduleRecheck()
 	})
-	n.followDrains()
+	n.hops.followDrains()
 	for range managementWorkers {
 		n.start(n.management.work)
 	}
 	n.start(n.outbox.run)
-	n.start(func() { defer unwatch(); n.loop() })
+	n.start(func() { defer unwatch(); n.clock.loop() })
 	return n
 }
 
@@ -216,7 +170,7 @@ func (n *Node) engineConfig() engine.Config {
 		},
 	}
 	if n.cluster.fastPathUntil.Load() != notInCluster {
-		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(processProperty), Value: n.process})
+		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(processProperty), Value: n.cluster.process})
 	}
 	if x := n.cluster.streams; x != nil {
 		cfg.Properties = append(cfg.Properties, wire.KV{Key: wire.Symbol(protocolsProperty), Value: strings.Join(x.Protocols(), " ")})
@@ -237,7 +191,7 @@ func (n *Node) start(f func()) bool {
 // StopListening closes the listeners. Open connections stay until Stop.
 func (n *Node) StopListening() {
 	n.mu.Lock()
-	listeners := n.listeners
+	listeners := n.listeners.all
 	n.mu.Unlock()
 	for _, l := range listeners {
 		l.Stop()
@@ -249,7 +203,7 @@ func (n *Node) StopListening() {
 // settle its messages. DismissPassed returns after the last client's turn, or when ctx ends. Call
 // it between [Node.StopListening] and [Node.Stop].
 func (n *Node) DismissPassed(ctx context.Context, spread, grace time.Duration) {
-	n.links.Dismiss(ctx, spread, grace, n.others.Server)
+	n.passing.links.Dismiss(ctx, spread, grace, n.passing.others.Server)
 }
 
 // Stop closes the listeners, waits until the messages in flight are settled or ctx ends, and then
@@ -260,12 +214,12 @@ func (n *Node) DismissPassed(ctx context.Context, spread, grace time.Duration) {
 func (n *Node) Stop(ctx context.Context) {
 	n.mu.Lock()
 	n.stopping = true
-	listeners := n.listeners
+	listeners := n.listeners.all
 	n.mu.Unlock()
 	n.StopListening()
 	n.cluster.local.leave()
 	n.draining.Store(true)
-	n.links.Stop()
+	n.passing.links.Stop()
 	halfTime := time.AfterFunc(halfOfGrace(ctx), func() { n.finishing.Store(true) })
 	n.drain(ctx)
 	halfTime.Stop()
@@ -273,8 +227,8 @@ func (n *Node) Stop(ctx context.Context) {
 		n.drain(ctx)
 	}
 	n.awaitOutcomes(ctx)
-	n.dismissMembers()
-	n.others.Stop()
+	n.cluster.dismissMembers()
+	n.passing.others.Stop()
 	closing, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	var closed sync.WaitGroup // The listeners close in parallel, since each may wait for a silent client.
@@ -285,7 +239,7 @@ func (n *Node) Stop(ctx context.Context) {
 	n.cancel()
 	n.running.Wait()
 	n.embedding.releaseIfStopped()
-	n.awaitEdits()
+	n.edits.await()
 	if n.releaseTable != nil {
 		n.releaseTable()
 	}
@@ -304,7 +258,7 @@ func halfOfGrace(ctx context.Context) time.Duration {
 func (n *Node) drain(ctx context.Context) {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
-	for n.dismissClients(); n.inFlight() > 0; n.dismissClients() {
+	for n.cluster.dismissClients(); n.inFlight() > 0; n.cluster.dismissClients() {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -330,24 +284,24 @@ func (n *Node) awaitOutcomes(ctx context.Context) {
 }
 
 func (n *Node) inFlight() int {
-	total := n.management.Busy() + int(n.unsentLetters.Load()) + n.links.InFlight() + n.embedding.inFlight()
+	total := n.management.Busy() + int(n.unsentLetters.Load()) + n.passing.links.InFlight() + n.embedding.inFlight()
 	for _, q := range n.busyQueues() {
 		total += q.Busy()
 	}
 	return total
 }
 
-func (n *Node) addQueue(q *sendQueue) {
-	n.mu.Lock()
-	n.queues[q] = struct{}{}
-	n.markDrained(q)
-	n.mu.Unlock()
+func (hs *hopSet) addQueue(q *sendQueue) {
+	hs.node.mu.Lock()
+	hs.queues[q] = struct{}{}
+	hs.markDrained(q)
+	hs.node.mu.Unlock()
 }
 
-func (n *Node) removeQueue(q *sendQueue) {
-	n.mu.Lock()
-	delete(n.queues, q)
-	n.mu.Unlock()
+func (hs *hopSet) removeQueue(q *sendQueue) {
+	hs.node.mu.Lock()
+	delete(hs.queues, q)
+	hs.node.mu.Unlock()
 }
 
 // receiver returns the receiver that a link: hop names, or nil.

@@ -8,29 +8,49 @@ import (
 	"github.com/fingerpost/fingerpost/forwarder/internal/health"
 )
 
-// loop is the node's clock. It handles timeouts, alarms, tasks, and the links that wait for a route.
-func (n *Node) loop() {
+// nodeClock is the node's one periodic goroutine. It ticks the other parts four times a second, runs
+// the tasks that they schedule, and rechecks waiting messages after a change of the table.
+//
+// A message's path calls activate when a copy has to wait at a receiver.
+type nodeClock struct {
+	node       *Node
+	changed    chan struct{} // signals that the table has changed
+	tasksReady chan struct{} // signals that tasks is not empty
+
+	// Node.mu guards these.
+	tasks  []func()
+	active []*sendQueue // the receivers' queues that have copies, or recently had some
+}
+
+func (cl *nodeClock) init(n *Node) {
+	cl.node = n
+	cl.changed = make(chan struct{}, 1)
+	cl.tasksReady = make(chan struct{}, 1)
+}
+
+// loop handles timeouts, alarms, tasks, and the links that wait for a route.
+func (cl *nodeClock) loop() {
+	n := cl.node
 	t := time.NewTicker(250 * time.Millisecond)
 	defer t.Stop()
 	coolDown := time.NewTimer(0)
 	defer coolDown.Stop()
-	changed := n.changed
-	var follower linkFollower
+	changed := cl.changed
 	for {
 		select {
 		case <-n.ctx.Done():
 			return
-		case <-n.tasksReady:
-			n.runTasks()
+		case <-cl.tasksReady:
+			cl.runTasks()
 			continue
 		case <-coolDown.C:
-			changed = n.changed
+			changed = cl.changed
 			continue
 		case <-changed:
 		case <-t.C:
-			n.tick(now())
+			cl.tick(now())
 		}
-		n.followLinks(&follower)
+		n.passing.followLinks()
 		began := now()
 		if n.sources.recheck(began)+n.recheckWatched(began) == 0 {
 			continue
@@ -45,10 +65,11 @@ func (n *Node) loop() {
 // maxCoolDown bounds the pause between two rechecks of the links that wait for a route.
 const maxCoolDown = 100 * time.Millisecond
 
-func (n *Node) tick(at int64) {
+func (cl *nodeClock) tick(at int64) {
+	n := cl.node
 	n.mu.Lock()
-	n.active = slices.DeleteFunc(n.active, (*sendQueue).deactivate)
-	peers := slices.Collect(maps.Values(n.peers))
+	cl.active = slices.DeleteFunc(cl.active, (*sendQueue).deactivate)
+	peers := slices.Collect(maps.Values(n.hops.peers))
 	n.mu.Unlock()
 	for _, q := range n.busyQueues() {
 		q.check(at)
@@ -58,47 +79,47 @@ func (n *Node) tick(at int64) {
 	n.recheckBlocked()
 	n.replies.sweep(n.self, at)
 	n.cluster.local.announceCredit()
-	n.announceTemporaries()
+	n.cluster.announceTemporaries()
 	for _, p := range peers {
 		p.tick(at)
 	}
-	n.links.WatchBrokers(n.start)
-	n.addresses.Tick(n.ctx, n.start)
-	n.routeCounts.sweep(n.table)
+	n.passing.links.WatchBrokers(n.start)
+	n.hops.addresses.Tick(n.ctx, n.start)
+	n.stats.routes.sweep(n.table)
 	n.core.Sweep()
-	n.logMissed(at)
-	n.warnOfDrops(at)
-	n.takeReadings(at)
-	n.shared.sweep(n, at)
-	n.byAnswers.sweep(n, at)
+	n.stats.logMissed(at)
+	n.stats.warnOfDrops(at)
+	n.stats.takeReadings(at)
+	n.plans.shared.sweep(n, at)
+	n.plans.byAnswers.sweep(n, at)
 }
 
 // busyQueues returns the send queues that may have copies.
 func (n *Node) busyQueues() []*sendQueue {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	queues := make([]*sendQueue, 0, len(n.queues)+len(n.active))
-	return append(slices.AppendSeq(queues, maps.Keys(n.queues)), n.active...)
+	queues := make([]*sendQueue, 0, len(n.hops.queues)+len(n.clock.active))
+	return append(slices.AppendSeq(queues, maps.Keys(n.hops.queues)), n.clock.active...)
 }
 
 // scheduleRecheck has the clock recheck the messages that wait for a route.
-func (n *Node) scheduleRecheck() { signal(n.changed) }
+func (cl *nodeClock) scheduleRecheck() { signal(cl.changed) }
 
-// runOnClock queues f to run soon on the clock's goroutine, in order and without any lock held. It
+// schedule queues f to run soon on the clock's goroutine, in order and without any lock held. It
 // is for work that needs an adapter's lock, which the caller may hold. The caller may also hold a
 // connection's lock.
-func (n *Node) runOnClock(f func()) {
-	n.mu.Lock()
-	n.tasks = append(n.tasks, f)
-	n.mu.Unlock()
-	signal(n.tasksReady)
+func (cl *nodeClock) schedule(f func()) {
+	cl.node.mu.Lock()
+	cl.tasks = append(cl.tasks, f)
+	cl.node.mu.Unlock()
+	signal(cl.tasksReady)
 }
 
-func (n *Node) runTasks() {
-	n.mu.Lock()
-	list := n.tasks
-	n.tasks = nil
-	n.mu.Unlock()
+func (cl *nodeClock) runTasks() {
+	cl.node.mu.Lock()
+	list := cl.tasks
+	cl.tasks = nil
+	cl.node.mu.Unlock()
 	for _, f := range list {
 		f()
 	}
@@ -106,11 +127,11 @@ func (n *Node) runTasks() {
 
 // activate makes the clock check a receiver's queue at each tick. Idle receivers cost the clock
 // nothing.
-func (n *Node) activate(q *sendQueue) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (cl *nodeClock) activate(q *sendQueue) {
+	cl.node.mu.Lock()
+	defer cl.node.mu.Unlock()
 	if !q.active.Swap(true) {
-		n.active = append(n.active, q)
+		cl.active = append(cl.active, q)
 	}
 }
 

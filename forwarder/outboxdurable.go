@@ -301,7 +301,7 @@ func (in *Inlet) resend(r *Receipt) {
 	d.seq = l.seq
 	d.Settled = true
 	d.extra.durable.isResend = true
-	p := c.node.findPlan(l, &d.Message)
+	p := c.node.plans.find(l, &d.Message)
 	switch {
 	case p.hasTarget(r.mayNeed) && !p.refuses && c.mayUse(l, d, p):
 		if c.node.traces.Any() {
@@ -313,7 +313,7 @@ func (in *Inlet) resend(r *Receipt) {
 		c.node.makeCopies(d, p, &c.reader.batch)
 		return
 	case len(p.lookup.nulls) > 0:
-		c.node.count.discarded.Add(1)
+		c.node.stats.count.discarded.Add(1)
 		r.endRouting(false)
 	default:
 		r.awaitRoute(p)

@@ -84,7 +84,7 @@ func (l *inboundLink) retainedNames(address string, p *plan) []string {
 func (l *inboundLink) planAndTable(m *Message) (p *plan, table *routetable.Snapshot) {
 	n := l.conn.node
 	for range maxPlanAttempts {
-		p = n.findPlan(l, m)
+		p = n.plans.find(l, m)
 		table = n.table.Snapshot()
 		if p.hasSameRoutes(n, table) {
 			return p, table

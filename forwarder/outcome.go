@@ -222,7 +222,7 @@ func (q *sendQueue) peerKind() cause.Peer {
 // cause's default if that is nil, unless a dead letter is accepted in the message's place. The
 // caller holds the lock of d.conn.
 func (d *delivery) fail(why cause.Cause, state *wire.State) {
-	d.conn.node.count.byCause[why].Add(1)
+	d.conn.node.stats.count.byCause[why].Add(1)
 	if o := outcomeOf(why, state); !d.deadLetterMessage(why, o) {
 		d.giveUp(why, o)
 	}
@@ -238,7 +238,7 @@ func (d *delivery) reject(why cause.Cause, condition wire.Symbol, text string) {
 func (d *delivery) giveUp(why cause.Cause, o Outcome) {
 	hadCopies := len(d.copies) > 0 && !d.plan.tapsOnly
 	if d.Settled && !hadCopies && !d.extras().isLetter { // The failed message is counted for its letter.
-		d.conn.node.count.dropped[why.Rule().Drop].Add(1)
+		d.conn.node.stats.count.dropped[why.Rule().Drop].Add(1)
 	}
 	if !d.Settled || d.extra != nil { // The queue of a demoted copy may be reading that pointer.
 		d.ensureExtras().cause = cmp.Or(d.extras().cause, why) // A stream may fail again while its outcome waits.

@@ -66,7 +66,7 @@ func (discard) Busy() int { return 0 }
 
 // Deliver accepts everything.
 func (o discard) Deliver(batch []*Copy) (int, error) {
-	o.node.count.discarded.Add(uint64(len(batch)))
+	o.node.stats.count.discarded.Add(uint64(len(batch)))
 	for _, c := range batch {
 		c.end(cause.Accepted, nil)
 	}

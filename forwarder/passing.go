@@ -16,14 +16,12 @@ import (
 )
 
 // Package linkroute passes links to brokers. A client's conn is the engine.Claimer that gives
-// linkroute those links, and the linkroute.Host that answers its questions. A link that the node
-// has been serving is handed over when a link route begins to claim it. When no link route claims
-// it any more, it returns to the node through DialSelf.
+// linkroute those links, and the linkroute.Host that answers its questions.
 
 // setHome prepares the connection of a listener that has a home, before it is served.
 func (c *conn) setHome(cfg *engine.Config, a *access, nc net.Conn) {
 	o := c.client.listener
-	c.passed = c.node.links.NewClient(o.Home, c)
+	c.passed = c.node.passing.links.NewClient(o.Home, c)
 	cfg.Answer = c.answerFromHome
 	cfg.AllFields = true // Azure's Python SDKs crash if a frame lacks its trailing fields.
 	if !c.passed.DelegatesLogin() {
@@ -79,7 +77,7 @@ func (c *conn) mayPassLinks() bool {
 // first use.
 func (c *conn) passing() *linkroute.Client {
 	if c.passed == nil {
-		c.passed = c.node.links.NewClient("", c)
+		c.passed = c.node.passing.links.NewClient("", c)
 		c.passed.Bind(c.transport)
 		c.hasPassed.Store(true)
 	}
@@ -91,7 +89,7 @@ func (c *conn) ClaimLink(l *engine.Link) bool {
 	if c.claimTokenLink(l) {
 		return true
 	}
-	if !c.mayPassLinks() || !c.node.links.Claims(c.naming(), l.Remote()) {
+	if !c.mayPassLinks() || !c.node.passing.links.Claims(c.naming(), l.Remote()) {
 		return false
 	}
 	if c.hasAllLinks() {
@@ -115,7 +113,7 @@ func (c *conn) ClaimTransfer(l *engine.Link, t *wire.Transfer, payload []byte) {
 	revision := c.node.table.Snapshot().Revision()
 	switch {
 	case c.passed != nil && wire.PeekState(t.State) == wire.Transactional,
-		in.hasTarget && in.unclaimedAt != revision+1 && c.node.links.Claims(c.naming(), recallAttach(l)),
+		in.hasTarget && in.unclaimedAt != revision+1 && c.node.passing.links.Claims(c.naming(), recallAttach(l)),
 		// Messages from another router are not claimed, since it may have given them another
 		// address to route by.
 		!in.hasTarget && c.peerID == "" && c.passing().ClaimsMessage(payload, !t.More):
@@ -179,7 +177,7 @@ func (l *inboundLink) passToBroker() {
 	c := l.conn
 	el := l.link
 	c.links--
-	c.node.count.by.links[l.class()].Add(-1)
+	c.node.stats.count.by.links[l.class()].Add(-1)
 	l.leave()
 	l.unwatchIfIdle()
 	c.passing().Adopt(el, recallAttach(el), l.attachedAt)
@@ -190,7 +188,7 @@ func (r *receiver) passToBroker() {
 	c := r.conn
 	el := r.link
 	c.links--
-	c.node.count.by.links[linkReceiver].Add(-1)
+	c.node.stats.count.by.links[linkReceiver].Add(-1)
 	r.close()
 	c.passing().Adopt(el, recallAttach(el), 0)
 }
@@ -211,7 +209,7 @@ func (c *conn) passClaimedLinks() (isWaiting bool) {
 	if !c.mayPassLinks() || !c.transport.Engine.IsOpen() {
 		return false
 	}
-	c.eachClaimed(c.node.links.Claims, func(l *engine.Link) {
+	c.eachClaimed(c.node.passing.links.Claims, func(l *engine.Link) {
 		switch r, isReceiver := l.Context.(*receiver); {
 		case l.IsReceiving(), isReceiver && (r.Busy() > 0 || l.HasUnsettled() || l.IsSending()):
 			isWaiting = true
@@ -238,7 +236,7 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 	if !l.hasTarget && c.peerID == "" {
 		address = string(to)
 	}
-	if !c.node.links.ClaimsSender(table, c.naming(), address) {
+	if !c.node.passing.links.ClaimsSender(table, c.naming(), address) {
 		// ClaimTransfer sets unclaimedAt for all other links.
 		if c.client.front != nil && l.hasTarget {
 			l.unclaimedAt = table.Revision() + 1
@@ -246,7 +244,7 @@ func (l *inboundLink) hiddenPlan(d *delivery) *plan {
 		return nil
 	}
 	hidden := table.WithoutLinkRoutesFor(address)
-	p, _ := c.node.makePlan(c.inquire(hidden, &d.Message), l, string(to), hasTo)
+	p, _ := c.node.plans.makePlan(c.inquire(hidden, &d.Message), l, string(to), hasTo)
 	if !p.hasReceiver() {
 		return nil
 	}
@@ -264,7 +262,7 @@ func (c *conn) mayUseLinkRoute(table *routetable.Snapshot, address string) bool 
 	g, _ := table.LookupLink(address, true)
 	_, isLocal := c.Account()
 	return !slices.ContainsFunc(g.Matches, func(m routetable.Match) bool {
-		return (!isLocal && !c.account.Send.Lists(address)) || (m.Hop != nil && c.node.settingsOf(m.Hop).ClientLogin)
+		return (!isLocal && !c.account.Send.Lists(address)) || (m.Hop != nil && c.node.hops.settingsOf(m.Hop).ClientLogin)
 	})
 }
 

@@ -3,6 +3,7 @@ package forwarder
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/fingerpost/fingerpost/forwarder/internal/cause"
@@ -11,34 +12,73 @@ import (
 	"github.com/fingerpost/fingerpost/internal/amqp/engine"
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 	"github.com/fingerpost/fingerpost/internal/linkroute"
+	"github.com/fingerpost/fingerpost/internal/linkroute/passthrough"
 	"github.com/fingerpost/fingerpost/internal/move/survey"
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
-// linkNode is the node as linkroute sees it.
-type linkNode struct{ node *Node }
+// passing joins the node to package linkroute, which passes whole links to brokers, and to package
+// passthrough, which relays clients of other protocols. It is the node as linkroute sees it.
+//
+// A client's link is either served by the node or passed. A served link is handed over when a link
+// route begins to claim it. When none claims it any more, it returns through conn.DialSelf.
+//
+// The path of a routed message never comes here, and a passed message takes none of that path. A
+// listener calls conn.setHome or serveOther for a new client, and the clock calls followLinks.
+type passing struct {
+	node     *Node
+	links    *linkroute.Router
+	others   otherProtocols
+	someHome atomic.Pointer[string] // the home of any one listener; nil if none has one
 
-func (x linkNode) Broker(hop *routetable.Hop) linkroute.Broker {
-	h := x.node.settingsOf(hop)
-	hasCertificate := h.TLS != nil && (len(h.TLS.Certificates) > 0 || h.TLS.GetClientCertificate != nil)
-	return linkroute.Broker{
-		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: h.ClientLogin,
-		HasUser: h.User != "" || h.Tokens != nil || hasCertificate, IsListed: x.node.hops.Load().By[HopKey(hop)] != nil,
-		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost, Spreads: func() bool { return x.node.settingsOf(hop).Spread },
-		Dial: func() ([]amqp.DialOptions, error) { return x.node.dialOptions(hop) },
+	// The node's clock owns these.
+	revision  uint64 // the table's revision at the latest followLinks
+	isWaiting bool   // a link could not be handed over yet
+}
+
+func (pa *passing) init(n *Node) {
+	pa.node = n
+	pa.links = linkroute.New(linkroute.Options{
+		Name: n.options.Name, ID: n.id, Node: pa, Table: n.table, Traces: n.traces, Memory: n.account, Log: n.log,
+		Survey: admin.SurveyOf(n.core), DeliveryTimeout: n.options.DeliveryTimeout, Addresses: n.hops.addresses,
+	})
+	pa.others.Server = passthrough.NewServer()
+}
+
+// addListener records the home of a new listener.
+func (pa *passing) addListener(o *ListenOptions) {
+	if o.Home != "" {
+		pa.links.AddHome(o.Home)
+		admin.AddHome(pa.node.core, o.Home)
+		pa.someHome.Store(new(o.Home))
+	}
+	if o.OtherProtocols {
+		pa.others.addHome(o.Home)
+		pa.warnOfOtherProtocols()
 	}
 }
 
-func (x linkNode) Counter(route *routetable.Route) linkroute.Counter {
-	return passedRoute{x.node.CounterOf(route)}
+func (pa *passing) Broker(hop *routetable.Hop) linkroute.Broker {
+	h := pa.node.hops.settingsOf(hop)
+	hasCertificate := h.TLS != nil && (len(h.TLS.Certificates) > 0 || h.TLS.GetClientCertificate != nil)
+	return linkroute.Broker{
+		Hop: hop, Key: peerKey(hop), Name: endpointText(hop), ClientLogin: h.ClientLogin,
+		HasUser: h.User != "" || h.Tokens != nil || hasCertificate, IsListed: pa.node.hops.settings.Load().By[HopKey(hop)] != nil,
+		VirtualHost: h.VirtualHost, ForcesVirtualHost: h.ForceVirtualHost, Spreads: func() bool { return pa.node.hops.settingsOf(hop).Spread },
+		Dial: func() ([]amqp.DialOptions, error) { return pa.node.hops.dialOptions(hop) },
+	}
 }
 
-func (x linkNode) AreRouted(hops []string) map[string]bool { return x.node.routedHops.among(hops) }
+func (pa *passing) Counter(route *routetable.Route) linkroute.Counter {
+	return passedRoute{pa.node.CounterOf(route)}
+}
 
-func (x linkNode) HopCounter(name string) linkroute.HopCounter {
-	x.node.mu.Lock()
-	defer x.node.mu.Unlock()
-	return passedHop{x.node.hopCountFor(name)}
+func (pa *passing) AreRouted(hops []string) map[string]bool { return pa.node.hops.routed.among(hops) }
+
+func (pa *passing) HopCounter(name string) linkroute.HopCounter {
+	pa.node.mu.Lock()
+	defer pa.node.mu.Unlock()
+	return passedHop{pa.node.stats.hopCountFor(name)}
 }
 
 // passedRoute and passedHop count the messages of passed links.
@@ -60,36 +100,30 @@ func passedFailure(s *wire.State) *failures {
 	return f
 }
 
-// linkFollower is the state that the node's clock keeps between calls of followLinks.
-type linkFollower struct {
-	revision  uint64
-	isWaiting bool // a link could not be handed over yet
-}
-
 // followLinks moves passed links after a change of the table, and hands over the links that a link
 // route now claims.
-func (n *Node) followLinks(f *linkFollower) {
-	table := n.table.Snapshot()
-	if table.Revision() == f.revision && !f.isWaiting {
+func (pa *passing) followLinks() {
+	table := pa.node.table.Snapshot()
+	if table.Revision() == pa.revision && !pa.isWaiting {
 		return
 	}
-	f.revision = table.Revision()
-	f.isWaiting = false
-	n.announceTemporaries()
-	n.links.Follow()
-	n.warnOfOtherProtocols()
-	for _, c := range n.connections() {
+	pa.revision = table.Revision()
+	pa.isWaiting = false
+	pa.node.cluster.announceTemporaries()
+	pa.links.Follow()
+	pa.warnOfOtherProtocols()
+	for _, c := range pa.node.connections() {
 		if c.client.accepted && (c.home() != "" || table.HasLinkRoutes()) {
-			c.transport.Do(func() { f.isWaiting = c.passClaimedLinks() || f.isWaiting })
+			c.transport.Do(func() { pa.isWaiting = c.passClaimedLinks() || pa.isWaiting })
 		}
 	}
 }
 
 // previewLinks is the node's admin.LinkPreview.
-func (n *Node) previewLinks(edit admin.LinkEdit) (links int, warnings []string) {
-	p := n.links.Preview(edit)
-	claims := n.links.ClaimsOf(edit.After)
-	for _, c := range n.connections() {
+func (pa *passing) previewLinks(edit admin.LinkEdit) (links int, warnings []string) {
+	p := pa.links.Preview(edit)
+	claims := pa.links.ClaimsOf(edit.After)
+	for _, c := range pa.node.connections() {
 		if c.client.accepted && (c.home() != "" || edit.After.HasLinkRoutes()) {
 			c.transport.Do(func() { c.eachClaimed(claims, func(*engine.Link) { p.Links++ }) })
 		}
@@ -98,14 +132,14 @@ func (n *Node) previewLinks(edit admin.LinkEdit) (links int, warnings []string) 
 }
 
 // warnOfLinkHop returns the warning for an edit that points a link route at a hop, or "".
-func (n *Node) warnOfLinkHop(hop *routetable.Hop) string {
-	b := linkNode{n}.Broker(hop)
+func (pa *passing) warnOfLinkHop(hop *routetable.Hop) string {
+	b := pa.Broker(hop)
 	return b.VirtualHostWarning()
 }
 
-func (n *Node) takeCensus() *survey.Census {
-	census := n.links.Census()
-	for _, c := range n.others.Connections() {
+func (pa *passing) takeCensus() *survey.Census {
+	census := pa.links.Census()
+	for _, c := range pa.others.Connections() {
 		census.OtherProtocols[c.Hop]++
 	}
 	return census
@@ -132,8 +166,8 @@ func describePassed(x Link, l *engine.Link) Link {
 }
 
 // withPassed adds the passed links to the list of hops.
-func (n *Node) withPassed(hops []HopState) []HopState {
-	for _, p := range n.links.Hops() {
+func (pa *passing) withPassed(hops []HopState) []HopState {
+	for _, p := range pa.links.Hops() {
 		i := slices.IndexFunc(hops, func(h HopState) bool { return h.Hop == p.Name })
 		if i < 0 {
 			i = len(hops)

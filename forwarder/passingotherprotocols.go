@@ -35,38 +35,38 @@ func (o *otherProtocols) addHome(name string) {
 }
 
 // serveOther relays a connection to the listener's home, or logs why not.
-func (n *Node) serveOther(nc net.Conn, first []byte, o *ListenOptions) {
-	err := n.relayOther(nc, first, o)
-	if err != nil && !n.draining.Load() {
-		n.count.othersRefused.Add(1)
-		n.log.Warn("connection refused: its protocol cannot be relayed to the home",
+func (pa *passing) serveOther(nc net.Conn, first []byte, o *ListenOptions) {
+	err := pa.relayOther(nc, first, o)
+	if err != nil && !pa.node.draining.Load() {
+		pa.node.stats.count.othersRefused.Add(1)
+		pa.node.log.Warn("connection refused: its protocol cannot be relayed to the home",
 			"listener", o.Address, "from", nc.RemoteAddr().String(), "reason", err)
 	}
 }
 
 // relayOther serves a client of another protocol, if the access and the limits allow that.
-func (n *Node) relayOther(nc net.Conn, first []byte, o *ListenOptions) error {
-	a := n.access.Load()
+func (pa *passing) relayOther(nc net.Conn, first []byte, o *ListenOptions) error {
+	a := pa.node.access.Load()
 	if !a.allowsPlain(nc, o) {
 		return errors.New("the client is not local, and its password would have no TLS: listen at amqps://, or set allowInsecurePlain on the listener")
 	}
-	if !n.hosts.addClient(nc.RemoteAddr(), &a.Limits) {
-		n.tooMany(nc.RemoteAddr())
+	if !pa.node.listeners.hosts.addClient(nc.RemoteAddr(), &a.Limits) {
+		pa.node.listeners.noteTooMany(nc.RemoteAddr())
 		return nil
 	}
-	defer n.hosts.removeUnlisted(nc.RemoteAddr())
-	n.count.connections.Add(1)
-	defer n.count.connections.Add(-1)
-	return n.others.Serve(passthrough.Client{
-		ID: n.nextID.Add(1), Conn: nc, First: first, Transport: amqp.TransportOf(nc),
+	defer pa.node.listeners.hosts.removeUnlisted(nc.RemoteAddr())
+	pa.node.stats.count.connections.Add(1)
+	defer pa.node.stats.count.connections.Add(-1)
+	return pa.others.Serve(passthrough.Client{
+		ID: pa.node.nextID.Add(1), Conn: nc, First: first, Transport: amqp.TransportOf(nc),
 		Dial: func(ctx context.Context, host string) (net.Conn, string, error) {
-			return n.links.DialHome(ctx, nc, o.Home, host)
+			return pa.links.DialHome(ctx, nc, o.Home, host)
 		},
 	})
 }
 
-func (n *Node) otherConnections() (all []Connection) {
-	for _, c := range n.others.Connections() {
+func (pa *passing) otherConnections() (all []Connection) {
+	for _, c := range pa.others.Connections() {
 		all = append(all, Connection{
 			ID: c.ID, Class: otherProtocolClass, Remote: c.Remote, Transport: c.Transport, Role: admin.RoleNone.String(),
 			Hop: c.Hop, Since: c.Since, Received: c.Received, Sent: c.Sent,
@@ -76,12 +76,12 @@ func (n *Node) otherConnections() (all []Connection) {
 }
 
 // checkOtherProtocols returns a warning for each hop of a home that cannot be given other protocols.
-func (n *Node) checkOtherProtocols(table *routetable.Snapshot) (warnings []string) {
-	n.others.mu.Lock()
-	homes := n.others.homes
-	n.others.mu.Unlock()
+func (pa *passing) checkOtherProtocols(table *routetable.Snapshot) (warnings []string) {
+	pa.others.mu.Lock()
+	homes := pa.others.homes
+	pa.others.mu.Unlock()
 	for _, home := range homes {
-		for _, err := range n.links.CheckOtherProtocols(table, home) {
+		for _, err := range pa.links.CheckOtherProtocols(table, home) {
 			warnings = append(warnings, fmt.Sprintf("otherProtocols cannot relay to the home %s: %v", home, err))
 		}
 	}
@@ -89,15 +89,15 @@ func (n *Node) checkOtherProtocols(table *routetable.Snapshot) (warnings []strin
 }
 
 // warnOfOtherProtocols logs the warnings that are new after a change of the table or of the hops.
-func (n *Node) warnOfOtherProtocols() {
-	warnings := n.checkOtherProtocols(n.table.Snapshot())
-	n.others.mu.Lock()
-	logged := n.others.logged
-	n.others.logged = warnings
-	n.others.mu.Unlock()
+func (pa *passing) warnOfOtherProtocols() {
+	warnings := pa.checkOtherProtocols(pa.node.table.Snapshot())
+	pa.others.mu.Lock()
+	logged := pa.others.logged
+	pa.others.logged = warnings
+	pa.others.mu.Unlock()
 	for _, text := range warnings {
 		if !slices.Contains(logged, text) {
-			n.log.Warn(text)
+			pa.node.log.Warn(text)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type plan struct {
 	quiet     bool // only topics without subscribers count, so the message is unrouted
 	tapsOnly  bool // all targets are optional: they get copies, but the message counts as unrouted
 	single    bool // every message gets one copy, for target, through one or two routes
-	isShared  bool // the plan is, or was, in Node.shared
+	isShared  bool // the plan is, or was, in planSet.shared
 	tested    bool // the plan depends on the message's properties
 	anyName   bool // the plan serves every address with the same routes, so name is empty
 	byOwnName bool // anyName is set and the message's own address matched, so address is empty
@@ -44,8 +44,8 @@ type plan struct {
 	declined routetable.Selective // if no route counts, the kinds of route whose predicates failed
 
 	key    string  // the key in a sharedPlans
-	scheme string  // InletOptions.Own of the links that a plan in Node.shared serves
-	branch *branch // set if this is not a plan, but an inner node of Node.byAnswers
+	scheme string  // InletOptions.Own of the links that a plan in planSet.shared serves
+	branch *branch // set if this is not a plan, but an inner node of planSet.byAnswers
 
 	shortKey [32]byte // backs key, if key fits
 

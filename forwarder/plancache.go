@@ -9,6 +9,31 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
+// planSet finds the plan of a message, and has the caches that all links share.
+//
+// A plan is cached in one place: in its link, in shared or in byAnswers. It stays valid until the
+// routes of a name that it has looked up change, or one of its send queues is replaced. The next
+// message then makes a new one, and the clock sweeps the old one out.
+//
+// A message's path calls find once, from inboundLink.route. Only a miss reaches makePlan.
+type planSet struct {
+	node       *Node
+	management *plan         // the plan of all management requests
+	shared     sharedPlans   // plans by address, for anonymous links except at direct listeners
+	byAnswers  sharedPlans   // the decision tree: see planquestions.go
+	branches   atomic.Uint64 // the id of the tree's latest branch
+	inLinks    atomic.Int64  // counts the plans in the caches of links
+
+	// changedSince is routetable.Snapshot.ChangedSince; tests replace it.
+	changedSince func(s *routetable.Snapshot, generation uint64, name string) bool
+}
+
+func (ps *planSet) init(n *Node) {
+	ps.node = n
+	ps.management = newManagementPlan(n.management)
+	ps.changedSince = (*routetable.Snapshot).ChangedSince
+}
+
 // planCache holds the plans of one link, by address. A hit saves the lookup and its allocations.
 type planCache struct {
 	byTo map[string]*plan
@@ -39,58 +64,58 @@ const (
 	planSweepInterval = 10 * time.Second
 )
 
-// findPlan returns the plan for a message's own address or, failing that, for its link's target. It
+// find returns the plan for a message's own address or, failing that, for its link's target. It
 // makes a new plan only if no cache has one. The caller holds the lock.
-func (n *Node) findPlan(l *inboundLink, m *Message) *plan {
-	return n.findPlanWithin(l, m, maxPlanAttempts)
+func (ps *planSet) find(l *inboundLink, m *Message) *plan {
+	return ps.findWithin(l, m, maxPlanAttempts)
 }
 
 // maxPlanAttempts bounds how often a plan is made again because the table changed meanwhile.
 const maxPlanAttempts = 4
 
-// findPlanWithin is findPlan with a bound on the number of plans that it makes.
-func (n *Node) findPlanWithin(l *inboundLink, m *Message, attempts int) *plan {
-	s := n.table.Snapshot()
+// findWithin is find with a bound on the number of plans that it makes.
+func (ps *planSet) findWithin(l *inboundLink, m *Message, attempts int) *plan {
+	s := ps.node.table.Snapshot()
 	if s.Generation() != l.plans.generation {
 		l.handleTableChange(s)
 	}
 	to, hasTo := m.lookupName()
 	shares := hasTo && !l.hasTarget && !l.conn.client.direct && l.inlet.sharesPlans()
-	if p := l.conn.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(n, s) {
+	if p := l.conn.reader.ahead.planFor(s, m, to, hasTo); p != nil && p.isValid(ps.node, s) {
 		return p
 	}
 	last := l.plans.last
 	// The next message of a link is usually found in the same way as the one before.
 	answersFirst := last != nil && last.isByAnswers()
 	if !answersFirst {
-		if p := n.findByAddress(s, l, to, hasTo, shares); p != nil {
+		if p := ps.findByAddress(s, l, to, hasTo, shares); p != nil {
 			return p
 		}
-	} else if hasTo && l.plans.repeatsLast(to) && last.isValid(n, s) {
+	} else if hasTo && l.plans.repeatsLast(to) && last.isValid(ps.node, s) {
 		return last
 	}
 	x := l.conn.inquire(s, m)
-	if p := n.findByAnswers(x, l, view(to), hasTo); p != nil {
+	if p := ps.findByAnswers(x, l, view(to), hasTo); p != nil {
 		return p
 	}
 	if answersFirst {
-		if p := n.findByAddress(s, l, to, hasTo, shares); p != nil {
+		if p := ps.findByAddress(s, l, to, hasTo, shares); p != nil {
 			return p
 		}
 	}
-	p, depends := n.makePlan(x, l, string(to), hasTo)
-	if p.problem.absentHop != "" && attempts > 1 && n.table.Snapshot().Generation() != s.Generation() {
-		return n.findPlanWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
+	p, depends := ps.makePlan(x, l, string(to), hasTo)
+	if p.problem.absentHop != "" && attempts > 1 && ps.node.table.Snapshot().Generation() != s.Generation() {
+		return ps.findWithin(l, m, attempts-1) // A receiver may have left, with its route, since s.
 	}
 	switch {
 	case p.temporary, !p.anyName && len(to) > maxPlanName:
 	case p.isByAnswers():
-		n.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
+		ps.keepByAnswers(x, l, view(to), hasTo, depends.questions, p)
 	case !hasTo:
 		l.plans.noTo = p
 	case shares && p.found:
 		p.isShared = true
-		n.shared.put(l.inlet.own, p.name, p)
+		ps.shared.put(l.inlet.own, p.name, p)
 	default:
 		l.cachePlan(p)
 	}
@@ -106,7 +131,7 @@ func (d *delivery) planOfAddress() *plan {
 	}
 	c := d.conn
 	to, hasTo := d.lookupName()
-	p, _ := c.node.makePlan(c.inquire(c.node.table.Snapshot(), &d.Message), d.link, string(to), hasTo)
+	p, _ := c.node.plans.makePlan(c.inquire(c.node.table.Snapshot(), &d.Message), d.link, string(to), hasTo)
 	p.generation.Store(d.extras().attempt.generation)
 	return p
 }
@@ -121,12 +146,12 @@ func (m *Message) lookupName() (name []byte, ok bool) {
 
 // findByAddress returns a valid plan that is cached by the address, or nil. It tries the link's latest
 // plan, the shared cache and the link's cache.
-func (n *Node) findByAddress(s *routetable.Snapshot, l *inboundLink, to []byte, hasTo, shares bool) *plan {
+func (ps *planSet) findByAddress(s *routetable.Snapshot, l *inboundLink, to []byte, hasTo, shares bool) *plan {
 	if shares {
-		if p := l.plans.last; p != nil && p.isShared && p.key == string(to) && p.isValid(n, s) {
+		if p := l.plans.last; p != nil && p.isShared && p.key == string(to) && p.isValid(ps.node, s) {
 			return p
 		}
-		if p := n.shared.get(n, s, l.inlet.own, to); p != nil {
+		if p := ps.shared.get(ps.node, s, l.inlet.own, to); p != nil {
 			return p
 		}
 	}
@@ -134,7 +159,7 @@ func (n *Node) findByAddress(s *routetable.Snapshot, l *inboundLink, to []byte, 
 	if hasTo {
 		p = l.plans.byTo[string(to)]
 	}
-	if p == nil || !p.isValid(n, s) {
+	if p == nil || !p.isValid(ps.node, s) {
 		return nil
 	}
 	return p
@@ -191,7 +216,7 @@ func (c *planCache) latest(n *Node) *plan {
 func (l *inboundLink) cachePlan(p *plan) {
 	x := &l.plans
 	defer l.countPlans(len(x.byTo))
-	if x.byTo == nil || len(x.byTo) >= maxPlans || (len(x.byTo) >= fewPlans && l.conn.node.cachedPlans.Load() >= allPlans) {
+	if x.byTo == nil || len(x.byTo) >= maxPlans || (len(x.byTo) >= fewPlans && l.conn.node.plans.inLinks.Load() >= allPlans) {
 		x.byTo = map[string]*plan{}
 	}
 	x.byTo[p.name] = p
@@ -213,16 +238,16 @@ func (l *inboundLink) dropPlans() {
 	l.plans.byTo = nil
 }
 
-// countPlans updates Node.cachedPlans. Inlets are not counted, since nothing reports their end.
+// countPlans updates planSet.inLinks. Inlets are not counted, since nothing reports their end.
 func (l *inboundLink) countPlans(before int) {
 	if l.link != nil {
-		l.conn.node.cachedPlans.Add(int64(len(l.plans.byTo) - before))
+		l.conn.node.plans.inLinks.Add(int64(len(l.plans.byTo) - before))
 	}
 }
 
 // isValid reports whether makePlan would make the same plan now, given the same answers.
 func (p *plan) isValid(n *Node, s *routetable.Snapshot) bool {
-	if (p.hops.dialled || p.hops.member) && p.deps.pruned != n.pruned.Load() {
+	if (p.hops.dialled || p.hops.member) && p.deps.pruned != n.hops.pruned.Load() {
 		return false
 	}
 	return p.generation.Load() == s.Generation() || p.hasSameRoutes(n, s)
@@ -239,7 +264,7 @@ func (p *plan) hasSameRoutes(n *Node, s *routetable.Snapshot) bool {
 		return false
 	}
 	for _, name := range p.deps.names {
-		if n.changedSince(s, known, name) {
+		if n.plans.changedSince(s, known, name) {
 			return false
 		}
 	}
@@ -256,7 +281,7 @@ func (p *plan) hasSameRoutes(n *Node, s *routetable.Snapshot) bool {
 
 // planDeps records what a plan was made from. The plan is valid until one of these inputs changes.
 type planDeps struct {
-	pruned   uint64       // Node.pruned
+	pruned   uint64       // hopSet.pruned
 	names    []string     // the names that were looked up
 	queues   []*sendQueue // receivers and neighbours that may leave while their route stays
 	volatile bool         // the plan is valid for one generation of the table only

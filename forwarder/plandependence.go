@@ -39,7 +39,7 @@ func (d *dependence) first(l *inboundLink, to string, hasTo bool, groups []route
 	}
 	stops := found && !slices.ContainsFunc(groups, func(g routetable.Group) bool { return g.Fallback })
 	m := d.inquiry.askFirst(l, to, hasTo)
-	own := askedName{text: d.inquiry.names[0], varies: hasTo && !m.Plain && !l.conn.node.isSpecial(to), selective: m.Selective}
+	own := askedName{text: d.inquiry.names[0], varies: hasTo && !m.Plain && !l.conn.node.plans.isSpecial(to), selective: m.Selective}
 	p.tested = m.Tested
 	p.anyName = own.varies
 	isOwn := len(groups) > 0 && p.address == own.text

@@ -37,7 +37,7 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		Cursor: func(first *routetable.Route) *pick.Cursor { return n.CounterOf(first).Cursor() },
 		DryRun: true,
 	}
-	n.explainDrains(x)
+	n.hops.explainDrains(x)
 	ends, first := r.Explain(groups)
 	if slices.ContainsFunc(ends, func(c routetable.Candidate) bool { return c.Depth > 0 }) {
 		for _, c := range ends {
@@ -77,7 +77,7 @@ func (n *Node) describe(hop *routetable.Hop, space, address string) pick.Hop {
 			return pick.Hop{Status: pick.Down}
 		}
 	case hop.Scheme == "amqp" || hop.Scheme == "amqps":
-		return n.peerFor(hop).describe(hop)
+		return n.hops.peerFor(hop).describe(hop)
 	case n.schemes[hop.Scheme] != nil:
 		outlet = comparableOutlet(n.schemes[hop.Scheme].Outlet(hop, nil, address), hop, nil)
 	}
@@ -103,7 +103,7 @@ func (p *peer) describe(hop *routetable.Hop) pick.Hop {
 			h.Status = pick.Down
 		}
 	}
-	if p.down.Load() || p.node.isDrained(hop.Text) {
+	if p.down.Load() || p.node.hops.isDrained(hop.Text) {
 		h.Status = pick.Down
 	}
 	return h

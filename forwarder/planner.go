@@ -14,16 +14,16 @@ import (
 
 // makePlan looks an address up, follows the names that it leads to, and resolves the hops to outlets.
 // It also returns what the plan depends on.
-func (n *Node) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*plan, dependence) {
-	return n.planRoutes(x, l, to, hasTo, false)
+func (ps *planSet) makePlan(x *inquiry, l *inboundLink, to string, hasTo bool) (*plan, dependence) {
+	return ps.planRoutes(x, l, to, hasTo, false)
 }
 
 // planRoutes is makePlan. With skipsOptional, the plan has no optional routes and serves only its own address.
-func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOptional bool) (*plan, dependence) {
-	n.count.plans.Add(1)
-	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: n.pruned.Load()}}
+func (ps *planSet) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOptional bool) (*plan, dependence) {
+	ps.node.stats.count.plans.Add(1)
+	p := &plan{name: to, problem: planProblem{condition: wire.CondNotFound}, deps: planDeps{pruned: ps.node.hops.pruned.Load()}}
 	p.generation.Store(x.snapshot.Generation())
-	if n.ownedPlan(x, p, l, to, hasTo) {
+	if ps.ownedPlan(x, p, l, to, hasTo) {
 		return p, dependence{plan: p}
 	}
 	groups, address, found := x.snapshot.Route(x.groups[:0], to, hasTo, l.target, l.hasTarget, x.property)
@@ -38,7 +38,7 @@ func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOpt
 	}
 	p.address = address
 	b := planner{
-		node:          n,
+		node:          ps.node,
 		plan:          p,
 		from:          l,
 		table:         x.snapshot,
@@ -58,7 +58,7 @@ func (n *Node) planRoutes(x *inquiry, l *inboundLink, to string, hasTo, skipsOpt
 		p.findSingle()
 		p.straight = p.isStraight(l.inlet.own)
 	} else if p.declined == 0 && direct != nil {
-		n.direct(p, l, direct, to, hasTo)
+		ps.planDirect(p, l, direct, to, hasTo)
 	}
 	if skipsOptional {
 		b.depends.bind()
@@ -90,9 +90,9 @@ func (l *inboundLink) directHop(to string, hasTo bool) *routetable.Hop {
 	return hop
 }
 
-// direct plans an unmatched address by its directHop. The caller holds the lock.
-func (n *Node) direct(p *plan, l *inboundLink, hop *routetable.Hop, to string, hasTo bool) {
-	if !n.mayChoose(hop) {
+// planDirect plans an unmatched address by its directHop. The caller holds the lock.
+func (ps *planSet) planDirect(p *plan, l *inboundLink, hop *routetable.Hop, to string, hasTo bool) {
+	if !ps.node.hops.mayChoose(hop) {
 		p.temporary = true
 		return
 	}
@@ -102,8 +102,8 @@ func (n *Node) direct(p *plan, l *inboundLink, hop *routetable.Hop, to string, h
 	p.hops.onward = true
 	p.noteTarget(hop.Name, "")
 	p.noteNames(hop, nil, false)
-	q := n.queueFor(hop, l.queueKeyFor(hop, p, hasTo))
-	p.setOnlyHop(q, hop, n.options.DeliveryTimeout)
+	q := ps.node.hops.queueFor(hop, l.queueKeyFor(hop, p, hasTo))
+	p.setOnlyHop(q, hop, ps.node.options.DeliveryTimeout)
 }
 
 // planner is the state of one call of makePlan.
@@ -152,7 +152,7 @@ func (b *planner) groups(groups []routetable.Group, used *lookup, outer planTarg
 		if pick.All(g) {
 			targets = make([]planTarget, 0, len(g.Matches)) // b.all points into it, so it must not grow.
 		}
-		routes := b.node.routeCounts.find(g.Matches)
+		routes := b.node.stats.routes.find(g.Matches)
 		certain := pick.All(g) && !outer.inPickOneGroup
 		for j := range g.Matches {
 			isOptional := g.Matches[j].Route.Optional
@@ -320,7 +320,7 @@ func (b *planner) target(m *routetable.Match, used *lookup, outer planTarget, de
 			return t, true
 		}
 	case scheme == "amqp" || scheme == "amqps":
-		if capturesPeer(m.Route.Address) && !b.node.mayChoose(m.Hop) {
+		if capturesPeer(m.Route.Address) && !b.node.hops.mayChoose(m.Hop) {
 			b.plan.unreachable++
 			b.plan.temporary = true
 			break
@@ -386,7 +386,7 @@ type hopTarget struct {
 // the first sets the terminus, so that the target gets only one copy.
 func (b *planner) dialled(m *routetable.Match) *sendQueue {
 	key := b.from.queueKeyFor(m.Hop, b.plan, b.hasTo)
-	target := hopTarget{b.node.peerFor(m.Hop), key}
+	target := hopTarget{b.node.hops.peerFor(m.Hop), key}
 	if !m.Hop.HasName && !key.anonymous { // The address is the target.
 		b.depends.bind()
 	}
@@ -402,7 +402,7 @@ func (b *planner) dialled(m *routetable.Match) *sendQueue {
 		}
 		b.termini[target] = key.terminus
 	}
-	return b.node.queueFor(m.Hop, key)
+	return b.node.hops.queueFor(m.Hop, key)
 }
 
 // neighbour returns the send queue to a hop that is a neighbour, or nil. Messages from the hop's own

@@ -63,7 +63,7 @@ func (c *conn) deferLookup(l *inboundLink, d *delivery) bool {
 		return false
 	default:
 		to, _ := d.To()
-		bucket, tag = c.node.shared.bucket(to)
+		bucket, tag = c.node.plans.shared.bucket(to)
 		if bucket == nil {
 			return false
 		}
@@ -123,7 +123,7 @@ func (c *conn) forwardPending() {
 	for i := range all {
 		g := &all[i]
 		if l := g.delivery.link; g.table == nil && g.guess != nil && g.guess.scheme == l.inlet.own {
-			l.plans.last = g.guess // findPlan tries this plan first.
+			l.plans.last = g.guess // planSet.find tries this plan first.
 		}
 		c.reader.ahead = g
 		c.forward(g.delivery.link, g.delivery)
@@ -154,7 +154,7 @@ func (c *conn) askPending(all []pendingLookup) {
 		g.name = to
 		g.hasTo = hasTo
 		g.key = keys[len(keys)-len(x.key):]
-		g.bucket, g.tag = c.node.byAnswers.bucket(x.key)
+		g.bucket, g.tag = c.node.plans.byAnswers.bucket(x.key)
 		prefetch.ToRead(g.bucket, 1)
 	}
 	c.reader.keys = keys

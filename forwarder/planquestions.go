@@ -18,11 +18,11 @@ import (
 // or to the plan. Equal answers give an equal plan, so a million addresses of one wildcard route share
 // one plan, and so do all messages for which the same predicates hold.
 //
-// The tree's nodes are entries of Node.byAnswers. An entry's key is the id of a question, followed
+// The tree's nodes are entries of planSet.byAnswers. An entry's key is the id of a question, followed
 // by its answer. The first question is always the message's own address or, without one, the link's
 // target. Its key has no id, and holds instead everything that the planner reads from the link.
 
-// A key of Node.byAnswers begins with one of these.
+// A key of planSet.byAnswers begins with one of these.
 const (
 	firstQuestion = iota
 	laterQuestion
@@ -157,7 +157,7 @@ func (x *inquiry) askFirst(l *inboundLink, to string, hasTo bool) *routetable.Ma
 	switch {
 	case !hasTo:
 		name = l.target
-	case l.conn.node.isSpecial(to):
+	case l.conn.node.plans.isSpecial(to):
 		written = to
 	}
 	hasMore := l.inlet.own != "" || l.inlet.inside != "" || written != ""
@@ -177,12 +177,12 @@ func appendText(key []byte, text string) []byte {
 
 // isSpecial reports whether an address affects the plan beyond its routes, because it is a URL or
 // an adapter may own it.
-func (n *Node) isSpecial(address string) bool {
+func (ps *planSet) isSpecial(address string) bool {
 	if strings.IndexByte(address, ':') < 0 {
 		return false
 	}
 	scheme, reserved := routetable.ReservedScheme(address)
-	return (!reserved && strings.Contains(address, "://")) || (reserved && n.schemes[scheme] != nil)
+	return (!reserved && strings.Contains(address, "://")) || (reserved && ps.node.schemes[scheme] != nil)
 }
 
 // ask asks the question of a branch.
@@ -217,28 +217,28 @@ func (x *inquiry) match(name string) *routetable.Matched {
 }
 
 // findByAnswers follows the decision tree to a valid plan, or returns nil.
-func (n *Node) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) *plan {
+func (ps *planSet) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) *plan {
 	if a := &x.answered; a.link == l && a.hasTo == hasTo && !l.plans.changed {
 		name := to
 		if !hasTo {
 			name = l.target
 		}
-		if x.matcher.Repeats(x.snapshot, name, x.property) && a.plan.isValid(n, x.snapshot) {
+		if x.matcher.Repeats(x.snapshot, name, x.property) && a.plan.isValid(ps.node, x.snapshot) {
 			return a.plan
 		}
 	}
-	if n.byAnswers.isEmpty() {
+	if ps.byAnswers.isEmpty() {
 		return nil
 	}
 	x.askFirst(l, to, hasTo)
 	for last := l.plans.last; ; {
-		if last != nil && last.isByAnswers() && last.key == string(x.key) && last.isValid(n, x.snapshot) {
+		if last != nil && last.isByAnswers() && last.key == string(x.key) && last.isValid(ps.node, x.snapshot) {
 			if last.tested && last.needsOneQuestion() {
 				x.answered = firstAnswer{l, hasTo, last}
 			}
 			return last
 		}
-		p := n.byAnswers.get(n, x.snapshot, "", x.key)
+		p := ps.byAnswers.get(ps.node, x.snapshot, "", x.key)
 		if p == nil || p.branch == nil {
 			return p
 		}
@@ -248,18 +248,18 @@ func (n *Node) findByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool) 
 
 // keepByAnswers adds a plan to the decision tree, under the questions that led to it. A branch that
 // asks a different question is replaced, and its subtree becomes unreachable.
-func (n *Node) keepByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool, questions []question, p *plan) {
+func (ps *planSet) keepByAnswers(x *inquiry, l *inboundLink, to string, hasTo bool, questions []question, p *plan) {
 	x.askFirst(l, to, hasTo)
 	for _, q := range questions {
-		node := n.byAnswers.get(n, x.snapshot, "", x.key)
+		node := ps.byAnswers.get(ps.node, x.snapshot, "", x.key)
 		if node == nil || node.branch == nil || !node.branch.equals(q) {
-			node = &plan{branch: &branch{n.branches.Add(1), q}}
+			node = &plan{branch: &branch{ps.branches.Add(1), q}}
 			node.generation.Store(x.snapshot.Generation())
-			n.byAnswers.put("", string(x.key), node)
+			ps.byAnswers.put("", string(x.key), node)
 		}
 		x.ask(node.branch)
 	}
-	n.byAnswers.put("", string(x.key), p)
+	ps.byAnswers.put("", string(x.key), p)
 }
 
 func bit(b bool) byte {

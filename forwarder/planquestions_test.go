@@ -115,8 +115,8 @@ func TestACachedPlanIsWhatThePlannerWouldMake(t *testing.T) {
 				if repeat == 4 {
 					m = scanned(t, string(to), map[string]any{"k": strconv.Itoa(rng.IntN(2)), "l": strconv.Itoa(rng.IntN(2))})
 				}
-				fresh, _ := n.makePlan(new(conn).inquire(table.Snapshot(), m), l, string(to), hasTo)
-				cached := n.findPlan(l, m)
+				fresh, _ := n.plans.makePlan(new(conn).inquire(table.Snapshot(), m), l, string(to), hasTo)
+				cached := n.plans.find(l, m)
 				if l.isRouted(cached) {
 					l.plans.noteRouted(cached, m)
 				}
@@ -147,7 +147,7 @@ func TestAPlanIsNotSharedWithAnAddressThatALinkRouteTakes(t *testing.T) {
 	n.self.lock()
 	defer n.self.release()
 	for _, name := range []string{"a/no/user", "a/no/user", "a/1"} {
-		if p := n.findPlan(l, scanned(t, name, nil)); p.hops.receiver != (name != "a/1") {
+		if p := n.plans.find(l, scanned(t, name, nil)); p.hops.receiver != (name != "a/1") {
 			t.Errorf("%s leads to %+v", name, p.hops)
 		}
 	}
@@ -184,7 +184,7 @@ func TestPredicatesAndWildcardsNeedNoPlanAndNoMemoryPerMessage(t *testing.T) {
 			defer n.self.release()
 			find := func() {
 				m := messages[0]
-				if p := n.findPlan(l, m); l.isRouted(p) {
+				if p := n.plans.find(l, m); l.isRouted(p) {
 					l.plans.noteRouted(p, m)
 				}
 				messages = messages[1:]
@@ -195,7 +195,7 @@ func TestPredicatesAndWildcardsNeedNoPlanAndNoMemoryPerMessage(t *testing.T) {
 			if allocations := testing.AllocsPerRun(400, find); allocations > 0 {
 				t.Errorf("%v allocations for each message", allocations)
 			}
-			if got := n.count.plans.Load(); got != c.plans {
+			if got := n.stats.count.plans.Load(); got != c.plans {
 				t.Errorf("%d plans were made, want %d", got, c.plans)
 			}
 		})

@@ -115,7 +115,7 @@ func (w *prober) send(pr *probe) (r probeResult) {
 		ctx, cancel := context.WithTimeout(n.ctx, failover.DialTimeout(&pr.dial))
 		defer cancel()
 		var pc *probeConn
-		_, err := amqp.Dial(ctx, n.asProbe(pr.dial), func(c *amqp.Conn) amqp.Owner {
+		_, err := amqp.Dial(ctx, n.hops.asProbe(pr.dial), func(c *amqp.Conn) amqp.Owner {
 			pc = &probeConn{conn: c, changed: make(chan struct{}, 1)}
 			return pc
 		})

@@ -128,7 +128,7 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	if namedBySource && !r.private {
 		r.asked = c.rememberAttach(l)
 	}
-	c.node.count.by.links[linkReceiver].Add(1)
+	c.node.stats.count.by.links[linkReceiver].Add(1)
 	answer := answerTo(src, address, filters.applied)
 	if r.isPattern {
 		answer.Capabilities = append(answer.Capabilities, capPattern)
@@ -139,14 +139,14 @@ func (c *conn) handleReceiverAttach(l *engine.Link) *engine.LinkError {
 	var options engine.AttachOptions
 	if r.isTap {
 		answer.Capabilities = append(answer.Capabilities, capTap)
-		options.Properties = c.node.tapProperties(r)
+		options.Properties = c.node.passing.tapProperties(r)
 	}
 	target := l.Remote().Target
 	accept := func() { l.Accept(answer, target, 0, options) }
 	if replay != nil {
 		replay.receiver = r
 		replay.accept = accept
-		c.node.runOnClock(replay.begin)
+		c.node.clock.schedule(replay.begin)
 		return nil
 	}
 	r.addRoute(r.subscription())

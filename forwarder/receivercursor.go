@@ -133,7 +133,7 @@ func (f *cursor) leave() {
 	if f.receiver.hasRoute && f.key != "" {
 		from = f.resumePoint()
 	}
-	f.receiver.node.runOnClock(func() { f.left(from) })
+	f.receiver.node.clock.schedule(func() { f.left(from) })
 }
 
 func (f *cursor) left(from int64) {

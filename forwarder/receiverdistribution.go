@@ -46,11 +46,11 @@ func (n *Node) SetAddressRules(rules []AddressRule) {
 // compete.
 func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
 	switch {
-	case c.node.isOnTemporary(src, capTemporaryQueue):
+	case c.node.dynamicTargets.isOnTemporary(src, capTemporaryQueue):
 		return modeMove
 	case src.DistributionMode != "" || slices.Contains(src.Capabilities, capQueue) || slices.Contains(src.Capabilities, capTopic):
 		return ""
-	case c.node.isOnTemporary(src, capTemporaryTopic):
+	case c.node.dynamicTargets.isOnTemporary(src, capTemporaryTopic):
 		return modeCopy
 	}
 	if rules := c.node.addressRules.Load(); rules != nil {
@@ -68,6 +68,6 @@ func (c *conn) defaultMode(src *wire.Source) wire.Symbol {
 
 // isOnTemporary reports whether a source is a temporary queue or topic, according to its receiver
 // or to the sender that created it.
-func (n *Node) isOnTemporary(src *wire.Source, capability wire.Symbol) bool {
-	return slices.Contains(src.Capabilities, capability) || n.isTemporary(src.Address, capability)
+func (dt *dynamicTargets) isOnTemporary(src *wire.Source, capability wire.Symbol) bool {
+	return slices.Contains(src.Capabilities, capability) || dt.isTemporary(src.Address, capability)
 }

@@ -20,6 +20,8 @@ func (c *conn) hasTooManyEdits() bool { return c.editsBegun-c.editsDone > maxWai
 
 // editQueue has the edits that are yet to be committed. Its goroutine runs while there are any.
 type editQueue struct {
+	node *Node
+
 	mu      sync.Mutex // guards the fields below; a leaf lock
 	waiting []tableEdit
 	running bool
@@ -44,7 +46,7 @@ func (c *conn) editTable(command admin.Command, done func(err error)) {
 	x.waiting = append(x.waiting, tableEdit{c, c.caller.WithoutRights(), command, done})
 	if !x.running {
 		x.running = true
-		go c.node.commitEdits()
+		go x.commitAll()
 	}
 }
 
@@ -73,18 +75,17 @@ func (c *conn) afterEdits(f func()) bool {
 	return true
 }
 
-// awaitEdits returns when the edits that were asked for so far are committed. The caller holds no lock.
-func (n *Node) awaitEdits() {
+// await returns when the edits that were asked for so far are committed. The caller holds no lock.
+func (x *editQueue) await() {
 	done := make(chan struct{})
-	n.self.lock()
-	n.self.editTable(nil, func(error) { close(done) })
-	n.self.release()
+	x.node.self.lock()
+	x.node.self.editTable(nil, func(error) { close(done) })
+	x.node.self.release()
 	<-done
 }
 
-// commitEdits empties the queue. Consecutive edits of one connection share a commit.
-func (n *Node) commitEdits() {
-	x := &n.edits
+// commitAll empties the queue. Consecutive edits of one connection share a commit.
+func (x *editQueue) commitAll() {
 	for {
 		x.mu.Lock()
 		all := x.waiting
@@ -99,14 +100,14 @@ func (n *Node) commitEdits() {
 			for k < len(all) && all[k].conn == all[0].conn {
 				k++
 			}
-			n.commitRun(all[:k])
+			x.commitRun(all[:k])
 			all = all[k:]
 		}
 	}
 }
 
 // commitRun commits edits of one connection, and then runs their callbacks.
-func (n *Node) commitRun(edits []tableEdit) {
+func (x *editQueue) commitRun(edits []tableEdit) {
 	var commands []admin.Command
 	for _, e := range edits {
 		if e.command != nil {
@@ -114,9 +115,9 @@ func (n *Node) commitRun(edits []tableEdit) {
 		}
 	}
 	errs := make([]error, len(commands))
-	n.core.DoAll(edits[0].caller, commands, func(i int, err error) {
+	x.node.core.DoAll(edits[0].caller, commands, func(i int, err error) {
 		if errs[i] = err; err != nil {
-			n.log.Error("failed to update the route of a link", "from", edits[0].caller.Remote, "error", err)
+			x.node.log.Error("failed to update the route of a link", "from", edits[0].caller.Remote, "error", err)
 		}
 	})
 	c := edits[0].conn
@@ -134,5 +135,5 @@ func (n *Node) commitRun(edits []tableEdit) {
 	}
 	signal(c.memory.wakeReader)
 	c.release()
-	n.scheduleRecheck()
+	x.node.clock.scheduleRecheck()
 }

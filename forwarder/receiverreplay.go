@@ -153,7 +153,7 @@ func (b *pendingReplay) begin() {
 	f.previous = nil
 	f.scheme.Replay(b.name, f.key, b.from, func(p Replay) {
 		c := r.conn
-		defer c.node.awaitEdits() // The scheme forwards nothing until the route is there.
+		defer c.node.edits.await() // The scheme forwards nothing until the route is there.
 		c.lock()
 		defer c.release()
 		r.checkGrant()
@@ -195,7 +195,7 @@ func (q *sendQueue) sendReplay() (done bool) {
 			}
 			q.sent++
 			q.conn.counters.sent++
-			q.node.count.replayed.Add(1)
+			q.node.stats.count.replayed.Add(1)
 		}
 		q.replay.Next()
 	}
@@ -262,7 +262,7 @@ func (q *sendQueue) detachBehind() {
 	if !ok {
 		return
 	}
-	q.node.count.behind.Add(1)
+	q.node.stats.count.behind.Add(1)
 	q.node.log.Warn("slow receiver detached: too many events are queued for it",
 		"address", r.address, "origin", r.origin(), "events", q.waiting.count, "bytes", q.bytes)
 	text := "too many events are queued: attach again, with " + fromTime + ` "restart", or the time of the last event that came`

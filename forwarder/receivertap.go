@@ -31,7 +31,7 @@ func (l *inboundLink) skipsOptional(d *delivery, p *plan) bool {
 func (l *inboundLink) requiredPlan(d *delivery, p *plan) *plan {
 	c := l.conn
 	to, hasTo := d.lookupName()
-	required, _ := c.node.planRoutes(c.inquire(cmp.Or(p.hidden, c.node.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
+	required, _ := c.node.plans.planRoutes(c.inquire(cmp.Or(p.hidden, c.node.table.Snapshot()), &d.Message), l, string(to), hasTo, true)
 	// Clearing tested keeps the link's next message from finding this plan in the decision tree.
 	required.hidden = p.hidden
 	required.tested = false
@@ -188,12 +188,12 @@ func (d *delivery) shareCopy(c *Copy, to targetRef, at int64) {
 
 // tapProperties returns the link properties that answer a tap. The messages of passed links are
 // never looked up, so a tap on their address gets a warning that it will see nothing.
-func (n *Node) tapProperties(r *receiver) wire.Map {
+func (pa *passing) tapProperties(r *receiver) wire.Map {
 	properties := wire.Map{{Key: capTap, Value: true}}
-	table := n.table.Snapshot()
-	isPassedWith := func(home string) bool { return n.links.ClaimsSender(table, linkroute.Naming{Home: home}, r.address) }
+	table := pa.node.table.Snapshot()
+	isPassedWith := func(home string) bool { return pa.links.ClaimsSender(table, linkroute.Naming{Home: home}, r.address) }
 	var warning string
-	switch home := n.someHome.Load(); {
+	switch home := pa.someHome.Load(); {
 	case !table.HasLinkRoutes():
 		return properties
 	case r.isPattern:

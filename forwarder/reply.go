@@ -232,7 +232,7 @@ func (c *conn) checkReply(d *delivery) bool {
 			return true
 		}
 	}
-	c.node.count.unrouted.Add(1)
+	c.node.stats.count.unrouted.Add(1)
 	d.reject(cause.Unroutable, wire.CondNotFound, "not a reply address")
 	return false
 }
@@ -264,7 +264,7 @@ func textOf(raw []byte) (text []byte, ok bool) {
 // isDead reports whether an unrouted address is one of this node's reply addresses. Such an address
 // never comes back, so no message waits for it. Only a dynamic target may yet get a receiver.
 func (n *Node) isDead(address string) bool {
-	return strings.HasPrefix(address, replyPrefix+n.id+"/") && !n.isDynamicTarget(address)
+	return strings.HasPrefix(address, replyPrefix+n.id+"/") && !n.dynamicTargets.has(address)
 }
 
 // learnReplyRoute learns where the replies to a message go. The caller holds the lock.
@@ -402,7 +402,7 @@ func (c *conn) handleReplyAttach(l *engine.Link) *engine.LinkError {
 	}
 	l.Context = r
 	c.replies.link = r
-	c.node.count.by.links[linkReceiver].Add(1)
+	c.node.stats.count.by.links[linkReceiver].Add(1)
 	l.Accept(l.Remote().Source, l.Remote().Target, 0, engine.AttachOptions{})
 	return nil
 }

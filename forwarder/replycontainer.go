@@ -105,7 +105,7 @@ func (c *conn) attachContainerLink(address, name string, hasName bool) error {
 	r.link = l
 	c.links++
 	c.node.replies.containerRoutes.Add(1)
-	c.node.count.by.links[linkReceiver].Add(1)
+	c.node.stats.count.by.links[linkReceiver].Add(1)
 	x.of[address] = x.recent.PushFront(r)
 	r.addRoute(r.subscription())
 	return nil

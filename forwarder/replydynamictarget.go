@@ -3,6 +3,7 @@ package forwarder
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/fingerpost/fingerpost/internal/amqp/wire"
 )
@@ -11,6 +12,11 @@ import (
 // cannot be guessed, matches no wildcard route, and needs no entry in an allow list. Unlike the
 // address of a dynamic source it has no receiver yet, so while the sender is attached, any client
 // that learns the address may attach a receiver.
+
+// dynamicTargets has the dynamic targets of the attached senders.
+type dynamicTargets struct {
+	byAddress sync.Map // Its values are the targets' capabilities.
+}
 
 // A JMS client makes its temporary destinations as dynamic targets with one of these capabilities.
 const (
@@ -29,36 +35,36 @@ func temporaryCapability(all []wire.Symbol) []wire.Symbol {
 	return nil
 }
 
-// addDynamicTarget records the target of a link that asked for a dynamic one, with its capabilities.
-func (n *Node) addDynamicTarget(l *inboundLink, capabilities []wire.Symbol) {
+// add records the target of a link that asked for a dynamic one, with its capabilities.
+func (dt *dynamicTargets) add(l *inboundLink, capabilities []wire.Symbol) {
 	l.isDynamic = true
-	n.dynamicTargets.Store(l.target, capabilities)
+	dt.byAddress.Store(l.target, capabilities)
 }
 
-// removeDynamicTarget undoes addDynamicTarget, if that was called.
-func (n *Node) removeDynamicTarget(l *inboundLink) {
+// remove undoes add, if that was called.
+func (dt *dynamicTargets) remove(l *inboundLink) {
 	if l.isDynamic {
-		n.dynamicTargets.Delete(l.target)
+		dt.byAddress.Delete(l.target)
 	}
 }
 
-// isDynamicTarget reports whether an address is the dynamic target of a link that is attached.
-func (n *Node) isDynamicTarget(address string) bool {
-	_, ok := n.findDynamicTarget(address)
+// has reports whether an address is the dynamic target of a link that is attached.
+func (dt *dynamicTargets) has(address string) bool {
+	_, ok := dt.find(address)
 	return ok
 }
 
 // isTemporary reports whether an address is a dynamic target with a capability.
-func (n *Node) isTemporary(address string, capability wire.Symbol) bool {
-	capabilities, _ := n.findDynamicTarget(address)
+func (dt *dynamicTargets) isTemporary(address string, capability wire.Symbol) bool {
+	capabilities, _ := dt.find(address)
 	return slices.Contains(capabilities, capability)
 }
 
-func (n *Node) findDynamicTarget(address string) (capabilities []wire.Symbol, ok bool) {
+func (dt *dynamicTargets) find(address string) (capabilities []wire.Symbol, ok bool) {
 	if !strings.HasPrefix(address, replyPrefix) {
 		return nil, false
 	}
-	value, ok := n.dynamicTargets.Load(address)
+	value, ok := dt.byAddress.Load(address)
 	capabilities, _ = value.([]wire.Symbol)
 	return capabilities, ok
 }

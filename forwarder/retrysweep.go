@@ -34,7 +34,7 @@ func (q *sendQueue) check(at int64) {
 	awaitsDownHop := q.waiting.count > 0 && q.peer != nil && q.peer.isUnreachable()
 	q.unlock()
 	q.node.settle(over)
-	q.node.demoteQueued(demote, q, at)
+	demoteQueued(demote, q, at)
 	eachLive(unanswered, func(d *delivery, c *Copy) {
 		if c.counts() {
 			d.releaseCredit()

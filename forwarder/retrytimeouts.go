@@ -68,7 +68,7 @@ func (q *sendQueue) setAlarm(at int64) {
 	}
 	a.at = at
 	if wait := time.Duration(at - now()); a.timer == nil {
-		a.timer = time.AfterFunc(wait, func() { q.node.runOnClock(q.handleAlarm) })
+		a.timer = time.AfterFunc(wait, func() { q.node.clock.schedule(q.handleAlarm) })
 	} else {
 		a.timer.Reset(wait)
 	}
@@ -107,5 +107,5 @@ func (q *sendQueue) handleAlarm() {
 	}
 	q.unlock()
 	q.node.settle(over)
-	q.node.demoteQueued(refs, q, at)
+	demoteQueued(refs, q, at)
 }

@@ -67,7 +67,7 @@ func (d *delivery) queueFor(t *planTarget) *sendQueue {
 		return t.queue
 	}
 	if d.extras().givenName != "" && t.member == nil {
-		return d.conn.node.queueFor(t.hop, queueKey{target: d.ownTarget(), terminus: t.queue.terminus})
+		return d.conn.node.hops.queueFor(t.hop, queueKey{target: d.ownTarget(), terminus: t.queue.terminus})
 	}
 	return d.link.shardQueueFor(t)
 }

@@ -35,7 +35,7 @@ type sendQueue struct {
 	toSource bool
 	competes bool        // the receiver is a competing consumer
 	behind   bool        // the queue refused an event, so its link is to be detached
-	active   atomic.Bool // the queue is a receiver's and is in Node.active
+	active   atomic.Bool // the queue is a receiver's and is in nodeClock.active
 
 	busy        atomic.Int32 // copies that are queued, or sent and unsettled
 	spareCredit atomic.Int32 // a receiver's unused credit: see publishCredit
@@ -110,7 +110,7 @@ func (q *sendQueue) Deliver(copies []*Copy) (taken int, err error) {
 	case err == errMoved && (q.peer.neighbour != nil || q.peer.member != nil):
 		return 0, ErrGone
 	case err == errMoved:
-		return q.node.queueFor(q.hop, q.queueKey).Deliver(copies)
+		return q.node.hops.queueFor(q.hop, q.queueKey).Deliver(copies)
 	case err != nil:
 		return 0, err
 	case ended != nil:
@@ -177,7 +177,7 @@ func (q *sendQueue) commitAdded() {
 	q.addBusy(q.arriving)
 	q.arriving = 0
 	if q.peer == nil && !q.active.Load() {
-		q.node.activate(q)
+		q.node.clock.activate(q)
 	}
 }
 

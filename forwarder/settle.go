@@ -35,7 +35,7 @@ func (n *Node) settle(copies []*Copy) {
 	settleScratches.Put(x)
 	for _, cp := range again {
 		if cp.Hop().IsName() { // The caller may hold the lock of that name's adapter.
-			n.runOnClock(func() { n.deliverAgain(cp) })
+			n.clock.schedule(func() { n.deliverAgain(cp) })
 		} else {
 			n.deliverAgain(cp)
 		}

@@ -106,7 +106,7 @@ func findRouteChanges(refs []copyRef, stranded map[*Copy]*strandedCopy) {
 		if c.ended || !c.counts() || !d.followsTable() {
 			return
 		}
-		p := d.conn.node.findPlan(d.link, &d.Message)
+		p := d.conn.node.plans.find(d.link, &d.Message)
 		if p == d.plan || p.refuses || !d.conn.mayUse(d.link, d, p) {
 			return
 		}
@@ -257,7 +257,7 @@ func (t *planTarget) probe() silence.Verdict {
 	}
 	isHop := q.peer != nil && q.peer.isHop()
 	if isHop { // The plan's queue may have been retired, since a standby is idle.
-		q = q.node.queueFor(q.hop, q.queueKey)
+		q = q.node.hops.queueFor(q.hop, q.queueKey)
 	}
 	q.mu.Lock()
 	defer q.unlock()

@@ -39,7 +39,7 @@ func (p *peer) checkSilence(at int64) {
 	}
 	address := p.conn.dialledBy.Address
 	if v.IsSilent() != x.verdict.IsSilent() {
-		p.node.addresses.SetSilent(endpointText(&p.endpoint), address, v.IsSilent())
+		p.node.hops.addresses.SetSilent(endpointText(&p.endpoint), address, v.IsSilent())
 	}
 	hasStandby := x.hasStandby
 	x.hasStandby = false
@@ -54,7 +54,7 @@ func (p *peer) checkSilence(at int64) {
 // the lock.
 func (p *peer) isBroker() bool {
 	isKnownProduct := survey.ReadOpen(p.conn.transport.Engine.Remote()).Product != ""
-	return p.nodeID != "" || isKnownProduct || p.node.links.HasPassedTo(endpointText(&p.endpoint))
+	return p.nodeID != "" || isKnownProduct || p.node.passing.links.HasPassedTo(endpointText(&p.endpoint))
 }
 
 // replace closes the connection to a silent peer, if another route or another of the peer's
@@ -62,14 +62,14 @@ func (p *peer) isBroker() bool {
 func (p *peer) replace(c *amqp.Conn, address string, v silence.Verdict, hasStandby bool) {
 	var addresses []amqp.DialOptions
 	if !hasStandby {
-		addresses, _ = p.node.dialOptions(&p.endpoint) // After an error there is none to try.
+		addresses, _ = p.node.hops.dialOptions(&p.endpoint) // After an error there is none to try.
 	}
 	next := c.FindReplacement(p.node.ctx, addresses)
 	if (hasStandby || next >= 0) && c.ConfirmSilence(p.node.ctx, v) {
 		hop := endpointText(&p.endpoint)
-		p.node.addresses.Note(hop, address, amqp.SilenceError(v))
+		p.node.hops.addresses.Note(hop, address, amqp.SilenceError(v))
 		if next >= 0 {
-			p.node.addresses.Note(hop, addresses[next].Address, nil)
+			p.node.hops.addresses.Note(hop, addresses[next].Address, nil)
 		}
 		c.AbortSilent(v)
 	}
@@ -129,7 +129,7 @@ func (q *sendQueue) judgeReceiver(at int64) (v silence.Verdict) {
 // watchConsumer puts a competing consumer that gets a copy on the clock. The caller holds the lock.
 func (q *sendQueue) watchConsumer() {
 	q.setState(health.Watched, health.Watched)
-	q.node.activate(q)
+	q.node.clock.activate(q)
 }
 
 // closeDeadReceiver closes the connection of a receiver whose standby answers, unless its listener

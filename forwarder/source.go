@@ -37,7 +37,7 @@ type source struct {
 	// These never change.
 	node     *Node
 	config   Source
-	peer     *peer            // not in Node.peers, and without send queues
+	peer     *peer            // not in hopSet.peers, and without send queues
 	selector *routetable.When // nil if there is none
 	ctx      context.Context  // ends when a retired source has finished, or the node stops
 	cancel   context.CancelFunc
@@ -93,7 +93,7 @@ func newSource(n *Node, config Source) *source {
 		account.Send = admin.GrantsOfSchemes(scheme) // An operator has chosen the name.
 	}
 	hop, _ := config.hop()
-	s.peer = &peer{node: n, endpoint: *hop, owner: s, account: account, count: &n.otherHops}
+	s.peer = &peer{node: n, endpoint: *hop, owner: s, account: account, count: &n.stats.otherHops}
 	return s
 }
 
@@ -109,7 +109,7 @@ func (s *source) lock() (release func()) {
 // run keeps the source connected until its context ends. When the link ends, the connection is
 // closed too, so the next attempt uses the current login and tries the failover addresses.
 func (s *source) run() {
-	s.node.redial(s.ctx, 5*time.Second, nil, func(retry *backoff.Backoff) bool {
+	s.node.hops.redial(s.ctx, 5*time.Second, nil, func(retry *backoff.Backoff) bool {
 		started := time.Now()
 		ctx, hangUp := context.WithCancel(s.ctx)
 		s.peer.mu.Lock()
@@ -118,9 +118,9 @@ func (s *source) run() {
 		s.firstCredit = firstCreditOfLink{}
 		accepted := s.report.Accepted
 		s.peer.mu.Unlock()
-		id := s.node.containerIDs.acquire(s.node.name + "/source/" + s.config.Name)
+		id := s.node.hops.containerIDs.acquire(s.node.name + "/source/" + s.config.Name)
 		_, err := s.peer.connect(ctx, id)
-		s.node.containerIDs.release(id)
+		s.node.hops.containerIDs.release(id)
 		hangUp()
 		if s.ctx.Err() != nil {
 			return false
@@ -197,7 +197,7 @@ func (s *source) attach(c *conn) {
 	s.askedAt = now()
 	in.joinSession()
 	c.links++
-	s.node.count.by.links[in.class()].Add(1)
+	s.node.stats.count.by.links[in.class()].Add(1)
 }
 
 func (s *source) terminus() *wire.Source {
@@ -252,7 +252,7 @@ func (s *source) handleDetached(err error) {
 	s.noteEnd(quarantine.RefusalOf(err))
 	l.gone.Store(true)
 	if l.credit.inFlight > len(s.held()) {
-		s.node.runOnClock(s.node.withdrawCopies)
+		s.node.clock.schedule(s.node.withdrawCopies)
 	}
 	s.report.Received += l.messages
 	s.link = nil
@@ -269,7 +269,7 @@ func (s *source) handleDetached(err error) {
 func (s *source) retire() {
 	defer s.lock()()
 	s.retiredAt.Store(now())
-	s.node.runOnClock(s.node.withdrawCopies)
+	s.node.clock.schedule(s.node.withdrawCopies)
 	s.checkLink(now())
 	s.node.log.Info("source removed", "source", s.config.Name)
 }

@@ -58,7 +58,7 @@ func (s *source) missingForLink() string {
 	if !s.config.Carry {
 		return ""
 	}
-	return s.missingForCarrier(s.node.findPlan(cmp.Or(s.link, s.idleLink), &s.blank))
+	return s.missingForCarrier(s.node.plans.find(cmp.Or(s.link, s.idleLink), &s.blank))
 }
 
 // checkCarrier attaches or detaches a carrier's link, as the table demands. The detach waits for the
@@ -79,7 +79,7 @@ func (s *source) checkCarrier(at int64) {
 		return
 	}
 	if s.strandedAt.CompareAndSwap(0, at) {
-		s.node.runOnClock(s.node.withdrawCopies)
+		s.node.clock.schedule(s.node.withdrawCopies)
 	}
 	if l := s.link; l.credit.inFlight == len(s.held()) || at-s.strandedAt.Load() > int64(retireGrace) {
 		s.node.log.Info("carrier detached", "source", s.config.Name, "waitingFor", missing)

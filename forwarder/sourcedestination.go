@@ -60,7 +60,7 @@ func (s *source) checkWindow(at int64) {
 	table := s.node.table.Snapshot()
 	if i := slices.IndexFunc(w.destinations, func(x destination) bool { return !x.isStale && !x.plan.isValid(s.node, table) }); i >= 0 {
 		w.destinations[i].isStale = true
-		s.node.runOnClock(s.node.withdrawCopies)
+		s.node.clock.schedule(s.node.withdrawCopies)
 	}
 	if len(w.destinations) > 1 {
 		latest := w.destinations[len(w.destinations)-1]

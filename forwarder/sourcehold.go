@@ -141,7 +141,7 @@ func (s *source) holds(d *delivery, p *plan) bool {
 		return false
 	}
 	if d.countUnrouted() {
-		s.node.countNotFound(d.link, d, p, false)
+		s.node.stats.countNotFound(d.link, d, p, false)
 	}
 	if p.tested || p.declined != 0 || (s.config.To == "" && s.hasRouteBeside(nil)) { // Other messages may still flow.
 		s.setAside(d)
@@ -243,7 +243,7 @@ func (s *source) noteAccepted(d *delivery) {
 		s.window.pace.noteAccepted(time.Duration(d.conn.clock()-x.beganAt), x.inFlight)
 	}
 	if len(s.held()) > 0 && s.held()[0].why == heldForCapacity {
-		s.node.scheduleRecheck()
+		s.node.clock.scheduleRecheck()
 	}
 }
 

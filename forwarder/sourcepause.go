@@ -67,7 +67,7 @@ func (p *sourcePause) watchPlans(d *delivery) {
 	watch(d.planOfAddress())
 	for _, x := range d.failedLetters() {
 		if d.stream == nil {
-			watch(c.node.findPlan(c.deadLetterLookup(x.name), &s.blank))
+			watch(c.node.plans.find(c.deadLetterLookup(x.name), &s.blank))
 			p.retryAt = now() + int64(retryDeadLetterAfter)
 		}
 	}
@@ -197,7 +197,7 @@ func (s *source) endPause(mended bool) {
 	p := s.pause
 	p.ending = true
 	p.plans = nil
-	s.node.scheduleRecheck()
+	s.node.clock.scheduleRecheck()
 	if s.abandoned > 0 {
 		s.disconnect(errReattach)
 		return

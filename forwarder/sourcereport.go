@@ -22,7 +22,7 @@ func (s *source) waitingFor() string {
 	}
 	if i := slices.IndexFunc(s.held(), func(h heldMessage) bool { return h.why == heldForReceiver }); i >= 0 {
 		d := s.held()[i].delivery
-		if s.node.findPlan(s.link, &d.Message).declined != 0 {
+		if s.node.plans.find(s.link, &d.Message).declined != 0 {
 			return "a receiver of " + strconv.Quote(s.link.addressOf(d)) + " whose selector takes the held messages"
 		}
 		return "a route or a receiver for " + strconv.Quote(s.link.addressOf(d))

@@ -40,5 +40,5 @@ func (s *source) forget(d *delivery) {
 		return
 	}
 	d.ensureExtras().isTakenBack.Store(true)
-	s.node.runOnClock(s.node.withdrawCopies)
+	s.node.clock.schedule(s.node.withdrawCopies)
 }

@@ -140,7 +140,7 @@ func (s *source) onlyPlan() *plan {
 	if s.config.To == "" {
 		return nil
 	}
-	if p := s.node.findPlan(cmp.Or(s.link, s.idleLink), &s.blank); !p.tested && p.declined == 0 {
+	if p := s.node.plans.find(cmp.Or(s.link, s.idleLink), &s.blank); !p.tested && p.declined == 0 {
 		return p
 	}
 	return nil
@@ -188,7 +188,7 @@ func (s *source) awaitsHop() bool {
 	}
 	for _, t := range p.targets {
 		if isDialling(t) && t.present() && !t.optional {
-			s.node.runOnClock(t.queue.connect)
+			s.node.clock.schedule(t.queue.connect)
 			break
 		}
 	}

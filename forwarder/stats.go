@@ -12,6 +12,35 @@ import (
 	"github.com/fingerpost/fingerpost/routetable"
 )
 
+// statistics has what the node counts: its totals, the counters of each route and hop, and the
+// addresses that found no receiver. A route or a hop has a metric series of its own, or shares the
+// series "other".
+//
+// A message's path counts under its connection's lock, in connCounters, and each flush adds that
+// here. Only a message that goes nowhere calls countNotFound, noteUnrouted or countMissed. The clock
+// calls takeReadings, from which the rates follow.
+type statistics struct {
+	node    *Node
+	count   counters
+	routes  routeCounts
+	lost    lostTally
+	recent  recentAddresses
+	missed  missedTally
+	samples sampleLog
+
+	hops      map[string]*hopCount // the hops that have a series, by name; Node.mu guards the map
+	otherHops hopCount
+}
+
+func (st *statistics) init(n *Node) {
+	st.node = n
+	st.routes.byID = map[uint64]*routeCount{}
+	st.missed.of = map[string]Missed{}
+	st.missed.logged = map[string]missedWarning{}
+	st.hops = map[string]*hopCount{}
+	st.otherHops.name = otherSeries
+}
+
 // Stats holds a node's counters for metrics, in a bounded number of series.
 type Stats struct {
 	// Connections counts the open connections, keyed by class as in [Connection.Class].
@@ -128,13 +157,13 @@ func (c *routeCounts) stats() []RouteStats {
 func (n *Node) Stats() Stats {
 	s := Stats{
 		Connections: map[string]int64{}, Links: map[string]int64{}, Received: map[string]uint64{}, Copies: map[string]uint64{},
-		Routes: n.routeCounts.stats(), Hops: n.hopStats(), PassedLinks: n.countPassedLinks(),
+		Routes: n.stats.routes.stats(), Hops: n.stats.hopStats(), PassedLinks: n.passing.countLinks(),
 	}
-	by := &n.count.by
+	by := &n.stats.count.by
 	for k := range connClasses {
 		s.Connections[k.String()] = by.connections[k].Load()
 	}
-	s.Connections[otherProtocolClass] = int64(n.others.Len())
+	s.Connections[otherProtocolClass] = int64(n.passing.others.Len())
 	for k := range linkClasses {
 		if k == linkHop {
 			s.Copies[k.String()] = by.copies[k].Load()
@@ -150,10 +179,10 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-// countPassedLinks counts the passed links by their state. Every state has an entry.
-func (n *Node) countPassedLinks() map[string]int64 {
+// countLinks counts the passed links by their state. Every state has an entry.
+func (pa *passing) countLinks() map[string]int64 {
 	counts := map[string]int64{admin.LinkAttaching: 0, admin.LinkAttached: 0, admin.LinkMoving: 0}
-	for _, c := range n.connections() {
+	for _, c := range pa.node.connections() {
 		if c.hasPassed.Load() {
 			c.transport.Lock()
 			c.passed.EngineLinks(func(l *engine.Link) { counts[linkroute.StateOf(l).State]++ })
@@ -169,17 +198,17 @@ func (h *hopCount) stats() *HopStats {
 }
 
 // hopStats adds up the peers that share a name, and the peers that have no series of their own.
-func (n *Node) hopStats() []HopStats {
-	claims := findHopClaims(n)
-	n.mu.Lock()
-	claims.reassign(n)
-	stats := make(map[*hopCount]*HopStats, len(n.hopCounts)+1)
-	for _, h := range n.hopCounts {
+func (st *statistics) hopStats() []HopStats {
+	claims := st.findHopClaims()
+	st.node.mu.Lock()
+	st.reassignSeries(claims)
+	stats := make(map[*hopCount]*HopStats, len(st.hops)+1)
+	for _, h := range st.hops {
 		stats[h] = h.stats()
 	}
-	stats[&n.otherHops] = n.otherHops.stats()
-	peers := slices.Collect(maps.Values(n.peers))
-	n.mu.Unlock()
+	stats[&st.otherHops] = st.otherHops.stats()
+	peers := slices.Collect(maps.Values(st.node.hops.peers))
+	st.node.mu.Unlock()
 	for _, p := range peers {
 		h := stats[p.count.series()]
 		if h == nil {
@@ -192,7 +221,7 @@ func (n *Node) hopStats() []HopStats {
 			h.Waiting += q.Busy()
 		}
 	}
-	for _, p := range n.links.Hops() {
+	for _, p := range st.node.passing.links.Hops() {
 		if h := stats[p.Counter.(passedHop).series()]; h != nil {
 			h.Connected += p.Connections
 		}

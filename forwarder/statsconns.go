@@ -122,7 +122,7 @@ func (l *inboundLink) countMessages(n int) {
 	l.conn.counters.received += uint64(n)
 	l.conn.counters.pending.received[l.class()] += uint32(n)
 	if !l.rules().isTraffic {
-		l.conn.node.count.management.Add(uint64(n))
+		l.conn.node.stats.count.management.Add(uint64(n))
 	}
 }
 
@@ -131,7 +131,7 @@ func (q *sendQueue) countCopy(cp *Copy) {
 	q.sent++
 	q.conn.counters.sent++
 	if cp.delivery.conn == q.conn.node.self { // q.node is in a cache line that a copy does not otherwise touch.
-		q.node.count.managementAnswers.Add(1)
+		q.node.stats.count.managementAnswers.Add(1)
 		return
 	}
 	q.conn.counters.pending.copies[q.class()]++
@@ -150,7 +150,7 @@ func (n *Node) join(c *conn) {
 	}
 	c.since = now()
 	if c.client.front == nil {
-		n.count.by.connections[c.class].Add(1)
+		n.stats.count.by.connections[c.class].Add(1)
 	}
 	n.mu.Lock()
 	n.conns[c.id] = c
@@ -164,6 +164,6 @@ func (n *Node) leave(c *conn) {
 	delete(n.conns, c.id)
 	n.mu.Unlock()
 	if there && c.client.front == nil {
-		n.count.by.connections[c.class].Add(-1)
+		n.stats.count.by.connections[c.class].Add(-1)
 	}
 }

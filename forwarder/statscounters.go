@@ -107,7 +107,7 @@ func (c *counters) linkEnded(err error) {
 
 // Counters returns the node's counters by name.
 func (n *Node) Counters() map[string]uint64 {
-	c := &n.count
+	c := &n.stats.count
 	return map[string]uint64{
 		"connections": uint64(max(c.connections.Load(), 0)),
 		"received":    c.received(), "copies": sumOf(c.by.copies[:]),
@@ -150,9 +150,9 @@ func (c *dropCounter) addCopy(cp *Copy) {
 }
 
 // warnOfDrops logs the drops since the last warning. The node's clock calls it.
-func (n *Node) warnOfDrops(at int64) {
+func (st *statistics) warnOfDrops(at int64) {
 	for reason := cause.NoDrop + 1; reason < cause.Drops; reason++ {
-		d := &n.count.dropped[reason]
+		d := &st.count.dropped[reason]
 		total := d.Load()
 		if total == d.warned || at-d.warnedAt < int64(dropWarnEvery) {
 			continue
@@ -161,7 +161,7 @@ func (n *Node) warnOfDrops(at int64) {
 		if hop := d.lastHop.Swap(nil); hop != nil {
 			attrs = append(attrs, "lastHop", label(routetable.MaskUserinfo(hop.Text)))
 		}
-		n.log.Warn("pre-settled or optional messages were dropped: "+reason.String(), attrs...)
+		st.node.log.Warn("pre-settled or optional messages were dropped: "+reason.String(), attrs...)
 		d.warned = total
 		d.warnedAt = at
 	}

@@ -161,7 +161,7 @@ func (c *conn) countHopFailure(cp *Copy) {
 func (c *conn) flushRouteFailures() {
 	if x := c.counters.failures; x.route != nil {
 		x.ofRoute.at = c.clock()
-		c.node.routeCounts.addFailures(x.route, &x.ofRoute)
+		c.node.stats.routes.addFailures(x.route, &x.ofRoute)
 		x.route = nil
 		x.ofRoute = failures{}
 	}

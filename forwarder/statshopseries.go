@@ -22,11 +22,12 @@ func (x *hopClaims) add(h *hopCount, claim seriesset.Claim) {
 }
 
 // findHopClaims looks at the node's peers, passed links, sources and routes. The caller holds no lock.
-func findHopClaims(n *Node) *hopClaims {
+func (st *statistics) findHopClaims() *hopClaims {
+	n := st.node
 	x := &hopClaims{claims: map[string]seriesset.Claim{}, waiting: map[string][]*hopCount{}}
 	n.mu.Lock()
-	peers := slices.Collect(maps.Values(n.peers))
-	holders := slices.Collect(maps.Keys(n.hopCounts))
+	peers := slices.Collect(maps.Values(n.hops.peers))
+	holders := slices.Collect(maps.Keys(st.hops))
 	n.mu.Unlock()
 	for _, p := range peers {
 		if p.isHop() {
@@ -35,7 +36,7 @@ func findHopClaims(n *Node) *hopClaims {
 			x.add(p.count, seriesset.InUse)
 		}
 	}
-	for _, h := range n.links.Hops() {
+	for _, h := range n.passing.links.Hops() {
 		if h.Connections > 0 {
 			x.add(h.Counter.(passedHop).hopCount, seriesset.InUse)
 		} else {
@@ -48,7 +49,7 @@ func findHopClaims(n *Node) *hopClaims {
 	for _, s := range n.Sources() {
 		x.claims[HopName(s.URL)] = seriesset.InUse
 	}
-	for name, isRouted := range n.routedHops.among(slices.AppendSeq(holders, maps.Keys(x.waiting))) {
+	for name, isRouted := range n.hops.routed.among(slices.AppendSeq(holders, maps.Keys(x.waiting))) {
 		if isRouted {
 			x.claims[name] = seriesset.InUse
 		}
@@ -56,20 +57,20 @@ func findHopClaims(n *Node) *hopClaims {
 	return x
 }
 
-// reassign hands series over. The caller holds n.mu.
-func (x *hopClaims) reassign(n *Node) {
-	hasSeries := func(name string) bool { return n.hopCounts[name] != nil }
+// reassignSeries hands series over. The caller holds Node.mu.
+func (st *statistics) reassignSeries(x *hopClaims) {
+	hasSeries := func(name string) bool { return st.hops[name] != nil }
 	waiting := slices.DeleteFunc(slices.Collect(maps.Keys(x.waiting)), hasSeries)
-	for _, handover := range seriesset.Reassign(slices.Collect(maps.Keys(n.hopCounts)), waiting, x.claims) {
-		n.hopCounts[handover.From].other.Store(&n.otherHops)
-		delete(n.hopCounts, handover.From)
+	for _, handover := range seriesset.Reassign(slices.Collect(maps.Keys(st.hops)), waiting, x.claims) {
+		st.hops[handover.From].other.Store(&st.otherHops)
+		delete(st.hops, handover.From)
 		heir := x.waiting[handover.To][0]
 		heir.other.Store(nil)
-		n.hopCounts[handover.To] = heir
+		st.hops[handover.To] = heir
 	}
 	for name, counters := range x.waiting { // Passed links and message routes may have counted apart.
 		for _, h := range counters {
-			if holder := n.hopCounts[name]; holder != nil && holder != h {
+			if holder := st.hops[name]; holder != nil && holder != h {
 				h.other.Store(holder)
 			}
 		}

@@ -21,7 +21,7 @@ const otherSeries = "other"
 type hopCount struct {
 	name string
 	// other is nil if these counters are a series. Otherwise it counts everything too, and is
-	// Node.otherHops or the series of the same name.
+	// statistics.otherHops or the series of the same name.
 	other atomic.Pointer[hopCount]
 
 	copies, accepted atomic.Uint64
@@ -35,17 +35,17 @@ type hopCount struct {
 	wasFailing bool // the state that was last logged
 }
 
-// hopCountFor returns the counters of a hop. The caller holds n.mu.
-func (n *Node) hopCountFor(name string) *hopCount {
-	h := n.hopCounts[name]
+// hopCountFor returns the counters of a hop. The caller holds Node.mu.
+func (st *statistics) hopCountFor(name string) *hopCount {
+	h := st.hops[name]
 	if h != nil {
 		return h
 	}
 	h = (&hopCount{name: name, window: newWindow(reading{at: now()})})
-	if len(n.hopCounts) < maxHopSeries {
-		n.hopCounts[name] = h
+	if len(st.hops) < maxHopSeries {
+		st.hops[name] = h
 	} else {
-		h.other.Store(&n.otherHops)
+		h.other.Store(&st.otherHops)
 	}
 	return h
 }
@@ -103,11 +103,11 @@ func (x *HopState) setTraffic(h *hopCount) {
 }
 
 // advanceHops takes a reading of each hop, and logs when a hop starts or stops failing.
-func (n *Node) advanceHops(at int64) {
-	n.mu.Lock()
-	all := slices.Collect(maps.Values(n.hopCounts))
-	peers := slices.Collect(maps.Values(n.peers))
-	n.mu.Unlock()
+func (st *statistics) advanceHops(at int64) {
+	st.node.mu.Lock()
+	all := slices.Collect(maps.Values(st.hops))
+	peers := slices.Collect(maps.Values(st.node.hops.peers))
+	st.node.mu.Unlock()
 	unanswered := map[*hopCount]string{}
 	for _, p := range peers {
 		all = append(all, p.count)
@@ -128,9 +128,9 @@ func (n *Node) advanceHops(at int64) {
 		h.wasFailing = t.Failing
 		h.mu.Unlock()
 		if changed && t.Failing {
-			n.log.Warn("hop is failing", "hop", h.name, "reason", reason)
+			st.node.log.Warn("hop is failing", "hop", h.name, "reason", reason)
 		} else if changed {
-			n.log.Info("hop is no longer failing", "hop", h.name)
+			st.node.log.Info("hop is no longer failing", "hop", h.name)
 		}
 	}
 }

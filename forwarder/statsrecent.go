@@ -74,7 +74,7 @@ func (l *inboundLink) noteAddress(d *delivery) {
 	s.noted = hash
 	// Reply addresses are many and short-lived, and would displace the others.
 	if len(to)+len(l.target) <= maxPlanName && (hasTo || l.hasTarget) && !strings.HasPrefix(view(to), replyPrefix) {
-		l.conn.node.recent.add(to, hasTo, l.target, at)
+		l.conn.node.stats.recent.add(to, hasTo, l.target, at)
 	}
 }
 

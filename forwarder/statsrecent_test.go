@@ -19,7 +19,7 @@ func TestRecentAddressesAreSampledWithinAFixedMemory(t *testing.T) {
 		}
 	}
 	has := func(address string) bool {
-		return slices.ContainsFunc(n.recent.list(), func(x admin.SeenAddress) bool { return x.Address == address })
+		return slices.ContainsFunc(n.stats.recent.list(), func(x admin.SeenAddress) bool { return x.Address == address })
 	}
 	for range 2 * noteBurst {
 		send("dev/busy")
@@ -27,7 +27,7 @@ func TestRecentAddressesAreSampledWithinAFixedMemory(t *testing.T) {
 	send("dev/rare")
 	send("unrouted")
 	send(replyPrefix + "1")
-	if got := n.recent.list(); len(got) != 3 || !has("dev/busy") || !has("dev/rare") || !has("unrouted") {
+	if got := n.stats.recent.list(); len(got) != 3 || !has("dev/busy") || !has("dev/rare") || !has("unrouted") {
 		t.Errorf("repeats have used up the burst, or a shared plan has hidden an address: %v", got)
 	}
 	for i := range noteBurst {
@@ -46,9 +46,9 @@ func TestRecentAddressesAreSampledWithinAFixedMemory(t *testing.T) {
 	if allocs := testing.AllocsPerRun(10, func() {
 		for range noteBurst {
 			i++
-			n.recent.add(strconv.AppendInt(address[:6], int64(i), 10), true, "", now())
+			n.stats.recent.add(strconv.AppendInt(address[:6], int64(i), 10), true, "", now())
 		}
-	}); allocs > noteBurst/100 || len(n.recent.list()) != recentBuckets*recentWays { // The node's own goroutines count too.
-		t.Errorf("%v allocations, and %d addresses", allocs, len(n.recent.list()))
+	}); allocs > noteBurst/100 || len(n.stats.recent.list()) != recentBuckets*recentWays { // The node's own goroutines count too.
+		t.Errorf("%v allocations, and %d addresses", allocs, len(n.stats.recent.list()))
 	}
 }

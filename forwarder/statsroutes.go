@@ -81,9 +81,9 @@ type RowCounter struct {
 // CounterOf returns the counter of a route. It takes a lock that all routes share, but no
 // connection's lock.
 func (n *Node) CounterOf(route *routetable.Route) RowCounter {
-	n.routeCounts.mu.Lock()
-	defer n.routeCounts.mu.Unlock()
-	return RowCounter{n.routeCounts.one(route), &n.routeCounts}
+	n.stats.routes.mu.Lock()
+	defer n.stats.routes.mu.Unlock()
+	return RowCounter{n.stats.routes.one(route), &n.stats.routes}
 }
 
 // Cursor is the position of a group of routes in its rotation. It is opaque and safe for concurrent
@@ -159,9 +159,9 @@ func (c *routeCounts) rename(updated routetable.RouteList) {
 
 // RowCounters returns the counters of a route.
 func (n *Node) RowCounters(r *routetable.Route) RowCounters {
-	n.routeCounts.mu.Lock()
-	c := n.routeCounts.byID[r.ID]
-	n.routeCounts.mu.Unlock()
+	n.stats.routes.mu.Lock()
+	c := n.stats.routes.byID[r.ID]
+	n.stats.routes.mu.Unlock()
 	if c == nil {
 		return admin.RowCounters{}
 	}
@@ -220,7 +220,7 @@ func (c *conn) countFollowed(name *planTarget) {
 // countLookup counts a message that got no copies from its plan. The caller holds the lock.
 func (c *conn) countLookup(p *plan) {
 	c.countMatches(&p.lookup, 1)
-	addTo(&c.node.count.problems, uint32(p.unreachable))
+	addTo(&c.node.stats.count.problems, uint32(p.unreachable))
 }
 
 // planRun is a run of consecutive messages with one plan. Their lookup and fixed copies are tallied
@@ -259,7 +259,7 @@ func (c *conn) endRun() {
 			c.tally(x.to.route).copied += n
 		}
 	}
-	addTo(&c.node.count.problems, n*uint32(p.unreachable))
+	addTo(&c.node.stats.count.problems, n*uint32(p.unreachable))
 }
 
 // tally returns the tally of a route, which may be nil. The caller holds the lock.
@@ -292,10 +292,10 @@ func (c *conn) countEnded(cp *Copy) {
 		t.delivered++
 		return
 	}
-	c.node.count.ended(cp)
+	c.node.stats.count.ended(cp)
 	c.countFailedCopy(cp)
 	if cp.isOrdered() {
-		c.node.missed(cp)
+		c.node.stats.countMissed(cp)
 	}
 	if (cp.cause.Rule().GivenBack && !cp.delivery.Settled) || (cp.cause == cause.Late && cp.extras().releases > 0) {
 		t.released++
@@ -315,12 +315,12 @@ func (c *conn) flushCounters() {
 		c.flushRouteFailures()
 		c.flushHopFailures()
 	}
-	c.counters.addTo(&c.node.count)
+	c.counters.addTo(&c.node.stats.count)
 	c.countMemory()
 	c.endRun()
 	if x := c.counters.tallies; x != nil && x.used > 0 {
 		c.flushTallies()
-		x.other.addTo(&c.node.routeCounts.other)
+		x.other.addTo(&c.node.stats.routes.other)
 		x.other = routeTally{}
 	}
 }
@@ -330,7 +330,7 @@ func (c *conn) flushTallies() {
 	x := c.counters.tallies
 	at := c.clock()
 	for i := range x.used {
-		x.slots[i].add(at, &c.node.routeCounts.active, &x.other)
+		x.slots[i].add(at, &c.node.stats.routes.active, &x.other)
 	}
 	clear(x.slots[:x.used])
 	x.used = 0

@@ -114,7 +114,7 @@ func (c *routeCounts) addFailures(r *routeCount, f *failures) {
 // ActiveRoutes returns the routes that have had messages in the last few seconds, or failures in
 // the last hour, in no particular order. Some of them may have been removed from the table just now.
 func (n *Node) ActiveRoutes() []ActiveRoute {
-	return n.routeCounts.active.list(func(ActiveRoute) bool { return true })
+	return n.stats.routes.active.list(func(ActiveRoute) bool { return true })
 }
 
 func (x *activeRoutes) list(takes func(ActiveRoute) bool) (all []ActiveRoute) {
@@ -145,7 +145,7 @@ const maxFailingRoutes = 20
 // hop is failing as a whole. A listed route therefore leads to a receiver, or to a failing queue of
 // a broker that otherwise works.
 func (n *Node) FailingRoutes() (all []FailingRoute) {
-	failing := n.routeCounts.active.list(func(r ActiveRoute) bool { return r.Failing })
+	failing := n.stats.routes.active.list(func(r ActiveRoute) bool { return r.Failing })
 	if len(failing) == 0 {
 		return nil
 	}
@@ -171,7 +171,7 @@ func (n *Node) FailingRoutes() (all []FailingRoute) {
 // RouteTraffic returns the outcomes and the rates of the route with the given
 // [routetable.Route.ID]. The result is zero for a route that has not been used.
 func (n *Node) RouteTraffic(id uint64) Traffic {
-	c := &n.routeCounts
+	c := &n.stats.routes
 	c.mu.Lock()
 	r := c.byID[id]
 	c.mu.Unlock()

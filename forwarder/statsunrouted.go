@@ -137,19 +137,19 @@ func (d *delivery) countUnrouted() (isFirst bool) {
 	isFirst = !x.wasUnrouted
 	if isFirst {
 		x.wasUnrouted = true
-		d.conn.node.count.unrouted.Add(1)
+		d.conn.node.stats.count.unrouted.Add(1)
 	}
 	return isFirst
 }
 
 // countNotFound tallies an address that nothing matches. The caller holds the lock.
-func (n *Node) countNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) {
+func (st *statistics) countNotFound(l *inboundLink, d *delivery, p *plan, accepted bool) {
 	reason := l.whyNotFound(d, p)
-	n.lost.add(l.addressOf(d), reason, wallTime(l.conn.clock()), accepted)
+	st.lost.add(l.addressOf(d), reason, wallTime(l.conn.clock()), accepted)
 	if reason == reasonHandlerGone {
-		n.count.handlerGone.Add(1)
+		st.count.handlerGone.Add(1)
 	} else {
-		n.count.notWired.Add(1)
+		st.count.notWired.Add(1)
 	}
 }
 
@@ -164,17 +164,17 @@ func (l *inboundLink) whyNotFound(d *delivery, p *plan) string {
 }
 
 // noteUnrouted tallies an address whose message goes nowhere, and why. The caller holds the lock.
-func (n *Node) noteUnrouted(l *inboundLink, d *delivery, reason string) {
-	n.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], wallTime(l.conn.clock()), false)
+func (st *statistics) noteUnrouted(l *inboundLink, d *delivery, reason string) {
+	st.lost.add(l.addressOf(d), reason[:min(len(reason), maxLostReason)], wallTime(l.conn.clock()), false)
 }
 
 // AddUnrouted tallies an address for which an adapter's own lookup found nobody. It takes no
 // connection's lock.
 func (n *Node) AddUnrouted(address string, at time.Time) {
-	n.count.unrouted.Add(1)
+	n.stats.count.unrouted.Add(1)
 	table := n.table.Snapshot()
 	reason := reasonNotWired
-	counter := &n.count.notWired
+	counter := &n.stats.count.notWired
 	// A route to a name of another scheme may have a rule that only its adapter can test.
 	applies := func(g routetable.Group) bool {
 		hop := g.Matches[0].Hop
@@ -184,15 +184,15 @@ func (n *Node) AddUnrouted(address string, at time.Time) {
 		reason = reasonNobodyReads
 	} else if _, ok := table.Emptied(address); ok {
 		reason = reasonHandlerGone
-		counter = &n.count.handlerGone
+		counter = &n.stats.count.handlerGone
 	}
 	counter.Add(1)
-	n.lost.add(address, reason, at, false)
+	n.stats.lost.add(address, reason, at, false)
 }
 
 // Unrouted returns at most 1000 addresses whose messages reached no receiver, the most recent
 // first.
-func (n *Node) Unrouted() []Lost { return n.lost.newest() }
+func (n *Node) Unrouted() []Lost { return n.stats.lost.newest() }
 
 // countTapsOnly counts a message that only taps get as unrouted.
 func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
@@ -200,21 +200,21 @@ func (c *conn) countTapsOnly(l *inboundLink, d *delivery, p *plan) {
 		c.countDeclined(l, d)
 		return
 	}
-	c.node.count.unrouted.Add(1)
+	c.node.stats.count.unrouted.Add(1)
 	reason := "only optional routes match"
 	if p.problem.absentHop != "" || p.problem.unmatchedName != "" {
 		reason = l.whyNotFound(d, p)
 	}
-	c.node.noteUnrouted(l, d, reason)
+	c.node.stats.noteUnrouted(l, d, reason)
 }
 
 // countDiscarded counts a message that only null routes or topics without subscribers match.
 func (c *conn) countDiscarded(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
 	if p.quiet {
-		c.node.count.unrouted.Add(1)
-		c.node.lost.add(l.addressOf(d), reasonNobodyReads, wallTime(c.clock()), true)
+		c.node.stats.count.unrouted.Add(1)
+		c.node.stats.lost.add(l.addressOf(d), reasonNobodyReads, wallTime(c.clock()), true)
 	} else {
-		c.node.count.discarded.Add(1)
+		c.node.stats.count.discarded.Add(1)
 	}
 }

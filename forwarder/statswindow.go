@@ -116,15 +116,15 @@ type sampleLog struct {
 }
 
 // takeReadings reads the counters of the node, its routes and its hops, if that is due. The node's clock calls it.
-func (n *Node) takeReadings(at int64) {
-	x := &n.samples
+func (st *statistics) takeReadings(at int64) {
+	x := &st.samples
 	if at < x.due {
 		return
 	}
 	x.due = at + int64(readEvery)
-	n.routeCounts.active.advance(at, n.table.Snapshot())
-	n.advanceHops(at)
-	s := n.Sample()
+	st.routes.active.advance(at, st.node.table.Snapshot())
+	st.advanceHops(at)
+	s := st.node.Sample()
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.all = append(x.all[max(0, len(x.all)+1-maxSamples):], s)
@@ -132,20 +132,20 @@ func (n *Node) takeReadings(at int64) {
 
 // Sample returns the counters as they are now.
 func (n *Node) Sample() Sample {
-	c := &n.count
+	c := &n.stats.count
 	memory := [...]metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(memory[:])
 	return Sample{
 		Time: time.Now().UTC(), Received: c.received(), Copies: sumOf(c.by.copies[:]), Unrouted: c.unrouted.Load(),
 		Outcomes:      Outcomes{Accepted: c.outcome(wire.Accepted), Rejected: c.outcome(wire.Rejected), Released: c.outcome(wire.Released), Modified: c.outcome(wire.Modified)},
-		Passed:        n.links.Counts().Totals(),
+		Passed:        n.passing.links.Counts().Totals(),
 		MessageMemory: n.budget.Used(), ProcessMemory: memory[0].Value.Uint64() - memory[1].Value.Uint64(),
 	}
 }
 
 // Samples returns a sample for every 5 s of the last hour, the oldest first.
 func (n *Node) Samples() []Sample {
-	n.samples.mu.Lock()
-	defer n.samples.mu.Unlock()
-	return slices.Clone(n.samples.all)
+	n.stats.samples.mu.Lock()
+	defer n.stats.samples.mu.Unlock()
+	return slices.Clone(n.stats.samples.all)
 }

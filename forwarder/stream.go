@@ -112,7 +112,7 @@ func (c *conn) startStream(l *inboundLink, in *engine.InDelivery) bool {
 	l.reassembly.stream = s
 	c.reassembly.streams = append(c.reassembly.streams, s)
 	c.node.addStream(s)
-	c.node.count.streamed.Add(1)
+	c.node.stats.count.streamed.Add(1)
 	c.handleMessage(l, in, first, true, s)
 	c.updateWindow(s.session)
 	return true
@@ -381,7 +381,7 @@ func (s *stream) abort() {
 	if d == nil {
 		return
 	}
-	s.conn.node.count.aborted.Add(1)
+	s.conn.node.stats.count.aborted.Add(1)
 	d.incoming = nil
 	s.cancel()
 	l.unhold(d)
@@ -461,7 +461,7 @@ func (s *stream) giveUp() {
 	s.link.unhold(d)
 	s.cancel()
 	if o == nil || o.Kind == wire.Accepted {
-		s.conn.node.count.aborted.Add(1)
+		s.conn.node.stats.count.aborted.Add(1)
 		d.fail(cause.Incomplete, cause.Lost.Rule().State)
 	} else {
 		d.settle(*o) // The message had already failed.

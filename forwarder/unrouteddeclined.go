@@ -32,9 +32,9 @@ func (c *conn) decline(l *inboundLink, d *delivery, p *plan, b *batch) bool {
 }
 
 func (c *conn) countDeclined(l *inboundLink, d *delivery) {
-	c.node.count.unrouted.Add(1)
-	c.node.count.unselected.Add(1)
-	c.node.noteUnrouted(l, d, reasonDeclined)
+	c.node.stats.count.unrouted.Add(1)
+	c.node.stats.count.unselected.Add(1)
+	c.node.stats.noteUnrouted(l, d, reasonDeclined)
 }
 
 // declinedOutcome returns the sender's outcome, which depends on who declined the message:
@@ -80,8 +80,8 @@ func (d *delivery) isUnreadableFor(p *plan) bool { return p.selective && d.extra
 
 func (c *conn) rejectUnreadable(l *inboundLink, d *delivery, p *plan) {
 	c.countLookup(p)
-	c.node.count.unrouted.Add(1)
-	c.node.noteUnrouted(l, d, reasonUnreadable)
+	c.node.stats.count.unrouted.Add(1)
+	c.node.stats.noteUnrouted(l, d, reasonUnreadable)
 	d.fail(cause.Unroutable, d.unreadableOutcome())
 }
 

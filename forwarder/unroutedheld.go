@@ -53,7 +53,7 @@ func (l *inboundLink) hold(h heldMessage) {
 	i, _ := slices.BinarySearchFunc(x.messages, h.delivery.seq, func(y heldMessage, seq uint64) int { return cmp.Compare(y.delivery.seq, seq) })
 	x.messages = slices.Insert(x.messages, i, h)
 	if h.why == heldInOrder && (!x.blocks || i == 0) {
-		l.conn.node.scheduleRecheck()
+		l.conn.node.clock.scheduleRecheck()
 	}
 	x.blocks = x.blocks || h.why <= heldForRoute
 	l.watch()

@@ -72,7 +72,7 @@ func (l *inboundLink) awaitsRouteFor(at int64) time.Duration {
 
 func (l *inboundLink) isForTemporaryQueue(d *delivery) bool {
 	n := l.conn.node
-	return n.isTemporary(view(l.wholeAddress(d)), capTemporaryQueue) || n.isTemporary(l.target, capTemporaryQueue)
+	return n.dynamicTargets.isTemporary(view(l.wholeAddress(d)), capTemporaryQueue) || n.dynamicTargets.isTemporary(l.target, capTemporaryQueue)
 }
 
 // recheckTarget gives a link its full window again once its target has a route.
@@ -113,11 +113,11 @@ func (p *plan) hasLostReceiver() bool {
 // queue counts as having a route, since its messages wait without holding each other up. The caller
 // holds the lock.
 func (l *inboundLink) targetHasRoute() bool {
-	if o, _ := l.conn.node.owned(l.target, l.inlet.inside); o != nil || l.conn.node.isTemporary(l.target, capTemporaryQueue) {
+	if o, _ := l.conn.node.owned(l.target, l.inlet.inside); o != nil || l.conn.node.dynamicTargets.isTemporary(l.target, capTemporaryQueue) {
 		return true
 	}
 	s := l.conn.node.table.Snapshot()
-	if !l.conn.node.changedSince(s, l.wait.unmatched, l.target) {
+	if !l.conn.node.plans.changedSince(s, l.wait.unmatched, l.target) {
 		return false
 	}
 	_, _, ok := s.Route(nil, "", false, l.target, true, nil)
