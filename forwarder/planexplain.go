@@ -28,9 +28,9 @@ func (n *Node) Choose(x *routetable.Explanation) {
 		Table:    table,
 		Property: property,
 		Hop: func(m *routetable.Match) pick.Hop {
-			// The route was found under another name. A call still needs an exposer that is connected.
-			if explained[m.Route.ID] == nil && space != "rpc" {
-				return n.describe(m.Hop, space, "")
+			if explained[m.Route.ID] == nil { // The route was found under another name.
+				name, _ := routetable.LiteralOf(m.Route.Pattern)
+				return n.describe(m.Hop, space, name)
 			}
 			return n.describe(m.Hop, space, address)
 		},
