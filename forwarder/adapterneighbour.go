@@ -233,10 +233,10 @@ const maxRepeats = 1 << 16
 // isToNeighbour reports whether the connection belongs to a Neighbour.
 func (c *conn) isToNeighbour() bool { return c.dialled != nil && c.dialled.neighbour != nil }
 
-// isDuplicate reports whether a message has already arrived for the same address by another path.
-// It checks messages from neighbours, and messages that the stamping node itself has sent by an
-// amqp: hop. A resent message is not a duplicate, since the first transfer may have been lost.
-func (c *conn) isDuplicate(l *inboundLink, d *delivery) bool {
+// recordArrival remembers a message, and reports whether it had already arrived for the same address
+// by another path. It covers messages from neighbours, and those that the stamping node itself has sent
+// by an amqp: hop. A resent message is not a duplicate, since the first transfer may have been lost.
+func (c *conn) recordArrival(l *inboundLink, d *delivery) (isDuplicate bool) {
 	cameByHop := l.kind == senderLink && c.claimsOtherNode() && d.annotated
 	if l.kind != neighbourLink && !cameByHop {
 		return false

@@ -147,13 +147,13 @@ func (n *Node) CutPeers() {
 
 // ServeConn takes a client's connection as a listener does, and returns when it is over.
 func (n *Node) ServeConn(nc net.Conn) {
-	if !n.listeners.mayConnect(nc) {
+	if !n.listeners.reserveSocket(nc) {
 		nc.Close()
 		return
 	}
 	c := n.listeners.take(nc, &ListenOptions{})
 	n.listeners.connEnded(c, c.Serve())
-	n.listeners.disconnected(nc, nil)
+	n.listeners.releaseSocket(nc, nil)
 }
 
 // StreamBytes is what large messages have in memory and are not going to move to the spool.

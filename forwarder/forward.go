@@ -78,13 +78,13 @@ func (l *inboundLink) route(d *delivery, b *batch) bool {
 		l.hold(heldMessage{delivery: d, why: heldForRoute})
 	case !c.mayUse(l, d, p):
 		d.fail(cause.Unauthorized, c.refusalOf(d, p))
-	case !c.node.cluster.hasFastPath(c) && l.awaitsMembers(d, p):
-		// awaitsMembers has held or ended the message.
-	case l.owner != nil && l.owner.holds(d, p):
+	case !c.node.cluster.hasFastPath(c) && l.holdForMembers(d, p):
+		// holdForMembers has held or ended the message.
+	case l.owner != nil && l.owner.holdUndeliverable(d, p):
 		// The owner has held the message.
 	case p.hasReceiver():
 		return c.dispatch(l, d, p, b)
-	case !l.waitsForReceiver(d, p):
+	case !l.holdForReceiver(d, p):
 		return c.endWithoutReceiver(l, d, p, b)
 	}
 	return false
@@ -128,9 +128,12 @@ func (l *inboundLink) screen(d *delivery) bool {
 		d.fail(cause.Expired, nil)
 		return false
 	}
-	if isStamped && c.isDuplicate(l, d) {
-		d.accept()
-		return false
+	if isStamped {
+		isDuplicate := c.recordArrival(l, d)
+		if isDuplicate {
+			d.accept()
+			return false
+		}
 	}
 	if l.kind == neighbourLink {
 		l.storeForNeighbour(d)

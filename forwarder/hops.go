@@ -295,7 +295,7 @@ func (p *peer) connectBy(ctx context.Context, addresses []amqp.DialOptions, i in
 		case <-renewal:
 			c, renewal = p.renew(ctx, c, i, o.Engine.ContainerID)
 		case <-c.Done():
-			return p.wasServed(), c.Err()
+			return p.takeServed(), c.Err()
 		case <-checkPrimary:
 			if p.mayReturnFrom(o.Address) && reachable(ctx, p.node.hops.asProbe(addresses[0]), c.Done()) && p.mayReturnFrom(o.Address) {
 				p.node.hops.addresses.Note(endpointText(&p.endpoint), addresses[0].Address, nil)
@@ -317,8 +317,8 @@ func (p *peer) mayReturnFrom(address string) bool {
 	return p.owner.isQuiet() && p.node.hops.addresses.Connections(endpointText(&p.endpoint), address) <= 1
 }
 
-// wasServed returns peer.served and clears it.
-func (p *peer) wasServed() (served bool) {
+// takeServed returns peer.served and clears it.
+func (p *peer) takeServed() (served bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	served = p.served

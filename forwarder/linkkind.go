@@ -77,10 +77,10 @@ type linkOwner interface {
 	// the free part of the link's window.
 	limitCredit(have, free int) int
 
-	// admit is called before each lookup of a message, and holds is called after it. If admit
-	// returns false or holds returns true, the owner has held the message or ended it.
+	// admit is called before each lookup of a message, and holdUndeliverable after it. If admit
+	// returns false or holdUndeliverable returns true, the owner has held the message or ended it.
 	admit(*delivery) bool
-	holds(*delivery, *plan) bool
+	holdUndeliverable(*delivery, *plan) bool
 
 	// handleOutcome may withhold an outcome from the other end, by clearing delivery.incoming.
 	handleOutcome(*delivery, Outcome)

@@ -375,7 +375,7 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	n.passing.addListener(&o)
 	port = balancer.Listen(port, o.ProxyFrom, n.log)
 	ln := amqp.ListenOn(port, amqp.ListenOptions{
-		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.listeners.mayConnect, Over: n.listeners.disconnected, Divert: n.listeners.divert(&o),
+		TLS: o.TLS, WebSocket: o.WebSocket, Accept: n.listeners.reserveSocket, Over: n.listeners.releaseSocket, Divert: n.listeners.divert(&o),
 		CheckUpgrade: func(r *http.Request) error { return n.listeners.checkUpgrade(r, &o) },
 		Failing: func(err error) {
 			if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
@@ -397,8 +397,8 @@ func (n *Node) ListenWith(o ListenOptions) (net.Addr, error) {
 	return ln.Addr(), nil
 }
 
-// mayConnect reports whether a socket is accepted, before anything is read from it.
-func (ls *listenerSet) mayConnect(nc net.Conn) bool {
+// reserveSocket counts a socket before anything is read from it. It returns false if that is refused.
+func (ls *listenerSet) reserveSocket(nc net.Conn) bool {
 	a := ls.node.access.Load()
 	limits := &a.Limits
 	reserved := ls.node.cluster.memberSlots()
@@ -466,8 +466,8 @@ func (ls *listenerSet) noteTooMany(from net.Addr) {
 	ls.node.log.Warn("connection refused: too many connections (limits.connections or limits.connectionsPerHost)", "from", from)
 }
 
-// disconnected undoes mayConnect when the socket is closed.
-func (ls *listenerSet) disconnected(nc net.Conn, err error) {
+// releaseSocket undoes reserveSocket when the socket is closed.
+func (ls *listenerSet) releaseSocket(nc net.Conn, err error) {
 	ls.sockets.Add(-1)
 	ls.hosts.addSocket(nc.RemoteAddr(), -1, 0)
 	if err == nil || ls.node.ctx.Err() != nil {

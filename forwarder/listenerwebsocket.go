@@ -13,7 +13,7 @@ import (
 // Access.HTTP. The connections end with the node, not with the HTTP server.
 func (n *Node) WebSocket(o WebSocketOptions) http.Handler {
 	ln := amqp.NewListener(amqp.ListenOptions{
-		Accept: n.listeners.mayConnect, Over: n.listeners.disconnected,
+		Accept: n.listeners.reserveSocket, Over: n.listeners.releaseSocket,
 		CheckUpgrade: func(r *http.Request) error { return n.listeners.checkUpgrade(r, nil) },
 	})
 	n.mu.Lock()

@@ -89,7 +89,8 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	x := &m.node.cluster
 	level := slog.LevelDebug
 	reason := reasonOfMember(err)
-	isGone := m.isGone(wasUp, err) || !x.membership.Load().keeps(all, m.name)
+	m.noteHangUp(wasUp, err)
+	isGone := m.isGone(err) || !x.membership.Load().keeps(all, m.name)
 	x.mu.Lock()
 	x.noteRunning(now()) // A pause may be why the connection has ended.
 	if wasUp || reason != m.reason {
@@ -112,13 +113,17 @@ func (m *member) noteDisconnected(all *membership, wasUp bool, err error) {
 	m.forgetIfDue()
 }
 
-// isGone reports whether the error of an attempt shows that the member's process has ended.
-func (m *member) isGone(wasUp bool, err error) bool {
+// noteHangUp records since when each attempt has ended with a hang-up before the login.
+func (m *member) noteHangUp(wasUp bool, err error) {
 	if wasUp || !amqp.IsHangUp(err) {
 		m.hangsUpSince = 0
 	} else if m.hangsUpSince == 0 {
 		m.hangsUpSince = now()
 	}
+}
+
+// isGone reports whether the error of an attempt shows that the member's process has ended.
+func (m *member) isGone(err error) bool {
 	keepsHangingUp := m.hangsUpSince != 0 && now()-m.hangsUpSince >= int64(refusingAfter)
 	nothingListens := errors.Is(err, socket.ErrRefused) || keepsHangingUp
 	anotherServerListens := errors.Is(err, engine.ErrNoMechanism) || errors.Is(err, engine.ErrAuthentication)

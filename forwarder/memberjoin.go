@@ -138,7 +138,7 @@ const (
 	fastPathOff        // compares as a time that has long passed
 )
 
-// updateFastPath sets the time until which messages may skip awaitsMembers, because it would not
+// updateFastPath sets the time until which messages may skip holdForMembers, because it would not
 // hold them. Each heartbeat extends that time, so the first message after a pause of the process
 // finds it expired. The caller holds x.mu.
 func (x *cluster) updateFastPath() {
@@ -149,16 +149,16 @@ func (x *cluster) updateFastPath() {
 	x.fastPathUntil.Store(until)
 }
 
-// hasFastPath reports whether a message may skip awaitsMembers. Any goroutine may call it.
+// hasFastPath reports whether a message may skip holdForMembers. Any goroutine may call it.
 func (x *cluster) hasFastPath(c *conn) bool {
 	until := x.fastPathUntil.Load()
 	return until == notInCluster || c.clock() < until
 }
 
-// awaitsMembers holds or ends a message that has to wait, and reports whether it did. A message
+// holdForMembers holds or ends a message that has to wait, and reports whether it did. A message
 // waits until the node has joined, and until any gap that it causes is on disk. The caller holds
 // the lock.
-func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
+func (l *inboundLink) holdForMembers(d *delivery, p *plan) bool {
 	n := l.conn.node
 	at := now()
 	x := &n.cluster
@@ -190,7 +190,7 @@ func (l *inboundLink) awaitsMembers(d *delivery, p *plan) bool {
 		l.holdWithinTimeout(d, heldForReceiver)
 	case isUnstored && !d.Settled: // A source's stream cannot be held, so its connection has to wait.
 		x.storeMissed() // This call sets isStored or cannotStore.
-		return l.awaitsMembers(d, p)
+		return l.holdForMembers(d, p)
 	default:
 		return false
 	}

@@ -94,7 +94,7 @@ type cluster struct {
 	local      localInterests
 	streams    MemberStreams // set before the node listens, or nil
 
-	// fastPathUntil is the time until which messages skip awaitsMembers, or notInCluster.
+	// fastPathUntil is the time until which messages skip holdForMembers, or notInCluster.
 	fastPathUntil atomic.Int64
 
 	isRemoved atomic.Bool // the standing at the latest heartbeat or list; if set, sources stop

@@ -207,10 +207,10 @@ func (x *peerReplies) handleDetached(err error) {
 	}
 }
 
-func (x *peerReplies) limitCredit(have, free int) int { return x.link.creditForSender(have, free) }
-func (*peerReplies) admit(*delivery) bool             { return true }
-func (*peerReplies) holds(*delivery, *plan) bool      { return false }
-func (*peerReplies) handleOutcome(*delivery, Outcome) {}
+func (x *peerReplies) limitCredit(have, free int) int        { return x.link.creditForSender(have, free) }
+func (*peerReplies) admit(*delivery) bool                    { return true }
+func (*peerReplies) holdUndeliverable(*delivery, *plan) bool { return false }
+func (*peerReplies) handleOutcome(*delivery, Outcome)        {}
 
 // checkReply finds the address of a message on a reply link. It rejects the message and returns false
 // unless that is a reply address.

@@ -128,8 +128,8 @@ func (s *source) admit(d *delivery) bool {
 	return true
 }
 
-// holds puts a message that has no receiver in the held list, and reports whether it did.
-func (s *source) holds(d *delivery, p *plan) bool {
+// holdUndeliverable puts a message that has no receiver in the held list, and reports whether it did.
+func (s *source) holdUndeliverable(d *delivery, p *plan) bool {
 	if s.config.Carry && s.missingForCarrier(p) != "" {
 		s.hold(heldMessage{delivery: d, why: heldForReceiver, due: d.conn.clock() + int64(lastBackOff)})
 		return true
@@ -137,7 +137,7 @@ func (s *source) holds(d *delivery, p *plan) bool {
 	if p.hasReceiver() && !p.discarded && !p.refuses {
 		s.window.noteDestination(p, d.conn.clock())
 	}
-	if p.hasReceiver() || (p.declined != 0 && !s.holdsDeclined(d, p)) {
+	if p.hasReceiver() || (p.declined != 0 && !s.waitsForSelector(d, p)) {
 		return false
 	}
 	if d.countUnrouted() {
@@ -150,10 +150,10 @@ func (s *source) holds(d *delivery, p *plan) bool {
 	return true
 }
 
-// holdsDeclined reports whether a message that matches no selector waits for a receiver whose
+// waitsForSelector reports whether a message that matches no selector waits for a receiver whose
 // selector matches. A message that competing consumers decline goes to the dead letter instead, if
 // there is one.
-func (s *source) holdsDeclined(d *delivery, p *plan) bool {
+func (s *source) waitsForSelector(d *delivery, p *plan) bool {
 	why, _ := d.declinedOutcome(p)
 	return why == cause.Unselected && (p.declined&routetable.SelectiveCompeting == 0 || s.node.deadLetterName(p.deadLetter) == "")
 }

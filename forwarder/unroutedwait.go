@@ -22,10 +22,10 @@ type routeWait struct {
 	unmatched uint64 // the latest table generation in which no route is known to match the target
 }
 
-// waitsForReceiver holds a message that has no receiver, if the message may wait, and reports
+// holdForReceiver holds a message that has no receiver, if the message may wait, and reports
 // whether it did. Another router's dead letter may not wait, since the sender of the original
 // message is waiting for its outcome.
-func (l *inboundLink) waitsForReceiver(d *delivery, p *plan) bool {
+func (l *inboundLink) holdForReceiver(d *delivery, p *plan) bool {
 	n := l.conn.node
 	switch until := d.unroutedSince() + int64(l.conn.routeWait()); {
 	case l.link == nil, l.conn.clock() >= until, d.isRoutedAsDeadLetter(), d.isUnreadableFor(p):
