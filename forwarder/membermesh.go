@@ -15,6 +15,16 @@ import (
 // every layout and every change of layout: a message keeps its mesh id, and the member that has the
 // receivers delivers each id to each interest once.
 //
+// For example, a Rembus client publishes to topic:news at a member, which has a mesh neighbour:
+//
+//	id     The adapter gives the publish its mesh id (Publish.ID). It says which message this is.
+//	stamp  An AMQP sender's message has no such id. It gets a stamp when it is first copied to a
+//	       neighbour, and the stamp serves as its id.
+//	pass   Each router that sends it on over AMQP adds an entry to passesKey, which says that it has
+//	       routed topic:news. Passes find loops: see loop.go.
+//	mark   A member adds one more entry to a stamped message, which says that the whole cluster's
+//	       receivers have had it. Another member that reads the mark makes no copies for them.
+//
 // Two kinds of copy are known to be repeats without remembering ids, and are not made at all: see
 // delivery.wasInCluster and Publish.ReplayedTo.
 

@@ -57,22 +57,26 @@ func (c *conn) withdraw(origin string) { c.editTable(admin.Withdraw{Origin: orig
 // brokers have confirmed the end of its ended sessions. If nothing is pending, it returns false and
 // does not call f. The caller holds the lock.
 func (c *conn) Defer(f func()) bool {
-	if c.passed == nil {
-		return c.afterEdits(f)
-	}
-	return c.passed.Defer(func() {
-		if !c.afterEdits(f) {
-			f()
+	if c.passed != nil {
+		waitsForBrokers := c.passed.Defer(func() { c.runAfterEdits(f) })
+		if waitsForBrokers {
+			return true
 		}
-	}) || c.afterEdits(f)
-}
-
-func (c *conn) afterEdits(f func()) bool {
+	}
 	if c.editsDone == c.editsBegun {
 		return false
 	}
-	c.editTable(nil, func(error) { f() })
+	c.runAfterEdits(f)
 	return true
+}
+
+// runAfterEdits calls f once the connection's edits are committed, which may be now.
+func (c *conn) runAfterEdits(f func()) {
+	if c.editsDone == c.editsBegun {
+		f()
+		return
+	}
+	c.editTable(nil, func(error) { f() })
 }
 
 // await returns when the edits that were asked for so far are committed. The caller holds no lock.
